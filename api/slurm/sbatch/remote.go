@@ -35,6 +35,7 @@ type Remote struct {
 	// Options holds sbatch's arguments, such as "--time=10", for each heterogeneous job component.
 	// They override the script's directives.
 	Options          [][]string
+	Independent      bool     // each component has only its own Options
 	IgnoreDirectives bool     // do not read #SBATCH, #PBS and #BSUB lines
 	Argv             []string // name of the script and its arguments; may be empty
 	// Environment holds the job's NAME=value entries. SLURM_UMASK sets the umask (default 022). Input
@@ -132,6 +133,7 @@ func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
 		Script:           r.Script,
 		ScriptName:       "script",
 		IgnoreDirectives: r.IgnoreDirectives,
+		Independent:      r.Independent,
 		Getenv:           func(string) (string, bool) { return "", false },
 	}
 	flags := input.Flags()

@@ -20,6 +20,8 @@ type Sources struct {
 	IgnorePBS        bool
 	Getenv           func(name string) (string, bool) // looks up input variables, such as SBATCH_ACCOUNT
 	CommandLine      [][]opt.ParsedFlag               // by heterogeneous job component
+	// Independent keeps the options in CommandLine from carrying over to other components.
+	Independent bool
 }
 
 // Resolve returns the validated options of every heterogeneous job component. Options that are not
@@ -49,7 +51,7 @@ func (s *Sources) Resolve() (jobs []*opt.Options, warnings []string, err error) 
 func (s *Sources) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag, n int) error {
 	// Slurm parses the command line twice, so an option that is not per-component starts out with
 	// its last value.
-	if len(s.CommandLine) > 1 {
+	if len(s.CommandLine) > 1 && !s.Independent {
 		if err := applyWithInherited(o, s.CommandLine, len(s.CommandLine), opt.FromCommandLine); err != nil {
 			return err
 		}

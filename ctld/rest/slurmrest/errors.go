@@ -17,10 +17,14 @@ const (
 	errnoBackoff          = 1804
 	errnoInvalidPartition = 2000
 	errnoAccessDenied     = 2002
+	errnoMissingScript    = 2009
 	errnoInvalidJobID     = 2017
 	errnoInvalidNode      = 2018
+	errnoAlreadyDone      = 2021
 	errnoNotSupported     = 2036
 	errnoInvalidResv      = 2053
+	errnoMissingDir       = 2063
+	errnoMissingEnv       = 2127
 	errnoInvalidQuery     = 9000
 	errnoParse            = 9001
 	errnoInvalidJobDesc   = 9002
@@ -29,6 +33,7 @@ const (
 	errnoAuthentication   = 9008
 	errnoBadRequest       = 9009
 	errnoAmbiguousQuery   = 9211
+	errnoConversion       = 9202
 	errnoBadInput         = 9216
 	errnoTooLarge         = 12016
 )
@@ -36,18 +41,21 @@ const (
 // errorNumbers maps the messages that Muster shares with Slurm to Slurm's error numbers.
 var errorNumbers = map[string]int{
 	"Unspecified error": errnoUnspecified,
-	"Unable to contact slurm controller (connect failure)":              errnoUnreachable,
-	"Rate limit exceeded, please retry momentarily":                     errnoBackoff,
-	"Query empty or not RFC7320 compliant":                              errnoInvalidQuery,
-	"Failure during parsing":                                            errnoParse,
-	"Jobs description entry not found, empty or not dictionary or list": errnoInvalidJobDesc,
-	"Unable to find requested URL endpoint":                             errnoUnknownURL,
-	"Requested HTTP query method is not supported at URL endpoint":      errnoUnknownMethod,
-	"Authentication failure":                                            errnoAuthentication,
-	"Query requirements not met":                                        errnoBadRequest,
-	"Request to parse invalid data":                                     errnoBadInput,
-	"Request matched more than one object to query":                     errnoAmbiguousQuery,
-	"HTTP Content-Length header too large to process":                   errnoTooLarge,
+	"Unable to contact slurm controller (connect failure)":                     errnoUnreachable,
+	"Rate limit exceeded, please retry momentarily":                            errnoBackoff,
+	"Query empty or not RFC7320 compliant":                                     errnoInvalidQuery,
+	"Failure during parsing":                                                   errnoParse,
+	"Jobs description entry not found, empty or not dictionary or list":        errnoInvalidJobDesc,
+	"Unable to find requested URL endpoint":                                    errnoUnknownURL,
+	"Requested HTTP query method is not supported at URL endpoint":             errnoUnknownMethod,
+	"Authentication failure":                                                   errnoAuthentication,
+	"Query requirements not met":                                               errnoBadRequest,
+	"Unable to convert Data type":                                              errnoConversion,
+	"Environment is missing in job":                                            errnoMissingEnv,
+	"Job cannot be submitted without the current working directory specified.": errnoMissingDir,
+	"Request to parse invalid data":                                            errnoBadInput,
+	"Request matched more than one object to query":                            errnoAmbiguousQuery,
+	"HTTP Content-Length header too large to process":                          errnoTooLarge,
 
 	"Invalid partition name specified":                                                      2000,
 	"No partition specified or system default partition":                                    2001,
@@ -152,7 +160,7 @@ func httpStatus(number int) int {
 		return http.StatusTooManyRequests
 	case errnoInvalidJobID, errnoUnknownURL:
 		return http.StatusNotFound
-	case errnoParse, errnoInvalidJobDesc, errnoBadRequest:
+	case errnoParse, errnoInvalidJobDesc, errnoBadRequest, errnoConversion:
 		return http.StatusBadRequest
 	case errnoUnknownMethod:
 		return http.StatusMethodNotAllowed

@@ -27,7 +27,7 @@ type specObject = map[string]any
 func describe() specObject {
 	paths := map[string]specObject{}
 	for _, version := range dataparser.Versions() {
-		for _, op := range operations() {
+		for _, op := range operations(version) {
 			path := op.pathFor(version)
 			if paths[path] == nil {
 				paths[path] = specObject{}

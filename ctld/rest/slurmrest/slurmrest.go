@@ -13,13 +13,14 @@ import (
 	"muster/api/slurm/dataparser"
 )
 
-// operation is one method on one path, in every version.
+// operation is one method on one path.
 type operation struct {
 	method  string
 	path    string // without the version and the trailing slash, such as "/slurm/job/{job_id}"
 	summary string
-	query   []string // the query parameters that handle reads; any other gets a warning
-	body    string   // description of the JSON request body; empty if there is none
+	since   dataparser.Version // oldest version that has the operation; 0 for all
+	query   []string           // the query parameters that handle reads; any other gets a warning
+	body    string             // description of the JSON request body; empty if there is none
 	// result maps each key of a successful response, apart from meta, errors and warnings, to its JSON
 	// type: "array", "object", "string" or "integer".
 	result map[string]string
@@ -27,8 +28,10 @@ type operation struct {
 	handle func(*call) error
 }
 
-func operations() []operation {
-	return slices.Concat(readOperations(), writeOperations())
+// operations returns the operations of a version.
+func operations(version dataparser.Version) []operation {
+	all := slices.Concat(readOperations(), writeOperations())
+	return slices.DeleteFunc(all, func(op operation) bool { return version < op.since })
 }
 
 // pathFor returns the operation's path in a version, such as "/slurm/v0.0.45/job/{job_id}".
@@ -42,7 +45,7 @@ func NewHandler(clusterName func() string) http.Handler {
 	routes := map[string]*route{}
 	mux := http.NewServeMux()
 	for _, version := range dataparser.Versions() {
-		for _, op := range operations() {
+		for _, op := range operations(version) {
 			path := op.pathFor(version)
 			if routes[path] == nil {
 				routes[path] = &route{version: version, clusterName: clusterName}
@@ -54,8 +57,11 @@ func NewHandler(clusterName func() string) http.Handler {
 	}
 	// Clients find the newest version by sending pings until one is not answered with 404.
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		newCall(w, r, dataparser.Latest, clusterName()).fail(errorf(errnoUnknownURL, "",
-			"%s does not exist; the versions are v0.0.44 and v0.0.45, and /openapi/v3 lists their paths", r.URL.Path))
+		err := unsupportedWrite(r)
+		if err == nil {
+			err = errorf(errnoUnknownURL, "", "%s does not exist; the versions are v0.0.44 and v0.0.45, and /openapi/v3 lists their paths", r.URL.Path)
+		}
+		newCall(w, r, dataparser.Latest, clusterName()).fail(err)
 	})
 	return mux
 }
@@ -77,6 +83,10 @@ func (rt *route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		methods = append(methods, op.method)
+	}
+	if err := unsupportedWrite(r); err != nil {
+		c.fail(err)
+		return
 	}
 	allowed := strings.Join(methods, ", ")
 	w.Header().Set("Allow", allowed)

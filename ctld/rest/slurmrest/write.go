@@ -1,4 +1,159 @@
 package slurmrest
 
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	"muster/api"
+	"muster/api/slurm/dataparser"
+	"muster/ctld/rest/slurmrest/message"
+)
+
+// maxBodySize bounds a request body, which may hold a script and an environment.
+const maxBodySize = 8 << 20
+
 // writeOperations returns the operations that change the cluster.
-func writeOperations() []operation { return nil }
+func writeOperations() []operation {
+	status := map[string]string{"status": "array"}
+	reservations := map[string]string{"reservations": "array"}
+	return []operation{
+		{
+			method: http.MethodPost, path: "/slurm/job/submit", summary: "Submit a batch job",
+			body:   "Slurm's job_submit_req: a job, or the components of a heterogeneous job in jobs",
+			result: map[string]string{"job_id": "integer", "step_id": "string", "job_submit_user_msg": "string"},
+			handle: submitJob,
+		},
+		{
+			method: http.MethodPost, path: "/slurm/job/{job_id}", summary: "Update, hold or release a job",
+			body: "Slurm's job_desc_msg with the fields to change", result: map[string]string{"results": "array"}, handle: updateJob,
+		},
+		{
+			method: http.MethodDelete, path: "/slurm/job/{job_id}", summary: "Cancel or signal a job",
+			query: killJobQuery, result: status, handle: killJob,
+		},
+		{
+			method: http.MethodDelete, path: "/slurm/jobs", summary: "Cancel or signal the jobs that match a filter",
+			query: killJobsQuery, body: "Slurm's kill_jobs_msg", result: status, handle: killJobs,
+		},
+		{
+			method: http.MethodGet, path: "/slurm/job/{job_id}/requeue", summary: "Requeue a job", since: dataparser.V45,
+			query: requeueQuery, result: status, handle: requeueJob,
+		},
+		{
+			method: http.MethodPost, path: "/slurm/jobs/requeue", summary: "Requeue jobs", since: dataparser.V45,
+			body: "The job IDs in jobs, and any of Incomplete, Hold and SpecialExit in flags", result: status, handle: requeueJobs,
+		},
+		{method: http.MethodPost, path: "/slurm/node/{node_name}", summary: "Update a node", body: "Slurm's update_node_msg", handle: updateNodes},
+		{method: http.MethodPost, path: "/slurm/nodes", summary: "Update nodes", body: "Slurm's update_node_msg, with the nodes in name", handle: updateNodes},
+		{method: http.MethodPost, path: "/slurm/new/node", summary: "Create nodes", body: "A NodeName line of slurm.conf in node_conf", handle: createNodes},
+		{
+			method: http.MethodDelete, path: "/slurm/node/{node_name}", summary: "Delete a node",
+			handle: deleteObject(api.MethodUpdateNode, "NodeName", "node_name"),
+		},
+		{
+			method: http.MethodPost, path: "/slurm/partitions", summary: "Create or update partitions", since: dataparser.V45,
+			body: "A list of Slurm's partition_info in partitions", handle: setPartitions,
+		},
+		{
+			method: http.MethodDelete, path: "/slurm/partition/{partition_name}", summary: "Delete a partition", since: dataparser.V45,
+			handle: deleteObject(api.MethodUpdatePartition, "PartitionName", "partition_name"),
+		},
+		{
+			method: http.MethodPost, path: "/slurm/reservation", summary: "Create or update a reservation",
+			body: "Slurm's reservation_desc_msg", result: reservations, handle: setReservation,
+		},
+		{
+			method: http.MethodPost, path: "/slurm/reservations", summary: "Create or update reservations",
+			body: "A list of Slurm's reservation_desc_msg in reservations", result: reservations, handle: setReservations,
+		},
+		{
+			method: http.MethodDelete, path: "/slurm/reservation/{reservation_name}", summary: "Delete a reservation",
+			handle: deleteObject(api.MethodUpdateReservation, "ReservationName", "reservation_name"),
+		},
+		{method: http.MethodGet, path: "/slurm/reconfigure", summary: "Check that the current configuration is in effect", handle: reconfigure},
+	}
+}
+
+// unsupportedWrite returns an error if a request asks for a write that slurmrestd has and Muster lacks.
+func unsupportedWrite(r *http.Request) error {
+	hasVersion := slices.ContainsFunc(dataparser.Versions(), func(v dataparser.Version) bool {
+		return strings.Contains(r.URL.Path, "/"+v.String()+"/")
+	})
+	switch {
+	case !hasVersion, r.Method != http.MethodPost && r.Method != http.MethodDelete:
+		return nil
+	case strings.HasPrefix(r.URL.Path, "/slurmdb/"):
+		return errorf(errnoNotSupported, "", "the REST API cannot change accounting records; use sacctmgr")
+	case strings.HasSuffix(strings.TrimSuffix(r.URL.Path, "/"), "/job/allocate"):
+		return errorf(errnoNotSupported, "", "the REST API cannot create an allocation; submit a batch job or use salloc")
+	}
+	return nil
+}
+
+// readBody reads and parses the request body.
+func (c *call) readBody() (*message.Object, error) {
+	data, err := io.ReadAll(http.MaxBytesReader(c.response, c.request.Body, maxBodySize))
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return nil, err
+	}
+	if err != nil {
+		return nil, errorf(errnoBadRequest, "", "read the request body: %v", err)
+	}
+	body, err := message.Parse(data)
+	return body, messageFailure(err)
+}
+
+// convertBody reads the request body and converts it.
+func convertBody[T any](c *call, convert func(*message.Object) (T, error)) (T, error) {
+	body, err := c.readBody()
+	if err != nil {
+		var zero T
+		return zero, err
+	}
+	return convertObject(c, body, convert)
+}
+
+// convertObject converts an object and adds the warnings about it to the response.
+func convertObject[T any](c *call, o *message.Object, convert func(*message.Object) (T, error)) (T, error) {
+	value, err := convert(o)
+	for _, w := range o.Warnings() {
+		c.warnf(w.Path, "%s", w.Text)
+	}
+	return value, messageFailure(err)
+}
+
+var messageErrorNumbers = map[message.Kind]int{
+	message.Malformed:          errnoParse,
+	message.WrongType:          errnoConversion,
+	message.Invalid:            errnoBadRequest,
+	message.Unsupported:        errnoNotSupported,
+	message.Denied:             errnoAccessDenied,
+	message.MissingScript:      errnoMissingScript,
+	message.MissingEnvironment: errnoMissingEnv,
+	message.MissingDirectory:   errnoMissingDir,
+}
+
+// messageFailure converts a *message.Error and returns any other error unchanged.
+func messageFailure(err error) error {
+	if e, ok := errors.AsType[*message.Error](err); ok {
+		return errorf(messageErrorNumbers[e.Kind], e.Path, "%v", e)
+	}
+	return err
+}
+
+// change makes an RPC that changes one object.
+func (c *call) change(method string, request *api.UpdateRequest) (*api.ChangeReply, error) {
+	var reply api.ChangeReply
+	if err := c.invoke(method, request, &reply); err != nil {
+		return nil, err
+	}
+	if len(reply.Failures) > 0 {
+		f := reply.Failures[0]
+		return nil, fmt.Errorf("%s: %w", f.Target, api.Invalid(f.Text))
+	}
+	return &reply, nil
+}

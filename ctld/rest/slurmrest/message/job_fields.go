@@ -1,0 +1,156 @@
+package message
+
+import (
+	"cmp"
+	"strings"
+
+	"muster/api"
+)
+
+// jobField maps a field of job_desc_msg onto sbatch and scontrol.
+type jobField struct {
+	key     string
+	convert converter
+	option  string // long option of sbatch; "" if a submission cannot set the field
+	update  string // field of scontrol update; "" if an update cannot change the field
+}
+
+// jobFields lists the fields whose value is the value of one option.
+var jobFields = []jobField{
+	{"account", text, "account", "Account"},
+	{"account_gather_frequency", text, "acctg-freq", ""},
+	{"admin_comment", text, "", "AdminComment"},
+	{"array", text, "array", ""},
+	{"batch_features", text, "batch", ""},
+	{"burst_buffer", text, "bb", ""},
+	{"cluster_constraint", text, "cluster-constraint", ""},
+	{"clusters", text, "clusters", ""},
+	{"comment", text, "comment", "Comment"},
+	{"constraints", text, "constraint", "Features"},
+	{"container", text, "container", ""},
+	{"container_id", text, "container-id", ""},
+	{"container_type", text, "container-type", ""},
+	{"core_specification", count16, "core-spec", "CoreSpec"},
+	{"cores_per_socket", count16, "cores-per-socket", "ReqCores"},
+	{"cpu_frequency", text, "cpu-freq", ""},
+	{"cpus_per_task", count16, "cpus-per-task", "CPUsPerTask"},
+	{"cpus_per_tres", gpuCounts, "cpus-per-gpu", ""},
+	{"current_working_directory", text, "chdir", "WorkDir"},
+	{"dependency", text, "dependency", "Dependency"},
+	{"end_time", count, "", "EndTime"},
+	{"excluded_nodes", csv, "exclude", "ExcNodeList"},
+	{"extra", text, "extra", "Extra"},
+	{"licenses", text, "licenses", "Licenses"},
+	{"mail_type", choices(mailTypes), "mail-type", "MailType"},
+	{"mail_user", text, "mail-user", "MailUser"},
+	{"mcs_label", text, "mcs-label", ""},
+	{"memory_per_cpu", count, "mem-per-cpu", "MinMemoryCPU"},
+	{"memory_per_node", natural, "mem", "MinMemoryNode"},
+	{"memory_per_tres", gpuCounts, "mem-per-gpu", ""},
+	{"minimum_cpus_per_node", count16, "mincpus", "MinCPUsNode"},
+	{"name", text, "job-name", "JobName"},
+	{"network", text, "network", ""},
+	{"nice", integer, "nice", "Nice"},
+	{"ntasks_per_tres", count16, "ntasks-per-gpu", ""},
+	{"oom_kill_step", boolean, "oom-kill-step", ""},
+	{"open_mode", choices(map[string]string{"APPEND": "append", "TRUNCATE": "truncate"}), "open-mode", ""},
+	{"partition", text, "partition", "Partition"},
+	{"prefer", text, "prefer", "Prefer"},
+	{"profile", choices(profiles), "profile", ""},
+	{"qos", text, "qos", "QOS"},
+	{"required_nodes", csv, "nodelist", "ReqNodeList"},
+	{"reservation", text, "reservation", "ReservationName"},
+	{"segment_size", count16, "segment", ""},
+	{"selinux_context", text, "context", ""},
+	{"site_factor", count, "", "SiteFactor"},
+	{"sockets_per_node", count16, "sockets-per-node", "ReqSockets"},
+	{"standard_error", text, "error", "StdErr"},
+	{"standard_input", text, "input", "StdIn"},
+	{"standard_output", text, "output", "StdOut"},
+	{"tasks", count, "ntasks", "NumTasks"},
+	{"tasks_per_core", count16, "ntasks-per-core", ""},
+	{"tasks_per_node", count16, "ntasks-per-node", "TasksPerNode"},
+	{"tasks_per_socket", count16, "ntasks-per-socket", ""},
+	{"temporary_disk_per_node", count, "tmp", "MinTmpDiskNode"},
+	{"thread_specification", count16, "thread-spec", "ThreadSpec"},
+	{"threads_per_core", count16, "threads-per-core", "ReqThreads"},
+	{"time_limit", natural, "time", "TimeLimit"},
+	{"time_minimum", count, "time-min", "TimeMin"},
+	{"tres_bind", tres, "tres-bind", "TresBind"},
+	{"tres_per_job", gpuCounts, "gpus", ""},
+	{"tres_per_node", tres, "gres", "TresPerNode"},
+	{"tres_per_socket", gpuCounts, "gpus-per-socket", ""},
+	{"tres_per_task", tres, "tres-per-task", "TresPerTask"},
+	{"wait_all_nodes", boolean, "wait-all-nodes", ""},
+	{"wckey", text, "wckey", "WCKey"},
+}
+
+var mailTypes = map[string]string{
+	"BEGIN": "BEGIN", "END": "END", "FAIL": "FAIL", "REQUEUE": "REQUEUE", "STAGE_OUT": "STAGE_OUT",
+	"ARRAY_TASKS": "ARRAY_TASKS", "INVALID_DEPENDENCY": "INVALID_DEPEND",
+	"TIME=100%": "TIME_LIMIT", "TIME=90%": "TIME_LIMIT_90", "TIME=80%": "TIME_LIMIT_80", "TIME=50%": "TIME_LIMIT_50",
+}
+
+var profiles = map[string]string{
+	"NOT_SET": "", "NONE": "none", "ENERGY": "energy", "LUSTRE": "lustre", "NETWORK": "network", "TASK": "task",
+}
+
+// jobFlags maps the flags of a job onto options. Slurm's other flags are internal to its daemons.
+var jobFlags = map[string]string{
+	"CONSOLIDATE_SEGMENTS":       "--consolidate-segments",
+	"EXPEDITED_REQUEUE":          "--requeue=expedite",
+	"EXTERNAL_JOB":               "--external",
+	"GRES_BINDING_DISABLED":      "--gres-flags=disable-binding",
+	"GRES_BINDING_ENFORCED":      "--gres-flags=enforce-binding",
+	"KILL_INVALID_DEPENDENCY":    "--kill-on-invalid-dep=yes",
+	"NO_KILL_INVALID_DEPENDENCY": "--kill-on-invalid-dep=no",
+	"PREFER_MINIMUM_NODE_COUNT":  "--use-min-nodes",
+	"SPREAD_JOB":                 "--spread-job",
+	"SPREAD_SEGMENTS":            "--spread-segments",
+	"STEPMGR_ENABLED":            "--stepmgr",
+}
+
+var sharingOptions = map[string]string{
+	"NONE": "--exclusive", "OVERSUBSCRIBE": "--oversubscribe",
+	"USER": "--exclusive=user", "MCS": "--exclusive=mcs", "TOPO": "--exclusive=topo",
+}
+
+// skipUnusedJobFields takes the fields that neither a submission nor an update can set.
+func skipUnusedJobFields(o *Object, caller *api.Caller) {
+	o.reject("use scrontab", "crontab")
+	o.reject("a batch job waits in the queue", "immediate")
+	o.reject("Muster has no SPANK plugins", "spank_environment")
+	o.ignore("it applies only to interactive jobs", "allocation_node_list", "allocation_node_port", "reserve_ports",
+		"x11", "x11_magic_cookie", "x11_target_host", "x11_target_port")
+	o.ignore("bind tasks with the options of srun", "cpu_binding", "cpu_binding_flags", "memory_binding", "memory_binding_type")
+	o.ignore("Muster does not schedule by board", "minimum_boards_per_node", "minimum_sockets_per_board", "tasks_per_board")
+	o.ignore("a running job keeps the memory that it requested", "memory_update_delay", "memory_update_margin")
+	o.ignore("nodes that must reboot for a job do so immediately", "delay_boot")
+	o.ignore("Muster does not power nodes up or down", "power_flags")
+	o.ignore("a job gets the CPUs that its tasks need", "maximum_cpus")
+	o.ignore("the controller assigns it", "job_id", "step_id", "hetjob_group")
+	checkOwner(o, "user_id", caller.User, caller.UID)
+	checkOwner(o, "group_id", caller.Group, caller.GID)
+}
+
+// readNodeCount returns the node count in the syntax of --nodes, or "".
+func readNodeCount(o *Object) string {
+	// A list holds the minimum and the maximum.
+	_, isList := o.fields["nodes"].([]any)
+	nodes := o.get("nodes", csv)
+	if isList {
+		nodes = strings.ReplaceAll(nodes, ",", "-")
+	}
+	minimum := o.get("minimum_nodes", count)
+	maximum := o.get("maximum_nodes", count)
+	switch {
+	case nodes != "" && minimum+maximum != "":
+		o.warnf("nodes", "Ignoring field %q: minimum_nodes and maximum_nodes override it", "nodes")
+	case nodes != "":
+		return nodes
+	}
+	if maximum == "" || maximum == unlimited {
+		return minimum
+	}
+	return cmp.Or(minimum, "1") + "-" + maximum
+}
