@@ -126,7 +126,7 @@ func (p *preparer) prepare(ctx context.Context, a *attempt) (*preparedLaunch, er
 		env = p.withTestPath(slices.Clip(env))
 	}
 	if req.Batch.GetUserEnv {
-		env = withLoginEnv(slices.Clip(env), user)
+		env = withLoginEnv(slices.Clip(env), user, filepath.Dir(p.cfg.Shepherd))
 	}
 	name, err := p.writeScript(l, script)
 	if err != nil {
@@ -259,14 +259,19 @@ func (p *preparer) patternNames(l *pb.Launch) *env.PatternValues {
 func sluid(info *pb.JobInfo) string { return string(format.AppendSLUID(nil, info.GetSluid())) }
 
 // withLoginEnv adds the variables that a login would set and that base lacks (--export=NONE,
-// --get-user-env). Unlike Slurm, it does not run the user's login scripts.
-func withLoginEnv(base []byte, u nss.User) []byte {
+// --get-user-env). Unlike Slurm, it does not run the user's login scripts. PATH includes programDir,
+// the directory of Muster's programs, so that the script finds srun.
+func withLoginEnv(base []byte, u nss.User, programDir string) []byte {
+	dirs := []string{"/usr/local/bin", "/usr/bin", "/bin"}
+	if filepath.IsAbs(programDir) && !slices.Contains(dirs, programDir) {
+		dirs = slices.Insert(dirs, 0, programDir)
+	}
 	has := map[string]bool{}
 	for _, e := range slurm.SplitEnvironment(base) {
 		name, _, _ := strings.Cut(e, "=")
 		has[name] = true
 	}
-	for _, v := range [][2]string{{"HOME", u.Home}, {"SHELL", u.Shell}, {"USER", u.Name}, {"LOGNAME", u.Name}, {"PATH", "/usr/local/bin:/usr/bin:/bin"}} {
+	for _, v := range [][2]string{{"HOME", u.Home}, {"SHELL", u.Shell}, {"USER", u.Name}, {"LOGNAME", u.Name}, {"PATH", strings.Join(dirs, ":")}} {
 		if !has[v[0]] && v[1] != "" {
 			base = slurm.JoinEnvironment(base, v[0]+"="+v[1])
 		}

@@ -172,6 +172,18 @@ func (t *table) from(start []byte) func(yield func(key, payload []byte) bool) {
 	}
 }
 
+// before returns an iterator over the keys before end, in descending order. end must sort after headKey.
+func (t *table) before(end []byte) func(yield func(key []byte) bool) {
+	return func(yield func(key []byte) bool) {
+		c, current, _ := t.locate(end)
+		for t.tx.err == nil && string(current.key) != headKey && yield(current.key) {
+			previous := t.verify(c.Prev())
+			t.verifyLink(previous, current)
+			current = previous
+		}
+	}
+}
+
 // withPrefix returns an iterator over the entries whose key starts with prefix. It yields the rest
 // of each key.
 func (t *table) withPrefix(prefix []byte) func(yield func(rest, payload []byte) bool) {

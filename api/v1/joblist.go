@@ -37,3 +37,49 @@ type JobSummary struct {
 	CanModify  bool `json:"can_modify" doc:"The caller may cancel, hold, release or requeue the job."`
 	CanRequeue bool `json:"can_requeue" doc:"The job is a batch job that allows requeuing, has started, and is still in the controller's memory."`
 }
+
+// MethodJobs is the view RPC that answers a JobSearch with a JobList.
+const MethodJobs = "view.jobs"
+
+// JobSearch selects a page of jobs. A job must match every filter that is set.
+type JobSearch struct {
+	Text      string `json:"q" query:"q" maxLength:"256" doc:"A job ID (12, 12_3, 12+1), or a part of the job's name or user in any case."`
+	State     string `json:"state" query:"state" enum:"running,pending,finished,completed,failed,cancelled" doc:"running includes suspended jobs. failed is any end other than completed and cancelled. finished is any end."`
+	Mine      bool   `json:"mine" query:"mine" doc:"Only the caller's jobs."`
+	User      string `json:"user" query:"user"`
+	Account   string `json:"account" query:"account" doc:"Includes its sub-accounts."`
+	Partition string `json:"partition" query:"partition"`
+	Node      string `json:"node" query:"node" doc:"Only jobs that run or ran on this node."`
+	Reason    string `json:"reason" query:"reason" doc:"Only jobs that are pending for this reason, such as Resources."`
+	Since     int64  `json:"since" query:"since" minimum:"0" doc:"Omit jobs that ended before this time."`
+	Until     int64  `json:"until" query:"until" minimum:"0" doc:"Only jobs that ended before this time."`
+	Sort      string `json:"sort" query:"sort" enum:"id,-id,name,-name,user,-user,priority,-priority,submit,-submit,start,-start,end,-end" doc:"A minus sign means descending. By default, running jobs come first (latest start first), then pending jobs (by priority), then finished jobs (latest end first)."`
+	Limit     int    `json:"limit" query:"limit" minimum:"1" maximum:"500" default:"50"`
+	Cursor    string `json:"cursor" query:"cursor" doc:"The next_cursor of the previous page. The other parameters must be unchanged."`
+}
+
+// JobList is a page of the result of a JobSearch.
+//
+// A request searches one window of the history. The first window also has all jobs in the controller's
+// memory. Sorting and counting apply within a window, and NextCursor leads from its last page to the next
+// older window.
+type JobList struct {
+	Jobs           []JobSummary   `json:"jobs"`
+	Counts         JobStateCounts `json:"counts" doc:"The jobs of the searched window that match all filters except state."`
+	Total          int            `json:"total" doc:"The number of matching jobs in the searched window."`
+	Offset         int            `json:"offset" doc:"The number of matching jobs in the searched window that precede this page."`
+	NextCursor     string         `json:"next_cursor,omitempty" doc:"Omitted on the last page. A page may be empty although more follow."`
+	Older          bool           `json:"older" doc:"The searched window is not the first, and holds only finished jobs."`
+	Truncated      bool           `json:"truncated" doc:"Older finished jobs were not searched. The next_cursor of the window's last page leads to them."`
+	SearchedBackTo int64          `json:"searched_back_to,omitempty" doc:"If truncated, about when the newest of the jobs that were not searched ended."`
+	HistoryError   string         `json:"history_error,omitempty" doc:"Why the history could not be read. Only the jobs in the controller's memory were searched."`
+}
+
+// JobStateCounts counts jobs by the state groups of JobSearch. The pending tasks of an array count as one.
+type JobStateCounts struct {
+	Running   int `json:"running"`
+	Pending   int `json:"pending"`
+	Completed int `json:"completed"`
+	Failed    int `json:"failed"`
+	Cancelled int `json:"cancelled"`
+}

@@ -287,6 +287,24 @@ func (l *Ledger) JobsByNumber(ctx context.Context, numbers []uint64, f func(uint
 	return l.unavailable(l.file.JobsByNumber(ctx, numbers, f))
 }
 
+// JobsBackward implements service.Ledger. The first part of a scan includes the outbox.
+func (l *Ledger) JobsBackward(ctx context.Context, scan service.HistoryScan, f func(uint64, *job.Job)) (service.HistoryPosition, error) {
+	wanted := func(j *job.Job) bool {
+		return scan.After.Number == 0 && j.Times.End >= scan.From && (scan.To == 0 || j.Times.End < scan.To)
+	}
+	var next ledger.Position
+	readDisk := func(yield func(uint64, *job.Job) bool) (err error) {
+		onDisk := ledger.BackwardScan{From: scan.From, To: scan.To, User: scan.User, After: ledger.Position(scan.After), Limit: scan.Limit}
+		next, err = l.file.JobsBackward(ctx, onDisk, func(n uint64, j *job.Job) { yield(n, j) })
+		return err
+	}
+	err := l.read(ctx, wanted, readDisk, func(n uint64, j *job.Job) bool {
+		f(n, j)
+		return true
+	})
+	return service.HistoryPosition(next), err
+}
+
 // RecentJobs calls f for a user's recent job records, the last to end first, until f returns false.
 // f must not block. Records that are still in the outbox are omitted.
 func (l *Ledger) RecentJobs(ctx context.Context, uid uint32, f func(*job.Job) bool) error {

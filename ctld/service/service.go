@@ -143,6 +143,10 @@ type Ledger interface {
 	JobsOnNodes(ctx context.Context, nodes []string, from, to job.Time, f func(number uint64, j *job.Job) bool) error
 	// JobsByNumber calls f for the records with the given numbers, in ascending order.
 	JobsByNumber(ctx context.Context, numbers []uint64, f func(number uint64, j *job.Job) bool) error
+	// JobsBackward calls f for a bounded number of finished records, roughly the last to end first, with
+	// numbers as in JobsDuring. It returns the position at which to continue, which is zero if no
+	// records are left.
+	JobsBackward(ctx context.Context, scan HistoryScan, f func(number uint64, j *job.Job)) (HistoryPosition, error)
 	// Audits calls f for each audit record in [from, to), oldest first; a bound of 0 is open.
 	Audits(ctx context.Context, from, to job.Time, f func(*accounting.Audit) bool) error
 	// HealthHistory calls f for each health transition in [from, to), oldest first, with its record
@@ -154,6 +158,20 @@ type Ledger interface {
 	// outward to whole hours in the cluster's time zone. Anything still in progress counts up to
 	// now.
 	UsageRollup(ctx context.Context, from, to job.Time) (*rollup.Report, error)
+}
+
+// HistoryScan selects the records of Ledger.JobsBackward.
+type HistoryScan struct {
+	From, To job.Time // the jobs ended in [From, To); a bound of 0 is open
+	User     string   // a name or UID; if set, other users' jobs may be skipped
+	After    HistoryPosition
+	Limit    int // the number of records to read from disk at most
+}
+
+// HistoryPosition is a place in the order of Ledger.JobsBackward. The zero value is the beginning.
+type HistoryPosition struct {
+	End    job.Time // the records that follow ended about then or earlier
+	Number uint64
 }
 
 // Signal describes a signal to deliver to a running job.

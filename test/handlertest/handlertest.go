@@ -90,6 +90,10 @@ func (c *Core) Propose(_ context.Context, e state.Envelope, blobs ...state.Blob)
 
 type emptyLedger struct{ service.Ledger }
 
+func (emptyLedger) JobsBackward(context.Context, service.HistoryScan, func(uint64, *job.Job)) (service.HistoryPosition, error) {
+	return service.HistoryPosition{}, nil
+}
+
 func (emptyLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
 	return nil, nil
 }

@@ -48,6 +48,10 @@ func (p fakeLedger) JobIDs(_ context.Context, sluids []uint64) ([]job.ID, error)
 	return ids, nil
 }
 
+func (p fakeLedger) JobsBackward(context.Context, service.HistoryScan, func(uint64, *job.Job)) (service.HistoryPosition, error) {
+	return service.HistoryPosition{}, nil
+}
+
 func (p fakeLedger) JobsByNumber(context.Context, []uint64, func(uint64, *job.Job) bool) error {
 	return nil
 }

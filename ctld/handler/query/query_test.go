@@ -110,6 +110,11 @@ func (c *fakeCore) JobsOnNodes(ctx context.Context, _ []string, from, to job.Tim
 	return c.JobsDuring(ctx, from, to, nil, f)
 }
 
+// JobsBackward implements service.Ledger. No handler in this package uses it.
+func (c *fakeCore) JobsBackward(context.Context, service.HistoryScan, func(uint64, *job.Job)) (service.HistoryPosition, error) {
+	return service.HistoryPosition{}, nil
+}
+
 // JobsByNumber implements service.Ledger.
 func (c *fakeCore) JobsByNumber(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
 	return c.JobsDuring(ctx, 0, 0, nil, func(n uint64, j *job.Job) bool { return !slices.Contains(numbers, n) || f(n, j) })

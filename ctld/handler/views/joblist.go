@@ -1,5 +1,201 @@
 package views
 
-import "muster/ctld/service"
+import (
+	"cmp"
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"time"
 
-func jobListMethods() []service.Method { return nil }
+	"muster/api"
+	v1 "muster/api/v1"
+	"muster/ctld/handler/query"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+const (
+	defaultJobPageSize = 50
+	maxJobPageSize     = 500
+	// shareSearchesFrom is the number of jobs in the state from which equal searches share a result for
+	// searchLifetime. In a smaller state, a search is cheap enough to be always current.
+	shareSearchesFrom = 5000
+	searchLifetime    = time.Second
+	maxSharedSearches = 256
+)
+
+func jobListMethods() []service.Method {
+	searcher := newJobSearcher(historyWindow)
+	return []service.Method{service.View(v1.MethodJobs, searcher.list), service.View(v1.MethodSubmitChoices, listSubmitChoices)}
+}
+
+// jobSearcher serves job searches. It is safe for concurrent use.
+type jobSearcher struct {
+	history    *jobHistory
+	selections *searchCache[selectionKey, *jobSelection]
+}
+
+// selectionKey identifies the searches that have the same result.
+type selectionKey struct {
+	search    v1.JobSearch
+	isPrivate bool
+	caller    api.JobOwner // set only if the result depends on the caller
+}
+
+func newJobSearcher(window int) *jobSearcher {
+	return &jobSearcher{history: newJobHistory(window), selections: newSearchCache[selectionKey, *jobSelection](maxSharedSearches)}
+}
+
+func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Request, search *v1.JobSearch) (*v1.JobList, error) {
+	snap := core.Snapshot()
+	search.Limit = cmp.Or(search.Limit, defaultJobPageSize)
+	if search.Limit < 0 || search.Limit > maxJobPageSize {
+		return nil, api.Errorf(api.ErrInvalid, "limit must be between 1 and %d", maxJobPageSize)
+	}
+	filter, err := newJobFilter(r, snap, search)
+	if err != nil {
+		return nil, err
+	}
+	key := selectionKey{search: *search, isPrivate: !filter.visibility.SeesAll()}
+	if key.isPrivate || search.Mine {
+		key.caller = api.JobOwner{User: r.Caller.User, UID: r.Caller.UID}
+	}
+	lifetime := searchLifetime
+	if snap.JobCount() < shareSearchesFrom || r.Caller.Unprivileged {
+		lifetime = 0
+	}
+	selection, err := s.selections.get(key, core.Now(), lifetime, func() (*jobSelection, int, error) {
+		selection, err := s.selectJobs(ctx, core, snap, filter)
+		return selection, 1, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	jobs, err := loadJobs(ctx, core.Ledger(), snap, selection.page)
+	if err != nil {
+		return nil, err
+	}
+	list := selection.list
+	list.Jobs = make([]v1.JobSummary, 0, len(jobs))
+	summarizer := newJobSummarizer(core, r, snap)
+	for _, j := range jobs {
+		if filter.visibility.CanSeeJob(j) { // its account may have changed since the selection
+			list.Jobs = append(list.Jobs, summarizer.summarize(j))
+		}
+	}
+	return &list, nil
+}
+
+// jobSelection is the result of a search without the details of its jobs. It is immutable.
+type jobSelection struct {
+	list v1.JobList
+	page []rankedJob
+}
+
+func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *state.Snapshot, filter *jobFilter) (*jobSelection, error) {
+	pager, err := newJobPager(filter.search)
+	if err != nil {
+		return nil, err
+	}
+	list := v1.JobList{Older: pager.cursor.Window.Number != 0}
+	add := func(row *jobRow) {
+		countJob(&list.Counts, row.group)
+		if filter.groups&row.group != 0 {
+			pager.add(row)
+		}
+	}
+	if !list.Older {
+		lister := query.NewJobLister(core, snap)
+		for j := range liveCandidates(snap, filter) {
+			row := newJobRow(j)
+			if !j.IsUnlistedTask() && filter.matches(&row) && filter.matchesNode(j) && filter.matchesReason(lister, j) {
+				add(&row)
+			}
+		}
+	}
+	history, err := s.history.read(ctx, core, filter, pager.cursor.Window)
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if err != nil {
+		list.HistoryError = err.Error()
+	}
+	for i := range history.rows {
+		row := &history.rows[i]
+		if filter.matches(row) && !isListedLive(snap, row) {
+			add(row)
+		}
+	}
+	var older service.HistoryPosition
+	if filter.groups&finishedGroups != 0 {
+		older = history.next
+	}
+	list.Truncated = history.next.Number != 0
+	list.SearchedBackTo = int64(history.next.End)
+	list.Total = pager.total
+	list.Offset = pager.skipped
+	page, next := pager.finish(older)
+	list.NextCursor = next
+	return &jobSelection{list: list, page: page}, nil
+}
+
+// liveCandidates yields the jobs of the state that may match, using an index if possible.
+func liveCandidates(snap *state.Snapshot, filter *jobFilter) iter.Seq[*job.Job] {
+	if filter.isOwnOnly {
+		return snap.JobsByUser(filter.callerUID)
+	}
+	return snap.Jobs()
+}
+
+// isListedLive reports whether the state has a record that supersedes a row of the history.
+func isListedLive(snap *state.Snapshot, row *jobRow) bool {
+	live := snap.Job(row.ref.id)
+	return live != nil && !row.ref.isImported && !live.IsUnlistedTask()
+}
+
+func countJob(counts *v1.JobStateCounts, group stateGroups) {
+	switch group {
+	case runningGroup:
+		counts.Running++
+	case pendingGroup:
+		counts.Pending++
+	case completedGroup:
+		counts.Completed++
+	case failedGroup:
+		counts.Failed++
+	case cancelledGroup:
+		counts.Cancelled++
+	}
+}
+
+// loadJobs returns the latest records of a page's jobs, except for any that the ledger has since purged.
+func loadJobs(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, page []rankedJob) ([]*job.Job, error) {
+	stored := map[uint64]*job.Job{}
+	for _, entry := range page {
+		if entry.ref.job == nil {
+			stored[entry.ref.number] = nil
+		}
+	}
+	if len(stored) > 0 {
+		err := ledger.JobsByNumber(ctx, slices.Sorted(maps.Keys(stored)), func(number uint64, j *job.Job) bool {
+			stored[number] = j
+			return true
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	jobs := make([]*job.Job, 0, len(page))
+	for _, entry := range page {
+		j := cmp.Or(entry.ref.job, stored[entry.ref.number])
+		if !entry.ref.isImported {
+			j = cmp.Or(snap.Job(entry.ref.id), j)
+		}
+		if j != nil {
+			jobs = append(jobs, j)
+		}
+	}
+	return jobs, nil
+}

@@ -1,5 +1,179 @@
-import { Page } from "../../components/layout";
+// The form that submits a batch job.
+import "./jobs.css";
+
+import { CalendarClock, Send } from "lucide-preact";
+import type { ComponentChildren } from "preact";
+import { useLocation } from "preact-iso/router";
+import { useRef, useState } from "preact/hooks";
+import { request, send, useResource, type ApiError, type Schemas } from "../../api";
+import { toast } from "../../components/actions";
+import { Card, Page } from "../../components/layout";
+import { ErrorNotice, Load, Notice } from "../../components/states";
+import { formatDuration, formatRelative, formatTime } from "../../format";
+
+type Choices = Schemas["SubmitChoices"];
+type Estimate = Schemas["JobEstimate"];
+
+const exampleScript = `#!/bin/bash
+
+srun hostname
+`;
 
 export function SubmitView() {
-  return <Page title="Submit a job" />;
+  const choices = useResource<Choices>("/submit-choices", { live: false });
+  return (
+    <Page title="Submit a job" parent={{ href: "/jobs", label: "Jobs" }}>
+      <Load resource={choices}>{(data) => <SubmitForm choices={data} />}</Load>
+    </Page>
+  );
+}
+
+/** Returns the submission in a form. Empty fields are left out, so that the script and the defaults apply. */
+function readSubmission(form: HTMLFormElement): Record<string, string | number> {
+  const fields = [...form.querySelectorAll<HTMLInputElement>("[name]")];
+  const filled = fields.filter((field) => field.value.trim() !== "" || field.name === "script");
+  return Object.fromEntries(filled.map((field) => [field.name, readField(field)]));
+}
+
+function readField(field: HTMLInputElement): string | number {
+  if (field.type === "number") {
+    return field.valueAsNumber;
+  }
+  return field.name === "script" ? field.value : field.value.trim();
+}
+
+function SubmitForm({ choices }: { choices: Choices }) {
+  const { route } = useLocation();
+  const form = useRef<HTMLFormElement>(null);
+  const [isBusy, setBusy] = useState(false);
+  const [outcome, setOutcome] = useState<{ error?: ApiError; estimate?: Estimate }>({});
+
+  const run = async (action: (submission: unknown) => Promise<void>) => {
+    if (isBusy || !form.current!.reportValidity()) {
+      return;
+    }
+    setBusy(true);
+    try {
+      await action(readSubmission(form.current!));
+    } catch (thrown) {
+      setOutcome({ error: thrown as ApiError });
+    }
+    setBusy(false);
+  };
+  const estimate = async (submission: unknown) => setOutcome({ estimate: await request<Estimate>("POST", "/jobs/estimate", submission) });
+  const submit = async (submission: unknown) => {
+    const job = await send<Schemas["SubmittedJob"]>("POST", "/jobs", submission);
+    toast("ok", `Job ${job.id} was submitted.`);
+    job.warnings.forEach((warning) => toast("warn", warning));
+    route(`/jobs/${job.id}`);
+  };
+  const onSubmit = (event: SubmitEvent) => {
+    event.preventDefault();
+    run(submit);
+  };
+
+  return (
+    <form ref={form} class="job-form" onSubmit={onSubmit} onInput={() => outcome.estimate && setOutcome({})}>
+      <Card title="Script">
+        <textarea class="mono" name="script" aria-label="Script" defaultValue={exampleScript} required spellcheck={false} autocapitalize="off" wrap="off" />
+        <p class="small muted">
+          <code>#SBATCH</code> lines apply as with sbatch. A field that you fill in overrides them.
+        </p>
+      </Card>
+      <Card title="Settings">
+        <Settings choices={choices} />
+      </Card>
+      <div class="stack job-form-footer">
+        {outcome.error && <ErrorNotice error={outcome.error} />}
+        <div role="status">{outcome.estimate && <EstimateNotice estimate={outcome.estimate} />}</div>
+        <div class="row">
+          <button class="primary" aria-disabled={isBusy}>
+            <Send size={15} /> Submit job
+          </button>
+          <button type="button" aria-disabled={isBusy} onClick={() => run(estimate)}>
+            <CalendarClock size={15} /> When would it start?
+          </button>
+        </div>
+      </div>
+    </form>
+  );
+}
+
+function Settings({ choices }: { choices: Choices }) {
+  const defaultPartition = choices.partitions.find((p) => p.default)?.name;
+  const partitions = choices.partitions.map((p): Choice => [p.name, p.max_time_ms ? `${p.name} (up to ${formatDuration(p.max_time_ms)})` : p.name]);
+  return (
+    <div class="job-fields">
+      <Field label="Name" wide>
+        <input name="name" />
+      </Field>
+      <Field label="Partition">
+        <Select name="partition" choices={partitions} fallback={defaultPartition} />
+      </Field>
+      <Field label="Account">
+        <Select name="account" choices={choices.accounts.map((name) => [name, name])} fallback={choices.default_account} />
+      </Field>
+      <Field label="Nodes">
+        <input name="nodes" type="number" min={1} placeholder="1" />
+      </Field>
+      <Field label="GPUs per node">
+        <input name="gpus_per_node" type="number" min={0} placeholder="0" />
+      </Field>
+      <Field label="CPUs per task">
+        <input name="cpus_per_task" type="number" min={1} placeholder="1" />
+      </Field>
+      <Field label="Memory per node">
+        <input name="memory" placeholder="Such as 16G" />
+      </Field>
+      <Field label="Time limit" help="A shorter limit often starts sooner." wide>
+        <input name="time_limit" placeholder="Minutes, H:MM:SS or DAYS-HOURS" />
+      </Field>
+      <Field label="Working directory" help="The output is written there, so you must be able to write to it." wide>
+        <input name="working_directory" placeholder={choices.home} required={!choices.home} autocapitalize="off" />
+      </Field>
+      <Field label="Container image" wide>
+        <input name="container_image" placeholder="Such as ubuntu:24.04" autocapitalize="off" />
+      </Field>
+    </div>
+  );
+}
+
+function Field({ label, help, wide, children }: { label: string; help?: string; wide?: boolean; children: ComponentChildren }) {
+  return (
+    <label class={wide ? "field wide" : "field"}>
+      <span>{label}</span>
+      {children}
+      {help && <small>{help}</small>}
+    </label>
+  );
+}
+
+type Choice = [value: string, text: string];
+
+/** A list of choices, or a text field if the server lists none. */
+function Select({ name, choices, fallback }: { name: string; choices: Choice[]; fallback?: string }) {
+  if (choices.length === 0) {
+    return <input name={name} placeholder="Default" autocapitalize="off" />;
+  }
+  return (
+    <select name={name}>
+      <option value="">{fallback ? `Default (${fallback})` : "Default"}</option>
+      {choices.map(([value, text]) => (
+        <option value={value}>{text}</option>
+      ))}
+    </select>
+  );
+}
+
+function EstimateNotice({ estimate }: { estimate: Estimate }) {
+  const distance = formatRelative(Math.max(estimate.start_time, Date.now()));
+  const startsNow = distance === "now";
+  return (
+    <Notice tone={startsNow ? "ok" : "accent"}>
+      <strong>{startsNow ? "The job would start now" : `The job would start ${distance} (${formatTime(estimate.start_time)})`}</strong> on {estimate.nodes}, in the partition {estimate.partition}.
+      {estimate.warnings.map((warning) => (
+        <div>{warning}</div>
+      ))}
+    </Notice>
+  );
 }

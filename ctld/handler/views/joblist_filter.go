@@ -1,0 +1,217 @@
+package views
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/accounting"
+	"muster/api"
+	"muster/api/slurm"
+	v1 "muster/api/v1"
+	"muster/ctld/handler/query"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+// stateGroups is a set of the groups of job states that v1.JobSearch defines.
+type stateGroups uint8
+
+const (
+	runningGroup stateGroups = 1 << iota
+	pendingGroup
+	completedGroup
+	failedGroup
+	cancelledGroup
+
+	finishedGroups = completedGroup | failedGroup | cancelledGroup
+)
+
+var stateGroupsByName = map[string]stateGroups{
+	"":          runningGroup | pendingGroup | finishedGroups,
+	"running":   runningGroup,
+	"pending":   pendingGroup,
+	"finished":  finishedGroups,
+	"completed": completedGroup,
+	"failed":    failedGroup,
+	"cancelled": cancelledGroup,
+}
+
+func stateGroupOf(j *job.Job) stateGroups {
+	switch {
+	case j.State == job.Pending, j.IsRequeuing():
+		return pendingGroup
+	case j.State.IsActive():
+		return runningGroup
+	case j.State == job.Completed:
+		return completedGroup
+	case j.State == job.Cancelled:
+		return cancelledGroup
+	}
+	return failedGroup
+}
+
+// jobRef locates a job's record.
+type jobRef struct {
+	id         job.ID
+	isImported bool     // imported jobs have their own IDs
+	number     uint64   // of the ledger record; used if job is nil
+	job        *job.Job // may be nil
+}
+
+// jobRow holds the values by which a job is filtered and sorted. It is much smaller than a decoded record.
+type jobRow struct {
+	ref                 jobRef
+	group               stateGroups
+	uid, priority       uint32
+	name, user, account string
+	partition           string   // of the allocation
+	requested           []string // the partitions of a job without an allocation
+	submit, start, end  job.Time // end is 0 until the job has finished
+
+	array, hetLeader job.ID
+	task, hetOffset  uint32
+}
+
+func newJobRow(j *job.Job) jobRow {
+	row := jobRow{
+		ref:       jobRef{id: j.ID, isImported: j.Imported, job: j},
+		group:     stateGroupOf(j),
+		uid:       j.Owner.UID,
+		priority:  j.Priority,
+		name:      j.Request.Name,
+		user:      j.Owner.User,
+		account:   j.Account,
+		submit:    j.Times.Submit,
+		array:     j.Array.JobID,
+		task:      j.Array.Task,
+		hetLeader: j.Het.Leader,
+		hetOffset: j.Het.Offset,
+	}
+	if row.group == pendingGroup || j.Alloc == nil {
+		row.requested = j.Request.Partitions
+	} else {
+		row.partition = j.Alloc.Partition
+		row.start = j.Times.Start
+	}
+	if row.group&finishedGroups != 0 {
+		row.end = j.Times.End
+	}
+	return row
+}
+
+// jobFilter applies the filters of a search and private_data.
+type jobFilter struct {
+	search     *v1.JobSearch
+	groups     stateGroups
+	text       string          // in lower case
+	id         slurm.JobSpec   // ID is 0 unless the text is a job ID
+	accounts   map[string]bool // nil matches any account
+	visibility service.Visibility
+	callerUID  uint32
+	isOwnOnly  bool // only the caller's jobs can match
+}
+
+// maxFilterBytes bounds the text of a search, which becomes part of a cache key.
+const maxFilterBytes = 4096
+
+func newJobFilter(r *service.Request, snap *state.Snapshot, search *v1.JobSearch) (*jobFilter, error) {
+	groups, ok := stateGroupsByName[search.State]
+	if !ok {
+		return nil, api.Errorf(api.ErrInvalid, "unknown state %.64q; use running, pending, finished, completed, failed or cancelled", search.State)
+	}
+	if search.Since < 0 || search.Until < 0 {
+		return nil, api.Errorf(api.ErrInvalid, "since and until must not be negative")
+	}
+	if len(search.Text)+len(search.User)+len(search.Account)+len(search.Partition)+len(search.Node)+len(search.Reason) > maxFilterBytes {
+		return nil, api.Errorf(api.ErrInvalid, "the filters exceed %d bytes", maxFilterBytes)
+	}
+	f := &jobFilter{
+		search:     search,
+		groups:     groups,
+		text:       strings.ToLower(strings.TrimSpace(search.Text)),
+		visibility: r.Visibility(snap, "jobs"),
+		callerUID:  r.Caller.UID,
+	}
+	seesOnlyOwn := !f.visibility.SeesAll() && len(snap.Registry().CoordinatedAccounts(r.Caller.User)) == 0
+	f.isOwnOnly = search.Mine || seesOnlyOwn
+	if search.Account != "" {
+		f.accounts = accountsWithin(snap.Registry(), search.Account)
+	}
+	if id, err := slurm.ParseJobSpec(f.text); err == nil {
+		f.id = id
+	}
+	return f, nil
+}
+
+// accountsWithin returns an account, which may no longer exist, and its sub-accounts.
+func accountsWithin(registry *accounting.Registry, top string) map[string]bool {
+	within := map[string]bool{top: true}
+	for _, account := range registry.Accounts {
+		if registry.IsWithin(account.Name, top) {
+			within[account.Name] = true
+		}
+	}
+	return within
+}
+
+// historyUser returns the name or UID of the only user whose jobs can match, or "".
+func (f *jobFilter) historyUser() string {
+	if f.isOwnOnly {
+		return strconv.FormatUint(uint64(f.callerUID), 10)
+	}
+	return f.search.User
+}
+
+// matches applies all filters except the state, the node and the reason.
+func (f *jobFilter) matches(row *jobRow) bool {
+	search := f.search
+	isFinished := row.group&finishedGroups != 0
+	switch {
+	case !f.visibility.CanSeeJobOf(row.uid, row.account),
+		f.isOwnOnly && row.uid != f.callerUID,
+		search.User != "" && row.user != search.User,
+		f.accounts != nil && !f.accounts[row.account],
+		search.Partition != "" && row.partition != search.Partition && !slices.Contains(row.requested, search.Partition),
+		isFinished && row.end < job.Time(search.Since),
+		search.Until != 0 && (!isFinished || row.end >= job.Time(search.Until)):
+		return false
+	}
+	return f.text == "" || f.matchesID(row) || strings.Contains(strings.ToLower(row.name), f.text) || strings.Contains(strings.ToLower(row.user), f.text)
+}
+
+// matchesID reports whether the search's text is the ID of the job, or of its array or heterogeneous job.
+func (f *jobFilter) matchesID(row *jobRow) bool {
+	id := &f.id
+	switch {
+	case id.ID == 0:
+		return false
+	case id.HasHet:
+		return row.hetLeader == id.ID && row.hetOffset == id.Offset
+	case id.Tasks == nil:
+		return row.ref.id == id.ID || row.array == id.ID || row.hetLeader == id.ID
+	case row.array != id.ID:
+		return false
+	case row.ref.job != nil:
+		return id.Tasks.Overlaps(row.ref.job.Tasks())
+	}
+	return id.Tasks.Has(int(row.task))
+}
+
+func (f *jobFilter) matchesNode(j *job.Job) bool {
+	if f.search.Node == "" {
+		return true
+	}
+	if j.Alloc == nil || stateGroupOf(j) == pendingGroup {
+		return false
+	}
+	return slices.ContainsFunc(j.Alloc.Nodes, func(share job.Share) bool { return share.Name == f.search.Node })
+}
+
+func (f *jobFilter) matchesReason(lister *query.JobLister, j *job.Job) bool {
+	if f.search.Reason == "" {
+		return true
+	}
+	return stateGroupOf(j) == pendingGroup && strings.EqualFold(lister.Reason(j).String(), f.search.Reason)
+}

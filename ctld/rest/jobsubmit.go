@@ -1,0 +1,156 @@
+package rest
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"path"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"muster/api"
+	"muster/api/slurm/sbatch"
+	v1 "muster/api/v1"
+	"muster/ctld/gateway"
+)
+
+// maxSubmissionBytes bounds the JSON of a submission. The cluster's own limits on scripts and environments
+// apply as well.
+const maxSubmissionBytes = 8 << 20
+
+type submissionInput struct{ Body v1.JobSubmission }
+
+type submittedOutput struct {
+	Location string `header:"Location"`
+	Body     v1.SubmittedJob
+}
+
+type estimateOutput struct{ Body v1.JobEstimate }
+
+func registerJobSubmission(spec huma.API) {
+	registerView[struct{}, v1.SubmitChoices](spec, v1.MethodSubmitChoices, api.ReadLocal, huma.Operation{
+		OperationID: "getSubmitChoices", Path: "/submit-choices", Summary: "List the caller's partitions, accounts and home directory",
+	})
+	register(spec, huma.Operation{
+		OperationID: "submitJob", Method: http.MethodPost, Path: "/jobs", Summary: "Submit a batch job",
+		DefaultStatus: http.StatusCreated, MaxBodyBytes: maxSubmissionBytes,
+	}, submitJob)
+	register(spec, huma.Operation{
+		OperationID: "estimateJob", Method: http.MethodPost, Path: "/jobs/estimate", Summary: "Validate a batch job and estimate its start, without submitting it",
+		MaxBodyBytes: maxSubmissionBytes,
+	}, estimateJob)
+}
+
+func submitJob(ctx context.Context, in *submissionInput) (*submittedOutput, error) {
+	reply, err := sendSubmission(ctx, &in.Body, false)
+	if err != nil {
+		return nil, err
+	}
+	id := reply.Jobs[0].String()
+	return &submittedOutput{Location: Prefix + "/jobs/" + id, Body: v1.SubmittedJob{ID: id, Warnings: reply.Messages}}, nil
+}
+
+func estimateJob(ctx context.Context, in *submissionInput) (*estimateOutput, error) {
+	reply, err := sendSubmission(ctx, &in.Body, true)
+	if err != nil {
+		return nil, err
+	}
+	test := reply.Test
+	return &estimateOutput{Body: v1.JobEstimate{StartTime: int64(test.Start), Partition: test.Partition, Nodes: test.Nodes, Warnings: reply.Messages}}, nil
+}
+
+// sendSubmission submits or tests a job as sbatch does. The reply's Messages are never nil, and include the
+// warnings about options.
+func sendSubmission(ctx context.Context, submission *v1.JobSubmission, isTest bool) (*api.SubmitReply, error) {
+	client := gateway.FromContext(ctx)
+	dir, err := submitDirectory(ctx, client, submission)
+	if err != nil {
+		return nil, err
+	}
+	remote := &sbatch.Remote{
+		Script:      []byte(submission.Script),
+		Options:     [][]string{sbatchOptions(submission)},
+		Dir:         dir,
+		SubmitLine:  "POST " + Prefix + "/jobs",
+		UID:         client.Caller.UID,
+		Now:         time.Now(),
+		SiteOptions: func() []api.SiteOption { return fetchSiteOptions(ctx, client) },
+	}
+	for _, name := range slices.Sorted(maps.Keys(submission.Environment)) {
+		remote.Environment = append(remote.Environment, name+"="+submission.Environment[name])
+	}
+	request, warnings, err := remote.Request()
+	if err != nil {
+		return nil, api.Invalid(err.Error())
+	}
+	if request.TestOnly && !isTest {
+		return nil, &api.Error{Kind: api.ErrInvalid, Text: "--test-only submits no job", Hint: "remove it, or use " + Prefix + "/jobs/estimate"}
+	}
+	request.TestOnly = isTest
+	var reply api.SubmitReply
+	if _, err := client.Invoke(ctx, api.MethodSubmit, request, &reply); err != nil {
+		return nil, err
+	}
+	reply.Messages = append([]string{}, slices.Concat(warnings, reply.Messages)...)
+	return &reply, nil
+}
+
+// submitDirectory returns the directory against which a submission's relative paths are resolved.
+func submitDirectory(ctx context.Context, client *gateway.Client, submission *v1.JobSubmission) (string, error) {
+	if path.IsAbs(submission.WorkingDirectory) {
+		return submission.WorkingDirectory, nil
+	}
+	encoded, err := client.View(ctx, v1.MethodSubmitChoices, api.ReadLocal, struct{}{})
+	if err != nil {
+		return "", err
+	}
+	var choices v1.SubmitChoices
+	if err := json.Unmarshal(encoded, &choices); err != nil {
+		return "", err
+	}
+	if choices.Home == "" {
+		return "", &api.Error{Kind: api.ErrInvalid, Text: "the home directory of " + client.Caller.User + " is unknown", Hint: "give an absolute working directory"}
+	}
+	return choices.Home, nil
+}
+
+// sbatchOptions returns the arguments of sbatch for the fields of a submission.
+func sbatchOptions(submission *v1.JobSubmission) []string {
+	options := append([]string{"--get-user-env"}, submission.Options...)
+	add := func(name, value string) {
+		if value != "" {
+			options = append(options, "--"+name+"="+value)
+		}
+	}
+	add("job-name", submission.Name)
+	add("partition", submission.Partition)
+	add("account", submission.Account)
+	add("mem", submission.Memory)
+	add("time", submission.TimeLimit)
+	add("chdir", submission.WorkingDirectory)
+	add("container-image", submission.ContainerImage)
+	if submission.Nodes > 0 {
+		add("nodes", strconv.Itoa(submission.Nodes))
+	}
+	if submission.CPUsPerTask > 0 {
+		add("cpus-per-task", strconv.Itoa(submission.CPUsPerTask))
+	}
+	if submission.GPUsPerNode != nil {
+		add("gpus-per-node", strconv.Itoa(*submission.GPUsPerNode))
+	}
+	return options
+}
+
+// fetchSiteOptions returns the site-defined options of sbatch. If the RPC fails, it returns none, and the
+// submission is rejected for its unknown option.
+func fetchSiteOptions(ctx context.Context, client *gateway.Client) []api.SiteOption {
+	var reply api.ConfigReply
+	if _, err := client.Invoke(ctx, api.MethodConfig, &api.NameQuery{}, &reply); err != nil {
+		return nil
+	}
+	return reply.Options
+}

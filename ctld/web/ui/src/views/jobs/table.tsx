@@ -1,0 +1,136 @@
+// The table of the Jobs view. Most cells have a main line and a line of detail.
+import type { ComponentChildren } from "preact";
+import type { Schemas } from "../../api";
+import { Badge, JobLink, JobState, Meter, Time } from "../../components/status";
+import { Table, type Column } from "../../components/table";
+import { formatDuration, formatMegabytes, formatPercent, formatTime, missing, pluralize } from "../../format";
+import type { ChangeQuery } from "./filters";
+
+type Job = Schemas["JobSummary"];
+
+export function JobTable({ jobs, sort, onChange }: { jobs: Job[]; sort?: string; onChange: ChangeQuery }) {
+  const filterBy = (name: string, value: string) =>
+    value && (
+      <button class="job-filter-by" title={`Show only the ${name} ${value}`} onClick={() => onChange({ [name]: value })}>
+        {value}
+      </button>
+    );
+  const columns: Column<Job>[] = [
+    { header: "ID", sortKey: "id", cell: (job) => <ID job={job} /> },
+    { header: "Name", sortKey: "name", cell: (job) => <Lines main={<Name job={job} />} detail={filterBy("partition", job.partition.split(",")[0])} /> },
+    { header: "State", cell: (job) => (job.held && job.state === "PENDING" ? <Badge tone="neutral">Held</Badge> : <JobState state={job.state} />) },
+    { header: "Details", cell: (job) => <Details job={job} /> },
+    { header: "User", sortKey: "user", cell: (job) => <Lines main={filterBy("user", job.user)} detail={filterBy("account", job.account)} /> },
+    { header: "Resources", cell: (job) => <Resources job={job} /> },
+    { header: "Run time", sortKey: "start", cell: (job) => <RunTime job={job} /> },
+    { header: "GPU use", layout: "numeric", cell: (job) => <GPUUse job={job} /> },
+    { header: "Submitted", sortKey: "submit", layout: "numeric", cell: (job) => <Time at={job.submit_time} relative /> },
+  ];
+  // A column cycles through descending, ascending and the default order.
+  const changeSort = (next: string) => onChange({ sort: next === `-${sort}` ? undefined : next });
+  return (
+    <div class="job-table">
+      <Table label="Jobs" columns={columns} rows={jobs} rowKey={(job) => `${job.job_id}@${job.submit_time}`} sort={sort} onSort={changeSort} />
+    </div>
+  );
+}
+
+function Lines({ main, detail }: { main: ComponentChildren; detail?: ComponentChildren }) {
+  return (
+    <div class="job-lines">
+      <div>{main}</div>
+      {detail && <div class="small muted">{detail}</div>}
+    </div>
+  );
+}
+
+function ID({ job }: { job: Job }) {
+  const tasks = job.pending_task_count && <span title={`Array indexes ${job.pending_tasks}`}>{pluralize(job.pending_task_count, "task")}</span>;
+  return <Lines main={<JobLink id={job.id} />} detail={tasks} />;
+}
+
+function Name({ job }: { job: Job }) {
+  return (
+    <a class="job-name" href={`/jobs/${encodeURIComponent(job.id)}`} title={job.name}>
+      {job.name || "Unnamed"}
+    </a>
+  );
+}
+
+/** Says why a job waits, where it runs, or how it ended. */
+function Details({ job }: { job: Job }) {
+  if (job.state === "PENDING") {
+    const reason = job.reason_text ?? "Waiting for the scheduler";
+    const start = job.planned_start && <span title={formatTime(job.planned_start)}>Planned to start {describeWait(job.planned_start)}</span>;
+    return <Lines main={<span title={job.reason ? `${reason} (${job.reason})` : undefined}>{reason}</span>} detail={start} />;
+  }
+  const nodes = <span title={job.nodes}>{job.nodes}</span>;
+  if (!job.end_time) {
+    return <Lines main={nodes} detail={job.restarts > 0 && pluralize(job.restarts, "restart")} />;
+  }
+  const ended = (
+    <>
+      Ended <Time at={job.end_time} relative />
+    </>
+  );
+  return <Lines main={describeEnd(job) ?? nodes} detail={ended} />;
+}
+
+function describeWait(start: number): string {
+  const minutes = Math.round((start - Date.now()) / 60_000);
+  return minutes < 1 ? "shortly" : `in ${formatDuration(minutes * 60_000)}`;
+}
+
+function describeEnd(job: Job): string | undefined {
+  if (!job.start_time) {
+    return "Never started";
+  }
+  if (job.state === "FAILED" && job.signal) {
+    return `Killed by signal ${job.signal}`;
+  }
+  if (job.reason === "NonZeroExitCode") {
+    return `Exit code ${job.exit_code}`;
+  }
+  return job.state === "COMPLETED" || job.state === "CANCELLED" ? undefined : job.reason_text;
+}
+
+function Resources({ job }: { job: Job }) {
+  const cpus = pluralize(job.cpus, "CPU");
+  const main = [job.gpus > 0 ? pluralize(job.gpus, "GPU") : cpus, job.node_count > 1 && pluralize(job.node_count, "node")];
+  const detail = [job.gpus > 0 && cpus, job.memory_mb > 0 && formatMegabytes(job.memory_mb)];
+  return <Lines main={main.filter(Boolean).join(" · ")} detail={detail.filter(Boolean).join(" · ")} />;
+}
+
+/** The share of its time limit from which a running job is marked as about to time out. */
+const nearLimit = 0.9;
+
+function RunTime({ job }: { job: Job }) {
+  const limit = job.time_limit_ms;
+  if (!job.start_time) {
+    return <span class="muted">{limit && !job.end_time ? `up to ${formatDuration(limit)}` : missing}</span>;
+  }
+  const elapsed = job.elapsed_ms < 1000 ? "<1s" : formatDuration(job.elapsed_ms);
+  if (job.end_time || !limit) {
+    return <>{elapsed}</>;
+  }
+  const tone = job.elapsed_ms > nearLimit * limit ? "warn" : "accent";
+  return (
+    <div class="job-progress">
+      <div>
+        {elapsed} <span class="muted">of {formatDuration(limit)}</span>
+      </div>
+      <Meter label={`${formatPercent((100 * job.elapsed_ms) / limit)} of the time limit`} total={limit} parts={[[job.elapsed_ms, tone]]} />
+    </div>
+  );
+}
+
+/** The utilization in percent below which a running job's GPUs are marked as wasted. */
+const lowUtilization = 10;
+
+function GPUUse({ job }: { job: Job }) {
+  const percent = job.gpu_utilization_percent;
+  if (percent === undefined) {
+    return <span class="muted">{missing}</span>;
+  }
+  return percent < lowUtilization && !job.end_time ? <Badge tone="warn">{formatPercent(percent)}</Badge> : <>{formatPercent(percent)}</>;
+}

@@ -1,0 +1,98 @@
+package rest
+
+import (
+	"encoding/json"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	v1 "muster/api/v1"
+)
+
+func submitJob(c *client, submission v1.JobSubmission) string {
+	c.t.Helper()
+	var submitted v1.SubmittedJob
+	if err := json.Unmarshal(c.expect(http.StatusCreated, http.MethodPost, "/api/v1/jobs", submission), &submitted); err != nil {
+		c.t.Fatal(err)
+	}
+	return submitted.ID
+}
+
+func TestJobSubmission(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "[timers]\nmin_job_age = \"2s\"\n")
+	user := s.admin
+	if choices := get[v1.SubmitChoices](user, "/api/v1/submit-choices"); choices.Home == "" || len(choices.Partitions) != 1 {
+		t.Errorf("got choices %+v, want a home directory and a partition", choices)
+	}
+
+	submission := v1.JobSubmission{
+		Script: "#!/bin/sh\n#SBATCH -J script -t 5 -o out\nsrun sh -c 'echo $SLURM_JOB_NAME $USER $GREETING'\n",
+		Name:   "form", GPUsPerNode: new(2), WorkingDirectory: s.dir, Environment: map[string]string{"GREETING": "hello"},
+	}
+	var estimate v1.JobEstimate
+	if err := json.Unmarshal(user.expect(http.StatusOK, http.MethodPost, "/api/v1/jobs/estimate", submission), &estimate); err != nil || estimate.Nodes == "" {
+		t.Errorf("got estimate %+v and error %v", estimate, err)
+	}
+	id := submitJob(user, submission)
+	for _, invalid := range []v1.JobSubmission{
+		{Script: "hostname"},
+		{Script: "#!/bin/sh\n", TimeLimit: "soon"},
+		{Script: "#!/bin/sh\n", Partition: "unknown"},
+		{Script: "#!/bin/sh\n#SBATCH --test-only\n"},
+	} {
+		user.expect(http.StatusBadRequest, http.MethodPost, "/api/v1/jobs", invalid)
+	}
+
+	await(t, "the job to leave the controller's memory", func() bool { return user.run("squeue", "-h", "-t", "all") == "" })
+	list := get[v1.JobList](user, "/api/v1/jobs?q=FORM&mine=true")
+	if len(list.Jobs) != 1 {
+		t.Fatalf("got %+v, want one job", list)
+	}
+	if j := list.Jobs[0]; j.ID != id || j.State != "COMPLETED" || j.GPUs != 2 || j.TimeLimitMS != 5*60_000 || j.CanRequeue {
+		t.Errorf("got %+v", j)
+	}
+	output, err := os.ReadFile(filepath.Join(s.dir, "out"))
+	if want := "form " + user.user + " hello"; strings.TrimSpace(string(output)) != want {
+		t.Errorf("got output %q and error %v, want %q", output, err, want)
+	}
+}
+
+func TestJobActions(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	user := s.admin
+	running := user.sbatch("--wrap", "sleep 600")
+	array := user.sbatch("--array=1-3", "--begin=now+1hour", "--wrap", "true")
+	user.awaitState(running, "RUNNING")
+
+	t.Run("stranger", func(t *testing.T) {
+		stranger := s.stranger(t)
+		for _, verb := range []string{"cancel", "hold", "release", "requeue"} {
+			stranger.expect(http.StatusForbidden, http.MethodPost, "/api/v1/jobs/"+running+"/"+verb, nil)
+		}
+	})
+	for _, step := range []struct {
+		action string
+		status int
+		held   int // rows afterwards
+	}{
+		{array + "_2/hold", http.StatusNoContent, 1},
+		{array + "/release", http.StatusNoContent, 0},
+		{array + "/requeue", http.StatusConflict, 0},
+		{array + "/cancel", http.StatusNoContent, 0},
+		{array + "/cancel", http.StatusConflict, 0},
+		{running + "/requeue", http.StatusNoContent, 0},
+		{"999/cancel", http.StatusNotFound, 0},
+		{"999/hold", http.StatusNotFound, 0},
+		{"name/hold", http.StatusBadRequest, 0},
+	} {
+		user.expect(step.status, http.MethodPost, "/api/v1/jobs/"+step.action, nil)
+		if list := get[v1.JobList](user, "/api/v1/jobs?reason=JobHeldAdmin"); list.Total != step.held {
+			t.Errorf("after %s: got held jobs %+v, want %d", step.action, list.Jobs, step.held)
+		}
+	}
+	user.awaitState(running, "PENDING")
+}
