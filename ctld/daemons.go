@@ -157,6 +157,40 @@ func (c *Controller) GPUReadings(ctx context.Context, nodes []string) (readings 
 	return slices.Concat(results...), unreachable
 }
 
+// UsageHistories implements service.Core.
+func (c *Controller) UsageHistories(ctx context.Context, nodes []string, id job.ID, attempt uint32) []*pb.UsageHistory {
+	defer flowcontrol.Yield(ctx)()
+	histories := make([]*pb.UsageHistory, len(nodes))
+	l := c.leader.Load()
+	if l == nil {
+		return histories
+	}
+	ctx, cancel := context.WithTimeout(ctx, readingsTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		wg.Go(func() { histories[i] = l.dispatcher.UsageHistory(ctx, node, id, attempt) })
+	}
+	wg.Wait()
+	return histories
+}
+
+// ReadOutput implements service.Core.
+func (c *Controller) ReadOutput(ctx context.Context, node string, request *pb.OutputRequest) (*pb.OutputChunk, error) {
+	defer flowcontrol.Yield(ctx)()
+	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{ReadOutput: request})
+	if err != nil {
+		return nil, err
+	}
+	chunk := result.Output
+	isValid := chunk != nil && len(chunk.Data) <= int(request.Limit) && chunk.Offset >= 0 &&
+		chunk.Offset <= chunk.Size && int64(len(chunk.Data)) <= chunk.Size-chunk.Offset
+	if !isValid {
+		return nil, api.Errorf(api.ErrState, "node %s sent invalid job output", node)
+	}
+	return chunk, nil
+}
+
 // LogLevel implements service.Core.
 func (c *Controller) LogLevel() slog.Level {
 	if c.cfg.Level == nil {

@@ -58,6 +58,14 @@ func (n *Node) startCommand(ctx context.Context, cmd *pb.NodeCommand) {
 		inBackground(func(resp *pb.NodeCommandResult) {
 			resp.Cache = wire.Encode(nil, runCacheCommand(ctx, n.cache, n.cfg.Name, cmd.Cache))
 		})
+	case cmd.ReadOutput != nil:
+		inBackground(func(resp *pb.NodeCommandResult) {
+			var err error
+			resp.Output, err = n.outputs.Read(ctx, cmd.ReadOutput)
+			if err != nil {
+				resp.Error = truncateMiddle(err.Error())
+			}
+		})
 	case cmd.Inspect != nil:
 		inBackground(n.prepareInspection(ctx, cmd.Inspect))
 	case cmd.HangReport != nil:
@@ -84,6 +92,9 @@ func (n *Node) handleCommand(cmd *pb.NodeCommand) *pb.NodeCommandResult {
 	}
 	if cmd.ListGpus {
 		resp.Gpus = n.encodeGPUReadings()
+	}
+	if cmd.UsageHistory != nil {
+		resp.UsageHistory = n.usageHistory(toKey(cmd.UsageHistory))
 	}
 	if cmd.Progress != nil {
 		resp.Progress = n.progressStatus(cmd.Progress)

@@ -112,3 +112,13 @@ func (n *Node) encodeGPUSummary(a *attempt) []byte {
 	}
 	return wire.Encode(nil, summary)
 }
+
+// usageHistory returns an attempt's usage over time, or nil if it is not on the node. It runs on the
+// event loop.
+func (n *Node) usageHistory(key shepherd.Key) *pb.UsageHistory {
+	a := n.attempts[key]
+	if a == nil {
+		return nil
+	}
+	return n.usage.History(key, n.sampler.Latest(), a.launch.GetResources().GetDevices(), time.Now())
+}

@@ -30,6 +30,7 @@ import (
 	"muster/noded/exporter"
 	"muster/noded/healthcheck"
 	"muster/noded/inventory"
+	"muster/noded/joboutput"
 	"muster/noded/jobusage"
 	"muster/noded/journal"
 	"muster/noded/preflight"
@@ -107,6 +108,7 @@ type Node struct {
 	sampler     *telemetry.Sampler
 	gpus        *gpuSetup
 	usage       *jobusage.Recorder
+	outputs     *joboutput.Reader
 	exporter    *exporter.Exporter // nil if no metrics are served
 	meter       *energy.Meter      // nil if the machine has no energy counters
 	started     time.Time
@@ -283,6 +285,7 @@ func open(cfg Config) (*Node, error) {
 	n.openChecks()
 	n.openSiteChecks()
 	n.openUsageRecorder()
+	n.outputs = joboutput.NewReader(n.cfg.Shepherd)
 	n.hookProviders = newHookProviders(n)
 	n.steps = newStepRunner(n)
 	return n, nil

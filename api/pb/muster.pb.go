@@ -27,6 +27,61 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type OutputChunk_Status int32
+
+const (
+	OutputChunk_STATUS_OK          OutputChunk_Status = 0
+	OutputChunk_STATUS_MISSING     OutputChunk_Status = 1
+	OutputChunk_STATUS_DENIED      OutputChunk_Status = 2
+	OutputChunk_STATUS_NOT_REGULAR OutputChunk_Status = 3
+	OutputChunk_STATUS_BUSY        OutputChunk_Status = 4 // too many reads are in progress, or this one timed out
+)
+
+// Enum value maps for OutputChunk_Status.
+var (
+	OutputChunk_Status_name = map[int32]string{
+		0: "STATUS_OK",
+		1: "STATUS_MISSING",
+		2: "STATUS_DENIED",
+		3: "STATUS_NOT_REGULAR",
+		4: "STATUS_BUSY",
+	}
+	OutputChunk_Status_value = map[string]int32{
+		"STATUS_OK":          0,
+		"STATUS_MISSING":     1,
+		"STATUS_DENIED":      2,
+		"STATUS_NOT_REGULAR": 3,
+		"STATUS_BUSY":        4,
+	}
+)
+
+func (x OutputChunk_Status) Enum() *OutputChunk_Status {
+	p := new(OutputChunk_Status)
+	*p = x
+	return p
+}
+
+func (x OutputChunk_Status) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (OutputChunk_Status) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_pb_muster_proto_enumTypes[0].Descriptor()
+}
+
+func (OutputChunk_Status) Type() protoreflect.EnumType {
+	return &file_api_pb_muster_proto_enumTypes[0]
+}
+
+func (x OutputChunk_Status) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use OutputChunk_Status.Descriptor instead.
+func (OutputChunk_Status) EnumDescriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36, 0}
+}
+
 // RevocationsRequest subscribes to certificate revocations.
 type RevocationsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2482,6 +2537,8 @@ type NodeCommand struct {
 	Inspect        *InspectionRequest     `protobuf:"bytes,126,opt,name=inspect" json:"inspect,omitempty"`
 	HangReport     *HangReport            `protobuf:"bytes,127,opt,name=hang_report,json=hangReport" json:"hang_report,omitempty"`
 	Cache          *CacheCommand          `protobuf:"bytes,160,opt,name=cache" json:"cache,omitempty"`
+	ReadOutput     *OutputRequest         `protobuf:"bytes,180,opt,name=read_output,json=readOutput" json:"read_output,omitempty"`
+	UsageHistory   *Attempt               `protobuf:"bytes,181,opt,name=usage_history,json=usageHistory" json:"usage_history,omitempty"` // return the usage of this attempt over time
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2614,6 +2671,389 @@ func (x *NodeCommand) GetCache() *CacheCommand {
 	return nil
 }
 
+func (x *NodeCommand) GetReadOutput() *OutputRequest {
+	if x != nil {
+		return x.ReadOutput
+	}
+	return nil
+}
+
+func (x *NodeCommand) GetUsageHistory() *Attempt {
+	if x != nil {
+		return x.UsageHistory
+	}
+	return nil
+}
+
+// OutputRequest asks for a part of a job's output file, which is read with the given identity.
+type OutputRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          []byte                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
+	Offset        int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"` // negative to read the end of the file
+	Limit         uint32                 `protobuf:"varint,3,opt,name=limit" json:"limit,omitempty"`   // bytes
+	Uid           uint32                 `protobuf:"varint,4,opt,name=uid" json:"uid,omitempty"`       // never 0
+	Gid           uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`
+	Groups        []uint32               `protobuf:"varint,6,rep,packed,name=groups" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutputRequest) Reset() {
+	*x = OutputRequest{}
+	mi := &file_api_pb_muster_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutputRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutputRequest) ProtoMessage() {}
+
+func (x *OutputRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
+func (*OutputRequest) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *OutputRequest) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *OutputRequest) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *OutputRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *OutputRequest) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *OutputRequest) GetGid() uint32 {
+	if x != nil {
+		return x.Gid
+	}
+	return 0
+}
+
+func (x *OutputRequest) GetGroups() []uint32 {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+// OutputChunk is a part of a job's output file.
+type OutputChunk struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Status        OutputChunk_Status     `protobuf:"varint,1,opt,name=status,enum=muster.OutputChunk_Status" json:"status,omitempty"`
+	Offset        int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"` // of data; the end of the file is returned if the requested offset is beyond it
+	Size          int64                  `protobuf:"varint,3,opt,name=size" json:"size,omitempty"`     // of the file
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutputChunk) Reset() {
+	*x = OutputChunk{}
+	mi := &file_api_pb_muster_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutputChunk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutputChunk) ProtoMessage() {}
+
+func (x *OutputChunk) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
+func (*OutputChunk) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *OutputChunk) GetStatus() OutputChunk_Status {
+	if x != nil {
+		return x.Status
+	}
+	return OutputChunk_STATUS_OK
+}
+
+func (x *OutputChunk) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *OutputChunk) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *OutputChunk) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+// UsageHistory is the usage of an attempt on one node since it started, or since noded did.
+type UsageHistory struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Points        []*UsagePoint          `protobuf:"bytes,1,rep,name=points" json:"points,omitempty"` // oldest first
+	Gpus          []*DeviceUsage         `protobuf:"bytes,2,rep,name=gpus" json:"gpus,omitempty"`     // the latest sample of each GPU that the attempt has to itself
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsageHistory) Reset() {
+	*x = UsageHistory{}
+	mi := &file_api_pb_muster_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsageHistory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsageHistory) ProtoMessage() {}
+
+func (x *UsageHistory) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsageHistory.ProtoReflect.Descriptor instead.
+func (*UsageHistory) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *UsageHistory) GetPoints() []*UsagePoint {
+	if x != nil {
+		return x.Points
+	}
+	return nil
+}
+
+func (x *UsageHistory) GetGpus() []*DeviceUsage {
+	if x != nil {
+		return x.Gpus
+	}
+	return nil
+}
+
+// UsagePoint is the mean usage during a period.
+type UsagePoint struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	AgeMs         int64                  `protobuf:"varint,1,opt,name=age_ms,json=ageMs" json:"age_ms,omitempty"` // time since the end of the period
+	Cpus          float32                `protobuf:"fixed32,2,opt,name=cpus" json:"cpus,omitempty"`
+	MemoryMb      float32                `protobuf:"fixed32,3,opt,name=memory_mb,json=memoryMb" json:"memory_mb,omitempty"`
+	HasGpus       bool                   `protobuf:"varint,4,opt,name=has_gpus,json=hasGpus" json:"has_gpus,omitempty"`
+	GpuPercent    float32                `protobuf:"fixed32,5,opt,name=gpu_percent,json=gpuPercent" json:"gpu_percent,omitempty"`      // mean of the GPUs
+	GpuMemoryMb   float32                `protobuf:"fixed32,6,opt,name=gpu_memory_mb,json=gpuMemoryMb" json:"gpu_memory_mb,omitempty"` // mean of the GPUs
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsagePoint) Reset() {
+	*x = UsagePoint{}
+	mi := &file_api_pb_muster_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsagePoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsagePoint) ProtoMessage() {}
+
+func (x *UsagePoint) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsagePoint.ProtoReflect.Descriptor instead.
+func (*UsagePoint) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *UsagePoint) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *UsagePoint) GetCpus() float32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *UsagePoint) GetMemoryMb() float32 {
+	if x != nil {
+		return x.MemoryMb
+	}
+	return 0
+}
+
+func (x *UsagePoint) GetHasGpus() bool {
+	if x != nil {
+		return x.HasGpus
+	}
+	return false
+}
+
+func (x *UsagePoint) GetGpuPercent() float32 {
+	if x != nil {
+		return x.GpuPercent
+	}
+	return 0
+}
+
+func (x *UsagePoint) GetGpuMemoryMb() float32 {
+	if x != nil {
+		return x.GpuMemoryMb
+	}
+	return 0
+}
+
+// DeviceUsage is a sample of a GPU.
+type DeviceUsage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Gres          string                 `protobuf:"bytes,1,opt,name=gres" json:"gres,omitempty"`
+	Index         uint32                 `protobuf:"varint,2,opt,name=index" json:"index,omitempty"`
+	Percent       uint32                 `protobuf:"varint,3,opt,name=percent" json:"percent,omitempty"`
+	MemoryMb      uint32                 `protobuf:"varint,4,opt,name=memory_mb,json=memoryMb" json:"memory_mb,omitempty"`
+	TotalMemoryMb uint32                 `protobuf:"varint,5,opt,name=total_memory_mb,json=totalMemoryMb" json:"total_memory_mb,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeviceUsage) Reset() {
+	*x = DeviceUsage{}
+	mi := &file_api_pb_muster_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeviceUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeviceUsage) ProtoMessage() {}
+
+func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeviceUsage.ProtoReflect.Descriptor instead.
+func (*DeviceUsage) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *DeviceUsage) GetGres() string {
+	if x != nil {
+		return x.Gres
+	}
+	return ""
+}
+
+func (x *DeviceUsage) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *DeviceUsage) GetPercent() uint32 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
+func (x *DeviceUsage) GetMemoryMb() uint32 {
+	if x != nil {
+		return x.MemoryMb
+	}
+	return 0
+}
+
+func (x *DeviceUsage) GetTotalMemoryMb() uint32 {
+	if x != nil {
+		return x.TotalMemoryMb
+	}
+	return 0
+}
+
 // CacheCommand lists or prunes entries of the node's cache.
 type CacheCommand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2625,7 +3065,7 @@ type CacheCommand struct {
 
 func (x *CacheCommand) Reset() {
 	*x = CacheCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2637,7 +3077,7 @@ func (x *CacheCommand) String() string {
 func (*CacheCommand) ProtoMessage() {}
 
 func (x *CacheCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2650,7 +3090,7 @@ func (x *CacheCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
 func (*CacheCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CacheCommand) GetFilter() []byte {
@@ -2679,7 +3119,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +3131,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +3144,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -2734,13 +3174,15 @@ type NodeCommandResult struct {
 	Progress         *ProgressStatus        `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
 	Inspection       *Inspection            `protobuf:"bytes,126,opt,name=inspection" json:"inspection,omitempty"`
 	Cache            []byte                 `protobuf:"bytes,160,opt,name=cache" json:"cache,omitempty"` // wire-encoded api.NodeCache
+	Output           *OutputChunk           `protobuf:"bytes,180,opt,name=output" json:"output,omitempty"`
+	UsageHistory     *UsageHistory          `protobuf:"bytes,181,opt,name=usage_history,json=usageHistory" json:"usage_history,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2752,7 +3194,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2765,7 +3207,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -2838,6 +3280,20 @@ func (x *NodeCommandResult) GetCache() []byte {
 	return nil
 }
 
+func (x *NodeCommandResult) GetOutput() *OutputChunk {
+	if x != nil {
+		return x.Output
+	}
+	return nil
+}
+
+func (x *NodeCommandResult) GetUsageHistory() *UsageHistory {
+	if x != nil {
+		return x.UsageHistory
+	}
+	return nil
+}
+
 // ProgressQuery asks for an attempt's progress since its latest recovery.
 type ProgressQuery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2849,7 +3305,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2861,7 +3317,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2874,7 +3330,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -2903,7 +3359,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2915,7 +3371,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2928,7 +3384,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -2965,7 +3421,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3433,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3446,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -3032,7 +3488,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3044,7 +3500,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3057,7 +3513,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Inspection) GetText() []byte {
@@ -3087,7 +3543,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3555,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3568,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -3155,7 +3611,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3167,7 +3623,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3180,7 +3636,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -3215,7 +3671,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3683,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3696,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -3270,7 +3726,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3738,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3751,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -3339,7 +3795,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3351,7 +3807,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3364,7 +3820,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -3435,7 +3891,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3447,7 +3903,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3460,7 +3916,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeConfig) GetHeartbeatMs() uint32 {
@@ -3673,7 +4129,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3685,7 +4141,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3698,7 +4154,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -3818,7 +4274,7 @@ type DrainWarning struct {
 
 func (x *DrainWarning) Reset() {
 	*x = DrainWarning{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3830,7 +4286,7 @@ func (x *DrainWarning) String() string {
 func (*DrainWarning) ProtoMessage() {}
 
 func (x *DrainWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3843,7 +4299,7 @@ func (x *DrainWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
 func (*DrainWarning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DrainWarning) GetAttempt() *Attempt {
@@ -3879,7 +4335,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +4347,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +4360,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Lease) GetAttempt() *Attempt {
@@ -3936,7 +4392,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3948,7 +4404,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3961,7 +4417,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NodeList) GetAttempt() *Attempt {
@@ -4010,7 +4466,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4022,7 +4478,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4035,7 +4491,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -4063,7 +4519,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4075,7 +4531,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4088,7 +4544,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -4117,7 +4573,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4129,7 +4585,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4142,7 +4598,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -4179,7 +4635,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4191,7 +4647,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4204,7 +4660,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -4243,7 +4699,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4255,7 +4711,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4268,7 +4724,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -4357,7 +4813,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4369,7 +4825,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4382,7 +4838,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -4596,7 +5052,7 @@ type Containers struct {
 
 func (x *Containers) Reset() {
 	*x = Containers{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4608,7 +5064,7 @@ func (x *Containers) String() string {
 func (*Containers) ProtoMessage() {}
 
 func (x *Containers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4621,7 +5077,7 @@ func (x *Containers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Containers.ProtoReflect.Descriptor instead.
 func (*Containers) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Containers) GetNoMountHome() bool {
@@ -4678,7 +5134,7 @@ type ContainerMount struct {
 
 func (x *ContainerMount) Reset() {
 	*x = ContainerMount{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4690,7 +5146,7 @@ func (x *ContainerMount) String() string {
 func (*ContainerMount) ProtoMessage() {}
 
 func (x *ContainerMount) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4703,7 +5159,7 @@ func (x *ContainerMount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerMount.ProtoReflect.Descriptor instead.
 func (*ContainerMount) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ContainerMount) GetSource() string {
@@ -4740,7 +5196,7 @@ type Cache struct {
 
 func (x *Cache) Reset() {
 	*x = Cache{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4752,7 +5208,7 @@ func (x *Cache) String() string {
 func (*Cache) ProtoMessage() {}
 
 func (x *Cache) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4765,7 +5221,7 @@ func (x *Cache) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cache.ProtoReflect.Descriptor instead.
 func (*Cache) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Cache) GetDir() string {
@@ -4813,7 +5269,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4825,7 +5281,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4838,7 +5294,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -4900,7 +5356,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4912,7 +5368,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4925,7 +5381,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -4947,7 +5403,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4959,7 +5415,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4972,7 +5428,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Scratch) GetBase() string {
@@ -5011,7 +5467,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5023,7 +5479,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5036,7 +5492,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -5092,7 +5548,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5104,7 +5560,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5117,7 +5573,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Dataset) GetSource() string {
@@ -5145,7 +5601,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5157,7 +5613,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5170,7 +5626,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Copy) GetFrom() string {
@@ -5201,7 +5657,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5213,7 +5669,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5226,7 +5682,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Programs) GetProlog() []string {
@@ -5297,7 +5753,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5309,7 +5765,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5322,7 +5778,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -5502,7 +5958,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5514,7 +5970,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5527,7 +5983,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -5593,7 +6049,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5605,7 +6061,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5618,7 +6074,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -5662,7 +6118,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5674,7 +6130,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5687,7 +6143,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -5732,7 +6188,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5744,7 +6200,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5757,7 +6213,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -5808,7 +6264,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5820,7 +6276,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5833,7 +6289,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -5876,7 +6332,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5888,7 +6344,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5901,7 +6357,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -5942,7 +6398,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5954,7 +6410,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5967,7 +6423,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -6042,7 +6498,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6054,7 +6510,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6067,7 +6523,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -6116,7 +6572,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6128,7 +6584,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6141,7 +6597,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -6169,7 +6625,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6181,7 +6637,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6194,7 +6650,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -6423,7 +6879,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xac\x04\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\x9c\x05\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -6440,13 +6896,52 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\ainspect\x18~ \x01(\v2\x19.muster.InspectionRequestR\ainspect\x123\n" +
 	"\vhang_report\x18\x7f \x01(\v2\x12.muster.HangReportR\n" +
 	"hangReport\x12+\n" +
-	"\x05cache\x18\xa0\x01 \x01(\v2\x14.muster.CacheCommandR\x05cache\"<\n" +
+	"\x05cache\x18\xa0\x01 \x01(\v2\x14.muster.CacheCommandR\x05cache\x127\n" +
+	"\vread_output\x18\xb4\x01 \x01(\v2\x15.muster.OutputRequestR\n" +
+	"readOutput\x125\n" +
+	"\rusage_history\x18\xb5\x01 \x01(\v2\x0f.muster.AttemptR\fusageHistory\"\x8d\x01\n" +
+	"\rOutputRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x10\n" +
+	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
+	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x16\n" +
+	"\x06groups\x18\x06 \x03(\rR\x06groups\"\xea\x01\n" +
+	"\vOutputChunk\x122\n" +
+	"\x06status\x18\x01 \x01(\x0e2\x1a.muster.OutputChunk.StatusR\x06status\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x12\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"g\n" +
+	"\x06Status\x12\r\n" +
+	"\tSTATUS_OK\x10\x00\x12\x12\n" +
+	"\x0eSTATUS_MISSING\x10\x01\x12\x11\n" +
+	"\rSTATUS_DENIED\x10\x02\x12\x16\n" +
+	"\x12STATUS_NOT_REGULAR\x10\x03\x12\x0f\n" +
+	"\vSTATUS_BUSY\x10\x04\"c\n" +
+	"\fUsageHistory\x12*\n" +
+	"\x06points\x18\x01 \x03(\v2\x12.muster.UsagePointR\x06points\x12'\n" +
+	"\x04gpus\x18\x02 \x03(\v2\x13.muster.DeviceUsageR\x04gpus\"\xb4\x01\n" +
+	"\n" +
+	"UsagePoint\x12\x15\n" +
+	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12\x12\n" +
+	"\x04cpus\x18\x02 \x01(\x02R\x04cpus\x12\x1b\n" +
+	"\tmemory_mb\x18\x03 \x01(\x02R\bmemoryMb\x12\x19\n" +
+	"\bhas_gpus\x18\x04 \x01(\bR\ahasGpus\x12\x1f\n" +
+	"\vgpu_percent\x18\x05 \x01(\x02R\n" +
+	"gpuPercent\x12\"\n" +
+	"\rgpu_memory_mb\x18\x06 \x01(\x02R\vgpuMemoryMb\"\x96\x01\n" +
+	"\vDeviceUsage\x12\x12\n" +
+	"\x04gres\x18\x01 \x01(\tR\x04gres\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\rR\x05index\x12\x18\n" +
+	"\apercent\x18\x03 \x01(\rR\apercent\x12\x1b\n" +
+	"\tmemory_mb\x18\x04 \x01(\rR\bmemoryMb\x12&\n" +
+	"\x0ftotal_memory_mb\x18\x05 \x01(\rR\rtotalMemoryMb\"<\n" +
 	"\fCacheCommand\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\fR\x06filter\x12\x14\n" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\"P\n" +
 	"\fFailureCheck\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xe9\x02\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xd3\x03\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12&\n" +
@@ -6460,7 +6955,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"inspection\x18~ \x01(\v2\x12.muster.InspectionR\n" +
 	"inspection\x12\x15\n" +
-	"\x05cache\x18\xa0\x01 \x01(\fR\x05cache\"Z\n" +
+	"\x05cache\x18\xa0\x01 \x01(\fR\x05cache\x12,\n" +
+	"\x06output\x18\xb4\x01 \x01(\v2\x13.muster.OutputChunkR\x06output\x12:\n" +
+	"\rusage_history\x18\xb5\x01 \x01(\v2\x14.muster.UsageHistoryR\fusageHistory\"Z\n" +
 	"\rProgressQuery\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x1e\n" +
 	"\n" +
@@ -6809,208 +7306,222 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 	return file_api_pb_muster_proto_rawDescData
 }
 
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
+var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
 var file_api_pb_muster_proto_goTypes = []any{
-	(*RevocationsRequest)(nil), // 0: muster.RevocationsRequest
-	(*RevocationsReply)(nil),   // 1: muster.RevocationsReply
-	(*StepStreamRequest)(nil),  // 2: muster.StepStreamRequest
-	(*StepStreamReply)(nil),    // 3: muster.StepStreamReply
-	(*CallRequest)(nil),        // 4: muster.CallRequest
-	(*CallReply)(nil),          // 5: muster.CallReply
-	(*CallBatch)(nil),          // 6: muster.CallBatch
-	(*BatchedCall)(nil),        // 7: muster.BatchedCall
-	(*CallResultBatch)(nil),    // 8: muster.CallResultBatch
-	(*CallResult)(nil),         // 9: muster.CallResult
-	(*BlobRequest)(nil),        // 10: muster.BlobRequest
-	(*BlobChunk)(nil),          // 11: muster.BlobChunk
-	(*LedgerRequest)(nil),      // 12: muster.LedgerRequest
-	(*LedgerChunk)(nil),        // 13: muster.LedgerChunk
-	(*PlansRequest)(nil),       // 14: muster.PlansRequest
-	(*PlansReply)(nil),         // 15: muster.PlansReply
-	(*IndexRequest)(nil),       // 16: muster.IndexRequest
-	(*IndexReply)(nil),         // 17: muster.IndexReply
-	(*HashesRequest)(nil),      // 18: muster.HashesRequest
-	(*HashesReply)(nil),        // 19: muster.HashesReply
-	(*StateHash)(nil),          // 20: muster.StateHash
-	(*FromNode)(nil),           // 21: muster.FromNode
-	(*Hello)(nil),              // 22: muster.Hello
-	(*Inventory)(nil),          // 23: muster.Inventory
-	(*NIC)(nil),                // 24: muster.NIC
-	(*Device)(nil),             // 25: muster.Device
-	(*Attempt)(nil),            // 26: muster.Attempt
-	(*Heartbeat)(nil),          // 27: muster.Heartbeat
-	(*AttemptUsage)(nil),       // 28: muster.AttemptUsage
-	(*Usage)(nil),              // 29: muster.Usage
-	(*Report)(nil),             // 30: muster.Report
-	(*SignalResult)(nil),       // 31: muster.SignalResult
-	(*ToNode)(nil),             // 32: muster.ToNode
-	(*Revocation)(nil),         // 33: muster.Revocation
-	(*NodeCommand)(nil),        // 34: muster.NodeCommand
-	(*CacheCommand)(nil),       // 35: muster.CacheCommand
-	(*FailureCheck)(nil),       // 36: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 37: muster.NodeCommandResult
-	(*ProgressQuery)(nil),      // 38: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 39: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 40: muster.InspectionRequest
-	(*Inspection)(nil),         // 41: muster.Inspection
-	(*SuspectProcess)(nil),     // 42: muster.SuspectProcess
-	(*HangReport)(nil),         // 43: muster.HangReport
-	(*LogLine)(nil),            // 44: muster.LogLine
-	(*NodeStep)(nil),           // 45: muster.NodeStep
-	(*Process)(nil),            // 46: muster.Process
-	(*NodeConfig)(nil),         // 47: muster.NodeConfig
-	(*DesiredState)(nil),       // 48: muster.DesiredState
-	(*DrainWarning)(nil),       // 49: muster.DrainWarning
-	(*Lease)(nil),              // 50: muster.Lease
-	(*NodeList)(nil),           // 51: muster.NodeList
-	(*EpilogEnv)(nil),          // 52: muster.EpilogEnv
-	(*Reboot)(nil),             // 53: muster.Reboot
-	(*Notice)(nil),             // 54: muster.Notice
-	(*TimeLimit)(nil),          // 55: muster.TimeLimit
-	(*Termination)(nil),        // 56: muster.Termination
-	(*Launch)(nil),             // 57: muster.Launch
-	(*Containers)(nil),         // 58: muster.Containers
-	(*ContainerMount)(nil),     // 59: muster.ContainerMount
-	(*Cache)(nil),              // 60: muster.Cache
-	(*ProgressWatch)(nil),      // 61: muster.ProgressWatch
-	(*Preflight)(nil),          // 62: muster.Preflight
-	(*Scratch)(nil),            // 63: muster.Scratch
-	(*Staging)(nil),            // 64: muster.Staging
-	(*Dataset)(nil),            // 65: muster.Dataset
-	(*Copy)(nil),               // 66: muster.Copy
-	(*Programs)(nil),           // 67: muster.Programs
-	(*JobInfo)(nil),            // 68: muster.JobInfo
-	(*HetComponent)(nil),       // 69: muster.HetComponent
-	(*BatchScript)(nil),        // 70: muster.BatchScript
-	(*AllocatedNode)(nil),      // 71: muster.AllocatedNode
-	(*NodeResources)(nil),      // 72: muster.NodeResources
-	(*AllocatedGres)(nil),      // 73: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 74: muster.WarningSignal
-	(*Signal)(nil),             // 75: muster.Signal
-	(*RelayRequest)(nil),       // 76: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 77: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 78: muster.RelayReply
+	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
+	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
+	(*RevocationsReply)(nil),   // 2: muster.RevocationsReply
+	(*StepStreamRequest)(nil),  // 3: muster.StepStreamRequest
+	(*StepStreamReply)(nil),    // 4: muster.StepStreamReply
+	(*CallRequest)(nil),        // 5: muster.CallRequest
+	(*CallReply)(nil),          // 6: muster.CallReply
+	(*CallBatch)(nil),          // 7: muster.CallBatch
+	(*BatchedCall)(nil),        // 8: muster.BatchedCall
+	(*CallResultBatch)(nil),    // 9: muster.CallResultBatch
+	(*CallResult)(nil),         // 10: muster.CallResult
+	(*BlobRequest)(nil),        // 11: muster.BlobRequest
+	(*BlobChunk)(nil),          // 12: muster.BlobChunk
+	(*LedgerRequest)(nil),      // 13: muster.LedgerRequest
+	(*LedgerChunk)(nil),        // 14: muster.LedgerChunk
+	(*PlansRequest)(nil),       // 15: muster.PlansRequest
+	(*PlansReply)(nil),         // 16: muster.PlansReply
+	(*IndexRequest)(nil),       // 17: muster.IndexRequest
+	(*IndexReply)(nil),         // 18: muster.IndexReply
+	(*HashesRequest)(nil),      // 19: muster.HashesRequest
+	(*HashesReply)(nil),        // 20: muster.HashesReply
+	(*StateHash)(nil),          // 21: muster.StateHash
+	(*FromNode)(nil),           // 22: muster.FromNode
+	(*Hello)(nil),              // 23: muster.Hello
+	(*Inventory)(nil),          // 24: muster.Inventory
+	(*NIC)(nil),                // 25: muster.NIC
+	(*Device)(nil),             // 26: muster.Device
+	(*Attempt)(nil),            // 27: muster.Attempt
+	(*Heartbeat)(nil),          // 28: muster.Heartbeat
+	(*AttemptUsage)(nil),       // 29: muster.AttemptUsage
+	(*Usage)(nil),              // 30: muster.Usage
+	(*Report)(nil),             // 31: muster.Report
+	(*SignalResult)(nil),       // 32: muster.SignalResult
+	(*ToNode)(nil),             // 33: muster.ToNode
+	(*Revocation)(nil),         // 34: muster.Revocation
+	(*NodeCommand)(nil),        // 35: muster.NodeCommand
+	(*OutputRequest)(nil),      // 36: muster.OutputRequest
+	(*OutputChunk)(nil),        // 37: muster.OutputChunk
+	(*UsageHistory)(nil),       // 38: muster.UsageHistory
+	(*UsagePoint)(nil),         // 39: muster.UsagePoint
+	(*DeviceUsage)(nil),        // 40: muster.DeviceUsage
+	(*CacheCommand)(nil),       // 41: muster.CacheCommand
+	(*FailureCheck)(nil),       // 42: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 43: muster.NodeCommandResult
+	(*ProgressQuery)(nil),      // 44: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 45: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 46: muster.InspectionRequest
+	(*Inspection)(nil),         // 47: muster.Inspection
+	(*SuspectProcess)(nil),     // 48: muster.SuspectProcess
+	(*HangReport)(nil),         // 49: muster.HangReport
+	(*LogLine)(nil),            // 50: muster.LogLine
+	(*NodeStep)(nil),           // 51: muster.NodeStep
+	(*Process)(nil),            // 52: muster.Process
+	(*NodeConfig)(nil),         // 53: muster.NodeConfig
+	(*DesiredState)(nil),       // 54: muster.DesiredState
+	(*DrainWarning)(nil),       // 55: muster.DrainWarning
+	(*Lease)(nil),              // 56: muster.Lease
+	(*NodeList)(nil),           // 57: muster.NodeList
+	(*EpilogEnv)(nil),          // 58: muster.EpilogEnv
+	(*Reboot)(nil),             // 59: muster.Reboot
+	(*Notice)(nil),             // 60: muster.Notice
+	(*TimeLimit)(nil),          // 61: muster.TimeLimit
+	(*Termination)(nil),        // 62: muster.Termination
+	(*Launch)(nil),             // 63: muster.Launch
+	(*Containers)(nil),         // 64: muster.Containers
+	(*ContainerMount)(nil),     // 65: muster.ContainerMount
+	(*Cache)(nil),              // 66: muster.Cache
+	(*ProgressWatch)(nil),      // 67: muster.ProgressWatch
+	(*Preflight)(nil),          // 68: muster.Preflight
+	(*Scratch)(nil),            // 69: muster.Scratch
+	(*Staging)(nil),            // 70: muster.Staging
+	(*Dataset)(nil),            // 71: muster.Dataset
+	(*Copy)(nil),               // 72: muster.Copy
+	(*Programs)(nil),           // 73: muster.Programs
+	(*JobInfo)(nil),            // 74: muster.JobInfo
+	(*HetComponent)(nil),       // 75: muster.HetComponent
+	(*BatchScript)(nil),        // 76: muster.BatchScript
+	(*AllocatedNode)(nil),      // 77: muster.AllocatedNode
+	(*NodeResources)(nil),      // 78: muster.NodeResources
+	(*AllocatedGres)(nil),      // 79: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 80: muster.WarningSignal
+	(*Signal)(nil),             // 81: muster.Signal
+	(*RelayRequest)(nil),       // 82: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 83: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 84: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
-	33,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
-	7,   // 1: muster.CallBatch.calls:type_name -> muster.BatchedCall
-	4,   // 2: muster.BatchedCall.request:type_name -> muster.CallRequest
-	9,   // 3: muster.CallResultBatch.results:type_name -> muster.CallResult
-	5,   // 4: muster.CallResult.replies:type_name -> muster.CallReply
-	20,  // 5: muster.HashesReply.hashes:type_name -> muster.StateHash
-	22,  // 6: muster.FromNode.hello:type_name -> muster.Hello
-	27,  // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
-	30,  // 8: muster.FromNode.report:type_name -> muster.Report
-	31,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	37,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
-	23,  // 11: muster.Hello.inventory:type_name -> muster.Inventory
-	26,  // 12: muster.Hello.running:type_name -> muster.Attempt
-	25,  // 13: muster.Inventory.devices:type_name -> muster.Device
-	24,  // 14: muster.Inventory.nics:type_name -> muster.NIC
-	26,  // 15: muster.Heartbeat.running:type_name -> muster.Attempt
-	28,  // 16: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
-	26,  // 17: muster.AttemptUsage.attempt:type_name -> muster.Attempt
-	29,  // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
-	26,  // 19: muster.Report.attempt:type_name -> muster.Attempt
-	29,  // 20: muster.Report.usage:type_name -> muster.Usage
-	47,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
-	48,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	75,  // 23: muster.ToNode.signal:type_name -> muster.Signal
-	34,  // 24: muster.ToNode.command:type_name -> muster.NodeCommand
-	33,  // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	36,  // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	57,  // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
-	38,  // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	40,  // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	43,  // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	35,  // 31: muster.NodeCommand.cache:type_name -> muster.CacheCommand
-	26,  // 32: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	45,  // 33: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
-	44,  // 34: muster.NodeCommandResult.lines:type_name -> muster.LogLine
-	39,  // 35: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	41,  // 36: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	26,  // 37: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	26,  // 38: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	42,  // 39: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	26,  // 40: muster.HangReport.attempt:type_name -> muster.Attempt
-	26,  // 41: muster.NodeStep.attempt:type_name -> muster.Attempt
-	46,  // 42: muster.NodeStep.processes:type_name -> muster.Process
-	25,  // 43: muster.NodeConfig.devices:type_name -> muster.Device
-	24,  // 44: muster.NodeConfig.nic_roles:type_name -> muster.NIC
-	60,  // 45: muster.NodeConfig.cache:type_name -> muster.Cache
-	57,  // 46: muster.DesiredState.launch:type_name -> muster.Launch
-	56,  // 47: muster.DesiredState.terminate:type_name -> muster.Termination
-	26,  // 48: muster.DesiredState.keep:type_name -> muster.Attempt
-	55,  // 49: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	26,  // 50: muster.DesiredState.suspend:type_name -> muster.Attempt
-	26,  // 51: muster.DesiredState.resume:type_name -> muster.Attempt
-	54,  // 52: muster.DesiredState.notices:type_name -> muster.Notice
-	26,  // 53: muster.DesiredState.begin:type_name -> muster.Attempt
-	53,  // 54: muster.DesiredState.reboot:type_name -> muster.Reboot
-	50,  // 55: muster.DesiredState.leases:type_name -> muster.Lease
-	51,  // 56: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	52,  // 57: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	49,  // 58: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	26,  // 59: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	26,  // 60: muster.Lease.attempt:type_name -> muster.Attempt
-	26,  // 61: muster.NodeList.attempt:type_name -> muster.Attempt
-	26,  // 62: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	26,  // 63: muster.Notice.attempt:type_name -> muster.Attempt
-	26,  // 64: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	26,  // 65: muster.Termination.attempt:type_name -> muster.Attempt
-	26,  // 66: muster.Launch.attempt:type_name -> muster.Attempt
-	68,  // 67: muster.Launch.info:type_name -> muster.JobInfo
-	70,  // 68: muster.Launch.script:type_name -> muster.BatchScript
-	71,  // 69: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	72,  // 70: muster.Launch.resources:type_name -> muster.NodeResources
-	74,  // 71: muster.Launch.signal:type_name -> muster.WarningSignal
-	67,  // 72: muster.Launch.programs:type_name -> muster.Programs
-	63,  // 73: muster.Launch.scratch:type_name -> muster.Scratch
-	51,  // 74: muster.Launch.node_list:type_name -> muster.NodeList
-	62,  // 75: muster.Launch.preflight:type_name -> muster.Preflight
-	61,  // 76: muster.Launch.progress:type_name -> muster.ProgressWatch
-	74,  // 77: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	58,  // 78: muster.Launch.containers:type_name -> muster.Containers
-	60,  // 79: muster.Launch.cache:type_name -> muster.Cache
-	59,  // 80: muster.Containers.mounts:type_name -> muster.ContainerMount
-	64,  // 81: muster.Scratch.staging:type_name -> muster.Staging
-	66,  // 82: muster.Staging.out:type_name -> muster.Copy
-	65,  // 83: muster.Staging.datasets:type_name -> muster.Dataset
-	69,  // 84: muster.JobInfo.het:type_name -> muster.HetComponent
-	71,  // 85: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	73,  // 86: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	26,  // 87: muster.Signal.attempt:type_name -> muster.Attempt
-	21,  // 88: muster.RelayRequest.message:type_name -> muster.FromNode
-	77,  // 89: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	27,  // 90: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	32,  // 91: muster.RelayReply.message:type_name -> muster.ToNode
-	4,   // 92: muster.Controller.Call:input_type -> muster.CallRequest
-	6,   // 93: muster.Controller.Calls:input_type -> muster.CallBatch
-	21,  // 94: muster.Controller.Sync:input_type -> muster.FromNode
-	10,  // 95: muster.Controller.Blob:input_type -> muster.BlobRequest
-	12,  // 96: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	14,  // 97: muster.Controller.Plans:input_type -> muster.PlansRequest
-	76,  // 98: muster.Controller.Relay:input_type -> muster.RelayRequest
-	16,  // 99: muster.Controller.Index:input_type -> muster.IndexRequest
-	18,  // 100: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	0,   // 101: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	2,   // 102: muster.Node.Step:input_type -> muster.StepStreamRequest
-	5,   // 103: muster.Controller.Call:output_type -> muster.CallReply
-	8,   // 104: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	32,  // 105: muster.Controller.Sync:output_type -> muster.ToNode
-	11,  // 106: muster.Controller.Blob:output_type -> muster.BlobChunk
-	13,  // 107: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	15,  // 108: muster.Controller.Plans:output_type -> muster.PlansReply
-	78,  // 109: muster.Controller.Relay:output_type -> muster.RelayReply
-	17,  // 110: muster.Controller.Index:output_type -> muster.IndexReply
-	19,  // 111: muster.Controller.Hashes:output_type -> muster.HashesReply
-	1,   // 112: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	3,   // 113: muster.Node.Step:output_type -> muster.StepStreamReply
-	103, // [103:114] is the sub-list for method output_type
-	92,  // [92:103] is the sub-list for method input_type
-	92,  // [92:92] is the sub-list for extension type_name
-	92,  // [92:92] is the sub-list for extension extendee
-	0,   // [0:92] is the sub-list for field type_name
+	34,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
+	8,   // 1: muster.CallBatch.calls:type_name -> muster.BatchedCall
+	5,   // 2: muster.BatchedCall.request:type_name -> muster.CallRequest
+	10,  // 3: muster.CallResultBatch.results:type_name -> muster.CallResult
+	6,   // 4: muster.CallResult.replies:type_name -> muster.CallReply
+	21,  // 5: muster.HashesReply.hashes:type_name -> muster.StateHash
+	23,  // 6: muster.FromNode.hello:type_name -> muster.Hello
+	28,  // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
+	31,  // 8: muster.FromNode.report:type_name -> muster.Report
+	32,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
+	43,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	24,  // 11: muster.Hello.inventory:type_name -> muster.Inventory
+	27,  // 12: muster.Hello.running:type_name -> muster.Attempt
+	26,  // 13: muster.Inventory.devices:type_name -> muster.Device
+	25,  // 14: muster.Inventory.nics:type_name -> muster.NIC
+	27,  // 15: muster.Heartbeat.running:type_name -> muster.Attempt
+	29,  // 16: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
+	27,  // 17: muster.AttemptUsage.attempt:type_name -> muster.Attempt
+	30,  // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
+	27,  // 19: muster.Report.attempt:type_name -> muster.Attempt
+	30,  // 20: muster.Report.usage:type_name -> muster.Usage
+	53,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
+	54,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
+	81,  // 23: muster.ToNode.signal:type_name -> muster.Signal
+	35,  // 24: muster.ToNode.command:type_name -> muster.NodeCommand
+	34,  // 25: muster.ToNode.revoked:type_name -> muster.Revocation
+	42,  // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	63,  // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
+	44,  // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	46,  // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	49,  // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	41,  // 31: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	36,  // 32: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
+	27,  // 33: muster.NodeCommand.usage_history:type_name -> muster.Attempt
+	0,   // 34: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	39,  // 35: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	40,  // 36: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	27,  // 37: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	51,  // 38: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
+	50,  // 39: muster.NodeCommandResult.lines:type_name -> muster.LogLine
+	45,  // 40: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	47,  // 41: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	37,  // 42: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	38,  // 43: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	27,  // 44: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	27,  // 45: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	48,  // 46: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	27,  // 47: muster.HangReport.attempt:type_name -> muster.Attempt
+	27,  // 48: muster.NodeStep.attempt:type_name -> muster.Attempt
+	52,  // 49: muster.NodeStep.processes:type_name -> muster.Process
+	26,  // 50: muster.NodeConfig.devices:type_name -> muster.Device
+	25,  // 51: muster.NodeConfig.nic_roles:type_name -> muster.NIC
+	66,  // 52: muster.NodeConfig.cache:type_name -> muster.Cache
+	63,  // 53: muster.DesiredState.launch:type_name -> muster.Launch
+	62,  // 54: muster.DesiredState.terminate:type_name -> muster.Termination
+	27,  // 55: muster.DesiredState.keep:type_name -> muster.Attempt
+	61,  // 56: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	27,  // 57: muster.DesiredState.suspend:type_name -> muster.Attempt
+	27,  // 58: muster.DesiredState.resume:type_name -> muster.Attempt
+	60,  // 59: muster.DesiredState.notices:type_name -> muster.Notice
+	27,  // 60: muster.DesiredState.begin:type_name -> muster.Attempt
+	59,  // 61: muster.DesiredState.reboot:type_name -> muster.Reboot
+	56,  // 62: muster.DesiredState.leases:type_name -> muster.Lease
+	57,  // 63: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	58,  // 64: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	55,  // 65: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	27,  // 66: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	27,  // 67: muster.Lease.attempt:type_name -> muster.Attempt
+	27,  // 68: muster.NodeList.attempt:type_name -> muster.Attempt
+	27,  // 69: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	27,  // 70: muster.Notice.attempt:type_name -> muster.Attempt
+	27,  // 71: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	27,  // 72: muster.Termination.attempt:type_name -> muster.Attempt
+	27,  // 73: muster.Launch.attempt:type_name -> muster.Attempt
+	74,  // 74: muster.Launch.info:type_name -> muster.JobInfo
+	76,  // 75: muster.Launch.script:type_name -> muster.BatchScript
+	77,  // 76: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	78,  // 77: muster.Launch.resources:type_name -> muster.NodeResources
+	80,  // 78: muster.Launch.signal:type_name -> muster.WarningSignal
+	73,  // 79: muster.Launch.programs:type_name -> muster.Programs
+	69,  // 80: muster.Launch.scratch:type_name -> muster.Scratch
+	57,  // 81: muster.Launch.node_list:type_name -> muster.NodeList
+	68,  // 82: muster.Launch.preflight:type_name -> muster.Preflight
+	67,  // 83: muster.Launch.progress:type_name -> muster.ProgressWatch
+	80,  // 84: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	64,  // 85: muster.Launch.containers:type_name -> muster.Containers
+	66,  // 86: muster.Launch.cache:type_name -> muster.Cache
+	65,  // 87: muster.Containers.mounts:type_name -> muster.ContainerMount
+	70,  // 88: muster.Scratch.staging:type_name -> muster.Staging
+	72,  // 89: muster.Staging.out:type_name -> muster.Copy
+	71,  // 90: muster.Staging.datasets:type_name -> muster.Dataset
+	75,  // 91: muster.JobInfo.het:type_name -> muster.HetComponent
+	77,  // 92: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	79,  // 93: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	27,  // 94: muster.Signal.attempt:type_name -> muster.Attempt
+	22,  // 95: muster.RelayRequest.message:type_name -> muster.FromNode
+	83,  // 96: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	28,  // 97: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	33,  // 98: muster.RelayReply.message:type_name -> muster.ToNode
+	5,   // 99: muster.Controller.Call:input_type -> muster.CallRequest
+	7,   // 100: muster.Controller.Calls:input_type -> muster.CallBatch
+	22,  // 101: muster.Controller.Sync:input_type -> muster.FromNode
+	11,  // 102: muster.Controller.Blob:input_type -> muster.BlobRequest
+	13,  // 103: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	15,  // 104: muster.Controller.Plans:input_type -> muster.PlansRequest
+	82,  // 105: muster.Controller.Relay:input_type -> muster.RelayRequest
+	17,  // 106: muster.Controller.Index:input_type -> muster.IndexRequest
+	19,  // 107: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 108: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	3,   // 109: muster.Node.Step:input_type -> muster.StepStreamRequest
+	6,   // 110: muster.Controller.Call:output_type -> muster.CallReply
+	9,   // 111: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	33,  // 112: muster.Controller.Sync:output_type -> muster.ToNode
+	12,  // 113: muster.Controller.Blob:output_type -> muster.BlobChunk
+	14,  // 114: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	16,  // 115: muster.Controller.Plans:output_type -> muster.PlansReply
+	84,  // 116: muster.Controller.Relay:output_type -> muster.RelayReply
+	18,  // 117: muster.Controller.Index:output_type -> muster.IndexReply
+	20,  // 118: muster.Controller.Hashes:output_type -> muster.HashesReply
+	2,   // 119: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	4,   // 120: muster.Node.Step:output_type -> muster.StepStreamReply
+	110, // [110:121] is the sub-list for method output_type
+	99,  // [99:110] is the sub-list for method input_type
+	99,  // [99:99] is the sub-list for extension type_name
+	99,  // [99:99] is the sub-list for extension extendee
+	0,   // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -7023,13 +7534,14 @@ func file_api_pb_muster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   79,
+			NumEnums:      1,
+			NumMessages:   84,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
 		GoTypes:           file_api_pb_muster_proto_goTypes,
 		DependencyIndexes: file_api_pb_muster_proto_depIdxs,
+		EnumInfos:         file_api_pb_muster_proto_enumTypes,
 		MessageInfos:      file_api_pb_muster_proto_msgTypes,
 	}.Build()
 	File_api_pb_muster_proto = out.File

@@ -12,6 +12,7 @@ import (
 
 	"muster/internal/gctune"
 	"muster/internal/timerslack"
+	"muster/noded/joboutput/fileread"
 	"muster/noded/pmi"
 	"muster/noded/progress/filewatch"
 	"muster/noded/shepherd"
@@ -37,6 +38,9 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == filewatch.Command {
 		runHelper(filewatch.Serve)
+	}
+	if len(os.Args) > 1 && os.Args[1] == fileread.Command {
+		runHelper(fileread.Serve)
 	}
 	if len(os.Args) > 1 && os.Args[1] == shepherd.WriteFileCommand {
 		runHelper(shepherd.WriteFile)

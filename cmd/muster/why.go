@@ -8,7 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/cmd/muster/why"
+	"muster/api/why"
 )
 
 func whyCommand() *cli.Command {

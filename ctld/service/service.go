@@ -16,6 +16,7 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
+	"muster/api/pb"
 	"muster/conf/jobsubmit"
 	"muster/health"
 	"muster/job"
@@ -61,6 +62,12 @@ type Core interface {
 	// GPUReadings asks nodes for the latest sample of each of their GPUs, and lists the nodes that did
 	// not respond. Leader only.
 	GPUReadings(ctx context.Context, nodes []string) (readings []api.GPUReading, unreachable []string)
+	// ReadOutput reads a part of a job's output file on a node. It fails with api.ErrState if the node is
+	// not connected. Leader only.
+	ReadOutput(ctx context.Context, node string, request *pb.OutputRequest) (*pb.OutputChunk, error)
+	// UsageHistories asks nodes for the usage of an attempt over time. The result for a node that did not
+	// respond is nil. Leader only.
+	UsageHistories(ctx context.Context, nodes []string, id job.ID, attempt uint32) []*pb.UsageHistory
 	// NodeCaches lists or prunes the selected entries in the caches of nodes, and returns one result for
 	// each node. Leader only.
 	NodeCaches(ctx context.Context, nodes []string, filter api.CacheFilter, prune bool) []api.NodeCache

@@ -51,8 +51,9 @@ type deviceRecord struct {
 	PeakMemoryMB    uint32
 	MemoryMB        uint32
 
-	sampledAt time.Time
-	hadTasks  bool // at the previous sample, a task had this GPU
+	usedMemoryMB uint32 // at the latest sample
+	sampledAt    time.Time
+	hadTasks     bool // at the previous sample, a task had this GPU
 }
 
 const (
@@ -177,6 +178,7 @@ func (d *deviceRecord) add(g *telemetry.GPU, at, start time.Time) {
 	if g.Sample.MemoryUsed != nil && g.Sample.MemoryTotal != nil {
 		d.PeakMemoryMB = max(d.PeakMemoryMB, megabytes(g.Sample.MemoryUsed))
 		d.MemoryMB = megabytes(g.Sample.MemoryTotal)
+		d.usedMemoryMB = megabytes(g.Sample.MemoryUsed)
 	}
 	if g.Sample.Utilization == nil {
 		return

@@ -112,6 +112,7 @@ type processRecord struct {
 	load    api.JobLoad
 	at      time.Time
 	samples int
+	history history
 }
 
 // processInterval is the time between two samples of an attempt's CPU time and memory.
@@ -141,6 +142,9 @@ func (r *Recorder) RecordProcesses(attempt shepherd.Key, now time.Time, cpu time
 	}
 	p.load.CPUMicroseconds = total
 	p.load.RSSKB = rssKB
+	if p.samples > 0 {
+		p.history.add(now, &p.load, r.gpus[attempt])
+	}
 	p.at = now
 	p.samples++
 }

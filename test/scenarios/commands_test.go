@@ -16,7 +16,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/cmd/muster/why"
+	"muster/api/why"
 	"muster/cmd/slurm/accounts"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"

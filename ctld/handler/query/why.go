@@ -18,13 +18,23 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
+	reply, err := Why(ctx, core, r, &q.Job)
+	if err != nil {
+		return err
+	}
+	return r.Reply(reply)
+}
+
+// Why explains why a job is pending or recovering, within what the caller may see. For a pending job, it
+// calls core.Explain.
+func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.JobRef) (*api.WhyReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	v := newJobView(core, snap, api.JobPlanned)
-	found := v.find(&q.Job)
+	found := v.find(ref)
 	vis := r.Visibility(snap, "jobs")
 	if len(found) == 0 || !vis.CanSeeJobs(found) {
-		return errNoJob()
+		return nil, errNoJob()
 	}
 	j := found[0]
 	for _, other := range found { // for an array, pick the pending part
@@ -38,14 +48,14 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 			reply.Now = core.Now()
 			reply.Recovery = v.recovery(j)
 		}
-		return r.Reply(&reply)
+		return &reply, nil
 	}
 	x, ok, err := core.Explain(ctx, j.ID)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if !ok {
-		return api.Errorf(api.ErrState, "job %s is no longer pending, or another component of its heterogeneous job is not", reply.Job)
+		return nil, api.Errorf(api.ErrState, "job %s is no longer pending, or another component of its heterogeneous job is not", reply.Job)
 	}
 	reply.Ahead = uint32(x.Ahead)
 	v.fillWhyStart(&reply, j, x)
@@ -88,7 +98,7 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 	if len(j.Delays) > 0 {
 		reply.Postponed = redactDetail(snap, r, j.Delays[len(j.Delays)-1].Cause)
 	}
-	return r.Reply(&reply)
+	return &reply, nil
 }
 
 // fillWhyStart fills in the start that squeue shows for a pending job. The explanation's own result

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"muster/api"
@@ -57,4 +58,27 @@ func (d *Dispatcher) GPUReadings(ctx context.Context, node string) ([]api.GPURea
 		readings.GPUs[i].Node = node
 	}
 	return readings.GPUs, nil
+}
+
+// maxUsagePoints bounds the points of a node's usage history.
+const maxUsagePoints = 1024
+
+// UsageHistory asks a node for the usage of an attempt over time. It returns nil if the node does not
+// send a plausible history.
+func (d *Dispatcher) UsageHistory(ctx context.Context, node string, id job.ID, attempt uint32) *pb.UsageHistory {
+	result, err := d.SendCommand(ctx, node, &pb.NodeCommand{UsageHistory: &pb.Attempt{Job: uint32(id), Attempt: attempt}})
+	if err != nil {
+		return nil
+	}
+	history := result.UsageHistory
+	if len(history.GetPoints()) > maxUsagePoints || len(history.GetGpus()) > maxDevices {
+		return nil
+	}
+	for _, p := range history.GetPoints() {
+		sum := float64(p.Cpus + p.MemoryMb + p.GpuPercent + p.GpuMemoryMb)
+		if p.AgeMs < 0 || math.IsNaN(sum) || math.IsInf(sum, 0) {
+			return nil
+		}
+	}
+	return history
 }

@@ -1,4 +1,4 @@
-// Package why formats the output of muster why.
+// Package why puts the explanation of a pending job into words, for muster why and the REST API.
 package why
 
 import (
@@ -16,11 +16,7 @@ func Format(r *api.WhyReply) string {
 	if r.State != job.Pending && r.Recovery == nil {
 		return fmt.Sprintf("Job %s is not pending; its state is %s.\n", r.Job, r.State)
 	}
-	zone, err := time.LoadLocation(r.Zone)
-	if err != nil {
-		zone = time.UTC
-	}
-	p := &printer{zone: zone, now: r.Now}
+	p := newPrinter(r)
 	if r.Recovery != nil {
 		p.printRecovery(r.Job, r.Recovery)
 		return p.text.String()
@@ -38,11 +34,42 @@ func Format(r *api.WhyReply) string {
 	return p.text.String()
 }
 
+// Notes returns the sentences of Format other than the reasons, blockers, planned and likely starts, and
+// suggestions, for a display that presents these in its own way.
+func Notes(r *api.WhyReply) []string {
+	p := newPrinter(r)
+	if r.Preemption != nil {
+		p.printPreemption(r.Preemption)
+	}
+	switch {
+	case r.Recovery != nil:
+		p.printRecovery(r.Job, r.Recovery)
+	case r.State != job.Pending:
+	case r.Planned != 0 && !r.Never:
+		p.printPostponement(r)
+	default:
+		p.printStart(r)
+	}
+	notes := []string{}
+	for line := range strings.Lines(p.text.String()) {
+		notes = append(notes, strings.TrimSpace(line))
+	}
+	return notes
+}
+
 // printer collects the lines of an explanation.
 type printer struct {
 	zone *time.Location
 	now  job.Time
 	text strings.Builder
+}
+
+func newPrinter(r *api.WhyReply) *printer {
+	zone, err := time.LoadLocation(r.Zone)
+	if err != nil {
+		zone = time.UTC
+	}
+	return &printer{zone: zone, now: r.Now}
 }
 
 func (p *printer) line(format string, args ...any) {
@@ -119,9 +146,7 @@ func (p *printer) printStart(r *api.WhyReply) {
 			where = ", on " + r.Nodes
 		}
 		p.line("It is planned to start at %s at the latest (%s)%s.", p.date(r.Planned), p.fromNow(r.Planned), where)
-		if r.Postponed != "" {
-			p.line("Its planned start was postponed: %s.", r.Postponed)
-		}
+		p.printPostponement(r)
 	case r.NotBefore != 0:
 		p.line("It cannot start before %s (%s), and has no planned start until then.", p.date(r.NotBefore), p.fromNow(r.NotBefore))
 	case r.Unplanned != "":
@@ -131,6 +156,12 @@ func (p *printer) printStart(r *api.WhyReply) {
 	}
 	if r.Likely != 0 {
 		p.line("It is likely to start at %s (%s).", p.date(r.Likely), p.fromNow(r.Likely))
+	}
+}
+
+func (p *printer) printPostponement(r *api.WhyReply) {
+	if r.Postponed != "" {
+		p.line("Its planned start was postponed: %s.", r.Postponed)
 	}
 }
 

@@ -1,0 +1,230 @@
+package v1
+
+// View RPCs about one job.
+const (
+	MethodJob          = "view.job"           // JobPageQuery, JobPage
+	MethodJobWhy       = "view.job.why"       // JobPageQuery, JobWhy
+	MethodJobTelemetry = "view.job.telemetry" // JobTelemetryQuery, JobTelemetry
+	MethodJobOutput    = "view.job.output"    // JobOutputQuery, JobOutput
+)
+
+// JobPageQuery names a live or finished job.
+type JobPageQuery struct {
+	ID string `json:"id" path:"id" maxLength:"64" doc:"A job or a whole array (12), an array task (12_3) or a component (12+1)."`
+}
+
+// JobPage describes a job or a whole array.
+type JobPage struct {
+	Now     int64      `json:"now"`
+	Summary JobSummary `json:"summary" doc:"For a whole array, it describes the pending tasks, or else a running task, or else the last task."`
+	Request JobDetails `json:"request"`
+	ArrayID string     `json:"array_id,omitempty" doc:"Set for an array task."`
+	Array   *JobArray  `json:"array,omitempty" doc:"Set for a whole array, which has no attempts, timeline, steps or incidents."`
+
+	Components []JobSummary    `json:"components" doc:"All components of a heterogeneous job."`
+	Attempts   []JobAttempt    `json:"attempts" doc:"The last 50, oldest first."`
+	Timeline   []JobMilestone  `json:"timeline" doc:"Oldest first, for the listed attempts and incidents."`
+	Incidents  []JobIncident   `json:"incidents" doc:"The last 50, oldest first."`
+	Steps      []JobStepDetail `json:"steps" doc:"The last 100 steps of the latest attempt."`
+	StepCount  int             `json:"step_count"`
+	Recovering bool            `json:"recovering" doc:"The job keeps its allocation while it recovers from a failure."`
+
+	CanReadOutput bool `json:"can_read_output" doc:"The caller owns the job or is an operator. The file's permissions still apply."`
+}
+
+// JobDetails holds the options of a job that its JobSummary lacks.
+type JobDetails struct {
+	Command     string `json:"command,omitempty" doc:"The path of the batch script."`
+	WorkDir     string `json:"work_dir"`
+	Stdout      string `json:"stdout,omitempty" doc:"Omitted for a job without a batch script."`
+	Stderr      string `json:"stderr,omitempty" doc:"Omitted if errors go to stdout."`
+	QOS         string `json:"qos,omitempty"`
+	GRES        string `json:"gres,omitempty" example:"gpu:h100:16" doc:"The requested total."`
+	Constraint  string `json:"constraint,omitempty"`
+	Dependency  string `json:"dependency,omitempty" doc:"The dependencies that are not fulfilled."`
+	Reservation string `json:"reservation,omitempty"`
+	Licenses    string `json:"licenses,omitempty"`
+	Comment     string `json:"comment,omitempty"`
+	Image       string `json:"image,omitempty" doc:"The container image."`
+	OnNodeFail  string `json:"on_node_fail,omitempty"`
+}
+
+// JobArray describes the tasks of an array.
+type JobArray struct {
+	States []JobArrayState `json:"states"`
+	Tasks  []JobSummary    `json:"tasks" doc:"At most 50: failed tasks, then running, pending and other tasks."`
+}
+
+// JobArrayState is the number of an array's tasks in one state.
+type JobArrayState struct {
+	State string `json:"state"`
+	Count int    `json:"count"`
+}
+
+// JobAttempt is one stay of a job in the queue, and the run that followed.
+type JobAttempt struct {
+	Number     uint32 `json:"number" doc:"Starts at 1."`
+	State      string `json:"state"`
+	QueuedTime int64  `json:"queued_time"`
+	StartTime  int64  `json:"start_time,omitempty"`
+	EndTime    int64  `json:"end_time,omitempty"`
+	LimitTime  int64  `json:"limit_time,omitempty" doc:"When a running attempt reaches its time limit."`
+	Nodes      string `json:"nodes,omitempty"`
+}
+
+// JobMilestone is a past or expected event in the life of a job.
+type JobMilestone struct {
+	Time     int64  `json:"time"`
+	Kind     string `json:"kind" enum:"submitted,eligible,planned,postponed,started,suspended,preempted,interrupted,recovered,requeued,time_limit,completed,cancelled,failed"`
+	Title    string `json:"title"`
+	Detail   string `json:"detail,omitempty"`
+	Incident string `json:"incident,omitempty" doc:"The ID of the incident that the event belongs to."`
+}
+
+// JobIncident refers to an interruption of a job.
+type JobIncident struct {
+	ID      string `json:"id"`
+	Time    int64  `json:"time"`
+	Cause   string `json:"cause" example:"health_check"`
+	Node    string `json:"node,omitempty"`
+	Outcome string `json:"outcome" example:"restarted_job"`
+	LostMS  int64  `json:"lost_ms" doc:"The time from the fault until the job resumed, or until now."`
+}
+
+// JobStepDetail describes a step.
+type JobStepDetail struct {
+	ID        string `json:"id" example:"0"`
+	Name      string `json:"name"`
+	State     string `json:"state"`
+	NodeCount int    `json:"node_count"`
+	Tasks     uint32 `json:"tasks"`
+	StartTime int64  `json:"start_time,omitempty"`
+	EndTime   int64  `json:"end_time,omitempty"`
+	ExitCode  uint32 `json:"exit_code"`
+	Signal    uint8  `json:"signal,omitempty"`
+	Image     string `json:"image,omitempty"`
+}
+
+// JobWhy explains why a job is pending or recovering, like muster why.
+type JobWhy struct {
+	Time         int64              `json:"time" doc:"When the explanation was requested. The analysis may be up to 10 seconds older."`
+	Pending      bool               `json:"pending"`
+	Reasons      []JobWhyReason     `json:"reasons" doc:"The decisive reason comes first."`
+	JobsAhead    uint32             `json:"jobs_ahead"`
+	Never        bool               `json:"never" doc:"The job cannot start unless its request or the configuration changes."`
+	LikelyStart  int64              `json:"likely_start,omitempty" doc:"Predicted from past run times."`
+	LatestStart  int64              `json:"latest_start,omitempty" doc:"The start if all jobs use their full time limits and none overtakes this job."`
+	PlannedNodes string             `json:"planned_nodes,omitempty"`
+	Blockers     []JobWhyBlocker    `json:"blockers"`
+	MoreBlockers uint32             `json:"more_blockers" doc:"Blocking jobs that are not listed, because there are too many or they are private."`
+	Suggestions  []JobWhySuggestion `json:"suggestions" doc:"Each change would start the job sooner."`
+	Notes        []string           `json:"notes" doc:"The sentences of text that no other field covers."`
+	Text         string             `json:"text" doc:"The output of muster why."`
+}
+
+// JobWhyReason is a constraint that keeps a job pending.
+type JobWhyReason struct {
+	Reason string `json:"reason" example:"Resources"`
+	Title  string `json:"title" doc:"The reason in plain words."`
+	Detail string `json:"detail"`
+}
+
+// JobWhyBlocker is a job that holds, or is planned to get, resources that a pending job needs.
+type JobWhyBlocker struct {
+	ID        string `json:"id" doc:"As squeue prints it."`
+	Running   bool   `json:"running"`
+	Nodes     string `json:"nodes,omitempty"`
+	Holds     string `json:"holds,omitempty" example:"8 GPUs of the limit"`
+	StartTime int64  `json:"start_time,omitempty"`
+	EndTime   int64  `json:"end_time,omitempty" doc:"When it reaches its time limit."`
+}
+
+// JobWhySuggestion is a change to a job's request, and the start that it would give.
+type JobWhySuggestion struct {
+	Change    string `json:"change"`
+	StartTime int64  `json:"start_time"`
+}
+
+// JobTelemetryQuery selects the usage of a job.
+type JobTelemetryQuery struct {
+	JobPageQuery
+	Node string `json:"node" query:"node" maxLength:"255" doc:"Show only this node of the job."`
+}
+
+// JobTelemetry describes how the latest attempt of a job uses its allocation.
+type JobTelemetry struct {
+	Private      bool     `json:"private" doc:"private_data hides the job's usage, so only its allocation is described."`
+	Nodes        []string `json:"nodes" doc:"The first 1024 nodes of the job."`
+	SampledNodes int      `json:"sampled_nodes" doc:"The number of nodes that the points cover. At most 16 are asked."`
+	Unreachable  []string `json:"unreachable" doc:"Nodes that were asked and did not respond."`
+
+	Points []JobUsagePoint `json:"points" doc:"For a running job, at most 240 points since it started or its node daemons restarted."`
+	Totals *JobUsageTotals `json:"totals,omitempty" doc:"For a job that has ended, from its accounting record."`
+	Node   *JobNodeUsage   `json:"node,omitempty" doc:"The selected node, or else the first. Omitted if the job has not started."`
+}
+
+// JobUsagePoint is the mean usage during the period that ends at Time.
+type JobUsagePoint struct {
+	Time             int64    `json:"time"`
+	CPUs             float64  `json:"cpus" doc:"Busy CPUs per node."`
+	MemoryMB         float64  `json:"memory_mb" doc:"Per node."`
+	GPUPercent       *float64 `json:"gpu_percent,omitempty"`
+	LowestGPUPercent *float64 `json:"lowest_gpu_percent,omitempty" doc:"The mean of the node with the least busy GPUs."`
+	GPUMemoryMB      *float64 `json:"gpu_memory_mb,omitempty" doc:"Per GPU."`
+}
+
+// JobUsageTotals summarizes an attempt that has ended.
+type JobUsageTotals struct {
+	CPUMS        int64         `json:"cpu_ms" doc:"User and system time of all steps."`
+	PeakMemoryMB uint64        `json:"peak_memory_mb" doc:"Of the largest task or the batch script."`
+	GPU          *JobGPUTotals `json:"gpu,omitempty" doc:"Omitted if no GPU was measured."`
+}
+
+// JobGPUTotals summarizes the use of an attempt's GPUs.
+type JobGPUTotals struct {
+	MeanPercent   float64 `json:"mean_percent"`
+	PeakPercent   uint32  `json:"peak_percent"`
+	Unused        uint32  `json:"unused" doc:"The number of GPUs that were never used."`
+	PeakMemoryMB  uint32  `json:"peak_memory_mb" doc:"Of any one GPU."`
+	TotalMemoryMB uint32  `json:"total_memory_mb" doc:"Of that GPU."`
+}
+
+// JobNodeUsage describes a job's part of one node.
+type JobNodeUsage struct {
+	Name     string        `json:"name"`
+	CPUs     uint32        `json:"cpus"`
+	MemoryMB uint64        `json:"memory_mb"`
+	GPUs     []JobGPU      `json:"gpus"`
+	Topology *NodeTopology `json:"topology,omitempty" doc:"Omitted if nodes are private or the node has been removed."`
+}
+
+// JobGPU is a GPU of a job. The readings are set while the job runs, unless it shares the GPU.
+type JobGPU struct {
+	Name          string  `json:"name" example:"gpu3"`
+	Percent       *uint32 `json:"percent,omitempty"`
+	MemoryMB      uint32  `json:"memory_mb,omitempty"`
+	TotalMemoryMB uint32  `json:"total_memory_mb,omitempty"`
+}
+
+// MaxJobOutputBytes bounds JobOutputQuery.Limit.
+const MaxJobOutputBytes = 256 << 10
+
+// JobOutputQuery selects a part of the output of a job's batch script.
+type JobOutputQuery struct {
+	JobPageQuery
+	Stream string `json:"stream" query:"stream" enum:"stdout,stderr" default:"stdout"`
+	Offset int64  `json:"offset" query:"offset" minimum:"-1" default:"-1" doc:"In bytes. -1 selects the end of the file."`
+	Limit  uint32 `json:"limit" query:"limit" minimum:"4" maximum:"262144" default:"65536" doc:"In bytes."`
+}
+
+// JobOutput is a part of an output file.
+type JobOutput struct {
+	Path       string `json:"path"`
+	Exists     bool   `json:"exists"`
+	Size       int64  `json:"size" doc:"Of the file, in bytes."`
+	Offset     int64  `json:"offset" doc:"Of text, in bytes."`
+	NextOffset int64  `json:"next_offset" doc:"The offset at which to continue."`
+	Text       string `json:"text" doc:"Untrusted. Invalid UTF-8 is replaced with U+FFFD, and control characters are kept."`
+	Truncated  bool   `json:"truncated" doc:"The file has become shorter than the requested offset, so text is its end."`
+	Complete   bool   `json:"complete" doc:"The job has finished, and text reaches the end of the file."`
+}

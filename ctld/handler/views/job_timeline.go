@@ -1,0 +1,184 @@
+package views
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"muster/api"
+	v1 "muster/api/v1"
+	"muster/ctld/service"
+	"muster/job"
+)
+
+// loadJobIncidents returns the latest incidents of a job, oldest first.
+func loadJobIncidents(ctx context.Context, ledger service.Ledger, attempts []*job.Job) ([]job.Incident, error) {
+	j := attempts[len(attempts)-1]
+	if j.Incidents == nil {
+		return nil, nil
+	}
+	byNumber := map[uint32]job.Incident{}
+	if int(j.Incidents.Count) > len(j.Incidents.Current) {
+		err := ledger.Incidents(ctx, attempts[0].Times.Earliest(), func(i *job.Incident) bool {
+			if i.Job == j.ID {
+				byNumber[i.Number] = *i
+			}
+			return true
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, i := range j.Incidents.Current {
+		byNumber[i.Number] = i
+	}
+	incidents := slices.SortedFunc(maps.Values(byNumber), func(a, b job.Incident) int { return cmp.Compare(a.Number, b.Number) })
+	return lastItems(incidents, maxPageIncidents), nil
+}
+
+// timeline collects the milestones of a job.
+type timeline []v1.JobMilestone
+
+// add adds a milestone unless its time is 0.
+func (t *timeline) add(at job.Time, kind, title, detail string) {
+	if at != 0 {
+		*t = append(*t, v1.JobMilestone{Time: int64(at), Kind: kind, Title: title, Detail: detail})
+	}
+}
+
+// fillTimeline fills in the attempts, incidents and timeline of a page.
+func fillTimeline(page *v1.JobPage, found *foundJob, incidents []job.Incident) {
+	var t timeline
+	t.add(found.attempts[0].Times.Earliest(), "submitted", "Submitted", "")
+	var previousEnd job.Time
+	for _, j := range lastItems(found.attempts, maxPageAttempts) {
+		record := found.reader.Record(j)
+		attempt := describeAttempt(record, previousEnd)
+		page.Attempts = append(page.Attempts, attempt)
+		previousEnd = job.Time(attempt.EndTime)
+
+		t.addWait(j, record, &attempt)
+		if j.WasPreempted() {
+			t.add(j.Preemption.At, "preempted", "Preempted", found.reader.Redact(j.Preemption.String()))
+		}
+		switch {
+		case j.State.HasEnded() && j != found.latest() && attempt.EndTime != 0 && !endsWithRequeue(j):
+			// A restart in place, which the incident describes.
+		case j.State.HasEnded():
+			t.addEnd(j)
+		case j.State == job.Suspended:
+			t.add(j.Times.Suspend, "suspended", "Suspended", "")
+		case j.State == job.Running:
+			t.add(j.Times.LimitEnd, "time_limit", "Time limit", "")
+		case len(j.Delays) > 0:
+			delay := j.Delays[len(j.Delays)-1]
+			t.add(delay.At, "postponed", "Planned start postponed", found.reader.Redact(delay.Cause))
+		}
+	}
+	for _, i := range incidents {
+		incident := v1.JobIncident{
+			ID: fmt.Sprintf("%d-%d", i.Job, i.Number), Time: int64(i.FaultAt), Cause: i.Cause.String(), Node: i.Node,
+			Outcome: i.Outcome.String(), LostMS: int64(max(i.LostUntil(job.Time(page.Now))-i.FaultAt, 0)),
+		}
+		page.Incidents = append(page.Incidents, incident)
+		t.addIncident(&i, incident.ID)
+	}
+	slices.SortStableFunc(t, func(a, b v1.JobMilestone) int { return cmp.Compare(a.Time, b.Time) })
+	page.Timeline = t
+}
+
+func endsWithRequeue(j *job.Job) bool { return j.Flags&job.RequeueFlags != 0 }
+
+func describeAttempt(record *api.JobRecord, previousEnd job.Time) v1.JobAttempt {
+	times := &record.Times
+	attempt := v1.JobAttempt{
+		Number: record.Attempt + 1, State: record.State.String(), Nodes: record.Nodes,
+		QueuedTime: int64(cmp.Or(previousEnd, times.Earliest())),
+	}
+	if record.State != job.Pending && record.Nodes != "" {
+		attempt.StartTime = int64(times.AttemptStart())
+	}
+	switch {
+	case record.State.HasEnded():
+		attempt.EndTime = int64(times.End)
+	case record.State == job.Running:
+		attempt.LimitTime = int64(times.LimitEnd)
+	}
+	return attempt
+}
+
+// addWait adds the milestones up to the start of an attempt.
+func (t *timeline) addWait(j *job.Job, record *api.JobRecord, attempt *v1.JobAttempt) {
+	eligible := record.Times.Eligible
+	if eligible.Sub(job.Time(attempt.QueuedTime)) >= time.Second && !j.Hold.IsHeld() {
+		t.add(eligible, "eligible", "Eligible to start", "")
+	}
+	if j.State == job.Pending && record.Times.Planned > eligible {
+		t.add(record.Times.Planned, "planned", "Planned start", onNodes(record.SchedNodes))
+	}
+	title := "Started"
+	if attempt.Number > 1 {
+		title = fmt.Sprintf("Attempt %d started", attempt.Number)
+	}
+	t.add(job.Time(attempt.StartTime), "started", title, onNodes(attempt.Nodes))
+}
+
+func onNodes(hostlist string) string {
+	if hostlist == "" {
+		return ""
+	}
+	return "on " + hostlist
+}
+
+var endTitles = map[job.State]string{
+	job.Timeout:     "Reached its time limit",
+	job.NodeFail:    "Ended by a node failure",
+	job.BootFail:    "Its nodes failed to boot",
+	job.OutOfMemory: "Ran out of memory",
+	job.Deadline:    "Missed its deadline",
+	job.Preempted:   "Ended by preemption",
+}
+
+func (t *timeline) addEnd(j *job.Job) {
+	var exit string
+	switch {
+	case j.Result.Signal != 0 && j.Result.Signal != job.OOMSignal:
+		exit = fmt.Sprintf("killed by signal %d", j.Result.Signal)
+	case j.Result.ExitCode != 0 || j.State == job.Completed:
+		exit = fmt.Sprintf("exit code %d", j.Result.ExitCode)
+	}
+	switch {
+	case endsWithRequeue(j):
+		t.add(j.Times.End, "requeued", "Requeued", endTitles[j.State])
+	case j.State == job.Completed:
+		t.add(j.Times.End, "completed", "Completed", exit)
+	case j.State == job.Cancelled && j.Result.UserCancelled && j.Result.CancelledBy == j.Owner.UID:
+		t.add(j.Times.End, "cancelled", "Cancelled", "by "+j.User())
+	case j.State == job.Cancelled && j.Result.UserCancelled:
+		t.add(j.Times.End, "cancelled", "Cancelled", fmt.Sprintf("by UID %d", j.Result.CancelledBy))
+	case j.State == job.Cancelled:
+		t.add(j.Times.End, "cancelled", "Cancelled", "")
+	default:
+		t.add(j.Times.End, "failed", cmp.Or(endTitles[j.State], "Failed"), exit)
+	}
+}
+
+func (t *timeline) addIncident(i *job.Incident, id string) {
+	first := len(*t)
+	title := "Interrupted"
+	if i.Node != "" {
+		title += " on " + i.Node
+	}
+	t.add(i.FaultAt, "interrupted", title, i.Evidence)
+	var replacement string
+	if i.Replacement != "" && i.Replacement != i.Node {
+		replacement = i.Replacement + " replaced " + i.Node
+	}
+	t.add(i.ResumedAt, "recovered", "Recovered", replacement)
+	for k := first; k < len(*t); k++ {
+		(*t)[k].Incident = id
+	}
+}

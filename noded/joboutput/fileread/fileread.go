@@ -1,0 +1,103 @@
+// Package fileread reads a part of a file. It runs in a helper process with the identity of a user, so
+// that root never resolves the user's path and a stalled file server blocks only the helper.
+//
+// The helper reads one JSON Request from its standard input and writes one JSON Response.
+package fileread
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"syscall"
+)
+
+// Command is the muster-shepherd subcommand that runs Serve.
+const Command = "read-file"
+
+// MaxBytes bounds the data in a Response.
+const MaxBytes = 256 << 10
+
+// Request selects at most Limit bytes from Offset. If Offset is negative or beyond the end of the file,
+// it selects the last Limit bytes.
+type Request struct {
+	Path   []byte // not a string, which JSON would force into UTF-8
+	Offset int64
+	Limit  int64
+}
+
+// Status is the outcome of a Request.
+type Status int
+
+// Outcomes of a Request.
+const (
+	OK Status = iota
+	Missing
+	Denied
+	NotRegular
+)
+
+// Response is the answer to a Request.
+type Response struct {
+	Status Status
+	Offset int64 // of Data
+	Size   int64 // of the file
+	Data   []byte
+}
+
+var errNotRegular = errors.New("not a regular file")
+
+// Serve answers one request.
+func Serve(in io.Reader, out io.Writer) error {
+	var request Request
+	if err := json.NewDecoder(in).Decode(&request); err != nil {
+		return err
+	}
+	response, err := read(request)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		response.Status = Missing
+	case errors.Is(err, fs.ErrPermission):
+		response.Status = Denied
+	case errors.Is(err, errNotRegular):
+		response.Status = NotRegular
+	case err != nil:
+		return err
+	}
+	return json.NewEncoder(out).Encode(response)
+}
+
+func read(request Request) (Response, error) {
+	path := string(request.Path)
+	// Merely opening a FIFO or a device has effects, such as unblocking a writer.
+	if _, err := regularSize(os.Stat(path)); err != nil {
+		return Response{}, err
+	}
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
+	if err != nil {
+		return Response{}, err
+	}
+	defer f.Close()
+	size, err := regularSize(f.Stat()) // the path may have been replaced
+	if err != nil {
+		return Response{}, err
+	}
+	limit := min(max(request.Limit, 0), MaxBytes)
+	offset := request.Offset
+	if offset < 0 || offset > size {
+		offset = max(size-limit, 0)
+	}
+	data, err := io.ReadAll(io.NewSectionReader(f, offset, min(limit, size-offset)))
+	return Response{Offset: offset, Size: size, Data: data}, err
+}
+
+func regularSize(info fs.FileInfo, err error) (int64, error) {
+	if err != nil {
+		return 0, err
+	}
+	if !info.Mode().IsRegular() {
+		return 0, errNotRegular
+	}
+	return info.Size(), nil
+}
