@@ -96,7 +96,7 @@ func importRules() []importRule {
 		{"ctld/recovery", "ctld/store conf api api/identity state accounting/ledger job", "recovery works offline, on the files of stopped controllers"},
 		{"ctld/reservation", "state partition/... job gres", "node selection is shared by the handler and the leader and depends only on a snapshot"},
 		{"ctld/revocation", "ctld/service state api/pb api/rpc api/identity", "revocations are only copied from the state to hosts"},
-		{"ctld/service", "state sched sched/explain sched/feed sched/priority api api/slurm/... job partition/... accounting accounting/rollup conf/jobsubmit", "it defines the interface between the controller and its handlers"},
+		{"ctld/service", "state sched sched/explain sched/feed sched/priority api api/pb api/slurm/... job partition/... accounting accounting/rollup conf/jobsubmit", "it defines the interface between the controller and its handlers"},
 		{"ctld/store", "ctld/store/wal state api job partition/...", "the store replicates commands without interpreting requests"},
 		{"ctld/store/wal", "", "the write-ahead log treats entries as opaque"},
 		{"ctld/submitfilter", "conf/jobsubmit partition", "the cache needs only the script's source"},

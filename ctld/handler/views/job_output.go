@@ -146,9 +146,7 @@ func fallbackNodes(snap *state.Snapshot, record *api.JobRecord) []string {
 		candidates = append(candidates, record.Alloc.Nodes[i].Node)
 	}
 	if p := snap.Partition(record.Partition); p != nil {
-		for id := range p.Nodes.All {
-			candidates = append(candidates, job.NodeID(id))
-		}
+		candidates = append(candidates, p.Nodes...)
 	}
 	var names []string
 	for _, id := range candidates {

@@ -1,5 +1,142 @@
-import { Page } from "../../components/layout";
+// The page of a job, an array task, a whole array or a component of a heterogeneous job.
+import { useResource, type Schemas } from "../../api";
+import { Card, Facts, Page, Stat } from "../../components/layout";
+import { Load } from "../../components/states";
+import { JobLink, JobState, Meter, NodeLink } from "../../components/status";
+import { formatCount, formatDuration, formatMegabytes, formatPercent, formatTime, missing, pluralize } from "../../format";
+import { JobActions } from "../jobs/actions";
+import { OutputCard } from "./output";
+import { ArrayCard, IncidentsCard, MembersTable, StepsCard } from "./tables";
+import { TimelineCard } from "./timeline";
+import { Usage } from "./usage";
+import { WhyCard } from "./why";
+import "./job.css";
+
+type JobPage = Schemas["JobPage"];
+
+const parent = { href: "/jobs", label: "Jobs" };
 
 export function JobView({ id }: { id: string }) {
-  return <Page title={`Job ${id}`} />;
+  const path = `/jobs/${encodeURIComponent(id)}`;
+  const resource = useResource<JobPage>(path);
+  const page = resource.data;
+  if (!page) {
+    return (
+      <Page title={`Job ${id}`} parent={parent}>
+        <Card>
+          <Load resource={resource}>{() => null}</Load>
+        </Card>
+      </Page>
+    );
+  }
+  const job = page.summary;
+  const isWaiting = job.state === "PENDING" || page.recovering;
+  const hasRun = page.attempts.some((attempt) => attempt.start_time);
+  const actions = <JobActions id={id} state={job.state} held={job.held} canModify={job.can_modify} canRequeue={job.can_requeue} />;
+  return (
+    <Page key={id} title={job.name || `Job ${id}`} parent={parent} status={!page.array && <JobState state={job.state} />} subtitle={<Subtitle id={id} page={page} />} actions={actions}>
+      {!page.array && job.start_time && job.state !== "PENDING" ? <Headline page={page} /> : null}
+      <div class="split">
+        <div class="stack">
+          {page.array && <ArrayCard array={page.array} />}
+          {isWaiting && <WhyCard path={path} job={job} isArray={!!page.array} />}
+          {hasRun && page.can_read_output && <OutputCard path={path} page={page} />}
+          {hasRun && job.state !== "PENDING" && <Usage path={path} job={job} />}
+          {page.components.length > 0 && (
+            <Card title="Components" flush>
+              <MembersTable label="Components" jobs={page.components} />
+            </Card>
+          )}
+          {page.incidents.length > 0 && <IncidentsCard incidents={page.incidents} />}
+          {page.steps.length > 0 && <StepsCard page={page} />}
+          {!hasRun && !isWaiting && !page.array && <RequestCard page={page} />}
+        </div>
+        <div class="stack">
+          {!page.array && <TimelineCard page={page} />}
+          {(hasRun || isWaiting || page.array) && <RequestCard page={page} />}
+        </div>
+      </div>
+    </Page>
+  );
+}
+
+function Subtitle({ id, page }: { id: string; page: JobPage }) {
+  const { user, account, partition } = page.summary;
+  const parts = [`${page.array ? "Array" : "Job"} ${id}`, user, account && `account ${account}`, `partition ${partition}`];
+  return <>{parts.filter(Boolean).join(" · ")}</>;
+}
+
+/** The headline numbers of a job that has started. */
+function Headline({ page }: { page: JobPage }) {
+  const job = page.summary;
+  const limit = job.time_limit_ms;
+  const utilization = job.gpu_utilization_percent;
+  const waited = page.attempts.reduce((sum, a) => sum + (a.start_time ? Math.max(a.start_time - a.queued_time, 0) : 0), 0);
+  const runTime = limit ? (
+    <span class="job-limit">
+      {job.end_time ? `of a ${formatDuration(limit)} limit` : `${formatDuration(Math.max(limit - job.elapsed_ms, 0))} left of ${formatDuration(limit)}`}
+      <Meter label="Share of the time limit that is used" total={limit} parts={[[Math.min(job.elapsed_ms, limit), job.elapsed_ms > 0.9 * limit ? "warn" : "accent"]]} />
+    </span>
+  ) : (
+    "No time limit"
+  );
+  const size = [pluralize(job.node_count, "node"), job.gpus > 0 && pluralize(job.cpus, "CPU"), job.memory_mb > 0 && formatMegabytes(job.memory_mb)];
+  return (
+    <div class="stats">
+      {job.end_time ? <Result page={page} /> : null}
+      <Stat label="Run time" value={formatDuration(job.elapsed_ms)} detail={runTime} />
+      <Stat label="Allocation" value={job.gpus > 0 ? pluralize(job.gpus, "GPU") : pluralize(job.cpus, "CPU")} detail={size.filter(Boolean).join(" · ")} />
+      {job.gpus > 0 && (
+        <Stat label="GPU utilization" value={formatPercent(utilization)} tone={utilization !== undefined && utilization < 10 ? "warn" : undefined}
+          detail={utilization === undefined ? "Not measured" : job.end_time ? "Mean of the run" : "Mean of its GPUs, now"} />
+      )}
+      <Stat label="Time in the queue" value={formatDuration(waited)} detail={job.restarts > 0 ? pluralize(job.restarts, "restart") : `Started at ${formatTime(job.start_time)}`} />
+    </div>
+  );
+}
+
+function Result({ page }: { page: JobPage }) {
+  const { state, exit_code, signal, end_time } = page.summary;
+  const hasExited = state === "COMPLETED" || state === "FAILED";
+  const end = page.timeline.filter((m) => ["completed", "cancelled", "failed", "requeued"].includes(m.kind)).pop();
+  const detail = hasExited ? `Ended at ${formatTime(end_time)}` : [end?.title, end?.detail].filter(Boolean).join(", ");
+  const value = signal ? `Signal ${signal}` : exit_code === undefined ? missing : `Exit code ${exit_code}`;
+  return <Stat label="Result" value={value} detail={detail} tone={state === "COMPLETED" ? "ok" : state === "CANCELLED" ? undefined : "bad"} />;
+}
+
+function RequestCard({ page }: { page: JobPage }) {
+  const { summary: job, request } = page;
+  const mono = (text?: string) => text && <span class="mono">{text}</span>;
+  const size = [pluralize(job.node_count, "node"), pluralize(job.cpus, "CPU"), job.memory_mb > 0 && formatMegabytes(job.memory_mb)];
+  const nodes = job.nodes && (/[[,]/.test(job.nodes) ? job.nodes : <NodeLink name={job.nodes} />);
+  return (
+    <Card title={page.array ? "Request of each task" : "Request"}>
+      <Facts
+        items={[
+          ["Array", page.array_id && <JobLink id={page.array_id} />],
+          ["Size", size.filter(Boolean).join(" · ")],
+          ["GRES", request.gres],
+          ["Time limit", job.time_limit_ms ? formatDuration(job.time_limit_ms) : "None"],
+          ["Nodes", !page.array && nodes],
+          ["QOS", request.qos],
+          ["Priority", job.state === "PENDING" && formatCount(job.priority)],
+          ["Constraint", mono(request.constraint)],
+          ["Depends on", mono(request.dependency)],
+          ["Reservation", request.reservation],
+          ["Licenses", request.licenses],
+          ["On node failure", request.on_node_fail],
+          ["Container", mono(request.image)],
+          ["Script", mono(request.command)],
+          ["Directory", mono(request.work_dir)],
+          ["Output", mono(relativeTo(request.work_dir, request.stdout))],
+          ["Errors", mono(relativeTo(request.work_dir, request.stderr))],
+          ["Comment", request.comment],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function relativeTo(directory: string, path?: string): string | undefined {
+  return path?.startsWith(directory + "/") ? path.slice(directory.length + 1) : path;
 }

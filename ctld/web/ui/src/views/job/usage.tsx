@@ -1,0 +1,149 @@
+// How a job uses its allocation: curves while it runs, totals afterwards, and its GPUs on the node.
+import { Activity, Lock } from "lucide-preact";
+import type { ComponentChildren } from "preact";
+import { useResource, withParams, type Schemas } from "../../api";
+import { TimeChart, type Series } from "../../components/chart";
+import { Card } from "../../components/layout";
+import { Empty, Load, Notice } from "../../components/states";
+import { Meter, NodeLink } from "../../components/status";
+import { Topology, type GPUMark } from "../../components/topology";
+import { formatDuration, formatMegabytes, formatPercent, pluralize } from "../../format";
+import { useQuery } from "../../query";
+
+type Telemetry = Schemas["JobTelemetry"];
+type Job = Schemas["JobSummary"];
+type NodeUsage = Schemas["JobNodeUsage"];
+type Point = Schemas["JobUsagePoint"];
+
+export function Usage({ path, job }: { path: string; job: Job }) {
+  const [query, setQuery] = useQuery();
+  const resource = useResource<Telemetry>(withParams(path + "/telemetry", { node: query.node }));
+  const nodes = resource.data?.nodes ?? [];
+  const node = resource.data?.node;
+  // The picker remains if the selected node has left the job, so that the user can get out of the error.
+  const picker = (nodes.length > 1 || query.node) && (
+    <select aria-label="Node" value={query.node ?? ""} onChange={(event) => setQuery({ node: event.currentTarget.value })}>
+      <option value="">All nodes</option>
+      {(nodes.length > 0 ? nodes : [query.node]).map((name) => (
+        <option key={name}>{name}</option>
+      ))}
+    </select>
+  );
+  return (
+    <>
+      {node?.topology && node.gpus.length > 0 && (
+        <Card title={`Its GPUs on ${node.name}`} actions={picker}>
+          <Topology label={`Topology of ${node.name}`} topology={node.topology} marks={Object.fromEntries(node.gpus.map((gpu) => [gpu.name, markGPU(gpu)]))} />
+          <p class="small muted job-caption">
+            The job's {node.gpus.length === 1 ? "GPU is" : `${node.gpus.length} GPUs are`} highlighted. Open <NodeLink name={node.name} /> for the node's health and other jobs.
+          </p>
+        </Card>
+      )}
+      <Card title="Utilization" actions={!resource.data?.totals && picker}>
+        <Load resource={resource}>{(telemetry) => <Utilization telemetry={telemetry} job={job} />}</Load>
+      </Card>
+    </>
+  );
+}
+
+function markGPU({ percent, memory_mb, total_memory_mb }: Schemas["JobGPU"]): GPUMark {
+  if (percent === undefined) {
+    return { tone: "accent", label: "This job" };
+  }
+  return { tone: percent === 0 ? "warn" : "accent", label: formatPercent(percent), percent, detail: total_memory_mb ? formatMegabytes(memory_mb ?? 0) : undefined };
+}
+
+function Utilization({ telemetry, job }: { telemetry: Telemetry; job: Job }) {
+  const { points, totals, node, unreachable } = telemetry;
+  if (telemetry.private) {
+    return <Empty icon={Lock} title="The usage of this job is private" />;
+  }
+  if (totals) {
+    return <Totals totals={totals} job={job} />;
+  }
+  return (
+    <div class="stack">
+      {unreachable.length > 0 && <Notice tone="warn">No measurements from {unreachable.join(", ")}.</Notice>}
+      {node && points.length > 1 ? (
+        <Curves telemetry={telemetry} node={node} />
+      ) : (
+        <Empty icon={Activity} title="No measurements yet">
+          Nodes sample a running job every five seconds.
+        </Empty>
+      )}
+    </div>
+  );
+}
+
+function Curves({ telemetry, node }: { telemetry: Telemetry; node: NodeUsage }) {
+  const { points, sampled_nodes, nodes } = telemetry;
+  const times = points.map((p) => p.time);
+  const curve = (label: string, color: string, value: (p: Point) => number | undefined, style: Series["style"] = "area"): Series => ({
+    label, color, style, values: points.map((p) => value(p) ?? null),
+  });
+  const chart = (title: string, series: Series[], max: number, format: (value: number) => string) => (
+    <div>
+      <h3>{title}</h3>
+      <TimeChart label={title} times={times} series={series} max={max} format={format} height={140} />
+    </div>
+  );
+  const utilization = [curve("Mean", "--series-1", (p) => p.gpu_percent)];
+  if (sampled_nodes > 1) {
+    utilization.push(curve("Least busy node", "--series-3", (p) => p.lowest_gpu_percent, "dashed"));
+  }
+  const gpuMemory = node.gpus[0]?.total_memory_mb;
+  const hasGPUs = points.some((p) => p.gpu_percent !== undefined);
+  // Whole GiB give the axis round ticks.
+  const gibibytes = (gib: number) => formatMegabytes(gib * 1024);
+  return (
+    <>
+      <div class="job-charts">
+        {hasGPUs && chart("GPU utilization", utilization, 100, formatPercent)}
+        {hasGPUs && gpuMemory && chart(`GPU memory, of ${formatMegabytes(gpuMemory)}`, [curve("Per GPU", "--series-4", (p) => p.gpu_memory_mb && p.gpu_memory_mb / 1024)], gpuMemory / 1024, gibibytes)}
+        {chart(`Busy CPUs, of ${node.cpus}`, [curve("Per node", "--series-2", (p) => p.cpus)], node.cpus, (n) => String(Number(n.toFixed(1))))}
+        {chart(`Memory, of ${formatMegabytes(node.memory_mb)}`, [curve("Per node", "--series-5", (p) => p.memory_mb / 1024)], node.memory_mb / 1024, gibibytes)}
+      </div>
+      {sampled_nodes > 1 && sampled_nodes < nodes.length && <p class="small muted">The curves are means over {sampled_nodes} of the job's nodes.</p>}
+    </>
+  );
+}
+
+function Totals({ totals, job }: { totals: Schemas["JobUsageTotals"]; job: Job }) {
+  const { gpu, cpu_ms, peak_memory_mb } = totals;
+  const cpuPercent = job.elapsed_ms > 0 ? Math.min((100 * cpu_ms) / (job.elapsed_ms * job.cpus), 100) : 0;
+  const nodeMemory = job.memory_mb / job.node_count;
+  return (
+    <div class="stack">
+      {gpu && gpu.unused > 0 && <Notice tone="warn">The job never used {gpu.unused} of its {pluralize(job.gpus, "GPU")}.</Notice>}
+      <div class="job-charts">
+        {gpu && (
+          <Total label="Mean GPU utilization" value={formatPercent(gpu.mean_percent)} percent={gpu.mean_percent}>
+            The peak was {formatPercent(gpu.peak_percent)}
+          </Total>
+        )}
+        {gpu && gpu.total_memory_mb > 0 && (
+          <Total label="Peak GPU memory" value={formatMegabytes(gpu.peak_memory_mb)} percent={(100 * gpu.peak_memory_mb) / gpu.total_memory_mb}>
+            of {formatMegabytes(gpu.total_memory_mb)} per GPU
+          </Total>
+        )}
+        <Total label="CPU efficiency" value={formatPercent(cpuPercent)} percent={cpuPercent}>
+          {formatDuration(cpu_ms)} of CPU time on {pluralize(job.cpus, "CPU")}
+        </Total>
+        <Total label="Peak memory of a task" value={formatMegabytes(peak_memory_mb)} percent={nodeMemory > 0 ? (100 * peak_memory_mb) / nodeMemory : 0}>
+          of {formatMegabytes(nodeMemory)} per node
+        </Total>
+      </div>
+    </div>
+  );
+}
+
+function Total({ label, value, percent, children }: { label: string; value: string; percent: number; children: ComponentChildren }) {
+  return (
+    <div class="job-total">
+      <span class="stat-label">{label}</span>
+      <strong>{value}</strong>
+      <Meter label={`${label}: ${formatPercent(percent)}`} total={100} parts={[[Math.min(percent, 100), "accent"]]} />
+      <span class="stat-detail">{children}</span>
+    </div>
+  );
+}

@@ -1,0 +1,153 @@
+// Why a job waits. An explanation costs a scheduling cycle, so it does not follow the live refresh.
+import { RefreshCw } from "lucide-preact";
+import { useEffect } from "preact/hooks";
+import { useResource, type Schemas } from "../../api";
+import { Card } from "../../components/layout";
+import { Load, Notice } from "../../components/states";
+import { Badge, Time } from "../../components/status";
+import { Table } from "../../components/table";
+import { formatCount, formatDuration, formatTime, humanize, pluralize } from "../../format";
+
+type Why = Schemas["JobWhy"];
+
+const refreshMs = 60_000;
+const retryMs = 5_000;
+
+export function WhyCard({ path, job, isArray }: { path: string; job: Schemas["JobSummary"]; isArray: boolean }) {
+  const resource = useResource<Why>(path + "/why", { live: false });
+  const { data, error, reload } = resource;
+  const trigger = JSON.stringify([job.state, job.reason, job.held, job.time_limit_ms, job.partition, job.node_count]);
+  useEffect(() => {
+    if (data || error) {
+      reload();
+    }
+  }, [trigger]);
+  useEffect(() => {
+    const timer = setInterval(() => document.hidden || reload(), (error ? retryMs : refreshMs) * (0.9 + Math.random() / 5));
+    return () => clearInterval(timer);
+  }, [data, error]);
+
+  const title = job.state !== "PENDING" ? "Recovery in progress" : isArray ? "Why its pending tasks are waiting" : "Why it is waiting";
+  const actions = data && (
+    <>
+      <span class="small muted">As of {formatTime(data.time)}</span>
+      <button class="quiet" aria-label="Explain again" title="Explain again" onClick={reload}>
+        <RefreshCw size={15} />
+      </button>
+    </>
+  );
+  return (
+    <Card title={title} actions={actions} flush>
+      <Load resource={resource}>{(why) => <Explanation why={why} />}</Load>
+    </Card>
+  );
+}
+
+function Explanation({ why }: { why: Why }) {
+  const [decisive, ...others] = why.reasons;
+  return (
+    <div class="why">
+      <section class="stack">
+        {decisive && (
+          <div class={`why-reason tone-${why.never ? "bad" : "warn"}`}>
+            <div class="row">
+              <strong>{decisive.title || decisive.reason}</strong>
+              <code>{decisive.reason}</code>
+            </div>
+            <p>{sentence(decisive.detail)}</p>
+          </div>
+        )}
+        {why.latest_start ? <Forecast why={why} /> : null}
+        {why.notes.length > 0 && (
+          <Notice tone={why.never ? "bad" : "neutral"}>
+            {why.notes.map((note) => (
+              <p>{note}</p>
+            ))}
+          </Notice>
+        )}
+        {!why.pending && why.notes.length === 0 && <p class="muted">{why.text}</p>}
+      </section>
+      {why.suggestions.length > 0 && <Suggestions why={why} />}
+      {others.length > 0 && (
+        <section>
+          <h3>Other reasons</h3>
+          <ul class="why-list">
+            {others.map((reason) => (
+              <li>
+                <span>{sentence(reason.detail) || reason.title}</span>
+                <code>{reason.reason}</code>
+              </li>
+            ))}
+          </ul>
+        </section>
+      )}
+      {why.blockers.length + why.more_blockers > 0 && <Blockers why={why} />}
+    </div>
+  );
+}
+
+/** Capitalizes the scheduler's text, unless it begins with a name such as gpu01. */
+function sentence(text: string): string {
+  return text.replace(/^[a-z]+(?= )/, humanize);
+}
+
+function untilStart(start: number, now: number): string {
+  const minutes = Math.round((start - now) / 60_000);
+  return start <= now ? "now" : minutes < 1 ? "within a minute" : `in ${formatDuration(minutes * 60_000)}`;
+}
+
+function Forecast({ why }: { why: Why }) {
+  const figure = (label: string, value: string, detail: string) => (
+    <div>
+      <div class="stat-label">{label}</div>
+      <div class="stat-value">{value}</div>
+      <div class="stat-detail">{detail}</div>
+    </div>
+  );
+  return (
+    <div class="why-forecast">
+      {why.likely_start ? figure("Likely start", untilStart(why.likely_start, why.time), `${formatTime(why.likely_start)}, from past run times`) : null}
+      {figure("Latest start", untilStart(why.latest_start!, why.time), formatTime(why.latest_start) + (why.planned_nodes ? `, on ${why.planned_nodes}` : ""))}
+      {figure("Jobs ahead", formatCount(why.jobs_ahead), why.jobs_ahead === 0 ? "It is first in the queue" : "in the queue")}
+    </div>
+  );
+}
+
+function Suggestions({ why }: { why: Why }) {
+  return (
+    <section>
+      <h3>{why.never ? "It could start with any of these changes" : "It would start sooner with any of these changes"}</h3>
+      <ul class="why-list">
+        {why.suggestions.map(({ change, start_time }) => (
+          <li>
+            <span>{sentence(change)}</span>
+            <Badge tone="ok">Starts {untilStart(start_time, why.time)}</Badge>
+          </li>
+        ))}
+      </ul>
+    </section>
+  );
+}
+
+function Blockers({ why }: { why: Why }) {
+  return (
+    <section class="why-blockers">
+      <h3>It is waiting for {pluralize(why.blockers.length + why.more_blockers, "job")}</h3>
+      {why.blockers.length > 0 && (
+        <Table
+          label="Blocking jobs"
+          rows={why.blockers}
+          rowKey={(b) => b.id}
+          columns={[
+            // The pending tasks of an array, such as 12_[4-9], are on the array's page.
+            { header: "Job", cell: (b) => <a href={`/jobs/${encodeURIComponent(b.id.split("_[")[0])}`}>{b.id}</a> },
+            { header: "State", cell: (b) => (b.running ? <Badge tone="accent">Running</Badge> : <Badge tone="warn">Ahead in the queue</Badge>) },
+            { header: "Resources", cell: (b) => b.holds || b.nodes, layout: "truncate" },
+            { header: "Ends by", cell: (b) => <Time at={b.end_time} />, layout: "numeric" },
+          ]}
+        />
+      )}
+      {why.more_blockers > 0 && <p class="small muted">Private or further jobs that are not listed: {formatCount(why.more_blockers)}</p>}
+    </section>
+  );
+}
