@@ -54,7 +54,8 @@ func fillTimeline(page *v1.JobPage, found *foundJob, incidents []job.Incident) {
 	var t timeline
 	t.add(found.attempts[0].Times.Earliest(), "submitted", "Submitted", "")
 	var previousEnd job.Time
-	for _, j := range lastItems(found.attempts, maxPageAttempts) {
+	attempts := lastItems(found.attempts, maxPageAttempts)
+	for i, j := range attempts {
 		record := found.reader.Record(j)
 		attempt := describeAttempt(record, previousEnd)
 		page.Attempts = append(page.Attempts, attempt)
@@ -64,9 +65,9 @@ func fillTimeline(page *v1.JobPage, found *foundJob, incidents []job.Incident) {
 		if j.WasPreempted() {
 			t.add(j.Preemption.At, "preempted", "Preempted", found.reader.Redact(j.Preemption.String()))
 		}
+		restartsInPlace := i+1 < len(attempts) && attempts[i+1].Times.Restarted != 0 && attempts[i+1].Times.Start == j.Times.Start
 		switch {
-		case j.State.HasEnded() && j != found.latest() && attempt.EndTime != 0 && !endsWithRequeue(j):
-			// A restart in place, which the incident describes.
+		case restartsInPlace: // the job kept its allocation, and the incident describes the interruption
 		case j.State.HasEnded():
 			t.addEnd(j)
 		case j.State == job.Suspended:
@@ -89,8 +90,6 @@ func fillTimeline(page *v1.JobPage, found *foundJob, incidents []job.Incident) {
 	slices.SortStableFunc(t, func(a, b v1.JobMilestone) int { return cmp.Compare(a.Time, b.Time) })
 	page.Timeline = t
 }
-
-func endsWithRequeue(j *job.Job) bool { return j.Flags&job.RequeueFlags != 0 }
 
 func describeAttempt(record *api.JobRecord, previousEnd job.Time) v1.JobAttempt {
 	times := &record.Times
@@ -151,7 +150,7 @@ func (t *timeline) addEnd(j *job.Job) {
 		exit = fmt.Sprintf("exit code %d", j.Result.ExitCode)
 	}
 	switch {
-	case endsWithRequeue(j):
+	case j.Flags&job.RequeueFlags != 0:
 		t.add(j.Times.End, "requeued", "Requeued", endTitles[j.State])
 	case j.State == job.Completed:
 		t.add(j.Times.End, "completed", "Completed", exit)

@@ -1,0 +1,193 @@
+package views
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"muster/accounting"
+	"muster/api"
+	"muster/api/pb"
+	v1 "muster/api/v1"
+	"muster/ctld/handler/admit"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/sched"
+	"muster/sched/explain"
+	"muster/test/handlertest"
+)
+
+// jobPageCore is a controller whose nodes record the requests for output.
+type jobPageCore struct {
+	*handlertest.Core
+	downNode string
+	reads    []string // "node uid path"
+	cycles   atomic.Int32
+}
+
+func (*jobPageCore) Diagnosis(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
+func (*jobPageCore) Live(string) (api.NodeLive, bool)         { return api.NodeLive{}, false }
+func (*jobPageCore) Usage(job.ID) (job.Usage, bool)           { return job.Usage{}, false }
+
+func (c *jobPageCore) Explain(context.Context, job.ID) (*explain.Explanation, bool, error) {
+	c.cycles.Add(1)
+	return &explain.Explanation{Ahead: 7}, true, nil
+}
+
+func (*jobPageCore) UsageHistories(_ context.Context, nodes []string, _ job.ID, _ uint32) []*pb.UsageHistory {
+	return []*pb.UsageHistory{{Points: []*pb.UsagePoint{{Cpus: 1}}}}
+}
+
+func (c *jobPageCore) ReadOutput(_ context.Context, node string, request *pb.OutputRequest) (*pb.OutputChunk, error) {
+	if node == c.downNode {
+		return nil, api.Errorf(api.ErrState, "node %s is not connected", node)
+	}
+	c.reads = append(c.reads, fmt.Sprintf("%s %d %s", node, request.Uid, request.Path))
+	return &pb.OutputChunk{}, nil
+}
+
+func newJobPageCore(t *testing.T, privateData ...string) *jobPageCore {
+	c := &jobPageCore{Core: handlertest.New(t, admit.Methods())}
+	cluster := *c.Snapshot().Cluster()
+	cluster.Policy.PrivateData = privateData
+	c.Configure(t, cluster)
+	return c
+}
+
+func jobPageRequest(uid uint32) *service.Request {
+	return &service.Request{Caller: api.Caller{UID: uid, User: map[uint32]string{0: "root", 1000: "alice", 1001: "bob"}[uid]}}
+}
+
+func TestJobPage_HiddenJobLooksMissing(t *testing.T) {
+	c := newJobPageCore(t, "jobs")
+	id := c.RunJob(t, "n1").String()
+	callAll := func(uid uint32, id string) []error {
+		q := v1.JobPageQuery{ID: id}
+		errs := make([]error, 4)
+		_, errs[0] = describeJobPage(t.Context(), c, jobPageRequest(uid), &q)
+		_, errs[1] = newJobExplainer().explain(t.Context(), c, jobPageRequest(uid), &q)
+		_, errs[2] = newTelemetryReader().read(t.Context(), c, jobPageRequest(uid), &v1.JobTelemetryQuery{JobPageQuery: q})
+		_, errs[3] = readJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputQuery{JobPageQuery: q, Stream: "stdout", Limit: 100})
+		return errs
+	}
+	if err := errors.Join(callAll(1000, id)...); err != nil {
+		t.Errorf("owner: %v", err)
+	}
+	if hidden, missing := callAll(1001, id), callAll(1001, "999"); missing[0] == nil || !reflect.DeepEqual(hidden, missing) {
+		t.Errorf("a hidden job gives %v, and a missing job %v", hidden, missing)
+	}
+}
+
+func TestJobTelemetry_PrivateData(t *testing.T) {
+	for _, category := range []string{"events", "usage", "nodes"} {
+		c := newJobPageCore(t, category)
+		q := &v1.JobTelemetryQuery{JobPageQuery: v1.JobPageQuery{ID: c.RunJob(t, "n1").String()}}
+		got, err := newTelemetryReader().read(t.Context(), c, jobPageRequest(1001), q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if (len(got.Points) == 0) != (category == "usage") || (got.Node.Topology == nil) != (category == "nodes") {
+			t.Errorf("private %s: got points %v and topology %v", category, got.Points, got.Node.Topology)
+		}
+	}
+}
+
+func TestJobOutput_Identity(t *testing.T) {
+	for _, test := range []struct {
+		name          string
+		owner, caller uint32
+		bobIsOperator bool
+		downNode      string
+		want          []string // nil if the request is denied
+	}{
+		{name: "owner", owner: 1000, caller: 1000, want: []string{"n1 1000 /tmp/slurm-1.out"}},
+		{name: "other user", owner: 1000, caller: 1001},
+		{name: "operator", owner: 1000, caller: 1001, bobIsOperator: true, want: []string{"n1 1001 /tmp/slurm-1.out"}},
+		{name: "root", owner: 1000, caller: 0, want: []string{"n1 1000 /tmp/slurm-1.out"}},
+		{name: "job of root", owner: 0, caller: 0, want: []string{"n1 65534 /tmp/slurm-1.out"}},
+		{name: "node is down", owner: 1000, caller: 1000, downNode: "n1", want: []string{"n2 1000 /tmp/slurm-1.out"}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := newJobPageCore(t)
+			c.downNode = test.downNode
+			id, err := c.Submit(t, test.owner, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.StartOn(t, id, "n1")
+			if test.bobIsOperator {
+				c.SetAdminLevel(t, "bob", accounting.Operator)
+			}
+			q := &v1.JobOutputQuery{JobPageQuery: v1.JobPageQuery{ID: id.String()}, Stream: "stderr", Limit: 100}
+			_, err = readJobOutput(t.Context(), c, jobPageRequest(test.caller), q)
+			if !reflect.DeepEqual(c.reads, test.want) || (err == nil) != (test.want != nil) {
+				t.Errorf("got reads %q and error %v, want %q", c.reads, err, test.want)
+			}
+		})
+	}
+}
+
+func TestFillOutput(t *testing.T) {
+	for _, test := range []struct {
+		name       string
+		requested  int64
+		data       string // at offset 10, up to the end of the file
+		isFinished bool
+		want       v1.JobOutput
+	}{
+		{"tail begins in a character", -1, "\x82\xacok", false, v1.JobOutput{Offset: 12, NextOffset: 14, Text: "ok"}},
+		{"incomplete character", 10, "ok\xe2\x82", false, v1.JobOutput{Offset: 10, NextOffset: 12, Text: "ok"}},
+		{"never completed", 10, "ok\xe2\x82", true, v1.JobOutput{Offset: 10, NextOffset: 14, Text: "ok\ufffd", Complete: true}},
+		{"invalid", 10, "a\xffb\xff", false, v1.JobOutput{Offset: 10, NextOffset: 14, Text: "a\ufffdb\ufffd"}},
+		{"truncated", 99, "text", false, v1.JobOutput{Offset: 10, NextOffset: 14, Text: "text", Truncated: true}},
+	} {
+		got := v1.JobOutput{Complete: test.isFinished}
+		fillOutput(&got, &pb.OutputChunk{Offset: 10, Size: 14, Data: []byte(test.data)}, test.requested)
+		test.want.Exists = true
+		test.want.Size = 14
+		if got != test.want {
+			t.Errorf("%s: got %+v, want %+v", test.name, got, test.want)
+		}
+	}
+}
+
+func TestJobWhy_SharesCycles(t *testing.T) {
+	c := newJobPageCore(t)
+	id, err := c.Submit(t, 1000, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	explainer := newJobExplainer()
+	var wg sync.WaitGroup
+	for range 100 {
+		wg.Go(func() {
+			got, err := explainer.explain(t.Context(), c, jobPageRequest(1000), &v1.JobPageQuery{ID: id.String()})
+			if err != nil || got.JobsAhead != 7 {
+				t.Errorf("got %+v, %v", got, err)
+			}
+		})
+	}
+	wg.Wait()
+	if n := c.cycles.Load(); n != 1 {
+		t.Errorf("100 requests ran %d cycles, want 1", n)
+	}
+}
+
+func TestMergeHistories(t *testing.T) {
+	point := func(ageMS int64, percent float32) *pb.UsagePoint {
+		return &pb.UsagePoint{AgeMs: ageMS, HasGpus: true, GpuPercent: percent}
+	}
+	restarted := &pb.UsageHistory{Points: []*pb.UsagePoint{point(29_000, 20), point(0, 40)}}
+	complete := &pb.UsageHistory{Points: []*pb.UsagePoint{point(60_000, 100), point(30_000, 100), point(1000, 100)}}
+	var got []string
+	for _, p := range mergeHistories([]*pb.UsageHistory{restarted, nil, complete}, 100_000) {
+		got = append(got, fmt.Sprint(p.Time, *p.GPUPercent, *p.LowestGPUPercent))
+	}
+	if want := []string{"40000 100 100", "70000 60 20", "99000 70 40"}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -1,0 +1,52 @@
+package joboutput
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"muster/api/pb"
+)
+
+func TestRead_RefusesRoot(t *testing.T) {
+	reader := NewReader(fakeHelper(t, "echo {}"))
+	if chunk, err := reader.Read(t.Context(), &pb.OutputRequest{Uid: 0}); err == nil {
+		t.Errorf("got %v, want an error", chunk)
+	}
+}
+
+func TestRead_Bounds(t *testing.T) {
+	request := &pb.OutputRequest{Uid: uint32(cmp.Or(os.Geteuid(), 1000))}
+	for _, test := range []struct {
+		name    string
+		helper  string
+		timeout time.Duration
+		others  []uint32 // the users of the helpers that are stuck
+		want    pb.OutputChunk_Status
+	}{
+		{"another user is stuck", "echo {}", time.Minute, make([]uint32, maxHelpersPerUser), pb.OutputChunk_STATUS_OK},
+		{"the user is stuck", "echo {}", time.Minute, []uint32{request.Uid, request.Uid, request.Uid, request.Uid}, pb.OutputChunk_STATUS_BUSY},
+		{"timeout", "sleep 600", 10 * time.Millisecond, nil, pb.OutputChunk_STATUS_BUSY},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			reader := NewReader(fakeHelper(t, test.helper))
+			reader.timeout = test.timeout
+			for _, uid := range test.others {
+				reader.acquire(uid)
+			}
+			if chunk, err := reader.Read(t.Context(), request); err != nil || chunk.Status != test.want {
+				t.Errorf("got %v, %v; want %v", chunk, err, test.want)
+			}
+		})
+	}
+}
+
+func fakeHelper(t *testing.T, script string) string {
+	path := filepath.Join(t.TempDir(), "helper")
+	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}

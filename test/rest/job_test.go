@@ -1,0 +1,99 @@
+package rest
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "muster/api/v1"
+)
+
+func TestJobPage(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	user := s.admin
+	running := user.sbatch("-N4", "--gpus-per-node=2", "--time=60", "--wrap", "sleep 600")
+	user.awaitState(running, "RUNNING")
+
+	pending := user.sbatch("--gpus=1", "--time=10", "--array=1-3", "--wrap", "exit $((SLURM_ARRAY_TASK_ID == 2))")
+	why := get[v1.JobWhy](user, "/api/v1/jobs/"+pending+"/why")
+	if len(why.Blockers) != 1 || why.Blockers[0].ID != running || !strings.Contains(why.Text, why.Reasons[0].Detail) {
+		t.Errorf("got explanation %+v, want job %s as the blocker", why, running)
+	}
+
+	var telemetry v1.JobTelemetry
+	await(t, "GPU readings", func() bool {
+		telemetry = get[v1.JobTelemetry](user, "/api/v1/jobs/"+running+"/telemetry?node=n2")
+		return len(telemetry.Points) > 0 && telemetry.Node.GPUs[0].Percent != nil
+	})
+	if len(telemetry.Nodes) != 4 || telemetry.Node.Name != "n2" || len(telemetry.Node.GPUs) != 2 {
+		t.Errorf("got nodes %v and %+v, want 4 nodes and the 2 GPUs of n2", telemetry.Nodes, telemetry.Node)
+	}
+
+	user.run("scontrol", "requeuehold", running)
+	user.awaitState(running, "PENDING")
+	user.run("scancel", running)
+	var kinds []string
+	for _, milestone := range get[v1.JobPage](user, "/api/v1/jobs/"+running).Timeline {
+		kinds = append(kinds, milestone.Kind)
+	}
+	kinds = slices.DeleteFunc(kinds, func(kind string) bool { return kind == "eligible" })
+	if want := []string{"submitted", "started", "requeued", "cancelled"}; !slices.Equal(kinds, want) {
+		t.Errorf("got timeline %v, want %v", kinds, want)
+	}
+
+	var array *v1.JobArray
+	await(t, "the array to end", func() bool {
+		array = get[v1.JobPage](user, "/api/v1/jobs/"+pending).Array
+		return fmt.Sprint(array.States) == "[{COMPLETED 2} {FAILED 1}]"
+	})
+	if task := get[v1.JobPage](user, "/api/v1/jobs/"+array.Tasks[0].ID); task.Summary.ID != pending+"_2" || task.ArrayID != pending {
+		t.Errorf("the first listed task is %+v, want the failed task", task.Summary)
+	}
+
+	het := user.sbatch("--hold", "-n1", ":", "-n2", "--wrap", "true")
+	if page := get[v1.JobPage](user, "/api/v1/jobs/"+het+"+1"); len(page.Components) != 2 || page.Summary.ID != het+"+1" {
+		t.Errorf("got %s with components %+v, want the second of two", page.Summary.ID, page.Components)
+	}
+	user.expect(http.StatusBadRequest, http.MethodGet, "/api/v1/jobs/1_[0-99999]", nil)
+	user.expect(http.StatusNotFound, http.MethodGet, "/api/v1/jobs/999", nil)
+}
+
+func TestJobOutput(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	user := s.admin
+	id := user.sbatch("--error=%x.err", "--job-name=train", "--wrap", "echo one; until [ -e proceed ]; do sleep 0.1; done; echo two; echo oops >&2")
+	path := "/api/v1/jobs/" + id + "/output"
+	await(t, "output", func() bool { return get[v1.JobOutput](user, path).Text == "one\n" })
+
+	first := user.follow(path+"/follow", "")("output")
+	next := user.follow(path+"/follow", first.id)
+	user.run("/bin/sh", "-c", "touch proceed")
+	var text string
+	for chunk := (v1.JobOutput{}); !chunk.Complete; text += chunk.Text {
+		if err := json.Unmarshal([]byte(next("output").data), &chunk); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if text != "two\n" {
+		t.Errorf("the resumed stream gave %q, want the second line", text)
+	}
+	if got := get[v1.JobOutput](user, path+"?stream=stderr&offset=1"); got.Text != "ops\n" {
+		t.Errorf("got errors %+v", got)
+	}
+
+	t.Run("link to a file of root", func(t *testing.T) {
+		s.stranger(t).expect(http.StatusForbidden, http.MethodGet, path, nil)
+		if err := os.WriteFile(filepath.Join(s.dir, "secret"), []byte("secret"), 0o640); err != nil {
+			t.Fatal(err)
+		}
+		user.run("/bin/sh", "-c", "ln -sf secret train.err")
+		user.expect(http.StatusForbidden, http.MethodGet, path+"?stream=stderr", nil)
+	})
+}
