@@ -2,6 +2,7 @@ package rest
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -74,7 +75,9 @@ func TestJobOutput(t *testing.T) {
 
 	first := user.follow(path+"/follow", "")("output")
 	next := user.follow(path+"/follow", first.id)
-	user.run("/bin/sh", "-c", "touch proceed")
+	if err := os.WriteFile(filepath.Join(s.dir, "proceed"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
 	var text string
 	for chunk := (v1.JobOutput{}); !chunk.Complete; text += chunk.Text {
 		if err := json.Unmarshal([]byte(next("output").data), &chunk); err != nil {
@@ -90,10 +93,11 @@ func TestJobOutput(t *testing.T) {
 
 	t.Run("link to a file of root", func(t *testing.T) {
 		s.stranger(t).expect(http.StatusForbidden, http.MethodGet, path, nil)
-		if err := os.WriteFile(filepath.Join(s.dir, "secret"), []byte("secret"), 0o640); err != nil {
+		link := filepath.Join(s.dir, "train.err")
+		err := errors.Join(os.WriteFile(filepath.Join(s.dir, "secret"), []byte("secret"), 0o640), os.Remove(link), os.Symlink("secret", link))
+		if err != nil {
 			t.Fatal(err)
 		}
-		user.run("/bin/sh", "-c", "ln -sf secret train.err")
 		user.expect(http.StatusForbidden, http.MethodGet, path+"?stream=stderr", nil)
 	})
 }

@@ -30,11 +30,14 @@ func (jr *JobReader) Attempts(ctx context.Context, ref api.JobRef) ([]*job.Job, 
 	snap := jr.view.snap
 	visibility := jr.request.Visibility(snap, "jobs")
 	records := jr.view.find(&ref)
-	isFirstAttempt := len(records) == 1 && records[0].Attempt == 0
-	isWholeArray := isFirstAttempt && records[0].Array.JobID == ref.ID && !ref.HasTask
-	if !isFirstAttempt || isWholeArray {
+	isOneLiveJob := len(records) == 1 && (ref.HasTask || records[0].Array.JobID != ref.ID)
+	if !isOneLiveJob || records[0].Attempt > 0 {
+		lookup := ref
+		if isOneLiveJob {
+			lookup = api.JobRef{ID: records[0].ID} // the ID of an array would read all of its tasks
+		}
 		f := newFilter(&api.JobQuery{Jobs: []api.JobRef{ref}}, visibility)
-		err := ledgerRecords(ctx, jr.view.core.Ledger(), snap, []api.JobRef{ref}, func(j *job.Job) bool {
+		err := ledgerRecords(ctx, jr.view.core.Ledger(), snap, []api.JobRef{lookup}, func(j *job.Job) bool {
 			if j.Flags&job.Resizing == 0 && (f.isReferenced(j, true) || isCancelledTask(j, ref)) {
 				records = append(records, j)
 			}

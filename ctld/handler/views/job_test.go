@@ -50,7 +50,7 @@ func (c *jobPageCore) ReadOutput(_ context.Context, node string, request *pb.Out
 	return &pb.OutputChunk{}, nil
 }
 
-func newJobPageCore(t *testing.T, privateData ...string) *jobPageCore {
+func newJobPageCore(t testing.TB, privateData ...string) *jobPageCore {
 	c := &jobPageCore{Core: handlertest.New(t, admit.Methods())}
 	cluster := *c.Snapshot().Cluster()
 	cluster.Policy.PrivateData = privateData
@@ -189,5 +189,65 @@ func TestMergeHistories(t *testing.T) {
 	}
 	if want := []string{"40000 100 100", "70000 60 20", "99000 70 40"}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// archivedCore is a controller whose ledger holds the given records.
+type archivedCore struct {
+	*jobPageCore
+	ledger archivedJobs
+}
+
+func (c archivedCore) Ledger() service.Ledger { return c.ledger }
+
+type archivedJobs struct {
+	service.Ledger
+	records []*job.Job
+}
+
+func (l archivedJobs) Jobs(_ context.Context, _ []job.ID, f func(*job.Job) bool) error {
+	for _, j := range l.records {
+		f(j)
+	}
+	return nil
+}
+
+// newArchivedArray returns a controller on which array 100 has finished and left the snapshot.
+func newArchivedArray(t testing.TB, tasks int) archivedCore {
+	c := archivedCore{jobPageCore: newJobPageCore(t)}
+	id := c.RunJob(t, "n1")
+	template := c.Snapshot().Job(id)
+	for i := range tasks {
+		task := *template
+		task.ID = job.ID(100 + i)
+		task.Array = job.Array{JobID: 100, Task: uint32(i)}
+		task.State = job.Completed
+		task.Times.End = task.Times.Start + 1000
+		c.ledger.records = append(c.ledger.records, &task)
+	}
+	return c
+}
+
+func TestJobPage_FromLedger(t *testing.T) {
+	c := newArchivedArray(t, 60)
+	array, err := describeJobPage(t.Context(), c, jobPageRequest(1000), &v1.JobPageQuery{ID: "100"})
+	if err != nil || fmt.Sprint(array.Array.States) != "[{COMPLETED 60}]" || len(array.Array.Tasks) != maxPageTasks {
+		t.Errorf("array: got %+v, %v", array, err)
+	}
+	for id, want := range map[string]string{"100_0": "100_0", "100_7": "100_7", "107": "100_7"} {
+		task, err := describeJobPage(t.Context(), c, jobPageRequest(1000), &v1.JobPageQuery{ID: id})
+		if err != nil || task.Summary.ID != want || task.Array != nil || len(task.Attempts) != 1 {
+			t.Errorf("%s: got %+v, %v; want task %s", id, task, err, want)
+		}
+	}
+}
+
+// BenchmarkJobPage_Array leaves out the time to read the records from disk.
+func BenchmarkJobPage_Array(b *testing.B) {
+	c := newArchivedArray(b, 10_000)
+	for b.Loop() {
+		if _, err := describeJobPage(b.Context(), c, jobPageRequest(1000), &v1.JobPageQuery{ID: "100"}); err != nil {
+			b.Fatal(err)
+		}
 	}
 }

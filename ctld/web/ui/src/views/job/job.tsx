@@ -41,7 +41,7 @@ export function JobView({ id }: { id: string }) {
           {page.array && <ArrayCard array={page.array} />}
           {isWaiting && <WhyCard path={path} job={job} isArray={!!page.array} />}
           {hasRun && page.can_read_output && <OutputCard path={path} page={page} />}
-          {hasRun && job.state !== "PENDING" && <Usage path={path} job={job} />}
+          {hasRun && job.state !== "PENDING" && <Usage key={job.state} path={path} job={job} />}
           {page.components.length > 0 && (
             <Card title="Components" flush>
               <MembersTable label="Components" jobs={page.components} />
@@ -90,7 +90,7 @@ function Headline({ page }: { page: JobPage }) {
         <Stat label="GPU utilization" value={formatPercent(utilization)} tone={utilization !== undefined && utilization < 10 ? "warn" : undefined}
           detail={utilization === undefined ? "Not measured" : job.end_time ? "Mean of the run" : "Mean of its GPUs, now"} />
       )}
-      <Stat label="Time in the queue" value={formatDuration(waited)} detail={job.restarts > 0 ? pluralize(job.restarts, "restart") : `Started at ${formatTime(job.start_time)}`} />
+      <Stat label="Time in the queue" value={waited < 1000 ? "< 1s" : formatDuration(waited)} detail={job.restarts > 0 ? pluralize(job.restarts, "restart") : `Started at ${formatTime(job.start_time)}`} />
     </div>
   );
 }

@@ -17,7 +17,8 @@ type Point = Schemas["JobUsagePoint"];
 
 export function Usage({ path, job }: { path: string; job: Job }) {
   const [query, setQuery] = useQuery();
-  const resource = useResource<Telemetry>(withParams(path + "/telemetry", { node: query.node }));
+  const isFinal = !!job.end_time && job.state !== "COMPLETING";
+  const resource = useResource<Telemetry>(withParams(path + "/telemetry", { node: query.node }), { live: !isFinal });
   const nodes = resource.data?.nodes ?? [];
   const node = resource.data?.node;
   // The picker remains if the selected node has left the job, so that the user can get out of the error.
@@ -94,7 +95,7 @@ function Curves({ telemetry, node }: { telemetry: Telemetry; node: NodeUsage }) 
   const gpuMemory = node.gpus[0]?.total_memory_mb;
   const hasGPUs = points.some((p) => p.gpu_percent !== undefined);
   // Whole GiB give the axis round ticks.
-  const gibibytes = (gib: number) => formatMegabytes(gib * 1024);
+  const gibibytes = (gib: number) => (gib === 0 ? "0" : formatMegabytes(gib * 1024));
   return (
     <>
       <div class="job-charts">

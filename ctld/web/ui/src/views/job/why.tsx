@@ -121,7 +121,7 @@ function Suggestions({ why }: { why: Why }) {
         {why.suggestions.map(({ change, start_time }) => (
           <li>
             <span>{sentence(change)}</span>
-            <Badge tone="ok">Starts {untilStart(start_time, why.time)}</Badge>
+            <Badge tone="ok">{start_time > why.time ? `Latest start ${untilStart(start_time, why.time)}` : "Starts now"}</Badge>
           </li>
         ))}
       </ul>
