@@ -15,6 +15,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/top"
 	"muster/internal/hostlist"
 )
@@ -60,13 +61,13 @@ A dash marks a value that was not measured. Low utilization never triggers an ac
 // topRequest is a parsed command line of muster top.
 type topRequest struct {
 	query        api.TopQuery
-	tables       top.Tables
+	tables       v1.TelemetryTables
 	requiresGPUs bool // --by names the GPU table
 	onlyIdle     bool
 }
 
 func parseTopRequest(c *cli.Context) (*topRequest, error) {
-	r := &topRequest{tables: top.Tables{Nodes: true, Jobs: true}, onlyIdle: c.Bool("idle")}
+	r := &topRequest{tables: v1.TelemetryTables{Nodes: true, Jobs: true}, onlyIdle: c.Bool("idle")}
 	var err error
 	r.query.Nodes, err = hostlist.Expand(strings.Join(c.Args().Slice(), ","))
 	if err != nil {
@@ -87,12 +88,15 @@ func parseTopRequest(c *cli.Context) (*topRequest, error) {
 		}
 		return r, nil
 	}
-	r.tables, err = top.ParseTables(c.String("by"))
+	r.tables, err = v1.ParseTelemetryTables(c.String("by"))
+	if err != nil {
+		return nil, fmt.Errorf("--by %w", err)
+	}
 	if r.tables.GPUs {
 		r.requiresGPUs = true
 		r.query.MaxReadingNodes = api.MaxReadingNodes
 	}
-	return r, err
+	return r, nil
 }
 
 // splitCommas returns the non-empty items of a list. Commas in brackets, as in 12_[1,3], do not

@@ -1,13 +1,9 @@
 package healthview
 
 import (
-	"encoding/json"
 	"strings"
-	"time"
 
 	"muster/api"
-	"muster/health"
-	"muster/job"
 )
 
 func (p *printer) printProbation(nodes []api.NodeHealth) {
@@ -42,25 +38,4 @@ func (p *printer) printTestResults(nodes []api.NodeHealth) {
 			p.row(nodes[i].Name, p.date(r.At), r.Summary())
 		}
 	}
-}
-
-// testResultJSON is a node's latest result of one test in muster health --json.
-type testResultJSON struct {
-	Test    string      `json:"test"`
-	Verdict string      `json:"verdict"`
-	Time    time.Time   `json:"time"`
-	Job     job.ID      `json:"job"`
-	Nodes   []string    `json:"nodes"`
-	Value   json.Number `json:"value,omitempty"`
-	Unit    string      `json:"unit,omitempty"`
-	Detail  string      `json:"detail,omitempty"`
-}
-
-func newTestResultJSON(r *health.TestResult, zone *time.Location) testResultJSON {
-	out := testResultJSON{Test: r.Test, Verdict: r.Verdict.String(), Time: r.At.Std().In(zone), Job: r.Job, Nodes: r.Nodes, Detail: r.Detail}
-	if m := r.Measurement; m != nil {
-		out.Value = json.Number(m.Number())
-		out.Unit = m.Unit
-	}
-	return out
 }

@@ -12,30 +12,11 @@ import (
 
 	"muster/api"
 	"muster/api/slurm/format"
+	v1 "muster/api/v1"
 	"muster/health"
 	"muster/internal/english"
 	"muster/job"
 )
-
-// Values of a node's health, from best to worst.
-const (
-	stateHealthy  = "healthy"
-	stateWithheld = "withheld" // a fault calls for an action that is not carried out
-	statePartial  = "partial"  // some devices take no jobs
-	stateBlocked  = "blocked"  // the node takes no jobs
-)
-
-func healthState(n *api.NodeHealth) string {
-	switch {
-	case n.Blocked:
-		return stateBlocked
-	case n.Status.Any((*health.Condition).Blocks):
-		return statePartial
-	case n.Status.Any(func(c *health.Condition) bool { return c.Withheld != 0 }):
-		return stateWithheld
-	}
-	return stateHealthy
-}
 
 // printer collects lines of text, aligning the tab-separated cells of adjacent lines.
 type printer struct {
@@ -45,15 +26,7 @@ type printer struct {
 }
 
 func newPrinter(summary *api.HealthSummary) *printer {
-	return &printer{summary: summary, zone: timeZone(summary)}
-}
-
-func timeZone(summary *api.HealthSummary) *time.Location {
-	zone, err := time.LoadLocation(summary.Zone)
-	if err != nil {
-		return time.UTC
-	}
-	return zone
+	return &printer{summary: summary, zone: v1.HealthZone(summary)}
 }
 
 func (p *printer) line(format string, args ...any) { fmt.Fprintf(&p.text, format+"\n", args...) }
@@ -104,10 +77,10 @@ func WriteBreaker(out io.Writer, summary *api.HealthSummary) error {
 func (p *printer) printCounts(nodes []api.NodeHealth) {
 	counts := map[string]int{}
 	for i := range nodes {
-		counts[healthState(&nodes[i])]++
+		counts[v1.HealthOf(&nodes[i])]++
 	}
 	var parts []string
-	for _, state := range []string{stateHealthy, stateWithheld, statePartial, stateBlocked} {
+	for _, state := range []string{v1.HealthOK, v1.HealthWithheld, v1.HealthPartial, v1.HealthBlocked} {
 		if counts[state] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", counts[state], state))
 		}
@@ -137,8 +110,8 @@ func (p *printer) printNodes(nodes []api.NodeHealth, all bool) {
 	first := true
 	for i := range nodes {
 		n := &nodes[i]
-		score := faultScore(n, p.summary.Now)
-		isNotable := healthState(n) != stateHealthy || len(n.Status.Conditions) > 0 || score >= minNotableScore
+		score := v1.FaultScore(n, p.summary.Now)
+		isNotable := v1.HealthOf(n) != v1.HealthOK || len(n.Status.Conditions) > 0 || score >= minNotableScore
 		if !all && !isNotable {
 			continue
 		}
@@ -147,17 +120,13 @@ func (p *printer) printNodes(nodes []api.NodeHealth, all bool) {
 			p.row("NODE", "STATE", "HEALTH", "SCORE")
 			first = false
 		}
-		p.row(n.Name, nodeState(n), healthState(n), fmt.Sprintf("%.2f", score))
+		p.row(n.Name, nodeState(n), v1.HealthOf(n), fmt.Sprintf("%.2f", score))
 	}
 }
 
 // minNotableScore is the fault score from which a healthy node is listed: that of a single fault
 // after one half-life.
 const minNotableScore = 0.5
-
-func faultScore(n *api.NodeHealth, now job.Time) float64 {
-	return float64(n.Status.Score.At(now)) / 1000
-}
 
 func nodeState(n *api.NodeHealth) string { return format.NodeState(n.Base, n.Flags, false) }
 

@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	v1 "muster/api/v1"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 )
@@ -85,10 +86,10 @@ func (v *View) writeSummary(w io.Writer) {
 	}
 }
 
-// gpuColumns returns the headers of the cells that GPUSet.cells returns.
+// gpuColumns returns the headers of the cells that gpuCells returns.
 func gpuColumns() []string { return []string{"BUSY", "IDLE", "UTIL", "GPU_MEM", "TEMP", "POWER"} }
 
-func (s *GPUSet) cells() []string {
+func gpuCells(s *v1.TelemetryGPUSet) []string {
 	return []string{
 		formatNumber(s.Busy, ""),
 		formatNumber(s.Idle, ""),
@@ -100,7 +101,7 @@ func (s *GPUSet) cells() []string {
 }
 
 func (v *View) nodeTable() *table {
-	hasGPUs := slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.TotalGPUs > 0 })
+	hasGPUs := slices.ContainsFunc(v.Nodes, func(n v1.TelemetryNode) bool { return n.TotalGPUs > 0 })
 	t := &table{noun: "node", header: []string{"NODE", "JOBS", "CPUS", "MEM"}}
 	if hasGPUs {
 		t.header = slices.Concat(t.header, []string{"GPUS"}, gpuColumns())
@@ -110,7 +111,7 @@ func (v *View) nodeTable() *table {
 		row := []string{n.Name, fmt.Sprint(n.Jobs), formatCPUs(n.CPUsUsed, n.AllocatedCPUs), formatMemory(n.MemoryUsedMB, &n.MemoryMB)}
 		if hasGPUs {
 			row = append(row, fmt.Sprintf("%d/%d", n.GPUs.Allocated, n.TotalGPUs))
-			row = append(row, n.GPUs.cells()...)
+			row = append(row, gpuCells(&n.GPUs)...)
 		}
 		t.rows = append(t.rows, row)
 	}
@@ -119,7 +120,7 @@ func (v *View) nodeTable() *table {
 
 func (v *View) jobTable() *table {
 	const maxNameLength = 16
-	hasGPUs := slices.ContainsFunc(v.Jobs, func(j Job) bool { return j.GPUs.Allocated > 0 })
+	hasGPUs := slices.ContainsFunc(v.Jobs, func(j v1.TelemetryJob) bool { return j.GPUs.Allocated > 0 })
 	t := &table{noun: "job", header: []string{"JOBID", "USER", "NAME", "NODES", "CPUS", "MEM"}}
 	if hasGPUs {
 		t.header = slices.Concat(t.header, []string{"GPUS"}, gpuColumns())
@@ -140,7 +141,7 @@ func (v *View) jobTable() *table {
 		}
 		if hasGPUs {
 			row = append(row, fmt.Sprint(j.GPUs.Allocated))
-			row = append(row, j.GPUs.cells()...)
+			row = append(row, gpuCells(&j.GPUs)...)
 		}
 		t.rows = append(t.rows, row)
 	}
@@ -163,13 +164,13 @@ func (v *View) gpuTable() *table {
 			formatMemory(g.MemoryUsedMB, g.MemoryTotalMB),
 			formatNumber(g.Celsius, "C"),
 			formatNumber(g.Watts, "W"),
-			g.status(),
+			gpuStatus(g),
 		})
 	}
 	return t
 }
 
-func (g *GPU) status() string {
+func gpuStatus(g *v1.TelemetryGPU) string {
 	unused := time.Duration(g.UnusedSeconds) * time.Second
 	switch {
 	case g.Error != "":

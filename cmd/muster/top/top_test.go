@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/job"
 )
 
@@ -49,24 +50,24 @@ func TestWriteText(t *testing.T) {
 	const summary = "GPUs: 3 of 6 allocated, 2 busy, 1 idle, mean utilization 45%\nNo GPU readings from n1\n"
 	for _, tt := range []struct {
 		name     string
-		tables   Tables
+		tables   v1.TelemetryTables
 		onlyIdle bool
 		want     string
 	}{
-		{"nodes", Tables{Nodes: true}, false, `
+		{"nodes", v1.TelemetryTables{Nodes: true}, false, `
 NODE JOBS CPUS MEM GPUS BUSY IDLE UTIL GPU_MEM TEMP POWER
 n3 1 0.0/1 0M/4000M 1/2 0 1 0% - - -
 n2 1 3.5/4 2M/4000M 2/2 2 0 91% 120G/160G 70C 1200W
 n1 0 -/0 -/4000M 0/2 - - - - - -`},
-		{"jobs", Tables{Jobs: true}, false, `
+		{"jobs", v1.TelemetryTables{Jobs: true}, false, `
 JOBID USER NAME NODES CPUS MEM GPUS BUSY IDLE UTIL GPU_MEM TEMP POWER
 9 bob shell 1 0.0/1 0M 1 0 1 0% - - -
 7_1 ann a?[2J?b 1/2 3.5/8 2M/100M 4 2 0 91% 120G/160G 70C 1200W`},
-		{"GPUs", Tables{GPUs: true}, false, `
+		{"GPUs", v1.TelemetryTables{GPUs: true}, false, `
 NODE GPU JOBS UTIL GPU_MEM TEMP POWER STATUS
 n3 gpu0 9 0% - - - idle for 1m30s
 n3 gpu1 - - - - - GPU is lost`},
-		{"only idle", Tables{Jobs: true, GPUs: true}, true, `
+		{"only idle", v1.TelemetryTables{Jobs: true, GPUs: true}, true, `
 JOBID USER NAME NODES CPUS MEM GPUS BUSY IDLE UTIL GPU_MEM TEMP POWER
 9 bob shell 1 0.0/1 0M 1 0 1 0% - - -
 
@@ -86,7 +87,7 @@ func TestWriteText_FitsTheTerminal(t *testing.T) {
 	for i := range 100 {
 		r.Nodes = append(r.Nodes, api.TopNode{Name: fmt.Sprint("free", i)})
 	}
-	got := render(t, NewView(r, Tables{Nodes: true, Jobs: true}, false), 20)
+	got := render(t, NewView(r, v1.TelemetryTables{Nodes: true, Jobs: true}, false), 20)
 	if lines := 2 + strings.Count(got, "\n"); lines != 20 || !strings.Contains(got, "(93 more nodes") || !strings.Contains(got, "7_1 ann") {
 		t.Errorf("got %d lines, want 20 with all jobs and 10 nodes:\n%s", lines, got)
 	}
@@ -94,7 +95,7 @@ func TestWriteText_FitsTheTerminal(t *testing.T) {
 
 func TestWriteJSON_TellsZeroFromNotMeasured(t *testing.T) {
 	var out strings.Builder
-	if err := NewView(sampleReply(), Tables{Nodes: true}, false).WriteJSON(&out); err != nil {
+	if err := NewView(sampleReply(), v1.TelemetryTables{Nodes: true}, false).WriteJSON(&out); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`"utilization_percent": 0,`, `"utilization_percent": null,`, `"jobs": [],`} {

@@ -25,7 +25,7 @@ var nodeStates = []string{"CANCEL_REBOOT", "DOWN", "DRAIN", "FAIL", "FUTURE", "I
 const textInvalidTransition = "Invalid node state transition"
 
 // updateNode handles node.update: scontrol update, create, delete and reboot of nodes. It requires
-// administrator rights.
+// administrator rights, except for drainOrResume.
 func updateNode(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.UpdateRequest
 	if err := r.Decode(&req); err != nil {
@@ -38,6 +38,8 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 		return deleteNode(ctx, core, r, &req)
 	case "reboot":
 		return rebootNodes(ctx, core, r, &req)
+	case "drain", "resume":
+		return drainOrResume(ctx, core, r, &req)
 	}
 	names, fields := service.SplitTargetPair(req.Pairs, "NodeName")
 	cmd := &state.UpdateNodes{}

@@ -1,5 +1,359 @@
 package views
 
-import "muster/ctld/service"
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
 
-func nodeMethods() []service.Method { return nil }
+	"muster/api"
+	"muster/api/slurm/format"
+	v1 "muster/api/v1"
+	"muster/ctld/handler/query"
+	"muster/ctld/service"
+	"muster/gres"
+	"muster/internal/hostlist"
+	"muster/internal/setof"
+	"muster/partition"
+	"muster/state"
+)
+
+func nodeMethods() []service.Method {
+	lister := &nodeLister{}
+	return []service.Method{
+		service.View(v1.MethodNodeList, lister.list),
+		service.View(v1.MethodNode, describeNode),
+	}
+}
+
+func errNodesHidden() error {
+	return &api.Error{Kind: api.ErrDenied, Text: "Nodes are private on this cluster", Hint: "Only operators and administrators may see them (private_data)."}
+}
+
+// nodeTable has the summaries of all nodes. It is immutable, because callers share it.
+type nodeTable struct {
+	nodes      []*v1.NodeSummary // sorted by name, and without GPUStates
+	groups     []string          // in the order of the map
+	grouping   string
+	partitions []string
+}
+
+// nodeLister serves lists of nodes.
+type nodeLister struct {
+	tables pacedCache[bool, *nodeTable] // by whether partitions are hidden
+}
+
+func newNodeTable(core service.Core, snap *state.Snapshot, hidePartitions bool) *nodeTable {
+	t := &nodeTable{partitions: []string{}}
+	reader := query.NewNodeReader(core, snap)
+	grouper := newNodeGrouper(snap, hidePartitions)
+	t.grouping = grouper.kind
+	var names []string
+	for n := range snap.Nodes() {
+		names = append(names, n.Name)
+	}
+	hostlist.Sort(names)
+	groups := map[string]bool{}
+	for _, name := range names {
+		summary := summarizeNode(reader, snap.NodeByName(name), hidePartitions)
+		summary.Group = grouper.groupOf(summary)
+		t.nodes = append(t.nodes, summary)
+		if !groups[summary.Group] {
+			groups[summary.Group] = true
+			t.groups = append(t.groups, summary.Group)
+		}
+	}
+	hostlist.Sort(t.groups)
+	if !hidePartitions {
+		for p := range snap.Partitions() {
+			t.partitions = append(t.partitions, p.Name)
+		}
+	}
+	return t
+}
+
+// summarizeNode returns a node's summary without Group and GPUStates.
+func summarizeNode(reader query.NodeReader, n *partition.Node, hidePartitions bool) *v1.NodeSummary {
+	status := reader.Status(n)
+	load := reader.Load(n)
+	s := &v1.NodeSummary{
+		Name:          n.Name,
+		State:         v1.NodeClass(status.Base, status.Flags),
+		SlurmState:    format.NodeState(status.Base, status.Flags, false),
+		Reason:        status.Reason,
+		Partitions:    []string{},
+		Jobs:          int(load.Jobs),
+		GPUs:          int(load.GPUs.Total),
+		AllocatedGPUs: int(load.GPUs.Allocated),
+		CPUs:          int(load.CPUs),
+		AllocatedCPUs: int(status.Used.CPUs),
+		Reporting:     load.Reporting,
+	}
+	if s.State == v1.NodeMixed && s.GPUs > 0 && s.AllocatedGPUs >= s.GPUs {
+		s.State = v1.NodeAllocated // GPU jobs rarely take every CPU, but they leave no room for another
+	}
+	if !hidePartitions && status.Partitions != nil {
+		s.Partitions = status.Partitions
+	}
+	if worst := n.Health.Worst(); worst != nil {
+		s.Conditions = len(n.Health.Conditions)
+		s.Reason = cmp.Or(s.Reason, worst.Finding.String())
+	}
+	gpus := &load.GPUs.Load
+	if measured := uint64(gpus.Measured); measured > 0 {
+		s.Utilization = new(int(min(100, (gpus.UtilizationSum+measured/2)/measured)))
+	} else if load.Reporting && s.GPUs == 0 && load.CPUs > 0 {
+		s.Utilization = new(int(min(100, load.CPUHundredths/uint64(load.CPUs))))
+	}
+	if gpus.MaxCelsius > 0 {
+		s.Celsius = new(int(gpus.MaxCelsius))
+	}
+	return s
+}
+
+// gpuStates returns NodeSummary.GPUStates. n is nil if the node was removed after it was summarized.
+func gpuStates(snap *state.Snapshot, n *partition.Node) []string {
+	states := []string{}
+	if n == nil {
+		return states
+	}
+	var held []state.GRESUse
+	if use := snap.NodeUse(n.ID); use != nil {
+		held = use.GRES
+	}
+	for _, d := range n.GRES.Devices {
+		switch {
+		case !gres.IsAccelerator(d.Name):
+		case n.Health.BlocksDevice(d.Name, d.Index):
+			states = append(states, "blocked")
+		case slices.ContainsFunc(held, func(u state.GRESUse) bool { return u.Name == d.Name && u.Index.Has(d.Index) }):
+			states = append(states, "allocated")
+		default:
+			states = append(states, "free")
+		}
+	}
+	return states
+}
+
+// nodeGrouper assigns nodes to the groups of the map.
+type nodeGrouper struct {
+	kind   string            // NodeList.Grouping
+	groups map[string]string // by node name; nil if nodes are grouped by name
+}
+
+// newNodeGrouper groups by the leaves of the topology, else by partition, else by the prefix of the
+// name. Hidden partitions hide the topology too, as in scontrol.
+func newNodeGrouper(snap *state.Snapshot, hidePartitions bool) nodeGrouper {
+	if hidePartitions {
+		return nodeGrouper{kind: "name"}
+	}
+	groups := map[string]string{}
+	if topology := snap.Cluster().MainTopology(); topology != nil {
+		for _, leaf := range topology.Leaves {
+			for _, name := range leaf.Nodes {
+				groups[name] = leaf.Name
+			}
+		}
+		if topology.Block {
+			return nodeGrouper{kind: "block", groups: groups}
+		}
+		return nodeGrouper{kind: "switch", groups: groups}
+	}
+	// A node goes to its smallest partition, so that a partition of all nodes does not absorb the others.
+	bySize := slices.SortedStableFunc(snap.Partitions(), func(a, b *partition.Partition) int { return len(a.Nodes) - len(b.Nodes) })
+	used := map[string]bool{}
+	for _, p := range bySize {
+		for _, id := range p.Nodes {
+			if n := snap.Node(id); n != nil && groups[n.Name] == "" {
+				groups[n.Name] = p.Name
+				used[p.Name] = true
+			}
+		}
+	}
+	if len(used) < 2 {
+		return nodeGrouper{kind: "name"}
+	}
+	return nodeGrouper{kind: "partition", groups: groups}
+}
+
+func (g nodeGrouper) groupOf(n *v1.NodeSummary) string {
+	if g.groups == nil {
+		return cmp.Or(strings.TrimRight(strings.TrimRight(n.Name, "0123456789"), "-_."), "(numbered)")
+	}
+	if group, ok := g.groups[n.Name]; ok {
+		return group
+	}
+	return "(no " + g.kind + ")"
+}
+
+func (l *nodeLister) list(_ context.Context, core service.Core, r *service.Request, q *v1.NodeListQuery) (*v1.NodeList, error) {
+	snap := core.Snapshot()
+	if r.IsPrivate(snap, "nodes") {
+		return nil, errNodesHidden()
+	}
+	if q.Offset < 0 || q.Limit < 0 || q.Limit > v1.MaxNodePage {
+		return nil, api.Errorf(api.ErrInvalid, "invalid page of nodes: want an offset of at least 0 and a limit from 0 to %d", v1.MaxNodePage)
+	}
+	matchesName, err := nodeNameMatcher(q.Name)
+	if err != nil {
+		return nil, err
+	}
+	hidePartitions := r.IsPrivate(snap, "partitions")
+	table, err := l.tables.get(snap, hidePartitions, func() (*nodeTable, error) { return newNodeTable(core, snap, hidePartitions), nil })
+	if err != nil {
+		return nil, err
+	}
+	list := &v1.NodeList{
+		Total:      len(table.nodes),
+		States:     map[string]int{},
+		Partitions: table.partitions,
+		Grouping:   table.grouping,
+		Groups:     []v1.NodeGroup{},
+		Nodes:      []v1.NodeSummary{},
+	}
+	var selected []*v1.NodeSummary
+	for _, n := range table.nodes {
+		inPartition := q.Partition == "" || slices.Contains(n.Partitions, q.Partition)
+		inGroup := q.Group == "" || q.Group == n.Group
+		if !inPartition || !inGroup || !matchesName(n.Name) {
+			continue
+		}
+		list.States[n.State]++
+		if n.Conditions > 0 {
+			list.States[v1.NodeUnhealthy]++
+		}
+		if q.State == "" || q.State == n.State || q.State == v1.NodeUnhealthy && n.Conditions > 0 {
+			selected = append(selected, n)
+		}
+	}
+	list.Matched = len(selected)
+	if q.Format != "table" {
+		list.Groups = groupNodes(selected, table.groups)
+	}
+	if err := sortNodes(selected, q.Sort); err != nil {
+		return nil, err
+	}
+	page := selected[min(q.Offset, len(selected)):]
+	for _, shared := range page[:min(q.Limit, len(page))] {
+		n := *shared
+		n.GPUStates = gpuStates(snap, snap.NodeByName(n.Name))
+		list.Nodes = append(list.Nodes, n)
+	}
+	return list, nil
+}
+
+// nodeNameMatcher matches the names in a hostlist, or else the names that contain pattern.
+func nodeNameMatcher(pattern string) (func(string) bool, error) {
+	pattern = strings.TrimSpace(pattern)
+	if !strings.ContainsAny(pattern, "[], ") {
+		pattern = strings.ToLower(pattern)
+		return func(name string) bool { return pattern == "" || strings.Contains(strings.ToLower(name), pattern) }, nil
+	}
+	names, err := hostlist.Expand(pattern)
+	if err != nil {
+		return nil, &api.Error{Kind: api.ErrInvalid, Text: err.Error(), Hint: "Give part of a name, or a list such as n[1-4],n7."}
+	}
+	set := setof.List(names)
+	return func(name string) bool { return set[name] }, nil
+}
+
+// groupNodes returns the groups that have any of the nodes, in the given order.
+func groupNodes(nodes []*v1.NodeSummary, order []string) []v1.NodeGroup {
+	members := map[string][]*v1.NodeSummary{}
+	for _, n := range nodes {
+		members[n.Group] = append(members[n.Group], n)
+	}
+	groups := make([]v1.NodeGroup, 0, len(members))
+	for _, name := range order {
+		nodes := members[name]
+		if len(nodes) == 0 {
+			continue
+		}
+		groups = append(groups, v1.NodeGroup{
+			Name:          name,
+			Names:         nodeColumn(nodes, func(n *v1.NodeSummary) string { return n.Name }),
+			States:        nodeColumn(nodes, func(n *v1.NodeSummary) string { return n.State }),
+			Conditions:    nodeColumn(nodes, func(n *v1.NodeSummary) int { return n.Conditions }),
+			GPUs:          nodeColumn(nodes, func(n *v1.NodeSummary) int { return n.GPUs }),
+			AllocatedGPUs: nodeColumn(nodes, func(n *v1.NodeSummary) int { return n.AllocatedGPUs }),
+			CPUs:          nodeColumn(nodes, func(n *v1.NodeSummary) int { return n.CPUs }),
+			AllocatedCPUs: nodeColumn(nodes, func(n *v1.NodeSummary) int { return n.AllocatedCPUs }),
+			Utilization:   nodeColumn(nodes, nodeUtilization),
+			Celsius:       nodeColumn(nodes, nodeTemperature),
+		})
+	}
+	return groups
+}
+
+func nodeColumn[T any](nodes []*v1.NodeSummary, value func(*v1.NodeSummary) T) []T {
+	column := make([]T, len(nodes))
+	for i, n := range nodes {
+		column[i] = value(n)
+	}
+	return column
+}
+
+func nodeUtilization(n *v1.NodeSummary) int {
+	if n.Utilization == nil {
+		return v1.NotMeasured
+	}
+	return *n.Utilization
+}
+
+func nodeTemperature(n *v1.NodeSummary) int {
+	if n.Celsius == nil {
+		return v1.NotMeasured
+	}
+	return *n.Celsius
+}
+
+// nodeUrgency ranks a node by how much it needs attention.
+func nodeUrgency(n *v1.NodeSummary) int {
+	state := n.State
+	if n.Conditions > 0 && state != v1.NodeDown && state != v1.NodeDrain {
+		state = v1.NodeUnhealthy
+	}
+	ascending := []string{v1.NodeIdle, v1.NodeMixed, v1.NodeAllocated, v1.NodeReserved, v1.NodeUnknown, v1.NodeUnhealthy, v1.NodeDrain, v1.NodeDown}
+	return slices.Index(ascending, state)
+}
+
+// sortNodes puts nodes that are sorted by name in the order of NodeListQuery.Sort. Ties stay in order.
+func sortNodes(nodes []*v1.NodeSummary, order string) error {
+	field, descending := strings.CutPrefix(order, "-")
+	var key func(*v1.NodeSummary) int
+	switch field {
+	case "", "name":
+		if descending {
+			slices.Reverse(nodes)
+		}
+		return nil
+	case "state":
+		key = nodeUrgency
+	case "gpus":
+		key = func(n *v1.NodeSummary) int { return n.AllocatedGPUs }
+	case "cpus":
+		key = func(n *v1.NodeSummary) int { return n.AllocatedCPUs }
+	case "utilization":
+		key = nodeUtilization
+	case "temperature":
+		key = nodeTemperature
+	default:
+		return api.Errorf(api.ErrInvalid, "cannot sort nodes by %.64q: want name, state, gpus, cpus, utilization or temperature", field)
+	}
+	// There are few distinct keys, so buckets are several times faster than a stable sort.
+	buckets := map[int][]*v1.NodeSummary{}
+	for _, n := range nodes {
+		k := key(n)
+		buckets[k] = append(buckets[k], n)
+	}
+	keys := slices.Sorted(maps.Keys(buckets))
+	if descending {
+		slices.Reverse(keys)
+	}
+	next := 0
+	for _, k := range keys {
+		next += copy(nodes[next:], buckets[k])
+	}
+	return nil
+}

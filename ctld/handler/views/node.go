@@ -1,0 +1,255 @@
+package views
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/api"
+	"muster/api/slurm/format"
+	v1 "muster/api/v1"
+	"muster/ctld/handler/events"
+	"muster/ctld/handler/query"
+	"muster/ctld/service"
+	"muster/event"
+	"muster/gres"
+	"muster/health"
+	"muster/job"
+	"muster/partition"
+	"muster/state"
+)
+
+// Bounds on the lists of a NodeDetail.
+const (
+	maxNodeJobs    = 100
+	maxNodeChanges = 50
+)
+
+func describeNode(ctx context.Context, core service.Core, r *service.Request, q *v1.NodeQuery) (*v1.NodeDetail, error) {
+	snap := core.Snapshot()
+	if r.IsPrivate(snap, "nodes") {
+		return nil, errNodesHidden()
+	}
+	n := snap.NodeByName(q.Name)
+	if n == nil {
+		return nil, api.Errorf(api.ErrNotFound, "Node %.64q does not exist in this cluster", q.Name)
+	}
+	hidePartitions := r.IsPrivate(snap, "partitions")
+	reader := query.NewNodeReader(core, snap)
+	record := reader.Record(n)
+	load := reader.Load(n)
+	nodeHealth := reader.Health(n, r.IsPrivate(snap, "jobs"))
+	zone := v1.HealthZone(&api.HealthSummary{Zone: snap.Cluster().TimeZone})
+	d := &v1.NodeDetail{
+		Summary:       *summarizeNode(reader, n, hidePartitions),
+		ReasonBy:      record.ReasonBy,
+		ReasonTime:    int64(record.ReasonAt),
+		Actions:       []string{},
+		System:        describeSystem(n, &record),
+		Usage:         v1.NewTelemetryNode(&load),
+		AllocatedMB:   record.Used.MemoryMB,
+		Topology:      buildTopology(n),
+		Network:       []string{},
+		Health:        v1.NewHealthNode(&nodeHealth, core.Now(), zone),
+		Jobs:          []v1.JobSummary{},
+		History:       []v1.NodeChange{},
+		HistoryHidden: r.HidesNodeHistory(snap),
+	}
+	d.Summary.Group = newNodeGrouper(snap, hidePartitions).groupOf(&d.Summary)
+	d.Summary.GPUStates = gpuStates(snap, n)
+	if r.IsOperator(snap) {
+		d.Actions = nodeActions(n)
+	}
+	if !r.HidesReservation(snap, record.Reservation) {
+		d.Reservation = record.Reservation
+	}
+	if !hidePartitions {
+		d.SparePool = n.SparePool
+		d.Network = networkPath(snap.Cluster(), n.Name)
+	}
+
+	visibility := r.Visibility(snap, "jobs")
+	summarizer := newJobSummarizer(core, r, snap)
+	for j := range snap.JobsOnNode(n.ID) {
+		if !visibility.CanSeeJob(j) {
+			d.HiddenJobs++
+		} else if len(d.Jobs) < maxNodeJobs {
+			d.Jobs = append(d.Jobs, summarizer.summarize(j))
+		}
+	}
+
+	var readings []api.GPUReading
+	if load.Reporting && load.GPUs.Total > 0 { // a silent node would only delay the response
+		readings, _ = core.GPUReadings(ctx, []string{n.Name})
+	}
+	d.Devices = describeDevices(snap, n, readings)
+	redactDevices(snap, r, d.Devices)
+
+	if d.HistoryHidden {
+		return d, nil
+	}
+	var err error
+	d.History, err = nodeHistory(ctx, core, r, n.Name)
+	return d, err
+}
+
+func describeSystem(n *partition.Node, record *api.NodeRecord) v1.NodeSystem {
+	size := n.Size()
+	system := v1.NodeSystem{
+		Sockets:        int(size.Sockets),
+		CoresPerSocket: int(size.CoresPerSocket),
+		ThreadsPerCore: int(size.ThreadsPerCore),
+		Features:       append([]string{}, n.ActiveFeatures()...),
+		Address:        record.Address,
+		OS:             n.OS,
+		Arch:           n.Arch,
+		Version:        n.Version,
+		BootTime:       int64(n.BootTime),
+		Comment:        n.Comment,
+	}
+	if len(record.GRES) > 0 {
+		system.GRES = format.NodeGRES(record)
+	}
+	return system
+}
+
+// nodeActions returns the actions that would change a node. It ignores the node's health, because a
+// resume does not clear conditions and a drain outlasts them.
+func nodeActions(n *partition.Node) []string {
+	actions := []string{}
+	if n.State == partition.NodeFuture {
+		return actions
+	}
+	if n.Flags&partition.NodeDrain == 0 {
+		actions = append(actions, "drain")
+	}
+	if n.State == partition.NodeDown || n.Flags&(partition.NodeDrain|partition.NodeFail) != 0 {
+		actions = append(actions, "resume")
+	}
+	return actions
+}
+
+// networkPath returns NodeDetail.Network.
+func networkPath(cluster *partition.Cluster, node string) []string {
+	if topology := cluster.MainTopology(); topology != nil {
+		for _, leaf := range topology.Leaves {
+			if slices.Contains(leaf.Nodes, node) {
+				path := append([]string{leaf.Name}, leaf.Ancestors...)
+				slices.Reverse(path)
+				return path
+			}
+		}
+	}
+	return []string{}
+}
+
+// describeDevices returns a device for each reading or, without readings, for each allocatable GPU.
+func describeDevices(snap *state.Snapshot, n *partition.Node, readings []api.GPUReading) []v1.NodeDevice {
+	devices := []v1.NodeDevice{}
+	for i := range readings {
+		isAffected := func(f *health.Finding) bool { return f.Device == readings[i].Name }
+		devices = append(devices, describeDevice(n, &readings[i], isAffected))
+	}
+	if len(readings) > 0 {
+		return devices
+	}
+	for _, d := range n.GRES.Devices {
+		if !gres.IsAccelerator(d.Name) {
+			continue
+		}
+		reading := &api.GPUReading{Node: n.Name, Name: deviceName(d.Name, d.Index), Model: d.Type}
+		isDevice := func(g job.GRESShare) bool { return g.Name == d.Name && g.Index.Has(d.Index) }
+		for j := range snap.JobsOnNode(n.ID) {
+			if slices.ContainsFunc(j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)].GRES, isDevice) {
+				reading.Jobs = append(reading.Jobs, j.ID)
+			}
+		}
+		isAffected := func(f *health.Finding) bool { return f.GRES == d.Name && slices.Contains(f.Indexes, uint32(d.Index)) }
+		devices = append(devices, describeDevice(n, reading, isAffected))
+	}
+	return devices
+}
+
+func describeDevice(n *partition.Node, reading *api.GPUReading, isAffected func(*health.Finding) bool) v1.NodeDevice {
+	device := v1.NodeDevice{Reading: v1.NewTelemetryGPU(reading), Allocated: len(reading.Jobs) > 0}
+	if n.Health == nil {
+		return device
+	}
+	var own health.Status
+	for _, c := range n.Health.Conditions {
+		if isAffected(&c.Finding) {
+			own.Conditions = append(own.Conditions, c)
+		}
+	}
+	if worst := own.Worst(); worst != nil {
+		device.Blocked = worst.Blocks()
+		device.Condition = worst.Finding.Summary
+	}
+	return device
+}
+
+// redactDevices removes the jobs whose record or usage is hidden from the caller, as muster top does.
+func redactDevices(snap *state.Snapshot, r *service.Request, devices []v1.NodeDevice) {
+	jobs := r.Visibility(snap, "jobs")
+	usage := r.Visibility(snap, "usage")
+	for i := range devices {
+		reading := &devices[i].Reading
+		reading.Jobs = slices.DeleteFunc(reading.Jobs, func(id job.ID) bool {
+			return jobs.Job(snap, id) == nil || usage.Job(snap, id) == nil
+		})
+		if len(reading.Jobs) == 0 {
+			reading.UnusedSeconds = 0
+			reading.Idle = false
+		}
+	}
+}
+
+// nodeHistory returns NodeDetail.History from the retained events.
+func nodeHistory(ctx context.Context, core service.Core, r *service.Request, node string) ([]v1.NodeChange, error) {
+	types := []string{string(event.Nodes), string(event.Health), string(event.JobInterrupted)}
+	q := &api.EventQuery{Filter: event.Filter{Types: types, Nodes: node}}
+	changes := []v1.NodeChange{}
+	for {
+		page, err := events.Read(ctx, core, r, q)
+		if err != nil {
+			return nil, err
+		}
+		for i := range page.Events {
+			e := &page.Events[i]
+			isOtherNodesFault := e.Job != nil && e.Job.FailedNode != node
+			if e.Type != event.Dropped && !isOtherNodesFault {
+				changes = append(changes, newNodeChange(e))
+			}
+		}
+		changes = changes[max(0, len(changes)-maxNodeChanges):]
+		if !page.More {
+			slices.Reverse(changes)
+			return changes, nil
+		}
+		q.After = page.Next
+	}
+}
+
+func newNodeChange(e *event.Event) v1.NodeChange {
+	change := v1.NodeChange{Cursor: e.Cursor, Time: int64(e.At), Type: string(e.Type)}
+	switch {
+	case e.Job != nil:
+		change.Job = strconv.FormatUint(uint64(e.Job.ID), 10)
+	case e.Health != nil:
+		var parts []string
+		if c := e.Health.Condition; c != nil {
+			parts = append(parts, c.Finding.String())
+		}
+		if e.Health.Detail != "" {
+			parts = append(parts, e.Health.Detail)
+		}
+		change.Detail = strings.Join(parts, "; ")
+		change.User = e.Health.User
+	case e.Type == event.NodeDown || e.Type == event.NodeDrained || e.Type == event.NodeInvalid:
+		// The other events carry the reason of an earlier change.
+		change.Detail = e.Node.Reason
+		change.User = e.Node.User
+	}
+	return change
+}
