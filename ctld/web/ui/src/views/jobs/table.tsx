@@ -62,7 +62,7 @@ function Details({ job }: { job: Job }) {
   if (job.state === "PENDING") {
     const reason = job.reason_text ?? "Waiting for the scheduler";
     const start = job.planned_start && <span title={formatTime(job.planned_start)}>Planned to start {describeWait(job.planned_start)}</span>;
-    return <Lines main={<span title={job.reason ? `${reason} (${job.reason})` : undefined}>{reason}</span>} detail={start} />;
+    return <Lines main={<span class="job-reason" title={job.reason}>{reason}</span>} detail={start} />;
   }
   const nodes = <span title={job.nodes}>{job.nodes}</span>;
   if (!job.end_time) {
