@@ -19,11 +19,12 @@ import (
 const (
 	defaultJobPageSize = 50
 	maxJobPageSize     = 500
-	// shareSearchesFrom is the number of jobs in the state from which equal searches share a result for
-	// searchLifetime. In a smaller state, a search is cheap enough to be always current.
+	// shareSearchesFrom is the number of jobs in the state from which equal searches share a result. In a
+	// smaller state, a search is cheap enough to be always current.
 	shareSearchesFrom = 5000
-	searchLifetime    = time.Second
-	maxSharedSearches = 256
+	// searchLifetimePerJob makes a result last about 100 times as long as it took to find.
+	searchLifetimePerJob = 25 * time.Microsecond
+	maxSharedSearches    = 256
 )
 
 func jobListMethods() []service.Method {
@@ -62,7 +63,7 @@ func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Re
 	if key.isPrivate || search.Mine {
 		key.caller = api.JobOwner{User: r.Caller.User, UID: r.Caller.UID}
 	}
-	lifetime := searchLifetime
+	lifetime := time.Duration(snap.JobCount()) * searchLifetimePerJob
 	if snap.JobCount() < shareSearchesFrom || r.Caller.Unprivileged {
 		lifetime = 0
 	}
