@@ -11,7 +11,10 @@ const (
 	// pacedLifetimeFactor is the lifetime of a result as a multiple of the time that it took to build.
 	pacedLifetimeFactor = 50
 	maxPacedLifetime    = 5 * time.Second
-	maxPacedResults     = 64
+	// minPacedCost is the build time below which a result is not reused once the state has changed, so that
+	// clients of a small cluster read their own writes.
+	minPacedCost    = 10 * time.Millisecond
+	maxPacedResults = 64
 )
 
 // pacedCache shares results between callers for a time that is proportional to their cost. Cheap results
@@ -28,10 +31,6 @@ type pacedResult[V any] struct {
 	isExpensive bool
 	expires     time.Time
 }
-
-// minPacedCost is the build time below which a result is not reused once the state has changed, so that
-// clients of a small cluster read their own writes.
-const minPacedCost = 10 * time.Millisecond
 
 // get returns the result for key, and calls build unless it is cached. Callers must not modify the result.
 func (c *pacedCache[K, V]) get(snap *state.Snapshot, key K, build func() (V, error)) (V, error) {

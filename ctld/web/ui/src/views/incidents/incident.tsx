@@ -5,7 +5,7 @@ import { JobLink, NodeLink, type Tone } from "../../components/status";
 import { pluralize } from "../../format";
 import { formatPhase, Story } from "./story";
 import { FailedNodes, OutcomeBadge } from "./table";
-import { describeCause, parseTime, type Incident } from "./wording";
+import { describeCause, formatETTR, parseTime, type Incident } from "./wording";
 
 type Detail = Schemas["IncidentDetail"];
 
@@ -105,7 +105,7 @@ function Details({ detail }: { detail: Detail }) {
         ["Team", incident.account],
         ["Failed node", incident.node && <FailedNodes incident={incident} />],
         ["Replacement", incident.replacement && <NodeLink name={incident.replacement} />],
-        ["Job's ETTR", ettr !== undefined && `${ettr.toFixed(1)}% productive`],
+        ["Job's ETTR", ettr !== undefined && `${formatETTR(ettr)} productive`],
         ["Job's history", <a href={withParams("/incidents", { job: incident.job })}>{pluralize(detail.job_incidents, "incident")}</a>],
         ["Node's history", incident.node && <a href={withParams("/incidents", { node: incident.node })}>Incidents on {incident.node}</a>],
       ]}

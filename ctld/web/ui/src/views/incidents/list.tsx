@@ -6,6 +6,7 @@ import { Empty, Load } from "../../components/states";
 import { formatCount, formatDuration, missing, pluralize } from "../../format";
 import { useQuery } from "../../query";
 import { IncidentTable } from "./table";
+import { formatETTR } from "./wording";
 
 type IncidentPage = Schemas["IncidentPage"];
 
@@ -67,7 +68,7 @@ export function IncidentsView() {
         </Load>
       </Card>
       <p class="small muted">
-        A fault that interrupts no job is not an incident. It appears as a health condition on the <a href="/nodes">page of its node</a>.
+        A fault that interrupts no job is not an incident. See the <a href="/nodes?state=unhealthy">nodes with health conditions</a> for these.
       </p>
     </Page>
   );
@@ -81,7 +82,7 @@ function Headlines({ page: { total, summary } }: { page: IncidentPage }) {
       <Stat label="Interruptions" value={formatCount(total)} detail={summary.open > 0 ? `${formatCount(summary.open)} in progress` : "None in progress"} tone={summary.open > 0 ? "warn" : undefined} />
       <Stat label="Median time to recover" value={median === undefined ? missing : formatDuration(median)} detail={`${formatCount(summary.resumed)} of ${formatCount(total)} resumed`} />
       <Stat label="Job time lost" value={formatDuration(summary.lost_ms)} detail={`across ${pluralize(summary.jobs, "job")}`} />
-      <Stat label="Productive time (ETTR)" value={ettr === undefined ? missing : `${ettr.toFixed(1)}%`} detail={`of ${ettrScope}`} />
+      <Stat label="Productive time (ETTR)" value={ettr === undefined ? missing : formatETTR(ettr)} detail={`of ${ettrScope}`} />
     </div>
   );
 }

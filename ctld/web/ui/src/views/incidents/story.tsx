@@ -89,7 +89,7 @@ function outcomeEvent(incident: Incident): StoryEvent {
 
 const nodeChanges: Record<string, string> = {
   cleared: "Condition cleared",
-  "repair-exhausted": "No repair step is left",
+  "repair-exhausted": "Automatic repair ended",
 };
 
 /** Returns the events in order, with the awaited events last. */
@@ -107,7 +107,7 @@ function listEvents(incident: Incident, condition?: Condition): StoryEvent[] {
   }
   // The first change raised the condition, which detectionEvent covers.
   for (const { at, kind, detail } of condition?.changes.slice(1) ?? []) {
-    events.push({ at, tone: "neutral", title: `${nodeChanges[kind] ?? humanize(kind)} on ${incident.node}`, body: detail });
+    events.push({ at, tone: "neutral", title: `${nodeChanges[kind] ?? humanize(kind)} on ${incident.node}`, body: detail && detail[0].toUpperCase() + detail.slice(1) });
   }
   return events.sort((a, b) => (a.at ?? Number.MAX_VALUE) - (b.at ?? Number.MAX_VALUE));
 }
@@ -124,7 +124,7 @@ export function Story({ incident, condition }: { incident: Incident; condition?:
       {listEvents(incident, condition).map(({ at, tone, title, body }) => (
         <li class={at ? `tone-${tone}` : `tone-${tone} awaited`}>
           <div class="incident-when">
-            {at ? <time dateTime={new Date(at).toISOString()}>{formatTime(at)}</time> : "Next"}
+            {at ? <time dateTime={new Date(at).toISOString()}>{formatTime(at)}</time> : "Pending"}
             {at !== undefined && at > faultAt && <span class="small muted">+{formatPhase(at - faultAt)}</span>}
           </div>
           <div class="incident-event">

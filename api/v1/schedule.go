@@ -1,0 +1,87 @@
+package v1
+
+import "muster/job"
+
+// MethodPlan is the view RPC that returns a Plan for a PlanQuery.
+const MethodPlan = "view.plan"
+
+// PlanQuery selects the nodes and the time range of a Plan.
+type PlanQuery struct {
+	Partition      string `json:"partition" query:"partition"`
+	Nodes          string `json:"nodes" query:"nodes" doc:"Such as n[1-4]."`
+	HorizonMinutes int    `json:"horizon_minutes" query:"horizon_minutes" minimum:"0" maximum:"525600" doc:"How far to look ahead. 0 chooses a range that fits most jobs."`
+}
+
+// Plan is a Gantt chart of running jobs, planned starts and reservations. Its size is bounded regardless of
+// the size of the cluster.
+type Plan struct {
+	Now            job.Time          `json:"now"`
+	From           job.Time          `json:"from"`
+	To             job.Time          `json:"to"`
+	HorizonMinutes int               `json:"horizon_minutes"`
+	Partitions     []string          `json:"partitions" doc:"The choices for the partition parameter."`
+	Rows           []PlanRow         `json:"rows"`
+	Jobs           []PlanJob         `json:"jobs" doc:"The jobs that are large enough for their own bars. The load of the rows covers all other jobs."`
+	NextToStart    []PlanJob         `json:"next_to_start" doc:"The earliest planned starts, including any after the range."`
+	Reservations   []PlanReservation `json:"reservations" doc:"By start time, including any after the range."`
+	Running        int               `json:"running" doc:"Running and suspended jobs on the selected nodes."`
+	Planned        int               `json:"planned" doc:"Jobs and array tasks with a planned start on the selected nodes."`
+	Unplanned      int               `json:"unplanned" doc:"Pending jobs and array tasks of the partition without a planned start."`
+}
+
+// PlanRow is a node, or a group of nodes if there are too many for a row each.
+type PlanRow struct {
+	Label       string `json:"label"`
+	Nodes       string `json:"nodes" doc:"A value for the nodes parameter."`
+	NodeCount   int    `json:"node_count"`
+	Group       string `json:"group,omitempty" doc:"The leaf switch or block of a single node."`
+	Unavailable int    `json:"unavailable" doc:"Nodes that accept no new jobs."`
+	State       string `json:"state,omitempty" enum:"down,drain,unavailable" doc:"Why a single node is unavailable."`
+	Reason      string `json:"reason,omitempty"`
+	// The loads are empty if every job in the row has its own bar.
+	RunningLoad []int `json:"running_load_percent" doc:"The share of the row that running jobs without a bar use, in equal steps over the range, rounded up."`
+	PlannedLoad []int `json:"planned_load_percent" doc:"The same for planned jobs."`
+}
+
+// PlanSpan is a vertical extent in a Plan. Row i extends from i to i+1, and is divided in proportion to
+// the GPUs or CPUs of its nodes.
+type PlanSpan struct {
+	Top    float64 `json:"top"`
+	Bottom float64 `json:"bottom"`
+}
+
+// PlanJob is a running job or a planned start. If private_data hides the job, only its state, times and
+// spans are set.
+type PlanJob struct {
+	ID        string     `json:"id,omitempty" doc:"As squeue names the job, such as 12 or 12_3."`
+	Name      string     `json:"name,omitempty"`
+	User      string     `json:"user,omitempty"`
+	Account   string     `json:"account,omitempty"`
+	State     string     `json:"state" enum:"running,suspended,planned"`
+	Start     job.Time   `json:"start"`
+	End       job.Time   `json:"end,omitempty" doc:"When the time limit expires. Absent if that is unknown or there is no limit."`
+	NodeCount int        `json:"node_count,omitempty"`
+	Nodes     string     `json:"nodes,omitempty" doc:"Absent for a job with more than 32 nodes."`
+	CPUs      uint64     `json:"cpus,omitempty"`
+	GPUs      uint64     `json:"gpus,omitempty"`
+	Spans     []PlanSpan `json:"spans"`
+}
+
+// PlanReservation is an advance reservation. If private_data hides it, only its times in the range and its
+// spans are set.
+type PlanReservation struct {
+	Name        string       `json:"name,omitempty"`
+	Maintenance bool         `json:"maintenance,omitempty"`
+	Recurs      bool         `json:"recurs,omitempty"`
+	Users       []string     `json:"users,omitempty"`
+	Accounts    []string     `json:"accounts,omitempty"`
+	NodeCount   int          `json:"node_count,omitempty"`
+	Periods     []PlanPeriod `json:"periods" doc:"The current or next occurrence, and later occurrences in the range."`
+	Spans       []PlanSpan   `json:"spans"`
+}
+
+// PlanPeriod is one occurrence of a reservation.
+type PlanPeriod struct {
+	Start job.Time `json:"start"`
+	End   job.Time `json:"end,omitempty" doc:"Absent if it never ends."`
+}

@@ -1,0 +1,175 @@
+// Package gantt lays out the Gantt chart of /api/v1/plan.
+//
+// The chart has a row for each node, or for each group of nodes if there are many. A job gets a lane in a
+// row in proportion to its share of the row's resources. Shares that are too small to see are added to
+// the row's load instead, which bounds the size of the chart.
+//
+// Planned starts are the scheduler's committed promises, so building a chart runs no scheduling cycle.
+package gantt
+
+import (
+	"slices"
+	"time"
+
+	"muster/api"
+	v1 "muster/api/v1"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+const (
+	maxHorizonMinutes = 365 * 24 * 60
+	// pastDivisor is the ratio of the horizon to the part of the range that lies in the past.
+	pastDivisor    = 6
+	maxNextToStart = 25
+	// defaultHorizon is the horizon, in minutes, if no job has an end or a planned start.
+	defaultHorizon = 60
+)
+
+// automaticHorizons are the horizons, in minutes, from which one is chosen if the query has none.
+var automaticHorizons = []int{15, 60, 6 * 60, 12 * 60, 24 * 60, 7 * 24 * 60}
+
+// Chart is a layout of the jobs and reservations of all users. It is immutable.
+type Chart struct {
+	frame        v1.Plan // the range and the rows
+	bars         []ownedJob
+	planned      []ownedJob // by start time
+	reservations []v1.PlanReservation
+	counts       map[owner]*jobCounts
+}
+
+// owner holds the fields that decide who may see a job.
+type owner struct {
+	uid     uint32
+	account string
+}
+
+func ownerOf(j *job.Job) owner { return owner{uid: j.Owner.UID, account: j.Account} }
+
+type ownedJob struct {
+	owner owner
+	job   v1.PlanJob
+}
+
+type jobCounts struct{ running, planned int }
+
+// New lays out a chart. It returns an *api.Error if the query is invalid.
+func New(snap *state.Snapshot, q *v1.PlanQuery, now job.Time) (*Chart, error) {
+	if q.HorizonMinutes < 0 || q.HorizonMinutes > maxHorizonMinutes {
+		return nil, api.Errorf(api.ErrInvalid, "the horizon must be from 0 to %d minutes", maxHorizonMinutes)
+	}
+	axis, err := newAxis(snap, q)
+	if err != nil {
+		return nil, err
+	}
+	bookings := listBookings(snap, axis, now)
+	horizon := q.HorizonMinutes
+	if horizon == 0 {
+		horizon = fitHorizon(bookings, now)
+	}
+	ahead := time.Duration(horizon) * time.Minute
+	c := &Chart{
+		frame:  v1.Plan{Now: now, From: now.Add(-ahead / pastDivisor), To: now.Add(ahead), HorizonMinutes: horizon},
+		counts: map[owner]*jobCounts{},
+	}
+	layout := newLayout(axis, c.frame.From, c.frame.To)
+	spans := layout.place(snap, bookings)
+	for i := range bookings {
+		b := &bookings[i]
+		if len(spans[i]) > 0 {
+			c.bars = append(c.bars, b.describe(snap, spans[i]))
+		}
+		if b.isPlanned() {
+			c.planned = append(c.planned, b.describe(snap, []v1.PlanSpan{}))
+			c.countsOf(b.job).planned++
+		} else {
+			c.countsOf(b.job).running++
+		}
+	}
+	c.frame.Rows = layout.describeRows()
+	c.reservations = listReservations(snap, axis, now, c.frame.To)
+	return c, nil
+}
+
+// fitHorizon returns the shortest automatic horizon that covers most ends and most planned starts.
+func fitHorizon(bookings []booking, now job.Time) int {
+	var ends, starts []job.Time
+	for i := range bookings {
+		b := &bookings[i]
+		if b.end != 0 {
+			ends = append(ends, b.end)
+		}
+		if b.isPlanned() {
+			starts = append(starts, b.start)
+		}
+	}
+	if len(ends)+len(starts) == 0 {
+		return defaultHorizon
+	}
+	needed := max(upperQuartile(ends), upperQuartile(starts)).Sub(now)
+	for _, minutes := range automaticHorizons {
+		if needed <= time.Duration(minutes)*time.Minute {
+			return minutes
+		}
+	}
+	return slices.Max(automaticHorizons)
+}
+
+// upperQuartile sorts times and returns their upper quartile, or 0 if there are none.
+func upperQuartile(times []job.Time) job.Time {
+	if len(times) == 0 {
+		return 0
+	}
+	slices.Sort(times)
+	return times[len(times)*3/4]
+}
+
+func (c *Chart) countsOf(j *job.Job) *jobCounts {
+	key := ownerOf(j)
+	counts := c.counts[key]
+	if counts == nil {
+		counts = &jobCounts{}
+		c.counts[key] = counts
+	}
+	return counts
+}
+
+// Plan returns the chart as a caller may see it, without Unplanned and Partitions.
+//
+// Hidden jobs and reservations keep their place, so that
+// their nodes do not look free, but are neither identified, listed nor counted.
+func (c *Chart) Plan(jobs service.Visibility, hidesReservation func(name string) bool) *v1.Plan {
+	isVisible := func(o owner) bool { return jobs.CanSeeJobOf(o.uid, o.account) }
+	plan := c.frame
+	plan.Partitions = []string{}
+	plan.Jobs = make([]v1.PlanJob, len(c.bars))
+	for i, bar := range c.bars {
+		plan.Jobs[i] = bar.job
+		if !isVisible(bar.owner) {
+			plan.Jobs[i] = v1.PlanJob{State: bar.job.State, Start: bar.job.Start, End: bar.job.End, Spans: bar.job.Spans}
+		}
+	}
+	plan.NextToStart = []v1.PlanJob{}
+	for i := range c.planned {
+		if len(plan.NextToStart) < maxNextToStart && isVisible(c.planned[i].owner) {
+			plan.NextToStart = append(plan.NextToStart, c.planned[i].job)
+		}
+	}
+	for o, counts := range c.counts {
+		if isVisible(o) {
+			plan.Running += counts.running
+			plan.Planned += counts.planned
+		}
+	}
+	plan.Reservations = []v1.PlanReservation{}
+	for _, r := range c.reservations {
+		switch {
+		case !hidesReservation(r.Name):
+			plan.Reservations = append(plan.Reservations, r)
+		case r.Periods[0].Start < plan.To:
+			plan.Reservations = append(plan.Reservations, v1.PlanReservation{Periods: r.Periods, Spans: r.Spans})
+		}
+	}
+	return &plan
+}
