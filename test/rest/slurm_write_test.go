@@ -1,15 +1,20 @@
 package rest
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/getkin/kin-openapi/openapi3"
 )
 
 // slurmReply holds the keys of the responses to Slurm's write operations.
@@ -24,11 +29,58 @@ type slurmReply struct {
 	Reservations []struct{ Name string }
 }
 
-// write makes a request of Slurm's API and checks its status. path starts with the version's last number.
-func (c *client) write(status int, method, path string, body any) slurmReply {
+// slurmWriter makes requests of Slurm's API and validates the responses against OpenAPI descriptions.
+type slurmWriter struct {
+	*client
+	descriptions []*openapi3.T
+}
+
+// writeDescriptions returns the controller's description and, if MUSTER_SLURM_OPENAPI is set, Slurm's.
+func writeDescriptions(c *client) []*openapi3.T {
+	descriptions := []*openapi3.T{c.ownDescription()}
+	if dir := os.Getenv("MUSTER_SLURM_OPENAPI"); dir != "" {
+		for _, version := range slurmVersions {
+			descriptions = append(descriptions, loadSlurmSpecification(c.t, dir, version))
+		}
+	}
+	return descriptions
+}
+
+// validate checks a response against each description that has its operation.
+func (c *slurmWriter) validate(status int, method, url string, body []byte) {
 	c.t.Helper()
+	var document any
+	if err := json.Unmarshal(body, &document); err != nil {
+		c.t.Fatalf("%s %s: %v", method, url, err)
+	}
+	url, _, _ = strings.Cut(url, "?")
+	url = strings.TrimSuffix(url, "/")
+	for _, description := range c.descriptions {
+		for _, template := range description.Paths.InMatchingOrder() {
+			op := description.Paths.Value(template).GetOperation(method)
+			pattern := pathParameter.ReplaceAllString(strings.TrimSuffix(template, "/"), "*")
+			if matches, _ := path.Match(pattern, url); !matches || op == nil {
+				continue
+			}
+			response := cmp.Or(op.Responses.Status(status), op.Responses.Default())
+			if err := response.Value.Content.Get("application/json").Schema.Value.VisitJSON(document); err != nil {
+				c.t.Errorf("%s %s: status %d contradicts %q: %.300v", method, url, status, description.Info.Title, err)
+			}
+			break
+		}
+	}
+}
+
+var pathParameter = regexp.MustCompile(`\{\w+\}`)
+
+// write makes a request and checks its status. path starts with the version's last number.
+func (c *slurmWriter) write(status int, method, path string, body any) slurmReply {
+	c.t.Helper()
+	url := "/slurm/v0.0." + path
+	data := c.expect(status, method, url, body)
+	c.validate(status, method, url, data)
 	var reply slurmReply
-	if err := json.Unmarshal(c.expect(status, method, "/slurm/v0.0."+path, body), &reply); err != nil {
+	if err := json.Unmarshal(data, &reply); err != nil {
 		c.t.Fatalf("%s %s: %v", method, path, err)
 	}
 	if hasErrors := len(reply.Errors) > 0; hasErrors == (status == http.StatusOK) {
@@ -57,7 +109,7 @@ func (s *site) jobDesc(fields object) object {
 	return desc
 }
 
-func (c *client) submitDesc(version string, fields object) string {
+func (c *slurmWriter) submitDesc(version string, fields object) string {
 	c.t.Helper()
 	return fmt.Sprint(c.write(200, "POST", version+"/job/submit", object{"job": c.site.jobDesc(fields)}).JobID)
 }
@@ -65,18 +117,19 @@ func (c *client) submitDesc(version string, fields object) string {
 func TestSlurmWrites(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")
-	for name, test := range map[string]func(*testing.T, *site, *client){
+	descriptions := writeDescriptions(s.admin)
+	for name, test := range map[string]func(*testing.T, *site, *slurmWriter){
 		"jobs": testJobWrites, "signal": testJobSignal, "cluster": testClusterWrites, "bad input": testBadWrites, "denied": testDeniedWrites,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := *s.admin
 			c.t = t
-			test(t, s, &c)
+			test(t, s, &slurmWriter{&c, descriptions})
 		})
 	}
 }
 
-func testJobWrites(t *testing.T, s *site, c *client) {
+func testJobWrites(t *testing.T, s *site, c *slurmWriter) {
 	for _, version := range []string{"44", "45"} {
 		id := c.submitDesc(version, object{
 			"name": "rest", "hold": true, "tasks": 2, "time_limit": object{"set": true, "number": 30},
@@ -113,7 +166,7 @@ func testJobWrites(t *testing.T, s *site, c *client) {
 	c.awaitState(id, "CANCELLED")
 }
 
-func testJobSignal(t *testing.T, s *site, c *client) {
+func testJobSignal(t *testing.T, s *site, c *slurmWriter) {
 	output := filepath.Join(s.dir, "signal.out")
 	script := "#!/bin/sh\ntrap 'echo signaled; exit' USR1\necho $GREETING $1 $(umask) $(ulimit -n)\nsleep 600 & wait\n"
 	desc := s.jobDesc(object{
@@ -132,7 +185,7 @@ func testJobSignal(t *testing.T, s *site, c *client) {
 	awaitOutput("signaled")
 }
 
-func testClusterWrites(t *testing.T, _ *site, c *client) {
+func testClusterWrites(t *testing.T, _ *site, c *slurmWriter) {
 	c.write(200, "POST", "44/node/n4", object{"state": []string{"DRAIN"}, "reason": "fan", "comment": "ticket", "features": []string{"a", "b"}})
 	c.expectShown("node", "n4", "DRAIN", "Reason=fan", "Comment=ticket", "AvailableFeatures=a,b")
 	c.write(200, "POST", "45/nodes/", object{"name": []string{"n4"}, "state": []string{"RESUME"}})
@@ -147,6 +200,11 @@ func testClusterWrites(t *testing.T, _ *site, c *client) {
 	partition = object{"name": "extra", "maximums": object{"time": 90}, "partition": object{"state": []string{"DOWN"}}}
 	c.write(200, "POST", "45/partitions/", object{"partitions": []object{partition}})
 	c.expectShown("partition", "extra", "Nodes=n[1-2]", "LLN=YES", "MaxTime=01:30:00", "State=DOWN")
+	before := c.run("scontrol", "show", "partition", "extra")
+	c.write(200, "POST", "45/partitions/", string(c.expect(200, "GET", "/slurm/v0.0.45/partition/extra", nil)))
+	if after := c.run("scontrol", "show", "partition", "extra"); after != before {
+		t.Errorf("posting a partition's own document changed it from\n%s\nto\n%s", before, after)
+	}
 	c.write(200, "DELETE", "45/partition/extra", nil)
 	c.write(422, "DELETE", "45/partition/extra", nil)
 
@@ -163,7 +221,7 @@ func testClusterWrites(t *testing.T, _ *site, c *client) {
 	c.write(200, "GET", "44/reconfigure/", nil)
 }
 
-func testBadWrites(t *testing.T, s *site, c *client) {
+func testBadWrites(t *testing.T, s *site, c *slurmWriter) {
 	submission := func(fields object) object { return object{"job": s.jobDesc(fields)} }
 	for _, test := range []struct {
 		path           string
@@ -191,8 +249,8 @@ func testBadWrites(t *testing.T, s *site, c *client) {
 	}
 }
 
-func testDeniedWrites(t *testing.T, s *site, c *client) {
-	stranger := s.stranger(t)
+func testDeniedWrites(t *testing.T, s *site, c *slurmWriter) {
+	stranger := &slurmWriter{s.stranger(t), c.descriptions}
 	id := c.submitDesc("45", object{"hold": true})
 	stranger.write(422, "DELETE", "45/job/"+id, nil)
 	stranger.write(422, "DELETE", "45/jobs", object{"jobs": []string{id}})

@@ -268,21 +268,25 @@ func testSlurmSpecification(c *client) {
 		c.t.Skip("MUSTER_SLURM_OPENAPI does not name a directory with Slurm's OpenAPI specifications")
 	}
 	for _, version := range slurmVersions {
-		specification, err := openapi3.NewLoader().LoadFromFile(filepath.Join(dir, version+".json"))
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		visited := map[*openapi3.Schema]bool{}
-		for _, schema := range specification.Components.Schemas {
-			closeSchema(schema, visited)
-		}
-		// slurmrestd itself contradicts its specification in these places.
-		specification.Paths.Delete("/slurm/" + version + "/jobs/state/")
-		specification.Components.Schemas[version+"_job_res"].Value.Nullable = true
-		specification.Components.Schemas[version+"_tres"].Value.
-			WithProperty("node", openapi3.NewStringSchema()).WithProperty("task", openapi3.NewIntegerSchema())
-		validateSlurmReads(c, specification)
+		validateSlurmReads(c, loadSlurmSpecification(c.t, dir, version))
 	}
+}
+
+func loadSlurmSpecification(t *testing.T, dir, version string) *openapi3.T {
+	specification, err := openapi3.NewLoader().LoadFromFile(filepath.Join(dir, version+".json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	visited := map[*openapi3.Schema]bool{}
+	for _, schema := range specification.Components.Schemas {
+		closeSchema(schema, visited)
+	}
+	// slurmrestd itself contradicts its specification in these places.
+	specification.Paths.Delete("/slurm/" + version + "/jobs/state/")
+	specification.Components.Schemas[version+"_job_res"].Value.Nullable = true
+	specification.Components.Schemas[version+"_tres"].Value.
+		WithProperty("node", openapi3.NewStringSchema()).WithProperty("task", openapi3.NewIntegerSchema())
+	return specification
 }
 
 // closeSchema makes a schema reject undeclared keys. It removes required keys such as "cpus/count", which

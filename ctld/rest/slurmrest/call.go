@@ -50,7 +50,8 @@ func (c *call) run(op *operation) {
 		}
 	}
 	if err := op.handle(c); err != nil {
-		c.fail(err)
+		c.addError(err)
+		c.reply(op.writeEmptyLists)
 	}
 }
 

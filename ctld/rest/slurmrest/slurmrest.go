@@ -6,6 +6,7 @@
 package slurmrest
 
 import (
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -32,6 +33,15 @@ type operation struct {
 func operations(version dataparser.Version) []operation {
 	all := slices.Concat(readOperations(), writeOperations())
 	return slices.DeleteFunc(all, func(op operation) bool { return version < op.since })
+}
+
+// writeEmptyLists writes the lists of the result, which Slurm's specification requires even in an error.
+func (op *operation) writeEmptyLists(w *dataparser.Writer) {
+	for _, key := range slices.Sorted(maps.Keys(op.result)) {
+		if op.result[key] == "array" {
+			w.Strings(key, nil)
+		}
+	}
 }
 
 // pathFor returns the operation's path in a version, such as "/slurm/v0.0.45/job/{job_id}".

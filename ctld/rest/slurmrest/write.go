@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
 
 	"muster/api"
@@ -27,6 +26,7 @@ func writeOperations() []operation {
 			result: map[string]string{"job_id": "integer", "step_id": "string", "job_submit_user_msg": "string"},
 			handle: submitJob,
 		},
+		{method: http.MethodPost, path: "/slurm/job/allocate", summary: "Not supported: always fails", handle: allocateJob},
 		{
 			method: http.MethodPost, path: "/slurm/job/{job_id}", summary: "Update, hold or release a job",
 			body: "Slurm's job_desc_msg with the fields to change", result: map[string]string{"results": "array"}, handle: updateJob,
@@ -78,18 +78,13 @@ func writeOperations() []operation {
 	}
 }
 
-// unsupportedWrite returns an error if a request asks for a write that slurmrestd has and Muster lacks.
+// unsupportedWrite returns an error if a request would change accounting records, and otherwise nil.
 func unsupportedWrite(r *http.Request) error {
-	hasVersion := slices.ContainsFunc(dataparser.Versions(), func(v dataparser.Version) bool {
-		return strings.Contains(r.URL.Path, "/"+v.String()+"/")
-	})
-	switch {
-	case !hasVersion, r.Method != http.MethodPost && r.Method != http.MethodDelete:
-		return nil
-	case strings.HasPrefix(r.URL.Path, "/slurmdb/"):
-		return errorf(errnoNotSupported, "", "the REST API cannot change accounting records; use sacctmgr")
-	case strings.HasSuffix(strings.TrimSuffix(r.URL.Path, "/"), "/job/allocate"):
-		return errorf(errnoNotSupported, "", "the REST API cannot create an allocation; submit a batch job or use salloc")
+	isWrite := r.Method == http.MethodPost || r.Method == http.MethodDelete
+	for _, version := range dataparser.Versions() {
+		if isWrite && strings.HasPrefix(r.URL.Path, "/slurmdb/"+version.String()+"/") {
+			return errorf(errnoNotSupported, "", "the REST API cannot change accounting records; use sacctmgr")
+		}
 	}
 	return nil
 }

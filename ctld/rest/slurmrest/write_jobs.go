@@ -41,6 +41,10 @@ func submitJob(c *call) error {
 	return nil
 }
 
+func allocateJob(*call) error {
+	return errorf(errnoNotSupported, "", "the REST API cannot create an allocation; submit a batch job or use salloc")
+}
+
 // targetJob returns the job ID in the request's path.
 func (c *call) targetJob() (string, error) {
 	id := c.request.PathValue("job_id")
@@ -51,9 +55,6 @@ func (c *call) targetJob() (string, error) {
 }
 
 func updateJob(c *call) error {
-	if err := unsupportedWrite(c.request); err != nil { // job/allocate matches the path
-		return err
-	}
 	id, err := c.targetJob()
 	if err != nil {
 		return err

@@ -35,7 +35,7 @@ func (o *Object) rejectLike(entity slurm.Entity, name string, keys ...string) {
 
 // skipEnvelope takes the fields that a request has because Slurm uses the type of a response for it.
 func skipEnvelope(o *Object) {
-	for _, key := range []string{"meta", "errors", "warnings"} {
+	for _, key := range []string{"meta", "errors", "warnings", "last_update"} {
 		o.take(key)
 	}
 }
@@ -141,13 +141,16 @@ var partitionFields = []field{
 	{"partition/oversubscribe", text, "OverSubscribe"},
 	{"partition/exclusive", text, "Exclusive"},
 	{"partition/state", csv, "State"},
-	{"preempt_mode", choices(map[string]string{"DISABLED": "OFF", "CANCEL": "CANCEL", "REQUEUE": "REQUEUE", "SUSPEND": "SUSPEND"}), "PreemptMode"},
 	{"priority/job_factor", natural, "PriorityJobFactor"},
 	{"priority/tier", natural, "PriorityTier"},
 	{"qos/allowed", text, "AllowQos"},
 	{"qos/assigned", text, "QOS"},
 	{"qos/deny", text, "DenyQos"},
 	{"tres/billing_weights", text, "TRESBillingWeights"},
+}
+
+var preemptModes = map[string]string{
+	"CANCEL": "CANCEL", "CLUSTER_GLOBAL": "CLUSTER_GLOBAL", "DISABLED": "OFF", "REQUEUE": "REQUEUE", "SUSPEND": "SUSPEND",
 }
 
 // partitionFlags maps the flags of a partition onto fields. The suffix _CLEAR turns a flag off.
@@ -173,6 +176,13 @@ func readPartition(o *Object) Change {
 	if c.Name == "" {
 		o.failf(Invalid, "name", "the partition's name is required")
 	}
+	switch mode := o.get("preempt_mode", choices(preemptModes)); mode {
+	case "":
+	case "CLUSTER_GLOBAL":
+		o.warnf("preempt_mode", "Ignoring CLUSTER_GLOBAL: only cluster.toml can remove a partition's own mode")
+	default:
+		c.Pairs = append(c.Pairs, api.Pair{Name: "PreemptMode", Value: mode})
+	}
 	// Exclusive=NO would reset OverSubscribe, because Muster stores both in one setting.
 	if slices.ContainsFunc(c.Pairs, func(p api.Pair) bool { return p.Name == "OverSubscribe" }) {
 		c.Pairs = slices.DeleteFunc(c.Pairs, func(p api.Pair) bool { return p.Name == "Exclusive" && strings.EqualFold(p.Value, "NO") })
@@ -190,7 +200,9 @@ func readPartition(o *Object) Change {
 		}
 	}
 	o.rejectLike(slurm.UpdatePartition, "AllocNodes", "nodes/allowed_allocation")
-	o.rejectLike(slurm.UpdatePartition, "MaxCPUsPerSocket", "maximums/cpus_per_socket")
+	if limit := o.get("maximums/cpus_per_socket", count); limit != "" && limit != unlimited {
+		o.failf(Unsupported, "maximums/cpus_per_socket", "this field is not supported: use cpus_per_node")
+	}
 	o.rejectLike(slurm.UpdatePartition, "OverTimeLimit", "maximums/over_time_limit")
 	o.rejectLike(slurm.UpdatePartition, "Topology", "topology")
 	o.ignore("Muster does not power nodes up or down", "suspend_time", "timeouts")

@@ -74,7 +74,7 @@ var jobFields = []jobField{
 	{"temporary_disk_per_node", count, "tmp", "MinTmpDiskNode"},
 	{"thread_specification", count16, "thread-spec", "ThreadSpec"},
 	{"threads_per_core", count16, "threads-per-core", "ReqThreads"},
-	{"time_limit", natural, "time", "TimeLimit"},
+	{"time_limit", count, "time", "TimeLimit"},
 	{"time_minimum", count, "time-min", "TimeMin"},
 	{"tres_bind", tres, "tres-bind", "TresBind"},
 	{"tres_per_job", gpuCounts, "gpus", ""},
