@@ -51,8 +51,8 @@ type Caller struct {
 	// GroupNames lists the user's groups according to the name service, or is nil if they are
 	// unknown. Groups, in contrast, holds the group IDs of the calling process.
 	GroupNames []string `wire:"8"`
-	// Unprivileged is set by the controller when the identity comes from a compute node. Such a
-	// caller may act only on the user's own objects.
+	// Unprivileged is set by the controller when the identity comes from a compute node or a portal.
+	// Such a caller may act only on the user's own objects.
 	Unprivileged bool `wire:"9"`
 	// RootOf is set by the controller when root on a compute node reads as an anonymous user. It
 	// names that node. The caller may see the node and its jobs despite private_data.

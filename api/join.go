@@ -53,6 +53,11 @@ type TokenRequest struct {
 	Uses     uint32   `wire:"5"`
 	Lifetime uint32   `wire:"6"` // seconds
 	ID       uint64   `wire:"7"`
+
+	// For PortalRole only; see state.JoinToken.
+	Portal     string   `wire:"170"`
+	Users      []string `wire:"171"`
+	Privileged bool     `wire:"172"`
 }
 
 // TokenReply holds either a newly created join token in text form or the list of all tokens.
@@ -73,6 +78,10 @@ type TokenRecord struct {
 	Created job.Time `wire:"7"`
 	Expires job.Time `wire:"8"`
 	By      string   `wire:"9"`
+
+	Portal     string   `wire:"170"`
+	Users      []string `wire:"171"`
+	Privileged bool     `wire:"172"`
 }
 
 // RevokeRequest revokes all certificates issued so far to one daemon.

@@ -1573,6 +1573,9 @@ func (t *TokenRecord) Code(coder *wire.Coder) {
 	wire.Int(coder, 7, &t.Created)
 	wire.Int(coder, 8, &t.Expires)
 	coder.String(9, &t.By)
+	coder.String(170, &t.Portal)
+	wire.Texts(coder, 171, &t.Users)
+	coder.Bool(172, &t.Privileged)
 }
 
 // Code implements wire.Message.
@@ -1591,6 +1594,9 @@ func (t *TokenRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &t.Uses)
 	wire.Uint(coder, 6, &t.Lifetime)
 	coder.Uint64(7, &t.ID)
+	coder.String(170, &t.Portal)
+	wire.Texts(coder, 171, &t.Users)
+	coder.Bool(172, &t.Privileged)
 }
 
 // Code implements wire.Message.
@@ -1827,6 +1833,25 @@ func (w *WaitRequest) Code(coder *wire.Coder) {
 	coder.Bool(3, &w.Notices)
 	coder.Bool(4, &w.Steps)
 	wire.Pointer(coder, 85, &w.Failures)
+}
+
+// Code implements wire.Message.
+func (w *WebLinkReply) Code(coder *wire.Coder) {
+	coder.String(1, &w.URL)
+	wire.Texts(coder, 2, &w.Down)
+}
+
+// Code implements wire.Message.
+func (w *WebLinkRequest) Code(coder *wire.Coder) {
+	coder.Fixed(1, w.Ticket[:])
+}
+
+// Code implements wire.Message.
+func (w *WebSessionRequest) Code(coder *wire.Coder) {
+	coder.Fixed(1, w.Cookie[:])
+	coder.Fixed(2, w.Ticket[:])
+	coder.Fixed(3, w.Redeem[:])
+	coder.Fixed(4, w.End[:])
 }
 
 // Code implements wire.Message.

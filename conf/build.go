@@ -87,6 +87,7 @@ func (b *builder) build() *File {
 	b.buildPolicy()
 	b.buildControllers()
 	b.buildHTTPAccess()
+	b.buildWeb()
 	for i := range s.Nodes {
 		b.addNodes(tablePath("node", i), &s.Nodes[i])
 	}

@@ -39,6 +39,8 @@ type schema struct {
 
 	Containers containersTable `toml:"containers" doc:"Defaults for the containers of --container-image, which need no configuration to work. Changes apply to jobs that start afterwards. See [Containers](../admin/containers.md)."`
 	Cache      cacheTable      `toml:"cache" doc:"The cache of container images, named containers and datasets on each node. See [Containers](../admin/containers.md#the-cache)."`
+
+	Web webTable `toml:"web" doc:"TLS and sign-in for the REST API and the web interface, which need no configuration to work. See [REST API and web interface](../admin/web.md)."`
 }
 
 type controllerTable struct {
@@ -48,7 +50,7 @@ type controllerTable struct {
 	Port      ports    `toml:"port" default:"6817" doc:"Port that nodes and other controllers connect to."`
 	Votes     bool     `toml:"votes" default:"true" doc:"Whether the controller counts toward the Raft quorum. A non-voting controller replicates the state and serves reads. On a running cluster, change this with muster controllers."`
 	DataDir   string   `toml:"data_dir" default:"/var/lib/muster/ctld" doc:"Directory on a local disk for the Raft log, snapshots and job history. musterd ctld --data overrides it."`
-	HTTPPort  uint16   `toml:"http_port" default:"6820" doc:"Port of the status page, /livez, /readyz and Prometheus metrics, which use plain HTTP without authentication. 0 disables them. The default is 6822 if port is 6820. Controllers on the same host need different ports. A change takes effect when the controller restarts."`
+	HTTPPort  uint16   `toml:"http_port" default:"6820" doc:"Port of the web interface, the REST API, /livez, /readyz and Prometheus metrics. It accepts both HTTPS and plain HTTP. 0 disables them. The default is 6822 if port is 6820. Controllers on the same host need different ports. A change takes effect when the controller restarts."`
 	HTTPBind  string   `toml:"http_bind" doc:"Address on which to serve HTTP. Defaults to bind."`
 }
 
@@ -262,7 +264,7 @@ type policyTable struct {
 	Enforce           []string  `toml:"enforce" doc:"Accounting rules to enforce on jobs: associations, limits, qos, safe, wckeys (AccountingStorageEnforce)."`
 	PropagateExcept   []string  `toml:"propagate_except" doc:"Resource limits of the submitting shell that are not propagated to the job, such as MEMLOCK (PropagateResourceLimitsExcept)."`
 	Admins            []string  `toml:"administrators" doc:"Users who, like root and sacctmgr administrators, may change accounts and the configuration. Their jobs get no extra privileges."`
-	HTTPTrusted       []string  `toml:"http_trusted_networks" doc:"Networks, such as 10.1.0.0/24, or single addresses whose HTTP clients may see the names of users, accounts and jobs: the job list of the status page and /metrics/jobs-users-accts. Clients on the loopback interface always may."`
+	HTTPTrusted       []string  `toml:"http_trusted_networks" doc:"Networks, such as 10.1.0.0/24, or single addresses whose HTTP clients may see the names of users, accounts and jobs in /metrics/jobs-users-accts. Clients on the loopback interface always may."`
 	HTTPIgnorePrivate bool      `toml:"http_ignore_private_data" default:"false" doc:"Serve complete metrics and service discovery to clients on the loopback interface and in http_trusted_networks, despite private_data (MetricsParameters=ignore_private_data)."`
 	PrivateData       []string  `toml:"private_data" doc:"Information hidden from other users: jobs, usage, accounts, users, nodes, partitions, reservations, events (PrivateData). Root and operators see everything; coordinators see the jobs and usage of their accounts. Nodes and partitions are hidden entirely, so sinfo lists no partitions. nodes and events also hide the node and health events of muster events, and the reliability report. Users see only the reservations they may use."`
 	Preempt           string    `toml:"preempt" default:"none" doc:"Which running jobs a pending job may preempt (PreemptType): none, qos (jobs whose QOS is in the Preempt list of its QOS) or partition_prio (jobs in a partition with a lower priority_tier)."`

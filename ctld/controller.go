@@ -56,7 +56,7 @@ type Config struct {
 	Data   string // directory for the Raft log, snapshots, blobs and ledger
 	Listen string // host:port; empty means the address in cluster.toml
 	Certs  string // directory containing ca.pem, cert.pem and key.pem
-	Web    string // host:port for the status page, health checks and metrics; empty disables them
+	Web    string // host:port for the web UI, REST API, health checks and metrics; empty disables them
 
 	// File is the path of cluster.toml. It lists the controllers and provides the
 	// initial configuration of a new cluster.

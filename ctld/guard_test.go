@@ -47,13 +47,16 @@ func TestHandlerPanic_FailsOnlyItsRequest(t *testing.T) {
 		t.Errorf("submit after the panics: %v", end.Err)
 	}
 
+	token := userToken(t, clients[0], alice)
 	get := func(path string) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
-		c.webHandler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+		r := httptest.NewRequest(http.MethodGet, "https://c1"+path, nil)
+		r.Header.Set("X-SLURM-USER-TOKEN", token)
+		c.webHandler().ServeHTTP(w, r)
 		return w
 	}
-	if code := get("/").Code; code != http.StatusInternalServerError {
-		t.Errorf("status page: got status %d, want 500", code)
+	if code := get("/slurm/v0.0.45/nodes").Code; code != http.StatusInternalServerError {
+		t.Errorf("REST API: got status %d, want 500", code)
 	}
 	if metrics := get("/metrics").Body.String(); !strings.Contains(metrics, "muster_panics_total 41\n") {
 		t.Errorf("want 41 panics in the metrics:\n%s", metrics)

@@ -2,17 +2,21 @@ package ctld
 
 import (
 	"context"
-	"net/http"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
 	"sync"
 	"time"
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/ctld/authz"
 	"muster/ctld/handler/query"
 	"muster/ctld/httpauth"
 	"muster/ctld/metrics"
 	"muster/ctld/service"
 	"muster/ctld/web"
+	"muster/internal/panics"
 	"muster/internal/wire"
 )
 
@@ -24,27 +28,54 @@ func (c *Controller) serveHTTP(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { c.guard.Restart(ctx, "job counters", c.exporter().Run) })
-	web.Run(ctx, c.cfg.Web, c.webHandler(), c.clock, c.log)
+	cfg := c.webConfig()
+	web.Run(ctx, cfg, web.NewHandler(cfg), c.log)
 }
 
-func (c *Controller) webHandler() http.Handler {
-	return web.NewHandler(web.Config{
-		Name:    c.cfg.Name,
-		Address: c.cfg.Web,
-		Core:    c,
-		Methods: c.methods,
-		Store:   c.store,
-		Ledger:  c.ledger,
-		Metrics: c.exporter().Endpoints(),
-		Clock:   c.clock,
-		Guard:   c.guard,
-		Auth:    &httpauth.Authenticator{Identity: c.authorizer.Identity, Clock: c.clock, Transport: c.callForHTTP},
-		IsStale: func() bool { return !c.isLeader() && !c.isCaughtUp() },
+func (c *Controller) webConfig() web.Config {
+	return web.Config{
+		Name:     c.cfg.Name,
+		Address:  c.cfg.Web,
+		Core:     c,
+		Identity: c.id,
+		Store:    c.store,
+		Ledger:   c.ledger,
+		Metrics:  c.exporter().Endpoints(),
+		Clock:    c.clock,
+		Guard:    c.guard,
+		Auth:     c.newAuthenticator(),
+		IsStale:  func() bool { return !c.isLeader() && !c.isCaughtUp() },
+	}
+}
+
+func (c *Controller) newAuthenticator() *httpauth.Authenticator {
+	fingerprint := sha256.Sum256(c.id.AuthorityPEM())
+	return httpauth.New(httpauth.Config{
+		Cluster:   c,
+		ClusterID: hex.EncodeToString(fingerprint[:4]),
+		CatchUp: func(ctx context.Context) error {
+			if c.isLeader() {
+				return nil
+			}
+			return c.catchUp(ctx, 0)
+		},
+		VerifyToken:         c.authorizer.VerifyToken,
+		UserTransport:       c.callForHTTP,
+		ControllerTransport: c.callAuthorized,
+		Log:                 c.log,
 	})
 }
 
-// callForHTTP implements gateway.Transport.
+// callForHTTP is the gateway.Transport of HTTP clients, which may make the same RPCs as a token.
 func (c *Controller) callForHTTP(ctx context.Context, caller api.Caller, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
+	if err := authz.AuthorizeRemote(c.methods[call.Method]); err != nil {
+		return &api.End{Err: err}, nil
+	}
+	return c.callAuthorized(ctx, caller, call, onChunk)
+}
+
+// callAuthorized is a gateway.Transport for RPCs that need no further authorization of the caller.
+func (c *Controller) callAuthorized(ctx context.Context, caller api.Caller, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
 	m, ok := c.methods[call.Method]
 	if !ok {
 		return nil, api.Errorf(api.ErrUnknownCall, "this controller does not support the RPC %q", call.Method)
@@ -54,7 +85,12 @@ func (c *Controller) callForHTTP(ctx context.Context, caller api.Caller, call *a
 	defer func() { c.metrics.ObserveCall(m.Name, &caller, c.clock.Now().Sub(start)) }()
 	in := &pb.CallRequest{Call: wire.Encode(nil, call)}
 	stream := &callbackStream{ctx: ctx, onChunk: onChunk}
-	err := c.route(ctx, in, &service.Request{Call: *call, Caller: caller}, m, stream)
+	err := c.guard.Run("request", func() error {
+		return c.route(ctx, in, &service.Request{Call: *call, Caller: caller}, m, stream)
+	}, "method", m.Name, "uid", caller.UID, "from", caller.Host)
+	if _, panicked := errors.AsType[*panics.Error](err); panicked {
+		return &api.End{Err: toAPIError(err)}, nil
+	}
 	return &stream.end, err
 }
 

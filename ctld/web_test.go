@@ -7,8 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"muster/api"
 	"muster/api/identity"
+	"muster/api/pb"
+	"muster/ctld/web"
 )
+
+func (c *Controller) webHandler() http.Handler { return web.NewHandler(c.webConfig()) }
 
 // httpGet requests path from h and returns the status code and body.
 func httpGet(t testing.TB, h http.Handler, path string) (int, string) {
@@ -85,47 +90,6 @@ func TestWeb_UnhealthyController(t *testing.T) {
 	}
 }
 
-// The page shows partitions, nodes and jobs, escapes user input, and is cached briefly.
-func TestStatusPage(t *testing.T) {
-	tc := newTestCluster(t, 1)
-	tc.start("c1")
-	leader, _ := tc.waitLeader()
-	tc.connectNode("n1", "c1")
-	submitNamed(tc, "<script>alert(1)</script>")
-	page := leader.webHandler()
-	code, body := httpGet(t, page, "/")
-	if code != http.StatusOK {
-		t.Fatalf("%d %s", code, body)
-	}
-	for _, want := range []string{"<h1>test</h1>", "c1 (leader)", "<td>debug</td><td>UP</td><td class=\"n\">2</td>", "&lt;script&gt;alert(1)&lt;/script&gt;", "<td>alice</td>"} {
-		if !strings.Contains(body, want) {
-			t.Errorf("the page lacks %q:\n%s", want, body)
-		}
-	}
-	if strings.Contains(body, "<script") {
-		t.Error("the job name is not escaped")
-	}
-	submitNamed(tc, "later")
-	if _, again := httpGet(t, page, "/"); again != body {
-		t.Error("the page was not served from the cache")
-	}
-	if _, fresh := httpGet(t, leader.webHandler(), "/"); !strings.Contains(fresh, "<td>later</td>") {
-		t.Error("a freshly rendered page lacks the second job")
-	}
-}
-
-// With private_data = ["jobs"] the page lists no jobs.
-func TestStatusPage_HidesPrivateJobs(t *testing.T) {
-	tc := newTestCluster(t, 1)
-	tc.appendConfig("[policy]\nprivate_data = [\"jobs\"]\n")
-	tc.start("c1")
-	leader, _ := tc.waitLeader()
-	submitNamed(tc, "secret")
-	if code, body := httpGet(t, leader.webHandler(), "/"); code != http.StatusOK || strings.Contains(body, "secret") || !strings.Contains(body, "debug") {
-		t.Errorf("%d %s", code, body)
-	}
-}
-
 func TestWeb_NamesOnlyForTrustedClients(t *testing.T) {
 	tc := newTestCluster(t, 1)
 	tc.appendConfig("[policy]\nhttp_trusted_networks = ['10.1.0.0/24', '2001:db8::7']\n")
@@ -142,10 +106,8 @@ func TestWeb_NamesOnlyForTrustedClients(t *testing.T) {
 		"10.1.1.9:1":          false,
 		"[2001:db8::8]:1":     false,
 	} {
-		for _, path := range []string{"/", "/metrics/jobs-users-accts"} {
-			if _, body := httpGetFrom(t, web, client, path); strings.Contains(body, "alice") != want {
-				t.Errorf("%s from %s: shows the user: got %t, want %t", path, client, !want, want)
-			}
+		if _, body := httpGetFrom(t, web, client, "/metrics/jobs-users-accts"); strings.Contains(body, "alice") != want {
+			t.Errorf("metrics for %s: show the user: got %t, want %t", client, !want, want)
 		}
 	}
 }
@@ -156,5 +118,63 @@ func submitNamed(tc *testCluster, name string) {
 	q.Jobs[0].Request.Name = name
 	if _, end := call(tc.t, tc.client(identity.Login, "login", "c1"), alice, r, q); end.Err != nil {
 		tc.t.Fatal(end.Err)
+	}
+}
+
+func TestWeb_RequiresTLS(t *testing.T) {
+	tc := newTestCluster(t, 1)
+	tc.start("c1")
+	leader, _ := tc.waitLeader()
+	token := userToken(t, tc.client(identity.Login, "login", "c1"), alice)
+	handler := leader.webHandler()
+	for _, c := range []struct {
+		client, url string
+		bodyBytes   int64
+		want        int
+	}{
+		{"10.0.0.1:1", "http://c1/api/v1/session", 0, http.StatusForbidden},
+		{"10.0.0.1:1", "http://c1/slurm/v0.0.45/ping", 0, http.StatusForbidden},
+		{"10.0.0.1:1", "http://c1/jobs", 0, http.StatusTemporaryRedirect},
+		{"10.0.0.1:1", "http://c1/auth/login", 0, http.StatusTemporaryRedirect},
+		{"10.0.0.1:1", "http://c1/metrics", 0, http.StatusOK},
+		{"10.0.0.1:1", "https://c1/api/v1/session", 0, http.StatusOK},
+		{"10.0.0.1:1", "https://c1/jobs", 0, http.StatusOK},
+		{"[::1]:1", "http://c1/api/v1/session", 0, http.StatusOK},
+		{"[::1]:1", "http://c1/api/v1/session", 9 << 20, http.StatusRequestEntityTooLarge},
+	} {
+		r := httptest.NewRequest(http.MethodGet, c.url, nil)
+		r.RemoteAddr = c.client
+		r.ContentLength = c.bodyBytes
+		r.Header.Set("X-SLURM-USER-TOKEN", token)
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, r)
+		if policy := w.Header().Get("Content-Security-Policy"); w.Code != c.want || !strings.HasPrefix(policy, "default-src 'none'") {
+			t.Errorf("%s from %s: got status %d and the policy %q, want %d and a strict policy", c.url, c.client, w.Code, policy, c.want)
+		}
+	}
+}
+
+func TestWeb_SignInLinkNeedsTrustedHost(t *testing.T) {
+	tc := newTestCluster(t, 1)
+	tc.start("c1")
+	tc.waitLeader()
+	login := tc.client(identity.Login, "login", "c1")
+	for i, c := range []struct {
+		name   string
+		client pb.ControllerClient
+		caller api.Caller
+		call   api.Call
+		want   bool
+	}{
+		{"user on a login host", login, alice, api.Call{Method: api.MethodWebLink}, true},
+		{"root on a controller", tc.client(identity.Controller, "c1", "c1"), root, api.Call{Method: api.MethodWebLink}, true},
+		{"root on a login host", login, root, api.Call{Method: api.MethodWebLink}, false},
+		{"compute node", tc.client(identity.Compute, "n1", "c1"), alice, api.Call{Method: api.MethodWebLink}, false},
+		{"token", login, alice, api.Call{Method: api.MethodWebLink, Token: userToken(t, login, alice)}, false},
+		{"session without a link", login, alice, api.Call{Method: api.MethodWebSession}, false},
+	} {
+		if _, end := call(t, c.client, c.caller, c.call, &api.WebLinkRequest{Ticket: [32]byte{1, byte(i)}}); (end.Err == nil) != c.want {
+			t.Errorf("%s: got the error %v, want success: %t", c.name, end.Err, c.want)
+		}
 	}
 }

@@ -15,6 +15,7 @@ finish() {
 	"$BIN/muster" dev down --dir "$dir/c" || code=1
 	if [ "$code" = 0 ]; then
 		rm -rf "$dir"
+		echo "To explore a cluster in your browser, start one with 'muster dev up' and run 'muster web'."
 		echo "The demo succeeded."
 	else
 		echo "The demo failed; files and logs are in $dir." >&2
@@ -48,6 +49,9 @@ eval "$("$BIN/muster" dev env --dir "$dir/c")"
 cd "$dir/work"
 show sinfo
 show scontrol ping
+
+heading "open this one-time link to watch the demo in your browser"
+show muster web
 
 heading "running eight examples (one runs until its one-minute time limit)"
 pids=

@@ -1,6 +1,8 @@
 package partition
 
-// HTTP configures the controllers' unauthenticated HTTP endpoints.
+import "net/netip"
+
+// HTTP configures the controllers' HTTP endpoints.
 type HTTP struct {
 	Endpoints []HTTPEndpoint `wire:"1"` // one for each controller that serves HTTP
 	// TrustedNetworks lists, in CIDR notation, the networks whose clients may see the names of users,
@@ -8,6 +10,27 @@ type HTTP struct {
 	TrustedNetworks []string `wire:"2"`
 	// IgnorePrivateData exempts the metrics of those clients from PrivateData.
 	IgnorePrivateData bool `wire:"3"`
+
+	PublicURL       string `wire:"170"` // of a load balancer, without a trailing slash; "" if there is none
+	CertFile        string `wire:"171"` // "" selects the controller's own certificate
+	KeyFile         string `wire:"172"`
+	SessionLifetime uint32 `wire:"173"` // seconds
+	OIDC            OIDC   `wire:"174"`
+}
+
+// OIDC configures an OpenID Connect provider.
+type OIDC struct {
+	Issuer           string `wire:"1"` // "" disables OpenID Connect
+	ClientID         string `wire:"2"`
+	ClientSecretFile string `wire:"3"`
+	UserClaim        string `wire:"4"`
+	UserSuffix       string `wire:"5"` // required in the claim, and not part of the user name
+}
+
+// IsLoopback reports whether host is localhost or a loopback address, for which HTTP needs no TLS.
+func IsLoopback(host string) bool {
+	addr, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && addr.Unmap().IsLoopback()
 }
 
 // HTTPEndpoint is the address on which a controller serves HTTP.

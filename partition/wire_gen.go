@@ -70,6 +70,11 @@ func (h *HTTP) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &h.Endpoints)
 	wire.Texts(coder, 2, &h.TrustedNetworks)
 	coder.Bool(3, &h.IgnorePrivateData)
+	coder.String(170, &h.PublicURL)
+	coder.String(171, &h.CertFile)
+	coder.String(172, &h.KeyFile)
+	wire.Uint(coder, 173, &h.SessionLifetime)
+	wire.Struct(coder, 174, &h.OIDC)
 }
 
 // Code implements wire.Message.
@@ -178,6 +183,15 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(116, &n.SparePool)
 	wire.Uint(coder, 117, &n.SpareState)
 	wire.Int(coder, 140, &n.LastHeartbeat)
+}
+
+// Code implements wire.Message.
+func (o *OIDC) Code(coder *wire.Coder) {
+	coder.String(1, &o.Issuer)
+	coder.String(2, &o.ClientID)
+	coder.String(3, &o.ClientSecretFile)
+	coder.String(4, &o.UserClaim)
+	coder.String(5, &o.UserSuffix)
 }
 
 // Code implements wire.Message.

@@ -260,6 +260,8 @@ func tokenFields(t *JoinToken) []auditfields.Field {
 	return []auditfields.Field{
 		{Name: "Role", Value: t.Role},
 		{Name: "Names", Value: t.Names},
+		{Name: "Portal", Value: t.Portal},
+		{Name: "Users", Value: auditfields.FormatList(t.Users)},
 		{Name: "Subnets", Value: auditfields.FormatList(t.Subnets)},
 		{Name: "Uses", Value: auditfields.FormatUint(t.MaxUses)},
 		{Name: "Used", Value: auditfields.FormatUint(t.Used)},

@@ -5,13 +5,14 @@ import (
 	"slices"
 )
 
-// ChangeTrust creates, deletes or uses a join token, or revokes certificates. Exactly one field is
-// set.
+// ChangeTrust creates, deletes or uses a join token, revokes certificates, or changes browser
+// sessions. Exactly one field is set.
 type ChangeTrust struct {
-	Create *JoinToken  `wire:"1"`
-	Delete uint64      `wire:"2"` // token ID
-	Use    *TokenUse   `wire:"3"`
-	Revoke *Revocation `wire:"4"`
+	Create  *JoinToken        `wire:"1"`
+	Delete  uint64            `wire:"2"` // token ID
+	Use     *TokenUse         `wire:"3"`
+	Revoke  *Revocation       `wire:"4"`
+	Session *WebSessionChange `wire:"170"`
 }
 
 // TokenUse is a host's presentation of a join token.
@@ -26,7 +27,7 @@ func (*ChangeTrust) Kind() Kind { return KindChangeTrust }
 
 // apply makes the change and also drops expired tokens.
 func (c *ChangeTrust) apply(m *Machine) Result {
-	next := &Trust{Tokens: slices.Clone(m.work.trust.Tokens), Revocations: m.work.trust.Revocations}
+	next := &Trust{Tokens: slices.Clone(m.work.trust.Tokens), Revocations: m.work.trust.Revocations, Sessions: slices.Clone(m.work.trust.Sessions)}
 	if c.Use != nil {
 		token := next.Token(c.Use.ID)
 		if reason := token.RejectReason(c.Use.Hash, m.work.now); reason != "" {
@@ -55,7 +56,14 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 			return Result{Code: Invalid, Text: "there is no such token; it may have run out"}
 		}
 		next.Tokens = slices.Delete(next.Tokens, at, at+1)
+	case c.Session != nil:
+		if result := c.Session.applyTo(next, m.work.now); result.Code != OK {
+			return result
+		}
 	case c.Revoke != nil:
+		if c.Revoke.Role == UserTokenRole {
+			next.deleteSessions(func(s WebSession) bool { return s.Owner.User == c.Revoke.Name })
+		}
 		at, found := next.findRevocation(c.Revoke.Role, c.Revoke.Name)
 		next.Revocations = slices.Clone(next.Revocations)
 		switch {

@@ -86,7 +86,7 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 	if s.registry.Serial > 0 {
 		sw.writeRegistry(s.registry)
 	}
-	if len(s.trust.Tokens)+len(s.trust.Revocations) > 0 {
+	if !s.trust.isEmpty() {
 		sw.put(tableTrust, s.trust)
 	}
 	if !isIdleBreaker(&s.breaker) {

@@ -9,14 +9,20 @@ import (
 	"muster/job"
 )
 
-// Trust holds the join tokens with which new hosts obtain certificates, and the certificate
-// revocations. It is immutable; each change creates a new value.
+// Trust holds the join and portal tokens, the revocations of certificates and user tokens, and the
+// browser sessions. It is immutable; each change creates a new value.
 type Trust struct {
-	Tokens      []JoinToken  `wire:"1"` // sorted by ID
-	Revocations []Revocation `wire:"2"` // sorted by role and name
+	Tokens      []JoinToken  `wire:"1"`   // sorted by ID
+	Revocations []Revocation `wire:"2"`   // sorted by role and name
+	Sessions    []WebSession `wire:"170"` // oldest first
 }
 
-// JoinToken authorizes hosts to obtain certificates.
+// UserTokenRole is the Revocation.Role under which a user's tokens and sessions are revoked.
+const UserTokenRole = "user"
+
+func (t *Trust) isEmpty() bool { return len(t.Tokens)+len(t.Revocations)+len(t.Sessions) == 0 }
+
+// JoinToken authorizes hosts to obtain certificates or, if Portal is set, a portal to act for users.
 type JoinToken struct {
 	ID        uint64   `wire:"1"`
 	Hash      []byte   `wire:"2"` // hash of the secret; the secret itself is not stored
@@ -28,6 +34,10 @@ type JoinToken struct {
 	Created   job.Time `wire:"8"`
 	Expires   job.Time `wire:"9"`
 	CreatedBy string   `wire:"10"` // user name
+
+	Portal     string   `wire:"170"` // name of the portal
+	Users      []string `wire:"171"` // users for which the portal may act; empty allows all except root
+	Privileged bool     `wire:"172"` // the users keep their roles, such as operator
 }
 
 // Revocation invalidates the certificates of a daemon that were issued at or before Through.
@@ -96,10 +106,10 @@ func (t *JoinToken) RejectReason(hash []byte, now job.Time) string {
 
 // setTrust replaces the trust record and updates the state hash.
 func (m *Machine) setTrust(next *Trust) {
-	if len(m.work.trust.Tokens)+len(m.work.trust.Revocations) > 0 {
+	if !m.work.trust.isEmpty() {
 		m.work.hash.sub(m.hasher.hashRecord(tableTrust, 0, m.work.trust))
 	}
-	if len(next.Tokens)+len(next.Revocations) > 0 {
+	if !next.isEmpty() {
 		m.work.hash.add(m.hasher.hashRecord(tableTrust, 0, next))
 	}
 	m.work.trust = next

@@ -87,6 +87,7 @@ func (c *ChangeTrust) Code(coder *wire.Coder) {
 	coder.Uint64(2, &c.Delete)
 	wire.Pointer(coder, 3, &c.Use)
 	wire.Pointer(coder, 4, &c.Revoke)
+	wire.Pointer(coder, 170, &c.Session)
 }
 
 // Code implements wire.Message.
@@ -234,6 +235,9 @@ func (j *JoinToken) Code(coder *wire.Coder) {
 	wire.Int(coder, 8, &j.Created)
 	wire.Int(coder, 9, &j.Expires)
 	coder.String(10, &j.CreatedBy)
+	coder.String(170, &j.Portal)
+	wire.Texts(coder, 171, &j.Users)
+	coder.Bool(172, &j.Privileged)
 }
 
 // Code implements wire.Message.
@@ -631,6 +635,7 @@ func (t *TokenUse) Code(coder *wire.Coder) {
 func (t *Trust) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &t.Tokens)
 	wire.Slice(coder, 2, &t.Revocations)
+	wire.Slice(coder, 170, &t.Sessions)
 }
 
 // Code implements wire.Message.
@@ -690,6 +695,22 @@ func (u *UpdateRegistry) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (w *WarnOfDrains) Code(coder *wire.Coder) {
 	wire.Ints(coder, 1, &w.Jobs)
+}
+
+// Code implements wire.Message.
+func (w *WebSession) Code(coder *wire.Coder) {
+	coder.Fixed(1, w.Cookie[:])
+	coder.Fixed(2, w.Ticket[:])
+	coder.Fixed(3, w.Origin[:])
+	wire.Struct(coder, 4, &w.Owner)
+	wire.Int(coder, 5, &w.Expires)
+}
+
+// Code implements wire.Message.
+func (w *WebSessionChange) Code(coder *wire.Coder) {
+	wire.Pointer(coder, 1, &w.Start)
+	coder.Fixed(2, w.Redeem[:])
+	coder.Fixed(3, w.End[:])
 }
 
 // Code implements wire.Message.

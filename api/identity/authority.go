@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -100,12 +101,12 @@ func (a *Authority) Save(dir string) error {
 
 // Issue generates a key and certificate for a daemon and writes ca.pem, cert.pem and key.pem to
 // dir, creating dir if necessary.
-func (a *Authority) Issue(dir string, role Role, name string, now time.Time) error {
+func (a *Authority) Issue(dir string, role Role, name string, now time.Time, hosts ...string) error {
 	key, request, err := NewCertificateRequest()
 	if err != nil {
 		return err
 	}
-	cert, err := a.Certify(request, role, name, now)
+	cert, err := a.Certify(request, role, name, now, hosts...)
 	if err != nil {
 		return err
 	}
@@ -123,8 +124,10 @@ func NewCertificateRequest() (*ecdsa.PrivateKey, []byte, error) {
 	return key, request, err
 }
 
-// Certify returns a DER certificate for the key in request, with the given role and name.
-func (a *Authority) Certify(request []byte, role Role, name string, now time.Time) ([]byte, error) {
+// Certify returns a DER certificate for the key in request, with the given role and name. A
+// controller's certificate is also valid for HTTPS at its name, at localhost and at the given host names
+// or IP addresses.
+func (a *Authority) Certify(request []byte, role Role, name string, now time.Time, hosts ...string) ([]byte, error) {
 	peer := Peer{Cluster: a.cluster, Role: role, Name: name}
 	if err := peer.validate(); err != nil {
 		return nil, err
@@ -150,6 +153,13 @@ func (a *Authority) Certify(request []byte, role Role, name string, now time.Tim
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if role == Controller {
 		template.ExtKeyUsage = append(template.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
+		for _, host := range append([]string{name, "localhost", "127.0.0.1", "::1"}, hosts...) {
+			if ip := net.ParseIP(host); ip != nil {
+				template.IPAddresses = append(template.IPAddresses, ip)
+			} else {
+				template.DNSNames = append(template.DNSNames, host)
+			}
+		}
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, a.cert, csr.PublicKey, a.key)
 	if err != nil {

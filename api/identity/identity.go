@@ -161,6 +161,14 @@ func checkKeyPermissions(path string) error {
 	return nil
 }
 
+// Certificate returns the daemon's certificate and key, for serving HTTPS.
+func (i *Identity) Certificate() *tls.Certificate { return &i.pair }
+
+// AuthorityPEM returns the certificate of the cluster's CA.
+func (i *Identity) AuthorityPEM() []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.authority})
+}
+
 // ServerConfig returns the TLS configuration for a listener that accepts peers of this cluster
 // with one of the given roles. protocols lists the supported ALPN names.
 func (i *Identity) ServerConfig(protocols []string, roles ...Role) *tls.Config {

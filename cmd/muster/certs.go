@@ -32,11 +32,12 @@ func certsCommand() *cli.Command {
 			{
 				Name:      "issue",
 				Usage:     "issue a certificate offline; controllers also get a copy of the CA key",
-				UsageText: "muster certs issue --ca DIR --role controller|compute|login|remote --name NAME --out DIR",
+				UsageText: "muster certs issue --ca DIR --role controller|compute|login|remote --name NAME [--host HOST …] --out DIR",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "ca", Required: true, Usage: "`DIR` that holds ca.pem and ca-key.pem"},
 					&cli.StringFlag{Name: "role", Required: true, Usage: "certificate `ROLE`: controller, compute, login or remote"},
 					&cli.StringFlag{Name: "name", Required: true, Usage: "`NAME` of the controller or host, as in cluster.toml"},
+					&cli.StringSliceFlag{Name: "host", Usage: "`HOST` name or IP address at which HTTPS clients reach a controller, besides its name; repeatable"},
 					&cli.StringFlag{Name: "out", Required: true, Usage: "output `DIR`, to pass to musterd --certs on that host"},
 				},
 				Action: issueCert,
@@ -45,7 +46,7 @@ func certsCommand() *cli.Command {
 				Name:      "revoke",
 				Usage:     "revoke all existing certificates of a host, or all tokens of a user; new ones can still be issued",
 				UsageText: "muster certs revoke --role compute|login|remote|controller|user NAME",
-				Flags:     []cli.Flag{&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers remove), or user (tokens from scontrol token)"}},
+				Flags:     []cli.Flag{&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers remove), or user (tokens from scontrol token, and browser sessions)"}},
 				Action:    revokeCert,
 			},
 		},
@@ -80,7 +81,10 @@ func issueCert(c *cli.Context) error {
 	}
 	role := identity.Role(c.String("role"))
 	out := c.String("out")
-	if err := authority.Issue(out, role, c.String("name"), time.Now()); err != nil {
+	if role != identity.Controller && c.IsSet("host") {
+		return errors.New("muster certs issue: --host applies only to --role controller")
+	}
+	if err := authority.Issue(out, role, c.String("name"), time.Now(), c.StringSlice("host")...); err != nil {
 		return err
 	}
 	if role == identity.Controller {

@@ -104,7 +104,7 @@ func devUp(c *cli.Context) error {
 	}
 	fmt.Printf("cluster %s is ready; to use it in a shell, run:\n  eval \"$(%s dev env --dir %s)\"\n",
 		cluster.Name, shellQuote(filepath.Join(programs, "muster")), shellQuote(cluster.Dir))
-	fmt.Printf("its status page is at %s, and its metrics at %[1]s/metrics\n", cluster.URL())
+	fmt.Printf("its web interface is at %s (muster web prints a sign-in link), and its metrics at %[1]s/metrics\n", cluster.URL())
 	fmt.Printf("to change it, edit %s and run muster conf apply on it\n", shellQuote(filepath.Join(cluster.Dir, "cluster.toml")))
 	return nil
 }

@@ -75,6 +75,7 @@ func newApp() *cli.App {
 			simCommand(),
 			tokenCommand(),
 			topCommand(),
+			webCommand(),
 			whyCommand(),
 		},
 	}

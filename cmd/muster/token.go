@@ -11,20 +11,26 @@ import (
 	"muster/api"
 )
 
+const defaultPortalLifetime = 90 * 24 * time.Hour
+
 func tokenCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "token",
-		Usage: "manage the join tokens with which hosts obtain certificates (see muster join)",
+		Usage: "manage the join tokens with which hosts obtain certificates (see muster join), and the tokens of portals",
 		Subcommands: []*cli.Command{
 			{
-				Name:      "create",
-				Usage:     "create a join token and print it; it cannot be shown again",
-				UsageText: "muster token create [--role compute|login|remote] [--names gpu[001-128]] [--uses 1] [--lifetime 1h] [--subnet 10.1.0.0/16 …]",
+				Name:  "create",
+				Usage: "create a join or portal token and print it; it cannot be shown again",
+				UsageText: "muster token create [--role compute|login|remote] [--names gpu[001-128]] [--uses 1] [--lifetime 1h] [--subnet 10.1.0.0/16 …]\n" +
+					"muster token create --role portal --name NAME [--user USER …] [--privileged] [--lifetime 2160h] [--subnet CIDR …]",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of the issued certificates: compute, login, or remote (a host whose users need their own scontrol token)"},
+					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of the issued certificates: compute, login, or remote (a host whose users need their own scontrol token); or portal, for a service that acts for users in the REST API"},
+					&cli.StringFlag{Name: "name", Usage: "`NAME` of the portal, as shown in the audit log"},
+					&cli.StringSliceFlag{Name: "user", Usage: "`USER` for whom the portal may act; repeatable", DefaultText: "all except root"},
+					&cli.BoolFlag{Name: "privileged", Usage: "let the portal use the roles of its users, such as operator; needs --user"},
 					&cli.StringFlag{Name: "names", Usage: "`HOSTLIST` of the hosts that may use the token; required if it can be used more than once"},
 					&cli.UintFlag{Name: "uses", Value: 1, Usage: "allow `N` uses; 0 means unlimited, for diskless nodes that join at every boot"},
-					&cli.DurationFlag{Name: "lifetime", Value: time.Hour, Usage: "`TIME` until the token expires, at most 366 days"},
+					&cli.DurationFlag{Name: "lifetime", Value: time.Hour, DefaultText: "1h, or 90 days for a portal", Usage: "`TIME` until the token expires, at most 366 days"},
 					&cli.StringSliceFlag{Name: "subnet", Usage: "`CIDR` that hosts must connect from, as seen by the controller; repeatable"},
 				},
 				Action: createToken,
@@ -55,8 +61,18 @@ func createToken(c *cli.Context) error {
 	if lifetime < time.Second || c.Uint("uses") > 1<<31 {
 		return fmt.Errorf("muster token create: --lifetime %s --uses %d: want at least a second, and at most %d uses", lifetime, c.Uint("uses"), 1<<31)
 	}
-	reply, err := callTokens(&api.TokenRequest{Verb: "create", Role: c.String("role"), Names: c.String("names"), Uses: uint32(c.Uint("uses")),
-		Lifetime: uint32(lifetime / time.Second), Subnets: c.StringSlice("subnet")})
+	req := &api.TokenRequest{
+		Verb: "create", Role: c.String("role"), Names: c.String("names"), Uses: uint32(c.Uint("uses")),
+		Lifetime: uint32(lifetime / time.Second), Subnets: c.StringSlice("subnet"),
+		Portal: c.String("name"), Users: c.StringSlice("user"), Privileged: c.Bool("privileged"),
+	}
+	if req.Role == api.PortalRole && !c.IsSet("uses") {
+		req.Uses = 0
+	}
+	if req.Role == api.PortalRole && !c.IsSet("lifetime") {
+		req.Lifetime = uint32(defaultPortalLifetime / time.Second)
+	}
+	reply, err := callTokens(req)
 	if err != nil {
 		return err
 	}
@@ -83,10 +99,24 @@ func listTokens(c *cli.Context) error {
 		if t.Uses == 0 {
 			used = strconv.Itoa(int(t.Used))
 		}
+		names := orAny(t.Names)
+		if t.Role == api.PortalRole {
+			used = "-"
+			names = describePortal(&t)
+		}
 		p.printf("%016x %-8s %-10s %-19s %-10s %-20s %s", t.ID, t.Role, used, t.Expires.Std().In(zone).Format("2006-01-02T15:04:05"), t.By,
-			orAny(t.Names), orAny(strings.Join(t.Subnets, ",")))
+			names, orAny(strings.Join(t.Subnets, ",")))
 	}
 	return p.err
+}
+
+// describePortal returns a portal's name and users, such as slurm-web(alice,bob).
+func describePortal(t *api.TokenRecord) string {
+	text := t.Portal + "(" + orAny(strings.Join(t.Users, ",")) + ")"
+	if t.Privileged {
+		text += ",privileged"
+	}
+	return text
 }
 
 func orAny(s string) string {

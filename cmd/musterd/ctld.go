@@ -45,7 +45,7 @@ func ctldCommand() *cli.Command {
 			},
 			&cli.StringFlag{
 				Name: "web", Destination: &cfg.Web, DefaultText: "from cluster.toml, port 6820",
-				Usage: "serve the status page, /livez, /readyz and /metrics on `HOST:PORT`, without authentication",
+				Usage: "serve the web interface, the REST API, /livez, /readyz and /metrics on `HOST:PORT`",
 			},
 			&cli.BoolFlag{
 				Name: "join", Destination: &cfg.Join,

@@ -46,6 +46,7 @@ func New(index func() (applied uint64, isCurrent bool)) *API {
 	registerView[struct{}, v1.Session](a.spec, v1.MethodSession, api.ReadLocal, huma.Operation{
 		OperationID: "getSession", Path: "/session", Summary: "Describe the authenticated user",
 	})
+	describeSignIn(a.spec)
 	a.changes.register(a.spec)
 	registerJobList(a.spec)
 	registerJob(a.spec)

@@ -8,7 +8,7 @@ import (
 
 // UserTokenRole is the role under which user tokens are revoked. It shares a namespace with the
 // roles of certificates.
-const UserTokenRole = "user"
+const UserTokenRole = state.UserTokenRole
 
 // AdminLevel returns the caller's administrative level. Requests from compute nodes are not
 // trusted with privileges and always get AdminNone.

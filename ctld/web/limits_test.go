@@ -88,7 +88,9 @@ func TestRun_WaitsForBusyPort(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	clk := &retryClock{waiting: make(chan struct{}), elapsed: make(chan time.Time)}
 	var server sync.WaitGroup
-	server.Go(func() { Run(ctx, busy.Addr().String(), http.NotFoundHandler(), clk, slog.New(slog.DiscardHandler)) })
+	server.Go(func() {
+		Run(ctx, Config{Address: busy.Addr().String(), Clock: clk}, http.NotFoundHandler(), slog.New(slog.DiscardHandler))
+	})
 	defer server.Wait()
 	defer cancel()
 

@@ -22,7 +22,7 @@ func (b *bucket) add(now time.Time, d time.Duration) time.Duration {
 	return level
 }
 
-// Limits on the requests of all clients together: 500 a second and 100 MB a second, after a burst
+// Limits on the requests that share a throttle: 500 a second and 100 MB a second, after a burst
 // of twice as much.
 const (
 	requestCost  = 2 * time.Millisecond
@@ -31,7 +31,7 @@ const (
 )
 
 // throttle delays requests that exceed the limits. It does not reject them, because a client that
-// retries at once would cost as much as before. A delayed request keeps one of the maxConnections,
+// retries at once would cost as much as before. A delayed request keeps one of the limited connections,
 // which bounds the delay.
 func throttle(next http.Handler) http.Handler {
 	var load bucket

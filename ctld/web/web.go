@@ -1,18 +1,23 @@
-// Package web serves a controller's read-only HTTP endpoints: the status page at /,
-// the liveness and readiness endpoints /livez and /readyz, Prometheus metrics under /metrics, and
-// Prometheus service discovery under /sd. Requests are not authenticated, so their rate
-// and cost are limited.
+// Package web routes a controller's HTTP requests: the web UI, the REST APIs, the liveness and readiness
+// endpoints /livez and /readyz, Prometheus metrics under /metrics, and Prometheus service discovery under
+// /sd. It requires TLS for the UI and the APIs, sets the security headers, and limits the rate and cost of
+// unauthenticated requests.
 package web
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
 	"slices"
+	"sync"
+	"time"
 
+	"muster/api"
+	"muster/api/identity"
 	"muster/ctld/history"
 	"muster/ctld/httpauth"
 	"muster/ctld/metrics"
@@ -29,23 +34,74 @@ import (
 
 // Config holds the parts of a controller that the endpoints read.
 type Config struct {
-	Name    string // of this controller
-	Address string // host:port on which it serves HTTP
-	Core    service.Core
-	Methods map[string]service.Method // RPC handlers by name; the status page calls them
-	Store   *store.Store
-	Ledger  *history.Ledger
-	Metrics []metrics.Endpoint
-	Clock   clock.Clock
-	Guard   *panics.Guard
-	Auth    *httpauth.Authenticator
+	Name     string // of this controller
+	Address  string // host:port on which it serves HTTP
+	Core     service.Core
+	Identity *identity.Identity
+	Store    *store.Store
+	Ledger   *history.Ledger
+	Metrics  []metrics.Endpoint
+	Clock    clock.Clock
+	Guard    *panics.Guard
+	Auth     *httpauth.Authenticator
 	// IsStale reports whether the controller is a follower that has not recently
 	// caught up with a leader.
 	IsStale func() bool
 }
 
-// NewHandler returns the handler for all endpoints.
+// NewHandler returns the handler for all endpoints. Scrapers, pages and each authenticated user have
+// separate rate limits, so that none can starve the others.
 func NewHandler(cfg Config) http.Handler {
+	mux := http.NewServeMux()
+	probes := newProbeHandler(cfg)
+	for _, pattern := range []string{"/livez", "/readyz", "/ca.pem", "/metrics", "/metrics/", "/sd/"} {
+		mux.Handle(pattern, probes)
+	}
+
+	mux.Handle(rest.Prefix+"/", protectAPI(newV1Handler(cfg), rest.WriteError))
+
+	clusterName := func() string { return cfg.Store.Snapshot().Cluster().Name }
+	slurm := protectAPI(cfg.Auth.Require(slurmrest.NewHandler(clusterName), slurmrest.WriteError), slurmrest.WriteError)
+	mux.Handle("/slurm/", slurm)
+	mux.Handle("/slurmdb/", slurm)
+
+	pages := http.NewServeMux()
+	ui.Register(pages)
+	for _, path := range slurmrest.DescriptionPaths() {
+		pages.HandleFunc("GET "+path, slurmrest.ServeDescription)
+	}
+	cfg.Auth.RegisterOIDC(pages)
+	mux.Handle("/", throttle(protectPages(compress(pages), cfg)))
+
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		setSecurityHeaders(w.Header())
+		if !cfg.Guard.Do("HTTP request", func() { mux.ServeHTTP(w, r) }, "path", r.URL.Path) {
+			http.Error(w, "internal error; the controller's log has the stack trace", http.StatusInternalServerError)
+		}
+	})
+}
+
+// newV1Handler returns the handler for /api/v1.
+func newV1Handler(cfg Config) http.Handler {
+	v1 := rest.New(func() (uint64, bool) { return cfg.Store.Snapshot().Index(), !cfg.IsStale() })
+	description := sync.OnceValues(v1.OpenAPI)
+	mux := http.NewServeMux()
+	mux.Handle("/", cfg.Auth.Require(v1, rest.WriteError))
+	cfg.Auth.RegisterSessions(mux, rest.WriteError)
+	mux.Handle("GET "+rest.Prefix+"/openapi.json", throttle(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := description()
+		if err != nil {
+			rest.WriteError(w, r, http.StatusInternalServerError, &api.Error{Text: err.Error()})
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.Write(body)
+	})))
+	return mux
+}
+
+// newProbeHandler returns the handler for the endpoints that need neither authentication nor TLS.
+func newProbeHandler(cfg Config) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
 		if err := cfg.Store.Err(); err != nil {
@@ -55,6 +111,7 @@ func NewHandler(cfg Config) http.Handler {
 		fmt.Fprintln(w, "ok")
 	})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Access-Control-Allow-Origin", "*") // for the pages of other controllers
 		if cfg.IsStale() {
 			http.Error(w, "this controller has not caught up with a leader", http.StatusServiceUnavailable)
 			return
@@ -65,65 +122,55 @@ func NewHandler(cfg Config) http.Handler {
 		}
 		fmt.Fprintln(w, "ok")
 	})
-	mux.Handle("GET /status", newStatusPage(cfg))
-	ui.Register(mux)
-	v1 := rest.New(func() (uint64, bool) { return cfg.Store.Snapshot().Index(), !cfg.IsStale() })
-	mux.Handle(rest.Prefix+"/", cfg.Auth.Require(v1, rest.WriteError))
-	clusterName := func() string { return cfg.Store.Snapshot().Cluster().Name }
-	slurm := cfg.Auth.Require(slurmrest.NewHandler(clusterName), slurmrest.WriteError)
-	mux.Handle("/slurm/", slurm)
-	mux.Handle("/slurmdb/", slurm)
-	for _, path := range slurmrest.DescriptionPaths() {
-		mux.HandleFunc("GET "+path, slurmrest.ServeDescription)
-	}
+	mux.HandleFunc("GET /ca.pem", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/x-pem-file")
+		w.Write(cfg.Identity.AuthorityPEM())
+	})
 	handleMetrics(mux, cfg)
-	return throttle(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !cfg.Guard.Do("HTTP request", func() { mux.ServeHTTP(w, r) }, "path", r.URL.Path) {
-			http.Error(w, "internal error; the controller's log has the stack trace", http.StatusInternalServerError)
-		}
-	}))
+	return throttle(mux)
 }
 
-// Run serves handler over plain HTTP on address until ctx is canceled. If it cannot listen, it logs
+// Run serves handler over HTTPS and plain HTTP on cfg.Address until ctx is canceled. If it cannot listen, it logs
 // the error and keeps trying: a port that another program holds must not stop the controller.
-func Run(ctx context.Context, address string, handler http.Handler, clk clock.Clock, log *slog.Logger) {
+func Run(ctx context.Context, cfg Config, handler http.Handler, log *slog.Logger) {
+	certificates := &certificateSource{
+		settings: func() *partition.HTTP { return &cfg.Core.Snapshot().Cluster().HTTP },
+		identity: cfg.Identity,
+		log:      log,
+	}
 	var logged string
 	for {
-		err := listenAndServe(ctx, address, handler, log)
+		err := listenAndServe(ctx, cfg.Address, handler, certificates, log)
 		if ctx.Err() != nil {
 			return
 		}
 		if err.Error() != logged {
 			logged = err.Error()
-			log.Error("failed to serve the status page and metrics; free the port or change http_port in cluster.toml",
-				"address", address, "err", err)
+			log.Error("failed to serve HTTP; free the port or change http_port in cluster.toml",
+				"address", cfg.Address, "err", err)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-clk.After(httpserver.RetryDelay):
+		case <-cfg.Clock.After(httpserver.RetryDelay):
 		}
 	}
 }
 
 // listenAndServe serves handler until ctx is canceled or the listener fails. It always returns an
 // error.
-func listenAndServe(ctx context.Context, address string, handler http.Handler, log *slog.Logger) error {
+func listenAndServe(ctx context.Context, address string, handler http.Handler, certificates *certificateSource, log *slog.Logger) error {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
 	}
-	log.Info("serving status page and metrics", "address", listener.Addr())
-	return httpserver.Serve(ctx, listener, handler)
+	log.Info("serving HTTP", "address", listener.Addr())
+	return httpserver.ServeDual(ctx, listener, handler, func() *tls.Certificate { return certificates.get(time.Now()) }, log)
 }
 
 // isTrusted reports whether the client of r may see the names of users, accounts and jobs.
 func isTrusted(r *http.Request, cfg *partition.HTTP) bool {
-	client, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil {
-		return false
-	}
-	addr := client.Addr().Unmap().WithZone("")
+	addr := httpauth.ClientAddress(r)
 	return addr.IsLoopback() || slices.ContainsFunc(cfg.TrustedNetworks, func(text string) bool {
 		network, err := netip.ParsePrefix(text)
 		return err == nil && network.Contains(addr)

@@ -36,7 +36,7 @@ leader() { scontrol ping | sed -n "s/^Slurmctld(primary) at \([^ ]*\) is UP.*/\1
 # cycles prints the total number of scheduling cycles on all controllers and their CPU seconds.
 cycles() {
 	for log in "$BENCH_DIR"/log/c?.log; do
-		curl -s "http://$(sed -n 's/.*serving status page and metrics.*address=\([0-9.:]*\).*/\1/p' "$log" | tail -1)/metrics"
+		curl -s "http://$(sed -n 's/.*serving HTTP.*address=\([0-9.:]*\).*/\1/p' "$log" | tail -1)/metrics"
 	done | awk '/^muster_scheduler_cycle_seconds_count/ { n += $2 } /^muster_scheduler_cpu_seconds_total/ { s += $2 } END { printf "%d %.6f\n", n, s }'
 }
 

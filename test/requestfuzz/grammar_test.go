@@ -92,6 +92,7 @@ var grammar = []production{
 	{api.MethodReliability, 1, func(*generator) wire.Message { return &api.ReliabilityQuery{To: math.MaxInt64} }},
 	{api.MethodAudit, 1, empty[api.AuditQuery]},
 	{api.MethodUserToken, 1, empty[api.UserTokenRequest]},
+	{api.MethodWebLink, 1, empty[api.WebLinkRequest]},
 	{api.MethodPing, 1, nil},
 	{api.MethodConfig, 1, nil},
 	{api.MethodStats, 1, nil},

@@ -1,5 +1,5 @@
 // Package admin handles the RPCs that administer the cluster as a whole: controller membership,
-// join and user tokens, certificate revocation, backups, history import and log levels.
+// tokens, browser sessions, certificate revocation, backups, history import and log levels.
 package admin
 
 import (
@@ -15,6 +15,8 @@ func Methods() []service.Method {
 		{Name: api.MethodControllers, LeaderOnly: true, ClusterWide: true, Handle: changeControllers},
 		{Name: api.MethodTokens, LeaderOnly: true, ClusterWide: true, Handle: manageTokens},
 		{Name: api.MethodUserToken, ClusterWide: true, Handle: createUserToken},
+		{Name: api.MethodWebLink, LeaderOnly: true, ClusterWide: true, Handle: createWebLink},
+		{Name: api.MethodWebSession, LeaderOnly: true, ControllersOnly: true, Handle: changeWebSession},
 		{Name: api.MethodRevoke, LeaderOnly: true, ClusterWide: true, Handle: revoke},
 		{Name: api.MethodLogLevel, LeaderOnly: true, ClusterWide: true, Handle: setLogLevel},
 		{Name: api.MethodLocalLogLevel, ControllersOnly: true, Handle: setLocalLogLevel},

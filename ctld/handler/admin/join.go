@@ -14,6 +14,7 @@ import (
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
+	"muster/job"
 	"muster/state"
 )
 
@@ -28,7 +29,7 @@ const (
 	maxTokenLifetime     = 366 * 24 * time.Hour
 )
 
-// manageTokens handles tokens.change, which creates, lists and drops join tokens. It requires
+// manageTokens handles tokens.change, which creates, lists and drops join and portal tokens. It requires
 // administrator rights, because a login host that joins with a token can act as any user except
 // root.
 func manageTokens(ctx context.Context, core service.Core, r *service.Request) error {
@@ -41,7 +42,7 @@ func manageTokens(ctx context.Context, core service.Core, r *service.Request) er
 	}
 	switch req.Verb {
 	case "create":
-		return createJoinToken(ctx, core, r, &req)
+		return createToken(ctx, core, r, &req)
 	case "list":
 		return listTokens(core, r)
 	case "drop":
@@ -62,20 +63,33 @@ func commitTrust(ctx context.Context, core service.Core, r *service.Request, c *
 	return r.Reply(&api.TokenReply{})
 }
 
-func createJoinToken(ctx context.Context, core service.Core, r *service.Request, req *api.TokenRequest) error {
+// newJoinToken validates a request for a join token, and returns the token's text and record.
+func newJoinToken(core service.Core, req *api.TokenRequest, expires job.Time) (string, *state.JoinToken, error) {
+	names, err := hostlist.Expand(req.Names)
+	switch {
+	case req.Role != roleCompute && req.Role != roleLogin && req.Role != roleRemote:
+		return "", nil, api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or portal; controllers get their certificates from `muster certs issue`", req.Role))
+	case err != nil:
+		return "", nil, api.Invalid(fmt.Sprintf("names %q: %v", req.Names, err))
+	case len(names) == 0 && req.Uses != 1:
+		return "", nil, api.Invalid("a reusable token must list the host names that may use it")
+	case req.Portal != "" || len(req.Users) > 0 || req.Privileged:
+		return "", nil, api.Invalid("--name, --user and --privileged apply only to --role portal")
+	}
+	text, id, hash, err := core.Authority().NewJoinToken()
+	if err != nil {
+		return "", nil, api.Errorf(api.ErrInternal, "create join token: %v", err)
+	}
+	return text, &state.JoinToken{ID: id, Hash: hash, Role: req.Role, Names: req.Names, Subnets: req.Subnets, MaxUses: req.Uses, Expires: expires}, nil
+}
+
+// createToken creates a join token or a portal token.
+func createToken(ctx context.Context, core service.Core, r *service.Request, req *api.TokenRequest) error {
 	lifetime := time.Duration(req.Lifetime) * time.Second
 	if lifetime == 0 {
 		lifetime = defaultTokenLifetime
 	}
-	names, err := hostlist.Expand(req.Names)
-	switch {
-	case req.Role != roleCompute && req.Role != roleLogin && req.Role != roleRemote:
-		return api.Invalid(fmt.Sprintf("role %q: want compute, login or remote; controllers get their certificates from `muster certs issue`", req.Role))
-	case err != nil:
-		return api.Invalid(fmt.Sprintf("names %q: %v", req.Names, err))
-	case len(names) == 0 && req.Uses != 1:
-		return api.Invalid("a reusable token must list the host names that may use it")
-	case lifetime > maxTokenLifetime:
+	if lifetime > maxTokenLifetime {
 		return api.Invalid(fmt.Sprintf("token lifetime %s exceeds the maximum of %s", lifetime, maxTokenLifetime))
 	}
 	for _, s := range req.Subnets {
@@ -83,11 +97,17 @@ func createJoinToken(ctx context.Context, core service.Core, r *service.Request,
 			return api.Invalid(fmt.Sprintf("subnet %q: want CIDR notation, such as 10.1.0.0/16", s))
 		}
 	}
-	text, id, hash, err := core.Authority().NewJoinToken()
-	if err != nil {
-		return api.Errorf(api.ErrInternal, "create join token: %v", err)
+	var text string
+	var token *state.JoinToken
+	var err error
+	if req.Role == api.PortalRole {
+		text, token, err = newPortalToken(req, core.Now().Add(lifetime))
+	} else {
+		text, token, err = newJoinToken(core, req, core.Now().Add(lifetime))
 	}
-	token := &state.JoinToken{ID: id, Hash: hash, Role: req.Role, Names: req.Names, Subnets: req.Subnets, MaxUses: req.Uses, Expires: core.Now().Add(lifetime)}
+	if err != nil {
+		return err
+	}
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeTrust{Create: token}, "muster token create"))
 	if err != nil {
 		return err
@@ -107,7 +127,8 @@ func listTokens(core service.Core, r *service.Request) error {
 	for _, t := range snap.Trust().Tokens {
 		if core.Now() < t.Expires {
 			reply.Tokens = append(reply.Tokens, api.TokenRecord{ID: t.ID, Role: t.Role, Names: t.Names, Subnets: t.Subnets,
-				Uses: t.MaxUses, Used: t.Used, Created: t.Created, Expires: t.Expires, By: t.CreatedBy})
+				Uses: t.MaxUses, Used: t.Used, Created: t.Created, Expires: t.Expires, By: t.CreatedBy,
+				Portal: t.Portal, Users: t.Users, Privileged: t.Privileged})
 		}
 	}
 	return r.Reply(reply)
@@ -127,6 +148,9 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	hash := core.Authority().TokenHash(req.Secret)
 	token := snap.Trust().Token(req.ID)
 	reason := token.RejectReason(hash, core.Now())
+	if reason == "" && token.Role == api.PortalRole {
+		reason = "a portal token cannot be used to join"
+	}
 	if reason == "" {
 		reason = hostMismatch(token, &req)
 	}

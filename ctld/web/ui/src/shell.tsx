@@ -6,6 +6,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { request, signedOutEvent } from "./api";
 import { Toasts } from "./components/actions";
 import { Badge } from "./components/status";
+import { useFailover } from "./failover";
 import { useLiveConnection } from "./live";
 import { useSession } from "./session";
 import "./shell.css";
@@ -34,6 +35,7 @@ async function signOut() {
 export function Shell({ children }: { children: ComponentChildren }) {
   const session = useSession();
   const connection = useLiveConnection();
+  useFailover(connection);
   const theme = useTheme();
   const otherTheme = theme === "dark" ? "light" : "dark";
   const { path } = useLocation();

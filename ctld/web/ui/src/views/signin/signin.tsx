@@ -1,10 +1,194 @@
+// Sign-in. /login takes its parameters from the URL's fragment, which browsers do not send to servers.
+import { Check, Copy, KeyRound } from "lucide-preact";
 import type { ComponentChildren } from "preact";
-import { useResource, type Schemas } from "../../api";
-import { Load } from "../../components/states";
+import { useLocation } from "preact-iso/router";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { ApiError, request, signedOutEvent, useResource, withParams, type Schemas } from "../../api";
+import { Load, Loading, Notice } from "../../components/states";
 import { SessionContext } from "../../session";
+import "./signin.css";
+
+const problems = {
+  link: ["This link has expired or was already used", "A link works once, within 5 minutes. Run the command below for a new link."],
+  ended: ["You are signed out", "Sign in again to return to this page."],
+  "sso-refused": ["Single sign-on failed", "Your identity was not accepted for this cluster. An administrator can find the reason in the controller's log."],
+  "sso-unavailable": ["Single sign-on is unavailable", "Try again later, or sign in from a terminal."],
+} as const;
+
+type Problem = keyof typeof problems;
+
+/** Returns a path of this site, whatever the URL's fragment asked for. */
+function localPath(path: string | null): string {
+  return path && /^\/(?![/\\]|login)[^\s\\]*$/.test(path) ? path : "/";
+}
+
+async function hasSession(): Promise<boolean> {
+  return request("GET", "/session").then(
+    () => true,
+    () => false,
+  );
+}
+
+/** Exchanges the fragment's ticket for a session, and returns the problem to show, if any. */
+async function signIn(params: URLSearchParams): Promise<Problem | undefined> {
+  const ticket = params.get("ticket");
+  const isHandover = params.has("handover");
+  if (!ticket) {
+    return Object.keys(problems).find((name) => name === params.get("problem")) as Problem | undefined;
+  }
+  if (isHandover && (await hasSession())) {
+    return undefined;
+  }
+  try {
+    await request("POST", "/session", { ticket });
+    return undefined;
+  } catch (error) {
+    if ((error as ApiError).status !== 401) {
+      throw error;
+    }
+    return isHandover ? "ended" : "link";
+  }
+}
 
 /** Renders its children for a signed-in user, and the sign-in page for anyone else. */
 export function RequireSession({ children }: { children: ComponentChildren }) {
+  const { path } = useLocation();
+  const [problem, setProblem] = useState<Problem>();
+  if (path === "/login") {
+    return <Redeem onProblem={setProblem} />;
+  }
+  return (
+    <SessionGate problem={problem} onProblem={setProblem}>
+      {children}
+    </SessionGate>
+  );
+}
+
+/** Handles /login, and then moves on to the requested page. */
+function Redeem({ onProblem }: { onProblem(problem?: Problem): void }) {
+  const { route } = useLocation();
+  const [params] = useState(() => new URLSearchParams(location.hash.slice(1)));
+  const [error, setError] = useState<ApiError>();
+  const attempt = () => {
+    setError(undefined);
+    signIn(params).then((problem) => {
+      onProblem(problem);
+      route(localPath(params.get("next")), true); // also removes the ticket from the history
+    }, setError);
+  };
+  useEffect(attempt, []);
+  return (
+    <Frame title="Signing in">
+      <Load resource={{ error, stale: false, reload: attempt }}>{() => null}</Load>
+    </Frame>
+  );
+}
+
+interface GateProps {
+  problem?: Problem;
+  onProblem(problem?: Problem): void;
+  children: ComponentChildren;
+}
+
+/** How often the page asks again while the controller cannot say who is signed in. */
+const retryMs = 2_000;
+
+function SessionGate({ problem, onProblem, children }: GateProps) {
   const session = useResource<Schemas["Session"]>("/session", { live: false });
-  return <Load resource={session}>{(data) => <SessionContext.Provider value={data}>{children}</SessionContext.Provider>}</Load>;
+  const isSignedIn = useRef(false);
+  isSignedIn.current = session.data !== undefined;
+  useEffect(() => {
+    const confirmSignOut = () => {
+      if (isSignedIn.current) {
+        onProblem("ended");
+        session.reload();
+      }
+    };
+    addEventListener(signedOutEvent, confirmSignOut);
+    addEventListener("focus", session.reload); // a link may have been opened in another tab
+    return () => {
+      removeEventListener(signedOutEvent, confirmSignOut);
+      removeEventListener("focus", session.reload);
+    };
+  }, []);
+  useEffect(() => {
+    const timer = session.error && session.error.status !== 401 ? setTimeout(session.reload, retryMs) : undefined;
+    return () => clearTimeout(timer);
+  }, [session.error]);
+
+  if (session.data) {
+    return <SessionContext.Provider value={session.data}>{children}</SessionContext.Provider>;
+  }
+  if (session.error?.status === 401) {
+    return <SignInPage problem={problem} />;
+  }
+  if (!session.error) {
+    return <Loading />;
+  }
+  return (
+    <Frame title="The cluster is unavailable">
+      <Load resource={session}>{() => null}</Load>
+    </Frame>
+  );
+}
+
+function Frame({ title, children }: { title: string; children: ComponentChildren }) {
+  useEffect(() => {
+    document.title = `${title} · Muster`;
+  }, [title]);
+  return (
+    <main class="signin">
+      <div class="signin-card stack">
+        <header>
+          <img src="/assets/logo.svg" alt="Muster" width={44} height={44} />
+          <h1>{title}</h1>
+        </header>
+        {children}
+      </div>
+    </main>
+  );
+}
+
+function SignInPage({ problem }: { problem?: Problem }) {
+  const options = useResource<Schemas["SignInOptions"]>("/session/options", { live: false }).data;
+  const { url, path } = useLocation();
+  // The page comes from the URL, so only harmless characters may reach the user's shell.
+  const page = /^\/\w[\w/.+-]*$/.test(path) ? " " + path.slice(1) : "";
+  return (
+    <Frame title={options?.cluster ? `Sign in to ${options.cluster}` : "Sign in"}>
+      {problem && (
+        <div role="alert">
+          <Notice tone={problem === "ended" ? "neutral" : "warn"}>
+            <strong>{problems[problem][0]}</strong>
+            <div>{problems[problem][1]}</div>
+          </Notice>
+        </div>
+      )}
+      {options?.sso && (
+        <>
+          <a class="button primary" href={withParams("/auth/login", { next: url })}>
+            <KeyRound size={16} />
+            Continue with single sign-on
+          </a>
+          <div class="signin-divider small muted">or</div>
+        </>
+      )}
+      <p>Run this command on a login host, and open the link that it prints.</p>
+      <Command text={"muster web" + page} />
+      <p class="small muted">The link signs you in as the user who ran the command. You need no password.</p>
+    </Frame>
+  );
+}
+
+function Command({ text }: { text: string }) {
+  const [isCopied, setCopied] = useState(false);
+  const copy = () => navigator.clipboard.writeText(text).then(() => setCopied(true));
+  return (
+    <div class="signin-command">
+      <span class="mono">{text}</span>
+      <button class="quiet" aria-label={isCopied ? "Copied" : "Copy the command"} title="Copy the command" onClick={copy}>
+        {isCopied ? <Check size={16} /> : <Copy size={16} />}
+      </button>
+    </div>
+  );
 }

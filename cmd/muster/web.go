@@ -1,0 +1,77 @@
+package main
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/api"
+)
+
+func webCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "web",
+		Usage:     "print a one-time link that signs you in to the web interface",
+		UsageText: "muster web [--url URL] [JOBID | PAGE]",
+		Description: "The link works once, within 5 minutes. Anyone who opens it acts as you, so do not share it.\n" +
+			"It leads to the overview, to a job, or to a page such as nodes or nodes/gpu017.",
+		Flags: []cli.Flag{
+			&cli.StringFlag{
+				Name: "url", Usage: "`URL` at which your browser reaches a controller, such as through an SSH tunnel",
+				DefaultText: "$MUSTER_URL, web.url in cluster.toml, or a running controller",
+			},
+		},
+		Action: printWebLink,
+	}
+}
+
+func printWebLink(c *cli.Context) error {
+	if err := checkArgs(c, 0, 1, "a job ID or a page"); err != nil {
+		return err
+	}
+	client, err := api.Connect()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ticket := rand.Text()
+	var reply api.WebLinkReply
+	if _, err := client.Invoke(api.MethodWebLink, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, &reply); err != nil {
+		return err
+	}
+	base := strings.TrimSuffix(os.Getenv("MUSTER_URL"), "/")
+	switch {
+	case c.IsSet("url"):
+		base = strings.TrimSuffix(c.String("url"), "/")
+	case base == "" || slices.Contains(reply.Down, base):
+		base = reply.URL
+	}
+	if base == "" {
+		return errors.New("no running controller serves HTTP; set http_port in cluster.toml, or use --url")
+	}
+	_, err = fmt.Fprintln(c.App.Writer, webLink(base, ticket, c.Args().First()))
+	return err
+}
+
+var jobIDPattern = regexp.MustCompile(`^[0-9]+([_+][0-9]+)?$`)
+
+// webLink returns the link to a page. The ticket is in the fragment, which browsers do not send, so it
+// stays out of the logs of proxies and survives link previews.
+func webLink(base, ticket, page string) string {
+	link := base + "/login#ticket=" + ticket
+	switch {
+	case page == "":
+		return link
+	case jobIDPattern.MatchString(page):
+		page = "jobs/" + page
+	}
+	return link + "&next=" + url.QueryEscape("/"+strings.TrimPrefix(page, "/"))
+}

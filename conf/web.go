@@ -1,0 +1,78 @@
+package conf
+
+import (
+	"net/url"
+	"strings"
+
+	"muster/partition"
+)
+
+type webTable struct {
+	URL             string  `toml:"url" doc:"Public URL of a load balancer or reverse proxy in front of the controllers, such as https://muster.example.org. Sign-in links and redirects use it. Defaults to the address of each controller."`
+	CertFile        string  `toml:"cert_file" doc:"PEM file on every controller with the certificate chain for HTTPS. It is reloaded when it changes. Defaults to the controller's certificate from the cluster's CA."`
+	KeyFile         string  `toml:"key_file" doc:"PEM file with the private key of cert_file."`
+	SessionLifetime seconds `toml:"session_lifetime" default:"12h" doc:"Time after which a browser must sign in again."`
+
+	OIDCIssuer           string `toml:"oidc_issuer" doc:"Issuer URL of an OpenID Connect provider. It enables single sign-on, and the provider's ID tokens as bearer tokens."`
+	OIDCClientID         string `toml:"oidc_client_id" doc:"Muster's client ID at the provider. Tokens must name it as their audience."`
+	OIDCClientSecretFile string `toml:"oidc_client_secret_file" doc:"File on every controller that contains the client secret. Omit it for a public client."`
+	OIDCUserClaim        string `toml:"oidc_user_claim" default:"preferred_username" doc:"Claim that holds the user name. Users must not be able to change it at the provider."`
+	OIDCUserSuffix       string `toml:"oidc_user_suffix" doc:"Suffix that the claim must have, and that is removed to get the user name, such as @example.org for the email claim."`
+}
+
+func (b *builder) buildWeb() {
+	t := &b.schema.Web
+	http := &b.file.Cluster.HTTP
+	http.PublicURL = strings.TrimSuffix(t.URL, "/")
+	http.CertFile = b.absolutePath("web", "cert_file", t.CertFile)
+	http.KeyFile = b.absolutePath("web", "key_file", t.KeyFile)
+	http.SessionLifetime = uint32(t.SessionLifetime)
+	if u := b.secureURL("url", http.PublicURL); u != nil && u.Path != "" {
+		b.fail("web.url", "url: %s has a path; Muster must be served at the root of its host", describe(t.URL))
+	}
+	if t.CertFile == "" && t.KeyFile != "" {
+		b.fail("web.key_file", "key_file needs cert_file")
+	}
+	if t.CertFile != "" && t.KeyFile == "" {
+		b.fail("web.cert_file", "cert_file needs key_file")
+	}
+	if t.SessionLifetime == 0 {
+		b.fail("web.session_lifetime", "session_lifetime: want at least 1s")
+	}
+	b.buildOIDC()
+}
+
+func (b *builder) buildOIDC() {
+	t := &b.schema.Web
+	if t.OIDCIssuer == "" {
+		if t.OIDCClientID != "" || t.OIDCClientSecretFile != "" || t.OIDCUserSuffix != "" {
+			b.fail("web", "the oidc_ settings need oidc_issuer")
+		}
+		return
+	}
+	b.secureURL("oidc_issuer", t.OIDCIssuer)
+	if t.OIDCClientID == "" || t.OIDCUserClaim == "" {
+		b.fail("web.oidc_issuer", "oidc_issuer needs oidc_client_id and oidc_user_claim")
+	}
+	b.file.Cluster.HTTP.OIDC = partition.OIDC{
+		Issuer:           t.OIDCIssuer,
+		ClientID:         t.OIDCClientID,
+		ClientSecretFile: b.absolutePath("web", "oidc_client_secret_file", t.OIDCClientSecretFile),
+		UserClaim:        t.OIDCUserClaim,
+		UserSuffix:       t.OIDCUserSuffix,
+	}
+}
+
+// secureURL parses a URL in [web] to which credentials are sent. It returns nil if text is empty or invalid.
+func (b *builder) secureURL(key, text string) *url.URL {
+	if text == "" {
+		return nil
+	}
+	u, err := url.Parse(text)
+	isPlain := err == nil && u.Host != "" && u.User == nil && u.RawQuery == "" && u.Fragment == ""
+	if !isPlain || u.Scheme != "https" && (u.Scheme != "http" || !partition.IsLoopback(u.Hostname())) {
+		b.fail("web."+key, "%s: %s: want an https URL without a query; http is allowed only for localhost", key, describe(text))
+		return nil
+	}
+	return u
+}

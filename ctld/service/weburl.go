@@ -1,0 +1,25 @@
+package service
+
+import (
+	"net"
+	"strconv"
+
+	"muster/partition"
+)
+
+// WebURL returns the URL of a controller's REST API and web UI, or "" if it serves no HTTP.
+func WebURL(cfg *partition.HTTP, c Controller) string {
+	endpoint, ok := cfg.Endpoint(c.Name)
+	host, _, err := net.SplitHostPort(c.Address)
+	if !ok || err != nil {
+		return ""
+	}
+	if endpoint.Bind != "" && !net.ParseIP(endpoint.Bind).IsUnspecified() {
+		host = endpoint.Bind
+	}
+	scheme := "https://"
+	if partition.IsLoopback(host) {
+		scheme = "http://"
+	}
+	return scheme + net.JoinHostPort(host, strconv.Itoa(int(endpoint.Port)))
+}

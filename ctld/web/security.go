@@ -1,0 +1,78 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/klauspost/compress/gzhttp"
+
+	"muster/api"
+	"muster/ctld/httpauth"
+)
+
+// maxBodyBytes bounds a request. It leaves room for a job's script and environment.
+const maxBodyBytes = 8 << 20
+
+// contentSecurityPolicy allows only the embedded assets. It ends with connect-src, which pages extend.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"base-uri 'none'; form-action 'self'; frame-ancestors 'none'; connect-src 'self'"
+
+func setSecurityHeaders(h http.Header) {
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("X-Frame-Options", "DENY")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+}
+
+// isConfidential reports whether the connection of r can carry credentials.
+func isConfidential(r *http.Request) bool {
+	return r.TLS != nil || httpauth.ClientAddress(r).IsLoopback()
+}
+
+// protectAPI rejects requests without TLS and oversized bodies.
+func protectAPI(next http.Handler, reject httpauth.ErrorWriter) http.Handler {
+	next = compress(next)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case !isConfidential(r):
+			reject(w, r, http.StatusForbidden, &api.Error{Kind: api.ErrDenied, Text: "TLS is required", Hint: "use https://" + r.Host})
+		case r.ContentLength > maxBodyBytes:
+			hint := fmt.Sprintf("the limit is %d bytes", maxBodyBytes)
+			reject(w, r, http.StatusRequestEntityTooLarge, &api.Error{Kind: api.ErrInvalid, Text: "Request body is too large", Hint: hint})
+		default:
+			http.MaxBytesHandler(next, maxBodyBytes).ServeHTTP(w, r)
+		}
+	})
+}
+
+// protectPages redirects browsers to HTTPS, and lets pages ask whether the other controllers are ready.
+func protectPages(next http.Handler, cfg Config) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !isConfidential(r) {
+			base := cmp.Or(cfg.Core.Snapshot().Cluster().HTTP.PublicURL, "https://"+r.Host)
+			http.Redirect(w, r, base+r.URL.RequestURI(), http.StatusTemporaryRedirect)
+			return
+		}
+		policy := contentSecurityPolicy
+		for _, url := range cfg.Auth.ControllerURLs() {
+			if !strings.HasSuffix(url, "//"+r.Host) {
+				policy += " " + url + "/readyz"
+			}
+		}
+		w.Header().Set("Content-Security-Policy", policy)
+		next.ServeHTTP(w, r)
+	})
+}
+
+// compress applies gzip to large responses other than event streams.
+func compress(next http.Handler) http.Handler {
+	wrap, err := gzhttp.NewWrapper(gzhttp.CompressionLevel(1), gzhttp.EnableZstd(false), gzhttp.ExceptContentTypes([]string{"text/event-stream"}))
+	if err != nil {
+		panic(err) // the options are constant
+	}
+	return wrap(next)
+}

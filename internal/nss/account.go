@@ -1,0 +1,42 @@
+package nss
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Account is a user with the IDs of all the user's groups, as a login would set them.
+type Account struct {
+	User
+	GIDs []uint32
+}
+
+// AccountByName is like ByName, but also looks up the user's groups. name may be untrusted.
+func AccountByName(ctx context.Context, name string) (Account, error) {
+	if name == "" || strings.HasPrefix(name, "-") || strings.ContainsAny(name, ": \t\n\x00") {
+		return Account{}, fmt.Errorf("user %q: %w", name, ErrUnknown)
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout+groupsTimeout)
+	defer cancel()
+	named, err := ByName(ctx, name)
+	if err != nil {
+		return Account{}, err
+	}
+	user, err := resolveUID(ctx, named.UID)
+	if err != nil {
+		return Account{}, err
+	}
+	line, err := getent(ctx, "initgroups", user.Name)
+	if err != nil {
+		return Account{}, err
+	}
+	account := Account{User: user, GIDs: []uint32{user.GID}}
+	for field := range strings.FieldsSeq(strings.TrimPrefix(line, user.Name)) {
+		if gid, err := strconv.ParseUint(field, 10, 32); err == nil && uint32(gid) != user.GID {
+			account.GIDs = append(account.GIDs, uint32(gid))
+		}
+	}
+	return account, nil
+}

@@ -1,0 +1,109 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"muster/job"
+)
+
+// SecretHash is the SHA-256 hash of a secret. The zero value matches no secret.
+type SecretHash = [32]byte
+
+// WebSession is a browser's session, or a sign-in link that has not been used yet.
+type WebSession struct {
+	// Cookie is the hash of the browser's cookie. It is zero for a sign-in link.
+	Cookie SecretHash `wire:"1"`
+	// Ticket is the hash of a secret that can be exchanged once for a new session: the secret of a link,
+	// or the secret with which a page moves to another controller. It is zero after the exchange.
+	Ticket SecretHash `wire:"2"`
+	// Origin is shared by all sessions that stem from one sign-in. They end together.
+	Origin  SecretHash `wire:"3"`
+	Owner   job.Owner  `wire:"4"`
+	Expires job.Time   `wire:"5"`
+}
+
+// Limits on the number of sessions and links. A user at the limit loses the oldest session.
+const (
+	maxWebSessions        = 10_000
+	maxWebSessionsPerUser = 200
+)
+
+// WebSessionChange starts a session, or ends the sessions of one sign-in.
+type WebSessionChange struct {
+	Start *WebSession `wire:"1"`
+	// Redeem is the hash of a ticket that Start consumes, and from which it takes its owner.
+	Redeem SecretHash `wire:"2"`
+	End    SecretHash `wire:"3"` // WebSession.Origin
+}
+
+// SessionByCookie returns the unexpired session with the given cookie, or nil.
+func (t *Trust) SessionByCookie(hash SecretHash, now job.Time) *WebSession {
+	return t.findSession(now, func(s *WebSession) bool { return hash != SecretHash{} && s.Cookie == hash })
+}
+
+// SessionByTicket returns the unexpired session or link with the given unused ticket, or nil.
+func (t *Trust) SessionByTicket(hash SecretHash, now job.Time) *WebSession {
+	return t.findSession(now, func(s *WebSession) bool { return hash != SecretHash{} && s.Ticket == hash })
+}
+
+func (t *Trust) findSession(now job.Time, matches func(*WebSession) bool) *WebSession {
+	for i := range t.Sessions {
+		if s := &t.Sessions[i]; now < s.Expires && matches(s) {
+			return s
+		}
+	}
+	return nil
+}
+
+// applyTo makes the change in next, which is a private copy.
+func (c *WebSessionChange) applyTo(next *Trust, now job.Time) Result {
+	if c.Start == nil {
+		next.deleteSessions(func(s WebSession) bool { return s.Origin == c.End })
+		return Result{}
+	}
+	session := *c.Start
+	if next.SessionByCookie(session.Cookie, now) != nil || next.SessionByTicket(session.Ticket, now) != nil {
+		return Result{Code: Exists, Text: "a session with this secret already exists"}
+	}
+	session.Origin = session.Cookie
+	if c.Redeem != (SecretHash{}) {
+		source := next.SessionByTicket(c.Redeem, now)
+		if source == nil {
+			return Result{Code: Invalid, Text: "the sign-in link has expired or was already used"}
+		}
+		source.Ticket = SecretHash{}
+		session.Owner = source.Owner
+		if isLink := source.Cookie == (SecretHash{}); isLink {
+			source.Expires = now
+		} else {
+			session.Origin = source.Origin
+			session.Expires = source.Expires // moving between controllers must not extend a session
+		}
+	}
+	next.deleteSessions(func(s WebSession) bool { return now >= s.Expires })
+	next.makeRoomFor(session.Owner.UID)
+	if len(next.Sessions) >= maxWebSessions {
+		return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d browser sessions reached; retry later", maxWebSessions)}
+	}
+	next.Sessions = append(next.Sessions, session)
+	return Result{}
+}
+
+// makeRoomFor deletes the oldest session of a user who has reached the limit.
+func (t *Trust) makeRoomFor(uid uint32) {
+	count := 0
+	for i := len(t.Sessions) - 1; i >= 0; i-- {
+		if t.Sessions[i].Owner.UID != uid {
+			continue
+		}
+		count++
+		if count >= maxWebSessionsPerUser {
+			t.Sessions = slices.Delete(t.Sessions, i, i+1)
+		}
+	}
+}
+
+func (t *Trust) deleteSessions(matches func(WebSession) bool) {
+	t.Sessions = slices.DeleteFunc(t.Sessions, matches)
+}

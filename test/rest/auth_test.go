@@ -1,0 +1,184 @@
+package rest
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+
+	v1 "muster/api/v1"
+)
+
+// headers are the credentials and other headers of a request.
+type headers map[string]string
+
+// send makes a request with only the given headers, and checks its status.
+func (s *site) send(t *testing.T, status int, method, path string, h headers, body any) (*http.Response, string) {
+	t.Helper()
+	req := (&client{site: s, t: t}).newRequest(t.Context(), method, path, body)
+	for name, value := range h {
+		req.Header.Set(name, value)
+	}
+	response, reply := do(t, req)
+	if response.StatusCode != status {
+		t.Fatalf("%s %s: got status %d, want %d: %.600s", method, path, response.StatusCode, status, reply)
+	}
+	return response, string(reply)
+}
+
+// newTicket returns the ticket in a link that muster web prints.
+func (c *client) newTicket() v1.SignInRequest {
+	c.t.Helper()
+	_, fragment, _ := strings.Cut(c.run("muster", "web", "7"), "/login#")
+	params, err := url.ParseQuery(fragment)
+	if err != nil || params.Get("next") != "/jobs/7" {
+		c.t.Fatalf("got the fragment %q, want a ticket and the page of job 7", fragment)
+	}
+	return v1.SignInRequest{Ticket: params.Get("ticket")}
+}
+
+// signIn redeems a ticket and returns the headers of the web UI's requests.
+func (s *site) signIn(t *testing.T, ticket v1.SignInRequest) headers {
+	t.Helper()
+	response, _ := s.send(t, http.StatusNoContent, "POST", "/api/v1/session", nil, ticket)
+	cookie := response.Cookies()[0]
+	if !cookie.HttpOnly || cookie.SameSite != http.SameSiteStrictMode || cookie.MaxAge != 12*3600 {
+		t.Errorf("got the cookie %s, want HttpOnly, SameSite=Strict and 12 hours", cookie)
+	}
+	return headers{"Cookie": cookie.Name + "=" + cookie.Value, "X-Muster-Request": "1"}
+}
+
+func TestUserToken(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	token := s.admin.token
+	for _, c := range []struct {
+		headers headers
+		want    int
+	}{
+		{nil, 401},
+		{headers{"X-SLURM-USER-TOKEN": token}, 200},
+		{headers{"Authorization": "bearer " + token}, 200},
+		{headers{"Authorization": token}, 401},
+		{headers{"X-SLURM-USER-TOKEN": token[:len(token)-8]}, 401},
+		{headers{"X-SLURM-USER-TOKEN": token, "X-SLURM-USER-NAME": s.admin.user}, 200},
+		{headers{"X-SLURM-USER-TOKEN": token, "X-SLURM-USER-NAME": "root"}, 401},
+	} {
+		s.send(t, c.want, "GET", "/api/v1/session", c.headers, nil)
+		s.send(t, c.want, "GET", "/slurm/v0.0.45/ping", c.headers, nil)
+	}
+	s.send(t, 200, "GET", "/api/v1/openapi.json", nil, nil)
+
+	browser := s.signIn(t, s.admin.newTicket())
+	s.admin.run("muster", "certs", "revoke", "--role", "user", s.admin.user)
+	s.admin.expect(401, "GET", "/api/v1/session", nil)
+	s.send(t, 401, "GET", "/api/v1/session", browser, nil)
+	s.send(t, 200, "GET", "/api/v1/session", s.signIn(t, s.admin.newTicket()), nil)
+}
+
+func TestPortalToken(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	user := s.admin.user
+	create := func(name string, args ...string) string {
+		return s.admin.run("muster", append([]string{"token", "create", "--role", "portal", "--name", name}, args...)...)
+	}
+	open := create("open")
+	trusted := create("trusted", "--user", user, "--privileged")
+	for _, c := range []struct {
+		token, user string
+		status      int
+		want        string
+	}{
+		{open, user, 200, `"operator":false`},
+		{open, "", 401, "X-SLURM-USER-NAME"},
+		{open, "root", 401, "root"},
+		{open, "0", 401, "no user"},
+		{open, "--help", 401, "no user"},
+		{open + "x", user, 401, "revoked"},
+		{trusted, "", 200, `"operator":true`},
+		{trusted, "other", 401, "may not act"},
+		{create("remote", "--subnet", "10.0.0.0/8"), user, 401, "127.0.0.1"},
+	} {
+		_, body := s.send(t, c.status, "GET", "/api/v1/session", headers{"X-SLURM-USER-TOKEN": c.token, "X-SLURM-USER-NAME": c.user}, nil)
+		if !strings.Contains(body, c.want) {
+			t.Errorf("as %q: got %s, want %s", c.user, body, c.want)
+		}
+	}
+
+	portal := &client{site: s, t: t, user: user, token: trusted}
+	id := s.admin.sbatch("--hold", "--wrap", "true")
+	response, body := do(t, portal.newRequest(t.Context(), "POST", "/api/v1/jobs/"+id+"/release", nil))
+	if response.StatusCode >= 300 {
+		t.Fatalf("release: %s %s", response.Status, body)
+	}
+	await(t, "the audit record", func() bool { return strings.Contains(s.admin.run("muster", "audit"), "@portal/trusted") })
+
+	for line := range strings.Lines(s.admin.run("muster", "token", "list")) {
+		if strings.Contains(line, "trusted("+user+"),privileged") {
+			s.admin.run("muster", "token", "drop", strings.Fields(line)[0])
+		}
+	}
+	portal.expect(401, "GET", "/api/v1/session", nil)
+}
+
+func TestSession_SurvivesFailover(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "", "--controllers", "3")
+	s.send(t, 200, "GET", "/api/v1/session/options", nil, nil)
+	link := s.admin.newTicket()
+	s.send(t, 403, "POST", "/api/v1/session", headers{"Origin": "https://evil.example"}, link)
+	first := s.signIn(t, link)
+	var handover v1.SessionHandover
+	_, body := s.send(t, 200, "GET", "/api/v1/session/handover", first, nil)
+	if err := json.Unmarshal([]byte(body), &handover); err != nil || len(handover.URLs) != 3 {
+		t.Fatalf("got the handover %s, want three URLs", body)
+	}
+
+	leader := slices.Index([]string{"c1", "c2", "c3"}, s.Leader())
+	s.Kill("ctld/leader")
+	survivors := slices.Delete(handover.URLs, leader, leader+1)
+	s.url = survivors[0]
+	s.admin.newTicket() // waits for the election
+	second := s.signIn(t, v1.SignInRequest{Ticket: handover.Ticket})
+	for _, s.url = range survivors {
+		s.send(t, 401, "POST", "/api/v1/session", nil, link)
+		s.send(t, 401, "POST", "/api/v1/session", nil, v1.SignInRequest{Ticket: handover.Ticket})
+		s.send(t, 200, "GET", "/api/v1/session", first, nil)
+		s.send(t, 200, "GET", "/api/v1/session", second, nil)
+	}
+
+	for _, forged := range []headers{{}, {"Origin": "http://127.0.0.1:1"}, {"Sec-Fetch-Site": "same-site", "X-Muster-Request": "1"}} {
+		forged["Cookie"] = second["Cookie"]
+		s.send(t, 403, "DELETE", "/api/v1/session", forged, nil)
+	}
+	s.send(t, 204, "DELETE", "/api/v1/session", second, nil)
+	for _, s.url = range survivors {
+		s.send(t, 401, "GET", "/api/v1/session", first, nil)
+		s.send(t, 401, "GET", "/api/v1/session", second, nil)
+	}
+}
+
+func TestHTTPS(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	_, authority := s.send(t, 200, "GET", "/ca.pem", nil, nil)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(authority))
+	https := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}}
+	defer https.CloseIdleConnections()
+	s.url = strings.Replace(s.url, "http:", "https:", 1)
+	response, err := https.Do(s.admin.newRequest(t.Context(), "POST", "/api/v1/session", s.admin.newTicket()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	cookies := response.Cookies()
+	if response.ProtoMajor != 2 || len(cookies) != 1 || !cookies[0].Secure || !strings.HasPrefix(cookies[0].Name, "__Host-") {
+		t.Errorf("got %s %s with the cookies %v, want HTTP/2 and a secure cookie", response.Proto, response.Status, cookies)
+	}
+}
