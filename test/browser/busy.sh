@@ -44,6 +44,8 @@ fair_share = 1000
 age = 100
 [[node]]
 names = "gpu[01-04]"
+sockets = 2
+cores_per_socket = 32
 cpus = 64
 memory = 512000
 gres = ["gpu:h100:8"]
@@ -122,6 +124,7 @@ await() {
 	await "$recovering" RestartCnt 1
 
 	pretrain=$(submit "$first" language llm-7b-pretrain -N2 -w 'gpu[01-02]' --gpus-per-node=8 -c48 -t480 train.sh)
+	await "$pretrain" State RUNNING
 	submit "$second" vision diffusion-xl --gpus-per-node=4 -c24 -t240 train.sh
 	submit "$first" language rlhf-reward --gpus-per-node=3 -c12 -t100 train.sh
 	notebook=$(submit "$third" product notebook --gpus-per-node=2 -c8 -t180 --wrap 'sleep 86400')
