@@ -148,7 +148,7 @@ function draw(context: CanvasRenderingContext2D, layout: Layout, coloring: Color
         return;
       }
       const { x, y, size } = cellBox(layout, { block, index });
-      context.strokeStyle = color(state === "down" ? "--bad" : "--warn");
+      context.strokeStyle = color(state === "down" ? "--node-down-outline" : "--node-warn-outline");
       context.beginPath();
       context.roundRect(x, y, size, size, size / 7);
       if (state === "down") {

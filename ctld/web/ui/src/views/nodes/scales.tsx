@@ -15,7 +15,7 @@ export const nodeStates: Record<string, { label: string; color: string; tone: To
   reserved: { label: "Reserved", color: "--series-2", tone: "neutral" },
   unknown: { label: "Not registered", color: "--text-muted", tone: "neutral" },
   drain: { label: "Drained", color: "--warn-fill", tone: "warn" },
-  down: { label: "Down", color: "--bad-fill", tone: "bad" },
+  down: { label: "Down", color: "--node-down", tone: "bad" },
 };
 
 interface Scale {
