@@ -10,7 +10,7 @@ type NodeTopology struct {
 
 // TopologyDomain is a NUMA domain that has GPUs.
 type TopologyDomain struct {
-	Socket   *int             `json:"socket,omitempty" doc:"Omitted if it is unknown, or if the cores span sockets."`
+	Socket   *int             `json:"socket,omitempty" doc:"Omitted if it is unknown, if the cores span sockets, or if the node has only one."`
 	Cores    string           `json:"cores,omitempty" example:"0-31"`
 	Branches []TopologyBranch `json:"branches"`
 	NICs     []TopologyNIC    `json:"nics" doc:"NICs that share no PCIe switch with a GPU."`

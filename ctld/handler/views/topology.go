@@ -31,7 +31,7 @@ func buildTopology(n *partition.Node) v1.NodeTopology {
 	topology := v1.NodeTopology{Domains: []v1.TopologyDomain{}, Fabrics: []v1.TopologyFabric{}, OtherNICs: []v1.TopologyNIC{}}
 	for _, group := range connectedGroups(rows, m.shareDomain) {
 		if m.isGPU(group[0]) {
-			topology.Domains = append(topology.Domains, m.domain(group, int(n.Size().CoresPerSocket)))
+			topology.Domains = append(topology.Domains, m.domain(group, n.Size()))
 		} else {
 			topology.OtherNICs = append(topology.OtherNICs, m.branch(group).NICs...)
 		}
@@ -103,11 +103,12 @@ func (m linkMatrix) shareFabric(a, b int) bool {
 	return path == gres.NV || path == gres.XGMI
 }
 
-func (m linkMatrix) domain(rows []int, coresPerSocket int) v1.TopologyDomain {
+func (m linkMatrix) domain(rows []int, hardware partition.Hardware) v1.TopologyDomain {
 	domain := v1.TopologyDomain{NICs: []v1.TopologyNIC{}}
 	if cores := m.gpus[rows[0]].Cores; !cores.Empty() {
 		domain.Cores = gres.FormatIndex(cores)
-		if coresPerSocket > 0 && cores.Next(0)/coresPerSocket == cores.Max()/coresPerSocket {
+		coresPerSocket := int(hardware.CoresPerSocket)
+		if hardware.Sockets > 1 && coresPerSocket > 0 && cores.Next(0)/coresPerSocket == cores.Max()/coresPerSocket {
 			domain.Socket = new(cores.Max() / coresPerSocket)
 		}
 	}

@@ -138,7 +138,7 @@ function placeFabrics(fabrics: Fabric[], gpus: GPU[]) {
 }
 
 function domainLabel({ socket, cores }: Domain): string {
-  const name = socket === undefined ? "CPU" : `Socket ${socket}`;
+  const name = socket === undefined ? (cores ? "NUMA domain" : "CPU") : `Socket ${socket}`;
   return cores ? `${name} · cores ${cores}` : name;
 }
 

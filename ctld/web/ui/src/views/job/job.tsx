@@ -3,7 +3,7 @@ import { useResource, type Schemas } from "../../api";
 import { Card, Facts, Page, Stat } from "../../components/layout";
 import { Load } from "../../components/states";
 import { JobLink, JobState, Meter, NodeLink } from "../../components/status";
-import { formatCount, formatDuration, formatMegabytes, formatPercent, formatTime, missing, pluralize } from "../../format";
+import { formatCount, formatDuration, formatMegabytes, formatPercent, formatTime, humanize, missing, pluralize } from "../../format";
 import { JobActions } from "../jobs/actions";
 import { OutputCard } from "./output";
 import { ArrayCard, IncidentsCard, MembersTable, StepsCard } from "./tables";
@@ -97,10 +97,10 @@ function Headline({ page }: { page: JobPage }) {
 
 function Result({ page }: { page: JobPage }) {
   const { state, exit_code, signal, end_time } = page.summary;
-  const hasExited = state === "COMPLETED" || state === "FAILED";
   const end = page.timeline.filter((m) => ["completed", "cancelled", "failed", "requeued"].includes(m.kind)).pop();
-  const detail = hasExited ? `Ended at ${formatTime(end_time)}` : [end?.title, end?.detail].filter(Boolean).join(", ");
-  const value = signal ? `Signal ${signal}` : exit_code === undefined ? missing : `Exit code ${exit_code}`;
+  const hasExited = state === "COMPLETED" || state === "FAILED";
+  const value = !hasExited ? humanize(state) : signal ? `Signal ${signal}` : `Exit code ${exit_code ?? missing}`;
+  const detail = [`At ${formatTime(end_time)}`, !hasExited && end?.detail].filter(Boolean).join(", ");
   return <Stat label="Result" value={value} detail={detail} tone={state === "COMPLETED" ? "ok" : state === "CANCELLED" ? undefined : "bad"} />;
 }
 
