@@ -70,7 +70,7 @@ func importRules() []importRule {
 		{"ctld/handler/reliability", "ctld/service state api api/slurm/... accounting job", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/reservations", "ctld/service ctld/reservation state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/steps", "ctld/service state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
-		{"ctld/handler/views", "ctld/service ctld/handler/gantt ctld/handler/events ctld/handler/query ctld/handler/reliability state sched sched/... api api/... accounting accounting/... partition/... job gres event", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/views", "ctld/service ctld/flowcontrol ctld/handler/gantt ctld/handler/events ctld/handler/query ctld/handler/reliability state sched sched/... api api/... accounting accounting/... partition/... job gres event", "handlers use the controller only through ctld/service, and yield their CPU slot while they wait"},
 		{"ctld/gateway", "api", "HTTP handlers reach the cluster only through RPCs"},
 		{"ctld/httpauth", "ctld/gateway ctld/service state api api/v1 job partition", "authentication does not depend on the APIs"},
 		{"ctld/rest", "ctld/gateway ctld/rest ctld/rest/... api api/... job gres event", "HTTP handlers reach the cluster only through RPCs"},
