@@ -73,13 +73,22 @@ func newNodeTable(core service.Core, snap *state.Snapshot, hidePartitions bool) 
 	return t
 }
 
+// classifyNode returns NodeSummary.State.
+func classifyNode(status *api.NodeRecord, load *api.TopNode) string {
+	class := v1.NodeClass(status.Base, status.Flags)
+	if class == v1.NodeMixed && load.GPUs.Total > 0 && load.GPUs.Allocated >= load.GPUs.Total {
+		return v1.NodeAllocated // GPU jobs rarely take every CPU, but they leave no room for another
+	}
+	return class
+}
+
 // summarizeNode returns a node's summary without Group and GPUStates.
 func summarizeNode(reader query.NodeReader, n *partition.Node, hidePartitions bool) *v1.NodeSummary {
 	status := reader.Status(n)
 	load := reader.Load(n)
 	s := &v1.NodeSummary{
 		Name:          n.Name,
-		State:         v1.NodeClass(status.Base, status.Flags),
+		State:         classifyNode(&status, &load),
 		SlurmState:    format.NodeState(status.Base, status.Flags, false),
 		Reason:        status.Reason,
 		Partitions:    []string{},
@@ -89,9 +98,6 @@ func summarizeNode(reader query.NodeReader, n *partition.Node, hidePartitions bo
 		CPUs:          int(load.CPUs),
 		AllocatedCPUs: int(status.Used.CPUs),
 		Reporting:     load.Reporting,
-	}
-	if s.State == v1.NodeMixed && s.GPUs > 0 && s.AllocatedGPUs >= s.GPUs {
-		s.State = v1.NodeAllocated // GPU jobs rarely take every CPU, but they leave no room for another
 	}
 	if !hidePartitions && status.Partitions != nil {
 		s.Partitions = status.Partitions
