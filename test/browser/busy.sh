@@ -45,7 +45,6 @@ age = 100
 [[node]]
 names = "gpu[01-04]"
 sockets = 2
-cores_per_socket = 32
 cpus = 64
 memory = 512000
 gres = ["gpu:h100:8"]
