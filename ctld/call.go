@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	v1 "muster/api/v1"
 	"muster/api/rpc"
 	"muster/ctld/authz"
 	"muster/ctld/flowcontrol"
@@ -102,6 +103,8 @@ func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m 
 		return isLeader || c.awaitLeader(ctx, ""), nil
 	case m.Name == api.MethodPing && !linearizable:
 		return true, nil // each controller reports its own view, with or without a quorum
+	case m.Name == v1.MethodSession && !linearizable:
+		return true, nil // the web UI must load in order to report the loss of quorum
 	case linearizable && isLeader:
 		if err := c.store.Verify(ctx); err != nil {
 			return false, unavailable(err)

@@ -36,6 +36,7 @@ import (
 	"muster/ctld/handler/views"
 	"muster/ctld/history"
 	"muster/ctld/join"
+	"muster/ctld/loadhistory"
 	"muster/ctld/metrics"
 	"muster/ctld/nodeconn"
 	"muster/ctld/peers"
@@ -99,6 +100,7 @@ type Controller struct {
 	nodes       *nodeconn.Registry
 	revocations *revocation.List
 	metrics     *metrics.Recorder
+	loadHistory *loadhistory.History
 	guard       *panics.Guard
 
 	methods      map[string]service.Method // RPC handlers by name
@@ -170,6 +172,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.revocations = revocation.NewList()
 	c.guard = panics.NewGuard(c.log)
 	c.metrics = metrics.New(c.guard, c.startedAt)
+	c.loadHistory = loadhistory.New(c.clock)
 	c.writeLimiter = flowcontrol.New(c.clock)
 	c.cpuGate = flowcontrol.NewCPUGate(max(minCPUSlots, runtime.GOMAXPROCS(0)/2))
 	c.submitFilter = submitfilter.NewCache(c.clock)

@@ -226,3 +226,16 @@ func describeLeaderless(c *event.Controller, end job.Time) string {
 	}
 	return fmt.Sprintf("%s is the leader, after %s without one", c.Leader, duration)
 }
+
+// ParseJobs parses the jobs of an event filter: a comma-separated list of job IDs and array tasks.
+func ParseJobs(list string) ([]event.JobRef, error) {
+	var jobs []event.JobRef
+	for _, text := range slurm.SplitOutsideBrackets(list, ',') {
+		spec, err := slurm.ParseJobSpec(text)
+		if err != nil || spec.ID == 0 || spec.HasHet || spec.HasStep {
+			return nil, fmt.Errorf("%q: want a job ID such as 12, or array tasks such as 12_3 or 12_[0-9]", text)
+		}
+		jobs = append(jobs, event.JobRef{ID: spec.ID, Tasks: spec.Tasks})
+	}
+	return jobs, nil
+}

@@ -93,13 +93,11 @@ func parseEventFilter(c *cli.Context) (event.Filter, error) {
 		filter.Since = job.NewTime(since)
 	}
 	if c.IsSet("job") {
-		for _, text := range slurm.SplitOutsideBrackets(c.String("job"), ',') {
-			spec, err := slurm.ParseJobSpec(text)
-			if err != nil || spec.ID == 0 || spec.HasHet || spec.HasStep {
-				return filter, fmt.Errorf("--job %q: want a job ID such as 12, or array tasks such as 12_3 or 12_[0-9]", text)
-			}
-			filter.Jobs = append(filter.Jobs, event.JobRef{ID: spec.ID, Tasks: spec.Tasks})
+		jobs, err := eventformat.ParseJobs(c.String("job"))
+		if err != nil {
+			return filter, fmt.Errorf("--job %w", err)
 		}
+		filter.Jobs = jobs
 	}
 	_, err := filter.Compile()
 	return filter, err

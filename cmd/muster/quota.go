@@ -13,6 +13,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	v1 "muster/api/v1"
 )
 
 func quotaCommand() *cli.Command {
@@ -37,21 +38,6 @@ Set a guarantee with: sacctmgr modify account NAME set GuaranteedTRES=gres/gpu=1
 	}
 }
 
-// quotaRow is the balance of one account in one TRES. It defines the --json output.
-type quotaRow struct {
-	Account    string  `json:"account"`
-	Parent     string  `json:"parent"`
-	TRES       string  `json:"tres"`
-	Guaranteed uint64  `json:"guaranteed"`
-	Used       uint64  `json:"used"`
-	Borrowed   uint64  `json:"borrowed"`
-	Lent       uint64  `json:"lent"`
-	Limit      *uint64 `json:"limit"`            // nil if the account has no GrpTRES for the TRES
-	Capacity   uint64  `json:"cluster_capacity"` // of the nodes in service
-
-	depth int // 0 for the root account
-}
-
 func showQuota(c *cli.Context) error {
 	client, err := api.Connect()
 	if err != nil {
@@ -62,7 +48,7 @@ func showQuota(c *cli.Context) error {
 	if _, err := client.Invoke(api.MethodAccountingList, &api.TableQuery{Entity: "quota"}, &table); err != nil {
 		return err
 	}
-	rows, err := parseQuotaRows(&table)
+	rows, err := v1.ParseQuotas(&table)
 	if err != nil {
 		return fmt.Errorf("decode the quota table: %w", err)
 	}
@@ -84,62 +70,18 @@ func showQuota(c *cli.Context) error {
 	return writeQuotaTables(c.App.Writer, rows)
 }
 
-// parseQuotaRows converts the controller's quota table. The result is never nil.
-func parseQuotaRows(table *api.Table) ([]quotaRow, error) {
-	rows := make([]quotaRow, len(table.Rows))
-	for i := range rows {
-		row := &rows[i]
-		for k, field := range table.Fields {
-			if err := row.set(field, table.Rows[i].Values[k]); err != nil {
-				return nil, fmt.Errorf("column %s: %w", field, err)
-			}
-		}
-	}
-	return rows, nil
-}
-
-// set stores the value of one column of the controller's table.
-func (r *quotaRow) set(field, value string) (err error) {
-	switch field {
-	case "account":
-		r.Account = value
-	case "parentname":
-		r.Parent = value
-	case "depth":
-		r.depth, err = strconv.Atoi(value)
-	case "tres":
-		r.TRES = value
-	case "guaranteed":
-		r.Guaranteed, err = strconv.ParseUint(value, 10, 64)
-	case "used":
-		r.Used, err = strconv.ParseUint(value, 10, 64)
-	case "borrowed":
-		r.Borrowed, err = strconv.ParseUint(value, 10, 64)
-	case "lent":
-		r.Lent, err = strconv.ParseUint(value, 10, 64)
-	case "capacity":
-		r.Capacity, err = strconv.ParseUint(value, 10, 64)
-	case "limit":
-		if value != "" {
-			r.Limit = new(uint64)
-			*r.Limit, err = strconv.ParseUint(value, 10, 64)
-		}
-	}
-	return err
-}
-
 // selectSubtrees returns the rows of the named accounts and their descendants. rows must be in
 // tree order.
-func selectSubtrees(rows []quotaRow, accounts []string) ([]quotaRow, error) {
+func selectSubtrees(rows []v1.Quota, accounts []string) ([]v1.Quota, error) {
 	selected := map[string]bool{}
 	for _, name := range accounts {
 		name = strings.ToLower(name)
-		if !slices.ContainsFunc(rows, func(r quotaRow) bool { return r.Account == name }) {
+		if !slices.ContainsFunc(rows, func(r v1.Quota) bool { return r.Account == name }) {
 			return nil, fmt.Errorf("account %s has no guarantee and uses no guaranteed TRES; list the accounts with sacctmgr show account", name)
 		}
 		selected[name] = true
 	}
-	var out []quotaRow
+	var out []v1.Quota
 	for _, r := range rows {
 		if selected[r.Account] || selected[r.Parent] {
 			selected[r.Account] = true
@@ -150,30 +92,31 @@ func selectSubtrees(rows []quotaRow, accounts []string) ([]quotaRow, error) {
 }
 
 // writeQuotaTables prints one table for each TRES, with accounts indented by their depth.
-func writeQuotaTables(out io.Writer, rows []quotaRow) error {
-	slices.SortStableFunc(rows, func(a, b quotaRow) int { return strings.Compare(a.TRES, b.TRES) })
+func writeQuotaTables(out io.Writer, rows []v1.Quota) error {
+	slices.SortStableFunc(rows, func(a, b v1.Quota) int { return strings.Compare(a.TRES, b.TRES) })
 	table := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	for i, r := range rows {
+		format := func(n uint64) string { return formatQuotaAmount(r.TRES, n) }
 		if i == 0 || r.TRES != rows[i-1].TRES {
 			if i > 0 {
 				fmt.Fprintln(table)
 			}
-			fmt.Fprintf(table, "%s: %s in service\n", r.TRES, r.format(r.Capacity))
+			fmt.Fprintf(table, "%s: %s in service\n", r.TRES, format(r.Capacity))
 			fmt.Fprintln(table, "ACCOUNT\tGUARANTEED\tUSED\tBORROWED\tLENT\tLIMIT")
 		}
 		limit := "-"
 		if r.Limit != nil {
-			limit = r.format(*r.Limit)
+			limit = format(*r.Limit)
 		}
-		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\n", strings.Repeat("  ", r.depth), printable(r.Account),
-			r.format(r.Guaranteed), r.format(r.Used), r.format(r.Borrowed), r.format(r.Lent), limit)
+		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\n", strings.Repeat("  ", r.Depth), printable(r.Account),
+			format(r.Guaranteed), format(r.Used), format(r.Borrowed), format(r.Lent), limit)
 	}
 	return table.Flush()
 }
 
-// format formats an amount of the row's TRES.
-func (r *quotaRow) format(n uint64) string {
-	if r.TRES == "mem" {
+// formatQuotaAmount formats an amount of a TRES.
+func formatQuotaAmount(tres string, n uint64) string {
+	if tres == "mem" {
 		return slurm.FormatSize(n, slurm.Mega)
 	}
 	return strconv.FormatUint(n, 10)

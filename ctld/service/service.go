@@ -17,6 +17,7 @@ import (
 	"muster/accounting/rollup"
 	"muster/api"
 	"muster/api/pb"
+	v1 "muster/api/v1"
 	"muster/conf/jobsubmit"
 	"muster/health"
 	"muster/job"
@@ -86,6 +87,8 @@ type Core interface {
 	Live(name string) (api.NodeLive, bool)
 	// Usage returns the latest usage sample of a running job, summed over its nodes.
 	Usage(id job.ID) (job.Usage, bool)
+	// LoadHistory returns this controller's samples of the load of "gpu" or "cpu" during the last span.
+	LoadHistory(resource string, span time.Duration) v1.LoadHistory
 	// Ledger returns the job history, including records that are still in the outbox.
 	Ledger() Ledger
 	// Logs collects the buffered log lines about a job from the controllers and the given nodes,

@@ -1,8 +1,7 @@
 // Package events serves the cluster's event stream.
 //
 // The stream is read in pages. A controller keeps nothing for a reader between two pages, so a slow
-// reader costs it no memory, and a reader may change controllers at any time. An HTTP handler can
-// build server-sent events on [Read], with the cursor as the event ID.
+// reader costs it no memory, and a reader may change controllers at any time.
 package events
 
 import (
@@ -105,6 +104,12 @@ func readPage(snap *state.Snapshot, r *service.Request, matcher *event.Matcher, 
 		}
 	}
 	return page
+}
+
+// Redactor returns a function that applies PrivateData to an event for the caller of r. The function
+// returns nil for a hidden event.
+func Redactor(snap *state.Snapshot, r *service.Request) func(*event.Event) *event.Event {
+	return newView(snap, r).redact
 }
 
 // view applies PrivateData to events.

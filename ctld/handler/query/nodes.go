@@ -262,7 +262,7 @@ func toNodeShape(s partition.Hardware) api.NodeShape {
 // individually.
 func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) api.PartitionRecord {
 	r := api.PartitionRecord{
-		Name: p.Name, NodeList: p.NodeList, Default: p.Default, State: partitionStateName(p.State),
+		Name: p.Name, NodeList: p.NodeList, Default: p.Default, State: PartitionStateName(p.State),
 		MaxTime: p.MaxTime, DefaultTime: p.DefaultTime, MaxNodes: p.MaxNodes, MinNodes: p.MinNodes,
 		PriorityTier: p.PriorityTier, JobFactor: p.JobFactor, MaxCPUsNode: p.MaxCPUsPerNode,
 		DefMemory: api.JobMemory{Per: p.DefMemory.Per, MB: p.DefMemory.MB}, MaxMemory: api.JobMemory{Per: p.MaxMemory.Per, MB: p.MaxMemory.MB},
@@ -309,8 +309,8 @@ func (n *nodeView) preemptMode(p *partition.Partition) string {
 	return preemptMode(&n.snap.Cluster().Policy)
 }
 
-// partitionStateName returns Slurm's name for a partition state.
-func partitionStateName(s partition.PartitionState) string {
+// PartitionStateName returns Slurm's name for a partition state.
+func PartitionStateName(s partition.PartitionState) string {
 	switch s {
 	case partition.PartitionDown:
 		return "DOWN"

@@ -1,5 +1,136 @@
 package views
 
-import "muster/ctld/service"
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
 
-func overviewMethods() []service.Method { return nil }
+	"muster/api"
+	v1 "muster/api/v1"
+	"muster/ctld/handler/query"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+// Lengths of the lists in an overview.
+const (
+	overviewConditions = 5
+	overviewOwnJobs    = 6
+	overviewEvents     = 6
+)
+
+func overviewMethods() []service.Method {
+	h := &overviewHandler{}
+	return []service.Method{service.View(v1.MethodOverview, h.getOverview), service.View(v1.MethodLoad, h.getLoad)}
+}
+
+// overviewHandler shares the sums over all nodes and jobs between callers, and filters them for each.
+type overviewHandler struct {
+	nodes  pacedCache[struct{}, *nodeCensus]
+	jobs   pacedCache[struct{}, *jobCensus]
+	events notableEvents
+}
+
+func (h *overviewHandler) countNodes(core service.Core, snap *state.Snapshot) (*nodeCensus, error) {
+	return h.nodes.get(snap, struct{}{}, func() (*nodeCensus, error) { return newNodeCensus(core, snap), nil })
+}
+
+// getLoad serves the controllers that record the load history.
+func (h *overviewHandler) getLoad(_ context.Context, core service.Core, r *service.Request, _ *struct{}) (*v1.ClusterLoad, error) {
+	snap := core.Snapshot()
+	if r.IsPrivate(snap, "nodes") {
+		return nil, api.Errorf(api.ErrDenied, "nodes are private on this cluster (private_data)")
+	}
+	nodes, err := h.countNodes(core, snap)
+	if err != nil {
+		return nil, err
+	}
+	return &nodes.load, nil
+}
+
+func (h *overviewHandler) getOverview(_ context.Context, core service.Core, r *service.Request, q *v1.OverviewQuery) (*v1.Overview, error) {
+	if !slices.Contains([]string{"", "gpu", "cpu"}, q.Resource) {
+		return nil, api.Errorf(api.ErrInvalid, "unknown resource %.64q; want gpu or cpu", q.Resource)
+	}
+	snap := core.Snapshot()
+	jobs, err := h.jobs.get(snap, struct{}{}, func() (*jobCensus, error) { return newJobCensus(core, snap), nil })
+	if err != nil {
+		return nil, err
+	}
+	visibility := r.Visibility(snap, "jobs")
+	overview := &v1.Overview{
+		Time:       int64(core.Now()),
+		Queue:      jobs.summarizeQueue(visibility),
+		Partitions: []v1.PartitionOverview{},
+		OwnJobs:    summarizeOwnJobs(core, r, snap, jobs.byOwner[r.Caller.UID]),
+		Events:     h.events.latest(core, r, overviewEvents),
+	}
+	var partitionLoads map[string]*v1.PartitionLoad
+	if !r.IsPrivate(snap, "nodes") {
+		nodes, err := h.countNodes(core, snap)
+		if err != nil {
+			return nil, err
+		}
+		overview.Load = &nodes.load
+		overview.Nodes = &nodes.overview
+		overview.History = readLoadHistory(core, q, &nodes.load)
+		partitionLoads = nodes.partitions
+	}
+	if r.IsPrivate(snap, "partitions") {
+		return overview, nil
+	}
+	counts := jobs.countByPartition(visibility)
+	for p := range snap.Partitions() {
+		if p.Hidden && !r.IsOperator(snap) {
+			continue
+		}
+		overview.Partitions = append(overview.Partitions, v1.PartitionOverview{
+			Name: p.Name, State: query.PartitionStateName(p.State), Default: p.Default,
+			Running: counts[p.Name].running, Pending: counts[p.Name].pending, Load: partitionLoads[p.Name],
+		})
+	}
+	return overview, nil
+}
+
+func readLoadHistory(core service.Core, q *v1.OverviewQuery, load *v1.ClusterLoad) *v1.LoadHistory {
+	if q.Minutes <= 0 {
+		return nil
+	}
+	resource := "cpu"
+	if load.GPUs.Total > 0 {
+		resource = "gpu"
+	}
+	return new(core.LoadHistory(cmp.Or(q.Resource, resource), time.Duration(q.Minutes)*time.Minute))
+}
+
+// summarizeOwnJobs divides the list evenly between running and pending jobs, unless one kind has too few.
+func summarizeOwnJobs(core service.Core, r *service.Request, snap *state.Snapshot, owned *ownerJobs) v1.OwnJobs {
+	own := v1.OwnJobs{Jobs: []v1.JobSummary{}}
+	if owned == nil {
+		return own
+	}
+	own.Running = owned.counts.running
+	own.Pending = owned.counts.pending
+	running := min(len(owned.running), max(overviewOwnJobs/2, overviewOwnJobs-len(owned.pending)))
+	pending := min(len(owned.pending), overviewOwnJobs-running)
+	summarizer := newJobSummarizer(core, r, snap)
+	for _, id := range slices.Concat(owned.running[:running], owned.pending[:pending]) {
+		if j := snap.Job(id); j != nil {
+			own.Jobs = append(own.Jobs, summarizer.summarize(j))
+		}
+	}
+	return own
+}
+
+// countTasks returns the number of jobs in a record: one, or the tasks of an array that have not started.
+func countTasks(j *job.Job) uint64 {
+	if j.IsArrayMeta() {
+		return uint64(j.Array.Pending.Len())
+	}
+	return 1
+}
+
+func roundHundredths(x float64) float64 { return math.Round(100*x) / 100 }

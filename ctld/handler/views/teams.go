@@ -1,5 +1,289 @@
 package views
 
-import "muster/ctld/service"
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
 
-func teamMethods() []service.Method { return nil }
+	"muster/accounting"
+	"muster/api"
+	v1 "muster/api/v1"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/partition"
+	"muster/sched/quota"
+	"muster/state"
+)
+
+const gpuTRES = "gres/gpu"
+
+func teamMethods() []service.Method {
+	h := &teamsHandler{}
+	return []service.Method{service.View(v1.MethodTeams, h.listTeams)}
+}
+
+// teamsHandler builds one unfiltered table for each TRES, which all callers share.
+type teamsHandler struct {
+	usage  dailyUsage
+	tables pacedCache[string, *teamTable]
+}
+
+func (h *teamsHandler) listTeams(ctx context.Context, core service.Core, r *service.Request, q *v1.TeamsQuery) (*v1.Teams, error) {
+	snap := core.Snapshot()
+	choices := teamTRESChoices(snap)
+	tres := q.TRES
+	if tres == "" {
+		tres = choices[0]
+	}
+	if !slices.Contains(choices, tres) {
+		return nil, api.Errorf(api.ErrInvalid, "unknown TRES %.64q; want one of %s", tres, strings.Join(choices, ", "))
+	}
+	table, err := h.tables.get(snap, tres, func() (*teamTable, error) {
+		days, usageErr := h.usage.read(ctx, core)
+		return newTeamTable(snap, tres, days, usageErr), ctx.Err()
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	access := newTeamAccess(snap, r)
+	priority := &snap.Cluster().Policy.Priority
+	teams := &v1.Teams{
+		TRES: tres, TRESChoices: choices, Capacity: table.capacity, Days: table.days, UsageError: table.usageError,
+		FairShareEnabled: priority.Multifactor && priority.FairShare > 0,
+		IsPartial:        !access.accounts.SeesAll() || !access.usage.SeesAll(),
+		Accounts:         []v1.Team{},
+		Users:            []v1.TeamUser{},
+	}
+	selected := strings.ToLower(q.Account)
+	for _, team := range table.accounts {
+		if !access.canSeeAccount(team.Account) {
+			continue
+		}
+		access.redact(&team.TeamUsage, team.Account, "")
+		teams.Accounts = append(teams.Accounts, team)
+		if team.Account == selected {
+			teams.Users = access.visibleUsers(selected, table.users[selected])
+		}
+	}
+	return teams, nil
+}
+
+// teamTRESChoices returns the resources that Teams can describe, with the default first.
+func teamTRESChoices(snap *state.Snapshot) []string {
+	choices := []string{"cpu"}
+	if snap.HasGRES("gpu") {
+		choices = []string{gpuTRES, "cpu"}
+	}
+	if tree := quota.New(snap.Registry(), snap); tree != nil {
+		for _, tres := range tree.TRES() {
+			if !slices.Contains(choices, tres) {
+				choices = append(choices, tres)
+			}
+		}
+	}
+	return choices
+}
+
+// teamAccess applies PrivateData as muster quota, sshare, sreport and squeue do to the same figures.
+type teamAccess struct {
+	accounts, users, usage, jobs service.Visibility
+	memberOf                     map[string]bool
+}
+
+func newTeamAccess(snap *state.Snapshot, r *service.Request) *teamAccess {
+	access := &teamAccess{
+		accounts: r.Visibility(snap, "accounts"),
+		users:    r.Visibility(snap, "users"),
+		usage:    r.Visibility(snap, "usage"),
+		jobs:     r.Visibility(snap, "jobs"),
+		memberOf: map[string]bool{},
+	}
+	for _, a := range snap.Registry().UserAssocs(r.Caller.User) {
+		access.memberOf[a.Account] = true
+	}
+	return access
+}
+
+func (a *teamAccess) canSeeAccount(account string) bool {
+	return a.memberOf[account] || a.accounts.CanSeeAccount(account) && a.usage.CanSeeAccount(account)
+}
+
+// redact removes the private figures of a user in an account, or of the account itself if user is "".
+func (a *teamAccess) redact(u *v1.TeamUsage, account, user string) {
+	canSee := func(v service.Visibility) bool {
+		return v.CanSeeAccount(account) || user != "" && v.CanSeeUsage(account, user)
+	}
+	if !canSee(a.jobs) {
+		u.Jobs = nil
+	}
+	if !canSee(a.usage) {
+		u.HoursByDay = []float64{}
+	}
+}
+
+func (a *teamAccess) visibleUsers(account string, users []v1.TeamUser) []v1.TeamUser {
+	visible := []v1.TeamUser{}
+	for _, u := range users {
+		if a.users.CanSeeUsage(account, u.User) && a.usage.CanSeeUsage(account, u.User) {
+			a.redact(&u.TeamUsage, account, u.User)
+			visible = append(visible, u)
+		}
+	}
+	return visible
+}
+
+// teamTable holds the figures of all accounts and users in one TRES. It is immutable.
+type teamTable struct {
+	capacity   uint64
+	days       []string
+	usageError string
+	accounts   []v1.Team
+	users      map[string][]v1.TeamUser // by account
+}
+
+// member identifies a user in an account, or the whole account if user is "".
+type member struct{ account, user string }
+
+func newTeamTable(snap *state.Snapshot, tres string, days []usageDay, usageErr error) *teamTable {
+	registry := snap.Registry()
+	table := &teamTable{days: []string{}, users: map[string][]v1.TeamUser{}}
+	table.capacity, _ = snap.Capacity((*partition.Node).Available).Get(tres)
+	for _, day := range days {
+		table.days = append(table.days, day.start.Format(time.DateOnly))
+	}
+	if usageErr != nil {
+		table.usageError = usageErr.Error()
+	}
+	var balances map[string]quota.Balance
+	if tree := quota.New(registry, snap); tree != nil && slices.Contains(tree.TRES(), tres) {
+		balances = tree.Balances(tres, table.capacity)
+	}
+
+	sums := sumTeamUsage(snap, tres, days)
+	listed := map[member]bool{}
+	for _, share := range accounting.ComputeShares(registry, snap, snap, &snap.Cluster().Policy.Priority) {
+		a := share.Assoc
+		key := member{a.Account, a.User}
+		if listed[key] {
+			continue // a user's further association, for another partition
+		}
+		listed[key] = true
+		usage := *sums.of(key)
+		usage.FairShare = toTeamFairShare(share)
+		if a.User != "" {
+			table.users[a.Account] = append(table.users[a.Account], v1.TeamUser{User: a.User, TeamUsage: usage})
+			continue
+		}
+		balance := balances[a.Account]
+		team := v1.Team{
+			Account: a.Account, Parent: a.Parent, Depth: share.Depth, Description: registry.Account(a.Account).Description,
+			Guaranteed: balance.Guaranteed, Borrowed: balance.Borrowed, Lent: balance.Lent, TeamUsage: usage,
+		}
+		if limit, ok := a.Limits.GrpTRES.Get(tres); ok {
+			team.Limit = &limit
+		}
+		table.accounts = append(table.accounts, team)
+	}
+	return table
+}
+
+func toTeamFairShare(share *accounting.Share) *v1.TeamFairShare {
+	if share.Depth == 0 || share.Assoc.Shares == accounting.SharesOfParent {
+		return nil
+	}
+	target, _ := share.NormShares.Float64()
+	usage, _ := share.EffectiveUsage.Float64()
+	return &v1.TeamFairShare{TargetPercent: roundHundredths(100 * target), UsagePercent: roundHundredths(100 * usage)}
+}
+
+// teamSums adds up usage by member.
+type teamSums struct {
+	days     int
+	byMember map[member]*v1.TeamUsage
+}
+
+func (s *teamSums) of(key member) *v1.TeamUsage {
+	if s.byMember[key] == nil {
+		s.byMember[key] = &v1.TeamUsage{Jobs: &v1.TeamJobs{}, HoursByDay: make([]float64, s.days)}
+	}
+	return s.byMember[key]
+}
+
+// sumTeamUsage returns the figures of each user, and of each account with its sub-accounts.
+func sumTeamUsage(snap *state.Snapshot, tres string, days []usageDay) *teamSums {
+	users := &teamSums{days: len(days), byMember: map[member]*v1.TeamUsage{}}
+	for j := range snap.AllocatedJobs() {
+		if j.State.IsActive() {
+			inUse := accounting.AllocationInUse(j.Alloc)
+			sum := users.of(member{j.Account, j.Owner.User})
+			sum.Used += inUse.Get(tres)
+			sum.Jobs.Running++
+		}
+	}
+	for j := range snap.PendingJobs() {
+		sum := users.of(member{j.Account, j.Owner.User})
+		sum.Jobs.Pending += countTasks(j)
+		sum.Jobs.Requested += countTasks(j) * requestedTRES(snap, j, tres)
+	}
+	for i, day := range days {
+		for key, allocated := range day.allocated {
+			seconds, _ := allocated.Get(tres)
+			users.of(key).HoursByDay[i] += float64(seconds) / time.Hour.Seconds()
+		}
+	}
+
+	registry := snap.Registry()
+	all := &teamSums{days: len(days), byMember: maps.Clone(users.byMember)}
+	for key, sum := range users.byMember {
+		for a := registry.Assoc(key.account, "", ""); a != nil && key.user != ""; a = registry.ParentAssoc(a) {
+			addTeamUsage(all.of(member{account: a.Account}), sum)
+		}
+	}
+	for _, sum := range all.byMember {
+		for i, hours := range sum.HoursByDay {
+			sum.HoursByDay[i] = roundHundredths(hours)
+		}
+	}
+	return all
+}
+
+func addTeamUsage(sum, part *v1.TeamUsage) {
+	sum.Used += part.Used
+	sum.Jobs.Running += part.Jobs.Running
+	sum.Jobs.Pending += part.Jobs.Pending
+	sum.Jobs.Requested += part.Jobs.Requested
+	for i, hours := range part.HoursByDay {
+		sum.HoursByDay[i] += hours
+	}
+}
+
+// requestedTRES returns the least amount of a TRES that one task of a pending job needs.
+func requestedTRES(snap *state.Snapshot, j *job.Job, tres string) uint64 {
+	if tres == gpuTRES {
+		return minRequestedGPUs(j.Request.WithSpares())
+	}
+	if len(j.Request.Partitions) == 0 {
+		return 0
+	}
+	p := snap.Partition(j.Request.Partitions[0])
+	if p == nil {
+		return 0
+	}
+	requested := accounting.MinRequested(j.Request, p, &snap.Cluster().Policy)
+	return requested.Get(tres)
+}
+
+// minRequestedGPUs is accounting.MinRequestedGRES for GPUs alone. It does not allocate, because it runs for
+// every pending job.
+func minRequestedGPUs(q *job.Request) uint64 {
+	nodes := uint64(max(1, q.Size.MinNodes))
+	return max(
+		q.GRES.PerJob.Count("gpu"),
+		q.GRES.PerNode.Count("gpu")*nodes,
+		q.GRES.PerSocket.Count("gpu")*nodes*uint64(max(1, q.Size.SocketsPerNode)),
+		q.GRES.PerTask.Count("gpu")*uint64(max(1, q.Size.Tasks)),
+	)
+}

@@ -1,5 +1,51 @@
+import { useResource, withParams, type Schemas } from "../../api";
 import { Page } from "../../components/layout";
+import { Load } from "../../components/states";
+import { useQuery } from "../../query";
+import { ControllerNotice, Controllers } from "./controllers";
+import { Events } from "./events";
+import { OwnJobs, Partitions, Queue } from "./jobs";
+import { Headlines, LoadChart, parseRange, rangeMinutes } from "./load";
+import { Health, NodeStates } from "./nodes";
+import "./overview.css";
 
 export function OverviewView() {
-  return <Page title="Overview" />;
+  const [query] = useQuery();
+  const resource = query.resource === "cpu" ? "cpu" : undefined;
+  const overview = useResource<Schemas["Overview"]>(withParams("/overview", { minutes: rangeMinutes[parseRange(query.range)], resource }));
+  // A separate request, because it must succeed when the cluster has no leader.
+  const controllers = useResource<Schemas["ControllerOverview"]>("/controllers");
+  const status = controllers.error ? undefined : controllers.data;
+  return (
+    <Page title="Overview" actions={status && <Controllers status={status} />}>
+      {status && <ControllerNotice status={status} asOf={overview.data?.time} />}
+      <Load resource={overview}>{(data) => <Dashboard overview={data} />}</Load>
+    </Page>
+  );
+}
+
+function Dashboard({ overview }: { overview: Schemas["Overview"] }) {
+  const { load, history, nodes, queue, partitions } = overview;
+  return (
+    <>
+      <Headlines overview={overview} />
+      <div class="overview-grid">
+        {load && history && <LoadChart load={load} history={history} now={overview.time} />}
+        <Queue queue={queue} />
+      </div>
+      <div class="overview-grid">
+        <div class="stack">
+          <OwnJobs own={overview.own_jobs} />
+          {partitions.length > 0 && <Partitions partitions={partitions} />}
+        </div>
+        {nodes && (
+          <div class="stack">
+            <Health nodes={nodes} />
+            <NodeStates nodes={nodes} />
+          </div>
+        )}
+      </div>
+      <Events events={overview.events} />
+    </>
+  );
 }

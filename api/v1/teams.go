@@ -1,0 +1,130 @@
+package v1
+
+import (
+	"fmt"
+	"strconv"
+
+	"muster/api"
+)
+
+// MethodTeams is the view RPC that returns Teams for a TeamsQuery.
+const MethodTeams = "view.teams"
+
+// TeamsQuery selects the resource of Teams, and the account whose users it lists.
+type TeamsQuery struct {
+	TRES    string `query:"tres" doc:"One of the resources in tres_choices. The default is the first."`
+	Account string `query:"account" doc:"List the users of this account."`
+}
+
+// Teams describes the accounts that the caller may see. Amounts are in units of TRES, with memory in MB.
+type Teams struct {
+	TRES             string     `json:"tres"`
+	TRESChoices      []string   `json:"tres_choices" doc:"gres/gpu if the cluster has GPUs, cpu, and every TRES with a guarantee."`
+	Capacity         uint64     `json:"capacity" doc:"The amount on the nodes in service."`
+	FairShareEnabled bool       `json:"fair_share_enabled" doc:"Fair share has a weight in the priority of jobs."`
+	Days             []string   `json:"days" doc:"The dates of hours_by_day in the cluster's time zone, such as 2026-10-31. The last is today."`
+	UsageError       string     `json:"usage_error,omitempty" doc:"Why the ledger could not be read. days is then empty."`
+	IsPartial        bool       `json:"is_partial" doc:"Accounts or usage are private, so other accounts may be missing."`
+	Accounts         []Team     `json:"accounts" doc:"In tree order."`
+	Users            []TeamUser `json:"users" doc:"The users of the requested account."`
+}
+
+// Team describes an account. Its figures include its sub-accounts.
+type Team struct {
+	Account     string  `json:"account"`
+	Parent      string  `json:"parent"`
+	Depth       int     `json:"depth" doc:"0 for the root account."`
+	Description string  `json:"description"`
+	Guaranteed  uint64  `json:"guaranteed" doc:"Its GuaranteedTRES, or else the sum of its sub-accounts'."`
+	Borrowed    uint64  `json:"borrowed" doc:"The part of used beyond the guarantee."`
+	Lent        uint64  `json:"lent" doc:"The unused part of the guarantee that other accounts occupy."`
+	Limit       *uint64 `json:"limit,omitempty" doc:"Its GrpTRES."`
+	TeamUsage
+}
+
+// TeamUser describes a user in an account.
+type TeamUser struct {
+	User string `json:"user"`
+	TeamUsage
+}
+
+// TeamUsage holds the figures that accounts and users have in common.
+type TeamUsage struct {
+	Used       uint64         `json:"used" doc:"Allocated to running jobs."`
+	Jobs       *TeamJobs      `json:"jobs,omitempty" doc:"Omitted if the jobs are private."`
+	FairShare  *TeamFairShare `json:"fair_share,omitempty" doc:"Omitted for root and with Fairshare=parent."`
+	HoursByDay []float64      `json:"hours_by_day" doc:"The allocated TRES-hours on each of the days. Empty if they are private."`
+}
+
+// TeamJobs counts jobs. Each array task counts as a job.
+type TeamJobs struct {
+	Running   uint64 `json:"running"`
+	Pending   uint64 `json:"pending"`
+	Requested uint64 `json:"requested" doc:"The least amount that the pending jobs request."`
+}
+
+// TeamFairShare compares a target share with the decayed usage. Both are relative to the parent account
+// with Fair Tree, and to the cluster with the classic algorithm.
+type TeamFairShare struct {
+	TargetPercent float64 `json:"target_percent" doc:"NormShares in sshare."`
+	UsagePercent  float64 `json:"usage_percent" doc:"EffectvUsage in sshare."`
+}
+
+// Quota is the balance of one account in one TRES. It defines the output of muster quota --json.
+type Quota struct {
+	Account    string  `json:"account"`
+	Parent     string  `json:"parent"`
+	TRES       string  `json:"tres"`
+	Guaranteed uint64  `json:"guaranteed"`
+	Used       uint64  `json:"used"`
+	Borrowed   uint64  `json:"borrowed"`
+	Lent       uint64  `json:"lent"`
+	Limit      *uint64 `json:"limit" doc:"null if the account has no GrpTRES for the TRES."`
+	Capacity   uint64  `json:"cluster_capacity" doc:"The amount on the nodes in service."`
+
+	Depth int `json:"-"` // 0 for the root account
+}
+
+// ParseQuotas converts the controller's quota table. The result is never nil.
+func ParseQuotas(table *api.Table) ([]Quota, error) {
+	rows := make([]Quota, len(table.Rows))
+	for i := range rows {
+		row := &rows[i]
+		for k, field := range table.Fields {
+			if err := row.set(field, table.Rows[i].Values[k]); err != nil {
+				return nil, fmt.Errorf("column %s: %w", field, err)
+			}
+		}
+	}
+	return rows, nil
+}
+
+// set stores the value of one column of the controller's table.
+func (q *Quota) set(field, value string) (err error) {
+	switch field {
+	case "account":
+		q.Account = value
+	case "parentname":
+		q.Parent = value
+	case "depth":
+		q.Depth, err = strconv.Atoi(value)
+	case "tres":
+		q.TRES = value
+	case "guaranteed":
+		q.Guaranteed, err = strconv.ParseUint(value, 10, 64)
+	case "used":
+		q.Used, err = strconv.ParseUint(value, 10, 64)
+	case "borrowed":
+		q.Borrowed, err = strconv.ParseUint(value, 10, 64)
+	case "lent":
+		q.Lent, err = strconv.ParseUint(value, 10, 64)
+	case "capacity":
+		q.Capacity, err = strconv.ParseUint(value, 10, 64)
+	case "limit":
+		if value != "" {
+			q.Limit = new(uint64)
+			*q.Limit, err = strconv.ParseUint(value, 10, 64)
+		}
+	}
+	return err
+}

@@ -1,0 +1,54 @@
+import type { Schemas } from "../../api";
+import { Notice } from "../../components/states";
+import { Badge, type Tone } from "../../components/status";
+import { formatTime } from "../../format";
+
+type Status = Schemas["ControllerOverview"];
+
+const roleTones: Record<Schemas["ControllerStatus"]["role"], Tone> = { leader: "ok", follower: "neutral", nonvoter: "neutral", unreachable: "bad" };
+
+export function Controllers({ status }: { status: Status }) {
+  return (
+    <div class="row" role="group" aria-label="Controllers">
+      <span class="small muted">{status.controllers.length === 1 ? "Controller" : "Controllers"}</span>
+      {status.controllers.map(({ name, role }) => (
+        <Badge key={name} tone={roleTones[role]}>
+          {name} {role}
+        </Badge>
+      ))}
+    </div>
+  );
+}
+
+/** Warns about unreachable controllers. asOf is the time of the data that the page still shows. */
+export function ControllerNotice({ status, asOf }: { status: Status; asOf?: number }) {
+  const unreachable = status.controllers.filter((c) => c.role === "unreachable").map((c) => c.name);
+  const hasLeader = status.controllers.some((c) => c.role === "leader");
+  if (!status.has_quorum) {
+    return (
+      <div role="alert">
+        <Notice tone="bad">
+          <strong>The cluster has lost quorum: {describeUnreachable(unreachable)}.</strong>
+          <div>
+            Running jobs continue, but no job can be submitted, started or changed until a majority of the controllers is back.
+            {asOf && ` The figures below are from ${formatTime(asOf)}.`}
+          </div>
+        </Notice>
+      </div>
+    );
+  }
+  if (hasLeader && unreachable.length === 0) {
+    return null;
+  }
+  return (
+    <div role="status">
+      <Notice tone="warn">
+        {hasLeader ? `Controller ${describeUnreachable(unreachable)}. The others have quorum, so the cluster works normally.` : "The controllers are electing a leader."}
+      </Notice>
+    </div>
+  );
+}
+
+function describeUnreachable(names: string[]): string {
+  return `${new Intl.ListFormat("en-US").format(names)} ${names.length === 1 ? "is" : "are"} unreachable`;
+}
