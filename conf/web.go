@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"strings"
 
+	"muster/internal/loopback"
 	"muster/partition"
 )
 
@@ -70,7 +71,7 @@ func (b *builder) secureURL(key, text string) *url.URL {
 	}
 	u, err := url.Parse(text)
 	isPlain := err == nil && u.Host != "" && u.User == nil && u.RawQuery == "" && u.Fragment == ""
-	if !isPlain || u.Scheme != "https" && (u.Scheme != "http" || !partition.IsLoopback(u.Hostname())) {
+	if !isPlain || u.Scheme != "https" && (u.Scheme != "http" || !loopback.IsHost(u.Hostname())) {
 		b.fail("web."+key, "%s: %s: want an https URL without a query; http is allowed only for localhost", key, describe(text))
 		return nil
 	}

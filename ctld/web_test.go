@@ -159,6 +159,7 @@ func TestWeb_SignInLinkNeedsTrustedHost(t *testing.T) {
 	tc.start("c1")
 	tc.waitLeader()
 	login := tc.client(identity.Login, "login", "c1")
+	root := api.Caller{User: "root", Group: "root"}
 	for i, c := range []struct {
 		name   string
 		client pb.ControllerClient

@@ -1,7 +1,5 @@
 package partition
 
-import "net/netip"
-
 // HTTP configures the controllers' HTTP endpoints.
 type HTTP struct {
 	Endpoints []HTTPEndpoint `wire:"1"` // one for each controller that serves HTTP
@@ -25,12 +23,6 @@ type OIDC struct {
 	ClientSecretFile string `wire:"3"`
 	UserClaim        string `wire:"4"`
 	UserSuffix       string `wire:"5"` // required in the claim, and not part of the user name
-}
-
-// IsLoopback reports whether host is localhost or a loopback address, for which HTTP needs no TLS.
-func IsLoopback(host string) bool {
-	addr, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && addr.Unmap().IsLoopback()
 }
 
 // HTTPEndpoint is the address on which a controller serves HTTP.

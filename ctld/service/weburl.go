@@ -4,6 +4,7 @@ import (
 	"net"
 	"strconv"
 
+	"muster/internal/loopback"
 	"muster/partition"
 )
 
@@ -18,7 +19,7 @@ func WebURL(cfg *partition.HTTP, c Controller) string {
 		host = endpoint.Bind
 	}
 	scheme := "https://"
-	if partition.IsLoopback(host) {
+	if loopback.IsHost(host) {
 		scheme = "http://"
 	}
 	return scheme + net.JoinHostPort(host, strconv.Itoa(int(endpoint.Port)))
