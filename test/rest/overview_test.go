@@ -19,7 +19,7 @@ func TestOverviewTeamsAndEvents(t *testing.T) {
 	admin.run("sacctmgr", "-i", "add", "account", "borrower", "GuaranteedTRES=gres/gpu=1")
 	admin.run("sacctmgr", "-i", "add", "account", "lender", "GuaranteedTRES=gres/gpu=7")
 	admin.run("sacctmgr", "-i", "add", "user", admin.user, "Account=borrower")
-	running := admin.sbatch("--account=borrower", "--gpus=2", "--wrap", "sleep 600")
+	running := admin.sbatch("--account=borrower", "--nodes=1", "--gpus=2", "--wrap", "sleep 600")
 	admin.awaitState(running, "RUNNING")
 	held := admin.sbatch("--account=borrower", "--gpus=1", "--hold", "--wrap", "true")
 
@@ -29,7 +29,7 @@ func TestOverviewTeamsAndEvents(t *testing.T) {
 		overview = get[v1.Overview](admin, "/api/v1/overview")
 		return overview.Queue.Pending == 1 && overview.Load.GPUs.Allocated == 2
 	})
-	if overview.Queue.Reasons[0].Reason != "JobHeldUser" || overview.Nodes.States[v1.NodeMixed] != 1 || len(overview.OwnJobs.Jobs) != 2 {
+	if overview.Queue.Reasons[0].Reason != "JobHeldUser" || overview.Nodes.States[v1.NodeAllocated] != 1 || len(overview.OwnJobs.Jobs) != 2 {
 		t.Errorf("got queue %+v, nodes %+v and own jobs %+v", overview.Queue, overview.Nodes, overview.OwnJobs)
 	}
 	if got := get[v1.ControllerOverview](admin, "/api/v1/controllers"); !got.HasQuorum || got.Controllers[0].Role != "leader" {

@@ -38,7 +38,7 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 		status := reader.Status(n)
 		load := reader.Load(n)
 		c.overview.Total++
-		c.overview.States[v1.NodeClass(status.Base, status.Flags)]++
+		c.overview.States[classifyNode(&status, &load)]++
 		allocatedCPUs := min(status.Used.CPUs, load.CPUs)
 		c.load.CPUs.Total += float64(load.CPUs)
 		c.load.CPUs.Allocated += float64(allocatedCPUs)
