@@ -72,7 +72,7 @@ func TestFault_BecomesIncident(t *testing.T) {
 	p.waitForStatus("Running")
 	node := s.RunAs(t, s.admin, s.dir, "squeue", "-h", "-j", id, "-o", "%N")
 	p.click("Incidents")
-	p.waitForText("No incidents")
+	p.waitForText("No job has been interrupted")
 
 	s.Fault(node, "xid", "--code", "79")
 	incident := fmt.Sprintf(`document.querySelector('a[href="/incidents/%s-1"]')`, id)
