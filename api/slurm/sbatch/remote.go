@@ -20,6 +20,11 @@ const (
 	// MaxComponents is the most components of a heterogeneous job, as in Slurm.
 	MaxComponents = 128
 	maxDirectives = 1000
+	// maxOptionBytes bounds the options and directives. An option counts once for each component that
+	// may inherit it.
+	maxOptionBytes = 1 << 20
+	// maxNodeListBytes bounds the memory of all components' node lists, which grow when they are expanded.
+	maxNodeListBytes = 16 << 20
 )
 
 // defaultUmask is the umask of a remote submission without SLURM_UMASK.
@@ -104,11 +109,8 @@ func (r *Remote) check() error {
 	if !path.IsAbs(r.Dir) {
 		return fmt.Errorf("the working directory must be an absolute path, not %.80q", r.Dir)
 	}
-	if len(r.Options) > MaxComponents {
-		return fmt.Errorf("a heterogeneous job can have at most %d components", MaxComponents)
-	}
-	if !r.IgnoreDirectives && countDirectives(r.Script) > maxDirectives {
-		return fmt.Errorf("the script has more than %d directives", maxDirectives)
+	if err := r.checkSize(); err != nil {
+		return err
 	}
 	for _, entry := range r.Environment {
 		name, _, hasValue := strings.Cut(entry, "=")
@@ -119,12 +121,58 @@ func (r *Remote) check() error {
 	return nil
 }
 
-func countDirectives(script []byte) int {
-	n := 0
-	for _, prefix := range []string{"\n#SBATCH", "\n#SLURM", "\n#PBS", "\n#BSUB"} {
-		n += bytes.Count(script, []byte(prefix))
+// checkSize bounds the time and memory that resolving the options takes.
+func (r *Remote) checkSize() error {
+	var directives directiveSize
+	if !r.IgnoreDirectives {
+		directives = measureDirectives(r.Script)
 	}
-	return n
+	if directives.lines > maxDirectives {
+		return fmt.Errorf("the script has more than %d directives", maxDirectives)
+	}
+	components := max(len(r.Options), directives.separators+1)
+	if components > MaxComponents {
+		return fmt.Errorf("a heterogeneous job can have at most %d components", MaxComponents)
+	}
+	size := 0
+	for _, args := range r.Options {
+		for _, arg := range args {
+			size += len(arg)
+		}
+	}
+	if !r.Independent {
+		size *= components
+	}
+	size += components * (directives.bytes + len(r.Dir))
+	if size > maxOptionBytes {
+		return fmt.Errorf("the options and directives of all components exceed %d bytes", maxOptionBytes)
+	}
+	return nil
+}
+
+// directiveSize holds upper bounds on the directives of a script.
+type directiveSize struct {
+	lines, bytes int
+	separators   int // between the components of a heterogeneous job
+}
+
+func measureDirectives(script []byte) directiveSize {
+	var size directiveSize
+	for line := range bytes.Lines(script) {
+		for _, prefix := range []string{"#SBATCH", "#SLURM", "#PBS", "#BSUB"} {
+			rest, isDirective := bytes.CutPrefix(line, []byte(prefix))
+			if !isDirective {
+				continue
+			}
+			size.lines++
+			size.bytes += len(rest)
+			text := bytes.ToLower(bytes.TrimSpace(rest))
+			if bytes.HasPrefix(text, []byte("hetjob")) || bytes.HasPrefix(text, []byte("packjob")) {
+				size.separators++
+			}
+		}
+	}
+	return size
 }
 
 func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
@@ -135,6 +183,7 @@ func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
 		IgnoreDirectives: r.IgnoreDirectives,
 		Independent:      r.Independent,
 		Getenv:           func(string) (string, bool) { return "", false },
+		Check:            newNodeListCheck(),
 	}
 	flags := input.Flags()
 	for _, args := range r.Options {
@@ -151,6 +200,21 @@ func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
 		sources.CommandLine = append(sources.CommandLine, given)
 	}
 	return sources.Resolve()
+}
+
+// newNodeListCheck returns a Sources.Check that enforces maxNodeListBytes.
+func newNodeListCheck() func(*opt.Options) error {
+	const stringHeaderBytes = 16
+	size := 0
+	return func(o *opt.Options) error {
+		for _, name := range slices.Concat(o.Job.Placement.Nodes, o.Job.Placement.Exclude) {
+			size += stringHeaderBytes + len(name)
+		}
+		if size > maxNodeListBytes {
+			return fmt.Errorf("the expanded node lists of all components exceed %d bytes", maxNodeListBytes)
+		}
+		return nil
+	}
 }
 
 // checkClientOptions handles the options that need the sbatch process. It rejects an option if the job

@@ -22,6 +22,8 @@ type Sources struct {
 	CommandLine      [][]opt.ParsedFlag               // by heterogeneous job component
 	// Independent keeps the options in CommandLine from carrying over to other components.
 	Independent bool
+	// Check, if not nil, can reject a component before the next component is resolved.
+	Check func(*opt.Options) error
 }
 
 // Resolve returns the validated options of every heterogeneous job component. Options that are not
@@ -38,6 +40,9 @@ func (s *Sources) Resolve() (jobs []*opt.Options, warnings []string, err error) 
 	for i := range max(len(directives.Components), len(s.CommandLine)) {
 		o := opt.NewOptions(s.Input)
 		err := s.resolveComponent(o, directives.Components, i)
+		if err == nil && s.Check != nil {
+			err = s.Check(o)
+		}
 		warnings = append(warnings, o.Warnings...)
 		if err != nil {
 			return nil, warnings, err
