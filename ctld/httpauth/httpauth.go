@@ -226,8 +226,12 @@ func rejectExcess(w http.ResponseWriter, r *http.Request, reject ErrorWriter, hi
 // by which browsers name its origin needs X-Muster-Request, which other sites cannot send.
 func isForged(r *http.Request) bool {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
-		// Slurm's API has a GET operation that changes the cluster, and SameSite admits sibling hosts.
-		site := r.Header.Get("Sec-Fetch-Site")
+		// Slurm's API requeues a job on GET. A link in a mail program, or a reload, sends the cookie
+		// without naming another site.
+		if strings.HasPrefix(r.URL.Path, "/slurm/") && strings.Contains(r.URL.Path, "/requeue") {
+			return true
+		}
+		site := r.Header.Get("Sec-Fetch-Site") // SameSite admits sibling hosts
 		return site == "same-site" || site == "cross-site"
 	}
 	var protection http.CrossOriginProtection
