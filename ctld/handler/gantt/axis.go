@@ -52,13 +52,13 @@ func (n *axisNode) share(use nodeUse) float64 {
 	return min(1, max(cpuShare, gpuShare))
 }
 
-func newAxis(snap *state.Snapshot, q *v1.PlanQuery) (*axis, error) {
+func newAxis(snap *state.Snapshot, topology *partition.Topology, q *v1.PlanQuery) (*axis, error) {
 	nodes, err := selectNodes(snap, q)
 	if err != nil {
 		return nil, err
 	}
 	a := &axis{
-		rows:  divideIntoRows(groupByLeaf(nodes, snap.Cluster().MainTopology()), len(nodes)),
+		rows:  divideIntoRows(groupByLeaf(nodes, topology), len(nodes)),
 		nodes: make(map[job.NodeID]*axisNode, len(nodes)),
 	}
 	for i := range a.rows {

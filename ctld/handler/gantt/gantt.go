@@ -15,6 +15,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/ctld/service"
 	"muster/job"
+	"muster/partition"
 	"muster/state"
 )
 
@@ -54,12 +55,13 @@ type ownedJob struct {
 
 type jobCounts struct{ running, planned int }
 
-// New lays out a chart. It returns an *api.Error if the query is invalid.
-func New(snap *state.Snapshot, q *v1.PlanQuery, now job.Time) (*Chart, error) {
+// New lays out a chart whose rows follow topology, which may be nil. It returns an *api.Error if the query
+// is invalid.
+func New(snap *state.Snapshot, topology *partition.Topology, q *v1.PlanQuery, now job.Time) (*Chart, error) {
 	if q.HorizonMinutes < 0 || q.HorizonMinutes > maxHorizonMinutes {
 		return nil, api.Errorf(api.ErrInvalid, "the horizon must be from 0 to %d minutes", maxHorizonMinutes)
 	}
-	axis, err := newAxis(snap, q)
+	axis, err := newAxis(snap, topology, q)
 	if err != nil {
 		return nil, err
 	}

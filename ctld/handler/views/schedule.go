@@ -9,6 +9,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/ctld/handler/gantt"
 	"muster/ctld/service"
+	"muster/partition"
 )
 
 func scheduleMethods() []service.Method {
@@ -18,8 +19,13 @@ func scheduleMethods() []service.Method {
 
 // planView serves the plan. Its charts are shared between all users, and redacted for each request.
 type planView struct {
-	charts   pacedCache[v1.PlanQuery, *gantt.Chart]
+	charts   pacedCache[chartKey, *gantt.Chart]
 	backlogs pacedCache[string, *gantt.Backlog] // by partition
+}
+
+type chartKey struct {
+	query    v1.PlanQuery
+	topology *partition.Topology // nil if there is none or it is hidden
 }
 
 func (v *planView) plan(_ context.Context, core service.Core, r *service.Request, q *v1.PlanQuery) (*v1.Plan, error) {
@@ -31,8 +37,12 @@ func (v *planView) plan(_ context.Context, core service.Core, r *service.Request
 	if hidesPartitions && q.Partition != "" {
 		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "Partitions are private on this cluster (private_data)."}
 	}
-	chart, err := v.charts.get(snap, *q, func() (*gantt.Chart, error) {
-		return gantt.New(snap, q, max(core.Now(), snap.Now()))
+	key := chartKey{query: *q}
+	if !hidesPartitions { // hidden partitions hide the topology too, as in scontrol
+		key.topology = snap.Cluster().MainTopology()
+	}
+	chart, err := v.charts.get(snap, key, func() (*gantt.Chart, error) {
+		return gantt.New(snap, key.topology, q, max(core.Now(), snap.Now()))
 	})
 	if err != nil {
 		return nil, err
