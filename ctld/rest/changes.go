@@ -23,7 +23,9 @@ const (
 	pollInterval   = 250 * time.Millisecond
 	// loadBudget is the share of the time that all clients' reads together should take.
 	loadBudget = 0.04
-	// costSmoothing is the weight of the latest read in the mean cost of an event.
+	// maxReadCost bounds the cost of one read. A longer read has mostly waited, such as for a silent node.
+	maxReadCost = 500 * time.Millisecond
+	// costSmoothing is the weight of the latest read in the mean cost.
 	costSmoothing = 0.05
 )
 
@@ -54,7 +56,7 @@ func (f *changeFeed) register(spec huma.API) {
 func (f *changeFeed) charge(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.meanCost += time.Duration(costSmoothing * float64(d-f.meanCost))
+	f.meanCost += time.Duration(costSmoothing * float64(min(d, maxReadCost)-f.meanCost))
 }
 
 func (f *changeFeed) addClients(n int) {

@@ -54,8 +54,12 @@ func (b *benchmark) measureWeb(ctx context.Context) error {
 	if err := b.loadViews(ctx, views, tokens[0]); err != nil {
 		return err
 	}
-	// The period with browsers lies between two without, because the queue and the host drift.
-	for _, clients := range [][]string{nil, tokens, nil} {
+	// The first period after filling the queue is slower than the others, and the host's speed drifts.
+	fmt.Println("warming up:")
+	if err := b.measureStarts(ctx); err != nil {
+		return err
+	}
+	for _, clients := range [][]string{nil, tokens, tokens, nil} {
 		fmt.Printf("with %d browsers:\n", len(clients))
 		if err := b.measureStartsWithClients(ctx, views, clients); err != nil {
 			return err

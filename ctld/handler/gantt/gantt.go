@@ -29,7 +29,7 @@ const (
 )
 
 // automaticHorizons are the horizons, in minutes, from which one is chosen if the query has none.
-var automaticHorizons = []int{15, 60, 6 * 60, 12 * 60, 24 * 60, 7 * 24 * 60}
+var automaticHorizons = []int{15, 60, 6 * 60, 12 * 60, 24 * 60, 3 * 24 * 60, 7 * 24 * 60}
 
 // Chart is a layout of the jobs and reservations of all users. It is immutable.
 type Chart struct {

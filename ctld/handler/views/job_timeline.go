@@ -11,6 +11,7 @@ import (
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/service"
+	"muster/internal/hostlist"
 	"muster/job"
 )
 
@@ -125,11 +126,18 @@ func (t *timeline) addWait(j *job.Job, record *api.JobRecord, attempt *v1.JobAtt
 	t.add(job.Time(attempt.StartTime), "started", title, onNodes(attempt.Nodes))
 }
 
-func onNodes(hostlist string) string {
-	if hostlist == "" {
+// onNodes names the nodes of a hostlist or, if that takes more than a line, counts them.
+func onNodes(list string) string {
+	const maxBytes = 48
+	if list == "" {
 		return ""
 	}
-	return "on " + hostlist
+	if len(list) > maxBytes {
+		if names, err := hostlist.Expand(list); err == nil && len(names) > 1 {
+			return fmt.Sprintf("on %d nodes", len(names))
+		}
+	}
+	return "on " + list
 }
 
 var endTitles = map[job.State]string{

@@ -25,16 +25,32 @@ func countGPUs(l *pb.Launch) (count uint32) {
 	return count
 }
 
-// load returns invented GPU readings. Each job has a typical utilization, and one in eight leaves its
-// GPUs idle.
+// utilization returns an invented percentage. Each job has a typical value, and one in eight is idle.
+func utilization(id uint32) uint64 {
+	if id%8 == 0 {
+		return 0
+	}
+	return 45 + uint64(id*37%45) + rand.N[uint64](10)
+}
+
+// usageHistory returns invented usage of a job over the last ten minutes.
+func (n *node) usageHistory(id uint32) *pb.UsageHistory {
+	const points, intervalMS = 120, 5000
+	history := new(pb.UsageHistory)
+	for i := range int64(points) {
+		percent := float32(utilization(id))
+		history.Points = append(history.Points, &pb.UsagePoint{
+			AgeMs: (points - i) * intervalMS, Cpus: percent / 100, MemoryMb: 1000, HasGpus: n.running[id].gpus > 0, GpuPercent: percent,
+		})
+	}
+	return history
+}
+
+// load returns invented GPU readings.
 func (n *node) load() *api.NodeLoad {
 	load := new(api.NodeLoad)
 	for id, attempt := range n.running {
-		var percent uint64
-		if id%8 != 0 {
-			percent = 45 + uint64(id*37%45) + rand.N[uint64](10)
-		}
-		gpus := gpuLoad(attempt.gpus, percent)
+		gpus := gpuLoad(attempt.gpus, utilization(id))
 		load.Jobs = append(load.Jobs, api.JobLoad{Job: job.ID(id), Attempt: attempt.number, GPUs: gpus})
 		load.GPUs.Add(&gpus)
 	}

@@ -194,6 +194,12 @@ func (n *node) handleMessage(m *pb.ToNode, send func(*pb.FromNode) error) error 
 			return err
 		}
 	}
+	if a := m.Command.GetUsageHistory(); a != nil {
+		result := &pb.NodeCommandResult{Id: m.Command.Id, UsageHistory: n.usageHistory(a.Job)}
+		if err := send(&pb.FromNode{CommandResult: result}); err != nil {
+			return err
+		}
+	}
 	if m.Desired == nil {
 		return nil
 	}

@@ -56,13 +56,14 @@ export function formatTime(ms: number | undefined): string {
   return (isToday ? clockFormat : dateFormat).format(ms);
 }
 
-/** Formats a time as "5m ago" or "in 2h". */
+/** Formats a time as "5m ago" or "in 2h 10m". */
 export function formatRelative(ms: number, now = Date.now()): string {
   const distance = Math.abs(ms - now);
   if (distance < 5000) {
     return "now";
   }
-  const text = formatDuration(distance).split(" ")[0];
+  // Seconds would change with every refresh, but "3h" is too vague for 3h 59m.
+  const text = formatDuration(distance < 60_000 ? distance : Math.round(distance / 60_000) * 60_000);
   return ms < now ? `${text} ago` : `in ${text}`;
 }
 

@@ -61,7 +61,10 @@ export function TimeChart({ label, times, series, format = formatCount, max = 1,
       ms: 1,
       legend: { show: false },
       cursor: { y: false, drag: { x: false } },
-      scales: { y: { range: (_plot, _min, highest) => [0, Math.max(highest ?? 0, max) * 1.04] } },
+      scales: {
+        x: { range: (p, first, last) => (p.data[0].length === 1 ? [p.data[0][0] - 60_000, p.data[0][0]] : [first, last]) },
+        y: { range: (_plot, _min, highest) => [0, Math.max(highest ?? 0, max) * 1.04] },
+      },
       axes: [
         { ...axis, grid: { show: false }, size: 26, space: 90, values: (_plot, ticks, _axis, _space, step) => ticks.map((t) => formatTick(t, step)) },
         { ...axis, grid: { stroke: token("--border"), width: 1 }, size: 56, incrs: wholeSteps, values: (_plot, ticks) => ticks.map(format) },

@@ -104,11 +104,28 @@ function Result({ page }: { page: JobPage }) {
   return <Stat label="Result" value={value} detail={detail} tone={state === "COMPLETED" ? "ok" : state === "CANCELLED" ? undefined : "bad"} />;
 }
 
+/** Links to a single node, and folds a long list away. */
+function NodeList({ hostlist, count }: { hostlist: string; count: number }) {
+  const maxLength = 60;
+  if (!/[[,]/.test(hostlist)) {
+    return <NodeLink name={hostlist} />;
+  }
+  if (hostlist.length <= maxLength) {
+    return <>{hostlist}</>;
+  }
+  return (
+    <details>
+      <summary>{pluralize(count, "node")}</summary>
+      <span class="mono">{hostlist}</span>
+    </details>
+  );
+}
+
 function RequestCard({ page }: { page: JobPage }) {
   const { summary: job, request } = page;
   const mono = (text?: string) => text && <span class="mono">{text}</span>;
   const size = [pluralize(job.node_count, "node"), pluralize(job.cpus, "CPU"), job.memory_mb > 0 && formatMegabytes(job.memory_mb)];
-  const nodes = job.nodes && (/[[,]/.test(job.nodes) ? job.nodes : <NodeLink name={job.nodes} />);
+  const nodes = job.nodes && <NodeList hostlist={job.nodes} count={job.node_count} />;
   return (
     <Card title={page.array ? "Request of each task" : "Request"}>
       <Facts

@@ -172,8 +172,8 @@ class Painter {
         const width = Math.round(((step + 1) * scale.width) / steps) - x;
         const lower = heightOf(running[step]);
         const upper = Math.min(heightOf(planned[step]), usable - lower);
-        this.fill({ x, width, y: base - lower, height: lower }, "--text-muted", x + width / 2 < this.nowX ? 0.6 : 0.4);
-        this.fill({ x, width, y: base - lower - upper, height: upper }, "--text-muted", 0.17);
+        this.fill({ x, width, y: base - lower, height: lower }, "--accent-fill", x + width / 2 < this.nowX ? 0.65 : 0.42);
+        this.fill({ x, width, y: base - lower - upper, height: upper }, "--accent-fill", 0.18);
       }
     });
   }

@@ -17,6 +17,7 @@ const ranges: [minutes: string, text: string][] = [
   ["360", "6h"],
   ["720", "12h"],
   ["1440", "24h"],
+  ["4320", "3d"],
   ["10080", "7d"],
 ];
 const colorings: [ColorBy, string][] = [

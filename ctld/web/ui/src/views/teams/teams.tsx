@@ -61,7 +61,7 @@ function AllTeams({ teams }: { teams: Teams }) {
       {teams.is_partial && <Notice tone="neutral">Accounts are private on this cluster. You see the accounts that you belong to or coordinate.</Notice>}
       {root && (
         <div class="stats">
-          <Stat label={`${unit.name} in use`} value={unit.format(root.used)} detail={`of ${unit.format(teams.capacity)} on nodes in service`} />
+          <Stat label={`${unit.name} in use`} value={unit.format(root.used)} detail={`${unit.format(teams.capacity)} are on nodes in service`} />
           {hasGuarantees && <Stat label="Guaranteed" value={unit.format(root.guaranteed)} detail={`to ${pluralize(topLevel.filter((team) => team.guaranteed > 0).length, "top-level account")}`} />}
           {hasGuarantees && <Stat label="Borrowed" value={unit.format(sum(borrowers.map((team) => team.borrowed)))} detail={describeBorrowers(borrowers)} />}
           <DemandStat team={root} teams={teams} />
