@@ -11,8 +11,8 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	v1 "muster/api/v1"
 	"muster/api/rpc"
+	v1 "muster/api/v1"
 	"muster/ctld/authz"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
