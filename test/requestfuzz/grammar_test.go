@@ -93,6 +93,7 @@ var grammar = []production{
 	{api.MethodAudit, 1, empty[api.AuditQuery]},
 	{api.MethodUserToken, 1, empty[api.UserTokenRequest]},
 	{api.MethodWebLink, 1, empty[api.WebLinkRequest]},
+	{api.MethodWebSession, 1, empty[api.WebSessionRequest]},
 	{api.MethodPing, 1, nil},
 	{api.MethodConfig, 1, nil},
 	{api.MethodStats, 1, nil},
