@@ -85,10 +85,11 @@ install:
 demo: build
 	BIN="$(abspath $(BIN))" examples/demo.sh
 
+# The slow cluster tests under test/ start first, so that none of them runs alone at the end.
 test: build
 	$(GO) vet ./...
 	$(VET_PMIX)
-	MUSTER_BIN="$(abspath $(BIN))" $(GO) run ./test/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),$(PMIX)' -timeout 10m ./...
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) run ./test/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),$(PMIX)' -timeout 10m ./test/... ./...
 
 test-full: test-packages
 	@if command -v npm >/dev/null; then $(MAKE) $(UI)/node_modules; else echo "npm is not installed: tests that need the web UI's packages are skipped"; fi
