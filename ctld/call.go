@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
+	v1 "muster/api/v1"
 	"muster/ctld/authz"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
@@ -102,6 +103,8 @@ func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m 
 		return isLeader || c.awaitLeader(ctx, ""), nil
 	case m.Name == api.MethodPing && !linearizable:
 		return true, nil // each controller reports its own view, with or without a quorum
+	case m.Name == v1.MethodSession && !linearizable:
+		return true, nil // the web UI must load in order to report the loss of quorum
 	case linearizable && isLeader:
 		if err := c.store.Verify(ctx); err != nil {
 			return false, unavailable(err)

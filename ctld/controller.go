@@ -33,8 +33,10 @@ import (
 	"muster/ctld/handler/reliability"
 	"muster/ctld/handler/reservations"
 	"muster/ctld/handler/steps"
+	"muster/ctld/handler/views"
 	"muster/ctld/history"
 	"muster/ctld/join"
+	"muster/ctld/loadhistory"
 	"muster/ctld/metrics"
 	"muster/ctld/nodeconn"
 	"muster/ctld/peers"
@@ -55,7 +57,7 @@ type Config struct {
 	Data   string // directory for the Raft log, snapshots, blobs and ledger
 	Listen string // host:port; empty means the address in cluster.toml
 	Certs  string // directory containing ca.pem, cert.pem and key.pem
-	Web    string // host:port for the status page, health checks and metrics; empty disables them
+	Web    string // host:port for the web UI, REST API, health checks and metrics; empty disables them
 
 	// File is the path of cluster.toml. It lists the controllers and provides the
 	// initial configuration of a new cluster.
@@ -98,6 +100,7 @@ type Controller struct {
 	nodes       *nodeconn.Registry
 	revocations *revocation.List
 	metrics     *metrics.Recorder
+	loadHistory *loadhistory.History
 	guard       *panics.Guard
 
 	methods      map[string]service.Method // RPC handlers by name
@@ -169,6 +172,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.revocations = revocation.NewList()
 	c.guard = panics.NewGuard(c.log)
 	c.metrics = metrics.New(c.guard, c.startedAt)
+	c.loadHistory = loadhistory.New(c.clock)
 	c.writeLimiter = flowcontrol.New(c.clock)
 	c.cpuGate = flowcontrol.NewCPUGate(max(minCPUSlots, runtime.GOMAXPROCS(0)/2))
 	c.submitFilter = submitfilter.NewCache(c.clock)
@@ -246,7 +250,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 func allMethods() []service.Method {
 	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
 		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
-		events.Methods(), reliability.Methods(), nodecache.Methods())
+		events.Methods(), reliability.Methods(), nodecache.Methods(), views.Methods())
 }
 
 // run starts the background tasks and blocks until ctx is canceled, a task fails or

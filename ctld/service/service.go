@@ -16,6 +16,8 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
+	"muster/api/pb"
+	v1 "muster/api/v1"
 	"muster/conf/jobsubmit"
 	"muster/health"
 	"muster/job"
@@ -61,6 +63,12 @@ type Core interface {
 	// GPUReadings asks nodes for the latest sample of each of their GPUs, and lists the nodes that did
 	// not respond. Leader only.
 	GPUReadings(ctx context.Context, nodes []string) (readings []api.GPUReading, unreachable []string)
+	// ReadOutput reads a part of a job's output file on a node. It fails with api.ErrState if the node is
+	// not connected. Leader only.
+	ReadOutput(ctx context.Context, node string, request *pb.OutputRequest) (*pb.OutputChunk, error)
+	// UsageHistories asks nodes for the usage of an attempt over time. The result for a node that did not
+	// respond is nil. Leader only.
+	UsageHistories(ctx context.Context, nodes []string, id job.ID, attempt uint32) []*pb.UsageHistory
 	// NodeCaches lists or prunes the selected entries in the caches of nodes, and returns one result for
 	// each node. Leader only.
 	NodeCaches(ctx context.Context, nodes []string, filter api.CacheFilter, prune bool) []api.NodeCache
@@ -79,6 +87,8 @@ type Core interface {
 	Live(name string) (api.NodeLive, bool)
 	// Usage returns the latest usage sample of a running job, summed over its nodes.
 	Usage(id job.ID) (job.Usage, bool)
+	// LoadHistory returns this controller's samples of the load of "gpu" or "cpu" during the last span.
+	LoadHistory(resource string, span time.Duration) v1.LoadHistory
 	// Ledger returns the job history, including records that are still in the outbox.
 	Ledger() Ledger
 	// Logs collects the buffered log lines about a job from the controllers and the given nodes,
@@ -143,6 +153,10 @@ type Ledger interface {
 	JobsOnNodes(ctx context.Context, nodes []string, from, to job.Time, f func(number uint64, j *job.Job) bool) error
 	// JobsByNumber calls f for the records with the given numbers, in ascending order.
 	JobsByNumber(ctx context.Context, numbers []uint64, f func(number uint64, j *job.Job) bool) error
+	// JobsBackward calls f for a bounded number of finished records, roughly the last to end first, with
+	// numbers as in JobsDuring. It returns the position at which to continue, which is zero if no
+	// records are left.
+	JobsBackward(ctx context.Context, scan HistoryScan, f func(number uint64, j *job.Job)) (HistoryPosition, error)
 	// Audits calls f for each audit record in [from, to), oldest first; a bound of 0 is open.
 	Audits(ctx context.Context, from, to job.Time, f func(*accounting.Audit) bool) error
 	// HealthHistory calls f for each health transition in [from, to), oldest first, with its record
@@ -154,6 +168,20 @@ type Ledger interface {
 	// outward to whole hours in the cluster's time zone. Anything still in progress counts up to
 	// now.
 	UsageRollup(ctx context.Context, from, to job.Time) (*rollup.Report, error)
+}
+
+// HistoryScan selects the records of Ledger.JobsBackward.
+type HistoryScan struct {
+	From, To job.Time // the jobs ended in [From, To); a bound of 0 is open
+	User     string   // a name or UID; if set, other users' jobs may be skipped
+	After    HistoryPosition
+	Limit    int // the number of records to read from disk at most
+}
+
+// HistoryPosition is a place in the order of Ledger.JobsBackward. The zero value is the beginning.
+type HistoryPosition struct {
+	End    job.Time // the records that follow ended about then or earlier
+	Number uint64
 }
 
 // Signal describes a signal to deliver to a running job.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"os"
 	"os/user"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 // empty or writing fails.
 func (in *Invocation) PrintDocument(yaml bool, cluster string, errors []string, fill func(*dataparser.Writer)) int {
 	w := dataparser.NewWriter(in.Stdout, yaml)
+	w.Version = cmp.Or(in.dataParser, w.Version)
 	if in.Env("SLURM_JSON") == "compact" {
 		w.Compact()
 	}
@@ -21,7 +23,14 @@ func (in *Invocation) PrintDocument(yaml bool, cluster string, errors []string, 
 	if userName == "" {
 		userName = strconv.Itoa(int(in.UID))
 	}
-	dataparser.WriteMeta(w, cluster, userName, currentGroupName(), append([]string{in.Name}, in.Args...), errors, in.warnings)
+	meta := dataparser.Meta{Cluster: cluster, User: userName, Group: currentGroupName(), Command: append([]string{in.Name}, in.Args...)}
+	for _, text := range errors {
+		meta.Errors = append(meta.Errors, dataparser.Error{Description: text, Number: 1, Text: text})
+	}
+	for _, text := range in.warnings {
+		meta.Warnings = append(meta.Warnings, dataparser.Warning{Description: text, Source: "data_parser"})
+	}
+	dataparser.WriteMeta(w, &meta)
 	if err := w.Close(); err != nil {
 		in.Errorf("write output: %v", err)
 		return 1

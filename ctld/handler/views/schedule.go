@@ -1,0 +1,66 @@
+package views
+
+import (
+	"context"
+	"slices"
+
+	"muster/api"
+	"muster/api/slurm"
+	v1 "muster/api/v1"
+	"muster/ctld/handler/gantt"
+	"muster/ctld/service"
+	"muster/partition"
+)
+
+func scheduleMethods() []service.Method {
+	v := &planView{}
+	return []service.Method{service.View(v1.MethodPlan, v.plan)}
+}
+
+// planView serves the plan. Its charts are shared between all users, and redacted for each request.
+type planView struct {
+	charts   pacedCache[chartKey, *gantt.Chart]
+	backlogs pacedCache[string, *gantt.Backlog] // by partition
+}
+
+type chartKey struct {
+	query    v1.PlanQuery
+	topology *partition.Topology // nil if there is none or it is hidden
+}
+
+func (v *planView) plan(_ context.Context, core service.Core, r *service.Request, q *v1.PlanQuery) (*v1.Plan, error) {
+	snap := core.Snapshot()
+	hidesPartitions := r.IsPrivate(snap, "partitions")
+	if r.IsPrivate(snap, "nodes") {
+		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "Nodes are private on this cluster (private_data)."}
+	}
+	if hidesPartitions && q.Partition != "" {
+		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "Partitions are private on this cluster (private_data)."}
+	}
+	key := chartKey{query: *q}
+	if !hidesPartitions { // hidden partitions hide the topology too, as in scontrol
+		key.topology = snap.Cluster().MainTopology()
+	}
+	chart, err := v.charts.get(snap, key, func() (*gantt.Chart, error) {
+		return gantt.New(snap, key.topology, q, max(core.Now(), snap.Now()))
+	})
+	if err != nil {
+		return nil, err
+	}
+	backlog, err := v.backlogs.get(snap, q.Partition, func() (*gantt.Backlog, error) {
+		return gantt.NewBacklog(snap, q.Partition), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	jobs := r.Visibility(snap, "jobs")
+	plan := chart.Plan(jobs, func(name string) bool { return r.HidesReservation(snap, name) })
+	plan.Unplanned = backlog.Count(jobs)
+	for p := range snap.Partitions() {
+		if !hidesPartitions && (!p.Hidden || r.IsOperator(snap)) {
+			plan.Partitions = append(plan.Partitions, p.Name)
+		}
+	}
+	slices.Sort(plan.Partitions)
+	return plan, nil
+}
