@@ -131,7 +131,7 @@ func TestLocalImages(t *testing.T) {
 	forEachUser(t, func(t *testing.T, uid int) {
 		t.Run("directory", func(t *testing.T) {
 			sh := s.newShell(t, uid)
-			sh.expect(`srun -Q --container-image=`+root+` --container-mounts=.:/opt/app/work sh -c 'touch /new /opt/app/work/made; echo $FROM_IMAGE'; ls made`, "directory\nmade")
+			sh.expect(`srun -Q --container-image=`+root+` --container-mounts=.:/opt/app/project sh -c 'touch /new /opt/app/project/made; echo $FROM_IMAGE'; ls made`, "directory\nmade")
 			if _, err := os.Stat(filepath.Join(root, "new")); err == nil {
 				t.Error("the container changed its image")
 			}
@@ -150,7 +150,7 @@ func TestLocalImages(t *testing.T) {
 				srun -Q --container-image=./batch.sqsh --container-name=unpacked sh -c 'cat /file; pwd'`,
 				"first\nsecond\nimage set-\nthird\n/workspace")
 			sh.expectFailure(`srun -Q --container-image=$IMAGE --container-save=/no/such/dir/x.sqsh echo ran`, "/no/such/dir")
-			sh.expectFailure(`mkdir out; srun -Q --container-image=$IMAGE --container-mounts=.:/work --container-save=out/x.sqsh bash -c 'echo > /work/ready; until [ ! -d /work/out ]; do sleep 0.05; done' &
+			sh.expectFailure(`mkdir out; srun -Q --container-image=$IMAGE --container-mounts=.:/project --container-save=out/x.sqsh bash -c 'echo > /project/ready; until [ ! -d /project/out ]; do sleep 0.05; done' &
 				until [ -e ready ]; do sleep 0.05; done; rmdir out; wait $!`, "--container-save")
 		})
 	})

@@ -28,7 +28,7 @@ var optionCases = []struct{ name, script, want string }{
 	{"mounts", `mkdir data; echo a > data/a; echo b > b
 		in_image --container-mounts=./data:/data,$PWD/b:/etc/b --container-mounts=$PWD/data sh -c "cat /data/a /etc/b $PWD/data/a; echo c > /data/c"
 		cat data/c`, "a\nb\na\nc"},
-	{"read-only mount", `in_image --container-mounts=.:/work:ro+rprivate touch /work/x 2>&1 | grep -c 'Read-only'`, "1"},
+	{"read-only mount", `in_image --container-mounts=.:/project:ro+rprivate touch /project/x 2>&1 | grep -c 'Read-only'`, "1"},
 	{"tmpfs mount", `in_image --container-mounts=tmpfs:/fast:size=1m grep -c ' /fast tmpfs .*size=1024k' /proc/mounts`, "1"},
 	{"unmount", `touch home/file; in_image --container-mounts=umount:$HOME ls $HOME`, ""},
 	{"mount over /tmp", `mkdir tmp; in_image --container-mounts=./tmp:/tmp sh -c 'touch /tmp/x; test -S $MUSTER_SOCKET'; ls tmp/x`, "tmp/x"},
@@ -76,7 +76,7 @@ var optionCases = []struct{ name, script, want string }{
 		on_n1 --container-image=/missing.sqsh --container-name=first only-in-image 2>err; grep -c 'warning: reusing' err`, "found\n1"},
 	{"running named container", `mkfifo ready end; cat > job <<'END'
 step() { srun -Q --overlap "$@"; }
-step --container-image=$IMAGE --container-name=running --container-mounts=.:/work sh -c 'touch /on-root /tmp/in-tmp; echo > /work/ready; cat /work/end' &
+step --container-image=$IMAGE --container-name=running --container-mounts=.:/project sh -c 'touch /on-root /tmp/in-tmp; echo > /project/ready; cat /project/end' &
 cat ready > /dev/null
 step --container-name=running ls /on-root /tmp/in-tmp
 step --container-name=running:exec ls /tmp/in-tmp
@@ -93,20 +93,20 @@ END
 	{"sbatch directives", `cat > job <<END
 #!/bin/bash
 #SBATCH --container-image $(echo "$IMAGE" | sed 's,/,\\#,')
-#SBATCH --container-mounts=.:/work
-#SBATCH --container-workdir=/work
+#SBATCH --container-mounts=.:/project
+#SBATCH --container-workdir=/project
 #SBATCH --container-remap-root
 #SBATCH --nodes=2
 only-in-image > result
 id -u >> result
 srun sh -c 'only-in-image; pwd' >> result
 END
-		sbatch -Q --wait job >/dev/null || cat slurm-*.out; sort result`, "/work\n/work\n0\nfound\nfound\nfound"},
+		sbatch -Q --wait job >/dev/null || cat slurm-*.out; sort result`, "/project\n/project\n0\nfound\nfound\nfound"},
 	{"salloc", `salloc -Q --container-image=$IMAGE --container-workdir=/opt srun -Q sh -c 'only-in-image; pwd'`, "found\n/opt"},
 
 	{"pty", `script -qec 'srun -Q --container-image=$IMAGE --pty sh -c "exec 3<>/dev/ptmx; tty"' /dev/null | grep -c /dev/pts/`, "1"},
 	{"signal", `mkfifo ready; salloc -Q -N1 sh -c '
-		srun -Q --container-image=$IMAGE --container-mounts=.:/work sh -c "trap \"echo signaled; exit\" USR1; echo > /work/ready; sleep 600 >/dev/null 2>&1 & wait" &
+		srun -Q --container-image=$IMAGE --container-mounts=.:/project sh -c "trap \"echo signaled; exit\" USR1; echo > /project/ready; sleep 600 >/dev/null 2>&1 & wait" &
 		cat ready > /dev/null; scancel --signal=USR1 $SLURM_JOB_ID.0; wait'`, "signaled"},
 	{"wait-for-children", `in_image --wait-for-children sh -c '(sleep 0.2; echo child) & echo parent'`, "parent\nchild"},
 	{"task prolog runs on the host", `printf '#!/bin/sh\ntest -e ` + images.Marker + ` || echo export WHERE=host\n' > prolog; chmod +x prolog
