@@ -37,7 +37,7 @@ func NewContext(ctx context.Context, c *Client) context.Context {
 // handler can never run without a user.
 func FromContext(ctx context.Context) *Client { return ctx.Value(clientKey{}).(*Client) }
 
-// Retries outlast an election, but not an HTTP client's patience.
+// retryTimeout is long enough for a leader election and shorter than common HTTP client timeouts.
 const (
 	retryTimeout = 10 * time.Second
 	retryDelay   = 200 * time.Millisecond

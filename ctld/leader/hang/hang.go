@@ -24,7 +24,8 @@ const (
 	// retryDelay is the time between queries while a node does not respond, and the minimum time
 	// between queries during a job's startup.
 	retryDelay = time.Second
-	// delayPerNode spaces the queries during the startup of a large job.
+	// delayPerNode is added to retryDelay for each node of a starting job, so that large jobs are
+	// queried less often.
 	delayPerNode = 5 * time.Millisecond
 	// minDelay is the minimum time between any two queries of a job.
 	minDelay = 50 * time.Millisecond

@@ -34,7 +34,8 @@ type File struct {
 	// IsOutput means that only new lines count as a change, except for Muster's own messages.
 	// Otherwise any change of the size or the modification time does.
 	IsOutput bool
-	// Truncated means that the job is about to truncate the file.
+	// Truncated is set if the job truncates the file when it opens it. The file's earlier contents
+	// are then ignored.
 	Truncated bool
 }
 
