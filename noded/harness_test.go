@@ -373,6 +373,20 @@ func (s *testNode) output(name string) string {
 	return string(b)
 }
 
+// waitUntilActive waits until the node knows that job id has started. The job's script can write
+// output before that.
+func (s *testNode) waitUntilActive(id uint32) {
+	s.t.Helper()
+	s.eventually(fmt.Sprintf("job %d to become active", id), func() (active bool) {
+		s.onLoop(func() {
+			for key, a := range s.node.attempts {
+				active = active || key.Job == id && a.isActive()
+			}
+		})
+		return active
+	})
+}
+
 // waitForOutput waits until the named file in the working directory contains text.
 func (s *testNode) waitForOutput(name, text string) {
 	s.t.Helper()

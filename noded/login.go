@@ -87,8 +87,6 @@ func (n *Node) handleLogin(ctx context.Context, l *loginRequest) {
 	n.shepherd.JoinNamespace(&shepherd.JoinRequest{PID: pid, Key: a.key, UID: a.launch.Uid, GID: a.launch.Gid, MountNamespace: ns})
 }
 
-// jobForLogin returns the user's job with the given ID or, if id is 0, the user's most recently
-// started job on this node. The error is shown to the user.
 // startedAfter reports whether a started later than b. The higher job ID breaks a tie.
 func (a *attempt) startedAfter(b *attempt) bool {
 	if a.launch.StartMs != b.launch.StartMs {
@@ -97,6 +95,8 @@ func (a *attempt) startedAfter(b *attempt) bool {
 	return a.key.Job > b.key.Job
 }
 
+// jobForLogin returns the user's job with the given ID or, if id is 0, the user's most recently
+// started job on this node. The error is shown to the user.
 func (n *Node) jobForLogin(uid, id uint32) (*attempt, error) {
 	var newest *attempt
 	var refusal error

@@ -30,6 +30,7 @@ func TestLogins_AdoptsIntoJob(t *testing.T) {
 		later := func(l *pb.Launch, _ *job.Request) { l.StartMs += int64(id) * 1000 }
 		s.launch(3-id, fmt.Sprintf("echo job %d > /tmp/mine; echo up; exec sleep 600", 3-id), stdout(fmt.Sprint("o", 3-id)), own, later)
 		s.waitForOutput(fmt.Sprint("o", 3-id), "up")
+		s.waitUntilActive(3 - id)
 	}
 	shell := exec.Command("sh", "-c", `while read line; do eval "$line"; done`)
 	in, err1 := shell.StdinPipe()
