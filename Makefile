@@ -78,7 +78,7 @@ install:
 		else install $$f $(DESTDIR)$(PREFIX)/bin/ || exit 1; fi; \
 	done
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/muster/monitoring docs/monitoring/*
-	@for f in docs/systemd/*.service; do \
+	@for f in packaging/systemd/*.service; do \
 		sed 's,/usr/local/bin,$(PREFIX)/bin,' $$f > $(DESTDIR)$(PREFIX)/lib/systemd/system/$${f##*/} || exit 1; \
 	done
 

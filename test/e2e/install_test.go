@@ -223,7 +223,7 @@ func (i *install) await(desc string, ok func() bool) {
 
 // The systemd units pass only flags that musterd accepts.
 func TestSystemdUnits_UseValidFlags(t *testing.T) {
-	files, err := filepath.Glob("../../docs/systemd/*.service")
+	files, err := filepath.Glob("../../packaging/systemd/*.service")
 	if err != nil || len(files) != 3 {
 		t.Fatalf("got unit files %v (error: %v), want 3", files, err)
 	}
