@@ -91,9 +91,7 @@ func (b *builder) build() *File {
 	for i := range s.Nodes {
 		b.addNodes(tablePath("node", i), &s.Nodes[i])
 	}
-	if len(s.Nodes) == 0 {
-		b.fail("", `no [[node]] table; add one, such as names = "n[1-4]", cpus = 8, memory = "16G"`)
-	}
+	b.buildNodeSets()
 	b.buildTopologies()
 	b.buildPartitions()
 	b.buildLicenses()
@@ -184,7 +182,11 @@ func (b *builder) buildLimits() {
 	if l.MaxArraySize > 4000001 {
 		b.fail("limits.max_array_size", "max_array_size: want at most 4000001")
 	}
+	if l.MaxNodeCount > partition.MaxNodeCount {
+		b.fail("limits.max_node_count", "max_node_count: want at most %d", partition.MaxNodeCount)
+	}
 	b.file.Cluster.Limits = partition.Limits{
+		MaxNodeCount: l.MaxNodeCount,
 		MaxArraySize: uint32(l.MaxArraySize), MaxJobs: uint32(l.MaxJobs),
 		MaxScript: uint32(l.MaxScript << 20), MaxEnv: uint32(l.MaxEnv << 20), ArchiveAfter: l.ArchiveAfter,
 		MaxUserRecordsMB: uint64(l.MaxUserRecords), MaxUserScriptsMB: uint64(l.MaxUserScripts),

@@ -116,6 +116,9 @@ func parseText(name string, text []byte, strict bool) (*File, error) {
 	if _, err := toml.Decode(string(text), &raw); err != nil {
 		return nil, syntaxError(name, err)
 	}
+	if strict && len(raw) == 0 {
+		return nil, &Error{Name: name, Problems: []Problem{{0, "the file is empty; muster conf init writes a starter file"}}}
+	}
 	d := &decoder{lines: scanLines(string(text))}
 	var s schema
 	d.decodeTable("", raw, &s)

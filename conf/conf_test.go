@@ -298,7 +298,10 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{"name = \n", "cluster.toml:1: "},
 		{minimalConfig + "[priority]\ntres = [\"energy=1\"]\n", "want cpu, mem, node, gres/NAME or license/NAME"},
 		{minimalConfig + "[priority]\ntres = [\"cpu=1.2345\"]\n", "at most three decimals"},
-		{"", "cluster.toml: no [[node]]"},
+		{"", "cluster.toml: the file is empty"},
+		{"[limits]\nmax_node_count = 65537", "cluster.toml:2: max_node_count: want at most 65536"},
+		{"[[nodeset]]\nname = \"all\"", "cluster.toml:2: node set all: the name must differ"},
+		{"[[nodeset]]\nname = \"s\"\nnodes = \"x1\"", "cluster.toml:3: node set s: node x1 is not defined"},
 	} {
 		_, err := Parse("cluster.toml", []byte(c.text))
 		var e *Error
@@ -434,9 +437,6 @@ func TestInit(t *testing.T) {
 	}
 	if f.Controllers[0].DataDir != `/tmp/a "b"` || f.Nodes[1].Port != 7102 || f.Cluster.Nodes[0].GRES.Devices[1].File != "/tmp/gpu1" {
 		t.Errorf("%s", b.String())
-	}
-	if err := Init(&b, Starter{}); err == nil {
-		t.Error("Init accepted a Starter without nodes")
 	}
 	if z := HostZone(); !zoneExists(z) {
 		t.Errorf("HostZone() = %q, which is not a valid zone", z)

@@ -263,21 +263,6 @@ func parseGRESItem(text string) (gres.Item, error) {
 	return item, nil
 }
 
-// partitionNodes verifies that a partition's nodes exist and returns its hostlist expression, or
-// "ALL".
-func (b *builder) partitionNodes(path string, p *partitionTable) string {
-	if strings.EqualFold(p.Nodes, "ALL") {
-		return "ALL"
-	}
-	for _, name := range b.expand(path, "nodes", p.Nodes) {
-		if _, ok := b.definedAt["node "+name]; !ok {
-			b.fail(path+".nodes", "partition %s: node %s is not defined in any [[node]]%s", p.Name, name, suggest(name, b.nodes))
-			return p.Nodes
-		}
-	}
-	return p.Nodes
-}
-
 // checkFeature checks that a feature can be named in --constraint. Sites use punctuation in
 // features, as in GPU_MEM:80GB.
 func (b *builder) checkFeature(path, name string) {

@@ -1,10 +1,6 @@
 package conf
 
 import (
-	"slices"
-	"strings"
-
-	"muster/internal/hostlist"
 	"muster/partition"
 )
 
@@ -56,10 +52,11 @@ func (b *builder) buildRecovery() {
 
 // sparePoolSize validates and returns a partition's spare_nodes.
 func (b *builder) sparePoolSize(path string, p *partitionTable) uint32 {
-	nodes := len(b.file.Cluster.Nodes)
-	if !strings.EqualFold(p.Nodes, "ALL") {
-		names, _ := hostlist.Expand(p.Nodes) // partitionNodes reports the error
-		nodes = len(slices.Compact(slices.Sorted(slices.Values(names))))
+	cluster := &b.file.Cluster
+	selector, _ := cluster.NodeSelector(p.Nodes) // partitionNodes reports the error
+	nodes := len(selector.Select(cluster.DeclaredNodes()))
+	if selector.IsOpen() {
+		nodes += cluster.NodeLimit() - len(cluster.Nodes)
 	}
 	if p.SpareNodes > 0 && int(p.SpareNodes) >= nodes {
 		b.fail(path+".spare_nodes", "partition %s: spare_nodes %d leaves none of its %d nodes for jobs; make the pool smaller", p.Name, p.SpareNodes, nodes)

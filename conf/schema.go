@@ -15,7 +15,8 @@ type schema struct {
 	User     string `toml:"user" doc:"User that controllers switch to when started as root (SlurmUser). It must exist on every controller host, and becomes the owner of the data directory and certificates. If unset, controllers keep running as root."`
 
 	Controllers []controllerTable `toml:"controller" doc:"A controller. Define one, three or five voting controllers. If none is defined, there is a single controller on localhost, which is useful for experiments."`
-	Nodes       []nodeTable       `toml:"node" doc:"A group of nodes with identical hardware. At least one is required."`
+	Nodes       []nodeTable       `toml:"node" doc:"A group of nodes with identical hardware. A cluster of [dynamic nodes](../admin/dynamic-nodes.md) needs none."`
+	NodeSets    []nodeSetTable    `toml:"nodeset" doc:"A named set of nodes that partitions may list (NodeSet): the union of the listed nodes and the nodes with the feature. Dynamic nodes join and leave it by their features."`
 	Partitions  []partitionTable  `toml:"partition" doc:"A partition. If none is defined, all nodes form one partition named main."`
 	Switches    []switchTable     `toml:"switch" doc:"A network switch (topology.conf(5), topology/tree). Partitions that use its topology place a job's nodes close together."`
 	Blocks      []blockTable      `toml:"block" doc:"A block of nodes that are close together on the network (topology/block)."`
@@ -79,9 +80,15 @@ type nodeTable struct {
 	Real       bool              `toml:"real" default:"false" doc:"For development clusters (muster dev): bind jobs to the host's real CPUs, even though other nodes share them."`
 }
 
+type nodeSetTable struct {
+	Name    string `toml:"name" doc:"Name of the node set. It must differ from every node's name. Required."`
+	Feature string `toml:"feature" doc:"The set includes every node that has this feature."`
+	Nodes   string `toml:"nodes" doc:"Declared nodes in the set, as a hostlist expression, or ALL."`
+}
+
 type partitionTable struct {
 	Name          string     `toml:"name" doc:"Partition name. Required."`
-	Nodes         string     `toml:"nodes" default:"ALL" doc:"Nodes of the partition, as a hostlist expression or ALL."`
+	Nodes         string     `toml:"nodes" default:"ALL" doc:"Nodes of the partition: a hostlist expression of declared nodes and node sets, ALL (which includes dynamic nodes), or an empty string for none."`
 	Default       bool       `toml:"default" default:"false" doc:"Use this partition for jobs that do not specify one. If no partition sets this, the first one is the default."`
 	State         string     `toml:"state" default:"UP" doc:"UP, DOWN (accepts jobs but starts none), DRAIN (rejects new jobs but starts queued ones) or INACTIVE (neither)."`
 	MaxTime       timeLimit  `toml:"max_time" default:"UNLIMITED" doc:"Maximum time limit of a job, in minutes or as a time such as 1-00:00:00."`
@@ -234,6 +241,7 @@ type cacheTable struct {
 type limitsTable struct {
 	MaxArraySize   count     `toml:"max_array_size" default:"1000001" doc:"Job array indexes must be less than this (MaxArraySize)."`
 	MaxJobs        count     `toml:"max_jobs" default:"1000000" doc:"Maximum number of pending, running and recently finished jobs held in memory (MaxJobCount)."`
+	MaxNodeCount   uint32    `toml:"max_node_count" default:"0" doc:"Maximum number of nodes, declared and [dynamic](../admin/dynamic-nodes.md), up to 65536 (MaxNodeCount). A value that does not exceed the number of declared nodes allows no dynamic nodes."`
 	MaxScript      megabytes `toml:"max_script" default:"4M" doc:"Maximum size of a batch script. Together with max_environment, at most 14M."`
 	MaxEnv         megabytes `toml:"max_environment" default:"2M" doc:"Maximum size of a job's environment."`
 	MaxUserRecords megabytes `toml:"max_user_records" default:"512M" doc:"Maximum total size of the options and steps of one user's jobs in the controllers' memory. 0 means no limit."`

@@ -13,6 +13,7 @@ type Cluster struct {
 	TimeZone   string             `wire:"2"` // IANA name
 	Source     string             `wire:"3"` // text of cluster.toml, for `muster conf show` and `undo`
 	Nodes      []Node             `wire:"4"` // declared fields only: no ID, state or reported values
+	NodeSets   []NodeSet          `wire:"200"`
 	Partitions []Partition        `wire:"5"`
 	Licenses   []License          `wire:"6"`
 	Options    []SiteOption       `wire:"15"`
@@ -129,6 +130,8 @@ type Limits struct {
 	// scripts and environments, in units of 2^20 bytes. 0 means no limit.
 	MaxUserRecordsMB uint64 `wire:"20"`
 	MaxUserScriptsMB uint64 `wire:"21"`
+	// MaxNodeCount limits the number of nodes; see Cluster.NodeLimit.
+	MaxNodeCount uint32 `wire:"200"`
 }
 
 // Retention is the number of months that each kind of record stays in the ledger after the month

@@ -10,7 +10,7 @@ const MaxPartitions = 10_000
 type Partition struct {
 	Name           string         `wire:"1"`
 	Nodes          []job.NodeID   `wire:"2"` // in the order of cluster.toml
-	NodeList       string         `wire:"3"` // host list as written in cluster.toml
+	NodeList       string         `wire:"3"` // as written in cluster.toml; see Cluster.NodeSelector
 	Default        bool           `wire:"4"`
 	State          PartitionState `wire:"5"`
 	MaxTime        job.Minutes    `wire:"6"` // 0 or Unlimited means no limit

@@ -38,6 +38,7 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 110, &c.Recovery)
 	wire.Struct(coder, 150, &c.Containers)
 	wire.Struct(coder, 151, &c.Cache)
+	wire.Slice(coder, 200, &c.NodeSets)
 }
 
 // Code implements wire.Message.
@@ -135,6 +136,7 @@ func (l *Limits) Code(coder *wire.Coder) {
 	wire.Struct(coder, 6, &l.Retention)
 	coder.Uint64(20, &l.MaxUserRecordsMB)
 	coder.Uint64(21, &l.MaxUserScriptsMB)
+	wire.Uint(coder, 200, &l.MaxNodeCount)
 }
 
 // Code implements wire.Message.
@@ -183,6 +185,13 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(116, &n.SparePool)
 	wire.Uint(coder, 117, &n.SpareState)
 	wire.Int(coder, 140, &n.LastHeartbeat)
+}
+
+// Code implements wire.Message.
+func (n *NodeSet) Code(coder *wire.Coder) {
+	coder.String(1, &n.Name)
+	coder.String(2, &n.Feature)
+	coder.String(3, &n.Nodes)
 }
 
 // Code implements wire.Message.

@@ -103,20 +103,11 @@ func validateNames(c *partition.Cluster) string {
 // expandNodes returns the names of a partition's nodes, or an error text if its node list is
 // invalid.
 func expandNodes(c *partition.Cluster, p *partition.Partition) ([]string, string) {
-	if strings.EqualFold(p.NodeList, "ALL") {
-		names := make([]string, len(c.Nodes))
-		for i := range c.Nodes {
-			names[i] = c.Nodes[i].Name
-		}
-		return names, ""
-	}
-	if p.NodeList == "" {
-		return nil, ""
-	}
-	names, err := hostlist.Expand(p.NodeList)
+	selector, err := c.NodeSelector(p.NodeList)
 	if err != nil {
 		return nil, fmt.Sprintf("partition %s: nodes: %v", p.Name, err)
 	}
+	names := selector.Select(c.DeclaredNodes())
 	found := make(map[string]bool, len(c.Nodes))
 	for i := range c.Nodes {
 		found[c.Nodes[i].Name] = true
