@@ -1,0 +1,193 @@
+package slurmconf
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// maxIncludeDepth stops include cycles.
+const maxIncludeDepth = 32
+
+var (
+	// A value is either quoted or free of whitespace. Slurm accepts operators such as += and
+	// treats them as =.
+	assignmentRE = regexp.MustCompile(`^\s*([A-Za-z0-9_.]+)\s*[-+*/]?=\s*(?:"([^"]*)"|(\S*))(?:\s|$)`)
+	includeRE    = regexp.MustCompile(`(?i)^\s*include\s+(\S+)\s*$`)
+	escapeRE     = regexp.MustCompile(`(?s)\\(.)`)
+)
+
+// ReadCompanion returns the lines of a file in slurm.conf's syntax that lies next to slurm.conf,
+// such as cgroup.conf. A missing file yields no lines. The file and its includes are added to
+// c.Files, and syntax errors to c.Warnings.
+func (c *Config) ReadCompanion(name string) ([]Line, error) {
+	path := c.Resolve(name)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return c.readFile(path, 0)
+}
+
+// Resolve returns the local path of a file that the configuration names. A relative name is
+// resolved against the directory of slurm.conf. So that a copy of the configuration directory can
+// be read, an absolute name is first looked up in the copy by its longest matching tail:
+// /etc/slurm/conf.d/a.conf matches conf.d/a.conf. If the named file exists as well, the copy is
+// preferred only if the file belongs to another directory with a slurm.conf.
+func (c *Config) Resolve(name string) string {
+	dir := filepath.Dir(c.Path)
+	if !filepath.IsAbs(name) {
+		return filepath.Join(dir, name)
+	}
+	name = filepath.Clean(name)
+	for i, char := range name {
+		if char != '/' || !exists(filepath.Join(dir, name[i:])) {
+			continue
+		}
+		if !exists(name) || exists(name[:i]+"/slurm.conf") {
+			return filepath.Join(dir, name[i:])
+		}
+	}
+	return name
+}
+
+// exists reports whether any file matches the path, which may contain *.
+func exists(path string) bool {
+	if strings.Contains(path, "*") {
+		matches, _ := filepath.Glob(path) // a malformed pattern matches nothing
+		return len(matches) > 0
+	}
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// readFile returns the lines of a file, with its Include directives expanded.
+func (c *Config) readFile(path string, depth int) ([]Line, error) {
+	if depth > maxIncludeDepth {
+		return nil, fmt.Errorf("includes are nested more than %d deep; check for an include cycle", maxIncludeDepth)
+	}
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Contains(c.Files, path) {
+		c.Files = append(c.Files, path)
+	}
+	var lines []Line
+	rest := strings.Split(string(data), "\n")
+	for number := 1; len(rest) > 0; {
+		text, count := joinLines(rest)
+		at := Param{File: path, Line: number}
+		rest = rest[count:]
+		number += count
+		if match := includeRE.FindStringSubmatch(text); match != nil {
+			at.Name = "Include"
+			included, err := c.include(at.WithValue(match[1]), depth)
+			if err != nil {
+				return nil, err
+			}
+			lines = append(lines, included...)
+			continue
+		}
+		line, err := c.parseLine(at, text)
+		if err != nil {
+			return nil, err
+		}
+		if len(line) > 0 {
+			lines = append(lines, line)
+		}
+	}
+	return lines, nil
+}
+
+// joinLines returns the logical line that starts at lines[0], without comments and escapes, and
+// the number of physical lines that it spans. Continued lines are joined without a separator.
+func joinLines(lines []string) (text string, count int) {
+	var joined strings.Builder
+	for _, line := range lines {
+		count++
+		line = stripComment(line)
+		trimmed := strings.TrimRight(line, " \t\r\v\f")
+		if !endsInEscape(trimmed) {
+			joined.WriteString(line)
+			break
+		}
+		joined.WriteString(strings.TrimSuffix(trimmed, `\`))
+	}
+	return escapeRE.ReplaceAllString(joined.String(), "$1"), count
+}
+
+// stripComment cuts a line at its first unescaped #. Quotes do not protect a #.
+func stripComment(line string) string {
+	for i := range len(line) {
+		if line[i] == '#' && !endsInEscape(line[:i]) {
+			return line[:i]
+		}
+	}
+	return line
+}
+
+// endsInEscape reports whether text ends in an odd number of backslashes.
+func endsInEscape(text string) bool {
+	backslashes := len(text) - len(strings.TrimRight(text, `\`))
+	return backslashes%2 == 1
+}
+
+// include returns the lines of the files that an Include directive names. %c stands for the
+// cluster name.
+func (c *Config) include(directive Param, depth int) ([]Line, error) {
+	name := directive.Value
+	if strings.Contains(name, "%c") {
+		if c.clusterName == "" {
+			return nil, directive.errorf("%%c needs a ClusterName on an earlier line")
+		}
+		name = strings.ReplaceAll(name, "%c", c.clusterName)
+	}
+	paths := []string{c.Resolve(name)}
+	if strings.Contains(name, "*") {
+		c.Warnings = append(c.Warnings, Warning{directive, "Slurm does not expand patterns in Include; all matching files were read", true})
+		paths, _ = filepath.Glob(paths[0]) // a malformed pattern matches nothing
+	}
+	var lines []Line
+	for _, path := range paths {
+		included, err := c.readFile(path, depth+1)
+		_, isUnreadable := err.(*fs.PathError) // an error from a nested file already has its position
+		if isUnreadable {
+			return nil, directive.errorf("%w; copy the file next to slurm.conf", err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, included...)
+	}
+	return lines, nil
+}
+
+// parseLine returns the parameters on a logical line. Text that is not an assignment is an error
+// on a line that defines nodes or a partition, where it could hide a restriction, and a warning
+// elsewhere. The warning omits the text, which may be part of a password.
+func (c *Config) parseLine(at Param, text string) (Line, error) {
+	var line Line
+	for strings.TrimSpace(text) != "" {
+		match := assignmentRE.FindStringSubmatch(text)
+		if match == nil {
+			if len(line) > 0 && (line[0].Is("PartitionName") || line[0].Is("NodeName")) {
+				return nil, line[0].errorf("expected NAME=VALUE at %q", strings.TrimSpace(text))
+			}
+			at.Name = fmt.Sprintf("line %d", at.Line)
+			c.Warnings = append(c.Warnings, Warning{at, "syntax error: expected NAME=VALUE; the rest of the line is ignored", true})
+			break
+		}
+		p := Param{File: at.File, Line: at.Line, Name: match[1], Value: match[2] + match[3]}
+		if p.Is("ClusterName") {
+			c.clusterName = strings.ToLower(p.Value)
+		}
+		line = append(line, p)
+		text = text[len(match[0]):]
+	}
+	return line, nil
+}
