@@ -180,7 +180,7 @@ func (b *builder) priority() partition.Priority {
 	out.Billing = partition.BillingRule(b.enumIndex("priority", "billing", p.Billing, "SUM", "MAX_TRES", "MAX_TRES_GRES"))
 	for _, text := range p.TRES {
 		name, weight, _ := strings.Cut(text, "=")
-		n, ok := parseThousandths(weight)
+		n, ok := partition.ParseThousandths(weight)
 		name = strings.ToLower(name)
 		family, kind, named := strings.Cut(name, "/")
 		isNamedTRES := named && kind != "" && (family == "gres" || family == "license")

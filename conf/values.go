@@ -197,13 +197,3 @@ func (c *counts) set(v any) error {
 	}
 	return nil
 }
-
-// parseThousandths parses a number with up to three decimals into thousandths: "2.5" yields 2500.
-func parseThousandths(text string) (uint64, bool) {
-	before, after, _ := strings.Cut(text, ".")
-	if len(after) > 3 {
-		return 0, false
-	}
-	n, err := strconv.ParseUint(before+(after + "000")[:3], 10, 48)
-	return n, err == nil
-}

@@ -89,13 +89,5 @@ func TestIndexLists(t *testing.T) {
 		if got := FormatIndex(set); got != text {
 			t.Errorf("FormatIndex(%v) = %q, want %q", set.Slice(), got, text)
 		}
-		if got, err := ParseIndex(text); err != nil || !slices.Equal(got.Slice(), set.Slice()) {
-			t.Errorf("ParseIndex(%q) = %v, %v", text, got.Slice(), err)
-		}
-	}
-	for _, bad := range []string{"1-", "3-1", "a", "4096", "0-99999999999", ","} {
-		if got, err := ParseIndex(bad); err == nil {
-			t.Errorf("ParseIndex(%q) = %v, want an error", bad, got.Slice())
-		}
 	}
 }

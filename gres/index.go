@@ -1,9 +1,7 @@
 package gres
 
 import (
-	"fmt"
 	"strconv"
-	"strings"
 
 	"muster/internal/bitset"
 )
@@ -33,25 +31,4 @@ func FormatIndex(s *bitset.Set) string {
 		i = s.Next(end + 1)
 	}
 	return string(b)
-}
-
-// ParseIndex parses a list of device numbers such as 0-1,3. Each must be below 4096.
-func ParseIndex(text string) (*bitset.Set, error) {
-	out := &bitset.Set{}
-	if text == "" || text == "N/A" {
-		return out, nil
-	}
-	for part := range strings.SplitSeq(text, ",") {
-		lo, hi, ranged := strings.Cut(part, "-")
-		if !ranged {
-			hi = lo
-		}
-		a, err1 := strconv.ParseUint(lo, 10, 32)
-		b, err2 := strconv.ParseUint(hi, 10, 32)
-		if err1 != nil || err2 != nil || a > b || b >= maxIndex {
-			return nil, fmt.Errorf("invalid device list %q: %q is not a number or range below %d", text, part, maxIndex)
-		}
-		out.AddRange(int(a), int(b)+1)
-	}
-	return out, nil
 }

@@ -125,14 +125,3 @@ func (v *Inventory) Totals() Spec {
 	}
 	return out
 }
-
-// Names returns the distinct names of a sorted list of kinds.
-func Names(kinds []Kind) []string {
-	var out []string
-	for _, k := range kinds {
-		if len(out) == 0 || out[len(out)-1] != k.Name {
-			out = append(out, k.Name)
-		}
-	}
-	return out
-}

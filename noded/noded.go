@@ -248,7 +248,7 @@ func open(cfg Config) (*Node, error) {
 	n.setHeartbeatInterval(5 * time.Second)
 	var err error
 	if n.bootID == "" {
-		if n.bootID, err = inventory.BootID(); err != nil {
+		if n.bootID, err = clock.BootID(); err != nil {
 			return nil, err
 		}
 	}

@@ -19,7 +19,7 @@ func ParseBillingWeight(text string) (TRESWeight, bool) {
 			shift = 30 - 10*at
 		}
 	}
-	n, ok := parseThousandths(weight)
+	n, ok := ParseThousandths(weight)
 	if !ok || name == "" || n > 1e12 {
 		return TRESWeight{}, false
 	}
@@ -31,8 +31,8 @@ func ParseBillingWeight(text string) (TRESWeight, bool) {
 	return TRESWeight{TRES: name, Weight: n}, true
 }
 
-// parseThousandths parses a number with at most three decimals as thousandths: "2.5" is 2500.
-func parseThousandths(text string) (uint64, bool) {
+// ParseThousandths parses a number with at most three decimals as thousandths: "2.5" is 2500.
+func ParseThousandths(text string) (uint64, bool) {
 	before, after, _ := strings.Cut(text, ".")
 	if len(after) > 3 {
 		return 0, false

@@ -137,11 +137,6 @@ func PeerFromContext(ctx context.Context) (identity.Peer, bool) {
 	return info.peer, ok
 }
 
-// WithPeer returns a context for which PeerFromContext returns who. It is meant for handler tests.
-func WithPeer(ctx context.Context, who identity.Peer) context.Context {
-	return peer.NewContext(ctx, &peer.Peer{AuthInfo: authInfo{peer: who}})
-}
-
 // authInfo is the identity of an accepted connection, as stored in gRPC's peer information.
 type authInfo struct {
 	credentials.CommonAuthInfo

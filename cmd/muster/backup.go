@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,7 +12,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/recovery"
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 	"muster/internal/wire"
 )
 
@@ -54,27 +55,12 @@ func backup(c *cli.Context) error {
 	case !c.Bool("force"):
 		return fmt.Errorf("%s already exists; use --force to replace it", path)
 	}
-	// Create a new file with an unpredictable name, so that in a shared directory another user's
-	// file cannot receive the CA key.
-	out, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".")
-	if err != nil {
-		return err
-	}
-	tmp := out.Name()
-	err = writeBackup(c, out)
-	err = errors.Join(err, out.Sync(), out.Close())
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(tmp))
-	}
-	return durable.SyncDir(filepath.Dir(path))
+	return atomicfile.Stream(path, 0o600, func(w io.Writer) error { return writeBackup(c, w) })
 }
 
 // writeBackup streams a backup from the leader to out. An interrupted stream is an error and is
 // not retried.
-func writeBackup(c *cli.Context, out *os.File) error {
+func writeBackup(c *cli.Context, out io.Writer) error {
 	client, err := api.Connect()
 	if err != nil {
 		return err

@@ -3,12 +3,9 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -16,6 +13,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/muster/report"
+	"muster/internal/atomicfile"
 	"muster/job"
 )
 
@@ -120,22 +118,10 @@ func queryUsage(client *api.Client, from, to time.Time) (*api.UsageReply, error)
 	return reply, readLinearizable(client, api.MethodUsage, q, reply)
 }
 
-// replaceFile atomically replaces path with the output of write, using a uniquely named temporary
-// file in the same directory. On any error, including a full disk, the old file is left intact,
-// and concurrent calls do not interleave. The mode is 0666 minus the umask.
-func replaceFile(path string, write func(io.Writer) error) (err error) {
-	tmp := filepath.Join(filepath.Dir(path), fmt.Sprintf(".%s.%s.new", filepath.Base(path), rand.Text()))
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
-	if err != nil {
-		return fmt.Errorf("report: %w", err)
-	}
-	err = errors.Join(write(f), f.Sync())
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		os.Remove(tmp)
+// replaceFile atomically replaces a report file with the output of write. On any error, including a
+// full disk, the old file is left intact.
+func replaceFile(path string, write func(io.Writer) error) error {
+	if err := atomicfile.Stream(path, 0o666, write); err != nil {
 		return fmt.Errorf("report: failed to write %s, leaving it unchanged: %s", path, strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	return nil

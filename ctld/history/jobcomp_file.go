@@ -11,6 +11,7 @@ import (
 
 	"muster/accounting/jobcomp"
 	"muster/accounting/ledger"
+	"muster/internal/atomicfile"
 	"muster/job"
 )
 
@@ -173,16 +174,5 @@ func (w *completionWriter) loadCursor() (uint64, error) {
 
 // saveCursor replaces the cursor file atomically.
 func (w *completionWriter) saveCursor(n uint64) error {
-	f, err := os.CreateTemp(filepath.Dir(w.cursorPath), "completions-")
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(f, n)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), w.cursorPath)
-	}
-	if err != nil {
-		os.Remove(f.Name())
-	}
-	return err
+	return atomicfile.Save(w.cursorPath, fmt.Appendln(nil, n))
 }

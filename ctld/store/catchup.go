@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"muster/internal/atomicfile"
 	"muster/internal/durable"
 )
 
@@ -47,7 +48,7 @@ func newCatchUpTransport(trans *raft.NetworkTransport, dir string, empty bool) (
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("data directory %s: %w", dir, err)
 	case empty:
-		if err := writeSynced(t.file, nil); err != nil {
+		if err := atomicfile.Save(t.file, nil); err != nil {
 			return nil, err
 		}
 		t.catchingUp.Store(true)

@@ -4,13 +4,13 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 	"path/filepath"
 	"slices"
 	"sync"
 
 	"muster/api"
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 	"muster/state"
 )
 
@@ -138,20 +138,10 @@ func (s *Store) FailDiverged(reason string) {
 }
 
 func writeEvidence(path string, snap *state.Snapshot) error {
-	tmp := path + ".new"
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	w := bufio.NewWriterSize(f, snapshotBuffer)
-	err = errors.Join(snap.WriteSnapshot(w), w.Flush(), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return durable.SyncDir(filepath.Dir(path))
+	return atomicfile.Stream(path, 0o600, func(f io.Writer) error {
+		w := bufio.NewWriterSize(f, snapshotBuffer)
+		return errors.Join(snap.WriteSnapshot(w), w.Flush())
+	})
 }
 
 // checkNotDiverged prevents a diverged replica from restarting with the same log and snapshots.

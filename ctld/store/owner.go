@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 )
 
 // owner identifies the controller that a data directory belongs to. It is written once, before any
@@ -34,7 +34,7 @@ func claimDir(dir string, want owner) error {
 		if err != nil {
 			return fmt.Errorf("data directory %s: %w", dir, err)
 		}
-		return writeSynced(path, append(text, '\n'))
+		return atomicfile.Save(path, append(text, '\n'))
 	}
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", dir, err)
@@ -61,22 +61,4 @@ func Owner(dir string) (cluster, name string, err error) {
 		return "", "", fmt.Errorf("%s is not a controller data directory: %w", dir, err)
 	}
 	return found.Cluster, found.Name, nil
-}
-
-// writeSynced writes a small file atomically and durably.
-func writeSynced(path string, data []byte) error {
-	tmp := path + ".new"
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return durable.SyncDir(filepath.Dir(path))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"muster/ctld/store/wal"
+	"muster/internal/atomicfile"
 	"muster/internal/boltfile"
 	"muster/state"
 )
@@ -54,7 +55,7 @@ func (s *Store) openLog(log raftLogger) (raft.SnapshotStore, error) {
 	path := filepath.Join(s.cfg.Dir, logFileName)
 	_, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) { // write the marker before the log, so a crash in between is harmless
-		err = writeSynced(filepath.Join(s.cfg.Dir, catchUpFile), nil)
+		err = atomicfile.Save(filepath.Join(s.cfg.Dir, catchUpFile), nil)
 	} else {
 		err = checkLogFile(path)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"muster/internal/atomicfile"
 	"muster/internal/faults"
 	"muster/internal/panics"
 	"muster/state"
@@ -178,7 +179,7 @@ func (l *OfflineLog) Skip(e *LogEntry, positions []int) (saved string, err error
 		e.Entry.Commands[i].Skip()
 	}
 	if _, err := os.Stat(saved); errors.Is(err, fs.ErrNotExist) { // a second run keeps the original
-		if err := writeSynced(saved, e.Raft.Data); err != nil {
+		if err := atomicfile.Save(saved, e.Raft.Data); err != nil {
 			return "", err
 		}
 	}

@@ -149,13 +149,6 @@ func (a *Agent) Serve(ctx context.Context) error {
 	return acceptErr
 }
 
-// Close releases an agent on which Serve was never called.
-func (a *Agent) Close() error {
-	err := a.listener.Close()
-	a.close()
-	return err
-}
-
 func (a *Agent) close() {
 	a.names.Close()
 	a.nodes.close()

@@ -121,15 +121,6 @@ func System() (os, arch string) {
 	return field(u.Sysname) + " " + field(u.Release) + " " + field(u.Version), field(u.Machine)
 }
 
-// BootID returns the kernel's random ID for the current boot.
-func BootID() (string, error) {
-	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return "", fmt.Errorf("read boot ID: %w", err)
-	}
-	return string(b[:min(36, len(b))]), nil
-}
-
 // FreeMemoryMB returns the machine's unused memory (MemFree).
 func FreeMemoryMB() uint64 { return memInfoKB("MemFree") / 1024 }
 

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/internal/atomicfile"
 	"muster/job"
 	"muster/noded/shepherd"
 	"muster/noded/telemetry"
@@ -73,10 +74,7 @@ func (r *Recorder) Save() {
 	case err != nil:
 	case encoded != nil:
 		r.fileExists = true
-		err = os.WriteFile(r.file+".new", encoded, 0o600)
-		if err == nil {
-			err = os.Rename(r.file+".new", r.file)
-		}
+		err = atomicfile.Write(r.file, encoded, 0o600)
 	case r.fileExists:
 		r.fileExists = false
 		err = os.Remove(r.file)

@@ -63,12 +63,9 @@ func (q *eventQueue) sendLazily(e *api.StepEvent) {
 	}
 }
 
-// send sends an event and retains it until srun acknowledges it. It reports whether srun was
+// sendOutput sends an event and retains it until srun acknowledges it. If the event is a chunk of an
+// output, o is notified of the acknowledgment; otherwise o is nil. It reports whether srun was
 // connected. Callers that send a lot must call waitForSpace first.
-func (q *eventQueue) send(e *api.StepEvent) bool { return q.sendOutput(nil, e) }
-
-// sendOutput is like send for a chunk of o, which is notified when srun acknowledges it. o may be
-// nil.
 func (q *eventQueue) sendOutput(o *output, e *api.StepEvent) bool {
 	q.sendMu.Lock()
 	defer q.sendMu.Unlock()

@@ -33,7 +33,7 @@ func TestEventQueue_ReattachWhenFull(t *testing.T) {
 	go func() {
 		for range events {
 			l.waitForSpace()
-			l.send(&api.StepEvent{Output: &api.Output{Data: make([]byte, maxUnackedBytes/20)}})
+			l.sendOutput(nil, &api.StepEvent{Output: &api.Output{Data: make([]byte, maxUnackedBytes/20)}})
 		}
 	}()
 	full := func() bool {
@@ -49,7 +49,7 @@ func TestEventQueue_ReattachWhenFull(t *testing.T) {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		l.send(&api.StepEvent{Terminating: true})
+		l.sendOutput(nil, &api.StepEvent{Terminating: true})
 	}()
 	select {
 	case <-sent:
@@ -90,14 +90,14 @@ func TestEventQueue_DeferredEventsInOrder(t *testing.T) {
 	}
 	l.attach(s, 0)
 	l.sendLazily(&api.StepEvent{Started: &api.TaskStarted{}})
-	l.send(&api.StepEvent{Done: true})
+	l.sendOutput(nil, &api.StepEvent{Done: true})
 	next(1)
 	next(2)
 	l.sendLazily(&api.StepEvent{Started: &api.TaskStarted{}})
 	next(3)
 	l.sendLazily(&api.StepEvent{Started: &api.TaskStarted{}})
 	l.attach(s, 3)
-	l.send(&api.StepEvent{Done: true})
+	l.sendOutput(nil, &api.StepEvent{Done: true})
 	next(4)
 	next(5)
 }

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"muster/api/pb"
+	"muster/internal/atomicfile"
 	"muster/job"
 	"muster/noded/inventory"
 )
@@ -130,13 +131,5 @@ func (m *JobMap) writeFile(name string, content []byte) error {
 	if old, err := os.ReadFile(file); err == nil && bytes.Equal(old, content) {
 		return nil
 	}
-	temp, err := os.CreateTemp(m.dir, ".new")
-	if err != nil {
-		return err
-	}
-	_, err = temp.Write(content)
-	if err := errors.Join(err, temp.Chmod(0o644), temp.Close()); err != nil {
-		return errors.Join(err, os.Remove(temp.Name()))
-	}
-	return os.Rename(temp.Name(), file)
+	return atomicfile.Write(file, content, 0o644)
 }

@@ -12,8 +12,7 @@ import (
 )
 
 const (
-	// Top is the highest priority. Under basic priority the first job gets it and each later job
-	// one less, as with Slurm's priority/basic.
+	// Top is the highest priority. It is that of the first job under Slurm's priority/basic.
 	Top uint32 = 4294901759
 	// Min is the lowest priority of a job that is not held.
 	Min uint32 = 1
@@ -26,14 +25,6 @@ const (
 	// 3000 would be 999.
 	roundingSlack = 32
 )
-
-// Basic returns the priority of the seq-th submitted job, counting from 0.
-func Basic(seq uint64) uint32 {
-	if seq >= uint64(Top)-uint64(Min) {
-		return Min
-	}
-	return Top - uint32(seq)
-}
 
 // Factors are the normalized inputs of the multifactor formula, each from 0 to One.
 type Factors struct {

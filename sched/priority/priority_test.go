@@ -7,14 +7,6 @@ import (
 	"muster/partition"
 )
 
-func TestBasic(t *testing.T) {
-	for seq, want := range map[uint64]uint32{0: 4294901759, 1: 4294901758, 4294901757: 2, 4294901758: 1, math.MaxUint64: 1} {
-		if got := Basic(seq); got != want {
-			t.Errorf("job number %d has priority %d, want %d", seq, got, want)
-		}
-	}
-}
-
 func TestMultifactor(t *testing.T) {
 	weights := &partition.Priority{Age: 1000, FairShare: 10000, JobSize: 100, Partition: 10, QOS: 1000, Assoc: 1, MaxAge: 100}
 	cases := []struct {

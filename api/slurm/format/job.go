@@ -12,7 +12,7 @@ import (
 	"muster/job"
 )
 
-// requestField returns a record's request, or an empty one if the query did not select it.
+// request returns a record's request, or an empty one if the query did not select it.
 func request(r *api.JobRecord) *job.Request {
 	if r.Request == nil {
 		return new(job.Request)

@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/internal/atomicfile"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -139,11 +141,7 @@ func (c *Cluster) save() error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(c.Dir, stateFile)
-	if err := os.WriteFile(path+".new", text, 0o644); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return atomicfile.Write(filepath.Join(c.Dir, stateFile), text, 0o644)
 }
 
 // Socket returns the path of the agent socket of a node or of the login host.

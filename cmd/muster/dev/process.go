@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/internal/clock"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -108,11 +110,8 @@ func ignoreESRCH(err error) error {
 
 // hostBootID returns this host's boot ID, or "" if it cannot be read.
 func hostBootID() string {
-	text, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return ""
-	}
-	return strings.TrimSpace(string(text))
+	id, _ := clock.BootID()
+	return id
 }
 
 // process returns the daemon's process and whether it is running.

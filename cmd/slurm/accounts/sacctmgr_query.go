@@ -149,7 +149,7 @@ func (q *showQuery) selectColumns(o *tableOptions) ([]column, error) {
 	return q.columns, nil
 }
 
-// showTable holds the parsed arguments of "sacctmgr show".
+// showQuery holds the parsed arguments of "sacctmgr show".
 type showQuery struct {
 	entity          string
 	columns         []column

@@ -290,7 +290,7 @@ func scontrolSetDebug(in *cli.Invocation, _ *ScontrolOptions, args []string) int
 	}
 	request := &api.LogLevelRequest{Level: level}
 	if len(args) > 1 {
-		list, named := cutPrefixFold(args[1], "nodes=")
+		list, named := slurm.CutPrefixFold(args[1], "nodes=")
 		if !named {
 			fmt.Fprintf(in.Stderr, "Invalid option: %s\n", args[1])
 			return 1

@@ -20,7 +20,7 @@ func jobAction(name string) func(*cli.Invocation, *ScontrolOptions, []string) in
 	return func(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 		request := &api.ControlRequest{Verb: name}
 		for _, w := range args {
-			if state, ok := cutPrefixFold(w, "state="); ok && name == "requeuehold" {
+			if state, ok := slurm.CutPrefixFold(w, "state="); ok && name == "requeuehold" {
 				if !strings.EqualFold(state, "SpecialExit") {
 					fmt.Fprintf(in.Stderr, "invalid state: %s, use State=SpecialExit\n", state)
 					return 1
@@ -67,25 +67,17 @@ func isHoldOrRelease(verb string) bool { return verb == "hold" || verb == "uhold
 // a job ID.
 func parseJobNameSelector(verb, word string) (string, bool) {
 	for _, prefix := range []string{"name=", "jobname="} {
-		if name, ok := cutPrefixFold(word, prefix); ok && isHoldOrRelease(verb) {
+		if name, ok := slurm.CutPrefixFold(word, prefix); ok && isHoldOrRelease(verb) {
 			return "name=" + name, true
 		}
 	}
 	return "", false
 }
 
-// cutPrefixFold is like strings.CutPrefix but ignores case.
-func cutPrefixFold(s, prefix string) (string, bool) {
-	if len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix) {
-		return s[len(prefix):], true
-	}
-	return s, false
-}
-
 // parseJobList parses an argument that names jobs, such as "12,13_[1-3]" or "jobid=12".
 func parseJobList(word string) ([]string, bool) {
 	for _, prefix := range []string{"jobid=", "job="} {
-		if rest, ok := cutPrefixFold(word, prefix); ok {
+		if rest, ok := slurm.CutPrefixFold(word, prefix); ok {
 			word = rest
 		}
 	}

@@ -6,12 +6,11 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"muster/health"
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 )
 
 const (
@@ -149,7 +148,7 @@ func (f *stateFile) write(data []byte, timeout time.Duration) bool {
 	}
 	done := make(chan bool, 1)
 	go func() {
-		err := replaceFile(f.path, data)
+		err := atomicfile.Save(f.path, data)
 		if err != nil && !f.failing {
 			f.log.Error("failed to save health findings; a restart of the daemon may repeat or lose some", "err", err)
 		}
@@ -163,20 +162,4 @@ func (f *stateFile) write(data []byte, timeout time.Duration) bool {
 	case <-deadline:
 		return false
 	}
-}
-
-// replaceFile replaces the file at path atomically and durably.
-func replaceFile(path string, data []byte) error {
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return durable.SyncDir(filepath.Dir(path))
 }

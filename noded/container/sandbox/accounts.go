@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"muster/internal/atomicfile"
 	"muster/noded/container"
 )
 
@@ -53,21 +54,9 @@ func (m mounter) addAccount(file, entry string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	return replaceFile(path, updated)
-}
-
-// replaceFile replaces a file, even if it belongs to another user. It never writes through a symbolic
-// link, with which an image could point at a file of the host.
-func replaceFile(path, text string) error {
-	temp, err := os.CreateTemp(filepath.Dir(path), ".muster")
-	if err != nil {
-		return err
-	}
-	_, err = temp.WriteString(text)
-	if err := errors.Join(err, temp.Chmod(0o644), temp.Close()); err != nil {
-		return err
-	}
-	return os.Rename(temp.Name(), path)
+	// Replacing the file works even if another user owns it, and does not write through a symbolic
+	// link, with which an image could point at a file of the host.
+	return atomicfile.Write(path, []byte(updated), 0o644)
 }
 
 // withAccount returns the text of an account file in which entry takes precedence over other entries with
@@ -102,6 +91,6 @@ func accountKey(line string) (name, id string) {
 // disableAptSandbox keeps apt from switching to its own user, which a container does not have.
 func (m mounter) disableAptSandbox() {
 	if dir, err := m.resolve(aptDir); err == nil {
-		replaceFile(dir+"/99muster", "APT::Sandbox::User \"root\";\n") // fails if there is no apt
+		atomicfile.Write(dir+"/99muster", []byte("APT::Sandbox::User \"root\";\n"), 0o644) // fails if there is no apt
 	}
 }

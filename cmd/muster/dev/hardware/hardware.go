@@ -15,6 +15,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"muster/internal/atomicfile"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -168,11 +170,7 @@ func (m Machine) writeFile(name, content string) error {
 	if err := os.MkdirAll(filepath.Dir(m.path(name)), 0o755); err != nil {
 		return err
 	}
-	temp := m.path("file.new")
-	if err := os.WriteFile(temp, []byte(content), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(temp, m.path(name))
+	return atomicfile.Write(m.path(name), []byte(content), 0o644)
 }
 
 func (m Machine) setPortDown(down bool) error {
