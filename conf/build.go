@@ -94,6 +94,7 @@ func (b *builder) build() *File {
 	b.buildNodeSets()
 	b.buildTopologies()
 	b.buildPartitions()
+	b.buildPower()
 	b.buildLicenses()
 	b.buildOptions()
 	b.buildRules()

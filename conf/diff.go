@@ -8,6 +8,7 @@ import (
 
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/partition"
 )
 
 // Change is one difference between two cluster files.
@@ -178,7 +179,7 @@ func diffSettings(table, name string, before, after []setting) []Change {
 func formatSettings(list []setting) string {
 	var parts []string
 	for _, s := range list {
-		if s.value != none && s.value != "0" && s.value != "false" {
+		if s.value != none && s.value != "0" && s.value != "false" && s != (setting{"state", "UNKNOWN"}) {
 			parts = append(parts, s.key+" = "+s.value)
 		}
 	}
@@ -217,6 +218,9 @@ func formatValue(v reflect.Value) string {
 	}
 	if limit, ok := v.Interface().(timeLimit); ok && job.Minutes(limit) == job.Unlimited {
 		return "UNLIMITED"
+	}
+	if idle, ok := v.Interface().(suspendTime); ok && idle == partition.NeverSuspend {
+		return "INFINITE"
 	}
 	return fmt.Sprint(v.Interface())
 }

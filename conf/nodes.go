@@ -42,6 +42,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 		b.checkFeature(path+".features", f)
 	}
 	monitor := b.gpuMonitor(path, n.GPUMonitor)
+	initial := b.initialNode(path, n)
 	for i, name := range names {
 		if !b.checkName(path+".names", "node", name) || !b.define(path+".names", "node", name) {
 			continue
@@ -51,6 +52,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 			Name: name, Declared: shape, GRES: inventory, Features: n.Features, Active: n.Features,
 			Weight: n.Weight, Address: addresses[i], Port: portAt(n.Port, i), HostName: name,
 			Scratch: scratch, GPUMonitor: monitor,
+			State: initial.State, Flags: initial.Flags, Reason: initial.Reason, SuspendTime: initial.SuspendTime,
 		})
 		b.file.Nodes = append(b.file.Nodes, Daemon{
 			Name: name, Addresses: addresses[i], Bind: n.Bind, Port: portAt(n.Port, i), DataDir: n.DataDir, RealCPUs: n.Real,

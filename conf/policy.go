@@ -314,6 +314,7 @@ func (b *builder) buildPartition(path string, p *partitionTable) partition.Parti
 		PreemptMode:    b.preemptMode(path, p.PreemptMode),
 		GraceTime:      uint32(p.GraceTime),
 		Alternate:      p.Alternate,
+		Power:          b.partitionPower(path, p),
 		QOS:            p.QOS,
 		Billing:        b.billingWeights(path, p.Billing),
 	}

@@ -146,7 +146,7 @@ func typeName(t reflect.Type) string {
 	switch t {
 	case reflect.TypeFor[megabytes]():
 		return "size"
-	case reflect.TypeFor[seconds]():
+	case reflect.TypeFor[seconds](), reflect.TypeFor[suspendTime]():
 		return "time"
 	case reflect.TypeFor[millis]():
 		return "time (ms)"

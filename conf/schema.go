@@ -30,6 +30,7 @@ type schema struct {
 	Timers   timersTable   `toml:"timers" doc:"Timeouts and intervals used by the daemons."`
 	Programs programsTable `toml:"programs" doc:"Site programs that run before and after jobs, steps and tasks, and defaults for MPI."`
 	Recovery recoveryTable `toml:"recovery" doc:"Settings for recovery in place (sbatch --on-node-fail), hang detection, straggler detection and checkpoint warnings. See [Fault-tolerant training](../user/fault-tolerant-training.md)."`
+	Power    powerTable    `toml:"power" doc:"Power saving and cloud nodes. See [Power saving and cloud nodes](../admin/power.md)."`
 	Scratch  scratchTable  `toml:"scratch" doc:"Per-job scratch directories, created on each node before the job's first process starts and removed after its last one exits (NamespaceType=namespace/tmpfs, job_container.conf(5))."`
 	Limits   limitsTable   `toml:"limits" doc:"Size limits and retention periods for the data that controllers store."`
 	Policy   policyTable   `toml:"policy" doc:"Scheduling policy, access control and job defaults."`
@@ -78,6 +79,10 @@ type nodeTable struct {
 	MemSpec    megabytes         `toml:"mem_spec" default:"0" doc:"Memory reserved for the system and not available to jobs (MemSpecLimit)."`
 	Scratch    string            `toml:"scratch" doc:"Overrides [scratch] base for these nodes. Use none to disable scratch directories on them."`
 	Real       bool              `toml:"real" default:"false" doc:"For development clusters (muster dev): bind jobs to the host's real CPUs, even though other nodes share them."`
+
+	State       string       `toml:"state" default:"UNKNOWN" doc:"State of the nodes when they are first added: UNKNOWN (in service once they register), DOWN, DRAIN, FAIL, FUTURE or CLOUD. A CLOUD node starts powered down and is a new machine each time it powers up (State)."`
+	Reason      string       `toml:"reason" doc:"Reason for the state DOWN, DRAIN, FAIL or FUTURE (Reason)."`
+	SuspendTime *suspendTime `toml:"suspend_time" doc:"Overrides the suspend_time of [power] and of the partitions for these nodes."`
 }
 
 type nodeSetTable struct {
@@ -122,6 +127,11 @@ type partitionTable struct {
 	QOS           string     `toml:"qos" doc:"QOS whose limits apply to all jobs in the partition, taking precedence over the job's own QOS and association limits (PartitionQOS). A QOS that does not exist in sacctmgr imposes no limits."`
 	Billing       []string   `toml:"tres_billing_weights" doc:"Billing weight per unit of each TRES, such as cpu=1, mem=0.25G or gres/gpu=2 (TRESBillingWeights). If unset, jobs are billed for their CPUs."`
 	Alternate     string     `toml:"alternate" doc:"Partition that receives new jobs while this one is DRAIN or INACTIVE."`
+
+	SuspendTime     *suspendTime `toml:"suspend_time" doc:"Overrides the [power] key of the same name for this partition's nodes. A node in several partitions gets the highest value."`
+	SuspendTimeout  *seconds     `toml:"suspend_timeout" doc:"Overrides the [power] key of the same name, like suspend_time."`
+	ResumeTimeout   *seconds     `toml:"resume_timeout" doc:"Overrides the [power] key of the same name, like suspend_time."`
+	PowerDownOnIdle bool         `toml:"power_down_on_idle" default:"false" doc:"Power down a node as soon as it is idle after a job of this partition (PowerDownOnIdle)."`
 }
 
 type switchTable struct {

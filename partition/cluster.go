@@ -29,6 +29,7 @@ type Cluster struct {
 	Notify     event.NotifyConfig `wire:"76"`
 	HTTP       HTTP               `wire:"66"`
 	Recovery   Recovery           `wire:"110"`
+	Power      Power              `wire:"210"`
 
 	Containers Containers `wire:"150"`
 	Cache      Cache      `wire:"151"`

@@ -69,6 +69,9 @@ type Node struct {
 	// Both are zero for a node outside the pools.
 	SparePool  string     `wire:"116"`
 	SpareState SpareState `wire:"117"`
+	// SuspendTime overrides the suspend time of the cluster and the partitions; nil means unset.
+	SuspendTime *uint32   `wire:"210"`
+	Power       NodePower `wire:"211"`
 	// Health is nil if the node has never had a health condition.
 	Health *health.Status `wire:"60"`
 }
@@ -151,6 +154,12 @@ const (
 	NodeConfigStale     // runs an outdated configuration
 	NodeLost            // down for missed heartbeats; returns to service automatically
 	NodeRebootIssued
+	NodeCloud        // a new machine each time it powers up
+	NodePowerDown    // powers down once idle
+	NodePoweringDown // within the suspend timeout
+	NodePoweredDown  // accepts jobs, which power it up
+	NodePowerUp      // powers up as soon as the resume rate allows
+	NodePoweringUp   // has not registered since the resume program was started; accepts jobs
 )
 
 // ActiveFeatures returns the features that the node currently offers.
@@ -164,7 +173,8 @@ func (n *Node) ActiveFeatures() []string {
 // unavailableFlags are the flags that keep new jobs off a node.
 const unavailableFlags = NodeDrain | NodeFail | NodeNotResponding | NodeMaint | NodeRebootIssued | NodeInvalidReg | NodeConfigStale
 
-// Available reports whether new jobs may start on the node.
+// Available reports whether the node is in service, so that new jobs may use it. It may have to change
+// its power state first; see IsReady and IsPoweringDown.
 func (n *Node) Available() bool {
 	return n.State == NodeUp && n.Flags&unavailableFlags == 0 && !n.HealthCheckPending && !n.BlockedByHealth()
 }
@@ -184,6 +194,10 @@ func (n *Node) AvailableForTest(trigger job.TestTrigger) bool {
 	flags := n.Flags & unavailableFlags
 	if trigger == job.TriggerRequest {
 		flags &^= NodeDrain | NodeFail | NodeMaint
+	}
+	// Only a test that an operator requested powers up a node.
+	if n.IsPoweringDown() || n.IsOff() && trigger != job.TriggerRequest {
+		return false
 	}
 	return n.State == NodeUp && flags == 0 && !n.HealthCheckPending && !n.Health.BlocksTests() && !n.hasOnlyBlockedGPUs()
 }

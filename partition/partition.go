@@ -46,6 +46,8 @@ type Partition struct {
 	// SpareNodes is the size of the spare pool: the nodes that the partition keeps free of all but
 	// preemptible jobs, as replacements for failed nodes.
 	SpareNodes uint32 `wire:"116"`
+
+	Power PartitionPower `wire:"210"`
 }
 
 // PartitionState determines whether a partition accepts and starts jobs (scontrol(1), State=).

@@ -39,6 +39,7 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 150, &c.Containers)
 	wire.Struct(coder, 151, &c.Cache)
 	wire.Slice(coder, 200, &c.NodeSets)
+	wire.Struct(coder, 210, &c.Power)
 }
 
 // Code implements wire.Message.
@@ -185,6 +186,15 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(116, &n.SparePool)
 	wire.Uint(coder, 117, &n.SpareState)
 	wire.Int(coder, 140, &n.LastHeartbeat)
+	wire.OptUint(coder, 210, &n.SuspendTime)
+	wire.Struct(coder, 211, &n.Power)
+}
+
+// Code implements wire.Message.
+func (n *NodePower) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &n.Since)
+	wire.Uint(coder, 2, &n.Pending)
+	coder.Bool(3, &n.DownDue)
 }
 
 // Code implements wire.Message.
@@ -240,6 +250,15 @@ func (p *Partition) Code(coder *wire.Coder) {
 	wire.Struct(coder, 105, &p.GPUDefaults)
 	coder.String(106, &p.CPUBind)
 	wire.Uint(coder, 116, &p.SpareNodes)
+	wire.Struct(coder, 210, &p.Power)
+}
+
+// Code implements wire.Message.
+func (p *PartitionPower) Code(coder *wire.Coder) {
+	wire.OptUint(coder, 1, &p.SuspendTime)
+	wire.OptUint(coder, 2, &p.SuspendTimeout)
+	wire.OptUint(coder, 3, &p.ResumeTimeout)
+	coder.Bool(4, &p.DownOnIdle)
 }
 
 // Code implements wire.Message.
@@ -273,6 +292,25 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.Bool(85, &p.KillOnBadExit)
 	coder.Bool(86, &p.OOMKillStep)
 	wire.Struct(coder, 105, &p.GPUDefaults)
+}
+
+// Code implements wire.Message.
+func (p *Power) Code(coder *wire.Coder) {
+	coder.String(1, &p.SuspendProgram)
+	coder.String(2, &p.ResumeProgram)
+	coder.String(3, &p.ResumeFailProgram)
+	wire.Struct(coder, 4, &p.Timers)
+	wire.Uint(coder, 5, &p.SuspendRate)
+	wire.Uint(coder, 6, &p.ResumeRate)
+	wire.Struct(coder, 7, &p.Exclusions)
+	coder.Bool(8, &p.IdleOnNodeSuspend)
+}
+
+// Code implements wire.Message.
+func (p *PowerTimers) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.SuspendTime)
+	wire.Uint(coder, 2, &p.SuspendTimeout)
+	wire.Uint(coder, 3, &p.ResumeTimeout)
 }
 
 // Code implements wire.Message.
@@ -431,6 +469,13 @@ func (s *SubmitRule) Code(coder *wire.Coder) {
 	wire.Texts(coder, 11, &s.SetPartitions)
 	coder.String(12, &s.SetAccount)
 	coder.String(13, &s.SetQOS)
+}
+
+// Code implements wire.Message.
+func (s *SuspendExclusions) Code(coder *wire.Coder) {
+	coder.String(1, &s.Nodes)
+	wire.Texts(coder, 2, &s.Partitions)
+	wire.Texts(coder, 3, &s.States)
 }
 
 // Code implements wire.Message.

@@ -1,0 +1,153 @@
+package partition
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/internal/hostlist"
+	"muster/job"
+)
+
+// NeverSuspend is the suspend time that disables automatic suspension (SuspendTime=INFINITE).
+const NeverSuspend = math.MaxUint32
+
+// Power holds the cluster-wide settings of power saving (Slurm's Power Saving Guide).
+type Power struct {
+	// A program is an absolute path with optional arguments, separated by spaces. The leader appends a
+	// host list. SuspendProgram and ResumeProgram are either both set or both empty.
+	SuspendProgram    string `wire:"1"`
+	ResumeProgram     string `wire:"2"`
+	ResumeFailProgram string `wire:"3"`
+
+	Timers      PowerTimers       `wire:"4"`
+	SuspendRate uint32            `wire:"5"` // nodes per minute; 0 means no limit
+	ResumeRate  uint32            `wire:"6"` // nodes per minute; 0 means no limit
+	Exclusions  SuspendExclusions `wire:"7"`
+	// IdleOnNodeSuspend returns down and drained nodes to service when they are suspended.
+	IdleOnNodeSuspend bool `wire:"8"`
+}
+
+// IsEnabled reports whether the cluster can power nodes up and down.
+func (p *Power) IsEnabled() bool { return p.ResumeProgram != "" }
+
+// PowerTimers holds the times of power saving, in seconds.
+type PowerTimers struct {
+	SuspendTime    uint32 `wire:"1"` // idle time before a node is suspended, or NeverSuspend
+	SuspendTimeout uint32 `wire:"2"` // time that a node needs to power down
+	ResumeTimeout  uint32 `wire:"3"` // time allowed for a node to power up and register
+}
+
+// PartitionPower overrides the power settings for the nodes of a partition. A nil value is unset.
+type PartitionPower struct {
+	SuspendTime    *uint32 `wire:"1"`
+	SuspendTimeout *uint32 `wire:"2"`
+	ResumeTimeout  *uint32 `wire:"3"`
+	// DownOnIdle powers down a node as soon as it is idle after a job of this partition.
+	DownOnIdle bool `wire:"4"`
+}
+
+// SuspendExclusions lists the nodes that are not suspended for being idle.
+type SuspendExclusions struct {
+	Nodes      string   `wire:"1"` // see ParseNodeExclusions
+	Partitions []string `wire:"2"`
+	States     []string `wire:"3"` // a subset of SuspendExcStates
+}
+
+// SuspendExcStates returns the node states that may be excluded from suspension (slurm.conf(5),
+// SuspendExcStates).
+func SuspendExcStates() []string {
+	return []string{
+		"CLOUD", "DOWN", "DRAIN", "DYNAMIC_FUTURE", "DYNAMIC_NORM", "FAIL", "INVALID_REG", "MAINTENANCE",
+		"NOT_RESPONDING", "PLANNED", "RESERVED",
+	}
+}
+
+// ParseSuspendExcState returns the entry of SuspendExcStates that text names. As in Slurm, case is
+// ignored and a name may be abbreviated to two letters.
+func ParseSuspendExcState(text string) (string, error) {
+	states := SuspendExcStates()
+	prefix := strings.ToUpper(strings.TrimSpace(text))
+	at := slices.IndexFunc(states, func(state string) bool { return strings.HasPrefix(state, prefix) })
+	if at < 0 || len(prefix) < 2 {
+		return "", fmt.Errorf("unknown state %q; want one of %s", text, strings.Join(states, ", "))
+	}
+	return states[at], nil
+}
+
+// NodeExclusion is one entry of SuspendExcNodes.
+type NodeExclusion struct {
+	Names []string // nodes or node sets
+	Count int      // how many usable nodes among them stay on; 0 means all
+}
+
+// ParseNodeExclusions parses a comma-separated list of host lists, each with an optional count, such
+// as "n[1-8]:2,login1" (slurm.conf(5), SuspendExcNodes).
+func ParseNodeExclusions(text string) ([]NodeExclusion, error) {
+	var list []NodeExclusion
+	for _, entry := range splitOutsideBrackets(text) {
+		expr, countText, hasCount := strings.Cut(entry, ":")
+		names, err := hostlist.Expand(expr)
+		if err != nil {
+			return nil, err
+		}
+		exclusion := NodeExclusion{Names: names}
+		if hasCount {
+			count, err := strconv.ParseUint(countText, 10, 31)
+			if err != nil {
+				return nil, fmt.Errorf("%q: want a number of nodes after the colon", entry)
+			}
+			exclusion.Count = int(count)
+		}
+		list = append(list, exclusion)
+	}
+	return list, nil
+}
+
+// splitOutsideBrackets splits text at the commas that are not part of a range.
+func splitOutsideBrackets(text string) []string {
+	inRange := false
+	return strings.FieldsFunc(text, func(r rune) bool {
+		if r == '[' || r == ']' {
+			inRange = r == '['
+		}
+		return r == ',' && !inRange
+	})
+}
+
+// PowerAction names one of the power programs.
+type PowerAction uint8
+
+// Power actions. The values are persisted; never reorder them.
+const (
+	PowerNone PowerAction = iota
+	PowerSuspend
+	PowerResume
+	PowerResumeFail
+)
+
+// NodePower is the progress of a node's power state, which itself is in Node.Flags.
+type NodePower struct {
+	// Since is when the node began to power up or down, or finished doing so.
+	Since job.Time `wire:"1"`
+	// Pending is the program that has not yet run to completion for this change. A new leader runs it
+	// again.
+	Pending PowerAction `wire:"2"`
+	// DownDue is set while a node with NodePowerDown is idle. It gets no further jobs.
+	DownDue bool `wire:"3"`
+}
+
+// IsOff reports whether the node's daemon is expected to be absent, because the node is powering
+// down, powered down or still powering up.
+func (n *Node) IsOff() bool {
+	return n.Flags&(NodePoweringDown|NodePoweredDown|NodePoweringUp) != 0
+}
+
+// IsPoweringDown reports whether the node is powering down or about to. It cannot be allocated until
+// it is powered down.
+func (n *Node) IsPoweringDown() bool { return n.Flags&NodePoweringDown != 0 || n.Power.DownDue }
+
+// IsReady reports whether a job could run on the node at once, without waiting for it to power up.
+func (n *Node) IsReady() bool { return n.Available() && !n.IsOff() && !n.Power.DownDue }
