@@ -90,7 +90,7 @@ func TestMIG_VisibleByUUID(t *testing.T) {
 	needRoot(t)
 	s := newTestNode(t)
 	dir := t.TempDir()
-	w := &pb.NodeConfig{}
+	w := &pb.NodeConfig{Serial: 2}
 	if len(s.hello.Inventory.GetDevices()) != 0 {
 		t.Skip("needs a machine without GPUs")
 	}
@@ -109,6 +109,7 @@ func TestMIG_VisibleByUUID(t *testing.T) {
 		}
 	}
 	s.send(&pb.ToNode{Config: w})
+	s.waitFor("a registration with the devices", func() bool { return s.hello.ConfigSerial == 2 })
 	s.launch(1, "cd "+dir+"; cat cap* 2>&1 | grep -o 'cap.: No such device'; echo $CUDA_VISIBLE_DEVICES", stdout("o"),
 		withDevice(&pb.AllocatedGres{Name: "gpu", Type: "1g.10gb", Count: 2, Index: []uint32{0, 2}}))
 	s.waitReleased(1)

@@ -38,14 +38,7 @@ func TestGPUCheck_FindingPrecedesReport(t *testing.T) {
 		"script fails here": func(s *testNode) { s.launch(1, "touch broken; exit 1", withGPU) },
 		"script fails on another node": func(s *testNode) {
 			s.launch(1, "", withGPU, func(l *pb.Launch, _ *job.Request) { l.Batch = false })
-			s.eventually("the attempt to accept steps", func() bool {
-				active := make(chan bool)
-				s.node.post(s.t.Context(), func() {
-					a := s.node.attempts[toKey(&pb.Attempt{Job: 1})]
-					active <- a != nil && a.isActive()
-				})
-				return <-active
-			})
+			s.waitUntilActive(1)
 			if err := os.WriteFile(filepath.Join(s.work, "broken"), nil, 0o644); err != nil {
 				s.t.Fatal(err)
 			}

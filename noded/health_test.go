@@ -86,7 +86,8 @@ func TestShepherd_CannotRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.killShepherd()
-	s.waitForProblem("muster-shepherd died")
+	// The node reports the first fault that it sees: the death, or a failed handshake with the dying process.
+	s.waitForProblem("shepherd")
 	s.waitReleased(1)
 	s.launch(2, "true")
 	for _, id := range []uint32{1, 2} {
