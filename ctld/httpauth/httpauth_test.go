@@ -1,9 +1,12 @@
 package httpauth
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"muster/internal/nss"
 )
 
 func TestIsForged_Get(t *testing.T) {
@@ -21,6 +24,23 @@ func TestIsForged_Get(t *testing.T) {
 		r.Header.Set("Sec-Fetch-Site", test.site)
 		if got := isForged(r); got != test.want {
 			t.Errorf("isForged(GET %s from %s) = %t, want %t", test.path, test.site, got, test.want)
+		}
+	}
+}
+
+func TestResolve_RefusesPrivilegedAccounts(t *testing.T) {
+	uids := map[string]uint32{"root": 0, "toor": 0, "muster": 990, "alice": 1000}
+	users := newUserCache()
+	users.ownUID = uids["muster"]
+	users.lookup = func(_ context.Context, name string) (nss.Account, error) {
+		var account nss.Account
+		account.Name = name
+		account.UID = uids[name]
+		return account, nil
+	}
+	for name := range uids {
+		if _, err := users.resolve(t.Context(), name); (err == nil) != (name == "alice") {
+			t.Errorf("resolve(%s): got the error %v", name, err)
 		}
 	}
 }

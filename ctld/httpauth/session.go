@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -53,25 +54,41 @@ func (a *Authenticator) signIn(w http.ResponseWriter, r *http.Request, reject Er
 		reject(w, r, http.StatusBadRequest, api.Errorf(api.ErrInvalid, "malformed request: %v", err))
 		return
 	}
-	if err := a.redeem(w, r, hashSecret(req.Ticket)); err != nil {
+	ticket := hashSecret(req.Ticket)
+	source, err := a.findTicket(r.Context(), ticket)
+	if err != nil {
+		a.rejectCredentials(w, r, reject, err)
+		return
+	}
+	// Otherwise an attacker's link would make the victim submit jobs into the attacker's account.
+	current := a.session(a.readCookie(r, sessionCookie))
+	if current != nil && current.Owner.UID != source.Owner.UID {
+		reject(w, r, http.StatusConflict, &api.Error{
+			Kind: api.ErrState,
+			Text: fmt.Sprintf("this link is for %s, but you are signed in as %s", source.Owner.User, current.Owner.User),
+			Hint: "sign out first, then open the link again",
+		})
+		return
+	}
+	if err := a.startSession(w, r, callerOf(source), ticket); err != nil {
 		a.rejectCredentials(w, r, reject, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// redeem exchanges a ticket for a session. The state machine decides which of several requests gets it;
-// the local check keeps invalid tickets out of the log.
-func (a *Authenticator) redeem(w http.ResponseWriter, r *http.Request, ticket state.SecretHash) error {
-	staleErr := a.catchUp(r.Context())
+// findTicket returns the session or link that a ticket belongs to. The state machine decides which of
+// several requests redeems it; this local check keeps invalid tickets out of the log.
+func (a *Authenticator) findTicket(ctx context.Context, ticket state.SecretHash) (*state.WebSession, error) {
+	staleErr := a.catchUp(ctx)
 	source := a.cfg.Cluster.Snapshot().Trust().SessionByTicket(ticket, a.cfg.Cluster.Now())
 	switch {
 	case source != nil:
-		return a.startSession(w, r, callerOf(source), ticket)
+		return source, nil
 	case staleErr != nil:
-		return staleErr
+		return nil, staleErr
 	}
-	return errors.New("the sign-in link has expired or was already used; run `muster web` again")
+	return nil, errors.New("the sign-in link has expired or was already used; run `muster web` again")
 }
 
 // startSession commits a new session and sets its cookie. redeem is the ticket that it consumes, if any.

@@ -163,6 +163,16 @@ func TestSession_SurvivesFailover(t *testing.T) {
 	}
 }
 
+func TestSession_NotReplacedByAnotherUsersLink(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	link := s.stranger(t).newTicket()
+	session := s.signIn(t, s.admin.newTicket())
+	s.send(t, 409, "POST", "/api/v1/session", session, link)
+	s.send(t, 204, "POST", "/api/v1/session", session, s.admin.newTicket())
+	s.signIn(t, link) // the refused link is still valid
+}
+
 func TestHTTPS(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")
