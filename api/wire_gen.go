@@ -926,6 +926,7 @@ func (n *NodeRecord) Code(coder *wire.Coder) {
 	coder.String(108, &n.InstanceType)
 	coder.String(116, &n.SparePool)
 	coder.String(117, &n.SpareState)
+	wire.Uint(coder, 230, &n.SuspendTime)
 }
 
 // Code implements wire.Message.
@@ -1023,6 +1024,15 @@ func (p *PartitionList) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *PartitionPower) Code(coder *wire.Coder) {
+	coder.Bool(1, &p.Enabled)
+	wire.OptUint(coder, 2, &p.SuspendTime)
+	wire.OptUint(coder, 3, &p.SuspendTimeout)
+	wire.OptUint(coder, 4, &p.ResumeTimeout)
+	coder.Bool(5, &p.DownOnIdle)
+}
+
+// Code implements wire.Message.
 func (p *PartitionQuery) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &p.Names)
 	coder.Bool(2, &p.Topology)
@@ -1066,6 +1076,7 @@ func (p *PartitionRecord) Code(coder *wire.Coder) {
 	coder.String(106, &p.CPUBind)
 	wire.Uint(coder, 116, &p.SpareNodes)
 	coder.String(117, &p.SparePool)
+	wire.Struct(coder, 230, &p.Power)
 }
 
 // Code implements wire.Message.
@@ -1623,6 +1634,7 @@ func (t *TopNode) Code(coder *wire.Coder) {
 	coder.Uint64(7, &t.MemoryMB)
 	coder.Uint64(8, &t.RSSKB)
 	wire.Struct(coder, 9, &t.GPUs)
+	coder.Bool(230, &t.Off)
 }
 
 // Code implements wire.Message.
@@ -1890,6 +1902,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	coder.String(16, &w.Postponed)
 	wire.Int(coder, 90, &w.Likely)
 	wire.Pointer(coder, 113, &w.Recovery)
+	coder.String(230, &w.Booting)
 }
 
 // Code implements wire.Message.

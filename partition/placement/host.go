@@ -15,6 +15,7 @@ import (
 // record changes.
 type Host struct {
 	Node    *partition.Node
+	Rank    Rank
 	Size    partition.Hardware
 	Cores   int // cores available to jobs, numbered from 0
 	Threads int // CPUs per core
@@ -41,6 +42,7 @@ func NewHost(n *partition.Node) *Host {
 // complete derives the remaining fields from Node, Kinds and Shards.
 func (h *Host) complete() {
 	n := h.Node
+	h.Rank = RankOf(n)
 	h.Size = n.Size()
 	h.shardKind = -1
 	if h.Shards.PerGPU > 0 {

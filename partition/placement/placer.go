@@ -22,7 +22,7 @@ type Candidate struct {
 
 // sameTier reports whether neither the job nor the administrator prefers one of two candidates.
 func (c *Candidate) sameTier(o *Candidate) bool {
-	return c.Required == o.Required && c.Fallback == o.Fallback && c.Host.Node.Weight == o.Host.Node.Weight
+	return c.Required == o.Required && c.Fallback == o.Fallback && c.Host.Rank == o.Host.Rank
 }
 
 // IsEquivalent reports whether two candidates are certain to have the same capacity for any job.
@@ -75,7 +75,7 @@ func (pl *Placer) Place(req *Requirements, cands []Candidate) (placed []Assignme
 			placed = typed
 		}
 		fixedMultiNode := req.MinNodes > 1 && !req.PrefersMoreNodes()
-		if fixedMultiNode && placed != nil && maxWeight(cands, placed) <= cands[0].Host.Node.Weight {
+		if fixedMultiNode && placed != nil && maxRank(cands, placed) <= cands[0].Host.Rank {
 			break // no other type can do better
 		}
 	}
@@ -93,15 +93,15 @@ func isBetterPlacement(req *Requirements, cands []Candidate, a, b []Assignment) 
 	case len(a) == 1 || len(b) == 1:
 		return len(a) == 1
 	}
-	return maxWeight(cands, a) < maxWeight(cands, b)
+	return maxRank(cands, a) < maxRank(cands, b)
 }
 
-// maxWeight returns the highest node weight in a placement.
-func maxWeight(cands []Candidate, placed []Assignment) (weight uint32) {
+// maxRank returns the highest node rank in a placement.
+func maxRank(cands []Candidate, placed []Assignment) (rank Rank) {
 	for i := range placed {
-		weight = max(weight, cands[placed[i].Candidate].Host.Node.Weight)
+		rank = max(rank, cands[placed[i].Candidate].Host.Rank)
 	}
-	return weight
+	return rank
 }
 
 // place implements Place without restricting the job to one GPU type.

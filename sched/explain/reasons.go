@@ -59,6 +59,7 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 	for _, d := range demands {
 		add(describeReservations(c, d)...)
 		add(describeSpares(c, d)...)
+		add(describePower(c, d)...)
 	}
 	return reasons
 }
@@ -139,7 +140,7 @@ func describeObstacle(c *Cycle, d *demand) string {
 // bookedNodes returns the nodes with room now that the jobs ahead need before the job would end,
 // and those jobs. It returns nothing if the job would fit without these nodes.
 func bookedNodes(c *Cycle, d *demand) (nodes []int, jobs []job.ID) {
-	end := view.EndOf(c.Now, d.limit)
+	end := d.latestEnd(c)
 	occupants := indexBookings(c.Booked)
 	var share placement.NodeShare
 	var unbooked []int
@@ -264,9 +265,10 @@ func describeReservations(c *Cycle, d *demand) []job.PendingReason {
 	lacksNodes := hasReason(c.Reasons, job.ReasonResources, job.ReasonReqNodeNotAvail)
 	lacksLicenses := hasReason(c.Reasons, job.ReasonLicenses)
 
+	end := d.latestEnd(c)
 	var reasons []job.PendingReason
 	for _, resv := range c.View.Reservations {
-		if _, _, overlaps := resv.At(c.Now).Occurrence(c.Now, view.EndOf(c.Now, d.limit)); !overlaps || resv == own {
+		if _, _, overlaps := resv.At(c.Now).Occurrence(c.Now, end); !overlaps || resv == own {
 			continue
 		}
 		var held []string

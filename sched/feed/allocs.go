@@ -9,6 +9,7 @@ import (
 	"muster/partition"
 	"muster/partition/placement"
 	"muster/sched/view"
+	"muster/state"
 )
 
 // holdsResources reports whether a job holds nodes or licenses.
@@ -21,10 +22,10 @@ func holdsResources(j *job.Job) bool {
 
 // replaceNode installs a changed node record and recomputes its allocations, since its GRES may
 // have changed.
-func (f *Feed) replaceNode(at int, n *partition.Node) {
+func (f *Feed) replaceNode(snap *state.Snapshot, at int, n *partition.Node) {
 	d := f.modifyNode(at)
 	old := *d
-	*d = newNode(n, old.Position)
+	*d = newNode(snap, n, old.Position)
 	f.simple[at] = false
 	for _, h := range old.Allocs {
 		for i := range h.Record.Alloc.Nodes {

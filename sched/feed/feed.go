@@ -192,26 +192,41 @@ func (f *Feed) rebuild(snap *state.Snapshot) {
 		classes: map[string]*classRef{}, classByRequest: map[*job.Request]*classRef{}, snap: f.snap, exclude: f.exclude,
 	}
 	for n := range snap.Nodes() {
-		f.view.Nodes = append(f.view.Nodes, newNode(n, len(f.view.Nodes)))
+		f.view.Nodes = append(f.view.Nodes, newNode(snap, n, len(f.view.Nodes)))
 	}
-	slices.SortStableFunc(f.view.Nodes, func(a, b view.Node) int { return cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight) })
 	f.changed = make([]bool, len(f.view.Nodes))
-	f.simple = make([]bool, len(f.view.Nodes))
-	for i := range f.view.Nodes {
-		f.nodeIndex[f.view.Nodes[i].Host.Node.ID] = i
-	}
-	for p := range snap.Partitions() {
-		f.view.Partitions = append(f.view.Partitions, f.partitionView(p))
-	}
+	f.sortNodes(snap)
 	for j := range snap.AllocatedJobs() {
 		f.addJob(j)
 	}
 	f.flushNodes()
 }
 
-func newNode(n *partition.Node, position int) view.Node {
+// sortNodes orders the nodes by rank and recomputes everything that refers to their indices. No node may
+// be dirty.
+func (f *Feed) sortNodes(snap *state.Snapshot) {
+	slices.SortFunc(f.view.Nodes, func(a, b view.Node) int {
+		return cmp.Or(cmp.Compare(a.Host.Rank, b.Host.Rank), cmp.Compare(a.Position, b.Position))
+	})
+	f.simple = make([]bool, len(f.view.Nodes))
+	for i := range f.view.Nodes {
+		f.nodeIndex[f.view.Nodes[i].Host.Node.ID] = i
+	}
+	f.view.Partitions = nil // a new slice invalidates the scheduler's cache
+	for p := range snap.Partitions() {
+		f.view.Partitions = append(f.view.Partitions, f.partitionView(p))
+	}
+}
+
+func newNode(snap *state.Snapshot, n *partition.Node, position int) view.Node {
 	h := placement.NewUsableHost(n)
-	return view.Node{Position: position, Host: h, Version: 1, BusyCores: &bitset.Set{}, BusyDevices: make([]*bitset.Set, len(h.Kinds))}
+	node := view.Node{Position: position, Host: h, Version: 1, BusyCores: &bitset.Set{}, BusyDevices: make([]*bitset.Set, len(h.Kinds))}
+	if h.Rank.Power() > 0 {
+		timers := snap.PowerTimers(n)
+		node.SuspendTimeout = job.Time(timers.SuspendTimeout) * view.Second
+		node.ResumeTimeout = job.Time(timers.ResumeTimeout) * view.Second
+	}
+	return node
 }
 
 // partitionView resolves a partition's nodes to their indices in the view.
@@ -228,13 +243,15 @@ func (f *Feed) partitionView(p *partition.Partition) view.Partition {
 
 // applyChanges updates the view incrementally. It returns false if the view must be rebuilt.
 func (f *Feed) applyChanges(snap *state.Snapshot, changes *state.Changes) bool {
+	ranksChanged := false
 	for _, id := range changes.Nodes {
 		n := snap.Node(id)
 		at, known := f.nodeIndex[id]
-		if n == nil || !known || n.Weight != f.view.Nodes[at].Host.Node.Weight {
+		if n == nil || !known {
 			return false
 		}
-		f.replaceNode(at, n)
+		ranksChanged = ranksChanged || placement.RankOf(n) != f.view.Nodes[at].Host.Rank
+		f.replaceNode(snap, at, n)
 	}
 	for _, c := range changes.Jobs { // release first: other jobs may now hold the same cores
 		if c.Old != nil && holdsResources(c.Old) {
@@ -255,6 +272,9 @@ func (f *Feed) applyChanges(snap *state.Snapshot, changes *state.Changes) bool {
 		}
 	}
 	f.flushNodes()
+	if ranksChanged {
+		f.sortNodes(snap)
+	}
 	f.updateQueue(snap, changes.Jobs)
 	return true
 }

@@ -60,6 +60,7 @@ func (f *Finder) Commit(q *Query, s *Slot, alloc *job.Allocation) {
 	for i := range s.Nodes {
 		node := s.Nodes[i].Candidate
 		f.states.noteStart(node)
+		f.power.unwoken.Remove(node)
 		f.allocator.occupy(node, alloc.Partition, &alloc.Nodes[i], s.End)
 		if q.Need.Isolated {
 			f.owners.extend(node, s.End)

@@ -26,12 +26,13 @@ type cluster struct {
 	partitions []view.Partition
 	topologies []*partition.Topology
 
-	groups       []int32 // by node; requests cannot tell the nodes of a group apart
-	groupCount   int
-	weightStarts []int // index of the first node of each weight
-	runEnds      []int // by node; the end of its run of neighbors with the same group and weight
-	byID         map[job.NodeID]int
-	byName       map[string]int // built on demand
+	groups     []int32 // by node; requests cannot tell the nodes of a group apart
+	groupCount int
+	rankStarts []int // index of the first node of each rank
+	runEnds    []int // by node; the end of its run of neighbors with the same group and rank
+	offNodes   []int // powering down, powered down or powering up
+	byID       map[job.NodeID]int
+	byName     map[string]int // built on demand
 
 	hasGPUs, hasShards bool
 	fleet              *demand.Fleet // nil if no node has numbered accelerators
@@ -62,8 +63,11 @@ func newCluster(v *view.View) *cluster {
 			group = int32(len(groupOf))
 			groupOf[h.EquivalenceKey()] = group
 		}
-		if i == 0 || h.Node.Weight != records[i-1].Weight {
-			c.weightStarts = append(c.weightStarts, i)
+		if i == 0 || h.Rank != c.hosts[i-1].Rank {
+			c.rankStarts = append(c.rankStarts, i)
+		}
+		if h.Rank.Power() > 0 {
+			c.offNodes = append(c.offNodes, i)
 		}
 		records = append(records, h.Node)
 		c.hosts = append(c.hosts, h)
@@ -74,7 +78,7 @@ func newCluster(v *view.View) *cluster {
 	}
 	c.groupCount = len(groupOf)
 	c.runEnds = runEnds(len(records), func(a, b int) bool {
-		return c.groups[a] == c.groups[b] && records[a].Weight == records[b].Weight
+		return c.groups[a] == c.groups[b] && c.hosts[a].Rank == c.hosts[b].Rank
 	})
 
 	c.fleet = demand.NewFleet(slices.Values(records))
@@ -98,7 +102,7 @@ func (c *cluster) matches(v *view.View) bool {
 		if h == old {
 			continue
 		}
-		sameNode := h.Node.ID == old.Node.ID && h.Node.Name == old.Node.Name && h.Node.Weight == old.Node.Weight
+		sameNode := h.Node.ID == old.Node.ID && h.Node.Name == old.Node.Name && h.Rank == old.Rank
 		if !sameNode || h.EquivalenceKey() != old.EquivalenceKey() {
 			return false
 		}
@@ -116,21 +120,21 @@ func (c *cluster) begin(v *view.View) {
 	}
 }
 
-// weightRange returns the range of node indexes of the kth lowest weight.
-func (c *cluster) weightRange(k int) (first, end int) {
-	if k+1 < len(c.weightStarts) {
-		return c.weightStarts[k], c.weightStarts[k+1]
+// rankRange returns the range of node indexes of the kth lowest rank.
+func (c *cluster) rankRange(k int) (first, end int) {
+	if k+1 < len(c.rankStarts) {
+		return c.rankStarts[k], c.rankStarts[k+1]
 	}
-	return c.weightStarts[k], len(c.hosts)
+	return c.rankStarts[k], len(c.hosts)
 }
 
-// weightRangeOf returns the range of node indexes from the lowest to the highest weight of a
+// rankRangeOf returns the range of node indexes from the lowest to the highest rank of a
 // placement.
-func (c *cluster) weightRangeOf(nodes []placement.Assignment) (first, end int) {
+func (c *cluster) rankRangeOf(nodes []placement.Assignment) (first, end int) {
 	first = len(c.hosts)
 	for i := range nodes {
-		next, _ := slices.BinarySearch(c.weightStarts, nodes[i].Candidate+1)
-		from, to := c.weightRange(next - 1)
+		next, _ := slices.BinarySearch(c.rankStarts, nodes[i].Candidate+1)
+		from, to := c.rankRange(next - 1)
 		first = min(first, from)
 		end = max(end, to)
 	}

@@ -30,6 +30,7 @@ type Finder struct {
 	owners    nodeOwners
 	states    nodeStates
 	ranking   ranking
+	power     powerStates
 	sockets   map[int][]socketClaim // by node
 
 	// Buffers.
@@ -76,6 +77,7 @@ func (f *Finder) Begin(v *view.View, now job.Time) {
 	f.sockets = nil
 
 	f.profile.Reset(v, now, f.NodeIndex)
+	f.beginPower()
 	f.fillPools()
 	f.fenceRunningJobs()
 	f.profile.BuildIndex()
@@ -98,6 +100,7 @@ func (f *Finder) host(node int) *placement.Host { return f.view.Nodes[node].Host
 // Slot is a placement of a job during the interval [Start, End).
 type Slot struct {
 	Start, End job.Time
+	Ready      job.Time // when its nodes have booted and Limit begins to count; not before Start
 	Limit      job.Minutes
 	Nodes      []placement.Assignment // Candidate is the node's index in the view
 	Licenses   []job.License
@@ -165,7 +168,7 @@ func (f *Finder) Release(s *Slot) {
 // Shorten lowers the time limit of a slot that has not been reserved yet.
 func (s *Slot) Shorten(q *Query, limit job.Minutes) {
 	s.Limit = limit
-	s.End = q.EndOf(s.Start, limit)
+	s.End = q.EndOf(s.Ready, limit)
 	var extra []profile.Claim
 	for _, c := range s.extra {
 		if c.Start < s.End {

@@ -310,5 +310,5 @@ func (f *Finder) onFewestCandidates(q *Query) (Slot, bool) {
 		}
 		return ok
 	})
-	return Slot{Start: f.now, End: q.EndOf(f.now, q.Limit), Limit: q.Limit, Nodes: nodes, Licenses: q.defaultLicenses()}, true
+	return Slot{Start: f.now, Ready: f.now, End: q.EndOf(f.now, q.Limit), Limit: q.Limit, Nodes: nodes, Licenses: q.defaultLicenses()}, true
 }

@@ -42,6 +42,14 @@ func compareRuns(a, b scoredRun) int {
 
 // improve moves a slot that starts now to the nodes with the best scores.
 func (f *Finder) improve(q *Query, s *Slot) {
+	if countIn(s.Nodes, &f.power.off) > 0 {
+		f.improveWithoutBoots(q, s)
+	} else {
+		f.improveScores(q, s)
+	}
+}
+
+func (f *Finder) improveScores(q *Query, s *Slot) {
 	ownOrder := q.namesNodes() || q.Partition.LLN || q.Need.Contiguous || q.exclusiveTopo() || q.prefersReservedNodes()
 	if ownOrder || s.pool.hasCores() || f.scoringSteps() >= maxScoringSteps {
 		return
@@ -197,9 +205,9 @@ func (f *Finder) replace(sc *scorer, s *Slot, keep nodeFilter) bool {
 // footprint sums up the qualities of a placement that come before the scores of single nodes.
 type footprint struct {
 	nodes, notPreferred, blockGPUs int
-	weight                         uint64
-	units                          int   // blocks, block groups or switches that the job spans
-	largestShare                   int64 // GPUs on one node
+	ranks                          placement.Rank // their sum
+	units                          int            // blocks, block groups or switches that the job spans
+	largestShare                   int64          // GPUs on one node
 }
 
 func (sc *scorer) footprint(nodes []placement.Assignment) footprint {
@@ -208,7 +216,7 @@ func (sc *scorer) footprint(nodes []placement.Assignment) footprint {
 	for i := range nodes {
 		a := &nodes[i]
 		x, _ := sc.score(a.Candidate)
-		fp.weight += uint64(x.weight)
+		fp.ranks += x.rank
 		if x.notPreferred {
 			fp.notPreferred++
 		}
@@ -225,18 +233,18 @@ func (sc *scorer) footprint(nodes []placement.Assignment) footprint {
 }
 
 func (fp footprint) within(o footprint) bool {
-	asPreferred := fp.notPreferred <= o.notPreferred && fp.weight <= o.weight && fp.blockGPUs <= o.blockGPUs
+	asPreferred := fp.notPreferred <= o.notPreferred && fp.ranks <= o.ranks && fp.blockGPUs <= o.blockGPUs
 	asEqual := fp.nodes < o.nodes || fp.largestShare <= o.largestShare
 	return asPreferred && asEqual && fp.nodes <= o.nodes && fp.units <= o.units
 }
 
-// byScore yields the nodes that may have room for a slot and weigh as much as its nodes, best
+// byScore yields the nodes that may have room for a slot and have the ranks of its nodes, best
 // first. If keep is not nil, it yields only the nodes that keep accepts.
 func (f *Finder) byScore(sc *scorer, s *Slot, keep nodeFilter) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		r := &f.ranking
-		first, end := f.cluster.weightRangeOf(s.Nodes)
-		unbeatable := score{weight: f.host(first).Node.Weight}
+		first, end := f.cluster.rankRangeOf(s.Nodes)
+		unbeatable := score{rank: f.host(first).Rank}
 		yieldRun := func(run *scoredRun) bool {
 			if run.end == run.first+1 {
 				return yield(int(run.first))

@@ -37,7 +37,7 @@ type nodeStates struct {
 type nodeState struct {
 	host     *placement.Host
 	cycle    uint32 // in which the state is valid
-	weight   uint32
+	rank     placement.Rank
 	freeGPUs int32
 	freeID   gres.FreeID // 0 until it is needed
 	idle     bool
@@ -81,7 +81,7 @@ func (ns *nodeStates) of(node int) *nodeState {
 		return state
 	}
 	h := ns.cluster.hosts[node]
-	*state = nodeState{host: h, cycle: ns.cycle, weight: h.Node.Weight, idle: ns.isIdle(node)}
+	*state = nodeState{host: h, cycle: ns.cycle, rank: h.Rank, idle: ns.isIdle(node)}
 	if len(h.Accelerators) > 0 {
 		ns.profile.Node(node).FreeNow(&ns.free)
 		state.freeGPUs = int32(max(0, h.CountAccelerators(&ns.free)))

@@ -127,7 +127,7 @@ func (f *Finder) chooseByPreference(q *Query) ([]placement.Assignment, bool) {
 }
 
 func (f *Finder) isBlocked(q *Query, node int, from, to job.Time) bool {
-	return f.profile.HasReservations() && f.profile.Conflict(node, from, to, q.access()) != nil
+	return f.isPoweringDownAt(node, from) || f.profile.HasReservations() && f.profile.Conflict(node, from, to, q.access()) != nil
 }
 
 func (f *Finder) requiredNodesHaveRoom(q *Query, from, to job.Time) bool {

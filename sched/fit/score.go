@@ -11,11 +11,11 @@ import (
 // score says how well a node suits a job that starts now. Scores compare field by field, and lower
 // is better. A score decides where a job starts, never whether.
 type score struct {
-	notPreferred bool   // the node lacks the features of --prefer
-	weight       uint32 // slurm.conf(5), Weight
-	blocksGPUs   bool   // the job needs no GPU, and would take CPUs next to free ones
-	linkLoss     int32  // how much farther apart its GPUs would be than on the best node of their type
-	breaksBlock  int32  // size in nodes of the largest idle block or switch that contains the node
+	notPreferred bool           // the node lacks the features of --prefer
+	rank         placement.Rank // power state and weight
+	blocksGPUs   bool           // the job needs no GPU, and would take CPUs next to free ones
+	linkLoss     int32          // how much farther apart its GPUs would be than on the best node of their type
+	breaksBlock  int32          // size in nodes of the largest idle block or switch that contains the node
 	// waste is the added GPU fragmentation for a job on part of one GPU node. For other jobs it is
 	// the number of free GPUs, which gives a best fit.
 	waste      int32
@@ -29,8 +29,8 @@ func (a *score) compare(b *score) int {
 	switch {
 	case a.notPreferred != b.notPreferred:
 		return trueLast(a.notPreferred)
-	case a.weight != b.weight:
-		return cmp.Compare(a.weight, b.weight)
+	case a.rank != b.rank:
+		return cmp.Compare(a.rank, b.rank)
 	case a.blocksGPUs != b.blocksGPUs:
 		return trueLast(a.blocksGPUs)
 	case a.linkLoss != b.linkLoss:
@@ -105,7 +105,7 @@ func (sc *scorer) score(node int) (score, bool) {
 	state := sc.states.of(node)
 	s := score{
 		notPreferred: q.isFallback(state.host),
-		weight:       state.weight,
+		rank:         state.rank,
 		blocksGPUs:   !sc.wantsGPUs && state.freeGPUs > 0,
 		waste:        state.freeGPUs,
 		idle:         state.idle,

@@ -21,11 +21,20 @@ func (f *Finder) AtWithLimit(q *Query, start job.Time, limit job.Minutes) (Slot,
 
 // at places a job at one time. open, if not nil, holds the only nodes that can have room.
 func (f *Finder) at(q *Query, start job.Time, limit job.Minutes, open profile.Mask) (Slot, bool) {
+	s, ok := f.atReady(q, start, start, limit, open)
+	if ok && countIn(s.Nodes, &f.power.off) > 0 {
+		return f.avoidBoots(q, &s, open)
+	}
+	return s, ok
+}
+
+// atReady is like at for a job whose time limit counts from ready.
+func (f *Finder) atReady(q *Query, start, ready job.Time, limit job.Minutes, open profile.Mask) (Slot, bool) {
 	r := q.Target.Reservation
 	if r.ConfinesJobs() && r.End != 0 && (start < r.Start || start >= r.End) {
 		return Slot{}, false
 	}
-	s := Slot{Start: start, End: q.EndOf(start, limit), Limit: limit}
+	s := Slot{Start: start, Ready: ready, End: q.EndOf(ready, limit), Limit: limit}
 	var ok bool
 	s.Licenses, ok = f.chooseLicenses(q, s.Start, s.End)
 	if !ok {
@@ -174,7 +183,7 @@ func (f *Finder) Lengthen(q *Query, s Slot) Slot {
 	withLimit := func(limit job.Minutes) *Slot {
 		longer := s
 		longer.Limit = limit
-		longer.End = q.EndOf(s.Start, limit)
+		longer.End = q.EndOf(s.Ready, limit)
 		return &longer
 	}
 	if f.IsFree(q, withLimit(q.Limit)) {

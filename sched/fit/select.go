@@ -21,7 +21,9 @@ type selector struct {
 // choose may reorder candidates.
 func (s *selector) choose(q *Query, candidates []placement.Candidate) ([]placement.Assignment, bool) {
 	if q.Partition.LLN {
-		slices.SortStableFunc(candidates, func(a, b placement.Candidate) int { return b.Free.Cores - a.Free.Cores })
+		slices.SortStableFunc(candidates, func(a, b placement.Candidate) int {
+			return cmp.Or(a.Host.Rank.Power()-b.Host.Rank.Power(), b.Free.Cores-a.Free.Cores)
+		})
 	}
 	features := q.Target.Class.Features
 	if features.IsPerNode() {

@@ -3,7 +3,6 @@ package fit
 import (
 	"muster/job"
 	"muster/sched/profile"
-	"muster/sched/view"
 )
 
 // LacksResources is the reason of every job that simply does not fit. Package explain computes the
@@ -27,7 +26,7 @@ func (f *Finder) Shortages(q *Query) []job.PendingReason {
 }
 
 func (f *Finder) findShortages(q *Query) []job.PendingReason {
-	end := view.EndOf(f.now, q.Limit)
+	end := f.latestEndIfStartedNow(q)
 	var reasons []job.PendingReason
 	if _, ok := f.chooseLicenses(q, f.now, end); !ok {
 		reasons = []job.PendingReason{job.ReasonLicenses.With("licenses are in use: " + q.request().Licenses)}

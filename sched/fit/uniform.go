@@ -69,8 +69,8 @@ func (f *Finder) placeUniform(q *Query, open profile.Mask, from, to job.Time) ([
 // preferredEnd returns the lowest preference boundary, as a node index, with enough open nodes
 // below it. It is the equivalent of preferenceBoundaries.
 func (f *Finder) preferredEnd(q *Query, open profile.Mask, from, to job.Time) int {
-	for k := range f.cluster.weightStarts {
-		first, end := f.cluster.weightRange(k)
+	for k := range f.cluster.rankStarts {
+		first, end := f.cluster.rankRange(k)
 		if open.Count(0, end) < q.MinNodes {
 			continue
 		}

@@ -21,7 +21,6 @@ func (f *Finder) Restore(q *Query, p *view.Promise, start job.Time) (s Slot, cau
 	}
 	s.Start = start
 	s.Limit = p.LimitAt(start, q.MinLimit, q.Limit)
-	s.End = q.EndOf(start, s.Limit)
 	s.Licenses = p.Licenses
 	s.Nodes = make([]placement.Assignment, len(p.Nodes))
 	for i := range p.Nodes {
@@ -42,6 +41,8 @@ func (f *Finder) Restore(q *Query, p *view.Promise, start job.Time) (s Slot, cau
 		}
 		s.Nodes[i] = placement.Assignment{Candidate: node, NodeShare: p.Nodes[i].NodeShare}
 	}
+	s.Ready = max(start, f.readyAt(s.Nodes))
+	s.End = q.EndOf(s.Ready, s.Limit)
 	q.fence(f.view, &s)
 	return s, ""
 }
@@ -113,14 +114,17 @@ func Covers(free, want *placement.Resources, trackMemory bool) bool {
 	return want.Cores <= free.Cores && (!trackMemory || want.MemoryMB <= max(0, free.MemoryMB))
 }
 
-// Obstacle describes an advance reservation or a socket conflict that blocks a slot. It returns an
-// empty string if there is neither.
+// Obstacle describes an advance reservation, a node that is powering down or a socket conflict that
+// blocks a slot. It returns an empty string if there is none.
 func (f *Finder) Obstacle(q *Query, s *Slot) string {
 	for i := range s.Nodes {
 		a := &s.Nodes[i]
 		h := f.host(a.Candidate)
 		if r := f.profile.Conflict(a.Candidate, s.Start, s.End, q.access()); r != nil {
 			return "reservation " + r.Name + " has node " + h.Node.Name
+		}
+		if f.isPoweringDownAt(a.Candidate, s.Start) {
+			return "node " + h.Node.Name + " is powering down"
 		}
 		if q.Need.SocketBound() && !q.Need.FitsSockets(h, f.freeBySocket(q, a.Candidate, s.Start), &a.NodeShare) {
 			return "running jobs occupy the sockets of node " + h.Node.Name + " that it needs"

@@ -28,6 +28,7 @@ const (
 	freeNode
 	clearingPoolNode // a pool node whose jobs are all terminating
 	lentPoolNode     // a pool node whose jobs must be preempted
+	offNode          // a node that must power up first
 	failedNode       // one of the job's failed nodes, which is in service again or has other GPUs
 )
 
@@ -39,6 +40,7 @@ type option struct {
 	source   source
 	distance int // see fit.Vacancy.Distance
 	risk     int32
+	power    int    // see placement.Rank.Power
 	lostCPUs uint32 // of the jobs to preempt
 	fallback bool   // see fit.Substitution.IsPreferred
 	promised bool
@@ -48,6 +50,7 @@ type option struct {
 func (o *option) isBetter(other *option) bool {
 	return cmp.Or(
 		cmp.Compare(max(o.source, freeNode), max(other.source, freeNode)), // sources up to freeNode tie, so distance decides among them
+		cmp.Compare(o.power, other.power),
 		cmp.Compare(o.distance, other.distance),
 		cmp.Compare(o.source, other.source),
 		cmp.Compare(o.lostCPUs, other.lostCPUs),
@@ -172,6 +175,12 @@ func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
 		}
 		o := option{node: node, source: freeNode, risk: n.Health.Risk(c.now), fallback: !s.IsPreferred(node), promised: c.isPromised(n.ID)}
 		switch {
+		case n.IsOff():
+			if former.Has(int(n.ID)) || j.Alloc.IsStraggler(n.ID) {
+				continue
+			}
+			o.source = offNode
+			o.power = c.view.Nodes[node].Host.Rank.Power()
 		case former.Has(int(n.ID)):
 			if !j.Alloc.AcceptsNode(n.ID) || avoidsSlowNodes(j, c.now) {
 				continue
@@ -202,7 +211,7 @@ func isUsableSpare(n *partition.Node, spare *job.Share) bool {
 			}
 		}
 	}
-	return n.Available() && !spare.Leaving && !spare.Failed && !spare.Released
+	return n.IsReady() && !spare.Leaving && !spare.Failed && !spare.Released
 }
 
 func (c *chooser) node(index int) *partition.Node { return c.view.Nodes[index].Host.Node }

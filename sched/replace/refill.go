@@ -72,6 +72,7 @@ type poolCandidate struct {
 	readyAt   job.Time // when the last job that must not be preempted ends; 0 if there is none
 	isRisky   bool     // it is on probation or has a future advance reservation
 	isMember  bool
+	isOff     bool
 	gpus      int64
 	risk      int32
 	leafIndex int // 1 + the index of its leaf; 0 outside the topology
@@ -132,6 +133,7 @@ func (c *poolCandidate) isBetter(other *poolCandidate, inLeaf []int) bool {
 		compareBools(c.isRisky, other.isRisky),
 		compareBools(!c.isMember, !other.isMember),
 		cmp.Compare(other.gpus, c.gpus),
+		compareBools(c.isOff, other.isOff),
 		cmp.Compare(inLeaf[c.leafIndex], inLeaf[other.leafIndex]),
 		cmp.Compare(c.state, other.state),
 		cmp.Compare(c.risk, other.risk),
@@ -155,6 +157,7 @@ func (r *refiller) candidate(p *view.Partition, node int) (c poolCandidate, ok b
 		state:    partition.SpareIdle,
 		isRisky:  n.Health.OnProbation(r.now) || r.reservedLater.Has(int(n.ID)),
 		isMember: isMember,
+		isOff:    n.IsOff(),
 		gpus:     h.CountGPUs(&total),
 		risk:     n.Health.Risk(r.now),
 	}

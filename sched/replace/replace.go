@@ -21,6 +21,8 @@ type Plan struct {
 	Complete []Recovery
 	// Preempt lists the jobs that must leave pool nodes.
 	Preempt []Preemption
+	// PowerUp lists the replacements that are off. Their recoveries complete once they are up.
+	PowerUp []job.NodeID
 	// Holders maps each node that is set aside as a replacement to the job that needs it.
 	Holders map[job.NodeID]job.ID
 }
@@ -109,6 +111,8 @@ func (c *chooser) take(j *job.Job, matches []match) {
 		if m.found && m.source.needsClearing() {
 			c.clear(j, &m)
 			awaitsVictims = true
+		} else if m.found && m.source == offNode {
+			c.awaitBoot(j, &m)
 		} else if share, ok := c.shareOf(j, &m); ok {
 			recovery.Replacements = append(recovery.Replacements, Replacement{Failed: m.failed.Node, Share: share})
 		}
@@ -117,6 +121,18 @@ func (c *chooser) take(j *job.Job, matches []match) {
 	if isOverdue(j, c.now) && !awaitsVictims || isRepaired && isReady(j, c.now) {
 		c.plan.Complete = append(c.plan.Complete, recovery)
 	}
+}
+
+// awaitBoot has the node of a match powered up, and keeps other jobs off it. The boot does not extend
+// the job's deadline.
+func (c *chooser) awaitBoot(j *job.Job, m *match) {
+	if isOverdue(j, c.now) {
+		return
+	}
+	id := c.node(m.node).ID
+	m.vacancy.Hold(m.node)
+	c.plan.Holders[id] = j.ID
+	c.plan.PowerUp = append(c.plan.PowerUp, id)
 }
 
 // shareOf allocates the node of a match, and returns the job's share of it.

@@ -20,7 +20,7 @@ import (
 // View is the cluster as the scheduler sees it.
 type View struct {
 	Policy        *partition.Policy
-	Nodes         []Node // by ascending weight, then in the order of the cluster file
+	Nodes         []Node // by ascending Host.Rank, then in the order of the cluster file
 	Partitions    []Partition
 	Reservations  []*partition.Reservation
 	Topologies    []*partition.Topology
@@ -53,6 +53,9 @@ type Node struct {
 	BusyCores   *bitset.Set
 	BusyDevices []*bitset.Set // indexed like Host.Kinds
 	Allocs      []NodeAlloc   // by ascending Until, so jobs without a time limit come first
+
+	// SuspendTimeout and ResumeTimeout are durations. They are 0 if Host.Rank.Power is.
+	SuspendTimeout, ResumeTimeout job.Time
 
 	// Version changes whenever Allocs does. Zero disables caching for the node.
 	Version uint64
