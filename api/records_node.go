@@ -1,6 +1,8 @@
 package api
 
 import (
+	"math"
+
 	"muster/gres"
 	"muster/job"
 )
@@ -51,10 +53,23 @@ const (
 	NodeConfigStale
 	_ // partition.NodeLost
 	NodeRebootIssued
+	NodeCloud
+	NodePowerDown
+	NodePoweringDown
+	NodePoweredDown
+	NodePowerUp
+	NodePoweringUp
 	NodeCompleting NodeFlag = 1 << 16
 	NodePlanned    NodeFlag = 1 << 17
 	NodeReserved   NodeFlag = 1 << 18
+	NodeDynamic    NodeFlag = 1 << 19
+
+	// NodeOff has the flags of a node whose daemon is absent because of power saving.
+	NodeOff = NodePoweringDown | NodePoweredDown | NodePoweringUp
 )
+
+// NeverSuspend is the suspend time of a node that is never powered down for being idle.
+const NeverSuspend = math.MaxUint32
 
 // NodeRecord is the read-only view of a node. Memory and disk sizes are in MB.
 type NodeRecord struct {
@@ -105,6 +120,7 @@ type NodeRecord struct {
 	InstanceType string   `wire:"108"`
 	SparePool    string   `wire:"116"` // the partition whose spare pool contains the node
 	SpareState   string   `wire:"117"` // IDLE, LENT or DRAINING; empty outside the pools
+	SuspendTime  uint32   `wire:"230"` // idle seconds before it is powered down, or NeverSuspend
 }
 
 // NodeLive is the part of a node's status that only the leader knows, because it
@@ -204,4 +220,16 @@ type PartitionRecord struct {
 	CPUBind     string          `wire:"106"`
 	SpareNodes  uint32          `wire:"116"` // configured size of the spare pool
 	SparePool   string          `wire:"117"` // host list of the pool's nodes that are ready
+
+	Power PartitionPower `wire:"230"`
+}
+
+// PartitionPower holds a partition's settings for power saving. Times are in seconds, and nil where the
+// cluster's value applies.
+type PartitionPower struct {
+	Enabled        bool    `wire:"1"` // the cluster has power saving
+	SuspendTime    *uint32 `wire:"2"` // may be NeverSuspend
+	SuspendTimeout *uint32 `wire:"3"`
+	ResumeTimeout  *uint32 `wire:"4"`
+	DownOnIdle     bool    `wire:"5"`
 }

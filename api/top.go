@@ -169,6 +169,7 @@ type TopNode struct {
 	MemoryMB      uint64    `wire:"7"`
 	RSSKB         uint64    `wire:"8"` // memory in use by jobs
 	GPUs          GPUTotals `wire:"9"`
+	Off           bool      `wire:"230"` // powering down, powered down or powering up
 }
 
 // TopJob is the current use of a running job, summed over its nodes.

@@ -30,6 +30,8 @@ type WhyReply struct {
 	// Preemption is set if the previous attempt was preempted. By is 0 if that job is private.
 	Preemption *job.Preemption `wire:"15"`
 	Postponed  string          `wire:"16"` // cause of the last postponement of the planned start
+	// Booting is the hostlist of the nodes that an allocated job waits for until they have powered up.
+	Booting string `wire:"230"`
 	// Likely is the start predicted from past run times. It is never after Planned.
 	Likely job.Time `wire:"90"`
 	// Recovery is set for a running job with a recovery in progress.

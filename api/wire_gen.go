@@ -722,6 +722,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 113, &j.Recovery)
 	coder.Bool(140, &j.HasETTR)
 	wire.Slice(coder, 152, &j.ImagePins)
+	coder.Bool(230, &j.PowersUp)
 }
 
 // Code implements wire.Message.

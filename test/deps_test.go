@@ -148,6 +148,7 @@ func importRules() []importRule {
 		{"sched/profile", "sched/view sched/limits job partition/...", "the availability profile only counts resources"},
 		{"sched/queue", "sched/view sched/priority job partition/... accounting", "the queue order does not depend on free resources"},
 		{"sched/replace", "sched/view sched/fit job partition/...", "replacements do not depend on the queue"},
+		{"sched/wake", "sched/view state job partition/...", "power saving reads the committed plan, and does not run the scheduler"},
 		{"sched/view", "sched/limits sched/priority job gres partition/... accounting", "the scheduler's input does not depend on its decisions"},
 		{"sched/feed", "sched sched/replace sched/view sched/limits sched/priority state job gres partition/... accounting", "the feed only converts between the state and the scheduler"},
 		{"sched/internal/schedtest", "sched/view job gres partition/...", "the tests of all scheduler packages must be able to import it"},

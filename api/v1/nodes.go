@@ -14,6 +14,7 @@ const (
 	NodeMixed     = "mixed"
 	NodeAllocated = "allocated"
 	NodeReserved  = "reserved" // without jobs, and in a reservation, a spare pool or maintenance
+	NodeOff       = "off"      // in service and without jobs, and powering down, powered down or powering up
 	NodeUnknown   = "unknown"  // has never registered, or is FUTURE
 	NodeDrain     = "drain"    // draining, drained, failing or rebooting
 	NodeDown      = "down"     // down, not responding, or registered with too few resources
@@ -35,6 +36,8 @@ func NodeClass(base api.NodeBase, flags api.NodeFlag) string {
 		return NodeMixed
 	case base != api.NodeIdle:
 		return NodeUnknown
+	case flags&api.NodeOff != 0:
+		return NodeOff
 	case flags&(api.NodeReserved|api.NodeMaint) != 0:
 		return NodeReserved
 	}
@@ -49,7 +52,7 @@ type NodeListQuery struct {
 	Name      string `query:"name" maxLength:"4096" doc:"Part of a name, or a hostlist such as n[1-4],n7."`
 	Partition string `query:"partition"`
 	Group     string `query:"group" doc:"The name of a group of the map."`
-	State     string `query:"state" enum:"idle,mixed,allocated,reserved,unknown,drain,down,unhealthy" doc:"A class of states, or unhealthy for the nodes with a health condition."`
+	State     string `query:"state" enum:"idle,mixed,allocated,reserved,off,unknown,drain,down,unhealthy" doc:"A class of states, or unhealthy for the nodes with a health condition."`
 	Format    string `query:"format" enum:"map,table" default:"map" doc:"table leaves groups empty."`
 	Sort      string `query:"sort" doc:"The order of nodes: name, state, gpus, cpus, utilization or temperature, with a leading - for descending order. By state, the nodes with problems come last. The default is name."`
 	Offset    int    `query:"offset" minimum:"0"`
@@ -87,7 +90,7 @@ type NodeGroup struct {
 // NodeSummary is the state and use of a node.
 type NodeSummary struct {
 	Name          string   `json:"name"`
-	State         string   `json:"state" enum:"idle,mixed,allocated,reserved,unknown,drain,down" doc:"The class of slurm_state. A mixed node without a free GPU counts as allocated."`
+	State         string   `json:"state" enum:"idle,mixed,allocated,reserved,off,unknown,drain,down" doc:"The class of slurm_state. A mixed node without a free GPU counts as allocated."`
 	SlurmState    string   `json:"slurm_state" doc:"As sinfo prints it, such as draining or idle*."`
 	Reason        string   `json:"reason,omitempty" doc:"Why the node or a device is out of service, or else its worst health condition."`
 	Group         string   `json:"group"`

@@ -51,6 +51,7 @@ type TelemetrySummary struct {
 
 	Nodes          int             `json:"nodes"`
 	ReportingNodes int             `json:"reporting_nodes"`
+	OffNodes       int             `json:"off_nodes" doc:"Nodes that do not report because they are powering down, powered down or powering up."`
 	Jobs           int             `json:"jobs"`
 	TotalGPUs      uint64          `json:"gpus_total"`
 	GPUs           TelemetryGPUSet `json:"gpus"`
@@ -162,6 +163,8 @@ func newTelemetrySummary(r *api.TopReply) *TelemetrySummary {
 		sum.Add(&r.Nodes[i].GPUs)
 		if r.Nodes[i].Reporting {
 			s.ReportingNodes++
+		} else if r.Nodes[i].Off {
+			s.OffNodes++
 		}
 	}
 	s.TotalGPUs = sum.Total

@@ -13,6 +13,9 @@ import (
 
 // Format returns the explanation for a job, with times in the cluster's time zone.
 func Format(r *api.WhyReply) string {
+	if r.Booting != "" {
+		return describeBoot(r) + "\n"
+	}
 	if r.State != job.Pending && r.Recovery == nil {
 		return fmt.Sprintf("Job %s is not pending; its state is %s.\n", r.Job, r.State)
 	}
@@ -34,6 +37,10 @@ func Format(r *api.WhyReply) string {
 	return p.text.String()
 }
 
+func describeBoot(r *api.WhyReply) string {
+	return fmt.Sprintf("Job %s has its nodes and is waiting for %s to power up. Its time limit counts from then.", r.Job, r.Booting)
+}
+
 // Notes returns the sentences of Format other than the reasons, blockers, planned and likely starts, and
 // suggestions, for a display that presents these in its own way.
 func Notes(r *api.WhyReply) []string {
@@ -42,6 +49,8 @@ func Notes(r *api.WhyReply) []string {
 		p.printPreemption(r.Preemption)
 	}
 	switch {
+	case r.Booting != "":
+		p.line("%s", describeBoot(r))
 	case r.Recovery != nil:
 		p.printRecovery(r.Job, r.Recovery)
 	case r.State != job.Pending:

@@ -174,11 +174,11 @@ func (e *Exporter) collectQueue(f *families, snap *state.Snapshot) {
 
 // nodeStates lists the values of the state label of muster_nodes.
 var nodeStates = []string{
-	"idle", "mixed", "allocated",
+	"idle", "mixed", "allocated", "powering_down", "powered_down", "powering_up",
 	"down", "unresponsive", "unhealthy", "draining", "drained", "invalid", "maintenance", "future", "unknown",
 }
 
-// nodeStateLabel returns one of nodeStates. The first three are those of available nodes.
+// nodeStateLabel returns one of nodeStates. The first six are those of available nodes.
 func nodeStateLabel(n *partition.Node, r *api.NodeRecord) string {
 	isDrained := n.Flags&(partition.NodeDrain|partition.NodeFail) != 0
 	switch {
@@ -202,6 +202,12 @@ func nodeStateLabel(n *partition.Node, r *api.NodeRecord) string {
 		return "unhealthy"
 	case !n.Available():
 		return "maintenance"
+	case n.Flags&partition.NodePoweringDown != 0:
+		return "powering_down"
+	case n.Flags&partition.NodePoweringUp != 0:
+		return "powering_up"
+	case n.IsOff():
+		return "powered_down"
 	case r.Base == api.NodeIdle:
 		return "idle"
 	case r.Base == api.NodeMixed:

@@ -7,6 +7,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"muster/ctld/handler/query"
 	"muster/job"
 	"muster/state"
 )
@@ -17,6 +18,7 @@ type jobTotals struct {
 	unfinished float64 // includes completing jobs
 	byState    [job.OutOfMemory + 1]float64
 	held       float64
+	poweringUp float64              // wait for nodes to power up
 	flags      map[job.Flag]float64 // records by their complete set of flags
 
 	cpus, gpus, memoryMB float64
@@ -31,7 +33,7 @@ func newJobTotals() *jobTotals {
 	return &jobTotals{flags: map[job.Flag]float64{}, nodes: map[job.NodeID]bool{}}
 }
 
-func (t *jobTotals) add(j *job.Job) {
+func (t *jobTotals) add(snap *state.Snapshot, j *job.Job) {
 	count := taskCount(j)
 	t.all += count
 	t.byState[j.State] += count
@@ -46,6 +48,9 @@ func (t *jobTotals) add(j *job.Job) {
 		t.addPending(j)
 	case j.State.IsActive():
 		t.addAllocation(j.Alloc)
+		if len(query.BootingNodes(snap, j)) > 0 {
+			t.poweringUp++
+		}
 	}
 }
 
@@ -83,7 +88,7 @@ func groupJobs(snap *state.Snapshot, key func(*job.Job) string) map[string]*jobT
 		if groups[name] == nil {
 			groups[name] = newJobTotals()
 		}
-		groups[name].add(j)
+		groups[name].add(snap, j)
 	}
 	return groups
 }
@@ -156,6 +161,7 @@ var commonJobMetrics = []slurmMetric[jobTotals]{
 	{"jobs_node_failed", "Jobs in state NODE_FAIL.", inState(job.NodeFail)},
 	{"jobs_outofmemory", "Jobs in state OUT_OF_MEMORY.", inState(job.OutOfMemory)},
 	{"jobs_pending", "Jobs in state PENDING.", inState(job.Pending)},
+	{"jobs_powerup_node", "Jobs that wait for nodes to power up.", func(t *jobTotals) float64 { return t.poweringUp }},
 	{"jobs_preempted", "Jobs in state PREEMPTED.", inState(job.Preempted)},
 	{"jobs_requeued", "Jobs in state REQUEUED.", withFlag(job.Requeued)},
 	{"jobs_resizing", "Jobs in state RESIZING.", withFlag(job.Resizing)},
@@ -183,9 +189,10 @@ var partitionJobMetrics = slices.Concat(commonJobMetrics, []slurmMetric[jobTotal
 })
 
 func (e *Exporter) collectSlurmJobs(_ context.Context, f *families) {
+	snap := e.Core.Snapshot()
 	totals := newJobTotals()
-	for j := range e.Core.Snapshot().Jobs() {
-		totals.add(j)
+	for j := range snap.Jobs() {
+		totals.add(snap, j)
 	}
 	addSlurmMetrics(f, "slurm_", jobMetrics, newRow(totals))
 }

@@ -161,7 +161,7 @@ func controllerTargets(cluster *partition.Cluster, members []service.Controller,
 func nodeTargets(snap *state.Snapshot) []targetGroup {
 	targets := []targetGroup{}
 	for n := range snap.Nodes() {
-		if n.MetricsPort == 0 || len(n.Address) == 0 {
+		if n.MetricsPort == 0 || len(n.Address) == 0 || n.IsOff() {
 			continue
 		}
 		// Prometheus often runs outside the cluster, where the names of nodes do not resolve.

@@ -61,7 +61,7 @@ func TestPlace_BalancesGPUs(t *testing.T) {
 		{name: "required node", gres: total(10), free: []int{8, 8, 5}, gpus: []int{5, 0, 5},
 			adjust: func(c []Candidate) { c[2].Required = true }},
 		{name: "weight before fewest nodes", gres: total(12), free: []int{4, 4, 4, 8}, gpus: []int{4, 4, 4, 0},
-			adjust: func(c []Candidate) { c[3].Host.Node.Weight = 2 }},
+			adjust: func(c []Candidate) { c[3].Host.Rank = 2 }},
 		{name: "preference before fewest nodes", gres: total(12), free: []int{4, 4, 4, 8}, gpus: []int{4, 4, 4, 0},
 			adjust: func(c []Candidate) { c[3].Fallback = true }},
 	} {

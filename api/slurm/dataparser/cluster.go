@@ -71,7 +71,7 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.Strings("next_state_after_reboot", []string{"INVALID"})
 	w.String("address", n.Address)
 	w.String("hostname", orDefault(n.HostName, n.Name))
-	w.Strings("state", format.NodeStateNameList(n.Base, n.Flags))
+	w.Strings("state", format.NodeStateJSON(n.Base, n.Flags))
 	w.String("operating_system", n.OS)
 	w.String("owner", n.Owner)
 	w.Strings("partitions", n.Partitions)
@@ -85,7 +85,7 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.SetNumber("resume_after", 0)
 	w.String("reservation", n.Reservation)
 	if w.Version >= V45 {
-		w.Number("suspend_time", false, true, 0)
+		writePowerTime(w, "suspend_time", &n.SuspendTime)
 	}
 	w.Int("alloc_memory", int64(n.Used.MemoryMB))
 	w.Int("alloc_cpus", int64(n.Used.CPUs))
@@ -191,11 +191,23 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 		w.Int("tier", int64(p.PriorityTier))
 	})
 	w.Map("timeouts", func() {
-		w.Number("resume", false, false, 0)
-		w.Number("suspend", false, false, 0)
+		writePowerTime(w, "resume", p.Power.ResumeTimeout)
+		writePowerTime(w, "suspend", p.Power.SuspendTimeout)
 	})
 	w.String("topology", "")
-	w.Number("suspend_time", false, false, 0)
+	writePowerTime(w, "suspend_time", p.Power.SuspendTime)
+}
+
+// writePowerTime writes a time of power saving. seconds is nil if the cluster's value applies.
+func writePowerTime(w *Writer, key string, seconds *uint32) {
+	switch {
+	case seconds == nil:
+		w.Number(key, false, false, 0)
+	case *seconds == api.NeverSuspend:
+		w.Number(key, false, true, 0)
+	default:
+		w.SetNumber(key, int64(*seconds))
+	}
 }
 
 func writePartitionLimits(w *Writer, p *api.PartitionRecord) {
@@ -233,7 +245,7 @@ func partitionFlags(p *api.PartitionRecord) []string {
 	for _, f := range []struct {
 		set  bool
 		word string
-	}{{p.Default, "DEFAULT"}, {p.Hidden, "HIDDEN"}, {p.DisableRoot, "NO_ROOT"}, {p.RootOnly, "ROOT_ONLY"}, {p.ReqResv, "REQ_RESV"}, {p.LLN, "LLN"}} {
+	}{{p.Default, "DEFAULT"}, {p.Hidden, "HIDDEN"}, {p.DisableRoot, "NO_ROOT"}, {p.RootOnly, "ROOT_ONLY"}, {p.ReqResv, "REQ_RESV"}, {p.LLN, "LLN"}, {p.Power.DownOnIdle, "PDOI"}} {
 		if f.set {
 			flags = append(flags, f.word)
 		}

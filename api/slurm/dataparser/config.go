@@ -103,7 +103,7 @@ func writeSetting(w *Writer, name, kind, value string) {
 	case kind == "*":
 		w.Strings(name, splitConfigList(value))
 	case kind == "!":
-		n, err := strconv.ParseInt(value, 10, 64)
+		n, err := strconv.ParseInt(strings.TrimSuffix(value, " sec"), 10, 64)
 		w.Number(name, err == nil, value == "UNLIMITED" || value == "INFINITE", n)
 	default:
 		w.String(name, value)

@@ -456,5 +456,9 @@ func valueIf(b bool, n uint64) int64 {
 // jobStateNames returns the job_state of a job, in which a requeuing job is already pending.
 func jobStateNames(r *api.JobRecord) []string {
 	shown := (&job.Job{State: r.State, Flags: r.Flags}).AsPending()
-	return job.StateNames(shown.State, shown.Flags)
+	names := job.StateNames(shown.State, shown.Flags)
+	if r.PowersUp {
+		names = append(names, "POWER_UP_NODE")
+	}
+	return names
 }

@@ -43,7 +43,7 @@ func writeNodeGroup(w *Writer, g *format.NodeGroup) {
 	}
 	c := format.Count(g)
 	w.Int("port", int64(first.Port))
-	w.Map("node", func() { w.Strings("state", format.NodeStateNameList(first.Base, first.Flags)) })
+	w.Map("node", func() { w.Strings("state", format.NodeStateJSON(first.Base, first.Flags)) })
 	w.Map("nodes", func() {
 		w.Int("allocated", int64(c.Allocated))
 		w.Int("idle", int64(c.Idle))

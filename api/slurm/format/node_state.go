@@ -1,6 +1,8 @@
 package format
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"muster/api"
@@ -76,7 +78,10 @@ func availableState(base api.NodeBase, f api.NodeFlag, word func(long, short str
 	case api.NodeFuture:
 		return word("future", "futr") + s
 	}
-	return word("unknown", "unk") + s
+	if f&api.NodeNoResponse != 0 {
+		return word("unknown*", "unk*")
+	}
+	return word("unknown", "unk")
 }
 
 // stateSuffix returns the symbol that sinfo appends to a state name for the given flags.
@@ -88,6 +93,14 @@ func stateSuffix(f api.NodeFlag) string {
 		return "^"
 	case f&api.NodeReboot != 0:
 		return "@"
+	case f&api.NodePoweringUp != 0:
+		return "#"
+	case f&api.NodePoweringDown != 0:
+		return "%"
+	case f&api.NodePoweredDown != 0:
+		return "~"
+	case f&api.NodePowerDown != 0:
+		return "!"
 	case f&api.NodeNoResponse != 0:
 		return "*"
 	}
@@ -97,20 +110,52 @@ func stateSuffix(f api.NodeFlag) string {
 // baseStateNames holds the base states as scontrol shows them.
 var baseStateNames = [...]string{"UNKNOWN", "DOWN", "IDLE", "ALLOCATED", "MIXED", "FUTURE"}
 
-// NodeStateNameList returns the names of a node's base state and flags, as in scontrol and JSON
-// output.
+// nodeFlagName describes a node flag in Slurm's terms.
+type nodeFlagName struct {
+	flag api.NodeFlag
+	name string
+	bit  uint // position in Slurm's numeric node state
+}
+
+// nodeFlagNames lists the flags in the order in which scontrol prints them.
+var nodeFlagNames = [...]nodeFlagName{
+	{api.NodeCloud, "CLOUD", 7},
+	{api.NodeCompleting, "COMPLETING", 10},
+	{api.NodeDrain, "DRAIN", 9},
+	{api.NodeDynamic, "DYNAMIC_NORM", 26},
+	{api.NodeInvalid, "INVALID_REG", 22},
+	{api.NodeFail, "FAIL", 13},
+	{api.NodeMaint, "MAINTENANCE", 15},
+	{api.NodePowerDown, "POWER_DOWN", 23},
+	{api.NodePowerUp, "POWER_UP", 24},
+	{api.NodePoweredDown, "POWERED_DOWN", 12},
+	{api.NodeReboot, "REBOOT_REQUESTED", 16},
+	{api.NodeRebootIssued, "REBOOT_ISSUED", 20},
+	{api.NodeReserved, "RESERVED", 5},
+	{api.NodeNoResponse, "NOT_RESPONDING", 11},
+	{api.NodePlanned, "PLANNED", 21},
+	{api.NodePoweringUp, "POWERING_UP", 14},
+	{api.NodePoweringDown, "POWERING_DOWN", 18},
+}
+
+// NodeStateNameList returns the names of a node's base state and flags, in the order of scontrol and
+// sinfo.
 func NodeStateNameList(base api.NodeBase, f api.NodeFlag) []string {
+	return listStateNames(base, f, nodeFlagNames[:])
+}
+
+// NodeStateJSON is like NodeStateNameList, in the order of Slurm's JSON output.
+func NodeStateJSON(base api.NodeBase, f api.NodeFlag) []string {
+	byBit := nodeFlagNames
+	slices.SortFunc(byBit[:], func(a, b nodeFlagName) int { return cmp.Compare(a.bit, b.bit) })
+	return listStateNames(base, f, byBit[:])
+}
+
+func listStateNames(base api.NodeBase, f api.NodeFlag, order []nodeFlagName) []string {
 	words := []string{baseStateNames[min(int(base), len(baseStateNames)-1)]}
-	for _, x := range []struct {
-		flag api.NodeFlag
-		word string
-	}{
-		{api.NodeCompleting, "COMPLETING"}, {api.NodeDrain, "DRAIN"}, {api.NodeFail, "FAIL"}, {api.NodeInvalid, "INVALID_REG"},
-		{api.NodeMaint, "MAINTENANCE"}, {api.NodeNoResponse, "NOT_RESPONDING"}, {api.NodePlanned, "PLANNED"},
-		{api.NodeReboot, "REBOOT_REQUESTED"}, {api.NodeRebootIssued, "REBOOT_ISSUED"}, {api.NodeReserved, "RESERVED"},
-	} {
+	for _, x := range order {
 		if f&x.flag != 0 {
-			words = append(words, x.word)
+			words = append(words, x.name)
 		}
 	}
 	return words
@@ -207,6 +252,20 @@ func (a *stateFilter) set(name string) {
 		a.flags = api.NodeReboot
 	case "reboot^":
 		a.flags = api.NodeRebootIssued
+	case "cloud":
+		a.flags = api.NodeCloud
+	case "power_down":
+		a.flags = api.NodePowerDown
+	case "powering_down":
+		a.flags = api.NodePoweringDown
+	case "powered_down":
+		a.flags = api.NodePoweredDown
+	case "power_up":
+		a.flags = api.NodePowerUp
+	case "powering_up":
+		a.flags = api.NodePoweringUp
+	case "dynamic_norm":
+		a.flags = api.NodeDynamic
 	default:
 		a.never = true
 	}

@@ -18,6 +18,8 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	if n.HasLive {
 		load = string(appendHundredths(nil, uint64(n.Load)))
 		free = decimal(n.FreeMemory)
+	} else if n.Flags&api.NodeOff != 0 {
+		load = "0.00"
 	}
 	w.pair("NodeName", n.Name)
 	if n.Arch != "" {
@@ -67,7 +69,7 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 		w.newLine("Partitions", strings.Join(n.Partitions, ",")+" ")
 	}
 	w.newLine("BootTime", formatTime(x, n.BootTime, "None")).add("SlurmdStartTime", formatTime(x, n.Started, "None"))
-	w.newLine("LastBusyTime", formatTime(x, n.LastBusy, "Unknown")).add("ResumeAfterTime", "None").add("SuspendTime", "INFINITE")
+	w.newLine("LastBusyTime", formatTime(x, n.LastBusy, "Unknown")).add("ResumeAfterTime", "None").add("SuspendTime", formatPowerTime(&n.SuspendTime))
 	all := api.Resources{CPUs: effective, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: n.GRES}
 	used := n.Used
 	used.Billing = 0
@@ -167,10 +169,25 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 	if p.Billing != "" {
 		w.newLine("TRESBillingWeights", p.Billing)
 	}
+	if power := &p.Power; power.Enabled {
+		w.newLine("ResumeTimeout", formatPowerTime(power.ResumeTimeout)).add("SuspendTimeout", formatPowerTime(power.SuspendTimeout)).
+			add("SuspendTime", formatPowerTime(power.SuspendTime)).add("PowerDownOnIdle", yesNo(power.DownOnIdle))
+	}
 	if p.SpareNodes > 0 {
 		w.newLine("SpareNodes", decimal(p.SpareNodes)).add("SpareNodeList", orNull(p.SparePool))
 	}
 	return w.end()
+}
+
+// formatPowerTime formats a time of power saving. seconds is nil if the cluster's value applies.
+func formatPowerTime(seconds *uint32) string {
+	switch {
+	case seconds == nil:
+		return "GLOBAL"
+	case *seconds == api.NeverSuspend:
+		return "INFINITE"
+	}
+	return decimal(*seconds)
 }
 
 // memoryPair returns the key and value for a memory default or limit. The key gets the suffix

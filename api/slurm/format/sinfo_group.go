@@ -223,15 +223,9 @@ func stateSortKey(g *NodeGroup) uint32 {
 	}
 	n := g.Nodes[0]
 	base := [numBaseStates]uint32{0, 1, 2, 3, 5, 6}[min(n.Base, numBaseStates-1)]
-	for _, b := range []struct {
-		flag api.NodeFlag
-		bit  uint32
-	}{
-		{api.NodeReserved, 1 << 5}, {api.NodeDrain, 1 << 9}, {api.NodeCompleting, 1 << 10}, {api.NodeNoResponse, 1 << 11},
-		{api.NodeFail, 1 << 13}, {api.NodeMaint, 1 << 15}, {api.NodeReboot, 1 << 16}, {api.NodeRebootIssued, 1 << 20}, {api.NodePlanned, 1 << 21},
-	} {
+	for _, b := range nodeFlagNames {
 		if n.Flags&b.flag != 0 {
-			base |= b.bit
+			base |= 1 << b.bit
 		}
 	}
 	return base

@@ -68,8 +68,11 @@ func (v *View) writeSummary(w io.Writer) {
 	s := v.Summary
 	if s != nil {
 		fmt.Fprintf(w, ": %s, %s", english.Count(s.Nodes, "node"), english.Count(s.Jobs, "running job"))
-		if s.ReportingNodes < s.Nodes {
-			fmt.Fprintf(w, ", %s not reporting", english.Count(s.Nodes-s.ReportingNodes, "node"))
+		if s.OffNodes > 0 {
+			fmt.Fprintf(w, ", %s powered off", english.Count(s.OffNodes, "node"))
+		}
+		if silent := s.Nodes - s.ReportingNodes - s.OffNodes; silent > 0 {
+			fmt.Fprintf(w, ", %s not reporting", english.Count(silent, "node"))
 		}
 	}
 	fmt.Fprintln(w)

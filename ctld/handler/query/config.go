@@ -109,7 +109,6 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "RebootProgram", Value: orDefault(c.Programs.Reboot, "(null)")},
 		{Key: "RequeueExit", Value: formatExitCodes(p.RequeueExit)},
 		{Key: "RequeueExitHold", Value: formatExitCodes(p.RequeueExitHold)},
-		{Key: "ResumeTimeout", Value: formatSeconds(t.RebootTimeout)},
 		{Key: "ResvOverRun", Value: "0 min"},
 		{Key: "ReturnToService", Value: "1"},
 		{Key: "SchedulerParameters", Value: "(null)"},
@@ -135,6 +134,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "SlurmdTimeout", Value: formatSeconds(t.NodeTimeout)},
 	}
 	pairs = append(pairs, fixedParameters(core, c)...)
+	pairs = append(pairs, powerParameters(c)...)
 	pairs = append(pairs, programSettings(&c.Programs)...)
 	for i, ctl := range core.Controllers() {
 		host, _, err := net.SplitHostPort(ctl.Address)

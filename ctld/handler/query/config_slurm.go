@@ -24,12 +24,12 @@ BurstBufferType CliFilterParameters CliFilterPlugins CommunicationParameters Deb
 DependencyParameters FederationParameters GpuFreqDef
 LicenseParameters MCSParameters MCSPlugin MailDomain MetricsType NamespaceType NodeFeaturesPlugins
 PlugStackConfig PrEpParameters PriorityParameters PrioritySiteFactorParameters
-PrioritySiteFactorPlugin ReconfigFlags ResumeFailProgram
-ResumeProgram ResvEpilog ResvProlog SlurmctldPrimaryOffProg SlurmctldPrimaryOnProg
+PrioritySiteFactorPlugin ReconfigFlags
+ResvEpilog ResvProlog SlurmctldPrimaryOffProg SlurmctldPrimaryOnProg
 SlurmdParameters CertgenParameters CertgenType CertmgrParameters CertmgrType DataParserParameters
 HttpParserType JobAcctGatherParams MetricsAuthUsers MetricsParameters SlurmctldAddr SlurmctldHttpAuthParameters
 SlurmctldLogFile SlurmctldSyslogDebug SlurmdHttpAuthParameters SlurmdLogFile SlurmdSyslogDebug SlurmSchedLogFile
-TLSParameters UrlParserType SuspendExcNodes SuspendExcParts SuspendExcStates SuspendProgram SwitchParameters SwitchType
+TLSParameters UrlParserType SwitchParameters SwitchType
 TopologyParam X11Parameters
 `
 
@@ -65,7 +65,6 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "SlurmdDebug", Value: "info"},
 		{Key: "SlurmSchedLogLevel", Value: "0"},
 		{Key: "SrunPortRange", Value: "0-0"},
-		{Key: "SuspendTime", Value: "INFINITE"},
 		{Key: "TLSType", Value: "tls/muster"},
 		{Key: "TreeWidth", Value: "16"},
 		{Key: "VSizeFactor", Value: "0 percent"},

@@ -63,6 +63,9 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request) error
 			}
 		}
 		record := n.record(node)
+		if record.Flags&api.NodePoweringUp != 0 {
+			record.Flags |= api.NodeNoResponse // as in Slurm; Muster's own displays do not count it as a fault
+		}
 		if frag != nil {
 			a, b := frag.forNode(node)
 			record.FragGPU = uint64(a)
@@ -140,10 +143,15 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 	if len(node.Address) > 0 {
 		r.Address = node.Address[0]
 	}
+	r.SuspendTime = n.snap.PowerTimers(node).SuspendTime
 	r.GRES = inventory(&node.GRES)
 	r.GRESUsed.Details = n.gresDetails(node, r.GRES)
 	r.GRESDrain = drainedGRES(node, r.GRES)
 	r.NodeLive, r.HasLive = n.core.Live(node.Name)
+	if node.IsOff() {
+		r.NodeLive = api.NodeLive{LastBusy: r.LastBusy}
+		r.HasLive = false
+	}
 	r.LastBusy = max(r.LastBusy, node.LastBusy)
 	if use := n.snap.NodeUse(node.ID); use != nil {
 		n.fillUsage(&r, node, use)
@@ -271,6 +279,13 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		Hidden: p.Hidden, RootOnly: p.RootOnly, ReqResv: p.ReqResv, DisableRoot: p.DisableRoot, LLN: p.LLN,
 		PreemptMode: n.preemptMode(p), GraceTime: p.GraceTime, Alternate: p.Alternate, Billing: partition.FormatBillingWeights(p.Billing),
 		GPUDefaults: p.GPUDefaults, CPUBind: p.CPUBind, SpareNodes: p.SpareNodes,
+	}
+	r.Power = api.PartitionPower{
+		Enabled:        n.snap.Cluster().Power.IsEnabled(),
+		SuspendTime:    p.Power.SuspendTime,
+		SuspendTimeout: p.Power.SuspendTimeout,
+		ResumeTimeout:  p.Power.ResumeTimeout,
+		DownOnIdle:     p.Power.DownOnIdle,
 	}
 	var spares []string
 	list := make([]string, 0, len(p.Nodes))

@@ -47,6 +47,7 @@ func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 	r.ID = j.ID
 	r.State = j.State
 	r.Flags = j.Flags
+	r.PowersUp = len(BootingNodes(v.snap, j)) > 0
 	r.Priority = j.Priority
 	if j.State == job.Suspended {
 		r.Priority = 0 // as in Slurm; the job keeps its priority for when it resumes

@@ -65,7 +65,7 @@ func countAccelerators(n *partition.Node) uint64 {
 
 func (v *loadView) nodeRow(n *partition.Node) api.TopNode {
 	size := n.Size()
-	row := api.TopNode{Name: n.Name, CPUs: size.CPUs, MemoryMB: size.MemoryMB}
+	row := api.TopNode{Name: n.Name, CPUs: size.CPUs, MemoryMB: size.MemoryMB, Off: n.IsOff()}
 	row.GPUs.Total = countAccelerators(n)
 	if use := v.snap.NodeUse(n.ID); use != nil {
 		row.Jobs = use.Jobs

@@ -44,6 +44,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	}
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
 	if j.State != job.Pending {
+		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		if j.IsRecovering() {
 			reply.Now = core.Now()
 			reply.Recovery = v.recovery(j)

@@ -320,7 +320,7 @@ func nodeUrgency(n *v1.NodeSummary) int {
 	if n.Conditions > 0 && state != v1.NodeDown && state != v1.NodeDrain {
 		state = v1.NodeUnhealthy
 	}
-	ascending := []string{v1.NodeIdle, v1.NodeMixed, v1.NodeAllocated, v1.NodeReserved, v1.NodeUnknown, v1.NodeUnhealthy, v1.NodeDrain, v1.NodeDown}
+	ascending := []string{v1.NodeOff, v1.NodeIdle, v1.NodeMixed, v1.NodeAllocated, v1.NodeReserved, v1.NodeUnknown, v1.NodeUnhealthy, v1.NodeDrain, v1.NodeDown}
 	return slices.Index(ascending, state)
 }
 

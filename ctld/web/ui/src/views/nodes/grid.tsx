@@ -127,7 +127,7 @@ function draw(context: CanvasRenderingContext2D, layout: Layout, coloring: Color
     group.states.forEach((state, index) => {
       const { x, y, size } = cellBox(layout, { block, index });
       const step = coloring === "state" ? undefined : stepOf(coloring, measurement(coloring, group)![index]);
-      const isHollow = step === 0;
+      const isHollow = step === 0 || state === "off";
       const inset = isHollow ? 0.5 : 0;
       context.beginPath();
       context.roundRect(x + inset, y + inset, size - 2 * inset, size - 2 * inset, size < 9 ? 0 : size / 7);
@@ -135,7 +135,7 @@ function draw(context: CanvasRenderingContext2D, layout: Layout, coloring: Color
         context.strokeStyle = color("--border-strong");
         context.stroke();
       } else {
-        context.fillStyle = color(coloring === "state" ? nodeStates[state].color : stepColor(coloring, step!));
+        context.fillStyle = color(coloring === "state" ? nodeStates[state].color! : stepColor(coloring, step!));
         context.fill();
       }
     });

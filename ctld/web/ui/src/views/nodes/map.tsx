@@ -88,7 +88,7 @@ function summarize({ total, matched, states }: NodeList, isFiltered: boolean): s
   if (isFiltered) {
     return `${formatCount(matched)} of ${pluralize(total, "node")}`;
   }
-  const phrases = { down: "down", drain: "drained", unknown: "not registered", unhealthy: "with a health condition" };
+  const phrases = { off: "powered off", down: "down", drain: "drained", unknown: "not registered", unhealthy: "with a health condition" };
   const problems = Object.entries(phrases).flatMap(([state, phrase]) => (states[state] ? [`${formatCount(states[state])} ${phrase}`] : []));
   return `${pluralize(total, "node")}${problems.length > 0 ? ": " + problems.join(", ") : ", all in service"}`;
 }

@@ -57,6 +57,9 @@ function Sections({ node }: { node: Node }) {
 /** Says why the node is out of service, unless the list of conditions already does. */
 function Reason({ node }: { node: Node }) {
   const { state, reason, reporting, conditions } = node.summary;
+  if (state === "off") {
+    return <Notice tone="neutral">This node is off to save power, so there are no readings. It is powered up when a job needs it.</Notice>;
+  }
   const isOutOfService = state === "down" || state === "drain" || state === "unknown";
   const isExplainedBelow = conditions > 0 && node.reason_by === "muster" && reporting;
   if (!isOutOfService || isExplainedBelow) {

@@ -8,11 +8,12 @@ export type Metric = "utilization" | "temperature";
 export type Coloring = "state" | Metric;
 
 /** The classes of states, in the order of the legend. A color is a design token. */
-export const nodeStates: Record<string, { label: string; color: string; tone: Tone }> = {
+export const nodeStates: Record<string, { label: string; color?: string; tone: Tone }> = {
   allocated: { label: "Allocated", color: "--node-allocated", tone: "accent" },
   mixed: { label: "Partly allocated", color: "--node-mixed", tone: "accent" },
   idle: { label: "Idle", color: "--node-idle", tone: "neutral" },
   reserved: { label: "Reserved", color: "--series-2", tone: "neutral" },
+  off: { label: "Powered off", tone: "neutral" },
   unknown: { label: "Not registered", color: "--text-muted", tone: "neutral" },
   drain: { label: "Drained", color: "--warn-fill", tone: "warn" },
   down: { label: "Down", color: "--node-down", tone: "bad" },
@@ -56,6 +57,9 @@ export function nodePath(name: string): string {
   return `/nodes/${encodeURIComponent(name)}`;
 }
 
+/** The suffixes with which sinfo marks a power state. */
+const powerMarks: Record<string, string> = { "~": "powered down", "#": "powering up", "%": "powering down", "!": "to be powered down" };
+
 /** Spells out sinfo's state, whose suffixes and abbreviations few users know. */
 function describeState({ state, slurm_state }: NodeSummary): string {
   if (slurm_state.includes("*") && state === "down" && !slurm_state.startsWith("down")) {
@@ -63,7 +67,12 @@ function describeState({ state, slurm_state }: NodeSummary): string {
   }
   const word = slurm_state.replace(/\W+$/, "");
   const words: Record<string, string> = { inval: "Invalid", maint: "Maintenance", reboot: "Rebooting", mixed: nodeStates[state].label, unknown: nodeStates.unknown.label };
-  return words[word] ?? humanize(word);
+  const text = words[word] ?? humanize(word);
+  const power = powerMarks[slurm_state.slice(-1)];
+  if (!power) {
+    return text;
+  }
+  return state === "off" ? humanize(power) : `${text}, ${power}`;
 }
 
 export function NodeState({ node }: { node: NodeSummary }) {

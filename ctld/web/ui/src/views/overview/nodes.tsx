@@ -45,6 +45,7 @@ const states: { state: string; label: string; tone: Tone; isRare?: boolean }[] =
   { state: "mixed", label: "Partly allocated", tone: "accent" },
   { state: "idle", label: "Idle", tone: "neutral" },
   { state: "reserved", label: "Reserved", tone: "neutral", isRare: true },
+  { state: "off", label: "Powered off", tone: "neutral", isRare: true },
   { state: "drain", label: "Draining or drained", tone: "warn" },
   { state: "down", label: "Down", tone: "bad" },
   { state: "unknown", label: "Not registered", tone: "neutral", isRare: true },
