@@ -186,7 +186,12 @@ func (b *builder) buildLimits() {
 	if l.MaxNodeCount > partition.MaxNodeCount {
 		b.fail("limits.max_node_count", "max_node_count: want at most %d", partition.MaxNodeCount)
 	}
+	// Slurm's upper bound for MaxJobId (slurm.conf(5)).
+	if l.FirstJobID > 67108863 {
+		b.fail("limits.first_job_id", "first_job_id: want at most 67108863")
+	}
 	b.file.Cluster.Limits = partition.Limits{
+		FirstJobID:   job.ID(l.FirstJobID),
 		MaxNodeCount: l.MaxNodeCount,
 		MaxArraySize: uint32(l.MaxArraySize), MaxJobs: uint32(l.MaxJobs),
 		MaxScript: uint32(l.MaxScript << 20), MaxEnv: uint32(l.MaxEnv << 20), ArchiveAfter: l.ArchiveAfter,

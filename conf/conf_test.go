@@ -281,6 +281,7 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{minimalConfig + "[limits]\nmax_script = \"1G\"\n", "max_script and max_environment: want at most 14M together"},
 		{minimalConfig + "[limits]\nmax_environment = \"0\"\n", "max_environment: want at least 1M"},
 		{minimalConfig + "[limits]\nmax_array_size = 5000000\n", "at most 4000001"},
+		{minimalConfig + "[limits]\nfirst_job_id = 67108864\n", "at most 67108863"},
 		{minimalConfig + "[[option]]\nname = \"Big_Pages\"\nhelp = \"x\"\n", "cluster.toml:5: option Big_Pages: the name may contain only lowercase letters, digits and -"},
 		{minimalConfig + "[[option]]\nname = \"image\"\n", "cluster.toml:5: option image: help must be a one-line description"},
 		{minimalConfig + "[[license]]\nname = \"foo\"\n", "cluster.toml:5: license foo has no total"},

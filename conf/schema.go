@@ -251,6 +251,7 @@ type cacheTable struct {
 type limitsTable struct {
 	MaxArraySize   count     `toml:"max_array_size" default:"1000001" doc:"Job array indexes must be less than this (MaxArraySize)."`
 	MaxJobs        count     `toml:"max_jobs" default:"1000000" doc:"Maximum number of pending, running and recently finished jobs held in memory (MaxJobCount)."`
+	FirstJobID     count     `toml:"first_job_id" default:"1" doc:"Lowest ID that a new job gets, up to 67108863 (FirstJobId). Raising it skips IDs; lowering it has no effect."`
 	MaxNodeCount   uint32    `toml:"max_node_count" default:"0" doc:"Maximum number of nodes, declared and [dynamic](../admin/dynamic-nodes.md), up to 65536 (MaxNodeCount). A value that does not exceed the number of declared nodes allows no dynamic nodes."`
 	MaxScript      megabytes `toml:"max_script" default:"4M" doc:"Maximum size of a batch script. Together with max_environment, at most 14M."`
 	MaxEnv         megabytes `toml:"max_environment" default:"2M" doc:"Maximum size of a job's environment."`
@@ -273,12 +274,16 @@ type policyTable struct {
 	PartLimits        string    `toml:"enforce_part_limits" default:"NO" doc:"Whether to reject at submission a job that exceeds partition limits (EnforcePartLimits): NO (it stays pending), ANY (reject if it fits none of its partitions) or ALL (reject unless it fits all of them)."`
 	Requeue           bool      `toml:"requeue" default:"true" doc:"Whether batch jobs may be requeued by default (JobRequeue)."`
 	ExpeditedRequeue  bool      `toml:"expedited_requeue" default:"true" doc:"Whether jobs may be submitted with --requeue=expedite, which puts them at the head of the queue after a node failure (SlurmctldParameters=enable_expedited_requeue). If false, such submissions are refused."`
+	HoldOnPrologFail  bool      `toml:"hold_on_prolog_fail" default:"true" doc:"Hold a job that is requeued because its prolog failed. If false, it can start on other nodes, and is held only after three failed launches (SchedulerParameters=nohold_on_prolog_fail)."`
+	KillInvalidDepend bool      `toml:"kill_invalid_depend" default:"false" doc:"Cancel a job whose dependencies can never be satisfied, instead of leaving it pending. sbatch --kill-on-invalid-dep overrides it (DependencyParameters=kill_invalid_depend)."`
 	KillOnBadExit     bool      `toml:"kill_on_bad_exit" default:"false" doc:"Terminate a step when any of its tasks fails (KillOnBadExit). srun --kill-on-bad-exit overrides it."`
 	OOMKillStep       bool      `toml:"oom_kill_step" default:"false" doc:"Kill a step on all its nodes when any of its processes is killed for exceeding the memory limit (TaskPluginParam=OOMKillStep). The --oom-kill-step option of the job or of srun overrides it."`
 	RequeueExit       exitCodes `toml:"requeue_exit" doc:"Exit codes of a batch script that requeue the job, such as 99, [85, 99] or \"1-9,18\" (RequeueExit). It can start again after two minutes. Canceled jobs and jobs with --no-requeue are exempt."`
 	RequeueExitHold   exitCodes `toml:"requeue_exit_hold" doc:"Like requeue_exit, but the job is held in the state SPECIAL_EXIT until its owner releases it (RequeueExitHold)."`
 	AllocCores        bool      `toml:"allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
 	TrackMemory       bool      `toml:"track_memory" default:"true" doc:"Treat memory as a consumable resource, like CPUs. If false, jobs share a node's memory."`
+	ConstrainMemory   bool      `toml:"constrain_memory" default:"true" doc:"Kill the processes of a job or step that exceed its memory. If false, a job can use all the memory of its nodes, at the expense of other jobs (ConstrainRAMSpace in cgroup.conf)."`
+	ConstrainCores    bool      `toml:"constrain_cores" default:"true" doc:"Confine each job to the cores allocated to it. If false, a job can run on all cores of its nodes; srun still binds tasks according to --cpu-bind (ConstrainCores in cgroup.conf)."`
 	Enforce           []string  `toml:"enforce" doc:"Accounting rules to enforce on jobs: associations, limits, qos, safe, wckeys (AccountingStorageEnforce)."`
 	PropagateExcept   []string  `toml:"propagate_except" doc:"Resource limits of the submitting shell that are not propagated to the job, such as MEMLOCK (PropagateResourceLimitsExcept)."`
 	Admins            []string  `toml:"administrators" doc:"Users who, like root and sacctmgr administrators, may change accounts and the configuration. Their jobs get no extra privileges."`

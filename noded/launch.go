@@ -186,10 +186,18 @@ func (p *preparer) lookupUser(ctx context.Context, uid uint32) (nss.User, error)
 	return user, nil
 }
 
+// memoryLimitMB returns the memory limit of an attempt on this node, or 0 if it has none.
+func memoryLimitMB(l *pb.Launch) uint64 {
+	if l.GetResources().GetUnconstrainedMemory() {
+		return 0
+	}
+	return l.GetResources().GetMemoryMb()
+}
+
 // cgroupLimits returns the limits for an attempt's cgroup.
 func (p *preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
-	lim := cgroup.Limits{MemoryMB: l.GetResources().GetMemoryMb(), PIDs: p.cfg.MaxPIDs}
-	if !l.GetResources().GetWholeNode() {
+	lim := cgroup.Limits{MemoryMB: memoryLimitMB(l), PIDs: p.cfg.MaxPIDs}
+	if !l.GetResources().GetWholeNode() && !l.GetResources().GetUnconstrainedCores() {
 		lim.CPUs = p.inventory().CPUList(l.GetResources().GetCores())
 	}
 	held := l.GetResources().GetDevices()

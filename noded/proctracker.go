@@ -65,7 +65,7 @@ func trackerID(tracker procTracker) string {
 // it no longer exists.
 func (p *preparer) findTracker(r journal.Record) procTracker {
 	if p.tree == nil {
-		return p.procs.NewTracker(toKey(r.Launch.Attempt), r.Launch.GetResources().GetMemoryMb())
+		return p.procs.NewTracker(toKey(r.Launch.Attempt), memoryLimitMB(r.Launch))
 	}
 	if group := p.tree.FindJob(r.TrackerID); group != nil {
 		return group

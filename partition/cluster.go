@@ -131,6 +131,8 @@ type Limits struct {
 	// scripts and environments, in units of 2^20 bytes. 0 means no limit.
 	MaxUserRecordsMB uint64 `wire:"20"`
 	MaxUserScriptsMB uint64 `wire:"21"`
+	// FirstJobID is the lowest ID that a new job gets (FirstJobId).
+	FirstJobID job.ID `wire:"245"`
 	// MaxNodeCount limits the number of nodes; see Cluster.NodeLimit.
 	MaxNodeCount uint32 `wire:"200"`
 }
@@ -192,12 +194,27 @@ type Policy struct {
 	// ConfigOverrides lets a node run jobs even if it reports fewer resources than cluster.toml
 	// declares.
 	ConfigOverrides bool `wire:"23"`
+	// UnconstrainedMemory and UnconstrainedCores let a job use more memory, and other cores, than it
+	// was allocated.
+	UnconstrainedMemory bool `wire:"245"`
+	UnconstrainedCores  bool `wire:"246"`
+	// NoHoldOnPrologFail makes a failed prolog count like any other failed launch, instead of holding
+	// the job at once.
+	NoHoldOnPrologFail bool `wire:"247"`
+	// KillInvalidDepend is the default for --kill-on-invalid-dep.
+	KillInvalidDepend bool `wire:"248"`
 }
 
 // KillsStepOnOOM reports whether an out-of-memory kill ends a whole step of the job that request
 // describes, unless srun says otherwise.
 func (pol *Policy) KillsStepOnOOM(request *job.Request) bool {
 	return request.OOMKillStep == job.Yes || request.OOMKillStep == job.Default && pol.OOMKillStep
+}
+
+// KillsOnInvalidDep reports whether the job that request describes is canceled when its dependencies
+// can no longer be satisfied.
+func (pol *Policy) KillsOnInvalidDep(request *job.Request) bool {
+	return request.KillOnInvalidDep == job.Yes || request.KillOnInvalidDep == job.Default && pol.KillInvalidDepend
 }
 
 // Price is the hourly cost of one unit of a TRES: one CPU, GRES, node, license or billing unit, or

@@ -138,6 +138,7 @@ func (l *Limits) Code(coder *wire.Coder) {
 	coder.Uint64(20, &l.MaxUserRecordsMB)
 	coder.Uint64(21, &l.MaxUserScriptsMB)
 	wire.Uint(coder, 200, &l.MaxNodeCount)
+	wire.Uint(coder, 245, &l.FirstJobID)
 }
 
 // Code implements wire.Message.
@@ -292,6 +293,10 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.Bool(85, &p.KillOnBadExit)
 	coder.Bool(86, &p.OOMKillStep)
 	wire.Struct(coder, 105, &p.GPUDefaults)
+	coder.Bool(245, &p.UnconstrainedMemory)
+	coder.Bool(246, &p.UnconstrainedCores)
+	coder.Bool(247, &p.NoHoldOnPrologFail)
+	coder.Bool(248, &p.KillInvalidDepend)
 }
 
 // Code implements wire.Message.

@@ -48,6 +48,7 @@ func (c *Configure) apply(m *Machine) Result {
 	m.work.cluster = &c.Cluster
 	m.work.clusterHash = m.hasher.hashRecord(tableCluster, 0, &c.Cluster)
 	m.work.hash.add(m.work.clusterHash)
+	m.work.counters.Job = max(m.work.counters.Job, c.Cluster.Limits.FirstJobID)
 	if m.work.registry.Serial == 0 {
 		m.setRegistry(accounting.NewRegistry())
 	}

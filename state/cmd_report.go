@@ -231,7 +231,8 @@ func (r *jobRow) setScriptResult(res job.Result) {
 // held after maxLaunchFailures attempts; any other job fails.
 func (m *Machine) endLaunchFailed(r *jobRow, c *AttemptReport, at job.Time) {
 	r.LaunchFailures = min(r.LaunchFailures+1, maxLaunchFailures)
-	if c.DrainReason != "" { // the prolog failed, so hold the job at once
+	prologFailed := c.DrainReason != ""
+	if prologFailed && !m.work.cluster.Policy.NoHoldOnPrologFail {
 		r.LaunchFailures = maxLaunchFailures
 	}
 	r.Detail = c.Detail

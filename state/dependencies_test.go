@@ -112,6 +112,22 @@ func TestDependency_KillOnInvalid(t *testing.T) {
 	}
 }
 
+func TestDependency_KillOnInvalidByDefault(t *testing.T) {
+	h := newHarness(t)
+	cluster := testCluster("n1", "n2", "n3", "n4")
+	cluster.Policy.KillInvalidDepend = true
+	h.must(&Configure{Cluster: cluster})
+	first := h.submit(nil)
+	canceled := h.submit(withDependency(job.DependAfterOK, first))
+	exempt := h.submit(func(n *NewJob) {
+		withDependency(job.DependAfterOK, first)(n)
+		n.Request.KillOnInvalidDep = job.No
+	})
+	h.cancel(Target{Job: first})
+	h.wantState(canceled, job.Cancelled, job.ReasonDependencyNeverSatisfied)
+	h.wantState(exempt, job.Pending, job.ReasonDependencyNeverSatisfied)
+}
+
 func TestDependency_AfterWithDelay(t *testing.T) {
 	h := newHarness(t)
 	a := h.submit(nil)

@@ -58,7 +58,7 @@ func releaseShare(a *job.Allocation, at int) *job.Allocation {
 // dependencies can never be satisfied and it has --kill-on-invalid-dep, it is cancelled instead.
 func (m *Machine) putPending(r *jobRow) {
 	outcome := dependencyOutcome(&r.Job)
-	if outcome == job.DependFailed && r.Request.KillOnInvalidDep == job.Yes {
+	if outcome == job.DependFailed && m.work.cluster.Policy.KillsOnInvalidDep(r.Request) {
 		if old := m.work.jobs.Get(uint64(r.ID)); old == nil || old.State != job.Pending {
 			m.put(r) // every attempt must first be stored as pending
 			r = m.edit(r.ID)

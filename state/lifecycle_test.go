@@ -314,6 +314,32 @@ func TestNodeProblem_KeepsDrainReason(t *testing.T) {
 	}
 }
 
+func TestPrologFailure_NoHold(t *testing.T) {
+	h := newHarness(t)
+	cluster := testCluster("n1", "n2", "n3", "n4")
+	cluster.Policy.NoHoldOnPrologFail = true
+	h.must(&Configure{Cluster: cluster})
+	id := h.submit(nil)
+	h.start(id, "n1")
+	h.must(&AttemptReport{Job: id, Node: "n1", Failed: true, Released: true, DrainReason: "Prolog error"})
+	if j := h.job(id); j.State != job.Pending || j.Hold.IsHeld() {
+		t.Errorf("got state %v and hold %v, want a pending job that is not held", j.State, j.Hold)
+	}
+}
+
+// Raising FirstJobID skips IDs, but lowering it never reuses them.
+func TestFirstJobID(t *testing.T) {
+	h := newHarness(t)
+	for _, c := range []struct{ first, want job.ID }{{5000, 5000}, {5000, 5001}, {10, 5002}} {
+		cluster := testCluster("n1", "n2", "n3", "n4")
+		cluster.Limits.FirstJobID = c.first
+		h.must(&Configure{Cluster: cluster})
+		if got := h.submit(nil); got != c.want {
+			t.Errorf("FirstJobID %d: got job %d, want %d", c.first, got, c.want)
+		}
+	}
+}
+
 // A prolog failure drains the node and holds the job immediately. A node that an administrator has
 // already drained keeps its reason.
 func TestPrologFailure(t *testing.T) {

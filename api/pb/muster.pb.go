@@ -6176,14 +6176,16 @@ func (x *AllocatedNode) GetAddress() string {
 
 // NodeResources holds the resources allocated to a job on one node.
 type NodeResources struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cpus          uint32                 `protobuf:"varint,1,opt,name=cpus" json:"cpus,omitempty"`
-	Cores         []uint32               `protobuf:"varint,2,rep,packed,name=cores" json:"cores,omitempty"`
-	MemoryMb      uint64                 `protobuf:"varint,3,opt,name=memory_mb,json=memoryMb" json:"memory_mb,omitempty"`
-	Devices       []*AllocatedGres       `protobuf:"bytes,4,rep,name=devices" json:"devices,omitempty"`
-	WholeNode     bool                   `protobuf:"varint,5,opt,name=whole_node,json=wholeNode" json:"whole_node,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state               protoimpl.MessageState `protogen:"open.v1"`
+	Cpus                uint32                 `protobuf:"varint,1,opt,name=cpus" json:"cpus,omitempty"`
+	Cores               []uint32               `protobuf:"varint,2,rep,packed,name=cores" json:"cores,omitempty"`
+	MemoryMb            uint64                 `protobuf:"varint,3,opt,name=memory_mb,json=memoryMb" json:"memory_mb,omitempty"`
+	Devices             []*AllocatedGres       `protobuf:"bytes,4,rep,name=devices" json:"devices,omitempty"`
+	WholeNode           bool                   `protobuf:"varint,5,opt,name=whole_node,json=wholeNode" json:"whole_node,omitempty"`
+	UnconstrainedMemory bool                   `protobuf:"varint,245,opt,name=unconstrained_memory,json=unconstrainedMemory" json:"unconstrained_memory,omitempty"` // the job may use more than memory_mb
+	UnconstrainedCores  bool                   `protobuf:"varint,246,opt,name=unconstrained_cores,json=unconstrainedCores" json:"unconstrained_cores,omitempty"`    // the job may run on other cores
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *NodeResources) Reset() {
@@ -6247,6 +6249,20 @@ func (x *NodeResources) GetDevices() []*AllocatedGres {
 func (x *NodeResources) GetWholeNode() bool {
 	if x != nil {
 		return x.WholeNode
+	}
+	return false
+}
+
+func (x *NodeResources) GetUnconstrainedMemory() bool {
+	if x != nil {
+		return x.UnconstrainedMemory
+	}
+	return false
+}
+
+func (x *NodeResources) GetUnconstrainedCores() bool {
+	if x != nil {
+		return x.UnconstrainedCores
 	}
 	return false
 }
@@ -7236,14 +7252,16 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04cpus\x18\x02 \x01(\rR\x04cpus\x12\x14\n" +
 	"\x05tasks\x18\x03 \x01(\rR\x05tasks\x12\x18\n" +
-	"\aaddress\x18\x04 \x01(\tR\aaddress\"\xa6\x01\n" +
+	"\aaddress\x18\x04 \x01(\tR\aaddress\"\x8c\x02\n" +
 	"\rNodeResources\x12\x12\n" +
 	"\x04cpus\x18\x01 \x01(\rR\x04cpus\x12\x14\n" +
 	"\x05cores\x18\x02 \x03(\rR\x05cores\x12\x1b\n" +
 	"\tmemory_mb\x18\x03 \x01(\x04R\bmemoryMb\x12/\n" +
 	"\adevices\x18\x04 \x03(\v2\x15.muster.AllocatedGresR\adevices\x12\x1d\n" +
 	"\n" +
-	"whole_node\x18\x05 \x01(\bR\twholeNode\"c\n" +
+	"whole_node\x18\x05 \x01(\bR\twholeNode\x122\n" +
+	"\x14unconstrained_memory\x18\xf5\x01 \x01(\bR\x13unconstrainedMemory\x120\n" +
+	"\x13unconstrained_cores\x18\xf6\x01 \x01(\bR\x12unconstrainedCores\"c\n" +
 	"\rAllocatedGres\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +

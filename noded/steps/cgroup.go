@@ -25,11 +25,12 @@ func (st *step) createCgroup() error {
 		return nil
 	}
 	memory := st.nodeGrant.MemoryMB
-	if memory >= st.job.Launch.GetResources().GetMemoryMb() {
+	allocation := st.job.Launch.GetResources()
+	if memory >= allocation.GetMemoryMb() || allocation.GetUnconstrainedMemory() {
 		memory = 0
 	}
 	var err error
-	withheld := st.runner.cfg.Inventory().DeniedToStep(st.job.Launch.GetResources().GetDevices(), st.devices())
+	withheld := st.runner.cfg.Inventory().DeniedToStep(allocation.GetDevices(), st.devices())
 	st.cgroup, err = jobGroup.CreateStepGroup(st.cgroupName(), memory, withheld)
 	return err
 }

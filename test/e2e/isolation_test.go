@@ -187,6 +187,26 @@ func testCPUIsolation(s *session) {
 	}
 }
 
+// Without constrain_memory and constrain_cores, jobs and steps can exceed their allocation.
+func TestIsolation_Unconstrained(t *testing.T) {
+	if os.Getuid() != 0 || runtime.NumCPU() < 2 {
+		t.Skip("needs root for cgroups, and two CPUs")
+	}
+	dir := t.TempDir()
+	conf := filepath.Join(dir, "cluster.toml")
+	text := fmt.Appendf(nil, realNodeConfig+"constrain_memory = false\nconstrain_cores = false\n", runtime.NumCPU())
+	if err := os.WriteFile(conf, text, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	s := &session{Cluster: cluster.Up(t, "--conf", conf), t: t, dir: dir}
+	const script = "nproc && srun --mem 30 sh -c 'head -c 100M /dev/zero | tail -n 1 | wc -c'"
+	id := strings.TrimSpace(s.MustRun(dir, "sbatch", "--parsable", "-c", "1", "--mem", "60", "-o", "out", "--wrap", script))
+	got := strings.Join(s.outputLines(id, "out"), " ")
+	if want := fmt.Sprint(runtime.NumCPU(), 100<<20); got != want {
+		t.Errorf("got CPU count and bytes held %q, want %q", got, want)
+	}
+}
+
 func testMemoryLimit(s *session) {
 	id := s.submitAsUser("", "--mem", "60", "-o", "mem.out", "--wrap", "head -c 400M /dev/zero | tail -n 1 >/dev/null")
 	s.awaitRecord(id, "OUT_OF_MEMORY|0:125")

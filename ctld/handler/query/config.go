@@ -54,7 +54,8 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "JobDefaults", Value: orDefault(p.GPUDefaults.String(), "(null)")},
 		{Key: "EnforcePartLimits", Value: orDefault(p.EnforcePartLimits, "NO")},
 		{Key: "FairShareDampeningFactor", Value: strconv.Itoa(int(max(1, p.Priority.DampeningFactor)))},
-		{Key: "FirstJobId", Value: "1"},
+		{Key: "FirstJobId", Value: max(1, l.FirstJobID).String()},
+		{Key: "DependencyParameters", Value: dependencyParameters(p)},
 		{Key: "GresTypes", Value: orDefault(strings.Join(gresTypes(c), ","), "(null)")},
 		{Key: "InactiveLimit", Value: "0 sec"},
 		{Key: "DisableRootJobs", Value: "no"},
@@ -111,7 +112,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "RequeueExitHold", Value: formatExitCodes(p.RequeueExitHold)},
 		{Key: "ResvOverRun", Value: "0 min"},
 		{Key: "ReturnToService", Value: "1"},
-		{Key: "SchedulerParameters", Value: "(null)"},
+		{Key: "SchedulerParameters", Value: schedulerParameters(p)},
 		{Key: "SchedulerTimeSlice", Value: "30 sec"},
 		{Key: "SchedulerType", Value: "sched/backfill"},
 		{Key: "SelectType", Value: "select/cons_tres"},
@@ -267,6 +268,24 @@ func priorityFlags(p *partition.Priority) string {
 func slurmctldParameters(p *partition.Policy) string {
 	if p.ExpeditedRequeue {
 		return "enable_expedited_requeue"
+	}
+	return "(null)"
+}
+
+func schedulerParameters(p *partition.Policy) string {
+	var words []string
+	if p.Priority.UserTop {
+		words = append(words, "enable_user_top")
+	}
+	if p.NoHoldOnPrologFail {
+		words = append(words, "nohold_on_prolog_fail")
+	}
+	return orDefault(strings.Join(words, ","), "(null)")
+}
+
+func dependencyParameters(p *partition.Policy) string {
+	if p.KillInvalidDepend {
+		return "kill_invalid_depend"
 	}
 	return "(null)"
 }

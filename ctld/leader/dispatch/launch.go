@@ -51,7 +51,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Attempt: toAttempt(j), BootId: n.BootID, JournalId: n.Journal,
 		Batch: runsScript(j, n.ID), NodeIndex: uint32(i),
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Groups: j.Owner.Groups,
-		Resources: newNodeResources(n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
+		Resources: newNodeResources(&snap.Cluster().Policy, n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
 		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
 		Containers: toContainers(&snap.Cluster().Containers), Cache: toCache(snap.Cluster().Cache),
 	}
@@ -172,8 +172,9 @@ func allocatedNodes(snap *state.Snapshot, a *job.Allocation) []*pb.AllocatedNode
 	return nodes
 }
 
-func newNodeResources(n *partition.Node, share *job.Share) *pb.NodeResources {
-	p := &pb.NodeResources{Cpus: share.CPUs, MemoryMb: share.MemoryMB, WholeNode: share.WholeNode}
+func newNodeResources(policy *partition.Policy, n *partition.Node, share *job.Share) *pb.NodeResources {
+	p := &pb.NodeResources{Cpus: share.CPUs, MemoryMb: share.MemoryMB, WholeNode: share.WholeNode,
+		UnconstrainedMemory: policy.UnconstrainedMemory, UnconstrainedCores: policy.UnconstrainedCores}
 	if share.Cores != nil {
 		for c := range share.Cores.All {
 			p.Cores = append(p.Cores, uint32(c))

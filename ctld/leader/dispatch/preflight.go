@@ -19,7 +19,7 @@ func (d *Dispatcher) Preflight(ctx context.Context, snap *state.Snapshot, j *job
 	const retryDelay = 50 * time.Millisecond
 	share := &j.Alloc.Nodes[index]
 	n := snap.Node(share.Node)
-	l := &pb.Launch{Attempt: toAttempt(j), Uid: j.Owner.UID, User: j.Owner.User, Resources: newNodeResources(n, share), Preflight: newPreflight(snap, n)}
+	l := &pb.Launch{Attempt: toAttempt(j), Uid: j.Owner.UID, User: j.Owner.User, Resources: newNodeResources(&snap.Cluster().Policy, n, share), Preflight: newPreflight(snap, n)}
 	for {
 		result, err := d.SendCommand(ctx, n.Name, &pb.NodeCommand{Preflight: l})
 		if err == nil {
