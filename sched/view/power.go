@@ -7,7 +7,7 @@ import (
 
 // PoweredDownAt returns when a node that is powering down can be powered up again.
 func (n *Node) PoweredDownAt(now job.Time) job.Time {
-	if !n.Host.Node.IsOff() { // the suspend program has yet to run
+	if n.Host.Node.Flags&partition.NodePoweringDown == 0 { // the suspend program has yet to run
 		return AllocEnd(now+n.SuspendTimeout, now)
 	}
 	return AllocEnd(n.Host.Node.Power.Since+n.SuspendTimeout, now)
