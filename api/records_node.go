@@ -220,6 +220,7 @@ type PartitionRecord struct {
 	CPUBind     string          `wire:"106"`
 	SpareNodes  uint32          `wire:"116"` // configured size of the spare pool
 	SparePool   string          `wire:"117"` // host list of the pool's nodes that are ready
+	AllocNodes  string          `wire:"250"` // host list; "" means all
 
 	Power PartitionPower `wire:"230"`
 }

@@ -1078,6 +1078,7 @@ func (p *PartitionRecord) Code(coder *wire.Coder) {
 	wire.Uint(coder, 116, &p.SpareNodes)
 	coder.String(117, &p.SparePool)
 	wire.Struct(coder, 230, &p.Power)
+	coder.String(250, &p.AllocNodes)
 }
 
 // Code implements wire.Message.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
 )
@@ -249,26 +250,44 @@ func (b *builder) buildPartitions() {
 		b.fail(tablePath("partition", partition.MaxPartitions), "%d partitions, want %d at most", len(tables), partition.MaxPartitions)
 	}
 	hasDefault := false
+	implicitDefault := -1
 	for i := range tables {
 		p := &tables[i]
 		path := tablePath("partition", i)
-		if !b.checkName(path, "partition", p.Name) || !b.define(path, "partition", p.Name) {
+		if !b.checkPartitionName(path, p.Name) || !b.define(path, "partition", p.Name) {
 			continue
 		}
-		if p.Default && hasDefault {
+		built := b.buildPartition(path, p)
+		if built.Default && hasDefault {
 			b.fail(path+".default", "partition %s: another partition is already the default", p.Name)
 		}
-		hasDefault = hasDefault || p.Default
-		b.file.Cluster.Partitions = append(b.file.Cluster.Partitions, b.buildPartition(path, p))
+		hasDefault = hasDefault || built.Default
+		if p.Default == nil && implicitDefault < 0 {
+			implicitDefault = len(b.file.Cluster.Partitions)
+		}
+		b.file.Cluster.Partitions = append(b.file.Cluster.Partitions, built)
 	}
-	if built := b.file.Cluster.Partitions; !hasDefault && len(built) > 0 {
-		built[0].Default = true
+	if !hasDefault && implicitDefault >= 0 {
+		b.file.Cluster.Partitions[implicitDefault].Default = true
 	}
 	for i, p := range tables {
 		if _, ok := b.definedAt["partition "+p.Alternate]; p.Alternate != "" && !ok {
 			b.fail(tablePath("partition", i)+".alternate", "partition %s: alternate partition %s does not exist", p.Name, p.Alternate)
 		}
 	}
+}
+
+// checkPartitionName is like checkName, but also accepts the punctuation that Slurm sites use in
+// partition names, as in gpu+ or phys:short.
+func (b *builder) checkPartitionName(path, name string) bool {
+	if name == "" {
+		return b.checkName(path, "partition", name)
+	}
+	if !partition.IsValidName(name) {
+		b.fail(path, "partition name %s: want up to 64 letters, digits and characters of %s", describe(name), partition.NamePunctuation)
+		return false
+	}
+	return true
 }
 
 func (b *builder) buildPartition(path string, p *partitionTable) partition.Partition {
@@ -291,7 +310,7 @@ func (b *builder) buildPartition(path string, p *partitionTable) partition.Parti
 		Name:           p.Name,
 		Fence:          fences[b.oneOf(path, "fence", p.Fence, "node_timeout", "lease", "proof")],
 		NodeList:       b.partitionNodes(path, p),
-		Default:        p.Default,
+		Default:        p.Default != nil && *p.Default,
 		State:          states[b.oneOf(path, "state", p.State, "UP", "DOWN", "DRAIN", "INACTIVE")],
 		MaxTime:        job.Minutes(p.MaxTime),
 		DefaultTime:    limit,
@@ -310,6 +329,8 @@ func (b *builder) buildPartition(path string, p *partitionTable) partition.Parti
 		AllowGroups:    p.AllowGroups,
 		AllowQOS:       p.AllowQOS,
 		DenyQOS:        p.DenyQOS,
+		AllocNodes:     hostlist.Compress(b.expand(path, "alloc_nodes", p.AllocNodes)),
+		ReqResv:        p.ReqResv,
 		Hidden:         p.Hidden,
 		RootOnly:       p.RootOnly,
 		DisableRoot:    p.DisableRoot,

@@ -94,7 +94,7 @@ type nodeSetTable struct {
 type partitionTable struct {
 	Name          string     `toml:"name" doc:"Partition name. Required."`
 	Nodes         string     `toml:"nodes" default:"ALL" doc:"Nodes of the partition: a hostlist expression of declared nodes and node sets, ALL (which includes dynamic nodes), or an empty string for none."`
-	Default       bool       `toml:"default" default:"false" doc:"Use this partition for jobs that do not specify one. If no partition sets this, the first one is the default."`
+	Default       *bool      `toml:"default" doc:"Use this partition for jobs that do not specify one. If no partition sets this to true, the default is the first partition that omits the key. If all set it to false, jobs must name a partition."`
 	State         string     `toml:"state" default:"UP" doc:"UP, DOWN (accepts jobs but starts none), DRAIN (rejects new jobs but starts queued ones) or INACTIVE (neither)."`
 	MaxTime       timeLimit  `toml:"max_time" default:"UNLIMITED" doc:"Maximum time limit of a job, in minutes or as a time such as 1-00:00:00."`
 	DefaultTime   *timeLimit `toml:"default_time" doc:"Time limit of jobs that do not specify one. Defaults to max_time."`
@@ -116,6 +116,8 @@ type partitionTable struct {
 	AllowGroups   []string   `toml:"allow_groups" doc:"Only members of these groups may use the partition."`
 	AllowQOS      []string   `toml:"allow_qos" doc:"Only jobs with these QOS may use the partition."`
 	DenyQOS       []string   `toml:"deny_qos" doc:"Jobs with these QOS may not use the partition."`
+	AllocNodes    string     `toml:"alloc_nodes" doc:"Only these hosts may submit jobs to the partition, as a hostlist expression of the names with which they joined the cluster. Requests to the REST API count as coming from the client's IP address (AllocNodes)."`
+	ReqResv       bool       `toml:"req_resv" default:"false" doc:"Only jobs in a reservation may use the partition (ReqResv)."`
 	Fence         string     `toml:"fence" default:"node_timeout" doc:"When a job on an unresponsive node may be restarted elsewhere. node_timeout: after [timers] node_timeout, even though it may still be running there. lease: after [timers] lease plus 10%, by which time the node has frozen the job; jobs that cannot be requeued are treated as with proof. proof: only after the node reports that the job has ended, or comes back with a new boot ID. Jobs that recover in place always use a lease."`
 	Hidden        bool       `toml:"hidden" default:"false" doc:"List the partition only with --all."`
 	RootOnly      bool       `toml:"root_only" default:"false" doc:"Only root may submit jobs to the partition."`

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/internal/english"
+	"muster/internal/hostlist"
 	"muster/job"
 )
 
@@ -123,6 +124,16 @@ func (p *Partition) CheckAccess(requester *Requester) (job.Reason, string) {
 // groups are unknown belongs to none.
 func (p *Partition) AllowsGroups(requester *Requester) bool {
 	return requester.UID == 0 || len(p.AllowGroups) == 0 || containsAnyOrAll(p.AllowGroups, requester.Groups)
+}
+
+// AllowsSubmitHost reports whether jobs may be submitted to the partition from the named host. As
+// in Slurm, root is not exempt.
+func (p *Partition) AllowsSubmitHost(host string) bool {
+	if p.AllocNodes == "" {
+		return true
+	}
+	hosts, err := hostlist.Expand(p.AllocNodes)
+	return err == nil && slices.Contains(hosts, host)
 }
 
 // containsOrAll reports whether list contains name or the wildcard ALL.

@@ -1,9 +1,26 @@
 package partition
 
-import "muster/job"
+import (
+	"strings"
+	"unicode"
+
+	"muster/job"
+)
 
 // MaxPartitions is the maximum number of partitions. The scheduler indexes them with 16 bits.
 const MaxPartitions = 10_000
+
+// NamePunctuation lists the characters other than letters and digits that a partition name may
+// contain.
+const NamePunctuation = "-_.+:@%=~^/#&!()"
+
+// IsValidName reports whether a partition may have the given name.
+func IsValidName(name string) bool {
+	isInvalid := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(NamePunctuation, r)
+	}
+	return name != "" && len(name) <= 64 && !strings.ContainsFunc(name, isInvalid)
+}
 
 // Partition is a set of nodes with the limits and access rules for jobs queued on it. Most fields
 // match the partition parameters of slurm.conf(5).
@@ -46,6 +63,8 @@ type Partition struct {
 	// SpareNodes is the size of the spare pool: the nodes that the partition keeps free of all but
 	// preemptible jobs, as replacements for failed nodes.
 	SpareNodes uint32 `wire:"116"`
+	// AllocNodes is a hostlist expression of the hosts that may submit jobs; "" means all.
+	AllocNodes string `wire:"250"`
 
 	Power PartitionPower `wire:"210"`
 }

@@ -252,6 +252,7 @@ func (p *Partition) Code(coder *wire.Coder) {
 	coder.String(106, &p.CPUBind)
 	wire.Uint(coder, 116, &p.SpareNodes)
 	wire.Struct(coder, 210, &p.Power)
+	coder.String(250, &p.AllocNodes)
 }
 
 // Code implements wire.Message.

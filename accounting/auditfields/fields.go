@@ -120,7 +120,7 @@ func Partition(p *partition.Partition) []Field {
 		{"AllowAccounts", FormatList(p.AllowAccounts)}, {"DenyAccounts", FormatList(p.DenyAccounts)}, {"AllowGroups", FormatList(p.AllowGroups)},
 		{"AllowQos", FormatList(p.AllowQOS)}, {"DenyQos", FormatList(p.DenyQOS)}, {"QoS", p.QOS}, {"Hidden", formatBool(p.Hidden)},
 		{"RootOnly", formatBool(p.RootOnly)}, {"ReqResv", formatBool(p.ReqResv)}, {"DisableRootJobs", formatBool(p.DisableRoot)}, {"LLN", formatBool(p.LLN)},
-		{"PreemptMode", p.PreemptMode}, {"GraceTime", FormatUint(p.GraceTime)}, {"Fence", fence}, {"Alternate", p.Alternate},
+		{"AllocNodes", p.AllocNodes}, {"PreemptMode", p.PreemptMode}, {"GraceTime", FormatUint(p.GraceTime)}, {"Fence", fence}, {"Alternate", p.Alternate},
 		{"TRESBillingWeights", FormatList(weights)}, {"Topology", p.Topology}, {"JobDefaults", p.GPUDefaults.String()}, {"CpuBind", p.CPUBind},
 	}
 }

@@ -33,7 +33,7 @@ func UnsupportedFields(e Entity) []UnsupportedField {
 		}
 	case UpdatePartition:
 		return []UnsupportedField{
-			{"AllocNodes", "host certificates determine where jobs can be submitted from"},
+			{"AllocNodes", "set alloc_nodes in cluster.toml instead"},
 			{"ExclusiveTopo", "a partition cannot give its jobs exclusive use of a part of the network"},
 			{"MaxCPUsPerSocket", "use MaxCPUsPerNode"},
 			{"OverTimeLimit", "timers.over_time_limit in cluster.toml applies to all partitions"},

@@ -120,7 +120,7 @@ func WritePartitions(w *Writer, now job.Time, list *api.PartitionList) {
 func writePartition(w *Writer, p *api.PartitionRecord) {
 	join := func(list []string) string { return strings.Join(list, ",") }
 	w.Map("nodes", func() {
-		w.String("allowed_allocation", "")
+		w.String("allowed_allocation", p.AllocNodes)
 		w.String("configured", p.Nodes)
 		w.Int("total", int64(p.Total.Nodes))
 	})

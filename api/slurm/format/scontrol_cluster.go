@@ -122,7 +122,7 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 	} else {
 		w.add("AllowQos", joinOrDefault(p.AllowQOS, "ALL"))
 	}
-	w.newLine("AllocNodes", "ALL").add("Default", yesNo(p.Default))
+	w.newLine("AllocNodes", orDefault(p.AllocNodes, "ALL")).add("Default", yesNo(p.Default))
 	if p.CPUBind != "" {
 		w.add("CpuBind", p.CPUBind+" ")
 	}

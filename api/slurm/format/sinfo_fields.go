@@ -189,12 +189,9 @@ func hasLiveStatus(g *NodeGroup) bool {
 
 // partitionFields returns the sinfo fields for partitions.
 func partitionFields() []nodeField {
-	fixed := func(s string) nodeFormatter {
-		return partitionField(func(dst []byte, _ *api.PartitionRecord) []byte { return append(dst, s...) })
-	}
 	share := partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendOr(dst, p.OverSubscribe, "NO") })
 	return []nodeField{
-		{Name: "AllocNodes", Letter: 'S', Header: "ALLOCNODES", Note: "always all: every partition accepts jobs from any host", Text: fixed("all")},
+		{Name: "AllocNodes", Letter: 'S', Header: "ALLOCNODES", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendOr(dst, p.AllocNodes, "all") })},
 		{Name: "Available", Letter: 'a', Header: "AVAIL", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return append(dst, PartitionState(p.State)...) })},
 		{Name: "Cluster", Letter: 'V', Header: "CLUSTER", Text: func(dst []byte, _ *Context, _ *NodeGroup) []byte { return append(dst, "N/A"...) }},
 		{Name: "DefaultTime", Letter: 'L', Header: "DEFAULTTIME", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte {

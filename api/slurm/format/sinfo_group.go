@@ -119,7 +119,7 @@ const (
 // matchRuleFor returns the matchRule of the named field (sinfo(1), --exact).
 func matchRuleFor(name string, exact bool) matchRule {
 	switch strings.ToLower(name) {
-	case "available", "defaulttime", "groups", "maxcpuspernode", "oversubscribe", "partition", "partitionname",
+	case "allocnodes", "available", "defaulttime", "groups", "maxcpuspernode", "oversubscribe", "partition", "partitionname",
 		"preemptmode", "priorityjobfactor", "prioritytier", "root", "share", "size", "time":
 		return matchPart
 	case "allocmem", "comment", "extra", "features", "features_act", "gres", "gresused", "nodeaddr", "nodehost",

@@ -75,6 +75,10 @@ func (s *submission) checkPartitions(req *job.Request, account, qos string) erro
 	if len(rejections) == len(req.Partitions) || len(rejections) > 0 && s.cluster.Policy.EnforcePartLimits == "ALL" {
 		return rejections[0]
 	}
+	// The scheduler repeats the other checks, but does not know where the job was submitted.
+	req.Partitions = slices.DeleteFunc(slices.Clone(req.Partitions), func(name string) bool {
+		return !s.snap.Partition(name).AllowsSubmitHost(req.Batch.SubmitHost)
+	})
 	return nil
 }
 
@@ -96,6 +100,10 @@ func (s *submission) raiseMinNodes(req *job.Request) {
 // checkAccess applies a partition's access rules and limits. rejection rules out this partition
 // only, while err rejects the whole job.
 func (s *submission) checkAccess(req *job.Request, p *partition.Partition, requester *partition.Requester) (rejection, err error) {
+	if host := req.Batch.SubmitHost; !p.AllowsSubmitHost(host) {
+		hint := fmt.Sprintf("partition %s accepts jobs only from %s, not from %s", p.Name, p.AllocNodes, host)
+		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: hint}, nil
+	}
 	reason, detail := p.CheckJob(req, requester)
 	enforce := s.cluster.Policy.EnforcePartLimits
 	lenient := enforce == "" || enforce == "NO" // the job is accepted and stays pending with a reason

@@ -49,7 +49,7 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request)
 		return api.Invalid(prefix + slurm.TextPartition)
 	case cmd.Create:
 		p = &partition.Partition{Name: names[0], State: partition.PartitionUp, PriorityTier: 1, JobFactor: 1, MinNodes: 1}
-		if !isValidName(names[0]) {
+		if !partition.IsValidName(names[0]) {
 			return api.Invalid(prefix + slurm.TextPartition)
 		}
 		if n := len(slices.Collect(snap.Partitions())); n >= partition.MaxPartitions {
@@ -95,15 +95,6 @@ func replacePrefix(err error, prefix string) error {
 	other := *e
 	other.Text = prefix + rest
 	return &other
-}
-
-// isValidName reports whether name is a partition name that cluster.toml would accept.
-func isValidName(name string) bool {
-	return name != "" && len(name) <= service.MaxTextLen && !strings.ContainsFunc(name, func(r rune) bool {
-		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
-		isDigit := r >= '0' && r <= '9'
-		return !isLetter && !isDigit && !strings.ContainsRune("-_.", r)
-	})
 }
 
 // setPartitionField applies one Name=Value assignment to v.

@@ -278,7 +278,7 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		AllowGroups: p.AllowGroups, AllowQOS: p.AllowQOS, DenyQOS: p.DenyQOS, QOS: p.QOS,
 		Hidden: p.Hidden, RootOnly: p.RootOnly, ReqResv: p.ReqResv, DisableRoot: p.DisableRoot, LLN: p.LLN,
 		PreemptMode: n.preemptMode(p), GraceTime: p.GraceTime, Alternate: p.Alternate, Billing: partition.FormatBillingWeights(p.Billing),
-		GPUDefaults: p.GPUDefaults, CPUBind: p.CPUBind, SpareNodes: p.SpareNodes,
+		GPUDefaults: p.GPUDefaults, CPUBind: p.CPUBind, SpareNodes: p.SpareNodes, AllocNodes: p.AllocNodes,
 	}
 	r.Power = api.PartitionPower{
 		Enabled:        n.snap.Cluster().Power.IsEnabled(),
