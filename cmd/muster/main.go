@@ -15,10 +15,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/internal/version"
 )
-
-// version is the build version, set by the linker.
-var version = "dev"
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -49,7 +47,7 @@ func newApp() *cli.App {
 		Usage:                "administer a Muster cluster",
 		EnableBashCompletion: true,
 		Suggest:              true,
-		Version:              version,
+		Version:              version.Number,
 		ExitErrHandler:       func(*cli.Context, error) {}, // main prints the error
 		Commands: []*cli.Command{
 			adoptCommand(),

@@ -17,10 +17,8 @@ import (
 
 	"muster/internal/inherited"
 	"muster/internal/timerslack"
+	"muster/internal/version"
 )
-
-// version is the build version, set by the linker.
-var version = "dev"
 
 // Defaults of GOGC. A controller otherwise uses the runtime's 100, because its heap can be large.
 const (
@@ -64,7 +62,7 @@ func newApp() *cli.App {
 		Action: func(c *cli.Context) error {
 			switch {
 			case c.Bool("version"):
-				_, err := fmt.Fprintln(c.App.Writer, "musterd", version)
+				_, err := fmt.Fprintln(c.App.Writer, "musterd", version.Number)
 				return err
 			case c.Args().Present():
 				return fmt.Errorf("unknown daemon %q; want ctld or noded", c.Args().First())

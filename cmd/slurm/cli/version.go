@@ -2,17 +2,14 @@ package cli
 
 import (
 	"fmt"
+
+	"muster/api"
+	"muster/internal/version"
 )
 
-// slurmVersion is the Slurm release that the commands are compatible with; tools look for "slurm
-// NN.NN" in the output of --version. musterVersion is Muster's own version.
-const (
-	slurmVersion  = "26.05.3"
-	musterVersion = "0.1.0"
-)
-
-// PrintVersion prints the output of --version and returns exit code 0.
+// PrintVersion prints the output of --version and returns exit code 0. It starts with the compatible
+// Slurm release, because tools look for "slurm NN.NN".
 func PrintVersion(in *Invocation) int {
-	fmt.Fprintf(in.Stdout, "slurm %s-muster-%s\n", slurmVersion, musterVersion)
+	fmt.Fprintf(in.Stdout, "slurm %s-muster-%s\n", api.SlurmVersion, version.Number)
 	return 0
 }
