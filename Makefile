@@ -1,5 +1,6 @@
 # make build           build the programs and the Slurm command links in bin/
 # make install         copy them, the systemd units and the monitoring files to $(DESTDIR)$(PREFIX)
+# make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
 # make demo            start a local cluster, run the examples and a GPU failure on it, and stop it
 # make test            run go vet and every test that needs only Go and a C compiler
 # make test-full       add the slow tests and the race detector; installs the packages that they need
@@ -17,8 +18,8 @@
 BIN     ?= bin
 GO      ?= go
 PREFIX  ?= /usr/local
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
-LDFLAGS := -s -w -X main.version=$(VERSION)
+VERSION := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' internal/version/version.go)
+LDFLAGS := -s -w
 # Packages that make test runs at once: one more than the cores, because cluster tests mostly wait.
 TEST_JOBS ?= $(shell expr "$$(nproc)" + 1)
 UI := ctld/web/ui
@@ -28,6 +29,15 @@ FUZZ_SEED ?= 1
 CONFORMANCE_DIR ?= ../shared/conformance
 # Real workload traces for test/baselines in make test-full.
 TRACES ?= $(wildcard $(abspath ../shared/traces))
+
+DIST ?= dist
+HOST_ARCH = $(shell $(GO) env GOHOSTARCH)
+ARCH = $(HOST_ARCH)
+# Raise RELEASE to package the same version again.
+RELEASE = 1
+MAINTAINER = Muster maintainers <maintainers@muster.invalid>
+NFPM_VERSION := v2.48.0
+NFPM = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster/nfpm-$(NFPM_VERSION)/nfpm
 
 # Programs and tests use the same tags, so that the tests exercise the pure Go resolver of the
 # static programs and each package is compiled only once.
@@ -49,7 +59,7 @@ comma := ,
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
             sdiag seff sinfo sprio squeue sreport sshare srun sstat strigger swait
 
-.PHONY: build install demo test test-full test-packages fuzz lint cover conformance bench bench-live bench-packages \
+.PHONY: build install deb rpm demo test test-full test-packages fuzz lint cover conformance bench bench-live bench-packages \
         chaos-selftest ui generate clean
 
 build:
@@ -81,6 +91,13 @@ install:
 	@for f in packaging/systemd/*.service; do \
 		sed 's,/usr/local/bin,$(PREFIX)/bin,' $$f > $(DESTDIR)$(PREFIX)/lib/systemd/system/$${f##*/} || exit 1; \
 	done
+
+deb rpm: build $(NFPM)
+	@ARCH=$(ARCH) VERSION=$(VERSION) RELEASE=$(RELEASE) MAINTAINER='$(MAINTAINER)' COMMANDS='$(COMMANDS)' \
+		NFPM="$(abspath $(NFPM))" PROGRAMS="$(abspath $(BIN))" DIST="$(abspath $(DIST))" packaging/package.sh $@
+
+$(NFPM):
+	GOBIN="$(abspath $(@D))" GOFLAGS= $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
 demo: build
 	BIN="$(abspath $(BIN))" examples/demo.sh
@@ -149,4 +166,4 @@ generate:
 	else echo "protoc is not installed: api/pb was not regenerated"; fi
 
 clean:
-	rm -rf $(BIN) $(COVER_DIR)
+	rm -rf $(BIN) $(DIST) $(COVER_DIR)

@@ -1,0 +1,84 @@
+#!/bin/sh
+# Builds the four packages in one format: package.sh deb|rpm. make deb and make rpm run it from the top
+# of the repository and set its variables.
+set -eu
+umask 022
+format=$1
+repo=$PWD
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+if [ ! -x "$PROGRAMS/muster-nvml" ]; then
+	echo "cannot build muster-node: muster-nvml, which GPU nodes require, needs a C compiler for $ARCH" >&2
+	exit 1
+fi
+
+case $format in
+deb) units=lib/systemd/system systemctl=deb-systemd-invoke ;;
+rpm) units=usr/lib/systemd/system systemctl=systemctl ;;
+esac
+
+# add_programs installs programs in /usr/lib/muster/bin. They find each other by their common directory.
+add_programs() {
+	for program; do
+		install -D "$PROGRAMS/$program" "root/usr/lib/muster/bin/$program"
+	done
+}
+
+# add_links makes programs in /usr/lib/muster/bin available in /usr/bin.
+add_links() {
+	mkdir -p root/usr/bin
+	for program; do
+		ln -s "../lib/muster/bin/$program" root/usr/bin/
+	done
+}
+
+# add_service installs a unit, and the scripts that restart and stop it.
+add_service() {
+	mkdir -p "root/$units" scripts
+	sed 's,/usr/local/bin,/usr/bin,' "$repo/packaging/systemd/$1" >"root/$units/$1"
+	for script in postinstall preremove postremove; do
+		sed "s/@UNIT@/$1/; s/@SYSTEMCTL@/$systemctl/" "$repo/packaging/scripts/$script" >scripts/$script
+	done
+}
+
+stage_common() {
+	add_programs muster musterd muster-cmds
+	add_links muster musterd
+	for command in $COMMANDS; do
+		ln -s muster-cmds "root/usr/lib/muster/bin/$command"
+	done
+	add_service muster-login.service
+}
+
+stage_client() {
+	add_links $COMMANDS
+}
+
+stage_node() {
+	add_programs muster-shepherd muster-container muster-nvml
+	if [ -x "$PROGRAMS/muster-pmix" ]; then
+		add_programs muster-pmix
+	else
+		echo "warning: muster-node lacks muster-pmix (srun --mpi=pmix), which needs pkg-config and libpmix-dev for $ARCH" >&2
+	fi
+	add_service muster-noded.service
+	# The newest symbol version that the dynamically linked programs use.
+	GLIBC=$(readelf --version-info root/usr/lib/muster/bin/* | sed -n 's/.*Name: GLIBC_\([0-9.]*\) .*/\1/p' | sort -V | tail -n 1)
+	export GLIBC
+}
+
+stage_controller() {
+	add_service muster-ctld.service
+	install -D -m 644 "$repo/packaging/systemd/muster.sysusers" root/usr/lib/sysusers.d/muster.conf
+	install -D -m 644 -t root/usr/share/muster/monitoring "$repo"/docs/monitoring/*
+}
+
+mkdir -p "$DIST"
+for package in common client node controller; do
+	mkdir "$work/$package"
+	cd "$work/$package"
+	stage_$package
+	cat "$repo/packaging/nfpm/base.yaml" "$repo/packaging/nfpm/$package.yaml" >nfpm.yaml
+	"$NFPM" package --packager "$format" --target "$DIST"
+done
