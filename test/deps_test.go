@@ -185,7 +185,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/NVIDIA/go-nvml":               "cmd/muster-nvml",
 		"golang.org/x/sys":                        "noded/... internal/... cmd/muster/... cmd/musterd ctld/leader/schedule test/vm/init",
 		"golang.org/x/net":                        "internal/httpserver",
-		"golang.org/x/sync":                       "noded/agent noded/container/image",
+		"golang.org/x/sync":                       "noded/agent noded/container/image test/hosts test/packaging",
 		"github.com/prometheus/client_golang":     "ctld/... noded/exporter",
 		"github.com/prometheus/procfs":            "noded/...",
 		"github.com/prometheus/client_model":      "ctld/metrics",
