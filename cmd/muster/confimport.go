@@ -13,12 +13,12 @@ import (
 func confImportCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "import",
-		Usage:     "convert slurm.conf and its companion files to cluster.toml, listing what is not carried over",
+		Usage:     "convert slurm.conf and its companion files to cluster.toml, and report every change of behavior",
 		UsageText: "muster conf import [--quiet] [-o FILE] [/etc/slurm/slurm.conf]",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write the cluster file to `FILE`, which must not exist (default: standard output)"},
 			&cli.StringFlag{Name: "zone", Value: conf.HostZone(), Usage: "the cluster's time zone, as an IANA `NAME`"},
-			&cli.BoolFlag{Name: "quiet", Usage: "list only parameters whose behavior changes, not those that are unnecessary"},
+			&cli.BoolFlag{Name: "quiet", Usage: "report only the behavior changes"},
 		},
 		Action: confImport,
 	}
@@ -39,21 +39,8 @@ func confImport(c *cli.Context) error {
 	if err := writeImported(c, r.File); err != nil {
 		return err
 	}
-	for _, heading := range []struct {
-		lost bool
-		text string
-	}{{true, "Behavior changes:"}, {false, "Not needed in Muster:"}} {
-		printed := false
-		for i := range r.Notes {
-			if r.Notes[i].Lost != heading.lost || c.Bool("quiet") && !heading.lost {
-				continue
-			}
-			if !printed {
-				fmt.Fprintln(c.App.ErrWriter, heading.text)
-				printed = true
-			}
-			fmt.Fprintln(c.App.ErrWriter, "  "+r.Notes[i].String())
-		}
+	if err := r.WriteReport(c.App.ErrWriter, c.Bool("quiet")); err != nil {
+		return err
 	}
 	if invalid != nil {
 		return fmt.Errorf("fix the following in the generated file, then run muster conf check: %w", invalid)

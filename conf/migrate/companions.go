@@ -2,87 +2,85 @@ package migrate
 
 import (
 	"errors"
-	"strconv"
+	"io/fs"
+	"os"
+	"slices"
 	"strings"
+
+	"muster/conf/slurmconf"
 )
 
-// importCompanionFiles converts the small configuration files next to slurm.conf.
+// importCompanionFiles converts the configuration files next to slurm.conf, together with the
+// parameters of slurm.conf that refer to them. It needs the nodes.
 func (m *migration) importCompanionFiles() error {
-	return errors.Join(m.importCgroupConf(), m.importJobContainer(), m.importPurgeTimes())
+	m.noteUnconvertedFiles()
+	return errors.Join(m.importIsolation(), m.importScratch(), m.importSlurmdbdConf(), m.importPlugstack())
 }
 
-func (m *migration) importCgroupConf() error {
-	lines, err := m.readOptional("cgroup.conf")
-	constrained := "false" // Slurm's default
-	for _, line := range lines {
-		for i := range line {
-			switch p := &line[i]; {
-			case p.is("ConstrainDevices"):
-				constrained = strconv.FormatBool(isYes(p.value))
-			case p.is("SignalChildrenProcesses"):
-				asBool("policy", "signal_children_processes")(m, p)
-			case (p.is("ConstrainCores") || p.is("ConstrainRAMSpace")) && !isYes(p.value):
-				m.noteLost(p, "jobs are always constrained to their cores and memory")
-			case strings.HasPrefix(strings.ToLower(p.name), "allowed") || strings.HasPrefix(strings.ToLower(p.name), "max"):
-				m.noteLost(p, "jobs are limited to exactly the memory they request")
-			default:
-				m.noteUnneeded(p, "not configurable in Muster; no setting needed")
-			}
+// noteUnconvertedFiles reports the files that have no equivalent. It does not quote them, because some
+// contain passwords.
+func (m *migration) noteUnconvertedFiles() {
+	for _, f := range []struct {
+		name   string
+		kind   Kind
+		reason string
+	}{
+		{"oci.conf", Changed, "not imported: --container runs OCI bundles with runc, which the nodes need (docs/user/containers.md)"},
+		{"scrun.lua", Changed, "there is no scrun; use --container-image (docs/user/containers.md)"},
+		{"mpi.conf", Changed, "not imported: Muster's PMIx server has no settings; export the variables of PMIxEnv in a task prolog"},
+		{"helpers.conf", Changed, "not imported: features are static, and nodes are never rebooted to change them; list them in [[node]]"},
+		{"resources.yaml", Changed, "not imported: there are no hierarchical resources; use licenses or GRES"},
+		{"acct_gather.conf", Changed, "not imported: energy is read from RAPL, and jobs are not profiled; use the nodes' Prometheus metrics (docs/admin/monitoring.md)"},
+		{"burst_buffer.conf", Changed, "not imported: there are no burst buffers; use --stage-in and --stage-out (docs/user/storage.md)"},
+	} {
+		text, _ := m.readText(f.name) // the note does not depend on more than the file having content
+		if len(contentLines(text)) > 0 {
+			m.note(f.kind, m.wholeFile(f.name), f.reason)
 		}
 	}
-	if len(m.hosts.devices) > 0 {
-		m.section("gres").set("constrain", constrained)
-	}
-	return err
-}
-
-// importJobContainer converts job_container.conf into the [scratch] table.
-func (m *migration) importJobContainer() error {
-	lines, err := m.readOptional("job_container.conf")
-	for _, line := range lines {
-		for i := range line {
-			switch p := &line[i]; {
-			case p.is("BasePath"):
-				m.section("scratch").setString("base", p.value)
-			case p.is("Dirs"):
-				m.section("scratch").setList("private", splitList(p.value))
-			default:
-				m.noteLost(p, "not supported; the base directory must already exist on the nodes")
-			}
+	for _, script := range [][2]string{{"job_submit.lua", "JobSubmitPlugins"}, {"cli_filter.lua", "CliFilterPlugins"}} {
+		_, err := os.Stat(m.slurm.Resolve(script[0]))
+		if err == nil && !strings.Contains(m.slurm.Get(script[1]).Value, "lua") {
+			m.noteUnneeded(m.wholeFile(script[0]), "Slurm does not run it, because "+script[1]+" does not include lua")
 		}
 	}
-	return err
 }
 
-// importPurgeTimes converts the retention periods in slurmdbd.conf.
-func (m *migration) importPurgeTimes() error {
-	lines, err := m.readOptional("slurmdbd.conf")
-	keys := map[string]string{"purgejobafter": "keep_jobs", "purgestepafter": "keep_steps", "purgeeventafter": "keep_events", "purgeusageafter": "keep_usage"}
-	for _, line := range lines {
-		for i := range line {
-			p := &line[i]
-			if key := keys[strings.ToLower(p.name)]; key == "" {
-				m.noteUnneeded(p, "not needed: accounting is built into the controllers")
-			} else if n, ok := parseMonths(p.value); ok {
-				m.section("limits").setInt(key, n)
-			} else {
-				m.noteLost(p, "invalid duration")
-			}
+// wholeFile returns a Param for a note on a file next to slurm.conf.
+func (m *migration) wholeFile(name string) slurmconf.Param {
+	return slurmconf.Param{File: m.slurm.Resolve(name)}
+}
+
+// readParams returns the parameters of a file in slurm.conf's syntax, in file order. A missing file has
+// none.
+func (m *migration) readParams(name string) (slurmconf.Line, error) {
+	lines, err := m.slurm.ReadCompanion(name)
+	return slices.Concat(lines...), err
+}
+
+// readText returns the content of a file next to slurm.conf, or "" if the file does not exist.
+func (m *migration) readText(name string) (string, error) {
+	data, err := os.ReadFile(m.slurm.Resolve(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	return string(data), err
+}
+
+// contentLine is a line of a file without its comment, split at white space.
+type contentLine struct {
+	number int
+	fields []string
+}
+
+// contentLines returns the lines of text that contain more than a comment.
+func contentLines(text string) []contentLine {
+	var lines []contentLine
+	for i, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		if fields := strings.Fields(line); len(fields) > 0 {
+			lines = append(lines, contentLine{i + 1, fields})
 		}
 	}
-	return err
-}
-
-// parseMonths parses a purge time such as 12, 12months, 90days or 2000hours into months, rounding
-// up.
-func parseMonths(s string) (int64, bool) {
-	digits := strings.TrimRight(strings.ToLower(s), "abcdefghijklmnopqrstuvwxyz")
-	n, err := strconv.ParseInt(digits, 10, 32)
-	switch unit := strings.ToLower(s)[len(digits):]; {
-	case strings.HasPrefix(unit, "hour"):
-		n = (n + 719) / 720
-	case strings.HasPrefix(unit, "day"):
-		n = (n + 29) / 30
-	}
-	return n, err == nil
+	return lines
 }

@@ -2,279 +2,274 @@ package migrate
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+
+	"muster/conf/slurmconf"
+	"muster/partition"
 )
 
 // This file holds the converters for parameters whose values need more than reformatting.
 
-func convertNodeTimeout(m *migration, p *param) {
-	if p.value == "0" {
-		m.noteLost(p, "unresponsive nodes are always set DOWN after [timers] node_timeout; set fence = \"proof\" on a partition to make its jobs wait for them")
+// convertSlurmUser keeps both roles of SlurmUser: the controllers run as that user, and programs that
+// they start can change nodes and jobs.
+func convertSlurmUser(m *migration, p slurmconf.Param) {
+	if p.Value == "root" || p.Value == "0" {
+		return
+	}
+	m.section("").setString("user", p.Value)
+	m.section("policy").setList("administrators", []string{p.Value})
+	m.noteCarried(p, "the controllers run as this user, which must exist on their hosts, and it is an administrator")
+}
+
+// convertLicenses writes a [[license]] for each name. As in Slurm, the counts of a repeated name add
+// up, and licenses without any count are dropped.
+func convertLicenses(m *migration, p slurmconf.Param) {
+	var names []string
+	totals := map[string]int64{}
+	for _, item := range p.WithValue(strings.ReplaceAll(p.Value, ";", ",")).List() {
+		name, count := item, "1"
+		if i := strings.IndexAny(item, ":=*"); i >= 0 {
+			name = item[:i]
+			count = item[i+1:]
+		}
+		n, err := strconv.ParseInt(count, 10, 32)
+		switch {
+		case err != nil:
+			m.noteLost(p.WithValue(item), "not imported: invalid count")
+		case n > 0 && totals[name] == 0:
+			names = append(names, name)
+			fallthrough
+		case n > 0:
+			totals[name] += n
+		}
+	}
+	for _, name := range names {
+		t := &table{header: "[[license]]"}
+		t.setString("name", name)
+		t.setInt("total", totals[name])
+		if m.checkTable(p.WithValue(name), t) {
+			m.tables = append(m.tables, t)
+		}
+	}
+}
+
+// convertFastSchedule converts the predecessor of SlurmdParameters=config_overrides.
+func convertFastSchedule(m *migration, p slurmconf.Param) {
+	switch p.Value {
+	case "2":
+		m.section("policy").setBool("config_overrides", true)
+	case "0":
+		m.noteLost(p, "jobs are scheduled by the CPUs and memory in cluster.toml, not by the detected hardware; check every [[node]]")
+	default:
+		m.noteUnneeded(p, "Muster always behaves this way")
+	}
+}
+
+func convertReturnToService(m *migration, p slurmconf.Param) {
+	switch p.Value {
+	case "0":
+		m.noteLost(p, "a node that was set DOWN for not responding returns to service when it registers again; drain it to keep it out")
+	case "1":
+		m.noteLost(p, "a node also returns to service after an unexpected reboot; drain it to keep it out")
+	default:
+		m.noteCarried(p, "nodes return to service when they register, except those that an administrator set DOWN")
+	}
+}
+
+func convertOverTimeLimit(m *migration, p slurmconf.Param) {
+	if n, _ := p.Uint(); n == slurmconf.Infinite {
+		const minutesPerYear = 365 * 24 * 60
+		m.section("timers").setInt("over_time_limit", minutesPerYear)
+		m.noteCarried(p, "jobs may exceed their time limit by a year")
+		return
+	}
+	asInt("timers", "over_time_limit")(m, p)
+}
+
+func convertNodeTimeout(m *migration, p slurmconf.Param) {
+	if p.Value == "0" {
+		m.section("timers").setString("node_timeout", forever)
+		m.noteCarried(p, "an unresponsive node gets no new jobs, but is set DOWN only after a year")
 		return
 	}
 	asSeconds("timers", "node_timeout")(m, p)
 }
 
 // convertGatherFrequency converts JobAcctGatherFrequency, given as N or task=N,energy=N,...
-func convertGatherFrequency(m *migration, p *param) {
-	for _, w := range splitList(p.value) {
-		kind, n, named := strings.Cut(w, "=")
+func convertGatherFrequency(m *migration, p slurmconf.Param) {
+	convertTask := asSeconds("timers", "job_acct_gather_frequency")
+	for _, item := range p.List() {
+		kind, interval, isNamed := strings.Cut(item, "=")
 		switch {
-		case named && strings.EqualFold(kind, "task"):
-			asSeconds("timers", "job_acct_gather_frequency")(m, p.withValue(n))
-		case !named:
-			asSeconds("timers", "job_acct_gather_frequency")(m, p)
-		case n != "0":
-			m.noteLost(p.withValue(w), "only task sampling is supported")
+		case !isNamed:
+			convertTask(m, p.WithValue(item))
+		case strings.EqualFold(kind, "task"):
+			convertTask(m, p.WithValue(interval))
+		default:
+			m.noteUnneeded(p.WithValue(item), "applies only to profiling")
 		}
 	}
 }
 
-func convertMPIDefault(m *migration, p *param) {
-	kind, _, _ := strings.Cut(strings.ToLower(p.value), "_")
-	switch kind {
-	case "none", "openmpi":
-	case "pmi2", "pmix":
-		m.section("programs").setString("mpi", kind)
-	default:
-		m.noteLost(p, "only pmi2 and pmix are supported")
-	}
-}
-
-func convertMPIParams(m *migration, p *param) {
-	for _, item := range splitList(strings.ToLower(p.value)) {
-		if ports, ok := strings.CutPrefix(item, "ports="); ok {
-			m.section("programs").setString("ports", ports)
+func convertHealthCheckNodeState(m *migration, p slurmconf.Param) {
+	known := append(partition.HealthCheckStateNames(), "ANY")
+	var states []string
+	for _, item := range p.List() {
+		if state := strings.ToUpper(item); slices.Contains(known, state) {
+			states = append(states, state)
 		} else {
-			m.noteLost(p, "only ports= is supported")
+			m.noteUnneeded(p.WithValue(item), "Slurm ignores this value")
 		}
+	}
+	if len(states) > 0 {
+		m.trySet(p, "programs", "health_check_node_state", strconv.Quote(strings.Join(states, ",")))
 	}
 }
 
-func convertEnforce(m *migration, p *param) {
-	given := splitList(strings.ToLower(p.value))
-	if slices.Contains(given, "all") {
-		given = []string{"associations", "limits", "qos", "safe", "wckeys"}
+func convertMPIDefault(m *migration, p slurmconf.Param) {
+	kind, _, _ := strings.Cut(pluginName(p.Value), "_")
+	if m.trySet(p, "programs", "mpi", strconv.Quote(kind)) {
+		m.noteLost(p, "with this default, a step is terminated as soon as any of its tasks fails, as with srun --kill-on-bad-exit")
 	}
-	if len(given) == 0 || given[0] == "0" || given[0] == "none" {
+}
+
+func convertMailProg(m *migration, p slurmconf.Param) {
+	if m.trySet(p, "policy", "mail_prog", strconv.Quote(p.Value)) && !strings.HasSuffix(p.Value, "bin/mail") {
+		m.noteCarried(p, "the program must exist on every controller")
+	}
+}
+
+func convertMaxArraySize(m *migration, p slurmconf.Param) {
+	if p.Value == "0" {
+		m.section("limits").setInt("max_array_size", 1)
+		m.noteLost(p, "arrays cannot be disabled, but max_array_size = 1 limits them to a single task")
 		return
 	}
-	out := []string{"associations"} // implied by every other value
-	for _, w := range given {
-		switch w {
-		case "associations", "1":
-		case "limits", "qos", "safe", "wckeys":
-			out = append(out, w)
-		default:
-			m.noteLost(p.withValue(w), "jobs and steps are always recorded")
-		}
-	}
-	m.section("policy").setList("enforce", out)
+	asInt("limits", "max_array_size")(m, p)
 }
 
-func convertPrivateData(m *migration, p *param) {
-	var out []string
-	for _, w := range splitList(strings.ToLower(p.value)) {
-		if slices.Contains([]string{"accounts", "jobs", "nodes", "partitions", "reservations", "usage", "users"}, w) {
-			out = append(out, w)
-		} else if w != "none" {
-			m.noteLost(p.withValue(w), "not supported as a private_data category")
-		}
-	}
-	if len(out) > 0 {
-		m.section("policy").setList("private_data", out)
-	}
-}
-
-func convertLicenses(m *migration, p *param) {
-	for _, w := range splitList(p.value) {
-		name, count, counted := strings.Cut(w, ":")
-		if strings.ContainsAny(name, "@(") {
-			m.noteLost(p.withValue(w), "only licenses local to this cluster are supported")
-			continue
-		}
-		if !counted {
-			count = "1"
-		}
-		t := m.addTable("license")
-		t.setString("name", name)
-		t.set("total", count)
-	}
-}
-
-// convertPropagateLimits converts the list of propagated resource limits into its complement,
-// propagate_except.
-func convertPropagateLimits(m *migration, p *param) {
-	propagated := splitList(strings.ToUpper(p.value))
-	var except []string
+// convertEnforcePartLimits converts EnforcePartLimits, where YES is an older spelling of ANY.
+func convertEnforcePartLimits(m *migration, p slurmconf.Param) {
+	value := strings.ToUpper(p.Value)
 	switch {
-	case slices.Contains(propagated, "ALL"):
-		return
-	case slices.Contains(propagated, "NONE"):
-		except = []string{"ALL"}
-	default:
-		for _, name := range []string{"AS", "CORE", "CPU", "DATA", "FSIZE", "MEMLOCK", "NOFILE", "NPROC", "RSS", "STACK"} {
-			if !slices.Contains(propagated, name) {
-				except = append(except, name)
-			}
-		}
+	case p.Bool():
+		value = "ANY"
+	case isNone(value) || value == "DOWN":
+		value = "NO"
 	}
-	m.section("policy").setList("propagate_except", except)
+	m.trySet(p, "policy", "enforce_part_limits", strconv.Quote(value))
 }
 
-func convertPreemptType(m *migration, p *param) {
-	kind := strings.TrimPrefix(strings.ToLower(p.value), "preempt/")
-	m.preempts = kind != "none"
-	m.preemptsByTier = kind == "partition_prio"
-	m.section("policy").setString("preempt", kind)
-}
-
-func convertPreemptParameters(m *migration, p *param) {
-	for _, word := range splitList(p.value) {
-		if strings.EqualFold(word, "send_user_signal") {
-			m.section("policy").set("send_user_signal", "true")
-			continue
-		}
-		m.noteLost(p.withValue(word), "jobs are never preempted for their licenses (reclaim_licenses), and victim selection and suspension are not configurable (docs/internals/scheduler.md)")
+// convertEnforce converts AccountingStorageEnforce, including the values that others imply.
+func convertEnforce(m *migration, p slurmconf.Param) {
+	var enforced []string
+	enforcing := func(values ...string) converter {
+		return func(*migration, slurmconf.Param) { enforced = append(enforced, values...) }
+	}
+	eachItem([]rule{
+		{"associations 1", enforcing("associations")},
+		{"limits 2", enforcing("associations", "limits")},
+		{"safe", enforcing("associations", "limits", "safe")},
+		{"qos", enforcing("associations", "qos")},
+		{"wckeys", enforcing("associations", "wckeys")},
+		{"all", enforcing("associations", "limits", "qos", "safe", "wckeys")},
+		{"nojobs nosteps", changed("jobs and steps are always recorded; keep_jobs and keep_steps in [limits] purge old records")},
+	})(m, p)
+	if len(enforced) > 0 {
+		slices.Sort(enforced)
+		m.section("policy").setList("enforce", slices.Compact(enforced))
+		m.noteCarried(p, "users cannot submit jobs until you have imported their accounts (docs/admin/migrating.md)")
 	}
 }
 
-// parsePreemptMode splits a PreemptMode value into the mode and the modifiers WITHIN and PRIORITY.
-func (m *migration) parsePreemptMode(p *param) (mode string, modifiers []string) {
-	for _, w := range splitList(strings.ToUpper(p.value)) {
-		switch w {
-		case "GANG":
-			m.noteLost(p.withValue(w), "gang scheduling is not supported")
-		case "WITHIN", "PRIORITY":
-			modifiers = append(modifiers, w)
-		default:
-			mode = w
-		}
+// convertPropagateLimits converts PropagateResourceLimitsExcept, or PropagateResourceLimits into its
+// complement.
+func convertPropagateLimits(m *migration, p slurmconf.Param) {
+	all := []string{"AS", "CORE", "CPU", "DATA", "FSIZE", "MEMLOCK", "NOFILE", "NPROC", "RSS", "STACK"}
+	listed := p.WithValue(strings.ReplaceAll(strings.ToUpper(p.Value), "RLIMIT_", ""))
+	listsExceptions := p.Is("PropagateResourceLimitsExcept")
+	except := slices.DeleteFunc(slices.Clone(all), func(name string) bool {
+		return hasItem(listed, name, "ALL") != listsExceptions
+	})
+	switch {
+	case len(except) == len(all):
+		m.section("policy").setList("propagate_except", []string{"ALL"})
+	case len(except) > 0:
+		m.section("policy").setList("propagate_except", except)
 	}
-	return mode, modifiers
-}
-
-func convertPreemptMode(m *migration, p *param) {
-	m.preemptMode, m.preemptModifiers = m.parsePreemptMode(p)
-}
-
-// clusterPreemptMode returns the value of [policy] preempt_mode. It drops WITHIN, which has no
-// meaning with partition_prio.
-func (m *migration) clusterPreemptMode() string {
-	words := []string{cmp.Or(m.preemptMode, "OFF")}
-	for _, w := range m.preemptModifiers {
-		if w != "WITHIN" || !m.preemptsByTier {
-			words = append(words, w)
-		}
-	}
-	return strings.Join(words, ",")
 }
 
 // convertSelectParameters converts SelectTypeParameters: whether jobs get cores or threads, and
 // whether memory is tracked.
-func convertSelectParameters(m *migration, p *param) {
-	for _, w := range splitList(strings.ToUpper(p.value)) {
-		unit, memory := strings.CutSuffix(strings.TrimPrefix(w, "CR_"), "_MEMORY")
-		switch unit {
-		case "CORE", "CPU", "SOCKET":
-			m.section("policy").set("track_memory", fmt.Sprint(memory))
-			if unit == "CPU" {
-				m.section("policy").set("allocate_cores", "false")
-			}
-			if unit == "SOCKET" {
-				m.noteLost(p.withValue(w), "jobs are allocated cores, not whole sockets")
-			}
-		case "LLN":
-			m.lln = true
-		case "MEMORY":
+func convertSelectParameters(m *migration, p slurmconf.Param) {
+	if !m.tracksMemory() {
+		m.section("policy").setBool("track_memory", false)
+	}
+	eachItem(selectRules())(m, p)
+}
+
+// tracksMemory reports whether memory is a consumable resource.
+func (m *migration) tracksMemory() bool {
+	return strings.Contains(strings.ToLower(m.slurm.Get("SelectTypeParameters").Value), "_memory")
+}
+
+func convertPreemptType(m *migration, p slurmconf.Param) {
+	kind := pluginName(p.Value)
+	mode := m.slurm.Get("PreemptMode")
+	words := []string{"OFF"}
+	for _, word := range mode.WithValue(strings.ToUpper(mode.Value)).List() {
+		switch {
+		case word == "GANG":
+		case word == "WITHIN" && kind != "qos": // has no effect
+		case word == "WITHIN" || word == "PRIORITY":
+			words = append(words, word)
+		case word == "ON":
+			words[0] = "SUSPEND"
 		default:
-			m.noteLost(p.withValue(w), "not supported")
+			words[0] = word
+		}
+	}
+	m.section("policy").setString("preempt", kind)
+	if !m.trySet(mode, "policy", "preempt_mode", strconv.Quote(strings.Join(words, ","))) {
+		m.section("policy").setString("preempt_mode", "OFF")
+	}
+}
+
+// convertPreemptMode reports gang scheduling. convertPreemptType converts the rest of the value.
+func convertPreemptMode(m *migration, p slurmconf.Param) {
+	if hasItem(p, "GANG") {
+		m.noteLost(p.WithValue("GANG"), reasonGang)
+	}
+}
+
+// convertPriorityWeightTRES converts the weights one by one, so that an unsupported weight does not
+// affect the others.
+func convertPriorityWeightTRES(m *migration, p slurmconf.Param) {
+	var accepted []string
+	for _, item := range p.List() {
+		weights := slices.Concat(accepted, tresWeights(item))
+		if m.trySet(p.WithValue(item), "priority", "tres", listLiteral(weights)) {
+			accepted = weights
 		}
 	}
 }
 
-func convertSlurmdParameters(m *migration, p *param) {
-	for _, w := range splitList(p.value) {
-		if strings.EqualFold(w, "config_overrides") {
-			m.section("policy").set("config_overrides", "true")
-			continue
+// tresWeights splits a list of TRES weights. It lowercases the TRES names but preserves the case
+// of GRES types.
+func tresWeights(list string) []string {
+	out := slurmconf.Param{Value: list}.List()
+	for i, item := range out {
+		name, weight, _ := strings.Cut(item, "=")
+		kind, gresType, isTyped := strings.Cut(name, ":")
+		if isTyped {
+			gresType = ":" + gresType
 		}
-		m.noteLost(p.withValue(w), "not supported")
-	}
-}
-
-func convertTopologyPlugin(m *migration, p *param) {
-	switch strings.TrimPrefix(strings.ToLower(p.value), "topology/") {
-	case "tree", "block":
-		m.defaultTopology = "default"
-	case "none", "default", "flat":
-	default:
-		m.noteLost(p, "only topology/tree and topology/block are supported")
-	}
-}
-
-func convertPriorityFlags(m *migration, p *param) {
-	for _, w := range splitList(strings.ToUpper(p.value)) {
-		switch w {
-		case "FAIR_TREE":
-		case "NO_FAIR_TREE":
-			m.section("priority").setString("fair_share_rule", "classic")
-		case "MAX_TRES", "MAX_TRES_GRES":
-			m.section("priority").setString("billing", w)
-		default:
-			m.noteLost(p.withValue(w), "not supported")
+		if whole, fraction, isDecimal := strings.Cut(weight, "."); isDecimal {
+			weight = cmp.Or(whole, "0") + "." + fraction
 		}
+		out[i] = strings.ToLower(kind) + gresType + "=" + weight
 	}
-}
-
-// convertPrologFlags reports all flags other than Alloc, Contain and X11. Those always apply:
-// prologs run on all of a job's nodes before its first process, muster adopt moves SSH
-// sessions into jobs, and --x11 needs no setting.
-func convertPrologFlags(m *migration, p *param) {
-	for _, w := range splitList(strings.ToLower(p.value)) {
-		if w != "alloc" && w != "contain" && w != "x11" {
-			m.noteLost(p.withValue(w), "not supported")
-		}
-	}
-}
-
-// convertLaunchParameters converts use_interactive_step and reports all other flags.
-func convertLaunchParameters(m *migration, p *param) {
-	for _, w := range splitList(strings.ToLower(p.value)) {
-		if w == "use_interactive_step" {
-			m.section("programs").set(w, "true")
-		} else {
-			m.noteLost(p.withValue(w), "not supported")
-		}
-	}
-}
-
-func convertSlurmctldParameters(m *migration, p *param) {
-	for _, w := range splitList(p.value) {
-		if strings.EqualFold(w, "enable_expedited_requeue") {
-			m.section("policy").set("expedited_requeue", "true")
-		} else {
-			m.noteLost(p.withValue(w), "not supported")
-		}
-	}
-}
-
-func convertReturnToService(m *migration, p *param) {
-	if p.value == "0" {
-		m.noteLost(p, "a DOWN node always returns to service when it registers; a drained node stays drained")
-	}
-}
-
-// convertEnforcePartLimits converts EnforcePartLimits, where YES is an older spelling of ANY.
-func convertEnforcePartLimits(m *migration, p *param) {
-	value := strings.ToUpper(p.value)
-	switch {
-	case isYes(p.value):
-		value = "ANY"
-	case value != "ANY" && value != "ALL":
-		value = "NO"
-	}
-	m.section("policy").setString("enforce_part_limits", value)
+	return out
 }

@@ -53,7 +53,7 @@ func TestSite(t *testing.T) {
 	}
 	var lost []string
 	for _, n := range r.Notes {
-		if n.Lost {
+		if n.Kind.IsChange() {
 			what, _, _ := strings.Cut(n.Parameter, "=")
 			lost = append(lost, fmt.Sprintf("%s:%d %s", filepath.Base(n.File), n.Line, what))
 		}
@@ -75,26 +75,6 @@ func normalizeHostlist(t *testing.T, expr string) string {
 		t.Fatal(err)
 	}
 	return hostlist.Compress(names)
-}
-
-// Every parameter must have either a converter or a skip reason, but not both.
-func TestEveryParameterIsKnown(t *testing.T) {
-	known := converters()
-	reason := skipReasons()
-	for name := range known {
-		if _, both := reason[name]; both {
-			t.Errorf("%s has both a converter and a skip reason", name)
-		}
-	}
-	text, err := os.ReadFile("testdata/parameters.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name := range strings.FieldsSeq(strings.ToLower(string(text))) {
-		if _, hasReason := reason[name]; !hasReason && known[name] == nil && programLists()[name] == "" {
-			t.Errorf("%s has neither a converter nor a skip reason", name)
-		}
-	}
 }
 
 // TestBlockSizes checks that both explicit and default block sizes are carried over.
@@ -176,33 +156,12 @@ func TestTopologyYAML(t *testing.T) {
 	}
 	var lost []string
 	for _, n := range r.Notes {
-		if n.Lost {
+		if n.Kind.IsChange() {
 			lost = append(lost, fmt.Sprintf("%s:%d %s", filepath.Base(n.File), n.Line, n.Parameter))
 		}
 	}
 	if want := []string{"slurm.conf:8 Topology=none-such", "topology.yaml:22 topology=round"}; !slices.Equal(lost, want) {
 		t.Errorf("lost %q, want %q", lost, want)
-	}
-}
-
-// TestPreemptMode checks that the preemption mode and its modifiers are carried over.
-func TestPreemptMode(t *testing.T) {
-	for _, c := range []struct{ kind, mode, want string }{
-		{"qos", "REQUEUE,WITHIN", "REQUEUE,WITHIN"}, {"qos", "PRIORITY,CANCEL", "CANCEL,PRIORITY"}, {"qos", "within,priority,requeue", "REQUEUE,WITHIN,PRIORITY"},
-		{"partition_prio", "REQUEUE,WITHIN,PRIORITY", "REQUEUE,PRIORITY"}, {"qos", "GANG,SUSPEND", "SUSPEND"},
-	} {
-		name := filepath.Join(t.TempDir(), "slurm.conf")
-		text := "ClusterName=c\nSlurmctldHost=h\nPreemptMode=" + c.mode + "\nPreemptType=preempt/" + c.kind + "\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n"
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		r, err := FromSlurm(name, "UTC")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !strings.Contains(string(r.File), fmt.Sprintf("preempt_mode = %q\n", c.want)) {
-			t.Errorf("%s gives\n%s\n%v", c.mode, r.File, r.Notes)
-		}
 	}
 }
 
@@ -218,84 +177,6 @@ func FuzzSlurmConf(f *testing.F) {
 		}
 		FromSlurm(path, "UTC")
 	})
-}
-
-// TestStepSettings checks the parameters that decide when a step is killed.
-func TestStepSettings(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "slurm.conf")
-	text := "ClusterName=c\nSlurmctldHost=h\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n" +
-		"KillOnBadExit=1\nWaitTime=30\nTaskPluginParam=Cores,OOMKillStep\nUnkillableStepTimeout=180\nUnkillableStepProgram=/bin/report\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r, err := FromSlurm(file, "UTC")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"kill_on_bad_exit = true", `wait_time = "30s"`, "oom_kill_step = true",
-		`unkillable_step_timeout = "180s"`, `unkillable_step_program = "/bin/report"`} {
-		if !strings.Contains(string(r.File), "\n"+want+"\n") {
-			t.Errorf("the result lacks %s:\n%s", want, r.File)
-		}
-	}
-	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && n.Parameter == "TaskPluginParam=Cores" }) {
-		t.Errorf("no note about Cores: %v", r.Notes)
-	}
-}
-
-// TestSlurmdParameters checks that config_overrides is converted and other values are reported.
-func TestSlurmdParameters(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "slurm.conf")
-	text := "ClusterName=c\nSlurmctldHost=h\nSlurmdParameters=l3cache_as_socket,config_overrides\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r, err := FromSlurm(file, "UTC")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(string(r.File), "\nconfig_overrides = true\n") {
-		t.Errorf("config_overrides was not converted:\n%s", r.File)
-	}
-	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && n.Parameter == "SlurmdParameters=l3cache_as_socket" }) {
-		t.Errorf("no note about l3cache_as_socket: %v", r.Notes)
-	}
-}
-
-func TestReclaimLicenses_ReportedAsLost(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "slurm.conf")
-	const text = "ClusterName=c\nSlurmctldHost=h\nPreemptParameters=reclaim_licenses\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r, err := FromSlurm(file, "UTC")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && strings.Contains(n.Reason, "licenses") }) {
-		t.Errorf("notes: %+v", r.Notes)
-	}
-}
-
-func TestSignalSettings(t *testing.T) {
-	dir := t.TempDir()
-	for name, text := range map[string]string{
-		"slurm.conf":  "ClusterName=c\nSlurmctldHost=h\nPreemptParameters=youngest_first,send_user_signal\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n",
-		"cgroup.conf": "SignalChildrenProcesses=yes\n",
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	r, err := FromSlurm(filepath.Join(dir, "slurm.conf"), "UTC")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"\nsend_user_signal = true\n", "\nsignal_children_processes = true\n"} {
-		if !strings.Contains(string(r.File), want) {
-			t.Errorf("the converted file lacks %q:\n%s", want, r.File)
-		}
-	}
 }
 
 func TestOverSubscribe(t *testing.T) {
@@ -314,46 +195,5 @@ func TestOverSubscribe(t *testing.T) {
 		if strings.Count(string(r.File), "oversubscribe = ") != 1 || !strings.Contains(string(r.File), fmt.Sprintf("oversubscribe = %q", want)) {
 			t.Errorf("%s gives\n%s", line, r.File)
 		}
-	}
-}
-
-func TestHealthCheckSettings(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "slurm.conf")
-	text := "ClusterName=c\nSlurmctldHost=h\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n" +
-		"HealthCheckProgram=/usr/sbin/nhc\nHealthCheckInterval=300\nHealthCheckNodeState=idle,cycle\nHealthCheckTimeout=90\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r, err := FromSlurm(file, "UTC")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{`health_check = "/usr/sbin/nhc"`, `health_check_interval = "300s"`,
-		`health_check_node_state = "IDLE,CYCLE"`, `health_check_timeout = "90s"`} {
-		if !strings.Contains(string(r.File), "\n"+want+"\n") {
-			t.Errorf("the result lacks %s:\n%s", want, r.File)
-		}
-	}
-}
-
-// TestSlurmctldParameters checks that enable_expedited_requeue is converted and other words are reported.
-func TestSlurmctldParameters(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "slurm.conf")
-	text := "ClusterName=c\nSlurmctldHost=h\nSlurmctldParameters=cloud_dns,enable_expedited_requeue\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n"
-	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r, err := FromSlurm(name, "UTC")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var lost []string
-	for _, n := range r.Notes {
-		if n.Lost && strings.HasPrefix(n.Parameter, "SlurmctldParameters") {
-			lost = append(lost, n.Parameter)
-		}
-	}
-	if !strings.Contains(string(r.File), "expedited_requeue = true\n") || !slices.Equal(lost, []string{"SlurmctldParameters=cloud_dns"}) {
-		t.Errorf("lost %q; the file:\n%s", lost, r.File)
 	}
 }

@@ -1,77 +1,122 @@
 package migrate
 
-import "strings"
+// skipRules returns the rules for the slurm.conf parameters that have no equivalent, including those
+// that Slurm has removed.
+func skipRules() []rule {
+	const certificates = "hosts authenticate with the cluster's certificates"
+	return []rule{
+		{"AuthType CredType CryptoType JobCredentialPrivateKey JobCredentialPublicCertificate HashPlugin TLSType TLSParameters " +
+			"CertgenType CertgenParameters CertmgrType CertmgrParameters", unneeded(certificates)},
+		{"AuthInfo", eachItem([]rule{{"use_client_ids", changed(reasonNameService)}, {"*", unneeded(certificates)}})},
+		{"AuthAltTypes", changed("Muster signs tokens with its own key, so REST clients need new tokens from scontrol token (docs/user/rest-api.md)")},
+		{"AuthAltParameters SlurmctldHttpAuthParameters SlurmdHttpAuthParameters", eachItem([]rule{
+			{"disable_token_creation", notEnforced("every user can create a token with scontrol token")},
+			{"max_token_lifespan", notEnforced("users choose the lifespan of their tokens; muster token revoke revokes them")},
+			{"jwks userclaimfield use_jwt_client_ids*", changed("to accept the tokens of an identity provider, set the oidc keys in [web] (docs/admin/web.md)")},
+			{"jwt_key", unneeded("Muster signs tokens with its own key")},
+		})},
+		{"JobSubmitPlugins", byPlugin([]rule{
+			{"all_partitions partition defaults", changed("the plugin does not run; set the defaults of jobs in a [submit] script (docs/admin/job-submit-policy.md)")},
+			{"logging", changed("the plugin does not run; submissions are recorded by accounting")},
+			{"pbs", changed("the plugin does not run, so PBS options and variables are not translated")},
+			{"require_timelimit", notEnforced("a job without --time is accepted; set default_time on the partitions")},
+			{"*", notEnforced("the plugin does not run; rewrite its policy as [[rule]] tables or a [submit] script before users submit jobs (docs/admin/job-submit-policy.md)")},
+		})},
+		{"CliFilterPlugins", byPlugin([]rule{
+			{"syslog", changed("commands do not log their options; sacct shows them as SubmitLine")},
+			{"user_defaults", changed("~/.slurm/defaults is not read; users can set variables such as SBATCH_PARTITION instead")},
+			{"*", notEnforced("the filter does not run; rewrite it as [[rule]] tables or a [submit] script (docs/admin/job-submit-policy.md)")},
+		})},
+		{"MCSPlugin MCSParameters", notEnforced("there are no MCS labels, so jobs with different labels can share a node; set oversubscribe = \"USER\" on the partitions")},
+		{"MetricsAuthUsers", notEnforced("metrics need no authentication, except that names of users and accounts go only to http_trusted_networks (docs/admin/monitoring.md)")},
+		{"VSizeFactor", notEnforced("virtual memory is not limited")},
+		{"UsePAM", notEnforced("jobs do not open PAM sessions, so PAM's limits and access rules do not apply; set limits in the systemd unit of noded and list them in propagate_except")},
 
-// skipReason explains why a parameter has no equivalent.
-type skipReason struct {
-	text string
-	lost bool // behavior changes, unless the parameter's value disabled the feature
-}
+		{"AccountingStorageType", byPlugin([]rule{
+			{"*", noting(Carried, "accounting is built into the controllers; import accounts and history separately (docs/admin/migrating.md)")},
+		})},
+		{"AccountingStorageHost AccountingStorageBackupHost AccountingStoragePort AccountingStorageUser AccountingStoragePass AccountingStorageLoc " +
+			"MaxDBDMsgs TrackWCKey AccountingStoreJobComment DefaultStorage*", unneeded("accounting is built into the controllers")},
+		{"AccountingStorageParameters", eachItem([]rule{
+			{"max_step_records", changed("all steps are recorded; keep_steps in [limits] purges old steps")},
+			{"SSL_*", unneeded("accounting is built into the controllers")},
+		})},
+		{"AccountingStoreFlags", eachItem([]rule{
+			{"job_comment job_env job_extra job_script", unneeded("always recorded")},
+			{"no_stdio", changed("the paths of a job's input and output are always recorded")},
+		})},
+		{"JobCompHost JobCompPort JobCompUser JobCompPass JobCompPassScript JobCompParams", unneeded("belongs to JobCompType")},
+		{"JobAcctGatherType", unneeded("the usage of jobs is always measured")},
+		{"AcctGatherEnergyType", byPlugin([]rule{
+			{"rapl", unneeded("Muster always behaves this way")},
+			{"*", changed("the energy of jobs covers only CPUs and memory, as measured by RAPL")},
+		})},
+		{"AcctGatherProfileType", changed("jobs are not profiled; use the nodes' Prometheus metrics (docs/admin/monitoring.md)")},
+		{"AcctGatherFilesystemType AcctGatherInterconnectType AcctGatherInfinibandType",
+			changed("the file system and network traffic of jobs is not recorded; the nodes' metrics have the traffic of network ports")},
+		{"MetricsType", unneeded("controllers serve Slurm's metrics on port 6820 (docs/admin/monitoring.md)")},
 
-// skipReasons returns the reason for every slurm.conf(5) parameter without a converter, including
-// obsolete ones, by lowercase name.
-func skipReasons() map[string]skipReason {
-	out := map[string]skipReason{}
-	for _, g := range []struct {
-		names, reason string
-		lost          bool
-	}{
-		{"AuthType AuthInfo AuthAltTypes AuthAltParameters CredType CryptoType JobCredentialPrivateKey JobCredentialPublicCertificate HashPlugin TLSType TLSParameters CertgenType CertgenParameters CertmgrType CertmgrParameters",
-			"not needed: hosts authenticate with certificates, which also sign tokens (docs/admin/installation.md)", false},
-		{"AccountingStorageType AccountingStorageHost AccountingStorageBackupHost AccountingStoragePort AccountingStorageUser AccountingStoragePass AccountingStorageParameters AccountingStoreFlags AccountingStoreJobComment TrackWCKey MaxDBDMsgs DefaultStorageType DefaultStorageHost DefaultStoragePort DefaultStorageUser DefaultStoragePass DefaultStorageLoc",
-			"not needed: accounting is built into the controllers and records everything; import history with muster import (docs/admin/reports.md)", false},
-		{"SlurmctldLogFile SlurmctldDebug SlurmctldSyslogDebug SlurmdLogFile SlurmdDebug SlurmdSyslogDebug SlurmSchedLogFile SlurmSchedLogLevel DebugFlags LogTimeFormat",
-			"not needed: daemons log to standard error; set the level with --log", false},
-		{"StateSaveLocation SlurmdSpoolDir SlurmctldPidFile SlurmdPidFile PluginDir",
-			"not needed: each daemon keeps all its files in its data_dir", false},
-		{"ProctrackType TaskPlugin TaskAffinity SwitchType JobAcctGatherType SchedulerType SchedulerPort SchedulerRootFilter LaunchType CoreSpecPlugin CacheGroups CheckpointType JobCheckpointDir FastSchedule VSizeFactor UrlParserType HttpParserType DataParserParameters GresTypes RoutePlugin TreeWidth SlurmdUser AllowSpecResourcesUsage MaxNodeCount FirstJobId MaxJobId GroupUpdateForce GroupUpdateTime GetEnvTimeout KeepAliveTime MessageTimeout TCPTimeout EioTimeout EpilogMsgTime MaxStepCount MaxTasksPerNode CommunicationParameters SbcastParameters BcastParameters BcastExclude SlurmctldTimeout ReconfigFlags SrunPortRange PropagatePrioProcess",
-			"not configurable in Muster; no setting needed", false},
-		{"SchedulerParameters DependencyParameters",
-			"the scheduler always considers the whole queue and is configured in [policy]; for kill_invalid_depend use the job option --kill-on-invalid-dep, for enable_user_top use [priority] user_top", true},
-		{"SchedulerTimeSlice",
-			"gang scheduling is not supported", false},
-		{"AcctGatherNodeFreq AcctGatherEnergyType AcctGatherFilesystemType AcctGatherInfinibandType AcctGatherInterconnectType AcctGatherProfileType ExtSensorsType ExtSensorsFreq JobAcctGatherParams",
-			"nodes read their CPUs' energy counters, file systems and networks are not measured, and memory is limited to the requested amount", true},
-		{"JobSubmitPlugins CliFilterPlugins CliFilterParameters",
-			"rewrite the plugin as [[rule]] tables or a job submit script in [submit] (docs/admin/job-submit-policy.md)", true},
-		{"PlugStackConfig",
-			"SPANK plugins are not supported; the options of pyxis are built in (docs/admin/containers.md)", true},
-		{"SuspendProgram SuspendTime SuspendRate SuspendTimeout SuspendExcNodes SuspendExcParts SuspendExcStates ResumeProgram ResumeRate ResumeFailProgram PowerParameters PowerPlugin PowerAction",
-			"power saving is not supported", true},
-		{"PrEpPlugins PrEpParameters SlurmctldPrimaryOnProg SlurmctldPrimaryOffProg ResvProlog ResvEpilog",
-			"controllers do not run such programs; use the prologs and epilogs in [programs]", true},
-		{"PrologTimeout EpilogTimeout",
-			"[programs] prolog_epilog_timeout applies to both", true},
-		{"SallocDefaultCommand",
-			"set use_interactive_step and interactive_step_options in [programs] instead", true},
-		{"UsePAM",
-			"jobs do not open PAM sessions; set limits with [policy] propagate_except or a task prolog", true},
-		{"TmpFS",
-			"use [scratch] to give each job a directory on a local disk", true},
-		{"JobCompType JobCompLoc JobCompHost JobCompPort JobCompUser JobCompPass JobCompParams JobCompPassScript",
-			"use [policy] completion_file or completion_program, which receive JSON lines (docs/admin/reports.md)", true},
-		{"GpuFreqDef CpuFreqDef CpuFreqGovernors",
-			"Muster does not change CPU or GPU frequencies", true},
-		{"JobContainerType NamespaceType",
-			"covered by [scratch], which is imported from job_container.conf", false},
-		{"TopologyParam",
-			"topology use is controlled by --switches and each partition's topology key", true},
-		{"BurstBufferType BurstBufferParameters",
-			"use --stage-in and --stage-out ([scratch])", true},
-		{"MetricsType",
-			"controllers serve Slurm's metrics by default, on port 6820 (docs/admin/monitoring.md)", false},
-		{"MetricsParameters MetricsAuthUsers",
-			"use [policy] http_trusted_networks and http_ignore_private_data (docs/admin/monitoring.md)", true},
-		{"MCSPlugin MCSParameters",
-			"MCS labels are not supported", true},
-		{"FederationParameters AccountingStorageExternalHost",
-			"multi-cluster operation is not supported", true},
-		{"AccountingStorageLoc CompleteWait InactiveLimit X11Parameters JobFileAppend MaxBatchRequeue ResvOverRun ScronParameters LicenseParameters NodeFeaturesPlugins PriorityParameters PrioritySiteFactorPlugin PrioritySiteFactorParameters SlurmctldAddr SlurmctldHttpAuthParameters SlurmdHttpAuthParameters SwitchParameters TmpFS UsePAM JobDefaults",
-			"not supported", true},
-	} {
-		for name := range strings.FieldsSeq(g.names) {
-			out[strings.ToLower(name)] = skipReason{g.reason, g.lost}
-		}
+		{"SchedulerType", byPlugin([]rule{
+			{"backfill", unneeded("Muster always behaves this way")},
+			{"*", changed("Muster always backfills, so a job can start before jobs of higher priority if it does not delay them")},
+		})},
+		{"TopologyParam", eachItem([]rule{
+			{"RoutePart RouteTree", unneeded("nodes talk to the controllers directly")},
+			{"TopoOptional", changed("the topology applies to all jobs, not only to those with --switches")},
+			{"Dragonfly TopoMaxSizeUnroll", changed("the placement of jobs in a topology is not configurable")},
+			{"SwitchAsNodeRank BlockAsNodeRank", changed("the topology does not determine the order of a job's nodes")},
+		})},
+		{"ScronParameters", eachItem([]rule{
+			{"enable", unneeded("Muster always behaves this way")},
+			{"explicit_scancel", changed("scancel cancels scrontab jobs without --cron")},
+		})},
+		{"BcastParameters SbcastParameters", eachItem([]rule{
+			{"Compression", unneeded(reasonTuning)},
+			{"DestDir send_libs Exclude", changed("there are no cluster-wide defaults for sbcast and srun --bcast; use their options")},
+		})},
+		{"BcastExclude", fixedAt("/lib,/usr/lib,/lib64,/usr/lib64", "Slurm's default list applies; use sbcast --exclude or srun --bcast-exclude")},
+		{"PrEpPlugins", byPlugin([]rule{{"script", skip}, {"*", changed("the plugin does not run; use the prologs and epilogs in [programs]")}})},
+		{"SlurmdUser", fixedAt("root", "noded runs as root, unless you change the user in its systemd unit")},
+		{"TmpFS", fixedAt("/tmp", "nodes report the size of /tmp as TmpDisk; use [scratch] to give each job a directory on another disk")},
+		{"MaxStepCount", fixedAt("40000", "a job can have 40,000 steps")},
+		{"MaxTasksPerNode", fixedAt("512", "a step can have 512 tasks on a node")},
+		{"MaxBatchRequeue", fixedAt("5", "a job is held after three failed launches or five node faults in a row")},
+		{"MaxJobId", changed("job IDs keep increasing instead of wrapping around")},
+		{"CompleteWait", changed("the scheduler does not wait for completing jobs")},
+		{"InactiveLimit", changed("an allocation is not terminated because its srun or salloc stops responding; rely on time limits")},
+		{"JobFileAppend", changed("existing output files are truncated; set SBATCH_OPEN_MODE=append and SLURM_OPEN_MODE=append in the users' environment")},
+		{"ResvOverRun", changed("a job ends when its reservation ends")},
+		{"PropagatePrioProcess", changed("tasks run with the nice value of noded")},
+		{"AllowSpecResourcesUsage", changed("jobs cannot use specialized cores, and --core-spec is ignored")},
+		{"X11Parameters", changed("each step has its own authority file, which $XAUTHORITY names")},
+		{"ReconfigFlags", changed("there are no such flags; muster conf diff shows what applying a file would change")},
+		{"SlurmctldAddr", changed("no virtual address is needed, because hosts try every controller; stop moving the address between controllers")},
+		{"SlurmctldPrimaryOnProg SlurmctldPrimaryOffProg", changed("no program runs when the leader changes")},
+		{"ResvProlog ResvEpilog", changed("no program runs when a reservation begins or ends")},
+		{"SallocDefaultCommand", changed("set use_interactive_step and interactive_step_options in [programs] instead")},
+		{"CpuFreqDef GpuFreqDef CpuFreqGovernors", changed(reasonFrequencies)},
+		{"SwitchType SwitchParameters", changed("there are no switch plugins; set up Slingshot VNIs or IMEX channels in a prolog")},
+		{"BurstBufferType BurstBufferParameters", changed("there are no burst buffers; use --stage-in and --stage-out (docs/user/storage.md)")},
+		{"NodeFeaturesPlugins", changed("features are static, and nodes are never rebooted to change them; list them in [[node]]")},
+		{"PrioritySiteFactorPlugin", changed("the plugin does not run; operators can set SiteFactor with scontrol update")},
+		{"FederationParameters AccountingStorageExternalHost", changed("there is no multi-cluster operation")},
+		{"LicenseParameters", changed("there are no remote licenses; define licenses with [[license]]")},
+		{"DataParserParameters", changed("there is no cluster-wide default for --json and --yaml")},
+		{"JobDefaults", changed("set def_cpu_per_gpu and def_mem_per_gpu in [policy] instead")},
+
+		{"SlurmctldLogFile SlurmctldDebug SlurmctldSyslogDebug SlurmdLogFile SlurmdDebug SlurmdSyslogDebug SlurmSchedLogFile SlurmSchedLogLevel " +
+			"DebugFlags LogTimeFormat", unneeded("daemons log to standard error, which systemd keeps in its journal")},
+		{"StateSaveLocation SlurmdSpoolDir SlurmctldPidFile SlurmdPidFile", unneeded("each daemon keeps its files in its data_dir, on a local disk")},
+		{"SlurmctldTimeout", unneeded("three or more controllers elect a new leader by themselves")},
+		{"SrunPortRange", unneeded("srun does not listen on any port")},
+		{"GroupUpdateForce GroupUpdateTime CacheGroups", unneeded("groups are looked up for each job")},
+		{"SchedulerTimeSlice CliFilterParameters PrEpParameters PriorityParameters PrioritySiteFactorParameters PluginDir",
+			unneeded("configures Slurm's plugins")},
+		{"MessageTimeout TCPTimeout EioTimeout EpilogMsgTime BatchStartTimeout KeepAliveTime TreeWidth RoutePlugin AcctGatherNodeFreq " +
+			"HttpParserType UrlParserType", unneeded(reasonTuning)},
+		{"SchedulerPort SchedulerRootFilter SchedulerAuth LaunchType CoreSpecPlugin CheckpointType JobCheckpointDir GetEnvTimeout TaskAffinity " +
+			"ExtSensorsType ExtSensorsFreq PowerParameters PowerPlugin Layouts MsgAggregationParams ChosLoc DynAllocPort SlurmdPlugstack " +
+			"SlurmctldPlugstack SlurmctldPlugstackParams HeartbeatInterval KillTree JobAcctType JobAcctLogFile JobAcctFrequency",
+			unneeded("Slurm 26.05 no longer has this parameter")},
 	}
-	return out
 }

@@ -1,312 +1,174 @@
 package migrate
 
 import (
-	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
-	"muster/api/slurm"
+	"muster/conf/slurmconf"
 )
 
-// converter translates one slurm.conf parameter into cluster.toml keys.
-type converter func(m *migration, p *param)
+// settingRules returns the rules for the slurm.conf parameters that have an equivalent.
+func settingRules() []rule {
+	return []rule{
+		// importControllers and importCluster
+		{"SlurmctldHost ControlMachine ControlAddr BackupController BackupAddr SlurmctldPort", skip},
+		{"SlurmdPort MaxNodeCount TopologyPlugin GresTypes DisableRootJobs", skip},
+		// importPrograms
+		{"Prolog Epilog PrologSlurmctld EpilogSlurmctld PrologEpilogTimeout PrologTimeout EpilogTimeout RebootProgram JobCompLoc", skip},
+		// importPower
+		{"SuspendProgram ResumeProgram ResumeFailProgram SuspendTime SuspendTimeout ResumeTimeout SuspendRate ResumeRate", skip},
+		{"SuspendExcNodes SuspendExcParts SuspendExcStates", skip},
+		// importCompanionFiles
+		{"TaskPlugin MemLimitEnforce NamespaceType JobContainerType PlugStackConfig PrivateData", skip},
 
-// The following constructors return converters that reformat a value and store it under the given
-// section and key.
+		{"ClusterName", asString("", "name")},
+		{"SlurmUser", convertSlurmUser},
+		{"Licenses", convertLicenses},
+		{"FastSchedule", convertFastSchedule},
+		{"ProctrackType", convertProctrackType},
+		{"ReturnToService", convertReturnToService},
 
-func asString(section, key string) converter {
-	return func(m *migration, p *param) { m.section(section).setString(key, p.value) }
-}
+		{"KillWait", asSeconds("timers", "kill_wait")},
+		{"WaitTime", asSeconds("timers", "wait_time")},
+		{"MinJobAge", asSeconds("timers", "min_job_age")},
+		{"UnkillableStepTimeout", asSeconds("timers", "unkillable_step_timeout")},
+		{"OverTimeLimit", convertOverTimeLimit},
+		{"SlurmdTimeout", convertNodeTimeout},
+		{"JobAcctGatherFrequency", convertGatherFrequency},
 
-func asUpper(section, key string) converter {
-	return func(m *migration, p *param) { m.section(section).setString(key, strings.ToUpper(p.value)) }
-}
+		{"TaskProlog", asProgram("task_prolog")},
+		{"TaskEpilog", asProgram("task_epilog")},
+		{"SrunProlog", asProgram("srun_prolog")},
+		{"SrunEpilog", asProgram("srun_epilog")},
+		{"UnkillableStepProgram", asProgram("unkillable_step_program")},
+		{"HealthCheckProgram", asProgram("health_check")},
+		{"HealthCheckInterval", asSeconds("programs", "health_check_interval")},
+		{"HealthCheckTimeout", asSeconds("programs", "health_check_timeout")},
+		{"HealthCheckNodeState", convertHealthCheckNodeState},
+		{"InteractiveStepOptions", asString("programs", "interactive_step_options")},
+		{"MpiDefault", byPlugin([]rule{{"openmpi", skip}, {"pmi2 pmix*", convertMPIDefault}})},
+		{"JobCompType", convertJobCompType},
+		{"MailProg", convertMailProg},
+		{"MailDomain", asString("policy", "mail_domain")},
 
-func asInt(section, key string) converter {
-	return func(m *migration, p *param) {
-		if n, ok := m.parseInt(p); ok {
-			m.section(section).setInt(key, n)
-		}
+		{"FirstJobId", asInt("limits", "first_job_id")},
+		{"MaxArraySize", convertMaxArraySize},
+		{"MaxJobCount", asInt("limits", "max_jobs")},
+
+		{"DefCpuPerGPU", asInt("policy", "def_cpu_per_gpu")},
+		{"DefMemPerGPU", asInt("policy", "def_mem_per_gpu")},
+		{"DefMemPerCPU", asInt("policy", "def_mem_per_cpu")},
+		{"DefMemPerNode", asInt("policy", "def_mem_per_node")},
+		{"MaxMemPerCPU", asInt("policy", "max_mem_per_cpu")},
+		{"MaxMemPerNode", asInt("policy", "max_mem_per_node")},
+		{"EnforcePartLimits", convertEnforcePartLimits},
+		{"AccountingStorageEnforce", convertEnforce},
+		{"JobRequeue", asBool("policy", "requeue")},
+		{"RequeueExit", asString("policy", "requeue_exit")},
+		{"RequeueExitHold", asString("policy", "requeue_exit_hold")},
+		{"KillOnBadExit", asBool("policy", "kill_on_bad_exit")},
+		{"PropagateResourceLimits PropagateResourceLimitsExcept", convertPropagateLimits},
+		{"SelectType", byPlugin([]rule{{"cons_tres cons_res linear", skip}})},
+		{"SelectTypeParameters", convertSelectParameters},
+		{"PreemptType", byPlugin([]rule{{"qos partition_prio", convertPreemptType}})},
+		{"PreemptMode", convertPreemptMode},
+		{"PreemptExemptTime", asDuration("policy", "preempt_exempt_time", 1, "0s")},
+
+		{"PriorityType", byPlugin([]rule{{"basic", setting("priority", "multifactor", "false")}, {"multifactor", skip}})},
+		{"PriorityWeightAge", asInt("priority", "age")},
+		{"PriorityWeightAssoc", asInt("priority", "association")},
+		{"PriorityWeightFairshare", asInt("priority", "fair_share")},
+		{"PriorityWeightJobSize", asInt("priority", "job_size")},
+		{"PriorityWeightPartition", asInt("priority", "partition")},
+		{"PriorityWeightQOS", asInt("priority", "qos")},
+		{"PriorityWeightTRES", convertPriorityWeightTRES},
+		{"PriorityMaxAge", asDuration("priority", "max_age", 60, forever)},
+		{"PriorityDecayHalfLife", asDuration("priority", "half_life", 60, "0s")},
+		{"PriorityCalcPeriod", asDuration("priority", "calc_period", 60, forever)},
+		{"PriorityFavorSmall", asBool("priority", "favor_small")},
+		{"PriorityUsageResetPeriod", asString("priority", "usage_reset")},
+		{"FairShareDampeningFactor", asInt("priority", "fair_share_damping")},
+
+		{"AccountingStorageTRES", eachItem(accountingTRESRules())},
+		{"CommunicationParameters", eachItem(communicationRules())},
+		{"DependencyParameters", eachItem(dependencyRules())},
+		{"JobAcctGatherParams", eachItem(gatherRules())},
+		{"LaunchParameters", eachItem(launchRules())},
+		{"MetricsParameters", eachItem(metricsRules())},
+		{"MpiParams", eachItem(mpiRules())},
+		{"PreemptParameters", eachItem(preemptRules())},
+		{"PriorityFlags", eachItem(priorityFlagRules())},
+		{"PrologFlags", eachItem(prologFlagRules())},
+		{"SchedulerParameters", eachItem(schedulerRules())},
+		{"SlurmctldParameters", eachItem(slurmctldRules())},
+		{"SlurmdParameters", eachItem(slurmdRules())},
+		{"TaskPluginParam", eachItem(taskPluginRules())},
 	}
 }
 
-func asSeconds(section, key string) converter {
-	return func(m *migration, p *param) {
-		if n, ok := m.parseInt(p); ok {
-			m.section(section).setString(key, strconv.FormatInt(n, 10)+"s")
-		}
-	}
+// findSetting returns the converter of a cluster-wide parameter, or nil if the name is unknown.
+func findSetting(name string) converter {
+	return findRule(slices.Concat(settingRules(), skipRules()), name)
 }
 
-// asDuration converts a value in time limit format, where a bare number means minutes.
-func asDuration(section, key string) converter {
-	return func(m *migration, p *param) {
-		n, err := slurm.ParseSeconds(p.value)
+// importSettings converts the cluster-wide parameters, including the defaults that differ from
+// Muster's.
+func (m *migration) importSettings() {
+	m.section("policy").setBool("expedited_requeue", false)
+	for i, p := range m.slurm.Settings {
+		convert := findSetting(p.Name)
 		switch {
-		case err != nil:
-			m.noteLost(p, "invalid duration")
-		case n > 1<<31 && (key == "half_life" || key == "preempt_exempt_time"): // infinite maps to 0, which disables these two settings
-			m.section(section).setString(key, "0s")
-		case n > 1<<31:
-			m.noteLost(p, "an infinite duration is not supported")
-		default:
-			m.section(section).setString(key, fmt.Sprintf("%ds", n))
-		}
-	}
-}
-
-func asBool(section, key string) converter {
-	return func(m *migration, p *param) { m.section(section).set(key, strconv.FormatBool(isYes(p.value))) }
-}
-
-func isYes(v string) bool {
-	return slices.Contains([]string{"yes", "y", "true", "up", "1"}, strings.ToLower(v))
-}
-
-// isNone reports whether a value disables a feature, as 0, none and jobcomp/none do.
-func isNone(v string) bool {
-	_, kind, plugin := strings.Cut(strings.ToLower(v), "/")
-	if !plugin {
-		kind = strings.ToLower(v)
-	}
-	return slices.Contains([]string{"0", "no", "none", "infinite", "unlimited", ""}, kind)
-}
-
-// parseInt parses a decimal value, allowing leading zeros. It returns false for an invalid value,
-// which it records as a note, and for values such as UNLIMITED.
-func (m *migration) parseInt(p *param) (int64, bool) {
-	n, err := strconv.ParseInt(p.value, 10, 64)
-	if err != nil && !isNone(p.value) {
-		m.noteLost(p, "invalid number")
-	}
-	return n, err == nil
-}
-
-func splitList(v string) []string {
-	return strings.FieldsFunc(v, func(r rune) bool { return r == ',' })
-}
-
-// asProgram converts a program path into a [programs] key. Glob patterns and relative paths are
-// not supported.
-func asProgram(key string) converter {
-	return func(m *migration, p *param) {
-		if strings.ContainsAny(p.value, "*?[") || !strings.HasPrefix(p.value, "/") {
-			m.noteLost(p, "only a single program with an absolute path is supported; write a wrapper and set it as "+key+" in [programs]")
-			return
-		}
-		m.section("programs").setString(key, p.value)
-	}
-}
-
-// convertTaskPluginParam converts OOMKillStep. The other values control CPU binding.
-func convertTaskPluginParam(m *migration, p *param) {
-	for _, value := range splitList(p.value) {
-		switch {
-		case strings.EqualFold(value, "OOMKillStep"):
-			m.section("policy").set("oom_kill_step", "true")
-		case !isNone(value):
-			m.noteLost(p.withValue(value), "tasks are bound according to srun --cpu-bind; there is no cluster-wide setting")
-		}
-	}
-}
-
-// checkAccountingTRES notes the TRES that accounting does not record. The others need no setting.
-func checkAccountingTRES(m *migration, p *param) {
-	recorded := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"}
-	for _, value := range splitList(p.value) {
-		name := strings.ToLower(value)
-		switch {
-		case name == "gres/gpuutil", name == "gres/gpumem":
-			m.noteUnneeded(p.withValue(value), "not needed: recorded for every monitored GPU that a job has to itself, but not for shards (docs/user/gpus.md)")
-		case slices.Contains(recorded, name), strings.HasPrefix(name, "gres/"), strings.HasPrefix(name, "license/"):
-			m.noteUnneeded(p.withValue(value), "not needed: accounting records every GRES, GRES type and license")
-		default:
-			m.noteLost(p.withValue(value), "accounting does not record this TRES; the nodes' metrics have the traffic of network ports")
-		}
-	}
-}
-
-// convertHealthCheckTimeout converts HealthCheckTimeout, for which 0 means the default.
-func convertHealthCheckTimeout(m *migration, p *param) {
-	if p.value != "0" {
-		asSeconds("programs", "health_check_timeout")(m, p)
-	}
-}
-
-// programLists maps the parameters that name one more program on each line to their keys.
-func programLists() map[string]string {
-	return map[string]string{"prolog": "prolog", "epilog": "epilog", "prologslurmctld": "prolog_slurmctld", "epilogslurmctld": "epilog_slurmctld"}
-}
-
-// importProgramLists converts the parameters in programLists.
-func (m *migration) importProgramLists(list []param) {
-	keys := programLists()
-	programs := map[string][]string{}
-	for i := range list {
-		p := &list[i]
-		switch key := keys[strings.ToLower(p.name)]; {
-		case key == "" || p.value == "":
-		case !strings.HasPrefix(p.value, "/"):
-			m.noteLost(p, "the path must be absolute; install the program on every host that runs it and add it to "+key+" in [programs]")
-		default:
-			programs[key] = append(programs[key], p.value)
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(programs)) {
-		m.section("programs").setList(key, programs[key])
-	}
-}
-
-// converters returns the converter for each parameter that has an equivalent, by lowercase name.
-func converters() map[string]converter {
-	return map[string]converter{
-		"clustername": func(m *migration, p *param) { m.top.setString("name", p.value) },
-		"slurmuser": func(m *migration, p *param) {
-			if p.value != "root" {
-				m.top.setString("user", p.value)
-			}
-		},
-		"slurmctldhost":    collectController,
-		"controlmachine":   collectController,
-		"backupcontroller": collectController,
-		"controladdr":      collectControllerAddress,
-		"backupaddr":       collectControllerAddress,
-		"slurmctldport":    convertPort,
-		"slurmdport":       func(m *migration, p *param) { m.hosts.port = p.value },
-
-		"killwait":               asSeconds("timers", "kill_wait"),
-		"minjobage":              asSeconds("timers", "min_job_age"),
-		"resumetimeout":          asSeconds("timers", "reboot_timeout"),
-		"batchstarttimeout":      asSeconds("timers", "batch_start_timeout"),
-		"overtimelimit":          asInt("timers", "over_time_limit"),
-		"slurmdtimeout":          convertNodeTimeout,
-		"jobacctgatherfrequency": convertGatherFrequency,
-
-		"accountingstoragetres": checkAccountingTRES,
-
-		"killonbadexit":         asBool("policy", "kill_on_bad_exit"),
-		"waittime":              asSeconds("timers", "wait_time"),
-		"taskpluginparam":       convertTaskPluginParam,
-		"unkillablesteptimeout": asSeconds("timers", "unkillable_step_timeout"),
-		"unkillablestepprogram": asProgram("unkillable_step_program"),
-
-		"healthcheckprogram":   asProgram("health_check"),
-		"healthcheckinterval":  asSeconds("programs", "health_check_interval"),
-		"healthchecknodestate": asUpper("programs", "health_check_node_state"),
-		"healthchecktimeout":   convertHealthCheckTimeout,
-
-		"taskprolog":          asProgram("task_prolog"),
-		"taskepilog":          asProgram("task_epilog"),
-		"srunprolog":          asProgram("srun_prolog"),
-		"srunepilog":          asProgram("srun_epilog"),
-		"rebootprogram":       asProgram("reboot"),
-		"prologepilogtimeout": asSeconds("programs", "prolog_epilog_timeout"),
-		"mpidefault":          convertMPIDefault,
-		"mpiparams":           convertMPIParams,
-
-		"launchparameters":       convertLaunchParameters,
-		"interactivestepoptions": asString("programs", "interactive_step_options"),
-
-		"maxarraysize":             asInt("limits", "max_array_size"),
-		"maxjobcount":              asInt("limits", "max_jobs"),
-		"defcpupergpu":             asInt("policy", "def_cpu_per_gpu"),
-		"defmempergpu":             asInt("policy", "def_mem_per_gpu"),
-		"defmempercpu":             asInt("policy", "def_mem_per_cpu"),
-		"defmempernode":            asInt("policy", "def_mem_per_node"),
-		"maxmempercpu":             asInt("policy", "max_mem_per_cpu"),
-		"maxmempernode":            asInt("policy", "max_mem_per_node"),
-		"enforcepartlimits":        convertEnforcePartLimits,
-		"jobrequeue":               asBool("policy", "requeue"),
-		"slurmctldparameters":      convertSlurmctldParameters,
-		"requeueexit":              asString("policy", "requeue_exit"),
-		"requeueexithold":          asString("policy", "requeue_exit_hold"),
-		"accountingstorageenforce": convertEnforce,
-		"privatedata":              convertPrivateData,
-		"licenses":                 convertLicenses,
-		"propagateresourcelimits":  convertPropagateLimits,
-		"propagateresourcelimitsexcept": func(m *migration, p *param) {
-			m.section("policy").setList("propagate_except", splitList(p.value))
-		},
-		"mailprog":             asString("policy", "mail_prog"),
-		"maildomain":           asString("policy", "mail_domain"),
-		"prologflags":          convertPrologFlags,
-		"returntoservice":      convertReturnToService,
-		"preempttype":          convertPreemptType,
-		"preemptmode":          convertPreemptMode,
-		"preemptparameters":    convertPreemptParameters,
-		"preemptexempttime":    asDuration("policy", "preempt_exempt_time"),
-		"selecttype":           func(m *migration, p *param) { m.linear = p.value == "select/linear" },
-		"selecttypeparameters": convertSelectParameters,
-		"slurmdparameters":     convertSlurmdParameters,
-		"disablerootjobs":      func(m *migration, p *param) { m.disableRootJobs = isYes(p.value) },
-		"topologyplugin":       convertTopologyPlugin,
-
-		"prioritytype": func(m *migration, p *param) {
-			m.section("priority").set("multifactor", strconv.FormatBool(p.value != "priority/basic"))
-		},
-		"priorityweightage":        asInt("priority", "age"),
-		"priorityweightassoc":      asInt("priority", "association"),
-		"priorityweightfairshare":  asInt("priority", "fair_share"),
-		"priorityweightjobsize":    asInt("priority", "job_size"),
-		"priorityweightpartition":  asInt("priority", "partition"),
-		"priorityweightqos":        asInt("priority", "qos"),
-		"priorityweighttres":       func(m *migration, p *param) { m.section("priority").setList("tres", tresWeights(p.value)) },
-		"prioritymaxage":           asDuration("priority", "max_age"),
-		"prioritydecayhalflife":    asDuration("priority", "half_life"),
-		"prioritycalcperiod":       asDuration("priority", "calc_period"),
-		"priorityfavorsmall":       asBool("priority", "favor_small"),
-		"priorityusageresetperiod": asUpper("priority", "usage_reset"),
-		"fairsharedampeningfactor": asInt("priority", "fair_share_damping"),
-		"priorityflags":            convertPriorityFlags,
-	}
-}
-
-// tresWeights splits a list of TRES weights. It lowercases the TRES names but preserves the case
-// of GRES types.
-func tresWeights(v string) []string {
-	out := splitList(v)
-	for i, w := range out {
-		name, weight, _ := strings.Cut(w, "=")
-		kind, gresType, typed := strings.Cut(name, ":")
-		if typed {
-			gresType = ":" + gresType
-		}
-		if strings.HasPrefix(weight, ".") {
-			weight = "0" + weight
-		}
-		out[i] = strings.ToLower(kind) + gresType + "=" + weight
-	}
-	return out
-}
-
-// importSettings converts the cluster-wide parameters, recording a note for each one it skips. If
-// a parameter is repeated, the last value wins, except for SlurmctldHost and programLists.
-func (m *migration) importSettings(list []param) {
-	last := map[string]int{}
-	for i := range list {
-		last[strings.ToLower(list[i].name)] = i
-	}
-	m.importProgramLists(list)
-	known := converters()
-	reason := skipReasons()
-	for i := range list {
-		p := &list[i]
-		name := strings.ToLower(p.name)
-		r, hasReason := reason[name]
-		switch convert := known[name]; {
-		case programLists()[name] != "":
-		case last[name] != i && name != "slurmctldhost":
-			m.noteUnneeded(p, "overridden by a later line")
-		case convert != nil:
+		case convert == nil:
+			m.noteUnknownSetting(p, m.slurm.Settings[:i])
+		case p.Value != "":
 			convert(m, p)
-		case !hasReason:
-			m.noteLost(p, "not a parameter of Slurm 26.05")
-		case r.lost && !isNone(p.value):
-			m.noteLost(p, r.text)
-		default:
-			m.noteUnneeded(p, r.text)
+		}
+	}
+	for _, name := range []string{"MaxArraySize", "MaxJobCount", "ReturnToService", "SelectTypeParameters"} {
+		if p := m.slurm.Get(name); !p.IsSet() {
+			findSetting(name)(m, p)
+		}
+	}
+	if p := m.slurm.Get("UnkillableStepTimeout"); !p.IsSet() && p.Value != "60" { // derived from MessageTimeout
+		findSetting(p.Name)(m, p)
+	}
+}
+
+// noteUnknownSetting reports a parameter without its value, which may be a secret. After a secret on
+// the same line, even the name may be a part of that secret.
+func (m *migration) noteUnknownSetting(p slurmconf.Param, earlier slurmconf.Line) {
+	followsSecret := slices.ContainsFunc(earlier, func(other slurmconf.Param) bool {
+		return other.File == p.File && other.Line == p.Line && strings.Contains(redact(other), hidden)
+	})
+	if followsSecret {
+		p.Name = hidden
+	}
+	m.noteLost(p.WithValue(""), "not imported: not a parameter of Slurm 26.05; check its spelling")
+}
+
+// noteBuiltIns reports the features that Muster enables although slurm.conf does not ask for them.
+func (m *migration) noteBuiltIns() {
+	file := slurmconf.Param{File: m.slurm.Path}
+	m.noteLost(file, "Muster also checks the nodes' GPUs, network ports and file systems, and can drain and repair faulty nodes; to only record the findings, set dry_run in [health] (docs/admin/health.md)")
+	if !hasItem(m.slurm.Get("CommunicationParameters"), "disable_http") {
+		m.noteLost(file, "controllers serve a web interface and a REST API with sign-in, and metrics without it, on port 6820, and nodes serve metrics on port 6821; restrict both ports if needed (docs/admin/monitoring.md)")
+	}
+	var features []string
+	if !hasItem(m.slurm.Get("ScronParameters"), "enable") {
+		features = append(features, "scrontab")
+	}
+	if !hasItem(m.slurm.Get("PrologFlags"), "X11") {
+		features = append(features, "--x11")
+	}
+	if !hasItem(m.slurm.Get("AuthAltTypes"), "auth/jwt") {
+		features = append(features, "scontrol token")
+	}
+	if len(features) > 0 {
+		m.noteLost(file, "these features are off in Slurm, but available to every user in Muster: "+strings.Join(features, ", "))
+	}
+	for _, name := range []string{"MaxArraySize", "MaxJobCount"} {
+		if p := m.slurm.Get(name); !p.IsSet() {
+			m.noteCarried(p, "kept in [limits]; remove the key to get Muster's limit of a million")
 		}
 	}
 }
