@@ -13,6 +13,7 @@ func TestGPUDefaultsAndNoConsume(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "slurm.conf")
 	text := `ClusterName=c
 SlurmctldHost=ctl
+GresTypes=gpu,bandwidth,site
 DefCpuPerGPU=8
 DefMemPerGPU=4000
 NodeName=n1 CPUs=16 RealMemory=8000 Gres=gpu:2,bandwidth:lustre:no_consume:4G,site:no_consume:1

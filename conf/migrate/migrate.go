@@ -11,7 +11,6 @@ package migrate
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -100,13 +99,11 @@ func (m *migration) trySet(p slurmconf.Param, section, key, literal string) bool
 
 // checkTable reports whether t is valid in a minimal cluster file. If not, it records a note on p.
 func (m *migration) checkTable(p slurmconf.Param, t *table) bool {
-	const node = "[[node]]\nnames = 'n'\ncpus = 1\nmemory = 1\n"
-	_, err := conf.Parse("", []byte(t.String()+node))
-	invalid, isInvalid := errors.AsType[*conf.Error](err)
-	if isInvalid {
-		m.noteLost(p, "not imported: "+invalid.Problems[0].Text)
+	problem := validateFragment(t.String() + sampleNode)
+	if problem != "" {
+		m.noteLost(p, "not imported: "+problem)
 	}
-	return err == nil
+	return problem == ""
 }
 
 // render returns the cluster file: the top-level keys, the arrays of tables, and the single tables.

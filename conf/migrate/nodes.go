@@ -2,289 +2,204 @@ package migrate
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 
-	"muster/gres"
+	"muster/conf/slurmconf"
 	"muster/internal/hostlist"
 )
 
-// nodeParams collects the parameters that describe nodes.
-type nodeParams struct {
-	port    string    // SlurmdPort
-	lines   [][]param // NodeName lines
-	sets    [][]param // NodeSet lines
-	devices []gresLine
-	groups  []nodeGroup
-	future  []string // nodes with State=FUTURE
+// sampleNode is a valid [[node]] table, to which validateFragment's callers add a key.
+const sampleNode = "[[node]]\nnames = \"n\"\ncpus = 1\nmemory = 1\n"
+
+// maxMegabytes is the largest size that cluster.toml accepts.
+const maxMegabytes = 1<<43 - 1
+
+// nodeBatch is a set of nodes from one NodeName line that fit into one [[node]] table.
+type nodeBatch struct {
+	nodes []slurmconf.Node
+	key   nodeBatchKey
 }
 
-// nodeGroup holds the nodes and features of one NodeName line.
-type nodeGroup struct {
-	names    []string
-	features []string
+// nodeBatchKey holds the settings that Slurm keeps per node and Muster per table.
+type nodeBatchKey struct {
+	state, reason string
+	devices       string // value of the devices key
 }
 
-// gresLine is one line of gres.conf.
-type gresLine struct {
-	nodes             map[string]bool // nil means all nodes
-	kind, model, file string
-}
-
-// paramSet holds the parameters of one line by lowercase name, including those inherited from an
-// earlier DEFAULT line.
-type paramSet map[string]param
-
-// with returns a copy of v extended by line. aliases maps alternative parameter names to their
-// canonical name.
-func (v paramSet) with(line []param, aliases map[string]string) paramSet {
-	out := paramSet{}
-	for name, p := range v {
-		out[name] = p
-	}
-	for _, p := range line {
-		name := strings.ToLower(p.name)
-		if canonical, ok := aliases[name]; ok {
-			name = canonical
+// importNodes writes the [[node]] tables.
+func (m *migration) importNodes(devices *gresConf) {
+	for i := range m.slurm.NodeGroups {
+		group := &m.slurm.NodeGroups[i]
+		resources := m.nodeGRES(group.Params.Get("Gres"))
+		var batches []nodeBatch
+		for _, n := range group.Nodes {
+			key := nodeBatchKey{state: n.State, reason: n.Reason, devices: m.deviceFiles(devices, n.Name, resources)}
+			at := slices.IndexFunc(batches, func(b nodeBatch) bool { return b.key == key })
+			if at < 0 {
+				at = len(batches)
+				batches = append(batches, nodeBatch{key: key})
+			}
+			batches[at].nodes = append(batches[at].nodes, n)
 		}
-		out[name] = p
-	}
-	return out
-}
-
-// importNodes writes a [[node]] for each NodeName line.
-func (m *migration) importNodes() error {
-	if err := m.readGRESConf(); err != nil {
-		return err
-	}
-	aliases := map[string]string{"procs": "cpus", "features": "feature", "socketsperboard": "sockets"}
-	defaults := paramSet{}
-	for _, line := range m.hosts.lines {
-		v := defaults.with(line, aliases)
-		if strings.EqualFold(line[0].value, "DEFAULT") {
-			defaults = v
-			continue
-		}
-		names, err := hostlist.Expand(line[0].value)
-		if err != nil {
-			return fmt.Errorf("%s:%d: %w", line[0].file, line[0].line, err)
-		}
-		if state := v["state"]; strings.EqualFold(state.value, "FUTURE") {
-			m.noteLost(&line[0], "FUTURE nodes are omitted; add them when they arrive with scontrol create NodeName=…")
-			m.hosts.future = append(m.hosts.future, names...)
-			continue
-		}
-		m.hosts.groups = append(m.hosts.groups, nodeGroup{names, splitList(v["feature"].value)})
-		m.writeNode(v, names)
-	}
-	return nil
-}
-
-// writeNode writes the [[node]] table for one NodeName line.
-func (m *migration) writeNode(v paramSet, names []string) {
-	t := m.addTable("node")
-	first := v["nodename"]
-	t.setString("names", first.value)
-	m.writeNodeSize(t, v, &first)
-	for _, p := range sortedParams(v) {
-		switch name := strings.ToLower(p.name); name {
-		case "nodename", "cpus", "procs", "boards", "sockets", "socketsperboard", "corespersocket", "threadspercore", "realmemory":
-		case "feature", "features":
-			t.setList("features", splitList(p.value))
-		case "weight", "tmpdisk", "memspeclimit", "corespeccount":
-			t.set(map[string]string{"weight": "weight", "tmpdisk": "tmp_disk", "memspeclimit": "mem_spec", "corespeccount": "core_spec"}[name], p.value)
-		case "nodeaddr":
-			t.setList("addresses", []string{p.value})
-		case "gres":
-			m.writeGRES(t, &p, names)
-		case "state":
-			m.noteNodeState(&p)
-		case "reason", "port":
-		case "nodehostname":
-			m.noteUnneeded(&p, "not needed: nodes are identified by their certificate, whatever their host name")
-		default:
-			m.noteLost(&p, "not supported")
-		}
-	}
-	port := m.hosts.port
-	if p, ok := v["port"]; ok {
-		port = p.value
-	}
-	if strings.ContainsAny(port, "[-") {
-		t.setString("port", port)
-	} else if port != "" {
-		t.set("port", port)
-	}
-}
-
-// sortedParams returns the parameters ordered by name.
-func sortedParams(v paramSet) []param {
-	var out []param
-	for _, p := range v {
-		out = append(out, p)
-	}
-	slices.SortFunc(out, func(a, b param) int { return strings.Compare(strings.ToLower(a.name), strings.ToLower(b.name)) })
-	return out
-}
-
-// writeNodeSize writes a node's CPU layout and memory.
-func (m *migration) writeNodeSize(t *table, v paramSet, first *param) {
-	parts := 0
-	for _, k := range [][2]string{{"sockets", "sockets"}, {"corespersocket", "cores"}, {"threadspercore", "threads"}, {"boards", "boards"}} {
-		if p, ok := v[k[0]]; ok {
-			t.set(k[1], p.value)
-			if k[1] != "boards" {
-				parts++
+		for _, batch := range batches {
+			t := m.addTable("node")
+			m.writeNodeAddresses(t, group.Params, batch.nodes)
+			m.writeNodeShape(t, group)
+			if len(resources) > 0 {
+				t.setList("gres", formatGRES(resources))
+			}
+			if batch.key.devices != "" {
+				t.set("devices", batch.key.devices)
+			}
+			m.writeNodeState(t, group.Params, batch.key)
+			for _, p := range group.Params[1:] {
+				m.convertNodeParam(t, p)
 			}
 		}
 	}
-	cpus, counted := v["cpus"]
+}
+
+// writeNodeAddresses writes the names, addresses and ports of nodes.
+func (m *migration) writeNodeAddresses(t *table, params slurmconf.Line, nodes []slurmconf.Node) {
+	var names, addresses, ports []string
+	for _, n := range nodes {
+		names = append(names, n.Name)
+		addresses = append(addresses, n.Address)
+		ports = append(ports, strconv.Itoa(int(n.Port)))
+	}
+	if at := slices.IndexFunc(names, func(name string) bool { return safeName(name) != name }); at >= 0 {
+		m.noteRenamed(params[0], names[at])
+	}
+	t.setString("names", formatNames(names))
+	if !slices.Equal(addresses, names) {
+		header := fmt.Sprintf("[[node]]\nnames = \"n[1-%d]\"\ncpus = 1\nmemory = 1\n", len(names))
+		source := params.Get("NodeAddr")
+		if !source.IsSet() {
+			source = params.Get("NodeHostname")
+		}
+		if list := m.acceptedItems(source, header, "addresses", []string{hostlist.Compress(addresses)}); len(list) > 0 {
+			t.setList("addresses", list)
+		}
+	}
 	switch {
-	case counted:
-		t.set("cpus", cpus.value)
-		if parts == 0 {
-			m.noteUnneeded(first, "no CPU layout given; the CPUs are imported as cores of one socket")
-		}
-	case v["corespersocket"].value == "":
-		t.set("cores", "1")
+	case len(slices.Compact(slices.Clone(ports))) > 1:
+		t.setString("port", hostlist.Compress(ports))
+	case ports[0] != "6818":
+		t.set("port", ports[0])
 	}
-	memory := v["realmemory"].value
-	if memory == "" {
-		memory = "1"
-		m.noteLost(first, "RealMemory is not set; replace memory = 1 with the real size (see free -m)")
+	hasOtherHostname := func(n slurmconf.Node) bool {
+		short, _, _ := strings.Cut(n.Hostname, ".")
+		return n.Hostname != n.Name && short != n.Name
 	}
-	t.set("memory", memory)
+	if slices.ContainsFunc(nodes, hasOtherHostname) {
+		m.noteCarried(params.Get("NodeHostname"), "a node is identified by its certificate, not its host name; join these hosts with muster join --name NODENAME")
+	}
 }
 
-func (m *migration) noteNodeState(p *param) {
-	switch strings.ToUpper(p.value) {
-	case "UNKNOWN", "UP", "IDLE":
-	case "CLOUD":
-		m.noteLost(p, "cloud nodes count as down until their noded registers; Muster does not start them")
+// writeNodeShape writes the CPU layout, memory and disk of nodes.
+func (m *migration) writeNodeShape(t *table, group *slurmconf.NodeGroup) {
+	s := group.Shape
+	line := group.Params[0]
+	if s.CPUs < s.Sockets*s.CoresPerSocket {
+		m.noteLost(line, fmt.Sprintf("CPUs counts whole sockets, which is not supported; imported as %d sockets of one core, so a job gets one core per CPU", s.Sockets))
+		s.CoresPerSocket = 1
+		s.ThreadsPerCore = 1
+	}
+	if s.Sockets*s.CoresPerSocket*s.ThreadsPerCore > math.MaxUint16 {
+		m.noteLost(line, "a node has at most 65535 CPUs; imported with one CPU")
+		s = slurmconf.Shape{CPUs: 1, Boards: 1, Sockets: 1, CoresPerSocket: 1, ThreadsPerCore: 1, MemoryMB: s.MemoryMB}
+	}
+	if s.CoreSpecCount >= s.Sockets*s.CoresPerSocket {
+		m.noteLost(line, "the specialized cores would leave no core for jobs, so one core is not reserved")
+		s.CoreSpecCount = s.Sockets*s.CoresPerSocket - 1
+	}
+	if !group.Params.Get("RealMemory").IsSet() {
+		m.noteCarried(line, "RealMemory is not set, which means 1 MB; replace memory = 1 with the real size (see free -m) if jobs request memory")
+	}
+	for _, field := range []struct {
+		key       string
+		value     uint64
+		isDefault bool
+	}{
+		{"cpus", s.CPUs, false},
+		{"boards", s.Boards, s.Boards == 1},
+		{"sockets", s.Sockets, false},
+		{"cores", s.CoresPerSocket, false},
+		{"threads", s.ThreadsPerCore, false},
+		{"memory", max(1, s.MemoryMB), false},
+		{"tmp_disk", min(s.TmpDiskMB, math.MaxUint32), s.TmpDiskMB == 0},
+		{"core_spec", s.CoreSpecCount, s.CoreSpecCount == 0},
+		{"mem_spec", s.MemSpecMB, s.MemSpecMB == 0},
+	} {
+		if !field.isDefault {
+			t.setInt(field.key, int64(min(field.value, maxMegabytes)))
+		}
+	}
+}
+
+// writeNodeState writes the initial state of nodes and its reason.
+func (m *migration) writeNodeState(t *table, params slurmconf.Line, key nodeBatchKey) {
+	state := key.state
+	switch {
+	case state == "EXTERNAL":
+		m.noteLost(params[0], "external nodes are not supported; imported as FUTURE, so they get no jobs")
+		state = "FUTURE"
+	case state == "CLOUD" && !m.savesPower():
+		m.noteCarried(params.Get("State"), "without [power] programs, cloud nodes get jobs only after they are started by other means")
+	}
+	if state != "UNKNOWN" {
+		t.setString("state", state)
+	}
+	switch {
+	case key.reason == "":
+	case state == "UNKNOWN" || state == "CLOUD":
+		m.noteUnneeded(params[0], "its Reason is omitted, because the nodes are in service")
 	default:
-		m.noteLost(p, "node states are not part of cluster.toml; use scontrol update NodeName=… State="+strings.ToUpper(p.value)+" Reason=…")
+		t.setString("reason", key.reason)
 	}
 }
 
-// writeGRES writes a node's GRES, with their device files if gres.conf lists one per device.
-func (m *migration) writeGRES(t *table, p *param, names []string) {
-	var items []string
-	files := map[string][]string{}
-	total := map[string]int{}
-	for _, entry := range splitList(p.value) {
-		item, _, _ := strings.Cut(entry, "(")
-		item, noConsume := gres.CutNoConsume(item)
-		fields := strings.Split(item, ":")
-		kind := fields[0]
-		count := 1
-		if n, ok := parseAmount(fields[len(fields)-1]); ok && len(fields) > 1 {
-			count = n
-			fields = fields[:len(fields)-1]
+// convertNodeParam converts a parameter that describes neither hardware, addresses nor state.
+func (m *migration) convertNodeParam(t *table, p slurmconf.Param) {
+	switch strings.ToLower(p.Name) {
+	case "boards", "corespeccount", "corespersocket", "cpus", "gres", "memspeclimit", "nodeaddr", "nodehostname", "port",
+		"procs", "realmemory", "reason", "sockets", "socketsperboard", "state", "threadspercore", "tmpdisk", "topology":
+	case "feature":
+		if features := m.acceptedItems(p, sampleNode, "features", p.List()); len(features) > 0 {
+			t.setList("features", features)
 		}
-		model := ""
-		if len(fields) > 1 {
-			model = ":" + fields[1]
+	case "weight":
+		weight, _ := p.Uint()
+		t.setInt("weight", int64(min(weight, math.MaxUint32-1)))
+	case "suspendtime":
+		m.writeSuspendTime(t, p)
+	case "cpuspeclist":
+		m.noteLost(p, "imported as core_spec, which reserves the same number of cores but not necessarily the same cores")
+	case "cpubind":
+		m.noteLost(p, "tasks are bound according to srun --cpu-bind; there is no default per node")
+	case "bcastaddr":
+		m.noteLost(p, "sbcast uses the node's ordinary address")
+	case "restrictedcorespergpu":
+		if p.Value != "0" {
+			m.noteLost(p, "cores are not set aside for GPU jobs; to get a similar effect, set max_cpus_per_node on the partitions for CPU jobs")
 		}
-		switch {
-		case kind == "shard":
-			model = "" // shards take their type from the node's GPUs
-		case kind == "mps":
-			m.noteLost(p.withValue(entry), "imported as a plain count that is not tied to any GPU; use shard instead")
-		}
-		devFiles := m.deviceFiles(names[0], kind, strings.TrimPrefix(model, ":"))
-		differs := func(node string) bool {
-			return !slices.Equal(devFiles, m.deviceFiles(node, kind, strings.TrimPrefix(model, ":")))
-		}
-		if i := slices.IndexFunc(names, differs); i > 0 {
-			m.noteLost(p.withValue(entry), "gres.conf lists different files for "+names[i]+" and "+names[0]+"; set devices in a separate [[node]] for each")
-			devFiles = nil
-		}
-		isDevice := len(devFiles) > 0 || slices.Contains([]string{"gpu", "npu", "mlu", "dcu", gres.Shard, gres.HugePages}, kind)
-		if noConsume && isDevice {
-			m.noteLost(p.withValue(entry), "no_consume does not apply to devices; each is allocated to one job at a time")
-		} else if noConsume {
-			model += ":no_consume"
-		}
-		items = append(items, fmt.Sprintf("%s%s:%d", kind, model, count))
-		files[kind] = append(files[kind], devFiles...)
-		total[kind] += count
-	}
-	t.setList("gres", items)
-	var named []string
-	for _, kind := range sortedKinds(files) {
-		if len(files[kind]) == total[kind] {
-			named = append(named, kind+" = "+strconv.Quote(hostlist.Compress(files[kind])))
-		}
-	}
-	if len(named) > 0 {
-		t.set("devices", "{ "+strings.Join(named, ", ")+" }")
+	default:
+		m.noteUnknown(p)
 	}
 }
 
-func sortedKinds(files map[string][]string) []string {
-	var out []string
-	for kind := range files {
-		out = append(out, kind)
+// writeSuspendTime converts the SuspendTime of a node or partition.
+func (m *migration) writeSuspendTime(t *table, p slurmconf.Param) {
+	seconds, isNumber := p.Uint()
+	switch {
+	case !m.savesPower():
+		m.noteUnneeded(p, "has no effect without power saving programs")
+	case !isNumber || seconds >= math.MaxUint32: // NONE, INFINITE or -1
+		t.setString("suspend_time", "INFINITE")
+	default:
+		t.setString("suspend_time", fmt.Sprintf("%ds", seconds))
 	}
-	slices.Sort(out)
-	return out
-}
-
-// parseAmount parses a count such as 8, 2k or 400G, where suffixes are powers of 1024.
-func parseAmount(s string) (int, bool) {
-	digits := strings.TrimRight(s, "kKmMgGtT")
-	n, err := strconv.Atoi(digits)
-	shift, ok := map[string]int{"": 0, "k": 10, "m": 20, "g": 30, "t": 40}[strings.ToLower(s[len(digits):])]
-	return n << shift, err == nil && ok && digits != ""
-}
-
-// readGRESConf reads gres.conf.
-func (m *migration) readGRESConf() error {
-	lines, err := m.readOptional("gres.conf")
-	for _, line := range lines {
-		for i := range line {
-			switch p := &line[i]; strings.ToLower(p.name) {
-			case "nodename", "name", "type", "file", "count":
-			case "cores", "cpus", "links", "autodetect", "multiplefiles":
-				m.noteUnneeded(p, "not needed: nodes detect the cores, links and slices of their devices")
-			case "flags":
-				if !strings.EqualFold(p.value, "CountOnly") { // CountOnly is implied for all GRES without files
-					m.noteLost(p, "not supported")
-				}
-			default:
-				m.noteLost(p, "not supported")
-			}
-		}
-		v := paramSet{}.with(line, nil)
-		entry := gresLine{kind: v["name"].value, model: v["type"].value, file: v["file"].value}
-		if p, named := v["nodename"]; named {
-			names, err := hostlist.Expand(p.value)
-			if err != nil {
-				return fmt.Errorf("%s:%d: %w", p.file, p.line, err)
-			}
-			entry.nodes = map[string]bool{}
-			for _, n := range names {
-				entry.nodes[n] = true
-			}
-		}
-		m.hosts.devices = append(m.hosts.devices, entry)
-	}
-	return err
-}
-
-// deviceFiles returns the files that gres.conf lists for a node's GRES of the given name and type.
-func (m *migration) deviceFiles(node, kind, model string) []string {
-	var out []string
-	for _, d := range m.hosts.devices {
-		otherModel := model != "" && d.model != "" && d.model != model
-		otherNode := d.nodes != nil && !d.nodes[node]
-		if d.kind != kind || d.file == "" || otherModel || otherNode {
-			continue
-		}
-		if list, err := hostlist.Expand(d.file); err == nil {
-			out = append(out, list...)
-		}
-	}
-	return out
 }

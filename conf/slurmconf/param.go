@@ -31,6 +31,11 @@ func (p Param) WithValue(value string) Param {
 	return p
 }
 
+func (p Param) withName(name string) Param {
+	p.Name = name
+	return p
+}
+
 // Bool reports whether the value is YES, UP, TRUE or 1.
 func (p Param) Bool() bool {
 	switch strings.ToLower(p.Value) {

@@ -24,15 +24,17 @@ type Config struct {
 	// PowerActions holds the lines that start with PowerAction.
 	PowerActions []Line
 
-	// Records holds the NodeName, NodeSet, DownNodes and PartitionName lines.
-	Records []Line
+	NodeGroups []NodeGroup // with DownNodes applied
+	NodeSets   []Line      // lines that start with NodeSet
+	Partitions []Partition
 
 	Warnings []Warning
 
 	clusterName string // latest ClusterName read, for %c in Include
 }
 
-// Load reads the slurm.conf at path and the files that it includes.
+// Load reads the slurm.conf at path and the files that it includes. It fails if a file is
+// unreadable or if the definition of a node or partition is invalid.
 func Load(path string) (*Config, error) {
 	c := &Config{Path: path}
 	lines, err := c.readFile(path, 0)
@@ -40,10 +42,17 @@ func Load(path string) (*Config, error) {
 		return nil, err
 	}
 	var settings Line
+	var nodes, downNodes, partitions []Line
 	for _, line := range lines {
 		switch strings.ToLower(line[0].Name) {
-		case "nodename", "nodeset", "downnodes", "partitionname":
-			c.Records = append(c.Records, line)
+		case "nodename":
+			nodes = append(nodes, line)
+		case "downnodes":
+			downNodes = append(downNodes, line)
+		case "nodeset":
+			c.NodeSets = append(c.NodeSets, c.dropOverridden(line))
+		case "partitionname":
+			partitions = append(partitions, line)
 		case "poweraction":
 			c.PowerActions = append(c.PowerActions, line)
 		default:
@@ -51,6 +60,13 @@ func Load(path string) (*Config, error) {
 		}
 	}
 	c.resolveSettings(settings)
+	if err := c.addNodes(nodes); err != nil {
+		return nil, err
+	}
+	c.applyDownNodes(downNodes)
+	if err := c.addPartitions(partitions); err != nil {
+		return nil, err
+	}
 	return c, nil
 }
 
