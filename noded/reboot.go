@@ -3,6 +3,7 @@ package noded
 import (
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 
 	"muster/api/pb"
@@ -18,7 +19,8 @@ func (n *Node) reboot(r *pb.Reboot) {
 	}
 	n.lastRebootMS = r.RequestedMs
 	n.log.Warn("rebooting node", "program", r.Program)
-	cmd := exec.Command(r.Program)
+	args := strings.Fields(r.Program)
+	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir = "/"
 	cmd.Env = []string{siteprogram.PathEnv, "SLURM_NODE_NAME=" + n.cfg.Name}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

@@ -63,7 +63,7 @@ func convertFastSchedule(m *migration, p slurmconf.Param) {
 	case "0":
 		m.noteLost(p, "jobs are scheduled by the CPUs and memory in cluster.toml, not by the detected hardware; check every [[node]]")
 	default:
-		m.noteUnneeded(p, "Muster always behaves this way")
+		m.noteUnneeded(p, reasonBuiltIn)
 	}
 }
 
@@ -76,6 +76,14 @@ func convertReturnToService(m *migration, p slurmconf.Param) {
 	default:
 		m.noteCarried(p, "nodes return to service when they register, except those that an administrator set DOWN")
 	}
+}
+
+func convertScronParameters(m *migration, p slurmconf.Param) {
+	if hasItem(p, "enable") && !hasItem(p, "explicit_scancel") {
+		m.noteLost(p, "scancel needs --cron to cancel a scrontab job, as with explicit_scancel")
+		return
+	}
+	m.noteUnneeded(p, "scrontab is always enabled, and scancel needs --cron for its jobs")
 }
 
 func convertOverTimeLimit(m *migration, p slurmconf.Param) {

@@ -145,7 +145,7 @@ func (m *migration) importDeviceLimit(c *cgroupConf) {
 // step and lose track of those that detach.
 func convertProctrackType(m *migration, p slurmconf.Param) {
 	if pluginName(p.Value) == "cgroup" {
-		m.noteUnneeded(p, "Muster always behaves this way")
+		m.noteUnneeded(p, reasonBuiltIn)
 		return
 	}
 	m.section("policy").setBool("signal_children_processes", true)

@@ -13,7 +13,7 @@ const (
 	reasonFrequencies = "Muster does not change CPU or GPU frequencies"
 	reasonGang        = "there is no gang scheduling: jobs that share cores run at the same time, but jobs suspended by preemption still resume"
 	reasonVictims     = "Muster always preempts the cheapest set of jobs, starting with the lowest QOS and tier (docs/internals/scheduler.md)"
-	reasonNameService = "every node must resolve the users through its own name service; check with muster doctor"
+	reasonNameService = "every node must resolve the users through its own name service"
 )
 
 func schedulerRules() []rule {
@@ -24,8 +24,10 @@ func schedulerRules() []rule {
 		{"max_script_size", convertMaxScriptSize},
 		{"max_array_tasks", notEnforced("only max_array_size in [limits] bounds an array; lower it, or set MaxSubmitJobs with sacctmgr")},
 		{"disable_job_shrink", notEnforced("users can shrink their running jobs")},
-		{"disable_hetjob_steps", notEnforced("steps can span the components of a heterogeneous job")},
-		{"max_switch_wait", fixedAt("300", "a job waits for its --switches as long as it requests, and 300 seconds by default")},
+		{"jobs_per_user_per_hour", notEnforced("the rate of submissions is not limited; set MaxSubmitJobs with sacctmgr")},
+		{"permit_job_expansion", changed("running jobs cannot gain nodes")},
+		{"disable_hetjob_steps disable_hetero_steps", notEnforced("steps can span the components of a heterogeneous job")},
+		{"max_switch_wait", changed("a job waits for its --switches as long as it requests, and 300 seconds by default")},
 		{"requeue_delay", fixedAt("120", "the delay after a requeue is not configurable")},
 		{"assoc_limit_stop", changed("a job at an association limit does not block jobs of lower priority")},
 		{"allow_zero_lic", changed("a job that requests more licenses than exist is rejected")},
@@ -35,17 +37,17 @@ func schedulerRules() []rule {
 		{"bf_min_age_reserve bf_min_prio_reserve bf_job_part_count_reserve", changed("jobs get a backfill reservation regardless of age and priority; use the QOS flag NoReserve or MinPrioThreshold")},
 		{"preempt_youngest_first preempt_strict_order preempt_reorder_count", changed(reasonVictims)},
 		{"salloc_wait_nodes sbatch_wait_nodes", unneeded("a job starts only after all its nodes have booted")},
-		{"requeue_on_resume_failure", changed("see docs/admin/power.md for the jobs that move to other nodes after a failed boot")},
+		{"requeue_on_resume_failure", unneeded("a job whose node fails to power up always starts on other nodes")},
 		{"delay_boot", changed("nodes are never rebooted to change their features")},
 		{"spec_cores_first", changed("the choice of specialized cores is not configurable")},
 		{"time_min_as_soft_limit", changed("a job ends at the time limit that it got when it started")},
-		{"whole_hetjob whole_pack", changed("a request for a component of a heterogeneous job is not extended to the other components")},
+		{"whole_hetjob whole_pack", changed("name the whole heterogeneous job, not a component, to cancel, hold or release all of it")},
 		{"no_backup_scheduling", changed("any voting controller can become the leader and schedule jobs")},
 		{"Ignore_NUMA", unneeded("sockets are taken from cluster.toml")},
-		{"enable_hetjob_steps", unneeded("Muster always behaves this way")},
-		{"bf_* sched_* defer defer_batch batch_sched_delay default_queue_depth partition_job_depth max_sched_time max_rpc_cnt " +
+		{"enable_hetjob_steps", unneeded(reasonBuiltIn)},
+		{"bf_* sched_* defer defer_batch batch_sched_delay default_queue_depth partition_job_depth max_sched_time max_rpc_* " +
 			"build_queue_timeout correspond_after_task_cnt step_retry_* reduce_completing_frag max_depend_depth max_submit_line_size " +
-			"bb_array_stage_cnt assoc_limit_continue disable_user_top no_env_cache max_job_bf",
+			"bb_array_stage_cnt assoc_limit_continue disable_user_top no_env_cache max_job_bf interval yield_rpc_cnt",
 			unneeded("Muster's scheduler needs no tuning: it runs whenever the state changes, and backfills the whole queue")},
 	}
 }
@@ -82,16 +84,16 @@ func slurmctldRules() []rule {
 		{"max_powered_nodes", notEnforced("the number of nodes that are powered up is not limited; set GrpTRES=node with sacctmgr, or define fewer nodes")},
 		{"node_reg_mem_percent", fixedAt("98", "a node needs 98% of its configured memory to run jobs; lower its memory, or set config_overrides in [policy]")},
 		{"allow_user_triggers", changed("there are no triggers; use muster events or [notify] (docs/admin/events.md)")},
-		{"user_resv_delete", changed("only operators can delete reservations")},
-		{"rl_*", unneeded("controllers always limit the requests of each user (docs/reference/limits.md)")},
+		{"user_resv_delete", changed("users can delete only reservations with the flag USER_DELETE")},
+		{"rl_*", unneeded("the requests that a user has in flight are always limited (docs/reference/limits.md)")},
 		{"conmgr_* enable_stepmgr enable_async_reply enable_job_state_cache enable_rpc_queue disable_triggers max_dbd_msg_action " +
-			"no_quick_restart power_save_interval power_save_min_interval validate_nodeaddr_threads", unneeded(reasonTuning)},
+			"health_check_report no_quick_restart power_save_interval power_save_min_interval validate_nodeaddr_threads", unneeded(reasonTuning)},
 	}
 }
 
 func slurmdRules() []rule {
 	return []rule{
-		{"config_overrides", setting("policy", "config_overrides", "true")},
+		{"config_overrides config_override", setting("policy", "config_overrides", "true")},
 		{"l3cache_as_socket numa_node_as_socket allow_ecores", changed("nodes detect their CPUs without this setting; check the binding of tasks with srun --cpu-bind=verbose")},
 		{"shutdown_on_reboot contain_spank conmgr_*", unneeded(reasonTuning)},
 	}
@@ -112,7 +114,8 @@ func launchRules() []rule {
 
 func prologFlagRules() []rule {
 	return []rule{
-		{"Alloc DeferBatch X11", unneeded("Muster always behaves this way")},
+		{"Alloc X11", unneeded(reasonBuiltIn)},
+		{"DeferBatch", changed("the batch script starts when the prolog of its own node has finished; each step waits for the prologs of its nodes")},
 		{"Contain", noting(Carried, "every job has a cgroup on each of its nodes; if you use pam_slurm_adopt, replace it with muster adopt (docs/admin/installation.md)")},
 		{"NoHold", unneeded("each step waits for the prologs of its nodes")},
 		{"Serial", changed("the prologs and epilogs of different jobs can run at the same time on a node; take a lock in them with flock(1)")},
@@ -138,7 +141,7 @@ func selectRules() []rule {
 		{"CR_ONE_TASK_PER_CORE", changed("a task gets a hardware thread by default, not a core; use --ntasks-per-core=1 or --hint=nomultithread")},
 		{"CR_CORE_DEFAULT_DIST_BLOCK", changed("tasks are distributed over sockets cyclically by default; use --distribution=block:block")},
 		{"CR_Pack_Nodes", changed("the tasks of a step are spread evenly over its nodes by default; use --distribution=*,pack")},
-		{"CR_NO_DIST_TOPO_BLOCK", changed("the order of a step's nodes is not configurable")},
+		{"CR_NO_DIST_TOPO_BLOCK", changed("task ranks always follow the topology")},
 		{"LL_SHARED_GRES", changed("the choice of the GPU for a job's shards is not configurable")},
 		{"MULTIPLE_SHARING_GRES_PJ", changed("a job's shards on a node all come from the same GPU")},
 		{"ONE_TASK_PER_SHARING_GRES", changed("several tasks can use the shards of the same GPU")},
@@ -198,8 +201,8 @@ func communicationRules() []rule {
 	return []rule{
 		{"disable_http", noting(Changed, "imported as http_port = 0 for the controllers, but nodes still serve metrics on port 6821 (docs/admin/monitoring.md)")},
 		{"NoInAddrAny NoCtldInAddrAny DisableIPv4", changed("daemons listen on all addresses; set bind in [[controller]] and [[node]]")},
-		{"EnableIPv6", unneeded("Muster always behaves this way")},
-		{"block_null_hash NoAddrCache CheckGhalQuiesce keepalive* getnameinfo_cache_timeout host_unreach_retry_count", unneeded(reasonTuning)},
+		{"EnableIPv6", unneeded(reasonBuiltIn)},
+		{"block_null_hash block_zero_hash NoAddrCache CheckGhalQuiesce keepalive* getnameinfo_cache_timeout host_unreach_retry_count", unneeded(reasonTuning)},
 	}
 }
 

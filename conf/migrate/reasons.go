@@ -1,5 +1,7 @@
 package migrate
 
+import "muster/conf/slurmconf"
+
 // skipRules returns the rules for the slurm.conf parameters that have no equivalent, including those
 // that Slurm has removed.
 func skipRules() []rule {
@@ -7,11 +9,19 @@ func skipRules() []rule {
 	return []rule{
 		{"AuthType CredType CryptoType JobCredentialPrivateKey JobCredentialPublicCertificate HashPlugin TLSType TLSParameters " +
 			"CertgenType CertgenParameters CertmgrType CertmgrParameters", unneeded(certificates)},
-		{"AuthInfo", eachItem([]rule{{"use_client_ids", changed(reasonNameService)}, {"*", unneeded(certificates)}})},
+		{"AuthInfo", eachItem([]rule{
+			{"use_client_ids", changed(reasonNameService)},
+			{"cred_expire", func(m *migration, p slurmconf.Param) {
+				if itemValue(p) != "120" {
+					m.noteLost(p, "cred_expire does not change the delay after a requeue")
+				}
+			}},
+			{"*", unneeded(certificates)},
+		})},
 		{"AuthAltTypes", changed("Muster signs tokens with its own key, so REST clients need new tokens from scontrol token (docs/user/rest-api.md)")},
 		{"AuthAltParameters SlurmctldHttpAuthParameters SlurmdHttpAuthParameters", eachItem([]rule{
 			{"disable_token_creation", notEnforced("every user can create a token with scontrol token")},
-			{"max_token_lifespan", notEnforced("users choose the lifespan of their tokens; muster token revoke revokes them")},
+			{"max_token_lifespan", notEnforced("users choose the lifespan of their tokens; muster certs revoke --role user revokes them")},
 			{"jwks userclaimfield use_jwt_client_ids*", changed("to accept the tokens of an identity provider, set the oidc keys in [web] (docs/admin/web.md)")},
 			{"jwt_key", unneeded("Muster signs tokens with its own key")},
 		})},
@@ -48,7 +58,7 @@ func skipRules() []rule {
 		{"JobCompHost JobCompPort JobCompUser JobCompPass JobCompPassScript JobCompParams", unneeded("belongs to JobCompType")},
 		{"JobAcctGatherType", unneeded("the usage of jobs is always measured")},
 		{"AcctGatherEnergyType", byPlugin([]rule{
-			{"rapl", unneeded("Muster always behaves this way")},
+			{"rapl", unneeded(reasonBuiltIn)},
 			{"*", changed("the energy of jobs covers only CPUs and memory, as measured by RAPL")},
 		})},
 		{"AcctGatherProfileType", changed("jobs are not profiled; use the nodes' Prometheus metrics (docs/admin/monitoring.md)")},
@@ -57,19 +67,16 @@ func skipRules() []rule {
 		{"MetricsType", unneeded("controllers serve Slurm's metrics on port 6820 (docs/admin/monitoring.md)")},
 
 		{"SchedulerType", byPlugin([]rule{
-			{"backfill", unneeded("Muster always behaves this way")},
+			{"backfill", unneeded(reasonBuiltIn)},
 			{"*", changed("Muster always backfills, so a job can start before jobs of higher priority if it does not delay them")},
 		})},
 		{"TopologyParam", eachItem([]rule{
 			{"RoutePart RouteTree", unneeded("nodes talk to the controllers directly")},
 			{"TopoOptional", changed("the topology applies to all jobs, not only to those with --switches")},
 			{"Dragonfly TopoMaxSizeUnroll", changed("the placement of jobs in a topology is not configurable")},
-			{"SwitchAsNodeRank BlockAsNodeRank", changed("the topology does not determine the order of a job's nodes")},
+			{"SwitchAsNodeRank BlockAsNodeRank", unneeded("task ranks always follow the topology")},
 		})},
-		{"ScronParameters", eachItem([]rule{
-			{"enable", unneeded("Muster always behaves this way")},
-			{"explicit_scancel", changed("scancel cancels scrontab jobs without --cron")},
-		})},
+		{"ScronParameters", convertScronParameters},
 		{"BcastParameters SbcastParameters", eachItem([]rule{
 			{"Compression", unneeded(reasonTuning)},
 			{"DestDir send_libs Exclude", changed("there are no cluster-wide defaults for sbcast and srun --bcast; use their options")},

@@ -98,7 +98,10 @@ func isNone(value string) bool {
 	return slices.Contains([]string{"", "0", "no", "false", "none"}, value) || strings.HasSuffix(value, "/none")
 }
 
-const reasonOff = "the feature is off"
+const (
+	reasonOff     = "the feature is off"
+	reasonBuiltIn = "Muster always behaves this way"
+)
 
 // skip is the converter of parameters that an import method handles, and of values that select
 // Muster's own behavior.
@@ -135,7 +138,7 @@ func fixedAt(value, reason string) converter {
 			given = itemValue(p)
 		}
 		if strings.EqualFold(given, value) {
-			m.noteUnneeded(p, "Muster always behaves this way")
+			m.noteUnneeded(p, reasonBuiltIn)
 			return
 		}
 		m.noteLost(p, reason)

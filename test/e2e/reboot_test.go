@@ -18,7 +18,7 @@ func TestReboot(t *testing.T) {
 	}
 	program := s.script("boot", fmt.Sprintf("#!/bin/sh\necho asked >%s/$SLURM_NODE_NAME.boot\n", s.dir))
 	s.Cluster = cluster.Up(t, "--conf", s.script("cluster.toml", fmt.Sprintf(
-		"[programs]\nreboot = %q\n[[node]]\nnames = \"n[1-2]\"\ncpus = 4\nmemory = 4000\n[[partition]]\nname = \"debug\"\nnodes = \"n[1-2]\"\ndefault = true\n", program)+adminPolicy(t)))
+		"[programs]\nreboot = %q\n[[node]]\nnames = \"n[1-2]\"\ncpus = 4\nmemory = 4000\n[[partition]]\nname = \"debug\"\nnodes = \"n[1-2]\"\ndefault = true\n", "/bin/sh "+program)+adminPolicy(t)))
 
 	first := s.startGatedJob("first", "-w", "n1")
 	s.MustRun(s.dir, "scontrol", "reboot", "ASAP", "nextstate=RESUME", "reason=new kernel", "n1")
