@@ -96,7 +96,7 @@ func skipRules() []rule {
 		{"PropagatePrioProcess", changed("tasks run with the nice value of noded")},
 		{"AllowSpecResourcesUsage", changed("jobs cannot use specialized cores, and --core-spec is ignored")},
 		{"X11Parameters", changed("each step has its own authority file, which $XAUTHORITY names")},
-		{"ReconfigFlags", changed("there are no such flags; muster conf diff shows what applying a file would change")},
+		{"ReconfigFlags", changed("scontrol reconfigure reverts what scontrol changed in partitions; make lasting changes in cluster.toml")},
 		{"SlurmctldAddr", changed("no virtual address is needed, because hosts try every controller; stop moving the address between controllers")},
 		{"SlurmctldPrimaryOnProg SlurmctldPrimaryOffProg", changed("no program runs when the leader changes")},
 		{"ResvProlog ResvEpilog", changed("no program runs when a reservation begins or ends")},

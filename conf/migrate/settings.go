@@ -17,7 +17,7 @@ func settingRules() []rule {
 		{"Prolog Epilog PrologSlurmctld EpilogSlurmctld PrologEpilogTimeout PrologTimeout EpilogTimeout RebootProgram JobCompLoc", skip},
 		// importPower
 		{"SuspendProgram ResumeProgram ResumeFailProgram SuspendTime SuspendTimeout ResumeTimeout SuspendRate ResumeRate", skip},
-		{"SuspendExcNodes SuspendExcParts SuspendExcStates", skip},
+		{"SuspendExcNodes SuspendExcParts SuspendExcStates PowerAction", skip},
 		// importCompanionFiles
 		{"TaskPlugin MemLimitEnforce NamespaceType JobContainerType PlugStackConfig PrivateData", skip},
 
