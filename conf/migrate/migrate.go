@@ -31,6 +31,7 @@ type migration struct {
 	notes    []Note
 	sections map[string]*table // single tables by name; "" holds the top-level keys
 	tables   []*table          // entries of arrays of tables, in order
+	hasPyxis bool              // plugstack.conf loads pyxis
 }
 
 // FromSlurm converts the slurm.conf at path and the files next to it. zone is the cluster's IANA
@@ -54,6 +55,7 @@ func FromSlurm(path, zone string) (*Result, error) {
 		return nil, err
 	}
 	m.noteBuiltIns()
+	m.noteDefaults()
 	m.noteWarnings()
 	r := &Result{File: m.render(), Notes: m.sortedNotes()}
 	_, err = conf.Parse("new cluster file", r.File)

@@ -64,7 +64,7 @@ func skipRules() []rule {
 		{"AcctGatherProfileType", changed("jobs are not profiled; use the nodes' Prometheus metrics (docs/admin/monitoring.md)")},
 		{"AcctGatherFilesystemType AcctGatherInterconnectType AcctGatherInfinibandType",
 			changed("the file system and network traffic of jobs is not recorded; the nodes' metrics have the traffic of network ports")},
-		{"MetricsType", unneeded("controllers serve Slurm's metrics on port 6820 (docs/admin/monitoring.md)")},
+		{"MetricsType", unneeded("controllers always serve Slurm's metrics, on their http_port (docs/admin/monitoring.md)")},
 
 		{"SchedulerType", byPlugin([]rule{
 			{"backfill", unneeded(reasonBuiltIn)},

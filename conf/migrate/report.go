@@ -65,7 +65,7 @@ func (n *Note) String() string {
 func (r *Result) WriteReport(w io.Writer, changesOnly bool) error {
 	var b strings.Builder
 	heading := ""
-	for _, n := range r.Notes {
+	for _, n := range groupUnneeded(r.Notes) {
 		if changesOnly && !n.Kind.IsChange() {
 			break
 		}
@@ -80,6 +80,37 @@ func (r *Result) WriteReport(w io.Writer, changesOnly bool) error {
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// listNameRE matches the names of parameters whose items are judged one by one.
+var listNameRE = regexp.MustCompile(`(?i)(param|params|parameters|flags|tres|frequency|data|parts)$`)
+
+// groupUnneeded merges the Unneeded notes of a file that have the same reason, so that they do not
+// push the behavior changes off the screen. A merged note has no line, and values only for lists.
+func groupUnneeded(notes []Note) []Note {
+	label := func(n Note) string {
+		if name, _, _ := strings.Cut(n.Parameter, "="); !listNameRE.MatchString(name) {
+			return name
+		}
+		return n.Parameter
+	}
+	var grouped []Note
+	for _, n := range notes {
+		i := slices.IndexFunc(grouped, func(g Note) bool { return g.Kind == Unneeded && g.File == n.File && g.Reason == n.Reason })
+		if n.Kind != Unneeded || i < 0 {
+			grouped = append(grouped, n)
+			continue
+		}
+		group := &grouped[i]
+		if group.Line > 0 {
+			group.Line = 0
+			group.Parameter = label(*group)
+		}
+		if !slices.Contains(strings.Split(group.Parameter, ", "), label(n)) {
+			group.Parameter += ", " + label(n)
+		}
+	}
+	return grouped
 }
 
 // noteAccess records a restriction that Muster does not enforce.

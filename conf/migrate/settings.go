@@ -145,30 +145,3 @@ func (m *migration) noteUnknownSetting(p slurmconf.Param, earlier slurmconf.Line
 	}
 	m.noteLost(p.WithValue(""), "not imported: not a parameter of Slurm 26.05; check its spelling")
 }
-
-// noteBuiltIns reports the features that Muster enables although slurm.conf does not ask for them.
-func (m *migration) noteBuiltIns() {
-	file := slurmconf.Param{File: m.slurm.Path}
-	m.noteLost(file, "Muster also checks the nodes' GPUs, network ports and file systems, and can drain and repair faulty nodes; to only record the findings, set dry_run in [health] (docs/admin/health.md)")
-	if !hasItem(m.slurm.Get("CommunicationParameters"), "disable_http") {
-		m.noteLost(file, "controllers serve a web interface and a REST API with sign-in, and metrics without it, on port 6820, and nodes serve metrics on port 6821; restrict both ports if needed (docs/admin/monitoring.md)")
-	}
-	var features []string
-	if !hasItem(m.slurm.Get("ScronParameters"), "enable") {
-		features = append(features, "scrontab")
-	}
-	if !hasItem(m.slurm.Get("PrologFlags"), "X11") {
-		features = append(features, "--x11")
-	}
-	if !hasItem(m.slurm.Get("AuthAltTypes"), "auth/jwt") {
-		features = append(features, "scontrol token")
-	}
-	if len(features) > 0 {
-		m.noteLost(file, "these features are off in Slurm, but available to every user in Muster: "+strings.Join(features, ", "))
-	}
-	for _, name := range []string{"MaxArraySize", "MaxJobCount"} {
-		if p := m.slurm.Get(name); !p.IsSet() {
-			m.noteCarried(p, "kept in [limits]; remove the key to get Muster's limit of a million")
-		}
-	}
-}

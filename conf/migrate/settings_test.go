@@ -139,7 +139,9 @@ func TestDefaults(t *testing.T) {
 		{conf: "SelectType=select/linear", keys: []string{"policy.track_memory = false"}},
 		{conf: "SelectType=select/linear SelectTypeParameters=CR_Memory", keys: []string{"policy.track_memory"}},
 		{conf: "GresTypes=gpu", keys: []string{"gres.one_type = false", "gres.untyped_slices = true"}},
-		{conf: "ScronParameters=enable PrologFlags=x11 AuthAltTypes=auth/jwt", quiet: []string{"off in Slurm"}},
+		{conf: "ScronParameters=enable PrologFlags=x11 AuthAltTypes=auth/jwt AccountingStoreFlags=job_env,job_script",
+			files: map[string]string{"plugstack.conf": "required spank_pyxis.so"}, quiet: []string{"off in Slurm", "environments"}},
+		{conf: "NodeName=c1 CPUs=1 State=CLOUD", notes: map[Kind][]string{Changed: {"node_reg_mem_percent=90 (default)"}}},
 	})
 }
 
@@ -300,6 +302,8 @@ func TestCompanionFiles(t *testing.T) {
 			},
 			keys:  []string{"containers.mount_home = true", "containers.writable = false", "containers.remap_root = true"},
 			notes: map[Kind][]string{Changed: {"execute_entrypoint=1", "plugstack.conf:3: auto_tmpdir.so"}, Carried: {"pyxis.conf:1: spank_pyxis.so"}}},
+		{name: "missing include directory", files: map[string]string{"plugstack.conf": "include /etc/slurm-elsewhere/plugstack.conf.d/*.conf"},
+			notes: map[Kind][]string{Changed: {"the directory does not exist"}}, quiet: []string{"syntax error"}},
 		{name: "pyxis alone", conf: "PlugStackConfig=$DIR/spank.conf", files: map[string]string{"spank.conf": "required spank_pyxis.so"},
 			keys: []string{"containers.mount_home"}, notes: map[Kind][]string{Changed: {"enroot.conf was not found"}}},
 		{name: "unconverted files",
@@ -352,6 +356,9 @@ func TestWriteReport(t *testing.T) {
 		{Changed, "oci.conf", 0, "", "not imported"},
 		{Carried, "slurm.conf", 0, "MaxJobCount=10000 (default)", "kept"},
 		{Unneeded, "slurm.conf", 2, "AuthType=auth/munge", "certificates"},
+		{Unneeded, "slurm.conf", 3, "TreeWidth=64", "tuning"},
+		{Unneeded, "slurm.conf", 4, "SlurmctldParameters=enable_stepmgr", "tuning"},
+		{Unneeded, "slurm.conf", 5, "TreeWidth=32", "tuning"},
 	}}
 	const changes = `Behavior changes:
   slurm.conf:9: UsePAM=1: NOT ENFORCED: no PAM
@@ -363,6 +370,7 @@ Carried over, with a note:
 
 Not needed in Muster:
   slurm.conf:2: AuthType=auth/munge: certificates
+  slurm.conf: TreeWidth, SlurmctldParameters=enable_stepmgr: tuning
 `
 	for changesOnly, want := range map[bool]string{true: changes, false: changes + others} {
 		if got := report(t, r, changesOnly); got != want {

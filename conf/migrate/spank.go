@@ -62,10 +62,13 @@ func (m *migration) importPlugstackFile(path string, visited map[string]bool) er
 
 // includePlugstack converts the files that match the pattern of an include line.
 func (m *migration) includePlugstack(p slurmconf.Param, pattern string, visited map[string]bool) error {
-	if filepath.IsAbs(pattern) {
-		pattern = m.slurm.Resolve(pattern)
-	} else {
+	switch {
+	case !filepath.IsAbs(pattern):
 		pattern = filepath.Join(filepath.Dir(p.File), pattern)
+	case strings.Contains(pattern, "*"): // on its own, *.conf would also match the files next to slurm.conf
+		pattern = filepath.Join(m.slurm.Resolve(filepath.Dir(pattern)), filepath.Base(pattern))
+	default:
+		pattern = m.slurm.Resolve(pattern)
 	}
 	paths, _ := filepath.Glob(pattern) // a malformed pattern matches nothing
 	if _, err := os.Stat(filepath.Dir(pattern)); len(paths) == 0 && err != nil {
@@ -101,6 +104,7 @@ func (m *migration) noteSPANKPlugin(p slurmconf.Param, isRequired bool) {
 
 // importPyxis writes [containers] from the arguments of pyxis and from enroot.conf.
 func (m *migration) importPyxis(plugin slurmconf.Param, arguments []string) error {
+	m.hasPyxis = true
 	m.noteCarried(plugin, "the --container options are built in, and [containers] has their defaults; check the requirements of the nodes (docs/admin/containers.md)")
 	if err := m.importEnrootConf(plugin); err != nil {
 		return err
