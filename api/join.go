@@ -65,6 +65,15 @@ type TokenReply struct {
 	Token  string        `wire:"1"`
 	Tokens []TokenRecord `wire:"2"`
 	Zone   string        `wire:"3"` // the cluster's time zone
+
+	Revocations []RevocationRecord `wire:"255"` // accompanies the list of tokens
+}
+
+// RevocationRecord describes the revocation of a host's certificates or a user's tokens.
+type RevocationRecord struct {
+	Role    string   `wire:"1"`
+	Name    string   `wire:"2"`
+	Through job.Time `wire:"3"` // everything issued at or before this time is revoked
 }
 
 // TokenRecord describes a join token without its secret.

@@ -1201,6 +1201,13 @@ func (r *Resources) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *RevocationRecord) Code(coder *wire.Coder) {
+	coder.String(1, &r.Role)
+	coder.String(2, &r.Name)
+	wire.Int(coder, 3, &r.Through)
+}
+
+// Code implements wire.Message.
 func (r *RevokeRequest) Code(coder *wire.Coder) {
 	coder.String(1, &r.Role)
 	coder.String(2, &r.Name)
@@ -1596,6 +1603,7 @@ func (t *TokenReply) Code(coder *wire.Coder) {
 	coder.String(1, &t.Token)
 	wire.Slice(coder, 2, &t.Tokens)
 	coder.String(3, &t.Zone)
+	wire.Slice(coder, 255, &t.Revocations)
 }
 
 // Code implements wire.Message.

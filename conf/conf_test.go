@@ -384,6 +384,8 @@ func TestValues(t *testing.T) {
 		{new(timeLimit), "30:01", timeLimit(31)},
 		{new(timeLimit), "1:30:00", timeLimit(90)},
 		{new(timeLimit), "2-12", timeLimit(3600)},
+		{new(timeLimit), "2d", timeLimit(2880)},
+		{new(timeLimit), "90s", timeLimit(2)},
 		{new(timeLimit), "1-00:05", timeLimit(1445)},
 		{new(timeLimit), "infinite", timeLimit(job.Unlimited)},
 		{new(megabytes), int64(4000), megabytes(4000)},

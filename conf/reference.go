@@ -22,7 +22,7 @@ const referenceIntro = "# cluster.toml reference\n\n" +
 	"| size | MB (2^20 bytes), or a string with a unit: `4000M`, `64G`, `1T` |\n" +
 	"| time | seconds, or a string with a unit: `30s`, `5m`, `2h`, `7d` |\n" +
 	"| time (ms) | milliseconds, or a string with a unit: `250ms`, `1s` |\n" +
-	"| time limit | minutes, or a string in one of Slurm's formats: `1:30:00`, `1-00:00:00`, `UNLIMITED` |\n" +
+	"| time limit | minutes, a time with a unit such as `2d`, or a string in one of Slurm's formats: `1:30:00`, `1-00:00:00`, `UNLIMITED` |\n" +
 	"| list | an array; a single string is accepted as a list of one |\n\n" +
 	"Node lists are hostlist expressions, such as `n[1-4,7]` or `row[0-1]_n[01-16]`.\n"
 

@@ -73,7 +73,7 @@ func parseMillis(v any, unit int64) (int64, error) {
 }
 
 // timeLimit is a job time limit in one of Slurm's formats: 30 (minutes), "5:00", "1:30:00",
-// "2-12", "1-00:00:00" or "UNLIMITED". Seconds are rounded up to minutes.
+// "2-12", "1-00:00:00" or "UNLIMITED", or a duration such as "2d". Seconds are rounded up to minutes.
 type timeLimit job.Minutes
 
 func (l *timeLimit) set(v any) error {
@@ -92,8 +92,12 @@ func (l *timeLimit) set(v any) error {
 			*l = timeLimit((s + 59) / 60)
 			return nil
 		}
+		if ms, err := parseMillis(v, 0); err == nil && ms > 0 {
+			*l = timeLimit((ms + 59_999) / 60_000)
+			return nil
+		}
 	}
-	return fmt.Errorf(`want minutes, or a time such as "1:30:00", "1-00:00:00" or "UNLIMITED", got %s`, describe(v))
+	return fmt.Errorf(`want minutes, or a time such as "2d", "1:30:00", "1-00:00:00" or "UNLIMITED", got %s`, describe(v))
 }
 
 // parseTimeLimit parses the numeric formats of timeLimit into seconds.

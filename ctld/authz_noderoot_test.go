@@ -3,6 +3,7 @@ package ctld
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"muster/api"
@@ -63,6 +64,11 @@ func TestAuthz_NodeRootLimitedToOwnNode(t *testing.T) {
 	r := api.Call{Method: jobs, RequestID: [16]byte{8}, FirstTry: int64(leader.store.Now())}
 	if _, end := call(t, tc.client(identity.Compute, "n2", leader.cfg.Name), root, r, pairs(this, comment)); end.Err == nil || end.Err.Kind != api.ErrDenied {
 		t.Errorf("root on n2 commenting on a job on n1: got %+v, want it denied", end.Err)
+	}
+	r = api.Call{Method: api.MethodStep, RequestID: [16]byte{9}, FirstTry: int64(leader.store.Now())}
+	_, end := call(t, tc.client(identity.Compute, "n1", leader.cfg.Name), root, r, &api.StepRequest{})
+	if end.Err == nil || !strings.Contains(end.Err.Hint, "submit the job as an ordinary user") {
+		t.Errorf("root on n1 starting a step: got %+v, want advice to use another user", end.Err)
 	}
 }
 

@@ -49,6 +49,13 @@ func certsCommand() *cli.Command {
 				Flags:     []cli.Flag{&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers remove), or user (tokens from scontrol token, and browser sessions)"}},
 				Action:    revokeCert,
 			},
+			{
+				Name:        "revoked",
+				Usage:       "list the hosts and users whose certificates or tokens were revoked",
+				UsageText:   "muster certs revoked",
+				Description: "Certificates and tokens issued after the listed time are valid. muster audit shows which hosts have joined.",
+				Action:      listRevoked,
+			},
 		},
 	}
 }
@@ -104,4 +111,24 @@ func revokeCert(c *cli.Context) error {
 	defer client.Close()
 	_, err = client.Invoke(api.MethodRevoke, &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First()}, &api.TokenReply{})
 	return err
+}
+
+func listRevoked(c *cli.Context) error {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
+		return err
+	}
+	reply, err := callTokens(&api.TokenRequest{Verb: "list"})
+	if err != nil {
+		return err
+	}
+	zone, err := time.LoadLocation(reply.Zone)
+	if err != nil {
+		zone = time.UTC
+	}
+	p := &linePrinter{out: c.App.Writer}
+	p.printf("%-10s %-16s %s", "ROLE", "NAME", "REVOKED")
+	for _, r := range reply.Revocations {
+		p.printf("%-10s %-16s %s", r.Role, printable(r.Name), r.Through.Std().In(zone).Format("2006-01-02T15:04:05"))
+	}
+	return p.err
 }

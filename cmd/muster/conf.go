@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -11,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
 
+	"muster/api"
 	"muster/conf"
 	"muster/internal/hostlist"
 	"muster/partition"
@@ -43,9 +45,9 @@ func confCommand() *cli.Command {
 			},
 			{
 				Name:      "show",
-				Usage:     "print the default value of every cluster.toml key",
-				UsageText: "muster conf show --defaults",
-				Flags:     []cli.Flag{&cli.BoolFlag{Name: "defaults", Usage: "print the defaults (required)"}},
+				Usage:     "print the cluster file that is in effect, or the default value of every key",
+				UsageText: "muster conf show [--defaults]",
+				Flags:     []cli.Flag{&cli.BoolFlag{Name: "defaults", Usage: "print the defaults instead; needs no cluster"}},
 				Action:    confShow,
 			},
 			confImportCommand(),
@@ -131,9 +133,26 @@ func confShow(c *cli.Context) error {
 	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
-	if !c.Bool("defaults") {
-		return errors.New("muster conf show: --defaults is required; for a running cluster's configuration, use scontrol show config")
+	if c.Bool("defaults") {
+		fmt.Print(conf.Defaults())
+		return nil
 	}
-	fmt.Print(conf.Defaults())
-	return nil
+	client, err := api.Connect()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	var history, current api.ConfigHistoryReply
+	if _, err := client.Invoke(api.MethodConfigHistory, &api.ConfigHistoryRequest{}, &history); err != nil {
+		return err
+	}
+	if len(history.Configs) == 0 {
+		return errors.New("the cluster has no configuration yet")
+	}
+	request := &api.ConfigHistoryRequest{Serial: history.Configs[len(history.Configs)-1].Serial}
+	if _, err := client.Invoke(api.MethodConfigHistory, request, &current); err != nil {
+		return err
+	}
+	_, err = io.WriteString(c.App.Writer, current.Source)
+	return err
 }

@@ -26,6 +26,10 @@ func (a *Authorizer) authorizeNodeRoot(ctx context.Context, node string, r *serv
 	if a.checkWithCatchUp(ctx, func() bool { return isNodeLocalUpdate(a.Store.Snapshot(), node, &r.Call) }) {
 		return nil
 	}
+	if r.Method == api.MethodStep {
+		return denied("root cannot start steps from compute node %s, so srun does not work in root's batch jobs; "+
+			"submit the job as an ordinary user", node)
+	}
 	return denied("root on compute node %s may only drain, resume and comment on that node, and comment on "+
 		"individual jobs running there; use a controller host for anything else", node)
 }

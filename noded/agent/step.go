@@ -245,7 +245,7 @@ func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
 			resume = true
 			backoff = 50 * time.Millisecond
 		case !resume || time.Now().After(deadline):
-			r.c.agent.config.Log.Warn("agent: lost connection to step node", "node", r.grant.Nodes[i].Name, "job", r.grant.Job, "err", err)
+			r.c.agent.config.Log.Warn("agent: lost connection to step node", "peer", r.grant.Nodes[i].Name, "job", r.grant.Job, "err", err)
 			r.forwardEvent(i, &api.StepEvent{Lost: "connection lost: " + err.Error()})
 			return
 		}

@@ -68,6 +68,7 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request) er
 		if err := tx.validate(snap, r); err != nil {
 			return err
 		}
+		tx.warnUnenforcedLimits(snap)
 		reply := &api.AccountingChangeReply{Text: tx.output.String(), NothingChanged: len(tx.changes) == 0 && !tx.noopOK, UpToDate: len(tx.changes) == 0 && tx.noopOK}
 		reply.Warning = strings.Join(tx.warnings, "\n")
 		if len(tx.changes) == 0 || !req.Commit {

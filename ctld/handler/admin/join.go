@@ -131,6 +131,9 @@ func listTokens(core service.Core, r *service.Request) error {
 				Portal: t.Portal, Users: t.Users, Privileged: t.Privileged})
 		}
 	}
+	for _, revocation := range snap.Trust().Revocations {
+		reply.Revocations = append(reply.Revocations, api.RevocationRecord(revocation))
+	}
 	return r.Reply(reply)
 }
 

@@ -71,6 +71,6 @@ func staleFileError(path, reason string, serial uint64, changes []string) error 
 	return &api.Error{
 		Kind: api.ErrState,
 		Text: fmt.Sprintf("%s is stale and was not applied: %s\n%s", path, reason, difference),
-		Hint: fmt.Sprintf("to update the file, replace it with the output of `muster conf history %d`; to apply it anyway, run `muster conf apply %s`", serial, path),
+		Hint: fmt.Sprintf("to update the file, replace it with the output of `muster conf show`; to apply it anyway, run `muster conf apply %s`", path),
 	}
 }
