@@ -24,26 +24,26 @@ func convertSlurmUser(m *migration, p slurmconf.Param) {
 }
 
 // convertLicenses writes a [[license]] for each name. As in Slurm, the counts of a repeated name add
-// up, and licenses without any count are dropped.
+// up, and licenses with a total of 0 are dropped.
 func convertLicenses(m *migration, p slurmconf.Param) {
 	var names []string
 	totals := map[string]int64{}
 	for _, item := range p.WithValue(strings.ReplaceAll(p.Value, ";", ",")).List() {
-		name, count := item, "1"
+		name := item
+		count := "1"
 		if i := strings.IndexAny(item, ":=*"); i >= 0 {
 			name = item[:i]
 			count = item[i+1:]
 		}
 		n, err := strconv.ParseInt(count, 10, 32)
-		switch {
-		case err != nil:
+		if err != nil || n < 0 {
 			m.noteLost(p.WithValue(item), "not imported: invalid count")
-		case n > 0 && totals[name] == 0:
-			names = append(names, name)
-			fallthrough
-		case n > 0:
-			totals[name] += n
+			continue
 		}
+		if n > 0 && totals[name] == 0 {
+			names = append(names, name)
+		}
+		totals[name] += n
 	}
 	for _, name := range names {
 		t := &table{header: "[[license]]"}

@@ -26,7 +26,7 @@ func (m *migration) noteBuiltIns() {
 		features = append(features, "--x11")
 	}
 	if !hasItem(m.slurm.Get("AuthAltTypes"), "auth/jwt") {
-		features = append(features, "scontrol token and the web interface")
+		features = append(features, "scontrol token", "the web interface")
 	}
 	if !m.hasPyxis {
 		features = append(features, "--container-image")

@@ -109,7 +109,7 @@ func (m *migration) importPrologTimeout(timeouts []slurmconf.Param) {
 func (m *migration) importRebootProgram() {
 	p := m.slurm.Get("RebootProgram")
 	timeout := m.slurm.Get("ResumeTimeout")
-	if timeout.IsSet() && timeout.Value != "0" {
+	if seconds, _ := timeout.Uint(); timeout.IsSet() && seconds > 0 {
 		asSeconds("timers", "reboot_timeout")(m, timeout)
 	}
 	if p.Value == "" {
