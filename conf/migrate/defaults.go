@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"slices"
 	"strings"
 
 	"muster/conf/slurmconf"
@@ -40,10 +39,6 @@ func (m *migration) noteBuiltIns() {
 func (m *migration) noteDefaults() {
 	if p := m.slurm.Get("AccountingStoreFlags"); !hasItem(p, "job_script") || !hasItem(p, "job_env") {
 		m.noteLost(p, "accounting always records the scripts and environments of jobs")
-	}
-	hasCloudNodes := slices.ContainsFunc(m.tablesOf("node"), func(t *table) bool { return t.getString("state") == "CLOUD" })
-	if p := m.slurm.Get("SlurmctldParameters"); hasCloudNodes && !strings.Contains(p.Value, "node_reg_mem_percent") {
-		m.noteLost(slurmconf.Param{File: p.File, Name: p.Name, Value: "node_reg_mem_percent=90"}, reasonMemoryPercent)
 	}
 	for _, name := range []string{"MaxArraySize", "MaxJobCount"} {
 		if p := m.slurm.Get(name); !p.IsSet() {

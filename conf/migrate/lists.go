@@ -9,12 +9,11 @@ import (
 // This file holds the rules for the items of list parameters, such as SchedulerParameters.
 
 const (
-	reasonTuning        = "tunes Slurm's daemons and has no equivalent"
-	reasonFrequencies   = "Muster does not change CPU or GPU frequencies"
-	reasonGang          = "there is no gang scheduling: jobs that share cores run at the same time, but jobs suspended by preemption still resume"
-	reasonVictims       = "Muster always preempts the cheapest set of jobs, starting with the lowest QOS and tier (docs/internals/scheduler.md)"
-	reasonMemoryPercent = "a node needs 98% of its configured memory to run jobs; lower its memory, or set config_overrides in [policy]"
-	reasonNameService   = "every node must resolve the users through its own name service"
+	reasonTuning      = "tunes Slurm's daemons and has no equivalent"
+	reasonFrequencies = "Muster does not change CPU or GPU frequencies"
+	reasonGang        = "there is no gang scheduling: jobs that share cores run at the same time, but jobs suspended by preemption still resume"
+	reasonVictims     = "Muster always preempts the cheapest set of jobs, starting with the lowest QOS and tier (docs/internals/scheduler.md)"
+	reasonNameService = "every node must resolve the users through its own name service"
 )
 
 func schedulerRules() []rule {
@@ -83,7 +82,7 @@ func slurmctldRules() []rule {
 		{"enable_configless reconfig_on_restart", unneeded("nodes always get their configuration from the controllers, but not programs such as prologs")},
 		{"cloud_dns cloud_reg_addrs", unneeded("nodes report their addresses when they register")},
 		{"max_powered_nodes", notEnforced("the number of nodes that are powered up is not limited; set GrpTRES=node with sacctmgr, or define fewer nodes")},
-		{"node_reg_mem_percent", fixedAt("98", reasonMemoryPercent)},
+		{"node_reg_mem_percent", changed("a node needs 98% of its configured memory, and a cloud node 90%; lower its memory, or set config_overrides in [policy]")},
 		{"allow_user_triggers", changed("there are no triggers; use muster events or [notify] (docs/admin/events.md)")},
 		{"user_resv_delete", changed("users can delete only reservations with the flag USER_DELETE")},
 		{"rl_*", unneeded("the requests that a user has in flight are always limited (docs/reference/limits.md)")},

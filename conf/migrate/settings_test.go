@@ -141,7 +141,6 @@ func TestDefaults(t *testing.T) {
 		{conf: "GresTypes=gpu", keys: []string{"gres.one_type = false", "gres.untyped_slices = true"}},
 		{conf: "ScronParameters=enable PrologFlags=x11 AuthAltTypes=auth/jwt AccountingStoreFlags=job_env,job_script",
 			files: map[string]string{"plugstack.conf": "required spank_pyxis.so"}, quiet: []string{"off in Slurm", "environments"}},
-		{conf: "NodeName=c1 CPUs=1 State=CLOUD", notes: map[Kind][]string{Changed: {"node_reg_mem_percent=90 (default)"}}},
 	})
 }
 
