@@ -38,6 +38,7 @@ const (
 	// ControllersDown is a period without a leader. Name is the controller that was then elected, or
 	// empty if the leader did not change.
 	ControllersDown
+	NodePoweredDown // by power saving, whatever its other state; counts as planned down
 )
 
 // IsOutage reports whether events of the kind describe reliability rather than capacity.
@@ -52,6 +53,8 @@ func (k EventKind) String() string {
 		return "DOWN"
 	case NodeDrained:
 		return "DRAIN"
+	case NodePoweredDown:
+		return "POWERED_DOWN"
 	case Reserved:
 		return "RESERVED"
 	case NodeUnresponsive:

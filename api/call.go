@@ -57,6 +57,9 @@ type Caller struct {
 	// RootOf is set by the controller when root on a compute node reads as an anonymous user. It
 	// names that node. The caller may see the node and its jobs despite private_data.
 	RootOf string `wire:"43"`
+	// OnController is set if the caller's process runs on a controller host. Every agent sets it, and
+	// the controller clears it unless the agent has a controller's certificate.
+	OnController bool `wire:"210"`
 }
 
 // End terminates the response to a Call. It follows the last chunk, if there is any.

@@ -185,6 +185,7 @@ func (c *Caller) Code(coder *wire.Coder) {
 	wire.Texts(coder, 8, &c.GroupNames)
 	coder.Bool(9, &c.Unprivileged)
 	coder.String(43, &c.RootOf)
+	coder.Bool(210, &c.OnController)
 }
 
 // Code implements wire.Message.

@@ -31,6 +31,7 @@ func (b *builder) build() *File {
 	b.file.Cluster = partition.Cluster{
 		Name:     s.Name,
 		TimeZone: s.TimeZone,
+		User:     s.User,
 		Timers: partition.Timers{
 			KillWait:              uint32(s.Timers.KillWait),
 			WaitTime:              uint32(s.Timers.WaitTime),

@@ -12,7 +12,7 @@ package conf
 type schema struct {
 	Name     string `toml:"name" default:"cluster" doc:"Cluster name, as shown by squeue --clusters and sacct."`
 	TimeZone string `toml:"time_zone" default:"UTC" doc:"Time zone of the cluster, as an IANA name such as Europe/Berlin. It applies to muster report periods, scrontab, recurring reservations and usage_reset. As in Slurm, commands parse and print times in the caller's time zone."`
-	User     string `toml:"user" doc:"User that controllers switch to when started as root (SlurmUser). It must exist on every controller host, and becomes the owner of the data directory and certificates. If unset, controllers keep running as root."`
+	User     string `toml:"user" doc:"User that controllers switch to when started as root (SlurmUser). It must exist on every controller host, and becomes the owner of the data directory and certificates. On controller hosts it is an administrator. If unset, controllers keep running as root."`
 
 	Controllers []controllerTable `toml:"controller" doc:"A controller. Define one, three or five voting controllers. If none is defined, there is a single controller on localhost, which is useful for experiments."`
 	Nodes       []nodeTable       `toml:"node" doc:"A group of nodes with identical hardware. A cluster of [dynamic nodes](../admin/dynamic-nodes.md) needs none."`

@@ -3,6 +3,7 @@ package ctld
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"sync"
 
 	"muster/api/pb"
@@ -15,6 +16,7 @@ import (
 	"muster/ctld/leader/mail"
 	"muster/ctld/leader/notify"
 	"muster/ctld/leader/periodic"
+	"muster/ctld/leader/power"
 	"muster/ctld/leader/preflight"
 	"muster/ctld/leader/prolog"
 	"muster/ctld/leader/repair"
@@ -86,6 +88,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	hangs := &hang.Detector{Core: c, Nodes: l.dispatcher, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
 	stragglers := &straggler.Detector{Core: c, Clock: c.clock, Propose: c.proposeInternal}
 	repairs := &repair.Runner{Core: c, Log: c.log, Guard: c.guard, SendCommand: l.dispatcher.SendCommand, Propose: c.proposeInternal}
+	powerSaving := c.newPowerRunner()
 
 	var loops sync.WaitGroup
 	for _, receiver := range event.Receivers() {
@@ -108,6 +111,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		"hang detection":        hangs.Run,
 		"straggler detection":   stragglers.Run,
 		"repairs":               repairs.Run,
+		"power saving":          powerSaving.Run,
 	} {
 		loops.Go(func() { c.guard.Restart(ctx, name, loop) })
 	}
@@ -119,6 +123,22 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	c.nodes.SetLeader(nil)
 	loops.Wait()
 	c.log.Info("no longer the leader", "term", term)
+}
+
+// newPowerRunner returns the power saving loop of one term.
+func (c *Controller) newPowerRunner() *power.Runner {
+	return &power.Runner{
+		Core:        c,
+		Log:         c.log,
+		Guard:       c.guard,
+		Dir:         filepath.Join(c.cfg.Data, "power"),
+		Controllers: c.members.Addresses,
+		Propose:     c.proposeInternal,
+		NewToken: func() (string, []byte, error) {
+			text, _, hash, err := c.Authority().NewJoinToken()
+			return text, hash, err
+		},
+	}
 }
 
 // bootstrapConfig commits cluster.toml as the configuration of a new cluster. An

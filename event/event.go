@@ -113,6 +113,11 @@ const (
 	NodeRebooted      Type = "node.rebooted"
 	NodeRemoved       Type = "node.removed"
 
+	NodePoweringDown Type = "node.powering-down"
+	NodePoweredDown  Type = "node.powered-down"
+	NodePoweringUp   Type = "node.powering-up"
+	NodePoweredUp    Type = "node.powered-up"
+
 	ControllerElected Type = "controller.elected"
 	ControllerOutage  Type = "controller.outage"
 
@@ -133,6 +138,7 @@ func Types() []Type {
 	return slices.Concat(
 		[]Type{JobSubmitted, JobHeld, JobReleased, JobStarted, JobSuspended, JobResumed, JobEnded, JobRequeued, JobInterrupted, JobRecovered},
 		[]Type{NodeUp, NodeDown, NodeNotResponding, NodeResponding, NodeDrained, NodeResumed, NodeInvalid, NodeRebooted, NodeRemoved},
+		[]Type{NodePoweringDown, NodePoweredDown, NodePoweringUp, NodePoweredUp},
 		healthTypes,
 		[]Type{ControllerElected, ControllerOutage},
 	)

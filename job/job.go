@@ -52,6 +52,8 @@ type Job struct {
 	LaunchFailures uint8 `wire:"24"`
 	// NodeFaults counts consecutive attempts that a node ended because of a fault of its own.
 	NodeFaults uint8 `wire:"41"`
+	// BootFailures counts consecutive attempts whose nodes failed to power up.
+	BootFailures uint8 `wire:"210"`
 	// Delays records the most recent postponements of the job's promised start.
 	Delays []Delay `wire:"26"`
 	// FixedPriority is set if the priority was set explicitly and must not be recomputed.
@@ -246,9 +248,11 @@ type Allocation struct {
 	// Lease is the number of seconds after their last response from a leader at which the nodes
 	// freeze the attempt, and therefore the earliest it may restart elsewhere. 0 means no lease.
 	Lease uint32 `wire:"10"`
-	// Booting is set until all nodes have rebooted for Request.Reboot, and PrologPending and
-	// PreflightPending are cleared. Nothing runs before then.
+	// Booting is set until all nodes have powered up or rebooted for Request.Reboot, and PrologPending
+	// and PreflightPending are cleared. Nothing runs before then.
 	Booting bool `wire:"11"`
+	// AwaitsPower is set along with Booting if nodes must power up first. The wait is not charged.
+	AwaitsPower bool `wire:"210"`
 	// PrologPending and EpilogPending are set from the start of the attempt until its
 	// PrologSlurmctld or EpilogSlurmctld has exited. The job is COMPLETING until the latter has.
 	PrologPending bool `wire:"75"`

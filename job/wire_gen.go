@@ -40,6 +40,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Ints(coder, 130, &a.Stragglers)
 	wire.Ints(coder, 135, &a.DrainWarnings)
 	wire.Uint(coder, 136, &a.SavedFor)
+	coder.Bool(210, &a.AwaitsPower)
 }
 
 // Code implements wire.Message.
@@ -329,6 +330,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Struct(coder, 110, &j.Restarts)
 	wire.Pointer(coder, 140, &j.Incidents)
 	wire.Slice(coder, 150, &j.ImagePins)
+	wire.Uint(coder, 210, &j.BootFailures)
 }
 
 // Code implements wire.Message.

@@ -30,6 +30,8 @@ type Cluster struct {
 	HTTP       HTTP               `wire:"66"`
 	Recovery   Recovery           `wire:"110"`
 	Power      Power              `wire:"210"`
+	// User is the account that controllers run as (SlurmUser), or "" for the account that starts them.
+	User string `wire:"211"`
 
 	Containers Containers `wire:"150"`
 	Cache      Cache      `wire:"151"`

@@ -72,6 +72,8 @@ type Node struct {
 	// SuspendTime overrides the suspend time of the cluster and the partitions; nil means unset.
 	SuspendTime *uint32   `wire:"210"`
 	Power       NodePower `wire:"211"`
+	// AddressOverride is the address set with scontrol update NodeAddr. It stays first in Address.
+	AddressOverride string `wire:"212"`
 	// Health is nil if the node has never had a health condition.
 	Health *health.Status `wire:"60"`
 }
@@ -100,6 +102,18 @@ func (n *Node) OverrideGRES(spec gres.Spec) error {
 	n.GRES = resized
 	n.GRESOverride = &GRESOverride{Spec: spec, Full: full}
 	return nil
+}
+
+// OverrideAddress makes address the first of the node's addresses, in place of an earlier override. An
+// empty address removes the override. It does not modify the slice in n.Address.
+func (n *Node) OverrideAddress(address string) {
+	if len(n.Address) > 1 && n.Address[0] == n.AddressOverride {
+		n.Address = n.Address[1:]
+	}
+	n.AddressOverride = address
+	if address != "" {
+		n.Address = append([]string{address}, n.Address...)
+	}
 }
 
 // Reboot describes a pending `scontrol reboot`. It is meaningful while the node has

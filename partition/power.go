@@ -28,6 +28,8 @@ type Power struct {
 	Exclusions  SuspendExclusions `wire:"7"`
 	// IdleOnNodeSuspend returns down and drained nodes to service when they are suspended.
 	IdleOnNodeSuspend bool `wire:"8"`
+	// ExclusionsChanged is set if scontrol update has replaced the Exclusions of cluster.toml.
+	ExclusionsChanged bool `wire:"9"`
 }
 
 // IsEnabled reports whether the cluster can power nodes up and down.
@@ -54,6 +56,11 @@ type SuspendExclusions struct {
 	Nodes      string   `wire:"1"` // see ParseNodeExclusions
 	Partitions []string `wire:"2"`
 	States     []string `wire:"3"` // a subset of SuspendExcStates
+}
+
+// Equal reports whether e and other have the same entries in the same order.
+func (e *SuspendExclusions) Equal(other *SuspendExclusions) bool {
+	return e.Nodes == other.Nodes && slices.Equal(e.Partitions, other.Partitions) && slices.Equal(e.States, other.States)
 }
 
 // SuspendExcStates returns the node states that may be excluded from suspension (slurm.conf(5),
@@ -137,6 +144,20 @@ type NodePower struct {
 	Pending PowerAction `wire:"2"`
 	// DownDue is set while a node with NodePowerDown is idle. It gets no further jobs.
 	DownDue bool `wire:"3"`
+	// Seq counts the programs that have become pending.
+	Seq uint32 `wire:"4"`
+	// Undrain is set if an administrator requested NodePowerDown. Powering down then ends a drain.
+	Undrain bool `wire:"5"`
+	// Tokens holds the join tokens of a cloud node while it powers up.
+	Tokens []JoinToken `wire:"6"`
+	// CertifiedAt is when a machine last joined with one of Tokens, or 0 if its certificate is revoked.
+	CertifiedAt job.Time `wire:"7"`
+}
+
+// JoinToken lets the machine of one cloud node obtain its certificate.
+type JoinToken struct {
+	Hash []byte `wire:"1"` // hash of the secret
+	Used bool   `wire:"2"`
 }
 
 // IsOff reports whether the node's daemon is expected to be absent, because the node is powering

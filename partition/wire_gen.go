@@ -40,6 +40,7 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 151, &c.Cache)
 	wire.Slice(coder, 200, &c.NodeSets)
 	wire.Struct(coder, 210, &c.Power)
+	coder.String(211, &c.User)
 }
 
 // Code implements wire.Message.
@@ -112,6 +113,12 @@ func (j *JobSubmitScript) Code(coder *wire.Coder) {
 	coder.String(1, &j.Source)
 	wire.Uint(coder, 2, &j.MaxSteps)
 	coder.Bool(3, &j.FailOpen)
+}
+
+// Code implements wire.Message.
+func (j *JoinToken) Code(coder *wire.Coder) {
+	coder.Bytes(1, &j.Hash)
+	coder.Bool(2, &j.Used)
 }
 
 // Code implements wire.Message.
@@ -189,6 +196,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Int(coder, 140, &n.LastHeartbeat)
 	wire.OptUint(coder, 210, &n.SuspendTime)
 	wire.Struct(coder, 211, &n.Power)
+	coder.String(212, &n.AddressOverride)
 }
 
 // Code implements wire.Message.
@@ -196,6 +204,10 @@ func (n *NodePower) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &n.Since)
 	wire.Uint(coder, 2, &n.Pending)
 	coder.Bool(3, &n.DownDue)
+	wire.Uint(coder, 4, &n.Seq)
+	coder.Bool(5, &n.Undrain)
+	wire.Slice(coder, 6, &n.Tokens)
+	wire.Int(coder, 7, &n.CertifiedAt)
 }
 
 // Code implements wire.Message.
@@ -310,6 +322,7 @@ func (p *Power) Code(coder *wire.Coder) {
 	wire.Uint(coder, 6, &p.ResumeRate)
 	wire.Struct(coder, 7, &p.Exclusions)
 	coder.Bool(8, &p.IdleOnNodeSuspend)
+	coder.Bool(9, &p.ExclusionsChanged)
 }
 
 // Code implements wire.Message.

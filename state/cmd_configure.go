@@ -44,10 +44,7 @@ func (c *Configure) apply(m *Machine) Result {
 		return Result{Code: InUse, Text: describeConflicts(jobs, reservations)}
 	}
 	before := m.work.cluster
-	m.work.hash.sub(m.work.clusterHash)
-	m.work.cluster = &c.Cluster
-	m.work.clusterHash = m.hasher.hashRecord(tableCluster, 0, &c.Cluster)
-	m.work.hash.add(m.work.clusterHash)
+	m.setCluster(&c.Cluster)
 	m.work.counters.Job = max(m.work.counters.Job, c.Cluster.Limits.FirstJobID)
 	if m.work.registry.Serial == 0 {
 		m.setRegistry(accounting.NewRegistry())
@@ -58,10 +55,19 @@ func (c *Configure) apply(m *Machine) Result {
 	m.configureNodes(before, &c.Cluster, jobs)
 	m.configurePartitions(&c.Cluster)
 	m.pruneReservations(reservations)
+	m.configurePower()
 	m.forgetRemovedTests()
 	m.reevaluateHealth()
 	m.recordConfiguration(c)
 	return Result{}
+}
+
+// setCluster replaces the configuration record and updates the state hash.
+func (m *Machine) setCluster(c *partition.Cluster) {
+	m.work.hash.sub(m.work.clusterHash)
+	m.work.cluster = c
+	m.work.clusterHash = m.hasher.hashRecord(tableCluster, 0, c)
+	m.work.hash.add(m.work.clusterHash)
 }
 
 // validateCluster returns why a configuration is invalid, or "" if it is valid.
@@ -137,6 +143,7 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Confi
 		} else {
 			n.ID = m.work.counters.Node
 			m.work.counters.Node++
+			m.setNodeReason(&n, n.Reason, "slurm")
 		}
 		keep[n.ID] = true
 		order = append(order, n.ID)
@@ -191,6 +198,11 @@ func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 	n.Active = def.Active
 	n.Scratch = def.Scratch
 	n.GPUMonitor = def.GPUMonitor
+	n.SuspendTime = def.SuspendTime
+	n.Flags = n.Flags&^partition.NodeCloud | def.Flags&partition.NodeCloud
+	if n.State == partition.NodeUnknown { // a cloud node starts powered down
+		n.Flags |= def.Flags & partition.NodePoweredDown
+	}
 	n.CPUBind = ""
 	n.GRES = *old.FullGRES()
 	n.GRESOverride = nil
@@ -200,6 +212,7 @@ func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 	}
 	if len(def.Address) > 0 && (!keepReported || !slices.Equal(oldDef.Address, def.Address)) {
 		n.Address = def.Address
+		n.OverrideAddress(old.AddressOverride)
 	}
 	return n
 }
@@ -301,7 +314,7 @@ func (c *SetNodeConfigStatus) apply(m *Machine) Result {
 	mark := func(list []job.NodeID, stale bool) {
 		for _, id := range list {
 			old := m.work.Node(id)
-			if old == nil || stale == (old.Flags&partition.NodeConfigStale != 0) {
+			if old == nil || old.IsOff() || stale == (old.Flags&partition.NodeConfigStale != 0) {
 				continue
 			}
 			n := *old

@@ -24,5 +24,6 @@ func (c *HealthCheckExit) apply(m *Machine) Result {
 	n := *old
 	n.HealthCheckPending = false
 	m.putNode(n)
+	m.admitBootedNode(n.ID)
 	return Result{}
 }

@@ -61,7 +61,15 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	booted := n.BootID != "" && n.BootID != c.BootID
 	lostState := booted || n.BootID != "" && n.Journal != c.Journal
 	isNewDaemon := n.BootID != c.BootID || n.Started != c.Started
-	if isNewDaemon && m.work.cluster.Programs.HealthCheck.RunsAtStart(booted) {
+	switch {
+	case !isNewDaemon && n.Flags&(partition.NodePoweringDown|partition.NodePoweredDown) != 0:
+		return Result{} // the daemon has not stopped yet
+	case n.Flags&partition.NodePoweringDown != 0:
+		return Result{Code: Stale, Text: "it is powering down; it can register once its suspend_timeout has passed"}
+	case n.IsOff():
+		m.completePowerUp(&n)
+	}
+	if isNewDaemon && m.work.cluster.Programs.HealthCheck.RunsAtStart(booted || old.IsOff()) {
 		n.HealthCheckPending = true
 	}
 	reboot := m.work.rebootInterruption(old, c.BootTime)
@@ -73,6 +81,10 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.BootTime = c.BootTime
 	n.Started = c.Started
 	n.Address = c.Address
+	if n.Flags&partition.NodeCloud != 0 && len(n.Address) > 1 && n.Address[0] == n.Name {
+		n.Address = n.Address[1:] // the name of a new machine need not resolve
+	}
+	n.OverrideAddress(old.AddressOverride)
 	n.Port = c.Port
 	n.HostName = c.HostName
 	n.OS = c.OS
@@ -94,6 +106,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	m.putNode(n)
 	m.releaseUnlisted(&n, c.Running, reboot, lostState)
 	m.registerHealth(n.ID, booted, c.Health)
+	m.admitBootedNode(n.ID)
 	return Result{}
 }
 
@@ -140,7 +153,7 @@ func (m *Machine) markResponding(n *partition.Node) {
 func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, why job.Interruption, lostState bool) {
 	for _, id := range m.jobsOn(n.ID) {
 		r := m.edit(id)
-		if slices.Contains(listed, AttemptID{Job: id, Attempt: r.Attempt}) {
+		if slices.Contains(listed, AttemptID{Job: id, Attempt: r.Attempt}) || awaitsPower(&r.Job) {
 			continue
 		}
 		if r.Alloc.Booting && r.State.IsActive() && r.Cancel == nil {
@@ -161,6 +174,13 @@ func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, why job
 // continue without that node. cleanedUp means that nothing of the job can still be running there, so
 // the share is released at once. That is always the case while the job's nodes are booting.
 func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, cleanedUp bool) {
+	if r.Alloc == nil { // requeued along with another component
+		return
+	}
+	if awaitsPower(&r.Job) {
+		m.releaseAfterFailedBoot(&r.Job, n)
+		return
+	}
 	at := r.Alloc.ShareIndex(n.ID)
 	cleanedUp = cleanedUp || r.Alloc.Booting
 	if r.State.IsActive() {
@@ -273,6 +293,9 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 			m.expireLeases(&n, c.ExpiredLease)
 			continue
 		}
+		if n.IsOff() {
+			continue
+		}
 		if c.Responding {
 			m.markResponding(&n)
 			m.putNode(n)
@@ -313,6 +336,9 @@ func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 	for _, id := range m.jobsOn(n.ID) {
 		m.recordFurtherFailure(id, n, why)
 		j := m.work.Job(id)
+		if j.Alloc == nil { // requeued along with another component
+			continue
+		}
 		p := m.work.Partition(j.Alloc.Partition)
 		fenced := j.Alloc.LeaseOn(n.ID) != 0 || p != nil && p.Fence != partition.FenceTimeout
 		if cleanedUp := unresponsive && !fenced; !m.tryBatchLoss(j, n, cleanedUp) {
@@ -349,7 +375,7 @@ func (m *Machine) leaseFor(r *jobRow, name string) uint32 {
 // UpdateNodes changes the state or attributes of nodes (scontrol update NodeName=).
 type UpdateNodes struct {
 	Names       []string `wire:"1"`
-	State       string   `wire:"2"` // DOWN, DRAIN, RESUME, UNDRAIN, FAIL, IDLE, FUTURE, CANCEL_REBOOT or ""
+	State       string   `wire:"2"` // a state of scontrol(1), POWER_UP_FORCE or ""
 	Reason      *string  `wire:"3"`
 	Weight      *uint32  `wire:"4"`
 	Features    []string `wire:"5"` // available features with SetFeatures, otherwise active features
@@ -368,6 +394,9 @@ type UpdateNodes struct {
 	// list changes nothing.
 	InstanceIDs   []string `wire:"108"`
 	InstanceTypes []string `wire:"109"`
+	// Addresses and HostNames are like InstanceIDs.
+	Addresses []string `wire:"210"`
+	HostNames []string `wire:"211"`
 }
 
 // Kind implements Command.
@@ -391,15 +420,23 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 		n := *m.work.NodeByName(name)
 		n.InstanceID = valueForNode(c.InstanceIDs, i, n.InstanceID)
 		n.InstanceType = valueForNode(c.InstanceTypes, i, n.InstanceType)
+		n.HostName = valueForNode(c.HostNames, i, n.HostName)
+		n.OverrideAddress(valueForNode(c.Addresses, i, n.AddressOverride))
 		booting := m.isRebooting(n.ID)
+		wasPoweringDown := n.Flags&partition.NodePoweringDown != 0
 		if m.updateNode(&n, c) != "" {
 			continue // the name is repeated, and the node is already updated
+		}
+		if wasPoweringDown && c.State == "RESUME" { // the administrator knows that the node is off
+			m.markPoweredDown(&n)
+			m.putPoweredDown(n)
+			continue
 		}
 		m.putNode(n)
 		if booting && !m.isRebooting(n.ID) {
 			m.stopWaitingForBoot(n.ID)
 		}
-		if c.State == "DOWN" {
+		if c.State == "DOWN" || c.State == "POWER_DOWN_FORCE" || c.State == "POWER_UP_FORCE" {
 			m.evictJobs(&n, n.Flags&partition.NodeNotResponding != 0)
 		}
 	}
@@ -432,6 +469,10 @@ func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) string {
 		m.resumeNode(n)
 	case "FUTURE":
 		n.State = partition.NodeFuture
+	case "POWER_DOWN", "POWER_DOWN_ASAP", "POWER_DOWN_FORCE", "POWER_UP", "POWER_UP_FORCE":
+		if reason := m.requestPower(n, c); reason != "" {
+			return reason
+		}
 	case "CANCEL_REBOOT":
 		if reason := m.cancelReboot(n); reason != "" {
 			return reason
@@ -518,7 +559,8 @@ func (m *Machine) resumeNode(n *partition.Node) {
 	n.Reboot = partition.Reboot{}
 	if n.State == partition.NodeDown || n.State == partition.NodeFuture {
 		n.State = partition.NodeUp
-		if n.BootID == "" {
+		canPowerUp := n.IsOff() && m.work.cluster.Power.IsEnabled()
+		if (n.BootID == "" || n.IsOff()) && !canPowerUp {
 			n.State = partition.NodeUnknown
 		}
 	}

@@ -25,7 +25,7 @@ func (c *PreflightExit) apply(m *Machine) Result {
 		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d does not wait for a preflight check", c.Attempt, c.Job)}
 	}
 	if c.Node != "" {
-		m.rejectWaiting(j, c.Node, c.Failure)
+		m.rejectWaiting(j, c.Node, preflightDetail(c.Node, c.Failure))
 		return Result{Jobs: []job.ID{c.Job}}
 	}
 	for _, component := range m.work.Components(j) {
@@ -42,9 +42,14 @@ func (c *PreflightExit) apply(m *Machine) Result {
 	return Result{Jobs: []job.ID{c.Job}}
 }
 
-// rejectWaiting requeues a job that waits for its preflight checks because a node is unfit, along
-// with the other components of its heterogeneous job.
-func (m *Machine) rejectWaiting(j *job.Job, node, failure string) {
+// preflightDetail describes a failed preflight check to the job's owner.
+func preflightDetail(node, failure string) string {
+	return fmt.Sprintf("preflight check failed on node %s: %s", node, failure)
+}
+
+// rejectWaiting requeues a job that waits for its nodes because one of them is unfit, along with the
+// other components of its heterogeneous job.
+func (m *Machine) rejectWaiting(j *job.Job, node, detail string) {
 	if leader := m.work.Job(j.Het.Leader); leader != nil {
 		j = leader
 	}
@@ -53,7 +58,7 @@ func (m *Machine) rejectWaiting(j *job.Job, node, failure string) {
 	for _, component := range m.work.Components(j) {
 		if component.State.IsActive() {
 			r := m.edit(component.ID)
-			m.endPreflightFailed(r, node, failure)
+			m.endRejected(r, node, detail)
 			r.Flags |= job.Completing
 			m.put(r)
 			rows = append(rows, r)
@@ -87,7 +92,7 @@ func (s *Snapshot) NeedsPreflight(j *job.Job, n job.NodeID) bool {
 		return false
 	}
 	node := s.Node(n)
-	return node != nil && node.RunsPreflight
+	return node != nil && (node.RunsPreflight || node.IsOff())
 }
 
 // waitsForPreflight reports whether a starting job must wait until the leader has collected the
@@ -99,22 +104,22 @@ func (m *Machine) waitsForPreflight(r *jobRow) bool {
 	return anyShare(r.Alloc, func(s *job.Share) bool { return m.work.NeedsPreflight(&r.Job, s.Node) })
 }
 
-// endPreflightFailed ends an attempt that a node rejected before any part of it ran.
-func (m *Machine) endPreflightFailed(r *jobRow, node, failure string) {
+// endRejected ends an attempt that a node rejected before any part of it ran.
+func (m *Machine) endRejected(r *jobRow, node, detail string) {
 	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
-	r.markRejected(node, failure)
+	r.markRejected(node, detail)
 }
 
-// markRejected records that an ended attempt failed a preflight check. The job is not to blame and
+// markRejected records that a node was unfit for an ended attempt. The job is not to blame and
 // has had no effect, so it is requeued even if it is not requeueable, and no failure is counted.
-func (r *jobRow) markRejected(node, failure string) {
+func (r *jobRow) markRejected(node, detail string) {
 	next := *r.Alloc
 	next.PreflightFailed = true
 	r.Alloc = &next
 	if r.Flags&requeueFlags == 0 {
 		r.Flags |= job.Requeued
 	}
-	r.Detail = fmt.Sprintf("preflight check failed on node %s: %s", node, failure)
+	r.Detail = detail
 	r.Result.FailedNode = node
 	r.Result.SystemComment = r.Detail
 }
@@ -124,12 +129,12 @@ func (r *jobRow) markRejected(node, failure string) {
 func (m *Machine) applyRejection(r *jobRow, c *AttemptReport) {
 	switch {
 	case r.State.IsActive():
-		m.endPreflightFailed(r, c.Node, c.Detail)
+		m.endRejected(r, c.Node, preflightDetail(c.Node, c.Detail))
 	case r.State == job.NodeFail:
 		if r.NodeFaults == maxNodeFaults {
 			r.LaunchFailures = 0
 		}
 		r.NodeFaults -= min(r.NodeFaults, 1)
-		r.markRejected(c.Node, c.Detail)
+		r.markRejected(c.Node, preflightDetail(c.Node, c.Detail))
 	}
 }

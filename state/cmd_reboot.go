@@ -51,10 +51,13 @@ func (c *Reboot) apply(m *Machine) Result {
 	return Result{}
 }
 
-// CanReboot reports whether a reboot of the node may be requested. FUTURE nodes cannot be
-// rebooted, and a node with a reboot already requested or issued requires force.
+// CanReboot reports whether a reboot of the node may be requested. FUTURE nodes and nodes that are
+// off cannot be rebooted, and a node with a reboot already requested or issued requires force.
 func CanReboot(n *partition.Node, force bool) bool {
-	return n.State != partition.NodeFuture && (force || n.Flags&(partition.NodeRebootRequested|partition.NodeRebootIssued) == 0)
+	if n.State == partition.NodeFuture || n.IsOff() {
+		return false
+	}
+	return force || n.Flags&(partition.NodeRebootRequested|partition.NodeRebootIssued) == 0
 }
 
 // requestReboot marks a node to be rebooted once it is idle. With Force, its jobs are ended.
@@ -162,6 +165,9 @@ func (m *Machine) appendNodeReason(n *partition.Node, text string) {
 func (m *Machine) rebootForJob(r *jobRow) {
 	for i := range r.Alloc.Nodes {
 		n := *m.work.Node(r.Alloc.Nodes[i].Node)
+		if n.IsOff() { // it is about to boot anyway
+			continue
+		}
 		n.Flags = n.Flags&^partition.NodeRebootRequested | partition.NodeRebootIssued
 		n.Reboot.Issued = m.work.now
 		m.putNode(n)

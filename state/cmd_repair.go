@@ -56,8 +56,8 @@ func (s *Snapshot) PlanRepairs(c *AdvanceRepair, now job.Time) health.RepairPlan
 		Config:    &s.cluster.Health.Repair,
 		Now:       now,
 		BootID:    n.BootID,
-		MayStart:  c.MayStart && n.Flags&administratorFlags == 0 && (n.State == partition.NodeUp || isLost),
-		Reachable: !isLost && n.Flags&partition.NodeNotResponding == 0,
+		MayStart:  c.MayStart && !n.IsOff() && n.Flags&administratorFlags == 0 && (n.State == partition.NodeUp || isLost),
+		Reachable: !isLost && !n.IsOff() && n.Flags&partition.NodeNotResponding == 0,
 		CanReboot: !isLost && s.cluster.Programs.Reboot != "",
 		IsIdle:    func(r *health.Repair) bool { return s.isIdleForRepair(n, r) },
 	}

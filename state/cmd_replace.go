@@ -118,6 +118,9 @@ func (m *Machine) checkReplacement(r *jobRow, s *job.Share) (share job.Share, re
 		return share, ""
 	}
 	share = job.Share{Node: n.ID, Name: n.Name, CPUs: s.CPUs, Cores: s.Cores, MemoryMB: s.MemoryMB, GRES: s.GRES, WholeNode: s.WholeNode, Shared: s.Shared}
+	if n.IsOff() {
+		return share, "node " + n.Name + " is not powered up"
+	}
 	if !r.Alloc.AcceptsNode(n.ID) {
 		return share, "node " + n.Name + " has already run this attempt"
 	}

@@ -63,6 +63,7 @@ func (m *Machine) startJobs(list ...*Start) Result {
 		return Result{Code: NoLongerFits, Text: reason}
 	}
 	res := Result{}
+	poweredUpBy := m.powerUpDeadline(list)
 	for i, r := range rows {
 		var started *jobRow
 		if r.Array.Pending != nil {
@@ -71,6 +72,9 @@ func (m *Machine) startJobs(list ...*Start) Result {
 			started = m.edit(r.ID)
 		}
 		m.beginAttempt(started, list[i])
+		if poweredUpBy != 0 {
+			started.awaitPowerUp(poweredUpBy)
+		}
 		m.put(started)
 		m.markIncidentsRestarted(started.ID)
 		if started.Request.Reboot {
@@ -317,7 +321,7 @@ func (m *Machine) checkShare(s *job.Share, q *job.Request, part string, maxShare
 	if n == nil {
 		return "not known"
 	}
-	if !n.AvailableFor(q) {
+	if !n.AvailableFor(q) || n.IsPoweringDown() {
 		return "takes no new work"
 	}
 	u := m.work.NodeUse(s.Node)

@@ -64,17 +64,25 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 		if c.Revoke.Role == UserTokenRole {
 			next.deleteSessions(func(s WebSession) bool { return s.Owner.User == c.Revoke.Name })
 		}
-		at, found := next.findRevocation(c.Revoke.Role, c.Revoke.Name)
-		next.Revocations = slices.Clone(next.Revocations)
-		switch {
-		case found:
-			next.Revocations[at].Through = max(next.Revocations[at].Through, c.Revoke.Through)
-		case len(next.Revocations) >= maxRevocations:
+		if !next.revoke(c.Revoke) {
 			return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d revocations reached", maxRevocations)}
-		default:
-			next.Revocations = slices.Insert(next.Revocations, at, *c.Revoke)
 		}
 	}
 	m.setTrust(next)
 	return Result{}
+}
+
+// revoke adds r to a copy of t's revocations. It returns false if there are too many.
+func (t *Trust) revoke(r *Revocation) bool {
+	at, found := t.findRevocation(r.Role, r.Name)
+	t.Revocations = slices.Clone(t.Revocations)
+	switch {
+	case found:
+		t.Revocations[at].Through = max(t.Revocations[at].Through, r.Through)
+	case len(t.Revocations) >= maxRevocations:
+		return false
+	default:
+		t.Revocations = slices.Insert(t.Revocations, at, *r)
+	}
+	return true
 }

@@ -39,7 +39,7 @@ func (m *Machine) updateUsage(to job.Time) {
 		batch.decay(accounting.DecayFactor(halfLife, uint64(to.Unix()-from.Unix())))
 	}
 	for j := range m.work.AllocatedJobs() {
-		if j.State.IsActive() {
+		if j.State.IsActive() && !j.Alloc.AwaitsPower {
 			batch.charge(j, j.Alloc, m.chargedUntil(j), j.ConfirmedUntil(to))
 		}
 	}

@@ -90,6 +90,13 @@ const (
 	KindRecoverStep
 )
 
+// Command kinds of power saving.
+const (
+	KindChangePower Kind = 80 + iota
+	KindUseNodeToken
+	KindSetSuspendExclusions
+)
+
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
 var commandConstructors = [...]func() Command{
 	KindConfigure:           func() Command { return new(Configure) },
@@ -151,6 +158,10 @@ var commandConstructors = [...]func() Command{
 	KindExpireHealth:        func() Command { return new(ExpireHealth) },
 	KindPinImage:            func() Command { return new(PinImage) },
 	KindResetBreaker:        func() Command { return new(ResetBreaker) },
+
+	KindChangePower:          func() Command { return new(ChangePower) },
+	KindUseNodeToken:         func() Command { return new(UseNodeToken) },
+	KindSetSuspendExclusions: func() Command { return new(SetSuspendExclusions) },
 }
 
 // newCommand returns an empty command of the given kind, or nil if this version of the program

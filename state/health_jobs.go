@@ -109,8 +109,12 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 		if at < 0 || j.Alloc.Nodes[at].Leaving {
 			continue
 		}
+		if awaitsPower(j) {
+			m.releaseAfterFailedBoot(j, n)
+			continue
+		}
 		if j.AwaitsPreflight() {
-			m.rejectWaiting(j, n.Name, effect.condition.Finding.String())
+			m.rejectWaiting(j, n.Name, preflightDetail(n.Name, effect.condition.Finding.String()))
 			continue
 		}
 		r := m.edit(id)

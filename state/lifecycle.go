@@ -18,6 +18,9 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	if r.IsUnconfirmed() {
 		r.setUnconfirmedSince(0)
 	}
+	if r.Alloc.AwaitsPower {
+		r.Times.Start = at
+	}
 	r.abandonRecovery()
 	r.Result = job.Result{}
 	r.Flags &^= job.Configuring | job.Stopped

@@ -8,14 +8,14 @@ import (
 )
 
 // finishConfiguring clears the CONFIGURING flag and starts the attempt's clock once its
-// PrologSlurmctld has exited and all its nodes have rebooted, passed their preflight checks and
+// PrologSlurmctld has exited and all its nodes have booted, passed their preflight checks and
 // staged in their data. Nodes that the job has lost are not waited for. The caller stores the row.
 func (m *Machine) finishConfiguring(r *jobRow) {
 	if r.Flags&job.Configuring == 0 || !r.State.IsActive() || r.Alloc.PrologPending || r.Alloc.PreflightPending {
 		return
 	}
 	if r.Alloc.Booting {
-		if anyShare(r.Alloc, func(s *job.Share) bool { return m.isRebooting(s.Node) }) {
+		if m.work.AwaitsNodes(&r.Job) {
 			return
 		}
 		m.finishBoot(r)
@@ -52,12 +52,14 @@ func (m *Machine) isRebooting(id job.NodeID) bool {
 	return n != nil && n.Flags&partition.NodeRebootIssued != 0
 }
 
-// finishBoot starts an attempt whose nodes have all rebooted. The nodes are in contact with the
+// finishBoot starts an attempt whose nodes have all booted. The nodes are in contact with the
 // leader again, so the attempt can now have a lease.
 func (m *Machine) finishBoot(r *jobRow) {
 	next := *r.Alloc
 	next.Nodes = slices.Clone(next.Nodes)
 	next.Booting = false
+	next.AwaitsPower = false
+	r.BootFailures = 0
 	next.Lease = m.leaseFor(r, next.Partition)
 	r.Alloc = &next
 	r.restartClock(m.work.now)

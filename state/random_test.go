@@ -9,6 +9,7 @@ import (
 	"muster/internal/bitset"
 	"muster/internal/taskset"
 	"muster/job"
+	"muster/partition"
 
 	"pgregory.net/rapid"
 )
@@ -256,7 +257,17 @@ func (g *generator) nodeCmd() Command {
 	if n == nil {
 		return &Tick{}
 	}
-	switch g.pick("node change", 7) {
+	switch g.pick("node change", 10) {
+	case 7:
+		states := []string{"POWER_DOWN", "POWER_DOWN_ASAP", "POWER_DOWN_FORCE", "POWER_UP", "POWER_UP_FORCE"}
+		return &UpdateNodes{Names: []string{name}, State: states[g.pick("power state", len(states))]}
+	case 8:
+		return &ChangePower{Suspend: []job.NodeID{n.ID}, PoweredDown: []job.NodeID{n.ID}}
+	case 9:
+		if g.pick("failed boot", 3) == 0 {
+			return &ChangePower{TimedOut: []job.NodeID{n.ID}}
+		}
+		return &ChangePower{Resume: []job.NodeID{n.ID}}
 	case 5:
 		return &Reboot{Names: []string{name}, ASAP: g.pick("asap", 2) == 0, Force: g.pick("by force", 3) == 0, Down: g.pick("stays down", 3) == 0}
 	case 6:
@@ -343,6 +354,10 @@ func (g *generator) housekeepingCmd() Command {
 // configureCmd returns a Configure that removes, restores or reshapes nodes.
 func (g *generator) configureCmd() Command {
 	c := &Configure{Cluster: testCluster([]string{"n1", "n2", "n3", "n4"}[:2+g.pick("nodes", 3)]...), Force: g.pick("force", 2) == 0}
+	if g.pick("power saving", 2) == 0 {
+		c.Cluster.Power = partition.Power{SuspendProgram: "/suspend", ResumeProgram: "/resume"}
+		c.Cluster.Partitions[1].Power.DownOnIdle = true
+	}
 	for i := range c.Cluster.Nodes {
 		n := &c.Cluster.Nodes[i]
 		switch g.pick("shape", 6) {

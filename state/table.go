@@ -108,6 +108,11 @@ func (t *tables) put(r *jobRow) bool {
 	}
 	t.queueTransitionMail(before, r)
 	t.emitJobEvent(before, r)
+	if before != nil {
+		t.trackPowerDownRequests(before.Alloc, r.Alloc)
+	} else {
+		t.trackPowerDownRequests(nil, r.Alloc)
+	}
 	return true
 }
 

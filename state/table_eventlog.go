@@ -200,6 +200,10 @@ var nodeEventRules = [...]struct {
 		return n.State == partition.NodeUp && n.Flags&partition.NodeInvalidReg == 0
 	}, event.NodeUp, ""},
 	{hasNodeFlag(partition.NodeDrain | partition.NodeFail), event.NodeDrained, event.NodeResumed},
+	{hasNodeFlag(partition.NodePoweringDown), event.NodePoweringDown, ""},
+	{hasNodeFlag(partition.NodePoweredDown), event.NodePoweredDown, ""},
+	{hasNodeFlag(partition.NodePoweringUp), event.NodePoweringUp, ""},
+	{(*partition.Node).IsOff, "", event.NodePoweredUp},
 }
 
 func hasNodeFlag(flags partition.NodeFlag) func(*partition.Node) bool {
@@ -208,16 +212,17 @@ func hasNodeFlag(flags partition.NodeFlag) func(*partition.Node) bool {
 
 // emitNodeEvents emits the events for replacing the record old with updated.
 func (t *tables) emitNodeEvents(old, updated *partition.Node) {
-	if old.BootID != "" && old.BootID != updated.BootID {
+	if old.BootID != "" && old.BootID != updated.BootID && !old.IsOff() {
 		t.emitNodeEvent(event.NodeRebooted, updated)
 	}
 	for _, rule := range nodeEventRules {
 		had := rule.has(old)
 		has := rule.has(updated)
+		isExcused := rule.lost == event.NodeResponding && updated.IsOff() // it no longer has to respond
 		switch {
-		case has && !had:
+		case has && !had && rule.gained != "":
 			t.emitNodeEvent(rule.gained, updated)
-		case had && !has && rule.lost != "":
+		case had && !has && rule.lost != "" && !isExcused:
 			t.emitNodeEvent(rule.lost, updated)
 		}
 	}

@@ -96,6 +96,8 @@ func nodeEventKind(n *partition.Node) accounting.EventKind {
 	switch {
 	case n.State == partition.NodeUnknown || n.State == partition.NodeFuture:
 		return 0
+	case n.Flags&partition.NodePoweredDown != 0:
+		return accounting.NodePoweredDown
 	case n.State == partition.NodeDown || n.Flags&partition.NodeInvalidReg != 0:
 		return accounting.NodeDown
 	case n.Flags&(partition.NodeDrain|partition.NodeFail) != 0:

@@ -88,7 +88,7 @@ func (t *tables) deleteUsage(match func(*usageRow) bool) {
 // chargeEnd charges an attempt's final usage when it ends, and its energy when a node is released.
 // If the end was reported late, usage already charged beyond the end time is refunded.
 func (t *tables) chargeEnd(old, updated *jobRow) {
-	if old == nil || old.Alloc == nil {
+	if old == nil || old.Alloc == nil || old.Alloc.AwaitsPower {
 		return
 	}
 	ended := old.State.IsActive() && !updated.State.IsActive()

@@ -82,6 +82,16 @@ func (b *Blob) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *ChangePower) Code(coder *wire.Coder) {
+	wire.Ints(coder, 1, &c.Suspend)
+	wire.Ints(coder, 2, &c.PoweredDown)
+	wire.Ints(coder, 3, &c.Resume)
+	wire.Ints(coder, 4, &c.TimedOut)
+	wire.Slice(coder, 5, &c.Exited)
+	wire.Slice(coder, 6, &c.Tokens)
+}
+
+// Code implements wire.Message.
 func (c *ChangeTrust) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 1, &c.Create)
 	coder.Uint64(2, &c.Delete)
@@ -289,6 +299,12 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (n *NodeToken) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &n.Node)
+	coder.Bytes(2, &n.Hash)
+}
+
+// Code implements wire.Message.
 func (n *NodeUnresponsive) Code(coder *wire.Coder) {
 	wire.Ints(coder, 1, &n.Nodes)
 	coder.Bool(2, &n.Down)
@@ -309,6 +325,12 @@ func (p *PoolChange) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.Node)
 	coder.String(2, &p.Partition)
 	wire.Uint(coder, 3, &p.State)
+}
+
+// Code implements wire.Message.
+func (p *PowerRun) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Node)
+	wire.Uint(coder, 2, &p.Seq)
 }
 
 // Code implements wire.Message.
@@ -521,6 +543,12 @@ func (s *SetStepLimit) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *SetSuspendExclusions) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &s.Old)
+	wire.Struct(coder, 2, &s.New)
+}
+
+// Code implements wire.Message.
 func (s *SetTimeLimits) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &s.List)
 }
@@ -677,6 +705,8 @@ func (u *UpdateNodes) Code(coder *wire.Coder) {
 	wire.OptString(coder, 107, &u.CPUBind)
 	wire.Texts(coder, 108, &u.InstanceIDs)
 	wire.Texts(coder, 109, &u.InstanceTypes)
+	wire.Texts(coder, 210, &u.Addresses)
+	wire.Texts(coder, 211, &u.HostNames)
 }
 
 // Code implements wire.Message.
@@ -690,6 +720,13 @@ func (u *UpdatePromises) Code(coder *wire.Coder) {
 func (u *UpdateRegistry) Code(coder *wire.Coder) {
 	coder.Uint64(1, &u.BaseSerial)
 	wire.Slice(coder, 2, &u.Changes)
+}
+
+// Code implements wire.Message.
+func (u *UseNodeToken) Code(coder *wire.Coder) {
+	coder.String(1, &u.Name)
+	coder.Bytes(2, &u.Hash)
+	wire.Int(coder, 3, &u.Issued)
 }
 
 // Code implements wire.Message.

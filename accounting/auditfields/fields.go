@@ -88,6 +88,8 @@ func Node(n *partition.Node) []Field {
 	}{
 		{partition.NodeDrain, "DRAIN"}, {partition.NodeFail, "FAIL"}, {partition.NodeMaint, "MAINT"},
 		{partition.NodeRebootRequested, "REBOOT_REQUESTED"}, {partition.NodeRebootIssued, "REBOOT_ISSUED"}, {partition.NodeInvalidReg, "INVALID_REG"},
+		{partition.NodePowerDown, "POWER_DOWN"}, {partition.NodePoweringDown, "POWERING_DOWN"}, {partition.NodePoweredDown, "POWERED_DOWN"},
+		{partition.NodePowerUp, "POWER_UP"}, {partition.NodePoweringUp, "POWERING_UP"},
 	}
 	for _, f := range flags {
 		if n.Flags&f.flag != 0 {
@@ -98,6 +100,7 @@ func Node(n *partition.Node) []Field {
 		{"State", state}, {"Reason", n.Reason}, {"Weight", FormatUint(n.Weight)}, {"AvailableFeatures", FormatList(n.Features)},
 		{"ActiveFeatures", FormatList(n.Active)}, {"Comment", n.Comment}, {"Extra", n.Extra},
 		{"Gres", n.GRES.Totals().String()}, {"CpuBind", n.CPUBind}, {"InstanceId", n.InstanceID}, {"InstanceType", n.InstanceType},
+		{"NodeAddr", n.AddressOverride},
 	}
 }
 
@@ -122,6 +125,7 @@ func Partition(p *partition.Partition) []Field {
 		{"RootOnly", formatBool(p.RootOnly)}, {"ReqResv", formatBool(p.ReqResv)}, {"DisableRootJobs", formatBool(p.DisableRoot)}, {"LLN", formatBool(p.LLN)},
 		{"AllocNodes", p.AllocNodes}, {"PreemptMode", p.PreemptMode}, {"GraceTime", FormatUint(p.GraceTime)}, {"Fence", fence}, {"Alternate", p.Alternate},
 		{"TRESBillingWeights", FormatList(weights)}, {"Topology", p.Topology}, {"JobDefaults", p.GPUDefaults.String()}, {"CpuBind", p.CPUBind},
+		{"PowerDownOnIdle", formatBool(p.Power.DownOnIdle)},
 	}
 }
 

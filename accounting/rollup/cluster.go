@@ -13,7 +13,7 @@ type ClusterTotals struct {
 	Reported  accounting.TRESList `wire:"1"` // capacity of all registered nodes
 	Allocated accounting.TRESList `wire:"2"`
 	Down      accounting.TRESList `wire:"3"`   // nodes down or drained
-	Maint     accounting.TRESList `wire:"4"`   // reservations with the MAINT flag
+	Maint     accounting.TRESList `wire:"4"`   // reservations with the MAINT flag, and powered-down nodes
 	Pending   accounting.TRESList `wire:"5"`   // CPUs requested by eligible pending jobs
 	Spare     accounting.TRESList `wire:"116"` // nodes in spare pools while they have no jobs
 }
@@ -91,6 +91,9 @@ func (c *ClusterTotals) addEvent(e *accounting.Event, seconds uint64) {
 	case e.Kind == accounting.Reserved && e.Maint:
 		addAll(&c.Maint, e.TRES, seconds)
 	case e.Kind == accounting.Reserved || e.Kind.IsOutage():
+	case e.Kind == accounting.NodePoweredDown:
+		addAll(&c.Reported, e.TRES, seconds)
+		addAll(&c.Maint, e.TRES, seconds)
 	default:
 		addAll(&c.Reported, e.TRES, seconds)
 		if e.Kind != accounting.NodeInService {

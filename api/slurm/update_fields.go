@@ -95,6 +95,8 @@ var updateFields = [...][]updateField{
 	},
 	UpdateNode: {
 		{"NodeName", 1, "", false},
+		{"NodeAddr", 5, "", false},
+		{"NodeHostname", 5, "", false},
 		{"ActiveFeatures", 3, "", false},
 		{"AvailableFeatures", 3, "Features", false},
 		{"Features", 1, "", false},
@@ -146,6 +148,7 @@ var updateFields = [...][]updateField{
 		{"TRESBillingWeights", 3, "", false},
 		{"CpuBind", 7, "", false},
 		{"JobDefaults", 4, "", false},
+		{"PowerDownOnIdle", 3, "", false},
 	},
 	UpdateReservation: {
 		{"ReservationName", 1, "", false},

@@ -10,11 +10,7 @@ type UnsupportedField struct {
 
 // UnsupportedFields returns the unsupported scontrol update fields of an entity.
 func UnsupportedFields(e Entity) []UnsupportedField {
-	const (
-		federation = "Muster has no cluster federation"
-		cloud      = "Muster does not power nodes up or down"
-		address    = "each node reports its own addresses"
-	)
+	const federation = "Muster has no cluster federation"
 	switch e {
 	case UpdateJob:
 		return []UnsupportedField{
@@ -25,8 +21,6 @@ func UnsupportedFields(e Entity) []UnsupportedField {
 		}
 	case UpdateNode:
 		return []UnsupportedField{
-			{"NodeAddr", address},
-			{"NodeHostname", address},
 			{"CertToken", "a node gets its certificate with muster join"},
 			{"ResumeAfter", "set State=RESUME when the node should accept jobs again"},
 			{"Topology", "set a node's position with [[switch]] or [[block]] in cluster.toml"},
@@ -37,7 +31,6 @@ func UnsupportedFields(e Entity) []UnsupportedField {
 			{"ExclusiveTopo", "a partition cannot give its jobs exclusive use of a part of the network"},
 			{"MaxCPUsPerSocket", "use MaxCPUsPerNode"},
 			{"OverTimeLimit", "timers.over_time_limit in cluster.toml applies to all partitions"},
-			{"PowerDownOnIdle", cloud},
 			{"Topology", "set the partition's topology in cluster.toml"},
 		}
 	case UpdateReservation:

@@ -52,13 +52,13 @@ func devCommand() *cli.Command {
 			{
 				Name:      "kill",
 				Usage:     "simulate a crash of one daemon; node/NAME simulates a power failure, killing noded, shepherd and jobs",
-				UsageText: "muster dev kill --dir DIR ctld/leader | ctld/2 | noded/n3 | node/n3",
+				UsageText: "muster dev kill --dir DIR ctld/leader | ctld/2 | noded/n3 | node/n3 | node/n[1-2]",
 				Flags:     []cli.Flag{dir},
 				Action:    devKill,
 			},
 			{
 				Name:      "start",
-				Usage:     "restart killed daemons and start nodes newly added to cluster.toml; all of them, or only TARGET",
+				Usage:     "restart killed daemons and start nodes newly added to cluster.toml; all except cloud nodes, or only TARGET, such as node/n[1-2]",
 				UsageText: "muster dev start --dir DIR [TARGET]",
 				Flags:     []cli.Flag{dir},
 				Action:    devStart,

@@ -53,6 +53,7 @@ type Authorizer struct {
 func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, r *service.Request, m service.Method) *api.Error {
 	if peer.Role != identity.Controller {
 		r.Caller.RootOf = ""
+		r.Caller.OnController = false
 	}
 	switch {
 	case r.Token != "":

@@ -26,11 +26,11 @@ const (
 	MaxReportBytes  = 16 << 10
 )
 
-// Revocations is an append-only list of revoked certificates.
+// Revocations is a growing list of revoked certificates.
 type Revocations interface {
-	// Since returns the entries after the first n, and a channel that is closed
-	// when more are added.
-	Since(n int) ([]*pb.Revocation, <-chan struct{})
+	// Since returns the entries from a position on, the position after them, and a
+	// channel that is closed when more are added. The first position is 0.
+	Since(position int) (revoked []*pb.Revocation, next int, changed <-chan struct{})
 }
 
 // Server serves the Sync streams of nodes.
@@ -125,8 +125,7 @@ func (s *Server) sendLoop(stop context.Context, mailbox *Mailbox, recvErr <-chan
 		var moreRevoked <-chan struct{}
 		if heardLeader {
 			var revoked []*pb.Revocation
-			revoked, moreRevoked = s.revocations.Since(revocationsSent)
-			revocationsSent += len(revoked)
+			revoked, revocationsSent, moreRevoked = s.revocations.Since(revocationsSent)
 			if len(revoked) > 0 {
 				if err := send(&pb.ToNode{Revoked: revoked}); err != nil {
 					return err

@@ -22,19 +22,26 @@ import (
 // pollInterval is how often the state is checked for new revocations.
 const pollInterval = 250 * time.Millisecond
 
-// List holds the revocations to send to hosts. Hosts remember what they receive, so
-// the list only grows and each stream tracks its position in it. It is safe for
-// concurrent use.
+// List holds the latest revocation of each daemon, to send to hosts. Hosts remember what they
+// receive, so each stream tracks its position in the list. It is safe for concurrent use.
 type List struct {
 	mu      sync.Mutex
-	seen    map[state.Revocation]bool
-	entries []*pb.Revocation
-	changed chan struct{} // closed and replaced when entries grows
+	latest  map[daemon]*pb.Revocation
+	entries []entry       // by ascending position
+	end     int           // position after the last entry
+	changed chan struct{} // closed and replaced when an entry is added
+}
+
+type daemon struct{ role, name string }
+
+type entry struct {
+	position   int
+	revocation *pb.Revocation
 }
 
 // NewList returns an empty list.
 func NewList() *List {
-	return &List{seen: map[state.Revocation]bool{}, changed: make(chan struct{})}
+	return &List{latest: map[daemon]*pb.Revocation{}, changed: make(chan struct{})}
 }
 
 // Run keeps the list in sync with the latest snapshot until ctx is canceled.
@@ -55,31 +62,43 @@ func (l *List) Run(ctx context.Context, snapshot func() *state.Snapshot) {
 	}
 }
 
-// update appends the revocations in trust that the list lacks.
+// update appends the revocations in trust that the list lacks. It drops the entries that they
+// supersede, because a cloud node is revoked each time it powers down.
 func (l *List) update(trust *state.Trust) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := len(l.entries)
+	before := l.end
 	for _, r := range trust.Revocations {
+		key := daemon{r.Role, r.Name}
+		known := l.latest[key]
 		// Only controllers validate user tokens, so hosts do not need those entries.
-		if r.Role == service.UserTokenRole || l.seen[r] {
+		if r.Role == service.UserTokenRole || known != nil && known.ThroughMs >= int64(r.Through) {
 			continue
 		}
-		l.seen[r] = true
-		l.entries = append(l.entries, &pb.Revocation{Role: r.Role, Name: r.Name, ThroughMs: int64(r.Through)})
+		l.latest[key] = &pb.Revocation{Role: r.Role, Name: r.Name, ThroughMs: int64(r.Through)}
+		l.entries = append(l.entries, entry{l.end, l.latest[key]})
+		l.end++
 	}
-	if len(l.entries) > before {
-		close(l.changed)
-		l.changed = make(chan struct{})
+	if l.end == before {
+		return
 	}
+	l.entries = slices.DeleteFunc(l.entries, func(e entry) bool {
+		return l.latest[daemon{e.revocation.Role, e.revocation.Name}] != e.revocation
+	})
+	close(l.changed)
+	l.changed = make(chan struct{})
 }
 
-// Since returns the entries after the first n, and a channel that is closed when
-// more are added. The caller must not modify the entries.
-func (l *List) Since(n int) ([]*pb.Revocation, <-chan struct{}) {
+// Since returns the revocations from a position on, the position after them, and a channel that is
+// closed when more are added. The first position is 0. The caller must not modify the revocations.
+func (l *List) Since(position int) (revoked []*pb.Revocation, next int, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clip(l.entries[n:]), l.changed
+	first, _ := slices.BinarySearchFunc(l.entries, position, func(e entry, position int) int { return e.position - position })
+	for _, e := range l.entries[first:] {
+		revoked = append(revoked, e.revocation)
+	}
+	return revoked, l.end, l.changed
 }
 
 // Serve streams all current and future revocations to a host until the stream ends.
@@ -91,11 +110,11 @@ func (l *List) Serve(stop context.Context, stream grpc.ServerStreamingServer[pb.
 	}
 	position := 0
 	for {
-		entries, changed := l.Since(position)
-		position += len(entries)
+		entries, next, changed := l.Since(position)
+		position = next
 		if peer.Role == identity.Remote {
 			// A host outside the cluster talks only to controllers.
-			entries = slices.DeleteFunc(slices.Clone(entries), func(r *pb.Revocation) bool {
+			entries = slices.DeleteFunc(entries, func(r *pb.Revocation) bool {
 				return r.Role != string(identity.Controller)
 			})
 		}

@@ -11,10 +11,14 @@ import (
 const UserTokenRole = state.UserTokenRole
 
 // AdminLevel returns the caller's administrative level. Requests from compute nodes are not
-// trusted with privileges and always get AdminNone.
+// trusted with privileges and always get AdminNone. The controllers' own account is an administrator
+// on their hosts, where it runs the site's programs.
 func (r *Request) AdminLevel(snap *state.Snapshot) accounting.AdminLevel {
 	if r.Caller.Unprivileged {
 		return accounting.AdminNone
+	}
+	if user := snap.Cluster().User; r.Caller.OnController && user != "" && r.Caller.User == user {
+		return accounting.Administrator
 	}
 	return snap.AdminLevel(r.Caller.UID, r.Caller.User)
 }

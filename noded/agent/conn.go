@@ -68,7 +68,7 @@ func (a *Agent) serveConn(ctx context.Context, sock *net.UnixConn) {
 		a.config.Log.Error("agent: failed to get peer credentials", "err", err)
 		return
 	}
-	c.caller = api.Caller{UID: creds.uid, GID: creds.gid, Groups: creds.groups, Host: a.config.Host, PID: creds.pid}
+	c.caller = api.Caller{UID: creds.uid, GID: creds.gid, Groups: creds.groups, Host: a.config.Host, PID: creds.pid, OnController: true}
 	c.user = a.users.connect(creds.uid)
 	if c.user == nil {
 		c.writeEnd(&api.End{Err: api.Errorf(api.ErrBusy, "too many connections to this host's agent: the limit is %d per user", maxUserConnections)})

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"muster/internal/atomicfile"
+	"muster/internal/hostlist"
 
 	"golang.org/x/sys/unix"
 )
@@ -51,6 +52,7 @@ type Daemon struct {
 	HTTPPort int      `json:",omitempty"` // controllers only: port of the HTTP endpoints
 	BootID   string   `json:",omitempty"` // nodes only: boot ID of the simulated machine
 	Silent   bool     `json:",omitempty"` // nodes only: cut off the network by Silence
+	Cloud    bool     `json:",omitempty"` // nodes only: a new machine at each start, which must be requested by name
 	PID      int      // 0 if never started
 	Start    uint64   // process start time in ticks since boot, to detect PID reuse
 }
@@ -132,7 +134,9 @@ func (c *Cluster) Close() error {
 	if c.lock == nil {
 		return nil
 	}
-	return c.lock.Close()
+	lock := c.lock
+	c.lock = nil
+	return lock.Close()
 }
 
 // save atomically writes dev.json.
@@ -173,6 +177,23 @@ func (c *Cluster) daemonsOfKind(kind string) []*Daemon {
 		}
 	}
 	return out
+}
+
+// expandTarget returns one target for each node if target is noded/HOSTLIST or node/HOSTLIST, and only
+// target otherwise.
+func expandTarget(target string) ([]string, error) {
+	kind, list, _ := strings.Cut(target, "/")
+	if kind != kindNode && kind != "node" || list == "" {
+		return []string{target}, nil
+	}
+	targets, err := hostlist.Expand(list)
+	if err != nil {
+		return nil, fmt.Errorf("target %s: %w", target, err)
+	}
+	for i, name := range targets {
+		targets[i] = kind + "/" + name
+	}
+	return targets, nil
 }
 
 // find resolves a target such as ctld/leader, ctld/2, ctld/NAME, noded/n3, node/n3 or login to a

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"muster/api"
 	"muster/internal/rmtree"
 
 	"golang.org/x/sys/unix"
@@ -53,6 +54,9 @@ func (c *Cluster) start(d *Daemon, extraArgs ...string) error {
 	cmd.Stdout = log
 	cmd.Stderr = log
 	cmd.Env = append(daemonEnvironment(), c.marker(d), programsVariable+"="+c.programs)
+	if d.Kind == kindController { // for the programs that it runs
+		cmd.Env = append(cmd.Env, api.SocketEnv+"="+c.LoginSocket())
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	launch := cmd.Start
 	if d.Kind == kindNode {
@@ -90,32 +94,25 @@ func daemonEnvironment() []string {
 
 func (c *Cluster) marker(d *Daemon) string { return nodeVariable + "=" + c.Dir + ":" + d.Name }
 
-// Start restarts the given target, or all stopped daemons if target is "". It first creates any
-// nodes and controllers that were added to cluster.toml. A controller without data waits to be
-// added or caught up; only Up bootstraps a cluster. Start returns once the cluster accepts jobs,
-// or immediately if the running controllers are not a quorum.
+// Start restarts the given target, or all stopped daemons except cloud nodes if target is "". It first
+// creates any nodes and controllers that were added to cluster.toml. A controller without data waits to
+// be added or caught up; only Up bootstraps a cluster. Start returns once the cluster accepts jobs, or
+// immediately if the running controllers are not a quorum. It releases the lock before it waits.
 func (c *Cluster) Start(ctx context.Context, target string) error {
 	if err := c.addMissingDaemons(); err != nil {
 		return err
 	}
-	daemons := c.Daemons
-	if target != "" {
-		d, _, err := c.find(target)
-		if err != nil {
-			return err
-		}
-		daemons = []*Daemon{d}
+	daemons, err := c.daemonsToStart(target)
+	if err != nil {
+		return err
 	}
+	var errs []error
 	for _, d := range daemons {
-		var extraArgs []string
-		if d.Kind == kindController {
-			extraArgs = []string{"--join"}
-		}
-		if err := c.start(d, extraArgs...); err != nil {
-			return errors.Join(err, c.save())
+		if err := c.restart(ctx, d, strings.HasPrefix(target, kindNode+"/")); err != nil {
+			errs = append(errs, fmt.Errorf("start %s: %w", d.Name, err))
 		}
 	}
-	if err := c.save(); err != nil {
+	if err := errors.Join(append(errs, c.Close())...); err != nil {
 		return err
 	}
 	alive := 0
@@ -130,9 +127,55 @@ func (c *Cluster) Start(ctx context.Context, target string) error {
 	return c.waitReady(ctx)
 }
 
-// Kill sends SIGKILL to the target's daemon. For node/NAME it simulates a power failure by killing
-// every process on the node.
+// daemonsToStart resolves the target of Start.
+func (c *Cluster) daemonsToStart(target string) ([]*Daemon, error) {
+	if target == "" {
+		return slices.DeleteFunc(slices.Clone(c.Daemons), func(d *Daemon) bool { return d.Cloud }), nil
+	}
+	targets, err := expandTarget(target)
+	if err != nil {
+		return nil, err
+	}
+	daemons := make([]*Daemon, len(targets))
+	for i := range targets {
+		daemons[i], _, err = c.find(targets[i])
+		if err != nil {
+			return nil, err
+		}
+	}
+	return daemons, nil
+}
+
+// restart starts a daemon of an existing cluster unless it is running. A cloud node becomes a new
+// machine unless daemonOnly is set.
+func (c *Cluster) restart(ctx context.Context, d *Daemon, daemonOnly bool) error {
+	if _, running := c.process(d); running {
+		return nil
+	}
+	var extraArgs []string
+	if d.Kind == kindController {
+		extraArgs = []string{"--join"}
+	}
+	if d.Cloud && !daemonOnly {
+		if err := c.createMachine(ctx, d); err != nil {
+			return err
+		}
+	}
+	return errors.Join(c.start(d, extraArgs...), c.save())
+}
+
+// Kill sends SIGKILL to the target's daemons. For node/HOSTLIST it simulates a power failure by killing
+// every process on the nodes.
 func (c *Cluster) Kill(target string) error {
+	targets, err := expandTarget(target)
+	for _, t := range targets {
+		err = errors.Join(err, c.killOne(t))
+	}
+	return err
+}
+
+// killOne is Kill for a target that names one daemon.
+func (c *Cluster) killOne(target string) error {
 	d, wholeNode, err := c.find(target)
 	if err != nil {
 		return err

@@ -146,7 +146,7 @@ func (c *Cluster) addMissingDaemons() error {
 	}
 	for _, n := range file.Cluster.Nodes {
 		if !slices.ContainsFunc(c.Daemons, func(d *Daemon) bool { return d.Kind == kindNode && d.Name == n.Name }) {
-			added = append(added, &Daemon{Kind: kindNode, Name: n.Name, BootID: newBootID()})
+			added = append(added, newNodeDaemon(&n))
 		}
 	}
 	if len(added) == 0 {

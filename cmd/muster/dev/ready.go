@@ -71,16 +71,22 @@ func (c *Cluster) notReadyReason() string {
 // not know was removed from it and is ignored.
 func (c *Cluster) unregisteredNodes(known []api.NodeRecord) []string {
 	up := map[string]bool{}
+	off := map[string]bool{}
 	removed := func(name string) bool {
 		_, ok := up[name]
 		return len(up) > 0 && !ok
 	}
 	for _, n := range known {
 		up[n.Name] = n.Base != api.NodeUnknown && n.Flags&api.NodeNoResponse == 0
+		off[n.Name] = n.Flags&api.NodeOff != 0
 	}
 	var names []string
 	for _, d := range c.daemonsOfKind(kindNode) {
-		if _, running := c.process(d); running && !d.Silent && !up[d.Name] && !removed(d.Name) {
+		isMissing := !up[d.Name]
+		if off[d.Name] { // another command may be about to kill it
+			isMissing = c.wasStarted(d)
+		}
+		if _, running := c.process(d); running && !d.Silent && isMissing && !removed(d.Name) {
 			names = append(names, d.Name)
 		}
 	}

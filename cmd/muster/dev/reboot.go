@@ -23,7 +23,9 @@ const rebootScript = `#!/bin/sh
 
 // writeRebootProgram creates the script named by rebootProgram.
 func (c *Cluster) writeRebootProgram() error {
-	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 	script := fmt.Sprintf(rebootScript, quote(filepath.Join(c.programs, "muster")), quote(c.Dir))
 	return os.WriteFile(c.path(rebootProgram), []byte(script), 0o755)
 }
+
+// quote quotes s for a POSIX shell.
+func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

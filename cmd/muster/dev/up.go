@@ -18,6 +18,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/conf"
+	"muster/partition"
 )
 
 // Options configures a new cluster. Zero values select defaults.
@@ -62,6 +63,9 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 		return nil, errors.Join(err, c.Down())
 	}
 	for _, d := range c.Daemons {
+		if d.Cloud {
+			continue
+		}
 		if err := c.start(d); err != nil {
 			return nil, errors.Join(err, c.Down())
 		}
@@ -92,7 +96,7 @@ func (c *Cluster) create(o Options) error {
 		c.Daemons = append(c.Daemons, &Daemon{Kind: kindController, Name: d.Name, Port: int(d.Port), HTTPPort: int(d.HTTPPort)})
 	}
 	for _, n := range file.Cluster.Nodes {
-		c.Daemons = append(c.Daemons, &Daemon{Kind: kindNode, Name: n.Name, BootID: newBootID()})
+		c.Daemons = append(c.Daemons, newNodeDaemon(&n))
 	}
 	c.Daemons = append(c.Daemons, &Daemon{Kind: kindLogin, Name: kindLogin})
 	ca, err := identity.NewAuthority(c.Name, time.Now())
@@ -113,10 +117,14 @@ func (c *Cluster) create(o Options) error {
 			d.Args = append(d.Args, o.Ctld...)
 		}
 	}
-	if err := c.writeRebootProgram(); err != nil {
+	if err := errors.Join(c.writeRebootProgram(), c.writePowerPrograms()); err != nil {
 		return err
 	}
 	return c.writeDeclarations(file, o.Topology)
+}
+
+func newNodeDaemon(n *partition.Node) *Daemon {
+	return &Daemon{Kind: kindNode, Name: n.Name, BootID: newBootID(), Cloud: n.Flags&partition.NodeCloud != 0}
 }
 
 // prepareDaemon creates a daemon's directories and certificate, and sets its arguments.

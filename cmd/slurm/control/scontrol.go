@@ -216,6 +216,8 @@ func Subcommands() []Subcommand {
 			args: "JOB MESSAGE", help: "send a message to a running job"},
 		{Name: "pidinfo", minAbbrev: 3, minArgs: 1, maxArgs: 1, run: scontrolPIDInfo,
 			args: "PID", help: "show the job and end time of a process on this host"},
+		{Name: "power", minAbbrev: 2, minArgs: 2, maxArgs: 5, run: scontrolPower,
+			args: "up|down [asap|force] ALL|NODES [reason=TEXT]", help: "power nodes up, or down once they are idle"},
 		{Name: "reboot_nodes", minAbbrev: 3, maxArgs: 6, run: scontrolReboot,
 			args: "[ASAP] [nextstate=DOWN|RESUME] [reason=TEXT] ALL|NODES", help: "reboot nodes once they are idle"},
 		{Name: "schedloglevel", minAbbrev: 3, minArgs: 1, maxArgs: 1, run: scontrolSchedLogLevel,
@@ -232,7 +234,6 @@ func Subcommands() []Subcommand {
 		// Unsupported.
 		{Name: "fsdampeningfactor", minAbbrev: 2, minArgs: 1, maxArgs: 1, Note: "set fair_share_damping in cluster.toml"},
 		{Name: "getent", minAbbrev: 6, maxArgs: 1, Note: "each node looks up users with its own name service; run getent there"},
-		{Name: "power", minAbbrev: 2, maxArgs: anyArgs, Note: "Muster does not power nodes up or down; use the node's own tools"},
 		{Name: "shutdown", minAbbrev: 8, maxArgs: anyArgs, Note: "stop the daemons with their host's service manager"},
 	}
 }

@@ -30,7 +30,7 @@ func partitionFieldBits(field string) (bits int, unlimited bool) {
 // that does not take a keyword.
 func partitionFieldChoices(field string) (choices []string, choicesText string) {
 	switch field {
-	case "Default", "DisableRootJobs", "Hidden", "LLN", "RootOnly", "ExclusiveUser", "ReqResv":
+	case "Default", "DisableRootJobs", "Hidden", "LLN", "RootOnly", "ExclusiveUser", "ReqResv", "PowerDownOnIdle":
 		return yesOrNo, "YES and NO"
 	case "State":
 		return []string{"INACTIVE", "DOWN", "UP", "DRAIN"}, "UP, DOWN, DRAIN and INACTIVE"

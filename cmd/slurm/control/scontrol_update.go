@@ -116,8 +116,8 @@ func scontrolUpdate(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	return sendUpdate(in, o, "update", entity, pairs)
 }
 
-// updateOther handles updates of the log level, of steps and of the power-saving exclusions (which
-// it rejects). done is false if pairs contain none of these.
+// updateOther handles updates of the log level, of steps and of the power-saving exclusions. done
+// is false if pairs contain none of these.
 func updateOther(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) (code int, done bool) {
 	for _, p := range pairs {
 		switch {
@@ -125,10 +125,8 @@ func updateOther(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) (code
 			return scontrolSetDebug(in, o, []string{p.Value}), true
 		case abbreviates(p.Name, "StepId", 4):
 			return updateStep(in, o, pairs), true
-		case abbreviates(p.Name, "SuspendExcNodes", 11), abbreviates(p.Name, "SuspendExcParts", 11), abbreviates(p.Name, "SuspendExcStates", 11):
-			reportUnsupportedField(in, 0, p, "")
-			fmt.Fprintln(in.Stderr, "scontrol: Muster does not power nodes up or down")
-			return 1, true
+		case exclusionField(p.Name) != "":
+			return updateExclusions(in, o, pairs), true
 		}
 	}
 	return 0, false

@@ -150,6 +150,11 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	snap := core.Snapshot()
 	hash := core.Authority().TokenHash(req.Secret)
 	token := snap.Trust().Token(req.ID)
+	if token == nil {
+		if n := snap.NodeWithToken(req.Name, hash); n != nil {
+			return joinCloudNode(ctx, core, r, &req, n, hash)
+		}
+	}
 	reason := token.RejectReason(hash, core.Now())
 	if reason == "" && token.Role == api.PortalRole {
 		reason = "a portal token cannot be used to join"

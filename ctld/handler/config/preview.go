@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 
 	"muster/conf"
 	"muster/internal/hostlist"
@@ -66,7 +67,7 @@ func (p *preview) noteDaemonEffects(c *conf.Change) {
 	}
 	switch c.Key {
 	case "":
-		if c.Old == "" {
+		if c.Old == "" && !strings.Contains(strings.ToUpper(c.New), "STATE = CLOUD") {
 			p.addEffect("node %s: will receive jobs once its daemon has registered", c.Names)
 		}
 	case "bind", "port":
@@ -77,6 +78,8 @@ func (p *preview) noteDaemonEffects(c *conf.Change) {
 		if c.IsCleared() {
 			p.addEffect("node %s: its daemon will register again, with the GPUs that it detects as the node's GRES", c.Names)
 		}
+	case "state", "reason":
+		p.addEffect("node %s: except for CLOUD, %s applies only when a node is added; change it with scontrol update", c.Names, c.Key)
 	case "real":
 		p.addEffect("node %s: %s takes effect when its daemon restarts", c.Names, c.Key)
 	}
@@ -155,6 +158,9 @@ func (p *preview) noteRevertedChanges(before *conf.File) {
 			p.addEffect("partition %s: changes made with scontrol will be reverted to the file's values", current.Name)
 		}
 	}
+	if power := &p.snap.Cluster().Power; power.ExclusionsChanged && !power.Exclusions.Equal(&p.after.Cluster.Power.Exclusions) {
+		p.addEffect("power: exclusions changed with scontrol will be reverted to the file's values")
+	}
 	var nodes []string
 	for current := range p.snap.Nodes() {
 		old := nodeNamed(before, current.Name)
@@ -174,7 +180,7 @@ func (p *preview) noteUnresponsiveNodes() {
 	var names []string
 	for n := range p.snap.Nodes() {
 		unresponsive := n.State == partition.NodeDown || n.Flags&partition.NodeNotResponding != 0
-		if n.BootID != "" && unresponsive && nodeNamed(p.after, n.Name) != nil {
+		if n.BootID != "" && !n.IsOff() && unresponsive && nodeNamed(p.after, n.Name) != nil {
 			names = append(names, n.Name)
 		}
 	}
@@ -217,9 +223,12 @@ func sameNode(current, def *partition.Node) bool {
 	return sameFeatures && current.Weight == def.Weight && current.GRESOverride == nil && current.CPUBind == ""
 }
 
-// hasScontrolChanges reports whether any node or partition differs from the active configuration.
+// hasScontrolChanges reports whether any node, partition or power exclusion differs from the active configuration.
 func hasScontrolChanges(snap *state.Snapshot) bool {
 	c := snap.Cluster()
+	if c.Power.ExclusionsChanged {
+		return true
+	}
 	for i := range c.Nodes {
 		if def := &c.Nodes[i]; !sameNode(snap.NodeByName(def.Name), def) {
 			return true

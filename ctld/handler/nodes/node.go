@@ -18,8 +18,11 @@ import (
 )
 
 // nodeStates lists the states that an administrator can set. Any prefix of at least three letters
-// is accepted.
-var nodeStates = []string{"CANCEL_REBOOT", "DOWN", "DRAIN", "FAIL", "FUTURE", "IDLE", "RESUME", "UNDRAIN"}
+// is accepted, and means the first state that it matches.
+var nodeStates = []string{
+	"CANCEL_REBOOT", "DOWN", "DRAIN", "FAIL", "FUTURE", "IDLE", "RESUME", "UNDRAIN",
+	"POWER_DOWN", "POWER_DOWN_ASAP", "POWER_DOWN_FORCE", "POWER_UP", "POWER_UP_FORCE",
+}
 
 // textInvalidTransition is Slurm's error for a node that cannot be resumed.
 const textInvalidTransition = "Invalid node state transition"
@@ -38,6 +41,8 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 		return deleteNode(ctx, core, r, &req)
 	case "reboot":
 		return rebootNodes(ctx, core, r, &req)
+	case "exclude":
+		return updateExclusions(ctx, core, r, &req)
 	case "drain", "resume":
 		return drainOrResume(ctx, core, r, &req)
 	}
@@ -97,10 +102,13 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 
 // checkNodeValues checks the values of cmd that depend on its nodes.
 func checkNodeValues(snap *state.Snapshot, cmd *state.UpdateNodes) error {
-	for _, values := range [][]string{cmd.InstanceIDs, cmd.InstanceTypes} {
+	if isPowerState(cmd.State) && !snap.Cluster().Power.IsEnabled() {
+		return noPowerProgramsError()
+	}
+	for _, values := range [][]string{cmd.InstanceIDs, cmd.InstanceTypes, cmd.Addresses, cmd.HostNames} {
 		if len(values) > 1 && len(values) != len(cmd.Names) {
 			return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + slurm.TextNodeName,
-				Hint: fmt.Sprintf("%d instances for %d nodes; give one for all nodes or one for each", len(values), len(cmd.Names))}
+				Hint: fmt.Sprintf("%d values for %d nodes; give one for all nodes or one for each", len(values), len(cmd.Names))}
 		}
 	}
 	if !cmd.SetGRES {
@@ -168,7 +176,7 @@ func parseCPUBind(p api.Pair) (string, error) {
 
 // canResume reports whether a node is out of service in a way that State=RESUME clears.
 func canResume(n *partition.Node) bool {
-	return n.State != partition.NodeUp || n.Reason != "" || n.Flags&(partition.NodeDrain|partition.NodeFail|partition.NodeMaint|partition.NodeRebootRequested|partition.NodeInvalidReg) != 0
+	return n.State != partition.NodeUp || n.Reason != "" || n.Flags&(partition.NodeDrain|partition.NodeFail|partition.NodeMaint|partition.NodeRebootRequested|partition.NodeInvalidReg|partition.NodePoweringDown) != 0
 }
 
 // setNodeField applies one Name=Value assignment to cmd.
@@ -184,9 +192,6 @@ func setNodeField(cmd *state.UpdateNodes, p api.Pair) error {
 	switch p.Name {
 	case "State":
 		word, ok := parseNodeState(value)
-		if strings.HasPrefix(strings.ToUpper(value), "POWER_") {
-			return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + "Invalid power action", Hint: "power saving is not supported"}
-		}
 		if !ok {
 			return api.Invalid("Invalid input: state=" + value + "\nRequest aborted\n" +
 				"Valid states are: NoResp DRAIN FAIL FUTURE RESUME POWER_DOWN POWER_UP UNDRAIN\n" +
@@ -209,6 +214,10 @@ func setNodeField(cmd *state.UpdateNodes, p api.Pair) error {
 		cmd.InstanceIDs, err = parseInstances(p)
 	case "InstanceType":
 		cmd.InstanceTypes, err = parseInstances(p)
+	case "NodeAddr":
+		cmd.Addresses, err = parseHosts(p)
+	case "NodeHostname":
+		cmd.HostNames, err = parseHosts(p)
 	case "Weight":
 		n, err := strconv.ParseUint(value, 10, 32)
 		if err != nil {

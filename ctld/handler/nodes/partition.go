@@ -146,6 +146,8 @@ func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 		return setYesNo(&v.ReqResv, f)
 	case "DisableRootJobs":
 		return setYesNo(&v.DisableRoot, f)
+	case "PowerDownOnIdle":
+		return setYesNo(&v.Power.DownOnIdle, f)
 	case "LLN":
 		return setYesNo(&v.LLN, f)
 	case "AllowAccounts":

@@ -105,7 +105,7 @@ func (t *tableBuilder) events(ctx context.Context, core service.Core, r *service
 	t.setColumns("cluster nodename timestart timeend duration event state reason user tres")
 	for i := range use.Events {
 		e := &use.Events[i]
-		isOutage := e.Kind == accounting.NodeDown || e.Kind == accounting.NodeDrained
+		isOutage := e.Kind == accounting.NodeDown || e.Kind == accounting.NodeDrained || e.Kind == accounting.NodePoweredDown
 		if !isOutage || e.To < from || e.From >= to {
 			continue
 		}

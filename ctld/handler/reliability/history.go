@@ -91,7 +91,7 @@ func (h *history) node(name string) *nodeHistory {
 func (h *history) addEvent(e *accounting.Event, now job.Time) {
 	span := interval{e.From, e.To}
 	switch e.Kind {
-	case accounting.Reserved:
+	case accounting.Reserved, accounting.NodePoweredDown:
 		return
 	case accounting.ControllersDown:
 		h.leaderless = append(h.leaderless, fault{interval: span})

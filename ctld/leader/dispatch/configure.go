@@ -28,7 +28,7 @@ func (d *Dispatcher) reconfigure(snap *state.Snapshot) {
 		}
 		isInvalid := s.problem(snap) != ""
 		wasInvalid := n.Flags&partition.NodeInvalidReg != 0
-		if isInvalid != wasInvalid {
+		if isInvalid != wasInvalid && !n.IsOff() {
 			s.out.Close(errRevalidate)
 			continue
 		}

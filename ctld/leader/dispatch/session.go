@@ -131,7 +131,7 @@ func (s *Session) isRegistered(snap *state.Snapshot) bool {
 	}
 	h := s.hello
 	sameDaemon := n.BootID == h.BootId && n.Journal == h.JournalId && int64(n.Started) == h.StartedMs
-	isFlagged := n.Flags&(partition.NodeNotResponding|partition.NodeInvalidReg) != 0
+	isFlagged := n.Flags&(partition.NodeNotResponding|partition.NodeInvalidReg|partition.NodePoweringUp) != 0
 	return sameDaemon && !isFlagged && s.problem(snap) == "" && s.hasCurrentGRES(snap, n)
 }
 
@@ -231,7 +231,7 @@ var errTimedOut = errors.New("the node was set down for missed heartbeats and mu
 
 // isTimedOut reports whether n is down for missed heartbeats. n may be nil.
 func isTimedOut(n *partition.Node) bool {
-	return n != nil && n.State == partition.NodeDown && n.Flags&partition.NodeLost != 0 && n.PendingRestore == 0
+	return n != nil && !n.IsOff() && n.State == partition.NodeDown && n.Flags&partition.NodeLost != 0 && n.PendingRestore == 0
 }
 
 // markAlive records that the node sent a message. h is its heartbeat, or nil.

@@ -24,6 +24,10 @@ func (s *Session) problem(snap *state.Snapshot) string {
 // varying amounts, but a failed memory module costs more than the remainder.
 const minMemoryPercent = 98
 
+// minCloudMemoryPercent replaces minMemoryPercent for cloud nodes, which are usually declared with the
+// nominal memory of their machine type (slurm.conf(5), node_reg_mem_percent).
+const minCloudMemoryPercent = 90
+
 // resourceShortfall describes the resources of which a node has less than cluster.toml declares,
 // for example after a memory module fails or a GPU is cut into MIG slices. It returns "" if there
 // are none. A node that reports no GPUs at all passes, because it may be unable to detect them.
@@ -38,7 +42,11 @@ func resourceShortfall(n *partition.Node, found *pb.Inventory) string {
 	if want := uint64(n.Size().CPUs); declaresCPUs(n) && uint64(found.Cpus) < want {
 		addShortfall("CPUs", uint64(found.Cpus), want)
 	}
-	if want := n.Declared.MemoryMB; found.MemoryMb < want*minMemoryPercent/100 {
+	percent := uint64(minMemoryPercent)
+	if n.Flags&partition.NodeCloud != 0 {
+		percent = minCloudMemoryPercent
+	}
+	if want := n.Declared.MemoryMB; found.MemoryMb < want*percent/100 {
 		addShortfall("RealMemory", found.MemoryMb, want)
 	}
 	for _, c := range countGPUs(n, found) {

@@ -69,7 +69,7 @@ func (r *Runner) Run(ctx context.Context) {
 		config := &snap.Cluster().Programs.HealthCheck
 		for n := range snap.Nodes() {
 			switch {
-			case n.Flags&partition.NodeNotResponding != 0:
+			case n.Flags&partition.NodeNotResponding != 0 || n.IsOff():
 			case n.HealthCheckPending:
 				if _, running := starting.LoadOrStore(n.ID, true); !running {
 					workers.Go(func() {

@@ -51,8 +51,8 @@ func (m *Monitor) WatchConfig(ctx context.Context) {
 func configStatusCommand(snap *state.Snapshot, reported func(node string) (uint64, bool), markOutdated, markUnheard bool) *state.SetNodeConfigStatus {
 	cmd := &state.SetNodeConfigStatus{Serial: snap.Configuration().Serial}
 	for n := range snap.Nodes() {
-		if n.BootID == "" {
-			continue // never registered
+		if n.BootID == "" || n.IsOff() {
+			continue // it gets the configuration when it registers
 		}
 		serial, heard := reported(n.Name)
 		marked := n.Flags&partition.NodeConfigStale != 0

@@ -37,7 +37,7 @@ func leaseTimeout(seconds uint32) time.Duration {
 // still be valid.
 func (sv *survey) checkLeases(snap *state.Snapshot, n *partition.Node, silence time.Duration, revoked uint32) {
 	lease := expiredLease{node: n, silence: silence, seconds: revoked, revoked: revoked != 0}
-	if silence >= minLeaseSilence && n.State == partition.NodeUp {
+	if silence >= minLeaseSilence && n.State == partition.NodeUp && !n.IsOff() {
 		sv.leaseSilences = append(sv.leaseSilences, silence)
 	}
 	switch {

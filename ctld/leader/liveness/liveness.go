@@ -116,7 +116,7 @@ type silentNode struct {
 
 // add classifies a node that has been silent for the given time.
 func (sv *survey) add(n *partition.Node, silence time.Duration) {
-	if n.State != partition.NodeUp || n.Flags&partition.NodeRebootIssued != 0 {
+	if n.State != partition.NodeUp || n.IsOff() || n.Flags&partition.NodeRebootIssued != 0 {
 		return
 	}
 	sv.numUp++

@@ -17,7 +17,6 @@ import (
 	"muster/api/pb"
 	"muster/internal/panics"
 	"muster/job"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -102,7 +101,7 @@ func (r *Runner) Run(ctx context.Context) {
 }
 
 // readiness reports whether a job waits for its checks, and whether they can run. They come after
-// PrologSlurmctld and reboots, which may change the result.
+// PrologSlurmctld and boots, which may change the result.
 func readiness(snap *state.Snapshot, id job.ID) (pending, ready bool) {
 	j := snap.Job(id)
 	if j == nil {
@@ -112,20 +111,10 @@ func readiness(snap *state.Snapshot, id job.ID) (pending, ready bool) {
 	for _, component := range snap.Components(j) {
 		if component.AwaitsPreflight() {
 			pending = true
-			ready = ready && !component.AwaitsProlog() && !awaitsReboot(snap, component)
+			ready = ready && !component.AwaitsProlog() && !snap.AwaitsNodes(component)
 		}
 	}
 	return pending, ready
-}
-
-func awaitsReboot(snap *state.Snapshot, j *job.Job) bool {
-	for i := range j.Alloc.Nodes {
-		share := &j.Alloc.Nodes[i]
-		if n := snap.Node(share.Node); n != nil && !share.Released && n.Flags&partition.NodeRebootIssued != 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // runChecks checks the nodes of a job and commits the result.

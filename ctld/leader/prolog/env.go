@@ -132,8 +132,15 @@ func (e *environment) addAllocation(j *job.Job) {
 	e.set("MUSTER_SPARE_NODES", hostlist.Compress(j.Alloc.SpareNames()))
 	e.set("SLURM_JOB_NUM_NODES", len(cpus))
 	e.set("SLURM_JOB_CPUS_PER_NODE", env.CompressCounts(cpus))
-	oversubscribe := format.OverSubscribe(j.Request)
-	exclusive := format.Exclusive(j.Request)
+	oversubscribe, exclusive := Sharing(j)
+	e.set("SLURM_JOB_OVERSUBSCRIBE", oversubscribe)
+	e.set("SLURM_JOB_EXCLUSIVE", exclusive)
+}
+
+// Sharing returns the values of SLURM_JOB_OVERSUBSCRIBE and SLURM_JOB_EXCLUSIVE for an allocated job.
+func Sharing(j *job.Job) (oversubscribe, exclusive string) {
+	oversubscribe = format.OverSubscribe(j.Request)
+	exclusive = format.Exclusive(j.Request)
 	if j.Request.Placement.Sharing == job.ShareDefault { // the partition decides
 		switch first := &j.Alloc.Nodes[0]; {
 		case first.Shared:
@@ -142,8 +149,7 @@ func (e *environment) addAllocation(j *job.Job) {
 			exclusive = "NODE"
 		}
 	}
-	e.set("SLURM_JOB_OVERSUBSCRIBE", oversubscribe)
-	e.set("SLURM_JOB_EXCLUSIVE", exclusive)
+	return oversubscribe, exclusive
 }
 
 // addProgress adds j's times, its restart count and, if it has ended, its exit codes.

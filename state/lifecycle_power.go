@@ -1,0 +1,131 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"muster/job"
+	"muster/partition"
+)
+
+// maxBootFailures is the number of consecutive attempts whose nodes failed to power up after which a
+// job is held. Each failure sets a node DOWN, but a site's programs may return that node to service.
+const maxBootFailures = 20
+
+// powerUpDeadline returns the time by which all nodes of the starts should have powered up, or 0 if
+// they are on. A simulation has no leader to power them up.
+func (m *Machine) powerUpDeadline(list []*Start) job.Time {
+	if !m.work.cluster.Power.IsEnabled() || !m.runsControllerPrograms() {
+		return 0
+	}
+	var deadline job.Time
+	for _, c := range list {
+		for i := range c.Alloc.Nodes {
+			n := m.work.Node(c.Alloc.Nodes[i].Node)
+			if !n.IsOff() {
+				continue
+			}
+			since := m.work.now
+			if n.Flags&partition.NodePoweringUp != 0 {
+				since = n.Power.Since
+			}
+			deadline = max(deadline, m.work.now, since+job.Time(m.work.PowerTimers(n).ResumeTimeout)*1000)
+		}
+	}
+	return deadline
+}
+
+// awaitPowerUp puts a starting attempt into CONFIGURING until its nodes have powered up, which is
+// expected by deadline. The time limit counts from then, so for now LimitEnd is an estimate.
+func (r *jobRow) awaitPowerUp(deadline job.Time) {
+	r.Flags |= job.Configuring
+	r.Alloc.Booting = true
+	r.Alloc.AwaitsPower = true
+	r.Alloc.Lease = 0
+	if r.Times.LimitEnd != 0 {
+		r.Times.LimitEnd += deadline - r.Times.Start
+		r.capAtReservationEnd()
+	}
+}
+
+// AwaitsNodes reports whether any node of a configuring job has yet to reboot, power up or run its
+// HealthCheckProgram. The components of a heterogeneous job power up together.
+func (s *Snapshot) AwaitsNodes(j *job.Job) bool {
+	isBooting := func(share *job.Share) bool {
+		n := s.Node(share.Node)
+		if n == nil {
+			return false
+		}
+		return n.Flags&partition.NodeRebootIssued != 0 || j.Alloc.AwaitsPower && (n.IsOff() || n.HealthCheckPending)
+	}
+	if anyShare(j.Alloc, isBooting) {
+		return true
+	}
+	if !j.Alloc.AwaitsPower || j.Het.Leader == 0 {
+		return false
+	}
+	return slices.ContainsFunc(s.allComponents(j), func(other *job.Job) bool {
+		return other.ID != j.ID && other.State.IsActive() && anyShare(other.Alloc, isBooting)
+	})
+}
+
+// allComponents returns the components of the heterogeneous job that j belongs to, or else only j.
+func (s *Snapshot) allComponents(j *job.Job) []*job.Job {
+	if leader := s.Job(j.Het.Leader); leader != nil {
+		return s.Components(leader)
+	}
+	return []*job.Job{j}
+}
+
+// awaitsPower reports whether a job has not run yet because it was given nodes that were off.
+func awaitsPower(j *job.Job) bool { return j.State.IsActive() && j.Alloc.AwaitsPower }
+
+// admitBootedNode lets the jobs that wait for a node proceed once it has registered and run its
+// HealthCheckProgram. If the node has turned out to be unfit, they are released to other nodes.
+func (m *Machine) admitBootedNode(id job.NodeID) {
+	if n := m.work.Node(id); n.IsOff() || n.HealthCheckPending {
+		return
+	}
+	for _, on := range m.jobsOn(id) {
+		n := m.work.Node(id)
+		j := m.work.Job(on)
+		switch {
+		case !awaitsPower(j):
+		case !n.AvailableFor(j.Request) && n.Flags&partition.NodeRebootIssued == 0:
+			m.releaseAfterFailedBoot(j, n)
+		default:
+			m.continueConfiguring(j)
+		}
+	}
+}
+
+// continueConfiguring calls finishConfiguring for all components of a job whose nodes are all on.
+func (m *Machine) continueConfiguring(j *job.Job) {
+	if m.work.AwaitsNodes(j) {
+		return
+	}
+	for _, component := range m.work.allComponents(j) {
+		if awaitsPower(component) {
+			r := m.edit(component.ID)
+			m.finishConfiguring(r)
+			m.put(r)
+		}
+	}
+}
+
+// releaseAfterFailedBoot requeues a job that waits for its nodes to power up, because node n is not
+// usable. Like a job that fails a preflight check, it has had no effect and keeps its place.
+func (m *Machine) releaseAfterFailedBoot(j *job.Job, n *partition.Node) {
+	detail := fmt.Sprintf("node %s became unavailable before the job could start", n.Name)
+	if reason := n.WithHealth().Reason; reason != "" {
+		detail += ": " + reason
+	}
+	r := m.edit(j.ID)
+	r.BootFailures++
+	if r.BootFailures == maxBootFailures {
+		r.BootFailures = 0
+		r.LaunchFailures = maxLaunchFailures
+	}
+	m.put(r)
+	m.rejectWaiting(&r.Job, n.Name, detail)
+}
