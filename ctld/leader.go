@@ -88,7 +88,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	hangs := &hang.Detector{Core: c, Nodes: l.dispatcher, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
 	stragglers := &straggler.Detector{Core: c, Clock: c.clock, Propose: c.proposeInternal}
 	repairs := &repair.Runner{Core: c, Log: c.log, Guard: c.guard, SendCommand: l.dispatcher.SendCommand, Propose: c.proposeInternal}
-	powerSaving := c.newPowerRunner()
+	powerSaving := c.newPowerRunner(scheduler.NeededNodes)
 
 	var loops sync.WaitGroup
 	for _, receiver := range event.Receivers() {
@@ -126,13 +126,14 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 }
 
 // newPowerRunner returns the power saving loop of one term.
-func (c *Controller) newPowerRunner() *power.Runner {
+func (c *Controller) newPowerRunner(needed power.NeededFunc) *power.Runner {
 	return &power.Runner{
 		Core:        c,
 		Log:         c.log,
 		Guard:       c.guard,
 		Dir:         filepath.Join(c.cfg.Data, "power"),
 		Controllers: c.members.Addresses,
+		Needed:      needed,
 		Propose:     c.proposeInternal,
 		NewToken: func() (string, []byte, error) {
 			text, _, hash, err := c.Authority().NewJoinToken()

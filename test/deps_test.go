@@ -92,7 +92,7 @@ func importRules() []importRule {
 		{"ctld/leader/repair", "state api/pb job partition", "the state machine decides on repairs, and this loop only runs them"},
 		{"ctld/leader/straggler", "ctld/leader/straggler/pace sched/feed sched/replace state api job partition", "straggler detection reads only heartbeats and the state"},
 		{"ctld/leader/straggler/pace", "api job", "nodes are compared by their samples alone"},
-		{"ctld/leader/schedule", "sched sched/view sched/feed sched/replace sched/cyclelog ctld/reservation state partition job", "the scheduling loop only connects the state, the scheduler and reservations"},
+		{"ctld/leader/schedule", "sched sched/view sched/wake sched/feed sched/replace sched/cyclelog ctld/reservation state partition job", "the scheduling loop only connects the state, the scheduler and reservations"},
 		{"ctld/loadhistory", "api/v1", "it only stores samples"},
 		{"ctld/metrics", "ctld/service ctld/store ctld/history ctld/handler/query sched state api accounting health job gres partition", "metrics only observe the controller"},
 		{"ctld/nodeconn", "api api/pb api/rpc api/identity", "node streams do not depend on the state, the handlers or the leader's loops"},

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"muster/api"
 	"muster/conf"
 	"muster/ctld/forecast"
 	"muster/ctld/handler/accounts"
@@ -16,6 +17,7 @@ import (
 	"muster/ctld/handler/query"
 	"muster/ctld/handler/reservations"
 	"muster/ctld/leader/periodic"
+	"muster/ctld/leader/power"
 	"muster/ctld/reservation"
 	"muster/ctld/service"
 	"muster/internal/clock"
@@ -24,6 +26,7 @@ import (
 	"muster/sched/explain"
 	"muster/sched/feed"
 	"muster/sched/sim"
+	"muster/sched/wake"
 	"muster/state"
 	"muster/test/handlertest"
 )
@@ -55,18 +58,24 @@ type controller struct {
 	plan       *sched.Plan // result of the last full cycle
 	priorities *periodic.PriorityUpdater
 	forecaster *forecast.Forecaster
+	power      *power.Planner
 	rejected   error // first command of the controller or a node that the state machine rejected
 }
 
-// newController returns a controller for a cluster.toml, with all nodes registered.
+// newController returns a controller for a cluster.toml, with all but the cloud nodes registered.
 func newController(t *testing.T, config string, v variant) (*controller, error) {
 	file, err := conf.Parse("cluster.toml", []byte(config))
 	if err != nil {
 		return nil, err
 	}
 	core := handlertest.NewUnconfigured(accounts.Methods(), admit.Methods(), jobs.Methods(), nodes.Methods(), query.Methods(), reservations.Methods())
-	core.Time = epoch - 3600_000 // each command of Configure takes a millisecond
-	core.Configure(t, file.Cluster)
+	core.Time = epoch - 3600_000 // each of these commands takes a millisecond
+	core.MustApply(t, &state.Configure{Cluster: file.Cluster})
+	for _, n := range slices.Collect(core.Snapshot().Nodes()) {
+		if !n.IsOff() {
+			core.MustApply(t, registration(n))
+		}
+	}
 	core.Time = epoch
 
 	c := &controller{Core: core, variant: v, feed: feed.New(), plan: &sched.Plan{}}
@@ -78,6 +87,7 @@ func newController(t *testing.T, config string, v variant) (*controller, error) 
 			return c.rejected == nil
 		},
 	}
+	c.power = power.NewPlanner(epoch, wake.Needed)
 	c.priorities = runner.NewPriorityUpdater()
 	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now, RecentJobs: c.recentJobs}, clock.NewFake(epoch.Std()))
 	return c, nil
@@ -106,6 +116,9 @@ func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanati
 
 // Usage implements service.Core. Simulated jobs report no usage.
 func (c *controller) Usage(job.ID) (job.Usage, bool) { return job.Usage{}, false }
+
+// Live implements service.Core. Simulated nodes send no heartbeats.
+func (c *controller) Live(string) (api.NodeLive, bool) { return api.NodeLive{}, false }
 
 // recentJobs implements forecast.State.RecentJobs from the outbox.
 func (c *controller) recentJobs(_ context.Context, uid uint32, f func(*job.Job) bool) error {
@@ -140,7 +153,7 @@ func (c *controller) commit(commands ...state.Command) {
 }
 
 // lead does the work of the leader's loops once, and reports whether any job started, stopped or
-// resumed.
+// resumed, or any node changed its power state.
 func (c *controller) lead() bool {
 	c.commit(&state.Tick{})
 	for r := range c.Snapshot().Reservations() {
@@ -150,6 +163,9 @@ func (c *controller) lead() bool {
 		}
 	}
 	c.priorities.Update(context.Background())
+	if c.changePower() {
+		return true
+	}
 	if c.variant.quickFirst && c.runCycle(true) {
 		return true
 	}
@@ -179,6 +195,9 @@ func (c *controller) timers() []job.Time {
 	snap := c.Snapshot()
 	calcPeriod := job.Time(max(1, snap.Cluster().Policy.Priority.CalcPeriod)) * 1000
 	times := []job.Time{c.plan.Wake, snap.UsageAt() + calcPeriod}
+	if snap.Cluster().Power.IsEnabled() {
+		times = append(times, c.Time+powerTick-c.Time%powerTick)
+	}
 	for _, p := range snap.Promises() {
 		times = append(times, p.Start)
 	}

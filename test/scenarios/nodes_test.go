@@ -67,7 +67,7 @@ func (c *cluster) endTime(j *job.Job) job.Time {
 		return c.controller.Time
 	}
 	end := never
-	if j.State != job.Suspended {
+	if j.State != job.Suspended && !j.Alloc.Booting {
 		end = cmp.Or(j.Times.LimitEnd, never)
 		if run, ok := c.runTimes[cmp.Or(j.Array.JobID, j.Het.Leader, j.ID)]; ok {
 			end = min(end, j.Times.Start+run+j.Times.TotalSuspended())

@@ -154,7 +154,8 @@ func appendCPUsState(dst []byte, _ *Context, g *NodeGroup) []byte {
 }
 
 func appendLoad(dst []byte, _ *Context, g *NodeGroup) []byte {
-	if !hasLiveStatus(g) {
+	lacksLoad := func(n *api.NodeRecord) bool { return !n.HasLive && n.Flags&api.NodeOff == 0 }
+	if len(g.Nodes) == 0 || slices.ContainsFunc(g.Nodes, lacksLoad) {
 		return append(dst, "N/A"...)
 	}
 	low, high := valueRange(g, func(n *api.NodeRecord) uint64 { return uint64(n.Load) })

@@ -142,7 +142,7 @@ func planTest(snap *state.Snapshot, builder *testjob.Builder, test *health.Test,
 	for _, n := range others {
 		location, err := builder.Locate(n, job.TriggerRequest)
 		index, exists := groupOf[location]
-		if err == nil && exists && n.Available() && len(plan.Groups[index].Spares) < maxSpares {
+		if err == nil && exists && n.IsReady() && len(plan.Groups[index].Spares) < maxSpares {
 			plan.Groups[index].Spares = append(plan.Groups[index].Spares, n.Name)
 		}
 	}

@@ -136,7 +136,7 @@ func readOnAnyNode(ctx context.Context, core service.Core, snap *state.Snapshot,
 }
 
 func isResponsive(n *partition.Node) bool {
-	return n != nil && n.Flags&partition.NodeNotResponding == 0
+	return n != nil && !n.IsOff() && n.Flags&partition.NodeNotResponding == 0
 }
 
 // fallbackNodes returns a few other nodes of the job or, after these, of its partition.
@@ -151,7 +151,7 @@ func fallbackNodes(snap *state.Snapshot, record *api.JobRecord) []string {
 	var names []string
 	for _, id := range candidates {
 		n := snap.Node(id)
-		if n != nil && n.Available() && n.Name != record.BatchHost && !slices.Contains(names, n.Name) {
+		if n != nil && n.IsReady() && n.Name != record.BatchHost && !slices.Contains(names, n.Name) {
 			names = append(names, n.Name)
 		}
 		if len(names) == maxOutputNodes-1 {

@@ -8,13 +8,16 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
-	"muster/sched/wake"
 	"muster/state"
 )
+
+// NeededFunc returns the IDs of the nodes that must be on although they may have no jobs.
+type NeededFunc func(snap *state.Snapshot, now job.Time) *bitset.Set
 
 // Planner decides which nodes change their power state. It is not safe for concurrent use.
 type Planner struct {
 	termStart job.Time
+	needed    NeededFunc
 	previous  *state.Snapshot         // as of the last plan; nil while power saving is disabled
 	lastUsed  map[job.NodeID]job.Time // when a node last had a job
 
@@ -23,8 +26,8 @@ type Planner struct {
 }
 
 // NewPlanner returns a planner for the term that began at termStart.
-func NewPlanner(termStart job.Time) *Planner {
-	return &Planner{termStart: termStart, lastUsed: map[job.NodeID]job.Time{}}
+func NewPlanner(termStart job.Time, needed NeededFunc) *Planner {
+	return &Planner{termStart: termStart, needed: needed, lastUsed: map[job.NodeID]job.Time{}}
 }
 
 // Plan returns the changes that are due, or nil if there are none. isRunning reports whether a program
@@ -34,7 +37,7 @@ func (p *Planner) Plan(snap *state.Snapshot, now job.Time, isRunning func(job.No
 	var needed *bitset.Set
 	var toSuspend []job.NodeID
 	if config.IsEnabled() {
-		needed = wake.Needed(snap, now)
+		needed = p.needed(snap, now)
 		p.trackUse(snap, now)
 		toSuspend = p.suspendCandidates(snap, now, needed)
 	} else {

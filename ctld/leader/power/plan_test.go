@@ -10,6 +10,7 @@ import (
 	"muster/internal/bitset"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/sched/wake"
 	"muster/state"
 	"muster/test/statetest"
 )
@@ -127,7 +128,7 @@ func TestPlan(t *testing.T) {
 			if tc.before != nil {
 				statetest.Apply(t, m, tc.before)
 			}
-			if got := describePlan(NewPlanner(job.Time(tc.termStart*1000)), m, tc.at); got != tc.want {
+			if got := describePlan(NewPlanner(job.Time(tc.termStart*1000), wake.Needed), m, tc.at); got != tc.want {
 				t.Errorf("got %q, want %q", got, tc.want)
 			}
 		})
@@ -136,7 +137,7 @@ func TestPlan(t *testing.T) {
 
 func TestPlan_JobBetweenTwoPlansCountsAsUse(t *testing.T) {
 	m := newMachine(t, "")
-	p := NewPlanner(0)
+	p := NewPlanner(0, wake.Needed)
 	describePlan(p, m, 1)
 	id := startJob(t, m, "n1")
 	statetest.Apply(t, m, &state.AttemptReport{Job: id, Node: "n1", Ended: true, Released: true})

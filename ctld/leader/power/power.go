@@ -36,6 +36,7 @@ type Runner struct {
 	Controllers func() []string
 	// NewToken returns a new join token for a node, and the hash of its secret.
 	NewToken func() (text string, hash []byte, err error)
+	Needed   NeededFunc
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
@@ -46,7 +47,7 @@ func (r *Runner) Run(ctx context.Context) {
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	programs := newLauncher(r)
-	planner := NewPlanner(r.Core.Now())
+	planner := NewPlanner(r.Core.Now(), r.Needed)
 	for {
 		select {
 		case <-ctx.Done():

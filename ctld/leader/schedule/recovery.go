@@ -4,9 +4,11 @@ import (
 	"context"
 	"time"
 
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched/feed"
 	"muster/sched/replace"
+	"muster/sched/wake"
 	"muster/state"
 )
 
@@ -41,21 +43,23 @@ type recoveryProposal struct {
 // run again even if nothing changes.
 func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.Duration {
 	now := s.Core.Now()
-	wake := now.Add(maxCycleInterval)
+	due := now.Add(maxCycleInterval)
 	isAnyRecovering := false
 	for j := range snap.RecoveringJobs() {
 		isAnyRecovering = true
 		if next := replace.NextWakeup(j, now); next != 0 {
-			wake = min(wake, next)
+			due = min(due, next)
 		}
 	}
 	if !isAnyRecovering {
 		s.recoveries = recoveries{}
+		s.offReplacements.Store(nil)
 		return maxCycleInterval
 	}
 
 	plan := s.recoveries.planner.Plan(s.planner.view(snap), now)
 	s.recoveries.holders = plan.Holders
+	s.offReplacements.Store(&plan.PowerUp)
 	list := feed.PoolPreemptions(plan, snap)
 	proposed := map[job.ID]recoveryProposal{}
 	for i := range plan.Complete {
@@ -73,13 +77,25 @@ func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.
 			last.retryAt = now.Add(recoveryRetryDelay)
 		}
 		proposed[cmd.Job] = last
-		wake = min(wake, last.retryAt)
+		due = min(due, last.retryAt)
 	}
 	s.recoveries.proposed = proposed
 	if len(list) > 0 {
 		s.Propose(ctx, "node replacements", list...)
 	}
-	return wake.Sub(now)
+	return due.Sub(now)
+}
+
+// NeededNodes returns the IDs of the nodes that power saving should keep on or power up: the result of
+// wake.Needed, and the replacements that recovering jobs wait for. It is safe for concurrent use.
+func (s *Scheduler) NeededNodes(snap *state.Snapshot, now job.Time) *bitset.Set {
+	needed := wake.Needed(snap, now)
+	if ids := s.offReplacements.Load(); ids != nil {
+		for _, id := range *ids {
+			needed.Add(int(id))
+		}
+	}
+	return needed
 }
 
 // refillPools commits the changes that bring each spare pool to its configured size.

@@ -8,6 +8,7 @@ package schedule
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"muster/internal/clock"
@@ -81,6 +82,8 @@ type Scheduler struct {
 	fullCycles   fullCyclePacer
 	waits        waitTracker
 	recoveries   recoveries
+	// offReplacements holds replace.Plan.PowerUp for NeededNodes. It may be nil.
+	offReplacements atomic.Pointer[[]job.NodeID]
 	// withoutPools is the last configuration that had neither spare pools nor pool members. refillPools
 	// has nothing to do while it is current.
 	withoutPools *partition.Cluster
