@@ -38,10 +38,11 @@ type JoinReply struct {
 	Certificate []byte   `wire:"1"` // DER
 	Role        string   `wire:"2"`
 	Cluster     string   `wire:"3"`
-	Controllers []string `wire:"4"` // controller addresses
-	Port        uint16   `wire:"5"` // a compute node's port from cluster.toml; 0 for any
-	Bind        string   `wire:"6"` // address to listen on; "" for all
-	DataDir     string   `wire:"7"` // a compute node's data directory
+	Controllers []string `wire:"4"`   // controller addresses
+	Port        uint16   `wire:"5"`   // a compute node's port from cluster.toml; 0 for any
+	Bind        string   `wire:"6"`   // address to listen on; "" for all
+	DataDir     string   `wire:"7"`   // a compute node's data directory
+	Dynamic     bool     `wire:"200"` // the host is a dynamic node, whose daemon needs --dynamic
 }
 
 // TokenRequest creates, lists or drops join tokens.
@@ -53,6 +54,12 @@ type TokenRequest struct {
 	Uses     uint32   `wire:"5"`
 	Lifetime uint32   `wire:"6"` // seconds
 	ID       uint64   `wire:"7"`
+
+	// Dynamic makes each host that joins a dynamic node. With LimitsFeatures, the nodes may claim only
+	// the listed Features.
+	Dynamic        bool     `wire:"200"`
+	LimitsFeatures bool     `wire:"201"`
+	Features       []string `wire:"202"`
 
 	// For PortalRole only; see state.JoinToken.
 	Portal     string   `wire:"170"`
@@ -87,6 +94,10 @@ type TokenRecord struct {
 	Created job.Time `wire:"7"`
 	Expires job.Time `wire:"8"`
 	By      string   `wire:"9"`
+
+	Dynamic        bool     `wire:"200"`
+	LimitsFeatures bool     `wire:"201"`
+	Features       []string `wire:"202"`
 
 	Portal     string   `wire:"170"`
 	Users      []string `wire:"171"`

@@ -185,7 +185,7 @@ type TopologyUnit struct {
 type PartitionRecord struct {
 	Name          string      `wire:"1"`
 	Nodes         string      `wire:"2"` // hostlist
-	NodeList      string      `wire:"3"` // as written in cluster.toml
+	NodeSets      string      `wire:"3"` // ALL, or the comma-separated node sets in its node list
 	Total         Resources   `wire:"4"`
 	Default       bool        `wire:"5"`
 	State         string      `wire:"6"` // UP, DOWN, DRAIN, INACTIVE

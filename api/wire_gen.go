@@ -760,6 +760,7 @@ func (j *JoinReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &j.Port)
 	coder.String(6, &j.Bind)
 	coder.String(7, &j.DataDir)
+	coder.Bool(200, &j.Dynamic)
 }
 
 // Code implements wire.Message.
@@ -1044,7 +1045,7 @@ func (p *PartitionQuery) Code(coder *wire.Coder) {
 func (p *PartitionRecord) Code(coder *wire.Coder) {
 	coder.String(1, &p.Name)
 	coder.String(2, &p.Nodes)
-	coder.String(3, &p.NodeList)
+	coder.String(3, &p.NodeSets)
 	wire.Struct(coder, 4, &p.Total)
 	coder.Bool(5, &p.Default)
 	coder.String(6, &p.State)
@@ -1597,6 +1598,9 @@ func (t *TokenRecord) Code(coder *wire.Coder) {
 	coder.String(170, &t.Portal)
 	wire.Texts(coder, 171, &t.Users)
 	coder.Bool(172, &t.Privileged)
+	coder.Bool(200, &t.Dynamic)
+	coder.Bool(201, &t.LimitsFeatures)
+	wire.Texts(coder, 202, &t.Features)
 }
 
 // Code implements wire.Message.
@@ -1619,6 +1623,9 @@ func (t *TokenRequest) Code(coder *wire.Coder) {
 	coder.String(170, &t.Portal)
 	wire.Texts(coder, 171, &t.Users)
 	coder.Bool(172, &t.Privileged)
+	coder.Bool(200, &t.Dynamic)
+	coder.Bool(201, &t.LimitsFeatures)
+	wire.Texts(coder, 202, &t.Features)
 }
 
 // Code implements wire.Message.

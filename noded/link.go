@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/api/rpc"
 )
 
 // link maintains one stream to any one of the controllers. Messages sent while it is disconnected
@@ -109,13 +110,32 @@ func (l *link) setAddrs(addrs []string) {
 const (
 	minReconnectBackoff = 50 * time.Millisecond
 	maxReconnectBackoff = 2 * time.Second
+	maxRefusedBackoff   = 30 * time.Second // while the cluster refuses the node
 )
+
+// refusedError is the leader's reason for not registering the node.
+type refusedError string
+
+func (e refusedError) Error() string { return string(e) }
+
+// refusalReason returns why the cluster refuses this node, or "" if a stream failed for another reason.
+func refusalReason(err error) string {
+	if refused, ok := errors.AsType[refusedError](err); ok {
+		return string(refused)
+	}
+	if rpc.IsCertificateRejected(err) {
+		return "the controller rejects the node's certificate: the node was deleted or replaced, the certificate was revoked, or a clock is wrong; " +
+			"to add the node again, run `muster join --renew` with a new token"
+	}
+	return ""
+}
 
 // run keeps a stream open until ctx is canceled. It tries the controllers in turn and backs off
 // after each round in which none responded.
 func (l *link) run(ctx context.Context) {
 	backoff := minReconnectBackoff
 	next := rand.N(1 << 16) // spread the nodes over the controllers
+	loggedRefusal := ""
 	for tried := 1; ctx.Err() == nil; tried++ {
 		l.mu.Lock()
 		addr := l.addrs[next%len(l.addrs)]
@@ -126,9 +146,20 @@ func (l *link) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		l.n.log.Info("controller stream closed", "controller", addr, "err", err)
+		maxBackoff := maxReconnectBackoff
+		if refusal := refusalReason(err); refusal == "" {
+			l.n.log.Info("controller stream closed", "controller", addr, "err", err)
+		} else {
+			maxBackoff = maxRefusedBackoff
+			responded = false
+			if refusal != loggedRefusal {
+				l.n.log.Error("the cluster refuses this node", "controller", addr, "reason", refusal)
+			}
+			loggedRefusal = refusal
+		}
 		if responded {
 			tried = 0
+			loggedRefusal = ""
 			backoff = minReconnectBackoff
 		}
 		if tried < numAddrs && !responded {
@@ -140,7 +171,7 @@ func (l *link) run(ctx context.Context) {
 			return
 		case <-time.After(backoff/2 + rand.N(backoff)):
 		}
-		backoff = min(2*backoff, maxReconnectBackoff)
+		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
@@ -184,6 +215,9 @@ func (l *link) runStream(ctx context.Context, addr string) (responded bool, err 
 		m, err := s.Recv()
 		if err != nil {
 			return responded, errors.Join(err, context.Cause(ctx))
+		}
+		if m.Refusal != "" {
+			return responded, refusedError(m.Refusal)
 		}
 		if !responded {
 			responded = true

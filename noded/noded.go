@@ -53,13 +53,17 @@ type Config struct {
 	// OnControllers, if set, is called when the list of controller addresses changes.
 	OnControllers func([]string)
 	// OnRevoked, if set, is called with certificate revocations to add to those already known.
-	OnRevoked     func([]*pb.Revocation)
-	Socket        string // path of the agent's socket, passed to jobs as MUSTER_SOCKET
-	InventoryFile string // file that declares the node's hardware; "" detects it
-	HostName      string // host name seen by jobs (own UTS namespace, root only); "" keeps it
-	BootID        string // "" uses the kernel's boot ID
-	Shepherd      string // path of muster-shepherd; "" looks next to this executable
-	NVML          string // path of muster-nvml; "" looks next to this executable
+	OnRevoked func([]*pb.Revocation)
+	// Dynamic makes a node that joined with a dynamic token define itself, with the detected hardware
+	// and the slurm.conf node parameters in NodeParameters.
+	Dynamic        bool
+	NodeParameters string
+	Socket         string // path of the agent's socket, passed to jobs as MUSTER_SOCKET
+	InventoryFile  string // file that declares the node's hardware; "" detects it
+	HostName       string // host name seen by jobs (own UTS namespace, root only); "" keeps it
+	BootID         string // "" uses the kernel's boot ID
+	Shepherd       string // path of muster-shepherd; "" looks next to this executable
+	NVML           string // path of muster-nvml; "" looks next to this executable
 	// GPUMonitor is the command line of the GPU monitor (see package gpumon), unless cluster.toml
 	// names one. If both are empty, the monitor is chosen by the installed driver.
 	GPUMonitor []string

@@ -66,6 +66,7 @@ func (n *Node) helloMessage() *pb.Hello {
 		BootTimeMs: n.inventory().BootTime.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
 		Os: system, Arch: arch, Version: version, Inventory: n.inventory().Message(),
 		Problem: n.problemSummary(), ConfigSerial: n.settings.serial, RestoreId: n.restore.done, RunsPreflight: true,
+		Dynamic: n.cfg.Dynamic, NodeParameters: n.cfg.NodeParameters,
 	}
 	if n.exporter != nil {
 		h.MetricsPort = uint32(n.exporter.Port())

@@ -63,6 +63,8 @@ func (p *Partition) CheckLimits(r *job.Request, waived WaivedLimits) (job.Reason
 	switch {
 	case p.MaxNodes > 0 && !waived.MaxNodes && minNodes > int(p.MaxNodes):
 		return job.ReasonPartitionNodeLimit, fmt.Sprintf("needs %d nodes; partition %s allows %d", minNodes, p.Name, p.MaxNodes)
+	case len(p.Nodes) == 0:
+		return job.ReasonPartitionNodeLimit, fmt.Sprintf("partition %s has no nodes yet", p.Name)
 	case minNodes > len(p.Nodes):
 		return job.ReasonPartitionNodeLimit, fmt.Sprintf("needs %d nodes; partition %s has %d", minNodes, p.Name, len(p.Nodes))
 	case enforcesMinNodes && maxNodes > 0 && maxNodes < int(p.MinNodes):

@@ -105,7 +105,8 @@ type Programs struct {
 // Scratch configures the per-job directories on compute nodes, which are created under
 // Node.Scratch.
 type Scratch struct {
-	Private []string `wire:"1"` // paths, such as /tmp, that each job sees as a private directory
+	Base    string   `wire:"200"` // Node.Scratch of dynamic nodes
+	Private []string `wire:"1"`   // paths, such as /tmp, that each job sees as a private directory
 	// Copy is the command and leading arguments that copy data for --stage-in and --stage-out. Nil
 	// disables staging.
 	Copy        []string `wire:"2"`

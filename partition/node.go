@@ -13,7 +13,7 @@ import (
 type Node struct {
 	ID       job.NodeID     `wire:"1"`
 	Name     string         `wire:"2"`
-	Declared Hardware       `wire:"3"` // from cluster.toml
+	Declared Hardware       `wire:"3"` // from cluster.toml, or a dynamic node's definition
 	Reported Hardware       `wire:"4"` // reported by noded; zero until the node registers
 	GRES     gres.Inventory `wire:"5"`
 	Features []string       `wire:"6"` // available features
@@ -74,6 +74,8 @@ type Node struct {
 	Power       NodePower `wire:"211"`
 	// AddressOverride is the address set with scontrol update NodeAddr. It stays first in Address.
 	AddressOverride string `wire:"212"`
+	// Dynamic is nil for a node that cluster.toml declares.
+	Dynamic *DynamicNode `wire:"200"`
 	// Health is nil if the node has never had a health condition.
 	Health *health.Status `wire:"60"`
 }
@@ -138,6 +140,10 @@ type Hardware struct {
 	CoreSpec       uint16 `wire:"8"` // cores reserved for the system
 	MemSpecMB      uint64 `wire:"9"` // memory reserved for the system
 }
+
+// MinMemoryPercent is the share of its expected memory that a node must have. Kernels reserve
+// varying amounts, but a failed memory module costs more than the remainder.
+const MinMemoryPercent = 98
 
 // Cores returns the total number of cores.
 func (s Hardware) Cores() int { return int(s.Sockets) * int(s.CoresPerSocket) }

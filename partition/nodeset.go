@@ -112,6 +112,18 @@ func (c *Cluster) NodeSet(name string) *NodeSet {
 	return &c.NodeSets[at]
 }
 
+// NodeSetsIn returns the comma-separated node sets in a valid node list, or AllNodes for that list.
+func (c *Cluster) NodeSetsIn(list string) string {
+	if strings.EqualFold(list, AllNodes) {
+		return AllNodes
+	}
+	if len(c.NodeSets) == 0 {
+		return ""
+	}
+	selector, _ := c.NodeSelector(list)
+	return strings.Join(selector.Sets, ",")
+}
+
 // DeclaredNodes yields the nodes that the configuration declares, in order.
 func (c *Cluster) DeclaredNodes() iter.Seq[*Node] {
 	return func(yield func(*Node) bool) {

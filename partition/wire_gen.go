@@ -54,6 +54,24 @@ func (c *Containers) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (d *DynamicNode) Code(coder *wire.Coder) {
+	coder.Uint64(1, &d.TokenID)
+	wire.Struct(coder, 2, &d.FeatureLimit)
+	coder.Bool(3, &d.IsDefined)
+	coder.String(4, &d.Parameters)
+	wire.Texts(coder, 5, &d.Features)
+	wire.Uint(coder, 6, &d.Weight)
+	wire.Struct(coder, 7, &d.GRES)
+	wire.Texts(coder, 8, &d.Address)
+}
+
+// Code implements wire.Message.
+func (f *FeatureLimit) Code(coder *wire.Coder) {
+	coder.Bool(1, &f.IsSet)
+	wire.Texts(coder, 2, &f.Allowed)
+}
+
+// Code implements wire.Message.
 func (g *GRESOverride) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, (*[]gres.Item)(&g.Spec))
 	wire.Struct(coder, 2, &g.Full)
@@ -194,6 +212,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(116, &n.SparePool)
 	wire.Uint(coder, 117, &n.SpareState)
 	wire.Int(coder, 140, &n.LastHeartbeat)
+	wire.Pointer(coder, 200, &n.Dynamic)
 	wire.OptUint(coder, 210, &n.SuspendTime)
 	wire.Struct(coder, 211, &n.Power)
 	coder.String(212, &n.AddressOverride)
@@ -464,6 +483,7 @@ func (s *Scratch) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &s.Private)
 	wire.Texts(coder, 2, &s.Copy)
 	wire.Uint(coder, 3, &s.CopyTimeout)
+	coder.String(200, &s.Base)
 }
 
 // Code implements wire.Message.

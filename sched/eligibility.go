@@ -133,6 +133,9 @@ func (c *cycle) checkPartition(j *job.Job, part int) []job.PendingReason {
 	requester := c.view.Requester(j, -1)
 	requester.Waived = c.view.QOS(j.QOS).WaivedLimits()
 	if reason, detail := p.CheckJob(j.Request, &requester); reason != job.ReasonNone {
+		if reason == job.ReasonPartitionNodeLimit && len(p.Nodes) == 0 {
+			reason = job.ReasonPartitionConfig // as in Slurm
+		}
 		reasons = append(reasons, reason.With(detail))
 	}
 	return reasons

@@ -59,6 +59,14 @@ func auditNodes(c Command) []string {
 	switch c := c.(type) {
 	case *UpdateNodes:
 		return c.Names
+	case *CreateNodes:
+		names := make([]string, len(c.Nodes))
+		for i := range c.Nodes {
+			names[i] = c.Nodes[i].Name
+		}
+		return names
+	case *DeleteNodes:
+		return c.Names
 	case *Reboot:
 		return c.Names
 	case *ClearHealth:
@@ -74,7 +82,7 @@ func auditNodes(c Command) []string {
 func (a *auditor) finish(m *Machine, res *Result) *accounting.Audit {
 	out := &accounting.Audit{At: m.work.now, UID: m.actor.UID, User: m.actor.User, Host: m.actor.Host, Request: a.text}
 	switch c := a.command.(type) {
-	case *UpdateNodes, *Reboot, *ClearHealth, *ResetBreaker:
+	case *UpdateNodes, *CreateNodes, *DeleteNodes, *Reboot, *ClearHealth, *ResetBreaker:
 		a.addNodes(m, out, auditNodes(c))
 	case *SetPartition:
 		old := findPartition(a.partitions, c.Value.Name)
@@ -155,8 +163,8 @@ func (a *auditor) addObject(out *accounting.Audit, kind accounting.AuditKind, na
 func (a *auditor) addNodes(m *Machine, out *accounting.Audit, names []string) {
 	g := auditfields.NewGrouper(accounting.AuditNode)
 	for i, name := range names {
-		if a.nodes[i] != nil {
-			g.Add(name, auditfields.Node(a.nodes[i]), auditfields.Node(m.work.NodeByName(name)))
+		if after := m.work.NodeByName(name); a.nodes[i] != nil || after != nil {
+			g.Add(name, auditfields.Node(a.nodes[i]), auditfields.Node(after))
 		}
 	}
 	g.AppendTo(out)
@@ -257,7 +265,7 @@ func tokenFields(t *JoinToken) []auditfields.Field {
 	if t == nil {
 		return nil
 	}
-	return []auditfields.Field{
+	fields := []auditfields.Field{
 		{Name: "Role", Value: t.Role},
 		{Name: "Names", Value: t.Names},
 		{Name: "Portal", Value: t.Portal},
@@ -267,4 +275,8 @@ func tokenFields(t *JoinToken) []auditfields.Field {
 		{Name: "Used", Value: auditfields.FormatUint(t.Used)},
 		{Name: "Expires", Value: auditfields.FormatTime(t.Expires)},
 	}
+	if t.Dynamic {
+		fields = append(fields, auditfields.Field{Name: "Dynamic", Value: "yes"}, auditfields.Field{Name: "Features", Value: auditfields.FormatList(t.FeatureLimit.Allowed)})
+	}
+	return fields
 }

@@ -14,8 +14,8 @@ import (
 	"muster/partition"
 )
 
-// Configure replaces the cluster configuration. Nodes and partitions that the new one does not
-// list are removed.
+// Configure replaces the cluster configuration. Declared nodes and partitions that the new one
+// does not list are removed. Dynamic nodes are kept, and become declared nodes if it lists them.
 //
 // If running jobs would no longer fit, the command fails with InUse unless Force is set, in which
 // case those jobs end as NODE_FAIL. Force does not apply to fenced jobs on removed nodes (see
@@ -37,6 +37,11 @@ func (c *Configure) apply(m *Machine) Result {
 	}
 	if reason := validateCluster(&c.Cluster); reason != "" {
 		return Result{Code: Invalid, Text: reason}
+	}
+	for _, set := range c.Cluster.NodeSets {
+		if n := m.work.NodeByName(set.Name); n != nil && n.Dynamic != nil {
+			return Result{Code: Invalid, Text: fmt.Sprintf("node set %s has the name of a dynamic node; rename the set or delete the node", set.Name)}
+		}
 	}
 	jobs, reservations := m.work.ConfigConflicts(&c.Cluster)
 	fenced := slices.ContainsFunc(jobs, func(l ConfigConflict) bool { return l.Fenced })
@@ -78,8 +83,12 @@ func validateCluster(c *partition.Cluster) string {
 	if reason := validateNames(c); reason != "" {
 		return reason
 	}
+	declared := make(map[string]bool, len(c.Nodes))
+	for i := range c.Nodes {
+		declared[c.Nodes[i].Name] = true
+	}
 	for i := range c.Partitions {
-		if _, reason := expandNodes(c, &c.Partitions[i]); reason != "" {
+		if reason := validateNodeList(c, &c.Partitions[i], func(name string) bool { return declared[name] }); reason != "" {
 			return reason
 		}
 	}
@@ -107,24 +116,19 @@ func validateNames(c *partition.Cluster) string {
 	return ""
 }
 
-// expandNodes returns the names of a partition's nodes, or an error text if its node list is
-// invalid.
-func expandNodes(c *partition.Cluster, p *partition.Partition) ([]string, string) {
+// validateNodeList returns an error text if a partition's node list is malformed or names a node that
+// does not exist.
+func validateNodeList(c *partition.Cluster, p *partition.Partition, exists func(name string) bool) string {
 	selector, err := c.NodeSelector(p.NodeList)
 	if err != nil {
-		return nil, fmt.Sprintf("partition %s: nodes: %v", p.Name, err)
+		return fmt.Sprintf("partition %s: nodes: %v", p.Name, err)
 	}
-	names := selector.Select(c.DeclaredNodes())
-	found := make(map[string]bool, len(c.Nodes))
-	for i := range c.Nodes {
-		found[c.Nodes[i].Name] = true
-	}
-	for _, n := range names {
-		if !found[n] {
-			return nil, fmt.Sprintf("partition %s: node %s is not defined in the configuration", p.Name, n)
+	for _, name := range selector.Names {
+		if !exists(name) {
+			return fmt.Sprintf("partition %s: node %s is not defined in the configuration", p.Name, name)
 		}
 	}
-	return names, ""
+	return ""
 }
 
 // configureNodes updates the node table to match the new configuration c. Existing nodes keep
@@ -137,17 +141,28 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Confi
 	keep := map[job.NodeID]bool{}
 	order := make([]job.NodeID, 0, len(c.Nodes))
 	for i := range c.Nodes {
-		n := c.Nodes[i]
-		if old := m.work.NodeByName(n.Name); old != nil {
-			n = reconfigureNode(old, oldDefs[n.Name], &n)
+		def := &c.Nodes[i]
+		var id job.NodeID
+		if old := m.work.NodeByName(def.Name); old != nil {
+			id = old.ID
+			m.putNode(reconfigureNode(old, oldDefs[def.Name], def))
 		} else {
-			n.ID = m.work.counters.Node
-			m.work.counters.Node++
-			m.setNodeReason(&n, n.Reason, "slurm")
+			id = m.addNode(*def)
+		}
+		keep[id] = true
+		order = append(order, id)
+	}
+	for n := range m.work.Nodes() {
+		if n.Dynamic == nil {
+			continue
 		}
 		keep[n.ID] = true
 		order = append(order, n.ID)
-		m.putNode(n)
+		if n.Scratch != c.Scratch.Base {
+			updated := *n
+			updated.Scratch = c.Scratch.Base
+			m.putNode(updated)
+		}
 	}
 	for _, l := range conflicts {
 		n := m.work.NodeByName(l.Node)
@@ -158,19 +173,37 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Confi
 		}
 	}
 	for _, id := range m.work.order {
-		if keep[id] {
-			continue
+		if !keep[id] {
+			m.removeNode(id)
 		}
-		for _, on := range m.jobsOn(id) {
-			m.loseShare(m.edit(on), m.work.Node(id), removalInterruption(m.work.Node(id)), true)
-		}
-		row := m.work.nodes.Get(uint64(id)) // the end of a health test changes it
-		m.forgetHealth(&row.Node)
-		m.recordNodeRemoval(&row.Node)
-		m.work.hash.sub(row.hash)
-		m.work.cpus -= uint64(row.Size().CPUs)
-		m.work.nodes.Set(m.epoch, uint64(id), nil)
 	}
+	m.setNodeOrder(order)
+}
+
+// addNode stores a new node and returns its ID. The caller must add it to the order and the name index.
+func (m *Machine) addNode(n partition.Node) job.NodeID {
+	n.ID = m.work.counters.Node
+	m.work.counters.Node++
+	m.setNodeReason(&n, n.Reason, "slurm")
+	m.putNode(n)
+	return n.ID
+}
+
+// removeNode deletes a node's record and ends its jobs. The caller must then call setNodeOrder.
+func (m *Machine) removeNode(id job.NodeID) {
+	for _, on := range m.jobsOn(id) {
+		m.loseShare(m.edit(on), m.work.Node(id), removalInterruption(m.work.Node(id)), true)
+	}
+	row := m.work.nodes.Get(uint64(id)) // the end of a health test changes it
+	m.forgetHealth(&row.Node)
+	m.recordNodeRemoval(&row.Node)
+	m.work.hash.sub(row.hash)
+	m.work.cpus -= uint64(row.Size().CPUs)
+	m.work.nodes.Set(m.epoch, uint64(id), nil)
+}
+
+// setNodeOrder replaces the list of nodes and rebuilds the data derived from it.
+func (m *Machine) setNodeOrder(order []job.NodeID) {
 	m.work.order = order
 	m.invalidateAbsoluteLimits()
 	m.invalidateNodeCache()
@@ -191,7 +224,11 @@ func (m *Machine) indexNodeNames() {
 // configuration. oldDef is its definition in the current configuration, or nil. The GRES and
 // addresses that the node reported are kept unless their definition has changed.
 func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
+	if old.Dynamic != nil {
+		oldDef = &partition.Node{GRES: old.Dynamic.GRES, Address: old.Dynamic.Address}
+	}
 	n := *old
+	n.Dynamic = nil
 	n.Declared = def.Declared
 	n.Weight = def.Weight
 	n.Features = def.Features
@@ -207,7 +244,7 @@ func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 	n.GRES = *old.FullGRES()
 	n.GRESOverride = nil
 	keepReported := oldDef != nil && old.BootID != ""
-	if !keepReported || !sameGRES(oldDef, def) {
+	if !keepReported || !sameGRES(&oldDef.GRES, &def.GRES) {
 		n.GRES = reconfigureGRES(&n, def)
 	}
 	if len(def.Address) > 0 && (!keepReported || !slices.Equal(oldDef.Address, def.Address)) {
@@ -228,8 +265,8 @@ func reconfigureGRES(old, def *partition.Node) gres.Inventory {
 	return def.GRES
 }
 
-func sameGRES(a, b *partition.Node) bool {
-	return bytes.Equal(wire.Encode(nil, &a.GRES), wire.Encode(nil, &b.GRES))
+func sameGRES(a, b *gres.Inventory) bool {
+	return bytes.Equal(wire.Encode(nil, a), wire.Encode(nil, b))
 }
 
 // configurePartitions replaces all partitions with those of the configuration c.
@@ -240,8 +277,8 @@ func (m *Machine) configurePartitions(c *partition.Cluster) {
 	list := make([]*partitionRow, 0, len(c.Partitions))
 	for i := range c.Partitions {
 		p := c.Partitions[i]
-		names, _ := expandNodes(c, &p)
-		p.Nodes = m.nodeIDs(names)
+		selector, _ := c.NodeSelector(p.NodeList) // see validateCluster
+		p.Nodes = m.selectNodes(&selector)
 		list = append(list, m.newPartitionRow(p))
 	}
 	m.setPartitions(list)

@@ -38,6 +38,8 @@ type NodeRegister struct {
 	MetricsPort   uint16         `wire:"31"`
 	Health        *health.Report `wire:"16"` // sanitized; nil if the node sent none
 	RunsPreflight bool           `wire:"43"`
+	// Definition is the new definition of a node that joined with a dynamic token, or nil.
+	Definition *partition.Node `wire:"200"`
 }
 
 // AttemptID identifies one attempt of a job.
@@ -72,6 +74,9 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	if isNewDaemon && m.work.cluster.Programs.HealthCheck.RunsAtStart(booted || old.IsOff()) {
 		n.HealthCheckPending = true
 	}
+	if isNewDaemon && n.Dynamic != nil && n.State == partition.NodeFuture {
+		n.State = partition.NodeUnknown // the node that scontrol announced has arrived
+	}
 	reboot := m.work.rebootInterruption(old, c.BootTime)
 	if lostState {
 		m.reviseOutcomes(old, reboot, true)
@@ -105,6 +110,9 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	m.setNodeProblem(&n, c.Problem)
 	m.putNode(n)
 	m.releaseUnlisted(&n, c.Running, reboot, lostState)
+	if def := c.Definition; def != nil && def.DefinesItself() && old.DefinesItself() && def.Dynamic.TokenID == old.Dynamic.TokenID {
+		m.redefineNode(old, def, &c.GRES.GRES)
+	}
 	m.registerHealth(n.ID, booted, c.Health)
 	m.admitBootedNode(n.ID)
 	return Result{}
@@ -439,6 +447,9 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 		if c.State == "DOWN" || c.State == "POWER_DOWN_FORCE" || c.State == "POWER_UP_FORCE" {
 			m.evictJobs(&n, n.Flags&partition.NodeNotResponding != 0)
 		}
+	}
+	if c.SetFeatures {
+		m.updateMembership(m.nodeIDs(c.Names))
 	}
 	return Result{}
 }

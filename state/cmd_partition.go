@@ -11,7 +11,7 @@ import (
 // SetPartition creates, replaces or deletes a partition (scontrol create, update or delete
 // PartitionName=). The change lasts until the next Configure.
 type SetPartition struct {
-	Value  partition.Partition `wire:"1"`
+	Value  partition.Partition `wire:"1"` // its Nodes are derived from its NodeList
 	Create bool                `wire:"2"` // fail if the name is taken
 	Delete bool                `wire:"3"` // fail if a job is pending or running in the partition
 }
@@ -24,13 +24,15 @@ func (c *SetPartition) apply(m *Machine) Result {
 	if p.Name == "" {
 		return Result{Code: Invalid, Text: "partition name is required"}
 	}
-	if len(p.Nodes) == 0 && p.NodeList != "" {
-		names, reason := expandNodes(m.work.cluster, &p)
-		if reason != "" {
-			return Result{Code: Invalid, Text: reason}
-		}
-		p.Nodes = m.nodeIDs(names)
+	// An unchanged list may name dynamic nodes that have been deleted since.
+	old := m.work.Partition(p.Name)
+	isUnchanged := old != nil && old.NodeList == p.NodeList
+	exists := func(name string) bool { return isUnchanged || m.work.NodeByName(name) != nil }
+	if reason := validateNodeList(m.work.cluster, &p, exists); reason != "" {
+		return Result{Code: Invalid, Text: reason}
 	}
+	selector, _ := m.work.cluster.NodeSelector(p.NodeList)
+	p.Nodes = m.selectNodes(&selector)
 	list := slices.Clone(m.work.partitions)
 	at := slices.IndexFunc(list, func(o *partitionRow) bool { return o.Name == p.Name })
 	switch {

@@ -162,7 +162,7 @@ func (m *Machine) markPoweredDown(n *partition.Node) {
 func (m *Machine) putPoweredDown(n partition.Node) {
 	if n.Power.CertifiedAt != 0 {
 		next := *m.work.trust
-		if next.revoke(&Revocation{Role: computeRole, Name: n.Name, Through: max(n.Power.CertifiedAt, m.work.now)}) {
+		if next.revoke(Revocation{Role: computeRole, Name: n.Name, Through: max(n.Power.CertifiedAt, m.work.now)}).Code == OK {
 			m.setTrust(&next)
 			n.Power.CertifiedAt = 0
 		}

@@ -3,6 +3,8 @@ package state
 import (
 	"fmt"
 	"slices"
+
+	"muster/job"
 )
 
 // ChangeTrust creates, deletes or uses a join token, revokes certificates, or changes browser
@@ -20,6 +22,9 @@ type TokenUse struct {
 	ID   uint64 `wire:"1"`
 	Hash []byte `wire:"2"` // hash of the presented secret
 	Name string `wire:"3"` // name requested for the certificate
+	// RevokeThrough is the issue time up to which earlier certificates are revoked if the host replaces
+	// a dynamic node. The new certificate is issued later.
+	RevokeThrough job.Time `wire:"200"`
 }
 
 // Kind implements Command.
@@ -32,6 +37,11 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 		token := next.Token(c.Use.ID)
 		if reason := token.RejectReason(c.Use.Hash, m.work.now); reason != "" {
 			return Result{Code: Invalid, Text: reason}
+		}
+		if token.Dynamic {
+			if result := m.claimNodeName(token, c.Use, next); result.Code != OK {
+				return result
+			}
 		}
 		token.Used++
 	}
@@ -64,25 +74,27 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 		if c.Revoke.Role == UserTokenRole {
 			next.deleteSessions(func(s WebSession) bool { return s.Owner.User == c.Revoke.Name })
 		}
-		if !next.revoke(c.Revoke) {
-			return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d revocations reached", maxRevocations)}
+		if result := next.revoke(*c.Revoke); result.Code != OK {
+			return result
 		}
 	}
 	m.setTrust(next)
 	return Result{}
 }
 
-// revoke adds r to a copy of t's revocations. It returns false if there are too many.
-func (t *Trust) revoke(r *Revocation) bool {
-	at, found := t.findRevocation(r.Role, r.Name)
+// revoke adds revocations to t, without modifying the list that t shares with its earlier version.
+func (t *Trust) revoke(list ...Revocation) Result {
 	t.Revocations = slices.Clone(t.Revocations)
-	switch {
-	case found:
-		t.Revocations[at].Through = max(t.Revocations[at].Through, r.Through)
-	case len(t.Revocations) >= maxRevocations:
-		return false
-	default:
-		t.Revocations = slices.Insert(t.Revocations, at, *r)
+	for _, r := range list {
+		at, found := t.findRevocation(r.Role, r.Name)
+		switch {
+		case found:
+			t.Revocations[at].Through = max(t.Revocations[at].Through, r.Through)
+		case len(t.Revocations) >= maxRevocations:
+			return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d revocations reached", maxRevocations)}
+		default:
+			t.Revocations = slices.Insert(t.Revocations, at, r)
+		}
 	}
-	return true
+	return Result{}
 }

@@ -71,6 +71,12 @@ const (
 	KindPinImage  Kind = 69
 )
 
+// Command kinds of dynamic nodes.
+const (
+	KindCreateNodes Kind = 75
+	KindDeleteNodes Kind = 76
+)
+
 // Command kinds of health checks and repairs.
 const (
 	KindHealthCheckExit Kind = 50
@@ -108,6 +114,8 @@ var commandConstructors = [...]func() Command{
 	KindStart:               func() Command { return new(Start) },
 	KindNodeRegister:        func() Command { return new(NodeRegister) },
 	KindNodeUnresponsive:    func() Command { return new(NodeUnresponsive) },
+	KindCreateNodes:         func() Command { return new(CreateNodes) },
+	KindDeleteNodes:         func() Command { return new(DeleteNodes) },
 	KindUpdateNodes:         func() Command { return new(UpdateNodes) },
 	KindAttemptReport:       func() Command { return new(AttemptReport) },
 	KindTick:                func() Command { return new(Tick) },

@@ -31,6 +31,9 @@ func (s *Snapshot) ConfigConflicts(c *partition.Cluster) (jobs []ConfigConflict,
 	removed := bitset.Of()
 	for n := range s.Nodes() {
 		def := next[n.Name]
+		if def == nil && n.Dynamic != nil {
+			continue
+		}
 		if def == nil {
 			removed.Add(int(n.ID))
 		}
@@ -65,8 +68,17 @@ func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluste
 	if def == nil {
 		return "the node would be removed"
 	}
-	before := s.nodeDefinition(n.Name)
-	after := reconfigureNode(n, before, def)
+	after := reconfigureNode(n, s.nodeDefinition(n.Name), def)
+	return s.checkResize(n, &after, c)
+}
+
+// checkResize returns why the jobs on node n could not continue if its record were replaced by after,
+// or "" if they could.
+func (s *Snapshot) checkResize(n, after *partition.Node, c *partition.Cluster) string {
+	u := s.NodeUse(n.ID)
+	if u == nil {
+		return ""
+	}
 	oldSize := n.Size()
 	size := after.Size()
 	switch {
@@ -78,7 +90,7 @@ func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluste
 	case c.Policy.TrackMemory && u.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
 		return fmt.Sprintf("jobs hold %d MB, the node would have %d", u.MemoryMB, size.MemoryMB-min(size.MemSpecMB, size.MemoryMB))
 	}
-	if name := missingGRES(&after, u); name != "" {
+	if name := missingGRES(after, u); name != "" {
 		return "jobs hold GRES " + name + " that the node would not have"
 	}
 	return ""

@@ -257,7 +257,11 @@ func (g *generator) nodeCmd() Command {
 	if n == nil {
 		return &Tick{}
 	}
-	switch g.pick("node change", 10) {
+	switch g.pick("node change", 12) {
+	case 10:
+		return &CreateNodes{Nodes: []partition.Node{dynamicDefinition("x"+name, 0, 4)}}
+	case 11:
+		return &DeleteNodes{Names: []string{"x" + name}}
 	case 7:
 		states := []string{"POWER_DOWN", "POWER_DOWN_ASAP", "POWER_DOWN_FORCE", "POWER_UP", "POWER_UP_FORCE"}
 		return &UpdateNodes{Names: []string{name}, State: states[g.pick("power state", len(states))]}

@@ -26,7 +26,7 @@ type Snapshot struct {
 	cluster        *partition.Cluster
 	clusterHash    Hash
 	configs        []*configurationRow // configuration history; the last is current
-	order          []job.NodeID        // nodes in the order of cluster.toml
+	order          []job.NodeID        // see Nodes
 	names          []nodeName          // sorted by name
 	partitions     []*partitionRow
 	reservations   []*reservationRow // sorted by name
@@ -299,7 +299,7 @@ func (s *Snapshot) NodeByName(name string) *partition.Node {
 // TotalCPUs returns the number of CPUs of all nodes.
 func (s *Snapshot) TotalCPUs() uint64 { return s.cpus }
 
-// Nodes yields all nodes in the order of cluster.toml.
+// Nodes yields the declared nodes in the order of cluster.toml, and then the dynamic nodes by name.
 func (s *Snapshot) Nodes() iter.Seq[*partition.Node] {
 	return func(yield func(*partition.Node) bool) {
 		for _, id := range s.order {

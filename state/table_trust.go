@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/partition"
 )
 
 // Trust holds the join and portal tokens, the revocations of certificates and user tokens, and the
@@ -34,6 +35,10 @@ type JoinToken struct {
 	Created   job.Time `wire:"8"`
 	Expires   job.Time `wire:"9"`
 	CreatedBy string   `wire:"10"` // user name
+
+	// Dynamic makes each host that uses the token a dynamic node.
+	Dynamic      bool                   `wire:"200"`
+	FeatureLimit partition.FeatureLimit `wire:"201"`
 
 	Portal     string   `wire:"170"` // name of the portal
 	Users      []string `wire:"171"` // users for which the portal may act; empty allows all except root

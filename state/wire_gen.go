@@ -135,6 +135,11 @@ func (c *Configure) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *CreateNodes) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &c.Nodes)
+}
+
+// Code implements wire.Message.
 func (c *Crontab) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &c.UID)
 	coder.String(2, &c.Text)
@@ -143,6 +148,12 @@ func (c *Crontab) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (d *DecayUsage) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &d.Reset)
+}
+
+// Code implements wire.Message.
+func (d *DeleteNodes) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &d.Names)
+	wire.Int(coder, 2, &d.RevokeThrough)
 }
 
 // Code implements wire.Message.
@@ -248,6 +259,8 @@ func (j *JoinToken) Code(coder *wire.Coder) {
 	coder.String(170, &j.Portal)
 	wire.Texts(coder, 171, &j.Users)
 	coder.Bool(172, &j.Privileged)
+	coder.Bool(200, &j.Dynamic)
+	wire.Struct(coder, 201, &j.FeatureLimit)
 }
 
 // Code implements wire.Message.
@@ -296,6 +309,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	coder.Uint64(30, &n.Restore)
 	wire.Uint(coder, 31, &n.MetricsPort)
 	coder.Bool(43, &n.RunsPreflight)
+	wire.Pointer(coder, 200, &n.Definition)
 }
 
 // Code implements wire.Message.
@@ -657,6 +671,7 @@ func (t *TokenUse) Code(coder *wire.Coder) {
 	coder.Uint64(1, &t.ID)
 	coder.Bytes(2, &t.Hash)
 	coder.String(3, &t.Name)
+	wire.Int(coder, 200, &t.RevokeThrough)
 }
 
 // Code implements wire.Message.

@@ -1279,29 +1279,31 @@ func (x *FromNode) GetHealth() []byte {
 
 // Hello identifies a node and describes its hardware and running attempts.
 type Hello struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
-	BootId        string                 `protobuf:"bytes,2,opt,name=boot_id,json=bootId" json:"boot_id,omitempty"`
-	JournalId     string                 `protobuf:"bytes,3,opt,name=journal_id,json=journalId" json:"journal_id,omitempty"`
-	BootTimeMs    int64                  `protobuf:"varint,4,opt,name=boot_time_ms,json=bootTimeMs" json:"boot_time_ms,omitempty"`
-	StartedMs     int64                  `protobuf:"varint,5,opt,name=started_ms,json=startedMs" json:"started_ms,omitempty"` // start time of the node daemon
-	Addresses     []string               `protobuf:"bytes,6,rep,name=addresses" json:"addresses,omitempty"`
-	Port          uint32                 `protobuf:"varint,7,opt,name=port" json:"port,omitempty"`
-	HostName      string                 `protobuf:"bytes,8,opt,name=host_name,json=hostName" json:"host_name,omitempty"`
-	Os            string                 `protobuf:"bytes,9,opt,name=os" json:"os,omitempty"`
-	Arch          string                 `protobuf:"bytes,10,opt,name=arch" json:"arch,omitempty"`
-	MetricsPort   uint32                 `protobuf:"varint,30,opt,name=metrics_port,json=metricsPort" json:"metrics_port,omitempty"` // port of the HTTP metrics; 0 if there are none
-	Version       string                 `protobuf:"bytes,11,opt,name=version" json:"version,omitempty"`
-	Inventory     *Inventory             `protobuf:"bytes,12,opt,name=inventory" json:"inventory,omitempty"`
-	Running       []*Attempt             `protobuf:"bytes,13,rep,name=running" json:"running,omitempty"`
-	Problem       string                 `protobuf:"bytes,14,opt,name=problem" json:"problem,omitempty"`                                   // why the node cannot run jobs; empty if it can
-	ConfigSerial  uint64                 `protobuf:"varint,15,opt,name=config_serial,json=configSerial" json:"config_serial,omitempty"`    // configuration that the node uses; 0 if it has none yet
-	StreamSeq     uint64                 `protobuf:"varint,16,opt,name=stream_seq,json=streamSeq" json:"stream_seq,omitempty"`             // counts the streams this daemon has opened; the highest is current
-	RestoreId     uint64                 `protobuf:"varint,18,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`             // the last DesiredState.restore_id that this daemon has acted on
-	RunsPreflight bool                   `protobuf:"varint,43,opt,name=runs_preflight,json=runsPreflight" json:"runs_preflight,omitempty"` // the node has hardware to check; false for simulated nodes in benchmarks
-	Health        []byte                 `protobuf:"bytes,19,opt,name=health" json:"health,omitempty"`                                     // wire-encoded health.Report
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Name           string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
+	BootId         string                 `protobuf:"bytes,2,opt,name=boot_id,json=bootId" json:"boot_id,omitempty"`
+	JournalId      string                 `protobuf:"bytes,3,opt,name=journal_id,json=journalId" json:"journal_id,omitempty"`
+	BootTimeMs     int64                  `protobuf:"varint,4,opt,name=boot_time_ms,json=bootTimeMs" json:"boot_time_ms,omitempty"`
+	StartedMs      int64                  `protobuf:"varint,5,opt,name=started_ms,json=startedMs" json:"started_ms,omitempty"` // start time of the node daemon
+	Addresses      []string               `protobuf:"bytes,6,rep,name=addresses" json:"addresses,omitempty"`
+	Port           uint32                 `protobuf:"varint,7,opt,name=port" json:"port,omitempty"`
+	HostName       string                 `protobuf:"bytes,8,opt,name=host_name,json=hostName" json:"host_name,omitempty"`
+	Os             string                 `protobuf:"bytes,9,opt,name=os" json:"os,omitempty"`
+	Arch           string                 `protobuf:"bytes,10,opt,name=arch" json:"arch,omitempty"`
+	MetricsPort    uint32                 `protobuf:"varint,30,opt,name=metrics_port,json=metricsPort" json:"metrics_port,omitempty"` // port of the HTTP metrics; 0 if there are none
+	Version        string                 `protobuf:"bytes,11,opt,name=version" json:"version,omitempty"`
+	Inventory      *Inventory             `protobuf:"bytes,12,opt,name=inventory" json:"inventory,omitempty"`
+	Running        []*Attempt             `protobuf:"bytes,13,rep,name=running" json:"running,omitempty"`
+	Problem        string                 `protobuf:"bytes,14,opt,name=problem" json:"problem,omitempty"`                                      // why the node cannot run jobs; empty if it can
+	ConfigSerial   uint64                 `protobuf:"varint,15,opt,name=config_serial,json=configSerial" json:"config_serial,omitempty"`       // configuration that the node uses; 0 if it has none yet
+	StreamSeq      uint64                 `protobuf:"varint,16,opt,name=stream_seq,json=streamSeq" json:"stream_seq,omitempty"`                // counts the streams this daemon has opened; the highest is current
+	RestoreId      uint64                 `protobuf:"varint,18,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`                // the last DesiredState.restore_id that this daemon has acted on
+	RunsPreflight  bool                   `protobuf:"varint,43,opt,name=runs_preflight,json=runsPreflight" json:"runs_preflight,omitempty"`    // the node has hardware to check; false for simulated nodes in benchmarks
+	Health         []byte                 `protobuf:"bytes,19,opt,name=health" json:"health,omitempty"`                                        // wire-encoded health.Report
+	Dynamic        bool                   `protobuf:"varint,200,opt,name=dynamic" json:"dynamic,omitempty"`                                    // the daemon runs with --dynamic
+	NodeParameters string                 `protobuf:"bytes,201,opt,name=node_parameters,json=nodeParameters" json:"node_parameters,omitempty"` // its --conf option
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -1472,6 +1474,20 @@ func (x *Hello) GetHealth() []byte {
 		return x.Health
 	}
 	return nil
+}
+
+func (x *Hello) GetDynamic() bool {
+	if x != nil {
+		return x.Dynamic
+	}
+	return false
+}
+
+func (x *Hello) GetNodeParameters() string {
+	if x != nil {
+		return x.NodeParameters
+	}
+	return ""
 }
 
 // Inventory is the hardware that a node detected.
@@ -2347,6 +2363,7 @@ type ToNode struct {
 	Command       *NodeCommand  `protobuf:"bytes,9,opt,name=command" json:"command,omitempty"`
 	Revoked       []*Revocation `protobuf:"bytes,10,rep,name=revoked" json:"revoked,omitempty"`                       // in addition to those sent earlier
 	HealthAck     uint64        `protobuf:"varint,11,opt,name=health_ack,json=healthAck" json:"health_ack,omitempty"` // the state reflects the health report with this Seq
+	Refusal       string        `protobuf:"bytes,200,opt,name=refusal" json:"refusal,omitempty"`                      // why the node cannot register; the last message of a stream
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2456,6 +2473,13 @@ func (x *ToNode) GetHealthAck() uint64 {
 		return x.HealthAck
 	}
 	return 0
+}
+
+func (x *ToNode) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
 }
 
 // Revocation invalidates a daemon's certificates issued at or before through_ms.
@@ -6762,7 +6786,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0e.muster.ReportR\x06report\x129\n" +
 	"\rsignal_result\x18\x04 \x01(\v2\x14.muster.SignalResultR\fsignalResult\x12@\n" +
 	"\x0ecommand_result\x18\x05 \x01(\v2\x19.muster.NodeCommandResultR\rcommandResult\x12\x16\n" +
-	"\x06health\x18\x06 \x01(\fR\x06health\"\xe2\x04\n" +
+	"\x06health\x18\x06 \x01(\fR\x06health\"\xa7\x05\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -6789,7 +6813,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"restore_id\x18\x12 \x01(\x04R\trestoreId\x12%\n" +
 	"\x0eruns_preflight\x18+ \x01(\bR\rrunsPreflight\x12\x16\n" +
-	"\x06health\x18\x13 \x01(\fR\x06healthJ\x04\b\x11\x10\x12\"\xc3\x02\n" +
+	"\x06health\x18\x13 \x01(\fR\x06health\x12\x19\n" +
+	"\adynamic\x18\xc8\x01 \x01(\bR\adynamic\x12(\n" +
+	"\x0fnode_parameters\x18\xc9\x01 \x01(\tR\x0enodeParametersJ\x04\b\x11\x10\x12\"\xc3\x02\n" +
 	"\tInventory\x12\x16\n" +
 	"\x06boards\x18\x01 \x01(\rR\x06boards\x12\x18\n" +
 	"\asockets\x18\x02 \x01(\rR\asockets\x12(\n" +
@@ -6874,7 +6900,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x14warned_of_time_limit\x18\x87\x01 \x01(\bR\x11warnedOfTimeLimit\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"\x94\x03\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\xaf\x03\n" +
 	"\x06ToNode\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12*\n" +
@@ -6889,7 +6915,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\arevoked\x18\n" +
 	" \x03(\v2\x12.muster.RevocationR\arevoked\x12\x1d\n" +
 	"\n" +
-	"health_ack\x18\v \x01(\x04R\thealthAck\"S\n" +
+	"health_ack\x18\v \x01(\x04R\thealthAck\x12\x19\n" +
+	"\arefusal\x18\xc8\x01 \x01(\tR\arefusal\"S\n" +
 	"\n" +
 	"Revocation\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +

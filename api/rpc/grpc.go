@@ -109,9 +109,15 @@ func DialObserved(id *identity.Identity, addr string, onHandshake func(name stri
 
 func dial(id *identity.Identity, addr string, config *tls.Config, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
 	first, _, _ := strings.Cut(addr, ",")
+	rejections := new(rejectionBackoff)
 	return grpc.NewClient("passthrough:///"+url.PathEscape(first), append([]grpc.DialOption{
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return connect(ctx, addr) }),
-		grpc.WithTransportCredentials(revocableCredentials{credentials.NewTLS(config), id}),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			if err := rejections.check(); err != nil {
+				return nil, err
+			}
+			return connect(ctx, addr)
+		}),
+		grpc.WithTransportCredentials(revocableCredentials{confirmedCredentials{credentials.NewTLS(config), rejections}, id}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessageSize), grpc.MaxCallSendMsgSize(maxMessageSize)),
 		grpc.WithStaticStreamWindowSize(clientStreamWindow),
 		grpc.WithStaticConnWindowSize(clientConnWindow),

@@ -60,7 +60,7 @@ func TestNode_RejectsRevokedHosts(t *testing.T) {
 		}
 	}
 	revoke(node, identity.Login, "login")
-	if invoke(old) == nil || invoke(dial(login)) == nil {
+	if invoke(old) == nil || !IsCertificateRejected(invoke(dial(login))) {
 		t.Error("revoked login host was served")
 	}
 	time.Sleep(2 * time.Millisecond) // issue times have millisecond resolution

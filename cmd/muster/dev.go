@@ -32,7 +32,7 @@ func devCommand() *cli.Command {
 				Flags: []cli.Flag{
 					dir,
 					&cli.IntFlag{Name: "controllers", Usage: "start `N` controllers", DefaultText: "3, or as in the --conf file"},
-					&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes, named n1, n2, ...", DefaultText: "4"},
+					&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes, named n1, n2, ...; with 0, add dynamic nodes with muster dev start --dynamic", DefaultText: "4"},
 					&cli.IntFlag{Name: "cpus", Usage: "`N` CPUs per node", DefaultText: "this host's CPU count"},
 					&cli.Uint64Flag{Name: "mem", Usage: "memory per node, in `MB`", DefaultText: "an equal share of this host's memory"},
 					&cli.StringSliceFlag{Name: "gres", Usage: "`GRES` of each node, such as gpu:a100:8; fake device files are created under DIR"},
@@ -57,11 +57,19 @@ func devCommand() *cli.Command {
 				Action:    devKill,
 			},
 			{
-				Name:      "start",
-				Usage:     "restart killed daemons and start nodes newly added to cluster.toml; all except cloud nodes, or only TARGET, such as node/n[1-2]",
-				UsageText: "muster dev start --dir DIR [TARGET]",
-				Flags:     []cli.Flag{dir},
-				Action:    devStart,
+				Name:  "start",
+				Usage: "restart killed daemons and start nodes newly added to cluster.toml or with scontrol create; all except cloud nodes, or only TARGET, such as node/n[1-2]",
+				UsageText: "muster dev start --dir DIR [TARGET]\n" +
+					"muster dev start --dir DIR --dynamic [--features a,b] [--cpus N] [--mem MB] [--gres gpu:a100:8] node/NAME",
+				Flags: []cli.Flag{
+					dir,
+					&cli.BoolFlag{Name: "dynamic", Usage: "join node/NAME to the cluster as a dynamic node; if it has joined, restart it with the given hardware and features"},
+					&cli.StringFlag{Name: "features", Usage: "comma-separated `FEATURES` of the dynamic node"},
+					&cli.UintFlag{Name: "cpus", Usage: "`N` CPUs that the dynamic node detects", DefaultText: "this host's CPU count"},
+					&cli.Uint64Flag{Name: "mem", Usage: "memory that the dynamic node detects, in `MB`", DefaultText: "a quarter of this host's memory"},
+					&cli.StringSliceFlag{Name: "gres", Usage: "devices that the dynamic node detects, as `GRES` such as gpu:a100:8"},
+				},
+				Action: devStart,
 			},
 			devFaultCommand(dir),
 			devGPUMonitorCommand(),
@@ -80,10 +88,13 @@ func devUp(c *cli.Context) error {
 	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
-	for _, name := range []string{"controllers", "nodes", "cpus"} {
+	for _, name := range []string{"controllers", "cpus"} {
 		if c.IsSet(name) && c.Int(name) < 1 {
 			return fmt.Errorf("--%s %d: want 1 or more", name, c.Int(name))
 		}
+	}
+	if c.Int("nodes") < 0 {
+		return fmt.Errorf("--nodes %d: want 0 or more", c.Int("nodes"))
 	}
 	programs, err := programDir()
 	if err != nil {
@@ -96,6 +107,7 @@ func devUp(c *cli.Context) error {
 	cluster, err := dev.Up(c.Context, dev.Options{
 		Dir: c.String("dir"), Programs: programs, Conf: c.String("conf"), Controllers: c.Int("controllers"),
 		Nodes: c.Int("nodes"), CPUs: c.Int("cpus"), MemoryMB: c.Uint64("mem"), GRES: devices,
+		Empty:    c.IsSet("nodes") && c.Int("nodes") == 0,
 		Topology: c.String("topology"),
 		Ctld:     c.StringSlice("ctld"),
 	})
@@ -183,6 +195,15 @@ func devKill(c *cli.Context) error {
 func devStart(c *cli.Context) error {
 	if err := checkArgs(c, 0, 1, "one at most, such as ctld/2 or node/n3"); err != nil {
 		return err
+	}
+	if c.Bool("dynamic") {
+		node := dev.DynamicNode{Features: c.String("features"), CPUs: int(c.Uint("cpus")), MemoryMB: c.Uint64("mem"), GRES: c.StringSlice("gres")}
+		return withCluster(c, func(cluster *dev.Cluster) error { return cluster.StartDynamic(c.Context, c.Args().First(), node) })
+	}
+	for _, name := range []string{"features", "cpus", "mem", "gres"} {
+		if c.IsSet(name) {
+			return fmt.Errorf("--%s requires --dynamic", name)
+		}
 	}
 	return withCluster(c, func(cluster *dev.Cluster) error { return cluster.Start(c.Context, c.Args().First()) })
 }

@@ -22,14 +22,17 @@ func tokenCommand() *cli.Command {
 				Name:  "create",
 				Usage: "create a join or portal token and print it; it cannot be shown again",
 				UsageText: "muster token create [--role compute|login|remote] [--names gpu[001-128]] [--uses 1] [--lifetime 1h] [--subnet 10.1.0.0/16 …]\n" +
+					"muster token create --dynamic [--names gpu[001-128]] [--features a,b] [--uses 0] [--lifetime 1h] [--subnet CIDR …]\n" +
 					"muster token create --role portal --name NAME [--user USER …] [--privileged] [--lifetime 2160h] [--subnet CIDR …]",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of the issued certificates: compute, login, or remote (a host whose users need their own scontrol token); or portal, for a service that acts for users in the REST API"},
 					&cli.StringFlag{Name: "name", Usage: "`NAME` of the portal, as shown in the audit log"},
 					&cli.StringSliceFlag{Name: "user", Usage: "`USER` for whom the portal may act; repeatable", DefaultText: "all except root"},
 					&cli.BoolFlag{Name: "privileged", Usage: "let the portal use the roles of its users, such as operator; needs --user"},
-					&cli.StringFlag{Name: "names", Usage: "`HOSTLIST` of the hosts that may use the token; required if it can be used more than once"},
-					&cli.UintFlag{Name: "uses", Value: 1, Usage: "allow `N` uses; 0 means unlimited, for diskless nodes that join at every boot"},
+					&cli.StringFlag{Name: "names", Usage: "`HOSTLIST` of the hosts that may use the token; required if it can be used more than once, unless it is dynamic"},
+					&cli.BoolFlag{Name: "dynamic", Usage: "make each host that joins a dynamic node, which cluster.toml need not declare"},
+					&cli.StringFlag{Name: "features", Usage: "comma-separated `FEATURES` that dynamic nodes may claim, and get by default", DefaultText: "any"},
+					&cli.UintFlag{Name: "uses", Value: 1, DefaultText: "1, or 0 with --dynamic", Usage: "allow `N` uses; 0 means unlimited, for diskless nodes that join at every boot"},
 					&cli.DurationFlag{Name: "lifetime", Value: time.Hour, DefaultText: "1h, or 90 days for a portal", Usage: "`TIME` until the token expires, at most 366 days"},
 					&cli.StringSliceFlag{Name: "subnet", Usage: "`CIDR` that hosts must connect from, as seen by the controller; repeatable"},
 				},
@@ -65,8 +68,10 @@ func createToken(c *cli.Context) error {
 		Verb: "create", Role: c.String("role"), Names: c.String("names"), Uses: uint32(c.Uint("uses")),
 		Lifetime: uint32(lifetime / time.Second), Subnets: c.StringSlice("subnet"),
 		Portal: c.String("name"), Users: c.StringSlice("user"), Privileged: c.Bool("privileged"),
+		Dynamic: c.Bool("dynamic"), LimitsFeatures: c.IsSet("features"),
+		Features: strings.FieldsFunc(c.String("features"), func(r rune) bool { return r == ',' }),
 	}
-	if req.Role == api.PortalRole && !c.IsSet("uses") {
+	if (req.Role == api.PortalRole || req.Dynamic) && !c.IsSet("uses") {
 		req.Uses = 0
 	}
 	if req.Role == api.PortalRole && !c.IsSet("lifetime") {
@@ -100,6 +105,12 @@ func listTokens(c *cli.Context) error {
 			used = strconv.Itoa(int(t.Used))
 		}
 		names := orAny(t.Names)
+		if t.Dynamic {
+			t.Role = "dynamic"
+		}
+		if t.LimitsFeatures {
+			names += "(features=" + strings.Join(t.Features, ",") + ")"
+		}
 		if t.Role == api.PortalRole {
 			used = "-"
 			names = describePortal(&t)

@@ -44,23 +44,19 @@ func SplitTargetPair(pairs []api.Pair, name string) (targets []string, rest []ap
 // ExpandNodes expands a hostlist expression, or ALL, into node names. It returns an error if the
 // expression is malformed or names an unknown node.
 func ExpandNodes(snap *state.Snapshot, list string) ([]string, error) {
-	var out []string
-	if strings.EqualFold(list, "ALL") {
-		for n := range snap.Nodes() {
-			out = append(out, n.Name)
-		}
-		return out, nil
-	}
-	names, err := hostlist.Expand(list)
+	selector, err := snap.Cluster().NodeSelector(list)
 	if err != nil {
 		return nil, &api.Error{Kind: api.ErrInvalid, Text: UpdateErrorPrefix + slurm.TextNodeName, Hint: err.Error()}
 	}
-	for _, n := range names {
+	for _, n := range selector.Names {
 		if snap.NodeByName(n) == nil {
 			return nil, &api.Error{Kind: api.ErrNotFound, Text: UpdateErrorPrefix + slurm.TextNodeName, Hint: fmt.Sprintf("node %q does not exist; list nodes with sinfo -N", n)}
 		}
 	}
-	return names, nil
+	if len(selector.Sets) == 0 && !selector.All {
+		return hostlist.Expand(list) // with repeated names, which some updates pair with values
+	}
+	return selector.Select(snap.Nodes()), nil
 }
 
 // ExpandHealthNodes is like ExpandNodes for muster health, whose errors do not follow Slurm's.

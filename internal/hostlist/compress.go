@@ -84,11 +84,11 @@ func cutNumber(name string) (prefix string, n number, ok bool) {
 }
 
 // Sort sorts names in natural order: n2 before n10, and row2_n1 before row10_n1.
-func Sort(names []string) { slices.SortFunc(names, compare) }
+func Sort(names []string) { slices.SortFunc(names, Compare) }
 
-// compare compares names with each run of digits taken as a number. Names that differ only in
+// Compare compares names with each run of digits taken as a number. Names that differ only in
 // leading zeros are compared as strings.
-func compare(a, b string) int {
+func Compare(a, b string) int {
 	x, y := a, b
 	for x != "" && y != "" {
 		if isDigit(x[0]) && isDigit(y[0]) {

@@ -86,6 +86,9 @@ func describeJobsAhead(c *Cycle, demands []*demand) job.PendingReason {
 
 // describeMisfit adds to a PartitionConfig reason what the partition lacks, if it lacks resources.
 func describeMisfit(v *view.View, d *demand, reason job.PendingReason) job.PendingReason {
+	if len(d.partition.Nodes) == 0 {
+		return reason.Reason.Withf("partition %s has no nodes yet", d.partition.Name)
+	}
 	if len(d.nodes) < d.need.MinNodes {
 		return reason.Reason.Withf("%s; %s in partition %s can run a part of it", d.describeNeed(v), english.Count(len(d.nodes), "node"), d.partition.Name)
 	}
@@ -301,6 +304,12 @@ func wantedLicenses(r *job.Request, licenses []job.License) []string {
 func isPermanent(c *Cycle) bool {
 	if hasReason(c.Reasons, job.ReasonDependencyNeverSatisfied, job.ReasonInvalidAccount, job.ReasonInvalidQOS) {
 		return true
+	}
+	isEmpty := func(p view.Partition) bool {
+		return len(p.Nodes) == 0 && slices.Contains(c.Job.Job.Request.Partitions, p.Name)
+	}
+	if slices.ContainsFunc(c.View.Partitions, isEmpty) {
+		return false // nodes may still join
 	}
 	permanent := 0
 	for _, r := range c.Reasons {

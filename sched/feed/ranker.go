@@ -16,7 +16,7 @@ func NewRanker(snap *state.Snapshot) *priority.Ranker {
 	}
 	parts := slices.Collect(snap.Partitions())
 	r := priority.New(weights, parts, snap.TotalCPUs(), snap.Registry(), snap.FairShares())
-	r.Nodes = len(snap.Cluster().Nodes)
+	r.Nodes = snap.NodeCount()
 	if len(weights.TRES) > 0 {
 		r.Sizes = priority.PartitionTRES(parts, snap.Node, snap.Cluster().Licenses)
 		r.DefMemory = snap.Cluster().Policy.DefMemory

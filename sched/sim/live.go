@@ -51,6 +51,9 @@ func (l *Live) Grow(c *partition.Cluster, count int, like string) error {
 		return fmt.Errorf("the cluster has no node %q", like)
 	}
 	taken := map[string]bool{}
+	for n := range l.snap.Nodes() {
+		taken[n.Name] = true
+	}
 	for i := range c.Nodes {
 		taken[c.Nodes[i].Name] = true
 	}
@@ -65,12 +68,12 @@ func (l *Live) Grow(c *partition.Cluster, count int, like string) error {
 	}
 	for i := range c.Partitions {
 		p := &c.Partitions[i]
-		in, err := hostlist.Expand(p.NodeList)
+		selector, err := c.NodeSelector(p.NodeList)
 		if err != nil {
 			return fmt.Errorf("partition %s: %w", p.Name, err)
 		}
-		if slices.Contains(in, like) {
-			p.NodeList = hostlist.Compress(append(in, names...))
+		if slices.Contains(selector.Names, like) {
+			p.NodeList += "," + hostlist.Compress(names)
 		}
 	}
 	c.Topologies = slices.Clone(c.Topologies)
@@ -120,7 +123,7 @@ func (s *simulation) restoreLive() error {
 	s.machine = state.NewSimMachine(m)
 	s.now = s.Live.Now()
 	s.wake = s.now
-	if len(s.Cluster.Nodes) > 0 {
+	if len(s.Cluster.Partitions) > 0 {
 		list := []state.Command{&state.Configure{Cluster: s.Cluster}}
 		for i := range s.Cluster.Nodes {
 			if name := s.Cluster.Nodes[i].Name; s.Live.snap.NodeByName(name) == nil {

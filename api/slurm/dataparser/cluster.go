@@ -178,11 +178,7 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 	w.Int("grace_time", int64(p.GraceTime))
 	writePartitionLimits(w, p)
 	w.String("name", p.Name)
-	sets := ""
-	if strings.EqualFold(p.NodeList, "ALL") {
-		sets = "ALL"
-	}
-	w.String("node_sets", sets)
+	w.String("node_sets", p.NodeSets)
 	if w.Version >= V45 {
 		w.Strings("preempt_mode", []string{"CLUSTER_GLOBAL"})
 	}

@@ -153,8 +153,8 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 		add("GraceTime", decimal(p.GraceTime)).add("Hidden", yesNo(p.Hidden))
 	w.newLine("MaxNodes", formatLimit(p.MaxNodes)).add("MaxTime", string(slurm.AppendLimit(nil, maxTime))).add("MinNodes", decimal(p.MinNodes)).add("LLN", yesNo(p.LLN)).
 		add("MaxCPUsPerNode", formatLimit(p.MaxCPUsNode)).add("MaxCPUsPerSocket", "UNLIMITED")
-	if strings.EqualFold(p.NodeList, "ALL") {
-		w.newLine("NodeSets", "ALL")
+	if p.NodeSets != "" {
+		w.newLine("NodeSets", p.NodeSets)
 	}
 	w.newLine("Nodes", orNull(p.Nodes))
 	w.newLine("PriorityJobFactor", decimal(p.JobFactor)).add("PriorityTier", decimal(p.PriorityTier)).add("RootOnly", yesNo(p.RootOnly)).add("ReqResv", yesNo(p.ReqResv)).

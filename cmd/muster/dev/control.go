@@ -140,6 +140,9 @@ func (c *Cluster) daemonsToStart(target string) ([]*Daemon, error) {
 	for i := range targets {
 		daemons[i], _, err = c.find(targets[i])
 		if err != nil {
+			daemons[i], err = c.addCreatedNode(targets[i], err)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -223,7 +223,7 @@ func TestUnregisteredNodes(t *testing.T) {
 		known []api.NodeRecord
 		want  string
 	}{
-		{nil, "n1 n2"}, // configuration not applied yet
+		{nil, ""}, // both were removed
 		{[]api.NodeRecord{{Name: "n1", Base: api.NodeIdle}, {Name: "n2", Base: api.NodeUnknown}}, "n2"},
 		{[]api.NodeRecord{{Name: "n1", Base: api.NodeIdle}, {Name: "n2", Base: api.NodeIdle, Flags: api.NodeNoResponse}}, "n2"},
 		{[]api.NodeRecord{{Name: "n1", Base: api.NodeIdle}, {Name: "n2", Base: api.NodeIdle}}, ""},

@@ -31,11 +31,15 @@ func generateConfig(o Options) ([]byte, error) {
 	for i := range o.Nodes {
 		names = append(names, "n"+strconv.Itoa(i+1))
 	}
+	starter := conf.Starter{Name: "dev", TimeZone: conf.HostZone(), Controllers: controllers, Administrators: administrators()}
+	if !o.Empty {
+		starter.Nodes = []conf.StarterNodes{{Names: hostlist.Compress(names), Cores: uint32(o.CPUs), MemoryMB: o.MemoryMB, GRES: o.GRES}}
+	}
 	var b bytes.Buffer
-	err = conf.Init(&b, conf.Starter{
-		Name: "dev", TimeZone: conf.HostZone(), Controllers: controllers, Administrators: administrators(),
-		Nodes: []conf.StarterNodes{{Names: hostlist.Compress(names), Cores: uint32(o.CPUs), MemoryMB: o.MemoryMB, GRES: o.GRES}},
-	})
+	err = conf.Init(&b, starter)
+	if o.Empty {
+		fmt.Fprintf(&b, "\n[limits]\nmax_node_count = %d\n", maxDynamicNodes)
+	}
 	return b.Bytes(), err
 }
 
@@ -51,7 +55,7 @@ func administrators() []string {
 // adaptConfig returns the user's cluster file with its controllers moved to free loopback ports.
 // Their number and names are preserved.
 func adaptConfig(o Options) ([]byte, error) {
-	sized := o.Nodes != 0 || o.CPUs != 0 || o.MemoryMB != 0
+	sized := o.Nodes != 0 || o.Empty || o.CPUs != 0 || o.MemoryMB != 0
 	if sized || len(o.GRES) != 0 {
 		return nil, errors.New("--conf defines the nodes and cannot be combined with --nodes, --cpus, --mem or --gres")
 	}
@@ -161,10 +165,10 @@ func (c *Cluster) addMissingDaemons() error {
 			return fmt.Errorf("%s %s: %w", d.Kind, d.Name, err)
 		}
 	}
+	c.Daemons = append(c.Daemons, added...)
 	if err := c.writeDeclarations(file, ""); err != nil {
 		return err
 	}
-	c.Daemons = append(c.Daemons, added...)
 	return c.save()
 }
 
@@ -185,27 +189,32 @@ func (c *Cluster) writeDeclarations(file *conf.File, topology string) error {
 		if _, err := os.Stat(c.declarationPath(n.Name)); err == nil {
 			continue
 		}
-		devices, err := c.makeDevices(n)
-		if err != nil {
-			return fmt.Errorf("create devices of node %s: %w", n.Name, err)
-		}
-		d := conf.Declaration{
-			Sockets: uint32(n.Declared.Sockets), CoresPerSocket: uint32(n.Declared.CoresPerSocket),
-			Threads: uint32(n.Declared.ThreadsPerCore), MemoryMB: n.Declared.MemoryMB, TmpDiskMB: n.Declared.TmpDiskMB,
-			GRES: devices, Topology: topology, Real: file.Nodes[i].RealCPUs,
-		}
-		if os.Geteuid() == 0 {
-			d.HostName = n.Name
-		}
-		text, err := json.MarshalIndent(&d, "", "\t")
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(c.declarationPath(n.Name), text, 0o644); err != nil {
+		if err := c.writeDeclaration(n, topology, file.Nodes[i].RealCPUs); err != nil {
 			return err
 		}
 	}
-	return c.writeHosts(file)
+	return c.writeHosts()
+}
+
+// writeDeclaration writes the declaration and device files that make a node detect the hardware of n.
+func (c *Cluster) writeDeclaration(n partition.Node, topology string, realCPUs bool) error {
+	devices, err := c.makeDevices(n)
+	if err != nil {
+		return fmt.Errorf("create devices of node %s: %w", n.Name, err)
+	}
+	d := conf.Declaration{
+		Sockets: uint32(n.Declared.Sockets), CoresPerSocket: uint32(n.Declared.CoresPerSocket),
+		Threads: uint32(n.Declared.ThreadsPerCore), MemoryMB: n.Declared.MemoryMB, TmpDiskMB: n.Declared.TmpDiskMB,
+		GRES: devices, Topology: topology, Real: realCPUs,
+	}
+	if os.Geteuid() == 0 {
+		d.HostName = n.Name
+	}
+	text, err := json.MarshalIndent(&d, "", "\t")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(c.declarationPath(n.Name), text, 0o644)
 }
 
 // makeDevices creates a fake file under Dir for each of a node's devices. As root it is a

@@ -7,15 +7,13 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
-
-	"muster/conf"
 )
 
 const systemHosts = "/etc/hosts"
 
 // writeHosts writes the hosts file that node processes see: the system's entries plus all node
 // names, which multi-node programs use to reach each other.
-func (c *Cluster) writeHosts(file *conf.File) error {
+func (c *Cluster) writeHosts() error {
 	text, err := os.ReadFile(systemHosts)
 	if err != nil && !os.IsNotExist(err) {
 		return err
@@ -23,7 +21,7 @@ func (c *Cluster) writeHosts(file *conf.File) error {
 	b := strings.Builder{}
 	b.Write(text)
 	b.WriteByte('\n')
-	for _, n := range file.Cluster.Nodes {
+	for _, n := range c.daemonsOfKind(kindNode) {
 		fmt.Fprintf(&b, "127.0.0.1 %s\n", n.Name)
 	}
 	// Write in place, because running nodes have this inode bind-mounted.

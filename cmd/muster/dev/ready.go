@@ -60,6 +60,9 @@ func (c *Cluster) notReadyReason() string {
 	if _, err := client.Invoke(api.MethodNodes, &api.NodeQuery{}, &list); err != nil {
 		return err.Error()
 	}
+	if list.Cluster == "" {
+		return "no configuration"
+	}
 	if absent := c.unregisteredNodes(list.Nodes); len(absent) > 0 {
 		return "nodes not registered: " + strings.Join(absent, ", ")
 	}
@@ -67,14 +70,13 @@ func (c *Cluster) notReadyReason() string {
 }
 
 // unregisteredNodes returns the running nodes that have not registered or are not responding.
-// Before the configuration is applied, the controllers know no nodes. After that, a node they do
-// not know was removed from it and is ignored.
+// A node that the controllers do not know was removed and is ignored.
 func (c *Cluster) unregisteredNodes(known []api.NodeRecord) []string {
 	up := map[string]bool{}
 	off := map[string]bool{}
 	removed := func(name string) bool {
 		_, ok := up[name]
-		return len(up) > 0 && !ok
+		return !ok
 	}
 	for _, n := range known {
 		up[n.Name] = n.Base != api.NodeUnknown && n.Flags&api.NodeNoResponse == 0

@@ -28,6 +28,7 @@ type Options struct {
 	Conf        string // cluster file that defines the nodes; optional
 	Controllers int
 	Nodes       int
+	Empty       bool // declare no nodes
 	CPUs        int
 	MemoryMB    uint64
 	GRES        []string
@@ -136,11 +137,10 @@ func (c *Cluster) prepareDaemon(d *Daemon, ca *identity.Authority) error {
 	if err := os.MkdirAll(data, 0o711); err != nil {
 		return err
 	}
-	role, command := identity.Compute, "noded"
+	role := identity.Compute
 	switch d.Kind {
 	case kindController:
 		role = identity.Controller
-		command = "ctld"
 		if err := os.MkdirAll(certs, 0o700); err != nil {
 			return err
 		}
@@ -153,17 +153,22 @@ func (c *Cluster) prepareDaemon(d *Daemon, ca *identity.Authority) error {
 	if err := ca.Issue(certs, role, d.Name, time.Now()); err != nil {
 		return err
 	}
-	d.Args = []string{command, "--name", d.Name, "--certs", certs}
+	d.Args = c.daemonArgs(d)
+	return nil
+}
+
+// daemonArgs returns the arguments of musterd for a daemon.
+func (c *Cluster) daemonArgs(d *Daemon) []string {
+	data := filepath.Join(c.daemonDir(d), "data")
+	certs := filepath.Join(c.daemonDir(d), "certs")
 	switch d.Kind {
 	case kindController:
-		d.Args = append(d.Args, "--data", data, "--listen", loopback(d.Port), "--config", c.File(), "--allow-root")
+		return []string{"ctld", "--name", d.Name, "--certs", certs, "--data", data, "--listen", loopback(d.Port), "--config", c.File(), "--allow-root"}
 	case kindNode:
-		d.Args = append(d.Args, "--data", data, "--controllers", c.controllerAddresses(),
-			"--socket", c.Socket(d.Name), "--declare", c.declarationPath(d.Name), "--metrics", loopback(0))
-	case kindLogin:
-		d.Args = append(d.Args, "--login", "--controllers", c.controllerAddresses(), "--socket", c.LoginSocket())
+		return []string{"noded", "--name", d.Name, "--certs", certs, "--data", data, "--controllers", c.controllerAddresses(),
+			"--socket", c.Socket(d.Name), "--declare", c.declarationPath(d.Name), "--metrics", loopback(0)}
 	}
-	return nil
+	return []string{"noded", "--name", d.Name, "--certs", certs, "--login", "--controllers", c.controllerAddresses(), "--socket", c.LoginSocket()}
 }
 
 // controllerAddresses returns the comma-separated addresses of the controllers.

@@ -192,7 +192,7 @@ func scontrolDelete(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
 	case p.Op == "" && abbreviates(p.Name, "PartitionName", 1):
 		return sendDelete(in, "delete_partition "+args[len(args)-1], slurm.UpdatePartition, "PartitionName="+p.Value)
 	case abbreviates(p.Name, "NodeName", 1):
-		return sendChangeWithPrefix(in, "", api.MethodUpdateNode, &api.UpdateRequest{Action: "delete", Pairs: []api.Pair{{Name: "NodeName", Value: p.Value}}}, &api.ChangeReply{})
+		return sendDelete(in, "delete_node "+args[len(args)-1], slurm.UpdateNode, "NodeName="+p.Value)
 	}
 	if len(args) == 1 && p.Op == "!" || len(args) > 2 {
 		in.Errorf("Proper format is 'delete <ENTITY>=<ID>' or 'delete <ENTITY> <ID>'")

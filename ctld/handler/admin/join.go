@@ -15,6 +15,7 @@ import (
 	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/partition"
 	"muster/state"
 )
 
@@ -71,7 +72,7 @@ func newJoinToken(core service.Core, req *api.TokenRequest, expires job.Time) (s
 		return "", nil, api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or portal; controllers get their certificates from `muster certs issue`", req.Role))
 	case err != nil:
 		return "", nil, api.Invalid(fmt.Sprintf("names %q: %v", req.Names, err))
-	case len(names) == 0 && req.Uses != 1:
+	case len(names) == 0 && req.Uses != 1 && !req.Dynamic:
 		return "", nil, api.Invalid("a reusable token must list the host names that may use it")
 	case req.Portal != "" || len(req.Users) > 0 || req.Privileged:
 		return "", nil, api.Invalid("--name, --user and --privileged apply only to --role portal")
@@ -80,7 +81,10 @@ func newJoinToken(core service.Core, req *api.TokenRequest, expires job.Time) (s
 	if err != nil {
 		return "", nil, api.Errorf(api.ErrInternal, "create join token: %v", err)
 	}
-	return text, &state.JoinToken{ID: id, Hash: hash, Role: req.Role, Names: req.Names, Subnets: req.Subnets, MaxUses: req.Uses, Expires: expires}, nil
+	token := &state.JoinToken{ID: id, Hash: hash, Role: req.Role, Names: req.Names, Subnets: req.Subnets, MaxUses: req.Uses, Expires: expires}
+	token.Dynamic = req.Dynamic
+	token.FeatureLimit = partition.FeatureLimit{IsSet: req.LimitsFeatures, Allowed: req.Features}
+	return text, token, nil
 }
 
 // createToken creates a join token or a portal token.
@@ -96,6 +100,9 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 		if _, err := netip.ParsePrefix(s); err != nil {
 			return api.Invalid(fmt.Sprintf("subnet %q: want CIDR notation, such as 10.1.0.0/16", s))
 		}
+	}
+	if err := checkDynamicToken(core.Snapshot(), req); err != nil {
+		return err
 	}
 	var text string
 	var token *state.JoinToken
@@ -128,7 +135,8 @@ func listTokens(core service.Core, r *service.Request) error {
 		if core.Now() < t.Expires {
 			reply.Tokens = append(reply.Tokens, api.TokenRecord{ID: t.ID, Role: t.Role, Names: t.Names, Subnets: t.Subnets,
 				Uses: t.MaxUses, Used: t.Used, Created: t.Created, Expires: t.Expires, By: t.CreatedBy,
-				Portal: t.Portal, Users: t.Users, Privileged: t.Privileged})
+				Portal: t.Portal, Users: t.Users, Privileged: t.Privileged,
+				Dynamic: t.Dynamic, LimitsFeatures: t.FeatureLimit.IsSet, Features: t.FeatureLimit.Allowed})
 		}
 	}
 	for _, revocation := range snap.Trust().Revocations {
@@ -162,26 +170,27 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	if reason == "" {
 		reason = hostMismatch(token, &req)
 	}
-	if reason == "" && token.Role == roleCompute && snap.NodeByName(req.Name) == nil {
-		reason = fmt.Sprintf("node %q is not defined in cluster.toml", req.Name)
+	if reason == "" && token.Role == roleCompute {
+		reason = nodeNameMismatch(core, token, req.Name)
 	}
 	if reason != "" {
 		return api.Denied(reason)
 	}
-	after := snap.Trust().RevokedThrough(token.Role, req.Name)
-	cert, err := core.Authority().IssueCertificate(req.Certificate, token.Role, req.Name, max(core.Now(), after))
+	after := max(snap.Trust().RevokedThrough(token.Role, req.Name), core.Now(), core.Authority().WallClock())
+	cert, err := core.Authority().IssueCertificate(req.Certificate, token.Role, req.Name, after)
 	if err != nil {
 		return api.Invalid(err.Error())
 	}
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeTrust{Use: &state.TokenUse{ID: req.ID, Hash: hash, Name: req.Name}},
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeTrust{Use: &state.TokenUse{ID: req.ID, Hash: hash, Name: req.Name, RevokeThrough: after}},
 		new(service.CommandLine).Add("join", req.Name, "from", req.From).String()))
 	switch {
 	case err != nil:
 		return err
 	case result.Code != state.OK:
-		return api.Denied(result.Text) // another host used the token first
+		return api.Denied(result.Text) // for example, another host used the token first
 	}
 	reply := &api.JoinReply{Certificate: cert, Role: token.Role, Cluster: snap.Cluster().Name}
+	reply.Dynamic = isDynamicNode(core.Snapshot(), token, req.Name)
 	addHostSettings(reply, req.Name, snap.Cluster().Source, core.Controllers())
 	return r.Reply(reply)
 }

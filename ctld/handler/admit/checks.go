@@ -147,7 +147,7 @@ func (s *submission) checkGRES(req *job.Request) error {
 	whole, shards := false, false
 	for _, spec := range []gres.Spec{req.GRES.PerNode, req.GRES.PerJob, req.GRES.PerSocket, req.GRES.PerTask} {
 		for _, item := range spec {
-			if !s.snap.HasGRES(item.Name) {
+			if !s.snap.HasGRES(item.Name) && !s.awaitsNodes(req) {
 				return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: fmt.Sprintf("no node in this cluster has GRES %q", item.Name)}
 			}
 		}
@@ -161,6 +161,15 @@ func (s *submission) checkGRES(req *job.Request) error {
 		return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: "--mem-per-gpu and --cpus-per-gpu require at least one GPU"}
 	}
 	return nil
+}
+
+// awaitsNodes reports whether one of the job's partitions is empty until dynamic nodes join it. The
+// GRES and features of those nodes are not known yet.
+func (s *submission) awaitsNodes(req *job.Request) bool {
+	return slices.ContainsFunc(req.Partitions, func(name string) bool {
+		p := s.snap.Partition(name)
+		return p != nil && s.snap.ExpectsDynamicNodes(p)
+	})
 }
 
 // checkLicenses checks that the requested licenses exist in sufficient number.
@@ -201,7 +210,7 @@ func (s *submission) checkFeatures(req *job.Request) error {
 			return api.InvalidWithHint(errText, err)
 		}
 		for _, name := range f.Names() {
-			if !s.snap.HasFeature(name) {
+			if !s.snap.HasFeature(name) && !s.awaitsNodes(req) {
 				return &api.Error{Kind: api.ErrInvalid, Text: errText, Hint: fmt.Sprintf("no node has the feature %q", name)}
 			}
 		}

@@ -120,33 +120,6 @@ func matchesMembers(file *conf.File, members []service.Controller) bool {
 	return len(members) == len(file.Controllers)
 }
 
-// Apply makes source the active cluster.toml on behalf of another RPC, such as scontrol create,
-// and sends the reply. commandLine goes into the audit log. It fails rather than terminate running
-// jobs.
-func Apply(ctx context.Context, core service.Core, r *service.Request, source, commandLine string) error {
-	snap := core.Snapshot()
-	if !r.IsAdministrator(snap) {
-		return api.Denied(slurm.TextDenied)
-	}
-	after, err := conf.Parse("cluster.toml", []byte(source))
-	if err != nil {
-		return api.Invalid(err.Error())
-	}
-	p := preview{snap: snap, after: after}
-	if err := p.compute(); err != nil {
-		return api.Invalid(err.Error())
-	}
-	cmd := &state.Configure{Cluster: after.Cluster, BaseSerial: snap.Configuration().Serial}
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, commandLine))
-	if err != nil {
-		return err
-	}
-	if result.Code != state.OK {
-		return &api.Error{Kind: api.ErrState, Text: service.ResultText(result.Code, result.Text)}
-	}
-	return r.Reply(&api.ChangeReply{})
-}
-
 // resolveUndo replaces the request's text with that of an earlier configuration if the request is
 // an undo.
 func resolveUndo(snap *state.Snapshot, req *api.ConfigureRequest, reply *api.ConfigureReply) error {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"muster/conf"
+	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"
@@ -49,6 +50,7 @@ func (p *preview) compute() error {
 	}
 	p.noteShorterRetention(&before.Cluster.Limits.Retention, &p.after.Cluster.Limits.Retention)
 	p.noteLosses()
+	p.noteDynamicNodes()
 	p.noteRemovedPartitions()
 	p.noteRevertedChanges(before)
 	p.noteUnresponsiveNodes()
@@ -67,7 +69,9 @@ func (p *preview) noteDaemonEffects(c *conf.Change) {
 	}
 	switch c.Key {
 	case "":
-		if c.Old == "" && !strings.Contains(strings.ToUpper(c.New), "STATE = CLOUD") {
+		names, _ := hostlist.Expand(c.Names) // valid, since Diff compressed it
+		hasNewNode := slices.ContainsFunc(names, func(name string) bool { return p.snap.NodeByName(name) == nil })
+		if hasNewNode && !strings.Contains(strings.ToUpper(c.New), "STATE = CLOUD") {
 			p.addEffect("node %s: will receive jobs once its daemon has registered", c.Names)
 		}
 	case "bind", "port":
@@ -113,6 +117,24 @@ func (p *preview) noteLosses() {
 	}
 	for _, name := range reservations {
 		p.ends = append(p.ends, fmt.Sprintf("reservation %s: some of its nodes are removed", name))
+	}
+}
+
+// noteDynamicNodes reports dynamic nodes that the file declares, or for which it leaves no room.
+func (p *preview) noteDynamicNodes() {
+	var declared []string
+	for n := range p.after.Cluster.DeclaredNodes() {
+		if current := p.snap.NodeByName(n.Name); current != nil && current.Dynamic != nil {
+			declared = append(declared, n.Name)
+		}
+	}
+	if len(declared) > 0 {
+		p.addEffect("node %s: is a dynamic node and becomes a declared node; its host stays, and the file replaces its --conf", hostlist.Compress(declared))
+	}
+	dynamic := p.snap.NodeCount() - len(p.snap.Cluster().Nodes) - len(declared)
+	lowersLimit := p.after.Cluster.NodeLimit() < p.snap.Cluster().NodeLimit()
+	if lowersLimit && len(p.after.Cluster.Nodes)+dynamic > p.after.Cluster.NodeLimit() {
+		p.addEffect("the cluster keeps its %s, but exceeds max_node_count, so no more can join", english.Count(dynamic, "dynamic node"))
 	}
 }
 
@@ -180,7 +202,8 @@ func (p *preview) noteUnresponsiveNodes() {
 	var names []string
 	for n := range p.snap.Nodes() {
 		unresponsive := n.State == partition.NodeDown || n.Flags&partition.NodeNotResponding != 0
-		if n.BootID != "" && !n.IsOff() && unresponsive && nodeNamed(p.after, n.Name) != nil {
+		isKept := n.Dynamic != nil || nodeNamed(p.after, n.Name) != nil
+		if n.BootID != "" && !n.IsOff() && unresponsive && isKept {
 			names = append(names, n.Name)
 		}
 	}

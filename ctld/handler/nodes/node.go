@@ -36,9 +36,9 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 	}
 	switch req.Action {
 	case "create":
-		return createNode(ctx, core, r, &req)
+		return createNodes(ctx, core, r, &req)
 	case "delete":
-		return deleteNode(ctx, core, r, &req)
+		return deleteNodes(ctx, core, r, &req)
 	case "reboot":
 		return rebootNodes(ctx, core, r, &req)
 	case "exclude":

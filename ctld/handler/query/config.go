@@ -16,6 +16,7 @@ import (
 	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
+	"muster/state"
 )
 
 // showConfig serves scontrol show config, which presents the configuration under Slurm's parameter
@@ -56,7 +57,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "FairShareDampeningFactor", Value: strconv.Itoa(int(max(1, p.Priority.DampeningFactor)))},
 		{Key: "FirstJobId", Value: max(1, l.FirstJobID).String()},
 		{Key: "DependencyParameters", Value: dependencyParameters(p)},
-		{Key: "GresTypes", Value: orDefault(strings.Join(gresTypes(c), ","), "(null)")},
+		{Key: "GresTypes", Value: orDefault(strings.Join(gresTypes(core.Snapshot()), ","), "(null)")},
 		{Key: "InactiveLimit", Value: "0 sec"},
 		{Key: "DisableRootJobs", Value: "no"},
 		{Key: "JobAcctGatherType", Value: "jobacct_gather/cgroup"},
@@ -79,7 +80,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "MaxArraySize", Value: strconv.Itoa(int(l.MaxArraySize))},
 		{Key: "MaxJobCount", Value: strconv.Itoa(int(l.MaxJobs))},
 		memorySetting("MaxMem", p.MaxMemory),
-		{Key: "MaxNodeCount", Value: strconv.Itoa(len(c.Nodes))},
+		{Key: "MaxNodeCount", Value: strconv.Itoa(c.NodeLimit())},
 		{Key: "MinJobAge", Value: formatSeconds(t.MinJobAge)},
 		{Key: "MpiDefault", Value: orDefault(c.Programs.MPI, "(null)")},
 		{Key: "MpiParams", Value: mpiParams(&c.Programs)},
@@ -209,19 +210,20 @@ func processUser() string {
 	return uid + "(" + uid + ")"
 }
 
-// gresTypes returns the sorted names of all GRES that nodes declare.
-func gresTypes(c *partition.Cluster) []string {
+// gresTypes returns the sorted names of all GRES that nodes have.
+func gresTypes(snap *state.Snapshot) []string {
 	var names []string
 	add := func(name string) {
 		if !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
-	for i := range c.Nodes {
-		for k := range c.Nodes[i].GRES.Devices {
-			add(c.Nodes[i].GRES.Devices[k].Name)
+	for n := range snap.Nodes() {
+		inventory := n.FullGRES()
+		for k := range inventory.Devices {
+			add(inventory.Devices[k].Name)
 		}
-		for _, g := range c.Nodes[i].GRES.Counts {
+		for _, g := range inventory.Counts {
 			add(g.Name)
 		}
 	}

@@ -203,6 +203,9 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 // reservations.
 func (n *nodeView) fillState(r *api.NodeRecord, node *partition.Node) {
 	r.Flags = api.NodeFlag(node.Flags)
+	if node.Dynamic != nil {
+		r.Flags |= api.NodeDynamic
+	}
 	for j := range n.snap.JobsOnNode(node.ID) {
 		if j.Flags&job.Completing != 0 {
 			r.Flags |= api.NodeCompleting
@@ -270,7 +273,7 @@ func toNodeShape(s partition.Hardware) api.NodeShape {
 // individually.
 func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) api.PartitionRecord {
 	r := api.PartitionRecord{
-		Name: p.Name, NodeList: p.NodeList, Default: p.Default, State: PartitionStateName(p.State),
+		Name: p.Name, NodeSets: n.snap.Cluster().NodeSetsIn(p.NodeList), Default: p.Default, State: PartitionStateName(p.State),
 		MaxTime: p.MaxTime, DefaultTime: p.DefaultTime, MaxNodes: p.MaxNodes, MinNodes: p.MinNodes,
 		PriorityTier: p.PriorityTier, JobFactor: p.JobFactor, MaxCPUsNode: p.MaxCPUsPerNode,
 		DefMemory: api.JobMemory{Per: p.DefMemory.Per, MB: p.DefMemory.MB}, MaxMemory: api.JobMemory{Per: p.MaxMemory.Per, MB: p.MaxMemory.MB},

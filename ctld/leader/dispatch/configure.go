@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"errors"
-	"fmt"
 
 	"muster/partition"
 	"muster/state"
@@ -21,11 +20,7 @@ func (d *Dispatcher) reconfigure(snap *state.Snapshot) {
 		if !s.synced {
 			continue
 		}
-		n := snap.NodeByName(s.name)
-		if n == nil || n.ID != s.node {
-			s.evict(snap)
-			continue
-		}
+		n := snap.Node(s.node)
 		isInvalid := s.problem(snap) != ""
 		wasInvalid := n.Flags&partition.NodeInvalidReg != 0
 		if isInvalid != wasInvalid && !n.IsOff() {
@@ -38,7 +33,26 @@ func (d *Dispatcher) reconfigure(snap *state.Snapshot) {
 	}
 }
 
-// evict terminates every attempt on a node that was removed from the configuration, and closes its
+// evictRemovedNodes closes the sessions of the nodes that are missing from snap, and forgets their
+// status.
+func (d *Dispatcher) evictRemovedNodes(snap *state.Snapshot) {
+	for id := range snap.DiffNodes(d.snap) {
+		removed := d.snap.Node(id)
+		if removed == nil || snap.Node(id) != nil {
+			continue
+		}
+		if s := d.sessions[removed.Name]; s != nil && s.synced && s.node == id {
+			s.evict(snap)
+		}
+		if d.sessions[removed.Name] == nil {
+			delete(d.status, removed.Name)
+			delete(d.configSerials, removed.Name)
+			delete(d.health, removed.Name)
+		}
+	}
+}
+
+// evict terminates every attempt on a node that was removed from the cluster, and closes its
 // session. If a node of that name is added again, it registers from scratch.
 func (s *Session) evict(snap *state.Snapshot) {
 	for id, t := range s.attempts {
@@ -47,9 +61,7 @@ func (s *Session) evict(snap *state.Snapshot) {
 	s.flush(snap)
 	s.synced = false
 	delete(s.d.sessions, s.name)
-	delete(s.d.configSerials, s.name)
-	delete(s.d.health, s.name)
-	s.out.Close(fmt.Errorf("node %s was removed from the cluster configuration", s.name))
+	s.refuse(unknownNodeText(s.name))
 }
 
 // ConfigSerial returns the serial number of the configuration that a node last reported using, or

@@ -58,6 +58,7 @@ type Dispatcher struct {
 	cfg       Config
 	termStart time.Time
 	wakeup    chan struct{} // signaled when a session needs the Run loop
+	definers  definerCache
 
 	mu            sync.Mutex
 	snap          *state.Snapshot                 // the snapshot that sessions are reconciled with
@@ -198,6 +199,7 @@ func (d *Dispatcher) advance(snap *state.Snapshot) {
 
 // applyDiff sends the nodes the changes between d.snap and snap.
 func (d *Dispatcher) applyDiff(snap *state.Snapshot) {
+	d.evictRemovedNodes(snap)
 	d.reconfigure(snap)
 	d.sendReboots(snap)
 	d.logTransitions(snap)

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -132,7 +133,8 @@ func (s *Session) isRegistered(snap *state.Snapshot) bool {
 	h := s.hello
 	sameDaemon := n.BootID == h.BootId && n.Journal == h.JournalId && int64(n.Started) == h.StartedMs
 	isFlagged := n.Flags&(partition.NodeNotResponding|partition.NodeInvalidReg|partition.NodePoweringUp) != 0
-	return sameDaemon && !isFlagged && s.problem(snap) == "" && s.hasCurrentGRES(snap, n)
+	isDefined := n.Dynamic == nil || n.Dynamic.IsDefined
+	return sameDaemon && isDefined && !isFlagged && s.problem(snap) == "" && s.hasCurrentGRES(snap, n)
 }
 
 // hasCurrentGRES reports whether registering would leave the node's GRES unchanged. It may not
@@ -149,9 +151,12 @@ func (s *Session) hasCurrentGRES(snap *state.Snapshot, n *partition.Node) bool {
 func (s *Session) register() {
 	d := s.d
 	snap := d.cfg.Core.Snapshot()
-	command := newRegistration(s.hello, s.problem(snap))
-	command.Address = withDeclaredAddresses(snap.Cluster(), s.name, command.Address)
-	command.GRES.GRES = command.GRES.GRES.Relabel(declaredDevices(snap, s.name))
+	if reason := s.refusal(snap); reason != "" {
+		d.cfg.Log.Warn("refused to register node", "node", s.name, "reason", reason)
+		s.refuse(reason)
+		return
+	}
+	command := s.registration(snap)
 	command.Health = s.registrationHealth()
 	err := d.cfg.Core.Submit(state.NewEnvelope(command, nodeActor(s.name), state.RequestID{}),
 		func(r state.Result, index uint64, err error) {
@@ -173,6 +178,21 @@ func (s *Session) register() {
 		s.healthDone(command.Health, state.Result{}, err)
 		s.out.Close(fmt.Errorf("node %s cannot register: %w", s.name, err))
 	}
+}
+
+// registration returns the command that registers the node, without its health report.
+func (s *Session) registration(snap *state.Snapshot) *state.NodeRegister {
+	command := newRegistration(s.hello, s.problem(snap))
+	command.Definition, _ = s.definition(snap) // the error is the node's problem
+	n := cmp.Or(command.Definition, snap.NodeByName(s.name))
+	if n != nil && n.Dynamic != nil {
+		command.Address = dynamicAddresses(n, command.Address)
+		command.GRES.GRES = command.GRES.GRES.Relabel(n.Dynamic.GRES.Devices)
+	} else {
+		command.Address = withDeclaredAddresses(snap.Cluster(), s.name, command.Address)
+		command.GRES.GRES = command.GRES.GRES.Relabel(declaredDevices(snap, s.name))
+	}
+	return command
 }
 
 // scheduleSync arranges for the initial sync once the Run loop has reached index. The caller must
@@ -273,7 +293,7 @@ func (d *Dispatcher) recordUsage(node string, list []*pb.AttemptUsage) {
 func (s *Session) syncFull(snap *state.Snapshot) {
 	n := snap.NodeByName(s.name)
 	if n == nil {
-		s.out.Close(fmt.Errorf("node %s is not in the cluster file", s.name))
+		s.refuse(unknownNodeText(s.name))
 		return
 	}
 	s.node = n.ID

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -11,20 +12,20 @@ import (
 )
 
 // problem returns why the node must not run jobs, or "" if it may. The reason is either reported
-// by the node or a shortfall against its declared resources.
+// by the node, an invalid definition or a shortfall against its declared resources.
 func (s *Session) problem(snap *state.Snapshot) string {
-	n := snap.NodeByName(s.name)
+	def, err := s.definition(snap)
+	if err != nil {
+		return err.Error()
+	}
+	n := cmp.Or(def, snap.NodeByName(s.name))
 	if s.hello.Problem != "" || n == nil || snap.Cluster().Policy.ConfigOverrides {
 		return s.hello.Problem
 	}
 	return resourceShortfall(n, s.hello.Inventory)
 }
 
-// minMemoryPercent is the share of its declared memory that a node must have. Kernels reserve
-// varying amounts, but a failed memory module costs more than the remainder.
-const minMemoryPercent = 98
-
-// minCloudMemoryPercent replaces minMemoryPercent for cloud nodes, which are usually declared with the
+// minCloudMemoryPercent replaces partition.MinMemoryPercent for cloud nodes, which are usually declared with the
 // nominal memory of their machine type (slurm.conf(5), node_reg_mem_percent).
 const minCloudMemoryPercent = 90
 
@@ -42,7 +43,7 @@ func resourceShortfall(n *partition.Node, found *pb.Inventory) string {
 	if want := uint64(n.Size().CPUs); declaresCPUs(n) && uint64(found.Cpus) < want {
 		addShortfall("CPUs", uint64(found.Cpus), want)
 	}
-	percent := uint64(minMemoryPercent)
+	percent := uint64(partition.MinMemoryPercent)
 	if n.Flags&partition.NodeCloud != 0 {
 		percent = minCloudMemoryPercent
 	}

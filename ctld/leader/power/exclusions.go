@@ -98,6 +98,8 @@ func isInState(n *partition.Node, name string) bool {
 		return n.Flags&partition.NodeCloud != 0
 	case "DRAIN":
 		return n.Flags&partition.NodeDrain != 0
+	case "DYNAMIC_NORM":
+		return n.Dynamic != nil
 	case "FAIL":
 		return n.Flags&partition.NodeFail != 0
 	case "INVALID_REG":

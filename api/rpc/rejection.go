@@ -1,0 +1,108 @@
+package rpc
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+)
+
+// errCertificateRejected is the error of a connection on which the server rejected this host's
+// certificate.
+var errCertificateRejected = errors.New("the server rejected this host's certificate")
+
+// IsCertificateRejected reports whether an RPC failed because the server rejected this host's
+// certificate, usually because it is revoked.
+func IsCertificateRejected(err error) bool {
+	// gRPC keeps only the text of a connection's error.
+	return err != nil && strings.Contains(err.Error(), errCertificateRejected.Error())
+}
+
+// Bounds of the pause after a server has rejected the certificate. gRPC's own backoff is short, so
+// that hosts find a restarted server quickly.
+const (
+	minRejectionPause = 100 * time.Millisecond
+	maxRejectionPause = 30 * time.Second
+)
+
+// rejectionBackoff keeps a host from reconnecting constantly to a server that rejects its
+// certificate. It is safe for concurrent use.
+type rejectionBackoff struct {
+	mu    sync.Mutex
+	pause time.Duration
+	until time.Time
+}
+
+// check returns errCertificateRejected during the pause after a rejection.
+func (b *rejectionBackoff) check() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if time.Now().Before(b.until) {
+		return errCertificateRejected
+	}
+	return nil
+}
+
+// record notes whether the server rejected the certificate in a handshake.
+func (b *rejectionBackoff) record(isRejected bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !isRejected {
+		b.pause = 0
+		return
+	}
+	b.pause = min(max(2*b.pause, minRejectionPause), maxRejectionPause)
+	b.until = time.Now().Add(b.pause/2 + rand.N(b.pause))
+}
+
+// confirmedCredentials are client credentials whose handshake ends only when the server has accepted
+// the client's certificate. In TLS 1.3 the client learns that on its first read, and a write that
+// comes first may fail with an error that does not mention the certificate.
+type confirmedCredentials struct {
+	credentials.TransportCredentials
+	backoff *rejectionBackoff
+}
+
+// ClientHandshake implements credentials.TransportCredentials.
+func (c confirmedCredentials) ClientHandshake(ctx context.Context, host string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn, info, err := c.TransportCredentials.ClientHandshake(ctx, host, raw)
+	if err != nil {
+		return nil, nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { raw.Close() })
+	defer stop()
+	reader := bufio.NewReaderSize(conn, 1) // larger reads bypass its minimal buffer
+	_, err = reader.Peek(1)                // a gRPC server sends its settings without waiting for the client
+	opErr, ok := errors.AsType[*net.OpError](err)
+	isRejected := ok && opErr.Op == "remote error" // a TLS alert
+	c.backoff.record(isRejected)
+	if isRejected {
+		err = fmt.Errorf("%w: %w", errCertificateRejected, err)
+	}
+	if err != nil {
+		conn.Close()
+		return nil, nil, err
+	}
+	return &peekedConn{Conn: conn, reader: reader}, info, nil
+}
+
+// Clone implements credentials.TransportCredentials.
+func (c confirmedCredentials) Clone() credentials.TransportCredentials {
+	return confirmedCredentials{c.TransportCredentials.Clone(), c.backoff}
+}
+
+// peekedConn is a connection whose first bytes have been read into a buffer.
+type peekedConn struct {
+	net.Conn
+	reader *bufio.Reader
+}
+
+// Read implements net.Conn.
+func (c *peekedConn) Read(b []byte) (int, error) { return c.reader.Read(b) }

@@ -1,0 +1,298 @@
+package conf
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+
+	"muster/gres"
+	"muster/partition"
+)
+
+// Limits on the definition of a dynamic node, which comes from a host that is not fully trusted.
+const (
+	maxParameterBytes = 4096
+	maxNodeFeatures   = 64
+	maxNodeMemoryMB   = 1 << 32
+)
+
+// NodeParameter is a parameter of a NodeName line in slurm.conf(5), such as RealMemory=4000.
+type NodeParameter struct {
+	Name  string // in any case
+	Value string
+}
+
+// nodeKeys maps the supported node parameters, in upper case, to the keys of a [[node]] table.
+var nodeKeys = map[string]string{
+	"NODENAME": "names", "NODEADDR": "addresses", "NODEHOSTNAME": hostNameKey, "PORT": "port",
+	"CPUS": "cpus", "PROCS": "cpus", "BOARDS": "boards", "SOCKETS": "sockets", "SOCKETSPERBOARD": socketsPerBoardKey,
+	"CORESPERSOCKET": "cores", "THREADSPERCORE": "threads", "CORESPECCOUNT": "core_spec",
+	"REALMEMORY": "memory", "MEMSPECLIMIT": "mem_spec", "TMPDISK": "tmp_disk",
+	"GRES": "gres", "FEATURE": "features", "FEATURES": "features", "WEIGHT": "weight", "STATE": "state", "REASON": "reason",
+}
+
+// Values of nodeKeys that nodeValues converts to other keys.
+const (
+	hostNameKey        = "host_name"
+	socketsPerBoardKey = "sockets_per_board"
+)
+
+// NodeDefiner defines dynamic nodes with the rules and defaults of a cluster file's [[node]] tables.
+// It is safe for concurrent use.
+type NodeDefiner struct {
+	schema schema
+}
+
+// NewNodeDefiner returns a NodeDefiner for the text of a file that the cluster has accepted.
+func NewNodeDefiner(source string) (*NodeDefiner, error) {
+	var raw map[string]any
+	if _, err := toml.Decode(source, &raw); err != nil {
+		return nil, syntaxError("the active configuration", err)
+	}
+	definer := new(NodeDefiner)
+	new(decoder).decodeTable("", raw, &definer.schema)
+	return definer, nil
+}
+
+// Create returns the nodes that scontrol create defines with the given parameters. As in slurm.conf,
+// a node has one CPU and 1 MB of memory by default.
+func (d *NodeDefiner) Create(params []NodeParameter) ([]partition.Node, error) {
+	values, err := nodeValues(params)
+	if err != nil {
+		return nil, err
+	}
+	setDefault(values, "memory", 1)
+	if values["cpus"] == nil {
+		setDefault(values, "cores", 1)
+	}
+	return d.define(values)
+}
+
+// Register returns the definition of a node that joined with a dynamic token. text is the --conf
+// option of its daemon, whose parameters take precedence over the detected hardware and GRES. A node
+// that claims no features gets all those that its token lists.
+func (d *NodeDefiner) Register(joined *partition.Node, text string, found partition.Hardware, detected *gres.Inventory) (*partition.Node, error) {
+	values, err := parseNodeParameters(text)
+	if err != nil {
+		return nil, err
+	}
+	values["names"] = joined.Name
+	limit := joined.Dynamic.FeatureLimit
+	if values["features"] == nil {
+		values["features"] = toValues(limit.Allowed)
+	}
+	addDetectedHardware(values, found)
+	addDetectedGPUs(values, detected)
+	nodes, err := d.define(values)
+	if err != nil {
+		return nil, err
+	}
+	n := &nodes[0]
+	for _, feature := range n.Features {
+		if !limit.Allows(feature) {
+			return nil, fmt.Errorf("the join token does not allow feature %s; it allows %s", feature, cmp.Or(strings.Join(limit.Allowed, ","), "none"))
+		}
+	}
+	n.Dynamic.TokenID = joined.Dynamic.TokenID
+	n.Dynamic.FeatureLimit = limit
+	n.Dynamic.Parameters = text
+	return n, nil
+}
+
+// CheckNodeParameters returns an error if text is not a valid --conf option for musterd noded. Checks
+// that depend on the hardware or the cluster happen when the node registers.
+func CheckNodeParameters(text string) error {
+	values, err := parseNodeParameters(text)
+	if err != nil {
+		return err
+	}
+	var table nodeTable
+	b := &builder{decoder: new(decoder)}
+	b.decodeTable("node", values, &table)
+	b.checkFeatures(table.Features)
+	for _, item := range table.GRES {
+		plain, _ := gres.CutNoConsume(item)
+		if _, err := parseGRESItem(plain); err != nil {
+			b.fail("node.gres", "gres: %v", err)
+		}
+	}
+	return b.firstProblem()
+}
+
+// CheckFeatures returns an error unless a dynamic node may have all the features.
+func CheckFeatures(features []string) error {
+	b := &builder{decoder: new(decoder)}
+	b.checkFeatures(features)
+	return b.firstProblem()
+}
+
+// CheckNodeName returns an error unless name is a valid node name.
+func CheckNodeName(name string) error {
+	b := &builder{decoder: new(decoder)}
+	b.checkName("", "node", name)
+	return b.firstProblem()
+}
+
+func (b *builder) checkFeatures(features []string) {
+	if len(features) > maxNodeFeatures {
+		b.fail("node.features", "%d features; a dynamic node may have at most %d", len(features), maxNodeFeatures)
+	}
+	for _, feature := range features {
+		b.checkFeature("node.features", feature)
+	}
+}
+
+func (d *decoder) firstProblem() error {
+	if len(d.problems) == 0 {
+		return nil
+	}
+	return errors.New(d.problems[0].Text)
+}
+
+// define builds dynamic nodes from the values of a [[node]] table.
+func (d *NodeDefiner) define(values map[string]any) ([]partition.Node, error) {
+	var table nodeTable
+	b := &builder{decoder: new(decoder), schema: &d.schema, definedAt: map[string]string{}}
+	b.decodeTable("node", values, &table)
+	b.checkFeatures(table.Features)
+	if max(table.Memory, table.TmpDisk) > maxNodeMemoryMB {
+		b.fail("node.memory", "RealMemory and TmpDisk must not exceed %d MB", maxNodeMemoryMB)
+	}
+	if err := b.firstProblem(); err != nil {
+		return nil, err
+	}
+	b.addNodes("node", &table)
+	if err := b.firstProblem(); err != nil {
+		return nil, err
+	}
+	nodes := b.file.Cluster.Nodes
+	for i := range nodes {
+		n := &nodes[i]
+		n.Dynamic = &partition.DynamicNode{IsDefined: true, Features: n.Features, Weight: n.Weight, GRES: n.GRES}
+		if len(table.Addresses) > 0 {
+			n.Dynamic.Address = n.Address
+		}
+	}
+	return nodes, nil
+}
+
+// parameterPattern matches one word of a --conf option, in which a value may be quoted.
+var parameterPattern = regexp.MustCompile(`[^\s=]+="[^"]*"|\S+`)
+
+// parseNodeParameters converts the --conf option of a node's daemon to the values of a [[node]] table.
+func parseNodeParameters(text string) (map[string]any, error) {
+	if len(text) > maxParameterBytes {
+		return nil, fmt.Errorf("the node parameters have %d bytes; the limit is %d", len(text), maxParameterBytes)
+	}
+	var params []NodeParameter
+	for _, word := range parameterPattern.FindAllString(text, -1) {
+		name, value, ok := strings.Cut(word, "=")
+		if !ok {
+			return nil, fmt.Errorf("%s: want NAME=VALUE, such as Feature=a,b", describe(word))
+		}
+		params = append(params, NodeParameter{Name: name, Value: strings.Trim(value, `"`)})
+	}
+	values, err := nodeValues(params)
+	if err != nil {
+		return nil, err
+	}
+	state, _ := values["state"].(string)
+	switch {
+	case values["names"] != nil:
+		return nil, errors.New("NodeName is not allowed: the node's name is that of its certificate")
+	case values["port"] != nil:
+		return nil, errors.New("the Port parameter is not allowed: use --steps HOST:PORT")
+	case !slices.Contains([]string{"", "UNKNOWN", "DOWN", "DRAIN"}, strings.ToUpper(state)):
+		return nil, fmt.Errorf("invalid State %s: want DOWN or DRAIN", describe(state))
+	}
+	return values, nil
+}
+
+// nodeValues converts node parameters to the values of a [[node]] table.
+func nodeValues(params []NodeParameter) (map[string]any, error) {
+	values := map[string]any{}
+	for _, p := range params {
+		key := nodeKeys[strings.ToUpper(p.Name)]
+		switch key {
+		case "":
+			return nil, unsupportedParameterError(p.Name)
+		case "gres", "features":
+			earlier, _ := values[key].([]any)
+			values[key] = append(earlier, toValues(strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' }))...)
+		case "names", "addresses", hostNameKey, "state", "reason":
+			values[key] = p.Value
+		default:
+			number, err := strconv.ParseUint(p.Value, 10, 32)
+			if err != nil {
+				return nil, fmt.Errorf("%s=%s: want a number", p.Name, describe(p.Value))
+			}
+			values[key] = int64(number)
+		}
+	}
+	if perBoard, ok := values[socketsPerBoardKey].(int64); ok {
+		boards, _ := values["boards"].(int64)
+		values["sockets"] = perBoard * max(boards, 1)
+	}
+	if hostName := values[hostNameKey]; hostName != nil && values["addresses"] == nil {
+		values["addresses"] = hostName
+	}
+	delete(values, socketsPerBoardKey)
+	delete(values, hostNameKey)
+	return values, nil
+}
+
+func unsupportedParameterError(name string) error {
+	if strings.EqualFold(name, "Topology") {
+		return errors.New("node parameter Topology is not supported: list the node in a [[switch]] or [[block]] of cluster.toml, even before it exists")
+	}
+	return fmt.Errorf("node parameter %s is not supported; see docs/admin/dynamic-nodes.md", describe(name))
+}
+
+// addDetectedHardware completes values with the hardware that a node detected. Its processor layout
+// is used only if values does not describe one.
+func addDetectedHardware(values map[string]any, found partition.Hardware) {
+	setDefault(values, "memory", found.MemoryMB)
+	setDefault(values, "tmp_disk", found.TmpDiskMB)
+	if values["cpus"] != nil || values["cores"] != nil {
+		return
+	}
+	setDefault(values, "sockets", uint64(found.Sockets))
+	setDefault(values, "cores", uint64(found.CoresPerSocket))
+	setDefault(values, "threads", uint64(found.ThreadsPerCore))
+}
+
+// addDetectedGPUs adds the detected GPUs to values if these list other GRES only. Without any GRES in
+// values, the node gets all its detected devices when it registers.
+func addDetectedGPUs(values map[string]any, detected *gres.Inventory) {
+	listed, _ := values["gres"].([]any)
+	isGPU := func(item any) bool { return strings.HasPrefix(item.(string)+":", "gpu:") }
+	if len(listed) == 0 || slices.ContainsFunc(listed, isGPU) {
+		return
+	}
+	for _, d := range detected.Devices {
+		if d.Name == "gpu" {
+			listed = append(listed, strings.TrimSuffix("gpu:"+d.Type, ":")+":1")
+		}
+	}
+	values["gres"] = listed
+}
+
+func setDefault(values map[string]any, key string, number uint64) {
+	if values[key] == nil {
+		values[key] = int64(number)
+	}
+}
+
+func toValues(words []string) []any {
+	values := make([]any, len(words))
+	for i, word := range words {
+		values[i] = word
+	}
+	return values
+}

@@ -1,0 +1,309 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"muster/gres"
+	"muster/internal/hostlist"
+	"muster/job"
+	"muster/partition"
+)
+
+// CreateNodes adds dynamic nodes (scontrol create NodeName=). It adds either all of them or none.
+type CreateNodes struct {
+	Nodes []partition.Node `wire:"1"` // definitions, with Dynamic set
+}
+
+// Kind implements Command.
+func (*CreateNodes) Kind() Kind { return KindCreateNodes }
+
+// apply adds the nodes. An administrator may do so even if the cluster sets no max_node_count.
+func (c *CreateNodes) apply(m *Machine) Result {
+	limit := m.work.cluster.NodeLimit()
+	if m.work.cluster.Limits.MaxNodeCount == 0 {
+		limit = partition.MaxNodeCount
+	}
+	if result := m.work.checkNodeCount(len(c.Nodes), limit); result.Code != OK {
+		return result
+	}
+	seen := make(map[string]bool, len(c.Nodes))
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		if result := m.work.checkNewNodeName(n.Name); result.Code != OK {
+			return result
+		}
+		if seen[n.Name] || n.Dynamic == nil {
+			return Result{Code: Invalid, Text: fmt.Sprintf("node %s is listed twice or is not dynamic", n.Name)}
+		}
+		seen[n.Name] = true
+	}
+	m.addDynamicNodes(c.Nodes)
+	return Result{}
+}
+
+// checkNodeCount fails with TooLarge if adding nodes would exceed the limit.
+func (s *Snapshot) checkNodeCount(added, limit int) Result {
+	if s.NodeCount()+added <= limit {
+		return Result{}
+	}
+	return Result{Code: TooLarge, Text: fmt.Sprintf("the cluster has %d nodes and may have at most %d; "+
+		"raise max_node_count in the [limits] table of cluster.toml, or delete nodes with scontrol delete", s.NodeCount(), limit)}
+}
+
+// checkNewNodeName fails if a new node cannot have the given name.
+func (s *Snapshot) checkNewNodeName(name string) Result {
+	switch {
+	case s.NodeByName(name) != nil:
+		return Result{Code: Exists, Text: fmt.Sprintf("node %s already exists", name)}
+	case s.cluster.NodeSet(name) != nil:
+		return Result{Code: Exists, Text: fmt.Sprintf("%s is the name of a node set", name)}
+	case name == "" || strings.EqualFold(name, partition.AllNodes):
+		return Result{Code: Invalid, Text: fmt.Sprintf("%q is not a valid node name", name)}
+	}
+	return Result{}
+}
+
+// addDynamicNodes adds nodes to the cluster and to the partitions that select them. Dynamic nodes
+// follow the declared nodes, sorted by name.
+func (m *Machine) addDynamicNodes(nodes []partition.Node) {
+	order := slices.Clone(m.work.order)
+	names := slices.Clone(m.work.names)
+	declared := len(m.work.cluster.Nodes)
+	var added []job.NodeID
+	for _, n := range nodes {
+		id := m.addNode(n)
+		if !n.AwaitsHardware() {
+			added = append(added, id)
+		}
+		at, _ := slices.BinarySearchFunc(order[declared:], n.Name, func(other job.NodeID, name string) int {
+			return hostlist.Compare(m.work.Node(other).Name, name)
+		})
+		order = slices.Insert(order, declared+at, id)
+		at, _ = slices.BinarySearchFunc(names, n.Name, func(other nodeName, name string) int { return strings.Compare(other.name, name) })
+		names = slices.Insert(names, at, nodeName{n.Name, id})
+	}
+	m.work.order = order
+	m.work.names = names
+	m.updateMembership(added)
+}
+
+// claimNodeName lets a host that presents a dynamic token become the named node, which is created
+// if necessary. The host may replace an earlier one, such as itself before a reinstallation, only if
+// that host is gone and had joined with the same token, or if the token lists the name.
+func (m *Machine) claimNodeName(token *JoinToken, use *TokenUse, trust *Trust) Result {
+	grant := &partition.DynamicNode{TokenID: token.ID, FeatureLimit: token.FeatureLimit}
+	old := m.work.NodeByName(use.Name)
+	if old == nil {
+		if result := m.work.checkNewNodeName(use.Name); result.Code != OK {
+			return result
+		}
+		if result := m.work.checkNodeCount(1, m.work.cluster.NodeLimit()); result.Code != OK {
+			return result
+		}
+		m.addDynamicNodes([]partition.Node{{Name: use.Name, Dynamic: grant}})
+		return Result{}
+	}
+	isGone := old.State == partition.NodeUnknown || old.Flags&partition.NodeNotResponding != 0 || old.IsOff()
+	switch {
+	case !old.DefinesItself():
+		return Result{Code: Exists, Text: fmt.Sprintf("node %s is defined by an administrator, so it cannot join with a dynamic token; "+
+			"use a token from `muster token create --names %[1]s`", use.Name)}
+	case old.Dynamic.TokenID != token.ID && token.Names == "":
+		return Result{Code: Exists, Text: fmt.Sprintf("node %s joined with another token; "+
+			"choose another name, or first run `scontrol delete nodename=%[1]s`", use.Name)}
+	case !isGone || m.work.NodeUse(old.ID) != nil:
+		return Result{Code: InUse, Text: fmt.Sprintf("node %s is responding or has jobs; "+
+			"choose another name, or first run `scontrol delete nodename=%[1]s`", use.Name)}
+	}
+	if result := trust.revoke(Revocation{Role: computeRole, Name: use.Name, Through: use.RevokeThrough}); result.Code != OK {
+		return result
+	}
+	n := *old
+	n.Dynamic = grant
+	m.putNode(n)
+	return Result{}
+}
+
+// DeleteNodes removes dynamic nodes (scontrol delete NodeName=). It removes either all of them or
+// none; see CheckNodeDeletion.
+type DeleteNodes struct {
+	Names []string `wire:"1"`
+	// RevokeThrough is the issue time up to which the certificates of nodes that joined with a dynamic
+	// token are revoked, so that their hosts cannot pose as later nodes of the same name.
+	RevokeThrough job.Time `wire:"2"`
+}
+
+// Kind implements Command.
+func (*DeleteNodes) Kind() Kind { return KindDeleteNodes }
+
+func (c *DeleteNodes) apply(m *Machine) Result {
+	trust := *m.work.trust
+	var ids []job.NodeID
+	var revocations []Revocation
+	for _, name := range c.Names {
+		if result := m.work.CheckNodeDeletion(name); result.Code != OK {
+			return result
+		}
+		n := m.work.NodeByName(name)
+		ids = append(ids, n.ID)
+		if n.DefinesItself() || n.Power.CertifiedAt != 0 {
+			through := max(c.RevokeThrough, n.Power.CertifiedAt)
+			revocations = append(revocations, Revocation{Role: computeRole, Name: name, Through: through})
+		}
+	}
+	if result := trust.revoke(revocations...); result.Code != OK {
+		return result
+	}
+	m.setTrust(&trust)
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	for _, id := range ids {
+		m.removeNode(id)
+	}
+	m.setNodeOrder(slices.DeleteFunc(slices.Clone(m.work.order), func(id job.NodeID) bool { return m.work.Node(id) == nil }))
+	m.updateMembership(ids)
+	return Result{}
+}
+
+// CheckNodeDeletion returns why the named node cannot be deleted, or a result with code OK. As in
+// Slurm, it must be dynamic, without jobs and outside of all reservations.
+func (s *Snapshot) CheckNodeDeletion(name string) Result {
+	n := s.NodeByName(name)
+	switch {
+	case n == nil:
+		return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s does not exist", name)}
+	case n.Dynamic == nil:
+		return Result{Code: WrongState, Text: fmt.Sprintf("node %s is not dynamic; remove it from cluster.toml and run muster conf apply", name)}
+	case s.NodeUse(n.ID) != nil:
+		return Result{Code: InUse, Text: fmt.Sprintf("node %s has jobs; drain it and wait for them to finish", name)}
+	}
+	for _, v := range s.reservations {
+		if v.members.Has(int(n.ID)) {
+			return Result{Code: InUse, Text: fmt.Sprintf("node %s is part of reservation %s; update or delete the reservation first", name, v.Name)}
+		}
+	}
+	return Result{}
+}
+
+// redefineNode applies the definition with which a dynamic node has registered. before is the node's
+// record before the registration.
+//
+// Changes made with scontrol update are kept unless the definition of the same attribute changes. A
+// node that has lost hardware is drained, since that is more often a fault than intended.
+func (m *Machine) redefineNode(before, def *partition.Node, detected *gres.Inventory) {
+	n := *m.work.Node(before.ID)
+	previous := n.Dynamic
+	isNew := !previous.IsDefined
+	n.Dynamic = def.Dynamic
+	n.Declared = def.Declared
+	n.Scratch = def.Scratch
+	if isNew || !slices.Equal(previous.Features, def.Features) {
+		n.Features = def.Features
+		n.Active = def.Active
+	}
+	if isNew || previous.Weight != def.Weight {
+		n.Weight = def.Weight
+	}
+	if isNew || !sameGRES(&previous.GRES, &def.GRES) {
+		n.GRES = def.GRES.Merge(detected)
+		n.GRESOverride = nil
+	}
+	isResized := n.Declared != before.Declared || !sameGRES(&previous.GRES, &def.GRES)
+	if conflict := m.work.checkResize(before, &n, m.work.cluster); isResized && conflict != "" {
+		n = *m.work.Node(before.ID)
+		m.setNodeProblem(&n, "new definition not applied: "+conflict+"; restart noded when the node has no jobs")
+		m.putNode(n)
+		return
+	}
+	lost := describeLostHardware(before, &n)
+	switch {
+	case isNew && (def.State == partition.NodeDown || def.Flags&partition.NodeDrain != 0):
+		n.State = max(n.State, def.State)
+		n.Flags |= def.Flags & partition.NodeDrain
+		m.setNodeReason(&n, def.Reason, "slurm")
+	case !isNew && lost != "" && previous.Parameters == def.Dynamic.Parameters && n.Flags&partition.NodeDrain == 0:
+		n.Flags |= partition.NodeDrain
+		m.setNodeReason(&n, "has fewer resources than before: "+lost, "slurm")
+	}
+	m.putNode(n)
+	if isNew || !slices.Equal(before.Features, n.Features) {
+		m.updateMembership([]job.NodeID{n.ID})
+	}
+}
+
+// describeLostHardware lists the resources of which a node has less than before, or returns "". A
+// node that reports no GPUs at all may not have detected them yet.
+func describeLostHardware(before, after *partition.Node) string {
+	var list []string
+	if after.Declared.CPUs < before.Declared.CPUs {
+		list = append(list, fmt.Sprintf("CPUs %d of %d", after.Declared.CPUs, before.Declared.CPUs))
+	}
+	if after.Declared.MemoryMB < before.Declared.MemoryMB*partition.MinMemoryPercent/100 {
+		list = append(list, fmt.Sprintf("RealMemory %d of %d", after.Declared.MemoryMB, before.Declared.MemoryMB))
+	}
+	gpus := after.FullGRES().Totals().Count("gpu")
+	if earlier := before.FullGRES().Totals().Count("gpu"); gpus > 0 && gpus < earlier {
+		list = append(list, fmt.Sprintf("gres/gpu %d of %d", gpus, earlier))
+	}
+	return strings.Join(list, ", ")
+}
+
+// updateMembership updates the partitions after the given nodes were added, removed, defined or given
+// other features.
+func (m *Machine) updateMembership(ids []job.NodeID) {
+	if len(ids) == 0 {
+		return
+	}
+	list := slices.Clone(m.work.partitions)
+	changed := false
+	for i, row := range list {
+		selector, _ := m.work.cluster.NodeSelector(row.NodeList) // validated when it was stored
+		listed := nodeSet(m.nodeIDs(selector.Names))
+		isOutdated := func(id job.NodeID) bool {
+			n := m.work.Node(id)
+			belongs := n != nil && !n.AwaitsHardware() && (listed.Has(int(id)) || selector.Admits(n))
+			return belongs != row.members.Has(int(id))
+		}
+		if !slices.ContainsFunc(ids, isOutdated) {
+			continue
+		}
+		p := row.Partition
+		p.Nodes = m.selectNodes(&selector)
+		m.work.hash.sub(row.hash)
+		list[i] = m.newPartitionRow(p)
+		changed = true
+	}
+	if changed {
+		m.setPartitions(list)
+	}
+}
+
+// selectNodes returns the members of a partition: the listed nodes that exist, followed by the other
+// selected nodes in the cluster's order.
+func (m *Machine) selectNodes(selector *partition.NodeSelector) []job.NodeID {
+	ids := slices.DeleteFunc(m.nodeIDs(selector.Names), func(id job.NodeID) bool { return m.work.Node(id).AwaitsHardware() })
+	if !selector.IsOpen() {
+		return ids
+	}
+	listed := nodeSet(ids)
+	for n := range m.work.Nodes() {
+		if selector.Admits(n) && !n.AwaitsHardware() && !listed.Has(int(n.ID)) {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// NodeCount returns the number of nodes, declared and dynamic.
+func (s *Snapshot) NodeCount() int { return len(s.order) }
+
+// ExpectsDynamicNodes reports whether p has no nodes, but dynamic nodes may join it.
+func (s *Snapshot) ExpectsDynamicNodes(p *partition.Partition) bool {
+	if len(p.Nodes) > 0 || !s.cluster.AllowsDynamicNodes() {
+		return false
+	}
+	selector, _ := s.cluster.NodeSelector(p.NodeList) // validated when it was stored
+	return selector.IsOpen()
+}

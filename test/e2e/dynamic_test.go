@@ -1,0 +1,75 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"muster/conf"
+	"muster/test/cluster"
+)
+
+// TestDynamicNodes grows a cluster from no nodes and shrinks it again, through a reconfiguration and
+// a failover.
+func TestDynamicNodes(t *testing.T) {
+	s := &session{Cluster: cluster.Up(t, "--nodes", "0"), t: t, dir: t.TempDir()}
+	startNode := func(name string, options ...string) {
+		t.Helper()
+		args := append([]string{"dev", "start", "--dir", s.Dir, "--dynamic", "--cpus", "2", "--mem", "1000"}, options...)
+		if out, err := s.Muster(append(args, "node/"+name)...); err != nil {
+			t.Fatalf("start node %s: %v\n%s", name, err, out)
+		}
+	}
+	wantMembers := func(want string) {
+		t.Helper()
+		if got := strings.Fields(s.MustRun(s.dir, "sinfo", "-h", "-N", "-o", "%N:%R")); strings.Join(got, " ") != want {
+			t.Fatalf("nodes and partitions: got %v, want %s", got, want)
+		}
+	}
+	const tables = "[[nodeset]]\nname = \"gpus\"\nfeature = \"a100\"\n[[partition]]\nname = \"gpu\"\nnodes = \"gpus\"\n[limits]"
+	config := s.editedConfig("[limits]", tables)
+	s.MustRun(s.dir, "muster", "conf", "apply", config)
+	id := s.submit("-p", "gpu", "--gres", "gpu:2", "-C", "a100", "--wrap", "true")
+
+	startNode("x1")
+	s.checkContains("squeue", s.MustRun(s.dir, "squeue", "-h", "-j", id, "-o", "%T"), "PENDING")
+	s.Kill("ctld/leader")
+	startNode("x2", "--features", "a100", "--gres", "gpu:a100:2")
+	s.await("the job to complete on x2", func() bool {
+		return strings.TrimSpace(s.MustRun(s.dir, "sacct", "-nXP", "-j", id, "-o", "State,NodeList")) == "COMPLETED|x2"
+	})
+	s.MustRun(s.dir, "scontrol", "reconfigure")
+	wantMembers("x1:main x2:gpu x2:main")
+	s.checkContains("scontrol show node", s.MustRun(s.dir, "scontrol", "show", "node", "x2"), "DYNAMIC_NORM", "CPUTot=2", "RealMemory=1000", "gpu:a100:2")
+	s.checkContains("srun", s.MustRun(s.dir, "srun", "-N2", "printenv", "SLURMD_NODENAME"), "x1", "x2")
+
+	s.await("x1 to be deleted once it is idle", func() bool {
+		return s.Run(t.Context(), s.dir, "", "scontrol", "delete", "nodename=x1").Code == 0
+	})
+	s.await("x1 to log how it can return", func() bool {
+		log, _ := os.ReadFile(filepath.Join(s.Dir, "log", "x1.log"))
+		return strings.Contains(string(log), "muster join --renew")
+	})
+	wantMembers("x2:gpu x2:main")
+	startNode("x1", "--features", "a100")
+	wantMembers("x1:gpu x1:main x2:gpu x2:main")
+
+	s.MustRun(s.dir, "scontrol", "create", "nodename=x3", "cpus=1", "realmemory=500", "state=future")
+	s.Start("node/x3")
+	s.checkContains("srun", s.MustRun(s.dir, "srun", "-w", "x3", "printenv", "SLURMD_NODENAME"), "x3")
+
+	file, err := conf.Load(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var controllers []string
+	for _, c := range file.Controllers {
+		controllers = append(controllers, c.Endpoints()...)
+	}
+	token := strings.TrimSpace(s.MustRun(s.dir, "muster", "token", "create", "--dynamic"))
+	for name, want := range map[string]string{"c1": "name of a controller", "x2": "another token", "x3": "defined by an administrator"} {
+		out, _ := s.Muster("join", "--controllers", strings.Join(controllers, ","), "--name", name, "--certs", t.TempDir(), token)
+		s.checkContains("muster join as "+name, out, want)
+	}
+}
