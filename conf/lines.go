@@ -71,7 +71,12 @@ func joinPath(table, key string) string {
 
 // bareKey strips opening brackets, whitespace and quotes from a key.
 func bareKey(key string) string {
-	return strings.NewReplacer("[", "", " ", "", "\t", "", `"`, "", "'", "").Replace(key)
+	return strings.Map(func(r rune) rune {
+		if strings.ContainsRune("[ \t\"'", r) {
+			return -1
+		}
+		return r
+	}, key)
 }
 
 // skipBlank advances past whitespace and comments.

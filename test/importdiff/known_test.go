@@ -10,7 +10,7 @@ import (
 
 // spellings maps a field to the pattern of the parts that do not affect its meaning.
 var spellings = map[string]*regexp.Regexp{
-	"config.DefMemPerCPU":          regexp.MustCompile(`UNLIMITED`),
+	"config.DefMemPerCPU":          regexp.MustCompile(`^0$`),
 	"config.DefMemPerNode":         regexp.MustCompile(`UNLIMITED`),
 	"config.Licenses":              regexp.MustCompile(`:1\b`),
 	"config.TaskPluginParam":       regexp.MustCompile(` type`),
@@ -84,7 +84,7 @@ func knownConfigDifferences() []knownDifference {
 			MaxDBDMsgs MaxJobId MessageTimeout PluginDir PrEpPlugins PrologFlags SLURM_CONF ScronParameters SignalChildrenProcesses
 			SlurmctldHost[0] SlurmctldPidFile SlurmctldPort SlurmctldTimeout SlurmdPidFile SlurmdPort SlurmdSpoolDir StateSaveLocation
 			TCPTimeout TLSType TaskPlugin`), nil, "describes the running daemons and their plugins; the generator does not vary it"},
-		{"config.BatchStartTimeout", nil, "Slurm's value bounds the launch of a script, whereas Muster's key is unrelated"},
+		{"config.BatchStartTimeout", nil, "Muster does not time out launches"},
 		{"config.DisableRootJobs", nil, "imported as a key of each partition"},
 		{"config.GresTypes", nil, "Muster lists the resources that nodes have"},
 		{"config.HealthCheckTimeout", slurmShows("0 sec"), "Slurm shows 0 for its default of 60 seconds"},

@@ -22,7 +22,7 @@ AccountingStorageExternalHost AccountingStorageParameters AcctGatherFilesystemTy
 AcctGatherInterconnectType AcctGatherProfileType AuthAltParameters AuthAltTypes AuthInfo BcastParameters
 BurstBufferType CliFilterParameters CliFilterPlugins CommunicationParameters DebugFlags
 FederationParameters GpuFreqDef
-LicenseParameters MCSParameters MCSPlugin MailDomain MetricsType NamespaceType NodeFeaturesPlugins
+LicenseParameters MCSParameters MCSPlugin MetricsType NamespaceType NodeFeaturesPlugins
 PlugStackConfig PrEpParameters PriorityParameters PrioritySiteFactorParameters
 PrioritySiteFactorPlugin ReconfigFlags
 ResvEpilog ResvProlog SlurmctldPrimaryOffProg SlurmctldPrimaryOnProg
@@ -52,6 +52,7 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "JobSubmitPlugins", Value: submitPlugin(c)},
 		{Key: "LaunchParameters", Value: launchParameters(c)},
 		{Key: "LogTimeFormat", Value: "rfc5424_ms"},
+		{Key: "MailDomain", Value: orDefault(c.Policy.MailDomain, "(null)")},
 		{Key: "MailProg", Value: orDefault(c.Policy.MailProg, "(null)")},
 		{Key: "MaxStepCount", Value: strconv.Itoa(state.MaxSteps)},
 		{Key: "MaxTasksPerNode", Value: strconv.Itoa(job.MaxTasksPerNode)},
