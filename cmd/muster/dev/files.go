@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,7 +54,8 @@ func administrators() []string {
 }
 
 // adaptConfig returns the user's cluster file with its controllers moved to free loopback ports.
-// Their number and names are preserved.
+// Their number, names and votes are preserved. If the file names a user that this host lacks, as an
+// imported one often does, the controllers run as the current user.
 func adaptConfig(o Options) ([]byte, error) {
 	sized := o.Nodes != 0 || o.Empty || o.CPUs != 0 || o.MemoryMB != 0
 	if sized || len(o.GRES) != 0 {
@@ -67,6 +69,10 @@ func adaptConfig(o Options) ([]byte, error) {
 		fmt.Fprintln(os.Stderr, line)
 	}
 	text := given.Cluster.Source
+	if _, err := user.Lookup(given.User); given.User != "" && err != nil {
+		fmt.Fprintf(os.Stderr, "%s: warning: ignoring the user %s, which does not exist on this host\n", o.Conf, given.User)
+		text = withoutUser(text)
+	}
 	var names []string
 	if slices.ContainsFunc(strings.Split(text, "\n"), isControllerHeader) {
 		for _, d := range given.Controllers {
@@ -88,11 +94,26 @@ func adaptConfig(o Options) ([]byte, error) {
 	}
 	var b strings.Builder
 	b.WriteString(withoutControllers(text))
-	for _, d := range controllers {
+	for i, d := range controllers {
 		fmt.Fprintf(&b, "\n%s\nname = %q\naddresses = [%q]\nbind = %q\nport = %d\nhttp_port = %d\n",
 			controllerHeader, d.Name, d.Addresses[0], d.Bind, d.Port, d.HTTPPort)
+		if names != nil && !given.Controllers[i].Voter {
+			b.WriteString("votes = false\n")
+		}
 	}
 	return []byte(b.String()), nil
+}
+
+// userKeyRE matches a user key. The top-level key precedes all tables, so it is the first match.
+var userKeyRE = regexp.MustCompile(`(?m)^[ \t]*["']?user["']?[ \t]*=`)
+
+// withoutUser comments out the top-level user key of a cluster file.
+func withoutUser(text string) string {
+	at := userKeyRE.FindStringIndex(text)
+	if at == nil {
+		return text
+	}
+	return text[:at[0]] + "# " + text[at[0]:]
 }
 
 const controllerHeader = "[[controller]]"
