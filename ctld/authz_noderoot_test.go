@@ -119,3 +119,34 @@ func TestAuthz_NodeRootReadsOwnNode(t *testing.T) {
 		}
 	}
 }
+
+// The controllers' account runs the power programs, which call scontrol. No other host may claim its rights.
+func TestAuthz_ControllerUserIsAdministratorOnControllers(t *testing.T) {
+	tc := newTestCluster(t, 1)
+	text, err := os.ReadFile(tc.file)
+	if err == nil {
+		err = os.WriteFile(tc.file, append([]byte("user = \"muster\"\n"), text...), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	tc.start(tc.names...)
+	leader, _ := tc.waitLeader()
+	update := &api.UpdateRequest{Pairs: []api.Pair{{Name: "NodeName", Value: "n1"}, {Name: "Comment", Value: "x"}}}
+	for i, tt := range []struct {
+		role identity.Role
+		user string
+		ok   bool
+	}{
+		{identity.Controller, "muster", true},
+		{identity.Controller, "eve", false},
+		{identity.Login, "muster", false},
+		{identity.Compute, "muster", false},
+	} {
+		r := api.Call{Method: api.MethodUpdateNode, RequestID: [16]byte{7, byte(i)}, FirstTry: int64(leader.store.Now())}
+		caller := api.Caller{UID: 999, User: tt.user, OnController: true}
+		if _, end := call(t, tc.client(tt.role, leader.cfg.Name, leader.cfg.Name), caller, r, update); (end.Err == nil) != tt.ok {
+			t.Errorf("%s on a %s host: got %+v, want allowed = %t", tt.user, tt.role, end.Err, tt.ok)
+		}
+	}
+}

@@ -28,8 +28,9 @@
 //	cluster [flag...]
 //		Start a cluster named dev that stops when the script ends. It has one controller, c1,
 //		and two nodes, n1 and n2, with 2 CPUs and 1000 MB each. The flags are passed to
-//		"muster dev up" and override these defaults. The command sets $CLUSTER to the cluster's
-//		directory, $MUSTER_CONF to its cluster.toml and $MUSTER_SOCKET to its socket.
+//		"muster dev up" and override these defaults; --conf needs an absolute path.
+//		The command sets $CLUSTER to the cluster's directory, $MUSTER_CONF to its cluster.toml
+//		and $MUSTER_SOCKET to its socket.
 //
 //	capture name pattern
 //		Set the variable name to the first group of pattern in the last standard output.

@@ -7,6 +7,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -62,7 +63,10 @@ func cmdCluster(ts *testscript.TestScript, neg bool, args []string) {
 	if neg {
 		ts.Fatalf("usage: cluster [flag...]")
 	}
-	defaults := []string{"--controllers=1", "--nodes=2", "--cpus=2", "--mem=1000"}
+	defaults := []string{"--controllers=1"}
+	if !slices.Contains(args, "--conf") {
+		defaults = append(defaults, "--nodes=2", "--cpus=2", "--mem=1000")
+	}
 	c := cluster.Up(ts.Value(testKey{}).(testing.TB), append(defaults, args...)...)
 	ts.Setenv("CLUSTER", c.Dir)
 	ts.Setenv("MUSTER_CONF", filepath.Join(c.Dir, "cluster.toml"))

@@ -16,6 +16,7 @@ const readyTimeout = 30 * time.Second
 const rpcTimeout = time.Second
 
 // waitReady waits until there is a leader and every running node has registered and is responding.
+// It does not wait for nodes that power saving has turned off.
 func (c *Cluster) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -73,20 +74,20 @@ func (c *Cluster) notReadyReason() string {
 // A node that the controllers do not know was removed and is ignored.
 func (c *Cluster) unregisteredNodes(known []api.NodeRecord) []string {
 	up := map[string]bool{}
-	off := map[string]bool{}
+	powerFlags := map[string]api.NodeFlag{}
 	removed := func(name string) bool {
 		_, ok := up[name]
 		return !ok
 	}
 	for _, n := range known {
 		up[n.Name] = n.Base != api.NodeUnknown && n.Flags&api.NodeNoResponse == 0
-		off[n.Name] = n.Flags&api.NodeOff != 0
+		powerFlags[n.Name] = n.Flags & api.NodeOff
 	}
 	var names []string
 	for _, d := range c.daemonsOfKind(kindNode) {
 		isMissing := !up[d.Name]
-		if off[d.Name] { // another command may be about to kill it
-			isMissing = c.wasStarted(d)
+		if flags := powerFlags[d.Name]; flags != 0 { // the suspend program may be about to kill it
+			isMissing = flags == api.NodePoweringUp && c.wasStarted(d)
 		}
 		if _, running := c.process(d); running && !d.Silent && isMissing && !removed(d.Name) {
 			names = append(names, d.Name)

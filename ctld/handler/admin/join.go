@@ -160,7 +160,7 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	token := snap.Trust().Token(req.ID)
 	if token == nil {
 		if n := snap.NodeWithToken(req.Name, hash); n != nil {
-			return joinCloudNode(ctx, core, r, &req, n, hash)
+			return joinCloudNode(ctx, core, r, &req, n.Name, hash)
 		}
 	}
 	reason := token.RejectReason(hash, core.Now())

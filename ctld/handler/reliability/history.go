@@ -124,7 +124,8 @@ func (h *history) addCondition(node string, c *health.Condition, end job.Time) {
 
 // addJob counts an attempt if a node's failure ended it during the period.
 func (h *history) addJob(j *job.Job) {
-	if j.State != job.NodeFail || !h.period.contains(j.Times.End) {
+	neverRan := j.Alloc != nil && j.Alloc.AwaitsPower
+	if j.State != job.NodeFail || neverRan || !h.period.contains(j.Times.End) {
 		return
 	}
 	h.interrupted++

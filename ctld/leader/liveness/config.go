@@ -60,6 +60,7 @@ func configStatusCommand(snap *state.Snapshot, reported func(node string) (uint6
 		case serial == cmd.Serial && marked:
 			cmd.Current = append(cmd.Current, n.ID)
 		case serial == cmd.Serial || marked:
+		case n.Power.Since != 0 && snap.Now().Sub(n.Power.Since) < configAckTimeout: // it has just powered up
 		case heard && markOutdated, !heard && markUnheard:
 			cmd.Stale = append(cmd.Stale, n.ID)
 		}
