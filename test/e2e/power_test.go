@@ -96,8 +96,7 @@ func TestPowerSaving(t *testing.T) {
 	if got := s.MustRun(s.dir, "srun", "-w", "n2", "printenv", "SLURMD_NODENAME"); got != "n2\n" {
 		t.Errorf("srun printed %q", got)
 	}
-	audit, err := s.Muster("audit")
-	if err != nil || strings.Count(audit, "join n2") != 2 {
-		t.Errorf("want two joins of n2 in the audit log: %v\n%s", err, audit)
+	if audit := s.MustRun(s.dir, "muster", "audit"); strings.Count(audit, "join n2") != 2 {
+		t.Errorf("want two joins of n2 in the audit log:\n%s", audit)
 	}
 }
