@@ -224,8 +224,8 @@ func (m *Machine) indexNodeNames() {
 // configuration. oldDef is its definition in the current configuration, or nil. The GRES and
 // addresses that the node reported are kept unless their definition has changed.
 func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
-	if old.Dynamic != nil {
-		oldDef = &partition.Node{GRES: old.Dynamic.GRES, Address: old.Dynamic.Address}
+	if old.Dynamic != nil { // its name, the default address, need not resolve
+		oldDef = &partition.Node{GRES: old.Dynamic.GRES, Address: []string{old.Name}}
 	}
 	n := *old
 	n.Dynamic = nil

@@ -191,7 +191,15 @@ func TestDynamicNode_BecomesDeclared(t *testing.T) {
 	h.addDynamic("x1", "fast")
 	id := h.submit(nil)
 	h.start(id, "x1")
-	h.must(&Configure{Cluster: dynamicCluster(0, "x1", "n1")})
+	registration := h.registerCmd("x1", 4, "fast")
+	registration.Address = []string{"10.0.0.1", "x1"}
+	h.must(registration)
+	declared := dynamicCluster(0, "x1", "n1")
+	declared.Nodes[0].Address = []string{"x1"}
+	h.must(&Configure{Cluster: declared})
+	if got := h.m.Snapshot().NodeByName("x1").Address; !slices.Equal(got, registration.Address) {
+		t.Errorf("addresses are %v, want the reported %v", got, registration.Address)
+	}
 	h.must(h.registerCmd("x1", 8, "fast"))
 	h.wantState(id, job.Running, job.ReasonNone)
 	h.wantMembers("main", "x1,n1")

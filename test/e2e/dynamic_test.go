@@ -3,6 +3,7 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,7 +24,9 @@ func TestDynamicNodes(t *testing.T) {
 	}
 	wantMembers := func(want string) {
 		t.Helper()
-		if got := strings.Fields(s.MustRun(s.dir, "sinfo", "-h", "-N", "-o", "%N:%R")); strings.Join(got, " ") != want {
+		got := strings.Fields(s.MustRun(s.dir, "sinfo", "-h", "-N", "-o", "%N:%R"))
+		slices.Sort(got)
+		if strings.Join(got, " ") != want {
 			t.Fatalf("nodes and partitions: got %v, want %s", got, want)
 		}
 	}
@@ -39,7 +42,7 @@ func TestDynamicNodes(t *testing.T) {
 	s.await("the job to complete on x2", func() bool {
 		return strings.TrimSpace(s.MustRun(s.dir, "sacct", "-nXP", "-j", id, "-o", "State,NodeList")) == "COMPLETED|x2"
 	})
-	s.MustRun(s.dir, "scontrol", "reconfigure")
+	s.MustRun(s.dir, "muster", "conf", "apply", s.editedConfig("[limits]", tables+"\nmax_jobs = 1000"))
 	wantMembers("x1:main x2:gpu x2:main")
 	s.checkContains("scontrol show node", s.MustRun(s.dir, "scontrol", "show", "node", "x2"), "DYNAMIC_NORM", "CPUTot=2", "RealMemory=1000", "gpu:a100:2")
 	s.checkContains("srun", s.MustRun(s.dir, "srun", "-N2", "printenv", "SLURMD_NODENAME"), "x1", "x2")
