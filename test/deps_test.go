@@ -57,7 +57,7 @@ func importRules() []importRule {
 		{"ctld/forecast", "ctld/service sched sched/explain sched/feed sched/predict sched/view state job", "forecasts never change the state"},
 		{"ctld/handler", "ctld/service state api api/slurm/... job", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/accounts", "ctld/service ctld/handler/dumpfile state api api/slurm/... accounting partition/... job", "handlers use the controller only through ctld/service"},
-		{"ctld/handler/admin", "conf ctld/service state api api/slurm/... accounting job", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/admin", "conf ctld/service state api api/slurm/... accounting job partition", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/admit", "ctld/service state api api/slurm/... partition/... accounting job gres conf/jobsubmit", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/config", "ctld/service state api api/slurm/... partition/... job conf", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/dumpfile", "api/slurm/... accounting", "the dump format depends only on accounting records"},
