@@ -34,7 +34,7 @@ func (f *FairTree) FairShare(a *Association) Fraction {
 	return s.Factor
 }
 
-// Charge counts a job of a user association that starts with the given billing.
+// Charge counts the billing of a starting job against the user association a.
 func (f *FairTree) Charge(a *Association, billing uint64) {
 	if s := f.byAssoc[a]; s != nil {
 		f.tree.charge(s, billing)

@@ -37,7 +37,7 @@ const (
 	ReadTimeout  = 20 * time.Second
 )
 
-// waitNoticeDelay is how long a call may fail and be retried before the user is told. It outlasts
+// waitNoticeDelay is how long a call may fail and be retried before the user is notified. It outlasts
 // an ordinary failover.
 const waitNoticeDelay = 3 * time.Second
 

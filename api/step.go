@@ -167,7 +167,7 @@ type StepReply struct {
 }
 
 // Secret returns the end of the signature in hexadecimal. It cannot be guessed and is known only
-// to those who may launch the step.
+// to users who may launch the step.
 func (r *StepReply) Secret() string {
 	return fmt.Sprintf("%x", r.Signature[max(0, len(r.Signature)-16):])
 }

@@ -10,7 +10,7 @@ import (
 	"muster/internal/wire"
 )
 
-// keepaliveInterval is how often a caller is told that a slow response, such as
+// keepaliveInterval is how often a caller is notified that a slow response, such as
 // sacct over years of jobs, is still being computed. Agents consider a controller
 // dead after five seconds without a reply.
 const keepaliveInterval = 2 * time.Second

@@ -12,8 +12,9 @@ import (
 	"muster/api/pb"
 )
 
-// blobCache holds recently used scripts and environments by hash. A controller resends a blob only
-// after it has sent 32 others; on a miss the node fetches it. It is safe for concurrent use.
+// blobCache holds the last 64 scripts and environments received, by hash, and evicts the oldest
+// first. A controller resends a blob only after it has sent 32 others; on a miss the node fetches
+// it. It is safe for concurrent use.
 type blobCache struct {
 	mu   sync.Mutex
 	data map[[16]byte][]byte

@@ -88,7 +88,7 @@ func (p *preparer) runEpilog(ctx context.Context, a *attempt, o *outcome) (drain
 	select {
 	case e := <-a.epilogEnv:
 		env = append(env, p.siteProgramEnv(&pb.Launch{ProgramEnv: e.Env, Resources: a.launch.Resources})...)
-	default: // the job goes on without this node, or the leader does not know yet that it has ended
+	default: // the job continues without this node, or the leader does not know yet that it has ended
 		env = append(env, p.siteProgramEnv(a.launch)...)
 		env = append(env, fmt.Sprintf("SLURM_JOB_EXIT_CODE=%d", o.code<<8|o.signal&0x7f),
 			fmt.Sprintf("SLURM_JOB_EXIT_CODE2=%d:%d", o.code, o.signal), "SLURM_JOB_DERIVED_EC=0")

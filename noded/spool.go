@@ -26,7 +26,7 @@ func createSpoolDir(shmDir, dataDir, id string) (string, error) {
 	dir := filepath.Join(shmDir, "muster-"+id)
 	isInUse := owneddir.Check(dir) == nil
 	if (isInUse || isUsableTmpfs(shmDir)) && owneddir.Ensure(dir) == nil {
-		// The link lets whoever removes the data directory find the spool directory too.
+		// The link makes the spool directory easy to find when the data directory is cleaned up.
 		if err := os.Symlink(dir, filepath.Join(dataDir, spoolLink)); err != nil && !errors.Is(err, os.ErrExist) {
 			return "", fmt.Errorf("link spool directory: %w", err)
 		}

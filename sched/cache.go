@@ -11,8 +11,8 @@ import (
 // maxIdleClasses is the number of classes that a Cache keeps while the queue is empty.
 const maxIdleClasses = 1000
 
-// Cache keeps, from one cycle to the next, what follows from requests, nodes and partitions alone.
-// It never changes a plan. The zero value is ready to use, by one cycle at a time.
+// Cache keeps data derived only from requests, nodes and partitions between cycles. It never
+// changes a plan. The zero value is ready to use, by one cycle at a time.
 type Cache struct {
 	cycles  uint32
 	finder  *fit.Finder

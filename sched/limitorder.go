@@ -28,7 +28,7 @@ type limitQueue struct {
 	unresolved []int // indexes in limitGuard.waiters
 }
 
-// placeKey identifies the jobs of which only the first keeps a place.
+// placeKey identifies a group of waiting jobs in which only the first job keeps its queue position.
 type placeKey struct {
 	jobs  subjectPartition
 	cause waitCause

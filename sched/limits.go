@@ -14,10 +14,11 @@ import (
 
 // limitGuard applies association and QOS limits during a cycle.
 //
-// Jobs compete for what a shared limit leaves as they do for nodes, so a pending job keeps its place
-// under its limits. A job behind it under the same limit starts only if it ends before the first
-// can start, or fits alongside it then, as in EASY backfill. A cycle merely notes who waits; the
-// rest is computed when a job behind is about to start (limitorder.go).
+// Jobs compete for the headroom under a shared limit as they do for nodes, so a pending job keeps
+// its queue position under its limits. As in EASY backfill, a later job under the same limit starts
+// only if it ends before the earlier job can start, or if both fit under the limit at that time. A
+// cycle only records the waiting jobs; their start times are computed when a later job is about to
+// start (limitorder.go).
 type limitGuard struct {
 	view    *view.View
 	tracker *limits.Tracker // nil if accounting is not enforced
@@ -26,10 +27,10 @@ type limitGuard struct {
 	minBilling map[*classPartition]uint64
 
 	waiters  []limitWaiter // in queue order
-	enqueued int           // how many of them are in queues
+	enqueued int           // number of waiters already added to queues
 	queues   map[int]*limitQueue
 	holders  map[placeKey]bool
-	refusals map[refusalKey]job.PendingReason // of jobs that would delay one ahead
+	refusals map[refusalKey]job.PendingReason // for jobs that would delay a higher-priority job
 
 	planned      limits.Reservations
 	plannedFull  map[subjectPartition]bool // a job was denied a reservation
@@ -41,7 +42,7 @@ type subjectPartition struct {
 	partition int16
 }
 
-// refusalKey identifies jobs that ask for the same under the same limits.
+// refusalKey identifies jobs that have the same request and the same limits.
 type refusalKey struct {
 	subject limits.Subject
 	query   *fit.Query
@@ -92,8 +93,8 @@ func (g *limitGuard) checkMinimum(p *view.PendingJob, cp *classPartition) job.Pe
 	return job.PendingReason(g.tracker.CheckMinimum(p.Info.Subject, &usage, partition.Name, limit))
 }
 
-// cachedRefusal returns the reason for which an identical job was refused, which spares thousands
-// of jobs the search.
+// cachedRefusal returns the reason for which an identical job was refused, so that the search is
+// not repeated for thousands of jobs.
 func (g *limitGuard) cachedRefusal(j *candidate) job.PendingReason {
 	if len(g.refusals) == 0 || j.isHeterogeneous() || j.pending.Summary.HasDeadline {
 		return job.PendingReason{}
@@ -132,13 +133,13 @@ func (c *cycle) chargeLimits(j *candidate, q *fit.Query, runs []limits.Run) job.
 	return job.PendingReason{}
 }
 
-// runOf returns a job in a slot as limits count it.
+// runOf converts a job and its slot to the limits.Run that is checked against limits.
 func (c *cycle) runOf(j *job.Job, q *fit.Query, s *fit.Slot) limits.Run {
 	alloc := c.finder.Amounts(q, s)
 	return limits.Run{Job: j, Alloc: &alloc, Limit: c.view.StartLimit(j, q.Partition, s.Start, s.Limit)}
 }
 
-// runsOf returns the reservations of other jobs that pass keep, as limits count them.
+// runsOf returns a limits.Run for each backfill reservation in bookings that keep accepts.
 func (c *cycle) runsOf(bookings []*booking, keep func(*booking) bool) []limits.Run {
 	var runs []limits.Run
 	for _, b := range bookings {
@@ -153,8 +154,9 @@ func (c *cycle) runsOf(bookings []*booking, keep func(*booking) bool) []limits.R
 	return runs
 }
 
-// checkPreemptorsAhead returns a reason if a start does not fit under its limits beside all jobs
-// ahead that are waiting for their victims. checkLimitOrder tests only some of them, one by one.
+// checkPreemptorsAhead returns a reason if a start would exceed a limit together with all
+// higher-priority jobs that are waiting for their preemption victims to end. checkLimitOrder tests
+// only some of these jobs, and each one separately.
 func (c *cycle) checkPreemptorsAhead(j *candidate, runs []limits.Run) job.PendingReason {
 	end := view.EndOf(c.now, runs[0].Limit)
 	ahead := c.runsOf(c.timetable.preempting, func(b *booking) bool { return b.entry.Index != j.entry.Index && b.slot.Start < end })
@@ -189,9 +191,10 @@ func (c *cycle) limitsAllowLater(j *candidate, runs []limits.Run, start job.Time
 	return !c.checkLimitOrder(j, runs).IsSet()
 }
 
-// withinPlannedLimits returns slots, or nil if the reservations ahead exhaust one of the job's
-// limits at their start. Later jobs of the same subject and partition then get none either.
-// Heterogeneous jobs are not counted, nor are jobs that may yet move to another partition.
+// withinPlannedLimits counts a job's planned slots against its limits and returns them. It returns
+// nil if the backfill reservations of higher-priority jobs exhaust one of the limits at the planned
+// start; later jobs with the same limits.Subject and partition then get no reservation either.
+// Heterogeneous jobs and jobs with several partitions are not counted.
 func (c *cycle) withinPlannedLimits(j *candidate, slots []fit.Slot) []fit.Slot {
 	g := &c.limits
 	if slots == nil || !g.isEnforced() || j.isHeterogeneous() || j.hasSeveralPartitions() {
@@ -208,7 +211,8 @@ func (c *cycle) withinPlannedLimits(j *candidate, slots []fit.Slot) []fit.Slot {
 	return nil
 }
 
-// isPlannedFull reports whether an earlier job of the subject was denied a reservation.
+// isPlannedFull reports whether withinPlannedLimits has denied a backfill reservation to an earlier
+// job with the same limits.Subject and partition.
 func (g *limitGuard) isPlannedFull(j *candidate) bool {
 	if len(g.plannedFull) == 0 || j.isHeterogeneous() || j.hasSeveralPartitions() {
 		return false
@@ -221,10 +225,11 @@ func (j *candidate) markLimitFull() {
 	j.notePromiseLost(plannedLimit.Detail, nil)
 }
 
-// reserveUnderLimit keeps a reservation for a job that had a promise and is now held by a limit,
-// from the time at which the limit will allow it. Otherwise other jobs would take its nodes whenever
-// the limit is full, and the limit whenever the nodes are. Only the first such job of a subject
-// qualifies, because the forecast ignores other reservations.
+// reserveUnderLimit keeps a backfill reservation for a job that had a promise and is now blocked by
+// a limit. The reservation starts no earlier than the limit allows. Without it the job could
+// starve: other jobs would take its nodes while the limit is exhausted, and use up the limit while
+// the nodes are busy. Only the first such job of a subject qualifies, because the forecast ignores
+// other reservations.
 func (c *cycle) reserveUnderLimit(j *candidate) {
 	g := &c.limits
 	if j.promisedTask(0) == nil || j.promise.started || j.isHeterogeneous() || j.hasSeveralPartitions() {

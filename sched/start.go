@@ -141,7 +141,8 @@ func (c *cycle) start(j *candidate, queries []*fit.Query, slots []fit.Slot) fit.
 	return fit.Refusal{}
 }
 
-// startWithLimit searches anew for a job that is not heterogeneous, and starts it.
+// startWithLimit searches again for nodes for a non-heterogeneous job, using the given time limit,
+// and starts the job if it fits.
 func (c *cycle) startWithLimit(j *candidate, q *fit.Query, limit job.Minutes) (fit.Refusal, bool) {
 	s, ok := c.finder.AtWithLimit(q, c.now, limit)
 	if !ok {

@@ -52,7 +52,8 @@ func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 	return m.tryBatchRelease(j, n, c)
 }
 
-// tryBatchLease batches a node's confirmation of a lease.
+// tryBatchLease records in the job's batched allocation that node n has confirmed its lease. It
+// returns false if the job holds no share on n.
 func (m *Machine) tryBatchLease(j *job.Job, n *partition.Node) bool {
 	s := m.batchFor(j).shareOn(n.ID)
 	if s == nil || s.Released {

@@ -10,8 +10,8 @@ import (
 // MaxPromises is the maximum number of pending jobs that can have a promised start.
 const MaxPromises = 1000
 
-// PromisedStart is a promise: the start time and resources reserved for a pending job or array
-// task.
+// PromisedStart is a promise: a backfill reservation in the replicated state. It holds the start
+// time and resources reserved for a pending job or array task.
 type PromisedStart struct {
 	Job       job.ID          `wire:"1"`
 	Task      uint32          `wire:"4"` // array index; job.NoTask for an ordinary job
@@ -58,7 +58,7 @@ type promiseRow struct {
 
 func (p *promiseRow) compare(id job.ID) int { return cmp.Compare(p.Job, id) }
 
-// setPromise adds or replaces a promise. It returns false if the list is full.
+// setPromise adds or replaces a promise. It returns false if MaxPromises would be exceeded.
 func (t *tables) setPromise(p *PromisedStart) bool {
 	at, found := slices.BinarySearchFunc(t.work.promises, p.Job, (*promiseRow).compare)
 	if !found && len(t.work.promises) >= MaxPromises {
@@ -86,7 +86,7 @@ func (t *tables) hashPromises() {
 	}
 }
 
-// deletePromise removes a job's promise, if it has one.
+// deletePromise removes a job's promised start (see PromisedStart), if it has one.
 func (t *tables) deletePromise(id job.ID) {
 	at, found := slices.BinarySearchFunc(t.work.promises, id, (*promiseRow).compare)
 	if !found {

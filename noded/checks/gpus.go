@@ -38,7 +38,7 @@ func reportResets(p *poll, gpus []telemetry.GPU, errors *gpuErrors) {
 	}
 }
 
-// probeGPUs checks the samples of the GPUs that jobs can be given.
+// probeGPUs checks the samples of the GPUs that can be allocated to jobs.
 func probeGPUs(p *poll, gpus []telemetry.GPU) {
 	for i := range gpus {
 		gpu := &gpus[i]
@@ -141,7 +141,7 @@ func probePCIe(p *poll, gpu *telemetry.GPU) {
 	switch {
 	case width < expected:
 		f = gpuFinding(gpu, health.CheckPCIeDegraded, degraded, fmt.Sprintf("PCIe link is x%d instead of x%d", width, expected))
-	case width < supported && p.config.Checks.MinPCIeWidth == 0: // perhaps by design of the slot
+	case width < supported && p.config.Checks.MinPCIeWidth == 0: // the slot may have fewer lanes by design
 		f = gpuFinding(gpu, health.CheckPCIeDegraded, info, fmt.Sprintf("PCIe link has always been x%d", width))
 	default:
 		return
@@ -150,7 +150,7 @@ func probePCIe(p *poll, gpu *telemetry.GPU) {
 	p.addConfirmed(f)
 }
 
-// probeLinks checks the NVLinks that have ever been up. The others may lead to no bridge.
+// probeLinks checks the NVLinks that have ever been up. The others may not be connected.
 func probeLinks(p *poll, gpu *telemetry.GPU) {
 	isSliced := len(gpu.Indexes) > 1 // MIG turns the links off
 	if len(gpu.Sample.Links) == 0 || isSliced {
@@ -179,7 +179,8 @@ func probeLinks(p *poll, gpu *telemetry.GPU) {
 	}
 }
 
-// probeDriverState checks the driver's own verdicts on the GPU.
+// probeDriverState checks the NVLink fabric state and the recovery action that the driver reports
+// for the GPU.
 func probeDriverState(p *poll, gpu *telemetry.GPU) {
 	s := &gpu.Sample
 	switch s.Fabric {

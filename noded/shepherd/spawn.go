@@ -50,7 +50,7 @@ type spawner struct {
 }
 
 func newSpawner(log *slog.Logger) (*spawner, error) {
-	// Children of forkExec must not get descriptors left open by whoever started noded.
+	// Children of forkExec must not inherit descriptors left open by noded's parent process.
 	if err := inherited.SetCloseOnExec(); err != nil {
 		return nil, err
 	}

@@ -14,9 +14,9 @@ import (
 	"muster/sched/view"
 )
 
-// Finder places jobs during scheduling cycles. It caches what follows from the nodes and
-// partitions alone, and can be reused for as long as Matches reports true. It is not safe for
-// concurrent use.
+// Finder places jobs during scheduling cycles. It caches data derived only from the nodes and
+// partitions, and can be reused for as long as Matches reports true. It is not safe for concurrent
+// use.
 type Finder struct {
 	cluster *cluster
 	profile *profile.Profile

@@ -30,7 +30,7 @@ type ranking struct {
 	runs       []scoredRun
 }
 
-// scoredRun stands for one node, or for the idle nodes in [first, end) if those are all alike.
+// scoredRun represents one node, or the idle nodes in [first, end) if they all have the same score.
 type scoredRun struct {
 	score      score
 	first, end int32
@@ -54,7 +54,7 @@ func (f *Finder) improveScores(q *Query, s *Slot) {
 	if ownOrder || s.pool.hasCores() || f.scoringSteps() >= maxScoringSteps {
 		return
 	}
-	defer f.discountSteps()() // scoring has its own budget, and takes none from planned starts
+	defer f.discountSteps()() // scoring has its own budget, separate from that of backfill
 	sc := f.newScorer(q, s)
 	switch {
 	case f.hasNothingToGain(&sc, s):
@@ -74,8 +74,9 @@ func (f *Finder) scoringSteps() int {
 	return f.ranking.steps + f.states.board.Evaluations*stepsPerEvaluation
 }
 
-// hasNothingToGain reports whether the search's nodes are as good as any, apart from their risk.
-// That is so if the job fills them, has good links there, and needs no help to choose among blocks.
+// hasNothingToGain reports whether scoring cannot improve on the nodes that the search found, apart
+// from their failure risk. That is the case if the job fills them, gets well-linked GPUs there, and
+// does not need scores to choose among blocks.
 func (f *Finder) hasNothingToGain(sc *scorer, s *Slot) bool {
 	if len(s.Nodes) == 1 && (sc.query.network != nil || sc.packing != nil) {
 		return false
@@ -95,7 +96,7 @@ func (f *Finder) hasNothingToGain(sc *scorer, s *Slot) bool {
 	return true
 }
 
-// improveNode moves a job on one node to the best node that holds all of it.
+// improveNode moves a single-node job to the best-scoring node on which it fits.
 func (f *Finder) improveNode(sc *scorer, s *Slot) {
 	for node := range f.byScore(sc, s, nil) {
 		if node == s.Nodes[0].Candidate && !sc.query.Need.WantsShards() || f.moveTo(sc, s, node) {
@@ -129,8 +130,9 @@ func (f *Finder) moveTo(sc *scorer, s *Slot, node int) bool {
 	return true
 }
 
-// improveNodes places a job on several nodes anew. A topology chooses leaves by their number of
-// candidates, whatever the order, so nodes with poor scores are first left out altogether.
+// improveNodes repeats the placement of a multi-node job on better-scoring nodes. Topology-aware
+// selection chooses leaves by their number of candidates and ignores the score order, so the first
+// attempts exclude nodes with poor scores.
 func (f *Finder) improveNodes(sc *scorer, s *Slot) {
 	for _, keep := range [...]nodeFilter{keepsNodesIdle, keepsBlocksIdle, hasBestLinks} {
 		if sc.acceptsAll(s.Nodes, keep) {
@@ -162,8 +164,8 @@ func (sc *scorer) acceptsAll(nodes []placement.Assignment, keep nodeFilter) bool
 	return true
 }
 
-// alignRails looks for other nodes if those of a slot have too few rails in common. It keeps the
-// best GPUs of one node, and considers only the nodes on which the same ones are free.
+// alignRails looks for other nodes if a slot's nodes have too few rails in common. It takes the
+// best GPUs of one node and considers only nodes on which the same GPU indexes are free.
 func (f *Finder) alignRails(sc *scorer, s *Slot) {
 	count := wholeGPUs(f.host(s.Nodes[0].Candidate), &s.Nodes[0])
 	common := f.allocator.freeGPUs(s.Nodes[0].Candidate)
@@ -202,10 +204,11 @@ func (f *Finder) replace(sc *scorer, s *Slot, keep nodeFilter) bool {
 	return true
 }
 
-// footprint sums up the qualities of a placement that come before the scores of single nodes.
+// footprint summarizes the properties of a whole placement that take precedence over per-node
+// scores.
 type footprint struct {
 	nodes, notPreferred, blockGPUs int
-	ranks                          placement.Rank // their sum
+	ranks                          placement.Rank // sum over all nodes
 	units                          int            // blocks, block groups or switches that the job spans
 	largestShare                   int64          // GPUs on one node
 }
@@ -278,7 +281,7 @@ func (f *Finder) byScore(sc *scorer, s *Slot, keep nodeFilter) iter.Seq[int] {
 			}
 		}
 
-		// Most jobs take the best run, which spares them the sort.
+		// Most jobs take the best run, so yield it before sorting.
 		if len(r.runs) == 0 || !yieldRun(&r.runs[best]) {
 			return
 		}

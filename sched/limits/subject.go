@@ -5,7 +5,7 @@ import (
 	"muster/job"
 )
 
-// Subject identifies whose limits a job counts against. Jobs may share one Subject value.
+// Subject identifies the set of limits that a job counts against. Jobs may share one Subject value.
 type Subject struct {
 	Number             int // unique among a view's shared subjects, from 1; 0 if not numbered
 	Account, User, QOS string

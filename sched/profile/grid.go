@@ -19,7 +19,7 @@ type grid struct {
 	starts  [numColumns]job.Time // of each column; the last has no end
 
 	free     rowSets // for immediate starts
-	reserved rowSets // the same for nodes in advance reservations, ignoring those
+	reserved rowSets // the same for nodes in advance reservations, ignoring the reservations
 	coreGaps gapIndex
 	gpuGaps  gapIndex
 
@@ -30,7 +30,7 @@ type grid struct {
 	byLevel  []uint64
 }
 
-// zones lists how the columns widen. They reach about two months ahead.
+// zones lists the column widths, which grow with time. The columns cover about two months.
 var zones = [...]struct {
 	columns int
 	width   job.Time
@@ -161,7 +161,7 @@ func (s *scale) levelOfAmount(a Amount) level {
 	return level{cores: reached(s.cores, a.Cores), memory: reached(s.memory, a.MemoryMB), gpus: reached(s.gpus, a.GPUs)}
 }
 
-// levelOf returns the level of a node's free resources.
+// levelOf returns how many core, memory and GPU thresholds a node's free resources reach.
 func (s *scale) levelOf(node int, free vector) level {
 	return s.levelWith(node, free, &placement.Resources{})
 }

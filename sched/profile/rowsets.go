@@ -69,8 +69,8 @@ func (s *rowSets) any(nodes *NodeSet, rows []int, columns int) bool {
 	return false
 }
 
-// mark puts nodes of a word into a row for the longest span within columns. propagate adds them to
-// the shorter spans.
+// mark adds the nodes in set, one bitmap word, to a row for the longest span within columns.
+// propagate adds them to the shorter spans.
 func (s *rowSets) mark(word int, set uint64, row, columns int) {
 	if columns > 0 {
 		span := spanWithin[columns]
@@ -94,7 +94,7 @@ func union(to, from Mask) {
 	}
 }
 
-// add puts nodes of a word into a row for all spans within columns.
+// add adds the nodes in set, one bitmap word, to a row for all spans within columns.
 func (s *rowSets) add(word int, set uint64, row, columns int) {
 	if columns == 0 {
 		return
@@ -104,7 +104,8 @@ func (s *rowSets) add(word int, set uint64, row, columns int) {
 	}
 }
 
-// remove takes nodes of a word out of a row for all spans that include the given column.
+// remove removes the nodes in set, one bitmap word, from a row for all spans that include the given
+// column.
 func (s *rowSets) remove(word int, set uint64, row, column int) {
 	first := 0
 	if column > 0 {
@@ -139,8 +140,9 @@ func (g *grid) buildRowSets() {
 	g.reserved.propagate(g.scale.rows)
 }
 
-// markWord marks the 64 nodes of a word. Most nodes never have less free than they have now; those
-// are grouped by their highest row of each resource and marked together.
+// markWord marks the 64 nodes of a bitmap word. On most nodes, free resources never fall below
+// their current amount; these nodes are grouped by their highest row of each resource and marked
+// together.
 func (g *grid) markWord(word int) {
 	p := g.profile
 	s := &g.scale
@@ -220,7 +222,8 @@ func (g *grid) addRows(node int, set uint64) {
 	}
 }
 
-// levelDrop says that nodes of a word fall from one level to another at a column.
+// levelDrop describes a decrease in the free resources of nodes in one 64-node bitmap word: at the
+// given time column, they fall from one level to another.
 type levelDrop struct {
 	word, column int
 	from, to     level

@@ -434,7 +434,7 @@ func unknownJobExitCode(o *scancelOptions) int {
 	return 0
 }
 
-// logAction prints what is done to a job or step, if --verbose is set.
+// logAction prints the action taken on a job or step, if --verbose is set.
 func (o *scancelOptions) logAction(in *cli.Invocation, name string) {
 	if o.verbose == 0 || o.quiet {
 		return

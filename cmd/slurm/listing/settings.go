@@ -65,8 +65,8 @@ func (o *sinfoOptions) settings(in *cli.Invocation, given []opt.ParsedFlag) []se
 	}
 }
 
-// settings returns squeue's settings. rest holds the arguments, which may be the values of --jobs
-// and --steps.
+// settings returns the settings that squeue --verbose prints. rest holds the positional arguments,
+// which may be the values of --jobs and --steps.
 func (o *squeueOptions) settings(in *cli.Invocation, given []opt.ParsedFlag, rest []string) []setting {
 	q := &o.query
 	jobs, steps := lastValue(given, "jobs"), lastValue(given, "steps")

@@ -12,7 +12,7 @@ import (
 	"muster/state"
 )
 
-// setDependencies parses --dependency and stores the conditions that are still open in out.
+// setDependencies parses --dependency and stores in out the conditions that remain to be tracked.
 func (s *submission) setDependencies(ctx context.Context, j *api.SubmitJob, out *state.NewJob) error {
 	list, anyOf, err := s.resolveDependencies(ctx, j.Dependency)
 	if err != nil {

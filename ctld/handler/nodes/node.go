@@ -2,7 +2,6 @@ package nodes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -138,7 +137,7 @@ func parseNodeGRES(value string) (gres.Spec, error) {
 		return nil, invalidGRESError(err)
 	}
 	if slices.ContainsFunc(spec, func(it gres.Item) bool { return it.Count >= maxGRESCount }) {
-		return nil, invalidGRESError(errors.New("the count is too large"))
+		return nil, invalidGRESError(fmt.Errorf("a GRES count must be less than %d", uint64(maxGRESCount)))
 	}
 	return spec, nil
 }

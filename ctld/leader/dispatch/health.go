@@ -18,7 +18,7 @@ import (
 const (
 	// maxHealthBytes bounds an encoded health report before it is decoded.
 	maxHealthBytes = 512 << 10
-	// A node may change its conditions healthBurst times in a row, and then once per changeInterval.
+	// Condition changes are limited to one per changeInterval and node, with a burst of healthBurst.
 	healthBurst    = 32
 	changeInterval = time.Second
 	// repeatInterval is the minimum time between reports that only repeat known events.
