@@ -28,6 +28,9 @@ const (
 	TimeoutEnv = "MUSTER_TIMEOUT"
 	// DefaultSocket is the path on which a host's agent listens.
 	DefaultSocket = "/run/muster/agent.sock"
+	// NodeSocket is the socket of the node daemon on a compute node that is also a controller or a
+	// login host, where another agent listens on DefaultSocket.
+	NodeSocket = "/run/muster/node.sock"
 )
 
 // Default total timeouts of a call, retries included. A write must survive a brief outage of all
@@ -349,7 +352,7 @@ func IsReadOnly(method string) bool {
 		MethodLocalLogs, MethodConfigHistory, MethodAccountingList, MethodCrontab, MethodUsage, MethodTop, MethodAudit,
 		MethodHealth, MethodLiveMetrics:
 		return true
-	case MethodTestPlan, MethodTestStatus, MethodCacheList:
+	case MethodTestPlan, MethodTestStatus, MethodCheckHosts, MethodCheckLocalHost, MethodCacheList:
 		return true
 	}
 	return false
@@ -358,7 +361,7 @@ func IsReadOnly(method string) bool {
 // DefaultReadLevel returns the level at which the response to a read is current and complete.
 func DefaultReadLevel(method string) ReadLevel {
 	switch method {
-	case MethodNodes, MethodConfig, MethodAccounting, MethodStats, MethodNodeSteps, MethodTop, MethodLogs, MethodCacheList:
+	case MethodNodes, MethodConfig, MethodAccounting, MethodStats, MethodNodeSteps, MethodTop, MethodLogs, MethodCheckHosts, MethodCacheList:
 		return ReadLive
 	}
 	return ReadLinearizable

@@ -31,6 +31,8 @@ type JoinRequest struct {
 	Certificate []byte `wire:"4"` // certificate request (PKCS #10, DER)
 	RequestID   []byte `wire:"5"` // 16 random bytes; the same for all retries
 	From        string `wire:"6"` // set by the controller; the host's value is ignored
+	// Hosts lists the host names and IP addresses at which HTTPS clients reach a joining controller.
+	Hosts []string `wire:"235"`
 }
 
 // JoinReply holds the new certificate and the settings that a daemon needs to start.
@@ -43,6 +45,8 @@ type JoinReply struct {
 	Bind        string   `wire:"6"`   // address to listen on; "" for all
 	DataDir     string   `wire:"7"`   // a compute node's data directory
 	Dynamic     bool     `wire:"200"` // the host is a dynamic node, whose daemon needs --dynamic
+	// AuthorityKey is the CA's private key (SEC 1, DER). Only a controller receives it.
+	AuthorityKey []byte `wire:"235"`
 }
 
 // TokenRequest creates, lists or drops join tokens.
@@ -72,6 +76,8 @@ type TokenReply struct {
 	Token  string        `wire:"1"`
 	Tokens []TokenRecord `wire:"2"`
 	Zone   string        `wire:"3"` // the cluster's time zone
+	// Controllers lists the addresses at which a host can present the new token.
+	Controllers []string `wire:"235"`
 
 	Revocations []RevocationRecord `wire:"255"` // accompanies the list of tokens
 }

@@ -9,10 +9,11 @@ import (
 
 // NodeQuery selects node records. An empty list matches all nodes.
 type NodeQuery struct {
-	Names      []string `wire:"1"` // individual names, not hostlist expressions
-	Partitions []string `wire:"2"`
-	WithUsage  bool     `wire:"3"` // include the GRES that jobs hold on each node
-	WithFrag   bool     `wire:"4"` // include GPU fragmentation
+	WithAddresses bool     `wire:"235"` // include all addresses of each node
+	Names         []string `wire:"1"`   // individual names, not hostlist expressions
+	Partitions    []string `wire:"2"`
+	WithUsage     bool     `wire:"3"` // include the GRES that jobs hold on each node
+	WithFrag      bool     `wire:"4"` // include GPU fragmentation
 }
 
 // NodeList is one chunk of the response to a NodeQuery. The first chunk carries all partitions,
@@ -108,6 +109,9 @@ type NodeRecord struct {
 	// NodeQuery.WithFrag.
 	FreeGPU uint64 `wire:"33"`
 	FragGPU uint64 `wire:"34"`
+	// Addresses lists the node's addresses in the order in which srun tries them. It is set only with
+	// NodeQuery.WithAddresses.
+	Addresses []string `wire:"235"`
 	// Owner is the user who has exclusive use of the node (--exclusive=user), or "".
 	Owner    string `wire:"35"`
 	OwnerUID uint32 `wire:"36"`

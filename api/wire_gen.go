@@ -336,6 +336,8 @@ func (c *ControllersRequest) Code(coder *wire.Coder) {
 	coder.String(2, &c.Name)
 	coder.String(3, &c.Address)
 	coder.Bool(4, &c.Force)
+	wire.Uint(coder, 235, &c.HTTPPort)
+	coder.Bool(236, &c.HasData)
 }
 
 // Code implements wire.Message.
@@ -562,6 +564,46 @@ func (h *HealthSummary) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (h *HostCheck) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &h.Users)
+	wire.Slice(coder, 2, &h.Programs)
+}
+
+// Code implements wire.Message.
+func (h *HostProblem) Code(coder *wire.Coder) {
+	coder.String(1, &h.Check)
+	coder.Bool(2, &h.IsError)
+	coder.String(3, &h.Text)
+	coder.String(4, &h.Fix)
+}
+
+// Code implements wire.Message.
+func (h *HostReport) Code(coder *wire.Coder) {
+	coder.String(1, &h.Name)
+	coder.Bool(2, &h.IsController)
+	coder.String(3, &h.Error)
+	coder.String(4, &h.Version)
+	coder.Int64(5, &h.StartMS)
+	coder.Int64(6, &h.EndMS)
+	coder.Int64(7, &h.SkewMS)
+	wire.Slice(coder, 8, &h.Users)
+	wire.Slice(coder, 9, &h.Problems)
+}
+
+// Code implements wire.Message.
+func (h *HostReports) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &h.Hosts)
+	wire.Uint(coder, 2, &h.Unchecked)
+}
+
+// Code implements wire.Message.
+func (h *HostUser) Code(coder *wire.Coder) {
+	coder.Bool(1, &h.Exists)
+	wire.Uint(coder, 2, &h.UID)
+	wire.Uint(coder, 3, &h.GID)
+}
+
+// Code implements wire.Message.
 func (i *ImportReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &i.Imported)
 	wire.Uint(coder, 2, &i.Duplicates)
@@ -761,6 +803,7 @@ func (j *JoinReply) Code(coder *wire.Coder) {
 	coder.String(6, &j.Bind)
 	coder.String(7, &j.DataDir)
 	coder.Bool(200, &j.Dynamic)
+	coder.Bytes(235, &j.AuthorityKey)
 }
 
 // Code implements wire.Message.
@@ -771,6 +814,7 @@ func (j *JoinRequest) Code(coder *wire.Coder) {
 	coder.Bytes(4, &j.Certificate)
 	coder.Bytes(5, &j.RequestID)
 	coder.String(6, &j.From)
+	wire.Texts(coder, 235, &j.Hosts)
 }
 
 // Code implements wire.Message.
@@ -881,6 +925,7 @@ func (n *NodeQuery) Code(coder *wire.Coder) {
 	wire.Texts(coder, 2, &n.Partitions)
 	coder.Bool(3, &n.WithUsage)
 	coder.Bool(4, &n.WithFrag)
+	coder.Bool(235, &n.WithAddresses)
 }
 
 // Code implements wire.Message.
@@ -930,6 +975,7 @@ func (n *NodeRecord) Code(coder *wire.Coder) {
 	coder.String(116, &n.SparePool)
 	coder.String(117, &n.SpareState)
 	wire.Uint(coder, 230, &n.SuspendTime)
+	wire.Texts(coder, 235, &n.Addresses)
 }
 
 // Code implements wire.Message.
@@ -1232,6 +1278,12 @@ func (s *SiteOption) Code(coder *wire.Coder) {
 	coder.String(1, &s.Name)
 	coder.String(2, &s.Help)
 	coder.Bool(3, &s.TakesValue)
+}
+
+// Code implements wire.Message.
+func (s *SiteProgram) Code(coder *wire.Coder) {
+	coder.String(1, &s.Key)
+	coder.String(2, &s.Path)
 }
 
 // Code implements wire.Message.
@@ -1608,6 +1660,7 @@ func (t *TokenReply) Code(coder *wire.Coder) {
 	coder.String(1, &t.Token)
 	wire.Slice(coder, 2, &t.Tokens)
 	coder.String(3, &t.Zone)
+	wire.Texts(coder, 235, &t.Controllers)
 	wire.Slice(coder, 255, &t.Revocations)
 }
 

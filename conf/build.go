@@ -239,7 +239,7 @@ func (b *builder) buildControllers() {
 		b.addHTTPEndpoint(path, &c)
 		b.file.Controllers = append(b.file.Controllers, Daemon{
 			Name: c.Name, Addresses: c.Addresses, Bind: c.Bind, Port: portAt(c.Port, 0), DataDir: c.DataDir, Voter: c.Votes,
-			HTTPPort: c.HTTPPort,
+			HTTPPort: c.HTTPPort, HTTPBind: c.HTTPBind,
 		})
 	}
 }

@@ -44,7 +44,21 @@ type Daemon struct {
 	RealCPUs  bool   // nodes only: bind jobs to the host's real CPUs
 	Voter     bool   // controllers only: counts toward the quorum
 	HTTPPort  uint16 // controllers only: port of the HTTP endpoints; 0 disables them
+	HTTPBind  string // controllers only: address of the HTTP endpoints; "" means Bind
 }
+
+// Defaults of the daemons' settings. They repeat the default tags of the schema.
+const (
+	DefaultControllerPort    = 6817
+	DefaultNodePort          = 6818
+	DefaultControllerDataDir = "/var/lib/muster/ctld"
+	DefaultNodeDataDir       = "/var/lib/muster/noded"
+)
+
+// BootstrapMarker is the name of a file that muster init creates in a controller's data directory.
+// The controller then starts a new cluster with itself as the only member, even with --join, and
+// removes the file. Unlike a flag, the file cannot start a second cluster after a disk is lost.
+const BootstrapMarker = "bootstrap"
 
 // Node returns the daemon settings of the named node.
 func (f *File) Node(name string) (Daemon, bool) { return findDaemon(f.Nodes, name) }

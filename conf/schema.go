@@ -59,7 +59,7 @@ type controllerTable struct {
 type nodeTable struct {
 	Names      string            `toml:"names" doc:"Node names as a hostlist expression: n[1-4], gpu[001-128]."`
 	Addresses  []string          `toml:"addresses" doc:"Hostlist expressions that each give one address per node: 10.0.0.[1-4]. They are tried in order, followed by the address that the node listens on or uses to reach the controllers."`
-	Bind       string            `toml:"bind" doc:"Address to listen on. Defaults to all addresses. bind, port and data_dir are passed to noded as flags; muster join prints the full command."`
+	Bind       string            `toml:"bind" doc:"Address to listen on. Defaults to all addresses. bind, port and data_dir are passed to noded as flags, which muster join sets when it obtains the certificate."`
 	Port       ports             `toml:"port" default:"6818" doc:"Port of noded: a single port for all these nodes, or a list with one port per node."`
 	DataDir    string            `toml:"data_dir" default:"/var/lib/muster/noded" doc:"Directory on a local disk for the node's own state."`
 	CPUs       count             `toml:"cpus" doc:"Number of CPUs. Defaults to sockets × cores × threads. Either cpus or cores is required."`

@@ -17,8 +17,11 @@ type Starter struct {
 	Name        string // cluster name; "" means "cluster"
 	TimeZone    string // IANA name; "" means UTC
 	Controllers []Daemon
-	Nodes       []StarterNodes // at least one
-	Order       string         // value of [policy] order; "" omits the key
+	Nodes       []StarterNodes
+	// MaxNodeCount allows dynamic nodes up to this total; 0 omits the key.
+	MaxNodeCount uint32
+	User         string // user that the controllers switch to; "" omits the key
+	Order        string // value of [policy] order; "" omits the key
 	// ExpectGPUs writes a billing weight for GPUs even if Nodes has none, for a file to which an
 	// administrator will add them.
 	ExpectGPUs bool
@@ -64,6 +67,7 @@ func Init(w io.Writer, s Starter) error {
 		"# Validate this file with muster conf check; list the defaults with muster conf show --defaults.\n")
 	writeString(&b, "name", s.Name)
 	writeString(&b, "time_zone", s.TimeZone)
+	writeString(&b, "user", s.User)
 	for _, c := range s.Controllers {
 		writeController(&b, c)
 	}
@@ -72,6 +76,9 @@ func Init(w io.Writer, s Starter) error {
 	}
 	b.WriteString("\n[[partition]]\nname = \"main\"\nnodes = \"ALL\"\ndefault = true\n")
 	writeBillingWeights(&b, s)
+	if s.MaxNodeCount != 0 {
+		fmt.Fprintf(&b, "\n[limits]\n# Nodes with a dynamic join token register themselves, up to this number.\nmax_node_count = %d\n", s.MaxNodeCount)
+	}
 	writePolicy(&b, s.Nodes, s.Order, s.Administrators)
 	if _, err := Parse("new cluster file", []byte(b.String())); err != nil {
 		return err
@@ -140,6 +147,10 @@ tres_billing_weights = ["cpu=1", "gres/gpu=%d"]
 `, cmp.Or(weight, defaultCPUsPerGPU))
 }
 
+// defaultMemoryPerCPU is def_mem_per_cpu, in MB, while the nodes are unknown. Nearly every machine
+// has this much for each CPU.
+const defaultMemoryPerCPU = 1000
+
 func writePolicy(b *strings.Builder, nodes []StarterNodes, order string, admins []string) {
 	share := uint64(0)
 	for _, n := range nodes {
@@ -147,9 +158,12 @@ func writePolicy(b *strings.Builder, nodes []StarterNodes, order string, admins 
 			share = s
 		}
 	}
+	if len(nodes) == 0 {
+		share = defaultMemoryPerCPU
+	}
 	fmt.Fprintf(b, `
 [policy]
-# Default memory per CPU for jobs that request none, set to the lowest ratio of
+# Default memory per CPU for jobs that request none, ideally the lowest ratio of
 # memory to CPUs among the nodes. Without it, such a job gets all of a node's
 # memory and no other job can share the node.
 def_mem_per_cpu = "%dM"

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -26,6 +28,7 @@ import (
 	"muster/ctld/handler/config"
 	"muster/ctld/handler/events"
 	"muster/ctld/handler/healthtest"
+	"muster/ctld/handler/hosts"
 	"muster/ctld/handler/jobs"
 	"muster/ctld/handler/nodecache"
 	"muster/ctld/handler/nodes"
@@ -183,13 +186,18 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 
 	routes := peers.NewRoutes(c.file)
 	initial := peers.InitialMembers(c.file)
+	marker := filepath.Join(c.cfg.Data, conf.BootstrapMarker)
+	_, err := os.Stat(marker)
+	bootstrapAlone := err == nil
+	if bootstrapAlone {
+		initial = slices.DeleteFunc(initial, func(m store.Member) bool { return m.Name != c.cfg.Name })
+	}
 	c.peers = peers.NewPool(c.id, c.cfg.Name, routes)
 	if err := c.peers.SetMembers(initial); err != nil {
 		return err
 	}
 	c.members = &peers.Membership{Self: c.cfg.Name, Initial: initial, Pool: c.peers, Clock: c.clock, Log: c.log}
 
-	var err error
 	c.ledger, err = history.Open(history.Config{
 		Name:     c.cfg.Name,
 		Data:     c.cfg.Data,
@@ -212,7 +220,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		Name:      c.cfg.Name,
 		Dir:       c.cfg.Data,
 		Members:   initial,
-		Join:      c.cfg.Join,
+		Join:      c.cfg.Join && !bootstrapAlone,
 		Stream:    peers.RaftLayer{Listener: listener.Raft(), Identity: c.id, Routes: routes},
 		Timing:    c.cfg.Timing,
 		Log:       c.log,
@@ -231,6 +239,11 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		return errors.Join(err, c.ledger.Close())
 	}
 	c.members.Store = c.store
+	if bootstrapAlone {
+		if err := os.Remove(marker); err != nil {
+			return errors.Join(err, c.store.Close(), c.ledger.Close())
+		}
+	}
 
 	c.authorizer = &authz.Authorizer{
 		Store:         c.store,
@@ -250,7 +263,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 func allMethods() []service.Method {
 	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
 		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
-		events.Methods(), reliability.Methods(), nodecache.Methods(), views.Methods())
+		events.Methods(), reliability.Methods(), nodecache.Methods(), hosts.Methods(), views.Methods())
 }
 
 // run starts the background tasks and blocks until ctx is canceled, a task fails or
@@ -273,7 +286,7 @@ func (c *Controller) run(ctx context.Context, listener *rpc.Listener) error {
 	tasks.Go(func() { c.members.Watch(ctx, c.announceControllers) })
 	tasks.Go(func() { c.runFollower(ctx) })
 	tasks.Go(func() { checker.Run(ctx) })
-	tasks.Go(func() { c.revocations.Run(ctx, c.store.Snapshot) })
+	tasks.Go(func() { c.revocations.Run(ctx, c.store.Snapshot, c.members.Addresses) })
 	start("maintain ledger", func() error { return c.ledger.Run(ctx) })
 	start("serve gRPC", func() error { return c.serveGRPC(ctx, listener) })
 	start("serve join requests", func() error { return joins.Serve(ctx, listener.Join()) })

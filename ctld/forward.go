@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/api/rpc"
 	"muster/ctld/authz"
 	"muster/ctld/service"
 	"muster/internal/wire"
@@ -120,24 +121,7 @@ func (c *Controller) callPeer(ctx context.Context, name string, call *api.Call, 
 	if err != nil {
 		return err
 	}
-	for {
-		m, err := stream.Recv()
-		if err != nil {
-			return err
-		}
-		if len(m.Chunk) > 0 && reply != nil {
-			if err := wire.Decode(m.Chunk, reply); err != nil {
-				return err
-			}
-		}
-		if len(m.End) > 0 {
-			var end api.End
-			if err := wire.Decode(m.End, &end); err != nil || end.Err == nil {
-				return err
-			}
-			return end.Err
-		}
-	}
+	return rpc.ReceiveReply(stream, reply)
 }
 
 // routeJoin has the leader, which may be this controller, handle a join request.

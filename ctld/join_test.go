@@ -105,7 +105,7 @@ func TestJoin_ValidatesToken(t *testing.T) {
 	other := newTestCluster(t, 1)
 	stranger := *once
 	stranger.Authority = func() [32]byte {
-		tok, err := other.issue(identity.Controller, "c1").NewToken()
+		tok, err := other.issue(identity.Controller, "c1").NewToken(identity.Compute)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -196,6 +196,34 @@ func TestJoin_RestrictsUntrustedHosts(t *testing.T) {
 	}
 }
 
+// Only root can create a controller token, and only that token yields the CA key.
+func TestJoin_ControllerToken(t *testing.T) {
+	tc := startClusterWithCA(t, 1)
+	leader, _ := tc.waitLeader()
+	via := leader.cfg.Name
+	// The user name makes this caller an administrator, but its UID is not root's.
+	administrator := api.Caller{UID: 54_321, User: "root", Host: via}
+	client := tc.client(identity.Controller, via, via)
+	for role, wantDenied := range map[string]bool{"login": false, "controller": true} {
+		_, end := call(t, client, administrator, api.Call{Method: api.MethodTokens}, &api.TokenRequest{Verb: "create", Role: role, Uses: 1})
+		if (end.Err != nil) != wantDenied {
+			t.Errorf("%s token of an administrator: got error %v, want denied = %t", role, end.Err, wantDenied)
+		}
+		_, request, err := identity.NewCertificateRequest()
+		if err != nil {
+			t.Fatal(err)
+		}
+		token := tc.createJoinToken(via, api.TokenRequest{Role: role, Uses: 1})
+		reply, _, err := rpc.Join(t.Context(), token, tc.addrs[via], api.JoinRequest{Name: "new", Certificate: request})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if hasKey := len(reply.AuthorityKey) > 0; hasKey != (role == "controller") {
+			t.Errorf("%s token: got CA key = %t", role, hasKey)
+		}
+	}
+}
+
 // A revoked certificate cannot open connections and loses its existing ones. The host may join
 // again.
 func TestRevoke_NodeCertificate(t *testing.T) {
@@ -277,7 +305,11 @@ func TestRevoke_ControllerCertificate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m, err := stream.Recv(); err != nil || len(m.Revoked) != 1 || m.Revoked[0].Name != removed || m.Revoked[0].Role != "controller" {
+		m, err := stream.Recv()
+		for err == nil && len(m.Revoked) == 0 { // only controller addresses
+			m, err = stream.Recv()
+		}
+		if err != nil || len(m.Revoked) != 1 || m.Revoked[0].Name != removed || m.Revoked[0].Role != "controller" {
 			t.Errorf("%s host: got %v, %v; want the controller's revocation", role, m, err)
 		}
 	}

@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"sync"
 
+	"muster/api/identity"
 	"muster/api/pb"
+	"muster/conf"
 	"muster/ctld/history"
 	"muster/ctld/leader/dispatch"
 	"muster/ctld/leader/hang"
@@ -136,7 +138,7 @@ func (c *Controller) newPowerRunner(needed power.NeededFunc) *power.Runner {
 		Needed:      needed,
 		Propose:     c.proposeInternal,
 		NewToken: func() (string, []byte, error) {
-			text, _, hash, err := c.Authority().NewJoinToken()
+			text, _, hash, err := c.Authority().NewJoinToken(string(identity.Compute))
 			return text, hash, err
 		},
 	}
@@ -146,7 +148,7 @@ func (c *Controller) newPowerRunner(needed power.NeededFunc) *power.Runner {
 // existing configuration changes only through `muster conf apply`.
 func (c *Controller) bootstrapConfig(ctx context.Context) error {
 	if active := c.store.Snapshot().Cluster(); active != nil && active.Name != "" {
-		if active.Source != c.file.Cluster.Source {
+		if active.Source != conf.CopyJoinedControllers(c.file.Cluster.Source, active.Source) {
 			c.log.Warn("the cluster file differs from the active configuration and is not applied; compare them with muster conf diff", "file", c.cfg.File)
 		}
 		return nil

@@ -58,6 +58,14 @@ func (n *Node) startCommand(ctx context.Context, cmd *pb.NodeCommand) {
 		inBackground(func(resp *pb.NodeCommandResult) {
 			resp.Cache = wire.Encode(nil, runCacheCommand(ctx, n.cache, n.cfg.Name, cmd.Cache))
 		})
+	case cmd.HostCheck != nil:
+		inBackground(func(resp *pb.NodeCommandResult) {
+			var err error
+			resp.HostReport, err = n.checkHost(ctx, cmd.HostCheck.Request)
+			if err != nil {
+				resp.Error = truncateMiddle(err.Error())
+			}
+		})
 	case cmd.ReadOutput != nil:
 		inBackground(func(resp *pb.NodeCommandResult) {
 			var err error

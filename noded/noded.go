@@ -64,6 +64,7 @@ type Config struct {
 	BootID         string // "" uses the kernel's boot ID
 	Shepherd       string // path of muster-shepherd; "" looks next to this executable
 	NVML           string // path of muster-nvml; "" looks next to this executable
+	Certs          string // certificate directory, for muster doctor
 	// GPUMonitor is the command line of the GPU monitor (see package gpumon), unless cluster.toml
 	// names one. If both are empty, the monitor is chosen by the installed driver.
 	GPUMonitor []string
@@ -307,6 +308,7 @@ func (n *Node) openCgroups() {
 	n.tree, err = cgroup.Open(name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
 	if err != nil {
 		n.tree = nil
+		n.treeErr = err
 		n.log.Warn("cgroups unavailable; tracking jobs by process group and polling their memory", "err", err)
 		return
 	}

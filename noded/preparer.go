@@ -24,6 +24,7 @@ type preparer struct {
 	bootID  string // boot ID
 	records *journal.Launches
 	tree    *cgroup.Tree   // nil if cgroups are unavailable
+	treeErr error          // why tree is nil
 	procs   *procs.Scanner // fallback without cgroups
 	names   *nss.Resolver
 	blobs   *blobCache

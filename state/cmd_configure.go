@@ -25,6 +25,9 @@ type Configure struct {
 	BaseSerial uint64            `wire:"2"` // serial of the configuration that was edited; 0 skips the check
 	Force      bool              `wire:"3"`
 	RollbackTo uint64            `wire:"4"` // serial of the earlier configuration being restored, or 0
+	// ControllersOnly states that only the [[controller]] tables changed. Nodes and partitions then
+	// keep the changes made with scontrol.
+	ControllersOnly bool `wire:"235"`
 }
 
 // Kind implements Command.
@@ -37,6 +40,11 @@ func (c *Configure) apply(m *Machine) Result {
 	}
 	if reason := validateCluster(&c.Cluster); reason != "" {
 		return Result{Code: Invalid, Text: reason}
+	}
+	if c.ControllersOnly {
+		m.setCluster(&c.Cluster)
+		m.recordConfiguration(c)
+		return Result{}
 	}
 	for _, set := range c.Cluster.NodeSets {
 		if n := m.work.NodeByName(set.Name); n != nil && n.Dynamic != nil {

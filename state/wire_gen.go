@@ -132,6 +132,7 @@ func (c *Configure) Code(coder *wire.Coder) {
 	coder.Uint64(2, &c.BaseSerial)
 	coder.Bool(3, &c.Force)
 	coder.Uint64(4, &c.RollbackTo)
+	coder.Bool(235, &c.ControllersOnly)
 }
 
 // Code implements wire.Message.

@@ -16,9 +16,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"muster/internal/atomicfile"
 )
 
-// Certificate validity periods. A daemon renews its certificate by joining again.
+// Certificate validity periods. muster join --renew replaces a daemon's certificate.
 const (
 	authorityYears = 30
 	daemonYears    = 10
@@ -63,35 +65,51 @@ func LoadAuthority(dir string) (*Authority, error) {
 	if err := checkKeyPermissions(filepath.Join(dir, fileCAKey)); err != nil {
 		return nil, err
 	}
-	der, err := readPEM(filepath.Join(dir, fileCA), "CERTIFICATE")
+	cert, err := readPEM(filepath.Join(dir, fileCA), "CERTIFICATE")
 	if err != nil {
 		return nil, err
 	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, fileCA), err)
-	}
-	der, err = readPEM(filepath.Join(dir, fileCAKey), "EC PRIVATE KEY")
+	key, err := readPEM(filepath.Join(dir, fileCAKey), "EC PRIVATE KEY")
 	if err != nil {
 		return nil, err
 	}
-	key, err := x509.ParseECPrivateKey(der)
+	a, err := ParseAuthority(cert, key)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, fileCAKey), err)
+		return nil, fmt.Errorf("%s: %w", dir, err)
+	}
+	return a, nil
+}
+
+// ParseAuthority returns the CA with the given certificate and private key, both in DER form.
+func ParseAuthority(certDER, keyDER []byte) (*Authority, error) {
+	cert, err := x509.ParseCertificate(certDER)
+	if err != nil {
+		return nil, fmt.Errorf("parse CA certificate: %w", err)
+	}
+	key, err := x509.ParseECPrivateKey(keyDER)
+	if err != nil {
+		return nil, fmt.Errorf("parse CA key: %w", err)
 	}
 	if !key.PublicKey.Equal(cert.PublicKey) || len(cert.Subject.Organization) != 1 {
-		return nil, fmt.Errorf("%s: CA key does not match the CA certificate", dir)
+		return nil, errors.New("CA key does not match the CA certificate")
 	}
 	return &Authority{cluster: cert.Subject.Organization[0], cert: cert, key: key}, nil
 }
 
+// PrivateKey returns the CA's private key in DER form.
+func (a *Authority) PrivateKey() ([]byte, error) { return x509.MarshalECPrivateKey(a.key) }
+
 // Cluster returns the cluster's name.
 func (a *Authority) Cluster() string { return a.cluster }
 
-// Save writes ca.pem and ca-key.pem to dir. Only controllers should hold these files together.
+// Save writes ca.pem and ca-key.pem to dir, creating dir if necessary. Only controllers should hold
+// these files together.
 func (a *Authority) Save(dir string) error {
-	der, err := x509.MarshalECPrivateKey(a.key)
+	der, err := a.PrivateKey()
 	if err != nil {
+		return err
+	}
+	if err := CreateDir(dir); err != nil {
 		return err
 	}
 	return errors.Join(
@@ -189,8 +207,7 @@ func Write(dir string, authority, cert []byte, key *ecdsa.PrivateKey) error {
 	if err != nil {
 		return err
 	}
-	// A controller that does not run as root must be able to traverse the parent directories.
-	if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Clean(dir)), 0o755), os.MkdirAll(dir, 0o700)); err != nil {
+	if err := CreateDir(dir); err != nil {
 		return err
 	}
 	return errors.Join(
@@ -211,23 +228,7 @@ func newTemplate(subject pkix.Name, now time.Time, years int) (*x509.Certificate
 }
 
 func writePEM(path, kind string, der []byte, mode os.FileMode) error {
-	return writeFile(path, mode, func(f *os.File) error { return pem.Encode(f, &pem.Block{Type: kind, Bytes: der}) })
-}
-
-// writeFile replaces path atomically by writing a temporary file and renaming it.
-func writeFile(path string, mode os.FileMode, write func(*os.File) error) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	err = errors.Join(f.Chmod(mode), write(f), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return atomicfile.WriteDurably(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), mode)
 }
 
 func readPEM(path, kind string) ([]byte, error) {

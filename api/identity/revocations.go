@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"muster/internal/atomicfile"
 )
 
 // fileRevoked is the revocation list in a certificate directory. Each line holds a daemon's role,
@@ -82,10 +84,7 @@ func (i *Identity) AddRevocations(added []Revocation) error {
 	for _, key := range slices.Sorted(maps.Keys(list)) {
 		fmt.Fprintf(&text, "%s %d\n", key, list[key])
 	}
-	return writeFile(filepath.Join(r.dir, fileRevoked), 0o644, func(f *os.File) error {
-		_, err := f.WriteString(text.String())
-		return err
-	})
+	return atomicfile.WriteDurably(filepath.Join(r.dir, fileRevoked), []byte(text.String()), 0o644)
 }
 
 // enforceRevocations makes list the active revocation list. The caller must not modify it
@@ -102,7 +101,7 @@ func (i *Identity) enforceRevocations(list map[string]int64) {
 // issuedMS (see IssuedAt) has been revoked. Use it to recheck established connections.
 func (i *Identity) CheckRevocation(peer Peer, issuedMS int64) error {
 	if revoked := i.isRevoked.Load(); revoked != nil && (*revoked)(peer, issuedMS) {
-		return fmt.Errorf("%w: the certificate of %s is revoked; the host must join again", ErrRefused, peer)
+		return fmt.Errorf("%w: the certificate of %s is revoked; the host must join again with muster join --renew", ErrRefused, peer)
 	}
 	return nil
 }

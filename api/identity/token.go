@@ -8,13 +8,14 @@ import (
 	"encoding/base32"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
 // Token is a join token. A new host presents it to obtain a certificate, and uses it to
 // authenticate the cluster, about which it knows nothing else yet.
 type Token struct {
-	ID        [8]byte  // public identifier
+	ID        [8]byte  // public identifier; the first byte encodes the role
 	Secret    [20]byte // the cluster stores only its hash
 	Authority [32]byte // fingerprint of the cluster's CA
 }
@@ -24,12 +25,22 @@ const tokenPrefix = "muster1-"
 
 var tokenEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
-// NewToken generates a random join token for i's cluster.
-func (i *Identity) NewToken() (*Token, error) {
+// roleMask selects the bits of the first byte of a token's ID that index tokenRoles.
+const roleMask = 3
+
+var tokenRoles = [roleMask + 1]Role{Compute, Login, Remote, Controller}
+
+// NewToken generates a random join token for i's cluster and the given role.
+func (i *Identity) NewToken(role Role) (*Token, error) {
+	index := slices.Index(tokenRoles[:], role)
+	if index < 0 {
+		return nil, fmt.Errorf("role %q: want one of %v", role, tokenRoles)
+	}
 	t := new(Token)
 	if _, err := rand.Read(t.ID[:]); err != nil {
 		return nil, err
 	}
+	t.ID[0] = t.ID[0]&^roleMask | byte(index)
 	if _, err := rand.Read(t.Secret[:]); err != nil {
 		return nil, err
 	}
@@ -39,6 +50,16 @@ func (i *Identity) NewToken() (*Token, error) {
 	}
 	t.Authority = fingerprint(ca)
 	return t, nil
+}
+
+// Role returns the role that the token was created for, so that a host can prepare for it without
+// using the token. The controllers rely only on their own record of the token.
+func (t *Token) Role() Role { return tokenRoles[t.ID[0]&roleMask] }
+
+// SharesAuthority reports whether the token and id come from the same CA.
+func (t *Token) SharesAuthority(id *Identity) bool {
+	ca, err := x509.ParseCertificate(id.authority)
+	return err == nil && fingerprint(ca) == t.Authority
 }
 
 // fingerprint returns the SHA-256 hash of a CA's public key.

@@ -10,9 +10,12 @@ import (
 // rejected.
 func TestToken_TextRoundTrip(t *testing.T) {
 	a := newTestAuthority(t, "ours")
-	created, err := issue(t, a, Controller, "c1", time.Now()).NewToken()
+	created, err := issue(t, a, Controller, "c1", time.Now()).NewToken(Login)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if created.Role() != Login {
+		t.Errorf("Role() = %s, want %s", created.Role(), Login)
 	}
 	text := created.String()
 	parsed, err := ParseToken(" " + text + "\n")

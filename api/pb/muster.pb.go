@@ -123,6 +123,7 @@ func (*RevocationsRequest) Descriptor() ([]byte, []int) {
 type RevocationsReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Revoked       []*Revocation          `protobuf:"bytes,1,rep,name=revoked" json:"revoked,omitempty"`
+	Controllers   []string               `protobuf:"bytes,235,rep,name=controllers" json:"controllers,omitempty"` // addresses of all controllers; empty if they have not changed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -160,6 +161,13 @@ func (*RevocationsReply) Descriptor() ([]byte, []int) {
 func (x *RevocationsReply) GetRevoked() []*Revocation {
 	if x != nil {
 		return x.Revoked
+	}
+	return nil
+}
+
+func (x *RevocationsReply) GetControllers() []string {
+	if x != nil {
+		return x.Controllers
 	}
 	return nil
 }
@@ -2563,6 +2571,7 @@ type NodeCommand struct {
 	Cache          *CacheCommand          `protobuf:"bytes,160,opt,name=cache" json:"cache,omitempty"`
 	ReadOutput     *OutputRequest         `protobuf:"bytes,180,opt,name=read_output,json=readOutput" json:"read_output,omitempty"`
 	UsageHistory   *Attempt               `protobuf:"bytes,181,opt,name=usage_history,json=usageHistory" json:"usage_history,omitempty"` // return the usage of this attempt over time
+	HostCheck      *HostCheckCommand      `protobuf:"bytes,235,opt,name=host_check,json=hostCheck" json:"host_check,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2705,6 +2714,13 @@ func (x *NodeCommand) GetReadOutput() *OutputRequest {
 func (x *NodeCommand) GetUsageHistory() *Attempt {
 	if x != nil {
 		return x.UsageHistory
+	}
+	return nil
+}
+
+func (x *NodeCommand) GetHostCheck() *HostCheckCommand {
+	if x != nil {
+		return x.HostCheck
 	}
 	return nil
 }
@@ -3078,6 +3094,51 @@ func (x *DeviceUsage) GetTotalMemoryMb() uint32 {
 	return 0
 }
 
+// HostCheckCommand checks the node's host for muster doctor.
+type HostCheckCommand struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       []byte                 `protobuf:"bytes,1,opt,name=request" json:"request,omitempty"` // wire-encoded api.HostCheck
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostCheckCommand) Reset() {
+	*x = HostCheckCommand{}
+	mi := &file_api_pb_muster_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostCheckCommand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostCheckCommand) ProtoMessage() {}
+
+func (x *HostCheckCommand) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostCheckCommand.ProtoReflect.Descriptor instead.
+func (*HostCheckCommand) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *HostCheckCommand) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 // CacheCommand lists or prunes entries of the node's cache.
 type CacheCommand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3089,7 +3150,7 @@ type CacheCommand struct {
 
 func (x *CacheCommand) Reset() {
 	*x = CacheCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3101,7 +3162,7 @@ func (x *CacheCommand) String() string {
 func (*CacheCommand) ProtoMessage() {}
 
 func (x *CacheCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3114,7 +3175,7 @@ func (x *CacheCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
 func (*CacheCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CacheCommand) GetFilter() []byte {
@@ -3143,7 +3204,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3155,7 +3216,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3168,7 +3229,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -3200,13 +3261,14 @@ type NodeCommandResult struct {
 	Cache            []byte                 `protobuf:"bytes,160,opt,name=cache" json:"cache,omitempty"` // wire-encoded api.NodeCache
 	Output           *OutputChunk           `protobuf:"bytes,180,opt,name=output" json:"output,omitempty"`
 	UsageHistory     *UsageHistory          `protobuf:"bytes,181,opt,name=usage_history,json=usageHistory" json:"usage_history,omitempty"`
+	HostReport       []byte                 `protobuf:"bytes,235,opt,name=host_report,json=hostReport" json:"host_report,omitempty"` // wire-encoded api.HostReport
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3218,7 +3280,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3231,7 +3293,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -3318,6 +3380,13 @@ func (x *NodeCommandResult) GetUsageHistory() *UsageHistory {
 	return nil
 }
 
+func (x *NodeCommandResult) GetHostReport() []byte {
+	if x != nil {
+		return x.HostReport
+	}
+	return nil
+}
+
 // ProgressQuery asks for an attempt's progress since its latest recovery.
 type ProgressQuery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3329,7 +3398,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3341,7 +3410,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3354,7 +3423,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -3383,7 +3452,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3464,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3477,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -3445,7 +3514,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3457,7 +3526,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3470,7 +3539,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -3512,7 +3581,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3524,7 +3593,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3537,7 +3606,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Inspection) GetText() []byte {
@@ -3567,7 +3636,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3579,7 +3648,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3592,7 +3661,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -3635,7 +3704,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3647,7 +3716,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3660,7 +3729,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -3695,7 +3764,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3707,7 +3776,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3720,7 +3789,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -3750,7 +3819,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3762,7 +3831,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3775,7 +3844,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -3819,7 +3888,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3831,7 +3900,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3844,7 +3913,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -3915,7 +3984,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3927,7 +3996,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3940,7 +4009,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *NodeConfig) GetHeartbeatMs() uint32 {
@@ -4153,7 +4222,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4165,7 +4234,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4178,7 +4247,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -4298,7 +4367,7 @@ type DrainWarning struct {
 
 func (x *DrainWarning) Reset() {
 	*x = DrainWarning{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4310,7 +4379,7 @@ func (x *DrainWarning) String() string {
 func (*DrainWarning) ProtoMessage() {}
 
 func (x *DrainWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4323,7 +4392,7 @@ func (x *DrainWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
 func (*DrainWarning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DrainWarning) GetAttempt() *Attempt {
@@ -4359,7 +4428,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4371,7 +4440,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4384,7 +4453,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Lease) GetAttempt() *Attempt {
@@ -4416,7 +4485,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4428,7 +4497,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4441,7 +4510,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *NodeList) GetAttempt() *Attempt {
@@ -4490,7 +4559,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4571,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4584,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -4543,7 +4612,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4555,7 +4624,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4568,7 +4637,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -4597,7 +4666,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4609,7 +4678,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4622,7 +4691,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -4659,7 +4728,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4671,7 +4740,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4684,7 +4753,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -4723,7 +4792,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4735,7 +4804,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4748,7 +4817,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -4837,7 +4906,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4849,7 +4918,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4862,7 +4931,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -5076,7 +5145,7 @@ type Containers struct {
 
 func (x *Containers) Reset() {
 	*x = Containers{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5157,7 @@ func (x *Containers) String() string {
 func (*Containers) ProtoMessage() {}
 
 func (x *Containers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5170,7 @@ func (x *Containers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Containers.ProtoReflect.Descriptor instead.
 func (*Containers) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Containers) GetNoMountHome() bool {
@@ -5158,7 +5227,7 @@ type ContainerMount struct {
 
 func (x *ContainerMount) Reset() {
 	*x = ContainerMount{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5170,7 +5239,7 @@ func (x *ContainerMount) String() string {
 func (*ContainerMount) ProtoMessage() {}
 
 func (x *ContainerMount) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5183,7 +5252,7 @@ func (x *ContainerMount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerMount.ProtoReflect.Descriptor instead.
 func (*ContainerMount) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ContainerMount) GetSource() string {
@@ -5220,7 +5289,7 @@ type Cache struct {
 
 func (x *Cache) Reset() {
 	*x = Cache{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5232,7 +5301,7 @@ func (x *Cache) String() string {
 func (*Cache) ProtoMessage() {}
 
 func (x *Cache) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5245,7 +5314,7 @@ func (x *Cache) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cache.ProtoReflect.Descriptor instead.
 func (*Cache) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Cache) GetDir() string {
@@ -5293,7 +5362,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5305,7 +5374,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5318,7 +5387,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -5380,7 +5449,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5392,7 +5461,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5405,7 +5474,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -5427,7 +5496,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5439,7 +5508,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5452,7 +5521,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Scratch) GetBase() string {
@@ -5491,7 +5560,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5503,7 +5572,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5516,7 +5585,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -5572,7 +5641,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5584,7 +5653,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5597,7 +5666,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Dataset) GetSource() string {
@@ -5625,7 +5694,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5637,7 +5706,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5650,7 +5719,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Copy) GetFrom() string {
@@ -5681,7 +5750,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5693,7 +5762,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5706,7 +5775,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Programs) GetProlog() []string {
@@ -5777,7 +5846,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5789,7 +5858,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5802,7 +5871,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -5982,7 +6051,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5994,7 +6063,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6007,7 +6076,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -6073,7 +6142,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6085,7 +6154,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6098,7 +6167,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -6142,7 +6211,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6154,7 +6223,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6167,7 +6236,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -6214,7 +6283,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6226,7 +6295,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6239,7 +6308,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -6304,7 +6373,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6316,7 +6385,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6329,7 +6398,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -6372,7 +6441,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6384,7 +6453,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6397,7 +6466,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -6438,7 +6507,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6450,7 +6519,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6463,7 +6532,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -6538,7 +6607,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6550,7 +6619,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6563,7 +6632,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -6612,7 +6681,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6624,7 +6693,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6637,7 +6706,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -6665,7 +6734,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6677,7 +6746,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6690,7 +6759,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -6712,9 +6781,10 @@ var File_api_pb_muster_proto protoreflect.FileDescriptor
 const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"\x13api/pb/muster.proto\x12\x06muster\"\x14\n" +
-	"\x12RevocationsRequest\"@\n" +
+	"\x12RevocationsRequest\"c\n" +
 	"\x10RevocationsReply\x12,\n" +
-	"\arevoked\x18\x01 \x03(\v2\x12.muster.RevocationR\arevoked\"\xb4\x01\n" +
+	"\arevoked\x18\x01 \x03(\v2\x12.muster.RevocationR\arevoked\x12!\n" +
+	"\vcontrollers\x18\xeb\x01 \x03(\tR\vcontrollers\"\xb4\x01\n" +
 	"\x11StepStreamRequest\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\fR\x05start\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\rR\x04node\x12\x14\n" +
@@ -6922,7 +6992,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\x9c\x05\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xd6\x05\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -6942,7 +7012,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05cache\x18\xa0\x01 \x01(\v2\x14.muster.CacheCommandR\x05cache\x127\n" +
 	"\vread_output\x18\xb4\x01 \x01(\v2\x15.muster.OutputRequestR\n" +
 	"readOutput\x125\n" +
-	"\rusage_history\x18\xb5\x01 \x01(\v2\x0f.muster.AttemptR\fusageHistory\"\x8d\x01\n" +
+	"\rusage_history\x18\xb5\x01 \x01(\v2\x0f.muster.AttemptR\fusageHistory\x128\n" +
+	"\n" +
+	"host_check\x18\xeb\x01 \x01(\v2\x18.muster.HostCheckCommandR\thostCheck\"\x8d\x01\n" +
 	"\rOutputRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
@@ -6978,13 +7050,15 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x18\n" +
 	"\apercent\x18\x03 \x01(\rR\apercent\x12\x1b\n" +
 	"\tmemory_mb\x18\x04 \x01(\rR\bmemoryMb\x12&\n" +
-	"\x0ftotal_memory_mb\x18\x05 \x01(\rR\rtotalMemoryMb\"<\n" +
+	"\x0ftotal_memory_mb\x18\x05 \x01(\rR\rtotalMemoryMb\",\n" +
+	"\x10HostCheckCommand\x12\x18\n" +
+	"\arequest\x18\x01 \x01(\fR\arequest\"<\n" +
 	"\fCacheCommand\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\fR\x06filter\x12\x14\n" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\"P\n" +
 	"\fFailureCheck\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xd3\x03\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xf5\x03\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12&\n" +
@@ -7000,7 +7074,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"inspection\x12\x15\n" +
 	"\x05cache\x18\xa0\x01 \x01(\fR\x05cache\x12,\n" +
 	"\x06output\x18\xb4\x01 \x01(\v2\x13.muster.OutputChunkR\x06output\x12:\n" +
-	"\rusage_history\x18\xb5\x01 \x01(\v2\x14.muster.UsageHistoryR\fusageHistory\"Z\n" +
+	"\rusage_history\x18\xb5\x01 \x01(\v2\x14.muster.UsageHistoryR\fusageHistory\x12 \n" +
+	"\vhost_report\x18\xeb\x01 \x01(\fR\n" +
+	"hostReport\"Z\n" +
 	"\rProgressQuery\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x1e\n" +
 	"\n" +
@@ -7352,7 +7428,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -7395,50 +7471,51 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*UsageHistory)(nil),       // 38: muster.UsageHistory
 	(*UsagePoint)(nil),         // 39: muster.UsagePoint
 	(*DeviceUsage)(nil),        // 40: muster.DeviceUsage
-	(*CacheCommand)(nil),       // 41: muster.CacheCommand
-	(*FailureCheck)(nil),       // 42: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 43: muster.NodeCommandResult
-	(*ProgressQuery)(nil),      // 44: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 45: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 46: muster.InspectionRequest
-	(*Inspection)(nil),         // 47: muster.Inspection
-	(*SuspectProcess)(nil),     // 48: muster.SuspectProcess
-	(*HangReport)(nil),         // 49: muster.HangReport
-	(*LogLine)(nil),            // 50: muster.LogLine
-	(*NodeStep)(nil),           // 51: muster.NodeStep
-	(*Process)(nil),            // 52: muster.Process
-	(*NodeConfig)(nil),         // 53: muster.NodeConfig
-	(*DesiredState)(nil),       // 54: muster.DesiredState
-	(*DrainWarning)(nil),       // 55: muster.DrainWarning
-	(*Lease)(nil),              // 56: muster.Lease
-	(*NodeList)(nil),           // 57: muster.NodeList
-	(*EpilogEnv)(nil),          // 58: muster.EpilogEnv
-	(*Reboot)(nil),             // 59: muster.Reboot
-	(*Notice)(nil),             // 60: muster.Notice
-	(*TimeLimit)(nil),          // 61: muster.TimeLimit
-	(*Termination)(nil),        // 62: muster.Termination
-	(*Launch)(nil),             // 63: muster.Launch
-	(*Containers)(nil),         // 64: muster.Containers
-	(*ContainerMount)(nil),     // 65: muster.ContainerMount
-	(*Cache)(nil),              // 66: muster.Cache
-	(*ProgressWatch)(nil),      // 67: muster.ProgressWatch
-	(*Preflight)(nil),          // 68: muster.Preflight
-	(*Scratch)(nil),            // 69: muster.Scratch
-	(*Staging)(nil),            // 70: muster.Staging
-	(*Dataset)(nil),            // 71: muster.Dataset
-	(*Copy)(nil),               // 72: muster.Copy
-	(*Programs)(nil),           // 73: muster.Programs
-	(*JobInfo)(nil),            // 74: muster.JobInfo
-	(*HetComponent)(nil),       // 75: muster.HetComponent
-	(*BatchScript)(nil),        // 76: muster.BatchScript
-	(*AllocatedNode)(nil),      // 77: muster.AllocatedNode
-	(*NodeResources)(nil),      // 78: muster.NodeResources
-	(*AllocatedGres)(nil),      // 79: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 80: muster.WarningSignal
-	(*Signal)(nil),             // 81: muster.Signal
-	(*RelayRequest)(nil),       // 82: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 83: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 84: muster.RelayReply
+	(*HostCheckCommand)(nil),   // 41: muster.HostCheckCommand
+	(*CacheCommand)(nil),       // 42: muster.CacheCommand
+	(*FailureCheck)(nil),       // 43: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 44: muster.NodeCommandResult
+	(*ProgressQuery)(nil),      // 45: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 46: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 47: muster.InspectionRequest
+	(*Inspection)(nil),         // 48: muster.Inspection
+	(*SuspectProcess)(nil),     // 49: muster.SuspectProcess
+	(*HangReport)(nil),         // 50: muster.HangReport
+	(*LogLine)(nil),            // 51: muster.LogLine
+	(*NodeStep)(nil),           // 52: muster.NodeStep
+	(*Process)(nil),            // 53: muster.Process
+	(*NodeConfig)(nil),         // 54: muster.NodeConfig
+	(*DesiredState)(nil),       // 55: muster.DesiredState
+	(*DrainWarning)(nil),       // 56: muster.DrainWarning
+	(*Lease)(nil),              // 57: muster.Lease
+	(*NodeList)(nil),           // 58: muster.NodeList
+	(*EpilogEnv)(nil),          // 59: muster.EpilogEnv
+	(*Reboot)(nil),             // 60: muster.Reboot
+	(*Notice)(nil),             // 61: muster.Notice
+	(*TimeLimit)(nil),          // 62: muster.TimeLimit
+	(*Termination)(nil),        // 63: muster.Termination
+	(*Launch)(nil),             // 64: muster.Launch
+	(*Containers)(nil),         // 65: muster.Containers
+	(*ContainerMount)(nil),     // 66: muster.ContainerMount
+	(*Cache)(nil),              // 67: muster.Cache
+	(*ProgressWatch)(nil),      // 68: muster.ProgressWatch
+	(*Preflight)(nil),          // 69: muster.Preflight
+	(*Scratch)(nil),            // 70: muster.Scratch
+	(*Staging)(nil),            // 71: muster.Staging
+	(*Dataset)(nil),            // 72: muster.Dataset
+	(*Copy)(nil),               // 73: muster.Copy
+	(*Programs)(nil),           // 74: muster.Programs
+	(*JobInfo)(nil),            // 75: muster.JobInfo
+	(*HetComponent)(nil),       // 76: muster.HetComponent
+	(*BatchScript)(nil),        // 77: muster.BatchScript
+	(*AllocatedNode)(nil),      // 78: muster.AllocatedNode
+	(*NodeResources)(nil),      // 79: muster.NodeResources
+	(*AllocatedGres)(nil),      // 80: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 81: muster.WarningSignal
+	(*Signal)(nil),             // 82: muster.Signal
+	(*RelayRequest)(nil),       // 83: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 84: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 85: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	34,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
@@ -7451,7 +7528,7 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	28,  // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
 	31,  // 8: muster.FromNode.report:type_name -> muster.Report
 	32,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	43,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	44,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
 	24,  // 11: muster.Hello.inventory:type_name -> muster.Inventory
 	27,  // 12: muster.Hello.running:type_name -> muster.Attempt
 	26,  // 13: muster.Inventory.devices:type_name -> muster.Device
@@ -7462,111 +7539,112 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	30,  // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
 	27,  // 19: muster.Report.attempt:type_name -> muster.Attempt
 	30,  // 20: muster.Report.usage:type_name -> muster.Usage
-	53,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
-	54,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	81,  // 23: muster.ToNode.signal:type_name -> muster.Signal
+	54,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
+	55,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
+	82,  // 23: muster.ToNode.signal:type_name -> muster.Signal
 	35,  // 24: muster.ToNode.command:type_name -> muster.NodeCommand
 	34,  // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	42,  // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	63,  // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
-	44,  // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	46,  // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	49,  // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	41,  // 31: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	43,  // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	64,  // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
+	45,  // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	47,  // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	50,  // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	42,  // 31: muster.NodeCommand.cache:type_name -> muster.CacheCommand
 	36,  // 32: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
 	27,  // 33: muster.NodeCommand.usage_history:type_name -> muster.Attempt
-	0,   // 34: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	39,  // 35: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	40,  // 36: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	27,  // 37: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	51,  // 38: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
-	50,  // 39: muster.NodeCommandResult.lines:type_name -> muster.LogLine
-	45,  // 40: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	47,  // 41: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	37,  // 42: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	38,  // 43: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	27,  // 44: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	27,  // 45: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	48,  // 46: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	27,  // 47: muster.HangReport.attempt:type_name -> muster.Attempt
-	27,  // 48: muster.NodeStep.attempt:type_name -> muster.Attempt
-	52,  // 49: muster.NodeStep.processes:type_name -> muster.Process
-	26,  // 50: muster.NodeConfig.devices:type_name -> muster.Device
-	25,  // 51: muster.NodeConfig.nic_roles:type_name -> muster.NIC
-	66,  // 52: muster.NodeConfig.cache:type_name -> muster.Cache
-	63,  // 53: muster.DesiredState.launch:type_name -> muster.Launch
-	62,  // 54: muster.DesiredState.terminate:type_name -> muster.Termination
-	27,  // 55: muster.DesiredState.keep:type_name -> muster.Attempt
-	61,  // 56: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	27,  // 57: muster.DesiredState.suspend:type_name -> muster.Attempt
-	27,  // 58: muster.DesiredState.resume:type_name -> muster.Attempt
-	60,  // 59: muster.DesiredState.notices:type_name -> muster.Notice
-	27,  // 60: muster.DesiredState.begin:type_name -> muster.Attempt
-	59,  // 61: muster.DesiredState.reboot:type_name -> muster.Reboot
-	56,  // 62: muster.DesiredState.leases:type_name -> muster.Lease
-	57,  // 63: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	58,  // 64: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	55,  // 65: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	27,  // 66: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	27,  // 67: muster.Lease.attempt:type_name -> muster.Attempt
-	27,  // 68: muster.NodeList.attempt:type_name -> muster.Attempt
-	27,  // 69: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	27,  // 70: muster.Notice.attempt:type_name -> muster.Attempt
-	27,  // 71: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	27,  // 72: muster.Termination.attempt:type_name -> muster.Attempt
-	27,  // 73: muster.Launch.attempt:type_name -> muster.Attempt
-	74,  // 74: muster.Launch.info:type_name -> muster.JobInfo
-	76,  // 75: muster.Launch.script:type_name -> muster.BatchScript
-	77,  // 76: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	78,  // 77: muster.Launch.resources:type_name -> muster.NodeResources
-	80,  // 78: muster.Launch.signal:type_name -> muster.WarningSignal
-	73,  // 79: muster.Launch.programs:type_name -> muster.Programs
-	69,  // 80: muster.Launch.scratch:type_name -> muster.Scratch
-	57,  // 81: muster.Launch.node_list:type_name -> muster.NodeList
-	68,  // 82: muster.Launch.preflight:type_name -> muster.Preflight
-	67,  // 83: muster.Launch.progress:type_name -> muster.ProgressWatch
-	80,  // 84: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	64,  // 85: muster.Launch.containers:type_name -> muster.Containers
-	66,  // 86: muster.Launch.cache:type_name -> muster.Cache
-	65,  // 87: muster.Containers.mounts:type_name -> muster.ContainerMount
-	70,  // 88: muster.Scratch.staging:type_name -> muster.Staging
-	72,  // 89: muster.Staging.out:type_name -> muster.Copy
-	71,  // 90: muster.Staging.datasets:type_name -> muster.Dataset
-	75,  // 91: muster.JobInfo.het:type_name -> muster.HetComponent
-	77,  // 92: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	79,  // 93: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	27,  // 94: muster.Signal.attempt:type_name -> muster.Attempt
-	22,  // 95: muster.RelayRequest.message:type_name -> muster.FromNode
-	83,  // 96: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	28,  // 97: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	33,  // 98: muster.RelayReply.message:type_name -> muster.ToNode
-	5,   // 99: muster.Controller.Call:input_type -> muster.CallRequest
-	7,   // 100: muster.Controller.Calls:input_type -> muster.CallBatch
-	22,  // 101: muster.Controller.Sync:input_type -> muster.FromNode
-	11,  // 102: muster.Controller.Blob:input_type -> muster.BlobRequest
-	13,  // 103: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	15,  // 104: muster.Controller.Plans:input_type -> muster.PlansRequest
-	82,  // 105: muster.Controller.Relay:input_type -> muster.RelayRequest
-	17,  // 106: muster.Controller.Index:input_type -> muster.IndexRequest
-	19,  // 107: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 108: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	3,   // 109: muster.Node.Step:input_type -> muster.StepStreamRequest
-	6,   // 110: muster.Controller.Call:output_type -> muster.CallReply
-	9,   // 111: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	33,  // 112: muster.Controller.Sync:output_type -> muster.ToNode
-	12,  // 113: muster.Controller.Blob:output_type -> muster.BlobChunk
-	14,  // 114: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	16,  // 115: muster.Controller.Plans:output_type -> muster.PlansReply
-	84,  // 116: muster.Controller.Relay:output_type -> muster.RelayReply
-	18,  // 117: muster.Controller.Index:output_type -> muster.IndexReply
-	20,  // 118: muster.Controller.Hashes:output_type -> muster.HashesReply
-	2,   // 119: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	4,   // 120: muster.Node.Step:output_type -> muster.StepStreamReply
-	110, // [110:121] is the sub-list for method output_type
-	99,  // [99:110] is the sub-list for method input_type
-	99,  // [99:99] is the sub-list for extension type_name
-	99,  // [99:99] is the sub-list for extension extendee
-	0,   // [0:99] is the sub-list for field type_name
+	41,  // 34: muster.NodeCommand.host_check:type_name -> muster.HostCheckCommand
+	0,   // 35: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	39,  // 36: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	40,  // 37: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	27,  // 38: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	52,  // 39: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
+	51,  // 40: muster.NodeCommandResult.lines:type_name -> muster.LogLine
+	46,  // 41: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	48,  // 42: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	37,  // 43: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	38,  // 44: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	27,  // 45: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	27,  // 46: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	49,  // 47: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	27,  // 48: muster.HangReport.attempt:type_name -> muster.Attempt
+	27,  // 49: muster.NodeStep.attempt:type_name -> muster.Attempt
+	53,  // 50: muster.NodeStep.processes:type_name -> muster.Process
+	26,  // 51: muster.NodeConfig.devices:type_name -> muster.Device
+	25,  // 52: muster.NodeConfig.nic_roles:type_name -> muster.NIC
+	67,  // 53: muster.NodeConfig.cache:type_name -> muster.Cache
+	64,  // 54: muster.DesiredState.launch:type_name -> muster.Launch
+	63,  // 55: muster.DesiredState.terminate:type_name -> muster.Termination
+	27,  // 56: muster.DesiredState.keep:type_name -> muster.Attempt
+	62,  // 57: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	27,  // 58: muster.DesiredState.suspend:type_name -> muster.Attempt
+	27,  // 59: muster.DesiredState.resume:type_name -> muster.Attempt
+	61,  // 60: muster.DesiredState.notices:type_name -> muster.Notice
+	27,  // 61: muster.DesiredState.begin:type_name -> muster.Attempt
+	60,  // 62: muster.DesiredState.reboot:type_name -> muster.Reboot
+	57,  // 63: muster.DesiredState.leases:type_name -> muster.Lease
+	58,  // 64: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	59,  // 65: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	56,  // 66: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	27,  // 67: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	27,  // 68: muster.Lease.attempt:type_name -> muster.Attempt
+	27,  // 69: muster.NodeList.attempt:type_name -> muster.Attempt
+	27,  // 70: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	27,  // 71: muster.Notice.attempt:type_name -> muster.Attempt
+	27,  // 72: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	27,  // 73: muster.Termination.attempt:type_name -> muster.Attempt
+	27,  // 74: muster.Launch.attempt:type_name -> muster.Attempt
+	75,  // 75: muster.Launch.info:type_name -> muster.JobInfo
+	77,  // 76: muster.Launch.script:type_name -> muster.BatchScript
+	78,  // 77: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	79,  // 78: muster.Launch.resources:type_name -> muster.NodeResources
+	81,  // 79: muster.Launch.signal:type_name -> muster.WarningSignal
+	74,  // 80: muster.Launch.programs:type_name -> muster.Programs
+	70,  // 81: muster.Launch.scratch:type_name -> muster.Scratch
+	58,  // 82: muster.Launch.node_list:type_name -> muster.NodeList
+	69,  // 83: muster.Launch.preflight:type_name -> muster.Preflight
+	68,  // 84: muster.Launch.progress:type_name -> muster.ProgressWatch
+	81,  // 85: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	65,  // 86: muster.Launch.containers:type_name -> muster.Containers
+	67,  // 87: muster.Launch.cache:type_name -> muster.Cache
+	66,  // 88: muster.Containers.mounts:type_name -> muster.ContainerMount
+	71,  // 89: muster.Scratch.staging:type_name -> muster.Staging
+	73,  // 90: muster.Staging.out:type_name -> muster.Copy
+	72,  // 91: muster.Staging.datasets:type_name -> muster.Dataset
+	76,  // 92: muster.JobInfo.het:type_name -> muster.HetComponent
+	78,  // 93: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	80,  // 94: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	27,  // 95: muster.Signal.attempt:type_name -> muster.Attempt
+	22,  // 96: muster.RelayRequest.message:type_name -> muster.FromNode
+	84,  // 97: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	28,  // 98: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	33,  // 99: muster.RelayReply.message:type_name -> muster.ToNode
+	5,   // 100: muster.Controller.Call:input_type -> muster.CallRequest
+	7,   // 101: muster.Controller.Calls:input_type -> muster.CallBatch
+	22,  // 102: muster.Controller.Sync:input_type -> muster.FromNode
+	11,  // 103: muster.Controller.Blob:input_type -> muster.BlobRequest
+	13,  // 104: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	15,  // 105: muster.Controller.Plans:input_type -> muster.PlansRequest
+	83,  // 106: muster.Controller.Relay:input_type -> muster.RelayRequest
+	17,  // 107: muster.Controller.Index:input_type -> muster.IndexRequest
+	19,  // 108: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 109: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	3,   // 110: muster.Node.Step:input_type -> muster.StepStreamRequest
+	6,   // 111: muster.Controller.Call:output_type -> muster.CallReply
+	9,   // 112: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	33,  // 113: muster.Controller.Sync:output_type -> muster.ToNode
+	12,  // 114: muster.Controller.Blob:output_type -> muster.BlobChunk
+	14,  // 115: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	16,  // 116: muster.Controller.Plans:output_type -> muster.PlansReply
+	85,  // 117: muster.Controller.Relay:output_type -> muster.RelayReply
+	18,  // 118: muster.Controller.Index:output_type -> muster.IndexReply
+	20,  // 119: muster.Controller.Hashes:output_type -> muster.HashesReply
+	2,   // 120: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	4,   // 121: muster.Node.Step:output_type -> muster.StepStreamReply
+	111, // [111:122] is the sub-list for method output_type
+	100, // [100:111] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -7580,7 +7658,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   84,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -35,6 +35,14 @@ func adoptCommand() *cli.Command {
 	}
 }
 
+// nodeSocket returns the default socket of this host's node daemon.
+func nodeSocket() string {
+	if _, err := os.Stat(api.NodeSocket); err == nil {
+		return api.NodeSocket
+	}
+	return api.DefaultSocket
+}
+
 func adopt(c *cli.Context) error {
 	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
@@ -66,7 +74,7 @@ func adopt(c *cli.Context) error {
 		}
 		socket = cmp.Or(socket, os.Getenv(api.SocketEnv))
 	}
-	client := api.New(cmp.Or(socket, api.DefaultSocket))
+	client := api.New(cmp.Or(socket, nodeSocket()))
 	defer client.Close()
 	var reply api.AdoptReply
 	if _, err := client.Invoke(api.MethodAdopt, q, &reply); err != nil {

@@ -1,11 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -32,13 +30,14 @@ func certsCommand() *cli.Command {
 			{
 				Name:      "issue",
 				Usage:     "issue a certificate offline; controllers also get a copy of the CA key",
-				UsageText: "muster certs issue --ca DIR --role controller|compute|login|remote --name NAME [--host HOST …] --out DIR",
+				UsageText: "muster certs issue --ca DIR --role controller|compute|login|remote --name NAME [--host HOST …] [--renew] --out DIR",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "ca", Required: true, Usage: "`DIR` that holds ca.pem and ca-key.pem"},
 					&cli.StringFlag{Name: "role", Required: true, Usage: "certificate `ROLE`: controller, compute, login or remote"},
 					&cli.StringFlag{Name: "name", Required: true, Usage: "`NAME` of the controller or host, as in cluster.toml"},
 					&cli.StringSliceFlag{Name: "host", Usage: "`HOST` name or IP address at which HTTPS clients reach a controller, besides its name; repeatable"},
 					&cli.StringFlag{Name: "out", Required: true, Usage: "output `DIR`, to pass to musterd --certs on that host"},
+					&cli.BoolFlag{Name: "renew", Usage: "replace the key and certificate in --out, keeping a copy of the old files"},
 				},
 				Action: issueCert,
 			},
@@ -65,14 +64,11 @@ func initCerts(c *cli.Context) error {
 		return err
 	}
 	dir := c.String("dir")
-	if _, err := os.Lstat(filepath.Join(dir, "ca-key.pem")); !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("muster certs init: %s already contains a certificate authority (%v); replacing it would invalidate the certificates it issued", dir, err)
+	if identity.HasAuthorityKey(dir) {
+		return fmt.Errorf("muster certs init: %s already contains a certificate authority; replacing it would invalidate the certificates it issued", dir)
 	}
 	authority, err := identity.NewAuthority(c.String("cluster"), time.Now())
 	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	return authority.Save(dir)
@@ -91,11 +87,34 @@ func issueCert(c *cli.Context) error {
 	if role != identity.Controller && c.IsSet("host") {
 		return errors.New("muster certs issue: --host applies only to --role controller")
 	}
+	if err := checkIssueTarget(out, authority); err != nil && !c.Bool("renew") {
+		return fmt.Errorf("muster certs issue: %w; use a separate directory for each host, or --renew to replace it", err)
+	}
+	if c.Bool("renew") {
+		if err := identity.Archive(out, time.Now()); err != nil {
+			return err
+		}
+	}
 	if err := authority.Issue(out, role, c.String("name"), time.Now(), c.StringSlice("host")...); err != nil {
 		return err
 	}
 	if role == identity.Controller {
 		return authority.Save(out) // controllers issue certificates to joining hosts
+	}
+	return nil
+}
+
+// checkIssueTarget returns an error if issuing a certificate into dir would overwrite a key.
+func checkIssueTarget(dir string, authority *identity.Authority) error {
+	if identity.HasKey(dir) {
+		return fmt.Errorf("%s already contains a private key", dir)
+	}
+	if !identity.HasAuthorityKey(dir) {
+		return nil
+	}
+	existing, err := identity.LoadAuthority(dir)
+	if err != nil || !bytes.Equal(existing.Certificate(), authority.Certificate()) {
+		return fmt.Errorf("%s contains the key of another certificate authority", dir)
 	}
 	return nil
 }

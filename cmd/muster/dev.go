@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/cmd/muster/dev"
+	"muster/cmd/muster/setup"
 )
 
 func devCommand() *cli.Command {
@@ -115,9 +116,9 @@ func devUp(c *cli.Context) error {
 		return err
 	}
 	fmt.Printf("cluster %s is ready; to use it in a shell, run:\n  eval \"$(%s dev env --dir %s)\"\n",
-		cluster.Name, shellQuote(filepath.Join(programs, "muster")), shellQuote(cluster.Dir))
+		cluster.Name, setup.ShellQuote(filepath.Join(programs, "muster")), setup.ShellQuote(cluster.Dir))
 	fmt.Printf("its web interface is at %s (muster web prints a sign-in link), and its metrics at %[1]s/metrics\n", cluster.URL())
-	fmt.Printf("to change it, edit %s and run muster conf apply on it\n", shellQuote(filepath.Join(cluster.Dir, "cluster.toml")))
+	fmt.Printf("to change it, edit %s and run muster conf apply on it\n", setup.ShellQuote(filepath.Join(cluster.Dir, "cluster.toml")))
 	return nil
 }
 
@@ -181,7 +182,7 @@ func devEnv(c *cli.Context) error {
 		return err
 	}
 	fmt.Printf("export PATH=%s:\"$PATH\" MUSTER_SOCKET=%s MUSTER_CONF=%s MUSTER_URL=%s\n",
-		shellQuote(programs), shellQuote(cluster.LoginSocket()), shellQuote(cluster.File()), shellQuote(cluster.URL()))
+		setup.ShellQuote(programs), setup.ShellQuote(cluster.LoginSocket()), setup.ShellQuote(cluster.File()), setup.ShellQuote(cluster.URL()))
 	return nil
 }
 
@@ -239,13 +240,4 @@ func programDir() (string, error) {
 		return "", err
 	}
 	return filepath.Dir(path), nil
-}
-
-// shellQuote quotes s for a POSIX shell, if necessary.
-func shellQuote(s string) string {
-	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+:@%,"
-	if s != "" && strings.Trim(s, safe) == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

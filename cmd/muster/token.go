@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/setup"
 )
 
 const defaultPortalLifetime = 90 * 24 * time.Hour
@@ -21,20 +23,21 @@ func tokenCommand() *cli.Command {
 			{
 				Name:  "create",
 				Usage: "create a join or portal token and print it; it cannot be shown again",
-				UsageText: "muster token create [--role compute|login|remote] [--names gpu[001-128]] [--uses 1] [--lifetime 1h] [--subnet 10.1.0.0/16 …]\n" +
+				UsageText: "muster token create [--role compute|login|remote|controller] [--names gpu[001-128]] [--uses 1] [--lifetime 1h] [--subnet 10.1.0.0/16 …]\n" +
 					"muster token create --dynamic [--names gpu[001-128]] [--features a,b] [--uses 0] [--lifetime 1h] [--subnet CIDR …]\n" +
 					"muster token create --role portal --name NAME [--user USER …] [--privileged] [--lifetime 2160h] [--subnet CIDR …]",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of the issued certificates: compute, login, or remote (a host whose users need their own scontrol token); or portal, for a service that acts for users in the REST API"},
+					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of the issued certificates: compute, login, controller (grants full control of the cluster; root only) or remote (a host whose users need their own scontrol token); or portal, for a service that acts for users in the REST API"},
 					&cli.StringFlag{Name: "name", Usage: "`NAME` of the portal, as shown in the audit log"},
 					&cli.StringSliceFlag{Name: "user", Usage: "`USER` for whom the portal may act; repeatable", DefaultText: "all except root"},
 					&cli.BoolFlag{Name: "privileged", Usage: "let the portal use the roles of its users, such as operator; needs --user"},
-					&cli.StringFlag{Name: "names", Usage: "`HOSTLIST` of the hosts that may use the token; required if it can be used more than once, unless it is dynamic"},
+					&cli.StringFlag{Name: "names", Usage: "`HOSTLIST` of the hosts that may use the token; required if it can be used more than once, unless it is for dynamic nodes or controllers"},
 					&cli.BoolFlag{Name: "dynamic", Usage: "make each host that joins a dynamic node, which cluster.toml need not declare"},
 					&cli.StringFlag{Name: "features", Usage: "comma-separated `FEATURES` that dynamic nodes may claim, and get by default", DefaultText: "any"},
 					&cli.UintFlag{Name: "uses", Value: 1, DefaultText: "1, or 0 with --dynamic", Usage: "allow `N` uses; 0 means unlimited, for diskless nodes that join at every boot"},
 					&cli.DurationFlag{Name: "lifetime", Value: time.Hour, DefaultText: "1h, or 90 days for a portal", Usage: "`TIME` until the token expires, at most 366 days"},
 					&cli.StringSliceFlag{Name: "subnet", Usage: "`CIDR` that hosts must connect from, as seen by the controller; repeatable"},
+					&cli.BoolFlag{Name: "command", Usage: "print the muster join command on standard output instead of the token; by default it goes to standard error"},
 				},
 				Action: createToken,
 			},
@@ -77,11 +80,22 @@ func createToken(c *cli.Context) error {
 	if req.Role == api.PortalRole && !c.IsSet("lifetime") {
 		req.Lifetime = uint32(defaultPortalLifetime / time.Second)
 	}
+	if req.Role == api.PortalRole && c.Bool("command") {
+		return errors.New("muster token create: --command does not apply to a portal token")
+	}
 	reply, err := callTokens(req)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(c.App.Writer, reply.Token)
+	command := setup.JoinCommand(reply.Controllers, reply.Token)
+	if c.Bool("command") {
+		_, err = fmt.Fprintln(c.App.Writer, command)
+		return err
+	}
+	if _, err := fmt.Fprintln(c.App.Writer, reply.Token); err != nil || req.Role == api.PortalRole {
+		return err
+	}
+	_, err = fmt.Fprintf(c.App.ErrWriter, "Run as root on the new host:\n  %s\n", command)
 	return err
 }
 

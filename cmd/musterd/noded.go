@@ -30,6 +30,10 @@ import (
 // collector uses a quarter of GOMAXPROCS.
 const maxNodeProcs = 4
 
+// controllersFile is the file in the certificate directory that lists the controllers that the
+// cluster last announced.
+const controllersFile = "controllers"
+
 // nodedOptions holds the parsed flags of musterd noded.
 type nodedOptions struct {
 	gpuMonitor  string
@@ -60,7 +64,7 @@ func nodedCommand() *cli.Command {
 			&cli.StringFlag{Name: "certs", Destination: &opts.certs, Usage: certsUsage},
 			&cli.StringFlag{
 				Name: "controllers", Destination: &opts.controllers,
-				Usage: "comma-separated `HOST:PORT` addresses of the controllers (required)",
+				Usage: "comma-separated `HOST:PORT` addresses of one or more controllers; the others are discovered (required)",
 			},
 			&cli.StringFlag{
 				Name: "socket", Value: "/run/muster/agent.sock", Destination: &opts.node.Socket,
@@ -145,6 +149,7 @@ func (opts *nodedOptions) complete(c *cli.Context) error {
 		return err
 	}
 	opts.node.Level = level
+	opts.node.Certs = opts.certs
 	if opts.node.MetricsAddress == "none" {
 		opts.node.MetricsAddress = ""
 	}
@@ -180,6 +185,8 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 	}
 	opts.node.Panics = panics.NewGuard(opts.node.Log)
 	cfg := agent.Config{Socket: opts.node.Socket, Host: opts.node.Name, Identity: id, Controllers: opts.node.Controllers, Log: opts.node.Log, Panics: opts.node.Panics}
+	cfg.ControllersFile = filepath.Join(opts.certs, controllersFile)
+	opts.node.Controllers = agent.KnownControllers(cfg.Controllers, cfg.ControllersFile)
 	if !opts.login {
 		opts.node.Logins = make(noded.Logins)
 		cfg.Adopt = opts.node.Logins.Adopt
@@ -282,7 +289,8 @@ func listenSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Li
 func outboundAddress(controllers []string) (string, error) {
 	var errs error
 	for _, c := range controllers {
-		conn, err := net.Dial("udp", c)
+		first, _, _ := strings.Cut(c, ",")
+		conn, err := net.Dial("udp", first)
 		if err != nil {
 			errs = errors.Join(errs, err)
 			continue

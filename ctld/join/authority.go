@@ -21,8 +21,8 @@ type Authority struct {
 var _ service.Authority = Authority{}
 
 // NewJoinToken implements service.Authority.
-func (a Authority) NewJoinToken() (string, uint64, []byte, error) {
-	t, err := a.Identity.NewToken()
+func (a Authority) NewJoinToken(role string) (string, uint64, []byte, error) {
+	t, err := a.Identity.NewToken(identity.Role(role))
 	if err != nil {
 		return "", 0, nil, err
 	}
@@ -37,13 +37,22 @@ func (Authority) TokenHash(secret []byte) []byte {
 
 // IssueCertificate implements service.Authority. It loads the CA key on every call, so an
 // administrator can keep the key off the controller except while hosts are joining.
-func (a Authority) IssueCertificate(request []byte, role, name string, after job.Time) ([]byte, error) {
+func (a Authority) IssueCertificate(request []byte, role, name string, after job.Time, hosts ...string) ([]byte, error) {
 	ca, err := identity.LoadAuthority(a.CertDir)
 	if err != nil {
 		return nil, fmt.Errorf("this controller cannot issue certificates: %w; put ca.pem and ca-key.pem in its --certs directory", err)
 	}
 	issued := max(a.WallClock(), after.Add(time.Millisecond))
-	return ca.Certify(request, identity.Role(role), name, issued.Std())
+	return ca.Certify(request, identity.Role(role), name, issued.Std(), hosts...)
+}
+
+// PrivateKey implements service.Authority.
+func (a Authority) PrivateKey() ([]byte, error) {
+	ca, err := identity.LoadAuthority(a.CertDir)
+	if err != nil {
+		return nil, err
+	}
+	return ca.PrivateKey()
 }
 
 // NewUserToken implements service.Authority.

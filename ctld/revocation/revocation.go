@@ -1,5 +1,6 @@
 // Package revocation distributes certificate revocations from the replicated state
-// to the hosts connected to a controller.
+// to the hosts connected to a controller. Login hosts learn the controllers' addresses on
+// the same stream.
 package revocation
 
 import (
@@ -27,9 +28,11 @@ const pollInterval = 250 * time.Millisecond
 type List struct {
 	mu      sync.Mutex
 	latest  map[daemon]*pb.Revocation
-	entries []entry       // by ascending position
-	end     int           // position after the last entry
-	changed chan struct{} // closed and replaced when an entry is added
+	entries []entry // by ascending position
+	end     int     // position after the last entry
+	// controllers holds the addresses of the controllers. It is replaced, never modified.
+	controllers []string
+	changed     chan struct{} // closed and replaced when entries or controllers changes
 }
 
 type daemon struct{ role, name string }
@@ -44,8 +47,9 @@ func NewList() *List {
 	return &List{latest: map[daemon]*pb.Revocation{}, changed: make(chan struct{})}
 }
 
-// Run keeps the list in sync with the latest snapshot until ctx is canceled.
-func (l *List) Run(ctx context.Context, snapshot func() *state.Snapshot) {
+// Run keeps the list in sync with the latest snapshot and controller addresses until ctx is
+// canceled.
+func (l *List) Run(ctx context.Context, snapshot func() *state.Snapshot, controllers func() []string) {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	var last *state.Trust
@@ -54,6 +58,7 @@ func (l *List) Run(ctx context.Context, snapshot func() *state.Snapshot) {
 			l.update(trust)
 			last = trust
 		}
+		l.setControllers(controllers())
 		select {
 		case <-ctx.Done():
 			return
@@ -85,6 +90,26 @@ func (l *List) update(trust *state.Trust) {
 	l.entries = slices.DeleteFunc(l.entries, func(e entry) bool {
 		return l.latest[daemon{e.revocation.Role, e.revocation.Name}] != e.revocation
 	})
+	l.notify()
+}
+
+func (l *List) setControllers(addresses []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !slices.Equal(l.controllers, addresses) {
+		l.controllers = addresses
+		l.notify()
+	}
+}
+
+func (l *List) currentControllers() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.controllers
+}
+
+// notify wakes the streams. The caller must hold l.mu.
+func (l *List) notify() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
@@ -109,6 +134,7 @@ func (l *List) Serve(stop context.Context, stream grpc.ServerStreamingServer[pb.
 		return status.Error(codes.PermissionDenied, "only hosts with a certificate may subscribe to revocations")
 	}
 	position := 0
+	var announced []string
 	for {
 		entries, next, changed := l.Since(position)
 		position = next
@@ -118,8 +144,13 @@ func (l *List) Serve(stop context.Context, stream grpc.ServerStreamingServer[pb.
 				return r.Role != string(identity.Controller)
 			})
 		}
-		if len(entries) > 0 {
-			if err := stream.Send(&pb.RevocationsReply{Revoked: entries}); err != nil {
+		reply := &pb.RevocationsReply{Revoked: entries}
+		if current := l.currentControllers(); !slices.Equal(current, announced) {
+			reply.Controllers = current
+			announced = current
+		}
+		if len(reply.Revoked) > 0 || len(reply.Controllers) > 0 {
+			if err := stream.Send(reply); err != nil {
 				return err
 			}
 		}

@@ -69,6 +69,10 @@ type Core interface {
 	// UsageHistories asks nodes for the usage of an attempt over time. The result for a node that did not
 	// respond is nil. Leader only.
 	UsageHistories(ctx context.Context, nodes []string, id job.ID, attempt uint32) []*pb.UsageHistory
+	// CheckController checks the host of the named controller, or of this one if name is "".
+	CheckController(ctx context.Context, name string, request *api.HostCheck) (*api.HostReport, error)
+	// CheckNodeHost checks the host of a node. The report's content is not validated.
+	CheckNodeHost(ctx context.Context, node string, request *api.HostCheck) (*api.HostReport, error)
 	// NodeCaches lists or prunes the selected entries in the caches of nodes, and returns one result for
 	// each node. Leader only.
 	NodeCaches(ctx context.Context, nodes []string, filter api.CacheFilter, prune bool) []api.NodeCache
@@ -122,12 +126,14 @@ type Core interface {
 type Authority interface {
 	// NewJoinToken generates a join token. It returns the text to hand to the joining host, the
 	// token's ID and the hash of its secret.
-	NewJoinToken() (text string, id uint64, hash []byte, err error)
+	NewJoinToken(role string) (text string, id uint64, hash []byte, err error)
 	// TokenHash returns the hash under which a join token's secret is stored.
 	TokenHash(secret []byte) []byte
 	// IssueCertificate returns a daemon's DER certificate for a PKCS #10 request. The issue time
-	// in the certificate is later than after.
-	IssueCertificate(request []byte, role, name string, after job.Time) ([]byte, error)
+	// in the certificate is later than after. A controller's is also valid for HTTPS at hosts.
+	IssueCertificate(request []byte, role, name string, after job.Time, hosts ...string) ([]byte, error)
+	// PrivateKey returns the CA's private key in DER form.
+	PrivateKey() ([]byte, error)
 	// NewUserToken issues a token that authenticates as user for the given lifetime.
 	NewUserToken(user *api.Caller, lifetime time.Duration) (string, error)
 	// WallClock returns this controller's wall-clock time, as opposed to state time.

@@ -30,6 +30,14 @@ func Stream(path string, perm fs.FileMode, write func(io.Writer) error) error {
 	return replaceDurably(path, uniqueTemp(path), perm, write)
 }
 
+// WriteDurably is like Stream for data that is already in memory.
+func WriteDurably(path string, data []byte, perm fs.FileMode) error {
+	return Stream(path, perm, func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	})
+}
+
 // Save durably replaces a daemon's private state file with data. Calls for one path must not
 // overlap: they share the temporary file path+".new", so that crashes do not accumulate files.
 func Save(path string, data []byte) error {

@@ -2,7 +2,9 @@ package nss
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -15,7 +17,7 @@ type Account struct {
 
 // AccountByName is like ByName, but also looks up the user's groups. name may be untrusted.
 func AccountByName(ctx context.Context, name string) (Account, error) {
-	if name == "" || strings.HasPrefix(name, "-") || strings.ContainsAny(name, ": \t\n\x00") {
+	if !isValidName(name) {
 		return Account{}, fmt.Errorf("user %q: %w", name, ErrUnknown)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout+groupsTimeout)
@@ -39,4 +41,31 @@ func AccountByName(ctx context.Context, name string) (Account, error) {
 		}
 	}
 	return account, nil
+}
+
+// Lookup returns the passwd entries of the named users, without their groups, and omits unknown
+// users. The names may be untrusted.
+func Lookup(ctx context.Context, names []string) (map[string]User, error) {
+	users := map[string]User{}
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !isValidName(name) })
+	if len(names) == 0 {
+		return users, nil
+	}
+	text, err := getentAll(ctx, "passwd", names...)
+	if err != nil && !errors.Is(err, ErrUnknown) {
+		return nil, err
+	}
+	for line := range strings.Lines(text) {
+		user, err := parseUser(strings.TrimSuffix(line, "\n"))
+		if err != nil {
+			return nil, err
+		}
+		users[user.Name] = user
+	}
+	return users, nil
+}
+
+// isValidName reports whether name is safe to pass to getent.
+func isValidName(name string) bool {
+	return name != "" && !strings.HasPrefix(name, "-") && !strings.ContainsAny(name, ": \t\n\x00")
 }

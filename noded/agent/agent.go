@@ -34,7 +34,9 @@ type Config struct {
 	Host        string             // name of this node or login host
 	Identity    *identity.Identity // TLS identity used toward controllers and nodes
 	Controllers []string           // host:port, at least one
-	Log         *slog.Logger
+	// ControllersFile, if set, keeps the addresses that the cluster announces across restarts.
+	ControllersFile string
+	Log             *slog.Logger
 	// Panics recovers from panics in the work for one connection. nil creates a guard for Log.
 	Panics *panics.Guard
 	// Adopt returns the job that a login belongs to and, if a process is named, moves it into that
@@ -74,7 +76,7 @@ func Listen(c Config) (*Agent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent socket: %w", err)
 	}
-	up, err := newUpstream(c.Identity, c.Controllers, c.Log)
+	up, err := newUpstream(c.Identity, KnownControllers(c.Controllers, c.ControllersFile), c.Log)
 	if err != nil {
 		listener.Close()
 		return nil, err
@@ -110,9 +112,6 @@ func (a *Agent) trackStepClient(pid int32) (end func()) {
 		}
 	}
 }
-
-// SetControllers replaces the addresses of the controllers.
-func (a *Agent) SetControllers(addrs []string) error { return a.upstream.setAddrs(addrs) }
 
 // Serve serves clients until ctx is canceled, and then waits for their connections to close.
 func (a *Agent) Serve(ctx context.Context) error {

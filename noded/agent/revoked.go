@@ -23,8 +23,8 @@ func (a *Agent) AddRevocations(list []*pb.Revocation) {
 // revocationsRetryInterval is the minimum pause before the agent resubscribes to revocations.
 const revocationsRetryInterval = time.Second
 
-// followRevocations subscribes to revocations from any available controller until ctx is canceled.
-// Only login hosts need it; nodes receive revocations on their controller stream.
+// followRevocations subscribes to revocations and controller addresses from any available controller
+// until ctx is canceled. Only login hosts need it; nodes receive both on their controller stream.
 func (a *Agent) followRevocations(ctx context.Context) {
 	for ctx.Err() == nil {
 		if c := a.upstream.pick(false, nil); c != nil {
@@ -44,6 +44,7 @@ func (a *Agent) receiveRevocations(ctx context.Context, c *controller) {
 		m, err = stream.Recv()
 		if err == nil {
 			a.AddRevocations(m.Revoked)
+			a.discoverControllers(m.Controllers)
 		}
 	}
 	a.config.Log.Debug("agent: revocation stream closed", "controller", c.addr, "err", err)

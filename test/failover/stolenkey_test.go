@@ -111,7 +111,7 @@ func TestStolenCAKey(t *testing.T) {
 	muster := func(args ...string) string { return strings.TrimSpace(b.c.MustRun(b.dir, "muster", args...)) }
 	muster("certs", "init", "--cluster", "dev", "--dir", ca)
 	issue := func(role, name, host string) {
-		muster("certs", "issue", "--ca", ca, "--role", role, "--name", name, "--out", filepath.Join(b.c.Dir, host, "certs"))
+		muster("certs", "issue", "--renew", "--ca", ca, "--role", role, "--name", name, "--out", filepath.Join(b.c.Dir, host, "certs"))
 	}
 	issue("login", "login", "login")
 	b.c.Start("login/login")
@@ -122,7 +122,7 @@ func TestStolenCAKey(t *testing.T) {
 	token := muster("token", "create", "--names", "n[1-4]", "--uses", "4")
 	for i := range 4 {
 		name := fmt.Sprintf("n%d", i+1)
-		muster("join", "--controllers", controllerAddress(t, b.c, "c1"), "--name", name, "--certs", filepath.Join(b.c.Dir, "noded", name, "certs"), token)
+		muster("join", "--renew", "--controllers", controllerAddress(t, b.c, "c1"), "--name", name, "--certs", filepath.Join(b.c.Dir, "noded", name, "certs"), token)
 		b.c.Start("noded/" + name)
 	}
 	if stolen.isAccepted(controllerAddress(t, b.c, "c2")) {

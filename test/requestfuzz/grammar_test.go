@@ -113,6 +113,8 @@ var grammar = []production{
 	{api.MethodLogs, 1, empty[api.LogsRequest]},
 	{api.MethodLiveMetrics, 1, nil},
 	{api.MethodLocalLogs, 1, empty[api.LogsRequest]},
+	{api.MethodCheckHosts, 1, empty[api.HostCheck]},
+	{api.MethodCheckLocalHost, 1, empty[api.HostCheck]},
 	{api.MethodBackup, 1, nil},
 	{api.MethodResetStats, 1, nil},
 }

@@ -38,6 +38,12 @@ func changeControllers(ctx context.Context, core service.Core, r *service.Reques
 	if !r.IsAdministrator(core.Snapshot()) {
 		return api.Denied(slurm.TextInvalidUser)
 	}
+	switch req.Verb {
+	case api.VerbEnroll:
+		return enroll(ctx, core, r, &req)
+	case api.VerbActivate:
+		return activate(ctx, core, r, req.Name)
+	}
 	c := service.MemberChange{Op: parseMemberOp(req.Verb), Name: req.Name, Address: req.Address, Force: req.Force}
 	switch {
 	case c.Op == 0:
@@ -49,7 +55,13 @@ func changeControllers(ctx context.Context, core service.Core, r *service.Reques
 			return api.Invalid("controller " + c.Name + ": " + strconv.Quote(c.Address) + " is not a valid address; want host:port")
 		}
 	}
-	return changeMember(ctx, core, r, &req, c)
+	if err := changeMember(ctx, core, r, &req, c); err != nil {
+		return err
+	}
+	if c.Op == service.RemoveMember {
+		return forgetJoined(ctx, core, r, c.Name)
+	}
+	return nil
 }
 
 // changeMember audits the change and then applies it. If it fails, a second audit record is

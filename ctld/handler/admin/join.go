@@ -68,16 +68,16 @@ func commitTrust(ctx context.Context, core service.Core, r *service.Request, c *
 func newJoinToken(core service.Core, req *api.TokenRequest, expires job.Time) (string, *state.JoinToken, error) {
 	names, err := hostlist.Expand(req.Names)
 	switch {
-	case req.Role != roleCompute && req.Role != roleLogin && req.Role != roleRemote:
-		return "", nil, api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or portal; controllers get their certificates from `muster certs issue`", req.Role))
+	case req.Role != roleCompute && req.Role != roleLogin && req.Role != roleRemote && req.Role != roleController:
+		return "", nil, api.Invalid(fmt.Sprintf("role %q: want compute, login, remote, controller or portal", req.Role))
 	case err != nil:
 		return "", nil, api.Invalid(fmt.Sprintf("names %q: %v", req.Names, err))
-	case len(names) == 0 && req.Uses != 1 && !req.Dynamic:
+	case len(names) == 0 && req.Uses != 1 && !req.Dynamic && req.Role != roleController:
 		return "", nil, api.Invalid("a reusable token must list the host names that may use it")
 	case req.Portal != "" || len(req.Users) > 0 || req.Privileged:
 		return "", nil, api.Invalid("--name, --user and --privileged apply only to --role portal")
 	}
-	text, id, hash, err := core.Authority().NewJoinToken()
+	text, id, hash, err := core.Authority().NewJoinToken(req.Role)
 	if err != nil {
 		return "", nil, api.Errorf(api.ErrInternal, "create join token: %v", err)
 	}
@@ -95,6 +95,11 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 	}
 	if lifetime > maxTokenLifetime {
 		return api.Invalid(fmt.Sprintf("token lifetime %s exceeds the maximum of %s", lifetime, maxTokenLifetime))
+	}
+	if req.Role == roleController {
+		if err := checkControllerToken(core, r, req.Uses, lifetime); err != nil {
+			return err
+		}
 	}
 	for _, s := range req.Subnets {
 		if _, err := netip.ParsePrefix(s); err != nil {
@@ -125,7 +130,7 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 	if result.Duplicate { // the secret was only in the lost reply
 		return api.Errorf(api.ErrUnavailable, "the token was created but the reply containing it was lost; drop the newest token in `muster token list` and create another")
 	}
-	return r.Reply(&api.TokenReply{Token: text})
+	return r.Reply(&api.TokenReply{Token: text, Controllers: memberAddresses(core)})
 }
 
 func listTokens(core service.Core, r *service.Request) error {
@@ -176,20 +181,30 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	if reason != "" {
 		return api.Denied(reason)
 	}
+	var grant controllerGrant
+	if token.Role == roleController {
+		var err error
+		grant, err = newControllerGrant(core, &req)
+		if err != nil {
+			return err
+		}
+	}
 	after := max(snap.Trust().RevokedThrough(token.Role, req.Name), core.Now(), core.Authority().WallClock())
-	cert, err := core.Authority().IssueCertificate(req.Certificate, token.Role, req.Name, after)
+	cert, err := core.Authority().IssueCertificate(req.Certificate, token.Role, req.Name, after, grant.hosts...)
 	if err != nil {
 		return api.Invalid(err.Error())
 	}
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeTrust{Use: &state.TokenUse{ID: req.ID, Hash: hash, Name: req.Name, RevokeThrough: after}},
-		new(service.CommandLine).Add("join", req.Name, "from", req.From).String()))
+		new(service.CommandLine).Add("join", req.Name, "from", req.From, "as", token.Role).String()))
 	switch {
 	case err != nil:
 		return err
+	case result.Code == state.InUse: // the node may have rebooted a moment ago
+		return &api.Error{Kind: api.ErrState, Text: result.Text}
 	case result.Code != state.OK:
 		return api.Denied(result.Text) // for example, another host used the token first
 	}
-	reply := &api.JoinReply{Certificate: cert, Role: token.Role, Cluster: snap.Cluster().Name}
+	reply := &api.JoinReply{Certificate: cert, AuthorityKey: grant.authorityKey, Role: token.Role, Cluster: snap.Cluster().Name}
 	reply.Dynamic = isDynamicNode(core.Snapshot(), token, req.Name)
 	addHostSettings(reply, req.Name, snap.Cluster().Source, core.Controllers())
 	return r.Reply(reply)

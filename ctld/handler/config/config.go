@@ -60,6 +60,11 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 		}
 	}
 	reply.Warnings = after.WarningLines(req.Name)
+	if completed := keepJoinedControllers(snap, after, core.Controllers()); completed != nil {
+		after = completed
+		req.Source = completed.Cluster.Source
+		reply.Warnings = append(reply.Warnings, req.Name+": note: using the current list of controllers added by muster join")
+	}
 	sameText := req.Source == snap.Cluster().Source
 	// As in Slurm, scontrol reconfigure reverts changes made with scontrol even if the file is the same.
 	if sameText && !(req.RejectStale && hasScontrolChanges(snap)) {
@@ -104,6 +109,23 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	}
 	reply.Serial = now.Configuration().Serial
 	return r.Reply(&reply)
+}
+
+// keepJoinedControllers returns file with the active configuration's joined controllers, or nil if
+// file needs no such change. muster join updates no other host's file, so most copies lack some.
+func keepJoinedControllers(snap *state.Snapshot, file *conf.File, members []service.Controller) *conf.File {
+	if matchesMembers(file, members) || file.Cluster.Source == snap.Cluster().Source {
+		return nil
+	}
+	source := conf.CopyJoinedControllers(file.Cluster.Source, snap.Cluster().Source)
+	if source == file.Cluster.Source {
+		return nil
+	}
+	completed, err := conf.Parse("cluster.toml", []byte(source))
+	if err != nil {
+		return nil // file declares some of them itself, which the preview reports
+	}
+	return completed
 }
 
 // matchesMembers reports whether the controllers in file are exactly the current Raft members.

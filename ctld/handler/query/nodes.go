@@ -66,6 +66,9 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request) error
 		if record.Flags&api.NodePoweringUp != 0 {
 			record.Flags |= api.NodeNoResponse // as in Slurm; Muster's own displays do not count it as a fault
 		}
+		if q.WithAddresses {
+			record.Addresses = node.Address
+		}
 		if frag != nil {
 			a, b := frag.forNode(node)
 			record.FragGPU = uint64(a)

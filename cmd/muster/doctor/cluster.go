@@ -1,0 +1,193 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"muster/api"
+	"muster/hostcheck"
+	"muster/internal/english"
+	"muster/internal/wire"
+)
+
+// checkCluster checks the controllers and nodes. configured lists the controllers that this host was
+// set up with, whose ports are probed if the cluster cannot be reached.
+func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []string) {
+	d.Client.SetTimeout(queryTimeout)
+	var status api.PingReply
+	if _, err := d.Client.Invoke(api.MethodPing, nil, &status); err != nil {
+		r.add(Error, checkServices, r.Host, "commands cannot reach the cluster: "+err.Error(),
+			"Start muster-login or muster-noded. On a new host, run muster init or muster join.")
+		checkControllerPorts(ctx, r, configured)
+		r.skip("the other hosts")
+		return
+	}
+	r.Cluster = status.Cluster
+	var addresses []string
+	for _, c := range status.Controllers {
+		addresses = append(addresses, c.Address)
+	}
+	checkControllerPorts(ctx, r, addresses)
+	judgeQuorum(r, &status)
+	if !status.HasQuorum() || status.Leader() == "" {
+		r.skip("the other hosts, because there is no leader")
+		return
+	}
+
+	var nodes api.NodeList
+	if _, err := d.Client.Invoke(api.MethodNodes, &api.NodeQuery{WithAddresses: true}, &nodes); err != nil {
+		r.skip("the state and ports of the nodes: %v", err)
+	} else {
+		checkNodePorts(ctx, r, judgeNodes(r, nodes.Nodes))
+	}
+	d.checkOtherHosts(ctx, r, status.Leader())
+}
+
+// judgeQuorum reports controllers that are down, and voter counts that tolerate fewer failures than
+// they seem to.
+func judgeQuorum(r *Report, status *api.PingReply) {
+	if status.UpCount() == 0 {
+		r.add(Error, checkQuorum, r.Host, "no controller responds to this host",
+			"Start muster-ctld on the controllers. If it is running, look for certificate errors with journalctl -u muster-ctld, and compare the clocks.")
+		return
+	}
+	var voters, standbys []string
+	for _, c := range status.Controllers {
+		name := cmp.Or(c.Name, c.Address)
+		if c.Voter {
+			voters = append(voters, name)
+		} else {
+			standbys = append(standbys, name)
+		}
+		if !c.Up {
+			r.add(Error, checkQuorum, name, "the controller does not respond", "Run muster doctor on its host. If the host is lost, replace it with muster join, or run muster controllers remove.")
+		}
+	}
+	leader := cmp.Or(status.Leader(), r.Host)
+	switch {
+	case !status.HasQuorum() || status.Leader() == "":
+		r.add(Error, checkQuorum, r.Host, status.Summary(),
+			"Start a majority of the voting controllers, and open their port to each other. If they are lost, see muster controllers recover.")
+	case len(voters)%2 == 0:
+		r.add(Warning, checkQuorum, leader, fmt.Sprintf("%d voters tolerate no more failures than %d", len(voters), len(voters)-1),
+			"Add a controller with muster join, or run muster controllers demote.")
+	case len(voters) == 1 && len(standbys) > 0:
+		r.add(Warning, checkQuorum, leader, "this is the only voter, so "+english.List(standbys)+" cannot take over",
+			"Failover needs three voters. Add controllers with muster join, or promote them with muster controllers add.")
+	}
+}
+
+// judgeNodes reports nodes that are misconfigured or absent, and returns those whose daemons run.
+// Drained nodes are not a mistake.
+func judgeNodes(r *Report, nodes []api.NodeRecord) (running []*api.NodeRecord) {
+	const off = api.NodePoweredDown | api.NodePoweringDown | api.NodePoweringUp
+	for i := range nodes {
+		n := &nodes[i]
+		switch {
+		case n.Flags&off != 0 || n.Base == api.NodeFuture:
+			continue
+		case n.Started == 0:
+			r.add(Warning, checkNodes, n.Name, "the node has never registered", "Run muster join on the node, or remove it from the cluster.")
+			continue
+		case n.Flags&api.NodeNoResponse != 0:
+			r.add(Error, checkNodes, n.Name, "the node does not respond", "Run muster doctor on the node.")
+			continue
+		case n.Flags&api.NodeInvalid != 0:
+			r.add(Error, checkNodes, n.Name, "the node cannot run jobs: "+strconv.Quote(n.Reason), "Repair the node, or correct its [[node]] table and run muster conf apply.")
+		case len(n.Partitions) == 0:
+			r.add(Warning, checkNodes, n.Name, "the node is in no partition", "Add the node, or a [[nodeset]] with one of its features, to a [[partition]].")
+		}
+		running = append(running, n)
+	}
+	return running
+}
+
+// checkOtherHosts has the daemons check their hosts, and compares the results.
+func (d *Doctor) checkOtherHosts(ctx context.Context, r *Report, leader string) {
+	request := &api.HostCheck{Users: d.Users}
+	if len(request.Users) == 0 {
+		request.Users = selectUsers()
+	}
+	local := runLocalCheck(ctx, r, r.Host, hostcheck.Host{}, request)
+
+	// The reports of the controllers arrive first, which allows comparing this host's clock.
+	var reports api.HostReports
+	var arrived time.Time
+	d.Client.SetTimeout(checkTimeout)
+	sent := time.Now()
+	call := &api.Call{Method: api.MethodCheckHosts, Read: api.ReadLive, Body: wire.Encode(nil, request)}
+	_, err := d.Client.Do(call, func(chunk []byte) error {
+		if arrived.IsZero() {
+			arrived = time.Now()
+		}
+		return wire.Decode(chunk, &reports)
+	})
+	if err != nil {
+		r.add(Error, checkServices, leader, "the leader could not check the hosts: "+err.Error(), "Run muster doctor again, or on each host with --local.")
+		return
+	}
+	if reports.Unchecked > 0 {
+		r.skip("%s, because time ran out or you are not an operator", english.Count(reports.Unchecked, "more node"))
+	}
+	var reference *api.HostReport
+	for i := range reports.Hosts {
+		if host := &reports.Hosts[i]; host.IsController && host.Name == leader && host.Error == "" {
+			reference = host
+			local.SkewMS = -hostcheck.Skew(host, sent, arrived).Milliseconds()
+		}
+	}
+	judgeHosts(r, local, cmp.Or(reference, local), reports.Hosts)
+	judgeUsers(r, request.Users, local, reports.Hosts)
+}
+
+// Clock differences from the leader that are reported. User tokens allow one minute.
+const (
+	warningSkew = 2 * time.Second
+	errorSkew   = time.Minute
+)
+
+// judgeHosts reports the hosts' own problems, and their differences from the leader.
+func judgeHosts(r *Report, local, leader *api.HostReport, hosts []api.HostReport) {
+	compareWithLeader(r, local, leader)
+	for i := range hosts {
+		host := &hosts[i]
+		switch {
+		case host.Error != "" && host.IsController:
+			r.skip("controller %s, which does not respond to the leader", host.Name)
+			continue
+		case host.Error != "":
+			r.add(Error, checkNodes, host.Name, "the node did not complete the check", "Run muster doctor on the node; its daemon may be down, or a file system may hang.")
+			continue
+		case host.IsController:
+			r.Controllers++
+		default:
+			r.Nodes++
+		}
+		r.addProblems(host.Name, host.Problems)
+		compareWithLeader(r, host, leader)
+	}
+}
+
+func compareWithLeader(r *Report, host, leader *api.HostReport) {
+	if host.Version != leader.Version {
+		r.add(Warning, checkVersions, host.Name, fmt.Sprintf("Muster %s runs here, but %s on the leader %s", host.Version, leader.Version, leader.Name),
+			"Install the same version on all hosts, and restart their services.")
+	}
+	skew := time.Duration(host.SkewMS) * time.Millisecond
+	if skew.Abs() < warningSkew {
+		return
+	}
+	severity := Warning
+	if skew.Abs() >= errorSkew {
+		severity = Error
+	}
+	direction := "ahead of"
+	if skew < 0 {
+		direction = "behind"
+	}
+	r.add(severity, checkClocks, host.Name, fmt.Sprintf("the clock is %s %s the leader %s", skew.Abs().Round(time.Second), direction, leader.Name),
+		"Run chrony or systemd-timesyncd on all hosts, and check it with timedatectl.")
+}

@@ -1,0 +1,80 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"muster/api"
+	"muster/cmd/muster/setup"
+)
+
+func TestFindings(t *testing.T) {
+	leader := &api.HostReport{Name: "c1", IsController: true, Version: "1", Users: []api.HostUser{{Exists: true, UID: 1000, GID: 1000}}}
+	voter := api.ControllerRecord{Name: "c2", Voter: true, Up: true}
+	status := func(others ...api.ControllerRecord) *api.PingReply {
+		return &api.PingReply{Controllers: append(others, api.ControllerRecord{Name: "c1", Voter: true, Up: true, Leader: true})}
+	}
+	tests := []struct {
+		name  string
+		check func(*Report)
+		want  []string // the findings' first lines, in order
+	}{
+		{"healthy", func(r *Report) {
+			judgeQuorum(r, status())
+			judgeHosts(r, leader, leader, []api.HostReport{{Name: "n1", Version: "1", SkewMS: 900}})
+			judgeNodes(r, []api.NodeRecord{{Name: "n1", Flags: api.NodePoweredDown}})
+		}, nil},
+		{"even voters", func(r *Report) { judgeQuorum(r, status(voter)) }, []string{"WARNING [quorum] c1: 2 voters tolerate no more failures than 1"}},
+		{"controller down", func(r *Report) { judgeQuorum(r, status(voter, api.ControllerRecord{Name: "c3", Voter: true})) },
+			[]string{"ERROR [quorum] c3: the controller does not respond"}},
+		{"clocks and versions", func(r *Report) {
+			judgeHosts(r, leader, leader, []api.HostReport{{Name: "n1", Version: "2"}, {Name: "n2", Version: "1", SkewMS: -90_000}})
+		}, []string{"ERROR [clocks] n2: the clock is 1m30s behind the leader c1", "WARNING [versions] n1: Muster 2 runs here, but 1 on the leader c1"}},
+		{"users", func(r *Report) {
+			judgeUsers(r, []string{"alice"}, leader, []api.HostReport{
+				{Name: "c2", IsController: true, Users: []api.HostUser{{}}},
+				{Name: "n1", Users: []api.HostUser{{Exists: true, UID: 1001, GID: 1000}}},
+				{Name: "n2", Users: []api.HostUser{{}}},
+			})
+		}, []string{
+			"ERROR [users] n1: user alice has UID 1001 and GID 1000 here, but 1000 and 1000 on c1",
+			"WARNING [users] n2: user alice is unknown here, so the user's jobs fail on this node",
+		}},
+		{"many nodes", func(r *Report) {
+			var nodes []api.NodeRecord
+			for i := range 10_000 {
+				nodes = append(nodes, api.NodeRecord{Name: fmt.Sprint("n", i+1), Started: 1, Flags: api.NodeNoResponse})
+			}
+			judgeNodes(r, nodes)
+		}, []string{"ERROR [nodes] n[1-10000]: the node does not respond"}},
+		{"unit", func(r *Report) {
+			properties := map[string]string{"ActiveState": "active", "UnitFileState": "disabled", "Delegate": "no", "KillMode": "process"}
+			judgeUnit(r, "n1", setup.NodeUnit, properties, nil)
+		}, []string{
+			"ERROR [cgroups] n1: muster-noded lacks Delegate=yes, so systemd may remove the limits of running jobs",
+			"WARNING [services] n1: muster-noded does not start at boot",
+		}},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			r := new(Report)
+			test.check(r)
+			r.finish()
+			var text strings.Builder
+			if err := r.WriteText(&text); err != nil {
+				t.Fatal(err)
+			}
+			paragraphs := strings.Split(text.String(), "\n\n")
+			var got []string
+			for _, p := range paragraphs[:len(paragraphs)-1] {
+				finding, _, _ := strings.Cut(p, "\n  Fix: ")
+				got = append(got, finding)
+			}
+			if !slices.Equal(got, test.want) {
+				t.Errorf("got %q, want %q", got, test.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,101 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+
+	"muster/api"
+	"muster/internal/english"
+)
+
+// Bounds of the port checks.
+const (
+	dialTimeout     = 2 * time.Second
+	portBudget      = 10 * time.Second // after which no further host is tried
+	concurrentDials = 256
+)
+
+// endpoint is a port that this host must be able to reach.
+type endpoint struct {
+	name  string   // of the host, for the report
+	hosts []string // tried in order
+	port  string
+}
+
+func checkControllerPorts(ctx context.Context, r *Report, addresses []string) {
+	var endpoints []endpoint
+	for _, address := range addresses {
+		if host, port, err := net.SplitHostPort(address); err == nil {
+			endpoints = append(endpoints, endpoint{name: host, hosts: []string{host}, port: port})
+		}
+	}
+	checkEndpoints(ctx, r, endpoints, "muster-ctld", "to all hosts of the cluster")
+}
+
+// checkNodePorts checks the ports on which srun starts steps.
+func checkNodePorts(ctx context.Context, r *Report, nodes []*api.NodeRecord) {
+	var endpoints []endpoint
+	for _, n := range nodes {
+		if n.Port != 0 && len(n.Addresses) > 0 {
+			endpoints = append(endpoints, endpoint{name: n.Name, hosts: n.Addresses, port: strconv.Itoa(int(n.Port))})
+		}
+	}
+	checkEndpoints(ctx, r, endpoints, "muster-noded", "to the login hosts and nodes, for srun")
+}
+
+// checkEndpoints reports the endpoints of a service that do not accept a connection. peers names the
+// hosts that need them.
+func checkEndpoints(ctx context.Context, r *Report, endpoints []endpoint, service, peers string) {
+	deadline := time.Now().Add(portBudget)
+	failures := make([]error, len(endpoints))
+	slots := make(chan struct{}, concurrentDials)
+	var wg sync.WaitGroup
+	for i, e := range endpoints {
+		slots <- struct{}{}
+		if time.Now().After(deadline) {
+			r.skip("the ports of %s, because time ran out", english.Count(len(endpoints)-i, "host"))
+			break
+		}
+		wg.Go(func() {
+			failures[i] = e.dial(ctx)
+			<-slots
+		})
+	}
+	wg.Wait()
+	for i, err := range failures {
+		e := &endpoints[i]
+		_, isUnresolved := errors.AsType[*net.DNSError](err)
+		switch {
+		case err == nil:
+		case isUnresolved:
+			r.add(Error, checkPorts, e.name, r.Host+" cannot resolve this host's name", "Add the name to DNS or to /etc/hosts.")
+		case errors.Is(err, syscall.ECONNREFUSED):
+			r.add(Error, checkPorts, e.name, fmt.Sprintf("TCP port %s refuses connections from %s", e.port, r.Host),
+				fmt.Sprintf("Start %s. If it is running, check its bind address, and open the port %s.", service, peers))
+		default:
+			r.add(Error, checkPorts, e.name, fmt.Sprintf("TCP port %s is unreachable from %s", e.port, r.Host),
+				fmt.Sprintf("Check that the host is up, and open the port in its firewall %s.", peers))
+		}
+	}
+}
+
+// dial returns nil if one of the endpoint's addresses accepts a connection, and otherwise the error of
+// the last address.
+func (e *endpoint) dial(ctx context.Context) error {
+	var err error
+	for _, host := range e.hosts {
+		dialer := net.Dialer{Timeout: dialTimeout}
+		var conn net.Conn
+		conn, err = dialer.DialContext(ctx, "tcp", net.JoinHostPort(host, e.port))
+		if err == nil {
+			return conn.Close()
+		}
+	}
+	return err
+}

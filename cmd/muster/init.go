@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/cmd/muster/setup"
+)
+
+func initCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "init",
+		Usage:     "create a cluster with this host as its first controller",
+		UsageText: "muster init [--name NAME] [--config FILE | --import /etc/slurm/slurm.conf] [--node]",
+		Description: "Run as root. It creates the certificate authority and /etc/muster/cluster.toml, starts the services, and\n" +
+			"prints the muster join commands for the other hosts. It keeps existing keys, data and configuration, so it is\n" +
+			"safe to run again.",
+		Flags: append([]cli.Flag{
+			&cli.StringFlag{Name: "name", DefaultText: "cluster", Usage: "`NAME` of the cluster, which cannot be changed later"},
+			&cli.StringFlag{Name: "config", Usage: "use a copy of this cluster `FILE` instead of generating one"},
+			&cli.StringFlag{Name: "import", Usage: "convert this slurm.conf `FILE`, and list the changes in behavior"},
+			&cli.BoolFlag{Name: "node", Usage: "run jobs on this host too"},
+			&cli.StringFlag{Name: "controller", DefaultText: "the short host name", Usage: "`NAME` of this controller"},
+			&cli.StringFlag{Name: "address", DefaultText: "the controller's name", Usage: "`HOST` name or IP address at which other hosts reach this controller"},
+			portFlag("port", "6817", "`PORT` of the controllers; change it to run beside Slurm"),
+			portFlag("node-port", "6818", "`PORT` of the compute nodes; change it to run beside Slurm"),
+			portFlag("http-port", "6820", "`PORT` of the web interface, the REST API and the metrics"),
+		}, hostFlags()...),
+		Action: initCluster,
+	}
+}
+
+func initCluster(c *cli.Context) error {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
+		return err
+	}
+	host, err := newSetupHost(c)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.Context, c.Duration("wait"))
+	defer cancel()
+	return host.Init(ctx, setup.InitOptions{
+		Name:       c.String("name"),
+		Config:     c.String("config"),
+		Import:     c.String("import"),
+		Controller: c.String("controller"),
+		Address:    c.String("address"),
+		Port:       uint16(c.Uint("port")),
+		NodePort:   uint16(c.Uint("node-port")),
+		HTTPPort:   uint16(c.Uint("http-port")),
+		Node:       c.Bool("node"),
+	})
+}
+
+func portFlag(name, defaultText, usage string) cli.Flag {
+	validate := func(_ *cli.Context, port uint) error {
+		if port == 0 || port > math.MaxUint16 {
+			return fmt.Errorf("--%s %d: want 1 to %d", name, port, math.MaxUint16)
+		}
+		return nil
+	}
+	return &cli.UintFlag{Name: name, DefaultText: defaultText, Usage: usage, Action: validate}
+}
+
+// hostFlags returns the flags that muster init and muster join share.
+func hostFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "no-start", Usage: "write the files, but do not enable or start the services"},
+		&cli.StringFlag{Name: "dir", Usage: "keep all files in `DIR` and print the daemons' commands instead of using systemd; needs no root"},
+		&cli.DurationFlag{Name: "wait", Value: time.Minute, Usage: "`TIME` to wait for the cluster and for this host's services"},
+	}
+}
+
+// newSetupHost describes this host according to hostFlags and the --certs flag of muster join.
+func newSetupHost(c *cli.Context) (*setup.Host, error) {
+	syscall.Umask(0o022) // the controller's user must be able to read cluster.toml
+	host := &setup.Host{Layout: setup.SystemLayout(), NoStart: c.Bool("no-start"), Out: c.App.Writer}
+	isRoot := os.Geteuid() == 0
+	certs := c.String("certs")
+	switch {
+	case c.String("dir") != "" && certs != "":
+		return nil, fmt.Errorf("%s: --dir and --certs cannot be used together", c.Command.HelpName)
+	case c.String("dir") != "":
+		dir, err := filepath.Abs(c.String("dir"))
+		if err != nil {
+			return nil, err
+		}
+		host.Layout = setup.DirLayout(dir)
+	case certs != "":
+		host.Layout = setup.CertsLayout(certs, isRoot)
+	case !isRoot:
+		return nil, fmt.Errorf("only root can write to /etc/muster; run sudo %s, or add --dir DIR to set up an unprivileged host", c.Command.HelpName)
+	case setup.HasSystemd():
+		host.Services = setup.Systemd{}
+	}
+	return host, nil
+}

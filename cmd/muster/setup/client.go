@@ -1,0 +1,170 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/user"
+	"strings"
+	"time"
+
+	"muster/api"
+	"muster/api/identity"
+	"muster/api/pb"
+	"muster/api/rpc"
+	"muster/conf"
+	"muster/internal/wire"
+)
+
+// callTimeout bounds one try of an RPC.
+const callTimeout = 10 * time.Second
+
+// Bounds of the pause between tries, before ±50% jitter.
+const (
+	initialBackoff = 50 * time.Millisecond
+	maxPollBackoff = time.Second
+	maxJoinBackoff = 15 * time.Second // thousands of nodes may boot at once
+)
+
+// permanentError marks an error that retry returns at once.
+type permanentError struct{ error }
+
+// retry calls try until it succeeds, returns a permanentError or ctx ends. It returns the last error
+// that says more than that time ran out.
+func retry(ctx context.Context, maxBackoff time.Duration, try func() error) error {
+	var last error
+	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
+		err := try()
+		if err == nil {
+			return nil
+		}
+		if permanent, ok := errors.AsType[permanentError](err); ok {
+			return permanent.error
+		}
+		if last == nil || ctx.Err() == nil {
+			last = err
+		}
+		select {
+		case <-time.After(backoff/2 + rand.N(backoff)):
+		case <-ctx.Done():
+			return last
+		}
+	}
+}
+
+// classify marks the rejections that a retry cannot fix as permanent.
+func classify(err error) error {
+	apiErr, ok := errors.AsType[*api.Error](err)
+	if ok && (apiErr.Kind == api.ErrDenied || apiErr.Kind == api.ErrInvalid) {
+		return permanentError{err}
+	}
+	return err
+}
+
+// controllerClient calls the controllers with this host's certificate. It needs no agent, so it
+// works before this host's services run.
+type controllerClient struct {
+	id        *identity.Identity
+	addresses []string
+}
+
+// invoke sends one RPC to the first controller that accepts it.
+func (c *controllerClient) invoke(ctx context.Context, method string, request, reply wire.Message) error {
+	me, err := user.Current()
+	if err != nil {
+		return err
+	}
+	call := api.Call{Version: api.Version, Method: method, RequestID: api.NewRequestID(), FirstTry: time.Now().UnixMilli()}
+	if api.IsReadOnly(method) {
+		call.Read = api.ReadLive
+	}
+	if request != nil {
+		call.Body = wire.Encode(nil, request)
+	}
+	caller := api.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), User: me.Username, Host: c.id.Name, OnController: true}
+	message := &pb.CallRequest{Call: wire.Encode(nil, &call), Caller: wire.Encode(nil, &caller)}
+	var failures []error
+	for _, address := range c.addresses {
+		err := c.send(ctx, address, message, reply)
+		apiErr, isResponse := errors.AsType[*api.Error](err)
+		if err == nil || isResponse && !apiErr.IsRetryable() {
+			return err
+		}
+		failures = append(failures, fmt.Errorf("%s: %w", address, err))
+	}
+	return errors.Join(failures...)
+}
+
+func (c *controllerClient) send(ctx context.Context, address string, message *pb.CallRequest, reply wire.Message) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	conn, err := rpc.Dial(c.id, address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	stream, err := pb.NewControllerClient(conn).Call(ctx, message)
+	if err != nil {
+		return err
+	}
+	return rpc.ReceiveReply(stream, reply)
+}
+
+// probeTimeout bounds isRejected.
+const probeTimeout = 5 * time.Second
+
+// isRejected reports whether the controllers reject the certificate, because it is revoked or has
+// expired. It returns false if no controller can be reached.
+func (c *controllerClient) isRejected(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	rejected := false
+	_ = retry(ctx, maxPollBackoff, func() error {
+		err := c.invoke(ctx, api.MethodPing, nil, nil)
+		if _, isResponse := errors.AsType[*api.Error](err); err == nil || isResponse {
+			return nil
+		}
+		// gRPC reports a TLS alert only as text.
+		rejected = strings.Contains(err.Error(), "tls: bad certificate")
+		if rejected {
+			return nil
+		}
+		return err
+	})
+	return rejected
+}
+
+// activeConfig returns the cluster's configuration. It waits for a leader that has one.
+func (c *controllerClient) activeConfig(ctx context.Context) (*conf.File, error) {
+	var reply api.ConfigReply
+	err := retry(ctx, maxPollBackoff, func() error {
+		if err := c.invoke(ctx, api.MethodConfig, nil, &reply); err != nil {
+			return classify(err)
+		}
+		if reply.Source == "" {
+			return errors.New("the cluster has no configuration yet")
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return conf.ParseAccepted("the active configuration", []byte(reply.Source))
+}
+
+func (c *controllerClient) createToken(ctx context.Context, request *api.TokenRequest) (*api.TokenReply, error) {
+	request.Verb = "create"
+	reply := new(api.TokenReply)
+	return reply, c.invoke(ctx, api.MethodTokens, request, reply)
+}
+
+// invokeAgent sends one RPC through the agent at socket, as a command would.
+func invokeAgent(socket, method string, request, reply wire.Message) error {
+	client := api.New(socket)
+	defer client.Close()
+	client.SetTimeout(2 * time.Second)
+	_, err := client.Invoke(method, request, reply)
+	return err
+}

@@ -1,0 +1,199 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"slices"
+	"strings"
+
+	"muster/conf"
+	"muster/conf/migrate"
+	"muster/partition"
+)
+
+const (
+	// serviceUser is the system user that the controller package creates.
+	serviceUser = "muster"
+	// defaultMaxNodeCount is the limit on dynamic nodes in a generated cluster file.
+	defaultMaxNodeCount = 10_000
+)
+
+// clusterFile returns the host's cluster file, and first creates it if it does not exist.
+func (h *Host) clusterFile(o *InitOptions) (*conf.File, error) {
+	path := h.Layout.Config
+	existing, err := os.ReadFile(path)
+	exists := !errors.Is(err, fs.ErrNotExist)
+	if exists && err != nil {
+		return nil, err
+	}
+	text := existing
+	if !exists || o.Config != "" || o.Import != "" {
+		text, err = h.newClusterText(o)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if exists && !bytes.Equal(text, existing) {
+		return nil, errConfigExists(path)
+	}
+	file, invalid := conf.Parse(path, text)
+	if invalid == nil {
+		if err := o.checkAgainst(file, path); err != nil {
+			return nil, err
+		}
+	}
+	// An invalid import is saved so that the administrator can repair it.
+	if !exists && (invalid == nil || o.Import != "") {
+		if err := writePublic(path, text); err != nil {
+			return nil, err
+		}
+		h.printf("Wrote %s.", path)
+	}
+	if invalid != nil && (exists || o.Import != "") {
+		return nil, fmt.Errorf("%w\ncorrect %s, then run muster init without --import or --config", invalid, path)
+	}
+	return file, invalid
+}
+
+func errConfigExists(path string) error {
+	return fmt.Errorf("%s exists and differs from the options; omit them to use that file, or move it away", path)
+}
+
+// checkAgainst returns an error if file contradicts the options or cannot start on this host.
+func (o *InitOptions) checkAgainst(file *conf.File, path string) error {
+	self, ok := o.findSelf(file)
+	if !ok {
+		return fmt.Errorf("%s has no [[controller]] named %s; add it, or name this host's table with --controller", cmp.Or(o.Config, path), o.Controller)
+	}
+	otherName := o.Name != "" && o.Name != file.Cluster.Name
+	otherNodePort := o.NodePort != 0 && slices.ContainsFunc(file.Nodes, func(n conf.Daemon) bool { return n.Port != o.NodePort })
+	if otherName || otherNodePort || conflicts(self, &JoinOptions{Address: o.Address, Port: o.Port, HTTPPort: o.HTTPPort}) {
+		return errConfigExists(path)
+	}
+	if file.User != "" && !userExists(file.User) {
+		return fmt.Errorf("%s runs the controllers as user %s, which does not exist; create the user or change the key", cmp.Or(o.Config, path), file.User)
+	}
+	return nil
+}
+
+// findSelf returns the [[controller]] table that has this host's name as its name or an address.
+func (o *InitOptions) findSelf(file *conf.File) (conf.Daemon, bool) {
+	if self, ok := file.Controller(o.Controller); ok {
+		return self, true
+	}
+	for _, c := range file.Controllers {
+		isThisHost := func(name string) bool { return name == o.Controller || strings.HasPrefix(name, o.Controller+".") }
+		if isThisHost(c.Name) || slices.ContainsFunc(c.Addresses, isThisHost) {
+			return c, true
+		}
+	}
+	return conf.Daemon{}, false
+}
+
+// newClusterText returns the generated, given or imported cluster file with the options applied.
+func (h *Host) newClusterText(o *InitOptions) ([]byte, error) {
+	self := conf.Daemon{Name: o.Controller, Addresses: []string{cmp.Or(o.Address, o.Controller)}}
+	var text string
+	var err error
+	switch {
+	case o.Import != "":
+		text, err = h.importedText(o, self)
+	case o.Config != "":
+		text, err = givenText(o.Config, self)
+	default:
+		text, err = starterText(self)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if o.Name != "" {
+		text = conf.SetString(text, "name", o.Name)
+	}
+	if o.Port != 0 {
+		text = conf.SetPort(text, "controller", "port", o.Port)
+	}
+	if o.HTTPPort != 0 {
+		text = conf.SetPort(text, "controller", "http_port", o.HTTPPort)
+	}
+	if o.NodePort != 0 {
+		text = conf.SetPort(text, "node", "port", o.NodePort)
+	}
+	return []byte(text), nil
+}
+
+func starterText(self conf.Daemon) (string, error) {
+	starter := conf.Starter{
+		Name:         "cluster",
+		TimeZone:     conf.HostZone(),
+		Order:        partition.OrderBalanced,
+		Controllers:  []conf.Daemon{self},
+		MaxNodeCount: defaultMaxNodeCount,
+		ExpectGPUs:   true,
+		User:         defaultUser(),
+	}
+	if os.Geteuid() != 0 {
+		me, err := user.Current()
+		if err != nil {
+			return "", err
+		}
+		starter.Administrators = []string{me.Username}
+	}
+	var text strings.Builder
+	err := conf.Init(&text, starter)
+	return text.String(), err
+}
+
+// givenText returns the cluster file at path. If it lists no controller, self is added.
+func givenText(path string, self conf.Daemon) (string, error) {
+	file, err := conf.Load(path)
+	if err != nil {
+		return "", err
+	}
+	if !file.DeclaresControllers() {
+		return conf.WithOnlyController(file.Cluster.Source, self), nil
+	}
+	return file.Cluster.Source, nil
+}
+
+// importedText converts a slurm.conf, prints the report, and adapts the result to this host.
+func (h *Host) importedText(o *InitOptions, self conf.Daemon) (string, error) {
+	result, err := migrate.FromSlurm(o.Import, conf.HostZone())
+	if result == nil {
+		return "", err
+	}
+	if err := result.WriteReport(h.Out, true); err != nil {
+		return "", err
+	}
+	text := string(result.File)
+	file, err := conf.ParseAccepted(o.Import, result.File)
+	if err != nil {
+		return "", err
+	}
+	if _, ok := o.findSelf(file); !ok || o.Address != "" {
+		h.printf("Using %s as the only controller, in place of the SlurmctldHost entries.", self.Name)
+		text = conf.WithOnlyController(text, self)
+	}
+	if file.User != "" && !userExists(file.User) {
+		h.printf("SlurmUser %s does not exist on this host, so the controllers run as %s.", file.User, cmp.Or(defaultUser(), "the user that starts them"))
+		text = conf.SetString(text, "user", defaultUser())
+	}
+	return text, nil
+}
+
+// defaultUser returns the user that controllers should switch to, or "" if they cannot.
+func defaultUser() string {
+	if os.Geteuid() == 0 && userExists(serviceUser) {
+		return serviceUser
+	}
+	return ""
+}
+
+func userExists(name string) bool {
+	_, err := user.Lookup(name)
+	return err == nil
+}

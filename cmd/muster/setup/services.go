@@ -1,0 +1,228 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"muster/api/identity"
+)
+
+// Unit describes one of Muster's systemd services.
+type Unit struct {
+	Name     string
+	Package  string // package that installs it
+	Command  string // subcommand of musterd
+	Variable string // variable in the environment file that holds its flags
+}
+
+// The services. They must match the units in packaging/systemd.
+var (
+	ControllerUnit = Unit{Name: "muster-ctld", Package: "muster-controller", Command: "ctld", Variable: "MUSTER_CTLD_FLAGS"}
+	LoginUnit      = Unit{Name: "muster-login", Package: "muster-common", Command: "noded", Variable: "MUSTER_LOGIN_FLAGS"}
+	NodeUnit       = Unit{Name: "muster-noded", Package: "muster-node", Command: "noded", Variable: "MUSTER_NODED_FLAGS"}
+)
+
+// Daemon is a service with its flags.
+type Daemon struct {
+	Unit  Unit
+	Flags []string
+}
+
+func newDaemon(unit Unit, flags ...[]string) Daemon {
+	return Daemon{Unit: unit, Flags: slices.Concat(flags...)}
+}
+
+// Services runs daemons. Systemd is the implementation for real hosts.
+type Services interface {
+	IsInstalled(ctx context.Context, unit Unit) bool
+	IsActive(ctx context.Context, unit Unit) bool
+	// Start makes the daemon start at boot, and starts or restarts it now.
+	Start(ctx context.Context, d Daemon) error
+	// Log returns the last lines that the daemon logged, or "".
+	Log(ctx context.Context, unit Unit) string
+}
+
+// Systemd implements Services with systemctl.
+type Systemd struct{}
+
+// HasSystemd reports whether systemd manages this host (sd_booted(3)).
+func HasSystemd() bool {
+	_, err := os.Stat("/run/systemd/system")
+	return err == nil
+}
+
+// IsInstalled implements Services.
+func (Systemd) IsInstalled(ctx context.Context, unit Unit) bool {
+	return systemctl(ctx, "cat", unit.Name) == nil
+}
+
+// IsActive implements Services.
+func (Systemd) IsActive(ctx context.Context, unit Unit) bool {
+	return systemctl(ctx, "is-active", unit.Name) == nil
+}
+
+// Start implements Services. The unit reads the daemon's flags from the environment file.
+func (Systemd) Start(ctx context.Context, d Daemon) error {
+	if err := systemctl(ctx, "enable", d.Unit.Name); err != nil {
+		return err
+	}
+	_ = systemctl(ctx, "reset-failed", d.Unit.Name) // clears the start limit; fails if the unit is not loaded
+	return systemctl(ctx, "restart", d.Unit.Name)
+}
+
+// Log implements Services.
+func (Systemd) Log(ctx context.Context, unit Unit) string {
+	out, _ := exec.CommandContext(ctx, "journalctl", "--quiet", "--boot", "--lines=8", "--output=cat", "--unit="+unit.Name).Output()
+	return strings.TrimSpace(string(out))
+}
+
+// UnitProperties returns the properties of a unit, as systemctl show names them.
+func UnitProperties(ctx context.Context, unit Unit) (map[string]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "systemctl", "show", unit.Name).Output()
+	if err != nil {
+		return nil, fmt.Errorf("systemctl show: %w", err)
+	}
+	properties := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		properties[name] = value
+	}
+	return properties, nil
+}
+
+func systemctl(ctx context.Context, args ...string) error {
+	out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(out))
+	}
+	return nil
+}
+
+// checkInstalled returns an error if a service of the role is missing.
+func (h *Host) checkInstalled(ctx context.Context, role identity.Role) error {
+	unit := LoginUnit
+	switch role {
+	case identity.Controller:
+		unit = ControllerUnit
+	case identity.Compute:
+		unit = NodeUnit
+	}
+	if h.Services == nil || h.Services.IsInstalled(ctx, unit) {
+		return nil
+	}
+	return fmt.Errorf("a %s host needs the service %s; install the package %s and run this command again", role, unit.Name, unit.Package)
+}
+
+// startServices writes the environment file and starts the daemons of all roles that are stopped, have
+// new flags or belong to the role whose certificate is new, which may be "". It returns the time at
+// which it started the node daemon, or the zero time if it did not.
+func (h *Host) startServices(ctx context.Context, s settings, newCertificate identity.Role) (nodeStart time.Time, err error) {
+	members, err := h.members()
+	if err != nil {
+		return nodeStart, err
+	}
+	for _, m := range members {
+		for _, d := range h.daemons(m, s) {
+			changed, err := h.writeFlags(d)
+			if err != nil {
+				return nodeStart, err
+			}
+			if !h.managesServices() {
+				h.printStartCommand(d)
+				continue
+			}
+			if !changed && m.id.Role != newCertificate && h.Services.IsActive(ctx, d.Unit) {
+				continue
+			}
+			if d.Unit == NodeUnit {
+				nodeStart = time.Now()
+			}
+			if err := h.Services.Start(ctx, d); err != nil {
+				return nodeStart, h.withLog(err, d.Unit)
+			}
+			h.printf("Started %s.", d.Unit.Name)
+		}
+	}
+	return nodeStart, nil
+}
+
+func (h *Host) managesServices() bool { return h.Services != nil && !h.NoStart }
+
+func (h *Host) printStartCommand(d Daemon) {
+	if h.Services != nil {
+		h.printf("Start it with: systemctl enable --now %s", d.Unit.Name)
+		return
+	}
+	h.printf("Start it with: musterd %s %s", d.Unit.Command, quoteWords(d.Flags))
+}
+
+// queryTimeout bounds reading the log or the properties of a unit.
+const queryTimeout = 5 * time.Second
+
+// withLog appends the end of a daemon's log to err.
+func (h *Host) withLog(err error, unit Unit) error {
+	if h.Services == nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout) // the caller's context has often expired
+	defer cancel()
+	log := h.Services.Log(ctx, unit)
+	if log == "" {
+		return err
+	}
+	return fmt.Errorf("%w\nThe log of %s ends with:\n  %s", err, unit.Name, strings.ReplaceAll(log, "\n", "\n  "))
+}
+
+const environmentHeader = `# muster init and muster join maintain the MUSTER_*_FLAGS lines and keep all others.
+# To add or override flags, set CTLD_OPTIONS, LOGIN_OPTIONS or NODED_OPTIONS.
+`
+
+// writeFlags stores a daemon's flags in the environment file, and reports whether they changed.
+func (h *Host) writeFlags(d Daemon) (changed bool, err error) {
+	path := h.Layout.Environment
+	if path == "" {
+		return false, nil
+	}
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		text = []byte(environmentHeader)
+	} else if err != nil {
+		return false, err
+	}
+	// systemd.exec(5): the file's parser removes one level of quoting, and ExecStart the other.
+	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`")
+	line := fmt.Sprintf(`%s="%s"`, d.Unit.Variable, escape.Replace(quoteWords(d.Flags)))
+	lines := strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
+	if slices.Contains(lines, line) {
+		return false, nil
+	}
+	lines = slices.DeleteFunc(lines, func(l string) bool { return strings.HasPrefix(l, d.Unit.Variable+"=") })
+	return true, writePublic(path, []byte(strings.Join(append(lines, line), "\n")+"\n"))
+}
+
+func quoteWords(words []string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = ShellQuote(word)
+	}
+	return strings.Join(quoted, " ")
+}
+
+// ShellQuote quotes s for a POSIX shell, if necessary.
+func ShellQuote(s string) string {
+	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+:@%,"
+	if s != "" && strings.Trim(s, safe) == "" {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}

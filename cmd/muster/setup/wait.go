@@ -1,0 +1,96 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api"
+	"muster/api/identity"
+	"muster/internal/english"
+	"muster/job"
+)
+
+// isListening reports whether an agent listens on socket.
+func isListening(socket string) bool {
+	conn, err := net.DialTimeout("unix", socket, time.Second)
+	if err != nil {
+		return false
+	}
+	conn.Close()
+	return true
+}
+
+// awaitLeader waits until the agent of m reaches a leader.
+func awaitLeader(ctx context.Context, m member) error {
+	return retry(ctx, maxPollBackoff, func() error {
+		var status api.PingReply
+		err := invokeAgent(m.socket, api.MethodPing, nil, &status)
+		apiErr, isResponse := errors.AsType[*api.Error](err)
+		switch {
+		case isResponse && apiErr.Kind == api.ErrDenied && m.id.Role == identity.Remote:
+			return nil // a controller responded, but requires a user token
+		case err != nil:
+			return err
+		case status.Leader() == "":
+			return errors.New(status.Summary())
+		}
+		return nil
+	})
+}
+
+// awaitNode waits until the leader has registered a daemon of node m that started after the given
+// time and after the last boot.
+func (h *Host) awaitNode(ctx context.Context, m member, after time.Time) error {
+	var uptime unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime); err != nil {
+		return err
+	}
+	boot := time.Now().Add(-time.Duration(uptime.Nano()))
+	earliest := max(job.NewTime(after), job.NewTime(boot))
+	var node api.NodeRecord
+	err := retry(ctx, maxPollBackoff, func() error {
+		var list api.NodeList
+		if err := invokeAgent(m.socket, api.MethodNodes, &api.NodeQuery{Names: []string{m.id.Name}}, &list); err != nil {
+			return err
+		}
+		if len(list.Nodes) != 1 {
+			return errors.New("the controllers do not list it")
+		}
+		node = list.Nodes[0]
+		if node.Started < earliest || node.Flags&api.NodeNoResponse != 0 {
+			return errors.New("the controllers have not heard from its daemon")
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+		return h.withLog(fmt.Errorf("node %s has not registered: %w", m.id.Name, err), NodeUnit)
+	case node.Flags&api.NodeInvalid != 0:
+		return fmt.Errorf("node %s has registered but cannot run jobs: %s; run muster doctor on this host", node.Name, node.Reason)
+	}
+	h.printf("Node %s has registered: %s.", node.Name, describeNode(&node))
+	if node.Reason != "" {
+		h.printf("It is out of service: %s. See sinfo -R.", node.Reason)
+	}
+	return nil
+}
+
+// describeNode summarizes a node, as in "64 CPUs, 500 GB, gpu:h100:8, partition main".
+func describeNode(n *api.NodeRecord) string {
+	parts := []string{english.Count(n.Shape.CPUs, "CPU"), english.Megabytes(n.Shape.MemoryMB)}
+	for _, item := range n.GRES {
+		parts = append(parts, item.String())
+	}
+	if len(n.Partitions) == 0 {
+		parts = append(parts, "in no partition")
+	} else {
+		parts = append(parts, english.Choose(len(n.Partitions), "partition ", "partitions ")+english.List(n.Partitions))
+	}
+	return strings.Join(parts, ", ")
+}

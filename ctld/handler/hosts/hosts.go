@@ -1,0 +1,160 @@
+// Package hosts handles the RPCs of muster doctor, which check the hosts of the controllers and nodes.
+package hosts
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"muster/api"
+	"muster/ctld/flowcontrol"
+	"muster/ctld/service"
+	"muster/hostcheck"
+	"muster/partition"
+	"muster/state"
+)
+
+const (
+	batchSize   = 512              // hosts that are checked concurrently
+	hostTimeout = 5 * time.Second  // for one host
+	totalBudget = 15 * time.Second // after which no further batch starts
+	// userSample is the number of nodes that are checked for a caller who is not an operator.
+	userSample = 16
+)
+
+// Bounds of a request, and of a report from a host that is not trusted.
+const (
+	maxUserName = 256
+	maxProblems = 32
+	maxText     = 512
+)
+
+// Methods returns the RPCs of muster doctor.
+func Methods() []service.Method {
+	return []service.Method{
+		{Name: api.MethodCheckHosts, Handle: checkHosts},
+		{Name: api.MethodCheckLocalHost, ControllersOnly: true, Handle: checkLocalHost},
+	}
+}
+
+func checkLocalHost(ctx context.Context, core service.Core, r *service.Request) error {
+	var request api.HostCheck
+	if err := r.Decode(&request); err != nil {
+		return err
+	}
+	report, err := core.CheckController(ctx, "", &request)
+	if err != nil {
+		return err
+	}
+	return r.Reply(report)
+}
+
+// checkHosts checks all controllers and then the nodes that are on, and streams their reports.
+func checkHosts(ctx context.Context, core service.Core, r *service.Request) error {
+	var request api.HostCheck
+	if err := r.Decode(&request); err != nil {
+		return err
+	}
+	isTooLong := func(name string) bool { return len(name) > maxUserName }
+	if len(request.Users) > api.MaxCheckedUsers || slices.ContainsFunc(request.Users, isTooLong) {
+		return api.Invalid(fmt.Sprintf("at most %d user names of %d bytes can be checked", api.MaxCheckedUsers, maxUserName))
+	}
+	snap := core.Snapshot()
+	deadline := time.Now().Add(totalBudget)
+
+	var controllers []string
+	for _, c := range core.Controllers() {
+		controllers = append(controllers, c.Name)
+	}
+	reports := collect(ctx, controllers, core.CheckController, &api.HostCheck{Users: request.Users, Programs: controllerPrograms(snap.Cluster())})
+	for i := range reports {
+		reports[i].IsController = true
+	}
+	if err := r.Reply(&api.HostReports{Hosts: reports}); err != nil {
+		return err
+	}
+
+	if r.IsPrivate(snap, "nodes") {
+		return nil
+	}
+	nodes := runningNodes(snap)
+	unchecked := len(nodes)
+	if !r.IsOperator(snap) {
+		nodes = nodes[:min(len(nodes), userSample)]
+	}
+	nodeCheck := &api.HostCheck{Users: request.Users, Programs: nodePrograms(snap.Cluster())}
+	for batch := range slices.Chunk(nodes, batchSize) {
+		if time.Now().After(deadline) {
+			break
+		}
+		if err := r.Reply(&api.HostReports{Hosts: collect(ctx, batch, core.CheckNodeHost, nodeCheck)}); err != nil {
+			return err
+		}
+		unchecked -= len(batch)
+	}
+	return r.Reply(&api.HostReports{Unchecked: uint32(unchecked)})
+}
+
+// runningNodes returns the nodes whose daemons are expected to respond.
+func runningNodes(snap *state.Snapshot) []string {
+	const absent = partition.NodeNotResponding | partition.NodePoweredDown | partition.NodePoweringDown | partition.NodePoweringUp
+	var names []string
+	for n := range snap.Nodes() {
+		if n.BootID != "" && n.Flags&absent == 0 {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+type checkFunc func(ctx context.Context, name string, request *api.HostCheck) (*api.HostReport, error)
+
+// collect checks the named hosts concurrently.
+func collect(ctx context.Context, names []string, check checkFunc, request *api.HostCheck) []api.HostReport {
+	defer flowcontrol.Yield(ctx)()
+	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
+	defer cancel()
+	reports := make([]api.HostReport, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() {
+			sent := time.Now()
+			report, err := check(ctx, name, request)
+			if err != nil {
+				reports[i] = api.HostReport{Name: name, Error: sanitize(err.Error())}
+				return
+			}
+			reports[i] = sanitizeReport(report, len(request.Users))
+			reports[i].Name = name
+			reports[i].SkewMS = hostcheck.Skew(report, sent, time.Now()).Milliseconds()
+		})
+	}
+	wg.Wait()
+	return reports
+}
+
+// sanitizeReport returns a copy of a host's report with bounded size and printable text.
+func sanitizeReport(report *api.HostReport, users int) api.HostReport {
+	clean := api.HostReport{Version: sanitize(report.Version), StartMS: report.StartMS, EndMS: report.EndMS}
+	if len(report.Users) == users {
+		clean.Users = report.Users
+	}
+	for _, p := range report.Problems[:min(len(report.Problems), maxProblems)] {
+		clean.Problems = append(clean.Problems, api.HostProblem{Check: sanitize(p.Check), IsError: p.IsError, Text: sanitize(p.Text), Fix: sanitize(p.Fix)})
+	}
+	return clean
+}
+
+func sanitize(text string) string {
+	printable := func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}
+	return strings.Clone(strings.Map(printable, text[:min(len(text), maxText)]))
+}

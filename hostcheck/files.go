@@ -1,0 +1,93 @@
+package hostcheck
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api"
+	"muster/api/identity"
+	"muster/internal/siteprogram"
+)
+
+// renewalPeriod is how long before its expiry a certificate is reported.
+const renewalPeriod = 90 * 24 * time.Hour
+
+const renewFix = "Create a token for the host with muster token create, and run muster join --renew with it on the host."
+
+func (p *problems) checkCertificates(dir string, now time.Time) {
+	for _, name := range []string{"key.pem", "ca-key.pem"} {
+		path := filepath.Join(dir, name)
+		if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o077 != 0 {
+			fix := fmt.Sprintf("Run chmod 600 %s; the daemon does not start otherwise. If the key may have been read, replace it.", path)
+			p.addError(CheckCertificates, fix, "the private key %s is accessible to other users", path)
+		}
+	}
+	cert, err := identity.ReadCertificate(dir)
+	switch {
+	case errors.Is(err, fs.ErrPermission): // only root and the daemons can read it
+	case err != nil:
+		p.addError(CheckCertificates, renewFix, "cannot read the certificate: %v", err)
+	case now.Before(cert.NotBefore):
+		p.addError(CheckCertificates, "Set this host's clock, which is probably behind.", "the certificate in %s is not valid before %s", dir, cert.NotBefore.Format(time.RFC3339))
+	case now.After(cert.NotAfter):
+		p.addError(CheckCertificates, renewFix, "the certificate in %s expired on %s", dir, cert.NotAfter.Format(time.DateOnly))
+	case now.Add(renewalPeriod).After(cert.NotAfter):
+		p.addWarning(CheckCertificates, renewFix, "the certificate in %s expires on %s", dir, cert.NotAfter.Format(time.DateOnly))
+	}
+}
+
+// Thresholds for the free space of a data directory.
+const (
+	criticalSpace = 100 << 20
+	lowSpace      = 1 << 30
+)
+
+func (p *problems) checkDisk(dir string) {
+	var stat unix.Statfs_t
+	if err := unix.Statfs(dir, &stat); err != nil {
+		return // the daemon creates the directory, or reports why it cannot
+	}
+	p.judgeDisk(dir, &stat)
+}
+
+func (p *problems) judgeDisk(dir string, stat *unix.Statfs_t) {
+	const fix = "Free space on that file system, or enlarge it."
+	free := stat.Bavail * uint64(stat.Bsize)
+	switch {
+	case stat.Flags&unix.ST_RDONLY != 0:
+		p.addError(CheckDisk, "Look for disk errors with dmesg, then remount the file system.", "%s is on a read-only file system", dir)
+	case free < criticalSpace:
+		p.addError(CheckDisk, fix, "%s has less than 100 MB free", dir)
+	case stat.Files > 0 && stat.Ffree == 0:
+		p.addError(CheckDisk, "Delete files on that file system.", "%s has no free inodes", dir)
+	case free < lowSpace:
+		p.addWarning(CheckDisk, fix, "%s has less than 1 GB free", dir)
+	}
+	if stat.Type == unix.NFS_SUPER_MAGIC {
+		p.addWarning(CheckDisk, "Move the data directory to a local disk.", "%s is on NFS", dir)
+	}
+}
+
+// checkProgram reports a program that is missing or not executable. Its path may be a glob pattern.
+func (p *problems) checkProgram(program api.SiteProgram) {
+	fix := fmt.Sprintf("Install the program with mode 755, or change %s in cluster.toml.", program.Key)
+	paths, err := siteprogram.Expand([]string{program.Path})
+	if err != nil {
+		p.addError(CheckPrograms, fix, "%s: %v", program.Key, err)
+	}
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		switch {
+		case err != nil:
+			p.addError(CheckPrograms, fix, "%s: %v", program.Key, err)
+		case !info.Mode().IsRegular() || info.Mode().Perm()&0o111 == 0:
+			p.addError(CheckPrograms, fix, "%s: %s is not executable", program.Key, path)
+		}
+	}
+}

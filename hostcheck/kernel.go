@@ -1,0 +1,69 @@
+package hostcheck
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"muster/api"
+)
+
+// PCI vendor IDs.
+const (
+	vendorNVIDIA = "0x10de"
+	vendorAMD    = "0x1002"
+)
+
+// checkGPUs reports GPUs on the PCI bus that lack their driver.
+func (p *problems) checkGPUs(root, nvml string) {
+	const devices = "sys/bus/pci/devices"
+	var hasNVIDIA, hasAMD bool
+	entries, _ := os.ReadDir(filepath.Join(root, devices)) // a virtual machine may have no PCI bus
+	for _, e := range entries {
+		dir := filepath.Join(root, devices, e.Name())
+		class := readValue(dir, "class")
+		isDisplay := strings.HasPrefix(class, "0x03")
+		// AMD's VGA controllers (0x0300) are usually the console, not accelerators.
+		isAccelerator := strings.HasPrefix(class, "0x0380") || strings.HasPrefix(class, "0x12")
+		vendor := readValue(dir, "vendor")
+		hasNVIDIA = hasNVIDIA || vendor == vendorNVIDIA && isDisplay
+		hasAMD = hasAMD || vendor == vendorAMD && isAccelerator
+	}
+	switch {
+	case !hasNVIDIA:
+	case !exists(filepath.Join(root, "proc/driver/nvidia/version")):
+		p.addError(CheckGPUs, "Install the NVIDIA driver, check it with nvidia-smi, and restart muster-noded.", "the node has NVIDIA GPUs, but their driver is not loaded")
+	case !exists(filepath.Join(root, "dev/nvidiactl")):
+		p.addError(CheckGPUs, "Enable nvidia-persistenced or run nvidia-smi once, then restart muster-noded.", "the NVIDIA driver has not created its device files")
+	case nvml != "" && !exists(nvml):
+		p.addError(CheckGPUs, "Install the package muster-node, or build Muster with a C compiler.", "the node has NVIDIA GPUs, but %s is missing", nvml)
+	}
+	if hasAMD && !exists(filepath.Join(root, "dev/kfd")) {
+		p.addError(CheckGPUs, "Install the amdgpu driver, check it with rocm-smi, and restart muster-noded.", "the node has AMD GPUs, but /dev/kfd is missing")
+	}
+}
+
+// checkUserNamespaces reports the settings that keep users from starting containers.
+func (p *problems) checkUserNamespaces(root string) {
+	for _, sysctl := range []struct{ name, bad, good string }{
+		{"user.max_user_namespaces", "0", "65536"},
+		{"kernel.unprivileged_userns_clone", "0", "1"},
+		{"kernel.apparmor_restrict_unprivileged_userns", "1", "0"},
+	} {
+		if readValue(root, "proc/sys/"+strings.ReplaceAll(sysctl.name, ".", "/")) == sysctl.bad {
+			fix := fmt.Sprintf("Add %s=%s to a file in /etc/sysctl.d, and run sysctl --system.", sysctl.name, sysctl.good)
+			p.addWarning(CheckNamespaces, fix, "container jobs cannot start, because %s is %s", sysctl.name, sysctl.bad)
+		}
+	}
+}
+
+// CgroupProblem describes a node whose daemon could not create cgroups. Its jobs still run.
+func CgroupProblem(cause error) api.HostProblem {
+	return api.HostProblem{
+		Check: CheckCgroups,
+		Text:  "jobs are not confined to their CPUs, memory and devices: " + cause.Error(),
+		Fix: "Run muster-noded as root with Delegate=yes, on a host where /sys/fs/cgroup is writable and " +
+			"has the cpu, cpuset, memory and pids controllers; then restart it.",
+	}
+}

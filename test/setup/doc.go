@@ -1,0 +1,3 @@
+// Package setup tests muster init, muster join and muster doctor with real daemons in temporary
+// directories. Child processes stand in for systemd.
+package setup

@@ -1,0 +1,197 @@
+package setup
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"muster/cmd/muster/doctor"
+	"muster/cmd/muster/setup"
+)
+
+const loopback = "127.0.0.1"
+
+func initOptions(t *testing.T) setup.InitOptions {
+	return setup.InitOptions{Name: "lab", Address: loopback, Port: freePort(t), HTTPPort: freePort(t)}
+}
+
+// asController completes an invitation for a controller that shares this machine with others.
+func asController(t *testing.T, o setup.JoinOptions) setup.JoinOptions {
+	o.Address = loopback
+	o.Port = freePort(t)
+	o.HTTPPort = freePort(t)
+	return o
+}
+
+// A cluster grows from one controller to three. Hosts that joined before survive the loss of the first
+// controller and their own restart, and the first controller can return with an empty disk.
+func TestGrowAndFailOver(t *testing.T) {
+	t.Parallel()
+	c1 := newHost(t, "c1")
+	c2 := newHost(t, "c2")
+	c3 := newHost(t, "c3")
+	n1 := newHost(t, "n1")
+	login := newHost(t, "login1")
+	printed := c1.init(initOptions(t))
+
+	node := invitation(t, printed, "Compute nodes")
+	node.Port = freePort(t)
+	node.Features = []string{"a", "b"}
+	wantContains(t, n1.join(node), "Node n1 has registered", "partition main")
+	wantContains(t, c1.run("sinfo", "-h", "-o", "%N %f"), "n1 a,b")
+	loginJoin := invitation(t, printed, "Login host")
+	login.join(loginJoin)
+
+	// A revoked certificate is replaced without --renew, as when a cloud node boots from its old disk.
+	c1.run("muster", "certs", "revoke", "--role", "login", "login1")
+	loginJoin = invitation(t, c1.run("muster", "token", "create", "--role", "login", "--command"), "")
+	wantContains(t, login.join(loginJoin), "reject the certificate", "now reach the cluster")
+
+	c1.run("scontrol", "update", "PartitionName=main", "MaxTime=7")
+	controller := invitation(t, printed, "Controllers")
+	wantContains(t, c2.join(asController(t, controller)), "does not vote yet")
+	wantContains(t, c3.join(asController(t, controller)), "The voters are c1, c2 and c3")
+	wantContains(t, c1.run("sinfo", "-h", "-o", "%l"), "7:00")
+	wantContains(t, c1.run("muster", "audit"), "as controller", "promote c2")
+
+	// The files of c1 and c2 predate the last join, but neither undoes it.
+	c2.run("scontrol", "reconfigure")
+	edited := strings.Replace(c1.read("cluster.toml"), "max_node_count = 10000", "max_node_count = 99", 1)
+	if err := os.WriteFile(c1.path("cluster.toml"), []byte(edited), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	wantContains(t, c1.run("muster", "conf", "apply", "cluster.toml"), "99", "Applied as configuration 5")
+	wantContains(t, c1.run("muster", "conf", "history", "5"), `name = "c2"`, `name = "c3"`)
+
+	for _, h := range []*host{n1, login} {
+		await(t, h.name+" knows all controllers", func() bool {
+			text, _ := os.ReadFile(h.path("certs/controllers"))
+			return len(strings.Fields(string(text))) == 3
+		})
+		h.powerOff()
+	}
+	c1.powerOff()
+	wantContains(t, n1.join(node), "did not use the token", "Node n1 has registered")
+	login.join(loginJoin)
+	wantContains(t, login.run("sinfo", "-h", "-o", "%N"), "n1")
+
+	if err := os.RemoveAll(c1.path("ctld")); err != nil {
+		t.Fatal(err)
+	}
+	_, err := c1.tryInit(setup.InitOptions{})
+	wantError(t, err, "is empty")
+	rejoin := invitation(t, c2.run("muster", "token", "create", "--role", "controller", "--command"), "")
+	wantContains(t, c1.join(rejoin), "The voters are c1, c2 and c3")
+
+	c1.run("muster", "controllers", "remove", "c3")
+	if source := c1.run("muster", "conf", "history", "6"); strings.Contains(source, `"c3"`) {
+		t.Errorf("the configuration still lists the removed controller:\n%s", source)
+	}
+}
+
+// A single machine is controller and compute node. Repeating the commands changes no key.
+func TestSingleHost(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, "solo")
+	options := initOptions(t)
+	printed := h.init(options)
+	keys := h.read("certs/key.pem") + h.read("certs/ca-key.pem")
+
+	node := invitation(t, printed, "Compute nodes")
+	node.Port = freePort(t)
+	h.missing = setup.NodeUnit
+	_, err := h.tryJoin(node)
+	wantError(t, err, "install the package muster-node")
+	h.missing = setup.Unit{}
+	h.join(node)
+	wantContains(t, h.run("srun", "--mem=10", "printenv", "SLURMD_NODENAME"), "solo")
+
+	options.Node = true
+	nodeKey := h.read("node-certs/key.pem")
+	if out := h.init(options); strings.Contains(out, "Started") {
+		t.Errorf("repeating init restarted a service:\n%s", out)
+	}
+	if h.read("certs/key.pem")+h.read("certs/ca-key.pem") != keys || h.read("node-certs/key.pem") != nodeKey {
+		t.Error("repeating init replaced a key")
+	}
+	_, err = h.tryInit(setup.InitOptions{Name: "other"})
+	wantError(t, err, "exists and differs")
+
+	renewal := invitation(t, h.run("muster", "token", "create", "--names", "solo", "--command"), "")
+	renewal.Renew = true
+	h.join(renewal)
+	copies, _ := filepath.Glob(h.path("node-certs/replaced-*/key.pem"))
+	if h.read("node-certs/key.pem") == nodeKey || len(copies) != 1 {
+		t.Errorf("renewal kept the key, or left the copies %v", copies)
+	}
+
+	for _, args := range [][]string{{"--uses", "0"}, {"--lifetime", "48h"}} {
+		out, err := h.try("muster", append([]string{"token", "create", "--role", "controller"}, args...)...)
+		if err == nil {
+			t.Errorf("a controller token with %v was created: %s", args, out)
+		}
+	}
+	checkDoctor(t, h)
+}
+
+// checkDoctor provokes problems on a running single host.
+func checkDoctor(t *testing.T, h *host) {
+	findErrors := func() string {
+		out, _ := h.try("muster", "doctor", "--json", "--dir", h.dir)
+		var report doctor.Report
+		if err := json.NewDecoder(strings.NewReader(out)).Decode(&report); err != nil {
+			t.Fatalf("muster doctor: %v\n%s", err, out)
+		}
+		var found strings.Builder
+		for _, f := range report.Findings {
+			if f.Severity == doctor.Error {
+				fmt.Fprintf(&found, "%s %s: %s\n", f.Check, f.Hosts, f.Problem)
+			}
+		}
+		return found.String()
+	}
+	broken := h.read("cluster.toml") + "[programs]\ntask_epilog = \"/missing/epilog\"\n"
+	if err := errors.Join(os.WriteFile(h.path("broken.toml"), []byte(broken), 0o644), os.Chmod(h.path("certs/key.pem"), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	h.run("muster", "conf", "apply", "broken.toml")
+	wantContains(t, findErrors(), "programs solo: programs.task_epilog: /missing/epilog", "certificates solo: the private key")
+
+	h.stop(setup.ControllerUnit)
+	wantContains(t, findErrors(), "no controller responds", "refuses connections")
+	if out, err := h.try("muster", "doctor", "--dir", h.dir); err == nil || !strings.Contains(out, "Fix: ") {
+		t.Errorf("muster doctor on a stopped cluster: %v\n%s", err, out)
+	}
+}
+
+// An imported file that lists several controllers starts with the first alone. A compute node can
+// become the second controller.
+func TestImport(t *testing.T) {
+	t.Parallel()
+	c1 := newHost(t, "c1")
+	n1 := newHost(t, "n1")
+	slurmConf := "ClusterName=old\nSlurmUser=no-such-user\nSlurmctldPort=6817\nSlurmctldHost=c1(127.0.0.1)\nSlurmctldHost=c2(127.0.0.2)\nSlurmctldHost=c3(127.0.0.3)\n" +
+		"NodeName=n[1-2] CPUs=1 RealMemory=50\nPartitionName=batch Nodes=ALL Default=YES\n"
+	if err := os.WriteFile(c1.path("slurm.conf"), []byte(slurmConf), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	options := setup.InitOptions{Import: c1.path("slurm.conf"), Port: freePort(t), HTTPPort: freePort(t), NodePort: freePort(t)}
+	printed := c1.init(options)
+	wantContains(t, printed, "Cluster old is running", "SlurmUser no-such-user does not exist")
+	wantContains(t, n1.join(invitation(t, printed, "Compute nodes declared")), "Node n1 has registered", "partition batch")
+	wantContains(t, n1.read("environment"), fmt.Sprintf("--steps :%d ", options.NodePort))
+
+	_, err := newHost(t, "n9").tryJoin(invitation(t, printed, "Compute nodes declared"))
+	wantError(t, err, "restricted to n[1-2]")
+
+	nodeKey := n1.read("certs/key.pem")
+	n1.join(asController(t, invitation(t, printed, "Controllers")))
+	if n1.read("node-certs/key.pem") != nodeKey {
+		t.Error("the node's key was not kept")
+	}
+	wantContains(t, n1.run("muster", "controllers", "list"), "non-voter")
+}
