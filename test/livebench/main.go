@@ -1,7 +1,8 @@
 // Command livebench measures how quickly real controllers react on a large, full cluster with a
 // long queue. It starts a development cluster, adds the nodes of test/schedbench as simulated
 // nodes, submits that package's job mix, and then ends random jobs while it replaces them in the
-// queue. It reports the time from a job's end to the next start, and the run time of muster why.
+// queue. It reports the time from a job's end to the next start, the controllers' resource use,
+// and the run time of muster why.
 // With -faults, it measures the cost of health monitoring and the response to a storm of faults.
 // With -recovery, it measures how quickly a job on all nodes restarts after a GPU fault.
 // With -web, it measures the web UI and its effect on scheduling.
@@ -103,7 +104,14 @@ func run(ctx context.Context, s settings) (err error) {
 		defer printLoad("after")
 		return b.measureScrapes(ctx)
 	}
+	usage, err := newUsageMeter(c.dir)
+	if err != nil {
+		return err
+	}
 	if err := b.measureStarts(ctx); err != nil {
+		return err
+	}
+	if err := usage.print(); err != nil {
 		return err
 	}
 	if err := b.measureWhy(ctx); err != nil {
