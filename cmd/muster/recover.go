@@ -15,8 +15,8 @@ func recoverCommand() *cli.Command {
 		Usage: "recover from a permanently lost quorum by making a stopped controller the only member",
 		UsageText: "muster controllers recover --data DIR [--config FILE] [--next-job-id ID]\n\n" +
 			"Stop all controllers and pick the most up-to-date one (see muster controllers list, or compare file\n" +
-			"times). Run this command there and start it. Then start the others with --join and empty data\n" +
-			"directories, and add them again.",
+			"times). Run this command there and start it. Then move the data directories of the others\n" +
+			"away, and add them again with muster join.",
 		Flags: []cli.Flag{
 			stoppedDataFlag(),
 			&cli.StringFlag{Name: "config", Value: defaultConfigFile, Usage: "cluster configuration `FILE`"},
@@ -39,7 +39,7 @@ func recoverCommand() *cli.Command {
 				return err
 			}
 			_, err = fmt.Fprintf(c.App.Writer, "%s is now the only controller, with the state up to index %d. The next job gets ID %d.\nStart it, "+
-				"then start the others with --join and empty data directories, and run muster controllers add for each.\n", r.Name, r.Index, r.NextJob)
+				"then move the data directories of the others away, and add them again with muster join.\n", r.Name, r.Index, r.NextJob)
 			return err
 		},
 	}

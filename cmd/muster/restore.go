@@ -91,16 +91,17 @@ func describeRestore(opts *recovery.RestoreOptions, r *recovery.RestoreResult) s
 	if !r.Certs {
 		fmt.Fprintf(&b, "- The backup has no certificates. Make sure that those of %s are in %s.\n", opts.Name, opts.Certs)
 	}
-	start := "systemctl restart muster-ctld muster-login"
-	if opts.Data != "" {
-		start = fmt.Sprintf("musterd ctld --name %s --data %s --config %s --certs %s", opts.Name, opts.Data, opts.Config, opts.Certs)
-	}
-	fmt.Fprintf(&b, "- Check this host's clock, then start the controller:\n    %s\n", start)
-	if len(r.Others) > 0 {
-		b.WriteString("- Start each other controller with --join and an empty data directory, and add it:\n")
-	}
-	for _, p := range r.Others {
-		fmt.Fprintf(&b, "    muster controllers add %s %s\n", p.Name, p.Address)
+	b.WriteString("- Check this host's clock, then start the controller:\n")
+	if opts.Data == "" {
+		fmt.Fprintf(&b, "    muster init --controller %s\n", opts.Name)
+		if len(r.Others) > 0 {
+			b.WriteString("- On each other controller, move the data directory away and run the join command that muster init prints.\n")
+		}
+	} else {
+		fmt.Fprintf(&b, "    musterd ctld --name %s --data %s --config %s --certs %s\n", opts.Name, opts.Data, opts.Config, opts.Certs)
+		for _, p := range r.Others {
+			fmt.Fprintf(&b, "- Start %s with --join and an empty data directory, and add it:\n    muster controllers add %s %s\n", p.Name, p.Name, p.Address)
+		}
 	}
 	b.WriteString("- Watch sinfo: nodes kill their old jobs and return to service by themselves.\n")
 	return b.String()
