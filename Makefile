@@ -4,6 +4,7 @@
 # make demo            start a local cluster, run the examples and a GPU failure on it, and stop it
 # make test            run go vet and every test that needs only Go and a C compiler
 # make test-full       add the slow tests and the race detector; installs the packages that they need
+# make docs-test       run the commands in the documentation against the packages (needs root)
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, on one core
 # make lint            check formatting and run staticcheck
 # make cover           report statement coverage, including the end-to-end tests
@@ -59,7 +60,7 @@ comma := ,
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
             sdiag seff sinfo sprio squeue sreport sshare srun sstat strigger swait
 
-.PHONY: build install deb rpm demo test test-full test-packages fuzz lint cover conformance bench bench-live bench-packages \
+.PHONY: build install deb rpm demo test test-full test-packages docs-test fuzz lint cover conformance bench bench-live bench-packages \
         chaos-selftest ui generate clean
 
 build:
@@ -118,6 +119,9 @@ test-full: test-packages
 
 test-packages:
 	@test/packages.sh
+
+docs-test: build
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -timeout 30m ./test/docs
 
 fuzz:
 	$(GO) test -v -count=1 -timeout 0 -run '^TestFuzz$$' ./test/requestfuzz -duration $(FUZZ_TIME) -seed $(FUZZ_SEED) -keep-going
