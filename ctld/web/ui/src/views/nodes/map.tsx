@@ -75,7 +75,7 @@ export function NodesHidden() {
 function NoNodes({ total }: { total: number }) {
   const [, setQuery] = useQuery();
   if (total === 0) {
-    return <Empty title="This cluster has no nodes">An administrator can add them to cluster.toml.</Empty>;
+    return <Empty title="This cluster has no nodes">An administrator can add them with muster join.</Empty>;
   }
   return (
     <Empty icon={SearchX} title="No nodes match these filters">
