@@ -27,7 +27,8 @@ type SiteProgram struct {
 // HostReports is one chunk of the response to MethodCheckHosts.
 type HostReports struct {
 	Hosts []HostReport `wire:"1"`
-	// Unchecked counts the nodes that were left out, because time ran out or the caller is not an operator.
+	// Unchecked counts the nodes that were skipped because time ran out or the caller is not an
+	// operator.
 	Unchecked uint32 `wire:"2"`
 }
 
@@ -40,7 +41,8 @@ type HostReport struct {
 	// StartMS and EndMS are the host's wall clock when the check started and ended, in Unix milliseconds.
 	StartMS int64 `wire:"5"`
 	EndMS   int64 `wire:"6"`
-	// SkewMS is a lower bound of how far the host's clock is ahead of the leader's, or behind it if negative.
+	// SkewMS is a lower bound on how far the host's clock is ahead of the leader's, or behind it if
+	// negative.
 	SkewMS   int64         `wire:"7"`
 	Users    []HostUser    `wire:"8"` // parallel to HostCheck.Users
 	Problems []HostProblem `wire:"9"`

@@ -65,7 +65,8 @@ const (
 	NodeReserved   NodeFlag = 1 << 18
 	NodeDynamic    NodeFlag = 1 << 19
 
-	// NodeOff has the flags of a node whose daemon is absent because of power saving.
+	// NodeOff is the mask of the flags that mark a node whose daemon is not running because of
+	// power saving.
 	NodeOff = NodePoweringDown | NodePoweredDown | NodePoweringUp
 )
 
@@ -229,7 +230,7 @@ type PartitionRecord struct {
 	Power PartitionPower `wire:"230"`
 }
 
-// PartitionPower holds a partition's settings for power saving. Times are in seconds, and nil where the
+// PartitionPower holds a partition's power saving settings. Times are in seconds, and nil where the
 // cluster's value applies.
 type PartitionPower struct {
 	Enabled        bool    `wire:"1"` // the cluster has power saving

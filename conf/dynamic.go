@@ -75,8 +75,8 @@ func (d *NodeDefiner) Create(params []NodeParameter) ([]partition.Node, error) {
 }
 
 // Register returns the definition of a node that joined with a dynamic token. text is the --conf
-// option of its daemon, whose parameters take precedence over the detected hardware and GRES. A node
-// that claims no features gets all those that its token lists.
+// option of its daemon, whose parameters take precedence over the detected hardware and GRES. A
+// node that claims no features gets all the features that its token lists.
 func (d *NodeDefiner) Register(joined *partition.Node, text string, found partition.Hardware, detected *gres.Inventory) (*partition.Node, error) {
 	values, err := parseNodeParameters(text)
 	if err != nil {
@@ -267,8 +267,8 @@ func addDetectedHardware(values map[string]any, found partition.Hardware) {
 	setDefault(values, "threads", uint64(found.ThreadsPerCore))
 }
 
-// addDetectedGPUs adds the detected GPUs to values if these list other GRES only. Without any GRES in
-// values, the node gets all its detected devices when it registers.
+// addDetectedGPUs adds the detected GPUs to values if values lists GRES but no GPUs. Without any
+// GRES in values, the node gets all its detected devices when it registers.
 func addDetectedGPUs(values map[string]any, detected *gres.Inventory) {
 	listed, _ := values["gres"].([]any)
 	isGPU := func(item any) bool { return strings.HasPrefix(item.(string)+":", "gpu:") }

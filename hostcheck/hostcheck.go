@@ -75,8 +75,8 @@ func (h Host) check(ctx context.Context, request *api.HostCheck) *api.HostReport
 	return &api.HostReport{Version: version.Number, StartMS: now.UnixMilli(), EndMS: time.Now().UnixMilli(), Users: users, Problems: found}
 }
 
-// Skew returns a lower bound of how far the clock of a host is ahead of the local clock, or behind it
-// if negative. The report was requested at sent and arrived at received.
+// Skew returns a lower bound on how far the clock of a host is ahead of the local clock, or behind
+// it if negative. The report was requested at sent and arrived at received.
 func Skew(report *api.HostReport, sent, received time.Time) time.Duration {
 	ahead := report.EndMS - received.UnixMilli()
 	behind := report.StartMS - sent.UnixMilli()

@@ -141,8 +141,8 @@ type Hardware struct {
 	MemSpecMB      uint64 `wire:"9"` // memory reserved for the system
 }
 
-// MinMemoryPercent is the share of its expected memory that a node must have. Kernels reserve
-// varying amounts, but a failed memory module costs more than the remainder.
+// MinMemoryPercent is the percentage of its expected memory that a node must have. The margin
+// allows for memory that the kernel reserves, but is smaller than a failed memory module.
 const MinMemoryPercent = 98
 
 // Cores returns the total number of cores.

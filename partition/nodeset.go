@@ -138,5 +138,5 @@ func (c *Cluster) DeclaredNodes() iter.Seq[*Node] {
 // NodeLimit returns the number of nodes, declared and dynamic, that the cluster may have.
 func (c *Cluster) NodeLimit() int { return max(int(c.Limits.MaxNodeCount), len(c.Nodes)) }
 
-// AllowsDynamicNodes reports whether the limit on nodes leaves room beside the declared nodes.
+// AllowsDynamicNodes reports whether the limit on nodes exceeds the number of declared nodes.
 func (c *Cluster) AllowsDynamicNodes() bool { return c.NodeLimit() > len(c.Nodes) }

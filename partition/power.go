@@ -14,7 +14,7 @@ import (
 // NeverSuspend is the suspend time that disables automatic suspension (SuspendTime=INFINITE).
 const NeverSuspend = math.MaxUint32
 
-// Power holds the cluster-wide settings of power saving (Slurm's Power Saving Guide).
+// Power holds the cluster-wide power saving settings (Slurm's Power Saving Guide).
 type Power struct {
 	// A program is an absolute path with optional arguments, separated by spaces. The leader appends a
 	// host list. SuspendProgram and ResumeProgram are either both set or both empty.
@@ -35,7 +35,7 @@ type Power struct {
 // IsEnabled reports whether the cluster can power nodes up and down.
 func (p *Power) IsEnabled() bool { return p.ResumeProgram != "" }
 
-// PowerTimers holds the times of power saving, in seconds.
+// PowerTimers holds the power saving idle time and timeouts, in seconds.
 type PowerTimers struct {
 	SuspendTime    uint32 `wire:"1"` // idle time before a node is suspended, or NeverSuspend
 	SuspendTimeout uint32 `wire:"2"` // time that a node needs to power down
@@ -135,7 +135,7 @@ const (
 	PowerResumeFail
 )
 
-// NodePower is the progress of a node's power state, which itself is in Node.Flags.
+// NodePower tracks a node's power state transition. The state itself is in Node.Flags.
 type NodePower struct {
 	// Since is when the node began to power up or down, or finished doing so.
 	Since job.Time `wire:"1"`
@@ -144,7 +144,7 @@ type NodePower struct {
 	Pending PowerAction `wire:"2"`
 	// DownDue is set while a node with NodePowerDown is idle. It gets no further jobs.
 	DownDue bool `wire:"3"`
-	// Seq counts the programs that have become pending.
+	// Seq is incremented each time a program becomes pending.
 	Seq uint32 `wire:"4"`
 	// Undrain is set if an administrator requested NodePowerDown. Powering down then ends a drain.
 	Undrain bool `wire:"5"`

@@ -90,8 +90,8 @@ func (m *Machine) addDynamicNodes(nodes []partition.Node) {
 }
 
 // claimNodeName lets a host that presents a dynamic token become the named node, which is created
-// if necessary. The host may replace an earlier one, such as itself before a reinstallation, only if
-// that host is gone and had joined with the same token, or if the token lists the name.
+// if necessary. The host may replace an earlier host, such as itself before a reinstallation, only
+// if that host is gone and had joined with the same token, or if the token lists the name.
 func (m *Machine) claimNodeName(token *JoinToken, use *TokenUse, trust *Trust) Result {
 	grant := &partition.DynamicNode{TokenID: token.ID, FeatureLimit: token.FeatureLimit}
 	old := m.work.NodeByName(use.Name)
@@ -130,8 +130,9 @@ func (m *Machine) claimNodeName(token *JoinToken, use *TokenUse, trust *Trust) R
 // none; see CheckNodeDeletion.
 type DeleteNodes struct {
 	Names []string `wire:"1"`
-	// RevokeThrough is the issue time up to which the certificates of nodes that joined with a dynamic
-	// token are revoked, so that their hosts cannot pose as later nodes of the same name.
+	// RevokeThrough is the issue time up to which the certificates of nodes that joined with a
+	// dynamic token are revoked, so that their hosts cannot impersonate later nodes of the same
+	// name.
 	RevokeThrough job.Time `wire:"2"`
 }
 
@@ -233,8 +234,8 @@ func (m *Machine) redefineNode(before, def *partition.Node, detected *gres.Inven
 	}
 }
 
-// describeLostHardware lists the resources of which a node has less than before, or returns "". A
-// node that reports no GPUs at all may not have detected them yet.
+// describeLostHardware lists a node's resources that have decreased, or returns "". A node that
+// reports no GPUs at all may not have detected them yet.
 func describeLostHardware(before, after *partition.Node) string {
 	var list []string
 	if after.Declared.CPUs < before.Declared.CPUs {

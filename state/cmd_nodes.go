@@ -402,7 +402,7 @@ type UpdateNodes struct {
 	// list changes nothing.
 	InstanceIDs   []string `wire:"108"`
 	InstanceTypes []string `wire:"109"`
-	// Addresses and HostNames are like InstanceIDs.
+	// Addresses and HostNames hold one value for all nodes or one for each of Names.
 	Addresses []string `wire:"210"`
 	HostNames []string `wire:"211"`
 }

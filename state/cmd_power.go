@@ -85,8 +85,8 @@ func (s *Snapshot) CanSuspend(n *partition.Node) bool {
 	return n.Flags&busy == 0 && !isDone && s.NodeUse(n.ID) == nil
 }
 
-// setPowerState replaces the flag that says whether n is powering down, powered down or powering up.
-// It is 0 for a node that is on.
+// setPowerState replaces the flag that says whether n is powering down, powered down or powering
+// up. flag is 0 for a node that is on.
 func (m *Machine) setPowerState(n *partition.Node, flag partition.NodeFlag) {
 	n.Flags = n.Flags&^(partition.NodePoweringDown|partition.NodePoweredDown|partition.NodePoweringUp) | flag
 	n.Power.Since = m.work.now
@@ -239,7 +239,8 @@ func (m *Machine) requestPower(n *partition.Node, c *UpdateNodes) string {
 const powerDownASAPReason = "POWER_DOWN_ASAP"
 
 // requestPowerDown marks a node to be powered down once it is idle (scontrol(1), power down). state
-// is POWER_DOWN, POWER_DOWN_ASAP or POWER_DOWN_FORCE. With the last, the caller evicts the node's jobs.
+// is POWER_DOWN, POWER_DOWN_ASAP or POWER_DOWN_FORCE. For POWER_DOWN_FORCE, the caller evicts the
+// node's jobs.
 func (m *Machine) requestPowerDown(n *partition.Node, state string) {
 	if n.Flags&partition.NodePoweringDown != 0 {
 		n.Flags &^= partition.NodePowerUp
@@ -332,8 +333,8 @@ func (m *Machine) configurePower() {
 	}
 }
 
-// maxNodeTokens bounds the join tokens of one node. Each run of the resume program adds one, because
-// only its leader knew the secret.
+// maxNodeTokens bounds the join tokens of one node. Each run of the resume program adds one,
+// because a token's secret is known only to the leader that created it.
 const maxNodeTokens = 8
 
 // addNodeToken adds a join token to a node. Earlier unused tokens stay valid, because a machine may
@@ -370,8 +371,8 @@ func findNodeToken(n *partition.Node, hash []byte) *partition.JoinToken {
 	return nil
 }
 
-// UseNodeToken records that the machine of a cloud node has got its certificate. This uses up all
-// tokens of the node.
+// UseNodeToken records that the machine of a cloud node has received its certificate. This consumes
+// all tokens of the node.
 type UseNodeToken struct {
 	Name   string   `wire:"1"`
 	Hash   []byte   `wire:"2"` // hash of the presented secret

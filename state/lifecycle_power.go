@@ -114,7 +114,8 @@ func (m *Machine) continueConfiguring(j *job.Job) {
 }
 
 // releaseAfterFailedBoot requeues a job that waits for its nodes to power up, because node n is not
-// usable. Like a job that fails a preflight check, it has had no effect and keeps its place.
+// usable. Like a job that fails a preflight check, it has had no effect and keeps its queue
+// position.
 func (m *Machine) releaseAfterFailedBoot(j *job.Job, n *partition.Node) {
 	detail := fmt.Sprintf("node %s became unavailable before the job could start", n.Name)
 	if reason := n.WithHealth().Reason; reason != "" {

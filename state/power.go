@@ -2,8 +2,9 @@ package state
 
 import "muster/partition"
 
-// PowerTimers returns the power timers of node n. A value set for the node takes precedence over the
-// highest value among its partitions, and that over the cluster's (slurm.conf(5), SuspendTime).
+// PowerTimers returns the power timers of node n. A value set for the node takes precedence over
+// the highest value among its partitions, which in turn overrides the cluster's value
+// (slurm.conf(5), SuspendTime).
 func (s *Snapshot) PowerTimers(n *partition.Node) partition.PowerTimers {
 	var highest partition.PartitionPower
 	for _, p := range s.partitions {

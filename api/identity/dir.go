@@ -27,7 +27,8 @@ func HasKey(dir string) bool { return exists(filepath.Join(dir, fileKey)) }
 // HasAuthorityKey reports whether dir contains the private key of a CA.
 func HasAuthorityKey(dir string) bool { return exists(filepath.Join(dir, fileCAKey)) }
 
-// exists errs on the side of true, so that an unreadable file is never overwritten.
+// exists reports whether a file exists. It returns true if in doubt, so that an unreadable file is
+// never overwritten.
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)

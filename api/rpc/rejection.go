@@ -25,8 +25,8 @@ func IsCertificateRejected(err error) bool {
 	return err != nil && strings.Contains(err.Error(), errCertificateRejected.Error())
 }
 
-// Bounds of the pause after a server has rejected the certificate. gRPC's own backoff is short, so
-// that hosts find a restarted server quickly.
+// Minimum and maximum backoff after a server has rejected the certificate. gRPC's own backoff is
+// short, so that hosts find a restarted server quickly.
 const (
 	minRejectionPause = 100 * time.Millisecond
 	maxRejectionPause = 30 * time.Second
@@ -40,7 +40,7 @@ type rejectionBackoff struct {
 	until time.Time
 }
 
-// check returns errCertificateRejected during the pause after a rejection.
+// check returns errCertificateRejected during the backoff after a rejection.
 func (b *rejectionBackoff) check() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

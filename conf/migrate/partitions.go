@@ -222,7 +222,8 @@ func asUnsupported(reason string, harmless ...string) partitionConverter {
 	}
 }
 
-// asLimit converts a count for which cluster.toml writes no limit as 0.
+// asLimit converts a numeric limit. It omits the key for 0 and UNLIMITED, because cluster.toml
+// defaults to no limit.
 func asLimit(key string) partitionConverter {
 	return func(_ *migration, t *table, p slurmconf.Param) {
 		if n, _ := p.Uint(); n > 0 && n < math.MaxUint32 {
@@ -259,7 +260,7 @@ func asOverride(key string, maximum uint64, canceled ...string) partitionConvert
 }
 
 // asAllowList converts a list of the only names that may use a partition. Slurm treats ALL as a
-// name within a longer list, whereas Muster would admit everybody.
+// name within a longer list, whereas Muster would allow all names.
 func asAllowList(key string) partitionConverter {
 	return func(m *migration, t *table, p slurmconf.Param) {
 		names := slices.DeleteFunc(p.List(), func(name string) bool { return strings.EqualFold(name, "ALL") })

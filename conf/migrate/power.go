@@ -41,7 +41,7 @@ func (m *migration) savesPower() bool {
 	return m.powerProgram("SuspendProgram") != "" && m.powerProgram("ResumeProgram") != ""
 }
 
-// powerRules returns the rules for the parameters that need savesPower.
+// powerRules returns the rules for the parameters that apply only if savesPower is true.
 func powerRules() []rule {
 	return []rule{
 		{"SuspendTime", convertSuspendTime},

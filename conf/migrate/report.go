@@ -82,7 +82,7 @@ func (r *Result) WriteReport(w io.Writer, changesOnly bool) error {
 	return err
 }
 
-// listNameRE matches the names of parameters whose items are judged one by one.
+// listNameRE matches the names of parameters whose items are classified individually.
 var listNameRE = regexp.MustCompile(`(?i)(param|params|parameters|flags|tres|frequency|data|parts)$`)
 
 // groupUnneeded merges the Unneeded notes of a file that have the same reason, so that they do not

@@ -197,7 +197,7 @@ func (m *migration) readNamespaceYAML() ([]slurmconf.Line, error) {
 }
 
 // yamlParams returns the keys of a YAML mapping as parameters. A sequence becomes a comma-separated
-// list, of the paths if its items are the mappings of dir_confs.
+// list. For dir_confs, whose items are mappings, the list holds their paths.
 func yamlParams(path string, mapping map[string]yaml.Node) slurmconf.Line {
 	var line slurmconf.Line
 	for _, key := range slices.Sorted(maps.Keys(mapping)) {

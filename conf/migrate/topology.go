@@ -25,7 +25,7 @@ type topologyUnit struct {
 	switches []string
 }
 
-// topologyNames tells partitions which topologies exist.
+// topologyNames records the topologies that partitions may refer to.
 type topologyNames struct {
 	byDefault string
 	isFlat    map[string]bool // has an entry for every topology

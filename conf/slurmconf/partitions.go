@@ -87,7 +87,8 @@ func (c *Config) addPartitions(lines []Line) error {
 	return nil
 }
 
-// clearDefaultPartition removes Default from the partitions so far, because the last one wins.
+// clearDefaultPartition removes Default from the partitions read so far, because the last default
+// partition takes precedence.
 func (c *Config) clearDefaultPartition(winner string) {
 	for i := range c.Partitions {
 		earlier := &c.Partitions[i]
@@ -116,7 +117,7 @@ func normalizePartitionValues(line Line) (Line, error) {
 }
 
 // normalizePartitionValue returns the canonical value of a parameter. If the value is invalid, it
-// returns a description of the valid ones as want.
+// returns a description of the valid values as want.
 func normalizePartitionValue(p Param) (value, want string) {
 	upper := strings.ToUpper(p.Value)
 	switch strings.ToLower(p.Name) {

@@ -152,7 +152,7 @@ func (c *Config) dropOverridden(params Line) Line {
 	return kept
 }
 
-// applyPrecedence returns the parameters without the losers of the given rules.
+// applyPrecedence returns the parameters that the given rules do not override.
 func (c *Config) applyPrecedence(params Line, rules []precedence) Line {
 	for _, rule := range rules {
 		loser := params.Get(rule.loser)

@@ -28,8 +28,8 @@ const (
 
 // Revocations is a growing list of revoked certificates.
 type Revocations interface {
-	// Since returns the entries from a position on, the position after them, and a
-	// channel that is closed when more are added. The first position is 0.
+	// Since returns the entries starting at the given position, the next position, and a channel
+	// that is closed when more are added. The first position is 0.
 	Since(position int) (revoked []*pb.Revocation, next int, changed <-chan struct{})
 }
 

@@ -114,8 +114,9 @@ func (l *List) notify() {
 	l.changed = make(chan struct{})
 }
 
-// Since returns the revocations from a position on, the position after them, and a channel that is
-// closed when more are added. The first position is 0. The caller must not modify the revocations.
+// Since returns the revocations starting at the given position, the next position, and a channel
+// that is closed when more are added. The first position is 0. The caller must not modify the
+// revocations.
 func (l *List) Since(position int) (revoked []*pb.Revocation, next int, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -111,7 +111,8 @@ func (b *blobStore) isIntact(loc location, h job.Hash) bool {
 	return err == nil
 }
 
-// errDamaged means that a stored blob does not match its hash.
+// errDamaged means that a stored blob does not match its hash. It wraps fs.ErrNotExist, so callers
+// treat a corrupt blob as missing.
 var errDamaged = fmt.Errorf("stored data is corrupt: %w", fs.ErrNotExist)
 
 // read reads a blob and verifies its hash.

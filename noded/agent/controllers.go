@@ -39,7 +39,7 @@ func (a *Agent) SetControllers(addrs []string) error {
 }
 
 // discoverControllers adds announced controllers to the configured addresses, and saves them. The
-// configured addresses remain, because a login host may be on another network than the nodes.
+// configured addresses remain, because a login host may be on a different network from the nodes.
 func (a *Agent) discoverControllers(announced []string) {
 	if len(announced) == 0 {
 		return

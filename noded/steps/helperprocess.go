@@ -16,7 +16,7 @@ import (
 	"muster/noded/shepherd"
 )
 
-// How long a helper may take to start, and to exit after its tasks have.
+// Timeouts for a helper to start, and to exit after its tasks have exited.
 const (
 	helperStartTimeout = 30 * time.Second
 	helperExitTimeout  = 2 * time.Second
@@ -40,7 +40,7 @@ type helper struct {
 	args []string
 	// readMessage reads and handles one message from the helper.
 	readMessage func(r net.Conn) error
-	// fail is called if the helper stops working. problem is a predicate, such as "exited".
+	// fail is called if the helper stops working. problem is a verb phrase, such as "exited".
 	fail func(problem string)
 
 	conn     *net.UnixConn
@@ -183,8 +183,8 @@ func (h *helper) send(b []byte, f *os.File) {
 	}
 }
 
-// shutdown sends the helper its last message and waits briefly for it to exit. A helper that does
-// not is killed with the step's other leftover processes.
+// shutdown sends the helper its last message and waits briefly for it to exit. If the helper does
+// not exit, it is killed with the step's other leftover processes.
 func (h *helper) shutdown(last []byte) {
 	defer h.queue.drop() // writeLoop may never have started
 	if h.conn == nil {
@@ -208,7 +208,7 @@ const (
 	helperShareDivisor = 4
 )
 
-// backlog is the queue of messages that a helper has not read yet.
+// backlog is the queue of messages that a helper process (PMI, PMIx or X11) has not read yet.
 type backlog struct {
 	wake   chan struct{}
 	budget *atomic.Int64 // bytes still available to all helpers on the node

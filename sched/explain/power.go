@@ -6,8 +6,8 @@ import (
 	"muster/sched/view"
 )
 
-// latestEnd returns when the job would reach its time limit if it started now on the slowest to boot of
-// its nodes.
+// latestEnd returns when the job would reach its time limit if it started now and had to wait for
+// its slowest node to boot.
 func (d *demand) latestEnd(c *Cycle) job.Time {
 	ready := c.Now
 	for _, i := range d.nodes {

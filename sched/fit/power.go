@@ -20,8 +20,8 @@ type powerStates struct {
 	stopping bitset.Set // powering down
 }
 
-// beginPower records the power states, and takes the nodes that are powering down from the profile until
-// their suspend timeout.
+// beginPower records the power states, and marks the nodes that are powering down as unavailable in
+// the profile until their suspend timeout expires.
 func (f *Finder) beginPower() {
 	p := &f.power
 	p.off.Clear()
@@ -74,9 +74,10 @@ func (f *Finder) readyAt(nodes []placement.Assignment) job.Time {
 	return ready
 }
 
-// avoidBoots repeats a placement that includes off nodes and ignores their boot. It tries the nodes that
-// are on, then also the nodes that already boot, and then all. A job that gets more nodes or more of its
-// --prefer features by waiting for a boot does wait, as in Slurm.
+// avoidBoots repeats a placement that includes powered-off nodes but does not account for their
+// boot time. It tries the powered-on nodes, then adds the nodes that are already booting, and then
+// tries all nodes. A job that gets more nodes or more of its --prefer features by waiting for a
+// boot does wait, as in Slurm.
 func (f *Finder) avoidBoots(q *Query, ideal *Slot, open profile.Mask) (best Slot, found bool) {
 	for _, avoid := range [...]*bitset.Set{&f.power.off, &f.power.unwoken, nil} {
 		s, ok := f.atAfterBoot(q.Excluding(avoid), ideal.Start, ideal.Limit, open)
@@ -132,8 +133,8 @@ func (f *Finder) improveWithoutBoots(q *Query, s *Slot) {
 	}
 }
 
-// latestEndIfStartedNow returns when a job would reach its time limit if it started now on the slowest
-// to boot of its nodes.
+// latestEndIfStartedNow returns when a job would reach its time limit if it started now and had to
+// wait for its slowest node to boot.
 func (f *Finder) latestEndIfStartedNow(q *Query) job.Time {
 	ready := f.now
 	for node := range f.power.off.All {

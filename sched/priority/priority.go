@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// Top is the highest priority. It is that of the first job under Slurm's priority/basic.
+	// Top is the highest priority. Slurm's priority/basic assigns it to the first job.
 	Top uint32 = 4294901759
 	// Min is the lowest priority of a job that is not held.
 	Min uint32 = 1

@@ -9,8 +9,9 @@ import (
 	"muster/sched/view"
 )
 
-// addMagneticEntries inserts a Magnetic entry before each entry whose job an advance reservation
-// attracts.
+// addMagneticEntries inserts a Magnetic entry before each entry whose job may start now in an
+// advance reservation that it is not bound to, such as a magnetic reservation (see
+// view.View.Attracts).
 func addMagneticEntries(v *view.View, now job.Time, entries []Entry) []Entry {
 	if len(v.Reservations) == 0 {
 		return entries
@@ -37,12 +38,12 @@ func addMagneticEntries(v *view.View, now job.Time, entries []Entry) []Entry {
 	return entries
 }
 
-// attractionTest returns a function that reports whether any advance reservation attracts an
-// entry's job.
+// attractionTest returns a function that reports whether an entry's job may start now in an advance
+// reservation that it is not bound to (see view.View.Attracts).
 func attractionTest(v *view.View, now job.Time) func(*Entry) bool {
 	anyMagnetic := false
-	// A negative answer holds for all jobs of a subject, unless groups matter: each job has the
-	// groups that its user had at submission.
+	// A negative result applies to all jobs with the same limits.Subject, unless a magnetic
+	// reservation grants access by group: each job has the groups that its user had at submission.
 	cacheable := true
 	for _, r := range v.Reservations {
 		if r.HasFlag(partition.FlagMagnetic) {

@@ -123,8 +123,8 @@ func (c *chooser) take(j *job.Job, matches []match) {
 	}
 }
 
-// awaitBoot has the node of a match powered up, and keeps other jobs off it. The boot does not extend
-// the job's deadline.
+// awaitBoot requests that the node of a match be powered up, and keeps other jobs off it. The boot
+// does not extend the job's deadline.
 func (c *chooser) awaitBoot(j *job.Job, m *match) {
 	if isOverdue(j, c.now) {
 		return

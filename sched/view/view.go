@@ -54,7 +54,7 @@ type Node struct {
 	BusyDevices []*bitset.Set // indexed like Host.Kinds
 	Allocs      []NodeAlloc   // by ascending Until, so jobs without a time limit come first
 
-	// SuspendTimeout and ResumeTimeout are durations. They are 0 if Host.Rank.Power is.
+	// SuspendTimeout and ResumeTimeout are durations. They are 0 if the node is powered on.
 	SuspendTimeout, ResumeTimeout job.Time
 
 	// Version changes whenever Allocs does. Zero disables caching for the node.

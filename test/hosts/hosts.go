@@ -157,7 +157,7 @@ func (g *Group) Close() error {
 	return errors.Join(append(errs, os.RemoveAll(g.Dir))...)
 }
 
-// network is a network namespace. It exists as long as its holder runs.
+// network is a network namespace. It exists as long as the process that holds it is running.
 type network struct {
 	holder *exec.Cmd
 }

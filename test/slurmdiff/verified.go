@@ -7,18 +7,19 @@ import (
 	"strings"
 )
 
-// Name identifies a row of the compatibility page.
+// Name identifies an option, variable or field of a Slurm command. It corresponds to one row of the
+// compatibility page.
 type Name struct {
 	Command string // sbatch, squeue, etc.
 	Kind    string // option, variable, output, letter, field, jobfield, etc.
 	Name    string // without leading dashes or %
 }
 
-// Verified returns the names whose value or effect the generated suites compare with Slurm's. dir
-// is the directory of this package.
+// Verified returns the options, variables and fields whose value or effect the generated suites
+// compare with Slurm's. dir is the directory of this package.
 //
-// A name counts only if it makes a visible difference in one of Slurm's recorded answers, at a
-// location that no known difference excuses. That Slurm and Muster both accept it is not enough.
+// A name counts only if it makes a visible difference in one of Slurm's recorded outputs, at a
+// location that no known difference covers. It is not enough that Slurm and Muster both accept it.
 func Verified(dir string) ([]Name, error) {
 	var out []Name
 	known := NewClassifier()

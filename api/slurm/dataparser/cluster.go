@@ -194,7 +194,8 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 	writePowerTime(w, "suspend_time", p.Power.SuspendTime)
 }
 
-// writePowerTime writes a time of power saving. seconds is nil if the cluster's value applies.
+// writePowerTime writes a power saving time or timeout. seconds is nil if the cluster's value
+// applies.
 func writePowerTime(w *Writer, key string, seconds *uint32) {
 	switch {
 	case seconds == nil:

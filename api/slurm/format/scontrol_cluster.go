@@ -179,7 +179,8 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 	return w.end()
 }
 
-// formatPowerTime formats a time of power saving. seconds is nil if the cluster's value applies.
+// formatPowerTime formats a power saving time or timeout. seconds is nil if the cluster's value
+// applies.
 func formatPowerTime(seconds *uint32) string {
 	switch {
 	case seconds == nil:

@@ -34,8 +34,9 @@ func (c *Cluster) writePowerPrograms() error {
 	return errors.Join(write(suspendProgram, "suspend", "kill"), write(resumeProgram, "resume", "start"))
 }
 
-// createMachine replaces the disk of a stopped cloud node with an empty one and gets a new certificate.
-// Like a real machine, the node joins with its token if this command runs as the resume program.
+// createMachine replaces the disk of a stopped cloud node with an empty one and obtains a new
+// certificate. Like a real machine, the node joins with its token if this command runs as the
+// resume program.
 func (c *Cluster) createMachine(ctx context.Context, d *Daemon) error {
 	data := filepath.Join(c.daemonDir(d), "data")
 	certs := filepath.Join(c.daemonDir(d), "certs")

@@ -179,8 +179,8 @@ func (c *Cluster) daemonsOfKind(kind string) []*Daemon {
 	return out
 }
 
-// expandTarget returns one target for each node if target is noded/HOSTLIST or node/HOSTLIST, and only
-// target otherwise.
+// expandTarget returns one target for each node if target is noded/HOSTLIST or node/HOSTLIST, and
+// target itself otherwise.
 func expandTarget(target string) ([]string, error) {
 	kind, list, _ := strings.Cut(target, "/")
 	if kind != kindNode && kind != "node" || list == "" {

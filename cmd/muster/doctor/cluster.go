@@ -80,8 +80,8 @@ func judgeQuorum(r *Report, status *api.PingReply) {
 	}
 }
 
-// judgeNodes reports nodes that are misconfigured or absent, and returns those whose daemons run.
-// Drained nodes are not a mistake.
+// judgeNodes reports nodes that are misconfigured or absent, and returns the nodes whose daemons
+// are running. Drained nodes are not reported.
 func judgeNodes(r *Report, nodes []api.NodeRecord) (running []*api.NodeRecord) {
 	const off = api.NodePoweredDown | api.NodePoweringDown | api.NodePoweringUp
 	for i := range nodes {
@@ -105,7 +105,7 @@ func judgeNodes(r *Report, nodes []api.NodeRecord) (running []*api.NodeRecord) {
 	return running
 }
 
-// checkOtherHosts has the daemons check their hosts, and compares the results.
+// checkOtherHosts asks the daemons to check their hosts, and compares the results.
 func (d *Doctor) checkOtherHosts(ctx context.Context, r *Report, leader string) {
 	request := &api.HostCheck{Users: d.Users}
 	if len(request.Users) == 0 {
@@ -143,7 +143,8 @@ func (d *Doctor) checkOtherHosts(ctx context.Context, r *Report, leader string) 
 	judgeUsers(r, request.Users, local, reports.Hosts)
 }
 
-// Clock differences from the leader that are reported. User tokens allow one minute.
+// Thresholds for reporting clock skew relative to the leader. User tokens tolerate a skew of one
+// minute.
 const (
 	warningSkew = 2 * time.Second
 	errorSkew   = time.Minute

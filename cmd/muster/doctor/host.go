@@ -13,7 +13,7 @@ import (
 	"muster/internal/version"
 )
 
-// checkHost checks this host's services and files, which needs no running daemon.
+// checkHost checks this host's services and files. It does not need a running daemon.
 func (d *Doctor) checkHost(ctx context.Context, r *Report) setup.Installation {
 	installation, err := d.Host.Inspect()
 	if err != nil {

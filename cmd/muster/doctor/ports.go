@@ -14,7 +14,7 @@ import (
 	"muster/internal/english"
 )
 
-// Bounds of the port checks.
+// Limits for the port checks.
 const (
 	dialTimeout     = 2 * time.Second
 	portBudget      = 10 * time.Second // after which no further host is tried

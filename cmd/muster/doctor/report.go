@@ -32,7 +32,7 @@ const (
 type Report struct {
 	Host    string `json:"host"`              // where the command ran
 	Cluster string `json:"cluster,omitempty"` // empty if the cluster was not reached
-	// Controllers and Nodes count the hosts that their daemons checked.
+	// Controllers and Nodes count the hosts that were checked by their daemons.
 	Controllers int        `json:"controllers"`
 	Nodes       int        `json:"nodes"`
 	Findings    []*Finding `json:"findings"`
@@ -105,7 +105,7 @@ func (r *Report) Count(severity string) int {
 // maxPrintedPerCheck keeps the text readable if thousands of hosts differ in detail.
 const maxPrintedPerCheck = 10
 
-// WriteText prints the report for people.
+// WriteText prints the report in human-readable form.
 func (r *Report) WriteText(w io.Writer) error {
 	var b strings.Builder
 	printed := map[string]int{}

@@ -18,10 +18,10 @@ import (
 	"muster/internal/wire"
 )
 
-// callTimeout bounds one try of an RPC.
+// callTimeout bounds a single RPC attempt.
 const callTimeout = 10 * time.Second
 
-// Bounds of the pause between tries, before ±50% jitter.
+// Bounds on the backoff between attempts, before ±50% jitter.
 const (
 	initialBackoff = 50 * time.Millisecond
 	maxPollBackoff = time.Second
@@ -31,8 +31,8 @@ const (
 // permanentError marks an error that retry returns at once.
 type permanentError struct{ error }
 
-// retry calls try until it succeeds, returns a permanentError or ctx ends. It returns the last error
-// that says more than that time ran out.
+// retry calls try until it succeeds, returns a permanentError or ctx ends. If ctx ends, it returns
+// the last error from before that point, if any, which is more informative than a timeout.
 func retry(ctx context.Context, maxBackoff time.Duration, try func() error) error {
 	var last error
 	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {

@@ -177,7 +177,7 @@ func httpsHosts(extra ...string) []string {
 	return distinct(hosts)
 }
 
-// distinct returns the non-empty strings of list without repetitions, in their original order.
+// distinct returns the non-empty strings of list without duplicates, in their original order.
 func distinct(list []string) []string {
 	var out []string
 	for _, s := range list {

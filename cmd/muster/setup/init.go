@@ -32,8 +32,8 @@ type InitOptions struct {
 	Node     bool // make this host a compute node too
 }
 
-// Init creates a cluster with this host as its only running controller, waits until ctx ends for it
-// to respond, and prints the commands with which other hosts join.
+// Init creates a cluster with this host as its only running controller, waits until it responds or
+// ctx ends, and prints the commands with which other hosts join.
 func (h *Host) Init(ctx context.Context, o InitOptions) error {
 	if o.Config != "" && o.Import != "" {
 		return errors.New("--config and --import cannot be used together")

@@ -66,8 +66,8 @@ func (o *JoinOptions) complete() error {
 	return nil
 }
 
-// Join gives the host the role of the token, and waits until ctx ends for the role to work. If the
-// host already has a valid certificate for that role, the token is not used.
+// Join gives the host the role of the token, and waits until the role is operational or ctx ends.
+// If the host already has a valid certificate for that role, the token is not used.
 func (h *Host) Join(ctx context.Context, o JoinOptions) error {
 	if err := o.complete(); err != nil {
 		return err
@@ -218,7 +218,8 @@ func (h *Host) obtainCertificate(ctx context.Context, o *JoinOptions, dir string
 	}
 	reply, authority, err := requestCertificate(ctx, o, request)
 	if apiErr, ok := errors.AsType[*api.Error](err); ok && apiErr.Kind == api.ErrDenied && h.isController(o.Name) && role == identity.Compute {
-		// A token without names cannot claim a controller's name, but a controller can create its own.
+		// A token that lists no names cannot claim a controller's name, but a controller can create
+		// a token that does.
 		h.printf("The token was refused (%s), so this controller creates a token for its own node.", apiErr.Text)
 		o.Token, err = h.createOwnNodeToken(ctx, o.Controllers)
 		if err != nil {
@@ -261,7 +262,7 @@ func (h *Host) obtainCertificate(ctx context.Context, o *JoinOptions, dir string
 	return s, identity.Write(dir, authority, reply.Certificate, key)
 }
 
-// checkSameCluster returns an error if the host has a role in another cluster than the token's.
+// checkSameCluster returns an error if the host has a role in a cluster other than the token's.
 func (h *Host) checkSameCluster(o *JoinOptions) error {
 	if o.Renew {
 		return nil

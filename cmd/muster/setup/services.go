@@ -123,9 +123,9 @@ func (h *Host) checkInstalled(ctx context.Context, role identity.Role) error {
 	return fmt.Errorf("a %s host needs the service %s; install the package %s and run this command again", role, unit.Name, unit.Package)
 }
 
-// startServices writes the environment file and starts the daemons of all roles that are stopped, have
-// new flags or belong to the role whose certificate is new, which may be "". It returns the time at
-// which it started the node daemon, or the zero time if it did not.
+// startServices writes the environment file and starts or restarts each daemon that is stopped, has
+// new flags or has the role newCertificate. newCertificate is "" if no certificate has changed. It
+// returns the time at which it started the node daemon, or the zero time if it did not.
 func (h *Host) startServices(ctx context.Context, s settings, newCertificate identity.Role) (nodeStart time.Time, err error) {
 	members, err := h.members()
 	if err != nil {

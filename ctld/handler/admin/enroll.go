@@ -16,7 +16,7 @@ import (
 	"muster/state"
 )
 
-// A controller token hands over the CA key, so it is limited more strictly than other tokens.
+// A controller token grants access to the CA key, so it is limited more strictly than other tokens.
 const (
 	maxControllerTokenLifetime = 24 * time.Hour
 	maxControllerTokenUses     = 6
@@ -25,9 +25,9 @@ const (
 // maxCertificateHosts bounds the names and addresses that a controller may request for HTTPS.
 const maxCertificateHosts = 32
 
-// checkControllerToken returns an error unless the caller may create this controller token. Only
-// callers who can already read the CA key may: root, whom only a controller host may claim for a
-// write, and the user that runs the controllers.
+// checkControllerToken returns an error unless the caller may create this controller token. The
+// caller must already be able to read the CA key, so it must be root or the user that runs the
+// controllers. Write requests from root are accepted only from controller hosts.
 func checkControllerToken(core service.Core, r *service.Request, uses uint32, lifetime time.Duration) error {
 	isDaemonUser := r.Caller.OnController && int(r.Caller.UID) == os.Geteuid()
 	switch {
@@ -150,8 +150,8 @@ func commitJoined(ctx context.Context, core service.Core, r *service.Request, sn
 }
 
 // activate promotes an enrolled controller. An even number of voters tolerates no more failures
-// than one voter less, so controllers are promoted in pairs: the first of a pair remains a non-voter
-// until the second has caught up.
+// than the next lower odd number, so controllers are promoted in pairs: the first of a pair remains
+// a non-voter until the second has caught up.
 func activate(ctx context.Context, core service.Core, r *service.Request, name string) error {
 	self, _ := findMember(core, name)
 	if !self.Up || self.Index == 0 {
@@ -165,7 +165,8 @@ func activate(ctx context.Context, core service.Core, r *service.Request, name s
 		if err := core.ChangeMember(ctx, service.MemberChange{Op: service.Promote, Name: candidate}); err != nil {
 			return err
 		}
-		// The record follows the change, because a lagging controller is refused many times.
+		// Write the audit record after the promotion, because a lagging controller is rejected many
+		// times first.
 		if err := auditMember(ctx, core, r, candidate, api.VerbPromote); err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // joinCloudNode issues a certificate to the machine of a cloud node, which has presented the token
-// that the resume program got for it. hash is the hash of the token's secret.
+// that the resume program received for it. hash is the hash of the token's secret.
 func joinCloudNode(ctx context.Context, core service.Core, r *service.Request, req *api.JoinRequest, node string, hash []byte) error {
 	if req.Name != node {
 		return api.Denied(fmt.Sprintf("the token is not for %q; it is restricted to %s", req.Name, node))

@@ -26,7 +26,7 @@ const (
 	userSample = 16
 )
 
-// Bounds of a request, and of a report from a host that is not trusted.
+// Limits for a request, and for a report from an untrusted host.
 const (
 	maxUserName = 256
 	maxProblems = 32
@@ -53,7 +53,7 @@ func checkLocalHost(ctx context.Context, core service.Core, r *service.Request) 
 	return r.Reply(report)
 }
 
-// checkHosts checks all controllers and then the nodes that are on, and streams their reports.
+// checkHosts checks all controllers and then the powered-on nodes, and streams their reports.
 func checkHosts(ctx context.Context, core service.Core, r *service.Request) error {
 	var request api.HostCheck
 	if err := r.Decode(&request); err != nil {

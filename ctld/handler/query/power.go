@@ -11,7 +11,7 @@ import (
 	"muster/state"
 )
 
-// powerParameters returns the settings of power saving under Slurm's names. Slurm's ResumeTimeout also
+// powerParameters returns the power saving settings under Slurm's names. Slurm's ResumeTimeout also
 // bounds a reboot, so without power saving it shows the reboot timeout.
 func powerParameters(c *partition.Cluster) []api.ConfigPair {
 	p := &c.Power
@@ -42,7 +42,8 @@ func powerParameters(c *partition.Cluster) []api.ConfigPair {
 	}
 }
 
-// BootingNodes returns the nodes that a job waits for because they are powering up or have yet to.
+// BootingNodes returns the nodes that a job waits for because they are powering up or have not
+// started to power up.
 func BootingNodes(snap *state.Snapshot, j *job.Job) []job.NodeID {
 	if !j.State.IsActive() || !j.Alloc.Booting {
 		return nil

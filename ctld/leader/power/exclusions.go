@@ -34,8 +34,9 @@ func excludedNodes(snap *state.Snapshot, now job.Time) *bitset.Set {
 	return excluded
 }
 
-// keptNodes returns the nodes that an entry of SuspendExcNodes keeps on. With a count, those are the
-// first idle nodes that bring the number of usable nodes, idle or not, up to the count.
+// keptNodes returns the nodes that an entry of SuspendExcNodes keeps powered on. If the entry has a
+// count, it returns just enough idle nodes for the number of usable nodes, idle or busy, to reach
+// that count.
 func keptNodes(snap *state.Snapshot, entry partition.NodeExclusion) []*partition.Node {
 	selector, err := snap.Cluster().NodeSelector(hostlist.Compress(entry.Names))
 	if err != nil {

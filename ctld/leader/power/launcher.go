@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// maxNodesPerRun bounds the nodes of one run, whose host list must fit in one argument of 128 KiB.
+	// maxNodesPerRun bounds the number of nodes per program run, because the host list must fit in
+	// one argument of 128 KiB.
 	maxNodesPerRun = 2000
-	// overtakeAfter is how long a running program delays the next change of its nodes.
+	// overtakeAfter is how long a running program delays the next power state change of its nodes.
 	overtakeAfter = 30 * time.Second
 )
 

@@ -30,8 +30,8 @@ func NewPlanner(termStart job.Time, needed NeededFunc) *Planner {
 	return &Planner{termStart: termStart, needed: needed, lastUsed: map[job.NodeID]job.Time{}}
 }
 
-// Plan returns the changes that are due, or nil if there are none. isRunning reports whether a program
-// is still at work on a node, which the next program must not overtake.
+// Plan returns the changes that are due, or nil if there are none. isRunning reports whether a
+// program is still running for a node, in which case the next program must wait.
 func (p *Planner) Plan(snap *state.Snapshot, now job.Time, isRunning func(job.NodeID) bool) *state.ChangePower {
 	config := &snap.Cluster().Power
 	var needed *bitset.Set
@@ -83,9 +83,9 @@ func (p *Planner) trackUse(snap *state.Snapshot, now job.Time) {
 	p.previous = snap
 }
 
-// addTimeouts adds the nodes whose suspend or resume timeout has passed. Both start again with a new
-// term, in which the program may run for the first time, and after an outage, during which no node
-// could register.
+// addTimeouts adds the nodes whose suspend or resume timeout has passed. Both timeouts restart with
+// a new term, in which the program may run for the first time, and after an outage, during which no
+// node could register.
 func (p *Planner) addTimeouts(cmd *state.ChangePower, snap *state.Snapshot, now job.Time) {
 	_, outageEnd := snap.LastOutage()
 	for n := range snap.Nodes() {

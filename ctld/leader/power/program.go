@@ -31,7 +31,7 @@ type program struct {
 	nodeList string
 	cluster  string
 
-	// Only the resume program gets the following.
+	// The remaining fields are set only for the resume program.
 	resumeFile  *resumeDocument
 	tokens      []nodeToken
 	controllers []string
@@ -94,7 +94,7 @@ func (p *program) run(parent string) error {
 	return nil
 }
 
-// environment returns the controller's own environment, which may hold a cloud's credentials, with the
+// environment returns the controller's own environment, which may hold cloud credentials, with the
 // variables that every power program gets.
 func (p *program) environment() []string {
 	env := append(os.Environ(), siteprogram.CommandPathEnv(), "SLURM_CLUSTER_NAME="+p.cluster)

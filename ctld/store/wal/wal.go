@@ -270,7 +270,8 @@ func (l *Log) hasFailedWrite() bool {
 	return l.writeFailed
 }
 
-// isFlushedThrough reports whether no segment holds an entry at or below index to.
+// isFlushedThrough reports whether all entries up to and including index to have been flushed to
+// the backing store and no longer appear in a segment.
 func (l *Log) isFlushedThrough(to uint64) bool {
 	l.readMu.RLock()
 	defer l.readMu.RUnlock()

@@ -33,7 +33,8 @@ const (
 	signalCount
 )
 
-// describe formats a node's cost and the median cost as evidence.
+// describe returns a message that compares a node's GPU clock or step time with the median of its
+// peers. cost and median are in the units of window.cost, where higher means slower.
 func (s signal) describe(cost, median float64) string {
 	if s == gpuClock {
 		return fmt.Sprintf("GPU clock %.0f MHz against a median of %.0f MHz", 1/cost, 1/median)
@@ -63,8 +64,8 @@ func (w *window) cost(s signal) (float64, bool) {
 	return w.stepMicroseconds / w.steps, w.steps > 0 && w.stepMicroseconds > 0
 }
 
-// streak counts the latest windows that gave the same result for one node and signal. At most one of
-// the counts is not 0.
+// streak counts the latest windows that gave the same result for one node and signal. At most one
+// of the counts is nonzero.
 type streak struct {
 	slow     int
 	normal   int
@@ -126,7 +127,7 @@ func (c *Comparison) CloseWindow(t Thresholds) {
 	}
 }
 
-// compare extends the streaks of nodes that all have a cost for the signal.
+// compare updates the streaks of the given nodes, all of which must have a cost for the signal.
 func compare(peers []*node, s signal, t Thresholds) {
 	costs := make([]float64, len(peers))
 	for i, n := range peers {
@@ -158,7 +159,8 @@ func median(values []float64) float64 {
 type Verdict struct {
 	IsSlow   bool // by any signal
 	IsNormal bool // by every signal that has been measured
-	// With IsSlow, the measurement of the latest window and the number of slow windows.
+	// If IsSlow is set, these fields hold the latest window's measurement and the number of slow
+	// windows.
 	Evidence string
 	Windows  int
 }
