@@ -60,6 +60,9 @@ func TestDynamicNodes(t *testing.T) {
 
 	s.MustRun(s.dir, "scontrol", "create", "nodename=x3", "cpus=1", "realmemory=500", "state=future")
 	s.Start("node/x3")
+	s.await("x3 to register", func() bool {
+		return strings.Contains(s.MustRun(s.dir, "sinfo", "-h", "-n", "x3", "-o", "%t"), "idle")
+	})
 	s.checkContains("srun", s.MustRun(s.dir, "srun", "-w", "x3", "printenv", "SLURMD_NODENAME"), "x3")
 
 	file, err := conf.Load(config)

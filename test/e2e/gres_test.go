@@ -191,12 +191,11 @@ func testGPUBinding(s *session) {
 		{[]string{"--gpus=2", "--ntasks-per-gpu=2"}, "0 0;1 0;2 1;3 1"},
 	}
 	for _, c := range cases {
-		// Without root, tasks see the node's indexes. These match the table only if no other job
-		// holds the first GPUs.
-		s.await("n2 is idle", func() bool {
-			return strings.TrimSpace(s.MustRun(s.dir, "sinfo", "-h", "-n", "n2", "-o", "%t")) == "idle"
-		})
 		byTask := func(flags, script string) string {
+			// The node's indexes match the table only if the previous job has released the first GPUs.
+			s.await("n2 is idle", func() bool {
+				return strings.TrimSpace(s.MustRun(s.dir, "sinfo", "-h", "-n", "n2", "-o", "%t")) == "idle"
+			})
 			out := s.MustRun(s.dir, "srun", append(append([]string{"-N1", "-w", "n2", "--gres-flags=" + flags}, c.args...), "sh", "-c", script)...)
 			lines := strings.Split(strings.TrimSpace(out), "\n")
 			slices.Sort(lines)

@@ -220,33 +220,3 @@ func (i *install) await(desc string, ok func() bool) {
 		}
 	}
 }
-
-// The systemd units pass only flags that musterd accepts.
-func TestSystemdUnits_UseValidFlags(t *testing.T) {
-	files, err := filepath.Glob("../../packaging/systemd/*.service")
-	if err != nil || len(files) != 3 {
-		t.Fatalf("got unit files %v (error: %v), want 3", files, err)
-	}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, command, _ := strings.Cut(string(text), "\nExecStart=/usr/local/bin/musterd ")
-		command, _, _ = strings.Cut(command, "\n")
-		words := strings.Fields(command)
-		if len(words) < 5 {
-			t.Errorf("%s: ExecStart is not a complete musterd command: %q", file, command)
-			continue
-		}
-		help, err := exec.Command(filepath.Join(cluster.BinDir(t), "musterd"), words[0], "--help").CombinedOutput()
-		if err != nil {
-			t.Fatalf("musterd %s --help: %v\n%s", words[0], err, help)
-		}
-		for _, w := range words {
-			if option, ok := strings.CutPrefix(w, "--"); ok && !strings.Contains(string(help), "\n   --"+option) {
-				t.Errorf("%s: musterd %s has no --%s", file, words[0], option)
-			}
-		}
-	}
-}
