@@ -62,6 +62,7 @@ type Config struct {
 	InventoryFile  string // file that declares the node's hardware; "" detects it
 	HostName       string // host name seen by jobs (own UTS namespace, root only); "" keeps it
 	BootID         string // "" uses the kernel's boot ID
+	CgroupParent   string // cgroup below which jobs run (see cgroup.Open); "" uses the daemon's own
 	Shepherd       string // path of muster-shepherd; "" looks next to this executable
 	NVML           string // path of muster-nvml; "" looks next to this executable
 	Certs          string // certificate directory, for muster doctor
@@ -305,7 +306,7 @@ func (n *Node) openCgroups() {
 		n.log.Warn("failed to read saved cgroup paths", "err", err)
 	}
 	name := "muster_" + n.cfg.Name + "_" + n.journal.ID[:8]
-	n.tree, err = cgroup.Open(name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
+	n.tree, err = cgroup.Open(n.cfg.CgroupParent, name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
 	if err != nil {
 		n.tree = nil
 		n.treeErr = err

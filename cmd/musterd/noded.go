@@ -79,6 +79,10 @@ func nodedCommand() *cli.Command {
 				Usage: "slurm.conf node `PARAMETERS` of a dynamic node, which override the detected values, such as \"Feature=a,b RealMemory=64000\"",
 			},
 			&cli.StringFlag{
+				Name: "cgroup-parent", Destination: &opts.node.CgroupParent, DefaultText: "the daemon's own",
+				Usage: "create the jobs' cgroups below `CGROUP`, a path as in /proc/PID/cgroup, in each hierarchy that has it",
+			},
+			&cli.StringFlag{
 				Name: "declare", Destination: &opts.node.InventoryFile,
 				Usage: "read the node's hardware from a JSON `FILE` instead of detecting it",
 			},

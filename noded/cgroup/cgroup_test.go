@@ -90,7 +90,7 @@ func openTree(t *testing.T) *Tree {
 	if os.Getuid() != 0 {
 		t.Skip("needs root for cgroups")
 	}
-	tree, err := Open("muster_test_"+strconv.Itoa(os.Getpid())+"_"+t.Name(), nil)
+	tree, err := Open("", "muster_test_"+strconv.Itoa(os.Getpid())+"_"+t.Name(), nil)
 	if err != nil {
 		t.Skipf("needs cgroups: %v", err)
 	}
@@ -429,7 +429,7 @@ func TestFinalStats_CPUTime(t *testing.T) {
 func TestOpen_ReusesSavedTree(t *testing.T) {
 	tree := openTree(t)
 	g := createGroup(t, tree, "job_1.0", Limits{MemoryMB: 100})
-	again, err := Open("another name", tree.BaseDirs())
+	again, err := Open("", "another name", tree.BaseDirs())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -442,7 +442,7 @@ func TestOpen_ReusesSavedTree(t *testing.T) {
 	if f := again.Find("job_2.0"); f != nil {
 		t.Errorf("Find of a missing group = %+v, want nil", f)
 	}
-	if _, err := Open("", nil); !errors.Is(err, ErrUnavailable) {
+	if _, err := Open("", "", nil); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("Open with an empty name = %v, want ErrUnavailable", err)
 	}
 	if gone := reopen(append(tree.BaseDirs(), "memory /no/such/directory")); gone != nil {

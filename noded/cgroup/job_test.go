@@ -117,7 +117,7 @@ func TestTree_FindAndSweepAfterRestart(t *testing.T) {
 	busy := createJob(t, tree, Limits{})
 	startSleeper(t, busy)
 
-	later, err := Open("", tree.BaseDirs())
+	later, err := Open("", "", tree.BaseDirs())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@
 package cgroup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -19,14 +20,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Tree is the part of the cgroup hierarchies that belongs to one noded: a directory below the
-// daemon's own cgroup in each.
+// Tree is the part of the cgroup hierarchies that belongs to one noded: a directory in each.
 type Tree struct {
 	v1 map[string]string // base directory by controller
 	v2 string            // base directory; "" without a v2 hierarchy
 	// unified is true if the controllers are in v2 and there is no v1.
 	unified bool
-	leaf    string // v2 cgroup that the daemon moved itself into, if unified
+	leaf    string // v2 cgroup that took the processes of the base directory's parent, if unified
 	// deviceRulesErr is why device access cannot be restricted, or nil.
 	deviceRulesErr error
 
@@ -39,10 +39,11 @@ var v1Controllers = []string{"memory", "pids", "cpuset", "devices", "freezer", "
 // ErrUnavailable is returned by Open if cgroups cannot be created on this host.
 var ErrUnavailable = errors.New("cgroups are unavailable")
 
-// Open creates directories called name below the daemon's own cgroups. If saved, the output of
-// BaseDirs from a previous noded process, lists directories that still exist, it uses those
-// instead, since they contain that process's jobs.
-func Open(name string, saved []string) (*Tree, error) {
+// Open creates directories called name below the cgroup parent, a path as in /proc/PID/cgroup. If
+// parent is empty, and in hierarchies that lack it, the daemon's own cgroup is the parent. If saved,
+// the output of BaseDirs from a previous noded process, lists directories that still exist, Open uses
+// those instead, since they contain that process's jobs.
+func Open(parent, name string, saved []string) (*Tree, error) {
 	if t := reopen(saved); t != nil {
 		return t, nil
 	}
@@ -64,7 +65,7 @@ func Open(name string, saved []string) (*Tree, error) {
 		if err != nil {
 			return nil, fmt.Errorf("find own %s cgroup: %w", c, err)
 		}
-		dir := filepath.Join(own, name)
+		dir := filepath.Join(cmp.Or(existingDir(filepath.Join(fs2.UnifiedMountpoint, c), parent), own), name)
 		if err := createBaseV1(c, dir); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
@@ -76,7 +77,12 @@ func Open(name string, saved []string) (*Tree, error) {
 			return nil, fmt.Errorf("find own cgroup: %w", err)
 		}
 		t.unified = len(t.v1) == 0
-		if err := t.openV2(mount, filepath.Join(mount, own[""]), name); err != nil && t.unified {
+		if dir := existingDir(mount, parent); dir != "" {
+			err = t.openV2Delegated(dir, name)
+		} else {
+			err = t.openV2(mount, filepath.Join(mount, own[""]), name)
+		}
+		if err != nil && t.unified {
 			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 	}
@@ -85,6 +91,28 @@ func Open(name string, saved []string) (*Tree, error) {
 	}
 	t.deviceRulesErr = t.probeDeviceRules()
 	return t, nil
+}
+
+// existingDir returns the directory of a cgroup in the hierarchy mounted at mount, or "" if the path is
+// empty or does not exist.
+func existingDir(mount, path string) string {
+	dir := filepath.Join(mount, path)
+	if path == "" || !cgroups.PathExists(dir) {
+		return ""
+	}
+	return dir
+}
+
+// openV2Delegated creates the base directory below parent, a v2 cgroup that is reserved for this daemon.
+func (t *Tree) openV2Delegated(parent, name string) error {
+	if !t.unified {
+		return t.createBaseV2(parent, name)
+	}
+	pids, err := cgroups.GetPids(parent)
+	if err != nil {
+		return fmt.Errorf("list processes of %s: %w", parent, err)
+	}
+	return t.delegate(parent, name, pids)
 }
 
 // openV2 creates the base directory below own in the v2 hierarchy mounted at mount. In unified
@@ -96,7 +124,11 @@ func (t *Tree) openV2(mount, own, name string) error {
 	}
 	var firstErr error
 	for parent := own; ; parent = filepath.Dir(parent) {
-		err := t.delegate(parent, name, parent == own && parent != mount)
+		var pids []int
+		if parent == own && parent != mount {
+			pids = []int{os.Getpid()}
+		}
+		err := t.delegate(parent, name, pids)
 		if err == nil {
 			return nil
 		}
@@ -119,24 +151,24 @@ func (t *Tree) createBaseV2(parent, name string) error {
 	return nil
 }
 
-// delegate creates the base directory below parent and enables the controllers for it. If parent
-// is the daemon's own cgroup (isOwn), the daemon first moves into a leaf.
-func (t *Tree) delegate(parent, name string, isOwn bool) (err error) {
+// delegate creates the base directory below parent and enables the controllers for it. It first
+// moves pids, which are processes in parent, into a leaf.
+func (t *Tree) delegate(parent, name string, pids []int) (err error) {
 	if err := t.createBaseV2(parent, name); err != nil {
 		return err
 	}
-	if isOwn {
+	if len(pids) > 0 {
 		t.leaf = filepath.Join(parent, name+"_daemon")
 		if err := os.Mkdir(t.leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 			return fmt.Errorf("create cgroup: %w", err)
 		}
-		if err := write(filepath.Join(t.leaf, "cgroup.procs"), "0"); err != nil {
+		if err := moveProcesses(t.leaf, pids); err != nil {
 			return err
 		}
 	}
 	defer func() {
 		if err != nil {
-			t.undoDelegate(parent)
+			t.undoDelegate(parent, pids)
 		}
 	}()
 	for _, d := range []string{parent, t.v2} {
@@ -150,19 +182,28 @@ func (t *Tree) delegate(parent, name string, isOwn bool) (err error) {
 }
 
 // undoDelegate reverts a failed delegate.
-func (t *Tree) undoDelegate(parent string) {
+func (t *Tree) undoDelegate(parent string, pids []int) {
 	unix.Rmdir(t.v2)
 	t.v2 = ""
 	if t.leaf != "" {
-		_ = write(filepath.Join(parent, "cgroup.procs"), "0") // on failure the leaf just remains
+		_ = moveProcesses(parent, pids) // on failure the leaf just remains
 		unix.Rmdir(t.leaf)
 		t.leaf = ""
 	}
 }
 
+func moveProcesses(dir string, pids []int) error {
+	for _, pid := range pids {
+		if err := cgroups.WriteCgroupProc(dir, pid); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // BaseDirs lists the tree's directories as "controller directory" lines, for the next noded
 // process and for tools that kill all jobs of a node. The v2 hierarchy is listed as "2", or
-// "2pure" in unified mode, and the daemon's own cgroup as "daemon".
+// "2pure" in unified mode, and the leaf created by delegate as "daemon".
 func (t *Tree) BaseDirs() []string {
 	var out []string
 	for _, c := range v1Controllers {

@@ -150,7 +150,7 @@ func TestDeniedToJob_RDMAInCgroup(t *testing.T) {
 
 func createCgroup(t *testing.T, denied []string) *cgroup.Group {
 	t.Helper()
-	tree, err := cgroup.Open(fmt.Sprintf("muster_test_%d_rdma", os.Getpid()), nil)
+	tree, err := cgroup.Open("", fmt.Sprintf("muster_test_%d_rdma", os.Getpid()), nil)
 	if err != nil {
 		t.Skipf("needs cgroups: %v", err)
 	}
