@@ -18,13 +18,16 @@ const referenceIntro = "# cluster.toml reference\n\n" +
 	"Run `muster conf init` to generate a starter file, `muster conf check` to validate a file, and\n" +
 	"`muster conf show --defaults` to print all defaults.\n\n" +
 	"## Value types\n\n" +
-	"| Type | Format |\n|---|---|\n" +
-	"| size | MB (2^20 bytes), or a string with a unit: `4000M`, `64G`, `1T` |\n" +
-	"| time | seconds, or a string with a unit: `30s`, `5m`, `2h`, `7d` |\n" +
-	"| time (ms) | milliseconds, or a string with a unit: `250ms`, `1s` |\n" +
-	"| time limit | minutes, a time with a unit such as `2d`, or a string in one of Slurm's formats: `1:30:00`, `1-00:00:00`, `UNLIMITED` |\n" +
-	"| list | an array; a single string is accepted as a list of one |\n\n" +
-	"Node lists are hostlist expressions, such as `n[1-4,7]` or `row[0-1]_n[01-16]`.\n"
+	"| Type | Format |\n|---|---|\n"
+
+// valueTypes describes the types whose names do not explain their format.
+var valueTypes = []struct{ name, format string }{
+	{"size", "MB (2^20 bytes), or a string with a unit: `4000M`, `64G`, `1T`"},
+	{"time", "seconds, or a string with a unit: `30s`, `5m`, `2h`, `7d`"},
+	{"time (ms)", "milliseconds, or a string with a unit: `250ms`, `1s`"},
+	{"time limit", "minutes, a time with a unit such as `2d`, or a string in one of Slurm's formats: `1:30:00`, `1-00:00:00`, `UNLIMITED`"},
+	{"list", "an array; a single string is accepted as a list of one"},
+}
 
 // Defaults returns a cluster file that lists every key with its default. Keys without a default
 // are commented out.
@@ -59,6 +62,10 @@ func commentPrefix(on bool) string {
 func Reference() string {
 	var b strings.Builder
 	b.WriteString(referenceIntro)
+	for _, t := range valueTypes {
+		fmt.Fprintf(&b, "| %s | %s |\n", t.name, t.format)
+	}
+	b.WriteString("\nNode lists are hostlist expressions, such as `n[1-4,7]` or `row[0-1]_n[01-16]`.\n")
 	for _, t := range tableDocs() {
 		title := "Top-level keys"
 		if t.name != "" {

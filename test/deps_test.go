@@ -184,7 +184,7 @@ func thirdPartyRules() map[string]string {
 		"go.etcd.io/bbolt":                        "ctld/store accounting/ledger",
 		"github.com/BurntSushi/toml":              "conf test/docs",
 		"go.yaml.in/yaml":                         "conf/migrate",
-		"github.com/urfave/cli":                   "cmd/muster/... cmd/musterd test/baselines",
+		"github.com/urfave/cli":                   "cmd/muster/... cmd/musterd internal/manpage/climan test/baselines",
 		"github.com/golang-jwt/jwt":               "api/identity",
 		"github.com/NVIDIA/go-nvml":               "cmd/muster-nvml",
 		"golang.org/x/sys":                        "noded/... internal/... hostcheck cmd/muster/... cmd/musterd ctld/leader/schedule test/vm/init",

@@ -6,28 +6,49 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// completionScript is a bash completion function that asks muster itself for candidates. It passes
+// bashCompletion is a bash completion function that asks muster itself for candidates. It passes
 // "-" when the current word is a flag, because urfave/cli lists flags only then.
-const completionScript = `_muster() {
+const bashCompletion = `_muster() {
     local word="${COMP_WORDS[COMP_CWORD]}" ask=("${COMP_WORDS[@]:0:COMP_CWORD}")
     [[ $word == -* ]] && ask+=(-)
-    COMPREPLY=($(compgen -W "$("${ask[@]}" --generate-bash-completion 2>/dev/null)" -- "$word"))
+    COMPREPLY=($(compgen -W "$(SHELL=bash "${ask[@]}" --generate-bash-completion 2>/dev/null)" -- "$word"))
 }
 complete -o default -F _muster muster
 `
 
+// zshCompletion is like bashCompletion. It works as a file in $fpath and with eval. urfave/cli adds
+// descriptions if $SHELL is zsh.
+const zshCompletion = `#compdef muster
+_muster() {
+    local -a ask=("${(@)words[1,CURRENT-1]}") candidates
+    [[ $PREFIX == -* ]] && ask+=(-)
+    candidates=(${(f)"$(SHELL=zsh "${ask[@]}" --generate-bash-completion 2>/dev/null)"})
+    _describe command candidates || _files
+}
+if [[ ${funcstack[1]} == _muster ]]; then _muster; else compdef _muster muster; fi
+`
+
 func completionCommand() *cli.Command {
 	return &cli.Command{
-		Name:  "completion",
-		Usage: "print a bash completion script for muster",
-		Description: "Save the output as /etc/bash_completion.d/muster, or add this to ~/.bashrc:\n" +
-			"  eval \"$(muster completion)\"\n" +
-			"In zsh, first run: autoload -U bashcompinit && bashcompinit",
+		Name:      "completion",
+		Usage:     "print a shell completion script for muster",
+		ArgsUsage: "[bash|zsh]",
+		Description: "The packages and make install provide these scripts. Otherwise, add this to ~/.bashrc or ~/.zshrc,\n" +
+			"with the name of your shell:\n" +
+			"  eval \"$(muster completion bash)\"",
 		Action: func(c *cli.Context) error {
-			if err := checkArgs(c, 0, 0, "none"); err != nil {
+			if err := checkArgs(c, 0, 1, "bash or zsh"); err != nil {
 				return err
 			}
-			_, err := fmt.Fprint(c.App.Writer, completionScript)
+			script := bashCompletion
+			switch shell := c.Args().First(); shell {
+			case "", "bash":
+			case "zsh":
+				script = zshCompletion
+			default:
+				return fmt.Errorf("unknown shell %q; want bash or zsh", shell)
+			}
+			_, err := fmt.Fprint(c.App.Writer, script)
 			return err
 		},
 	}

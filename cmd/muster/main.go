@@ -68,6 +68,7 @@ func newApp() *cli.App {
 			initCommand(),
 			joinCommand(),
 			logsCommand(),
+			manualCommand(),
 			policyCommand(),
 			quotaCommand(),
 			reportCommand(),

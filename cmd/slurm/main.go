@@ -95,6 +95,9 @@ func run(name string, args []string) int {
 			fmt.Fprintln(os.Stderr, "muster-cmds: run this program through a link named after a command, or as: muster-cmds COMMAND [OPTION...]")
 			return 1
 		}
+		if args[0] == "generate" {
+			return runGenerate(args[1:])
+		}
 		name = args[0]
 		args = args[1:]
 	}

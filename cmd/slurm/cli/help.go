@@ -52,10 +52,21 @@ type HelpEntry struct {
 
 // PrintHelp prints the output of --help, with the options sorted by name, and returns exit code 0.
 func PrintHelp(in *Invocation, h Help) int {
+	if in.OnHelp != nil {
+		in.OnHelp(h)
+	}
 	fmt.Fprintf(in.Stdout, "Usage: %s %s\n\n", in.Name, h.Usage)
 	for _, line := range wrap(h.Summary, lineWidth) {
 		fmt.Fprintln(in.Stdout, line)
 	}
+	for _, s := range h.allSections() {
+		printSection(in, s)
+	}
+	return 0
+}
+
+// allSections returns the sorted options, h.Sections, and the help options.
+func (h Help) allSections() []HelpSection {
 	flags := slices.Clone(h.Flags)
 	slices.SortStableFunc(flags, func(a, b opt.Flag) int { return strings.Compare(sortKey(a), sortKey(b)) })
 	options := HelpSection{Title: "Options"}
@@ -67,12 +78,7 @@ func PrintHelp(in *Invocation, h Help) int {
 		}
 		section.Entries = append(section.Entries, HelpEntry{Term: flagSyntax(f), Description: Describe(f)})
 	}
-	printSection(in, options)
-	for _, s := range h.Sections {
-		printSection(in, s)
-	}
-	printSection(in, helpOptions)
-	return 0
+	return slices.Concat([]HelpSection{options}, h.Sections, []HelpSection{helpOptions})
 }
 
 // isHelpOption reports whether an option only prints information about the command.

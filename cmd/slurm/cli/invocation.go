@@ -30,6 +30,7 @@ type Invocation struct {
 	UID     uint32
 	Now     func() time.Time // current time in the user's time zone
 	Connect func() (*api.Client, error)
+	OnHelp  func(Help) // if not nil, receives the content of --help
 
 	warnings   []string           // included in JSON and YAML output
 	dataParser dataparser.Version // selected by --json or --yaml; 0 for the default
