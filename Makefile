@@ -1,5 +1,5 @@
 # make build           build the programs and the Slurm command links in bin/
-# make install         copy them, the systemd units and the monitoring files to $(DESTDIR)$(PREFIX)
+# make install         copy them, with systemd units, manual pages, completions and monitoring files, to $(DESTDIR)$(PREFIX)
 # make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
 # make demo            start a local cluster, run the examples and a GPU failure on it, and stop it
 # make test            run go vet and every test that needs only Go and a C compiler
@@ -34,6 +34,11 @@ TRACES ?= $(wildcard $(abspath ../shared/traces))
 DIST ?= dist
 HOST_ARCH = $(shell $(GO) env GOHOSTARCH)
 ARCH = $(HOST_ARCH)
+TRIPLET = $(subst arm64,aarch64,$(subst amd64,x86_64,$(ARCH)))-linux-gnu
+CROSS_CC = $(TRIPLET)-gcc
+# The environment of a cross build; empty for this host's architecture.
+CROSS = $(if $(filter-out $(HOST_ARCH),$(ARCH)),GOARCH=$(ARCH) CC=$(CROSS_CC) PKG_CONFIG_LIBDIR=/usr/lib/$(TRIPLET)/pkgconfig)
+PROGRAMS = $(if $(CROSS),$(DIST)/bin-$(ARCH),$(BIN))
 # Raise RELEASE to package the same version again.
 RELEASE = 1
 MAINTAINER = Muster maintainers <maintainers@muster.invalid>
@@ -56,7 +61,7 @@ PMIX = $(shell command -v "$${CC:-cc}" >/dev/null && pkg-config --exists pmix 2>
 VET_PMIX = $(if $(PMIX),$(GO) vet -trimpath=false -tags '$(TAGS)$(comma)pmix' ./cmd/muster-pmix)
 comma := ,
 
-# Slurm's commands. Each one that muster-cmds implements gets a symbolic link.
+# Slurm's commands. Each is a symbolic link to muster-cmds.
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
             sdiag seff sinfo sprio squeue sreport sshare srun sstat strigger swait
 
@@ -75,10 +80,7 @@ build:
 		echo CGO_ENABLED=1 $(GO) build -tags pmix -o $(BIN)/ ./cmd/muster-pmix; \
 		CGO_ENABLED=1 $(GO) build -tags $(TAGS),pmix -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-pmix; \
 	else rm -f $(BIN)/muster-pmix; echo "skipping muster-pmix (srun --mpi=pmix): it needs a C compiler, pkg-config and libpmix-dev"; fi
-	@for c in $(COMMANDS); do \
-		rm -f $(BIN)/$$c; \
-		if $(BIN)/muster-cmds $$c --version >/dev/null 2>&1; then ln -s muster-cmds $(BIN)/$$c; fi; \
-	done
+	@for c in $(COMMANDS); do ln -sfn muster-cmds $(BIN)/$$c; done
 
 # install(1) replaces files instead of overwriting them, so running programs are not affected.
 install:
@@ -89,13 +91,18 @@ install:
 		else install $$f $(DESTDIR)$(PREFIX)/bin/ || exit 1; fi; \
 	done
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/muster/monitoring docs/monitoring/*
+	install -D -m 644 packaging/systemd/muster.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/muster.conf
+	@packaging/generate.sh $(BIN) $(DESTDIR)$(PREFIX)/share zsh/site-functions $(notdir $(wildcard $(BIN)/muster*)) $(COMMANDS)
 	@for f in packaging/systemd/*.service; do \
 		sed 's,/usr/local/bin,$(PREFIX)/bin,' $$f > $(DESTDIR)$(PREFIX)/lib/systemd/system/$${f##*/} || exit 1; \
 	done
 
+# The native programs are always needed, because they generate the manual pages.
 deb rpm: build $(NFPM)
+	@$(if $(CROSS),command -v $(CROSS_CC) >/dev/null || { echo "muster-nvml for $(ARCH) needs the cross compiler $(CROSS_CC)" >&2; exit 1; })
+	$(if $(CROSS),$(CROSS) $(MAKE) build BIN=$(PROGRAMS))
 	@ARCH=$(ARCH) VERSION=$(VERSION) RELEASE=$(RELEASE) MAINTAINER='$(MAINTAINER)' COMMANDS='$(COMMANDS)' \
-		NFPM="$(abspath $(NFPM))" PROGRAMS="$(abspath $(BIN))" DIST="$(abspath $(DIST))" packaging/package.sh $@
+		NFPM="$(abspath $(NFPM))" BIN="$(abspath $(BIN))" PROGRAMS="$(abspath $(PROGRAMS))" DIST="$(abspath $(DIST))" packaging/package.sh $@
 
 $(NFPM):
 	GOBIN="$(abspath $(@D))" GOFLAGS= $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)

@@ -14,8 +14,8 @@ if [ ! -x "$PROGRAMS/muster-nvml" ]; then
 fi
 
 case $format in
-deb) units=lib/systemd/system systemctl=deb-systemd-invoke ;;
-rpm) units=usr/lib/systemd/system systemctl=systemctl ;;
+deb) units=lib/systemd/system zsh=zsh/vendor-completions systemctl=deb-systemd-invoke ;;
+rpm) units=usr/lib/systemd/system zsh=zsh/site-functions systemctl=systemctl ;;
 esac
 
 # add_programs installs programs in /usr/lib/muster/bin. They find each other by their common directory.
@@ -25,8 +25,14 @@ add_programs() {
 	done
 }
 
-# add_links makes programs in /usr/lib/muster/bin available in /usr/bin.
-add_links() {
+add_manuals() {
+	"$repo/packaging/generate.sh" "$BIN" root/usr/share $zsh "$@"
+}
+
+# add_commands makes programs in /usr/lib/muster/bin available in /usr/bin, with their manual pages and
+# completions.
+add_commands() {
+	add_manuals "$@"
 	mkdir -p root/usr/bin
 	for program; do
 		ln -s "../lib/muster/bin/$program" root/usr/bin/
@@ -44,15 +50,17 @@ add_service() {
 
 stage_common() {
 	add_programs muster musterd muster-cmds
-	add_links muster musterd
+	add_commands muster musterd
 	for command in $COMMANDS; do
 		ln -s muster-cmds "root/usr/lib/muster/bin/$command"
 	done
 	add_service muster-login.service
+	mkdir -p root/usr/share/doc/muster-common
+	(cd "$repo/docs" && cp -R --no-preserve=mode README.md glossary.md admin images internals reference user "$OLDPWD/root/usr/share/doc/muster-common/")
 }
 
 stage_client() {
-	add_links $COMMANDS
+	add_commands $COMMANDS
 }
 
 stage_node() {
@@ -62,7 +70,9 @@ stage_node() {
 	else
 		echo "warning: muster-node lacks muster-pmix (srun --mpi=pmix), which needs pkg-config and libpmix-dev for $ARCH" >&2
 	fi
+	add_manuals $(ls root/usr/lib/muster/bin)
 	add_service muster-noded.service
+	install -m 644 "$repo/packaging/systemd/muster-jobs.service" "root/$units/"
 	# The newest symbol version that the dynamically linked programs use.
 	GLIBC=$(readelf --version-info root/usr/lib/muster/bin/* | sed -n 's/.*Name: GLIBC_\([0-9.]*\) .*/\1/p' | sort -V | tail -n 1)
 	export GLIBC
@@ -74,11 +84,39 @@ stage_controller() {
 	install -D -m 644 -t root/usr/share/muster/monitoring "$repo"/docs/monitoring/*
 }
 
+# add_notices installs the license and the changelogs of a package.
+add_notices() {
+	doc=root/usr/share/doc/$1
+	mkdir -p "$doc"
+	gzip -9n <"$repo/CHANGELOG.md" >"$doc/changelog.gz"
+	if [ "$format" = rpm ]; then
+		install -D -m 644 -t "root/usr/share/licenses/$1" "$repo/LICENSE"
+		return
+	fi
+	install -m 644 "$repo/packaging/debian/copyright" "$doc/"
+	gzip -9n >"$doc/changelog.Debian.gz" <<-END
+		muster ($VERSION-$RELEASE) unstable; urgency=medium
+
+		  * Package Muster $VERSION. Its changes are listed in changelog.gz.
+
+		 -- $MAINTAINER  $(date -R -u -d "@$SOURCE_DATE_EPOCH")
+	END
+	if [ -f "$repo/packaging/debian/$1.lintian-overrides" ]; then
+		install -D -m 644 "$repo/packaging/debian/$1.lintian-overrides" "root/usr/share/lintian/overrides/$1"
+	fi
+}
+
+# nfpm also uses this for the times of files.
+: "${SOURCE_DATE_EPOCH:=$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
+export SOURCE_DATE_EPOCH
+
 mkdir -p "$DIST"
 for package in common client node controller; do
 	mkdir "$work/$package"
 	cd "$work/$package"
 	stage_$package
+	add_notices muster-$package
+	find root -path '*/share/man/*' -type f -exec gzip -9n {} +
 	cat "$repo/packaging/nfpm/base.yaml" "$repo/packaging/nfpm/$package.yaml" >nfpm.yaml
 	"$NFPM" package --packager "$format" --target "$DIST"
 done

@@ -8,6 +8,8 @@ priority: optional
 maintainer: ${MAINTAINER}
 license: Apache-2.0
 umask: 0o022
+rpm:
+  buildhost: localhost
 contents:
   - src: root
     dst: /
