@@ -50,7 +50,7 @@ func Boot(cfg Config) (*Group, error) {
 	if err := CheckPrerequisites(); err != nil {
 		return nil, err
 	}
-	image, err := debianImage()
+	image, err := DebianImage()
 	if err != nil {
 		return nil, err
 	}

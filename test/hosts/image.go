@@ -45,9 +45,9 @@ func CheckPrerequisites() error {
 	return nil
 }
 
-// debianImage returns the directory of a root file system with this machine's Debian release. The
-// first call builds it.
-func debianImage() (string, error) {
+// DebianImage returns the directory of a root file system with this machine's Debian release. The
+// first call builds it. The caller must not change it.
+func DebianImage() (string, error) {
 	release, err := exec.Command("sh", "-c", `. /etc/os-release && printf %s "$VERSION_CODENAME"`).Output()
 	if err != nil {
 		return "", fmt.Errorf("read /etc/os-release: %w", err)

@@ -1,0 +1,3 @@
+// Package packaging tests the deb and rpm packages: their contents, and their installation, upgrade
+// and removal on clean hosts. Its tests need the build tag "full".
+package packaging
