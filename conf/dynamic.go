@@ -19,6 +19,7 @@ import (
 const (
 	maxParameterBytes = 4096
 	maxNodeFeatures   = 64
+	maxNodeGRES       = 64 // entries of the Gres parameter
 	maxNodeMemoryMB   = 1 << 32
 )
 
@@ -203,7 +204,10 @@ func parseNodeParameters(text string) (map[string]any, error) {
 		return nil, err
 	}
 	state, _ := values["state"].(string)
+	gresEntries, _ := values["gres"].([]any)
 	switch {
+	case len(gresEntries) > maxNodeGRES:
+		return nil, fmt.Errorf("the Gres parameter has %d entries; a dynamic node may have at most %d", len(gresEntries), maxNodeGRES)
 	case values["names"] != nil:
 		return nil, errors.New("NodeName is not allowed: the node's name is that of its certificate")
 	case values["port"] != nil:

@@ -36,6 +36,8 @@ func TestNodeDefiner_Register(t *testing.T) {
 		{text: "CPUs", want: "want NAME=VALUE"},
 		{text: "CPUs=100000", want: "at most 65535 CPUs"},
 		{text: "Gres=gpu:5000", want: "at most 1024 GPUs"},
+		{text: "Gres=gpu:a:1024,gpu:b:1024", want: "at most 1024 devices"},
+		{text: "Gres=" + strings.Repeat("x,", 65), want: "65 entries"},
 		{text: "Feature=" + strings.Repeat("f,", 65), want: "at most 64"},
 		{text: strings.Repeat(" ", 5000), want: "the limit is 4096"},
 	} {

@@ -161,7 +161,7 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 			inv.Counts = append(inv.Counts, item)
 			continue
 		}
-		if item.Count > maxDevices {
+		if uint64(used[item.Name])+item.Count > maxDevices {
 			b.fail(path+".gres", "gres: %s: a node has at most %d devices with files per GRES name", describe(text), maxDevices)
 			continue
 		}

@@ -32,5 +32,5 @@ func (c *Controller) CheckNodeHost(ctx context.Context, node string, request *ap
 		return nil, fmt.Errorf("node %s sent a report of %d bytes", node, size)
 	}
 	report := new(api.HostReport)
-	return report, wire.Decode(result.HostReport, report)
+	return report, wire.DecodeUntrusted(result.HostReport, report)
 }

@@ -15,6 +15,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/conf"
+	"muster/internal/atomicfile"
 	"muster/internal/hostlist"
 )
 
@@ -129,7 +130,11 @@ func (h *Host) createController(file *conf.File, self conf.Daemon) (settings, er
 		if err := h.checkPortFree(self); err != nil {
 			return s, err
 		}
-		if err := errors.Join(os.MkdirAll(filepath.Dir(data), 0o755), os.MkdirAll(data, 0o700), os.WriteFile(marker, nil, 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(data), 0o755), os.MkdirAll(data, 0o700)); err != nil {
+			return s, err
+		}
+		// The controller's user may own the directory, so root must not follow a symbolic link in it.
+		if err := atomicfile.WriteDurably(marker, nil, 0o600); err != nil {
 			return s, err
 		}
 	} else if !identity.HasAuthorityKey(certs) && !identity.HasCertificate(certs) {

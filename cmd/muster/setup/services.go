@@ -193,6 +193,12 @@ func (h *Host) writeFlags(d Daemon) (changed bool, err error) {
 	if path == "" {
 		return false, nil
 	}
+	// Some flags come from the cluster. With a line break, they could set other variables.
+	for _, flag := range d.Flags {
+		if strings.ContainsAny(flag, "\n\r") {
+			return false, fmt.Errorf("write %s: the argument %q of %s contains a line break", path, flag, d.Unit.Name)
+		}
+	}
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		text = []byte(environmentHeader)

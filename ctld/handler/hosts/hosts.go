@@ -24,6 +24,8 @@ const (
 	totalBudget = 15 * time.Second // after which no further batch starts
 	// userSample is the number of nodes that are checked for a caller who is not an operator.
 	userSample = 16
+	// maxUserChecks bounds the concurrent checks of such callers. Each starts a process on every host.
+	maxUserChecks = 4
 )
 
 // Limits for a request, and for a report from an untrusted host.
@@ -35,8 +37,9 @@ const (
 
 // Methods returns the RPCs of muster doctor.
 func Methods() []service.Method {
+	c := &checker{userSlots: make(chan struct{}, maxUserChecks)}
 	return []service.Method{
-		{Name: api.MethodCheckHosts, Handle: checkHosts},
+		{Name: api.MethodCheckHosts, Handle: c.checkHosts},
 		{Name: api.MethodCheckLocalHost, ControllersOnly: true, Handle: checkLocalHost},
 	}
 }
@@ -53,8 +56,24 @@ func checkLocalHost(ctx context.Context, core service.Core, r *service.Request) 
 	return r.Reply(report)
 }
 
+// checker handles api.MethodCheckHosts.
+type checker struct {
+	userSlots chan struct{} // holds a value for each running check of a caller who is not an operator
+}
+
+// acquireUserSlot waits until a caller who is not an operator may run a check.
+func (c *checker) acquireUserSlot(ctx context.Context) (release func(), err error) {
+	defer flowcontrol.Yield(ctx)()
+	select {
+	case c.userSlots <- struct{}{}:
+		return func() { <-c.userSlots }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
 // checkHosts checks all controllers and then the powered-on nodes, and streams their reports.
-func checkHosts(ctx context.Context, core service.Core, r *service.Request) error {
+func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.Request) error {
 	var request api.HostCheck
 	if err := r.Decode(&request); err != nil {
 		return err
@@ -62,6 +81,13 @@ func checkHosts(ctx context.Context, core service.Core, r *service.Request) erro
 	isTooLong := func(name string) bool { return len(name) > maxUserName }
 	if len(request.Users) > api.MaxCheckedUsers || slices.ContainsFunc(request.Users, isTooLong) {
 		return api.Invalid(fmt.Sprintf("at most %d user names of %d bytes can be checked", api.MaxCheckedUsers, maxUserName))
+	}
+	if !r.IsOperator(core.Snapshot()) {
+		release, err := c.acquireUserSlot(ctx)
+		if err != nil {
+			return err
+		}
+		defer release()
 	}
 	snap := core.Snapshot()
 	deadline := time.Now().Add(totalBudget)

@@ -31,3 +31,20 @@ func TestCollect_SanitizesReports(t *testing.T) {
 		t.Error("the unreachable node has no error")
 	}
 }
+
+func TestAcquireUserSlot_WaitsForRelease(t *testing.T) {
+	c := &checker{userSlots: make(chan struct{}, 1)}
+	release, err := c.acquireUserSlot(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := c.acquireUserSlot(canceled); !errors.Is(err, context.Canceled) {
+		t.Errorf("with no free slot: got error %v, want %v", err, context.Canceled)
+	}
+	release()
+	if _, err := c.acquireUserSlot(t.Context()); err != nil {
+		t.Errorf("after the release: %v", err)
+	}
+}

@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"math"
 	"slices"
 	"testing"
 
@@ -26,6 +27,15 @@ func TestRegister_DeclaredDeviceKeepsDetectedTopology(t *testing.T) {
 	got := c.m.Snapshot().NodeByName("n1").GRES
 	if d := got.Devices[0]; d.File != "/dev/b" || !d.Cores.Has(4) || !slices.Equal(got.Links, gres.Links{5, 6, 8, 9}) {
 		t.Errorf("got %+v, want the cores and links of the second detected device", got)
+	}
+}
+
+// A device with a huge number would make every controller allocate 512 MB for its kind.
+func TestRegister_DropsHugeDeviceNumbers(t *testing.T) {
+	devices := []*pb.Device{{Name: "gpu", Type: "a", Index: math.MaxUint32}, {Name: "gpu", Type: "b", Index: 7}}
+	got := newRegistration(&pb.Hello{Inventory: &pb.Inventory{Devices: devices}}, "").GRES.GRES.Devices
+	if len(got) != 1 || got[0].Index != 7 {
+		t.Errorf("got %+v, want only device 7", got)
 	}
 }
 

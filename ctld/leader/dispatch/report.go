@@ -253,6 +253,9 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	r.Found = partition.Hardware{Boards: clampUint16(f.Boards), Sockets: clampUint16(f.Sockets), CoresPerSocket: clampUint16(f.CoresPerSocket),
 		ThreadsPerCore: clampUint16(f.ThreadsPerCore), CPUs: f.Cpus, MemoryMB: f.MemoryMb, TmpDiskMB: f.TmpDiskMb}
 	for _, dev := range f.Devices[:min(len(f.Devices), maxDevices)] {
+		if dev.Index >= maxDevices { // sets of devices take one bit for each number up to the highest
+			continue
+		}
 		r.GRES.GRES.Devices = append(r.GRES.GRES.Devices, toDevice(dev))
 	}
 	addTopology(&r.GRES.GRES, f)
@@ -261,7 +264,7 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 
 func clampUint16(n uint32) uint16 { return uint16(min(n, 65_535)) }
 
-// maxDevices bounds the devices that one node may register.
+// maxDevices bounds the devices that one node may register, and their numbers.
 const maxDevices = 4096
 
 // maxCore is the exclusive upper bound on the core numbers in a device's affinity.
