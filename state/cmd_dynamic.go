@@ -113,7 +113,7 @@ func (m *Machine) claimNodeName(token *JoinToken, use *TokenUse, trust *Trust) R
 	case old.Dynamic.TokenID != token.ID && token.Names == "":
 		return Result{Code: Exists, Text: fmt.Sprintf("node %s joined with another token; "+
 			"choose another name, or first run `scontrol delete nodename=%[1]s`", use.Name)}
-	case !isGone || m.work.NodeUse(old.ID) != nil:
+	case !isGone || m.work.hasStartedJobs(old):
 		return Result{Code: InUse, Text: fmt.Sprintf("node %s is responding or has jobs; "+
 			"choose another name, or first run `scontrol delete nodename=%[1]s`", use.Name)}
 	}
@@ -124,6 +124,17 @@ func (m *Machine) claimNodeName(token *JoinToken, use *TokenUse, trust *Trust) R
 	n.Dynamic = grant
 	m.putNode(n)
 	return Result{}
+}
+
+// hasStartedJobs reports whether node n has jobs other than those that wait for it to power up. A
+// diskless host joins each time it powers up, usually for a job.
+func (s *Snapshot) hasStartedJobs(n *partition.Node) bool {
+	for j := range s.JobsOnNode(n.ID) {
+		if !n.IsOff() || !awaitsPower(j) {
+			return true
+		}
+	}
+	return false
 }
 
 // DeleteNodes removes dynamic nodes (scontrol delete NodeName=). It removes either all of them or

@@ -145,6 +145,24 @@ func TestDynamicNode_ClaimName(t *testing.T) {
 	}
 }
 
+func TestDynamicNode_DisklessHostPowersUpForJob(t *testing.T) {
+	h := newDynamicHarness(t, 3)
+	c := dynamicCluster(3, "n1")
+	c.Power = partition.Power{SuspendProgram: "/s", ResumeProgram: "/r", Timers: partition.PowerTimers{ResumeTimeout: 60}}
+	h.must(&Configure{Cluster: c})
+	h.addDynamic("x1")
+	h.must(&ChangePower{Suspend: h.ids("x1"), PoweredDown: h.ids("x1")})
+	id := h.submit(nil)
+	h.start(id, "x1")
+	h.must(&ChangePower{Resume: h.ids("x1")})
+	h.must(h.joinCmd("x1", 1))
+	h.wantConfiguring(id, true)
+	registration := h.registerCmd("x1", 4)
+	registration.BootID = "second boot"
+	h.must(registration)
+	h.wantConfiguring(id, false)
+}
+
 func TestDynamicNode_HardwareChange(t *testing.T) {
 	gpus := func(count int) []gres.Device {
 		return []gres.Device{{Name: "gpu"}, {Name: "gpu", Index: 1}}[:count]

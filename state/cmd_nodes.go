@@ -432,6 +432,7 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 		n.OverrideAddress(valueForNode(c.Addresses, i, n.AddressOverride))
 		booting := m.isRebooting(n.ID)
 		wasPoweringDown := n.Flags&partition.NodePoweringDown != 0
+		staysOff := n.IsOff() && c.State == "POWER_DOWN_FORCE" // no daemon will report the end of its jobs
 		if m.updateNode(&n, c) != "" {
 			continue // the name is repeated, and the node is already updated
 		}
@@ -445,7 +446,7 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 			m.stopWaitingForBoot(n.ID)
 		}
 		if c.State == "DOWN" || c.State == "POWER_DOWN_FORCE" || c.State == "POWER_UP_FORCE" {
-			m.evictJobs(&n, n.Flags&partition.NodeNotResponding != 0)
+			m.evictJobs(&n, staysOff || n.Flags&partition.NodeNotResponding != 0)
 		}
 	}
 	if c.SetFeatures {

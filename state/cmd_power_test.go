@@ -161,6 +161,16 @@ func TestPower_NodeThatIsOff(t *testing.T) {
 	h.wantCondition("c1", "DOWN ResumeTimeout reached")
 }
 
+func TestPower_AbortedPowerCycleReleasesNode(t *testing.T) {
+	h := newPowerHarness(t, nil)
+	h.start(h.submit(nil), "n1")
+	h.must(&UpdateNodes{Names: []string{"n1"}, State: "POWER_UP_FORCE"})
+	h.must(&ChangePower{Resume: h.ids("n1")})
+	h.must(&UpdateNodes{Names: []string{"n1"}, State: "POWER_DOWN_FORCE"})
+	h.must(&ChangePower{Suspend: h.ids("n1")})
+	h.wantCondition("n1", "UP+POWERING_DOWN")
+}
+
 func TestPower_IdleOnNodeSuspend(t *testing.T) {
 	for idle, want := range map[bool]string{false: "DOWN+POWERING_DOWN disk", true: "UP+POWERING_DOWN"} {
 		h := newPowerHarness(t, func(c *partition.Cluster) { c.Power.IdleOnNodeSuspend = idle })
