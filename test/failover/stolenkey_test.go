@@ -80,7 +80,7 @@ func TestStolenControllerKey(t *testing.T) {
 	waitFor(t, "n1 and the login host have the revocation", func() bool { return hasRevocation(c, "noded/n1", "c3") && hasRevocation(c, "login", "c3") })
 	c.Start("noded/n2")
 	waitFor(t, "the restarted node has the revocation", func() bool { return hasRevocation(c, "noded/n2", "c3") })
-	c.MustRun(c.Dir, "muster", "certs", "issue", "--ca", filepath.Join(c.Dir, "ca"), "--role", "controller", "--name", "c3", "--out", certs)
+	c.MustRun(c.Dir, "muster", "certs", "issue", "--renew", "--ca", filepath.Join(c.Dir, "ca"), "--role", "controller", "--name", "c3", "--out", certs)
 	if err := os.RemoveAll(filepath.Join(c.Dir, "ctld", "c3", "data")); err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,7 @@ import (
 	"muster/ctld/handler/config"
 	"muster/ctld/handler/events"
 	"muster/ctld/handler/healthtest"
+	"muster/ctld/handler/hosts"
 	"muster/ctld/handler/jobs"
 	"muster/ctld/handler/nodecache"
 	"muster/ctld/handler/nodes"
@@ -48,7 +49,7 @@ import (
 func allMethods() []service.Method {
 	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
 		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
-		events.Methods(), reliability.Methods(), nodecache.Methods())
+		events.Methods(), reliability.Methods(), nodecache.Methods(), hosts.Methods())
 }
 
 // controller is a leader without Raft or a network. It must be used inside a synctest bubble.
@@ -192,6 +193,14 @@ func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanati
 
 func (c *controller) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*sched.Forecast, error) {
 	return c.forecaster.Forecast(ctx, snap, j)
+}
+
+func (*controller) CheckController(context.Context, string, *api.HostCheck) (*api.HostReport, error) {
+	return &api.HostReport{}, nil
+}
+
+func (*controller) CheckNodeHost(context.Context, string, *api.HostCheck) (*api.HostReport, error) {
+	return &api.HostReport{}, nil
 }
 
 func (c *controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
