@@ -259,7 +259,11 @@ func TestRevoke_NodeCertificate(t *testing.T) {
 		return len(list) == 1 && list[0].Role == "compute" && list[0].Name == "n1" && list[0].ThroughMs > 0
 	}
 	tc.waitFor("another node receives the revocation", func() bool { return other.hasReceived(func(m *pb.ToNode) bool { return ofN1(m.Revoked) }) })
-	if m, err := login.Recv(); err != nil || !ofN1(m.Revoked) {
+	m, err := login.Recv()
+	for err == nil && len(m.Revoked) == 0 { // the stream also announces the controllers' addresses
+		m, err = login.Recv()
+	}
+	if err != nil || !ofN1(m.Revoked) {
 		t.Errorf("login host: got %v, %v; want the revocation of n1", m, err)
 	}
 	id, err := tc.joinHost(tc.createJoinToken(leader.cfg.Name, api.TokenRequest{Role: "compute", Names: "n1", Uses: 1, Lifetime: uint32(time.Hour / time.Second)}), leader.cfg.Name, "n1")
