@@ -36,7 +36,7 @@ func programs() map[string]func(*cli.Invocation) int {
 		"scancel":  control.Scancel,
 		"scontrol": control.Scontrol,
 		"sprio":    listing.Sprio,
-		"sinfo": listing.Sinfo,
+		"sinfo":    listing.Sinfo,
 		"squeue":   listing.Squeue,
 		"sshare":   accounts.Sshare,
 	}
