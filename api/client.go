@@ -52,8 +52,11 @@ type NoAgentError struct {
 
 // Error implements error.
 func (e *NoAgentError) Error() string {
-	return fmt.Sprintf("cannot connect to the agent at %s (%v): start musterd noded on this host, or set %s to the socket of a running agent",
-		e.Socket, e.Err, SocketEnv)
+	remedy := "start the service muster-login or muster-noded; on a new host, run muster init or muster join"
+	if e.Socket != DefaultSocket {
+		remedy = "start that agent, or unset " + SocketEnv + " to use this host's cluster"
+	}
+	return fmt.Sprintf("cannot connect to the agent at %s (%v): %s", e.Socket, e.Err, remedy)
 }
 
 // Unwrap returns the underlying connection error.

@@ -194,7 +194,7 @@ func TestConnect_ReportsMissingAgent(t *testing.T) {
 	if !errors.As(err, &noAgent) || !errors.Is(err, os.ErrNotExist) {
 		t.Fatalf("got %v", err)
 	}
-	for _, want := range []string{path, "musterd noded", SocketEnv} {
+	for _, want := range []string{path, "start that agent", "unset " + SocketEnv} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("error %q does not mention %s", err, want)
 		}

@@ -71,7 +71,7 @@ func (t *Token) String() string {
 	return tokenPrefix + strings.ToLower(tokenEncoding.EncodeToString(raw))
 }
 
-var errInvalidToken = errors.New("invalid join token: want the whole line printed by `muster token create`, starting with " + tokenPrefix)
+var errInvalidToken = errors.New("invalid join token: want the whole token that muster init or muster token create printed, starting with " + tokenPrefix)
 
 // ParseToken parses the text form that Token.String returns. Surrounding white space is ignored.
 func ParseToken(text string) (*Token, error) {

@@ -12,6 +12,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -151,7 +152,8 @@ func (l *Listener) handshake(ctx context.Context, raw net.Conn) {
 	err := conn.HandshakeContext(handshakeCtx)
 	untrack()
 	inbound.releaseSlot()
-	if errors.Is(err, errOverloaded) {
+	// Port probes, such as muster doctor's, close the connection without a handshake.
+	if errors.Is(err, errOverloaded) || errors.Is(err, io.EOF) {
 		l.log.Debug("rejected connection", "from", raw.RemoteAddr().String(), "err", err)
 		raw.Close()
 		return

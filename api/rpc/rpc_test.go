@@ -201,3 +201,19 @@ func TestListen_RequiresControllerCertificate(t *testing.T) {
 		t.Errorf("error %v does not name the certificate's owner", err)
 	}
 }
+
+func TestListener_DoesNotWarnAboutPortProbes(t *testing.T) {
+	var logged strings.Builder
+	id := issue(t, newTestAuthority(t), identity.Controller, "c1")
+	l, err := Listen("127.0.0.1:0", id, slog.New(slog.NewTextHandler(&logged, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	probe, accepted := net.Pipe()
+	probe.Close()
+	l.handshake(t.Context(), accepted)
+	if logged.Len() > 0 {
+		t.Errorf("a port probe was logged: %s", &logged)
+	}
+}

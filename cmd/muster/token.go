@@ -112,7 +112,7 @@ func listTokens(c *cli.Context) error {
 		zone = time.UTC
 	}
 	p := &linePrinter{out: c.App.Writer}
-	p.printf("%-16s %-8s %-10s %-19s %-10s %-20s %s", "ID", "ROLE", "USED", "EXPIRES", "BY", "NAMES", "SUBNETS")
+	p.printf("%-16s %-10s %-10s %-19s %-10s %-20s %s", "ID", "ROLE", "USED", "EXPIRES", "BY", "NAMES", "SUBNETS")
 	for _, t := range reply.Tokens {
 		used := fmt.Sprintf("%d of %d", t.Used, t.Uses)
 		if t.Uses == 0 {
@@ -129,7 +129,7 @@ func listTokens(c *cli.Context) error {
 			used = "-"
 			names = describePortal(&t)
 		}
-		p.printf("%016x %-8s %-10s %-19s %-10s %-20s %s", t.ID, t.Role, used, t.Expires.Std().In(zone).Format("2006-01-02T15:04:05"), t.By,
+		p.printf("%016x %-10s %-10s %-19s %-10s %-20s %s", t.ID, t.Role, used, t.Expires.Std().In(zone).Format("2006-01-02T15:04:05"), t.By,
 			names, orAny(strings.Join(t.Subnets, ",")))
 	}
 	return p.err

@@ -13,9 +13,9 @@ overrides:
     depends:
       - muster-common (= ${VERSION}-${RELEASE})
       - libc6 (>= ${GLIBC})
-    suggests: [libpmix2]
+    suggests: [libpmix2, squashfs-tools]
   rpm:
     depends:
       - muster-common = ${VERSION}-${RELEASE}
       - glibc >= ${GLIBC}
-    suggests: [pmix]
+    suggests: [pmix, squashfs-tools]

@@ -45,6 +45,8 @@ func TestGrowAndFailOver(t *testing.T) {
 	wantContains(t, c1.run("sinfo", "-h", "-o", "%N %f"), "n1 a,b")
 	loginJoin := invitation(t, printed, "Login host")
 	login.join(loginJoin)
+	_, err := newHost(t, "login2").tryJoin(loginJoin)
+	wantError(t, err, "use limit of 1; for another token")
 
 	// A revoked certificate is replaced without --renew, as when a cloud node boots from its old disk.
 	c1.run("muster", "certs", "revoke", "--role", "login", "login1")
@@ -82,7 +84,7 @@ func TestGrowAndFailOver(t *testing.T) {
 	if err := os.RemoveAll(c1.path("ctld")); err != nil {
 		t.Fatal(err)
 	}
-	_, err := c1.tryInit(setup.InitOptions{})
+	_, err = c1.tryInit(setup.InitOptions{})
 	wantError(t, err, "is empty")
 	rejoin := invitation(t, c2.run("muster", "token", "create", "--role", "controller", "--command"), "")
 	wantContains(t, c1.join(rejoin), "The voters are c1, c2 and c3")
@@ -105,6 +107,7 @@ func TestSingleHost(t *testing.T) {
 	node.Port = freePort(t)
 	h.missing = setup.NodeUnit
 	_, err := h.tryJoin(node)
+	wantError(t, err, "this is a compute token")
 	wantError(t, err, "install the package muster-node")
 	h.missing = setup.Unit{}
 	h.join(node)
@@ -119,6 +122,8 @@ func TestSingleHost(t *testing.T) {
 		t.Error("repeating init replaced a key")
 	}
 	_, err = h.tryInit(setup.InitOptions{Name: "other"})
+	wantError(t, err, "cannot be renamed")
+	_, err = h.tryInit(setup.InitOptions{Port: 1})
 	wantError(t, err, "exists and differs")
 
 	renewal := invitation(t, h.run("muster", "token", "create", "--names", "solo", "--command"), "")
@@ -160,6 +165,11 @@ func checkDoctor(t *testing.T, h *host) {
 	}
 	h.run("muster", "conf", "apply", "broken.toml")
 	wantContains(t, findErrors(), "programs solo: programs.task_epilog: /missing/epilog", "certificates solo: the private key")
+
+	if err := os.WriteFile(h.path("cluster.toml"), []byte("typo = 1\n"+broken), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	wantContains(t, findErrors(), "muster-ctld cannot restart", "unknown key typo")
 
 	h.stop(setup.ControllerUnit)
 	wantContains(t, findErrors(), "no controller responds", "refuses connections")

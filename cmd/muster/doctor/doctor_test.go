@@ -49,6 +49,8 @@ func TestFindings(t *testing.T) {
 			}
 			judgeNodes(r, nodes)
 		}, []string{"ERROR [nodes] n[1-10000]: the node does not respond"}},
+		{"masked unit", func(r *Report) { judgeUnit(r, "n1", setup.NodeUnit, map[string]string{"LoadState": "masked"}, nil) },
+			[]string{"ERROR [services] n1: muster-noded is masked"}},
 		{"unit", func(r *Report) {
 			properties := map[string]string{"ActiveState": "active", "UnitFileState": "disabled", "Delegate": "no", "KillMode": "process"}
 			judgeUnit(r, "n1", setup.NodeUnit, properties, nil)

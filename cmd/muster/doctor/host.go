@@ -19,6 +19,10 @@ func (d *Doctor) checkHost(ctx context.Context, r *Report) setup.Installation {
 	if err != nil {
 		r.add(Error, checkServices, r.Host, err.Error(), "Repair the file, and run muster init or muster join again.")
 	}
+	if installation.ConfigError != nil {
+		r.add(Error, checkServices, r.Host, "muster-ctld cannot restart, because its cluster file is invalid: "+installation.ConfigError.Error(),
+			"Correct the file. muster conf show prints the active configuration.")
+	}
 	if len(installation.Daemons) == 0 {
 		r.skip("the services and files of %s, which muster init and muster join have not set up", r.Host)
 	}
@@ -56,6 +60,10 @@ func (d *Doctor) checkService(ctx context.Context, r *Report, host string, unit 
 func judgeUnit(r *Report, host string, unit setup.Unit, properties map[string]string, readLog func() string) {
 	if properties["LoadState"] == "not-found" {
 		r.add(Error, checkServices, host, unit.Name+" is not installed", fmt.Sprintf("Install the package %s.", unit.Package))
+		return
+	}
+	if properties["LoadState"] == "masked" {
+		r.add(Error, checkServices, host, unit.Name+" is masked", fmt.Sprintf("Run systemctl unmask %[1]s and systemctl enable --now %[1]s.", unit.Name))
 		return
 	}
 	if properties["ActiveState"] != "active" {

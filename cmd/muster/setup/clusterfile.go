@@ -70,9 +70,11 @@ func (o *InitOptions) checkAgainst(file *conf.File, path string) error {
 	if !ok {
 		return fmt.Errorf("%s has no [[controller]] named %s; add it, or name this host's table with --controller", cmp.Or(o.Config, path), o.Controller)
 	}
-	otherName := o.Name != "" && o.Name != file.Cluster.Name
+	if o.Name != "" && o.Name != file.Cluster.Name {
+		return fmt.Errorf("%s names the cluster %s, and a cluster cannot be renamed once it has started; omit --name", path, file.Cluster.Name)
+	}
 	otherNodePort := o.NodePort != 0 && slices.ContainsFunc(file.Nodes, func(n conf.Daemon) bool { return n.Port != o.NodePort })
-	if otherName || otherNodePort || conflicts(self, &JoinOptions{Address: o.Address, Port: o.Port, HTTPPort: o.HTTPPort}) {
+	if otherNodePort || conflicts(self, &JoinOptions{Address: o.Address, Port: o.Port, HTTPPort: o.HTTPPort}) {
 		return errConfigExists(path)
 	}
 	if file.User != "" && !userExists(file.User) {

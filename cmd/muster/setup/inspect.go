@@ -13,6 +13,7 @@ import (
 type Installation struct {
 	Controllers []string // addresses with which the host was set up
 	Daemons     []InstalledDaemon
+	ConfigError error // why a controller's cluster file is invalid, or nil
 }
 
 // InstalledDaemon holds the paths of a daemon.
@@ -35,7 +36,10 @@ func (h *Host) Inspect() (Installation, error) {
 	has := func(u Unit) bool { return strings.Contains("\n"+string(environment), "\n"+u.Variable+"=") }
 	installation := Installation{Controllers: s.Controllers}
 	if has(ControllerUnit) {
-		file, _ := conf.Load(h.Layout.Config) // an invalid file keeps the service from starting
+		file, err := conf.Load(h.Layout.Config)
+		if !errors.Is(err, fs.ErrPermission) {
+			installation.ConfigError = err
+		}
 		data := h.Layout.controllerData(file, ShortHostName())
 		installation.Daemons = append(installation.Daemons, InstalledDaemon{Unit: ControllerUnit, Certs: h.Layout.Certs, DataDir: data})
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,7 +75,7 @@ func (h *Host) Join(ctx context.Context, o JoinOptions) error {
 	}
 	role := o.Token.Role()
 	if err := h.checkInstalled(ctx, role); err != nil {
-		return fmt.Errorf("%w; the token was not used", err)
+		return fmt.Errorf("this is a %s token, and %w, or use a token for another role; the token was not used", role, err)
 	}
 	m := h.placeRole(role)
 	if role == identity.Controller {
@@ -112,6 +113,9 @@ func (h *Host) Join(ctx context.Context, o JoinOptions) error {
 	nodeStart, err := h.startServices(ctx, s, newCertificate)
 	if err != nil || !h.managesServices() {
 		return err
+	}
+	if _, err := exec.LookPath("sbatch"); err != nil {
+		h.printf("sbatch and the other Slurm commands are not in PATH; install the package muster-client.")
 	}
 	if role == identity.Compute {
 		return h.awaitNode(ctx, m, nodeStart)
@@ -216,7 +220,7 @@ func (h *Host) obtainCertificate(ctx context.Context, o *JoinOptions, dir string
 	if role == identity.Controller {
 		request.Hosts = httpsHosts(o.Address)
 	}
-	reply, authority, err := requestCertificate(ctx, o, request)
+	reply, authority, err := h.requestCertificate(ctx, o, request)
 	if apiErr, ok := errors.AsType[*api.Error](err); ok && apiErr.Kind == api.ErrDenied && h.isController(o.Name) && role == identity.Compute {
 		// A token that lists no names cannot claim a controller's name, but a controller can create
 		// a token that does.
@@ -225,7 +229,7 @@ func (h *Host) obtainCertificate(ctx context.Context, o *JoinOptions, dir string
 		if err != nil {
 			return s, err
 		}
-		reply, authority, err = requestCertificate(ctx, o, request)
+		reply, authority, err = h.requestCertificate(ctx, o, request)
 	}
 	if err != nil {
 		return s, err
@@ -282,8 +286,9 @@ const rebootGrace = 8 * time.Second
 
 // requestCertificate tries the controllers in turn until one responds. It returns the response and
 // the CA certificate.
-func requestCertificate(ctx context.Context, o *JoinOptions, request api.JoinRequest) (reply *api.JoinReply, authority []byte, err error) {
+func (h *Host) requestCertificate(ctx context.Context, o *JoinOptions, request api.JoinRequest) (reply *api.JoinReply, authority []byte, err error) {
 	start := time.Now()
+	announced := false
 	err = retry(ctx, maxJoinBackoff, func() error {
 		var failures []error
 		for _, address := range o.Controllers {
@@ -298,12 +303,19 @@ func requestCertificate(ctx context.Context, o *JoinOptions, request api.JoinReq
 			if isResponse && apiErr.Kind == api.ErrState && time.Since(start) < rebootGrace {
 				return err
 			}
+			if isResponse && apiErr.Kind == api.ErrDenied {
+				return permanentError{fmt.Errorf("the cluster refused %s: %w; for another token, run muster token create on a controller", o.Name, err)}
+			}
 			if isResponse && apiErr.Kind != api.ErrUnavailable && apiErr.Kind != api.ErrBusy {
 				return permanentError{fmt.Errorf("the cluster refused %s: %w", o.Name, err)}
 			}
 			failures = append(failures, fmt.Errorf("%s: %w", address, err))
 		}
-		return fmt.Errorf("no controller accepted the request; check that muster-ctld runs and that no firewall blocks its port:\n%w", errors.Join(failures...))
+		if !announced {
+			announced = true
+			h.printf("Waiting for a controller: %v", failures[0])
+		}
+		return fmt.Errorf("no controller accepted the request; check the address, that muster-ctld runs, and that no firewall blocks its port:\n%w", errors.Join(failures...))
 	})
 	return reply, authority, err
 }

@@ -66,6 +66,10 @@ func (h *Host) awaitNode(ctx context.Context, m member, after time.Time) error {
 		if node.Started < earliest || node.Flags&api.NodeNoResponse != 0 {
 			return errors.New("the controllers have not heard from its daemon")
 		}
+		// The flag is briefly set if the configuration changes during the join.
+		if node.Flags&api.NodeConfigStale != 0 {
+			return errors.New("its daemon has not applied the configuration")
+		}
 		return nil
 	})
 	switch {

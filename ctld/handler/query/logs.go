@@ -20,7 +20,7 @@ func getLogs(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 	snap := core.Snapshot()
 	if !r.IsOperator(snap) {
-		return api.Errorf(api.ErrDenied, "%s", slurm.TextDenied)
+		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the daemons' logs"}
 	}
 	reply := &api.LogsReply{Zone: snap.Cluster().TimeZone}
 	reply.Lines, reply.Unresponsive = core.Logs(ctx, q.Job, q.Nodes[:min(len(q.Nodes), maxLogNodes)])
