@@ -1,7 +1,11 @@
 package containers
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"muster/test/images"
@@ -39,4 +43,27 @@ func TestCache(t *testing.T) {
 			sbatch -Q --wait --no-requeue -o out --stage-in-cached=data --wrap 'srun --container-image=$IMAGE cat $MUSTER_SCRATCH/data/file'
 			tail -n 1 out`, "sample")
 	})
+}
+
+func TestCache_OnOverlay(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("needs root to mount an overlay")
+	}
+	dir := sharedTempDir(t)
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "mode=755"); err != nil {
+		t.Skipf("needs permission to mount: %v", err)
+	}
+	t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) })
+	for _, name := range []string{"lower", "upper", "work", "cache"} {
+		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	options := fmt.Sprintf("lowerdir=%[1]s/lower,upperdir=%[1]s/upper,workdir=%[1]s/work", dir)
+	if err := syscall.Mount("overlay", dir+"/cache", "overlay", 0, options); err != nil {
+		t.Skipf("needs overlayfs: %v", err)
+	}
+	s := newSite(t, fmt.Sprintf("[cache]\ndir = %q\n", dir+"/cache"))
+	sh := s.newShell(t, ordinaryUID())
+	sh.expect(`srun -Q --container-image=$IMAGE sh -c 'echo written > /file; cat /file'`, "written")
 }

@@ -141,7 +141,7 @@ func (c *namedContainer) attach(spec *container.Spec, newPaths []string) (*rootF
 	if err != nil {
 		return nil, nil, err
 	}
-	root.changes = c.entry
+	root.changesDir = c.entry.Dir
 	running, mount, err := c.findRunning()
 	if err != nil {
 		return nil, nil, err

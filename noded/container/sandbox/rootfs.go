@@ -24,8 +24,8 @@ type rootFS struct {
 	// temp holds the mount point and, for an unnamed container, its changes. The monitor never releases
 	// it, or any other cache entry: they are in use until the process exits.
 	temp *cache.Entry
-	// changes is the cache entry with the overlay's upper directory.
-	changes *cache.Entry
+	// changesDir contains the overlay's upper and work directories.
+	changesDir string
 }
 
 // newRootFS creates the mount point of a root file system.
@@ -34,7 +34,7 @@ func newRootFS(store *cache.Store, img *image.Image) (*rootFS, error) {
 	if err != nil {
 		return nil, err
 	}
-	root := &rootFS{path: filepath.Join(temp.Dir, "root"), image: img, temp: temp, changes: temp}
+	root := &rootFS{path: filepath.Join(temp.Dir, "root"), image: img, temp: temp, changesDir: temp.Dir}
 	return root, os.Mkdir(root.path, 0o755)
 }
 
@@ -48,14 +48,34 @@ func mountTemporaryRoot(ctx context.Context, source *imageSource, newPaths []str
 	if err != nil {
 		return nil, err
 	}
+	if isOverlay(root.changesDir) {
+		// Diskless nodes often have an overlay as their root, which cannot be another overlay's upper layer.
+		root.changesDir = filepath.Join(root.temp.Dir, "changes")
+		if err := mountTmpfsAt(root.changesDir); err != nil {
+			return nil, fmt.Errorf("create the container's writable layer in memory: %w", err)
+		}
+	}
 	return root, root.mountOverlay(newPaths)
+}
+
+func isOverlay(dir string) bool {
+	var stat unix.Statfs_t
+	return unix.Statfs(dir, &stat) == nil && stat.Type == unix.OVERLAYFS_SUPER_MAGIC
+}
+
+// mountTmpfsAt creates dir and mounts an empty tmpfs on it.
+func mountTmpfsAt(dir string) error {
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	return os.NewSyscallError("mount", unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=700"))
 }
 
 // mountOverlay mounts the image's layers below the directory of changes. newPaths are the files that the
 // monitor may create in it.
 func (r *rootFS) mountOverlay(newPaths []string) error {
-	upper := filepath.Join(r.changes.Dir, "upper")
-	work := filepath.Join(r.changes.Dir, "work")
+	upper := filepath.Join(r.changesDir, "upper")
+	work := filepath.Join(r.changesDir, "work")
 	// A volatile mount leaves a marker in the work directory that prevents the next mount.
 	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700), os.MkdirAll(upper, 0o755)); err != nil {
 		return fmt.Errorf("create the container's writable layer: %w", err)
@@ -88,7 +108,7 @@ func (r *rootFS) mountOverlay(newPaths []string) error {
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
 		return fmt.Errorf("mount overlay: %w: %s", err, userNamespaceHint)
 	default:
-		return fmt.Errorf("mount overlay with changes in %s: %w: containers need Linux 5.12 or later, and a cache on a local file system such as ext4 or XFS", r.changes.Dir, err)
+		return fmt.Errorf("mount overlay with changes in %s: %w: containers need Linux 5.12 or later, and a cache on a local file system such as ext4 or XFS", r.changesDir, err)
 	}
 }
 
