@@ -1,8 +1,10 @@
 # make build           build the programs and the Slurm command links in bin/
-# make install         copy them, the systemd units and the monitoring files to $(DESTDIR)$(PREFIX)
+# make install         copy them, with systemd units, manual pages, completions and monitoring files, to $(DESTDIR)$(PREFIX)
+# make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
 # make demo            start a local cluster, run the examples and a GPU failure on it, and stop it
 # make test            run go vet and every test that needs only Go and a C compiler
 # make test-full       add the slow tests and the race detector; installs the packages that they need
+# make docs-test       run the commands in the documentation against the packages (needs root)
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, on one core
 # make lint            check formatting and run staticcheck
 # make cover           report statement coverage, including the end-to-end tests
@@ -17,8 +19,8 @@
 BIN     ?= bin
 GO      ?= go
 PREFIX  ?= /usr/local
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
-LDFLAGS := -s -w -X main.version=$(VERSION)
+VERSION := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' internal/version/version.go)
+LDFLAGS := -s -w
 # Packages that make test runs at once: one more than the cores, because cluster tests mostly wait.
 TEST_JOBS ?= $(shell expr "$$(nproc)" + 1)
 UI := ctld/web/ui
@@ -28,6 +30,20 @@ FUZZ_SEED ?= 1
 CONFORMANCE_DIR ?= ../shared/conformance
 # Real workload traces for test/baselines in make test-full.
 TRACES ?= $(wildcard $(abspath ../shared/traces))
+
+DIST ?= dist
+HOST_ARCH = $(shell $(GO) env GOHOSTARCH)
+ARCH = $(HOST_ARCH)
+TRIPLET = $(subst arm64,aarch64,$(subst amd64,x86_64,$(ARCH)))-linux-gnu
+CROSS_CC = $(TRIPLET)-gcc
+# The environment of a cross build; empty for this host's architecture.
+CROSS = $(if $(filter-out $(HOST_ARCH),$(ARCH)),GOARCH=$(ARCH) CC=$(CROSS_CC) PKG_CONFIG_LIBDIR=/usr/lib/$(TRIPLET)/pkgconfig)
+PROGRAMS = $(if $(CROSS),$(DIST)/bin-$(ARCH),$(BIN))
+# Raise RELEASE to package the same version again.
+RELEASE = 1
+MAINTAINER = Muster maintainers <maintainers@muster.invalid>
+NFPM_VERSION := v2.48.0
+NFPM = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster/nfpm-$(NFPM_VERSION)/nfpm
 
 # Programs and tests use the same tags, so that the tests exercise the pure Go resolver of the
 # static programs and each package is compiled only once.
@@ -45,11 +61,11 @@ PMIX = $(shell command -v "$${CC:-cc}" >/dev/null && pkg-config --exists pmix 2>
 VET_PMIX = $(if $(PMIX),$(GO) vet -trimpath=false -tags '$(TAGS)$(comma)pmix' ./cmd/muster-pmix)
 comma := ,
 
-# Slurm's commands. Each one that muster-cmds implements gets a symbolic link.
+# Slurm's commands. Each is a symbolic link to muster-cmds.
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
             sdiag seff sinfo sprio squeue sreport sshare srun sstat strigger swait
 
-.PHONY: build install demo test test-full test-packages fuzz lint cover conformance bench bench-live bench-packages \
+.PHONY: build install deb rpm demo test test-full test-packages docs-test fuzz lint cover conformance bench bench-live bench-packages \
         chaos-selftest ui generate clean
 
 build:
@@ -64,10 +80,7 @@ build:
 		echo CGO_ENABLED=1 $(GO) build -tags pmix -o $(BIN)/ ./cmd/muster-pmix; \
 		CGO_ENABLED=1 $(GO) build -tags $(TAGS),pmix -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-pmix; \
 	else rm -f $(BIN)/muster-pmix; echo "skipping muster-pmix (srun --mpi=pmix): it needs a C compiler, pkg-config and libpmix-dev"; fi
-	@for c in $(COMMANDS); do \
-		rm -f $(BIN)/$$c; \
-		if $(BIN)/muster-cmds $$c --version >/dev/null 2>&1; then ln -s muster-cmds $(BIN)/$$c; fi; \
-	done
+	@for c in $(COMMANDS); do ln -sfn muster-cmds $(BIN)/$$c; done
 
 # install(1) replaces files instead of overwriting them, so running programs are not affected.
 install:
@@ -78,9 +91,21 @@ install:
 		else install $$f $(DESTDIR)$(PREFIX)/bin/ || exit 1; fi; \
 	done
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/muster/monitoring docs/monitoring/*
-	@for f in docs/systemd/*.service; do \
+	install -D -m 644 packaging/systemd/muster.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/muster.conf
+	@packaging/generate.sh $(BIN) $(DESTDIR)$(PREFIX)/share zsh/site-functions $(notdir $(wildcard $(BIN)/muster*)) $(COMMANDS)
+	@for f in packaging/systemd/*.service; do \
 		sed 's,/usr/local/bin,$(PREFIX)/bin,' $$f > $(DESTDIR)$(PREFIX)/lib/systemd/system/$${f##*/} || exit 1; \
 	done
+
+# The native programs are always needed, because they generate the manual pages.
+deb rpm: build $(NFPM)
+	@$(if $(CROSS),command -v $(CROSS_CC) >/dev/null || { echo "muster-nvml for $(ARCH) needs the cross compiler $(CROSS_CC)" >&2; exit 1; })
+	$(if $(CROSS),$(CROSS) $(MAKE) build BIN=$(PROGRAMS))
+	@ARCH=$(ARCH) VERSION=$(VERSION) RELEASE=$(RELEASE) MAINTAINER='$(MAINTAINER)' COMMANDS='$(COMMANDS)' \
+		NFPM="$(abspath $(NFPM))" BIN="$(abspath $(BIN))" PROGRAMS="$(abspath $(PROGRAMS))" DIST="$(abspath $(DIST))" packaging/package.sh $@
+
+$(NFPM):
+	GOBIN="$(abspath $(@D))" GOFLAGS= $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)
 
 demo: build
 	BIN="$(abspath $(BIN))" examples/demo.sh
@@ -101,6 +126,9 @@ test-full: test-packages
 
 test-packages:
 	@test/packages.sh
+
+docs-test: build
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -timeout 30m ./test/docs
 
 fuzz:
 	$(GO) test -v -count=1 -timeout 0 -run '^TestFuzz$$' ./test/requestfuzz -duration $(FUZZ_TIME) -seed $(FUZZ_SEED) -keep-going
@@ -149,4 +177,4 @@ generate:
 	else echo "protoc is not installed: api/pb was not regenerated"; fi
 
 clean:
-	rm -rf $(BIN) $(COVER_DIR)
+	rm -rf $(BIN) $(DIST) $(COVER_DIR)

@@ -28,6 +28,9 @@ const (
 	TimeoutEnv = "MUSTER_TIMEOUT"
 	// DefaultSocket is the path on which a host's agent listens.
 	DefaultSocket = "/run/muster/agent.sock"
+	// NodeSocket is the socket of the node daemon on a compute node that is also a controller or a
+	// login host, where another agent listens on DefaultSocket.
+	NodeSocket = "/run/muster/node.sock"
 )
 
 // Default total timeouts of a call, retries included. A write must survive a brief outage of all
@@ -37,7 +40,7 @@ const (
 	ReadTimeout  = 20 * time.Second
 )
 
-// waitNoticeDelay is how long a call may fail and be retried before the user is told. It outlasts
+// waitNoticeDelay is how long a call may fail and be retried before the user is notified. It outlasts
 // an ordinary failover.
 const waitNoticeDelay = 3 * time.Second
 
@@ -49,8 +52,11 @@ type NoAgentError struct {
 
 // Error implements error.
 func (e *NoAgentError) Error() string {
-	return fmt.Sprintf("cannot connect to the agent at %s (%v): start musterd noded on this host, or set %s to the socket of a running agent",
-		e.Socket, e.Err, SocketEnv)
+	remedy := "start the service muster-login or muster-noded; on a new host, run muster init or muster join"
+	if e.Socket != DefaultSocket {
+		remedy = "start that agent, or unset " + SocketEnv + " to use this host's cluster"
+	}
+	return fmt.Sprintf("cannot connect to the agent at %s (%v): %s", e.Socket, e.Err, remedy)
 }
 
 // Unwrap returns the underlying connection error.
@@ -349,7 +355,7 @@ func IsReadOnly(method string) bool {
 		MethodLocalLogs, MethodConfigHistory, MethodAccountingList, MethodCrontab, MethodUsage, MethodTop, MethodAudit,
 		MethodHealth, MethodLiveMetrics:
 		return true
-	case MethodTestPlan, MethodTestStatus, MethodCacheList:
+	case MethodTestPlan, MethodTestStatus, MethodCheckHosts, MethodCheckLocalHost, MethodCacheList:
 		return true
 	}
 	return false
@@ -358,7 +364,7 @@ func IsReadOnly(method string) bool {
 // DefaultReadLevel returns the level at which the response to a read is current and complete.
 func DefaultReadLevel(method string) ReadLevel {
 	switch method {
-	case MethodNodes, MethodConfig, MethodAccounting, MethodStats, MethodNodeSteps, MethodTop, MethodLogs, MethodCacheList:
+	case MethodNodes, MethodConfig, MethodAccounting, MethodStats, MethodNodeSteps, MethodTop, MethodLogs, MethodCheckHosts, MethodCacheList:
 		return ReadLive
 	}
 	return ReadLinearizable

@@ -31,6 +31,8 @@ type JoinRequest struct {
 	Certificate []byte `wire:"4"` // certificate request (PKCS #10, DER)
 	RequestID   []byte `wire:"5"` // 16 random bytes; the same for all retries
 	From        string `wire:"6"` // set by the controller; the host's value is ignored
+	// Hosts lists the host names and IP addresses at which HTTPS clients reach a joining controller.
+	Hosts []string `wire:"235"`
 }
 
 // JoinReply holds the new certificate and the settings that a daemon needs to start.
@@ -38,10 +40,13 @@ type JoinReply struct {
 	Certificate []byte   `wire:"1"` // DER
 	Role        string   `wire:"2"`
 	Cluster     string   `wire:"3"`
-	Controllers []string `wire:"4"` // controller addresses
-	Port        uint16   `wire:"5"` // a compute node's port from cluster.toml; 0 for any
-	Bind        string   `wire:"6"` // address to listen on; "" for all
-	DataDir     string   `wire:"7"` // a compute node's data directory
+	Controllers []string `wire:"4"`   // controller addresses
+	Port        uint16   `wire:"5"`   // a compute node's port from cluster.toml; 0 for any
+	Bind        string   `wire:"6"`   // address to listen on; "" for all
+	DataDir     string   `wire:"7"`   // a compute node's data directory
+	Dynamic     bool     `wire:"200"` // the host is a dynamic node, whose daemon needs --dynamic
+	// AuthorityKey is the CA's private key (SEC 1, DER). Only a controller receives it.
+	AuthorityKey []byte `wire:"235"`
 }
 
 // TokenRequest creates, lists or drops join tokens.
@@ -54,6 +59,12 @@ type TokenRequest struct {
 	Lifetime uint32   `wire:"6"` // seconds
 	ID       uint64   `wire:"7"`
 
+	// Dynamic makes each host that joins a dynamic node. With LimitsFeatures, the nodes may claim only
+	// the listed Features.
+	Dynamic        bool     `wire:"200"`
+	LimitsFeatures bool     `wire:"201"`
+	Features       []string `wire:"202"`
+
 	// For PortalRole only; see state.JoinToken.
 	Portal     string   `wire:"170"`
 	Users      []string `wire:"171"`
@@ -65,6 +76,17 @@ type TokenReply struct {
 	Token  string        `wire:"1"`
 	Tokens []TokenRecord `wire:"2"`
 	Zone   string        `wire:"3"` // the cluster's time zone
+	// Controllers lists the addresses at which a host can present the new token.
+	Controllers []string `wire:"235"`
+
+	Revocations []RevocationRecord `wire:"255"` // accompanies the list of tokens
+}
+
+// RevocationRecord describes the revocation of a host's certificates or a user's tokens.
+type RevocationRecord struct {
+	Role    string   `wire:"1"`
+	Name    string   `wire:"2"`
+	Through job.Time `wire:"3"` // everything issued at or before this time is revoked
 }
 
 // TokenRecord describes a join token without its secret.
@@ -78,6 +100,10 @@ type TokenRecord struct {
 	Created job.Time `wire:"7"`
 	Expires job.Time `wire:"8"`
 	By      string   `wire:"9"`
+
+	Dynamic        bool     `wire:"200"`
+	LimitsFeatures bool     `wire:"201"`
+	Features       []string `wire:"202"`
 
 	Portal     string   `wire:"170"`
 	Users      []string `wire:"171"`

@@ -1,16 +1,19 @@
 package api
 
 import (
+	"math"
+
 	"muster/gres"
 	"muster/job"
 )
 
 // NodeQuery selects node records. An empty list matches all nodes.
 type NodeQuery struct {
-	Names      []string `wire:"1"` // individual names, not hostlist expressions
-	Partitions []string `wire:"2"`
-	WithUsage  bool     `wire:"3"` // include the GRES that jobs hold on each node
-	WithFrag   bool     `wire:"4"` // include GPU fragmentation
+	WithAddresses bool     `wire:"235"` // include all addresses of each node
+	Names         []string `wire:"1"`   // individual names, not hostlist expressions
+	Partitions    []string `wire:"2"`
+	WithUsage     bool     `wire:"3"` // include the GRES that jobs hold on each node
+	WithFrag      bool     `wire:"4"` // include GPU fragmentation
 }
 
 // NodeList is one chunk of the response to a NodeQuery. The first chunk carries all partitions,
@@ -51,10 +54,24 @@ const (
 	NodeConfigStale
 	_ // partition.NodeLost
 	NodeRebootIssued
+	NodeCloud
+	NodePowerDown
+	NodePoweringDown
+	NodePoweredDown
+	NodePowerUp
+	NodePoweringUp
 	NodeCompleting NodeFlag = 1 << 16
 	NodePlanned    NodeFlag = 1 << 17
 	NodeReserved   NodeFlag = 1 << 18
+	NodeDynamic    NodeFlag = 1 << 19
+
+	// NodeOff is the mask of the flags that mark a node whose daemon is not running because of
+	// power saving.
+	NodeOff = NodePoweringDown | NodePoweredDown | NodePoweringUp
 )
+
+// NeverSuspend is the suspend time of a node that is never powered down for being idle.
+const NeverSuspend = math.MaxUint32
 
 // NodeRecord is the read-only view of a node. Memory and disk sizes are in MB.
 type NodeRecord struct {
@@ -93,6 +110,9 @@ type NodeRecord struct {
 	// NodeQuery.WithFrag.
 	FreeGPU uint64 `wire:"33"`
 	FragGPU uint64 `wire:"34"`
+	// Addresses lists the node's addresses in the order in which srun tries them. It is set only with
+	// NodeQuery.WithAddresses.
+	Addresses []string `wire:"235"`
 	// Owner is the user who has exclusive use of the node (--exclusive=user), or "".
 	Owner    string `wire:"35"`
 	OwnerUID uint32 `wire:"36"`
@@ -105,6 +125,7 @@ type NodeRecord struct {
 	InstanceType string   `wire:"108"`
 	SparePool    string   `wire:"116"` // the partition whose spare pool contains the node
 	SpareState   string   `wire:"117"` // IDLE, LENT or DRAINING; empty outside the pools
+	SuspendTime  uint32   `wire:"230"` // idle seconds before it is powered down, or NeverSuspend
 }
 
 // NodeLive is the part of a node's status that only the leader knows, because it
@@ -169,7 +190,7 @@ type TopologyUnit struct {
 type PartitionRecord struct {
 	Name          string      `wire:"1"`
 	Nodes         string      `wire:"2"` // hostlist
-	NodeList      string      `wire:"3"` // as written in cluster.toml
+	NodeSets      string      `wire:"3"` // ALL, or the comma-separated node sets in its node list
 	Total         Resources   `wire:"4"`
 	Default       bool        `wire:"5"`
 	State         string      `wire:"6"` // UP, DOWN, DRAIN, INACTIVE
@@ -204,4 +225,17 @@ type PartitionRecord struct {
 	CPUBind     string          `wire:"106"`
 	SpareNodes  uint32          `wire:"116"` // configured size of the spare pool
 	SparePool   string          `wire:"117"` // host list of the pool's nodes that are ready
+	AllocNodes  string          `wire:"250"` // host list; "" means all
+
+	Power PartitionPower `wire:"230"`
+}
+
+// PartitionPower holds a partition's power saving settings. Times are in seconds, and nil where the
+// cluster's value applies.
+type PartitionPower struct {
+	Enabled        bool    `wire:"1"` // the cluster has power saving
+	SuspendTime    *uint32 `wire:"2"` // may be NeverSuspend
+	SuspendTimeout *uint32 `wire:"3"`
+	ResumeTimeout  *uint32 `wire:"4"`
+	DownOnIdle     bool    `wire:"5"`
 }

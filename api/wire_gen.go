@@ -185,6 +185,7 @@ func (c *Caller) Code(coder *wire.Coder) {
 	wire.Texts(coder, 8, &c.GroupNames)
 	coder.Bool(9, &c.Unprivileged)
 	coder.String(43, &c.RootOf)
+	coder.Bool(210, &c.OnController)
 }
 
 // Code implements wire.Message.
@@ -335,6 +336,8 @@ func (c *ControllersRequest) Code(coder *wire.Coder) {
 	coder.String(2, &c.Name)
 	coder.String(3, &c.Address)
 	coder.Bool(4, &c.Force)
+	wire.Uint(coder, 235, &c.HTTPPort)
+	coder.Bool(236, &c.HasData)
 }
 
 // Code implements wire.Message.
@@ -561,6 +564,46 @@ func (h *HealthSummary) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (h *HostCheck) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &h.Users)
+	wire.Slice(coder, 2, &h.Programs)
+}
+
+// Code implements wire.Message.
+func (h *HostProblem) Code(coder *wire.Coder) {
+	coder.String(1, &h.Check)
+	coder.Bool(2, &h.IsError)
+	coder.String(3, &h.Text)
+	coder.String(4, &h.Fix)
+}
+
+// Code implements wire.Message.
+func (h *HostReport) Code(coder *wire.Coder) {
+	coder.String(1, &h.Name)
+	coder.Bool(2, &h.IsController)
+	coder.String(3, &h.Error)
+	coder.String(4, &h.Version)
+	coder.Int64(5, &h.StartMS)
+	coder.Int64(6, &h.EndMS)
+	coder.Int64(7, &h.SkewMS)
+	wire.Slice(coder, 8, &h.Users)
+	wire.Slice(coder, 9, &h.Problems)
+}
+
+// Code implements wire.Message.
+func (h *HostReports) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &h.Hosts)
+	wire.Uint(coder, 2, &h.Unchecked)
+}
+
+// Code implements wire.Message.
+func (h *HostUser) Code(coder *wire.Coder) {
+	coder.Bool(1, &h.Exists)
+	wire.Uint(coder, 2, &h.UID)
+	wire.Uint(coder, 3, &h.GID)
+}
+
+// Code implements wire.Message.
 func (i *ImportReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &i.Imported)
 	wire.Uint(coder, 2, &i.Duplicates)
@@ -722,6 +765,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 113, &j.Recovery)
 	coder.Bool(140, &j.HasETTR)
 	wire.Slice(coder, 152, &j.ImagePins)
+	coder.Bool(230, &j.PowersUp)
 }
 
 // Code implements wire.Message.
@@ -758,6 +802,8 @@ func (j *JoinReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &j.Port)
 	coder.String(6, &j.Bind)
 	coder.String(7, &j.DataDir)
+	coder.Bool(200, &j.Dynamic)
+	coder.Bytes(235, &j.AuthorityKey)
 }
 
 // Code implements wire.Message.
@@ -768,6 +814,7 @@ func (j *JoinRequest) Code(coder *wire.Coder) {
 	coder.Bytes(4, &j.Certificate)
 	coder.Bytes(5, &j.RequestID)
 	coder.String(6, &j.From)
+	wire.Texts(coder, 235, &j.Hosts)
 }
 
 // Code implements wire.Message.
@@ -878,6 +925,7 @@ func (n *NodeQuery) Code(coder *wire.Coder) {
 	wire.Texts(coder, 2, &n.Partitions)
 	coder.Bool(3, &n.WithUsage)
 	coder.Bool(4, &n.WithFrag)
+	coder.Bool(235, &n.WithAddresses)
 }
 
 // Code implements wire.Message.
@@ -926,6 +974,8 @@ func (n *NodeRecord) Code(coder *wire.Coder) {
 	coder.String(108, &n.InstanceType)
 	coder.String(116, &n.SparePool)
 	coder.String(117, &n.SpareState)
+	wire.Uint(coder, 230, &n.SuspendTime)
+	wire.Texts(coder, 235, &n.Addresses)
 }
 
 // Code implements wire.Message.
@@ -1023,6 +1073,15 @@ func (p *PartitionList) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *PartitionPower) Code(coder *wire.Coder) {
+	coder.Bool(1, &p.Enabled)
+	wire.OptUint(coder, 2, &p.SuspendTime)
+	wire.OptUint(coder, 3, &p.SuspendTimeout)
+	wire.OptUint(coder, 4, &p.ResumeTimeout)
+	coder.Bool(5, &p.DownOnIdle)
+}
+
+// Code implements wire.Message.
 func (p *PartitionQuery) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &p.Names)
 	coder.Bool(2, &p.Topology)
@@ -1032,7 +1091,7 @@ func (p *PartitionQuery) Code(coder *wire.Coder) {
 func (p *PartitionRecord) Code(coder *wire.Coder) {
 	coder.String(1, &p.Name)
 	coder.String(2, &p.Nodes)
-	coder.String(3, &p.NodeList)
+	coder.String(3, &p.NodeSets)
 	wire.Struct(coder, 4, &p.Total)
 	coder.Bool(5, &p.Default)
 	coder.String(6, &p.State)
@@ -1066,6 +1125,8 @@ func (p *PartitionRecord) Code(coder *wire.Coder) {
 	coder.String(106, &p.CPUBind)
 	wire.Uint(coder, 116, &p.SpareNodes)
 	coder.String(117, &p.SparePool)
+	wire.Struct(coder, 230, &p.Power)
+	coder.String(250, &p.AllocNodes)
 }
 
 // Code implements wire.Message.
@@ -1188,6 +1249,13 @@ func (r *Resources) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *RevocationRecord) Code(coder *wire.Coder) {
+	coder.String(1, &r.Role)
+	coder.String(2, &r.Name)
+	wire.Int(coder, 3, &r.Through)
+}
+
+// Code implements wire.Message.
 func (r *RevokeRequest) Code(coder *wire.Coder) {
 	coder.String(1, &r.Role)
 	coder.String(2, &r.Name)
@@ -1210,6 +1278,12 @@ func (s *SiteOption) Code(coder *wire.Coder) {
 	coder.String(1, &s.Name)
 	coder.String(2, &s.Help)
 	coder.Bool(3, &s.TakesValue)
+}
+
+// Code implements wire.Message.
+func (s *SiteProgram) Code(coder *wire.Coder) {
+	coder.String(1, &s.Key)
+	coder.String(2, &s.Path)
 }
 
 // Code implements wire.Message.
@@ -1576,6 +1650,9 @@ func (t *TokenRecord) Code(coder *wire.Coder) {
 	coder.String(170, &t.Portal)
 	wire.Texts(coder, 171, &t.Users)
 	coder.Bool(172, &t.Privileged)
+	coder.Bool(200, &t.Dynamic)
+	coder.Bool(201, &t.LimitsFeatures)
+	wire.Texts(coder, 202, &t.Features)
 }
 
 // Code implements wire.Message.
@@ -1583,6 +1660,8 @@ func (t *TokenReply) Code(coder *wire.Coder) {
 	coder.String(1, &t.Token)
 	wire.Slice(coder, 2, &t.Tokens)
 	coder.String(3, &t.Zone)
+	wire.Texts(coder, 235, &t.Controllers)
+	wire.Slice(coder, 255, &t.Revocations)
 }
 
 // Code implements wire.Message.
@@ -1597,6 +1676,9 @@ func (t *TokenRequest) Code(coder *wire.Coder) {
 	coder.String(170, &t.Portal)
 	wire.Texts(coder, 171, &t.Users)
 	coder.Bool(172, &t.Privileged)
+	coder.Bool(200, &t.Dynamic)
+	coder.Bool(201, &t.LimitsFeatures)
+	wire.Texts(coder, 202, &t.Features)
 }
 
 // Code implements wire.Message.
@@ -1623,6 +1705,7 @@ func (t *TopNode) Code(coder *wire.Coder) {
 	coder.Uint64(7, &t.MemoryMB)
 	coder.Uint64(8, &t.RSSKB)
 	wire.Struct(coder, 9, &t.GPUs)
+	coder.Bool(230, &t.Off)
 }
 
 // Code implements wire.Message.
@@ -1890,6 +1973,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	coder.String(16, &w.Postponed)
 	wire.Int(coder, 90, &w.Likely)
 	wire.Pointer(coder, 113, &w.Recovery)
+	coder.String(230, &w.Booting)
 }
 
 // Code implements wire.Message.

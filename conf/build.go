@@ -31,6 +31,7 @@ func (b *builder) build() *File {
 	b.file.Cluster = partition.Cluster{
 		Name:     s.Name,
 		TimeZone: s.TimeZone,
+		User:     s.User,
 		Timers: partition.Timers{
 			KillWait:              uint32(s.Timers.KillWait),
 			WaitTime:              uint32(s.Timers.WaitTime),
@@ -91,11 +92,10 @@ func (b *builder) build() *File {
 	for i := range s.Nodes {
 		b.addNodes(tablePath("node", i), &s.Nodes[i])
 	}
-	if len(s.Nodes) == 0 {
-		b.fail("", `no [[node]] table; add one, such as names = "n[1-4]", cpus = 8, memory = "16G"`)
-	}
+	b.buildNodeSets()
 	b.buildTopologies()
 	b.buildPartitions()
+	b.buildPower()
 	b.buildLicenses()
 	b.buildOptions()
 	b.buildRules()
@@ -184,7 +184,16 @@ func (b *builder) buildLimits() {
 	if l.MaxArraySize > 4000001 {
 		b.fail("limits.max_array_size", "max_array_size: want at most 4000001")
 	}
+	if l.MaxNodeCount > partition.MaxNodeCount {
+		b.fail("limits.max_node_count", "max_node_count: want at most %d", partition.MaxNodeCount)
+	}
+	// Slurm's upper bound for MaxJobId (slurm.conf(5)).
+	if l.FirstJobID > 67108863 {
+		b.fail("limits.first_job_id", "first_job_id: want at most 67108863")
+	}
 	b.file.Cluster.Limits = partition.Limits{
+		FirstJobID:   job.ID(l.FirstJobID),
+		MaxNodeCount: l.MaxNodeCount,
 		MaxArraySize: uint32(l.MaxArraySize), MaxJobs: uint32(l.MaxJobs),
 		MaxScript: uint32(l.MaxScript << 20), MaxEnv: uint32(l.MaxEnv << 20), ArchiveAfter: l.ArchiveAfter,
 		MaxUserRecordsMB: uint64(l.MaxUserRecords), MaxUserScriptsMB: uint64(l.MaxUserScripts),
@@ -230,7 +239,7 @@ func (b *builder) buildControllers() {
 		b.addHTTPEndpoint(path, &c)
 		b.file.Controllers = append(b.file.Controllers, Daemon{
 			Name: c.Name, Addresses: c.Addresses, Bind: c.Bind, Port: portAt(c.Port, 0), DataDir: c.DataDir, Voter: c.Votes,
-			HTTPPort: c.HTTPPort,
+			HTTPPort: c.HTTPPort, HTTPBind: c.HTTPBind,
 		})
 	}
 }

@@ -281,6 +281,7 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{minimalConfig + "[limits]\nmax_script = \"1G\"\n", "max_script and max_environment: want at most 14M together"},
 		{minimalConfig + "[limits]\nmax_environment = \"0\"\n", "max_environment: want at least 1M"},
 		{minimalConfig + "[limits]\nmax_array_size = 5000000\n", "at most 4000001"},
+		{minimalConfig + "[limits]\nfirst_job_id = 67108864\n", "at most 67108863"},
 		{minimalConfig + "[[option]]\nname = \"Big_Pages\"\nhelp = \"x\"\n", "cluster.toml:5: option Big_Pages: the name may contain only lowercase letters, digits and -"},
 		{minimalConfig + "[[option]]\nname = \"image\"\n", "cluster.toml:5: option image: help must be a one-line description"},
 		{minimalConfig + "[[license]]\nname = \"foo\"\n", "cluster.toml:5: license foo has no total"},
@@ -298,7 +299,10 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{"name = \n", "cluster.toml:1: "},
 		{minimalConfig + "[priority]\ntres = [\"energy=1\"]\n", "want cpu, mem, node, gres/NAME or license/NAME"},
 		{minimalConfig + "[priority]\ntres = [\"cpu=1.2345\"]\n", "at most three decimals"},
-		{"", "cluster.toml: no [[node]]"},
+		{"", "cluster.toml: the file is empty"},
+		{"[limits]\nmax_node_count = 65537", "cluster.toml:2: max_node_count: want at most 65536"},
+		{"[[nodeset]]\nname = \"all\"", "cluster.toml:2: node set all: the name must differ"},
+		{"[[nodeset]]\nname = \"s\"\nnodes = \"x1\"", "cluster.toml:3: node set s: node x1 is not defined"},
 	} {
 		_, err := Parse("cluster.toml", []byte(c.text))
 		var e *Error
@@ -380,6 +384,8 @@ func TestValues(t *testing.T) {
 		{new(timeLimit), "30:01", timeLimit(31)},
 		{new(timeLimit), "1:30:00", timeLimit(90)},
 		{new(timeLimit), "2-12", timeLimit(3600)},
+		{new(timeLimit), "2d", timeLimit(2880)},
+		{new(timeLimit), "90s", timeLimit(2)},
 		{new(timeLimit), "1-00:05", timeLimit(1445)},
 		{new(timeLimit), "infinite", timeLimit(job.Unlimited)},
 		{new(megabytes), int64(4000), megabytes(4000)},
@@ -434,9 +440,6 @@ func TestInit(t *testing.T) {
 	}
 	if f.Controllers[0].DataDir != `/tmp/a "b"` || f.Nodes[1].Port != 7102 || f.Cluster.Nodes[0].GRES.Devices[1].File != "/tmp/gpu1" {
 		t.Errorf("%s", b.String())
-	}
-	if err := Init(&b, Starter{}); err == nil {
-		t.Error("Init accepted a Starter without nodes")
 	}
 	if z := HostZone(); !zoneExists(z) {
 		t.Errorf("HostZone() = %q, which is not a valid zone", z)

@@ -42,6 +42,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 		b.checkFeature(path+".features", f)
 	}
 	monitor := b.gpuMonitor(path, n.GPUMonitor)
+	initial := b.initialNode(path, n)
 	for i, name := range names {
 		if !b.checkName(path+".names", "node", name) || !b.define(path+".names", "node", name) {
 			continue
@@ -51,6 +52,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 			Name: name, Declared: shape, GRES: inventory, Features: n.Features, Active: n.Features,
 			Weight: n.Weight, Address: addresses[i], Port: portAt(n.Port, i), HostName: name,
 			Scratch: scratch, GPUMonitor: monitor,
+			State: initial.State, Flags: initial.Flags, Reason: initial.Reason, SuspendTime: initial.SuspendTime,
 		})
 		b.file.Nodes = append(b.file.Nodes, Daemon{
 			Name: name, Addresses: addresses[i], Bind: n.Bind, Port: portAt(n.Port, i), DataDir: n.DataDir, RealCPUs: n.Real,
@@ -159,7 +161,7 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 			inv.Counts = append(inv.Counts, item)
 			continue
 		}
-		if item.Count > maxDevices {
+		if uint64(used[item.Name])+item.Count > maxDevices {
 			b.fail(path+".gres", "gres: %s: a node has at most %d devices with files per GRES name", describe(text), maxDevices)
 			continue
 		}
@@ -261,21 +263,6 @@ func parseGRESItem(text string) (gres.Item, error) {
 		return item, fmt.Errorf("%s: a node has at most %d GPUs", describe(text), maxDevices)
 	}
 	return item, nil
-}
-
-// partitionNodes verifies that a partition's nodes exist and returns its hostlist expression, or
-// "ALL".
-func (b *builder) partitionNodes(path string, p *partitionTable) string {
-	if strings.EqualFold(p.Nodes, "ALL") {
-		return "ALL"
-	}
-	for _, name := range b.expand(path, "nodes", p.Nodes) {
-		if _, ok := b.definedAt["node "+name]; !ok {
-			b.fail(path+".nodes", "partition %s: node %s is not defined in any [[node]]%s", p.Name, name, suggest(name, b.nodes))
-			return p.Nodes
-		}
-	}
-	return p.Nodes
 }
 
 // checkFeature checks that a feature can be named in --constraint. Sites use punctuation in

@@ -12,10 +12,11 @@ package conf
 type schema struct {
 	Name     string `toml:"name" default:"cluster" doc:"Cluster name, as shown by squeue --clusters and sacct."`
 	TimeZone string `toml:"time_zone" default:"UTC" doc:"Time zone of the cluster, as an IANA name such as Europe/Berlin. It applies to muster report periods, scrontab, recurring reservations and usage_reset. As in Slurm, commands parse and print times in the caller's time zone."`
-	User     string `toml:"user" doc:"User that controllers switch to when started as root (SlurmUser). It must exist on every controller host, and becomes the owner of the data directory and certificates. If unset, controllers keep running as root."`
+	User     string `toml:"user" doc:"User that controllers switch to when started as root (SlurmUser). It must exist on every controller host, and becomes the owner of the data directory and certificates. On controller hosts it is an administrator. If unset, controllers keep running as root."`
 
 	Controllers []controllerTable `toml:"controller" doc:"A controller. Define one, three or five voting controllers. If none is defined, there is a single controller on localhost, which is useful for experiments."`
-	Nodes       []nodeTable       `toml:"node" doc:"A group of nodes with identical hardware. At least one is required."`
+	Nodes       []nodeTable       `toml:"node" doc:"A group of nodes with identical hardware. A cluster of [dynamic nodes](../admin/dynamic-nodes.md) needs none."`
+	NodeSets    []nodeSetTable    `toml:"nodeset" doc:"A named set of nodes that partitions may list (NodeSet): the union of the listed nodes and the nodes with the feature. Dynamic nodes join and leave it by their features."`
 	Partitions  []partitionTable  `toml:"partition" doc:"A partition. If none is defined, all nodes form one partition named main."`
 	Switches    []switchTable     `toml:"switch" doc:"A network switch (topology.conf(5), topology/tree). Partitions that use its topology place a job's nodes close together."`
 	Blocks      []blockTable      `toml:"block" doc:"A block of nodes that are close together on the network (topology/block)."`
@@ -29,6 +30,7 @@ type schema struct {
 	Timers   timersTable   `toml:"timers" doc:"Timeouts and intervals used by the daemons."`
 	Programs programsTable `toml:"programs" doc:"Site programs that run before and after jobs, steps and tasks, and defaults for MPI."`
 	Recovery recoveryTable `toml:"recovery" doc:"Settings for recovery in place (sbatch --on-node-fail), hang detection, straggler detection and checkpoint warnings. See [Fault-tolerant training](../user/fault-tolerant-training.md)."`
+	Power    powerTable    `toml:"power" doc:"Power saving and cloud nodes. See [Power saving and cloud nodes](../admin/power.md)."`
 	Scratch  scratchTable  `toml:"scratch" doc:"Per-job scratch directories, created on each node before the job's first process starts and removed after its last one exits (NamespaceType=namespace/tmpfs, job_container.conf(5))."`
 	Limits   limitsTable   `toml:"limits" doc:"Size limits and retention periods for the data that controllers store."`
 	Policy   policyTable   `toml:"policy" doc:"Scheduling policy, access control and job defaults."`
@@ -57,7 +59,7 @@ type controllerTable struct {
 type nodeTable struct {
 	Names      string            `toml:"names" doc:"Node names as a hostlist expression: n[1-4], gpu[001-128]."`
 	Addresses  []string          `toml:"addresses" doc:"Hostlist expressions that each give one address per node: 10.0.0.[1-4]. They are tried in order, followed by the address that the node listens on or uses to reach the controllers."`
-	Bind       string            `toml:"bind" doc:"Address to listen on. Defaults to all addresses. bind, port and data_dir are passed to noded as flags; muster join prints the full command."`
+	Bind       string            `toml:"bind" doc:"Address to listen on. Defaults to all addresses. bind, port and data_dir are passed to noded as flags, which muster join sets when it obtains the certificate."`
 	Port       ports             `toml:"port" default:"6818" doc:"Port of noded: a single port for all these nodes, or a list with one port per node."`
 	DataDir    string            `toml:"data_dir" default:"/var/lib/muster/noded" doc:"Directory on a local disk for the node's own state."`
 	CPUs       count             `toml:"cpus" doc:"Number of CPUs. Defaults to sockets × cores × threads. Either cpus or cores is required."`
@@ -77,12 +79,22 @@ type nodeTable struct {
 	MemSpec    megabytes         `toml:"mem_spec" default:"0" doc:"Memory reserved for the system and not available to jobs (MemSpecLimit)."`
 	Scratch    string            `toml:"scratch" doc:"Overrides [scratch] base for these nodes. Use none to disable scratch directories on them."`
 	Real       bool              `toml:"real" default:"false" doc:"For development clusters (muster dev): bind jobs to the host's real CPUs, even though other nodes share them."`
+
+	State       string       `toml:"state" default:"UNKNOWN" doc:"State of the nodes when they are first added: UNKNOWN (in service once they register), DOWN, DRAIN, FAIL, FUTURE or CLOUD. A CLOUD node starts powered down and is a new machine each time it powers up (State)."`
+	Reason      string       `toml:"reason" doc:"Reason for the state DOWN, DRAIN, FAIL or FUTURE (Reason)."`
+	SuspendTime *suspendTime `toml:"suspend_time" doc:"Overrides the suspend_time of [power] and of the partitions for these nodes."`
+}
+
+type nodeSetTable struct {
+	Name    string `toml:"name" doc:"Name of the node set. It must differ from every node's name. Required."`
+	Feature string `toml:"feature" doc:"The set includes every node that has this feature."`
+	Nodes   string `toml:"nodes" doc:"Declared nodes in the set, as a hostlist expression, or ALL."`
 }
 
 type partitionTable struct {
 	Name          string     `toml:"name" doc:"Partition name. Required."`
-	Nodes         string     `toml:"nodes" default:"ALL" doc:"Nodes of the partition, as a hostlist expression or ALL."`
-	Default       bool       `toml:"default" default:"false" doc:"Use this partition for jobs that do not specify one. If no partition sets this, the first one is the default."`
+	Nodes         string     `toml:"nodes" default:"ALL" doc:"Nodes of the partition: a hostlist expression of declared nodes and node sets, ALL (which includes dynamic nodes), or an empty string for none."`
+	Default       *bool      `toml:"default" doc:"Use this partition for jobs that do not specify one. If no partition sets this to true, the default is the first partition that omits the key. If all set it to false, jobs must name a partition."`
 	State         string     `toml:"state" default:"UP" doc:"UP, DOWN (accepts jobs but starts none), DRAIN (rejects new jobs but starts queued ones) or INACTIVE (neither)."`
 	MaxTime       timeLimit  `toml:"max_time" default:"UNLIMITED" doc:"Maximum time limit of a job, in minutes or as a time such as 1-00:00:00."`
 	DefaultTime   *timeLimit `toml:"default_time" doc:"Time limit of jobs that do not specify one. Defaults to max_time."`
@@ -104,6 +116,8 @@ type partitionTable struct {
 	AllowGroups   []string   `toml:"allow_groups" doc:"Only members of these groups may use the partition."`
 	AllowQOS      []string   `toml:"allow_qos" doc:"Only jobs with these QOS may use the partition."`
 	DenyQOS       []string   `toml:"deny_qos" doc:"Jobs with these QOS may not use the partition."`
+	AllocNodes    string     `toml:"alloc_nodes" doc:"Only these hosts may submit jobs to the partition, as a hostlist expression of the names with which they joined the cluster. Requests to the REST API count as coming from the client's IP address (AllocNodes)."`
+	ReqResv       bool       `toml:"req_resv" default:"false" doc:"Only jobs in a reservation may use the partition (ReqResv)."`
 	Fence         string     `toml:"fence" default:"node_timeout" doc:"When a job on an unresponsive node may be restarted elsewhere. node_timeout: after [timers] node_timeout, even though it may still be running there. lease: after [timers] lease plus 10%, by which time the node has frozen the job; jobs that cannot be requeued are treated as with proof. proof: only after the node reports that the job has ended, or comes back with a new boot ID. Jobs that recover in place always use a lease."`
 	Hidden        bool       `toml:"hidden" default:"false" doc:"List the partition only with --all."`
 	RootOnly      bool       `toml:"root_only" default:"false" doc:"Only root may submit jobs to the partition."`
@@ -115,6 +129,11 @@ type partitionTable struct {
 	QOS           string     `toml:"qos" doc:"QOS whose limits apply to all jobs in the partition, taking precedence over the job's own QOS and association limits (PartitionQOS). A QOS that does not exist in sacctmgr imposes no limits."`
 	Billing       []string   `toml:"tres_billing_weights" doc:"Billing weight per unit of each TRES, such as cpu=1, mem=0.25G or gres/gpu=2 (TRESBillingWeights). If unset, jobs are billed for their CPUs."`
 	Alternate     string     `toml:"alternate" doc:"Partition that receives new jobs while this one is DRAIN or INACTIVE."`
+
+	SuspendTime     *suspendTime `toml:"suspend_time" doc:"Overrides the [power] key of the same name for this partition's nodes. A node in several partitions gets the highest value."`
+	SuspendTimeout  *seconds     `toml:"suspend_timeout" doc:"Overrides the [power] key of the same name, like suspend_time."`
+	ResumeTimeout   *seconds     `toml:"resume_timeout" doc:"Overrides the [power] key of the same name, like suspend_time."`
+	PowerDownOnIdle bool         `toml:"power_down_on_idle" default:"false" doc:"Power down a node as soon as it is idle after a job of this partition (PowerDownOnIdle)."`
 }
 
 type switchTable struct {
@@ -198,7 +217,7 @@ type programsTable struct {
 	MPI                    string   `toml:"mpi" default:"none" doc:"MPI launch protocol used when srun has no --mpi: none, pmi2 or pmix (MpiDefault). With pmi2 or pmix, every step runs one extra process per node, even if it is not an MPI program."`
 	UseInteractiveStep     bool     `toml:"use_interactive_step" default:"false" doc:"Whether salloc without a command starts the shell on the job's first node instead of the local host (LaunchParameters=use_interactive_step). The shell's step holds no resources, so srun in it can use the whole allocation."`
 	InteractiveStepOptions string   `toml:"interactive_step_options" default:"--interactive --preserve-env --pty $SHELL" doc:"Arguments of the srun that starts the shell if use_interactive_step is set, expanded by /bin/sh (InteractiveStepOptions)."`
-	Reboot                 string   `toml:"reboot" doc:"Program that reboots the node, such as /sbin/reboot, run as noded's user (RebootProgram). Without it, scontrol reboot and jobs with --reboot are rejected."`
+	Reboot                 string   `toml:"reboot" doc:"Program that reboots the node, with optional arguments, such as /sbin/shutdown -r now. It is run as noded's user (RebootProgram). Without it, scontrol reboot and jobs with --reboot are rejected."`
 	UnkillableStep         string   `toml:"unkillable_step_program" doc:"Program run on a node, as noded's user, once for each step whose processes outlast [timers] unkillable_step_timeout (UnkillableStepProgram). It gets SLURM_JOB_ID, SLURM_JOB_SLUID and SLURM_STEP_ID, and is killed after five minutes."`
 
 	HealthCheck          string  `toml:"health_check" doc:"Program that checks a node, such as /usr/sbin/nhc, run as noded's user when noded starts and every health_check_interval (HealthCheckProgram). It acts by itself, usually with scontrol update; its exit status is only logged."`
@@ -234,6 +253,8 @@ type cacheTable struct {
 type limitsTable struct {
 	MaxArraySize   count     `toml:"max_array_size" default:"1000001" doc:"Job array indexes must be less than this (MaxArraySize)."`
 	MaxJobs        count     `toml:"max_jobs" default:"1000000" doc:"Maximum number of pending, running and recently finished jobs held in memory (MaxJobCount)."`
+	FirstJobID     count     `toml:"first_job_id" default:"1" doc:"Lowest ID that a new job gets, up to 67108863 (FirstJobId). Raising it skips IDs; lowering it has no effect."`
+	MaxNodeCount   uint32    `toml:"max_node_count" default:"0" doc:"Maximum number of nodes, declared and [dynamic](../admin/dynamic-nodes.md), up to 65536 (MaxNodeCount). A value that does not exceed the number of declared nodes allows no dynamic nodes."`
 	MaxScript      megabytes `toml:"max_script" default:"4M" doc:"Maximum size of a batch script. Together with max_environment, at most 14M."`
 	MaxEnv         megabytes `toml:"max_environment" default:"2M" doc:"Maximum size of a job's environment."`
 	MaxUserRecords megabytes `toml:"max_user_records" default:"512M" doc:"Maximum total size of the options and steps of one user's jobs in the controllers' memory. 0 means no limit."`
@@ -255,12 +276,16 @@ type policyTable struct {
 	PartLimits        string    `toml:"enforce_part_limits" default:"NO" doc:"Whether to reject at submission a job that exceeds partition limits (EnforcePartLimits): NO (it stays pending), ANY (reject if it fits none of its partitions) or ALL (reject unless it fits all of them)."`
 	Requeue           bool      `toml:"requeue" default:"true" doc:"Whether batch jobs may be requeued by default (JobRequeue)."`
 	ExpeditedRequeue  bool      `toml:"expedited_requeue" default:"true" doc:"Whether jobs may be submitted with --requeue=expedite, which puts them at the head of the queue after a node failure (SlurmctldParameters=enable_expedited_requeue). If false, such submissions are refused."`
+	HoldOnPrologFail  bool      `toml:"hold_on_prolog_fail" default:"true" doc:"Hold a job that is requeued because its prolog failed. If false, it can start on other nodes, and is held only after three failed launches (SchedulerParameters=nohold_on_prolog_fail)."`
+	KillInvalidDepend bool      `toml:"kill_invalid_depend" default:"false" doc:"Cancel a job whose dependencies can never be satisfied, instead of leaving it pending. sbatch --kill-on-invalid-dep overrides it (DependencyParameters=kill_invalid_depend)."`
 	KillOnBadExit     bool      `toml:"kill_on_bad_exit" default:"false" doc:"Terminate a step when any of its tasks fails (KillOnBadExit). srun --kill-on-bad-exit overrides it."`
 	OOMKillStep       bool      `toml:"oom_kill_step" default:"false" doc:"Kill a step on all its nodes when any of its processes is killed for exceeding the memory limit (TaskPluginParam=OOMKillStep). The --oom-kill-step option of the job or of srun overrides it."`
 	RequeueExit       exitCodes `toml:"requeue_exit" doc:"Exit codes of a batch script that requeue the job, such as 99, [85, 99] or \"1-9,18\" (RequeueExit). It can start again after two minutes. Canceled jobs and jobs with --no-requeue are exempt."`
 	RequeueExitHold   exitCodes `toml:"requeue_exit_hold" doc:"Like requeue_exit, but the job is held in the state SPECIAL_EXIT until its owner releases it (RequeueExitHold)."`
 	AllocCores        bool      `toml:"allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
 	TrackMemory       bool      `toml:"track_memory" default:"true" doc:"Treat memory as a consumable resource, like CPUs. If false, jobs share a node's memory."`
+	ConstrainMemory   bool      `toml:"constrain_memory" default:"true" doc:"Kill the processes of a job or step that exceed its memory. If false, a job can use all the memory of its nodes, at the expense of other jobs (ConstrainRAMSpace in cgroup.conf)."`
+	ConstrainCores    bool      `toml:"constrain_cores" default:"true" doc:"Confine each job to the cores allocated to it. If false, a job can run on all cores of its nodes; srun still binds tasks according to --cpu-bind (ConstrainCores in cgroup.conf)."`
 	Enforce           []string  `toml:"enforce" doc:"Accounting rules to enforce on jobs: associations, limits, qos, safe, wckeys (AccountingStorageEnforce)."`
 	PropagateExcept   []string  `toml:"propagate_except" doc:"Resource limits of the submitting shell that are not propagated to the job, such as MEMLOCK (PropagateResourceLimitsExcept)."`
 	Admins            []string  `toml:"administrators" doc:"Users who, like root and sacctmgr administrators, may change accounts and the configuration. Their jobs get no extra privileges."`

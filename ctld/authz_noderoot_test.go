@@ -3,6 +3,7 @@ package ctld
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"muster/api"
@@ -64,6 +65,11 @@ func TestAuthz_NodeRootLimitedToOwnNode(t *testing.T) {
 	if _, end := call(t, tc.client(identity.Compute, "n2", leader.cfg.Name), root, r, pairs(this, comment)); end.Err == nil || end.Err.Kind != api.ErrDenied {
 		t.Errorf("root on n2 commenting on a job on n1: got %+v, want it denied", end.Err)
 	}
+	r = api.Call{Method: api.MethodStep, RequestID: [16]byte{9}, FirstTry: int64(leader.store.Now())}
+	_, end := call(t, tc.client(identity.Compute, "n1", leader.cfg.Name), root, r, &api.StepRequest{})
+	if end.Err == nil || !strings.Contains(end.Err.Hint, "submit the job as an ordinary user") {
+		t.Errorf("root on n1 starting a step: got %+v, want advice to use another user", end.Err)
+	}
 }
 
 // Health checks such as NHC list their own node and its jobs, which private_data must not hide from
@@ -110,6 +116,37 @@ func TestAuthz_NodeRootReadsOwnNode(t *testing.T) {
 		}
 		if got := fmt.Sprintf("nodes %v, %d partitions, %d jobs", names, len(nodes.Partitions), len(jobs.Jobs)); got != tt.want {
 			t.Errorf("%s sees %s, want %s", tt.name, got, tt.want)
+		}
+	}
+}
+
+// The controllers' account runs the power programs, which call scontrol. No other host may claim its rights.
+func TestAuthz_ControllerUserIsAdministratorOnControllers(t *testing.T) {
+	tc := newTestCluster(t, 1)
+	text, err := os.ReadFile(tc.file)
+	if err == nil {
+		err = os.WriteFile(tc.file, append([]byte("user = \"muster\"\n"), text...), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	tc.start(tc.names...)
+	leader, _ := tc.waitLeader()
+	update := &api.UpdateRequest{Pairs: []api.Pair{{Name: "NodeName", Value: "n1"}, {Name: "Comment", Value: "x"}}}
+	for i, tt := range []struct {
+		role identity.Role
+		user string
+		ok   bool
+	}{
+		{identity.Controller, "muster", true},
+		{identity.Controller, "eve", false},
+		{identity.Login, "muster", false},
+		{identity.Compute, "muster", false},
+	} {
+		r := api.Call{Method: api.MethodUpdateNode, RequestID: [16]byte{7, byte(i)}, FirstTry: int64(leader.store.Now())}
+		caller := api.Caller{UID: 999, User: tt.user, OnController: true}
+		if _, end := call(t, tc.client(tt.role, leader.cfg.Name, leader.cfg.Name), caller, r, update); (end.Err == nil) != tt.ok {
+			t.Errorf("%s on a %s host: got %+v, want allowed = %t", tt.user, tt.role, end.Err, tt.ok)
 		}
 	}
 }

@@ -3,9 +3,12 @@ package ctld
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"sync"
 
+	"muster/api/identity"
 	"muster/api/pb"
+	"muster/conf"
 	"muster/ctld/history"
 	"muster/ctld/leader/dispatch"
 	"muster/ctld/leader/hang"
@@ -15,6 +18,7 @@ import (
 	"muster/ctld/leader/mail"
 	"muster/ctld/leader/notify"
 	"muster/ctld/leader/periodic"
+	"muster/ctld/leader/power"
 	"muster/ctld/leader/preflight"
 	"muster/ctld/leader/prolog"
 	"muster/ctld/leader/repair"
@@ -86,6 +90,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	hangs := &hang.Detector{Core: c, Nodes: l.dispatcher, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
 	stragglers := &straggler.Detector{Core: c, Clock: c.clock, Propose: c.proposeInternal}
 	repairs := &repair.Runner{Core: c, Log: c.log, Guard: c.guard, SendCommand: l.dispatcher.SendCommand, Propose: c.proposeInternal}
+	powerSaving := c.newPowerRunner(scheduler.NeededNodes)
 
 	var loops sync.WaitGroup
 	for _, receiver := range event.Receivers() {
@@ -108,6 +113,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		"hang detection":        hangs.Run,
 		"straggler detection":   stragglers.Run,
 		"repairs":               repairs.Run,
+		"power saving":          powerSaving.Run,
 	} {
 		loops.Go(func() { c.guard.Restart(ctx, name, loop) })
 	}
@@ -121,11 +127,28 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	c.log.Info("no longer the leader", "term", term)
 }
 
+// newPowerRunner returns the power saving loop of one term.
+func (c *Controller) newPowerRunner(needed power.NeededFunc) *power.Runner {
+	return &power.Runner{
+		Core:        c,
+		Log:         c.log,
+		Guard:       c.guard,
+		Dir:         filepath.Join(c.cfg.Data, "power"),
+		Controllers: c.members.Addresses,
+		Needed:      needed,
+		Propose:     c.proposeInternal,
+		NewToken: func() (string, []byte, error) {
+			text, _, hash, err := c.Authority().NewJoinToken(string(identity.Compute))
+			return text, hash, err
+		},
+	}
+}
+
 // bootstrapConfig commits cluster.toml as the configuration of a new cluster. An
 // existing configuration changes only through `muster conf apply`.
 func (c *Controller) bootstrapConfig(ctx context.Context) error {
 	if active := c.store.Snapshot().Cluster(); active != nil && active.Name != "" {
-		if active.Source != c.file.Cluster.Source {
+		if active.Source != conf.CopyJoinedControllers(c.file.Cluster.Source, active.Source) {
 			c.log.Warn("the cluster file differs from the active configuration and is not applied; compare them with muster conf diff", "file", c.cfg.File)
 		}
 		return nil

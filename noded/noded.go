@@ -53,13 +53,19 @@ type Config struct {
 	// OnControllers, if set, is called when the list of controller addresses changes.
 	OnControllers func([]string)
 	// OnRevoked, if set, is called with certificate revocations to add to those already known.
-	OnRevoked     func([]*pb.Revocation)
-	Socket        string // path of the agent's socket, passed to jobs as MUSTER_SOCKET
-	InventoryFile string // file that declares the node's hardware; "" detects it
-	HostName      string // host name seen by jobs (own UTS namespace, root only); "" keeps it
-	BootID        string // "" uses the kernel's boot ID
-	Shepherd      string // path of muster-shepherd; "" looks next to this executable
-	NVML          string // path of muster-nvml; "" looks next to this executable
+	OnRevoked func([]*pb.Revocation)
+	// Dynamic makes a node that joined with a dynamic token define itself, with the detected hardware
+	// and the slurm.conf node parameters in NodeParameters.
+	Dynamic        bool
+	NodeParameters string
+	Socket         string // path of the agent's socket, passed to jobs as MUSTER_SOCKET
+	InventoryFile  string // file that declares the node's hardware; "" detects it
+	HostName       string // host name seen by jobs (own UTS namespace, root only); "" keeps it
+	BootID         string // "" uses the kernel's boot ID
+	CgroupParent   string // cgroup below which jobs run (see cgroup.Open); "" uses the daemon's own
+	Shepherd       string // path of muster-shepherd; "" looks next to this executable
+	NVML           string // path of muster-nvml; "" looks next to this executable
+	Certs          string // certificate directory, for muster doctor
 	// GPUMonitor is the command line of the GPU monitor (see package gpumon), unless cluster.toml
 	// names one. If both are empty, the monitor is chosen by the installed driver.
 	GPUMonitor []string
@@ -248,7 +254,7 @@ func open(cfg Config) (*Node, error) {
 	n.setHeartbeatInterval(5 * time.Second)
 	var err error
 	if n.bootID == "" {
-		if n.bootID, err = inventory.BootID(); err != nil {
+		if n.bootID, err = clock.BootID(); err != nil {
 			return nil, err
 		}
 	}
@@ -300,9 +306,10 @@ func (n *Node) openCgroups() {
 		n.log.Warn("failed to read saved cgroup paths", "err", err)
 	}
 	name := "muster_" + n.cfg.Name + "_" + n.journal.ID[:8]
-	n.tree, err = cgroup.Open(name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
+	n.tree, err = cgroup.Open(n.cfg.CgroupParent, name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
 	if err != nil {
 		n.tree = nil
+		n.treeErr = err
 		n.log.Warn("cgroups unavailable; tracking jobs by process group and polling their memory", "err", err)
 		return
 	}

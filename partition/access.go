@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/internal/english"
+	"muster/internal/hostlist"
 	"muster/job"
 )
 
@@ -62,6 +63,8 @@ func (p *Partition) CheckLimits(r *job.Request, waived WaivedLimits) (job.Reason
 	switch {
 	case p.MaxNodes > 0 && !waived.MaxNodes && minNodes > int(p.MaxNodes):
 		return job.ReasonPartitionNodeLimit, fmt.Sprintf("needs %d nodes; partition %s allows %d", minNodes, p.Name, p.MaxNodes)
+	case len(p.Nodes) == 0:
+		return job.ReasonPartitionNodeLimit, fmt.Sprintf("partition %s has no nodes yet", p.Name)
 	case minNodes > len(p.Nodes):
 		return job.ReasonPartitionNodeLimit, fmt.Sprintf("needs %d nodes; partition %s has %d", minNodes, p.Name, len(p.Nodes))
 	case enforcesMinNodes && maxNodes > 0 && maxNodes < int(p.MinNodes):
@@ -123,6 +126,16 @@ func (p *Partition) CheckAccess(requester *Requester) (job.Reason, string) {
 // groups are unknown belongs to none.
 func (p *Partition) AllowsGroups(requester *Requester) bool {
 	return requester.UID == 0 || len(p.AllowGroups) == 0 || containsAnyOrAll(p.AllowGroups, requester.Groups)
+}
+
+// AllowsSubmitHost reports whether jobs may be submitted to the partition from the named host. As
+// in Slurm, root is not exempt.
+func (p *Partition) AllowsSubmitHost(host string) bool {
+	if p.AllocNodes == "" {
+		return true
+	}
+	hosts, err := hostlist.Expand(p.AllocNodes)
+	return err == nil && slices.Contains(hosts, host)
 }
 
 // containsOrAll reports whether list contains name or the wildcard ALL.

@@ -13,6 +13,7 @@ type Cluster struct {
 	TimeZone   string             `wire:"2"` // IANA name
 	Source     string             `wire:"3"` // text of cluster.toml, for `muster conf show` and `undo`
 	Nodes      []Node             `wire:"4"` // declared fields only: no ID, state or reported values
+	NodeSets   []NodeSet          `wire:"200"`
 	Partitions []Partition        `wire:"5"`
 	Licenses   []License          `wire:"6"`
 	Options    []SiteOption       `wire:"15"`
@@ -28,6 +29,9 @@ type Cluster struct {
 	Notify     event.NotifyConfig `wire:"76"`
 	HTTP       HTTP               `wire:"66"`
 	Recovery   Recovery           `wire:"110"`
+	Power      Power              `wire:"210"`
+	// User is the account that controllers run as (SlurmUser), or "" for the account that starts them.
+	User string `wire:"211"`
 
 	Containers Containers `wire:"150"`
 	Cache      Cache      `wire:"151"`
@@ -101,7 +105,8 @@ type Programs struct {
 // Scratch configures the per-job directories on compute nodes, which are created under
 // Node.Scratch.
 type Scratch struct {
-	Private []string `wire:"1"` // paths, such as /tmp, that each job sees as a private directory
+	Base    string   `wire:"200"` // Node.Scratch of dynamic nodes
+	Private []string `wire:"1"`   // paths, such as /tmp, that each job sees as a private directory
 	// Copy is the command and leading arguments that copy data for --stage-in and --stage-out. Nil
 	// disables staging.
 	Copy        []string `wire:"2"`
@@ -129,6 +134,10 @@ type Limits struct {
 	// scripts and environments, in units of 2^20 bytes. 0 means no limit.
 	MaxUserRecordsMB uint64 `wire:"20"`
 	MaxUserScriptsMB uint64 `wire:"21"`
+	// FirstJobID is the lowest ID that a new job gets (FirstJobId).
+	FirstJobID job.ID `wire:"245"`
+	// MaxNodeCount limits the number of nodes; see Cluster.NodeLimit.
+	MaxNodeCount uint32 `wire:"200"`
 }
 
 // Retention is the number of months that each kind of record stays in the ledger after the month
@@ -188,12 +197,27 @@ type Policy struct {
 	// ConfigOverrides lets a node run jobs even if it reports fewer resources than cluster.toml
 	// declares.
 	ConfigOverrides bool `wire:"23"`
+	// UnconstrainedMemory and UnconstrainedCores let a job use more memory, and other cores, than it
+	// was allocated.
+	UnconstrainedMemory bool `wire:"245"`
+	UnconstrainedCores  bool `wire:"246"`
+	// NoHoldOnPrologFail makes a failed prolog count like any other failed launch, instead of holding
+	// the job at once.
+	NoHoldOnPrologFail bool `wire:"247"`
+	// KillInvalidDepend is the default for --kill-on-invalid-dep.
+	KillInvalidDepend bool `wire:"248"`
 }
 
 // KillsStepOnOOM reports whether an out-of-memory kill ends a whole step of the job that request
 // describes, unless srun says otherwise.
 func (pol *Policy) KillsStepOnOOM(request *job.Request) bool {
 	return request.OOMKillStep == job.Yes || request.OOMKillStep == job.Default && pol.OOMKillStep
+}
+
+// KillsOnInvalidDep reports whether the job that request describes is canceled when its dependencies
+// can no longer be satisfied.
+func (pol *Policy) KillsOnInvalidDep(request *job.Request) bool {
+	return request.KillOnInvalidDep == job.Yes || request.KillOnInvalidDep == job.Default && pol.KillInvalidDepend
 }
 
 // Price is the hourly cost of one unit of a TRES: one CPU, GRES, node, license or billing unit, or

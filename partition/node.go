@@ -13,7 +13,7 @@ import (
 type Node struct {
 	ID       job.NodeID     `wire:"1"`
 	Name     string         `wire:"2"`
-	Declared Hardware       `wire:"3"` // from cluster.toml
+	Declared Hardware       `wire:"3"` // from cluster.toml, or a dynamic node's definition
 	Reported Hardware       `wire:"4"` // reported by noded; zero until the node registers
 	GRES     gres.Inventory `wire:"5"`
 	Features []string       `wire:"6"` // available features
@@ -69,6 +69,13 @@ type Node struct {
 	// Both are zero for a node outside the pools.
 	SparePool  string     `wire:"116"`
 	SpareState SpareState `wire:"117"`
+	// SuspendTime overrides the suspend time of the cluster and the partitions; nil means unset.
+	SuspendTime *uint32   `wire:"210"`
+	Power       NodePower `wire:"211"`
+	// AddressOverride is the address set with scontrol update NodeAddr. It stays first in Address.
+	AddressOverride string `wire:"212"`
+	// Dynamic is nil for a node that cluster.toml declares.
+	Dynamic *DynamicNode `wire:"200"`
 	// Health is nil if the node has never had a health condition.
 	Health *health.Status `wire:"60"`
 }
@@ -99,6 +106,18 @@ func (n *Node) OverrideGRES(spec gres.Spec) error {
 	return nil
 }
 
+// OverrideAddress makes address the first of the node's addresses, in place of an earlier override. An
+// empty address removes the override. It does not modify the slice in n.Address.
+func (n *Node) OverrideAddress(address string) {
+	if len(n.Address) > 1 && n.Address[0] == n.AddressOverride {
+		n.Address = n.Address[1:]
+	}
+	n.AddressOverride = address
+	if address != "" {
+		n.Address = append([]string{address}, n.Address...)
+	}
+}
+
 // Reboot describes a pending `scontrol reboot`. It is meaningful while the node has
 // NodeRebootRequested or NodeRebootIssued.
 type Reboot struct {
@@ -121,6 +140,10 @@ type Hardware struct {
 	CoreSpec       uint16 `wire:"8"` // cores reserved for the system
 	MemSpecMB      uint64 `wire:"9"` // memory reserved for the system
 }
+
+// MinMemoryPercent is the percentage of its expected memory that a node must have. The margin
+// allows for memory that the kernel reserves, but is smaller than a failed memory module.
+const MinMemoryPercent = 98
 
 // Cores returns the total number of cores.
 func (s Hardware) Cores() int { return int(s.Sockets) * int(s.CoresPerSocket) }
@@ -151,6 +174,12 @@ const (
 	NodeConfigStale     // runs an outdated configuration
 	NodeLost            // down for missed heartbeats; returns to service automatically
 	NodeRebootIssued
+	NodeCloud        // a new machine each time it powers up
+	NodePowerDown    // powers down once idle
+	NodePoweringDown // within the suspend timeout
+	NodePoweredDown  // accepts jobs, which power it up
+	NodePowerUp      // powers up as soon as the resume rate allows
+	NodePoweringUp   // has not registered since the resume program was started; accepts jobs
 )
 
 // ActiveFeatures returns the features that the node currently offers.
@@ -164,7 +193,8 @@ func (n *Node) ActiveFeatures() []string {
 // unavailableFlags are the flags that keep new jobs off a node.
 const unavailableFlags = NodeDrain | NodeFail | NodeNotResponding | NodeMaint | NodeRebootIssued | NodeInvalidReg | NodeConfigStale
 
-// Available reports whether new jobs may start on the node.
+// Available reports whether the node is in service, so that new jobs may use it. It may have to change
+// its power state first; see IsReady and IsPoweringDown.
 func (n *Node) Available() bool {
 	return n.State == NodeUp && n.Flags&unavailableFlags == 0 && !n.HealthCheckPending && !n.BlockedByHealth()
 }
@@ -184,6 +214,10 @@ func (n *Node) AvailableForTest(trigger job.TestTrigger) bool {
 	flags := n.Flags & unavailableFlags
 	if trigger == job.TriggerRequest {
 		flags &^= NodeDrain | NodeFail | NodeMaint
+	}
+	// Only a test that an operator requested powers up a node.
+	if n.IsPoweringDown() || n.IsOff() && trigger != job.TriggerRequest {
+		return false
 	}
 	return n.State == NodeUp && flags == 0 && !n.HealthCheckPending && !n.Health.BlocksTests() && !n.hasOnlyBlockedGPUs()
 }

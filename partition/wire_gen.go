@@ -38,6 +38,9 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 110, &c.Recovery)
 	wire.Struct(coder, 150, &c.Containers)
 	wire.Struct(coder, 151, &c.Cache)
+	wire.Slice(coder, 200, &c.NodeSets)
+	wire.Struct(coder, 210, &c.Power)
+	coder.String(211, &c.User)
 }
 
 // Code implements wire.Message.
@@ -48,6 +51,24 @@ func (c *Containers) Code(coder *wire.Coder) {
 	wire.Slice(coder, 4, &c.Mounts)
 	wire.Texts(coder, 5, &c.CDIDirs)
 	wire.Texts(coder, 6, &c.InsecureRegistries)
+}
+
+// Code implements wire.Message.
+func (d *DynamicNode) Code(coder *wire.Coder) {
+	coder.Uint64(1, &d.TokenID)
+	wire.Struct(coder, 2, &d.FeatureLimit)
+	coder.Bool(3, &d.IsDefined)
+	coder.String(4, &d.Parameters)
+	wire.Texts(coder, 5, &d.Features)
+	wire.Uint(coder, 6, &d.Weight)
+	wire.Struct(coder, 7, &d.GRES)
+	wire.Texts(coder, 8, &d.Address)
+}
+
+// Code implements wire.Message.
+func (f *FeatureLimit) Code(coder *wire.Coder) {
+	coder.Bool(1, &f.IsSet)
+	wire.Texts(coder, 2, &f.Allowed)
 }
 
 // Code implements wire.Message.
@@ -113,6 +134,12 @@ func (j *JobSubmitScript) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (j *JoinToken) Code(coder *wire.Coder) {
+	coder.Bytes(1, &j.Hash)
+	coder.Bool(2, &j.Used)
+}
+
+// Code implements wire.Message.
 func (l *Leaf) Code(coder *wire.Coder) {
 	coder.String(1, &l.Name)
 	wire.Texts(coder, 2, &l.Nodes)
@@ -135,6 +162,8 @@ func (l *Limits) Code(coder *wire.Coder) {
 	wire.Struct(coder, 6, &l.Retention)
 	coder.Uint64(20, &l.MaxUserRecordsMB)
 	coder.Uint64(21, &l.MaxUserScriptsMB)
+	wire.Uint(coder, 200, &l.MaxNodeCount)
+	wire.Uint(coder, 245, &l.FirstJobID)
 }
 
 // Code implements wire.Message.
@@ -183,6 +212,28 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(116, &n.SparePool)
 	wire.Uint(coder, 117, &n.SpareState)
 	wire.Int(coder, 140, &n.LastHeartbeat)
+	wire.Pointer(coder, 200, &n.Dynamic)
+	wire.OptUint(coder, 210, &n.SuspendTime)
+	wire.Struct(coder, 211, &n.Power)
+	coder.String(212, &n.AddressOverride)
+}
+
+// Code implements wire.Message.
+func (n *NodePower) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &n.Since)
+	wire.Uint(coder, 2, &n.Pending)
+	coder.Bool(3, &n.DownDue)
+	wire.Uint(coder, 4, &n.Seq)
+	coder.Bool(5, &n.Undrain)
+	wire.Slice(coder, 6, &n.Tokens)
+	wire.Int(coder, 7, &n.CertifiedAt)
+}
+
+// Code implements wire.Message.
+func (n *NodeSet) Code(coder *wire.Coder) {
+	coder.String(1, &n.Name)
+	coder.String(2, &n.Feature)
+	coder.String(3, &n.Nodes)
 }
 
 // Code implements wire.Message.
@@ -231,6 +282,16 @@ func (p *Partition) Code(coder *wire.Coder) {
 	wire.Struct(coder, 105, &p.GPUDefaults)
 	coder.String(106, &p.CPUBind)
 	wire.Uint(coder, 116, &p.SpareNodes)
+	wire.Struct(coder, 210, &p.Power)
+	coder.String(250, &p.AllocNodes)
+}
+
+// Code implements wire.Message.
+func (p *PartitionPower) Code(coder *wire.Coder) {
+	wire.OptUint(coder, 1, &p.SuspendTime)
+	wire.OptUint(coder, 2, &p.SuspendTimeout)
+	wire.OptUint(coder, 3, &p.ResumeTimeout)
+	coder.Bool(4, &p.DownOnIdle)
 }
 
 // Code implements wire.Message.
@@ -264,6 +325,30 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.Bool(85, &p.KillOnBadExit)
 	coder.Bool(86, &p.OOMKillStep)
 	wire.Struct(coder, 105, &p.GPUDefaults)
+	coder.Bool(245, &p.UnconstrainedMemory)
+	coder.Bool(246, &p.UnconstrainedCores)
+	coder.Bool(247, &p.NoHoldOnPrologFail)
+	coder.Bool(248, &p.KillInvalidDepend)
+}
+
+// Code implements wire.Message.
+func (p *Power) Code(coder *wire.Coder) {
+	coder.String(1, &p.SuspendProgram)
+	coder.String(2, &p.ResumeProgram)
+	coder.String(3, &p.ResumeFailProgram)
+	wire.Struct(coder, 4, &p.Timers)
+	wire.Uint(coder, 5, &p.SuspendRate)
+	wire.Uint(coder, 6, &p.ResumeRate)
+	wire.Struct(coder, 7, &p.Exclusions)
+	coder.Bool(8, &p.IdleOnNodeSuspend)
+	coder.Bool(9, &p.ExclusionsChanged)
+}
+
+// Code implements wire.Message.
+func (p *PowerTimers) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.SuspendTime)
+	wire.Uint(coder, 2, &p.SuspendTimeout)
+	wire.Uint(coder, 3, &p.ResumeTimeout)
 }
 
 // Code implements wire.Message.
@@ -398,6 +483,7 @@ func (s *Scratch) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &s.Private)
 	wire.Texts(coder, 2, &s.Copy)
 	wire.Uint(coder, 3, &s.CopyTimeout)
+	coder.String(200, &s.Base)
 }
 
 // Code implements wire.Message.
@@ -422,6 +508,13 @@ func (s *SubmitRule) Code(coder *wire.Coder) {
 	wire.Texts(coder, 11, &s.SetPartitions)
 	coder.String(12, &s.SetAccount)
 	coder.String(13, &s.SetQOS)
+}
+
+// Code implements wire.Message.
+func (s *SuspendExclusions) Code(coder *wire.Coder) {
+	coder.String(1, &s.Nodes)
+	wire.Texts(coder, 2, &s.Partitions)
+	wire.Texts(coder, 3, &s.States)
 }
 
 // Code implements wire.Message.

@@ -71,6 +71,12 @@ const (
 	KindPinImage  Kind = 69
 )
 
+// Command kinds of dynamic nodes.
+const (
+	KindCreateNodes Kind = 75
+	KindDeleteNodes Kind = 76
+)
+
 // Command kinds of health checks and repairs.
 const (
 	KindHealthCheckExit Kind = 50
@@ -90,6 +96,13 @@ const (
 	KindRecoverStep
 )
 
+// Command kinds of power saving.
+const (
+	KindChangePower Kind = 80 + iota
+	KindUseNodeToken
+	KindSetSuspendExclusions
+)
+
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
 var commandConstructors = [...]func() Command{
 	KindConfigure:           func() Command { return new(Configure) },
@@ -101,6 +114,8 @@ var commandConstructors = [...]func() Command{
 	KindStart:               func() Command { return new(Start) },
 	KindNodeRegister:        func() Command { return new(NodeRegister) },
 	KindNodeUnresponsive:    func() Command { return new(NodeUnresponsive) },
+	KindCreateNodes:         func() Command { return new(CreateNodes) },
+	KindDeleteNodes:         func() Command { return new(DeleteNodes) },
 	KindUpdateNodes:         func() Command { return new(UpdateNodes) },
 	KindAttemptReport:       func() Command { return new(AttemptReport) },
 	KindTick:                func() Command { return new(Tick) },
@@ -151,6 +166,10 @@ var commandConstructors = [...]func() Command{
 	KindExpireHealth:        func() Command { return new(ExpireHealth) },
 	KindPinImage:            func() Command { return new(PinImage) },
 	KindResetBreaker:        func() Command { return new(ResetBreaker) },
+
+	KindChangePower:          func() Command { return new(ChangePower) },
+	KindUseNodeToken:         func() Command { return new(UseNodeToken) },
+	KindSetSuspendExclusions: func() Command { return new(SetSuspendExclusions) },
 }
 
 // newCommand returns an empty command of the given kind, or nil if this version of the program

@@ -18,6 +18,9 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	if r.IsUnconfirmed() {
 		r.setUnconfirmedSince(0)
 	}
+	if r.Alloc.AwaitsPower {
+		r.Times.Start = at
+	}
 	r.abandonRecovery()
 	r.Result = job.Result{}
 	r.Flags &^= job.Configuring | job.Stopped
@@ -58,7 +61,7 @@ func releaseShare(a *job.Allocation, at int) *job.Allocation {
 // dependencies can never be satisfied and it has --kill-on-invalid-dep, it is cancelled instead.
 func (m *Machine) putPending(r *jobRow) {
 	outcome := dependencyOutcome(&r.Job)
-	if outcome == job.DependFailed && r.Request.KillOnInvalidDep == job.Yes {
+	if outcome == job.DependFailed && m.work.cluster.Policy.KillsOnInvalidDep(r.Request) {
 		if old := m.work.jobs.Get(uint64(r.ID)); old == nil || old.State != job.Pending {
 			m.put(r) // every attempt must first be stored as pending
 			r = m.edit(r.ID)

@@ -82,6 +82,16 @@ func (b *Blob) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *ChangePower) Code(coder *wire.Coder) {
+	wire.Ints(coder, 1, &c.Suspend)
+	wire.Ints(coder, 2, &c.PoweredDown)
+	wire.Ints(coder, 3, &c.Resume)
+	wire.Ints(coder, 4, &c.TimedOut)
+	wire.Slice(coder, 5, &c.Exited)
+	wire.Slice(coder, 6, &c.Tokens)
+}
+
+// Code implements wire.Message.
 func (c *ChangeTrust) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 1, &c.Create)
 	coder.Uint64(2, &c.Delete)
@@ -122,6 +132,12 @@ func (c *Configure) Code(coder *wire.Coder) {
 	coder.Uint64(2, &c.BaseSerial)
 	coder.Bool(3, &c.Force)
 	coder.Uint64(4, &c.RollbackTo)
+	coder.Bool(235, &c.ControllersOnly)
+}
+
+// Code implements wire.Message.
+func (c *CreateNodes) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &c.Nodes)
 }
 
 // Code implements wire.Message.
@@ -133,6 +149,12 @@ func (c *Crontab) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (d *DecayUsage) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &d.Reset)
+}
+
+// Code implements wire.Message.
+func (d *DeleteNodes) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &d.Names)
+	wire.Int(coder, 2, &d.RevokeThrough)
 }
 
 // Code implements wire.Message.
@@ -238,6 +260,8 @@ func (j *JoinToken) Code(coder *wire.Coder) {
 	coder.String(170, &j.Portal)
 	wire.Texts(coder, 171, &j.Users)
 	coder.Bool(172, &j.Privileged)
+	coder.Bool(200, &j.Dynamic)
+	wire.Struct(coder, 201, &j.FeatureLimit)
 }
 
 // Code implements wire.Message.
@@ -286,6 +310,13 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	coder.Uint64(30, &n.Restore)
 	wire.Uint(coder, 31, &n.MetricsPort)
 	coder.Bool(43, &n.RunsPreflight)
+	wire.Pointer(coder, 200, &n.Definition)
+}
+
+// Code implements wire.Message.
+func (n *NodeToken) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &n.Node)
+	coder.Bytes(2, &n.Hash)
 }
 
 // Code implements wire.Message.
@@ -309,6 +340,12 @@ func (p *PoolChange) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.Node)
 	coder.String(2, &p.Partition)
 	wire.Uint(coder, 3, &p.State)
+}
+
+// Code implements wire.Message.
+func (p *PowerRun) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Node)
+	wire.Uint(coder, 2, &p.Seq)
 }
 
 // Code implements wire.Message.
@@ -521,6 +558,12 @@ func (s *SetStepLimit) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *SetSuspendExclusions) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &s.Old)
+	wire.Struct(coder, 2, &s.New)
+}
+
+// Code implements wire.Message.
 func (s *SetTimeLimits) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &s.List)
 }
@@ -629,6 +672,7 @@ func (t *TokenUse) Code(coder *wire.Coder) {
 	coder.Uint64(1, &t.ID)
 	coder.Bytes(2, &t.Hash)
 	coder.String(3, &t.Name)
+	wire.Int(coder, 200, &t.RevokeThrough)
 }
 
 // Code implements wire.Message.
@@ -677,6 +721,8 @@ func (u *UpdateNodes) Code(coder *wire.Coder) {
 	wire.OptString(coder, 107, &u.CPUBind)
 	wire.Texts(coder, 108, &u.InstanceIDs)
 	wire.Texts(coder, 109, &u.InstanceTypes)
+	wire.Texts(coder, 210, &u.Addresses)
+	wire.Texts(coder, 211, &u.HostNames)
 }
 
 // Code implements wire.Message.
@@ -690,6 +736,13 @@ func (u *UpdatePromises) Code(coder *wire.Coder) {
 func (u *UpdateRegistry) Code(coder *wire.Coder) {
 	coder.Uint64(1, &u.BaseSerial)
 	wire.Slice(coder, 2, &u.Changes)
+}
+
+// Code implements wire.Message.
+func (u *UseNodeToken) Code(coder *wire.Coder) {
+	coder.String(1, &u.Name)
+	coder.Bytes(2, &u.Hash)
+	wire.Int(coder, 3, &u.Issued)
 }
 
 // Code implements wire.Message.

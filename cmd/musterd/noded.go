@@ -18,6 +18,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/conf"
 	"muster/internal/gctune"
 	"muster/internal/logbuf"
 	"muster/internal/panics"
@@ -28,6 +29,10 @@ import (
 // maxNodeProcs caps noded's GOMAXPROCS. A compute node's CPUs belong to its jobs, and the garbage
 // collector uses a quarter of GOMAXPROCS.
 const maxNodeProcs = 4
+
+// controllersFile is the file in the certificate directory that lists the controllers that the
+// cluster last announced.
+const controllersFile = "controllers"
 
 // nodedOptions holds the parsed flags of musterd noded.
 type nodedOptions struct {
@@ -59,11 +64,23 @@ func nodedCommand() *cli.Command {
 			&cli.StringFlag{Name: "certs", Destination: &opts.certs, Usage: certsUsage},
 			&cli.StringFlag{
 				Name: "controllers", Destination: &opts.controllers,
-				Usage: "comma-separated `HOST:PORT` addresses of the controllers (required)",
+				Usage: "comma-separated `HOST:PORT` addresses of one or more controllers; the others are discovered (required)",
 			},
 			&cli.StringFlag{
 				Name: "socket", Value: "/run/muster/agent.sock", Destination: &opts.node.Socket,
 				Usage: "`PATH` of the socket that commands on this host connect to",
+			},
+			&cli.BoolFlag{
+				Name: "dynamic", Aliases: []string{"Z"}, Destination: &opts.node.Dynamic,
+				Usage: "register with the detected hardware, as a node that cluster.toml does not declare; the host must have joined with a dynamic token",
+			},
+			&cli.StringFlag{
+				Name: "conf", Destination: &opts.node.NodeParameters,
+				Usage: "slurm.conf node `PARAMETERS` of a dynamic node, which override the detected values, such as \"Feature=a,b RealMemory=64000\"",
+			},
+			&cli.StringFlag{
+				Name: "cgroup-parent", Destination: &opts.node.CgroupParent, DefaultText: "the daemon's own",
+				Usage: "create the jobs' cgroups below `CGROUP`, a path as in /proc/PID/cgroup, in each hierarchy that has it",
 			},
 			&cli.StringFlag{
 				Name: "declare", Destination: &opts.node.InventoryFile,
@@ -122,11 +139,21 @@ func (opts *nodedOptions) complete(c *cli.Context) error {
 	if err := checkUsage(c, "certs", "controllers"); err != nil {
 		return err
 	}
+	if opts.node.NodeParameters != "" && !opts.node.Dynamic {
+		return errors.New("--conf requires --dynamic; declared nodes are configured in cluster.toml")
+	}
+	if opts.node.Dynamic && opts.login {
+		return errors.New("--dynamic cannot be combined with --login")
+	}
+	if err := conf.CheckNodeParameters(opts.node.NodeParameters); err != nil {
+		return fmt.Errorf("--conf: %w", err)
+	}
 	level, err := parseLogLevel(c)
 	if err != nil {
 		return err
 	}
 	opts.node.Level = level
+	opts.node.Certs = opts.certs
 	if opts.node.MetricsAddress == "none" {
 		opts.node.MetricsAddress = ""
 	}
@@ -162,6 +189,8 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 	}
 	opts.node.Panics = panics.NewGuard(opts.node.Log)
 	cfg := agent.Config{Socket: opts.node.Socket, Host: opts.node.Name, Identity: id, Controllers: opts.node.Controllers, Log: opts.node.Log, Panics: opts.node.Panics}
+	cfg.ControllersFile = filepath.Join(opts.certs, controllersFile)
+	opts.node.Controllers = agent.KnownControllers(cfg.Controllers, cfg.ControllersFile)
 	if !opts.login {
 		opts.node.Logins = make(noded.Logins)
 		cfg.Adopt = opts.node.Logins.Adopt
@@ -264,7 +293,8 @@ func listenSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Li
 func outboundAddress(controllers []string) (string, error) {
 	var errs error
 	for _, c := range controllers {
-		conn, err := net.Dial("udp", c)
+		first, _, _ := strings.Cut(c, ",")
+		conn, err := net.Dial("udp", first)
 		if err != nil {
 			errs = errors.Join(errs, err)
 			continue

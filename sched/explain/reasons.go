@@ -59,6 +59,7 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 	for _, d := range demands {
 		add(describeReservations(c, d)...)
 		add(describeSpares(c, d)...)
+		add(describePower(c, d)...)
 	}
 	return reasons
 }
@@ -85,6 +86,9 @@ func describeJobsAhead(c *Cycle, demands []*demand) job.PendingReason {
 
 // describeMisfit adds to a PartitionConfig reason what the partition lacks, if it lacks resources.
 func describeMisfit(v *view.View, d *demand, reason job.PendingReason) job.PendingReason {
+	if len(d.partition.Nodes) == 0 {
+		return reason.Reason.Withf("partition %s has no nodes yet", d.partition.Name)
+	}
 	if len(d.nodes) < d.need.MinNodes {
 		return reason.Reason.Withf("%s; %s in partition %s can run a part of it", d.describeNeed(v), english.Count(len(d.nodes), "node"), d.partition.Name)
 	}
@@ -139,7 +143,7 @@ func describeObstacle(c *Cycle, d *demand) string {
 // bookedNodes returns the nodes with room now that the jobs ahead need before the job would end,
 // and those jobs. It returns nothing if the job would fit without these nodes.
 func bookedNodes(c *Cycle, d *demand) (nodes []int, jobs []job.ID) {
-	end := view.EndOf(c.Now, d.limit)
+	end := d.latestEnd(c)
 	occupants := indexBookings(c.Booked)
 	var share placement.NodeShare
 	var unbooked []int
@@ -264,9 +268,10 @@ func describeReservations(c *Cycle, d *demand) []job.PendingReason {
 	lacksNodes := hasReason(c.Reasons, job.ReasonResources, job.ReasonReqNodeNotAvail)
 	lacksLicenses := hasReason(c.Reasons, job.ReasonLicenses)
 
+	end := d.latestEnd(c)
 	var reasons []job.PendingReason
 	for _, resv := range c.View.Reservations {
-		if _, _, overlaps := resv.At(c.Now).Occurrence(c.Now, view.EndOf(c.Now, d.limit)); !overlaps || resv == own {
+		if _, _, overlaps := resv.At(c.Now).Occurrence(c.Now, end); !overlaps || resv == own {
 			continue
 		}
 		var held []string
@@ -299,6 +304,12 @@ func wantedLicenses(r *job.Request, licenses []job.License) []string {
 func isPermanent(c *Cycle) bool {
 	if hasReason(c.Reasons, job.ReasonDependencyNeverSatisfied, job.ReasonInvalidAccount, job.ReasonInvalidQOS) {
 		return true
+	}
+	isEmpty := func(p view.Partition) bool {
+		return len(p.Nodes) == 0 && slices.Contains(c.Job.Job.Request.Partitions, p.Name)
+	}
+	if slices.ContainsFunc(c.View.Partitions, isEmpty) {
+		return false // nodes may still join
 	}
 	permanent := 0
 	for _, r := range c.Reasons {

@@ -14,9 +14,9 @@ import (
 	"muster/sched/view"
 )
 
-// Finder places jobs during scheduling cycles. It caches what follows from the nodes and
-// partitions alone, and can be reused for as long as Matches reports true. It is not safe for
-// concurrent use.
+// Finder places jobs during scheduling cycles. It caches data derived only from the nodes and
+// partitions, and can be reused for as long as Matches reports true. It is not safe for concurrent
+// use.
 type Finder struct {
 	cluster *cluster
 	profile *profile.Profile
@@ -30,6 +30,7 @@ type Finder struct {
 	owners    nodeOwners
 	states    nodeStates
 	ranking   ranking
+	power     powerStates
 	sockets   map[int][]socketClaim // by node
 
 	// Buffers.
@@ -76,6 +77,7 @@ func (f *Finder) Begin(v *view.View, now job.Time) {
 	f.sockets = nil
 
 	f.profile.Reset(v, now, f.NodeIndex)
+	f.beginPower()
 	f.fillPools()
 	f.fenceRunningJobs()
 	f.profile.BuildIndex()
@@ -98,6 +100,7 @@ func (f *Finder) host(node int) *placement.Host { return f.view.Nodes[node].Host
 // Slot is a placement of a job during the interval [Start, End).
 type Slot struct {
 	Start, End job.Time
+	Ready      job.Time // when its nodes have booted and Limit begins to count; not before Start
 	Limit      job.Minutes
 	Nodes      []placement.Assignment // Candidate is the node's index in the view
 	Licenses   []job.License
@@ -165,7 +168,7 @@ func (f *Finder) Release(s *Slot) {
 // Shorten lowers the time limit of a slot that has not been reserved yet.
 func (s *Slot) Shorten(q *Query, limit job.Minutes) {
 	s.Limit = limit
-	s.End = q.EndOf(s.Start, limit)
+	s.End = q.EndOf(s.Ready, limit)
 	var extra []profile.Claim
 	for _, c := range s.extra {
 		if c.Start < s.End {

@@ -30,7 +30,7 @@ type ranking struct {
 	runs       []scoredRun
 }
 
-// scoredRun stands for one node, or for the idle nodes in [first, end) if those are all alike.
+// scoredRun represents one node, or the idle nodes in [first, end) if they all have the same score.
 type scoredRun struct {
 	score      score
 	first, end int32
@@ -42,11 +42,19 @@ func compareRuns(a, b scoredRun) int {
 
 // improve moves a slot that starts now to the nodes with the best scores.
 func (f *Finder) improve(q *Query, s *Slot) {
+	if countIn(s.Nodes, &f.power.off) > 0 {
+		f.improveWithoutBoots(q, s)
+	} else {
+		f.improveScores(q, s)
+	}
+}
+
+func (f *Finder) improveScores(q *Query, s *Slot) {
 	ownOrder := q.namesNodes() || q.Partition.LLN || q.Need.Contiguous || q.exclusiveTopo() || q.prefersReservedNodes()
 	if ownOrder || s.pool.hasCores() || f.scoringSteps() >= maxScoringSteps {
 		return
 	}
-	defer f.discountSteps()() // scoring has its own budget, and takes none from planned starts
+	defer f.discountSteps()() // scoring has its own budget, separate from that of backfill
 	sc := f.newScorer(q, s)
 	switch {
 	case f.hasNothingToGain(&sc, s):
@@ -66,8 +74,9 @@ func (f *Finder) scoringSteps() int {
 	return f.ranking.steps + f.states.board.Evaluations*stepsPerEvaluation
 }
 
-// hasNothingToGain reports whether the search's nodes are as good as any, apart from their risk.
-// That is so if the job fills them, has good links there, and needs no help to choose among blocks.
+// hasNothingToGain reports whether scoring cannot improve on the nodes that the search found, apart
+// from their failure risk. That is the case if the job fills them, gets well-linked GPUs there, and
+// does not need scores to choose among blocks.
 func (f *Finder) hasNothingToGain(sc *scorer, s *Slot) bool {
 	if len(s.Nodes) == 1 && (sc.query.network != nil || sc.packing != nil) {
 		return false
@@ -87,7 +96,7 @@ func (f *Finder) hasNothingToGain(sc *scorer, s *Slot) bool {
 	return true
 }
 
-// improveNode moves a job on one node to the best node that holds all of it.
+// improveNode moves a single-node job to the best-scoring node on which it fits.
 func (f *Finder) improveNode(sc *scorer, s *Slot) {
 	for node := range f.byScore(sc, s, nil) {
 		if node == s.Nodes[0].Candidate && !sc.query.Need.WantsShards() || f.moveTo(sc, s, node) {
@@ -121,8 +130,9 @@ func (f *Finder) moveTo(sc *scorer, s *Slot, node int) bool {
 	return true
 }
 
-// improveNodes places a job on several nodes anew. A topology chooses leaves by their number of
-// candidates, whatever the order, so nodes with poor scores are first left out altogether.
+// improveNodes repeats the placement of a multi-node job on better-scoring nodes. Topology-aware
+// selection chooses leaves by their number of candidates and ignores the score order, so the first
+// attempts exclude nodes with poor scores.
 func (f *Finder) improveNodes(sc *scorer, s *Slot) {
 	for _, keep := range [...]nodeFilter{keepsNodesIdle, keepsBlocksIdle, hasBestLinks} {
 		if sc.acceptsAll(s.Nodes, keep) {
@@ -154,8 +164,8 @@ func (sc *scorer) acceptsAll(nodes []placement.Assignment, keep nodeFilter) bool
 	return true
 }
 
-// alignRails looks for other nodes if those of a slot have too few rails in common. It keeps the
-// best GPUs of one node, and considers only the nodes on which the same ones are free.
+// alignRails looks for other nodes if a slot's nodes have too few rails in common. It takes the
+// best GPUs of one node and considers only nodes on which the same GPU indexes are free.
 func (f *Finder) alignRails(sc *scorer, s *Slot) {
 	count := wholeGPUs(f.host(s.Nodes[0].Candidate), &s.Nodes[0])
 	common := f.allocator.freeGPUs(s.Nodes[0].Candidate)
@@ -194,12 +204,13 @@ func (f *Finder) replace(sc *scorer, s *Slot, keep nodeFilter) bool {
 	return true
 }
 
-// footprint sums up the qualities of a placement that come before the scores of single nodes.
+// footprint summarizes the properties of a whole placement that take precedence over per-node
+// scores.
 type footprint struct {
 	nodes, notPreferred, blockGPUs int
-	weight                         uint64
-	units                          int   // blocks, block groups or switches that the job spans
-	largestShare                   int64 // GPUs on one node
+	ranks                          placement.Rank // sum over all nodes
+	units                          int            // blocks, block groups or switches that the job spans
+	largestShare                   int64          // GPUs on one node
 }
 
 func (sc *scorer) footprint(nodes []placement.Assignment) footprint {
@@ -208,7 +219,7 @@ func (sc *scorer) footprint(nodes []placement.Assignment) footprint {
 	for i := range nodes {
 		a := &nodes[i]
 		x, _ := sc.score(a.Candidate)
-		fp.weight += uint64(x.weight)
+		fp.ranks += x.rank
 		if x.notPreferred {
 			fp.notPreferred++
 		}
@@ -225,18 +236,18 @@ func (sc *scorer) footprint(nodes []placement.Assignment) footprint {
 }
 
 func (fp footprint) within(o footprint) bool {
-	asPreferred := fp.notPreferred <= o.notPreferred && fp.weight <= o.weight && fp.blockGPUs <= o.blockGPUs
+	asPreferred := fp.notPreferred <= o.notPreferred && fp.ranks <= o.ranks && fp.blockGPUs <= o.blockGPUs
 	asEqual := fp.nodes < o.nodes || fp.largestShare <= o.largestShare
 	return asPreferred && asEqual && fp.nodes <= o.nodes && fp.units <= o.units
 }
 
-// byScore yields the nodes that may have room for a slot and weigh as much as its nodes, best
+// byScore yields the nodes that may have room for a slot and have the ranks of its nodes, best
 // first. If keep is not nil, it yields only the nodes that keep accepts.
 func (f *Finder) byScore(sc *scorer, s *Slot, keep nodeFilter) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		r := &f.ranking
-		first, end := f.cluster.weightRangeOf(s.Nodes)
-		unbeatable := score{weight: f.host(first).Node.Weight}
+		first, end := f.cluster.rankRangeOf(s.Nodes)
+		unbeatable := score{rank: f.host(first).Rank}
 		yieldRun := func(run *scoredRun) bool {
 			if run.end == run.first+1 {
 				return yield(int(run.first))
@@ -270,7 +281,7 @@ func (f *Finder) byScore(sc *scorer, s *Slot, keep nodeFilter) iter.Seq[int] {
 			}
 		}
 
-		// Most jobs take the best run, which spares them the sort.
+		// Most jobs take the best run, so yield it before sorting.
 		if len(r.runs) == 0 || !yieldRun(&r.runs[best]) {
 			return
 		}

@@ -71,7 +71,7 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.Strings("next_state_after_reboot", []string{"INVALID"})
 	w.String("address", n.Address)
 	w.String("hostname", orDefault(n.HostName, n.Name))
-	w.Strings("state", format.NodeStateNameList(n.Base, n.Flags))
+	w.Strings("state", format.NodeStateJSON(n.Base, n.Flags))
 	w.String("operating_system", n.OS)
 	w.String("owner", n.Owner)
 	w.Strings("partitions", n.Partitions)
@@ -85,7 +85,7 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.SetNumber("resume_after", 0)
 	w.String("reservation", n.Reservation)
 	if w.Version >= V45 {
-		w.Number("suspend_time", false, true, 0)
+		writePowerTime(w, "suspend_time", &n.SuspendTime)
 	}
 	w.Int("alloc_memory", int64(n.Used.MemoryMB))
 	w.Int("alloc_cpus", int64(n.Used.CPUs))
@@ -120,7 +120,7 @@ func WritePartitions(w *Writer, now job.Time, list *api.PartitionList) {
 func writePartition(w *Writer, p *api.PartitionRecord) {
 	join := func(list []string) string { return strings.Join(list, ",") }
 	w.Map("nodes", func() {
-		w.String("allowed_allocation", "")
+		w.String("allowed_allocation", p.AllocNodes)
 		w.String("configured", p.Nodes)
 		w.Int("total", int64(p.Total.Nodes))
 	})
@@ -178,11 +178,7 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 	w.Int("grace_time", int64(p.GraceTime))
 	writePartitionLimits(w, p)
 	w.String("name", p.Name)
-	sets := ""
-	if strings.EqualFold(p.NodeList, "ALL") {
-		sets = "ALL"
-	}
-	w.String("node_sets", sets)
+	w.String("node_sets", p.NodeSets)
 	if w.Version >= V45 {
 		w.Strings("preempt_mode", []string{"CLUSTER_GLOBAL"})
 	}
@@ -191,11 +187,24 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 		w.Int("tier", int64(p.PriorityTier))
 	})
 	w.Map("timeouts", func() {
-		w.Number("resume", false, false, 0)
-		w.Number("suspend", false, false, 0)
+		writePowerTime(w, "resume", p.Power.ResumeTimeout)
+		writePowerTime(w, "suspend", p.Power.SuspendTimeout)
 	})
 	w.String("topology", "")
-	w.Number("suspend_time", false, false, 0)
+	writePowerTime(w, "suspend_time", p.Power.SuspendTime)
+}
+
+// writePowerTime writes a power saving time or timeout. seconds is nil if the cluster's value
+// applies.
+func writePowerTime(w *Writer, key string, seconds *uint32) {
+	switch {
+	case seconds == nil:
+		w.Number(key, false, false, 0)
+	case *seconds == api.NeverSuspend:
+		w.Number(key, false, true, 0)
+	default:
+		w.SetNumber(key, int64(*seconds))
+	}
 }
 
 func writePartitionLimits(w *Writer, p *api.PartitionRecord) {
@@ -233,7 +242,7 @@ func partitionFlags(p *api.PartitionRecord) []string {
 	for _, f := range []struct {
 		set  bool
 		word string
-	}{{p.Default, "DEFAULT"}, {p.Hidden, "HIDDEN"}, {p.DisableRoot, "NO_ROOT"}, {p.RootOnly, "ROOT_ONLY"}, {p.ReqResv, "REQ_RESV"}, {p.LLN, "LLN"}} {
+	}{{p.Default, "DEFAULT"}, {p.Hidden, "HIDDEN"}, {p.DisableRoot, "NO_ROOT"}, {p.RootOnly, "ROOT_ONLY"}, {p.ReqResv, "REQ_RESV"}, {p.LLN, "LLN"}, {p.Power.DownOnIdle, "PDOI"}} {
 		if f.set {
 			flags = append(flags, f.word)
 		}

@@ -18,6 +18,8 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	if n.HasLive {
 		load = string(appendHundredths(nil, uint64(n.Load)))
 		free = decimal(n.FreeMemory)
+	} else if n.Flags&api.NodeOff != 0 {
+		load = "0.00"
 	}
 	w.pair("NodeName", n.Name)
 	if n.Arch != "" {
@@ -67,7 +69,7 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 		w.newLine("Partitions", strings.Join(n.Partitions, ",")+" ")
 	}
 	w.newLine("BootTime", formatTime(x, n.BootTime, "None")).add("SlurmdStartTime", formatTime(x, n.Started, "None"))
-	w.newLine("LastBusyTime", formatTime(x, n.LastBusy, "Unknown")).add("ResumeAfterTime", "None").add("SuspendTime", "INFINITE")
+	w.newLine("LastBusyTime", formatTime(x, n.LastBusy, "Unknown")).add("ResumeAfterTime", "None").add("SuspendTime", formatPowerTime(&n.SuspendTime))
 	all := api.Resources{CPUs: effective, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: n.GRES}
 	used := n.Used
 	used.Billing = 0
@@ -120,7 +122,7 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 	} else {
 		w.add("AllowQos", joinOrDefault(p.AllowQOS, "ALL"))
 	}
-	w.newLine("AllocNodes", "ALL").add("Default", yesNo(p.Default))
+	w.newLine("AllocNodes", orDefault(p.AllocNodes, "ALL")).add("Default", yesNo(p.Default))
 	if p.CPUBind != "" {
 		w.add("CpuBind", p.CPUBind+" ")
 	}
@@ -151,8 +153,8 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 		add("GraceTime", decimal(p.GraceTime)).add("Hidden", yesNo(p.Hidden))
 	w.newLine("MaxNodes", formatLimit(p.MaxNodes)).add("MaxTime", string(slurm.AppendLimit(nil, maxTime))).add("MinNodes", decimal(p.MinNodes)).add("LLN", yesNo(p.LLN)).
 		add("MaxCPUsPerNode", formatLimit(p.MaxCPUsNode)).add("MaxCPUsPerSocket", "UNLIMITED")
-	if strings.EqualFold(p.NodeList, "ALL") {
-		w.newLine("NodeSets", "ALL")
+	if p.NodeSets != "" {
+		w.newLine("NodeSets", p.NodeSets)
 	}
 	w.newLine("Nodes", orNull(p.Nodes))
 	w.newLine("PriorityJobFactor", decimal(p.JobFactor)).add("PriorityTier", decimal(p.PriorityTier)).add("RootOnly", yesNo(p.RootOnly)).add("ReqResv", yesNo(p.ReqResv)).
@@ -167,10 +169,26 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 	if p.Billing != "" {
 		w.newLine("TRESBillingWeights", p.Billing)
 	}
+	if power := &p.Power; power.Enabled {
+		w.newLine("ResumeTimeout", formatPowerTime(power.ResumeTimeout)).add("SuspendTimeout", formatPowerTime(power.SuspendTimeout)).
+			add("SuspendTime", formatPowerTime(power.SuspendTime)).add("PowerDownOnIdle", yesNo(power.DownOnIdle))
+	}
 	if p.SpareNodes > 0 {
 		w.newLine("SpareNodes", decimal(p.SpareNodes)).add("SpareNodeList", orNull(p.SparePool))
 	}
 	return w.end()
+}
+
+// formatPowerTime formats a power saving time or timeout. seconds is nil if the cluster's value
+// applies.
+func formatPowerTime(seconds *uint32) string {
+	switch {
+	case seconds == nil:
+		return "GLOBAL"
+	case *seconds == api.NeverSuspend:
+		return "INFINITE"
+	}
+	return decimal(*seconds)
 }
 
 // memoryPair returns the key and value for a memory default or limit. The key gets the suffix

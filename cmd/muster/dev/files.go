@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,11 +32,15 @@ func generateConfig(o Options) ([]byte, error) {
 	for i := range o.Nodes {
 		names = append(names, "n"+strconv.Itoa(i+1))
 	}
+	starter := conf.Starter{Name: "dev", TimeZone: conf.HostZone(), Controllers: controllers, Administrators: administrators()}
+	if !o.Empty {
+		starter.Nodes = []conf.StarterNodes{{Names: hostlist.Compress(names), Cores: uint32(o.CPUs), MemoryMB: o.MemoryMB, GRES: o.GRES}}
+	}
 	var b bytes.Buffer
-	err = conf.Init(&b, conf.Starter{
-		Name: "dev", TimeZone: conf.HostZone(), Controllers: controllers, Administrators: administrators(),
-		Nodes: []conf.StarterNodes{{Names: hostlist.Compress(names), Cores: uint32(o.CPUs), MemoryMB: o.MemoryMB, GRES: o.GRES}},
-	})
+	err = conf.Init(&b, starter)
+	if o.Empty {
+		fmt.Fprintf(&b, "\n[limits]\nmax_node_count = %d\n", maxDynamicNodes)
+	}
 	return b.Bytes(), err
 }
 
@@ -49,9 +54,10 @@ func administrators() []string {
 }
 
 // adaptConfig returns the user's cluster file with its controllers moved to free loopback ports.
-// Their number and names are preserved.
+// Their number, names and votes are preserved. If the file names a user that this host lacks, as an
+// imported one often does, the controllers run as the current user.
 func adaptConfig(o Options) ([]byte, error) {
-	sized := o.Nodes != 0 || o.CPUs != 0 || o.MemoryMB != 0
+	sized := o.Nodes != 0 || o.Empty || o.CPUs != 0 || o.MemoryMB != 0
 	if sized || len(o.GRES) != 0 {
 		return nil, errors.New("--conf defines the nodes and cannot be combined with --nodes, --cpus, --mem or --gres")
 	}
@@ -63,6 +69,10 @@ func adaptConfig(o Options) ([]byte, error) {
 		fmt.Fprintln(os.Stderr, line)
 	}
 	text := given.Cluster.Source
+	if _, err := user.Lookup(given.User); given.User != "" && err != nil {
+		fmt.Fprintf(os.Stderr, "%s: warning: ignoring the user %s, which does not exist on this host\n", o.Conf, given.User)
+		text = withoutUser(text)
+	}
 	var names []string
 	if slices.ContainsFunc(strings.Split(text, "\n"), isControllerHeader) {
 		for _, d := range given.Controllers {
@@ -84,11 +94,26 @@ func adaptConfig(o Options) ([]byte, error) {
 	}
 	var b strings.Builder
 	b.WriteString(withoutControllers(text))
-	for _, d := range controllers {
+	for i, d := range controllers {
 		fmt.Fprintf(&b, "\n%s\nname = %q\naddresses = [%q]\nbind = %q\nport = %d\nhttp_port = %d\n",
 			controllerHeader, d.Name, d.Addresses[0], d.Bind, d.Port, d.HTTPPort)
+		if names != nil && !given.Controllers[i].Voter {
+			b.WriteString("votes = false\n")
+		}
 	}
 	return []byte(b.String()), nil
+}
+
+// userKeyRE matches a user key. The top-level key precedes all tables, so it is the first match.
+var userKeyRE = regexp.MustCompile(`(?m)^[ \t]*["']?user["']?[ \t]*=`)
+
+// withoutUser comments out the top-level user key of a cluster file.
+func withoutUser(text string) string {
+	at := userKeyRE.FindStringIndex(text)
+	if at == nil {
+		return text
+	}
+	return text[:at[0]] + "# " + text[at[0]:]
 }
 
 const controllerHeader = "[[controller]]"
@@ -146,7 +171,7 @@ func (c *Cluster) addMissingDaemons() error {
 	}
 	for _, n := range file.Cluster.Nodes {
 		if !slices.ContainsFunc(c.Daemons, func(d *Daemon) bool { return d.Kind == kindNode && d.Name == n.Name }) {
-			added = append(added, &Daemon{Kind: kindNode, Name: n.Name, BootID: newBootID()})
+			added = append(added, newNodeDaemon(&n))
 		}
 	}
 	if len(added) == 0 {
@@ -161,10 +186,10 @@ func (c *Cluster) addMissingDaemons() error {
 			return fmt.Errorf("%s %s: %w", d.Kind, d.Name, err)
 		}
 	}
+	c.Daemons = append(c.Daemons, added...)
 	if err := c.writeDeclarations(file, ""); err != nil {
 		return err
 	}
-	c.Daemons = append(c.Daemons, added...)
 	return c.save()
 }
 
@@ -185,27 +210,32 @@ func (c *Cluster) writeDeclarations(file *conf.File, topology string) error {
 		if _, err := os.Stat(c.declarationPath(n.Name)); err == nil {
 			continue
 		}
-		devices, err := c.makeDevices(n)
-		if err != nil {
-			return fmt.Errorf("create devices of node %s: %w", n.Name, err)
-		}
-		d := conf.Declaration{
-			Sockets: uint32(n.Declared.Sockets), CoresPerSocket: uint32(n.Declared.CoresPerSocket),
-			Threads: uint32(n.Declared.ThreadsPerCore), MemoryMB: n.Declared.MemoryMB, TmpDiskMB: n.Declared.TmpDiskMB,
-			GRES: devices, Topology: topology, Real: file.Nodes[i].RealCPUs,
-		}
-		if os.Geteuid() == 0 {
-			d.HostName = n.Name
-		}
-		text, err := json.MarshalIndent(&d, "", "\t")
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(c.declarationPath(n.Name), text, 0o644); err != nil {
+		if err := c.writeDeclaration(n, topology, file.Nodes[i].RealCPUs); err != nil {
 			return err
 		}
 	}
-	return c.writeHosts(file)
+	return c.writeHosts()
+}
+
+// writeDeclaration writes the declaration and device files that make a node detect the hardware of n.
+func (c *Cluster) writeDeclaration(n partition.Node, topology string, realCPUs bool) error {
+	devices, err := c.makeDevices(n)
+	if err != nil {
+		return fmt.Errorf("create devices of node %s: %w", n.Name, err)
+	}
+	d := conf.Declaration{
+		Sockets: uint32(n.Declared.Sockets), CoresPerSocket: uint32(n.Declared.CoresPerSocket),
+		Threads: uint32(n.Declared.ThreadsPerCore), MemoryMB: n.Declared.MemoryMB, TmpDiskMB: n.Declared.TmpDiskMB,
+		GRES: devices, Topology: topology, Real: realCPUs,
+	}
+	if os.Geteuid() == 0 {
+		d.HostName = n.Name
+	}
+	text, err := json.MarshalIndent(&d, "", "\t")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(c.declarationPath(n.Name), text, 0o644)
 }
 
 // makeDevices creates a fake file under Dir for each of a node's devices. As root it is a

@@ -16,6 +16,7 @@ const readyTimeout = 30 * time.Second
 const rpcTimeout = time.Second
 
 // waitReady waits until there is a leader and every running node has registered and is responding.
+// It does not wait for nodes that power saving has turned off.
 func (c *Cluster) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -60,6 +61,9 @@ func (c *Cluster) notReadyReason() string {
 	if _, err := client.Invoke(api.MethodNodes, &api.NodeQuery{}, &list); err != nil {
 		return err.Error()
 	}
+	if list.Cluster == "" {
+		return "no configuration"
+	}
 	if absent := c.unregisteredNodes(list.Nodes); len(absent) > 0 {
 		return "nodes not registered: " + strings.Join(absent, ", ")
 	}
@@ -67,20 +71,25 @@ func (c *Cluster) notReadyReason() string {
 }
 
 // unregisteredNodes returns the running nodes that have not registered or are not responding.
-// Before the configuration is applied, the controllers know no nodes. After that, a node they do
-// not know was removed from it and is ignored.
+// A node that the controllers do not know was removed and is ignored.
 func (c *Cluster) unregisteredNodes(known []api.NodeRecord) []string {
 	up := map[string]bool{}
+	powerFlags := map[string]api.NodeFlag{}
 	removed := func(name string) bool {
 		_, ok := up[name]
-		return len(up) > 0 && !ok
+		return !ok
 	}
 	for _, n := range known {
 		up[n.Name] = n.Base != api.NodeUnknown && n.Flags&api.NodeNoResponse == 0
+		powerFlags[n.Name] = n.Flags & api.NodeOff
 	}
 	var names []string
 	for _, d := range c.daemonsOfKind(kindNode) {
-		if _, running := c.process(d); running && !d.Silent && !up[d.Name] && !removed(d.Name) {
+		isMissing := !up[d.Name]
+		if flags := powerFlags[d.Name]; flags != 0 { // the suspend program may be about to kill it
+			isMissing = flags == api.NodePoweringUp && c.wasStarted(d)
+		}
+		if _, running := c.process(d); running && !d.Silent && isMissing && !removed(d.Name) {
 			names = append(names, d.Name)
 		}
 	}

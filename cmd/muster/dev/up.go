@@ -18,6 +18,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/conf"
+	"muster/partition"
 )
 
 // Options configures a new cluster. Zero values select defaults.
@@ -27,6 +28,7 @@ type Options struct {
 	Conf        string // cluster file that defines the nodes; optional
 	Controllers int
 	Nodes       int
+	Empty       bool // declare no nodes
 	CPUs        int
 	MemoryMB    uint64
 	GRES        []string
@@ -62,6 +64,9 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 		return nil, errors.Join(err, c.Down())
 	}
 	for _, d := range c.Daemons {
+		if d.Cloud {
+			continue
+		}
 		if err := c.start(d); err != nil {
 			return nil, errors.Join(err, c.Down())
 		}
@@ -92,7 +97,7 @@ func (c *Cluster) create(o Options) error {
 		c.Daemons = append(c.Daemons, &Daemon{Kind: kindController, Name: d.Name, Port: int(d.Port), HTTPPort: int(d.HTTPPort)})
 	}
 	for _, n := range file.Cluster.Nodes {
-		c.Daemons = append(c.Daemons, &Daemon{Kind: kindNode, Name: n.Name, BootID: newBootID()})
+		c.Daemons = append(c.Daemons, newNodeDaemon(&n))
 	}
 	c.Daemons = append(c.Daemons, &Daemon{Kind: kindLogin, Name: kindLogin})
 	ca, err := identity.NewAuthority(c.Name, time.Now())
@@ -113,10 +118,14 @@ func (c *Cluster) create(o Options) error {
 			d.Args = append(d.Args, o.Ctld...)
 		}
 	}
-	if err := c.writeRebootProgram(); err != nil {
+	if err := errors.Join(c.writeRebootProgram(), c.writePowerPrograms()); err != nil {
 		return err
 	}
 	return c.writeDeclarations(file, o.Topology)
+}
+
+func newNodeDaemon(n *partition.Node) *Daemon {
+	return &Daemon{Kind: kindNode, Name: n.Name, BootID: newBootID(), Cloud: n.Flags&partition.NodeCloud != 0}
 }
 
 // prepareDaemon creates a daemon's directories and certificate, and sets its arguments.
@@ -128,11 +137,10 @@ func (c *Cluster) prepareDaemon(d *Daemon, ca *identity.Authority) error {
 	if err := os.MkdirAll(data, 0o711); err != nil {
 		return err
 	}
-	role, command := identity.Compute, "noded"
+	role := identity.Compute
 	switch d.Kind {
 	case kindController:
 		role = identity.Controller
-		command = "ctld"
 		if err := os.MkdirAll(certs, 0o700); err != nil {
 			return err
 		}
@@ -145,17 +153,22 @@ func (c *Cluster) prepareDaemon(d *Daemon, ca *identity.Authority) error {
 	if err := ca.Issue(certs, role, d.Name, time.Now()); err != nil {
 		return err
 	}
-	d.Args = []string{command, "--name", d.Name, "--certs", certs}
+	d.Args = c.daemonArgs(d)
+	return nil
+}
+
+// daemonArgs returns the arguments of musterd for a daemon.
+func (c *Cluster) daemonArgs(d *Daemon) []string {
+	data := filepath.Join(c.daemonDir(d), "data")
+	certs := filepath.Join(c.daemonDir(d), "certs")
 	switch d.Kind {
 	case kindController:
-		d.Args = append(d.Args, "--data", data, "--listen", loopback(d.Port), "--config", c.File(), "--allow-root")
+		return []string{"ctld", "--name", d.Name, "--certs", certs, "--data", data, "--listen", loopback(d.Port), "--config", c.File(), "--allow-root"}
 	case kindNode:
-		d.Args = append(d.Args, "--data", data, "--controllers", c.controllerAddresses(),
-			"--socket", c.Socket(d.Name), "--declare", c.declarationPath(d.Name), "--metrics", loopback(0))
-	case kindLogin:
-		d.Args = append(d.Args, "--login", "--controllers", c.controllerAddresses(), "--socket", c.LoginSocket())
+		return []string{"noded", "--name", d.Name, "--certs", certs, "--data", data, "--controllers", c.controllerAddresses(),
+			"--socket", c.Socket(d.Name), "--declare", c.declarationPath(d.Name), "--metrics", loopback(0)}
 	}
-	return nil
+	return []string{"noded", "--name", d.Name, "--certs", certs, "--login", "--controllers", c.controllerAddresses(), "--socket", c.LoginSocket()}
 }
 
 // controllerAddresses returns the comma-separated addresses of the controllers.

@@ -116,8 +116,8 @@ func scontrolUpdate(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	return sendUpdate(in, o, "update", entity, pairs)
 }
 
-// updateOther handles updates of the log level, of steps and of the power-saving exclusions (which
-// it rejects). done is false if pairs contain none of these.
+// updateOther handles updates of the log level, of steps and of the power-saving exclusions. done
+// is false if pairs contain none of these.
 func updateOther(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) (code int, done bool) {
 	for _, p := range pairs {
 		switch {
@@ -125,10 +125,8 @@ func updateOther(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) (code
 			return scontrolSetDebug(in, o, []string{p.Value}), true
 		case abbreviates(p.Name, "StepId", 4):
 			return updateStep(in, o, pairs), true
-		case abbreviates(p.Name, "SuspendExcNodes", 11), abbreviates(p.Name, "SuspendExcParts", 11), abbreviates(p.Name, "SuspendExcStates", 11):
-			reportUnsupportedField(in, 0, p, "")
-			fmt.Fprintln(in.Stderr, "scontrol: Muster does not power nodes up or down")
-			return 1, true
+		case exclusionField(p.Name) != "":
+			return updateExclusions(in, o, pairs), true
 		}
 	}
 	return 0, false
@@ -194,7 +192,7 @@ func scontrolDelete(in *cli.Invocation, _ *ScontrolOptions, args []string) int {
 	case p.Op == "" && abbreviates(p.Name, "PartitionName", 1):
 		return sendDelete(in, "delete_partition "+args[len(args)-1], slurm.UpdatePartition, "PartitionName="+p.Value)
 	case abbreviates(p.Name, "NodeName", 1):
-		return sendChangeWithPrefix(in, "", api.MethodUpdateNode, &api.UpdateRequest{Action: "delete", Pairs: []api.Pair{{Name: "NodeName", Value: p.Value}}}, &api.ChangeReply{})
+		return sendDelete(in, "delete_node "+args[len(args)-1], slurm.UpdateNode, "NodeName="+p.Value)
 	}
 	if len(args) == 1 && p.Op == "!" || len(args) > 2 {
 		in.Errorf("Proper format is 'delete <ENTITY>=<ID>' or 'delete <ENTITY> <ID>'")

@@ -15,6 +15,7 @@ import (
 	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/partition"
 	"muster/state"
 )
 
@@ -67,20 +68,23 @@ func commitTrust(ctx context.Context, core service.Core, r *service.Request, c *
 func newJoinToken(core service.Core, req *api.TokenRequest, expires job.Time) (string, *state.JoinToken, error) {
 	names, err := hostlist.Expand(req.Names)
 	switch {
-	case req.Role != roleCompute && req.Role != roleLogin && req.Role != roleRemote:
-		return "", nil, api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or portal; controllers get their certificates from `muster certs issue`", req.Role))
+	case req.Role != roleCompute && req.Role != roleLogin && req.Role != roleRemote && req.Role != roleController:
+		return "", nil, api.Invalid(fmt.Sprintf("role %q: want compute, login, remote, controller or portal", req.Role))
 	case err != nil:
 		return "", nil, api.Invalid(fmt.Sprintf("names %q: %v", req.Names, err))
-	case len(names) == 0 && req.Uses != 1:
+	case len(names) == 0 && req.Uses != 1 && !req.Dynamic && req.Role != roleController:
 		return "", nil, api.Invalid("a reusable token must list the host names that may use it")
 	case req.Portal != "" || len(req.Users) > 0 || req.Privileged:
 		return "", nil, api.Invalid("--name, --user and --privileged apply only to --role portal")
 	}
-	text, id, hash, err := core.Authority().NewJoinToken()
+	text, id, hash, err := core.Authority().NewJoinToken(req.Role)
 	if err != nil {
 		return "", nil, api.Errorf(api.ErrInternal, "create join token: %v", err)
 	}
-	return text, &state.JoinToken{ID: id, Hash: hash, Role: req.Role, Names: req.Names, Subnets: req.Subnets, MaxUses: req.Uses, Expires: expires}, nil
+	token := &state.JoinToken{ID: id, Hash: hash, Role: req.Role, Names: req.Names, Subnets: req.Subnets, MaxUses: req.Uses, Expires: expires}
+	token.Dynamic = req.Dynamic
+	token.FeatureLimit = partition.FeatureLimit{IsSet: req.LimitsFeatures, Allowed: req.Features}
+	return text, token, nil
 }
 
 // createToken creates a join token or a portal token.
@@ -92,10 +96,18 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 	if lifetime > maxTokenLifetime {
 		return api.Invalid(fmt.Sprintf("token lifetime %s exceeds the maximum of %s", lifetime, maxTokenLifetime))
 	}
+	if req.Role == roleController {
+		if err := checkControllerToken(core, r, req.Uses, lifetime); err != nil {
+			return err
+		}
+	}
 	for _, s := range req.Subnets {
 		if _, err := netip.ParsePrefix(s); err != nil {
 			return api.Invalid(fmt.Sprintf("subnet %q: want CIDR notation, such as 10.1.0.0/16", s))
 		}
+	}
+	if err := checkDynamicToken(core.Snapshot(), req); err != nil {
+		return err
 	}
 	var text string
 	var token *state.JoinToken
@@ -118,7 +130,7 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 	if result.Duplicate { // the secret was only in the lost reply
 		return api.Errorf(api.ErrUnavailable, "the token was created but the reply containing it was lost; drop the newest token in `muster token list` and create another")
 	}
-	return r.Reply(&api.TokenReply{Token: text})
+	return r.Reply(&api.TokenReply{Token: text, Controllers: memberAddresses(core)})
 }
 
 func listTokens(core service.Core, r *service.Request) error {
@@ -128,8 +140,12 @@ func listTokens(core service.Core, r *service.Request) error {
 		if core.Now() < t.Expires {
 			reply.Tokens = append(reply.Tokens, api.TokenRecord{ID: t.ID, Role: t.Role, Names: t.Names, Subnets: t.Subnets,
 				Uses: t.MaxUses, Used: t.Used, Created: t.Created, Expires: t.Expires, By: t.CreatedBy,
-				Portal: t.Portal, Users: t.Users, Privileged: t.Privileged})
+				Portal: t.Portal, Users: t.Users, Privileged: t.Privileged,
+				Dynamic: t.Dynamic, LimitsFeatures: t.FeatureLimit.IsSet, Features: t.FeatureLimit.Allowed})
 		}
+	}
+	for _, revocation := range snap.Trust().Revocations {
+		reply.Revocations = append(reply.Revocations, api.RevocationRecord(revocation))
 	}
 	return r.Reply(reply)
 }
@@ -147,6 +163,11 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	snap := core.Snapshot()
 	hash := core.Authority().TokenHash(req.Secret)
 	token := snap.Trust().Token(req.ID)
+	if token == nil {
+		if n := snap.NodeWithToken(req.Name, hash); n != nil {
+			return joinCloudNode(ctx, core, r, &req, n.Name, hash)
+		}
+	}
 	reason := token.RejectReason(hash, core.Now())
 	if reason == "" && token.Role == api.PortalRole {
 		reason = "a portal token cannot be used to join"
@@ -154,26 +175,37 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	if reason == "" {
 		reason = hostMismatch(token, &req)
 	}
-	if reason == "" && token.Role == roleCompute && snap.NodeByName(req.Name) == nil {
-		reason = fmt.Sprintf("node %q is not defined in cluster.toml", req.Name)
+	if reason == "" && token.Role == roleCompute {
+		reason = nodeNameMismatch(core, token, req.Name)
 	}
 	if reason != "" {
 		return api.Denied(reason)
 	}
-	after := snap.Trust().RevokedThrough(token.Role, req.Name)
-	cert, err := core.Authority().IssueCertificate(req.Certificate, token.Role, req.Name, max(core.Now(), after))
+	var grant controllerGrant
+	if token.Role == roleController {
+		var err error
+		grant, err = newControllerGrant(core, &req)
+		if err != nil {
+			return err
+		}
+	}
+	after := max(snap.Trust().RevokedThrough(token.Role, req.Name), core.Now(), core.Authority().WallClock())
+	cert, err := core.Authority().IssueCertificate(req.Certificate, token.Role, req.Name, after, grant.hosts...)
 	if err != nil {
 		return api.Invalid(err.Error())
 	}
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeTrust{Use: &state.TokenUse{ID: req.ID, Hash: hash, Name: req.Name}},
-		new(service.CommandLine).Add("join", req.Name, "from", req.From).String()))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeTrust{Use: &state.TokenUse{ID: req.ID, Hash: hash, Name: req.Name, RevokeThrough: after}},
+		new(service.CommandLine).Add("join", req.Name, "from", req.From, "as", token.Role).String()))
 	switch {
 	case err != nil:
 		return err
+	case result.Code == state.InUse: // the node may have rebooted a moment ago
+		return &api.Error{Kind: api.ErrState, Text: result.Text}
 	case result.Code != state.OK:
-		return api.Denied(result.Text) // another host used the token first
+		return api.Denied(result.Text) // for example, another host used the token first
 	}
-	reply := &api.JoinReply{Certificate: cert, Role: token.Role, Cluster: snap.Cluster().Name}
+	reply := &api.JoinReply{Certificate: cert, AuthorityKey: grant.authorityKey, Role: token.Role, Cluster: snap.Cluster().Name}
+	reply.Dynamic = isDynamicNode(core.Snapshot(), token, req.Name)
 	addHostSettings(reply, req.Name, snap.Cluster().Source, core.Controllers())
 	return r.Reply(reply)
 }

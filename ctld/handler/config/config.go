@@ -60,6 +60,11 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 		}
 	}
 	reply.Warnings = after.WarningLines(req.Name)
+	if completed := keepJoinedControllers(snap, after, core.Controllers()); completed != nil {
+		after = completed
+		req.Source = completed.Cluster.Source
+		reply.Warnings = append(reply.Warnings, req.Name+": note: using the current list of controllers added by muster join")
+	}
 	sameText := req.Source == snap.Cluster().Source
 	// As in Slurm, scontrol reconfigure reverts changes made with scontrol even if the file is the same.
 	if sameText && !(req.RejectStale && hasScontrolChanges(snap)) {
@@ -106,6 +111,23 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	return r.Reply(&reply)
 }
 
+// keepJoinedControllers returns file with the active configuration's joined controllers, or nil if
+// file needs no such change. muster join updates no other host's file, so most copies lack some.
+func keepJoinedControllers(snap *state.Snapshot, file *conf.File, members []service.Controller) *conf.File {
+	if matchesMembers(file, members) || file.Cluster.Source == snap.Cluster().Source {
+		return nil
+	}
+	source := conf.CopyJoinedControllers(file.Cluster.Source, snap.Cluster().Source)
+	if source == file.Cluster.Source {
+		return nil
+	}
+	completed, err := conf.Parse("cluster.toml", []byte(source))
+	if err != nil {
+		return nil // file declares some of them itself, which the preview reports
+	}
+	return completed
+}
+
 // matchesMembers reports whether the controllers in file are exactly the current Raft members.
 // Applying a file never changes the membership, but the file must be updated after the membership
 // has changed.
@@ -118,33 +140,6 @@ func matchesMembers(file *conf.File, members []service.Controller) bool {
 		}
 	}
 	return len(members) == len(file.Controllers)
-}
-
-// Apply makes source the active cluster.toml on behalf of another RPC, such as scontrol create,
-// and sends the reply. commandLine goes into the audit log. It fails rather than terminate running
-// jobs.
-func Apply(ctx context.Context, core service.Core, r *service.Request, source, commandLine string) error {
-	snap := core.Snapshot()
-	if !r.IsAdministrator(snap) {
-		return api.Denied(slurm.TextDenied)
-	}
-	after, err := conf.Parse("cluster.toml", []byte(source))
-	if err != nil {
-		return api.Invalid(err.Error())
-	}
-	p := preview{snap: snap, after: after}
-	if err := p.compute(); err != nil {
-		return api.Invalid(err.Error())
-	}
-	cmd := &state.Configure{Cluster: after.Cluster, BaseSerial: snap.Configuration().Serial}
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, commandLine))
-	if err != nil {
-		return err
-	}
-	if result.Code != state.OK {
-		return &api.Error{Kind: api.ErrState, Text: service.ResultText(result.Code, result.Text)}
-	}
-	return r.Reply(&api.ChangeReply{})
 }
 
 // resolveUndo replaces the request's text with that of an earlier configuration if the request is

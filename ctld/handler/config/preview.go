@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 
 	"muster/conf"
+	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"
@@ -48,6 +50,7 @@ func (p *preview) compute() error {
 	}
 	p.noteShorterRetention(&before.Cluster.Limits.Retention, &p.after.Cluster.Limits.Retention)
 	p.noteLosses()
+	p.noteDynamicNodes()
 	p.noteRemovedPartitions()
 	p.noteRevertedChanges(before)
 	p.noteUnresponsiveNodes()
@@ -66,7 +69,9 @@ func (p *preview) noteDaemonEffects(c *conf.Change) {
 	}
 	switch c.Key {
 	case "":
-		if c.Old == "" {
+		names, _ := hostlist.Expand(c.Names) // valid, since Diff compressed it
+		hasNewNode := slices.ContainsFunc(names, func(name string) bool { return p.snap.NodeByName(name) == nil })
+		if hasNewNode && !strings.Contains(strings.ToUpper(c.New), "STATE = CLOUD") {
 			p.addEffect("node %s: will receive jobs once its daemon has registered", c.Names)
 		}
 	case "bind", "port":
@@ -77,6 +82,8 @@ func (p *preview) noteDaemonEffects(c *conf.Change) {
 		if c.IsCleared() {
 			p.addEffect("node %s: its daemon will register again, with the GPUs that it detects as the node's GRES", c.Names)
 		}
+	case "state", "reason":
+		p.addEffect("node %s: except for CLOUD, %s applies only when a node is added; change it with scontrol update", c.Names, c.Key)
 	case "real":
 		p.addEffect("node %s: %s takes effect when its daemon restarts", c.Names, c.Key)
 	}
@@ -110,6 +117,24 @@ func (p *preview) noteLosses() {
 	}
 	for _, name := range reservations {
 		p.ends = append(p.ends, fmt.Sprintf("reservation %s: some of its nodes are removed", name))
+	}
+}
+
+// noteDynamicNodes reports dynamic nodes that the file declares, or for which it leaves no room.
+func (p *preview) noteDynamicNodes() {
+	var declared []string
+	for n := range p.after.Cluster.DeclaredNodes() {
+		if current := p.snap.NodeByName(n.Name); current != nil && current.Dynamic != nil {
+			declared = append(declared, n.Name)
+		}
+	}
+	if len(declared) > 0 {
+		p.addEffect("node %s: is a dynamic node and becomes a declared node; its host stays, and the file replaces its --conf", hostlist.Compress(declared))
+	}
+	dynamic := p.snap.NodeCount() - len(p.snap.Cluster().Nodes) - len(declared)
+	lowersLimit := p.after.Cluster.NodeLimit() < p.snap.Cluster().NodeLimit()
+	if lowersLimit && len(p.after.Cluster.Nodes)+dynamic > p.after.Cluster.NodeLimit() {
+		p.addEffect("the cluster keeps its %s, but exceeds max_node_count, so no more can join", english.Count(dynamic, "dynamic node"))
 	}
 }
 
@@ -155,6 +180,9 @@ func (p *preview) noteRevertedChanges(before *conf.File) {
 			p.addEffect("partition %s: changes made with scontrol will be reverted to the file's values", current.Name)
 		}
 	}
+	if power := &p.snap.Cluster().Power; power.ExclusionsChanged && !power.Exclusions.Equal(&p.after.Cluster.Power.Exclusions) {
+		p.addEffect("power: exclusions changed with scontrol will be reverted to the file's values")
+	}
 	var nodes []string
 	for current := range p.snap.Nodes() {
 		old := nodeNamed(before, current.Name)
@@ -174,7 +202,8 @@ func (p *preview) noteUnresponsiveNodes() {
 	var names []string
 	for n := range p.snap.Nodes() {
 		unresponsive := n.State == partition.NodeDown || n.Flags&partition.NodeNotResponding != 0
-		if n.BootID != "" && unresponsive && nodeNamed(p.after, n.Name) != nil {
+		isKept := n.Dynamic != nil || nodeNamed(p.after, n.Name) != nil
+		if n.BootID != "" && !n.IsOff() && unresponsive && isKept {
 			names = append(names, n.Name)
 		}
 	}
@@ -217,9 +246,12 @@ func sameNode(current, def *partition.Node) bool {
 	return sameFeatures && current.Weight == def.Weight && current.GRESOverride == nil && current.CPUBind == ""
 }
 
-// hasScontrolChanges reports whether any node or partition differs from the active configuration.
+// hasScontrolChanges reports whether any node, partition or power exclusion differs from the active configuration.
 func hasScontrolChanges(snap *state.Snapshot) bool {
 	c := snap.Cluster()
+	if c.Power.ExclusionsChanged {
+		return true
+	}
 	for i := range c.Nodes {
 		if def := &c.Nodes[i]; !sameNode(snap.NodeByName(def.Name), def) {
 			return true

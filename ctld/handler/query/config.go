@@ -16,6 +16,7 @@ import (
 	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
+	"muster/state"
 )
 
 // showConfig serves scontrol show config, which presents the configuration under Slurm's parameter
@@ -54,8 +55,9 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "JobDefaults", Value: orDefault(p.GPUDefaults.String(), "(null)")},
 		{Key: "EnforcePartLimits", Value: orDefault(p.EnforcePartLimits, "NO")},
 		{Key: "FairShareDampeningFactor", Value: strconv.Itoa(int(max(1, p.Priority.DampeningFactor)))},
-		{Key: "FirstJobId", Value: "1"},
-		{Key: "GresTypes", Value: orDefault(strings.Join(gresTypes(c), ","), "(null)")},
+		{Key: "FirstJobId", Value: max(1, l.FirstJobID).String()},
+		{Key: "DependencyParameters", Value: dependencyParameters(p)},
+		{Key: "GresTypes", Value: orDefault(strings.Join(gresTypes(core.Snapshot()), ","), "(null)")},
 		{Key: "InactiveLimit", Value: "0 sec"},
 		{Key: "DisableRootJobs", Value: "no"},
 		{Key: "JobAcctGatherType", Value: "jobacct_gather/cgroup"},
@@ -78,7 +80,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "MaxArraySize", Value: strconv.Itoa(int(l.MaxArraySize))},
 		{Key: "MaxJobCount", Value: strconv.Itoa(int(l.MaxJobs))},
 		memorySetting("MaxMem", p.MaxMemory),
-		{Key: "MaxNodeCount", Value: strconv.Itoa(len(c.Nodes))},
+		{Key: "MaxNodeCount", Value: strconv.Itoa(c.NodeLimit())},
 		{Key: "MinJobAge", Value: formatSeconds(t.MinJobAge)},
 		{Key: "MpiDefault", Value: orDefault(c.Programs.MPI, "(null)")},
 		{Key: "MpiParams", Value: mpiParams(&c.Programs)},
@@ -109,10 +111,9 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "RebootProgram", Value: orDefault(c.Programs.Reboot, "(null)")},
 		{Key: "RequeueExit", Value: formatExitCodes(p.RequeueExit)},
 		{Key: "RequeueExitHold", Value: formatExitCodes(p.RequeueExitHold)},
-		{Key: "ResumeTimeout", Value: formatSeconds(t.RebootTimeout)},
 		{Key: "ResvOverRun", Value: "0 min"},
 		{Key: "ReturnToService", Value: "1"},
-		{Key: "SchedulerParameters", Value: "(null)"},
+		{Key: "SchedulerParameters", Value: schedulerParameters(p)},
 		{Key: "SchedulerTimeSlice", Value: "30 sec"},
 		{Key: "SchedulerType", Value: "sched/backfill"},
 		{Key: "SelectType", Value: "select/cons_tres"},
@@ -135,6 +136,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "SlurmdTimeout", Value: formatSeconds(t.NodeTimeout)},
 	}
 	pairs = append(pairs, fixedParameters(core, c)...)
+	pairs = append(pairs, powerParameters(c)...)
 	pairs = append(pairs, programSettings(&c.Programs)...)
 	for i, ctl := range core.Controllers() {
 		host, _, err := net.SplitHostPort(ctl.Address)
@@ -208,19 +210,20 @@ func processUser() string {
 	return uid + "(" + uid + ")"
 }
 
-// gresTypes returns the sorted names of all GRES that nodes declare.
-func gresTypes(c *partition.Cluster) []string {
+// gresTypes returns the sorted names of all GRES that nodes have.
+func gresTypes(snap *state.Snapshot) []string {
 	var names []string
 	add := func(name string) {
 		if !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
-	for i := range c.Nodes {
-		for k := range c.Nodes[i].GRES.Devices {
-			add(c.Nodes[i].GRES.Devices[k].Name)
+	for n := range snap.Nodes() {
+		inventory := n.FullGRES()
+		for k := range inventory.Devices {
+			add(inventory.Devices[k].Name)
 		}
-		for _, g := range c.Nodes[i].GRES.Counts {
+		for _, g := range inventory.Counts {
 			add(g.Name)
 		}
 	}
@@ -267,6 +270,24 @@ func priorityFlags(p *partition.Priority) string {
 func slurmctldParameters(p *partition.Policy) string {
 	if p.ExpeditedRequeue {
 		return "enable_expedited_requeue"
+	}
+	return "(null)"
+}
+
+func schedulerParameters(p *partition.Policy) string {
+	var words []string
+	if p.Priority.UserTop {
+		words = append(words, "enable_user_top")
+	}
+	if p.NoHoldOnPrologFail {
+		words = append(words, "nohold_on_prolog_fail")
+	}
+	return orDefault(strings.Join(words, ","), "(null)")
+}
+
+func dependencyParameters(p *partition.Policy) string {
+	if p.KillInvalidDepend {
+		return "kill_invalid_depend"
 	}
 	return "(null)"
 }

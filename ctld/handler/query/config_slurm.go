@@ -21,15 +21,15 @@ const unsetParameters = `
 AccountingStorageExternalHost AccountingStorageParameters AcctGatherFilesystemType
 AcctGatherInterconnectType AcctGatherProfileType AuthAltParameters AuthAltTypes AuthInfo BcastParameters
 BurstBufferType CliFilterParameters CliFilterPlugins CommunicationParameters DebugFlags
-DependencyParameters FederationParameters GpuFreqDef
-LicenseParameters MCSParameters MCSPlugin MailDomain MetricsType NamespaceType NodeFeaturesPlugins
+FederationParameters GpuFreqDef
+LicenseParameters MCSParameters MCSPlugin MetricsType NamespaceType NodeFeaturesPlugins
 PlugStackConfig PrEpParameters PriorityParameters PrioritySiteFactorParameters
-PrioritySiteFactorPlugin ReconfigFlags ResumeFailProgram
-ResumeProgram ResvEpilog ResvProlog SlurmctldPrimaryOffProg SlurmctldPrimaryOnProg
+PrioritySiteFactorPlugin ReconfigFlags
+ResvEpilog ResvProlog SlurmctldPrimaryOffProg SlurmctldPrimaryOnProg
 SlurmdParameters CertgenParameters CertgenType CertmgrParameters CertmgrType DataParserParameters
 HttpParserType JobAcctGatherParams MetricsAuthUsers MetricsParameters SlurmctldAddr SlurmctldHttpAuthParameters
 SlurmctldLogFile SlurmctldSyslogDebug SlurmdHttpAuthParameters SlurmdLogFile SlurmdSyslogDebug SlurmSchedLogFile
-TLSParameters UrlParserType SuspendExcNodes SuspendExcParts SuspendExcStates SuspendProgram SwitchParameters SwitchType
+TLSParameters UrlParserType SwitchParameters SwitchType
 TopologyParam X11Parameters
 `
 
@@ -52,6 +52,7 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "JobSubmitPlugins", Value: submitPlugin(c)},
 		{Key: "LaunchParameters", Value: launchParameters(c)},
 		{Key: "LogTimeFormat", Value: "rfc5424_ms"},
+		{Key: "MailDomain", Value: orDefault(c.Policy.MailDomain, "(null)")},
 		{Key: "MailProg", Value: orDefault(c.Policy.MailProg, "(null)")},
 		{Key: "MaxStepCount", Value: strconv.Itoa(state.MaxSteps)},
 		{Key: "MaxTasksPerNode", Value: strconv.Itoa(job.MaxTasksPerNode)},
@@ -65,7 +66,6 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "SlurmdDebug", Value: "info"},
 		{Key: "SlurmSchedLogLevel", Value: "0"},
 		{Key: "SrunPortRange", Value: "0-0"},
-		{Key: "SuspendTime", Value: "INFINITE"},
 		{Key: "TLSType", Value: "tls/muster"},
 		{Key: "TreeWidth", Value: "16"},
 		{Key: "VSizeFactor", Value: "0 percent"},

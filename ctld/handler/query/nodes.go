@@ -63,6 +63,12 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request) error
 			}
 		}
 		record := n.record(node)
+		if record.Flags&api.NodePoweringUp != 0 {
+			record.Flags |= api.NodeNoResponse // as in Slurm; Muster's own displays do not count it as a fault
+		}
+		if q.WithAddresses {
+			record.Addresses = node.Address
+		}
 		if frag != nil {
 			a, b := frag.forNode(node)
 			record.FragGPU = uint64(a)
@@ -140,10 +146,15 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 	if len(node.Address) > 0 {
 		r.Address = node.Address[0]
 	}
+	r.SuspendTime = n.snap.PowerTimers(node).SuspendTime
 	r.GRES = inventory(&node.GRES)
 	r.GRESUsed.Details = n.gresDetails(node, r.GRES)
 	r.GRESDrain = drainedGRES(node, r.GRES)
 	r.NodeLive, r.HasLive = n.core.Live(node.Name)
+	if node.IsOff() {
+		r.NodeLive = api.NodeLive{LastBusy: r.LastBusy}
+		r.HasLive = false
+	}
 	r.LastBusy = max(r.LastBusy, node.LastBusy)
 	if use := n.snap.NodeUse(node.ID); use != nil {
 		n.fillUsage(&r, node, use)
@@ -195,6 +206,9 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 // reservations.
 func (n *nodeView) fillState(r *api.NodeRecord, node *partition.Node) {
 	r.Flags = api.NodeFlag(node.Flags)
+	if node.Dynamic != nil {
+		r.Flags |= api.NodeDynamic
+	}
 	for j := range n.snap.JobsOnNode(node.ID) {
 		if j.Flags&job.Completing != 0 {
 			r.Flags |= api.NodeCompleting
@@ -262,7 +276,7 @@ func toNodeShape(s partition.Hardware) api.NodeShape {
 // individually.
 func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) api.PartitionRecord {
 	r := api.PartitionRecord{
-		Name: p.Name, NodeList: p.NodeList, Default: p.Default, State: PartitionStateName(p.State),
+		Name: p.Name, NodeSets: n.snap.Cluster().NodeSetsIn(p.NodeList), Default: p.Default, State: PartitionStateName(p.State),
 		MaxTime: p.MaxTime, DefaultTime: p.DefaultTime, MaxNodes: p.MaxNodes, MinNodes: p.MinNodes,
 		PriorityTier: p.PriorityTier, JobFactor: p.JobFactor, MaxCPUsNode: p.MaxCPUsPerNode,
 		DefMemory: api.JobMemory{Per: p.DefMemory.Per, MB: p.DefMemory.MB}, MaxMemory: api.JobMemory{Per: p.MaxMemory.Per, MB: p.MaxMemory.MB},
@@ -270,7 +284,14 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		AllowGroups: p.AllowGroups, AllowQOS: p.AllowQOS, DenyQOS: p.DenyQOS, QOS: p.QOS,
 		Hidden: p.Hidden, RootOnly: p.RootOnly, ReqResv: p.ReqResv, DisableRoot: p.DisableRoot, LLN: p.LLN,
 		PreemptMode: n.preemptMode(p), GraceTime: p.GraceTime, Alternate: p.Alternate, Billing: partition.FormatBillingWeights(p.Billing),
-		GPUDefaults: p.GPUDefaults, CPUBind: p.CPUBind, SpareNodes: p.SpareNodes,
+		GPUDefaults: p.GPUDefaults, CPUBind: p.CPUBind, SpareNodes: p.SpareNodes, AllocNodes: p.AllocNodes,
+	}
+	r.Power = api.PartitionPower{
+		Enabled:        n.snap.Cluster().Power.IsEnabled(),
+		SuspendTime:    p.Power.SuspendTime,
+		SuspendTimeout: p.Power.SuspendTimeout,
+		ResumeTimeout:  p.Power.ResumeTimeout,
+		DownOnIdle:     p.Power.DownOnIdle,
 	}
 	var spares []string
 	list := make([]string, 0, len(p.Nodes))

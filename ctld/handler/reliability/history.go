@@ -91,7 +91,7 @@ func (h *history) node(name string) *nodeHistory {
 func (h *history) addEvent(e *accounting.Event, now job.Time) {
 	span := interval{e.From, e.To}
 	switch e.Kind {
-	case accounting.Reserved:
+	case accounting.Reserved, accounting.NodePoweredDown:
 		return
 	case accounting.ControllersDown:
 		h.leaderless = append(h.leaderless, fault{interval: span})
@@ -124,7 +124,8 @@ func (h *history) addCondition(node string, c *health.Condition, end job.Time) {
 
 // addJob counts an attempt if a node's failure ended it during the period.
 func (h *history) addJob(j *job.Job) {
-	if j.State != job.NodeFail || !h.period.contains(j.Times.End) {
+	neverRan := j.Alloc != nil && j.Alloc.AwaitsPower
+	if j.State != job.NodeFail || neverRan || !h.period.contains(j.Times.End) {
 		return
 	}
 	h.interrupted++
