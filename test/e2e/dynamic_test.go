@@ -58,7 +58,7 @@ func TestDynamicNodes(t *testing.T) {
 	startNode("x1", "--features", "a100")
 	wantMembers("x1:gpu x1:main x2:gpu x2:main")
 
-	s.MustRun(s.dir, "scontrol", "create", "nodename=x3", "cpus=1", "realmemory=500", "state=future")
+	s.MustRun(s.dir, "scontrol", "create", "nodename=x3", "cpus=1", "realmemory=1000", "state=future")
 	s.Start("node/x3")
 	s.await("x3 to register", func() bool {
 		return strings.Contains(s.MustRun(s.dir, "sinfo", "-h", "-n", "x3", "-o", "%t"), "idle")
