@@ -82,6 +82,7 @@ func (b *builder) build() *File {
 	b.buildScratch()
 	b.buildContainers()
 	b.buildCache()
+	b.buildAccess()
 	b.buildRecovery()
 	b.buildNotify()
 	b.buildLimits()

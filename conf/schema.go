@@ -42,6 +42,8 @@ type schema struct {
 	Containers containersTable `toml:"containers" doc:"Defaults for the containers of --container-image, which need no configuration to work. Changes apply to jobs that start afterwards. See [Containers](../admin/containers.md)."`
 	Cache      cacheTable      `toml:"cache" doc:"The cache of container images, named containers and datasets on each node. See [Containers](../admin/containers.md#the-cache)."`
 
+	Access accessTable `toml:"access" doc:"Features that are available by default and that a site can withhold. muster conf import turns off those that are off in Slurm."`
+
 	Web webTable `toml:"web" doc:"TLS and sign-in for the REST API and the web interface, which need no configuration to work. See [REST API and web interface](../admin/web.md)."`
 }
 

@@ -1,5 +1,10 @@
 package job
 
+import "errors"
+
+// ErrContainersDisabled is the error for a container request on a cluster that does not allow them.
+var ErrContainersDisabled = errors.New("containers are disabled on this cluster by [access] in cluster.toml")
+
 // Container holds the container options of a batch script or a step. Except for Bundle, the options
 // and their meaning are those of NVIDIA's pyxis plugin for Slurm. Host paths are absolute: the commands
 // resolve relative paths against the working directory.

@@ -29,6 +29,7 @@ type gpuSetup struct {
 	jobMap      *telemetry.JobMap
 	inventories chan monitorInventory
 	privateJobs atomic.Bool // the metrics must not identify jobs
+	noMetrics   atomic.Bool // scrapes must be refused
 
 	// Owned by the event loop.
 	saved        *pb.NodeConfig // the content of gpuConfigFile
@@ -70,7 +71,7 @@ func (n *Node) openTelemetry() {
 // configureTelemetry applies the GPU settings of a configuration from the leader.
 func (n *Node) configureTelemetry(w *pb.NodeConfig) {
 	n.gpus.config = w
-	settings := &pb.NodeConfig{Devices: w.Devices, GpuMonitor: w.GpuMonitor, PrivateJobs: w.PrivateJobs}
+	settings := &pb.NodeConfig{Devices: w.Devices, GpuMonitor: w.GpuMonitor, PrivateJobs: w.PrivateJobs, NoMetrics: w.NoMetrics}
 	if proto.Equal(settings, n.gpus.saved) {
 		return
 	}
@@ -91,6 +92,7 @@ func (n *Node) physicalGPUs() []inventory.GPU { return n.inventory().WithConfig(
 
 func (n *Node) configureSampler() {
 	n.gpus.privateJobs.Store(n.gpus.saved.PrivateJobs)
+	n.gpus.noMetrics.Store(n.gpus.saved.NoMetrics)
 	command := n.gpus.saved.GpuMonitor
 	if len(command) == 0 {
 		command = n.cfg.GPUMonitor
@@ -191,6 +193,7 @@ func (n *Node) openExporter() (err error) {
 	}
 	n.exporter, err = exporter.Listen(exporter.Config{
 		Address: n.cfg.MetricsAddress, Node: n.cfg.Name, DCGM: n.cfg.DCGMMetrics, Read: n.readMetrics, Log: n.log,
+		Disabled: n.gpus.noMetrics.Load,
 	})
 	return err
 }

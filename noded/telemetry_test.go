@@ -69,6 +69,10 @@ func TestTelemetry_ConfiguredMonitor(t *testing.T) {
 	s.send(&pb.ToNode{Config: config})
 	s.eventually("job IDs to be hidden", func() bool { return !strings.Contains(s.scrape(), "job_id") })
 
+	config.NoMetrics = true
+	s.send(&pb.ToNode{Config: config})
+	s.eventually("scrapes to be refused", func() bool { return strings.HasPrefix(s.scrape(), "metrics is false") })
+
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: s.newLaunch(7, "").Attempt, Immediate: true}}}})
 	s.eventually("the job to leave the map", func() bool {
 		_, err := os.Stat(mapping)

@@ -35,6 +35,7 @@ type Cluster struct {
 
 	Containers Containers `wire:"150"`
 	Cache      Cache      `wire:"151"`
+	Access     Access     `wire:"212"`
 }
 
 // MainTopology returns the topology to use outside any partition: the one named "default", or else

@@ -8,6 +8,16 @@ import (
 )
 
 // Code implements wire.Message.
+func (a *Access) Code(coder *wire.Coder) {
+	coder.Bool(1, &a.NoScrontab)
+	coder.Bool(2, &a.NoX11)
+	coder.Bool(3, &a.NoContainers)
+	coder.Bool(4, &a.NoMetrics)
+	coder.Bool(5, &a.NoUserTokens)
+	wire.Uint(coder, 6, &a.MaxTokenLifespan)
+}
+
+// Code implements wire.Message.
 func (c *Cache) Code(coder *wire.Coder) {
 	coder.String(1, &c.Dir)
 	coder.Uint64(2, &c.SizeMB)
@@ -41,6 +51,7 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Slice(coder, 200, &c.NodeSets)
 	wire.Struct(coder, 210, &c.Power)
 	coder.String(211, &c.User)
+	wire.Struct(coder, 212, &c.Access)
 }
 
 // Code implements wire.Message.

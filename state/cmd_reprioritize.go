@@ -38,7 +38,7 @@ func (c *Reprioritize) apply(m *Machine) Result {
 		r := m.work.jobs.Get(uint64(p.Job))
 		isAdjustable := r != nil && (r.State == job.Pending || r.IsRequeuing() || r.WasPreempted() && r.InGraceTime()) && !r.Hold.IsHeld() && !r.FixedPriority
 		if !isAdjustable || p.Priority == 0 {
-			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "not waiting, held, or with a priority that somebody set"})
+			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "the job is not pending, is held, or has a fixed priority"})
 			continue
 		}
 		renice := p.SetNice && p.Nice != r.Request.Nice

@@ -3976,6 +3976,7 @@ type NodeConfig struct {
 	GpuMonitor          []string `protobuf:"bytes,30,rep,name=gpu_monitor,json=gpuMonitor" json:"gpu_monitor,omitempty"`                // command line of the GPU monitor, from cluster.toml
 	DeclaresGres        bool     `protobuf:"varint,32,opt,name=declares_gres,json=declaresGres" json:"declares_gres,omitempty"`         // cluster.toml declares GRES for the node
 	PrivateJobs         bool     `protobuf:"varint,31,opt,name=private_jobs,json=privateJobs" json:"private_jobs,omitempty"`            // private_data includes jobs
+	NoMetrics           bool     `protobuf:"varint,33,opt,name=no_metrics,json=noMetrics" json:"no_metrics,omitempty"`                  // the node must refuse Prometheus scrapes
 	SendUserSignal      bool     `protobuf:"varint,71,opt,name=send_user_signal,json=sendUserSignal" json:"send_user_signal,omitempty"` // PreemptParameters=send_user_signal
 	Cache               *Cache   `protobuf:"bytes,151,opt,name=cache" json:"cache,omitempty"`                                           // absent if the site uses the defaults
 	unknownFields       protoimpl.UnknownFields
@@ -4176,6 +4177,13 @@ func (x *NodeConfig) GetDeclaresGres() bool {
 func (x *NodeConfig) GetPrivateJobs() bool {
 	if x != nil {
 		return x.PrivateJobs
+	}
+	return false
+}
+
+func (x *NodeConfig) GetNoMetrics() bool {
+	if x != nil {
+		return x.NoMetrics
 	}
 	return false
 }
@@ -4900,6 +4908,7 @@ type Launch struct {
 	CheckpointSignal *WarningSignal `protobuf:"bytes,135,opt,name=checkpoint_signal,json=checkpointSignal" json:"checkpoint_signal,omitempty"` // --checkpoint-signal; its number is 0 for "none"
 	Containers       *Containers    `protobuf:"bytes,150,opt,name=containers" json:"containers,omitempty"`                                     // absent if the site uses the defaults
 	Cache            *Cache         `protobuf:"bytes,151,opt,name=cache" json:"cache,omitempty"`                                               // absent if the site uses the defaults
+	NoX11            bool           `protobuf:"varint,152,opt,name=no_x11,json=noX11" json:"no_x11,omitempty"`                                 // the site does not allow steps to forward a display
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -5130,6 +5139,13 @@ func (x *Launch) GetCache() *Cache {
 	return nil
 }
 
+func (x *Launch) GetNoX11() bool {
+	if x != nil {
+		return x.NoX11
+	}
+	return false
+}
+
 // Containers holds the site's settings for containers; see partition.Containers.
 type Containers struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
@@ -5139,6 +5155,7 @@ type Containers struct {
 	Mounts             []*ContainerMount      `protobuf:"bytes,4,rep,name=mounts" json:"mounts,omitempty"`
 	CdiDirs            []string               `protobuf:"bytes,5,rep,name=cdi_dirs,json=cdiDirs" json:"cdi_dirs,omitempty"`
 	InsecureRegistries []string               `protobuf:"bytes,6,rep,name=insecure_registries,json=insecureRegistries" json:"insecure_registries,omitempty"`
+	Disabled           bool                   `protobuf:"varint,7,opt,name=disabled" json:"disabled,omitempty"` // the site does not allow containers
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -5213,6 +5230,13 @@ func (x *Containers) GetInsecureRegistries() []string {
 		return x.InsecureRegistries
 	}
 	return nil
+}
+
+func (x *Containers) GetDisabled() bool {
+	if x != nil {
+		return x.Disabled
+	}
+	return false
 }
 
 // ContainerMount is a mount in every container; see job.ContainerMount.
@@ -7120,7 +7144,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x19\n" +
-	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\x8a\b\n" +
+	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\xa9\b\n" +
 	"\n" +
 	"NodeConfig\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
@@ -7151,7 +7175,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vgpu_monitor\x18\x1e \x03(\tR\n" +
 	"gpuMonitor\x12#\n" +
 	"\rdeclares_gres\x18  \x01(\bR\fdeclaresGres\x12!\n" +
-	"\fprivate_jobs\x18\x1f \x01(\bR\vprivateJobs\x12(\n" +
+	"\fprivate_jobs\x18\x1f \x01(\bR\vprivateJobs\x12\x1d\n" +
+	"\n" +
+	"no_metrics\x18! \x01(\bR\tnoMetrics\x12(\n" +
 	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignal\x12$\n" +
 	"\x05cache\x18\x97\x01 \x01(\v2\r.muster.CacheR\x05cacheJ\x04\b\x04\x10\x05\"\x8c\x05\n" +
 	"\fDesiredState\x12\x12\n" +
@@ -7209,7 +7235,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
 	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x19\n" +
-	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\x83\b\n" +
+	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\x9b\b\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -7245,7 +7271,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"containers\x18\x96\x01 \x01(\v2\x12.muster.ContainersR\n" +
 	"containers\x12$\n" +
-	"\x05cache\x18\x97\x01 \x01(\v2\r.muster.CacheR\x05cache\"\xe8\x01\n" +
+	"\x05cache\x18\x97\x01 \x01(\v2\r.muster.CacheR\x05cache\x12\x16\n" +
+	"\x06no_x11\x18\x98\x01 \x01(\bR\x05noX11\"\x84\x02\n" +
 	"\n" +
 	"Containers\x12\"\n" +
 	"\rno_mount_home\x18\x01 \x01(\bR\vnoMountHome\x12\x1d\n" +
@@ -7254,7 +7281,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12.\n" +
 	"\x06mounts\x18\x04 \x03(\v2\x16.muster.ContainerMountR\x06mounts\x12\x19\n" +
 	"\bcdi_dirs\x18\x05 \x03(\tR\acdiDirs\x12/\n" +
-	"\x13insecure_registries\x18\x06 \x03(\tR\x12insecureRegistries\"V\n" +
+	"\x13insecure_registries\x18\x06 \x03(\tR\x12insecureRegistries\x12\x1a\n" +
+	"\bdisabled\x18\a \x01(\bR\bdisabled\"V\n" +
 	"\x0eContainerMount\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +

@@ -7,6 +7,7 @@ import (
 	"muster/api"
 	"muster/api/slurm/format"
 	"muster/health"
+	"muster/internal/timezone"
 	"muster/job"
 )
 
@@ -205,11 +206,7 @@ func HealthOf(n *api.NodeHealth) string {
 
 // HealthZone returns the cluster's time zone, or UTC if it is unknown.
 func HealthZone(summary *api.HealthSummary) *time.Location {
-	zone, err := time.LoadLocation(summary.Zone)
-	if err != nil {
-		return time.UTC
-	}
-	return zone
+	return timezone.LoadOrUTC(summary.Zone)
 }
 
 // FaultScore returns the number of a node's faults, each of which loses half its weight in 14 days.

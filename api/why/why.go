@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/internal/english"
+	"muster/internal/timezone"
 	"muster/job"
 )
 
@@ -74,10 +75,7 @@ type printer struct {
 }
 
 func newPrinter(r *api.WhyReply) *printer {
-	zone, err := time.LoadLocation(r.Zone)
-	if err != nil {
-		zone = time.UTC
-	}
+	zone := timezone.LoadOrUTC(r.Zone)
 	return &printer{zone: zone, now: r.Now}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/internal/timezone"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -74,11 +75,9 @@ func audit(c *cli.Context) error {
 }
 
 func writeAudits(out io.Writer, list *api.AuditList, asJSON bool) error {
-	zone, err := time.LoadLocation(list.Zone)
-	if err != nil {
-		zone = time.UTC
-	}
+	zone := timezone.LoadOrUTC(list.Zone)
 	for i := range list.Records {
+		var err error
 		if asJSON {
 			err = writeAuditJSON(out, &list.Records[i], zone)
 		} else {

@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/internal/timezone"
 )
 
 func certsCommand() *cli.Command {
@@ -140,10 +141,7 @@ func listRevoked(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	zone, err := time.LoadLocation(reply.Zone)
-	if err != nil {
-		zone = time.UTC
-	}
+	zone := timezone.LoadOrUTC(reply.Zone)
 	p := &linePrinter{out: c.App.Writer}
 	p.printf("%-10s %-16s %s", "ROLE", "NAME", "REVOKED")
 	for _, r := range reply.Revocations {

@@ -6,11 +6,11 @@ import (
 	"io"
 	"os"
 	"strconv"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/internal/timezone"
 )
 
 // liveConfCommands returns the conf subcommands that need a running cluster.
@@ -183,10 +183,7 @@ func confHistory(c *cli.Context) error {
 
 // writeHistory prints the list of configurations, with times in the cluster's time zone.
 func writeHistory(out io.Writer, r *api.ConfigHistoryReply) error {
-	zone, err := time.LoadLocation(r.Zone)
-	if err != nil {
-		zone = time.UTC
-	}
+	zone := timezone.LoadOrUTC(r.Zone)
 	p := &linePrinter{out: out}
 	p.printf("%6s  %-19s  %-16s %s", "NUMBER", "SINCE", "BY", "SOURCE")
 	for i, c := range r.Configs {

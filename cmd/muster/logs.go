@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
 	"muster/api/slurm"
 	"muster/internal/hostlist"
+	"muster/internal/timezone"
 	"muster/job"
 )
 
@@ -75,10 +75,7 @@ func showJobLogs(c *cli.Context, client *api.Client, q *api.LogsRequest) error {
 	if _, err := client.Invoke(api.MethodLogs, q, reply); err != nil {
 		return err
 	}
-	zone, err := time.LoadLocation(reply.Zone)
-	if err != nil {
-		zone = time.UTC
-	}
+	zone := timezone.LoadOrUTC(reply.Zone)
 	out := &linePrinter{out: c.App.Writer}
 	for _, l := range reply.Lines {
 		out.printf("%s %s %s", l.At.Std().In(zone).Format("2006-01-02T15:04:05.000"), printable(l.From), printable(l.Text))

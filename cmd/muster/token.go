@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/muster/setup"
+	"muster/internal/timezone"
 )
 
 const defaultPortalLifetime = 90 * 24 * time.Hour
@@ -107,10 +108,7 @@ func listTokens(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	zone, err := time.LoadLocation(reply.Zone)
-	if err != nil {
-		zone = time.UTC
-	}
+	zone := timezone.LoadOrUTC(reply.Zone)
 	p := &linePrinter{out: c.App.Writer}
 	p.printf("%-16s %-10s %-10s %-19s %-10s %-20s %s", "ID", "ROLE", "USED", "EXPIRES", "BY", "NAMES", "SUBNETS")
 	for _, t := range reply.Tokens {

@@ -83,7 +83,7 @@ func convertScronParameters(m *migration, p slurmconf.Param) {
 		m.noteLost(p, "scancel needs --cron to cancel a scrontab job, as with explicit_scancel")
 		return
 	}
-	m.noteUnneeded(p, "scrontab is always enabled, and scancel needs --cron for its jobs")
+	m.noteUnneeded(p, "scancel always needs --cron to cancel a scrontab job")
 }
 
 func convertOverTimeLimit(m *migration, p slurmconf.Param) {

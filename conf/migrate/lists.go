@@ -199,7 +199,7 @@ func accountingTRESRules() []rule {
 
 func communicationRules() []rule {
 	return []rule{
-		{"disable_http", noting(Changed, "imported as http_port = 0 for the controllers, but nodes still serve metrics on port 6821 (docs/admin/monitoring.md)")},
+		{"disable_http", noting(Carried, "imported as http_port = 0 for the controllers, which also disables the web interface and the REST API")},
 		{"NoInAddrAny NoCtldInAddrAny DisableIPv4", changed("daemons listen on all addresses; set bind in [[controller]] and [[node]]")},
 		{"EnableIPv6", unneeded(reasonBuiltIn)},
 		{"block_null_hash block_zero_hash NoAddrCache CheckGhalQuiesce keepalive* getnameinfo_cache_timeout host_unreach_retry_count", unneeded(reasonTuning)},

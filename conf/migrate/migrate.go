@@ -54,6 +54,7 @@ func FromSlurm(path, zone string) (*Result, error) {
 	if err := m.importCompanionFiles(); err != nil {
 		return nil, err
 	}
+	m.importAccess()
 	m.noteBuiltIns()
 	m.noteDefaults()
 	m.noteWarnings()
@@ -110,7 +111,7 @@ func (m *migration) checkTable(p slurmconf.Param, t *table) bool {
 
 // render returns the cluster file: the top-level keys, the arrays of tables, and the single tables.
 func (m *migration) render() []byte {
-	order := []string{"[[controller]]", "[[node]]", "[[nodeset]]", "[[partition]]", "[[switch]]", "[[block]]", "[[topology]]", "[[license]]"}
+	order := []string{"[[controller]]", "[[node]]", "[[nodeset]]", "[[partition]]", "[[switch]]", "[[block]]", "[[topology]]", "[[license]]", "[[rule]]"}
 	tables := slices.SortedStableFunc(slices.Values(m.tables), func(a, b *table) int {
 		return cmp.Compare(slices.Index(order, a.header), slices.Index(order, b.header))
 	})

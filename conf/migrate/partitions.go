@@ -42,7 +42,7 @@ func partitionConverters() map[string]partitionConverter {
 		"hidden":               asFlag("hidden"),
 		"lln":                  nil,
 		"maxcpuspernode":       asLimit("max_cpus_per_node"),
-		"maxcpuspersocket":     asUnsupported("CPUs can be limited only per node; set max_cpus_per_node instead", "INFINITE", "UNLIMITED"),
+		"maxcpuspersocket":     convertMaxCPUsPerSocket,
 		"maxmempercpu":         asOverride("max_mem_per_cpu", maxMegabytes, "MaxMemPerCPU", "MaxMemPerNode"),
 		"maxmempernode":        asOverride("max_mem_per_node", maxMegabytes, "MaxMemPerCPU", "MaxMemPerNode"),
 		"maxnodes":             asLimit("max_nodes"),
@@ -219,6 +219,12 @@ func asUnsupported(reason string, harmless ...string) partitionConverter {
 		if !slices.Contains(harmless, strings.ToUpper(p.Value)) {
 			m.noteLost(p, reason)
 		}
+	}
+}
+
+func convertMaxCPUsPerSocket(m *migration, _ *table, p slurmconf.Param) {
+	if n, _ := p.Uint(); n != slurmconf.Infinite {
+		m.noteAccess(p, "CPUs can be limited only per node; set max_cpus_per_node instead")
 	}
 }
 

@@ -20,8 +20,10 @@ func skipRules() []rule {
 		})},
 		{"AuthAltTypes", changed("Muster signs tokens with its own key, so REST clients need new tokens from scontrol token (docs/user/rest-api.md)")},
 		{"AuthAltParameters SlurmctldHttpAuthParameters SlurmdHttpAuthParameters", eachItem([]rule{
-			{"disable_token_creation", notEnforced("every user can create a token with scontrol token")},
-			{"max_token_lifespan", notEnforced("users choose the lifespan of their tokens; muster certs revoke --role user revokes them")},
+			{"disable_token_creation", setting("access", "user_tokens", "false")},
+			{"max_token_lifespan", func(m *migration, p slurmconf.Param) {
+				asSeconds("access", "max_token_lifespan")(m, p.WithValue(itemValue(p)))
+			}},
 			{"jwks userclaimfield use_jwt_client_ids*", changed("to accept the tokens of an identity provider, set the oidc keys in [web] (docs/admin/web.md)")},
 			{"jwt_key", unneeded("Muster signs tokens with its own key")},
 		})},
@@ -38,7 +40,7 @@ func skipRules() []rule {
 			{"*", notEnforced("the filter does not run; rewrite it as [[rule]] tables or a [submit] script (docs/admin/job-submit-policy.md)")},
 		})},
 		{"MCSPlugin MCSParameters", notEnforced("there are no MCS labels, so jobs with different labels can share a node; set oversubscribe = \"USER\" on the partitions")},
-		{"MetricsAuthUsers", notEnforced("metrics need no authentication, except that names of users and accounts go only to http_trusted_networks (docs/admin/monitoring.md)")},
+		{"MetricsType MetricsAuthUsers", skip}, // importMetricsAccess
 		{"VSizeFactor", notEnforced("virtual memory is not limited")},
 		{"UsePAM", notEnforced("jobs do not open PAM sessions, so PAM's limits and access rules do not apply; set limits in the systemd unit of noded and list them in propagate_except")},
 
@@ -64,7 +66,6 @@ func skipRules() []rule {
 		{"AcctGatherProfileType", changed("jobs are not profiled; use the nodes' Prometheus metrics (docs/admin/monitoring.md)")},
 		{"AcctGatherFilesystemType AcctGatherInterconnectType AcctGatherInfinibandType",
 			changed("the file system and network traffic of jobs is not recorded; the nodes' metrics have the traffic of network ports")},
-		{"MetricsType", unneeded("controllers always serve Slurm's metrics, on their http_port (docs/admin/monitoring.md)")},
 
 		{"SchedulerType", byPlugin([]rule{
 			{"backfill", unneeded(reasonBuiltIn)},

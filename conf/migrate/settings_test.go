@@ -130,7 +130,7 @@ func TestDefaults(t *testing.T) {
 			keys: []string{"limits.max_array_size = 1001", "limits.max_jobs = 10000", "policy.expedited_requeue = false",
 				"policy.constrain_memory = false", "policy.constrain_cores = false", "gres.constrain = false", "policy.track_memory", "user"},
 			notes: map[Kind][]string{
-				Changed: {"slurm.conf: ReturnToService=0 (default)", "port 6820", "dry_run", "scrontab, --x11, scontrol token"},
+				Changed: {"slurm.conf: ReturnToService=0 (default)", "dry_run"},
 				Carried: {"TaskPlugin (not set): Slurm does not enforce the memory limits"},
 			}},
 		{conf: "Prolog=/bin/a", keys: []string{`programs.prolog_epilog_timeout = "365d"`},
@@ -139,8 +139,35 @@ func TestDefaults(t *testing.T) {
 		{conf: "SelectType=select/linear", keys: []string{"policy.track_memory = false"}},
 		{conf: "SelectType=select/linear SelectTypeParameters=CR_Memory", keys: []string{"policy.track_memory"}},
 		{conf: "GresTypes=gpu", keys: []string{"gres.one_type = false", "gres.untyped_slices = true"}},
-		{conf: "ScronParameters=enable PrologFlags=x11 AuthAltTypes=auth/jwt AccountingStoreFlags=job_env,job_script",
-			files: map[string]string{"plugstack.conf": "required spank_pyxis.so"}, quiet: []string{"off in Slurm", "environments"}},
+		{conf: "AccountingStoreFlags=job_env,job_script", quiet: []string{"environments"}},
+	})
+}
+
+func TestDisabledFeatures(t *testing.T) {
+	const guard = `rule.name = "unconverted-job-submit-lua"`
+	script := func(text string) map[string]string { return map[string]string{"job_submit.lua": text} }
+	runSettingCases(t, []settingCase{
+		{name: "no settings",
+			keys:  []string{"access.scrontab = false", "access.x11 = false", "access.user_tokens = false", "access.containers = false", "access.metrics = false"},
+			notes: map[Kind][]string{Carried: {"remove scrontab from [access]", "remove containers from [access]", "remove metrics from [access]"}}},
+		{conf: "ScronParameters=enable PrologFlags=x11 AuthAltTypes=auth/jwt MetricsType=metrics/openmetrics",
+			files: map[string]string{"plugstack.conf": "required spank_pyxis.so"},
+			keys:  []string{"access.scrontab", "access.x11", "access.user_tokens", "access.containers", "access.metrics"},
+			notes: map[Kind][]string{Changed: {"port 6821"}}},
+		{name: "oci.conf", files: map[string]string{"oci.conf": "RunTimeRun=runc"}, keys: []string{"access.containers"}},
+		{conf: "AuthAltTypes=auth/jwt AuthAltParameters=disable_token_creation", keys: []string{"access.user_tokens = false"}},
+		{conf: "AuthAltTypes=auth/jwt AuthAltParameters=max_token_lifespan=600", keys: []string{`access.max_token_lifespan = "600s"`, "access.user_tokens"}},
+		{conf: "MetricsType=metrics/openmetrics MetricsAuthUsers=prometheus", keys: []string{"access.metrics = false"},
+			notes: map[Kind][]string{Changed: {"MetricsAuthUsers"}}},
+		{conf: "MetricsType=metrics/openmetrics CommunicationParameters=disable_http", keys: []string{"access.metrics = false"}},
+		{conf: "PartitionName=q Nodes=a1 MaxCPUsPerSocket=2", notes: map[Kind][]string{NotEnforced: {"MaxCPUsPerSocket=2"}}},
+		{conf: "PartitionName=q Nodes=a1 MaxCPUsPerSocket=UNLIMITED", quiet: []string{"MaxCPUsPerSocket"}},
+		{name: "script rejects", conf: "JobSubmitPlugins=lua", files: script("return slurm.ESLURM_ACCESS_DENIED"), keys: []string{guard},
+			notes: map[Kind][]string{Changed: {"ALL JOBS ARE REFUSED"}}},
+		{name: "script rejects by number", conf: "JobSubmitPlugins=lua", files: script("return 2002"), keys: []string{guard}},
+		{name: "script only sets defaults", conf: "JobSubmitPlugins=lua", files: script("return slurm.SUCCESS"), keys: []string{"rule.name"},
+			notes: map[Kind][]string{NotEnforced: {"JobSubmitPlugins=lua"}}},
+		{name: "script is not loaded", files: script("return slurm.ERROR"), keys: []string{"rule.name"}},
 	})
 }
 
@@ -215,9 +242,9 @@ func TestAccess(t *testing.T) {
 		{conf: "AccountingStorageEnforce=safe,qos,nosteps", keys: []string{`policy.enforce = ["associations", "limits", "qos", "safe"]`}},
 		{conf: "AccountingStorageEnforce=nojobs", keys: []string{"policy.enforce"}},
 		{conf: "AccountingStorageType=accounting_storage/slurmdbd", notes: map[Kind][]string{Changed: {"slurmdbd.conf: not found"}}},
-		{conf: "JobSubmitPlugins=lua CliFilterPlugins=cli_filter/lua MCSPlugin=mcs/account UsePAM=1 AuthAltParameters=disable_token_creation",
+		{conf: "JobSubmitPlugins=lua CliFilterPlugins=cli_filter/lua MCSPlugin=mcs/account UsePAM=1",
 			files: map[string]string{"plugstack.conf": "required /lib/policy.so"},
-			notes: map[Kind][]string{NotEnforced: {"JobSubmitPlugins=lua", "CliFilterPlugins", "MCSPlugin", "UsePAM", "disable_token_creation", "policy.so"}}},
+			notes: map[Kind][]string{NotEnforced: {"JobSubmitPlugins=lua", "CliFilterPlugins", "MCSPlugin", "UsePAM", "policy.so"}}},
 	})
 }
 

@@ -28,17 +28,26 @@ type metricsServer struct {
 // handleMetrics adds the endpoints for Prometheus to mux.
 func handleMetrics(mux *http.ServeMux, cfg Config) {
 	s := &metricsServer{core: cfg.Core, cache: newRenderCache()}
+	handle := func(path string, serve http.HandlerFunc) {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
+			if s.core.Snapshot().Cluster().Access.NoMetrics {
+				http.Error(w, "metrics is false in [access] of cluster.toml", http.StatusForbidden)
+				return
+			}
+			serve(w, r)
+		})
+	}
 	for _, endpoint := range cfg.Metrics {
-		mux.HandleFunc("GET "+endpoint.Path, func(w http.ResponseWriter, r *http.Request) {
+		handle(endpoint.Path, func(w http.ResponseWriter, r *http.Request) {
 			s.serveMetrics(w, r, endpoint)
 		})
 	}
-	mux.HandleFunc("GET /sd/controllers", func(w http.ResponseWriter, r *http.Request) {
+	handle("/sd/controllers", func(w http.ResponseWriter, r *http.Request) {
 		s.serveTargets(w, r, func() []targetGroup {
 			return controllerTargets(s.core.Snapshot().Cluster(), s.core.Controllers(), cfg.Name, cfg.Address)
 		})
 	})
-	mux.HandleFunc("GET /sd/nodes", s.serveNodeTargets)
+	handle("/sd/nodes", s.serveNodeTargets)
 }
 
 // privateData returns the PrivateData categories that are hidden from the client of r.

@@ -29,7 +29,9 @@ type Config struct {
 	DCGM    bool // also serve dcgm-exporter's names
 	// Read returns the node's current readings. It is called concurrently and must not block.
 	Read func() Readings
-	Log  *slog.Logger
+	// Disabled reports whether scrapes are currently refused. If it is nil, they never are.
+	Disabled func() bool
+	Log      *slog.Logger
 }
 
 // Readings holds everything that one scrape reports.
@@ -98,7 +100,14 @@ func newHandler(cfg Config) http.Handler {
 	registry.MustRegister(collector{cfg})
 	mux := http.NewServeMux()
 	// The node's CPUs belong to its jobs, so few scrapes may run at a time.
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	metrics := promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4})
+	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+		if cfg.Disabled != nil && cfg.Disabled() {
+			http.Error(w, "metrics is false in [access] of cluster.toml", http.StatusForbidden)
+			return
+		}
+		metrics.ServeHTTP(w, r)
+	})
 	return mux
 }
 

@@ -203,6 +203,7 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 		CheckpointSignal: l.CheckpointSignal,
 		Containers:       l.Containers,
 		Cache:            l.Cache,
+		NoX11:            l.NoX11,
 	}
 	if l.NodeList != nil {
 		out.NodeList = &pb.NodeList{} // only its presence matters

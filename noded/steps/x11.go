@@ -47,6 +47,8 @@ func (x *x11Relay) setUpTask(t *task, s *shepherd.Spec) ([]string, error) {
 	switch {
 	case x == nil:
 		return nil, nil
+	case t.step.job.Launch.NoX11:
+		return nil, errors.New("--x11: X11 forwarding not available on this cluster")
 	case t.local > 0:
 	case t.step.resumed:
 		if err := x.helper.reattach(); err != nil { // the tasks may not need the display any more

@@ -24,7 +24,7 @@ func (a Abbreviations) Expand(command string) string {
 	return command
 }
 
-// Match reports whether output is what the page shows for the step. If so, it records the words
+// Match reports whether output matches the output that the page shows for the step. If so, it records the words
 // that the page abbreviates.
 func (a Abbreviations) Match(step Step, output string) bool {
 	if step.Output == nil {

@@ -13,7 +13,7 @@ import (
 	"muster/internal/hostlist"
 )
 
-// Action says what a step does with its text. The values are the names of the directives.
+// Action selects how a step uses its text. The values are the names of the directives.
 type Action string
 
 // The actions of a step.

@@ -29,8 +29,8 @@ func (idleCore) Live(string) (api.NodeLive, bool) { return api.NodeLive{}, false
 func (idleCore) Counters() service.Counters       { return service.Counters{} }
 func (idleCore) LogLevel() slog.Level             { return slog.LevelInfo }
 
-// importAndShow imports a slurm.conf, applies the result to a new controller, and returns what
-// scontrol would print, along with the import's notes.
+// importAndShow imports a slurm.conf, applies the result to a new controller, and returns
+// scontrol's output, along with the import's notes.
 func importAndShow(t *testing.T, path string) (output, []migrate.Note) {
 	t.Helper()
 	result, err := migrate.FromSlurm(path, "UTC")

@@ -81,7 +81,7 @@ func knownConfigDifferences() []knownDifference {
 		{configFields(`AccountingStorageBackupHost AccountingStorageHost AccountingStoragePort AccountingStorageType AccountingStoreFlags
 			AcctGatherEnergyType AuthType BOOT_TIME CpuFreqGovernors CredType EioTimeout EpilogMsgTime GroupUpdateTime HASH_VAL HashPlugin
 			JobAcctGatherType JobCompHost JobCompParams JobCompPass JobCompPort JobCompUser LogTimeFormat MULTIPLE_SLURMD MaxBatchRequeue
-			MaxDBDMsgs MaxJobId MessageTimeout PluginDir PrEpPlugins PrologFlags SLURM_CONF ScronParameters SignalChildrenProcesses
+			MaxDBDMsgs MaxJobId MessageTimeout PluginDir PrEpPlugins PrologFlags SLURM_CONF SignalChildrenProcesses
 			SlurmctldHost[0] SlurmctldPidFile SlurmctldPort SlurmctldTimeout SlurmdPidFile SlurmdPort SlurmdSpoolDir StateSaveLocation
 			TCPTimeout TLSType TaskPlugin`), nil, "describes the running daemons and their plugins; the generator does not vary it"},
 		{"config.BatchStartTimeout", nil, "Muster does not time out launches"},

@@ -12,7 +12,7 @@ import (
 
 const recordingFile = "testdata/slurm-26.05.json.gz"
 
-// output is what scontrol prints about a cluster. Nodes and partitions take one line each.
+// output holds scontrol's description of a cluster. Nodes and partitions take one line each.
 type output struct {
 	Digest     string // of the site's files; set only in the recording
 	Config     string

@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/internal/hostlist"
+	"muster/internal/timezone"
 	"muster/job"
 )
 
@@ -95,11 +96,7 @@ func describeOutcome(i *job.Incident) string {
 }
 
 func zoneOf(list *api.IncidentList) *time.Location {
-	zone, err := time.LoadLocation(list.Zone)
-	if err != nil {
-		return time.UTC
-	}
-	return zone
+	return timezone.LoadOrUTC(list.Zone)
 }
 
 func jobName(id, array job.ID, task uint32) string {

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"muster/accounting"
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/service"
+	"muster/internal/timezone"
 	"muster/job"
 	"muster/state"
 )
@@ -59,10 +59,7 @@ func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req 
 	}
 	var text strings.Builder
 	text.WriteString(head)
-	zone, err := time.LoadLocation(c.snap.Cluster().TimeZone)
-	if err != nil {
-		zone = time.UTC
-	}
+	zone := timezone.LoadOrUTC(c.snap.Cluster().TimeZone)
 	attempts := make([]accounting.Attempt, len(found))
 	for i, j := range found {
 		attempts[i] = j.attempt

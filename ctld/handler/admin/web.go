@@ -27,6 +27,9 @@ func createWebLink(ctx context.Context, core service.Core, r *service.Request) e
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
+	if err := authorizeUserCredential(core.Snapshot(), r); err != nil {
+		return err
+	}
 	link := &state.WebSession{Ticket: req.Ticket, Expires: core.Now().Add(api.WebLinkLifetime)}
 	if err := startSession(ctx, core, r, &state.WebSessionChange{Start: link}); err != nil {
 		return err

@@ -89,6 +89,18 @@ func (s *submission) checkStrings(req *job.Request) error {
 	return nil
 }
 
+// checkSiteAccess rejects a request for a feature that the site has turned off.
+func (s *submission) checkSiteAccess(req *job.Request) error {
+	access := &s.cluster.Access
+	switch {
+	case access.NoX11 && req.X11 != job.X11None:
+		return &api.Error{Kind: api.ErrInvalid, Text: "X11 forwarding not available", Hint: "x11 is false in [access] of cluster.toml"}
+	case access.NoContainers && req.Container != nil:
+		return api.Invalid(job.ErrContainersDisabled.Error())
+	}
+	return nil
+}
+
 // checkNumbers checks numeric options for range, consistency and permission.
 func (s *submission) checkNumbers(req *job.Request) error {
 	size := &req.Size

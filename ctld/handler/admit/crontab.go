@@ -90,6 +90,8 @@ func checkCrontab(snap *state.Snapshot, req *api.CrontabRequest) error {
 		return api.Invalid(fmt.Sprintf("A crontab may have at most %d bytes, %d lines and %d entries", maxCrontab, maxCrontabLines, maxCrontabEntries))
 	case len(req.Entries) == 0:
 		return nil
+	case snap.Cluster().Access.NoScrontab:
+		return api.Invalid("scrontab is disabled on this cluster")
 	case req.Text == "":
 		return api.Invalid("The request has crontab entries but no crontab text")
 	}

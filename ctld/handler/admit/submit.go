@@ -243,8 +243,8 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 // checkOptions runs the checks that do not depend on a partition.
 func (s *submission) checkOptions(req *job.Request) error {
 	for _, check := range []func(*job.Request) error{
-		checkRanges, s.checkStrings, s.checkNumbers, s.checkReboot, s.checkGRES, checkGRESCounts, s.checkLicenses, s.checkFeatures, s.checkNodes,
-		checkRecovery, s.checkRestartLimit,
+		s.checkSiteAccess, checkRanges, s.checkStrings, s.checkNumbers, s.checkReboot, s.checkGRES, checkGRESCounts, s.checkLicenses, s.checkFeatures,
+		s.checkNodes, checkRecovery, s.checkRestartLimit,
 	} {
 		if err := check(req); err != nil {
 			return err

@@ -59,9 +59,9 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "MessageTimeout", Value: formatSeconds(uint32(api.ReadTimeout / time.Second))},
 		{Key: "MULTIPLE_SLURMD", Value: "yes"},
 		{Key: "NEXT_JOB_ID", Value: core.Snapshot().NextJobID().String()},
-		{Key: "PrologFlags", Value: "X11"}, // --x11 needs no setting
+		{Key: "PrologFlags", Value: nullIf(c.Access.NoX11, "X11")},
 		{Key: "PropagatePrioProcess", Value: "0"},
-		{Key: "ScronParameters", Value: "enable"},
+		{Key: "ScronParameters", Value: nullIf(c.Access.NoScrontab, "enable")},
 		{Key: "SLURM_CONF", Value: api.DefaultConf},
 		{Key: "SlurmdDebug", Value: "info"},
 		{Key: "SlurmSchedLogLevel", Value: "0"},
@@ -84,6 +84,14 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 			api.ConfigPair{Key: "AccountingStoragePort", Value: port}, api.ConfigPair{Key: "SlurmctldPort", Value: port})
 	}
 	return pairs
+}
+
+// nullIf returns value, or Slurm's notation for an unset parameter if unset is true.
+func nullIf(unset bool, value string) string {
+	if unset {
+		return "(null)"
+	}
+	return value
 }
 
 // launchParameters returns the value of LaunchParameters.

@@ -6,7 +6,11 @@ import (
 )
 
 // toContainers converts the site's container settings. It returns nil for the defaults.
-func toContainers(c *partition.Containers) *pb.Containers {
+func toContainers(cluster *partition.Cluster) *pb.Containers {
+	if cluster.Access.NoContainers {
+		return &pb.Containers{Disabled: true}
+	}
+	c := &cluster.Containers
 	hasLists := len(c.Mounts)+len(c.CDIDirs)+len(c.InsecureRegistries) > 0
 	if !hasLists && !c.NoMountHome && !c.RemapRoot && !c.ReadOnly {
 		return nil

@@ -14,7 +14,7 @@ import (
 func TestLaunch_ContainerAndCacheSettings(t *testing.T) {
 	c, nodes, names := newWideCluster(t, 1)
 	cluster := *c.Snapshot().Cluster()
-	if toContainers(&cluster.Containers) != nil || toCache(cluster.Cache) != nil {
+	if toContainers(&cluster) != nil || toCache(cluster.Cache) != nil {
 		t.Error("default settings are sent to the nodes")
 	}
 	cluster.Containers = partition.Containers{ReadOnly: true, Mounts: []job.ContainerMount{{Source: "/a", Target: "/b", Flags: []string{"ro"}}}}

@@ -53,7 +53,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Groups: j.Owner.Groups,
 		Resources: newNodeResources(&snap.Cluster().Policy, n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
 		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
-		Containers: toContainers(&snap.Cluster().Containers), Cache: toCache(snap.Cluster().Cache),
+		Containers: toContainers(snap.Cluster()), Cache: toCache(snap.Cluster().Cache), NoX11: snap.Cluster().Access.NoX11,
 	}
 	// A recovery does not wait for the checks of all nodes: a rejection starts another recovery.
 	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0

@@ -365,6 +365,7 @@ func (s *Session) nodeConfig(snap *state.Snapshot) *pb.NodeConfig {
 		SignalChildren: c.Policy.SignalChildren, SendUserSignal: c.Policy.Preempt.SendUserSignal,
 		OpenDevices: c.Policy.GRES.Unconstrained, SharedNics: c.Policy.GRES.SharedNICs, NicVariables: c.Policy.GRES.NICVariables, Serial: snap.Configuration().Serial}
 	cfg.PrivateJobs = slices.Contains(c.Policy.PrivateData, "jobs")
+	cfg.NoMetrics = c.Access.NoMetrics
 	cfg.Cache = toCache(c.Cache)
 	cfg.Health = wire.Encode(nil, &c.Health.Node)
 	cfg.UnkillableStepTimeoutS = c.Timers.UnkillableStepTimeout

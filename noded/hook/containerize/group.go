@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"muster/internal/owneddir"
+	"muster/job"
 	"muster/noded/container"
 	"muster/noded/hook"
 	"muster/noded/shepherd"
@@ -54,6 +55,10 @@ func (h *groupHook) Setup(ctx context.Context) error {
 }
 
 func (h *groupHook) start(ctx context.Context) error {
+	// The controller cannot check this for steps, because srun sends their options to the node.
+	if h.parent.attempt.Launch.Containers.GetDisabled() {
+		return job.ErrContainersDisabled
+	}
 	if err := h.group.Options.Container.Validate(); err != nil {
 		return err
 	}

@@ -1,0 +1,24 @@
+package conf
+
+import "muster/partition"
+
+type accessTable struct {
+	Scrontab         bool    `toml:"scrontab" default:"true" doc:"Whether users may install crontabs (ScronParameters=enable). Existing entries keep running, and can still be removed."`
+	X11              bool    `toml:"x11" default:"true" doc:"Whether jobs may request --x11 (PrologFlags=X11)."`
+	Containers       bool    `toml:"containers" default:"true" doc:"Whether jobs and steps may use --container-image, --container-name and --container."`
+	Metrics          bool    `toml:"metrics" default:"true" doc:"Whether controllers and nodes serve Prometheus metrics and service discovery, which need no authentication (MetricsType)."`
+	UserTokens       bool    `toml:"user_tokens" default:"true" doc:"Whether all users may run scontrol token and muster web (AuthAltTypes=auth/jwt). If false, only administrators may. Existing tokens, portal tokens and single sign-on are not affected."`
+	MaxTokenLifespan seconds `toml:"max_token_lifespan" default:"0" doc:"Longest lifespan that users other than administrators may request from scontrol token. 0 allows the maximum of 366 days."`
+}
+
+func (b *builder) buildAccess() {
+	t := &b.schema.Access
+	b.file.Cluster.Access = partition.Access{
+		NoScrontab:       !t.Scrontab,
+		NoX11:            !t.X11,
+		NoContainers:     !t.Containers,
+		NoMetrics:        !t.Metrics,
+		NoUserTokens:     !t.UserTokens,
+		MaxTokenLifespan: uint32(t.MaxTokenLifespan),
+	}
+}
