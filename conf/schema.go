@@ -112,7 +112,7 @@ type partitionTable struct {
 	MaxMemPerNode megabytes  `toml:"max_mem_per_node" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
 	SpareNodes    uint32     `toml:"spare_nodes" default:"0" doc:"Size of the spare pool: healthy nodes on which only preemptible jobs start, so that they can replace the failed nodes of jobs that recover in place. It must be less than the number of nodes."`
 	MaxCPUsNode   uint32     `toml:"max_cpus_per_node" default:"0" doc:"Maximum CPUs per node that this partition's jobs may use; 0 means no limit."`
-	OverSubscribe string     `toml:"oversubscribe" default:"NO" doc:"Whether jobs share cores (OverSubscribe): NO; YES:4 (up to four jobs per core, if they use --oversubscribe); FORCE:4 (up to four jobs per core, regardless of their options); EXCLUSIVE (jobs get whole nodes); USER (no other job runs on a job's nodes, but it gets only the resources it requests). Memory and GRES are never shared."`
+	OverSubscribe string     `toml:"oversubscribe" default:"NO" doc:"Whether jobs share cores (OverSubscribe): NO; YES:4 (up to four jobs per core, if they use --oversubscribe); FORCE:4 (up to four jobs per core, regardless of their options); EXCLUSIVE (jobs get whole nodes); USER (only jobs of the same user share a node). Memory and GRES are never shared."`
 	AllowAccounts []string   `toml:"allow_accounts" doc:"Only these accounts and their subaccounts may use the partition."`
 	DenyAccounts  []string   `toml:"deny_accounts" doc:"These accounts and their subaccounts may not use the partition."`
 	AllowGroups   []string   `toml:"allow_groups" doc:"Only members of these groups may use the partition."`

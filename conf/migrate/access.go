@@ -36,21 +36,35 @@ func (m *migration) disableFeature(cause slurmconf.Param, key, feature string) {
 // importMetricsAccess keeps metrics only if Slurm serves them without authentication.
 func (m *migration) importMetricsAccess() {
 	plugin := m.slurm.Get("MetricsType")
-	authUsers := m.slurm.Get("MetricsAuthUsers")
+	// Either parameter makes slurmctld authenticate scrapes (read_config.c, metrics_auth).
+	restriction := m.slurm.Get("MetricsAuthUsers")
+	if restriction.Value == "" && !hasItem(m.slurm.Get("MetricsParameters"), "ignore_private_data") {
+		restriction = m.slurm.Get("PrivateData")
+	}
 	switch {
 	case isNone(plugin.Value) || hasItem(m.slurm.Get("CommunicationParameters"), "disable_http"):
 		m.section("access").setBool("metrics", false)
 		m.noteCarried(plugin, "as in Slurm, no metrics are served; to monitor the cluster with Prometheus, remove metrics from [access]")
-	case authUsers.Value != "":
+	case !isNone(restriction.Value):
 		m.section("access").setBool("metrics", false)
-		m.noteLost(authUsers, "metrics are off, because Muster cannot authenticate scrapes; restrict the ports, then remove metrics from [access] (docs/admin/monitoring.md)")
+		m.noteLost(restriction, "metrics are off, because Slurm authenticates scrapes and Muster cannot; restrict the ports, then remove metrics from [access] (docs/admin/monitoring.md)")
 	default:
 		m.noteLost(plugin, "controllers serve metrics on their http_port, and nodes serve GPU and job metrics on port 6821 (docs/admin/monitoring.md)")
 	}
 }
 
-// luaRejectionRE matches the usual ways in which a job_submit.lua rejects a job.
-var luaRejectionRE = regexp.MustCompile(`\b(ERROR|FAILURE|ESLURM_\w+)\b|\breturn\s+-?[1-9]`)
+var (
+	luaCommentRE = regexp.MustCompile(`(?m)^\s*--.*$`)
+	luaSuccessRE = regexp.MustCompile(`(?m)\breturn\s+(slurm\.SUCCESS|0)\s*(;|--|\bend\b|$)`)
+	// luaOtherExitRE matches the keywords with which a script can return a result, fail, or run other code.
+	luaOtherExitRE = regexp.MustCompile(`\b(return|error|assert|require|dofile|load|loadfile|loadstring)\b`)
+)
+
+// canRejectJobs reports whether a job_submit.lua might reject a job. It errs on the side of true.
+func canRejectJobs(script string) bool {
+	code := luaCommentRE.ReplaceAllString(script, "")
+	return luaOtherExitRE.MatchString(luaSuccessRE.ReplaceAllString(code, ""))
+}
 
 // guardSubmitPlugin adds a rule that refuses every job if Slurm runs a job_submit.lua that can reject
 // jobs. Muster cannot run the script, so it would otherwise admit the jobs that the site forbids.
@@ -60,11 +74,11 @@ func (m *migration) guardSubmitPlugin() {
 		return
 	}
 	text, err := m.readText(script)
-	if err == nil && !luaRejectionRE.MatchString(text) {
+	if err == nil && !canRejectJobs(text) {
 		return
 	}
 	rule := m.addTable("rule")
 	rule.setString("name", "unconverted-job-submit-lua")
 	rule.setString("refuse", "the site's job_submit.lua has not been converted; an administrator must do so and remove this rule from cluster.toml")
-	m.noteLost(m.wholeFile(script), "the script can reject jobs, so ALL JOBS ARE REFUSED until you replace the [[rule]] unconverted-job-submit-lua with your policy (docs/admin/job-submit-policy.md)")
+	m.noteLost(m.wholeFile(script), "the script may reject jobs, so ALL JOBS ARE REFUSED until you replace the [[rule]] unconverted-job-submit-lua with your policy (docs/admin/job-submit-policy.md)")
 }

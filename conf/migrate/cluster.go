@@ -53,7 +53,7 @@ func (m *migration) acceptedItems(p slurmconf.Param, header, key string, items [
 	var accepted []string
 	for _, item := range items {
 		if problem := validate(append(slices.Clone(accepted), item)); problem != "" {
-			m.noteLost(p.WithValue(item), "not imported: "+problem)
+			m.noteInvalid(p.WithValue(item), problem)
 			continue
 		}
 		accepted = append(accepted, item)

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,7 +21,9 @@ func (m *migration) controllers() []controller {
 	var list []controller
 	for _, p := range m.slurm.All("SlurmctldHost") {
 		name, address, _ := strings.Cut(strings.TrimSuffix(p.Value, ")"), "(")
-		list = append(list, controller{p, name, address})
+		if !slices.ContainsFunc(list, func(c controller) bool { return c.name == name }) {
+			list = append(list, controller{p, name, address})
+		}
 	}
 	for _, names := range [][2]string{{"ControlMachine", "ControlAddr"}, {"BackupController", "BackupAddr"}} {
 		if p := m.slurm.Get(names[0]); p.Value != "" {

@@ -132,19 +132,19 @@ func convertHealthCheckNodeState(m *migration, p slurmconf.Param) {
 		}
 	}
 	if len(states) > 0 {
-		m.trySet(p, "programs", "health_check_node_state", strconv.Quote(strings.Join(states, ",")))
+		m.trySet(p, "programs", "health_check_node_state", stringLiteral(strings.Join(states, ",")))
 	}
 }
 
 func convertMPIDefault(m *migration, p slurmconf.Param) {
 	kind, _, _ := strings.Cut(pluginName(p.Value), "_")
-	if m.trySet(p, "programs", "mpi", strconv.Quote(kind)) && isNone(m.slurm.Get("KillOnBadExit").Value) {
+	if m.trySet(p, "programs", "mpi", stringLiteral(kind)) && isNone(m.slurm.Get("KillOnBadExit").Value) {
 		m.noteLost(p, "with this default, a step is terminated as soon as any of its tasks fails, as with srun --kill-on-bad-exit")
 	}
 }
 
 func convertMailProg(m *migration, p slurmconf.Param) {
-	if m.trySet(p, "policy", "mail_prog", strconv.Quote(p.Value)) && !strings.HasSuffix(p.Value, "bin/mail") {
+	if m.trySet(p, "policy", "mail_prog", stringLiteral(p.Value)) && !strings.HasSuffix(p.Value, "bin/mail") {
 		m.noteCarried(p, "the program must exist on every controller")
 	}
 }
@@ -167,7 +167,7 @@ func convertEnforcePartLimits(m *migration, p slurmconf.Param) {
 	case isNone(value) || value == "DOWN":
 		value = "NO"
 	}
-	m.trySet(p, "policy", "enforce_part_limits", strconv.Quote(value))
+	m.trySet(p, "policy", "enforce_part_limits", stringLiteral(value))
 }
 
 // convertEnforce converts AccountingStorageEnforce, including the values that others imply.
@@ -240,7 +240,7 @@ func convertPreemptType(m *migration, p slurmconf.Param) {
 		}
 	}
 	m.section("policy").setString("preempt", kind)
-	if !m.trySet(mode, "policy", "preempt_mode", strconv.Quote(strings.Join(words, ","))) {
+	if !m.trySet(mode, "policy", "preempt_mode", stringLiteral(strings.Join(words, ","))) {
 		m.section("policy").setString("preempt_mode", "OFF")
 	}
 }

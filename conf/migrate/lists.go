@@ -219,7 +219,7 @@ func metricsRules() []rule {
 
 func mpiRules() []rule {
 	return []rule{
-		{"ports", func(m *migration, p slurmconf.Param) { m.trySet(p, "programs", "ports", strconv.Quote(itemValue(p))) }},
+		{"ports", func(m *migration, p slurmconf.Param) { m.trySet(p, "programs", "ports", stringLiteral(itemValue(p))) }},
 		{"disable_slurm_hydra_bootstrap", changed("jobs get HYDRA_BOOTSTRAP and the related variables")},
 	}
 }

@@ -104,7 +104,7 @@ func (m *migration) trySet(p slurmconf.Param, section, key, literal string) bool
 func (m *migration) checkTable(p slurmconf.Param, t *table) bool {
 	problem := validateFragment(t.String() + sampleNode)
 	if problem != "" {
-		m.noteLost(p, "not imported: "+problem)
+		m.noteInvalid(p, problem)
 	}
 	return problem == ""
 }

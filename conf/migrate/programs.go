@@ -3,7 +3,6 @@ package migrate
 import (
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"muster/conf/slurmconf"
@@ -49,7 +48,7 @@ func (m *migration) importProgramList(name, key string) bool {
 
 // asProgram converts the path of a single program into a key of [programs].
 func asProgram(key string) converter {
-	return func(m *migration, p slurmconf.Param) { m.trySet(p, "programs", key, strconv.Quote(m.programPath(p))) }
+	return func(m *migration, p slurmconf.Param) { m.trySet(p, "programs", key, stringLiteral(m.programPath(p))) }
 }
 
 // programPath returns the absolute path of a program. Slurm resolves a relative path against the
@@ -126,7 +125,7 @@ func (m *migration) importRebootProgram() {
 		m.noteLost(p, "not imported, because Muster cannot run it on a controller; nodes cannot be rebooted until you set reboot in [programs] to a program for the nodes")
 		return
 	}
-	if !m.trySet(p, "programs", "reboot", strconv.Quote(program)) {
+	if !m.trySet(p, "programs", "reboot", stringLiteral(program)) {
 		return
 	}
 	m.noteLost(p, "Muster also reboots idle nodes to repair hardware faults; to prevent that, set steps = \"reset\" in [health.repair]")

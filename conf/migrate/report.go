@@ -119,6 +119,15 @@ func (m *migration) noteAccess(p slurmconf.Param, reason string) { m.note(NotEnf
 // noteLost records a parameter whose behavior is not preserved.
 func (m *migration) noteLost(p slurmconf.Param, reason string) { m.note(Changed, p, reason) }
 
+// noteInvalid records a parameter whose value cluster.toml does not allow. problem is the validation
+// error, which quotes the value.
+func (m *migration) noteInvalid(p slurmconf.Param, problem string) {
+	if redact(p) != p.Value {
+		problem = "the value is not valid in cluster.toml; a program must be an absolute path"
+	}
+	m.noteLost(p, "not imported: "+problem)
+}
+
 // noteCarried records a remark on a parameter whose behavior is preserved.
 func (m *migration) noteCarried(p slurmconf.Param, reason string) { m.note(Carried, p, reason) }
 
@@ -195,7 +204,7 @@ const hidden = "(hidden)"
 
 var (
 	// secretNameRE matches the names of parameters and list items whose values may be secrets.
-	secretNameRE = regexp.MustCompile(`(?i)pass|pwd|secret|token$|credential|(^|[^c])key|jwks|^authinfo$|^jobcomp(host|params)$`)
+	secretNameRE = regexp.MustCompile(`(?i)pass|pwd|secret|token$|credential|(^|[^c])key|jwks|^authinfo$|^jobcomp(host|params)$|^(clifilter|prep|priority|prioritysitefactor)parameters$`)
 	// programNameRE matches the names of parameters that hold a command line.
 	programNameRE = regexp.MustCompile(`(?i)(prog|program|script|command|logslurmctld|prolog|epilog)$`)
 	// credentialRE matches values that may contain credentials: URLs, and USER:PASSWORD@HOST.
@@ -211,8 +220,8 @@ func redact(p slurmconf.Param) string {
 	if secretNameRE.MatchString(p.Name) || credentialRE.MatchString(p.Value) {
 		return hidden
 	}
-	if program, _, hasArguments := strings.Cut(p.Value, " "); hasArguments && programNameRE.MatchString(p.Name) {
-		return program + " " + hidden
+	if words := strings.Fields(p.Value); len(words) > 1 && programNameRE.MatchString(p.Name) {
+		return words[0] + " " + hidden
 	}
 	items := strings.Split(p.Value, ",")
 	for i, item := range items {

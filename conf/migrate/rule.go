@@ -71,7 +71,11 @@ func byPlugin(rules []rule) converter {
 // listItems returns the items of a list. It tolerates NAME==LIST, as Slurm does by searching lists
 // for substrings.
 func listItems(p slurmconf.Param) []string {
-	return p.WithValue(strings.TrimPrefix(p.Value, "=")).List()
+	items := p.WithValue(strings.TrimPrefix(p.Value, "=")).List()
+	for i := range items {
+		items[i] = strings.TrimSpace(items[i])
+	}
+	return items
 }
 
 // hasItem reports whether a list contains any of the given items, ignoring case.
@@ -154,7 +158,7 @@ func setting(section, key, literal string) converter {
 // section and key.
 
 func asString(section, key string) converter {
-	return func(m *migration, p slurmconf.Param) { m.trySet(p, section, key, strconv.Quote(p.Value)) }
+	return func(m *migration, p slurmconf.Param) { m.trySet(p, section, key, stringLiteral(p.Value)) }
 }
 
 func asBool(section, key string) converter {
@@ -181,7 +185,7 @@ func asSeconds(section, key string) converter {
 		n, ok := m.parseNumber(p)
 		switch {
 		case ok && n == slurmconf.Infinite:
-			m.trySet(p, section, key, strconv.Quote(forever))
+			m.trySet(p, section, key, stringLiteral(forever))
 		case ok:
 			m.trySet(p, section, key, secondsLiteral(n))
 		}
@@ -197,7 +201,7 @@ func asDuration(section, key string, unit uint64, ifInfinite string) converter {
 		case err != nil:
 			m.noteLost(p, "not imported: invalid duration")
 		case n > 1<<31:
-			m.trySet(p, section, key, strconv.Quote(ifInfinite))
+			m.trySet(p, section, key, stringLiteral(ifInfinite))
 		default:
 			m.trySet(p, section, key, secondsLiteral((uint64(n)+unit-1)/unit*unit))
 		}

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -107,7 +106,7 @@ func scratchBase(path string) string {
 // importScratchDefaults writes the base directory for all nodes, and reports whether there is one.
 func (m *migration) importScratchDefaults(defaults slurmconf.Line) bool {
 	p := basePath(defaults)
-	return !isNone(p.Value) && m.trySet(p, "scratch", "base", strconv.Quote(scratchBase(p.Value)))
+	return !isNone(p.Value) && m.trySet(p, "scratch", "base", stringLiteral(scratchBase(p.Value)))
 }
 
 // importNodeScratch sets the base directory of the [[node]] tables that a NodeName line covers, and

@@ -165,7 +165,18 @@ func TestDisabledFeatures(t *testing.T) {
 		{name: "script rejects", conf: "JobSubmitPlugins=lua", files: script("return slurm.ESLURM_ACCESS_DENIED"), keys: []string{guard},
 			notes: map[Kind][]string{Changed: {"ALL JOBS ARE REFUSED"}}},
 		{name: "script rejects by number", conf: "JobSubmitPlugins=lua", files: script("return 2002"), keys: []string{guard}},
-		{name: "script only sets defaults", conf: "JobSubmitPlugins=lua", files: script("return slurm.SUCCESS"), keys: []string{"rule.name"},
+		{name: "script rejects by variable", conf: "JobSubmitPlugins=lua", files: script("rc = 2002\nreturn rc"), keys: []string{guard}},
+		{name: "script loads another", conf: "JobSubmitPlugins=lua", files: script(`dofile("policy.lua")`), keys: []string{guard}},
+		{conf: "MetricsType=metrics/openmetrics PrivateData=jobs", keys: []string{"access.metrics = false"}},
+		{conf: "MetricsType=metrics/openmetrics PrivateData=jobs MetricsParameters=ignore_private_data", keys: []string{"access.metrics"}},
+		{conf: `AuthAltTypes=auth/jwt AuthAltParameters="jwt_key=/k, disable_token_creation"`, keys: []string{"access.user_tokens = false"}},
+		{name: "separate fabrics", conf: "TopologyPlugin=topology/tree",
+			files: map[string]string{"topology.conf": "SwitchName=s1 Nodes=a[1-2]\nSwitchName=s2 Nodes=b1"},
+			notes: map[Kind][]string{NotEnforced: {"no common parent"}, Changed: {"nodes b2 run jobs"}}},
+		{name: "single fabric", conf: "TopologyPlugin=topology/tree",
+			files: map[string]string{"topology.conf": "SwitchName=s1 Nodes=a[1-2]\nSwitchName=s2 Nodes=b[1-2]\nSwitchName=top Switches=s[1-2]"},
+			quiet: []string{"topology.conf"}},
+		{name: "script only sets defaults", conf: "JobSubmitPlugins=lua", files: script("-- never return an error\nreturn slurm.SUCCESS"), keys: []string{"rule.name"},
 			notes: map[Kind][]string{NotEnforced: {"JobSubmitPlugins=lua"}}},
 		{name: "script is not loaded", files: script("return slurm.ERROR"), keys: []string{"rule.name"}},
 	})
@@ -342,6 +353,13 @@ func TestCompanionFiles(t *testing.T) {
 	})
 }
 
+func TestUnusualInput(t *testing.T) {
+	runSettingCases(t, []settingCase{
+		{name: "control characters", conf: "NodeName=c1 State=DRAIN Reason=\"a\ab\xff\"", keys: []string{"node.reason = \"a\ufffdb\ufffd\""}},
+		{name: "repeated controller", conf: "SlurmctldHost=head", keys: []string{"controller.votes"}},
+	})
+}
+
 func TestSecretsAreNeverPrinted(t *testing.T) {
 	c := settingCase{
 		conf: `JobCompPass=hunter1
@@ -357,6 +375,9 @@ DatabaseLogin=hunter14
 StoragePass hunter15
 SwitchParameters=fm_url=https://hunter16@fabric
 RebootProgram="/bin/ipmitool -P hunter17" SlurmctldParameters=reboot_from_controller
+MailProg="msmtp --password hunter35"
+SlurmctldPrimaryOnProg="/bin/on` + "\t" + `hunter36"
+CliFilterParameters=auth=hunter37 PrEpParameters=password=ab,hunter38
 PowerAction=cycle Location=slurmctld Program="/bin/ipmitool -P hunter18"
 `,
 		files: map[string]string{

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 )
 
 // table is a TOML table whose keys keep the order in which they were first set.
@@ -24,7 +25,7 @@ func (t *table) set(key, literal string) {
 	t.keys = append(t.keys, assignment{key, literal})
 }
 
-func (t *table) setString(key, value string)         { t.set(key, strconv.Quote(value)) }
+func (t *table) setString(key, value string)         { t.set(key, stringLiteral(value)) }
 func (t *table) setInt(key string, n int64)          { t.set(key, strconv.FormatInt(n, 10)) }
 func (t *table) setBool(key string, value bool)      { t.set(key, strconv.FormatBool(value)) }
 func (t *table) setList(key string, values []string) { t.set(key, listLiteral(values)) }
@@ -52,11 +53,22 @@ func (t *table) String() string {
 	return b.String()
 }
 
+// stringLiteral returns value as a TOML string.
+func stringLiteral(value string) string {
+	// Go escapes most ASCII control characters and invalid UTF-8 in ways that TOML lacks.
+	return strconv.Quote(strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) && r != '\t' {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, value))
+}
+
 // listLiteral returns values as a TOML array of strings.
 func listLiteral(values []string) string {
 	quoted := make([]string, len(values))
 	for i, v := range values {
-		quoted[i] = strconv.Quote(v)
+		quoted[i] = stringLiteral(v)
 	}
 	return "[" + strings.Join(quoted, ", ") + "]"
 }

@@ -42,9 +42,13 @@ func (m *migration) importTopologies() (*topologyNames, error) {
 		return nil, err
 	}
 	m.addNodesToTopologies(topologies)
+	if len(topologies) == 1 {
+		m.noteUnlistedNodes(topologies[0])
+	}
 	names := &topologyNames{byDefault: topologies[0].name, isFlat: map[string]bool{}}
 	for _, t := range topologies {
 		m.reduceToTree(t)
+		m.noteSeparateFabrics(t)
 		m.writeTopology(t)
 		names.isFlat[t.name] = len(t.units) == 0
 	}
@@ -170,6 +174,42 @@ func (m *migration) reduceToTree(t *topology) {
 		unit.switches = slices.DeleteFunc(unit.switches, func(child string) bool { return !inUse[child] })
 		return !inUse[name] || byName[name] != unit
 	})
+}
+
+// noteSeparateFabrics reports a tree with several top-level switches. Slurm keeps each job below one of
+// them (topology.conf(5)).
+func (m *migration) noteSeparateFabrics(t *topology) {
+	isChild := map[string]bool{}
+	for _, unit := range t.units {
+		for _, child := range unit.switches {
+			isChild[child] = true
+		}
+	}
+	roots := slices.DeleteFunc(slices.Clone(t.units), func(unit *topologyUnit) bool { return isChild[unit.source.Value] })
+	if !t.isBlock && len(roots) > 1 {
+		m.noteAccess(roots[1].source, "a job can span switches that have no common parent; put separate fabrics in separate partitions")
+	}
+}
+
+// noteUnlistedNodes reports the nodes that a cluster's only topology omits. Slurm runs no jobs on them.
+func (m *migration) noteUnlistedNodes(t *topology) {
+	isListed := map[string]bool{}
+	for _, unit := range t.units {
+		for _, name := range unit.nodes {
+			isListed[name] = true
+		}
+	}
+	var unlisted []string
+	for _, group := range m.slurm.NodeGroups {
+		for _, n := range group.Nodes {
+			if !isListed[n.Name] {
+				unlisted = append(unlisted, n.Name)
+			}
+		}
+	}
+	if len(t.units) > 0 && len(unlisted) > 0 {
+		m.noteLost(slurmconf.Param{File: t.units[0].source.File}, "nodes "+formatNames(unlisted)+" run jobs although the topology omits them; drain them to prevent that")
+	}
 }
 
 // isAncestor reports whether the switch candidate is the named switch or lies above it.

@@ -3,6 +3,7 @@ package slurmconf
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -76,6 +77,20 @@ func TestLoad_Include(t *testing.T) {
 	}
 	if want := "/cluster/absolute/nested/pattern/copy/elsewhere"; got != want {
 		t.Errorf("got the prologs %s, want %s", got, want)
+	}
+	if !slices.ContainsFunc(c.Warnings, func(w Warning) bool { return strings.Contains(w.Reason, "both.conf was read instead") }) {
+		t.Errorf("no warning about the copy of both.conf in %v", c.Warnings)
+	}
+}
+
+func TestLoad_IncludesOtherSlurmConf(t *testing.T) {
+	shared := writeFiles(t, map[string]string{"slurm.conf": "Prolog=/shared"})
+	c, err := Load(writeFiles(t, map[string]string{"slurm.conf": "Include " + shared}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Get("Prolog").Value; got != "/shared" {
+		t.Errorf("got the prolog %q, want /shared", got)
 	}
 }
 

@@ -45,11 +45,15 @@ func (c *Config) Resolve(name string) string {
 	}
 	name = filepath.Clean(name)
 	for i, char := range name {
-		if char != '/' || !exists(filepath.Join(dir, name[i:])) {
+		if char != '/' {
+			continue
+		}
+		local := filepath.Join(dir, name[i:])
+		if local == filepath.Clean(c.Path) || !exists(local) {
 			continue
 		}
 		if !exists(name) || exists(name[:i]+"/slurm.conf") {
-			return filepath.Join(dir, name[i:])
+			return local
 		}
 	}
 	return name
@@ -63,6 +67,13 @@ func exists(path string) bool {
 	}
 	_, err := os.Stat(path)
 	return err == nil
+}
+
+// isOtherFile reports whether both paths exist and name different files.
+func isOtherFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && !os.SameFile(infoA, infoB)
 }
 
 // readFile returns the lines of a file, with its Include directives expanded.
@@ -148,6 +159,10 @@ func (c *Config) include(directive Param, depth int) ([]Line, error) {
 		name = strings.ReplaceAll(name, "%c", c.clusterName)
 	}
 	paths := []string{c.Resolve(name)}
+	if filepath.IsAbs(name) && isOtherFile(name, paths[0]) {
+		reason := "the copy " + paths[0] + " was read instead of this file; if Slurm reads the original, move the copy away and repeat the import"
+		c.Warnings = append(c.Warnings, Warning{directive, reason, true})
+	}
 	if strings.Contains(name, "*") {
 		c.Warnings = append(c.Warnings, Warning{directive, "Slurm does not expand patterns in Include; all matching files were read", true})
 		paths, _ = filepath.Glob(paths[0]) // a malformed pattern matches nothing
