@@ -30,6 +30,9 @@ func (f *Finder) at(q *Query, start job.Time, limit job.Minutes, open profile.Ma
 
 // atReady is like at for a job whose time limit counts from ready.
 func (f *Finder) atReady(q *Query, start, ready job.Time, limit job.Minutes, open profile.Mask) (Slot, bool) {
+	if q.LacksRequiredNodes() {
+		return Slot{}, false
+	}
 	r := q.Target.Reservation
 	if r.ConfinesJobs() && r.End != 0 && (start < r.Start || start >= r.End) {
 		return Slot{}, false
