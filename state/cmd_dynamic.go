@@ -211,6 +211,11 @@ func (m *Machine) redefineNode(before, def *partition.Node, detected *gres.Inven
 	n.Dynamic = def.Dynamic
 	n.Declared = def.Declared
 	n.Scratch = def.Scratch
+	// The memory that the kernel reports varies slightly between boots.
+	lostLittleMemory := n.Declared.MemoryMB < before.Declared.MemoryMB && !hasLostMemory(before, &n)
+	if !isNew && lostLittleMemory && previous.Parameters == def.Dynamic.Parameters {
+		n.Declared.MemoryMB = before.Declared.MemoryMB
+	}
 	if isNew || !slices.Equal(previous.Features, def.Features) {
 		n.Features = def.Features
 		n.Active = def.Active
@@ -223,6 +228,10 @@ func (m *Machine) redefineNode(before, def *partition.Node, detected *gres.Inven
 		n.GRESOverride = nil
 	}
 	isResized := n.Declared != before.Declared || !sameGRES(&previous.GRES, &def.GRES)
+	if isResized && m.work.checkResize(before, &n, m.work.cluster) != "" {
+		m.releaseJobsAwaitingPower(n.ID)
+		n.Power = m.work.Node(n.ID).Power // a request to power down may have become due
+	}
 	if conflict := m.work.checkResize(before, &n, m.work.cluster); isResized && conflict != "" {
 		n = *m.work.Node(before.ID)
 		m.setNodeProblem(&n, "new definition not applied: "+conflict+"; restart noded when the node has no jobs")
@@ -245,6 +254,11 @@ func (m *Machine) redefineNode(before, def *partition.Node, detected *gres.Inven
 	}
 }
 
+// hasLostMemory reports whether a node's memory has decreased by more than the tolerance.
+func hasLostMemory(before, after *partition.Node) bool {
+	return after.Declared.MemoryMB < before.Declared.MemoryMB*partition.MinMemoryPercent/100
+}
+
 // describeLostHardware lists a node's resources that have decreased, or returns "". A node that
 // reports no GPUs at all may not have detected them yet.
 func describeLostHardware(before, after *partition.Node) string {
@@ -252,7 +266,7 @@ func describeLostHardware(before, after *partition.Node) string {
 	if after.Declared.CPUs < before.Declared.CPUs {
 		list = append(list, fmt.Sprintf("CPUs %d of %d", after.Declared.CPUs, before.Declared.CPUs))
 	}
-	if after.Declared.MemoryMB < before.Declared.MemoryMB*partition.MinMemoryPercent/100 {
+	if hasLostMemory(before, after) {
 		list = append(list, fmt.Sprintf("RealMemory %d of %d", after.Declared.MemoryMB, before.Declared.MemoryMB))
 	}
 	gpus := after.FullGRES().Totals().Count("gpu")

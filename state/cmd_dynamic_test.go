@@ -163,6 +163,44 @@ func TestDynamicNode_DisklessHostPowersUpForJob(t *testing.T) {
 	h.wantConfiguring(id, false)
 }
 
+func TestDynamicNode_PowersUpWithOtherHardware(t *testing.T) {
+	for _, c := range []struct {
+		desc         string
+		cpus         uint16
+		memoryMB     uint64
+		wantMemoryMB uint64
+		wantState    job.State
+	}{
+		{desc: "slightly less memory", cpus: 4, memoryMB: 7999, wantMemoryMB: 8000, wantState: job.Running},
+		{desc: "more cores", cpus: 8, memoryMB: 16000, wantMemoryMB: 16000, wantState: job.Pending},
+	} {
+		t.Run(c.desc, func(t *testing.T) {
+			h := newDynamicHarness(t, 3)
+			cluster := dynamicCluster(3, "n1")
+			cluster.Power = partition.Power{SuspendProgram: "/s", ResumeProgram: "/r", Timers: partition.PowerTimers{ResumeTimeout: 60}}
+			h.must(&Configure{Cluster: cluster})
+			h.addDynamic("x1")
+			h.must(&ChangePower{Suspend: h.ids("x1"), PoweredDown: h.ids("x1")})
+			id := h.submit(nil)
+			h.start(id, "x1")
+			h.must(&ChangePower{Resume: h.ids("x1")})
+			registration := h.registerCmd("x1", c.cpus)
+			registration.BootID = "second boot"
+			registration.Definition.Declared.MemoryMB = c.memoryMB
+			h.must(registration)
+
+			n := h.node("x1")
+			if !n.Available() || n.Declared.CPUs != uint32(c.cpus) || n.Declared.MemoryMB != c.wantMemoryMB {
+				t.Errorf("got size %+v and reason %q", n.Declared, n.Reason)
+			}
+			if got := h.job(id).State; got != c.wantState {
+				t.Errorf("job is %s, want %s", got, c.wantState)
+			}
+			checkInvariants(t, h.m.Snapshot())
+		})
+	}
+}
+
 func TestDynamicNode_HardwareChange(t *testing.T) {
 	gpus := func(count int) []gres.Device {
 		return []gres.Device{{Name: "gpu"}, {Name: "gpu", Index: 1}}[:count]

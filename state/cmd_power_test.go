@@ -122,6 +122,58 @@ func TestPower_CancelledWaitIsNotCharged(t *testing.T) {
 	}
 }
 
+func TestPower_AbandonedAllocationReleasesNodes(t *testing.T) {
+	h := newPowerHarness(t, nil)
+	id := h.submit(func(j *NewJob) { j.Request.Interactive = true })
+	h.start(id, "c1", "c2")
+	h.must(&CompleteAllocation{Job: id, Attempt: h.job(id).Attempt, Signal: 2})
+	if j := h.job(id); !j.IsTerminal() || h.m.Snapshot().NodeUse(h.node("c1").ID) != nil {
+		t.Errorf("job is %s with flags %v; want it to have released its nodes", j.State, j.Flags)
+	}
+}
+
+func TestPower_DrainDuringBootLetsJobRun(t *testing.T) {
+	reason := "maintenance"
+	for _, update := range []*UpdateNodes{{State: "POWER_DOWN_ASAP"}, {State: "DRAIN", Reason: &reason}} {
+		h := newPowerHarness(t, nil)
+		id := h.submit(nil)
+		h.start(id, "c1")
+		h.must(&ChangePower{Resume: h.ids("c1")})
+		update.Names = []string{"c1"}
+		h.must(update)
+		h.register("c1", "boot1")
+		h.wantConfiguring(id, false)
+	}
+}
+
+func TestPower_DrainByHealthCheckReleasesJob(t *testing.T) {
+	h := newPowerHarness(t, func(c *partition.Cluster) {
+		c.Programs.HealthCheck = partition.HealthCheck{Program: "/check", Interval: 60, States: partition.HealthCheckAny}
+	})
+	id := h.submit(nil)
+	h.start(id, "c1")
+	h.must(&ChangePower{Resume: h.ids("c1")})
+	h.register("c1", "boot1")
+	reason := "no mount"
+	h.must(&UpdateNodes{Names: []string{"c1"}, State: "DRAIN", Reason: &reason})
+	h.must(&HealthCheckExit{Node: h.node("c1").ID})
+	h.wantState(id, job.Pending, job.ReasonNone)
+}
+
+// A node kills its jobs when it learns of a restore, so none may be launched before it has done so.
+func TestPower_JobWaitsForRestore(t *testing.T) {
+	const restoreID = 7
+	h := newPowerHarness(t, nil)
+	h.must(&Recover{NextJob: 100, RestoreID: restoreID})
+	id := h.submit(nil)
+	h.start(id, "c1")
+	h.must(&ChangePower{Resume: h.ids("c1")})
+	h.must(&NodeRegister{Name: "c1", BootID: "boot1"})
+	h.wantConfiguring(id, true)
+	h.must(&NodeRegister{Name: "c1", BootID: "boot1", Restore: restoreID})
+	h.wantConfiguring(id, false)
+}
+
 func TestPower_RequestsOnBusyNode(t *testing.T) {
 	for _, tc := range []struct{ state, requested string }{
 		{"POWER_DOWN", "UP+POWER_DOWN"},

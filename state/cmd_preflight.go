@@ -65,9 +65,7 @@ func (m *Machine) rejectWaiting(j *job.Job, node, detail string) {
 		}
 	}
 	for _, ended := range rows {
-		r := m.edit(ended.ID)
-		r.releaseUnlaunched()
-		m.finish(r)
+		m.finish(m.edit(ended.ID))
 	}
 }
 

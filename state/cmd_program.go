@@ -64,7 +64,6 @@ func (m *Machine) failProlog(failed *jobRow, cause string) {
 		r.Detail = cause
 		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.work.now)
 		r.Result.SystemComment = cause
-		r.releaseUnlaunched()
 		m.finish(r)
 	}
 }

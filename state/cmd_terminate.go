@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"muster/internal/faults"
 	"muster/job"
 )
@@ -110,16 +112,18 @@ func (m *Machine) putCancelled(r *jobRow) {
 		return
 	}
 	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, r.ConfirmedUntil(m.work.now))
-	r.releaseUnlaunched()
 	m.finish(r)
 }
 
 // releaseUnlaunched releases all nodes of an ended attempt that was never sent to them.
 func (r *jobRow) releaseUnlaunched() {
-	if !r.Alloc.Booting {
+	if r.Alloc == nil || !r.Alloc.Booting {
 		return
 	}
-	for at := range r.Alloc.Nodes {
-		r.Alloc = releaseShare(r.Alloc, at)
+	released := *r.Alloc
+	released.Nodes = slices.Clone(released.Nodes)
+	for at := range released.Nodes {
+		released.Nodes[at].Released = true
 	}
+	r.Alloc = &released
 }

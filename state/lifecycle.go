@@ -161,6 +161,7 @@ func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser 
 // EpilogSlurmctld. After that, its record is appended to the outbox and the job is requeued if its
 // flags request that.
 func (m *Machine) finish(r *jobRow) {
+	r.releaseUnlaunched()
 	m.endComponents(r)
 	if r.Alloc.HoldsNodes() || r.AwaitsEpilog() && m.runsControllerPrograms() {
 		r.Flags |= job.Completing

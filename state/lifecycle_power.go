@@ -56,7 +56,7 @@ func (s *Snapshot) AwaitsNodes(j *job.Job) bool {
 		if n == nil {
 			return false
 		}
-		return n.Flags&partition.NodeRebootIssued != 0 || j.Alloc.AwaitsPower && (n.IsOff() || n.HealthCheckPending)
+		return n.Flags&partition.NodeRebootIssued != 0 || j.Alloc.AwaitsPower && isStarting(n)
 	}
 	if anyShare(j.Alloc, isBooting) {
 		return true
@@ -80,10 +80,30 @@ func (s *Snapshot) allComponents(j *job.Job) []*job.Job {
 // awaitsPower reports whether a job has not run yet because it was given nodes that were off.
 func awaitsPower(j *job.Job) bool { return j.State.IsActive() && j.Alloc.AwaitsPower }
 
+// isStarting reports whether a node has yet to register, to run its HealthCheckProgram, or to
+// acknowledge a restore, for which it would kill the jobs that it is given meanwhile.
+func isStarting(n *partition.Node) bool {
+	return n.IsOff() || n.HealthCheckPending || n.PendingRestore != 0
+}
+
+// isUnfitAfterBoot reports whether a node that has just powered up cannot run a job that waits for it.
+// A drain from before the registration does not count, because a drain lets allocated jobs run. A later
+// drain is the verdict of a health check.
+func isUnfitAfterBoot(n *partition.Node, j *job.Job) bool {
+	if n.Flags&partition.NodeRebootIssued != 0 {
+		return false
+	}
+	node := *n
+	if n.ReasonAt < n.Power.Since {
+		node.Flags &^= partition.NodeDrain
+	}
+	return !node.AvailableFor(j.Request)
+}
+
 // admitBootedNode lets the jobs that wait for a node proceed once it has registered and run its
 // HealthCheckProgram. If the node has turned out to be unfit, they are released to other nodes.
 func (m *Machine) admitBootedNode(id job.NodeID) {
-	if n := m.work.Node(id); n.IsOff() || n.HealthCheckPending {
+	if isStarting(m.work.Node(id)) {
 		return
 	}
 	for _, on := range m.jobsOn(id) {
@@ -91,10 +111,19 @@ func (m *Machine) admitBootedNode(id job.NodeID) {
 		j := m.work.Job(on)
 		switch {
 		case !awaitsPower(j):
-		case !n.AvailableFor(j.Request) && n.Flags&partition.NodeRebootIssued == 0:
+		case isUnfitAfterBoot(n, j):
 			m.releaseAfterFailedBoot(j, n)
 		default:
 			m.continueConfiguring(j)
+		}
+	}
+}
+
+// releaseJobsAwaitingPower requeues the jobs that were given a node while it was off and have not run yet.
+func (m *Machine) releaseJobsAwaitingPower(id job.NodeID) {
+	for _, on := range m.jobsOn(id) {
+		if j := m.work.Job(on); awaitsPower(j) {
+			m.releaseAfterFailedBoot(j, m.work.Node(id))
 		}
 	}
 }

@@ -30,3 +30,16 @@ func TestNodeFailure_OutranksExitCode(t *testing.T) {
 		}
 	}
 }
+
+// Cloud scripts set a preempted machine down before the controller has noticed its silence.
+func TestNodeFailure_SetDownReleasesJobs(t *testing.T) {
+	t.Parallel()
+	s := &session{t: t, dir: t.TempDir()}
+	const config = "[timers]\nunresponsive_timeout = \"4s\"\n[[node]]\nnames = \"n[1-2]\"\ncpus = 1\nmemory = 1000\n"
+	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", config))
+	id := s.startGatedJob("job", "--nodelist=n1", "--no-requeue")
+
+	s.Kill("node/n1")
+	s.MustRun(s.dir, "scontrol", "update", "nodename=n1", "state=down", "reason=preempted")
+	s.await("job "+id+" has left the queue", func() bool { return s.MustRun(s.dir, "squeue", "-h", "-j", id) == "" })
+}

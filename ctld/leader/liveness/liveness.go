@@ -85,6 +85,9 @@ func (m *Monitor) WatchHeartbeats(ctx context.Context) {
 		for n := range snap.Nodes() {
 			silence := now.Sub(m.Nodes.LastHeard(n.Name))
 			sv.add(n, silence)
+			if n.State == partition.NodeDown && snap.NodeUse(n.ID) != nil {
+				sv.addDown(n, silence)
+			}
 			sv.checkLeases(snap, n, silence, m.Nodes.RevokedLease(n.Name))
 		}
 		if list := sv.commands(); len(list) > 0 {
@@ -130,6 +133,16 @@ func (sv *survey) add(n *partition.Node, silence time.Duration) {
 		}
 	case marked:
 		sv.toClear = append(sv.toClear, n.ID)
+	}
+}
+
+// addDown classifies a node that an administrator has set down while it had jobs. If it is dead, it
+// cannot report their end, and only the mark releases them.
+func (sv *survey) addDown(n *partition.Node, silence time.Duration) {
+	isExempt := n.IsOff() || n.Flags&(partition.NodeNotResponding|partition.NodeRebootIssued) != 0
+	if !isExempt && silence > sv.unresponsiveAfter {
+		sv.toMark = append(sv.toMark, n.ID)
+		sv.silentMS = append(sv.silentMS, uint64(silence.Milliseconds()))
 	}
 }
 
