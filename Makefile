@@ -21,7 +21,7 @@ GO      ?= go
 PREFIX  ?= /usr/local
 VERSION := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' internal/version/version.go)
 LDFLAGS := -s -w
-# Packages that make test runs at once: one more than the cores, because cluster tests mostly wait.
+# Packages that make test and make test-full run at once: one more than the cores, because cluster tests mostly wait.
 TEST_JOBS ?= $(shell expr "$$(nproc)" + 1)
 UI := ctld/web/ui
 COVER_DIR ?= cover
@@ -121,7 +121,7 @@ test-full: test-packages
 	$(MAKE) build
 	$(GO) vet -tags '$(TAGS),full,record' ./...
 	$(VET_PMIX)
-	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) FAILOVER_JOBS=10000 $(GO) run ./test/summary -vet=off -tags '$(TAGS),full,$(PMIX)' -timeout 60m ./...
+	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) FAILOVER_JOBS=10000 $(GO) run ./test/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),full,$(PMIX)' -timeout 60m ./test/... ./...
 	$(GO) run ./test/summary -vet=off -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition/... ./sched/... ./state
 
 test-packages:

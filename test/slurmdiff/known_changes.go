@@ -26,6 +26,8 @@ func changeDifferences() []knownDifference {
 		{where: "code|stderr", key: `allocation: srun --test-only --wait-for-children true`, got: `0|srun: Job <ID> to start .*\n`, reason: "Slurm needs cgroups for this option, and the recorded cluster had none."},
 		{where: "stderr", key: `allocation: salloc -I1 --verbose true`, want: ".*JobId=<now> returned by the controller.*", got: ".*immediate +: 1.*",
 			reason: "With `--verbose`, Muster lists the options but omits Slurm's debug messages."},
+		{where: "stderr", key: `allocation: salloc -I1 '?--container=.* true`, want: ".*requires LaunchParameters=use_interactive_step\n", got: ".*applies only to the interactive shell.*",
+			reason: "Both reject the request. Muster first checks that `salloc --container` has no command, because it applies only to the interactive shell."},
 		{where: "stderr", key: `allocation: salloc -I1 --time=0 true`, reason: "The partition does not allow an unlimited time. Slurm grants the allocation and then revokes it; Muster reports that no allocation is available immediately."},
 		{where: "code|stderr", key: `allocation: salloc -I1 --deadline=.*`, reason: "In Slurm, an allocation with a deadline waits for the next scheduling cycle, which takes longer than `-I1` allows."},
 		{where: "stderr", key: `allocation: salloc -I1 --(sockets-per-node=\d|threads-per-core=\d|partition=down) true`, want: `(?s).*salloc: Job allocation <ID> has been revoked\.\n.*`, reason: "Muster creates no job for a request that cannot be satisfied, so there is no allocation to revoke."},
