@@ -351,8 +351,8 @@ func TestCancelAndTimeLimit(t *testing.T) {
 func TestOutOfMemory(t *testing.T) {
 	s := newTestNode(t)
 	s.launch(1, "{ head -c 400M /dev/zero; sleep 5; } | tail -n 1 >/dev/null; true", stdout("o"),
-		func(l *pb.Launch, _ *job.Request) { l.Resources.MemoryMb = 120 })
-	if r := s.waitReleased(1); !r.Oom || r.Usage.MaxRssKb < 40<<10 || !strings.Contains(s.output("o"), " in StepId=1.batch. ") {
+		func(l *pb.Launch, _ *job.Request) { l.Resources.MemoryMb = 48 })
+	if r := s.waitReleased(1); !r.Oom || r.Usage.MaxRssKb < 16<<10 || !strings.Contains(s.output("o"), " in StepId=1.batch. ") {
 		t.Errorf("reported %v; output %q", r, s.output("o"))
 	}
 }
