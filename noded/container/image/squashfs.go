@@ -132,11 +132,28 @@ func toolCommand(ctx context.Context, path string, args []string, files ...*os.F
 
 // runTool runs a command, and kills it if this process dies.
 func runTool(cmd *exec.Cmd) error {
-	// The kernel sends the signal when the thread that started the command exits.
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
+	return <-startTool(cmd)
+}
+
+// startTool is runTool in the background. The caller may close the inherited files as soon as it
+// returns. The channel receives the error of starting the command or of waiting for it.
+func startTool(cmd *exec.Cmd) <-chan error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	return cmd.Run()
+	started := make(chan struct{})
+	result := make(chan error, 1)
+	go func() {
+		// The kernel sends the signal when the thread that started the command exits.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		err := cmd.Start()
+		close(started)
+		if err == nil {
+			err = cmd.Wait()
+		}
+		result <- err
+	}()
+	<-started
+	return result
 }
 
 func toolThreads() string { return strconv.Itoa(min(runtime.NumCPU(), maxToolThreads)) }
@@ -165,11 +182,12 @@ func mountSquashfs(ctx context.Context, file *os.File, store *cache.Store) (dir 
 	cmd := toolCommand(serveCtx, "/bin/sh", []string{"-c", script, "sh", squashfuse, "-f", "-o", options, inheritedFile, entry.Dir}, file)
 	var output strings.Builder
 	cmd.Stderr = &output
+	result := startTool(cmd)
 	exited := make(chan struct{})
 	var runErr error
 	go func() {
 		defer close(exited)
-		runErr = runTool(cmd)
+		runErr = <-result
 	}()
 	release = func() {
 		stop()
