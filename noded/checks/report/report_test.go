@@ -81,6 +81,14 @@ func (n *node) lastReport() *health.Report {
 	return n.reports[len(n.reports)-1]
 }
 
+func (n *node) lastEvent() health.Event {
+	synctest.Wait()
+	// A timer may deliver the next report without the test having done anything to cause it.
+	n.leaderMu.Lock()
+	defer n.leaderMu.Unlock()
+	return n.events[len(n.events)-1]
+}
+
 // wantEvents checks the applied events, each written as "CODExCOUNT" or "reset".
 func (n *node) wantEvents(want string) {
 	n.t.Helper()
@@ -192,8 +200,7 @@ func TestReporter_MergesStorm(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		n.Emit(xid(31))
-		synctest.Wait()
-		if last := n.events[len(n.events)-1]; last.Finding.ErrorCode != 31 {
+		if last := n.lastEvent(); last.Finding.ErrorCode != 31 {
 			t.Errorf("a new finding waits behind the storm; the last event is %+v", last)
 		}
 		time.Sleep(maxRepeatDelay)
