@@ -55,7 +55,10 @@ func TestGrowAndFailOver(t *testing.T) {
 
 	c1.run("scontrol", "update", "PartitionName=main", "MaxTime=7")
 	controller := invitation(t, printed, "Controllers")
-	wantContains(t, c2.join(asController(t, controller)), "does not vote yet")
+	second := asController(t, controller)
+	wantContains(t, c2.join(second), "does not vote yet")
+	// The agent needs its own controller's address if c1 fails before announcing the members.
+	wantContains(t, c2.daemons[setup.LoginUnit].String(), fmt.Sprintf("%s:%d", second.Address, second.Port))
 	wantContains(t, c3.join(asController(t, controller)), "The voters are c1, c2 and c3")
 	wantContains(t, c1.run("sinfo", "-h", "-o", "%l"), "7:00")
 	wantContains(t, c1.run("muster", "audit"), "as controller", "promote c2")

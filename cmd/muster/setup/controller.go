@@ -38,8 +38,15 @@ func (h *Host) checkLocalConfig(name string) error {
 // starts as a non-voter, and the leader promotes it only after it has caught up.
 func (h *Host) joinController(ctx context.Context, m member, s settings, o *JoinOptions, newCertificate identity.Role) error {
 	client := &controllerClient{id: m.id, addresses: s.Controllers}
-	if err := h.enroll(ctx, client, o); err != nil {
+	endpoints, err := h.enroll(ctx, client, o)
+	if err != nil {
 		return fmt.Errorf("add controller %s: %w", o.Name, err)
+	}
+	// Commands on this host must find its own controller even if the others fail before the agent has
+	// learned the current members from them.
+	s.Controllers = distinct(slices.Concat(s.Controllers, endpoints))
+	if err := h.saveSettings(s); err != nil {
+		return err
 	}
 	if _, err := h.startServices(ctx, s, newCertificate); err != nil {
 		return err
@@ -49,7 +56,7 @@ func (h *Host) joinController(ctx context.Context, m member, s settings, o *Join
 		return nil
 	}
 	var status api.PingReply
-	err := retry(ctx, maxPollBackoff, func() error {
+	err = retry(ctx, maxPollBackoff, func() error {
 		if err := client.invoke(ctx, api.MethodControllers, &api.ControllersRequest{Verb: api.VerbActivate, Name: o.Name}, nil); err != nil {
 			return classify(err)
 		}
@@ -67,15 +74,15 @@ func (h *Host) joinController(ctx context.Context, m member, s settings, o *Join
 }
 
 // enroll adds the controller to the cluster as a non-voter, and writes the cluster file if the host
-// has none.
-func (h *Host) enroll(ctx context.Context, client *controllerClient, o *JoinOptions) error {
+// has none. It returns the addresses of the controller.
+func (h *Host) enroll(ctx context.Context, client *controllerClient, o *JoinOptions) ([]string, error) {
 	file, err := client.activeConfig(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	declared, isDeclared := file.Controller(o.Name)
 	if isDeclared && conflicts(declared, o) {
-		return fmt.Errorf("the cluster's configuration has it at %s; omit --address, --port and --http-port", declared.Endpoints()[0])
+		return nil, fmt.Errorf("the cluster's configuration has it at %s; omit --address, --port and --http-port", declared.Endpoints()[0])
 	}
 	port := cmp.Or(o.Port, file.Controllers[0].Port)
 	request := &api.ControllersRequest{
@@ -87,16 +94,20 @@ func (h *Host) enroll(ctx context.Context, client *controllerClient, o *JoinOpti
 	}
 	err = retry(ctx, maxPollBackoff, func() error { return classify(client.invoke(ctx, api.MethodControllers, request, nil)) })
 	if err != nil {
-		return err
+		return nil, err
+	}
+	endpoints := []string{request.Address}
+	if isDeclared {
+		endpoints = declared.Endpoints()
 	}
 	if _, err := os.Lstat(h.Layout.Config); err == nil {
-		return nil
+		return endpoints, nil
 	}
 	file, err = client.activeConfig(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return writePublic(h.Layout.Config, []byte(file.Cluster.Source))
+	return endpoints, writePublic(h.Layout.Config, []byte(file.Cluster.Source))
 }
 
 // conflicts reports whether the options contradict a controller's table in the configuration.
