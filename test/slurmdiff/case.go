@@ -16,6 +16,7 @@ type Case struct {
 	Family     string   `json:",omitempty"` // the family of a change case, or the suite of a probe
 	Root       bool     `json:",omitempty"` // for change cases and probes: run as root instead of the test user
 	Script     string   `json:",omitempty"` // for probes: the bash script
+	Exclusive  bool     `json:"-"`          // for probes: it affects other probes' jobs, so none runs beside it
 }
 
 // Key formats the case like a shell command line. The result identifies the case in recordings and

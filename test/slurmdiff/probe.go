@@ -66,11 +66,18 @@ func (c *Cluster) runProbes(probes []Case, workers int) ([]Answer, error) {
 	}
 	answers := make([]Answer, len(probes))
 	next := make(chan int)
+	var running sync.RWMutex
 	var wg sync.WaitGroup
 	for range max(workers, 1) {
 		wg.Go(func() {
 			for i := range next {
+				lock := running.RLocker()
+				if probes[i].Exclusive {
+					lock = &running
+				}
+				lock.Lock()
 				answers[i] = c.runProbe(&probes[i])
+				lock.Unlock()
 			}
 		})
 	}

@@ -100,6 +100,8 @@ func jobStatesSuite() probeSuite {
 	add := func(name string, lines ...string) {
 		probe := newProbe(s.name, name, jobStateFunctions+strings.Join(lines, "\n"))
 		probe.Root = true
+		// scontrol top changes the nice values of the user's other pending jobs.
+		probe.Exclusive = strings.Contains(name, "scontrol top")
 		s.probes = append(s.probes, probe)
 	}
 	for _, setup := range jobStateSetups() {
