@@ -165,7 +165,7 @@ func (m *Machine) appendNodeReason(n *partition.Node, text string) {
 func (m *Machine) rebootForJob(r *jobRow) {
 	for i := range r.Alloc.Nodes {
 		n := *m.work.Node(r.Alloc.Nodes[i].Node)
-		if n.IsOff() { // it is about to boot anyway
+		if n.IsOff() && r.Alloc.AwaitsPower { // it is about to boot anyway
 			continue
 		}
 		n.Flags = n.Flags&^partition.NodeRebootRequested | partition.NodeRebootIssued
