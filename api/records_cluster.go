@@ -27,7 +27,7 @@ type ConfigReply struct {
 	Now     job.Time     `wire:"1"`
 	Cluster string       `wire:"2"`
 	Pairs   []ConfigPair `wire:"3"`
-	Source  string       `wire:"4"` // text of cluster.toml
+	Source  string       `wire:"4"` // text of cluster.toml; empty unless the caller is an administrator
 	Options []SiteOption `wire:"5"`
 }
 

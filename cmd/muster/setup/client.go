@@ -144,7 +144,7 @@ func (c *controllerClient) activeConfig(ctx context.Context) (*conf.File, error)
 			return classify(err)
 		}
 		if reply.Source == "" {
-			return errors.New("the cluster has no configuration yet")
+			return errors.New("the cluster has no configuration yet, or this user is not among its administrators")
 		}
 		return nil
 	})

@@ -180,9 +180,22 @@ func (h *Host) importedText(o *InitOptions, self conf.Daemon) (string, error) {
 		h.printf("Using %s as the only controller, in place of the SlurmctldHost entries.", self.Name)
 		text = conf.WithOnlyController(text, self)
 	}
-	if file.User != "" && !userExists(file.User) {
-		h.printf("SlurmUser %s does not exist on this host, so the controllers run as %s.", file.User, cmp.Or(defaultUser(), "the user that starts them"))
-		text = conf.SetString(text, "user", defaultUser())
+	fallback := defaultUser()
+	if os.Geteuid() != 0 {
+		// As the controllers' user, the caller is an administrator and can finish the setup.
+		me, err := user.Current()
+		if err != nil {
+			return "", err
+		}
+		fallback = me.Username
+	}
+	switch {
+	case file.User != "" && !userExists(file.User):
+		h.printf("SlurmUser %s does not exist on this host, so the controllers run as %s.", file.User, cmp.Or(fallback, "the user that starts them"))
+		text = conf.SetString(text, "user", fallback)
+	case file.User == "" && os.Geteuid() != 0:
+		h.printf("This command does not run as root, so the controllers run as %s.", fallback)
+		text = conf.SetString(text, "user", fallback)
 	}
 	return text, nil
 }

@@ -32,7 +32,7 @@ func showConfig(_ context.Context, core service.Core, r *service.Request) error 
 		reply.Options = append(reply.Options, api.SiteOption(o))
 		reply.Pairs = append(reply.Pairs, api.ConfigPair{Key: "--" + o.Name, Value: o.Help})
 	}
-	if r.Caller.UID == 0 {
+	if r.IsAdministrator(snap) {
 		reply.Source = c.Source
 	}
 	return r.Reply(&reply)
