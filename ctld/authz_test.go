@@ -129,6 +129,8 @@ func TestAuthz_FollowerForwardsAuthorizedCaller(t *testing.T) {
 	if _, end := call(t, client, root, api.Call{Method: api.MethodStats, Read: api.ReadLive}, nil); end.Err != nil {
 		t.Fatalf("%s: %+v", api.MethodStats, end.Err)
 	}
+	// A call is counted after its reply has been sent.
+	tc.waitFor("the leader has counted the call", func() bool { return len(leader.metrics.Counters().Users) > 0 })
 	users := leader.metrics.Counters().Users
 	if users[0].Count != 0 || users[authz.NobodyUID].Count == 0 {
 		t.Errorf("the leader counted callers %v, want nobody (%d) and not root", users, authz.NobodyUID)
