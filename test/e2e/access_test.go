@@ -22,7 +22,7 @@ scrontab = false
 x11 = false
 containers = false
 metrics = false
-`))
+`+adminPolicy(t)))
 	s.script("crontab", "0 0 * * * true\n")
 	s.wantFailure("scrontab crontab", "scrontab is disabled on this cluster")
 	display := strings.Join(startEchoDisplay(t), " ")

@@ -36,7 +36,7 @@ func TestNodeFailure_SetDownReleasesJobs(t *testing.T) {
 	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	const config = "[timers]\nunresponsive_timeout = \"4s\"\n[[node]]\nnames = \"n[1-2]\"\ncpus = 1\nmemory = 1000\n"
-	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", config))
+	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", config+adminPolicy(t)))
 	id := s.startGatedJob("job", "--nodelist=n1", "--no-requeue")
 
 	s.Kill("node/n1")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os/user"
 	"regexp"
 	"slices"
 	"strings"
@@ -61,6 +62,12 @@ func importAndShow(t *testing.T, path string) (output, []migrate.Note) {
 	}
 	x := &format.Context{Now: core.Now(), Times: times, Unit: slurm.AutoExact}
 	shown := output{Config: string(format.AppendConfig(nil, x, &config))}
+	// SlurmUser shows the user of the running process, and Slurm was recorded as root.
+	me, err := user.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	shown.Config = strings.ReplaceAll(shown.Config, me.Username+"("+me.Uid+")", "root(0)")
 	for i := range nodes.Nodes {
 		shown.Nodes += string(format.AppendNode(nil, x, &nodes.Nodes[i], true, false))
 	}
