@@ -2,8 +2,8 @@ package accounting
 
 import (
 	"strings"
-	"unicode/utf8"
 
+	"muster/internal/english"
 	"muster/job"
 )
 
@@ -77,19 +77,6 @@ type AuditChange struct {
 	After  string `wire:"3"`
 }
 
-// Truncate shortens s to at most maxBytes bytes without splitting a UTF-8 character. A shortened
-// string ends in "...".
-func Truncate(s string, maxBytes int) string {
-	if len(s) <= maxBytes {
-		return s
-	}
-	end := maxBytes - 3
-	for end > 0 && !utf8.RuneStart(s[end]) {
-		end--
-	}
-	return s[:end] + "..."
-}
-
 // SetObjects sets the object list and count. An overlong list is truncated at a comma.
 func (p *AuditPart) SetObjects(list string, count int) {
 	p.Objects = list
@@ -115,7 +102,7 @@ func (p *AuditPart) AddChange(field, before, after string) {
 	case len(p.Changes) == MaxAuditChanges:
 		p.Omitted++
 	default:
-		p.Changes = append(p.Changes, AuditChange{Truncate(field, maxAuditValue), Truncate(before, maxAuditValue), Truncate(after, maxAuditValue)})
+		p.Changes = append(p.Changes, AuditChange{english.Truncate(field, maxAuditValue), english.Truncate(before, maxAuditValue), english.Truncate(after, maxAuditValue)})
 	}
 }
 

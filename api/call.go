@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+
+	"muster/internal/english"
 )
 
 // Call is one RPC request from a client. Body holds the wire-encoded request message of Method.
@@ -87,6 +89,23 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return cmp.Or(e.Text, e.Output) }
 
+// Maximum sizes of the parts of an Error that a controller sends, in bytes.
+const (
+	maxErrorText   = 8 << 10 // leaves room for a list of problems in cluster.toml
+	maxErrorHint   = 2 << 10
+	maxErrorOutput = 16 << 10
+)
+
+// Truncated returns a copy of e of bounded size. An error often quotes the request, which can be large.
+func (e *Error) Truncated() *Error {
+	return &Error{
+		Kind:   e.Kind,
+		Text:   english.Truncate(e.Text, maxErrorText),
+		Hint:   english.Truncate(e.Hint, maxErrorHint),
+		Output: english.Truncate(e.Output, maxErrorOutput),
+	}
+}
+
 // ErrorKind classifies an Error for programs.
 type ErrorKind uint16
 
@@ -101,6 +120,7 @@ const (
 	ErrUnavailable           // no leader or no reachable controller; retry
 	ErrTooOld                // a retry arrived after the deduplication window
 	ErrUnknownCall           // the controller does not know the method
+	ErrTooLarge              // the request exceeds a limit on its size or cost
 )
 
 // Errorf returns an Error of kind k with a formatted Text.

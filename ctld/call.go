@@ -71,8 +71,13 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 	return err
 }
 
-// route serves an authorized RPC locally or forwards it to the leader.
+// route serves an authorized RPC locally or forwards it to the leader, within its user's budget.
 func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.Request, m service.Method, stream replyStream) error {
+	r.Memory = c.memory.Open(&r.Caller)
+	defer r.Memory.Close()
+	if err := r.Memory.Charge(flowcontrol.RequestCost + flowcontrol.Copies*(len(in.Call)+len(in.Caller))); err != nil {
+		return sendError(stream, toAPIError(err))
+	}
 	local, err := c.canServeLocally(ctx, r, m)
 	if err != nil {
 		return sendError(stream, toAPIError(err))
@@ -84,10 +89,36 @@ func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.R
 		}
 		defer turn.Release()
 	}
-	if !local {
-		return c.forward(ctx, in, &r.Caller, stream)
+	if local {
+		return c.runHandler(ctx, r, m, stream)
 	}
-	return c.runHandler(ctx, r, m, stream)
+	if err := chargeRead(r); err != nil {
+		return sendError(stream, toAPIError(err))
+	}
+	return c.forward(ctx, in, r, stream)
+}
+
+// chargeRead charges for a read that is about to produce its response. Until then, it holds only its request.
+func chargeRead(r *service.Request) error {
+	if !api.IsReadOnly(r.Method) || api.IsLongPoll(r.Method) {
+		return nil
+	}
+	return r.Memory.Charge(flowcontrol.ReadCost)
+}
+
+// chunkCharger charges for the largest chunk of a response, because chunks are sent one at a time.
+type chunkCharger struct {
+	request *service.Request
+	largest int
+}
+
+func (c *chunkCharger) charge(chunk []byte) error {
+	growth := len(chunk) - c.largest
+	if growth <= 0 || !api.IsReadOnly(c.request.Method) { // a committed write must be answered
+		return nil
+	}
+	c.largest = len(chunk)
+	return c.request.Memory.ChargeResponse(flowcontrol.Copies * growth)
 }
 
 // isShortRead reports whether any controller can serve m, and m is not long-lived.
@@ -134,7 +165,11 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		defer keepalive.stop()
 		stream = keepalive
 	}
+	charger := chunkCharger{request: r}
 	r.Send = func(chunk []byte) error {
+		if err := charger.charge(chunk); err != nil {
+			return err
+		}
 		defer flowcontrol.Yield(ctx)() // a slow client must not hold a CPU slot
 		return sendChunk(stream, chunk)
 	}
@@ -145,7 +180,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	if isBuffered {
 		r.Send = func(chunk []byte) error {
 			buffered = append(buffered, bytes.Clone(chunk))
-			return nil
+			return charger.charge(chunk)
 		}
 	}
 	if isBuffered && !api.IsReadOnly(m.Name) {
@@ -169,6 +204,9 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	end := api.End{AgeMS: c.stalenessMS(), Leader: c.leaderAddress()}
 	err := func() error {
 		defer leaveGate() // also after a panic
+		if err := chargeRead(r); err != nil {
+			return err
+		}
 		return m.Handle(ctx, c, r)
 	}()
 	if err != nil && status.Code(err) != codes.Unknown { // the stream itself failed
@@ -210,6 +248,9 @@ func (c *Controller) verifyLeadership(ctx context.Context, term uint64) error {
 
 // sendEnd sends the final reply of an RPC.
 func sendEnd(stream replyStream, end *api.End) error {
+	if end.Err != nil {
+		end.Err = end.Err.Truncated()
+	}
 	return stream.Send(&pb.CallReply{End: wire.Encode(nil, end)})
 }
 

@@ -110,6 +110,7 @@ type Controller struct {
 	authorizer   *authz.Authorizer
 	writeLimiter *flowcontrol.Limiter
 	cpuGate      *flowcontrol.CPUGate
+	memory       *flowcontrol.Memory
 	submitFilter *submitfilter.Cache
 	forecaster   *forecast.Forecaster
 	diagnoses    diagnoses.Cache
@@ -178,6 +179,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.loadHistory = loadhistory.New(c.clock)
 	c.writeLimiter = flowcontrol.New(c.clock)
 	c.cpuGate = flowcontrol.NewCPUGate(max(minCPUSlots, runtime.GOMAXPROCS(0)/2))
+	c.memory = flowcontrol.NewMemory(func() int { return c.store.Snapshot().AllocatedCount() })
 	c.submitFilter = submitfilter.NewCache(c.clock)
 	c.methods = map[string]service.Method{}
 	for _, m := range allMethods() {

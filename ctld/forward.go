@@ -30,9 +30,9 @@ const (
 const noLeaderText = "the cluster has no leader at the moment"
 
 // forward sends an RPC to the leader and copies its response to stream. The leader
-// trusts the caller that a controller names, so caller must be the result of
+// trusts the caller that a controller names, so r.Caller must be the result of
 // authorization rather than the one in the original request.
-func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, caller *api.Caller, stream replyStream) error {
+func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, r *service.Request, stream replyStream) error {
 	leaderName := c.store.Leader()
 	client, ok := c.peers.Client(leaderName)
 	if !ok {
@@ -47,12 +47,16 @@ func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, caller *ap
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	upstream, err := client.Call(ctx, &pb.CallRequest{Call: in.Call, Caller: wire.Encode(nil, caller), Hops: in.Hops + 1})
+	upstream, err := client.Call(ctx, &pb.CallRequest{Call: in.Call, Caller: wire.Encode(nil, &r.Caller), Hops: in.Hops + 1})
+	charger := chunkCharger{request: r}
 	for err == nil {
 		var reply *pb.CallReply
 		reply, err = upstream.Recv()
 		if err != nil {
 			break
+		}
+		if err := charger.charge(reply.Chunk); err != nil {
+			return sendError(stream, toAPIError(err))
 		}
 		if err := stream.Send(reply); err != nil {
 			return err

@@ -2,8 +2,11 @@ package ctld
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc/codes"
@@ -12,6 +15,8 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
+	"muster/api/rpc"
+	"muster/event"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/sched"
@@ -101,6 +106,36 @@ func TestHostile_SharedStreamLimits(t *testing.T) {
 		}
 	}
 	t.Error("a host can open any number of shared streams")
+}
+
+func TestHostile_WaitingRPCsAreChargedToTheirUser(t *testing.T) {
+	tc, leader := startSingleController(t)
+	client := tc.client(identity.Login, "login", "c1")
+	query := &api.EventQuery{Wait: true, Filter: event.Filter{Nodes: "absent[1-65535]", Types: []string{"health"}}}
+	request := &pb.CallRequest{
+		Call:   wire.Encode(nil, &api.Call{Method: api.MethodEvents, Body: wire.Encode(nil, query)}),
+		Caller: wire.Encode(nil, &alice),
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	const calls = 50
+	results := make(chan error, calls)
+	for range calls {
+		stream, err := client.Call(ctx, request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { results <- rpc.ReceiveReply(stream, nil) }()
+	}
+	refusal, ok := errors.AsType[*api.Error](<-results)
+	if !ok || refusal.Kind != api.ErrBusy || !strings.Contains(refusal.Text, "limit of 128 MiB") {
+		t.Fatalf("got %v, want ErrBusy with the limit", refusal)
+	}
+	if _, end := call(t, client, api.Caller{UID: 1001, GID: 1001, User: "bob"}, api.Call{Method: api.MethodEvents}, &api.EventQuery{}); end.Err != nil {
+		t.Errorf("another user: %v", end.Err)
+	}
+	cancel()
+	tc.waitFor("the abandoned RPCs are released", func() bool { return leader.memory.Used() == 0 })
 }
 
 // idleCore is a controller whose scheduler and nodes have reported nothing.

@@ -45,6 +45,8 @@ func (c *Controller) webConfig() web.Config {
 		Clock:    c.clock,
 		Guard:    c.guard,
 		Auth:     c.newAuthenticator(),
+		Memory:   c.memory,
+		CPU:      c.cpuGate,
 		IsStale:  func() bool { return !c.isLeader() && !c.isCaughtUp() },
 	}
 }

@@ -2,13 +2,16 @@ package ctld
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -323,5 +326,28 @@ func TestRevoke_ControllerCertificate(t *testing.T) {
 		if _, err := client.Index(ctx, &pb.IndexRequest{}); err == nil {
 			t.Errorf("%s of a revoked controller was served", desc)
 		}
+	}
+}
+
+func TestJoin_IdleConnectionsKeepNoHostOut(t *testing.T) {
+	tc := startClusterWithCA(t, 1)
+	tc.waitLeader()
+	token := tc.createJoinToken("c1", api.TokenRequest{Role: string(identity.Compute), Names: "n1"})
+	var authority []byte
+	var dropped atomic.Bool
+	for range 100 {
+		conn, err := tls.Dial("tcp", tc.addrs["c1"], token.JoinClientConfig("muster-join", &authority))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		go func() {
+			if _, err := conn.Read(make([]byte, 1)); errors.Is(err, io.EOF) {
+				dropped.Store(true)
+			}
+		}()
+	}
+	if _, err := tc.joinHost(token, "c1", "n1"); err != nil || dropped.Load() {
+		t.Errorf("join: %v; waited for an idle connection to time out: %v", err, dropped.Load())
 	}
 }

@@ -40,6 +40,22 @@ type Matcher struct {
 	since      job.Time
 }
 
+// Size returns about how many bytes the Matcher for f takes. It returns an error for a malformed node list.
+func (f *Filter) Size() (int, error) {
+	const bytesPerNode = 80 // a string header in a list, and an entry in a map
+	nodes, err := hostlist.Measure(f.Nodes)
+	if err != nil {
+		return 0, fmt.Errorf("node list of the event filter: %w", err)
+	}
+	size := nodes.Bytes + nodes.Names*bytesPerNode
+	for _, ref := range f.Jobs {
+		if ref.Tasks != nil {
+			size += ref.Tasks.Bytes()
+		}
+	}
+	return size, nil
+}
+
 // Compile returns the Matcher for f. It returns an error if f names an unknown type, too many jobs
 // or a malformed node list.
 func (f *Filter) Compile() (*Matcher, error) {

@@ -5,6 +5,7 @@ import (
 
 	"muster/accounting"
 	"muster/accounting/auditfields"
+	"muster/internal/english"
 	"muster/job"
 	"muster/partition"
 )
@@ -31,7 +32,7 @@ func (m *Machine) beginAudit(e *Envelope, c Command) *auditor {
 		return nil
 	}
 	a := &auditor{
-		text: accounting.Truncate(e.AuditText, accounting.MaxAuditRequestBytes), command: c,
+		text: english.Truncate(e.AuditText, accounting.MaxAuditRequestBytes), command: c,
 		jobs: map[job.ID]*job.Job{}, metas: map[job.ID]*job.Job{},
 		partitions: m.work.partitions, reservations: m.work.reservations, registry: m.work.registry, config: m.work.Configuration(), trust: m.work.trust,
 	}

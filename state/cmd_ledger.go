@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"muster/accounting"
+	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/job"
 )
@@ -73,7 +74,7 @@ func (c *AmendHistory) auditPart() accounting.AuditPart {
 		to   *string
 	}{{"Comment", c.Comment}, {"AdminComment", c.AdminComment}, {"SystemComment", c.SystemComment}, {"Extra", c.Extra}, {"WCKey", c.WCKey}} {
 		if x.to != nil {
-			p.Changes = append(p.Changes, accounting.AuditChange{Field: x.name, After: accounting.Truncate(*x.to, 256)})
+			p.Changes = append(p.Changes, accounting.AuditChange{Field: x.name, After: english.Truncate(*x.to, 256)})
 		}
 	}
 	for _, a := range c.TRES {

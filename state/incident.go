@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"muster/accounting"
 	"muster/event"
 	"muster/health"
+	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/setof"
 	"muster/job"
@@ -100,7 +100,7 @@ func (m *Machine) openIncident(r *jobRow, why job.Interruption) {
 	i := job.Incident{
 		Job: r.ID, Number: log.Count, At: now, ArrayID: r.Array.JobID, Task: r.Array.Task, Attempt: r.Attempt,
 		UID: r.Owner.UID, User: r.Owner.User, Account: r.Account,
-		Cause: why.Cause, Node: why.Node, Evidence: accounting.Truncate(why.Evidence, maxEvidence),
+		Cause: why.Cause, Node: why.Node, Evidence: english.Truncate(why.Evidence, maxEvidence),
 	}
 	// A fault that predates the attempt counts only from the attempt's start.
 	i.DetectedAt = min(max(cmp.Or(why.DetectedAt, now), start), now)

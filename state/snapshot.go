@@ -261,6 +261,9 @@ func (s *Snapshot) JobsOnNode(n job.NodeID) iter.Seq[*job.Job] {
 	return s.jobsForKeys(s.keysEqual(byNode, uint64(n)))
 }
 
+// AllocatedCount returns the number of jobs that hold resources.
+func (s *Snapshot) AllocatedCount() int { return s.jobIndex(byAllocated).Len() }
+
 // AllocatedJobs yields the jobs that hold resources on any node, in ascending ID order.
 func (s *Snapshot) AllocatedJobs() iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {

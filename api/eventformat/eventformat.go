@@ -229,11 +229,20 @@ func describeLeaderless(c *event.Controller, end job.Time) string {
 
 // ParseJobs parses the jobs of an event filter: a comma-separated list of job IDs and array tasks.
 func ParseJobs(list string) ([]event.JobRef, error) {
+	// A range with a step, such as 0-999999:3, takes far more memory than its text.
+	const maxTaskBytes = 1 << 20
 	var jobs []event.JobRef
+	taskBytes := 0
 	for _, text := range slurm.SplitOutsideBrackets(list, ',') {
 		spec, err := slurm.ParseJobSpec(text)
 		if err != nil || spec.ID == 0 || spec.HasHet || spec.HasStep {
 			return nil, fmt.Errorf("%q: want a job ID such as 12, or array tasks such as 12_3 or 12_[0-9]", text)
+		}
+		if spec.Tasks != nil {
+			taskBytes += spec.Tasks.Bytes()
+		}
+		if taskBytes > maxTaskBytes {
+			return nil, fmt.Errorf("%.80q: the array tasks take more than %d MiB; name whole arrays instead", list, maxTaskBytes>>20)
 		}
 		jobs = append(jobs, event.JobRef{ID: spec.ID, Tasks: spec.Tasks})
 	}

@@ -22,6 +22,9 @@ import (
 // frame plus its Caller.
 const maxMessageSize = 2 * api.MaxFrame
 
+// maxHeaderBytes bounds the metadata of a stream. gRPC's default is 16 MiB.
+const maxHeaderBytes = 16 << 10
+
 // MaxControllerMessage is the largest message that a controller sends on a connection from Dial.
 // It must exceed the largest ledger record, which is copied between controllers in one message.
 const MaxControllerMessage = 256 << 20
@@ -68,6 +71,7 @@ func NewServer(opts ...grpc.ServerOption) *grpc.Server {
 		grpc.Creds(listenerCredentials{}),
 		grpc.ForceServerCodecV2(newBoundedCodec()),
 		grpc.MaxRecvMsgSize(maxMessageSize),
+		grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.MaxSendMsgSize(MaxControllerMessage),
 		grpc.StreamInterceptor(newStreamInterceptor(newQuotaTable())),
 		grpc.UnaryInterceptor(interceptUnary),

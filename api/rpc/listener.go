@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"muster/api/identity"
+	"muster/internal/budget"
+	"muster/internal/english"
 )
 
 // ALPN names of the protocols on the port.
@@ -32,8 +34,15 @@ const (
 // Limits that protect against clients that connect and then stay idle.
 const (
 	handshakeTimeout = 10 * time.Second
-	maxHandshakes    = 4096
+	maxHandshakes    = 4096 // also counts the connections of joining hosts
+	// maxHandshakeBytes bounds a client's part of a handshake, which takes about 3 KiB.
+	maxHandshakeBytes = 8 << 10
+	// handshakeCost estimates the memory of a connection until its peer is authenticated, in bytes.
+	handshakeCost = 32 << 10
 )
+
+// maxLoggedError bounds the logged error of a handshake, which can quote the client, in bytes.
+const maxLoggedError = 300
 
 // maxHostConnections limits the connections from one host, allowing for dead ones that have not
 // been detected yet. Each uses a file descriptor, and the Raft log needs descriptors too.
@@ -47,8 +56,7 @@ type Listener struct {
 	config      *tls.Config
 	log         *slog.Logger
 	slots       handshakeSlots
-	handshaking connSet // connections in their handshake, by IP address
-	established connSet // established connections, by certificate
+	established hostConnections
 	raft, grpc  *protoListener
 	join        *protoListener
 	stop        context.CancelFunc
@@ -110,7 +118,7 @@ func (l *Listener) Close() error {
 }
 
 func (l *Listener) accept(ctx context.Context) {
-	pending := make(chan struct{}, maxHandshakes)
+	unauthenticated := budget.NewConnSet(maxHandshakes*handshakeCost, connectTimeout)
 	for {
 		conn, err := l.inner.Accept()
 		if err != nil {
@@ -125,41 +133,32 @@ func (l *Listener) accept(ctx context.Context) {
 				return
 			}
 		}
-		if len(pending) == cap(pending) {
-			l.handshaking.evict(maxHostConnections)
+		charged, err := unauthenticated.Add(ctx, conn, handshakeCost)
+		if err != nil {
+			return // the listener was closed
 		}
-		select {
-		case pending <- struct{}{}:
-		case <-ctx.Done():
-			conn.Close()
-			return
-		}
-		l.done.Go(func() {
-			defer func() { <-pending }()
-			l.handshake(ctx, conn)
-		})
+		l.done.Go(func() { l.handshake(ctx, charged) })
 	}
 }
 
 // handshake completes the TLS handshake and routes the connection by its ALPN protocol.
-func (l *Listener) handshake(ctx context.Context, raw net.Conn) {
+func (l *Listener) handshake(ctx context.Context, raw *budget.Conn) {
 	inbound := &inboundConn{Conn: raw, self: l.id, slots: l.slots, acceptedAt: time.Now()}
 	conn := tls.Server(inbound, l.config)
 	handshakeCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	address, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
-	untrack, _ := l.handshaking.add(address, raw, maxHandshakes)
+	address, _, _ := net.SplitHostPort(raw.RemoteAddr().String()) // with the port, no two log lines would be equal
+	raw.LimitReads(maxHandshakeBytes)
 	err := conn.HandshakeContext(handshakeCtx)
-	untrack()
+	raw.LimitReads(0)
 	inbound.releaseSlot()
-	// Port probes, such as muster doctor's, close the connection without a handshake.
-	if errors.Is(err, errOverloaded) || errors.Is(err, io.EOF) {
-		l.log.Debug("rejected connection", "from", raw.RemoteAddr().String(), "err", err)
-		raw.Close()
-		return
-	}
 	if err != nil {
-		l.log.Warn("rejected connection", "from", raw.RemoteAddr().String(), "err", err)
+		level := slog.LevelWarn
+		// Port probes, such as muster doctor's, close the connection without a handshake.
+		if errors.Is(err, errOverloaded) || errors.Is(err, io.EOF) {
+			level = slog.LevelDebug
+		}
+		l.log.Log(ctx, level, "rejected connection", "from", address, "err", english.Truncate(err.Error(), maxLoggedError))
 		raw.Close()
 		return
 	}
@@ -169,10 +168,11 @@ func (l *Listener) handshake(ctx context.Context, raw net.Conn) {
 	}
 	peer, err := identity.PeerFromConnection(conn.ConnectionState())
 	if err != nil {
-		l.log.Warn("rejected connection", "from", raw.RemoteAddr().String(), "err", err)
+		l.log.Warn("rejected connection", "from", address, "err", err)
 		conn.Close()
 		return
 	}
+	raw.Leave()
 	switch proto := conn.ConnectionState().NegotiatedProtocol; {
 	case !l.trackConnection(inbound, peer):
 		l.log.Warn("rejected connection: too many connections from this host", "from", address, "peer", peer.String())
@@ -182,7 +182,7 @@ func (l *Listener) handshake(ctx context.Context, raw net.Conn) {
 	case proto == protoRaft && peer.Role == identity.Controller:
 		l.raft.deliver(ctx, &revocableConn{conn, l.id, peer, identity.IssuedAt(conn.ConnectionState().PeerCertificates[0])})
 	default:
-		l.log.Warn("rejected connection: protocol not allowed", "from", raw.RemoteAddr().String(), "peer", peer.String(), "protocol", proto)
+		l.log.Warn("rejected connection: protocol not allowed", "from", address, "peer", peer.String(), "protocol", proto)
 		conn.Close()
 	}
 }
@@ -193,7 +193,7 @@ func (l *Listener) trackConnection(c *inboundConn, peer identity.Peer) (ok bool)
 	if peer.Role == identity.Controller {
 		return true
 	}
-	c.onClose, ok = l.established.add(peer.String(), c, maxHostConnections)
+	c.onClose, ok = l.established.add(peer)
 	return ok
 }
 

@@ -29,8 +29,37 @@ const (
 // stream (Controller.Calls). A larger call gets its own stream.
 const MaxSharedCallBytes = 64 << 10
 
+// hostConnections counts the established connections of each host. It is safe for concurrent use.
+type hostConnections struct {
+	mu   sync.Mutex
+	open map[identity.Peer]int
+}
+
+// add counts a connection unless the host already has maxHostConnections. remove is idempotent.
+func (c *hostConnections) add(host identity.Peer) (remove func(), ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.open[host] >= maxHostConnections {
+		return nil, false
+	}
+	if c.open == nil {
+		c.open = map[identity.Peer]int{}
+	}
+	c.open[host]++
+	return sync.OnceFunc(func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.open[host]--
+		if c.open[host] == 0 {
+			delete(c.open, host)
+		}
+	}), true
+}
+
 // quotaTable tracks the quota of every host that has calls in flight.
 type quotaTable struct {
+	uploads uploadQueues
+
 	mu    sync.Mutex
 	hosts map[identity.Peer]*hostQuota
 }
@@ -153,12 +182,17 @@ func quotaExceeded(peer identity.Peer) error {
 // readFirstMessage reads a stream's first message into m and returns the number of bytes that it
 // reserved for it.
 func (t *quotaTable) readFirstMessage(ctx context.Context, peer identity.Peer, h *hostQuota, read func(any) error, m any) (int, error) {
+	done, err := t.uploads.await(ctx, peer)
+	if err != nil {
+		return 0, err
+	}
+	defer done()
 	select {
 	case h.reading <- struct{}{}:
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
-	err := read(m)
+	err = read(m)
 	<-h.reading
 	if err != nil {
 		return 0, err

@@ -18,6 +18,7 @@ import (
 
 	"muster/api/identity"
 	"muster/api/pb"
+	"muster/internal/budget"
 )
 
 // echo responds to each call with the caller's identity and then the request body.
@@ -212,7 +213,11 @@ func TestListener_DoesNotWarnAboutPortProbes(t *testing.T) {
 	defer l.Close()
 	probe, accepted := net.Pipe()
 	probe.Close()
-	l.handshake(t.Context(), accepted)
+	charged, err := budget.NewConnSet(handshakeCost, 0).Add(t.Context(), accepted, handshakeCost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.handshake(t.Context(), charged)
 	if logged.Len() > 0 {
 		t.Errorf("a port probe was logged: %s", &logged)
 	}

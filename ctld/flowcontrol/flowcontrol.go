@@ -1,5 +1,5 @@
-// Package flowcontrol shares the leader fairly between users by limiting how many writes each of
-// them has in flight, and how many of their requests compute at once.
+// Package flowcontrol shares a controller fairly between users. It limits how many writes each of them has
+// in flight, how many of their requests compute at once, and how much memory their requests hold.
 package flowcontrol
 
 import (

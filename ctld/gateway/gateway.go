@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/ctld/flowcontrol"
 	"muster/internal/wire"
 )
 
@@ -24,6 +25,8 @@ type Transport func(ctx context.Context, caller api.Caller, call *api.Call, onCh
 type Client struct {
 	Caller    api.Caller
 	Transport Transport
+	// Memory belongs to the HTTP request. Invoke and View charge it for the responses that they return.
+	Memory flowcontrol.Lease
 }
 
 type clientKey struct{}
@@ -43,10 +46,17 @@ const (
 	retryDelay   = 200 * time.Millisecond
 )
 
+// decodedCopies estimates the memory of a response, decoded and as JSON, as a multiple of its encoded size.
+const decodedCopies = 8
+
 // Do sends a call and passes each chunk of the response to onChunk, which must not retain it. It retries
 // while the cluster has no leader, unless a chunk has arrived. A write is applied at most once. If the
 // cluster rejects the call, the error is an *api.Error.
 func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
+	if len(call.Body) > api.MaxFrame {
+		return nil, api.Errorf(api.ErrTooLarge, "the request expands to more than the limit of %d MiB", api.MaxFrame>>20)
+	}
+	defer flowcontrol.Yield(ctx)() // the RPC takes a CPU slot of its own
 	start := time.Now()
 	call.Version = api.Version
 	call.RequestID = api.NewRequestID()
@@ -82,6 +92,11 @@ func (c *Client) Invoke(ctx context.Context, method string, request, reply wire.
 		call.Body = wire.Encode(nil, request)
 	}
 	return c.Do(ctx, call, func(chunk []byte) error {
+		if api.IsReadOnly(method) { // a committed write must be answered
+			if err := c.Memory.ChargeResponse(decodedCopies * len(chunk)); err != nil {
+				return err
+			}
+		}
 		if err := wire.Decode(bytes.Clone(chunk), reply); err != nil {
 			return fmt.Errorf("decode response to %s: %w", method, err)
 		}
@@ -98,7 +113,7 @@ func (c *Client) View(ctx context.Context, method string, level api.ReadLevel, q
 	var reply []byte
 	_, err = c.Do(ctx, &api.Call{Method: method, Read: level, Body: body}, func(chunk []byte) error {
 		reply = append(reply, chunk...)
-		return nil
+		return c.Memory.ChargeResponse(2 * len(chunk)) // append leaves spare capacity
 	})
 	return reply, err
 }
@@ -118,6 +133,8 @@ func HTTPStatus(err error) int {
 		return http.StatusNotFound
 	case api.ErrState:
 		return http.StatusConflict
+	case api.ErrTooLarge:
+		return http.StatusRequestEntityTooLarge
 	case api.ErrBusy:
 		return http.StatusTooManyRequests
 	case api.ErrUnavailable, api.ErrTooOld:

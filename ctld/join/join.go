@@ -19,10 +19,10 @@ import (
 )
 
 // Limits on joining hosts, which are not authenticated. Each connection carries a
-// single request.
+// single request, and the listener bounds the connections.
 const (
 	requestTimeout = 15 * time.Second
-	maxConnections = 64
+	maxRequests    = 64 // that are being handled
 )
 
 // Server accepts join requests.
@@ -38,7 +38,7 @@ type Server struct {
 func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	stop := context.AfterFunc(ctx, func() { listener.Close() })
 	defer stop()
-	slots := make(chan struct{}, maxConnections)
+	slots := make(chan struct{}, maxRequests)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
@@ -49,16 +49,9 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 			}
 			return err
 		}
-		select {
-		case slots <- struct{}{}:
-		case <-ctx.Done():
-			conn.Close()
-			return nil
-		}
 		wg.Go(func() {
-			defer func() { <-slots }()
 			defer conn.Close()
-			err := s.Guard.Run("join request", func() error { return s.serveConn(ctx, conn) })
+			err := s.Guard.Run("join request", func() error { return s.serveConn(ctx, conn, slots) })
 			if err != nil {
 				s.Log.Warn("failed to serve join request", "from", conn.RemoteAddr().String(), "err", err)
 			}
@@ -66,10 +59,12 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	}
 }
 
-// serveConn reads one request from conn and writes the response.
-func (s *Server) serveConn(ctx context.Context, conn net.Conn) error {
+// serveConn reads one request from conn and writes the response. It takes one of slots only once it has the
+// request, so that idle connections keep no host from joining.
+func (s *Server) serveConn(ctx context.Context, conn net.Conn, slots chan struct{}) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	if err := conn.SetDeadline(time.Now().Add(requestTimeout)); err != nil {
 		return err
 	}
@@ -89,6 +84,12 @@ func (s *Server) serveConn(ctx context.Context, conn net.Conn) error {
 		req.From = host
 	}
 	tokenID := fmt.Sprintf("%016x", req.ID)
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	reply, refusal := s.Handle(ctx, &req)
 	if refusal != nil {
 		s.Log.Warn("join refused", "from", req.From, "name", req.Name, "token", tokenID, "reason", refusal.Text)

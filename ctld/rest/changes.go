@@ -75,6 +75,7 @@ func (f *changeFeed) interval() time.Duration {
 }
 
 func (f *changeFeed) serve(ctx context.Context, stream eventStream) {
+	stream.idle()
 	f.addClients(1)
 	defer f.addClients(-1)
 	ticker := time.NewTicker(pollInterval)

@@ -109,6 +109,8 @@ func followEvents(ctx context.Context, in *eventStreamRequest) (*huma.StreamResp
 		// An error ends the stream. The client then resumes it, possibly on another controller.
 		for sendEvents(stream, page) == nil {
 			query.After = page.Next
+			page = nil
+			stream.idle()
 			page, err = fetchEvents(ctx, query)
 			if err != nil {
 				return

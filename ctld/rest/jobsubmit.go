@@ -18,10 +18,6 @@ import (
 	"muster/ctld/gateway"
 )
 
-// maxSubmissionBytes bounds the JSON of a submission. The cluster's own limits on scripts and environments
-// apply as well.
-const maxSubmissionBytes = 8 << 20
-
 type submissionInput struct{ Body v1.JobSubmission }
 
 type submittedOutput struct {
@@ -37,11 +33,10 @@ func registerJobSubmission(spec huma.API) {
 	})
 	register(spec, huma.Operation{
 		OperationID: "submitJob", Method: http.MethodPost, Path: "/jobs", Summary: "Submit a batch job",
-		DefaultStatus: http.StatusCreated, MaxBodyBytes: maxSubmissionBytes,
+		DefaultStatus: http.StatusCreated,
 	}, submitJob)
 	register(spec, huma.Operation{
 		OperationID: "estimateJob", Method: http.MethodPost, Path: "/jobs/estimate", Summary: "Validate a batch job and estimate its start, without submitting it",
-		MaxBodyBytes: maxSubmissionBytes,
 	}, estimateJob)
 }
 

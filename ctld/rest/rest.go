@@ -16,6 +16,7 @@ import (
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/gateway"
+	"muster/internal/english"
 )
 
 // Prefix begins the path of every operation.
@@ -38,6 +39,7 @@ func New(index func() (applied uint64, isCurrent bool)) *API {
 	config.DocsPath = ""
 	config.SchemasPath = ""
 	config.CreateHooks = nil // they add a $schema link to every document
+	config.Transformers = []huma.Transformer{truncateResponse}
 	config.Components.Schemas = huma.NewMapRegistry("#/components/schemas/", nameSchema)
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"token": {Type: "http", Scheme: "bearer"}}
 	config.Security = []map[string][]string{{"token": {}}}
@@ -77,6 +79,7 @@ func (a *API) OpenAPI() ([]byte, error) { return a.spec.OpenAPI().Downgrade() }
 // register adds an operation whose path is relative to Prefix. handle may return the error of an RPC.
 func register[In, Out any](spec huma.API, op huma.Operation, handle func(context.Context, *In) (*Out, error)) {
 	op.Path = Prefix + op.Path
+	op.MaxBodyBytes = -1 // package web has read the body and applied its limits
 	huma.Register(spec, op, func(ctx context.Context, in *In) (*Out, error) {
 		out, err := handle(ctx, in)
 		if err != nil {
@@ -135,9 +138,39 @@ func newProblem(status int, err *api.Error) *huma.ErrorModel {
 	return problem
 }
 
+// Limits on an error response.
+const (
+	maxProblemErrors = 10
+	maxProblemText   = 1 << 10 // bytes of each text
+)
+
+// truncateResponse is a huma.Transformer that bounds the size of error responses.
+func truncateResponse(_ huma.Context, _ string, body any) (any, error) {
+	if problem, ok := body.(*huma.ErrorModel); ok {
+		return truncateProblem(problem), nil
+	}
+	return body, nil
+}
+
+// truncateProblem returns a copy of bounded size. It omits the offending values, because huma repeats the
+// whole enclosing object for each of them.
+func truncateProblem(problem *huma.ErrorModel) *huma.ErrorModel {
+	short := &huma.ErrorModel{Status: problem.Status, Title: problem.Title, Detail: english.Truncate(problem.Detail, maxProblemText)}
+	for _, detail := range problem.Errors[:min(len(problem.Errors), maxProblemErrors)] {
+		short.Errors = append(short.Errors, &huma.ErrorDetail{
+			Message:  english.Truncate(detail.Message, maxProblemText),
+			Location: english.Truncate(detail.Location, maxProblemText/4),
+		})
+	}
+	if omitted := len(problem.Errors) - len(short.Errors); omitted > 0 {
+		short.Errors = append(short.Errors, &huma.ErrorDetail{Message: "and " + english.Count(omitted, "further error")})
+	}
+	return short
+}
+
 // WriteError writes an error response in the API's format.
 func WriteError(w http.ResponseWriter, _ *http.Request, status int, err *api.Error) {
 	w.Header().Set("Content-Type", problemType)
 	w.WriteHeader(status)
-	json.NewEncoder(w).Encode(newProblem(status, err))
+	json.NewEncoder(w).Encode(truncateProblem(newProblem(status, err)))
 }

@@ -7,6 +7,9 @@ import (
 	"net/http"
 	"time"
 
+	"muster/ctld/flowcontrol"
+	"muster/ctld/gateway"
+
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
@@ -21,7 +24,10 @@ const (
 )
 
 // eventStream sends server-sent events.
-type eventStream struct{ w http.ResponseWriter }
+type eventStream struct {
+	w      http.ResponseWriter
+	memory flowcontrol.Lease
+}
 
 // send sends an event with JSON data. id is the client's Last-Event-ID after a reconnect, or "".
 func (s eventStream) send(name, id string, data any) error {
@@ -38,17 +44,21 @@ func (s eventStream) send(name, id string, data any) error {
 	return control.Flush() // also reports errors of the writes
 }
 
+// idle releases the memory of the responses so far, before the stream waits for more.
+func (s eventStream) idle() { s.memory.ReleaseResponse() }
+
 // streamResponse returns a response that runs produce until it returns or streamLifetime has passed. In
 // the latter case, the last event is "renew".
 func streamResponse(produce func(context.Context, eventStream)) *huma.StreamResponse {
 	return &huma.StreamResponse{Body: func(hc huma.Context) {
+		flowcontrol.Leave(hc.Context())
 		_, w := humago.Unwrap(hc)
 		w.Header().Set("Content-Type", eventStreamType)
 		w.Header().Set("X-Accel-Buffering", "no") // for nginx
 		http.NewResponseController(w).SetReadDeadline(time.Time{})
 		ctx, cancel := context.WithTimeout(hc.Context(), streamLifetime)
 		defer cancel()
-		stream := eventStream{w}
+		stream := eventStream{w, gateway.FromContext(ctx).Memory}
 		produce(ctx, stream)
 		if ctx.Err() == context.DeadlineExceeded {
 			stream.send("renew", "", struct{}{})

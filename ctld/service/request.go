@@ -9,6 +9,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/internal/english"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
@@ -21,13 +22,14 @@ const MaxTargets = 10000
 // a request.
 const MaxTextLen = 1024
 
-// Decode decodes the request body, which is untrusted input. It returns an api.ErrInvalid error if
-// the body is malformed.
+// Decode decodes the request body, which is untrusted input, and charges for the result. It returns an
+// api.ErrInvalid error if the body is malformed.
 func (r *Request) Decode(into wire.Message) error {
-	if err := wire.DecodeUntrusted(r.Body, into); err != nil {
+	size, err := wire.DecodeMeasured(r.Body, into)
+	if err != nil {
 		return api.Errorf(api.ErrInvalid, "%s: %v", r.Method, err)
 	}
-	return nil
+	return r.Memory.Charge(size - len(r.Body))
 }
 
 // Reply encodes m and sends it to the client.
@@ -60,7 +62,7 @@ func (r *Request) NewIdempotentEnvelope(c state.Command) state.Envelope {
 // audit). commandLine describes the request and is truncated if it is too long.
 func (r *Request) NewAuditedEnvelope(core Core, c state.Command, commandLine string) state.Envelope {
 	e := r.NewEnvelope(core, c)
-	e.AuditText = accounting.Truncate(commandLine, accounting.MaxAuditRequestBytes)
+	e.AuditText = english.Truncate(commandLine, accounting.MaxAuditRequestBytes)
 	return e
 }
 

@@ -19,6 +19,7 @@ import (
 	"muster/api/pb"
 	v1 "muster/api/v1"
 	"muster/conf/jobsubmit"
+	"muster/ctld/flowcontrol"
 	"muster/health"
 	"muster/job"
 	"muster/sched"
@@ -265,6 +266,9 @@ type Request struct {
 	Caller api.Caller
 	// Send streams one chunk of the response. It blocks while the client is not reading.
 	Send func(chunk []byte) error
+	// Memory is charged for the request, its decoded form and the chunks of the response. A handler must
+	// charge for anything else that is large and that it holds while it waits or sends.
+	Memory flowcontrol.Lease
 	// NewID returns the ID for a command that has none. If it is nil, the ID is random.
 	NewID func() state.RequestID
 	// Index is the log index that the response reflects. The handler may set it.

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"muster/accounting"
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/internal/english"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"
@@ -97,7 +97,7 @@ func (t *JobTarget) PendingArrayFailure(text string) *api.Failure {
 // Failure returns a failure with the given text for this target. Array tasks are formatted as
 // ID_[indices]. The text is cut to MaxTextLen bytes, because a reply may repeat it for every job.
 func (t *JobTarget) Failure(text string) *api.Failure {
-	out := &api.Failure{Target: t.Name, Text: accounting.Truncate(text, MaxTextLen)}
+	out := &api.Failure{Target: t.Name, Text: english.Truncate(text, MaxTextLen)}
 	id, rest, ok := strings.Cut(t.Name, "_")
 	if ok {
 		out.Target = id + "_[" + strings.Trim(rest, "[]") + "]"

@@ -33,6 +33,9 @@ func View[Query, Reply any](name string, handle func(context.Context, Core, *Req
 		if err != nil {
 			return err
 		}
+		if err := r.Memory.ChargeResponse(cap(data)); err != nil {
+			return err
+		}
 		for chunk := range slices.Chunk(data, viewChunkBytes) {
 			if err := r.Send(chunk); err != nil {
 				return err

@@ -1,7 +1,7 @@
 package web
 
 import (
-	"sync"
+	"context"
 	"time"
 )
 
@@ -18,8 +18,8 @@ const (
 // body at a time. Each request gets a fresh body until rendering takes more than its share of the
 // time; from then on bodies are reused.
 type renderCache struct {
-	mu     sync.Mutex // held while rendering
-	spent  bucket     // rendering time, multiplied by renderShare
+	turn   chan struct{} // semaphore of size 1, held while rendering
+	spent  bucket        // rendering time, multiplied by renderShare
 	bodies map[cacheKey]cachedBody
 }
 
@@ -36,13 +36,18 @@ type cachedBody struct {
 }
 
 func newRenderCache() *renderCache {
-	return &renderCache{bodies: map[cacheKey]cachedBody{}}
+	return &renderCache{turn: make(chan struct{}, 1), bodies: map[cacheKey]cachedBody{}}
 }
 
-// get returns the result of render, or of a recent call of it for the same key.
-func (c *renderCache) get(key cacheKey, render func() ([]byte, error)) ([]byte, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// get returns the result of render, or of a recent call of it for the same key. It returns the error of
+// ctx if that is done before it is the caller's turn.
+func (c *renderCache) get(ctx context.Context, key cacheKey, render func() ([]byte, error)) ([]byte, error) {
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	start := time.Now()
 	overBudget := c.spent.add(start, 0) > renderBurst*renderShare
 	if body, ok := c.bodies[key]; ok && overBudget && start.Sub(body.renderedAt) < maxCacheAge {

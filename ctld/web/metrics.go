@@ -98,7 +98,7 @@ func (s *metricsServer) serve(w http.ResponseWriter, r *http.Request, contentTyp
 		private: strings.Join(private, ","),
 		gzip:    strings.Contains(r.Header.Get("Accept-Encoding"), "gzip"),
 	}
-	body, err := s.cache.get(key, func() ([]byte, error) { return renderBody(write, key.gzip) })
+	body, err := s.cache.get(r.Context(), key, func() ([]byte, error) { return renderBody(write, key.gzip) })
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return

@@ -2,7 +2,6 @@ package web
 
 import (
 	"cmp"
-	"fmt"
 	"net/http"
 	"strings"
 
@@ -11,9 +10,6 @@ import (
 	"muster/api"
 	"muster/ctld/httpauth"
 )
-
-// maxBodyBytes bounds a request. It leaves room for a job's script and environment.
-const maxBodyBytes = 8 << 20
 
 // contentSecurityPolicy allows only the embedded assets. It ends with connect-src, which pages extend.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
@@ -33,19 +29,14 @@ func isConfidential(r *http.Request) bool {
 	return r.TLS != nil || httpauth.ClientAddress(r).IsLoopback()
 }
 
-// protectAPI rejects requests without TLS and oversized bodies.
+// protectAPI rejects requests without TLS.
 func protectAPI(next http.Handler, reject httpauth.ErrorWriter) http.Handler {
-	next = compress(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case !isConfidential(r):
+		if !isConfidential(r) {
 			reject(w, r, http.StatusForbidden, &api.Error{Kind: api.ErrDenied, Text: "TLS is required", Hint: "use https://" + r.Host})
-		case r.ContentLength > maxBodyBytes:
-			hint := fmt.Sprintf("the limit is %d bytes", maxBodyBytes)
-			reject(w, r, http.StatusRequestEntityTooLarge, &api.Error{Kind: api.ErrInvalid, Text: "Request body is too large", Hint: hint})
-		default:
-			http.MaxBytesHandler(next, maxBodyBytes).ServeHTTP(w, r)
+			return
 		}
+		next.ServeHTTP(w, r)
 	})
 }
 
@@ -67,6 +58,9 @@ func protectPages(next http.Handler, cfg Config) http.Handler {
 		next.ServeHTTP(w, r)
 	})
 }
+
+// compressorCost estimates the memory that compress holds for a response, in bytes.
+const compressorCost = 1 << 20
 
 // compress applies gzip to large responses other than event streams.
 func compress(next http.Handler) http.Handler {

@@ -1,9 +1,14 @@
 package web
 
 import (
+	"maps"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
+
+	"muster/ctld/httpauth"
+	"muster/internal/budget"
 )
 
 // bucket is a leaky bucket of time: its level falls by one second every second. It is safe for
@@ -22,25 +27,64 @@ func (b *bucket) add(now time.Time, d time.Duration) time.Duration {
 	return level
 }
 
-// Limits on the requests that share a throttle: 500 a second and 100 MB a second, after a burst
-// of twice as much.
+// Limits on the requests of one address that share a throttle: 500 a second and 100 MB a second, after a
+// burst of twice as much.
 const (
 	requestCost  = 2 * time.Millisecond
 	byteCost     = 10 * time.Nanosecond
 	requestBurst = 2 * time.Second
 )
 
-// throttle delays requests that exceed the limits. It does not reject them, because a client that
-// retries at once would cost as much as before. A delayed request keeps one of the limited connections,
-// which bounds the delay.
+// throttleCapacity is the memory of the responses that share a throttle, in bytes.
+const throttleCapacity = 64 << 20
+
+// throttle rejects the requests of an address that exceeds the limits.
 func throttle(next http.Handler) http.Handler {
-	var load bucket
+	memory := budget.NewPool(func() int64 { return throttleCapacity })
+	loads := addressLoads{buckets: map[netip.Addr]*bucket{}}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		time.Sleep(load.add(time.Now(), requestCost) - requestBurst)
+		address := httpauth.ClientAddress(r)
+		load := loads.get(address, time.Now())
+		if load.add(time.Now(), 0) >= requestBurst {
+			refuseAddress(w, "without authentication, an address may make 500 requests and fetch 100 MB a second")
+			return
+		}
+		lease := memory.Open(address.String())
+		defer lease.Close()
+		if err := lease.Charge(compressorCost); err != nil {
+			refuseAddress(w, err.Error())
+			return
+		}
+		load.add(time.Now(), requestCost)
 		counter := &countingWriter{ResponseWriter: w}
 		next.ServeHTTP(counter, r)
 		load.add(time.Now(), time.Duration(counter.written)*byteCost)
 	})
+}
+
+func refuseAddress(w http.ResponseWriter, limit string) {
+	w.Header().Set("Retry-After", "1")
+	http.Error(w, "too many requests: "+limit, http.StatusTooManyRequests)
+}
+
+// addressLoads holds the buckets of the addresses that have recently sent a request.
+type addressLoads struct {
+	mu      sync.Mutex
+	buckets map[netip.Addr]*bucket
+	sweptAt time.Time
+}
+
+func (l *addressLoads) get(address netip.Addr, now time.Time) *bucket {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now.Sub(l.sweptAt) > requestBurst {
+		l.sweptAt = now
+		maps.DeleteFunc(l.buckets, func(_ netip.Addr, b *bucket) bool { return b.add(now, 0) == 0 })
+	}
+	if l.buckets[address] == nil {
+		l.buckets[address] = &bucket{}
+	}
+	return l.buckets[address]
 }
 
 // countingWriter counts the bytes of a response body.

@@ -1,7 +1,7 @@
 // Package web routes a controller's HTTP requests: the web UI, the REST APIs, the liveness and readiness
 // endpoints /livez and /readyz, Prometheus metrics under /metrics, and Prometheus service discovery under
-// /sd. It requires TLS for the UI and the APIs, sets the security headers, and limits the rate and cost of
-// unauthenticated requests.
+// /sd. It requires TLS for the UI and the APIs, sets the security headers, and keeps each user and address
+// within a budget.
 package web
 
 import (
@@ -18,6 +18,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/history"
 	"muster/ctld/httpauth"
 	"muster/ctld/metrics"
@@ -44,24 +45,29 @@ type Config struct {
 	Clock    clock.Clock
 	Guard    *panics.Guard
 	Auth     *httpauth.Authenticator
+	// Memory and CPU are shared with the RPCs.
+	Memory *flowcontrol.Memory
+	CPU    *flowcontrol.CPUGate
 	// IsStale reports whether the controller is a follower that has not recently
 	// caught up with a leader.
 	IsStale func() bool
 }
 
 // NewHandler returns the handler for all endpoints. Scrapers, pages and each authenticated user have
-// separate rate limits, so that none can starve the others.
+// separate limits, so that none can starve the others. The probes have none, because refusing one would
+// cost as much as answering it.
 func NewHandler(cfg Config) http.Handler {
 	mux := http.NewServeMux()
-	probes := newProbeHandler(cfg)
-	for _, pattern := range []string{"/livez", "/readyz", "/ca.pem", "/metrics", "/metrics/", "/sd/"} {
-		mux.Handle(pattern, probes)
+	handleProbes(mux, cfg)
+	public := newPublicHandler(cfg)
+	for _, pattern := range []string{"/ca.pem", "/metrics", "/metrics/", "/sd/"} {
+		mux.Handle(pattern, public)
 	}
 
 	mux.Handle(rest.Prefix+"/", protectAPI(newV1Handler(cfg), rest.WriteError))
 
 	clusterName := func() string { return cfg.Store.Snapshot().Cluster().Name }
-	slurm := protectAPI(cfg.Auth.Require(slurmrest.NewHandler(clusterName), slurmrest.WriteError), slurmrest.WriteError)
+	slurm := protectAPI(requireUser(slurmrest.NewHandler(clusterName), cfg, slurmrest.WriteError), slurmrest.WriteError)
 	mux.Handle("/slurm/", slurm)
 	mux.Handle("/slurmdb/", slurm)
 
@@ -81,14 +87,19 @@ func NewHandler(cfg Config) http.Handler {
 	})
 }
 
+// requireUser authenticates a request, and only then reads its body.
+func requireUser(next http.Handler, cfg Config, reject httpauth.ErrorWriter) http.Handler {
+	return cfg.Auth.Require(admit(compress(next), cfg, reject), reject)
+}
+
 // newV1Handler returns the handler for /api/v1.
 func newV1Handler(cfg Config) http.Handler {
 	v1 := rest.New(func() (uint64, bool) { return cfg.Store.Snapshot().Index(), !cfg.IsStale() })
 	description := sync.OnceValues(v1.OpenAPI)
 	mux := http.NewServeMux()
-	mux.Handle("/", cfg.Auth.Require(v1, rest.WriteError))
+	mux.Handle("/", requireUser(v1, cfg, rest.WriteError))
 	cfg.Auth.RegisterSessions(mux, rest.WriteError)
-	mux.Handle("GET "+rest.Prefix+"/openapi.json", throttle(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	mux.Handle("GET "+rest.Prefix+"/openapi.json", throttle(compress(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := description()
 		if err != nil {
 			rest.WriteError(w, r, http.StatusInternalServerError, &api.Error{Text: err.Error()})
@@ -96,13 +107,12 @@ func newV1Handler(cfg Config) http.Handler {
 		}
 		w.Header().Set("Content-Type", "application/json")
 		w.Write(body)
-	})))
+	}))))
 	return mux
 }
 
-// newProbeHandler returns the handler for the endpoints that need neither authentication nor TLS.
-func newProbeHandler(cfg Config) http.Handler {
-	mux := http.NewServeMux()
+// handleProbes adds the health checks to mux. They need neither authentication nor TLS.
+func handleProbes(mux *http.ServeMux, cfg Config) {
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
 		if err := cfg.Store.Err(); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -122,6 +132,11 @@ func newProbeHandler(cfg Config) http.Handler {
 		}
 		fmt.Fprintln(w, "ok")
 	})
+}
+
+// newPublicHandler returns the handler for the other endpoints that need neither authentication nor TLS.
+func newPublicHandler(cfg Config) http.Handler {
+	mux := http.NewServeMux()
 	mux.HandleFunc("GET /ca.pem", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/x-pem-file")
 		w.Write(cfg.Identity.AuthorityPEM())

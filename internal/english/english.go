@@ -4,6 +4,7 @@ package english
 import (
 	"fmt"
 	"strings"
+	"unicode/utf8"
 )
 
 // Integer is the constraint for the numbers that this package formats.
@@ -54,4 +55,17 @@ func Megabytes[T Integer](mb T) string {
 		return fmt.Sprintf("%dG", mb/1024)
 	}
 	return fmt.Sprintf("%dM", mb)
+}
+
+// Truncate returns s if it has at most maxBytes, and otherwise its beginning followed by "...", in maxBytes
+// or fewer. It does not split a character. maxBytes must be at least 3.
+func Truncate(s string, maxBytes int) string {
+	if len(s) <= maxBytes {
+		return s
+	}
+	end := maxBytes - len("...")
+	for end > 0 && !utf8.RuneStart(s[end]) {
+		end--
+	}
+	return s[:end] + "..."
 }

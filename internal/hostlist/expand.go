@@ -11,20 +11,75 @@ import (
 // As in Slurm, empty items are skipped, and if a name has several brackets, the last varies
 // fastest, followed by the others from left to right.
 //
-// It returns an error for invalid syntax, for more than Max names, or for a name longer than
-// MaxName.
+// It returns an error for invalid syntax, for more than Max names or MaxBytes of them, or for a name
+// longer than MaxName.
 func Expand(expr string) ([]string, error) {
-	var names []string
+	items, size, err := parseList(expr)
+	if err != nil || size.Names == 0 {
+		return nil, err
+	}
+	names := make([]string, 0, size.Names)
+	for _, parts := range items {
+		names = expandItem(names, parts)
+	}
+	return names, nil
+}
+
+// Size describes the result of Expand.
+type Size struct {
+	Names int
+	Bytes int // an upper bound on the total length of the names
+}
+
+// Measure returns the size of an expression without expanding it. It returns the same errors as Expand.
+func Measure(expr string) (Size, error) {
+	_, size, err := parseList(expr)
+	return size, err
+}
+
+// parseList returns the parts of each item of an expression, and checks the limits.
+func parseList(expr string) (items [][]part, size Size, err error) {
+	if len(expr) > MaxBytes+Max {
+		return nil, Size{}, fmt.Errorf("host list %s: %w", quoteShort(expr), errTooManyBytes)
+	}
 	for _, item := range split(expr) {
-		var err error
-		if names, err = expandItem(names, item); err != nil {
+		parts, err := parse(item)
+		if err == nil {
+			err = size.add(parts)
+		}
+		if err != nil {
 			if len(expr) > len(item) {
 				err = fmt.Errorf("%s: %w", quoteShort(item), err)
 			}
-			return nil, fmt.Errorf("host list %s: %w", quoteShort(expr), err)
+			return nil, Size{}, fmt.Errorf("host list %s: %w", quoteShort(expr), err)
+		}
+		items = append(items, parts)
+	}
+	return items, size, nil
+}
+
+var errTooManyBytes = fmt.Errorf("the names take more than %d MiB; write several shorter lists", MaxBytes>>20)
+
+// add counts the names of an item, and returns an error if they exceed a limit.
+func (s *Size) add(parts []part) error {
+	count := int64(1)
+	longest := 0
+	for _, p := range parts {
+		count *= p.count()
+		longest += p.maxLen()
+		if int64(s.Names)+count > Max {
+			return fmt.Errorf("more than %d names; write several shorter lists", Max)
 		}
 	}
-	return names, nil
+	if longest > MaxName {
+		return fmt.Errorf("a name is longer than %d bytes", MaxName)
+	}
+	s.Names += int(count)
+	s.Bytes += int(count) * longest
+	if s.Bytes > MaxBytes {
+		return errTooManyBytes
+	}
+	return nil
 }
 
 // quoteShort quotes an expression for an error message, truncated to a readable length.
@@ -94,23 +149,7 @@ func (p part) maxLen() int {
 	return n
 }
 
-func expandItem(names []string, item string) ([]string, error) {
-	parts, err := parse(item)
-	if err != nil {
-		return nil, err
-	}
-	count := int64(1)
-	longest := 0
-	for _, p := range parts {
-		count *= p.count()
-		longest += p.maxLen()
-		if int64(len(names))+count > Max {
-			return nil, fmt.Errorf("more than %d names; write several shorter lists", Max)
-		}
-	}
-	if longest > MaxName {
-		return nil, fmt.Errorf("a name is longer than %d bytes", MaxName)
-	}
+func expandItem(names []string, parts []part) []string {
 	var brackets []int
 	for i, p := range parts {
 		if p.ranges != nil {
@@ -120,7 +159,7 @@ func expandItem(names []string, item string) ([]string, error) {
 	if len(brackets) > 0 {
 		slices.Reverse(brackets[:len(brackets)-1])
 	}
-	return appendProduct(names, parts, brackets), nil
+	return appendProduct(names, parts, brackets)
 }
 
 // appendProduct appends a name for every combination of the brackets' numbers. brackets holds

@@ -9,6 +9,10 @@ const Max = 65536
 // MaxName is the maximum length of a name in bytes, which exceeds that of any host name.
 const MaxName = 255
 
+// MaxBytes is the largest total length of the names that an expression may expand to. Without it, 300 bytes
+// of input could take Max times MaxName bytes.
+const MaxBytes = 2 << 20
+
 // maxDigits limits numbers in brackets so that they fit an int64.
 const maxDigits = 18
 

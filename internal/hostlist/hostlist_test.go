@@ -46,6 +46,7 @@ func TestExpandErrors(t *testing.T) {
 		"n[0-65535],m":                         "more than 65536 names",
 		"n[1234567890123456789]":               "18 digits",
 		strings.Repeat("x", MaxName+1):         "longer than 255 bytes",
+		strings.Repeat("x", 30) + "[1-65535]":  "take more than 2 MiB",
 		strings.Repeat("[1]", MaxName+1):       "longer than 255 bytes",
 		"a[0-9][0-9][0-9][0-9][0-9][0-9][0-9]": "more than 65536 names",
 		"n[0-9,0-999999999999999999,0-999999999]": "more than 65536 names",

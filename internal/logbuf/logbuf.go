@@ -1,22 +1,32 @@
-// Package logbuf is the slog backend of the daemons. It rate-limits repeated lines, and keeps the
+// Package logbuf is the slog backend of the daemons. It bounds the size and rate of lines, and keeps the
 // most recent lines of all levels in memory so that `muster logs` can show what happened to a job.
 package logbuf
 
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"muster/internal/english"
 )
 
 const (
 	// At most maxRepeats identical lines are written per window; the rest are counted.
 	window     = 10 * time.Second
 	maxRepeats = 5
+	// maxMessageBytes bounds the lines with the same message per window, whatever their attributes, which
+	// a client can often vary. Warnings and errors have less, because nothing healthy repeats them.
+	maxMessageBytes = 256 << 10
+	maxWarningBytes = 16 << 10
+	// Longer lines lose their middle. An error may carry a stack trace.
+	maxLineBytes      = 4000
+	maxErrorLineBytes = 12 << 10
 	// bufferBytes is the size of the in-memory history.
 	bufferBytes = 4 << 20
 	// lineOverhead is the memory that a line takes besides its text: the Line itself, spare capacity
@@ -34,14 +44,36 @@ type Line struct {
 type Log struct {
 	mu          sync.Mutex
 	out         io.Writer
-	windowStart time.Time      // start of the current window
-	seen        map[string]int // occurrences of each line in the current window
+	windowStart time.Time         // start of the current window
+	seen        map[string]int    // occurrences of each line in the current window
+	messages    map[message]usage // in the current window
 	lines       []Line
 	bytes       int
 }
 
+// message identifies the lines that one statement logs.
+type message struct {
+	level slog.Level
+	text  string
+}
+
+// usage is what the lines of a message have taken in one window.
+type usage struct {
+	bytes   int
+	omitted int // lines beyond the limit
+}
+
+func (m message) limit() int {
+	if m.level >= slog.LevelWarn {
+		return maxWarningBytes
+	}
+	return maxMessageBytes
+}
+
 // New returns a Log that writes to out.
-func New(out io.Writer) *Log { return &Log{out: out, seen: map[string]int{}} }
+func New(out io.Writer) *Log {
+	return &Log{out: out, seen: map[string]int{}, messages: map[message]usage{}}
+}
 
 // Logger returns a logger that writes lines at or above level, which may change over time. Lower
 // lines are only kept in memory.
@@ -52,7 +84,7 @@ func (l *Log) Logger(level slog.Leveler) *slog.Logger {
 }
 
 // add records a line, given without its newline, and writes it if write is set.
-func (l *Log) add(at time.Time, text string, write bool) error {
+func (l *Log) add(at time.Time, m message, text string, write bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !write {
@@ -64,23 +96,44 @@ func (l *Log) add(at time.Time, text string, write bool) error {
 			return err
 		}
 	}
-	l.seen[text]++
-	if l.seen[text] > maxRepeats {
+	if l.seen[text] >= maxRepeats {
+		l.seen[text]++
 		return nil
 	}
+	used := l.messages[m]
+	if used.bytes >= m.limit() && m.level > slog.LevelDebug {
+		used.omitted++
+		l.messages[m] = used
+		if strings.Contains(text, " job=") {
+			l.buffer(at, text) // muster logs must tell the whole story of a job
+		}
+		return nil
+	}
+	used.bytes += len(text)
+	l.messages[m] = used
+	l.seen[text]++
 	return l.write(at, text)
 }
 
-// startWindow begins a new window and logs how many repeats the previous one suppressed.
+// startWindow begins a new window and logs how many lines the previous one suppressed.
 func (l *Log) startWindow(at time.Time) error {
-	before := l.seen
+	var summaries []string
+	for text, n := range l.seen {
+		if n > maxRepeats {
+			summaries = append(summaries, text+" repeated="+strconv.Itoa(n-maxRepeats))
+		}
+	}
+	for m, used := range l.messages {
+		if used.omitted > 0 {
+			summaries = append(summaries, fmt.Sprintf("level=%s msg=%q omitted=%d", m.level, m.text, used.omitted))
+		}
+	}
 	l.windowStart = at
 	l.seen = map[string]int{}
-	for text, n := range before {
-		if n > maxRepeats {
-			if err := l.write(at, text+" repeated="+strconv.Itoa(n-maxRepeats)); err != nil {
-				return err
-			}
+	l.messages = map[message]usage{}
+	for _, text := range summaries {
+		if err := l.write(at, text); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -147,12 +200,31 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	h.shared.mu.Lock()
 	h.shared.line.Reset()
 	err := h.text.Handle(ctx, r)
-	text := strings.TrimSuffix(h.shared.line.String(), "\n")
+	text := shorten(bytes.TrimSuffix(h.shared.line.Bytes(), []byte("\n")), r.Level)
+	if h.shared.line.Cap() > 4*maxErrorLineBytes {
+		h.shared.line = bytes.Buffer{}
+	}
 	h.shared.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return h.log.add(at, text, r.Level >= h.level.Level())
+	m := message{r.Level, english.Truncate(r.Message, maxLineBytes/2)}
+	return h.log.add(at, m, text, r.Level >= h.level.Level())
+}
+
+// shorten returns line, without its middle if it is too long. The end often names the job or node.
+func shorten(line []byte, level slog.Level) string {
+	const marker = "[...]"
+	limit := maxLineBytes
+	if level >= slog.LevelError {
+		limit = maxErrorLineBytes
+	}
+	if len(line) <= limit {
+		return string(line)
+	}
+	tail := limit / 4
+	head := limit - tail - len(marker)
+	return strings.ToValidUTF8(string(line[:head])+marker+string(line[len(line)-tail:]), "")
 }
 
 // WithAttrs implements slog.Handler.

@@ -2,6 +2,7 @@ package logbuf
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"strings"
@@ -35,6 +36,43 @@ func TestLog_SuppressesRepeats(t *testing.T) {
 	}
 }
 
+func TestLog_BoundsLinesThatAClientVaries(t *testing.T) {
+	var out strings.Builder
+	l := New(&out)
+	h := l.Logger(slog.LevelInfo).Handler()
+	at := time.Date(2026, 12, 17, 10, 0, 0, 0, time.UTC)
+	emit := func(after time.Duration, text string, attrs ...any) {
+		t.Helper()
+		r := slog.NewRecord(at.Add(after), slog.LevelWarn, text, 0)
+		r.Add(attrs...)
+		if err := h.Handle(context.Background(), r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for port := range 1000 {
+		emit(0, "rejected", "err", strings.Repeat("\x01", 10_000), "port", port)
+	}
+	first, _, _ := strings.Cut(out.String(), "\n")
+	if len(first) > maxLineBytes+40 || !strings.HasSuffix(first, "port=0") {
+		t.Errorf("the first line has %d bytes and ends in %q", len(first), first[len(first)-20:])
+	}
+	if out.Len() > maxWarningBytes+2*maxLineBytes {
+		t.Errorf("one window wrote %d bytes", out.Len())
+	}
+	written := strings.Count(out.String(), "\n")
+	emit(0, "rejected", "job", 7)
+	emit(0, "another problem")
+	emit(window, "later")
+	for _, want := range []string{"another problem", fmt.Sprintf(`msg="rejected" omitted=%d`, 1001-written)} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the log lacks %q", want)
+		}
+	}
+	if len(l.Find("job", "7")) != 1 {
+		t.Error("the history lacks an omitted line about a job")
+	}
+}
+
 func TestFind(t *testing.T) {
 	var out strings.Builder
 	l := New(&out)
@@ -56,10 +94,10 @@ func TestLog_BufferIsBounded(t *testing.T) {
 	l := New(new(strings.Builder))
 	log := l.Logger(slog.LevelInfo)
 	long := strings.Repeat("x", 64<<10)
-	for i := range 200 {
+	for i := range 2000 {
 		log.Info(long, "job", i)
 	}
-	if len(l.Find("job", "0")) != 0 || len(l.Find("job", "199")) != 1 || l.bytes > bufferBytes {
+	if len(l.Find("job", "0")) != 0 || len(l.Find("job", "1999")) != 1 || l.bytes > bufferBytes {
 		t.Errorf("%d bytes are kept", l.bytes)
 	}
 }

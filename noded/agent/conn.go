@@ -13,6 +13,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/api/rpc"
 	"muster/internal/nss"
 	"muster/internal/panics"
 	"muster/internal/wire"
@@ -205,6 +206,7 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 	}
 	sent := time.Now()
 	stopWatching := c.agent.upstream.watchForOutage(ctx, c.notifyOutage)
+	ctx = rpc.AnnounceUpload(ctx, c.caller.UID, len(payload))
 	end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: payload, Caller: caller}, call.method, target, relay)
 	outage := stopWatching()
 	if call.method == api.MethodComplete {

@@ -18,6 +18,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
+	"muster/api/rpc"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -198,7 +199,7 @@ func (r *stepRun) openStream(ctx context.Context, i int, below []uint32, resume 
 	if err != nil {
 		return nil, nil, err
 	}
-	stream, err := pb.NewNodeClient(conn).Step(ctx)
+	stream, err := pb.NewNodeClient(conn).Step(rpc.AnnounceUpload(ctx, r.c.caller.UID, len(r.start)))
 	start := r.start
 	if err == nil && resume {
 		start, err = r.resumeMessage(i)

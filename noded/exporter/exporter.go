@@ -15,8 +15,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 
 	"muster/api"
+	"muster/internal/coalesce"
 	"muster/internal/httpserver"
 	"muster/noded/cache"
 	"muster/noded/telemetry"
@@ -80,7 +82,7 @@ func (e *Exporter) Run(ctx context.Context) {
 	for {
 		if e.listener != nil {
 			e.cfg.Log.Info("serving metrics", "address", e.listener.Addr())
-			err := httpserver.Serve(ctx, e.listener, handler)
+			err := httpserver.Serve(ctx, e.listener, handler, e.cfg.Log)
 			if ctx.Err() != nil {
 				return
 			}
@@ -99,8 +101,10 @@ func newHandler(cfg Config) http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collector{cfg})
 	mux := http.NewServeMux()
-	// The node's CPUs belong to its jobs, so few scrapes may run at a time.
-	metrics := promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4})
+	// The node's CPUs belong to its jobs, so concurrent scrapes share one collection. A limit on scrapes in
+	// flight would let any client keep Prometheus out, and a compressor would take more memory than the
+	// response.
+	metrics := promhttp.HandlerFor(sharedGatherer(registry), promhttp.HandlerOpts{DisableCompression: true})
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		if cfg.Disabled != nil && cfg.Disabled() {
 			http.Error(w, "metrics is false in [access] of cluster.toml", http.StatusForbidden)
@@ -109,6 +113,12 @@ func newHandler(cfg Config) http.Handler {
 		metrics.ServeHTTP(w, r)
 	})
 	return mux
+}
+
+// sharedGatherer returns a Gatherer whose concurrent callers get the result of a single call to g.
+func sharedGatherer(g prometheus.Gatherer) prometheus.Gatherer {
+	var calls coalesce.Group[[]*dto.MetricFamily]
+	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return calls.Do(context.Background(), g.Gather) })
 }
 
 // collector is an unchecked prometheus.Collector: which series and labels exist depends on the

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"muster/api/pb"
+	"muster/api/rpc"
 )
 
 // fanoutStream wraps the stream of a large step, on which the agent talks to this node and,
@@ -107,7 +108,7 @@ func (f *fanoutStream) relaySubtree(ctx context.Context, st *step, first *pb.Ste
 		return err.Error()
 	}
 	defer release()
-	link, err := pb.NewNodeClient(conn).Step(ctx)
+	link, err := pb.NewNodeClient(conn).Step(rpc.AnnounceUpload(ctx, st.grant.UID, len(first.Start)))
 	if err == nil {
 		err = link.Send(&pb.StepStreamRequest{Start: first.Start, Node: subtree[0], Descendants: subtree[1:], Fanout: first.Fanout, ClientAddress: st.peer})
 	}

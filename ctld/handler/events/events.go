@@ -1,7 +1,7 @@
 // Package events serves the cluster's event stream.
 //
 // The stream is read in pages. A controller keeps nothing for a reader between two pages, so a slow
-// reader costs it no memory, and a reader may change controllers at any time.
+// reader costs it at most one page, and a reader may change controllers at any time.
 package events
 
 import (
@@ -55,6 +55,13 @@ type Source interface {
 // must have applied everything that was committed before the call. Read returns an api.ErrInvalid
 // error for an invalid filter or cursor, and the error of ctx if that ends during a wait.
 func Read(ctx context.Context, source Source, r *service.Request, q *api.EventQuery) (*api.EventList, error) {
+	size, err := q.Filter.Size()
+	if err != nil {
+		return nil, api.Invalid(err.Error())
+	}
+	if err := r.Memory.Charge(size); err != nil {
+		return nil, err
+	}
 	matcher, err := q.Filter.Compile()
 	if err != nil {
 		return nil, api.Invalid(err.Error())

@@ -7,9 +7,9 @@ import (
 	"math"
 	"slices"
 
-	"muster/accounting"
 	v1 "muster/api/v1"
 	"muster/gres"
+	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -135,7 +135,7 @@ func timeLimit(j *job.Job, p *partition.Partition) job.Minutes {
 func (b *booking) describe(snap *state.Snapshot, spans []v1.PlanSpan) ownedJob {
 	j := b.job
 	out := v1.PlanJob{
-		ID: fmt.Sprintf("%d", j.ID), Name: accounting.Truncate(j.Request.Name, maxNameBytes), User: j.User(), Account: j.Account,
+		ID: fmt.Sprintf("%d", j.ID), Name: english.Truncate(j.Request.Name, maxNameBytes), User: j.User(), Account: j.Account,
 		State: "running", Start: b.start, End: b.end, Spans: spans,
 	}
 	if j.Array.JobID != 0 && b.task != job.NoTask {

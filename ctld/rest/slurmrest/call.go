@@ -11,6 +11,7 @@ import (
 
 	"muster/api/slurm/dataparser"
 	"muster/ctld/gateway"
+	"muster/internal/english"
 	"muster/internal/wire"
 )
 
@@ -61,14 +62,38 @@ func (c *call) invoke(method string, request, reply wire.Message) error {
 	return err
 }
 
+// Limits on the errors and on the warnings in a response.
+const (
+	maxMessages    = 20
+	maxMessageText = 1 << 10 // bytes
+	maxSourceText  = 256
+)
+
 // warnf adds a warning about a field or parameter to the response.
 func (c *call) warnf(source, format string, args ...any) {
-	c.meta.Warnings = append(c.meta.Warnings, dataparser.Warning{Description: fmt.Sprintf(format, args...), Source: source})
+	switch count := len(c.meta.Warnings); {
+	case count < maxMessages:
+		c.meta.Warnings = append(c.meta.Warnings, dataparser.Warning{
+			Description: english.Truncate(fmt.Sprintf(format, args...), maxMessageText),
+			Source:      english.Truncate(source, maxSourceText),
+		})
+	case count == maxMessages:
+		c.meta.Warnings = append(c.meta.Warnings, dataparser.Warning{Description: "Further warnings are omitted"})
+	}
 }
 
 // addError adds an error to the response. As in slurmrestd, the first error determines the status.
 func (c *call) addError(err error) {
-	c.meta.Errors = append(c.meta.Errors, toFailure(err).document)
+	document := toFailure(err).document
+	document.Description = english.Truncate(document.Description, maxMessageText)
+	document.Source = english.Truncate(document.Source, maxSourceText)
+	switch count := len(c.meta.Errors); {
+	case count < maxMessages:
+		c.meta.Errors = append(c.meta.Errors, document)
+	case count == maxMessages:
+		document.Description = "Further errors are omitted"
+		c.meta.Errors = append(c.meta.Errors, document)
+	}
 }
 
 // fail sends a response that holds only an error.

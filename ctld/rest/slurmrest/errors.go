@@ -199,10 +199,6 @@ func toFailure(err error) *failure {
 			description += ": " + rejection.Hint
 		}
 	}
-	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		number = errnoTooLarge
-		description = fmt.Sprintf("the request body exceeds %d bytes", tooLarge.Limit)
-	}
 	return &failure{dataparser.Error{Description: description, Number: number, Text: errorText(number)}}
 }
 
@@ -223,6 +219,8 @@ func errorNumber(err *api.Error) int {
 		return errnoBadInput
 	case api.ErrDenied:
 		return errnoAccessDenied
+	case api.ErrTooLarge:
+		return errnoTooLarge
 	case api.ErrBusy:
 		return errnoBackoff
 	case api.ErrUnavailable, api.ErrTooOld:
@@ -247,6 +245,6 @@ func WriteError(w http.ResponseWriter, r *http.Request, status int, err *api.Err
 			c.version = version
 		}
 	}
-	c.meta.Errors = []dataparser.Error{document}
+	c.addError(&failure{document})
 	c.replyWithStatus(status, nil)
 }

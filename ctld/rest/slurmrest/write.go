@@ -12,9 +12,6 @@ import (
 	"muster/ctld/rest/slurmrest/message"
 )
 
-// maxBodySize bounds a request body, which may hold a script and an environment.
-const maxBodySize = 8 << 20
-
 // writeOperations returns the operations that change the cluster.
 func writeOperations() []operation {
 	status := map[string]string{"status": "array"}
@@ -89,12 +86,9 @@ func unsupportedWrite(r *http.Request) error {
 	return nil
 }
 
-// readBody reads and parses the request body.
+// readBody parses the request body, to which package web has applied its limits.
 func (c *call) readBody() (*message.Object, error) {
-	data, err := io.ReadAll(http.MaxBytesReader(c.response, c.request.Body, maxBodySize))
-	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return nil, err
-	}
+	data, err := io.ReadAll(c.request.Body)
 	if err != nil {
 		return nil, errorf(errnoBadRequest, "", "read the request body: %v", err)
 	}

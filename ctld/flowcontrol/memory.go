@@ -1,0 +1,81 @@
+package flowcontrol
+
+import (
+	"errors"
+	"fmt"
+
+	"muster/api"
+	"muster/internal/budget"
+)
+
+// The memory that all users' requests may hold on a controller is baseCapacity plus capacityPerJob for each
+// running job, for whose srun or sbatch --wait the controller may keep a request open.
+const (
+	baseCapacity   = 256 << 20
+	capacityPerJob = 2 * RequestCost
+)
+
+// Estimates of the memory that a request holds, in bytes.
+const (
+	// RequestCost covers the goroutine, stream and headers of a request.
+	RequestCost = 16 << 10
+	// ReadCost covers the working memory of a read and the response that waits in the transport.
+	ReadCost = 1 << 20
+	// Copies is how often the bytes of a request or response are held at once: in the transport, decoded, and
+	// encoded again for the next layer.
+	Copies = 4
+)
+
+// Memory is the budget for the memory that requests hold on a controller, from the time that their user is
+// known until their response has been sent. RPCs and HTTP requests share it. It is safe for concurrent use.
+type Memory struct{ pool *budget.Pool }
+
+// NewMemory returns an unused budget. runningJobs returns the number of jobs that hold resources.
+func NewMemory(runningJobs func() int) *Memory {
+	return &Memory{budget.NewPool(func() int64 { return baseCapacity + int64(runningJobs())*capacityPerJob })}
+}
+
+// Used returns the bytes that requests are charged for.
+func (m *Memory) Used() int64 { return m.pool.Used() }
+
+// Open returns the lease for a request of caller, which must be closed. Root is not limited, so that an
+// administrator can always intervene.
+func (m *Memory) Open(caller *api.Caller) Lease {
+	switch {
+	case caller.UID == 0:
+		return Lease{}
+	case caller.Unprivileged: // a compromised node or portal must not use up the user's own budget
+		return Lease{m.pool.Open(fmt.Sprintf("user %d on compute nodes and portals", caller.UID))}
+	}
+	return Lease{m.pool.Open(fmt.Sprintf("user %d", caller.UID))}
+}
+
+// Lease is a budget.Lease whose errors are an *api.Error of kind ErrBusy or ErrTooLarge. The zero value
+// accepts every charge.
+type Lease struct{ lease *budget.Lease }
+
+// Charge accounts for memory that the request holds until it ends. Call it before allocating anything that
+// is much larger than the request.
+func (l Lease) Charge(bytes int) error { return toAPIError(l.lease.Charge(int64(bytes))) }
+
+// ChargeResponse is like Charge for memory whose size depends on the cluster; see budget.Lease.
+func (l Lease) ChargeResponse(bytes int) error {
+	return toAPIError(l.lease.ChargeResponse(int64(bytes)))
+}
+
+// ReleaseResponse releases what ChargeResponse has charged.
+func (l Lease) ReleaseResponse() { l.lease.ReleaseResponse() }
+
+// Close releases all charges.
+func (l Lease) Close() { l.lease.Close() }
+
+func toAPIError(err error) error {
+	exceeded, ok := errors.AsType[*budget.ExceededError](err)
+	switch {
+	case !ok:
+		return err
+	case exceeded.IsTooLarge:
+		return &api.Error{Kind: api.ErrTooLarge, Text: exceeded.Error(), Hint: "split the request"}
+	}
+	return &api.Error{Kind: api.ErrBusy, Text: exceeded.Error(), Hint: "retry when earlier requests have ended, and close unused streams"}
+}
