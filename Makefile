@@ -5,7 +5,7 @@
 # make test            run go vet and every test that needs only Go and a C compiler
 # make test-full       add the slow tests and the race detector; installs the packages that they need
 # make docs-test       run the commands in the documentation against the packages (needs root)
-# make fuzz            fuzz the controller with user requests for FUZZ_TIME, on one core
+# make fuzz            fuzz the controller with user requests for FUZZ_TIME, then flood it for FLOOD_TIME
 # make lint            check formatting and run staticcheck
 # make cover           report statement coverage, including the end-to-end tests
 # make conformance     run the black-box Slurm conformance suite (needs root)
@@ -26,6 +26,7 @@ TEST_JOBS ?= $(shell expr "$$(nproc)" + 1)
 UI := ctld/web/ui
 COVER_DIR ?= cover
 FUZZ_TIME ?= 30m
+FLOOD_TIME ?= 5m
 FUZZ_SEED ?= 1
 CONFORMANCE_DIR ?= ../shared/conformance
 # Real workload traces for test/baselines in make test-full.
@@ -130,8 +131,9 @@ test-packages:
 docs-test: build
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -timeout 30m ./test/docs
 
-fuzz:
+fuzz: build
 	$(GO) test -v -count=1 -timeout 0 -run '^TestFuzz$$' ./test/requestfuzz -duration $(FUZZ_TIME) -seed $(FUZZ_SEED) -keep-going
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -v -count=1 -timeout 0 ./test/requestfuzz/flood -duration $(FLOOD_TIME) -seed $(FUZZ_SEED)
 
 # staticcheck is pinned in go.mod and configured in staticcheck.conf. The tags include the slow
 # tests, so that helpers which only they call are not reported as unused.

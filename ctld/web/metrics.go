@@ -52,7 +52,7 @@ func handleMetrics(mux *http.ServeMux, cfg Config) {
 
 // privateData returns the PrivateData categories that are hidden from the client of r.
 func privateData(r *http.Request, cluster *partition.Cluster) []string {
-	if cluster.HTTP.IgnorePrivateData && isTrusted(r, &cluster.HTTP) {
+	if cluster.HTTP.IgnorePrivateData && isTrusted(r, cluster) {
 		return nil
 	}
 	return cluster.Policy.PrivateData
@@ -60,7 +60,7 @@ func privateData(r *http.Request, cluster *partition.Cluster) []string {
 
 func (s *metricsServer) serveMetrics(w http.ResponseWriter, r *http.Request, endpoint metrics.Endpoint) {
 	cluster := s.core.Snapshot().Cluster()
-	if endpoint.NamesUsers && !isTrusted(r, &cluster.HTTP) {
+	if endpoint.NamesUsers && !isTrusted(r, cluster) {
 		http.Error(w, endpoint.Path+" names users; add this client to http_trusted_networks in cluster.toml", http.StatusForbidden)
 		return
 	}

@@ -12,6 +12,8 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -184,10 +186,28 @@ func listenAndServe(ctx context.Context, address string, handler http.Handler, c
 }
 
 // isTrusted reports whether the client of r may see the names of users, accounts and jobs.
-func isTrusted(r *http.Request, cfg *partition.HTTP) bool {
+func isTrusted(r *http.Request, cluster *partition.Cluster) bool {
 	addr := httpauth.ClientAddress(r)
-	return addr.IsLoopback() || slices.ContainsFunc(cfg.TrustedNetworks, func(text string) bool {
+	if addr.IsLoopback() && (r.TLS != nil || isOwnHost(r.Host, cluster)) {
+		return true
+	}
+	return slices.ContainsFunc(cluster.HTTP.TrustedNetworks, func(text string) bool {
 		network, err := netip.ParsePrefix(text)
 		return err == nil && network.Contains(addr)
 	})
+}
+
+// isOwnHost reports whether the Host header of a request is an address or a name of this host. Any
+// other name may belong to a site that points it at the loopback interface, so that its pages can read the
+// response (DNS rebinding).
+func isOwnHost(header string, cluster *partition.Cluster) bool {
+	host := (&url.URL{Host: header}).Hostname()
+	if _, err := netip.ParseAddr(host); err == nil || host == "localhost" {
+		return true
+	}
+	if public, err := url.Parse(cluster.HTTP.PublicURL); err == nil && public.Hostname() == host {
+		return true
+	}
+	own, err := os.Hostname()
+	return err == nil && host == own
 }

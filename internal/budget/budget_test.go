@@ -169,6 +169,19 @@ func TestConnSet_ClosesLargeConnectionBeforeOlderOne(t *testing.T) {
 	}
 }
 
+func TestConnSet_SmallResponseDoesNotCloseItsConnection(t *testing.T) {
+	s := NewConnSet(64, 0)
+	oldest := add(t, s, 1)
+	for range 62 {
+		add(t, s, 1)
+	}
+	probe := add(t, s, 1)
+	probe.Charge(1)
+	if isClosed(probe) || !isClosed(oldest) {
+		t.Errorf("closed the connection that writes: %v, the oldest idle one: %v", isClosed(probe), isClosed(oldest))
+	}
+}
+
 func TestConnSet_NewConnectionsGetGracePeriod(t *testing.T) {
 	for hosts, want := range map[byte]time.Duration{64: 4 * time.Second, 1: time.Second} {
 		synctest.Test(t, func(t *testing.T) {

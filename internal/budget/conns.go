@@ -1,6 +1,7 @@
 package budget
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"errors"
@@ -23,8 +24,8 @@ const (
 var ErrReadLimit = errors.New("the handshake is too large")
 
 // ConnSet bounds the memory of a listener's connections. Each belongs to an owner, initially the IP address
-// of its peer. When the set is full, the owner that holds the most loses its largest connection, or the
-// oldest of those. A new client therefore always gets in, even from the address of an attacker. A ConnSet is
+// of its peer. When the set is full, the owner that holds the most loses the oldest of its large
+// connections. A new client therefore always gets in, even from the address of an attacker. A ConnSet is
 // safe for concurrent use.
 type ConnSet struct {
 	capacity int64
@@ -43,16 +44,25 @@ type owner struct {
 
 func (o *owner) oldest() *Conn { return o.conns.Front().Value.(*Conn) }
 
-// victim returns the owner's largest connection. Among equals, it prefers an idle one, and then the oldest.
+// victim returns one of the owner's large connections: the oldest idle one, or else the oldest. Sizes within
+// a factor of two count as equal, or a response in progress would single out a client among idle attackers.
 func (o *owner) victim() *Conn {
-	victim := o.oldest()
+	var largest int64
+	for e := o.conns.Front(); e != nil; e = e.Next() {
+		largest = max(largest, e.Value.(*Conn).held)
+	}
+	var oldest *Conn
 	for e := o.conns.Front(); e != nil; e = e.Next() {
 		c := e.Value.(*Conn)
-		if c.held > victim.held || c.held == victim.held && victim.isBusy.Load() && !c.isBusy.Load() {
-			victim = c
+		if 2*c.held < largest {
+			continue
 		}
+		if !c.isBusy.Load() {
+			return c
+		}
+		oldest = cmp.Or(oldest, c)
 	}
-	return victim
+	return oldest
 }
 
 // NewConnSet returns an empty set. A new connection displaces none that is younger than grace, or clients
@@ -111,7 +121,7 @@ func (s *ConnSet) takeVictim(bytes int64, grace time.Duration) (victim *Conn, fi
 		grace /= graceDivisor
 	}
 	victim = largest.victim()
-	if victim.held <= bytes && time.Since(victim.addedAt) < grace {
+	if victim.held <= 2*bytes && time.Since(victim.addedAt) < grace {
 		return nil, false
 	}
 	s.detachLocked(victim)
