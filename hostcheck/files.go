@@ -12,6 +12,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/internal/owneddir"
 	"muster/internal/siteprogram"
 )
 
@@ -71,6 +72,33 @@ func (p *problems) judgeDisk(dir string, stat *unix.Statfs_t) {
 	}
 	if stat.Type == unix.NFS_SUPER_MAGIC {
 		p.addWarning(CheckDisk, "Move the data directory to a local disk.", "%s is on NFS", dir)
+	}
+}
+
+// checkDataPath reports a data directory that users could replace or, on a compute node, in which they
+// cannot run their jobs' scripts.
+func (p *problems) checkDataPath(dir string, isNode bool) {
+	var stat unix.Stat_t
+	if err := unix.Stat(dir, &stat); err != nil {
+		return // the daemon creates the directory, or reports why it cannot
+	}
+	const moveFix = "Move the data directory to a place that only root can write to, such as /var/lib/muster."
+	exposure, err := owneddir.Inspect(dir, int(stat.Uid))
+	switch {
+	case err != nil:
+		p.addError(CheckDisk, moveFix, "users can replace the data directory %s: %v", dir, err)
+	case exposure.Shared != "":
+		p.addWarning(CheckDisk, moveFix, "the data directory %s is below %s, which users can write to", dir, exposure.Shared)
+	}
+	if !isNode {
+		return
+	}
+	if exposure.Closed != "" && stat.Uid == 0 {
+		p.addWarning(CheckDisk, "Run chmod o+x "+exposure.Closed+".", "users cannot reach their jobs' scripts in %s", dir)
+	}
+	var mount unix.Statfs_t
+	if unix.Statfs(dir, &mount) == nil && mount.Flags&unix.ST_NOEXEC != 0 {
+		p.addError(CheckDisk, "Remount the file system with exec, or move the data directory.", "%s is mounted noexec, so batch scripts cannot run", dir)
 	}
 }
 

@@ -63,6 +63,7 @@ func (h Host) check(ctx context.Context, request *api.HostCheck) *api.HostReport
 	}
 	if h.DataDir != "" {
 		found.checkDisk(h.DataDir)
+		found.checkDataPath(h.DataDir, h.Root != "")
 	}
 	for _, program := range request.Programs {
 		found.checkProgram(program)

@@ -122,3 +122,26 @@ func TestSkew(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckDataPath(t *testing.T) {
+	parent := t.TempDir()
+	dir := filepath.Join(parent, "data")
+	if err := os.Mkdir(dir, 0o711); err != nil {
+		t.Fatal(err)
+	}
+	for mode, isError := range map[os.FileMode]bool{0o777: true, 0o777 | os.ModeSticky: false} {
+		if err := os.Chmod(parent, mode); err != nil {
+			t.Fatal(err)
+		}
+		var found problems
+		found.checkDataPath(dir, false)
+		if len(found) != 1 || found[0].IsError != isError || !strings.Contains(found[0].Text, parent+" ") && !strings.Contains(found[0].Text, parent+",") {
+			t.Errorf("below a directory with mode %v: got %+v, want one problem that names it, with IsError %t", mode, found, isError)
+		}
+	}
+	var found problems
+	found.checkDataPath("/usr/bin", true)
+	if len(found) > 0 {
+		t.Errorf("got %+v for a directory of root", found)
+	}
+}

@@ -3,9 +3,7 @@ package noded
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -39,17 +37,14 @@ type checkpointNotice struct {
 	Node     string `json:"node,omitempty"`
 }
 
-// checkpointFile returns the path of an attempt's $MUSTER_CHECKPOINT_FILE. Users cannot create files in
-// its directory.
-func (p *preparer) checkpointFile(k shepherd.Key) string {
-	return filepath.Join(p.cfg.SpoolDir, "checkpoint-"+k.String()+".json")
-}
+// checkpointName returns the name of an attempt's $MUSTER_CHECKPOINT_FILE in the spool directory.
+func checkpointName(k shepherd.Key) string { return "checkpoint-" + k.String() + ".json" }
 
 // nodeEnv returns the variables that name an attempt's files on this node.
 func (p *preparer) nodeEnv(a *attempt) []string {
 	vars := slices.Clip(a.hooks.Env)
 	if a.launch.CheckpointSignal != nil {
-		vars = append(vars, job.CheckpointFileVariable+"="+p.checkpointFile(a.key))
+		vars = append(vars, job.CheckpointFileVariable+"="+filepath.Join(p.spoolDir(), checkpointName(a.key)))
 	}
 	return vars
 }
@@ -60,16 +55,8 @@ func (p *preparer) writeCheckpointFile(l *pb.Launch, notice checkpointNotice) er
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(p.cfg.SpoolDir, "checkpoint-*.tmp")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(append(text, '\n'))
-	if os.Geteuid() == 0 {
-		err = errors.Join(err, f.Chown(int(l.Uid), int(l.Gid)))
-	}
-	// Rename it even if it is empty because the disk is full: its existence is the warning.
-	return errors.Join(err, f.Close(), os.Rename(f.Name(), p.checkpointFile(toKey(l.Attempt))))
+	// Even a file that is empty because the disk is full will do: its existence is the warning.
+	return p.replaceSpoolFile(l, checkpointName(toKey(l.Attempt)), append(text, '\n'), true)
 }
 
 // removeCheckpointFile removes an attempt's $MUSTER_CHECKPOINT_FILE, if there is one.
@@ -77,7 +64,7 @@ func (p *preparer) removeCheckpointFile(l *pb.Launch) {
 	if l.CheckpointSignal == nil {
 		return
 	}
-	if err := os.Remove(p.checkpointFile(toKey(l.Attempt))); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := p.removeSpoolFile(checkpointName(toKey(l.Attempt))); err != nil {
 		p.log.Error("failed to remove checkpoint file", "job", l.Attempt.Job, "err", err)
 	}
 }

@@ -119,7 +119,7 @@ func TestContainer_Script(t *testing.T) {
 	if spec.Options.Image != "base" || spec.Job != 7 || spec.Attempt != "1.0" || !spec.Batch || spec.Site.MountHome || !spec.Site.Writable {
 		t.Errorf("specification is %+v", spec)
 	}
-	for _, want := range []string{s.node.cfg.SpoolDir, filepath.Dir(s.cfg.Socket), filepath.Join(base, "n1", "1.0", "scratch")} {
+	for _, want := range []string{s.node.spoolDir(), filepath.Dir(s.cfg.Socket), filepath.Join(base, "n1", "1.0", "scratch")} {
 		if !slices.Contains(spec.SharedPaths, want) {
 			t.Errorf("shared paths %q lack %s", spec.SharedPaths, want)
 		}

@@ -325,19 +325,16 @@ func (n *Node) report(ctx context.Context, a *attempt, r *pb.Report) {
 func (n *Node) queueReport(ctx context.Context, a *attempt, r *pb.Report) {
 	n.journal.AssignNumber(r)
 	n.journal.Put(r, func() {
-		hasTree := r.Released && a.launch.Batch && !n.removePlainJobDir(n.findJobDir(a.key))
+		if r.Released && a.launch.Batch {
+			n.removeJobDir(a.key)
+		}
 		if r.Released && a.launch.NodeList != nil {
 			n.removeNodeList(a.key)
 		}
 		if r.Released {
 			n.removeRecord(a.key)
 		}
-		n.post(ctx, func() {
-			if hasTree { // the user decides how long this takes, so no report may wait for it
-				n.background.Go(func() { n.removeJobDirOf(a.key) })
-			}
-			n.handleReportDurable(ctx, a, r)
-		})
+		n.post(ctx, func() { n.handleReportDurable(ctx, a, r) })
 	})
 	a.reported = r.Released
 	if n.allReported() {

@@ -22,7 +22,7 @@ const minGPUUsageInterval = 500 * time.Millisecond
 
 // openUsageRecorder restores the usage that the previous noded process recorded.
 func (n *Node) openUsageRecorder() {
-	n.usage = jobusage.NewRecorder(filepath.Join(n.cfg.SpoolDir, gpuUsageFile), n.log)
+	n.usage = jobusage.NewRecorder(filepath.Join(n.spoolDir(), gpuUsageFile), n.log)
 }
 
 // recordGPUUsage attributes each GPU sample to the running jobs until ctx is canceled.

@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -189,15 +190,9 @@ func (n *Node) startDueProbe(ctx context.Context) {
 	})
 }
 
-// checkSpace returns an error if a file system that the node or its jobs need is full or
-// read-only.
+// checkSpace returns an error if the file system of the data or spool directory is full or unusable.
 func (p *preparer) checkSpace() error {
-	for _, dir := range []string{p.cfg.SharedMemoryDir, p.cfg.DataDir, p.cfg.SpoolDir} {
-		if err := checkFileSystem(dir); err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(checkFileSystem(p.cfg.DataDir), checkFileSystem(p.spoolDir()), p.checkSpoolMount())
 }
 
 // checkFileSystem returns an error if the file system of dir is full or read-only. A missing dir

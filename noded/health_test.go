@@ -46,8 +46,10 @@ func (s *testNode) waitForRecovery() {
 }
 
 func TestLaunchFailure_NodeFault(t *testing.T) {
-	parent := filepath.Join(t.TempDir(), "missing")
-	s := newTestNode(t, func(c *Config) { c.SpoolDir = filepath.Join(parent, "spool") })
+	s := newTestNode(t)
+	if err := os.Chmod(s.cfg.DataDir, 0o777); err != nil { // makes the spool unusable
+		t.Fatal(err)
+	}
 	s.launch(1, "true")
 	if r := s.waitReleased(1); !r.Failed || !r.NodeFault || r.DrainReason != "" {
 		t.Errorf("reported %v, want a node fault", r)
@@ -58,7 +60,7 @@ func TestLaunchFailure_NodeFault(t *testing.T) {
 	if !strings.Contains(problem, "cannot launch jobs") { // or the job would come straight back
 		t.Errorf("the problem before the report is %q", problem)
 	}
-	if err := os.Mkdir(parent, 0o755); err != nil {
+	if err := os.Chmod(s.cfg.DataDir, 0o711); err != nil {
 		t.Fatal(err)
 	}
 	s.waitForRecovery()
@@ -97,33 +99,19 @@ func TestShepherd_CannotRestart(t *testing.T) {
 	}
 }
 
-func TestFullSharedMemory(t *testing.T) {
+func TestUnusableSpoolFileSystem(t *testing.T) {
 	needRoot(t)
-	shm, err := os.MkdirTemp("", "noded-shm-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.Remove(shm) })
-	if err := unix.Mount("tmpfs", shm, "tmpfs", 0, "size=300m"); err != nil {
+	s := newTestNode(t)
+	spool := s.node.spoolDir()
+	if err := unix.Mount("tmpfs", spool, "tmpfs", 0, "size=2m,mode=711"); err != nil {
 		t.Skipf("needs permission to mount: %v", err)
 	}
-	t.Cleanup(func() { unix.Unmount(shm, unix.MNT_DETACH) })
-	s := newTestNode(t, func(c *Config) { c.SharedMemoryDir = shm })
-	filler := filepath.Join(shm, "left")
-	if err := unix.Mount("", shm, "", unix.MS_REMOUNT, "size=2m"); err != nil {
-		t.Fatal(err)
-	}
+	t.Cleanup(func() { unix.Unmount(spool, unix.MNT_DETACH) })
+	filler := filepath.Join(spool, "left")
 	if err := os.WriteFile(filler, make([]byte, 3<<20), 0o600); err == nil {
 		t.Fatal("the file system is not full")
 	}
-	s.waitForProblem(shm + " is full")
-	s.launch(1, "exit 6") // already on its way
-	if r := s.waitReleased(1); r.Failed || r.ExitCode != 6 {
-		t.Errorf("reported %v", r)
-	}
-	if left, err := os.ReadDir(s.node.diskSpoolDir()); err != nil || len(left) > 0 {
-		t.Errorf("left in the data directory: %v (%v)", left, err)
-	}
+	s.waitForProblem(spool + " is full")
 	s.stop()
 	s.start()
 	if !strings.Contains(s.hello.Problem, "is full") {
@@ -133,6 +121,10 @@ func TestFullSharedMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.waitFor("hello without a problem", func() bool { return s.hello.Problem == "" })
+	if err := unix.Mount("", spool, "", unix.MS_REMOUNT|unix.MS_NOEXEC, ""); err != nil {
+		t.Fatal(err)
+	}
+	s.waitForProblem(spool + " is mounted noexec")
 }
 
 func TestAttempt_FreedAfterRelease(t *testing.T) {

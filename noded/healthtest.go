@@ -11,7 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/api/pb"
 	"muster/api/slurm"
+	"muster/internal/owneddir"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -33,6 +35,17 @@ func (p *preparer) withTestPath(env []byte) []byte {
 	return slurm.JoinEnvironment(env, "PATH="+filepath.Dir(p.cfg.Shepherd)+":"+system)
 }
 
+// createTestOutput creates the output file of a health test, whose user cannot create files in the job
+// directory.
+func (p *preparer) createTestOutput(l *pb.Launch) error {
+	dir, err := owneddir.Open(p.jobDir(toKey(l.Attempt)))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return owneddir.CreateFileFor(dir, testOutputName, nil, 0o600, l.Uid, l.Gid)
+}
+
 // collectTestOutput saves the output of an attempt that ran a health test, and returns its last
 // line. It returns "" for any other attempt.
 func (p *preparer) collectTestOutput(a *attempt) string {
@@ -40,7 +53,7 @@ func (p *preparer) collectTestOutput(a *attempt) string {
 	if !a.launch.Batch || wire.Decode(a.launch.GetInfo().GetRequest(), &req) != nil || req.HealthTest == nil {
 		return ""
 	}
-	output, err := readTail(filepath.Join(p.findJobDir(a.key), testOutputName), a.launch.Uid, maxTestLog)
+	output, err := readTail(filepath.Join(p.jobDir(a.key), testOutputName), a.launch.Uid, maxTestLog)
 	if err != nil {
 		p.log.Warn("failed to read the output of a health test", "job", a.key.Job, "err", err)
 		return ""
@@ -53,8 +66,7 @@ func (p *preparer) collectTestOutput(a *attempt) string {
 	return lastLine(string(output))
 }
 
-// readTail returns up to limit bytes from the end of a regular file that uid owns. That user
-// controls the file's directory, and must not be able to substitute a link or a FIFO.
+// readTail returns up to limit bytes from the end of a regular file that uid owns.
 func readTail(name string, uid uint32, limit int64) ([]byte, error) {
 	f, err := os.OpenFile(name, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {

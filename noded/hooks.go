@@ -10,7 +10,7 @@ import (
 
 	"muster/api/pb"
 	"muster/api/slurm/env"
-	"muster/internal/rmtree"
+	"muster/internal/owneddir"
 	"muster/noded/hook"
 	"muster/noded/hook/containerize"
 	"muster/noded/hook/privatedirs"
@@ -29,7 +29,7 @@ func newHookProviders(n *Node) []hook.Provider {
 		&scratch.Provider{Node: cfg.Name},
 		&privatedirs.Provider{
 			Node:     cfg.Name,
-			Keep:     []string{cfg.SpoolDir, socketDir, binDir},
+			Keep:     []string{n.spoolDir(), socketDir, binDir},
 			CanMount: n.namespaces.supported.Load,
 		},
 		&staging.Provider{
@@ -46,9 +46,9 @@ func newHookProviders(n *Node) []hook.Provider {
 		&containerize.Provider{
 			Node:        cfg.Name,
 			BinDir:      binDir,
-			SpoolDir:    cfg.SpoolDir,
+			SpoolDir:    n.spoolDir(),
 			Socket:      cfg.Socket,
-			SharedPaths: slices.Compact([]string{cfg.SpoolDir, n.diskSpoolDir(), socketDir}),
+			SharedPaths: []string{n.spoolDir(), socketDir},
 			Names:       n.names,
 			Inventory:   n.inventory,
 			Cache:       n.cache,
@@ -113,7 +113,7 @@ func (p *preparer) removeOrphanedScratch(ctx context.Context, dir string) error 
 	}
 	if l == nil {
 		p.log.Info("removing orphaned scratch directory", "dir", dir)
-		return rmtree.Remove(dir)
+		return owneddir.Remove(dir)
 	}
 	hooks := hook.Bind(p.hookProviders, l)
 	if hooks.Dir != dir || !hooks.OutputPending() {

@@ -1,10 +1,7 @@
 package noded
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"muster/api/pb"
@@ -28,26 +25,5 @@ func TestLaunch_RejectsUnknownUserWithoutScript(t *testing.T) {
 	})
 	if r := s.waitReleased(1); !r.Failed || !strings.Contains(r.Detail, "3999999111") {
 		t.Errorf("reported %v", r)
-	}
-}
-
-// A job owns its script directory and can nest directories deeper than the daemon has file
-// descriptors.
-func TestRemoveJobDir_DeepTree(t *testing.T) {
-	const descriptors = 512
-	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, strings.Repeat("d/", 2*descriptors)), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	var old syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: descriptors, Max: old.Max}); err != nil {
-		t.Fatal(err)
-	}
-	defer syscall.Setrlimit(syscall.RLIMIT_NOFILE, &old)
-	if err := new(preparer).removeJobDir(dir); err != nil {
-		t.Errorf("%.200v", err)
 	}
 }

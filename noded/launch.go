@@ -132,6 +132,11 @@ func (p *preparer) prepare(ctx context.Context, a *attempt) (*preparedLaunch, er
 	if err != nil {
 		return nil, err
 	}
+	if req.HealthTest != nil {
+		if err := p.createTestOutput(l); err != nil {
+			return nil, fmt.Errorf("create output file of health test: %w", err)
+		}
+	}
 	tracker, err := p.allocateAndRecord(ctx, a, journal.Record{Instance: a.instance, Request: retainedRequest(req)})
 	if err != nil {
 		return nil, err
@@ -141,7 +146,7 @@ func (p *preparer) prepare(ctx context.Context, a *attempt) (*preparedLaunch, er
 
 // prepareForSteps prepares an attempt on a node that runs steps but not the batch script.
 func (p *preparer) prepareForSteps(ctx context.Context, a *attempt) (*preparedLaunch, error) {
-	if err := owneddir.Ensure(p.cfg.SpoolDir); err != nil {
+	if err := owneddir.Ensure(p.spoolDir()); err != nil {
 		return nil, err
 	}
 	tracker, err := p.allocateAndRecord(ctx, a, journal.Record{})
@@ -152,7 +157,7 @@ func (p *preparer) prepareForSteps(ctx context.Context, a *attempt) (*preparedLa
 // refers to it, and sets up the attempt's hooks.
 func (p *preparer) allocateAndRecord(ctx context.Context, a *attempt, record journal.Record) (procTracker, error) {
 	if list := a.launch.NodeList; list != nil {
-		if err := errors.Join(owneddir.Ensure(p.cfg.SpoolDir), p.writeNodeList(a.launch, list)); err != nil {
+		if err := p.writeNodeList(a.launch, list); err != nil {
 			return nil, err
 		}
 	}
@@ -220,7 +225,7 @@ func (p *preparer) scriptSpec(a *attempt, req *job.Request, script string, vars 
 		CgroupsV1: tracker.V1Dirs(), CgroupV2: tracker.V2Dir(), Env: p.batchEnv(a, req, vars), Lease: shepherdLease(l, tracker), MountNamespace: a.hooks.MountNamespace,
 	}
 	if req.HealthTest != nil {
-		s.Stdout = filepath.Join(p.findJobDir(s.Key), testOutputName)
+		s.Stdout = filepath.Join(p.jobDir(s.Key), testOutputName)
 	}
 	if polled, ok := tracker.(*procs.Tracker); ok {
 		s.Limits = append(s.Limits, polled.MarkerLimit())

@@ -1,7 +1,6 @@
 package noded
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +20,7 @@ import (
 	"muster/internal/clock"
 	"muster/internal/logbuf"
 	"muster/internal/nss"
+	"muster/internal/owneddir"
 	"muster/internal/panics"
 	"muster/noded/cache"
 	"muster/noded/cgroup"
@@ -42,12 +42,9 @@ import (
 
 // Config configures a node daemon.
 type Config struct {
-	Name     string // node name, as in its certificate
-	DataDir  string // used by this daemon only
-	SpoolDir string // holds batch scripts; "" picks a directory in memory or under DataDir
-	// SharedMemoryDir is the in-memory file system that jobs share; "" means /dev/shm.
-	SharedMemoryDir string
-	Controllers     []string // initial host:port addresses; controllers supply the rest
+	Name        string   // node name, as in its certificate
+	DataDir     string   // used by this daemon only; see package owneddir for the rule on its path
+	Controllers []string // initial host:port addresses; controllers supply the rest
 	// Dial connects to a controller.
 	Dial func(addr string) (pb.ControllerClient, io.Closer, error)
 	// OnControllers, if set, is called when the list of controller addresses changes.
@@ -202,7 +199,6 @@ func (n *Node) run(ctx context.Context) error {
 	stopWriting()
 	journalDone.Wait()
 	n.records.Close()
-	os.Remove(n.cfg.SpoolDir) // succeeds only if no job directory remains
 	if n.tree != nil {
 		n.tree.Close()
 	}
@@ -220,7 +216,10 @@ func open(cfg Config) (*Node, error) {
 	if cfg.Panics == nil {
 		cfg.Panics = panics.NewGuard(cfg.Log)
 	}
-	cfg.SharedMemoryDir = cmp.Or(cfg.SharedMemoryDir, "/dev/shm")
+	var err error
+	if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil { // jobs get paths below it
+		return nil, fmt.Errorf("data directory: %w", err)
+	}
 	if cfg.Shepherd == "" {
 		self, err := os.Executable()
 		if err != nil {
@@ -252,7 +251,6 @@ func open(cfg Config) (*Node, error) {
 		settings:   settings{killWait: 30 * time.Second, samplingInterval: 30 * time.Second},
 	}
 	n.setHeartbeatInterval(5 * time.Second)
-	var err error
 	if n.bootID == "" {
 		if n.bootID, err = clock.BootID(); err != nil {
 			return nil, err
@@ -269,18 +267,15 @@ func open(cfg Config) (*Node, error) {
 	if n.cfg.HostName == "" {
 		n.cfg.HostName = n.inventory().HostName
 	}
-	// Users must be able to traverse the directory to reach their scripts.
-	if err := errors.Join(os.MkdirAll(cfg.DataDir, 0o711), os.Chmod(cfg.DataDir, 0o711)); err != nil {
-		return nil, err
+	if err := owneddir.EnsureAll(cfg.DataDir); err != nil {
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	if n.journal, err = journal.Open(cfg.DataDir); err != nil {
 		return nil, err
 	}
-	if n.cfg.SpoolDir == "" {
-		if n.cfg.SpoolDir, err = createSpoolDir(cfg.SharedMemoryDir, cfg.DataDir, n.journal.ID); err != nil {
-			n.journal.Close()
-			return nil, err
-		}
+	if err := n.initSpool(); err != nil {
+		n.journal.Close()
+		return nil, err
 	}
 	if n.records, n.inherited, err = journal.OpenLaunches(cfg.DataDir); err != nil {
 		n.journal.Close()

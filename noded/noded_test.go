@@ -42,11 +42,7 @@ func TestScriptRunsAndReports(t *testing.T) {
 			t.Errorf("field %d is %q, want %q", i, f[i], want[i])
 		}
 	}
-	spool, err := createSpoolDir("/dev/shm", s.cfg.DataDir, s.hello.JournalId)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if left, err := os.ReadDir(spool); err != nil || len(left) != 0 {
+	if left, err := os.ReadDir(s.node.spoolDir()); err != nil || len(left) != 0 {
 		t.Errorf("left in the spool: %v", left)
 	}
 }
@@ -435,47 +431,6 @@ func TestTerminate_UnknownAttempt(t *testing.T) {
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 9}}}}})
 	if r := s.waitReleased(9); r.Ended || !r.Released {
 		t.Errorf("node without the script reported %v", r)
-	}
-}
-
-func TestSpool_RecreatedAfterRemoval(t *testing.T) {
-	s := newTestNode(t)
-	spool, err := createSpoolDir("/dev/shm", s.cfg.DataDir, s.hello.JournalId)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Remove(spool); err != nil {
-		t.Fatal(err)
-	}
-	s.launch(1, "exit 6")
-	if r := s.waitReleased(1); r.Failed || r.ExitCode != 6 {
-		t.Errorf("reported %v", r)
-	}
-}
-
-// The job directory is removed whatever the job has done to it.
-func TestJobDir_RemovedWithJob(t *testing.T) {
-	s := newTestNode(t)
-	for i, script := range []string{
-		"true",
-		`mkdir "$(dirname "$0")/sub" && echo x >"$(dirname "$0")/sub/file"`,
-		`rm "$0"`,
-		`rm "$0" && ln -s / "$0"`,
-		`chmod 0 "$(dirname "$0")"`,
-	} {
-		id := uint32(i + 1)
-		s.launch(id, script, stdout("o"))
-		if r := s.waitReleased(id); r.ExitCode != 0 {
-			t.Errorf("%s: exit code %d: %s", script, r.ExitCode, s.output("o"))
-		}
-		dir := jobDir(s.node.cfg.SpoolDir, shepherd.Key{Job: id})
-		deadline := time.Now().Add(30 * time.Second) // a changed directory is removed in the background
-		for _, err := os.Lstat(dir); !os.IsNotExist(err); _, err = os.Lstat(dir) {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s: %s is still there (%v)", script, dir, err)
-			}
-			time.Sleep(time.Millisecond)
-		}
 	}
 }
 

@@ -2,9 +2,7 @@ package noded
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -26,10 +24,8 @@ type nodeListState struct {
 	isWriting bool
 }
 
-// nodeListPath returns the path of an attempt's node list file.
-func (p *preparer) nodeListPath(k shepherd.Key) string {
-	return filepath.Join(p.cfg.SpoolDir, "nodelist."+k.String())
-}
+// nodeListName returns the name of an attempt's node list file in the spool directory.
+func nodeListName(k shepherd.Key) string { return "nodelist." + k.String() }
 
 // nodeListEnv returns the environment entry that names an attempt's node list file, or nil if it has
 // none.
@@ -37,7 +33,7 @@ func (p *preparer) nodeListEnv(l *pb.Launch) []string {
 	if l.NodeList == nil {
 		return nil
 	}
-	return []string{"MUSTER_NODELIST_FILE=" + p.nodeListPath(toKey(l.Attempt))}
+	return []string{"MUSTER_NODELIST_FILE=" + filepath.Join(p.spoolDir(), nodeListName(toKey(l.Attempt)))}
 }
 
 // writeNodeList atomically replaces the node list file of l, which only the job's user can read.
@@ -46,17 +42,8 @@ func (p *preparer) writeNodeList(l *pb.Launch, list *pb.NodeList) error {
 	if err != nil {
 		return fmt.Errorf("expand node list: %w", err)
 	}
-	path := p.nodeListPath(toKey(l.Attempt))
-	temp := path + ".new"
-	err = os.WriteFile(temp, []byte(strings.Join(names, "\n")+"\n"), 0o600)
-	if err == nil && os.Geteuid() == 0 {
-		err = os.Chown(temp, int(l.Uid), int(l.Gid))
-	}
-	if err == nil {
-		err = os.Rename(temp, path)
-	}
-	if err != nil {
-		os.Remove(temp)
+	text := []byte(strings.Join(names, "\n") + "\n")
+	if err := p.replaceSpoolFile(l, nodeListName(toKey(l.Attempt)), text, false); err != nil {
 		return fmt.Errorf("write node list: %w", err)
 	}
 	return nil
@@ -64,7 +51,7 @@ func (p *preparer) writeNodeList(l *pb.Launch, list *pb.NodeList) error {
 
 // removeNodeList removes an attempt's node list file, if it has one.
 func (p *preparer) removeNodeList(k shepherd.Key) {
-	if err := os.Remove(p.nodeListPath(k)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := p.removeSpoolFile(nodeListName(k)); err != nil {
 		p.log.Warn("failed to remove node list", "job", k.Job, "err", err)
 	}
 }
@@ -78,7 +65,7 @@ func (n *Node) publishNodeList(ctx context.Context, a *attempt) {
 		return
 	}
 	state.isWriting = true
-	n.runBackground(ctx, a, func() { // the spool directory may be on a disk
+	n.runBackground(ctx, a, func() { // the write may wait for the disk
 		err := n.writeNodeList(a.launch, list)
 		n.postFor(ctx, a, func() {
 			state.isWriting = false

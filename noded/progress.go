@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"muster/api/pb"
-	"muster/internal/owneddir"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/progress"
@@ -18,12 +17,13 @@ import (
 	"muster/noded/shepherd"
 )
 
-// notifySocket returns the path of an attempt's notification socket, or "" if it has none.
+// notifySocket returns the path of an attempt's notification socket, or "" if it has none. It is
+// in a directory next to the agent's socket, because the spool's path may be too long for an address.
 func (p *preparer) notifySocket(l *pb.Launch) string {
 	if !l.GetProgress().GetHasSocket() {
 		return ""
 	}
-	return filepath.Join(p.cfg.SpoolDir, "notify."+toKey(l.Attempt).String())
+	return filepath.Join(p.cfg.Socket+".notify", toKey(l.Attempt).String())
 }
 
 // notifyEnv returns the environment entries of sd_notify(3), or nil if the attempt has no socket.
@@ -104,9 +104,6 @@ func (n *Node) watchProgress(ctx context.Context, a *attempt) error {
 	for _, path := range l.Progress.Files {
 		isFresh := l.Progress.Truncates && a.state == preparing
 		cfg.Files = append(cfg.Files, filewatch.File{Path: []byte(path), IsOutput: cfg.CountsOutput, Truncated: isFresh})
-	}
-	if err := owneddir.Ensure(n.cfg.SpoolDir); err != nil {
-		return err
 	}
 	watch, err := progress.Start(ctx, cfg)
 	if err != nil {

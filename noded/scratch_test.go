@@ -43,7 +43,7 @@ func waitRemoved(t *testing.T, name string) {
 	}
 }
 
-// Two jobs each see their own /tmp and /dev/shm, although the node keeps its scripts and programs
+// Two jobs each see their own /tmp and /dev/shm, although the node keeps its data and programs
 // there, and noded restarts in between.
 func TestPrivateDirectories(t *testing.T) {
 	needRoot(t)

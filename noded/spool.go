@@ -3,48 +3,94 @@ package noded
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
+	"muster/api/pb"
 	"muster/internal/owneddir"
 )
 
-// spoolLink is the name of the symlink in the data directory that points to an in-memory spool
-// directory.
-const spoolLink = "spool.memory"
+const (
+	// spoolName is the directory in the data directory that holds the files of running jobs.
+	spoolName = "spool"
+	// spoolBootName is a symlink in the data directory. Its target is the ID of the boot that the
+	// spool's files belong to.
+	spoolBootName = "spool.boot"
+)
 
-// diskSpoolName is the name of the spool directory in the data directory.
-const diskSpoolName = "spool"
+func (p *preparer) spoolDir() string { return filepath.Join(p.cfg.DataDir, spoolName) }
 
-// createSpoolDir creates the directory for batch scripts and returns its path. It prefers memory:
-// creating a file on disk costs up to 0.5 ms of CPU, more than the rest of a launch, and the
-// scripts are useless after a machine crash anyway. Once chosen, memory is kept even if it has
-// filled up, because running steps have their pipes there.
-func createSpoolDir(shmDir, dataDir, id string) (string, error) {
-	dir := filepath.Join(shmDir, "muster-"+id)
-	isInUse := owneddir.Check(dir) == nil
-	if (isInUse || isUsableTmpfs(shmDir)) && owneddir.Ensure(dir) == nil {
-		// The link makes the spool directory easy to find when the data directory is cleaned up.
-		if err := os.Symlink(dir, filepath.Join(dataDir, spoolLink)); err != nil && !errors.Is(err, os.ErrExist) {
-			return "", fmt.Errorf("link spool directory: %w", err)
+// initSpool creates the spool directory, and empties it on the first start after a boot.
+func (p *preparer) initSpool() error {
+	marker := filepath.Join(p.cfg.DataDir, spoolBootName)
+	if boot, err := os.Readlink(marker); err == nil && boot != p.bootID {
+		if err := owneddir.Remove(p.spoolDir()); err != nil {
+			p.log.Warn("failed to remove the files of jobs from before the boot", "err", err)
 		}
-		return dir, nil
+		if err := os.Remove(marker); err != nil { // or the next start would remove those of running jobs
+			return err
+		}
 	}
-	dir = filepath.Join(dataDir, diskSpoolName)
-	if err := owneddir.Ensure(dir); err != nil {
-		return "", err
+	if err := os.Symlink(p.bootID, marker); err != nil && !errors.Is(err, fs.ErrExist) {
+		p.log.Warn("failed to record the boot of the spool directory", "err", err)
 	}
-	return dir, nil
+	if err := owneddir.Ensure(p.spoolDir()); err != nil {
+		return fmt.Errorf("spool directory: %w", err)
+	}
+	exposure, err := owneddir.Inspect(p.spoolDir(), os.Geteuid())
+	if exposure.Closed != "" && os.Geteuid() == 0 {
+		p.log.Warn("users cannot reach their jobs' scripts; run chmod o+x on the directory", "dir", exposure.Closed)
+	}
+	return err
 }
 
-// isUsableTmpfs reports whether dir is on a tmpfs that allows execution and has enough free space.
-func isUsableTmpfs(dir string) bool {
-	var st unix.Statfs_t
-	if unix.Statfs(dir, &st) != nil {
-		return false
+// openSpool returns a handle to the spool directory, which the caller must close.
+func (p *preparer) openSpool() (*os.Root, error) {
+	if err := owneddir.Ensure(p.spoolDir()); err != nil {
+		return nil, err
 	}
-	const minSpoolBytes = 256 << 20
-	return st.Type == unix.TMPFS_MAGIC && st.Flags&unix.ST_NOEXEC == 0 && st.Bavail*uint64(st.Bsize) > minSpoolBytes
+	return os.OpenRoot(p.spoolDir())
+}
+
+// checkSpoolMount returns an error if the kernel would not run the scripts in the spool directory.
+func (p *preparer) checkSpoolMount() error {
+	var st unix.Statfs_t
+	if unix.Statfs(p.spoolDir(), &st) == nil && st.Flags&unix.ST_NOEXEC != 0 {
+		return fmt.Errorf("%s is mounted noexec", p.spoolDir())
+	}
+	return nil
+}
+
+// replaceSpoolFile atomically replaces a file in the spool directory with one that only the user of l can
+// read. If allowsPartial is set, it does so even if data cannot be written.
+func (p *preparer) replaceSpoolFile(l *pb.Launch, name string, data []byte, allowsPartial bool) error {
+	spool, err := p.openSpool()
+	if err != nil {
+		return err
+	}
+	defer spool.Close()
+	temp := name + ".new"
+	spool.Remove(temp) // left by a crash; if it remains, the creation fails
+	err = owneddir.CreateFileFor(spool, temp, data, 0o400, l.Uid, l.Gid)
+	if err != nil && !allowsPartial {
+		spool.Remove(temp)
+		return err
+	}
+	return errors.Join(err, spool.Rename(temp, name))
+}
+
+// removeSpoolFile removes a file from the spool directory, if it exists.
+func (p *preparer) removeSpoolFile(name string) error {
+	spool, err := owneddir.Open(p.spoolDir())
+	if err == nil {
+		defer spool.Close()
+		err = spool.Remove(name)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }

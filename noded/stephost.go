@@ -21,7 +21,7 @@ type stepHost struct{ n *Node }
 // newStepRunner creates the step runner. The node's cgroups and directories must already be open.
 func newStepRunner(n *Node) *steps.Runner {
 	return steps.New(steps.Config{
-		Node: n.cfg.Name, BootID: n.bootID, Socket: n.cfg.Socket, SpoolDir: n.cfg.SpoolDir, Shepherd: n.cfg.Shepherd,
+		Node: n.cfg.Name, BootID: n.bootID, Socket: n.cfg.Socket, SpoolDir: n.spoolDir(), Shepherd: n.cfg.Shepherd,
 		HasCgroups: n.tree != nil, RestrictsDevices: n.restrictsDevices(), Verify: n.cfg.Verify, DialNode: n.cfg.DialNode,
 		Inventory: n.inventory, GPUUsage: n.taskGPUUsage, LeaderNow: n.leaderNow, Log: n.log, Panics: n.cfg.Panics,
 	}, stepHost{n})

@@ -21,6 +21,7 @@ import (
 	"muster/conf"
 	"muster/internal/gctune"
 	"muster/internal/logbuf"
+	"muster/internal/owneddir"
 	"muster/internal/panics"
 	"muster/noded"
 	"muster/noded/agent"
@@ -209,6 +210,9 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 // runAgentAndNode runs the agent and noded. When either one stops, the other is stopped too.
 func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, id *identity.Identity) error {
 	cfg := opts.node
+	if err := owneddir.EnsureAll(cfg.DataDir); err != nil { // serveSteps keeps a file there
+		return fmt.Errorf("data directory: %w", err)
+	}
 	port, err := serveSteps(&cfg, opts.steps, id)
 	if err != nil {
 		return err
@@ -283,7 +287,7 @@ func listenSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Li
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(os.MkdirAll(cfg.DataDir, 0o711), os.WriteFile(file, []byte(strconv.Itoa(l.Addr().(*net.TCPAddr).Port)), 0o600)); err != nil {
+	if err := os.WriteFile(file, []byte(strconv.Itoa(l.Addr().(*net.TCPAddr).Port)), 0o600); err != nil {
 		cfg.Log.Warn("failed to save the step port; running steps will lose their connection when noded restarts", "err", err)
 	}
 	return l, nil

@@ -1,48 +1,129 @@
-// Package owneddir creates directories whose ownership a daemon relies on.
+// Package owneddir owns the rule for the directories in which a daemon may keep files: no other user can
+// write to them, or change where their paths lead.
+//
+// Each directory on the path must belong to root or the daemon's user, and be writable by nobody else.
+// The exception is a sticky directory such as /tmp, in which the next element must be a directory of
+// one of those two users. An administrator may clear such a directory at any time, and a user may then
+// recreate its contents. Callers therefore check a path for each use, and not only at startup.
 package owneddir
 
 import (
 	"errors"
-	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 
-	"golang.org/x/sys/unix"
+	"muster/internal/rmtree"
 )
 
-// Ensure creates a directory that users can traverse but not list. It rejects an existing directory
-// owned by another user.
-func Ensure(dir string) error {
-	if err := os.Mkdir(dir, 0o711); err != nil && !errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("create directory: %w", err)
-	}
-	if err := Check(dir); err != nil {
-		return err
-	}
-	if err := os.Chmod(dir, 0o711); err != nil {
-		return fmt.Errorf("set directory permissions: %w", err)
-	}
-	return nil
-}
+// Mode lets users traverse a directory but not list it.
+const Mode = 0o711
 
-// Check returns an error unless dir is a directory, not a symlink, owned by the daemon's user.
+// Check returns an error unless dir is a directory, not a symlink, that follows the package's rule and
+// belongs to the daemon's user. The error matches fs.ErrNotExist if dir is missing.
 func Check(dir string) error {
-	var st unix.Stat_t
-	if err := unix.Lstat(dir, &st); err != nil {
-		return fmt.Errorf("directory %s: %w", dir, err)
-	}
-	if st.Mode&unix.S_IFMT != unix.S_IFDIR || int(st.Uid) != os.Geteuid() {
-		return fmt.Errorf("%s is not a directory owned by the node daemon; remove it", dir)
-	}
-	return nil
-}
-
-// CreateFor creates a directory that only the given user can access. Users must not be able to write
-// to its parent.
-func CreateFor(dir string, uid, gid uint32) error {
-	if err := os.Mkdir(dir, 0o700); err != nil {
+	if err := CheckPath(dir); err != nil {
 		return err
 	}
-	return Chown(dir, uid, gid)
+	return checkPrivate(dir)
+}
+
+// CheckPath returns an error if another user can change where path leads. Unlike Check, it accepts a
+// last element that belongs to a user.
+func CheckPath(path string) error {
+	_, err := newWalker(os.Geteuid()).resolve(path)
+	return err
+}
+
+// Open returns a handle to a directory that passes Check.
+func Open(dir string) (*os.Root, error) {
+	if err := Check(dir); err != nil {
+		return nil, err
+	}
+	return os.OpenRoot(dir)
+}
+
+// Ensure creates dir unless it exists, checks it, and gives it Mode. Its parent must exist.
+func Ensure(dir string) error {
+	w := newWalker(os.Geteuid())
+	parent, err := w.resolve(filepath.Dir(dir))
+	if err != nil {
+		return err
+	}
+	w.creates = true
+	dir = filepath.Join(parent, filepath.Base(dir))
+	if _, err := w.enter(parent, dir); err != nil {
+		return err
+	}
+	if err := checkPrivate(dir); err != nil {
+		return err
+	}
+	return setMode(dir)
+}
+
+// EnsureAll is like Ensure for a path that an administrator has configured. It also creates missing
+// parents, and dir may be a symlink.
+func EnsureAll(dir string) error {
+	w := newWalker(os.Geteuid())
+	w.creates = true
+	resolved, err := w.resolve(dir)
+	if err != nil {
+		return err
+	}
+	if err := checkPrivate(resolved); err != nil {
+		return err
+	}
+	return setMode(resolved)
+}
+
+// setMode gives dir Mode. It writes nothing if dir has it, since a write may wait for the disk.
+func setMode(dir string) error {
+	if info, err := os.Stat(dir); err != nil || info.Mode().Perm() == Mode {
+		return err
+	}
+	return os.Chmod(dir, Mode)
+}
+
+// Remove removes dir and whatever users have put in it, if its parent passes Check. A missing dir or
+// parent is not an error.
+func Remove(dir string) error {
+	err := Check(filepath.Dir(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return rmtree.Remove(dir)
+}
+
+// CreateFor creates a directory that only the given user can access, in a parent that passes Check. The
+// daemon must not use its contents.
+func CreateFor(dir string, uid, gid uint32) error {
+	parent, err := Open(filepath.Dir(dir))
+	if err != nil {
+		return err
+	}
+	defer parent.Close()
+	name := filepath.Base(dir)
+	if err := parent.Mkdir(name, 0o700); err != nil || os.Geteuid() != 0 {
+		return err
+	}
+	return parent.Lchown(name, int(uid), int(gid))
+}
+
+// CreateFileFor creates a file in dir, which must not exist, and gives it to a user. The file remains if
+// writing fails.
+func CreateFileFor(dir *os.Root, name string, data []byte, perm fs.FileMode, uid, gid uint32) error {
+	f, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if os.Geteuid() == 0 {
+		err = errors.Join(err, f.Chown(int(uid), int(gid)))
+	}
+	return errors.Join(err, f.Close())
 }
 
 // Chown gives a file to a user without following a symlink. It does nothing without root, because jobs

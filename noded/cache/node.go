@@ -8,13 +8,14 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/owneddir"
 )
 
 const (
@@ -204,7 +205,7 @@ func (l *location) createUserDir(dir string, uid, gid uint32) error {
 	}
 	err := l.validate()
 	if errors.Is(err, os.ErrNotExist) {
-		err = l.create()
+		err = owneddir.EnsureAll(l.root)
 	}
 	if err != nil {
 		return err
@@ -212,54 +213,11 @@ func (l *location) createUserDir(dir string, uid, gid uint32) error {
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
-	if os.Geteuid() != 0 {
-		return nil
-	}
-	return os.Lchown(dir, int(uid), int(gid))
-}
-
-// create creates the root and any missing parents so that users can traverse them whatever the umask.
-func (l *location) create() error {
-	var missing []string
-	for dir := l.root; ; dir = filepath.Dir(dir) {
-		if _, err := os.Lstat(dir); !errors.Is(err, os.ErrNotExist) {
-			break
-		}
-		missing = append(missing, dir)
-	}
-	for _, dir := range slices.Backward(missing) {
-		err := os.Mkdir(dir, 0o711)
-		if err == nil {
-			err = os.Chmod(dir, 0o711)
-		}
-		if err != nil && !errors.Is(err, os.ErrExist) {
-			return err
-		}
-	}
-	return l.validate()
+	return owneddir.Chown(dir, uid, gid)
 }
 
 // validate rejects a root that a user has created or could replace.
-func (l *location) validate() error {
-	var root, parent unix.Stat_t
-	if err := unix.Lstat(l.root, &root); err != nil {
-		return fmt.Errorf("%s: %w", l.root, err)
-	}
-	isOwnDir := root.Mode&unix.S_IFMT == unix.S_IFDIR && int(root.Uid) == os.Geteuid()
-	if !isOwnDir || root.Mode&0o022 != 0 {
-		return fmt.Errorf("%s must be a directory that only the node daemon's user can write", l.root)
-	}
-	base := filepath.Dir(l.root)
-	if err := unix.Stat(base, &parent); err != nil {
-		return fmt.Errorf("%s: %w", base, err)
-	}
-	trustedOwner := parent.Uid == 0 || int(parent.Uid) == os.Geteuid()
-	sharedWrite := parent.Mode&0o022 != 0 && parent.Mode&unix.S_ISVTX == 0
-	if os.Geteuid() == 0 && (!trustedOwner || sharedWrite) {
-		return fmt.Errorf("%s must belong to root, and have the sticky bit if other users can write it", base)
-	}
-	return nil
-}
+func (l *location) validate() error { return owneddir.Check(l.root) }
 
 // The cache shrinks to keep a twentieth of its file system free, but at most maxReserveBytes.
 const (

@@ -1,12 +1,15 @@
 package progress
 
 import (
+	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
+	"muster/internal/owneddir"
 	"muster/noded/shepherd"
 )
 
@@ -47,16 +50,35 @@ func parseMessage(text string) message {
 // the socket at path. The shepherd owns the job's socket and relays them.
 func RelayPath(socket string) string { return socket + ".in" }
 
-// extensionPath returns the path of the file that preserves an extension across a restart of noded.
-func extensionPath(socket string) string { return socket + ".until" }
+// maxSocketPath is the longest path that fits in the address of a Unix socket.
+const maxSocketPath = 107
+
+// extensionName returns the name of the file, next to the socket, that preserves an extension across a
+// restart of noded.
+func (w *Watch) extensionName() string { return filepath.Base(w.cfg.Socket) + ".until" }
+
+// openDir returns a handle to the directory of the socket, which the caller must close.
+func (w *Watch) openDir() (*os.Root, error) { return owneddir.Open(filepath.Dir(w.cfg.Socket)) }
 
 // listen opens the watch's socket and restores the extension that an earlier noded process saved.
 func (w *Watch) listen() (*net.UnixConn, error) {
+	path := RelayPath(w.cfg.Socket)
+	if len(path) > maxSocketPath {
+		return nil, fmt.Errorf("%s is longer than %d bytes; give noded a shorter --socket", path, maxSocketPath)
+	}
+	if err := owneddir.Ensure(filepath.Dir(path)); err != nil {
+		return nil, err
+	}
+	dir, err := w.openDir()
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
 	var until time.Time
-	if saved, err := os.ReadFile(extensionPath(w.cfg.Socket)); err == nil && until.UnmarshalText(saved) == nil {
+	if saved, err := dir.ReadFile(w.extensionName()); err == nil && until.UnmarshalText(saved) == nil {
 		w.Clock.Extend(time.Now().Add(time.Until(until)))
 	}
-	return shepherd.ListenDatagrams(RelayPath(w.cfg.Socket), os.Geteuid())
+	return shepherd.ListenDatagrams(path, os.Geteuid())
 }
 
 // receive handles messages until conn is closed.
@@ -82,8 +104,12 @@ func (w *Watch) receive(conn *net.UnixConn) {
 
 func (w *Watch) extend(until time.Time) {
 	w.Clock.Extend(until)
-	text := until.AppendFormat(nil, time.RFC3339Nano)
-	if err := os.WriteFile(extensionPath(w.cfg.Socket), text, 0o600); err != nil {
+	dir, err := w.openDir()
+	if err == nil {
+		defer dir.Close()
+		err = dir.WriteFile(w.extensionName(), until.AppendFormat(nil, time.RFC3339Nano), 0o600)
+	}
+	if err != nil {
 		w.cfg.Log.Debug("failed to save timeout extension", "err", err)
 	}
 }

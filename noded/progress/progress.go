@@ -7,7 +7,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -25,8 +25,9 @@ type Config struct {
 	Helper []string
 	// CountsOutput means that the output of tasks is progress.
 	CountsOutput bool
-	// Socket is the path of the job's notification socket, or "" if it has none. CountsMessages means
-	// that its messages are progress.
+	// Socket is the path of the job's notification socket, or "" if it has none. Start creates its
+	// directory, which must follow the rule of package owneddir. CountsMessages means that its messages
+	// are progress.
 	Socket         string
 	CountsMessages bool
 	// OnStepTime, if set, receives the value of each STEP_SECONDS message. It is called from one goroutine
@@ -113,8 +114,12 @@ func (w *Watch) Status(now time.Time, generation uint32) Status {
 // Close stops the watch of an attempt that has ended, and removes its files.
 func (w *Watch) Close() {
 	w.stop()
-	if w.cfg.Socket != "" {
-		os.Remove(RelayPath(w.cfg.Socket))
-		os.Remove(extensionPath(w.cfg.Socket))
+	if w.cfg.Socket == "" {
+		return
+	}
+	if dir, err := w.openDir(); err == nil {
+		defer dir.Close()
+		dir.Remove(filepath.Base(RelayPath(w.cfg.Socket)))
+		dir.Remove(w.extensionName())
 	}
 }

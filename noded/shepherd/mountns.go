@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/owneddir"
 )
 
 // MountNamespace describes the private mounts shared by the processes of one attempt. Creating it
@@ -178,18 +180,27 @@ func (ns *MountNamespace) create(uid, gid int) (int, error) {
 // openDirs is a list of directory descriptors; -1 marks an entry without a directory.
 type openDirs []int
 
-// openSources opens the mount sources followed by the Keep directories.
+// openSources opens the mount sources followed by the Keep directories that the mounts cover. noded may
+// have created them long ago, so a user may since have had the chance to replace them.
 func (ns *MountNamespace) openSources() (openDirs, error) {
 	names := make([]string, 0, len(ns.Mounts)+len(ns.Keep))
 	for _, m := range ns.Mounts {
 		names = append(names, m.Source)
 	}
-	names = append(names, ns.Keep...)
+	for _, name := range ns.Keep {
+		if !ns.Covers(name) {
+			name = ""
+		}
+		names = append(names, name)
+	}
 	dirs := make(openDirs, 0, len(names))
 	for _, name := range names {
 		fd := -1
 		if name != "" {
-			var err error
+			err := owneddir.CheckPath(name)
+			if err != nil {
+				return dirs, err
+			}
 			fd, err = unix.Open(name, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 			if err != nil {
 				return dirs, fmt.Errorf("%s: %w", name, err)

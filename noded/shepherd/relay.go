@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/owneddir"
 )
 
 // Relay requests a datagram socket for a job, whose messages the shepherd forwards to a socket of
@@ -58,7 +61,9 @@ func (t *relayTable) close(k Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if conn := t.sockets[k]; conn != nil {
-		os.Remove(conn.LocalAddr().String())
+		if path := conn.LocalAddr().String(); owneddir.Check(filepath.Dir(path)) == nil {
+			os.Remove(path)
+		}
 		conn.Close()
 		delete(t.sockets, k)
 	}
@@ -67,6 +72,9 @@ func (t *relayTable) close(k Key) {
 // ListenDatagrams replaces the file at path with a datagram socket to which only the given user can
 // write.
 func ListenDatagrams(path string, uid int) (*net.UnixConn, error) {
+	if err := owneddir.Check(filepath.Dir(path)); err != nil {
+		return nil, err
+	}
 	os.Remove(path) // if that fails, so does the bind
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // output relays a task's stdout or stderr to srun in a way that survives a crash of noded. Data is
-// spliced (splice(2)) from the task's pipe into an in-memory spool file and stays there until srun
+// spliced (splice(2)) from the task's pipe into a spool file and stays there until srun
 // acknowledges it. Nothing exists only in noded's memory, so a restarted noded can resume from the
 // file.
 type output struct {

@@ -11,7 +11,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/internal/rmtree"
+	"muster/internal/owneddir"
 	"muster/noded/shepherd"
 )
 
@@ -36,7 +36,7 @@ func (r *Runner) Adopt(ctx context.Context, k shepherd.Key, e *shepherd.Event) {
 			r.cfg.Log.Warn("srun did not reconnect; terminating task", "task", k.String())
 			delete(r.orphans, k)
 			r.host.RunWorker(ctx, func() {
-				if err := rmtree.Remove(r.stepDir(k)); err != nil {
+				if err := owneddir.Remove(r.stepDir(k)); err != nil {
 					r.cfg.Log.Warn("failed to remove step directory", "task", k.String(), "err", err)
 				}
 			})

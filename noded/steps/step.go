@@ -11,7 +11,6 @@ import (
 
 	"muster/api"
 	"muster/internal/owneddir"
-	"muster/internal/rmtree"
 	"muster/noded/cgroup"
 	"muster/noded/hook"
 	"muster/noded/shepherd"
@@ -173,9 +172,17 @@ func (st *step) cleanUp(daemonCtx context.Context) {
 	st.runner.host.Post(daemonCtx, func() { st.runner.host.Shepherd().Ack(keys...) })
 }
 
+// createDir creates the step's directory. Only a resumed step may find it in place.
+func (st *step) createDir() error {
+	if _, err := os.Lstat(st.dir); err == nil && !st.resumed {
+		return os.ErrExist
+	}
+	return owneddir.Ensure(st.dir)
+}
+
 // removeFiles removes the step's directory with its pipes and spool files.
 func (st *step) removeFiles() {
-	if err := rmtree.Remove(st.dir); err != nil {
+	if err := owneddir.Remove(st.dir); err != nil {
 		st.runner.cfg.Log.Warn("failed to remove step directory", "job", st.grant.Job, "step", st.grant.Step, "err", err)
 	}
 }
@@ -220,7 +227,7 @@ func (st *step) forwardNotices(ctx context.Context) {
 func (st *step) prepare(ctx context.Context) error {
 	k := st.taskKey(0)
 	st.dir = st.runner.stepDir(k)
-	if err := os.Mkdir(st.dir, 0o711); err != nil && !(st.resumed && errors.Is(err, os.ErrExist)) {
+	if err := st.createDir(); err != nil {
 		return fmt.Errorf("create directory for step %s: %w", k, err)
 	}
 	if err := errors.Join(st.buildSharedData(), st.bindTasks(), st.createCgroup()); err != nil {

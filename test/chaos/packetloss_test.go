@@ -108,15 +108,11 @@ func (m *multiHostCluster) start() {
 	})
 }
 
-// killShepherd kills a node's shepherd, which outlives noded, and removes its spool. It runs after
-// noded has exited.
+// killShepherd kills a node's shepherd, which outlives noded. It runs after noded has exited.
 func (m *multiHostCluster) killShepherd(node string) {
 	text, err := os.ReadFile(filepath.Join(m.path(node), "shepherd.pid"))
 	if pid, perr := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && perr == nil {
 		syscall.Kill(pid, syscall.SIGKILL)
-	}
-	if spool, err := os.Readlink(filepath.Join(m.path(node), "spool.memory")); err == nil {
-		os.RemoveAll(spool)
 	}
 }
 

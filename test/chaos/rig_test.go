@@ -105,9 +105,6 @@ func (r *rig) unmountDisks() {
 	for name, d := range r.disks {
 		if r.c != nil { // the cluster has started
 			r.kill(name) // may already be dead
-			if spool, err := os.Readlink(filepath.Join(r.c.Dir, dataDir(name), "spool.memory")); err == nil {
-				os.RemoveAll(spool)
-			}
 		}
 		if err := d.Close(); err != nil {
 			r.t.Error(err)

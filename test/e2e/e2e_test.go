@@ -197,22 +197,8 @@ func testAllControllersKilled(s *session) {
 
 func testShutdown(s *session) {
 	s.startGatedJob("last")
-	inMemory, err := filepath.Glob(filepath.Join(s.Dir, "node", "*", "data", "spool.memory"))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	for i, link := range inMemory {
-		if inMemory[i], err = os.Readlink(link); err != nil {
-			s.t.Error(err)
-		}
-	}
 	if out, err := s.Muster("dev", "down", "--dir", s.Dir); err != nil {
 		s.t.Fatalf("muster dev down: %v\n%s", err, out)
-	}
-	for _, dir := range inMemory {
-		if _, err := os.Stat(dir); !os.IsNotExist(err) {
-			s.t.Errorf("the cluster left %s behind (%v)", dir, err)
-		}
 	}
 	if left := findProcesses(s.t, s.Dir, s.dir); len(left) > 0 {
 		s.t.Errorf("processes are still running:\n%s", strings.Join(left, "\n"))

@@ -145,8 +145,7 @@ func TestInstall_ManualSetup(t *testing.T) {
 	i.checkRemoteHost(address)
 }
 
-// killShepherd kills the shepherd, which outlives noded, and removes its in-memory spool. It must
-// run after noded has exited.
+// killShepherd kills the shepherd, which outlives noded. It must run after noded has exited.
 func (i *install) killShepherd() {
 	data := filepath.Join(i.dir, "n1-data")
 	text, err := os.ReadFile(filepath.Join(data, "shepherd.pid"))
@@ -159,9 +158,6 @@ func (i *install) killShepherd() {
 	}
 	if err != nil {
 		i.t.Errorf("kill shepherd %q: %v", text, err)
-	}
-	if spool, err := os.Readlink(filepath.Join(data, "spool.memory")); err == nil {
-		os.RemoveAll(spool)
 	}
 }
 

@@ -106,9 +106,6 @@ func (h *host) powerOff() {
 		syscall.Kill(pid, syscall.SIGKILL)
 		os.Remove(h.path("noded/shepherd.pid"))
 	}
-	if spool, err := os.Readlink(h.path("noded/spool.memory")); err == nil {
-		os.RemoveAll(spool)
-	}
 }
 
 func (h *host) path(name string) string { return filepath.Join(h.dir, name) }

@@ -31,16 +31,6 @@ func (c *Cluster) removeCgroups(d *Daemon) error {
 	return errors.Join(errs...)
 }
 
-// removeSpool removes a node's in-memory spool directory, found through the symlink that noded
-// leaves.
-func (c *Cluster) removeSpool(d *Daemon) error {
-	dir, err := os.Readlink(filepath.Join(c.daemonDir(d), "data", "spool.memory"))
-	if err != nil {
-		return nil // no spool, or the node never started
-	}
-	return os.RemoveAll(dir)
-}
-
 // removeCgroup removes a cgroup and its descendants. A killed process keeps its cgroup busy until
 // it is reaped, so removal is retried.
 func removeCgroup(dir string) error {

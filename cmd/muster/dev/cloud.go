@@ -40,7 +40,7 @@ func (c *Cluster) writePowerPrograms() error {
 func (c *Cluster) createMachine(ctx context.Context, d *Daemon) error {
 	data := filepath.Join(c.daemonDir(d), "data")
 	certs := filepath.Join(c.daemonDir(d), "certs")
-	if err := errors.Join(c.cutPower(d), c.removeSpool(d), removeTree(data), removeTree(certs)); err != nil {
+	if err := errors.Join(c.cutPower(d), removeTree(data), removeTree(certs)); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(data, 0o711); err != nil {

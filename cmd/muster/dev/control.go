@@ -301,7 +301,7 @@ func (c *Cluster) Down() error {
 		return err // keep dev.json, which lists the surviving processes
 	}
 	for _, d := range c.daemonsOfKind(kindNode) {
-		errs = append(errs, c.removeCgroups(d), c.removeSpool(d))
+		errs = append(errs, c.removeCgroups(d))
 	}
 	for _, name := range managedNames() {
 		errs = append(errs, removeTree(c.path(name)))

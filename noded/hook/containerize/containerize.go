@@ -14,7 +14,6 @@ import (
 
 	"muster/internal/nss"
 	"muster/internal/owneddir"
-	"muster/internal/rmtree"
 	"muster/noded/cache"
 	"muster/noded/hook"
 	"muster/noded/inventory"
@@ -104,7 +103,7 @@ func (h *attemptHook) Teardown(context.Context) error {
 		return nil
 	}
 	h.provider.Cache.RequestSweep() // the job's containers have released their entries
-	return rmtree.Remove(dir)
+	return owneddir.Remove(dir)
 }
 
 // BindGroup implements hook.GroupProvider.

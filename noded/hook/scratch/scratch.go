@@ -11,10 +11,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
 	"muster/internal/owneddir"
-	"muster/internal/rmtree"
 	"muster/noded/hook"
 )
 
@@ -44,7 +41,7 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 // with its name; that is an error.
 func List(base, node string) ([]string, error) {
 	parent := filepath.Join(base, node)
-	err := errors.Join(validateBase(base), owneddir.Check(parent))
+	err := owneddir.Check(parent)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil // no job has run yet
 	}
@@ -75,14 +72,10 @@ func (d *directory) Setup(context.Context) error {
 
 func (d *directory) create() error {
 	a := d.attempt
-	if err := validateBase(a.Launch.Scratch.Base); err != nil {
-		return err
-	}
-	// Verify ownership before removing anything below the node's directory.
 	if err := owneddir.Ensure(filepath.Dir(a.Dir)); err != nil {
 		return err
 	}
-	if err := rmtree.Remove(a.Dir); err != nil {
+	if err := owneddir.Remove(a.Dir); err != nil {
 		return err
 	}
 	if err := owneddir.Ensure(a.Dir); err != nil {
@@ -94,30 +87,8 @@ func (d *directory) create() error {
 // Teardown implements hook.Hook.
 func (d *directory) Teardown(context.Context) error {
 	dir := d.attempt.Dir
-	err := owneddir.Check(filepath.Dir(dir))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err == nil {
-		err = rmtree.Remove(dir)
-	}
-	if err != nil {
+	if err := owneddir.Remove(dir); err != nil {
 		return fmt.Errorf("remove scratch directory %s: %w", dir, err)
-	}
-	return nil
-}
-
-// validateBase rejects a base directory in which users could replace the directories that root creates.
-func validateBase(base string) error {
-	var st unix.Stat_t
-	if err := unix.Stat(base, &st); err != nil {
-		return fmt.Errorf("%s: %w", base, err)
-	}
-	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
-		return fmt.Errorf("%s is not a directory", base)
-	}
-	if st.Mode&0o022 != 0 && st.Mode&unix.S_ISVTX == 0 {
-		return fmt.Errorf("%s is writable by other users; remove that permission or set the sticky bit", base)
 	}
 	return nil
 }

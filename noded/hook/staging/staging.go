@@ -17,6 +17,7 @@ import (
 	"muster/api/pb"
 	"muster/internal/durable"
 	"muster/internal/nss"
+	"muster/internal/owneddir"
 	"muster/noded/cache"
 	"muster/noded/cgroup"
 	"muster/noded/hook"
@@ -66,7 +67,12 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 // PendingLaunch returns the launch whose stage-out an earlier noded process began in dir, or nil if
 // there is none.
 func PendingLaunch(dir string) (*pb.Launch, error) {
-	data, err := os.ReadFile(filepath.Join(dir, stageOutMarker))
+	var data []byte
+	root, err := owneddir.Open(dir) // the launch names the user that the copy runs as
+	if err == nil {
+		defer root.Close()
+		data, err = root.ReadFile(stageOutMarker)
+	}
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -131,7 +137,12 @@ func (s *stager) TransferIn(ctx context.Context) error {
 
 // MarkStarted implements hook.Transferer.
 func (s *stager) MarkStarted() {
-	if err := os.WriteFile(filepath.Join(s.attempt.Dir, startedMarker), nil, 0o600); err != nil {
+	dir, err := owneddir.Open(s.attempt.Dir)
+	if err == nil {
+		defer dir.Close()
+		err = dir.WriteFile(startedMarker, nil, 0o600)
+	}
+	if err != nil {
 		s.log.Error("failed to write start marker; stage-out will be skipped", "err", err)
 	}
 }
@@ -153,13 +164,18 @@ func (s *stager) TransferOut(ctx context.Context) {
 
 // stageOut copies the results, with retries. The stage-out marker exists until it has succeeded.
 func (s *stager) stageOut(ctx context.Context) error {
-	if err := s.saveLaunch(); err != nil {
+	dir, err := owneddir.Open(s.attempt.Dir)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := s.saveLaunch(dir); err != nil {
 		return err
 	}
 	for try := 1; ; try++ {
 		err := s.copyResults(ctx)
 		if err == nil {
-			return os.Remove(filepath.Join(s.attempt.Dir, stageOutMarker))
+			return dir.Remove(stageOutMarker)
 		}
 		if try == maxStageOutAttempts {
 			return err
@@ -177,7 +193,7 @@ func (s *stager) copyResults(ctx context.Context) error {
 	var errs []error
 	for _, c := range s.settings.Out {
 		from := filepath.Join(s.attempt.ScratchDir, c.From)
-		if _, err := os.Lstat(from); errors.Is(err, os.ErrNotExist) {
+		if s.isMissing(c.From) {
 			s.log.Info("stage-out source does not exist on this node", "name", c.From)
 			continue
 		}
@@ -187,13 +203,24 @@ func (s *stager) copyResults(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// isMissing reports whether a name certainly does not exist in the scratch directory. It follows no link
+// out of it, which would tell the user about files that only root can see.
+func (s *stager) isMissing(name string) bool {
+	scratch, err := os.OpenRoot(s.attempt.ScratchDir)
+	if err == nil {
+		defer scratch.Close()
+		_, err = scratch.Lstat(filepath.Clean(name))
+	}
+	return errors.Is(err, os.ErrNotExist)
+}
+
 // saveLaunch durably writes the launch to the stage-out marker, for PendingLaunch.
-func (s *stager) saveLaunch() error {
+func (s *stager) saveLaunch(dir *os.Root) error {
 	data, err := proto.Marshal(journal.StripLaunch(s.attempt.Launch))
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(filepath.Join(s.attempt.Dir, stageOutMarker), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	f, err := dir.OpenFile(stageOutMarker, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
