@@ -78,7 +78,7 @@ func TestIsolation(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for _, d := range []string{dir, filepath.Dir(dir)} { // the unprivileged user writes here
-		if err := os.Chmod(d, 0o777); err != nil {
+		if err := os.Chmod(d, 0o777|os.ModeSticky); err != nil {
 			t.Fatal(err)
 		}
 	}
