@@ -16,7 +16,7 @@ type fileSystem struct {
 	disk *Disk
 
 	mu         sync.Mutex
-	openDirs   map[uint64][]fuse.DirEntry // entries of each open directory when it was opened, by handle
+	openDirs   map[uint64][]fuse.DirEntry // entries of each open directory at its last read from the start, by handle
 	lastHandle uint64
 }
 
@@ -288,25 +288,36 @@ func (f *fileSystem) handleSync(cancel <-chan struct{}, op string, id uint64) fu
 
 func (f *fileSystem) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status { return fuse.OK }
 
-func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	f.disk.mu.Lock()
-	var list []fuse.DirEntry
-	names := f.disk.inodes[in.NodeId].entries
-	for i, name := range slices.Sorted(maps.Keys(names)) {
-		list = append(list, fuse.DirEntry{Name: name, Ino: names[name], Mode: f.disk.inodes[names[name]].attr.mode, Off: uint64(i) + 1})
-	}
-	f.disk.mu.Unlock()
+func (f *fileSystem) OpenDir(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.lastHandle++
-	f.openDirs[f.lastHandle] = list
 	out.Fh = f.lastHandle
 	return fuse.OK
 }
 
+// listDir returns the current entries of a directory.
+func (f *fileSystem) listDir(id uint64) []fuse.DirEntry {
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
+	var list []fuse.DirEntry
+	names := f.disk.inodes[id].entries
+	for i, name := range slices.Sorted(maps.Keys(names)) {
+		list = append(list, fuse.DirEntry{Name: name, Ino: names[name], Mode: f.disk.inodes[names[name]].attr.mode, Off: uint64(i) + 1})
+	}
+	return list
+}
+
 func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+	var list []fuse.DirEntry
+	if in.Offset == 0 { // a rewind shows the changes, as rewinddir(3) requires
+		list = f.listDir(in.NodeId)
+	}
 	f.mu.Lock()
-	list := f.openDirs[in.Fh]
+	if in.Offset == 0 {
+		f.openDirs[in.Fh] = list
+	}
+	list = f.openDirs[in.Fh]
 	f.mu.Unlock()
 	for _, e := range list[min(int(in.Offset), len(list)):] {
 		if !out.AddDirEntry(e) {
