@@ -110,3 +110,9 @@ func (s *Snapshot) AdminLevel(uid uint32, name string) accounting.AdminLevel {
 	}
 	return accounting.AdminNone
 }
+
+// MayUseWCKey reports whether a user's jobs may have a WCKey: the user has it, or WCKeys are not enforced.
+func (s *Snapshot) MayUseWCKey(user, key string) bool {
+	u := s.Registry().User(user)
+	return !slices.Contains(s.cluster.Policy.Enforce, "wckeys") || u != nil && slices.Contains(u.WCKeys, key)
+}

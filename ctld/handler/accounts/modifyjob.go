@@ -62,6 +62,9 @@ func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req 
 	zone := timezone.LoadOrUTC(c.snap.Cluster().TimeZone)
 	attempts := make([]accounting.Attempt, len(found))
 	for i, j := range found {
+		if key := c.set.WCKey; key != nil && !c.snap.MayUseWCKey(j.user, *key) {
+			return &api.Error{Kind: api.ErrDenied, Output: head, Text: " Error with request: " + slurm.TextWCKey}
+		}
 		attempts[i] = j.attempt
 		fmt.Fprintf(&text, "  %d submitted at %s\n", j.attempt.ID, j.submit.Std().In(zone).Format("2006-01-02T15:04:05"))
 	}
@@ -189,6 +192,7 @@ func (c *jobAmendment) parseWhere(req *api.AccountingChange) error {
 type matchedJob struct {
 	attempt accounting.Attempt
 	submit  job.Time
+	user    string
 }
 
 // maxAmendedJobs is the maximum number of jobs that one request may modify.
@@ -204,7 +208,7 @@ func (c *jobAmendment) findJobs(ctx context.Context, core service.Core) (out []m
 		}
 		foreign = c.owner != nil && j.Owner.UID != c.owner.UID
 		if old, ok := last[j.ID]; !foreign && (!ok || old.attempt.Number <= j.Attempt) {
-			last[j.ID] = matchedJob{accounting.AttemptOf(j), j.Times.Submit}
+			last[j.ID] = matchedJob{accounting.AttemptOf(j), j.Times.Submit, j.Owner.User}
 		}
 		return !foreign && len(last) <= maxAmendedJobs
 	}

@@ -10,9 +10,11 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
+	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
+	"muster/state"
 	"muster/test/handlertest"
 )
 
@@ -197,6 +199,25 @@ func TestModifyJob_BoundsLedgerScan(t *testing.T) {
 		}
 		if x.uid != 0 && len(c.past.users) != 1 {
 			t.Errorf("user %d: queried jobs of %v, want exactly one user", x.uid, c.past.users)
+		}
+	}
+}
+
+func TestModifyJob_EnforcesWCKeys(t *testing.T) {
+	ended := &job.Job{ID: 7, Owner: &job.Owner{UID: 1000, User: "alice"}, Request: &job.Request{WCKey: "a"}, Account: "phys"}
+	c := &historyCore{newAccountingCore(t), fakeLedger{ended}}
+	cluster := *c.Snapshot().Cluster()
+	cluster.Policy.Enforce = []string{"associations", "wckeys"}
+	c.MustApply(t, &state.Configure{Cluster: cluster})
+	if _, err := c.Sacctmgr(t, 0, "add user alice wckey=a,b"); err != nil {
+		t.Fatal(err)
+	}
+	for key, isAllowed := range map[string]bool{"b": true, "foreign": false} {
+		req := &api.AccountingChange{Verb: "modify", Entity: "job", Commit: true,
+			Where: []api.Pair{{Name: "jobid", Value: "7"}}, Set: []api.Pair{{Name: "newwckey", Value: key}}}
+		err := c.CallOn(t, c, 1000, api.MethodAccountingChange, req, &api.AccountingChangeReply{})
+		if isAllowed != (err == nil) || err != nil && !strings.Contains(err.Error(), slurm.TextWCKey) {
+			t.Errorf("newwckey=%s: got %v, want allowed=%t", key, err, isAllowed)
 		}
 	}
 }

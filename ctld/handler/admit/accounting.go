@@ -49,7 +49,7 @@ func (s *submission) resolveWCKey(req *job.Request) error {
 	}
 	if key := strings.TrimPrefix(req.WCKey, "*"); key == "" && u.DefaultWCKey != "" {
 		req.WCKey = "*" + u.DefaultWCKey
-	} else if slices.Contains(s.snap.Cluster().Policy.Enforce, "wckeys") && !slices.Contains(u.WCKeys, key) {
+	} else if !s.snap.MayUseWCKey(s.owner.User, key) {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextWCKey}
 	}
 	return nil
