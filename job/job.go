@@ -56,6 +56,8 @@ type Job struct {
 	BootFailures uint8 `wire:"210"`
 	// Delays records the most recent postponements of the job's promised start.
 	Delays []Delay `wire:"26"`
+	// Revision counts the updates of the job's request, account, QOS and time limit.
+	Revision uint32 `wire:"31"`
 	// FixedPriority is set if the priority was set explicitly and must not be recomputed.
 	FixedPriority bool `wire:"25"`
 	// PriorityOffsets holds, for each of Request.Partitions, how far the job's priority in that
@@ -147,7 +149,7 @@ type Times struct {
 	Eligible Time `wire:"2"` // when dependencies, begin time and hold allowed it to start
 	Start    Time `wire:"3"` // start of the current or most recent attempt
 	End      Time `wire:"4"` // actual end; for a running job, when its time limit expires
-	// LimitEnd is when the job times out: Start plus Limit plus the time spent suspended, or
+	// LimitEnd is when the job times out: Start plus Limit plus the time for which IsLimitPaused, or
 	// Allocation.ReservationEnd if that is earlier. 0 means never.
 	LimitEnd   Time    `wire:"5"`
 	Suspend    Time    `wire:"6"`   // most recent suspend or resume
@@ -264,6 +266,15 @@ type Allocation struct {
 	// AdminSuspended is set if a job that is suspended by preemption (Share.PreemptSuspended) was
 	// also suspended explicitly. It then does not resume automatically when its preemptors end.
 	AdminSuspended bool `wire:"12"`
+	// SuspendedByUser is set while the job is suspended by a user who is not an operator. Its time limit
+	// keeps running, or it could hold its resources forever.
+	SuspendedByUser bool `wire:"17"`
+	// Requeueable is Request.IsRequeueable at the start of the attempt. It decides whether the attempt
+	// can be reclaimed, whatever Requeue has been set to since.
+	Requeueable bool `wire:"15"`
+	// Priority is what preemption compares: the job's priority at the start of the attempt, or the one
+	// that an operator has set since. Holding and releasing the job do not change it.
+	Priority uint32 `wire:"16"`
 	// ReservationEnd is the end of the job's reservation, at which the job ends regardless of its
 	// time limit. It is 0 if no reservation bounds the job.
 	ReservationEnd Time `wire:"14"`

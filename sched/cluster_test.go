@@ -189,6 +189,7 @@ func (c *testCluster) apply(plan *Plan) {
 		run.record.State = job.Running
 		run.record.Times.Start = c.now
 		run.record.Alloc = &s.Alloc
+		s.Alloc.Priority = run.record.Priority
 		if s.Limit != job.Unlimited {
 			run.until = c.now + view.Duration(s.Limit)
 		}

@@ -96,15 +96,19 @@ func urgencyOf(v *view.View, j *job.Job) uint32 {
 }
 
 func isRequeueable(j *job.Job) bool {
-	return j.Request != nil && j.Request.Requeue && !j.Request.Interactive
+	return j.Request != nil && j.Request.IsRequeueable()
 }
 
-// isReclaimable reports whether a job in a partition can be requeued to return what it borrows.
+// isReclaimable reports whether a job in a partition can be made to return what it borrows. For a
+// running job that was settled when it started.
 func isReclaimable(v *view.View, j *job.Job, part int) bool {
 	if part >= 0 && v.Partitions[part].PreemptMode != "" {
 		if mode, _ := partition.ParsePreemptMode(v.Partitions[part].PreemptMode); mode == partition.PreemptOff {
 			return false
 		}
+	}
+	if j.State.IsActive() {
+		return j.Alloc.Requeueable
 	}
 	return isRequeueable(j)
 }

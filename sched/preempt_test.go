@@ -152,7 +152,9 @@ func TestPreempt_VictimEligibility(t *testing.T) {
 				tt.setup(c)
 			}
 			if tt.victim != nil {
-				tt.victim(c.runningJob(victim))
+				j := c.runningJob(victim)
+				tt.victim(j)
+				j.Alloc.Priority = j.Priority
 			}
 			c.advance(minute)
 			c.submit(qosJob("high", 8), withPriority(priority), withPartitions("top"))
@@ -354,4 +356,17 @@ func TestPreempt_SeveralPartitions(t *testing.T) {
 			wantStarts(t, c.runCycle(), high)
 		})
 	}
+}
+
+func TestPreempt_TerminatingComponentShieldsNoOther(t *testing.T) {
+	c := newTestCluster(2, 8)
+	c.preemptByQOS(partition.PreemptCancel)
+	ids := []job.ID{c.submit(qosJob("low", 8)), c.submit(qosJob("low", 8))}
+	c.startJobs()
+	for i, id := range ids {
+		asComponent(ids[0], i)(c.runningJob(id))
+	}
+	c.cancel(ids[1], c.now+60*minute)
+	c.submit(qosJob("high", 8))
+	wantPreempted(t, c.runCycle(), ids[0])
 }

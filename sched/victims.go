@@ -57,8 +57,9 @@ func newPreemptor(v *view.View, now job.Time, f *fit.Finder, ledger *quota.Ledge
 
 func (pr *preemptor) hasPreemptedFor(id job.ID) bool { return pr.preemptors[id] }
 
-// victim is a running job that may be preempted. The components of a heterogeneous job form one
-// victim; where they differ, the fields hold the value that protects them most.
+// victim is a running or suspended job that may be preempted. The components of a heterogeneous job
+// that are not terminating form one victim; where they differ, the fields hold the value that protects
+// them most.
 type victim struct {
 	job        *job.Job // the leader of a heterogeneous job
 	components []*job.Job
@@ -75,7 +76,6 @@ type victim struct {
 	qosPriority uint32
 	priority    uint32
 	exemptUntil job.Time // Never if its preemption mode is OFF
-	protected   bool     // it is terminating, or was suspended by a user
 
 	loss  uint64 // CPU milliseconds that preemption would waste, plus a minute of its CPUs
 	class int    // see classify
@@ -147,6 +147,9 @@ func (pr *preemptor) allVictims() []*victim {
 			if isSafe(a) && !pr.isReclaimable(a.Leader()) {
 				continue
 			}
+			if !a.Record.State.IsActive() || a.Record.Cancel != nil { // it is terminating
+				continue
+			}
 			if !checked {
 				checked = true
 				overlapping = hasOverlappingCores(n)
@@ -174,7 +177,7 @@ func (pr *preemptor) allVictims() []*victim {
 	}
 	pr.running = []*victim{}
 	for _, v := range all {
-		if v.job == nil || v.protected { // without the leader, the other components are about to end
+		if v.job == nil { // without the leader, the other components are about to end
 			continue
 		}
 		if pr.ledger != nil {
@@ -210,6 +213,7 @@ func (pr *preemptor) addTwin(v *victim) {
 		tier:         v.tier,
 		qosPriority:  v.qosPriority,
 		wantsRequeue: true,
+		noRequeue:    v.noRequeue,
 	}
 	for _, j := range v.components {
 		minRunTime, grace := reclaimTerms(pr.view, j, pr.partitionNamed(j.Alloc.Partition))
@@ -226,7 +230,7 @@ func (pr *preemptor) addTwin(v *victim) {
 func (pr *preemptor) asVictim(pending *job.Job, part int) *victim {
 	j := *pending
 	j.Times.Start = pr.now
-	j.Alloc = &job.Allocation{Partition: pr.view.Partitions[part].Name}
+	j.Alloc = &job.Allocation{Partition: pr.view.Partitions[part].Name, Priority: j.Priority}
 	v := &victim{suspends: true}
 	pr.addComponent(v, &view.NodeAlloc{Job: j.ID, Record: &j, Partition: j.Alloc.Partition})
 	if pr.ledger != nil && isReclaimable(pr.view, &j, part) {
@@ -303,7 +307,7 @@ func (pr *preemptor) addComponent(v *victim, a *view.NodeAlloc) {
 	v.components = append(v.components, j)
 	v.qos = append(v.qos, j.QOS)
 	v.tier = max(v.tier, pr.view.Tier(pr.view.PartitionIndex(a.Partition)))
-	v.priority = max(v.priority, j.Priority)
+	v.priority = max(v.priority, j.Alloc.Priority)
 	if qos := pr.view.QOS(j.QOS); qos != nil {
 		v.qosPriority = max(v.qosPriority, qos.Priority)
 	}
@@ -313,19 +317,16 @@ func (pr *preemptor) addComponent(v *victim, a *view.NodeAlloc) {
 	}
 
 	suspended := j.State == job.Suspended && a.PreemptSuspended
-	v.protected = v.protected || j.State != job.Running && !suspended || j.Cancel != nil
 	v.suspends = v.suspends && mode == partition.PreemptSuspend || suspended
 	v.suspended = v.suspended && suspended
 	v.grace = max(v.grace, job.Time(grace)*view.Second)
 	v.wantsRequeue = v.wantsRequeue || mode == partition.PreemptRequeue
 	v.noRequeue = v.noRequeue || !isRequeueable(j)
-	if j.Alloc != nil {
-		wasted := pr.now - j.Times.Start
-		if mode == partition.PreemptSuspend {
-			wasted = 0
-		}
-		v.loss += lossOf(j, wasted)
+	wasted := pr.now - j.Times.Start
+	if mode == partition.PreemptSuspend {
+		wasted = 0
 	}
+	v.loss += lossOf(j, wasted)
 }
 
 // addLenders records the advance reservations from which a job has borrowed a node. Their jobs may

@@ -90,7 +90,7 @@ func TestAudit_Jobs(t *testing.T) {
 	held := job.HeldByAdmin
 	priority := uint32(7)
 	h.doAudited("hold", &Update{Target: Target{Job: id}, Hold: &held})
-	h.doAudited("priority", &Update{Target: Target{Job: array, Tasks: taskset.Of(2)}, Priority: &priority})
+	h.doAudited("priority", &Update{Target: Target{Job: array, Tasks: taskset.Of(2)}, Priority: &priority, ByOperator: true})
 	request := *h.job(id).Request
 	request.Name = "other"
 	request.Timing.Limit = 90

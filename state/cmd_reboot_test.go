@@ -186,7 +186,7 @@ func TestRebootJob_ClockStartsAfterBoot(t *testing.T) {
 		t.Errorf("lease = %d s, want 20", lease)
 	}
 	limit := job.Minutes(5)
-	h.must(&Update{Target: targets[0], Limit: &limit})
+	h.must(&Update{Target: targets[0], Limit: &limit, ByOperator: true})
 	if got := h.job(id).Times.LimitEnd; got != began+5*60_000 {
 		t.Errorf("limit expires %d ms after the start, want 5 minutes", got-began)
 	}

@@ -205,7 +205,7 @@ func TestReprioritize_SkipsFixedPriority(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(nil)
 	p := uint32(500)
-	h.must(&Update{Target: Target{Job: id}, Priority: &p})
+	h.must(&Update{Target: Target{Job: id}, Priority: &p, ByOperator: true})
 	if res := h.do(&Reprioritize{List: []JobPriority{{Job: id, Priority: 9}}}); len(res.Skipped) != 1 || h.job(id).Priority != 500 {
 		t.Errorf("priority %d, %+v", h.job(id).Priority, res)
 	}

@@ -19,6 +19,7 @@ type Start struct {
 	Alloc     job.Allocation `wire:"3"`
 	Limit     job.Minutes    `wire:"4"`
 	WaitTimes *job.WaitTimes `wire:"5"` // why the job was pending; nil if it did not wait or is unknown
+	Revision  uint32         `wire:"6"` // the Job.Revision for which the start was planned
 }
 
 // Kind implements Command.
@@ -94,6 +95,8 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 		alloc.Nodes[i].Spare = i > 0 && len(alloc.Nodes)-i <= int(r.Request.Recovery.SpareNodes)
 	}
 	alloc.Lease = m.leaseFor(r, alloc.Partition)
+	alloc.Requeueable = r.Request.IsRequeueable()
+	alloc.Priority = r.Priority
 	r.State = job.Running
 	r.Flags = 0
 	r.Expedited = false
@@ -208,6 +211,8 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 	switch {
 	case r.State != job.Pending:
 		return "it is " + r.State.String()
+	case r.Revision != c.Revision:
+		return "it was updated after the start was planned"
 	case r.Hold.IsHeld() || r.Times.Eligible == 0 || r.Times.Eligible > m.work.now:
 		return "it is held, or waits for its begin time or for other jobs"
 	case r.Array.Pending != nil && !r.Array.Pending.Has(int(c.Task)):

@@ -14,19 +14,24 @@ type Suspend struct {
 	// Resume it means that the preemptors have ended; the jobs resume unless they were also
 	// suspended explicitly.
 	Preempt bool `wire:"3"`
+	// ByUser is set if the sender is not an operator. Such a suspension does not pause the time limit,
+	// and is the only kind that such a sender can end.
+	ByUser bool `wire:"4"`
 }
 
 // Kind implements Command.
 func (*Suspend) Kind() Kind { return KindSuspend }
 
 // apply suspends or resumes the targeted jobs. A suspended job keeps its memory and GRES, and also
-// its cores unless it is preempted. Suspended time does not count toward the time limit.
+// its cores unless it is preempted. Suspended time does not count toward the time limit,
+// except with ByUser.
 func (c *Suspend) apply(m *Machine) Result {
-	return m.forEachTarget(c.Targets, func(r *jobRow) *Skip { return m.suspendJob(r, c.Resume, c.Preempt) })
+	return m.forEachTarget(c.Targets, func(r *jobRow) *Skip { return m.suspendJob(r, c) })
 }
 
 // suspendJob suspends or resumes one job, or returns why the job was skipped.
-func (m *Machine) suspendJob(r *jobRow, resume, preempt bool) *Skip {
+func (m *Machine) suspendJob(r *jobRow, c *Suspend) *Skip {
+	resume, preempt := c.Resume, c.Preempt
 	now := m.work.now
 	t := &r.Times
 	resumesPreempted := preempt && resume && r.State == job.Suspended
@@ -35,10 +40,19 @@ func (m *Machine) suspendJob(r *jobRow, resume, preempt bool) *Skip {
 		return newSkip(r, AlreadyDone, "is being terminated")
 	case resumesPreempted && (!r.isPreemptSuspended() || r.Alloc.AdminSuspended):
 		return newSkip(r, WrongState, "was suspended explicitly")
+	case c.ByUser && !resume && r.State == job.Suspended:
+		return nil
+	case c.ByUser && r.State == job.Suspended && !r.Alloc.SuspendedByUser:
+		return newSkip(r, Denied, "was suspended by an operator or for another job")
+	case c.ByUser && r.State == job.Suspended && r.isPreemptSuspended(): // the scheduler resumes it
+		r.endUserSuspension(now)
+		r.setPreemptSuspended(true)
 	case resume && r.State == job.Suspended:
+		r.endUserSuspension(now)
 		if r.isPreemptSuspended() {
 			if reason := m.checkResume(r); reason != "" {
-				m.setAdminSuspended(r, false)
+				r.setAdminSuspended(false)
+				m.put(r)
 				return newSkip(r, NoLongerFits, "was preempted by a job that still uses its cores: %s", reason)
 			}
 			r.setPreemptSuspended(false)
@@ -56,9 +70,16 @@ func (m *Machine) suspendJob(r *jobRow, resume, preempt bool) *Skip {
 		if preempt {
 			r.setPreemptSuspended(true)
 		}
+		r.setSuspendedByUser(c.ByUser)
+	case !resume && r.State == job.Suspended && preempt:
+		if r.isPreemptSuspended() {
+			return nil
+		}
+		r.setPreemptSuspended(true)
+		r.setAdminSuspended(true)
 	case !resume && r.State == job.Suspended:
-		m.setAdminSuspended(r, !preempt && r.isPreemptSuspended() || r.Alloc.AdminSuspended)
-		return nil
+		r.endUserSuspension(now)
+		r.setAdminSuspended(r.isPreemptSuspended())
 	case r.State == job.Pending:
 		return newSkip(r, WrongState, "is waiting")
 	case r.State.HasEnded():
@@ -88,15 +109,27 @@ func (r *jobRow) setPreemptSuspended(suspended bool) {
 	r.Alloc = &next
 }
 
-// setAdminSuspended sets Allocation.AdminSuspended and stores the row if that changes it.
-func (m *Machine) setAdminSuspended(r *jobRow, suspended bool) {
-	if r.Alloc.AdminSuspended == suspended {
-		return
-	}
+func (r *jobRow) setAdminSuspended(suspended bool) {
 	next := *r.Alloc
 	next.AdminSuspended = suspended
 	r.Alloc = &next
-	m.put(r)
+}
+
+func (r *jobRow) setSuspendedByUser(suspended bool) {
+	next := *r.Alloc
+	next.SuspendedByUser = suspended
+	r.Alloc = &next
+}
+
+// endUserSuspension pauses the time limit of a suspended job from now on, if it has kept running.
+func (r *jobRow) endUserSuspension(now job.Time) {
+	if !r.Alloc.SuspendedByUser {
+		return
+	}
+	r.setSuspendedByUser(false)
+	if r.Times.LimitEnd != 0 {
+		r.Times.LimitEnd -= now - r.Times.Suspend // resuming adds the whole suspension
+	}
 }
 
 // checkResume returns why a job suspended by preemption cannot reclaim its cores, or "" if it can.

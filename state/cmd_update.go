@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"slices"
 
 	"muster/job"
 )
@@ -28,6 +29,8 @@ type Update struct {
 	Licenses    []job.License `wire:"17"`
 	// OnlyPending skips a job that has started since the update was validated.
 	OnlyPending bool `wire:"24"`
+	// ByOperator permits the changes that a job's owner may not make; see checkTerms.
+	ByOperator bool `wire:"25"`
 }
 
 // Dependencies is a complete set of job dependencies. If Any is set, one of them suffices.
@@ -58,6 +61,12 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	case c.Priority != nil && *c.Priority == 0:
 		return newSkip(r, Invalid, "cannot be given priority 0; hold it instead")
 	}
+	if r.State.IsActive() && c.Request != nil && slices.Contains(c.Request.Partitions, r.Alloc.Partition) {
+		c = c.withPartitions(r.Request.Partitions) // the request may predate the start, which reduced them
+	}
+	if skip := checkTerms(r, c, pending); skip != nil {
+		return skip
+	}
 	if reason := m.checkUpdateCost(r, c); reason != "" {
 		return &Skip{Job: r.ID, Code: TooLarge, Text: reason}
 	}
@@ -76,6 +85,9 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	}
 	r.saveEndedAttempt()
 	r.Expedited = false // the place was granted to the job as it ran
+	if c.Request != nil || c.Account != nil || c.QOS != nil || c.Limit != nil {
+		r.Revision++
+	}
 	if c.SetLicenses {
 		m.setLicenses(r, c.Licenses)
 	}
@@ -134,6 +146,37 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	return nil
 }
 
+// withPartitions returns a copy of c whose request has the given partitions.
+func (c Update) withPartitions(names []string) *Update {
+	req := *c.Request
+	req.Partitions = names
+	c.Request = &req
+	return &c
+}
+
+// checkTerms returns why c may not be applied to a job, or nil if it may. A job that has started keeps
+// its terms, and only operators may improve a job's standing. The handler's checks are not enough: it
+// saw an earlier state, and only one of the records that c selects.
+func checkTerms(r *jobRow, c *Update, pending bool) *Skip {
+	changesRequest := !pending && c.Request != nil && !r.Request.MayChangeWhileRunning(c.Request, c.ByOperator)
+	changesAssociation := c.Account != nil && *c.Account != r.Account || c.QOS != nil && *c.QOS != r.QOS
+	switch {
+	case changesRequest, !pending && changesAssociation:
+		return newSkip(r, WrongState, "is no longer pending execution")
+	case c.ByOperator:
+		return nil
+	case c.Hold != nil && !c.Hold.IsHeld() && r.Hold == job.HeldByAdmin:
+		return newSkip(r, Denied, "can only be released by an operator")
+	case c.Priority != nil && (!pending || *c.Priority > r.Priority && !r.Hold.IsHeld()):
+		return newSkip(r, Denied, "can only be given this priority by an operator")
+	case !pending && c.Limit != nil && *c.Limit > r.Times.Limit:
+		return newSkip(r, Denied, "can only be extended by an operator")
+	case len(c.Licenses) > 0:
+		return newSkip(r, Denied, "can only be given licenses by an operator")
+	}
+	return nil
+}
+
 // checkUpdateCost returns why c would make the record of an array too large, or "" if it would not.
 func (m *Machine) checkUpdateCost(r *jobRow, c *Update) string {
 	if r.Array.JobID == 0 || c.Request == nil && c.Comment == nil && c.Deps == nil {
@@ -157,6 +200,7 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 	if c.Limit == nil {
 		return
 	}
+	before := r.Times
 	r.Times.Limit = *c.Limit
 	if r.State == job.Pending || r.IsRequeuing() {
 		req := *r.Request
@@ -168,6 +212,12 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 	if *c.Limit == 0 {
 		r.Times.LimitEnd = m.work.now
 	}
+	if *c.Limit == 0 && r.IsLimitPaused() {
+		r.Times.LimitEnd = r.Times.Suspend // resuming adds the time since
+	}
+	if *c.Limit <= before.Limit && before.LimitEnd != 0 { // only a longer limit postpones the end
+		r.Times.LimitEnd = min(r.Times.LimitEnd, before.LimitEnd)
+	}
 	r.capAtReservationEnd()
 }
 
@@ -178,6 +228,7 @@ func (m *Machine) updateHold(r *jobRow, c *Update) {
 		r.Flags = r.Flags&^job.RequeueHold | job.Requeued
 	}
 	switch {
+	case r.Hold == job.HeldByAdmin && !c.ByOperator: // a user's hold does not replace it
 	case c.Hold != nil && c.Hold.IsHeld():
 		r.Hold = *c.Hold
 		r.Priority = 0
@@ -197,6 +248,11 @@ func (m *Machine) updateHold(r *jobRow, c *Update) {
 	if c.Priority != nil && !r.Hold.IsHeld() {
 		r.Priority = *c.Priority
 		r.FixedPriority = true
+	}
+	if c.Priority != nil && r.State.IsActive() {
+		alloc := *r.Alloc
+		alloc.Priority = *c.Priority
+		r.Alloc = &alloc
 	}
 	if !r.Hold.IsHeld() && r.Priority == 0 {
 		r.Priority = m.nextPriority()

@@ -230,4 +230,5 @@ const (
 	// Incomplete means that the sender has used up its work budget for this entry. Proposing the
 	// same envelope again continues the command.
 	Incomplete
+	Denied // only an operator may make the change
 )

@@ -137,7 +137,11 @@ func (h *harness) startCmd(id job.ID, task uint32, core int, nodes ...string) *S
 		a.MemoryMB += 100
 	}
 	a.BatchNode = a.Nodes[0].Node
-	return &Start{Job: id, Task: task, Alloc: a, Limit: 10}
+	start := &Start{Job: id, Task: task, Alloc: a, Limit: 10}
+	if j := h.m.Snapshot().Job(id); j != nil {
+		start.Revision = j.Revision
+	}
+	return start
 }
 
 // start starts an ordinary job on core 0 of each named node.

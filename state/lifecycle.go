@@ -10,7 +10,7 @@ import (
 const requeueFlags = job.RequeueFlags
 
 // isRequeueable reports whether a job may be requeued automatically.
-func isRequeueable(r *jobRow) bool { return r.Request.Requeue && !r.Request.Interactive }
+func isRequeueable(r *jobRow) bool { return r.Request.IsRequeueable() }
 
 // endAttempt sets the end state of an active row: the one in its termination request if it has
 // one, otherwise the given state. The caller must then call finish.

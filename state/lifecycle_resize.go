@@ -121,15 +121,19 @@ func (m *Machine) checkLicenseUpdate(r *jobRow, list []job.License) *Skip {
 	return nil
 }
 
-// setLicenses replaces the licenses of a running job.
+// setLicenses replaces the licenses of a running job. The time with the old ones gets its own
+// accounting record.
 func (m *Machine) setLicenses(r *jobRow, list []job.License) {
+	if slices.Equal(list, r.Alloc.Licenses) {
+		return
+	}
 	next := *r.Alloc
 	next.Licenses = list
 	if p := m.work.Partition(next.Partition); p != nil {
 		accounting.SetBilling(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
 	}
 	if r.Flags&job.Configuring == 0 { // a configuring job has no usage yet
-		m.chargeResize(r, &next, false)
+		m.chargeResize(r, &next, true)
 	}
 	r.Alloc = &next
 }

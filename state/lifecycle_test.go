@@ -382,7 +382,7 @@ func TestSuspend_ExtendsTimeLimit(t *testing.T) {
 		t.Errorf("the limit moved by %d ms, want 100000", got)
 	}
 	limit := job.Minutes(20)
-	h.must(&Update{Target: Target{Job: id}, Limit: &limit})
+	h.must(&Update{Target: Target{Job: id}, Limit: &limit, ByOperator: true})
 	if got := h.job(id).Times.LimitEnd - end; got != 700_000 {
 		t.Errorf("after an update the limit moved by %d ms, want 700000", got)
 	}

@@ -86,7 +86,8 @@ func (g *generator) command() Command {
 	case 14:
 		return &Requeue{Targets: []Target{g.target()}, Hold: job.Hold(g.pick("hold", 2)), Special: g.pick("special", 4) == 0}
 	case 15:
-		return &Suspend{Targets: []Target{g.target()}, Resume: g.pick("resume", 2) == 0, Preempt: g.pick("displaced", 2) == 0}
+		sender := g.pick("sender", 3)
+		return &Suspend{Targets: []Target{g.target()}, Resume: g.pick("resume", 2) == 0, Preempt: sender == 0, ByUser: sender == 1}
 	case 16:
 		return g.updateCmd()
 	case 17, 18:
@@ -179,6 +180,9 @@ func (g *generator) startCmd() Command {
 		for _, id := range j.Het.IDs {
 			one := *s
 			one.Job = id
+			if component := g.h.m.Snapshot().Job(id); component != nil {
+				one.Revision = component.Revision
+			}
 			if id != s.Job {
 				one.Alloc = g.h.startCmd(id, task, g.pick("core", 5), nodes[g.pick("which node", len(nodes))]).Alloc
 			}
@@ -211,7 +215,7 @@ func (g *generator) reportCmd() Command {
 }
 
 func (g *generator) updateCmd() Command {
-	c := &Update{Target: g.target()}
+	c := &Update{Target: g.target(), ByOperator: g.pick("operator", 4) > 0}
 	switch g.pick("part", 7) {
 	case 6:
 		for j := range g.h.m.Snapshot().AllocatedJobs() {

@@ -271,7 +271,7 @@ func (s *Snapshot) AllocatedJobs() iter.Seq[*job.Job] {
 	}
 }
 
-// EndingBefore yields the running jobs whose time limit expires before t, earliest first.
+// EndingBefore yields the jobs whose time limit runs and expires before t, earliest first.
 func (s *Snapshot) EndingBefore(t job.Time) iter.Seq[*job.Job] {
 	return s.jobsForKeys(s.keysBelow(byLimit, uint64(t)))
 }

@@ -36,7 +36,7 @@ const (
 	byQueue                      // pending jobs; a: inverted priority; b: job ID
 	byNode                       // unreleased shares; a: node ID; b: job ID
 	byAllocated                  // active jobs and jobs with unreleased shares; a: job ID
-	byLimit                      // running jobs; a: end of the time limit; b: job ID
+	byLimit                      // jobs whose time limit runs; a: its end; b: job ID
 	byFinish                     // purgeable jobs; a: end time; b: job ID
 	byDepend                     // a: slotKey or singletonKey; b: ID of the dependent job
 	byDue                        // pending jobs; a: nextDueTime; b: job ID
@@ -165,7 +165,7 @@ func appendEntries(dst []indexEntry, j *job.Job) []indexEntry {
 		sortEntries(dst[at:])
 		add(byAllocated, id, 0)
 	}
-	if j.State == job.Running && j.Times.LimitEnd != 0 {
+	if j.State.IsActive() && !j.IsLimitPaused() && j.Times.LimitEnd != 0 {
 		add(byLimit, uint64(j.Times.LimitEnd), id)
 	}
 	if j.State == job.Pending {

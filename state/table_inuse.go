@@ -95,7 +95,7 @@ func newJobLoad(r *jobRow) jobLoad {
 	load.alloc = r.Alloc
 	load.limitEnd = r.Times.LimitEnd
 	load.timedOut = r.Cancel != nil && r.Cancel.FinalState == job.Timeout
-	load.suspended = r.State == job.Suspended
+	load.suspended = r.IsLimitPaused()
 	if load.suspended && load.limitEnd != 0 {
 		load.secondsLeft = uint64(max(0, (load.limitEnd - r.Times.Suspend).Unix()))
 	}

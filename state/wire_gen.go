@@ -581,6 +581,7 @@ func (s *Start) Code(coder *wire.Coder) {
 	wire.Struct(coder, 3, &s.Alloc)
 	wire.Uint(coder, 4, &s.Limit)
 	wire.Pointer(coder, 5, &s.WaitTimes)
+	wire.Uint(coder, 6, &s.Revision)
 }
 
 // Code implements wire.Message.
@@ -644,6 +645,7 @@ func (s *Suspend) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &s.Targets)
 	coder.Bool(2, &s.Resume)
 	coder.Bool(3, &s.Preempt)
+	coder.Bool(4, &s.ByUser)
 }
 
 // Code implements wire.Message.
@@ -702,6 +704,7 @@ func (u *Update) Code(coder *wire.Coder) {
 	coder.Bool(16, &u.SetLicenses)
 	wire.Slice(coder, 17, &u.Licenses)
 	coder.Bool(24, &u.OnlyPending)
+	coder.Bool(25, &u.ByOperator)
 }
 
 // Code implements wire.Message.

@@ -32,6 +32,8 @@ func ResultText(code state.Code, text string) string {
 		return slurm.TextBatchOnly
 	case state.OverLimit:
 		return slurm.TextPolicy
+	case state.Denied:
+		return slurm.TextDenied
 	}
 	if text != "" {
 		return text
@@ -48,6 +50,8 @@ func ResultError(res state.Result) error {
 		return nil
 	case state.NoSuchJob, state.NoSuchNode, state.NoSuchPartition, state.NoSuchReservation:
 		kind = api.ErrNotFound
+	case state.Denied:
+		kind = api.ErrDenied
 	case state.TooOld:
 		kind = api.ErrTooOld
 	case state.Invalid, state.TooLarge:

@@ -118,6 +118,9 @@ func (t *JobTarget) FailureIfUnchanged(r *state.Result) *api.Failure {
 	if i := slices.IndexFunc(r.Skipped, func(s state.Skip) bool { return s.Code == state.TooLarge }); i >= 0 {
 		return t.Failure(r.Skipped[i].Text)
 	}
+	if slices.ContainsFunc(r.Skipped, func(s state.Skip) bool { return s.Code == state.Denied }) {
+		return t.Failure(slurm.TextDenied)
+	}
 	if skipped := t.Skipped(r); len(skipped) > 0 && len(skipped) >= len(t.Records) {
 		return t.Failure(ResultText(skipped[0].Code, skipped[0].Text))
 	}
@@ -252,12 +255,13 @@ func (t *JobTarget) SplitByRequest() []JobTarget {
 type updateKey struct {
 	request       *job.Request // the state stores equal requests once
 	account, qos  string
+	limit         job.Minutes
 	ended, active bool
 	component     uint32 // components of a heterogeneous job are always updated separately
 }
 
 func updateKeyFor(j *job.Job) updateKey {
-	return updateKey{j.Request, j.Account, j.QOS, j.State.HasEnded(), j.State.IsActive(), j.Het.Offset}
+	return updateKey{j.Request, j.Account, j.QOS, j.Times.Limit, j.State.HasEnded(), j.State.IsActive(), j.Het.Offset}
 }
 
 // TargetOfRecord returns the state.Target that addresses exactly one record. For the pending

@@ -49,14 +49,14 @@ func (f *Feed) modifyNode(at int) *view.Node {
 
 func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) view.NodeAlloc {
 	until := j.Times.LimitEnd
+	if j.IsLimitPaused() {
+		until = 0
+	}
 	if j.State.HasEnded() || j.Cancel != nil {
 		until = 1 // the job is about to end
 		if j.Cancel != nil && j.Cancel.Grace > 0 {
 			until = j.Cancel.At + job.Time(j.Cancel.Grace)*1000
 		}
-	}
-	if j.State == job.Suspended {
-		until = 0
 	}
 	return view.NodeAlloc{Job: j.ID, Subject: subject, Record: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.ResourcesOf(s), PreemptSuspended: s.PreemptSuspended,
 		Expedited: j.WillBeExpedited(), ExclusiveTopo: j.Request.Placement.Sharing == job.ExclusiveTopo}

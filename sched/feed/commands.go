@@ -17,8 +17,8 @@ const maxExpiredBatch = 4096
 // maxExpiredSetBytes is the size of the task sets at which such a command is full.
 const maxExpiredSetBytes = 1 << 20
 
-// Commands converts a plan into state commands. Preemptions come first, because the starts need
-// the resources that they free.
+// Commands converts a plan that was made from snap into state commands. Preemptions come first,
+// because the starts need the resources that they free.
 func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	var list []state.Command
 	for _, v := range plan.Preempt {
@@ -126,8 +126,12 @@ func appendStarts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) 
 	for i := range plan.Starts {
 		s := &plan.Starts[i]
 		j := snap.Job(s.Job)
+		start := &state.Start{Job: s.Job, Task: s.Task, Alloc: s.Alloc, Limit: s.Limit}
+		if j != nil {
+			start.Revision = j.Revision
+		}
 		if j == nil || j.Het.Leader == 0 {
-			list = append(list, &state.Start{Job: s.Job, Task: s.Task, Alloc: s.Alloc, Limit: s.Limit})
+			list = append(list, start)
 			continue
 		}
 		all := hetStarts[j.Het.Leader]
@@ -139,7 +143,7 @@ func appendStarts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) 
 			hetStarts[j.Het.Leader] = all
 			list = append(list, all)
 		}
-		all.Components = append(all.Components, state.Start{Job: s.Job, Task: s.Task, Alloc: s.Alloc, Limit: s.Limit})
+		all.Components = append(all.Components, *start)
 	}
 	return list
 }

@@ -47,7 +47,7 @@ func (e *jobEnd) usage(now job.Time) *accounting.InUse {
 	switch {
 	case e.Job.State == job.Pending: // started by this cycle
 		use = use.EndingAt(limitEnd(now, e.Limit))
-	case e.Job.State == job.Suspended && times.LimitEnd != 0:
+	case e.Job.IsLimitPaused() && times.LimitEnd != 0:
 		use = use.Suspended(uint64(max(0, (times.LimitEnd - times.Suspend).Unix())))
 	default:
 		use = use.EndingAt(times.LimitEnd)

@@ -60,7 +60,7 @@ func (c *chooser) preemptionOf(a *view.NodeAlloc, j *job.Job) (Preemption, bool)
 		return p, true
 	}
 	mode, exempt, grace := view.PreemptionOf(c.view.Policy, c.view.Registry, victim, c.view.Partitions[part].Partition)
-	p.Requeue = mode == partition.PreemptRequeue && victim.Request.Requeue && !victim.Request.Interactive
+	p.Requeue = mode == partition.PreemptRequeue && victim.Request.IsRequeueable()
 	p.Grace = grace
 	return p, c.now >= victim.Times.Start+job.Time(exempt)*view.Second
 }

@@ -276,7 +276,7 @@ func (c *Core) StartOn(t testing.TB, id job.ID, node string) {
 	n := c.Snapshot().NodeByName(node)
 	a := job.Allocation{Partition: "debug", BatchNode: n.ID, CPUs: 1, MemoryMB: 10}
 	a.Nodes = []job.Share{{Node: n.ID, Name: node, CPUs: 1, Tasks: 1, MemoryMB: 10, Cores: bitset.Of(0)}}
-	c.MustApply(t, &state.Start{Job: id, Task: job.NoTask, Alloc: a, Limit: 10})
+	c.MustApply(t, &state.Start{Job: id, Task: job.NoTask, Alloc: a, Limit: 10, Revision: c.Snapshot().Job(id).Revision})
 }
 
 // Sacctmgr runs a sacctmgr-style change such as "add user alice account=phys".

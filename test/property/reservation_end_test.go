@@ -62,7 +62,7 @@ func TestReservationEnd_CapsSuspendedAndExtendedJobs(t *testing.T) {
 	tc.Time += 10 * 60_000
 	tc.commit(&state.Suspend{Targets: targets, Resume: true})
 	tc.checkEndsIn(id, 20)
-	tc.commit(&state.Update{Target: targets[0], Limit: new(job.Minutes(600))})
+	tc.commit(&state.Update{Target: targets[0], Limit: new(job.Minutes(600)), ByOperator: true})
 	tc.checkEndsIn(id, 20)
 }
 

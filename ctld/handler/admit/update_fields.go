@@ -18,7 +18,7 @@ import (
 // field describes one job field that scontrol update JobId= can set.
 type field struct {
 	name      string
-	running   bool // may also be changed while the job is running
+	running   bool // accepted while the job is running; job.Request.MayChangeWhileRunning has the last word
 	operator  bool // requires operator rights
 	relative  bool // accepts += and -=
 	placement bool // affects where the job can run
@@ -274,7 +274,7 @@ func setPriority(u *jobUpdate, p api.Pair) error {
 	}
 	if n == 0 {
 		held := job.HeldByUser
-		if u.callerIsOperator() || u.job.Hold == job.HeldByAdmin {
+		if u.callerIsOperator() {
 			held = job.HeldByAdmin
 		}
 		u.cmd.Hold = &held
@@ -319,8 +319,11 @@ func setAccount(u *jobUpdate, p api.Pair) error {
 }
 
 func setQOS(u *jobUpdate, p api.Pair) error {
-	if u.job.State != job.Pending && p.Value != u.job.QOS {
-		return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
+	if u.job.State != job.Pending {
+		if p.Value != u.job.QOS {
+			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
+		}
+		return nil
 	}
 	u.cmd.QOS = &p.Value
 	u.request.QOS = p.Value

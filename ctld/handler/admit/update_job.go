@@ -210,7 +210,8 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 	j := t.Records[0]
 	u := &jobUpdate{
 		submission: submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), owner: *j.Owner},
-		ctx:        ctx, array: t.Array, job: j, request: *j.Request, cmd: &state.Update{Target: t.State}, tasks: countTasks(t),
+		ctx:        ctx, array: t.Array, job: j, request: *j.Request, tasks: countTasks(t),
+		cmd: &state.Update{Target: t.State, ByOperator: r.IsOperator(snap)},
 	}
 	err := u.apply(c.fields)
 	c.excess += u.excess * len(t.Records)

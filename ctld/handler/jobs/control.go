@@ -176,7 +176,7 @@ func (c *controlCall) buildCommand(t *service.JobTarget) (state.Command, string)
 		if !canModify {
 			return nil, slurm.TextDenied
 		}
-		return c.suspend(t)
+		return c.suspend(t, isOperator)
 	}
 	return c.notify(t, canModify)
 }
@@ -192,13 +192,6 @@ func (c *controlCall) hold(t *service.JobTarget, isOperator bool) (state.Command
 	if service.AllFinished(t.Records) {
 		return nil, slurm.TextEnded
 	}
-	if c.req.Verb != "release" && !isOperator && slices.ContainsFunc(t.Records, heldByAdmin) {
-		t.Records = slices.DeleteFunc(slices.Clone(t.Records), heldByAdmin)
-		if len(t.Records) == 0 {
-			return nil, ""
-		}
-		t.State = service.TargetOfRecords(t.Records)
-	}
 	held := job.HeldByUser
 	switch {
 	case c.req.Verb == "release":
@@ -206,10 +199,8 @@ func (c *controlCall) hold(t *service.JobTarget, isOperator bool) (state.Command
 	case c.req.Verb == "hold" && isOperator:
 		held = job.HeldByAdmin
 	}
-	return &state.Update{Target: t.State, Hold: &held}, ""
+	return &state.Update{Target: t.State, Hold: &held, ByOperator: isOperator}, ""
 }
-
-func heldByAdmin(j *job.Job) bool { return j.Hold == job.HeldByAdmin }
 
 // maxNotice is the maximum length in bytes of a notify message, which is stored in the job record.
 const maxNotice = 1024
@@ -294,7 +285,7 @@ func (c *controlCall) skipCronRun(j *job.Job) (state.Command, string) {
 }
 
 // suspend builds the command for suspend and resume.
-func (c *controlCall) suspend(t *service.JobTarget) (state.Command, string) {
+func (c *controlCall) suspend(t *service.JobTarget, isOperator bool) (state.Command, string) {
 	resume := c.req.Verb == "resume"
 	from := job.Running
 	if resume {
@@ -311,5 +302,5 @@ func (c *controlCall) suspend(t *service.JobTarget) (state.Command, string) {
 		}
 		// Suspending a suspended job is not an error.
 	}
-	return &state.Suspend{Targets: []state.Target{t.State}, Resume: resume}, ""
+	return &state.Suspend{Targets: []state.Target{t.State}, Resume: resume, ByUser: !isOperator}, ""
 }

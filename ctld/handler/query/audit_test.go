@@ -28,7 +28,7 @@ func TestAuditList(t *testing.T) {
 	priority := uint32(3)
 	begin := c.now
 	applyAs(0, "root", "weight", &state.UpdateNodes{Names: []string{"n1", "n2"}, Weight: &weight})
-	applyAs(1001, "oper", "priority", &state.Update{Target: state.Target{Job: id}, Priority: &priority})
+	applyAs(1001, "oper", "priority", &state.Update{Target: state.Target{Job: id}, Priority: &priority, ByOperator: true})
 	list := func(q api.AuditQuery) string {
 		t.Helper()
 		var reply api.AuditList

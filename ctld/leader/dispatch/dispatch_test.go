@@ -460,7 +460,7 @@ func TestDispatcher_TimeLimitSuspendAndStrays(t *testing.T) {
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
 	limit := job.Minutes(60)
-	c.mustApply(&state.Update{Target: state.Target{Job: id}, Limit: &limit})
+	c.mustApply(&state.Update{Target: state.Target{Job: id}, Limit: &limit, ByOperator: true})
 	m := n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetTimeLimits()) > 0 })
 	if got, want := m.Desired.TimeLimits[0].EndMs, int64(c.job(id).Times.Start)+3_600_000; got != want {
 		t.Errorf("end time = %d, want %d", got, want)

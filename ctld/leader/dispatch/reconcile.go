@@ -239,9 +239,9 @@ func (s *Session) clockLagMS(snap *state.Snapshot, j *job.Job) int64 {
 }
 
 // endMS returns the time on the attempt clock at which the node should terminate the attempt on its
-// own, or 0 for never. A suspended attempt has no such time.
+// own, or 0 for never. There is no such time while the time limit is paused.
 func (s *Session) endMS(snap *state.Snapshot, j *job.Job) int64 {
-	if j.Times.LimitEnd == 0 || j.State == job.Suspended {
+	if j.Times.LimitEnd == 0 || j.IsLimitPaused() {
 		return 0
 	}
 	var overTimeMS int64

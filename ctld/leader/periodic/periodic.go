@@ -110,7 +110,7 @@ func overdueJobs(snap *state.Snapshot, now job.Time, overTime, killWait uint32) 
 	grace := time.Duration(overTime)*time.Minute + time.Duration(killWait)*time.Second + enforcementSlack
 	var list []state.Command
 	for j := range snap.EndingBefore(now.Add(-grace)) {
-		if j.Cancel != nil || j.State != job.Running || j.Alloc.Booting || j.IsUnconfirmed() {
+		if j.Cancel != nil || j.Alloc.Booting || j.IsUnconfirmed() {
 			continue
 		}
 		list = append(list, timeoutCommand(j))
