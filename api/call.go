@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/internal/english"
+	"muster/job"
 )
 
 // Call is one RPC request from a client. Body holds the wire-encoded request message of Method.
@@ -62,6 +63,10 @@ type Caller struct {
 	// OnController is set if the caller's process runs on a controller host. Every agent sets it, and
 	// the controller clears it unless the agent has a controller's certificate.
 	OnController bool `wire:"210"`
+	// Origin is set by the controller. It lists the credentials that vouch for the caller.
+	Origin job.Origin `wire:"90"`
+	// ByToken is set by the controller if the caller presented a token or a session cookie.
+	ByToken bool `wire:"91"`
 }
 
 // End terminates the response to a Call. It follows the last chunk, if there is any.

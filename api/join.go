@@ -5,7 +5,7 @@ import "muster/job"
 // RPC methods that control admission to the cluster.
 const (
 	MethodTokens = "tokens.change"   // TokenRequest, TokenReply
-	MethodRevoke = "identity.revoke" // RevokeRequest, empty TokenReply
+	MethodRevoke = "identity.revoke" // RevokeRequest, RevokeReply
 	// MethodUserToken issues a token that authenticates as the caller.
 	MethodUserToken = "user.token" // UserTokenRequest, UserTokenReply
 	// MethodJoin is the call that a controller makes internally for a host that presents a join
@@ -33,6 +33,8 @@ type JoinRequest struct {
 	From        string `wire:"6"` // set by the controller; the host's value is ignored
 	// Hosts lists the host names and IP addresses at which HTTPS clients reach a joining controller.
 	Hosts []string `wire:"235"`
+	// Renew states that the host has an earlier key, which may have been issued offline.
+	Renew bool `wire:"90"`
 }
 
 // JoinReply holds the new certificate and the settings that a daemon needs to start.
@@ -101,6 +103,8 @@ type TokenRecord struct {
 	Expires job.Time `wire:"8"`
 	By      string   `wire:"9"`
 
+	Origin job.Origin `wire:"90"`
+
 	Dynamic        bool     `wire:"200"`
 	LimitsFeatures bool     `wire:"201"`
 	Features       []string `wire:"202"`
@@ -110,10 +114,40 @@ type TokenRecord struct {
 	Privileged bool     `wire:"172"`
 }
 
-// RevokeRequest revokes all certificates issued so far to one daemon.
+// RevokeRequest revokes all certificates issued so far to one daemon, or all tokens of one user, and
+// the credentials that came from them.
 type RevokeRequest struct {
 	Role string `wire:"1"`
 	Name string `wire:"2"`
+	Hold bool   `wire:"3"` // hold the jobs in RevokeReply
+	// JoinedHosts decides about the hosts that joined with tokens from the revoked host. If it is
+	// empty, they are revoked, but a request that would revoke nodes, or the hosts that a controller
+	// admitted, is refused.
+	JoinedHosts string `wire:"4"`
+}
+
+// Values of RevokeRequest.JoinedHosts.
+const (
+	RevokeJoinedHosts = "revoke"
+	KeepJoinedHosts   = "keep"
+)
+
+// RevokeReply lists what came from the revoked credentials.
+type RevokeReply struct {
+	Hosts  []job.Credential `wire:"1"` // other hosts that are revoked
+	Tokens []TokenRecord    `wire:"2"` // join and portal tokens that were dropped
+	Jobs   []SubmittedJob   `wire:"3"` // jobs that have not ended, and crontab entries
+	// MoreJobs is the number of jobs that did not fit into Jobs.
+	MoreJobs uint32 `wire:"4"`
+}
+
+// SubmittedJob describes a job, a whole array or a crontab entry.
+type SubmittedJob struct {
+	ID    job.ID    `wire:"1"`
+	User  string    `wire:"2"`
+	Name  string    `wire:"3"`
+	State job.State `wire:"4"`
+	Cron  string    `wire:"5"` // the schedule of a crontab entry
 }
 
 // UserTokenRequest requests a token that authenticates as the caller.

@@ -13,7 +13,7 @@ const (
 	// MethodWebLink registers a sign-in link for the caller.
 	MethodWebLink = "web.link" // WebLinkRequest, WebLinkReply
 	// MethodWebSession starts or ends a session. Only controllers may call it.
-	MethodWebSession = "web.session" // WebSessionRequest; no reply
+	MethodWebSession = "web.session" // WebSessionRequest, WebSessionReply
 )
 
 // WebLinkLifetime is how long a sign-in link can be used.
@@ -37,6 +37,11 @@ type WebSessionRequest struct {
 	Ticket [32]byte `wire:"2"`
 	Redeem [32]byte `wire:"3"`
 	End    [32]byte `wire:"4"`
+}
+
+// WebSessionReply describes the session that was started.
+type WebSessionReply struct {
+	Lifetime uint32 `wire:"1"` // longest time that the session lasts, in seconds
 }
 
 // PortalRole is the TokenRequest.Role of a token with which a portal acts for users in the REST API.

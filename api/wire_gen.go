@@ -4,6 +4,7 @@ package api
 
 import (
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // Code implements wire.Message.
@@ -185,6 +186,8 @@ func (c *Caller) Code(coder *wire.Coder) {
 	wire.Texts(coder, 8, &c.GroupNames)
 	coder.Bool(9, &c.Unprivileged)
 	coder.String(43, &c.RootOf)
+	wire.Slice(coder, 90, (*[]job.Credential)(&c.Origin))
+	coder.Bool(91, &c.ByToken)
 	coder.Bool(210, &c.OnController)
 }
 
@@ -814,6 +817,7 @@ func (j *JoinRequest) Code(coder *wire.Coder) {
 	coder.Bytes(4, &j.Certificate)
 	coder.Bytes(5, &j.RequestID)
 	coder.String(6, &j.From)
+	coder.Bool(90, &j.Renew)
 	wire.Texts(coder, 235, &j.Hosts)
 }
 
@@ -1256,9 +1260,19 @@ func (r *RevocationRecord) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *RevokeReply) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &r.Hosts)
+	wire.Slice(coder, 2, &r.Tokens)
+	wire.Slice(coder, 3, &r.Jobs)
+	wire.Uint(coder, 4, &r.MoreJobs)
+}
+
+// Code implements wire.Message.
 func (r *RevokeRequest) Code(coder *wire.Coder) {
 	coder.String(1, &r.Role)
 	coder.String(2, &r.Name)
+	coder.Bool(3, &r.Hold)
+	coder.String(4, &r.JoinedHosts)
 }
 
 // Code implements wire.Message.
@@ -1543,6 +1557,15 @@ func (s *SubmitRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *SubmittedJob) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.ID)
+	coder.String(2, &s.User)
+	coder.String(3, &s.Name)
+	wire.Uint(coder, 4, &s.State)
+	coder.String(5, &s.Cron)
+}
+
+// Code implements wire.Message.
 func (t *Table) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &t.Fields)
 	wire.Slice(coder, 2, &t.Rows)
@@ -1647,6 +1670,7 @@ func (t *TokenRecord) Code(coder *wire.Coder) {
 	wire.Int(coder, 7, &t.Created)
 	wire.Int(coder, 8, &t.Expires)
 	coder.String(9, &t.By)
+	wire.Slice(coder, 90, (*[]job.Credential)(&t.Origin))
 	coder.String(170, &t.Portal)
 	wire.Texts(coder, 171, &t.Users)
 	coder.Bool(172, &t.Privileged)
@@ -1927,6 +1951,11 @@ func (w *WebLinkReply) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (w *WebLinkRequest) Code(coder *wire.Coder) {
 	coder.Fixed(1, w.Ticket[:])
+}
+
+// Code implements wire.Message.
+func (w *WebSessionReply) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &w.Lifetime)
 }
 
 // Code implements wire.Message.

@@ -8,7 +8,7 @@ type accessTable struct {
 	Containers       bool    `toml:"containers" default:"true" doc:"Whether jobs and steps may use --container-image, --container-name and --container."`
 	Metrics          bool    `toml:"metrics" default:"true" doc:"Whether controllers and nodes serve Prometheus metrics and service discovery, which need no authentication (MetricsType)."`
 	UserTokens       bool    `toml:"user_tokens" default:"true" doc:"Whether all users may run scontrol token and muster web (AuthAltTypes=auth/jwt). If false, only administrators may. Existing tokens, portal tokens and single sign-on are not affected."`
-	MaxTokenLifespan seconds `toml:"max_token_lifespan" default:"0" doc:"Longest lifespan that users other than administrators may request from scontrol token. 0 allows the maximum of 366 days."`
+	MaxTokenLifespan seconds `toml:"max_token_lifespan" default:"0" doc:"Longest lifespan of the tokens from scontrol token, and of the sessions from muster web, of users other than administrators. 0 allows the maximum of 366 days."`
 }
 
 func (b *builder) buildAccess() {

@@ -2,6 +2,7 @@ package conf
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 
 	"muster/internal/loopback"
@@ -17,8 +18,10 @@ type webTable struct {
 	OIDCIssuer           string `toml:"oidc_issuer" doc:"Issuer URL of an OpenID Connect provider. It enables single sign-on, and the provider's ID tokens as bearer tokens."`
 	OIDCClientID         string `toml:"oidc_client_id" doc:"Muster's client ID at the provider. Tokens must name it as their audience."`
 	OIDCClientSecretFile string `toml:"oidc_client_secret_file" doc:"File on every controller that contains the client secret. Omit it for a public client."`
-	OIDCUserClaim        string `toml:"oidc_user_claim" default:"preferred_username" doc:"Claim that holds the user name. Users must not be able to change it at the provider."`
+	OIDCUserClaim        string `toml:"oidc_user_claim" doc:"Claim that holds the user name; required with oidc_issuer. The provider must not let users change it, and must never reassign a value."`
 	OIDCUserSuffix       string `toml:"oidc_user_suffix" doc:"Suffix that the claim must have, and that is removed to get the user name, such as @example.org for the email claim."`
+
+	OIDCSystemUsers []string `toml:"oidc_system_users" doc:"System accounts (UID below 1000, and nobody) for which the provider may act. It can never act for root or for the controllers' own system account."`
 }
 
 func (b *builder) buildWeb() {
@@ -46,7 +49,7 @@ func (b *builder) buildWeb() {
 func (b *builder) buildOIDC() {
 	t := &b.schema.Web
 	if t.OIDCIssuer == "" {
-		if t.OIDCClientID != "" || t.OIDCClientSecretFile != "" || t.OIDCUserSuffix != "" {
+		if t.OIDCClientID != "" || t.OIDCClientSecretFile != "" || t.OIDCUserClaim != "" || t.OIDCUserSuffix != "" || len(t.OIDCSystemUsers) > 0 {
 			b.fail("web", "the oidc_ settings need oidc_issuer")
 		}
 		return
@@ -55,12 +58,16 @@ func (b *builder) buildOIDC() {
 	if t.OIDCClientID == "" || t.OIDCUserClaim == "" {
 		b.fail("web.oidc_issuer", "oidc_issuer needs oidc_client_id and oidc_user_claim")
 	}
+	if slices.Contains(t.OIDCSystemUsers, "root") {
+		b.fail("web.oidc_system_users", "oidc_system_users: the provider cannot act for root")
+	}
 	b.file.Cluster.HTTP.OIDC = partition.OIDC{
 		Issuer:           t.OIDCIssuer,
 		ClientID:         t.OIDCClientID,
 		ClientSecretFile: b.absolutePath("web", "oidc_client_secret_file", t.OIDCClientSecretFile),
 		UserClaim:        t.OIDCUserClaim,
 		UserSuffix:       t.OIDCUserSuffix,
+		SystemUsers:      t.OIDCSystemUsers,
 	}
 }
 

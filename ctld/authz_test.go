@@ -3,7 +3,6 @@ package ctld
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"muster/api"
 	"muster/api/identity"
@@ -144,14 +143,11 @@ func TestAuthz_NodeCannotBorrowNameOrToken(t *testing.T) {
 	n1 := identity.Peer{Role: identity.Compute, Name: "n1"}
 	note := &api.UpdateRequest{Pairs: []api.Pair{{Name: "NodeName", Value: "n1"}, {Name: "Comment", Value: "x"}}}
 	r := &service.Request{Call: api.Call{Method: api.MethodUpdateNode, Body: wire.Encode(nil, note)}, Caller: api.Caller{User: "alice"}}
-	if err := c.authorizer.Authorize(t.Context(), n1, r, c.methods[r.Method]); err != nil || r.Actor().User != "root" {
+	if err := c.authorizer.Authorize(t.Context(), n1, 0, r, c.methods[r.Method]); err != nil || r.Actor().User != "root" {
 		t.Errorf("got actor %+v and error %v, want root", r.Actor(), err)
 	}
-	token, err := c.Authority().NewUserToken(&alice, time.Hour)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if c.authorizer.Authorize(t.Context(), n1, &service.Request{Call: api.Call{Token: token}}, c.methods[api.MethodAccountingChange]) == nil {
+	token := userToken(t, tc.client(identity.Login, "login", "c1"), alice)
+	if c.authorizer.Authorize(t.Context(), n1, 0, &service.Request{Call: api.Call{Token: token}}, c.methods[api.MethodAccountingChange]) == nil {
 		t.Error("a compute node was allowed to change accounts with a user token")
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"muster/ctld/service"
 	"muster/internal/panics"
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // minCPUSlots is how many requests of one user may compute at once on a host with few CPUs.
@@ -57,11 +58,16 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 		}
 	}()
 	err := c.guard.Run("request", func() error {
-		if err := c.authorizer.Authorize(ctx, peer, &r, m); err != nil {
+		if err := c.authorizer.Authorize(ctx, peer, job.Time(rpc.PeerIssuedAt(ctx)), &r, m); err != nil {
 			// Count the RPC as nobody's, so that a host cannot create counters for invented users.
 			r.Caller = authz.Nobody("")
 			rpc.ThrottleDenial(ctx)
 			return sendError(stream, err)
+		}
+		if r.Token != "" && api.IsLongPoll(m.Name) {
+			ctx, cancel := c.authorizer.WhileValid(ctx, r.Token)
+			defer cancel()
+			return c.route(ctx, in, &r, m, stream)
 		}
 		return c.route(ctx, in, &r, m, stream)
 	}, "method", m.Name, "uid", r.Caller.UID, "from", peer.Name)

@@ -50,6 +50,7 @@ import (
 	"muster/internal/clock"
 	"muster/internal/coalesce"
 	"muster/internal/logbuf"
+	"muster/internal/nss"
 	"muster/internal/panics"
 	"muster/job"
 )
@@ -77,6 +78,9 @@ type Config struct {
 	// RootFromAnywhere trusts login hosts and compute nodes that claim the caller is
 	// root. It is meant for development clusters, where one user runs all daemons.
 	RootFromAnywhere bool
+
+	// LookUpUser resolves the users of tokens and sessions. nil means nss.AccountByName.
+	LookUpUser func(ctx context.Context, name string) (nss.Account, error)
 
 	Clock     clock.Clock // nil means the system clock
 	Timing    store.Timing
@@ -247,7 +251,12 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		}
 	}
 
+	lookUpUser := c.cfg.LookUpUser
+	if lookUpUser == nil {
+		lookUpUser = nss.AccountByName
+	}
 	c.authorizer = &authz.Authorizer{
+		Users:         nss.NewAccountCache(lookUpUser, c.clock.Now),
 		Store:         c.store,
 		Identity:      c.id,
 		Clock:         c.clock,

@@ -2,8 +2,6 @@ package ctld
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"sync"
 	"time"
@@ -52,10 +50,9 @@ func (c *Controller) webConfig() web.Config {
 }
 
 func (c *Controller) newAuthenticator() *httpauth.Authenticator {
-	fingerprint := sha256.Sum256(c.id.AuthorityPEM())
 	return httpauth.New(httpauth.Config{
 		Cluster:   c,
-		ClusterID: hex.EncodeToString(fingerprint[:4]),
+		Authority: c.id.AuthorityID(),
 		CatchUp: func(ctx context.Context) error {
 			if c.isLeader() {
 				return nil
@@ -63,6 +60,8 @@ func (c *Controller) newAuthenticator() *httpauth.Authenticator {
 			return c.catchUp(ctx, 0)
 		},
 		VerifyToken:         c.authorizer.VerifyToken,
+		LookUpCaller:        c.authorizer.LookUpCaller,
+		LookUpOwner:         c.authorizer.LookUpOwner,
 		UserTransport:       c.callForHTTP,
 		ControllerTransport: c.callAuthorized,
 		Log:                 c.log,

@@ -26,6 +26,8 @@ type Owner struct {
 	// GroupNames are the sorted names of the user's groups, or nil if the name service did not
 	// provide them.
 	GroupNames []string `wire:"6"`
+	// Origin lists the host, and any token, through which the user was authenticated.
+	Origin Origin `wire:"90"`
 }
 
 // Request holds the options that a job was submitted with. It is immutable: an update creates a

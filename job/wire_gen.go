@@ -133,6 +133,13 @@ func (c *ContainerMount) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *Credential) Code(coder *wire.Coder) {
+	coder.String(1, &c.Role)
+	coder.String(2, &c.Name)
+	wire.Int(coder, 3, &c.Issued)
+}
+
+// Code implements wire.Message.
 func (c *Cron) Code(coder *wire.Coder) {
 	coder.String(1, &c.Spec)
 	wire.Uint(coder, 2, &c.FirstLine)
@@ -393,6 +400,7 @@ func (o *Owner) Code(coder *wire.Coder) {
 	coder.String(4, &o.Group)
 	wire.Ints(coder, 5, &o.Groups)
 	wire.Texts(coder, 6, &o.GroupNames)
+	wire.Slice(coder, 90, (*[]Credential)(&o.Origin))
 }
 
 // Code implements wire.Message.

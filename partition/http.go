@@ -1,5 +1,7 @@
 package partition
 
+import "slices"
+
 // HTTP configures the controllers' HTTP endpoints.
 type HTTP struct {
 	Endpoints []HTTPEndpoint `wire:"1"` // one for each controller that serves HTTP
@@ -23,6 +25,14 @@ type OIDC struct {
 	ClientSecretFile string `wire:"3"`
 	UserClaim        string `wire:"4"`
 	UserSuffix       string `wire:"5"` // required in the claim, and not part of the user name
+	// SystemUsers lists the system accounts for which the provider may act.
+	SystemUsers []string `wire:"6"`
+}
+
+// IdentifiesLike reports whether o and other accept the same tokens, as the same users.
+func (o *OIDC) IdentifiesLike(other *OIDC) bool {
+	return o.Issuer == other.Issuer && o.ClientID == other.ClientID && o.UserClaim == other.UserClaim &&
+		o.UserSuffix == other.UserSuffix && slices.Equal(o.SystemUsers, other.SystemUsers)
 }
 
 // HTTPEndpoint is the address on which a controller serves HTTP.

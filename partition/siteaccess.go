@@ -8,7 +8,7 @@ type Access struct {
 	NoMetrics    bool `wire:"4"` // controllers and nodes refuse Prometheus scrapes
 	// NoUserTokens reserves scontrol token and web sign-in links for administrators.
 	NoUserTokens bool `wire:"5"`
-	// MaxTokenLifespan limits the tokens of users other than administrators, in seconds. 0 means no
-	// limit.
+	// MaxTokenLifespan limits the tokens and the sessions from sign-in links of users other than
+	// administrators, in seconds. 0 means no limit.
 	MaxTokenLifespan uint32 `wire:"6"`
 }

@@ -254,6 +254,7 @@ func (o *OIDC) Code(coder *wire.Coder) {
 	coder.String(3, &o.ClientSecretFile)
 	coder.String(4, &o.UserClaim)
 	coder.String(5, &o.UserSuffix)
+	wire.Texts(coder, 6, &o.SystemUsers)
 }
 
 // Code implements wire.Message.

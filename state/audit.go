@@ -2,10 +2,12 @@ package state
 
 import (
 	"slices"
+	"strconv"
 
 	"muster/accounting"
 	"muster/accounting/auditfields"
 	"muster/internal/english"
+	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
 )
@@ -241,7 +243,7 @@ func (a *auditor) addRegistry(out *accounting.Audit, changes []accounting.Change
 	}
 }
 
-// addTrust adds the change to the join token or certificate revocation that c refers to.
+// addTrust adds the change to the join token, session or revocation that c refers to.
 func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, updated *Trust) {
 	id := c.Delete
 	switch {
@@ -249,16 +251,47 @@ func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, updated *Trust
 		id = c.Create.ID
 	case c.Use != nil:
 		id = c.Use.ID
+	case c.Session != nil:
+		if start := c.Session.Start; start != nil {
+			kind := "browser session"
+			if start.Cookie == (SecretHash{}) {
+				kind = "sign-in link"
+			}
+			if s := updated.findSession(0, func(s *WebSession) bool { return s.Cookie == start.Cookie && s.Ticket == start.Ticket }); s != nil {
+				out.Add(UserCredentialPart(kind, &s.Owner, s.Expires))
+			}
+		}
+		return
 	case c.Revoke != nil:
 		role, name := c.Revoke.Role, c.Revoke.Name
 		p := accounting.AuditPart{Kind: accounting.AuditCertificate}
 		p.SetObjects(name, 1)
 		p.AddChange("Role", "", role)
 		p.AddChange("RevokedThrough", auditfields.FormatTime(max(a.trust.RevokedThrough(role, name), 0)), auditfields.FormatTime(updated.RevokedThrough(role, name)))
+		var joined []string
+		for _, host := range updated.Descendants(role, name) {
+			if !c.KeepDescendants && !a.trust.IsRevoked(host.Role, host.Name, host.Issued) {
+				joined = append(joined, host.Name)
+			}
+		}
+		if len(joined) > 0 {
+			p.AddChange("JoinedHosts", "", hostlist.Compress(joined))
+		}
 		out.Add(p)
 		return
 	}
 	a.addObject(out, accounting.AuditToken, auditfields.FormatUint(id), tokenFields(a.trust.Token(id)), tokenFields(updated.Token(id)))
+}
+
+// UserCredentialPart describes a new token, sign-in link or session of a user for the audit log.
+func UserCredentialPart(kind string, owner *job.Owner, expires job.Time) accounting.AuditPart {
+	p := accounting.AuditPart{Kind: accounting.AuditToken}
+	p.SetObjects(owner.User, 1)
+	p.AddChange("Type", "", kind)
+	p.AddChange("UID", "", strconv.FormatUint(uint64(owner.UID), 10))
+	p.AddChange("Origin", "", owner.Origin.String())
+	p.AddChange("Expires", "", auditfields.FormatTime(expires))
+	return p
 }
 
 // tokenFields returns the audited fields of a join token, which exclude the hash of its secret.
@@ -271,6 +304,7 @@ func tokenFields(t *JoinToken) []auditfields.Field {
 		{Name: "Names", Value: t.Names},
 		{Name: "Portal", Value: t.Portal},
 		{Name: "Users", Value: auditfields.FormatList(t.Users)},
+		{Name: "Origin", Value: t.Origin.String()},
 		{Name: "Subnets", Value: auditfields.FormatList(t.Subnets)},
 		{Name: "Uses", Value: auditfields.FormatUint(t.MaxUses)},
 		{Name: "Used", Value: auditfields.FormatUint(t.Used)},

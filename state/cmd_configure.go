@@ -15,7 +15,8 @@ import (
 )
 
 // Configure replaces the cluster configuration. Declared nodes and partitions that the new one
-// does not list are removed. Dynamic nodes are kept, and become declared nodes if it lists them.
+// does not list are removed, and the certificates of those nodes are revoked. Dynamic nodes are
+// kept, and become declared nodes if it lists them.
 //
 // If running jobs would no longer fit, the command fails with InUse unless Force is set, in which
 // case those jobs end as NODE_FAIL. Force does not apply to fenced jobs on removed nodes (see
@@ -28,6 +29,8 @@ type Configure struct {
 	// ControllersOnly states that only the [[controller]] tables changed. Nodes and partitions then
 	// keep the changes made with scontrol.
 	ControllersOnly bool `wire:"235"`
+	// RevokeThrough is the issue time up to which the certificates of removed nodes are revoked.
+	RevokeThrough job.Time `wire:"90"`
 }
 
 // Kind implements Command.
@@ -56,6 +59,9 @@ func (c *Configure) apply(m *Machine) Result {
 	if fenced || len(jobs)+len(reservations) > 0 && !c.Force {
 		return Result{Code: InUse, Text: describeConflicts(jobs, reservations)}
 	}
+	if result := m.configureTrust(c); result.Code != OK {
+		return result
+	}
 	before := m.work.cluster
 	m.setCluster(&c.Cluster)
 	m.work.counters.Job = max(m.work.counters.Job, c.Cluster.Limits.FirstJobID)
@@ -72,6 +78,30 @@ func (c *Configure) apply(m *Machine) Result {
 	m.forgetRemovedTests()
 	m.reevaluateHealth()
 	m.recordConfiguration(c)
+	return Result{}
+}
+
+// configureTrust ends the credentials that the new configuration no longer backs: the certificates of
+// removed nodes, and the sessions from an identity provider whose settings change.
+func (m *Machine) configureTrust(c *Configure) Result {
+	declared := make(map[string]bool, len(c.Cluster.Nodes))
+	for i := range c.Cluster.Nodes {
+		declared[c.Cluster.Nodes[i].Name] = true
+	}
+	var removed []*partition.Node
+	for n := range m.work.Nodes() {
+		if n.Dynamic == nil && !declared[n.Name] {
+			removed = append(removed, n)
+		}
+	}
+	trust := *m.work.trust
+	if result := trust.revokeNodes(removed, max(c.RevokeThrough, m.work.now)); result.Code != OK {
+		return result
+	}
+	if old := &m.work.cluster.HTTP.OIDC; !old.IdentifiesLike(&c.Cluster.HTTP.OIDC) {
+		trust.deleteSessions(func(s WebSession) bool { return s.Owner.Origin.Includes(job.RoleProvider, old.Issuer) })
+	}
+	m.setTrust(&trust)
 	return Result{}
 }
 

@@ -92,33 +92,30 @@ func (m *Machine) addDynamicNodes(nodes []partition.Node) {
 // claimNodeName lets a host that presents a dynamic token become the named node, which is created
 // if necessary. The host may replace an earlier host, such as itself before a reinstallation, only
 // if that host is gone and had joined with the same token, or if the token lists the name.
-func (m *Machine) claimNodeName(token *JoinToken, use *TokenUse, trust *Trust) Result {
+func (m *Machine) claimNodeName(token *JoinToken, name string) Result {
 	grant := &partition.DynamicNode{TokenID: token.ID, FeatureLimit: token.FeatureLimit}
-	old := m.work.NodeByName(use.Name)
+	old := m.work.NodeByName(name)
 	if old == nil {
-		if result := m.work.checkNewNodeName(use.Name); result.Code != OK {
+		if result := m.work.checkNewNodeName(name); result.Code != OK {
 			return result
 		}
 		if result := m.work.checkNodeCount(1, m.work.cluster.NodeLimit()); result.Code != OK {
 			return result
 		}
-		m.addDynamicNodes([]partition.Node{{Name: use.Name, Dynamic: grant}})
+		m.addDynamicNodes([]partition.Node{{Name: name, Dynamic: grant}})
 		return Result{}
 	}
 	isGone := old.State == partition.NodeUnknown || old.Flags&partition.NodeNotResponding != 0 || old.IsOff()
 	switch {
 	case !old.DefinesItself():
 		return Result{Code: Exists, Text: fmt.Sprintf("node %s is defined by an administrator, so it cannot join with a dynamic token; "+
-			"use a token from `muster token create --names %[1]s`", use.Name)}
+			"use a token from `muster token create --names %[1]s`", name)}
 	case old.Dynamic.TokenID != token.ID && token.Names == "":
 		return Result{Code: Exists, Text: fmt.Sprintf("node %s joined with another token; "+
-			"choose another name, or first run `scontrol delete nodename=%[1]s`", use.Name)}
+			"choose another name, or first run `scontrol delete nodename=%[1]s`", name)}
 	case !isGone || m.work.hasStartedJobs(old):
 		return Result{Code: InUse, Text: fmt.Sprintf("node %s is responding or has jobs; "+
-			"choose another name, or first run `scontrol delete nodename=%[1]s`", use.Name)}
-	}
-	if result := trust.revoke(Revocation{Role: computeRole, Name: use.Name, Through: use.RevokeThrough}); result.Code != OK {
-		return result
+			"choose another name, or first run `scontrol delete nodename=%[1]s`", name)}
 	}
 	n := *old
 	n.Dynamic = grant
@@ -141,9 +138,7 @@ func (s *Snapshot) hasStartedJobs(n *partition.Node) bool {
 // none; see CheckNodeDeletion.
 type DeleteNodes struct {
 	Names []string `wire:"1"`
-	// RevokeThrough is the issue time up to which the certificates of nodes that joined with a
-	// dynamic token are revoked, so that their hosts cannot impersonate later nodes of the same
-	// name.
+	// RevokeThrough is the issue time up to which the certificates of the nodes are revoked.
 	RevokeThrough job.Time `wire:"2"`
 }
 
@@ -153,19 +148,16 @@ func (*DeleteNodes) Kind() Kind { return KindDeleteNodes }
 func (c *DeleteNodes) apply(m *Machine) Result {
 	trust := *m.work.trust
 	var ids []job.NodeID
-	var revocations []Revocation
+	var nodes []*partition.Node
 	for _, name := range c.Names {
 		if result := m.work.CheckNodeDeletion(name); result.Code != OK {
 			return result
 		}
 		n := m.work.NodeByName(name)
 		ids = append(ids, n.ID)
-		if n.DefinesItself() || n.Power.CertifiedAt != 0 {
-			through := max(c.RevokeThrough, n.Power.CertifiedAt)
-			revocations = append(revocations, Revocation{Role: computeRole, Name: name, Through: through})
-		}
+		nodes = append(nodes, n)
 	}
-	if result := trust.revoke(revocations...); result.Code != OK {
+	if result := trust.revokeNodes(nodes, max(c.RevokeThrough, m.work.now)); result.Code != OK {
 		return result
 	}
 	m.setTrust(&trust)

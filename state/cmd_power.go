@@ -376,7 +376,7 @@ func findNodeToken(n *partition.Node, hash []byte) *partition.JoinToken {
 type UseNodeToken struct {
 	Name   string   `wire:"1"`
 	Hash   []byte   `wire:"2"` // hash of the presented secret
-	Issued job.Time `wire:"3"` // not earlier than the issue time in the certificate
+	Issued job.Time `wire:"3"` // the issue time in the certificate
 }
 
 // Kind implements Command.

@@ -5,16 +5,21 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/partition"
 )
 
 // ChangeTrust creates, deletes or uses a join token, revokes certificates, or changes browser
-// sessions. Exactly one field is set.
+// sessions. Exactly one of the first five fields is set.
 type ChangeTrust struct {
 	Create  *JoinToken        `wire:"1"`
 	Delete  uint64            `wire:"2"` // token ID
 	Use     *TokenUse         `wire:"3"`
 	Revoke  *Revocation       `wire:"4"`
 	Session *WebSessionChange `wire:"170"`
+
+	Authority string `wire:"90"` // the current CA; see Trust.Under
+	// KeepDescendants limits Revoke to the named host, without the hosts that joined through it.
+	KeepDescendants bool `wire:"91"`
 }
 
 // TokenUse is a host's presentation of a join token.
@@ -22,9 +27,12 @@ type TokenUse struct {
 	ID   uint64 `wire:"1"`
 	Hash []byte `wire:"2"` // hash of the presented secret
 	Name string `wire:"3"` // name requested for the certificate
-	// RevokeThrough is the issue time up to which earlier certificates are revoked if the host replaces
-	// a dynamic node. The new certificate is issued later.
+	// RevokeThrough is the issue time up to which earlier certificates are revoked if the host has any.
+	// The new certificate is issued later, at the time that its JoinedHost records.
 	RevokeThrough job.Time `wire:"200"`
+	// Request is a hash of the whole join request, by which a retry is recognized.
+	Request SecretHash `wire:"90"`
+	Renew   bool       `wire:"91"` // the host has an earlier certificate
 }
 
 // Kind implements Command.
@@ -32,18 +40,13 @@ func (*ChangeTrust) Kind() Kind { return KindChangeTrust }
 
 // apply makes the change and also drops expired tokens.
 func (c *ChangeTrust) apply(m *Machine) Result {
-	next := &Trust{Tokens: slices.Clone(m.work.trust.Tokens), Revocations: m.work.trust.Revocations, Sessions: slices.Clone(m.work.trust.Sessions)}
+	next := new(*m.work.trust.Under(c.Authority))
+	next.Tokens = slices.Clone(next.Tokens)
+	next.Sessions = slices.Clone(next.Sessions)
 	if c.Use != nil {
-		token := next.Token(c.Use.ID)
-		if reason := token.RejectReason(c.Use.Hash, m.work.now); reason != "" {
-			return Result{Code: Invalid, Text: reason}
+		if result := m.useToken(c.Use, next); result.Code != OK {
+			return result
 		}
-		if token.Dynamic {
-			if result := m.claimNodeName(token, c.Use, next); result.Code != OK {
-				return result
-			}
-		}
-		token.Used++
 	}
 	next.Tokens = slices.DeleteFunc(next.Tokens, func(t JoinToken) bool { return m.work.now >= t.Expires })
 	switch {
@@ -54,6 +57,9 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 			return Result{Code: Exists, Text: "a token with this ID already exists"}
 		case len(next.Tokens) >= maxTokens:
 			return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d tokens reached; delete unused tokens", maxTokens)}
+		}
+		if err := next.CheckOrigin(c.Create.Origin); err != nil {
+			return Result{Code: Invalid, Text: err.Error()}
 		}
 		token := *c.Create
 		token.Created = m.work.now
@@ -71,10 +77,13 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 			return result
 		}
 	case c.Revoke != nil:
-		if c.Revoke.Role == UserTokenRole {
-			next.deleteSessions(func(s WebSession) bool { return s.Owner.User == c.Revoke.Name })
+		list := []Revocation{*c.Revoke}
+		if !c.KeepDescendants {
+			for _, host := range next.Descendants(c.Revoke.Role, c.Revoke.Name) {
+				list = append(list, Revocation{Role: host.Role, Name: host.Name, Through: host.Issued})
+			}
 		}
-		if result := next.revoke(*c.Revoke); result.Code != OK {
+		if result := next.revoke(list...); result.Code != OK {
 			return result
 		}
 	}
@@ -82,10 +91,73 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 	return Result{}
 }
 
-// revoke adds revocations to t, without modifying the list that t shares with its earlier version.
+// useToken records in next, a private copy, that a host has joined, and revokes the host's earlier
+// certificates. Those of a controller stay valid, because it is a Raft member until it restarts.
+func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
+	token := next.Token(use.ID)
+	if reason := token.RejectReason(use.Hash, m.work.now); reason != "" {
+		return Result{Code: Invalid, Text: reason}
+	}
+	token.Used++
+	role := token.Role
+	host := JoinedHost{Ancestors: next.lineage(token.Origin), Request: use.Request}
+	at, hasJoined := next.findHost(role, use.Name)
+	switch {
+	case len(host.Ancestors) > maxAncestors:
+		return Result{Code: Invalid, Text: fmt.Sprintf("the token comes from a chain of more than %d hosts; create one on a controller", maxAncestors)}
+	case !hasJoined && len(next.Hosts) >= maxJoinedHosts:
+		return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d distinct host names reached; reuse the name of a former host", maxJoinedHosts)}
+	}
+	node := m.work.NodeByName(use.Name)
+	isKnownNode := role == computeRole && node != nil && (node.BootID != "" || token.Dynamic)
+	if role != controllerRole && (hasJoined || isKnownNode || use.Renew) {
+		if result := next.revoke(Revocation{Role: role, Name: use.Name, Through: use.RevokeThrough}); result.Code != OK {
+			return result
+		}
+	}
+	if token.Dynamic { // comes last of the steps that can fail, because it changes the nodes
+		if result := m.claimNodeName(token, use.Name); result.Code != OK {
+			return result
+		}
+	}
+	host.Certificate = job.Credential{Role: role, Name: use.Name, Issued: max(use.RevokeThrough, next.RevokedThrough(role, use.Name)) + 1}
+	next.Hosts = slices.Clone(next.Hosts)
+	if hasJoined {
+		next.Hosts[at] = host
+	} else {
+		next.Hosts = slices.Insert(next.Hosts, at, host)
+	}
+	return Result{}
+}
+
+// lineage returns the hosts in origin and their ancestors, each once.
+func (t *Trust) lineage(origin job.Origin) job.Origin {
+	var hosts job.Origin
+	for _, c := range origin {
+		chain := job.Origin{c}
+		if parent := t.Host(c.Role, c.Name); parent != nil {
+			chain = chain.With(parent.Ancestors...)
+		}
+		for _, host := range chain {
+			if host.Role != job.RoleUser && !hosts.Includes(host.Role, host.Name) {
+				hosts = append(hosts, host)
+			}
+		}
+	}
+	return hosts
+}
+
+// revoke adds revocations to t, and deletes the tokens and sessions that came from the revoked
+// credentials. It does not modify the lists that t shares with its earlier version.
 func (t *Trust) revoke(list ...Revocation) Result {
+	if len(list) == 0 {
+		return Result{}
+	}
 	t.Revocations = slices.Clone(t.Revocations)
 	for _, r := range list {
+		if host := t.Host(r.Role, r.Name); host != nil { // its issue time may be ahead of the clock
+			r.Through = max(r.Through, host.Certificate.Issued)
+		}
 		at, found := t.findRevocation(r.Role, r.Name)
 		switch {
 		case found:
@@ -96,5 +168,17 @@ func (t *Trust) revoke(list ...Revocation) Result {
 			t.Revocations = slices.Insert(t.Revocations, at, r)
 		}
 	}
+	t.Tokens = slices.DeleteFunc(slices.Clone(t.Tokens), func(token JoinToken) bool { return t.CheckOrigin(token.Origin) != nil })
+	t.deleteSessions(func(s WebSession) bool { return t.CheckOrigin(s.Owner.Origin) != nil })
 	return Result{}
+}
+
+// revokeNodes adds to t the revocations of nodes that leave the cluster, so that their hosts cannot
+// impersonate later nodes of the same names.
+func (t *Trust) revokeNodes(nodes []*partition.Node, through job.Time) Result {
+	list := make([]Revocation, len(nodes))
+	for i, n := range nodes {
+		list[i] = Revocation{Role: computeRole, Name: n.Name, Through: max(through, n.Power.CertifiedAt)}
+	}
+	return t.revoke(list...)
 }

@@ -31,6 +31,8 @@ type Update struct {
 	OnlyPending bool `wire:"24"`
 	// ByOperator permits the changes that a job's owner may not make; see checkTerms.
 	ByOperator bool `wire:"25"`
+	// MoreTargets are updated like Target.
+	MoreTargets []Target `wire:"90"`
 }
 
 // Dependencies is a complete set of job dependencies. If Any is set, one of them suffices.
@@ -43,7 +45,7 @@ type Dependencies struct {
 func (*Update) Kind() Kind { return KindUpdate }
 
 func (c *Update) apply(m *Machine) Result {
-	return m.forEachTarget([]Target{c.Target}, func(r *jobRow) *Skip { return m.updateJob(r, c) })
+	return m.forEachTarget(append([]Target{c.Target}, c.MoreTargets...), func(r *jobRow) *Skip { return m.updateJob(r, c) })
 }
 
 // updateJob applies c to one job, or returns why the job was skipped.

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"fmt"
 	"slices"
 
 	"muster/job"
@@ -17,13 +16,14 @@ type WebSession struct {
 	// Ticket is the hash of a secret that can be exchanged once for a new session: the secret of a link,
 	// or the secret with which a page moves to another controller. It is zero after the exchange.
 	Ticket SecretHash `wire:"2"`
-	// Origin is shared by all sessions that stem from one sign-in. They end together.
-	Origin  SecretHash `wire:"3"`
-	Owner   job.Owner  `wire:"4"`
+	// SignIn is shared by all sessions that stem from one sign-in. They end together.
+	SignIn  SecretHash `wire:"3"`
+	Owner   job.Owner  `wire:"4"` // without groups, which are looked up for each request
 	Expires job.Time   `wire:"5"`
 }
 
-// Limits on the number of sessions and links. A user at the limit loses the oldest session.
+// Limits on the number of sessions and links. At either limit, the user who has the most
+// loses the oldest.
 const (
 	maxWebSessions        = 10_000
 	maxWebSessionsPerUser = 200
@@ -34,7 +34,7 @@ type WebSessionChange struct {
 	Start *WebSession `wire:"1"`
 	// Redeem is the hash of a ticket that Start consumes, and from which it takes its owner.
 	Redeem SecretHash `wire:"2"`
-	End    SecretHash `wire:"3"` // WebSession.Origin
+	End    SecretHash `wire:"3"` // WebSession.SignIn
 }
 
 // SessionByCookie returns the unexpired session with the given cookie, or nil.
@@ -59,14 +59,14 @@ func (t *Trust) findSession(now job.Time, matches func(*WebSession) bool) *WebSe
 // applyTo makes the change in next, which is a private copy.
 func (c *WebSessionChange) applyTo(next *Trust, now job.Time) Result {
 	if c.Start == nil {
-		next.deleteSessions(func(s WebSession) bool { return s.Origin == c.End })
+		next.deleteSessions(func(s WebSession) bool { return s.SignIn == c.End })
 		return Result{}
 	}
 	session := *c.Start
 	if next.SessionByCookie(session.Cookie, now) != nil || next.SessionByTicket(session.Ticket, now) != nil {
 		return Result{Code: Exists, Text: "a session with this secret already exists"}
 	}
-	session.Origin = session.Cookie
+	session.SignIn = session.Cookie
 	if c.Redeem != (SecretHash{}) {
 		source := next.SessionByTicket(c.Redeem, now)
 		if source == nil {
@@ -77,33 +77,37 @@ func (c *WebSessionChange) applyTo(next *Trust, now job.Time) Result {
 		if isLink := source.Cookie == (SecretHash{}); isLink {
 			source.Expires = now
 		} else {
-			session.Origin = source.Origin
+			session.SignIn = source.SignIn
 			session.Expires = source.Expires // moving between controllers must not extend a session
 		}
 	}
-	next.deleteSessions(func(s WebSession) bool { return now >= s.Expires })
-	next.makeRoomFor(session.Owner.UID)
-	if len(next.Sessions) >= maxWebSessions {
-		return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d browser sessions reached; retry later", maxWebSessions)}
+	if err := next.CheckOrigin(session.Owner.Origin); err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
 	}
+	next.deleteSessions(func(s WebSession) bool { return now >= s.Expires })
 	next.Sessions = append(next.Sessions, session)
+	next.evictSession()
 	return Result{}
 }
 
-// makeRoomFor deletes the oldest session of a user who has reached the limit.
-func (t *Trust) makeRoomFor(uid uint32) {
-	count := 0
-	for i := len(t.Sessions) - 1; i >= 0; i-- {
-		if t.Sessions[i].Owner.UID != uid {
-			continue
-		}
-		count++
-		if count >= maxWebSessionsPerUser {
-			t.Sessions = slices.Delete(t.Sessions, i, i+1)
-		}
+// evictSession deletes the oldest session of the user who has the most, if a limit is exceeded. That way
+// no group of users can keep others from signing in.
+func (t *Trust) evictSession() {
+	counts := map[uint32]int{}
+	most := 0
+	for _, s := range t.Sessions {
+		counts[s.Owner.UID]++
+		most = max(most, counts[s.Owner.UID])
+	}
+	if most > maxWebSessionsPerUser || len(t.Sessions) > maxWebSessions {
+		at := slices.IndexFunc(t.Sessions, func(s WebSession) bool { return counts[s.Owner.UID] == most })
+		t.Sessions = slices.Delete(t.Sessions, at, at+1)
 	}
 }
 
+// deleteSessions does not modify the list that t shares with its earlier version.
 func (t *Trust) deleteSessions(matches func(WebSession) bool) {
-	t.Sessions = slices.DeleteFunc(t.Sessions, matches)
+	if slices.ContainsFunc(t.Sessions, matches) {
+		t.Sessions = slices.DeleteFunc(slices.Clone(t.Sessions), matches)
+	}
 }

@@ -55,3 +55,35 @@ func TestWebSessionChange_EvictsOwnOldest(t *testing.T) {
 		}
 	}
 }
+
+func TestWebSessionChange_FullTableAdmitsNewUser(t *testing.T) {
+	trust := new(Trust)
+	for i := range maxWebSessions {
+		trust.Sessions = append(trust.Sessions, WebSession{Owner: job.Owner{UID: uint32(1 + i/maxWebSessionsPerUser)}, Expires: 1})
+	}
+	(&WebSessionChange{Start: &WebSession{Cookie: SecretHash{1}, Expires: 1}}).applyTo(trust, 0)
+	if trust.SessionByCookie(SecretHash{1}, 0) == nil || len(trust.Sessions) != maxWebSessions {
+		t.Errorf("got %d sessions, want the new one to replace another", len(trust.Sessions))
+	}
+}
+
+func TestConfigure_EndsSessionsOfChangedProvider(t *testing.T) {
+	h := newHarness(t)
+	configure := func(claim string) {
+		cluster := *h.m.Snapshot().Cluster()
+		cluster.HTTP.OIDC.Issuer = "https://id.example.org"
+		cluster.HTTP.OIDC.UserClaim = claim
+		h.must(&Configure{Cluster: cluster})
+	}
+	configure("email")
+	for i, origin := range []job.Credential{{Role: job.RoleProvider, Name: "https://id.example.org"}, {Role: "login", Name: "l1"}} {
+		session := &WebSession{Cookie: SecretHash{1, byte(i)}, Owner: job.Owner{Origin: job.Origin{origin}}, Expires: h.now + 1e6}
+		h.must(&ChangeTrust{Session: &WebSessionChange{Start: session}})
+	}
+	for i, claim := range []string{"email", "sub"} {
+		configure(claim)
+		if got := len(h.m.Snapshot().Trust().Sessions); got != 2-i {
+			t.Errorf("claim %s: got %d sessions, want %d", claim, got, 2-i)
+		}
+	}
+}

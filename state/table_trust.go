@@ -10,18 +10,80 @@ import (
 	"muster/partition"
 )
 
-// Trust holds the join and portal tokens, the revocations of certificates and user tokens, and the
-// browser sessions. It is immutable; each change creates a new value.
+// Trust holds the join and portal tokens, the hosts that have joined, the revocations of certificates
+// and user tokens, and the browser sessions. It is immutable; each change creates a new value.
+//
+// It holds no token or session whose origin is revoked.
 type Trust struct {
 	Tokens      []JoinToken  `wire:"1"`   // sorted by ID
 	Revocations []Revocation `wire:"2"`   // sorted by role and name
 	Sessions    []WebSession `wire:"170"` // oldest first
+	Hosts       []JoinedHost `wire:"90"`  // sorted by role and name
+	// Authority identifies the CA under which Tokens, Sessions and Hosts were created; see Under.
+	Authority string `wire:"91"`
 }
 
-// UserTokenRole is the Revocation.Role under which a user's tokens and sessions are revoked.
-const UserTokenRole = "user"
+func (t *Trust) isEmpty() bool {
+	return len(t.Tokens)+len(t.Revocations)+len(t.Sessions)+len(t.Hosts)+len(t.Authority) == 0
+}
 
-func (t *Trust) isEmpty() bool { return len(t.Tokens)+len(t.Revocations)+len(t.Sessions) == 0 }
+// Under returns the part of t that is valid under the given CA. Whoever had the key of an earlier CA
+// could create any credential, so only the revocations outlive it.
+func (t *Trust) Under(authority string) *Trust {
+	if t.Authority == authority {
+		return t
+	}
+	return &Trust{Revocations: t.Revocations, Authority: authority}
+}
+
+// CheckOrigin returns an error if any credential in origin is revoked.
+func (t *Trust) CheckOrigin(origin job.Origin) error {
+	for _, c := range origin {
+		if t.IsRevoked(c.Role, c.Name, c.Issued) {
+			return fmt.Errorf("the credential came from %s, which has been revoked", c)
+		}
+	}
+	return nil
+}
+
+// JoinedHost records the latest certificate that a host obtained with a join token.
+type JoinedHost struct {
+	Certificate job.Credential `wire:"1"`
+	// Ancestors lists the host on which the token was created, and that host's ancestors. Their
+	// certificates may have been renewed since.
+	Ancestors job.Origin `wire:"2"`
+	Request   SecretHash `wire:"3"` // see TokenUse.Request
+}
+
+// Host returns the record of a host, or nil if it has not joined with a token.
+func (t *Trust) Host(role, name string) *JoinedHost {
+	if at, found := t.findHost(role, name); found {
+		return &t.Hosts[at]
+	}
+	return nil
+}
+
+func (t *Trust) findHost(role, name string) (at int, found bool) {
+	return slices.BinarySearchFunc(t.Hosts, [2]string{role, name}, func(x JoinedHost, want [2]string) int {
+		return cmp.Or(cmp.Compare(x.Certificate.Role, want[0]), cmp.Compare(x.Certificate.Name, want[1]))
+	})
+}
+
+// Descendants returns the certificates, revoked or not, of the other hosts that have the given host as
+// an ancestor. It omits controllers, which receive the CA key when they join.
+func (t *Trust) Descendants(role, name string) []job.Credential {
+	var list []job.Credential
+	for _, h := range t.Hosts {
+		c := h.Certificate
+		isSelf := c.Role == role && c.Name == name
+		if !isSelf && c.Role != controllerRole && h.Ancestors.Includes(role, name) {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+const controllerRole = "controller"
 
 // JoinToken authorizes hosts to obtain certificates or, if Portal is set, a portal to act for users.
 type JoinToken struct {
@@ -36,12 +98,14 @@ type JoinToken struct {
 	Expires   job.Time `wire:"9"`
 	CreatedBy string   `wire:"10"` // user name
 
+	Origin job.Origin `wire:"90"` // the creator's host and the creator
+
 	// Dynamic makes each host that uses the token a dynamic node.
 	Dynamic      bool                   `wire:"200"`
 	FeatureLimit partition.FeatureLimit `wire:"201"`
 
 	Portal     string   `wire:"170"` // name of the portal
-	Users      []string `wire:"171"` // users for which the portal may act; empty allows all except root
+	Users      []string `wire:"171"` // users for which the portal may act; empty allows all except system accounts
 	Privileged bool     `wire:"172"` // the users keep their roles, such as operator
 }
 
@@ -56,6 +120,8 @@ type Revocation struct {
 const (
 	maxTokens      = 1000
 	maxRevocations = 100_000
+	maxJoinedHosts = 100_000
+	maxAncestors   = 32
 )
 
 // Trust returns the join tokens and revocations. It never returns nil.

@@ -5,6 +5,7 @@ package state
 import (
 	"muster/gres"
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // Code implements wire.Message.
@@ -97,6 +98,8 @@ func (c *ChangeTrust) Code(coder *wire.Coder) {
 	coder.Uint64(2, &c.Delete)
 	wire.Pointer(coder, 3, &c.Use)
 	wire.Pointer(coder, 4, &c.Revoke)
+	coder.String(90, &c.Authority)
+	coder.Bool(91, &c.KeepDescendants)
 	wire.Pointer(coder, 170, &c.Session)
 }
 
@@ -132,6 +135,7 @@ func (c *Configure) Code(coder *wire.Coder) {
 	coder.Uint64(2, &c.BaseSerial)
 	coder.Bool(3, &c.Force)
 	coder.Uint64(4, &c.RollbackTo)
+	wire.Int(coder, 90, &c.RevokeThrough)
 	coder.Bool(235, &c.ControllersOnly)
 }
 
@@ -257,11 +261,19 @@ func (j *JoinToken) Code(coder *wire.Coder) {
 	wire.Int(coder, 8, &j.Created)
 	wire.Int(coder, 9, &j.Expires)
 	coder.String(10, &j.CreatedBy)
+	wire.Slice(coder, 90, (*[]job.Credential)(&j.Origin))
 	coder.String(170, &j.Portal)
 	wire.Texts(coder, 171, &j.Users)
 	coder.Bool(172, &j.Privileged)
 	coder.Bool(200, &j.Dynamic)
 	wire.Struct(coder, 201, &j.FeatureLimit)
+}
+
+// Code implements wire.Message.
+func (j *JoinedHost) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &j.Certificate)
+	wire.Slice(coder, 2, (*[]job.Credential)(&j.Ancestors))
+	coder.Fixed(3, j.Request[:])
 }
 
 // Code implements wire.Message.
@@ -674,6 +686,8 @@ func (t *TokenUse) Code(coder *wire.Coder) {
 	coder.Uint64(1, &t.ID)
 	coder.Bytes(2, &t.Hash)
 	coder.String(3, &t.Name)
+	coder.Fixed(90, t.Request[:])
+	coder.Bool(91, &t.Renew)
 	wire.Int(coder, 200, &t.RevokeThrough)
 }
 
@@ -681,6 +695,8 @@ func (t *TokenUse) Code(coder *wire.Coder) {
 func (t *Trust) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &t.Tokens)
 	wire.Slice(coder, 2, &t.Revocations)
+	wire.Slice(coder, 90, &t.Hosts)
+	coder.String(91, &t.Authority)
 	wire.Slice(coder, 170, &t.Sessions)
 }
 
@@ -705,6 +721,7 @@ func (u *Update) Code(coder *wire.Coder) {
 	wire.Slice(coder, 17, &u.Licenses)
 	coder.Bool(24, &u.OnlyPending)
 	coder.Bool(25, &u.ByOperator)
+	wire.Slice(coder, 90, &u.MoreTargets)
 }
 
 // Code implements wire.Message.
@@ -757,7 +774,7 @@ func (w *WarnOfDrains) Code(coder *wire.Coder) {
 func (w *WebSession) Code(coder *wire.Coder) {
 	coder.Fixed(1, w.Cookie[:])
 	coder.Fixed(2, w.Ticket[:])
-	coder.Fixed(3, w.Origin[:])
+	coder.Fixed(3, w.SignIn[:])
 	wire.Struct(coder, 4, &w.Owner)
 	wire.Int(coder, 5, &w.Expires)
 }

@@ -100,7 +100,7 @@ func importRules() []importRule {
 		{"ctld/peers", "ctld/service ctld/store conf api api/pb api/rpc api/identity job", "controller connections do not depend on the handlers or the leader's loops"},
 		{"ctld/recovery", "ctld/store conf api api/identity state accounting/ledger job", "recovery works offline, on the files of stopped controllers"},
 		{"ctld/reservation", "state partition/... job gres", "node selection is shared by the handler and the leader and depends only on a snapshot"},
-		{"ctld/revocation", "ctld/service state api/pb api/rpc api/identity", "revocations are only copied from the state to hosts"},
+		{"ctld/revocation", "job state api/pb api/rpc api/identity", "revocations are only copied from the state to hosts"},
 		{"ctld/service", "ctld/flowcontrol state sched sched/explain sched/feed sched/priority api api/pb api/v1 api/slurm/... job partition/... accounting accounting/rollup conf/jobsubmit", "it defines the interface between the controller and its handlers"},
 		{"ctld/store", "ctld/store/wal state api job partition/...", "the store replicates commands without interpreting requests"},
 		{"ctld/store/wal", "", "the write-ahead log treats entries as opaque"},

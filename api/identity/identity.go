@@ -7,6 +7,7 @@
 package identity
 
 import (
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -168,6 +169,9 @@ func (i *Identity) Certificate() *tls.Certificate { return &i.pair }
 func (i *Identity) AuthorityPEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.authority})
 }
+
+// AuthorityID returns a hexadecimal hash that tells the cluster's CA from any that replaces it.
+func (i *Identity) AuthorityID() string { return fmt.Sprintf("%x", sha256.Sum256(i.authority)) }
 
 // ServerConfig returns the TLS configuration for a listener that accepts peers of this cluster
 // with one of the given roles. protocols lists the supported ALPN names.

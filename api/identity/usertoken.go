@@ -11,22 +11,25 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// User is the user that a user token authenticates, as resolved by the name service of the host on
-// which the token was requested.
+// User is the user that a user token authenticates. It has no groups, because they can change while
+// the token is valid.
 type User struct {
-	UID        uint32   `json:"uid"`
-	GID        uint32   `json:"gid"`
-	Name       string   `json:"sun"` // the claim name in Slurm's tokens (jwt.html)
-	Group      string   `json:"group"`
-	Groups     []uint32 `json:"groups,omitempty"`
-	GroupNames []string `json:"group_names,omitempty"`
+	UID  uint32 `json:"uid"`
+	Name string `json:"sun"` // the claim name in Slurm's tokens (jwt.html)
+	// Origin lists the credentials whose revocation ends the token.
+	Origin []Credential `json:"origin"`
 }
 
-// userClaims is the payload of a user token. IssuedMS repeats the iat claim with millisecond
-// precision, because a revocation applies to the tokens issued before it.
+// Credential identifies a host's certificate or a user's token for revocation.
+type Credential struct {
+	Role   string `json:"role"`
+	Name   string `json:"name"`
+	Issued int64  `json:"iat_ms"` // Unix milliseconds
+}
+
+// userClaims is the payload of a user token.
 type userClaims struct {
 	User
-	IssuedMS int64 `json:"iat_ms"`
 	jwt.RegisteredClaims
 }
 
@@ -37,7 +40,7 @@ const tokenSkew = time.Minute
 // signed with this controller's key and embeds the certificate (x5c, RFC 7515), so any controller
 // can verify it without a shared secret.
 func (i *Identity) IssueUserToken(u User, now time.Time, lifetime time.Duration) (string, error) {
-	t := jwt.NewWithClaims(jwt.SigningMethodES256, userClaims{u, now.UnixMilli(), jwt.RegisteredClaims{
+	t := jwt.NewWithClaims(jwt.SigningMethodES256, userClaims{u, jwt.RegisteredClaims{
 		Issuer: i.Cluster, IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(lifetime)),
 	}})
 	t.Header["x5c"] = []string{base64.StdEncoding.EncodeToString(i.pair.Leaf.Raw)}
@@ -48,17 +51,20 @@ func (i *Identity) IssueUserToken(u User, now time.Time, lifetime time.Duration)
 	return text, nil
 }
 
-// VerifyUserToken verifies a token issued by any controller of this cluster. It returns the
-// token's user and its issue time in Unix milliseconds.
-func (i *Identity) VerifyUserToken(text string, now time.Time) (User, int64, error) {
+// VerifyUserToken verifies a token issued by any controller of this cluster. The caller must
+// check whether the origin of the returned user is revoked.
+func (i *Identity) VerifyUserToken(text string, now time.Time) (User, error) {
 	var c userClaims
 	_, err := jwt.ParseWithClaims(text, &c, i.tokenSigningKey, jwt.WithValidMethods([]string{jwt.SigningMethodES256.Alg()}),
 		jwt.WithIssuer(i.Cluster), jwt.WithExpirationRequired(), jwt.WithIssuedAt(), jwt.WithLeeway(tokenSkew),
 		jwt.WithTimeFunc(func() time.Time { return now }))
 	if err != nil {
-		return User{}, 0, fmt.Errorf("%w: user token: %v", ErrRefused, err)
+		return User{}, fmt.Errorf("%w: user token: %v", ErrRefused, err)
 	}
-	return c.User, c.IssuedMS, nil
+	if len(c.Origin) == 0 {
+		return User{}, fmt.Errorf("%w: user token has no origin", ErrRefused)
+	}
+	return c.User, nil
 }
 
 // tokenSigningKey verifies the controller certificate embedded in t and returns its public key.

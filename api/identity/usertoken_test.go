@@ -15,7 +15,7 @@ func TestUserTokens(t *testing.T) {
 	theirs := newTestAuthority(t, "theirs")
 	c1 := issue(t, ours, Controller, "c1", now)
 	c2 := issue(t, ours, Controller, "c2", now)
-	alice := User{UID: 1001, GID: 1001, Name: "alice", Group: "alice", Groups: []uint32{1001, 7}, GroupNames: []string{"alice", "phys"}}
+	alice := User{UID: 1001, Name: "alice", Origin: []Credential{{"login", "login1", 5}}}
 	token := func(i *Identity, u User, at time.Time) string {
 		t.Helper()
 		text, err := i.IssueUserToken(u, at, time.Hour)
@@ -25,9 +25,9 @@ func TestUserTokens(t *testing.T) {
 		return text
 	}
 	good := token(c1, alice, now)
-	user, issued, err := c2.VerifyUserToken(good, now.Add(59*time.Minute))
-	if err != nil || !reflect.DeepEqual(user, alice) || issued != now.UnixMilli() {
-		t.Fatalf("another controller got user %+v issued at %d, error %v", user, issued, err)
+	user, err := c2.VerifyUserToken(good, now.Add(59*time.Minute))
+	if err != nil || !reflect.DeepEqual(user, alice) {
+		t.Fatalf("another controller got user %+v, error %v", user, err)
 	}
 	parts := strings.Split(good, ".")
 	other := strings.Split(token(c1, User{Name: "bob"}, now), ".")
@@ -43,10 +43,11 @@ func TestUserTokens(t *testing.T) {
 		"issued by a login host":    {token(issue(t, ours, Login, "login", now), alice, now), now},
 		"swapped claims":            {parts[0] + "." + other[1] + "." + parts[2], now},
 		"without a signature":       {none + "." + parts[1] + ".", now},
+		"without an origin":         {token(c1, User{UID: 1001, Name: "alice"}, now), now},
 		"not a token":               {"hello", now},
 		"no signer certificate":     {base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"ES256"}`)) + "." + parts[1] + "." + parts[2], now},
 	} {
-		if user, _, err := c2.VerifyUserToken(x.text, x.at); !errors.Is(err, ErrRefused) {
+		if user, err := c2.VerifyUserToken(x.text, x.at); !errors.Is(err, ErrRefused) {
 			t.Errorf("%s: got %+v, %v; want ErrRefused", name, user, err)
 		}
 	}
@@ -55,7 +56,7 @@ func TestUserTokens(t *testing.T) {
 func FuzzVerifyUserToken(f *testing.F) {
 	now := time.Now()
 	c1 := issue(f, newTestAuthority(f, "ours"), Controller, "c1", now)
-	good, err := c1.IssueUserToken(User{UID: 1001, Name: "alice"}, now, time.Hour)
+	good, err := c1.IssueUserToken(User{UID: 1001, Name: "alice", Origin: []Credential{{}}}, now, time.Hour)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -63,7 +64,7 @@ func FuzzVerifyUserToken(f *testing.F) {
 	header, _ := base64.RawURLEncoding.DecodeString(parts[0])
 	f.Add(header, parts[1]+"."+parts[2])
 	f.Fuzz(func(t *testing.T, header []byte, rest string) {
-		user, _, err := c1.VerifyUserToken(base64.RawURLEncoding.EncodeToString(header)+"."+rest, now)
+		user, err := c1.VerifyUserToken(base64.RawURLEncoding.EncodeToString(header)+"."+rest, now)
 		if err == nil && user.UID != 1001 {
 			t.Errorf("accepted as a token for %+v", user)
 		}

@@ -147,6 +147,17 @@ func PeerFromContext(ctx context.Context) (identity.Peer, bool) {
 	return info.peer, ok
 }
 
+// PeerIssuedAt returns identity.IssuedAt of the certificate of the peer that PeerFromContext returns.
+// Without a peer it returns 0, which every revocation covers.
+func PeerIssuedAt(ctx context.Context) int64 {
+	p, ok := peer.FromContext(ctx)
+	if !ok {
+		return 0
+	}
+	info, _ := p.AuthInfo.(authInfo)
+	return info.issued
+}
+
 // authInfo is the identity of an accepted connection, as stored in gRPC's peer information.
 type authInfo struct {
 	credentials.CommonAuthInfo

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -44,10 +45,19 @@ func certsCommand() *cli.Command {
 			},
 			{
 				Name:      "revoke",
-				Usage:     "revoke all existing certificates of a host, or all tokens of a user; new ones can still be issued",
-				UsageText: "muster certs revoke --role compute|login|remote|controller|user NAME",
-				Flags:     []cli.Flag{&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers remove), or user (tokens from scontrol token, and browser sessions)"}},
-				Action:    revokeCert,
+				Usage:     "revoke all existing certificates of a host, or all tokens of a user, and what came from them",
+				UsageText: "muster certs revoke --role compute|login|remote|controller|user [--hold] [--joined-hosts revoke|keep] NAME",
+				Description: "The user tokens, browser sessions, portal tokens and join tokens that were created on the host, or by the user, end too.\n" +
+					"The jobs and crontab entries that were submitted through them are listed. New certificates and tokens can still be issued.",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers remove), or user"},
+					&cli.BoolFlag{Name: "hold", Usage: "hold the listed jobs and crontab entries until an operator runs scontrol release; running jobs continue"},
+					&cli.StringFlag{
+						Name: "joined-hosts", Usage: "`ACTION` for the hosts that joined with tokens created on NAME: revoke or keep",
+						DefaultText: "revoke; required if they include nodes, or if NAME is a controller",
+					},
+				},
+				Action: revokeCert,
 			},
 			{
 				Name:        "revoked",
@@ -129,8 +139,39 @@ func revokeCert(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	_, err = client.Invoke(api.MethodRevoke, &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First()}, &api.TokenReply{})
-	return err
+	req := &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First(), Hold: c.Bool("hold"), JoinedHosts: c.String("joined-hosts")}
+	var reply api.RevokeReply
+	if _, err := client.Invoke(api.MethodRevoke, req, &reply); err != nil {
+		return err
+	}
+	p := &linePrinter{out: c.App.Writer}
+	printRevocation(p, req, &reply)
+	return p.err
+}
+
+// printRevocation prints what came from a revoked host or user.
+func printRevocation(p *linePrinter, req *api.RevokeRequest, reply *api.RevokeReply) {
+	for _, host := range reply.Hosts {
+		p.printf("Revoked %s host %s, which joined through %s.", host.Role, host.Name, req.Name)
+	}
+	for _, t := range reply.Tokens {
+		p.printf("Dropped %s token %016x of %s.", t.Role, t.ID, printable(t.By))
+	}
+	if len(reply.Jobs) == 0 {
+		return
+	}
+	if req.Hold {
+		p.printf("Held these jobs, which were submitted through %s. Running jobs continue until you cancel them.", req.Name)
+	} else {
+		p.printf("These jobs were submitted through %s and can still run. To hold them, repeat the command with --hold.", req.Name)
+	}
+	p.printf("%-10s %-12s %-10s %-16s %s", "JOBID", "USER", "STATE", "CRONTAB", "NAME")
+	for _, j := range reply.Jobs {
+		p.printf("%-10d %-12s %-10s %-16s %s", j.ID, printable(j.User), j.State, printable(cmp.Or(j.Cron, "-")), printable(j.Name))
+	}
+	if reply.MoreJobs > 0 {
+		p.printf("and %d more", reply.MoreJobs)
+	}
 }
 
 func listRevoked(c *cli.Context) error {

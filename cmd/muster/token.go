@@ -30,7 +30,7 @@ func tokenCommand() *cli.Command {
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of the issued certificates: compute, login, controller (grants full control of the cluster; root only) or remote (a host whose users need their own scontrol token); or portal, for a service that acts for users in the REST API"},
 					&cli.StringFlag{Name: "name", Usage: "`NAME` of the portal, as shown in the audit log"},
-					&cli.StringSliceFlag{Name: "user", Usage: "`USER` for whom the portal may act; repeatable", DefaultText: "all except root"},
+					&cli.StringSliceFlag{Name: "user", Usage: "`USER` for whom the portal may act; repeatable", DefaultText: "all except system accounts"},
 					&cli.BoolFlag{Name: "privileged", Usage: "let the portal use the roles of its users, such as operator; needs --user"},
 					&cli.StringFlag{Name: "names", Usage: "`HOSTLIST` of the hosts that may use the token; required if it can be used more than once, unless it is for dynamic nodes or controllers"},
 					&cli.BoolFlag{Name: "dynamic", Usage: "make each host that joins a dynamic node, which cluster.toml need not declare"},
@@ -110,7 +110,7 @@ func listTokens(c *cli.Context) error {
 	}
 	zone := timezone.LoadOrUTC(reply.Zone)
 	p := &linePrinter{out: c.App.Writer}
-	p.printf("%-16s %-10s %-10s %-19s %-10s %-20s %s", "ID", "ROLE", "USED", "EXPIRES", "BY", "NAMES", "SUBNETS")
+	p.printf("%-16s %-10s %-10s %-19s %-10s %-20s %-18s %s", "ID", "ROLE", "USED", "EXPIRES", "BY", "NAMES", "SUBNETS", "ORIGIN")
 	for _, t := range reply.Tokens {
 		used := fmt.Sprintf("%d of %d", t.Used, t.Uses)
 		if t.Uses == 0 {
@@ -127,8 +127,8 @@ func listTokens(c *cli.Context) error {
 			used = "-"
 			names = describePortal(&t)
 		}
-		p.printf("%016x %-10s %-10s %-19s %-10s %-20s %s", t.ID, t.Role, used, t.Expires.Std().In(zone).Format("2006-01-02T15:04:05"), t.By,
-			names, orAny(strings.Join(t.Subnets, ",")))
+		p.printf("%016x %-10s %-10s %-19s %-10s %-20s %-18s %s", t.ID, t.Role, used, t.Expires.Std().In(zone).Format("2006-01-02T15:04:05"), t.By,
+			names, orAny(strings.Join(t.Subnets, ",")), printable(t.Origin.String()))
 	}
 	return p.err
 }

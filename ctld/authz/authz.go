@@ -21,6 +21,8 @@ import (
 	"muster/ctld/service"
 	"muster/ctld/store"
 	"muster/internal/clock"
+	"muster/internal/nss"
+	"muster/job"
 )
 
 const (
@@ -39,6 +41,7 @@ func Nobody(host string) api.Caller {
 type Authorizer struct {
 	Store    *store.Store
 	Identity *identity.Identity // verifies user tokens
+	Users    *nss.AccountCache  // the controller's name service
 	Clock    clock.Clock
 	// CatchUp blocks until a follower's state includes every committed write.
 	CatchUp func(context.Context) error
@@ -47,17 +50,24 @@ type Authorizer struct {
 	TrustAllHosts bool
 }
 
-// Authorize checks that peer may forward the request r for method m. It rewrites
-// r.Caller to the identity that the controller trusts, and returns an
-// api.ErrDenied error if the request is not allowed.
-func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, r *service.Request, m service.Method) *api.Error {
+// Authorize checks that peer, whose certificate was issued at the given time, may forward the request r
+// for method m. It rewrites r.Caller to the identity that the controller trusts. It returns an
+// api.ErrDenied error if the request is not allowed, and api.ErrUnavailable if that cannot be decided.
+func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, issued job.Time, r *service.Request, m service.Method) *api.Error {
 	if peer.Role != identity.Controller {
 		r.Caller.RootOf = ""
 		r.Caller.OnController = false
+		r.Caller.Origin = nil
+		r.Caller.ByToken = false
+	}
+	if isForwarded := len(r.Caller.Origin) > 0; !isForwarded {
+		r.Caller.Origin = job.Origin{{Role: string(peer.Role), Name: peer.Name, Issued: issued}}
+	} else if err := a.Store.Snapshot().Trust().CheckOrigin(r.Caller.Origin); err != nil {
+		return denied("%v", err) // the follower has not seen the revocation yet
 	}
 	switch {
 	case r.Token != "":
-		return a.authorizeToken(peer, r, m)
+		return a.authorizeToken(ctx, peer, r, m)
 	case peer.Role == identity.Remote:
 		return denied("host %s is not part of the cluster; set SLURM_JWT to a token printed by `scontrol token` on a login host", peer.Name)
 	case peer.Role == identity.Controller:
@@ -76,7 +86,7 @@ func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, r *servi
 	switch {
 	case peer.Role == identity.Compute && isRootWrite:
 		// Do not let the node put another user's name into the audit log.
-		r.Caller = api.Caller{User: rootName, Group: rootName, Host: peer.Name}
+		r.Caller = api.Caller{User: rootName, Group: rootName, Host: peer.Name, Origin: r.Caller.Origin}
 		return a.authorizeNodeRoot(ctx, peer.Name, r)
 	case peer.Role == identity.Compute:
 		return a.authorizeNodeUser(ctx, peer.Name, r, m)

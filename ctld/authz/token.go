@@ -1,27 +1,38 @@
 package authz
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"muster/api"
 	"muster/api/identity"
 	"muster/ctld/service"
+	"muster/internal/nss"
 	"muster/job"
 )
 
 // authorizeToken authorizes a request that carries a user token. The caller becomes
 // the token's user, whatever the host claims. Followers forward the token, so the
 // leader validates it again.
-func (a *Authorizer) authorizeToken(peer identity.Peer, r *service.Request, m service.Method) *api.Error {
+func (a *Authorizer) authorizeToken(ctx context.Context, peer identity.Peer, r *service.Request, m service.Method) *api.Error {
 	if err := AuthorizeRemote(m); err != nil {
 		return err
 	}
 	if m.ClusterWide && peer.Role == identity.Compute {
 		return deniedOnComputeNode(peer.Name)
 	}
-	caller, err := a.VerifyToken(r.Token)
+	caller, err := a.VerifyToken(ctx, r.Token)
+	if unavailable, ok := errors.AsType[*api.Error](err); ok {
+		return unavailable
+	}
 	if err != nil {
 		return denied("SLURM_JWT: %v", err)
+	}
+	caller.Origin = caller.Origin.With(r.Caller.Origin...)
+	if r.Caller.ByToken { // the forwarding controller has combined the two
+		caller.Origin = r.Caller.Origin
 	}
 	caller.Host = peer.Name
 	caller.Unprivileged = peer.Role == identity.Compute
@@ -34,30 +45,83 @@ func (a *Authorizer) authorizeToken(peer identity.Peer, r *service.Request, m se
 	return nil
 }
 
-// AuthorizeRemote checks that m is available to a caller with a token or a browser session. Such a
-// credential must not yield another, which would outlive it.
+// AuthorizeRemote checks that m is available to a caller with a token or a browser session.
 func AuthorizeRemote(m service.Method) *api.Error {
 	switch {
-	case m.ControllersOnly:
-		return denied("this RPC is reserved for controllers and not available with a token")
-	case m.Name == api.MethodUserToken:
-		return denied("a token cannot be used to create another token; log in to a cluster host")
-	case m.Name == api.MethodWebLink:
-		return denied("a token cannot be used to create a sign-in link; log in to a cluster host and unset SLURM_JWT")
+	case m.AllowsTokens:
+		return nil
 	case api.IsInteractive(m.Name):
 		return denied("srun and salloc must run on a cluster host; log in to one, or submit a script with sbatch")
 	}
-	return nil
+	return denied("a token cannot be used to manage credentials or controllers, or to import or back up data; " +
+		"log in to a cluster host and unset SLURM_JWT")
 }
 
 // VerifyToken returns the user of a token from scontrol token, unless it is invalid, expired or revoked.
-func (a *Authorizer) VerifyToken(token string) (api.Caller, error) {
-	user, issued, err := a.Identity.VerifyUserToken(token, a.Clock.Now())
+// Errors are as for LookUpCaller.
+func (a *Authorizer) VerifyToken(ctx context.Context, token string) (api.Caller, error) {
+	user, err := a.Identity.VerifyUserToken(token, a.Clock.Now())
 	if err != nil {
 		return api.Caller{}, err
 	}
-	if a.Store.Snapshot().Trust().IsRevoked(service.UserTokenRole, user.Name, job.Time(issued)) {
-		return api.Caller{}, fmt.Errorf("this token of %s has been revoked; get a new one with `scontrol token`", user.Name)
+	owner := &job.Owner{UID: user.UID, User: user.Name}
+	for _, c := range user.Origin {
+		owner.Origin = append(owner.Origin, job.Credential{Role: c.Role, Name: c.Name, Issued: job.Time(c.Issued)})
 	}
-	return api.Caller{UID: user.UID, GID: user.GID, User: user.Name, Group: user.Group, Groups: user.Groups, GroupNames: user.GroupNames}, nil
+	return a.LookUpOwner(ctx, owner)
+}
+
+// LookUpOwner is like LookUpCaller for a user whom a host has identified. The name must have the same
+// UID on the controller, because credentials are revoked by name but jobs run by UID.
+func (a *Authorizer) LookUpOwner(ctx context.Context, owner *job.Owner) (api.Caller, error) {
+	caller, err := a.LookUpCaller(ctx, owner.User, owner.Origin)
+	if err == nil && (caller.UID != owner.UID || caller.User != owner.User) {
+		return api.Caller{}, fmt.Errorf("the credential is for %s with UID %d, but the controller knows that name as %s with UID %d",
+			owner.User, owner.UID, caller.User, caller.UID)
+	}
+	return caller, err
+}
+
+// LookUpCaller returns the named user, with the groups that the controller's name service lists, as the
+// holder of a token or session with the given origin. It fails if the origin is revoked or the user is
+// unknown. The error is an *api.Error only if the name service is unavailable.
+func (a *Authorizer) LookUpCaller(ctx context.Context, name string, origin job.Origin) (api.Caller, error) {
+	if err := a.Store.Snapshot().Trust().CheckOrigin(origin); err != nil {
+		return api.Caller{}, err
+	}
+	account, err := a.Users.Account(ctx, name)
+	switch {
+	case errors.Is(err, nss.ErrUnknown):
+		return api.Caller{}, fmt.Errorf("the controller's name service has no user %q", name)
+	case err != nil:
+		return api.Caller{}, api.Errorf(api.ErrUnavailable, "look up user %q: %v", name, err)
+	}
+	return api.Caller{
+		UID: account.UID, GID: account.GID, User: account.Name, Group: account.Group, Groups: account.GIDs, GroupNames: account.Groups,
+		Origin: origin, ByToken: true,
+	}, nil
+}
+
+// recheckInterval bounds how long a stream outlives its token.
+const recheckInterval = 5 * time.Second
+
+// WhileValid returns a context that is canceled once token has expired or is revoked. The caller must
+// cancel it when the request ends.
+func (a *Authorizer) WhileValid(ctx context.Context, token string) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-a.Clock.After(recheckInterval):
+			}
+			_, err := a.VerifyToken(ctx, token)
+			if _, isUnavailable := errors.AsType[*api.Error](err); err != nil && !isUnavailable {
+				return
+			}
+		}
+	}()
+	return ctx, cancel
 }

@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"os"
 	"strings"
 	"time"
 
@@ -34,12 +35,16 @@ type Cluster interface {
 // Config connects an Authenticator to its controller.
 type Config struct {
 	Cluster Cluster
-	// ClusterID distinguishes the cookies of clusters that share a host name.
-	ClusterID string
+	// Authority is the ID of the cluster's CA, in hexadecimal.
+	Authority string
 	// CatchUp blocks until the controller's state includes every committed write.
 	CatchUp func(context.Context) error
 	// VerifyToken returns the user of a valid token from scontrol token.
-	VerifyToken func(token string) (api.Caller, error)
+	VerifyToken func(ctx context.Context, token string) (api.Caller, error)
+	// LookUpCaller returns the named user with the current groups, unless origin is revoked.
+	LookUpCaller func(ctx context.Context, name string, origin job.Origin) (api.Caller, error)
+	// LookUpOwner is like LookUpCaller, and also requires the user to have the owner's UID.
+	LookUpOwner func(ctx context.Context, owner *job.Owner) (api.Caller, error)
 	// UserTransport carries the RPCs of authenticated users.
 	UserTransport gateway.Transport
 	// ControllerTransport also carries the RPCs that are reserved for controllers.
@@ -50,8 +55,8 @@ type Config struct {
 // Authenticator identifies the users of HTTP requests. It is safe for concurrent use.
 type Authenticator struct {
 	cfg       Config
-	users     *userCache
-	providers providerCache
+	ownUID    uint32 // of this process
+	providers *providerCache
 	requests  *limiter // by user
 	failures  *limiter // by client address
 }
@@ -59,10 +64,11 @@ type Authenticator struct {
 // New returns an Authenticator.
 func New(cfg Config) *Authenticator {
 	return &Authenticator{
-		cfg:      cfg,
-		users:    newUserCache(),
-		requests: newLimiter(userRate, userBurst),
-		failures: newLimiter(failureRate, failureBurst),
+		cfg:       cfg,
+		ownUID:    uint32(os.Geteuid()),
+		providers: newProviderCache(cfg.Log, time.Now),
+		requests:  newLimiter(userRate, userBurst),
+		failures:  newLimiter(failureRate, failureBurst),
 	}
 }
 
@@ -178,11 +184,11 @@ func (a *Authenticator) verify(ctx context.Context, creds credentials) (api.Call
 	case api.IsPortalToken(creds.token):
 		return a.verifyPortal(ctx, creds)
 	case creds.token == "":
-		caller, err = a.verifySession(creds.cookie)
+		caller, err = a.verifySession(ctx, a.session(creds.cookie))
 	case isIssuedBy(creds.token, a.settings().OIDC.Issuer):
 		caller, _, err = a.verifyIDToken(ctx, creds.token)
 	default:
-		caller, err = a.cfg.VerifyToken(creds.token)
+		caller, err = a.cfg.VerifyToken(ctx, creds.token)
 	}
 	if err != nil {
 		return api.Caller{}, err
@@ -195,6 +201,10 @@ func (a *Authenticator) verify(ctx context.Context, creds credentials) (api.Call
 }
 
 func (a *Authenticator) settings() *partition.HTTP { return &a.cfg.Cluster.Snapshot().Cluster().HTTP }
+
+func (a *Authenticator) trust() *state.Trust {
+	return a.cfg.Cluster.Snapshot().Trust().Under(a.cfg.Authority)
+}
 
 // isUnavailable reports whether err means that credentials could not be checked.
 func isUnavailable(err error) bool {

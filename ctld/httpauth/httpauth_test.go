@@ -2,11 +2,24 @@ package httpauth
 
 import (
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
-	"muster/internal/nss"
+	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/coreos/go-oidc/v3/oidc/oidctest"
+
+	"muster/api"
+	"muster/job"
+	"muster/partition"
 )
 
 func TestIsForged_Get(t *testing.T) {
@@ -28,19 +41,69 @@ func TestIsForged_Get(t *testing.T) {
 	}
 }
 
-func TestResolve_RefusesPrivilegedAccounts(t *testing.T) {
-	uids := map[string]uint32{"root": 0, "toor": 0, "muster": 990, "alice": 1000}
-	users := newUserCache()
-	users.ownUID = uids["muster"]
-	users.lookup = func(_ context.Context, name string) (nss.Account, error) {
-		var account nss.Account
-		account.Name = name
-		account.UID = uids[name]
-		return account, nil
-	}
+func TestLookUpExternal_RefusesSystemAccounts(t *testing.T) {
+	uids := map[string]uint32{"root": 0, "toor": 0, "muster": 990, "daemon": 1, "nobody": 65_534, "alice": 1000}
+	a := New(Config{LookUpCaller: func(_ context.Context, name string, _ job.Origin) (api.Caller, error) {
+		return api.Caller{User: name, UID: uids[name]}, nil
+	}})
+	a.ownUID = uids["muster"]
 	for name := range uids {
-		if _, err := users.resolve(t.Context(), name); (err == nil) != (name == "alice") {
-			t.Errorf("resolve(%s): got the error %v", name, err)
+		if _, err := a.lookUpExternal(t.Context(), name, nil, nil); (err == nil) != (name == "alice") {
+			t.Errorf("%s: got the error %v", name, err)
 		}
+		want := name == "alice" || name == "daemon" || name == "nobody"
+		if _, err := a.lookUpExternal(t.Context(), name, nil, []string{name}); (err == nil) != want {
+			t.Errorf("%s, if named: got the error %v", name, err)
+		}
+	}
+}
+
+func TestProviderCache_PacesFetchesAndForgetsKeys(t *testing.T) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	provider := &oidctest.Server{Algorithms: []string{oidc.ES256}, PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "key", Algorithm: oidc.ES256}}}
+	var requests, elapsed atomic.Int64
+	var isWithdrawn atomic.Bool
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		if isWithdrawn.Load() && strings.HasSuffix(r.URL.Path, "/keys") {
+			fmt.Fprint(w, `{"keys":[]}`)
+			return
+		}
+		provider.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	provider.SetIssuer(server.URL)
+	cache := newProviderCache(slog.New(slog.DiscardHandler), func() time.Time { return time.Unix(0, elapsed.Load()) })
+	verify := func(keyID string) error {
+		claims := fmt.Sprintf(`{"iss":%q,"aud":"m","exp":%d}`, server.URL, time.Now().Unix()+600)
+		_, err := cache.verify(t.Context(), &partition.OIDC{Issuer: server.URL, ClientID: "m"}, oidctest.SignIDToken(key, keyID, oidc.ES256, claims))
+		return err
+	}
+	for range 20 {
+		if verify("unknown") == nil {
+			t.Fatal("accepted an unknown key ID")
+		}
+	}
+	if err := verify("key"); err != nil || requests.Load() != 2 {
+		t.Errorf("got the error %v after %d requests, want one discovery and one fetch of the keys", err, requests.Load())
+	}
+	isWithdrawn.Store(true)
+	elapsed.Add(int64(discoveryLifetime))
+	if verify("key") == nil {
+		t.Error("accepted a withdrawn key")
+	}
+	server.Close()
+	elapsed.Add(int64(discoveryLifetime))
+	if err := verify("key"); !isUnavailable(err) || strings.Contains(err.Error(), "127.0.0.1") {
+		t.Errorf("got %v, want an unavailable provider without details", err)
+	}
+}
+
+func TestLocalPath_IsBounded(t *testing.T) {
+	if got := localPath("/" + strings.Repeat("x", maxNextBytes)); got != "/" {
+		t.Errorf("got a path of %d bytes, want /", len(got))
 	}
 }

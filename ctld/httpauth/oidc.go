@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -24,10 +23,8 @@ import (
 
 const (
 	callbackPath = "/auth/callback"
-	// providerTimeout bounds each request to the provider.
-	providerTimeout = 5 * time.Second
-	// discoveryRetryDelay is how long a failed discovery is remembered.
-	discoveryRetryDelay = 2 * time.Second
+	// maxNextBytes keeps the cookie of a sign-in within what browsers store.
+	maxNextBytes = 1024
 	// flowLifetime is how long a user may take to sign in at the provider.
 	flowLifetime = 10 * time.Minute
 )
@@ -36,33 +33,6 @@ const (
 func (a *Authenticator) RegisterOIDC(mux *http.ServeMux) {
 	mux.HandleFunc("GET /auth/login", a.startOIDC)
 	mux.HandleFunc("GET "+callbackPath, a.finishOIDC)
-}
-
-// providerCache discovers the provider on first use, so that a controller starts without it.
-type providerCache struct {
-	mu       sync.Mutex // held during discovery
-	issuer   string
-	provider *oidc.Provider
-	err      error
-	triedAt  time.Time
-}
-
-func (c *providerCache) get(issuer string) (*oidc.Provider, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.issuer != issuer || c.err != nil && time.Since(c.triedAt) > discoveryRetryDelay {
-		c.issuer = issuer
-		c.provider, c.err = oidc.NewProvider(withProviderClient(context.Background()), issuer)
-		c.triedAt = time.Now()
-	}
-	if c.err != nil {
-		return nil, api.Errorf(api.ErrUnavailable, "discover the OpenID Connect provider %s: %v", issuer, c.err)
-	}
-	return c.provider, nil
-}
-
-func withProviderClient(ctx context.Context) context.Context {
-	return oidc.ClientContext(ctx, &http.Client{Timeout: providerTimeout})
 }
 
 // isIssuedBy reports whether token is a JSON Web Token that claims to come from issuer.
@@ -89,11 +59,7 @@ func decodeJSON(text string, into any) error {
 // verifyIDToken returns the user and the nonce of a token from the provider.
 func (a *Authenticator) verifyIDToken(ctx context.Context, text string) (caller api.Caller, nonce string, err error) {
 	cfg := a.settings().OIDC
-	provider, err := a.providers.get(cfg.Issuer)
-	if err != nil {
-		return api.Caller{}, "", err
-	}
-	token, err := provider.Verifier(&oidc.Config{ClientID: cfg.ClientID}).Verify(ctx, text)
+	token, err := a.providers.verify(ctx, &cfg, text)
 	if err != nil {
 		return api.Caller{}, "", err
 	}
@@ -103,7 +69,10 @@ func (a *Authenticator) verifyIDToken(ctx context.Context, text string) (caller 
 	}
 	claim, _ := claims[cfg.UserClaim].(string)
 	name, hasSuffix := strings.CutSuffix(claim, cfg.UserSuffix)
+	party, hasParty := claims["azp"]
 	switch {
+	case party != cfg.ClientID && (hasParty || len(token.Audience) > 1): // OpenID Connect Core, section 3.1.3.7
+		return api.Caller{}, "", fmt.Errorf("the ID token was issued to another client: its azp claim must be %q", cfg.ClientID)
 	case name == "":
 		return api.Caller{}, "", fmt.Errorf("the ID token has no user name in the claim %q", cfg.UserClaim)
 	case !hasSuffix:
@@ -111,15 +80,10 @@ func (a *Authenticator) verifyIDToken(ctx context.Context, text string) (caller 
 	case cfg.UserClaim == "email" && claims["email_verified"] != true:
 		return api.Caller{}, "", fmt.Errorf("the provider has not verified the address %q", claim)
 	}
-	caller, err = a.users.resolve(ctx, name)
-	if err != nil {
-		return api.Caller{}, "", err
-	}
 	issued := job.Time(max(token.IssuedAt.UnixMilli(), 0))
-	if a.cfg.Cluster.Snapshot().Trust().IsRevoked(state.UserTokenRole, caller.User, issued) {
-		return api.Caller{}, "", fmt.Errorf("this token of %s has been revoked", caller.User)
-	}
-	return caller, token.Nonce, nil
+	origin := job.Origin{{Role: job.RoleProvider, Name: cfg.Issuer}, {Role: job.RoleUser, Name: name, Issued: issued}}
+	caller, err = a.lookUpExternal(ctx, name, origin, cfg.SystemUsers)
+	return caller, token.Nonce, err
 }
 
 // flow is a sign-in in progress. The browser keeps it in a cookie, so any controller can finish it.
@@ -136,7 +100,7 @@ func (a *Authenticator) oauthConfig(r *http.Request) (*oauth2.Config, error) {
 	if settings.OIDC.Issuer == "" {
 		return nil, errors.New("web.oidc_issuer is not set in cluster.toml")
 	}
-	provider, err := a.providers.get(settings.OIDC.Issuer)
+	found, err := a.providers.discover(r.Context(), &settings.OIDC)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +114,7 @@ func (a *Authenticator) oauthConfig(r *http.Request) (*oauth2.Config, error) {
 	}
 	config := &oauth2.Config{
 		ClientID:    settings.OIDC.ClientID,
-		Endpoint:    provider.Endpoint(),
+		Endpoint:    found.provider.Endpoint(),
 		RedirectURL: base + callbackPath,
 		Scopes:      []string{oidc.ScopeOpenID, "profile", "email"},
 	}
@@ -236,10 +200,10 @@ func (a *Authenticator) failOIDC(w http.ResponseWriter, r *http.Request, next st
 	http.Redirect(w, r, "/login#"+url.Values{"problem": {problem}, "next": {next}}.Encode(), http.StatusSeeOther)
 }
 
-// localPath returns path if a browser resolves it on this site, and "/" otherwise.
+// localPath returns path if it is short and a browser resolves it on this site, and "/" otherwise.
 func localPath(path string) string {
 	_, err := url.Parse(path) // rejects control characters, which browsers ignore
-	if err != nil || !strings.HasPrefix(path, "/") || strings.HasPrefix(path, "//") || strings.Contains(path, `\`) {
+	if err != nil || len(path) > maxNextBytes || !strings.HasPrefix(path, "/") || strings.HasPrefix(path, "//") || strings.Contains(path, `\`) {
 		return "/"
 	}
 	return path

@@ -16,7 +16,7 @@ import (
 // appears in the audit log and as the submit host of jobs.
 func (a *Authenticator) verifyPortal(ctx context.Context, creds credentials) (api.Caller, error) {
 	hash := hashSecret(creds.token)
-	tokens := a.cfg.Cluster.Snapshot().Trust().Tokens
+	tokens := a.trust().Tokens
 	at := slices.IndexFunc(tokens, func(t state.JoinToken) bool { return t.Role == api.PortalRole && bytes.Equal(t.Hash, hash[:]) })
 	if at < 0 || a.cfg.Cluster.Now() >= tokens[at].Expires {
 		return api.Caller{}, errors.New("the portal token has expired or was revoked")
@@ -38,7 +38,7 @@ func (a *Authenticator) verifyPortal(ctx context.Context, creds credentials) (ap
 	case len(token.Users) > 0 && !slices.Contains(token.Users, name):
 		return api.Caller{}, fmt.Errorf("portal %s may not act for user %q", token.Portal, name)
 	}
-	caller, err := a.users.resolve(ctx, name)
+	caller, err := a.lookUpExternal(ctx, name, token.Origin, token.Users)
 	if err != nil {
 		return api.Caller{}, err
 	}

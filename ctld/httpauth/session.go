@@ -70,7 +70,11 @@ func (a *Authenticator) signIn(w http.ResponseWriter, r *http.Request, reject Er
 		})
 		return
 	}
-	if err := a.startSession(w, r, callerOf(source), ticket); err != nil {
+	caller, err := a.verifySession(r.Context(), source)
+	if err == nil {
+		err = a.startSession(w, r, caller, ticket)
+	}
+	if err != nil {
 		a.rejectCredentials(w, r, reject, err)
 		return
 	}
@@ -81,7 +85,7 @@ func (a *Authenticator) signIn(w http.ResponseWriter, r *http.Request, reject Er
 // several requests redeems it; this local check keeps invalid tickets out of the log.
 func (a *Authenticator) findTicket(ctx context.Context, ticket state.SecretHash) (*state.WebSession, error) {
 	staleErr := a.catchUp(ctx)
-	source := a.cfg.Cluster.Snapshot().Trust().SessionByTicket(ticket, a.cfg.Cluster.Now())
+	source := a.trust().SessionByTicket(ticket, a.cfg.Cluster.Now())
 	switch {
 	case source != nil:
 		return source, nil
@@ -95,10 +99,12 @@ func (a *Authenticator) findTicket(ctx context.Context, ticket state.SecretHash)
 func (a *Authenticator) startSession(w http.ResponseWriter, r *http.Request, caller api.Caller, redeem state.SecretHash) error {
 	secret := rand.Text()
 	req := &api.WebSessionRequest{Cookie: hashSecret(secret), Ticket: hashSecret(handoverTicket(secret)), Redeem: redeem}
-	if err := a.commit(r.Context(), caller, req); err != nil {
+	caller.Host = ClientAddress(r).String()
+	reply, err := a.commit(r.Context(), caller, req)
+	if err != nil {
 		return err
 	}
-	a.writeCookie(w, r, sessionCookie, secret, time.Duration(a.settings().SessionLifetime)*time.Second)
+	a.writeCookie(w, r, sessionCookie, secret, time.Duration(reply.Lifetime)*time.Second)
 	a.cfg.Log.Info("browser signed in", "user", caller.User, "address", ClientAddress(r))
 	return nil
 }
@@ -109,7 +115,7 @@ func (a *Authenticator) signOut(w http.ResponseWriter, r *http.Request, reject E
 		reject(w, r, http.StatusBadRequest, &api.Error{Kind: api.ErrInvalid, Text: "the request has no session cookie", Hint: "a token is valid until it expires or is revoked"})
 		return
 	}
-	if err := a.commit(r.Context(), callerOf(session), &api.WebSessionRequest{End: session.Origin}); err != nil {
+	if _, err := a.commit(r.Context(), gateway.FromContext(r.Context()).Caller, &api.WebSessionRequest{End: session.SignIn}); err != nil {
 		reject(w, r, gateway.HTTPStatus(err), &api.Error{Text: "failed to sign out: " + err.Error()})
 		return
 	}
@@ -117,10 +123,11 @@ func (a *Authenticator) signOut(w http.ResponseWriter, r *http.Request, reject E
 	w.WriteHeader(http.StatusNoContent)
 }
 
-func (a *Authenticator) commit(ctx context.Context, caller api.Caller, req *api.WebSessionRequest) error {
+func (a *Authenticator) commit(ctx context.Context, caller api.Caller, req *api.WebSessionRequest) (*api.WebSessionReply, error) {
 	client := &gateway.Client{Caller: caller, Transport: a.cfg.ControllerTransport}
-	_, err := client.Invoke(ctx, api.MethodWebSession, req, nil)
-	return err
+	reply := new(api.WebSessionReply)
+	_, err := client.Invoke(ctx, api.MethodWebSession, req, reply)
+	return reply, err
 }
 
 func (a *Authenticator) serveHandover(w http.ResponseWriter, r *http.Request) {
@@ -160,20 +167,15 @@ func hashSecret(secret string) state.SecretHash { return sha256.Sum256([]byte(se
 
 // session returns the session with the given cookie, or nil.
 func (a *Authenticator) session(cookie string) *state.WebSession {
-	return a.cfg.Cluster.Snapshot().Trust().SessionByCookie(hashSecret(cookie), a.cfg.Cluster.Now())
+	return a.trust().SessionByCookie(hashSecret(cookie), a.cfg.Cluster.Now())
 }
 
-func (a *Authenticator) verifySession(cookie string) (api.Caller, error) {
-	session := a.session(cookie)
+// verifySession returns the user of a session or link, which is nil if it has ended.
+func (a *Authenticator) verifySession(ctx context.Context, session *state.WebSession) (api.Caller, error) {
 	if session == nil {
 		return api.Caller{}, errors.New("the session has ended; sign in again")
 	}
-	return callerOf(session), nil
-}
-
-func callerOf(s *state.WebSession) api.Caller {
-	o := &s.Owner
-	return api.Caller{UID: o.UID, GID: o.GID, User: o.User, Group: o.Group, Groups: o.Groups, GroupNames: o.GroupNames}
+	return a.cfg.LookUpOwner(ctx, &session.Owner)
 }
 
 // isHTTPS reports whether the browser uses TLS, to this controller or to a proxy.
@@ -181,10 +183,10 @@ func (a *Authenticator) isHTTPS(r *http.Request) bool {
 	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" || a.settings().PublicURL == "https://"+r.Host
 }
 
-// cookieName includes the cluster's ID, because browsers share cookies between the ports of a host. The
+// cookieName identifies the cluster, because browsers share cookies between the ports of a host. The
 // __Host- prefix keeps other hosts of the domain from setting the cookie.
 func (a *Authenticator) cookieName(r *http.Request, kind string) string {
-	name := "muster_" + kind + "_" + a.cfg.ClusterID
+	name := "muster_" + kind + "_" + a.cfg.Authority[:8]
 	if a.isHTTPS(r) {
 		return "__Host-" + name
 	}

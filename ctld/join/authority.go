@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"muster/api"
 	"muster/api/identity"
 	"muster/ctld/service"
 	"muster/job"
@@ -19,6 +18,9 @@ type Authority struct {
 }
 
 var _ service.Authority = Authority{}
+
+// ID implements service.Authority.
+func (a Authority) ID() string { return a.Identity.AuthorityID() }
 
 // NewJoinToken implements service.Authority.
 func (a Authority) NewJoinToken(role string) (string, uint64, []byte, error) {
@@ -37,13 +39,12 @@ func (Authority) TokenHash(secret []byte) []byte {
 
 // IssueCertificate implements service.Authority. It loads the CA key on every call, so an
 // administrator can keep the key off the controller except while hosts are joining.
-func (a Authority) IssueCertificate(request []byte, role, name string, after job.Time, hosts ...string) ([]byte, error) {
+func (a Authority) IssueCertificate(request []byte, subject job.Credential, hosts ...string) ([]byte, error) {
 	ca, err := identity.LoadAuthority(a.CertDir)
 	if err != nil {
 		return nil, fmt.Errorf("this controller cannot issue certificates: %w; put ca.pem and ca-key.pem in its --certs directory", err)
 	}
-	issued := max(a.WallClock(), after.Add(time.Millisecond))
-	return ca.Certify(request, identity.Role(role), name, issued.Std(), hosts...)
+	return ca.Certify(request, identity.Role(subject.Role), subject.Name, subject.Issued.Std(), hosts...)
 }
 
 // PrivateKey implements service.Authority.
@@ -56,10 +57,10 @@ func (a Authority) PrivateKey() ([]byte, error) {
 }
 
 // NewUserToken implements service.Authority.
-func (a Authority) NewUserToken(caller *api.Caller, lifetime time.Duration) (string, error) {
-	user := identity.User{
-		UID: caller.UID, GID: caller.GID, Name: caller.User, Group: caller.Group,
-		Groups: caller.Groups, GroupNames: caller.GroupNames,
+func (a Authority) NewUserToken(owner *job.Owner, lifetime time.Duration) (string, error) {
+	user := identity.User{UID: owner.UID, Name: owner.User}
+	for _, c := range owner.Origin {
+		user.Origin = append(user.Origin, identity.Credential{Role: c.Role, Name: c.Name, Issued: int64(c.Issued)})
 	}
 	return a.Identity.IssueUserToken(user, time.Now(), lifetime)
 }

@@ -16,7 +16,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/ctld/service"
+	"muster/job"
 	"muster/state"
 )
 
@@ -77,7 +77,7 @@ func (l *List) update(trust *state.Trust) {
 		key := daemon{r.Role, r.Name}
 		known := l.latest[key]
 		// Only controllers validate user tokens, so hosts do not need those entries.
-		if r.Role == service.UserTokenRole || known != nil && known.ThroughMs >= int64(r.Through) {
+		if r.Role == job.RoleUser || known != nil && known.ThroughMs >= int64(r.Through) {
 			continue
 		}
 		l.latest[key] = &pb.Revocation{Role: r.Role, Name: r.Name, ThroughMs: int64(r.Through)}

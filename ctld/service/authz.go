@@ -6,10 +6,6 @@ import (
 	"muster/state"
 )
 
-// UserTokenRole is the role under which user tokens are revoked. It shares a namespace with the
-// roles of certificates.
-const UserTokenRole = state.UserTokenRole
-
 // AdminLevel returns the caller's administrative level. Requests from compute nodes are not
 // trusted with privileges and always get AdminNone. The controllers' own account is an administrator
 // on their hosts, where it runs the site's programs.

@@ -125,18 +125,20 @@ type Core interface {
 
 // Authority is the cluster's certificate authority. Every controller holds its key.
 type Authority interface {
+	// ID tells this CA from any that replaces it.
+	ID() string
 	// NewJoinToken generates a join token. It returns the text to hand to the joining host, the
 	// token's ID and the hash of its secret.
 	NewJoinToken(role string) (text string, id uint64, hash []byte, err error)
 	// TokenHash returns the hash under which a join token's secret is stored.
 	TokenHash(secret []byte) []byte
-	// IssueCertificate returns a daemon's DER certificate for a PKCS #10 request. The issue time
-	// in the certificate is later than after. A controller's is also valid for HTTPS at hosts.
-	IssueCertificate(request []byte, role, name string, after job.Time, hosts ...string) ([]byte, error)
+	// IssueCertificate returns a daemon's DER certificate for a PKCS #10 request. A controller's
+	// is also valid for HTTPS at hosts.
+	IssueCertificate(request []byte, subject job.Credential, hosts ...string) ([]byte, error)
 	// PrivateKey returns the CA's private key in DER form.
 	PrivateKey() ([]byte, error)
 	// NewUserToken issues a token that authenticates as user for the given lifetime.
-	NewUserToken(user *api.Caller, lifetime time.Duration) (string, error)
+	NewUserToken(user *job.Owner, lifetime time.Duration) (string, error)
 	// WallClock returns this controller's wall-clock time, as opposed to state time.
 	WallClock() job.Time
 }
@@ -290,5 +292,8 @@ type Method struct {
 	ControllersOnly bool
 	// OwnerOnly marks reads of a user's private data: scripts, environments and crontabs.
 	OwnerOnly bool
-	Handle    func(ctx context.Context, core Core, r *Request) error
+	// AllowsTokens marks RPCs that are available with a user token, a portal token, an ID token or a
+	// browser session. Such an RPC must not yield a credential or a role, which would outlive the token.
+	AllowsTokens bool
+	Handle       func(ctx context.Context, core Core, r *Request) error
 }

@@ -17,7 +17,7 @@ const (
 // View returns a read-only method whose request and reply are JSON; see api.ViewPrefix. The query is
 // untrusted, because clients can send the RPC without passing through the REST API's validation.
 func View[Query, Reply any](name string, handle func(context.Context, Core, *Request, *Query) (*Reply, error)) Method {
-	return Method{Name: name, Handle: func(ctx context.Context, core Core, r *Request) error {
+	return Method{Name: name, AllowsTokens: true, Handle: func(ctx context.Context, core Core, r *Request) error {
 		if len(r.Body) > maxViewQueryBytes {
 			return api.Errorf(api.ErrInvalid, "%s: the query has %d bytes, which exceeds the limit of %d", name, len(r.Body), maxViewQueryBytes)
 		}

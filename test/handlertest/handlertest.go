@@ -39,6 +39,17 @@ type Core struct {
 	index   uint64
 }
 
+// Authority implements service.Core. The result only tells the time.
+func (c *Core) Authority() service.Authority { return authority{now: c.Time} }
+
+type authority struct {
+	service.Authority
+	now job.Time
+}
+
+// WallClock implements service.Authority.
+func (a authority) WallClock() job.Time { return a.now }
+
 // Snapshot implements service.Core.
 func (c *Core) Snapshot() *state.Snapshot { return c.Machine.Snapshot() }
 

@@ -68,7 +68,7 @@ func (b *benchmark) measureWeb(ctx context.Context) error {
 	return nil
 }
 
-// issueTokens returns tokens for the workload's first users, who do not exist on this host.
+// issueTokens returns tokens for this host's users other than root, in turn. The controllers accept no others.
 func (c *cluster) issueTokens(count int) ([]string, error) {
 	ca, err := identity.LoadAuthority(filepath.Join(c.dir, "ca"))
 	if err != nil {
@@ -82,9 +82,23 @@ func (c *cluster) issueTokens(count int) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	passwd, err := os.ReadFile("/etc/passwd")
+	if err != nil {
+		return nil, err
+	}
+	var users []identity.User
+	for line := range strings.Lines(string(passwd)) {
+		user := identity.User{Origin: []identity.Credential{{Role: string(identity.Controller), Name: "c1"}}}
+		if _, err := fmt.Sscanf(strings.ReplaceAll(line, ":", " "), "%s x %d", &user.Name, &user.UID); err == nil && user.UID != 0 {
+			users = append(users, user)
+		}
+	}
+	if len(users) == 0 {
+		return nil, errors.New("/etc/passwd lists no user other than root")
+	}
 	tokens := make([]string, count)
 	for i := range tokens {
-		user := identity.User{UID: uint32(1000 + i), GID: 100, Name: fmt.Sprintf("u%03d", i), Group: "users"}
+		user := users[i%len(users)]
 		if tokens[i], err = issuer.IssueUserToken(user, time.Now(), 24*time.Hour); err != nil {
 			return nil, err
 		}

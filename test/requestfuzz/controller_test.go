@@ -160,7 +160,7 @@ func (c *controller) serve(ctx context.Context, u user, call api.Call) (reply []
 	c.checker.begin(call.Method)
 	c.meter.measure("handler "+call.Method, func() {
 		authorizer := authz.Authorizer{Clock: clock.System{}}
-		if denial := authorizer.Authorize(ctx, identity.Peer{Role: identity.Login, Name: "login"}, r, method); denial != nil {
+		if denial := authorizer.Authorize(ctx, identity.Peer{Role: identity.Login, Name: "login"}, 0, r, method); denial != nil {
 			err = denial
 			return
 		}
@@ -229,7 +229,9 @@ func (*controller) Authority() service.Authority                              { 
 // tokenIssuer is the part of the certificate authority that users may reach.
 type tokenIssuer struct{ service.Authority }
 
-func (tokenIssuer) NewUserToken(*api.Caller, time.Duration) (string, error) { return "token", nil }
+func (tokenIssuer) NewUserToken(*job.Owner, time.Duration) (string, error) { return "token", nil }
+func (tokenIssuer) ID() string                                             { return "authority" }
+func (tokenIssuer) WallClock() job.Time                                    { return 0 }
 
 // loop is the view that one of the leader's loops has of the controller. Each loop has its own
 // clock and change notification, so that the loops run one at a time and in a fixed order.

@@ -88,13 +88,15 @@ func TestPortalToken(t *testing.T) {
 		return s.admin.run("muster", append([]string{"token", "create", "--role", "portal", "--name", name}, args...)...)
 	}
 	open := create("open")
+	named := create("named", "--user", user)
 	trusted := create("trusted", "--user", user, "--privileged")
 	for _, c := range []struct {
 		token, user string
 		status      int
 		want        string
 	}{
-		{open, user, 200, `"operator":false`},
+		{named, user, 200, `"operator":false`},
+		{open, "daemon", 401, "system account"},
 		{open, "", 401, "X-SLURM-USER-NAME"},
 		{open, "root", 401, "root"},
 		{open, "0", 401, "no user"},

@@ -81,7 +81,8 @@ func newOIDCSite(t *testing.T, p *provider) *site {
 	if err := os.WriteFile(secretFile, []byte("hunter2\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return newSite(t, fmt.Sprintf("[web]\noidc_issuer = %q\noidc_client_id = 'muster'\noidc_client_secret_file = %q\n", p.issuer, secretFile))
+	return newSite(t, fmt.Sprintf("[web]\noidc_issuer = %q\noidc_client_id = 'muster'\noidc_client_secret_file = %q\n"+
+		"oidc_user_claim = 'preferred_username'\noidc_system_users = [%q]\n", p.issuer, secretFile, p.user))
 }
 
 func TestOIDC_BearerToken(t *testing.T) {
@@ -101,6 +102,9 @@ func TestOIDC_BearerToken(t *testing.T) {
 	impostor := newProvider(t)
 	for _, token := range []string{
 		p.idToken(claims{"aud": "other"}),
+		p.idToken(claims{"azp": "other"}),
+		p.idToken(claims{"aud": []string{"muster", "other"}}),
+		p.idToken(claims{"preferred_username": "daemon"}),
 		p.idToken(claims{"exp": time.Now().Unix() - 600}),
 		p.idToken(claims{"preferred_username": "root"}),
 		p.idToken(claims{"preferred_username": nil}),

@@ -216,7 +216,7 @@ func (h *Host) obtainCertificate(ctx context.Context, o *JoinOptions, dir string
 		return s, err
 	}
 	requestID := api.NewRequestID()
-	request := api.JoinRequest{Name: o.Name, Certificate: csr, RequestID: requestID[:]}
+	request := api.JoinRequest{Name: o.Name, Certificate: csr, RequestID: requestID[:], Renew: o.Renew}
 	if role == identity.Controller {
 		request.Hosts = httpsHosts(o.Address)
 	}

@@ -23,7 +23,7 @@ import (
 
 // Methods returns the RPC that changes accounts, users, QOS and the records of finished jobs.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodAccountingChange, LeaderOnly: true, ClusterWide: true, Handle: handleChange}}
+	return []service.Method{{Name: api.MethodAccountingChange, LeaderOnly: true, ClusterWide: true, AllowsTokens: true, Handle: handleChange}}
 }
 
 // maxConflictRetries is how many times a request is attempted if concurrent updates keep
@@ -105,6 +105,9 @@ func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error 
 		if err := tx.checkUnprivileged(r.Caller.User); err != nil {
 			return err
 		}
+	}
+	if r.Caller.ByToken && tx.grantsRole() {
+		return api.Denied("sacctmgr: error: a token cannot grant a role; log in to a cluster host and unset SLURM_JWT\n Error with request: " + slurm.TextDenied)
 	}
 	if !r.IsAdministrator(snap) && tx.changesAdminLevel() {
 		return api.Denied("sacctmgr: error: only administrators may change admin levels; operators may add new operators\n Error with request: " + slurm.TextDenied)
@@ -189,6 +192,26 @@ func (tx *transaction) changesAdminLevel() bool {
 			return c.User.Admin != old.Admin
 		}
 		return c.User.Admin > accounting.Operator
+	})
+}
+
+// grantsRole reports whether the changes raise an admin level or add a coordinator. That includes
+// renaming a user who has a role.
+func (tx *transaction) grantsRole() bool {
+	return slices.ContainsFunc(tx.changes, func(c accounting.Change) bool {
+		switch {
+		case c.Delete:
+			return false
+		case c.User != nil:
+			old := tx.registry.User(c.User.Name)
+			return c.User.Admin > accounting.AdminNone && (old == nil || c.User.Admin > old.Admin)
+		case c.Account != nil:
+			old := tx.registry.Account(c.Account.Name)
+			return slices.ContainsFunc(c.Account.Coordinators, func(name string) bool {
+				return old == nil || !slices.Contains(old.Coordinators, name)
+			})
+		}
+		return false
 	})
 }
 

@@ -50,10 +50,3 @@ func nodeNameMismatch(core service.Core, token *state.JoinToken, name string) st
 	}
 	return ""
 }
-
-// isDynamicNode reports whether a host that has used the token must start its daemon with --dynamic.
-// That includes a dynamic node that renews its certificate with an ordinary token.
-func isDynamicNode(snap *state.Snapshot, token *state.JoinToken, name string) bool {
-	n := snap.NodeByName(name)
-	return token.Dynamic || token.Role == roleCompute && n != nil && n.DefinesItself()
-}

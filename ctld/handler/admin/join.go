@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -47,21 +48,33 @@ func manageTokens(ctx context.Context, core service.Core, r *service.Request) er
 	case "list":
 		return listTokens(core, r)
 	case "drop":
-		return commitTrust(ctx, core, r, &state.ChangeTrust{Delete: req.ID}, new(service.CommandLine).Add("muster", "token", "drop", strconv.FormatUint(req.ID, 10)))
+		commandLine := new(service.CommandLine).Add("muster", "token", "drop", strconv.FormatUint(req.ID, 10))
+		if err := commitTrust(ctx, core, r, &state.ChangeTrust{Delete: req.ID}, commandLine.String()); err != nil {
+			return err
+		}
+		return r.Reply(&api.TokenReply{})
 	}
 	return api.Invalid(fmt.Sprintf("unknown token operation %q; use create, list or drop", req.Verb))
 }
 
-// commitTrust proposes a trust change and sends an empty reply.
-func commitTrust(ctx context.Context, core service.Core, r *service.Request, c *state.ChangeTrust, commandLine *service.CommandLine) error {
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, c, commandLine.String()))
+// currentTrust returns the credentials that are valid under the current CA.
+func currentTrust(core service.Core, snap *state.Snapshot) *state.Trust {
+	return snap.Trust().Under(core.Authority().ID())
+}
+
+// proposeTrust proposes a trust change, which is audited unless commandLine is empty.
+func proposeTrust(ctx context.Context, core service.Core, r *service.Request, c *state.ChangeTrust, commandLine string) (state.Result, error) {
+	c.Authority = core.Authority().ID()
+	return r.Propose(ctx, core, r.NewAuditedEnvelope(core, c, commandLine))
+}
+
+// commitTrust is like proposeTrust, but returns a rejection as an error.
+func commitTrust(ctx context.Context, core service.Core, r *service.Request, c *state.ChangeTrust, commandLine string) error {
+	result, err := proposeTrust(ctx, core, r, c, commandLine)
 	if err != nil {
 		return err
 	}
-	if err := service.ResultError(result); err != nil {
-		return err
-	}
-	return r.Reply(&api.TokenReply{})
+	return service.ResultError(result)
 }
 
 // newJoinToken validates a request for a join token, and returns the token's text and record.
@@ -120,7 +133,8 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 	if err != nil {
 		return err
 	}
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeTrust{Create: token}, "muster token create"))
+	token.Origin = newOrigin(core, r)
+	result, err := proposeTrust(ctx, core, r, &state.ChangeTrust{Create: token}, "muster token create")
 	if err != nil {
 		return err
 	}
@@ -136,12 +150,9 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 func listTokens(core service.Core, r *service.Request) error {
 	snap := core.Snapshot()
 	reply := &api.TokenReply{Zone: snap.Cluster().TimeZone}
-	for _, t := range snap.Trust().Tokens {
+	for _, t := range currentTrust(core, snap).Tokens {
 		if core.Now() < t.Expires {
-			reply.Tokens = append(reply.Tokens, api.TokenRecord{ID: t.ID, Role: t.Role, Names: t.Names, Subnets: t.Subnets,
-				Uses: t.MaxUses, Used: t.Used, Created: t.Created, Expires: t.Expires, By: t.CreatedBy,
-				Portal: t.Portal, Users: t.Users, Privileged: t.Privileged,
-				Dynamic: t.Dynamic, LimitsFeatures: t.FeatureLimit.IsSet, Features: t.FeatureLimit.Allowed})
+			reply.Tokens = append(reply.Tokens, tokenRecord(&t))
 		}
 	}
 	for _, revocation := range snap.Trust().Revocations {
@@ -150,8 +161,21 @@ func listTokens(core service.Core, r *service.Request) error {
 	return r.Reply(reply)
 }
 
+func tokenRecord(t *state.JoinToken) api.TokenRecord {
+	return api.TokenRecord{ID: t.ID, Role: t.Role, Names: t.Names, Subnets: t.Subnets,
+		Uses: t.MaxUses, Used: t.Used, Created: t.Created, Expires: t.Expires, By: t.CreatedBy, Origin: t.Origin,
+		Portal: t.Portal, Users: t.Users, Privileged: t.Privileged,
+		Dynamic: t.Dynamic, LimitsFeatures: t.FeatureLimit.IsSet, Features: t.FeatureLimit.Allowed}
+}
+
+// joinRetryWindow is how long a host can repeat a join whose response it did not receive.
+const joinRetryWindow = 15 * time.Minute
+
 // join handles identity.join, which issues a certificate to a host that presents a valid join
 // token. Only controllers may call it, because they observe the host's address.
+//
+// Every try of one request gets a certificate with the issue time that the first try recorded, so a
+// retry neither needs another use of the token nor escapes a revocation.
 func join(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.JoinRequest
 	if err := r.Decode(&req); err != nil {
@@ -159,21 +183,61 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 	sent := req
 	sent.From = "" // a retry may come from another of the host's addresses
-	r.MatchRetriesOn(wire.Encode(nil, &sent))
+	content := wire.Encode(nil, &sent)
+	r.MatchRetriesOn(content)
+	use := &state.TokenUse{ID: req.ID, Hash: core.Authority().TokenHash(req.Secret), Name: req.Name, Request: sha256.Sum256(content), Renew: req.Renew}
 	snap := core.Snapshot()
-	hash := core.Authority().TokenHash(req.Secret)
-	token := snap.Trust().Token(req.ID)
-	if token == nil {
-		if n := snap.NodeWithToken(req.Name, hash); n != nil {
-			return joinCloudNode(ctx, core, r, &req, n.Name, hash)
+	if findJoin(core, snap, use.Request) == nil {
+		token := currentTrust(core, snap).Token(req.ID)
+		if token == nil {
+			if n := snap.NodeWithToken(req.Name, use.Hash); n != nil {
+				return joinCloudNode(ctx, core, r, &req, n.Name, use.Hash)
+			}
+		}
+		if err := useToken(ctx, core, r, &req, token, use); err != nil {
+			return err
+		}
+		var err error
+		if snap, err = core.WaitIndex(ctx, r.Index); err != nil {
+			return err
 		}
 	}
-	reason := token.RejectReason(hash, core.Now())
+	host := findJoin(core, snap, use.Request)
+	if host == nil {
+		return api.Denied("the certificate for this request has been revoked or replaced")
+	}
+	reply, err := certify(core, &req, host.Certificate)
+	if err != nil {
+		return err
+	}
+	n := snap.NodeByName(req.Name)
+	reply.Dynamic = reply.Role == roleCompute && n != nil && n.DefinesItself()
+	addHostSettings(reply, req.Name, snap.Cluster().Source, core.Controllers())
+	return r.Reply(reply)
+}
+
+// findJoin returns the host that recently joined with the given request and is not revoked, or nil.
+func findJoin(core service.Core, snap *state.Snapshot, request state.SecretHash) *state.JoinedHost {
+	trust := currentTrust(core, snap)
+	at := slices.IndexFunc(trust.Hosts, func(h state.JoinedHost) bool { return h.Request == request })
+	if at < 0 {
+		return nil
+	}
+	cert := trust.Hosts[at].Certificate
+	if core.Now() > cert.Issued.Add(joinRetryWindow) || trust.IsRevoked(cert.Role, cert.Name, cert.Issued) {
+		return nil
+	}
+	return &trust.Hosts[at]
+}
+
+// useToken checks that the host may use token, which is nil if it is unknown, and commits the use.
+func useToken(ctx context.Context, core service.Core, r *service.Request, req *api.JoinRequest, token *state.JoinToken, use *state.TokenUse) error {
+	reason := token.RejectReason(use.Hash, core.Now())
 	if reason == "" && token.Role == api.PortalRole {
 		reason = "a portal token cannot be used to join"
 	}
 	if reason == "" {
-		reason = hostMismatch(token, &req)
+		reason = hostMismatch(token, req)
 	}
 	if reason == "" && token.Role == roleCompute {
 		reason = nodeNameMismatch(core, token, req.Name)
@@ -181,21 +245,13 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	if reason != "" {
 		return api.Denied(reason)
 	}
-	var grant controllerGrant
-	if token.Role == roleController {
-		var err error
-		grant, err = newControllerGrant(core, &req)
-		if err != nil {
-			return err
-		}
+	use.RevokeThrough = max(core.Now(), core.Authority().WallClock())
+	// A request that cannot be certified must not use up the token or revoke the host's current key.
+	if _, err := certify(core, req, job.Credential{Role: token.Role, Name: req.Name, Issued: use.RevokeThrough}); err != nil {
+		return err
 	}
-	after := max(snap.Trust().RevokedThrough(token.Role, req.Name), core.Now(), core.Authority().WallClock())
-	cert, err := core.Authority().IssueCertificate(req.Certificate, token.Role, req.Name, after, grant.hosts...)
-	if err != nil {
-		return api.Invalid(err.Error())
-	}
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeTrust{Use: &state.TokenUse{ID: req.ID, Hash: hash, Name: req.Name, RevokeThrough: after}},
-		new(service.CommandLine).Add("join", req.Name, "from", req.From, "as", token.Role).String()))
+	commandLine := new(service.CommandLine).Add("join", req.Name, "from", req.From, "as", token.Role)
+	result, err := proposeTrust(ctx, core, r, &state.ChangeTrust{Use: use}, commandLine.String())
 	switch {
 	case err != nil:
 		return err
@@ -204,10 +260,23 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	case result.Code != state.OK:
 		return api.Denied(result.Text) // for example, another host used the token first
 	}
-	reply := &api.JoinReply{Certificate: cert, AuthorityKey: grant.authorityKey, Role: token.Role, Cluster: snap.Cluster().Name}
-	reply.Dynamic = isDynamicNode(core.Snapshot(), token, req.Name)
-	addHostSettings(reply, req.Name, snap.Cluster().Source, core.Controllers())
-	return r.Reply(reply)
+	return nil
+}
+
+// certify returns a response with the host's certificate and, for a controller, the CA key.
+func certify(core service.Core, req *api.JoinRequest, subject job.Credential) (*api.JoinReply, error) {
+	var grant controllerGrant
+	if subject.Role == roleController {
+		var err error
+		if grant, err = newControllerGrant(core, req); err != nil {
+			return nil, err
+		}
+	}
+	cert, err := core.Authority().IssueCertificate(req.Certificate, subject, grant.hosts...)
+	if err != nil {
+		return nil, api.Invalid(err.Error())
+	}
+	return &api.JoinReply{Certificate: cert, AuthorityKey: grant.authorityKey, Role: subject.Role, Cluster: core.Snapshot().Cluster().Name}, nil
 }
 
 // addHostSettings adds to reply the cluster.toml settings that the joining daemon needs on its
@@ -248,28 +317,4 @@ func hostMismatch(token *state.JoinToken, req *api.JoinRequest) string {
 		}
 	}
 	return fmt.Sprintf("the token is not for hosts at %s", req.From)
-}
-
-// revoke handles identity.revoke, which revokes all certificates issued so far to a daemon, or all
-// tokens of a user. A current Raft member cannot be revoked: it would still count toward quorum,
-// so the cluster could lose its leader.
-func revoke(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.RevokeRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
-	knownRoles := []string{roleCompute, roleLogin, roleRemote, roleController, service.UserTokenRole}
-	switch {
-	case !r.IsAdministrator(core.Snapshot()):
-		return api.Denied(slurm.TextInvalidUser)
-	case req.Role == roleController && slices.ContainsFunc(core.Controllers(), func(c service.Controller) bool { return c.Name == req.Name }):
-		return api.Invalid(fmt.Sprintf("%s is still a controller; remove it first with `muster controllers remove %s`", req.Name, req.Name))
-	case !slices.Contains(knownRoles, req.Role):
-		return api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or controller, or user to revoke a user's tokens", req.Role))
-	case req.Name == "":
-		return api.Invalid("the name of the host or user to revoke is required")
-	}
-	revocation := &state.Revocation{Role: req.Role, Name: req.Name, Through: max(core.Now(), core.Authority().WallClock())}
-	return commitTrust(ctx, core, r, &state.ChangeTrust{Revoke: revocation},
-		new(service.CommandLine).Add("muster", "certs", "revoke", "--role", req.Role, req.Name))
 }

@@ -6,6 +6,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
+	"muster/job"
 	"muster/state"
 )
 
@@ -15,14 +16,13 @@ func joinCloudNode(ctx context.Context, core service.Core, r *service.Request, r
 	if req.Name != node {
 		return api.Denied(fmt.Sprintf("the token is not for %q; it is restricted to %s", req.Name, node))
 	}
-	snap := core.Snapshot()
-	after := max(core.Now(), snap.Trust().RevokedThrough(roleCompute, node))
-	cert, err := core.Authority().IssueCertificate(req.Certificate, roleCompute, node, after)
-	if err != nil {
-		return api.Invalid(err.Error())
+	issued := max(core.Now(), core.Authority().WallClock(), core.Snapshot().Trust().RevokedThrough(roleCompute, node)+1)
+	subject := job.Credential{Role: roleCompute, Name: node, Issued: issued}
+	if _, err := certify(core, req, subject); err != nil { // before the token is used up
+		return err
 	}
 	// The state machine rejects a used token, unless this request is a retry of the one that used it.
-	use := &state.UseNodeToken{Name: node, Hash: hash, Issued: max(after+1, core.Authority().WallClock())}
+	use := &state.UseNodeToken{Name: node, Hash: hash, Issued: issued}
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, use, new(service.CommandLine).Add("join", node, "from", req.From).String()))
 	switch {
 	case err != nil:
@@ -30,7 +30,19 @@ func joinCloudNode(ctx context.Context, core service.Core, r *service.Request, r
 	case result.Code != state.OK:
 		return api.Denied(result.Text)
 	}
-	reply := &api.JoinReply{Certificate: cert, Role: roleCompute, Cluster: snap.Cluster().Name}
+	snap, err := core.WaitIndex(ctx, r.Index)
+	if err != nil {
+		return err
+	}
+	n := snap.NodeWithToken(node, hash)
+	if n == nil {
+		return api.Denied(fmt.Sprintf("the token has expired: node %s is no longer powering up", node))
+	}
+	subject.Issued = n.Power.CertifiedAt // that of the first try, so that a retry cannot escape a revocation
+	reply, err := certify(core, req, subject)
+	if err != nil {
+		return err
+	}
 	addHostSettings(reply, node, snap.Cluster().Source, core.Controllers())
 	return r.Reply(reply)
 }

@@ -13,16 +13,12 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
-	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
 )
 
-// maxSessionBytes bounds the size of a session, which is mostly its user's groups.
-const maxSessionBytes = 16 << 10
-
 // createWebLink handles web.link, which registers a one-time sign-in link for the caller.
-func createWebLink(ctx context.Context, core service.Core, r *service.Request) error {
+func (i *credentialIssuer) createWebLink(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.WebLinkRequest
 	if err := r.Decode(&req); err != nil {
 		return err
@@ -31,7 +27,8 @@ func createWebLink(ctx context.Context, core service.Core, r *service.Request) e
 		return err
 	}
 	link := &state.WebSession{Ticket: req.Ticket, Expires: core.Now().Add(api.WebLinkLifetime)}
-	if err := startSession(ctx, core, r, &state.WebSessionChange{Start: link}); err != nil {
+	link.Owner = job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: newOrigin(core, r)}
+	if err := i.startSession(ctx, core, r, &state.WebSessionChange{Start: link}, "muster web"); err != nil {
 		return err
 	}
 	cfg := &core.Snapshot().Cluster().HTTP
@@ -47,35 +44,36 @@ func createWebLink(ctx context.Context, core service.Core, r *service.Request) e
 }
 
 // changeWebSession handles web.session. The calling controller has authenticated the browser.
-func changeWebSession(ctx context.Context, core service.Core, r *service.Request) error {
+func (i *credentialIssuer) changeWebSession(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.WebSessionRequest
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
 	if req.End != (state.SecretHash{}) {
-		return commitSession(ctx, core, r, &state.WebSessionChange{End: req.End})
+		return commitTrust(ctx, core, r, &state.ChangeTrust{Session: &state.WebSessionChange{End: req.End}}, "")
 	}
-	lifetime := time.Duration(core.Snapshot().Cluster().HTTP.SessionLifetime) * time.Second
+	snap := core.Snapshot()
+	lifetime := time.Duration(snap.Cluster().HTTP.SessionLifetime) * time.Second
+	if !r.Caller.Origin.Includes(job.RoleProvider, snap.Cluster().HTTP.OIDC.Issuer) {
+		if req.Redeem == (state.SecretHash{}) {
+			return api.Denied("the identity provider has changed; sign in again")
+		}
+		lifetime = credentialLifespan(snap, r, lifetime)
+	}
 	session := &state.WebSession{Cookie: req.Cookie, Ticket: req.Ticket, Expires: core.Now().Add(lifetime)}
-	return startSession(ctx, core, r, &state.WebSessionChange{Start: session, Redeem: req.Redeem})
-}
-
-// startSession commits a change that starts a session for the caller.
-func startSession(ctx context.Context, core service.Core, r *service.Request, change *state.WebSessionChange) error {
-	c := &r.Caller
-	change.Start.Owner = job.Owner{UID: c.UID, GID: c.GID, User: c.User, Group: c.Group, Groups: c.Groups, GroupNames: c.GroupNames}
-	if size := len(wire.Encode(nil, change.Start)); size > maxSessionBytes {
-		return api.Errorf(api.ErrInvalid, "the user's name and groups take %d bytes, which exceeds the limit of %d for a session", size, maxSessionBytes)
-	}
-	return commitSession(ctx, core, r, change)
-}
-
-func commitSession(ctx context.Context, core service.Core, r *service.Request, change *state.WebSessionChange) error {
-	result, err := r.Propose(ctx, core, r.NewEnvelope(core, &state.ChangeTrust{Session: change}))
-	if err != nil {
+	session.Owner = job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: r.Caller.Origin}
+	if err := i.startSession(ctx, core, r, &state.WebSessionChange{Start: session, Redeem: req.Redeem}, "sign in"); err != nil {
 		return err
 	}
-	return service.ResultError(result)
+	return r.Reply(&api.WebSessionReply{Lifetime: uint32(lifetime / time.Second)})
+}
+
+// startSession commits a change that starts a session or creates a link.
+func (i *credentialIssuer) startSession(ctx context.Context, core service.Core, r *service.Request, change *state.WebSessionChange, commandLine string) error {
+	if err := i.admit(r.Caller.UID, core.Now().Std()); err != nil {
+		return err
+	}
+	return commitTrust(ctx, core, r, &state.ChangeTrust{Session: change}, commandLine)
 }
 
 var portalNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)

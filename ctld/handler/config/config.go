@@ -21,7 +21,7 @@ import (
 
 // Methods returns the RPC that changes the configuration.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodConfigure, LeaderOnly: true, ClusterWide: true, Handle: configure}}
+	return []service.Method{{Name: api.MethodConfigure, LeaderOnly: true, ClusterWide: true, AllowsTokens: true, Handle: configure}}
 }
 
 // describeRequest describes a configuration change for the audit log.
@@ -45,6 +45,9 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
 		return api.Denied(slurm.TextInvalidUser)
+	}
+	if req.Commit && r.Caller.ByToken { // the configuration names administrators, and programs that run as root
+		return api.Denied("a token can preview a configuration but not apply it; log in to a cluster host and unset SLURM_JWT")
 	}
 	reply := api.ConfigureReply{Serial: snap.Configuration().Serial}
 	if err := resolveUndo(snap, &req, &reply); err != nil {
@@ -89,6 +92,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 		return r.Reply(&reply)
 	}
 	cmd := &state.Configure{Cluster: after.Cluster, BaseSerial: req.Base, Force: req.Force, RollbackTo: req.RollbackTo}
+	cmd.RevokeThrough = core.Authority().WallClock()
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, describeRequest(&req)))
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ const rescanInterval = 50 * time.Millisecond
 // Methods returns the RPCs of this package. Any controller serves them.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodEvents, Handle: listEvents},
+		{Name: api.MethodEvents, AllowsTokens: true, Handle: listEvents},
 	}
 }
 

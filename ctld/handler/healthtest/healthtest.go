@@ -24,9 +24,9 @@ const maxSpares = 2
 // Methods returns the RPCs that plan, submit and watch health tests.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodTestPlan, Handle: planTests},
-		{Name: api.MethodTestSubmit, LeaderOnly: true, ClusterWide: true, Handle: submitTest},
-		{Name: api.MethodTestStatus, Handle: testStatus},
+		{Name: api.MethodTestPlan, AllowsTokens: true, Handle: planTests},
+		{Name: api.MethodTestSubmit, LeaderOnly: true, ClusterWide: true, AllowsTokens: true, Handle: submitTest},
+		{Name: api.MethodTestStatus, AllowsTokens: true, Handle: testStatus},
 	}
 }
 

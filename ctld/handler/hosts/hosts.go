@@ -39,7 +39,7 @@ const (
 func Methods() []service.Method {
 	c := &checker{userSlots: make(chan struct{}, maxUserChecks)}
 	return []service.Method{
-		{Name: api.MethodCheckHosts, Handle: c.checkHosts},
+		{Name: api.MethodCheckHosts, AllowsTokens: true, Handle: c.checkHosts},
 		{Name: api.MethodCheckLocalHost, ControllersOnly: true, Handle: checkLocalHost},
 	}
 }

@@ -21,8 +21,8 @@ const maxFilterBytes = 64 << 10
 // Methods returns the RPCs of muster cache. A prune is idempotent without a stored result.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodCacheList, LeaderOnly: true, Handle: list},
-		{Name: api.MethodCachePrune, LeaderOnly: true, Handle: prune},
+		{Name: api.MethodCacheList, LeaderOnly: true, AllowsTokens: true, Handle: list},
+		{Name: api.MethodCachePrune, LeaderOnly: true, AllowsTokens: true, Handle: prune},
 	}
 }
 

@@ -82,15 +82,13 @@ func deleteNodes(ctx context.Context, core service.Core, r *service.Request, req
 		switch {
 		case result.Code == state.OK:
 			cmd.Names = append(cmd.Names, name)
-			if snap.NodeByName(name).DefinesItself() {
-				cmd.RevokeThrough = max(core.Now(), core.Authority().WallClock())
-			}
 		case result.Code != state.NoSuchNode || !isRetry:
 			remaining = append(remaining, name)
 			obstacle = result
 		}
 	}
 	if len(cmd.Names) > 0 {
+		cmd.RevokeThrough = core.Authority().WallClock()
 		result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(req)))
 		if err != nil {
 			return err

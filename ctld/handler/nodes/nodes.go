@@ -10,9 +10,9 @@ import (
 // Methods returns the RPCs that change nodes and partitions.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodUpdateNode, LeaderOnly: true, Handle: updateNode},
-		{Name: api.MethodUpdatePartition, LeaderOnly: true, Handle: updatePartition},
-		{Name: api.MethodClearHealth, LeaderOnly: true, Handle: clearHealth},
-		{Name: api.MethodResetBreaker, LeaderOnly: true, Handle: resetBreaker},
+		{Name: api.MethodUpdateNode, LeaderOnly: true, AllowsTokens: true, Handle: updateNode},
+		{Name: api.MethodUpdatePartition, LeaderOnly: true, AllowsTokens: true, Handle: updatePartition},
+		{Name: api.MethodClearHealth, LeaderOnly: true, AllowsTokens: true, Handle: clearHealth},
+		{Name: api.MethodResetBreaker, LeaderOnly: true, AllowsTokens: true, Handle: resetBreaker},
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // Methods returns the RPCs of this package. Any controller serves them.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodReliability, Handle: report}, {Name: api.MethodIncidents, Handle: listIncidents}}
+	return []service.Method{{Name: api.MethodReliability, AllowsTokens: true, Handle: report}, {Name: api.MethodIncidents, AllowsTokens: true, Handle: listIncidents}}
 }
 
 func report(ctx context.Context, core service.Core, r *service.Request) error {

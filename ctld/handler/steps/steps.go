@@ -17,6 +17,6 @@ func Methods() []service.Method {
 		{Name: api.MethodStep, LeaderOnly: true, Handle: createStep},
 		{Name: api.MethodStepEnd, LeaderOnly: true, Handle: endStep},
 		{Name: api.MethodDiagnoseStep, LeaderOnly: true, Handle: new(diagnoser).diagnoseStep},
-		{Name: api.MethodStepLimit, LeaderOnly: true, Handle: updateTimeLimit},
+		{Name: api.MethodStepLimit, LeaderOnly: true, AllowsTokens: true, Handle: updateTimeLimit},
 	}
 }

@@ -1,0 +1,150 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/ctld/service"
+	"muster/internal/english"
+	"muster/internal/hostlist"
+	"muster/job"
+	"muster/state"
+)
+
+// Bounds on the jobs in the response to a revocation.
+const (
+	maxListedJobs = 10_000
+	maxListedText = 64 // bytes
+)
+
+// revoke handles identity.revoke, which revokes all certificates issued so far to a daemon, or all
+// tokens of a user, together with the credentials that came from them.
+func revoke(ctx context.Context, core service.Core, r *service.Request) error {
+	var req api.RevokeRequest
+	if err := r.Decode(&req); err != nil {
+		return err
+	}
+	if !r.IsAdministrator(core.Snapshot()) {
+		return api.Denied(slurm.TextInvalidUser)
+	}
+	before := currentTrust(core, core.Snapshot())
+	if err := checkRevocation(core, before, &req); err != nil {
+		return err
+	}
+	commandLine := new(service.CommandLine).Add("muster", "certs", "revoke", "--role", req.Role).Flag("--hold", req.Hold).Add(req.Name).String()
+	change := &state.ChangeTrust{
+		Revoke:          &state.Revocation{Role: req.Role, Name: req.Name, Through: max(core.Now(), core.Authority().WallClock())},
+		KeepDescendants: req.JoinedHosts == api.KeepJoinedHosts,
+	}
+	if err := commitTrust(ctx, core, r, change, commandLine); err != nil {
+		return err
+	}
+	snap, err := core.WaitIndex(ctx, r.Index)
+	if err != nil {
+		return err
+	}
+	reply := new(api.RevokeReply)
+	for _, t := range before.Tokens {
+		if core.Now() < t.Expires && snap.Trust().CheckOrigin(t.Origin) != nil {
+			reply.Tokens = append(reply.Tokens, tokenRecord(&t))
+		}
+	}
+	if !change.KeepDescendants {
+		reply.Hosts = snap.Trust().Descendants(req.Role, req.Name)
+	}
+	jobs := submittedThrough(snap, job.Origin(reply.Hosts).With(job.Credential{Role: req.Role, Name: req.Name}))
+	if req.Hold {
+		if err := holdJobs(ctx, core, r, jobs, commandLine); err != nil {
+			return err
+		}
+	}
+	reply.Jobs = jobs[:min(len(jobs), maxListedJobs)]
+	reply.MoreJobs = uint32(len(jobs) - len(reply.Jobs))
+	return r.Reply(reply)
+}
+
+// checkRevocation validates a request. A current Raft member cannot be revoked: it would still count
+// toward quorum, so the cluster could lose its leader.
+func checkRevocation(core service.Core, trust *state.Trust, req *api.RevokeRequest) error {
+	knownRoles := []string{roleCompute, roleLogin, roleRemote, roleController, job.RoleUser}
+	switch {
+	case req.Role == roleController && slices.ContainsFunc(core.Controllers(), func(c service.Controller) bool { return c.Name == req.Name }):
+		return api.Invalid(fmt.Sprintf("%s is still a controller; remove it first with `muster controllers remove %s`", req.Name, req.Name))
+	case !slices.Contains(knownRoles, req.Role):
+		return api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or controller, or user to revoke a user's tokens", req.Role))
+	case req.Name == "":
+		return api.Invalid("the name of the host or user to revoke is required")
+	case req.JoinedHosts == api.RevokeJoinedHosts || req.JoinedHosts == api.KeepJoinedHosts:
+		return nil
+	case req.JoinedHosts != "":
+		return api.Invalid(fmt.Sprintf("--joined-hosts %q: want revoke or keep", req.JoinedHosts))
+	}
+	// Most of a cluster may have joined through one host, and a revocation cannot be undone.
+	var names []string
+	needsChoice := false
+	for _, host := range trust.Descendants(req.Role, req.Name) {
+		if !trust.IsRevoked(host.Role, host.Name, host.Issued) {
+			names = append(names, host.Name)
+			needsChoice = needsChoice || host.Role == roleCompute || req.Role == roleController
+		}
+	}
+	if !needsChoice {
+		return nil
+	}
+	return &api.Error{
+		Kind: api.ErrInvalid,
+		Text: fmt.Sprintf("nothing was revoked, because other hosts joined with tokens from %s: %s", req.Name, hostlist.Compress(names)),
+		Hint: "add --joined-hosts revoke if an attacker may have created these tokens, and --joined-hosts keep otherwise",
+	}
+}
+
+// submittedThrough returns the jobs that have not ended and that came from any of the given hosts or
+// users, whatever the issue time. An array is listed once.
+func submittedThrough(snap *state.Snapshot, sources []job.Credential) []api.SubmittedJob {
+	isSource := map[job.Credential]bool{}
+	for _, c := range sources {
+		isSource[job.Credential{Role: c.Role, Name: c.Name}] = true
+	}
+	matches := func(c job.Credential) bool { return isSource[job.Credential{Role: c.Role, Name: c.Name}] }
+	var list []api.SubmittedJob
+	isListed := map[job.ID]bool{}
+	for j := range snap.Jobs() {
+		id := j.ID
+		if j.Array.JobID != 0 {
+			id = j.Array.JobID
+		}
+		if j.IsTerminal() || isListed[id] || !slices.ContainsFunc(j.Owner.Origin, matches) {
+			continue
+		}
+		isListed[id] = true
+		list = append(list, api.SubmittedJob{
+			ID: id, State: j.State, User: english.Truncate(j.Owner.User, maxListedText),
+			Name: english.Truncate(j.Request.Name, maxListedText), Cron: english.Truncate(j.Request.Cron.Spec, maxListedText),
+		})
+	}
+	return list
+}
+
+// holdJobs places a hold on jobs that only an operator can release. A running job continues, but is held
+// if it is requeued, as the job of a crontab entry is after each run.
+func holdJobs(ctx context.Context, core service.Core, r *service.Request, jobs []api.SubmittedJob, commandLine string) error {
+	for chunk := range slices.Chunk(jobs, service.MaxTargets) {
+		targets := make([]state.Target, len(chunk))
+		for i, j := range chunk {
+			targets[i] = state.Target{Job: j.ID, ComponentOnly: true}
+		}
+		e := r.NewAuditedEnvelope(core, &state.Update{Target: targets[0], MoreTargets: targets[1:], Hold: new(job.HeldByAdmin)}, commandLine)
+		e.RequestID = state.RequestID{} // a retry may find other jobs, and holding one twice does no harm
+		result, err := r.Propose(ctx, core, e)
+		if err != nil {
+			return err
+		}
+		if hasEnded := result.Code == state.AlreadyDone || result.Code == state.NoSuchJob; result.Code != state.OK && !hasEnded {
+			return service.ResultError(result)
+		}
+	}
+	return nil
+}
