@@ -25,6 +25,7 @@ func httpGet(t testing.TB, h http.Handler, path string) (int, string) {
 func httpGetFrom(t testing.TB, h http.Handler, client, path string) (int, string) {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil)
+	r.Host = "localhost"
 	r.RemoteAddr = client
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)

@@ -139,7 +139,7 @@ func importRules() []importRule {
 		{"noded/progress", "noded/progress/filewatch noded/shepherd", "signs of progress are observed without the event loop"},
 		{"noded/progress/filewatch", "", "the helper runs as the job's user and knows nothing about jobs"},
 		{"noded/shepherd", "", "the shepherd runs as root for the life of all jobs and must stay small"},
-		{"noded/steps", "api api/pb api/slurm/... job gres noded/bind noded/cgroup noded/hook noded/inventory noded/jobusage noded/pmi noded/procs noded/progress noded/shepherd noded/x11proxy", "steps use noded only through the steps.Node interface"},
+		{"noded/steps", "api api/pb api/rpc api/slurm/... job gres noded/bind noded/cgroup noded/hook noded/inventory noded/jobusage noded/pmi noded/procs noded/progress noded/shepherd noded/x11proxy", "steps use noded only through the steps.Node interface"},
 		{"noded/telemetry", "gres gres/... api api/pb job noded/inventory", "samples do not depend on health checks"},
 		{"noded/x11proxy", "", "the proxy runs as the job's user and knows nothing about jobs"},
 		{"partition", "job gres partition", "the cluster model must not depend on the state or daemons"},

@@ -145,5 +145,11 @@ func (w *leavingWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// Unwrap lets http.ResponseController flush a stream.
+// Flush implements http.Flusher, because the compressor does not use http.ResponseController.
+func (w *leavingWriter) Flush() {
+	flowcontrol.Leave(w.request.Context())
+	http.NewResponseController(w.ResponseWriter).Flush()
+}
+
+// Unwrap lets http.ResponseController set deadlines.
 func (w *leavingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
