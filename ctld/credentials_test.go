@@ -138,13 +138,15 @@ func (s *credentialSite) exploit(role identity.Role, name string) (working func(
 	s.check(err)
 	childToken := userToken(s.t.(*testing.T), pb.NewControllerClient(conn), alice)
 	works := func() map[string]bool {
-		_, err := s.join(joinToken, name+"-late")
-		return map[string]bool{
-			"key": s.accepts(key), "child": s.accepts(child), "grandchild": s.accepts(grandchild), "join token": err == nil,
+		kinds := map[string]bool{
+			"key": s.accepts(key), "child": s.accepts(child), "grandchild": s.accepts(grandchild),
 			"user token": s.acceptsHTTP("X-SLURM-USER-TOKEN", token), "child's token": s.acceptsHTTP("X-SLURM-USER-TOKEN", childToken),
 			"portal token": s.acceptsHTTP("X-SLURM-USER-TOKEN", portal),
 			"session":      s.acceptsHTTP("Cookie", "muster_session_"+s.c.id.AuthorityID()[:8]+"="+cookie),
 		}
+		_, err := s.join(joinToken, name+"-late") // last, because a change deletes the credentials of an earlier CA
+		kinds["join token"] = err == nil
+		return kinds
 	}
 	for kind, ok := range works() {
 		if !ok {
@@ -289,11 +291,20 @@ func TestToken_GrantsNothingThatOutlivesIt(t *testing.T) {
 		api.MethodRevoke:      &api.RevokeRequest{Role: "user", Name: "bob"},
 		api.MethodConfigure:   &api.ConfigureRequest{Source: s.c.Snapshot().Cluster().Source, Commit: true},
 		api.MethodControllers: nil, api.MethodImport: nil, api.MethodBackup: nil,
-		api.MethodAccountingChange: &api.AccountingChange{Verb: "add", Entity: "user", Commit: true,
-			Set: []api.Pair{{Name: "Name", Value: "bob"}, {Name: "Account", Value: "root"}, {Name: "AdminLevel", Value: "Operator"}}},
+		api.MethodAccountingChange: &api.AccountingChange{Verb: "add", Entity: "user", Names: []string{"bob"}, Commit: true,
+			Where: []api.Pair{{Name: "Account", Value: "root"}}, Set: []api.Pair{{Name: "AdminLevel", Value: "Operator"}}},
 	} {
 		if _, end := call(t, login, alice, api.Call{Method: method, Token: token}, body); end.Err == nil || end.Err.Kind != api.ErrDenied {
 			t.Errorf("%s: got %+v, want it denied", method, end.Err)
 		}
 	}
+}
+
+func TestToken_StreamEndsWithRevocation(t *testing.T) {
+	s := newCredentialSite(t)
+	token := userToken(t, s.client(identity.Login, "l1", "c1"), alice)
+	ctx, cancel := s.c.authorizer.WhileValid(t.Context(), token)
+	defer cancel()
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, &api.RevokeRequest{Role: "login", Name: "l1"}, new(api.RevokeReply))
+	s.waitFor("the stream's context is canceled", func() bool { return ctx.Err() != nil })
 }

@@ -259,7 +259,7 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	}
 	switch {
 	case r.LaunchFailures >= maxLaunchFailures:
-		r.Hold = job.HeldByUser
+		r.Hold = max(r.Hold, job.HeldByUser)
 		r.Detail = "launch failed requeued held"
 	case byExitCode:
 		r.Hold = max(r.Hold, job.HeldByUser)

@@ -116,7 +116,8 @@ func submittedThrough(snap *state.Snapshot, sources []job.Credential) []api.Subm
 		if j.Array.JobID != 0 {
 			id = j.Array.JobID
 		}
-		if j.IsTerminal() || isListed[id] || !slices.ContainsFunc(j.Owner.Origin, matches) {
+		isOver := j.IsTerminal() && j.Request.Cron.Spec == ""
+		if isOver || isListed[id] || !slices.ContainsFunc(j.Owner.Origin, matches) {
 			continue
 		}
 		isListed[id] = true
@@ -131,6 +132,7 @@ func submittedThrough(snap *state.Snapshot, sources []job.Credential) []api.Subm
 // holdJobs places a hold on jobs that only an operator can release. A running job continues, but is held
 // if it is requeued, as the job of a crontab entry is after each run.
 func holdJobs(ctx context.Context, core service.Core, r *service.Request, jobs []api.SubmittedJob, commandLine string) error {
+	var missed error
 	for chunk := range slices.Chunk(jobs, service.MaxTargets) {
 		targets := make([]state.Target, len(chunk))
 		for i, j := range chunk {
@@ -145,6 +147,11 @@ func holdJobs(ctx context.Context, core service.Core, r *service.Request, jobs [
 		if hasEnded := result.Code == state.AlreadyDone || result.Code == state.NoSuchJob; result.Code != state.OK && !hasEnded {
 			return service.ResultError(result)
 		}
+		for _, skip := range result.Skipped {
+			if j := core.Snapshot().Job(skip.Job); j != nil && j.Request.Cron.Spec != "" {
+				missed = api.Errorf(api.ErrUnavailable, "the crontab entry of job %d is between two runs and was not held; retry", j.ID)
+			}
+		}
 	}
-	return nil
+	return missed
 }
