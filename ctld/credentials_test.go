@@ -292,7 +292,7 @@ func TestToken_GrantsNothingThatOutlivesIt(t *testing.T) {
 		api.MethodConfigure:   &api.ConfigureRequest{Source: s.c.Snapshot().Cluster().Source, Commit: true},
 		api.MethodControllers: nil, api.MethodImport: nil, api.MethodBackup: nil,
 		api.MethodAccountingChange: &api.AccountingChange{Verb: "add", Entity: "user", Names: []string{"bob"}, Commit: true,
-			Where: []api.Pair{{Name: "Account", Value: "root"}}, Set: []api.Pair{{Name: "AdminLevel", Value: "Operator"}}},
+			Set: []api.Pair{{Name: "account", Value: "root"}, {Name: "adminlevel", Value: "Operator"}}},
 	} {
 		if _, end := call(t, login, alice, api.Call{Method: method, Token: token}, body); end.Err == nil || end.Err.Kind != api.ErrDenied {
 			t.Errorf("%s: got %+v, want it denied", method, end.Err)
