@@ -42,8 +42,8 @@ func (s *session) checkContains(desc, got string, wants ...string) {
 }
 
 // TestConfApply_LiveCluster reconfigures a running cluster. It adds a node, fails to remove a node
-// with a running job, removes it with --force and restores it with undo. Finally it changes the
-// configuration while a node hangs.
+// with a running job, removes it with --force and restores it with undo and a new certificate.
+// Finally it changes the configuration while a node hangs.
 func TestConfApply_LiveCluster(t *testing.T) {
 	s := newSession(t)
 	s.startGatedJob("a", "--no-requeue", "-w", "n4")
@@ -78,6 +78,12 @@ func TestConfApply_LiveCluster(t *testing.T) {
 	if out, code := s.musterConf("undo"); code != 0 || !strings.Contains(out, "+ node n4") {
 		t.Fatalf("undo: %s", out)
 	}
+	revoked := s.MustRun(s.dir, "muster", "certs", "revoked")
+	s.checkContains("certs revoked after undo", revoked, "n4")
+	s.Kill("noded/n4")
+	s.MustRun(s.dir, "muster", "certs", "issue", "--renew", "--role", "compute", "--name", "n4",
+		"--ca", filepath.Join(s.Dir, "ctld", "c1", "certs"), "--out", filepath.Join(s.Dir, "noded", "n4", "certs"))
+	s.Start("noded/n4")
 	s.await("n4 is back", func() bool {
 		return strings.Contains(s.MustRun(s.dir, "sinfo", "-h", "-N", "-n", "n4", "-o", "%T"), "idle")
 	})

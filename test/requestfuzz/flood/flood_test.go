@@ -121,10 +121,12 @@ func listeningAddresses(t *testing.T, process procfs.Proc) (addresses []string) 
 	if err != nil {
 		t.Fatal(err)
 	}
+	//lint:ignore SA1019 netlink is faster, but would add a module for two lookups in a test
 	sockets, err := proc.NetTCP()
 	if err != nil {
 		t.Fatal(err)
 	}
+	//lint:ignore SA1019 likewise
 	sockets6, _ := proc.NetTCP6() // the host may lack IPv6
 	for _, socket := range append(sockets, sockets6...) {
 		for _, target := range targets {
