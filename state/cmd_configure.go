@@ -81,19 +81,25 @@ func (c *Configure) apply(m *Machine) Result {
 	return Result{}
 }
 
-// configureTrust ends the credentials that the new configuration no longer backs: the certificates of
-// removed nodes, and the sessions from an identity provider whose settings change.
-func (m *Machine) configureTrust(c *Configure) Result {
-	declared := make(map[string]bool, len(c.Cluster.Nodes))
-	for i := range c.Cluster.Nodes {
-		declared[c.Cluster.Nodes[i].Name] = true
+// NodesRemovedBy returns the declared nodes that a new configuration no longer lists.
+func (s *Snapshot) NodesRemovedBy(next *partition.Cluster) []*partition.Node {
+	declared := make(map[string]bool, len(next.Nodes))
+	for i := range next.Nodes {
+		declared[next.Nodes[i].Name] = true
 	}
 	var removed []*partition.Node
-	for n := range m.work.Nodes() {
+	for n := range s.Nodes() {
 		if n.Dynamic == nil && !declared[n.Name] {
 			removed = append(removed, n)
 		}
 	}
+	return removed
+}
+
+// configureTrust ends the credentials that the new configuration no longer backs: the certificates of
+// removed nodes, and the sessions from an identity provider whose settings change.
+func (m *Machine) configureTrust(c *Configure) Result {
+	removed := m.work.NodesRemovedBy(&c.Cluster)
 	trust := *m.work.trust
 	if result := trust.revokeNodes(removed, max(c.RevokeThrough, m.work.now)); result.Code != OK {
 		return result

@@ -34,7 +34,8 @@ func revoke(ctx context.Context, core service.Core, r *service.Request) error {
 	if err := checkRevocation(core, before, &req); err != nil {
 		return err
 	}
-	commandLine := new(service.CommandLine).Add("muster", "certs", "revoke", "--role", req.Role).Flag("--hold", req.Hold).Add(req.Name).String()
+	commandLine := new(service.CommandLine).Add("muster", "certs", "revoke", "--role", req.Role).Flag("--hold", req.Hold).
+		Flag("--joined-hosts="+req.JoinedHosts, req.JoinedHosts != "").Add(req.Name).String()
 	change := &state.ChangeTrust{
 		Revoke:          &state.Revocation{Role: req.Role, Name: req.Name, Through: max(core.Now(), core.Authority().WallClock())},
 		KeepDescendants: req.JoinedHosts == api.KeepJoinedHosts,

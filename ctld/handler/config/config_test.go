@@ -56,7 +56,7 @@ func TestConfigure_Preview(t *testing.T) {
 		"the same":     {req: edited(), same: true},
 		"a comment":    {req: edited("[[node]]", "# hm\n[[node]]")},
 		"a node added": {req: edited("n[1-3]", "n[1-4]"), changes: lines("+ node n4:"), effects: lines("node n4: will receive jobs once")},
-		"a node gone":  {req: edited("n[1-3]", "n[1-2]"), changes: lines("- node n3"), ends: lines("job 1 on n3: the node would be removed")},
+		"a node gone":  {req: edited("n[1-3]", "n[1-2]"), changes: lines("- node n3"), effects: lines("node n3: removal revokes the certificate"), ends: lines("job 1 on n3: the node would be removed")},
 		"a port":       {req: edited(`"4000M"`, "\"4000M\"\nport = 7"), changes: lines("~ node n[1-3]: port: 6818 -> 7"), effects: lines("node n[1-3]: the daemon does not read port from cluster.toml; restart it with --steps")},
 		"a bind":       {req: edited(`"4000M"`, "\"4000M\"\nbind = \"::1\""), changes: lines("~ node n[1-3]: bind:"), effects: lines("node n[1-3]: the daemon does not read bind")},
 		"a directory":  {req: edited(`"4000M"`, "\"4000M\"\ndata_dir = \"/d\""), changes: lines("~ node n[1-3]: data_dir:"), effects: lines("node n[1-3]: the daemon does not read data_dir")},

@@ -49,6 +49,7 @@ func (p *preview) compute() error {
 		p.noteDaemonEffects(&c)
 	}
 	p.noteShorterRetention(&before.Cluster.Limits.Retention, &p.after.Cluster.Limits.Retention)
+	p.noteRevocations()
 	p.noteLosses()
 	p.noteDynamicNodes()
 	p.noteRemovedPartitions()
@@ -59,6 +60,17 @@ func (p *preview) compute() error {
 
 func (p *preview) addEffect(format string, args ...any) {
 	p.effects = append(p.effects, fmt.Sprintf(format, args...))
+}
+
+// noteRevocations reports the nodes that lose their certificates, because no undo brings those back.
+func (p *preview) noteRevocations() {
+	var names []string
+	for _, n := range p.snap.NodesRemovedBy(&p.after.Cluster) {
+		names = append(names, n.Name)
+	}
+	if len(names) > 0 {
+		p.addEffect("node %s: removal revokes the certificate; the host must join again even after `muster conf undo`", hostlist.Compress(names))
+	}
 }
 
 // noteDaemonEffects reports node changes that take effect only after the daemon registers or
