@@ -3,6 +3,7 @@ package ledger
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -201,6 +202,109 @@ func TestChangedByteIsNeverServed(t *testing.T) {
 	}
 	if detected < 10 {
 		t.Errorf("only %d changes hit data that queries read", detected)
+	}
+}
+
+// pointerOffsets returns the positions of the child pointers and the bucket roots in a bbolt file,
+// including those on freed pages.
+func pointerOffsets(file []byte) (offsets []int) {
+	const headerSize, elementSize, branch, leaf = 16, 16, 1, 2
+	number := func(at int) int { return int(binary.NativeEndian.Uint32(file[at:])) }
+	for page := 0; page < len(file); page += os.Getpagesize() {
+		if number(page) != page/os.Getpagesize() {
+			continue
+		}
+		kind := binary.NativeEndian.Uint16(file[page+8:])
+		for i := range int(binary.NativeEndian.Uint16(file[page+10:])) {
+			at := page + headerSize + i*elementSize
+			if kind == branch {
+				offsets = append(offsets, at+8)
+			} else if kind == leaf && number(at) == 1 { // a bucket, whose value starts with its root
+				offsets = append(offsets, at+number(at+4)+number(at+8))
+			}
+		}
+	}
+	return offsets
+}
+
+// A changed pointer may lead to an older copy of its page, whose checksums are valid, or to the
+// page that holds it.
+func TestChangedPointerIsNeverServed(t *testing.T) {
+	peer := newSample(t)
+	want, _ := queryAll(peer)
+	for _, file := range []string{"2026-11.ledger", "2026-12.ledger", rollupFile} {
+		t.Run(file, func(t *testing.T) {
+			t.Parallel()
+			dir := cloneFiles(t, peer)
+			l := openLedger(t, dir)
+			original, err := os.ReadFile(filepath.Join(dir, file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			detected := 0
+			for _, at := range pointerOffsets(original) {
+				targets := []byte{byte(at / os.Getpagesize())}
+				for bit := range 6 {
+					targets = append(targets, original[at]^1<<bit)
+				}
+				for _, target := range targets {
+					setByte(t, filepath.Join(dir, file), at, target)
+					got, err := queryAll(l)
+					if err == nil && got != want || err != nil && !errors.Is(err, ErrIncomplete) {
+						t.Fatalf("pointer at %d changed to page %d: wrong answers (error: %v)", at, target, err)
+					}
+					setByte(t, filepath.Join(dir, file), at, original[at])
+					if err != nil {
+						detected++
+						l.Close()
+						l = openLedger(t, dir)
+					}
+				}
+			}
+			if detected == 0 {
+				t.Error("no change hit a pointer that queries follow")
+			}
+		})
+	}
+}
+
+func setByte(t *testing.T, path string, at int, value byte) {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err == nil {
+		_, err = f.WriteAt([]byte{value}, int64(at))
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The scrub must not pass a table that was replaced by an earlier state of itself.
+func TestVerifyFindsOlderCopyOfTable(t *testing.T) {
+	l := newSample(t)
+	db := l.segments[1].db
+	var oldRoot byte
+	err := db.update(func(tx *transaction) error {
+		oldRoot = byte(tx.table(bucketJob).bucket.Root())
+		tx.table(bucketJob).put([]byte("new"), nil)
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = editFile(db.file.Name(), func(b []byte) {
+		for _, at := range pointerOffsets(b) {
+			if bytes.HasSuffix(b[:at], []byte(bucketJob)) {
+				b[at] = oldRoot
+			}
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := l.Verify(t.Context()); !errors.Is(err, ErrIncomplete) {
+		t.Errorf("got %v, want ErrIncomplete", err)
 	}
 }
 

@@ -34,7 +34,11 @@ func createDatabase(path string, tables []string, init func(*transaction)) error
 		return err
 	}
 	err = db.Update(func(raw *bolt.Tx) error {
-		tx := &transaction{bolt: raw}
+		pages, err := boltfile.Inspect(raw)
+		if err != nil {
+			return err
+		}
+		tx := &transaction{bolt: raw, pages: pages}
 		tx.resetTables(tables...)
 		init(tx)
 		return tx.err
@@ -84,7 +88,14 @@ func (d *database) isUnlinked() bool {
 }
 
 // view runs f in a read transaction.
-func (d *database) view(f func(*transaction) error) error { return d.run(false, f) }
+func (d *database) view(f func(*transaction) error) error {
+	const maxTries = 10 // each failure takes two commits between two adjacent statements
+	for try := 1; ; try++ {
+		if err := d.run(false, f); !errors.Is(err, boltfile.ErrOvertaken) || try == maxTries {
+			return err
+		}
+	}
+}
 
 // update runs f in a write transaction and commits it if f returns nil.
 func (d *database) update(f func(*transaction) error) error { return d.run(true, f) }
@@ -112,7 +123,11 @@ func (d *database) run(writable bool, f func(*transaction) error) error {
 		if !writable {
 			d.txid.CompareAndSwap(0, id)
 		}
-		tx := &transaction{bolt: raw}
+		pages, err := boltfile.Inspect(raw)
+		if err != nil {
+			return err
+		}
+		tx := &transaction{bolt: raw, pages: pages}
 		err = f(tx)
 		switch {
 		case tx.err != nil:

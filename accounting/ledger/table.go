@@ -44,6 +44,7 @@ func verifyEntry(seed uint32, key, value []byte) ([]byte, bool) {
 // function returns.
 type transaction struct {
 	bolt    *bolt.Tx
+	pages   *boltfile.Pages
 	deletes int // number of entries deleted so far
 	err     error
 }
@@ -54,9 +55,25 @@ func (tx *transaction) fail(format string, args ...any) {
 	}
 }
 
+// check records err, if it is the first, and reports whether the transaction is free of errors.
+func (tx *transaction) check(err error) bool {
+	if tx.err == nil {
+		tx.err = err
+	}
+	return tx.err == nil
+}
+
+// bucket returns a bucket, or nil if it is missing or the transaction has failed.
+func (tx *transaction) bucket(name string) *bolt.Bucket {
+	if !tx.check(tx.pages.CheckPath(tx.bolt.Cursor().Bucket(), []byte(name))) {
+		return nil
+	}
+	return tx.bolt.Bucket([]byte(name))
+}
+
 // table returns a bucket. All buckets are created with their file, so a missing one is damage.
 func (tx *transaction) table(name string) *table {
-	t := &table{tx: tx, name: name, seed: checksum([]byte(name)), bucket: tx.bolt.Bucket([]byte(name))}
+	t := &table{tx: tx, name: name, seed: checksum([]byte(name)), bucket: tx.bucket(name)}
 	if t.bucket == nil {
 		tx.fail("bucket %q is missing", name)
 	}
@@ -67,8 +84,11 @@ func (tx *transaction) table(name string) *table {
 func (tx *transaction) resetTables(names ...string) {
 	for _, name := range names {
 		var err error
-		if tx.bolt.Bucket([]byte(name)) != nil {
+		if tx.bucket(name) != nil {
 			err = tx.bolt.DeleteBucket([]byte(name))
+		}
+		if tx.err != nil {
+			return
 		}
 		if err == nil {
 			_, err = tx.bolt.CreateBucket([]byte(name))
@@ -96,7 +116,7 @@ type item struct {
 
 // verify checks an entry as bbolt returned it.
 func (t *table) verify(key, value []byte) item {
-	if key == nil {
+	if key == nil || !t.tx.check(t.tx.pages.CheckEntry(key)) {
 		return item{}
 	}
 	payload, ok := verifyEntry(t.seed, key, value)
@@ -114,19 +134,24 @@ func (t *table) verifyLink(previous, next item) {
 	}
 }
 
+// canSearch reports whether bbolt may search for a key, or for the end of the table if it is nil.
+func (t *table) canSearch(key []byte) bool {
+	return t.tx.err == nil && t.tx.check(t.tx.pages.CheckPath(t.bucket, key))
+}
+
 // locate returns the last entry before key and the first one at or after it. It leaves c at the
 // former. key must sort after headKey.
 func (t *table) locate(key []byte) (c *bolt.Cursor, before, at item) {
-	if t.tx.err != nil {
+	if !t.canSearch(key) {
 		return nil, item{}, item{}
 	}
 	c = t.bucket.Cursor()
 	at = t.verify(c.Seek(key))
-	if at.key == nil {
+	if at.key == nil && t.canSearch(nil) {
 		before = t.verify(c.Last())
 	}
 	// Prev returns nil for each page that this transaction has emptied.
-	for i := 0; before.key == nil && i <= t.tx.deletes; i++ {
+	for i := 0; before.key == nil && t.tx.err == nil && i <= t.tx.deletes; i++ {
 		before = t.verify(c.Prev())
 	}
 	t.verifyLink(before, at)
@@ -141,7 +166,7 @@ func (t *table) locate(key []byte) (c *bolt.Cursor, before, at item) {
 
 // get returns the payload of a key, or nil if the key is absent.
 func (t *table) get(key []byte) []byte {
-	if t.tx.err != nil {
+	if !t.canSearch(key) {
 		return nil
 	}
 	if value := t.bucket.Get(key); value != nil {
@@ -207,7 +232,7 @@ func (t *table) first() []byte {
 
 // last returns the highest key, or nil if the table is empty.
 func (t *table) last() []byte {
-	if t.tx.err != nil {
+	if !t.canSearch(nil) {
 		return nil
 	}
 	last := t.verify(t.bucket.Cursor().Last())
@@ -251,7 +276,7 @@ func (t *table) delete(key []byte) {
 
 // store writes an entry with its trailer. bbolt does no I/O here, so an error means damage.
 func (t *table) store(key, payload []byte, link uint32) {
-	if t.tx.err != nil {
+	if !t.canSearch(key) {
 		return
 	}
 	value := append(make([]byte, 0, len(payload)+trailerSize), payload...)

@@ -2,8 +2,9 @@
 //
 // bbolt trusts its file: a damaged page makes it panic, fault on its memory map, recurse forever
 // or allocate without bound, sometimes in a goroutine of its own. The functions here read the file
-// with ordinary system calls and validate every offset, so they can run before bbolt sees it. They
-// check structure only; the contents of keys and values need checksums of their own.
+// with ordinary system calls and validate every offset, so they can run before bbolt sees it. Pages
+// covers damage that happens later. Both check structure only; the contents of keys and values need
+// checksums of their own.
 package boltfile
 
 import (
@@ -75,6 +76,11 @@ func readMeta(f *os.File, offset uint64) (meta, bool) {
 	if _, err := f.ReadAt(b, int64(offset)+pageHeaderSize); err != nil {
 		return meta{}, false
 	}
+	return parseMeta(b)
+}
+
+// parseMeta decodes the body of a meta page, and reports whether it is valid.
+func parseMeta(b []byte) (meta, bool) {
 	sum := fnv.New64a()
 	sum.Write(b[:metaSize-8])
 	m := meta{pageSize: uint32At(b, 8), root: uint64At(b, 16), freelist: uint64At(b, 32), pages: uint64At(b, 40), txid: uint64At(b, 48)}
@@ -296,6 +302,20 @@ func (c *checker) checkFreelist() error {
 	if err != nil {
 		return err
 	}
+	ids, err := parseFreelist(c.meta.freelist, page)
+	if err != nil {
+		return err
+	}
+	for i := range len(ids) / 8 {
+		if err := c.claim(uint64At(ids, 8*i)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// parseFreelist returns the page IDs that a freelist page lists, 8 bytes each.
+func parseFreelist(id uint64, page []byte) ([]byte, error) {
 	ids := page[pageHeaderSize:]
 	count := uint64(uint16At(page, 10))
 	if count == 0xFFFF { // the real count precedes the IDs
@@ -303,14 +323,9 @@ func (c *checker) checkFreelist() error {
 		ids = ids[8:]
 	}
 	if uint16At(page, 8) != freelistPage || count > uint64(len(ids)/8) {
-		return Damagef("page %d is not a valid freelist", c.meta.freelist)
+		return nil, Damagef("page %d is not a valid freelist", id)
 	}
-	for i := range int(count) {
-		if err := c.claim(uint64At(ids, 8*i)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return ids[:8*count], nil
 }
 
 // Salvage calls found for each key and value that it can locate in f without using the tree, and
