@@ -18,7 +18,7 @@ type ConfigureRequest struct {
 	RollbackTo       uint64 `wire:"3"` // serial of an earlier configuration to roll back to
 	RollbackPrevious bool   `wire:"4"` // roll back to the configuration before the current one
 	Commit           bool   `wire:"5"` // false for a dry run
-	Force            bool   `wire:"6"` // terminate running jobs that no longer fit
+	Force            bool   `wire:"6"` // terminate running jobs that no longer fit, and remove nodes that have joined
 	// If not 0, reject the request unless this serial, which the diff was shown against, is still
 	// current.
 	Base uint64 `wire:"7"`
@@ -36,7 +36,7 @@ type ConfigureReply struct {
 	Unchanged  bool     `wire:"3"` // the text equals the current one, so nothing is committed
 	Changes    []string `wire:"4"` // diff lines
 	Effects    []string `wire:"5"` // consequences of the changes
-	Displaced  []string `wire:"6"` // running jobs and reservations that no longer fit
+	Displaced  []string `wire:"6"` // jobs, reservations and node certificates whose loss needs Force
 	Warnings   []string `wire:"7"` // keys that have no effect
 }
 

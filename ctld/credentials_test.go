@@ -249,7 +249,7 @@ func TestNodeKey_EndsWithRejoinAndRemoval(t *testing.T) {
 		t.Error("want only the latest key to work after a rejoin")
 	}
 	source := strings.ReplaceAll(s.c.Snapshot().Cluster().Source, "n[1-2]", "n1")
-	s.must(s.admin, rootCaller, api.Call{Method: api.MethodConfigure}, &api.ConfigureRequest{Source: source, Commit: true}, new(api.ConfigureReply))
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodConfigure}, &api.ConfigureRequest{Source: source, Commit: true, Force: true}, new(api.ConfigureReply))
 	if s.accepts(second) || !s.accepts(s.issue(identity.Compute, "n1")) {
 		t.Error("want only the key of the removed node to be revoked")
 	}

@@ -126,7 +126,7 @@ func TestAudit_OtherObjects(t *testing.T) {
 		{User: &accounting.User{Name: "root", DefaultAccount: "root", Admin: accounting.Operator}}}})
 	cluster := testCluster("n1", "n2", "n3")
 	cluster.Source = "[policy]\n# a comment\norder = \"fifo\"\n"
-	h.doAudited("apply", &Configure{Cluster: cluster})
+	h.doAudited("apply", &Configure{Cluster: cluster, Force: true})
 	h.doAudited("note", &AuditEvent{Parts: []accounting.AuditPart{{Kind: accounting.AuditController, Objects: "c2", Count: 1,
 		Changes: []accounting.AuditChange{{Field: "Member", Before: "voter", After: "remove"}}}}})
 	got := strings.Join(h.audits(), "\n")
@@ -165,7 +165,7 @@ func TestAudit_BoundedSize(t *testing.T) {
 	for i := range 10_000 {
 		names = append(names, fmt.Sprintf("x%05d", i))
 	}
-	h.must(&Configure{Cluster: testCluster(names...)})
+	h.must(&Configure{Cluster: testCluster(names...), Force: true})
 	for i, name := range names[:200] { // 200 distinct changes
 		reason := fmt.Sprint("reason ", i)
 		h.must(&UpdateNodes{Names: []string{name}, Reason: &reason})

@@ -20,7 +20,8 @@ import (
 //
 // If running jobs would no longer fit, the command fails with InUse unless Force is set, in which
 // case those jobs end as NODE_FAIL. Force does not apply to fenced jobs on removed nodes (see
-// ConfigConflict.Fenced).
+// ConfigConflict.Fenced). Removing a node that has joined also needs Force, because its revocation
+// cannot be undone.
 type Configure struct {
 	Cluster    partition.Cluster `wire:"1"`
 	BaseSerial uint64            `wire:"2"` // serial of the configuration that was edited; 0 skips the check
@@ -56,10 +57,17 @@ func (c *Configure) apply(m *Machine) Result {
 	}
 	jobs, reservations := m.work.ConfigConflicts(&c.Cluster)
 	fenced := slices.ContainsFunc(jobs, func(l ConfigConflict) bool { return l.Fenced })
-	if fenced || len(jobs)+len(reservations) > 0 && !c.Force {
-		return Result{Code: InUse, Text: describeConflicts(jobs, reservations)}
+	removed := m.work.NodesRemovedBy(&c.Cluster)
+	var joined []string
+	for _, n := range removed {
+		if m.work.HasJoined(n) {
+			joined = append(joined, n.Name)
+		}
 	}
-	if result := m.configureTrust(c); result.Code != OK {
+	if fenced || len(jobs)+len(reservations)+len(joined) > 0 && !c.Force {
+		return Result{Code: InUse, Text: describeConflicts(jobs, reservations, joined)}
+	}
+	if result := m.configureTrust(c, removed); result.Code != OK {
 		return result
 	}
 	before := m.work.cluster
@@ -98,8 +106,7 @@ func (s *Snapshot) NodesRemovedBy(next *partition.Cluster) []*partition.Node {
 
 // configureTrust ends the credentials that the new configuration no longer backs: the certificates of
 // removed nodes, and the sessions from an identity provider whose settings change.
-func (m *Machine) configureTrust(c *Configure) Result {
-	removed := m.work.NodesRemovedBy(&c.Cluster)
+func (m *Machine) configureTrust(c *Configure, removed []*partition.Node) Result {
 	trust := *m.work.trust
 	if result := trust.revokeNodes(removed, max(c.RevokeThrough, m.work.now)); result.Code != OK {
 		return result

@@ -40,7 +40,7 @@ func TestConfigure_ConflictRequiresForce(t *testing.T) {
 		"no such device":                {clusterWith(func(n *partition.Node) { n.GRES.Devices = n.GRES.Devices[:1] }), "jobs hold GRES gpu"},
 		"other weight":                  {clusterWith(func(n *partition.Node) { n.Weight = 7 }), ""},
 		"node removed":                  {testCluster("n2", "n3", "n4"), "the node would be removed"},
-		"others removed":                {testCluster("n1"), ""},
+		"node added":                    {testCluster("n1", "n2", "n3", "n4", "n5"), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHarness(t)
@@ -104,6 +104,49 @@ func TestConfigure_ForceKeepsNodeOfFencedJob(t *testing.T) {
 	h.must(without)
 }
 
+func TestConfigure_JoinedNodeRequiresForce(t *testing.T) {
+	join := func(h *harness) {
+		h.must(&ChangeTrust{Create: &JoinToken{ID: 1, Hash: []byte("h"), Role: computeRole, Expires: h.m.Snapshot().Now() + 60_000}})
+		h.must(&ChangeTrust{Use: &TokenUse{ID: 1, Hash: []byte("h"), Name: "c1"}})
+	}
+	for name, c := range map[string]struct {
+		prepare    func(*harness)
+		needsForce bool
+	}{
+		"never joined":        {func(*harness) {}, false},
+		"registered":          {func(h *harness) { h.register("c1", "boot") }, true},
+		"joined with a token": {join, true},
+		"joined as a cloud node": {func(h *harness) {
+			h.must(&ChangePower{Resume: h.ids("c1")})
+			h.must(&ChangePower{Tokens: []NodeToken{{h.node("c1").ID, []byte("h")}}})
+			h.must(&UseNodeToken{Name: "c1", Hash: []byte("h"), Issued: h.m.Snapshot().Now()})
+		}, true},
+		"revoked before it registered": {func(h *harness) {
+			join(h)
+			h.must(&ChangeTrust{Revoke: &Revocation{Role: computeRole, Name: "c1"}})
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newPowerHarness(t, nil)
+			c.prepare(h)
+			before := h.m.Snapshot().Trust().RevokedThrough(computeRole, "c1")
+			if c.needsForce {
+				res := h.do(&Configure{Cluster: testCluster("n1")})
+				if res.Code != InUse || !strings.HasSuffix(res.Text, ": c1") {
+					t.Fatalf("got %+v, want InUse for c1 only", res)
+				}
+				if s := h.m.Snapshot(); s.NodeByName("c1") == nil || s.Trust().RevokedThrough(computeRole, "c1") != before {
+					t.Fatal("the refused change removed or revoked the node")
+				}
+			}
+			h.must(&Configure{Cluster: testCluster("n1"), Force: c.needsForce})
+			if s := h.m.Snapshot(); s.NodeByName("c1") != nil || s.Trust().RevokedThrough(computeRole, "c1") <= before {
+				t.Error("the node was not removed and revoked")
+			}
+		})
+	}
+}
+
 func TestConfigure_ReservedNodeRequiresForce(t *testing.T) {
 	h := newHarness(t)
 	for name, nodes := range map[string][]job.NodeID{"both": {1, 4}, "gone": {4}, "other": {2}} {
@@ -154,7 +197,7 @@ func TestConfigure_History(t *testing.T) {
 		c.Source = s
 		return c
 	}
-	h.must(&Configure{Cluster: text("second"), BaseSerial: 1})
+	h.must(&Configure{Cluster: text("second"), BaseSerial: 1, Force: true})
 	h.mustFail(Conflict, &Configure{Cluster: text("late"), BaseSerial: 1})
 	h.must(&Configure{Cluster: text("third"), BaseSerial: 2, RollbackTo: 1, Force: true})
 	got := h.m.Snapshot().Configuration()
@@ -178,7 +221,7 @@ func TestSetNodeConfigStatus_StaleNodeGetsNoJobs(t *testing.T) {
 	n2 := h.node("n2").ID
 	running := h.submit(nil)
 	h.start(running, "n1")
-	h.must(&Configure{Cluster: testCluster("n1", "n2")})
+	h.must(&Configure{Cluster: testCluster("n1", "n2"), Force: true})
 	h.mustFail(Stale, &SetNodeConfigStatus{Serial: 1, Stale: []job.NodeID{n1}})
 	h.must(&SetNodeConfigStatus{Serial: 2, Stale: []job.NodeID{n1, 99}})
 	h.wantState(running, job.Running, job.ReasonNone)

@@ -94,7 +94,7 @@ func TestNodeUnresponsive_LeaseExpiry(t *testing.T) {
 	c := testCluster("n1", "n2", "n3")
 	c.Partitions = append(c.Partitions, partition.Partition{Name: "leased", NodeList: "ALL", Fence: partition.FenceLease})
 	c.Timers.Lease = 20
-	h.must(&Configure{Cluster: c})
+	h.must(&Configure{Cluster: c, Force: true})
 	start := func(requeue bool, core int) job.ID {
 		id := h.submit(func(n *NewJob) { n.Request.Requeue = requeue })
 		s := h.startCmd(id, job.NoTask, core, "n1")

@@ -20,7 +20,7 @@ func newPowerHarness(t *testing.T, edit func(*partition.Cluster)) *harness {
 	if edit != nil {
 		edit(&c)
 	}
-	h.must(&Configure{Cluster: c})
+	h.must(&Configure{Cluster: c, Force: true})
 	return h
 }
 

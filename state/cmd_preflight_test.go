@@ -135,7 +135,7 @@ func TestHealthCheckPending(t *testing.T) {
 			h := newHarness(t)
 			c := testCluster("n1")
 			c.Programs.HealthCheck = partition.HealthCheck{Program: "/check", Interval: 60, States: tt.states}
-			h.must(&Configure{Cluster: c})
+			h.must(&Configure{Cluster: c, Force: true})
 			register := func(boot string, started job.Time, wantWait bool) {
 				t.Helper()
 				h.must(&NodeRegister{Name: "n1", BootID: boot, Started: started})

@@ -171,7 +171,7 @@ func TestRebootJob_ClockStartsAfterBoot(t *testing.T) {
 	c := testCluster("n1", "n2")
 	c.Partitions[0].Fence = partition.FenceLease
 	c.Timers.Lease = 20
-	h.must(&Configure{Cluster: c})
+	h.must(&Configure{Cluster: c, Force: true})
 	id := h.submit(func(n *NewJob) { n.Request.Reboot = true })
 	h.start(id, "n1")
 	targets := []Target{{Job: id}}

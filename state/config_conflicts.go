@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/internal/bitset"
+	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
 )
@@ -124,7 +125,7 @@ func (s *Snapshot) nodeDefinition(name string) *partition.Node {
 
 // describeConflicts returns the error text for a configuration that is rejected because of
 // conflicts.
-func describeConflicts(jobs []ConfigConflict, reservations []string) string {
+func describeConflicts(jobs []ConfigConflict, reservations, joinedNodes []string) string {
 	const maxListed = 10
 	var parts []string
 	for i, l := range jobs {
@@ -140,6 +141,9 @@ func describeConflicts(jobs []ConfigConflict, reservations []string) string {
 	}
 	for _, name := range reservations {
 		parts = append(parts, fmt.Sprintf("reservation %s includes a node that would be removed", name))
+	}
+	if len(joinedNodes) > 0 {
+		parts = append(parts, "it would permanently revoke the certificate of each node that it removes: "+hostlist.Compress(joinedNodes))
 	}
 	return strings.Join(parts, "; ")
 }

@@ -192,7 +192,7 @@ func TestHealth_FailEndsOnlyTheJobsOnTheGPU(t *testing.T) {
 			h := newHarness(t)
 			cluster := testCluster("n1")
 			cluster.Nodes[0].GRES.Counts = []gres.Item{{Name: gres.Shard, Count: 4}}
-			h.must(&Configure{Cluster: cluster})
+			h.must(&Configure{Cluster: cluster, Force: true})
 			victim := h.runWithGRES(1, 0, test.gres, test.victim)
 			others := []job.ID{h.runWithGRES(1, 1, test.gres, test.safe), h.runWithGRES(1, 2, "", 0)}
 			h.sendXid("n1", 1, 79, health.SeverityBroken)

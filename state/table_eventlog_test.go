@@ -121,7 +121,7 @@ func TestEvents(t *testing.T) {
 				h.must(&NodeRegister{Name: "n2", BootID: "boot1", Journal: "jn2", Problem: "Low RealMemory"})
 				h.register("n2", "boot1")
 				h.register("n3", "boot1")
-				h.must(&Configure{Cluster: testCluster("n1", "n2", "n3")})
+				h.must(&Configure{Cluster: testCluster("n1", "n2", "n3"), Force: true})
 			},
 			[]string{"node.drained n1 fan", "node.resumed n1", "node.invalid n2 Low RealMemory", "node.up n2", "node.removed n4"},
 		},

@@ -71,7 +71,7 @@ func TestNodeEvents(t *testing.T) {
 // Removing a node from the configuration records its last interval.
 func TestNodeEvents_RemovedNode(t *testing.T) {
 	h := newHarness(t)
-	h.mustAfter(7000, &Configure{Cluster: testCluster("n2")})
+	h.mustAfter(7000, &Configure{Cluster: testCluster("n2"), Force: true})
 	if got := h.events("n1"); len(got) != 1 {
 		t.Errorf("got %q", got)
 	}

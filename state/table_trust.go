@@ -63,6 +63,16 @@ func (t *Trust) Host(role, name string) *JoinedHost {
 	return nil
 }
 
+// HasJoined reports whether node n has registered, or has used a token to obtain a certificate that is
+// still valid. The state does not learn of a certificate from muster certs issue until its node registers.
+func (s *Snapshot) HasJoined(n *partition.Node) bool {
+	if n.BootID != "" || n.Power.CertifiedAt != 0 {
+		return true
+	}
+	host := s.trust.Host(computeRole, n.Name)
+	return host != nil && !s.trust.IsRevoked(computeRole, n.Name, host.Certificate.Issued)
+}
+
 func (t *Trust) findHost(role, name string) (at int, found bool) {
 	return slices.BinarySearchFunc(t.Hosts, [2]string{role, name}, func(x JoinedHost, want [2]string) int {
 		return cmp.Or(cmp.Compare(x.Certificate.Role, want[0]), cmp.Compare(x.Certificate.Name, want[1]))

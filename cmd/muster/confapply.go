@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -15,7 +14,7 @@ import (
 
 // liveConfCommands returns the conf subcommands that need a running cluster.
 func liveConfCommands() []*cli.Command {
-	force := &cli.BoolFlag{Name: "force", Usage: "terminate running jobs and reservations that do not fit the new configuration"}
+	force := &cli.BoolFlag{Name: "force", Usage: "remove nodes that have joined, which revokes their certificates, and terminate running jobs and reservations that do not fit"}
 	return []*cli.Command{
 		{
 			Name:      "diff",
@@ -105,9 +104,6 @@ func applyConfig(c *cli.Context, request *api.ConfigureRequest) error {
 	if err := writePreview(c.App.Writer, &preview); err != nil || preview.Unchanged {
 		return err
 	}
-	if len(preview.Displaced) > 0 && !c.Bool("force") {
-		return errors.New("configuration not applied: it would terminate running jobs or reservations; wait for them to end, or use --force")
-	}
 	request.Commit = true
 	request.Force = c.Bool("force")
 	request.Base = preview.Serial
@@ -146,7 +142,7 @@ func writePreview(out io.Writer, r *api.ConfigureReply) error {
 	}
 	for i, e := range r.Displaced {
 		if i == 0 {
-			p.printf("Requires --force, because it terminates:")
+			p.printf("Requires --force:")
 		}
 		p.printf("  %s", e)
 	}

@@ -17,7 +17,7 @@ func TestWritePreview(t *testing.T) {
 		{"identical", api.ConfigureReply{Serial: 3, Unchanged: true}, "No changes from the current configuration (3).\n"},
 		{"formatting only", api.ConfigureReply{Serial: 3}, "Only comments or formatting differ from the current configuration (3).\n"},
 		{"all", api.ConfigureReply{Changes: []string{"- node n3"}, Effects: []string{"something"}, Displaced: []string{"job 1 on n3: gone"}, Warnings: []string{"f:1: warning: hm"}},
-			"f:1: warning: hm\n- node n3\nEffects:\n  something\nRequires --force, because it terminates:\n  job 1 on n3: gone\n"},
+			"f:1: warning: hm\n- node n3\nEffects:\n  something\nRequires --force:\n  job 1 on n3: gone\n"},
 	} {
 		var got strings.Builder
 		if err := writePreview(&got, &c.r); err != nil || got.String() != c.want {

@@ -13,8 +13,7 @@ import (
 )
 
 // scontrolReconfigure applies this host's cluster.toml and prints the changes. The controller
-// rejects a stale file and a configuration that running jobs do not fit into; "muster conf apply"
-// can apply either.
+// rejects a stale file and a change that needs --force; "muster conf apply" can apply either.
 func scontrolReconfigure(in *cli.Invocation, _ *ScontrolOptions, _ []string) int {
 	request, err := readConfigureRequest(cmp.Or(os.Getenv(api.ConfEnv), api.DefaultConf), in.Now())
 	if err != nil {

@@ -100,8 +100,8 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	switch result.Code {
 	case state.OK:
 	case state.InUse:
-		return &api.Error{Kind: api.ErrState, Text: "configuration not applied because it conflicts with running jobs: " + result.Text,
-			Hint: "wait for them to finish, or terminate them with --force"}
+		return &api.Error{Kind: api.ErrState, Text: "configuration not applied: " + result.Text,
+			Hint: "correct the file, or wait for any listed jobs to end; to make the change anyway, use muster conf apply or undo with --force"}
 	case state.Conflict:
 		return &api.Error{Kind: api.ErrState, Text: "configuration not applied: " + result.Text, Hint: "review the diff again and retry"}
 	default:

@@ -56,7 +56,7 @@ func TestConfigure_Preview(t *testing.T) {
 		"the same":     {req: edited(), same: true},
 		"a comment":    {req: edited("[[node]]", "# hm\n[[node]]")},
 		"a node added": {req: edited("n[1-3]", "n[1-4]"), changes: lines("+ node n4:"), effects: lines("node n4: will receive jobs once")},
-		"a node gone":  {req: edited("n[1-3]", "n[1-2]"), changes: lines("- node n3"), effects: lines("node n3: removal revokes the certificate"), ends: lines("job 1 on n3: the node would be removed")},
+		"a node gone":  {req: edited("n[1-3]", "n[1-2]"), changes: lines("- node n3"), ends: lines("node n3: removal revokes the certificate", "job 1 on n3: the node would be removed")},
 		"a port":       {req: edited(`"4000M"`, "\"4000M\"\nport = 7"), changes: lines("~ node n[1-3]: port: 6818 -> 7"), effects: lines("node n[1-3]: the daemon does not read port from cluster.toml; restart it with --steps")},
 		"a bind":       {req: edited(`"4000M"`, "\"4000M\"\nbind = \"::1\""), changes: lines("~ node n[1-3]: bind:"), effects: lines("node n[1-3]: the daemon does not read bind")},
 		"a directory":  {req: edited(`"4000M"`, "\"4000M\"\ndata_dir = \"/d\""), changes: lines("~ node n[1-3]: data_dir:"), effects: lines("node n[1-3]: the daemon does not read data_dir")},
@@ -142,6 +142,7 @@ func TestConfigure_Rejects(t *testing.T) {
 		"nothing to undo":      {0, &api.ConfigureRequest{RollbackPrevious: true}, api.ErrState, []string{"no previous configuration"}},
 		"unknown serial":       {0, &api.ConfigureRequest{RollbackTo: 9}, api.ErrNotFound, []string{"configuration 9 is not in the history"}},
 		"a running job":        {0, edited("n[1-3]", "n[1-2]"), api.ErrState, []string{"job 1 on n3: the node would be removed"}},
+		"an idle node":         {0, edited("n[1-3]", "n[1,3]", "n[1-2]", "n1"), api.ErrState, []string{"revoke the certificate", ": n2"}},
 		"another was in force": {0, old, api.ErrState, []string{"is now version 1", "based on version 7"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -203,6 +204,21 @@ func TestConfigureAndUndo(t *testing.T) {
 	now := c.Snapshot().Configuration()
 	if now.By.User != "bob" || now.RollbackTo != 1 || now.Forced || c.Snapshot().NodeByName("n3").State != partition.NodeUnknown {
 		t.Errorf("active configuration: %+v", now)
+	}
+}
+
+func TestConfigure_RemovesNodeThatNeverJoined(t *testing.T) {
+	c := handlertest.NewFromConfig(t, activeConfig, Methods())
+	var reply api.ConfigureReply
+	for _, req := range []*api.ConfigureRequest{edited("n[1-3]", "n[1-4]"), {RollbackPrevious: true}} {
+		req.Commit = true
+		reply = api.ConfigureReply{}
+		if err := c.Call(t, 0, api.MethodConfigure, req, &reply); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(reply.Displaced) > 0 || !hasPrefixes(reply.Effects, []string{"node n4: has not joined"}) || c.Snapshot().NodeByName("n4") != nil {
+		t.Errorf("got %+v, want n4 removed with only a note", reply)
 	}
 }
 

@@ -25,7 +25,7 @@ type preview struct {
 
 	changes []string // differences between the files
 	effects []string // side effects that the administrator should know about
-	ends    []string // jobs and reservations that would lose their nodes
+	ends    []string // jobs, reservations and certificates whose loss needs --force
 }
 
 // compute fills in changes, effects and ends. It returns an error if the file changes a setting
@@ -64,12 +64,19 @@ func (p *preview) addEffect(format string, args ...any) {
 
 // noteRevocations reports the nodes that lose their certificates, because no undo brings those back.
 func (p *preview) noteRevocations() {
-	var names []string
+	var joined, others []string
 	for _, n := range p.snap.NodesRemovedBy(&p.after.Cluster) {
-		names = append(names, n.Name)
+		if p.snap.HasJoined(n) {
+			joined = append(joined, n.Name)
+		} else {
+			others = append(others, n.Name)
+		}
 	}
-	if len(names) > 0 {
-		p.addEffect("node %s: removal revokes the certificate; the host must join again even after `muster conf undo`", hostlist.Compress(names))
+	if len(joined) > 0 {
+		p.ends = append(p.ends, fmt.Sprintf("node %s: removal revokes the certificate; the host must join again even after `muster conf undo`", hostlist.Compress(joined)))
+	}
+	if len(others) > 0 {
+		p.addEffect("node %s: has not joined; removal revokes any certificate that was issued for it", hostlist.Compress(others))
 	}
 }
 
