@@ -70,6 +70,17 @@ func (h *harness) wantMembers(name, want string) {
 	checkSameSnapshots(h.t, snap, mustRestore(h.t, encodeSnapshot(h.t, snap)).Snapshot())
 }
 
+// A node from scontrol create has no dynamic token, and may have a certificate that the state does not know.
+func TestDeleteNodes_RevokesCreatedNode(t *testing.T) {
+	h := newDynamicHarness(t, 10)
+	h.must(&CreateNodes{Nodes: []partition.Node{dynamicDefinition("x1", 0, 4), dynamicDefinition("x2", 0, 4)}})
+	issued := h.now + 60_000 // the wall clock may be ahead of state time
+	h.must(&DeleteNodes{Names: []string{"x1"}, RevokeThrough: issued})
+	if trust := h.m.Snapshot().Trust(); !trust.IsRevoked(computeRole, "x1", issued) || trust.IsRevoked(computeRole, "x2", 0) {
+		t.Errorf("got the revocations %+v, want only x1 through %d", trust.Revocations, issued)
+	}
+}
+
 func TestDynamicNode_Membership(t *testing.T) {
 	h := newDynamicHarness(t, 10)
 	h.must(h.joinCmd("x10", 1))

@@ -80,6 +80,25 @@ func TestUserToken(t *testing.T) {
 	s.send(t, 200, "GET", "/api/v1/session", s.signIn(t, s.admin.newTicket()), nil)
 }
 
+func TestCredentials_EndWithTheirLoginHost(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	portal := s.admin.run("muster", "token", "create", "--role", "portal", "--name", "x", "--user", s.admin.user)
+	credentials := map[string]headers{
+		"cookie":       s.signIn(t, s.admin.newTicket()),
+		"user token":   {"X-SLURM-USER-TOKEN": s.admin.token},
+		"portal token": {"X-SLURM-USER-TOKEN": portal},
+	}
+	for _, h := range credentials {
+		s.send(t, 200, "GET", "/api/v1/session", h, nil)
+	}
+	// The revocation cuts off the host on which the command runs, so its exit status says nothing.
+	s.Run(t.Context(), s.dir, "", "muster", "certs", "revoke", "--role", "login", "login")
+	for name, h := range credentials {
+		t.Run(name, func(t *testing.T) { s.send(t, 401, "GET", "/api/v1/session", h, nil) })
+	}
+}
+
 func TestPortalToken(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")

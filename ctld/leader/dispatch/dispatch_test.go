@@ -475,6 +475,20 @@ func TestDispatcher_TimeLimitSuspendAndStrays(t *testing.T) {
 	}
 }
 
+func TestDispatcher_OnlyOperatorSuspensionLiftsTimeLimit(t *testing.T) {
+	for _, byUser := range []bool{false, true} {
+		c := newFakeCluster(t)
+		n1, _ := c.connect(c.startDispatcher(1), "n1", "b1")
+		id := c.startJob("n1")
+		n1.waitLaunch(id)
+		c.mustApply(&state.Suspend{Targets: []state.Target{{Job: id}}, ByUser: byUser})
+		limits := n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetSuspend()) == 1 }).Desired.TimeLimits
+		if isLifted := len(limits) == 1 && limits[0].EndMs == 0; isLifted == byUser {
+			t.Errorf("ByUser=%t: got the time limits %v", byUser, limits)
+		}
+	}
+}
+
 // A job that is suspended before its launch is launched suspended, both in an incremental update
 // and in a full sync.
 func TestDispatcher_SuspendBeforeLaunch(t *testing.T) {

@@ -28,6 +28,8 @@ var userAttacks = []attack{
 	}},
 	{"long lists of small values", func(r *round) {
 		r.post(`{"script": "x", "options": [`+join(r.upTo(3_000_000), "0")+"]}", v1Submit)
+	}},
+	{"long lists of small objects", func(r *round) {
 		r.post(`{"a": [`+join(r.upTo(1_100_000), `{"":0}`)+"]}", slurmSubmit)
 	}},
 	{"most values that are allowed", func(r *round) {
