@@ -39,7 +39,7 @@ func newHookProviders(n *Node) []hook.Provider {
 			Names:         n.names,
 			Cache:         n.cache,
 			Log:           n.log,
-			Limits:        n.cgroupLimits,
+			Limits:        n.copyLimits,
 			ProgramEnv:    n.siteProgramEnv,
 			ExpandPattern: func(l *pb.Launch, pattern string) string { return env.ExpandPattern(pattern, n.patternNames(l)) },
 		},

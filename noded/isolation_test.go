@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -68,6 +69,18 @@ func TestDevices_UnallocatedAreDenied(t *testing.T) {
 	}
 	if lines[2] != "0 1" || lines[3] != "node-x" {
 		t.Errorf("visible devices and host name are %q", lines[2:])
+	}
+
+	log := filepath.Join(dir, "copy.log")
+	s.must(errors.Join(os.WriteFile(log, nil, 0o666), os.Chmod(log, 0o666)))
+	s.launch(2, "true", withScratch(scratchBase(t, "")), func(l *pb.Launch, _ *job.Request) {
+		l.Resources.Devices = []*pb.AllocatedGres{{Name: "gpu", Type: "a100", Count: 1, Index: []uint32{1}}}
+		program := []string{"/bin/sh", "-c", "cat " + files[1] + " 2>" + log + "; true"}
+		l.Scratch.Staging = &pb.Staging{Program: program, TimeoutS: 20, In: []string{"/x"}}
+	})
+	s.waitReleased(2)
+	if text, err := os.ReadFile(log); !strings.Contains(string(text), "Operation not permitted") {
+		t.Errorf("the copy program got %q (%v), want the job's own device denied", text, err)
 	}
 }
 

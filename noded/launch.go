@@ -212,6 +212,14 @@ func (p *preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
 	return lim
 }
 
+// copyLimits returns the limits for the programs that stage an attempt's data. They get none of its
+// GRES devices, because a stage-out may be repeated after these have gone to another job.
+func (p *preparer) copyLimits(l *pb.Launch) cgroup.Limits {
+	lim := p.cgroupLimits(l)
+	lim.DeniedDevices = append(lim.DeniedDevices, p.inventory().DeniedToStep(l.GetResources().GetDevices(), nil)...)
+	return lim
+}
+
 // scriptSpec builds the shepherd's launch specification for a batch script. vars is the submitted
 // environment.
 func (p *preparer) scriptSpec(a *attempt, req *job.Request, script string, vars []byte, tracker procTracker) *shepherd.Spec {

@@ -7,6 +7,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,9 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/rpc"
+	"muster/internal/fdpass"
 	"muster/internal/nss"
+	"muster/internal/owneddir"
 	"muster/internal/panics"
 	"muster/job"
 )
@@ -117,7 +120,7 @@ func (a *Agent) trackStepClient(pid int32) (end func()) {
 func (a *Agent) Serve(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() { a.listener.Close() })
+	stop := context.AfterFunc(ctx, func() { fdpass.CloseUntrusted(a.listener) })
 	defer stop()
 	var wg sync.WaitGroup
 	if a.config.Identity.Role != identity.Compute {
@@ -139,7 +142,7 @@ func (a *Agent) Serve(ctx context.Context) error {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			a.serveConn(ctx, conn)
+			a.serveConn(ctx, fdpass.Untrusted{UnixConn: conn})
 		})
 	}
 	cancel()
@@ -177,6 +180,14 @@ func listen(path string) (*net.UnixListener, error) {
 		return nil, fmt.Errorf("%s: longer than %d bytes: choose a shorter path", path, maxSocketPath-len(".new"))
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return nil, err
+	}
+	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	// A user who could replace the socket would receive everyone's requests.
+	if err := cmp.Or(owneddir.CheckPath(filepath.Dir(path)), owneddir.Check(dir)); err != nil {
 		return nil, err
 	}
 	if conn, err := net.DialTimeout("unix", path, time.Second); err == nil {

@@ -445,3 +445,14 @@ func TestAgent_PanicFailsOnlyItsRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestListen_RefusesDirectoryThatUsersCanWrite(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Chmod(dir, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	if l, err := listen(filepath.Join(dir, "a.sock")); err == nil {
+		l.Close()
+		t.Error("the agent listens where any user can replace its socket")
+	}
+}

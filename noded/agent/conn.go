@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"net"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/fdpass"
 	"muster/internal/nss"
 	"muster/internal/panics"
 	"muster/internal/wire"
@@ -35,7 +35,7 @@ const flushThreshold = 32 << 10
 // conn is one client connection. It carries one request at a time.
 type conn struct {
 	agent        *Agent
-	sock         *net.UnixConn
+	sock         fdpass.Untrusted
 	in           *bufio.Reader
 	out          []byte // buffered response bytes
 	user         *user
@@ -54,7 +54,7 @@ type conn struct {
 const shutdownFlushDelay = 300 * time.Millisecond
 
 // serveConn serves the requests of one connection.
-func (a *Agent) serveConn(ctx context.Context, sock *net.UnixConn) {
+func (a *Agent) serveConn(ctx context.Context, sock fdpass.Untrusted) {
 	defer sock.Close()
 	c := &conn{agent: a, sock: sock, in: bufio.NewReaderSize(sock, readBufferSize), agentCtx: ctx}
 	stop := context.AfterFunc(ctx, func() {
@@ -64,7 +64,7 @@ func (a *Agent) serveConn(ctx context.Context, sock *net.UnixConn) {
 		sock.Close()
 	})
 	defer stop()
-	creds, err := readPeerCreds(sock)
+	creds, err := readPeerCreds(sock.UnixConn)
 	if err != nil {
 		a.config.Log.Error("agent: failed to get peer credentials", "err", err)
 		return

@@ -3,6 +3,7 @@ package shepherd
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/fdpass"
 	"muster/internal/owneddir"
 )
 
@@ -34,14 +36,14 @@ const (
 // concurrent use.
 type relayTable struct {
 	mu      sync.Mutex
-	sockets map[Key]*net.UnixConn
+	sockets map[Key]fdpass.Untrusted
 }
 
 // open starts a relay, unless the attempt already has one.
 func (t *relayTable) open(r *Relay) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.sockets[r.Key] != nil {
+	if _, ok := t.sockets[r.Key]; ok {
 		return nil
 	}
 	conn, err := ListenDatagrams(r.Path, int(r.UID))
@@ -49,10 +51,10 @@ func (t *relayTable) open(r *Relay) error {
 		return err
 	}
 	if t.sockets == nil {
-		t.sockets = map[Key]*net.UnixConn{}
+		t.sockets = map[Key]fdpass.Untrusted{}
 	}
-	t.sockets[r.Key] = conn
-	go forwardDatagrams(conn, r.To)
+	t.sockets[r.Key] = fdpass.Untrusted{UnixConn: conn}
+	go forwardDatagrams(t.sockets[r.Key], r.To)
 	return nil
 }
 
@@ -60,7 +62,7 @@ func (t *relayTable) open(r *Relay) error {
 func (t *relayTable) close(k Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if conn := t.sockets[k]; conn != nil {
+	if conn, ok := t.sockets[k]; ok {
 		if path := conn.LocalAddr().String(); owneddir.Check(filepath.Dir(path)) == nil {
 			os.Remove(path)
 		}
@@ -93,12 +95,15 @@ func ListenDatagrams(path string, uid int) (*net.UnixConn, error) {
 
 // forwardDatagrams copies messages to the socket at path until from is closed. Messages are dropped
 // while noded is not running or not reading.
-func forwardDatagrams(from *net.UnixConn, path string) {
+func forwardDatagrams(from fdpass.Untrusted, path string) {
 	var to net.Conn
 	buf := make([]byte, maxDatagramBytes)
 	timeout := relayTimeout
 	for {
-		n, _, err := from.ReadFromUnix(buf) // unlike Read, it accepts an empty message
+		n, err := from.Read(buf)
+		if err == io.EOF { // an empty message
+			err = nil
+		}
 		if err != nil {
 			break
 		}

@@ -84,10 +84,10 @@ func (h *helper) launch(template *shepherd.Spec, first []byte) error {
 	if err != nil {
 		return err
 	}
-	defer l.Close()
+	defer fdpass.CloseUntrusted(l)
 	go func() {
 		defer close(h.exited)
-		defer l.Close() // unblock Accept if the helper exits without connecting
+		defer fdpass.CloseUntrusted(l) // unblock Accept if the helper exits without connecting
 		h.step.runner.RunEpilog(h.ctx, &spec, math.MaxInt64)
 	}()
 	deadline := time.Now().Add(helperStartTimeout)
@@ -103,7 +103,7 @@ func (h *helper) launch(template *shepherd.Spec, first []byte) error {
 		err = fdpass.Write(c, first, f)
 	}
 	if err != nil {
-		c.Close()
+		fdpass.CloseUntrusted(c)
 		return fmt.Errorf("initialize the %s helper: %w", h.kind, err)
 	}
 	h.conn = c
@@ -138,7 +138,7 @@ func (h *helper) startRelay() {
 func (h *helper) readLoop() {
 	for {
 		h.step.events.waitForSpace() // the helper is untrusted and might send faster than srun reads
-		err := h.readMessage(h.conn)
+		err := h.readMessage(fdpass.Untrusted{UnixConn: h.conn})
 		switch {
 		case err == nil:
 			continue
@@ -155,7 +155,7 @@ func (h *helper) readLoop() {
 }
 
 func (h *helper) writeLoop() {
-	defer h.conn.Close()
+	defer fdpass.CloseUntrusted(h.conn)
 	defer h.queue.drop()
 	for {
 		select {
@@ -197,7 +197,7 @@ func (h *helper) shutdown(last []byte) {
 	case <-time.After(helperExitTimeout):
 	case <-h.ctx.Done():
 	}
-	h.conn.Close()
+	fdpass.CloseUntrusted(h.conn)
 }
 
 // Limits on the memory that noded uses for messages that helpers have not read. Users can stop

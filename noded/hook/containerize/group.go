@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"muster/internal/fdpass"
 	"muster/internal/owneddir"
 	"muster/job"
 	"muster/noded/container"
@@ -147,7 +148,7 @@ func (h *groupHook) run(ctx context.Context, id hook.HelperID, command string, l
 	if err != nil {
 		return err
 	}
-	defer listener.Close()
+	defer fdpass.CloseUntrusted(listener)
 	status, err := h.group.Runner.RunProcess(ctx, s, limit)
 	if err != nil || status == 0 {
 		return err
@@ -162,10 +163,11 @@ func (h *groupHook) run(ctx context.Context, id hook.HelperID, command string, l
 func readReason(listener *net.UnixListener) string {
 	deadline := time.Now().Add(reasonTimeout)
 	listener.SetDeadline(deadline)
-	conn, err := listener.Accept()
+	accepted, err := listener.AcceptUnix()
 	if err != nil {
 		return ""
 	}
+	conn := fdpass.Untrusted{UnixConn: accepted}
 	defer conn.Close()
 	conn.SetDeadline(deadline)
 	text, _ := io.ReadAll(io.LimitReader(conn, maxReasonBytes)) // a timeout ends the text like EOF

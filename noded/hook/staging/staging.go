@@ -44,7 +44,7 @@ type Provider struct {
 	Names    *nss.Resolver
 	Cache    *cache.Manager
 	Log      *slog.Logger
-	// Limits returns the cgroup limits of a job.
+	// Limits returns the cgroup limits of a job's copy programs.
 	Limits func(l *pb.Launch) cgroup.Limits
 	// ProgramEnv returns the environment that describes a job to a site program.
 	ProgramEnv func(l *pb.Launch) []string
