@@ -31,6 +31,9 @@ type Update struct {
 	OnlyPending bool `wire:"24"`
 	// ByOperator permits the changes that a job's owner may not make; see checkTerms.
 	ByOperator bool `wire:"25"`
+	// Revision, if set, is the Job.Revision from which Request was derived. A job that has another is
+	// skipped, because Request would undo the update in between.
+	Revision *uint32 `wire:"26"`
 	// MoreTargets are updated like Target.
 	MoreTargets []Target `wire:"90"`
 }
@@ -60,6 +63,8 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 		return newSkip(r, WrongState, "is not running")
 	case !pending && (c.OnlyPending || c.Deps != nil || c.ResetAccrueTime):
 		return newSkip(r, WrongState, "is no longer pending execution")
+	case c.Revision != nil && *c.Revision != r.Revision:
+		return newSkip(r, Conflict, "was modified by another request at the same time; try again")
 	case c.Priority != nil && *c.Priority == 0:
 		return newSkip(r, Invalid, "cannot be given priority 0; hold it instead")
 	}

@@ -721,6 +721,7 @@ func (u *Update) Code(coder *wire.Coder) {
 	wire.Slice(coder, 17, &u.Licenses)
 	coder.Bool(24, &u.OnlyPending)
 	coder.Bool(25, &u.ByOperator)
+	wire.OptUint(coder, 26, &u.Revision)
 	wire.Slice(coder, 90, &u.MoreTargets)
 }
 

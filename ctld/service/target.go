@@ -115,7 +115,7 @@ func (t *JobTarget) FailureIfUnchanged(r *state.Result) *api.Failure {
 	if r.Code != state.OK {
 		return t.Failure(ResultText(r.Code, r.Text))
 	}
-	if i := slices.IndexFunc(r.Skipped, func(s state.Skip) bool { return s.Code == state.TooLarge }); i >= 0 {
+	if i := slices.IndexFunc(r.Skipped, func(s state.Skip) bool { return s.Code == state.TooLarge || s.Code == state.Conflict }); i >= 0 {
 		return t.Failure(r.Skipped[i].Text)
 	}
 	if slices.ContainsFunc(r.Skipped, func(s state.Skip) bool { return s.Code == state.Denied }) {
@@ -254,6 +254,7 @@ func (t *JobTarget) SplitByRequest() []JobTarget {
 // updateKey is equal for the jobs that one update command can cover.
 type updateKey struct {
 	request       *job.Request // the state stores equal requests once
+	revision      uint32
 	account, qos  string
 	limit         job.Minutes
 	ended, active bool
@@ -261,7 +262,7 @@ type updateKey struct {
 }
 
 func updateKeyFor(j *job.Job) updateKey {
-	return updateKey{j.Request, j.Account, j.QOS, j.Times.Limit, j.State.HasEnded(), j.State.IsActive(), j.Het.Offset}
+	return updateKey{j.Request, j.Revision, j.Account, j.QOS, j.Times.Limit, j.State.HasEnded(), j.State.IsActive(), j.Het.Offset}
 }
 
 // TargetOfRecord returns the state.Target that addresses exactly one record. For the pending

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/api/slurm"
 	"muster/internal/taskset"
@@ -204,5 +205,44 @@ func TestSuspend_OwnerCannotUndoOthers(t *testing.T) {
 		if j := c.Snapshot().Job(id); j.State != job.Suspended || j.Alloc.AdminSuspended {
 			t.Errorf("preempt=%t: the job is %s with %+v", preempt, j.State, j.Alloc)
 		}
+	}
+}
+
+func TestUpdate_OnlyOwnerRedirectsFiles(t *testing.T) {
+	const operator = 1001
+	c := newCore(t)
+	c.SetAdminLevel(t, "bob", accounting.Operator)
+	id := submitAsOwner(t, c, func(j *api.SubmitJob) { j.Request.Batch.Stdout = "%x.out" }).String()
+	update := func(uid uint32, field string) bool {
+		var reply api.ChangeReply
+		if err := c.Call(t, uid, api.MethodUpdateJob, newUpdateRequest(id, field), &reply); err != nil {
+			t.Fatal(err)
+		}
+		return len(reply.Failures) == 0
+	}
+	for _, field := range []string{"JobName=../x", "WorkDir=/x", "StdIn=/x", "StdErr=/x", "StdOut=/x"} {
+		if update(operator, field) {
+			t.Errorf("an operator set %s", field)
+		}
+		if !update(0, field+"y") || !update(1000, field) {
+			t.Errorf("root or the owner cannot set %s", field)
+		}
+	}
+	if !update(operator, "JobName=other") {
+		t.Error("an operator cannot change a name that no path contains")
+	}
+}
+
+func TestUpdate_DoesNotUndoConcurrentUpdate(t *testing.T) {
+	c := newCore(t)
+	id := submitAsOwner(t, c, nil)
+	stale := staleCore{c, c.Snapshot()}
+	mustSucceed(t, updateAsOwner(t, c, id.String(), "Nice=5"))
+	var reply api.ChangeReply
+	if err := c.CallOn(t, stale, 1000, api.MethodUpdateJob, newUpdateRequest(id.String(), "Comment=late"), &reply); err != nil {
+		t.Fatal(err)
+	}
+	if nice := c.Snapshot().Job(id).Request.Nice; nice != 5 || len(reply.Failures) != 1 {
+		t.Errorf("got Nice=%d and the failures %+v, want 5 and one failure", nice, reply.Failures)
 	}
 }

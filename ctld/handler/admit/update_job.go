@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -335,6 +336,9 @@ func (u *jobUpdate) measure() {
 // finish validates the updated request and stores it in the command.
 func (u *jobUpdate) finish() error {
 	req := &u.request
+	if redirectsFiles(u.job.Request, req) && u.r.Caller.UID != u.job.Owner.UID && !u.r.IsAdministrator(u.snap) {
+		return api.Denied(slurm.TextDenied)
+	}
 	u.oldWCKey = u.job.Request.WCKey
 	if err := u.applyRules(); err != nil {
 		return err
@@ -360,9 +364,23 @@ func (u *jobUpdate) finish() error {
 	}
 	if u.changed {
 		u.cmd.Request = req
+		u.cmd.Revision = new(u.job.Revision)
 	}
 	return nil
 }
+
+// redirectsFiles reports whether an update changes which files the job opens. Whoever does that can
+// run code and overwrite files as the job's owner, so coordinators and operators may not.
+func redirectsFiles(before, after *job.Request) bool {
+	paths := func(req *job.Request) [4]string {
+		return [4]string{req.Batch.WorkDir, req.Batch.Stdin, req.Batch.Stdout, req.Batch.Stderr}
+	}
+	current := paths(before)
+	return paths(after) != current || after.Name != before.Name && slices.ContainsFunc(current[:], jobNamePattern.MatchString)
+}
+
+// jobNamePattern matches the placeholder for the job's name in a file name pattern.
+var jobNamePattern = regexp.MustCompile(`%\d*x`)
 
 // checkPlacement derives the size of a pending job from the updated fields, and runs the checks of
 // a submission that do not depend on the account or QOS.

@@ -281,7 +281,7 @@ func (c *controlCall) skipCronRun(j *job.Job) (state.Command, string) {
 	}
 	req := *j.Request
 	req.Timing.Begin = next
-	return &state.Update{Target: target, Request: &req}, ""
+	return &state.Update{Target: target, Request: &req, Revision: new(j.Revision)}, ""
 }
 
 // suspend builds the command for suspend and resume.
