@@ -122,7 +122,7 @@ type RevokeRequest struct {
 	Hold bool   `wire:"3"` // hold the jobs in RevokeReply
 	// JoinedHosts decides about the hosts that joined with tokens from the revoked host. If it is
 	// empty, they are revoked, but a request that would revoke nodes, or the hosts that a controller
-	// admitted, is refused.
+	// or a user admitted, is refused.
 	JoinedHosts string `wire:"4"`
 }
 
@@ -139,6 +139,8 @@ type RevokeReply struct {
 	Jobs   []SubmittedJob   `wire:"3"` // jobs that have not ended, and crontab entries
 	// MoreJobs is the number of jobs that did not fit into Jobs.
 	MoreJobs uint32 `wire:"4"`
+	// Unknown is set if the cluster has no trace of the name, which is then probably mistyped.
+	Unknown bool `wire:"5"`
 }
 
 // SubmittedJob describes a job, a whole array or a crontab entry.

@@ -1265,6 +1265,7 @@ func (r *RevokeReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 2, &r.Tokens)
 	wire.Slice(coder, 3, &r.Jobs)
 	wire.Uint(coder, 4, &r.MoreJobs)
+	coder.Bool(5, &r.Unknown)
 }
 
 // Code implements wire.Message.

@@ -16,6 +16,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/ctld/gateway"
 	"muster/internal/nss"
 	"muster/internal/wire"
 	"muster/job"
@@ -307,4 +308,52 @@ func TestToken_StreamEndsWithRevocation(t *testing.T) {
 	defer cancel()
 	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, &api.RevokeRequest{Role: "login", Name: "l1"}, new(api.RevokeReply))
 	s.waitFor("the stream's context is canceled", func() bool { return ctx.Err() != nil })
+}
+
+func TestRevoke_ReportsWrongNames(t *testing.T) {
+	s := newCredentialSite(t)
+	for _, name := range []string{"n1 n2", "n[1-2]", "x 1\ncontroller c1 99999999999999\ncompute y"} {
+		if _, end := call(t, s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, &api.RevokeRequest{Role: "compute", Name: name}); end.Err == nil {
+			t.Errorf("the name %q was accepted", name)
+		}
+	}
+	for req, want := range map[api.RevokeRequest]bool{
+		{Role: "compute", Name: "n1"}: false, {Role: "login", Name: "n1"}: true, {Role: "compute", Name: "login1"}: true,
+		{Role: "user", Name: "root"}: false, {Role: "user", Name: "alise"}: true,
+	} {
+		var reply api.RevokeReply
+		s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, &req, &reply)
+		if reply.Unknown != want {
+			t.Errorf("%s %s: Unknown = %v, want %v", req.Role, req.Name, reply.Unknown, want)
+		}
+	}
+}
+
+func TestCompromisedUser_HostsAreRevoked(t *testing.T) {
+	s := newCredentialSite(t)
+	host, err := s.join(s.createToken(s.admin, api.TokenRequest{Role: "login", Uses: 1}), "planted")
+	s.check(err)
+	req := &api.RevokeRequest{Role: "user", Name: administrator.User}
+	if _, end := call(t, s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, req); end.Err == nil || !s.accepts(host) {
+		t.Fatal("the host that the user admitted was ignored, or revoked without a choice")
+	}
+	req.JoinedHosts = api.RevokeJoinedHosts
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, req, new(api.RevokeReply))
+	if s.accepts(host) {
+		t.Error("the host is still accepted")
+	}
+}
+
+func TestPortal_OriginNamesTheUser(t *testing.T) {
+	s := newCredentialSite(t)
+	token := s.createToken(s.admin, api.TokenRequest{Role: api.PortalRole, Portal: "x", Users: []string{"alice"}})
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, &api.RevokeRequest{Role: "user", Name: "alice"}, new(api.RevokeReply))
+	r := httptest.NewRequest("GET", "/", nil)
+	r.Header.Set("X-SLURM-USER-TOKEN", token)
+	var origin job.Origin
+	next := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { origin = gateway.FromContext(r.Context()).Caller.Origin })
+	s.c.newAuthenticator().Require(next, func(http.ResponseWriter, *http.Request, int, *api.Error) {}).ServeHTTP(httptest.NewRecorder(), r)
+	if !origin.Includes(job.RoleUser, "alice") || s.c.Snapshot().Trust().CheckOrigin(origin) != nil {
+		t.Errorf("got the origin %v, want a valid one that names alice", origin)
+	}
 }

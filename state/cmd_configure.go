@@ -67,9 +67,7 @@ func (c *Configure) apply(m *Machine) Result {
 	if fenced || len(jobs)+len(reservations)+len(joined) > 0 && !c.Force {
 		return Result{Code: InUse, Text: describeConflicts(jobs, reservations, joined)}
 	}
-	if result := m.configureTrust(c, removed); result.Code != OK {
-		return result
-	}
+	m.configureTrust(c, removed)
 	before := m.work.cluster
 	m.setCluster(&c.Cluster)
 	m.work.counters.Job = max(m.work.counters.Job, c.Cluster.Limits.FirstJobID)
@@ -106,16 +104,13 @@ func (s *Snapshot) NodesRemovedBy(next *partition.Cluster) []*partition.Node {
 
 // configureTrust ends the credentials that the new configuration no longer backs: the certificates of
 // removed nodes, and the sessions from an identity provider whose settings change.
-func (m *Machine) configureTrust(c *Configure, removed []*partition.Node) Result {
+func (m *Machine) configureTrust(c *Configure, removed []*partition.Node) {
 	trust := *m.work.trust
-	if result := trust.revokeNodes(removed, max(c.RevokeThrough, m.work.now)); result.Code != OK {
-		return result
-	}
+	m.revokeNodes(&trust, removed, c.RevokeThrough)
 	if old := &m.work.cluster.HTTP.OIDC; !old.IdentifiesLike(&c.Cluster.HTTP.OIDC) {
 		trust.deleteSessions(func(s WebSession) bool { return s.Owner.Origin.Includes(job.RoleProvider, old.Issuer) })
 	}
 	m.setTrust(&trust)
-	return Result{}
 }
 
 // setCluster replaces the configuration record and updates the state hash.

@@ -157,9 +157,7 @@ func (c *DeleteNodes) apply(m *Machine) Result {
 		ids = append(ids, n.ID)
 		nodes = append(nodes, n)
 	}
-	if result := trust.revokeNodes(nodes, max(c.RevokeThrough, m.work.now)); result.Code != OK {
-		return result
-	}
+	m.revokeNodes(&trust, nodes, c.RevokeThrough)
 	m.setTrust(&trust)
 	slices.Sort(ids)
 	ids = slices.Compact(ids)

@@ -162,10 +162,9 @@ func (m *Machine) markPoweredDown(n *partition.Node) {
 func (m *Machine) putPoweredDown(n partition.Node) {
 	if n.Power.CertifiedAt != 0 {
 		next := *m.work.trust
-		if next.revoke(Revocation{Role: computeRole, Name: n.Name, Through: max(n.Power.CertifiedAt, m.work.now)}).Code == OK {
-			m.setTrust(&next)
-			n.Power.CertifiedAt = 0
-		}
+		next.revoke(Revocation{Role: computeRole, Name: n.Name, Through: max(n.Power.CertifiedAt, m.work.now)})
+		m.setTrust(&next)
+		n.Power.CertifiedAt = 0
 	}
 	m.putNode(n)
 	if n.Flags&partition.NodeCloud != 0 && n.Health != nil {

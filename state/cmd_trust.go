@@ -83,9 +83,7 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 				list = append(list, Revocation{Role: host.Role, Name: host.Name, Through: host.Issued})
 			}
 		}
-		if result := next.revoke(list...); result.Code != OK {
-			return result
-		}
+		next.revoke(list...)
 	}
 	m.setTrust(next)
 	return Result{}
@@ -104,16 +102,14 @@ func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
 	at, hasJoined := next.findHost(role, use.Name)
 	switch {
 	case len(host.Ancestors) > maxAncestors:
-		return Result{Code: Invalid, Text: fmt.Sprintf("the token comes from a chain of more than %d hosts; create one on a controller", maxAncestors)}
+		return Result{Code: Invalid, Text: fmt.Sprintf("the token comes from a chain of more than %d hosts and users; create one on a controller", maxAncestors)}
 	case !hasJoined && len(next.Hosts) >= maxJoinedHosts:
 		return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d distinct host names reached; reuse the name of a former host", maxJoinedHosts)}
 	}
 	node := m.work.NodeByName(use.Name)
 	isKnownNode := role == computeRole && node != nil && (node.BootID != "" || token.Dynamic)
 	if role != controllerRole && (hasJoined || isKnownNode || use.Renew) {
-		if result := next.revoke(Revocation{Role: role, Name: use.Name, Through: use.RevokeThrough}); result.Code != OK {
-			return result
-		}
+		next.revoke(Revocation{Role: role, Name: use.Name, Through: use.RevokeThrough})
 	}
 	if token.Dynamic { // comes last of the steps that can fail, because it changes the nodes
 		if result := m.claimNodeName(token, use.Name); result.Code != OK {
@@ -130,7 +126,7 @@ func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
 	return Result{}
 }
 
-// lineage returns the hosts in origin and their ancestors, each once.
+// lineage returns the hosts and users in origin and their ancestors, each once.
 func (t *Trust) lineage(origin job.Origin) job.Origin {
 	var hosts job.Origin
 	for _, c := range origin {
@@ -139,7 +135,7 @@ func (t *Trust) lineage(origin job.Origin) job.Origin {
 			chain = chain.With(parent.Ancestors...)
 		}
 		for _, host := range chain {
-			if host.Role != job.RoleUser && !hosts.Includes(host.Role, host.Name) {
+			if !hosts.Includes(host.Role, host.Name) {
 				hosts = append(hosts, host)
 			}
 		}
@@ -148,37 +144,36 @@ func (t *Trust) lineage(origin job.Origin) job.Origin {
 }
 
 // revoke adds revocations to t, and deletes the tokens and sessions that came from the revoked
-// credentials. It does not modify the lists that t shares with its earlier version.
-func (t *Trust) revoke(list ...Revocation) Result {
+// credentials. It does not modify the lists that t shares with its earlier version. It has no
+// limit, because an attacker who reached one could no longer be locked out.
+func (t *Trust) revoke(list ...Revocation) {
 	if len(list) == 0 {
-		return Result{}
+		return
 	}
 	t.Revocations = slices.Clone(t.Revocations)
 	for _, r := range list {
 		if host := t.Host(r.Role, r.Name); host != nil { // its issue time may be ahead of the clock
 			r.Through = max(r.Through, host.Certificate.Issued)
 		}
-		at, found := t.findRevocation(r.Role, r.Name)
-		switch {
-		case found:
+		if at, found := t.findRevocation(r.Role, r.Name); found {
 			t.Revocations[at].Through = max(t.Revocations[at].Through, r.Through)
-		case len(t.Revocations) >= maxRevocations:
-			return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d revocations reached", maxRevocations)}
-		default:
+		} else {
 			t.Revocations = slices.Insert(t.Revocations, at, r)
 		}
 	}
 	t.Tokens = slices.DeleteFunc(slices.Clone(t.Tokens), func(token JoinToken) bool { return t.CheckOrigin(token.Origin) != nil })
 	t.deleteSessions(func(s WebSession) bool { return t.CheckOrigin(s.Owner.Origin) != nil })
-	return Result{}
 }
 
 // revokeNodes adds to t the revocations of nodes that leave the cluster, so that their hosts cannot
-// impersonate later nodes of the same names.
-func (t *Trust) revokeNodes(nodes []*partition.Node, through job.Time) Result {
-	list := make([]Revocation, len(nodes))
-	for i, n := range nodes {
-		list[i] = Revocation{Role: computeRole, Name: n.Name, Through: max(through, n.Power.CertifiedAt)}
+// impersonate later nodes of the same names. Nodes that never joined can be declared and removed by
+// the thousand, so they are left out once the list is long.
+func (m *Machine) revokeNodes(t *Trust, nodes []*partition.Node, through job.Time) {
+	var list []Revocation
+	for _, n := range nodes {
+		if m.work.HasJoined(n) || len(t.Revocations)+len(list) < manyRevocations {
+			list = append(list, Revocation{Role: computeRole, Name: n.Name, Through: max(through, m.work.now, n.Power.CertifiedAt)})
+		}
 	}
-	return t.revoke(list...)
+	t.revoke(list...)
 }

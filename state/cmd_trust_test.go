@@ -1,9 +1,11 @@
 package state
 
 import (
+	"fmt"
 	"testing"
 
 	"muster/job"
+	"muster/partition"
 )
 
 // A token works only with its secret, for a limited number of uses and until it expires. A retried
@@ -60,5 +62,20 @@ func TestChangeTrust_Revocations(t *testing.T) {
 		if got := h.m.Snapshot().Trust().IsRevoked(x.role, x.name, x.made); got != x.want {
 			t.Errorf("IsRevoked(%s, %s, %d) = %v", x.role, x.name, x.made, got)
 		}
+	}
+}
+
+func TestRevoke_WorksWithFullList(t *testing.T) {
+	h := newDynamicHarness(t, 10)
+	full := &Trust{}
+	for i := range manyRevocations {
+		full.Revocations = append(full.Revocations, Revocation{Role: computeRole, Name: fmt.Sprintf("a%06d", i)})
+	}
+	h.m.setTrust(full)
+	h.must(&CreateNodes{Nodes: []partition.Node{dynamicDefinition("x1", 0, 4)}})
+	h.must(&DeleteNodes{Names: []string{"x1"}})
+	h.must(&ChangeTrust{Revoke: &Revocation{Role: "login", Name: "l1", Through: 500}})
+	if trust := h.m.Snapshot().Trust(); !trust.IsRevoked("login", "l1", 500) || len(trust.Revocations) != manyRevocations+1 {
+		t.Errorf("got %d revocations, want only that of l1 to be added", len(trust.Revocations))
 	}
 }

@@ -49,8 +49,8 @@ func (t *Trust) CheckOrigin(origin job.Origin) error {
 // JoinedHost records the latest certificate that a host obtained with a join token.
 type JoinedHost struct {
 	Certificate job.Credential `wire:"1"`
-	// Ancestors lists the host on which the token was created, and that host's ancestors. Their
-	// certificates may have been renewed since.
+	// Ancestors lists the user who created the token, the host on which that happened, and that host's
+	// ancestors. Their certificates may have been renewed since.
 	Ancestors job.Origin `wire:"2"`
 	Request   SecretHash `wire:"3"` // see TokenUse.Request
 }
@@ -79,8 +79,8 @@ func (t *Trust) findHost(role, name string) (at int, found bool) {
 	})
 }
 
-// Descendants returns the certificates, revoked or not, of the other hosts that have the given host as
-// an ancestor. It omits controllers, which receive the CA key when they join.
+// Descendants returns the certificates, revoked or not, of the other hosts that have the given host or
+// user as an ancestor. It omits controllers, which receive the CA key when they join.
 func (t *Trust) Descendants(role, name string) []job.Credential {
 	var list []job.Credential
 	for _, h := range t.Hosts {
@@ -128,10 +128,10 @@ type Revocation struct {
 
 // Limits on the size of Trust.
 const (
-	maxTokens      = 1000
-	maxRevocations = 100_000
-	maxJoinedHosts = 100_000
-	maxAncestors   = 32
+	maxTokens       = 1000
+	manyRevocations = 100_000 // see revokeNodes
+	maxJoinedHosts  = 100_000
+	maxAncestors    = 32
 )
 
 // Trust returns the join tokens and revocations. It never returns nil.

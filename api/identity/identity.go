@@ -48,13 +48,22 @@ func (p Peer) uri() *url.URL {
 
 // validate rejects unknown roles and names that could not be parsed back from the URI.
 func (p Peer) validate() error {
-	for field, s := range map[string]string{"cluster": p.Cluster, "name": p.Name} {
-		if s == "" || len(s) > 255 || strings.ContainsFunc(s, isInvalidNameRune) {
-			return fmt.Errorf("%s %q: want 1 to 255 letters, digits, '.', '_' or '-'", field, s)
-		}
+	if err := CheckName(p.Cluster); err != nil {
+		return fmt.Errorf("cluster %w", err)
+	}
+	if err := CheckName(p.Name); err != nil {
+		return fmt.Errorf("name %w", err)
 	}
 	if !slices.Contains([]Role{Controller, Compute, Login, Remote}, p.Role) {
 		return fmt.Errorf("role %q: want %s, %s, %s or %s", p.Role, Controller, Compute, Login, Remote)
+	}
+	return nil
+}
+
+// CheckName returns an error, which starts with the quoted name, unless a certificate can hold name.
+func CheckName(name string) error {
+	if name == "" || len(name) > 255 || strings.ContainsFunc(name, isInvalidNameRune) {
+		return fmt.Errorf("%q: want 1 to 255 letters, digits, '.', '_' or '-'", name)
 	}
 	return nil
 }

@@ -70,6 +70,9 @@ func (i *Identity) AddRevocations(added []Revocation) error {
 		list = map[string]int64{}
 	}
 	for _, x := range added {
+		if CheckName(x.Name) != nil { // no certificate has it, and it could not be read back
+			continue
+		}
 		key := revocationKey(x.Role, x.Name)
 		if through, known := list[key]; !known || through < x.Through {
 			list[key] = x.Through

@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/internal/timezone"
+	"muster/job"
 )
 
 func certsCommand() *cli.Command {
@@ -53,8 +54,8 @@ func certsCommand() *cli.Command {
 					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers remove), or user"},
 					&cli.BoolFlag{Name: "hold", Usage: "hold the listed jobs and crontab entries until an operator runs scontrol release; running jobs continue"},
 					&cli.StringFlag{
-						Name: "joined-hosts", Usage: "`ACTION` for the hosts that joined with tokens created on NAME: revoke or keep",
-						DefaultText: "revoke; required if they include nodes, or if NAME is a controller",
+						Name: "joined-hosts", Usage: "`ACTION` for the hosts that joined with tokens created on or by NAME: revoke or keep",
+						DefaultText: "revoke; required if they include nodes, or if NAME is a controller or a user",
 					},
 				},
 				Action: revokeCert,
@@ -146,11 +147,19 @@ func revokeCert(c *cli.Context) error {
 	}
 	p := &linePrinter{out: c.App.Writer}
 	printRevocation(p, req, &reply)
+	if reply.Unknown {
+		fmt.Fprintf(c.App.ErrWriter, "warning: the cluster does not know %s %s; check the name and --role\n", req.Role, printable(req.Name))
+	}
 	return p.err
 }
 
 // printRevocation prints what came from a revoked host or user.
 func printRevocation(p *linePrinter, req *api.RevokeRequest, reply *api.RevokeReply) {
+	if req.Role == job.RoleUser {
+		p.printf("Revoked the tokens and sessions of user %s.", printable(req.Name))
+	} else {
+		p.printf("Revoked %s host %s.", req.Role, req.Name)
+	}
 	for _, host := range reply.Hosts {
 		p.printf("Revoked %s host %s, which joined through %s.", host.Role, host.Name, req.Name)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"muster/api"
+	"muster/job"
 	"muster/state"
 )
 
@@ -38,7 +39,10 @@ func (a *Authenticator) verifyPortal(ctx context.Context, creds credentials) (ap
 	case len(token.Users) > 0 && !slices.Contains(token.Users, name):
 		return api.Caller{}, fmt.Errorf("portal %s may not act for user %q", token.Portal, name)
 	}
-	caller, err := a.lookUpExternal(ctx, name, token.Origin, token.Users)
+	// The user is part of the origin, so that revoking the user lists the jobs submitted here.
+	issued := max(token.Created, a.trust().RevokedThrough(job.RoleUser, name)+1)
+	origin := token.Origin.With(job.Credential{Role: job.RoleUser, Name: name, Issued: issued})
+	caller, err := a.lookUpExternal(ctx, name, origin, token.Users)
 	if err != nil {
 		return api.Caller{}, err
 	}

@@ -6,10 +6,12 @@ import (
 	"slices"
 
 	"muster/api"
+	"muster/api/identity"
 	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/internal/english"
 	"muster/internal/hostlist"
+	"muster/internal/nss"
 	"muster/job"
 	"muster/state"
 )
@@ -19,6 +21,8 @@ const (
 	maxListedJobs = 10_000
 	maxListedText = 64 // bytes
 )
+
+const maxUserName = 255 // bytes
 
 // revoke handles identity.revoke, which revokes all certificates issued so far to a daemon, or all
 // tokens of a user, together with the credentials that came from them.
@@ -64,13 +68,25 @@ func revoke(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 	reply.Jobs = jobs[:min(len(jobs), maxListedJobs)]
 	reply.MoreJobs = uint32(len(jobs) - len(reply.Jobs))
+	reply.Unknown = len(jobs)+len(reply.Tokens)+len(reply.Hosts) == 0 && !isKnown(ctx, snap, &req)
 	return r.Reply(reply)
+}
+
+// isKnown reports whether the cluster knows the host or user that a request names. It does not know
+// a controller or login host that has never used a join token.
+func isKnown(ctx context.Context, snap *state.Snapshot, req *api.RevokeRequest) bool {
+	if req.Role == job.RoleUser {
+		_, err := nss.AccountByName(ctx, req.Name)
+		return err == nil
+	}
+	return snap.Trust().Host(req.Role, req.Name) != nil || req.Role == roleCompute && snap.NodeByName(req.Name) != nil
 }
 
 // checkRevocation validates a request. A current Raft member cannot be revoked: it would still count
 // toward quorum, so the cluster could lose its leader.
 func checkRevocation(core service.Core, trust *state.Trust, req *api.RevokeRequest) error {
 	knownRoles := []string{roleCompute, roleLogin, roleRemote, roleController, job.RoleUser}
+	nameErr := identity.CheckName(req.Name)
 	switch {
 	case req.Role == roleController && slices.ContainsFunc(core.Controllers(), func(c service.Controller) bool { return c.Name == req.Name }):
 		return api.Invalid(fmt.Sprintf("%s is still a controller; remove it first with `muster controllers remove %s`", req.Name, req.Name))
@@ -78,6 +94,10 @@ func checkRevocation(core service.Core, trust *state.Trust, req *api.RevokeReque
 		return api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or controller, or user to revoke a user's tokens", req.Role))
 	case req.Name == "":
 		return api.Invalid("the name of the host or user to revoke is required")
+	case req.Role == job.RoleUser && len(req.Name) > maxUserName:
+		return api.Invalid(fmt.Sprintf("a user name has at most %d bytes", maxUserName))
+	case req.Role != job.RoleUser && nameErr != nil:
+		return api.Invalid(fmt.Sprintf("nothing was revoked: host name %v; revoke one host at a time", nameErr))
 	case req.JoinedHosts == api.RevokeJoinedHosts || req.JoinedHosts == api.KeepJoinedHosts:
 		return nil
 	case req.JoinedHosts != "":
@@ -89,7 +109,7 @@ func checkRevocation(core service.Core, trust *state.Trust, req *api.RevokeReque
 	for _, host := range trust.Descendants(req.Role, req.Name) {
 		if !trust.IsRevoked(host.Role, host.Name, host.Issued) {
 			names = append(names, host.Name)
-			needsChoice = needsChoice || host.Role == roleCompute || req.Role == roleController
+			needsChoice = needsChoice || host.Role == roleCompute || req.Role == roleController || req.Role == job.RoleUser
 		}
 	}
 	if !needsChoice {
