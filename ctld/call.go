@@ -198,7 +198,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	}
 
 	leaveGate := func() {}
-	if r.Caller.UID != 0 && !api.IsLongPoll(m.Name) {
+	if r.Caller.UID != 0 {
 		gateCtx, leave, err := c.cpuGate.Enter(ctx, r.Caller.UID, isBuffered)
 		if err != nil {
 			return sendEnd(stream, &api.End{Err: toAPIError(err), Leader: c.leaderAddress()})

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -16,6 +17,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/ctld/flowcontrol"
 	"muster/event"
 	"muster/internal/wire"
 	"muster/job"
@@ -106,6 +108,54 @@ func TestHostile_SharedStreamLimits(t *testing.T) {
 		}
 	}
 	t.Error("a host can open any number of shared streams")
+}
+
+func TestHostile_LongPollsNeedCPUSlotOnlyToCompute(t *testing.T) {
+	tc, leader := startSingleController(t)
+	client := tc.client(identity.Login, "login", "c1")
+	r, body := newSubmit(1)
+	call(t, client, alice, r, body)
+	slots := max(minCPUSlots, runtime.GOMAXPROCS(0)/2)
+	start := func(ctx context.Context, method string, body wire.Message) error {
+		stream, err := client.Call(ctx, &pb.CallRequest{
+			Call:   wire.Encode(nil, &api.Call{Method: method, Body: wire.Encode(nil, body)}),
+			Caller: wire.Encode(nil, &alice),
+		})
+		if err != nil {
+			return err
+		}
+		return rpc.ReceiveReply(stream, nil)
+	}
+
+	// Each kind of waiting request would fill the slots by itself.
+	for range slots {
+		go start(t.Context(), api.MethodEvents, &api.EventQuery{Wait: true, Filter: event.Filter{Types: []string{"health"}}})
+		go start(t.Context(), api.MethodReady, &api.ReadyRequest{Job: 1})
+		go start(t.Context(), api.MethodWaitJob, &api.WaitRequest{Job: 1})
+	}
+	tc.waitFor("the requests have arrived", func() bool { return leader.memory.Used() >= int64(3*slots*flowcontrol.RequestCost) })
+	var leaves []func()
+	for range slots {
+		_, leave, err := leader.cpuGate.Enter(t.Context(), alice.UID, true)
+		if err != nil {
+			t.Fatalf("waiting requests hold CPU slots: %v", err)
+		}
+		leaves = append(leaves, leave)
+	}
+
+	done := make(chan error, 1)
+	go func() { done <- start(t.Context(), api.MethodEvents, &api.EventQuery{}) }()
+	select {
+	case err := <-done:
+		t.Fatalf("events were read without a CPU slot; error %v", err)
+	case <-time.After(200 * time.Millisecond):
+	}
+	for _, leave := range leaves {
+		leave()
+	}
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
 }
 
 func TestHostile_WaitingRPCsAreChargedToTheirUser(t *testing.T) {

@@ -34,20 +34,22 @@ type JobRef struct {
 // Matcher is a validated Filter.
 type Matcher struct {
 	types      map[Type]bool
-	categories map[Category]bool // categories in which an event can match
-	jobs       []JobRef
-	nodes      map[string]bool // nil matches all nodes
+	categories map[Category]bool       // categories in which an event can match
+	jobs       map[job.ID]bool         // selected as a whole
+	tasks      map[job.ID]*taskset.Set // selected tasks, by array
+	nodes      map[string]bool         // nil matches all nodes
 	since      job.Time
 }
 
 // Size returns about how many bytes the Matcher for f takes. It returns an error for a malformed node list.
 func (f *Filter) Size() (int, error) {
 	const bytesPerNode = 80 // a string header in a list, and an entry in a map
+	const bytesPerJob = 64  // an entry in a map
 	nodes, err := hostlist.Measure(f.Nodes)
 	if err != nil {
 		return 0, fmt.Errorf("node list of the event filter: %w", err)
 	}
-	size := nodes.Bytes + nodes.Names*bytesPerNode
+	size := nodes.Bytes + nodes.Names*bytesPerNode + len(f.Jobs)*bytesPerJob
 	for _, ref := range f.Jobs {
 		if ref.Tasks != nil {
 			size += ref.Tasks.Bytes()
@@ -66,7 +68,8 @@ func (f *Filter) Compile() (*Matcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Matcher{types: setof.List(types), categories: map[Category]bool{}, jobs: f.Jobs, since: f.Since}
+	m := &Matcher{types: setof.List(types), categories: map[Category]bool{}, since: f.Since}
+	m.jobs, m.tasks = indexJobs(f.Jobs)
 	for _, t := range types {
 		m.categories[t.Category()] = true
 	}
@@ -83,6 +86,24 @@ func (f *Filter) Compile() (*Matcher, error) {
 		delete(m.categories, Controllers)
 	}
 	return m, nil
+}
+
+// indexJobs returns the jobs that refs select as a whole, and the tasks that they select of each array.
+func indexJobs(refs []JobRef) (map[job.ID]bool, map[job.ID]*taskset.Set) {
+	jobs := map[job.ID]bool{}
+	parts := map[job.ID][]*taskset.Set{}
+	for _, ref := range refs {
+		if ref.Tasks == nil {
+			jobs[ref.ID] = true
+		} else {
+			parts[ref.ID] = append(parts[ref.ID], ref.Tasks)
+		}
+	}
+	tasks := map[job.ID]*taskset.Set{}
+	for id, sets := range parts { // order does not matter: each key is set once
+		tasks[id] = taskset.Union(sets...)
+	}
+	return jobs, tasks
 }
 
 // expandTypes returns the types that names select, or all types if there are no names.
@@ -124,24 +145,18 @@ func (m *Matcher) Match(e *Event) bool {
 }
 
 func (m *Matcher) matchesJobs(e *Event) bool {
-	return len(m.jobs) == 0 || slices.ContainsFunc(m.jobs, func(ref JobRef) bool {
-		if e.Health != nil {
-			return ref.Tasks == nil && slices.Contains(e.Health.Jobs, ref.ID)
-		}
-		return ref.matches(e.Job)
-	})
-}
-
-func (ref JobRef) matches(j *Job) bool {
+	j := e.Job
 	switch {
-	case ref.Tasks == nil:
-		return ref.ID == j.ID || ref.ID == j.ArrayID || ref.ID == j.HetID
-	case ref.ID != j.ArrayID:
-		return false
+	case len(m.jobs) == 0 && len(m.tasks) == 0:
+		return true
+	case e.Health != nil:
+		return slices.ContainsFunc(e.Health.Jobs, func(id job.ID) bool { return m.jobs[id] })
+	case m.jobs[j.ID] || m.jobs[j.ArrayID] || m.jobs[j.HetID]:
+		return true
 	case j.Tasks != nil:
-		return ref.Tasks.Overlaps(j.Tasks)
+		return m.tasks[j.ArrayID].Overlaps(j.Tasks)
 	}
-	return ref.Tasks.Has(int(j.Task))
+	return m.tasks[j.ArrayID].Has(int(j.Task))
 }
 
 func (m *Matcher) matchesNodes(e *Event) bool {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"muster/health"
 	"muster/internal/taskset"
@@ -31,6 +32,8 @@ func TestFilter(t *testing.T) {
 		{"array", Filter{Jobs: []JobRef{{ID: 7}}}, []int{1, 2, 4}},
 		{"started task", Filter{Jobs: []JobRef{{ID: 7, Tasks: taskset.Of(3)}}}, []int{1, 2, 4}},
 		{"pending task", Filter{Jobs: []JobRef{{ID: 7, Tasks: taskset.Of(4)}}}, []int{1, 4}},
+		{"array named twice", Filter{Jobs: []JobRef{{ID: 7, Tasks: taskset.Of(3)}, {ID: 7, Tasks: taskset.Of(20)}}}, []int{1, 2, 4}},
+		{"tasks of another array", Filter{Jobs: []JobRef{{ID: 6, Tasks: taskset.Of(3)}}}, []int{4}},
 		{"heterogeneous job", Filter{Jobs: []JobRef{{ID: 9}}}, []int{3, 4}},
 		{"affected job", Filter{Jobs: []JobRef{{ID: 10}}}, []int{3, 4, 6}},
 		{"node", Filter{Nodes: "n1"}, []int{2, 4, 5}},
@@ -65,5 +68,31 @@ func TestFilter_RejectsInvalid(t *testing.T) {
 		if _, err := filter.Compile(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got error %v, want %q", err, want)
 		}
+	}
+}
+
+func TestFilter_LongJobListIsCheap(t *testing.T) {
+	e := &Event{Type: JobEnded, Job: &Job{ID: 8, ArrayID: 7, Task: 3}}
+	fastestScan := func(jobs int) time.Duration {
+		var f Filter
+		for i := range jobs / 2 {
+			f.Jobs = append(f.Jobs, JobRef{ID: job.ID(100 + i)}, JobRef{ID: 7, Tasks: taskset.Of(100 + i)})
+		}
+		m, err := f.Compile()
+		if err != nil {
+			t.Fatal(err)
+		}
+		fastest := time.Hour
+		for range 20 {
+			start := time.Now()
+			for range 1000 {
+				m.Match(e)
+			}
+			fastest = min(fastest, time.Since(start))
+		}
+		return fastest
+	}
+	if short, long := fastestScan(2), fastestScan(MaxFilterJobs); long > 10*short {
+		t.Errorf("matching takes %v with %d jobs in the filter, and %v with 2", long, MaxFilterJobs, short)
 	}
 }

@@ -96,13 +96,6 @@ func Yield(ctx context.Context) (resume func()) {
 	return func() { p.acquire(ctx) }
 }
 
-// Leave frees the slot of the request in ctx for good, before the request turns into a stream.
-func Leave(ctx context.Context) {
-	if p, ok := ctx.Value(permitKey{}).(*permit); ok {
-		p.finish()
-	}
-}
-
 // acquire reports false if ctx was done before a slot became free.
 func (p *permit) acquire(ctx context.Context) bool {
 	p.mu.Lock()

@@ -56,7 +56,8 @@ func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) er
 	if len(call.Body) > api.MaxFrame {
 		return nil, api.Errorf(api.ErrTooLarge, "the request expands to more than the limit of %d MiB", api.MaxFrame>>20)
 	}
-	defer flowcontrol.Yield(ctx)() // the RPC takes a CPU slot of its own
+	resume := flowcontrol.Yield(ctx) // the RPC takes a CPU slot of its own
+	defer resume()
 	start := time.Now()
 	call.Version = api.Version
 	call.RequestID = api.NewRequestID()
@@ -66,6 +67,11 @@ func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) er
 		call.AgeMS = uint64(time.Since(start).Milliseconds())
 		end, err := c.Transport(ctx, c.Caller, call, func(chunk []byte) error {
 			isDelivered = true
+			resume()
+			defer flowcontrol.Yield(ctx) // until the next chunk
+			if err := ctx.Err(); err != nil { // resume has not obtained a slot
+				return err
+			}
 			return onChunk(chunk)
 		})
 		if err != nil || end.Err == nil {

@@ -78,8 +78,6 @@ func (f *changeFeed) serve(ctx context.Context, stream eventStream) {
 	stream.idle()
 	f.addClients(1)
 	defer f.addClients(-1)
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
 	var sentIndex uint64
 	var lastPing time.Time
 	lastChange := time.Now()
@@ -100,12 +98,7 @@ func (f *changeFeed) serve(ctx context.Context, stream eventStream) {
 			err = stream.send("ping", "", struct{}{})
 			lastPing = time.Now()
 		}
-		if err != nil {
-			return
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if err != nil || pause(ctx, pollInterval) != nil {
 			return
 		}
 	}

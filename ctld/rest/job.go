@@ -102,10 +102,8 @@ func streamOutput(ctx context.Context, stream eventStream, client *gateway.Clien
 		case time.Since(changedAt) > outputIdleAfter:
 			delay = outputIdleDelay
 		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := pause(ctx, delay); err != nil {
+			return err
 		}
 
 		previous = output

@@ -47,11 +47,21 @@ func (s eventStream) send(name, id string, data any) error {
 // idle releases the memory of the responses so far, before the stream waits for more.
 func (s eventStream) idle() { s.memory.ReleaseResponse() }
 
+// pause waits for d without a CPU slot. It returns the error of ctx if that ends first.
+func pause(ctx context.Context, d time.Duration) error {
+	resume := flowcontrol.Yield(ctx)
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	resume()
+	return ctx.Err()
+}
+
 // streamResponse returns a response that runs produce until it returns or streamLifetime has passed. In
-// the latter case, the last event is "renew".
+// the latter case, the last event is "renew". produce holds a CPU slot, so it must wait only in pause or an RPC.
 func streamResponse(produce func(context.Context, eventStream)) *huma.StreamResponse {
 	return &huma.StreamResponse{Body: func(hc huma.Context) {
-		flowcontrol.Leave(hc.Context())
 		_, w := humago.Unwrap(hc)
 		w.Header().Set("Content-Type", eventStreamType)
 		w.Header().Set("X-Accel-Buffering", "no") // for nginx

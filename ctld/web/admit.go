@@ -54,13 +54,13 @@ func admit(next http.Handler, cfg Config, reject httpauth.ErrorWriter) http.Hand
 		}
 		defer leave()
 		if err := client.Memory.ChargeResponse(compressorCost); err != nil {
-			flowcontrol.Leave(ctx)
+			flowcontrol.Yield(ctx)
 			refuse(err)
 			return
 		}
 		admitted := r.WithContext(ctx)
 		admitted.Body = io.NopCloser(bytes.NewReader(body))
-		next.ServeHTTP(&leavingWriter{ResponseWriter: w, request: admitted}, admitted)
+		next.ServeHTTP(&yieldingWriter{ResponseWriter: w, request: admitted}, admitted)
 	})
 }
 
@@ -127,29 +127,23 @@ func countValues(document []byte) (count int) {
 	return count
 }
 
-// leavingWriter frees the CPU slot of a request when its response begins, because the client may be slow.
-type leavingWriter struct {
+// yieldingWriter frees the CPU slot of a request while it writes, because the client may be slow.
+type yieldingWriter struct {
 	http.ResponseWriter
 	request *http.Request
 }
 
-// WriteHeader implements http.ResponseWriter.
-func (w *leavingWriter) WriteHeader(status int) {
-	flowcontrol.Leave(w.request.Context())
-	w.ResponseWriter.WriteHeader(status)
-}
-
 // Write implements io.Writer.
-func (w *leavingWriter) Write(p []byte) (int, error) {
-	flowcontrol.Leave(w.request.Context())
+func (w *yieldingWriter) Write(p []byte) (int, error) {
+	defer flowcontrol.Yield(w.request.Context())()
 	return w.ResponseWriter.Write(p)
 }
 
 // Flush implements http.Flusher, because the compressor does not use http.ResponseController.
-func (w *leavingWriter) Flush() {
-	flowcontrol.Leave(w.request.Context())
+func (w *yieldingWriter) Flush() {
+	defer flowcontrol.Yield(w.request.Context())()
 	http.NewResponseController(w.ResponseWriter).Flush()
 }
 
 // Unwrap lets http.ResponseController set deadlines.
-func (w *leavingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *yieldingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
 	"muster/event"
 	"muster/job"
@@ -78,14 +79,19 @@ func Read(ctx context.Context, source Source, r *service.Request, q *api.EventQu
 	timeout := time.NewTimer(api.MaxEventWait)
 	defer timeout.Stop()
 	for q.Wait && len(page.Events) == 0 && !page.More {
+		resume := flowcontrol.Yield(ctx)
 		select {
 		case <-ctx.Done():
-			return nil, ctx.Err()
 		case <-timeout.C:
+			resume()
 			return page, nil
 		case <-source.Changed(snap):
+			time.Sleep(rescanInterval)
 		}
-		time.Sleep(rescanInterval)
+		resume()
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
 		snap = source.Snapshot()
 		page = readPage(snap, r, matcher, page.Next)
 	}

@@ -67,10 +67,8 @@ func waitReady(ctx context.Context, core service.Core, r *service.Request) error
 			r.Index = snap.Index()
 			return r.Reply(reply)
 		}
-		select {
-		case <-core.Changed(snap):
-		case <-ctx.Done():
-			return api.Errorf(api.ErrUnavailable, "waiting for job %d: %v", req.Job, ctx.Err())
+		if err := service.Await(ctx, core.Changed(snap), 0); err != nil {
+			return api.Errorf(api.ErrUnavailable, "waiting for job %d: %v", req.Job, err)
 		}
 	}
 }
@@ -141,10 +139,8 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 			}
 		}
 		watching = true
-		select {
-		case <-core.Changed(snap):
-		case <-ctx.Done():
-			return api.Errorf(api.ErrUnavailable, "waiting for job %d: %v", req.Job, ctx.Err())
+		if err := service.Await(ctx, core.Changed(snap), 0); err != nil {
+			return api.Errorf(api.ErrUnavailable, "waiting for job %d: %v", req.Job, err)
 		}
 	}
 }
@@ -157,22 +153,16 @@ const failureCheckInterval = 250 * time.Millisecond
 // also waits if the step is unknown, because this controller may lag behind the leader.
 func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Request, req *api.WaitRequest) error {
 	watch := req.Failures
-	for ctx.Err() == nil {
+	for {
 		snap := core.Snapshot()
 		j := r.VisibleJob(snap, req.Job)
 		if failed := snap.FailedStepNodes(j, watch.Attempt, watch.Step); uint32(len(failed)) > watch.Known {
 			return r.Reply(&api.WaitReply{Known: true, State: j.State, FailedNodes: failed})
 		}
-		select {
-		case <-time.After(failureCheckInterval):
-		case <-ctx.Done():
-		}
-		select {
-		case <-core.Changed(snap):
-		case <-ctx.Done():
+		if err := service.Await(ctx, core.Changed(snap), failureCheckInterval); err != nil {
+			return api.Errorf(api.ErrUnavailable, "watching step %d.%d: %v", req.Job, watch.Step, err)
 		}
 	}
-	return api.Errorf(api.ErrUnavailable, "watching step %d.%d: %v", req.Job, watch.Step, ctx.Err())
 }
 
 // recordsToWatch returns the records that decide whether a wait is over. It runs after every log

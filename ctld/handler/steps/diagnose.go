@@ -7,6 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -88,11 +89,15 @@ func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *serv
 				})
 			}
 		}
+		resume := flowcontrol.Yield(ctx)
 		select {
 		case check := <-results:
 			d.silences[check.node] = check.silence
 		case <-core.Changed(snap):
 		case <-ctx.Done():
+		}
+		resume()
+		if ctx.Err() != nil {
 			return api.Errorf(api.ErrUnavailable, "checking the nodes of step %d.%d: %v", req.Job, req.Step, ctx.Err())
 		}
 		for range len(results) {

@@ -50,10 +50,8 @@ func enableAutoResume(ctx context.Context, core service.Core, r *service.Request
 				return err
 			}
 		}
-		select {
-		case <-core.Changed(snap):
-		case <-ctx.Done():
-			return api.Errorf(api.ErrUnavailable, "waiting for the lease of job %d: %v", id, ctx.Err())
+		if err := service.Await(ctx, core.Changed(snap), 0); err != nil {
+			return api.Errorf(api.ErrUnavailable, "waiting for the lease of job %d: %v", id, err)
 		}
 	}
 }

@@ -104,10 +104,8 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		case req.Immediate:
 			return &api.Error{Kind: api.ErrState, Text: textNodesBusy, Hint: busy}
 		}
-		select {
-		case <-core.Changed(snap):
-		case <-ctx.Done():
-			return api.Errorf(api.ErrUnavailable, "waiting for resources of job %d: %v", req.Job, ctx.Err())
+		if err := service.Await(ctx, core.Changed(snap), 0); err != nil {
+			return api.Errorf(api.ErrUnavailable, "waiting for resources of job %d: %v", req.Job, err)
 		}
 	}
 }
