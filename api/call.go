@@ -69,6 +69,9 @@ type Caller struct {
 	ByToken bool `wire:"91"`
 }
 
+// PortalHostPrefix precedes the name of a portal in Caller.Host.
+const PortalHostPrefix = "portal/"
+
 // End terminates the response to a Call. It follows the last chunk, if there is any.
 type End struct {
 	Err   *Error `wire:"1"`

@@ -199,7 +199,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 
 	leaveGate := func() {}
 	if r.Caller.UID != 0 {
-		gateCtx, leave, err := c.cpuGate.Enter(ctx, r.Caller.UID, isBuffered)
+		gateCtx, leave, err := c.cpuGate.Enter(ctx, &r.Caller, isBuffered)
 		if err != nil {
 			return sendEnd(stream, &api.End{Err: toAPIError(err), Leader: c.leaderAddress()})
 		}

@@ -136,7 +136,7 @@ func TestHostile_LongPollsNeedCPUSlotOnlyToCompute(t *testing.T) {
 	tc.waitFor("the requests have arrived", func() bool { return leader.memory.Used() >= int64(3*slots*flowcontrol.RequestCost) })
 	var leaves []func()
 	for range slots {
-		_, leave, err := leader.cpuGate.Enter(t.Context(), alice.UID, true)
+		_, leave, err := leader.cpuGate.Enter(t.Context(), &alice, true)
 		if err != nil {
 			t.Fatalf("waiting requests hold CPU slots: %v", err)
 		}

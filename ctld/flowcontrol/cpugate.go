@@ -4,49 +4,62 @@ import (
 	"context"
 	"errors"
 	"sync"
+
+	"muster/api"
 )
 
 // CPUGate limits how many requests of each user compute at once. Go shares the CPUs equally among
 // goroutines, so without it one user's expensive requests would delay Raft's heartbeats enough to
-// cause an election. It is safe for concurrent use.
+// cause an election. All users of a portal or compute node together get twice the slots of one. A
+// CPUGate is safe for concurrent use.
 type CPUGate struct {
 	slots int
 
-	mu    sync.Mutex
-	users map[uint32]*userSlots // users with requests in progress, by UID
+	mu         sync.Mutex
+	semaphores map[party]*semaphore // of the parties with requests in progress
 }
 
-// userSlots is one user's semaphore.
-type userSlots struct {
+// party is either a user or a delegate; see delegateOf.
+type party struct {
+	uid      uint32
+	delegate string
+}
+
+// semaphore holds one party's slots.
+type semaphore struct {
+	party    party
 	taken    chan struct{}
 	requests int // guarded by CPUGate.mu
 }
 
 // NewCPUGate returns a gate with the given number of slots for each user.
 func NewCPUGate(slots int) *CPUGate {
-	return &CPUGate{slots: slots, users: map[uint32]*userSlots{}}
+	return &CPUGate{slots: slots, semaphores: map[party]*semaphore{}}
 }
 
 // permit is one request's claim on a slot.
 type permit struct {
-	taken chan struct{}
+	// The user's semaphore comes first, so that one user's queue takes none of the delegate's slots.
+	semaphores []*semaphore
 
 	mu       sync.Mutex
-	held     bool
+	held     int // number of semaphores acquired
 	finished bool
 }
 
 type permitKey struct{}
 
-// Enter blocks until user uid has a free slot or ctx is done. It returns the context to pass to
+// Enter blocks until caller has a free slot or ctx is done. It returns the context to pass to
 // Yield, and a function that the caller must call when the request is done. A write waits only
 // briefly and then fails with api.ErrBusy, because its client gets no keepalives.
-func (g *CPUGate) Enter(ctx context.Context, uid uint32, isWrite bool) (_ context.Context, leave func(), _ error) {
-	user := g.register(uid)
-	p := &permit{taken: user.taken}
+func (g *CPUGate) Enter(ctx context.Context, caller *api.Caller, isWrite bool) (_ context.Context, leave func(), _ error) {
+	p := &permit{semaphores: []*semaphore{g.register(party{uid: caller.UID}, g.slots)}}
+	if delegate := delegateOf(caller); delegate != "" {
+		p.semaphores = append(p.semaphores, g.register(party{delegate: delegate}, 2*g.slots))
+	}
 	leave = func() {
 		p.finish()
-		g.unregister(uid, user)
+		g.unregister(p.semaphores)
 	}
 	waitCtx := ctx
 	if isWrite {
@@ -59,29 +72,31 @@ func (g *CPUGate) Enter(ctx context.Context, uid uint32, isWrite bool) (_ contex
 	}
 	leave()
 	if errors.Is(waitCtx.Err(), context.DeadlineExceeded) {
-		return nil, nil, busyError(uid)
+		return nil, nil, busyError(caller.UID)
 	}
 	return nil, nil, waitCtx.Err()
 }
 
-func (g *CPUGate) register(uid uint32) *userSlots {
+func (g *CPUGate) register(key party, slots int) *semaphore {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	user := g.users[uid]
-	if user == nil {
-		user = &userSlots{taken: make(chan struct{}, g.slots)}
-		g.users[uid] = user
+	s := g.semaphores[key]
+	if s == nil {
+		s = &semaphore{party: key, taken: make(chan struct{}, slots)}
+		g.semaphores[key] = s
 	}
-	user.requests++
-	return user
+	s.requests++
+	return s
 }
 
-func (g *CPUGate) unregister(uid uint32, user *userSlots) {
+func (g *CPUGate) unregister(semaphores []*semaphore) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	user.requests--
-	if user.requests == 0 {
-		delete(g.users, uid)
+	for _, s := range semaphores {
+		s.requests--
+		if s.requests == 0 {
+			delete(g.semaphores, s.party)
+		}
 	}
 }
 
@@ -100,24 +115,23 @@ func Yield(ctx context.Context) (resume func()) {
 func (p *permit) acquire(ctx context.Context) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.held || p.finished {
-		return true
+	for ; !p.finished && p.held < len(p.semaphores); p.held++ {
+		select {
+		case p.semaphores[p.held].taken <- struct{}{}:
+		case <-ctx.Done():
+			return false
+		}
 	}
-	select {
-	case p.taken <- struct{}{}:
-		p.held = true
-	case <-ctx.Done():
-	}
-	return p.held
+	return true
 }
 
 func (p *permit) release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.held {
-		<-p.taken
-		p.held = false
+	for _, s := range p.semaphores[:p.held] {
+		<-s.taken
 	}
+	p.held = 0
 }
 
 // finish releases the slot for good, even if a goroutine of the request resumes later.

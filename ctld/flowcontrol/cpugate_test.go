@@ -12,7 +12,7 @@ func TestCPUGate_LimitsEachUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewCPUGate(1)
 		admits := func(uid uint32) bool {
-			_, leave, err := g.Enter(t.Context(), uid, true)
+			_, leave, err := g.Enter(t.Context(), &api.Caller{UID: uid}, true)
 			if err == nil {
 				leave()
 				return true
@@ -22,7 +22,7 @@ func TestCPUGate_LimitsEachUser(t *testing.T) {
 			}
 			return false
 		}
-		ctx, leave, err := g.Enter(t.Context(), 1, false)
+		ctx, leave, err := g.Enter(t.Context(), &api.Caller{UID: 1}, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,8 +38,30 @@ func TestCPUGate_LimitsEachUser(t *testing.T) {
 			t.Error("a resumed request has no slot")
 		}
 		leave()
-		if !admits(1) || len(g.users) != 0 {
-			t.Errorf("a finished request left state behind: %v", g.users)
+		if !admits(1) || len(g.semaphores) != 0 {
+			t.Errorf("a finished request left state behind: %v", g.semaphores)
+		}
+	})
+}
+
+func TestCPUGate_LimitsEachDelegate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := NewCPUGate(1)
+		for i, c := range []struct {
+			caller api.Caller
+			want   bool
+		}{
+			{api.Caller{UID: 1, Host: "portal/a"}, true},
+			{api.Caller{UID: 1, Host: "portal/a"}, false},
+			{api.Caller{UID: 2, Host: "portal/a"}, true},
+			{api.Caller{UID: 3, Host: "portal/a"}, false},
+			{api.Caller{UID: 3, Host: "login"}, true},
+			{api.Caller{UID: 4, Host: "login"}, true},
+			{api.Caller{UID: 5, Host: "login"}, true},
+		} {
+			if _, _, err := g.Enter(t.Context(), &c.caller, true); (err == nil) != c.want {
+				t.Errorf("request %d: got %v, want admitted=%t", i, err, c.want)
+			}
 		}
 	})
 }

@@ -1,11 +1,13 @@
 // Package flowcontrol shares a controller fairly between users. It limits how many writes each of them has
-// in flight, how many of their requests compute at once, and how much memory their requests hold.
+// in flight, how many of their requests compute at once, how much memory their requests hold, and how
+// fast they fill the disk.
 package flowcontrol
 
 import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,6 +21,16 @@ const (
 	queueTimeout   = 2 * time.Second // maximum wait for a slot; agents fail over after 5 s
 	maxQueued      = 1024            // queued writes per user and host
 )
+
+// delegateOf returns the portal or compute node that speaks for caller, or "". It can pose as many users,
+// so they share a limit. A login host has none: all users come through it, and it can pose as root,
+// who is not limited.
+func delegateOf(caller *api.Caller) string {
+	if caller.Unprivileged || strings.HasPrefix(caller.Host, api.PortalHostPrefix) {
+		return caller.Host
+	}
+	return ""
+}
 
 // Limiter admits writes to the leader. A client that is alone is not limited. While other clients
 // are active, each user gets maxInFlight slots and further writes queue, so that one user's flood

@@ -41,13 +41,15 @@ func (m *Memory) Used() int64 { return m.pool.Used() }
 // Open returns the lease for a request of caller, which must be closed. Root is not limited, so that an
 // administrator can always intervene.
 func (m *Memory) Open(caller *api.Caller) Lease {
-	switch {
-	case caller.UID == 0:
+	if caller.UID == 0 {
 		return Lease{}
-	case caller.Unprivileged: // a compromised node or portal must not use up the user's own budget
-		return Lease{m.pool.Open(fmt.Sprintf("user %d on compute nodes and portals", caller.UID))}
 	}
-	return Lease{m.pool.Open(fmt.Sprintf("user %d", caller.UID))}
+	client := fmt.Sprintf("user %d", caller.UID)
+	delegate := delegateOf(caller)
+	if delegate != "" { // a compromised node or portal must not use up the user's own budget
+		client += " on compute nodes and portals"
+	}
+	return Lease{m.pool.OpenInGroup(client, delegate)}
 }
 
 // Lease is a budget.Lease whose errors are an *api.Error of kind ErrBusy or ErrTooLarge. The zero value

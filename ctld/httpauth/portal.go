@@ -42,7 +42,7 @@ func (a *Authenticator) verifyPortal(ctx context.Context, creds credentials) (ap
 	if err != nil {
 		return api.Caller{}, err
 	}
-	caller.Host = "portal/" + token.Portal
+	caller.Host = api.PortalHostPrefix + token.Portal
 	caller.Unprivileged = !token.Privileged
 	return caller, nil
 }

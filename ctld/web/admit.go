@@ -47,7 +47,7 @@ func admit(next http.Handler, cfg Config, reject httpauth.ErrorWriter) http.Hand
 			refuse(err)
 			return
 		}
-		ctx, leave, err := cfg.CPU.Enter(r.Context(), client.Caller.UID, false)
+		ctx, leave, err := cfg.CPU.Enter(r.Context(), &client.Caller, false)
 		if err != nil {
 			refuse(err)
 			return

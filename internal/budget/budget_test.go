@@ -49,6 +49,33 @@ func TestPool_ClientGetsHalfOfWhatOthersLeave(t *testing.T) {
 	}
 }
 
+func TestPool_GroupLeavesAQuarter(t *testing.T) {
+	p := newTestPool()
+	var leases []*Lease
+	for i := range 100 {
+		l := p.OpenInGroup(fmt.Sprint("user ", i), "portal")
+		for bytes := int64(32 * mib); bytes > 0; bytes /= 2 {
+			_ = l.Charge(bytes) // takes all that it can get
+		}
+		leases = append(leases, l)
+	}
+	if first, second := leases[0].held, leases[1].held; first != 32*mib || second < 10*mib {
+		t.Errorf("the first two clients got %d and %d bytes, want 32 MiB and at least 10", first, second)
+	}
+	if p.Used() > 48*mib {
+		t.Errorf("the group holds %d bytes, want at most 48 MiB", p.Used())
+	}
+	if leases[0].ChargeResponse(mib) != nil || leases[1].ChargeResponse(mib) == nil {
+		t.Error("want one overdraft for the group")
+	}
+	for _, l := range leases {
+		l.Close()
+	}
+	if len(p.groups) != 0 {
+		t.Errorf("after all leases were closed, %v remains", p.groups)
+	}
+}
+
 func TestLease_TooLargeForAnyShare(t *testing.T) {
 	l := newTestPool().Open("alice")
 	if err := l.Charge(32 * mib); err != nil {

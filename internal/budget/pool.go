@@ -19,20 +19,26 @@ const maxOverdrafts = 4
 
 // Pool divides memory among clients. A client may hold half of what the others leave, so some is always
 // left for the next one (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet
-// switches", 1998). A Pool is safe for concurrent use.
+// switches", 1998).
+//
+// Whoever can pose as many clients could halve the rest again and again, so such clients form a group. The
+// clients of a group together hold at most three quarters of what the others leave.
+//
+// A Pool is safe for concurrent use.
 type Pool struct {
 	capacity func() int64
 
 	mu         sync.Mutex
 	used       int64
 	held       map[string]int64  // by client
+	groups     map[string]int64  // held, by group
 	overdrafts map[string]*Lease // by client
 }
 
 // NewPool returns an empty pool. It calls capacity for each charge, so that the budget can follow the
 // size of the cluster.
 func NewPool(capacity func() int64) *Pool {
-	return &Pool{capacity: capacity, held: map[string]int64{}, overdrafts: map[string]*Lease{}}
+	return &Pool{capacity: capacity, held: map[string]int64{}, groups: map[string]int64{}, overdrafts: map[string]*Lease{}}
 }
 
 // Used returns the total of all open leases, without overdrafts.
@@ -62,6 +68,7 @@ func (e *ExceededError) Error() string {
 type Lease struct {
 	pool   *Pool
 	client string
+	group  string // "" for none
 
 	// Guarded by pool.mu.
 	held     int64
@@ -72,6 +79,11 @@ type Lease struct {
 // Open returns an empty lease, which the caller must close. client names the party that is charged, in
 // a form fit for an error message, such as "user alice".
 func (p *Pool) Open(client string) *Lease { return &Lease{pool: p, client: client} }
+
+// OpenInGroup is like Open, and also charges the named group unless that is "".
+func (p *Pool) OpenInGroup(client, group string) *Lease {
+	return &Lease{pool: p, client: client, group: group}
+}
 
 // Charge adds memory to the lease, or returns an *ExceededError.
 func (l *Lease) Charge(bytes int64) error {
@@ -85,7 +97,7 @@ func (l *Lease) Charge(bytes int64) error {
 }
 
 // ChargeResponse is like Charge for memory whose size depends on the cluster and not on the request. One
-// lease of a client may exceed the client's share this way, so that no cluster is too large to be listed.
+// lease of a client or group may exceed its share this way, so that no cluster is too large to be listed.
 func (l *Lease) ChargeResponse(bytes int64) error {
 	if l == nil {
 		return nil
@@ -101,16 +113,25 @@ func (l *Lease) ChargeResponse(bytes int64) error {
 		l.response += bytes
 		return nil
 	}
-	if p.overdrafts[l.client] != nil || len(p.overdrafts) == maxOverdrafts {
-		return &ExceededError{Client: l.client, Limit: p.shareLocked(l.client, capacity)}
+	if !l.canOverdrawLocked() {
+		return &ExceededError{Client: l.client, Limit: l.shareLocked(capacity)}
 	}
 	p.overdrafts[l.client] = l
 	return nil
 }
 
+func (l *Lease) canOverdrawLocked() bool {
+	for _, other := range l.pool.overdrafts {
+		if other.client == l.client || l.group != "" && other.group == l.group {
+			return false
+		}
+	}
+	return len(l.pool.overdrafts) < maxOverdrafts
+}
+
 func (l *Lease) chargeLocked(bytes, capacity int64) error {
 	p := l.pool
-	switch share := p.shareLocked(l.client, capacity); {
+	switch share := l.shareLocked(capacity); {
 	case l.isClosed: // a goroutine has outlived its request
 		return nil
 	case l.held+bytes > capacity/2:
@@ -118,15 +139,34 @@ func (l *Lease) chargeLocked(bytes, capacity int64) error {
 	case p.held[l.client]+bytes > share:
 		return &ExceededError{Client: l.client, Limit: share}
 	}
-	l.held += bytes
-	p.held[l.client] += bytes
-	p.used += bytes
+	l.addLocked(bytes)
 	return nil
 }
 
-func (p *Pool) shareLocked(client string, capacity int64) int64 {
-	others := p.used - p.held[client]
-	return max(capacity-others, 0) / 2
+// shareLocked returns how much the client of l may hold. The rest of its group weighs 4/3, which
+// leaves nothing once the group holds three quarters.
+func (l *Lease) shareLocked(capacity int64) int64 {
+	p := l.pool
+	others := p.used - p.held[l.client]
+	restOfGroup := max(p.groups[l.group]-p.held[l.client], 0)
+	return max(capacity-others-restOfGroup/3, 0) / 2
+}
+
+// addLocked adds bytes, which may be negative, to the lease and to all totals that include it.
+func (l *Lease) addLocked(bytes int64) {
+	l.held += bytes
+	l.pool.used += bytes
+	addTo(l.pool.held, l.client, bytes)
+	if l.group != "" {
+		addTo(l.pool.groups, l.group, bytes)
+	}
+}
+
+func addTo(totals map[string]int64, key string, bytes int64) {
+	totals[key] += bytes
+	if totals[key] == 0 {
+		delete(totals, key)
+	}
 }
 
 // ReleaseResponse releases what ChargeResponse has charged. A stream calls it after each message.
@@ -153,13 +193,8 @@ func (l *Lease) Close() {
 // releaseLocked releases bytes, which must include the whole response.
 func (l *Lease) releaseLocked(bytes int64) {
 	p := l.pool
-	l.held -= bytes
+	l.addLocked(-bytes)
 	l.response = 0
-	p.used -= bytes
-	p.held[l.client] -= bytes
-	if p.held[l.client] == 0 {
-		delete(p.held, l.client)
-	}
 	if p.overdrafts[l.client] == l {
 		delete(p.overdrafts, l.client)
 	}
