@@ -171,6 +171,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		defer keepalive.stop()
 		stream = keepalive
 	}
+	r.Storage = c.storage
 	charger := chunkCharger{request: r}
 	r.Send = func(chunk []byte) error {
 		if err := charger.charge(chunk); err != nil {

@@ -115,6 +115,7 @@ type Controller struct {
 	writeLimiter *flowcontrol.Limiter
 	cpuGate      *flowcontrol.CPUGate
 	memory       *flowcontrol.Memory
+	storage      *flowcontrol.Storage
 	submitFilter *submitfilter.Cache
 	forecaster   *forecast.Forecaster
 	diagnoses    diagnoses.Cache
@@ -184,6 +185,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.writeLimiter = flowcontrol.New(c.clock)
 	c.cpuGate = flowcontrol.NewCPUGate(max(minCPUSlots, runtime.GOMAXPROCS(0)/2))
 	c.memory = flowcontrol.NewMemory(func() int { return c.store.Snapshot().AllocatedCount() })
+	c.storage = flowcontrol.NewStorage(func() (flowcontrol.Space, error) { return flowcontrol.SpaceOf(c.cfg.Data) })
 	c.submitFilter = submitfilter.NewCache(c.clock)
 	c.methods = map[string]service.Method{}
 	for _, m := range allMethods() {

@@ -128,11 +128,16 @@ func (tc *testCluster) start(names ...string) {
 		if err != nil {
 			tc.t.Fatal(err)
 		}
-		ctx, cancel := context.WithCancel(context.Background())
-		r := &runningController{Controller: c, stop: cancel, done: make(chan error, 1)}
-		go func() { r.done <- c.run(ctx, port) }()
-		tc.running[name] = r
+		tc.run(c, port)
 	}
+}
+
+// run runs a controller that has been opened.
+func (tc *testCluster) run(c *Controller, port *rpc.Listener) {
+	ctx, cancel := context.WithCancel(context.Background())
+	r := &runningController{Controller: c, stop: cancel, done: make(chan error, 1)}
+	go func() { r.done <- c.run(ctx, port) }()
+	tc.running[c.cfg.Name] = r
 }
 
 func (tc *testCluster) stop(name string) {

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -155,6 +156,71 @@ func TestHostile_LongPollsNeedCPUSlotOnlyToCompute(t *testing.T) {
 	}
 	if err := <-done; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestHostile_OversizedRecordsAreRateLimited(t *testing.T) {
+	tc, _ := startSingleController(t)
+	client := tc.client(identity.Login, "login", "c1")
+	submit := func(n byte, caller api.Caller, argumentBytes int) *api.Error {
+		r, body := newSubmit(n)
+		body.Jobs[0].Array = "0-999"
+		body.Jobs[0].Request.Batch.Args = []string{strings.Repeat("a", argumentBytes)}
+		_, end := call(t, client, caller, r, body)
+		return end.Err
+	}
+	for n := range byte(2) {
+		if err := submit(n, alice, 120_000); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := submit(2, alice, 120_000); err == nil || !strings.Contains(err.Text, "limit of 256 MiB an hour") {
+		t.Errorf("third large array: got %v, want the limit", err)
+	}
+	if err := submit(3, alice, 1000); err != nil {
+		t.Errorf("ordinary array: %v", err)
+	}
+	if err := submit(4, api.Caller{UID: 1002, GID: 1002, User: "bob"}, 120_000); err != nil {
+		t.Errorf("another user: %v", err)
+	}
+}
+
+func TestHostile_LowDiskRefusesNewJobsOfUsers(t *testing.T) {
+	tc := newTestCluster(t, 1)
+	tc.trustRoot = true
+	c, listener, err := open(tc.config("c1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var free atomic.Int64
+	free.Store(1 << 40)
+	c.storage = flowcontrol.NewStorage(func() (flowcontrol.Space, error) { return flowcontrol.Space{Free: free.Load(), Total: 1 << 40}, nil })
+	tc.run(c, listener)
+	tc.waitLeader()
+	client := tc.client(identity.Login, "login", "c1")
+	submit := func(n byte, caller api.Caller) *api.Error {
+		r, body := newSubmit(n)
+		body.Jobs[0].Array = "0-9"
+		_, end := call(t, client, caller, r, body)
+		return end.Err
+	}
+	cancel := func(id string) *api.Error {
+		_, end := call(t, client, alice, api.Call{Method: api.MethodCancel}, &api.CancelRequest{Jobs: []string{id}})
+		return end.Err
+	}
+	if err := submit(1, alice); err != nil {
+		t.Fatal(err)
+	}
+	free.Store(500 << 20)
+	for name, err := range map[string]*api.Error{"submit": submit(2, alice), "cancel one task": cancel("1_3")} {
+		if err == nil || !strings.Contains(err.Text, "low on disk space") {
+			t.Errorf("%s: got %v, want a refusal", name, err)
+		}
+	}
+	for name, err := range map[string]*api.Error{"submit as root": submit(3, api.Caller{User: "root"}), "cancel the array": cancel("1")} {
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
 

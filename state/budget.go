@@ -108,7 +108,11 @@ func (t *tables) checkSplit(r *jobRow, tasks *taskset.Set, scale int) string {
 // ExcessBytes returns by how much the options and dependencies of a job exceed OrdinaryJobBytes.
 // Every task of an array repeats them in its accounting record.
 func ExcessBytes(req *job.Request, deps []job.Dependency) int {
-	return max(len(wire.Encode(nil, req))+dependencyBytes*len(deps)-OrdinaryJobBytes, 0)
+	return excessOf(len(wire.Encode(nil, req)), deps)
+}
+
+func excessOf(requestBytes int, deps []job.Dependency) int {
+	return max(requestBytes+dependencyBytes*len(deps)-OrdinaryJobBytes, 0)
 }
 
 // checkArrayCost returns why an array of the given number of tasks may not have this request and

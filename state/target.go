@@ -80,7 +80,7 @@ func (m *Machine) forEachTarget(targets []Target, f func(r *jobRow) *Skip) Resul
 			return m.pause(res, at)
 		}
 		t := targets[at.item]
-		ids := m.targetIDs(t)
+		ids := m.work.targetIDs(t)
 		if len(ids) == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: t.Job, Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", t.Job)})
 		}
@@ -135,9 +135,9 @@ func (m *Machine) applyToRecord(res *Result, id job.ID, tasks *taskset.Set, f fu
 //
 // The IDs are ascending, except that an array's own ID is last. Tasks that start while a command is
 // paused get higher IDs than all existing records, so the command finds them when it resumes.
-func (m *Machine) targetIDs(t Target) []job.ID {
+func (s *Snapshot) targetIDs(t Target) []job.ID {
 	var ids []job.ID
-	for j := range m.work.TaskRecords(t.Job, t.Tasks) {
+	for j := range s.TaskRecords(t.Job, t.Tasks) {
 		ids = append(ids, j.ID)
 	}
 	if len(ids) > 0 {
@@ -147,13 +147,13 @@ func (m *Machine) targetIDs(t Target) []job.ID {
 		}
 		return ids
 	}
-	j := m.work.Job(t.Job)
+	j := s.Job(t.Job)
 	if j == nil || t.Tasks != nil {
 		return nil
 	}
 	if len(j.Het.IDs) > 0 && !t.ComponentOnly {
 		for _, id := range j.Het.IDs {
-			if m.work.Job(id) != nil {
+			if s.Job(id) != nil {
 				ids = append(ids, id)
 			}
 		}

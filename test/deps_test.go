@@ -203,7 +203,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/moby/sys/userns":              "noded/cgroup noded/container/...",
 		"github.com/tidwall/btree":                "state sched sched/feed internal/...",
 		"github.com/klauspost/compress":           "sched/sim/trace sched/cyclelog accounting/ledger ctld/store ctld/web noded/container/image/... test/images",
-		"golang.org/x/time":                       "internal/httpserver ctld/handler/admin ctld/httpauth ctld/leader/dispatch ctld/leader/power",
+		"golang.org/x/time":                       "internal/httpserver ctld/flowcontrol ctld/handler/admin ctld/httpauth ctld/leader/dispatch ctld/leader/power",
 		"golang.org/x/tools":                      "test internal/wire/wiregen",
 		"github.com/hanwen/go-fuse":               "test/faultfs",
 		"github.com/anishathalye/porcupine":       "test/chaos",

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+	"time"
 
 	"muster/accounting"
 	"muster/api"
@@ -99,11 +100,15 @@ func (r *Request) retryDigest() uint64 {
 const clockDriftSlack = 5000
 
 // Propose commits one command and advances r.Index to its log index. A command that exceeds the
-// work budget of one log entry is continued in further entries. An error means that the cluster
-// failed to commit it, or the rest of it; a rejection by the state machine is reported in the result.
+// work budget of one log entry is continued in further entries. An error means that r.Storage refused
+// the command, or that the cluster failed to commit it or the rest of it. A rejection by the state
+// machine is reported in the result.
 func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blobs ...state.Blob) (state.Result, error) {
 	if e.RequestID == (state.RequestID{}) {
 		e.RequestID = r.newID() // without an ID, the command would escape the limits on users
+	}
+	if err := r.admitGrowth(core, &e); err != nil {
+		return state.Result{}, err
 	}
 	var earlier state.Result
 	for {
@@ -124,6 +129,19 @@ func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blob
 		earlier.Jobs = append(earlier.Jobs, result.Jobs...)
 		earlier.Skipped = append(earlier.Skipped, result.Skipped...)
 	}
+}
+
+// admitGrowth charges the caller for what the command in e adds to the ledgers.
+func (r *Request) admitGrowth(core Core, e *state.Envelope) error {
+	snap := core.Snapshot()
+	if r.Storage == nil || r.IsOperator(snap) {
+		return nil
+	}
+	growth, err := snap.Growth(e)
+	if err != nil || growth == (state.Growth{}) {
+		return err
+	}
+	return r.Storage.Admit(r.Caller.UID, growth.Excess, time.UnixMilli(int64(core.Now())))
 }
 
 func (r *Request) newID() state.RequestID {

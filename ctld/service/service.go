@@ -271,6 +271,8 @@ type Request struct {
 	// Memory is charged for the request, its decoded form and the chunks of the response. A handler must
 	// charge for anything else that is large and that it holds while it waits or sends.
 	Memory flowcontrol.Lease
+	// Storage, if set, limits what Propose may add to the ledgers for a caller who is not an operator.
+	Storage *flowcontrol.Storage
 	// NewID returns the ID for a command that has none. If it is nil, the ID is random.
 	NewID func() state.RequestID
 	// Index is the log index that the response reflects. The handler may set it.
