@@ -187,7 +187,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/urfave/cli":                   "cmd/muster/... cmd/musterd internal/manpage/climan test/baselines",
 		"github.com/golang-jwt/jwt":               "api/identity",
 		"github.com/NVIDIA/go-nvml":               "cmd/muster-nvml",
-		"golang.org/x/sys":                        "noded/... internal/... hostcheck cmd/muster/... cmd/musterd ctld/leader/schedule test/vm/init test/requestfuzz/flood",
+		"golang.org/x/sys":                        "noded/... internal/... hostcheck cmd/muster/... cmd/musterd ctld/flowcontrol ctld/leader/schedule test/vm/init test/requestfuzz/flood",
 		"golang.org/x/net":                        "test/requestfuzz/flood",
 		"golang.org/x/sync":                       "api/rpc noded/agent noded/container/image test/hosts test/packaging",
 		"github.com/prometheus/client_golang":     "ctld/... noded/exporter",
