@@ -171,6 +171,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		defer keepalive.stop()
 		stream = keepalive
 	}
+	r.Storage = c.storage
 	charger := chunkCharger{request: r}
 	r.Send = func(chunk []byte) error {
 		if err := charger.charge(chunk); err != nil {
@@ -198,8 +199,8 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	}
 
 	leaveGate := func() {}
-	if r.Caller.UID != 0 && !api.IsLongPoll(m.Name) {
-		gateCtx, leave, err := c.cpuGate.Enter(ctx, r.Caller.UID, isBuffered)
+	if r.Caller.UID != 0 {
+		gateCtx, leave, err := c.cpuGate.Enter(ctx, &r.Caller, isBuffered)
 		if err != nil {
 			return sendEnd(stream, &api.End{Err: toAPIError(err), Leader: c.leaderAddress()})
 		}

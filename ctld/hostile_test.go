@@ -7,7 +7,9 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -16,6 +18,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/ctld/flowcontrol"
 	"muster/event"
 	"muster/internal/wire"
 	"muster/job"
@@ -106,6 +109,119 @@ func TestHostile_SharedStreamLimits(t *testing.T) {
 		}
 	}
 	t.Error("a host can open any number of shared streams")
+}
+
+func TestHostile_LongPollsNeedCPUSlotOnlyToCompute(t *testing.T) {
+	tc, leader := startSingleController(t)
+	client := tc.client(identity.Login, "login", "c1")
+	r, body := newSubmit(1)
+	call(t, client, alice, r, body)
+	slots := max(minCPUSlots, runtime.GOMAXPROCS(0)/2)
+	start := func(ctx context.Context, method string, body wire.Message) error {
+		stream, err := client.Call(ctx, &pb.CallRequest{
+			Call:   wire.Encode(nil, &api.Call{Method: method, Body: wire.Encode(nil, body)}),
+			Caller: wire.Encode(nil, &alice),
+		})
+		if err != nil {
+			return err
+		}
+		return rpc.ReceiveReply(stream, nil)
+	}
+
+	// Each kind of waiting request would fill the slots by itself.
+	for range slots {
+		go start(t.Context(), api.MethodEvents, &api.EventQuery{Wait: true, Filter: event.Filter{Types: []string{"health"}}})
+		go start(t.Context(), api.MethodReady, &api.ReadyRequest{Job: 1})
+		go start(t.Context(), api.MethodWaitJob, &api.WaitRequest{Job: 1})
+	}
+	tc.waitFor("the requests have arrived", func() bool { return leader.memory.Used() >= int64(3*slots*flowcontrol.RequestCost) })
+	var leaves []func()
+	for range slots {
+		_, leave, err := leader.cpuGate.Enter(t.Context(), &alice, true)
+		if err != nil {
+			t.Fatalf("waiting requests hold CPU slots: %v", err)
+		}
+		leaves = append(leaves, leave)
+	}
+
+	done := make(chan error, 1)
+	go func() { done <- start(t.Context(), api.MethodEvents, &api.EventQuery{}) }()
+	select {
+	case err := <-done:
+		t.Fatalf("events were read without a CPU slot; error %v", err)
+	case <-time.After(200 * time.Millisecond):
+	}
+	for _, leave := range leaves {
+		leave()
+	}
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
+}
+
+func TestHostile_OversizedRecordsAreRateLimited(t *testing.T) {
+	tc, _ := startSingleController(t)
+	client := tc.client(identity.Login, "login", "c1")
+	submit := func(n byte, caller api.Caller, argumentBytes int) *api.Error {
+		r, body := newSubmit(n)
+		body.Jobs[0].Array = "0-999"
+		body.Jobs[0].Request.Batch.Args = []string{strings.Repeat("a", argumentBytes)}
+		_, end := call(t, client, caller, r, body)
+		return end.Err
+	}
+	for n := range byte(2) {
+		if err := submit(n, alice, 120_000); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := submit(2, alice, 120_000); err == nil || !strings.Contains(err.Text, "limit of 256 MiB an hour") {
+		t.Errorf("third large array: got %v, want the limit", err)
+	}
+	if err := submit(3, alice, 1000); err != nil {
+		t.Errorf("ordinary array: %v", err)
+	}
+	if err := submit(4, api.Caller{UID: 1002, GID: 1002, User: "bob"}, 120_000); err != nil {
+		t.Errorf("another user: %v", err)
+	}
+}
+
+func TestHostile_LowDiskRefusesNewJobsOfUsers(t *testing.T) {
+	tc := newTestCluster(t, 1)
+	tc.trustRoot = true
+	c, listener, err := open(tc.config("c1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var free atomic.Int64
+	free.Store(1 << 40)
+	c.storage = flowcontrol.NewStorage(func() (flowcontrol.Space, error) { return flowcontrol.Space{Free: free.Load(), Total: 1 << 40}, nil })
+	tc.run(c, listener)
+	tc.waitLeader()
+	client := tc.client(identity.Login, "login", "c1")
+	submit := func(n byte, caller api.Caller) *api.Error {
+		r, body := newSubmit(n)
+		body.Jobs[0].Array = "0-9"
+		_, end := call(t, client, caller, r, body)
+		return end.Err
+	}
+	cancel := func(id string) *api.Error {
+		_, end := call(t, client, alice, api.Call{Method: api.MethodCancel}, &api.CancelRequest{Jobs: []string{id}})
+		return end.Err
+	}
+	if err := submit(1, alice); err != nil {
+		t.Fatal(err)
+	}
+	free.Store(500 << 20)
+	for name, err := range map[string]*api.Error{"submit": submit(2, alice), "cancel one task": cancel("1_3")} {
+		if err == nil || !strings.Contains(err.Text, "low on disk space") {
+			t.Errorf("%s: got %v, want a refusal", name, err)
+		}
+	}
+	for name, err := range map[string]*api.Error{"submit as root": submit(3, api.Caller{User: "root"}), "cancel the array": cancel("1")} {
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }
 
 func TestHostile_WaitingRPCsAreChargedToTheirUser(t *testing.T) {
