@@ -68,8 +68,8 @@ func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) er
 		end, err := c.Transport(ctx, c.Caller, call, func(chunk []byte) error {
 			isDelivered = true
 			resume()
-			defer flowcontrol.Yield(ctx)      // until the next chunk
-			if err := ctx.Err(); err != nil { // resume has not obtained a slot
+			defer func() { flowcontrol.Yield(ctx) }() // until the next chunk
+			if err := ctx.Err(); err != nil {         // resume has not obtained a slot
 				return err
 			}
 			return onChunk(chunk)

@@ -42,13 +42,16 @@ func TestUntrusted_IsNotBlockedByLingeringSocket(t *testing.T) {
 			return errors.Join(err, Untrusted{conn}.Close())
 		},
 		"read": func(l *net.UnixListener) error {
-			conn, acceptErr := l.AcceptUnix()
+			conn, err := l.AcceptUnix()
+			if err != nil {
+				return err
+			}
 			defer conn.Close()
 			text, err := io.ReadAll(Untrusted{conn})
 			if string(text) != "x" {
 				t.Errorf("read %q, want x", text)
 			}
-			return errors.Join(acceptErr, err)
+			return err
 		},
 	}
 	for name, operation := range operations {
