@@ -28,9 +28,8 @@ COVER_DIR ?= cover
 FUZZ_TIME ?= 30m
 FLOOD_TIME ?= 5m
 FUZZ_SEED ?= 1
-CONFORMANCE_DIR ?= ../shared/conformance
-# Real workload traces for test/baselines in make test-full.
-TRACES ?= $(wildcard $(abspath ../shared/traces))
+# The directory of real workload traces for test/baselines in make test-full. Without it, those tests are skipped.
+TRACES ?=
 
 DIST ?= dist
 HOST_ARCH = $(shell $(GO) env GOHOSTARCH)
@@ -122,7 +121,7 @@ test-full: test-packages
 	$(MAKE) build
 	$(GO) vet -tags '$(TAGS),full,record' ./...
 	$(VET_PMIX)
-	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES=$(TRACES) FAILOVER_JOBS=10000 $(GO) run ./test/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),full,$(PMIX)' -timeout 90m ./test/... ./...
+	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 $(GO) run ./test/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),full,$(PMIX)' -timeout 90m ./test/... ./...
 	$(GO) run ./test/summary -vet=off -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition/... ./sched/... ./state
 
 test-packages:
@@ -145,7 +144,7 @@ cover:
 	OUT="$(abspath $(COVER_DIR))" GO=$(GO) test/cover.sh
 
 conformance: build
-	BIN="$(abspath $(BIN))" CONFORMANCE_DIR="$(abspath $(CONFORMANCE_DIR))" test/conformance/run.sh
+	BIN="$(abspath $(BIN))" test/conformance/run.sh
 
 bench: build
 	BIN="$(abspath $(BIN))" GO=$(GO) test/bench/run.sh $(BENCH_FLAGS)

@@ -2,21 +2,15 @@
 # Runs the black-box conformance suite on a temporary cluster. It needs an otherwise
 # idle host, and root because the suite runs commands as the users alice and bob.
 #
-#   BIN              directory of the binaries (set by make conformance)
-#   CONFORMANCE_DIR  directory of the suite
+#   BIN  directory of the binaries (set by make conformance)
 #
 # Arguments are passed to the suite, for example: --only 'ARR*' -j 2
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 : "${BIN:?BIN is not set; run make conformance}"
-: "${CONFORMANCE_DIR:?CONFORMANCE_DIR is not set; run make conformance}"
 
 if [ "$(id -u)" != 0 ]; then
 	echo "conformance: must be run as root" >&2
-	exit 1
-fi
-if [ ! -x "$CONFORMANCE_DIR/run" ]; then
-	echo "conformance: no suite in $CONFORMANCE_DIR; set CONFORMANCE_DIR" >&2
 	exit 1
 fi
 for user in alice bob; do
@@ -43,4 +37,4 @@ eval "$("$dir/bin/muster" dev env --dir "$dir/c")"
 "$dir/bin/sacctmgr" -i -Q add account phys bio
 "$dir/bin/sacctmgr" -i -Q add user alice account=phys
 "$dir/bin/sacctmgr" -i -Q add user bob account=bio
-"$CONFORMANCE_DIR/run" --bin "$dir/bin" "$@"
+"$here/suite.py" --bin "$dir/bin" "$@"
