@@ -12,6 +12,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"muster/internal/siteprogram"
 )
 
 // sendmailPath is the sendmail(8)-compatible program that every mail server provides. The path is
@@ -42,7 +44,7 @@ func parseRecipients(list string) ([]*mail.Address, error) {
 
 // send passes the mail to a sendmail-compatible program, which is killed if ctx ends first.
 func (m *reportMail) send(ctx context.Context, program string) error {
-	args := []string{"-i", "--"}
+	args := []string{program, "-i", "--"}
 	for _, a := range m.to {
 		args = append(args, a.Address)
 	}
@@ -50,10 +52,7 @@ func (m *reportMail) send(ctx context.Context, program string) error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.WaitDelay = time.Second // its children may keep the output pipe open
-	cmd.Stdin = bytes.NewReader(message)
-	output, err := cmd.CombinedOutput()
+	err = siteprogram.Run(ctx, mailTimeout, args, func(cmd *exec.Cmd) { cmd.Stdin = bytes.NewReader(message) }, nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("report: failed to send mail: %s does not exist; install a mail server on this host", program)
 	}
@@ -61,7 +60,7 @@ func (m *reportMail) send(ctx context.Context, program string) error {
 		return fmt.Errorf("report: failed to send mail: %s timed out and was killed; check whether the mail server hangs", program)
 	}
 	if err != nil {
-		return fmt.Errorf("report: failed to send mail: %s: %w: %s", program, err, strings.Join(strings.Fields(string(output)), " "))
+		return fmt.Errorf("report: failed to send mail: %s: %s", program, strings.Join(strings.Fields(err.Error()), " "))
 	}
 	return nil
 }

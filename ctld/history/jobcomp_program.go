@@ -2,16 +2,15 @@ package history
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
-	"syscall"
 	"time"
 
 	"muster/accounting/jobcomp"
 	"muster/accounting/ledger"
+	"muster/internal/siteprogram"
 	"muster/job"
 	"muster/state"
 )
@@ -103,30 +102,11 @@ func (l *Leader) deliverBatch(ctx context.Context, program string, next uint64) 
 	return through, runProgram(ctx, program, lines)
 }
 
-// runProgram runs program with lines on its standard input and waits for it. On timeout it kills
-// the whole process group.
+// runProgram runs program with lines on its standard input and waits for it.
 func runProgram(ctx context.Context, program string, lines []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, programTimeout)
-	defer cancel()
-	c := exec.CommandContext(ctx, program)
-	var stderr bytes.Buffer
-	c.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"}
-	c.Dir = "/"
-	c.Stdin = bytes.NewReader(lines)
-	c.Stderr = &headWriter{buf: &stderr}
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
-	c.WaitDelay = time.Second // do not wait for a child that keeps stderr open
-	if err := c.Run(); err != nil {
-		return fmt.Errorf("%w: %s", cmp.Or(ctx.Err(), err), bytes.TrimSpace(stderr.Bytes()))
-	}
-	return nil
-}
-
-// headWriter keeps the first 1000 bytes written to it and discards the rest.
-type headWriter struct{ buf *bytes.Buffer }
-
-func (w *headWriter) Write(b []byte) (int, error) {
-	w.buf.Write(b[:min(len(b), 1000-w.buf.Len())])
-	return len(b), nil
+	return siteprogram.Run(ctx, programTimeout, []string{program}, func(cmd *exec.Cmd) {
+		cmd.Env = []string{siteprogram.PathEnv}
+		cmd.Dir = "/"
+		cmd.Stdin = bytes.NewReader(lines)
+	}, nil)
 }

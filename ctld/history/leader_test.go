@@ -1,6 +1,10 @@
 package history
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
 
 func TestTrimmableThrough(t *testing.T) {
 	for _, c := range []struct {
@@ -25,5 +29,19 @@ func TestTrimmableThrough(t *testing.T) {
 		if got := l.trimmableThrough(c.voters, c.own, c.waiting); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
 		}
+	}
+}
+
+// A failure would make the leader deliver the same jobs again.
+func TestRunProgram_BackgroundProcessIsNoFailure(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "program")
+	if err := os.WriteFile(program, []byte("#!/bin/sh\ncat >$0.out\nsleep 3 &\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := runProgram(t.Context(), program, []byte("job\n")); err != nil {
+		t.Error(err)
+	}
+	if got, err := os.ReadFile(program + ".out"); string(got) != "job\n" {
+		t.Errorf("the program received %q (%v)", got, err)
 	}
 }

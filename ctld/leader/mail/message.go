@@ -1,18 +1,14 @@
 package mail
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os/exec"
 	"strconv"
-	"syscall"
-	"time"
 
 	"muster/api/slurm"
-	"muster/internal/capture"
+	"muster/internal/siteprogram"
 	"muster/job"
 	"muster/partition"
 )
@@ -60,27 +56,18 @@ func compose(c *partition.Cluster, e *job.MailEvent) *Message {
 	return m
 }
 
-// maxOutputBytes bounds the mail program's output that is included in an error.
-const maxOutputBytes = 1 << 10
-
 // runProgram runs the mail program for m and waits for it. If ctx is canceled, it kills the
 // program's whole process group.
 func runProgram(ctx context.Context, m *Message) error {
 	if m.To == "" || !slurm.ValidMailUser(m.To) {
 		return errors.New("invalid recipient address")
 	}
-	output := capture.Head{Max: maxOutputBytes}
-	cmd := exec.CommandContext(ctx, m.Program, "-s", m.Subject, m.To)
-	cmd.Env = m.Env
-	cmd.Dir = "/"
-	cmd.Stdout = &output
-	cmd.Stderr = &output
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = time.Second // do not wait for a child that keeps the output open
-	err := cmd.Run()
-	if err == nil {
-		return nil
+	err := siteprogram.Run(ctx, programTimeout, []string{m.Program, "-s", m.Subject, m.To}, func(cmd *exec.Cmd) {
+		cmd.Env = m.Env
+		cmd.Dir = "/"
+	}, nil)
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	return fmt.Errorf("%w: %s", cmp.Or(context.Cause(ctx), err), bytes.TrimSpace(output.Bytes))
+	return err
 }
