@@ -1,6 +1,10 @@
 package slurm
 
-import "strconv"
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
 
 // unitLetters holds the size suffixes, indexed by Unit.
 const unitLetters = "\x00KMGTP"
@@ -98,4 +102,34 @@ func AppendThousands(dst []byte, n uint64, to Unit) []byte {
 		dst = append(dst, unitLetters[in])
 	}
 	return dst
+}
+
+// ParseSize parses a size as Slurm prints it, such as 1500M or 1.50T, and returns it in the given unit. A
+// number without a suffix is already in that unit.
+func ParseSize(text string, to Unit) (uint64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	shift := 10 * int(to)
+	number, unit := text, shift
+	if at := strings.IndexByte("KMGTP", text[len(text)-1]); at >= 0 {
+		number = text[:len(text)-1]
+		unit = 10 * (at + 1)
+	}
+	whole, part, _ := strings.Cut(number, ".")
+	part = (part + "000")[:3]
+	n, err := strconv.ParseUint(whole+part, 10, 53)
+	if err != nil || n>>50 != 0 {
+		return 0, fmt.Errorf("invalid size %q", text)
+	}
+	for ; unit > shift; unit -= 10 {
+		if n>>53 != 0 {
+			return 0, fmt.Errorf("size %q is too large", text)
+		}
+		n <<= 10
+	}
+	for ; unit < shift; unit += 10 {
+		n = (n + 1023) >> 10
+	}
+	return (n + 500) / 1000, nil
 }

@@ -237,7 +237,7 @@ func (b *AccountingTables) tresValue(s string) func(*Writer, string) {
 			for _, item := range splitList(s) {
 				full, n, _ := strings.Cut(item, "=")
 				kind, name, _ := strings.Cut(full, "/")
-				if megabytes, err := slurm.ParseMegabytes(n); kind == "mem" && err == nil {
+				if megabytes, err := slurm.ParseSize(n, slurm.Mega); kind == "mem" && err == nil {
 					n = decimal(megabytes)
 				}
 				id := ""

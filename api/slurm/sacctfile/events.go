@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/slurm"
 	"muster/job"
 )
 
@@ -100,7 +101,7 @@ func (t *Table) parseEvent(line string) (*api.UsageEvent, error) {
 		case "", "billing", "energy", "vmem", "pages", "fs/disk":
 			continue // not a node resource
 		case "mem":
-			n, err = parseSize(count, 20)
+			n, err = slurm.ParseSize(count, slurm.Mega)
 		default:
 			n, err = strconv.ParseUint(count, 10, 40)
 		}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/api/slurm"
 	"muster/internal/hostlist"
 	"muster/job"
 )
@@ -83,10 +84,10 @@ func (r *row) parseUsage() (u job.Usage, err error) {
 	if u.SystemUS, err = parseMicroseconds(r.get("systemcpu")); err != nil {
 		return u, err
 	}
-	if u.MaxRSSKB, err = parseSize(r.get("maxrss"), 10); err != nil {
+	if u.MaxRSSKB, err = slurm.ParseSize(r.get("maxrss"), slurm.Kilo); err != nil {
 		return u, err
 	}
-	u.MaxVMKB, err = parseSize(r.get("maxvmsize"), 10)
+	u.MaxVMKB, err = slurm.ParseSize(r.get("maxvmsize"), slurm.Kilo)
 	return u, err
 }
 

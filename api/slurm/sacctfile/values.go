@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"muster/api/slurm"
 	"muster/gres"
 	"muster/job"
 )
@@ -59,35 +60,6 @@ func parseMicroseconds(text string) (uint64, error) {
 	return (d*86400+seconds)*1_000_000 + micros, nil
 }
 
-// parseSize parses a size such as 1500M or 62.50G into units of 2^shift bytes. A number without a
-// suffix is already in that unit.
-func parseSize(text string, shift int) (uint64, error) {
-	if text == "" {
-		return 0, nil
-	}
-	number, unit := text, shift
-	if at := strings.IndexByte("KMGTP", text[len(text)-1]); at >= 0 {
-		number = text[:len(text)-1]
-		unit = 10 * (at + 1)
-	}
-	whole, part, _ := strings.Cut(number, ".")
-	part = (part + "000")[:3]
-	n, err := strconv.ParseUint(whole+part, 10, 53)
-	if err != nil || n>>50 != 0 {
-		return 0, fmt.Errorf("invalid size %q", text)
-	}
-	for ; unit > shift; unit -= 10 {
-		if n>>53 != 0 {
-			return 0, fmt.Errorf("size %q is too large", text)
-		}
-		n <<= 10
-	}
-	for ; unit < shift; unit += 10 {
-		n = (n + 1023) >> 10
-	}
-	return (n + 500) / 1000, nil
-}
-
 // tres is a parsed list of trackable resources.
 type tres struct {
 	cpus, nodes       uint32
@@ -107,7 +79,7 @@ func parseTRES(text string) (tres, error) {
 			continue
 		}
 		if name == "mem" {
-			mb, err := parseSize(count, 20)
+			mb, err := slurm.ParseSize(count, slurm.Mega)
 			if err != nil {
 				return t, err
 			}

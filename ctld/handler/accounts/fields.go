@@ -371,6 +371,9 @@ func setTRES(l *accounting.TRESList, p api.Pair, allowEnergy bool) error {
 		if err != nil && name == "mem" {
 			n, err = slurm.ParseMegabytes(text)
 		}
+		if err != nil && name == "mem" && strings.Contains(text, ".") { // sacctmgr dump writes 1.50T
+			n, err = slurm.ParseSize(strings.ToUpper(text), slurm.Mega)
+		}
 		if err != nil {
 			return badValueError(p, fmt.Errorf("%s: %q is not a valid count", name, text))
 		}
