@@ -163,26 +163,3 @@ func yieldQOSKeys(qos, account, user string, yield func(UsageKey) bool) bool {
 	return yield(UsageKey{Kind: HeldByQOS, QOS: qos}) && yield(UsageKey{Kind: HeldByQOSUser, QOS: qos, User: user}) &&
 		yield(UsageKey{Kind: HeldByQOSAccount, QOS: qos, Account: account})
 }
-
-// MinRequestedGRES returns a lower bound on the GRES of a job that gets at least the given number
-// of nodes. The request's lists describe the same devices, so the largest counts.
-func MinRequestedGRES(q *job.Request, nodes uint64) TRESList {
-	var perJob, perNode, perSocket, perTask, least TRESList
-	for _, d := range q.GRES.PerJob {
-		perJob = perJob.PlusGRES(d.Name, d.Type, d.Count)
-	}
-	for _, d := range q.GRES.PerNode {
-		perNode = perNode.PlusGRES(d.Name, d.Type, d.Count*nodes)
-	}
-	for _, d := range q.GRES.PerSocket {
-		perSocket = perSocket.PlusGRES(d.Name, d.Type, d.Count*nodes*uint64(max(1, q.Size.SocketsPerNode)))
-	}
-	for _, d := range q.GRES.PerTask {
-		perTask = perTask.PlusGRES(d.Name, d.Type, d.Count*uint64(max(1, q.Size.Tasks)))
-	}
-	for _, a := range slices.Concat(perJob, perNode, perSocket, perTask) {
-		have, _ := least.Get(a.Name)
-		least = least.With(a.Name, max(have, a.Count))
-	}
-	return least
-}

@@ -5,12 +5,24 @@ import (
 	"muster/partition"
 )
 
-// MinRequested returns a lower bound on a job's resources and billing in partition p, derived from
-// its request and the defaults before placement. p is nil if the partition does not exist.
-func MinRequested(q *job.Request, p *partition.Partition, pol *partition.Policy) InUse {
+// MinRequestedAnywhere returns a lower bound on the CPUs, nodes and GRES of a job, including its spare
+// nodes, that holds in every partition.
+func MinRequestedAnywhere(q *job.Request) InUse {
 	q = q.WithSpares()
-	u := InUse{Submitted: 1, CPUs: uint64(q.Size.MinCPUs), Nodes: uint64(max(1, q.Size.MinNodes))}
-	u.Others = MinRequestedGRES(q, u.Nodes)
+	nodes := q.Size.LeastNodes()
+	u := InUse{CPUs: uint64(max(1, q.Size.MinCPUs)), Nodes: uint64(nodes)}
+	for _, it := range q.GRESOn(nodes) {
+		u.Others = u.Others.PlusGRES(it.Name, it.Type, it.Count)
+	}
+	return u
+}
+
+// MinRequested returns a lower bound on a job's resources and billing in partition p, derived from
+// its request and the defaults before placement. p is nil if the partition does not exist. A job that
+// asks for all memory of its nodes has a MemoryMB of 0; see Policy.GrantsAllMemory.
+func MinRequested(q *job.Request, p *partition.Partition, pol *partition.Policy) InUse {
+	u := MinRequestedAnywhere(q)
+	u.Submitted = 1
 	if licenses, err := partition.ParseLicenses(q.Licenses); err == nil && !licenses.Any {
 		for _, l := range licenses.List {
 			u.Others = u.Others.With("license/"+l.Name, uint64(l.Count))

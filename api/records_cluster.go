@@ -87,7 +87,7 @@ type ReservationRecord struct {
 	Comment   string        `wire:"14"`
 	Groups    []string      `wire:"15"`
 	QOS       []string      `wire:"16"`
-	GRES      []gres.Item   `wire:"17"`
+	GRES      gres.Spec     `wire:"17"`
 	Parts     []NodeCores   `wire:"18"` // set if the reservation has cores rather than whole nodes
 
 	MaxStartDelay uint32 `wire:"19"` // seconds; 0 for none

@@ -111,7 +111,7 @@ type Resources struct {
 	Nodes    uint32        `wire:"2"`
 	MemoryMB uint64        `wire:"3"`
 	Billing  uint64        `wire:"4"`
-	GRES     []gres.Item   `wire:"5"` // by type; an item without a type does not include those with one
+	GRES     gres.Spec     `wire:"5"` // by type; an item without a type does not include those with one
 	Licenses []job.License `wire:"6"`
 	Joules   uint64        `wire:"7"` // energy consumed by the job's nodes
 }

@@ -161,6 +161,14 @@ type NodeShape struct {
 	MemSpecMB      uint64 `wire:"9"`
 }
 
+// EffectiveCPUs returns the CPUs that are not reserved for the system.
+func (s NodeShape) EffectiveCPUs() uint32 {
+	return s.CPUs - min(s.CPUs, uint32(s.CoreSpec)*uint32(max(s.ThreadsPerCore, 1)))
+}
+
+// EffectiveMemoryMB returns the memory that is not reserved for the system.
+func (s NodeShape) EffectiveMemoryMB() uint64 { return s.MemoryMB - min(s.MemoryMB, s.MemSpecMB) }
+
 // PartitionQuery selects partitions by name. An empty list selects all.
 type PartitionQuery struct {
 	Names []string `wire:"1"`

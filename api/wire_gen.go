@@ -3,6 +3,7 @@
 package api
 
 import (
+	"muster/gres"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -1235,7 +1236,7 @@ func (r *ReservationRecord) Code(coder *wire.Coder) {
 	coder.String(14, &r.Comment)
 	wire.Texts(coder, 15, &r.Groups)
 	wire.Texts(coder, 16, &r.QOS)
-	wire.Slice(coder, 17, &r.GRES)
+	wire.Slice(coder, 17, (*[]gres.Item)(&r.GRES))
 	wire.Slice(coder, 18, &r.Parts)
 	wire.Uint(coder, 19, &r.MaxStartDelay)
 	wire.Texts(coder, 105, &r.AllowedPartitions)
@@ -1247,7 +1248,7 @@ func (r *Resources) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &r.Nodes)
 	coder.Uint64(3, &r.MemoryMB)
 	coder.Uint64(4, &r.Billing)
-	wire.Slice(coder, 5, &r.GRES)
+	wire.Slice(coder, 5, (*[]gres.Item)(&r.GRES))
 	wire.Slice(coder, 6, &r.Licenses)
 	coder.Uint64(7, &r.Joules)
 }

@@ -11,6 +11,9 @@
 package gres
 
 import (
+	"slices"
+	"strings"
+
 	"muster/internal/bitset"
 )
 
@@ -81,8 +84,16 @@ type Inventory struct {
 	NoConsume []string `wire:"105"`
 }
 
-// IsAccelerator reports whether a GRES name stands for GPUs or for similar devices of another
-// vendor: Ascend NPUs, Cambricon MLUs and Hygon DCUs.
-func IsAccelerator(name string) bool {
-	return name == gpuName || name == "npu" || name == "mlu" || name == "dcu"
+// AcceleratorNames returns the GRES names of GPUs and of similar devices of other vendors: Ascend NPUs,
+// Cambricon MLUs and Hygon DCUs.
+func AcceleratorNames() []string { return []string{gpuName, "npu", "mlu", "dcu"} }
+
+// IsAccelerator reports whether a GRES name is one of AcceleratorNames.
+func IsAccelerator(name string) bool { return slices.Contains(AcceleratorNames(), name) }
+
+// IsAcceleratorTRES reports whether a TRES name, such as gres/npu or gres/gpu:h100, counts accelerators.
+func IsAcceleratorTRES(tres string) bool {
+	rest, isGRES := strings.CutPrefix(tres, "gres/")
+	name, _, _ := strings.Cut(rest, ":")
+	return isGRES && IsAccelerator(name)
 }

@@ -204,6 +204,17 @@ func (s Spec) Count(name string) uint64 {
 	return n
 }
 
+// With adds count to the item with the given name and type, or appends one. Like append, it may modify s.
+func (s Spec) With(name, typ string, count uint64) Spec {
+	for i := range s {
+		if s[i].Name == name && s[i].Type == typ {
+			s[i].Count += count
+			return s
+		}
+	}
+	return append(s, Item{Name: name, Type: typ, Count: count})
+}
+
 // CutNoConsume removes the field no_consume from a node's GRES declaration, such as
 // bandwidth:lustre:no_consume:4G (slurm.conf(5), Gres), and reports whether it was present.
 func CutNoConsume(text string) (rest string, found bool) {

@@ -46,3 +46,10 @@ func (pol *Policy) MemoryFor(r *job.Request, p *Partition) job.Memory {
 	}
 	return cmp.Or(m, pol.DefMemory.Normalized())
 }
+
+// GrantsAllMemory reports whether a request in partition p, which may be nil, gets all memory of its
+// nodes: with --mem=0, or if memory is tracked and there is no default.
+func (pol *Policy) GrantsAllMemory(r *job.Request, p *Partition) bool {
+	m := pol.MemoryFor(r, p)
+	return m.MB == 0 && (m.Per != job.MemoryUnset || pol.TrackMemory)
+}

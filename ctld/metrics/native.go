@@ -249,25 +249,14 @@ func (e *Exporter) collectNodes(f *families, snap *state.Snapshot) {
 		if !n.Available() && n.State != partition.NodeFuture {
 			unavailable.add(1, label("node", n.Name), label("state", name))
 		}
-		cpus.addNode(float64(effectiveCPUs(&r)), float64(r.Used.CPUs), n.Available())
-		memory.addNode(float64(effectiveMemoryMB(&r))*bytesPerMB, float64(r.Used.MemoryMB)*bytesPerMB, n.Available())
+		cpus.addNode(float64(r.Shape.EffectiveCPUs()), float64(r.Used.CPUs), n.Available())
+		memory.addNode(float64(r.Shape.EffectiveMemoryMB())*bytesPerMB, float64(r.Used.MemoryMB)*bytesPerMB, n.Available())
 	}
 	for _, name := range nodeStates {
 		nodes.add(byState[name], label("state", name))
 	}
 	cpus.export(f.gauge("muster_cpus", "CPUs for jobs."))
 	memory.export(f.gauge("muster_memory_bytes", "Memory for jobs."))
-}
-
-// effectiveCPUs returns the CPUs of a node that are not reserved for the system.
-func effectiveCPUs(r *api.NodeRecord) uint32 {
-	reserved := uint32(r.Shape.CoreSpec) * uint32(max(r.Shape.ThreadsPerCore, 1))
-	return r.Shape.CPUs - min(reserved, r.Shape.CPUs)
-}
-
-// effectiveMemoryMB returns the memory of a node that is not reserved for the system.
-func effectiveMemoryMB(r *api.NodeRecord) uint64 {
-	return r.Shape.MemoryMB - min(r.Shape.MemSpecMB, r.Shape.MemoryMB)
 }
 
 func collectGPUs(f *families, snap *state.Snapshot) {

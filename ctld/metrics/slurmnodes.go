@@ -37,12 +37,12 @@ func newNodeTotals() *nodeTotals { return &nodeTotals{states: map[nodeState]floa
 func (t *nodeTotals) add(r *api.NodeRecord) {
 	t.states[nodeState{r.Base, r.Flags}]++
 	t.cpus += float64(r.Shape.CPUs)
-	t.cpusEffective += float64(effectiveCPUs(r))
-	t.cpusAllocated += float64(min(r.Used.CPUs, effectiveCPUs(r)))
+	t.cpusEffective += float64(r.Shape.EffectiveCPUs())
+	t.cpusAllocated += float64(min(r.Used.CPUs, r.Shape.EffectiveCPUs()))
 	t.gpus += float64(gres.Spec(r.GRES).Count("gpu"))
 	t.gpusAllocated += float64(gres.Spec(r.GRESUsed.Counts).Count("gpu"))
 	t.memoryMB += float64(r.Shape.MemoryMB)
-	t.memoryEffectiveMB += float64(effectiveMemoryMB(r))
+	t.memoryEffectiveMB += float64(r.Shape.EffectiveMemoryMB())
 	t.memoryAllocatedMB += float64(r.Used.MemoryMB)
 	t.freeMB += float64(r.FreeMemory)
 }

@@ -215,15 +215,10 @@ func withoutNames(list, other gres.Spec) (rest gres.Spec) {
 
 // memoryOrDefault returns the requested or default memory, or else all of the node's memory.
 func memoryOrDefault(r *job.Request, p *partition.Partition, pol *partition.Policy) job.Memory {
-	m := pol.MemoryFor(r, p)
-	switch {
-	case m.Per != job.MemoryUnset:
-	case pol.TrackMemory:
-		m.Per = job.MemoryPerNode
-	default:
-		m.Per = job.MemoryPerCPU // zero per CPU: no memory is accounted
+	if pol.GrantsAllMemory(r, p) {
+		return job.Memory{Per: job.MemoryPerNode}
 	}
-	return m
+	return cmp.Or(pol.MemoryFor(r, p), job.Memory{Per: job.MemoryPerCPU}) // zero per CPU: no memory is accounted
 }
 
 // limitMemory applies MaxMemPerNode and MaxMemPerCPU (slurm.conf(5)). A job that exceeds

@@ -18,8 +18,7 @@ func NewRanker(snap *state.Snapshot) *priority.Ranker {
 	r := priority.New(weights, parts, snap.TotalCPUs(), snap.Registry(), snap.FairShares())
 	r.Nodes = snap.NodeCount()
 	if len(weights.TRES) > 0 {
-		r.Sizes = priority.PartitionTRES(parts, snap.Node, snap.Cluster().Licenses)
-		r.DefMemory = snap.Cluster().Policy.DefMemory
+		r.MeasurePartitions(snap.Cluster(), snap.Node)
 	}
 	return r
 }

@@ -20,9 +20,7 @@ func SubjectOf(j *job.Job) Subject {
 // MinimumUsage returns a lower bound on a job's usage. Resources that depend on the placement are
 // checked once the job is placed.
 func MinimumUsage(j *job.Job) accounting.InUse {
-	request := j.Request.WithSpares()
-	size := &request.Size
-	usage := accounting.InUse{Jobs: 1, CPUs: uint64(max(1, size.MinCPUs)), Nodes: uint64(max(1, size.MinNodes))}
-	usage.Others = accounting.MinRequestedGRES(request, usage.Nodes)
+	usage := accounting.MinRequestedAnywhere(j.Request)
+	usage.Jobs = 1
 	return accounting.EnforcedUse(j.Request, usage)
 }

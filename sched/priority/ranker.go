@@ -15,11 +15,9 @@ type Ranker struct {
 	Registry *accounting.Registry
 	Fair     accounting.FairShareSource
 	Nodes    int // nodes in the cluster; if 0, job size depends on CPUs only
-	// Sizes and DefMemory are required for PriorityWeightTRES. Sizes holds each partition's TRES
-	// totals (see PartitionTRES), and DefMemory applies to jobs that request no memory.
-	Sizes     map[string]accounting.TRESList
-	DefMemory job.Memory
 
+	policy    *partition.Policy         // see MeasurePartitions
+	sizes     map[string]*partitionSize // see MeasurePartitions
 	parts     map[string]*partition.Partition
 	factor    map[string]uint64 // PriorityJobFactor by partition
 	maxPart   uint64
@@ -121,7 +119,7 @@ func Association(registry *accounting.Registry, j *job.Job) *accounting.Associat
 func (r *Ranker) inputs(j *job.Job, now job.Time) Inputs {
 	size := &j.Request.WithSpares().Size
 	m := Inputs{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(size.MinCPUs), TotalCPUs: r.totalCPUs, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
-	m.Nodes = uint64(max(1, size.MinNodes))
+	m.Nodes = uint64(size.LeastNodes())
 	m.TotalNodes = uint64(r.Nodes)
 	if q := r.Registry.LookupQOS(j.QOS); q != nil {
 		m.QOSPriority = uint64(q.Priority)

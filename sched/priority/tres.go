@@ -1,10 +1,7 @@
 package priority
 
 import (
-	"maps"
 	"math/bits"
-	"slices"
-	"strings"
 
 	"muster/accounting"
 	"muster/gres"
@@ -40,102 +37,69 @@ func mulDiv(a, b, c uint64) uint64 {
 	return min(n, limit)
 }
 
-// PartitionTRES returns the total CPUs, memory, nodes, GRES and licenses of each partition, by
-// name.
-func PartitionTRES(parts []*partition.Partition, node func(job.NodeID) *partition.Node, licenses []partition.License) map[string]accounting.TRESList {
-	out := make(map[string]accounting.TRESList, len(parts))
-	for _, p := range parts {
-		sum := map[string]uint64{}
+// partitionSize is what the TRES terms need to know about a partition's nodes.
+type partitionSize struct {
+	total         accounting.InUse
+	largestNodeMB uint64
+}
+
+// MeasurePartitions records the total CPUs, memory, nodes, GRES and licenses of each partition, and the
+// defaults of requests. It must be called before Rank if there are TRES weights.
+func (r *Ranker) MeasurePartitions(cluster *partition.Cluster, node func(job.NodeID) *partition.Node) {
+	r.policy = &cluster.Policy
+	r.sizes = make(map[string]*partitionSize, len(r.parts))
+	for name, p := range r.parts { // order does not matter: each key is set once
+		s := new(partitionSize)
 		for _, id := range p.Nodes {
-			n := node(id)
-			if n == nil {
-				continue
-			}
-			size := n.Size()
-			sum["node"]++
-			sum["cpu"] += uint64(size.CPUs)
-			sum["mem"] += size.MemoryMB
-			for _, d := range n.GRES.Devices {
-				addDevices(sum, d.Name, d.Type, 1)
-			}
-			for _, c := range n.GRES.Counts {
-				sum["gres/"+c.Name] += c.Count
+			if n := node(id); n != nil {
+				s.add(n)
 			}
 		}
-		for _, l := range licenses {
-			sum["license/"+l.Name] += uint64(l.Total)
+		for _, l := range cluster.Licenses {
+			s.total.Others = s.total.Others.Plus("license/"+l.Name, uint64(l.Total))
 		}
-		out[p.Name] = toAmounts(sum)
-	}
-	return out
-}
-
-func addDevices(sum map[string]uint64, name, typ string, n uint64) {
-	sum["gres/"+name] += n
-	if typ != "" {
-		sum["gres/"+name+":"+strings.ToLower(typ)] += n
+		r.sizes[name] = s
 	}
 }
 
-func toAmounts(sum map[string]uint64) accounting.TRESList {
-	var out accounting.TRESList
-	for _, name := range slices.Sorted(maps.Keys(sum)) {
-		out = append(out, accounting.TRESCount{Name: name, Count: sum[name]})
+func (s *partitionSize) add(n *partition.Node) {
+	size := n.Size()
+	s.total.Nodes++
+	s.total.CPUs += uint64(size.CPUs)
+	s.total.MemoryMB += size.MemoryMB
+	s.largestNodeMB = max(s.largestNodeMB, size.MemoryMB)
+	var items gres.Spec
+	for _, d := range n.GRES.Devices {
+		items = items.With(d.Name, d.Type, 1)
 	}
-	return out
+	for _, it := range append(items, n.GRES.Counts...) {
+		s.total.Others = s.total.Others.PlusGRES(it.Name, it.Type, it.Count)
+	}
 }
 
-// requestedTRES returns the minimum TRES that a request needs in a partition.
-func requestedTRES(q *job.Request, p *partition.Partition, def job.Memory) accounting.TRESList {
-	q = q.WithSpares()
-	nodes := uint64(max(1, q.Size.MinNodes))
-	cpus := uint64(max(1, q.Size.MinCPUs))
-	tasks := max(uint64(q.Size.Tasks), nodes)
-	sum := map[string]uint64{"node": nodes, "cpu": cpus}
-	for _, part := range []struct {
-		spec  gres.Spec
-		times uint64
-	}{{q.GRES.PerJob, 1}, {q.GRES.PerNode, nodes}, {q.GRES.PerTask, tasks}, {q.GRES.PerSocket, nodes * uint64(max(1, q.Size.SocketsPerNode))}} {
-		for _, d := range part.spec {
-			addDevices(sum, d.Name, d.Type, d.Count*part.times)
-		}
+// requested returns the resources that a job needs. Like Slurm, it resolves the request once, against the
+// job's first partition, and counts --mem=0 as the memory of a node, as ReqTRES does.
+func (r *Ranker) requested(j *job.Job) accounting.InUse {
+	part := firstPartition(j)
+	want := accounting.MinRequested(j.Request, r.parts[part], r.policy)
+	if size := r.sizes[part]; size != nil && r.policy.GrantsAllMemory(j.Request, r.parts[part]) {
+		want.MemoryMB = size.largestNodeMB * want.Nodes
 	}
-	m := q.Memory
-	if m.Per == job.MemoryUnset && p != nil {
-		m = p.DefMemory
-	}
-	if m.Per == job.MemoryUnset {
-		m = def
-	}
-	switch m.Per {
-	case job.MemoryPerNode:
-		sum["mem"] = m.MB * nodes
-	case job.MemoryPerCPU:
-		sum["mem"] = m.MB * cpus
-	case job.MemoryPerGPU:
-		sum["mem"] = m.MB * sum["gres/gpu"]
-	}
-	if list, err := partition.ParseLicenses(q.Licenses); err == nil {
-		for _, l := range list.List {
-			sum["license/"+l.Name] += uint64(l.Count)
-		}
-	}
-	return toAmounts(sum)
+	return want
 }
 
 // tresTerms returns a job's TRES terms in a partition, in the order of the weights. TRES that the
 // job does not request are omitted.
 func (r *Ranker) tresTerms(j *job.Job, part string) []TRESTerm {
-	if len(r.Weights.TRES) == 0 {
+	size := r.sizes[part]
+	if len(r.Weights.TRES) == 0 || size == nil {
 		return nil
 	}
 	var out []TRESTerm
-	// Like Slurm, resolve the request once, against the job's first partition.
-	want := requestedTRES(j.Request, r.parts[firstPartition(j)], r.DefMemory)
-	have := r.Sizes[part]
+	want := r.requested(j)
 	for _, w := range r.Weights.TRES {
-		n, _ := want.Get(w.TRES)
-		total, _ := have.Get(w.TRES)
+		n := want.Get(w.TRES)
+		total := size.total.Get(w.TRES)
 		if n > 0 && total > 0 && w.Weight > 0 {
 			out = append(out, TRESTerm{w.TRES, n, total, w.Weight})
 		}

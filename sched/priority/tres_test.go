@@ -20,8 +20,9 @@ func TestRank_TRESWeights(t *testing.T) {
 	}
 	weigh := func(list ...partition.TRESWeight) *Ranker {
 		r := New(&partition.Priority{Multifactor: true, MaxAge: 1, TRES: list}, []*partition.Partition{p}, 8, accounts.RegistryWithQOS(t, accounting.QOS{}), wholeShare{})
-		r.Sizes = PartitionTRES([]*partition.Partition{p}, func(job.NodeID) *partition.Node { return node }, []partition.License{{Name: "foo", Total: 4}})
-		r.DefMemory = job.Memory{Per: job.MemoryPerCPU, MB: 200}
+		cluster := &partition.Cluster{Licenses: []partition.License{{Name: "foo", Total: 4}}}
+		cluster.Policy.DefMemory = job.Memory{Per: job.MemoryPerCPU, MB: 200}
+		r.MeasurePartitions(cluster, func(job.NodeID) *partition.Node { return node })
 		return r
 	}
 	j := &job.Job{Owner: &job.Owner{User: "root"}, Account: "root", QOS: "q", Request: &job.Request{Partitions: []string{"debug"},

@@ -33,8 +33,7 @@ func (s *simulation) updatePriorities() {
 		parts := slices.Collect(snap.Partitions())
 		r.ranker = priority.New(weights, parts, cpus, snap.Registry(), snap.FairShares())
 		r.ranker.Nodes = snap.NodeCount()
-		r.ranker.Sizes = priority.PartitionTRES(parts, snap.Node, snap.Cluster().Licenses)
-		r.ranker.DefMemory = snap.Cluster().Policy.DefMemory
+		r.ranker.MeasurePartitions(snap.Cluster(), snap.Node)
 	}
 	jobs := s.machine.ChangedJobs()
 	if s.now >= r.due {

@@ -39,7 +39,7 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.Int("cpu_load", int64(n.Load))
 	w.Number("free_mem", n.HasLive, false, int64(n.FreeMemory))
 	w.Int("cpus", int64(s.CPUs))
-	w.Int("effective_cpus", int64(s.CPUs)-int64(s.CoreSpec)*int64(s.ThreadsPerCore))
+	w.Int("effective_cpus", int64(s.EffectiveCPUs()))
 	w.String("specialized_cpus", "")
 	w.Map("energy", func() {
 		w.Int("average_watts", 0)

@@ -29,8 +29,7 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 		w.add("CpuBind", n.CPUBind)
 	}
 	w.add("CoresPerSocket", decimal(s.CoresPerSocket)+" ")
-	effective := s.CPUs - min(s.CPUs, uint32(s.CoreSpec)*uint32(max(s.ThreadsPerCore, 1)))
-	w.newLine("CPUAlloc", decimal(n.Used.CPUs)).add("CPUEfctv", decimal(effective)).add("CPUTot", decimal(s.CPUs)).add("CPULoad", load)
+	w.newLine("CPUAlloc", decimal(n.Used.CPUs)).add("CPUEfctv", decimal(s.EffectiveCPUs())).add("CPUTot", decimal(s.CPUs)).add("CPULoad", load)
 	w.newLine("AvailableFeatures", orNull(strings.Join(n.Features, ",")))
 	w.newLine("ActiveFeatures", orNull(strings.Join(ActiveFeatures(n), ",")))
 	w.newLine("Gres", orNull(NodeGRES(n)))
@@ -70,7 +69,7 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	}
 	w.newLine("BootTime", formatTime(x, n.BootTime, "None")).add("SlurmdStartTime", formatTime(x, n.Started, "None"))
 	w.newLine("LastBusyTime", formatTime(x, n.LastBusy, "Unknown")).add("ResumeAfterTime", "None").add("SuspendTime", formatPowerTime(&n.SuspendTime))
-	all := api.Resources{CPUs: effective, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: n.GRES}
+	all := api.Resources{CPUs: s.EffectiveCPUs(), MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: n.GRES}
 	used := n.Used
 	used.Billing = 0
 	w.newLine("CfgTRES", string(slurm.AppendTRES(nil, &all, x.Unit)))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/gres"
 )
 
 // Names returns the names of the available reports.
@@ -65,25 +66,26 @@ func New(name string, p Period, use *api.UsageReply) *Report {
 	return r
 }
 
-// usage lists allocated resources by account and user, with a column for each GPU type.
+// usage lists allocated resources by account and user, with a column for each accelerator and each of its
+// types.
 func (r *Report) usage(use *api.UsageReply) {
-	var gpus []string
+	var accelerators []string
 	for i := range use.Rows {
 		for _, a := range use.Rows[i].Allocated {
-			if (a.Name == "gres/gpu" || strings.HasPrefix(a.Name, "gres/gpu:")) && !slices.Contains(gpus, a.Name) {
-				gpus = append(gpus, a.Name)
+			if gres.IsAcceleratorTRES(a.Name) && !slices.Contains(accelerators, a.Name) {
+				accelerators = append(accelerators, a.Name)
 			}
 		}
 	}
-	slices.Sort(gpus)
+	slices.Sort(accelerators)
 	r.Columns = []string{"account", "user", "cpu_hours", "gib_hours", "node_hours", "billing_hours"}
 	r.Labels = 2
 	r.Bars = 2
-	for _, g := range gpus {
-		r.Columns = append(r.Columns, strings.TrimPrefix(g, "gres/")+"_hours")
+	if len(accelerators) > 0 {
+		r.Bars = len(r.Columns) + max(0, slices.Index(accelerators, "gres/gpu")) // a name sorts before its types
 	}
-	if len(gpus) > 0 {
-		r.Bars = len(r.Columns) - len(gpus) // gres/gpu sorts before its types
+	for _, name := range accelerators {
+		r.Columns = append(r.Columns, strings.TrimPrefix(name, "gres/")+"_hours")
 	}
 	newRow := func(account, user string, rows []*api.UsageRow) []string {
 		get := func(name string) (n uint64) {
@@ -93,7 +95,7 @@ func (r *Report) usage(use *api.UsageReply) {
 			return n
 		}
 		line := []string{account, user, hours(get("cpu")), gibHours(get("mem")), hours(get("node")), hours(get("billing"))}
-		for _, g := range gpus {
+		for _, g := range accelerators {
 			line = append(line, hours(get(g)))
 		}
 		return line

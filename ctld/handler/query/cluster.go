@@ -119,7 +119,7 @@ func listReservations(_ context.Context, core service.Core, r *service.Request) 
 			if n := snap.Node(id); n != nil {
 				names = append(names, n.Name)
 				for _, g := range res.GRESOn(id) {
-					rec.GRES = addItem(rec.GRES, g.Name, g.Type, g.Count)
+					rec.GRES = rec.GRES.With(g.Name, g.Type, g.Count)
 				}
 				if i < len(res.Cores) {
 					rec.Parts = append(rec.Parts, api.NodeCores{Node: n.Name, Cores: reservedCoreIDs(snap, res, id, res.Cores[i])})

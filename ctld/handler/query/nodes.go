@@ -179,7 +179,7 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 			whole--
 		}
 		for _, d := range s.GRES {
-			completing.GRES = addItem(completing.GRES, d.Name, d.Type, d.Count)
+			completing.GRES = completing.GRES.With(d.Name, d.Type, d.Count)
 		}
 	}
 	r.Used = api.Resources{MemoryMB: use.MemoryMB - completing.MemoryMB}
@@ -196,7 +196,7 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 			}
 		}
 		if count > 0 {
-			r.Used.GRES = addItem(r.Used.GRES, d.Name, d.Type, count)
+			r.Used.GRES = r.Used.GRES.With(d.Name, d.Type, count)
 			r.GRESUsed.Counts = append(r.GRESUsed.Counts, gres.Item{Name: d.Name, Type: d.Type, Count: count})
 		}
 	}
@@ -227,7 +227,7 @@ func (n *nodeView) fillState(r *api.NodeRecord, node *partition.Node) {
 		r.Base = api.NodeUnknown
 	case r.Used.CPUs == 0:
 		r.Base = api.NodeIdle
-	case r.Used.CPUs >= node.Declared.CPUs:
+	case r.Used.CPUs >= toNodeShape(node.Declared).EffectiveCPUs():
 		r.Base = api.NodeAllocated
 	default:
 		r.Base = api.NodeMixed
@@ -308,7 +308,7 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		r.Total.CPUs += node.Declared.CPUs
 		r.Total.MemoryMB += node.Declared.MemoryMB
 		for _, it := range inventory(&node.GRES) {
-			r.Total.GRES = addItem(r.Total.GRES, it.Name, it.Type, it.Count)
+			r.Total.GRES = r.Total.GRES.With(it.Name, it.Type, it.Count)
 		}
 	}
 	r.Total.Billing = uint64(r.Total.CPUs)

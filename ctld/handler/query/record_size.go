@@ -1,13 +1,12 @@
 package query
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"muster/accounting"
 	"muster/api"
-	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -103,7 +102,7 @@ func (v *jobView) maxNodeSize(p *partition.Partition) nodeSize {
 // it has not started.
 func (v *jobView) counts(j *job.Job, p *partition.Partition) api.JobCount {
 	s := &j.Request.Size
-	c := api.JobCount{Tasks: s.Tasks}
+	var c api.JobCount
 	if a := j.Alloc; a != nil && j.State != job.Pending {
 		c.Nodes = uint32(len(a.Nodes))
 		c.CPUs = a.CPUs
@@ -116,15 +115,11 @@ func (v *jobView) counts(j *job.Job, p *partition.Partition) api.JobCount {
 			}
 		}
 		c.MaxNodes = c.Nodes
-		if c.Tasks == 0 {
-			c.Tasks = max(1, uint32(s.TasksPerNode)) * c.Nodes
-		}
+		c.Tasks = s.TasksOn(c.Nodes)
 		return c
 	}
-	nodes := minNodes(s)
-	if c.Tasks == 0 {
-		c.Tasks = max(1, uint32(s.TasksPerNode)) * nodes
-	}
+	nodes := s.LeastNodes()
+	c.Tasks = s.TasksOn(nodes)
 	c.CPUs = max(s.MinCPUs, c.Tasks*uint32(max(s.CPUsPerTask, 1)))
 	if s.Overcommit {
 		c.CPUs = max(s.MinCPUs, nodes)
@@ -138,15 +133,6 @@ func (v *jobView) counts(j *job.Job, p *partition.Partition) api.JobCount {
 		c.CPUs = max(c.CPUs, uint32(per)*requestedGPUs(j.Request, &c))
 	}
 	return c
-}
-
-// minNodes returns the minimum number of nodes implied by the node and task counts.
-func minNodes(s *job.Size) uint32 {
-	n := max(s.MinNodes, 1)
-	if per := uint32(s.TasksPerNode); s.Tasks != 0 && per != 0 && s.MinNodes == 0 {
-		n = (s.Tasks + per - 1) / per
-	}
-	return n
 }
 
 // fillPendingNodeRange sets the node range shown for a pending job. The lower bound is what the
@@ -178,36 +164,10 @@ func fillPendingNodeRange(c *api.JobCount, j *job.Job, lowest, cpus uint32) {
 	}
 }
 
-// requestedGPUs returns the total number of GPUs that a job requests.
-func requestedGPUs(q *job.Request, c *api.JobCount) (n uint32) {
-	for _, it := range requestedGRES(q, c) {
-		if it.Name == "gpu" {
-			n += uint32(it.Count)
-		}
-	}
-	return n
-}
-
-// requestedGRES returns the total GRES that a job requests. Per-job, per-node, per-task and
-// per-socket counts of one GRES describe the same devices, so only the first that is set counts.
-func requestedGRES(q *job.Request, c *api.JobCount) (all []gres.Item) {
-	g := &q.GRES
-	for _, by := range []struct {
-		spec  gres.Spec
-		times uint64
-	}{
-		{g.PerJob, 1}, {g.PerNode, uint64(c.Nodes)}, {g.PerTask, uint64(c.Tasks)},
-		{g.PerSocket, uint64(max(q.Size.SocketsPerNode, 1)) * uint64(c.Nodes)},
-	} {
-		var rest gres.Spec
-		for _, it := range by.spec {
-			if !slices.ContainsFunc(all, func(have gres.Item) bool { return have.Name == it.Name }) {
-				rest = append(rest, it)
-			}
-		}
-		all = addItems(all, rest, by.times)
-	}
-	return all
+// requestedGPUs returns the GPUs of a job that is shown with the nodes in c. These may be more than it can
+// use, so --gpus takes precedence, as in Slurm.
+func requestedGPUs(q *job.Request, c *api.JobCount) uint32 {
+	return uint32(cmp.Or(q.GRES.PerJob.Count("gpu"), q.CountGRESOn("gpu", c.Nodes)))
 }
 
 // requestedTRES returns the TRES that a job requests, including its spare nodes.
@@ -218,22 +178,18 @@ func (v *jobView) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p 
 		enlarged := &job.Job{State: job.Pending, Hold: job.HeldByUser, Request: q} // for a held job, counts uses only the request
 		requested = v.counts(enlarged, p)
 	}
-	requested.Nodes = minNodes(&q.Size) // as requested, not as the tasks will be spread
+	requested.Nodes = q.Size.LeastNodes() // as requested, not as the tasks will be spread
 	if q.Size.MinCPUs > 0 && (q.Placement.Sharing == job.Exclusive || j.Imported) {
 		requested.CPUs = q.Size.MinCPUs // not all CPUs of the nodes
 	}
 	c = &requested
 	r := api.Resources{CPUs: c.CPUs, Nodes: c.Nodes, Billing: uint64(c.CPUs)}
-	r.GRES = requestedGRES(q, c)
+	r.GRES = q.GRESOn(c.Nodes)
 	switch m.Per {
 	case job.MemoryPerCPU:
 		r.MemoryMB = m.MB * uint64(c.CPUs)
 	case job.MemoryPerGPU:
-		for _, it := range r.GRES {
-			if it.Name == "gpu" {
-				r.MemoryMB += m.MB * it.Count
-			}
-		}
+		r.MemoryMB = m.MB * q.CountGRESOn("gpu", c.Nodes)
 	default:
 		r.MemoryMB = m.MB * uint64(c.Nodes)
 		if m.MB == 0 {
@@ -256,24 +212,6 @@ func (v *jobView) billing(r *api.Resources, p *partition.Partition) uint64 {
 	return a.Billing
 }
 
-// addItems adds n times the GRES in spec to a list.
-func addItems(to []gres.Item, spec gres.Spec, n uint64) []gres.Item {
-	for _, it := range spec {
-		to = addItem(to, it.Name, it.Type, it.Count*n)
-	}
-	return to
-}
-
-func addItem(to []gres.Item, name, typ string, n uint64) []gres.Item {
-	for i := range to {
-		if to[i].Name == name && to[i].Type == typ {
-			to[i].Count += n
-			return to
-		}
-	}
-	return append(to, gres.Item{Name: name, Type: typ, Count: n})
-}
-
 // allocatedTRES returns the TRES of an allocation.
 func allocatedTRES(a *job.Allocation) api.Resources {
 	r := api.Resources{CPUs: a.CPUs, Nodes: uint32(len(a.Nodes)), MemoryMB: a.MemoryMB, Billing: a.Billing, Licenses: a.Licenses, Joules: a.Joules}
@@ -282,7 +220,7 @@ func allocatedTRES(a *job.Allocation) api.Resources {
 	}
 	for i := range a.Nodes {
 		for _, d := range a.Nodes[i].GRES {
-			r.GRES = addItem(r.GRES, d.Name, d.Type, d.Count)
+			r.GRES = r.GRES.With(d.Name, d.Type, d.Count)
 		}
 	}
 	return r

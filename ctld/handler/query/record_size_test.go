@@ -15,7 +15,7 @@ func TestRequestedGres(t *testing.T) {
 	for want, g := range map[uint64]job.GRESRequest{
 		2: {PerNode: gpus(2), PerJob: gpus(2)}, 6: {PerNode: gpus(3)}, 8: {PerTask: gpus(2), PerSocket: gpus(1)}, 4: {PerSocket: gpus(2)}, 0: {},
 	} {
-		if got := requestedGPUs(&job.Request{GRES: g}, c); got != uint32(want) {
+		if got := requestedGPUs(&job.Request{Size: job.Size{Tasks: c.Tasks}, GRES: g}, c); got != uint32(want) {
 			t.Errorf("%+v: got %d GPUs, want %d", g, got, want)
 		}
 	}

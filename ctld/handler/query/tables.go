@@ -343,10 +343,10 @@ const builtinTRES = 8
 // trackedTRES lists the cluster's TRES: the built-in ones, then GRES and their types, then licenses.
 func trackedTRES(snap *state.Snapshot) []string {
 	names := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"}
-	var items []gres.Item
+	var items gres.Spec
 	for n := range snap.Nodes() {
 		for _, it := range inventory(&n.GRES) {
-			items = addItem(items, it.Name, it.Type, it.Count)
+			items = items.With(it.Name, it.Type, it.Count)
 		}
 	}
 	for _, c := range slurm.GRESCounts(items) {

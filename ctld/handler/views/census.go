@@ -142,7 +142,7 @@ func newJobCensus(core service.Core, snap *state.Snapshot) *jobCensus {
 		group, owner := c.lookup(j, strings.Join(j.Request.Partitions, ","), reason)
 		tasks := countTasks(j)
 		group.counts.pending += tasks
-		group.pendingGPUs += tasks * minRequestedGPUs(j.Request.WithSpares())
+		group.pendingGPUs += tasks * requestedGPUs(j)
 		group.oldestSubmit = min(group.oldestSubmit, j.Times.Submit)
 		owner.counts.pending += tasks
 		owner.pending = insertBounded(owner.pending, j.ID, cmp.Compare)

@@ -11,6 +11,7 @@ import (
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/service"
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 	"muster/sched/quota"
@@ -73,10 +74,13 @@ func (h *teamsHandler) listTeams(ctx context.Context, core service.Core, r *serv
 
 // teamTRESChoices returns the resources that Teams can describe, with the default first.
 func teamTRESChoices(snap *state.Snapshot) []string {
-	choices := []string{"cpu"}
-	if snap.HasGRES("gpu") {
-		choices = []string{gpuTRES, "cpu"}
+	var choices []string
+	for _, name := range gres.AcceleratorNames() {
+		if snap.HasGRES(name) {
+			choices = append(choices, "gres/"+name)
+		}
 	}
+	choices = append(choices, "cpu")
 	if tree := quota.New(snap.Registry(), snap); tree != nil {
 		for _, tres := range tree.TRES() {
 			if !slices.Contains(choices, tres) {
@@ -263,7 +267,7 @@ func addTeamUsage(sum, part *v1.TeamUsage) {
 // requestedTRES returns the least amount of a TRES that one task of a pending job needs.
 func requestedTRES(snap *state.Snapshot, j *job.Job, tres string) uint64 {
 	if tres == gpuTRES {
-		return minRequestedGPUs(j.Request.WithSpares())
+		return requestedGPUs(j)
 	}
 	if len(j.Request.Partitions) == 0 {
 		return 0
@@ -276,14 +280,8 @@ func requestedTRES(snap *state.Snapshot, j *job.Job, tres string) uint64 {
 	return requested.Get(tres)
 }
 
-// minRequestedGPUs is accounting.MinRequestedGRES for GPUs alone. It does not allocate, because it runs for
-// every pending job.
-func minRequestedGPUs(q *job.Request) uint64 {
-	nodes := uint64(max(1, q.Size.MinNodes))
-	return max(
-		q.GRES.PerJob.Count("gpu"),
-		q.GRES.PerNode.Count("gpu")*nodes,
-		q.GRES.PerSocket.Count("gpu")*nodes*uint64(max(1, q.Size.SocketsPerNode)),
-		q.GRES.PerTask.Count("gpu")*uint64(max(1, q.Size.Tasks)),
-	)
+// requestedGPUs is requestedTRES for GPUs. It is fast enough to run for every pending job.
+func requestedGPUs(j *job.Job) uint64 {
+	q := j.Request.WithSpares()
+	return q.CountGRESOn("gpu", q.Size.LeastNodes())
 }

@@ -1,0 +1,70 @@
+package job
+
+import "muster/gres"
+
+// LeastNodes returns the number of nodes that the node and task counts imply, at least 1.
+func (s *Size) LeastNodes() uint32 {
+	if perNode := uint32(s.TasksPerNode); s.MinNodes == 0 && s.Tasks != 0 && perNode != 0 {
+		return (s.Tasks + perNode - 1) / perNode
+	}
+	return max(s.MinNodes, 1)
+}
+
+// TasksOn returns the number of tasks of a job that gets the given number of nodes.
+func (s *Size) TasksOn(nodes uint32) uint32 {
+	if s.Tasks != 0 {
+		return s.Tasks
+	}
+	return max(1, uint32(s.TasksPerNode)) * nodes
+}
+
+// GRESOn returns the total GRES of a job that gets the given number of nodes, with one item for each
+// name and type. It does not add the spare nodes; see WithSpares.
+func (r *Request) GRESOn(nodes uint32) gres.Spec {
+	var total gres.Spec
+	lists := r.gresLists(nodes)
+	for i, list := range lists {
+		for _, it := range list.spec {
+			if lists.largest(it.Name) == i {
+				total = total.With(it.Name, it.Type, it.Count*list.times)
+			}
+		}
+	}
+	return total
+}
+
+// CountGRESOn is GRESOn for one name, of any type. It does not allocate.
+func (r *Request) CountGRESOn(name string, nodes uint32) uint64 {
+	lists := r.gresLists(nodes)
+	return lists[lists.largest(name)].count(name)
+}
+
+// gresList is one of a request's GRES lists, and how often the job needs it.
+type gresList struct {
+	spec  gres.Spec
+	times uint64
+}
+
+func (l gresList) count(name string) uint64 { return l.spec.Count(name) * l.times }
+
+type gresLists [4]gresList
+
+func (r *Request) gresLists(nodes uint32) gresLists {
+	return gresLists{
+		{r.GRES.PerJob, 1},
+		{r.GRES.PerNode, uint64(nodes)},
+		{r.GRES.PerTask, uint64(r.Size.TasksOn(nodes))},
+		{r.GRES.PerSocket, uint64(nodes) * uint64(max(1, r.Size.SocketsPerNode))},
+	}
+}
+
+// largest returns the index of the list that decides about a GRES name. The lists describe the same
+// devices (sbatch(1), --gpus), so it is the first with the highest total.
+func (lists *gresLists) largest(name string) (index int) {
+	for i, list := range lists {
+		if list.count(name) > lists[index].count(name) {
+			index = i
+		}
+	}
+	return index
+}
