@@ -20,9 +20,9 @@ func (s *Size) TasksOn(nodes uint32) uint32 {
 
 // GRESOn returns the total GRES of a job that gets the given number of nodes, with one item for each
 // name and type. It does not add the spare nodes; see WithSpares.
-func (r *Request) GRESOn(nodes uint32) gres.Spec {
+func (q *Request) GRESOn(nodes uint32) gres.Spec {
 	var total gres.Spec
-	lists := r.gresLists(nodes)
+	lists := q.gresLists(nodes)
 	for i, list := range lists {
 		for _, it := range list.spec {
 			if lists.largest(it.Name) == i {
@@ -34,8 +34,8 @@ func (r *Request) GRESOn(nodes uint32) gres.Spec {
 }
 
 // CountGRESOn is GRESOn for one name, of any type. It does not allocate.
-func (r *Request) CountGRESOn(name string, nodes uint32) uint64 {
-	lists := r.gresLists(nodes)
+func (q *Request) CountGRESOn(name string, nodes uint32) uint64 {
+	lists := q.gresLists(nodes)
 	return lists[lists.largest(name)].count(name)
 }
 
@@ -49,12 +49,12 @@ func (l gresList) count(name string) uint64 { return l.spec.Count(name) * l.time
 
 type gresLists [4]gresList
 
-func (r *Request) gresLists(nodes uint32) gresLists {
+func (q *Request) gresLists(nodes uint32) gresLists {
 	return gresLists{
-		{r.GRES.PerJob, 1},
-		{r.GRES.PerNode, uint64(nodes)},
-		{r.GRES.PerTask, uint64(r.Size.TasksOn(nodes))},
-		{r.GRES.PerSocket, uint64(nodes) * uint64(max(1, r.Size.SocketsPerNode))},
+		{q.GRES.PerJob, 1},
+		{q.GRES.PerNode, uint64(nodes)},
+		{q.GRES.PerTask, uint64(q.Size.TasksOn(nodes))},
+		{q.GRES.PerSocket, uint64(nodes) * uint64(max(1, q.Size.SocketsPerNode))},
 	}
 }
 
