@@ -90,6 +90,9 @@ func TestScratch_SweepsOrphans(t *testing.T) {
 	}
 	s.launch(1, "echo up; while [ ! -e $MUSTER_SCRATCH/go ]; do sleep 0.02; done", stdout("o"), withScratch(base))
 	s.waitForOutput("o", "up")
+	s.mu.Lock()
+	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}} // the node reconnects to report the size
+	s.mu.Unlock()
 	s.send(&pb.ToNode{Config: &pb.NodeConfig{ScratchDir: base}})
 	size, err := inventory.DiskMB(base)
 	if err != nil {
@@ -100,7 +103,9 @@ func TestScratch_SweepsOrphans(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(base, "n1", "1.0", "scratch", "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	s.waitReleased(1)
+	if r := s.waitReleased(1); r.Failed || r.ExitCode != 0 {
+		t.Errorf("the running job did not survive the sweep: %v", r)
+	}
 	waitRemoved(t, filepath.Join(base, "n1", "1.0"))
 }
 
