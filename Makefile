@@ -12,7 +12,7 @@
 # make bench           benchmark a cluster of three controllers and four nodes
 # make bench-live      benchmark scheduling on 10,000 simulated nodes with 100,000 pending jobs
 # make bench-packages  run the Go benchmarks
-# make chaos-selftest  check that test/chaos detects deliberately injected bugs
+# make chaos-selftest  check that test/robustness/chaos detects deliberately injected bugs
 # make ui              rebuild the web UI's bundle and check its types (needs Node.js and npm)
 # make generate        regenerate the codecs, protobuf code and reference pages
 
@@ -114,25 +114,25 @@ demo: build
 test: build
 	$(GO) vet ./...
 	$(VET_PMIX)
-	MUSTER_BIN="$(abspath $(BIN))" $(GO) run ./test/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),$(PMIX)' -timeout 10m ./test/... ./...
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) run ./test/framework/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),$(PMIX)' -timeout 10m ./test/... ./...
 
 test-full: test-packages
 	@if command -v npm >/dev/null; then $(MAKE) $(UI)/node_modules; else echo "npm is not installed: tests that need the web UI's packages are skipped"; fi
 	$(MAKE) build
 	$(GO) vet -tags '$(TAGS),full,record' ./...
 	$(VET_PMIX)
-	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 $(GO) run ./test/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),full,$(PMIX)' -timeout 90m ./test/... ./...
-	$(GO) run ./test/summary -vet=off -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition/... ./sched/... ./state
+	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 $(GO) run ./test/framework/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),full,$(PMIX)' -timeout 90m ./test/... ./...
+	$(GO) run ./test/framework/summary -vet=off -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition/... ./sched/... ./state
 
 test-packages:
 	@test/packages.sh
 
 docs-test: build
-	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -timeout 30m ./test/docs
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -timeout 30m ./test/install/docs
 
 fuzz: build
-	$(GO) test -v -count=1 -timeout 0 -run '^TestFuzz$$' ./test/requestfuzz -duration $(FUZZ_TIME) -seed $(FUZZ_SEED) -keep-going
-	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -v -count=1 -timeout 0 ./test/requestfuzz/flood -duration $(FLOOD_TIME) -seed $(FUZZ_SEED)
+	$(GO) test -v -count=1 -timeout 0 -run '^TestFuzz$$' ./test/robustness/requestfuzz -duration $(FUZZ_TIME) -seed $(FUZZ_SEED) -keep-going
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -v -count=1 -timeout 0 ./test/robustness/requestfuzz/flood -duration $(FLOOD_TIME) -seed $(FUZZ_SEED)
 
 # staticcheck is pinned in go.mod and configured in staticcheck.conf. The tags include the slow
 # tests, so that helpers which only they call are not reported as unused.
@@ -144,19 +144,19 @@ cover:
 	OUT="$(abspath $(COVER_DIR))" GO=$(GO) test/cover.sh
 
 conformance: build
-	BIN="$(abspath $(BIN))" test/conformance/run.sh
+	BIN="$(abspath $(BIN))" test/compat/conformance/run.sh
 
 bench: build
 	BIN="$(abspath $(BIN))" GO=$(GO) test/bench/run.sh $(BENCH_FLAGS)
 
 bench-live: build
-	$(GO) run ./test/livebench -bin "$(abspath $(BIN))" $(BENCH_FLAGS)
+	$(GO) run ./test/bench/livebench -bin "$(abspath $(BIN))" $(BENCH_FLAGS)
 
 bench-packages:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 chaos-selftest: build
-	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags $(TAGS),full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/chaos
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags $(TAGS),full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/robustness/chaos
 
 # make test fails if the committed bundle is out of date.
 ui: $(UI)/node_modules
@@ -172,7 +172,7 @@ $(UI)/node_modules: $(UI)/package-lock.json
 # or later, protoc-gen-go and protoc-gen-go-grpc.
 generate:
 	$(GO) generate ./internal/wire
-	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash)$$' ./conf ./cmd/slurm ./state
+	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash|TestPackagesPage)$$' ./conf ./cmd/slurm ./state ./test
 	@if command -v protoc >/dev/null; then \
 		protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative api/pb/muster.proto; \
 	else echo "protoc is not installed: api/pb was not regenerated"; fi

@@ -1,6 +1,8 @@
 package conf
 
-import "muster/partition"
+import (
+	"muster/conf/settings"
+)
 
 type accessTable struct {
 	Scrontab         bool    `toml:"scrontab" default:"true" doc:"Whether users may install crontabs (ScronParameters=enable). Existing entries keep running, and can still be removed."`
@@ -13,7 +15,7 @@ type accessTable struct {
 
 func (b *builder) buildAccess() {
 	t := &b.schema.Access
-	b.file.Cluster.Access = partition.Access{
+	b.file.Cluster.Access = settings.Access{
 		NoScrontab:       !t.Scrontab,
 		NoX11:            !t.X11,
 		NoContainers:     !t.Containers,

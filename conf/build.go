@@ -6,6 +6,7 @@ import (
 	"time"
 	_ "time/tzdata" // hosts may lack a time zone database
 
+	"muster/conf/settings"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -28,11 +29,11 @@ func (b *builder) build() *File {
 	s := b.schema
 	b.definedAt = map[string]string{}
 	b.file.User = s.User
-	b.file.Cluster = partition.Cluster{
+	b.file.Cluster = settings.Cluster{
 		Name:     s.Name,
 		TimeZone: s.TimeZone,
 		User:     s.User,
-		Timers: partition.Timers{
+		Timers: settings.Timers{
 			KillWait:              uint32(s.Timers.KillWait),
 			WaitTime:              uint32(s.Timers.WaitTime),
 			UnkillableStepTimeout: uint32(s.Timers.UnkillableStepTimeout),
@@ -46,7 +47,7 @@ func (b *builder) build() *File {
 			Lease:                 uint32(s.Timers.Lease),
 			RebootTimeout:         uint32(s.Timers.RebootTimeout),
 		},
-		Programs: partition.Programs{
+		Programs: settings.Programs{
 			Prolog:          b.programPatterns("prolog", s.Programs.Prolog),
 			Epilog:          b.programPatterns("epilog", s.Programs.Epilog),
 			PrologSlurmctld: b.programList("prolog_slurmctld", s.Programs.PrologSlurmctld),
@@ -185,20 +186,20 @@ func (b *builder) buildLimits() {
 	if l.MaxArraySize > 4000001 {
 		b.fail("limits.max_array_size", "max_array_size: want at most 4000001")
 	}
-	if l.MaxNodeCount > partition.MaxNodeCount {
-		b.fail("limits.max_node_count", "max_node_count: want at most %d", partition.MaxNodeCount)
+	if l.MaxNodeCount > settings.MaxNodeCount {
+		b.fail("limits.max_node_count", "max_node_count: want at most %d", settings.MaxNodeCount)
 	}
 	// Slurm's upper bound for MaxJobId (slurm.conf(5)).
 	if l.FirstJobID > 67108863 {
 		b.fail("limits.first_job_id", "first_job_id: want at most 67108863")
 	}
-	b.file.Cluster.Limits = partition.Limits{
+	b.file.Cluster.Limits = settings.Limits{
 		FirstJobID:   job.ID(l.FirstJobID),
 		MaxNodeCount: l.MaxNodeCount,
 		MaxArraySize: uint32(l.MaxArraySize), MaxJobs: uint32(l.MaxJobs),
 		MaxScript: uint32(l.MaxScript << 20), MaxEnv: uint32(l.MaxEnv << 20), ArchiveAfter: l.ArchiveAfter,
 		MaxUserRecordsMB: uint64(l.MaxUserRecords), MaxUserScriptsMB: uint64(l.MaxUserScripts),
-		Retention: partition.Retention{Jobs: l.KeepJobs, Steps: l.KeepSteps, Events: l.KeepEvents, Usage: l.KeepUsage},
+		Retention: settings.Retention{Jobs: l.KeepJobs, Steps: l.KeepSteps, Events: l.KeepEvents, Usage: l.KeepUsage},
 	}
 }
 
@@ -284,7 +285,7 @@ func (b *builder) buildOptions() {
 		if o.Help == "" || strings.ContainsAny(o.Help, "\n\x00") {
 			b.fail(path, "option %s: help must be a one-line description", o.Name)
 		}
-		b.file.Cluster.Options = append(b.file.Cluster.Options, partition.SiteOption{Name: o.Name, Help: o.Help, TakesValue: o.Value})
+		b.file.Cluster.Options = append(b.file.Cluster.Options, settings.SiteOption{Name: o.Name, Help: o.Help, TakesValue: o.Value})
 	}
 }
 

@@ -19,12 +19,12 @@ import (
 
 	"github.com/BurntSushi/toml"
 
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 // File is a parsed and validated cluster.toml.
 type File struct {
-	Cluster     partition.Cluster
+	Cluster     settings.Cluster
 	User        string   // user that controllers switch to; "" means no switch
 	Controllers []Daemon // in file order; the number of voters is odd
 	Nodes       []Daemon // parallel to Cluster.Nodes

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
@@ -132,7 +133,7 @@ func TestTooManyPartitions(t *testing.T) {
 
 func TestContainersAndCache(t *testing.T) {
 	c := parse(t, minimalConfig).Cluster
-	if !reflect.DeepEqual(c.Containers, partition.Containers{}) || c.Cache != (partition.Cache{}) {
+	if !reflect.DeepEqual(c.Containers, settings.Containers{}) || c.Cache != (settings.Cache{}) {
 		t.Errorf("defaults are %+v and %+v, want zero values", c.Containers, c.Cache)
 	}
 	c = parse(t, minimalConfig+`
@@ -149,7 +150,7 @@ size = "2G"
 shared_dir = "/shared/cache"
 shared_size = "1G"
 `).Cluster
-	want := partition.Containers{
+	want := settings.Containers{
 		NoMountHome: true, RemapRoot: true, ReadOnly: true,
 		Mounts:  []job.ContainerMount{{Source: "/data", Target: "/mnt", Flags: []string{"ro", "nofail"}}},
 		CDIDirs: []string{"/opt/cdi"}, InsecureRegistries: []string{"registry.example.com:5000"},
@@ -157,7 +158,7 @@ shared_size = "1G"
 	if !reflect.DeepEqual(c.Containers, want) {
 		t.Errorf("got %+v, want %+v", c.Containers, want)
 	}
-	if want := (partition.Cache{Dir: "/nvme/cache", SizeMB: 2048, SharedDir: "/shared/cache", SharedSizeMB: 1024}); c.Cache != want {
+	if want := (settings.Cache{Dir: "/nvme/cache", SizeMB: 2048, SharedDir: "/shared/cache", SharedSizeMB: 1024}); c.Cache != want {
 		t.Errorf("got %+v, want %+v", c.Cache, want)
 	}
 }
@@ -411,7 +412,7 @@ func TestValues(t *testing.T) {
 }
 
 func TestConformanceFile(t *testing.T) {
-	f, err := Load("../test/conformance/cluster.toml")
+	f, err := Load("../test/compat/conformance/cluster.toml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,14 +3,14 @@ package conf
 import (
 	"net/url"
 
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 )
 
 // buildContainers validates and converts the [containers] table.
 func (b *builder) buildContainers() {
 	s := b.schema.Containers
-	c := partition.Containers{
+	c := settings.Containers{
 		NoMountHome: !s.MountHome, RemapRoot: s.RemapRoot, ReadOnly: !s.Writable,
 		CDIDirs: s.CDIDirs, InsecureRegistries: s.InsecureRegistries,
 	}
@@ -57,5 +57,5 @@ func (b *builder) buildCache() {
 	if s.SharedSize != 0 && s.SharedDir == "" {
 		b.fail("cache.shared_size", "shared_size needs shared_dir")
 	}
-	b.file.Cluster.Cache = partition.Cache{Dir: s.Dir, SizeMB: uint64(s.Size), SharedDir: s.SharedDir, SharedSizeMB: uint64(s.SharedSize)}
+	b.file.Cluster.Cache = settings.Cache{Dir: s.Dir, SizeMB: uint64(s.Size), SharedDir: s.SharedDir, SharedSizeMB: uint64(s.SharedSize)}
 }

@@ -4,13 +4,13 @@ import (
 	"slices"
 	"strings"
 
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 // buildHealthCheck converts the keys of [programs] that configure the HealthCheckProgram.
 func (b *builder) buildHealthCheck() {
 	p := &b.schema.Programs
-	h := partition.HealthCheck{
+	h := settings.HealthCheck{
 		Program:  b.absolutePath("programs", "health_check", p.HealthCheck),
 		Interval: uint32(p.HealthCheckInterval),
 		Timeout:  uint32(p.HealthCheckTimeout),
@@ -23,26 +23,26 @@ func (b *builder) buildHealthCheck() {
 }
 
 // healthCheckStates parses the comma-separated values of health_check_node_state.
-func (b *builder) healthCheckStates(list string) partition.HealthCheckStates {
+func (b *builder) healthCheckStates(list string) settings.HealthCheckStates {
 	const key = "health_check_node_state"
-	names := partition.HealthCheckStateNames()
-	var states partition.HealthCheckStates
+	names := settings.HealthCheckStateNames()
+	var states settings.HealthCheckStates
 	for word := range strings.SplitSeq(list, ",") {
 		name := b.oneOf("programs", key, strings.TrimSpace(word), append(names, "ANY")...)
 		if i := slices.Index(names, name); i >= 0 {
 			states |= 1 << i
 		} else if name == "ANY" {
-			states |= partition.HealthCheckAny
+			states |= settings.HealthCheckAny
 		}
 	}
-	for _, only := range []partition.HealthCheckStates{partition.HealthCheckStartOnly, partition.HealthCheckRebootOnly} {
+	for _, only := range []settings.HealthCheckStates{settings.HealthCheckStartOnly, settings.HealthCheckRebootOnly} {
 		if states&only != 0 && states != only {
 			b.fail("programs."+key, "%s: %s cannot be combined with other values", key, only)
 			break
 		}
 	}
-	if states == partition.HealthCheckCycle {
-		states |= partition.HealthCheckAny
+	if states == settings.HealthCheckCycle {
+		states |= settings.HealthCheckAny
 	}
 	return states
 }

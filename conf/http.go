@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 // fallbackHTTPPort replaces the default http_port of a controller that uses 6820 as its port, as
@@ -26,7 +26,7 @@ func (b *builder) addHTTPEndpoint(path string, c *controllerTable) {
 		c.HTTPPort = fallbackHTTPPort
 	}
 	http := &b.file.Cluster.HTTP
-	http.Endpoints = append(http.Endpoints, partition.HTTPEndpoint{Controller: c.Name, Bind: cmp.Or(c.HTTPBind, c.Bind), Port: c.HTTPPort})
+	http.Endpoints = append(http.Endpoints, settings.HTTPEndpoint{Controller: c.Name, Bind: cmp.Or(c.HTTPBind, c.Bind), Port: c.HTTPPort})
 }
 
 // buildHTTPAccess sets which HTTP clients are trusted, and how far.

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 func TestParse_HTTPEndpoint(t *testing.T) {
-	for keys, want := range map[string][]partition.HTTPEndpoint{
+	for keys, want := range map[string][]settings.HTTPEndpoint{
 		"":                  {{Controller: "c", Port: 6820}},
 		"port = 6820":       {{Controller: "c", Port: 6822}},
 		"http_port = 0":     nil,

@@ -3,7 +3,7 @@ package conf
 import (
 	"strings"
 
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 // buildNodeSets adds the node sets. The nodes must have been added.
@@ -14,17 +14,17 @@ func (b *builder) buildNodeSets() {
 			continue
 		}
 		_, isNode := b.definedAt["node "+t.Name]
-		if isNode || strings.EqualFold(t.Name, partition.AllNodes) {
+		if isNode || strings.EqualFold(t.Name, settings.AllNodes) {
 			b.fail(path+".name", "node set %s: the name must differ from ALL and from every node's name", t.Name)
 			continue
 		}
 		if t.Feature != "" {
 			b.checkFeature(path+".feature", t.Feature)
 		}
-		if t.Nodes != "" && !strings.EqualFold(t.Nodes, partition.AllNodes) {
+		if t.Nodes != "" && !strings.EqualFold(t.Nodes, settings.AllNodes) {
 			b.checkDeclared(path, "node set "+t.Name, b.expand(path, "nodes", t.Nodes))
 		}
-		b.file.Cluster.NodeSets = append(b.file.Cluster.NodeSets, partition.NodeSet(t))
+		b.file.Cluster.NodeSets = append(b.file.Cluster.NodeSets, settings.NodeSet(t))
 	}
 }
 
@@ -40,8 +40,8 @@ func (b *builder) checkDeclared(path, owner string, names []string) {
 
 // partitionNodes verifies that a partition's nodes and node sets exist, and returns its node list.
 func (b *builder) partitionNodes(path string, p *partitionTable) string {
-	if strings.EqualFold(p.Nodes, partition.AllNodes) {
-		return partition.AllNodes
+	if strings.EqualFold(p.Nodes, settings.AllNodes) {
+		return settings.AllNodes
 	}
 	selector, err := b.file.Cluster.NodeSelector(p.Nodes)
 	if err != nil {

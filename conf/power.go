@@ -3,6 +3,7 @@ package conf
 import (
 	"strings"
 
+	"muster/conf/settings"
 	"muster/partition"
 )
 
@@ -36,7 +37,7 @@ func (t *suspendTime) set(v any) error {
 // buildPower validates and converts the [power] table. It needs the nodes and partitions.
 func (b *builder) buildPower() {
 	t := &b.schema.Power
-	power := partition.Power{
+	power := settings.Power{
 		SuspendProgram:    b.powerProgram("suspend_program", t.SuspendProgram),
 		ResumeProgram:     b.powerProgram("resume_program", t.ResumeProgram),
 		ResumeFailProgram: b.powerProgram("resume_fail_program", t.ResumeFailProgram),

@@ -1,7 +1,7 @@
 package conf
 
 import (
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 type recoveryTable struct {
@@ -24,7 +24,7 @@ type recoveryTable struct {
 // buildRecovery validates and converts the [recovery] table.
 func (b *builder) buildRecovery() {
 	t := b.schema.Recovery
-	b.file.Cluster.Recovery = partition.Recovery{
+	b.file.Cluster.Recovery = settings.Recovery{
 		SpareWait:            uint32(t.SpareWait),
 		MaxRestarts:          uint32(t.MaxRestarts),
 		MaxRestartsLimit:     uint32(max(t.MaxRestartsLimit, t.MaxRestarts)),

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"muster/conf/jobsubmit"
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 )
@@ -29,7 +30,7 @@ func (b *builder) buildRules() {
 		}
 		b.checkPartitionsExist(path+".partitions", r.Partitions)
 		b.checkPartitionsExist(path+".set_partitions", r.SetPartitions)
-		b.file.Cluster.Rules = append(b.file.Cluster.Rules, partition.SubmitRule{
+		b.file.Cluster.Rules = append(b.file.Cluster.Rules, settings.SubmitRule{
 			Name: r.Name, Users: r.Users, Groups: r.Groups, Accounts: r.Accounts, Partitions: r.Partitions, QOS: r.QOS,
 			Device: r.Device, NodesOver: uint32(r.NodesOver), TimeOver: job.Minutes(r.TimeOver),
 			Reject: r.Refuse, SetPartitions: r.SetPartitions, SetAccount: r.SetAccount, SetQOS: r.SetQOS,
@@ -62,5 +63,5 @@ func (b *builder) buildSubmitScript() {
 	if _, err := jobsubmit.Parse(t.Program, uint64(t.MaxSteps)); err != nil {
 		b.fail("submit.program", "program: %v", err)
 	}
-	b.file.Cluster.JobSubmit = partition.JobSubmitScript{Source: t.Program, MaxSteps: t.MaxSteps, FailOpen: t.OnFailure == "admit"}
+	b.file.Cluster.JobSubmit = settings.JobSubmitScript{Source: t.Program, MaxSteps: t.MaxSteps, FailOpen: t.OnFailure == "admit"}
 }

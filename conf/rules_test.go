@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 const withPartitions = minimalConfig + "[[partition]]\nname = \"main\"\n[[partition]]\nname = \"gpu\"\n"
@@ -29,7 +29,7 @@ set_qos = "high"
 name = "closed"
 refuse = "Closed until Monday"
 `)
-	want := []partition.SubmitRule{
+	want := []settings.SubmitRule{
 		{Name: "gpus", Users: []string{"alice", "bob"}, Groups: []string{"phys"}, Accounts: []string{"a"}, Partitions: []string{"main"}, QOS: []string{"normal"},
 			Device: "gpu", NodesOver: 2, TimeOver: 1440, SetPartitions: []string{"gpu"}, SetAccount: "b", SetQOS: "high"},
 		{Name: "closed", Reject: "Closed until Monday"},

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 // buildScratch validates and converts the [scratch] table.
@@ -26,7 +26,7 @@ func (b *builder) buildScratch() {
 	if len(s.Copy) > 0 && s.CopyTimeout == 0 {
 		b.fail("scratch.copy_timeout", "copy_timeout: want at least 1s")
 	}
-	b.file.Cluster.Scratch = partition.Scratch{Base: s.Base, Private: s.Private, Copy: s.Copy, CopyTimeout: uint32(s.CopyTimeout)}
+	b.file.Cluster.Scratch = settings.Scratch{Base: s.Base, Private: s.Private, Copy: s.Copy, CopyTimeout: uint32(s.CopyTimeout)}
 	if s.Base != "" {
 		b.checkScratchBase("scratch", "base", s.Base)
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"muster/conf/settings"
 	"muster/internal/loopback"
-	"muster/partition"
 )
 
 type webTable struct {
@@ -61,7 +61,7 @@ func (b *builder) buildOIDC() {
 	if slices.Contains(t.OIDCSystemUsers, "root") {
 		b.fail("web.oidc_system_users", "oidc_system_users: the provider cannot act for root")
 	}
-	b.file.Cluster.HTTP.OIDC = partition.OIDC{
+	b.file.Cluster.HTTP.OIDC = settings.OIDC{
 		Issuer:           t.OIDCIssuer,
 		ClientID:         t.OIDCClientID,
 		ClientSecretFile: b.absolutePath("web", "oidc_client_secret_file", t.OIDCClientSecretFile),

@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/hostcheck"
+	"muster/health/hostcheck"
 	"muster/internal/wire"
 )
 

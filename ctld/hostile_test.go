@@ -23,7 +23,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/sched"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func startSingleController(t *testing.T) (*testCluster, *runningController) {

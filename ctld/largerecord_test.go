@@ -13,7 +13,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
-	"muster/ctld/recovery"
+	"muster/ctld/restore"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
@@ -71,7 +71,7 @@ func TestLargeJobRecord_IsReadBack(t *testing.T) {
 		t.Fatalf("backup: %v", end.Err)
 	}
 	var file bytes.Buffer
-	w, err := recovery.NewWriter(&file)
+	w, err := restore.NewWriter(&file)
 	for i := 0; err == nil && i < len(chunks); i++ {
 		err = w.Add(chunks[i])
 	}
@@ -82,7 +82,7 @@ func TestLargeJobRecord_IsReadBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	result, err := recovery.Restore(&file, recovery.RestoreOptions{
+	result, err := restore.Restore(&file, restore.RestoreOptions{
 		Name: "c1", Data: filepath.Join(dir, "data"), Config: filepath.Join(dir, "cluster.toml"), Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil || result.Records != records {

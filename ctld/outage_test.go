@@ -14,7 +14,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
-	"muster/ctld/recovery"
+	"muster/ctld/restore"
 	"muster/internal/clock"
 	"muster/internal/wire"
 	"muster/job"
@@ -216,7 +216,7 @@ func testOutage(t *testing.T, outage time.Duration) {
 func (tc *testCluster) writeBackup(leader *runningController) *bytes.Buffer {
 	tc.t.Helper()
 	var b bytes.Buffer
-	w, err := recovery.NewWriter(&b)
+	w, err := restore.NewWriter(&b)
 	if err == nil {
 		err = leader.Backup(tc.t.Context(), func(p *api.BackupPart) error { return w.Add(wire.Encode(nil, p)) })
 	}
@@ -248,7 +248,7 @@ func TestRestore_DayOldBackup(t *testing.T) {
 	if err := os.Rename(cfg.Data, filepath.Join(tc.dir, "lost")); err != nil {
 		t.Fatal(err)
 	}
-	result, err := recovery.Restore(backup, recovery.RestoreOptions{Name: "c1", Data: cfg.Data, Config: cfg.File, Log: slog.New(slog.DiscardHandler)})
+	result, err := restore.Restore(backup, restore.RestoreOptions{Name: "c1", Data: cfg.Data, Config: cfg.File, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"muster/api"
-	"muster/hostcheck"
+	"muster/health/hostcheck"
 	"muster/internal/wire"
 )
 

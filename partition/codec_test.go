@@ -9,7 +9,7 @@ import (
 
 func TestCodecs(t *testing.T) {
 	for _, m := range []wire.Message{
-		new(Cluster), new(Timers), new(Limits), new(Policy), new(GRESPolicy), new(Priority), new(TRESWeight), new(Price), new(Node),
+		new(Policy), new(GRESPolicy), new(Priority), new(TRESWeight), new(Price), new(Node),
 		new(Hardware), new(Partition), new(Reservation), new(License),
 	} {
 		wiretest.RoundTrip(t, m)

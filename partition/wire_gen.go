@@ -8,63 +8,6 @@ import (
 )
 
 // Code implements wire.Message.
-func (a *Access) Code(coder *wire.Coder) {
-	coder.Bool(1, &a.NoScrontab)
-	coder.Bool(2, &a.NoX11)
-	coder.Bool(3, &a.NoContainers)
-	coder.Bool(4, &a.NoMetrics)
-	coder.Bool(5, &a.NoUserTokens)
-	wire.Uint(coder, 6, &a.MaxTokenLifespan)
-}
-
-// Code implements wire.Message.
-func (c *Cache) Code(coder *wire.Coder) {
-	coder.String(1, &c.Dir)
-	coder.Uint64(2, &c.SizeMB)
-	coder.String(3, &c.SharedDir)
-	coder.Uint64(4, &c.SharedSizeMB)
-}
-
-// Code implements wire.Message.
-func (c *Cluster) Code(coder *wire.Coder) {
-	coder.String(1, &c.Name)
-	coder.String(2, &c.TimeZone)
-	coder.String(3, &c.Source)
-	wire.Slice(coder, 4, &c.Nodes)
-	wire.Slice(coder, 5, &c.Partitions)
-	wire.Slice(coder, 6, &c.Licenses)
-	wire.Struct(coder, 7, &c.Timers)
-	wire.Struct(coder, 8, &c.Limits)
-	wire.Struct(coder, 9, &c.Policy)
-	wire.Pointers(coder, 10, &c.Topologies)
-	wire.Struct(coder, 11, &c.Programs)
-	wire.Slice(coder, 12, &c.Rules)
-	wire.Struct(coder, 13, &c.JobSubmit)
-	wire.Struct(coder, 14, &c.Scratch)
-	wire.Slice(coder, 15, &c.Options)
-	wire.Struct(coder, 20, &c.Health)
-	wire.Struct(coder, 66, &c.HTTP)
-	wire.Struct(coder, 76, &c.Notify)
-	wire.Struct(coder, 110, &c.Recovery)
-	wire.Struct(coder, 150, &c.Containers)
-	wire.Struct(coder, 151, &c.Cache)
-	wire.Slice(coder, 200, &c.NodeSets)
-	wire.Struct(coder, 210, &c.Power)
-	coder.String(211, &c.User)
-	wire.Struct(coder, 212, &c.Access)
-}
-
-// Code implements wire.Message.
-func (c *Containers) Code(coder *wire.Coder) {
-	coder.Bool(1, &c.NoMountHome)
-	coder.Bool(2, &c.RemapRoot)
-	coder.Bool(3, &c.ReadOnly)
-	wire.Slice(coder, 4, &c.Mounts)
-	wire.Texts(coder, 5, &c.CDIDirs)
-	wire.Texts(coder, 6, &c.InsecureRegistries)
-}
-
-// Code implements wire.Message.
 func (d *DynamicNode) Code(coder *wire.Coder) {
 	coder.Uint64(1, &d.TokenID)
 	wire.Struct(coder, 2, &d.FeatureLimit)
@@ -98,25 +41,6 @@ func (g *GRESPolicy) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (h *HTTP) Code(coder *wire.Coder) {
-	wire.Slice(coder, 1, &h.Endpoints)
-	wire.Texts(coder, 2, &h.TrustedNetworks)
-	coder.Bool(3, &h.IgnorePrivateData)
-	coder.String(170, &h.PublicURL)
-	coder.String(171, &h.CertFile)
-	coder.String(172, &h.KeyFile)
-	wire.Uint(coder, 173, &h.SessionLifetime)
-	wire.Struct(coder, 174, &h.OIDC)
-}
-
-// Code implements wire.Message.
-func (h *HTTPEndpoint) Code(coder *wire.Coder) {
-	coder.String(1, &h.Controller)
-	coder.String(2, &h.Bind)
-	wire.Uint(coder, 3, &h.Port)
-}
-
-// Code implements wire.Message.
 func (h *Hardware) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &h.Boards)
 	wire.Uint(coder, 2, &h.Sockets)
@@ -127,21 +51,6 @@ func (h *Hardware) Code(coder *wire.Coder) {
 	coder.Uint64(7, &h.TmpDiskMB)
 	wire.Uint(coder, 8, &h.CoreSpec)
 	coder.Uint64(9, &h.MemSpecMB)
-}
-
-// Code implements wire.Message.
-func (h *HealthCheck) Code(coder *wire.Coder) {
-	coder.String(1, &h.Program)
-	wire.Uint(coder, 2, &h.Interval)
-	wire.Uint(coder, 3, &h.Timeout)
-	wire.Uint(coder, 4, &h.States)
-}
-
-// Code implements wire.Message.
-func (j *JobSubmitScript) Code(coder *wire.Coder) {
-	coder.String(1, &j.Source)
-	wire.Uint(coder, 2, &j.MaxSteps)
-	coder.Bool(3, &j.FailOpen)
 }
 
 // Code implements wire.Message.
@@ -161,20 +70,6 @@ func (l *Leaf) Code(coder *wire.Coder) {
 func (l *License) Code(coder *wire.Coder) {
 	coder.String(1, &l.Name)
 	wire.Uint(coder, 2, &l.Total)
-}
-
-// Code implements wire.Message.
-func (l *Limits) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &l.MaxArraySize)
-	wire.Uint(coder, 2, &l.MaxJobs)
-	wire.Uint(coder, 3, &l.MaxScript)
-	wire.Uint(coder, 4, &l.MaxEnv)
-	wire.Uint(coder, 5, &l.ArchiveAfter)
-	wire.Struct(coder, 6, &l.Retention)
-	coder.Uint64(20, &l.MaxUserRecordsMB)
-	coder.Uint64(21, &l.MaxUserScriptsMB)
-	wire.Uint(coder, 200, &l.MaxNodeCount)
-	wire.Uint(coder, 245, &l.FirstJobID)
 }
 
 // Code implements wire.Message.
@@ -238,23 +133,6 @@ func (n *NodePower) Code(coder *wire.Coder) {
 	coder.Bool(5, &n.Undrain)
 	wire.Slice(coder, 6, &n.Tokens)
 	wire.Int(coder, 7, &n.CertifiedAt)
-}
-
-// Code implements wire.Message.
-func (n *NodeSet) Code(coder *wire.Coder) {
-	coder.String(1, &n.Name)
-	coder.String(2, &n.Feature)
-	coder.String(3, &n.Nodes)
-}
-
-// Code implements wire.Message.
-func (o *OIDC) Code(coder *wire.Coder) {
-	coder.String(1, &o.Issuer)
-	coder.String(2, &o.ClientID)
-	coder.String(3, &o.ClientSecretFile)
-	coder.String(4, &o.UserClaim)
-	coder.String(5, &o.UserSuffix)
-	wire.Texts(coder, 6, &o.SystemUsers)
 }
 
 // Code implements wire.Message.
@@ -344,19 +222,6 @@ func (p *Policy) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (p *Power) Code(coder *wire.Coder) {
-	coder.String(1, &p.SuspendProgram)
-	coder.String(2, &p.ResumeProgram)
-	coder.String(3, &p.ResumeFailProgram)
-	wire.Struct(coder, 4, &p.Timers)
-	wire.Uint(coder, 5, &p.SuspendRate)
-	wire.Uint(coder, 6, &p.ResumeRate)
-	wire.Struct(coder, 7, &p.Exclusions)
-	coder.Bool(8, &p.IdleOnNodeSuspend)
-	coder.Bool(9, &p.ExclusionsChanged)
-}
-
-// Code implements wire.Message.
 func (p *PowerTimers) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.SuspendTime)
 	wire.Uint(coder, 2, &p.SuspendTimeout)
@@ -405,47 +270,12 @@ func (p *Priority) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (p *Programs) Code(coder *wire.Coder) {
-	wire.Texts(coder, 1, &p.Prolog)
-	wire.Texts(coder, 2, &p.Epilog)
-	wire.Uint(coder, 3, &p.Timeout)
-	coder.String(4, &p.TaskProlog)
-	coder.String(5, &p.TaskEpilog)
-	coder.String(6, &p.SrunProlog)
-	coder.String(7, &p.SrunEpilog)
-	coder.String(8, &p.MPI)
-	coder.String(9, &p.Reboot)
-	wire.Struct(coder, 10, &p.Ports)
-	wire.Struct(coder, 43, &p.HealthCheck)
-	wire.Texts(coder, 75, &p.PrologSlurmctld)
-	wire.Texts(coder, 76, &p.EpilogSlurmctld)
-	coder.String(85, &p.UnkillableStep)
-	coder.Bool(90, &p.UseInteractiveStep)
-	coder.String(91, &p.InteractiveStepOptions)
-}
-
-// Code implements wire.Message.
 func (r *Reboot) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &r.Issued)
 	coder.Bool(2, &r.Drained)
 	coder.Bool(3, &r.Resume)
 	coder.Bool(4, &r.Down)
 	coder.Bool(43, &r.Repair)
-}
-
-// Code implements wire.Message.
-func (r *Recovery) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &r.SpareWait)
-	wire.Uint(coder, 2, &r.MaxRestarts)
-	wire.Uint(coder, 3, &r.MaxBackoff)
-	wire.Uint(coder, 4, &r.MaxRestartsLimit)
-	coder.String(15, &r.StackDumpProgram)
-	wire.Uint(coder, 16, &r.StackDumpTimeout)
-	coder.Bool(17, &r.StackDumpPrivileged)
-	wire.Uint(coder, 23, &r.StragglerWindow)
-	wire.Uint(coder, 24, &r.StragglerWindows)
-	wire.Uint(coder, 25, &r.StragglerPercent)
-	coder.Bool(27, &r.ResumeAfterTimeLimit)
 }
 
 // Code implements wire.Message.
@@ -483,46 +313,6 @@ func (r *ReservedGRES) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (r *Retention) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &r.Jobs)
-	wire.Uint(coder, 2, &r.Steps)
-	wire.Uint(coder, 3, &r.Events)
-	wire.Uint(coder, 4, &r.Usage)
-}
-
-// Code implements wire.Message.
-func (s *Scratch) Code(coder *wire.Coder) {
-	wire.Texts(coder, 1, &s.Private)
-	wire.Texts(coder, 2, &s.Copy)
-	wire.Uint(coder, 3, &s.CopyTimeout)
-	coder.String(200, &s.Base)
-}
-
-// Code implements wire.Message.
-func (s *SiteOption) Code(coder *wire.Coder) {
-	coder.String(1, &s.Name)
-	coder.String(2, &s.Help)
-	coder.Bool(3, &s.TakesValue)
-}
-
-// Code implements wire.Message.
-func (s *SubmitRule) Code(coder *wire.Coder) {
-	coder.String(1, &s.Name)
-	wire.Texts(coder, 2, &s.Users)
-	wire.Texts(coder, 3, &s.Groups)
-	wire.Texts(coder, 4, &s.Accounts)
-	wire.Texts(coder, 5, &s.Partitions)
-	wire.Texts(coder, 6, &s.QOS)
-	coder.String(7, &s.Device)
-	wire.Uint(coder, 8, &s.NodesOver)
-	wire.Uint(coder, 9, &s.TimeOver)
-	coder.String(10, &s.Reject)
-	wire.Texts(coder, 11, &s.SetPartitions)
-	coder.String(12, &s.SetAccount)
-	coder.String(13, &s.SetQOS)
-}
-
-// Code implements wire.Message.
 func (s *SuspendExclusions) Code(coder *wire.Coder) {
 	coder.String(1, &s.Nodes)
 	wire.Texts(coder, 2, &s.Partitions)
@@ -533,22 +323,6 @@ func (s *SuspendExclusions) Code(coder *wire.Coder) {
 func (t *TRESWeight) Code(coder *wire.Coder) {
 	coder.String(1, &t.TRES)
 	coder.Uint64(2, &t.Weight)
-}
-
-// Code implements wire.Message.
-func (t *Timers) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &t.KillWait)
-	wire.Uint(coder, 2, &t.MinJobAge)
-	wire.Uint(coder, 3, &t.NodeTimeout)
-	wire.Uint(coder, 4, &t.NotRespondingTimeout)
-	wire.Uint(coder, 5, &t.HeartbeatInterval)
-	wire.Uint(coder, 6, &t.OverTimeLimit)
-	wire.Uint(coder, 7, &t.SampleInterval)
-	wire.Uint(coder, 8, &t.BatchStartTimeout)
-	wire.Uint(coder, 9, &t.Lease)
-	wire.Uint(coder, 10, &t.RebootTimeout)
-	wire.Uint(coder, 85, &t.WaitTime)
-	wire.Uint(coder, 86, &t.UnkillableStepTimeout)
 }
 
 // Code implements wire.Message.

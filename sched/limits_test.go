@@ -8,7 +8,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/sched/limits"
-	"muster/test/accounts"
+	"muster/test/framework/accounts"
 )
 
 // asRoot submits a job under the association and QOS of accounts.RegistryWithQOS.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 )
@@ -23,7 +24,7 @@ func newCheckpointHarness(t *testing.T, action job.NodeFailAction) (*harness, jo
 func (h *harness) configureResume(isAllowed bool) {
 	c := testCluster("n1", "n2", "n3", "n4")
 	c.Timers.KillWait = 30
-	c.Recovery = partition.Recovery{MaxRestarts: 1, SpareWait: 60, ResumeAfterTimeLimit: isAllowed}
+	c.Recovery = settings.Recovery{MaxRestarts: 1, SpareWait: 60, ResumeAfterTimeLimit: isAllowed}
 	h.must(&Configure{Cluster: c})
 }
 

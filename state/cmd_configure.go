@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
@@ -23,10 +24,10 @@ import (
 // ConfigConflict.Fenced). Removing a node that has joined also needs Force, because its revocation
 // cannot be undone.
 type Configure struct {
-	Cluster    partition.Cluster `wire:"1"`
-	BaseSerial uint64            `wire:"2"` // serial of the configuration that was edited; 0 skips the check
-	Force      bool              `wire:"3"`
-	RollbackTo uint64            `wire:"4"` // serial of the earlier configuration being restored, or 0
+	Cluster    settings.Cluster `wire:"1"`
+	BaseSerial uint64           `wire:"2"` // serial of the configuration that was edited; 0 skips the check
+	Force      bool             `wire:"3"`
+	RollbackTo uint64           `wire:"4"` // serial of the earlier configuration being restored, or 0
 	// ControllersOnly states that only the [[controller]] tables changed. Nodes and partitions then
 	// keep the changes made with scontrol.
 	ControllersOnly bool `wire:"235"`
@@ -88,7 +89,7 @@ func (c *Configure) apply(m *Machine) Result {
 }
 
 // NodesRemovedBy returns the declared nodes that a new configuration no longer lists.
-func (s *Snapshot) NodesRemovedBy(next *partition.Cluster) []*partition.Node {
+func (s *Snapshot) NodesRemovedBy(next *settings.Cluster) []*partition.Node {
 	declared := make(map[string]bool, len(next.Nodes))
 	for i := range next.Nodes {
 		declared[next.Nodes[i].Name] = true
@@ -114,7 +115,7 @@ func (m *Machine) configureTrust(c *Configure, removed []*partition.Node) {
 }
 
 // setCluster replaces the configuration record and updates the state hash.
-func (m *Machine) setCluster(c *partition.Cluster) {
+func (m *Machine) setCluster(c *settings.Cluster) {
 	m.work.hash.sub(m.work.clusterHash)
 	m.work.cluster = c
 	m.work.clusterHash = m.hasher.hashRecord(tableCluster, 0, c)
@@ -122,7 +123,7 @@ func (m *Machine) setCluster(c *partition.Cluster) {
 }
 
 // validateCluster returns why a configuration is invalid, or "" if it is valid.
-func validateCluster(c *partition.Cluster) string {
+func validateCluster(c *settings.Cluster) string {
 	if len(wire.Encode(nil, c)) == 0 {
 		return "the configuration is empty"
 	}
@@ -142,7 +143,7 @@ func validateCluster(c *partition.Cluster) string {
 }
 
 // validateNames returns an error text if a node or partition name is empty or duplicated.
-func validateNames(c *partition.Cluster) string {
+func validateNames(c *settings.Cluster) string {
 	seen := make(map[string]bool, len(c.Nodes))
 	for i := range c.Nodes {
 		name := c.Nodes[i].Name
@@ -164,7 +165,7 @@ func validateNames(c *partition.Cluster) string {
 
 // validateNodeList returns an error text if a partition's node list is malformed or names a node that
 // does not exist.
-func validateNodeList(c *partition.Cluster, p *partition.Partition, exists func(name string) bool) string {
+func validateNodeList(c *settings.Cluster, p *partition.Partition, exists func(name string) bool) string {
 	selector, err := c.NodeSelector(p.NodeList)
 	if err != nil {
 		return fmt.Sprintf("partition %s: nodes: %v", p.Name, err)
@@ -179,7 +180,7 @@ func validateNodeList(c *partition.Cluster, p *partition.Partition, exists func(
 
 // configureNodes updates the node table to match the new configuration c. Existing nodes keep
 // their ID and state. The jobs in conflicts no longer fit and are failed.
-func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []ConfigConflict) {
+func (m *Machine) configureNodes(before, c *settings.Cluster, conflicts []ConfigConflict) {
 	oldDefs := make(map[string]*partition.Node, len(before.Nodes))
 	for i := range before.Nodes {
 		oldDefs[before.Nodes[i].Name] = &before.Nodes[i]
@@ -316,7 +317,7 @@ func sameGRES(a, b *gres.Inventory) bool {
 }
 
 // configurePartitions replaces all partitions with those of the configuration c.
-func (m *Machine) configurePartitions(c *partition.Cluster) {
+func (m *Machine) configurePartitions(c *settings.Cluster) {
 	for _, p := range m.work.partitions {
 		m.work.hash.sub(p.hash)
 	}

@@ -6,12 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 )
 
 // clusterWith returns the test cluster with its first node modified by f.
-func clusterWith(f func(*partition.Node)) partition.Cluster {
+func clusterWith(f func(*partition.Node)) settings.Cluster {
 	c := testCluster("n1", "n2", "n3", "n4")
 	f(&c.Nodes[0])
 	return c
@@ -21,7 +22,7 @@ func clusterWith(f func(*partition.Node)) partition.Cluster {
 // other is rejected without effect, naming the job and node, and ends the job if forced.
 func TestConfigure_ConflictRequiresForce(t *testing.T) {
 	for name, c := range map[string]struct {
-		file    partition.Cluster
+		file    settings.Cluster
 		wantErr string // expected part of the error text; "" if accepted
 	}{
 		"more memory":                    {clusterWith(func(n *partition.Node) { n.Declared.MemoryMB = 9000 }), ""},
@@ -192,7 +193,7 @@ func TestConfigure_KeepsReportedValues(t *testing.T) {
 
 func TestConfigure_History(t *testing.T) {
 	h := newHarness(t)
-	text := func(s string) partition.Cluster {
+	text := func(s string) settings.Cluster {
 		c := testCluster("n1")
 		c.Source = s
 		return c

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -23,7 +24,7 @@ func (*CreateNodes) Kind() Kind { return KindCreateNodes }
 func (c *CreateNodes) apply(m *Machine) Result {
 	limit := m.work.cluster.NodeLimit()
 	if m.work.cluster.Limits.MaxNodeCount == 0 {
-		limit = partition.MaxNodeCount
+		limit = settings.MaxNodeCount
 	}
 	if result := m.work.checkNodeCount(len(c.Nodes), limit); result.Code != OK {
 		return result
@@ -59,7 +60,7 @@ func (s *Snapshot) checkNewNodeName(name string) Result {
 		return Result{Code: Exists, Text: fmt.Sprintf("node %s already exists", name)}
 	case s.cluster.NodeSet(name) != nil:
 		return Result{Code: Exists, Text: fmt.Sprintf("%s is the name of a node set", name)}
-	case name == "" || strings.EqualFold(name, partition.AllNodes):
+	case name == "" || strings.EqualFold(name, settings.AllNodes):
 		return Result{Code: Invalid, Text: fmt.Sprintf("%q is not a valid node name", name)}
 	}
 	return Result{}
@@ -298,7 +299,7 @@ func (m *Machine) updateMembership(ids []job.NodeID) {
 
 // selectNodes returns the members of a partition: the listed nodes that exist, followed by the other
 // selected nodes in the cluster's order.
-func (m *Machine) selectNodes(selector *partition.NodeSelector) []job.NodeID {
+func (m *Machine) selectNodes(selector *settings.NodeSelector) []job.NodeID {
 	ids := slices.DeleteFunc(m.nodeIDs(selector.Names), func(id job.NodeID) bool { return m.work.Node(id).AwaitsHardware() })
 	if !selector.IsOpen() {
 		return ids

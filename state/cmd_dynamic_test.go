@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
@@ -13,10 +14,10 @@ import (
 
 // dynamicCluster returns a configuration with room for maxNodes nodes, in which the partition "fast"
 // selects nodes by the feature of that name.
-func dynamicCluster(maxNodes uint32, declared ...string) partition.Cluster {
+func dynamicCluster(maxNodes uint32, declared ...string) settings.Cluster {
 	c := testCluster(declared...)
 	c.Limits.MaxNodeCount = maxNodes
-	c.NodeSets = []partition.NodeSet{{Name: "set", Feature: "fast"}}
+	c.NodeSets = []settings.NodeSet{{Name: "set", Feature: "fast"}}
 	c.Partitions = append(c.Partitions, partition.Partition{Name: "fast", NodeList: "set"})
 	return c
 }
@@ -159,7 +160,7 @@ func TestDynamicNode_ClaimName(t *testing.T) {
 func TestDynamicNode_DisklessHostPowersUpForJob(t *testing.T) {
 	h := newDynamicHarness(t, 3)
 	c := dynamicCluster(3, "n1")
-	c.Power = partition.Power{SuspendProgram: "/s", ResumeProgram: "/r", Timers: partition.PowerTimers{ResumeTimeout: 60}}
+	c.Power = settings.Power{SuspendProgram: "/s", ResumeProgram: "/r", Timers: partition.PowerTimers{ResumeTimeout: 60}}
 	h.must(&Configure{Cluster: c})
 	h.addDynamic("x1")
 	h.must(&ChangePower{Suspend: h.ids("x1"), PoweredDown: h.ids("x1")})
@@ -188,7 +189,7 @@ func TestDynamicNode_PowersUpWithOtherHardware(t *testing.T) {
 		t.Run(c.desc, func(t *testing.T) {
 			h := newDynamicHarness(t, 3)
 			cluster := dynamicCluster(3, "n1")
-			cluster.Power = partition.Power{SuspendProgram: "/s", ResumeProgram: "/r", Timers: partition.PowerTimers{ResumeTimeout: 60}}
+			cluster.Power = settings.Power{SuspendProgram: "/s", ResumeProgram: "/r", Timers: partition.PowerTimers{ResumeTimeout: 60}}
 			h.must(&Configure{Cluster: cluster})
 			h.addDynamic("x1")
 			h.must(&ChangePower{Suspend: h.ids("x1"), PoweredDown: h.ids("x1")})
@@ -324,7 +325,7 @@ func BenchmarkDynamicNodes(b *testing.B) {
 	for _, count := range []int{1000, 10_000} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
 			for b.Loop() {
-				h := newDynamicHarness(b, partition.MaxNodeCount)
+				h := newDynamicHarness(b, settings.MaxNodeCount)
 				for i := range count {
 					h.addDynamic(fmt.Sprint("x", i), "fast")
 				}

@@ -5,15 +5,16 @@ import (
 	"testing"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 )
 
 // newPowerHarness returns a cluster with power saving, in which n1 is on and c1 and c2 are cloud nodes.
-func newPowerHarness(t *testing.T, edit func(*partition.Cluster)) *harness {
+func newPowerHarness(t *testing.T, edit func(*settings.Cluster)) *harness {
 	h := newHarness(t)
 	c := testCluster("n1", "c1", "c2")
-	c.Power = partition.Power{SuspendProgram: "/s", ResumeProgram: "/r", Timers: partition.PowerTimers{ResumeTimeout: 60}}
+	c.Power = settings.Power{SuspendProgram: "/s", ResumeProgram: "/r", Timers: partition.PowerTimers{ResumeTimeout: 60}}
 	for i := 1; i < len(c.Nodes); i++ {
 		c.Nodes[i].Flags = partition.NodeCloud | partition.NodePoweredDown
 	}
@@ -47,8 +48,8 @@ func (h *harness) wantConfiguring(id job.ID, want bool) {
 }
 
 func TestPower_JobWaitsForBootAndHealthCheck(t *testing.T) {
-	h := newPowerHarness(t, func(c *partition.Cluster) {
-		c.Programs.HealthCheck = partition.HealthCheck{Program: "/check", Interval: 60, States: partition.HealthCheckAny}
+	h := newPowerHarness(t, func(c *settings.Cluster) {
+		c.Programs.HealthCheck = settings.HealthCheck{Program: "/check", Interval: 60, States: settings.HealthCheckAny}
 	})
 	id := h.submit(nil)
 	h.start(id, "c1", "c2")
@@ -147,8 +148,8 @@ func TestPower_DrainDuringBootLetsJobRun(t *testing.T) {
 }
 
 func TestPower_DrainByHealthCheckReleasesJob(t *testing.T) {
-	h := newPowerHarness(t, func(c *partition.Cluster) {
-		c.Programs.HealthCheck = partition.HealthCheck{Program: "/check", Interval: 60, States: partition.HealthCheckAny}
+	h := newPowerHarness(t, func(c *settings.Cluster) {
+		c.Programs.HealthCheck = settings.HealthCheck{Program: "/check", Interval: 60, States: settings.HealthCheckAny}
 	})
 	id := h.submit(nil)
 	h.start(id, "c1")
@@ -180,7 +181,7 @@ func TestPower_RequestsOnBusyNode(t *testing.T) {
 		{"POWER_DOWN_ASAP", "UP+DRAIN+POWER_DOWN POWER_DOWN_ASAP"},
 		{"", "UP+POWER_DOWN"}, // by the partition
 	} {
-		h := newPowerHarness(t, func(c *partition.Cluster) { c.Partitions[0].Power.DownOnIdle = tc.state == "" })
+		h := newPowerHarness(t, func(c *settings.Cluster) { c.Partitions[0].Power.DownOnIdle = tc.state == "" })
 		id := h.submit(nil)
 		h.start(id, "n1")
 		h.must(&UpdateNodes{Names: []string{"n1"}, State: tc.state})
@@ -225,7 +226,7 @@ func TestPower_AbortedPowerCycleReleasesNode(t *testing.T) {
 
 func TestPower_IdleOnNodeSuspend(t *testing.T) {
 	for idle, want := range map[bool]string{false: "DOWN+POWERING_DOWN disk", true: "UP+POWERING_DOWN"} {
-		h := newPowerHarness(t, func(c *partition.Cluster) { c.Power.IdleOnNodeSuspend = idle })
+		h := newPowerHarness(t, func(c *settings.Cluster) { c.Power.IdleOnNodeSuspend = idle })
 		h.must(&UpdateNodes{Names: []string{"n1"}, State: "DOWN", Reason: new("disk")})
 		h.must(&ChangePower{Suspend: h.ids("n1")})
 		h.wantCondition("n1", want)

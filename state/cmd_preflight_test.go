@@ -3,9 +3,9 @@ package state
 import (
 	"testing"
 
+	"muster/conf/settings"
 	"muster/health"
 	"muster/job"
-	"muster/partition"
 )
 
 // newPreflightHarness returns a harness whose nodes run preflight checks.
@@ -124,17 +124,17 @@ func TestPreflight_ClientGivesUp(t *testing.T) {
 
 func TestHealthCheckPending(t *testing.T) {
 	for _, tt := range []struct {
-		states              partition.HealthCheckStates
+		states              settings.HealthCheckStates
 		onRestart, onReboot bool
 	}{
-		{partition.HealthCheckIdle, true, true},
-		{partition.HealthCheckStartOnly, true, true},
-		{partition.HealthCheckRebootOnly, false, true},
+		{settings.HealthCheckIdle, true, true},
+		{settings.HealthCheckStartOnly, true, true},
+		{settings.HealthCheckRebootOnly, false, true},
 	} {
 		t.Run(tt.states.String(), func(t *testing.T) {
 			h := newHarness(t)
 			c := testCluster("n1")
-			c.Programs.HealthCheck = partition.HealthCheck{Program: "/check", Interval: 60, States: tt.states}
+			c.Programs.HealthCheck = settings.HealthCheck{Program: "/check", Interval: 60, States: tt.states}
 			h.must(&Configure{Cluster: c, Force: true})
 			register := func(boot string, started job.Time, wantWait bool) {
 				t.Helper()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/conf/settings"
 	"muster/internal/bitset"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -24,7 +25,7 @@ type ConfigConflict struct {
 
 // ConfigConflicts returns what forcing the configuration c would break: the running jobs that
 // would end, in the current order of their nodes, and the reservations that would lose a node.
-func (s *Snapshot) ConfigConflicts(c *partition.Cluster) (jobs []ConfigConflict, reservations []string) {
+func (s *Snapshot) ConfigConflicts(c *settings.Cluster) (jobs []ConfigConflict, reservations []string) {
 	next := make(map[string]*partition.Node, len(c.Nodes))
 	for i := range c.Nodes {
 		next[c.Nodes[i].Name] = &c.Nodes[i]
@@ -61,7 +62,7 @@ func (s *Snapshot) ConfigConflicts(c *partition.Cluster) (jobs []ConfigConflict,
 
 // checkNodeConflict returns why the jobs on node n could not continue under the configuration c,
 // or "" if they could. def is the node's definition in c, or nil if it is removed.
-func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluster) string {
+func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *settings.Cluster) string {
 	u := s.NodeUse(n.ID)
 	if u == nil || u.Jobs == 0 {
 		return ""
@@ -75,7 +76,7 @@ func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluste
 
 // checkResize returns why the jobs on node n could not continue if its record were replaced by after,
 // or "" if they could.
-func (s *Snapshot) checkResize(n, after *partition.Node, c *partition.Cluster) string {
+func (s *Snapshot) checkResize(n, after *partition.Node, c *settings.Cluster) string {
 	u := s.NodeUse(n.ID)
 	if u == nil {
 		return ""

@@ -3,6 +3,7 @@ package state
 import (
 	"testing"
 
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
@@ -40,8 +41,8 @@ func newHarness(t tester) *harness {
 	return h
 }
 
-func testCluster(names ...string) partition.Cluster {
-	c := partition.Cluster{
+func testCluster(names ...string) settings.Cluster {
+	c := settings.Cluster{
 		Name:     "test",
 		Licenses: []partition.License{{Name: "lic", Total: 3}},
 		Policy:   partition.Policy{TrackMemory: true, AllocCores: true, MailProg: "/bin/mail"},

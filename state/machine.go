@@ -8,9 +8,9 @@ import (
 	"github.com/tidwall/btree"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/internal/wire"
 	"muster/job"
-	"muster/partition"
 )
 
 // dedupWindow is how long the result of a request is kept, in milliseconds of state time. An older
@@ -46,7 +46,7 @@ func New() *Machine {
 // reset initializes the working state as that of an empty cluster.
 func (m *Machine) reset() {
 	m.work = Snapshot{
-		cluster:  &partition.Cluster{},
+		cluster:  &settings.Cluster{},
 		registry: &accounting.Registry{},
 		inUse:    newInUseTree(),
 		trust:    &Trust{},

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/internal/bitset"
 	"muster/internal/taskset"
 	"muster/job"
@@ -363,7 +364,7 @@ func (g *generator) housekeepingCmd() Command {
 func (g *generator) configureCmd() Command {
 	c := &Configure{Cluster: testCluster([]string{"n1", "n2", "n3", "n4"}[:2+g.pick("nodes", 3)]...), Force: g.pick("force", 2) == 0}
 	if g.pick("power saving", 2) == 0 {
-		c.Cluster.Power = partition.Power{SuspendProgram: "/suspend", ResumeProgram: "/resume"}
+		c.Cluster.Power = settings.Power{SuspendProgram: "/suspend", ResumeProgram: "/resume"}
 		c.Cluster.Partitions[1].Power.DownOnIdle = true
 	}
 	for i := range c.Cluster.Nodes {

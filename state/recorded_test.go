@@ -16,12 +16,12 @@ import (
 
 // recordings matches the recorded logs of all cluster versions. Each stream in them is stored with
 // its final state hash.
-const recordings = "../test/recorded/version-*.log"
+const recordings = "../test/testdata/recorded/version-*.log"
 
 // currentRecording is the file that MUSTER_GENERATE=1 writes. It may be regenerated only until its
 // cluster version is released. After that, any change to Apply needs a new cluster version with
 // its own recording.
-const currentRecording = "../test/recorded/version-1.log"
+const currentRecording = "../test/testdata/recorded/version-1.log"
 
 // stream is a sequence of log entries and the state hash after the last one.
 type stream struct {

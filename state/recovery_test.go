@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/conf/settings"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
@@ -19,7 +20,7 @@ func newRecoveryHarness(t tester) *harness {
 	h := newHarness(t)
 	cluster := testCluster("n1", "n2", "n3", "n4", "n5", "n6")
 	cluster.Timers.Lease = 20
-	cluster.Recovery = partition.Recovery{SpareWait: 60, MaxRestarts: 3, MaxBackoff: 60}
+	cluster.Recovery = settings.Recovery{SpareWait: 60, MaxRestarts: 3, MaxBackoff: 60}
 	h.must(&Configure{Cluster: cluster})
 	h.register("n5", "boot1")
 	h.register("n6", "boot1")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
@@ -23,7 +24,7 @@ func (h *harness) mustExceed(limit string, c Command) {
 func (h *harness) setQuotas(recordsMB, scriptsMB uint64) {
 	h.t.Helper()
 	c := testCluster("n1", "n2", "n3", "n4")
-	c.Limits = partition.Limits{MaxUserRecordsMB: recordsMB, MaxUserScriptsMB: scriptsMB}
+	c.Limits = settings.Limits{MaxUserRecordsMB: recordsMB, MaxUserScriptsMB: scriptsMB}
 	h.must(&Configure{Cluster: c})
 }
 

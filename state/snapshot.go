@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/event"
 	"muster/health"
 	"muster/internal/paged"
@@ -23,7 +24,7 @@ type Snapshot struct {
 	now            job.Time
 	hash           Hash
 	counters       counters
-	cluster        *partition.Cluster
+	cluster        *settings.Cluster
 	clusterHash    Hash
 	configs        []*configurationRow // configuration history; the last is current
 	order          []job.NodeID        // see Nodes
@@ -80,7 +81,7 @@ func (s *Snapshot) Hash() Hash { return s.hash }
 func (s *Snapshot) Version() uint32 { return s.counters.Version }
 
 // Cluster returns the current configuration. It is empty before the first Configure.
-func (s *Snapshot) Cluster() *partition.Cluster { return s.cluster }
+func (s *Snapshot) Cluster() *settings.Cluster { return s.cluster }
 
 // Job returns the job record with the given ID, or nil if it is not in memory.
 func (s *Snapshot) Job(id job.ID) *job.Job {

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/internal/wire"
 	"muster/job"
-	"muster/partition"
 )
 
 // ErrCorruptSnapshot is wrapped by errors about a snapshot file that is truncated or corrupt.
@@ -116,7 +116,7 @@ func (s *restorer) loadRecord(table byte, b []byte) error {
 	case tableHeader:
 		return s.loadHeader(b)
 	case tableCluster:
-		w.cluster = &partition.Cluster{}
+		w.cluster = &settings.Cluster{}
 		if err := wire.Decode(b, w.cluster); err != nil {
 			return err
 		}

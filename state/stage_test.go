@@ -3,8 +3,8 @@ package state
 import (
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 )
 
 // A job with stage-in leaves CONFIGURING, and its time limit starts, when its last node has staged
@@ -12,7 +12,7 @@ import (
 func TestStageIn_DelaysStart(t *testing.T) {
 	h := newHarness(t)
 	c := testCluster("n1", "n2", "n3", "n4")
-	c.Scratch = partition.Scratch{Copy: []string{"/bin/cp"}, CopyTimeout: 60}
+	c.Scratch = settings.Scratch{Copy: []string{"/bin/cp"}, CopyTimeout: 60}
 	h.must(&Configure{Cluster: c})
 	wants := func(n *NewJob) { n.Request.Staging.In = []string{"/data"} }
 	id := h.submit(wants)

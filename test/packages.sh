@@ -3,7 +3,7 @@
 # before building. If it cannot install them, it lists them, and the tests that need them
 # are skipped.
 
-# PyTorch comes from conda-forge. test/cluster looks for it in the same directory.
+# PyTorch comes from conda-forge. test/framework/cluster looks for it in the same directory.
 pytorch=${MUSTER_PYTORCH:-${XDG_CACHE_HOME:-$HOME/.cache}/muster/pytorch}
 if ! "$pytorch/bin/python" -c 'import torch' 2>/dev/null; then
 	if [ -n "${MUSTER_PYTORCH:-}" ] || ! command -v micromamba >/dev/null; then
@@ -15,7 +15,7 @@ if ! "$pytorch/bin/python" -c 'import torch' 2>/dev/null; then
 	fi
 fi
 
-# So does Apptainer, unless the host has it. test/containers looks for it in the same places.
+# So does Apptainer, unless the host has it. test/e2e/containers looks for it in the same places.
 apptainer=${XDG_CACHE_HOME:-$HOME/.cache}/muster/apptainer
 [ "$(id -u)" != 0 ] || apptainer=/var/cache/muster-tests/apptainer # root's tests run it as an ordinary user
 if [ -z "${MUSTER_APPTAINER:-}" ] && ! command -v apptainer >/dev/null && [ ! -x "$apptainer/bin/apptainer" ]; then

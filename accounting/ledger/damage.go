@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"muster/internal/atomicfile"
 	"muster/internal/boltfile"
-	"muster/internal/durable"
 )
 
 // ErrIncomplete is wrapped by the error from an operation that needs a damaged file, or records
@@ -165,7 +165,7 @@ func (s *segment) setAside() error {
 		s.db.close() // an error about a damaged file changes nothing
 		s.db = nil
 	}
-	return errors.Join(removeIfExists(s.unpackedPath()), durable.SyncDir(dir), durable.SyncDir(s.dir))
+	return errors.Join(removeIfExists(s.unpackedPath()), atomicfile.SyncDir(dir), atomicfile.SyncDir(s.dir))
 }
 
 func copyFile(path string, from io.Reader) error {

@@ -16,8 +16,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	bolt "go.etcd.io/bbolt"
 
+	"muster/internal/atomicfile"
 	"muster/internal/boltfile"
-	"muster/internal/durable"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -186,7 +186,7 @@ func (s *segment) packFrom(ctx context.Context, meta segmentMeta, view func(func
 		err = os.Rename(path, s.packedPath())
 	}
 	if err == nil {
-		err = durable.SyncDir(s.dir)
+		err = atomicfile.SyncDir(s.dir)
 	}
 	if err != nil {
 		return errors.Join(err, removeIfExists(path))

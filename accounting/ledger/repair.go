@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 )
 
 // stagingDir holds the segments of a gap until all its records have arrived.
@@ -103,7 +103,7 @@ func (l *Ledger) fillGap(g gap, fill func(dst *Ledger, through uint64) error) er
 // install moves a closed segment from the staging directory into the ledger.
 func (l *Ledger) install(staged *segment) error {
 	s := l.newSegment(staged.month)
-	if err := errors.Join(os.Rename(staged.path(), s.path()), durable.SyncDir(l.dir)); err != nil {
+	if err := errors.Join(os.Rename(staged.path(), s.path()), atomicfile.SyncDir(l.dir)); err != nil {
 		return fmt.Errorf("ledger: install %s: %w", s.path(), err)
 	}
 	if err := s.open(false); err != nil {

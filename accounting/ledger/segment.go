@@ -13,8 +13,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"muster/accounting"
+	"muster/internal/atomicfile"
 	"muster/internal/boltfile"
-	"muster/internal/durable"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -119,7 +119,7 @@ func (s *segment) create(before uint64) error {
 		err = os.Rename(path, s.path())
 	}
 	if err == nil {
-		err = durable.SyncDir(s.dir)
+		err = atomicfile.SyncDir(s.dir)
 	}
 	if err != nil {
 		return fmt.Errorf("ledger segment %s: %w", s.month, err)

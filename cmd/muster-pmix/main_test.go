@@ -157,7 +157,7 @@ func TestJoin_RequiresSecret(t *testing.T) {
 // on-demand requests.
 func TestOpenMPI(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "ring")
-	if out, err := exec.Command("mpicc.openmpi", "-o", program, "../../test/mpi/testdata/ring.c").CombinedOutput(); err != nil {
+	if out, err := exec.Command("mpicc.openmpi", "-o", program, "../../test/e2e/mpi/testdata/ring.c").CombinedOutput(); err != nil {
 		t.Skipf("needs Open MPI: apt-get install openmpi-bin libopenmpi-dev\n%s", out)
 	}
 	for setting, asks := range map[string]bool{"OMPI_MCA_pmix_base_collect_data=1": false, "OMPI_MCA_pmix_base_collect_data=0": true} {

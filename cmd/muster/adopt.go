@@ -15,6 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/nss"
 	"muster/job"
 )
@@ -44,7 +45,7 @@ func nodeSocket() string {
 }
 
 func adopt(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	environ, err := os.ReadFile("/proc/self/environ")

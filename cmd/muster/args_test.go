@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"muster/cmd/muster/cmdline"
 )
 
 func TestHoistFlags(t *testing.T) {
@@ -32,7 +34,7 @@ func TestHoistFlags(t *testing.T) {
 		{"why 12 --help", "why --help"},
 		{"report usage - --generate-bash-completion", "report usage - --generate-bash-completion"},
 	} {
-		got := hoistFlags(newApp().Commands, strings.Fields("muster "+c.args))
+		got := cmdline.HoistFlags(newApp().Commands, strings.Fields("muster "+c.args))
 		if want := strings.Fields("muster " + c.want); !slices.Equal(got, want) {
 			t.Errorf("muster %s: got %q, want %q", c.args, got, want)
 		}

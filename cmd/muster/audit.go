@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/timezone"
 	"muster/internal/wire"
 	"muster/job"
@@ -34,7 +35,7 @@ func auditCommand() *cli.Command {
 }
 
 func audit(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none; filter with flags"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none; filter with flags"); err != nil {
 		return err
 	}
 	q := &api.AuditQuery{User: c.String("user"), Job: c.String("job"), Node: c.String("node")}

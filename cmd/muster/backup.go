@@ -11,7 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/ctld/recovery"
+	"muster/cmd/muster/cmdline"
+	"muster/ctld/restore"
 	"muster/internal/atomicfile"
 	"muster/internal/wire"
 )
@@ -39,7 +40,7 @@ func backupCommand() *cli.Command {
 }
 
 func backup(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "the file to write"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "the file to write"); err != nil {
 		return err
 	}
 	if c.IsSet("certs") && c.Bool("no-certs") {
@@ -66,7 +67,7 @@ func writeBackup(c *cli.Context, out io.Writer) error {
 		return err
 	}
 	defer client.Close()
-	w, err := recovery.NewWriter(out)
+	w, err := restore.NewWriter(out)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/timezone"
 	"muster/job"
 )
@@ -72,7 +73,7 @@ func certsCommand() *cli.Command {
 }
 
 func initCerts(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	dir := c.String("dir")
@@ -87,7 +88,7 @@ func initCerts(c *cli.Context) error {
 }
 
 func issueCert(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	authority, err := identity.LoadAuthority(c.String("ca"))
@@ -132,7 +133,7 @@ func checkIssueTarget(dir string, authority *identity.Authority) error {
 }
 
 func revokeCert(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "the name of a host"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "the name of a host"); err != nil {
 		return err
 	}
 	client, err := api.Connect()
@@ -184,7 +185,7 @@ func printRevocation(p *linePrinter, req *api.RevokeRequest, reply *api.RevokeRe
 }
 
 func listRevoked(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	reply, err := callTokens(&api.TokenRequest{Verb: "list"})

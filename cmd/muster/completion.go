@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/urfave/cli/v2"
+
+	"muster/cmd/muster/cmdline"
 )
 
 // bashCompletion is a bash completion function that asks muster itself for candidates. It passes
@@ -37,7 +39,7 @@ func completionCommand() *cli.Command {
 			"with the name of your shell:\n" +
 			"  eval \"$(muster completion bash)\"",
 		Action: func(c *cli.Context) error {
-			if err := checkArgs(c, 0, 1, "bash or zsh"); err != nil {
+			if err := cmdline.CheckArgs(c, 0, 1, "bash or zsh"); err != nil {
 				return err
 			}
 			script := bashCompletion

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
 	"muster/conf"
 	"muster/internal/hostlist"
 	"muster/partition"
@@ -75,7 +76,7 @@ func createClusterFile(path string) (*os.File, error) {
 }
 
 func confInit(c *cli.Context) error {
-	if err := checkArgs(c, 0, 1, "the file to write, or none for standard output"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 1, "the file to write, or none for standard output"); err != nil {
 		return err
 	}
 	host, err := os.Hostname()
@@ -114,7 +115,7 @@ func confInit(c *cli.Context) error {
 }
 
 func confCheck(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "the cluster file"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "the cluster file"); err != nil {
 		return err
 	}
 	file, err := conf.Load(c.Args().First())
@@ -130,7 +131,7 @@ func confCheck(c *cli.Context) error {
 }
 
 func confShow(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	if c.Bool("defaults") {

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/timezone"
 )
 
@@ -71,7 +72,7 @@ func confApply(c *cli.Context) error {
 }
 
 func confUndo(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	return applyConfig(c, &api.ConfigureRequest{RollbackTo: c.Uint64("to"), RollbackPrevious: !c.IsSet("to")})
@@ -79,7 +80,7 @@ func confUndo(c *cli.Context) error {
 
 // requestFromFile builds a request from the cluster file named by the command's only argument.
 func requestFromFile(c *cli.Context) (*api.ConfigureRequest, error) {
-	if err := checkArgs(c, 1, 1, "the cluster file"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "the cluster file"); err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(c.Args().First())
@@ -150,7 +151,7 @@ func writePreview(out io.Writer, r *api.ConfigureReply) error {
 }
 
 func confHistory(c *cli.Context) error {
-	if err := checkArgs(c, 0, 1, "a configuration number, or none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 1, "a configuration number, or none"); err != nil {
 		return err
 	}
 	request := &api.ConfigHistoryRequest{}

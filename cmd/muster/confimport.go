@@ -6,6 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/cmd/muster/cmdline"
 	"muster/conf"
 	"muster/conf/migrate"
 )
@@ -25,7 +26,7 @@ func confImportCommand() *cli.Command {
 }
 
 func confImport(c *cli.Context) error {
-	if err := checkArgs(c, 0, 1, "the slurm.conf to read"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 1, "the slurm.conf to read"); err != nil {
 		return err
 	}
 	path := c.Args().First()

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/wire"
 )
 
@@ -78,7 +79,7 @@ type membership struct {
 
 func membershipAction(minArgs, maxArgs int, want string, f func(*membership) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
-		if err := checkArgs(c, minArgs, maxArgs, want); err != nil {
+		if err := cmdline.CheckArgs(c, minArgs, maxArgs, want); err != nil {
 			return err
 		}
 		client, err := api.Connect()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/dev"
 	"muster/cmd/muster/setup"
 )
@@ -86,7 +87,7 @@ func devCommand() *cli.Command {
 }
 
 func devUp(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	for _, name := range []string{"controllers", "cpus"} {
@@ -187,14 +188,14 @@ func devEnv(c *cli.Context) error {
 }
 
 func devKill(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "one, such as ctld/leader or node/n3"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "one, such as ctld/leader or node/n3"); err != nil {
 		return err
 	}
 	return withCluster(c, func(cluster *dev.Cluster) error { return cluster.Kill(c.Args().First()) })
 }
 
 func devStart(c *cli.Context) error {
-	if err := checkArgs(c, 0, 1, "one at most, such as ctld/2 or node/n3"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 1, "one at most, such as ctld/2 or node/n3"); err != nil {
 		return err
 	}
 	if c.Bool("dynamic") {
@@ -210,7 +211,7 @@ func devStart(c *cli.Context) error {
 }
 
 func devDown(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	return withCluster(c, (*dev.Cluster).Down)

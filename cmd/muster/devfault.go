@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/dev"
 	"muster/cmd/muster/dev/hardware"
 )
@@ -49,7 +50,7 @@ func devFaultCommand(dir cli.Flag) *cli.Command {
 }
 
 func devFault(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "the kind of fault, such as xid or clear"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "the kind of fault, such as xid or clear"); err != nil {
 		return err
 	}
 	kind := hardware.Kind(c.Args().First())

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/doctor"
 	"muster/cmd/muster/setup"
 	"muster/internal/english"
@@ -34,7 +35,7 @@ func doctorCommand() *cli.Command {
 }
 
 func runDoctor(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	d := &doctor.Doctor{Host: &setup.Host{Layout: setup.SystemLayout()}, Users: c.StringSlice("user")}

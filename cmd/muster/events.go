@@ -15,6 +15,7 @@ import (
 	"muster/api"
 	"muster/api/eventformat"
 	"muster/api/slurm"
+	"muster/cmd/muster/cmdline"
 	"muster/event"
 	"muster/internal/wire"
 	"muster/job"
@@ -51,7 +52,7 @@ func eventsCommand() *cli.Command {
 }
 
 func runEvents(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none; filter with flags"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none; filter with flags"); err != nil {
 		return err
 	}
 	filter, err := parseEventFilter(c)

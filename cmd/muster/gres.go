@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/cmd/muster/cmdline"
 	"muster/gres/gpumon"
 	"muster/gres/topo"
 )
@@ -31,7 +32,7 @@ func gresCommand() *cli.Command {
 }
 
 func gresShow(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	m, err := loadMachine(c.String("from"))

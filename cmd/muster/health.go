@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/healthview"
 	"muster/internal/wire"
 	"muster/job"
@@ -36,7 +37,7 @@ func healthCommand() *cli.Command {
 }
 
 func showHealth(c *cli.Context) error {
-	if err := checkArgs(c, 0, 1, "at most one list of nodes, such as n[1-4],n7"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 1, "at most one list of nodes, such as n[1-4],n7"); err != nil {
 		return err
 	}
 	since, err := slurm.ParseTime(c.String("since"), time.Now(), slurm.Past)
@@ -99,7 +100,7 @@ func clearHealthCommand() *cli.Command {
 }
 
 func clearHealth(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "a list of nodes, such as n[1-4],n7"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "a list of nodes, such as n[1-4],n7"); err != nil {
 		return err
 	}
 	req := &api.ClearHealthRequest{Nodes: c.Args().First(), Check: c.String("check"), Device: c.String("device")}
@@ -145,7 +146,7 @@ func breakerCommand() *cli.Command {
 }
 
 func showBreaker(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none, close or apply"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none, close or apply"); err != nil {
 		return err
 	}
 	list, err := queryHealth(&api.HealthQuery{})
@@ -156,7 +157,7 @@ func showBreaker(c *cli.Context) error {
 }
 
 func applyWithheld(c *cli.Context) error {
-	if err := checkArgs(c, 0, 1, "at most one list of nodes, such as n[1-4],n7"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 1, "at most one list of nodes, such as n[1-4],n7"); err != nil {
 		return err
 	}
 	var reply api.BreakerReply
@@ -173,7 +174,7 @@ func applyWithheld(c *cli.Context) error {
 }
 
 func closeBreaker(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	if err := invoke(api.MethodResetBreaker, &api.BreakerRequest{Close: true}, &api.BreakerReply{}); err != nil {

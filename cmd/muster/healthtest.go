@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/nodetest"
 	"muster/health"
 	"muster/internal/english"
@@ -54,7 +55,7 @@ func healthTestCommand() *cli.Command {
 }
 
 func runHealthTests(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "a list of nodes, such as n[1-8] or ALL"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "a list of nodes, such as n[1-8] or ALL"); err != nil {
 		return err
 	}
 	tolerance := c.Float64("tolerance") / 100

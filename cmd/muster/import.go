@@ -15,6 +15,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm/sacctfile"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -37,7 +38,7 @@ func importCommand() *cli.Command {
 }
 
 func importHistory(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "a file"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "a file"); err != nil {
 		return err
 	}
 	zone := time.Local

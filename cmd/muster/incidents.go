@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/incidentview"
 	"muster/job"
 )
@@ -60,7 +61,7 @@ func listIncidents(c *cli.Context) error {
 }
 
 func parseIncidentQuery(c *cli.Context) (*api.IncidentQuery, error) {
-	if err := checkArgs(c, 0, 1, "at most one job ID"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 1, "at most one job ID"); err != nil {
 		return nil, err
 	}
 	q := &api.IncidentQuery{Nodes: c.String("node"), User: c.String("user")}

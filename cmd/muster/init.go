@@ -11,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/setup"
 )
 
@@ -38,7 +39,7 @@ func initCommand() *cli.Command {
 }
 
 func initCluster(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	host, err := newSetupHost(c)

@@ -10,7 +10,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"muster/ctld/recovery"
+	"muster/cmd/muster/cmdline"
+	"muster/ctld/restore"
 )
 
 func stoppedDataFlag() cli.Flag {
@@ -39,10 +40,10 @@ func inspectLogCommand() *cli.Command {
 			&cli.DurationFlag{Name: "timeout", Value: time.Minute, Usage: "with --replay, stop at a command that takes longer than `TIME`"},
 		},
 		Action: func(c *cli.Context) error {
-			if err := checkArgs(c, 0, 0, "none"); err != nil {
+			if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 				return err
 			}
-			opts := recovery.InspectOptions{
+			opts := restore.InspectOptions{
 				From:      c.Uint64("from"),
 				To:        c.Uint64("to"),
 				Replay:    c.Bool("replay"),
@@ -55,7 +56,7 @@ func inspectLogCommand() *cli.Command {
 			if opts.To != 0 && opts.To < opts.From {
 				return errors.New("--to must not be less than --from")
 			}
-			return recovery.InspectLog(c.Context, c.App.Writer, c.String("data"), opts, offlineLogger())
+			return restore.InspectLog(c.Context, c.App.Writer, c.String("data"), opts, offlineLogger())
 		},
 	}
 }
@@ -73,18 +74,18 @@ func skipEntryCommand() *cli.Command {
 			&cli.BoolFlag{Name: "all", Usage: "remove all commands of the entry"},
 		},
 		Action: func(c *cli.Context) error {
-			if err := checkArgs(c, 1, 1, "the index of a log entry"); err != nil {
+			if err := cmdline.CheckArgs(c, 1, 1, "the index of a log entry"); err != nil {
 				return err
 			}
 			index, err := strconv.ParseUint(c.Args().First(), 10, 64)
 			if err != nil || index == 0 {
 				return fmt.Errorf("invalid index %q; use a number from muster controllers inspect-log", c.Args().First())
 			}
-			opts := recovery.SkipOptions{Index: index, Commands: c.IntSlice("command"), All: c.Bool("all")}
+			opts := restore.SkipOptions{Index: index, Commands: c.IntSlice("command"), All: c.Bool("all")}
 			if opts.All && len(opts.Commands) > 0 {
 				return errors.New("--command and --all cannot be combined")
 			}
-			return recovery.SkipEntry(c.App.Writer, c.String("data"), opts, offlineLogger())
+			return restore.SkipEntry(c.App.Writer, c.String("data"), opts, offlineLogger())
 		},
 	}
 }

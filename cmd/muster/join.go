@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api/identity"
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/setup"
 )
 
@@ -36,7 +37,7 @@ func joinCommand() *cli.Command {
 }
 
 func join(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "a token, or -"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "a token, or -"); err != nil {
 		return err
 	}
 	text := c.Args().First()

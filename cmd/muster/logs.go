@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/hostlist"
 	"muster/internal/timezone"
 	"muster/job"
@@ -26,7 +27,7 @@ func logsCommand() *cli.Command {
 }
 
 func showLogs(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "a job ID"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "a job ID"); err != nil {
 		return err
 	}
 	refs, err := slurm.ParseJobRefs(c.Args().First())

@@ -15,6 +15,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
+	"muster/cmd/muster/sim"
 	"muster/internal/version"
 )
 
@@ -38,7 +40,7 @@ func main() {
 
 // run executes a command line, accepting flags before or after arguments.
 func run(ctx context.Context, app *cli.App, args []string) error {
-	return app.RunContext(ctx, hoistFlags(app.Commands, args))
+	return app.RunContext(ctx, cmdline.HoistFlags(app.Commands, args))
 }
 
 func newApp() *cli.App {
@@ -73,7 +75,7 @@ func newApp() *cli.App {
 			quotaCommand(),
 			reportCommand(),
 			restoreCommand(),
-			simCommand(),
+			sim.Command(),
 			tokenCommand(),
 			topCommand(),
 			webCommand(),

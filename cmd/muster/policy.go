@@ -13,9 +13,10 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/cmd/muster/cmdline"
 	"muster/conf/jobsubmit"
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 )
 
 func policyCommand() *cli.Command {
@@ -39,7 +40,7 @@ func policyCommand() *cli.Command {
 }
 
 func testPolicy(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "a script file"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "a script file"); err != nil {
 		return err
 	}
 	text, err := os.ReadFile(c.Args().First())
@@ -125,11 +126,11 @@ func recordedJob(r *api.JobRecord) *jobsubmit.Job {
 		TimeLimit:   jobsubmit.Unlimited,
 	}
 	if q := r.Request; q != nil {
-		j.Nodes = partition.RequestedNodes(q)
+		j.Nodes = settings.RequestedNodes(q)
 		j.Tasks = q.Size.Tasks
 		j.CPUs = uint32(max(1, q.Size.CPUsPerTask))
 		j.Memory = q.Memory.MB
-		j.Devices = partition.RequestedGRESNames(&q.GRES)
+		j.Devices = settings.RequestedGRESNames(&q.GRES)
 		j.Container = q.Container.Source()
 		j.Comment = q.Comment
 		j.Constraint = q.Placement.Constraint

@@ -5,8 +5,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/cmd/muster/cmdline"
 	"muster/conf"
-	"muster/ctld/recovery"
+	"muster/ctld/restore"
 )
 
 func recoverCommand() *cli.Command {
@@ -23,7 +24,7 @@ func recoverCommand() *cli.Command {
 			nextJobIDFlag(),
 		},
 		Action: func(c *cli.Context) error {
-			if err := checkArgs(c, 0, 0, "none"); err != nil {
+			if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 				return err
 			}
 			nextJob, err := parseNextJobID(c)
@@ -34,7 +35,7 @@ func recoverCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			r, err := recovery.Recover(c.Context, c.String("data"), file, nextJob, offlineLogger())
+			r, err := restore.Recover(c.Context, c.String("data"), file, nextJob, offlineLogger())
 			if err != nil {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/report"
 	"muster/internal/atomicfile"
 	"muster/job"
@@ -24,7 +25,7 @@ func reportCommand() *cli.Command {
 		UsageText: "muster report [--period P] [--format F] [-o FILE] [--mail ADDRESSES] " + strings.Join(report.Names(), "|"),
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "period", Value: "yesterday", Usage: "`PERIOD` in the cluster's time zone: today, yesterday, this-week, last-week, this-month, last-month, a day (2026-10-31), a month (2026-10) or a year (2026)"},
-			formatFlag(report.Formats()...),
+			cmdline.FormatFlag(report.Formats()...),
 			&cli.StringFlag{Name: "o", Usage: "write the report to `FILE`, replacing it atomically"},
 			&cli.StringFlag{Name: "mail", Usage: "mail the report to these comma-separated `ADDRESSES` using " + sendmailPath},
 		},
@@ -33,7 +34,7 @@ func reportCommand() *cli.Command {
 }
 
 func runReport(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "one of "+strings.Join(report.Names(), ", ")); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "one of "+strings.Join(report.Names(), ", ")); err != nil {
 		return err
 	}
 	name := c.Args().First()

@@ -10,7 +10,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"muster/ctld/recovery"
+	"muster/cmd/muster/cmdline"
+	"muster/ctld/restore"
 	"muster/job"
 )
 
@@ -28,7 +29,7 @@ func restoreCommand() *cli.Command {
 			&cli.StringFlag{Name: "dir", Usage: "write cluster.toml, certs and data to `DIR` instead of the paths that the services use"},
 			nextJobIDFlag(),
 		},
-		Action: restore,
+		Action: runRestore,
 	}
 }
 
@@ -40,21 +41,21 @@ func nextJobIDFlag() cli.Flag {
 // parseNextJobID returns the value of --next-job-id, or 0 if it is not set.
 func parseNextJobID(c *cli.Context) (job.ID, error) {
 	id := c.Uint64("next-job-id")
-	if c.IsSet("next-job-id") && (id == 0 || id > recovery.MaxNextJobID) {
-		return 0, fmt.Errorf("--next-job-id: %d, want 1 to %d", id, recovery.MaxNextJobID)
+	if c.IsSet("next-job-id") && (id == 0 || id > restore.MaxNextJobID) {
+		return 0, fmt.Errorf("--next-job-id: %d, want 1 to %d", id, restore.MaxNextJobID)
 	}
 	return job.ID(id), nil
 }
 
-func restore(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "the backup"); err != nil {
+func runRestore(c *cli.Context) error {
+	if err := cmdline.CheckArgs(c, 1, 1, "the backup"); err != nil {
 		return err
 	}
 	nextJob, err := parseNextJobID(c)
 	if err != nil {
 		return err
 	}
-	opts := recovery.RestoreOptions{Name: c.String("name"), Config: defaultConfigFile, Certs: defaultCertsDir, NextJob: nextJob,
+	opts := restore.RestoreOptions{Name: c.String("name"), Config: defaultConfigFile, Certs: defaultCertsDir, NextJob: nextJob,
 		Log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	if c.IsSet("dir") {
 		dir, err := filepath.Abs(c.String("dir"))
@@ -70,7 +71,7 @@ func restore(c *cli.Context) error {
 		return err
 	}
 	defer in.Close()
-	r, err := recovery.Restore(in, opts)
+	r, err := restore.Restore(in, opts)
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.Args().First(), err)
 	}
@@ -79,7 +80,7 @@ func restore(c *cli.Context) error {
 }
 
 // describeRestore returns a summary of a restore, followed by the next steps.
-func describeRestore(opts *recovery.RestoreOptions, r *recovery.RestoreResult) string {
+func describeRestore(opts *restore.RestoreOptions, r *restore.RestoreResult) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Restored cluster %s as of %s (index %d) into %s:\n", r.Cluster, r.Time.Format(time.RFC3339), r.Index, r.Data)
 	fmt.Fprintf(&b, "%d jobs, of which %d were running and have been ended, and %d job, node and audit records.\n", r.Jobs, r.Terminated, r.Records)

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/setup"
 	"muster/internal/timezone"
 )
@@ -61,7 +62,7 @@ func callTokens(q *api.TokenRequest) (*api.TokenReply, error) {
 }
 
 func createToken(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	lifetime := c.Duration("lifetime")
@@ -101,7 +102,7 @@ func createToken(c *cli.Context) error {
 }
 
 func listTokens(c *cli.Context) error {
-	if err := checkArgs(c, 0, 0, "none"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	reply, err := callTokens(&api.TokenRequest{Verb: "list"})
@@ -150,7 +151,7 @@ func orAny(s string) string {
 }
 
 func dropToken(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "a token ID"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "a token ID"); err != nil {
 		return err
 	}
 	id, err := strconv.ParseUint(c.Args().First(), 16, 64)

@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
 )
 
 func webCommand() *cli.Command {
@@ -34,7 +35,7 @@ func webCommand() *cli.Command {
 }
 
 func printWebLink(c *cli.Context) error {
-	if err := checkArgs(c, 0, 1, "a job ID or a page"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 1, "a job ID or a page"); err != nil {
 		return err
 	}
 	client, err := api.Connect()

@@ -9,6 +9,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/why"
+	"muster/cmd/muster/cmdline"
 )
 
 func whyCommand() *cli.Command {
@@ -26,7 +27,7 @@ func whyCommand() *cli.Command {
 }
 
 func explainJob(c *cli.Context) error {
-	if err := checkArgs(c, 1, 1, "a job ID"); err != nil {
+	if err := cmdline.CheckArgs(c, 1, 1, "a job ID"); err != nil {
 		return err
 	}
 	refs, err := slurm.ParseJobRefs(c.Args().First())

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/slurmdiff"
+	"muster/test/compat/slurmdiff"
 )
 
 const repositoryRoot = "../.."
@@ -54,7 +54,7 @@ func canonicalName(n slurmdiff.Name) slurmdiff.Name {
 // comment for a name that the page lacks fails the test.
 func markUntested(t *testing.T, all []*surface) {
 	t.Helper()
-	recorded, err := slurmdiff.Verified(filepath.Join(repositoryRoot, "test", "slurmdiff"))
+	recorded, err := slurmdiff.Verified(filepath.Join(repositoryRoot, "test", "compat", "slurmdiff"))
 	if err != nil {
 		t.Fatal(err)
 	}

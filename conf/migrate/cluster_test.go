@@ -9,7 +9,7 @@ import (
 )
 
 // clusterCase describes the import of some lines of slurm.conf and of the files next to it.
-// test/importdiff covers the parameters that scontrol shows.
+// test/compat/importdiff covers the parameters that scontrol shows.
 type clusterCase struct {
 	name   string
 	lines  string

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/conf/settings"
 	"muster/conf/slurmconf"
-	"muster/partition"
 )
 
 // This file holds the converters for parameters whose values need more than reformatting.
@@ -122,7 +122,7 @@ func convertGatherFrequency(m *migration, p slurmconf.Param) {
 }
 
 func convertHealthCheckNodeState(m *migration, p slurmconf.Param) {
-	known := append(partition.HealthCheckStateNames(), "ANY")
+	known := append(settings.HealthCheckStateNames(), "ANY")
 	var states []string
 	for _, item := range p.List() {
 		if state := strings.ToUpper(item); slices.Contains(known, state) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The rules for nodes and partitions are compared with a real slurmctld in test/importdiff.
+// The rules for nodes and partitions are compared with a real slurmctld in test/compat/importdiff.
 
 // writeFiles creates files in a new directory and returns the path of slurm.conf in it.
 func writeFiles(t *testing.T, files map[string]string) string {

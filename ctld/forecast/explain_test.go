@@ -5,17 +5,18 @@ import (
 	"context"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/internal/clock"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
-	"muster/test/statetest"
+	"muster/test/framework/statetest"
 )
 
 // The view that is kept between explanations follows the state, also across a restore.
 func TestExplain_FollowsState(t *testing.T) {
 	m := state.New()
-	statetest.Apply(t, m, &state.Configure{Cluster: partition.Cluster{Name: "test", Partitions: []partition.Partition{{Name: "main"}}}})
+	statetest.Apply(t, m, &state.Configure{Cluster: settings.Cluster{Name: "test", Partitions: []partition.Partition{{Name: "main"}}}})
 	f := New(State{
 		Snapshot:   m.Snapshot,
 		Now:        func() job.Time { return m.Snapshot().Now() },

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -55,7 +55,7 @@ func (l *Leader) retentionLoop(ctx context.Context) {
 }
 
 // retentionAt converts the configured retention periods to cutoffs as of now.
-func retentionAt(k partition.Retention, now job.Time) accounting.Retention {
+func retentionAt(k settings.Retention, now job.Time) accounting.Retention {
 	from := func(months uint32) job.Time {
 		begin := monthBefore(now, months)
 		if months == 0 || begin.Before(time.Unix(0, 0)) { // dates that far back cannot be represented as a job.Time

@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/conf/settings"
 	"muster/ctld/gateway"
 	"muster/ctld/service"
 	"muster/job"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -200,7 +200,7 @@ func (a *Authenticator) verify(ctx context.Context, creds credentials) (api.Call
 	return caller, nil
 }
 
-func (a *Authenticator) settings() *partition.HTTP { return &a.cfg.Cluster.Snapshot().Cluster().HTTP }
+func (a *Authenticator) settings() *settings.HTTP { return &a.cfg.Cluster.Snapshot().Cluster().HTTP }
 
 func (a *Authenticator) trust() *state.Trust {
 	return a.cfg.Cluster.Snapshot().Trust().Under(a.cfg.Authority)

@@ -18,8 +18,8 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 
 	"muster/api"
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 )
 
 func TestIsForged_Get(t *testing.T) {
@@ -79,7 +79,7 @@ func TestProviderCache_PacesFetchesAndForgetsKeys(t *testing.T) {
 	cache := newProviderCache(slog.New(slog.DiscardHandler), func() time.Time { return time.Unix(0, elapsed.Load()) })
 	verify := func(keyID string) error {
 		claims := fmt.Sprintf(`{"iss":%q,"aud":"m","exp":%d}`, server.URL, time.Now().Unix()+600)
-		_, err := cache.verify(t.Context(), &partition.OIDC{Issuer: server.URL, ClientID: "m"}, oidctest.SignIDToken(key, keyID, oidc.ES256, claims))
+		_, err := cache.verify(t.Context(), &settings.OIDC{Issuer: server.URL, ClientID: "m"}, oidctest.SignIDToken(key, keyID, oidc.ES256, claims))
 		return err
 	}
 	for range 20 {

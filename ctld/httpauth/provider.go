@@ -14,8 +14,8 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 
 	"muster/api"
+	"muster/conf/settings"
 	"muster/internal/coalesce"
-	"muster/partition"
 )
 
 const (
@@ -51,7 +51,7 @@ func newProviderCache(log *slog.Logger, now func() time.Time) *providerCache {
 }
 
 // discover returns the configured provider. It logs the cause of a failure, which is not for clients.
-func (c *providerCache) discover(ctx context.Context, cfg *partition.OIDC) (*discovery, error) {
+func (c *providerCache) discover(ctx context.Context, cfg *settings.OIDC) (*discovery, error) {
 	d := c.latest.Load()
 	if d != nil && d.issuer == cfg.Issuer && d.clientID == cfg.ClientID && c.now().Sub(d.at) < discoveryLifetime {
 		return d, nil
@@ -68,7 +68,7 @@ func (c *providerCache) discover(ctx context.Context, cfg *partition.OIDC) (*dis
 }
 
 // verify checks an ID token's signature, issuer, audience and expiry.
-func (c *providerCache) verify(ctx context.Context, cfg *partition.OIDC, text string) (*oidc.IDToken, error) {
+func (c *providerCache) verify(ctx context.Context, cfg *settings.OIDC, text string) (*oidc.IDToken, error) {
 	d, err := c.discover(ctx, cfg)
 	if err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/state"
-	"muster/test/schedbench"
+	"muster/test/bench/schedbench"
 )
 
 // worldCore is a leader that consists only of a generated state. Its other methods panic.

@@ -9,7 +9,7 @@ import (
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/reservations"
 	"muster/ctld/handler/steps"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func newCore(t testing.TB) *handlertest.Core {

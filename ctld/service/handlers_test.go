@@ -10,7 +10,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // Only the owner and root may modify a job, and only root may modify the cluster.

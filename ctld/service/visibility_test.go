@@ -11,7 +11,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // makePrivate sets the cluster's private_data.

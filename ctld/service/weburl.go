@@ -4,12 +4,12 @@ import (
 	"net"
 	"strconv"
 
+	"muster/conf/settings"
 	"muster/internal/loopback"
-	"muster/partition"
 )
 
 // WebURL returns the URL of a controller's REST API and web UI, or "" if it serves no HTTP.
-func WebURL(cfg *partition.HTTP, c Controller) string {
+func WebURL(cfg *settings.HTTP, c Controller) string {
 	endpoint, ok := cfg.Endpoint(c.Name)
 	host, _, err := net.SplitHostPort(c.Address)
 	if !ok || err != nil {

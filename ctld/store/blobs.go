@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync"
 
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 	"muster/job"
 	"muster/state"
 )
@@ -248,7 +248,7 @@ func (b *blobStore) flush() error {
 	if len(dirty) == 0 {
 		return nil
 	}
-	return durable.SyncDir(b.dir)
+	return atomicfile.SyncDir(b.dir)
 }
 
 // scanBatch is the number of blobs that a scan visits before it releases the lock.

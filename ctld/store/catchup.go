@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"muster/internal/atomicfile"
-	"muster/internal/durable"
 )
 
 // catchUpFile exists in the data directory until the replica has caught up.
@@ -128,7 +127,7 @@ func (t *catchUpTransport) markCaughtUp() {
 	if err := os.Remove(t.file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	if durable.SyncDir(filepath.Dir(t.file)) == nil {
+	if atomicfile.SyncDir(filepath.Dir(t.file)) == nil {
 		t.catchingUp.Store(false)
 	}
 }

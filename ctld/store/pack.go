@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 	"muster/job"
 	"muster/state"
 )
@@ -201,7 +201,7 @@ func (p *pack) write(records []byte) error {
 	p.size += int64(len(records))
 	p.dirty = true
 	if p.size-p.writebackOffset >= writebackBytes {
-		durable.StartWriteback(p.file, p.writebackOffset, p.size-p.writebackOffset)
+		atomicfile.StartWriteback(p.file, p.writebackOffset, p.size-p.writebackOffset)
 		p.writebackOffset = p.size
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 
 	"muster/api/identity"
 	"muster/api/rpc"
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -200,10 +201,10 @@ func (r *testCluster) commit(e state.Envelope, blobs ...state.Blob) (state.Resul
 // configure gives the cluster a partition and a node.
 func (r *testCluster) configure() {
 	r.t.Helper()
-	c := partition.Cluster{Name: "test", TimeZone: "UTC",
+	c := settings.Cluster{Name: "test", TimeZone: "UTC",
 		Nodes:      []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}},
 		Partitions: []partition.Partition{{Name: "debug", NodeList: "n1", Default: true}},
-		Timers:     partition.Timers{MinJobAge: 300}}
+		Timers:     settings.Timers{MinJobAge: 300}}
 	if res, _ := r.commit(state.NewEnvelope(&state.Configure{Cluster: c}, state.Actor{}, state.RequestID{})); res.Code != state.OK {
 		r.t.Fatalf("configure: %+v", res)
 	}

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -27,7 +28,7 @@ func seedJobs(b *testing.B, r *testCluster, name string) {
 			b.Fatal(err)
 		}
 	}
-	c := partition.Cluster{Name: "test", TimeZone: "UTC", Partitions: []partition.Partition{{Name: "debug", NodeList: "n1", Default: true}},
+	c := settings.Cluster{Name: "test", TimeZone: "UTC", Partitions: []partition.Partition{{Name: "debug", NodeList: "n1", Default: true}},
 		Nodes: []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}}}
 	apply(state.NewEnvelope(&state.Configure{Cluster: c}, state.Actor{}, state.RequestID{}))
 	for i := range restartScripts {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 	"muster/state"
 )
 
@@ -58,7 +58,7 @@ func (s *Seed) SetState(snap *state.Snapshot) error {
 	if err := os.Remove(filepath.Join(s.store.cfg.Dir, catchUpFile)); err != nil {
 		return err
 	}
-	return durable.SyncDir(s.store.cfg.Dir)
+	return atomicfile.SyncDir(s.store.cfg.Dir)
 }
 
 // replaceState stores snap as the latest Raft snapshot of a stopped replica with an empty log, in a

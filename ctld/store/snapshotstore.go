@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 	"muster/internal/panics"
 )
 
@@ -35,7 +35,7 @@ func openSnapshots(data string, log raftLogger, onDamage func(string, error)) (*
 		s.reaper, err = raft.NewFileSnapshotStoreWithLogger(data, retainedSnapshots, log)
 	}
 	if err == nil {
-		err = durable.SyncDir(data)
+		err = atomicfile.SyncDir(data)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open snapshot store in %s: %w", data, err)
@@ -51,7 +51,7 @@ func (s *durableSnapshotStore) Create(version raft.SnapshotVersion, index, term 
 	if err != nil {
 		return nil, err
 	}
-	if err := durable.SyncDir(filepath.Join(s.dir, sink.ID()+".tmp")); err != nil {
+	if err := atomicfile.SyncDir(filepath.Join(s.dir, sink.ID()+".tmp")); err != nil {
 		return nil, errors.Join(fmt.Errorf("create snapshot %s: %w", sink.ID(), err), sink.Cancel())
 	}
 	return &verifyingSink{SnapshotSink: sink, snapshots: s}, nil

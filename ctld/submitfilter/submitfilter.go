@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"muster/conf/jobsubmit"
+	"muster/conf/settings"
 	"muster/internal/clock"
-	"muster/partition"
 )
 
 // throttlePause is how long a script pauses after every 10,000 steps, which take
@@ -26,7 +26,7 @@ type Cache struct {
 
 // compiled is the result of compiling source.
 type compiled struct {
-	source  partition.JobSubmitScript
+	source  settings.JobSubmitScript
 	program *jobsubmit.Program
 	err     error
 }
@@ -36,7 +36,7 @@ func NewCache(c clock.Clock) *Cache { return &Cache{clock: c} }
 
 // Get returns the compiled form of script, or nil if script is empty. It compiles
 // only when script differs from that of the previous call.
-func (c *Cache) Get(script partition.JobSubmitScript) (*jobsubmit.Program, error) {
+func (c *Cache) Get(script settings.JobSubmitScript) (*jobsubmit.Program, error) {
 	if script.Source == "" {
 		return nil, nil
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"muster/api/identity"
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 // reloadInterval is how long the site's certificate is used before its files are read again.
@@ -15,7 +15,7 @@ const reloadInterval = time.Second
 
 // certificateSource selects the certificate for HTTPS. It is safe for concurrent use.
 type certificateSource struct {
-	settings func() *partition.HTTP
+	settings func() *settings.HTTP
 	identity *identity.Identity
 	log      *slog.Logger
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/api/identity"
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 func TestCertificateSource_Reloads(t *testing.T) {
@@ -18,14 +18,14 @@ func TestCertificateSource_Reloads(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	settings := &partition.HTTP{CertFile: filepath.Join(dir, "cert.pem"), KeyFile: filepath.Join(dir, "key.pem")}
-	source := &certificateSource{settings: func() *partition.HTTP { return settings }, log: slog.New(slog.DiscardHandler)}
+	config := &settings.HTTP{CertFile: filepath.Join(dir, "cert.pem"), KeyFile: filepath.Join(dir, "key.pem")}
+	source := &certificateSource{settings: func() *settings.HTTP { return config }, log: slog.New(slog.DiscardHandler)}
 	for _, c := range []struct {
 		change func() error
 		want   string
 	}{
 		{func() error { return authority.Issue(dir, identity.Controller, "c1", now, "old.example") }, "old.example"},
-		{func() error { return os.Truncate(settings.KeyFile, 0) }, "old.example"},
+		{func() error { return os.Truncate(config.KeyFile, 0) }, "old.example"},
 		{func() error { return authority.Issue(dir, identity.Controller, "c1", now, "10.0.0.1") }, "10.0.0.1"},
 	} {
 		if err := c.change(); err != nil {

@@ -13,9 +13,9 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/conf/settings"
 	"muster/ctld/metrics"
 	"muster/ctld/service"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -51,7 +51,7 @@ func handleMetrics(mux *http.ServeMux, cfg Config) {
 }
 
 // privateData returns the PrivateData categories that are hidden from the client of r.
-func privateData(r *http.Request, cluster *partition.Cluster) []string {
+func privateData(r *http.Request, cluster *settings.Cluster) []string {
 	if cluster.HTTP.IgnorePrivateData && isTrusted(r, cluster) {
 		return nil
 	}
@@ -146,13 +146,13 @@ func newTarget(cluster, name, host string, port uint16) targetGroup {
 
 // controllerTargets lists the controllers that serve HTTP. The controller named self listens on
 // selfAddress, which --web may have set.
-func controllerTargets(cluster *partition.Cluster, members []service.Controller, self, selfAddress string) []targetGroup {
+func controllerTargets(cluster *settings.Cluster, members []service.Controller, self, selfAddress string) []targetGroup {
 	targets := []targetGroup{}
 	for _, m := range members {
 		endpoint, _ := cluster.HTTP.Endpoint(m.Name)
 		if bind, port, err := net.SplitHostPort(selfAddress); err == nil && m.Name == self {
 			number, _ := strconv.ParseUint(port, 10, 16)
-			endpoint = partition.HTTPEndpoint{Bind: bind, Port: uint16(number)}
+			endpoint = settings.HTTPEndpoint{Bind: bind, Port: uint16(number)}
 		}
 		host, _, err := net.SplitHostPort(m.Address)
 		if err != nil || endpoint.Port == 0 {

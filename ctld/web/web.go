@@ -20,6 +20,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/conf/settings"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/history"
 	"muster/ctld/httpauth"
@@ -32,7 +33,6 @@ import (
 	"muster/internal/clock"
 	"muster/internal/httpserver"
 	"muster/internal/panics"
-	"muster/partition"
 )
 
 // Config holds the parts of a controller that the endpoints read.
@@ -151,7 +151,7 @@ func newPublicHandler(cfg Config) http.Handler {
 // the error and keeps trying: a port that another program holds must not stop the controller.
 func Run(ctx context.Context, cfg Config, handler http.Handler, log *slog.Logger) {
 	certificates := &certificateSource{
-		settings: func() *partition.HTTP { return &cfg.Core.Snapshot().Cluster().HTTP },
+		settings: func() *settings.HTTP { return &cfg.Core.Snapshot().Cluster().HTTP },
 		identity: cfg.Identity,
 		log:      log,
 	}
@@ -186,7 +186,7 @@ func listenAndServe(ctx context.Context, address string, handler http.Handler, c
 }
 
 // isTrusted reports whether the client of r may see the names of users, accounts and jobs.
-func isTrusted(r *http.Request, cluster *partition.Cluster) bool {
+func isTrusted(r *http.Request, cluster *settings.Cluster) bool {
 	addr := httpauth.ClientAddress(r)
 	if addr.IsLoopback() && (r.TLS != nil || isOwnHost(r.Host, cluster)) {
 		return true
@@ -200,7 +200,7 @@ func isTrusted(r *http.Request, cluster *partition.Cluster) bool {
 // isOwnHost reports whether the Host header of a request is an address or a name of this host. Any
 // other name may belong to a site that points it at the loopback interface, so that its pages can read the
 // response (DNS rebinding).
-func isOwnHost(header string, cluster *partition.Cluster) bool {
+func isOwnHost(header string, cluster *settings.Cluster) bool {
 	host := (&url.URL{Host: header}).Hostname()
 	if _, err := netip.ParseAddr(host); err == nil || host == "localhost" {
 		return true

@@ -5,11 +5,11 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 func TestIsTrusted(t *testing.T) {
-	cluster := &partition.Cluster{HTTP: partition.HTTP{PublicURL: "https://muster.example", TrustedNetworks: []string{"10.1.0.0/24"}}}
+	cluster := &settings.Cluster{HTTP: settings.HTTP{PublicURL: "https://muster.example", TrustedNetworks: []string{"10.1.0.0/24"}}}
 	for _, test := range []struct {
 		client, url string
 		want        bool

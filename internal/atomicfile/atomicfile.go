@@ -9,8 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
-
-	"muster/internal/durable"
 )
 
 // Write replaces the file at path with data and gives it exactly the permissions perm. It does not
@@ -63,7 +61,7 @@ func replaceDurably(path, temp string, perm fs.FileMode, write func(io.Writer) e
 	if err != nil {
 		return err
 	}
-	return durable.SyncDir(filepath.Dir(path))
+	return SyncDir(filepath.Dir(path))
 }
 
 // replace creates temp, fills it and renames it to path. It removes temp on failure.

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 )
 
 // logFile is an append-only file of checksummed batches. A batch is synced before the next is
@@ -265,7 +265,7 @@ func (j *logFile) compact() error {
 		err = os.Rename(j.name+".new", j.name)
 	}
 	if err == nil {
-		err = durable.SyncDir(filepath.Dir(j.name))
+		err = atomicfile.SyncDir(filepath.Dir(j.name))
 	}
 	if err != nil {
 		f.Close()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -18,7 +19,7 @@ func newSnapshot(t *testing.T) *state.Snapshot {
 	t.Helper()
 	m := state.New()
 	list := []state.Command{
-		&state.Configure{Cluster: partition.Cluster{
+		&state.Configure{Cluster: settings.Cluster{
 			Nodes:      []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 2, ThreadsPerCore: 1, CPUs: 2, MemoryMB: 100}}},
 			Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
 			Policy:     partition.Policy{AllocCores: true},

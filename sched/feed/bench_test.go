@@ -3,6 +3,7 @@ package feed
 import (
 	"testing"
 
+	"muster/conf/settings"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
@@ -26,8 +27,8 @@ func BenchmarkUpdate(b *testing.B) {
 		}
 		return res[0]
 	}
-	conf := partition.Cluster{Name: "test", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
-		Limits: partition.Limits{MaxJobs: 20000, MaxArraySize: 1000001},
+	conf := settings.Cluster{Name: "test", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
+		Limits: settings.Limits{MaxJobs: 20000, MaxArraySize: 1000001},
 		Policy: partition.Policy{TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 1}}}
 	for _, n := range []string{"n1", "n2", "n3", "n4"} {
 		conf.Nodes = append(conf.Nodes, partition.Node{Name: n,

@@ -9,7 +9,7 @@ import (
 	"muster/sched"
 	"muster/sched/view"
 	"muster/state"
-	"muster/test/statetest"
+	"muster/test/framework/statetest"
 )
 
 func newPromise(id job.ID, start job.Time) view.Promise {

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"slices"
 
+	"muster/conf/settings"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
@@ -25,8 +26,8 @@ import (
 type Feed struct {
 	exclude func(*job.Job) bool // see NewExcluding; may be nil
 
-	snap           *state.Snapshot    // passed to the last Update
-	cluster        *partition.Cluster // configuration of the view; nil before the first update
+	snap           *state.Snapshot   // passed to the last Update
+	cluster        *settings.Cluster // configuration of the view; nil before the first update
 	view           view.View
 	nodeIndex      map[job.NodeID]int       // index of each node in view.Nodes
 	pending        map[job.ID]*pendingEntry // cached data of each pending job

@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/taskset"
 	"muster/job"
@@ -32,7 +33,7 @@ type retainedPlan struct{ plan, copy *sched.Plan }
 
 func newCluster(t *rapid.T) *cluster {
 	c := &cluster{t: t, m: state.New(), feed: New(), now: 1_700_000_000_000, simulated: state.NewSimMachine(state.New()), follower: New()}
-	conf := partition.Cluster{
+	conf := settings.Cluster{
 		Name:     "test",
 		Licenses: []partition.License{{Name: "lic", Total: 3}},
 		Policy:   partition.Policy{TrackMemory: true, AllocCores: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}},

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"muster/conf/settings"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
@@ -43,8 +44,8 @@ func (l *live) do(list ...state.Command) []state.Result {
 
 func newLive(b testing.TB) *live {
 	l := &live{b: b, m: state.New(), now: 1_700_000_000_000}
-	conf := partition.Cluster{Name: "test", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
-		Limits: partition.Limits{MaxJobs: 100_000, MaxArraySize: 1_000_001},
+	conf := settings.Cluster{Name: "test", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
+		Limits: settings.Limits{MaxJobs: 100_000, MaxArraySize: 1_000_001},
 		Policy: partition.Policy{AllocCores: true, TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 1}}}
 	for i := range 4 {
 		conf.Nodes = append(conf.Nodes, partition.Node{Name: fmt.Sprintf("n%d", i+1),

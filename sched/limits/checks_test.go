@@ -7,7 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/job"
-	"muster/test/accounts"
+	"muster/test/framework/accounts"
 )
 
 // Over a long sequence of requests and starts, the cached checks give the same verdict as the full

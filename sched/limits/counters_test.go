@@ -7,7 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/job"
-	"muster/test/accounts"
+	"muster/test/framework/accounts"
 )
 
 // drawAmounts generates limits on a random subset of TRES.

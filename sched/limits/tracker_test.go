@@ -6,7 +6,7 @@ import (
 
 	"muster/accounting"
 	"muster/job"
-	"muster/test/accounts"
+	"muster/test/framework/accounts"
 )
 
 // The cached total of an account's subtree equals the recomputed sum after starts in any

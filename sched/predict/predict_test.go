@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -38,7 +39,7 @@ func startFirst(t *testing.T, order string, jobs []testJob) *state.Snapshot {
 			}
 		}
 	}
-	apply(&state.Configure{Cluster: partition.Cluster{
+	apply(&state.Configure{Cluster: settings.Cluster{
 		Name:       "test",
 		Policy:     partition.Policy{AllocCores: true, Order: order},
 		Nodes:      []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 1, ThreadsPerCore: 1, CPUs: 1, MemoryMB: 1}}},

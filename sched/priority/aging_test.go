@@ -6,7 +6,7 @@ import (
 
 	"muster/accounting"
 	"muster/job"
-	"muster/test/accounts"
+	"muster/test/framework/accounts"
 )
 
 // The earliest jobs get the free accrual slots, and a full QOS does not block other QOS.

@@ -6,7 +6,7 @@ import (
 	"muster/accounting"
 	"muster/job"
 	"muster/partition"
-	"muster/test/accounts"
+	"muster/test/framework/accounts"
 )
 
 // wholeShare gives every association a fair-share factor of 1.

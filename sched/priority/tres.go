@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
@@ -45,7 +46,7 @@ type partitionSize struct {
 
 // MeasurePartitions records the total CPUs, memory, nodes, GRES and licenses of each partition, and the
 // defaults of requests. It must be called before Rank if there are TRES weights.
-func (r *Ranker) MeasurePartitions(cluster *partition.Cluster, node func(job.NodeID) *partition.Node) {
+func (r *Ranker) MeasurePartitions(cluster *settings.Cluster, node func(job.NodeID) *partition.Node) {
 	r.policy = &cluster.Policy
 	r.sizes = make(map[string]*partitionSize, len(r.parts))
 	for name, p := range r.parts { // order does not matter: each key is set once

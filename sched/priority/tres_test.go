@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
-	"muster/test/accounts"
+	"muster/test/framework/accounts"
 )
 
 // The job requests 2 of 8 CPUs, 1 of 8 GPUs, 400 of 8,000 MB, 1 of 2 nodes and 1 of 4 licenses.
@@ -20,7 +21,7 @@ func TestRank_TRESWeights(t *testing.T) {
 	}
 	weigh := func(list ...partition.TRESWeight) *Ranker {
 		r := New(&partition.Priority{Multifactor: true, MaxAge: 1, TRES: list}, []*partition.Partition{p}, 8, accounts.RegistryWithQOS(t, accounting.QOS{}), wholeShare{})
-		cluster := &partition.Cluster{Licenses: []partition.License{{Name: "foo", Total: 4}}}
+		cluster := &settings.Cluster{Licenses: []partition.License{{Name: "foo", Total: 4}}}
 		cluster.Policy.DefMemory = job.Memory{Per: job.MemoryPerCPU, MB: 200}
 		r.MeasurePartitions(cluster, func(job.NodeID) *partition.Node { return node })
 		return r

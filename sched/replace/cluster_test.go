@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/health"
 	"muster/internal/hostlist"
@@ -29,11 +30,11 @@ type cluster struct {
 
 // newConfig returns nodes n1 to nN with 4 cores and 4 GPUs each, in the partition "train" and in the
 // preemptible partition "low".
-func newConfig(nodes int) partition.Cluster {
-	conf := partition.Cluster{
+func newConfig(nodes int) settings.Cluster {
+	conf := settings.Cluster{
 		Name:     "test",
-		Timers:   partition.Timers{Lease: 20},
-		Recovery: partition.Recovery{SpareWait: 60, MaxRestarts: 5},
+		Timers:   settings.Timers{Lease: 20},
+		Recovery: settings.Recovery{SpareWait: 60, MaxRestarts: 5},
 		Policy: partition.Policy{
 			TrackMemory: true, AllocCores: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100},
 			Preempt: partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptRequeue},
@@ -54,7 +55,7 @@ func newConfig(nodes int) partition.Cluster {
 }
 
 // addBlocks divides the nodes into blocks of the given size.
-func addBlocks(conf *partition.Cluster, size int) *partition.Topology {
+func addBlocks(conf *settings.Cluster, size int) *partition.Topology {
 	t := &partition.Topology{Name: partition.DefaultTopology, Block: true}
 	for i, n := range conf.Nodes {
 		if i%size == 0 {
@@ -67,7 +68,7 @@ func addBlocks(conf *partition.Cluster, size int) *partition.Topology {
 	return t
 }
 
-func newCluster(t testing.TB, conf partition.Cluster) *cluster {
+func newCluster(t testing.TB, conf settings.Cluster) *cluster {
 	c := &cluster{t: t, m: state.New(), feed: feed.New(), now: 1_700_000_000_000}
 	commands := []state.Command{&state.Configure{Cluster: conf}}
 	for _, n := range conf.Nodes {

@@ -4,13 +4,14 @@ import (
 	"testing"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
 	"muster/state"
 )
 
-func newPoolConfig(nodes int, spares uint32) partition.Cluster {
+func newPoolConfig(nodes int, spares uint32) settings.Cluster {
 	conf := newConfig(nodes)
 	conf.Partitions[0].SpareNodes = spares
 	return conf
@@ -58,7 +59,7 @@ func TestRefill_BusyNodes(t *testing.T) {
 func TestPool_Admits(t *testing.T) {
 	for _, tc := range []struct {
 		name, part, nodes string
-		config            func(*partition.Cluster)
+		config            func(*settings.Cluster)
 		request           func(*job.Request)
 		want              job.Reason // ReasonNone if the job starts
 	}{
@@ -66,8 +67,8 @@ func TestPool_Admits(t *testing.T) {
 		{name: "too wide", part: "train", nodes: "3", want: job.ReasonPartitionNodeLimit},
 		{name: "names a pool node", part: "train", nodes: "n3", want: job.ReasonReqNodeNotAvail},
 		{name: "recovers in place", part: "low", nodes: "3", request: inPlace, want: job.ReasonReqNodeNotAvail},
-		{name: "suspends", part: "low", nodes: "3", config: func(conf *partition.Cluster) { conf.Partitions[1].PreemptMode = "SUSPEND" }, want: job.ReasonReqNodeNotAvail},
-		{name: "no preemption", part: "low", nodes: "3", config: func(conf *partition.Cluster) { conf.Policy.Preempt.Type = "" }, want: job.ReasonReqNodeNotAvail},
+		{name: "suspends", part: "low", nodes: "3", config: func(conf *settings.Cluster) { conf.Partitions[1].PreemptMode = "SUSPEND" }, want: job.ReasonReqNodeNotAvail},
+		{name: "no preemption", part: "low", nodes: "3", config: func(conf *settings.Cluster) { conf.Policy.Preempt.Type = "" }, want: job.ReasonReqNodeNotAvail},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			conf := newPoolConfig(3, 1)

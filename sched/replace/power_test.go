@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -12,7 +13,7 @@ import (
 // newPoweredCluster returns a cluster in which the listed nodes are powered down.
 func newPoweredCluster(t *testing.T, nodes int, off string) *cluster {
 	conf := newConfig(nodes)
-	conf.Power = partition.Power{SuspendProgram: "/bin/true", ResumeProgram: "/bin/true", Timers: partition.PowerTimers{ResumeTimeout: 30}}
+	conf.Power = settings.Power{SuspendProgram: "/bin/true", ResumeProgram: "/bin/true", Timers: partition.PowerTimers{ResumeTimeout: 30}}
 	c := newCluster(t, conf)
 	c.apply(&state.ChangePower{Suspend: c.nodeIDs(off)}, &state.ChangePower{PoweredDown: c.nodeIDs(off)})
 	return c

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -13,7 +14,7 @@ import (
 )
 
 func TestChoose(t *testing.T) {
-	blocks := func(conf *partition.Cluster) { addBlocks(conf, 3) }
+	blocks := func(conf *settings.Cluster) { addBlocks(conf, 3) }
 	reserve := func(startsIn job.Time) func(*cluster) {
 		return func(c *cluster) {
 			start := c.now + startsIn*60_000
@@ -23,7 +24,7 @@ func TestChoose(t *testing.T) {
 	occupy := func(nodes string) func(*cluster) { return func(c *cluster) { c.submit("train", nodes) } }
 	for _, tc := range []struct {
 		name    string
-		config  func(*partition.Cluster)
+		config  func(*settings.Cluster)
 		nodes   string
 		request func(*job.Request)
 		before  func(*cluster)
@@ -34,7 +35,7 @@ func TestChoose(t *testing.T) {
 		{name: "same block", config: blocks, nodes: "n[4-5]", fail: "n4", want: "n6 n5"},
 		{name: "another block if the own is full", config: blocks, nodes: "n[4-6]", fail: "n4", want: "n1 n5 n6"},
 		{name: "a node is kept for the vacancy in its block", config: blocks, nodes: "n[1-5]", fail: "n[1,4]", want: "n7 n2 n3 n6 n5"},
-		{name: "enforced blocks", config: func(conf *partition.Cluster) { addBlocks(conf, 3).Sizes = []uint32{3} }, nodes: "n[1-3]", fail: "n2", want: "n1 !n2 n3"},
+		{name: "enforced blocks", config: func(conf *settings.Cluster) { addBlocks(conf, 3).Sizes = []uint32{3} }, nodes: "n[1-3]", fail: "n2", want: "n1 !n2 n3"},
 		{name: "segments", config: blocks, nodes: "n[1-2]", request: func(r *job.Request) { r.Placement.Segment = 2 }, before: occupy("n3"), fail: "n2", want: "n1 !n2"},
 		{name: "exclusive block", config: blocks, nodes: "n[4-5]", request: func(r *job.Request) { r.Placement.Sharing = job.ExclusiveTopo }, fail: "n5", want: "n4 n6"},
 		{name: "excluded", nodes: "n[1-2]", request: func(r *job.Request) { r.Placement.Exclude = []string{"n3"} }, fail: "n1", want: "n4 n2"},
@@ -46,7 +47,7 @@ func TestChoose(t *testing.T) {
 		{name: "healthy history", nodes: "n[1-2]", request: withGPUs(1), before: func(c *cluster) { c.breakGPU("n3", 0) }, fail: "n1", want: "n4 n2"},
 		{
 			name: "GPU type", nodes: "n[1-2]", request: withGPUs(1), fail: "n1", want: "n4 n2",
-			config: func(conf *partition.Cluster) {
+			config: func(conf *settings.Cluster) {
 				for i := range conf.Nodes[2].GRES.Devices {
 					conf.Nodes[2].GRES.Devices[i].Type = "a100"
 				}
@@ -54,14 +55,14 @@ func TestChoose(t *testing.T) {
 		},
 		{
 			name: "matching features", nodes: "n[1-2]", request: func(r *job.Request) { r.Placement.Constraint = "[a|b]" }, fail: "n1", want: "n5 n2",
-			config: func(conf *partition.Cluster) {
+			config: func(conf *settings.Cluster) {
 				for i, feature := range []string{"b", "b", "a", "c", "b"} {
 					conf.Nodes[i].Features = []string{feature}
 				}
 			},
 		},
-		{name: "pool node before a free node", config: func(conf *partition.Cluster) { conf.Partitions[0].SpareNodes = 1 }, nodes: "n[1-2]", fail: "n1", want: "n7 n2"},
-		{name: "not the pool of another partition", config: func(conf *partition.Cluster) { conf.Partitions[1].SpareNodes = 1 }, nodes: "n[1-6]", fail: "n1", want: "!n1 n2 n3 n4 n5 n6"},
+		{name: "pool node before a free node", config: func(conf *settings.Cluster) { conf.Partitions[0].SpareNodes = 1 }, nodes: "n[1-2]", fail: "n1", want: "n7 n2"},
+		{name: "not the pool of another partition", config: func(conf *settings.Cluster) { conf.Partitions[1].SpareNodes = 1 }, nodes: "n[1-6]", fail: "n1", want: "!n1 n2 n3 n4 n5 n6"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			conf := newConfig(7)

@@ -5,13 +5,14 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/conf/settings"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 	"muster/sched/sim/trace"
 )
 
-func runWithLikely(t rapid.TB, c partition.Cluster, jobs []trace.Job, sample int) *Result {
+func runWithLikely(t rapid.TB, c settings.Cluster, jobs []trace.Job, sample int) *Result {
 	t.Helper()
 	s := Setup{Cluster: c, Budget: Budget(), LikelySample: sample}
 	s.Tasks, _ = Tasks(&trace.Workload{Jobs: jobs}, &c, Options{})

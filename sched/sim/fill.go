@@ -3,8 +3,8 @@ package sim
 import (
 	"fmt"
 
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -12,7 +12,7 @@ import (
 // and runs the scheduler after each. Requests that do not start immediately are canceled, and
 // those that start never end. Fill reports for each request, in order, whether it started. It
 // fails if the state rejects the cluster or a request.
-func Fill(c partition.Cluster, batches [][]job.Request) ([]bool, error) {
+func Fill(c settings.Cluster, batches [][]job.Request) ([]bool, error) {
 	setup := &Setup{Cluster: c, Budget: Budget()}
 	setup.Budget.Planned = -1 // no promises, since no job stays pending
 	for i, batch := range batches {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -33,7 +34,7 @@ func (l *Live) Now() job.Time { return l.snap.Now() }
 
 // Cluster returns a copy of the snapshot's configuration, whose nodes and partitions the caller
 // may modify.
-func (l *Live) Cluster() partition.Cluster {
+func (l *Live) Cluster() settings.Cluster {
 	c := *l.snap.Cluster()
 	c.Nodes = slices.Clone(c.Nodes)
 	c.Partitions = slices.Clone(c.Partitions)
@@ -45,7 +46,7 @@ func (l *Live) Registry() *accounting.Registry { return l.snap.Registry() }
 
 // Grow adds count copies of the node named like to c. They have the same size, GRES and
 // partitions, and are placed in new blocks or leaf switches next to the original's.
-func (l *Live) Grow(c *partition.Cluster, count int, like string) error {
+func (l *Live) Grow(c *settings.Cluster, count int, like string) error {
 	old := l.snap.NodeByName(like)
 	if old == nil {
 		return fmt.Errorf("the cluster has no node %q", like)
@@ -102,7 +103,7 @@ func extendTopology(t *partition.Topology, like string, names []string) *partiti
 // Setup returns a simulation that continues from the snapshot. changed replaces the configuration
 // unless it is nil. The submit times of tasks are relative to the snapshot. Jobs already in the
 // snapshot run for percent of their time limit.
-func (l *Live) Setup(changed *partition.Cluster, tasks []Task, percent int) *Setup {
+func (l *Live) Setup(changed *settings.Cluster, tasks []Task, percent int) *Setup {
 	s := &Setup{Budget: Budget(), Live: l, RuntimePercent: percent, Tasks: slices.Clone(tasks)}
 	if changed != nil {
 		s.Cluster = *changed

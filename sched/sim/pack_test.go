@@ -6,9 +6,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
-	"muster/partition"
 	"muster/sched/sim/trace"
 )
 
@@ -25,7 +25,7 @@ func gpuNode(name string, cpus int64, gpus int, model string) trace.GPUNode {
 }
 
 // shardedCluster returns a cluster with ten shards per GPU.
-func shardedCluster(nodes ...trace.GPUNode) partition.Cluster {
+func shardedCluster(nodes ...trace.GPUNode) settings.Cluster {
 	c := GPUCluster(nodes)
 	for i := range c.Nodes {
 		c.Nodes[i].GRES.Counts = []gres.Item{shards(uint64(10 * nodes[i].GPUs))}
@@ -40,7 +40,7 @@ func TestPacking_AvoidsFragmentation(t *testing.T) {
 	small := newRequest(4, gpus(1))
 	unequal := []trace.GPUNode{gpuNode("n1", 8, 2, "a"), gpuNode("n2", 16, 2, "a")}
 	for name, c := range map[string]struct {
-		cluster partition.Cluster
+		cluster settings.Cluster
 		jobs    []job.Request
 	}{
 		"no GPU is stranded without CPUs": {GPUCluster(unequal), []job.Request{newRequest(8, gpus(1)), small, small, small}},

@@ -10,8 +10,8 @@ import (
 	"fmt"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 	"muster/sched"
 	"muster/sched/cyclelog"
 	"muster/sched/sim/measure"
@@ -34,7 +34,7 @@ type Task struct {
 
 // Setup holds all inputs of a simulation.
 type Setup struct {
-	Cluster partition.Cluster
+	Cluster settings.Cluster
 	Tasks   []Task // sorted by At
 	// Accounts are applied to the accounts, users and QOS before the first submission.
 	Accounts []accounting.Change

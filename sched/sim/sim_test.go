@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
@@ -24,7 +25,7 @@ func traceJob(submit, run, limit int64, procs int) trace.Job {
 func run(t interface {
 	Helper()
 	Fatal(...any)
-}, c partition.Cluster, jobs []trace.Job, o Options) *Result {
+}, c settings.Cluster, jobs []trace.Job, o Options) *Result {
 	t.Helper()
 	s := Setup{Cluster: c, Budget: Budget()}
 	s.Tasks, _ = Tasks(&trace.Workload{Jobs: jobs}, &c, o)
@@ -115,8 +116,8 @@ func TestRun_Invariants(t *testing.T) {
 }
 
 // gpuCluster returns two nodes with two GPUs each.
-func gpuCluster() partition.Cluster {
-	c := partition.Cluster{Name: "gpus", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
+func gpuCluster() settings.Cluster {
+	c := settings.Cluster{Name: "gpus", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
 		Policy: partition.Policy{AllocCores: true}}
 	for _, name := range []string{"n1", "n2"} {
 		n := partition.Node{Name: name, Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 100}}

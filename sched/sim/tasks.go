@@ -7,6 +7,7 @@ import (
 	"math/rand"
 	"slices"
 
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
@@ -21,8 +22,8 @@ const epoch = job.Time(1_000_000_000_000)
 // Machine returns a cluster of procs identical processors, for traces that specify nothing more.
 // It uses as few nodes as equal sockets allow, because a planned start is tied to specific nodes
 // while such a trace's jobs can use any processors.
-func Machine(procs int) partition.Cluster {
-	c := partition.Cluster{Name: "machine", Policy: partition.Policy{AllocCores: true}}
+func Machine(procs int) settings.Cluster {
+	c := settings.Cluster{Name: "machine", Policy: partition.Policy{AllocCores: true}}
 	for remaining := procs; remaining > 0; {
 		sockets := (remaining + math.MaxUint16 - 1) / math.MaxUint16
 		cores := remaining / sockets
@@ -36,8 +37,8 @@ func Machine(procs int) partition.Cluster {
 
 // GPUCluster returns a cluster of the given nodes. Each node's GPU model is also one of its
 // features.
-func GPUCluster(nodes []trace.GPUNode) partition.Cluster {
-	c := partition.Cluster{Name: "openb", Policy: partition.Policy{AllocCores: true, TrackMemory: true},
+func GPUCluster(nodes []trace.GPUNode) settings.Cluster {
+	c := settings.Cluster{Name: "openb", Policy: partition.Policy{AllocCores: true, TrackMemory: true},
 		Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}}}
 	for i := range nodes {
 		n := &nodes[i]
@@ -66,7 +67,7 @@ type Options struct {
 // Tasks converts the jobs of a trace into tasks. Time limits are rounded up to minutes, and a job
 // without one is submitted without one. Jobs that never ran or exceed the cluster are skipped and
 // counted. A dependency on a skipped job, or on one before o.From, is treated as satisfied.
-func Tasks(w *trace.Workload, c *partition.Cluster, o Options) (list []Task, skipped int) {
+func Tasks(w *trace.Workload, c *settings.Cluster, o Options) (list []Task, skipped int) {
 	cpus := 0
 	for i := range c.Nodes {
 		cpus += int(c.Nodes[i].Size().CPUs)
@@ -125,7 +126,7 @@ func dropExternalDeps(list []Task) {
 
 // taskBuilder converts trace jobs into tasks.
 type taskBuilder struct {
-	cluster     *partition.Cluster
+	cluster     *settings.Cluster
 	clairvoyant bool
 	uids        map[string]uint32 // by user name; the scheduler identifies users by UID
 	// shared caches the submissions of CPU-only jobs. Users submit the same job many times, so
@@ -219,7 +220,7 @@ func arrayRunTimes(a *trace.Array, j *trace.Job) map[uint32]job.Time {
 }
 
 // defaultPartition returns the partition for jobs that specify none.
-func defaultPartition(c *partition.Cluster) string {
+func defaultPartition(c *settings.Cluster) string {
 	for i := range c.Partitions {
 		if c.Partitions[i].Default {
 			return c.Partitions[i].Name

@@ -6,6 +6,7 @@ import (
 	"math/rand"
 	"slices"
 
+	"muster/conf/settings"
 	"muster/partition"
 	"muster/sched/sim"
 	"muster/sched/sim/trace"
@@ -74,17 +75,17 @@ func ordersTable(o Options) ([]Row, error) {
 // loadOrderWorkload returns the jobs of a workload and the cluster to run them on. As in the
 // papers, an SWF machine is one pool of processors, and a job without a time limit gets its run
 // time as the limit.
-func loadOrderWorkload(dir, name string) ([]trace.Job, partition.Cluster, error) {
+func loadOrderWorkload(dir, name string) ([]trace.Job, settings.Cluster, error) {
 	if name == "Philly" {
 		w, err := loadPhilly(dir)
 		if err != nil {
-			return nil, partition.Cluster{}, err
+			return nil, settings.Cluster{}, err
 		}
 		return w.Jobs, phillyCluster(phillyNodes), nil
 	}
 	w, err := loadSWF(dir, swfFiles[name])
 	if err != nil {
-		return nil, partition.Cluster{}, err
+		return nil, settings.Cluster{}, err
 	}
 	for i := range w.Jobs {
 		w.Jobs[i].Limit = w.Jobs[i].Estimate()
@@ -138,7 +139,7 @@ func derangement(n int) []int {
 
 // simulateOrder runs jobs on a cluster in the given queue order. It fails if a job never starts,
 // because the metrics would not count that job.
-func simulateOrder(jobs []trace.Job, cluster partition.Cluster, order string) (Row, error) {
+func simulateOrder(jobs []trace.Job, cluster settings.Cluster, order string) (Row, error) {
 	cluster.Policy.Order = order
 	setup := sim.Setup{Cluster: cluster, Budget: sim.Budget()}
 	setup.Tasks, _ = sim.Tasks(&trace.Workload{Jobs: jobs}, &setup.Cluster, sim.Options{})

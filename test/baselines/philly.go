@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"muster/partition"
+	"muster/conf/settings"
 	"muster/sched/sim"
 	"muster/sched/sim/trace"
 )
@@ -28,7 +28,7 @@ func loadPhilly(dir string) (*trace.Workload, error) {
 
 // phillyCluster returns a cluster of 8-GPU nodes with one CPU per GPU, as the requests of
 // loadPhilly expect.
-func phillyCluster(nodes int) partition.Cluster {
+func phillyCluster(nodes int) settings.Cluster {
 	list := make([]trace.GPUNode, nodes)
 	for i := range list {
 		list[i] = trace.GPUNode{Name: fmt.Sprint("n", i+1), CPU: trace.PhillyGPUsPerNode * 1000, MiB: 1, GPUs: trace.PhillyGPUsPerNode}

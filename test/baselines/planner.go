@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
-	"muster/partition"
 	"muster/sched/sim"
 	"muster/sched/sim/trace"
 )
@@ -47,7 +47,7 @@ func (o *Openb) plannerRun(seed int64) ([]float64, error) {
 	}), nil
 }
 
-func shardedCluster(nodes []gpuNode) partition.Cluster {
+func shardedCluster(nodes []gpuNode) settings.Cluster {
 	list := make([]trace.GPUNode, len(nodes))
 	for i, n := range nodes {
 		list[i] = trace.GPUNode{Name: fmt.Sprint("n", i), CPU: n.cpu / coreMilli * 1000, MiB: n.mib, GPUs: len(n.free), Model: modelNames(n.model)}

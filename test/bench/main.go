@@ -18,7 +18,7 @@ import (
 	"sync"
 	"time"
 
-	"muster/test/daemons"
+	"muster/test/framework/daemons"
 )
 
 func main() {

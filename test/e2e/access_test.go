@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // TestAccess checks that the features that [access] turns off are refused, and that removing a key

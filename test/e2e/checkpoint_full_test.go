@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // The opening example of the user guide continues past its time limit.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // checkpointConfig has the nodes n1 to n3 for the drain tests, and a node for each other test.

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // TestCommands_MatchSlurm checks the output and exit code of individual commands against those of

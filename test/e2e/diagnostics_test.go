@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // TestScontrol_Diagnostics covers the scontrol subcommands listpids, pidinfo, liststeps, notify

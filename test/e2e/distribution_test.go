@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // TestStep_TaskDistribution compares the placement of tasks with that of Slurm 26.05.3 for the

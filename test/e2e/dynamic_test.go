@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"muster/conf"
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // TestDynamicNodes grows a cluster from no nodes and shrinks it again, through a reconfiguration and

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // session is a test cluster together with the working directory in which commands run and jobs

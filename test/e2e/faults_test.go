@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // injectedFault is a fault of muster dev fault and the condition that it must raise.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // gpuTopology returns the topology matrix of a node with eight GPUs in four NVLink pairs. Each of

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // newHangSession starts a cluster with the nodes n1 and n2, whose stack dump program prints a marker.

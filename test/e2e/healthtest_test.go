@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"muster/cmd/muster/nodetest"
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // pairScript is a health test that runs on both nodes of a pair and reports the lower of the speeds

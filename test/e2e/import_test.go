@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // TestImport_SlurmHistory imports the account tree and job history of a real Slurm cluster and

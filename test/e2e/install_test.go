@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // nobody is the UID of a user that exists on every host.

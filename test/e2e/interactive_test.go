@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // attachTo returns a shell command that runs script in a step, and then attach with the step's ID

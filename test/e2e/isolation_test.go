@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"muster/test/cluster"
-	"muster/test/faultfs"
+	"muster/test/framework/cluster"
+	"muster/test/framework/faultfs"
 )
 
 // realNodeConfig is a cluster.toml with one node that binds its jobs to this host's CPUs. The verb

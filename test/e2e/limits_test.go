@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // newLimitsSession starts a one-node cluster that enforces accounting limits and adds the current

@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // A script that exits before the controller has noticed the failure of its job's other node is

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // powerConfig has a cloud node that never boots, and that jobs try first.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // TestReboot reboots nodes with scontrol reboot and sbatch --reboot. The reboot program only

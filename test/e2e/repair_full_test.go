@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // TestRepairLadder takes a GPU that no step repairs up the whole ladder, across a failover, while a

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // Reports run as cron would run them, with a minimal environment and two at a time, are complete

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 const oneNodeLayout = "[[node]]\nnames = \"n1\"\ncpus = 4\nmemory = 4000\n[[partition]]\nname = \"debug\"\nnodes = \"n1\"\ndefault = true\n"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // sharingConfig is a cluster.toml with one four-core node, GPU shards and an oversubscribed

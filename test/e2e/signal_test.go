@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // signalObserver logs the signals that it receives in the file $1. A call with more arguments runs

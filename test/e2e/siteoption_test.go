@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // TestSiteOption checks that an option defined in cluster.toml is accepted by sbatch, #SBATCH

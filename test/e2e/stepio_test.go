@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // shellCase is a shell command line that must succeed, and its expected stdout.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // startWithSettings starts a cluster of three nodes with additional tables in cluster.toml, in

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // volatilePattern matches the parts of srun's messages that vary between runs: timestamps, PIDs

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // Steps that outlive their batch script get SIGTERM and time to exit. srun reports this in the

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // A suspended job is frozen on all its nodes, including those without a batch script. It continues

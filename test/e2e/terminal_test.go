@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // terminal drives an interactive shell through a pseudo-terminal.

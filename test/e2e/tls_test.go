@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"muster/conf"
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // listeningPorts returns the TCP ports on which the process listens.

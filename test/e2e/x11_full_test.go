@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"muster/internal/x11"
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 // A real X client in a task reaches a real X server that requires a cookie.

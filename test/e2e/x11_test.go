@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"muster/internal/x11"
-	"muster/test/cluster"
+	"muster/test/framework/cluster"
 )
 
 const (

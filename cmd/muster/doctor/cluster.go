@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/hostcheck"
+	"muster/health/hostcheck"
 	"muster/internal/english"
 	"muster/internal/wire"
 )

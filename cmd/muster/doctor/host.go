@@ -9,7 +9,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/cmd/muster/setup"
-	"muster/hostcheck"
+	"muster/health/hostcheck"
 	"muster/internal/version"
 )
 

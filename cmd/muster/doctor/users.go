@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/hostcheck"
+	"muster/health/hostcheck"
 )
 
 // Range of the UIDs of ordinary users (login.defs(5)).

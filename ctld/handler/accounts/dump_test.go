@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/handler/dumpfile"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func load(t *testing.T, c *handlertest.Core, uid uint32, text string, names ...string) (*api.AccountingChangeReply, error) {

@@ -7,7 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/ctld/handler/dumpfile"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // newGuaranteeCore returns a controller with this tree, in which alice (UID 1000) coordinates

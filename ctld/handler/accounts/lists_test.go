@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // mustChange runs sacctmgr commands as root.

@@ -15,7 +15,7 @@ import (
 	"muster/health"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // historyCore is a fake controller whose ledger holds finished jobs.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // Invalid or unauthorized membership changes are rejected before they reach the core.

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // issuingCore is a controller whose CA issues placeholders. A certificate is the text of its issue time.
@@ -91,7 +92,7 @@ func TestNewCredentials_ShareOneRateLimitPerUser(t *testing.T) {
 func TestJoin_CloudNodeMayOnlyRetry(t *testing.T) {
 	c := newIssuingCore(t)
 	cluster := *c.Snapshot().Cluster()
-	cluster.Power = partition.Power{SuspendProgram: "/s", ResumeProgram: "/r", Timers: partition.PowerTimers{ResumeTimeout: 60}}
+	cluster.Power = settings.Power{SuspendProgram: "/s", ResumeProgram: "/r", Timers: partition.PowerTimers{ResumeTimeout: 60}}
 	cloud := cluster.Nodes[0]
 	cloud.Name = "cloud"
 	cloud.Flags = partition.NodeCloud | partition.NodePoweredDown

@@ -11,7 +11,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // Each invalid request gets Slurm's error text and creates no job.

@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // The fake controller's callers are on the host named login.

@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/internal/setof"
@@ -49,7 +50,7 @@ func (s *submission) checkStrings(req *job.Request) error {
 	}
 	for _, o := range req.Options {
 		switch {
-		case !slices.ContainsFunc(s.cluster.Options, func(have partition.SiteOption) bool { return have.Name == o.Name }):
+		case !slices.ContainsFunc(s.cluster.Options, func(have settings.SiteOption) bool { return have.Name == o.Name }):
 			return api.Invalid(fmt.Sprintf("unrecognized option '--%s'", o.Name))
 		case len(o.Value) > maxPath || strings.ContainsAny(o.Value, "\x00\n"):
 			return api.Invalid(fmt.Sprintf("The value of --%s is longer than %d bytes or contains a line break", o.Name, maxPath))

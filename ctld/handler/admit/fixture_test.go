@@ -6,7 +6,7 @@ import (
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/jobs"
 	"muster/ctld/handler/reservations"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func newCore(t testing.TB) *handlertest.Core {

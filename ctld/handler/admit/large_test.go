@@ -8,12 +8,13 @@ import (
 	"pgregory.net/rapid"
 
 	"muster/api"
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // newLargeCore returns a controller with the given number of nodes. The last tenth have eight GPUs
@@ -21,7 +22,7 @@ import (
 func newLargeCore(t testing.TB, nodes int) *handlertest.Core {
 	t.Helper()
 	c := handlertest.NewUnconfigured(Methods())
-	cluster := partition.Cluster{Name: "test", Limits: partition.Limits{MaxArraySize: 1001, MaxScript: 1 << 20, MaxEnv: 1 << 20, MaxJobs: 1 << 24},
+	cluster := settings.Cluster{Name: "test", Limits: settings.Limits{MaxArraySize: 1001, MaxScript: 1 << 20, MaxEnv: 1 << 20, MaxJobs: 1 << 24},
 		Policy:     partition.Policy{AllocCores: true, TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}},
 		Partitions: []partition.Partition{{Name: "all", NodeList: "ALL", Default: true}}}
 	for i := range nodes {

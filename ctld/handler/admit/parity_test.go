@@ -10,7 +10,7 @@ import (
 	"muster/gres"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // updateAsOwner runs scontrol update as alice and returns the failure, or "" on success.

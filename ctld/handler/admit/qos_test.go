@@ -8,7 +8,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/job"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // A QOS with RequiresReservation rejects jobs without a reservation: at submit, when a job moves

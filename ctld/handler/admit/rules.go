@@ -6,18 +6,18 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 )
 
 // ruleInput returns the job attributes that submit rules match on. An unspecified account or QOS
 // is replaced by its default, so that omitting it cannot bypass a rule.
-func (s *submission) ruleInput(req *job.Request, account, qos string) *partition.RuleInput {
+func (s *submission) ruleInput(req *job.Request, account, qos string) *settings.RuleInput {
 	account, qos = s.withDefaultAccount(req, account, qos)
-	a := &partition.RuleInput{
+	a := &settings.RuleInput{
 		User: s.owner.User, Groups: append([]string{s.owner.Group}, s.owner.GroupNames...),
 		Account: account, QOS: qos, Partitions: slices.Clone(req.Partitions),
-		Devices: partition.RequestedGRESNames(&req.GRES), Nodes: partition.RequestedNodes(req), Limit: req.Timing.Limit,
+		Devices: settings.RequestedGRESNames(&req.GRES), Nodes: settings.RequestedNodes(req), Limit: req.Timing.Limit,
 	}
 	if a.Limit == 0 {
 		for _, name := range req.Partitions {
@@ -55,7 +55,7 @@ func (s *submission) applyRules(req *job.Request) error {
 	}
 	before := s.ruleInput(req, req.Account, req.QOS)
 	after := *before
-	if r := partition.ApplyRules(s.cluster.Rules, &after); r != nil {
+	if r := settings.ApplyRules(s.cluster.Rules, &after); r != nil {
 		return api.Denied(r.Reject)
 	}
 	if !slices.Equal(before.Partitions, after.Partitions) {
@@ -93,7 +93,7 @@ func (u *jobUpdate) applyRules() error {
 	wanted := u.ruleInput(&u.request, account, qos)
 	if !reflect.DeepEqual(before, wanted) {
 		after := *wanted
-		if r := partition.ApplyRules(u.cluster.Rules, &after); r != nil {
+		if r := settings.ApplyRules(u.cluster.Rules, &after); r != nil {
 			return &api.Error{Kind: api.ErrDenied, Text: r.Reject}
 		}
 		u.mergeRuleChanges(wanted, &after)
@@ -105,7 +105,7 @@ func (u *jobUpdate) applyRules() error {
 
 // mergeRuleChanges adds to the update the partitions, account and QOS that differ between wanted
 // and after.
-func (u *jobUpdate) mergeRuleChanges(wanted, after *partition.RuleInput) {
+func (u *jobUpdate) mergeRuleChanges(wanted, after *settings.RuleInput) {
 	if !slices.Equal(wanted.Partitions, after.Partitions) {
 		u.request.Partitions = after.Partitions
 		u.changed = true

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -14,7 +14,7 @@ import (
 func TestSiteOptions(t *testing.T) {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
-	cluster.Options = []partition.SiteOption{{Name: "image", Help: "x", TakesValue: true}}
+	cluster.Options = []settings.SiteOption{{Name: "image", Help: "x", TakesValue: true}}
 	c.MustApply(t, &state.Configure{Cluster: cluster})
 	for _, tt := range []struct{ name, value, err string }{
 		{"image", "a.sqsh", ""}, {"image", "a\nb", "line break"}, {"other", "1", "unrecognized option '--other'"},

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // The quota uses the real size of a script, and a rejected script is never proposed.

@@ -10,9 +10,9 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/opt"
+	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/job"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -28,7 +28,7 @@ type submission struct {
 	core      service.Core
 	r         *service.Request
 	snap      *state.Snapshot
-	cluster   *partition.Cluster
+	cluster   *settings.Cluster
 	now       job.Time
 	owner     job.Owner // the job's owner
 	held      bool      // the job is submitted held

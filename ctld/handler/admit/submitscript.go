@@ -5,8 +5,8 @@ import (
 
 	"muster/api"
 	"muster/conf/jobsubmit"
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 )
 
 // runSubmitScript runs the job submit script, after the submit rules, and returns the job before
@@ -70,8 +70,8 @@ func (u *jobUpdate) applySubmitScript(account, qos string) error {
 	if err != nil || after == nil {
 		return err
 	}
-	u.mergeRuleChanges(&partition.RuleInput{Account: before.Account, QOS: before.QOS, Partitions: before.Partitions},
-		&partition.RuleInput{Account: after.Account, QOS: after.QOS, Partitions: after.Partitions})
+	u.mergeRuleChanges(&settings.RuleInput{Account: before.Account, QOS: before.QOS, Partitions: before.Partitions},
+		&settings.RuleInput{Account: after.Account, QOS: after.QOS, Partitions: after.Partitions})
 	if copyScriptChanges(&u.request, before, after) {
 		u.changed = true
 		u.placementChanged = true

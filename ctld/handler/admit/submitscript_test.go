@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // newScriptCore returns a controller with the given job submit script. admit says whether jobs are
@@ -18,7 +18,7 @@ func newScriptCore(t *testing.T, admit bool, text string) *handlertest.Core {
 	t.Helper()
 	c := newAccountingCore(t)
 	cluster := *c.Snapshot().Cluster()
-	cluster.JobSubmit = partition.JobSubmitScript{Source: text, MaxSteps: 10_000, FailOpen: admit}
+	cluster.JobSubmit = settings.JobSubmitScript{Source: text, MaxSteps: 10_000, FailOpen: admit}
 	c.MustApply(t, &state.Configure{Cluster: cluster})
 	return c
 }

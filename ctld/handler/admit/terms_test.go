@@ -12,7 +12,7 @@ import (
 	"muster/sched"
 	"muster/sched/feed"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 const minute = job.Time(60_000)

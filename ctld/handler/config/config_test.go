@@ -13,7 +13,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 const activeConfig = `name = "test"

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"muster/conf"
+	"muster/conf/settings"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
@@ -110,7 +111,7 @@ func (p *preview) noteDaemonEffects(c *conf.Change) {
 
 // noteShorterRetention warns about shortened retention periods, because deleted records cannot be
 // recovered.
-func (p *preview) noteShorterRetention(old, next *partition.Retention) {
+func (p *preview) noteShorterRetention(old, next *settings.Retention) {
 	for _, k := range []struct {
 		of        string
 		old, next uint32
@@ -231,7 +232,7 @@ func (p *preview) noteUnresponsiveNodes() {
 	}
 }
 
-func partitionNamed(c *partition.Cluster, name string) *partition.Partition {
+func partitionNamed(c *settings.Cluster, name string) *partition.Partition {
 	for i := range c.Partitions {
 		if p := &c.Partitions[i]; p.Name == name {
 			return p

@@ -7,7 +7,7 @@ import (
 	"muster/api"
 	"muster/conf"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func TestConfigure_RejectStale(t *testing.T) {

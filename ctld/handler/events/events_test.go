@@ -12,8 +12,8 @@ import (
 	"muster/health"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
-	"muster/test/statetest"
+	"muster/test/framework/handlertest"
+	"muster/test/framework/statetest"
 )
 
 const alice, bob = 1000, 1001

@@ -16,7 +16,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 const coresPerNode = 64

@@ -12,7 +12,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 const nodesConfig = `

@@ -13,7 +13,7 @@ import (
 	"muster/api"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
-	"muster/hostcheck"
+	"muster/health/hostcheck"
 	"muster/partition"
 	"muster/state"
 )

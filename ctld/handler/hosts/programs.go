@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 // defaultMailProgram is not checked, because many sites send no mail and never set mail_prog.
@@ -24,7 +24,7 @@ func (l *programList) add(key string, commands ...string) {
 }
 
 // controllerPrograms returns the programs that the leader runs. Any controller may become the leader.
-func controllerPrograms(c *partition.Cluster) []api.SiteProgram {
+func controllerPrograms(c *settings.Cluster) []api.SiteProgram {
 	var l programList
 	l.add("programs.prolog_slurmctld", c.Programs.PrologSlurmctld...)
 	l.add("programs.epilog_slurmctld", c.Programs.EpilogSlurmctld...)
@@ -41,7 +41,7 @@ func controllerPrograms(c *partition.Cluster) []api.SiteProgram {
 }
 
 // nodePrograms returns the programs that every node runs.
-func nodePrograms(c *partition.Cluster) []api.SiteProgram {
+func nodePrograms(c *settings.Cluster) []api.SiteProgram {
 	var l programList
 	l.add("programs.prolog", c.Programs.Prolog...)
 	l.add("programs.epilog", c.Programs.Epilog...)

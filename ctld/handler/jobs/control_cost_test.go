@@ -9,7 +9,7 @@ import (
 	"muster/ctld/service"
 	"muster/internal/taskset"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func TestControl_RejectsLongVerbOnce(t *testing.T) {

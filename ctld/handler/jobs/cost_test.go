@@ -11,7 +11,7 @@ import (
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // submitDirectly commits n jobs of user 1000 without the limits of the admission handler, and

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"muster/ctld/handler/admit"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func newCore(t testing.TB) *handlertest.Core { return handlertest.New(t, Methods(), admit.Methods()) }

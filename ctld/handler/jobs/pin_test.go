@@ -7,7 +7,7 @@ import (
 	"muster/api"
 	"muster/ctld/handler/admit"
 	"muster/job"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func TestPinImage(t *testing.T) {

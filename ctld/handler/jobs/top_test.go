@@ -12,7 +12,7 @@ import (
 	"muster/ctld/handler/admit"
 	"muster/ctld/service"
 	"muster/job"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // Jobs 2, 4 and 5 belong to user 1000, and jobs 1 and 3 to another user.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // recordingCore records the requests for nodes, none of which responds.

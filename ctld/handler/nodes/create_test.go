@@ -10,7 +10,7 @@ import (
 	"muster/api"
 	"muster/ctld/service"
 	"muster/internal/wire"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // A compute node can act as an administrator who has a job on it, but must not be able to create

@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/partition"
@@ -114,7 +115,7 @@ func updateExcludedNodes(snap *state.Snapshot, current string, p api.Pair) (stri
 	given := map[string]bool{}
 	for _, entry := range entries {
 		for _, name := range entry.Names {
-			isKnown := snap.NodeByName(name) != nil || snap.Cluster().NodeSet(name) != nil || strings.EqualFold(name, partition.AllNodes)
+			isKnown := snap.NodeByName(name) != nil || snap.Cluster().NodeSet(name) != nil || strings.EqualFold(name, settings.AllNodes)
 			if !isKnown && p.Op != "-" {
 				return "", fmt.Errorf("%q is neither a node nor a node set", name)
 			}

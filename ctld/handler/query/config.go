@@ -13,6 +13,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
@@ -39,7 +40,7 @@ func showConfig(_ context.Context, core service.Core, r *service.Request) error 
 }
 
 // configPairs returns the configuration as Slurm parameters, sorted by name.
-func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
+func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 	t := &c.Timers
 	l := &c.Limits
 	p := &c.Policy
@@ -191,7 +192,7 @@ func jobCompType(p *partition.Policy) string {
 }
 
 // topologyPlugin returns the TopologyPlugin that corresponds to the default topology.
-func topologyPlugin(c *partition.Cluster) string {
+func topologyPlugin(c *settings.Cluster) string {
 	switch t := c.MainTopology(); {
 	case t == nil:
 		return "topology/flat"
@@ -342,7 +343,7 @@ func formatPreemptMode(m partition.PreemptMode) string {
 }
 
 // mpiParams returns MpiParams, the port range that steps may reserve.
-func mpiParams(p *partition.Programs) string {
+func mpiParams(p *settings.Programs) string {
 	if p.Ports.Count == 0 {
 		return "(null)"
 	}

@@ -5,11 +5,11 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 // programSettings returns one numbered parameter, such as Prolog[0], for each prolog and epilog.
-func programSettings(p *partition.Programs) []api.ConfigPair {
+func programSettings(p *settings.Programs) []api.ConfigPair {
 	var pairs []api.ConfigPair
 	add := func(name string, programs []string) {
 		for i, program := range programs {

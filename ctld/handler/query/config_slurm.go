@@ -9,9 +9,9 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/job"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -35,7 +35,7 @@ TopologyParam X11Parameters
 
 // fixedParameters returns the Slurm parameters that mostly have no cluster.toml equivalent, with
 // values that describe Muster's behavior.
-func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
+func fixedParameters(core service.Core, c *settings.Cluster) []api.ConfigPair {
 	pairs := []api.ConfigPair{
 		{Key: "AccountingStoreFlags", Value: "job_comment,job_env,job_script"},
 		{Key: "AcctGatherEnergyType", Value: "acct_gather_energy/rapl"},
@@ -95,7 +95,7 @@ func nullIf(unset bool, value string) string {
 }
 
 // launchParameters returns the value of LaunchParameters.
-func launchParameters(c *partition.Cluster) string {
+func launchParameters(c *settings.Cluster) string {
 	if c.Programs.UseInteractiveStep {
 		return "use_interactive_step"
 	}
@@ -104,7 +104,7 @@ func launchParameters(c *partition.Cluster) string {
 
 // submitPlugin returns JobSubmitPlugins: the language of the job submit script, like Slurm's
 // "lua".
-func submitPlugin(c *partition.Cluster) string {
+func submitPlugin(c *settings.Cluster) string {
 	if c.JobSubmit.Source == "" {
 		return "(null)"
 	}

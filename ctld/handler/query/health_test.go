@@ -10,7 +10,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // outboxCore serves the health history from the outbox.

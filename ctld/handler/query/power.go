@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -13,7 +14,7 @@ import (
 
 // powerParameters returns the power saving settings under Slurm's names. Slurm's ResumeTimeout also
 // bounds a reboot, so without power saving it shows the reboot timeout.
-func powerParameters(c *partition.Cluster) []api.ConfigPair {
+func powerParameters(c *settings.Cluster) []api.ConfigPair {
 	p := &c.Power
 	resumeTimeout := c.Timers.RebootTimeout
 	if p.IsEnabled() {

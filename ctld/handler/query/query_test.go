@@ -14,6 +14,7 @@ import (
 	"muster/accounting/rollup"
 	"muster/api"
 	"muster/api/slurm/format"
+	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/health"
@@ -139,11 +140,11 @@ func (c *fakeCore) mustApply(t testing.TB, cmd state.Command) state.Result {
 func newCore(t testing.TB) *fakeCore {
 	t.Helper()
 	c := &fakeCore{m: state.New(), now: 1_700_000_000_000, diagnoses: map[job.ID]sched.Diagnosis{}, blobs: map[job.Hash][]byte{{1}: []byte("#!/bin/sh\ntrue\n")}}
-	cluster := partition.Cluster{
+	cluster := settings.Cluster{
 		Name: "test", Licenses: []partition.License{{Name: "foo", Total: 4}, {Name: "bar", Total: 2}},
 		Policy:     partition.Policy{TrackMemory: true, AllocCores: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}},
-		Limits:     partition.Limits{MaxArraySize: 1001},
-		Timers:     partition.Timers{KillWait: 5},
+		Limits:     settings.Limits{MaxArraySize: 1001},
+		Timers:     settings.Timers{KillWait: 5},
 		Partitions: []partition.Partition{{Name: "debug", NodeList: "n[1-4]", Default: true, MaxTime: 1440, DefaultTime: 10}, {Name: "short", NodeList: "n[1-2]", MaxTime: 5}},
 	}
 	for i := range 4 {

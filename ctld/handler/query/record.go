@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -19,7 +20,7 @@ import (
 type jobView struct {
 	core     service.Core
 	snap     *state.Snapshot
-	cluster  *partition.Cluster
+	cluster  *settings.Cluster
 	fields   api.JobFields
 	now      job.Time
 	maxSizes map[string]nodeSize // by partition name; computed on first use

@@ -7,6 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm/format"
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -14,7 +15,7 @@ import (
 )
 
 // reconfigure applies a modified copy of the current configuration.
-func (c *fakeCore) reconfigure(t *testing.T, change func(*partition.Cluster)) {
+func (c *fakeCore) reconfigure(t *testing.T, change func(*settings.Cluster)) {
 	next := *c.m.Snapshot().Cluster()
 	next.Partitions = slices.Clone(next.Partitions)
 	change(&next)
@@ -30,7 +31,7 @@ func TestJobRecord_PreemptionTimes(t *testing.T) {
 	if r := record(); r.Preemptable != 0 {
 		t.Errorf("preemption is off, but Preemptable = %d", r.Preemptable)
 	}
-	c.reconfigure(t, func(x *partition.Cluster) {
+	c.reconfigure(t, func(x *settings.Cluster) {
 		x.Policy.Preempt.Type = partition.PreemptByTier
 		x.Policy.Preempt.Mode = partition.PreemptCancel
 		x.Policy.Preempt.ExemptTime = 1
@@ -46,7 +47,7 @@ func TestJobRecord_PreemptionTimes(t *testing.T) {
 
 func TestJobRecord_RanksPerPartition(t *testing.T) {
 	c := newCore(t)
-	c.reconfigure(t, func(x *partition.Cluster) { x.Partitions[1].PriorityTier = 5 })
+	c.reconfigure(t, func(x *settings.Cluster) { x.Partitions[1].PriorityTier = 5 })
 	c.submit(t, func(n *state.NewJob) {
 		n.Request.Partitions = []string{"short", "debug"}
 		n.Priority = 0

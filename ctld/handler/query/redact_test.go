@@ -8,7 +8,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func TestRedactDetail(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/job"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // newIncidentCore returns a controller whose ledger has job 1 of user 1000 and an incident of a purged

@@ -9,12 +9,13 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
+	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // The period of the tests. Times are minutes from its start.
@@ -152,7 +153,7 @@ func TestReport(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			core := coreWithLedger{handlertest.NewUnconfigured(Methods()), &fakeLedger{}}
 			core.Time = at(-500)
-			core.Configure(t, partition.Cluster{Nodes: []partition.Node{{Name: "n1"}, {Name: "n2"}}})
+			core.Configure(t, settings.Cluster{Nodes: []partition.Node{{Name: "n1"}, {Name: "n2"}}})
 			core.addEvent(accounting.NodeInService, "n1", -500, c.now)
 			core.addEvent(accounting.NodeInService, "n2", -500, c.now)
 			c.setup(core)

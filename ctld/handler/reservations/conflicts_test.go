@@ -10,7 +10,7 @@ import (
 	"muster/api"
 	"muster/ctld/reservation"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // mustReserve is handlertest.Core.Reserve for a request that must succeed.

@@ -11,7 +11,7 @@ import (
 	"muster/ctld/reservation"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // Each invalid request gets a specific error and creates no reservation.

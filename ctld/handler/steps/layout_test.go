@@ -10,7 +10,7 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // newRunningJob returns a running job with 4 CPUs and 2 GPUs on every node of the cluster.

@@ -10,7 +10,7 @@ import (
 	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // incidentCore is a controller whose ledger has incidents and health transitions.

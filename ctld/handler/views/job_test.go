@@ -18,7 +18,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // jobPageCore is a controller whose nodes record the requests for output.

@@ -16,7 +16,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // searchCore is a controller with a history, in which every pending job waits for resources.

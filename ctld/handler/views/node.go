@@ -9,6 +9,7 @@ import (
 	"muster/api"
 	"muster/api/slurm/format"
 	v1 "muster/api/v1"
+	"muster/conf/settings"
 	"muster/ctld/handler/events"
 	"muster/ctld/handler/query"
 	"muster/ctld/service"
@@ -131,7 +132,7 @@ func nodeActions(n *partition.Node) []string {
 }
 
 // networkPath returns NodeDetail.Network.
-func networkPath(cluster *partition.Cluster, node string) []string {
+func networkPath(cluster *settings.Cluster, node string) []string {
 	if topology := cluster.MainTopology(); topology != nil {
 		for _, leaf := range topology.Leaves {
 			if slices.Contains(leaf.Nodes, node) {

@@ -18,7 +18,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 const nodeTestConfig = `

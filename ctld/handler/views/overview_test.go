@@ -21,7 +21,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // overviewCore adds the leader's memory to the fake controller. Only n1 reports its load.

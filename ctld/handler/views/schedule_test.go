@@ -6,7 +6,7 @@ import (
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/service"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func TestPlanPrivateData(t *testing.T) {

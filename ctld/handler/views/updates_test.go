@@ -8,7 +8,7 @@ import (
 	"muster/ctld/handler/admit"
 	"muster/job"
 	"muster/sched"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // plannedCore plans all pending jobs for the same time, and has a clock ahead of the commands' stamps.

@@ -2,11 +2,11 @@ package dispatch
 
 import (
 	"muster/api/pb"
-	"muster/partition"
+	"muster/conf/settings"
 )
 
 // toContainers converts the site's container settings. It returns nil for the defaults.
-func toContainers(cluster *partition.Cluster) *pb.Containers {
+func toContainers(cluster *settings.Cluster) *pb.Containers {
 	if cluster.Access.NoContainers {
 		return &pb.Containers{Disabled: true}
 	}
@@ -26,8 +26,8 @@ func toContainers(cluster *partition.Cluster) *pb.Containers {
 }
 
 // toCache converts the site's cache settings. It returns nil for the defaults.
-func toCache(c partition.Cache) *pb.Cache {
-	if c == (partition.Cache{}) {
+func toCache(c settings.Cache) *pb.Cache {
+	if c == (settings.Cache{}) {
 		return nil
 	}
 	return &pb.Cache{Dir: c.Dir, SizeMb: c.SizeMB, SharedDir: c.SharedDir, SharedSizeMb: c.SharedSizeMB}

@@ -6,8 +6,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -17,8 +17,8 @@ func TestLaunch_ContainerAndCacheSettings(t *testing.T) {
 	if toContainers(&cluster) != nil || toCache(cluster.Cache) != nil {
 		t.Error("default settings are sent to the nodes")
 	}
-	cluster.Containers = partition.Containers{ReadOnly: true, Mounts: []job.ContainerMount{{Source: "/a", Target: "/b", Flags: []string{"ro"}}}}
-	cluster.Cache = partition.Cache{Dir: "/cache", SizeMB: 10}
+	cluster.Containers = settings.Containers{ReadOnly: true, Mounts: []job.ContainerMount{{Source: "/a", Target: "/b", Flags: []string{"ro"}}}}
+	cluster.Cache = settings.Cache{Dir: "/cache", SizeMB: 10}
 	c.mustApply(&state.Configure{Cluster: cluster})
 	request := job.Request{Name: "j", Partitions: []string{"debug"}, Batch: job.Batch{Script: job.Hash{1}, WorkDir: "/"}}
 	id := c.mustApply(&state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{UID: 1000, User: "user"}, Request: request, Priority: 1}}}).Jobs[0]

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/ctld/nodeconn"
 	"muster/internal/bitset"
 	"muster/internal/clock"
@@ -39,9 +40,9 @@ var script = []byte("#!/bin/sh\ntrue\n")
 
 func newFakeCluster(t *testing.T) *fakeCluster {
 	c := &fakeCluster{t: t, m: state.New(), now: 1_800_000_000_000, changes: make(chan struct{}), clock: clock.NewFake(time.Unix(1_800_000_000, 0))}
-	conf := partition.Cluster{Name: "test", TimeZone: "UTC",
+	conf := settings.Cluster{Name: "test", TimeZone: "UTC",
 		Partitions: []partition.Partition{{Name: "debug", NodeList: "n[1-2]", Default: true, Nodes: []job.NodeID{1, 2}}},
-		Timers:     partition.Timers{KillWait: 5, HeartbeatInterval: 1000, NodeTimeout: 300, NotRespondingTimeout: 30, MinJobAge: 300},
+		Timers:     settings.Timers{KillWait: 5, HeartbeatInterval: 1000, NodeTimeout: 300, NotRespondingTimeout: 30, MinJobAge: 300},
 		Policy:     partition.Policy{Requeue: true}}
 	for _, name := range []string{"n1", "n2"} {
 		conf.Nodes = append(conf.Nodes, partition.Node{Name: name,

@@ -8,6 +8,7 @@ import (
 
 	"muster/api/pb"
 	"muster/conf"
+	"muster/conf/settings"
 	"muster/partition"
 	"muster/state"
 )
@@ -15,11 +16,11 @@ import (
 // definerCache holds the conf.NodeDefiner of the latest configuration. It is safe for concurrent use.
 type definerCache struct {
 	mu      sync.Mutex
-	cluster *partition.Cluster
+	cluster *settings.Cluster
 	definer *conf.NodeDefiner
 }
 
-func (c *definerCache) get(cluster *partition.Cluster) (*conf.NodeDefiner, error) {
+func (c *definerCache) get(cluster *settings.Cluster) (*conf.NodeDefiner, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cluster != cluster {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/internal/wire"
@@ -220,7 +221,7 @@ const maxAddresses = 64
 
 // withDeclaredAddresses replaces the node's name, which it reports as its first address, with the
 // addresses that cluster.toml declares for it.
-func withDeclaredAddresses(c *partition.Cluster, name string, reported []string) []string {
+func withDeclaredAddresses(c *settings.Cluster, name string, reported []string) []string {
 	if c == nil || len(reported) == 0 || reported[0] != name {
 		return reported
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -87,7 +88,7 @@ func (r *Runner) Run(ctx context.Context) {
 
 // runAtStart runs the program on a node whose daemon has started, and then admits the node. If the
 // node does not respond, the next tick retries.
-func (r *Runner) runAtStart(ctx context.Context, config *partition.HealthCheck, n *partition.Node) {
+func (r *Runner) runAtStart(ctx context.Context, config *settings.HealthCheck, n *partition.Node) {
 	if config.RunsAtStart(true) { // otherwise it has been disabled since the node registered
 		runCtx, cancel := context.WithTimeout(ctx, time.Duration(config.Timeout)*time.Second+responseTimeout)
 		defer cancel()
@@ -99,13 +100,13 @@ func (r *Runner) runAtStart(ctx context.Context, config *partition.HealthCheck, 
 }
 
 // isDue reports whether a periodic run of a node falls into the time span (previous, now].
-func isDue(config *partition.HealthCheck, id job.NodeID, previous, now job.Time) bool {
+func isDue(config *settings.HealthCheck, id job.NodeID, previous, now job.Time) bool {
 	if !config.IsPeriodic() {
 		return false
 	}
 	interval := job.Time(config.Interval) * 1000
 	var offset job.Time
-	if config.States&partition.HealthCheckCycle != 0 {
+	if config.States&settings.HealthCheckCycle != 0 {
 		// Fibonacci hashing spreads any range of node IDs evenly over the interval.
 		const goldenRatio = 0x9e37 // in units of 2^-16
 		offset = interval * job.Time(uint16(id)*goldenRatio) >> 16
@@ -114,21 +115,21 @@ func isDue(config *partition.HealthCheck, id job.NodeID, previous, now job.Time)
 }
 
 // matchesState reports whether HealthCheckNodeState selects a node. use is nil if it has no jobs.
-func matchesState(states partition.HealthCheckStates, n *partition.Node, use *state.NodeUse) bool {
+func matchesState(states settings.HealthCheckStates, n *partition.Node, use *state.NodeUse) bool {
 	size := n.Size()
 	switch {
 	case n.State == partition.NodeFuture || n.Flags&(partition.NodeRebootIssued|partition.NodeInvalidReg) != 0:
 		return false
-	case states&partition.HealthCheckAny == partition.HealthCheckAny:
+	case states&settings.HealthCheckAny == settings.HealthCheckAny:
 		return true
 	case use != nil && use.BusyCPUs(&size) < size.CPUs:
-		return states&partition.HealthCheckMixed != 0
+		return states&settings.HealthCheckMixed != 0
 	case use != nil:
-		return states&partition.HealthCheckAlloc != 0
+		return states&settings.HealthCheckAlloc != 0
 	case n.State != partition.NodeUp:
 		return false
 	case n.Flags&partition.NodeDrain != 0:
-		return states&partition.HealthCheckIdle != 0
+		return states&settings.HealthCheckIdle != 0
 	}
-	return states&(partition.HealthCheckIdle|partition.HealthCheckNondrainedIdle) != 0
+	return states&(settings.HealthCheckIdle|settings.HealthCheckNondrainedIdle) != 0
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -23,12 +24,12 @@ func TestMatchesState(t *testing.T) {
 		{"down", partition.NodeDown, 0, nil},
 		{"rebooting", partition.NodeDown, partition.NodeRebootIssued, nil},
 	}
-	for states, want := range map[partition.HealthCheckStates][]string{
-		partition.HealthCheckAny:                               {"idle", "drained", "mixed", "allocated", "down"},
-		partition.HealthCheckIdle | partition.HealthCheckCycle: {"idle", "drained"},
-		partition.HealthCheckNondrainedIdle:                    {"idle"},
-		partition.HealthCheckMixed:                             {"mixed"},
-		partition.HealthCheckAlloc | partition.HealthCheckIdle: {"idle", "drained", "allocated"},
+	for states, want := range map[settings.HealthCheckStates][]string{
+		settings.HealthCheckAny:                              {"idle", "drained", "mixed", "allocated", "down"},
+		settings.HealthCheckIdle | settings.HealthCheckCycle: {"idle", "drained"},
+		settings.HealthCheckNondrainedIdle:                   {"idle"},
+		settings.HealthCheckMixed:                            {"mixed"},
+		settings.HealthCheckAlloc | settings.HealthCheckIdle: {"idle", "drained", "allocated"},
 	} {
 		var got []string
 		for _, n := range nodes {
@@ -47,16 +48,16 @@ func TestMatchesState(t *testing.T) {
 func TestIsDue(t *testing.T) {
 	const nodes = 100
 	for _, tt := range []struct {
-		states                partition.HealthCheckStates
+		states                settings.HealthCheckStates
 		wantRuns, wantMaxRuns int
 	}{
-		{partition.HealthCheckAny, nodes, nodes},
-		{partition.HealthCheckAny | partition.HealthCheckCycle, nodes, nodes/10 + 2},
-		{partition.HealthCheckStartOnly, 0, 0},
-		{partition.HealthCheckRebootOnly, 0, 0},
+		{settings.HealthCheckAny, nodes, nodes},
+		{settings.HealthCheckAny | settings.HealthCheckCycle, nodes, nodes/10 + 2},
+		{settings.HealthCheckStartOnly, 0, 0},
+		{settings.HealthCheckRebootOnly, 0, 0},
 	} {
 		t.Run(tt.states.String(), func(t *testing.T) {
-			config := &partition.HealthCheck{Program: "/check", Interval: 10, States: tt.states}
+			config := &settings.HealthCheck{Program: "/check", Interval: 10, States: tt.states}
 			total := 0
 			for second := range job.Time(10) {
 				runs := 0

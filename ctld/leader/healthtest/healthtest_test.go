@@ -20,7 +20,7 @@ import (
 	"muster/sched"
 	"muster/sched/feed"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 const nodesConfig = `

@@ -3,6 +3,7 @@ package liveness
 import (
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -19,7 +20,7 @@ func TestConfigStatusCommand(t *testing.T) {
 			t.Fatalf("%T: %+v %v", c, res, err)
 		}
 	}
-	c := partition.Cluster{Name: "c"}
+	c := settings.Cluster{Name: "c"}
 	names := []string{"current", "older", "unheard", "never", "marked", "marked current"}
 	for _, n := range names {
 		c.Nodes = append(c.Nodes, partition.Node{Name: n})

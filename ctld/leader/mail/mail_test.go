@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"muster/conf/settings"
 	"muster/internal/clock"
 	"muster/internal/panics"
 	"muster/job"
@@ -34,7 +35,7 @@ type fakeCore struct {
 
 func newFakeCore(t *testing.T) *fakeCore {
 	c := &fakeCore{t: t, m: state.New(), now: 1_700_000_000_000, changed: make(chan struct{})}
-	c.apply(&state.Configure{Cluster: partition.Cluster{
+	c.apply(&state.Configure{Cluster: settings.Cluster{
 		Name: "c", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
 		Policy: partition.Policy{MailProg: "/bin/mail", MailDomain: "example.org"},
 		Nodes:  []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}},
@@ -263,7 +264,7 @@ func TestSender_RetriesCommit(t *testing.T) {
 //
 // Verifies: sbatch option mail-user
 func TestCompose_Recipients(t *testing.T) {
-	cluster := &partition.Cluster{Policy: partition.Policy{MailDomain: "example.org"}}
+	cluster := &settings.Cluster{Policy: partition.Policy{MailDomain: "example.org"}}
 	for given, want := range map[string]string{
 		"a@x.org, b@x.org": "a@x.org,b@x.org",
 		"<a@x.org>":        "a@x.org",
@@ -291,7 +292,7 @@ func TestRunProgram(t *testing.T) {
 		}
 	}
 	e := &job.MailEvent{Event: job.MailFail, Job: 4, Task: job.NoTask, Name: "a b", Owner: "anna", Recipient: "bert", State: job.Failed, MinStatus: 512, MaxStatus: 512, HasSeconds: true, Seconds: 9}
-	m := compose(&partition.Cluster{Name: "c", Policy: partition.Policy{MailProg: script, MailDomain: "example.org"}}, e)
+	m := compose(&settings.Cluster{Name: "c", Policy: partition.Policy{MailProg: script, MailDomain: "example.org"}}, e)
 	write("{ for a in \"$@\"; do echo \"[$a]\"; done; env | grep SLURM | sort; cat; } >" + dir + "/out\n")
 	if err := runProgram(context.Background(), m); err != nil {
 		t.Fatal(err)

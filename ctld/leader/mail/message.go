@@ -8,14 +8,14 @@ import (
 	"strconv"
 
 	"muster/api/slurm"
+	"muster/conf/settings"
 	"muster/internal/siteprogram"
 	"muster/job"
-	"muster/partition"
 )
 
 // compose builds the mail for an event, with Slurm's subject and the environment that Slurm passes
 // to its mail program (MailProg in slurm.conf(5)).
-func compose(c *partition.Cluster, e *job.MailEvent) *Message {
+func compose(c *settings.Cluster, e *job.MailEvent) *Message {
 	m := &Message{Program: c.Policy.MailProg, Subject: slurm.MailSubject(e)}
 	m.To, _ = slurm.MailRecipients(e.Recipient) // the submitting command warned about the skipped entries
 	if m.To == "" {

@@ -13,9 +13,9 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"muster/conf/settings"
 	"muster/event"
 	"muster/internal/clock"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -134,7 +134,7 @@ func (s *Sender) send(ctx context.Context, snap *state.Snapshot, b batch) bool {
 	return s.Propose(ctx, "acknowledge alerts", &state.AckAlerts{Receiver: s.Receiver, Through: b.through})
 }
 
-func (s *Sender) deliver(ctx context.Context, cluster *partition.Cluster, b batch) error {
+func (s *Sender) deliver(ctx context.Context, cluster *settings.Cluster, b batch) error {
 	body, err := json.Marshal(newMessage(cluster.Name, s.Receiver, b))
 	if err != nil {
 		return err

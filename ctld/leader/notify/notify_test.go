@@ -19,7 +19,7 @@ import (
 	"muster/health"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // fixture runs a Sender on the test's goroutine, with a clock that never waits.

@@ -5,11 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"muster/conf/settings"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // A finished cron job is requeued once, for its next time in the cluster's time zone. Other jobs
@@ -28,7 +29,7 @@ func TestCronRequeuer(t *testing.T) {
 		return res[0]
 	}
 	node := partition.Node{Name: "n1", Declared: partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 2, ThreadsPerCore: 1, CPUs: 2}}
-	apply(&state.Configure{Cluster: partition.Cluster{Name: "c", TimeZone: "Europe/Berlin", Nodes: []partition.Node{node},
+	apply(&state.Configure{Cluster: settings.Cluster{Name: "c", TimeZone: "Europe/Berlin", Nodes: []partition.Node{node},
 		Partitions: []partition.Partition{{Name: "main", NodeList: "n1"}}}})
 	apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
 	entry := func(spec string) state.NewJob {

@@ -6,7 +6,7 @@ import (
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func TestPendingTimers_EndsLargeJobsOverSeveralRuns(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"muster/health"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func TestHealthCommands(t *testing.T) {

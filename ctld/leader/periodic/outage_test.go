@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -20,7 +21,7 @@ func TestOutage_PausesTimeouts(t *testing.T) {
 			t.Fatalf("%T: %v %v", cmd, r, err)
 		}
 	}
-	apply(false, &state.Configure{Cluster: partition.Cluster{Name: "test", Timers: partition.Timers{RebootTimeout: 300},
+	apply(false, &state.Configure{Cluster: settings.Cluster{Name: "test", Timers: settings.Timers{RebootTimeout: 300},
 		Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
 		Nodes:      []partition.Node{{Name: "n1", Declared: partition.Hardware{CPUs: 1}}}}})
 	apply(false, &state.NodeRegister{Name: "n1", BootID: "b"})

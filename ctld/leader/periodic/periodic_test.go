@@ -6,7 +6,7 @@ import (
 
 	"muster/job"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func TestOverdueJobs_IncludeJobSuspendedByOwner(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"muster/sched"
 	"muster/sched/feed"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // newReservedCluster returns a one-CPU cluster with consecutive ten-minute reservations of the

@@ -14,7 +14,7 @@ import (
 	"muster/sched"
 	"muster/sched/feed"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // configTemplate is a cluster.toml with a placeholder for the time zone.

@@ -6,10 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
-	"muster/test/statetest"
+	"muster/test/framework/statetest"
 )
 
 // Over time a reservation recurs at the same time of day across a daylight saving change, expires,
@@ -51,7 +52,7 @@ func TestReservationUpdater_Lifecycle(t *testing.T) {
 					t.Fatal(res, err)
 				}
 			}
-			apply(&state.Configure{Cluster: partition.Cluster{Name: "c", TimeZone: "Europe/Berlin", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}}}})
+			apply(&state.Configure{Cluster: settings.Cluster{Name: "c", TimeZone: "Europe/Berlin", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}}}})
 			apply(&state.SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: saturday, End: at(24, 9, 0), Users: []string{"a"}, Flags: c.flags}})
 			v := &reservationUpdater{log: slog.New(slog.DiscardHandler)}
 			for _, now := range []job.Time{saturday, c.now} {
@@ -74,7 +75,7 @@ func TestReservationUpdater_Lifecycle(t *testing.T) {
 func TestReservationUpdater_ReplacesNodesOfFloating(t *testing.T) {
 	m := state.New()
 	shape := partition.Hardware{Sockets: 1, CoresPerSocket: 2, ThreadsPerCore: 1, CPUs: 2, MemoryMB: 100}
-	statetest.Apply(t, m, &state.Configure{Cluster: partition.Cluster{Nodes: []partition.Node{{Name: "n1", Declared: shape}, {Name: "n2", Declared: shape}}}},
+	statetest.Apply(t, m, &state.Configure{Cluster: settings.Cluster{Nodes: []partition.Node{{Name: "n1", Declared: shape}, {Name: "n2", Declared: shape}}}},
 		&state.NodeRegister{Name: "n1", BootID: "b"}, &state.NodeRegister{Name: "n2", BootID: "b"},
 		&state.SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: 1000, End: 2000, FloatOffset: 999, Nodes: []job.NodeID{1}, Users: []string{"a"},
 			Flags: []string{partition.FlagReplaceDown, partition.FlagTimeFloat}}},

@@ -4,11 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"muster/conf/settings"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
-	"muster/test/statetest"
+	"muster/test/framework/statetest"
 )
 
 // A step expires at its own time limit and again after KillWait, unless the limit was raised. A
@@ -23,7 +24,7 @@ func TestStepLimits_Expired(t *testing.T) {
 		}
 		return res
 	}
-	apply(&state.Configure{Cluster: partition.Cluster{Name: "c", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
+	apply(&state.Configure{Cluster: settings.Cluster{Name: "c", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
 		Nodes: []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}}}})
 	apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
 	id := statetest.SubmitPending(t, m, 1)[0]

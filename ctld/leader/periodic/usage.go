@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -34,7 +35,7 @@ func (r *Runner) untilUsageUpdate(snap *state.Snapshot) time.Duration {
 // lastUsageReset returns the latest time at or before now at which usage is to be reset
 // (PriorityUsageResetPeriod in slurm.conf(5)), which is a midnight in the cluster's time zone. It
 // returns 0 if usage is never reset or the zone cannot be loaded.
-func lastUsageReset(c *partition.Cluster, now job.Time) job.Time {
+func lastUsageReset(c *settings.Cluster, now job.Time) job.Time {
 	zone, err := time.LoadLocation(c.TimeZone)
 	if err != nil {
 		return 0

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 )
@@ -36,7 +37,7 @@ func TestLastUsageReset(t *testing.T) {
 			}
 			return job.NewTime(when)
 		}
-		cluster := &partition.Cluster{TimeZone: c.zone}
+		cluster := &settings.Cluster{TimeZone: c.zone}
 		cluster.Policy.Priority.Reset = c.reset
 		if got := lastUsageReset(cluster, at(c.now)); got != at(c.want) {
 			t.Errorf("period %d in %s at %s: got %s, want %s", c.reset, c.zone, c.now, got.Std().UTC(), c.want)

@@ -12,7 +12,7 @@ import (
 	"muster/job"
 	"muster/sched/wake"
 	"muster/state"
-	"muster/test/statetest"
+	"muster/test/framework/statetest"
 )
 
 // newMachine returns a cluster with the given [power] keys, in which n[1-4] are on and c[1-4] are cloud

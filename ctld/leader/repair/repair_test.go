@@ -3,15 +3,16 @@ package repair
 import (
 	"testing"
 
+	"muster/conf/settings"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
-	"muster/test/statetest"
+	"muster/test/framework/statetest"
 )
 
 func TestDueCommands_BoundsConcurrency(t *testing.T) {
-	cluster := partition.Cluster{Name: "test", Nodes: []partition.Node{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}}
+	cluster := settings.Cluster{Name: "test", Nodes: []partition.Node{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}}
 	cluster.Health.Repair = health.RepairConfig{Steps: []health.RepairStep{health.StepReset}, Attempts: 1, MaxConcurrent: 2}
 	m := state.New()
 	statetest.Apply(t, m, &state.Configure{Cluster: cluster})

@@ -7,7 +7,7 @@ import (
 	"muster/api"
 	"muster/ctld/handler/admit"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func TestBatchCommands(t *testing.T) {

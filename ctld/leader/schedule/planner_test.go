@@ -4,9 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"muster/conf/settings"
 	"muster/partition"
 	"muster/state"
-	"muster/test/statetest"
+	"muster/test/framework/statetest"
 )
 
 func TestFullCyclePacer(t *testing.T) {
@@ -59,7 +60,7 @@ func TestFullCyclePacer_LimitPause(t *testing.T) {
 // The planner drops the buffers of a long queue once that has drained, and only then.
 func TestIncrementalPlanner_ReleasesBuffers(t *testing.T) {
 	m := state.New()
-	statetest.Apply(t, m, &state.Configure{Cluster: partition.Cluster{Name: "test", Partitions: []partition.Partition{{Name: "main"}}}})
+	statetest.Apply(t, m, &state.Configure{Cluster: settings.Cluster{Name: "test", Partitions: []partition.Partition{{Name: "main"}}}})
 	empty := m.Snapshot()
 	statetest.SubmitPending(t, m, longQueue)
 	long := m.Snapshot()

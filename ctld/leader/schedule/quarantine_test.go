@@ -15,7 +15,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // poisonedPlanner panics if the queue has a job named "poison".

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/sched/cyclelog"
@@ -23,7 +24,7 @@ func TestRecordingPlanner(t *testing.T) {
 			t.Fatalf("%T: %+v, %v", c, res, err)
 		}
 	}
-	apply(&state.Configure{Cluster: partition.Cluster{
+	apply(&state.Configure{Cluster: settings.Cluster{
 		Nodes:      []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 1, ThreadsPerCore: 1, CPUs: 1, MemoryMB: 100}}},
 		Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
 		Policy:     partition.Policy{AllocCores: true},

@@ -15,7 +15,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 // tickingCore announces a change after every cycle, and its state time follows the clock.

@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"muster/conf/settings"
 	"muster/internal/clock"
 	"muster/internal/panics"
 	"muster/job"
-	"muster/partition"
 	"muster/sched"
 	"muster/sched/feed"
 	"muster/sched/view"
@@ -86,7 +86,7 @@ type Scheduler struct {
 	offReplacements atomic.Pointer[[]job.NodeID]
 	// withoutPools is the last configuration that had neither spare pools nor pool members. refillPools
 	// has nothing to do while it is current.
-	withoutPools *partition.Cluster
+	withoutPools *settings.Cluster
 }
 
 // Run runs a scheduling cycle after each state change until ctx is canceled. After a panic it

@@ -15,7 +15,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/state"
-	"muster/test/handlertest"
+	"muster/test/framework/handlertest"
 )
 
 func TestScheduler_PausesArraysWhileJobTableIsOverfull(t *testing.T) {

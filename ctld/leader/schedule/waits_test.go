@@ -6,7 +6,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/state"
-	"muster/test/statetest"
+	"muster/test/framework/statetest"
 )
 
 // A job's wait is split among its pending reasons. Time held by the user counts toward none of

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/conf/settings"
 	"muster/ctld/leader/straggler/pace"
 	"muster/internal/clock"
 	"muster/job"
-	"muster/partition"
 	"muster/sched/feed"
 	"muster/sched/replace"
 	"muster/state"
@@ -69,7 +69,7 @@ func (d *Detector) Run(ctx context.Context) {
 	}
 }
 
-func windowOf(settings *partition.Recovery) time.Duration {
+func windowOf(settings *settings.Recovery) time.Duration {
 	return time.Duration(settings.StragglerWindow) * time.Second
 }
 
@@ -122,7 +122,7 @@ func (d *Detector) sample(w *watch, j *job.Job) {
 }
 
 // closeWindow returns all stragglers of j, and the former stragglers that have caught up.
-func (w *watch) closeWindow(j *job.Job, settings *partition.Recovery, now job.Time) *state.ReportStragglers {
+func (w *watch) closeWindow(j *job.Job, settings *settings.Recovery, now job.Time) *state.ReportStragglers {
 	thresholds := pace.Thresholds{Percent: int(settings.StragglerPercent), Windows: int(settings.StragglerWindows)}
 	w.nodes.CloseWindow(thresholds)
 	report := &state.ReportStragglers{Run: state.RunOf(j)}

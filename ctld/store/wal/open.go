@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	boltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 )
 
 // idKey is the key under which the backing store holds the log's random ID. Once it is set, the
@@ -58,7 +58,7 @@ func (l *Log) start(dir string, isNew bool, id []byte) error {
 	if err := l.format(number); err != nil {
 		return err
 	}
-	if err := durable.SyncDir(dir); err != nil {
+	if err := atomicfile.SyncDir(dir); err != nil {
 		return err
 	}
 	return l.backing.Set([]byte(idKey), id)

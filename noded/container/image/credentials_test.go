@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/name"
 
-	"muster/test/images"
+	"muster/test/framework/images"
 )
 
 func TestSelectLogin(t *testing.T) {

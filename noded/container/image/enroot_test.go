@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/test/images"
+	"muster/test/framework/images"
 )
 
 func TestOpen_Directory(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"muster/test/images"
+	"muster/test/framework/images"
 )
 
 func TestOpen_Layout(t *testing.T) {

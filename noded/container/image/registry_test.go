@@ -27,7 +27,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"muster/noded/cache"
-	"muster/test/images"
+	"muster/test/framework/images"
 )
 
 // smallImage returns an image with a file /name.

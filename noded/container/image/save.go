@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 )
 
 // CheckSave reports whether Save can be expected to write path, so that a step fails before its tasks
@@ -49,7 +49,7 @@ func Save(ctx context.Context, root string, config Config, path string) error {
 		os.Remove(file.Name())
 		return saveError(path, err)
 	}
-	return durable.SyncDir(filepath.Dir(path))
+	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
 func saveError(path string, err error) error {

@@ -9,7 +9,7 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
-	"muster/test/images"
+	"muster/test/framework/images"
 )
 
 func newSharingNode(t *testing.T, shared string) *node {

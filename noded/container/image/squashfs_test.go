@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/test/images"
+	"muster/test/framework/images"
 )
 
 func requireTools(t *testing.T, names ...string) {

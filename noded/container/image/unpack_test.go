@@ -20,7 +20,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
 
-	"muster/test/images"
+	"muster/test/framework/images"
 )
 
 func fileEntry(name string, mode int64) tar.Header {

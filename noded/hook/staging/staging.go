@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"muster/api/pb"
-	"muster/internal/durable"
+	"muster/internal/atomicfile"
 	"muster/internal/nss"
 	"muster/internal/owneddir"
 	"muster/noded/cache"
@@ -225,7 +225,7 @@ func (s *stager) saveLaunch(dir *os.Root) error {
 		return err
 	}
 	_, err = f.Write(data)
-	return errors.Join(err, f.Sync(), f.Close(), durable.SyncDir(s.attempt.Dir))
+	return errors.Join(err, f.Sync(), f.Close(), atomicfile.SyncDir(s.attempt.Dir))
 }
 
 func (s *stager) hasMarker(name string) bool {

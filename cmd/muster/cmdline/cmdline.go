@@ -1,0 +1,93 @@
+// Package cmdline holds the argument handling that the subcommands of muster share.
+package cmdline
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+)
+
+// HoistFlags rewrites a command line so that the flags of the selected subcommand precede its
+// arguments. urfave/cli stops parsing flags at the first argument, but users expect
+// "muster conf apply FILE --force" to work. Everything after "--" remains an argument. args[0]
+// is the program name.
+func HoistFlags(commands []*cli.Command, args []string) []string {
+	command, rest := findLeafCommand(commands, args[1:])
+	if command == nil || slices.Contains(rest, "--generate-bash-completion") {
+		return args
+	}
+
+	out := slices.Clone(args[:len(args)-len(rest)])
+	var positional []string
+	for len(rest) > 0 {
+		arg := rest[0]
+		rest = rest[1:]
+		name := strings.TrimLeft(arg, "-")
+		switch {
+		case arg == "--":
+			positional = append(positional, rest...)
+			rest = nil
+		case arg == "-" || !strings.HasPrefix(arg, "-"):
+			positional = append(positional, arg)
+		case slices.Contains(cli.HelpFlag.Names(), name):
+			return append(out, arg) // arguments would be taken for help topics
+		case !takesValue(command, name):
+			out = append(out, arg)
+		case len(rest) == 0:
+			return append(out, arg) // let the parser report the missing value
+		default:
+			out = append(out, arg, rest[0])
+			rest = rest[1:]
+		}
+	}
+	if len(positional) == 0 {
+		return out
+	}
+	return slices.Concat(out, []string{"--"}, positional)
+}
+
+// findLeafCommand follows the command names at the start of args to the last command that has an
+// action, and returns it with the remaining arguments. It returns nil if there is none.
+func findLeafCommand(commands []*cli.Command, args []string) (*cli.Command, []string) {
+	if len(args) == 0 {
+		return nil, nil
+	}
+	for _, command := range commands {
+		if !command.HasName(args[0]) {
+			continue
+		}
+		leaf, rest := findLeafCommand(command.Subcommands, args[1:])
+		if leaf == nil && command.Action != nil {
+			return command, args[1:]
+		}
+		return leaf, rest
+	}
+	return nil, nil
+}
+
+// takesValue reports whether command has a flag with this name that consumes the next argument.
+func takesValue(command *cli.Command, name string) bool {
+	for _, flag := range command.Flags {
+		if slices.Contains(flag.Names(), name) {
+			described, ok := flag.(cli.DocGenerationFlag)
+			return ok && described.TakesValue()
+		}
+	}
+	return false
+}
+
+// CheckArgs returns an error unless the command has between minArgs and maxArgs arguments. want
+// describes the expected arguments for the error message.
+func CheckArgs(c *cli.Context, minArgs, maxArgs int, want string) error {
+	if n := c.NArg(); n < minArgs || n > maxArgs {
+		return fmt.Errorf("%s: got %d arguments, want %s", c.Command.HelpName, n, want)
+	}
+	return nil
+}
+
+// FormatFlag returns a --format flag that accepts the given formats. The first is the default.
+func FormatFlag(formats ...string) cli.Flag {
+	return &cli.StringFlag{Name: "format", Value: formats[0], Usage: "output `FORMAT`: " + strings.Join(formats, ", ")}
+}

@@ -1,0 +1,39 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/accounting"
+	"muster/conf/settings"
+	"muster/ctld/handler/accounts"
+)
+
+func accountsFlag() cli.Flag {
+	return &cli.StringFlag{Name: "accounts", Usage: "load accounts, users and QOS from `FILE`, in the format of sacctmgr dump"}
+}
+
+// loadAccounts returns the changes that the sacctmgr dump file at path makes to registry, or nil if
+// path is empty. It fails if the cluster would ignore them.
+func loadAccounts(path string, registry *accounting.Registry, cluster *settings.Cluster) ([]accounting.Change, error) {
+	if path == "" {
+		return nil, nil
+	}
+	if len(cluster.Policy.Enforce) == 0 && cluster.Policy.Priority.FairShare == 0 {
+		return nil, errors.New(`--accounts has no effect on this cluster; set enforce = ["associations", "limits", "qos"] under [policy] in the cluster file`)
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("--accounts: %w", err)
+	}
+	changes, err := accounts.LoadDump(registry, string(text))
+	if err != nil {
+		// sacctmgr's messages are indented and span lines.
+		return nil, fmt.Errorf("load %s: %s", path, strings.ReplaceAll(strings.TrimSpace(err.Error()), "\n", ";"))
+	}
+	return changes, nil
+}

@@ -1,0 +1,46 @@
+// Package sim implements muster sim, the command line of the simulator in sched/sim.
+package sim
+
+import (
+	"encoding/csv"
+	"fmt"
+	"io"
+	"os/signal"
+	"strings"
+	"syscall"
+	"text/tabwriter"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/internal/gctune"
+)
+
+// Command returns the sim command.
+func Command() *cli.Command {
+	return &cli.Command{
+		Name:        "sim",
+		Usage:       "simulate clusters in virtual time",
+		Subcommands: []*cli.Command{simRunCommand(), simReplayCommand(), simLiveCommand(), simFaultsCommand()},
+		Before: func(*cli.Context) error {
+			signal.Reset(syscall.SIGINT, syscall.SIGTERM) // simulations ignore the context and need no cleanup
+			gctune.SetPercent(simGCPercent)
+			return nil
+		},
+	}
+}
+
+// simGCPercent is a simulation's default of GOGC. Most of its allocations are short-lived, and each
+// collection scans the whole trace.
+const simGCPercent = 400
+
+// writeColumns prints rows as aligned columns, or comma-separated if asCSV is set.
+func writeColumns(w io.Writer, lines [][]string, asCSV bool) error {
+	if asCSV {
+		return csv.NewWriter(w).WriteAll(lines)
+	}
+	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	for _, line := range lines {
+		fmt.Fprintln(t, strings.Join(line, "\t"))
+	}
+	return t.Flush()
+}

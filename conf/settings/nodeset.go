@@ -1,0 +1,143 @@
+package settings
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"muster/internal/hostlist"
+	"muster/partition"
+)
+
+// AllNodes is the node list that selects every node, declared or dynamic. Its case is ignored.
+const AllNodes = "ALL"
+
+// MaxNodeCount is the highest value of Limits.MaxNodeCount (slurm.conf(5)).
+const MaxNodeCount = 65536
+
+// NodeSet is a named set of nodes that partitions may list (slurm.conf(5), NodeSet). It is the union
+// of the listed nodes and the nodes that have the feature.
+type NodeSet struct {
+	Name    string `wire:"1"`
+	Feature string `wire:"2"` // "" selects no nodes
+	Nodes   string `wire:"3"` // hostlist expression, AllNodes or ""
+}
+
+// NodeSelector is a partition's node list with its node sets resolved.
+type NodeSelector struct {
+	All      bool
+	Names    []string // without duplicates, in the order listed
+	Features []string // a node with any of these features is selected
+	Sets     []string // names of the node sets in the list
+}
+
+// NodeSelector resolves a partition's node list: AllNodes, or a hostlist expression of nodes and node
+// sets. It does not check that the nodes exist.
+func (c *Cluster) NodeSelector(list string) (NodeSelector, error) {
+	var s NodeSelector
+	words, err := s.expand(list)
+	if err != nil {
+		return s, err
+	}
+	seen := make(map[string]bool, len(words))
+	for _, word := range words {
+		names := []string{word}
+		if set := c.NodeSet(word); set != nil && !slices.Contains(s.Sets, word) {
+			s.Sets = append(s.Sets, word)
+			if set.Feature != "" {
+				s.Features = append(s.Features, set.Feature)
+			}
+			names, err = s.expand(set.Nodes)
+			if err != nil {
+				return s, fmt.Errorf("node set %s: %w", word, err)
+			}
+		} else if set != nil {
+			continue
+		}
+		for _, name := range names {
+			if !seen[name] {
+				seen[name] = true
+				s.Names = append(s.Names, name)
+			}
+		}
+	}
+	return s, nil
+}
+
+// expand expands a hostlist expression. For AllNodes it sets s.All and returns no names.
+func (s *NodeSelector) expand(list string) ([]string, error) {
+	if strings.EqualFold(list, AllNodes) {
+		s.All = true
+		return nil, nil
+	}
+	if list == "" {
+		return nil, nil
+	}
+	return hostlist.Expand(list)
+}
+
+// IsOpen reports whether the selector can match nodes that it does not name.
+func (s *NodeSelector) IsOpen() bool { return s.All || len(s.Features) > 0 }
+
+// Admits reports whether the selector matches n by AllNodes or by feature. It ignores Names.
+func (s *NodeSelector) Admits(n *partition.Node) bool {
+	return s.All || slices.ContainsFunc(s.Features, func(f string) bool { return slices.Contains(n.Features, f) })
+}
+
+// Select returns the names of the selected nodes: Names, followed by the other matching nodes in the
+// given order.
+func (s *NodeSelector) Select(nodes iter.Seq[*partition.Node]) []string {
+	if !s.IsOpen() {
+		return s.Names
+	}
+	names := slices.Clone(s.Names)
+	listed := make(map[string]bool, len(names))
+	for _, name := range names {
+		listed[name] = true
+	}
+	for n := range nodes {
+		if !listed[n.Name] && s.Admits(n) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// NodeSet returns the named node set, or nil if there is none.
+func (c *Cluster) NodeSet(name string) *NodeSet {
+	at := slices.IndexFunc(c.NodeSets, func(s NodeSet) bool { return s.Name == name })
+	if at < 0 {
+		return nil
+	}
+	return &c.NodeSets[at]
+}
+
+// NodeSetsIn returns the comma-separated node sets in a valid node list, or AllNodes for that list.
+func (c *Cluster) NodeSetsIn(list string) string {
+	if strings.EqualFold(list, AllNodes) {
+		return AllNodes
+	}
+	if len(c.NodeSets) == 0 {
+		return ""
+	}
+	selector, _ := c.NodeSelector(list)
+	return strings.Join(selector.Sets, ",")
+}
+
+// DeclaredNodes yields the nodes that the configuration declares, in order.
+func (c *Cluster) DeclaredNodes() iter.Seq[*partition.Node] {
+	return func(yield func(*partition.Node) bool) {
+		for i := range c.Nodes {
+			if !yield(&c.Nodes[i]) {
+				return
+			}
+		}
+	}
+}
+
+// NodeLimit returns the number of nodes, declared and dynamic, that the cluster may have.
+func (c *Cluster) NodeLimit() int { return max(int(c.Limits.MaxNodeCount), len(c.Nodes)) }
+
+// AllowsDynamicNodes reports whether the limit on nodes exceeds the number of declared nodes.
+func (c *Cluster) AllowsDynamicNodes() bool { return c.NodeLimit() > len(c.Nodes) }

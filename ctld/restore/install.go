@@ -1,0 +1,130 @@
+package restore
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"muster/api/identity"
+	"muster/internal/atomicfile"
+)
+
+// createStaging checks that the data directory is unused, and creates the staging directory.
+func (r *restorer) createStaging() error {
+	data := r.result.Data
+	entries, err := os.ReadDir(data)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, e := range entries {
+		if e.Name() != "lost+found" {
+			return fmt.Errorf("data directory %s already exists and is not empty; stop the controller and move the directory away", data)
+		}
+	}
+	for dir := data; !exists(dir); dir = filepath.Dir(dir) {
+		r.created = append(r.created, dir)
+	}
+	if err := os.MkdirAll(filepath.Dir(data), 0o755); err != nil { // a non-root controller must be able to traverse it
+		return err
+	}
+	staging := filepath.Join(data, stagingDir)
+	if err := os.MkdirAll(staging, 0o700); err != nil {
+		return err
+	}
+	r.staging = staging
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// discard removes the staged data, and the directories created for it unless they hold other files.
+func (r *restorer) discard() error {
+	if r.staging == "" {
+		return nil
+	}
+	err := os.RemoveAll(r.staging)
+	for _, dir := range r.created {
+		os.Remove(dir)
+	}
+	return err
+}
+
+// install puts the certificates, the cluster file and the staged data in their places.
+func (r *restorer) install() error {
+	if err := r.installCerts(); err != nil {
+		return err
+	}
+	if err := r.installConfig(); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(r.staging)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := os.Rename(filepath.Join(r.staging, e.Name()), filepath.Join(r.result.Data, e.Name())); err != nil {
+			return err
+		}
+	}
+	return errors.Join(os.Remove(r.staging), atomicfile.SyncDir(r.result.Data), atomicfile.SyncDir(filepath.Dir(r.result.Data)))
+}
+
+// installCerts writes the certificate authority, and issues the controller's certificate unless
+// the directory has it already.
+func (r *restorer) installCerts() error {
+	if len(r.authority) == 0 {
+		return nil
+	}
+	r.result.Certs = true
+	dir := r.opts.Certs
+	if old, err := os.ReadFile(filepath.Join(dir, caCertFile)); err == nil && !bytes.Equal(old, r.authority[caCertFile]) {
+		return fmt.Errorf("%s belongs to a different certificate authority than the backup; move the directory away", dir)
+	}
+	existing, err := identity.Load(dir)
+	hasCert := err == nil
+	if hasCert && (existing.Role != identity.Controller || existing.Name != r.opts.Name) {
+		return fmt.Errorf("the certificate in %s belongs to %s, not to controller %q; move the directory away", dir, existing, r.opts.Name)
+	}
+	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, 0o700)); err != nil {
+		return err
+	}
+	for _, name := range []string{caCertFile, caKeyFile} {
+		if err := os.WriteFile(filepath.Join(dir, name), r.authority[name], 0o600); err != nil {
+			return err
+		}
+	}
+	if hasCert {
+		return nil
+	}
+	ca, err := identity.LoadAuthority(dir)
+	if err != nil {
+		return err
+	}
+	return ca.Issue(dir, identity.Controller, r.opts.Name, time.Now())
+}
+
+// installConfig writes the backup's cluster file, keeping a different one under another name.
+func (r *restorer) installConfig() error {
+	path := r.opts.Config
+	old, err := os.ReadFile(path)
+	if err == nil && bytes.Equal(old, r.config) {
+		return nil
+	}
+	if exists(path) {
+		r.result.OldConfig = path + ".before-restore-" + time.Now().Format("20060102T150405")
+		if err := os.Rename(path, r.result.OldConfig); err != nil {
+			return err
+		}
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(path, r.config, 0o644)
+}

@@ -1,0 +1,154 @@
+package partition
+
+import "muster/job"
+
+// Values of Policy.Order.
+const (
+	OrderSlurm    = "slurm"    // by priority, then by submit time
+	OrderBalanced = "balanced" // by priority, then shorter jobs first; see package sched/queue
+)
+
+// Policy holds the cluster-wide scheduling and admission settings.
+type Policy struct {
+	EnforcePartLimits string     `wire:"1"`  // NO, ALL, ANY
+	Requeue           bool       `wire:"2"`  // JobRequeue: batch jobs may be requeued by default
+	ExpeditedRequeue  bool       `wire:"80"` // jobs may be submitted with --requeue=expedite
+	RequeueExit       []uint32   `wire:"75"` // exit codes that requeue a batch job, ascending
+	RequeueExitHold   []uint32   `wire:"76"` // exit codes that requeue it in SPECIAL_EXIT, ascending
+	AllocCores        bool       `wire:"3"`  // allocate whole cores (CR_Core) instead of single CPUs
+	TrackMemory       bool       `wire:"4"`  // memory is a consumable resource (CR_*_Memory)
+	Enforce           []string   `wire:"5"`  // AccountingStorageEnforce: associations, limits, qos, safe
+	PropagateExcept   []string   `wire:"6"`  // resource limits (ulimits) that jobs do not inherit
+	PrivateData       []string   `wire:"7"`
+	KillOnBadExit     bool       `wire:"85"` // default for srun --kill-on-bad-exit
+	OOMKillStep       bool       `wire:"86"` // default for --oom-kill-step
+	Priority          Priority   `wire:"8"`
+	GRES              GRESPolicy `wire:"14"`
+	Preempt           Preemption `wire:"16"`
+	SchedInterval     uint32     `wire:"9"`  // maximum milliseconds between two scheduling cycles
+	Order             string     `wire:"15"` // OrderSlurm or OrderBalanced; empty means OrderSlurm
+	DefMemory         job.Memory `wire:"10"`
+	MaxMemory         job.Memory `wire:"11"`
+	// SignalChildren sends the signals for a task or batch shell to its descendants as well
+	// (SignalChildrenProcesses).
+	SignalChildren bool `wire:"70"`
+	// GPUDefaults applies to jobs that request GPUs; see GPUDefaultsFor.
+	GPUDefaults job.GPUDefaults `wire:"105"`
+	// Administrators are the users who may change accounts and the configuration, as root may.
+	Administrators []string `wire:"19"`
+	// CompletionFile is a file on each controller that receives one JSON line per finished job.
+	// Empty disables it.
+	CompletionFile string `wire:"18"`
+	// CompletionProgram is run by the leader and receives one JSON line per finished job. Empty
+	// disables it.
+	CompletionProgram string `wire:"22"`
+	// Prices are the rates that usage reports charge. Empty means no charges.
+	Prices     []Price `wire:"20"`
+	Currency   string  `wire:"21"` // currency shown in reports, such as EUR
+	MailProg   string  `wire:"12"` // program that sends job mail; empty disables mail
+	MailDomain string  `wire:"13"` // appended to the user name if a job gives no mail address
+	// ConfigOverrides lets a node run jobs even if it reports fewer resources than cluster.toml
+	// declares.
+	ConfigOverrides bool `wire:"23"`
+	// UnconstrainedMemory and UnconstrainedCores let a job use more memory, and other cores, than it
+	// was allocated.
+	UnconstrainedMemory bool `wire:"245"`
+	UnconstrainedCores  bool `wire:"246"`
+	// NoHoldOnPrologFail makes a failed prolog count like any other failed launch, instead of holding
+	// the job at once.
+	NoHoldOnPrologFail bool `wire:"247"`
+	// KillInvalidDepend is the default for --kill-on-invalid-dep.
+	KillInvalidDepend bool `wire:"248"`
+}
+
+// KillsStepOnOOM reports whether an out-of-memory kill ends a whole step of the job that request
+// describes, unless srun says otherwise.
+func (pol *Policy) KillsStepOnOOM(request *job.Request) bool {
+	return request.OOMKillStep == job.Yes || request.OOMKillStep == job.Default && pol.OOMKillStep
+}
+
+// KillsOnInvalidDep reports whether the job that request describes is canceled when its dependencies
+// can no longer be satisfied.
+func (pol *Policy) KillsOnInvalidDep(request *job.Request) bool {
+	return request.KillOnInvalidDep == job.Yes || request.KillOnInvalidDep == job.Default && pol.KillInvalidDepend
+}
+
+// Price is the hourly cost of one unit of a TRES: one CPU, GRES, node, license or billing unit, or
+// 1 GiB of memory.
+type Price struct {
+	TRES       string `wire:"1"` // such as cpu, mem or gres/gpu:a100
+	Millionths uint64 `wire:"2"` // millionths of the currency unit
+}
+
+// GRESPolicy controls how generic resources are allocated and isolated.
+type GRESPolicy struct {
+	Unconstrained bool     `wire:"1"`   // jobs may open devices not allocated to them (ConstrainDevices=no)
+	MixTypes      bool     `wire:"2"`   // a job that names no GPU type may get several types
+	NICVariables  []string `wire:"3"`   // environment variables that list the NICs near a job's GPUs
+	UntypedSlices bool     `wire:"85"`  // a job that names no GPU type may get MIG slices
+	SharedNICs    bool     `wire:"165"` // jobs may open the fabric NICs of GPUs that they do not hold
+}
+
+// Priority holds the weights of the multifactor priority
+// (slurm.conf(5), PriorityWeight*).
+type Priority struct {
+	Multifactor bool   `wire:"1"`
+	Age         uint32 `wire:"2"`
+	FairShare   uint32 `wire:"3"`
+	JobSize     uint32 `wire:"4"`
+	Partition   uint32 `wire:"5"`
+	QOS         uint32 `wire:"6"`
+	Assoc       uint32 `wire:"7"`
+	MaxAge      uint32 `wire:"8"` // seconds of waiting at which the age factor reaches its maximum
+	FavorSmall  bool   `wire:"9"`
+	QOSTier     bool   `wire:"17"` // order jobs by QOS priority before job priority
+	UserTop     bool   `wire:"18"` // users may reorder their own jobs (scontrol top)
+	// HalfLife and CalcPeriod are in seconds. A HalfLife of 0 disables usage decay.
+	HalfLife        uint32       `wire:"10"`
+	CalcPeriod      uint32       `wire:"11"`
+	TRES            []TRESWeight `wire:"12"`
+	Classic         bool         `wire:"13"` // use the classic fair-share formula instead of Fair Tree
+	DampeningFactor uint32       `wire:"14"` // FairShareDampeningFactor of the classic formula, at least 1
+	Reset           UsageReset   `wire:"15"` // when accumulated usage is reset
+	Billing         BillingRule  `wire:"16"` // how TRESBillingWeights are combined
+	// Lookahead is the number of seconds for which running jobs are charged in advance when
+	// fair-share factors are computed. 0 counts only past usage, as Slurm does.
+	Lookahead uint32 `wire:"70"`
+}
+
+// UsageReset is the period at which accumulated fair-share usage is reset (slurm.conf(5),
+// PriorityUsageResetPeriod).
+type UsageReset uint8
+
+// Reset periods begin at midnight in the cluster's time zone. Weeks begin on Sunday.
+const (
+	ResetNone UsageReset = iota
+	ResetDaily
+	ResetWeekly
+	ResetMonthly
+	ResetQuarterly
+	ResetYearly
+)
+
+// BillingRule defines how a partition's weighted TRES are combined into a job's billing value
+// (slurm.conf(5), PriorityFlags).
+type BillingRule uint8
+
+// Billing rules.
+const (
+	BillSum BillingRule = iota // sum of all weighted TRES
+	// MAX_TRES: the largest of CPUs, memory, nodes and GRES, plus the other TRES.
+	BillMax
+	BillMaxAndGRES // MAX_TRES_GRES: like BillMax, but GRES are added instead of compared
+)
+
+// BillingUnit is the fixed-point scale of billing values. It is chosen so that a weight with three
+// decimals per GB or TB is still an integer per MB.
+const BillingUnit = 1000 << 20
+
+// TRESWeight is the weight of one trackable resource. Priority weights are in thousandths. Billing
+// weights are in units of 1/BillingUnit per item, or per MB for memory.
+type TRESWeight struct {
+	TRES   string `wire:"1"`
+	Weight uint64 `wire:"2"`
+}

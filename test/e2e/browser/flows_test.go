@@ -1,0 +1,187 @@
+//go:build full
+
+package browser
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+
+	"muster/test/framework/cluster"
+)
+
+func TestSignIn(t *testing.T) {
+	s := newSite(t, "1", "")
+	link := s.signInLink(t, s.admin, "nodes")
+	first := newPage(t)
+	first.check(first.Load(link))
+	first.waitForText(s.admin)
+	if got := evaluate[string](first, "location.pathname + location.hash + document.cookie"); got != "/nodes" {
+		t.Errorf("the address and the cookies that scripts can read are %q, want only /nodes", got)
+	}
+
+	second := newPage(t)
+	second.check(second.Load(link))
+	second.waitForText("already used")
+
+	first.check(first.Do(chromedp.Click(chromedp.CSS(`[aria-label="Sign out"]`))))
+	first.waitForText("You are signed out")
+	first.visit("/jobs")
+	first.waitForText("muster web")
+}
+
+func TestJob_FromSubmissionToCancellation(t *testing.T) {
+	s := newSite(t, "1", "")
+	blocker := s.sbatch(t, "-N3", "--exclusive", "--time=30", "--wrap=sleep 600")
+	p := s.signIn(t, s.admin)
+	p.click("Jobs")
+	p.click("Submit job")
+	p.fill("script", "#!/bin/sh\n#SBATCH --job-name=from-the-form\necho first line\nuntil [ -e go ]; do sleep 0.1; done\necho second line\nsleep 600\n")
+	p.fill("working_directory", s.dir)
+	p.fill("time_limit", "10")
+	p.click("Submit job")
+
+	p.waitForStatus("Pending")
+	p.waitForText("from-the-form")
+	p.check(p.WaitFor(control(blocker))) // the explanation links to the job that it waits for
+	p.click("Hold")
+	p.click("Release")
+
+	s.RunAs(t, s.admin, s.dir, "scancel", blocker)
+	p.waitForStatus("Running")
+	p.waitForText("first line")
+	if err := os.WriteFile(filepath.Join(s.dir, "go"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	p.waitForText("second line")
+
+	p.click("Cancel")
+	p.click("Cancel job")
+	p.waitForStatus("Cancelled")
+}
+
+func TestFault_BecomesIncident(t *testing.T) {
+	s := newSite(t, "1", "")
+	id := s.sbatch(t, "--gpus=2", "--on-node-fail=restart-job", "--wrap=sleep 600")
+	p := s.signIn(t, s.admin, id)
+	p.waitForStatus("Running")
+	node := s.RunAs(t, s.admin, s.dir, "squeue", "-h", "-j", id, "-o", "%N")
+	p.click("Incidents")
+	p.waitForText("No job has been interrupted")
+
+	s.Fault(node, "xid", "--code", "79")
+	incident := fmt.Sprintf(`document.querySelector('a[href="/incidents/%s-1"]')`, id)
+	p.check(p.WaitFor(incident))
+	p.check(p.Do(chromedp.Click(chromedp.JSPath(incident))))
+	p.waitForText("fallen off the bus")
+	p.check(p.WaitFor(`location.pathname !== "/incidents" && /restarted/i.test(document.body.innerText)`))
+}
+
+func TestNode_DrainAndResume(t *testing.T) {
+	s := newSite(t, "1", "")
+	p := s.signIn(t, s.admin, "nodes/n2")
+	p.click("Drain")
+	p.fill("reason", "replace the fan")
+	p.click("Drain node")
+	p.waitForStatus("Drain")
+	if got := s.RunAs(t, s.admin, s.dir, "sinfo", "-hR", "-o", "%N %u %E"); !strings.HasPrefix(got, "n2 "+s.admin) || !strings.HasSuffix(got, "replace the fan") {
+		t.Errorf("sinfo -R shows %q, want n2 with the user and the reason", got)
+	}
+	p.click("Resume")
+	p.click("Resume node")
+	p.waitForStatus("Idle")
+}
+
+// The page's own controller is the leader in one case, and a follower in the other.
+func TestFailover(t *testing.T) {
+	for _, servedByLeader := range []bool{true, false} {
+		t.Run(fmt.Sprintf("served by the leader=%t", servedByLeader), func(t *testing.T) {
+			s := newSite(t, "3", "")
+			// The page is served by c1.
+			if leader := s.Leader(); (leader == "c1") != servedByLeader {
+				target := map[bool]string{true: "c1", false: "c2"}[servedByLeader]
+				s.MustRun(s.dir, "muster", "controllers", "transfer", target)
+			}
+			p := s.signIn(t, s.admin, "--url", s.URL(), "jobs")
+			s.sbatch(t, "--job-name=before-failover", "--wrap=sleep 600")
+			p.waitForText("before-failover")
+
+			s.Kill("ctld/leader")
+			s.sbatch(t, "--job-name=after-failover", "--wrap=sleep 600")
+			p.waitForText("after-failover")
+			p.waitForText("Live")
+			if path := evaluate[string](p, "location.pathname"); path != "/jobs" {
+				t.Errorf("the page moved to %s", path)
+			}
+		})
+	}
+}
+
+func TestPrivateJob(t *testing.T) {
+	stranger := cluster.SecondUser(t)
+	s := newSite(t, "1", `private_data = ["jobs"]`)
+	id := s.sbatch(t, "--job-name=secret-project", "--gpus=1", "--wrap=echo secret-output; sleep 600")
+	owner := s.signIn(t, s.admin, id)
+	owner.waitForText("secret-output")
+
+	p := s.signIn(t, stranger)
+	for _, path := range []string{"/", "/jobs", "/jobs?q=secret", "/jobs/" + id, "/schedule?view=table", "/nodes", "/nodes/n1", "/teams", "/incidents"} {
+		p.visit(path)
+		if text := p.text(); strings.Contains(text, "secret-") {
+			t.Errorf("%s shows another user's job:\n%s", path, text)
+		}
+	}
+	for _, call := range []string{"POST /cancel", "POST /requeue", "GET /output", "GET /why", "GET /telemetry"} {
+		method, action, _ := strings.Cut(call, " ")
+		status := evaluate[int](p, fmt.Sprintf(`fetch("/api/v1/jobs/%s%s", {method: %q, headers: {"X-Muster-Request": "1"}}).then((r) => r.status)`, id, action, method))
+		if status != 403 && status != 404 {
+			t.Errorf("%s of another user's job: got status %d, want 403 or 404", call, status)
+		}
+	}
+	if state := s.RunAs(t, s.admin, s.dir, "squeue", "-h", "-j", id, "-O", "State,RestartCnt"); strings.Join(strings.Fields(state), " ") != "RUNNING 0" {
+		t.Errorf("the job's state and restarts are %q, want it undisturbed", state)
+	}
+}
+
+func TestHostileText(t *testing.T) {
+	const attack = `<img src=x onerror=window.attacked=1><script>window.attacked=1</script>`
+	s := newSite(t, "1", "")
+	id := s.sbatch(t, "--job-name="+attack, "--comment="+attack, "--gpus=1", "--wrap=echo 'output: "+attack+"'; sleep 600")
+	s.RunAs(t, s.admin, s.dir, "scontrol", "update", "node=n3", "state=drain", "reason="+attack)
+	p := s.signIn(t, s.admin, id)
+	p.waitForText("output: " + attack)
+	for _, path := range []string{"/jobs/" + id, "/", "/jobs", "/nodes/n1", "/nodes/n3"} {
+		p.visit(path)
+		p.waitForText(attack)
+		if evaluate[bool](p, `"attacked" in window || document.querySelector("main img, main script") !== null`) {
+			t.Errorf("%s interpreted text as HTML", path)
+		}
+	}
+}
+
+func TestKeyboard(t *testing.T) {
+	s := newSite(t, "1", "")
+	id := s.sbatch(t, "--hold", "--wrap=true")
+	p := s.signIn(t, s.admin)
+	// activate presses Tab until a control has the focus, and then Enter.
+	activate := func(text string) {
+		t.Helper()
+		p.check(p.WaitFor(control(text)))
+		for presses := 0; !evaluate[bool](p, "document.activeElement === "+control(text)); presses++ {
+			if presses == 60 {
+				t.Fatalf("the Tab key does not reach %q", text)
+			}
+			p.check(p.Do(chromedp.KeyEvent(kb.Tab)))
+		}
+		p.check(p.Do(chromedp.KeyEvent(kb.Enter)))
+	}
+	for _, text := range []string{"Jobs", id, "Cancel", "Cancel job"} {
+		activate(text)
+	}
+	p.waitForStatus("Cancelled")
+}

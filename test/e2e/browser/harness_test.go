@@ -1,0 +1,158 @@
+//go:build full
+
+package browser
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+
+	"muster/test/framework/cluster"
+)
+
+// siteConfig takes the administrator's name and further keys of [policy].
+const siteConfig = `
+[[node]]
+names = "n[1-3]"
+cpus = 4
+memory = 4000
+gres = ["gpu:2"]
+[policy]
+administrators = [%q]
+%s`
+
+// site is a development cluster.
+type site struct {
+	*cluster.Cluster
+	dir   string // writable by all users
+	admin string // an administrator other than root
+}
+
+func newSite(t *testing.T, controllers, policy string) *site {
+	t.Helper()
+	s := &site{dir: cluster.SharedDir(t), admin: cluster.OrdinaryUser(t)}
+	config := filepath.Join(s.dir, "cluster.toml")
+	if err := os.WriteFile(config, fmt.Appendf(nil, siteConfig, s.admin, policy), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	s.Cluster = cluster.Up(t, "--controllers", controllers, "--conf", config)
+	return s
+}
+
+// sbatch submits a job as the administrator and returns its ID.
+func (s *site) sbatch(t *testing.T, args ...string) string {
+	t.Helper()
+	return s.RunAs(t, s.admin, s.dir, "sbatch", append([]string{"--parsable"}, args...)...)
+}
+
+// signInLink returns a new link from muster web.
+func (s *site) signInLink(t *testing.T, user string, args ...string) string {
+	t.Helper()
+	out := s.RunAs(t, user, s.dir, "muster", append([]string{"web"}, args...)...)
+	link := regexp.MustCompile(`http\S+`).FindString(out)
+	if link == "" {
+		t.Fatalf("muster web printed no link: %s", out)
+	}
+	return link
+}
+
+// signIn opens a browser and signs in as a user. args go to muster web.
+func (s *site) signIn(t *testing.T, user string, args ...string) *page {
+	t.Helper()
+	p := newPage(t)
+	p.check(p.Load(s.signInLink(t, user, args...)))
+	p.waitForText("Live")
+	return p
+}
+
+// page is a Tab whose failures end a test.
+type page struct {
+	*Tab
+	t *testing.T
+}
+
+// newPage opens a browser. The test fails if the page logs an error or violates its content security policy.
+func newPage(t *testing.T) *page {
+	t.Helper()
+	tab, err := Open(t.Context())
+	if errors.Is(err, ErrNotInstalled) {
+		t.Skip("needs the package chromium, which make test-full installs as root")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		tab.Close()
+		for _, problem := range tab.Problems() {
+			t.Errorf("console: %s", problem)
+		}
+	})
+	return &page{Tab: tab, t: t}
+}
+
+func (p *page) check(err error) {
+	p.t.Helper()
+	if err != nil {
+		text, _ := Evaluate[string](p.Tab, `location.href + "\n" + document.body.innerText`)
+		p.t.Fatalf("%v\nthe page shows %.3000s", err, text)
+	}
+}
+
+func evaluate[T any](p *page, expression string) T {
+	p.t.Helper()
+	value, err := Evaluate[T](p.Tab, expression)
+	p.check(err)
+	return value
+}
+
+// quote returns a JavaScript literal.
+func quote(text string) string {
+	literal, _ := json.Marshal(text) // strings always encode
+	return string(literal)
+}
+
+// visit loads a path from the controller that serves the current page.
+func (p *page) visit(path string) {
+	p.t.Helper()
+	p.check(p.Load(evaluate[string](p, "location.origin") + path))
+}
+
+func (p *page) text() string { return evaluate[string](p, "document.body.innerText") }
+
+func (p *page) waitForText(text string) {
+	p.t.Helper()
+	p.check(p.WaitFor("document.body.innerText.includes(" + quote(text) + ")"))
+}
+
+// waitForStatus waits until the badge beside the page's title has a text.
+func (p *page) waitForStatus(text string) {
+	p.t.Helper()
+	p.check(p.WaitFor(`document.querySelector(".page-header .badge").innerText.includes(` + quote(text) + ")"))
+}
+
+// control returns an expression for the visible link or button with a text.
+func control(text string) string {
+	return `[...document.querySelectorAll("a, button")].find((e) => e.checkVisibility() && e.innerText.trim() === ` + quote(text) + ")"
+}
+
+func (p *page) click(text string) {
+	p.t.Helper()
+	p.check(p.WaitFor(control(text)))
+	p.check(p.Do(chromedp.Click(chromedp.JSPath(control(text)))))
+}
+
+// fill replaces the text of the visible form field with a name.
+func (p *page) fill(name, text string) {
+	p.t.Helper()
+	field := `[...document.getElementsByName(` + quote(name) + `)].find((e) => e.checkVisibility())`
+	p.check(p.WaitFor(field))
+	evaluate[bool](p, field+".select(), "+field+".focus(), true")
+	p.check(p.Do(chromedp.KeyEvent(strings.ReplaceAll(text, "\n", "\r"))))
+}

@@ -1,0 +1,105 @@
+//go:build full
+
+package browser
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"muster/test/framework/cluster"
+)
+
+var (
+	screenshotDir = flag.String("screenshots", "", "save each view in both themes, and at a phone's width, in this directory")
+	warmUp        = flag.Duration("warm-up", 0, "let the busy cluster run this long first, so that its charts have data")
+)
+
+// busyViews are the views of the cluster that busy.sh starts.
+var busyViews = []struct{ name, path string }{
+	{"overview", "/"},
+	{"jobs", "/jobs"},
+	{"submit", "/jobs/new"},
+	{"job-running", "/jobs/5"},
+	{"job-pending", "/jobs/9"},
+	{"job-failed", "/jobs/2"},
+	{"job-recovered", "/jobs/4"},
+	{"schedule", "/schedule"},
+	{"nodes", "/nodes"},
+	{"node", "/nodes/gpu03"},
+	{"teams", "/teams"},
+	{"incidents", "/incidents"},
+	{"incident", "/incidents/4-1"},
+}
+
+// seriousViolations is a script that lists the serious and critical findings of axe-core.
+const seriousViolations = `axe.run().then((result) => result.violations
+	.filter((v) => v.impact === "serious" || v.impact === "critical")
+	.map((v) => v.id + ": " + v.nodes[0].html.slice(0, 200) + "\n" + v.nodes[0].failureSummary))`
+
+// startBusyCluster returns the URL of a busy cluster and an operator's token.
+func startBusyCluster(t *testing.T) (url, token string) {
+	bin := cluster.BinDir(t)
+	dir := filepath.Join(cluster.SharedDir(t), "busy")
+	t.Cleanup(func() { exec.Command(filepath.Join(bin, "muster"), "dev", "down", "--dir", dir).Run() })
+	cmd := exec.Command("./busy.sh", dir)
+	cmd.Env = append(os.Environ(), "MUSTER_BIN="+bin)
+	out, err := cmd.CombinedOutput()
+	match := regexp.MustCompile(`(?s)MUSTER_URL=(\S+).*SLURM_JWT=(\S+)`).FindStringSubmatch(string(out))
+	if err != nil || match == nil {
+		t.Fatalf("busy.sh: %v\n%s", err, out)
+	}
+	time.Sleep(*warmUp)
+	return strings.Trim(match[1], `"'`), match[2]
+}
+
+// Every view is accessible in both themes, fits a phone, and loads nothing from elsewhere.
+func TestViews(t *testing.T) {
+	axe, err := os.ReadFile("../../../ctld/web/ui/node_modules/axe-core/axe.min.js")
+	if err != nil {
+		t.Skip("needs the web UI's npm packages, which make ui and make test-full install")
+	}
+	p := newPage(t)
+	url, token := startBusyCluster(t)
+	inspect := func(name, path string) {
+		for _, variant := range []struct {
+			name, theme string
+			width       int64
+		}{{"light", "light", DesktopWidth}, {"dark", "dark", DesktopWidth}, {"phone", "light", PhoneWidth}} {
+			p.check(p.SetTheme(variant.theme))
+			p.check(p.Resize(variant.width))
+			p.check(p.Load(url + path))
+			evaluate[bool](p, string(axe)+"; true")
+			for _, violation := range evaluate[[]string](p, seriousViolations) {
+				t.Errorf("%s (%s): %s", name, variant.name, violation)
+			}
+			if evaluate[bool](p, "document.documentElement.scrollWidth > innerWidth") {
+				t.Errorf("%s (%s) scrolls sideways", name, variant.name)
+			}
+			if *screenshotDir != "" {
+				p.check(os.MkdirAll(*screenshotDir, 0o755))
+				p.check(p.Screenshot(filepath.Join(*screenshotDir, name+"-"+variant.name+".png")))
+			}
+		}
+		requests, err := p.Requests()
+		p.check(err)
+		for _, request := range requests {
+			if !strings.HasPrefix(request, url+"/") {
+				t.Errorf("%s loads %s", name, request)
+			}
+		}
+	}
+	inspect("sign-in", "/")
+	p.check(p.SetToken(token))
+	for _, view := range busyViews {
+		inspect(view.name, view.path)
+		if evaluate[bool](p, `document.querySelector("main [role=alert], .signin") !== null`) {
+			t.Errorf("%s shows an error:\n%s", view.name, p.text())
+		}
+	}
+}

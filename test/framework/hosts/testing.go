@@ -1,0 +1,118 @@
+//go:build full
+
+package hosts
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"muster/test/framework/cluster"
+)
+
+// Start boots hosts with the packages under test in PackageDir, none of them installed, and removes
+// the hosts when the test ends. It skips the test if this machine cannot boot hosts.
+func Start(t testing.TB, names ...string) *Group {
+	t.Helper()
+	SkipIfUnavailable(t)
+	return StartConfig(t, Config{Names: names, Mounts: map[string]string{PackageDir: Packages(t)}})
+}
+
+// StartConfig is like Start, but mounts only the directories in cfg. If the test fails, it logs the
+// end of Muster's journal on each host.
+func StartConfig(t testing.TB, cfg Config) *Group {
+	t.Helper()
+	SkipIfUnavailable(t)
+	g, err := Boot(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		for _, h := range g.hosts {
+			if t.Failed() && h.systemd != nil {
+				journal, _ := h.Run("journalctl --no-pager --lines=40 --unit='muster-*'")
+				t.Logf("journal of %s:\n%s", h.Name, journal)
+			}
+		}
+		if err := g.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return g
+}
+
+// SkipIfUnavailable skips the test if this machine cannot boot hosts.
+func SkipIfUnavailable(t testing.TB) {
+	t.Helper()
+	if err := CheckPrerequisites(); err != nil {
+		t.Skip(err)
+	}
+}
+
+// Packages returns a directory with the Debian packages under test: $MUSTER_DIST, or else the
+// output of BuildPackages.
+func Packages(t testing.TB) string {
+	t.Helper()
+	if dir := os.Getenv("MUSTER_DIST"); dir != "" {
+		return dir
+	}
+	return BuildPackages(t, "deb")
+}
+
+// BuildPackages packages the programs under test in a temporary directory, which it returns. format
+// is "deb" or "rpm", and variables are passed to make, as in "RELEASE=2".
+func BuildPackages(t testing.TB, format string, variables ...string) string {
+	t.Helper()
+	dir := t.TempDir()
+	module, err := exec.Command("go", "env", "GOMOD").Output()
+	if err != nil {
+		t.Fatalf("go env GOMOD: %v", err)
+	}
+	args := []string{"-C", filepath.Dir(string(module)), "--assume-old=build", format, "BIN=" + cluster.BinDir(t), "DIST=" + dir}
+	if err := run("make", append(args, variables...)...); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Chmod(dir, 0o755); err != nil { // apt reads packages as an unprivileged user
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// InstallCommand returns the command that installs muster-common and other packages from
+// PackageDir. Their names are given without "muster-", as in "client" and "node".
+func InstallCommand(packages ...string) string {
+	command := "apt-get install -y " + PackageDir + "/muster-common_*.deb"
+	for _, name := range packages {
+		command += " " + PackageDir + "/muster-" + name + "_*.deb"
+	}
+	return command
+}
+
+// MustRun is like RunAs, but fails the test if the script fails, and trims the output.
+func (h *Host) MustRun(t testing.TB, user, script string) string {
+	t.Helper()
+	out, err := h.RunAs(user, script)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.TrimSpace(out)
+}
+
+// Await runs a script until it succeeds. It fails the test after two minutes.
+func (h *Host) Await(t testing.TB, user, script string) {
+	t.Helper()
+	deadline := time.Now().Add(2 * time.Minute)
+	for {
+		_, err := h.RunAs(user, script)
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out: %v", err)
+		}
+		time.Sleep(250 * time.Millisecond)
+	}
+}

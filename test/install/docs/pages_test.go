@@ -1,0 +1,67 @@
+package docs
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+)
+
+const repositoryRoot = "../../.."
+
+// The pages on which every code block is run or skipped with a reason.
+const (
+	readmePage       = "README.md"
+	installationPage = "docs/admin/installation.md"
+	operationsPage   = "docs/admin/operations.md"
+	migrationPage    = "docs/admin/migrating.md"
+)
+
+var completePages = []string{readmePage, installationPage, operationsPage, migrationPage}
+
+// crontabPattern matches a crontab line and captures the text after the schedule.
+var crontabPattern = regexp.MustCompile(`(?m)^(?:(?:[\d*][\d*/,-]* +){4}[\w*/,-]+|@[a-z]+) +([a-z/].*)$`)
+
+// listPages returns the names of the pages that match a pattern, relative to the repository.
+func listPages(t *testing.T, pattern string) []string {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(repositoryRoot, pattern))
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("no pages match %s: %v", pattern, err)
+	}
+	for i := range paths {
+		paths[i] = paths[i][len(repositoryRoot)+1:]
+	}
+	return paths
+}
+
+// loadPage returns the steps of a page, and whether it has any directive.
+func loadPage(t *testing.T, page string) (steps []Step, hasDirectives bool) {
+	t.Helper()
+	source, err := os.ReadFile(filepath.Join(repositoryRoot, page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps, err = Parse(source)
+	if err != nil {
+		t.Fatalf("%s: %v", page, err)
+	}
+	return steps, bytes.Contains(source, []byte("<!-- test:"))
+}
+
+func TestBlocksAreMarked(t *testing.T) {
+	for _, page := range append(listPages(t, "docs/*/*.md"), readmePage) {
+		steps, hasDirectives := loadPage(t, page)
+		isComplete := slices.Contains(completePages, page)
+		if hasDirectives && !isComplete && filepath.Dir(page) != "docs/admin" {
+			t.Errorf("%s has directives, but only pages in docs/admin are run", page)
+		}
+		for _, step := range steps {
+			if step.Action == Unmarked && (isComplete || crontabPattern.MatchString(step.Text)) {
+				t.Errorf("%s:%d: this block is not tested; add prompts or a directive as CONTRIBUTING.md describes", page, step.Line)
+			}
+		}
+	}
+}

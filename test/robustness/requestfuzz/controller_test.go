@@ -1,0 +1,387 @@
+package requestfuzz
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"muster/accounting/rollup"
+	"muster/api"
+	"muster/api/identity"
+	"muster/ctld/authz"
+	"muster/ctld/diagnoses"
+	"muster/ctld/forecast"
+	"muster/ctld/handler/accounts"
+	"muster/ctld/handler/admin"
+	"muster/ctld/handler/admit"
+	"muster/ctld/handler/config"
+	"muster/ctld/handler/events"
+	"muster/ctld/handler/healthtest"
+	"muster/ctld/handler/hosts"
+	"muster/ctld/handler/jobs"
+	"muster/ctld/handler/nodecache"
+	"muster/ctld/handler/nodes"
+	"muster/ctld/handler/query"
+	"muster/ctld/handler/reliability"
+	"muster/ctld/handler/reservations"
+	"muster/ctld/handler/steps"
+	"muster/ctld/leader/periodic"
+	"muster/ctld/leader/schedule"
+	"muster/ctld/service"
+	"muster/internal/clock"
+	"muster/internal/panics"
+	"muster/internal/setof"
+	"muster/job"
+	"muster/sched"
+	"muster/sched/explain"
+	"muster/state"
+	"muster/test/framework/handlertest"
+)
+
+// allMethods returns the handlers of all client RPCs. TestEveryMethodHasGenerator fails if one is
+// missing.
+func allMethods() []service.Method {
+	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
+		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
+		events.Methods(), reliability.Methods(), nodecache.Methods(), hosts.Methods())
+}
+
+// controller is a leader without Raft or a network. It must be used inside a synctest bubble.
+type controller struct {
+	*handlertest.Core
+	meter      *meter
+	checker    *checker
+	ledger     *memoryLedger
+	forecaster *forecast.Forecaster
+	diagnoses  diagnoses.Cache
+	loops      []*loop
+}
+
+// newController returns a controller with the given cluster.toml, accounts for the users and a
+// reservation. Its loops run until the test ends.
+func newController(t *testing.T, clusterTOML string, m *meter) *controller {
+	core := handlertest.NewFromConfig(t, clusterTOML, allMethods())
+	for n := range core.Snapshot().Nodes() {
+		core.MustApply(t, &state.NodeRegister{Name: n.Name, BootID: n.BootID, Journal: "j", Address: []string{n.Name}, Port: 6818})
+	}
+	for _, line := range []string{
+		"add qos high priority=10",
+		"add qos short maxwall=5 maxjobsperuser=3",
+		"add account phys bio",
+		"add user alice bob account=phys qos=normal,high,short",
+		"add user bob account=bio qos=normal,high,short",
+	} {
+		if _, err := core.Sacctmgr(t, 0, line); err != nil {
+			t.Fatalf("sacctmgr %s: %v", line, err)
+		}
+	}
+	start := fmt.Sprint("StartTime=", core.Now().Unix()+60)
+	if _, err := core.Reserve(t, "create", "resv", start, "Duration=120", "Nodes=n4", "Users=alice,bob"); err != nil {
+		t.Fatal(err)
+	}
+
+	c := &controller{Core: core, meter: m, checker: newChecker(core.Snapshot()), ledger: &memoryLedger{Ledger: core.Ledger()}}
+	noHistory := func(context.Context, uint32, func(*job.Job) bool) error { return nil }
+	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now, RecentJobs: noHistory}, clock.System{})
+	c.startLoops(t.Context())
+	return c
+}
+
+// Propose implements service.Core.
+func (c *controller) Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
+	if err := ctx.Err(); err != nil {
+		return state.Result{}, 0, api.Errorf(api.ErrUnavailable, "%v", err)
+	}
+	if len(e.Body) > maxCommandBytes {
+		report("oversized command from "+c.checker.source.name, "%d MiB, which the store never accepts", len(e.Body)/mib)
+		return state.Result{}, 0, api.Errorf(api.ErrBusy, "the command is too large")
+	}
+	var name string
+	c.meter.measure(unmetered, func() {
+		command, _ := e.Decode() // Apply reports the error
+		name = strings.TrimPrefix(fmt.Sprintf("%T", command), "*state.")
+	})
+	results := c.commit(name, &state.Entry{Commands: []state.Envelope{e}, Blobs: blobs})
+	return results[0], c.Snapshot().Index(), nil
+}
+
+// proposeInternal commits the controller's own commands in one entry.
+func (c *controller) proposeInternal(_ context.Context, purpose string, commands ...state.Command) bool {
+	entry := &state.Entry{}
+	for _, command := range commands {
+		entry.Commands = append(entry.Commands, state.NewEnvelope(command, state.Actor{}, state.RequestID{}))
+	}
+	c.commit(purpose, entry)
+	return true
+}
+
+// commit applies an entry and checks the outcome.
+func (c *controller) commit(purpose string, entry *state.Entry) (results []state.Result) {
+	c.meter.measure(unmetered, func() {
+		c.Time++
+		entry.Now = c.Time
+		before := c.Snapshot()
+		name := "entry for " + purpose
+		c.meter.measure(name, func() {
+			var err error
+			results, err = c.Machine.Apply(before.Index()+1, entry)
+			if err != nil {
+				panic(err) // a real controller stops, too
+			}
+		})
+		c.checker.checkEntry(appliedEntry{name, before, c.Snapshot()}, entry, results)
+	})
+	return results
+}
+
+// serve authorizes and handles a call that arrives from a login host, and returns the first chunk of
+// the response.
+func (c *controller) serve(ctx context.Context, u user, call api.Call) (reply []byte, err error) {
+	at := slices.IndexFunc(c.Methods, func(m service.Method) bool { return m.Name == call.Method })
+	method := c.Methods[at]
+	r := &service.Request{Call: call, Caller: u.caller(), NewID: c.NewRequestID}
+	r.Send = func(chunk []byte) error {
+		c.meter.measure(unmetered, func() {
+			c.checker.checkResponse(u, call.Method, chunk)
+			if reply == nil {
+				reply = slices.Clone(chunk)
+			}
+		})
+		return nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c.checker.begin(call.Method)
+	c.meter.measure("handler "+call.Method, func() {
+		authorizer := authz.Authorizer{Clock: clock.System{}}
+		if denial := authorizer.Authorize(ctx, identity.Peer{Role: identity.Login, Name: "login"}, 0, r, method); denial != nil {
+			err = denial
+			return
+		}
+		err = method.Handle(ctx, callCore{c, cancel}, r)
+	})
+	c.checker.checkError(u, call.Method, err)
+	return reply, err
+}
+
+// callCore is the service.Core of one call. Nothing else happens during a call, so a handler that
+// would wait for a state change is canceled, as if the client had given up.
+type callCore struct {
+	*controller
+	cancel context.CancelFunc
+}
+
+func (c callCore) Changed(snap *state.Snapshot) <-chan struct{} {
+	if snap == c.Snapshot() || c.checker.source.entries > maxEntriesPerRequest {
+		c.cancel()
+		return nil
+	}
+	changed := make(chan struct{})
+	close(changed)
+	return changed
+}
+
+func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
+	return c.forecaster.Explain(ctx, id)
+}
+
+func (c *controller) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*sched.Forecast, error) {
+	return c.forecaster.Forecast(ctx, snap, j)
+}
+
+func (*controller) CheckController(context.Context, string, *api.HostCheck) (*api.HostReport, error) {
+	return &api.HostReport{}, nil
+}
+
+func (*controller) CheckNodeHost(context.Context, string, *api.HostCheck) (*api.HostReport, error) {
+	return &api.HostReport{}, nil
+}
+
+func (c *controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
+func (c *controller) Ledger() service.Ledger                      { return c.ledger }
+func (*controller) Signal(context.Context, service.Signal) error  { return nil }
+func (*controller) Blob(context.Context, job.Hash) ([]byte, error) {
+	return nil, api.Errorf(api.ErrNotFound, "the fuzzer stores no blobs")
+}
+func (*controller) GPUReadings(_ context.Context, nodes []string) ([]api.GPUReading, []string) {
+	return nil, nodes
+}
+func (*controller) NodeCaches(context.Context, []string, api.CacheFilter, bool) []api.NodeCache {
+	return nil
+}
+func (*controller) CheckNode(context.Context, string, service.TaskFailure) (time.Duration, error) {
+	return 0, nil
+}
+
+func (*controller) NodeSteps(context.Context, string) ([]api.NodeStep, error) { return nil, nil }
+func (*controller) Live(string) (api.NodeLive, bool)                          { return api.NodeLive{}, false }
+func (*controller) Usage(job.ID) (job.Usage, bool)                            { return job.Usage{}, false }
+func (*controller) Counters() service.Counters                                { return service.Counters{} }
+func (*controller) LogLevel() slog.Level                                      { return slog.LevelInfo }
+func (*controller) Authority() service.Authority                              { return tokenIssuer{} }
+
+// tokenIssuer is the part of the certificate authority that users may reach.
+type tokenIssuer struct{ service.Authority }
+
+func (tokenIssuer) NewUserToken(*job.Owner, time.Duration) (string, error) { return "token", nil }
+func (tokenIssuer) ID() string                                             { return "authority" }
+func (tokenIssuer) WallClock() job.Time                                    { return 0 }
+
+// loop is the view that one of the leader's loops has of the controller. Each loop has its own
+// clock and change notification, so that the loops run one at a time and in a fixed order.
+type loop struct {
+	*controller
+	name    string
+	clock   *clock.Fake
+	changed chan struct{}
+}
+
+func (l *loop) Changed(*state.Snapshot) <-chan struct{} { return l.changed }
+
+// Names of the loops.
+const (
+	periodicTasks   = "periodic tasks"
+	priorityUpdate  = "priority update"
+	schedulingCycle = "scheduling cycle"
+)
+
+func (c *controller) startLoops(ctx context.Context) {
+	log := slog.New(errorReporter{slog.DiscardHandler})
+	guard := panics.NewGuard(log) // logs an error, which is a finding
+	start := func(name string, run func(*loop)) {
+		l := &loop{controller: c, name: name, clock: clock.NewFake(c.Now().Std()), changed: make(chan struct{})}
+		c.loops = append(c.loops, l)
+		go run(l)
+		synctest.Wait()
+	}
+	newRunner := func(l *loop) *periodic.Runner {
+		return &periodic.Runner{Core: l, Clock: l.clock, Log: log, Guard: guard, Propose: c.proposeInternal}
+	}
+	start(periodicTasks, func(l *loop) { newRunner(l).Run(ctx) })
+	start(priorityUpdate, func(l *loop) { newRunner(l).RunPriorities(ctx) })
+	start(schedulingCycle, func(l *loop) {
+		scheduler := &schedule.Scheduler{
+			Core:      l,
+			Clock:     l.clock,
+			Log:       log,
+			Guard:     guard,
+			Propose:   c.proposeInternal,
+			Publish:   func(plan *sched.Plan) { c.diagnoses.Publish(plan, c.Snapshot().IsPending) },
+			OnCPUTime: func(time.Duration) {},
+			OnCycle: func(_ time.Time, _ time.Duration, plan *sched.Plan) {
+				if !plan.Truncated {
+					return
+				}
+				// The next cycle would follow immediately. Delay it, to measure it separately.
+				select {
+				case <-l.clock.After(time.Second):
+				case <-ctx.Done():
+					runtime.Goexit()
+				}
+			},
+		}
+		scheduler.Run(ctx)
+	})
+}
+
+// advance moves state time forward by d and runs each loop once.
+func (c *controller) advance(d time.Duration) {
+	c.Time = c.Time.Add(d)
+	for _, l := range c.loops {
+		c.checker.begin(l.name)
+		c.meter.measure(l.name, func() {
+			changed := l.changed
+			l.changed = make(chan struct{})
+			close(changed)
+			synctest.Wait()
+			l.clock.Advance(time.Second)
+			if l.name == periodicTasks {
+				time.Sleep(time.Second) // its ticker follows the clock of the bubble
+			}
+			synctest.Wait()
+		})
+	}
+}
+
+// flushOutbox moves the records in the outbox to the ledger.
+func (c *controller) flushOutbox(ctx context.Context) {
+	first, next := c.Snapshot().OutboxRange()
+	if first == next {
+		return
+	}
+	for _, j := range c.Snapshot().OutboxJobs(first) {
+		c.ledger.jobs = append(c.ledger.jobs, j)
+	}
+	c.checker.begin("outbox trimming")
+	c.proposeInternal(ctx, "outbox trimming", &state.AckOutbox{Through: next - 1})
+}
+
+// errorReporter is a log handler that turns errors, which include recovered panics, into findings.
+type errorReporter struct{ slog.Handler }
+
+func (errorReporter) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelError
+}
+func (h errorReporter) WithAttrs([]slog.Attr) slog.Handler { return h }
+func (errorReporter) Handle(_ context.Context, r slog.Record) error {
+	report("error in the log: "+r.Message, "%v", slices.Collect(r.Attrs))
+	return nil
+}
+
+// memoryLedger holds the records of finished jobs. Record n is jobs[n-1].
+type memoryLedger struct {
+	service.Ledger
+	jobs []*job.Job
+}
+
+func (l *memoryLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
+	wanted := setof.List(ids)
+	for _, j := range l.jobs {
+		if (wanted[j.ID] || wanted[j.Array.JobID]) && !f(j) {
+			break
+		}
+	}
+	return nil
+}
+
+func (l *memoryLedger) JobIDs(_ context.Context, sluids []uint64) ([]job.ID, error) {
+	var ids []job.ID
+	for _, j := range l.jobs {
+		if slices.Contains(sluids, j.RecordSLUID()) {
+			ids = append(ids, j.ID)
+		}
+	}
+	return ids, nil
+}
+
+func (l *memoryLedger) JobsDuring(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
+	for i, j := range l.jobs {
+		if !f(uint64(i+1), j) {
+			break
+		}
+	}
+	return nil
+}
+
+func (l *memoryLedger) JobsOnNodes(ctx context.Context, _ []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
+	return l.JobsDuring(ctx, from, to, nil, f)
+}
+
+func (l *memoryLedger) JobsByNumber(_ context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
+	for _, n := range slices.Sorted(slices.Values(numbers)) {
+		if !f(n, l.jobs[n-1]) {
+			break
+		}
+	}
+	return nil
+}
+
+func (*memoryLedger) UsageRollup(_ context.Context, from, to job.Time) (*rollup.Report, error) {
+	return rollup.NewReport(rollup.Calendar{Zone: time.UTC}, from.Unix(), to.Unix()), nil
+}

@@ -1,0 +1,151 @@
+//go:build full
+
+package vm
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// kernelEnvVar is the environment variable with the path of the kernel image to boot. If it is
+// unset, a kernel is downloaded.
+const kernelEnvVar = "MUSTER_VM_KERNEL"
+
+// guestPrograms lists the host programs that the tests need inside the VM.
+const guestPrograms = "sh sleep cat grep id head tail uname setsid env getent"
+
+// nodedTests lists the tests of package noded that run in the VM.
+var nodedTests = []string{
+	"TestScriptRunsAndReports",
+	"TestDevices_UnallocatedAreDenied",
+	"TestCPUs_LimitedToAllocation",
+	"TestSuspend_FreezesJob",
+	"TestRlimit_Propagated",
+	"TestMaxPIDs_StopsForkBomb",
+	"TestLaunch_SetsAllGroups",
+	"TestOrphans_KilledWithJob",
+	"TestRestart_KeepsExitStatus",
+	"TestCancelAndTimeLimit",
+	"TestShepherdDeath_IsNodeFault",
+	"TestOutOfMemory",
+	"TestHugePages_LimitedToAllocation",
+	"TestBootID_StaleAttemptsRejectedAndRemoved",
+}
+
+// suites maps each package that is tested in the VM to its -test.run pattern.
+func suites() map[string]string {
+	return map[string]string{
+		"noded/cgroup": ".",
+		"noded":        "^(" + strings.Join(nodedTests, "|") + ")$",
+	}
+}
+
+func TestNoded_PureCgroupV2(t *testing.T) {
+	for _, tool := range []string{"qemu-system-x86_64", "cpio", "gzip"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skipf("needs %s (packages qemu-system-x86, cpio, gzip)", tool)
+		}
+	}
+	kernel := kernelImage(t)
+	root := t.TempDir()
+	buildRootFS(t, root)
+	initrd := filepath.Join(t.TempDir(), "initrd.gz")
+	sh(t, root, "find . | cpio --quiet -o -H newc -R 0:0 | gzip -1 >"+initrd)
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "qemu-system-x86_64", "-accel", "tcg", "-cpu", "max", "-smp", "2", "-m", "1500", "-nodefaults", "-no-user-config",
+		"-display", "none", "-no-reboot", "-serial", "stdio", "-kernel", kernel, "-initrd", initrd,
+		"-append", "console=ttyS0 quiet hugepages=8 panic=-1 rdinit=/init")
+	out, err := cmd.CombinedOutput()
+	text := strings.ReplaceAll(string(out), "\r", "")
+	t.Logf("VM console output:\n%s", text)
+	if err != nil {
+		t.Fatalf("qemu: %v", err)
+	}
+	for pkg := range suites() {
+		if want := "init: " + filepath.Base(pkg) + ".test ended: <nil>\n"; !strings.Contains(text, want) {
+			t.Errorf("tests of %s did not pass in the VM", pkg)
+		}
+	}
+	if skipped := regexp.MustCompile(`(?m)^\s*--- SKIP.*$`).FindAllString(text, -1); len(skipped) > 0 {
+		t.Errorf("tests were skipped in the VM: %q", skipped)
+	}
+}
+
+// kernelImage returns the path of the kernel to boot. The default is Debian's cloud kernel, which
+// has the required features built in.
+func kernelImage(t *testing.T) string {
+	t.Helper()
+	if k := os.Getenv(kernelEnvVar); k != "" {
+		return k
+	}
+	dir := t.TempDir()
+	out, err := exec.Command("sh", "-c", "cd "+dir+` &&
+		apt-get download "$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/.*Depends: \(linux-image-[0-9].*\)/\1/p')" &&
+		dpkg-deb -x linux-image-*.deb .`).CombinedOutput()
+	images, _ := filepath.Glob(filepath.Join(dir, "boot", "vmlinuz-*"))
+	if err != nil || len(images) != 1 {
+		t.Skipf("needs the package linux-image-cloud-amd64, which could not be downloaded (or $%s): %v\n%s", kernelEnvVar, err, out)
+	}
+	return images[0]
+}
+
+// buildRootFS populates root with init, the test binaries, and guestPrograms with their shared
+// libraries.
+func buildRootFS(t *testing.T, root string) {
+	t.Helper()
+	for _, dir := range []string{"tests", "etc", "dev", "proc", "sys", "run", "tmp", "usr/bin", "usr/lib", "usr/lib64"} {
+		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, text := range map[string]string{
+		"etc/passwd":        "root:x:0:0:root:/:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/sh\n",
+		"etc/group":         "root:x:0:\nnogroup:x:65534:\n",
+		"etc/nsswitch.conf": "passwd: files\ngroup: files\n",
+	} {
+		if err := os.WriteFile(filepath.Join(root, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	repoRoot, err := filepath.Abs("../../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sh(t, repoRoot, "CGO_ENABLED=0 go build -o "+filepath.Join(root, "init")+" ./test/robustness/vm/init")
+	for pkg, run := range suites() {
+		file := filepath.Join(root, "tests", filepath.Base(pkg))
+		sh(t, repoRoot, "CGO_ENABLED=0 go test -c -o "+file+".test ./"+pkg)
+		if err := os.WriteFile(file+".args", []byte("-test.v\n-test.timeout=5m\n-test.run\n"+run+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// Copy each library to the path that the dynamic linker reports.
+	sh(t, root, "ln -s usr/bin usr/lib usr/lib64 .")
+	sh(t, "/", `
+		set -e
+		PATH=/usr/bin:/bin
+		for p in `+guestPrograms+`; do
+			file=$(command -v $p)
+			for f in $file $(ldd $file | grep -o '/[^ ]*'); do
+				mkdir -p "`+root+`$(dirname $f)"
+				cp -L -n $f "`+root+`$f"
+			done
+		done`)
+}
+
+// sh runs a shell command line in dir and fails the test if it fails.
+func sh(t *testing.T, dir, line string) {
+	t.Helper()
+	cmd := exec.Command("sh", "-c", line)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", line, err, out)
+	}
+}

@@ -1,0 +1,235 @@
+package scenarios
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+
+	"muster/api"
+	"muster/conf"
+	"muster/ctld/forecast"
+	"muster/ctld/handler/accounts"
+	"muster/ctld/handler/admit"
+	"muster/ctld/handler/jobs"
+	"muster/ctld/handler/nodes"
+	"muster/ctld/handler/query"
+	"muster/ctld/handler/reservations"
+	"muster/ctld/leader/periodic"
+	"muster/ctld/leader/power"
+	"muster/ctld/reservation"
+	"muster/ctld/service"
+	"muster/internal/clock"
+	"muster/job"
+	"muster/sched"
+	"muster/sched/explain"
+	"muster/sched/feed"
+	"muster/sched/sim"
+	"muster/sched/wake"
+	"muster/state"
+	"muster/test/framework/handlertest"
+)
+
+// epoch is the time at which every scenario begins: 2027-01-04T00:00:00Z, a Monday.
+const epoch = job.Time(1_799_020_800_000)
+
+// maxCyclesPerInstant bounds the scheduling cycles between two steps of the clock.
+const maxCyclesPerInstant = 100
+
+// variant selects one of the scheduler's code paths. All must reach the same decisions.
+type variant struct {
+	name       string
+	gridNodes  int  // see sched.Budget
+	quickFirst bool // run a quick cycle before every full one
+}
+
+func variants() []variant {
+	return []variant{{name: "exact"}, {name: "grid", gridNodes: 1}, {name: "quick", quickFirst: true}}
+}
+
+// controller is a single controller whose clock moves only when the scenario says so. It
+// implements service.Core.
+type controller struct {
+	*handlertest.Core
+	variant    variant
+	feed       *feed.Feed
+	cache      sched.Cache
+	plan       *sched.Plan // result of the last full cycle
+	priorities *periodic.PriorityUpdater
+	forecaster *forecast.Forecaster
+	power      *power.Planner
+	rejected   error // first command of the controller or a node that the state machine rejected
+}
+
+// newController returns a controller for a cluster.toml, with all but the cloud nodes registered.
+func newController(t *testing.T, config string, v variant) (*controller, error) {
+	file, err := conf.Parse("cluster.toml", []byte(config))
+	if err != nil {
+		return nil, err
+	}
+	core := handlertest.NewUnconfigured(accounts.Methods(), admit.Methods(), jobs.Methods(), nodes.Methods(), query.Methods(), reservations.Methods())
+	core.Time = epoch - 3600_000 // each of these commands takes a millisecond
+	core.MustApply(t, &state.Configure{Cluster: file.Cluster})
+	for _, n := range slices.Collect(core.Snapshot().Nodes()) {
+		if !n.IsOff() {
+			core.MustApply(t, registration(n))
+		}
+	}
+	core.Time = epoch
+
+	c := &controller{Core: core, variant: v, feed: feed.New(), plan: &sched.Plan{}}
+	runner := &periodic.Runner{
+		Core: c,
+		Log:  slog.New(slog.DiscardHandler),
+		Propose: func(_ context.Context, _ string, commands ...state.Command) bool {
+			c.commit(commands...)
+			return c.rejected == nil
+		},
+	}
+	c.power = power.NewPlanner(epoch, wake.Needed)
+	c.priorities = runner.NewPriorityUpdater()
+	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now, RecentJobs: c.recentJobs}, clock.NewFake(epoch.Std()))
+	return c, nil
+}
+
+// Propose implements service.Core. Unlike the method of handlertest.Core, it takes no time.
+func (c *controller) Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
+	c.Time--
+	return c.Core.Propose(ctx, e, blobs...)
+}
+
+// Diagnosis implements service.Core.
+func (c *controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) {
+	for _, d := range c.plan.Diagnoses {
+		if d.Job == id {
+			return d, true
+		}
+	}
+	return sched.Diagnosis{}, false
+}
+
+// Explain implements service.Core.
+func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
+	return c.forecaster.Explain(ctx, id)
+}
+
+// Usage implements service.Core. Simulated jobs report no usage.
+func (c *controller) Usage(job.ID) (job.Usage, bool) { return job.Usage{}, false }
+
+// Live implements service.Core. Simulated nodes send no heartbeats.
+func (c *controller) Live(string) (api.NodeLive, bool) { return api.NodeLive{}, false }
+
+// recentJobs implements forecast.State.RecentJobs from the outbox.
+func (c *controller) recentJobs(_ context.Context, uid uint32, f func(*job.Job) bool) error {
+	var jobs []*job.Job
+	for _, j := range c.Snapshot().OutboxJobs(0) {
+		jobs = append(jobs, j)
+	}
+	for _, j := range slices.Backward(jobs) {
+		if j.Owner.UID == uid && !f(j) {
+			break
+		}
+	}
+	return nil
+}
+
+// Ledger implements service.Core.
+func (c *controller) Ledger() service.Ledger {
+	return outboxLedger{Ledger: c.Core.Ledger(), snap: c.Snapshot()}
+}
+
+// commit applies commands and records the first rejection.
+func (c *controller) commit(commands ...state.Command) {
+	for _, command := range commands {
+		result, _, err := c.Propose(context.Background(), state.NewEnvelope(command, state.Actor{}, state.RequestID{}))
+		if err == nil && result.Code != state.OK {
+			err = fmt.Errorf("the state machine rejected %T: %s", command, result.Text)
+		}
+		if c.rejected == nil {
+			c.rejected = err
+		}
+	}
+}
+
+// lead does the work of the leader's loops once, and reports whether any job started, stopped or
+// resumed, or any node changed its power state.
+func (c *controller) lead() bool {
+	c.commit(&state.Tick{})
+	for r := range c.Snapshot().Reservations() {
+		next, changed := reservation.ReplaceNodes(c.Snapshot(), c.Time, r)
+		if changed && r.End > c.Time {
+			c.commit(&state.SetReservation{Value: *next})
+		}
+	}
+	c.priorities.Update(context.Background())
+	if c.changePower() {
+		return true
+	}
+	if c.variant.quickFirst && c.runCycle(true) {
+		return true
+	}
+	return c.runCycle(false)
+}
+
+// runCycle runs a scheduling cycle, commits its plan and reports whether that changed any job.
+func (c *controller) runCycle(quick bool) bool {
+	budget := sim.Budget()
+	budget.GridNodes = c.variant.gridNodes
+	budget.Quick = quick
+	snap := c.Snapshot()
+	plan := c.cache.Schedule(c.feed.Update(snap), c.Time, budget)
+	if !quick {
+		c.plan = plan
+	}
+	commands := feed.Commands(plan, snap)
+	c.commit(commands...)
+	if promises := feed.Promises(plan, snap); promises != nil {
+		c.commit(promises)
+	}
+	return len(commands) > 0
+}
+
+// timers returns the times at which the leader may act although no job ends.
+func (c *controller) timers() []job.Time {
+	snap := c.Snapshot()
+	calcPeriod := job.Time(max(1, snap.Cluster().Policy.Priority.CalcPeriod)) * 1000
+	times := []job.Time{c.plan.Wake, snap.UsageAt() + calcPeriod}
+	if snap.Cluster().Power.IsEnabled() {
+		times = append(times, c.Time+powerTick-c.Time%powerTick)
+	}
+	for _, p := range snap.Promises() {
+		times = append(times, p.Start)
+	}
+	for j := range snap.PendingJobs() {
+		times = append(times, j.Request.Timing.Begin)
+		for _, dep := range j.Deps {
+			times = append(times, dep.Due)
+		}
+	}
+	return times
+}
+
+// outboxLedger serves the job history from the state's outbox, which no scenario drains.
+type outboxLedger struct {
+	service.Ledger
+	snap *state.Snapshot
+}
+
+// Jobs implements service.Ledger.
+func (l outboxLedger) Jobs(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error {
+	return l.JobsDuring(ctx, 0, 0, nil, func(_ uint64, j *job.Job) bool {
+		isWanted := slices.Contains(ids, j.ID) || slices.Contains(ids, j.Array.JobID)
+		return !isWanted || f(j)
+	})
+}
+
+// JobsDuring implements service.Ledger. It leaves the filtering to the caller.
+func (l outboxLedger) JobsDuring(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
+	for _, record := range l.snap.Outbox(0) {
+		if record.Job != nil && !f(0, record.Job) {
+			break
+		}
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package scenarios
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"muster/gres/topo"
+	"muster/internal/bitset"
+	"muster/internal/hostlist"
+	"muster/job"
+	"muster/state"
+)
+
+// topologyDir holds the files that the topology statement can name.
+const topologyDir = "../../../gres/topo/testdata"
+
+// never is the end of a job that has neither a run time nor a time limit.
+const never = job.Time(math.MaxInt64)
+
+// cluster simulates the nodes and the passing of time around a controller.
+type cluster struct {
+	controller *controller
+	runTimes   map[job.ID]job.Time // by submitted ID; a job without an entry runs until its limit
+}
+
+// setTopology registers the nodes again with the GPU links and NICs of a topology file. As on a
+// development cluster, the cores are divided equally among the file's NUMA domains.
+func (c *cluster) setTopology(nodeList, file string) error {
+	names, err := hostlist.Expand(nodeList)
+	if err != nil {
+		return err
+	}
+	text, err := os.ReadFile(filepath.Join(topologyDir, file))
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		machine, err := topo.Parse(text)
+		if err != nil {
+			return err
+		}
+		node := c.controller.Snapshot().NodeByName(name)
+		if node == nil {
+			return fmt.Errorf("the cluster has no node %s", name)
+		}
+		domains := slices.Compact(slices.Sorted(slices.Values(machine.NUMA)))
+		coresPerDomain := int(node.Size().Sockets*node.Size().CoresPerSocket) / len(domains)
+		for i, domain := range machine.NUMA {
+			first := slices.Index(domains, domain) * coresPerDomain
+			machine.Devices[i].Cores = bitset.Range(first, first+coresPerDomain)
+		}
+		register := &state.NodeRegister{Name: name, BootID: node.BootID, Journal: node.Journal}
+		register.GRES.GRES = machine.Inventory
+		c.controller.commit(register)
+	}
+	return nil
+}
+
+// endTime returns when an allocated job releases its nodes. A preempted job uses all of its grace
+// time.
+func (c *cluster) endTime(j *job.Job) job.Time {
+	if j.State.HasEnded() && j.Cancel == nil {
+		return c.controller.Time
+	}
+	end := never
+	if j.State != job.Suspended && !j.Alloc.Booting {
+		end = cmp.Or(j.Times.LimitEnd, never)
+		if run, ok := c.runTimes[cmp.Or(j.Array.JobID, j.Het.Leader, j.ID)]; ok {
+			end = min(end, j.Times.Start+run+j.Times.TotalSuspended())
+		}
+	}
+	if j.Cancel != nil {
+		end = min(end, j.Cancel.At+job.Time(j.Cancel.Grace)*1000)
+	}
+	return end
+}
+
+// endJobs reports the end of the jobs that are due.
+func (c *cluster) endJobs() {
+	now := c.controller.Time
+	for _, j := range slices.Collect(c.controller.Snapshot().AllocatedJobs()) {
+		j = c.controller.Snapshot().Job(j.ID) // the components of a heterogeneous job end with the first
+		if c.endTime(j) > now {
+			continue
+		}
+		for _, share := range j.Alloc.Nodes {
+			if !share.Released {
+				isBatchNode := share.Node == j.Alloc.BatchNode
+				c.controller.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, Ended: isBatchNode, Released: true, At: now})
+			}
+		}
+	}
+}
+
+// settle ends jobs and runs the scheduler until nothing more happens at the current time.
+func (c *cluster) settle() error {
+	for range maxCyclesPerInstant {
+		c.endJobs()
+		changed := c.controller.lead()
+		if !changed || c.controller.rejected != nil {
+			return c.controller.rejected
+		}
+	}
+	return fmt.Errorf("jobs still start or stop after %d scheduling cycles at %s", maxCyclesPerInstant, formatTime(c.controller.Time))
+}
+
+// advance moves the clock from event to event until it reaches target.
+func (c *cluster) advance(target job.Time) error {
+	for c.controller.Time < target {
+		events := c.controller.timers()
+		for j := range c.controller.Snapshot().AllocatedJobs() {
+			events = append(events, c.endTime(j))
+		}
+		next := target
+		for _, at := range events {
+			if at > c.controller.Time {
+				next = min(next, at)
+			}
+		}
+		c.controller.Time = next
+		if err := c.settle(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// attempts returns a record for each time that a job has started, oldest first.
+func (c *cluster) attempts(id job.ID) []*job.Job {
+	snap := c.controller.Snapshot()
+	var list []*job.Job
+	add := func(j *job.Job) {
+		if j == nil || j.ID != id || j.State == job.Pending || j.Alloc == nil {
+			return
+		}
+		if len(list) == 0 || list[len(list)-1].Attempt != j.Attempt {
+			list = append(list, j)
+		}
+	}
+	for _, record := range snap.Outbox(0) {
+		add(record.Job)
+	}
+	add(snap.Job(id))
+	return list
+}
