@@ -12,7 +12,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"muster/api"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
@@ -152,7 +152,9 @@ func (e *Exporter) collectQueue(f *families, snap *state.Snapshot) {
 	byReason := map[key]float64{}
 	longest := map[string]time.Duration{}
 	now := e.Core.Now()
-	for j, reason := range query.PendingReasons(e.Core, snap) {
+	jobs := readmodel.NewJobs(e.Core, snap, 0)
+	for j := range snap.PendingJobs() {
+		reason := jobs.Reason(j)
 		name := partitionOf(j)
 		byReason[key{name, reason}] += taskCount(j)
 		if j.Times.Eligible != 0 && !j.Hold.IsHeld() {
@@ -243,7 +245,9 @@ func (e *Exporter) collectNodes(f *families, snap *state.Snapshot) {
 	unavailable := f.gauge("muster_node_unavailable", "1 for each node that accepts no new jobs.")
 	byState := map[string]float64{}
 	var cpus, memory capacity
-	for n, r := range query.NodeRecords(e.Core, snap) {
+	records := readmodel.NewNodes(e.Core, snap)
+	for n := range snap.Nodes() {
+		r := records.Record(n)
 		name := nodeStateLabel(n, &r)
 		byState[name]++
 		if !n.Available() && n.State != partition.NodeFuture {
@@ -260,7 +264,7 @@ func (e *Exporter) collectNodes(f *families, snap *state.Snapshot) {
 }
 
 func collectGPUs(f *families, snap *state.Snapshot) {
-	gpus := query.CountGPUs(snap)
+	gpus := readmodel.CountGPUs(snap)
 	f.gauge("muster_gpus", "GPUs: the sum of the allocated, free and unavailable ones.").
 		add(gpus.Total)
 	f.gauge("muster_gpus_allocated", "GPUs that jobs hold.").

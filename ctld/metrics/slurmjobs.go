@@ -7,7 +7,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/job"
 	"muster/state"
 )
@@ -48,7 +48,7 @@ func (t *jobTotals) add(snap *state.Snapshot, j *job.Job) {
 		t.addPending(j)
 	case j.State.IsActive():
 		t.addAllocation(j.Alloc)
-		if len(query.BootingNodes(snap, j)) > 0 {
+		if len(readmodel.BootingNodes(snap, j)) > 0 {
 			t.poweringUp++
 		}
 	}

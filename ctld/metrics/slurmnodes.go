@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/gres"
 	"muster/job"
 	"muster/state"
@@ -140,7 +140,9 @@ func (e *Exporter) forEachNode(ctx context.Context, snap *state.Snapshot, visit 
 			freeMB[n.Node] = n.FreeMB
 		}
 	}
-	for n, r := range query.NodeRecords(e.Core, snap) {
+	records := readmodel.NewNodes(e.Core, snap)
+	for n := range snap.Nodes() {
+		r := records.Record(n)
 		r.FreeMemory = freeMB[n.ID]
 		visit(&r)
 	}

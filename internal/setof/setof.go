@@ -9,3 +9,9 @@ func List[T comparable](list []T) map[T]bool {
 	}
 	return set
 }
+
+// EmptyOrContains reports whether set is empty or contains value. It suits filters, in which an
+// empty list selects everything.
+func EmptyOrContains[T comparable](set map[T]bool, value T) bool {
+	return len(set) == 0 || set[value]
+}

@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/internal/taskset"
@@ -43,11 +44,11 @@ func listPartitions(_ context.Context, core service.Core, r *service.Request) er
 	if q.Topology {
 		return r.Reply(&api.PartitionList{Cluster: snap.Cluster().Name, Topology: topologyUnits(snap.Cluster().Topologies)})
 	}
-	n := newNodeView(core, snap)
+	n := readmodel.NewNodes(core, snap)
 	list := api.PartitionList{Cluster: snap.Cluster().Name}
 	for p := range snap.Partitions() {
 		if len(q.Names) == 0 || slices.Contains(q.Names, p.Name) {
-			list.Partitions = append(list.Partitions, n.partitionRecord(p, false))
+			list.Partitions = append(list.Partitions, n.Partition(p, false))
 		}
 	}
 	return r.Reply(&list)
@@ -181,12 +182,12 @@ func getScript(ctx context.Context, core service.Core, r *service.Request) error
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	j, err := findScriptJob(ctx, core, newJobView(core, snap, 0), &q.Job)
+	j, err := findScriptJob(ctx, core, snap, &q.Job)
 	if err != nil {
 		return err
 	}
 	if !r.Visibility(snap, "jobs").CanSeeJob(j) {
-		return errNoJob()
+		return readmodel.ErrNoJob()
 	}
 	if r.Caller.UID != j.Owner.UID && !r.IsOperator(snap) {
 		return api.Errorf(api.ErrDenied, "Invalid user id")
@@ -206,12 +207,12 @@ func getScript(ctx context.Context, core service.Core, r *service.Request) error
 }
 
 // findScriptJob looks up a job in the snapshot or, if it has been purged, in the ledger.
-func findScriptJob(ctx context.Context, core service.Core, v *jobView, ref *api.JobRef) (*job.Job, error) {
-	if found := v.find(ref); len(found) > 0 {
+func findScriptJob(ctx context.Context, core service.Core, snap *state.Snapshot, ref *api.JobRef) (*job.Job, error) {
+	if found := readmodel.NewJobs(core, snap, 0).Find(ref); len(found) > 0 {
 		return found[0], nil
 	}
 	var last *job.Job
-	err := ledgerRecords(ctx, core.Ledger(), v.snap, []api.JobRef{*ref}, func(j *job.Job) bool {
+	err := readmodel.LedgerRecords(ctx, core.Ledger(), snap, []api.JobRef{*ref}, func(j *job.Job) bool {
 		hasID := j.ID == ref.ID || j.Array.JobID == ref.ID
 		if ref.SLUID != 0 {
 			hasID = j.RecordSLUID() == ref.SLUID
@@ -225,7 +226,7 @@ func findScriptJob(ctx context.Context, core service.Core, v *jobView, ref *api.
 		return nil, err
 	}
 	if last == nil {
-		return nil, errNoJob()
+		return nil, readmodel.ErrNoJob()
 	}
 	return last, nil
 }

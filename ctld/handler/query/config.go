@@ -14,6 +14,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/conf/settings"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
@@ -87,7 +88,7 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		{Key: "MpiParams", Value: mpiParams(&c.Programs)},
 		{Key: "OverTimeLimit", Value: fmt.Sprintf("%d min", t.OverTimeLimit)},
 		{Key: "PreemptExemptTime", Value: string(slurm.AppendDuration(nil, int64(p.Preempt.ExemptTime)))},
-		{Key: "PreemptMode", Value: preemptMode(p)},
+		{Key: "PreemptMode", Value: readmodel.PreemptMode(p)},
 		{Key: "PreemptParameters", Value: preemptParameters(p)},
 		{Key: "SignalChildrenProcesses", Value: yesIf(p.SignalChildren)},
 		{Key: "PreemptType", Value: preemptType(p)},
@@ -317,29 +318,6 @@ func preemptType(p *partition.Policy) string {
 		return "(null)"
 	}
 	return "preempt/" + p.Preempt.Type
-}
-
-// preemptMode returns the cluster's PreemptMode in Slurm's syntax.
-func preemptMode(p *partition.Policy) string {
-	if p.Preempt.Type == "" {
-		return "OFF"
-	}
-	mode := formatPreemptMode(p.Preempt.Mode)
-	if p.Preempt.ByPriority {
-		mode = "PRIORITY," + mode
-	}
-	if p.Preempt.Within {
-		mode = "WITHIN," + mode
-	}
-	return mode
-}
-
-// formatPreemptMode formats a mode as Slurm does, where SUSPEND implies GANG.
-func formatPreemptMode(m partition.PreemptMode) string {
-	if m == partition.PreemptSuspend {
-		return "GANG,SUSPEND"
-	}
-	return m.String()
 }
 
 // mpiParams returns MpiParams, the port range that steps may reserve.

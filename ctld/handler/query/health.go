@@ -2,17 +2,14 @@ package query
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"muster/api"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
-	"muster/gres"
 	"muster/health"
-	"muster/internal/bitset"
 	"muster/internal/hostlist"
-	"muster/partition"
+	"muster/internal/setof"
 	"muster/state"
 )
 
@@ -38,7 +35,7 @@ func listHealth(ctx context.Context, core service.Core, r *service.Request) erro
 		if err != nil {
 			return err
 		}
-		selected = toSet(names)
+		selected = setof.List(names)
 	}
 	hideJobs := r.IsPrivate(snap, "jobs")
 	summary := healthSummary(core, snap)
@@ -54,10 +51,10 @@ func listHealth(ctx context.Context, core service.Core, r *service.Request) erro
 		redactTransition(&history[i], hideJobs)
 	}
 	var nodes []api.NodeHealth
-	view := newNodeView(core, snap)
+	view := readmodel.NewNodes(core, snap)
 	for n := range snap.Nodes() {
 		if selected == nil || selected[n.Name] {
-			nodes = append(nodes, view.health(n, hideJobs))
+			nodes = append(nodes, view.Health(n, hideJobs))
 		}
 	}
 	chunks := []api.HealthList{{Summary: summary}}
@@ -116,58 +113,13 @@ func recentTransitions(ctx context.Context, core service.Core, q *api.HealthQuer
 	return list, omitted, err
 }
 
-// health returns the health of a node, without the details that the caller may not see.
-func (n *nodeView) health(node *partition.Node, hideJobs bool) api.NodeHealth {
-	record := n.record(node)
-	h := api.NodeHealth{Name: node.Name, Blocked: node.BlockedByHealth(), Base: record.Base, Flags: record.Flags}
-	if node.Health == nil {
-		return h
-	}
-	h.Status = *node.Health
-	h.Status.Conditions = slices.Clone(h.Status.Conditions)
-	for i := range h.Status.Conditions {
-		redactCondition(&h.Status.Conditions[i], hideJobs)
-	}
-	return h
-}
-
 func redactTransition(t *health.Transition, hideJobs bool) {
 	if hideJobs {
 		t.Jobs = nil
 	}
 	if t.Condition != nil {
 		c := *t.Condition
-		redactCondition(&c, hideJobs)
+		readmodel.RedactCondition(&c, hideJobs)
 		t.Condition = &c
 	}
-}
-
-func redactCondition(c *health.Condition, hideJobs bool) {
-	c.Users = nil
-	if hideJobs {
-		c.Finding.Evidence = ""
-	}
-}
-
-// drainedGRES describes the devices that the node's health keeps jobs off, in the format of
-// GresUsed, such as "gpu:h100:2(IDX:3,5)". It returns "" if there are none.
-func drainedGRES(node *partition.Node, kinds []gres.Item) string {
-	if node.Health == nil {
-		return ""
-	}
-	var parts []string
-	for _, kind := range kinds {
-		var blocked bitset.Set
-		for i := range node.GRES.Devices {
-			d := &node.GRES.Devices[i]
-			if d.Name == kind.Name && d.Type == kind.Type && node.Health.BlocksDevice(d.Name, d.Index) {
-				blocked.Add(d.Index)
-			}
-		}
-		if blocked.Len() > 0 {
-			name := strings.TrimSuffix(kind.Name+":"+kind.Type, ":")
-			parts = append(parts, fmt.Sprintf("%s:%d(IDX:%s)", name, blocked.Len(), gres.FormatIndex(&blocked)))
-		}
-	}
-	return strings.Join(parts, ",")
 }

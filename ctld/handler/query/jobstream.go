@@ -4,9 +4,11 @@ import (
 	"context"
 
 	"muster/api"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/state"
 )
 
 // chunkBytes is the size at which a chunk of job records is sent, however few records it has.
@@ -16,7 +18,7 @@ const chunkBytes = 1 << 20
 type jobStream struct {
 	ctx     context.Context
 	r       *service.Request
-	view    *jobView
+	view    *readmodel.Jobs
 	header  api.JobList // starts every chunk
 	one     api.JobList // holds the record being encoded
 	coder   wire.Coder
@@ -25,10 +27,10 @@ type jobStream struct {
 	sent    bool
 }
 
-func newJobStream(ctx context.Context, r *service.Request, v *jobView, now job.Time) *jobStream {
+func newJobStream(ctx context.Context, r *service.Request, v *readmodel.Jobs, snap *state.Snapshot, now job.Time) *jobStream {
 	return &jobStream{
 		ctx: ctx, r: r, view: v,
-		header: api.JobList{Now: now, Cluster: v.cluster.Name, Zone: v.cluster.TimeZone},
+		header: api.JobList{Now: now, Cluster: snap.Cluster().Name, Zone: snap.Cluster().TimeZone},
 		one:    api.JobList{Jobs: make([]api.JobRecord, 1)},
 	}
 }
@@ -38,7 +40,7 @@ func newJobStream(ctx context.Context, r *service.Request, v *jobView, now job.T
 func (s *jobStream) add(j *job.Job) error {
 	rec := &s.one.Jobs[0]
 	*rec = api.JobRecord{}
-	s.view.fill(rec, j)
+	s.view.Fill(rec, j)
 	var steps []job.Step
 	if j.StepBytes > chunkBytes {
 		steps, rec.Steps = rec.Steps, nil
@@ -54,7 +56,7 @@ func (s *jobStream) add(j *job.Job) error {
 		more := api.MoreSteps(steps[i : i+1])
 		s.encode(&more)
 	}
-	if len(steps) > 0 || len(s.buf) >= chunkBytes || s.records == api.RecordsPerChunk(s.view.fields) {
+	if len(steps) > 0 || len(s.buf) >= chunkBytes || s.records == api.RecordsPerChunk(s.view.Fields()) {
 		return s.flush()
 	}
 	return nil

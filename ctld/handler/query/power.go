@@ -7,9 +7,7 @@ import (
 
 	"muster/api"
 	"muster/conf/settings"
-	"muster/job"
 	"muster/partition"
-	"muster/state"
 )
 
 // powerParameters returns the power saving settings under Slurm's names. Slurm's ResumeTimeout also
@@ -41,20 +39,4 @@ func powerParameters(c *settings.Cluster) []api.ConfigPair {
 		{Key: "SuspendTime", Value: suspendTime},
 		{Key: "SuspendTimeout", Value: suspendTimeout},
 	}
-}
-
-// BootingNodes returns the nodes that a job waits for because they are powering up or have not
-// started to power up.
-func BootingNodes(snap *state.Snapshot, j *job.Job) []job.NodeID {
-	if !j.State.IsActive() || !j.Alloc.Booting {
-		return nil
-	}
-	var booting []job.NodeID
-	for i := range j.Alloc.Nodes {
-		share := &j.Alloc.Nodes[i]
-		if n := snap.Node(share.Node); n != nil && !share.Released && n.IsOff() {
-			booting = append(booting, n.ID)
-		}
-	}
-	return booting
 }

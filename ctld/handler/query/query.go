@@ -2,13 +2,14 @@
 // accounting, configuration and statistics.
 //
 // Handlers read one snapshot, and the ledger for finished jobs. They filter on the controller,
-// apply PrivateData (see service.Visibility) and stream large results in chunks. jobView and nodeView
-// convert state to API records, and tableBuilder produces the text tables of sacctmgr, sshare and
+// apply PrivateData (see service.Visibility) and stream large results in chunks. Package readmodel
+// converts state to API records, and tableBuilder produces the text tables of sacctmgr, sshare and
 // sprio.
 package query
 
 import (
 	"muster/api"
+	"muster/api/slurm"
 	"muster/ctld/service"
 )
 
@@ -40,3 +41,7 @@ func Methods() []service.Method {
 		{Name: api.MethodLocalLogs, ControllersOnly: true, Handle: getLocalLogs},
 	}
 }
+
+// errPrivate returns the error for private nodes and partitions, which Slurm denies entirely
+// instead of filtering.
+func errPrivate() error { return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied} }

@@ -15,6 +15,7 @@ import (
 	"muster/api"
 	"muster/api/slurm/format"
 	"muster/conf/settings"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/health"
@@ -492,7 +493,7 @@ func (c *fakeCore) UsageRollup(_ context.Context, from, to job.Time) (*rollup.Re
 // A job that needs more nodes than are available gets Slurm's special reason text, unless it names
 // its nodes.
 func TestReason_NodesDown(t *testing.T) {
-	for named, want := range map[string]string{"": textNodesDown, "n4": "ReqNodeNotAvail, UnavailableNodes:n4"} {
+	for named, want := range map[string]string{"": "Nodes required for job are DOWN, DRAINED or reserved for jobs in higher priority partitions", "n4": "ReqNodeNotAvail, UnavailableNodes:n4"} {
 		c := newCore(t)
 		id := c.submit(t, func(n *state.NewJob) {
 			n.Request.Size.MinNodes = uint32(len(c.m.Snapshot().Partition(n.Request.Partitions[0]).Nodes))
@@ -581,5 +582,18 @@ func TestReason_PartitionDown(t *testing.T) {
 			t.Errorf("got reason %s, want PartitionDown", got)
 		}
 		delete(c.diagnoses, id)
+	}
+}
+
+func TestCountGPUs_ExcludesUnavailableNodes(t *testing.T) {
+	c := newCore(t)
+	if got := readmodel.CountGPUs(c.Snapshot()); got.Total != 16 || got.Free != 16 {
+		t.Fatalf("got %+v, want 16 free GPUs", got)
+	}
+	reason := "test"
+	c.mustApply(t, &state.UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
+	c.mustApply(t, &state.UpdateNodes{Names: []string{"n2"}, State: "DOWN", Reason: &reason})
+	if got := readmodel.CountGPUs(c.Snapshot()); got.Free != 8 || got.Unavailable != 8 || got.Allocated != 0 {
+		t.Errorf("got %+v, want 8 free and 8 unavailable GPUs", got)
 	}
 }

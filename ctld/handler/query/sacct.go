@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
+	"muster/internal/setof"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
@@ -25,15 +27,15 @@ func listAccounting(ctx context.Context, core service.Core, r *service.Request) 
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	a := &sacctQuery{
-		view: newJobView(core, snap, q.Filter.Fields), q: &q, now: core.Now(),
-		filter: newFilter(&q.Filter, r.Visibility(snap, "jobs")), groups: toSet(q.Groups), wckeys: toSet(q.WCKeys),
+		snap: snap, view: readmodel.NewJobs(core, snap, q.Filter.Fields), q: &q, now: core.Now(),
+		filter: readmodel.NewFilter(&q.Filter, r.Visibility(snap, "jobs")), groups: setof.List(q.Groups), wckeys: setof.List(q.WCKeys),
 	}
-	a.filter.includeHidden = q.Duplicates
-	a.view.endedSteps = true
+	a.filter.IncludeHidden = q.Duplicates
+	a.view.EndedSteps = true
 	if err := a.collect(ctx, core.Ledger()); err != nil {
 		return err
 	}
-	s := newJobStream(ctx, r, a.view, a.now)
+	s := newJobStream(ctx, r, a.view, snap, a.now)
 	if err := a.each(ctx, core.Ledger(), s.add); err != nil {
 		return err
 	}
@@ -42,9 +44,10 @@ func listAccounting(ctx context.Context, core service.Core, r *service.Request) 
 
 // sacctQuery collects the jobs for one sacct response.
 type sacctQuery struct {
-	view      *jobView
+	snap      *state.Snapshot
+	view      *readmodel.Jobs
 	q         *api.AcctQuery
-	filter    *filter
+	filter    *readmodel.Filter
 	groups    map[string]bool
 	wckeys    map[string]bool
 	now       job.Time
@@ -73,7 +76,7 @@ func (a *sacctQuery) collect(ctx context.Context, ledger service.Ledger) error {
 	var err error
 	switch nodes := a.q.Filter.Nodes; {
 	case len(a.q.Filter.Jobs) > 0:
-		err = ledgerRecords(ctx, ledger, a.view.snap, a.q.Filter.Jobs, func(j *job.Job) bool { return visit(0, j) })
+		err = readmodel.LedgerRecords(ctx, ledger, a.snap, a.q.Filter.Jobs, func(j *job.Job) bool { return visit(0, j) })
 	case len(users) == 0 && len(nodes) > 0:
 		err = ledger.JobsOnNodes(ctx, nodes, a.q.From, to, visit)
 	default:
@@ -91,70 +94,22 @@ func (a *sacctQuery) collect(ctx context.Context, ledger service.Ledger) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			ref = canonicalRef(ref)
+			ref = readmodel.CanonicalRef(ref)
 			if resolved[ref] {
 				continue
 			}
 			resolved[ref] = true
-			for _, j := range a.view.find(&ref) {
+			for _, j := range a.view.Find(&ref) {
 				a.addLive(j)
 			}
 		}
 	} else {
-		for j := range a.view.candidates(&a.q.Filter) {
+		for j := range candidates(a.snap, &a.q.Filter) {
 			a.addLive(j)
 		}
 	}
 	slices.SortStableFunc(a.found, hit.compare)
 	return nil
-}
-
-// ledgerRecords calls visit for the finished records of the referenced jobs, arrays and
-// heterogeneous jobs. The other components of a heterogeneous job are found through its leader,
-// which may be in the snapshot or in the ledger.
-func ledgerRecords(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, refs []api.JobRef, visit func(*job.Job) bool) error {
-	var ids, others []job.ID
-	seen := map[job.ID]bool{}
-	appendNew := func(list []job.ID, more ...job.ID) []job.ID {
-		for _, id := range more {
-			if !seen[id] {
-				seen[id] = true
-				list = append(list, id)
-			}
-		}
-		return list
-	}
-	var sluids []uint64
-	for i := range refs {
-		if refs[i].SLUID != 0 {
-			sluids = append(sluids, refs[i].SLUID)
-			continue
-		}
-		ids = appendNew(ids, refs[i].ID)
-		if j := snap.Job(refs[i].ID); j != nil {
-			ids = appendNew(ids, j.Het.IDs...)
-		}
-	}
-	if len(sluids) > 0 {
-		found, err := ledger.JobIDs(ctx, sluids)
-		if err != nil {
-			return err
-		}
-		ids = appendNew(ids, found...)
-	}
-	if len(ids) == 0 {
-		return nil
-	}
-	more := true
-	err := ledger.Jobs(ctx, ids, func(j *job.Job) bool {
-		others = appendNew(others, j.Het.IDs...)
-		more = visit(j)
-		return more
-	})
-	if err != nil || !more || len(others) == 0 {
-		return err
-	}
-	return ledger.Jobs(ctx, others, visit)
 }
 
 // addLive adds a job from the snapshot, unless the ledger has already supplied the end of that
@@ -174,7 +129,7 @@ func (a *sacctQuery) addLive(j *job.Job) {
 // same ID.
 func (a *sacctQuery) add(number uint64, j *job.Job) {
 	j = afterResize(j)
-	if !a.filter.isReferenced(j, a.q.Duplicates) || !a.filter.match(j) {
+	if !a.filter.IsReferenced(j, a.q.Duplicates) || !a.filter.Match(j) {
 		return
 	}
 	if !a.matches(j) || !a.inWindow(j) {
@@ -225,10 +180,10 @@ func afterResize(j *job.Job) *job.Job {
 // matches applies the filters that only sacct has.
 func (a *sacctQuery) matches(j *job.Job) bool {
 	q := a.q
-	if !emptyOrContains(a.groups, j.Owner.Group) {
+	if !setof.EmptyOrContains(a.groups, j.Owner.Group) {
 		return false
 	}
-	if !emptyOrContains(a.wckeys, strings.TrimPrefix(j.Request.WCKey, "*")) {
+	if !setof.EmptyOrContains(a.wckeys, strings.TrimPrefix(j.Request.WCKey, "*")) {
 		return false
 	}
 	var nodes, cpus uint32

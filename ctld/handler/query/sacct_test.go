@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/job"
 )
@@ -38,7 +39,7 @@ func TestSacct_PrefersLocalJobs(t *testing.T) {
 	ended.State = job.Failed
 	ended.Times.End = 5
 	for _, list := range [][]*job.Job{{past, &ended}, {&ended, past}} {
-		a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, service.Visibility{}), last: map[job.ID]int{}}
+		a := &sacctQuery{q: &api.AcctQuery{}, filter: readmodel.NewFilter(&api.JobQuery{}, service.Visibility{}), last: map[job.ID]int{}}
 		for _, j := range list {
 			a.add(0, j)
 		}
@@ -46,7 +47,7 @@ func TestSacct_PrefersLocalJobs(t *testing.T) {
 			t.Errorf("found %+v", a.found)
 		}
 	}
-	a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, service.Visibility{}), last: map[job.ID]int{}}
+	a := &sacctQuery{q: &api.AcctQuery{}, filter: readmodel.NewFilter(&api.JobQuery{}, service.Visibility{}), last: map[job.ID]int{}}
 	a.add(0, past)
 	a.addLive(own)
 	if len(a.found) != 1 || a.found[0].job != own {
@@ -57,7 +58,7 @@ func TestSacct_PrefersLocalJobs(t *testing.T) {
 // Records that were not kept in memory are reread and sent in order.
 func TestSacct_RereadsLargeResults(t *testing.T) {
 	past := map[uint64]*job.Job{}
-	a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, service.Visibility{}), last: map[job.ID]int{}, full: maxFullRecords - 3}
+	a := &sacctQuery{q: &api.AcctQuery{}, filter: readmodel.NewFilter(&api.JobQuery{}, service.Visibility{}), last: map[job.ID]int{}, full: maxFullRecords - 3}
 	for n := range uint64(10) {
 		j := &job.Job{ID: job.ID(n + 1), State: job.Completed, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
 		past[n+1] = j
@@ -87,9 +88,10 @@ func TestSacct_PurgedHetJob(t *testing.T) {
 		ref  api.JobRef
 		want []job.ID
 	}{{api.JobRef{ID: 5}, []job.ID{5, 6}}, {api.JobRef{ID: 5, HasHet: true, Offset: 1}, []job.ID{6}}, {api.JobRef{ID: 6}, []job.ID{6}}} {
-		v := newJobView(newCore(t), newCore(t).Snapshot(), 0)
+		core := newCore(t)
+		v := readmodel.NewJobs(core, core.Snapshot(), 0)
 		q := &api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{c.ref}}}
-		a := &sacctQuery{view: v, q: q, filter: newFilter(&q.Filter, service.Visibility{})}
+		a := &sacctQuery{snap: core.Snapshot(), view: v, q: q, filter: readmodel.NewFilter(&q.Filter, service.Visibility{})}
 		if err := a.collect(t.Context(), past); err != nil {
 			t.Fatal(err)
 		}
@@ -149,10 +151,10 @@ func TestFilter_LongListsAreCheap(t *testing.T) {
 	j := &job.Job{ID: 1, Account: "b", Request: &job.Request{Partitions: []string{"b"}}, Owner: &job.Owner{}}
 	names := append(slices.Repeat([]string{"a"}, 100_000), "b")
 	refs := append(slices.Repeat([]api.JobRef{{ID: 2}}, 100_000), api.JobRef{ID: 1})
-	f := newFilter(&api.JobQuery{Accounts: names, Partitions: names, Jobs: refs}, service.Visibility{})
+	f := readmodel.NewFilter(&api.JobQuery{Accounts: names, Partitions: names, Jobs: refs}, service.Visibility{})
 	deadline := time.Now().Add(10 * time.Second)
 	for i := range 170_000 {
-		if !f.match(j) || !f.isReferenced(j, false) {
+		if !f.Match(j) || !f.IsReferenced(j, false) {
 			t.Fatal("the job does not match")
 		}
 		if time.Now().After(deadline) {

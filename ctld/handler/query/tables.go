@@ -13,6 +13,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/handler/dumpfile"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/internal/hostlist"
@@ -345,7 +346,7 @@ func trackedTRES(snap *state.Snapshot) []string {
 	names := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"}
 	var items gres.Spec
 	for n := range snap.Nodes() {
-		for _, it := range inventory(&n.GRES) {
+		for _, it := range readmodel.Inventory(&n.GRES) {
 			items = items.With(it.Name, it.Type, it.Count)
 		}
 	}

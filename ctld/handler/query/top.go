@@ -5,125 +5,11 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm/format"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
-	"muster/gres"
+	"muster/internal/setof"
 	"muster/job"
-	"muster/partition"
-	"muster/state"
 )
-
-// maxMissedHeartbeats is the number of heartbeat intervals after which a node's load is out of date.
-const maxMissedHeartbeats = 3
-
-// loadView combines the allocations in a snapshot with the loads that the nodes have reported.
-type loadView struct {
-	core  service.Core
-	snap  *state.Snapshot
-	since job.Time // loads received earlier are out of date
-}
-
-func newLoadView(core service.Core, snap *state.Snapshot) *loadView {
-	v := &loadView{core: core, snap: snap}
-	if c := snap.Cluster(); c != nil {
-		v.since = core.Now() - maxMissedHeartbeats*job.Time(c.Timers.HeartbeatInterval)
-	}
-	return v
-}
-
-// SumGPUs returns the allocation and current use of all GPUs in the cluster. Only the leader knows
-// their use.
-func SumGPUs(core service.Core, snap *state.Snapshot) api.GPUTotals {
-	v := newLoadView(core, snap)
-	var sum api.GPUTotals
-	for n := range snap.Nodes() {
-		row := v.nodeRow(n)
-		sum.Add(&row.GPUs)
-	}
-	return sum
-}
-
-// nodeLoad returns a node's load, or nil if it has reported none recently.
-func (v *loadView) nodeLoad(name string) *api.NodeLoad {
-	live, _ := v.core.Live(name)
-	if live.UsageAt < v.since {
-		return nil
-	}
-	return live.Usage
-}
-
-// countAccelerators returns the number of a node's GPUs and other accelerators.
-func countAccelerators(n *partition.Node) uint64 {
-	var count uint64
-	for i := range n.GRES.Devices {
-		if gres.IsAccelerator(n.GRES.Devices[i].Name) {
-			count++
-		}
-	}
-	return count
-}
-
-func (v *loadView) nodeRow(n *partition.Node) api.TopNode {
-	size := n.Size()
-	row := api.TopNode{Name: n.Name, CPUs: size.CPUs, MemoryMB: size.MemoryMB, Off: n.IsOff()}
-	row.GPUs.Total = countAccelerators(n)
-	if use := v.snap.NodeUse(n.ID); use != nil {
-		row.Jobs = use.Jobs
-		row.AllocatedCPUs = use.CPUs
-		for _, g := range use.GRES {
-			if gres.IsAccelerator(g.Name) {
-				row.GPUs.Allocated += g.Count
-			}
-		}
-	}
-	load := v.nodeLoad(n.Name)
-	if load == nil {
-		return row
-	}
-	row.Reporting = true
-	row.GPUs.Load = load.GPUs
-	var jobs api.JobLoad
-	for i := range load.Jobs {
-		if j := v.snap.Job(load.Jobs[i].Job); j != nil && j.State.IsActive() { // it may have ended since the heartbeat
-			jobs.Add(&load.Jobs[i])
-		}
-	}
-	row.CPUHundredths = jobs.CPUHundredths
-	row.RSSKB = jobs.RSSKB
-	row.GPUs.AllocatedLoad = jobs.GPUs
-	row.GPUs.Load.Idle = jobs.GPUs.Idle
-	return row
-}
-
-func (v *loadView) jobRow(j *job.Job) api.TopJob {
-	alloc := withoutLeavingNodes(j.Alloc)
-	id := api.JobRecord{
-		ID:    j.ID,
-		Array: api.JobArray{JobID: j.Array.JobID, Task: j.Array.Task},
-		Het:   api.JobHet{Leader: j.Het.Leader, Offset: j.Het.Offset},
-	}
-	row := api.TopJob{
-		ID:       string(format.AppendJobID(nil, &id)),
-		Name:     j.Request.Name,
-		User:     j.User(),
-		Nodes:    uint32(len(alloc.Nodes)),
-		CPUs:     alloc.CPUs,
-		MemoryMB: alloc.MemoryMB,
-		GPUs:     alloc.GPUs(),
-		Load:     api.JobLoad{Job: j.ID, Attempt: j.Attempt},
-	}
-	for i := range alloc.Nodes {
-		load := v.nodeLoad(alloc.Nodes[i].Name)
-		if load == nil {
-			continue
-		}
-		if jobLoad := load.Find(j.ID, j.Attempt); jobLoad != nil {
-			row.ReportingNodes++
-			row.Load.Add(jobLoad)
-		}
-	}
-	return row
-}
 
 // topChunkRows is the number of rows in one chunk of a TopReply.
 const topChunkRows = 1000
@@ -143,33 +29,34 @@ func reportTop(ctx context.Context, core service.Core, r *service.Request) error
 			return api.Errorf(api.ErrNotFound, "node %s does not exist in this cluster", name)
 		}
 	}
-	v := newLoadView(core, snap)
-	f := newFilter(&api.JobQuery{Jobs: q.Jobs, Users: q.Users, Nodes: q.Nodes}, r.Visibility(snap, "jobs"))
+	v := readmodel.NewLoads(core, snap)
+	f := readmodel.NewFilter(&api.JobQuery{Jobs: q.Jobs, Users: q.Users, Nodes: q.Nodes}, r.Visibility(snap, "jobs"))
 	usage := r.Visibility(snap, "usage")
 	var jobRows []api.TopJob
 	jobs := map[job.ID]bool{}
 	jobNodes := map[job.NodeID]bool{}
 	for j := range snap.AllocatedJobs() {
-		if !j.State.IsActive() || !usage.CanSeeJob(j) || !f.match(j) || !f.isReferenced(j, true) {
+		if !j.State.IsActive() || !usage.CanSeeJob(j) || !f.Match(j) || !f.IsReferenced(j, true) {
 			continue
 		}
 		jobs[j.ID] = true
-		jobRows = append(jobRows, v.jobRow(j))
+		jobRows = append(jobRows, v.Job(j))
 		for i := range j.Alloc.Nodes {
 			jobNodes[j.Alloc.Nodes[i].Node] = true
 		}
 	}
 	onlyJobs := nodesHidden || len(q.Jobs) > 0 || len(q.Users) > 0
+	names := setof.List(q.Nodes)
 	var nodeRows []api.TopNode
 	var gpuNodes []string
 	for n := range snap.Nodes() {
-		if !emptyOrContains(f.nodes, n.Name) || onlyJobs && !jobNodes[n.ID] {
+		if !setof.EmptyOrContains(names, n.Name) || onlyJobs && !jobNodes[n.ID] {
 			continue
 		}
 		if !nodesHidden {
-			nodeRows = append(nodeRows, v.nodeRow(n))
+			nodeRows = append(nodeRows, v.Node(n))
 		}
-		if countAccelerators(n) > 0 {
+		if readmodel.CountAccelerators(n) > 0 {
 			gpuNodes = append(gpuNodes, n.Name)
 		}
 	}

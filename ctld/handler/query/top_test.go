@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/internal/bitset"
@@ -83,7 +84,7 @@ func TestSumGPUs(t *testing.T) {
 		Load:          api.GPULoad{Measured: 8, Busy: 2, Idle: 1, UtilizationSum: 160},
 		AllocatedLoad: api.GPULoad{Measured: 3, Busy: 2, Idle: 1, UtilizationSum: 160},
 	}
-	if got := SumGPUs(c, c.Snapshot()); got != want {
+	if got := readmodel.SumGPUs(c, c.Snapshot()); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

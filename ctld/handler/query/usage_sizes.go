@@ -7,7 +7,9 @@ import (
 
 	"muster/accounting/rollup"
 	"muster/api"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
+	"muster/internal/setof"
 	"muster/job"
 	"muster/state"
 )
@@ -22,10 +24,10 @@ func usageBySize(ctx context.Context, core service.Core, snap *state.Snapshot, u
 		}
 	}
 	sums := map[api.UsageBySize]*api.UsageBySize{}
-	partitions, gids := toSet(only.Partitions), toSet(only.GIDs)
+	partitions, gids := setof.List(only.Partitions), setof.List(only.GIDs)
 	for k, s := range u.Totals {
 		ran := s.Started + s.AlreadyRunning
-		selected := emptyOrContains(partitions, k.Partition) && emptyOrContains(gids, k.GID)
+		selected := setof.EmptyOrContains(partitions, k.Partition) && setof.EmptyOrContains(gids, k.GID)
 		if ran == 0 || !selected || !vis.CanSeeUsage(k.Account, k.User) {
 			continue
 		}
@@ -57,7 +59,7 @@ func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapsho
 	for j := range snap.AllocatedJobs() {
 		running[j.SLUID] = j
 	}
-	ids, nodes := map[job.ID]bool{}, toSet(only.Nodes)
+	ids, nodes := map[job.ID]bool{}, setof.List(only.Nodes)
 	for _, ref := range only.Jobs {
 		ids[ref.ID] = true
 	}
@@ -72,7 +74,7 @@ func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapsho
 	}
 	var err error
 	if len(only.Jobs) > 0 {
-		err = ledgerRecords(ctx, core.Ledger(), snap, only.Jobs, visit)
+		err = readmodel.LedgerRecords(ctx, core.Ledger(), snap, only.Jobs, visit)
 	} else {
 		err = core.Ledger().JobsOnNodes(ctx, only.Nodes, job.Time(u.Begin*1000), job.Time(u.To*1000), func(_ uint64, j *job.Job) bool { return visit(j) })
 	}
@@ -86,7 +88,7 @@ func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapsho
 
 // isSelected reports whether a job had an allocation and matches the filter's job IDs and nodes.
 func isSelected(j *job.Job, ids map[job.ID]bool, nodes map[string]bool) bool {
-	isNamed := emptyOrContains(ids, j.ID) || ids[j.Array.JobID] || ids[j.Het.Leader]
+	isNamed := setof.EmptyOrContains(ids, j.ID) || ids[j.Array.JobID] || ids[j.Het.Leader]
 	if j.Alloc == nil || !isNamed {
 		return false
 	}

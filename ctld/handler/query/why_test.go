@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/ctld/readmodel"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/sched"
@@ -93,8 +94,7 @@ func TestWhy_HidesPrivateBlockers(t *testing.T) {
 func TestReason_HetComponent(t *testing.T) {
 	c := newCore(t)
 	c.diagnoses[5] = sched.Diagnosis{Job: 5, Planned: 9, Reasons: []job.PendingReason{{Reason: job.ReasonResources}}}
-	var r api.JobRecord
-	newJobView(c, c.m.Snapshot(), 0).fillReason(&r, &job.Job{ID: 6, State: job.Pending, Het: job.Het{Leader: 5, Offset: 1}, Request: &job.Request{}})
+	r := readmodel.NewJobs(c, c.m.Snapshot(), 0).Record(&job.Job{ID: 6, State: job.Pending, Het: job.Het{Leader: 5, Offset: 1}, Request: &job.Request{}, Owner: &job.Owner{}})
 	if r.Reason != job.ReasonResources || r.Times.Planned != 9 {
 		t.Errorf("reason %v, planned for %d", r.Reason, r.Times.Planned)
 	}

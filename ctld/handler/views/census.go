@@ -9,7 +9,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
@@ -33,10 +33,10 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 	var gpus api.GPUTotals
 	var cpuHundredths uint64
 	isReporting := false
-	reader := query.NewNodeReader(core, snap)
+	records, loads := readmodel.NewNodes(core, snap), readmodel.NewLoads(core, snap)
 	for n := range snap.Nodes() {
-		status := reader.Status(n)
-		load := reader.Load(n)
+		status := records.Status(n)
+		load := loads.Node(n)
 		c.overview.Total++
 		c.overview.States[classifyNode(&status, &load)]++
 		allocatedCPUs := min(status.Used.CPUs, load.CPUs)
@@ -60,7 +60,7 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 	if isReporting {
 		c.load.CPUs.Busy = new(float64(cpuHundredths) / 100)
 	}
-	counts := query.CountGPUs(snap)
+	counts := readmodel.CountGPUs(snap)
 	c.load.GPUs = v1.ResourceLoad{Total: counts.Total, Allocated: counts.Allocated, Unavailable: counts.Unavailable}
 	c.load.IdleGPUs = gpus.Load.Idle
 	if gpus.Load.Measured > 0 {
@@ -138,7 +138,9 @@ func newJobCensus(core service.Core, snap *state.Snapshot) *jobCensus {
 		owner.counts.running++
 		owner.running = insertBounded(owner.running, j.ID, func(a, b job.ID) int { return cmp.Compare(b, a) })
 	}
-	for j, reason := range query.PendingReasons(core, snap) {
+	jobs := readmodel.NewJobs(core, snap, 0)
+	for j := range snap.PendingJobs() {
+		reason := jobs.Reason(j)
 		group, owner := c.lookup(j, strings.Join(j.Request.Partitions, ","), reason)
 		tasks := countTasks(j)
 		group.counts.pending += tasks

@@ -11,7 +11,7 @@ import (
 	"muster/api/slurm"
 	"muster/api/slurm/format"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/job"
@@ -39,8 +39,9 @@ func jobMethods() []service.Method {
 
 // foundJob is the job or the whole array that an ID names.
 type foundJob struct {
-	snap   *state.Snapshot
-	reader *query.JobReader
+	request *service.Request
+	snap    *state.Snapshot
+	reader  *readmodel.Jobs
 	// attempts holds the job's records, oldest first. It is empty for a whole array.
 	attempts []*job.Job
 	// members holds the latest record of each task of a whole array.
@@ -68,8 +69,9 @@ func findJob(ctx context.Context, core service.Core, r *service.Request, id stri
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	found := &foundJob{snap: snap, reader: query.NewJobReader(core, r, snap)}
-	records, err := found.reader.Attempts(ctx, ref)
+	found := &foundJob{request: r, snap: snap, reader: readmodel.NewJobs(core, snap, api.JobAll)}
+	found.reader.EndedSteps = true
+	records, err := found.reader.Attempts(ctx, ref, r.Visibility(snap, "jobs"))
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +136,7 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 		page.ArrayID = j.Array.JobID.String()
 	}
 	if j.Het.Leader != 0 {
-		records, err := found.reader.Attempts(ctx, api.JobRef{ID: j.Het.Leader})
+		records, err := found.reader.Attempts(ctx, api.JobRef{ID: j.Het.Leader}, r.Visibility(found.snap, "jobs"))
 		if err != nil {
 			return nil, err
 		}

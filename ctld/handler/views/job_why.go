@@ -9,7 +9,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/api/why"
 	"muster/ctld/flowcontrol"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/sched/explain"
@@ -105,7 +105,7 @@ func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *servic
 	if err != nil {
 		return nil, err
 	}
-	reply, err := query.Why(ctx, rationedCore{core, e}, r, &ref)
+	reply, err := readmodel.Why(ctx, rationedCore{core, e}, r, &ref)
 	if err != nil {
 		return nil, err
 	}

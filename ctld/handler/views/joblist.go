@@ -10,7 +10,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -108,10 +108,10 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 		}
 	}
 	if !list.Older {
-		lister := query.NewJobLister(core, snap)
+		records := readmodel.NewJobs(core, snap, api.JobResources)
 		for j := range liveCandidates(snap, filter) {
 			row := newJobRow(j)
-			if !j.IsUnlistedTask() && filter.matches(&row) && filter.matchesNode(j) && filter.matchesReason(lister, j) {
+			if !j.IsUnlistedTask() && filter.matches(&row) && filter.matchesNode(j) && filter.matchesReason(records, j) {
 				add(&row)
 			}
 		}

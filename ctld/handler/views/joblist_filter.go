@@ -9,7 +9,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -209,9 +209,9 @@ func (f *jobFilter) matchesNode(j *job.Job) bool {
 	return slices.ContainsFunc(j.Alloc.Nodes, func(share job.Share) bool { return share.Name == f.search.Node })
 }
 
-func (f *jobFilter) matchesReason(lister *query.JobLister, j *job.Job) bool {
+func (f *jobFilter) matchesReason(records *readmodel.Jobs, j *job.Job) bool {
 	if f.search.Reason == "" {
 		return true
 	}
-	return stateGroupOf(j) == pendingGroup && strings.EqualFold(lister.Reason(j).String(), f.search.Reason)
+	return stateGroupOf(j) == pendingGroup && strings.EqualFold(records.Reason(j).String(), f.search.Reason)
 }

@@ -7,7 +7,7 @@ import (
 	"muster/api"
 	"muster/api/slurm/format"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/job"
@@ -19,18 +19,22 @@ import (
 type jobSummarizer struct {
 	request *service.Request
 	snap    *state.Snapshot
-	lister  *query.JobLister
+	records *readmodel.Jobs
+	loads   *readmodel.Loads
 	usage   service.Visibility
 	now     job.Time
 }
 
 func newJobSummarizer(core service.Core, r *service.Request, snap *state.Snapshot) *jobSummarizer {
-	return &jobSummarizer{request: r, snap: snap, lister: query.NewJobLister(core, snap), usage: r.Visibility(snap, "usage"), now: core.Now()}
+	return &jobSummarizer{
+		request: r, snap: snap, records: readmodel.NewJobs(core, snap, api.JobResources), loads: readmodel.NewLoads(core, snap),
+		usage: r.Visibility(snap, "usage"), now: core.Now(),
+	}
 }
 
 // summarize describes a job of the snapshot or the ledger. The caller must check that the job is visible.
 func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
-	record := s.lister.Record(j)
+	record := s.records.Record(j)
 	hasStarted := j.State != job.Pending && j.Alloc != nil
 	resources := record.Requested
 	if hasStarted {
@@ -122,7 +126,7 @@ func (s *jobSummarizer) gpuUtilization(j *job.Job) *float64 {
 		return nil
 	}
 	if j.State.IsActive() {
-		load := s.lister.Load(j).GPUs
+		load := s.loads.Job(j).Load.GPUs
 		if load.Measured == 0 {
 			return nil
 		}

@@ -11,7 +11,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/conf/settings"
 	"muster/ctld/handler/events"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/event"
 	"muster/gres"
@@ -37,13 +37,13 @@ func describeNode(ctx context.Context, core service.Core, r *service.Request, q 
 		return nil, api.Errorf(api.ErrNotFound, "Node %.64q does not exist in this cluster", q.Name)
 	}
 	hidePartitions := r.IsPrivate(snap, "partitions")
-	reader := query.NewNodeReader(core, snap)
-	record := reader.Record(n)
-	load := reader.Load(n)
-	nodeHealth := reader.Health(n, r.IsPrivate(snap, "jobs"))
+	records, loads := readmodel.NewNodes(core, snap), readmodel.NewLoads(core, snap)
+	record := records.Record(n)
+	load := loads.Node(n)
+	nodeHealth := records.Health(n, r.IsPrivate(snap, "jobs"))
 	zone := v1.HealthZone(&api.HealthSummary{Zone: snap.Cluster().TimeZone})
 	d := &v1.NodeDetail{
-		Summary:       *summarizeNode(reader, n, hidePartitions),
+		Summary:       *summarizeNode(records, loads, n, hidePartitions),
 		ReasonBy:      record.ReasonBy,
 		ReasonTime:    int64(record.ReasonAt),
 		Actions:       []string{},

@@ -10,7 +10,7 @@ import (
 	"muster/api"
 	"muster/api/slurm/format"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/internal/hostlist"
@@ -46,7 +46,7 @@ type nodeLister struct {
 
 func newNodeTable(core service.Core, snap *state.Snapshot, hidePartitions bool) *nodeTable {
 	t := &nodeTable{partitions: []string{}}
-	reader := query.NewNodeReader(core, snap)
+	records, loads := readmodel.NewNodes(core, snap), readmodel.NewLoads(core, snap)
 	grouper := newNodeGrouper(snap, hidePartitions)
 	t.grouping = grouper.kind
 	var names []string
@@ -56,7 +56,7 @@ func newNodeTable(core service.Core, snap *state.Snapshot, hidePartitions bool) 
 	hostlist.Sort(names)
 	groups := map[string]bool{}
 	for _, name := range names {
-		summary := summarizeNode(reader, snap.NodeByName(name), hidePartitions)
+		summary := summarizeNode(records, loads, snap.NodeByName(name), hidePartitions)
 		summary.Group = grouper.groupOf(summary)
 		t.nodes = append(t.nodes, summary)
 		if !groups[summary.Group] {
@@ -83,9 +83,9 @@ func classifyNode(status *api.NodeRecord, load *api.TopNode) string {
 }
 
 // summarizeNode returns a node's summary without Group and GPUStates.
-func summarizeNode(reader query.NodeReader, n *partition.Node, hidePartitions bool) *v1.NodeSummary {
-	status := reader.Status(n)
-	load := reader.Load(n)
+func summarizeNode(records *readmodel.Nodes, loads *readmodel.Loads, n *partition.Node, hidePartitions bool) *v1.NodeSummary {
+	status := records.Status(n)
+	load := loads.Node(n)
 	s := &v1.NodeSummary{
 		Name:          n.Name,
 		State:         classifyNode(&status, &load),

@@ -9,7 +9,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/query"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -88,7 +88,7 @@ func (h *overviewHandler) getOverview(_ context.Context, core service.Core, r *s
 			continue
 		}
 		overview.Partitions = append(overview.Partitions, v1.PartitionOverview{
-			Name: p.Name, State: query.PartitionStateName(p.State), Default: p.Default,
+			Name: p.Name, State: readmodel.PartitionStateName(p.State), Default: p.Default,
 			Running: counts[p.Name].running, Pending: counts[p.Name].pending, Load: partitionLoads[p.Name],
 		})
 	}

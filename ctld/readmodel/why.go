@@ -1,4 +1,4 @@
-package query
+package readmodel
 
 import (
 	"cmp"
@@ -12,29 +12,16 @@ import (
 	"muster/sched/explain"
 )
 
-// explainJob serves muster why, which explains why a job is pending or recovering.
-func explainJob(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.WhyRequest
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
-	reply, err := Why(ctx, core, r, &q.Job)
-	if err != nil {
-		return err
-	}
-	return r.Reply(reply)
-}
-
 // Why explains why a job is pending or recovering, within what the caller may see. For a pending job, it
 // calls core.Explain.
 func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.JobRef) (*api.WhyReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	v := newJobView(core, snap, api.JobPlanned)
-	found := v.find(ref)
+	v := NewJobs(core, snap, api.JobPlanned)
+	found := v.Find(ref)
 	vis := r.Visibility(snap, "jobs")
 	if len(found) == 0 || !vis.CanSeeJobs(found) {
-		return nil, errNoJob()
+		return nil, ErrNoJob()
 	}
 	j := found[0]
 	for _, other := range found { // for an array, pick the pending part
@@ -61,7 +48,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	reply.Ahead = uint32(x.Ahead)
 	v.fillWhyStart(&reply, j, x)
 	for _, w := range x.Reasons {
-		w.Detail = redactDetail(snap, r, w.Detail)
+		w.Detail = Redact(snap, r, w.Detail)
 		if w.Reason == job.ReasonJobLaunchFailure {
 			if cause := cmp.Or(j.Result.SystemComment, j.FaultSummary()); cause != "" {
 				w.Detail += ": " + cause
@@ -71,7 +58,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: w.Detail})
 	}
 	reply.Never = x.Never
-	reply.Unplanned = redactDetail(snap, r, x.Unplanned)
+	reply.Unplanned = Redact(snap, r, x.Unplanned)
 	reply.MoreBlockers = uint32(x.MoreBlockers)
 	for _, b := range x.Blockers {
 		other := vis.Job(snap, b.Job)
@@ -97,14 +84,14 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		reply.Likely = min(reply.Likely, reply.Planned)
 	}
 	if len(j.Delays) > 0 {
-		reply.Postponed = redactDetail(snap, r, j.Delays[len(j.Delays)-1].Cause)
+		reply.Postponed = Redact(snap, r, j.Delays[len(j.Delays)-1].Cause)
 	}
 	return &reply, nil
 }
 
 // fillWhyStart fills in the start that squeue shows for a pending job. The explanation's own result
 // is used only for a job that no scheduling cycle has diagnosed yet.
-func (v *jobView) fillWhyStart(reply *api.WhyReply, j *job.Job, x *explain.Explanation) {
+func (v *Jobs) fillWhyStart(reply *api.WhyReply, j *job.Job, x *explain.Explanation) {
 	var record api.JobRecord
 	v.fillReason(&record, j)
 	reply.Planned = record.Times.Planned

@@ -1,4 +1,4 @@
-package query
+package readmodel
 
 import (
 	"cmp"
@@ -16,8 +16,8 @@ import (
 	"muster/state"
 )
 
-// jobView converts the jobs of one snapshot to API records.
-type jobView struct {
+// Jobs converts the jobs of one snapshot to API records.
+type Jobs struct {
 	core     service.Core
 	snap     *state.Snapshot
 	cluster  *settings.Cluster
@@ -25,8 +25,8 @@ type jobView struct {
 	now      job.Time
 	maxSizes map[string]nodeSize // by partition name; computed on first use
 	sluids   state.SLUIDFinder
-	// endedSteps includes the steps that have ended, which only sacct shows.
-	endedSteps bool
+	// EndedSteps includes the steps that have ended, which only sacct shows.
+	EndedSteps bool
 }
 
 // nodeSize holds the largest CPU count and memory size among a partition's nodes.
@@ -35,15 +35,33 @@ type nodeSize struct {
 	memoryMB uint64
 }
 
-func newJobView(core service.Core, snap *state.Snapshot, fields api.JobFields) *jobView {
-	return &jobView{core: core, snap: snap, cluster: snap.Cluster(), fields: fields, now: core.Now(), maxSizes: map[string]nodeSize{}}
+// NewJobs returns records of the jobs in snap and in the ledger, with the given optional fields.
+func NewJobs(core service.Core, snap *state.Snapshot, fields api.JobFields) *Jobs {
+	return &Jobs{core: core, snap: snap, cluster: snap.Cluster(), fields: fields, now: core.Now(), maxSizes: map[string]nodeSize{}}
 }
 
-// wants reports whether the query requested an optional part of the record.
-func (v *jobView) wants(f api.JobFields) bool { return v.fields&f != 0 }
+// Fields returns the optional fields that the records have.
+func (v *Jobs) Fields() api.JobFields { return v.fields }
 
-// fill fills r from j.
-func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
+// wants reports whether the query requested an optional part of the record.
+func (v *Jobs) wants(f api.JobFields) bool { return v.fields&f != 0 }
+
+// Record returns the record of j.
+func (v *Jobs) Record(j *job.Job) *api.JobRecord {
+	var r api.JobRecord
+	v.Fill(&r, j)
+	return &r
+}
+
+// Reason returns the Reason of j's record without building the record.
+func (v *Jobs) Reason(j *job.Job) job.Reason {
+	var r api.JobRecord
+	v.fillReason(&r, j)
+	return r.Reason
+}
+
+// Fill is like Record, but fills in r, which must be empty.
+func (v *Jobs) Fill(r *api.JobRecord, j *job.Job) {
 	q := j.Request
 	r.ID = j.ID
 	r.State = j.State
@@ -66,7 +84,7 @@ func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 	v.fillPlacement(r, j)
 	v.fillArrayAndHet(r, j)
 	v.fillReason(r, j)
-	if j.IsRequeuing() && !v.endedSteps {
+	if j.IsRequeuing() && !v.EndedSteps {
 		fillRequeuing(r, j)
 	}
 	v.fillEarliestStart(r, j)
@@ -83,13 +101,13 @@ func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 }
 
 // fillOptional fills in the optional parts that the query requested.
-func (v *jobView) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition) {
+func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition) {
 	if v.wants(api.JobRequest) {
 		r.Request = v.displayedRequest(j.Request, p)
 		r.ImagePins = j.ImagePins
 		r.Preemptable = v.preemptableAt(j, p)
 		if open := j.UnfulfilledDeps(); len(open) > 0 {
-			r.Deps = slurm.FormatDependency(open, j.AnyDep, v.isArray)
+			r.Deps = slurm.FormatDependency(open, j.AnyDep, v.IsArray)
 		}
 	}
 	if v.wants(api.JobAllocated) && j.State != job.Pending {
@@ -113,8 +131,8 @@ func (v *jobView) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partit
 }
 
 // steps returns the steps of j that the view includes.
-func (v *jobView) steps(j *job.Job) []job.Step {
-	if v.endedSteps {
+func (v *Jobs) steps(j *job.Job) []job.Step {
+	if v.EndedSteps {
 		return v.snap.WithSteps(j).Steps
 	}
 	var running []job.Step
@@ -128,7 +146,7 @@ func (v *jobView) steps(j *job.Job) []job.Step {
 
 // displayedRequest returns a job's request as Slurm shows it. In a partition that forces
 // oversubscription, every job appears to have requested it.
-func (v *jobView) displayedRequest(q *job.Request, p *partition.Partition) *job.Request {
+func (v *Jobs) displayedRequest(q *job.Request, p *partition.Partition) *job.Request {
 	if p == nil || q.Placement.Sharing == job.Oversubscribe {
 		return q
 	}
@@ -141,7 +159,7 @@ func (v *jobView) displayedRequest(q *job.Request, p *partition.Partition) *job.
 }
 
 // result returns a job's result, with the latest usage sample if it is still running.
-func (v *jobView) result(j *job.Job) *job.Result {
+func (v *Jobs) result(j *job.Job) *job.Result {
 	if !j.State.IsActive() {
 		return &j.Result
 	}
@@ -152,7 +170,8 @@ func (v *jobView) result(j *job.Job) *job.Result {
 	return &end
 }
 
-func (v *jobView) isArray(id job.ID) bool {
+// IsArray reports whether id names a job array in the snapshot.
+func (v *Jobs) IsArray(id job.ID) bool {
 	for range v.snap.ArrayJobs(id) {
 		return true
 	}
@@ -161,7 +180,7 @@ func (v *jobView) isArray(id job.ID) bool {
 
 // fillPlacement fills in the allocated partition and nodes, or the requested partitions of a
 // pending job.
-func (v *jobView) fillPlacement(r *api.JobRecord, j *job.Job) {
+func (v *Jobs) fillPlacement(r *api.JobRecord, j *job.Job) {
 	if j.State == job.Pending || j.Alloc == nil {
 		r.Partition = strings.Join(j.Request.Partitions, ",")
 		return
@@ -209,7 +228,7 @@ func allocatedNodeList(j *job.Job) string {
 }
 
 // fillArrayAndHet fills in the job's position in its array or heterogeneous job.
-func (v *jobView) fillArrayAndHet(r *api.JobRecord, j *job.Job) {
+func (v *Jobs) fillArrayAndHet(r *api.JobRecord, j *job.Job) {
 	if a := &j.Array; a.JobID != 0 {
 		r.Array = api.JobArray{JobID: a.JobID, Limit: a.Throttle}
 		if v.fields&api.JobRequest != 0 && a.Pending == nil {
@@ -234,7 +253,7 @@ func (v *jobView) fillArrayAndHet(r *api.JobRecord, j *job.Job) {
 
 // isLastPendingTask reports whether j holds the only task left after other tasks of its array were
 // started or updated. Slurm shows that task by its index rather than as a one-element list.
-func (v *jobView) isLastPendingTask(j *job.Job) bool {
+func (v *Jobs) isLastPendingTask(j *job.Job) bool {
 	if j.State != job.Pending || j.Array.Pending.Len() != 1 {
 		return false
 	}
@@ -250,7 +269,7 @@ func (v *jobView) isLastPendingTask(j *job.Job) bool {
 }
 
 // fillReason fills in why a job is pending or how it ended, and its planned start.
-func (v *jobView) fillReason(r *api.JobRecord, j *job.Job) {
+func (v *Jobs) fillReason(r *api.JobRecord, j *job.Job) {
 	r.Reason = j.Reason
 	if j.State != job.Pending {
 		r.LastPendingReason = lastPendingReason(j)
@@ -322,7 +341,7 @@ func lastPendingReason(j *job.Job) job.Reason {
 
 // fallbackReason returns the pending reason of a job that no full scheduling cycle has diagnosed
 // yet, as far as it can be determined without one.
-func (v *jobView) fallbackReason(j *job.Job) job.Reason {
+func (v *Jobs) fallbackReason(j *job.Job) job.Reason {
 	if v.isThrottled(j) {
 		return job.ReasonJobArrayTaskLimit
 	}
@@ -340,13 +359,13 @@ func (v *jobView) fallbackReason(j *job.Job) job.Reason {
 }
 
 // isThrottled reports whether an array has reached its limit on running tasks.
-func (v *jobView) isThrottled(j *job.Job) bool {
+func (v *Jobs) isThrottled(j *job.Job) bool {
 	return j.IsArrayMeta() && j.Array.Throttle > 0 && v.snap.ArrayCounts(j.Array.JobID).Active >= j.Array.Throttle
 }
 
 // fillEarliestStart delays a pending job's planned start to its begin time or the start of its
 // reservation.
-func (v *jobView) fillEarliestStart(r *api.JobRecord, j *job.Job) {
+func (v *Jobs) fillEarliestStart(r *api.JobRecord, j *job.Job) {
 	if t := j.Request.Timing.Begin; j.State == job.Pending && t > v.now {
 		r.Times.Eligible = t
 		r.Times.Planned = max(r.Times.Planned, t)
@@ -359,7 +378,7 @@ func (v *jobView) fillEarliestStart(r *api.JobRecord, j *job.Job) {
 }
 
 // nodeNames formats node IDs as a hostlist.
-func (v *jobView) nodeNames(ids []job.NodeID) string {
+func (v *Jobs) nodeNames(ids []job.NodeID) string {
 	names := make([]string, 0, len(ids))
 	for _, id := range ids {
 		if n := v.snap.Node(id); n != nil {
@@ -376,7 +395,7 @@ func firstItem(list string) string {
 }
 
 // maxDefaultLimit returns the longest default time limit among the job's partitions that are up.
-func (v *jobView) maxDefaultLimit(q *job.Request) (limit job.Minutes) {
+func (v *Jobs) maxDefaultLimit(q *job.Request) (limit job.Minutes) {
 	for _, name := range q.Partitions {
 		p := v.snap.Partition(name)
 		if p == nil || p.State != partition.PartitionUp {
@@ -389,7 +408,7 @@ func (v *jobView) maxDefaultLimit(q *job.Request) (limit job.Minutes) {
 }
 
 // timeLimit returns the job's time limit, falling back to its partition's defaults.
-func (v *jobView) timeLimit(j *job.Job, p *partition.Partition) job.Minutes {
+func (v *Jobs) timeLimit(j *job.Job, p *partition.Partition) job.Minutes {
 	switch {
 	case j.Request.Timing.ZeroLimit:
 		return 0
@@ -405,4 +424,20 @@ func (v *jobView) timeLimit(j *job.Job, p *partition.Partition) job.Minutes {
 		return p.MaxTime
 	}
 	return job.Unlimited
+}
+
+// BootingNodes returns the nodes that a job waits for because they are powering up or have not
+// started to power up.
+func BootingNodes(snap *state.Snapshot, j *job.Job) []job.NodeID {
+	if !j.State.IsActive() || !j.Alloc.Booting {
+		return nil
+	}
+	var booting []job.NodeID
+	for i := range j.Alloc.Nodes {
+		share := &j.Alloc.Nodes[i]
+		if n := snap.Node(share.Node); n != nil && !share.Released && n.IsOff() {
+			booting = append(booting, n.ID)
+		}
+	}
+	return booting
 }

@@ -1,4 +1,4 @@
-package query
+package readmodel
 
 import (
 	"slices"
@@ -16,7 +16,7 @@ func TestFragmentation_FreeResources(t *testing.T) {
 	n := &partition.Node{State: partition.NodeUp, Declared: partition.Hardware{CPUs: 8, MemoryMB: 100}}
 	n.GRES.Devices = []gres.Device{{Name: "gpu", Type: "h100"}, {Name: "gpu", Type: "h100", Index: 1}, {Name: "tpu", Cores: bitset.Of(1)}}
 	other := &partition.Node{GRES: gres.Inventory{Devices: []gres.Device{{Name: "gpu", Type: "a100"}}}}
-	f := &fragmentationModel{snap: state.New().Snapshot(), fleet: demand.NewFleet(slices.Values([]*partition.Node{other, n}))}
+	f := &Fragmentation{snap: state.New().Snapshot(), fleet: demand.NewFleet(slices.Values([]*partition.Node{other, n}))}
 	r, unavailable := f.freeResources(n)
 	if unavailable != 0 || r.CPUs != 8 || r.Memory != 100 || r.Type != 1 || len(r.Free) != 2 || r.Free[1] != gres.WholeDevice {
 		t.Errorf("got free resources %+v, %d unavailable", r, unavailable)
@@ -29,18 +29,5 @@ func TestFragmentation_FreeResources(t *testing.T) {
 	n.GRES.Devices = n.GRES.Devices[2:]
 	if r, _ := f.freeResources(n); len(r.Free) > 0 {
 		t.Errorf("node without GPUs: got %+v, want none", r)
-	}
-}
-
-func TestCountGPUs_ExcludesUnavailableNodes(t *testing.T) {
-	c := newCore(t)
-	if got := CountGPUs(c.Snapshot()); got.Total != 16 || got.Free != 16 {
-		t.Fatalf("got %+v, want 16 free GPUs", got)
-	}
-	reason := "test"
-	c.mustApply(t, &state.UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
-	c.mustApply(t, &state.UpdateNodes{Names: []string{"n2"}, State: "DOWN", Reason: &reason})
-	if got := CountGPUs(c.Snapshot()); got.Free != 8 || got.Unavailable != 8 || got.Allocated != 0 {
-		t.Errorf("got %+v, want 8 free and 8 unavailable GPUs", got)
 	}
 }

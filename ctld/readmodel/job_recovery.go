@@ -1,4 +1,4 @@
-package query
+package readmodel
 
 import (
 	"slices"
@@ -10,7 +10,7 @@ import (
 
 // recovery describes a job's response to node failures, or returns nil if the job has no
 // NodeFailAction, --on-straggler or --max-restarts.
-func (v *jobView) recovery(j *job.Job) *api.JobRecovery {
+func (v *Jobs) recovery(j *job.Job) *api.JobRecovery {
 	options := &j.Request.Recovery
 	action := j.NodeFailAction()
 	if action == job.NodeFailDefault && options.MaxRestarts == nil && options.OnStraggler == job.StragglerDefault {

@@ -1,19 +1,13 @@
-package query
+package readmodel
 
 import (
 	"regexp"
 	"strconv"
 
-	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )
-
-// errPrivate returns the error for private nodes and partitions, which Slurm denies entirely
-// instead of filtering.
-func errPrivate() error { return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied} }
 
 // The scheduler's explanations mention other jobs and reservations in these forms.
 var (
@@ -21,9 +15,9 @@ var (
 	reservationMention = regexp.MustCompile(`\breservation [^\s,;]+`)
 )
 
-// redactDetail removes the jobs and reservations that are hidden from the caller from the
+// Redact removes the jobs and reservations that are hidden from the caller from the
 // explanation of a pending reason.
-func redactDetail(snap *state.Snapshot, r *service.Request, detail string) string {
+func Redact(snap *state.Snapshot, r *service.Request, detail string) string {
 	if vis := r.Visibility(snap, "jobs"); !vis.SeesAll() {
 		detail = jobMention.ReplaceAllStringFunc(detail, func(mention string) string {
 			id, err := strconv.ParseUint(mention[len("job "):], 10, 32)

@@ -1,4 +1,4 @@
-package query
+package readmodel
 
 import (
 	"cmp"
@@ -14,7 +14,7 @@ import (
 
 // fillDiagnosedReason shows the first, binding reason of a diagnosis. Slurm adds details only to
 // ReqNodeNotAvail; muster why shows the rest.
-func (v *jobView) fillDiagnosedReason(r *api.JobRecord, j *job.Job, reasons []job.PendingReason) {
+func (v *Jobs) fillDiagnosedReason(r *api.JobRecord, j *job.Job, reasons []job.PendingReason) {
 	if len(reasons) == 0 {
 		return
 	}
@@ -36,7 +36,7 @@ const textNodesDown = "Nodes required for job are DOWN, DRAINED or reserved for 
 
 // lacksNodes reports whether a job that names no nodes needs more than its partition has without
 // the missing ones, given as a hostlist.
-func (v *jobView) lacksNodes(j *job.Job, missing string) bool {
+func (v *Jobs) lacksNodes(j *job.Job, missing string) bool {
 	q := j.Request
 	if len(q.Placement.Nodes) > 0 || len(q.Partitions) == 0 {
 		return false
@@ -72,7 +72,7 @@ func signalText(n uint8) string {
 
 // memoryLimit returns a job's memory limit after applying the partition and cluster defaults
 // (slurm.conf(5), DefMemPerCPU and related parameters).
-func (v *jobView) memoryLimit(q *job.Request, p *partition.Partition) api.JobMemory {
+func (v *Jobs) memoryLimit(q *job.Request, p *partition.Partition) api.JobMemory {
 	m := q.Memory
 	if m.Per == job.MemoryUnset {
 		m = v.cluster.Policy.MemoryFor(q, p)
@@ -81,7 +81,7 @@ func (v *jobView) memoryLimit(q *job.Request, p *partition.Partition) api.JobMem
 }
 
 // maxNodeSize returns the largest CPU count and memory size among the nodes of p.
-func (v *jobView) maxNodeSize(p *partition.Partition) nodeSize {
+func (v *Jobs) maxNodeSize(p *partition.Partition) nodeSize {
 	if p == nil {
 		return nodeSize{cpus: 1}
 	}
@@ -100,7 +100,7 @@ func (v *jobView) maxNodeSize(p *partition.Partition) nodeSize {
 
 // counts returns the nodes, tasks and CPUs allocated to a job, or the minimum that it requests if
 // it has not started.
-func (v *jobView) counts(j *job.Job, p *partition.Partition) api.JobCount {
+func (v *Jobs) counts(j *job.Job, p *partition.Partition) api.JobCount {
 	s := &j.Request.Size
 	var c api.JobCount
 	if a := j.Alloc; a != nil && j.State != job.Pending {
@@ -171,7 +171,7 @@ func requestedGPUs(q *job.Request, c *api.JobCount) uint32 {
 }
 
 // requestedTRES returns the TRES that a job requests, including its spare nodes.
-func (v *jobView) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p *partition.Partition) api.Resources {
+func (v *Jobs) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p *partition.Partition) api.Resources {
 	q := j.Request.WithSpares()
 	requested := *c
 	if q != j.Request {
@@ -203,7 +203,7 @@ func (v *jobView) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p 
 }
 
 // billing returns the billing TRES of r in partition p.
-func (v *jobView) billing(r *api.Resources, p *partition.Partition) uint64 {
+func (v *Jobs) billing(r *api.Resources, p *partition.Partition) uint64 {
 	a := job.Allocation{CPUs: r.CPUs, MemoryMB: r.MemoryMB, Nodes: make([]job.Share, max(1, r.Nodes))}
 	for _, d := range r.GRES {
 		a.Nodes[0].GRES = append(a.Nodes[0].GRES, job.GRESShare{Name: d.Name, Type: d.Type, Count: d.Count})

@@ -1,4 +1,4 @@
-package query
+package readmodel
 
 import (
 	"strings"
@@ -28,7 +28,7 @@ func fillPreemption(r *api.JobRecord, j *job.Job) {
 
 // preemptableAt returns when a job's preemption exemption ends, or 0 if it is pending or cannot be
 // preempted.
-func (v *jobView) preemptableAt(j *job.Job, p *partition.Partition) job.Time {
+func (v *Jobs) preemptableAt(j *job.Job, p *partition.Partition) job.Time {
 	hasStarted := j.State != job.Pending && j.Times.Start != 0
 	if !hasStarted || v.cluster == nil || v.cluster.Policy.Preempt.Type == "" {
 		return 0
@@ -41,7 +41,7 @@ func (v *jobView) preemptableAt(j *job.Job, p *partition.Partition) job.Time {
 }
 
 // ranks returns the priority tier and job priority for each partition of the record.
-func (v *jobView) ranks(r *api.JobRecord, j *job.Job) []api.JobRank {
+func (v *Jobs) ranks(r *api.JobRecord, j *job.Job) []api.JobRank {
 	var out []api.JobRank
 	for name := range strings.SplitSeq(r.Partition, ",") {
 		rank := api.JobRank{Priority: r.Priority}
@@ -59,7 +59,7 @@ func (v *jobView) ranks(r *api.JobRecord, j *job.Job) []api.JobRank {
 // plannedNodes returns the nodes in all that are planned for j itself. The diagnosis of a
 // heterogeneous job lists the nodes of all components, so a component's own are taken from its
 // promise.
-func (v *jobView) plannedNodes(j *job.Job, all []job.NodeID) []job.NodeID {
+func (v *Jobs) plannedNodes(j *job.Job, all []job.NodeID) []job.NodeID {
 	if j.Het.Leader == 0 || len(all) == 0 {
 		return all
 	}

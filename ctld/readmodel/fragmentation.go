@@ -1,4 +1,4 @@
-package query
+package readmodel
 
 import (
 	"iter"
@@ -14,24 +14,24 @@ import (
 // mix.
 const mixJobs = 5_000
 
-// fragmentationModel estimates how much of a node's free GPU capacity typical jobs cannot use.
-type fragmentationModel struct {
+// Fragmentation estimates how much of a node's free GPU capacity typical jobs cannot use.
+type Fragmentation struct {
 	snap  *state.Snapshot
 	mix   *gres.Mix
 	fleet *demand.Fleet // nil if no node has GPUs
 }
 
-// newFragmentationModel returns a model that assumes future requests resemble those of the pending
+// NewFragmentation returns a model that assumes future requests resemble those of the pending
 // and running jobs.
-func newFragmentationModel(snap *state.Snapshot) *fragmentationModel {
-	f := &fragmentationModel{snap: snap, fleet: demand.NewFleet(snap.Nodes())}
+func NewFragmentation(snap *state.Snapshot) *Fragmentation {
+	f := &Fragmentation{snap: snap, fleet: demand.NewFleet(snap.Nodes())}
 	if f.fleet != nil {
 		f.mix = f.fleet.Mix(f.requests)
 	}
 	return f
 }
 
-func (f *fragmentationModel) requests(yield func(*job.Request) bool) {
+func (f *Fragmentation) requests(yield func(*job.Request) bool) {
 	for _, jobs := range []iter.Seq[*job.Job]{f.snap.PendingJobs(), f.snap.AllocatedJobs()} {
 		left := mixJobs
 		for j := range jobs {
@@ -48,7 +48,7 @@ func (f *fragmentationModel) requests(yield func(*job.Request) bool) {
 
 // freeResources returns a node's free CPUs, memory and GPU fractions. Unallocated GPUs that new jobs
 // cannot get are not free; they are summed up in unavailable, in thousandths of a GPU.
-func (f *fragmentationModel) freeResources(n *partition.Node) (r gres.NodeFree, unavailable int64) {
+func (f *Fragmentation) freeResources(n *partition.Node) (r gres.NodeFree, unavailable int64) {
 	if f.fleet == nil {
 		return gres.NodeFree{}, 0
 	}
@@ -85,15 +85,15 @@ func (f *fragmentationModel) freeResources(n *partition.Node) (r gres.NodeFree, 
 	return r, unavailable
 }
 
-// forNode returns how much of a node's free GPU capacity the next job is expected to be unable to
+// ForNode returns how much of a node's free GPU capacity the next job is expected to be unable to
 // use, and the total free capacity, in thousandths of a GPU.
-func (f *fragmentationModel) forNode(n *partition.Node) (frag, free int64) {
+func (f *Fragmentation) ForNode(n *partition.Node) (frag, free int64) {
 	r, _ := f.freeResources(n)
 	return f.evaluate(&r)
 }
 
-// evaluate is like forNode for a node with the free resources r.
-func (f *fragmentationModel) evaluate(r *gres.NodeFree) (frag, free int64) {
+// evaluate is like ForNode for a node with the free resources r.
+func (f *Fragmentation) evaluate(r *gres.NodeFree) (frag, free int64) {
 	if len(r.Free) == 0 {
 		return 0, 0
 	}
@@ -115,7 +115,7 @@ type GPUCounts struct {
 
 // CountGPUs counts the GPUs of all nodes.
 func CountGPUs(snap *state.Snapshot) GPUCounts {
-	f := newFragmentationModel(snap)
+	f := NewFragmentation(snap)
 	var total, free, unavailable, fragmented int64
 	for n := range snap.Nodes() {
 		r, nodeUnavailable := f.freeResources(n)

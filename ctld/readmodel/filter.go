@@ -1,4 +1,4 @@
-package query
+package readmodel
 
 import (
 	"slices"
@@ -11,9 +11,9 @@ import (
 	"muster/job"
 )
 
-// filter selects the jobs that match a query. It holds the query's lists as sets, so that the cost
-// of matching a job does not depend on their length. A nil set matches every job.
-type filter struct {
+// Filter selects the jobs that match a query. It holds the query's lists as sets, so that the cost
+// of matching a job does not depend on their length. An empty set matches every job.
+type Filter struct {
 	q             *api.JobQuery
 	uids          map[uint32]bool
 	users         map[string]bool
@@ -26,17 +26,17 @@ type filter struct {
 	licenses      map[string]bool
 	jobs          map[api.JobRef]bool // canonical references
 	visibility    service.Visibility
-	includeHidden bool // include array tasks that listings normally hide
+	IncludeHidden bool // include array tasks that listings normally hide
 }
 
-// newFilter returns a filter for q that also enforces the caller's visibility.
-func newFilter(q *api.JobQuery, vis service.Visibility) *filter {
-	f := &filter{
-		q: q, visibility: vis, names: toSet(q.Names), nodes: toSet(q.Nodes), accounts: toSet(q.Accounts), qos: toSet(q.QOS),
-		partitions: toSet(q.Partitions), reservations: toSet(q.Reservations), licenses: toSet(q.Licenses), jobs: map[api.JobRef]bool{},
+// NewFilter returns a filter for q that also enforces the caller's visibility.
+func NewFilter(q *api.JobQuery, vis service.Visibility) *Filter {
+	f := &Filter{
+		q: q, visibility: vis, names: setof.List(q.Names), nodes: setof.List(q.Nodes), accounts: setof.List(q.Accounts), qos: setof.List(q.QOS),
+		partitions: setof.List(q.Partitions), reservations: setof.List(q.Reservations), licenses: setof.List(q.Licenses), jobs: map[api.JobRef]bool{},
 	}
 	for _, ref := range q.Jobs {
-		f.jobs[canonicalRef(ref)] = true
+		f.jobs[CanonicalRef(ref)] = true
 	}
 	for _, u := range q.Users {
 		if n, err := strconv.ParseUint(u, 10, 32); err == nil {
@@ -54,8 +54,8 @@ func newFilter(q *api.JobQuery, vis service.Visibility) *filter {
 	return f
 }
 
-// canonicalRef clears the fields of ref that do not affect which jobs it names.
-func canonicalRef(ref api.JobRef) api.JobRef {
+// CanonicalRef clears the fields of ref that do not affect which jobs it names.
+func CanonicalRef(ref api.JobRef) api.JobRef {
 	switch {
 	case ref.SLUID != 0:
 		return api.JobRef{SLUID: ref.SLUID}
@@ -67,9 +67,9 @@ func canonicalRef(ref api.JobRef) api.JobRef {
 	return api.JobRef{ID: ref.ID}
 }
 
-// isReferenced reports whether a job is among those named in the query. It is true if the query
+// IsReferenced reports whether a job is among those named in the query. It is true if the query
 // names none. A SLUID names one accounting record or, with allSizes, also those of later resizes.
-func (f *filter) isReferenced(j *job.Job, allSizes bool) bool {
+func (f *Filter) IsReferenced(j *job.Job, allSizes bool) bool {
 	if len(f.jobs) == 0 {
 		return true
 	}
@@ -81,45 +81,32 @@ func (f *filter) isReferenced(j *job.Job, allSizes bool) bool {
 	return asWhole || asTask || f.jobs[api.JobRef{ID: j.Het.Leader, HasHet: true, Offset: j.Het.Offset}]
 }
 
-// toSet returns the elements of list as a set, or nil if there are none.
-func toSet[T comparable](list []T) map[T]bool {
-	if len(list) == 0 {
-		return nil
-	}
-	return setof.List(list)
-}
-
-// emptyOrContains reports whether set is empty or contains value.
-func emptyOrContains[T comparable](set map[T]bool, value T) bool {
-	return len(set) == 0 || set[value]
-}
-
-// match reports whether a job passes all filters except the state filter.
-func (f *filter) match(j *job.Job) bool {
+// Match reports whether a job passes all filters except the state filter.
+func (f *Filter) Match(j *job.Job) bool {
 	q := f.q
 	switch {
-	case !f.visibility.CanSeeJob(j), j.IsUnlistedTask() && !f.includeHidden:
+	case !f.visibility.CanSeeJob(j), j.IsUnlistedTask() && !f.IncludeHidden:
 		return false
 	case len(q.Users) > 0 && (f.uids[j.Owner.UID] || f.users[j.Owner.User]) == q.NotUser:
 		return false
-	case f.names != nil && !f.names[j.Request.Name]:
+	case !setof.EmptyOrContains(f.names, j.Request.Name):
 		return false
-	case !emptyOrContains(f.accounts, j.Account):
+	case !setof.EmptyOrContains(f.accounts, j.Account):
 		return false
-	case !emptyOrContains(f.qos, j.QOS):
+	case !setof.EmptyOrContains(f.qos, j.QOS):
 		return false
 	case len(q.Partitions) > 0 && !f.inPartition(j):
 		return false
-	case !emptyOrContains(f.reservations, jobReservation(j)):
+	case !setof.EmptyOrContains(f.reservations, jobReservation(j)):
 		return false
 	case len(q.Licenses) > 0 && !usesLicense(j, f.licenses):
 		return false
 	}
-	return f.nodes == nil || f.onNode(j)
+	return len(f.nodes) == 0 || f.onNode(j)
 }
 
-// inState reports whether the job is in one of the requested states.
-func (f *filter) inState(j *job.Job) bool {
+// InState reports whether the job is in one of the requested states.
+func (f *Filter) InState(j *job.Job) bool {
 	j = j.AsPending()
 	if f.q.FlagsMaskState && j.Flags&job.DisplayFlags != 0 {
 		return j.Flags&f.q.Flags != 0
@@ -127,7 +114,7 @@ func (f *filter) inState(j *job.Job) bool {
 	return f.q.AnyState || f.q.States>>j.State&1 != 0 || j.Flags&f.q.Flags != 0
 }
 
-func (f *filter) inPartition(j *job.Job) bool {
+func (f *Filter) inPartition(j *job.Job) bool {
 	if j.Alloc != nil && j.State != job.Pending && !j.IsRequeuing() {
 		return f.partitions[j.Alloc.Partition]
 	}
@@ -139,7 +126,7 @@ func (f *filter) inPartition(j *job.Job) bool {
 	return false
 }
 
-func (f *filter) onNode(j *job.Job) bool {
+func (f *Filter) onNode(j *job.Job) bool {
 	if j.Alloc == nil || j.State == job.Pending {
 		return false
 	}
