@@ -79,12 +79,12 @@ func (c *Controller) NodeCaches(ctx context.Context, nodes []string, filter api.
 // NodeSteps implements service.Core.
 func (c *Controller) NodeSteps(ctx context.Context, node string) ([]api.NodeStep, error) {
 	defer flowcontrol.Yield(ctx)()
-	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{ListSteps: true})
+	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_ListSteps{ListSteps: &pb.Empty{}}})
 	if err != nil {
 		return nil, err
 	}
-	out := make([]api.NodeStep, 0, len(result.Steps))
-	for _, s := range result.Steps {
+	out := make([]api.NodeStep, 0, len(result.GetSteps().GetSteps()))
+	for _, s := range result.GetSteps().GetSteps() {
 		step := api.NodeStep{Job: job.ID(s.GetAttempt().GetJob()), Step: job.StepID(s.Step), UID: s.Uid}
 		for _, p := range s.Processes {
 			step.Processes = append(step.Processes, api.Process{PID: p.Pid, IsTask: p.IsTask, Rank: p.Rank, LocalRank: p.LocalId})
@@ -112,12 +112,12 @@ func (c *Controller) CheckNode(ctx context.Context, node string, failure service
 		return err
 	}
 	for {
-		// The check itself takes time, so an empty command measures how long the node was unreachable.
-		if send(&pb.NodeCommand{}) == nil {
+		// The check itself takes time, so a ping measures how long the node was unreachable.
+		if send(&pb.NodeCommand{Command: &pb.NodeCommand_Ping{Ping: &pb.Empty{}}}) == nil {
 			silence := time.Since(start)
 			attempt := &pb.Attempt{Job: uint32(failure.Job), Attempt: failure.Attempt}
 			check := &pb.FailureCheck{Attempt: attempt, AgeMs: (failure.Age + silence).Milliseconds()}
-			if send(&pb.NodeCommand{FailureCheck: check}) == nil {
+			if send(&pb.NodeCommand{Command: &pb.NodeCommand_FailureCheck{FailureCheck: check}}) == nil {
 				return silence, nil
 			}
 		}
@@ -178,11 +178,11 @@ func (c *Controller) UsageHistories(ctx context.Context, nodes []string, id job.
 // ReadOutput implements service.Core.
 func (c *Controller) ReadOutput(ctx context.Context, node string, request *pb.OutputRequest) (*pb.OutputChunk, error) {
 	defer flowcontrol.Yield(ctx)()
-	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{ReadOutput: request})
+	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_ReadOutput{ReadOutput: request}})
 	if err != nil {
 		return nil, err
 	}
-	chunk := result.Output
+	chunk := result.GetOutput()
 	isValid := chunk != nil && len(chunk.Data) <= int(request.Limit) && chunk.Offset >= 0 &&
 		chunk.Offset <= chunk.Size && int64(len(chunk.Data)) <= chunk.Size-chunk.Offset
 	if !isValid {
@@ -216,7 +216,7 @@ func (c *Controller) SetLogLevels(ctx context.Context, level slog.Level, nodes [
 	var errs []error
 	if len(nodes) > 0 {
 		for _, node := range nodes {
-			_, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{LogLevel: level.String()})
+			_, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_LogLevel{LogLevel: level.String()}})
 			errs = append(errs, err)
 		}
 		return errors.Join(errs...)
@@ -294,9 +294,9 @@ func (c *Controller) fetchPeerLogs(ctx context.Context, name string, id job.ID) 
 
 // fetchNodeLogs returns a node's log lines about a job.
 func (c *Controller) fetchNodeLogs(ctx context.Context, node string, id job.ID) ([]api.LogLine, error) {
-	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{LogJob: uint32(id)})
+	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_LogJob{LogJob: uint32(id)}})
 	var out []api.LogLine
-	for _, l := range result.GetLines() {
+	for _, l := range result.GetLog().GetLines() {
 		out = append(out, api.LogLine{At: job.Time(l.AtMs), From: node, Text: l.Text})
 	}
 	return out, err

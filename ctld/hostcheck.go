@@ -24,13 +24,13 @@ func (c *Controller) CheckController(ctx context.Context, name string, request *
 
 // CheckNodeHost implements service.Core.
 func (c *Controller) CheckNodeHost(ctx context.Context, node string, request *api.HostCheck) (*api.HostReport, error) {
-	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{HostCheck: &pb.HostCheckCommand{Request: wire.Encode(nil, request)}})
+	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_HostCheck{HostCheck: wire.Encode(nil, request)}})
 	if err != nil {
 		return nil, err
 	}
-	if size := len(result.HostReport); size == 0 || size > maxHostReportBytes {
+	if size := len(result.GetHostReport()); size == 0 || size > maxHostReportBytes {
 		return nil, fmt.Errorf("node %s sent a report of %d bytes", node, size)
 	}
 	report := new(api.HostReport)
-	return report, wire.DecodeUntrusted(result.HostReport, report)
+	return report, wire.DecodeUntrusted(result.GetHostReport(), report)
 }

@@ -149,10 +149,16 @@ func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.W
 	k := toKey(r.Launch.Attempt)
 	a := &attempt{key: k, launch: r.Launch, index: r.Index, tracker: n.findTracker(r), startJoules: n.meter.Joules(), epilogEnv: make(chan *pb.EpilogEnv, 1)}
 	a.clock = attemptClock(r.ClockOffsetMS)
-	a.hooks = hook.Bind(n.hookProviders, r.Launch)
+	var bindErr error
+	a.hooks, bindErr = hook.Bind(n.hookProviders, r.Launch)
 	a.script = n.restoreScriptState(a)
 	a.restoreSignalState(r.Signals)
 	a.prologStarted.Store(true)
+	if bindErr != nil {
+		n.attempts[k] = a
+		n.failAfterPanic(ctx, a, bindErr)
+		return
+	}
 	for _, e := range w.Exits {
 		if e.Key == k {
 			n.attempts[k] = a
@@ -249,7 +255,10 @@ func (n *Node) removeStaleAttempt(ctx context.Context, k shepherd.Key, r journal
 	n.shepherd.Ack(k)
 	n.shepherd.Release(k)
 	n.removeCheckpointFile(r.Launch)
-	hooks := hook.Bind(n.hookProviders, r.Launch)
+	hooks, err := hook.Bind(n.hookProviders, r.Launch)
+	if err != nil {
+		n.log.Error("cannot tear down the job's launch hooks", "job", k.Job, "attempt", k.Attempt, "err", err)
+	}
 	n.runWorker(ctx, func() { // removal may be slow
 		n.tearDownHooks(ctx, hooks)
 		n.removeFiles(k, r.Launch.Batch)

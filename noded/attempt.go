@@ -190,7 +190,7 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
 	first := a.ending == nil
 	a.ending = e
 	stopTimers(a.limitTimer, a.warnTimer)
-	if first && e.Reason == job.Preempted.String() && n.settings.sendUserSignal {
+	if first && e.Reason == job.Preempted.String() && n.settings.SendUserSignal {
 		n.sendWarning(ctx, a)
 	}
 	switch a.state {
@@ -210,7 +210,7 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
 		return // already ending
 	case starting:
 		// handleStarted will terminate it; the timer covers a launch that hangs opening its files.
-		wait := n.settings.killWait
+		wait := seconds(n.settings.Timers.KillWait)
 		if e.Immediate {
 			wait = 0
 		}
@@ -248,7 +248,7 @@ func (n *Node) beginGraceTime(ctx context.Context, a *attempt, e *pb.Termination
 	if a.suspended {
 		n.thaw(ctx, a)
 	}
-	warned := n.settings.sendUserSignal && n.sendWarning(ctx, a)
+	warned := n.settings.SendUserSignal && n.sendWarning(ctx, a)
 	switch {
 	case a.launch.CheckpointSignal != nil && e.Reclaim:
 		n.warnToCheckpoint(a, job.CheckpointQuotaReclaim, a.graceEndMS)
@@ -269,7 +269,7 @@ func (n *Node) beginKillWait(ctx context.Context, a *attempt, r route) {
 		return
 	}
 	n.signal(a, r, unix.SIGTERM, nil)
-	a.setKillDeadline(n.settings.killWait)
+	a.setKillDeadline(seconds(n.settings.Timers.KillWait))
 	n.saveSignalState(ctx, a)
 }
 

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/health"
 	"muster/internal/wire"
@@ -69,18 +70,13 @@ func (n *Node) sendHealth(r *health.Report) {
 }
 
 // configureChecks applies the health settings in w.
-func (n *Node) configureChecks(w *pb.NodeConfig) {
+func (n *Node) configureChecks(w *settings.Node) {
 	var fabricNICs []string
-	for _, nic := range w.NicRoles {
-		if gres.NICRole(nic.Role) == gres.RoleFabric {
+	for _, nic := range w.NICRoles {
+		if nic.Role == gres.RoleFabric {
 			fabricNICs = append(fabricNICs, nic.Name)
 		}
 	}
 	n.checks.SetFabricNICs(fabricNICs)
-	var config health.NodeConfig
-	if err := wire.Decode(w.Health, &config); err != nil {
-		n.log.Error("failed to decode the health settings; keeping the previous ones", "err", err)
-		return
-	}
-	n.reporter.Configure(config)
+	n.reporter.Configure(w.Health)
 }

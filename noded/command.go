@@ -2,6 +2,7 @@ package noded
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -16,101 +17,121 @@ import (
 	"muster/noded/steps"
 )
 
+// commandFunc executes a command from the leader and fills in the result.
+type commandFunc func(*pb.NodeCommandResult) error
+
 // startCommand executes a one-off command from the leader and sends the response. Commands that
 // may take long run in the background.
 func (n *Node) startCommand(ctx context.Context, cmd *pb.NodeCommand) {
-	inBackground := func(run func(*pb.NodeCommandResult)) {
-		n.background.Go(func() {
-			resp := &pb.NodeCommandResult{Id: cmd.Id}
-			if err := n.guard("node command", func() { run(resp) }); err != nil {
-				resp.Error = err.Error()
-			}
-			if cmd.Id != 0 && ctx.Err() == nil {
-				n.link.send(&pb.FromNode{CommandResult: resp})
-			}
-		})
+	respond := func(run commandFunc) {
+		resp := &pb.NodeCommandResult{Id: cmd.Id}
+		if err := n.cfg.Panics.Run("node command", func() error { return run(resp) }); err != nil {
+			resp = &pb.NodeCommandResult{Id: cmd.Id, Error: truncateMiddle(err.Error())}
+		}
+		if cmd.Id != 0 && ctx.Err() == nil {
+			n.link.send(&pb.FromNode{CommandResult: resp})
+		}
 	}
-	switch {
-	case cmd.HealthCheck:
-		inBackground(func(*pb.NodeCommandResult) { n.healthCheck.Run(ctx) })
-	case cmd.Preflight != nil:
-		inBackground(func(resp *pb.NodeCommandResult) {
-			if err := n.runPreflight(ctx, cmd.Preflight); err != nil {
-				resp.PreflightFailure = truncateMiddle(err.Error())
-			}
-		})
-	case cmd.FailureCheck != nil:
-		a := n.attempts[toKey(cmd.FailureCheck.Attempt)]
-		holdsGPUs := a != nil && n.holdsGPUs(a)
-		failedAt := time.Now().Add(-time.Duration(cmd.FailureCheck.AgeMs) * time.Millisecond)
-		inBackground(func(*pb.NodeCommandResult) { n.reportFindings(ctx, failedAt, holdsGPUs) })
-	case cmd.ResetGpu != "":
-		err := n.checkGPUUnused(cmd.ResetGpu)
-		inBackground(func(resp *pb.NodeCommandResult) {
-			if err == nil {
-				err = n.resetGPU(ctx, cmd.ResetGpu, time.Duration(cmd.ResetTimeoutMs)*time.Millisecond)
-			}
-			if err != nil {
-				resp.ResetError = truncateMiddle(err.Error())
-			}
-		})
-	case cmd.Cache != nil:
-		inBackground(func(resp *pb.NodeCommandResult) {
-			resp.Cache = wire.Encode(nil, runCacheCommand(ctx, n.cache, n.cfg.Name, cmd.Cache))
-		})
-	case cmd.HostCheck != nil:
-		inBackground(func(resp *pb.NodeCommandResult) {
-			var err error
-			resp.HostReport, err = n.checkHost(ctx, cmd.HostCheck.Request)
-			if err != nil {
-				resp.Error = truncateMiddle(err.Error())
-			}
-		})
-	case cmd.ReadOutput != nil:
-		inBackground(func(resp *pb.NodeCommandResult) {
-			var err error
-			resp.Output, err = n.outputs.Read(ctx, cmd.ReadOutput)
-			if err != nil {
-				resp.Error = truncateMiddle(err.Error())
-			}
-		})
-	case cmd.Inspect != nil:
-		inBackground(n.prepareInspection(ctx, cmd.Inspect))
-	case cmd.HangReport != nil:
-		inBackground(n.prepareHangReport(ctx, cmd.HangReport))
-	default:
-		n.link.send(&pb.FromNode{CommandResult: n.handleCommand(cmd)})
+	if run := n.prepareSlowCommand(ctx, cmd); run != nil {
+		n.background.Go(func() { respond(run) })
+		return
 	}
+	respond(func(resp *pb.NodeCommandResult) error { return n.runQuickCommand(cmd, resp) })
 }
 
-// handleCommand executes a one-off command from the leader and returns the response.
-func (n *Node) handleCommand(cmd *pb.NodeCommand) *pb.NodeCommandResult {
-	resp := &pb.NodeCommandResult{Id: cmd.Id}
-	if cmd.LogLevel != "" {
+// prepareSlowCommand returns the function that executes cmd outside the event loop, or nil if cmd is not
+// such a command.
+func (n *Node) prepareSlowCommand(ctx context.Context, cmd *pb.NodeCommand) commandFunc {
+	switch c := cmd.Command.(type) {
+	case *pb.NodeCommand_HealthCheck:
+		return func(*pb.NodeCommandResult) error {
+			n.healthCheck.Run(ctx)
+			return nil
+		}
+	case *pb.NodeCommand_Preflight:
+		return func(resp *pb.NodeCommandResult) error {
+			if err := n.runPreflight(ctx, c.Preflight); err != nil {
+				resp.Result = &pb.NodeCommandResult_PreflightFailure{PreflightFailure: truncateMiddle(err.Error())}
+			}
+			return nil
+		}
+	case *pb.NodeCommand_FailureCheck:
+		a := n.attempts[toKey(c.FailureCheck.Attempt)]
+		holdsGPUs := a != nil && n.holdsGPUs(a)
+		failedAt := time.Now().Add(-time.Duration(c.FailureCheck.AgeMs) * time.Millisecond)
+		return func(*pb.NodeCommandResult) error {
+			n.reportFindings(ctx, failedAt, holdsGPUs)
+			return nil
+		}
+	case *pb.NodeCommand_ResetGpu:
+		err := n.checkGPUUnused(c.ResetGpu.Device)
+		return func(resp *pb.NodeCommandResult) error {
+			if err == nil {
+				err = n.resetGPU(ctx, c.ResetGpu.Device, time.Duration(c.ResetGpu.TimeoutMs)*time.Millisecond)
+			}
+			if err != nil {
+				resp.Result = &pb.NodeCommandResult_ResetError{ResetError: truncateMiddle(err.Error())}
+			}
+			return nil
+		}
+	case *pb.NodeCommand_Cache:
+		return func(resp *pb.NodeCommandResult) error {
+			resp.Result = &pb.NodeCommandResult_Cache{Cache: wire.Encode(nil, runCacheCommand(ctx, n.cache, n.cfg.Name, c.Cache))}
+			return nil
+		}
+	case *pb.NodeCommand_HostCheck:
+		return func(resp *pb.NodeCommandResult) error {
+			report, err := n.checkHost(ctx, c.HostCheck)
+			resp.Result = &pb.NodeCommandResult_HostReport{HostReport: report}
+			return err
+		}
+	case *pb.NodeCommand_ReadOutput:
+		return func(resp *pb.NodeCommandResult) error {
+			chunk, err := n.outputs.Read(ctx, c.ReadOutput)
+			resp.Result = &pb.NodeCommandResult_Output{Output: chunk}
+			return err
+		}
+	case *pb.NodeCommand_Inspect:
+		return n.prepareInspection(ctx, c.Inspect)
+	case *pb.NodeCommand_HangReport:
+		return n.prepareHangReport(ctx, c.HangReport)
+	}
+	return nil
+}
+
+// runQuickCommand executes a command on the event loop.
+func (n *Node) runQuickCommand(cmd *pb.NodeCommand, resp *pb.NodeCommandResult) error {
+	switch c := cmd.Command.(type) {
+	case *pb.NodeCommand_Ping:
+	case *pb.NodeCommand_LogLevel:
 		if n.cfg.Level == nil {
-			resp.Error = "the log level of this daemon cannot be changed"
-		} else if err := n.cfg.Level.UnmarshalText([]byte(cmd.LogLevel)); err != nil {
-			resp.Error = fmt.Sprintf("set log level: %v", err)
+			return errors.New("the log level of this daemon cannot be changed")
 		}
-	}
-	if cmd.LogJob != 0 && n.cfg.LogBuffer != nil {
-		for _, l := range n.cfg.LogBuffer.Find("job", strconv.FormatUint(uint64(cmd.LogJob), 10)) {
-			resp.Lines = append(resp.Lines, &pb.LogLine{AtMs: l.At.UnixMilli(), Text: l.Text})
+		if err := n.cfg.Level.UnmarshalText([]byte(c.LogLevel)); err != nil {
+			return fmt.Errorf("set log level: %w", err)
 		}
+	case *pb.NodeCommand_LogJob:
+		log := &pb.LogLines{}
+		if n.cfg.LogBuffer != nil {
+			for _, l := range n.cfg.LogBuffer.Find("job", strconv.FormatUint(uint64(c.LogJob), 10)) {
+				log.Lines = append(log.Lines, &pb.LogLine{AtMs: l.At.UnixMilli(), Text: l.Text})
+			}
+		}
+		resp.Result = &pb.NodeCommandResult_Log{Log: log}
+	case *pb.NodeCommand_ListGpus:
+		resp.Result = &pb.NodeCommandResult_Gpus{Gpus: n.encodeGPUReadings()}
+	case *pb.NodeCommand_UsageHistory:
+		if history := n.usageHistory(toKey(c.UsageHistory)); history != nil {
+			resp.Result = &pb.NodeCommandResult_UsageHistory{UsageHistory: history}
+		}
+	case *pb.NodeCommand_Progress:
+		resp.Result = &pb.NodeCommandResult_Progress{Progress: n.progressStatus(c.Progress)}
+	case *pb.NodeCommand_ListSteps:
+		resp.Result = &pb.NodeCommandResult_Steps{Steps: &pb.NodeSteps{Steps: n.listSteps()}}
+	default:
+		return errors.New("this version of noded does not know the command; upgrade the node")
 	}
-	if cmd.ListGpus {
-		resp.Gpus = n.encodeGPUReadings()
-	}
-	if cmd.UsageHistory != nil {
-		resp.UsageHistory = n.usageHistory(toKey(cmd.UsageHistory))
-	}
-	if cmd.Progress != nil {
-		resp.Progress = n.progressStatus(cmd.Progress)
-	}
-	if cmd.ListSteps {
-		resp.Steps = n.listSteps()
-	}
-	return resp
+	return nil
 }
 
 // listSteps returns the steps running on this node, ordered by job, with each job's batch step

@@ -14,6 +14,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/container"
@@ -98,7 +99,7 @@ func TestContainer_Script(t *testing.T) {
 		func(l *pb.Launch, r *job.Request) {
 			r.Batch.Args = []string{"argument"}
 			l.Info.HetLeader = 7
-			l.Containers = &pb.Containers{NoMountHome: true}
+			l.Settings = wire.Encode(nil, &settings.Launch{Containers: settings.Containers{NoMountHome: true}})
 		})
 	if r := s.waitReleased(1); !r.Ended || r.ExitCode != 0 {
 		t.Fatalf("reported %v", r)

@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/gres"
 	"muster/job"
 )
 
@@ -77,7 +79,7 @@ func TestHugePages_LimitedToAllocation(t *testing.T) {
 	}{{nil, 0, free}, {sizes, 0, 0}, {sizes, 3, 3}, {sizes, 1, 1}, {sizes, 0, 0}, {nil, 0, free}} {
 		id := uint32(i + 1)
 		file := fmt.Sprint("o", i)
-		s.send(&pb.ToNode{Config: &pb.NodeConfig{HugePageSizes: c.sizes}})
+		s.send(&pb.ToNode{Config: newConfig(0, settings.Node{HugePageSizes: c.sizes})})
 		s.launch(id, self+" "+countHugePagesArg, stdout(file), withDevice(&pb.AllocatedGres{Name: "hugepages", Type: "2MB", Count: uint64(c.given)}))
 		s.waitReleased(id)
 		if got := s.output(file); got != fmt.Sprintln(c.want) {
@@ -90,7 +92,7 @@ func TestMIG_VisibleByUUID(t *testing.T) {
 	needRoot(t)
 	s := newTestNode(t)
 	dir := t.TempDir()
-	w := &pb.NodeConfig{Serial: 2}
+	w := settings.Node{}
 	if len(s.hello.Inventory.GetDevices()) != 0 {
 		t.Skip("needs a machine without GPUs")
 	}
@@ -101,14 +103,14 @@ func TestMIG_VisibleByUUID(t *testing.T) {
 			t.Skipf("needs permission to create device files: %v", err)
 		}
 		open = append(open, file)
-		w.Devices = append(w.Devices, &pb.Device{Name: "gpu", Type: "1g.10gb", Index: i, File: file, Uuid: fmt.Sprint("MIG-", i)})
+		w.Devices = append(w.Devices, gres.Device{Name: "gpu", Type: "1g.10gb", Index: int(i), File: file, UUID: fmt.Sprint("MIG-", i)})
 	}
 	for _, name := range open {
 		if err := os.Chmod(name, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	s.send(&pb.ToNode{Config: w})
+	s.send(&pb.ToNode{Config: newConfig(2, w)})
 	s.waitFor("a registration with the devices", func() bool { return s.hello.ConfigSerial == 2 })
 	s.launch(1, "cd "+dir+"; cat cap* 2>&1 | grep -o 'cap.: No such device'; echo $CUDA_VISIBLE_DEVICES", stdout("o"),
 		withDevice(&pb.AllocatedGres{Name: "gpu", Type: "1g.10gb", Count: 2, Index: []uint32{0, 2}}))

@@ -267,7 +267,7 @@ func (n *Node) release(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 // cleanUp runs the epilog, tears down the attempt's hooks, and sends its
 // final report. The job's end is reported before the epilog starts.
 func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report) {
-	if len(a.launch.GetPrograms().GetEpilog()) > 0 && a.prologStarted.Load() {
+	if len(a.hooks.Settings.Programs.Epilog) > 0 && a.prologStarted.Load() {
 		if r.Ended {
 			n.report(ctx, a, r)
 			r = &pb.Report{Attempt: toPBAttempt(a.key)}

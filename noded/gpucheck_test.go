@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/gres"
 	"muster/health"
 	"muster/job"
 )
@@ -20,10 +22,10 @@ func withGPU(l *pb.Launch, _ *job.Request) {
 // newGPUTestNode returns a node with one GPU, whose monitor runs script, once it has a sample.
 func newGPUTestNode(t *testing.T, script string) *testNode {
 	s := newTestNode(t)
-	s.send(&pb.ToNode{Config: &pb.NodeConfig{
-		Cluster: "test", Serial: 2, DeclaresGres: true, Devices: []*pb.Device{{Name: "npu"}},
-		GpuMonitor: []string{"/bin/sh", "-c", fmt.Sprintf("cd %s; %s", s.work, script)},
-	}})
+	s.send(&pb.ToNode{Config: newConfig(2, settings.Node{
+		DeclaresGRES: true, Devices: []gres.Device{{Name: "npu"}},
+		GPUMonitor: []string{"/bin/sh", "-c", fmt.Sprintf("cd %s; %s", s.work, script)},
+	})})
 	s.waitFor("a registration with the GPU", func() bool { return s.hello.ConfigSerial == 2 })
 	s.eventually("a GPU sample", func() bool { return !s.node.sampler.Latest().GPUsAt.IsZero() })
 	return s

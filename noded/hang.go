@@ -26,21 +26,20 @@ const maxInspectionPartBytes = 96 << 10
 
 // prepareInspection returns a function that collects the inspection of a hung attempt outside the event
 // loop.
-func (n *Node) prepareInspection(ctx context.Context, req *pb.InspectionRequest) func(*pb.NodeCommandResult) {
+func (n *Node) prepareInspection(ctx context.Context, req *pb.InspectionRequest) commandFunc {
 	a := n.attempts[toKey(req.Attempt)]
 	if a == nil || !a.isActive() || a.tracker == nil {
-		return func(resp *pb.NodeCommandResult) { resp.Error = "the job is not running on this node" }
+		return failNotRunning
 	}
 	tracker := a.tracker
 	tasks := map[int]diagnostics.Task{}
 	for _, t := range n.steps.TaskProcesses(a.key) {
 		tasks[t.PID] = diagnostics.Task{Step: strconv.FormatUint(uint64(t.Step), 10), Rank: t.Rank}
 	}
-	return func(resp *pb.NodeCommandResult) {
+	return func(resp *pb.NodeCommandResult) error {
 		pids, err := tracker.PIDs()
 		if err != nil {
-			resp.Error = fmt.Sprintf("list processes: %v", err)
-			return
+			return fmt.Errorf("list processes: %w", err)
 		}
 		list := diagnostics.List(pids, tasks)
 		text := diagnostics.Describe(ctx, list)
@@ -53,8 +52,13 @@ func (n *Node) prepareInspection(ctx context.Context, req *pb.InspectionRequest)
 			}
 			text = append(text, stacks...)
 		}
-		resp.Inspection = &pb.Inspection{Text: text, Suspects: diagnostics.Suspects(list)}
+		resp.Result = &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: text, Suspects: diagnostics.Suspects(list)}}
+		return nil
 	}
+}
+
+func failNotRunning(*pb.NodeCommandResult) error {
+	return errors.New("the job is not running on this node")
 }
 
 // killTimeout is how long a program may take to exit after it has been killed.
@@ -117,12 +121,12 @@ const reportWriteTimeout = 3 * time.Second
 
 // prepareHangReport returns a function that, outside the event loop, saves a hang report as the job's
 // user and refers to it in the job's output.
-func (n *Node) prepareHangReport(ctx context.Context, report *pb.HangReport) func(*pb.NodeCommandResult) {
+func (n *Node) prepareHangReport(ctx context.Context, report *pb.HangReport) commandFunc {
 	a := n.attempts[toKey(report.Attempt)]
 	if a == nil || a.progress == nil {
-		return func(resp *pb.NodeCommandResult) { resp.Error = "the job is not running on this node" }
+		return failNotRunning
 	}
-	return func(*pb.NodeCommandResult) {
+	return func(*pb.NodeCommandResult) error {
 		l := a.launch
 		path := l.Progress.ReportFile
 		err, ok := abandonAfter(ctx, reportWriteTimeout+killTimeout, func() error { return n.writeAsUser(ctx, l, path, report.Text) })
@@ -142,6 +146,7 @@ func (n *Node) prepareHangReport(ctx context.Context, report *pb.HangReport) fun
 		case <-posted: // the line precedes the termination that follows the response
 		case <-ctx.Done():
 		}
+		return nil
 	}
 }
 

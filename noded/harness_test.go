@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/shepherd"
@@ -62,6 +63,7 @@ type fakeLeader struct {
 	healthAtReport []byte        // health report that preceded the most recent job report
 	heartbeat      *pb.Heartbeat // most recent heartbeat
 	signals        map[uint64]string
+	results        []*pb.NodeCommandResult
 	blobs          map[[16]byte][]byte
 	blobRequests   int // number of Blob calls
 	ack            bool
@@ -84,6 +86,14 @@ func newFakeLeader(t testing.TB) *fakeLeader {
 	return l
 }
 
+// newConfig returns a configuration with the settings s, and short timers unless s has some.
+func newConfig(serial uint64, s settings.Node) *pb.NodeConfig {
+	if s.Timers == (settings.Timers{}) {
+		s.Timers = settings.Timers{HeartbeatInterval: 200, KillWait: 1, SampleInterval: 30}
+	}
+	return &pb.NodeConfig{Serial: serial, Settings: wire.Encode(nil, &s)}
+}
+
 func (l *fakeLeader) Sync(s pb.Controller_SyncServer) error {
 	for {
 		m, err := s.Recv()
@@ -97,7 +107,7 @@ func (l *fakeLeader) Sync(s pb.Controller_SyncServer) error {
 			l.hello = m.Hello
 			l.hellos++
 			l.health = m.Hello.Health
-			l.sendLocked(&pb.ToNode{Config: &pb.NodeConfig{HeartbeatMs: 200, KillWaitS: 1, SamplingS: 30, Cluster: "test"}, Desired: l.full})
+			l.sendLocked(&pb.ToNode{Config: newConfig(0, settings.Node{}), Desired: l.full})
 		case m.Report != nil:
 			l.reports = append(l.reports, m.Report)
 			l.healthAtReport = l.health
@@ -108,6 +118,8 @@ func (l *fakeLeader) Sync(s pb.Controller_SyncServer) error {
 			l.health = m.Health
 		case m.Heartbeat != nil:
 			l.heartbeat = m.Heartbeat
+		case m.CommandResult != nil:
+			l.results = append(l.results, m.CommandResult)
 		case m.SignalResult != nil:
 			l.signals[m.SignalResult.Id] = m.SignalResult.Error
 		}

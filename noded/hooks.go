@@ -59,10 +59,6 @@ func newHookProviders(n *Node) []hook.Provider {
 // setScratchBase applies the configured scratch base and updates the node's temporary disk size,
 // since --tmp refers to the disk that holds the scratch directories.
 func (n *Node) setScratchBase(ctx context.Context, base string) {
-	if base == n.settings.scratchBase {
-		return
-	}
-	n.settings.scratchBase = base
 	size, err := inventory.DiskMB(cmp.Or(base, inventory.TmpDir))
 	if err != nil {
 		n.log.Error("failed to get size of scratch disk", "err", err)
@@ -115,7 +111,10 @@ func (p *preparer) removeOrphanedScratch(ctx context.Context, dir string) error 
 		p.log.Info("removing orphaned scratch directory", "dir", dir)
 		return owneddir.Remove(dir)
 	}
-	hooks := hook.Bind(p.hookProviders, l)
+	hooks, err := hook.Bind(p.hookProviders, l)
+	if err != nil {
+		return fmt.Errorf("resume stage-out: %w", err)
+	}
 	if hooks.Dir != dir || !hooks.OutputPending() {
 		return errors.New("resume stage-out: invalid launch record")
 	}

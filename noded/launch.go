@@ -37,7 +37,8 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 	}
 	n.cacheBlobs(l.Script)
 	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules(), epilogEnv: make(chan *pb.EpilogEnv, 1)}
-	a.hooks = hook.Bind(n.hookProviders, l)
+	var bindErr error
+	a.hooks, bindErr = hook.Bind(n.hookProviders, l)
 	a.clock = newAttemptClock(n.leaderNow(), l.ClockLagMs)
 	a.nodeList.published = l.NodeList.GetVersion()
 	n.attempts[k] = a
@@ -48,6 +49,10 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 	n.log.Debug("received job launch", "job", k.Job, "attempt", k.Attempt, "script", l.Batch)
 	if l.BootId != n.bootID || l.JournalId != n.journal.ID {
 		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: "the launch was meant for a different boot or data directory of this node"})
+		return
+	}
+	if bindErr != nil {
+		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: bindErr.Error()})
 		return
 	}
 	if err := errors.Join(n.resolveProgressPaths(a), n.watchProgress(ctx, a)); err != nil {

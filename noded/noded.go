@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/internal/clock"
 	"muster/internal/logbuf"
 	"muster/internal/nss"
@@ -132,7 +133,8 @@ type Node struct {
 	instance        string // identifies the connected shepherd process
 	term            uint64 // Raft term of the last desired state applied
 	index           uint64 // Raft index of the last desired state applied
-	settings        settings
+	settings        settings.Node
+	configSerial    uint64 // identifies settings; 0 until the leader has sent them
 	lease           leaseState
 	restore         restoreState
 	namespaces      namespaceState
@@ -159,18 +161,8 @@ type namespaceState struct {
 	pendingLogins map[int]func(*shepherd.JoinResult)
 }
 
-// settings holds the parts of the cluster configuration that apply to nodes.
-type settings struct {
-	serial           uint64 // configuration serial; 0 until one is received
-	killWait         time.Duration
-	samplingInterval time.Duration
-	signalChildren   bool   // SignalChildrenProcesses
-	sendUserSignal   bool   // PreemptParameters=send_user_signal
-	scratchBase      string // parent of the scratch directories of new jobs; "" if there is none
-
-	unkillableTimeout time.Duration // UnkillableStepTimeout; 0 until it is received
-	unkillableProgram string        // UnkillableStepProgram; "" for none
-}
+// seconds converts a setting to a duration.
+func seconds(n uint32) time.Duration { return time.Duration(n) * time.Second }
 
 // maxWorkers bounds the launches and cleanups that run concurrently outside the event loop.
 const maxWorkers = 16
@@ -248,7 +240,7 @@ func open(cfg Config) (*Node, error) {
 		reports:    map[uint64]*pb.Report{},
 		done:       newRecentAttempts(),
 		problems:   map[string]string{},
-		settings:   settings{killWait: 30 * time.Second, samplingInterval: 30 * time.Second},
+		settings:   settings.Node{Timers: settings.Timers{KillWait: 30, SampleInterval: 30}},
 	}
 	n.setHeartbeatInterval(5 * time.Second)
 	if n.bootID == "" {

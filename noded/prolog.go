@@ -47,12 +47,12 @@ func (p prologError) Unwrap() error { return p.err }
 // runProlog runs the Prolog (slurm.conf(5)) before anything is created for the job. As in Slurm, a
 // job canceled in the meantime waits for the prolog, so ctx must be the daemon's context.
 func (p *preparer) runProlog(ctx context.Context, a *attempt) error {
-	patterns := a.launch.GetPrograms().GetProlog()
+	patterns := a.hooks.Settings.Programs.Prolog
 	if len(patterns) == 0 {
 		return nil
 	}
 	env := append(p.siteProgramEnv(a.launch), "SLURM_SCRIPT_CONTEXT=prolog_slurmd")
-	if err := p.runSitePrograms(ctx, a.launch, patterns, env); err != nil {
+	if err := p.runSitePrograms(ctx, a, patterns, env); err != nil {
 		p.log.Error("prolog failed; draining node", "job", a.key.Job, "attempt", a.key.Attempt, "err", err)
 		return prologError{fmt.Errorf("prolog %w", err)}
 	}
@@ -93,7 +93,7 @@ func (p *preparer) runEpilog(ctx context.Context, a *attempt, o *outcome) (drain
 		env = append(env, fmt.Sprintf("SLURM_JOB_EXIT_CODE=%d", o.code<<8|o.signal&0x7f),
 			fmt.Sprintf("SLURM_JOB_EXIT_CODE2=%d:%d", o.code, o.signal), "SLURM_JOB_DERIVED_EC=0")
 	}
-	err := p.runSitePrograms(ctx, a.launch, a.launch.GetPrograms().GetEpilog(), env)
+	err := p.runSitePrograms(ctx, a, a.hooks.Settings.Programs.Epilog, env)
 	if err == nil || ctx.Err() != nil {
 		return ""
 	}
@@ -103,13 +103,13 @@ func (p *preparer) runEpilog(ctx context.Context, a *attempt, o *outcome) (drain
 
 // runSitePrograms runs the prologs or epilogs that patterns match until one fails. They run as the
 // daemon's user, in / and without any of the job owner's environment.
-func (p *preparer) runSitePrograms(ctx context.Context, l *pb.Launch, patterns, env []string) error {
+func (p *preparer) runSitePrograms(ctx context.Context, a *attempt, patterns, env []string) error {
 	programs, err := siteprogram.Expand(patterns)
 	if err != nil {
 		return fmt.Errorf("%w on node %s", err, p.cfg.Name)
 	}
 	for _, program := range programs {
-		err := siteprogram.Run(ctx, time.Duration(l.Programs.TimeoutS)*time.Second, []string{program}, func(cmd *exec.Cmd) {
+		err := siteprogram.Run(ctx, seconds(a.hooks.Settings.Programs.Timeout), []string{program}, func(cmd *exec.Cmd) {
 			cmd.Dir = "/"
 			cmd.Env = env
 		}, nil)

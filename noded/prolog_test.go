@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/inventory"
 )
@@ -24,9 +26,9 @@ func siteProgram(t *testing.T, s *testNode, name, text string) string {
 	return path
 }
 
-func withPrograms(p *pb.Programs) launchOption {
+func withPrograms(p *settings.JobPrograms) launchOption {
 	return func(l *pb.Launch, _ *job.Request) {
-		l.Programs = p
+		l.Settings = wire.Encode(nil, &settings.Launch{Programs: *p})
 		l.ProgramEnv = [][]byte{fmt.Append(nil, "SLURM_JOB_ID=", l.Attempt.Job), []byte("SLURM_JOB_USER=" + l.User)}
 	}
 }
@@ -63,7 +65,7 @@ func (s *testNode) reportsFor(id uint32) (out []*pb.Report) {
 func TestPrologEpilog_Order(t *testing.T) {
 	s := newTestNode(t)
 	line := `echo "$SLURM_SCRIPT_CONTEXT:$SLURM_JOB_ID:$SLURM_JOB_USER:$SLURMD_NODENAME:$MYVAR:$SLURM_JOB_EXIT_CODE2" >> $LOG; chmod 666 $LOG`
-	p := &pb.Programs{Prolog: []string{siteProgram(t, s, "prolog", "sleep 0.2; "+line)}, Epilog: []string{siteProgram(t, s, "epilog", line)}, TimeoutS: 20}
+	p := &settings.JobPrograms{Prolog: []string{siteProgram(t, s, "prolog", "sleep 0.2; "+line)}, Epilog: []string{siteProgram(t, s, "epilog", line)}, Timeout: 20}
 	s.launch(31, `echo job >> log; (sleep 0.3; echo late >> log) & exit 4`, withPrograms(p))
 	s.waitReleased(31)
 	reports := s.reportsFor(31)
@@ -88,7 +90,7 @@ func TestPrologEpilog_Order(t *testing.T) {
 func TestPrologFails(t *testing.T) {
 	s := newTestNode(t)
 	for id, text := range map[uint32]string{41: "echo no disk >&2; exit 3", 42: "sleep 60"} {
-		p := &pb.Programs{Prolog: []string{siteProgram(t, s, "prolog", text)}, TimeoutS: 1}
+		p := &settings.JobPrograms{Prolog: []string{siteProgram(t, s, "prolog", text)}, Timeout: 1}
 		s.launch(id, `touch ran`, withPrograms(p))
 		r := s.waitReleased(id)
 		want := map[uint32]string{41: "Prolog error: no disk", 42: "Prolog error"}[id]
@@ -106,7 +108,7 @@ func TestPrologFails(t *testing.T) {
 
 func TestEpilogFails(t *testing.T) {
 	s := newTestNode(t)
-	s.launch(51, `exit 0`, withPrograms(&pb.Programs{Epilog: []string{siteProgram(t, s, "epilog", "exit 1")}, TimeoutS: 20}))
+	s.launch(51, `exit 0`, withPrograms(&settings.JobPrograms{Epilog: []string{siteProgram(t, s, "epilog", "exit 1")}, Timeout: 20}))
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{EpilogEnvs: epilogEnv(51)}})
 	s.waitReleased(51)
 	all := s.reportsFor(51)
@@ -119,7 +121,7 @@ func TestEpilogFails(t *testing.T) {
 // A restarted noded runs the epilog of a job that its predecessor launched.
 func TestEpilogAfterRestart(t *testing.T) {
 	s := newTestNode(t)
-	p := &pb.Programs{Epilog: []string{siteProgram(t, s, "epilog", `echo "$SLURM_JOB_ID:$SLURM_JOB_PARTITION" >> $LOG`)}, TimeoutS: 20}
+	p := &settings.JobPrograms{Epilog: []string{siteProgram(t, s, "epilog", `echo "$SLURM_JOB_ID:$SLURM_JOB_PARTITION" >> $LOG`)}, Timeout: 20}
 	s.launch(61, `echo running > up; while [ ! -e go ]; do sleep 0.05; done`, withPrograms(p))
 	s.waitForOutput("up", "running")
 	s.stop()
@@ -157,7 +159,7 @@ func TestProlog_StopsAtFirstFailure(t *testing.T) {
 	first := siteProgram(t, s, "first", "echo first >> $LOG")
 	bad := siteProgram(t, s, "bad", "echo bad >> $LOG; exit 1")
 	for id, patterns := range [][]string{{first, bad, first}, {first, filepath.Join(t.TempDir(), "*")}} {
-		s.launch(uint32(id+1), "true", withPrograms(&pb.Programs{Prolog: patterns, TimeoutS: 20}))
+		s.launch(uint32(id+1), "true", withPrograms(&settings.JobPrograms{Prolog: patterns, Timeout: 20}))
 		if r := s.waitReleased(uint32(id + 1)); r.DrainReason != reasonPrologError {
 			t.Errorf("%q: reported %v, want a prolog error", patterns, r)
 		}

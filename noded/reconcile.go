@@ -2,14 +2,15 @@ package noded
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"reflect"
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"muster/api"
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/internal/clock"
 	"muster/internal/wire"
 	"muster/noded/cgroup"
@@ -20,7 +21,7 @@ import (
 
 // applyDevices merges the device configuration sent by the leader into base, and makes the result
 // the node's inventory.
-func (n *Node) applyDevices(base *inventory.Inventory, w *pb.NodeConfig) {
+func (n *Node) applyDevices(base *inventory.Inventory, w *settings.Node) {
 	inv := base.WithConfig(w)
 	if names := inv.UnknownNICs(); names != nil {
 		n.log.Warn("NICs configured in cluster.toml were not found; `muster gres show` lists the detected ones", "nics", names)
@@ -65,7 +66,7 @@ func (n *Node) helloMessage() *pb.Hello {
 		Name: n.cfg.Name, BootId: n.bootID, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
 		BootTimeMs: n.inventory().BootTime.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
 		Os: system, Arch: arch, Version: version, Inventory: n.inventory().Message(),
-		Problem: n.problemSummary(), ConfigSerial: n.settings.serial, RestoreId: n.restore.done, RunsPreflight: true,
+		Problem: n.problemSummary(), ConfigSerial: n.configSerial, RestoreId: n.restore.done, RunsPreflight: true,
 		Dynamic: n.cfg.Dynamic, NodeParameters: n.cfg.NodeParameters,
 	}
 	if n.exporter != nil {
@@ -148,42 +149,42 @@ func (n *Node) handleMessage(ctx context.Context, m *pb.ToNode) {
 // applyWelcome applies the node configuration in w and, if its serial is new, confirms it with a
 // heartbeat.
 func (n *Node) applyWelcome(ctx context.Context, w *pb.NodeConfig) {
-	if w.Serial < n.settings.serial {
+	if w.Serial < n.configSerial {
 		return // sent by a former leader
 	}
-	if w.HeartbeatMs > 0 {
-		n.setHeartbeatInterval(time.Duration(w.HeartbeatMs) * time.Millisecond)
+	s := new(settings.Node)
+	if err := wire.Decode(w.Settings, s); err != nil {
+		n.log.Error("failed to decode the configuration; keeping the previous one and accepting no jobs", "serial", w.Serial, "err", err)
+		n.setProblem("settings", fmt.Sprintf("cannot decode configuration %d: %v", w.Serial, err))
+		return
 	}
-	configured := w.Cluster != "" // in a complete configuration, zero values are intentional
-	if configured || w.KillWaitS > 0 {
-		n.settings.killWait = time.Duration(w.KillWaitS) * time.Second
+	n.setProblem("settings", "")
+	previous := n.settings
+	n.settings = *s
+	if ms := s.Timers.HeartbeatInterval; ms > 0 {
+		n.setHeartbeatInterval(time.Duration(ms) * time.Millisecond)
 	}
-	if configured || w.SamplingS > 0 {
-		n.settings.samplingInterval = time.Duration(w.SamplingS) * time.Second
-	}
-	n.settings.signalChildren = w.SignalChildren
-	n.settings.sendUserSignal = w.SendUserSignal
-	n.settings.unkillableTimeout = time.Duration(w.UnkillableStepTimeoutS) * time.Second
-	n.settings.unkillableProgram = w.UnkillableStepProgram
-	n.healthCheck.Configure(w.HealthCheckProgram, time.Duration(w.HealthCheckTimeoutS)*time.Second)
-	if old := n.gpus.config; old != nil && !sameGRESDeclaration(old, w) {
+	n.healthCheck.Configure(s.Programs.HealthCheck.Program, seconds(s.Programs.HealthCheck.Timeout))
+	if old := n.gpus.config; old != nil && !sameGRESDeclaration(old, s) {
 		n.link.reconnect() // the leader combines the declaration with the inventory in a hello
 	}
-	n.applyDevices(n.inventory(), w)
+	n.applyDevices(n.inventory(), s)
 	n.checkDevices()
-	n.configureChecks(w)
-	n.setScratchBase(ctx, w.ScratchDir)
-	n.cache.Configure(w.Cache)
+	n.configureChecks(s)
+	if s.ScratchDir != previous.ScratchDir {
+		n.setScratchBase(ctx, s.ScratchDir)
+	}
+	n.cache.Configure(s.Cache)
 	n.link.setAddrs(w.ControllerAddresses)
-	if w.Serial != n.settings.serial {
-		n.settings.serial = w.Serial
+	if w.Serial != n.configSerial {
+		n.configSerial = w.Serial
 		n.log.Info("applied new configuration", "serial", w.Serial)
 		n.link.send(&pb.FromNode{Heartbeat: n.heartbeatMessage(extraHeartbeatSeq)})
 	}
 }
 
-func sameGRESDeclaration(a, b *pb.NodeConfig) bool {
-	return a.DeclaresGres == b.DeclaresGres && slices.EqualFunc(a.Devices, b.Devices, func(x, y *pb.Device) bool { return proto.Equal(x, y) })
+func sameGRESDeclaration(a, b *settings.Node) bool {
+	return a.DeclaresGRES == b.DeclaresGRES && reflect.DeepEqual(a.Devices, b.Devices)
 }
 
 // extraHeartbeatSeq is the sequence number of a heartbeat sent outside the regular schedule.

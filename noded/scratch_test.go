@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/job"
 	"muster/noded/inventory"
 )
@@ -93,7 +94,7 @@ func TestScratch_SweepsOrphans(t *testing.T) {
 	s.mu.Lock()
 	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}} // the node reconnects to report the size
 	s.mu.Unlock()
-	s.send(&pb.ToNode{Config: &pb.NodeConfig{ScratchDir: base}})
+	s.send(&pb.ToNode{Config: newConfig(0, settings.Node{ScratchDir: base})})
 	size, err := inventory.DiskMB(base)
 	if err != nil {
 		t.Fatal(err)
@@ -127,7 +128,7 @@ func TestScratch_IgnoresSymlink(t *testing.T) {
 	if r := s.waitReleased(1); !r.Failed {
 		t.Errorf("job ran in a symlinked scratch directory: %v", r)
 	}
-	s.send(&pb.ToNode{Config: &pb.NodeConfig{ScratchDir: base}})
+	s.send(&pb.ToNode{Config: newConfig(0, settings.Node{ScratchDir: base})})
 	size, err := inventory.DiskMB(base)
 	if err != nil {
 		t.Fatal(err)

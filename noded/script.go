@@ -38,7 +38,7 @@ func retainedRequest(req *job.Request) []byte {
 // nil if the script has neither.
 func (n *Node) newScriptState(a *attempt, req *job.Request, spec *shepherd.Spec) *scriptState {
 	s := &scriptState{hooks: a.hooks.BindGroup(&hook.Group{Options: scriptOptions(req), FirstNode: true, Template: *spec, Runner: n.steps})}
-	if path := a.launch.GetPrograms().GetTaskEpilog(); path != "" {
+	if path := a.hooks.Settings.Programs.TaskEpilog; path != "" {
 		s.taskEpilog = steps.EpilogSpec(spec, 1, path)
 	}
 	if !s.hooks.HasHooks() && s.taskEpilog == nil {
@@ -63,7 +63,7 @@ func (n *Node) restoreScriptState(a *attempt) *scriptState {
 // launchScript sets up the hooks of a batch script and sends the script to the shepherd.
 func (n *Node) launchScript(ctx context.Context, a *attempt, req *job.Request, spec *shepherd.Spec) {
 	launch := func() {
-		steps.AddTaskPrologs(spec, n.cfg.Shepherd, a.launch.GetPrograms().GetTaskProlog(), "")
+		steps.AddTaskPrologs(spec, n.cfg.Shepherd, a.hooks.Settings.Programs.TaskProlog, "")
 		n.shepherd.Launch(spec)
 	}
 	a.script = n.newScriptState(a, req, spec)
@@ -156,7 +156,7 @@ func (n *Node) runTaskEpilog(ctx context.Context, a *attempt, spec *shepherd.Spe
 	if spec == nil {
 		return
 	}
-	timeout := time.Duration(a.launch.GetPrograms().GetTimeoutS()) * time.Second
+	timeout := time.Duration(a.hooks.Settings.Programs.Timeout) * time.Second
 	if status := n.steps.RunEpilog(ctx, spec, timeout); status != 0 {
 		n.log.Warn("TaskEpilog failed", "job", a.key.Job, "attempt", a.key.Attempt, "status", status)
 	}

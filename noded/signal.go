@@ -100,7 +100,7 @@ func (n *Node) deliver(a *attempt, to recipients, sig unix.Signal, step *uint32)
 // descendants. Slurm implements SIGSTOP by freezing the whole step, and SIGCONT undoes that.
 func (n *Node) reachesChildren(sig unix.Signal, parents []int) bool {
 	endsStop := sig == unix.SIGCONT && slices.ContainsFunc(parents, procs.IsStopped)
-	return n.settings.signalChildren || sig == unix.SIGSTOP || endsStop
+	return n.settings.SignalChildren || sig == unix.SIGSTOP || endsStop
 }
 
 // signalPIDs sends sig once to each of the processes. It reorders pids.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/job"
 )
 
@@ -32,15 +33,15 @@ func (s *testNode) signalLines(name string) string {
 func TestTerminate_Recipients(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		config *pb.NodeConfig
+		config settings.Node
 		graceS uint32
 		want   string
 	}{
-		{"default", &pb.NodeConfig{}, 0, "shell TERM"},
-		{"grace time", &pb.NodeConfig{}, 1, "shell TERM"},
-		{"SignalChildrenProcesses", &pb.NodeConfig{SignalChildren: true}, 0, "child TERM, shell TERM"},
-		{"send_user_signal", &pb.NodeConfig{SendUserSignal: true}, 0, "shell TERM, shell USR1"},
-		{"send_user_signal with grace time", &pb.NodeConfig{SendUserSignal: true}, 1, "shell TERM, shell USR1"},
+		{"default", settings.Node{}, 0, "shell TERM"},
+		{"grace time", settings.Node{}, 1, "shell TERM"},
+		{"SignalChildrenProcesses", settings.Node{SignalChildren: true}, 0, "child TERM, shell TERM"},
+		{"send_user_signal", settings.Node{SendUserSignal: true}, 0, "shell TERM, shell USR1"},
+		{"send_user_signal with grace time", settings.Node{SendUserSignal: true}, 1, "shell TERM, shell USR1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -48,7 +49,7 @@ func TestTerminate_Recipients(t *testing.T) {
 			s.launch(1, logsSignals, stdout("o"), withWarning)
 			s.waitForOutput("o", "up")
 			began := time.Now()
-			s.send(&pb.ToNode{Config: c.config, Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, Reason: "PREEMPTED", GraceS: c.graceS}}}})
+			s.send(&pb.ToNode{Config: newConfig(0, c.config), Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, Reason: "PREEMPTED", GraceS: c.graceS}}}})
 			s.waitReleased(1)
 			if got := s.signalLines("o"); got != c.want {
 				t.Errorf("received %q, want %q", got, c.want)
@@ -66,7 +67,7 @@ func TestTerminate_SignalsOnceAcrossRestart(t *testing.T) {
 	s.launch(1, logsSignals, stdout("o"))
 	s.waitForOutput("o", "up")
 	cancel := &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, Reason: "CANCELLED"}}}
-	s.send(&pb.ToNode{Config: &pb.NodeConfig{KillWaitS: 2}, Desired: cancel})
+	s.send(&pb.ToNode{Config: newConfig(0, settings.Node{Timers: settings.Timers{KillWait: 2}}), Desired: cancel})
 	s.waitForOutput("o", "shell TERM")
 	s.stop()
 	s.start()

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/job"
 	"muster/noded/journal"
 )
@@ -109,7 +110,7 @@ func TestStaging_Failure(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "stage-out"), record, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.send(&pb.ToNode{Config: &pb.NodeConfig{ScratchDir: base}})
+	s.send(&pb.ToNode{Config: newConfig(0, settings.Node{ScratchDir: base})})
 	waitRemoved(t, dir)
 	if got := s.output("result-2-n1"); got != "kept\n" {
 		t.Errorf("the result is %q", got)

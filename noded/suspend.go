@@ -49,7 +49,7 @@ func (n *Node) suspend(ctx context.Context, a *attempt) {
 // signal has no effect, because their process groups are orphaned (see signal(7) and setpgid(2)).
 func (n *Node) catchesSIGTSTP(a *attempt) bool {
 	pids := append(n.taskPIDs(a), a.pid)
-	if n.settings.signalChildren {
+	if n.settings.SignalChildren {
 		all, _ := a.tracker.PIDs() // on failure, the children get no time to react
 		pids = append(pids, all...)
 	}

@@ -7,13 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"sync/atomic"
 
-	"google.golang.org/protobuf/proto"
-
-	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/gres/gpumon"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/exporter"
 	"muster/noded/inventory"
@@ -32,8 +32,8 @@ type gpuSetup struct {
 	noMetrics   atomic.Bool // scrapes must be refused
 
 	// Owned by the event loop.
-	saved        *pb.NodeConfig // the content of gpuConfigFile
-	config       *pb.NodeConfig // the last configuration from the leader; nil if there is none
+	saved        *settings.Node // the content of gpuConfigFile
+	config       *settings.Node // the last configuration from the leader; nil if there is none
 	hasInventory bool           // a GPU monitor's inventory has been applied
 }
 
@@ -48,7 +48,7 @@ func (n *Node) openTelemetry() {
 	n.gpus = &gpuSetup{
 		jobMap:      telemetry.NewJobMap(cmp.Or(n.cfg.JobMapDir, filepath.Join(n.cfg.DataDir, "gpu-jobs")), n.log),
 		inventories: make(chan monitorInventory),
-		saved:       &pb.NodeConfig{},
+		saved:       &settings.Node{},
 	}
 	cfg := telemetry.Config{HostRoot: n.cfg.HostRoot, Log: n.log}
 	if n.cfg.InventoryFile == "" {
@@ -59,28 +59,24 @@ func (n *Node) openTelemetry() {
 	n.sampler = telemetry.NewSampler(cfg)
 	saved, err := os.ReadFile(filepath.Join(n.cfg.DataDir, gpuConfigFile))
 	if err == nil {
-		err = proto.Unmarshal(saved, n.gpus.saved)
+		err = wire.Decode(saved, n.gpus.saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		n.log.Warn("failed to read the saved GPU configuration", "err", err)
-		n.gpus.saved = &pb.NodeConfig{}
+		n.gpus.saved = &settings.Node{}
 	}
 	n.configureSampler()
 }
 
 // configureTelemetry applies the GPU settings of a configuration from the leader.
-func (n *Node) configureTelemetry(w *pb.NodeConfig) {
+func (n *Node) configureTelemetry(w *settings.Node) {
 	n.gpus.config = w
-	settings := &pb.NodeConfig{Devices: w.Devices, GpuMonitor: w.GpuMonitor, PrivateJobs: w.PrivateJobs, NoMetrics: w.NoMetrics}
-	if proto.Equal(settings, n.gpus.saved) {
+	subset := &settings.Node{Devices: w.Devices, GPUMonitor: w.GPUMonitor, PrivateJobs: w.PrivateJobs, Access: w.Access}
+	if reflect.DeepEqual(subset, n.gpus.saved) {
 		return
 	}
-	n.gpus.saved = settings
-	encoded, err := proto.Marshal(settings)
-	if err == nil {
-		err = os.WriteFile(filepath.Join(n.cfg.DataDir, gpuConfigFile), encoded, 0o600)
-	}
-	if err != nil {
+	n.gpus.saved = subset
+	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, gpuConfigFile), wire.Encode(nil, subset), 0o600); err != nil {
 		n.log.Warn("failed to save the GPU configuration", "err", err)
 	}
 	n.configureSampler()
@@ -92,8 +88,8 @@ func (n *Node) physicalGPUs() []inventory.GPU { return n.inventory().WithConfig(
 
 func (n *Node) configureSampler() {
 	n.gpus.privateJobs.Store(n.gpus.saved.PrivateJobs)
-	n.gpus.noMetrics.Store(n.gpus.saved.NoMetrics)
-	command := n.gpus.saved.GpuMonitor
+	n.gpus.noMetrics.Store(n.gpus.saved.Access.NoMetrics)
+	command := n.gpus.saved.GPUMonitor
 	if len(command) == 0 {
 		command = n.cfg.GPUMonitor
 	}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/gres"
 	"muster/job"
 )
 
@@ -43,12 +45,12 @@ func (s *testNode) scrape() string {
 
 func TestTelemetry_ConfiguredMonitor(t *testing.T) {
 	s := newTestNode(t, func(c *Config) { c.MetricsAddress = "127.0.0.1:0" })
-	config := &pb.NodeConfig{
-		Cluster: "test", Serial: 2, DeclaresGres: true,
-		Devices:    []*pb.Device{{Name: "npu"}, {Name: "npu", Index: 1}},
-		GpuMonitor: []string{"/bin/sh", "-c", `echo '{"samples":[{"index":0},{"index":1,"utilization_percent":50}]}'; sleep 600`},
+	config := settings.Node{
+		DeclaresGRES: true,
+		Devices:      []gres.Device{{Name: "npu"}, {Name: "npu", Index: 1}},
+		GPUMonitor:   []string{"/bin/sh", "-c", `echo '{"samples":[{"index":0},{"index":1,"utilization_percent":50}]}'; sleep 600`},
 	}
-	s.send(&pb.ToNode{Config: config})
+	s.send(&pb.ToNode{Config: newConfig(2, config)})
 	s.waitFor("a registration with the new GRES", func() bool { return s.hello.ConfigSerial == 2 })
 	s.launch(7, "sleep 600", func(l *pb.Launch, _ *job.Request) {
 		l.Resources.Devices = []*pb.AllocatedGres{{Name: "npu", Count: 1, Index: []uint32{1}}}
@@ -66,11 +68,11 @@ func TestTelemetry_ConfiguredMonitor(t *testing.T) {
 	})
 
 	config.PrivateJobs = true
-	s.send(&pb.ToNode{Config: config})
+	s.send(&pb.ToNode{Config: newConfig(2, config)})
 	s.eventually("job IDs to be hidden", func() bool { return !strings.Contains(s.scrape(), "job_id") })
 
-	config.NoMetrics = true
-	s.send(&pb.ToNode{Config: config})
+	config.Access.NoMetrics = true
+	s.send(&pb.ToNode{Config: newConfig(2, config)})
 	s.eventually("scrapes to be refused", func() bool { return strings.HasPrefix(s.scrape(), "metrics is false") })
 
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: s.newLaunch(7, "").Attempt, Immediate: true}}}})
@@ -84,7 +86,7 @@ func TestTelemetry_ConfiguredMonitor(t *testing.T) {
 // clear the conditions of its GPUs.
 func TestTelemetry_RestartKeepsConfiguration(t *testing.T) {
 	s := newTestNode(t)
-	s.send(&pb.ToNode{Config: &pb.NodeConfig{Serial: 2, Devices: []*pb.Device{{Name: "npu"}}, GpuMonitor: []string{"/bin/false"}}})
+	s.send(&pb.ToNode{Config: newConfig(2, settings.Node{Devices: []gres.Device{{Name: "npu"}}, GPUMonitor: []string{"/bin/false"}})})
 	s.waitFor("the configuration", func() bool { return s.hello.ConfigSerial == 2 })
 	s.stop()
 	s.cfg.Controllers = []string{"127.0.0.1:1"}

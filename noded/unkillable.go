@@ -32,7 +32,7 @@ type killLog struct {
 // checkKilledSteps schedules a check for survivors in each attempt and step that has been sent
 // SIGKILL since the last call.
 func (n *Node) checkKilledSteps(ctx context.Context) {
-	if n.settings.unkillableTimeout == 0 {
+	if n.settings.Timers.UnkillableStepTimeout == 0 {
 		return
 	}
 	for _, a := range n.attempts {
@@ -57,7 +57,7 @@ func (n *Node) watchKilledStep(ctx context.Context, a *attempt, step string) {
 		a.kills.reported = map[string]bool{}
 	}
 	a.kills.watched[step] = true
-	n.afterFunc(ctx, a, n.settings.unkillableTimeout, func() {
+	n.afterFunc(ctx, a, seconds(n.settings.Timers.UnkillableStepTimeout), func() {
 		live := a.tracker.LiveSteps()
 		slices.Sort(live)
 		for _, name := range live {
@@ -72,10 +72,10 @@ func (n *Node) watchKilledStep(ctx context.Context, a *attempt, step string) {
 // reportUnkillable drains the node and runs the UnkillableStepProgram (slurm.conf(5)). The attempt
 // keeps its resources until the processes exit, unless its job recovers in place.
 func (n *Node) reportUnkillable(ctx context.Context, a *attempt, step string) {
-	n.log.Error("processes survived SIGKILL; draining node", "job", a.key.Job, "step", step, "timeout", n.settings.unkillableTimeout)
+	n.log.Error("processes survived SIGKILL; draining node", "job", a.key.Job, "step", step, "timeout", seconds(n.settings.Timers.UnkillableStepTimeout))
 	reason := fmt.Sprintf("Kill task failed (JobId=%d StepId=%s)", a.key.Job, step)
 	n.queueReport(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: a.clock.now(), DrainReason: reason, Unkillable: a.kills.wholeJob.Load()})
-	path := n.settings.unkillableProgram
+	path := n.settings.Programs.UnkillableStep
 	if path == "" {
 		return
 	}

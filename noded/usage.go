@@ -35,7 +35,7 @@ func (n *Node) heartbeatMessage(seq uint64) *pb.Heartbeat {
 		FreeMemoryMb:   inventory.FreeMemoryMB(),
 		Usage:          n.samples,
 		Load:           n.encodeLoad(),
-		ConfigSerial:   n.settings.serial,
+		ConfigSerial:   n.configSerial,
 		SentNs:         n.leaseTimestamp(),
 	}
 	n.samples = nil
@@ -80,7 +80,7 @@ func (n *Node) monitorUsage(ctx context.Context) {
 		n.post(ctx, func() {
 			defer close(collected)
 			n.checkKilledSteps(ctx)
-			sample = n.settings.samplingInterval > 0 && time.Since(lastSample) >= n.settings.samplingInterval
+			sample = n.settings.Timers.SampleInterval > 0 && time.Since(lastSample) >= seconds(n.settings.Timers.SampleInterval)
 			for _, a := range n.attempts {
 				if a.isActive() && a.tracker != nil {
 					list = append(list, monitoredAttempt{a, a.tracker, a.pid, a.stepUsage.ReadKb, a.stepUsage.WrittenKb})

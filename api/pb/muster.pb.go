@@ -79,7 +79,7 @@ func (x OutputChunk_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OutputChunk_Status.Descriptor instead.
 func (OutputChunk_Status) EnumDescriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36, 0}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38, 0}
 }
 
 // RevocationsRequest subscribes to certificate revocations.
@@ -2553,27 +2553,31 @@ func (x *Revocation) GetThroughMs() int64 {
 
 // NodeCommand asks a node daemon to act immediately. The node responds with a
 // NodeCommandResult with the same ID, unless the ID is 0 or the stream breaks first.
+// A command that the node does not know fails.
 type NodeCommand struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Id             uint64                 `protobuf:"varint,1,opt,name=id" json:"id,omitempty"`
-	ListSteps      bool                   `protobuf:"varint,2,opt,name=list_steps,json=listSteps" json:"list_steps,omitempty"`        // list the steps running on the node
-	LogLevel       string                 `protobuf:"bytes,3,opt,name=log_level,json=logLevel" json:"log_level,omitempty"`            // set the daemon's log level, in log/slog's text form
-	LogJob         uint32                 `protobuf:"varint,4,opt,name=log_job,json=logJob" json:"log_job,omitempty"`                 // return the daemon's log lines that mention this job
-	ListGpus       bool                   `protobuf:"varint,61,opt,name=list_gpus,json=listGpus" json:"list_gpus,omitempty"`          // return the latest sample of each GPU
-	HealthCheck    bool                   `protobuf:"varint,43,opt,name=health_check,json=healthCheck" json:"health_check,omitempty"` // run the HealthCheckProgram, and respond when it has exited or timed out
-	FailureCheck   *FailureCheck          `protobuf:"bytes,120,opt,name=failure_check,json=failureCheck" json:"failure_check,omitempty"`
-	Preflight      *Launch                `protobuf:"bytes,44,opt,name=preflight" json:"preflight,omitempty"`               // run only the preflight check of this launch, which omits most fields
-	ResetGpu       string                 `protobuf:"bytes,45,opt,name=reset_gpu,json=resetGpu" json:"reset_gpu,omitempty"` // reset this GPU, such as "gpu3", which no job may be using
-	ResetTimeoutMs int64                  `protobuf:"varint,46,opt,name=reset_timeout_ms,json=resetTimeoutMs" json:"reset_timeout_ms,omitempty"`
-	Progress       *ProgressQuery         `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
-	Inspect        *InspectionRequest     `protobuf:"bytes,126,opt,name=inspect" json:"inspect,omitempty"`
-	HangReport     *HangReport            `protobuf:"bytes,127,opt,name=hang_report,json=hangReport" json:"hang_report,omitempty"`
-	Cache          *CacheCommand          `protobuf:"bytes,160,opt,name=cache" json:"cache,omitempty"`
-	ReadOutput     *OutputRequest         `protobuf:"bytes,180,opt,name=read_output,json=readOutput" json:"read_output,omitempty"`
-	UsageHistory   *Attempt               `protobuf:"bytes,181,opt,name=usage_history,json=usageHistory" json:"usage_history,omitempty"` // return the usage of this attempt over time
-	HostCheck      *HostCheckCommand      `protobuf:"bytes,235,opt,name=host_check,json=hostCheck" json:"host_check,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id" json:"id,omitempty"`
+	// Types that are valid to be assigned to Command:
+	//
+	//	*NodeCommand_Ping
+	//	*NodeCommand_ListSteps
+	//	*NodeCommand_LogLevel
+	//	*NodeCommand_LogJob
+	//	*NodeCommand_ListGpus
+	//	*NodeCommand_HealthCheck
+	//	*NodeCommand_FailureCheck
+	//	*NodeCommand_Preflight
+	//	*NodeCommand_ResetGpu
+	//	*NodeCommand_Progress
+	//	*NodeCommand_Inspect
+	//	*NodeCommand_HangReport
+	//	*NodeCommand_Cache
+	//	*NodeCommand_ReadOutput
+	//	*NodeCommand_UsageHistory
+	//	*NodeCommand_HostCheck
+	Command       isNodeCommand_Command `protobuf_oneof:"command"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeCommand) Reset() {
@@ -2613,116 +2617,345 @@ func (x *NodeCommand) GetId() uint64 {
 	return 0
 }
 
-func (x *NodeCommand) GetListSteps() bool {
+func (x *NodeCommand) GetCommand() isNodeCommand_Command {
 	if x != nil {
-		return x.ListSteps
+		return x.Command
 	}
-	return false
+	return nil
+}
+
+func (x *NodeCommand) GetPing() *Empty {
+	if x != nil {
+		if x, ok := x.Command.(*NodeCommand_Ping); ok {
+			return x.Ping
+		}
+	}
+	return nil
+}
+
+func (x *NodeCommand) GetListSteps() *Empty {
+	if x != nil {
+		if x, ok := x.Command.(*NodeCommand_ListSteps); ok {
+			return x.ListSteps
+		}
+	}
+	return nil
 }
 
 func (x *NodeCommand) GetLogLevel() string {
 	if x != nil {
-		return x.LogLevel
+		if x, ok := x.Command.(*NodeCommand_LogLevel); ok {
+			return x.LogLevel
+		}
 	}
 	return ""
 }
 
 func (x *NodeCommand) GetLogJob() uint32 {
 	if x != nil {
-		return x.LogJob
+		if x, ok := x.Command.(*NodeCommand_LogJob); ok {
+			return x.LogJob
+		}
 	}
 	return 0
 }
 
-func (x *NodeCommand) GetListGpus() bool {
+func (x *NodeCommand) GetListGpus() *Empty {
 	if x != nil {
-		return x.ListGpus
+		if x, ok := x.Command.(*NodeCommand_ListGpus); ok {
+			return x.ListGpus
+		}
 	}
-	return false
+	return nil
 }
 
-func (x *NodeCommand) GetHealthCheck() bool {
+func (x *NodeCommand) GetHealthCheck() *Empty {
 	if x != nil {
-		return x.HealthCheck
+		if x, ok := x.Command.(*NodeCommand_HealthCheck); ok {
+			return x.HealthCheck
+		}
 	}
-	return false
+	return nil
 }
 
 func (x *NodeCommand) GetFailureCheck() *FailureCheck {
 	if x != nil {
-		return x.FailureCheck
+		if x, ok := x.Command.(*NodeCommand_FailureCheck); ok {
+			return x.FailureCheck
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommand) GetPreflight() *Launch {
 	if x != nil {
-		return x.Preflight
+		if x, ok := x.Command.(*NodeCommand_Preflight); ok {
+			return x.Preflight
+		}
 	}
 	return nil
 }
 
-func (x *NodeCommand) GetResetGpu() string {
+func (x *NodeCommand) GetResetGpu() *GPUReset {
 	if x != nil {
-		return x.ResetGpu
+		if x, ok := x.Command.(*NodeCommand_ResetGpu); ok {
+			return x.ResetGpu
+		}
 	}
-	return ""
-}
-
-func (x *NodeCommand) GetResetTimeoutMs() int64 {
-	if x != nil {
-		return x.ResetTimeoutMs
-	}
-	return 0
+	return nil
 }
 
 func (x *NodeCommand) GetProgress() *ProgressQuery {
 	if x != nil {
-		return x.Progress
+		if x, ok := x.Command.(*NodeCommand_Progress); ok {
+			return x.Progress
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommand) GetInspect() *InspectionRequest {
 	if x != nil {
-		return x.Inspect
+		if x, ok := x.Command.(*NodeCommand_Inspect); ok {
+			return x.Inspect
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommand) GetHangReport() *HangReport {
 	if x != nil {
-		return x.HangReport
+		if x, ok := x.Command.(*NodeCommand_HangReport); ok {
+			return x.HangReport
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommand) GetCache() *CacheCommand {
 	if x != nil {
-		return x.Cache
+		if x, ok := x.Command.(*NodeCommand_Cache); ok {
+			return x.Cache
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommand) GetReadOutput() *OutputRequest {
 	if x != nil {
-		return x.ReadOutput
+		if x, ok := x.Command.(*NodeCommand_ReadOutput); ok {
+			return x.ReadOutput
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommand) GetUsageHistory() *Attempt {
 	if x != nil {
-		return x.UsageHistory
+		if x, ok := x.Command.(*NodeCommand_UsageHistory); ok {
+			return x.UsageHistory
+		}
 	}
 	return nil
 }
 
-func (x *NodeCommand) GetHostCheck() *HostCheckCommand {
+func (x *NodeCommand) GetHostCheck() []byte {
 	if x != nil {
-		return x.HostCheck
+		if x, ok := x.Command.(*NodeCommand_HostCheck); ok {
+			return x.HostCheck
+		}
 	}
 	return nil
+}
+
+type isNodeCommand_Command interface {
+	isNodeCommand_Command()
+}
+
+type NodeCommand_Ping struct {
+	Ping *Empty `protobuf:"bytes,2,opt,name=ping,oneof"` // do nothing
+}
+
+type NodeCommand_ListSteps struct {
+	ListSteps *Empty `protobuf:"bytes,3,opt,name=list_steps,json=listSteps,oneof"` // list the steps running on the node
+}
+
+type NodeCommand_LogLevel struct {
+	LogLevel string `protobuf:"bytes,4,opt,name=log_level,json=logLevel,oneof"` // set the daemon's log level, in log/slog's text form
+}
+
+type NodeCommand_LogJob struct {
+	LogJob uint32 `protobuf:"varint,5,opt,name=log_job,json=logJob,oneof"` // return the daemon's log lines that mention this job
+}
+
+type NodeCommand_ListGpus struct {
+	ListGpus *Empty `protobuf:"bytes,6,opt,name=list_gpus,json=listGpus,oneof"` // return the latest sample of each GPU
+}
+
+type NodeCommand_HealthCheck struct {
+	HealthCheck *Empty `protobuf:"bytes,7,opt,name=health_check,json=healthCheck,oneof"` // run the HealthCheckProgram, and respond when it has exited or timed out
+}
+
+type NodeCommand_FailureCheck struct {
+	FailureCheck *FailureCheck `protobuf:"bytes,8,opt,name=failure_check,json=failureCheck,oneof"`
+}
+
+type NodeCommand_Preflight struct {
+	Preflight *Launch `protobuf:"bytes,9,opt,name=preflight,oneof"` // run only the preflight check of this launch, which omits most fields
+}
+
+type NodeCommand_ResetGpu struct {
+	ResetGpu *GPUReset `protobuf:"bytes,10,opt,name=reset_gpu,json=resetGpu,oneof"`
+}
+
+type NodeCommand_Progress struct {
+	Progress *ProgressQuery `protobuf:"bytes,11,opt,name=progress,oneof"`
+}
+
+type NodeCommand_Inspect struct {
+	Inspect *InspectionRequest `protobuf:"bytes,12,opt,name=inspect,oneof"`
+}
+
+type NodeCommand_HangReport struct {
+	HangReport *HangReport `protobuf:"bytes,13,opt,name=hang_report,json=hangReport,oneof"`
+}
+
+type NodeCommand_Cache struct {
+	Cache *CacheCommand `protobuf:"bytes,14,opt,name=cache,oneof"`
+}
+
+type NodeCommand_ReadOutput struct {
+	ReadOutput *OutputRequest `protobuf:"bytes,15,opt,name=read_output,json=readOutput,oneof"`
+}
+
+type NodeCommand_UsageHistory struct {
+	UsageHistory *Attempt `protobuf:"bytes,16,opt,name=usage_history,json=usageHistory,oneof"` // return the usage of this attempt over time
+}
+
+type NodeCommand_HostCheck struct {
+	HostCheck []byte `protobuf:"bytes,17,opt,name=host_check,json=hostCheck,oneof"` // check the host for muster doctor; wire-encoded api.HostCheck
+}
+
+func (*NodeCommand_Ping) isNodeCommand_Command() {}
+
+func (*NodeCommand_ListSteps) isNodeCommand_Command() {}
+
+func (*NodeCommand_LogLevel) isNodeCommand_Command() {}
+
+func (*NodeCommand_LogJob) isNodeCommand_Command() {}
+
+func (*NodeCommand_ListGpus) isNodeCommand_Command() {}
+
+func (*NodeCommand_HealthCheck) isNodeCommand_Command() {}
+
+func (*NodeCommand_FailureCheck) isNodeCommand_Command() {}
+
+func (*NodeCommand_Preflight) isNodeCommand_Command() {}
+
+func (*NodeCommand_ResetGpu) isNodeCommand_Command() {}
+
+func (*NodeCommand_Progress) isNodeCommand_Command() {}
+
+func (*NodeCommand_Inspect) isNodeCommand_Command() {}
+
+func (*NodeCommand_HangReport) isNodeCommand_Command() {}
+
+func (*NodeCommand_Cache) isNodeCommand_Command() {}
+
+func (*NodeCommand_ReadOutput) isNodeCommand_Command() {}
+
+func (*NodeCommand_UsageHistory) isNodeCommand_Command() {}
+
+func (*NodeCommand_HostCheck) isNodeCommand_Command() {}
+
+// Empty is the argument of a command that needs none.
+type Empty struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Empty) Reset() {
+	*x = Empty{}
+	mi := &file_api_pb_muster_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Empty) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Empty) ProtoMessage() {}
+
+func (x *Empty) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Empty.ProtoReflect.Descriptor instead.
+func (*Empty) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+}
+
+// GPUReset asks a node to reset a GPU, which no job may be using.
+type GPUReset struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Device        string                 `protobuf:"bytes,1,opt,name=device" json:"device,omitempty"` // such as "gpu3"
+	TimeoutMs     int64                  `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs" json:"timeout_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GPUReset) Reset() {
+	*x = GPUReset{}
+	mi := &file_api_pb_muster_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GPUReset) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GPUReset) ProtoMessage() {}
+
+func (x *GPUReset) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GPUReset.ProtoReflect.Descriptor instead.
+func (*GPUReset) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *GPUReset) GetDevice() string {
+	if x != nil {
+		return x.Device
+	}
+	return ""
+}
+
+func (x *GPUReset) GetTimeoutMs() int64 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
 }
 
 // OutputRequest asks for a part of a job's output file, which is read with the given identity.
@@ -2740,7 +2973,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2752,7 +2985,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2765,7 +2998,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *OutputRequest) GetPath() []byte {
@@ -2823,7 +3056,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2835,7 +3068,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2848,7 +3081,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *OutputChunk) GetStatus() OutputChunk_Status {
@@ -2890,7 +3123,7 @@ type UsageHistory struct {
 
 func (x *UsageHistory) Reset() {
 	*x = UsageHistory{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +3135,7 @@ func (x *UsageHistory) String() string {
 func (*UsageHistory) ProtoMessage() {}
 
 func (x *UsageHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +3148,7 @@ func (x *UsageHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageHistory.ProtoReflect.Descriptor instead.
 func (*UsageHistory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UsageHistory) GetPoints() []*UsagePoint {
@@ -2947,7 +3180,7 @@ type UsagePoint struct {
 
 func (x *UsagePoint) Reset() {
 	*x = UsagePoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2959,7 +3192,7 @@ func (x *UsagePoint) String() string {
 func (*UsagePoint) ProtoMessage() {}
 
 func (x *UsagePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2972,7 +3205,7 @@ func (x *UsagePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsagePoint.ProtoReflect.Descriptor instead.
 func (*UsagePoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UsagePoint) GetAgeMs() int64 {
@@ -3031,7 +3264,7 @@ type DeviceUsage struct {
 
 func (x *DeviceUsage) Reset() {
 	*x = DeviceUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3043,7 +3276,7 @@ func (x *DeviceUsage) String() string {
 func (*DeviceUsage) ProtoMessage() {}
 
 func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3056,7 +3289,7 @@ func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceUsage.ProtoReflect.Descriptor instead.
 func (*DeviceUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeviceUsage) GetGres() string {
@@ -3094,51 +3327,6 @@ func (x *DeviceUsage) GetTotalMemoryMb() uint32 {
 	return 0
 }
 
-// HostCheckCommand checks the node's host for muster doctor.
-type HostCheckCommand struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Request       []byte                 `protobuf:"bytes,1,opt,name=request" json:"request,omitempty"` // wire-encoded api.HostCheck
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *HostCheckCommand) Reset() {
-	*x = HostCheckCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *HostCheckCommand) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*HostCheckCommand) ProtoMessage() {}
-
-func (x *HostCheckCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use HostCheckCommand.ProtoReflect.Descriptor instead.
-func (*HostCheckCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
-}
-
-func (x *HostCheckCommand) GetRequest() []byte {
-	if x != nil {
-		return x.Request
-	}
-	return nil
-}
-
 // CacheCommand lists or prunes entries of the node's cache.
 type CacheCommand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3150,7 +3338,7 @@ type CacheCommand struct {
 
 func (x *CacheCommand) Reset() {
 	*x = CacheCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3350,7 @@ func (x *CacheCommand) String() string {
 func (*CacheCommand) ProtoMessage() {}
 
 func (x *CacheCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3363,7 @@ func (x *CacheCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
 func (*CacheCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CacheCommand) GetFilter() []byte {
@@ -3204,7 +3392,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3216,7 +3404,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3229,7 +3417,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -3248,27 +3436,32 @@ func (x *FailureCheck) GetAgeMs() int64 {
 
 // NodeCommandResult is a node's response to a NodeCommand.
 type NodeCommandResult struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	Id               uint64                 `protobuf:"varint,1,opt,name=id" json:"id,omitempty"`
-	Error            string                 `protobuf:"bytes,2,opt,name=error" json:"error,omitempty"` // empty on success
-	Steps            []*NodeStep            `protobuf:"bytes,3,rep,name=steps" json:"steps,omitempty"`
-	Lines            []*LogLine             `protobuf:"bytes,4,rep,name=lines" json:"lines,omitempty"`
-	Gpus             []byte                 `protobuf:"bytes,61,opt,name=gpus" json:"gpus,omitempty"`                                                 // wire-encoded api.GPUReadings
-	PreflightFailure string                 `protobuf:"bytes,43,opt,name=preflight_failure,json=preflightFailure" json:"preflight_failure,omitempty"` // why the node rejects the job; empty if the check passed
-	ResetError       string                 `protobuf:"bytes,44,opt,name=reset_error,json=resetError" json:"reset_error,omitempty"`                   // why the GPU could not be reset; empty on success
-	Progress         *ProgressStatus        `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
-	Inspection       *Inspection            `protobuf:"bytes,126,opt,name=inspection" json:"inspection,omitempty"`
-	Cache            []byte                 `protobuf:"bytes,160,opt,name=cache" json:"cache,omitempty"` // wire-encoded api.NodeCache
-	Output           *OutputChunk           `protobuf:"bytes,180,opt,name=output" json:"output,omitempty"`
-	UsageHistory     *UsageHistory          `protobuf:"bytes,181,opt,name=usage_history,json=usageHistory" json:"usage_history,omitempty"`
-	HostReport       []byte                 `protobuf:"bytes,235,opt,name=host_report,json=hostReport" json:"host_report,omitempty"` // wire-encoded api.HostReport
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id" json:"id,omitempty"`
+	Error string                 `protobuf:"bytes,2,opt,name=error" json:"error,omitempty"` // empty on success
+	// Absent on failure, and for commands that return nothing.
+	//
+	// Types that are valid to be assigned to Result:
+	//
+	//	*NodeCommandResult_Steps
+	//	*NodeCommandResult_Log
+	//	*NodeCommandResult_Gpus
+	//	*NodeCommandResult_PreflightFailure
+	//	*NodeCommandResult_ResetError
+	//	*NodeCommandResult_Progress
+	//	*NodeCommandResult_Inspection
+	//	*NodeCommandResult_Cache
+	//	*NodeCommandResult_Output
+	//	*NodeCommandResult_UsageHistory
+	//	*NodeCommandResult_HostReport
+	Result        isNodeCommandResult_Result `protobuf_oneof:"result"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3280,7 +3473,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3293,7 +3486,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -3310,79 +3503,268 @@ func (x *NodeCommandResult) GetError() string {
 	return ""
 }
 
-func (x *NodeCommandResult) GetSteps() []*NodeStep {
+func (x *NodeCommandResult) GetResult() isNodeCommandResult_Result {
 	if x != nil {
-		return x.Steps
+		return x.Result
 	}
 	return nil
 }
 
-func (x *NodeCommandResult) GetLines() []*LogLine {
+func (x *NodeCommandResult) GetSteps() *NodeSteps {
 	if x != nil {
-		return x.Lines
+		if x, ok := x.Result.(*NodeCommandResult_Steps); ok {
+			return x.Steps
+		}
+	}
+	return nil
+}
+
+func (x *NodeCommandResult) GetLog() *LogLines {
+	if x != nil {
+		if x, ok := x.Result.(*NodeCommandResult_Log); ok {
+			return x.Log
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommandResult) GetGpus() []byte {
 	if x != nil {
-		return x.Gpus
+		if x, ok := x.Result.(*NodeCommandResult_Gpus); ok {
+			return x.Gpus
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommandResult) GetPreflightFailure() string {
 	if x != nil {
-		return x.PreflightFailure
+		if x, ok := x.Result.(*NodeCommandResult_PreflightFailure); ok {
+			return x.PreflightFailure
+		}
 	}
 	return ""
 }
 
 func (x *NodeCommandResult) GetResetError() string {
 	if x != nil {
-		return x.ResetError
+		if x, ok := x.Result.(*NodeCommandResult_ResetError); ok {
+			return x.ResetError
+		}
 	}
 	return ""
 }
 
 func (x *NodeCommandResult) GetProgress() *ProgressStatus {
 	if x != nil {
-		return x.Progress
+		if x, ok := x.Result.(*NodeCommandResult_Progress); ok {
+			return x.Progress
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommandResult) GetInspection() *Inspection {
 	if x != nil {
-		return x.Inspection
+		if x, ok := x.Result.(*NodeCommandResult_Inspection); ok {
+			return x.Inspection
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommandResult) GetCache() []byte {
 	if x != nil {
-		return x.Cache
+		if x, ok := x.Result.(*NodeCommandResult_Cache); ok {
+			return x.Cache
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommandResult) GetOutput() *OutputChunk {
 	if x != nil {
-		return x.Output
+		if x, ok := x.Result.(*NodeCommandResult_Output); ok {
+			return x.Output
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommandResult) GetUsageHistory() *UsageHistory {
 	if x != nil {
-		return x.UsageHistory
+		if x, ok := x.Result.(*NodeCommandResult_UsageHistory); ok {
+			return x.UsageHistory
+		}
 	}
 	return nil
 }
 
 func (x *NodeCommandResult) GetHostReport() []byte {
 	if x != nil {
-		return x.HostReport
+		if x, ok := x.Result.(*NodeCommandResult_HostReport); ok {
+			return x.HostReport
+		}
+	}
+	return nil
+}
+
+type isNodeCommandResult_Result interface {
+	isNodeCommandResult_Result()
+}
+
+type NodeCommandResult_Steps struct {
+	Steps *NodeSteps `protobuf:"bytes,3,opt,name=steps,oneof"`
+}
+
+type NodeCommandResult_Log struct {
+	Log *LogLines `protobuf:"bytes,4,opt,name=log,oneof"`
+}
+
+type NodeCommandResult_Gpus struct {
+	Gpus []byte `protobuf:"bytes,5,opt,name=gpus,oneof"` // wire-encoded api.GPUReadings
+}
+
+type NodeCommandResult_PreflightFailure struct {
+	PreflightFailure string `protobuf:"bytes,6,opt,name=preflight_failure,json=preflightFailure,oneof"` // why the node rejects the job; absent if the check passed
+}
+
+type NodeCommandResult_ResetError struct {
+	ResetError string `protobuf:"bytes,7,opt,name=reset_error,json=resetError,oneof"` // why the GPU could not be reset; absent on success
+}
+
+type NodeCommandResult_Progress struct {
+	Progress *ProgressStatus `protobuf:"bytes,8,opt,name=progress,oneof"`
+}
+
+type NodeCommandResult_Inspection struct {
+	Inspection *Inspection `protobuf:"bytes,9,opt,name=inspection,oneof"`
+}
+
+type NodeCommandResult_Cache struct {
+	Cache []byte `protobuf:"bytes,10,opt,name=cache,oneof"` // wire-encoded api.NodeCache
+}
+
+type NodeCommandResult_Output struct {
+	Output *OutputChunk `protobuf:"bytes,11,opt,name=output,oneof"`
+}
+
+type NodeCommandResult_UsageHistory struct {
+	UsageHistory *UsageHistory `protobuf:"bytes,12,opt,name=usage_history,json=usageHistory,oneof"`
+}
+
+type NodeCommandResult_HostReport struct {
+	HostReport []byte `protobuf:"bytes,13,opt,name=host_report,json=hostReport,oneof"` // wire-encoded api.HostReport
+}
+
+func (*NodeCommandResult_Steps) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_Log) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_Gpus) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_PreflightFailure) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_ResetError) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_Progress) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_Inspection) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_Cache) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_Output) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_UsageHistory) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_HostReport) isNodeCommandResult_Result() {}
+
+// NodeSteps lists the steps on a node.
+type NodeSteps struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Steps         []*NodeStep            `protobuf:"bytes,1,rep,name=steps" json:"steps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeSteps) Reset() {
+	*x = NodeSteps{}
+	mi := &file_api_pb_muster_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeSteps) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeSteps) ProtoMessage() {}
+
+func (x *NodeSteps) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeSteps.ProtoReflect.Descriptor instead.
+func (*NodeSteps) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *NodeSteps) GetSteps() []*NodeStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+// LogLines is a part of a daemon's log.
+type LogLines struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lines         []*LogLine             `protobuf:"bytes,1,rep,name=lines" json:"lines,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogLines) Reset() {
+	*x = LogLines{}
+	mi := &file_api_pb_muster_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogLines) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogLines) ProtoMessage() {}
+
+func (x *LogLines) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
+func (*LogLines) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *LogLines) GetLines() []*LogLine {
+	if x != nil {
+		return x.Lines
 	}
 	return nil
 }
@@ -3398,7 +3780,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3410,7 +3792,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3423,7 +3805,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -3452,7 +3834,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3846,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3859,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -3514,7 +3896,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +3908,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +3921,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -3581,7 +3963,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3593,7 +3975,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3606,7 +3988,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Inspection) GetText() []byte {
@@ -3636,7 +4018,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3648,7 +4030,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3661,7 +4043,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -3704,7 +4086,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3716,7 +4098,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3729,7 +4111,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -3764,7 +4146,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3776,7 +4158,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3789,7 +4171,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -3819,7 +4201,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3831,7 +4213,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3844,7 +4226,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -3888,7 +4270,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4282,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4295,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -3947,45 +4329,18 @@ func (x *Process) GetLocalId() uint32 {
 // NodeConfig holds the settings that a node needs. The leader sends it before the
 // first DesiredState and again whenever the configuration changes.
 type NodeConfig struct {
-	state                  protoimpl.MessageState `protogen:"open.v1"`
-	HeartbeatMs            uint32                 `protobuf:"varint,1,opt,name=heartbeat_ms,json=heartbeatMs" json:"heartbeat_ms,omitempty"`
-	KillWaitS              uint32                 `protobuf:"varint,2,opt,name=kill_wait_s,json=killWaitS" json:"kill_wait_s,omitempty"`
-	Cluster                string                 `protobuf:"bytes,3,opt,name=cluster" json:"cluster,omitempty"`
-	SamplingS              uint32                 `protobuf:"varint,5,opt,name=sampling_s,json=samplingS" json:"sampling_s,omitempty"`
-	UnkillableStepTimeoutS uint32                 `protobuf:"varint,85,opt,name=unkillable_step_timeout_s,json=unkillableStepTimeoutS" json:"unkillable_step_timeout_s,omitempty"`
-	UnkillableStepProgram  string                 `protobuf:"bytes,86,opt,name=unkillable_step_program,json=unkillableStepProgram" json:"unkillable_step_program,omitempty"`
-	HealthCheckProgram     string                 `protobuf:"bytes,43,opt,name=health_check_program,json=healthCheckProgram" json:"health_check_program,omitempty"`
-	HealthCheckTimeoutS    uint32                 `protobuf:"varint,44,opt,name=health_check_timeout_s,json=healthCheckTimeoutS" json:"health_check_timeout_s,omitempty"`
-	OpenDevices            bool                   `protobuf:"varint,6,opt,name=open_devices,json=openDevices" json:"open_devices,omitempty"`   // jobs may open devices that are not allocated to them
-	SharedNics             bool                   `protobuf:"varint,165,opt,name=shared_nics,json=sharedNics" json:"shared_nics,omitempty"`    // jobs may open the fabric NICs of GPUs that they do not hold
-	Devices                []*Device              `protobuf:"bytes,7,rep,name=devices" json:"devices,omitempty"`                               // devices that cluster.toml declares for the node
-	NicVariables           []string               `protobuf:"bytes,8,rep,name=nic_variables,json=nicVariables" json:"nic_variables,omitempty"` // environment variables that list the NICs near a job's GPUs
-	Serial                 uint64                 `protobuf:"varint,9,opt,name=serial" json:"serial,omitempty"`                                // serial number of the configuration
-	ScratchDir             string                 `protobuf:"bytes,10,opt,name=scratch_dir,json=scratchDir" json:"scratch_dir,omitempty"`      // parent of the per-job directories; empty if there are none
-	// The node's path from the top of the network topology, and the kind of each element
-	// (SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN).
-	TopologyAddress string `protobuf:"bytes,11,opt,name=topology_address,json=topologyAddress" json:"topology_address,omitempty"`
-	TopologyPattern string `protobuf:"bytes,12,opt,name=topology_pattern,json=topologyPattern" json:"topology_pattern,omitempty"`
-	NicRoles        []*NIC `protobuf:"bytes,13,rep,name=nic_roles,json=nicRoles" json:"nic_roles,omitempty"` // as declared in cluster.toml
-	// Page sizes, in bytes, for which jobs are limited to their allocated huge pages.
-	HugePageSizes []uint64 `protobuf:"varint,14,rep,packed,name=huge_page_sizes,json=hugePageSizes" json:"huge_page_sizes,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Serial   uint64                 `protobuf:"varint,1,opt,name=serial" json:"serial,omitempty"`    // serial number of the configuration
+	Settings []byte                 `protobuf:"bytes,2,opt,name=settings" json:"settings,omitempty"` // wire-encoded settings.Node
 	// One entry per controller: its comma-separated addresses, most preferred first.
-	ControllerAddresses []string `protobuf:"bytes,15,rep,name=controller_addresses,json=controllerAddresses" json:"controller_addresses,omitempty"`
-	Health              []byte   `protobuf:"bytes,16,opt,name=health" json:"health,omitempty"`                                          // wire-encoded health.NodeConfig
-	SignalChildren      bool     `protobuf:"varint,70,opt,name=signal_children,json=signalChildren" json:"signal_children,omitempty"`   // SignalChildrenProcesses
-	GpuMonitor          []string `protobuf:"bytes,30,rep,name=gpu_monitor,json=gpuMonitor" json:"gpu_monitor,omitempty"`                // command line of the GPU monitor, from cluster.toml
-	DeclaresGres        bool     `protobuf:"varint,32,opt,name=declares_gres,json=declaresGres" json:"declares_gres,omitempty"`         // cluster.toml declares GRES for the node
-	PrivateJobs         bool     `protobuf:"varint,31,opt,name=private_jobs,json=privateJobs" json:"private_jobs,omitempty"`            // private_data includes jobs
-	NoMetrics           bool     `protobuf:"varint,33,opt,name=no_metrics,json=noMetrics" json:"no_metrics,omitempty"`                  // the node must refuse Prometheus scrapes
-	SendUserSignal      bool     `protobuf:"varint,71,opt,name=send_user_signal,json=sendUserSignal" json:"send_user_signal,omitempty"` // PreemptParameters=send_user_signal
-	Cache               *Cache   `protobuf:"bytes,151,opt,name=cache" json:"cache,omitempty"`                                           // absent if the site uses the defaults
+	ControllerAddresses []string `protobuf:"bytes,3,rep,name=controller_addresses,json=controllerAddresses" json:"controller_addresses,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3997,7 +4352,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4010,91 +4365,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
-}
-
-func (x *NodeConfig) GetHeartbeatMs() uint32 {
-	if x != nil {
-		return x.HeartbeatMs
-	}
-	return 0
-}
-
-func (x *NodeConfig) GetKillWaitS() uint32 {
-	if x != nil {
-		return x.KillWaitS
-	}
-	return 0
-}
-
-func (x *NodeConfig) GetCluster() string {
-	if x != nil {
-		return x.Cluster
-	}
-	return ""
-}
-
-func (x *NodeConfig) GetSamplingS() uint32 {
-	if x != nil {
-		return x.SamplingS
-	}
-	return 0
-}
-
-func (x *NodeConfig) GetUnkillableStepTimeoutS() uint32 {
-	if x != nil {
-		return x.UnkillableStepTimeoutS
-	}
-	return 0
-}
-
-func (x *NodeConfig) GetUnkillableStepProgram() string {
-	if x != nil {
-		return x.UnkillableStepProgram
-	}
-	return ""
-}
-
-func (x *NodeConfig) GetHealthCheckProgram() string {
-	if x != nil {
-		return x.HealthCheckProgram
-	}
-	return ""
-}
-
-func (x *NodeConfig) GetHealthCheckTimeoutS() uint32 {
-	if x != nil {
-		return x.HealthCheckTimeoutS
-	}
-	return 0
-}
-
-func (x *NodeConfig) GetOpenDevices() bool {
-	if x != nil {
-		return x.OpenDevices
-	}
-	return false
-}
-
-func (x *NodeConfig) GetSharedNics() bool {
-	if x != nil {
-		return x.SharedNics
-	}
-	return false
-}
-
-func (x *NodeConfig) GetDevices() []*Device {
-	if x != nil {
-		return x.Devices
-	}
-	return nil
-}
-
-func (x *NodeConfig) GetNicVariables() []string {
-	if x != nil {
-		return x.NicVariables
-	}
-	return nil
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NodeConfig) GetSerial() uint64 {
@@ -4104,37 +4375,9 @@ func (x *NodeConfig) GetSerial() uint64 {
 	return 0
 }
 
-func (x *NodeConfig) GetScratchDir() string {
+func (x *NodeConfig) GetSettings() []byte {
 	if x != nil {
-		return x.ScratchDir
-	}
-	return ""
-}
-
-func (x *NodeConfig) GetTopologyAddress() string {
-	if x != nil {
-		return x.TopologyAddress
-	}
-	return ""
-}
-
-func (x *NodeConfig) GetTopologyPattern() string {
-	if x != nil {
-		return x.TopologyPattern
-	}
-	return ""
-}
-
-func (x *NodeConfig) GetNicRoles() []*NIC {
-	if x != nil {
-		return x.NicRoles
-	}
-	return nil
-}
-
-func (x *NodeConfig) GetHugePageSizes() []uint64 {
-	if x != nil {
-		return x.HugePageSizes
+		return x.Settings
 	}
 	return nil
 }
@@ -4142,62 +4385,6 @@ func (x *NodeConfig) GetHugePageSizes() []uint64 {
 func (x *NodeConfig) GetControllerAddresses() []string {
 	if x != nil {
 		return x.ControllerAddresses
-	}
-	return nil
-}
-
-func (x *NodeConfig) GetHealth() []byte {
-	if x != nil {
-		return x.Health
-	}
-	return nil
-}
-
-func (x *NodeConfig) GetSignalChildren() bool {
-	if x != nil {
-		return x.SignalChildren
-	}
-	return false
-}
-
-func (x *NodeConfig) GetGpuMonitor() []string {
-	if x != nil {
-		return x.GpuMonitor
-	}
-	return nil
-}
-
-func (x *NodeConfig) GetDeclaresGres() bool {
-	if x != nil {
-		return x.DeclaresGres
-	}
-	return false
-}
-
-func (x *NodeConfig) GetPrivateJobs() bool {
-	if x != nil {
-		return x.PrivateJobs
-	}
-	return false
-}
-
-func (x *NodeConfig) GetNoMetrics() bool {
-	if x != nil {
-		return x.NoMetrics
-	}
-	return false
-}
-
-func (x *NodeConfig) GetSendUserSignal() bool {
-	if x != nil {
-		return x.SendUserSignal
-	}
-	return false
-}
-
-func (x *NodeConfig) GetCache() *Cache {
-	if x != nil {
-		return x.Cache
 	}
 	return nil
 }
@@ -4230,7 +4417,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4242,7 +4429,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4255,7 +4442,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -4375,7 +4562,7 @@ type DrainWarning struct {
 
 func (x *DrainWarning) Reset() {
 	*x = DrainWarning{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4387,7 +4574,7 @@ func (x *DrainWarning) String() string {
 func (*DrainWarning) ProtoMessage() {}
 
 func (x *DrainWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4400,7 +4587,7 @@ func (x *DrainWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
 func (*DrainWarning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DrainWarning) GetAttempt() *Attempt {
@@ -4436,7 +4623,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4448,7 +4635,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4461,7 +4648,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Lease) GetAttempt() *Attempt {
@@ -4493,7 +4680,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4505,7 +4692,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4518,7 +4705,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *NodeList) GetAttempt() *Attempt {
@@ -4567,7 +4754,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4579,7 +4766,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4592,7 +4779,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -4620,7 +4807,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4632,7 +4819,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4645,7 +4832,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -4674,7 +4861,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4686,7 +4873,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4699,7 +4886,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -4736,7 +4923,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4748,7 +4935,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4761,7 +4948,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -4800,7 +4987,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4812,7 +4999,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4825,7 +5012,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -4892,8 +5079,8 @@ type Launch struct {
 	StartMs   int64                  `protobuf:"varint,17,opt,name=start_ms,json=startMs" json:"start_ms,omitempty"`
 	// The node starts the attempt clock this far behind ToNode.leader_time_ms and advances it with
 	// its monotonic clock. start_ms and end_ms are on that clock.
-	ClockLagMs int64     `protobuf:"varint,23,opt,name=clock_lag_ms,json=clockLagMs" json:"clock_lag_ms,omitempty"`
-	Programs   *Programs `protobuf:"bytes,18,opt,name=programs" json:"programs,omitempty"` // absent if no prolog or epilog is configured
+	ClockLagMs int64  `protobuf:"varint,23,opt,name=clock_lag_ms,json=clockLagMs" json:"clock_lag_ms,omitempty"`
+	Settings   []byte `protobuf:"bytes,18,opt,name=settings" json:"settings,omitempty"` // wire-encoded settings.Launch
 	// Seconds that the attempt may run after the last acknowledged heartbeat before the
 	// node freezes it; 0 means no limit.
 	LeaseS  uint32   `protobuf:"varint,19,opt,name=lease_s,json=leaseS" json:"lease_s,omitempty"`
@@ -4906,16 +5093,13 @@ type Launch struct {
 	Preflight        *Preflight     `protobuf:"bytes,43,opt,name=preflight" json:"preflight,omitempty"`                                        // if set, the node checks itself before it prepares anything
 	Progress         *ProgressWatch `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`                                         // absent if the node need not watch the job
 	CheckpointSignal *WarningSignal `protobuf:"bytes,135,opt,name=checkpoint_signal,json=checkpointSignal" json:"checkpoint_signal,omitempty"` // --checkpoint-signal; its number is 0 for "none"
-	Containers       *Containers    `protobuf:"bytes,150,opt,name=containers" json:"containers,omitempty"`                                     // absent if the site uses the defaults
-	Cache            *Cache         `protobuf:"bytes,151,opt,name=cache" json:"cache,omitempty"`                                               // absent if the site uses the defaults
-	NoX11            bool           `protobuf:"varint,152,opt,name=no_x11,json=noX11" json:"no_x11,omitempty"`                                 // the site does not allow steps to forward a display
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4927,7 +5111,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4940,7 +5124,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -5069,9 +5253,9 @@ func (x *Launch) GetClockLagMs() int64 {
 	return 0
 }
 
-func (x *Launch) GetPrograms() *Programs {
+func (x *Launch) GetSettings() []byte {
 	if x != nil {
-		return x.Programs
+		return x.Settings
 	}
 	return nil
 }
@@ -5123,250 +5307,6 @@ func (x *Launch) GetCheckpointSignal() *WarningSignal {
 		return x.CheckpointSignal
 	}
 	return nil
-}
-
-func (x *Launch) GetContainers() *Containers {
-	if x != nil {
-		return x.Containers
-	}
-	return nil
-}
-
-func (x *Launch) GetCache() *Cache {
-	if x != nil {
-		return x.Cache
-	}
-	return nil
-}
-
-func (x *Launch) GetNoX11() bool {
-	if x != nil {
-		return x.NoX11
-	}
-	return false
-}
-
-// Containers holds the site's settings for containers; see partition.Containers.
-type Containers struct {
-	state              protoimpl.MessageState `protogen:"open.v1"`
-	NoMountHome        bool                   `protobuf:"varint,1,opt,name=no_mount_home,json=noMountHome" json:"no_mount_home,omitempty"`
-	RemapRoot          bool                   `protobuf:"varint,2,opt,name=remap_root,json=remapRoot" json:"remap_root,omitempty"`
-	ReadOnly           bool                   `protobuf:"varint,3,opt,name=read_only,json=readOnly" json:"read_only,omitempty"`
-	Mounts             []*ContainerMount      `protobuf:"bytes,4,rep,name=mounts" json:"mounts,omitempty"`
-	CdiDirs            []string               `protobuf:"bytes,5,rep,name=cdi_dirs,json=cdiDirs" json:"cdi_dirs,omitempty"`
-	InsecureRegistries []string               `protobuf:"bytes,6,rep,name=insecure_registries,json=insecureRegistries" json:"insecure_registries,omitempty"`
-	Disabled           bool                   `protobuf:"varint,7,opt,name=disabled" json:"disabled,omitempty"` // the site does not allow containers
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
-}
-
-func (x *Containers) Reset() {
-	*x = Containers{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Containers) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Containers) ProtoMessage() {}
-
-func (x *Containers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Containers.ProtoReflect.Descriptor instead.
-func (*Containers) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
-}
-
-func (x *Containers) GetNoMountHome() bool {
-	if x != nil {
-		return x.NoMountHome
-	}
-	return false
-}
-
-func (x *Containers) GetRemapRoot() bool {
-	if x != nil {
-		return x.RemapRoot
-	}
-	return false
-}
-
-func (x *Containers) GetReadOnly() bool {
-	if x != nil {
-		return x.ReadOnly
-	}
-	return false
-}
-
-func (x *Containers) GetMounts() []*ContainerMount {
-	if x != nil {
-		return x.Mounts
-	}
-	return nil
-}
-
-func (x *Containers) GetCdiDirs() []string {
-	if x != nil {
-		return x.CdiDirs
-	}
-	return nil
-}
-
-func (x *Containers) GetInsecureRegistries() []string {
-	if x != nil {
-		return x.InsecureRegistries
-	}
-	return nil
-}
-
-func (x *Containers) GetDisabled() bool {
-	if x != nil {
-		return x.Disabled
-	}
-	return false
-}
-
-// ContainerMount is a mount in every container; see job.ContainerMount.
-type ContainerMount struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Source        string                 `protobuf:"bytes,1,opt,name=source" json:"source,omitempty"`
-	Target        string                 `protobuf:"bytes,2,opt,name=target" json:"target,omitempty"`
-	Flags         []string               `protobuf:"bytes,3,rep,name=flags" json:"flags,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ContainerMount) Reset() {
-	*x = ContainerMount{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ContainerMount) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ContainerMount) ProtoMessage() {}
-
-func (x *ContainerMount) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ContainerMount.ProtoReflect.Descriptor instead.
-func (*ContainerMount) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
-}
-
-func (x *ContainerMount) GetSource() string {
-	if x != nil {
-		return x.Source
-	}
-	return ""
-}
-
-func (x *ContainerMount) GetTarget() string {
-	if x != nil {
-		return x.Target
-	}
-	return ""
-}
-
-func (x *ContainerMount) GetFlags() []string {
-	if x != nil {
-		return x.Flags
-	}
-	return nil
-}
-
-// Cache configures the node's cache of images and datasets; see partition.Cache.
-type Cache struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Dir           string                 `protobuf:"bytes,1,opt,name=dir" json:"dir,omitempty"`
-	SizeMb        uint64                 `protobuf:"varint,2,opt,name=size_mb,json=sizeMb" json:"size_mb,omitempty"`
-	SharedDir     string                 `protobuf:"bytes,3,opt,name=shared_dir,json=sharedDir" json:"shared_dir,omitempty"`
-	SharedSizeMb  uint64                 `protobuf:"varint,4,opt,name=shared_size_mb,json=sharedSizeMb" json:"shared_size_mb,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Cache) Reset() {
-	*x = Cache{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Cache) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Cache) ProtoMessage() {}
-
-func (x *Cache) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Cache.ProtoReflect.Descriptor instead.
-func (*Cache) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
-}
-
-func (x *Cache) GetDir() string {
-	if x != nil {
-		return x.Dir
-	}
-	return ""
-}
-
-func (x *Cache) GetSizeMb() uint64 {
-	if x != nil {
-		return x.SizeMb
-	}
-	return 0
-}
-
-func (x *Cache) GetSharedDir() string {
-	if x != nil {
-		return x.SharedDir
-	}
-	return ""
-}
-
-func (x *Cache) GetSharedSizeMb() uint64 {
-	if x != nil {
-		return x.SharedSizeMb
-	}
-	return 0
 }
 
 // ProgressWatch asks a node to observe a job's signs of progress.
@@ -5760,83 +5700,6 @@ func (x *Copy) GetTo() string {
 	return ""
 }
 
-// Programs holds the paths of the configured prologs and epilogs; empty means none.
-type Programs struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Prolog        []string               `protobuf:"bytes,1,rep,name=prolog" json:"prolog,omitempty"` // glob patterns
-	Epilog        []string               `protobuf:"bytes,2,rep,name=epilog" json:"epilog,omitempty"`
-	TimeoutS      uint32                 `protobuf:"varint,3,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"`      // for each run
-	TaskProlog    string                 `protobuf:"bytes,4,opt,name=task_prolog,json=taskProlog" json:"task_prolog,omitempty"` // runs before each task and batch script, as the job's user
-	TaskEpilog    string                 `protobuf:"bytes,5,opt,name=task_epilog,json=taskEpilog" json:"task_epilog,omitempty"` // runs after them
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Programs) Reset() {
-	*x = Programs{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Programs) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Programs) ProtoMessage() {}
-
-func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Programs.ProtoReflect.Descriptor instead.
-func (*Programs) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
-}
-
-func (x *Programs) GetProlog() []string {
-	if x != nil {
-		return x.Prolog
-	}
-	return nil
-}
-
-func (x *Programs) GetEpilog() []string {
-	if x != nil {
-		return x.Epilog
-	}
-	return nil
-}
-
-func (x *Programs) GetTimeoutS() uint32 {
-	if x != nil {
-		return x.TimeoutS
-	}
-	return 0
-}
-
-func (x *Programs) GetTaskProlog() string {
-	if x != nil {
-		return x.TaskProlog
-	}
-	return ""
-}
-
-func (x *Programs) GetTaskEpilog() string {
-	if x != nil {
-		return x.TaskEpilog
-	}
-	return ""
-}
-
 // JobInfo holds the attributes of a job that are the same on all of its nodes.
 type JobInfo struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -5870,7 +5733,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5882,7 +5745,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5895,7 +5758,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -6075,7 +5938,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6087,7 +5950,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6100,7 +5963,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -6166,7 +6029,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6178,7 +6041,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6191,7 +6054,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -6235,7 +6098,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6110,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6123,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -6307,7 +6170,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6319,7 +6182,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6332,7 +6195,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -6397,7 +6260,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6409,7 +6272,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6422,7 +6285,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -6465,7 +6328,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6477,7 +6340,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6490,7 +6353,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -6531,7 +6394,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6543,7 +6406,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6556,7 +6419,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -6631,7 +6494,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6643,7 +6506,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6656,7 +6519,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -6705,7 +6568,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6717,7 +6580,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6730,7 +6593,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -6758,7 +6621,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6770,7 +6633,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6783,7 +6646,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -7016,29 +6879,36 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xd6\x05\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\x9b\x06\n" +
 	"\vNodeCommand\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
+	"\x04ping\x18\x02 \x01(\v2\r.muster.EmptyH\x00R\x04ping\x12.\n" +
 	"\n" +
-	"list_steps\x18\x02 \x01(\bR\tlistSteps\x12\x1b\n" +
-	"\tlog_level\x18\x03 \x01(\tR\blogLevel\x12\x17\n" +
-	"\alog_job\x18\x04 \x01(\rR\x06logJob\x12\x1b\n" +
-	"\tlist_gpus\x18= \x01(\bR\blistGpus\x12!\n" +
-	"\fhealth_check\x18+ \x01(\bR\vhealthCheck\x129\n" +
-	"\rfailure_check\x18x \x01(\v2\x14.muster.FailureCheckR\ffailureCheck\x12,\n" +
-	"\tpreflight\x18, \x01(\v2\x0e.muster.LaunchR\tpreflight\x12\x1b\n" +
-	"\treset_gpu\x18- \x01(\tR\bresetGpu\x12(\n" +
-	"\x10reset_timeout_ms\x18. \x01(\x03R\x0eresetTimeoutMs\x121\n" +
-	"\bprogress\x18} \x01(\v2\x15.muster.ProgressQueryR\bprogress\x123\n" +
-	"\ainspect\x18~ \x01(\v2\x19.muster.InspectionRequestR\ainspect\x123\n" +
-	"\vhang_report\x18\x7f \x01(\v2\x12.muster.HangReportR\n" +
-	"hangReport\x12+\n" +
-	"\x05cache\x18\xa0\x01 \x01(\v2\x14.muster.CacheCommandR\x05cache\x127\n" +
-	"\vread_output\x18\xb4\x01 \x01(\v2\x15.muster.OutputRequestR\n" +
-	"readOutput\x125\n" +
-	"\rusage_history\x18\xb5\x01 \x01(\v2\x0f.muster.AttemptR\fusageHistory\x128\n" +
+	"list_steps\x18\x03 \x01(\v2\r.muster.EmptyH\x00R\tlistSteps\x12\x1d\n" +
+	"\tlog_level\x18\x04 \x01(\tH\x00R\blogLevel\x12\x19\n" +
+	"\alog_job\x18\x05 \x01(\rH\x00R\x06logJob\x12,\n" +
+	"\tlist_gpus\x18\x06 \x01(\v2\r.muster.EmptyH\x00R\blistGpus\x122\n" +
+	"\fhealth_check\x18\a \x01(\v2\r.muster.EmptyH\x00R\vhealthCheck\x12;\n" +
+	"\rfailure_check\x18\b \x01(\v2\x14.muster.FailureCheckH\x00R\ffailureCheck\x12.\n" +
+	"\tpreflight\x18\t \x01(\v2\x0e.muster.LaunchH\x00R\tpreflight\x12/\n" +
+	"\treset_gpu\x18\n" +
+	" \x01(\v2\x10.muster.GPUResetH\x00R\bresetGpu\x123\n" +
+	"\bprogress\x18\v \x01(\v2\x15.muster.ProgressQueryH\x00R\bprogress\x125\n" +
+	"\ainspect\x18\f \x01(\v2\x19.muster.InspectionRequestH\x00R\ainspect\x125\n" +
+	"\vhang_report\x18\r \x01(\v2\x12.muster.HangReportH\x00R\n" +
+	"hangReport\x12,\n" +
+	"\x05cache\x18\x0e \x01(\v2\x14.muster.CacheCommandH\x00R\x05cache\x128\n" +
+	"\vread_output\x18\x0f \x01(\v2\x15.muster.OutputRequestH\x00R\n" +
+	"readOutput\x126\n" +
+	"\rusage_history\x18\x10 \x01(\v2\x0f.muster.AttemptH\x00R\fusageHistory\x12\x1f\n" +
 	"\n" +
-	"host_check\x18\xeb\x01 \x01(\v2\x18.muster.HostCheckCommandR\thostCheck\"\x8d\x01\n" +
+	"host_check\x18\x11 \x01(\fH\x00R\thostCheckB\t\n" +
+	"\acommand\"\a\n" +
+	"\x05Empty\"A\n" +
+	"\bGPUReset\x12\x16\n" +
+	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\x02 \x01(\x03R\ttimeoutMs\"\x8d\x01\n" +
 	"\rOutputRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
@@ -7074,33 +6944,37 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x18\n" +
 	"\apercent\x18\x03 \x01(\rR\apercent\x12\x1b\n" +
 	"\tmemory_mb\x18\x04 \x01(\rR\bmemoryMb\x12&\n" +
-	"\x0ftotal_memory_mb\x18\x05 \x01(\rR\rtotalMemoryMb\",\n" +
-	"\x10HostCheckCommand\x12\x18\n" +
-	"\arequest\x18\x01 \x01(\fR\arequest\"<\n" +
+	"\x0ftotal_memory_mb\x18\x05 \x01(\rR\rtotalMemoryMb\"<\n" +
 	"\fCacheCommand\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\fR\x06filter\x12\x14\n" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\"P\n" +
 	"\fFailureCheck\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xf5\x03\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\x8f\x04\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\x12&\n" +
-	"\x05steps\x18\x03 \x03(\v2\x10.muster.NodeStepR\x05steps\x12%\n" +
-	"\x05lines\x18\x04 \x03(\v2\x0f.muster.LogLineR\x05lines\x12\x12\n" +
-	"\x04gpus\x18= \x01(\fR\x04gpus\x12+\n" +
-	"\x11preflight_failure\x18+ \x01(\tR\x10preflightFailure\x12\x1f\n" +
-	"\vreset_error\x18, \x01(\tR\n" +
-	"resetError\x122\n" +
-	"\bprogress\x18} \x01(\v2\x16.muster.ProgressStatusR\bprogress\x122\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12)\n" +
+	"\x05steps\x18\x03 \x01(\v2\x11.muster.NodeStepsH\x00R\x05steps\x12$\n" +
+	"\x03log\x18\x04 \x01(\v2\x10.muster.LogLinesH\x00R\x03log\x12\x14\n" +
+	"\x04gpus\x18\x05 \x01(\fH\x00R\x04gpus\x12-\n" +
+	"\x11preflight_failure\x18\x06 \x01(\tH\x00R\x10preflightFailure\x12!\n" +
+	"\vreset_error\x18\a \x01(\tH\x00R\n" +
+	"resetError\x124\n" +
+	"\bprogress\x18\b \x01(\v2\x16.muster.ProgressStatusH\x00R\bprogress\x124\n" +
 	"\n" +
-	"inspection\x18~ \x01(\v2\x12.muster.InspectionR\n" +
-	"inspection\x12\x15\n" +
-	"\x05cache\x18\xa0\x01 \x01(\fR\x05cache\x12,\n" +
-	"\x06output\x18\xb4\x01 \x01(\v2\x13.muster.OutputChunkR\x06output\x12:\n" +
-	"\rusage_history\x18\xb5\x01 \x01(\v2\x14.muster.UsageHistoryR\fusageHistory\x12 \n" +
-	"\vhost_report\x18\xeb\x01 \x01(\fR\n" +
-	"hostReport\"Z\n" +
+	"inspection\x18\t \x01(\v2\x12.muster.InspectionH\x00R\n" +
+	"inspection\x12\x16\n" +
+	"\x05cache\x18\n" +
+	" \x01(\fH\x00R\x05cache\x12-\n" +
+	"\x06output\x18\v \x01(\v2\x13.muster.OutputChunkH\x00R\x06output\x12;\n" +
+	"\rusage_history\x18\f \x01(\v2\x14.muster.UsageHistoryH\x00R\fusageHistory\x12!\n" +
+	"\vhost_report\x18\r \x01(\fH\x00R\n" +
+	"hostReportB\b\n" +
+	"\x06result\"3\n" +
+	"\tNodeSteps\x12&\n" +
+	"\x05steps\x18\x01 \x03(\v2\x10.muster.NodeStepR\x05steps\"1\n" +
+	"\bLogLines\x12%\n" +
+	"\x05lines\x18\x01 \x03(\v2\x0f.muster.LogLineR\x05lines\"Z\n" +
 	"\rProgressQuery\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x1e\n" +
 	"\n" +
@@ -7144,42 +7018,12 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x19\n" +
-	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\xa9\b\n" +
+	"\blocal_id\x18\x04 \x01(\rR\alocalId\"s\n" +
 	"\n" +
-	"NodeConfig\x12!\n" +
-	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
-	"\vkill_wait_s\x18\x02 \x01(\rR\tkillWaitS\x12\x18\n" +
-	"\acluster\x18\x03 \x01(\tR\acluster\x12\x1d\n" +
-	"\n" +
-	"sampling_s\x18\x05 \x01(\rR\tsamplingS\x129\n" +
-	"\x19unkillable_step_timeout_s\x18U \x01(\rR\x16unkillableStepTimeoutS\x126\n" +
-	"\x17unkillable_step_program\x18V \x01(\tR\x15unkillableStepProgram\x120\n" +
-	"\x14health_check_program\x18+ \x01(\tR\x12healthCheckProgram\x123\n" +
-	"\x16health_check_timeout_s\x18, \x01(\rR\x13healthCheckTimeoutS\x12!\n" +
-	"\fopen_devices\x18\x06 \x01(\bR\vopenDevices\x12 \n" +
-	"\vshared_nics\x18\xa5\x01 \x01(\bR\n" +
-	"sharedNics\x12(\n" +
-	"\adevices\x18\a \x03(\v2\x0e.muster.DeviceR\adevices\x12#\n" +
-	"\rnic_variables\x18\b \x03(\tR\fnicVariables\x12\x16\n" +
-	"\x06serial\x18\t \x01(\x04R\x06serial\x12\x1f\n" +
-	"\vscratch_dir\x18\n" +
-	" \x01(\tR\n" +
-	"scratchDir\x12)\n" +
-	"\x10topology_address\x18\v \x01(\tR\x0ftopologyAddress\x12)\n" +
-	"\x10topology_pattern\x18\f \x01(\tR\x0ftopologyPattern\x12(\n" +
-	"\tnic_roles\x18\r \x03(\v2\v.muster.NICR\bnicRoles\x12&\n" +
-	"\x0fhuge_page_sizes\x18\x0e \x03(\x04R\rhugePageSizes\x121\n" +
-	"\x14controller_addresses\x18\x0f \x03(\tR\x13controllerAddresses\x12\x16\n" +
-	"\x06health\x18\x10 \x01(\fR\x06health\x12'\n" +
-	"\x0fsignal_children\x18F \x01(\bR\x0esignalChildren\x12\x1f\n" +
-	"\vgpu_monitor\x18\x1e \x03(\tR\n" +
-	"gpuMonitor\x12#\n" +
-	"\rdeclares_gres\x18  \x01(\bR\fdeclaresGres\x12!\n" +
-	"\fprivate_jobs\x18\x1f \x01(\bR\vprivateJobs\x12\x1d\n" +
-	"\n" +
-	"no_metrics\x18! \x01(\bR\tnoMetrics\x12(\n" +
-	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignal\x12$\n" +
-	"\x05cache\x18\x97\x01 \x01(\v2\r.muster.CacheR\x05cacheJ\x04\b\x04\x10\x05\"\x8c\x05\n" +
+	"NodeConfig\x12\x16\n" +
+	"\x06serial\x18\x01 \x01(\x04R\x06serial\x12\x1a\n" +
+	"\bsettings\x18\x02 \x01(\fR\bsettings\x121\n" +
+	"\x14controller_addresses\x18\x03 \x03(\tR\x13controllerAddresses\"\x8c\x05\n" +
 	"\fDesiredState\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x121\n" +
@@ -7235,7 +7079,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
 	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x19\n" +
-	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\x9b\b\n" +
+	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\x96\a\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -7258,8 +7102,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06signal\x18\x10 \x01(\v2\x15.muster.WarningSignalR\x06signal\x12\x19\n" +
 	"\bstart_ms\x18\x11 \x01(\x03R\astartMs\x12 \n" +
 	"\fclock_lag_ms\x18\x17 \x01(\x03R\n" +
-	"clockLagMs\x12,\n" +
-	"\bprograms\x18\x12 \x01(\v2\x10.muster.ProgramsR\bprograms\x12\x17\n" +
+	"clockLagMs\x12\x1a\n" +
+	"\bsettings\x18\x12 \x01(\fR\bsettings\x12\x17\n" +
 	"\alease_s\x18\x13 \x01(\rR\x06leaseS\x12)\n" +
 	"\ascratch\x18\x14 \x01(\v2\x0f.muster.ScratchR\ascratch\x12\x1f\n" +
 	"\vprogram_env\x18K \x03(\fR\n" +
@@ -7267,32 +7111,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tnode_list\x18x \x01(\v2\x10.muster.NodeListR\bnodeList\x12/\n" +
 	"\tpreflight\x18+ \x01(\v2\x11.muster.PreflightR\tpreflight\x121\n" +
 	"\bprogress\x18} \x01(\v2\x15.muster.ProgressWatchR\bprogress\x12C\n" +
-	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\x123\n" +
-	"\n" +
-	"containers\x18\x96\x01 \x01(\v2\x12.muster.ContainersR\n" +
-	"containers\x12$\n" +
-	"\x05cache\x18\x97\x01 \x01(\v2\r.muster.CacheR\x05cache\x12\x16\n" +
-	"\x06no_x11\x18\x98\x01 \x01(\bR\x05noX11\"\x84\x02\n" +
-	"\n" +
-	"Containers\x12\"\n" +
-	"\rno_mount_home\x18\x01 \x01(\bR\vnoMountHome\x12\x1d\n" +
-	"\n" +
-	"remap_root\x18\x02 \x01(\bR\tremapRoot\x12\x1b\n" +
-	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12.\n" +
-	"\x06mounts\x18\x04 \x03(\v2\x16.muster.ContainerMountR\x06mounts\x12\x19\n" +
-	"\bcdi_dirs\x18\x05 \x03(\tR\acdiDirs\x12/\n" +
-	"\x13insecure_registries\x18\x06 \x03(\tR\x12insecureRegistries\x12\x1a\n" +
-	"\bdisabled\x18\a \x01(\bR\bdisabled\"V\n" +
-	"\x0eContainerMount\x12\x16\n" +
-	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
-	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +
-	"\x05flags\x18\x03 \x03(\tR\x05flags\"w\n" +
-	"\x05Cache\x12\x10\n" +
-	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x17\n" +
-	"\asize_mb\x18\x02 \x01(\x04R\x06sizeMb\x12\x1d\n" +
-	"\n" +
-	"shared_dir\x18\x03 \x01(\tR\tsharedDir\x12$\n" +
-	"\x0eshared_size_mb\x18\x04 \x01(\x04R\fsharedSizeMb\"\xd4\x01\n" +
+	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\"\xd4\x01\n" +
 	"\rProgressWatch\x12\x1b\n" +
 	"\ttimeout_s\x18\x01 \x01(\rR\btimeoutS\x12\x12\n" +
 	"\x04sign\x18\x02 \x01(\rR\x04sign\x12\x1d\n" +
@@ -7324,15 +7143,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\tR\aversion\"*\n" +
 	"\x04Copy\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\tR\x02to\"\x99\x01\n" +
-	"\bPrograms\x12\x16\n" +
-	"\x06prolog\x18\x01 \x03(\tR\x06prolog\x12\x16\n" +
-	"\x06epilog\x18\x02 \x03(\tR\x06epilog\x12\x1b\n" +
-	"\ttimeout_s\x18\x03 \x01(\rR\btimeoutS\x12\x1f\n" +
-	"\vtask_prolog\x18\x04 \x01(\tR\n" +
-	"taskProlog\x12\x1f\n" +
-	"\vtask_epilog\x18\x05 \x01(\tR\n" +
-	"taskEpilog\"\xc0\x05\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\"\xc0\x05\n" +
 	"\aJobInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
@@ -7456,7 +7267,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -7494,56 +7305,55 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*ToNode)(nil),             // 33: muster.ToNode
 	(*Revocation)(nil),         // 34: muster.Revocation
 	(*NodeCommand)(nil),        // 35: muster.NodeCommand
-	(*OutputRequest)(nil),      // 36: muster.OutputRequest
-	(*OutputChunk)(nil),        // 37: muster.OutputChunk
-	(*UsageHistory)(nil),       // 38: muster.UsageHistory
-	(*UsagePoint)(nil),         // 39: muster.UsagePoint
-	(*DeviceUsage)(nil),        // 40: muster.DeviceUsage
-	(*HostCheckCommand)(nil),   // 41: muster.HostCheckCommand
-	(*CacheCommand)(nil),       // 42: muster.CacheCommand
-	(*FailureCheck)(nil),       // 43: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 44: muster.NodeCommandResult
-	(*ProgressQuery)(nil),      // 45: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 46: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 47: muster.InspectionRequest
-	(*Inspection)(nil),         // 48: muster.Inspection
-	(*SuspectProcess)(nil),     // 49: muster.SuspectProcess
-	(*HangReport)(nil),         // 50: muster.HangReport
-	(*LogLine)(nil),            // 51: muster.LogLine
-	(*NodeStep)(nil),           // 52: muster.NodeStep
-	(*Process)(nil),            // 53: muster.Process
-	(*NodeConfig)(nil),         // 54: muster.NodeConfig
-	(*DesiredState)(nil),       // 55: muster.DesiredState
-	(*DrainWarning)(nil),       // 56: muster.DrainWarning
-	(*Lease)(nil),              // 57: muster.Lease
-	(*NodeList)(nil),           // 58: muster.NodeList
-	(*EpilogEnv)(nil),          // 59: muster.EpilogEnv
-	(*Reboot)(nil),             // 60: muster.Reboot
-	(*Notice)(nil),             // 61: muster.Notice
-	(*TimeLimit)(nil),          // 62: muster.TimeLimit
-	(*Termination)(nil),        // 63: muster.Termination
-	(*Launch)(nil),             // 64: muster.Launch
-	(*Containers)(nil),         // 65: muster.Containers
-	(*ContainerMount)(nil),     // 66: muster.ContainerMount
-	(*Cache)(nil),              // 67: muster.Cache
+	(*Empty)(nil),              // 36: muster.Empty
+	(*GPUReset)(nil),           // 37: muster.GPUReset
+	(*OutputRequest)(nil),      // 38: muster.OutputRequest
+	(*OutputChunk)(nil),        // 39: muster.OutputChunk
+	(*UsageHistory)(nil),       // 40: muster.UsageHistory
+	(*UsagePoint)(nil),         // 41: muster.UsagePoint
+	(*DeviceUsage)(nil),        // 42: muster.DeviceUsage
+	(*CacheCommand)(nil),       // 43: muster.CacheCommand
+	(*FailureCheck)(nil),       // 44: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 45: muster.NodeCommandResult
+	(*NodeSteps)(nil),          // 46: muster.NodeSteps
+	(*LogLines)(nil),           // 47: muster.LogLines
+	(*ProgressQuery)(nil),      // 48: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 49: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 50: muster.InspectionRequest
+	(*Inspection)(nil),         // 51: muster.Inspection
+	(*SuspectProcess)(nil),     // 52: muster.SuspectProcess
+	(*HangReport)(nil),         // 53: muster.HangReport
+	(*LogLine)(nil),            // 54: muster.LogLine
+	(*NodeStep)(nil),           // 55: muster.NodeStep
+	(*Process)(nil),            // 56: muster.Process
+	(*NodeConfig)(nil),         // 57: muster.NodeConfig
+	(*DesiredState)(nil),       // 58: muster.DesiredState
+	(*DrainWarning)(nil),       // 59: muster.DrainWarning
+	(*Lease)(nil),              // 60: muster.Lease
+	(*NodeList)(nil),           // 61: muster.NodeList
+	(*EpilogEnv)(nil),          // 62: muster.EpilogEnv
+	(*Reboot)(nil),             // 63: muster.Reboot
+	(*Notice)(nil),             // 64: muster.Notice
+	(*TimeLimit)(nil),          // 65: muster.TimeLimit
+	(*Termination)(nil),        // 66: muster.Termination
+	(*Launch)(nil),             // 67: muster.Launch
 	(*ProgressWatch)(nil),      // 68: muster.ProgressWatch
 	(*Preflight)(nil),          // 69: muster.Preflight
 	(*Scratch)(nil),            // 70: muster.Scratch
 	(*Staging)(nil),            // 71: muster.Staging
 	(*Dataset)(nil),            // 72: muster.Dataset
 	(*Copy)(nil),               // 73: muster.Copy
-	(*Programs)(nil),           // 74: muster.Programs
-	(*JobInfo)(nil),            // 75: muster.JobInfo
-	(*HetComponent)(nil),       // 76: muster.HetComponent
-	(*BatchScript)(nil),        // 77: muster.BatchScript
-	(*AllocatedNode)(nil),      // 78: muster.AllocatedNode
-	(*NodeResources)(nil),      // 79: muster.NodeResources
-	(*AllocatedGres)(nil),      // 80: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 81: muster.WarningSignal
-	(*Signal)(nil),             // 82: muster.Signal
-	(*RelayRequest)(nil),       // 83: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 84: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 85: muster.RelayReply
+	(*JobInfo)(nil),            // 74: muster.JobInfo
+	(*HetComponent)(nil),       // 75: muster.HetComponent
+	(*BatchScript)(nil),        // 76: muster.BatchScript
+	(*AllocatedNode)(nil),      // 77: muster.AllocatedNode
+	(*NodeResources)(nil),      // 78: muster.NodeResources
+	(*AllocatedGres)(nil),      // 79: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 80: muster.WarningSignal
+	(*Signal)(nil),             // 81: muster.Signal
+	(*RelayRequest)(nil),       // 82: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 83: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 84: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	34,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
@@ -7556,7 +7366,7 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	28,  // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
 	31,  // 8: muster.FromNode.report:type_name -> muster.Report
 	32,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	44,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	45,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
 	24,  // 11: muster.Hello.inventory:type_name -> muster.Inventory
 	27,  // 12: muster.Hello.running:type_name -> muster.Attempt
 	26,  // 13: muster.Inventory.devices:type_name -> muster.Device
@@ -7567,112 +7377,111 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	30,  // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
 	27,  // 19: muster.Report.attempt:type_name -> muster.Attempt
 	30,  // 20: muster.Report.usage:type_name -> muster.Usage
-	54,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
-	55,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	82,  // 23: muster.ToNode.signal:type_name -> muster.Signal
+	57,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
+	58,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
+	81,  // 23: muster.ToNode.signal:type_name -> muster.Signal
 	35,  // 24: muster.ToNode.command:type_name -> muster.NodeCommand
 	34,  // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	43,  // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	64,  // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
-	45,  // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	47,  // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	50,  // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	42,  // 31: muster.NodeCommand.cache:type_name -> muster.CacheCommand
-	36,  // 32: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
-	27,  // 33: muster.NodeCommand.usage_history:type_name -> muster.Attempt
-	41,  // 34: muster.NodeCommand.host_check:type_name -> muster.HostCheckCommand
-	0,   // 35: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	39,  // 36: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	40,  // 37: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	27,  // 38: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	52,  // 39: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
-	51,  // 40: muster.NodeCommandResult.lines:type_name -> muster.LogLine
-	46,  // 41: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	48,  // 42: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	37,  // 43: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	38,  // 44: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	27,  // 45: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	27,  // 46: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	49,  // 47: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	27,  // 48: muster.HangReport.attempt:type_name -> muster.Attempt
-	27,  // 49: muster.NodeStep.attempt:type_name -> muster.Attempt
-	53,  // 50: muster.NodeStep.processes:type_name -> muster.Process
-	26,  // 51: muster.NodeConfig.devices:type_name -> muster.Device
-	25,  // 52: muster.NodeConfig.nic_roles:type_name -> muster.NIC
-	67,  // 53: muster.NodeConfig.cache:type_name -> muster.Cache
-	64,  // 54: muster.DesiredState.launch:type_name -> muster.Launch
-	63,  // 55: muster.DesiredState.terminate:type_name -> muster.Termination
-	27,  // 56: muster.DesiredState.keep:type_name -> muster.Attempt
-	62,  // 57: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	27,  // 58: muster.DesiredState.suspend:type_name -> muster.Attempt
-	27,  // 59: muster.DesiredState.resume:type_name -> muster.Attempt
-	61,  // 60: muster.DesiredState.notices:type_name -> muster.Notice
-	27,  // 61: muster.DesiredState.begin:type_name -> muster.Attempt
-	60,  // 62: muster.DesiredState.reboot:type_name -> muster.Reboot
-	57,  // 63: muster.DesiredState.leases:type_name -> muster.Lease
-	58,  // 64: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	59,  // 65: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	56,  // 66: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	27,  // 67: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	27,  // 68: muster.Lease.attempt:type_name -> muster.Attempt
-	27,  // 69: muster.NodeList.attempt:type_name -> muster.Attempt
-	27,  // 70: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	27,  // 71: muster.Notice.attempt:type_name -> muster.Attempt
-	27,  // 72: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	27,  // 73: muster.Termination.attempt:type_name -> muster.Attempt
-	27,  // 74: muster.Launch.attempt:type_name -> muster.Attempt
-	75,  // 75: muster.Launch.info:type_name -> muster.JobInfo
-	77,  // 76: muster.Launch.script:type_name -> muster.BatchScript
-	78,  // 77: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	79,  // 78: muster.Launch.resources:type_name -> muster.NodeResources
-	81,  // 79: muster.Launch.signal:type_name -> muster.WarningSignal
-	74,  // 80: muster.Launch.programs:type_name -> muster.Programs
-	70,  // 81: muster.Launch.scratch:type_name -> muster.Scratch
-	58,  // 82: muster.Launch.node_list:type_name -> muster.NodeList
-	69,  // 83: muster.Launch.preflight:type_name -> muster.Preflight
-	68,  // 84: muster.Launch.progress:type_name -> muster.ProgressWatch
-	81,  // 85: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	65,  // 86: muster.Launch.containers:type_name -> muster.Containers
-	67,  // 87: muster.Launch.cache:type_name -> muster.Cache
-	66,  // 88: muster.Containers.mounts:type_name -> muster.ContainerMount
-	71,  // 89: muster.Scratch.staging:type_name -> muster.Staging
-	73,  // 90: muster.Staging.out:type_name -> muster.Copy
-	72,  // 91: muster.Staging.datasets:type_name -> muster.Dataset
-	76,  // 92: muster.JobInfo.het:type_name -> muster.HetComponent
-	78,  // 93: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	80,  // 94: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	27,  // 95: muster.Signal.attempt:type_name -> muster.Attempt
-	22,  // 96: muster.RelayRequest.message:type_name -> muster.FromNode
-	84,  // 97: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	28,  // 98: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	33,  // 99: muster.RelayReply.message:type_name -> muster.ToNode
-	5,   // 100: muster.Controller.Call:input_type -> muster.CallRequest
-	7,   // 101: muster.Controller.Calls:input_type -> muster.CallBatch
-	22,  // 102: muster.Controller.Sync:input_type -> muster.FromNode
-	11,  // 103: muster.Controller.Blob:input_type -> muster.BlobRequest
-	13,  // 104: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	15,  // 105: muster.Controller.Plans:input_type -> muster.PlansRequest
-	83,  // 106: muster.Controller.Relay:input_type -> muster.RelayRequest
-	17,  // 107: muster.Controller.Index:input_type -> muster.IndexRequest
-	19,  // 108: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 109: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	3,   // 110: muster.Node.Step:input_type -> muster.StepStreamRequest
-	6,   // 111: muster.Controller.Call:output_type -> muster.CallReply
-	9,   // 112: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	33,  // 113: muster.Controller.Sync:output_type -> muster.ToNode
-	12,  // 114: muster.Controller.Blob:output_type -> muster.BlobChunk
-	14,  // 115: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	16,  // 116: muster.Controller.Plans:output_type -> muster.PlansReply
-	85,  // 117: muster.Controller.Relay:output_type -> muster.RelayReply
-	18,  // 118: muster.Controller.Index:output_type -> muster.IndexReply
-	20,  // 119: muster.Controller.Hashes:output_type -> muster.HashesReply
-	2,   // 120: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	4,   // 121: muster.Node.Step:output_type -> muster.StepStreamReply
-	111, // [111:122] is the sub-list for method output_type
-	100, // [100:111] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	36,  // 26: muster.NodeCommand.ping:type_name -> muster.Empty
+	36,  // 27: muster.NodeCommand.list_steps:type_name -> muster.Empty
+	36,  // 28: muster.NodeCommand.list_gpus:type_name -> muster.Empty
+	36,  // 29: muster.NodeCommand.health_check:type_name -> muster.Empty
+	44,  // 30: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	67,  // 31: muster.NodeCommand.preflight:type_name -> muster.Launch
+	37,  // 32: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
+	48,  // 33: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	50,  // 34: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	53,  // 35: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	43,  // 36: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	38,  // 37: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
+	27,  // 38: muster.NodeCommand.usage_history:type_name -> muster.Attempt
+	0,   // 39: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	41,  // 40: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	42,  // 41: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	27,  // 42: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	46,  // 43: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
+	47,  // 44: muster.NodeCommandResult.log:type_name -> muster.LogLines
+	49,  // 45: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	51,  // 46: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	39,  // 47: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	40,  // 48: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	55,  // 49: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	54,  // 50: muster.LogLines.lines:type_name -> muster.LogLine
+	27,  // 51: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	27,  // 52: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	52,  // 53: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	27,  // 54: muster.HangReport.attempt:type_name -> muster.Attempt
+	27,  // 55: muster.NodeStep.attempt:type_name -> muster.Attempt
+	56,  // 56: muster.NodeStep.processes:type_name -> muster.Process
+	67,  // 57: muster.DesiredState.launch:type_name -> muster.Launch
+	66,  // 58: muster.DesiredState.terminate:type_name -> muster.Termination
+	27,  // 59: muster.DesiredState.keep:type_name -> muster.Attempt
+	65,  // 60: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	27,  // 61: muster.DesiredState.suspend:type_name -> muster.Attempt
+	27,  // 62: muster.DesiredState.resume:type_name -> muster.Attempt
+	64,  // 63: muster.DesiredState.notices:type_name -> muster.Notice
+	27,  // 64: muster.DesiredState.begin:type_name -> muster.Attempt
+	63,  // 65: muster.DesiredState.reboot:type_name -> muster.Reboot
+	60,  // 66: muster.DesiredState.leases:type_name -> muster.Lease
+	61,  // 67: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	62,  // 68: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	59,  // 69: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	27,  // 70: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	27,  // 71: muster.Lease.attempt:type_name -> muster.Attempt
+	27,  // 72: muster.NodeList.attempt:type_name -> muster.Attempt
+	27,  // 73: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	27,  // 74: muster.Notice.attempt:type_name -> muster.Attempt
+	27,  // 75: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	27,  // 76: muster.Termination.attempt:type_name -> muster.Attempt
+	27,  // 77: muster.Launch.attempt:type_name -> muster.Attempt
+	74,  // 78: muster.Launch.info:type_name -> muster.JobInfo
+	76,  // 79: muster.Launch.script:type_name -> muster.BatchScript
+	77,  // 80: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	78,  // 81: muster.Launch.resources:type_name -> muster.NodeResources
+	80,  // 82: muster.Launch.signal:type_name -> muster.WarningSignal
+	70,  // 83: muster.Launch.scratch:type_name -> muster.Scratch
+	61,  // 84: muster.Launch.node_list:type_name -> muster.NodeList
+	69,  // 85: muster.Launch.preflight:type_name -> muster.Preflight
+	68,  // 86: muster.Launch.progress:type_name -> muster.ProgressWatch
+	80,  // 87: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	71,  // 88: muster.Scratch.staging:type_name -> muster.Staging
+	73,  // 89: muster.Staging.out:type_name -> muster.Copy
+	72,  // 90: muster.Staging.datasets:type_name -> muster.Dataset
+	75,  // 91: muster.JobInfo.het:type_name -> muster.HetComponent
+	77,  // 92: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	79,  // 93: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	27,  // 94: muster.Signal.attempt:type_name -> muster.Attempt
+	22,  // 95: muster.RelayRequest.message:type_name -> muster.FromNode
+	83,  // 96: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	28,  // 97: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	33,  // 98: muster.RelayReply.message:type_name -> muster.ToNode
+	5,   // 99: muster.Controller.Call:input_type -> muster.CallRequest
+	7,   // 100: muster.Controller.Calls:input_type -> muster.CallBatch
+	22,  // 101: muster.Controller.Sync:input_type -> muster.FromNode
+	11,  // 102: muster.Controller.Blob:input_type -> muster.BlobRequest
+	13,  // 103: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	15,  // 104: muster.Controller.Plans:input_type -> muster.PlansRequest
+	82,  // 105: muster.Controller.Relay:input_type -> muster.RelayRequest
+	17,  // 106: muster.Controller.Index:input_type -> muster.IndexRequest
+	19,  // 107: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 108: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	3,   // 109: muster.Node.Step:input_type -> muster.StepStreamRequest
+	6,   // 110: muster.Controller.Call:output_type -> muster.CallReply
+	9,   // 111: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	33,  // 112: muster.Controller.Sync:output_type -> muster.ToNode
+	12,  // 113: muster.Controller.Blob:output_type -> muster.BlobChunk
+	14,  // 114: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	16,  // 115: muster.Controller.Plans:output_type -> muster.PlansReply
+	84,  // 116: muster.Controller.Relay:output_type -> muster.RelayReply
+	18,  // 117: muster.Controller.Index:output_type -> muster.IndexReply
+	20,  // 118: muster.Controller.Hashes:output_type -> muster.HashesReply
+	2,   // 119: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	4,   // 120: muster.Node.Step:output_type -> muster.StepStreamReply
+	110, // [110:121] is the sub-list for method output_type
+	99,  // [99:110] is the sub-list for method input_type
+	99,  // [99:99] is the sub-list for extension type_name
+	99,  // [99:99] is the sub-list for extension extendee
+	0,   // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -7680,13 +7489,44 @@ func file_api_pb_muster_proto_init() {
 	if File_api_pb_muster_proto != nil {
 		return
 	}
+	file_api_pb_muster_proto_msgTypes[34].OneofWrappers = []any{
+		(*NodeCommand_Ping)(nil),
+		(*NodeCommand_ListSteps)(nil),
+		(*NodeCommand_LogLevel)(nil),
+		(*NodeCommand_LogJob)(nil),
+		(*NodeCommand_ListGpus)(nil),
+		(*NodeCommand_HealthCheck)(nil),
+		(*NodeCommand_FailureCheck)(nil),
+		(*NodeCommand_Preflight)(nil),
+		(*NodeCommand_ResetGpu)(nil),
+		(*NodeCommand_Progress)(nil),
+		(*NodeCommand_Inspect)(nil),
+		(*NodeCommand_HangReport)(nil),
+		(*NodeCommand_Cache)(nil),
+		(*NodeCommand_ReadOutput)(nil),
+		(*NodeCommand_UsageHistory)(nil),
+		(*NodeCommand_HostCheck)(nil),
+	}
+	file_api_pb_muster_proto_msgTypes[44].OneofWrappers = []any{
+		(*NodeCommandResult_Steps)(nil),
+		(*NodeCommandResult_Log)(nil),
+		(*NodeCommandResult_Gpus)(nil),
+		(*NodeCommandResult_PreflightFailure)(nil),
+		(*NodeCommandResult_ResetError)(nil),
+		(*NodeCommandResult_Progress)(nil),
+		(*NodeCommandResult_Inspection)(nil),
+		(*NodeCommandResult_Cache)(nil),
+		(*NodeCommandResult_Output)(nil),
+		(*NodeCommandResult_UsageHistory)(nil),
+		(*NodeCommandResult_HostReport)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   85,
+			NumMessages:   84,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

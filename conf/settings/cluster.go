@@ -76,18 +76,24 @@ type Timers struct {
 	UnkillableStepTimeout uint32 `wire:"86"` // seconds that processes may survive SIGKILL before their node is drained
 }
 
-// Programs holds the paths of site-provided hooks; an empty path disables a hook. Prolog and
-// Epilog run as the user of noded, normally root.
-type Programs struct {
+// JobPrograms holds the paths of the programs that nodes run around each job; an empty path disables
+// one. Prolog and Epilog run as the user of noded, normally root.
+type JobPrograms struct {
 	Prolog  []string `wire:"1"` // glob patterns; run on each node before the job's first process
 	Epilog  []string `wire:"2"` // glob patterns; run on each node after the job's last process
 	Timeout uint32   `wire:"3"` // seconds allowed for each prolog and epilog
 
+	TaskProlog string `wire:"4"` // runs as the job's user before each task and batch script
+	TaskEpilog string `wire:"5"` // runs as the job's user after each task and batch script
+}
+
+// Programs holds the paths of all site-provided hooks; an empty path disables a hook.
+type Programs struct {
+	JobPrograms `wire:"inline"`
+
 	PrologSlurmctld []string `wire:"75"` // run by the leader before the job is launched
 	EpilogSlurmctld []string `wire:"76"` // run by the leader when an attempt has ended
 
-	TaskProlog string `wire:"4"` // runs as the job's user before each task and batch script
-	TaskEpilog string `wire:"5"` // runs as the job's user after each task and batch script
 	SrunProlog string `wire:"6"` // run by srun, on its host, before a step
 	SrunEpilog string `wire:"7"` // run by srun, on its host, after a step
 

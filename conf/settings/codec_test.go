@@ -6,4 +6,8 @@ import (
 	"muster/internal/wiretest"
 )
 
-func TestCodec(t *testing.T) { wiretest.RoundTrip(t, new(Cluster)) }
+func TestCodec(t *testing.T) {
+	wiretest.RoundTrip(t, new(Cluster))
+	wiretest.RoundTrip(t, new(Node))
+	wiretest.RoundTrip(t, new(Launch))
+}

@@ -91,10 +91,27 @@ func (h *HealthCheck) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (j *JobPrograms) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &j.Prolog)
+	wire.Texts(coder, 2, &j.Epilog)
+	wire.Uint(coder, 3, &j.Timeout)
+	coder.String(4, &j.TaskProlog)
+	coder.String(5, &j.TaskEpilog)
+}
+
+// Code implements wire.Message.
 func (j *JobSubmitScript) Code(coder *wire.Coder) {
 	coder.String(1, &j.Source)
 	wire.Uint(coder, 2, &j.MaxSteps)
 	coder.Bool(3, &j.FailOpen)
+}
+
+// Code implements wire.Message.
+func (l *Launch) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &l.Programs)
+	wire.Struct(coder, 2, &l.Access)
+	wire.Struct(coder, 3, &l.Cache)
+	wire.Struct(coder, 4, &l.Containers)
 }
 
 // Code implements wire.Message.
@@ -109,6 +126,27 @@ func (l *Limits) Code(coder *wire.Coder) {
 	coder.Uint64(21, &l.MaxUserScriptsMB)
 	wire.Uint(coder, 200, &l.MaxNodeCount)
 	wire.Uint(coder, 245, &l.FirstJobID)
+}
+
+// Code implements wire.Message.
+func (n *Node) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &n.Timers)
+	wire.Struct(coder, 2, &n.Programs)
+	wire.Struct(coder, 3, &n.Access)
+	wire.Struct(coder, 4, &n.Cache)
+	wire.Struct(coder, 5, &n.Health)
+	wire.Struct(coder, 6, &n.GRES)
+	coder.Bool(7, &n.SignalChildren)
+	coder.Bool(8, &n.SendUserSignal)
+	coder.Bool(9, &n.PrivateJobs)
+	coder.String(10, &n.ScratchDir)
+	wire.Texts(coder, 11, &n.GPUMonitor)
+	coder.Bool(12, &n.DeclaresGRES)
+	wire.Slice(coder, 13, &n.Devices)
+	wire.Slice(coder, 14, &n.NICRoles)
+	wire.Ints(coder, 15, &n.HugePageSizes)
+	coder.String(16, &n.TopologyAddress)
+	coder.String(17, &n.TopologyPattern)
 }
 
 // Code implements wire.Message.
@@ -143,11 +181,11 @@ func (p *Power) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (p *Programs) Code(coder *wire.Coder) {
-	wire.Texts(coder, 1, &p.Prolog)
-	wire.Texts(coder, 2, &p.Epilog)
-	wire.Uint(coder, 3, &p.Timeout)
-	coder.String(4, &p.TaskProlog)
-	coder.String(5, &p.TaskEpilog)
+	wire.Texts(coder, 1, &p.JobPrograms.Prolog)
+	wire.Texts(coder, 2, &p.JobPrograms.Epilog)
+	wire.Uint(coder, 3, &p.JobPrograms.Timeout)
+	coder.String(4, &p.JobPrograms.TaskProlog)
+	coder.String(5, &p.JobPrograms.TaskEpilog)
 	coder.String(6, &p.SrunProlog)
 	coder.String(7, &p.SrunEpilog)
 	coder.String(8, &p.MPI)

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"muster/conf/settings"
 )
 
 // childVariable makes the test binary act as a user of the cache in the directory that it names.
@@ -72,17 +74,9 @@ func (c *child) kill() {
 	c.cmd.Wait()
 }
 
-type settings struct {
-	dir    string
-	sizeMB uint64
-}
-
-func (s settings) GetDir() string    { return s.dir }
-func (s settings) GetSizeMb() uint64 { return s.sizeMB }
-
 type fixture struct {
 	t        *testing.T
-	settings settings
+	settings settings.Cache
 	manager  *Manager
 	store    *Store
 }
@@ -98,7 +92,7 @@ func memoryDir(t *testing.T) string {
 }
 
 func newFixture(t *testing.T, dir string, sizeMB uint64) *fixture {
-	f := &fixture{t: t, settings: settings{dir: dir, sizeMB: sizeMB}}
+	f := &fixture{t: t, settings: settings.Cache{Dir: dir, SizeMB: sizeMB}}
 	f.restart()
 	f.store = f.storeOf(uint32(os.Getuid()))
 	return f
@@ -272,7 +266,7 @@ func TestSweep_EvictionOrder(t *testing.T) {
 		{3, "held named"},
 		{1, "held"},
 	} {
-		f.manager.Configure(settings{dir: f.settings.dir, sizeMB: step.sizeMB})
+		f.manager.Configure(settings.Cache{Dir: f.settings.Dir, SizeMB: step.sizeMB})
 		f.sweep()
 		f.wantLabels(step.want)
 	}
@@ -387,7 +381,7 @@ func TestUserDir_RejectsUnsafeRoot(t *testing.T) {
 			t.Fatal(err)
 		}
 		manager := NewManager("n1", "", slog.New(slog.DiscardHandler))
-		if _, _, err := manager.UserDir(settings{dir: base}, 1000, 1000); err == nil {
+		if _, _, err := manager.UserDir(settings.Cache{Dir: base}, 1000, 1000); err == nil {
 			t.Errorf("%s: UserDir accepted the directory", name)
 		}
 	}

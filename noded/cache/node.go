@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/conf/settings"
 	"muster/internal/owneddir"
 )
 
@@ -31,12 +32,6 @@ const (
 	activePeriod   = 30 * time.Second
 	idleInterval   = 30 * time.Second
 )
-
-// Settings is the [cache] table of cluster.toml. A *pb.Cache implements it, even if it is nil.
-type Settings interface {
-	GetDir() string    // "" selects the node's data directory
-	GetSizeMb() uint64 // 0 selects half of the file system
-}
 
 // location is the directory and the configured size of a node's cache.
 type location struct {
@@ -71,30 +66,30 @@ func NewManager(node, dataDir string, log *slog.Logger) *Manager {
 	return m
 }
 
-func (m *Manager) locate(settings Settings) *location {
+func (m *Manager) locate(config settings.Cache) *location {
 	root := filepath.Join(m.dataDir, "cache")
-	if settings.GetDir() != "" {
-		root = filepath.Join(settings.GetDir(), m.node)
+	if config.Dir != "" {
+		root = filepath.Join(config.Dir, m.node)
 	}
-	return &location{root: root, sizeMB: settings.GetSizeMb()}
+	return &location{root: root, sizeMB: config.SizeMB}
 }
 
 // Configure applies the cluster's current settings. A previous directory is no longer managed.
-func (m *Manager) Configure(settings Settings) {
-	m.location.Store(m.locate(settings))
+func (m *Manager) Configure(config settings.Cache) {
+	m.location.Store(m.locate(config))
 	m.RequestSweep()
 }
 
 // UserPath returns the directory that UserDir creates.
-func (m *Manager) UserPath(settings Settings, uid uint32) string {
-	return filepath.Join(m.locate(settings).root, strconv.FormatUint(uint64(uid), 10))
+func (m *Manager) UserPath(config settings.Cache, uid uint32) string {
+	return filepath.Join(m.locate(config).root, strconv.FormatUint(uint64(uid), 10))
 }
 
 // UserDir creates a user's directory if necessary, and returns the arguments for Open. It also makes the
 // Manager watch for new entries, so call it for each process that will fill the cache.
-func (m *Manager) UserDir(settings Settings, uid, gid uint32) (dir string, maxBytes int64, err error) {
-	loc := m.locate(settings)
-	dir = m.UserPath(settings, uid)
+func (m *Manager) UserDir(config settings.Cache, uid, gid uint32) (dir string, maxBytes int64, err error) {
+	loc := m.locate(config)
+	dir = m.UserPath(config, uid)
 	if err := loc.createUserDir(dir, uid, gid); err != nil {
 		return "", 0, fmt.Errorf("create cache directory on node %s: %w; check dir in the [cache] table of cluster.toml", m.node, err)
 	}
@@ -109,8 +104,8 @@ func (m *Manager) UserDir(settings Settings, uid, gid uint32) (dir string, maxBy
 
 // AddPin creates a pin that lasts until the directory lifetimeDir is removed, even if noded restarts. A
 // user's process attaches entries to the pin with Entry.Pin. Call UserDir first.
-func (m *Manager) AddPin(settings Settings, name, lifetimeDir string) error {
-	pins := filepath.Join(m.locate(settings).root, pinsName)
+func (m *Manager) AddPin(config settings.Cache, name, lifetimeDir string) error {
+	pins := filepath.Join(m.locate(config).root, pinsName)
 	err := os.MkdirAll(pins, 0o700)
 	if err == nil {
 		err = os.Symlink(lifetimeDir, filepath.Join(pins, name))

@@ -2,9 +2,12 @@ package hook
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/internal/wire"
 	"muster/noded/shepherd"
 )
 
@@ -33,7 +36,8 @@ type Transferer interface {
 
 // Attempt is one run of a job on this node, with its hooks. Its fields do not change after Bind.
 type Attempt struct {
-	Launch *pb.Launch
+	Launch   *pb.Launch
+	Settings settings.Launch // decoded from Launch
 
 	// The remaining fields are the contributions of the hooks.
 
@@ -53,14 +57,18 @@ type Attempt struct {
 }
 
 // Bind returns the attempt that l launches, with the hooks of the providers that apply to it.
-func Bind(providers []Provider, l *pb.Launch) *Attempt {
+// If the launch's settings cannot be decoded, it returns an attempt without hooks and an error.
+func Bind(providers []Provider, l *pb.Launch) (*Attempt, error) {
 	a := &Attempt{Launch: l}
+	if err := wire.Decode(l.Settings, &a.Settings); err != nil {
+		return &Attempt{Launch: l}, fmt.Errorf("decode the settings of the launch: %w", err)
+	}
 	for _, p := range providers {
 		if h := p.Bind(a); h != nil {
 			a.hooks = append(a.hooks, h)
 		}
 	}
-	return a
+	return a, nil
 }
 
 // Key returns the shepherd's key for the attempt.

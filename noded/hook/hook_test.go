@@ -52,7 +52,7 @@ func TestAttempt_Order(t *testing.T) {
 			var calls []string
 			c.middle.name = "b"
 			c.middle.calls = &calls
-			a := Bind([]Provider{&recorder{name: "a", calls: &calls}, &c.middle, &recorder{name: "c", calls: &calls}}, &pb.Launch{})
+			a := bind(t, &recorder{name: "a", calls: &calls}, &c.middle, &recorder{name: "c", calls: &calls})
 			err := errors.Join(a.Setup(t.Context()), a.Teardown(t.Context()))
 			if got := strings.Join(calls, " "); got != c.want || !errors.Is(err, c.wantErr) {
 				t.Errorf("got %q, %v; want %q, %v", got, err, c.want, c.wantErr)
@@ -62,7 +62,7 @@ func TestAttempt_Order(t *testing.T) {
 }
 
 func TestGroup_FirstWrapperIsOutermost(t *testing.T) {
-	g := Bind([]Provider{&recorder{name: "a"}, &recorder{name: "b"}}, &pb.Launch{}).BindGroup(&Group{})
+	g := bind(t, &recorder{name: "a"}, &recorder{name: "b"}).BindGroup(&Group{})
 	s := &shepherd.Spec{Args: []string{"program"}}
 	g.Wrap(s)
 	if want := []string{"a", "b", "program"}; !slices.Equal(s.Args, want) {
@@ -86,4 +86,13 @@ func TestGroup_HelperSpec(t *testing.T) {
 	if s.CPUs != nil || s.Stdin != "" || !slices.Equal(s.Limits, []shepherd.Limit{marker}) {
 		t.Errorf("the helper has the settings of a task: %+v", s)
 	}
+}
+
+func bind(t *testing.T, providers ...Provider) *Attempt {
+	t.Helper()
+	a, err := Bind(providers, &pb.Launch{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return a
 }

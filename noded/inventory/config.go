@@ -4,25 +4,22 @@ import (
 	"cmp"
 	"slices"
 
-	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/gres"
 )
 
 // WithConfig returns a copy of the inventory with the device and topology settings from
 // cluster.toml, replacing any applied earlier. The receiver is unchanged, since launches may be
 // reading it.
-func (inv *Inventory) WithConfig(w *pb.NodeConfig) *Inventory {
+func (inv *Inventory) WithConfig(w *settings.Node) *Inventory {
 	out := *inv
-	out.Unrestricted = w.OpenDevices
-	out.SharedNICs = w.SharedNics
-	out.NICVariables = w.NicVariables
+	out.Unrestricted = w.GRES.Unconstrained
+	out.SharedNICs = w.GRES.SharedNICs
+	out.NICVariables = w.GRES.NICVariables
 	out.Address = w.TopologyAddress
 	out.AddressPattern = w.TopologyPattern
 	out.HugePageSizes = w.HugePageSizes
-	out.NICRoles = nil
-	for _, c := range w.NicRoles {
-		out.NICRoles = append(out.NICRoles, gres.NIC{Name: c.Name, Role: gres.NICRole(c.Role)})
-	}
+	out.NICRoles = w.NICRoles
 	out.detected = cmp.Or(inv.detected, inv)
 	out.renumber(w.Devices)
 	return &out
@@ -41,7 +38,7 @@ func (inv *Inventory) hostDevice(i int) *Device {
 
 // renumber rebuilds Devices: first the configured devices, merged with their detected details,
 // then the remaining detected ones.
-func (inv *Inventory) renumber(list []*pb.Device) {
+func (inv *Inventory) renumber(list []gres.Device) {
 	var declared, found []gres.Device
 	for _, d := range list {
 		declared = append(declared, gres.Device{Name: d.Name, Type: d.Type, File: d.File})
@@ -58,11 +55,11 @@ func (inv *Inventory) renumber(list []*pb.Device) {
 			x = inv.detectedDevices()[k]
 		}
 		x.Name = d.Name
-		x.Index = d.Index
+		x.Index = uint32(d.Index)
 		x.Type = cmp.Or(d.Type, x.Type)
-		x.Visible = cmp.Or(d.Visible, x.Visible)
+		x.Visible = cmp.Or(d.VisibleEnv, x.Visible)
 		x.File = cmp.Or(x.File, inv.resolveNIC(d.File))
-		x.UUID = cmp.Or(x.UUID, d.Uuid)
+		x.UUID = cmp.Or(x.UUID, d.UUID)
 		inv.Devices = append(inv.Devices, x)
 	}
 	for k, d := range inv.detectedDevices() {

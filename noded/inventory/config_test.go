@@ -7,6 +7,8 @@ import (
 	"testing/fstest"
 
 	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/gres"
 	"muster/gres/gpumon"
 )
 
@@ -32,19 +34,19 @@ func TestWithConfig_MatchesConfiguredDevice(t *testing.T) {
 		gpumon.Device{BusID: "0000:01:00.0", File: "/dev/nvidia1", Model: "A100", UUID: "GPU-c"})
 	for _, c := range []struct {
 		found            *Inventory
-		declared         *pb.Device
+		declared         gres.Device
 		denied, variable string // variable is the value without device restrictions
 	}{
-		{twoCards(t, "0x120000", "0x1002"), &pb.Device{Name: "gpu", File: "/dev/dri/renderD129"}, "/dev/dri/renderD128", "ROCR_VISIBLE_DEVICES=1"},
-		{twoCards(t, "0x120000", "0x19e5"), &pb.Device{Name: "npu", File: "/dev/davinci0"}, "/dev/davinci1", "ASCEND_RT_VISIBLE_DEVICES=0"},
-		{twoCards(t, "0x120000", "0xcabc"), &pb.Device{Name: "mlu"}, "/dev/cambricon_dev1", "MLU_VISIBLE_DEVICES=0"},
-		{twoCards(t, "0x0b4000", "0x1d94"), &pb.Device{Name: "dcu"}, "/dev/dri/renderD129", "HIP_VISIBLE_DEVICES=0"},
-		{mig, &pb.Device{Name: "gpu", Type: "1c"}, "/dev/nvidia1", "CUDA_VISIBLE_DEVICES=MIG-a"},
-		{mig, &pb.Device{Name: "gpu"}, "cap /dev/nvidia0", "CUDA_VISIBLE_DEVICES=GPU-c"},
-		{mig, &pb.Device{Name: "gpu", Type: "a100"}, "cap /dev/nvidia0", "CUDA_VISIBLE_DEVICES=GPU-c"},
+		{twoCards(t, "0x120000", "0x1002"), gres.Device{Name: "gpu", File: "/dev/dri/renderD129"}, "/dev/dri/renderD128", "ROCR_VISIBLE_DEVICES=1"},
+		{twoCards(t, "0x120000", "0x19e5"), gres.Device{Name: "npu", File: "/dev/davinci0"}, "/dev/davinci1", "ASCEND_RT_VISIBLE_DEVICES=0"},
+		{twoCards(t, "0x120000", "0xcabc"), gres.Device{Name: "mlu"}, "/dev/cambricon_dev1", "MLU_VISIBLE_DEVICES=0"},
+		{twoCards(t, "0x0b4000", "0x1d94"), gres.Device{Name: "dcu"}, "/dev/dri/renderD129", "HIP_VISIBLE_DEVICES=0"},
+		{mig, gres.Device{Name: "gpu", Type: "1c"}, "/dev/nvidia1", "CUDA_VISIBLE_DEVICES=MIG-a"},
+		{mig, gres.Device{Name: "gpu"}, "cap /dev/nvidia0", "CUDA_VISIBLE_DEVICES=GPU-c"},
+		{mig, gres.Device{Name: "gpu", Type: "a100"}, "cap /dev/nvidia0", "CUDA_VISIBLE_DEVICES=GPU-c"},
 	} {
-		earlier := c.found.WithConfig(&pb.NodeConfig{Devices: []*pb.Device{{Name: "tpu", File: "/dev/gone"}}})
-		inv := earlier.WithConfig(&pb.NodeConfig{Devices: []*pb.Device{c.declared}})
+		earlier := c.found.WithConfig(&settings.Node{Devices: []gres.Device{{Name: "tpu", File: "/dev/gone"}}})
+		inv := earlier.WithConfig(&settings.Node{Devices: []gres.Device{c.declared}})
 		held := []*pb.AllocatedGres{{Name: c.declared.Name, Count: 1, Index: []uint32{0}}}
 		denied := strings.Join(inv.DeniedToJob(&pb.NodeResources{Devices: held}), " ")
 		variable := strings.Join(inv.VisibleEnv(held, nil, false), " ")

@@ -8,8 +8,10 @@ import (
 	"testing"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/partition"
 )
 
 // twoSockets describes a machine with two sockets, each with a GPU and a NIC.
@@ -96,8 +98,8 @@ func write(t *testing.T, text string) string {
 
 func TestWithConfig_MergesDevices(t *testing.T) {
 	found := &Inventory{Devices: []Device{{Name: "gpu", Index: 0, File: "/dev/nvidia0", UUID: "GPU-1"}}}
-	got := found.WithConfig(&pb.NodeConfig{NicVariables: []string{"NCCL_IB_HCA"}, Devices: []*pb.Device{
-		{Name: "gpu", Type: "a100", Index: 0, File: "/dev/other", Visible: "V"}, {Name: "tpu", Index: 0, File: "/dev/accel0"}}})
+	got := found.WithConfig(&settings.Node{GRES: partition.GRESPolicy{NICVariables: []string{"NCCL_IB_HCA"}}, Devices: []gres.Device{
+		{Name: "gpu", Type: "a100", Index: 0, File: "/dev/other", VisibleEnv: "V"}, {Name: "tpu", Index: 0, File: "/dev/accel0"}}})
 	want := []Device{{Name: "gpu", Type: "a100", File: "/dev/nvidia0", UUID: "GPU-1", Visible: "V"}, {Name: "tpu", File: "/dev/accel0"}}
 	if !slices.Equal(got.Devices, want) || got.Unrestricted {
 		t.Errorf("%+v, want %+v", got, want)
@@ -109,7 +111,7 @@ func TestWithConfig_MergesDevices(t *testing.T) {
 	if !slices.Equal(deny, []string{"/dev/accel0"}) {
 		t.Errorf("files denied to a job with the GPU = %v, want /dev/accel0", deny)
 	}
-	if open := got.WithConfig(&pb.NodeConfig{OpenDevices: true}); open.DeniedToJob(nil) != nil {
+	if open := got.WithConfig(&settings.Node{GRES: partition.GRESPolicy{Unconstrained: true}}); open.DeniedToJob(nil) != nil {
 		t.Errorf("files denied with open devices = %v, want none", open.DeniedToJob(nil))
 	}
 }
@@ -119,13 +121,13 @@ func TestWithConfig_NICRolesOverrideDetected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []*pb.NIC{{Name: "mlx5_1", Role: uint32(gres.RoleStorage)}, {Name: "mlx5_0", Role: uint32(gres.RoleFabric)}} {
-		inv = inv.WithConfig(&pb.NodeConfig{NicRoles: []*pb.NIC{c, {Name: "eth9", Role: uint32(gres.RoleControl)}}})
+	for _, c := range []gres.NIC{{Name: "mlx5_1", Role: gres.RoleStorage}, {Name: "mlx5_0", Role: gres.RoleFabric}} {
+		inv = inv.WithConfig(&settings.Node{NICRoles: []gres.NIC{c, {Name: "eth9", Role: gres.RoleControl}}})
 		if got := inv.nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_0"}) || !slices.Equal(inv.UnknownNICs(), []string{"eth9"}) {
 			t.Errorf("with %v: NICs near GPU 1 = %v, unknown NICs = %v", c, got, inv.UnknownNICs())
 		}
 	}
-	if got := inv.WithConfig(&pb.NodeConfig{}).nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
+	if got := inv.WithConfig(&settings.Node{}).nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
 		t.Errorf("without roles: NICs near GPU 1 = %v", got)
 	}
 }

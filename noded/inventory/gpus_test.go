@@ -5,7 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/gres"
 	"muster/gres/gpumon"
 )
 
@@ -15,20 +16,20 @@ func TestGPUs(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		found    *Inventory
-		declared []*pb.Device
+		declared []gres.Device
 		want     string // number, address and GRES devices of each GPU
 	}{
 		{"MIG", mig, nil, "0 0000:00:00.0 gpu[0 1]; 1 0000:01:00.0 gpu[2]"},
 		{"reordered", twoCards(t, "0x030200", "0x10de"),
-			[]*pb.Device{{Name: "gpu", File: "/dev/nvidia1"}, {Name: "gpu", Index: 1, File: "/dev/nvidia0"}},
+			[]gres.Device{{Name: "gpu", File: "/dev/nvidia1"}, {Name: "gpu", Index: 1, File: "/dev/nvidia0"}},
 			"1 0000:01:00.0 gpu[0]; 0 0000:00:00.0 gpu[1]"},
 		{"renamed and partly declared", twoCards(t, "0x120000", "0x19e5"),
-			[]*pb.Device{{Name: "fpga"}, {Name: "npu", File: "/dev/davinci1"}}, "1 0000:01:00.0 npu[0]"},
-		{"not detected", &Inventory{}, []*pb.Device{{Name: "gpu"}, {Name: "gpu", Index: 1}}, "0  gpu[0]; 1  gpu[1]"},
+			[]gres.Device{{Name: "fpga"}, {Name: "npu", File: "/dev/davinci1"}}, "1 0000:01:00.0 npu[0]"},
+		{"not detected", &Inventory{}, []gres.Device{{Name: "gpu"}, {Name: "gpu", Index: 1}}, "0  gpu[0]; 1  gpu[1]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var got []string
-			for _, gpu := range c.found.WithConfig(&pb.NodeConfig{Devices: c.declared}).GPUs() {
+			for _, gpu := range c.found.WithConfig(&settings.Node{Devices: c.declared}).GPUs() {
 				var indexes []uint32
 				for _, d := range gpu.Devices {
 					indexes = append(indexes, d.Index)

@@ -15,8 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/gres"
 	"muster/noded/cgroup"
+	"muster/partition"
 )
 
 // Positions in the PCI tree of a test machine.
@@ -61,8 +63,8 @@ func allocate(name string, indexes ...uint32) *pb.NodeResources {
 }
 
 // nicsAsGRES declares the first NIC by its name and the second NIC by its device file.
-func nicsAsGRES() *pb.NodeConfig {
-	return &pb.NodeConfig{Devices: []*pb.Device{{Name: "nic", File: "mlx5_0"}, {Name: "nic", Index: 1, File: "/dev/infiniband/uverbs11"}}}
+func nicsAsGRES() *settings.Node {
+	return &settings.Node{Devices: []gres.Device{{Name: "nic", File: "mlx5_0"}, {Name: "nic", Index: 1, File: "/dev/infiniband/uverbs11"}}}
 }
 
 func TestDeniedToJob_RDMA(t *testing.T) {
@@ -75,7 +77,7 @@ func TestDeniedToJob_RDMA(t *testing.T) {
 	tests := []struct {
 		name       string
 		gpus, nics []string
-		config     *pb.NodeConfig
+		config     *settings.Node
 		job        *pb.NodeResources
 		want       string
 	}{
@@ -87,11 +89,11 @@ func TestDeniedToJob_RDMA(t *testing.T) {
 		{name: "node without GPUs", nics: switches},
 		{name: "only NIC of the node", gpus: switches, nics: []string{firstSwitch}},
 		{name: "NICs on host bridges", gpus: switches, nics: []string{firstBridge, secondBridge}},
-		{name: "constrain_nics is false", gpus: switches, nics: switches, config: &pb.NodeConfig{SharedNics: true}},
-		{name: "constrain is false", gpus: switches, nics: switches, config: &pb.NodeConfig{OpenDevices: true}},
+		{name: "constrain_nics is false", gpus: switches, nics: switches, config: &settings.Node{GRES: partition.GRESPolicy{SharedNICs: true}}},
+		{name: "constrain is false", gpus: switches, nics: switches, config: &settings.Node{GRES: partition.GRESPolicy{Unconstrained: true}}},
 		{
 			name: "declared storage NIC", gpus: switches, nics: []string{firstSwitch, secondSwitch, secondSwitch}, job: allocate("gpu", 0), want: nic1,
-			config: &pb.NodeConfig{NicRoles: []*pb.NIC{{Name: "mlx5_2", Role: uint32(gres.RoleStorage)}}},
+			config: &settings.Node{NICRoles: []gres.NIC{{Name: "mlx5_2", Role: gres.RoleStorage}}},
 		},
 		{name: "GRES by name", nics: switches, config: nicsAsGRES(), job: allocate("nic", 1), want: nic0},
 		{name: "GRES by file", nics: switches, config: nicsAsGRES(), job: allocate("nic", 0), want: nic1},
@@ -100,7 +102,7 @@ func TestDeniedToJob_RDMA(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			inv := rdmaMachine(t, rdmaDeviceDir, tt.gpus, tt.nics).WithConfig(cmp.Or(tt.config, &pb.NodeConfig{}))
+			inv := rdmaMachine(t, rdmaDeviceDir, tt.gpus, tt.nics).WithConfig(cmp.Or(tt.config, &settings.Node{}))
 			got := strings.ReplaceAll(strings.Join(inv.DeniedToJob(tt.job), " "), rdmaDeviceDir+"/", "")
 			if got != tt.want {
 				t.Errorf("denied %q, want %q", got, tt.want)

@@ -248,7 +248,7 @@ func TestLaunches_RecoversFromFailedWrite(t *testing.T) {
 	if l.Add(Record{Launch: &pb.Launch{Attempt: &pb.Attempt{Job: 1}}}) == nil {
 		t.Fatal("Add succeeded on a closed file")
 	}
-	launch := &pb.Launch{Attempt: &pb.Attempt{Job: 2}, Resources: &pb.NodeResources{Cores: []uint32{3}}, Programs: &pb.Programs{TaskEpilog: "/bin/true"}}
+	launch := &pb.Launch{Attempt: &pb.Attempt{Job: 2}, Resources: &pb.NodeResources{Cores: []uint32{3}}, Settings: []byte("settings")}
 	if err := l.Add(Record{Launch: launch}); err != nil {
 		t.Fatal(err)
 	}
@@ -257,7 +257,7 @@ func TestLaunches_RecoversFromFailedWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer again.Close()
-	if len(records) != 1 || len(records[0].Launch.Resources.Cores) != 1 || records[0].Launch.Programs.GetTaskEpilog() == "" {
-		t.Errorf("got %v, want job 2 with its cores and task epilog", records)
+	if len(records) != 1 || len(records[0].Launch.Resources.Cores) != 1 || string(records[0].Launch.Settings) != "settings" {
+		t.Errorf("got %v, want job 2 with its cores and settings", records)
 	}
 }

@@ -195,15 +195,12 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 			Restarts:  info.GetRestarts(),
 		},
 		Resources:  l.Resources,
-		Programs:   l.Programs,
+		Settings:   l.Settings,
 		Scratch:    l.Scratch,
 		ProgramEnv: l.ProgramEnv,
 		Progress:   l.Progress,
 
 		CheckpointSignal: l.CheckpointSignal,
-		Containers:       l.Containers,
-		Cache:            l.Cache,
-		NoX11:            l.NoX11,
 	}
 	if l.NodeList != nil {
 		out.NodeList = &pb.NodeList{} // only its presence matters

@@ -167,7 +167,7 @@ func (t *task) wrapCommand() {
 		return
 	}
 	st.hooks.Wrap(t.spec)
-	AddTaskPrologs(t.spec, st.runner.cfg.Shepherd, st.job.Launch.GetPrograms().GetTaskProlog(), st.start.TaskProlog)
+	AddTaskPrologs(t.spec, st.runner.cfg.Shepherd, st.job.Hooks.Settings.Programs.TaskProlog, st.start.TaskProlog)
 	if st.start.WaitForChildren {
 		t.spec.Supervise(st.runner.cfg.Shepherd, st.start.KillOnBadExit)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/api/pb"
 	"muster/noded/shepherd"
 )
 
@@ -143,11 +142,11 @@ func (t *task) runEpilogs(ctx context.Context) {
 	if st.grant.Hidden {
 		return
 	}
-	site := st.job.Launch.GetPrograms()
+	site := &st.job.Hooks.Settings.Programs
 	for i, p := range []struct {
 		path  string
 		limit time.Duration
-	}{{st.start.TaskEpilog, userEpilogTimeout}, {site.GetTaskEpilog(), programTimeout(site)}} {
+	}{{st.start.TaskEpilog, userEpilogTimeout}, {site.TaskEpilog, time.Duration(site.Timeout) * time.Second}} {
 		if p.path == "" {
 			continue
 		}
@@ -155,8 +154,4 @@ func (t *task) runEpilogs(ctx context.Context) {
 			st.writeStderr("slurmstepd: error: TaskEpilog failed status=" + strconv.FormatUint(uint64(status), 10) + "\n")
 		}
 	}
-}
-
-func programTimeout(p *pb.Programs) time.Duration {
-	return time.Duration(p.GetTimeoutS()) * time.Second
 }

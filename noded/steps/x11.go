@@ -47,7 +47,7 @@ func (x *x11Relay) setUpTask(t *task, s *shepherd.Spec) ([]string, error) {
 	switch {
 	case x == nil:
 		return nil, nil
-	case t.step.job.Launch.NoX11:
+	case t.step.job.Hooks.Settings.Access.NoX11:
 		return nil, errors.New("--x11: X11 forwarding not available on this cluster")
 	case t.local > 0:
 	case t.step.resumed:

@@ -40,7 +40,7 @@ func TestReconfigure_ConfigPrecedesLaunch(t *testing.T) {
 	n1.waitLaunch(id)
 	configured := slices.IndexFunc(n1.received, func(m *pb.ToNode) bool { return m.Config.GetSerial() == 2 })
 	launched := slices.IndexFunc(n1.received, func(m *pb.ToNode) bool { return len(m.GetDesired().GetLaunch()) > 0 })
-	if configured < 0 || configured > launched || n1.received[configured].Config.KillWaitS != 77 {
+	if configured < 0 || configured > launched || nodeSettings(t, n1.received[configured]).Timers.KillWait != 77 {
 		t.Errorf("configuration at position %d and launch at %d, want the configuration first: %v", configured, launched, n1.received)
 	}
 	if serial, heard := d.ConfigSerial("n1"); serial != 0 || !heard {
@@ -102,7 +102,7 @@ func TestNodeConfig_IncludesNICsAndHugePages(t *testing.T) {
 	next.Nodes[0].GRES = gres.Inventory{Roles: []gres.NIC{{Name: "mlx5_0", Role: gres.RoleStorage}}, Counts: []gres.Item{{Name: gres.HugePages, Type: "2MB", Count: 8}}}
 	c.mustApply(&state.Configure{Cluster: next})
 	_, m := c.connect(c.startDispatcher(1), "n1", "boot1")
-	if w := m.Config; len(w.NicRoles) != 1 || w.NicRoles[0].Role != uint32(gres.RoleStorage) || !slices.Equal(w.HugePageSizes, []uint64{2 << 20}) {
+	if w := nodeSettings(t, m); len(w.NICRoles) != 1 || w.NICRoles[0].Role != gres.RoleStorage || !slices.Equal(w.HugePageSizes, []uint64{2 << 20}) {
 		t.Errorf("got node config %v, want one storage NIC and 2 MB huge pages", w)
 	}
 }

@@ -77,6 +77,7 @@ type Dispatcher struct {
 	renewalsReady chan struct{}                   // signaled when renewals is not empty
 
 	lastDescription jobDescription // cache for the most recently launched job
+	launchSettings  launchSettingsCache
 }
 
 // nodeStatus is the unreplicated status of a node under this leader.

@@ -284,7 +284,7 @@ func TestDispatcher_JobLifecycle(t *testing.T) {
 	c := newFakeCluster(t)
 	d := c.startDispatcher(3)
 	n1, m := c.connect(d, "n1", "boot1")
-	if m.Term != 3 || m.Config.KillWaitS != 5 || m.Config.Cluster != "test" || len(m.Desired.Launch) != 0 {
+	if m.Term != 3 || nodeSettings(t, m).Timers.KillWait != 5 || len(m.Desired.Launch) != 0 {
 		t.Errorf("unexpected initial message: %v", m)
 	}
 	id := c.startJob("n1")
@@ -595,13 +595,13 @@ func TestSession_CannotSpeakForOtherNodes(t *testing.T) {
 	go func() { signalled <- d.Signal(t.Context(), Signal{Job: id, Number: 10, Batch: true}) }()
 	signal := n1.waitFor(func(m *pb.ToNode) bool { return m.Signal != nil }).Signal.Id
 	go func() {
-		a, err := d.SendCommand(t.Context(), "n1", &pb.NodeCommand{LogJob: uint32(id)})
-		logs <- fmt.Sprint(a.GetLines(), err)
+		a, err := d.SendCommand(t.Context(), "n1", &pb.NodeCommand{Command: &pb.NodeCommand_LogJob{LogJob: uint32(id)}})
+		logs <- fmt.Sprint(a.GetLog().GetLines(), err)
 	}()
 	commandID := n1.waitFor(func(m *pb.ToNode) bool { return m.Command != nil }).Command.Id
 	for i, n := range []*fakeNode{n2, n1} {
 		n.session.Receive(&pb.FromNode{SignalResult: &pb.SignalResult{Id: signal, Error: []string{"forged", ""}[i]}})
-		n.session.Receive(&pb.FromNode{CommandResult: &pb.NodeCommandResult{Id: commandID, Lines: []*pb.LogLine{{Text: []string{"forged", "true"}[i]}}}})
+		n.session.Receive(&pb.FromNode{CommandResult: &pb.NodeCommandResult{Id: commandID, Result: &pb.NodeCommandResult_Log{Log: &pb.LogLines{Lines: []*pb.LogLine{{Text: []string{"forged", "true"}[i]}}}}}})
 		use := &pb.AttemptUsage{Attempt: attempt(id, 0), Usage: &pb.Usage{MaxRssKb: []uint64{1 << 40, 7}[i]}}
 		n.session.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Usage: []*pb.AttemptUsage{use}}})
 	}

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -44,6 +45,20 @@ func (s *Session) inlineBlob(h job.Hash) []byte {
 	return data
 }
 
+// launchSettingsCache holds the value of pb.Launch.Settings, which all launches under one configuration
+// share.
+type launchSettingsCache struct {
+	cluster *settings.Cluster
+	encoded []byte
+}
+
+func (c *launchSettingsCache) get(cluster *settings.Cluster) []byte {
+	if c.cluster != cluster {
+		*c = launchSettingsCache{cluster: cluster, encoded: wire.Encode(nil, cluster.ForLaunch())}
+	}
+	return c.encoded
+}
+
 // newLaunch builds the launch of j for node n, which is at index i in the allocation.
 func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job, i int) *pb.Launch {
 	share := &j.Alloc.Nodes[i]
@@ -53,7 +68,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Groups: j.Owner.Groups,
 		Resources: newNodeResources(&snap.Cluster().Policy, n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
 		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
-		Containers: toContainers(snap.Cluster()), Cache: toCache(snap.Cluster().Cache), NoX11: snap.Cluster().Access.NoX11,
+		Settings: s.d.launchSettings.get(snap.Cluster()),
 	}
 	// A recovery does not wait for the checks of all nodes: a rejection starts another recovery.
 	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0
@@ -65,9 +80,6 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	}
 	if j.Request.WantsCheckpointWarnings() {
 		l.CheckpointSignal = toWarningSignal(j.Request.Recovery.CheckpointSignal)
-	}
-	if p := snap.Cluster().Programs; len(p.Prolog)+len(p.Epilog) > 0 || p.TaskProlog+p.TaskEpilog != "" {
-		l.Programs = &pb.Programs{Prolog: p.Prolog, Epilog: p.Epilog, TimeoutS: p.Timeout, TaskProlog: p.TaskProlog, TaskEpilog: p.TaskEpilog}
 	}
 	if stage := &j.Request.Staging; n.Scratch != "" || stage.HasFiles() {
 		c := snap.Cluster().Scratch
@@ -88,7 +100,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	} else {
 		desc.addBrief(l)
 	}
-	if len(l.Programs.GetProlog())+len(l.Programs.GetEpilog()) > 0 || l.Scratch.GetStaging() != nil {
+	if p := &snap.Cluster().Programs; len(p.Prolog)+len(p.Epilog) > 0 || l.Scratch.GetStaging() != nil {
 		l.ProgramEnv = s.d.describeJob(snap, j).programEnv()
 	}
 	if l.Batch {

@@ -46,12 +46,12 @@ func decodeGPUUsage(encoded []byte) *job.GPUUsage {
 
 // GPUReadings asks a node for the latest sample of each of its GPUs.
 func (d *Dispatcher) GPUReadings(ctx context.Context, node string) ([]api.GPUReading, error) {
-	result, err := d.SendCommand(ctx, node, &pb.NodeCommand{ListGpus: true})
+	result, err := d.SendCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_ListGpus{ListGpus: &pb.Empty{}}})
 	if err != nil {
 		return nil, err
 	}
 	var readings api.GPUReadings
-	if len(result.Gpus) > maxLoadBytes || wire.DecodeUntrusted(result.Gpus, &readings) != nil || len(readings.GPUs) > maxDevices {
+	if len(result.GetGpus()) > maxLoadBytes || wire.DecodeUntrusted(result.GetGpus(), &readings) != nil || len(readings.GPUs) > maxDevices {
 		return nil, fmt.Errorf("node %s sent invalid GPU readings", node)
 	}
 	for i := range readings.GPUs {
@@ -66,11 +66,11 @@ const maxUsagePoints = 1024
 // UsageHistory asks a node for the usage of an attempt over time. It returns nil if the node does not
 // send a plausible history.
 func (d *Dispatcher) UsageHistory(ctx context.Context, node string, id job.ID, attempt uint32) *pb.UsageHistory {
-	result, err := d.SendCommand(ctx, node, &pb.NodeCommand{UsageHistory: &pb.Attempt{Job: uint32(id), Attempt: attempt}})
+	result, err := d.SendCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_UsageHistory{UsageHistory: &pb.Attempt{Job: uint32(id), Attempt: attempt}}})
 	if err != nil {
 		return nil
 	}
-	history := result.UsageHistory
+	history := result.GetUsageHistory()
 	if len(history.GetPoints()) > maxUsagePoints || len(history.GetGpus()) > maxDevices {
 		return nil
 	}

@@ -21,9 +21,9 @@ func (d *Dispatcher) Preflight(ctx context.Context, snap *state.Snapshot, j *job
 	n := snap.Node(share.Node)
 	l := &pb.Launch{Attempt: toAttempt(j), Uid: j.Owner.UID, User: j.Owner.User, Resources: newNodeResources(&snap.Cluster().Policy, n, share), Preflight: newPreflight(snap, n)}
 	for {
-		result, err := d.SendCommand(ctx, n.Name, &pb.NodeCommand{Preflight: l})
+		result, err := d.SendCommand(ctx, n.Name, &pb.NodeCommand{Command: &pb.NodeCommand_Preflight{Preflight: l}})
 		if err == nil {
-			result.PreflightFailure = sanitize(result.PreflightFailure)
+			result.Result = &pb.NodeCommandResult_PreflightFailure{PreflightFailure: sanitize(result.GetPreflightFailure())}
 			return result, nil
 		}
 		select {

@@ -5,12 +5,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"muster/api/pb"
 	"muster/ctld/nodeconn"
-	"muster/gres"
 	"muster/health"
 	"muster/internal/wire"
 	"muster/job"
@@ -354,43 +352,18 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 	nodeconn.SendDesired(s.out, m)
 }
 
-// nodeConfig builds the node's configuration message.
+// nodeConfig builds the node's configuration message. It returns nil if the node has been removed.
 func (s *Session) nodeConfig(snap *state.Snapshot) *pb.NodeConfig {
 	c := snap.Cluster()
-	if c == nil {
-		return &pb.NodeConfig{}
+	n := snap.Node(s.node)
+	if c == nil || n == nil {
+		return nil
 	}
-	cfg := &pb.NodeConfig{HeartbeatMs: c.Timers.HeartbeatInterval, KillWaitS: c.Timers.KillWait, Cluster: c.Name,
-		ControllerAddresses: s.d.cfg.Controllers, SamplingS: c.Timers.SampleInterval,
-		SignalChildren: c.Policy.SignalChildren, SendUserSignal: c.Policy.Preempt.SendUserSignal,
-		OpenDevices: c.Policy.GRES.Unconstrained, SharedNics: c.Policy.GRES.SharedNICs, NicVariables: c.Policy.GRES.NICVariables, Serial: snap.Configuration().Serial}
-	cfg.PrivateJobs = slices.Contains(c.Policy.PrivateData, "jobs")
-	cfg.NoMetrics = c.Access.NoMetrics
-	cfg.Cache = toCache(c.Cache)
-	cfg.Health = wire.Encode(nil, &c.Health.Node)
-	cfg.UnkillableStepTimeoutS = c.Timers.UnkillableStepTimeout
-	cfg.UnkillableStepProgram = c.Programs.UnkillableStep
-	cfg.HealthCheckProgram = c.Programs.HealthCheck.Program
-	cfg.HealthCheckTimeoutS = c.Programs.HealthCheck.Timeout
-	if n := snap.Node(s.node); n != nil {
-		cfg.ScratchDir = n.Scratch
-		cfg.GpuMonitor = n.GPUMonitor
-		full := n.FullGRES()
-		cfg.DeclaresGres = !full.Detected && len(full.Devices)+len(full.Counts) > 0
-		cfg.TopologyAddress, cfg.TopologyPattern = c.MainTopology().Address(n.Name)
-		for _, d := range declaredDevices(snap, n.Name) {
-			cfg.Devices = append(cfg.Devices, &pb.Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Uuid: d.UUID, Visible: d.VisibleEnv})
-		}
-		for _, c := range n.GRES.Roles {
-			cfg.NicRoles = append(cfg.NicRoles, &pb.NIC{Name: c.Name, Role: uint32(c.Role)})
-		}
-		for _, c := range n.GRES.Counts {
-			if size, ok := gres.ParsePageSize(c.Type); ok && c.Name == gres.HugePages {
-				cfg.HugePageSizes = append(cfg.HugePageSizes, size)
-			}
-		}
+	return &pb.NodeConfig{
+		Serial:              snap.Configuration().Serial,
+		Settings:            wire.Encode(nil, c.ForNode(n, declaredDevices(snap, n.Name))),
+		ControllerAddresses: s.d.cfg.Controllers,
 	}
-	return cfg
 }
 
 // killStrays terminates the attempts that the node reports as running but that should not be

@@ -126,7 +126,7 @@ func (d *Detector) check(ctx context.Context, j *job.Job, grace time.Duration) t
 	run := state.RunOf(j)
 	nodes := workerNames(j)
 	query := func() *pb.NodeCommand {
-		return &pb.NodeCommand{Progress: &pb.ProgressQuery{Attempt: toAttempt(j), Generation: run.Generation}}
+		return &pb.NodeCommand{Command: &pb.NodeCommand_Progress{Progress: &pb.ProgressQuery{Attempt: toAttempt(j), Generation: run.Generation}}}
 	}
 	now := d.Core.Now()
 	replies := d.askAll(ctx, nodes, responseTimeout, query)

@@ -45,7 +45,7 @@ func TestJudge(t *testing.T) {
 }
 
 func newReply(text string, suspects ...*pb.SuspectProcess) reply {
-	return reply{result: &pb.NodeCommandResult{Inspection: &pb.Inspection{Text: []byte(text), Suspects: suspects}}}
+	return reply{result: &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: []byte(text), Suspects: suspects}}}}
 }
 
 func TestDescribeSuspects(t *testing.T) {

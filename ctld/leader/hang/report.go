@@ -36,9 +36,9 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 		return n == nil || n.UnresponsiveSince != 0
 	})
 	replies := d.askAll(ctx, nodes, timeout, func() *pb.NodeCommand {
-		return &pb.NodeCommand{Inspect: &pb.InspectionRequest{
+		return &pb.NodeCommand{Command: &pb.NodeCommand_Inspect{Inspect: &pb.InspectionRequest{
 			Attempt: toAttempt(j), Program: settings.StackDumpProgram, TimeoutS: settings.StackDumpTimeout, Privileged: settings.StackDumpPrivileged,
-		}}
+		}}}
 	})
 	run := state.RunOf(j)
 	snap = d.Core.Snapshot()
@@ -55,7 +55,9 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 	if n := snap.Node(j.Alloc.BatchNode); n != nil && slices.Contains(nodes, n.Name) {
 		writer = []string{n.Name}
 	}
-	for _, saved := range d.askAll(ctx, writer, responseTimeout+nodeWorkTimeout, func() *pb.NodeCommand { return &pb.NodeCommand{HangReport: report} }) {
+	for _, saved := range d.askAll(ctx, writer, responseTimeout+nodeWorkTimeout, func() *pb.NodeCommand {
+		return &pb.NodeCommand{Command: &pb.NodeCommand_HangReport{HangReport: report}}
+	}) {
 		if saved.err != nil {
 			d.Log.Warn("failed to save hang report", "job", j.ID, "err", saved.err)
 		}

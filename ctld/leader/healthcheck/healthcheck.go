@@ -79,7 +79,7 @@ func (r *Runner) Run(ctx context.Context) {
 					})
 				}
 			case isDue(config, n.ID, previous, now) && matchesState(config.States, n, snap.NodeUse(n.ID)):
-				r.Nodes.PostCommand(n.Name, &pb.NodeCommand{HealthCheck: true})
+				r.Nodes.PostCommand(n.Name, &pb.NodeCommand{Command: &pb.NodeCommand_HealthCheck{HealthCheck: &pb.Empty{}}})
 			}
 		}
 		previous = now
@@ -92,7 +92,7 @@ func (r *Runner) runAtStart(ctx context.Context, config *settings.HealthCheck, n
 	if config.RunsAtStart(true) { // otherwise it has been disabled since the node registered
 		runCtx, cancel := context.WithTimeout(ctx, time.Duration(config.Timeout)*time.Second+responseTimeout)
 		defer cancel()
-		if _, err := r.Nodes.SendCommand(runCtx, n.Name, &pb.NodeCommand{HealthCheck: true}); err != nil {
+		if _, err := r.Nodes.SendCommand(runCtx, n.Name, &pb.NodeCommand{Command: &pb.NodeCommand_HealthCheck{HealthCheck: &pb.Empty{}}}); err != nil {
 			return
 		}
 	}

@@ -177,12 +177,12 @@ func (r *Runner) resetGPU(ctx context.Context, node string, repair *health.Repai
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	for ctx.Err() == nil {
-		result, err := r.SendCommand(ctx, node, &pb.NodeCommand{ResetGpu: repair.Device, ResetTimeoutMs: time.Until(deadline).Milliseconds()})
+		result, err := r.SendCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_ResetGpu{ResetGpu: &pb.GPUReset{Device: repair.Device, TimeoutMs: time.Until(deadline).Milliseconds()}}})
 		switch {
 		case err != nil:
 			pause(ctx)
-		case result.ResetError != "":
-			return errors.New(result.ResetError)
+		case result.GetResetError() != "":
+			return errors.New(result.GetResetError())
 		default:
 			return nil
 		}

@@ -39,7 +39,7 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 	if len(ns.Mounts) == 0 {
 		return h
 	}
-	if dir := p.Cache.UserPath(a.Launch.Cache, a.Launch.Uid); ns.Covers(dir) { // a private directory would hide it
+	if dir := p.Cache.UserPath(a.Settings.Cache, a.Launch.Uid); ns.Covers(dir) { // a private directory would hide it
 		ns.Keep = append(ns.Keep, dir)
 		h.mountsCache = true
 	}
@@ -89,7 +89,7 @@ func (h *attemptHook) Setup(context.Context) error {
 		return nil
 	}
 	l := h.attempt.Launch
-	_, _, err := h.provider.Cache.UserDir(l.Cache, l.Uid, l.Gid)
+	_, _, err := h.provider.Cache.UserDir(h.attempt.Settings.Cache, l.Uid, l.Gid)
 	return err
 }
 

@@ -57,7 +57,7 @@ func (h *groupHook) Setup(ctx context.Context) error {
 
 func (h *groupHook) start(ctx context.Context) error {
 	// The controller cannot check this for steps, because srun sends their options to the node.
-	if h.parent.attempt.Launch.Containers.GetDisabled() {
+	if h.parent.attempt.Settings.Access.NoContainers {
 		return job.ErrContainersDisabled
 	}
 	if err := h.group.Options.Container.Validate(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/job"
 	"muster/noded/container"
 	"muster/noded/inventory"
@@ -16,7 +17,7 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 	p := h.provider
 	a := h.parent.attempt
 	l := a.Launch
-	cacheDir, maxBytes, err := p.Cache.UserDir(l.Cache, l.Uid, l.Gid)
+	cacheDir, maxBytes, err := p.Cache.UserDir(a.Settings.Cache, l.Uid, l.Gid)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +27,7 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 	}
 	return &container.Spec{
 		Options:     *h.group.Options.Container,
-		Site:        siteSettings(l.Containers),
+		Site:        siteSettings(&a.Settings.Containers),
 		Job:         job.ID(cmp.Or(l.GetInfo().GetHetLeader(), a.Key().Job)),
 		Attempt:     a.Key().String(),
 		Batch:       h.group.IsScript(),
@@ -40,25 +41,21 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 		Cache: container.Cache{
 			Dir:            cacheDir,
 			MaxBytes:       maxBytes,
-			SharedDir:      l.Cache.GetSharedDir(),
-			SharedMaxBytes: cmp.Or(int64(l.Cache.GetSharedSizeMb())<<20, maxBytes),
+			SharedDir:      a.Settings.Cache.SharedDir,
+			SharedMaxBytes: cmp.Or(int64(a.Settings.Cache.SharedSizeMB)<<20, maxBytes),
 		},
 	}, nil
 }
 
-// siteSettings converts the site's settings, which are nil if it uses the defaults.
-func siteSettings(c *pb.Containers) container.Site {
-	site := container.Site{
-		MountHome:          !c.GetNoMountHome(),
-		RemapRoot:          c.GetRemapRoot(),
-		Writable:           !c.GetReadOnly(),
-		CDIDirs:            c.GetCdiDirs(),
-		InsecureRegistries: c.GetInsecureRegistries(),
+func siteSettings(c *settings.Containers) container.Site {
+	return container.Site{
+		MountHome:          !c.NoMountHome,
+		RemapRoot:          c.RemapRoot,
+		Writable:           !c.ReadOnly,
+		Mounts:             c.Mounts,
+		CDIDirs:            c.CDIDirs,
+		InsecureRegistries: c.InsecureRegistries,
 	}
-	for _, m := range c.GetMounts() {
-		site.Mounts = append(site.Mounts, job.ContainerMount{Source: m.Source, Target: m.Target, Flags: m.Flags})
-	}
-	return site
 }
 
 // jobDevices describes the node's devices to a job that has the given allocation. A container gets all of

@@ -15,13 +15,13 @@ import (
 func (s *stager) stageDataset(ctx context.Context, dataset *pb.Dataset) error {
 	p := s.provider
 	l := s.attempt.Launch
-	dir, maxBytes, err := p.Cache.UserDir(l.Cache, l.Uid, l.Gid)
+	dir, maxBytes, err := p.Cache.UserDir(s.attempt.Settings.Cache, l.Uid, l.Gid)
 	if err != nil {
 		return err
 	}
 	defer p.Cache.RequestSweep()
 	pin := s.attempt.Key().String()
-	if err := p.Cache.AddPin(l.Cache, pin, s.attempt.Dir); err != nil {
+	if err := p.Cache.AddPin(s.attempt.Settings.Cache, pin, s.attempt.Dir); err != nil {
 		return err
 	}
 	program := filepath.Join(filepath.Dir(p.Shepherd), container.Program)

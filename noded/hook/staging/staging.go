@@ -59,7 +59,7 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 		return nil
 	}
 	if len(settings.Datasets) > 0 { // the scratch directory holds links into the cache
-		a.SharedPaths = append(a.SharedPaths, p.Cache.UserPath(a.Launch.Cache, a.Launch.Uid))
+		a.SharedPaths = append(a.SharedPaths, p.Cache.UserPath(a.Settings.Cache, a.Launch.Uid))
 	}
 	return &stager{provider: p, attempt: a, settings: settings, log: p.Log.With("job", a.Key().Job)}
 }

@@ -10,6 +10,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/conf/settings"
 	"muster/health"
 	"muster/internal/wire"
 )
@@ -147,7 +148,11 @@ func (n *node) stream(ctx context.Context, controller string) error {
 					n.swarm.connected.Add(1)
 				}
 				n.config = w.Serial
-				heartbeat.Reset(time.Duration(w.HeartbeatMs) * time.Millisecond)
+				var current settings.Node
+				if err := wire.Decode(w.Settings, &current); err != nil {
+					return err
+				}
+				heartbeat.Reset(time.Duration(current.Timers.HeartbeatInterval) * time.Millisecond)
 			}
 			err = n.handleMessage(m, s.Send)
 		case <-heartbeat.C:
@@ -195,7 +200,7 @@ func (n *node) handleMessage(m *pb.ToNode, send func(*pb.FromNode) error) error 
 		}
 	}
 	if a := m.Command.GetUsageHistory(); a != nil {
-		result := &pb.NodeCommandResult{Id: m.Command.Id, UsageHistory: n.usageHistory(a.Job)}
+		result := &pb.NodeCommandResult{Id: m.Command.Id, Result: &pb.NodeCommandResult_UsageHistory{UsageHistory: n.usageHistory(a.Job)}}
 		if err := send(&pb.FromNode{CommandResult: result}); err != nil {
 			return err
 		}

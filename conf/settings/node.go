@@ -1,0 +1,75 @@
+package settings
+
+import (
+	"slices"
+
+	"muster/gres"
+	"muster/health"
+	"muster/partition"
+)
+
+// Node holds the settings that the leader sends to one node. A new configuration applies at once, also
+// to running jobs. Every compute node can read these settings, so they must include no secrets.
+type Node struct {
+	Timers   Timers               `wire:"1"`
+	Programs Programs             `wire:"2"` // without those that the leader runs
+	Access   Access               `wire:"3"`
+	Cache    Cache                `wire:"4"`
+	Health   health.NodeConfig    `wire:"5"`
+	GRES     partition.GRESPolicy `wire:"6"`
+
+	SignalChildren bool `wire:"7"` // SignalChildrenProcesses
+	SendUserSignal bool `wire:"8"` // PreemptParameters=send_user_signal
+	PrivateJobs    bool `wire:"9"` // private_data includes jobs
+
+	// The remaining fields differ between nodes.
+
+	ScratchDir   string        `wire:"10"` // parent of the per-job directories; "" if there are none
+	GPUMonitor   []string      `wire:"11"` // command line
+	DeclaresGRES bool          `wire:"12"` // the node's GRES are declared instead of detected
+	Devices      []gres.Device `wire:"13"` // as declared
+	NICRoles     []gres.NIC    `wire:"14"` // as declared
+	// HugePageSizes lists the page sizes, in bytes, for which jobs are limited to their allocation.
+	HugePageSizes []uint64 `wire:"15"`
+	// TopologyAddress is the node's path from the top of the network topology, and TopologyPattern the
+	// kind of each element (SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN).
+	TopologyAddress string `wire:"16"`
+	TopologyPattern string `wire:"17"`
+}
+
+// ForNode returns the settings of node n, for which the given devices are declared.
+func (c *Cluster) ForNode(n *partition.Node, declared []gres.Device) *Node {
+	inventory := n.FullGRES()
+	s := &Node{
+		Timers: c.Timers, Programs: c.Programs, Access: c.Access, Cache: c.Cache, Health: c.Health.Node, GRES: c.Policy.GRES,
+		SignalChildren: c.Policy.SignalChildren,
+		SendUserSignal: c.Policy.Preempt.SendUserSignal,
+		PrivateJobs:    slices.Contains(c.Policy.PrivateData, "jobs"),
+
+		ScratchDir: n.Scratch, GPUMonitor: n.GPUMonitor, Devices: declared, NICRoles: n.GRES.Roles,
+		DeclaresGRES: !inventory.Detected && len(inventory.Devices)+len(inventory.Counts) > 0,
+	}
+	s.Programs.PrologSlurmctld = nil
+	s.Programs.EpilogSlurmctld = nil
+	s.TopologyAddress, s.TopologyPattern = c.MainTopology().Address(n.Name)
+	for _, item := range n.GRES.Counts {
+		if size, ok := gres.ParsePageSize(item.Type); ok && item.Name == gres.HugePages {
+			s.HugePageSizes = append(s.HugePageSizes, size)
+		}
+	}
+	return s
+}
+
+// Launch holds the settings that an attempt keeps from its launch to its teardown, even if the
+// configuration changes or noded restarts. They are sent and stored with every launch, so keep them small.
+type Launch struct {
+	Programs   JobPrograms `wire:"1"`
+	Access     Access      `wire:"2"`
+	Cache      Cache       `wire:"3"`
+	Containers Containers  `wire:"4"`
+}
+
+// ForLaunch returns the settings of the attempts that are launched under this configuration.
+func (c *Cluster) ForLaunch() *Launch {
+	return &Launch{Programs: c.Programs.JobPrograms, Access: c.Access, Cache: c.Cache, Containers: c.Containers}
+}
