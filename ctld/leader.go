@@ -89,7 +89,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	preflights := &preflight.Runner{Core: c, Log: c.log, Guard: c.guard, Check: l.dispatcher.Preflight, Propose: c.proposeInternal}
 	hangs := &hang.Detector{Core: c, Nodes: l.dispatcher, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
 	stragglers := &straggler.Detector{Core: c, Clock: c.clock, Propose: c.proposeInternal}
-	repairs := &repair.Runner{Core: c, Log: c.log, Guard: c.guard, SendCommand: l.dispatcher.SendCommand, Propose: c.proposeInternal}
+	repairs := &repair.Runner{Core: c, Log: c.log, Guard: c.guard, Nodes: l.dispatcher, Propose: c.proposeInternal}
 	powerSaving := c.newPowerRunner(scheduler.NeededNodes)
 
 	var loops sync.WaitGroup

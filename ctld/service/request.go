@@ -43,7 +43,7 @@ func (r *Request) Actor() state.Actor {
 
 // NewEnvelope wraps c for Propose. Every retry of a request carries the same request ID, so the
 // state machine returns the stored result instead of applying c again.
-func (r *Request) NewEnvelope(core Core, c state.Command) state.Envelope {
+func (r *Request) NewEnvelope(core State, c state.Command) state.Envelope {
 	e := state.NewEnvelope(c, r.Actor(), r.CommandID(0))
 	e.Digest = r.retryDigest()
 	e.FirstSent = r.FirstSent(core)
@@ -51,7 +51,7 @@ func (r *Request) NewEnvelope(core Core, c state.Command) state.Envelope {
 }
 
 // FirstSent returns the state time at which the client first sent the request.
-func (r *Request) FirstSent(core Core) job.Time { return core.Now() - job.Time(min(r.AgeMS, 1<<40)) }
+func (r *Request) FirstSent(core State) job.Time { return core.Now() - job.Time(min(r.AgeMS, 1<<40)) }
 
 // NewIdempotentEnvelope is like NewEnvelope for a command that is safe to apply twice. Its retries
 // are accepted at any age.
@@ -61,7 +61,7 @@ func (r *Request) NewIdempotentEnvelope(c state.Command) state.Envelope {
 
 // NewAuditedEnvelope is like NewEnvelope for a change that belongs in the audit log (muster
 // audit). commandLine describes the request and is truncated if it is too long.
-func (r *Request) NewAuditedEnvelope(core Core, c state.Command, commandLine string) state.Envelope {
+func (r *Request) NewAuditedEnvelope(core State, c state.Command, commandLine string) state.Envelope {
 	e := r.NewEnvelope(core, c)
 	e.AuditText = english.Truncate(commandLine, accounting.MaxAuditRequestBytes)
 	return e
@@ -71,7 +71,7 @@ func (r *Request) NewAuditedEnvelope(core Core, c state.Command, commandLine str
 // retry and an earlier try was applied. Handlers call it before validating: the earlier try may
 // have succeeded with only its response lost, and the retry must not be rejected because of state
 // changes since then. If the earlier try had a different body, the result is a rejection.
-func (r *Request) PriorResult(core Core, id state.RequestID) (state.Result, bool) {
+func (r *Request) PriorResult(core State, id state.RequestID) (state.Result, bool) {
 	if r.AgeMS == 0 || id == (state.RequestID{}) {
 		return state.Result{}, false
 	}
@@ -103,7 +103,7 @@ const clockDriftSlack = 5000
 // work budget of one log entry is continued in further entries. An error means that r.Storage refused
 // the command, or that the cluster failed to commit it or the rest of it. A rejection by the state
 // machine is reported in the result.
-func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blobs ...state.Blob) (state.Result, error) {
+func (r *Request) Propose(ctx context.Context, core State, e state.Envelope, blobs ...state.Blob) (state.Result, error) {
 	if e.RequestID == (state.RequestID{}) {
 		e.RequestID = r.newID() // without an ID, the command would escape the limits on users
 	}
@@ -132,7 +132,7 @@ func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blob
 }
 
 // admitGrowth charges the caller for what the command in e adds to the ledgers.
-func (r *Request) admitGrowth(core Core, e *state.Envelope) error {
+func (r *Request) admitGrowth(core State, e *state.Envelope) error {
 	snap := core.Snapshot()
 	if r.Storage == nil || r.IsOperator(snap) {
 		return nil
@@ -154,7 +154,7 @@ func (r *Request) newID() state.RequestID {
 // RecordAudit writes an audit record for an action that involves no state command, such as a
 // signal. Call it before the action and skip the action if it fails. n distinguishes several
 // records of one request (see CommandID).
-func (r *Request) RecordAudit(ctx context.Context, core Core, commandLine string, n int, parts ...accounting.AuditPart) error {
+func (r *Request) RecordAudit(ctx context.Context, core State, commandLine string, n int, parts ...accounting.AuditPart) error {
 	e := r.NewAuditedEnvelope(core, &state.AuditEvent{Parts: parts}, commandLine)
 	e.RequestID = r.CommandID(n)
 	result, err := r.Propose(ctx, core, e)

@@ -16,10 +16,10 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
-	"muster/api/pb"
 	v1 "muster/api/v1"
 	"muster/conf/jobsubmit"
 	"muster/ctld/flowcontrol"
+	"muster/ctld/nodecmd"
 	"muster/health"
 	"muster/job"
 	"muster/sched"
@@ -30,8 +30,17 @@ import (
 // ErrBusy is returned when too many expensive requests of one kind are in progress.
 var ErrBusy = errors.New("too many concurrent requests; retry later")
 
-// Core is the part of the controller that RPC handlers may use.
+// Core is the part of the controller that RPC handlers may use. Other code should accept only the parts that
+// it needs.
 type Core interface {
+	State
+	Nodes
+	Scheduler
+	Administration
+}
+
+// State reads and changes the replicated state and the job history.
+type State interface {
 	// Snapshot returns the latest state applied on this controller.
 	Snapshot() *state.Snapshot
 	// Now returns the current state time. It is exact on the leader and an estimate on a follower.
@@ -48,6 +57,30 @@ type Core interface {
 	Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error)
 	// Blob returns the job script or environment with the given hash.
 	Blob(ctx context.Context, h job.Hash) ([]byte, error)
+	// Ledger returns the job history, including records that are still in the outbox.
+	Ledger() Ledger
+	// JobSubmitScript returns the compiled job submit script (submit.program), or nil if none is
+	// configured. It is compiled once per configuration.
+	JobSubmitScript() (*jobsubmit.Program, error)
+}
+
+// Nodes reaches the node daemons. Only the leader is connected to them.
+type Nodes interface {
+	// Sender carries the commands that package nodecmd declares.
+	nodecmd.Sender
+	// Signal sends a signal to a job's processes and waits until its nodes acknowledge it. Leader
+	// only.
+	Signal(ctx context.Context, s Signal) error
+	// Live returns the status that a node last reported, or false if it has reported none.
+	Live(name string) (api.NodeLive, bool)
+	// Usage returns the latest usage sample of a running job, summed over its nodes.
+	Usage(id job.ID) (job.Usage, bool)
+	// LoadHistory returns this controller's samples of the load of "gpu" or "cpu" during the last span.
+	LoadHistory(resource string, span time.Duration) v1.LoadHistory
+}
+
+// Scheduler explains and predicts the scheduler's decisions.
+type Scheduler interface {
 	// Diagnosis returns the scheduler's latest pending reason for a job, if it has one.
 	Diagnosis(id job.ID) (sched.Diagnosis, bool)
 	// Explain reports why a job is pending and what would let it start, or false if the job is not
@@ -56,71 +89,40 @@ type Core interface {
 	// Forecast estimates when and where a job would start if it were submitted now. It returns nil
 	// if no start can be predicted, and ErrBusy if too many forecasts are in progress.
 	Forecast(ctx context.Context, snap *state.Snapshot, n *state.NewJob) (*sched.Forecast, error)
-	// Signal sends a signal to a job's processes and waits until its nodes acknowledge it. Leader
-	// only.
-	Signal(ctx context.Context, s Signal) error
-	// NodeSteps asks a node's daemon for the steps and processes running there. Leader only.
-	NodeSteps(ctx context.Context, node string) ([]api.NodeStep, error)
-	// GPUReadings asks nodes for the latest sample of each of their GPUs, and lists the nodes that did
-	// not respond. Leader only.
-	GPUReadings(ctx context.Context, nodes []string) (readings []api.GPUReading, unreachable []string)
-	// ReadOutput reads a part of a job's output file on a node. It fails with api.ErrState if the node is
-	// not connected. Leader only.
-	ReadOutput(ctx context.Context, node string, request *pb.OutputRequest) (*pb.OutputChunk, error)
-	// UsageHistories asks nodes for the usage of an attempt over time. The result for a node that did not
-	// respond is nil. Leader only.
-	UsageHistories(ctx context.Context, nodes []string, id job.ID, attempt uint32) []*pb.UsageHistory
+}
+
+// Administration manages the controllers: their members, keys, logs and statistics.
+type Administration interface {
+	// Controllers lists the Raft members and marks the leader.
+	Controllers() []Controller
+	// ChangeMember changes the Raft membership or transfers leadership, and returns when a quorum
+	// has committed the change. Leader only.
+	ChangeMember(ctx context.Context, change MemberChange) error
+	// Backup streams everything needed to restore the cluster, consistent as of one log index.
+	// Leader only.
+	Backup(ctx context.Context, send func(*api.BackupPart) error) error
 	// CheckController checks the host of the named controller, or of this one if name is "".
 	CheckController(ctx context.Context, name string, request *api.HostCheck) (*api.HostReport, error)
-	// CheckNodeHost checks the host of a node. The report's content is not validated.
-	CheckNodeHost(ctx context.Context, node string, request *api.HostCheck) (*api.HostReport, error)
-	// NodeCaches lists or prunes the selected entries in the caches of nodes, and returns one result for
-	// each node. Leader only.
-	NodeCaches(ctx context.Context, nodes []string, filter api.CacheFilter, prune bool) []api.NodeCache
-	// CheckNode blocks until a node has responded and its health findings since the failure are
-	// committed. It returns how long the node was unreachable, or an error if ctx is done first. Leader
-	// only.
-	CheckNode(ctx context.Context, node string, failure TaskFailure) (silence time.Duration, err error)
+	// Authority returns the certificate authority, which issues certificates and tokens.
+	Authority() Authority
+	// Sign signs message with the controller's key and returns the certificate needed to verify
+	// the signature.
+	Sign(message []byte) (signature, certificate []byte, err error)
 	// LogLevel returns this controller's log level.
 	LogLevel() slog.Level
 	// SetLogLevel sets this controller's log level until it restarts.
 	SetLogLevel(ctx context.Context, level slog.Level) error
-	// SetLogLevels sets the log level of all controllers, or of the daemons on the given nodes
-	// (leader only), until they restart.
-	SetLogLevels(ctx context.Context, level slog.Level, nodes []string) error
-	// Live returns the status that a node last reported, or false if it has reported none.
-	Live(name string) (api.NodeLive, bool)
-	// Usage returns the latest usage sample of a running job, summed over its nodes.
-	Usage(id job.ID) (job.Usage, bool)
-	// LoadHistory returns this controller's samples of the load of "gpu" or "cpu" during the last span.
-	LoadHistory(resource string, span time.Duration) v1.LoadHistory
-	// Ledger returns the job history, including records that are still in the outbox.
-	Ledger() Ledger
+	// SetLogLevels sets the log level of all controllers until they restart.
+	SetLogLevels(ctx context.Context, level slog.Level) error
 	// Logs collects the buffered log lines about a job from the controllers and the given nodes,
 	// and lists the hosts that did not respond. Only the leader can query nodes.
 	Logs(ctx context.Context, id job.ID, nodes []string) (lines []api.LogLine, unreachable []string)
 	// LocalLogs returns this controller's buffered log lines about a job.
 	LocalLogs(id job.ID) []api.LogLine
-	// JobSubmitScript returns the compiled job submit script (submit.program), or nil if none is
-	// configured. It is compiled once per configuration.
-	JobSubmitScript() (*jobsubmit.Program, error)
-	// Sign signs message with the controller's key and returns the certificate needed to verify
-	// the signature.
-	Sign(message []byte) (signature, certificate []byte, err error)
-	// Authority returns the certificate authority, which issues certificates and tokens.
-	Authority() Authority
 	// Counters returns the statistics shown by sdiag and exported as metrics.
 	Counters() Counters
 	// ResetCounters resets the statistics to zero.
 	ResetCounters()
-	// Controllers lists the Raft members and marks the leader.
-	Controllers() []Controller
-	// Backup streams everything needed to restore the cluster, consistent as of one log index.
-	// Leader only.
-	Backup(ctx context.Context, send func(*api.BackupPart) error) error
-	// ChangeMember changes the Raft membership or transfers leadership, and returns when a quorum
-	// has committed the change. Leader only.
-	ChangeMember(ctx context.Context, change MemberChange) error
 }
 
 // Authority is the cluster's certificate authority. Every controller holds its key.
@@ -201,13 +203,6 @@ type Signal struct {
 	Full     bool        // signal the batch shell and all steps
 	Step     *job.StepID // if set, signal only this step
 	TimedOut bool        // the time limit expired; a notice goes to the output
-}
-
-// TaskFailure describes when tasks of an attempt failed.
-type TaskFailure struct {
-	Job     job.ID
-	Attempt uint32
-	Age     time.Duration
 }
 
 // Counters holds one controller's statistics since it started or was last reset.

@@ -2,11 +2,13 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
 	"muster/accounting"
 	"muster/api"
 	"muster/api/slurm"
+	"muster/ctld/nodecmd"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 )
@@ -44,10 +46,22 @@ func setLogLevel(ctx context.Context, core service.Core, r *service.Request) err
 	if err := r.RecordAudit(ctx, core, w.String(), 0, part); err != nil {
 		return err
 	}
-	if err := core.SetLogLevels(ctx, slog.Level(req.Level), req.Nodes); err != nil {
+	if err := applyLogLevel(ctx, core, slog.Level(req.Level), req.Nodes); err != nil {
 		return api.Errorf(api.ErrUnavailable, "%v", err)
 	}
 	return r.Reply(&api.ChangeReply{})
+}
+
+// applyLogLevel sets the log level of the given nodes' daemons, or of the controllers if there are none.
+func applyLogLevel(ctx context.Context, core service.Core, level slog.Level, nodes []string) error {
+	if len(nodes) == 0 {
+		return core.SetLogLevels(ctx, level)
+	}
+	var errs []error
+	for _, reply := range nodecmd.SetLogLevel(level).SendAll(ctx, core, nodes) {
+		errs = append(errs, reply.Err)
+	}
+	return errors.Join(errs...)
 }
 
 // setLocalLogLevel sets this controller's log level at the request of another controller.

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	"unicode"
 
 	"muster/api"
 	"muster/ctld/flowcontrol"
+	"muster/ctld/nodecmd"
 	"muster/ctld/service"
 	"muster/health/hostcheck"
 	"muster/partition"
@@ -19,7 +19,6 @@ import (
 )
 
 const (
-	batchSize   = 512              // hosts that are checked concurrently
 	hostTimeout = 5 * time.Second  // for one host
 	totalBudget = 15 * time.Second // after which no further batch starts
 	// userSample is the number of nodes that are checked for a caller who is not an operator.
@@ -113,11 +112,14 @@ func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.
 		nodes = nodes[:min(len(nodes), userSample)]
 	}
 	nodeCheck := &api.HostCheck{Users: request.Users, Programs: nodePrograms(snap.Cluster())}
-	for batch := range slices.Chunk(nodes, batchSize) {
+	checkNode := func(ctx context.Context, name string, request *api.HostCheck) (*api.HostReport, error) {
+		return nodecmd.CheckHost(request).Exchange(ctx, core, name)
+	}
+	for batch := range slices.Chunk(nodes, nodecmd.MaxConcurrent) {
 		if time.Now().After(deadline) {
 			break
 		}
-		if err := r.Reply(&api.HostReports{Hosts: collect(ctx, batch, core.CheckNodeHost, nodeCheck)}); err != nil {
+		if err := r.Reply(&api.HostReports{Hosts: collect(ctx, batch, checkNode, nodeCheck)}); err != nil {
 			return err
 		}
 		unchecked -= len(batch)
@@ -144,22 +146,24 @@ func collect(ctx context.Context, names []string, check checkFunc, request *api.
 	defer flowcontrol.Yield(ctx)()
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
+	replies := nodecmd.FanOut(names, func(name string) (api.HostReport, error) {
+		sent := time.Now()
+		report, err := check(ctx, name, request)
+		if err != nil {
+			return api.HostReport{}, err
+		}
+		clean := sanitizeReport(report, len(request.Users))
+		clean.SkewMS = hostcheck.Skew(report, sent, time.Now()).Milliseconds()
+		return clean, nil
+	})
 	reports := make([]api.HostReport, len(names))
-	var wg sync.WaitGroup
-	for i, name := range names {
-		wg.Go(func() {
-			sent := time.Now()
-			report, err := check(ctx, name, request)
-			if err != nil {
-				reports[i] = api.HostReport{Name: name, Error: sanitize(err.Error())}
-				return
-			}
-			reports[i] = sanitizeReport(report, len(request.Users))
-			reports[i].Name = name
-			reports[i].SkewMS = hostcheck.Skew(report, sent, time.Now()).Milliseconds()
-		})
+	for i, reply := range replies {
+		reports[i] = reply.Result
+		reports[i].Name = names[i]
+		if reply.Err != nil {
+			reports[i].Error = sanitize(reply.Err.Error())
+		}
 	}
-	wg.Wait()
 	return reports
 }
 

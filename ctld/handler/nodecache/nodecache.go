@@ -4,9 +4,11 @@ package nodecache
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"muster/api"
+	"muster/ctld/nodecmd"
 	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/state"
@@ -58,7 +60,13 @@ func relay(ctx context.Context, core service.Core, r *service.Request, prune boo
 	}
 	hideNames := len(q.Nodes) == 0 && r.IsPrivate(snap, "nodes")
 	for batch := range slices.Chunk(nodes, batchSize) {
-		caches := core.NodeCaches(ctx, batch, q.Filter, prune)
+		caches := make([]api.NodeCache, len(batch))
+		for i, reply := range nodecmd.Cache(&q.Filter, prune).SendAll(ctx, core, batch) {
+			caches[i] = reply.Result
+			if reply.Err != nil {
+				caches[i] = api.NodeCache{Node: batch[i], Error: fmt.Sprintf("%.1000s", reply.Err)}
+			}
+		}
 		caches = slices.DeleteFunc(caches, func(c api.NodeCache) bool { return len(c.Entries) == 0 && c.Error == "" })
 		// An empty reply shows the client that the request is making progress.
 		if err := r.Reply(&api.CacheReply{}); err != nil {

@@ -4,27 +4,32 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"sync"
 	"testing"
 
 	"muster/api"
+	"muster/api/pb"
+	"muster/internal/wire"
 	"muster/test/framework/handlertest"
 )
 
 // recordingCore records the requests for nodes, none of which responds.
 type recordingCore struct {
 	*handlertest.Core
+	mu     sync.Mutex
 	filter *api.CacheFilter
 	prune  bool
 }
 
-func (c *recordingCore) NodeCaches(_ context.Context, nodes []string, filter api.CacheFilter, prune bool) []api.NodeCache {
-	c.filter = &filter
-	c.prune = prune
-	var caches []api.NodeCache
-	for _, node := range nodes {
-		caches = append(caches, api.NodeCache{Node: node, Error: node + " is down"})
+func (c *recordingCore) SendCommand(_ context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.filter = new(api.CacheFilter)
+	c.prune = cmd.GetCache().Prune
+	if err := wire.Decode(cmd.GetCache().Filter, c.filter); err != nil {
+		return nil, err
 	}
-	return caches
+	return nil, errors.New(node + " is down")
 }
 
 func TestAuthorization(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"muster/api"
+	"muster/ctld/nodecmd"
 	"muster/ctld/service"
 )
 
@@ -18,7 +19,7 @@ func listNodeSteps(ctx context.Context, core service.Core, r *service.Request) e
 	if snap.NodeByName(q.Node) == nil {
 		return api.Errorf(api.ErrNotFound, "node %s does not exist in this cluster", q.Node)
 	}
-	steps, err := core.NodeSteps(ctx, q.Node)
+	steps, err := nodecmd.ListSteps().Send(ctx, core, q.Node)
 	if err != nil {
 		return err
 	}

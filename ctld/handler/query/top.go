@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"muster/api"
+	"muster/ctld/nodecmd"
 	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/internal/setof"
@@ -63,7 +64,12 @@ func reportTop(ctx context.Context, core service.Core, r *service.Request) error
 	head := &api.TopReply{Now: core.Now(), Cluster: snap.Cluster().Name, GPUNodes: uint32(len(gpuNodes)), NodesHidden: nodesHidden}
 	var readings []api.GPUReading
 	if len(gpuNodes) > 0 && head.GPUNodes <= min(q.MaxReadingNodes, api.MaxReadingNodes) {
-		readings, head.Unreachable = core.GPUReadings(ctx, gpuNodes)
+		for i, reply := range nodecmd.ReadGPUs().SendAll(ctx, core, gpuNodes) {
+			readings = append(readings, reply.Result...)
+			if reply.Err != nil {
+				head.Unreachable = append(head.Unreachable, gpuNodes[i])
+			}
+		}
 		readings = restrictReadings(readings, jobs, onlyJobs)
 	}
 	return sendTop(r, head, nodeRows, jobRows, readings)

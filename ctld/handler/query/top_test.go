@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/api/pb"
 	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
@@ -28,20 +29,18 @@ func (c *loadedCore) Live(node string) (api.NodeLive, bool) {
 	return live, ok
 }
 
-// GPUReadings returns one GPU for each job in a node's load, and one without a job.
-func (c *loadedCore) GPUReadings(_ context.Context, nodes []string) (readings []api.GPUReading, unreachable []string) {
-	for _, node := range nodes {
-		load := c.live[node].Usage
-		if load == nil {
-			unreachable = append(unreachable, node)
-			continue
-		}
-		for _, j := range load.Jobs {
-			readings = append(readings, api.GPUReading{Node: node, Jobs: []job.ID{j.Job}})
-		}
-		readings = append(readings, api.GPUReading{Node: node})
+// SendCommand returns one GPU for each job in a node's load, and one without a job.
+func (c *loadedCore) SendCommand(_ context.Context, node string, _ *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	load := c.live[node].Usage
+	if load == nil {
+		return nil, api.Errorf(api.ErrState, "node %s is not connected", node)
 	}
-	return readings, unreachable
+	var readings []api.GPUReading
+	for _, j := range load.Jobs {
+		readings = append(readings, api.GPUReading{Jobs: []job.ID{j.Job}})
+	}
+	encoded := wire.Encode(nil, &api.GPUReadings{GPUs: append(readings, api.GPUReading{})})
+	return &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Gpus{Gpus: encoded}}, nil
 }
 
 // newLoadedCore runs alice's job 1 on n1 to n3 and bob's job 2 on n1, with one GPU on each node.

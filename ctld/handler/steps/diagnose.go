@@ -2,12 +2,14 @@ package steps
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"time"
 
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/flowcontrol"
+	"muster/ctld/nodecmd"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -17,7 +19,7 @@ import (
 // exceeds the time that nodes need to reconnect after a failover.
 const minSilence = 2 * time.Second
 
-// nodeCheck is the result of service.Core.CheckNode for one node.
+// nodeCheck is the result of checkNode for one node.
 type nodeCheck struct {
 	node    job.NodeID
 	silence time.Duration
@@ -80,10 +82,9 @@ func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *serv
 		}
 		if results == nil {
 			results = make(chan nodeCheck, len(found.unchecked))
-			failure := service.TaskFailure{Job: req.Job, Attempt: req.Attempt, Age: time.Duration(req.AgeMS) * time.Millisecond}
 			for _, share := range found.unchecked {
 				checks.Go(func() {
-					if silence, err := core.CheckNode(ctx, share.Name, failure); err == nil {
+					if silence, err := checkNode(ctx, core, share.Name, &req); err == nil {
 						results <- nodeCheck{share.Node, silence}
 					}
 				})
@@ -103,6 +104,30 @@ func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *serv
 		for range len(results) {
 			check := <-results
 			d.silences[check.node] = check.silence
+		}
+	}
+}
+
+// checkRetryDelay is the mean delay before a node is asked again.
+const checkRetryDelay = 200 * time.Millisecond
+
+// checkNode blocks until a node has responded and its health findings since the step's failure are
+// committed. It returns how long the node was unreachable, or an error if ctx is done first.
+func checkNode(ctx context.Context, nodes service.Nodes, node string, req *api.DiagnoseStepRequest) (silence time.Duration, err error) {
+	start := time.Now()
+	for {
+		// The check itself takes time, so a ping measures how long the node was unreachable.
+		if _, err := nodecmd.Ping().Exchange(ctx, nodes, node); err == nil {
+			silence = time.Since(start)
+			age := time.Duration(req.AgeMS)*time.Millisecond + silence
+			if _, err := nodecmd.CheckFailure(req.Job, req.Attempt, age).Exchange(ctx, nodes, node); err == nil {
+				return silence, nil
+			}
+		}
+		select {
+		case <-time.After(checkRetryDelay/2 + rand.N(checkRetryDelay)):
+		case <-ctx.Done():
+			return 0, ctx.Err()
 		}
 	}
 }

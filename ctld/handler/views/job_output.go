@@ -12,6 +12,7 @@ import (
 	"muster/api/pb"
 	"muster/api/slurm/format"
 	v1 "muster/api/v1"
+	"muster/ctld/nodecmd"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
@@ -112,14 +113,14 @@ func lastStartedAttempt(attempts []*job.Job) *job.Job {
 func readOnAnyNode(ctx context.Context, core service.Core, snap *state.Snapshot, record *api.JobRecord, request *pb.OutputRequest) (*pb.OutputChunk, error) {
 	var cause error
 	if isResponsive(snap.NodeByName(record.BatchHost)) {
-		chunk, err := core.ReadOutput(ctx, record.BatchHost, request)
+		chunk, err := nodecmd.ReadOutput(request).Send(ctx, core, record.BatchHost)
 		if err == nil {
 			return chunk, nil
 		}
 		cause = err
 	}
 	for _, node := range fallbackNodes(snap, record) {
-		chunk, err := core.ReadOutput(ctx, node, request)
+		chunk, err := nodecmd.ReadOutput(request).Send(ctx, core, node)
 		if err == nil && chunk.Status != pb.OutputChunk_STATUS_MISSING {
 			return chunk, nil
 		}

@@ -9,6 +9,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	v1 "muster/api/v1"
+	"muster/ctld/nodecmd"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/job"
@@ -114,7 +115,10 @@ func (t *telemetryReader) sample(ctx context.Context, core service.Core, key usa
 		nodes[i] = shares[i*len(shares)/len(nodes)].Name
 	}
 	now := core.Now()
-	histories := core.UsageHistories(ctx, nodes, key.job, key.attempt)
+	var histories []*pb.UsageHistory // nil for a node that did not respond
+	for _, reply := range nodecmd.UsageHistory(key.job, key.attempt).SendAll(ctx, core, nodes) {
+		histories = append(histories, reply.Result)
+	}
 	sample := &usageSample{points: mergeHistories(histories, now), unreachable: []string{}, gpus: histories[0].GetGpus()}
 	for i, history := range histories {
 		if history == nil {

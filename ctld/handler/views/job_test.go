@@ -38,16 +38,17 @@ func (c *jobPageCore) Explain(context.Context, job.ID) (*explain.Explanation, bo
 	return &explain.Explanation{Ahead: 7}, true, nil
 }
 
-func (*jobPageCore) UsageHistories(_ context.Context, nodes []string, _ job.ID, _ uint32) []*pb.UsageHistory {
-	return []*pb.UsageHistory{{Points: []*pb.UsagePoint{{Cpus: 1}}}}
-}
-
-func (c *jobPageCore) ReadOutput(_ context.Context, node string, request *pb.OutputRequest) (*pb.OutputChunk, error) {
+func (c *jobPageCore) SendCommand(_ context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	request := cmd.GetReadOutput()
+	if request == nil {
+		history := &pb.UsageHistory{Points: []*pb.UsagePoint{{Cpus: 1}}}
+		return &pb.NodeCommandResult{Result: &pb.NodeCommandResult_UsageHistory{UsageHistory: history}}, nil
+	}
 	if node == c.downNode {
 		return nil, api.Errorf(api.ErrState, "node %s is not connected", node)
 	}
 	c.reads = append(c.reads, fmt.Sprintf("%s %d %s", node, request.Uid, request.Path))
-	return &pb.OutputChunk{}, nil
+	return &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Output{Output: &pb.OutputChunk{}}}, nil
 }
 
 func newJobPageCore(t testing.TB, privateData ...string) *jobPageCore {

@@ -11,6 +11,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/conf/settings"
 	"muster/ctld/handler/events"
+	"muster/ctld/nodecmd"
 	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/event"
@@ -82,7 +83,7 @@ func describeNode(ctx context.Context, core service.Core, r *service.Request, q 
 
 	var readings []api.GPUReading
 	if load.Reporting && load.GPUs.Total > 0 { // a silent node would only delay the response
-		readings, _ = core.GPUReadings(ctx, []string{n.Name})
+		readings, _ = nodecmd.ReadGPUs().Send(ctx, core, n.Name)
 	}
 	d.Devices = describeDevices(snap, n, readings)
 	redactDevices(snap, r, d.Devices)

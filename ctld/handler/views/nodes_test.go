@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/api/pb"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/nodes"
 	"muster/ctld/service"
 	"muster/health"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/sched"
 	"muster/state"
@@ -48,8 +50,9 @@ func (c *nodeCore) Live(name string) (api.NodeLive, bool) {
 
 func (c *nodeCore) Diagnosis(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
 
-func (c *nodeCore) GPUReadings(_ context.Context, names []string) ([]api.GPUReading, []string) {
-	return []api.GPUReading{{Node: names[0], Name: "gpu0", Jobs: []job.ID{1}}, {Node: names[0], Name: "gpu1"}}, nil
+func (*nodeCore) SendCommand(context.Context, string, *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	encoded := wire.Encode(nil, &api.GPUReadings{GPUs: []api.GPUReading{{Name: "gpu0", Jobs: []job.ID{1}}, {Name: "gpu1"}}})
+	return &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Gpus{Gpus: encoded}}, nil
 }
 
 // newTroubledCore has a drained node a9, an idle node b1, and a node a10 with a job of alice and a

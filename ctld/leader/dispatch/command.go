@@ -7,8 +7,9 @@ import (
 	"muster/api/pb"
 )
 
-// SendCommand sends cmd to a node and waits for the result. It assigns cmd's ID.
+// SendCommand implements nodecmd.Sender.
 func (d *Dispatcher) SendCommand(ctx context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	cmd = &pb.NodeCommand{Command: cmd.Command} // gets an ID of its own
 	done, err := d.startCommand(node, cmd)
 	if err != nil {
 		return nil, err

@@ -2,18 +2,15 @@ package dispatch
 
 import (
 	"cmp"
-	"context"
-	"fmt"
-	"math"
 	"slices"
 
 	"muster/api"
-	"muster/api/pb"
+	"muster/ctld/nodecmd"
 	"muster/internal/wire"
 	"muster/job"
 )
 
-// maxLoadBytes bounds the encoded load or GPU readings of one node.
+// maxLoadBytes bounds the encoded load of one node.
 const maxLoadBytes = 128 << 10
 
 // decodeLoad returns the load in a heartbeat, or nil if it is implausible. A node without jobs and
@@ -32,7 +29,7 @@ func decodeLoad(encoded []byte) *api.NodeLoad {
 }
 
 func isValidLoad(l *api.GPULoad) bool {
-	return l.Measured <= maxDevices && max(l.Busy, l.Idle) <= l.Measured && l.UtilizationSum <= 100*uint64(l.Measured)
+	return l.Measured <= nodecmd.MaxDevices && max(l.Busy, l.Idle) <= l.Measured && l.UtilizationSum <= 100*uint64(l.Measured)
 }
 
 // decodeGPUUsage returns the GPU summary in a report, or nil if it is missing or implausible.
@@ -42,43 +39,4 @@ func decodeGPUUsage(encoded []byte) *job.GPUUsage {
 		return nil
 	}
 	return usage
-}
-
-// GPUReadings asks a node for the latest sample of each of its GPUs.
-func (d *Dispatcher) GPUReadings(ctx context.Context, node string) ([]api.GPUReading, error) {
-	result, err := d.SendCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_ListGpus{ListGpus: &pb.Empty{}}})
-	if err != nil {
-		return nil, err
-	}
-	var readings api.GPUReadings
-	if len(result.GetGpus()) > maxLoadBytes || wire.DecodeUntrusted(result.GetGpus(), &readings) != nil || len(readings.GPUs) > maxDevices {
-		return nil, fmt.Errorf("node %s sent invalid GPU readings", node)
-	}
-	for i := range readings.GPUs {
-		readings.GPUs[i].Node = node
-	}
-	return readings.GPUs, nil
-}
-
-// maxUsagePoints bounds the points of a node's usage history.
-const maxUsagePoints = 1024
-
-// UsageHistory asks a node for the usage of an attempt over time. It returns nil if the node does not
-// send a plausible history.
-func (d *Dispatcher) UsageHistory(ctx context.Context, node string, id job.ID, attempt uint32) *pb.UsageHistory {
-	result, err := d.SendCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_UsageHistory{UsageHistory: &pb.Attempt{Job: uint32(id), Attempt: attempt}}})
-	if err != nil {
-		return nil
-	}
-	history := result.GetUsageHistory()
-	if len(history.GetPoints()) > maxUsagePoints || len(history.GetGpus()) > maxDevices {
-		return nil
-	}
-	for _, p := range history.GetPoints() {
-		sum := float64(p.Cpus + p.MemoryMb + p.GpuPercent + p.GpuMemoryMb)
-		if p.AgeMs < 0 || math.IsNaN(sum) || math.IsInf(sum, 0) {
-			return nil
-		}
-	}
-	return history
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/ctld/nodecmd"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -15,20 +16,19 @@ import (
 
 // Preflight runs the preflight check on the node at the given index of j's allocation. If the node
 // is not connected, as right after a failover, it retries until ctx is canceled.
-func (d *Dispatcher) Preflight(ctx context.Context, snap *state.Snapshot, j *job.Job, index int) (*pb.NodeCommandResult, error) {
+func (d *Dispatcher) Preflight(ctx context.Context, snap *state.Snapshot, j *job.Job, index int) (failure string, err error) {
 	const retryDelay = 50 * time.Millisecond
 	share := &j.Alloc.Nodes[index]
 	n := snap.Node(share.Node)
 	l := &pb.Launch{Attempt: toAttempt(j), Uid: j.Owner.UID, User: j.Owner.User, Resources: newNodeResources(&snap.Cluster().Policy, n, share), Preflight: newPreflight(snap, n)}
 	for {
-		result, err := d.SendCommand(ctx, n.Name, &pb.NodeCommand{Command: &pb.NodeCommand_Preflight{Preflight: l}})
+		failure, err := nodecmd.Preflight(l).Send(ctx, d, n.Name)
 		if err == nil {
-			result.Result = &pb.NodeCommandResult_PreflightFailure{PreflightFailure: sanitize(result.GetPreflightFailure())}
-			return result, nil
+			return sanitize(failure), nil
 		}
 		select {
 		case <-ctx.Done():
-			return nil, errors.Join(err, ctx.Err())
+			return "", errors.Join(err, ctx.Err())
 		case <-time.After(retryDelay + rand.N(retryDelay)):
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"muster/api/pb"
 	"muster/conf/settings"
+	"muster/ctld/nodecmd"
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/internal/wire"
@@ -253,8 +254,8 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	}
 	r.Found = partition.Hardware{Boards: clampUint16(f.Boards), Sockets: clampUint16(f.Sockets), CoresPerSocket: clampUint16(f.CoresPerSocket),
 		ThreadsPerCore: clampUint16(f.ThreadsPerCore), CPUs: f.Cpus, MemoryMB: f.MemoryMb, TmpDiskMB: f.TmpDiskMb}
-	for _, dev := range f.Devices[:min(len(f.Devices), maxDevices)] {
-		if dev.Index >= maxDevices { // sets of devices take one bit for each number up to the highest
+	for _, dev := range f.Devices[:min(len(f.Devices), nodecmd.MaxDevices)] {
+		if dev.Index >= nodecmd.MaxDevices { // sets of devices take one bit for each number up to the highest
 			continue
 		}
 		r.GRES.GRES.Devices = append(r.GRES.GRES.Devices, toDevice(dev))
@@ -264,9 +265,6 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 }
 
 func clampUint16(n uint32) uint16 { return uint16(min(n, 65_535)) }
-
-// maxDevices bounds the devices that one node may register, and their numbers.
-const maxDevices = 4096
 
 // maxCore is the exclusive upper bound on the core numbers in a device's affinity.
 const maxCore = 1 << 16

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/ctld/nodecmd"
 	"muster/internal/panics"
 	"muster/job"
 	"muster/state"
@@ -43,7 +44,7 @@ type Core interface {
 
 // Nodes is the part of the dispatcher that a Detector uses.
 type Nodes interface {
-	SendCommand(ctx context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error)
+	nodecmd.Sender
 	LastHeard(node string) time.Time
 }
 
@@ -125,17 +126,15 @@ func (d *Detector) watch(ctx context.Context, run state.Run) {
 func (d *Detector) check(ctx context.Context, j *job.Job, grace time.Duration) time.Duration {
 	run := state.RunOf(j)
 	nodes := workerNames(j)
-	query := func() *pb.NodeCommand {
-		return &pb.NodeCommand{Command: &pb.NodeCommand_Progress{Progress: &pb.ProgressQuery{Attempt: toAttempt(j), Generation: run.Generation}}}
-	}
+	query := nodecmd.Progress(&pb.ProgressQuery{Attempt: toAttempt(j), Generation: run.Generation})
 	now := d.Core.Now()
-	replies := d.askAll(ctx, nodes, responseTimeout, query)
+	replies := askAll(ctx, d.Nodes, nodes, responseTimeout, query)
 	snap := d.Core.Snapshot()
 	views := make([]nodeProgress, len(nodes))
 	for i, name := range nodes {
 		n := snap.NodeByName(name)
 		views[i] = nodeProgress{
-			status:       replies[i].result.GetProgress(),
+			status:       replies[i].Result,
 			silence:      time.Since(d.Nodes.LastHeard(name)),
 			unresponsive: n != nil && n.UnresponsiveSince != 0,
 		}
@@ -212,23 +211,15 @@ func toDuration(ms int64) time.Duration {
 	return time.Duration(min(max(ms, 0), maxDuration.Milliseconds())) * time.Millisecond
 }
 
-// reply is a node's response to a command.
-type reply struct {
-	result *pb.NodeCommandResult // nil if err is set
-	err    error
-}
-
-// askAll sends a command to all nodes at once, and returns their replies in the same order.
-func (d *Detector) askAll(ctx context.Context, nodes []string, timeout time.Duration, command func() *pb.NodeCommand) []reply {
+// askAll sends a command to all nodes, and returns their replies in the same order. Unlike
+// nodecmd.Command.SendAll it asks them all at once, because each inspection may take the whole timeout.
+func askAll[R any](ctx context.Context, sender nodecmd.Sender, nodes []string, timeout time.Duration, command nodecmd.Command[R]) []nodecmd.Reply[R] {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	replies := make([]reply, len(nodes))
+	replies := make([]nodecmd.Reply[R], len(nodes))
 	var requests sync.WaitGroup
 	for i, node := range nodes {
-		requests.Go(func() {
-			result, err := d.Nodes.SendCommand(ctx, node, command())
-			replies[i] = reply{result, err}
-		})
+		requests.Go(func() { replies[i].Result, replies[i].Err = command.Exchange(ctx, sender, node) })
 	}
 	requests.Wait()
 	return replies

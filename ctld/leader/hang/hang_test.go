@@ -45,7 +45,7 @@ func TestJudge(t *testing.T) {
 }
 
 func newReply(text string, suspects ...*pb.SuspectProcess) reply {
-	return reply{result: &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: []byte(text), Suspects: suspects}}}}
+	return reply{Result: &pb.Inspection{Text: []byte(text), Suspects: suspects}}
 }
 
 func TestDescribeSuspects(t *testing.T) {
@@ -59,7 +59,7 @@ func TestDescribeSuspects(t *testing.T) {
 }
 
 func TestFormatReport_KeepsSuspectsWithinLimit(t *testing.T) {
-	replies := []reply{{err: errors.New("timed out")}}
+	replies := []reply{{Err: errors.New("timed out")}}
 	large := strings.Repeat("x", 2*maxSectionBytes)
 	for range 40 {
 		replies = append(replies, newReply(large))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/ctld/nodecmd"
 	"muster/job"
 	"muster/state"
 )
@@ -22,6 +23,9 @@ const (
 	nodeWorkTimeout = 5 * time.Second
 )
 
+// reply is a node's inspection.
+type reply = nodecmd.Reply[*pb.Inspection]
+
 // reportHang collects the inspections of a hung job, asks a node to save them for the job's user, and
 // interrupts the job.
 func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastProgress job.Time) {
@@ -35,11 +39,9 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 		n := snap.NodeByName(name)
 		return n == nil || n.UnresponsiveSince != 0
 	})
-	replies := d.askAll(ctx, nodes, timeout, func() *pb.NodeCommand {
-		return &pb.NodeCommand{Command: &pb.NodeCommand_Inspect{Inspect: &pb.InspectionRequest{
-			Attempt: toAttempt(j), Program: settings.StackDumpProgram, TimeoutS: settings.StackDumpTimeout, Privileged: settings.StackDumpPrivileged,
-		}}}
-	})
+	replies := askAll(ctx, d.Nodes, nodes, timeout, nodecmd.Inspect(&pb.InspectionRequest{
+		Attempt: toAttempt(j), Program: settings.StackDumpProgram, TimeoutS: settings.StackDumpTimeout, Privileged: settings.StackDumpPrivileged,
+	}))
 	run := state.RunOf(j)
 	snap = d.Core.Snapshot()
 	j = snap.WatchedJob(run)
@@ -55,11 +57,9 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 	if n := snap.Node(j.Alloc.BatchNode); n != nil && slices.Contains(nodes, n.Name) {
 		writer = []string{n.Name}
 	}
-	for _, saved := range d.askAll(ctx, writer, responseTimeout+nodeWorkTimeout, func() *pb.NodeCommand {
-		return &pb.NodeCommand{Command: &pb.NodeCommand_HangReport{HangReport: report}}
-	}) {
-		if saved.err != nil {
-			d.Log.Warn("failed to save hang report", "job", j.ID, "err", saved.err)
+	for _, saved := range askAll(ctx, d.Nodes, writer, responseTimeout+nodeWorkTimeout, nodecmd.SaveHangReport(report)) {
+		if saved.Err != nil {
+			d.Log.Warn("failed to save hang report", "job", j.ID, "err", saved.Err)
 		}
 	}
 	d.Propose(ctx, "hang", &state.ReportHang{Run: run, Evidence: evidence, LastProgress: lastProgress})
@@ -85,7 +85,7 @@ func describeTimeout(o *job.RecoveryOptions, v verdict) string {
 func describeSuspects(nodes []string, replies []reply) string {
 	var stopped, sleeping []string
 	for i, node := range nodes {
-		suspects := replies[i].result.GetInspection().GetSuspects()
+		suspects := replies[i].Result.GetSuspects()
 		const maxPerNode = 256
 		for _, s := range suspects[:min(len(suspects), maxPerNode)] {
 			subject := fmt.Sprintf("process %d", s.Pid)
@@ -112,7 +112,7 @@ func formatReport(summary string, nodes []string, replies []reply) []byte {
 	text := []byte(summary + "\n")
 	for _, wantsSuspects := range []bool{true, false} {
 		for i, node := range nodes {
-			inspection := replies[i].result.GetInspection()
+			inspection := replies[i].Result
 			hasSuspects := len(inspection.GetSuspects()) > 0
 			if hasSuspects != wantsSuspects {
 				continue
@@ -121,8 +121,8 @@ func formatReport(summary string, nodes []string, replies []reply) []byte {
 			section = section[:min(len(section), maxSectionBytes)]
 			text = fmt.Appendf(text, "\n=== Node %s ===\n", node)
 			switch {
-			case replies[i].err != nil:
-				text = fmt.Appendf(text, "[no process states: %.200s]\n", replies[i].err)
+			case replies[i].Err != nil:
+				text = fmt.Appendf(text, "[no process states: %.200s]\n", replies[i].Err)
 			case len(text)+len(section) > maxReportBytes:
 				text = append(text, "[omitted: the report is too large]\n"...)
 			default:

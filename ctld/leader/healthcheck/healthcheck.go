@@ -13,6 +13,7 @@ import (
 
 	"muster/api/pb"
 	"muster/conf/settings"
+	"muster/ctld/nodecmd"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -32,8 +33,7 @@ type Core interface {
 
 // Nodes sends commands to node daemons.
 type Nodes interface {
-	// SendCommand waits for the node's response.
-	SendCommand(ctx context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error)
+	nodecmd.Sender
 	// PostCommand does not wait, and does nothing if the node is not connected.
 	PostCommand(node string, cmd *pb.NodeCommand)
 }
@@ -79,7 +79,7 @@ func (r *Runner) Run(ctx context.Context) {
 					})
 				}
 			case isDue(config, n.ID, previous, now) && matchesState(config.States, n, snap.NodeUse(n.ID)):
-				r.Nodes.PostCommand(n.Name, &pb.NodeCommand{Command: &pb.NodeCommand_HealthCheck{HealthCheck: &pb.Empty{}}})
+				r.Nodes.PostCommand(n.Name, nodecmd.RunHealthCheck().Message)
 			}
 		}
 		previous = now
@@ -92,7 +92,7 @@ func (r *Runner) runAtStart(ctx context.Context, config *settings.HealthCheck, n
 	if config.RunsAtStart(true) { // otherwise it has been disabled since the node registered
 		runCtx, cancel := context.WithTimeout(ctx, time.Duration(config.Timeout)*time.Second+responseTimeout)
 		defer cancel()
-		if _, err := r.Nodes.SendCommand(runCtx, n.Name, &pb.NodeCommand{Command: &pb.NodeCommand_HealthCheck{HealthCheck: &pb.Empty{}}}); err != nil {
+		if _, err := nodecmd.RunHealthCheck().Send(runCtx, r.Nodes, n.Name); err != nil {
 			return
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"muster/api/pb"
 	"muster/internal/panics"
 	"muster/job"
 	"muster/state"
@@ -41,7 +40,7 @@ type Runner struct {
 	Guard *panics.Guard
 	// Check runs the check on the node at the given index of j's allocation. It returns an error if
 	// the node does not respond before ctx is canceled.
-	Check func(ctx context.Context, snap *state.Snapshot, j *job.Job, index int) (*pb.NodeCommandResult, error)
+	Check func(ctx context.Context, snap *state.Snapshot, j *job.Job, index int) (failure string, err error)
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
@@ -146,11 +145,11 @@ func (r *Runner) checkNodes(ctx context.Context, snap *state.Snapshot, j *job.Jo
 	var firstFailure sync.Once
 	checkNode := func(component *job.Job, index int) {
 		node := component.Alloc.Nodes[index].Name
-		result, err := r.Check(checkCtx, snap, component, index)
+		failure, err := r.Check(checkCtx, snap, component, index)
 		if err != nil && ctx.Err() == nil {
 			r.Log.Warn("no preflight result; starting the job anyway", "job", component.ID, "node", node, "err", err)
 		}
-		if failure := result.GetPreflightFailure(); failure != "" {
+		if failure != "" {
 			firstFailure.Do(func() {
 				exit.Node = node
 				exit.Failure = failure

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"muster/api/pb"
+	"muster/ctld/nodecmd"
 	"muster/health"
 	"muster/internal/panics"
 	"muster/internal/siteprogram"
@@ -46,8 +46,7 @@ type Runner struct {
 	Core  Core
 	Log   *slog.Logger
 	Guard *panics.Guard
-	// SendCommand sends a command to a node and waits for the response.
-	SendCommand func(ctx context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error)
+	Nodes nodecmd.Sender
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
@@ -177,12 +176,12 @@ func (r *Runner) resetGPU(ctx context.Context, node string, repair *health.Repai
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	for ctx.Err() == nil {
-		result, err := r.SendCommand(ctx, node, &pb.NodeCommand{Command: &pb.NodeCommand_ResetGpu{ResetGpu: &pb.GPUReset{Device: repair.Device, TimeoutMs: time.Until(deadline).Milliseconds()}}})
+		failure, err := nodecmd.ResetGPU(repair.Device, time.Until(deadline)).Send(ctx, r.Nodes, node)
 		switch {
 		case err != nil:
 			pause(ctx)
-		case result.GetResetError() != "":
-			return errors.New(result.GetResetError())
+		case failure != "":
+			return errors.New(failure)
 		default:
 			return nil
 		}

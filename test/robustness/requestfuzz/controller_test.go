@@ -14,6 +14,7 @@ import (
 	"muster/accounting/rollup"
 	"muster/api"
 	"muster/api/identity"
+	"muster/api/pb"
 	"muster/ctld/authz"
 	"muster/ctld/diagnoses"
 	"muster/ctld/forecast"
@@ -199,8 +200,9 @@ func (*controller) CheckController(context.Context, string, *api.HostCheck) (*ap
 	return &api.HostReport{}, nil
 }
 
-func (*controller) CheckNodeHost(context.Context, string, *api.HostCheck) (*api.HostReport, error) {
-	return &api.HostReport{}, nil
+// SendCommand answers as a node that has nothing to report.
+func (*controller) SendCommand(context.Context, string, *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	return &pb.NodeCommandResult{}, nil
 }
 
 func (c *controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
@@ -209,22 +211,12 @@ func (*controller) Signal(context.Context, service.Signal) error  { return nil }
 func (*controller) Blob(context.Context, job.Hash) ([]byte, error) {
 	return nil, api.Errorf(api.ErrNotFound, "the fuzzer stores no blobs")
 }
-func (*controller) GPUReadings(_ context.Context, nodes []string) ([]api.GPUReading, []string) {
-	return nil, nodes
-}
-func (*controller) NodeCaches(context.Context, []string, api.CacheFilter, bool) []api.NodeCache {
-	return nil
-}
-func (*controller) CheckNode(context.Context, string, service.TaskFailure) (time.Duration, error) {
-	return 0, nil
-}
 
-func (*controller) NodeSteps(context.Context, string) ([]api.NodeStep, error) { return nil, nil }
-func (*controller) Live(string) (api.NodeLive, bool)                          { return api.NodeLive{}, false }
-func (*controller) Usage(job.ID) (job.Usage, bool)                            { return job.Usage{}, false }
-func (*controller) Counters() service.Counters                                { return service.Counters{} }
-func (*controller) LogLevel() slog.Level                                      { return slog.LevelInfo }
-func (*controller) Authority() service.Authority                              { return tokenIssuer{} }
+func (*controller) Live(string) (api.NodeLive, bool) { return api.NodeLive{}, false }
+func (*controller) Usage(job.ID) (job.Usage, bool)   { return job.Usage{}, false }
+func (*controller) Counters() service.Counters       { return service.Counters{} }
+func (*controller) LogLevel() slog.Level             { return slog.LevelInfo }
+func (*controller) Authority() service.Authority     { return tokenIssuer{} }
 
 // tokenIssuer is the part of the certificate authority that users may reach.
 type tokenIssuer struct{ service.Authority }
