@@ -161,7 +161,7 @@ func getentAll(ctx context.Context, database string, keys ...string) (string, er
 		return string(out.Bytes), ErrUnknown
 	case ctx.Err() != nil:
 		return "", fmt.Errorf("getent %s %s: %w", database, keys[0], ErrTimeout)
-	case err != nil:
+	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
 		return "", fmt.Errorf("getent %s %s: %w", database, keys[0], err)
 	}
 	return string(out.Bytes), nil

@@ -179,6 +179,20 @@ func TestGetent_Timeout(t *testing.T) {
 	kill(t, filepath.Join(dir, "child"))
 }
 
+// The fake getent succeeds, but its child keeps the output pipe open.
+func TestGetent_LeavesChild(t *testing.T) {
+	dir := t.TempDir()
+	script := "#!/bin/sh\nsleep 600 &\necho $! >" + filepath.Join(dir, "child") + "\necho entry\n"
+	if err := os.WriteFile(filepath.Join(dir, "getent"), []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	if got, err := getentAll(t.Context(), "passwd", "0"); err != nil || got != "entry\n" {
+		t.Errorf("got %q, %v, want the entry", got, err)
+	}
+	kill(t, filepath.Join(dir, "child"))
+}
+
 // moduleVariable is set in the subprocess in which the NSS module is configured.
 const moduleVariable = "NSS_TEST_MODULE"
 

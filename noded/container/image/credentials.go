@@ -119,9 +119,9 @@ func expandPassword(ctx context.Context, password string) (string, error) {
 	cmd := exec.CommandContext(ctx, "/bin/sh")
 	// Other users could read the script if it were an argument.
 	cmd.Stdin = strings.NewReader("{ set -f; set -- " + password + "\nprintf %s \"$*\"; } </dev/null\n")
-	cmd.WaitDelay = time.Second
+	cmd.WaitDelay = time.Second // leftover children may hold the output pipe open
 	out, err := cmd.Output()
-	if err != nil {
+	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return "", fmt.Errorf("%w; check its shell syntax", err)
 	}
 	if len(out) == 0 {

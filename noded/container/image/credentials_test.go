@@ -73,3 +73,12 @@ func TestOpen_Credentials(t *testing.T) {
 		})
 	}
 }
+
+// A password command such as pass(1) may start an agent, which keeps the output open.
+func TestExpandPassword_CommandLeavesChild(t *testing.T) {
+	t.Parallel()
+	got, err := expandPassword(t.Context(), "$(echo s3cret); sleep 3 &")
+	if err != nil || got != "s3cret" {
+		t.Errorf("got %q, %v, want the password", got, err)
+	}
+}

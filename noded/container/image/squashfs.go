@@ -150,6 +150,9 @@ func startTool(cmd *exec.Cmd) <-chan error {
 		if err == nil {
 			err = cmd.Wait()
 		}
+		if errors.Is(err, exec.ErrWaitDelay) {
+			err = nil // the tool succeeded, but a leftover child holds its output open
+		}
 		result <- err
 	}()
 	<-started

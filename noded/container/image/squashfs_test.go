@@ -160,3 +160,15 @@ func TestOpen_MountedSquashfs(t *testing.T) {
 	img.Close()
 	wantEmptyDir(t, dir)
 }
+
+func TestScanTool_ToolLeavesChild(t *testing.T) {
+	t.Parallel()
+	var got string
+	err := scanTool(toolCommand(t.Context(), "/bin/sh", []string{"-c", "echo done; sleep 3 &"}), func(line string) error {
+		got += line
+		return nil
+	})
+	if err != nil || got != "done" {
+		t.Errorf("got %q, %v, want the output and no error", got, err)
+	}
+}
