@@ -2,11 +2,11 @@ package agent
 
 import (
 	"context"
-	"math/rand/v2"
 	"time"
 
 	"muster/api/identity"
 	"muster/api/pb"
+	"muster/internal/retry"
 )
 
 // AddRevocations makes everything that uses this host's identity reject the given certificates.
@@ -20,8 +20,8 @@ func (a *Agent) AddRevocations(list []*pb.Revocation) {
 	}
 }
 
-// revocationsRetryInterval is the minimum pause before the agent resubscribes to revocations.
-const revocationsRetryInterval = time.Second
+// revocationsRetryInterval is the average pause before the agent resubscribes to revocations.
+const revocationsRetryInterval = 1500 * time.Millisecond
 
 // followRevocations subscribes to revocations and controller addresses from any available controller
 // until ctx is canceled. Only login hosts need it; nodes receive both on their controller stream.
@@ -30,10 +30,7 @@ func (a *Agent) followRevocations(ctx context.Context) {
 		if c := a.upstream.pick(false, nil); c != nil {
 			a.receiveRevocations(ctx, c)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(revocationsRetryInterval + rand.N(revocationsRetryInterval)):
-		}
+		retry.Wait(ctx, revocationsRetryInterval)
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -233,7 +233,7 @@ func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
 	i := b.head
 	defer linked()
 	deadline := time.Now().Add(nodeReconnectTimeout)
-	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
+	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; {
 		responded, err := r.relayStream(&b, resume, linked)
 		switch {
 		case err == nil || r.ctx.Err() != nil || r.c.agentCtx.Err() != nil:
@@ -244,15 +244,13 @@ func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
 		case responded:
 			deadline = time.Now().Add(nodeReconnectTimeout)
 			resume = true
-			backoff = 50 * time.Millisecond
+			backoff.Reset()
 		case !resume || time.Now().After(deadline):
 			r.c.agent.config.Log.Warn("agent: lost connection to step node", "peer", r.grant.Nodes[i].Name, "job", r.grant.Job, "err", err)
 			r.forwardEvent(i, &api.StepEvent{Lost: "connection lost: " + err.Error()})
 			return
 		}
-		select {
-		case <-time.After(backoff/2 + rand.N(backoff)):
-		case <-r.ctx.Done():
+		if !backoff.Wait(r.ctx) {
 			return
 		}
 	}

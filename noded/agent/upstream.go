@@ -7,7 +7,6 @@ import (
 	"hash/fnv"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +23,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/internal/coalesce"
+	"muster/internal/retry"
 	"muster/internal/wire"
 )
 
@@ -457,8 +457,7 @@ func unavailable(format string, args ...any) *api.End {
 // backOff sleeps before the next retry. It returns false if that would pass the deadline or ctx is
 // canceled.
 func backOff(ctx context.Context, try int, deadline time.Time) bool {
-	d := 5 * time.Millisecond << min(try, 6)
-	d += time.Duration(rand.Int64N(int64(d)))
+	d := retry.Jitter(7500 * time.Microsecond << min(try, 6))
 	if time.Until(deadline) < d {
 		return false
 	}

@@ -8,7 +8,6 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
-	mrand "math/rand/v2"
 	"path/filepath"
 	"sync"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"muster/api/pb"
+	"muster/internal/retry"
 )
 
 // Journal stores the node's reports on disk until the leader has acknowledged them. Reports are
@@ -183,7 +183,7 @@ func (j *Journal) commit(ctx context.Context, batch []pendingOp) {
 		entries = append(entries, e)
 	}
 	failures := 0
-	for backoff := minRetryBackoff; ; backoff = min(2*backoff, maxRetryBackoff) {
+	for backoff := (retry.Backoff{Min: minRetryBackoff, Max: maxRetryBackoff}); ; {
 		err := j.log.append(entries)
 		if err == nil {
 			break
@@ -192,9 +192,7 @@ func (j *Journal) commit(ctx context.Context, batch []pendingOp) {
 		if failures >= failuresBeforeError {
 			j.OnError(err)
 		}
-		select {
-		case <-time.After(backoff/2 + mrand.N(backoff)):
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return
 		}
 	}

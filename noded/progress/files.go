@@ -5,11 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"math/rand/v2"
 	"os/exec"
 	"slices"
 	"time"
 
+	"muster/internal/retry"
 	"muster/noded/progress/filewatch"
 )
 
@@ -67,9 +67,7 @@ func (w *Watch) watchFiles(ctx context.Context) {
 		}
 		w.cfg.Log.Warn("file watcher failed; restarting it", "err", err)
 		w.Clock.Tick(time.Now(), true) // the next helper cannot tell what has changed until it starts
-		select {
-		case <-time.After(time.Second + rand.N(time.Second)):
-		case <-ctx.Done():
+		if !retry.Wait(ctx, 1500*time.Millisecond) {
 			return
 		}
 	}

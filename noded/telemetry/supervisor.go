@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
 	"time"
 
 	"muster/gres/gpumon"
+	"muster/internal/retry"
 	"muster/internal/siteprogram"
 	"muster/noded/inventory"
 )
@@ -95,14 +95,14 @@ func (s *supervisor) currentSource() (source, <-chan struct{}) {
 
 // run runs the monitor, and restarts it with backoff whenever it fails, until ctx is canceled.
 func (s *supervisor) run(ctx context.Context) {
-	backoff := s.timing.minBackoff
+	backoff := retry.Backoff{Min: s.timing.minBackoff, Max: s.timing.maxBackoff}
 	var previous source
 	for ctx.Err() == nil {
 		src, changed := s.currentSource()
 		if !src.equal(previous) {
 			previous = src
 			s.failure = ""
-			backoff = s.timing.minBackoff
+			backoff.Reset()
 		}
 		if src.isNone() {
 			s.sampler.handleMonitorError("")
@@ -120,11 +120,10 @@ func (s *supervisor) run(ctx context.Context) {
 		case result.err != nil && wasStable:
 			s.log.Warn("GPU monitor failed; restarting it", "monitor", src.String(), "err", result.err)
 			s.hasWarning = false
-			backoff = s.timing.minBackoff
+			backoff.Reset()
 		case result.err != nil:
 			s.fail(src, result.err)
-			s.pause(ctx, src, changed, time.After(backoff/2+rand.N(backoff/2)))
-			backoff = min(2*backoff, s.timing.maxBackoff)
+			s.pause(ctx, src, changed, time.After(backoff.Next()))
 		}
 		// A process that is stuck in the driver survives SIGKILL, and so would its successors.
 		if !monitor.hasExited() && ctx.Err() == nil {

@@ -10,7 +10,6 @@ import (
 	"context"
 	"crypto/rand"
 	"log/slog"
-	mathrand "math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"unicode"
 
 	"muster/health"
+	"muster/internal/retry"
 )
 
 const (
@@ -241,7 +241,7 @@ func (r *Reporter) Run(ctx context.Context, send func(*health.Report)) {
 		if isUnacked && (isUnsent || now.After(resendAt)) {
 			send(report)
 			r.markSent(report.Seq)
-			resendAt = now.Add(interval + mathrand.N(interval/2))
+			resendAt = now.Add(interval + retry.Jitter(interval/4))
 			interval = min(2*interval, maxResendInterval)
 		}
 

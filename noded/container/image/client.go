@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"path"
@@ -19,6 +18,8 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
+
+	"muster/internal/retry"
 )
 
 // maxAttempts bounds the attempts of a request or download.
@@ -34,17 +35,15 @@ func isTransient(err error) bool {
 	return ok
 }
 
-// retry calls attempt until it returns nil or a permanent error, with exponential backoff.
-func retry(ctx context.Context, delay time.Duration, attempt func() error) error {
+// retryTransient calls attempt until it returns nil or a permanent error, with exponential backoff.
+func retryTransient(ctx context.Context, delay time.Duration, attempt func() error) error {
 	for n := 1; ; n++ {
 		err := attempt()
 		if !isTransient(err) || n == maxAttempts {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Wait(ctx, delay) {
 			return context.Cause(ctx)
-		case <-time.After(delay/2 + rand.N(delay)):
 		}
 		delay *= 2
 	}

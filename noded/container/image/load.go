@@ -77,7 +77,7 @@ func (l *loader) loadLayers(ctx context.Context, c *contents, label string) (*Im
 	group.SetLimit(parallelLayers)
 	for i, desc := range c.Layers {
 		group.Go(func() error {
-			err := retry(ctx, l.retryDelay, func() (err error) {
+			err := retryTransient(ctx, l.retryDelay, func() (err error) {
 				entries[i], infos[i], err = l.loadLayer(ctx, desc, label, space)
 				return err
 			})

@@ -91,7 +91,7 @@ func (l *loader) fetchManifest(ctx context.Context, digest v1.Hash) (*manifest, 
 }
 
 func (l *loader) fetchMetadata(ctx context.Context, value any, open func() (io.ReadCloser, error)) error {
-	return retry(ctx, l.retryDelay, func() error {
+	return retryTransient(ctx, l.retryDelay, func() error {
 		r, err := open()
 		if err != nil {
 			return err

@@ -93,7 +93,7 @@ func (p *registryPull) check(ctx context.Context, target name.Reference, fallbac
 		return err
 	}
 	if fallback == "" || !isCached(p.opts.Store, p.imageID(fallback)) {
-		return retry(ctx, p.opts.retryDelay, func() error { return attempt(ctx) })
+		return retryTransient(ctx, p.opts.retryDelay, func() error { return attempt(ctx) })
 	}
 	// A slow credential helper must not count as an unreachable registry.
 	if _, err := p.client.credentials(); err != nil {

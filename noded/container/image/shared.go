@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +17,8 @@ import (
 	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
+
+	"muster/internal/retry"
 )
 
 // partialSuffix marks a download in progress. The file is also the lock of its blob.
@@ -151,7 +152,7 @@ func openPrivateDir(path string) (*os.Root, error) {
 func (s *sharedCache) get(ctx context.Context, name string, fetch func() (io.ReadCloser, error)) (*os.File, error) {
 	var size int64
 	deadline := time.Now().Add(s.lockTimeout)
-	for poll := minLockPoll; ; poll = min(2*poll, maxLockPoll) {
+	for poll := (retry.Backoff{Min: minLockPoll, Max: maxLockPoll}); ; {
 		if file, err := s.root.Open(name); !errors.Is(err, fs.ErrNotExist) {
 			return file, err
 		}
@@ -169,10 +170,8 @@ func (s *sharedCache) get(ctx context.Context, name string, fetch func() (io.Rea
 		if time.Now().After(deadline) {
 			return nil, errors.New("the download of another job makes no progress")
 		}
-		select {
-		case <-ctx.Done():
+		if !poll.Wait(ctx) {
 			return nil, ctx.Err()
-		case <-time.After(poll/2 + rand.N(poll/2)):
 		}
 	}
 }
