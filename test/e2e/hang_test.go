@@ -56,7 +56,8 @@ func TestHang(t *testing.T) {
 	s.checkContains("report", s.read("slurm-"+stopped+".hang-0.txt"),
 		"no output for 2s; rank 1 on n2 is stopped (T); requeueing it", "stacks of job "+stopped+" on n1", "stacks of job "+stopped+" on n2")
 	s.awaitAttempts(stale, "FAILED")
-	s.checkContains("output", s.read("slurm-"+stale+".out"), "is hung: no change of the progress file for 2s; not restarting it", "hang-0.txt")
+	// The script still forks, so the line may also name a process that was caught in uninterruptible sleep.
+	s.checkContains("output", s.read("slurm-"+stale+".out"), "is hung: no change of the progress file for 2s; ", "; not restarting it", "hang-0.txt")
 	s.awaitAttempts(silent, "FAILED")
 	s.checkContains("comment", s.MustRun(s.dir, "sacct", "-XnP", "-j", silent, "-o", "SystemComment"), "no output within the startup timeout of 2s")
 	for _, id := range healthy {
