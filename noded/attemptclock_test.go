@@ -59,3 +59,27 @@ func TestRestore_NodeForgetsAttempts(t *testing.T) {
 	s.waitForOutput("one", "again")
 	s.waitForOutput("two", "again")
 }
+
+// More time limits expire while the event loop is busy than its queue holds.
+func TestTimeLimit_ManyExpireAtOnce(t *testing.T) {
+	const jobs = 300
+	s := newTestNode(t)
+	for id := uint32(1); id <= jobs; id++ {
+		s.launch(id, "", func(l *pb.Launch, _ *job.Request) { l.Batch = false })
+		s.waitUntilActive(id)
+	}
+	end := time.Now().Add(time.Second)
+	d := new(pb.DesiredState)
+	for id := uint32(1); id <= jobs; id++ {
+		d.TimeLimits = append(d.TimeLimits, &pb.TimeLimit{Attempt: &pb.Attempt{Job: id}, EndMs: end.UnixMilli()})
+	}
+	s.send(&pb.ToNode{Desired: d})
+	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1}})
+	s.waitFor("the answer that follows the limits", func() bool { return len(s.signals) > 0 })
+	s.onLoop(func() { time.Sleep(time.Until(end) + 200*time.Millisecond) })
+	for id := uint32(1); id <= jobs; id++ {
+		if r := s.waitReleased(id); !r.TimedOut {
+			t.Fatalf("job %d: reported %v, want a timeout", id, r)
+		}
+	}
+}

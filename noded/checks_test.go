@@ -47,7 +47,7 @@ func TestChecks_DeliverKernelErrorsOnce(t *testing.T) {
 		return len(r.Events) == 2
 	})
 	s.send(&pb.ToNode{HealthAck: r.Seq})
-	if err := s.node.reporter.Flush(t.Context()); err != nil {
+	if err := s.node.checks.Reporter.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 

@@ -23,13 +23,13 @@ func TestWelcome_AppliesNewestConfig(t *testing.T) {
 	s.send(&pb.ToNode{Config: newConfig(3, settings.Node{Timers: settings.Timers{HeartbeatInterval: 100, KillWait: 2}})})
 	s.command(&pb.NodeCommand{Command: &pb.NodeCommand_Ping{}}) // the node has read the messages before it
 	killWait := make(chan time.Duration)
-	s.node.post(t.Context(), func() { killWait <- seconds(s.node.settings.Timers.KillWait) })
+	s.node.loop.Post(t.Context(), func() { killWait <- time.Duration(s.node.attempts.Settings.Timers.KillWait) * time.Second })
 	if got := <-killWait; got != 9*time.Second {
 		t.Errorf("KillWait = %v, want 9s from configuration 4", got)
 	}
 	s.send(&pb.ToNode{Config: newConfig(5, settings.Node{Timers: settings.Timers{HeartbeatInterval: 3_600_000}})})
 	s.waitFor("heartbeat confirming configuration 5", func() bool { return s.heartbeat.GetConfigSerial() == 5 })
-	s.node.link.reconnect()
+	s.node.link.Reconnect()
 	s.waitFor("another hello", func() bool { return s.hellos > 1 })
 	if s.hello.ConfigSerial != 5 {
 		t.Errorf("next hello has configuration %d, want 5", s.hello.ConfigSerial)
@@ -53,7 +53,7 @@ func TestWelcome_AllowsZeroTimers(t *testing.T) {
 	s.send(&pb.ToNode{Config: newConfig(4, settings.Node{Timers: settings.Timers{HeartbeatInterval: 200}})})
 	s.waitFor("heartbeat confirming configuration 4", func() bool { return s.heartbeat.GetConfigSerial() == 4 })
 	result := make(chan settings.Timers)
-	s.node.post(t.Context(), func() { result <- s.node.settings.Timers })
+	s.node.loop.Post(t.Context(), func() { result <- s.node.attempts.Settings.Timers })
 	if got := <-result; got.KillWait != 0 || got.SampleInterval != 0 {
 		t.Errorf("settings = %+v, want zero killWait and sampling", got)
 	}

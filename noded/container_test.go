@@ -120,7 +120,7 @@ func TestContainer_Script(t *testing.T) {
 	if spec.Options.Image != "base" || spec.Job != 7 || spec.Attempt != "1.0" || !spec.Batch || spec.Site.MountHome || !spec.Site.Writable {
 		t.Errorf("specification is %+v", spec)
 	}
-	for _, want := range []string{s.node.spoolDir(), filepath.Dir(s.cfg.Socket), filepath.Join(base, "n1", "1.0", "scratch")} {
+	for _, want := range []string{s.node.spool.Path, filepath.Dir(s.cfg.Socket), filepath.Join(base, "n1", "1.0", "scratch")} {
 		if !slices.Contains(spec.SharedPaths, want) {
 			t.Errorf("shared paths %q lack %s", spec.SharedPaths, want)
 		}
@@ -239,7 +239,7 @@ func (st *testStep) connect() {
 		cancel()
 		stopDaemon()
 	}
-	stream, err := stepClient(t, st.s.node.steps.Handler(ctx)).Step(ctx)
+	stream, err := stepClient(t, st.s.node.attempts.Steps.Handler(ctx)).Step(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"muster/gres"
 	"muster/health"
 	"muster/job"
+	"muster/noded/nodehealth"
 )
 
 func withGPU(l *pb.Launch, _ *job.Request) {
@@ -27,7 +28,7 @@ func newGPUTestNode(t *testing.T, script string) *testNode {
 		GPUMonitor: []string{"/bin/sh", "-c", fmt.Sprintf("cd %s; %s", s.work, script)},
 	})})
 	s.waitFor("a registration with the GPU", func() bool { return s.hello.ConfigSerial == 2 })
-	s.eventually("a GPU sample", func() bool { return !s.node.sampler.Latest().GPUsAt.IsZero() })
+	s.eventually("a GPU sample", func() bool { return !s.node.machine.Sampler.Latest().GPUsAt.IsZero() })
 	return s
 }
 
@@ -78,7 +79,7 @@ func TestGPUCheck_DelaysOnlyFailedGPUJobs(t *testing.T) {
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{cancel}}})
 
 	failed := s.waitReleased(2) // no sample follows, so the wait must time out
-	if late := time.UnixMilli(failed.AtMs).Sub(exited); late > gpuCheckTimeout/2 {
+	if late := time.UnixMilli(failed.AtMs).Sub(exited); late > nodehealth.GPUCheckTimeout/2 {
 		t.Errorf("the end time is %v after the script's exit", late)
 	}
 	for _, id := range []uint32{1, 3, 4} {

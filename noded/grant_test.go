@@ -31,7 +31,7 @@ func TestStep_RequiresValidGrant(t *testing.T) {
 	})
 	s.launch(1, "echo up; sleep 600", stdout("o"))
 	s.waitForOutput("o", "up")
-	client := stepClient(t, s.node.steps.Handler(t.Context()))
+	client := stepClient(t, s.node.attempts.Steps.Handler(t.Context()))
 	soon := job.NewTime(time.Now().Add(time.Minute))
 	for _, c := range []struct {
 		what   string

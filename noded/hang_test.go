@@ -15,6 +15,9 @@ import (
 	"muster/job"
 )
 
+// outputFailureSignal is the signal that Slurm shows if the output file cannot be opened.
+const outputFailureSignal = 53
+
 // hangingDir mounts a FUSE file system whose server answers only the initial handshake, like a
 // stopped network file server. It returns the mount point and a function that stops the server,
 // which makes all blocked calls fail.

@@ -391,9 +391,8 @@ func (s *testNode) waitUntilActive(id uint32) {
 	s.t.Helper()
 	s.eventually(fmt.Sprintf("job %d to become active", id), func() (active bool) {
 		s.onLoop(func() {
-			for key, a := range s.node.attempts {
-				active = active || key.Job == id && a.isActive()
-			}
+			a, ok := s.node.attempts.Find(&pb.Attempt{Job: id})
+			active = ok && a.Status.Phase.IsActive()
 		})
 		return active
 	})

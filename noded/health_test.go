@@ -17,13 +17,15 @@ import (
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/noded/hook"
+	"muster/noded/nodehealth"
 	"muster/noded/shepherd"
 )
 
 // onLoop runs f on the node's event loop and waits for it.
 func (s *testNode) onLoop(f func()) {
 	done := make(chan struct{})
-	s.node.post(s.t.Context(), func() {
+	s.node.loop.Post(s.t.Context(), func() {
 		defer close(done)
 		f()
 	})
@@ -38,10 +40,7 @@ func (s *testNode) waitForProblem(text string) {
 // waitForRecovery waits until the node is back in service, probing it without the usual delay.
 func (s *testNode) waitForRecovery() {
 	s.t.Helper()
-	s.onLoop(func() {
-		s.node.health.probeDue = time.Now()
-		s.node.startDueProbe(s.t.Context())
-	})
+	s.onLoop(func() { s.node.prober.StartDueProbe(s.t.Context(), time.Now().Add(nodehealth.ProbeInterval)) })
 	s.waitFor("hello without a problem", func() bool { return s.hello.Problem == "" })
 }
 
@@ -74,7 +73,7 @@ func TestLaunchFailure_JobFault(t *testing.T) {
 		t.Errorf("reported %v, want a failure of the job", r)
 	}
 	s.onLoop(func() {
-		if problem := s.node.problemSummary(); problem != "" {
+		if problem := s.node.problems.Summary(); problem != "" {
 			t.Errorf("the node has the problem %q", problem)
 		}
 	})
@@ -102,7 +101,7 @@ func TestShepherd_CannotRestart(t *testing.T) {
 func TestUnusableSpoolFileSystem(t *testing.T) {
 	needRoot(t)
 	s := newTestNode(t)
-	spool := s.node.spoolDir()
+	spool := s.node.spool.Path
 	if err := unix.Mount("tmpfs", spool, "tmpfs", 0, "size=2m,mode=711"); err != nil {
 		t.Skipf("needs permission to mount: %v", err)
 	}
@@ -131,8 +130,8 @@ func TestAttempt_FreedAfterRelease(t *testing.T) {
 	s := newTestNode(t)
 	s.launch(1, "echo up; exec sleep 300", stdout("o"))
 	s.waitForOutput("o", "up")
-	var ref weak.Pointer[attempt]
-	s.onLoop(func() { ref = weak.Make(s.node.attempts[shepherd.Key{Job: 1}]) })
+	var ref weak.Pointer[hook.Attempt] // the attempt and each of its hooks refer to it
+	s.onLoop(func() { ref = weak.Make(s.node.attempts.List()[0].Hooks) })
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, Immediate: true}}}})
 	s.waitReleased(1)
 	for end := time.Now().Add(10 * time.Second); ref.Value() != nil; runtime.GC() {
@@ -150,7 +149,7 @@ func TestPanic_FailsOnlyItsJob(t *testing.T) {
 	if r := s.waitReleased(1); !r.NodeFault || !strings.Contains(r.Detail, "internal error") {
 		t.Errorf("reported %v", r)
 	}
-	client := stepClient(t, s.node.steps.Handler(t.Context()))
+	client := stepClient(t, s.node.attempts.Steps.Handler(t.Context()))
 	if reason := runStep(t, client, &pb.StepStreamRequest{}); !strings.Contains(reason, "internal error") {
 		t.Errorf("the step failed with %q", reason)
 	}
@@ -169,7 +168,7 @@ func stepNode(t *testing.T) (*testNode, pb.NodeClient) {
 	s := newTestNode(t, func(c *Config) { c.Verify = func(_, _, _ []byte) error { return nil } })
 	s.launch(1, "echo up; sleep 600", stdout("o"))
 	s.waitForOutput("o", "up")
-	return s, stepClient(t, s.node.steps.Handler(t.Context()))
+	return s, stepClient(t, s.node.attempts.Steps.Handler(t.Context()))
 }
 
 // stepRequest returns the request that runs start as a step of job 1.
@@ -257,7 +256,7 @@ func TestShepherdDeath_ReportedBeforeTasksFail(t *testing.T) {
 	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
 	s.mu.Unlock()
 	s.launch(1, "", func(l *pb.Launch, _ *job.Request) { l.Batch = false })
-	stream, err := stepClient(t, s.node.steps.Handler(t.Context())).Step(t.Context())
+	stream, err := stepClient(t, s.node.attempts.Steps.Handler(t.Context())).Step(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -269,7 +268,7 @@ func TestShepherdDeath_ReportedBeforeTasksFail(t *testing.T) {
 	s.killShepherd()
 	s.waitFor("report of the fault", func() bool { return len(s.reports) > 0 && s.reports[0].NodeFault })
 	s.onLoop(func() {
-		if !s.node.steps.HasTasks(shepherd.Key{Job: 1}) {
+		if !s.node.attempts.Steps.HasTasks(shepherd.Key{Job: 1}) {
 			t.Error("the task has failed before the report was acknowledged")
 		}
 	})

@@ -38,7 +38,7 @@ func TestHello_DescribesMachine(t *testing.T) {
 	if at := time.UnixMilli(h.BootTimeMs); at.After(before) {
 		t.Errorf("booted %v, after the start of this test", at)
 	}
-	s.node.link.reconnect()
+	s.node.link.Reconnect()
 	s.waitFor("another hello", func() bool { return s.hellos > 1 })
 	if s.hello.BootTimeMs != h.BootTimeMs || s.hello.StartedMs != h.StartedMs {
 		t.Errorf("booted %d, then %d; started %d, then %d", h.BootTimeMs, s.hello.BootTimeMs, h.StartedMs, s.hello.StartedMs)

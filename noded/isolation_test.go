@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	"golang.org/x/sys/unix"
 
@@ -237,13 +236,5 @@ func TestGetUserEnv_AddsLoginVariables(t *testing.T) {
 	s.waitReleased(1)
 	if got := strings.Fields(s.output("o")); len(got) != 2 || !filepath.IsAbs(got[0]) || got[1] != "given" {
 		t.Errorf("home and user are %q", got)
-	}
-}
-
-func TestDefaultMaxPIDs(t *testing.T) {
-	for pidMax, want := range map[string]uint64{"32768\n": 16_384, "4194304\n": 32_768} {
-		if got := defaultMaxPIDs(fstest.MapFS{"pid_max": {Data: []byte(pidMax)}}); got != want {
-			t.Errorf("with pid_max %q a job may have %d processes, want %d", pidMax, got, want)
-		}
 	}
 }

@@ -11,13 +11,14 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/job"
+	"muster/noded/login"
 )
 
 // A root process, like that of an SSH login, is adopted into the user's newest job: it sees that
 // job's /tmp and is killed with the job.
 func TestLogins_AdoptsIntoJob(t *testing.T) {
 	needRoot(t)
-	s := newTestNode(t, func(c *Config) { c.Logins = make(Logins) })
+	s := newTestNode(t, func(c *Config) { c.Logins = make(login.Requests) })
 	if !s.cfg.usesCgroups() {
 		t.Skip("needs cgroups")
 	}

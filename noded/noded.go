@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,26 +18,37 @@ import (
 	"google.golang.org/grpc"
 
 	"muster/api/pb"
-	"muster/conf/settings"
+	"muster/api/rpc"
+	"muster/health/hostcheck"
 	"muster/internal/clock"
 	"muster/internal/logbuf"
 	"muster/internal/nss"
 	"muster/internal/owneddir"
 	"muster/internal/panics"
+	"muster/job"
+	"muster/noded/attempt"
 	"muster/noded/cache"
 	"muster/noded/cgroup"
-	"muster/noded/checks"
-	"muster/noded/checks/report"
+	"muster/noded/command"
 	"muster/noded/energy"
 	"muster/noded/exporter"
+	"muster/noded/hardware"
 	"muster/noded/healthcheck"
+	"muster/noded/hook"
+	"muster/noded/hook/hang"
+	"muster/noded/hook/lease"
 	"muster/noded/inventory"
 	"muster/noded/joboutput"
 	"muster/noded/jobusage"
 	"muster/noded/journal"
-	"muster/noded/preflight"
-	"muster/noded/procs"
+	"muster/noded/launch"
+	"muster/noded/link"
+	"muster/noded/login"
+	"muster/noded/loop"
+	"muster/noded/nodehealth"
 	"muster/noded/shepherd"
+	"muster/noded/shepherdlink"
+	"muster/noded/spool"
 	"muster/noded/steps"
 	"muster/noded/telemetry"
 )
@@ -79,7 +91,7 @@ type Config struct {
 	Addresses []string
 	Port      uint32
 	Version   string // version shown by scontrol show node; "" uses api.SlurmVersion
-	MaxPIDs   uint64 // process limit per job; 0 uses defaultMaxPIDs
+	MaxPIDs   uint64 // process limit per job; 0 uses launch.DefaultMaxPIDs
 	// Steps accepts step connections from agents. If it is nil, no steps are served.
 	Steps net.Listener
 	// DialNode connects to another node of a step and returns a function that releases the
@@ -89,7 +101,7 @@ type Config struct {
 	// srun does.
 	RunsStep func(pid int) bool
 	// Logins delivers login adoption requests. It may be nil.
-	Logins Logins
+	Logins login.Requests
 	// Verify checks that a message was signed by a controller.
 	Verify func(message, signature, certificate []byte) error
 	Log    *slog.Logger
@@ -101,71 +113,70 @@ type Config struct {
 	LogBuffer *logbuf.Log
 }
 
-// Node is a running node daemon. Its event loop owns the attempts; other goroutines post functions
-// to the loop.
+// setDefaults fills in the fields whose zero value stands for a default.
+func (cfg *Config) setDefaults() (err error) {
+	if cfg.Log == nil {
+		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Panics == nil {
+		cfg.Panics = panics.NewGuard(cfg.Log)
+	}
+	if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil { // jobs get paths below it
+		return fmt.Errorf("data directory: %w", err)
+	}
+	self, err := os.Executable()
+	if err != nil && cfg.Shepherd == "" {
+		return fmt.Errorf("locate muster-shepherd: %w", err)
+	}
+	cfg.Shepherd = cmp.Or(cfg.Shepherd, filepath.Join(filepath.Dir(self), "muster-shepherd"))
+	cfg.NVML = cmp.Or(cfg.NVML, filepath.Join(filepath.Dir(self), "muster-nvml")) // without self, it is looked up in PATH
+	cfg.JobMapDir = cmp.Or(cfg.JobMapDir, filepath.Join(cfg.DataDir, "gpu-jobs"))
+	if cfg.MaxPIDs == 0 {
+		cfg.MaxPIDs = launch.DefaultMaxPIDs(os.DirFS("/proc/sys/kernel"))
+	}
+	if cfg.BootID != "" {
+		return nil
+	}
+	cfg.BootID, err = clock.BootID()
+	return err
+}
+
+// Node is a running node daemon: its components, and the wiring between them.
 type Node struct {
-	preparer
-	reporter    *report.Reporter
-	checks      *checks.Monitor
-	healthCheck *healthcheck.Runner
-	preflight   *preflight.Checker
-	sampler     *telemetry.Sampler
-	gpus        *gpuSetup
-	usage       *jobusage.Recorder
-	outputs     *joboutput.Reader
-	exporter    *exporter.Exporter // nil if no metrics are served
-	meter       *energy.Meter      // nil if the machine has no energy counters
-	started     time.Time
-	journal     *journal.Journal
-	inherited   []journal.Record // launch records left by the previous noded process
+	cfg     Config
+	started time.Time
+	loop    *loop.Loop
 
-	events     chan func()   // functions for the event loop to run
-	workers    chan struct{} // semaphore that bounds background work
-	background sync.WaitGroup
-	probeMu    sync.Mutex // serializes probes, which share a job ID
+	journal   *journal.Journal
+	records   *journal.Launches
+	inherited []journal.Record // launch records left by the previous noded process
+	spool     *spool.Dir
+	tree      *cgroup.Tree // nil if cgroups are unavailable
+	treeErr   error        // why tree is nil
+	names     *nss.Resolver
+	cache     *cache.Manager
+	usage     *jobusage.Recorder
 
-	// Owned by the event loop.
-	attempts        map[shepherd.Key]*attempt
-	steps           *steps.Runner
-	reports         map[uint64]*pb.Report // journaled but not yet acknowledged, by sequence number
-	done            *recentAttempts       // recently ended attempts, which are never started again
-	shepherd        *shepherd.Client
-	instance        string // identifies the connected shepherd process
-	term            uint64 // Raft term of the last desired state applied
-	index           uint64 // Raft index of the last desired state applied
-	settings        settings.Node
-	configSerial    uint64 // identifies settings; 0 until the leader has sent them
-	lease           leaseState
-	restore         restoreState
-	namespaces      namespaceState
-	health          healthState
-	lastRebootMS    int64              // leader time (Unix ms) of the last reboot request acted on
-	samples         []*pb.AttemptUsage // usage samples for the next heartbeat
-	problems        map[string]string  // reasons to refuse jobs, by faulty component
-	attemptsChanged bool               // the set of attempts changed since the last heartbeat
+	link        *link.Link
+	leaderClock link.LeaderClock
+	applied     applied
+	shepherd    *shepherdlink.Link
+	canMount    atomic.Bool // the shepherd can create mount namespaces
 
-	heartbeatNS atomic.Int64 // heartbeat interval in nanoseconds
+	machine  *hardware.Machine
+	checks   *nodehealth.Checks
+	problems *nodehealth.Problems
+	prober   *nodehealth.Prober
+	exporter *exporter.Exporter // nil if no metrics are served
+
+	preparer *launch.Preparer
+	hooks    []hook.Provider
+	leases   *lease.Provider // one of hooks
+	hangs    *hang.Provider  // one of hooks
+	attempts *attempt.Set
+	commands *command.Executor
+	logins   *login.Adopter
 }
-
-// leaseState tracks the lease under which jobs run.
-type leaseState struct {
-	renewed   int64 // send time of the last answered heartbeat, in ns since boot
-	supported bool  // the shepherd supports leases
-}
-
-// namespaceState tracks the jobs' private mount namespaces.
-type namespaceState struct {
-	supported atomic.Bool // the shepherd can create them; also read outside the event loop
-	// pendingLogins holds, by PID, the callbacks of logins that are being moved into a job's mount
-	// namespace.
-	pendingLogins map[int]func(*shepherd.JoinResult)
-}
-
-// seconds converts a setting to a duration.
-func seconds(n uint32) time.Duration { return time.Duration(n) * time.Second }
-
-// maxWorkers bounds the launches and cleanups that run concurrently outside the event loop.
-const maxWorkers = 16
 
 // Run runs a node daemon until ctx is canceled. Running jobs are not affected when it returns.
 func Run(ctx context.Context, cfg Config) error {
@@ -176,279 +187,285 @@ func Run(ctx context.Context, cfg Config) error {
 	return n.run(ctx)
 }
 
-// run runs a node returned by open until ctx is canceled, and then closes it.
-func (n *Node) run(ctx context.Context) error {
-	defer n.names.Close()
-	inner, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var journalDone sync.WaitGroup
-	writing, stopWriting := context.WithCancel(context.Background())
-	n.journal.OnError = func(err error) { n.handleJournalError(inner, err) }
-	journalDone.Go(func() { n.journal.Run(writing) })
-	err := n.serve(inner)
-	cancel()
-	n.waitForWorkers()
-	stopWriting()
-	journalDone.Wait()
+// open initializes a Node from local state, without connecting to the shepherd or a controller.
+func open(cfg Config) (*Node, error) {
+	if err := cfg.setDefaults(); err != nil {
+		return nil, err
+	}
+	inv, err := inventory.Detect(cfg.InventoryFile, nil)
+	if err != nil {
+		return nil, err
+	}
+	cfg.HostName = cmp.Or(cfg.HostName, inv.HostName)
+	if err := owneddir.EnsureAll(cfg.DataDir); err != nil {
+		return nil, fmt.Errorf("data directory: %w", err)
+	}
+	n := &Node{cfg: cfg, started: time.Now(), loop: loop.New(cfg.Panics)}
+	if n.journal, err = journal.Open(cfg.DataDir); err != nil {
+		return nil, err
+	}
+	if n.spool, err = spool.Open(cfg.DataDir, cfg.BootID, cfg.Log); err == nil {
+		n.records, n.inherited, err = journal.OpenLaunches(cfg.DataDir, cfg.Log)
+	}
+	if err != nil {
+		n.journal.Close()
+		return nil, err
+	}
+	n.openCgroups(inv)
+	n.wireLinks()
+	n.wireHealth(inv)
+	if err := n.wireAttempts(inv); err != nil {
+		n.journal.Close()
+		n.close()
+		return nil, err
+	}
+	return n, nil
+}
+
+func (n *Node) close() {
 	n.records.Close()
+	n.names.Close()
 	if n.tree != nil {
 		n.tree.Close()
 	}
+}
+
+// openCgroups creates the node's cgroup directories and saves their paths, for the next noded
+// process and for tools that kill all jobs of the node.
+func (n *Node) openCgroups(inv *inventory.Inventory) {
+	log := n.cfg.Log
+	file := filepath.Join(n.cfg.DataDir, "cgroups")
+	saved, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		log.Warn("failed to read saved cgroup paths", "err", err)
+	}
+	name := "muster_" + n.cfg.Name + "_" + n.journal.ID[:8]
+	n.tree, n.treeErr = cgroup.Open(n.cfg.CgroupParent, name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
+	if n.treeErr != nil {
+		n.tree = nil
+		log.Warn("cgroups unavailable; tracking jobs by process group and polling their memory", "err", n.treeErr)
+		return
+	}
+	if err := n.tree.DeviceRulesError(); err != nil && inv.HasDeviceFiles() {
+		log.Error("cannot restrict device access; jobs can use devices they were not allocated", "err", err)
+	}
+	if err := os.WriteFile(file, []byte(strings.Join(n.tree.BaseDirs(), "\n")+"\n"), 0o600); err != nil {
+		log.Warn("failed to save cgroup paths", "err", err)
+	}
+}
+
+// jobHostName returns the host name of the jobs' own UTS namespace, or "" if they have none.
+func (cfg *Config) jobHostName() string {
+	if os.Geteuid() != 0 {
+		return ""
+	}
+	return cfg.HostName
+}
+
+// wireLinks creates the connections to the controllers and to the shepherd.
+func (n *Node) wireLinks() {
+	cfg := &n.cfg
+	n.link = link.New(link.Config{
+		Controllers: cfg.Controllers, Dial: cfg.Dial, OnControllers: cfg.OnControllers, Loop: n.loop, Log: cfg.Log,
+		Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
+	})
+	n.shepherd = shepherdlink.New(shepherdlink.Config{
+		Program: cfg.Shepherd, DataDir: cfg.DataDir, HostName: cfg.jobHostName(), Loop: n.loop, Log: cfg.Log,
+		OnConnect: func(w *shepherd.Welcome) {
+			n.leases.ShepherdConnected(w)
+			n.canMount.Store(w.SupportsMountNamespaces)
+			n.attempts.Steps.ShepherdConnected(w)
+		},
+		OnReconnect: func(w *shepherd.Welcome) { n.attempts.Resync(w) },
+		OnDeath:     func() { n.attempts.HandleShepherdDeath() },
+		OnError:     func(err error) { n.prober.RecordFault(nil, err) },
+		OnEvent: func(e *shepherd.Event) {
+			switch {
+			case e.Joined != nil:
+				n.logins.HandleJoined(e.Joined)
+			case e.LeaseAdded != nil:
+				n.leases.Confirm(*e.LeaseAdded)
+			default:
+				n.attempts.HandleShepherdEvent(e)
+			}
+		},
+	})
+}
+
+// wireHealth creates the components that watch the machine.
+func (n *Node) wireHealth(inv *inventory.Inventory) {
+	cfg := &n.cfg
+	n.machine = hardware.New(hardware.Config{
+		DataDir: cfg.DataDir, JobMapDir: cfg.JobMapDir, HostRoot: cfg.HostRoot, NVML: cfg.NVML, GPUMonitor: cfg.GPUMonitor,
+		IsDeclared: cfg.InventoryFile != "", Tree: n.tree, Loop: n.loop, Log: cfg.Log,
+		Launches: func() []*pb.Launch { return n.attempts.Launches() },
+		OnChange: n.link.Reconnect,
+	}, inv)
+	n.checks = nodehealth.OpenChecks(nodehealth.ChecksConfig{
+		Host:    healthcheck.Host{Node: cfg.Name, Socket: cfg.Socket, HostName: cfg.jobHostName()},
+		DataDir: cfg.DataDir, BootID: cfg.BootID, HostRoot: cfg.HostRoot, Sampler: n.machine.Sampler, Inventory: n.machine.Inventory,
+		LeaderNow: n.leaderClock.Now, Send: n.link.Send, Log: cfg.Log, Panics: cfg.Panics,
+		JobPIDs: func(ctx context.Context) (map[int]bool, error) { return n.attempts.PIDs(ctx) },
+	})
+	n.problems = &nodehealth.Problems{OnChange: n.link.Reconnect, Log: cfg.Log}
+	n.prober = &nodehealth.Prober{
+		Loop: n.loop, Problems: n.problems,
+		CheckSpace: func() error { return n.preparer.CheckSpace() },
+		Probe:      func(ctx context.Context, like *pb.Launch) error { return n.preparer.Probe(ctx, like, n.attempts.Steps) },
+	}
+	n.journal.OnError = func(err error) {
+		if err != nil {
+			err = fmt.Errorf("cannot write job reports to the journal: %w", err)
+		}
+		n.loop.Post(n.loop.Context(), func() { n.problems.Record(nodehealth.Journal, err) })
+	}
+}
+
+// gpuUsageFile, in the spool directory, holds the GPU usage of the running jobs.
+const gpuUsageFile = "gpu-usage"
+
+// wireAttempts creates the components that run jobs and act on them.
+func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
+	cfg := &n.cfg
+	n.names = nss.New()
+	n.cache = cache.NewManager(cfg.Name, cfg.DataDir, cfg.Log)
+	n.usage = jobusage.NewRecorder(filepath.Join(n.spool.Path, gpuUsageFile), cfg.Log)
+	n.preparer = launch.NewPreparer(launch.Config{
+		Node: cfg.Name, BootID: cfg.BootID, DataDir: cfg.DataDir, Socket: cfg.Socket, Shepherd: cfg.Shepherd, MaxPIDs: cfg.MaxPIDs,
+		Spool: n.spool, Records: n.records, Tree: n.tree, Names: n.names, Inventory: n.machine.Inventory, Controller: n.link.Client, Log: cfg.Log,
+	})
+	n.wireHooks()
+	var meter *energy.Meter
+	if inv.EnergyDir != "" {
+		meter = energy.NewMeter(os.DirFS(inv.EnergyDir))
+	}
+	n.attempts, err = attempt.NewSet(attempt.Config{
+		Node: cfg.Name, BootID: cfg.BootID, Loop: n.loop, Journal: n.journal, Records: n.records, Preparer: n.preparer, Hooks: n.hooks,
+		Shepherd: n.shepherd, Checks: n.checks, Prober: n.prober, Devices: n.machine, Usage: n.usage, Meter: meter,
+		Send: n.link.Send, RunsStep: cfg.RunsStep, Log: cfg.Log,
+		Steps: steps.Config{
+			Node: cfg.Name, BootID: cfg.BootID, Socket: cfg.Socket, SpoolDir: n.spool.Path, Shepherd: cfg.Shepherd,
+			HasCgroups: n.tree != nil, RestrictsDevices: n.preparer.RestrictsDevices(), Verify: cfg.Verify, DialNode: cfg.DialNode,
+			Inventory: n.machine.Inventory, LeaderNow: n.leaderClock.Now, Log: cfg.Log, Panics: cfg.Panics,
+			GPUUsage: func(task shepherd.Key, devices []*pb.AllocatedGres) (peak, current job.TaskGPUUsage) {
+				return n.usage.TaskUsage(n.machine.Sampler.Latest(), task, devices)
+			},
+		},
+	})
+	if err != nil {
+		return err
+	}
+	n.commands = &command.Executor{
+		Node: cfg.Name, Shepherd: cfg.Shepherd, Loop: n.loop, Send: n.link.Send, Log: cfg.Log, Panics: cfg.Panics,
+		Attempts: n.attempts, Machine: n.machine, Checks: n.checks, Usage: n.usage, Cache: n.cache, Progress: n.hangs.Status,
+		Outputs: joboutput.NewReader(cfg.Shepherd), CgroupErr: n.treeErr, Level: cfg.Level, LogBuffer: cfg.LogBuffer,
+		Host: hostcheck.Host{Certs: cfg.Certs, DataDir: cfg.DataDir, Root: cmp.Or(cfg.HostRoot, "/"), NVML: cfg.NVML},
+	}
+	n.logins = &login.Adopter{Node: cfg.Name, Loop: n.loop, Attempts: n.attempts.List, Shepherd: n.shepherd, Log: cfg.Log}
+	return nil
+}
+
+// run runs a node returned by open until ctx is canceled, and then closes it.
+func (n *Node) run(ctx context.Context) error {
+	defer n.close()
+	defer context.AfterFunc(ctx, n.loop.Stop)()
+	var journalDone sync.WaitGroup
+	writing, stopWriting := context.WithCancel(context.Background())
+	journalDone.Go(func() { n.journal.Run(writing) })
+	err := n.serve(n.loop.Context())
+	n.loop.Stop()
+	n.loop.Wait()
+	stopWriting()
+	journalDone.Wait()
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("node %s: %w", n.cfg.Name, err)
 	}
 	return nil
 }
 
-// open initializes a Node from local state, without connecting to the shepherd or a controller.
-func open(cfg Config) (*Node, error) {
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
-	if cfg.Panics == nil {
-		cfg.Panics = panics.NewGuard(cfg.Log)
-	}
-	var err error
-	if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil { // jobs get paths below it
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	if cfg.Shepherd == "" {
-		self, err := os.Executable()
-		if err != nil {
-			return nil, fmt.Errorf("locate muster-shepherd: %w", err)
-		}
-		cfg.Shepherd = filepath.Join(filepath.Dir(self), "muster-shepherd")
-	}
-	if cfg.MaxPIDs == 0 {
-		cfg.MaxPIDs = defaultMaxPIDs(os.DirFS("/proc/sys/kernel"))
-	}
-	n := &Node{
-		preparer: preparer{
-			cfg:    cfg,
-			log:    cfg.Log,
-			bootID: cfg.BootID,
-			blobs:  newBlobCache(),
-			cache:  cache.NewManager(cfg.Name, cfg.DataDir, cfg.Log),
-			names:  nss.New(),
-			procs:  &procs.Scanner{Socket: cfg.Socket},
-		},
-		started:    time.Now(),
-		events:     make(chan func(), 256),
-		workers:    make(chan struct{}, maxWorkers),
-		attempts:   map[shepherd.Key]*attempt{},
-		namespaces: namespaceState{pendingLogins: map[int]func(*shepherd.JoinResult){}},
-		reports:    map[uint64]*pb.Report{},
-		done:       newRecentAttempts(),
-		problems:   map[string]string{},
-		settings:   settings.Node{Timers: settings.Timers{KillWait: 30, SampleInterval: 30}},
-	}
-	n.setHeartbeatInterval(5 * time.Second)
-	if n.bootID == "" {
-		if n.bootID, err = clock.BootID(); err != nil {
-			return nil, err
-		}
-	}
-	inv, err := inventory.Detect(cfg.InventoryFile, nil)
-	if err != nil {
-		return nil, err
-	}
-	n.inv.Store(inv)
-	if inv.EnergyDir != "" {
-		n.meter = energy.NewMeter(os.DirFS(inv.EnergyDir))
-	}
-	if n.cfg.HostName == "" {
-		n.cfg.HostName = n.inventory().HostName
-	}
-	if err := owneddir.EnsureAll(cfg.DataDir); err != nil {
-		return nil, fmt.Errorf("data directory: %w", err)
-	}
-	if n.journal, err = journal.Open(cfg.DataDir); err != nil {
-		return nil, err
-	}
-	if err := n.initSpool(); err != nil {
-		n.journal.Close()
-		return nil, err
-	}
-	if n.records, n.inherited, err = journal.OpenLaunches(cfg.DataDir); err != nil {
-		n.journal.Close()
-		return nil, err
-	}
-	n.openCgroups()
-	n.openTelemetry()
-	n.openChecks()
-	n.openSiteChecks()
-	n.openUsageRecorder()
-	n.outputs = joboutput.NewReader(n.cfg.Shepherd)
-	n.hookProviders = newHookProviders(n)
-	n.steps = newStepRunner(n)
-	return n, nil
-}
-
-// openCgroups creates the node's cgroup directories and saves their paths, for the next noded
-// process and for tools that kill all jobs of the node.
-func (n *Node) openCgroups() {
-	file := filepath.Join(n.cfg.DataDir, "cgroups")
-	saved, err := os.ReadFile(file)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		n.log.Warn("failed to read saved cgroup paths", "err", err)
-	}
-	name := "muster_" + n.cfg.Name + "_" + n.journal.ID[:8]
-	n.tree, err = cgroup.Open(n.cfg.CgroupParent, name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
-	if err != nil {
-		n.tree = nil
-		n.treeErr = err
-		n.log.Warn("cgroups unavailable; tracking jobs by process group and polling their memory", "err", err)
-		return
-	}
-	if err := n.tree.DeviceRulesError(); err != nil && n.inventory().HasDeviceFiles() {
-		n.log.Error("cannot restrict device access; jobs can use devices they were not allocated", "err", err)
-	}
-	if err := os.WriteFile(file, []byte(strings.Join(n.tree.BaseDirs(), "\n")+"\n"), 0o600); err != nil {
-		n.log.Warn("failed to save cgroup paths", "err", err)
-	}
-}
-
 // serve adopts the jobs of the previous noded process and then runs the event loop.
 func (n *Node) serve(ctx context.Context) error {
-	unsent, err := n.journal.Unacked()
+	welcome, err := n.shepherd.Connect()
 	if err != nil {
 		return err
 	}
-	for _, r := range unsent {
-		n.reports[r.Number] = r
-		if r.Released {
-			n.done.add(toKey(r.Attempt), "")
-		}
-	}
-	welcome, err := n.connectShepherd(ctx)
-	if err != nil {
-		return err
-	}
-	if err := n.openExporter(); err != nil {
-		n.shepherd.Close()
-		return err
-	}
-	n.link = newLink(n)
 	var loops sync.WaitGroup
-	loops.Go(func() { n.sampler.Run(ctx) })
-	loops.Go(func() { n.gpus.jobMap.Run(ctx) })
-	n.awaitFirstSnapshot(ctx)
-	n.recordCheck(spaceComponent, n.checkSpace())
-	n.adopt(ctx, welcome)
-	n.updateJobMap()
-	loops.Go(func() { n.readShepherdEvents(ctx, n.shepherd) })
-	loops.Go(func() { n.checks.Run(ctx) })
+	defer loops.Wait()
+	defer func() { n.shepherd.Close() }() // the connection may have been replaced by then
+	if err := n.openExporter(); err != nil {
+		return err
+	}
+	start := func(run func(context.Context)) { loops.Go(func() { run(ctx) }) }
+	start(n.machine.Sampler.Run)
+	start(n.machine.JobMap.Run)
+	n.machine.AwaitFirstSnapshot(ctx)
+	n.problems.Record(nodehealth.Space, n.preparer.CheckSpace())
+	n.attempts.Adopt(welcome, n.inherited)
+	n.inherited = nil
+	start(n.shepherd.Run)
+	start(n.checks.Run)
 	loops.Go(func() {
-		<-n.checks.Ready() // so that the node registers with its faults
-		n.link.run(ctx)
+		<-n.checks.Monitor.Ready() // so that the node registers with its faults
+		n.link.Run(ctx)
 	})
-	loops.Go(func() { n.monitorUsage(ctx) })
-	loops.Go(func() { n.recordGPUUsage(ctx) })
-	loops.Go(func() { n.watchInventory(ctx) })
-	loops.Go(func() { n.monitorHealth(ctx) })
-	loops.Go(func() { n.preflight.Run(ctx) })
-	loops.Go(func() { n.cache.Run(ctx) })
-	loops.Go(func() { n.reporter.Run(ctx, n.sendHealth) })
+	start(n.attempts.MonitorUsage)
+	start(n.recordGPUUsage)
+	start(n.machine.WatchInventory)
+	start(n.prober.Run)
+	start(n.cache.Run)
+	loops.Go(func() { n.logins.Serve(ctx, n.cfg.Logins) })
 	if n.exporter != nil {
-		loops.Go(func() { n.exporter.Run(ctx) })
+		start(n.exporter.Run)
 	}
 	if n.cfg.Steps != nil {
-		loops.Go(func() { n.serveSteps(ctx) })
+		start(n.serveSteps)
 	}
-	defer loops.Wait()
-	for {
-		select {
-		case f := <-n.events:
-			n.guard("node event", f)
-		case l := <-n.cfg.Logins:
-			if err := n.guard("login adoption", func() { n.handleLogin(ctx, l) }); err != nil && len(l.result) == 0 {
-				l.result <- loginResult{err: err}
-			}
-		case <-ctx.Done():
-			n.shepherd.Close()
-			return nil
-		}
+	n.loop.Run()
+	return nil
+}
+
+// stepFlushTimeout is how long noded keeps sending task output during shutdown.
+const stepFlushTimeout = time.Second
+
+// serveSteps serves step connections until ctx is canceled.
+func (n *Node) serveSteps(ctx context.Context) {
+	server := rpc.NewServer()
+	pb.RegisterNodeServer(server, n.attempts.Steps.Handler(ctx))
+	// On shutdown, give in-flight output time to be sent.
+	defer context.AfterFunc(ctx, func() {
+		defer time.AfterFunc(stepFlushTimeout, server.Stop).Stop()
+		server.GracefulStop()
+	})()
+	if err := server.Serve(n.cfg.Steps); err != nil && ctx.Err() == nil {
+		n.cfg.Log.Error("step server stopped", "err", err)
 	}
 }
 
-// waitForWorkers waits for background work after the event loop has stopped. Results are
-// discarded; the next noded process rediscovers them.
-func (n *Node) waitForWorkers() {
-	done := make(chan struct{})
-	go func() {
-		n.background.Wait()
-		close(done)
-	}()
-	for {
-		select {
-		case <-n.events:
-		case <-done:
-			for _, a := range n.attempts {
-				a.stopTimers()
-			}
-			return
-		}
-	}
-}
-
-// post queues f to run on the event loop. f is dropped if ctx is canceled first.
-func (n *Node) post(ctx context.Context, f func()) {
-	select {
-	case n.events <- f:
-	case <-ctx.Done():
-	}
-}
-
-// runWorker runs f in the background as soon as a worker slot is free, unless ctx is canceled
-// first.
-func (n *Node) runWorker(ctx context.Context, f func()) {
-	n.background.Go(func() {
-		select {
-		case n.workers <- struct{}{}:
-			defer func() { <-n.workers }()
-			n.guard("node worker", f)
-		case <-ctx.Done():
+// recordGPUUsage attributes each GPU sample to the running jobs until ctx is canceled.
+func (n *Node) recordGPUUsage(ctx context.Context) {
+	n.usage.Follow(ctx, n.machine.Sampler, func(s *telemetry.Snapshot) {
+		var jobs []jobusage.Job
+		if n.loop.Call(ctx, func() { jobs = n.attempts.JobsWithDevices() }) {
+			n.loop.Guard("GPU usage sample", func() { n.usage.RecordGPUs(s, jobs) })
 		}
 	})
 }
 
-// leaderNow returns the current time on the leader's clock, or the local wall clock if no leader
-// has been heard yet.
-func (p *preparer) leaderNow() time.Time {
-	offset := p.clockOffsetMS.Load()
-	if offset == 0 {
-		return time.Now()
+// openExporter opens the port of the node's metrics, if it has one.
+func (n *Node) openExporter() (err error) {
+	if n.cfg.MetricsAddress == "" {
+		return nil
 	}
-	return time.UnixMilli(clock.MonotonicMS() + offset)
-}
-
-// recentAttempts remembers a bounded number of ended attempts, each with its launch failure
-// reason, if any.
-type recentAttempts struct {
-	reasons map[shepherd.Key]string
-	ring    []shepherd.Key
-	next    int
-}
-
-const maxRecentAttempts = 8192
-
-func newRecentAttempts() *recentAttempts { return &recentAttempts{reasons: map[shepherd.Key]string{}} }
-
-func (r *recentAttempts) add(k shepherd.Key, reason string) {
-	if r.has(k) {
-		return
-	}
-	r.reasons[k] = reason
-	if len(r.ring) < maxRecentAttempts {
-		r.ring = append(r.ring, k)
-		return
-	}
-	delete(r.reasons, r.ring[r.next])
-	r.ring[r.next] = k
-	r.next = (r.next + 1) % maxRecentAttempts
-}
-
-func (r *recentAttempts) has(k shepherd.Key) bool {
-	_, has := r.reasons[k]
-	return has
+	n.exporter, err = exporter.Listen(exporter.Config{
+		Address: n.cfg.MetricsAddress, Node: n.cfg.Name, DCGM: n.cfg.DCGMMetrics, Log: n.cfg.Log, Disabled: n.machine.RefusesScrapes,
+		Read: func() exporter.Readings {
+			readings := exporter.Readings{Snapshot: n.machine.Sampler.Latest(), Cache: n.cache.Stats()}
+			if !n.machine.HidesJobs() {
+				readings.Assignments = n.machine.JobMap.Assignments()
+				readings.Jobs = n.usage.Jobs()
+			}
+			return readings
+		},
+	})
+	return err
 }

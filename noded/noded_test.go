@@ -42,7 +42,7 @@ func TestScriptRunsAndReports(t *testing.T) {
 			t.Errorf("field %d is %q, want %q", i, f[i], want[i])
 		}
 	}
-	if left, err := os.ReadDir(s.node.spoolDir()); err != nil || len(left) != 0 {
+	if left, err := os.ReadDir(s.node.spool.Path); err != nil || len(left) != 0 {
 		t.Errorf("left in the spool: %v", left)
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"muster/conf/settings"
 	"muster/internal/wire"
 	"muster/job"
-	"muster/noded/inventory"
 )
 
 // siteProgram writes a shell script and returns its path. In the script, $LOG names a file shared
@@ -113,7 +112,7 @@ func TestEpilogFails(t *testing.T) {
 	s.waitReleased(51)
 	all := s.reportsFor(51)
 	last := all[len(all)-1]
-	if len(all) != 2 || !all[0].Ended || all[0].DrainReason != "" || last.DrainReason != reasonEpilogError || !last.Released {
+	if len(all) != 2 || !all[0].Ended || all[0].DrainReason != "" || last.DrainReason != "Epilog error" || !last.Released {
 		t.Errorf("reported %v", all)
 	}
 }
@@ -138,29 +137,13 @@ func TestEpilogAfterRestart(t *testing.T) {
 	}
 }
 
-func TestSiteProgramEnv_UsesNodeGPUIndexes(t *testing.T) {
-	v := &inventory.Inventory{}
-	for i := range uint32(4) {
-		v.Devices = append(v.Devices, inventory.Device{Name: "gpu", Index: i, File: fmt.Sprint("/dev/gpu", i)})
-	}
-	p := &preparer{}
-	p.inv.Store(v)
-	env := p.siteProgramEnv(&pb.Launch{Attempt: &pb.Attempt{}, Resources: &pb.NodeResources{Devices: []*pb.AllocatedGres{
-		{Name: "gpu", Type: "t4", Index: []uint32{1}}, {Name: "gpu", Type: "v100", Index: []uint32{2, 3}}}}})
-	for _, name := range []string{"SLURM_JOB_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
-		if !slices.Contains(env, name+"=1,2,3") {
-			t.Errorf("no %s=1,2,3 in %q", name, env)
-		}
-	}
-}
-
 func TestProlog_StopsAtFirstFailure(t *testing.T) {
 	s := newTestNode(t)
 	first := siteProgram(t, s, "first", "echo first >> $LOG")
 	bad := siteProgram(t, s, "bad", "echo bad >> $LOG; exit 1")
 	for id, patterns := range [][]string{{first, bad, first}, {first, filepath.Join(t.TempDir(), "*")}} {
 		s.launch(uint32(id+1), "true", withPrograms(&settings.JobPrograms{Prolog: patterns, Timeout: 20}))
-		if r := s.waitReleased(uint32(id + 1)); r.DrainReason != reasonPrologError {
+		if r := s.waitReleased(uint32(id + 1)); r.DrainReason != "Prolog error" {
 			t.Errorf("%q: reported %v, want a prolog error", patterns, r)
 		}
 	}

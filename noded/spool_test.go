@@ -54,7 +54,7 @@ func (s *testNode) runTrue(t *testing.T, id job.ID) string {
 	grant := &api.Grant{Job: id, UID: s.uid, Expires: job.NewTime(time.Now().Add(time.Minute)), Tasks: 1, Nodes: []api.GrantNode{{Name: "n1", Tasks: []uint32{0}}}}
 	start := &api.StepStart{Programs: []api.Program{{Args: []string{"/bin/true"}}}, Dir: "/"}
 	start.Grant = wire.Encode(nil, grant)
-	return runStep(t, stepClient(t, s.node.steps.Handler(t.Context())), &pb.StepStreamRequest{Start: wire.Encode(nil, start)})
+	return runStep(t, stepClient(t, s.node.attempts.Steps.Handler(t.Context())), &pb.StepStreamRequest{Start: wire.Encode(nil, start)})
 }
 
 func acceptGrants(c *Config) { c.Verify = func(_, _, _ []byte) error { return nil } }
@@ -110,7 +110,7 @@ func TestSpool_SurvivesCleanupOfSharedMemory(t *testing.T) {
 
 func TestSpool_EmptiedAfterBootOnly(t *testing.T) {
 	s := newTestNode(t)
-	left := filepath.Join(s.node.spoolDir(), "left")
+	left := filepath.Join(s.node.spool.Path, "left")
 	s.must(os.WriteFile(left, nil, 0o600))
 	for _, boot := range []string{"boot-1", "boot-2"} {
 		s.stop()
@@ -186,7 +186,7 @@ func TestNotify_ExtensionFollowsNoLink(t *testing.T) {
 		s.must(err)
 		s.eventually("the extension", func() (isApplied bool) {
 			s.onLoop(func() {
-				isApplied = s.node.progressStatus(&pb.ProgressQuery{Attempt: &pb.Attempt{Job: 1}}).ExtensionMs > extension.Milliseconds()/2
+				isApplied = s.node.hangs.Status(&pb.ProgressQuery{Attempt: &pb.Attempt{Job: 1}}).ExtensionMs > extension.Milliseconds()/2
 			})
 			return isApplied
 		})

@@ -98,8 +98,8 @@ func TestTelemetry_RestartKeepsConfiguration(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- n.run(ctx) }()
-	<-n.sampler.Ready()
-	if got := n.sampler.Latest(); got.MonitorError == "" || len(got.GPUs) != 1 || got.GPUs[0].Name != "npu0" {
+	<-n.machine.Sampler.Ready()
+	if got := n.machine.Sampler.Latest(); got.MonitorError == "" || len(got.GPUs) != 1 || got.GPUs[0].Name != "npu0" {
 		t.Errorf("first snapshot %+v, want npu0 and the monitor's failure", got)
 	}
 	cancel()

@@ -25,6 +25,7 @@ import (
 	"muster/internal/panics"
 	"muster/noded"
 	"muster/noded/agent"
+	"muster/noded/login"
 )
 
 // maxNodeProcs caps noded's GOMAXPROCS. A compute node's CPUs belong to its jobs, and the garbage
@@ -193,7 +194,7 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 	cfg.ControllersFile = filepath.Join(opts.certs, controllersFile)
 	opts.node.Controllers = agent.KnownControllers(cfg.Controllers, cfg.ControllersFile)
 	if !opts.login {
-		opts.node.Logins = make(noded.Logins)
+		opts.node.Logins = make(login.Requests)
 		cfg.Adopt = opts.node.Logins.Adopt
 	}
 	a, err := agent.Listen(cfg)

@@ -47,13 +47,28 @@ type Attempt struct {
 	ScratchDir string
 	// Env holds NAME=value entries for the job's processes and the site's epilog.
 	Env []string
+	// ProcessEnv holds entries for the job's processes only.
+	ProcessEnv []string
+	// Unset names the variables that the batch script must not inherit from the submitted environment.
+	Unset []string
+	// Output, if not nil, is told about the output of the job's tasks.
+	Output OutputWatcher
 	// MountNamespace holds the private mounts of the job's processes.
 	MountNamespace shepherd.MountNamespace
 	// SharedPaths are host paths that the job's processes need even if they get a different root
 	// directory.
 	SharedPaths []string
 
-	hooks chain
+	hooks    chain
+	attached []Observer // after Attach
+}
+
+// OutputWatcher follows the output of tasks. It is safe for concurrent use.
+type OutputWatcher interface {
+	// AddOutputFile announces a file to which a task is about to write.
+	AddOutputFile(path string, truncated bool)
+	// RecordOutput announces that a task has written to srun.
+	RecordOutput()
 }
 
 // Bind returns the attempt that l launches, with the hooks of the providers that apply to it.
@@ -71,10 +86,14 @@ func Bind(providers []Provider, l *pb.Launch) (*Attempt, error) {
 	return a, nil
 }
 
+// KeyOf returns the shepherd's key for an attempt.
+func KeyOf(a *pb.Attempt) shepherd.Key { return shepherd.Key{Job: a.GetJob(), Attempt: a.GetAttempt()} }
+
 // Key returns the shepherd's key for the attempt.
-func (a *Attempt) Key() shepherd.Key {
-	return shepherd.Key{Job: a.Launch.GetAttempt().GetJob(), Attempt: a.Launch.GetAttempt().GetAttempt()}
-}
+func (a *Attempt) Key() shepherd.Key { return KeyOf(a.Launch.GetAttempt()) }
+
+// JobEnv returns the entries that the hooks add to the environment of the job's processes.
+func (a *Attempt) JobEnv() []string { return slices.Concat(a.Env, a.ProcessEnv) }
 
 // Setup sets up the hooks in order and stops at the first error. Teardown must follow in any case.
 func (a *Attempt) Setup(ctx context.Context) error { return a.hooks.Setup(ctx) }

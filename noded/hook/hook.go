@@ -1,24 +1,29 @@
-// Package hook defines launch hooks, through which optional features take part in launching a job. The
-// launch path calls the methods of Attempt and Group, and knows none of the features.
+// Package hook defines the hooks through which optional features take part in the life of a job on a node.
+// Packages attempt and steps call the methods of Attempt and Group, and know none of the features.
 //
 // A Hook has one of two scopes: an Attempt, which is one run of a job on this node, or a Group, which
 // is the batch script or the tasks of one step on this node. Hooks are set up in the order of their
-// Providers and torn down in reverse. The calls for one attempt are:
+// Providers and torn down in reverse. The calls for one attempt are as follows; those marked with * run
+// on noded's event loop and must not block.
 //
-//	Provider.Bind
+//	Provider.Bind *
+//	Observer.Attach *
 //	Hook.Setup                  after the prolog
 //	Transferer.TransferIn       then the node waits for the job's other nodes
-//	Transferer.MarkStarted
+//	Transferer.MarkStarted *
+//	Observer.Observe *          Launched, Started and other events
 //	    GroupProvider.BindGroup     for the batch script and for each step
 //	    Hook.Setup
 //	    Wrapper.Wrap                for each process
 //	    Hook.Teardown               after the last process and its task epilogs
+//	Reporter.DescribeEnd *
 //	Transferer.TransferOut      after all processes have exited
 //	Hook.Teardown               after the epilog
+//	Observer.Observe *          Removed
 //
-// noded can restart at any point. The new process binds the hooks again, from the launch record (see
-// journal.StripLaunch), and continues without repeating Setup. A hook therefore keeps on disk any state
-// that must outlive the process.
+// noded can restart at any point. The new process binds and attaches the hooks again, from the launch record
+// (see journal.StripLaunch), and continues without repeating Setup. A hook therefore keeps any state that
+// must outlive the process in files, or saves it with Runner.SaveState.
 package hook
 
 import (
@@ -79,10 +84,10 @@ func (c chain) Teardown(ctx context.Context) error {
 }
 
 // implementing returns the hooks that implement the optional interface T.
-func implementing[T any](c chain) []T {
+func implementing[T, H any](hooks []H) []T {
 	var matches []T
-	for _, h := range c {
-		if match, ok := h.(T); ok {
+	for _, h := range hooks {
+		if match, ok := any(h).(T); ok {
 			matches = append(matches, match)
 		}
 	}

@@ -137,3 +137,15 @@ func memInfoKB(name string) uint64 {
 	}
 	return 0
 }
+
+// LoadAverage returns the one-minute load average in hundredths, or 0 if it is unavailable.
+func LoadAverage() uint32 {
+	b, err := os.ReadFile("/proc/loadavg")
+	if err != nil {
+		return 0
+	}
+	first, _, _ := strings.Cut(string(b), " ")
+	whole, part, _ := strings.Cut(first, ".")
+	n, _ := strconv.ParseUint(whole+part, 10, 32) // the kernel prints two decimal places
+	return uint32(n)
+}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"muster/api/pb"
+	"muster/internal/wire"
 )
 
 // A valid journal followed by arbitrary bytes is either rejected or yields all its valid reports.
@@ -44,25 +45,23 @@ func FuzzJournal(f *testing.F) {
 }
 
 // Any input is either rejected or survives a round trip.
-func FuzzParseRecord(f *testing.F) {
-	b, err := encodeRecord(recordLaunch, Record{Index: 5, Instance: "i", TrackerID: "b", Launch: &pb.Launch{Attempt: &pb.Attempt{Job: 1}, User: "alice"}})
+func FuzzDecodeEntry(f *testing.F) {
+	launch, err := proto.Marshal(&pb.Launch{Attempt: &pb.Attempt{Job: 1}, User: "alice"})
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(b[5:])
-	f.Add(b[5:9])
-	f.Add([]byte{0, 0, 0, 0, 0, 0, 0, 1, 200, 'x'})
+	b := wire.Encode(nil, &launchEntry{Record: &Record{Index: 5, Instance: "i", TrackerID: "b"}, Launch: launch})
+	f.Add(b)
+	f.Add(b[:4])
 	f.Fuzz(func(t *testing.T, b []byte) {
-		r, err := parseRecord(b)
+		e, err := decodeEntry(b)
 		if err != nil {
 			return
 		}
-		written, err := encodeRecord(recordLaunch, r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if again, err := parseRecord(written[5:]); err != nil || again.Index != r.Index || again.TrackerID != r.TrackerID || !proto.Equal(again.Launch, r.Launch) {
-			t.Errorf("%+v became %+v, %v", r, again, err)
+		frame := e.appendFrame(nil)
+		payload, _, ok := cutFrame(frame)
+		if again, err := decodeEntry(payload); !ok || err != nil || !bytes.Equal(again.appendFrame(nil), frame) {
+			t.Errorf("%+v became %+v, %v", e, again, err)
 		}
 	})
 }

@@ -226,38 +226,3 @@ func TestJournal_RetriesFailedWrites(t *testing.T) {
 		t.Errorf("kept %v (%v)", kept, err)
 	}
 }
-
-// A restarted noded knows of a job's warnings only from its launch record.
-func TestStripLaunch_KeepsWarningSignals(t *testing.T) {
-	got := StripLaunch(&pb.Launch{Signal: &pb.WarningSignal{Number: 10}, CheckpointSignal: &pb.WarningSignal{Number: 12}})
-	if got.Signal.GetNumber() != 10 || got.CheckpointSignal.GetNumber() != 12 {
-		t.Errorf("kept the signals %v and %v, want 10 and 12", got.Signal, got.CheckpointSignal)
-	}
-}
-
-// A failed write may leave part of a record, which must not hide later records.
-func TestLaunches_RecoversFromFailedWrite(t *testing.T) {
-	dir := t.TempDir()
-	l, _, err := OpenLaunches(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	l.file.Write([]byte{0, 0, 1})
-	l.file.Close()
-	if l.Add(Record{Launch: &pb.Launch{Attempt: &pb.Attempt{Job: 1}}}) == nil {
-		t.Fatal("Add succeeded on a closed file")
-	}
-	launch := &pb.Launch{Attempt: &pb.Attempt{Job: 2}, Resources: &pb.NodeResources{Cores: []uint32{3}}, Settings: []byte("settings")}
-	if err := l.Add(Record{Launch: launch}); err != nil {
-		t.Fatal(err)
-	}
-	again, records, err := OpenLaunches(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer again.Close()
-	if len(records) != 1 || len(records[0].Launch.Resources.Cores) != 1 || string(records[0].Launch.Settings) != "settings" {
-		t.Errorf("got %v, want job 2 with its cores and settings", records)
-	}
-}

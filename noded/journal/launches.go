@@ -4,13 +4,18 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"muster/api/pb"
+	"muster/internal/wire"
+	"muster/noded/attempt/lifecycle"
 )
 
 // Launches stores a record of each launched attempt, so that a restarted noded knows what its
@@ -25,247 +30,188 @@ type Launches struct {
 	mu   sync.Mutex
 	file *os.File
 	size int
-	torn bool                  // a write has failed; its remains would hide any entry appended after them
-	live map[attemptKey][]byte // encoded records, kept for compaction
+	torn bool // a write has failed; its remains would hide any entry appended after them
+	live map[attemptKey]*launchEntry
 }
 
 // Record is the stored state of one launch.
 type Record struct {
-	Instance  string // ID of the shepherd that got the job; "" if none did
-	Index     uint64 // Raft index of the message that requested the launch
-	Launch    *pb.Launch
-	TrackerID string // identifies the attempt's cgroups (see cgroup.Job.Name)
-
-	// Request is the part of the encoded job.Request that must survive a restart; usually nil. A stored
-	// record has it in Launch.Info.Request instead.
-	Request []byte
-
-	ClockOffsetMS int64 // the attempt clock minus the machine's monotonic clock
-
-	Signals SignalState // initialized by Add and changed by UpdateSignals
+	Instance      string     `wire:"1"` // ID of the shepherd that got the job; "" if none did
+	Index         uint64     `wire:"2"` // Raft index of the message that requested the launch
+	TrackerID     string     `wire:"3"` // identifies the attempt's cgroups (see cgroup.Job.Name)
+	ClockOffsetMS int64      `wire:"4"` // the attempt clock minus the machine's monotonic clock
+	State         State      `wire:"5"`
+	Launch        *pb.Launch `wire:"-"` // see StripLaunch; stored in launchEntry.Launch
 }
 
-// SignalState records which signals an attempt has received and when the next ones are due. Times
-// are Unix milliseconds on the attempt clock, and 0 if they do not apply.
-type SignalState struct {
-	EndMS       int64 // current time limit
-	GraceEndMS  int64 // end of the grace time after preemption
-	KillMS      int64 // when SIGKILL follows the SIGTERM that was sent
-	WarningSent bool  // the --signal signal was sent
-	Suspended   bool
-	Checkpoint  CheckpointState
-	// NodeListVersion identifies the last pb.NodeList that the attempt was launched with or signaled for.
-	NodeListVersion uint32
+// State is the part of a Record that changes while the attempt runs.
+type State struct {
+	Deadlines lifecycle.Deadlines `wire:"1"`
+	Hooks     []HookState         `wire:"2"`
 }
 
-// CheckpointState records the warnings that an attempt with --checkpoint-signal has received.
-type CheckpointState struct {
-	DeadlineMS    int64  // of the latest warning; 0 if it has none
-	Drains        uint32 // pb.DrainWarning.Count of the latest drain warning
-	NearLimit     bool   // the warning for the current time limit was given
-	WarnedOfLimit bool   // a warning for this or an earlier time limit was given
-	SignalPending bool   // the signal of the latest warning has not been sent
+// HookState is the state that one hook has saved.
+type HookState struct {
+	Name string `wire:"1"`
+	Data []byte `wire:"2"`
+}
+
+// launchEntry adds or replaces a record or, if Record is nil, removes it. In the file, it is preceded by its
+// length and its CRC-32, each in 4 big-endian bytes.
+type launchEntry struct {
+	Key    attemptKey `wire:"1"`
+	Record *Record    `wire:"2"`
+	Launch []byte     `wire:"3"` // encoded pb.Launch
 }
 
 // attemptKey is a comparable form of pb.Attempt.
-type attemptKey struct{ job, attempt uint32 }
+type attemptKey struct {
+	Job     uint32 `wire:"1"`
+	Attempt uint32 `wire:"2"`
+}
 
 func launchKey(a *pb.Attempt) attemptKey { return attemptKey{a.GetJob(), a.GetAttempt()} }
 
-// launchesCompactSize is the file size above which the launch records may be compacted.
-const launchesCompactSize = 4 << 20
-
-// Entry kinds.
 const (
-	recordLaunch  = 1
-	recordRemoved = 2
+	frameHeaderSize = 8
+	// launchesCompactSize is the file size above which the launch records may be compacted.
+	launchesCompactSize = 4 << 20
 )
 
-// OpenLaunches opens the launch records in dir and returns those that have not been removed.
-// Reading stops at an entry truncated by a machine crash.
-func OpenLaunches(dir string) (*Launches, []Record, error) {
-	l := &Launches{name: filepath.Join(dir, "launches"), live: map[attemptKey][]byte{}}
-	b, err := os.ReadFile(l.name)
+func (e *launchEntry) appendFrame(b []byte) []byte { return appendFrame(b, wire.Encode(nil, e)) }
+
+func appendFrame(b, payload []byte) []byte {
+	start := len(b)
+	b = binary.BigEndian.AppendUint32(b, uint32(len(payload)))
+	b = binary.BigEndian.AppendUint32(b, frameChecksum(b[start:], payload))
+	return append(b, payload...)
+}
+
+// frameChecksum covers the length, so that the zeros that a crash can leave are not a valid frame.
+func frameChecksum(length, payload []byte) uint32 {
+	return crc32.Update(crc32.ChecksumIEEE(length), crc32.IEEETable, payload)
+}
+
+// cutFrame returns the payload of the frame at the start of b, or false if it is truncated or damaged.
+func cutFrame(b []byte) (payload, rest []byte, ok bool) {
+	if len(b) < frameHeaderSize || int64(binary.BigEndian.Uint32(b)) > int64(len(b)-frameHeaderSize) {
+		return nil, b, false
+	}
+	end := frameHeaderSize + int(binary.BigEndian.Uint32(b))
+	payload = b[frameHeaderSize:end]
+	return payload, b[end:], binary.BigEndian.Uint32(b[4:]) == frameChecksum(b[:4], payload)
+}
+
+func decodeEntry(payload []byte) (*launchEntry, error) {
+	e := new(launchEntry)
+	if err := wire.Decode(payload, e); err != nil || e.Record == nil {
+		return e, err
+	}
+	e.Record.Launch = new(pb.Launch)
+	if err := proto.Unmarshal(e.Launch, e.Record.Launch); err != nil {
+		return nil, err
+	}
+	if e.Record.Launch.Attempt == nil {
+		return nil, errors.New("the launch names no attempt")
+	}
+	return e, nil
+}
+
+// OpenLaunches opens the launch records in dir and returns those that have not been removed. It logs and
+// drops a damaged end of the file, which a machine crash or a full disk leaves. An intact record that cannot
+// be decoded is an error, and the file stays as it is, because a job without a record would be killed.
+func OpenLaunches(dir string, log *slog.Logger) (*Launches, []Record, error) {
+	l := &Launches{name: filepath.Join(dir, "launches"), live: map[attemptKey]*launchEntry{}}
+	file, err := os.ReadFile(l.name)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, fmt.Errorf("read launch records: %w", err)
 	}
-	records := map[attemptKey]Record{}
-	for len(b) >= 5 {
-		n := int(binary.BigEndian.Uint32(b))
-		if n < 1 || n > len(b)-4 {
+	for b := file; len(b) > 0; {
+		payload, rest, ok := cutFrame(b)
+		if !ok {
+			log.Warn("dropping the damaged end of the launch records", "file", l.name, "bytes", len(b))
 			break
 		}
-		frame := b[:4+n]
-		b = b[4+n:]
-		rec, err := parseRecord(frame[5:])
+		e, err := decodeEntry(payload)
 		if err != nil {
-			break
+			return nil, nil, fmt.Errorf("decode the launch record at byte %d of %s: %w; run the version that wrote it, or remove the file, "+
+				"which kills the node's jobs", len(file)-len(b), l.name, err)
 		}
-		k := launchKey(rec.Launch.Attempt)
-		if frame[4] == recordRemoved {
-			delete(records, k)
-			delete(l.live, k)
-			continue
+		l.live[e.Key] = e
+		if e.Record == nil {
+			delete(l.live, e.Key)
 		}
-		records[k] = rec
-		l.live[k] = frame
+		b = rest
 	}
 	if err := l.compact(); err != nil {
 		return nil, nil, err
 	}
-	out := make([]Record, 0, len(records))
-	for _, rec := range records {
-		out = append(out, rec)
+	records := make([]Record, 0, len(l.live))
+	for _, e := range l.live {
+		records = append(records, *e.Record)
 	}
-	return l, out, nil
+	return l, records, nil
 }
 
-var errTruncated = errors.New("truncated record")
-
-func parseRecord(b []byte) (Record, error) {
-	if len(b) < 16 {
-		return Record{}, errTruncated
-	}
-	r := Record{Index: binary.BigEndian.Uint64(b), ClockOffsetMS: int64(binary.BigEndian.Uint64(b[8:])), Launch: new(pb.Launch)}
-	b = b[16:]
-	size, err := binary.Decode(b, binary.BigEndian, &r.Signals)
-	if err != nil {
-		return Record{}, errTruncated
-	}
-	b = b[size:]
-	for _, text := range []*string{&r.Instance, &r.TrackerID} {
-		if len(b) < 1 || len(b) < 1+int(b[0]) {
-			return Record{}, errTruncated
-		}
-		*text = string(b[1 : 1+b[0]])
-		b = b[1+b[0]:]
-	}
-	if err := proto.Unmarshal(b, r.Launch); err != nil {
-		return Record{}, err
-	}
-	if r.Launch.Attempt == nil {
-		return Record{}, errors.New("record has no attempt")
-	}
-	return r, nil
-}
-
-func encodeRecord(kind byte, r Record) ([]byte, error) {
-	b := append(make([]byte, 4), kind)
-	b = binary.BigEndian.AppendUint64(b, r.Index)
-	b = binary.BigEndian.AppendUint64(b, uint64(r.ClockOffsetMS))
-	b, err := binary.Append(b, binary.BigEndian, &r.Signals)
-	if err != nil {
-		return nil, err
-	}
-	for _, text := range []string{r.Instance, r.TrackerID} { // both fit a one-byte length
-		b = append(append(b, byte(len(text))), text...)
-	}
-	b, err = proto.MarshalOptions{}.MarshalAppend(b, r.Launch)
-	binary.BigEndian.PutUint32(b, uint32(len(b)-4))
-	return b, err
-}
-
-// StripLaunch returns a copy of l without the script, environment and request. Later steps, the
-// launch hooks and the epilog need the rest.
+// StripLaunch returns a copy of l without the fields that can be large and that only the start of the batch
+// script needs. The copy shares the other fields with l.
 func StripLaunch(l *pb.Launch) *pb.Launch {
-	info := l.GetInfo()
-	out := &pb.Launch{
-		Attempt:   l.Attempt,
-		BootId:    l.BootId,
-		JournalId: l.JournalId,
-		Batch:     l.Batch,
-		Uid:       l.Uid,
-		Gid:       l.Gid,
-		User:      l.User,
-		Group:     l.Group,
-		Groups:    l.Groups,
-		NodeIndex: l.NodeIndex,
-		StartMs:   l.StartMs,
-		EndMs:     l.EndMs,
-		Signal:    l.Signal,
-		LeaseS:    l.LeaseS,
-		Info: &pb.JobInfo{
-			TimeZone:  info.GetTimeZone(),
-			Sluid:     info.GetSluid(),
-			HetLeader: info.GetHetLeader(),
-			// The values of filename patterns.
-			Name:      info.GetName(),
-			ArrayJob:  info.GetArrayJob(),
-			ArrayTask: info.GetArrayTask(),
-			Restarts:  info.GetRestarts(),
-		},
-		Resources:  l.Resources,
-		Settings:   l.Settings,
-		Scratch:    l.Scratch,
-		ProgramEnv: l.ProgramEnv,
-		Progress:   l.Progress,
-
-		CheckpointSignal: l.CheckpointSignal,
-	}
+	out := copyFields(new(pb.Launch), l)
+	out.Script = nil
+	out.Nodes = nil
+	out.Info = copyFields(new(pb.JobInfo), l.Info)
+	out.Info.Request = nil
+	out.Info.Het = nil
+	out.Info.SpareNodes = ""
 	if l.NodeList != nil {
-		out.NodeList = &pb.NodeList{} // only its presence matters
+		out.NodeList = copyFields(new(pb.NodeList), l.NodeList)
+		out.NodeList.Hostlist = ""
 	}
 	return out
 }
 
-// Add appends a record, with its launch reduced by StripLaunch.
-func (l *Launches) Add(rec Record) error {
-	launch := rec.Launch
-	rec.Launch = StripLaunch(launch)
-	rec.Launch.Info.Request = rec.Request
-	rec.Signals = SignalState{EndMS: rec.Launch.EndMs, NodeListVersion: launch.NodeList.GetVersion()}
-	b, err := encodeRecord(recordLaunch, rec)
+// copyFields makes dst a shallow copy of src, which may be nil, and returns dst.
+func copyFields[M proto.Message](dst, src M) M {
+	src.ProtoReflect().Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
+		dst.ProtoReflect().Set(field, value)
+		return true
+	})
+	return dst
+}
+
+// Add appends a record, whose launch the caller has reduced with StripLaunch. Its State is the result of
+// latest; see Update.
+func (l *Launches) Add(rec Record, latest func() *State) error {
+	launch, err := proto.Marshal(rec.Launch)
 	if err != nil {
-		return fmt.Errorf("encode launch record of job %d: %w", launch.Attempt.Job, err)
+		return fmt.Errorf("encode launch record of job %d: %w", rec.Launch.Attempt.Job, err)
 	}
+	e := &launchEntry{Key: launchKey(rec.Launch.Attempt), Record: &rec, Launch: launch}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	k := launchKey(launch.Attempt)
-	l.live[k] = b
-	if err = l.writeLocked(b); err != nil {
-		delete(l.live, k)
+	rec.State = *latest()
+	l.live[e.Key] = e
+	if err = l.writeLocked(e); err != nil {
+		delete(l.live, e.Key)
 	}
 	return err
 }
 
-// UpdateSignals replaces the signal state in an attempt's record, if there is one. It calls latest
-// while it holds the lock, so that concurrent calls cannot store an outdated state.
-func (l *Launches) UpdateSignals(a *pb.Attempt, latest func() *SignalState) error {
-	return l.update(a, func(rec *Record) { rec.Signals = *latest() })
-}
-
-// SetLease sets the lease in an attempt's record, if there is one.
-func (l *Launches) SetLease(a *pb.Attempt, seconds uint32) error {
-	return l.update(a, func(rec *Record) { rec.Launch.LeaseS = seconds })
-}
-
-// update stores an attempt's record again after calling change with the lock held.
-func (l *Launches) update(a *pb.Attempt, change func(*Record)) error {
-	k := launchKey(a)
+// Update replaces the state in an attempt's record, if there is one. It calls latest while it holds the
+// lock, so that concurrent calls cannot store an outdated state.
+func (l *Launches) Update(a *pb.Attempt, latest func() *State) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.live[k] == nil {
+	e := l.live[launchKey(a)]
+	if e == nil {
 		return nil
 	}
-	rec, err := parseRecord(l.live[k][5:])
-	if err != nil {
-		return fmt.Errorf("decode launch record of job %d: %w", a.Job, err)
-	}
-	change(&rec)
-	b, err := encodeRecord(recordLaunch, rec)
-	if err != nil {
-		return fmt.Errorf("encode launch record of job %d: %w", a.Job, err)
-	}
-	l.live[k] = b
-	return l.writeLocked(b)
+	e.Record.State = *latest()
+	return l.writeLocked(e)
 }
 
 // Remove marks an attempt's record as removed. It does nothing if there is none.
 func (l *Launches) Remove(a *pb.Attempt) error {
-	b, err := encodeRecord(recordRemoved, Record{Launch: &pb.Launch{Attempt: a}})
-	if err != nil {
-		return fmt.Errorf("encode launch record of job %d: %w", a.Job, err)
-	}
 	k := launchKey(a)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -273,12 +219,13 @@ func (l *Launches) Remove(a *pb.Attempt) error {
 		return nil
 	}
 	delete(l.live, k)
-	return l.writeLocked(b)
+	return l.writeLocked(&launchEntry{Key: k})
 }
 
 // writeLocked appends an entry, or compacts the file if it is torn or mostly garbage. The caller must hold
 // the mutex.
-func (l *Launches) writeLocked(b []byte) error {
+func (l *Launches) writeLocked(e *launchEntry) error {
+	b := e.appendFrame(nil)
 	isMostlyGarbage := l.size+len(b) > launchesCompactSize && l.size > 2*len(l.live)*len(b)
 	if isMostlyGarbage || l.torn {
 		return l.compact()
@@ -298,8 +245,8 @@ func (l *Launches) compact() error {
 		return fmt.Errorf("compact launch records: %w", err)
 	}
 	var all []byte
-	for _, b := range l.live {
-		all = append(all, b...)
+	for _, e := range l.live {
+		all = e.appendFrame(all)
 	}
 	if _, err := f.Write(all); err != nil {
 		f.Close()

@@ -115,8 +115,8 @@ func (t *task) buildSpec() error {
 	}
 	s.Env, s.Unset = t.environment(nil)
 	for _, file := range []string{s.Stdout, s.Stderr} {
-		if file != "" {
-			st.job.Progress.AddOutputFile(file, !s.Append && !st.resumed)
+		if watcher := st.job.Hooks.Output; watcher != nil && file != "" {
+			watcher.AddOutputFile(file, !s.Append && !st.resumed)
 		}
 	}
 	if t.terminal {
@@ -235,7 +235,7 @@ func (t *task) environment(extra []string) (entries []byte, unset []string) {
 		"SLURM_PRIO_PROCESS=0", "SLURMD_DEBUG=2",
 		"MUSTER_SOCKET=" + cfg.Socket, "MUSTER_BOOT_ID=" + cfg.BootID,
 	}
-	set = append(set, st.job.Env...)
+	set = append(set, st.job.Hooks.JobEnv()...)
 	set = append(set, extra...)
 	if st.peer != "" { // the host where srun runs
 		set = append(set, "SLURM_LAUNCH_NODE_IPADDR="+st.peer, "SLURM_SRUN_COMM_HOST="+st.peer)

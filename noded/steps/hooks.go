@@ -9,7 +9,7 @@ import (
 	"muster/noded/shepherd"
 )
 
-// setUpHooks binds the step's launch hooks and, unless a previous noded process did so, sets them up.
+// setUpHooks binds the step's hooks and, unless a previous noded process did so, sets them up.
 // first is the specification of the step's first task on this node. A failure is left in st.hookErr.
 func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) {
 	g := &hook.Group{
@@ -38,7 +38,7 @@ func (st *step) failTasks() {
 	}
 }
 
-// tearDownHooks tears down the step's launch hooks before the exit of its last task on this node is
+// tearDownHooks tears down the step's hooks before the exit of its last task on this node is
 // reported. srun judges a step by its tasks, so a failure changes that exit.
 func (st *step) tearDownHooks(ctx context.Context, last *api.TaskExit) {
 	if !st.hooks.HasHooks() || st.hookErr != nil {

@@ -102,8 +102,8 @@ func (o *output) relay() {
 	for n := 0; err == nil; {
 		o.task.step.events.waitForSpace()
 		n, err = o.read(buf)
-		if n > 0 && !o.task.step.grant.Hidden {
-			o.task.step.job.Progress.RecordOutput()
+		if watcher := o.task.step.job.Hooks.Output; watcher != nil && n > 0 && !o.task.step.grant.Hidden {
+			watcher.RecordOutput()
 		}
 		o.send(buf[:n], o.end)
 		if o.overdue {

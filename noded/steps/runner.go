@@ -22,7 +22,6 @@ import (
 	"muster/job"
 	"muster/noded/hook"
 	"muster/noded/inventory"
-	"muster/noded/progress"
 	"muster/noded/shepherd"
 )
 
@@ -91,12 +90,10 @@ var ErrJobStarting = fmt.Errorf("%w: the node is preparing it", ErrJobNotStarted
 
 // Job describes a running attempt to the steps in it.
 type Job struct {
-	Launch   *pb.Launch
-	Tracker  ProcTracker
-	Env      []string // environment entries for all of the job's processes on this node
-	Hooks    *hook.Attempt
-	Lease    shepherd.Lease
-	Progress *progress.Watch // nil without --hang-timeout or a notification socket
+	Launch  *pb.Launch
+	Tracker ProcTracker
+	Hooks   *hook.Attempt
+	Lease   shepherd.Lease
 }
 
 // ProcTracker tracks a job's processes. It is a *cgroup.Job or, without cgroups, a *procs.Tracker.

@@ -223,7 +223,7 @@ func (st *step) forwardNotices(ctx context.Context) {
 }
 
 // prepare creates the step's directory, cgroup and pipes, builds each task's launch
-// specification, and sets up the launch hooks.
+// specification, and sets up the hooks.
 func (st *step) prepare(ctx context.Context) error {
 	k := st.taskKey(0)
 	st.dir = st.runner.stepDir(k)

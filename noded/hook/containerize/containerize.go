@@ -1,4 +1,4 @@
-// Package containerize is the launch hook that runs a batch script, or the tasks of a step, in a
+// Package containerize is the attempt hook that runs a batch script, or the tasks of a step, in a
 // container. It only writes a container.Spec and runs muster-container as the job's user; package
 // container defines that contract.
 //

@@ -1,4 +1,4 @@
-// Package privatedirs is the launch hook that replaces directories such as /tmp and /dev/shm with empty
+// Package privatedirs is the attempt hook that replaces directories such as /tmp and /dev/shm with empty
 // ones that only the job sees. It must follow the scratch hook, whose directory holds their contents.
 package privatedirs
 

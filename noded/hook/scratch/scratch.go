@@ -1,4 +1,4 @@
-// Package scratch is the launch hook that gives each attempt a directory on the node's scratch disk.
+// Package scratch is the attempt hook that gives each attempt a directory on the node's scratch disk.
 //
 // BASE/NODE/JOB.ATTEMPT, below the base set in cluster.toml, is owned by root. It contains the user's
 // scratch directory and the files of later hooks.

@@ -1,4 +1,4 @@
-// Package staging is the launch hook that copies a job's input to the scratch directory on each of its
+// Package staging is the attempt hook that copies a job's input to the scratch directory on each of its
 // nodes before the job starts, and its results away after it ends. Both directions use the site's copy
 // program, run as the job's user. The hook must follow the scratch hook.
 package staging

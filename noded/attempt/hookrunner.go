@@ -1,0 +1,68 @@
+package attempt
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api/pb"
+	"muster/internal/wire"
+	"muster/noded/attempt/lifecycle"
+	"muster/noded/hook"
+	"muster/noded/journal"
+)
+
+// hookRunner implements hook.Runner.
+type hookRunner struct{ a *runner }
+
+func (h hookRunner) Status() hook.Status { return h.a.status() }
+
+func (h hookRunner) FreezerFile() (string, bool) {
+	if h.a.tracker == nil {
+		return "", false
+	}
+	return h.a.tracker.FreezerFile(), true
+}
+
+func (h hookRunner) Signal(r lifecycle.Route, sig unix.Signal) { h.a.signal(r, sig, nil) }
+
+func (h hookRunner) WriteOutput(text string) {
+	if h.a.phase == lifecycle.Running {
+		h.a.writeOutput(text)
+	}
+}
+
+func (h hookRunner) Unfence() { h.a.do(h.a.deadlines.Unfence(h.a.facts())) }
+
+func (h hookRunner) Report(r *pb.Report) {
+	h.a.report(r)
+	h.a.set.cfg.Journal.FlushSoon() // a step may be waiting
+}
+
+func (h hookRunner) After(d time.Duration, f func()) *time.Timer { return h.a.after(d, f) }
+
+func (h hookRunner) Go(work func() error, done func(error)) {
+	h.a.runBackground(func() {
+		err := work()
+		h.a.post(func() { done(err) })
+	})
+}
+
+func (h hookRunner) SaveState(name string, state wire.Message, onSaved func()) {
+	others := slices.DeleteFunc(h.a.hookStates, func(s journal.HookState) bool { return s.Name == name })
+	h.a.hookStates = append(others, journal.HookState{Name: name, Data: wire.Encode(nil, state)})
+	h.a.save(onSaved)
+}
+
+func (h hookRunner) LoadState(name string, state wire.Message) error {
+	i := slices.IndexFunc(h.a.hookStates, func(s journal.HookState) bool { return s.Name == name })
+	if i < 0 {
+		return nil
+	}
+	if err := wire.Decode(h.a.hookStates[i].Data, state); err != nil {
+		return fmt.Errorf("decode the saved state of hook %s: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package attempt
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"muster/api/pb"
+	"muster/internal/faults"
+	"muster/noded/attempt/lifecycle"
+	"muster/noded/hook"
+	"muster/noded/link"
+)
+
+// postReport is report for callers outside the event loop, which must not use r afterwards.
+func (a *runner) postReport(r *pb.Report) { a.post(func() { a.report(r) }) }
+
+// report writes r to the journal and sends it to the leader once it is on disk. The attempt's
+// files are removed only after its final report is durable.
+func (a *runner) report(r *pb.Report) {
+	s := a.set
+	r.Attempt = a.launch.Attempt
+	r.Detail = link.Truncate(r.Detail)
+	r.DrainReason = link.Truncate(r.DrainReason)
+	s.cfg.Log.Debug("reporting job", "job", a.key.Job, "attempt", a.key.Attempt, "ended", r.Ended, "code", r.ExitCode, "signal", r.ExitSignal,
+		"failed", r.Failed, "released", r.Released, "detail", r.Detail)
+	s.cfg.Journal.AssignNumber(r)
+	s.cfg.Journal.Put(r, func() {
+		if r.Released {
+			s.cfg.Preparer.RemoveFiles(a.launch)
+		}
+		s.cfg.Loop.Post(s.ctx, func() { a.handleReportDurable(r) })
+	})
+	if r.Released && a.phase != lifecycle.Released { // an abandoned cleanup may complete after all
+		a.enter(lifecycle.Released)
+	}
+	if s.allReleased() {
+		s.cfg.Journal.FlushSoon()
+	}
+}
+
+// allReleased reports whether every attempt has queued its final report, so that the node is
+// otherwise idle.
+func (s *Set) allReleased() bool {
+	for _, a := range s.runners {
+		if a.phase != lifecycle.Released {
+			return false
+		}
+	}
+	return true
+}
+
+// handleReportDurable sends a report that has reached the disk, and forgets the attempt if the
+// report was its last.
+func (a *runner) handleReportDurable(r *pb.Report) {
+	s := a.set
+	if faults.Enabled(faults.DropReport) && r.Number%10 == 0 {
+		s.cfg.Journal.Delete(r.Number) // injected fault: the report is lost
+	} else {
+		s.unacked[r.Number] = r
+		s.cfg.Checks.SendUnsent() // the health report may explain why the job ended
+		s.cfg.Send(&pb.FromNode{Report: r})
+	}
+	if !r.Released || s.runners[a.key] != a {
+		return
+	}
+	if a.launch.Batch {
+		s.cfg.Shepherd.Ack(a.key)
+	}
+	if len(a.hooks.MountNamespace.Mounts) > 0 {
+		s.cfg.Shepherd.Release(a.key)
+	}
+	s.guard(a.key, func() { a.hooks.Observe(hook.Removed) })
+	s.Steps.Forget(a.key)
+	s.cfg.Usage.Forget(a.key)
+	delete(s.runners, a.key)
+	s.noteChange(a)
+	if faults.Enabled(faults.StartTwice) && a.launch.Batch {
+		s.start(a.launch, a.index) // injected fault: relaunch before it is marked done
+	}
+	s.done.add(a.key, a.end.failure)
+}
+
+// Acknowledge drops a report that the leader has acknowledged.
+func (s *Set) Acknowledge(number uint64) {
+	r := s.unacked[number]
+	if r == nil {
+		return
+	}
+	delete(s.unacked, number)
+	s.cfg.Journal.Delete(number)
+	if a := s.find(r.Attempt); a != nil && r.NodeFault && a.end.onFaultAcked != nil {
+		a.end.onFaultAcked()
+	}
+}
+
+// Unacked returns the reports that the leader has not acknowledged, in sequence order.
+func (s *Set) Unacked() []*pb.Report {
+	return slices.SortedFunc(maps.Values(s.unacked), func(a, b *pb.Report) int { return cmp.Compare(a.Number, b.Number) })
+}

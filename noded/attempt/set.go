@@ -1,0 +1,238 @@
+// Package attempt runs the attempts of a node. A Set follows the leader's desired state, and has one runner
+// for each attempt. A runner takes its attempt from preparation to release: package lifecycle decides, the
+// runner acts, and optional features take part through package hook.
+//
+// Everything here is owned by noded's event loop, unless documented otherwise.
+package attempt
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/noded/energy"
+	"muster/noded/hook"
+	"muster/noded/jobusage"
+	"muster/noded/journal"
+	"muster/noded/launch"
+	"muster/noded/loop"
+	"muster/noded/shepherd"
+	"muster/noded/steps"
+)
+
+// Config connects a Set to the other parts of the node.
+type Config struct {
+	Node     string // node name
+	BootID   string
+	Loop     *loop.Loop
+	Journal  *journal.Journal
+	Records  *journal.Launches
+	Preparer *launch.Preparer
+	Hooks    []hook.Provider // in setup order
+	Steps    steps.Config
+	Shepherd Shepherd
+	Checks   Checks
+	Prober   Prober
+	Devices  Devices
+	Usage    *jobusage.Recorder
+	Meter    *energy.Meter // nil if the machine has no energy counters
+	// Send sends a message to the leader, if the node is connected.
+	Send func(*pb.FromNode)
+	// RunsStep, if set, reports whether a local process is running a step, as srun does.
+	RunsStep func(pid int) bool
+	Log      *slog.Logger
+}
+
+// Shepherd is the connection to the shepherd; see shepherdlink.Link.
+type Shepherd interface {
+	Launch(*shepherd.Spec)
+	Signal(*shepherd.Signal)
+	WriteMessage(*shepherd.Message)
+	Ack(...shepherd.Key)
+	Release(...shepherd.Key)
+	Instance() string
+	Current() *shepherd.Client
+}
+
+// Checks are the node's health checks; see nodehealth.Checks.
+type Checks interface {
+	Preflight(context.Context, *pb.Launch) error
+	AwaitGPUSample(ctx context.Context, failedAt time.Time)
+	SendUnsent()
+}
+
+// Prober tells whether the node can launch jobs; see nodehealth.Prober.
+type Prober interface {
+	Diagnose(ctx context.Context, l *pb.Launch, cause error) error
+	RecordFault(*pb.Launch, error)
+	RequestProbe(*pb.Launch)
+}
+
+// Devices are the node's devices; see hardware.Machine.
+type Devices interface {
+	HoldsGPUs(*pb.Launch) bool
+	UpdateJobMap()
+}
+
+// seconds converts a setting to a duration.
+func seconds(n uint32) time.Duration { return time.Duration(n) * time.Second }
+
+// Set holds the attempts on a node, and their reports until the leader has acknowledged them.
+type Set struct {
+	Settings *settings.Node // the latest from the leader
+	Steps    *steps.Runner
+
+	cfg     Config
+	ctx     context.Context // the daemon's
+	runners map[shepherd.Key]*runner
+	changed bool                  // runners has changed since the last heartbeat
+	done    *recentAttempts       // recently ended attempts, which are never started again
+	unacked map[uint64]*pb.Report // journaled but not yet acknowledged, by sequence number
+	samples []*pb.AttemptUsage    // usage samples for the next heartbeat
+	restore restoreState
+}
+
+// NewSet returns a set that holds the journal's unacknowledged reports. Adopt must follow.
+func NewSet(cfg Config) (*Set, error) {
+	s := &Set{
+		Settings: &settings.Node{Timers: settings.Timers{KillWait: 30, SampleInterval: 30}},
+		cfg:      cfg,
+		ctx:      cfg.Loop.Context(),
+		runners:  map[shepherd.Key]*runner{},
+		done:     newRecentAttempts(),
+		unacked:  map[uint64]*pb.Report{},
+	}
+	s.Steps = steps.New(cfg.Steps, stepHost{s})
+	reports, err := cfg.Journal.Unacked()
+	for _, r := range reports {
+		s.unacked[r.Number] = r
+		if r.Released {
+			s.done.add(hook.KeyOf(r.Attempt), "")
+		}
+	}
+	return s, err
+}
+
+// Info describes an attempt at one moment.
+type Info struct {
+	Key     shepherd.Key
+	Launch  *pb.Launch
+	Hooks   *hook.Attempt
+	Tracker launch.Tracker // nil before the attempt is prepared, or if its cgroup is gone
+	PID     int            // of the batch script; 0 if it is not running here
+	Status  hook.Status
+}
+
+func (a *runner) info() Info {
+	return Info{Key: a.key, Launch: a.launch, Hooks: a.hooks, Tracker: a.tracker, PID: a.pid, Status: a.status()}
+}
+
+// Find returns an attempt, or false if it is not on the node.
+func (s *Set) Find(id *pb.Attempt) (Info, bool) {
+	if a := s.find(id); a != nil {
+		return a.info(), true
+	}
+	return Info{}, false
+}
+
+func (s *Set) find(id *pb.Attempt) *runner { return s.runners[hook.KeyOf(id)] }
+
+// List returns all attempts, in no particular order.
+func (s *Set) List() []Info {
+	list := make([]Info, 0, len(s.runners))
+	for _, a := range s.runners {
+		list = append(list, a.info())
+	}
+	return list
+}
+
+// Launches returns the launches of all attempts, in no particular order.
+func (s *Set) Launches() []*pb.Launch {
+	list := make([]*pb.Launch, 0, len(s.runners))
+	for _, a := range s.runners {
+		list = append(list, a.launch)
+	}
+	return list
+}
+
+// Present returns the attempts on this node, sorted by job ID. It includes those whose final report is
+// unacknowledged, because the leader still considers them running.
+func (s *Set) Present() []*pb.Attempt {
+	seen := map[shepherd.Key]*pb.Attempt{}
+	for k, a := range s.runners {
+		seen[k] = a.launch.Attempt
+	}
+	for _, r := range s.unacked {
+		seen[hook.KeyOf(r.Attempt)] = r.Attempt
+	}
+	return slices.SortedFunc(maps.Values(seen), func(a, b *pb.Attempt) int { return cmp.Compare(a.GetJob(), b.GetJob()) })
+}
+
+// FillHeartbeat moves the pending usage samples to h. It adds the list of attempts to every tenth heartbeat,
+// and whenever the list has changed.
+func (s *Set) FillHeartbeat(h *pb.Heartbeat) {
+	h.Usage = s.samples
+	s.samples = nil
+	if h.Seq%10 == 0 || s.changed {
+		h.HasRunning = true
+		h.Running = s.Present()
+		s.changed = false
+	}
+}
+
+// guard runs f, which works on the attempt k, and ends that attempt if f panics. It may be called on or off
+// the event loop.
+func (s *Set) guard(k shepherd.Key, f func()) {
+	err := s.cfg.Loop.Guard("job on node "+s.cfg.Node, f, "job", k.Job)
+	if err == nil {
+		return
+	}
+	go s.cfg.Loop.Post(s.ctx, func() { // the event loop must not wait for its own queue
+		if a := s.runners[k]; a != nil {
+			a.abort(err)
+		}
+	})
+}
+
+// with calls f, under guard, if the attempt is on the node.
+func (s *Set) with(id *pb.Attempt, f func(*runner)) {
+	if a := s.find(id); a != nil {
+		s.guard(a.key, func() { f(a) })
+	}
+}
+
+// recentAttempts remembers a bounded number of ended attempts, each with its launch failure
+// reason, if any.
+type recentAttempts struct {
+	reasons map[shepherd.Key]string
+	ring    []shepherd.Key
+	next    int
+}
+
+const maxRecentAttempts = 8192
+
+func newRecentAttempts() *recentAttempts { return &recentAttempts{reasons: map[shepherd.Key]string{}} }
+
+func (r *recentAttempts) add(k shepherd.Key, reason string) {
+	if r.has(k) {
+		return
+	}
+	r.reasons[k] = reason
+	if len(r.ring) < maxRecentAttempts {
+		r.ring = append(r.ring, k)
+		return
+	}
+	delete(r.reasons, r.ring[r.next])
+	r.ring[r.next] = k
+	r.next = (r.next + 1) % maxRecentAttempts
+}
+
+func (r *recentAttempts) has(k shepherd.Key) bool {
+	_, has := r.reasons[k]
+	return has
+}

@@ -1,0 +1,260 @@
+package attempt
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api/pb"
+	"muster/noded/attempt/lifecycle"
+	"muster/noded/hook"
+	"muster/noded/journal"
+	"muster/noded/launch"
+	"muster/noded/nodehealth"
+	"muster/noded/procs"
+	"muster/noded/shepherd"
+)
+
+// startState holds what an attempt needs until it is active.
+type startState struct {
+	cancel context.CancelFunc // cancels preparation or input transfers
+	// claimed is set by the worker that prepares the attempt, or by a termination that comes first.
+	claimed        atomic.Bool
+	transferred    *launch.Prepared // set once the input has arrived on this node
+	allTransferred bool             // the input has arrived on all of the job's nodes
+	signals        []*pb.Signal     // received before the job was running
+}
+
+// prepare attaches the hooks of a new attempt, and has a worker run the preflight check and the prolog, and
+// create its resources.
+func (a *runner) prepare() {
+	if err := a.hooks.Attach(hookRunner{a}); err != nil {
+		a.failLaunch(&outcome{failed: true, detail: err.Error()}, err)
+		return
+	}
+	cfg := &a.set.cfg
+	record := journal.Record{Instance: cfg.Shepherd.Instance(), Index: a.index, ClockOffsetMS: int64(a.clock)}
+	ctx, cancel := context.WithCancel(a.set.ctx)
+	a.start.cancel = cancel
+	cfg.Loop.RunWorker(ctx, func() {
+		defer cancel() // the daemon's context would keep this one, and with it the attempt
+		if a.start.claimed.Swap(true) {
+			return // terminated while waiting for a worker
+		}
+		a.set.guard(a.key, func() {
+			var p *launch.Prepared
+			err := cfg.Checks.Preflight(ctx, a.launch)
+			if err == nil {
+				a.end.needsEpilog.Store(true)
+				err = cfg.Preparer.RunProlog(a.set.ctx, a.hooks)
+			}
+			if err == nil {
+				p, err = cfg.Preparer.Prepare(ctx, a.hooks, record, a.saved.Load)
+			}
+			a.post(func() { a.handlePrepared(p, err) })
+		})
+	})
+}
+
+// cancelLaunch ends the preparation or the input transfers of an attempt that is being terminated.
+func (a *runner) cancelLaunch() {
+	a.start.cancel()
+	switch { // no goroutine would see the cancellation
+	case a.phase == lifecycle.Preparing && !a.start.claimed.Swap(true):
+		a.handlePrepared(nil, context.Canceled)
+	case a.phase == lifecycle.Transferring && a.start.transferred != nil:
+		a.handleTransferred(a.start.transferred, nil)
+	}
+}
+
+// canceledOutcome returns the outcome of an attempt that was terminated before it was launched.
+func (a *runner) canceledOutcome() *outcome {
+	return &outcome{signal: uint32(unix.SIGTERM), releaseOnly: !a.launch.Batch}
+}
+
+// handlePrepared continues an attempt after preparation: it finishes it on failure, and otherwise
+// transfers its input or launches it.
+func (a *runner) handlePrepared(p *launch.Prepared, err error) {
+	if a.phase != lifecycle.Preparing {
+		return
+	}
+	if p != nil {
+		a.tracker = p.Tracker
+	}
+	var prologErr launch.PrologError
+	var nodeErr *hook.NodeError
+	var preflightErr nodehealth.PreflightError
+	switch {
+	case errors.As(err, &preflightErr):
+		a.finish(&outcome{failed: true, nodeFault: true, preflightFailed: true, detail: err.Error()})
+	case errors.As(err, &prologErr) && a.deadlines.Ending == nil:
+		a.failLaunch(&outcome{failed: true, signal: uint32(unix.SIGTERM), detail: err.Error(), drain: prologErr.DrainReason()}, err)
+	case errors.As(err, &prologErr):
+		a.finish(&outcome{releaseOnly: !a.launch.Batch, signal: uint32(unix.SIGTERM), detail: err.Error(), drain: prologErr.DrainReason()})
+	case a.deadlines.Ending != nil:
+		a.finish(a.canceledOutcome())
+	case errors.As(err, &nodeErr):
+		a.failLaunch(&outcome{failed: true, nodeFault: true, detail: err.Error(), drain: nodeErr.Error()}, err)
+	case err != nil:
+		a.failLaunch(&outcome{failed: true, detail: err.Error()}, err)
+	case a.hooks.InputPending():
+		a.transferIn(p)
+	default:
+		a.launchPrepared(p)
+	}
+}
+
+// transferIn runs the hooks' input transfers in the background. It does not use a worker, because they
+// may take hours.
+func (a *runner) transferIn(p *launch.Prepared) {
+	a.enter(lifecycle.Transferring)
+	ctx, cancel := context.WithCancel(a.set.ctx)
+	a.start.cancel = cancel
+	a.runBackground(func() {
+		defer cancel()
+		err := a.hooks.TransferIn(ctx)
+		if err == nil {
+			a.postReport(&pb.Report{Staged: true, AtMs: a.clock.now()})
+		}
+		a.post(func() { a.handleTransferred(p, err) })
+	})
+}
+
+// handleTransferred continues an attempt after its input transfers have completed or failed.
+func (a *runner) handleTransferred(p *launch.Prepared, err error) {
+	switch {
+	case a.phase != lifecycle.Transferring:
+	case a.deadlines.Ending != nil:
+		a.finish(a.canceledOutcome())
+	case err != nil:
+		a.set.cfg.Log.Error("failed to transfer job input", "job", a.key.Job, "err", err)
+		a.finish(&outcome{failed: true, detail: err.Error()})
+	default:
+		a.start.transferred = p
+		if a.start.allTransferred || a.launch.GetScratch().GetStaging().GetOthersDone() {
+			a.handleAllTransferred()
+		}
+	}
+}
+
+// handleAllTransferred starts an attempt whose input has arrived on all of its nodes.
+func (a *runner) handleAllTransferred() {
+	a.start.allTransferred = true
+	p := a.start.transferred
+	if a.phase != lifecycle.Transferring || p == nil {
+		return // not transferred locally yet, or already running
+	}
+	a.start.transferred = nil
+	a.launchPrepared(p)
+}
+
+// launchPrepared sends a fully prepared attempt to the shepherd or, if it has no script here,
+// opens it for steps.
+func (a *runner) launchPrepared(p *launch.Prepared) {
+	a.hooks.MarkStarted()
+	if p.Spec != nil {
+		a.enter(lifecycle.Starting)
+		a.launchScript(p)
+		a.hooks.Observe(hook.Launched)
+		return
+	}
+	a.activeSince = time.Now()
+	a.enter(lifecycle.Holding)
+	a.do(a.deadlines.SuspendStarted(a.facts(), a.catchesSIGTSTP))
+	a.hooks.Observe(hook.Launched)
+	a.announceStart()
+}
+
+// announceStart tells the hooks and the waiting steps that the attempt is active.
+func (a *runner) announceStart() {
+	a.hooks.Observe(hook.Started)
+	a.set.Steps.WakeWaiting(a.key)
+}
+
+// handleStarted processes the shepherd's report that the batch script has started.
+func (a *runner) handleStarted(pid int) {
+	if a.phase != lifecycle.Starting || pid == 0 {
+		return
+	}
+	isTerminated := a.deadlines.Ending != nil
+	a.enterRunning(pid)
+	if isTerminated {
+		return
+	}
+	for _, s := range a.start.signals {
+		a.sendSignal(s)
+	}
+	a.start.signals = nil
+	a.do(a.deadlines.SuspendStarted(a.facts(), a.catchesSIGTSTP))
+	a.announceStart()
+}
+
+// enterRunning records that the batch script runs as the given process.
+func (a *runner) enterRunning(pid int) {
+	a.pid = pid
+	a.activeSince = time.Now()
+	a.set.cfg.Log.Debug("job started", "job", a.key.Job, "attempt", a.key.Attempt, "pid", pid)
+	if tracker, ok := a.tracker.(*procs.Tracker); ok {
+		tracker.SetLeader(pid)
+	}
+	if a.tracker == nil { // its cgroups are gone, so it must have ended
+		a.set.cfg.Log.Error("running job has no cgroup", "job", a.key.Job)
+		a.tracker = a.set.cfg.Preparer.ScanningTracker(a.key)
+	}
+	if a.output.queued != "" {
+		a.writeOutput(a.output.queued)
+		a.output.queued = ""
+	}
+	a.enter(lifecycle.Running)
+}
+
+// outputFailureSignal is the signal number that Slurm shows for a job whose output file could not
+// be opened (ExitCode 0:53).
+const outputFailureSignal = 53
+
+// handleLaunchFailure finishes an attempt that the shepherd could not start.
+func (a *runner) handleLaunchFailure(f *shepherd.Failure) {
+	if a.phase.HasEnded() {
+		return
+	}
+	o := &outcome{detail: f.Text}
+	switch f.Fault {
+	case shepherd.FaultOutput:
+		o.signal = outputFailureSignal
+	case shepherd.FaultExec:
+		o.code = f.Errno
+	case shepherd.FaultAborted:
+		o.signal = uint32(unix.SIGKILL)
+	default:
+		o.failed = true
+		a.failLaunch(o, nil)
+		return
+	}
+	a.finish(o)
+}
+
+// failLaunch finishes an attempt that could not be launched, once a probe has shown whether the
+// node is at fault. cause is the error from preparing the attempt, if any.
+func (a *runner) failLaunch(o *outcome, cause error) {
+	a.enter(lifecycle.Finishing)
+	a.end.failure = o.detail
+	cfg := &a.set.cfg
+	a.runBackground(func() {
+		fault := cfg.Prober.Diagnose(a.set.ctx, a.launch, cause)
+		if a.set.ctx.Err() != nil {
+			return
+		}
+		a.post(func() {
+			cfg.Log.Warn("failed to launch job", "job", a.key.Job, "attempt", a.key.Attempt, "node_fault", fault != nil || o.nodeFault, "err", o.detail)
+			if fault != nil {
+				cfg.Prober.RecordFault(a.launch, fault)
+				o.nodeFault = true
+				o.drain = "" // the node returns by itself
+			}
+			a.conclude(o)
+		})
+	})
+}

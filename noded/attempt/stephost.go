@@ -1,0 +1,90 @@
+package attempt
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api/pb"
+	"muster/noded/attempt/lifecycle"
+	"muster/noded/launch"
+	"muster/noded/shepherd"
+	"muster/noded/steps"
+)
+
+// stepHost implements steps.Host.
+type stepHost struct{ s *Set }
+
+func (h stepHost) Post(ctx context.Context, f func()) { h.s.cfg.Loop.Post(ctx, f) }
+
+func (h stepHost) RunWorker(ctx context.Context, f func()) { h.s.cfg.Loop.RunWorker(ctx, f) }
+
+func (h stepHost) Shepherd() *shepherd.Client { return h.s.cfg.Shepherd.Current() }
+
+func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
+	s := h.s
+	a := s.runners[k]
+	isEnding := a != nil && (a.deadlines.Ending != nil || a.phase.HasEnded())
+	switch {
+	case s.done.has(k), isEnding:
+		reason := s.done.reasons[k]
+		if a != nil {
+			reason = a.end.failure
+		}
+		return nil, errors.New(cmp.Or(reason, fmt.Sprintf("job %d is ending on node %s", k.Job, s.cfg.Node)))
+	case a == nil:
+		return nil, steps.ErrJobNotStarted
+	case !a.phase.IsActive():
+		return nil, steps.ErrJobStarting
+	case a.tracker == nil || a.launch.User == "" || a.launch.Uid != uid:
+		return nil, fmt.Errorf("job %d on node %s does not accept steps", k.Job, s.cfg.Node)
+	}
+	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Hooks: a.hooks, Lease: launch.ShepherdLease(a.launch, a.tracker)}, nil
+}
+
+func (h stepHost) Script(k shepherd.Key, uid uint32) (j *steps.Job, pid int) {
+	if a := h.s.runners[k]; a != nil && a.phase == lifecycle.Running && a.launch.Uid == uid {
+		return &steps.Job{Launch: a.launch, Tracker: a.tracker, Hooks: a.hooks}, a.pid
+	}
+	return nil, 0
+}
+
+func (h stepHost) InKillWait(k shepherd.Key) bool {
+	a := h.s.runners[k]
+	return a != nil && a.deadlines.Ending != nil && !a.deadlines.Ending.Immediate
+}
+
+// SignalStep ignores a SIGTERM once the job is being terminated. srun sends one only to end a step after a
+// task has failed. If the job's own SIGTERM caused that, another could interrupt tasks that are saving their work.
+func (h stepHost) SignalStep(k shepherd.Key, step uint32, sig unix.Signal) {
+	switch a := h.s.runners[k]; {
+	case a == nil:
+	case sig != unix.SIGTERM:
+		a.signal(lifecycle.RouteSrun, sig, &step)
+	case a.deadlines.Ending == nil && a.deadlines.KillMS == 0:
+		a.signal(lifecycle.RouteStepEnd, sig, &step)
+	}
+}
+
+func (h stepHost) LaunchFailed(l *pb.Launch) { h.s.cfg.Prober.RequestProbe(l) }
+
+func (h stepHost) TaskExited(e *shepherd.Exit) {
+	if a := h.s.runners[e.Key.AttemptKey()]; a != nil {
+		u := &a.usage.exitedTasks
+		u.UserUs += e.UserUS
+		u.SystemUs += e.SystemUS
+		u.ReadKb += e.ReadKB
+		u.WrittenKb += e.WrittenKB
+	}
+}
+
+// TasksEnded finishes a terminating attempt without a script here that was waiting for its last task.
+func (h stepHost) TasksEnded(_ context.Context, k shepherd.Key) {
+	a := h.s.runners[k]
+	if a != nil && a.phase == lifecycle.Holding && a.deadlines.Ending != nil && !h.s.Steps.HasTasks(k) {
+		a.finishHolding()
+	}
+}

@@ -1,0 +1,158 @@
+package command
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api/pb"
+	"muster/internal/capture"
+	"muster/internal/siteprogram"
+	"muster/noded/cgroup"
+	"muster/noded/diagnostics"
+	"muster/noded/launch"
+	"muster/noded/shepherd"
+)
+
+// maxInspectionPartBytes bounds the process states of one node and, separately, its stack dump.
+const maxInspectionPartBytes = 96 << 10
+
+// prepareInspection returns a function that collects the inspection of a hung attempt outside the event
+// loop.
+func (x *Executor) prepareInspection(ctx context.Context, req *pb.InspectionRequest) commandFunc {
+	a, ok := x.Attempts.Find(req.Attempt)
+	if !ok || !a.Status.Phase.IsActive() || a.Tracker == nil {
+		return failNotRunning
+	}
+	tracker := a.Tracker
+	tasks := map[int]diagnostics.Task{}
+	for _, t := range x.Attempts.Steps.TaskProcesses(a.Key) {
+		tasks[t.PID] = diagnostics.Task{Step: strconv.FormatUint(uint64(t.Step), 10), Rank: t.Rank}
+	}
+	return func(resp *pb.NodeCommandResult) error {
+		pids, err := tracker.PIDs()
+		if err != nil {
+			return fmt.Errorf("list processes: %w", err)
+		}
+		list := diagnostics.List(pids, tasks)
+		text := diagnostics.Describe(ctx, list)
+		text = text[:min(len(text), maxInspectionPartBytes)]
+		if req.Program != "" && len(list) > 0 {
+			limit := time.Duration(req.TimeoutS)*time.Second + killTimeout
+			stacks, ok := abandonAfter(ctx, limit, func() []byte { return x.dumpStacks(ctx, a.Launch, tracker, req, list) })
+			if !ok {
+				stacks = fmt.Appendf(nil, "\n[%s has timed out and cannot be killed]\n", req.Program)
+			}
+			text = append(text, stacks...)
+		}
+		resp.Result = &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: text, Suspects: diagnostics.Suspects(list)}}
+		return nil
+	}
+}
+
+func failNotRunning(*pb.NodeCommandResult) error {
+	return errors.New("the job is not running on this node")
+}
+
+// killTimeout is how long a program may take to exit after it has been killed.
+const killTimeout = 2 * time.Second
+
+// abandonAfter returns the result of f, or false if f has not returned within limit or ctx is canceled.
+// f waits for a process, which cannot be killed while it is stuck on a file server. Such a call must
+// delay neither the job's recovery nor the shutdown of noded.
+func abandonAfter[T any](ctx context.Context, limit time.Duration, f func() T) (result T, ok bool) {
+	done := make(chan T, 1)
+	go func() { done <- f() }()
+	select {
+	case result = <-done:
+		return result, true
+	case <-time.After(limit):
+	case <-ctx.Done():
+	}
+	return result, false
+}
+
+// dumpStacks runs the site's stack dump program and returns its section of the report.
+func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.Tracker, req *pb.InspectionRequest, list []diagnostics.Process) []byte {
+	args := []string{req.Program}
+	for _, process := range list {
+		args = append(args, strconv.Itoa(process.PID))
+	}
+	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
+	defer runtime.UnlockOSThread()
+	var enter func(pid int) error
+	if !req.Privileged {
+		if os.Geteuid() == 0 {
+			args = shepherd.AsUserArgs(x.Shepherd, l.Uid, l.Gid, l.Groups, args)
+		}
+		if group, ok := tracker.(*cgroup.Job); ok { // the user can trace the process, so the job's limits must apply
+			enter = func(pid int) error {
+				return errors.Join(shepherd.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
+			}
+		}
+	}
+	output := capture.Head{Max: maxInspectionPartBytes}
+	err := siteprogram.Run(ctx, time.Duration(req.TimeoutS)*time.Second, args, func(cmd *exec.Cmd) {
+		cmd.Dir = "/"
+		cmd.Env = []string{siteprogram.PathEnv, "SLURMD_NODENAME=" + x.Node, "SLURM_JOB_USER=" + l.User,
+			fmt.Sprintf("SLURM_JOB_ID=%d", l.Attempt.Job), fmt.Sprintf("SLURM_JOB_UID=%d", l.Uid)}
+		cmd.Stdout = &output
+		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+		cmd.SysProcAttr.Ptrace = enter != nil // keep it stopped until it is in its cgroup
+	}, enter)
+	text := fmt.Appendf(nil, "\nOutput of %s:\n%s", req.Program, output.Bytes)
+	if output.Truncated {
+		text = append(text, "\n[truncated]\n"...)
+	}
+	if err != nil {
+		x.Log.Warn("stack dump program failed", "job", l.Attempt.Job, "err", err)
+		text = fmt.Appendf(text, "\n[the program failed: %v]\n", err)
+	}
+	return text
+}
+
+// reportWriteTimeout bounds the writing of a hang report.
+const reportWriteTimeout = 3 * time.Second
+
+// prepareHangReport returns a function that, outside the event loop, saves a hang report as the job's
+// user and refers to it in the job's output.
+func (x *Executor) prepareHangReport(ctx context.Context, report *pb.HangReport) commandFunc {
+	a, ok := x.Attempts.Find(report.Attempt)
+	if !ok || a.Launch.Progress == nil {
+		return failNotRunning
+	}
+	return func(*pb.NodeCommandResult) error {
+		l := a.Launch
+		path := l.Progress.ReportFile
+		err, ok := abandonAfter(ctx, reportWriteTimeout+killTimeout, func() error { return x.writeAsUser(ctx, l, path, report.Text) })
+		if !ok {
+			err = errors.New("the file system does not respond")
+		}
+		line := fmt.Sprintf("%s; see %s", report.Summary, path)
+		if err != nil {
+			line = fmt.Sprintf("%s; failed to save the process states: %v", report.Summary, err)
+		}
+		// The line precedes the termination that follows the response.
+		x.Loop.Call(ctx, func() { x.Attempts.Notify(&pb.Notice{Attempt: l.Attempt, Text: line}) })
+		return nil
+	}
+}
+
+// writeAsUser writes a file with the identity of the user of l.
+func (x *Executor) writeAsUser(ctx context.Context, l *pb.Launch, path string, content []byte) error {
+	args := shepherd.HelperArgs(x.Shepherd, shepherd.WriteFileCommand, l.Uid, l.Gid, l.Groups)
+	return siteprogram.Run(ctx, reportWriteTimeout, args, func(cmd *exec.Cmd) {
+		cmd.Dir = "/"
+		cmd.Env = []string{}
+		cmd.Stdin = bytes.NewReader(append([]byte(path+"\x00"), content...))
+	}, nil)
+}

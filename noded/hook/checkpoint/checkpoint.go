@@ -1,0 +1,251 @@
+// Package checkpoint is the hook for --checkpoint-signal. Before a time limit, a preemption or the drain of
+// one of its nodes, it writes the attempt's $MUSTER_CHECKPOINT_FILE and sends the signal.
+package checkpoint
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api/pb"
+	"muster/job"
+	"muster/noded/attempt/lifecycle"
+	"muster/noded/hook"
+	"muster/noded/spool"
+)
+
+const (
+	// frozenRetryInterval is how often a warning is retried while its attempt is frozen.
+	frozenRetryInterval = time.Second
+	// limitSlack is how far a time limit may move, as it does on a resume, without a second warning.
+	limitSlack = time.Second
+)
+
+// Provider provides checkpoint warnings.
+type Provider struct {
+	Spool *spool.Dir
+	Log   *slog.Logger
+
+	warners hook.Table[*warner]
+}
+
+// Bind implements hook.Provider.
+func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
+	a.Unset = append(a.Unset, job.CheckpointFileVariable)
+	if a.Launch.CheckpointSignal == nil {
+		return nil
+	}
+	w := &warner{provider: p, attempt: a, file: "checkpoint-" + a.Key().String() + ".json"}
+	a.ProcessEnv = append(a.ProcessEnv, job.CheckpointFileVariable+"="+filepath.Join(p.Spool.Path, w.file))
+	return w
+}
+
+// Reconcile implements hook.Reconciler.
+func (p *Provider) Reconcile(d *pb.DesiredState) {
+	for _, drain := range d.DrainWarnings {
+		if w := p.warners[hook.KeyOf(drain.Attempt)]; w != nil {
+			w.drain = drain
+			w.schedule(0)
+		}
+	}
+}
+
+// warner is the hook for one attempt.
+type warner struct {
+	provider *Provider
+	attempt  *hook.Attempt
+	runner   hook.Runner
+	file     string // name of $MUSTER_CHECKPOINT_FILE in the spool directory
+	given    warnings
+	drain    *pb.DrainWarning // the latest from the leader; nil if there is none
+	timer    *time.Timer      // fires when a warning or its signal may be due; nil before the first
+}
+
+var _ interface {
+	hook.Observer
+	hook.PreemptionWarner
+	hook.Reporter
+} = (*warner)(nil)
+
+// stateName is the name under which warnings is saved.
+const stateName = "checkpoint"
+
+// warnings records the warnings that an attempt has received.
+type warnings struct {
+	DeadlineMS    int64  `wire:"1"` // of the latest warning, on the attempt clock; 0 if it has none
+	Drains        uint32 `wire:"2"` // pb.DrainWarning.Count of the latest drain warning
+	NearLimit     bool   `wire:"3"` // the warning for the current time limit was given
+	WarnedOfLimit bool   `wire:"4"` // a warning for this or an earlier time limit was given
+	SignalPending bool   `wire:"5"` // the signal of the latest warning has not been sent
+}
+
+// notice is the content of $MUSTER_CHECKPOINT_FILE, as docs/user/checkpoints.md defines it.
+type notice struct {
+	Reason   string `json:"reason"`
+	Deadline int64  `json:"deadline,omitempty"` // Unix seconds on this node's clock
+	Node     string `json:"node,omitempty"`
+}
+
+// Setup implements hook.Hook.
+func (w *warner) Setup(context.Context) error { return nil }
+
+// Teardown implements hook.Hook.
+func (w *warner) Teardown(context.Context) error {
+	if err := w.provider.Spool.RemoveFile(w.file); err != nil {
+		return fmt.Errorf("remove checkpoint file: %w", err)
+	}
+	return nil
+}
+
+// Attach implements hook.Observer.
+func (w *warner) Attach(r hook.Runner) error {
+	w.runner = r
+	w.provider.warners.Add(w.attempt, w)
+	return r.LoadState(stateName, &w.given)
+}
+
+// Observe implements hook.Observer.
+func (w *warner) Observe(e hook.Event) {
+	switch e {
+	case hook.LimitSet:
+		w.schedule(0)
+	case hook.Removed:
+		w.stopTimer()
+		delete(w.provider.warners, w.attempt.Key())
+	}
+}
+
+// WarnOfPreemption implements hook.PreemptionWarner. The LimitSet event that follows sends the signal.
+func (w *warner) WarnOfPreemption(isReclaim bool) {
+	reason := job.CheckpointPreemption
+	if isReclaim {
+		reason = job.CheckpointQuotaReclaim
+	}
+	s := w.runner.Status()
+	w.warn(s, reason, s.Deadlines.GraceEndMS)
+	w.runner.SaveState(stateName, &w.given, nil)
+}
+
+// DescribeEnd implements hook.Reporter.
+func (w *warner) DescribeEnd(r *pb.Report) { r.WarnedOfTimeLimit = w.given.WarnedOfLimit }
+
+// schedule runs deliver after d, in place of any earlier schedule. The call is asynchronous even if d is 0,
+// so that a restarted noded first adopts the attempt's tasks.
+func (w *warner) schedule(d time.Duration) {
+	w.stopTimer()
+	w.timer = w.runner.After(d, w.deliver)
+}
+
+func (w *warner) stopTimer() {
+	if w.timer != nil {
+		w.timer.Stop()
+	}
+}
+
+// deliver sends the warnings that are due, and schedules its next run.
+func (w *warner) deliver() {
+	s := w.runner.Status()
+	if !s.Phase.IsActive() || s.Deadlines.Ending != nil {
+		return
+	}
+	if s.Deadlines.Suspended || s.Fenced { // the SIGCONT before the signal could thaw it
+		w.schedule(frozenRetryInterval)
+		return
+	}
+	before := w.given
+	var wait time.Duration
+	if s.Deadlines.GraceEndMS == 0 { // a preemption supersedes all other warnings
+		wait = w.warnOfTimeLimit(s)
+		w.warnOfDrain(s)
+	}
+	if delay := w.sendSignal(s); delay > 0 && (wait == 0 || delay < wait) {
+		wait = delay
+	}
+	if w.given != before {
+		w.runner.SaveState(stateName, &w.given, nil)
+	}
+	if wait > 0 {
+		w.schedule(wait)
+	}
+}
+
+// warnOfTimeLimit warns once for each time limit. It returns the time until the warning is due, or 0 if no
+// warning is outstanding.
+func (w *warner) warnOfTimeLimit(s hook.Status) time.Duration {
+	endMS := s.Deadlines.EndMS
+	if endMS == 0 {
+		w.given.NearLimit = false
+		return 0
+	}
+	wait := s.Until(endMS) - time.Duration(w.attempt.Launch.CheckpointSignal.BeforeS)*time.Second
+	switch {
+	case wait > limitSlack:
+		w.given.NearLimit = false // the limit may have been raised
+	case wait <= 0 && !w.given.NearLimit:
+		w.given.NearLimit = true
+		w.given.WarnedOfLimit = true
+		w.warn(s, job.CheckpointTimeLimit, endMS)
+	}
+	return max(wait, 0)
+}
+
+// warnOfDrain warns if the leader has listed more draining nodes, unless the attempt is already saving for
+// its time limit.
+func (w *warner) warnOfDrain(s hook.Status) {
+	if count := w.drain.GetCount(); count > w.given.Drains && !w.given.NearLimit {
+		w.given.Drains = count
+		w.warn(s, job.CheckpointDrain, 0)
+	}
+}
+
+// warn writes the checkpoint file and marks the signal as pending. deadlineMS is on the attempt clock, or 0
+// if there is none.
+func (w *warner) warn(s hook.Status, reason job.CheckpointReason, deadlineMS int64) {
+	l := w.attempt.Launch
+	n := notice{Reason: reason.String()}
+	detail := n.Reason
+	if reason == job.CheckpointDrain {
+		n.Node = w.drain.Node
+		detail += " of node " + n.Node
+	}
+	if deadlineMS != 0 {
+		left := s.Until(deadlineMS)
+		n.Deadline = time.Now().Add(left).Unix()
+		detail += fmt.Sprintf(" in %s", left.Round(time.Second))
+	}
+	text, err := json.Marshal(n)
+	if err == nil {
+		// Even a file that is empty because the disk is full will do: its existence is the warning.
+		err = w.provider.Spool.ReplaceFile(w.file, append(text, '\n'), l.Uid, l.Gid, true)
+	}
+	if err != nil {
+		w.provider.Log.Error("failed to write checkpoint file", "job", l.Attempt.Job, "err", err)
+	}
+	w.runner.WriteOutput(fmt.Sprintf("slurmstepd: job %d should save a checkpoint: %s\n", l.Attempt.Job, detail))
+	w.given.SignalPending = l.CheckpointSignal.Number != 0
+	w.given.DeadlineMS = deadlineMS
+}
+
+// sendSignal sends the pending signal, if any. If the attempt has only just started and may not have
+// installed its handler, it returns the time to wait instead.
+func (w *warner) sendSignal(s hook.Status) time.Duration {
+	if !w.given.SignalPending {
+		return 0
+	}
+	delay := lifecycle.HandlerSetupTime - s.Age
+	if w.given.DeadlineMS != 0 { // leave at least half of the attempt's life for saving
+		delay = min(delay, (s.Until(w.given.DeadlineMS)-s.Age)/2)
+	}
+	if delay > 0 {
+		return delay
+	}
+	w.given.SignalPending = false
+	signal := w.attempt.Launch.CheckpointSignal
+	w.runner.Signal(lifecycle.WarningRoute(signal), unix.Signal(signal.Number))
+	return 0
+}

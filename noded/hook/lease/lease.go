@@ -1,0 +1,186 @@
+// Package lease is the hook that lets an attempt run only while the leader keeps answering the node's
+// heartbeats. The shepherd freezes an attempt whose lease has expired; this package renews the leases.
+package lease
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"muster/api/pb"
+	"muster/noded/hook"
+	"muster/noded/shepherd"
+)
+
+// Shepherd is the connection to the shepherd; see shepherd.Client.
+type Shepherd interface {
+	Renew(*shepherd.Renewal)
+	AddLease(*shepherd.AttemptLease)
+	Release(...shepherd.Key)
+}
+
+// Provider provides leases. All leases of a node are renewed together. Its methods run on the event loop.
+type Provider struct {
+	Shepherd      Shepherd
+	SendHeartbeat func()       // requests a renewal without waiting for the next heartbeat
+	SinceBoot     func() int64 // shepherd.SinceBoot
+
+	renewed   int64       // send time of the last answered heartbeat, in ns since boot
+	supported atomic.Bool // the shepherd supports leases
+	holders   hook.Table[*holder]
+}
+
+// Bind implements hook.Provider. Any attempt can be put under a lease while it runs.
+func (p *Provider) Bind(a *hook.Attempt) hook.Hook { return &holder{provider: p, attempt: a} }
+
+// ShepherdConnected takes over the state of a newly connected shepherd.
+func (p *Provider) ShepherdConnected(w *shepherd.Welcome) {
+	p.renewed = w.LastRenewal
+	p.supported.Store(w.SupportsLeases)
+}
+
+// Timestamp returns the send time to put in a heartbeat, in nanoseconds since boot, or 0 if no attempt
+// needs a renewal.
+func (p *Provider) Timestamp() int64 {
+	for _, h := range p.holders {
+		if h.hasLease() || h.pending != 0 {
+			return p.SinceBoot()
+		}
+	}
+	return 0
+}
+
+// Renew extends the leases from sentNS, the Timestamp of a heartbeat that the current leader has answered.
+func (p *Provider) Renew(sentNS int64) {
+	if sentNS <= p.renewed || sentNS > p.SinceBoot() {
+		return
+	}
+	p.renewed = sentNS
+	renewal := &shepherd.Renewal{From: sentNS}
+	for k, h := range p.holders {
+		if !h.hasLease() {
+			continue
+		}
+		if d := h.runner.Status().Deadlines; d.Suspended || d.Ending.GetImmediate() {
+			renewal.KeepFrozen = append(renewal.KeepFrozen, k)
+		}
+	}
+	p.Shepherd.Renew(renewal)
+	for _, h := range p.holders {
+		if h.hasLease() {
+			h.runner.Unfence()
+		}
+		if h.isInstallable() {
+			h.install()
+		}
+	}
+}
+
+// Reconcile implements hook.Reconciler. It only requests a renewal, and installs a lease when that arrives,
+// because the shepherd would otherwise freeze the attempt at once.
+func (p *Provider) Reconcile(d *pb.DesiredState) {
+	for _, l := range d.Leases {
+		if h := p.holders[hook.KeyOf(l.Attempt)]; h != nil {
+			h.pending = l.Seconds
+			p.SendHeartbeat()
+		}
+	}
+}
+
+// Confirm reports to the leader that the shepherd enforces the lease that was added to an attempt.
+func (p *Provider) Confirm(k shepherd.Key) {
+	if h := p.holders[k]; h != nil && h.isInstallable() {
+		h.pending = 0
+		h.runner.Report(&pb.Report{LeaseHeld: true})
+	}
+}
+
+// holder is the hook for one attempt. Its lease is pb.Launch.LeaseS, which install can change.
+type holder struct {
+	provider *Provider
+	attempt  *hook.Attempt
+	runner   hook.Runner
+	// pending is the lease, in seconds, that the leader has added to the attempt, until the shepherd
+	// enforces it.
+	pending uint32
+}
+
+// stateName is the name under which addedLease is saved.
+const stateName = "lease"
+
+// addedLease is a lease that the launch did not have.
+type addedLease struct {
+	Seconds uint32 `wire:"1"`
+}
+
+var _ interface {
+	hook.Observer
+	hook.Fence
+} = (*holder)(nil)
+
+// errUnsupported is the drain reason when the running shepherd, which survives noded upgrades, predates leases.
+var errUnsupported = errors.New("the node's shepherd is too old to support leases; reboot the node to replace it")
+
+func (h *holder) hasLease() bool { return h.attempt.Launch.LeaseS != 0 }
+
+func (h *holder) isInstallable() bool { return h.pending != 0 && h.runner.Status().Phase.IsActive() }
+
+// Setup implements hook.Hook.
+func (h *holder) Setup(context.Context) error {
+	if h.hasLease() && !h.provider.supported.Load() {
+		return &hook.NodeError{Err: errUnsupported}
+	}
+	return nil
+}
+
+// Teardown implements hook.Hook.
+func (h *holder) Teardown(context.Context) error { return nil }
+
+// Attach implements hook.Observer.
+func (h *holder) Attach(r hook.Runner) error {
+	h.runner = r
+	h.provider.holders.Add(h.attempt, h)
+	var added addedLease
+	err := r.LoadState(stateName, &added)
+	if added.Seconds != 0 {
+		h.attempt.Launch.LeaseS = added.Seconds
+	}
+	return err
+}
+
+// Observe implements hook.Observer.
+func (h *holder) Observe(e hook.Event) {
+	switch e {
+	case hook.Launched:
+		if h.IsFenced() || h.pending != 0 {
+			h.provider.SendHeartbeat()
+		}
+	case hook.Removed:
+		delete(h.provider.holders, h.attempt.Key())
+		if h.hasLease() {
+			h.provider.Shepherd.Release(h.attempt.Key())
+		}
+	}
+}
+
+// IsFenced implements hook.Fence.
+func (h *holder) IsFenced() bool {
+	p := h.provider
+	return h.hasLease() && (p.renewed == 0 || p.SinceBoot() >= p.renewed+int64(h.attempt.Launch.LeaseS)*int64(time.Second))
+}
+
+// install saves the pending lease, so that a restarted noded keeps renewing it, and then passes it to the
+// shepherd. Each renewal repeats this until it has succeeded.
+func (h *holder) install() {
+	seconds := h.pending
+	h.runner.SaveState(stateName, &addedLease{Seconds: seconds}, func() {
+		freezer, ok := h.runner.FreezerFile()
+		if !ok || !h.runner.Status().Phase.IsActive() {
+			return
+		}
+		h.attempt.Launch.LeaseS = seconds
+		lease := shepherd.Lease{Duration: time.Duration(seconds) * time.Second, FreezerFile: freezer}
+		h.provider.Shepherd.AddLease(&shepherd.AttemptLease{Key: h.attempt.Key(), Lease: lease})
+	})
+}

@@ -1,0 +1,84 @@
+package lease
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"muster/api/pb"
+	"muster/noded/hook"
+	"muster/noded/shepherd"
+	"muster/test/framework/hooktest"
+)
+
+// node logs the provider's requests, and has its clock since boot.
+type node struct {
+	*hooktest.Runner
+	provider *Provider
+	now      time.Duration
+}
+
+func (n *node) Renew(r *shepherd.Renewal)         { n.Logf("renew, keep %v", r.KeepFrozen) }
+func (n *node) AddLease(l *shepherd.AttemptLease) { n.Logf("add %v", l.Lease.Duration) }
+func (n *node) Release(...shepherd.Key)           { n.Logf("release") }
+
+func start(t *testing.T, seconds uint32) *node {
+	n := &node{now: time.Hour}
+	n.provider = &Provider{Shepherd: n, SendHeartbeat: func() { n.Logf("heartbeat") }, SinceBoot: func() int64 { return int64(n.now) }}
+	n.Runner = hooktest.Attach(t, n.provider, &pb.Launch{Attempt: &pb.Attempt{Job: 7}, LeaseS: seconds})
+	n.Hooks.Observe(hook.Launched)
+	return n
+}
+
+func TestLease_RunsFromSendTime(t *testing.T) {
+	n := start(t, 10)
+	n.Want("heartbeat")
+	sent := n.provider.Timestamp()
+	n.now += 9 * time.Second
+	n.provider.Renew(int64(n.now) + 1) // from the future
+	if !n.Hooks.IsFenced() {
+		t.Error("not fenced before the first renewal")
+	}
+	n.State.Deadlines.Suspended = true
+	n.provider.Renew(sent)
+	n.provider.Renew(sent)
+	n.Want("renew, keep [7.0]", "unfence")
+	if n.Hooks.IsFenced() {
+		t.Error("fenced after 9 of 10 seconds")
+	}
+	if n.now += time.Second; !n.Hooks.IsFenced() {
+		t.Error("not fenced after 10 seconds")
+	}
+	n.Hooks.Observe(hook.Removed)
+	n.Want("release")
+	if n.provider.Timestamp() != 0 {
+		t.Error("a node without attempts requests renewals")
+	}
+}
+
+func TestLease_AddedAfterRenewalAndSurvivesRestart(t *testing.T) {
+	n := start(t, 0)
+	id := n.Hooks.Launch.Attempt
+	n.provider.Reconcile(&pb.DesiredState{Leases: []*pb.Lease{{Attempt: id, Seconds: 10}}})
+	n.Want("heartbeat")
+	n.provider.Renew(n.provider.Timestamp())
+	n.Want("renew, keep []", "add 10s")
+	n.provider.Confirm(n.Hooks.Key())
+	n.provider.Confirm(n.Hooks.Key())
+	n.Want("report")
+	n.Restart(n.provider, &pb.Launch{Attempt: id})
+	if got := n.Hooks.Launch.LeaseS; got != 10 {
+		t.Errorf("the lease after a restart is %d seconds, want 10", got)
+	}
+}
+
+func TestLease_NeedsSupportOfShepherd(t *testing.T) {
+	n := start(t, 10)
+	if _, ok := errors.AsType[*hook.NodeError](n.Hooks.Setup(t.Context())); !ok {
+		t.Error("no node error from an old shepherd")
+	}
+	n.provider.ShepherdConnected(&shepherd.Welcome{SupportsLeases: true})
+	if err := n.Hooks.Setup(t.Context()); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,214 @@
+// Package launch creates and removes the node resources of an attempt: its script, environment, cgroup and
+// launch record. It also runs the prolog, the epilog and launch probes. It knows nothing of the event loop,
+// and touches no user-supplied path.
+package launch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"muster/api/pb"
+	"muster/api/slurm"
+	"muster/internal/nss"
+	"muster/internal/owneddir"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/noded/cgroup"
+	"muster/noded/hook"
+	"muster/noded/inventory"
+	"muster/noded/journal"
+	"muster/noded/procs"
+	"muster/noded/shepherd"
+	"muster/noded/spool"
+)
+
+// Config describes the node to a Preparer.
+type Config struct {
+	Node     string // node name
+	BootID   string
+	DataDir  string
+	Socket   string // path of the agent's socket
+	Shepherd string // path of muster-shepherd, which is next to Muster's other programs
+	MaxPIDs  uint64 // process limit per job
+
+	Spool   *spool.Dir
+	Records *journal.Launches
+	Tree    *cgroup.Tree // nil if cgroups are unavailable
+	Names   *nss.Resolver
+	// Inventory returns the node's current hardware inventory.
+	Inventory func() *inventory.Inventory
+	// Controller blocks until a controller is connected, and returns its client.
+	Controller func(context.Context) (pb.ControllerClient, error)
+	Log        *slog.Logger
+}
+
+// Preparer prepares attempts. It is safe for concurrent use.
+type Preparer struct {
+	cfg   Config
+	procs *procs.Scanner // fallback without cgroups
+	blobs *blobCache
+}
+
+// NewPreparer returns a Preparer for a node.
+func NewPreparer(cfg Config) *Preparer {
+	return &Preparer{cfg: cfg, procs: &procs.Scanner{Socket: cfg.Socket}, blobs: newBlobCache()}
+}
+
+// Prepared is the result of preparing an attempt.
+type Prepared struct {
+	Tracker Tracker
+	Spec    *shepherd.Spec // nil if no script runs on this node
+	Request *job.Request   // nil if no script runs on this node
+}
+
+// Prepare creates the script and the process tracker of an attempt, completes and writes its launch record,
+// and sets up its hooks. state returns the attempt's latest state.
+func (p *Preparer) Prepare(ctx context.Context, a *hook.Attempt, record journal.Record, state func() *journal.State) (*Prepared, error) {
+	l := a.Launch
+	user, err := p.lookupUser(ctx, l.Uid)
+	if err != nil {
+		return nil, err
+	}
+	record.Launch = journal.StripLaunch(l)
+	if !l.Batch {
+		if err := owneddir.Ensure(p.cfg.Spool.Path); err != nil {
+			return nil, err
+		}
+		record.Instance = "" // no shepherd gets it
+		tracker, err := p.allocateAndRecord(ctx, a, record, state)
+		return &Prepared{Tracker: tracker}, err
+	}
+	req := new(job.Request)
+	if err := wire.Decode(l.GetInfo().GetRequest(), req); err != nil {
+		return nil, fmt.Errorf("decode job request: %w", err)
+	}
+	script, err := p.resolveBlob(ctx, l.Script.GetScriptHash(), l.Script.GetScriptData())
+	if err != nil {
+		return nil, fmt.Errorf("get batch script: %w", err)
+	}
+	env, err := p.resolveBlob(ctx, l.Script.GetEnvironmentHash(), l.Script.GetEnvironmentData())
+	if err != nil {
+		return nil, fmt.Errorf("get job environment: %w", err)
+	}
+	if req.HealthTest != nil {
+		env = p.withTestPath(slices.Clip(env))
+	}
+	if req.Batch.GetUserEnv {
+		env = withLoginEnv(slices.Clip(env), user, filepath.Dir(p.cfg.Shepherd))
+	}
+	name, err := p.cfg.Spool.WriteScript(a.Key(), script, l.Uid, l.Gid)
+	if err != nil {
+		return nil, err
+	}
+	if req.HealthTest != nil {
+		if err := p.createTestOutput(l); err != nil {
+			return nil, fmt.Errorf("create output file of health test: %w", err)
+		}
+	}
+	record.Launch.Info.Request = retainedRequest(req)
+	tracker, err := p.allocateAndRecord(ctx, a, record, state)
+	if err != nil {
+		return nil, err
+	}
+	spec := p.scriptSpec(a, req, name, p.batchEnv(a, req, env, state().Deadlines.EndMS), tracker)
+	return &Prepared{Tracker: tracker, Spec: spec, Request: req}, nil
+}
+
+// Restore returns what Prepare returned for a batch script that a previous noded process launched, without
+// the script and the user's environment. endMS is the attempt's time limit.
+func (p *Preparer) Restore(a *hook.Attempt, tracker Tracker, endMS int64) *Prepared {
+	req := new(job.Request)
+	if err := wire.Decode(a.Launch.GetInfo().GetRequest(), req); err != nil {
+		p.cfg.Log.Error("failed to decode job request", "job", a.Key().Job, "err", err)
+	}
+	return &Prepared{Tracker: tracker, Spec: p.scriptSpec(a, req, "", p.batchEnv(a, req, nil, endMS), tracker), Request: req}
+}
+
+// ScriptOptions returns the options of a request that the hooks of its batch script act on.
+func ScriptOptions(req *job.Request) hook.Options { return hook.Options{Container: req.Container} }
+
+// retainedRequest returns the encoded part of a request that ScriptOptions needs after a restart, or nil
+// if that part is empty.
+func retainedRequest(req *job.Request) []byte {
+	if ScriptOptions(req) == (hook.Options{}) {
+		return nil
+	}
+	return wire.Encode(nil, &job.Request{Container: req.Container})
+}
+
+// allocateAndRecord creates an attempt's process tracker, writes the launch record that refers to it, and
+// sets up the attempt's hooks.
+func (p *Preparer) allocateAndRecord(ctx context.Context, a *hook.Attempt, record journal.Record, state func() *journal.State) (Tracker, error) {
+	tracker, err := p.newTracker(a.Key(), p.cgroupLimits(a.Launch), a.Launch.Batch)
+	if err != nil {
+		return nil, err
+	}
+	record.TrackerID = trackerID(tracker)
+	if err := p.cfg.Records.Add(record, state); err != nil {
+		return nil, errors.Join(err, tracker.Remove())
+	}
+	if err := a.Setup(ctx); err != nil {
+		return nil, errors.Join(err, tracker.Remove())
+	}
+	return tracker, nil
+}
+
+// RemoveFiles removes an attempt's job directory and launch record, and logs any error.
+func (p *Preparer) RemoveFiles(l *pb.Launch) {
+	if l.Batch {
+		if err := p.cfg.Spool.RemoveJobDir(hook.KeyOf(l.Attempt)); err != nil {
+			p.cfg.Log.Warn("failed to remove job directory", "job", l.Attempt.Job, "err", err)
+		}
+	}
+	if err := p.cfg.Records.Remove(l.Attempt); err != nil {
+		p.cfg.Log.Error("failed to remove launch record", "job", l.Attempt.Job, "err", err)
+	}
+}
+
+// lookupUser resolves uid and fails only if the node's name service says that the user does not
+// exist. An unreachable name service does not block the launch, which already carries the IDs.
+func (p *Preparer) lookupUser(ctx context.Context, uid uint32) (nss.User, error) {
+	user, err := p.cfg.Names.User(ctx, uid)
+	if errors.Is(err, nss.ErrUnknown) {
+		return user, fmt.Errorf("uid %d is not known on node %s; check its name service with: getent passwd %d", uid, p.cfg.Node, uid)
+	}
+	if err != nil {
+		p.cfg.Log.Warn("failed to look up user; launching anyway", "uid", uid, "err", err)
+	}
+	return user, nil
+}
+
+// scriptSpec builds the shepherd's launch specification for a batch script.
+func (p *Preparer) scriptSpec(a *hook.Attempt, req *job.Request, script string, env []byte, tracker Tracker) *shepherd.Spec {
+	l := a.Launch
+	batch := &req.Batch
+	stdout, stderr := OutputPaths(p.cfg.Node, l, batch)
+	s := &shepherd.Spec{
+		Key: a.Key(), Path: script, Args: append([]string{script}, batch.Args...), Dir: batch.WorkDir,
+		UID: l.Uid, GID: l.Gid, Groups: l.Groups, Umask: batch.Umask, Append: batch.Append == job.Yes,
+		Stdin: ExpandPath(p.cfg.Node, l, batch, batch.Stdin), Stdout: stdout, Stderr: stderr,
+		CgroupsV1: tracker.V1Dirs(), CgroupV2: tracker.V2Dir(), Env: env, Lease: ShepherdLease(l, tracker), MountNamespace: a.MountNamespace,
+	}
+	if req.HealthTest != nil {
+		s.Stdout = filepath.Join(p.cfg.Spool.JobDir(s.Key), testOutputName)
+	}
+	if polled, ok := tracker.(*procs.Tracker); ok {
+		s.Limits = append(s.Limits, polled.MarkerLimit())
+	}
+	for _, lim := range batch.Rlimits {
+		if number, ok := slurm.LimitNumber(lim.Name); ok {
+			s.Limits = append(s.Limits, shepherd.Limit{Name: lim.Name, Resource: number, Value: lim.Value})
+		}
+	}
+	return s
+}
+
+// ShepherdLease returns the lease parameters that the shepherd needs to freeze an attempt.
+func ShepherdLease(l *pb.Launch, tracker Tracker) shepherd.Lease {
+	return shepherd.Lease{Duration: time.Duration(l.LeaseS) * time.Second, FreezerFile: tracker.FreezerFile()}
+}

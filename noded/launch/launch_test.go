@@ -1,0 +1,151 @@
+package launch
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"muster/api/pb"
+	"muster/api/slurm"
+	"muster/internal/nss"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/noded/hook"
+	"muster/noded/inventory"
+	"muster/noded/journal"
+	"muster/noded/spool"
+)
+
+// newPreparer returns the preparer of a node with four GPUs, no cgroups and no controller.
+func newPreparer(t *testing.T) *Preparer {
+	dir := t.TempDir()
+	log := slog.New(slog.DiscardHandler)
+	spoolDir, err1 := spool.Open(dir, "boot", log)
+	records, _, err2 := journal.OpenLaunches(dir, log)
+	if err := errors.Join(err1, err2); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(records.Close)
+	names := nss.New()
+	t.Cleanup(func() { names.Close() })
+	inv := new(inventory.Inventory)
+	for i := range uint32(4) {
+		inv.Devices = append(inv.Devices, inventory.Device{Name: "gpu", Index: i, File: fmt.Sprint("/dev/gpu", i)})
+	}
+	return NewPreparer(Config{
+		Node: "n1.example.com", BootID: "boot", DataDir: dir, Socket: "/run/agent", Spool: spoolDir, Records: records, Names: names, Log: log,
+		Inventory:  func() *inventory.Inventory { return inv },
+		Controller: func(context.Context) (pb.ControllerClient, error) { return nil, errors.New("no controller") },
+	})
+}
+
+func newAttempt() *hook.Attempt {
+	req := &job.Request{Batch: job.Batch{WorkDir: "/work", Stderr: "%N-%j.err"}}
+	return &hook.Attempt{Launch: &pb.Launch{
+		Attempt: &pb.Attempt{Job: 7}, Batch: true, Uid: uint32(os.Getuid()), Gid: uint32(os.Getgid()),
+		Info:   &pb.JobInfo{ArrayTask: job.NoTask, Request: wire.Encode(nil, req)},
+		Script: &pb.BatchScript{ScriptData: []byte("#!/bin/sh\n"), EnvironmentData: []byte("KEPT=1\x00STALE=1\x00MUSTER_SOCKET=/other")},
+		Nodes:  []*pb.AllocatedNode{{Name: "n1", Cpus: 1, Tasks: 1}},
+	}}
+}
+
+func storedRecords(t *testing.T, p *Preparer) []journal.Record {
+	l, records, err := journal.OpenLaunches(p.cfg.DataDir, p.cfg.Log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
+	return records
+}
+
+func TestPrepare(t *testing.T) {
+	p := newPreparer(t)
+	a := newAttempt()
+	a.ProcessEnv = []string{"HOOK=1"}
+	a.Unset = []string{"STALE"}
+	state := new(journal.State)
+	state.Deadlines.EndMS = 9000 // changed since the launch
+	prepared, err := p.Prepare(t.Context(), a, journal.Record{Instance: "shepherd"}, func() *journal.State { return state })
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := prepared.Spec
+	if script, _ := os.ReadFile(s.Path); string(script) != "#!/bin/sh\n" || s.Stdout != "/work/slurm-7.out" || s.Stderr != "/work/n1-7.err" {
+		t.Errorf("the script is %q, with the output in %s and %s", script, s.Stdout, s.Stderr)
+	}
+	env := slurm.SplitEnvironment(s.Env)
+	for entry, want := range map[string]bool{
+		"KEPT=1": true, "HOOK=1": true, "MUSTER_SOCKET=/run/agent": true, "SLURM_JOB_END_TIME=9": true, "STALE=1": false, "MUSTER_SOCKET=/other": false,
+	} {
+		if slices.Contains(env, entry) != want {
+			t.Errorf("%s is set: %v, want %v", entry, !want, want)
+		}
+	}
+	if r := storedRecords(t, p); len(r) != 1 || r[0].Instance != "shepherd" || r[0].State.Deadlines.EndMS != 9000 || r[0].Launch.Script != nil {
+		t.Errorf("stored %+v", r)
+	}
+}
+
+func TestResolveBlob_UsesEarlierLaunch(t *testing.T) {
+	p := newPreparer(t)
+	sum := sha256.Sum256([]byte("script"))
+	if _, err := p.resolveBlob(t.Context(), sum[:16], nil); err == nil {
+		t.Error("resolved an unknown blob without a controller")
+	}
+	p.CacheBlobs(&pb.BatchScript{ScriptHash: sum[:16], ScriptData: []byte("script")})
+	if got, err := p.resolveBlob(t.Context(), sum[:16], nil); err != nil || string(got) != "script" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestProbe_ReportsUnusableSpool(t *testing.T) {
+	p := newPreparer(t)
+	if err := os.Chmod(p.cfg.DataDir, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	if err := p.Probe(t.Context(), nil, nil); err == nil || !strings.HasPrefix(err.Error(), "cannot launch jobs") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRunEpilog_Environment(t *testing.T) {
+	p := newPreparer(t)
+	a := newAttempt()
+	epilog := filepath.Join(t.TempDir(), "epilog")
+	if err := os.WriteFile(epilog, []byte("#!/bin/sh\necho $SLURM_JOB_EXIT_CODE2; exit 1\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	a.Settings.Programs.Epilog = []string{epilog}
+	a.Settings.Programs.Timeout = 60
+	for want, env := range map[string]*pb.EpilogEnv{"3:0": nil, "0:9": {Env: [][]byte{[]byte("SLURM_JOB_EXIT_CODE2=0:9")}}} {
+		if got := p.RunEpilog(t.Context(), a, env, 3, 0); got != "Epilog error: "+want {
+			t.Errorf("the drain reason is %q, want the exit code %s", got, want)
+		}
+	}
+}
+
+func TestSiteProgramEnv_UsesNodeGPUIndexes(t *testing.T) {
+	env := newPreparer(t).SiteProgramEnv(&pb.Launch{Attempt: &pb.Attempt{}, Resources: &pb.NodeResources{Devices: []*pb.AllocatedGres{
+		{Name: "gpu", Type: "t4", Index: []uint32{1}}, {Name: "gpu", Type: "v100", Index: []uint32{2, 3}}}}})
+	for _, name := range []string{"SLURM_JOB_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
+		if !slices.Contains(env, name+"=1,2,3") {
+			t.Errorf("no %s=1,2,3 in %q", name, env)
+		}
+	}
+}
+
+func TestDefaultMaxPIDs(t *testing.T) {
+	for pidMax, want := range map[string]uint64{"32768\n": 16_384, "4194304\n": 32_768} {
+		if got := DefaultMaxPIDs(fstest.MapFS{"pid_max": {Data: []byte(pidMax)}}); got != want {
+			t.Errorf("with pid_max %q a job may have %d processes, want %d", pidMax, got, want)
+		}
+	}
+}

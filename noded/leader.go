@@ -1,0 +1,166 @@
+package noded
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"time"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/internal/wire"
+	"muster/noded/hook/sweep"
+	"muster/noded/inventory"
+	"muster/noded/nodehealth"
+)
+
+// applied identifies the latest messages from a leader that the node has applied. It is owned by the event
+// loop, on which the functions in this file run.
+type applied struct {
+	term, index  uint64 // Raft position of the desired state
+	configSerial uint64 // 0 until the leader has sent a configuration
+}
+
+// hello returns the first message of a controller stream, and the reports that follow it.
+func (n *Node) hello() (*pb.Hello, []*pb.Report) {
+	host := n.cfg.HostName
+	if host == "" {
+		host, _ = os.Hostname()
+	}
+	inv := n.machine.Inventory()
+	system, arch := inventory.System()
+	if inv.Cores == nil { // the only node-supplied free text in scontrol show node
+		system += " (declared CPUs: jobs get no cpuset)"
+	}
+	h := &pb.Hello{
+		Name: n.cfg.Name, BootId: n.cfg.BootID, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
+		BootTimeMs: inv.BootTime.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
+		Os: system, Arch: arch, Version: cmp.Or(n.cfg.Version, api.SlurmVersion), Inventory: inv.Message(),
+		Problem: n.problems.Summary(), ConfigSerial: n.applied.configSerial, RestoreId: n.attempts.RestoreID(), RunsPreflight: true,
+		Dynamic: n.cfg.Dynamic, NodeParameters: n.cfg.NodeParameters,
+		Running: n.attempts.Present(), Health: wire.Encode(nil, n.checks.Reporter.Report()),
+	}
+	if n.exporter != nil {
+		h.MetricsPort = uint32(n.exporter.Port())
+	}
+	return h, n.attempts.Unacked()
+}
+
+func (n *Node) heartbeat(seq uint64) *pb.Heartbeat {
+	if n.problems.Has(nodehealth.Devices) { // a driver may be loaded late
+		n.problems.Record(nodehealth.Devices, n.machine.CheckDevices())
+	}
+	h := &pb.Heartbeat{
+		Seq:            seq,
+		LoadHundredths: inventory.LoadAverage(),
+		FreeMemoryMb:   inventory.FreeMemoryMB(),
+		Load:           wire.Encode(nil, n.usage.Load(n.machine.Sampler.Latest(), n.attempts.JobsWithDevices())),
+		ConfigSerial:   n.applied.configSerial,
+		SentNs:         n.leases.Timestamp(),
+	}
+	n.attempts.FillHeartbeat(h)
+	return h
+}
+
+// handleMessage passes the parts of a message from the leader to the components that they concern.
+func (n *Node) handleMessage(m *pb.ToNode) {
+	if m.LeaderTimeMs != 0 {
+		n.leaderClock.Set(time.UnixMilli(m.LeaderTimeMs))
+		n.checks.Monitor.HandleLeaderTime(time.UnixMilli(m.LeaderTimeMs))
+	}
+	for _, number := range m.ReportAcks {
+		n.attempts.Acknowledge(number)
+	}
+	if m.HealthAck != 0 {
+		n.checks.Reporter.Acknowledge(m.HealthAck)
+	}
+	if m.Config != nil {
+		n.applyConfig(m.Config)
+	}
+	if len(m.Revoked) > 0 && n.cfg.OnRevoked != nil {
+		n.cfg.OnRevoked(m.Revoked)
+	}
+	if m.LeaseNs != 0 && m.Term >= n.applied.term { // an earlier leader did not know the current leader's decisions
+		n.leases.Renew(m.LeaseNs)
+	}
+	if m.Signal != nil {
+		n.link.Send(&pb.FromNode{SignalResult: n.attempts.HandleSignal(m.Signal)})
+	}
+	if m.Command != nil {
+		n.commands.Start(n.loop.Context(), m.Command)
+	}
+	if m.Desired != nil {
+		n.applyDesired(m.Desired, m.Term, m.Index)
+	}
+	if n.attempts.FinishRestore() {
+		n.link.Reconnect()
+	}
+}
+
+func (n *Node) applyDesired(d *pb.DesiredState, term, index uint64) {
+	if term < n.applied.term || term == n.applied.term && index < n.applied.index {
+		n.cfg.Log.Debug("ignoring stale desired state", "term", term, "index", index)
+		return
+	}
+	n.applied.term = term
+	n.applied.index = index
+	n.cfg.Log.Debug("received desired state", "index", index, "all", d.Full, "launch", len(d.Launch), "end", len(d.Terminate))
+	n.attempts.Reconcile(d, index)
+	n.commands.Reboot(d.Reboot)
+}
+
+// applyConfig applies the node configuration in w and, if its serial is new, confirms it with a heartbeat.
+func (n *Node) applyConfig(w *pb.NodeConfig) {
+	if w.Serial < n.applied.configSerial {
+		return // sent by a former leader
+	}
+	s := new(settings.Node)
+	if err := wire.Decode(w.Settings, s); err != nil {
+		n.problems.Record(nodehealth.Settings, fmt.Errorf("cannot decode configuration %d: %w", w.Serial, err))
+		return
+	}
+	n.problems.Record(nodehealth.Settings, nil)
+	previous := n.attempts.Settings
+	n.attempts.Settings = s
+	if ms := s.Timers.HeartbeatInterval; ms > 0 {
+		n.link.SetHeartbeatInterval(time.Duration(ms) * time.Millisecond)
+	}
+	n.machine.Configure(s)
+	n.problems.Record(nodehealth.Devices, n.machine.CheckDevices())
+	n.checks.Configure(s)
+	if s.ScratchDir != previous.ScratchDir {
+		n.setScratchBase(s.ScratchDir)
+	}
+	n.cache.Configure(s.Cache)
+	n.link.SetAddrs(w.ControllerAddresses)
+	if w.Serial != n.applied.configSerial {
+		n.applied.configSerial = w.Serial
+		n.cfg.Log.Info("applied new configuration", "serial", w.Serial)
+		n.link.SendHeartbeat()
+	}
+}
+
+// setScratchBase applies a new parent of the scratch directories, which is "" if there is none, and removes
+// the orphaned directories in it.
+func (n *Node) setScratchBase(base string) {
+	log := n.cfg.Log
+	if err := n.machine.SetTmpDisk(base); err != nil {
+		log.Error("failed to get size of scratch disk", "err", err)
+		return
+	}
+	if base == "" {
+		return
+	}
+	orphans, err := sweep.Orphans(base, n.cfg.Name, n.attempts.Launches())
+	if err != nil {
+		log.Error("failed to sweep orphaned scratch directories", "err", err)
+	}
+	n.loop.Go(func() { // not on a worker: this may take hours
+		for _, dir := range orphans {
+			if err := n.cfg.Panics.Run("scratch sweep", func() error { return sweep.Remove(n.loop.Context(), dir, n.hooks, log) }); err != nil {
+				log.Error("failed to remove orphaned scratch directory", "dir", dir, "err", err)
+			}
+		}
+	})
+}
