@@ -2,8 +2,11 @@
 # make install         copy them, with systemd units, manual pages, completions and monitoring files, to $(DESTDIR)$(PREFIX)
 # make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
 # make demo            start a local cluster, run the examples and a GPU failure on it, and stop it
+# make test-unit       run the tests that start no daemon; make test-race runs them with the race detector
 # make test            run go vet and every test that needs only Go and a C compiler
 # make test-full       add the slow tests and the race detector; installs the packages that they need
+# make test-full-PART  run one part of that: core, e2e, compat, robustness, sched, install or race
+# make test-slowest    list the slowest tests of the last run
 # make docs-test       run the commands in the documentation against the packages (needs root)
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, then flood it for FLOOD_TIME
 # make lint            check formatting and run staticcheck
@@ -23,6 +26,8 @@ VERSION := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' internal/version/v
 LDFLAGS := -s -w
 # Packages that make test and make test-full run at once: one more than the cores, because cluster tests mostly wait.
 TEST_JOBS ?= $(shell expr "$$(nproc)" + 1)
+# Parallel tests that run at once in one package.
+TEST_PARALLEL ?= 4
 UI := ctld/web/ui
 COVER_DIR ?= cover
 FUZZ_TIME ?= 30m
@@ -65,7 +70,19 @@ comma := ,
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
             sdiag seff sinfo sprio squeue sreport sshare srun sstat strigger swait
 
-.PHONY: build install deb rpm demo test test-full test-packages docs-test fuzz lint cover conformance bench bench-live bench-packages \
+# The results of the last test run, as go test -json prints them.
+TEST_LOG = .test-log.json
+GO_TEST = $(GO) tool gotestsum --format pkgname --format-icons text --format-hide-empty-pkg --jsonfile $(TEST_LOG) -- \
+          -vet=off -p $(TEST_JOBS) -parallel $(TEST_PARALLEL)
+FULL_TEST = MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 \
+            $(GO_TEST) -tags '$(TAGS),full,$(PMIX)' -timeout 90m
+FULL_PARTS := core e2e compat robustness sched install race
+
+# The packages whose tests start controllers, node daemons or shepherds, and the rest.
+DAEMON_PACKAGES := ./ctld ./noded ./noded/shepherd ./test/e2e/... ./test/compat/... ./test/robustness/... ./test/install/... ./test/bench/...
+UNIT_PACKAGES = $(filter-out $(shell $(GO) list $(DAEMON_PACKAGES)),$(shell $(GO) list ./...))
+
+.PHONY: build install deb rpm demo test test-unit test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-setup docs-test fuzz lint cover conformance bench bench-live bench-packages \
         chaos-selftest ui generate clean
 
 build:
@@ -110,22 +127,43 @@ $(NFPM):
 demo: build
 	BIN="$(abspath $(BIN))" examples/demo.sh
 
-# The slow cluster tests under test/ start first, so that none of them runs alone at the end.
+test-unit:
+	$(GO_TEST) -short -timeout 5m $(UNIT_PACKAGES)
+
+test-race:
+	$(GO_TEST) -race -short -timeout 20m $(UNIT_PACKAGES)
+
+# The slow cluster tests start first, so that none of them runs alone at the end.
 test: build
 	$(GO) vet ./...
 	$(VET_PMIX)
-	MUSTER_BIN="$(abspath $(BIN))" $(GO) run ./test/framework/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),$(PMIX)' -timeout 10m ./test/... ./...
+	MUSTER_BIN="$(abspath $(BIN))" $(GO_TEST) -tags '$(TAGS),$(PMIX)' -timeout 10m $(DAEMON_PACKAGES) ./...
 
-test-full: test-packages
+test-slowest:
+	@$(GO) tool gotestsum tool slowest --jsonfile $(TEST_LOG) --num 30
+
+# Every part runs even if an earlier one has failed.
+test-full:
+	$(MAKE) --keep-going --jobs=1 $(FULL_PARTS:%=test-full-%)
+
+test-full-setup:
+	@test/packages.sh
 	@if command -v npm >/dev/null; then $(MAKE) $(UI)/node_modules; else echo "npm is not installed: tests that need the web UI's packages are skipped"; fi
 	$(MAKE) build
+
+test-full-core: test-full-setup
 	$(GO) vet -tags '$(TAGS),full,record' ./...
 	$(VET_PMIX)
-	MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 $(GO) run ./test/framework/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),full,$(PMIX)' -timeout 90m ./test/... ./...
-	$(GO) run ./test/framework/summary -vet=off -race -short -timeout 60m ./accounting/... ./api/... ./conf ./ctld/... ./gres ./internal/... ./job ./noded/... ./partition/... ./sched/... ./state
+	$(FULL_TEST) $$($(GO) list ./... | grep -v '^muster/test/') ./test ./test/framework/...
 
-test-packages:
-	@test/packages.sh
+test-full-e2e test-full-compat test-full-robustness test-full-install: test-full-%: test-full-setup
+	$(FULL_TEST) ./test/$*/...
+
+test-full-sched: test-full-setup
+	$(FULL_TEST) ./test/sched/... ./test/baselines/... ./test/bench/...
+
+test-full-race: test-full-setup
+	$(GO_TEST) -race -short -timeout 60m ./ctld ./noded ./noded/shepherd $(UNIT_PACKAGES)
 
 docs-test: build
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -timeout 30m ./test/install/docs

@@ -46,7 +46,7 @@ func TestParse_MinimalFile(t *testing.T) {
 	if !reflect.DeepEqual(f.Controllers, wantController) {
 		t.Errorf("controllers: %+v", f.Controllers)
 	}
-	if c.Timers.KillWait != 30 || c.Limits.MaxArraySize != 1_000_001 || c.Limits.MaxScript != 4<<20 || !c.Policy.Requeue || c.Policy.SchedInterval != 1000 {
+	if c.Timers.KillWait != 30 || c.Limits.MaxArraySize != 1_000_001 || c.Limits.MaxScript != 4<<20 || !c.Policy.Requeue {
 		t.Errorf("defaults: %+v %+v %+v", c.Timers, c.Limits, c.Policy)
 	}
 }
@@ -106,7 +106,6 @@ func TestOrder(t *testing.T) {
 		{"", "slurm", ""},
 		{`order = "balanced"`, "balanced", ""},
 		{`order = "fair"`, "", "order"},
-		{`order_classes = ["90s", "10m"]`, "", "order_classes is no longer supported: the balanced order has no classes; remove the key"},
 	} {
 		f, err := Parse("cluster.toml", []byte(minimalConfig+"[policy]\n"+c.text+"\n"))
 		switch {
@@ -323,8 +322,8 @@ func TestParse_ReportsAllProblems(t *testing.T) {
 
 // Setting a key that has no effect yet must produce a warning.
 func TestWarnings(t *testing.T) {
-	f := parse(t, minimalConfig+"[policy]\nsched_interval = \"2s\"\n[timers]\nbatch_start_timeout = \"5s\"\n")
-	if len(f.Warnings) != 2 || f.Warnings[0].Line != 6 || f.Warnings[1].Line != 8 || !strings.Contains(f.Warnings[0].Text, "sched_interval in [policy] has no effect yet") {
+	f := parse(t, minimalConfig+"[timers]\nbatch_start_timeout = \"5s\"\n")
+	if len(f.Warnings) != 1 || f.Warnings[0].Line != 6 || !strings.Contains(f.Warnings[0].Text, "batch_start_timeout in [timers] has no effect yet") {
 		t.Errorf("got %+v", f.Warnings)
 	}
 	if f := parse(t, minimalConfig); len(f.Warnings) != 0 {

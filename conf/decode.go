@@ -51,10 +51,6 @@ func (d *decoder) decodeTable(path string, raw map[string]any, into any) {
 	for _, key := range d.keysInFileOrder(path, raw) {
 		at := joinPath(path, key)
 		field, ok := known[key]
-		if reason := removedKeys[at]; reason != "" {
-			d.fail(at, "%s is no longer supported: %s; remove the key", key, reason)
-			continue
-		}
 		if !ok {
 			d.fail(at, "unknown key %s%s%s", key, inTableSuffix(path), suggestKey(key, names))
 			continue
@@ -64,11 +60,6 @@ func (d *decoder) decodeTable(path string, raw map[string]any, into any) {
 		}
 		d.decodeValue(at, key, raw[key], field)
 	}
-}
-
-// removedKeys explains, by path, why keys that earlier versions accepted are gone.
-var removedKeys = map[string]string{
-	"policy.order_classes": "the balanced order has no classes",
 }
 
 // keysInFileOrder returns the keys of a table in the order they appear in the file.

@@ -46,7 +46,6 @@ func (b *builder) buildPolicy() {
 		Order:             b.oneOf("policy", "order", p.Order, partition.OrderSlurm, partition.OrderBalanced),
 		Preempt:           b.preemption(),
 		SignalChildren:    b.schema.Policy.SignalChildren,
-		SchedInterval:     uint32(p.SchedInterval),
 		DefMemory:         b.memoryLimit("policy", "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
 		MaxMemory:         b.memoryLimit("policy", "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
 		GPUDefaults:       job.GPUDefaults{CPUs: p.DefCPUPerGPU, MemoryMB: uint64(p.DefMemPerGPU)},

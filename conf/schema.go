@@ -309,7 +309,6 @@ type policyTable struct {
 	MailDomain        string    `toml:"mail_domain" doc:"Domain appended to the user name, as NAME@DOMAIN, when a job has no --mail-user (MailDomain)."`
 	Order             string    `toml:"order" default:"slurm" doc:"Order of jobs with equal priority: slurm (by submit time) or balanced (by time waited, with a head start for jobs whose time limit is an hour or less; the shorter and smaller the job, the larger its head start). See docs/admin/simulator.md for the rule and measurements."`
 	ConfigOverrides   bool      `toml:"config_overrides" default:"false" doc:"Let nodes run jobs even if they have fewer CPUs or GPUs, or over 2% less memory, than configured (SlurmdParameters=config_overrides). Otherwise such nodes stay in state INVAL."`
-	SchedInterval     millis    `toml:"sched_interval" default:"1s" doc:"Maximum interval between scheduling cycles. A cycle also runs whenever the state changes." unimplemented:"periodic scheduling"`
 }
 
 type priorityTable struct {

@@ -26,6 +26,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
+	"muster/test/framework/poll"
 )
 
 // testCluster runs real controllers in this process, with real Raft, files and TLS on loopback.
@@ -155,11 +156,7 @@ func (tc *testCluster) stop(name string) {
 // waitFor polls until ok returns true, and fails the test after testTimeout.
 func (tc *testCluster) waitFor(condition string, ok func() bool) {
 	tc.t.Helper()
-	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			tc.t.Fatalf("timed out after %s waiting until %s", testTimeout, condition)
-		}
-	}
+	poll.UntilWithin(tc.t, testTimeout, condition, ok)
 }
 
 // waitLeader waits until there is a leader and all other running controllers have caught up with

@@ -233,7 +233,6 @@ type Timing struct {
 	MinLimit Minutes `wire:"2"` // --time-min
 	Begin    Time    `wire:"3"`
 	Deadline Time    `wire:"4"`
-	DelayEnd bool    `wire:"5"` // unused, since --delay-boot is rejected; kept for the wire layout
 	// ByPolicy is set if the job requested no time limit, so that Limit is the longest that its
 	// QOS and association allow.
 	ByPolicy bool `wire:"6"`

@@ -678,7 +678,6 @@ func (t *Timing) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &t.MinLimit)
 	wire.Int(coder, 3, &t.Begin)
 	wire.Int(coder, 4, &t.Deadline)
-	coder.Bool(5, &t.DelayEnd)
 	coder.Bool(6, &t.ByPolicy)
 	coder.Bool(7, &t.ByAdmin)
 	coder.Bool(8, &t.ZeroLimit)

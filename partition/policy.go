@@ -25,7 +25,6 @@ type Policy struct {
 	Priority          Priority   `wire:"8"`
 	GRES              GRESPolicy `wire:"14"`
 	Preempt           Preemption `wire:"16"`
-	SchedInterval     uint32     `wire:"9"`  // maximum milliseconds between two scheduling cycles
 	Order             string     `wire:"15"` // OrderSlurm or OrderBalanced; empty means OrderSlurm
 	DefMemory         job.Memory `wire:"10"`
 	MaxMemory         job.Memory `wire:"11"`

@@ -194,7 +194,6 @@ func (p *Policy) Code(coder *wire.Coder) {
 	wire.Texts(coder, 6, &p.PropagateExcept)
 	wire.Texts(coder, 7, &p.PrivateData)
 	wire.Struct(coder, 8, &p.Priority)
-	wire.Uint(coder, 9, &p.SchedInterval)
 	wire.Struct(coder, 10, &p.DefMemory)
 	wire.Struct(coder, 11, &p.MaxMemory)
 	coder.String(12, &p.MailProg)

@@ -30,7 +30,7 @@ GOFLAGS="${GOFLAGS:-} $flags" make -s build BIN="$work/bin"
 
 status=0
 # shellcheck disable=SC2086 # a list of flags
-MUSTER_BIN="$work/bin" $GO run ./test/framework/summary -vet=off -timeout 30m $flags ./... \
+MUSTER_BIN="$work/bin" $GO tool gotestsum -- -vet=off -timeout 30m $flags ./... \
 	-args -test.gocoverdir="$work/counters" || status=$?
 
 mkdir -p "$OUT"

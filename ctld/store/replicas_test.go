@@ -21,6 +21,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/state"
+	"muster/test/framework/poll"
 )
 
 // testCluster runs the stores of one cluster in this process, with real TLS over loopback and real
@@ -376,10 +377,8 @@ func TestWipedReplica_WithholdsVoteUntilCaughtUp(t *testing.T) {
 	}
 	r.start(behind)
 	s := r.start(wiped)
-	for deadline := time.Now().Add(20 * time.Second); s.catchUp.refused.Load() < 3; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s was asked for a vote %d times in 20 s, want 3", wiped, s.catchUp.refused.Load())
-		}
+	if !poll.Happens(20*time.Second, func() bool { return s.catchUp.refused.Load() >= 3 }) {
+		t.Fatalf("%s was asked for a vote %d times in 20 s, want 3", wiped, s.catchUp.refused.Load())
 	}
 	if r.up[behind].LeaderTerm() != 0 || s.LeaderTerm() != 0 {
 		t.Fatal("the controllers that lack acknowledged jobs elected a leader")
@@ -394,10 +393,8 @@ func TestWipedReplica_WithholdsVoteUntilCaughtUp(t *testing.T) {
 	if _, err := s.WaitIndex(testContext(t), r.leader().Snapshot().Index()); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(20 * time.Second); s.catchUp.catchingUp.Load(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("still withholding its vote 20 s after catching up")
-		}
+	if !poll.Happens(20*time.Second, func() bool { return !s.catchUp.catchingUp.Load() }) {
+		t.Fatal("still withholding its vote 20 s after catching up")
 	}
 	r.stop(r.leader().cfg.Name)
 	r.submit(20)

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"muster/test/framework/poll"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -38,10 +40,8 @@ func releaseUntil(t *testing.T, condition string, done func() bool) {
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { ReleaseWhenIdle(ctx, 10*time.Millisecond) })
-	for deadline := time.Now().Add(30 * time.Second); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", condition)
-		}
+	if !poll.Happens(30*time.Second, done) {
+		t.Fatalf("timed out waiting until %s", condition)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 // TestAccess checks that the features that [access] turns off are refused, and that removing a key
 // enables its feature without a restart.
 func TestAccess(t *testing.T) {
+	t.Parallel()
 	s := &session{t: t, dir: cluster.SharedDir(t)}
 	s.Cluster = cluster.Up(t, "--conf", s.script("cluster.toml", `
 [[node]]
@@ -47,6 +48,7 @@ metrics = false
 }
 
 func TestAccess_Tokens(t *testing.T) {
+	t.Parallel()
 	user := cluster.SecondUser(t)
 	admin := cluster.OrdinaryUser(t)
 	s := &session{t: t, dir: cluster.SharedDir(t)}

@@ -9,6 +9,7 @@ import (
 // Administrative changes are listed with user, host, and old and new values, and survive a restart
 // of all controllers.
 func TestAudit_ListsChanges(t *testing.T) {
+	t.Parallel()
 	s := newSession(t)
 	id := s.startGatedJob("a")
 	s.MustRun(s.dir, "scontrol", "update", "NodeName=n[2-3]", "State=DRAIN", "Reason=bad disk")

@@ -14,6 +14,7 @@ import (
 // Verifies: sacct option flags
 // Verifies: scontrol entity slurmd
 func TestCommands_MatchSlurm(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	running := s.startGatedJob("job")
 	held := s.submit("-H", "-n2", "--wrap", "true")

@@ -13,6 +13,7 @@ import (
 // TestScontrol_Diagnostics covers the scontrol subcommands listpids, pidinfo, liststeps, notify
 // and setdebug, and muster logs.
 func TestScontrol_Diagnostics(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "3", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	s.MustRun(s.dir, "sbatch", "--wait", "-n2", "-t1", "-o", "out", "--wrap",
 		`srun -n2 sh -c 'scontrol listpids $SLURM_JOB_ID.0; scontrol pidinfo $$' >step

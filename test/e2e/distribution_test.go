@@ -13,6 +13,7 @@ import (
 //
 // Verifies: srun option distribution
 func TestStep_TaskDistribution(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "4", "--cpus", "8", "--mem", "4000"), t: t, dir: t.TempDir()}
 	const where = `sh -c 'echo $SLURMD_NODENAME $SLURM_PROCID'`
 	for _, c := range []struct{ job, steps, want string }{

@@ -14,6 +14,7 @@ import (
 // TestDynamicNodes grows a cluster from no nodes and shrinks it again, through a reconfiguration and
 // a failover.
 func TestDynamicNodes(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--nodes", "0"), t: t, dir: t.TempDir()}
 	startNode := func(name string, options ...string) {
 		t.Helper()

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // session is a test cluster together with the working directory in which commands run and jobs
@@ -39,10 +39,8 @@ func (s *session) submit(args ...string) string {
 // on. desc describes the condition for the failure message.
 func (s *session) await(desc string, ok func() bool) {
 	s.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("timed out waiting for condition: %s\n%s", desc, s.MustRun(s.dir, "squeue"))
-		}
+	if !poll.Happens(poll.Timeout, ok) {
+		s.t.Fatalf("timed out waiting for condition: %s\n%s", desc, s.MustRun(s.dir, "squeue"))
 	}
 }
 
@@ -104,6 +102,7 @@ func newSession(t *testing.T) *session {
 }
 
 func TestBatchJob_SurvivesFailures(t *testing.T) {
+	t.Parallel()
 	s := newSession(t)
 	steps := []struct {
 		name string

@@ -44,6 +44,7 @@ func gpuTopology() string {
 // TestGRES_GPUs checks which GPUs jobs and steps are allocated, and which device files they can
 // open.
 func TestGRES_GPUs(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	topology := filepath.Join(dir, "topology")
 	if err := os.WriteFile(topology, []byte(gpuTopology()), 0o644); err != nil {

@@ -14,6 +14,7 @@ import (
 
 // TestHealthTest_Examples runs the examples for fio and iperf3 with the real programs.
 func TestHealthTest_Examples(t *testing.T) {
+	t.Parallel()
 	for _, program := range []string{"fio", "iperf3", "jq"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skipf("%s is not installed", program)

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // nobody is the UID of a user that exists on every host.
@@ -114,7 +114,7 @@ func TestInstall_ManualSetup(t *testing.T) {
 	address := fmt.Sprintf("127.0.0.1:%d", port)
 	ctld := i.startDaemon("ctld", "ctld", "--name", "c1", "--config", file, "--certs", "etc/c1-certs")
 	i.startDaemon("agent", "noded", "--login", "--name", "c1", "--certs", "etc/c1-certs", "--controllers", address, "--socket", i.socket, "--data", "agent-data")
-	i.await("a leader is elected", func() bool {
+	poll.Until(i.t, "a leader is elected", func() bool {
 		return exec.Command("env", "MUSTER_SOCKET="+i.socket, filepath.Join(i.bin, "scontrol"), "ping").Run() == nil
 	})
 	if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", ctld)); err != nil || !strings.Contains(string(status), strings.Repeat("\t"+controller, 4)+"\n") {
@@ -127,12 +127,12 @@ func TestInstall_ManualSetup(t *testing.T) {
 	}
 	i.t.Cleanup(i.killShepherd)
 	i.startDaemon("noded", "noded", "--name", "n1", "--certs", "n1-certs", "--controllers", address, "--socket", filepath.Join(dir, "n1.sock"), "--data", "n1-data")
-	i.await("n1 is idle", func() bool { return i.run("", "sinfo", "-h", "-N", "-o", "%N %T") == "n1 idle\n" })
+	poll.Until(i.t, "n1 is idle", func() bool { return i.run("", "sinfo", "-h", "-N", "-o", "%N %T") == "n1 idle\n" })
 	out := i.run("", "srun", "-n1", "sh", "-c", "echo here: $SLURMD_NODENAME; \"$0\" -ho %o", filepath.Join(i.bin, "sinfo"))
 	if out != "here: n1\n127.0.0.2\n" {
 		t.Errorf("the job printed %q", out)
 	}
-	i.await("n1 has a LastBusyTime", func() bool { return strings.Contains(i.run("", "scontrol", "show", "node"), "LastBusyTime=2") })
+	poll.Until(i.t, "n1 has a LastBusyTime", func() bool { return strings.Contains(i.run("", "scontrol", "show", "node"), "LastBusyTime=2") })
 	if host := i.run("", "sacctmgr", "-nP", "show", "cluster", "format=controlhost"); host != "::1\n" {
 		t.Errorf("got control host %q, want ::1", host)
 	}
@@ -168,7 +168,7 @@ func (i *install) checkRemoteHost(address string) {
 	i.run(token, "muster", "join", "--controllers", address, "--name", "laptop", "--certs", "laptop-certs", "-")
 	socket := filepath.Join(i.dir, "laptop.sock")
 	i.startDaemon("laptop", "noded", "--login", "--name", "laptop", "--certs", "laptop-certs", "--controllers", address, "--socket", socket, "--data", "laptop-data")
-	i.await("the remote host's agent listens", func() bool {
+	poll.Until(i.t, "the remote host's agent listens", func() bool {
 		_, err := os.Stat(socket)
 		return err == nil
 	})
@@ -205,14 +205,4 @@ func (i *install) runAsUser(program string, args ...string) (string, error) {
 	}
 	out, err := cmd.CombinedOutput()
 	return string(out), err
-}
-
-// await polls ok until it returns true, for up to a minute.
-func (i *install) await(desc string, ok func() bool) {
-	i.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			i.t.Fatalf("timed out waiting for condition: %s", desc)
-		}
-	}
 }

@@ -21,6 +21,7 @@ read step <up; ` + attach + `; wait`
 // Verifies: swait option quiet
 // Verifies: srun option unbuffered
 func TestSattach_Input(t *testing.T) {
+	t.Parallel()
 	runShellCases(t, []shellCase{
 		{"all tasks", attachTo("-n2 -N1", "cat", `echo hello | sattach -l $step | sort`), "0: hello\n1: hello\n"},
 		{"one task", attachTo("-n2 -N1", "read a; echo $SLURM_PROCID $a >>got", `(echo one; until [ -s got ]; do sleep 0.1; done; echo all >in) |
@@ -45,6 +46,7 @@ script -qec "sattach --pty $step" /dev/null >seen; wait; cat got`, "x"},
 
 // Verifies: srun option interactive
 func TestSalloc_InteractiveStep(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "cluster.toml")
 	const text = `name = "site"

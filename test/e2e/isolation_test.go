@@ -73,6 +73,7 @@ func startRealNodeCluster(t *testing.T, dir string) *cluster.Cluster {
 
 // TestIsolation checks from inside jobs which resources and files they can access.
 func TestIsolation(t *testing.T) {
+	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("needs root: cgroups, device files and jobs of another user")
 	}
@@ -189,6 +190,7 @@ func testCPUIsolation(s *session) {
 
 // Without constrain_memory and constrain_cores, jobs and steps can exceed their allocation.
 func TestIsolation_Unconstrained(t *testing.T) {
+	t.Parallel()
 	if os.Getuid() != 0 || runtime.NumCPU() < 2 {
 		t.Skip("needs root for cgroups, and two CPUs")
 	}

@@ -39,6 +39,7 @@ default = true
 
 // Once an account reaches GrpTRESMins, its running jobs are terminated and no others start.
 func TestLimits_GrpTRESMinsEndsRunningJobs(t *testing.T) {
+	t.Parallel()
 	s := newLimitsSession(t, func(string) {}, "[priority]\ncalc_period = \"1s\"\n")
 	s.MustRun(s.dir, "sacctmgr", "-i", "modify", "account", "lab", "set", "GrpTRESMins=cpu=1")
 	id := s.submit("-Alab", "-n4", "--wrap", "sleep 300") // four CPUs use up 60 CPU seconds in 15 s
@@ -55,6 +56,7 @@ func TestLimits_GrpTRESMinsEndsRunningJobs(t *testing.T) {
 
 // Energy consumption appears in job records and reports, and counts against limits.
 func TestEnergy_ReportedAndLimited(t *testing.T) {
+	t.Parallel()
 	sys := t.TempDir()
 	zone := filepath.Join(sys, "class/powercap/intel-rapl:0")
 	if err := os.MkdirAll(zone, 0o755); err != nil {
@@ -103,6 +105,7 @@ func TestEnergy_ReportedAndLimited(t *testing.T) {
 // A pending job without an explicit time limit follows the current MaxWall, not the value at
 // submission. A job with an explicit limit keeps it, and stays pending while it exceeds MaxWall.
 func TestLimits_PendingJobsFollowMaxWall(t *testing.T) {
+	t.Parallel()
 	s := newLimitsSession(t, func(string) {}, "")
 	set := func(line string) {
 		t.Helper()
@@ -132,6 +135,7 @@ func TestLimits_PendingJobsFollowMaxWall(t *testing.T) {
 // A preempted and requeued job must not take its resources back from the preemptor, although it
 // was submitted earlier and is first in the queue.
 func TestPreempt_RequeuedJobYields(t *testing.T) {
+	t.Parallel()
 	s := newLimitsSession(t, func(string) {}, "preempt = \"qos\"\n")
 	for _, line := range []string{"add qos low", "add qos high preempt=low", "modify account lab set qos+=low,high"} {
 		s.MustRun(s.dir, "sacctmgr", append([]string{"-i"}, strings.Fields(line)...)...)
@@ -159,6 +163,7 @@ func TestPreempt_RequeuedJobYields(t *testing.T) {
 
 // A borrower is warned, uses its grace time, gives way to the owner of a guarantee, and runs again.
 func TestGuarantee_ReclaimsFromBorrower(t *testing.T) {
+	t.Parallel()
 	s := newLimitsSession(t, func(string) {}, "reclaim_min_run_time = 0\nreclaim_grace_time = \"2s\"\nsend_user_signal = true\n")
 	me, err := osuser.Current()
 	if err != nil {

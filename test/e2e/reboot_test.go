@@ -12,6 +12,7 @@ import (
 // TestReboot reboots nodes with scontrol reboot and sbatch --reboot. The reboot program only
 // records the request; the test then simulates the power cycle.
 func TestReboot(t *testing.T) {
+	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	if err := os.Chmod(s.dir, 0o755); err != nil {
 		t.Fatal(err)

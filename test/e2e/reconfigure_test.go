@@ -45,6 +45,7 @@ func (s *session) checkContains(desc, got string, wants ...string) {
 // with a running job, removes it with --force and restores it with undo and a new certificate.
 // Finally it changes the configuration while a node hangs.
 func TestConfApply_LiveCluster(t *testing.T) {
+	t.Parallel()
 	s := newSession(t)
 	s.startGatedJob("a", "--no-requeue", "-w", "n4")
 	out, code := s.musterConf("apply", s.editedConfig("n[1-4]", "n[1-3,5]"))

@@ -14,6 +14,7 @@ import (
 // TestRepairLadder takes a GPU that no step repairs up the whole ladder, across a failover, while a
 // reset repairs another.
 func TestRepairLadder(t *testing.T) {
+	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	program := s.script("repair", "#!/bin/sh\necho \"$1 $MUSTER_CONDITIONS\" >$0.log\n")
 	reboot := s.script("reboot", "#!/bin/sh\nexec $(cat $0.path)\n")

@@ -14,6 +14,7 @@ import (
 // Reports run as cron would run them, with a minimal environment and two at a time, are complete
 // even during a leader failover.
 func TestReport_DuringFailover(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "1")
 	file := filepath.Join(t.TempDir(), "usage.json")
 	socket := c.Socket()

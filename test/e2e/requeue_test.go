@@ -18,6 +18,7 @@ const oneNodeLayout = "[[node]]\nnames = \"n1\"\ncpus = 4\nmemory = 4000\n[[part
 // Verifies: scontrol jobfield TimeLimit StartTime SiteFactor
 // Verifies: sbatch output SLURM_RESTART_COUNT
 func TestRequeue_ScriptUpdatesAndReleasesItself(t *testing.T) {
+	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", "[priority]\nmultifactor = true\n"+oneNodeLayout+adminPolicy(t)))
 	id := s.submit("--requeue", "-t5", s.script("job.sh", `#!/bin/bash
@@ -45,6 +46,7 @@ scontrol requeuehold $SLURM_JOB_ID && scontrol update JobId=$SLURM_JOB_ID TimeLi
 // A new leader runs the PrologSlurmctld that its predecessor did not finish, and the job starts only
 // after it.
 func TestPrologSlurmctld_SurvivesFailover(t *testing.T) {
+	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	program := s.script("program.sh", fmt.Sprintf(`#!/bin/sh
 cd %s

@@ -8,6 +8,7 @@ import (
 // Changes to the record of a finished job are visible in sacct at once, and remain so after the
 // leader that accepted them is killed.
 func TestSacctmgr_ModifyFinishedJob(t *testing.T) {
+	t.Parallel()
 	s := newLimitsSession(t, func(string) {}, "")
 	id := s.submit("-Alab", "--comment=first", "--wrap", "exit 3")
 	s.awaitRecord(id, "FAILED|3:0")
@@ -36,6 +37,7 @@ func TestSacctmgr_ModifyFinishedJob(t *testing.T) {
 // WithDeleted shows deleted entities as they were, for as long as the change history is kept.
 // Re-creating an entity hides the deleted one.
 func TestSacctmgr_WithDeleted(t *testing.T) {
+	t.Parallel()
 	s := newLimitsSession(t, func(string) {}, "")
 	for _, line := range []string{
 		"add account old description=chemistry organization=sci", "add user ann account=old maxjobs=3", "add qos fast priority=7",

@@ -48,6 +48,7 @@ func adminPolicy(t testing.TB) string {
 
 // Jobs in a partition with OverSubscribe share cores, but not memory.
 func TestOverSubscribe_SharesCores(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "cluster.toml")
 	if err := os.WriteFile(conf, []byte(sharingConfig+adminPolicy(t)), 0o644); err != nil {
@@ -83,6 +84,7 @@ func TestOverSubscribe_SharesCores(t *testing.T) {
 
 // Jobs with shards share a GPU, which cannot be allocated whole meanwhile.
 func TestGRES_Shards(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "cluster.toml")
 	if err := os.WriteFile(conf, []byte(sharingConfig), 0o644); err != nil {
@@ -159,6 +161,7 @@ preempt_mode = "SUSPEND"
 // A job stays suspended while a job of a higher tier uses its cores, also across a leader
 // failover, and resumes afterwards.
 func TestPreempt_SuspendSurvivesFailover(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "cluster.toml")
 	if err := os.WriteFile(conf, []byte(suspendConfig), 0o644); err != nil {

@@ -29,6 +29,7 @@ while :; do wait $!; done
 // start of the grace time and the termination of a job. Run by an ordinary user, the test covers
 // nodes without cgroups.
 func TestSignals_SurviveNodedRestarts(t *testing.T) {
+	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", `
 [timers]

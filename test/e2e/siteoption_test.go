@@ -11,6 +11,7 @@ import (
 // TestSiteOption checks that an option defined in cluster.toml is accepted by sbatch, #SBATCH
 // lines, srun and salloc, and reaches the job, its steps and the prolog.
 func TestSiteOption(t *testing.T) {
+	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	if err := os.Chmod(s.dir, 0o777); err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 
 // TestSrun_Basics covers the I/O, signal handling and cancellation of steps, and sattach.
 func TestSrun_Basics(t *testing.T) {
+	t.Parallel()
 	s := newSession(t)
 	for _, tc := range []struct {
 		name string

@@ -31,6 +31,7 @@ func runShellCases(t *testing.T, cases []shellCase) {
 //
 // Verifies: srun option output error pty unbuffered het-group
 func TestStep_Output(t *testing.T) {
+	t.Parallel()
 	runShellCases(t, []shellCase{
 		// The reader pauses for longer than a node waits for open pipes to drain.
 		{"slow reader", `srun -N1 -n64 -O sh -c 'head -c 65000 /dev/zero; touch done.$SLURM_PROCID' |
@@ -59,6 +60,7 @@ func TestStep_Output(t *testing.T) {
 //
 // Verifies: srun option input
 func TestStep_Input(t *testing.T) {
+	t.Parallel()
 	runShellCases(t, []shellCase{
 		{"one task reads before the others", `head -c 20000000 /dev/urandom >data
 srun -N2 -n4 --ntasks-per-node=2 sh -c 'until [ $SLURM_PROCID = 0 -o -e read ]; do sleep 0.1; done; cmp - data && touch read' <data`, ""},
@@ -72,6 +74,7 @@ srun sh -c ': >begun; cat sent; head -c 9000000 /dev/zero' | wc -c`, "9000000\n"
 }
 
 func TestSrun_ExitsWithBlockedStdout(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "cluster.toml")
 	const text = "name = 'one'\n[[controller]]\nname = 'c1'\n[[node]]\nnames = 'n1'\ncpus = 1\nmemory = 500\n[timers]\nkill_wait = '1s'\n"

@@ -14,6 +14,7 @@ import (
 // A step ends when the controllers give up on a node that hangs with its connections open, even if
 // that node relays for others.
 func TestStep_LosesHungNode(t *testing.T) {
+	t.Parallel()
 	s := startWithSettings(t, "[timers]\nheartbeat = \"200ms\"\nunresponsive_timeout = 2\nnode_timeout = 2")
 	s.script("task", "touch up$SLURM_PROCID; exec sleep 100")
 	id := s.submit("-N3", "--no-kill", "-o", "out", "--wrap", "srun --treewidth=1 sh task; echo srun $?")
@@ -34,6 +35,7 @@ func TestStep_LosesHungNode(t *testing.T) {
 
 // CPU time of a process that no task waits for belongs to its step, not to the batch script.
 func TestStep_OwnsCPUTimeOfDetachedProcess(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("cgroups need root")
 	}
@@ -52,6 +54,7 @@ func TestStep_OwnsCPUTimeOfDetachedProcess(t *testing.T) {
 
 // A process in a frozen v1 cgroup survives SIGKILL, like one that is stuck in a driver.
 func TestStep_Unkillable(t *testing.T) {
+	t.Parallel()
 	freezer := filepath.Join("/sys/fs/cgroup/freezer", "unkillable_"+strconv.Itoa(os.Getpid()))
 	if _, err := os.Stat("/sys/fs/cgroup/unified"); err != nil {
 		t.Skip("needs a v2 hierarchy that keeps track of a process outside its v1 freezer")

@@ -31,6 +31,7 @@ func (s *session) expect(command, want string) {
 //
 // Verifies: srun option kill-on-bad-exit wait
 func TestStep_ClusterDefaults(t *testing.T) {
+	t.Parallel()
 	s := startWithSettings(t, "[policy]\nkill_on_bad_exit = true\noom_kill_step = true\n[timers]\nwait_time = 1")
 	s.script("task", "[ $SLURM_PROCID = 0 ] && exit $1; sleep $2; echo finished")
 	s.expect(`srun -W0 -n2 sh task 3 100; echo $?`, "143\n")
@@ -46,6 +47,7 @@ done | xargs`, "1 1 1 0 0 0\n")
 
 // The cgroup path of each process names its job and step, also after noded has restarted.
 func TestJob_CgroupPaths(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("cgroups need root")
 	}
@@ -74,6 +76,7 @@ func TestJob_CgroupPaths(t *testing.T) {
 //
 // Verifies: srun option async parsable
 func TestStep_AsyncQueue(t *testing.T) {
+	t.Parallel()
 	const hold = `mkfifo go; srun -Q --async cat go; `
 	runShellCases(t, []shellCase{
 		{"in order", `salloc -n1 sh -c '` + hold + `for i in 1 2 3 4 5; do srun --async --parsable sh -c "echo $i >>order" | cut -d. -f2; done

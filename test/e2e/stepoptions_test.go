@@ -9,6 +9,7 @@ import (
 //
 // Verifies: srun option wait-for-children
 func TestStep_ExitCodes(t *testing.T) {
+	t.Parallel()
 	runShellCases(t, []shellCase{
 		{"exit code above 128", `id=$(srun sh -c 'echo $SLURM_JOB_ID; exit 200'); sacct -XnP -j $id -o exitcode`, "200:0\n"},
 		{"signal", `id=$(srun sh -c 'echo $SLURM_JOB_ID; kill -9 $$'); sacct -XnP -j $id -o exitcode`, "0:9\n"},
@@ -28,6 +29,7 @@ func TestStep_ExitCodes(t *testing.T) {
 // Verifies: salloc option oom-kill-step
 // Verifies: sbatch option oom-kill-step
 func TestStep_OOMKillStep(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("memory limits need root")
 	}
@@ -44,6 +46,7 @@ func TestStep_OOMKillStep(t *testing.T) {
 //
 // Verifies: srun option multi-prog relative immediate
 func TestStep_LaunchOptions(t *testing.T) {
+	t.Parallel()
 	runShellCases(t, []shellCase{
 		{"multi-prog sets the task count", `echo '0-2 echo %t' >conf; srun --multi-prog conf | sort | xargs`, "0 1 2\n"},
 		{"multi-prog with tasks per node", `echo '* echo %t' >conf; srun -N2 --ntasks-per-node=2 --multi-prog conf | sort | xargs`, "0 1 2 3\n"},
@@ -62,6 +65,7 @@ srun echo ran & scontrol resume $SLURM_JOB_ID; wait'`, "2\nran\n"},
 //
 // Verifies: sbcast option jobid
 func TestSbcast_TargetNodes(t *testing.T) {
+	t.Parallel()
 	const nodes = ` 2>&1 | grep -o 'BCAST(n.)' | sort | cut -c7-8`
 	runShellCases(t, []shellCase{
 		// Components are served in turn, so n2 finds the file that n1 has written.
@@ -79,6 +83,7 @@ PATH=$PWD:$PATH salloc sbcast dirname copy && test -e copy && ! test -e ran`, ""
 //
 // Verifies: salloc option distribution
 func TestStep_InheritsJobOptions(t *testing.T) {
+	t.Parallel()
 	const nodes = ` -l printenv SLURMD_NODENAME | sort | cut -c4- | xargs`
 	runShellCases(t, []shellCase{
 		{"CPUs per GPU", `salloc --gres=gpu:2 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "4\n"},

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // volatilePattern matches the parts of srun's messages that vary between runs: timestamps, PIDs
@@ -56,6 +57,7 @@ func (s *session) runCommand(args ...string) (stdout, stderr string, code int) {
 //
 // Verifies: srun option kill-on-bad-exit wait
 func TestSrun_FailureMessages(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "8", "--mem", "4000"), t: t, dir: t.TempDir()}
 	const aborted = "srun: Job step aborted: Waiting up to 32 seconds for job step to finish.\n"
 	const killed = "slurmstepd: error: *** STEP J.S ON n1 CANCELLED AT TIME DUE to SIGNAL Killed ***\n"
@@ -97,6 +99,7 @@ func TestSrun_FailureMessages(t *testing.T) {
 //
 // Verifies: srun option prolog epilog
 func TestSrun_PrologAndEpilog(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	hook := s.script("say.sh", "#!/bin/sh\necho $SLURM_SCRIPT_CONTEXT $SLURM_JOB_ID.$SLURM_STEP_ID \"$@\"\n")
 	bad := s.script("bad.sh", "#!/bin/sh\nexit 3\n")
@@ -125,6 +128,7 @@ func TestSrun_PrologAndEpilog(t *testing.T) {
 // Verifies: srun output SLURM_TASK_PID
 // Verifies: sbatch option quiet
 func TestTask_PrologAndEpilog(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := &session{t: t, dir: dir}
 	log := filepath.Join(dir, "log")
@@ -163,6 +167,7 @@ func TestTask_PrologAndEpilog(t *testing.T) {
 // Processes that a task leaves behind are killed with the step, even in a new session, and a step
 // with less memory than its job is held to its own limit.
 func TestStep_ConfinesTasks(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	pid := filepath.Join(s.dir, "pid")
 	// The orphan is double-forked, and its session leader has exited too.
@@ -196,6 +201,7 @@ func TestStep_ConfinesTasks(t *testing.T) {
 // Verifies: sstat option allsteps jobs format noheader parsable2
 // Verifies: sstat field JobID NTasks MaxRSS MaxRSSNode MaxRSSTask
 func TestSstat_RunningSteps(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	// Task 1 holds 20 MB in a shell variable; task 0 does not.
 	stdout, stderr, code := s.runCommand("sh", "-c", `mkfifo fifo && sbatch --parsable -N2 -n2 -o out --wrap 'srun sh -c "
@@ -216,6 +222,7 @@ func TestSstat_RunningSteps(t *testing.T) {
 // Verifies: srun output SLURM_JOB_ID SLURM_STEP_ID SLURM_PROCID SLURM_NTASKS SLURM_NODEID SLURMD_NODENAME
 // Verifies: salloc option quiet
 func TestStep_Heterogeneous(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "3", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	const show = `sh -c 'echo $0 $SLURM_JOB_ID.$SLURM_STEP_ID rank $SLURM_PROCID of $SLURM_NTASKS, node $SLURM_NODEID' `
 	for _, c := range []struct{ name, command, want string }{
@@ -240,6 +247,7 @@ func TestStep_Heterogeneous(t *testing.T) {
 //
 // Verifies: srun option cpu-bind mem-bind
 func TestStep_CPUBinding(t *testing.T) {
+	t.Parallel()
 	c := startRealNodeCluster(t, t.TempDir())
 	s := &session{Cluster: c, t: t, dir: t.TempDir()}
 	for _, b := range []struct{ bind, want string }{
@@ -276,6 +284,7 @@ func TestStep_CPUBinding(t *testing.T) {
 //
 // Verifies: srun option bcast bcast-exclude send-libs async parsable
 func TestSrun_LaunchModes(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	s.script("tell", "#!/bin/sh\necho $0 $SLURMD_NODENAME\n")
 	s.script("wait", "#!/bin/sh\ntrap 'echo USR1; exit 0' USR1\n: >waits\nsleep 60 &\nwait\n")
@@ -302,6 +311,7 @@ func TestSrun_LaunchModes(t *testing.T) {
 // step, including the one that srun is connected to. The tasks must continue, and no input, output
 // or exit code may be lost or duplicated.
 func TestStep_SurvivesNodedRestart(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	checkOutput := s.setUpCounter()
 	id := s.submit("-N2", "-n2", "-o", "out", "--wrap", "srun ./count.sh < input; echo $? > code")
@@ -338,6 +348,7 @@ func TestStep_SurvivesNodedRestart(t *testing.T) {
 // TestStep_NodedKilledUnderLoad kills noded repeatedly while tasks copy input to output at full
 // speed. Every task, and srun, must receive each line exactly once and in order.
 func TestStep_NodedKilledUnderLoad(t *testing.T) {
+	t.Parallel()
 	const tasks, lines = 8, 150_000
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "8", "--mem", "4000"), t: t, dir: t.TempDir()}
 	var input strings.Builder
@@ -388,6 +399,7 @@ func TestStep_NodedKilledUnderLoad(t *testing.T) {
 // TestStep_TreeForwarding runs a step whose nodes are reached through other nodes. Input and
 // output must be complete even if a forwarding noded is killed.
 func TestStep_TreeForwarding(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "4", "--cpus", "2", "--mem", "4000"), t: t, dir: t.TempDir()}
 	checkOutput := s.setUpCounter()
 	ended := make(chan string, 1)
@@ -499,9 +511,7 @@ func (s *session) fileSize(name string) int64 {
 // awaitGrowth waits until the named file is more than 1000 bytes larger than size.
 func (s *session) awaitGrowth(name string, size int64) {
 	s.t.Helper()
-	for end := time.Now().Add(time.Minute); s.fileSize(name) <= size+1000; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			s.t.Fatalf("%s did not grow from %d bytes", name, size)
-		}
+	if !poll.Happens(poll.Timeout, func() bool { return s.fileSize(name) > size+1000 }) {
+		s.t.Fatalf("%s did not grow from %d bytes", name, size)
 	}
 }

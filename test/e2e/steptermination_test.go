@@ -11,6 +11,7 @@ import (
 // Steps that outlive their batch script get SIGTERM and time to exit. srun reports this in the
 // job's output as Slurm does, and sacct records their exit code and usage.
 func TestStep_OutlivesBatchScript(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	task := s.script("task.sh", "#!/bin/sh\ntrap 'echo leaving; exit 3' TERM\necho up >>up.$SLURM_JOB_ID.$SLURM_PROCID\nwhile :; do sleep 0.05; done\n")
 	// The script exits once both tasks have set their trap. Its other background processes are
@@ -48,6 +49,7 @@ func TestStep_OutlivesBatchScript(t *testing.T) {
 // The steps of a canceled job get KillWait to exit, even if their srun runs in the batch script
 // and receives the same SIGTERM.
 func TestStep_GetsKillWaitOnCancel(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	task := s.script("task.sh", "#!/bin/sh\ntrap 'sleep 1; echo saved; exit 0' TERM\necho up >>up.$SLURM_PROCID\nwhile :; do sleep 0.05; done\n")
 	id := s.submit("-N2", "-n2", "-o", "out", s.script("script.sh", "#!/bin/sh\ntrap : TERM\nsrun "+task+"\necho srun $?\n"))
@@ -62,6 +64,7 @@ func TestStep_GetsKillWaitOnCancel(t *testing.T) {
 // During the grace time of a preempted job, srun waits for its tasks and the job can start more
 // steps, even on a node that had no task. All its nodes are released as soon as it ends.
 func TestStep_DuringGraceTime(t *testing.T) {
+	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", `
 [timers]
@@ -108,6 +111,7 @@ srun echo saved
 // A prolog failure is reported to a waiting srun. A batch job is held, and scontrol and muster why
 // show the cause.
 func TestProlog_FailureIsReported(t *testing.T) {
+	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	prolog := s.script("prolog.sh", "#!/bin/sh\nsleep 0.3\nexit 3\n") // the sleep lets srun connect before the failure
 	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", "[programs]\nprolog = \""+prolog+

@@ -11,6 +11,7 @@ import (
 // A suspended job is frozen on all its nodes, including those without a batch script. It continues
 // when resumed and can be canceled while suspended.
 func TestSuspend_FreezesSteps(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000")
 	cmd := exec.Command("timeout", "120", "sh", "-c", `
 id=$(salloc -N2 --no-shell 2>&1 | sed -n 's/.*Granted job allocation //p')
@@ -41,6 +42,7 @@ wait $! || echo ended`)
 // As in Slurm 26.05.3, a suspended job that is canceled is killed at once, one that is requeued
 // becomes held, and a batch script's output records that it received SIGTERM.
 func TestSuspend_CancelAndRequeue(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	state := func(id, fields string) string {
 		return strings.TrimSpace(s.MustRun(s.dir, "squeue", "-h", "-t", "all", "-j", id, "-O", fields))

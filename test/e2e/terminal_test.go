@@ -118,6 +118,7 @@ func (term *terminal) expect(pattern string) string {
 // TestSrun_Terminal covers job control and Ctrl-C for srun at a terminal, and an interactive shell
 // under --pty.
 func TestSrun_Terminal(t *testing.T) {
+	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "16", "--mem", "4000"), t: t, dir: t.TempDir()}
 	term := s.newTerminal()
 

@@ -84,6 +84,7 @@ func metricsPorts(t *testing.T, c *cluster.Cluster) map[string]bool {
 // A daemon closes a plaintext connection to any of its ports, except the one for metrics, and sends
 // at most a TLS alert.
 func TestDaemons_RejectPlaintext(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "1")
 	exempt := metricsPorts(t, c)
 	if len(exempt) != 4 {

@@ -16,6 +16,7 @@ import (
 
 // A real X client in a task reaches a real X server that requires a cookie.
 func TestX11_Xvfb(t *testing.T) {
+	t.Parallel()
 	for _, program := range []string{"Xvfb", "xauth", "xdpyinfo"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skipf("%s is not installed; see test/packages.sh", program)

@@ -58,6 +58,7 @@ func startEchoDisplay(t *testing.T) []string {
 // Verifies: srun option x11
 // Verifies: salloc option x11
 func TestX11(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "1", "--nodes", "2")
 	display := startEchoDisplay(t)
 	t.Run("connections", func(t *testing.T) { testX11Connections(t, c, display) })

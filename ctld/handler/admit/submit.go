@@ -301,7 +301,6 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	req.Batch.Rlimits = s.propagatedLimits(req.Batch.Rlimits)
 	req.Size.MinCPUs = MinCPUs(&req.Size)
 	req.Memory = req.Memory.Normalized()
-	req.Timing.DelayEnd = false
 }
 
 // defaultPartition returns the partition for a job that names none: its reservation's

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 const preemptionLayout = `
@@ -58,13 +59,13 @@ func TestPyTorch_SavesCheckpoint(t *testing.T) {
 		t.Run(x.name, func(t *testing.T) {
 			id := strings.TrimSpace(c.MustRun(dir, "sbatch", "--parsable", "-t60", "-c4", "-o", "out.%j", x.option, "--wrap", "srun "+python+" "+trainer))
 			hasEnded := func() bool { return c.MustRun(dir, "squeue", "-h", "-j", id) == "" }
-			await(t, "the trainer to start", func() bool {
+			poll.UntilWithin(t, 3*time.Minute, "the trainer to start", func() bool {
 				_, err := os.Stat(filepath.Join(dir, "ready."+id))
 				return err == nil || hasEnded()
 			})
 			trigger := strings.Fields(strings.ReplaceAll(x.trigger, "JOB", id))
 			c.MustRun(dir, trigger[0], trigger[1:]...)
-			await(t, "the job to end", hasEnded)
+			poll.UntilWithin(t, 3*time.Minute, "the job to end", hasEnded)
 			out, err := os.ReadFile(filepath.Join(dir, "out."+id))
 			if want := "saved ['bias', 'weight'] after " + x.signal + "\n"; !strings.Contains(string(out), want) {
 				t.Errorf("the output lacks %q (error: %v):\n%s", want, err, out)
@@ -73,14 +74,5 @@ func TestPyTorch_SavesCheckpoint(t *testing.T) {
 				t.Errorf("the job is %s, want %s", state, x.state)
 			}
 		})
-	}
-}
-
-func await(t *testing.T, event string, happened func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(3 * time.Minute); !happened(); time.Sleep(200 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", event)
-		}
 	}
 }

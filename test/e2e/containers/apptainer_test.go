@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"muster/test/framework/images"
+	"muster/test/framework/poll"
 )
 
 // findApptainer returns the program that test/packages.sh found or installed, or skips the test.
@@ -60,9 +61,9 @@ func TestApptainer(t *testing.T) {
 			t.Run("cancellation", func(t *testing.T) {
 				sh := newShell(t)
 				id := sh.run(`sbatch --parsable --wrap "srun $EXEC bash -c 'exec -a $PWD sleep 600'"`)
-				await(t, "the task", func() bool { return hasProcess(sh.dir, "600") })
+				poll.UntilWithin(t, commandTimeout, "the task", func() bool { return hasProcess(sh.dir, "600") })
 				sh.run("scancel " + id)
-				await(t, "the end of the task", func() bool { return !hasProcess(sh.dir, "600") })
+				poll.UntilWithin(t, commandTimeout, "the end of the task", func() bool { return !hasProcess(sh.dir, "600") })
 			})
 		})
 	}

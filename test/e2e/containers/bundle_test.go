@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"muster/test/framework/images"
+	"muster/test/framework/poll"
 )
 
 // bundlePrelude defines the shell function "in_bundle", which runs a step in $BUNDLE.
@@ -122,10 +123,10 @@ func TestBundle(t *testing.T) {
 			t.Parallel()
 			sh := s.newShell(t, uid)
 			wait := sh.start("srun -Q -J " + filepath.Base(sh.dir) + " --container=" + rootful + ` bash -c "exec -a $PWD sleep 600"`)
-			await(t, "the task", func() bool { return hasProcess(sh.dir, "600") })
+			poll.UntilWithin(t, commandTimeout, "the task", func() bool { return hasProcess(sh.dir, "600") })
 			sh.run("scancel --signal=KILL $(squeue -h -o %i -n " + filepath.Base(sh.dir) + ").0")
 			wait()
-			await(t, "the end of the container", func() bool { return !hasProcess(sh.dir, "600") })
+			poll.UntilWithin(t, commandTimeout, "the end of the container", func() bool { return !hasProcess(sh.dir, "600") })
 		})
 	})
 	if after := slices.Concat(listTree(t, rootful), listTree(t, rootless)); !slices.Equal(after, before) {

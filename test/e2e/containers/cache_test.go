@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"muster/test/framework/images"
+	"muster/test/framework/poll"
 )
 
 func TestCache(t *testing.T) {
@@ -23,7 +24,7 @@ func TestCache(t *testing.T) {
 		if got := s.registry.Downloads(t, layer); got != 4 {
 			t.Errorf("4 nodes downloaded the layer %d times, want 4", got)
 		}
-		await(t, "the image is pruned", func() bool { return sh.start("muster cache prune --nodes n1 $IMAGE")().Code == 0 })
+		poll.UntilWithin(t, commandTimeout, "the image is pruned", func() bool { return sh.start("muster cache prune --nodes n1 $IMAGE")().Code == 0 })
 		sh.expect(`muster cache list --nodes n1 --json $IMAGE`, "[]")
 		sh.expectFailure(`muster cache warm --nodes n1 --image $IMAGE-missing`, "warm the cache")
 	})
@@ -31,9 +32,9 @@ func TestCache(t *testing.T) {
 	t.Run("a named container is pruned only on request", func(t *testing.T) {
 		sh := s.newShell(t, ordinaryUID())
 		sh.run(`srun -Q -w n2 --container-image=$IMAGE --container-name=kept touch /mark`)
-		await(t, "the container is unused", func() bool { return strings.Contains(sh.run("muster cache list kept"), "unused") })
+		poll.UntilWithin(t, commandTimeout, "the container is unused", func() bool { return strings.Contains(sh.run("muster cache list kept"), "unused") })
 		sh.run(`muster cache prune; srun -Q -w n2 --container-name=kept cat /mark`)
-		await(t, "the container is pruned", func() bool { return sh.start("muster cache prune kept")().Code == 0 })
+		poll.UntilWithin(t, commandTimeout, "the container is pruned", func() bool { return sh.start("muster cache prune kept")().Code == 0 })
 		sh.run(`srun -Q -w n2 --container-image=$IMAGE --container-name=kept sh -c 'test ! -e /mark'`)
 	})
 

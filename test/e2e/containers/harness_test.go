@@ -16,6 +16,7 @@ import (
 
 	"muster/test/framework/cluster"
 	"muster/test/framework/images"
+	"muster/test/framework/poll"
 )
 
 const (
@@ -248,21 +249,10 @@ func (sh *shell) expectFailure(line string, messages ...string) {
 	}
 }
 
-func await(t testing.TB, event string, hasHappened func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(commandTimeout)
-	for !hasHappened() {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", event)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-}
-
 // awaitFile waits until a file exists in the shell's directory.
 func (sh *shell) awaitFile(name string) {
 	sh.t.Helper()
-	await(sh.t, "the file "+name, func() bool {
+	poll.UntilWithin(sh.t, commandTimeout, "the file "+name, func() bool {
 		_, err := os.Stat(filepath.Join(sh.dir, name))
 		return err == nil
 	})

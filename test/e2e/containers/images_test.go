@@ -12,6 +12,7 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
 	"muster/test/framework/images"
+	"muster/test/framework/poll"
 )
 
 // versionLayer returns a layer whose file /version holds a text.
@@ -92,12 +93,12 @@ func TestRegistry(t *testing.T) {
 		sh.export("IMAGE", s.registry.Push(t, "killed:1", images.New(t, images.Config{}, layer)))
 		s.registry.Stall(t, layer)
 		wait := sh.start(`srun -Q -J pulling -w n1 --container-image=$IMAGE echo ran`)
-		await(t, "a partly unpacked layer", func() bool { return len(s.findInCaches("noise")) > 0 })
+		poll.UntilWithin(t, commandTimeout, "a partly unpacked layer", func() bool { return len(s.findInCaches("noise")) > 0 })
 		sh.run(`scancel --signal=KILL --name=pulling`)
 		if out := wait(); out.Code == 0 || out.Stdout != "" {
 			t.Errorf("the killed step exited with %d and printed %q", out.Code, out.Stdout)
 		}
-		await(t, "the removal of the partial layer", func() bool { return len(s.findInCaches("noise")) == 0 })
+		poll.UntilWithin(t, commandTimeout, "the removal of the partial layer", func() bool { return len(s.findInCaches("noise")) == 0 })
 		sh.expect(`srun -Q -w n1 --container-image=$IMAGE cat /noise | wc -c`, fmt.Sprint(4<<20))
 	})
 
@@ -175,7 +176,7 @@ func TestSharedCache(t *testing.T) {
 		bomb := images.Layer(t, images.Files{"/zeros": {Data: strings.Repeat("\x00", 101<<20)}})
 		sh.export("BOMB", s.registry.Push(t, "bomb:1", images.New(t, images.Config{}, bomb)))
 		sh.expectFailure(`srun -Q -w n1 --container-image=$BOMB echo ran`, "bomb:1", "cache")
-		await(t, "the removal of the partial layer", func() bool { return len(s.findInCaches("zeros")) == 0 })
+		poll.UntilWithin(t, commandTimeout, "the removal of the partial layer", func() bool { return len(s.findInCaches("zeros")) == 0 })
 		sh.expect(`srun -Q -w n1 --container-image=$IMAGE only-in-image`, "found")
 	})
 }

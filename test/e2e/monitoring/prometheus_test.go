@@ -22,6 +22,7 @@ import (
 
 	"muster/conf"
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 const (
@@ -286,14 +287,8 @@ func (h *webhook) waitFor(t *testing.T, alert string) {
 // eventually polls until check returns nil, and fails the test with its last error after timeout.
 func eventually(t *testing.T, check func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(timeout); ; time.Sleep(100 * time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
+	if err := poll.Succeeds(timeout, check); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	v1 "muster/api/v1"
+	"muster/test/framework/poll"
 )
 
 // headers are the credentials and other headers of a request.
@@ -137,7 +138,7 @@ func TestPortalToken(t *testing.T) {
 	if response.StatusCode >= 300 {
 		t.Fatalf("release: %s %s", response.Status, body)
 	}
-	await(t, "the audit record", func() bool { return strings.Contains(s.admin.run("muster", "audit"), "@portal/trusted") })
+	poll.UntilWithin(t, eventTimeout, "the audit record", func() bool { return strings.Contains(s.admin.run("muster", "audit"), "@portal/trusted") })
 
 	for line := range strings.Lines(s.admin.run("muster", "token", "list")) {
 		if strings.Contains(line, "trusted("+user+"),privileged") {

@@ -24,6 +24,7 @@ import (
 
 	"muster/ctld/rest"
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 const eventTimeout = time.Minute
@@ -133,7 +134,7 @@ func (c *client) sbatch(args ...string) string {
 // awaitState waits until squeue shows a job in a state, such as RUNNING.
 func (c *client) awaitState(id, state string) {
 	c.t.Helper()
-	await(c.t, "job "+id+" to be "+state, func() bool { return c.run("squeue", "-h", "-t", "all", "-j", id, "-o", "%T") == state })
+	poll.UntilWithin(c.t, eventTimeout, "job "+id+" to be "+state, func() bool { return c.run("squeue", "-h", "-t", "all", "-j", id, "-o", "%T") == state })
 }
 
 // newRequest returns an authenticated request for a path of the site. A body that is not a string is
@@ -259,16 +260,5 @@ func (c *client) follow(path, lastEventID string) (next func(name string) server
 		}
 		c.t.Fatalf("GET %s: the stream ended before the event %q: %v", path, name, lines.Err())
 		return event
-	}
-}
-
-func await(t *testing.T, event string, hasHappened func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(eventTimeout)
-	for !hasHappened() {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", event)
-		}
-		time.Sleep(50 * time.Millisecond)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	v1 "muster/api/v1"
+	"muster/test/framework/poll"
 )
 
 func TestJobPage(t *testing.T) {
@@ -28,7 +29,7 @@ func TestJobPage(t *testing.T) {
 	}
 
 	var telemetry v1.JobTelemetry
-	await(t, "GPU readings", func() bool {
+	poll.UntilWithin(t, eventTimeout, "GPU readings", func() bool {
 		telemetry = get[v1.JobTelemetry](user, "/api/v1/jobs/"+running+"/telemetry?node=n2")
 		return len(telemetry.Points) > 0 && telemetry.Node.GPUs[0].Percent != nil
 	})
@@ -49,7 +50,7 @@ func TestJobPage(t *testing.T) {
 	}
 
 	var array *v1.JobArray
-	await(t, "the array to end", func() bool {
+	poll.UntilWithin(t, eventTimeout, "the array to end", func() bool {
 		array = get[v1.JobPage](user, "/api/v1/jobs/"+pending).Array
 		return fmt.Sprint(array.States) == "[{COMPLETED 2} {FAILED 1}]"
 	})
@@ -71,7 +72,7 @@ func TestJobOutput(t *testing.T) {
 	user := s.admin
 	id := user.sbatch("--error=%x.err", "--job-name=train", "--wrap", "echo one; until [ -e proceed ]; do sleep 0.1; done; echo two; echo oops >&2")
 	path := "/api/v1/jobs/" + id + "/output"
-	await(t, "output", func() bool { return get[v1.JobOutput](user, path).Text == "one\n" })
+	poll.UntilWithin(t, eventTimeout, "output", func() bool { return get[v1.JobOutput](user, path).Text == "one\n" })
 
 	first := user.follow(path+"/follow", "")("output")
 	next := user.follow(path+"/follow", first.id)

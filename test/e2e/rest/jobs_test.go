@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	v1 "muster/api/v1"
+	"muster/test/framework/poll"
 )
 
 func submitJob(c *client, submission v1.JobSubmission) string {
@@ -46,7 +47,7 @@ func TestJobSubmission(t *testing.T) {
 		user.expect(http.StatusBadRequest, http.MethodPost, "/api/v1/jobs", invalid)
 	}
 
-	await(t, "the job to leave the controller's memory", func() bool { return user.run("squeue", "-h", "-t", "all") == "" })
+	poll.UntilWithin(t, eventTimeout, "the job to leave the controller's memory", func() bool { return user.run("squeue", "-h", "-t", "all") == "" })
 	list := get[v1.JobList](user, "/api/v1/jobs?q=FORM&mine=true")
 	if len(list.Jobs) != 1 {
 		t.Fatalf("got %+v, want one job", list)

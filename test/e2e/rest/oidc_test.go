@@ -22,6 +22,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 type claims map[string]any
@@ -94,7 +95,7 @@ func TestOIDC_BearerToken(t *testing.T) {
 	user.expect(503, "GET", "/api/v1/session", nil)
 	s.admin.expect(200, "GET", "/api/v1/session", nil)
 	p.isDown.Store(false)
-	await(t, "the provider's discovery", func() bool {
+	poll.UntilWithin(t, eventTimeout, "the provider's discovery", func() bool {
 		response, _ := do(t, user.newRequest(t.Context(), "GET", "/api/v1/session", nil))
 		return response.StatusCode == http.StatusOK
 	})

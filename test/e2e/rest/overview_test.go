@@ -11,6 +11,7 @@ import (
 
 	"muster/api/eventformat"
 	v1 "muster/api/v1"
+	"muster/test/framework/poll"
 )
 
 func TestOverviewTeamsAndEvents(t *testing.T) {
@@ -25,7 +26,7 @@ func TestOverviewTeamsAndEvents(t *testing.T) {
 
 	// On a slow host, the controller may reuse a summary for a few seconds.
 	var overview v1.Overview
-	await(t, "the held job in the overview", func() bool {
+	poll.UntilWithin(t, eventTimeout, "the held job in the overview", func() bool {
 		overview = get[v1.Overview](admin, "/api/v1/overview")
 		return overview.Queue.Pending == 1 && overview.Load.GPUs.Allocated == 2
 	})

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	v1 "muster/api/v1"
+	"muster/test/framework/poll"
 )
 
 func TestPlanAndIncidents(t *testing.T) {
@@ -18,7 +19,7 @@ func TestPlanAndIncidents(t *testing.T) {
 	s.admin.run("scontrol", "create", "reservation", "ReservationName=classified", "StartTime=now+50minutes", "Duration=5", "Nodes=n4", "Users="+s.admin.user)
 
 	var plan v1.Plan
-	await(t, "a planned start", func() bool {
+	poll.UntilWithin(t, eventTimeout, "a planned start", func() bool {
 		plan = get[v1.Plan](s.admin, "/api/v1/plan?horizon_minutes=60")
 		return plan.Planned == 1
 	})
@@ -41,7 +42,7 @@ func TestPlanAndIncidents(t *testing.T) {
 	// The job has no recovery options, so the fault requeues it.
 	s.Fault("n1", "xid", "--gpu", "0", "--code", "79")
 	var page v1.IncidentPage
-	await(t, "the incident", func() bool {
+	poll.UntilWithin(t, eventTimeout, "the incident", func() bool {
 		page = get[v1.IncidentPage](s.admin, "/api/v1/incidents?node=n1&job="+running)
 		return page.Total == 1 && page.Incidents[0].Outcome == "requeued"
 	})

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"muster/test/framework/poll"
+
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
@@ -175,7 +177,7 @@ func testJobSignal(t *testing.T, s *site, c *slurmWriter) {
 	})
 	id := fmt.Sprint(c.write(200, "POST", "44/job/submit", object{"script": script, "job": desc}).JobID)
 	awaitOutput := func(want string) {
-		await(t, "the output "+want, func() bool {
+		poll.UntilWithin(t, eventTimeout, "the output "+want, func() bool {
 			text, _ := os.ReadFile(output) // the file may not exist yet
 			return strings.Contains(string(text), want)
 		})

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"muster/test/framework/poll"
+
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
@@ -82,7 +84,7 @@ func newPopulatedSite(t *testing.T) *site {
 		t.Fatal(err)
 	}
 	admin.sbatch(script)
-	await(t, "the heterogeneous job to run", func() bool { return admin.run("squeue", "-h", "-n", "het", "-o", "%t") == "R\nR" })
+	poll.UntilWithin(t, eventTimeout, "the heterogeneous job to run", func() bool { return admin.run("squeue", "-h", "-n", "het", "-o", "%t") == "R\nR" })
 	return s
 }
 
@@ -317,7 +319,7 @@ func TestSlurmUpdateTimeAndPrivateData(t *testing.T) {
 	awaitUnchanged := func(list string) string {
 		path := "/slurm/v0.0.44/" + list
 		var url string
-		await(t, "unchanged "+list, func() bool {
+		poll.UntilWithin(t, eventTimeout, "unchanged "+list, func() bool {
 			url = path + "?update_time=" + admin.readSlurm(http.StatusOK, path, "last_update/number")
 			response, body := do(t, admin.newRequest(t.Context(), http.MethodGet, url, nil))
 			if list == "jobs" {

@@ -27,7 +27,6 @@ type testKey struct{}
 
 func TestScripts(t *testing.T) {
 	bin := cluster.BinDir(t)
-	t.Setenv("MUSTER_BIN", bin) // keeps each cluster from building the programs again
 	me, err := user.Current()
 	if err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 
 	"muster/internal/hostlist"
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 const (
@@ -145,12 +146,8 @@ func (j *trainingJob) submit(options ...string) {
 
 func (j *trainingJob) await(event string, hasHappened func() bool) {
 	j.t.Helper()
-	deadline := time.Now().Add(eventTimeout)
-	for !hasHappened() {
-		if time.Now().After(deadline) {
-			j.t.Fatalf("timed out waiting for %s:\n%s", event, j.command("scontrol", "show", "job"))
-		}
-		time.Sleep(100 * time.Millisecond)
+	if !poll.Happens(eventTimeout, hasHappened) {
+		j.t.Fatalf("timed out waiting for %s:\n%s", event, j.command("scontrol", "show", "job"))
 	}
 }
 

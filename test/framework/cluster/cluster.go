@@ -7,11 +7,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,39 +29,43 @@ type Cluster struct {
 }
 
 // BinDir returns the directory of the binaries under test: $MUSTER_BIN, which `make test` sets, or
-// else a fresh build in a temporary directory.
+// else the repository's bin directory, which it brings up to date once.
 func BinDir(t testing.TB) string {
 	t.Helper()
 	if dir := os.Getenv("MUSTER_BIN"); dir != "" {
 		return dir
 	}
-	dir := t.TempDir()
-	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // jobs of other users execute some of the binaries
+	dir, err := build()
+	if err != nil {
 		t.Fatal(err)
-	}
-	cmd := exec.Command("make", "-s", "-C", repoRoot(t), "build", "BIN="+dir)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("make build: %v\n%s", err, out)
 	}
 	return dir
 }
 
+// build runs make build. The lock keeps the tests of other packages from building at the same time.
+var build = sync.OnceValues(func() (string, error) {
+	root, err := repoRoot()
+	if err != nil {
+		return "", err
+	}
+	if out, err := exec.Command("flock", root, "make", "-s", "-C", root, "build").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("make build: %w\n%s", err, out)
+	}
+	return filepath.Join(root, "bin"), nil
+})
+
 // repoRoot returns the nearest directory at or above the working directory that contains go.mod.
-func repoRoot(t testing.TB) string {
-	t.Helper()
+func repoRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
-		t.Fatal(err)
+		return "", err
 	}
-	for {
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return dir
+			return dir, nil
 		}
-		if dir == filepath.Dir(dir) {
-			t.Fatal("no go.mod in the test's directory or its parents")
-		}
-		dir = filepath.Dir(dir)
 	}
+	return "", errors.New("no go.mod in the test's directory or its parents")
 }
 
 // Up starts a cluster, passing args to `muster dev up`, and stops it when the test ends. The

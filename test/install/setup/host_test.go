@@ -204,15 +204,6 @@ func wantError(t *testing.T, err error, part string) {
 	}
 }
 
-func await(t *testing.T, event string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", event)
-		}
-	}
-}
-
 // freePort returns an unused port below the ephemeral range, so that no outgoing connection takes it
 // before a daemon binds it or while the daemon restarts.
 func freePort(t *testing.T) uint16 {

@@ -11,6 +11,7 @@ import (
 
 	"muster/cmd/muster/doctor"
 	"muster/cmd/muster/setup"
+	"muster/test/framework/poll"
 )
 
 const loopback = "127.0.0.1"
@@ -73,7 +74,7 @@ func TestGrowAndFailOver(t *testing.T) {
 	wantContains(t, c1.run("muster", "conf", "history", "5"), `name = "c2"`, `name = "c3"`)
 
 	for _, h := range []*host{n1, login} {
-		await(t, h.name+" knows all controllers", func() bool {
+		poll.UntilWithin(t, patience, h.name+" knows all controllers", func() bool {
 			text, _ := os.ReadFile(h.path("certs/controllers"))
 			return len(strings.Fields(string(text))) == 3
 		})

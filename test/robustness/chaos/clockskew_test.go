@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // TestClockSkew sets the wall clock of one controller an hour ahead and of another an hour behind,
@@ -48,10 +49,8 @@ func TestClockSkew(t *testing.T) {
 		for range jobs {
 			c.MustRun(c.Dir, "sbatch", "-o", "/dev/null", "--mem=10", "--wrap", "sleep 1")
 		}
-		for deadline := time.Now().Add(time.Minute); c.MustRun(c.Dir, "squeue", "-h") != ""; time.Sleep(100 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("round %d: one-second jobs are still queued after a minute", i+1)
-			}
+		if !poll.Happens(poll.Timeout, func() bool { return c.MustRun(c.Dir, "squeue", "-h") == "" }) {
+			t.Fatalf("round %d: one-second jobs are still queued after a minute", i+1)
 		}
 	}
 	checkJobTimes(t, c, startTime, rounds*jobs)

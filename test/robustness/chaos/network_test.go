@@ -17,6 +17,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // networkRig is a cluster under network and process faults, together with the history of its
@@ -407,10 +408,8 @@ const submitInterval = 50 * time.Millisecond
 // at once.
 func (n *networkRig) checkRanOnce() error {
 	n.t.Helper()
-	for deadline := time.Now().Add(time.Minute); n.c.MustRun(n.c.Dir, "squeue", "-h", "-n", "short", "-o", "%i") != ""; time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			return errors.New("short jobs are still queued after a minute")
-		}
+	if !poll.Happens(poll.Timeout, func() bool { return n.c.MustRun(n.c.Dir, "squeue", "-h", "-n", "short", "-o", "%i") == "" }) {
+		return errors.New("short jobs are still queued after a minute")
 	}
 	text, err := os.ReadFile(n.proofFile)
 	must(n.t, err)

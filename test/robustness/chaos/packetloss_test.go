@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // multiHostCluster is a cluster in which each daemon has its own network namespace.
@@ -102,7 +103,7 @@ func (m *multiHostCluster) start() {
 		m.startDaemon(m.dir, n, musterd, "noded", "--name", n, "--certs", certs("compute", n), "--controllers", all, "--data", m.path(n), "--socket", m.path(n+".sock"))
 	}
 	m.startDaemon(m.dir, "login", musterd, "noded", "--login", "--name", "login", "--certs", certs("login", "login"), "--controllers", all, "--socket", m.socket)
-	m.waitFor("all nodes are idle", func() bool {
+	poll.UntilWithin(m.t, 2*time.Minute, "all nodes are idle", func() bool {
 		out, ok := m.runCommand("sinfo", "-h", "-N", "-t", "idle", "-o", "%N")
 		return ok && len(strings.Fields(out)) == len(m.nodes)
 	})
@@ -127,18 +128,9 @@ func (m *multiHostCluster) runCommand(program string, args ...string) (string, b
 	return strings.TrimSpace(string(out)), err == nil
 }
 
-func (m *multiHostCluster) waitFor(condition string, ok func() bool) {
-	m.t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(100 * time.Millisecond) { // polling: commands offer no event to wait for
-		if time.Now().After(deadline) {
-			m.t.Fatalf("timed out after two minutes waiting until %s", condition)
-		}
-	}
-}
-
 func (m *multiHostCluster) waitForLeader() (name string) {
 	m.t.Helper()
-	m.waitFor("a leader is elected", func() bool {
+	poll.UntilWithin(m.t, 2*time.Minute, "a leader is elected", func() bool {
 		out, hasLeader := m.runCommand("scontrol", "ping")
 		_, rest, _ := strings.Cut(out, "(primary) at ")
 		name, _, _ = strings.Cut(rest, " ")
@@ -229,7 +221,7 @@ func (m *multiHostCluster) submitJobs(stop <-chan struct{}) {
 // checkRanOnce waits for the queue to drain, then checks that each acknowledged job ran exactly
 // once and that no node is marked down.
 func (m *multiHostCluster) checkRanOnce() error {
-	m.waitFor("the queue is empty", func() bool {
+	poll.UntilWithin(m.t, 2*time.Minute, "the queue is empty", func() bool {
 		out, ok := m.runCommand("squeue", "-h")
 		return ok && out == ""
 	})

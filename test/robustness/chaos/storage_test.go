@@ -14,17 +14,8 @@ import (
 
 	"muster/accounting/ledger"
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
-
-// waitUntil fails the test unless done reports true within two minutes.
-func waitUntil(t *testing.T, event string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", event)
-		}
-	}
-}
 
 func controllerLog(c *cluster.Cluster, name string) string {
 	log, _ := os.ReadFile(filepath.Join(c.Dir, "log", name+".log"))
@@ -71,7 +62,7 @@ func TestDamagedLedger(t *testing.T) {
 				must(t, os.WriteFile(path, damage(intact), 0o600))
 				logged := len(controllerLog(c, "c1"))
 				c.Muster("dev", "start", "--dir", c.Dir, "ctld/c1") // does not become ready without its ledger
-				waitUntil(t, "the damaged file is named", func() bool { return strings.Contains(controllerLog(c, "c1")[logged:], path) })
+				poll.UntilWithin(t, 2*time.Minute, "the damaged file is named", func() bool { return strings.Contains(controllerLog(c, "c1")[logged:], path) })
 				// A lone controller recovers by itself if the damage hit no record.
 				if o := sacct(); o.Stdout != want {
 					if size > 1 || o.Code == 0 || !strings.Contains(o.Stderr, filepath.Base(path)) || !strings.Contains(o.Stderr, "accept-loss") {
@@ -86,20 +77,20 @@ func TestDamagedLedger(t *testing.T) {
 						supplyBackup(t, c, backup, filepath.Join(dir, "damaged", filepath.Base(path)))
 					}
 				}
-				waitUntil(t, "c1 has its records", func() bool { return strings.Contains(controllerLog(c, "c1")[logged:], "ledger has caught up") })
+				poll.UntilWithin(t, 2*time.Minute, "c1 has its records", func() bool { return strings.Contains(controllerLog(c, "c1")[logged:], "ledger has caught up") })
 				if o := sacct(); o.Code != 0 || !strings.HasPrefix(o.Stdout, want) || strings.Contains(o.Stdout, "viktim") {
 					t.Fatalf("damage %d: sacct after the repair: %+v", i, o)
 				}
 			}
 			if size == 3 { // only the repaired ledger is left to copy from
 				want := sacct().Stdout
-				waitUntil(t, "c1 has replayed its log and written all records", func() bool { return hasAllRecords(t, dir, uint64(200*len(ids))) })
+				poll.UntilWithin(t, 2*time.Minute, "c1 has replayed its log and written all records", func() bool { return hasAllRecords(t, dir, uint64(200*len(ids))) })
 				for _, name := range []string{"c2", "c3"} {
 					c.Kill("ctld/" + name)
 					must(t, os.RemoveAll(filepath.Join(c.Dir, dataDir(name), "ledger")))
 				}
 				c.Start("")
-				waitUntil(t, "sacct is complete", func() bool { return sacct().Stdout == want })
+				poll.UntilWithin(t, 2*time.Minute, "sacct is complete", func() bool { return sacct().Stdout == want })
 			}
 		})
 	}
@@ -150,7 +141,7 @@ func TestPoisonEntry(t *testing.T) {
 	go func() {
 		poisoned <- c.Run(t.Context(), c.Dir, "", "sbatch", "-H", "-J", "poison-panic", "--wrap", "true")
 	}()
-	waitUntil(t, "the leader stops", func() bool { return strings.Contains(controllerLog(c, leader), "controller shutting down") })
+	poll.UntilWithin(t, 2*time.Minute, "the leader stops", func() bool { return strings.Contains(controllerLog(c, leader), "controller shutting down") })
 	for _, want := range []string{"kinds=Submit", "injectCrash", "skip-entry"} {
 		if !strings.Contains(controllerLog(c, leader), want) {
 			t.Errorf("the leader's log lacks %q", want)

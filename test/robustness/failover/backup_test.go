@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // TestRestoreFromBackup backs up a cluster with jobs in various states, lets it continue, and then
@@ -27,7 +28,7 @@ func TestRestoreFromBackup(t *testing.T) {
 	requeue := sbatch("--requeue", "--wrap", "sleep 600")
 	noRequeue := sbatch("--no-requeue", "--wrap", "sleep 600")
 	held := sbatch("-H", "--wrap", "echo of the backup")
-	waitFor(t, "two jobs are running and one has completed", func() bool {
+	poll.Until(t, "two jobs are running and one has completed", func() bool {
 		return strings.Count(c.MustRun(c.Dir, "squeue", "-h", "-t", "R", "-o", "%i"), "\n") == 2 && jobStates(c)[done] == "COMPLETED"
 	})
 	file := filepath.Join(dir, "backup")
@@ -74,7 +75,7 @@ func TestRestoreFromBackup(t *testing.T) {
 		t.Errorf("the first job after the restore has ID %s; want it far above %s", id, later)
 	}
 	c.Muster("dev", "start", "--dir", c.Dir, "node/n1")
-	waitFor(t, "the requeued job runs", func() bool { return jobStates(c)[requeue] == "RUNNING" })
+	poll.Until(t, "the requeued job runs", func() bool { return jobStates(c)[requeue] == "RUNNING" })
 }
 
 // TestRestoreFromBackup_NodeWithNewerTerm checks that a node accepts the restored controller even
@@ -91,7 +92,7 @@ func TestRestoreFromBackup_NodeWithNewerTerm(t *testing.T) {
 	c.MustRun(c.Dir, "muster", "backup", "--certs", filepath.Join(c.Dir, "ctld", "c1", "certs"), file)
 	runControllersCmd(t, c, "transfer")
 	c.MustRun(c.Dir, "scontrol", "release", held)
-	waitFor(t, "the job has completed once", func() bool { return jobStates(c)[held] == "COMPLETED" })
+	poll.Until(t, "the job has completed once", func() bool { return jobStates(c)[held] == "COMPLETED" })
 	for _, name := range []string{"ctld/c1", "ctld/c2", "ctld/c3"} {
 		c.Kill(name)
 	}
@@ -102,7 +103,7 @@ func TestRestoreFromBackup_NodeWithNewerTerm(t *testing.T) {
 	startDaemon(t, c, "c1", "ctld", "--name", "c1", "--data", filepath.Join(restored, "data"), "--certs", filepath.Join(restored, "certs"),
 		"--config", filepath.Join(restored, "cluster.toml"), "--allow-root")
 	c.MustRun(c.Dir, "scontrol", "release", held)
-	waitFor(t, "the job has completed", func() bool { return jobStates(c)[held] == "COMPLETED" })
+	poll.Until(t, "the job has completed", func() bool { return jobStates(c)[held] == "COMPLETED" })
 }
 
 // jobStates returns the state of each job in sacct, by job ID.

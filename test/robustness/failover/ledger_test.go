@@ -10,6 +10,7 @@ import (
 	"muster/accounting/ledger"
 	"muster/job"
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // checkLedgersMatch kills the named controllers and reads their ledgers from disk. The ledgers
@@ -46,7 +47,7 @@ func checkLedgersMatch(t *testing.T, ctx context.Context, c *cluster.Cluster, id
 		}
 		c.MustRun(c.Dir, "squeue") // waits for a new leader
 		// A controller that is always killed while it replays its log would never write the records.
-		waitFor(t, "all controllers are at the same log index", func() bool { return allAtSameIndex(t, c) })
+		poll.Until(t, "all controllers are at the same log index", func() bool { return allAtSameIndex(t, c) })
 		if ctx.Err() != nil {
 			t.Fatalf("ledgers of %v: %d jobs missing, checksums equal: %t: %+v", names, missing, same, sums)
 		}

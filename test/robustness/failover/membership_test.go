@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // freePort returns an unused loopback port.
@@ -129,7 +130,7 @@ func TestMembership_NonVoter(t *testing.T) {
 		t.Fatalf("role of c3 = %q, want a non-voter", r)
 	}
 	id := submit(t, c)
-	waitFor(t, "all controllers have the job", func() bool { return allAtSameIndex(t, c) })
+	poll.Until(t, "all controllers have the job", func() bool { return allAtSameIndex(t, c) })
 	c.Kill("ctld/c1")
 	// One voter out of two is no quorum, and c3 does not count.
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -162,7 +163,7 @@ func TestMembership_ReplaceAfterTornLog(t *testing.T) {
 	}
 	c.Muster("dev", "start", "--dir", c.Dir, "ctld/"+victim)
 	log := filepath.Join(c.Dir, "log", victim+".log")
-	waitFor(t, "the controller logs how to recover", func() bool {
+	poll.Until(t, "the controller logs how to recover", func() bool {
 		text, _ := os.ReadFile(log)
 		return strings.Contains(string(text), "muster controllers replace")
 	})
@@ -172,7 +173,7 @@ func TestMembership_ReplaceAfterTornLog(t *testing.T) {
 	c.Start("ctld/" + victim)
 	runControllersCmd(t, c, "replace", victim)
 	ids = append(ids, submit(t, c))
-	waitFor(t, victim+" is a voter again", func() bool { return controllerRole(t, c, victim) == "follower" })
+	poll.Until(t, victim+" is a voter again", func() bool { return controllerRole(t, c, victim) == "follower" })
 	for _, id := range ids {
 		if !isAccounted(c, id) {
 			t.Errorf("job %s is missing from sacct", id)
@@ -186,7 +187,7 @@ func TestMembership_ReplaceAfterTornLog(t *testing.T) {
 func TestMembership_RecoverFromQuorumLoss(t *testing.T) {
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "1", "--cpus", "8")
 	id := submit(t, c)
-	waitFor(t, "all controllers have the job", func() bool { return allAtSameIndex(t, c) })
+	poll.Until(t, "all controllers have the job", func() bool { return allAtSameIndex(t, c) })
 	data := filepath.Join(c.Dir, "ctld", "c1", "data")
 	recovery := []string{"controllers", "recover", "--data", data, "--config", filepath.Join(c.Dir, "cluster.toml")}
 	c.Kill("ctld/c1")
@@ -245,15 +246,4 @@ func controllerAddress(t *testing.T, c *cluster.Cluster, name string) string {
 	_, rest, _ = strings.Cut(rest, "port = ")
 	port, _, _ := strings.Cut(rest, "\n")
 	return "127.0.0.1:" + strings.TrimSpace(port)
-}
-
-// waitFor polls ok for up to a minute and fails the test if it never returns true. condition
-// describes it in the failure message.
-func waitFor(t *testing.T, condition string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out after a minute waiting until %s", condition)
-		}
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // attacker holds a copy of a daemon's certificate and key.
@@ -75,11 +76,11 @@ func TestStolenControllerKey(t *testing.T) {
 	c.MustRun(c.Dir, "muster", "certs", "revoke", "--role", "controller", "c3")
 	ids := []string{submit(t, c)}
 	for _, name := range []string{"c1", "c2"} {
-		waitFor(t, name+" rejects the stolen key", func() bool { return !stolen.isAccepted(controllerAddress(t, c, name)) })
+		poll.Until(t, name+" rejects the stolen key", func() bool { return !stolen.isAccepted(controllerAddress(t, c, name)) })
 	}
-	waitFor(t, "n1 and the login host have the revocation", func() bool { return hasRevocation(c, "noded/n1", "c3") && hasRevocation(c, "login", "c3") })
+	poll.Until(t, "n1 and the login host have the revocation", func() bool { return hasRevocation(c, "noded/n1", "c3") && hasRevocation(c, "login", "c3") })
 	c.Start("noded/n2")
-	waitFor(t, "the restarted node has the revocation", func() bool { return hasRevocation(c, "noded/n2", "c3") })
+	poll.Until(t, "the restarted node has the revocation", func() bool { return hasRevocation(c, "noded/n2", "c3") })
 	c.MustRun(c.Dir, "muster", "certs", "issue", "--renew", "--ca", filepath.Join(c.Dir, "ca"), "--role", "controller", "--name", "c3", "--out", certs)
 	if err := os.RemoveAll(filepath.Join(c.Dir, "ctld", "c3", "data")); err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // BenchmarkTakeover repeatedly kills the leader and measures how long an sbatch issued immediately
@@ -65,7 +66,7 @@ func TestInteractiveJobsSurviveFailover(t *testing.T) {
 	} {
 		running.Go(func() { outputs[i] = c.Run(ctx, c.Dir, "", command[0], command[1:]...) })
 	}
-	waitFor(t, "all three jobs are running", func() bool { return len(strings.Fields(c.MustRun(c.Dir, "squeue", "-h", "-t", "R", "-o", "%i"))) == 3 })
+	poll.Until(t, "all three jobs are running", func() bool { return len(strings.Fields(c.MustRun(c.Dir, "squeue", "-h", "-t", "R", "-o", "%i"))) == 3 })
 	for range 3 {
 		c.Kill("ctld/" + c.Leader())
 		submit(t, c)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // daemonBinaries lists the binaries that an upgrade replaces.
@@ -77,7 +78,7 @@ func TestRollingUpgrade(t *testing.T) {
 	for range 8 {
 		b.submit("upgraded")
 	}
-	waitFor(t, "eight jobs are running", func() bool { return strings.Count(b.c.MustRun(b.dir, "squeue", "-h", "-t", "R"), "\n") == 8 })
+	poll.Until(t, "eight jobs are running", func() bool { return strings.Count(b.c.MustRun(b.dir, "squeue", "-h", "-t", "R"), "\n") == 8 })
 	installBinaries(t, newBin, bin)
 	for _, daemon := range []string{"ctld/1", "noded/n1", "ctld/2", "noded/n2", "ctld/3", "noded/n3", "noded/n4"} {
 		b.c.Kill(daemon)
@@ -95,5 +96,5 @@ func TestRollingUpgrade(t *testing.T) {
 	b.openGate("upgraded")
 	b.drainAndVerify()
 	checkFirstAttemptsOnly(t, b)
-	waitFor(t, "all controllers are at the same log index", func() bool { return allAtSameIndex(t, b.c) })
+	poll.Until(t, "all controllers are at the same log index", func() bool { return allAtSameIndex(t, b.c) })
 }
