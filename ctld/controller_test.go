@@ -21,6 +21,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/ctld/leader/task"
 	"muster/ctld/nodeconn"
 	"muster/internal/clock"
 	"muster/internal/wire"
@@ -601,7 +602,7 @@ func TestLeader_BootstrapsConfig(t *testing.T) {
 	if c := leader.Snapshot().Cluster(); c == nil || c.Name != "test" {
 		t.Fatalf("got configuration %+v, want the one from the cluster file", c)
 	}
-	if !leader.proposeInternal(t.Context(), "a test", &state.Tick{}) {
+	if leader.taskEnv().Propose(t.Context(), "a test", &state.Tick{}) != task.Applied {
 		t.Error("the leader failed to commit a command")
 	}
 }

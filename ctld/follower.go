@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"muster/api/pb"
 	"muster/ctld/diagnoses"
+	"muster/internal/retry"
 	"muster/job"
 )
 
@@ -62,7 +62,7 @@ func (c *Controller) waitToReconnect(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 	case <-c.store.LeaderChanged():
-	case <-c.clock.After(reconnectDelay + rand.N(reconnectDelay)):
+	case <-c.clock.After(retry.Jitter(reconnectDelay)):
 	}
 }
 

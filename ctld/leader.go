@@ -24,6 +24,7 @@ import (
 	"muster/ctld/leader/repair"
 	"muster/ctld/leader/schedule"
 	"muster/ctld/leader/straggler"
+	"muster/ctld/leader/task"
 	"muster/ctld/nodeconn"
 	"muster/ctld/store"
 	"muster/event"
@@ -51,7 +52,11 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		c.log.Error("failed to apply the cluster file as the initial configuration", "err", err)
 	}
 	// If there was an outage, the loops must see it in their first snapshot.
-	c.proposeInternal(ctx, "start of term", &state.Tick{})
+	env := c.taskEnv()
+	env.Propose(ctx, "start of term", &state.Tick{})
+	isApplied := func(ctx context.Context, purpose string, cmds ...state.Command) bool {
+		return env.Propose(ctx, purpose, cmds...) == task.Applied
+	}
 	l := &leader{
 		ctx:  ctx,
 		term: term,
@@ -63,59 +68,14 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 			Clock:       c.clock,
 			Controllers: c.members.Addresses(),
 		}),
-		history: c.ledger.NewLeader(c.guard, c.proposeInternal, func() int { return len(c.members.List()) }),
+		history: c.ledger.NewLeader(c.guard, isApplied, func() int { return len(c.members.List()) }),
 	}
 	l.attachNode = guardAttach(c.guard, func(hello *pb.Hello, out nodeconn.Outbox) nodeconn.Receiver {
 		return l.dispatcher.Attach(hello, out)
 	})
-	scheduler := &schedule.Scheduler{
-		Core:       c,
-		Clock:      c.clock,
-		Log:        c.log,
-		Guard:      c.guard,
-		Propose:    c.proposeInternal,
-		Publish:    func(plan *sched.Plan) { c.diagnoses.Publish(plan, c.store.Snapshot().IsPending) },
-		OnCPUTime:  c.metrics.ObserveCycleCPU,
-		OnCycle:    c.metrics.ObserveCycle,
-		RecordDir:  c.cfg.Cycles,
-		KeepCycles: c.cfg.KeepCycles,
-	}
-	runner := &periodic.Runner{Core: c, Clock: c.clock, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
-	monitor := &liveness.Monitor{Core: c, Nodes: l.dispatcher, Clock: c.clock, Log: c.log, Propose: c.proposeInternal}
-	mailer := &mail.Sender{Core: c, Clock: c.clock, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
-	programs := &prolog.Runner{Core: c, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
-	tests := &healthtest.Runner{Core: c, Log: c.log, Envelope: c.internalEnvelope}
-	healthChecks := &healthcheck.Runner{Core: c, Nodes: l.dispatcher, Propose: c.proposeInternal}
-	preflights := &preflight.Runner{Core: c, Log: c.log, Guard: c.guard, Check: l.dispatcher.Preflight, Propose: c.proposeInternal}
-	hangs := &hang.Detector{Core: c, Nodes: l.dispatcher, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
-	stragglers := &straggler.Detector{Core: c, Clock: c.clock, Propose: c.proposeInternal}
-	repairs := &repair.Runner{Core: c, Log: c.log, Guard: c.guard, Nodes: l.dispatcher, Propose: c.proposeInternal}
-	powerSaving := c.newPowerRunner(scheduler.NeededNodes)
-
-	var loops sync.WaitGroup
-	for _, receiver := range event.Receivers() {
-		sender := &notify.Sender{Receiver: receiver, Core: c, Clock: c.clock, Log: c.log, Propose: c.proposeInternal}
-		loops.Go(func() { c.guard.Restart(ctx, "alert sender", sender.Run) })
-	}
-	for name, loop := range map[string]func(context.Context){
-		"dispatcher":            l.dispatcher.Run,
-		"scheduling cycle":      scheduler.Run,
-		"periodic tasks":        runner.Run,
-		"priority update":       runner.RunPriorities,
-		"heartbeat monitor":     monitor.WatchHeartbeats,
-		"configuration monitor": monitor.WatchConfig,
-		"history tasks":         l.history.Run,
-		"mail sender":           mailer.Run,
-		"prologs and epilogs":   programs.Run,
-		"health tests":          tests.Run,
-		"health check program":  healthChecks.Run,
-		"preflight checks":      preflights.Run,
-		"hang detection":        hangs.Run,
-		"straggler detection":   stragglers.Run,
-		"repairs":               repairs.Run,
-		"power saving":          powerSaving.Run,
-	} {
-		loops.Go(func() { c.guard.Restart(ctx, name, loop) })
+	var tasks sync.WaitGroup
+	for name, loop := range c.leaderTasks(env, l) {
+		tasks.Go(func() { env.Run(ctx, name, loop) })
 	}
 	c.leader.Store(l)
 	c.nodes.SetLeader(l.attachNode)
@@ -123,20 +83,64 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	<-ctx.Done()
 	c.leader.Store(nil)
 	c.nodes.SetLeader(nil)
-	loops.Wait()
+	tasks.Wait()
 	c.log.Info("no longer the leader", "term", term)
 }
 
-// newPowerRunner returns the power saving loop of one term.
-func (c *Controller) newPowerRunner(needed power.NeededFunc) *power.Runner {
+// taskEnv returns the environment of the leader's tasks.
+func (c *Controller) taskEnv() *task.Env {
+	return &task.Env{Core: c, Clock: c.clock, Log: c.log, Guard: c.guard, Commit: c.commitInternal, Metrics: c.metrics}
+}
+
+// leaderTasks returns the tasks of one term by name. The names are values of a metric label.
+func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(context.Context) {
+	scheduler := &schedule.Scheduler{
+		Core:  c,
+		Clock: c.clock,
+		Log:   c.log,
+		Guard: c.guard,
+		Propose: func(ctx context.Context, purpose string, cmds ...state.Command) bool {
+			return env.Propose(ctx, purpose, cmds...) != task.Uncommitted // the next cycle sees what was rejected
+		},
+		Publish:    func(plan *sched.Plan) { c.diagnoses.Publish(plan, c.store.Snapshot().IsPending) },
+		OnCPUTime:  c.metrics.ObserveCycleCPU,
+		OnCycle:    c.metrics.ObserveCycle,
+		RecordDir:  c.cfg.Cycles,
+		KeepCycles: c.cfg.KeepCycles,
+	}
+	timers := &periodic.Runner{Env: env, Signal: c.Signal}
+	monitor := &liveness.Monitor{Env: env, Nodes: l.dispatcher}
+	tasks := map[string]func(context.Context){
+		"dispatcher":            l.dispatcher.Run,
+		"scheduling cycle":      scheduler.Run,
+		"periodic tasks":        timers.Run,
+		"priority update":       timers.RunPriorities,
+		"heartbeat monitor":     monitor.WatchHeartbeats,
+		"configuration monitor": monitor.WatchConfig,
+		"history tasks":         l.history.Run,
+		"mail sender":           (&mail.Sender{Env: env}).Run,
+		"prologs and epilogs":   (&prolog.Runner{Env: env}).Run,
+		"health tests":          (&healthtest.Runner{Env: env, Jobs: c, Envelope: c.internalEnvelope}).Run,
+		"health check program":  (&healthcheck.Runner{Env: env, Nodes: l.dispatcher}).Run,
+		"preflight checks":      (&preflight.Runner{Env: env, Check: l.dispatcher.Preflight}).Run,
+		"hang detection":        (&hang.Detector{Env: env, Nodes: l.dispatcher}).Run,
+		"straggler detection":   (&straggler.Detector{Env: env, Live: c.Live}).Run,
+		"repairs":               (&repair.Runner{Env: env, Nodes: l.dispatcher}).Run,
+		"power saving":          c.newPowerRunner(env, scheduler.NeededNodes).Run,
+	}
+	for _, receiver := range event.Receivers() {
+		tasks["alerts to "+receiver.String()] = (&notify.Sender{Env: env, Receiver: receiver}).Run
+	}
+	return tasks
+}
+
+// newPowerRunner returns the power saving task of one term.
+func (c *Controller) newPowerRunner(env *task.Env, needed power.NeededFunc) *power.Runner {
 	return &power.Runner{
-		Core:        c,
-		Log:         c.log,
-		Guard:       c.guard,
+		Env:         env,
 		Dir:         filepath.Join(c.cfg.Data, "power"),
 		Controllers: c.members.Addresses,
 		Needed:      needed,
-		Propose:     c.proposeInternal,
 		NewToken: func() (string, []byte, error) {
 			text, _, hash, err := c.Authority().NewJoinToken(string(identity.Compute))
 			return text, hash, err
@@ -177,27 +181,14 @@ func (c *Controller) internalEnvelope(cmd state.Command) state.Envelope {
 	return state.NewEnvelope(cmd, state.Actor{Host: c.cfg.Name}, state.RequestID{})
 }
 
-// proposeInternal commits commands from the leader's loops and reports whether they
-// were committed. Commands that the state machine rejects are only logged. purpose
-// describes the commands in log messages.
-func (c *Controller) proposeInternal(ctx context.Context, purpose string, cmds ...state.Command) bool {
+// commitInternal commits commands that the controller issues on its own behalf.
+func (c *Controller) commitInternal(ctx context.Context, cmds ...state.Command) ([]state.Result, error) {
 	envelopes := make([]state.Envelope, len(cmds))
 	for i, cmd := range cmds {
 		envelopes[i] = c.internalEnvelope(cmd)
 	}
 	results, _, err := c.store.ProposeAll(ctx, envelopes)
-	if err != nil {
-		if ctx.Err() == nil {
-			c.log.Warn("failed to commit commands", "purpose", purpose, "err", err)
-		}
-		return false
-	}
-	for _, r := range results {
-		if r.Code != state.OK {
-			c.log.Debug("command rejected by the state machine", "purpose", purpose, "reason", r.Text)
-		}
-	}
-	return true
+	return results, err
 }
 
 // dispatchCore adapts the store to dispatch.Core.

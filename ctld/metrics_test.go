@@ -89,7 +89,7 @@ func TestMetrics_SameOnAllControllers(t *testing.T) {
 	)
 
 	reason := "test"
-	leader.proposeInternal(t.Context(), "test", &state.UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
+	leader.taskEnv().Propose(t.Context(), "test", &state.UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
 	tc.waitForSeries(`muster_nodes{state="draining"} 1`, `muster_cpus{state="free"} 0`, `slurm_nodes_draining 1`, `slurm_nodes_drained 0`)
 
 	n1.finish(tc, id, 3)
@@ -150,7 +150,7 @@ func TestWeb_ServiceDiscovery(t *testing.T) {
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()
-	leader.proposeInternal(t.Context(), "test", &state.NodeRegister{
+	leader.taskEnv().Propose(t.Context(), "test", &state.NodeRegister{
 		Name: "n2", BootID: "boot", Address: []string{"n2", "2001:db8::2"}, MetricsPort: 6821,
 	})
 	for path, want := range map[string]string{

@@ -5,11 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"strings"
 	"sync"
 	"time"
+
+	"muster/internal/retry"
 
 	"google.golang.org/grpc/credentials"
 )
@@ -59,7 +60,7 @@ func (b *rejectionBackoff) record(isRejected bool) {
 		return
 	}
 	b.pause = min(max(2*b.pause, minRejectionPause), maxRejectionPause)
-	b.until = time.Now().Add(b.pause/2 + rand.N(b.pause))
+	b.until = time.Now().Add(retry.Jitter(b.pause))
 }
 
 // confirmedCredentials are client credentials whose handshake ends only when the server has accepted

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -17,6 +16,7 @@ import (
 	"muster/api/slurm"
 	"muster/cmd/muster/cmdline"
 	"muster/event"
+	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -144,7 +144,7 @@ func (s *eventStream) run(ctx context.Context, q api.EventQuery) error {
 				s.warn(err)
 			}
 			reachable = false
-			time.Sleep(followRetryDelay + rand.N(followRetryDelay))
+			time.Sleep(retry.Jitter(followRetryDelay))
 			continue
 		}
 		reachable = true

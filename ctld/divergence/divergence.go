@@ -10,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"muster/ctld/peers"
 	"muster/ctld/store"
 	"muster/internal/clock"
+	"muster/internal/retry"
 	"muster/state"
 )
 
@@ -41,7 +41,7 @@ func (c *Checker) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.Clock.After(checkInterval/2 + rand.N(checkInterval)):
+		case <-c.Clock.After(retry.Jitter(checkInterval)):
 		}
 		marks := c.Store.SampleHashes()
 		if len(c.Members.Pool.Names()) == 0 || len(marks) == 0 {

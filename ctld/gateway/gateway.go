@@ -9,12 +9,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"time"
 
 	"muster/api"
 	"muster/ctld/flowcontrol"
+	"muster/internal/retry"
 	"muster/internal/wire"
 )
 
@@ -80,9 +80,7 @@ func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) er
 		if end.Err.Kind != api.ErrUnavailable || isDelivered || time.Since(start) > retryTimeout {
 			return end, end.Err
 		}
-		select {
-		case <-time.After(retryDelay/2 + rand.N(retryDelay)):
-		case <-ctx.Done():
+		if !retry.Wait(ctx, retryDelay) {
 			return end, end.Err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"muster/accounting/ledger"
 	"muster/api"
 	"muster/api/pb"
+	"muster/internal/retry"
 	"muster/state"
 )
 
@@ -58,7 +59,8 @@ func (l *Ledger) catchUp(ctx context.Context, snap *state.Snapshot) error {
 	first, _ := snap.OutboxRange()
 	l.cfg.Log.Warn("ledger is missing records; fetching them from other controllers", "from", l.Last()+1, "through", first-1)
 	restorer := &restorer{ledger: l}
-	for backoff := minFetchBackoff; ; backoff = min(2*backoff, maxFetchBackoff) {
+	backoff := retry.Backoff{Min: minFetchBackoff, Max: maxFetchBackoff}
+	for {
 		// The outbox moves on while the log is replayed, and an accepted loss must cover it all.
 		first, _ = l.cfg.Core.Snapshot().OutboxRange()
 		before := l.Last()
@@ -70,9 +72,9 @@ func (l *Ledger) catchUp(ctx context.Context, snap *state.Snapshot) error {
 			l.cfg.Log.Info("ledger has caught up", "through", l.Last())
 			return nil
 		case l.Last() > before:
-			backoff = minFetchBackoff
+			backoff.Reset()
 		}
-		if !l.sleep(ctx, backoff+rand.N(backoff)) {
+		if !l.sleep(ctx, backoff.Next()) {
 			return nil
 		}
 	}

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os/exec"
 	"time"
 
 	"muster/accounting/jobcomp"
 	"muster/accounting/ledger"
+	"muster/internal/retry"
 	"muster/internal/siteprogram"
 	"muster/job"
 	"muster/state"
@@ -34,7 +34,7 @@ const (
 func (l *Leader) completionProgramLoop(ctx context.Context) {
 	grown := l.ledger.Watch()
 	defer l.ledger.Unwatch(grown)
-	backoff := minProgramBackoff
+	backoff := retry.Backoff{Min: minProgramBackoff, Max: maxProgramBackoff}
 	for ctx.Err() == nil {
 		snap := l.ledger.cfg.Core.Snapshot()
 		program := snap.Cluster().Policy.CompletionProgram
@@ -56,14 +56,14 @@ func (l *Leader) completionProgramLoop(ctx context.Context) {
 		case program != "" && next <= l.ledger.Last():
 			through, err := l.deliverBatch(ctx, program, next)
 			if err == nil && l.propose(ctx, "advance job completion cursor", &state.SetJobCompCursor{Next: through + 1}) {
-				backoff = minProgramBackoff
+				backoff.Reset()
 				continue
 			}
+			delay := backoff.Next()
 			if err != nil && ctx.Err() == nil {
-				l.ledger.cfg.Log.Error("job completion program failed; will retry with the same jobs", "program", program, "backoff", backoff, "err", err)
+				l.ledger.cfg.Log.Error("job completion program failed; will retry with the same jobs", "program", program, "backoff", delay, "err", err)
 			}
-			l.ledger.sleep(ctx, backoff+time.Duration(rand.Int64N(int64(backoff))))
-			backoff = min(2*backoff, maxProgramBackoff)
+			l.ledger.sleep(ctx, delay)
 			continue
 		}
 		select {

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"time"
 
 	"muster/accounting/ledger"
 	"muster/api"
+	"muster/internal/retry"
 )
 
 // scrubInterval is the mean time between two verifications of all ledger files.
@@ -32,7 +32,7 @@ func (l *Ledger) onDamage(e *ledger.DamageError) {
 
 // scrubLoop verifies the ledger files at start and then periodically, until ctx is done.
 func (l *Ledger) scrubLoop(ctx context.Context) error {
-	for more := true; more; more = l.sleep(ctx, scrubInterval/2+rand.N(scrubInterval)) {
+	for more := true; more; more = l.sleep(ctx, retry.Jitter(scrubInterval)) {
 		err := l.file.Verify(ctx)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, ledger.ErrIncomplete) { // onDamage logs damage
 			l.cfg.Log.Error("failed to verify the ledger", "err", err)
@@ -46,8 +46,9 @@ func (l *Ledger) scrubLoop(ctx context.Context) error {
 func (l *Ledger) repairLoop(ctx context.Context) error {
 	restorer := &restorer{ledger: l}
 	fill := func(dst *ledger.Ledger, through uint64) error { return restorer.restore(ctx, dst, through) }
-	for backoff := minFetchBackoff; ; backoff = min(2*backoff, maxFetchBackoff) {
-		var retry <-chan time.Time
+	backoff := retry.Backoff{Min: minFetchBackoff, Max: maxFetchBackoff}
+	for {
+		var again <-chan time.Time
 		if l.file.Err() != nil {
 			err := l.file.Repair(fill)
 			wake(l.writeNow) // Last may have decreased
@@ -57,7 +58,7 @@ func (l *Ledger) repairLoop(ctx context.Context) error {
 				l.cfg.Log.Info("ledger files are consistent again", "through", l.Last())
 				wake(l.rollNow)
 			case errors.Is(err, ledger.ErrIncomplete):
-				retry = l.cfg.Clock.After(backoff + rand.N(backoff))
+				again = l.cfg.Clock.After(backoff.Next())
 			default:
 				return fmt.Errorf("repair ledger: %w", err)
 			}
@@ -65,9 +66,9 @@ func (l *Ledger) repairLoop(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-retry:
+		case <-again:
 		case <-l.repairNow:
-			backoff = minFetchBackoff
+			backoff.Reset()
 		}
 	}
 }

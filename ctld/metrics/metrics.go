@@ -32,6 +32,9 @@ type Recorder struct {
 	commitDuration prometheus.Histogram
 	schedulerCPU   prometheus.Counter
 	damagedFiles   *prometheus.CounterVec
+	taskDuration   *prometheus.SummaryVec
+	taskErrors     *prometheus.CounterVec
+	taskSuccess    *prometheus.GaugeVec
 	jobs           *jobCounters
 	health         *healthCounters
 	incidents      *incidentCounters
@@ -76,6 +79,18 @@ func New(guard *panics.Guard, since job.Time) *Recorder {
 			Name: "muster_damaged_files_total",
 			Help: "Times that a ledger file, blob pack or snapshot was found damaged, by file name.",
 		}, []string{"file"}),
+		taskDuration: factory.NewSummaryVec(prometheus.SummaryOpts{
+			Name: "muster_leader_task_seconds",
+			Help: "Duration of the passes of the leader's tasks.",
+		}, []string{"task"}),
+		taskErrors: factory.NewCounterVec(prometheus.CounterOpts{
+			Name: "muster_leader_task_errors_total",
+			Help: "Errors of the leader's tasks, such as failed commits and panics.",
+		}, []string{"task"}),
+		taskSuccess: factory.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "muster_leader_task_last_success_timestamp_seconds",
+			Help: "When a task last finished a pass without an error while this controller was the leader.",
+		}, []string{"task"}),
 	}
 	factory.NewCounterFunc(prometheus.CounterOpts{
 		Name: "muster_panics_total",
@@ -92,6 +107,17 @@ func (r *Recorder) CountSnapshotFailures(count func() uint64) {
 		Help: "Raft snapshots that could not be written or read back.",
 	}, func() float64 { return float64(count()) })
 }
+
+// ObserveTaskPass implements task.Metrics.
+func (r *Recorder) ObserveTaskPass(task string, elapsed time.Duration, succeeded bool) {
+	r.taskDuration.WithLabelValues(task).Observe(elapsed.Seconds())
+	if succeeded {
+		r.taskSuccess.WithLabelValues(task).SetToCurrentTime()
+	}
+}
+
+// CountTaskError implements task.Metrics.
+func (r *Recorder) CountTaskError(task string) { r.taskErrors.WithLabelValues(task).Inc() }
 
 // Counters returns a copy of the sdiag counters.
 func (r *Recorder) Counters() service.Counters {

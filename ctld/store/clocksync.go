@@ -3,9 +3,10 @@ package store
 import (
 	"context"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"time"
+
+	"muster/internal/retry"
 )
 
 const (
@@ -65,10 +66,7 @@ func (s *Store) awaitClocks(ctx context.Context) {
 			return
 		}
 		s.cfg.SampleClocks(ctx)
-		select {
-		case <-ctx.Done():
-		case <-time.After(clockRetryDelay + rand.N(clockRetryDelay)):
-		}
+		retry.Wait(ctx, clockRetryDelay)
 	}
 }
 

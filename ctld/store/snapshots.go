@@ -3,12 +3,12 @@ package store
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"muster/internal/retry"
 	"muster/job"
 	"muster/state"
 )
@@ -99,7 +99,7 @@ func (s *Store) snapshotLoop(ctx context.Context) {
 		}
 		if err := s.Compact(); err != nil && ctx.Err() == nil {
 			s.cfg.Log.Error("failed to take Raft snapshot; will retry", "err", err)
-			sleepJittered(ctx, 10*time.Second)
+			retry.Wait(ctx, 10*time.Second)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func (s *Store) fetchMissing(ctx context.Context) {
 				break
 			}
 			s.cfg.Log.Warn("failed to fetch missing script or environment", "hash", h, "attempt", try, "err", err)
-			sleepJittered(ctx, time.Duration(try)*time.Second)
+			retry.Wait(ctx, time.Duration(try)*time.Second)
 		}
 	}
 }
@@ -198,14 +198,4 @@ func (s *Store) fetch(ctx context.Context, h job.Hash) ([]byte, error) {
 		return nil, errors.New("blob from another controller does not match the requested hash")
 	}
 	return data, s.blobs.put(state.Blob{Hash: h, Data: data})
-}
-
-// sleepJittered sleeps for between d/2 and 3d/2, or until ctx is done.
-func sleepJittered(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d/2 + rand.N(d))
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
 }

@@ -2,11 +2,12 @@ package panics
 
 import (
 	"context"
-	"math/rand/v2"
 	"time"
+
+	"muster/internal/retry"
 )
 
-// Bounds on the delay before Restart calls a loop again. Jitter adds up to a quarter.
+// Bounds on the delay before Restart calls a loop again.
 const (
 	minRestartDelay = 50 * time.Millisecond
 	maxRestartDelay = 5 * time.Second
@@ -24,20 +25,17 @@ func (g *Guard) Do(unit string, f func(), attrs ...any) (ok bool) {
 // canceled. The delay doubles while panics follow each other closely. loop must rebuild its caches
 // when it starts.
 func (g *Guard) Restart(ctx context.Context, unit string, loop func(context.Context)) {
-	delay := minRestartDelay
+	backoff := retry.Backoff{Min: minRestartDelay, Max: maxRestartDelay}
 	for {
 		start := time.Now()
 		if g.Do(unit, func() { loop(ctx) }) {
 			return
 		}
 		if time.Since(start) > 2*maxRestartDelay {
-			delay = minRestartDelay
+			backoff.Reset()
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return
-		case <-time.After(delay + rand.N(delay/4)):
 		}
-		delay = min(2*delay, maxRestartDelay)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/user"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/conf"
+	"muster/internal/retry"
 	"muster/internal/wire"
 )
 
@@ -31,11 +31,12 @@ const (
 // permanentError marks an error that retry returns at once.
 type permanentError struct{ error }
 
-// retry calls try until it succeeds, returns a permanentError or ctx ends. If ctx ends, it returns
+// keepTrying calls try until it succeeds, returns a permanentError or ctx ends. If ctx ends, it returns
 // the last error from before that point, if any, which is more informative than a timeout.
-func retry(ctx context.Context, maxBackoff time.Duration, try func() error) error {
+func keepTrying(ctx context.Context, maxBackoff time.Duration, try func() error) error {
 	var last error
-	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	backoff := retry.Backoff{Min: initialBackoff, Max: maxBackoff}
+	for {
 		err := try()
 		if err == nil {
 			return nil
@@ -46,9 +47,7 @@ func retry(ctx context.Context, maxBackoff time.Duration, try func() error) erro
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		select {
-		case <-time.After(backoff/2 + rand.N(backoff)):
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return last
 		}
 	}
@@ -121,7 +120,7 @@ func (c *controllerClient) isRejected(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	rejected := false
-	_ = retry(ctx, maxPollBackoff, func() error {
+	_ = keepTrying(ctx, maxPollBackoff, func() error {
 		err := c.invoke(ctx, api.MethodPing, nil, nil)
 		if _, isResponse := errors.AsType[*api.Error](err); err == nil || isResponse {
 			return nil
@@ -139,7 +138,7 @@ func (c *controllerClient) isRejected(ctx context.Context) bool {
 // activeConfig returns the cluster's configuration. It waits for a leader that has one.
 func (c *controllerClient) activeConfig(ctx context.Context) (*conf.File, error) {
 	var reply api.ConfigReply
-	err := retry(ctx, maxPollBackoff, func() error {
+	err := keepTrying(ctx, maxPollBackoff, func() error {
 		if err := c.invoke(ctx, api.MethodConfig, nil, &reply); err != nil {
 			return classify(err)
 		}

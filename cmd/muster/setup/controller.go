@@ -56,7 +56,7 @@ func (h *Host) joinController(ctx context.Context, m member, s settings, o *Join
 		return nil
 	}
 	var status api.PingReply
-	err = retry(ctx, maxPollBackoff, func() error {
+	err = keepTrying(ctx, maxPollBackoff, func() error {
 		if err := client.invoke(ctx, api.MethodControllers, &api.ControllersRequest{Verb: api.VerbActivate, Name: o.Name}, nil); err != nil {
 			return classify(err)
 		}
@@ -92,7 +92,7 @@ func (h *Host) enroll(ctx context.Context, client *controllerClient, o *JoinOpti
 		HTTPPort: o.HTTPPort,
 		HasData:  hasData(h.Layout.controllerData(file, o.Name)),
 	}
-	err = retry(ctx, maxPollBackoff, func() error { return classify(client.invoke(ctx, api.MethodControllers, request, nil)) })
+	err = keepTrying(ctx, maxPollBackoff, func() error { return classify(client.invoke(ctx, api.MethodControllers, request, nil)) })
 	if err != nil {
 		return nil, err
 	}

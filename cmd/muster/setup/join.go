@@ -289,7 +289,7 @@ const rebootGrace = 8 * time.Second
 func (h *Host) requestCertificate(ctx context.Context, o *JoinOptions, request api.JoinRequest) (reply *api.JoinReply, authority []byte, err error) {
 	start := time.Now()
 	announced := false
-	err = retry(ctx, maxJoinBackoff, func() error {
+	err = keepTrying(ctx, maxJoinBackoff, func() error {
 		var failures []error
 		for _, address := range o.Controllers {
 			reply, authority, err = rpc.Join(ctx, o.Token, address, request)

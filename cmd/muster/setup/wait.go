@@ -28,7 +28,7 @@ func isListening(socket string) bool {
 
 // awaitLeader waits until the agent of m reaches a leader.
 func awaitLeader(ctx context.Context, m member) error {
-	return retry(ctx, maxPollBackoff, func() error {
+	return keepTrying(ctx, maxPollBackoff, func() error {
 		var status api.PingReply
 		err := invokeAgent(m.socket, api.MethodPing, nil, &status)
 		apiErr, isResponse := errors.AsType[*api.Error](err)
@@ -54,7 +54,7 @@ func (h *Host) awaitNode(ctx context.Context, m member, after time.Time) error {
 	boot := time.Now().Add(-time.Duration(uptime.Nano()))
 	earliest := max(job.NewTime(after), job.NewTime(boot))
 	var node api.NodeRecord
-	err := retry(ctx, maxPollBackoff, func() error {
+	err := keepTrying(ctx, maxPollBackoff, func() error {
 		var list api.NodeList
 		if err := invokeAgent(m.socket, api.MethodNodes, &api.NodeQuery{Names: []string{m.id.Name}}, &list); err != nil {
 			return err

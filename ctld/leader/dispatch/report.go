@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"muster/ctld/nodecmd"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -148,7 +148,7 @@ func (d *Dispatcher) retryTimer() <-chan time.Time {
 	defer d.mu.Unlock()
 	for _, s := range d.sessions {
 		if s.needsRetry || len(s.held) > 0 || s.deferredHealth != nil {
-			return d.cfg.Clock.After(100*time.Millisecond + rand.N(100*time.Millisecond))
+			return d.cfg.Clock.After(retry.Jitter(150 * time.Millisecond))
 		}
 	}
 	return nil

@@ -7,14 +7,13 @@ package hang
 
 import (
 	"context"
-	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"muster/api/pb"
+	"muster/ctld/leader/task"
 	"muster/ctld/nodecmd"
-	"muster/internal/panics"
+	"muster/internal/retry"
 	"muster/job"
 	"muster/state"
 )
@@ -35,13 +34,6 @@ const (
 	maxInitialGrace = 30 * time.Second
 )
 
-// Core is the part of the controller that a Detector uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-	Changed(*state.Snapshot) <-chan struct{}
-	Now() job.Time
-}
-
 // Nodes is the part of the dispatcher that a Detector uses.
 type Nodes interface {
 	nodecmd.Sender
@@ -50,58 +42,47 @@ type Nodes interface {
 
 // Detector watches the jobs with a hang timeout during one term of leadership.
 type Detector struct {
-	Core  Core
+	Env   *task.Env
 	Nodes Nodes
-	Log   *slog.Logger
-	Guard *panics.Guard
-	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
 
 // Run watches each job while it must make progress, until ctx is canceled.
 func (d *Detector) Run(ctx context.Context) {
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // also after a panic
-	type watcher struct {
-		run  state.Run
-		stop context.CancelFunc
-	}
-	watchers := map[job.ID]watcher{}
-	snap := d.Core.Snapshot()
-	update := func(id job.ID) {
-		if w, ok := watchers[id]; ok {
-			if snap.WatchedJob(w.run) != nil {
-				return
-			}
-			w.stop()
-			delete(watchers, id)
-		}
-		j := snap.Job(id)
-		if j == nil || !j.ExpectsProgress() {
-			return
-		}
-		run := state.RunOf(j)
-		watchCtx, stop := context.WithCancel(ctx)
-		watchers[id] = watcher{run, stop}
-		workers.Go(func() { d.Guard.Restart(watchCtx, "hang detection", func(ctx context.Context) { d.watch(ctx, run) }) })
-	}
-	for j := range snap.AllocatedJobs() {
-		update(j.ID)
-	}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-d.Core.Changed(snap):
-		}
-		previous := snap
-		snap = d.Core.Snapshot()
+	workers := task.NewWorkers[state.Run](d.Env, "hang detection")
+	unwatched := map[state.Run]bool{}
+	workers.OnChange(ctx, func(snap, previous *state.Snapshot) {
 		for id := range snap.DiffJobs(previous) {
-			update(id)
+			if run, ok := watchedRun(previous, id); ok && snap.WatchedJob(run) == nil {
+				workers.Cancel(run)
+				delete(unwatched, run)
+			}
+			if run, ok := watchedRun(snap, id); ok && (previous == nil || previous.WatchedJob(run) == nil) {
+				unwatched[run] = true
+			}
 		}
+		for run := range unwatched {
+			if workers.IsBusy(run) {
+				continue // the job has resumed before the watch from before its suspension has returned
+			}
+			delete(unwatched, run)
+			workers.Start(run, func(ctx context.Context) state.Command {
+				d.Env.Guard.Restart(ctx, "hang detection", func(ctx context.Context) { d.watch(ctx, run) })
+				return nil
+			})
+		}
+	})
+}
+
+// watchedRun returns the run of a job that must make progress in snap, which may be nil.
+func watchedRun(snap *state.Snapshot, id job.ID) (state.Run, bool) {
+	if snap == nil {
+		return state.Run{}, false
 	}
+	j := snap.Job(id)
+	if j == nil || !j.ExpectsProgress() {
+		return state.Run{}, false
+	}
+	return state.RunOf(j), true
 }
 
 // watch checks a run repeatedly until ctx is canceled.
@@ -109,14 +90,12 @@ func (d *Detector) watch(ctx context.Context, run state.Run) {
 	started := time.Now()
 	for {
 		delay := retryDelay
-		if j := d.Core.Snapshot().WatchedJob(run); j != nil {
+		if j := d.Env.Core.Snapshot().WatchedJob(run); j != nil {
 			grace := min(time.Duration(j.Request.Recovery.HangTimeout)*time.Second, maxInitialGrace)
 			delay = d.check(ctx, j, grace-time.Since(started))
 		}
-		select {
-		case <-ctx.Done():
+		if !d.Env.Sleep(ctx, delay+minDelay+retry.Jitter(minDelay)) {
 			return
-		case <-time.After(delay + minDelay + rand.N(minDelay)):
 		}
 	}
 }
@@ -127,9 +106,9 @@ func (d *Detector) check(ctx context.Context, j *job.Job, grace time.Duration) t
 	run := state.RunOf(j)
 	nodes := workerNames(j)
 	query := nodecmd.Progress(&pb.ProgressQuery{Attempt: toAttempt(j), Generation: run.Generation})
-	now := d.Core.Now()
+	now := d.Env.Core.Now()
 	replies := askAll(ctx, d.Nodes, nodes, responseTimeout, query)
-	snap := d.Core.Snapshot()
+	snap := d.Env.Core.Snapshot()
 	views := make([]nodeProgress, len(nodes))
 	for i, name := range nodes {
 		n := snap.NodeByName(name)
@@ -145,7 +124,7 @@ func (d *Detector) check(ctx context.Context, j *job.Job, grace time.Duration) t
 		return 0
 	}
 	if v.firstAge > 0 && !j.Alloc.HasProgressed {
-		d.Propose(ctx, "first progress", &state.FirstProgress{Run: run, At: now.Add(-v.firstAge)})
+		d.Env.Propose(ctx, "first progress", &state.FirstProgress{Run: run, At: now.Add(-v.firstAge)})
 	}
 	switch {
 	case v.remaining <= 0:

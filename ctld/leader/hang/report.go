@@ -29,7 +29,7 @@ type reply = nodecmd.Reply[*pb.Inspection]
 // reportHang collects the inspections of a hung job, asks a node to save them for the job's user, and
 // interrupts the job.
 func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastProgress job.Time) {
-	snap := d.Core.Snapshot()
+	snap := d.Env.Core.Snapshot()
 	settings := &snap.Cluster().Recovery
 	timeout := responseTimeout + nodeWorkTimeout
 	if settings.StackDumpProgram != "" {
@@ -43,14 +43,14 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 		Attempt: toAttempt(j), Program: settings.StackDumpProgram, TimeoutS: settings.StackDumpTimeout, Privileged: settings.StackDumpPrivileged,
 	}))
 	run := state.RunOf(j)
-	snap = d.Core.Snapshot()
+	snap = d.Env.Core.Snapshot()
 	j = snap.WatchedJob(run)
 	if j == nil || ctx.Err() != nil {
 		return
 	}
 	evidence := describeTimeout(&j.Request.Recovery, v) + describeSuspects(nodes, replies)
 	summary := fmt.Sprintf("job %d is hung: %s; %s", j.ID, evidence, snap.HangResponse(j))
-	d.Log.Warn("job is hung", "job", j.ID, "attempt", j.Attempt, "evidence", evidence)
+	d.Env.Log.Warn("job is hung", "job", j.ID, "attempt", j.Attempt, "evidence", evidence)
 	report := &pb.HangReport{Attempt: toAttempt(j), Summary: summary, Text: formatReport(summary, nodes, replies)}
 	// Any node can save the report, but only the script's node can write to the job's output.
 	writer := nodes[:min(len(nodes), 1)]
@@ -59,10 +59,10 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 	}
 	for _, saved := range askAll(ctx, d.Nodes, writer, responseTimeout+nodeWorkTimeout, nodecmd.SaveHangReport(report)) {
 		if saved.Err != nil {
-			d.Log.Warn("failed to save hang report", "job", j.ID, "err", saved.Err)
+			d.Env.Log.Warn("failed to save hang report", "job", j.ID, "err", saved.Err)
 		}
 	}
-	d.Propose(ctx, "hang", &state.ReportHang{Run: run, Evidence: evidence, LastProgress: lastProgress})
+	d.Env.Propose(ctx, "hang", &state.ReportHang{Run: run, Evidence: evidence, LastProgress: lastProgress})
 }
 
 // describeTimeout returns a phrase such as "no output for 30s".

@@ -8,11 +8,11 @@ package healthcheck
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"muster/api/pb"
 	"muster/conf/settings"
+	"muster/ctld/leader/task"
 	"muster/ctld/nodecmd"
 	"muster/job"
 	"muster/partition"
@@ -25,12 +25,6 @@ const (
 	responseTimeout = 5 * time.Second
 )
 
-// Core is the part of the controller that a Runner uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-	Now() job.Time // state time
-}
-
 // Nodes sends commands to node daemons.
 type Nodes interface {
 	nodecmd.Sender
@@ -40,63 +34,41 @@ type Nodes interface {
 
 // Runner schedules the HealthCheckProgram during one term of leadership.
 type Runner struct {
-	Core  Core
+	Env   *task.Env
 	Nodes Nodes
-	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
 
 // Run starts the runs that are due, once a second, until ctx is canceled.
 func (r *Runner) Run(ctx context.Context) {
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // also after a panic
-	tick := time.NewTicker(tickInterval)
-	defer tick.Stop()
-	var starting sync.Map // IDs of the nodes whose first run is in progress
-	previous := r.Core.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		snap := r.Core.Snapshot()
-		now := r.Core.Now()
-		if snap.Cluster() == nil {
-			continue
-		}
+	starting := task.NewWorkers[job.NodeID](r.Env, "health check")
+	previous := r.Env.Core.Now()
+	starting.Every(ctx, tickInterval, func(snap, _ *state.Snapshot) {
+		now := r.Env.Core.Now()
 		config := &snap.Cluster().Programs.HealthCheck
 		for n := range snap.Nodes() {
 			switch {
 			case n.Flags&partition.NodeNotResponding != 0 || n.IsOff():
 			case n.HealthCheckPending:
-				if _, running := starting.LoadOrStore(n.ID, true); !running {
-					workers.Go(func() {
-						defer starting.Delete(n.ID)
-						r.runAtStart(ctx, config, n)
-					})
-				}
+				starting.Start(n.ID, func(ctx context.Context) state.Command { return r.runAtStart(ctx, config, n) })
 			case isDue(config, n.ID, previous, now) && matchesState(config.States, n, snap.NodeUse(n.ID)):
 				r.Nodes.PostCommand(n.Name, nodecmd.RunHealthCheck().Message)
 			}
 		}
 		previous = now
-	}
+	})
 }
 
-// runAtStart runs the program on a node whose daemon has started, and then admits the node. If the
-// node does not respond, the next tick retries.
-func (r *Runner) runAtStart(ctx context.Context, config *settings.HealthCheck, n *partition.Node) {
+// runAtStart runs the program on a node whose daemon has started, and returns the command that admits
+// the node. It returns nil if the node does not respond.
+func (r *Runner) runAtStart(ctx context.Context, config *settings.HealthCheck, n *partition.Node) state.Command {
 	if config.RunsAtStart(true) { // otherwise it has been disabled since the node registered
 		runCtx, cancel := context.WithTimeout(ctx, time.Duration(config.Timeout)*time.Second+responseTimeout)
 		defer cancel()
 		if _, err := nodecmd.RunHealthCheck().Send(runCtx, r.Nodes, n.Name); err != nil {
-			return
+			return nil
 		}
 	}
-	r.Propose(ctx, "health check", &state.HealthCheckExit{Node: n.ID, Started: n.Started})
+	return &state.HealthCheckExit{Node: n.ID, Started: n.Started}
 }
 
 // isDue reports whether a periodic run of a node falls into the time span (previous, now].

@@ -8,9 +8,9 @@ package healthtest
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
+	"muster/ctld/leader/task"
 	"muster/ctld/testjob"
 	"muster/job"
 	"muster/sched"
@@ -20,18 +20,16 @@ import (
 // tickInterval is how often a Runner looks for tests to start or cancel.
 const tickInterval = 500 * time.Millisecond
 
-// Core is the part of the controller that a Runner uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-	Now() job.Time // state time
+// Jobs submits jobs and explains why they wait.
+type Jobs interface {
 	Diagnosis(job.ID) (sched.Diagnosis, bool)
 	Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error)
 }
 
 // Runner starts and cancels health tests during one term of leadership.
 type Runner struct {
-	Core Core
-	Log  *slog.Logger
+	Env  *task.Env
+	Jobs Jobs
 	// Envelope wraps a command that the controller issues on its own behalf.
 	Envelope func(state.Command) state.Envelope
 
@@ -41,27 +39,18 @@ type Runner struct {
 // Run starts and cancels tests until ctx is canceled. While no tests are configured, it does not
 // read the job table and proposes nothing.
 func (r *Runner) Run(ctx context.Context) {
-	tick := time.NewTicker(tickInterval)
-	defer tick.Stop()
 	r.tracked = nil // a panic may have left it inconsistent
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			r.reconcile(ctx)
-		}
-	}
+	r.Env.Every(ctx, tickInterval, func(_, _ *state.Snapshot) { r.reconcile(ctx) })
 }
 
 // reconcile proposes the submissions and cancellations that are due.
 func (r *Runner) reconcile(ctx context.Context) {
-	snap := r.Core.Snapshot()
+	snap := r.Env.Core.Snapshot()
 	hasTests := snap.Cluster() != nil && len(snap.Cluster().Health.Tests) > 0
 	if !hasTests && r.tracked == nil {
 		return
 	}
-	now := r.Core.Now()
+	now := r.Env.Core.Now()
 	if r.tracked == nil {
 		r.tracked = newTracker(now)
 	}
@@ -70,7 +59,7 @@ func (r *Runner) reconcile(ctx context.Context) {
 		r.tracked = nil
 		return
 	}
-	for _, cmd := range newPlan(r.tracked, r.Core.Diagnosis, r.Log, now).commands(ctx) {
+	for _, cmd := range newPlan(r.tracked, r.Jobs.Diagnosis, r.Env.Log, now).commands(ctx) {
 		r.propose(ctx, cmd, now)
 	}
 }
@@ -82,12 +71,12 @@ func (r *Runner) propose(ctx context.Context, cmd state.Command, now job.Time) {
 	if isSubmit {
 		blobs = append(blobs, testjob.Script())
 	}
-	result, _, err := r.Core.Propose(ctx, r.Envelope(cmd), blobs...)
+	result, _, err := r.Jobs.Propose(ctx, r.Envelope(cmd), blobs...)
 	if !isSubmit || ctx.Err() != nil {
 		return // a cancellation is repeated for as long as it is needed
 	}
 	request := &submit.Jobs[0].Request
-	log := r.Log.With("test", request.HealthTest.Name, "nodes", request.Placement.Nodes, "trigger", request.HealthTest.Trigger.String())
+	log := r.Env.Log.With("test", request.HealthTest.Name, "nodes", request.Placement.Nodes, "trigger", request.HealthTest.Trigger.String())
 	if err != nil || result.Code != state.OK {
 		log.Warn("failed to submit a health test", "reason", result.Text, "err", err)
 		r.tracked.postponeJob(request, now)

@@ -14,6 +14,7 @@ import (
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/reservations"
+	"muster/ctld/leader/task"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
@@ -72,7 +73,7 @@ func (f *fixture) Diagnosis(id job.ID) (sched.Diagnosis, bool) {
 // failOver replaces the runner, as a new leader does.
 func (f *fixture) failOver() {
 	envelope := func(c state.Command) state.Envelope { return state.NewEnvelope(c, state.Actor{}, state.RequestID{}) }
-	f.runner = &Runner{Core: f, Log: slog.New(slog.DiscardHandler), Envelope: envelope}
+	f.runner = &Runner{Env: &task.Env{Core: f, Log: slog.New(slog.DiscardHandler)}, Jobs: f, Envelope: envelope}
 }
 
 func (f *fixture) schedule() {

@@ -16,30 +16,22 @@ const configAckTimeout = 3 * time.Second
 // the mark once they do, until ctx is canceled. The delay before marking is harmless, because on a
 // node's stream the configuration always precedes the launches made under it.
 func (m *Monitor) WatchConfig(ctx context.Context) {
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
-	serial := m.Core.Snapshot().Configuration().Serial
-	changedAt := m.Clock.Now()
+	serial := m.Env.Core.Snapshot().Configuration().Serial
+	changedAt := m.Env.Clock.Now()
 	initialSerial := serial
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		snap := m.Core.Snapshot()
+	m.Env.Every(ctx, checkInterval, func(snap, _ *state.Snapshot) {
 		if current := snap.Configuration().Serial; current != serial {
 			serial = current
-			changedAt = m.Clock.Now()
+			changedAt = m.Env.Clock.Now()
 		}
-		timedOut := m.Clock.Now().Sub(changedAt) > configAckTimeout
+		timedOut := m.Env.Clock.Now().Sub(changedAt) > configAckTimeout
 		cmd := configStatusCommand(snap, m.Nodes.ConfigSerial, timedOut, timedOut && serial != initialSerial)
 		if cmd == nil {
-			continue
+			return
 		}
-		m.Log.Warn("node configuration status changed", "serial", serial, "stale", len(cmd.Stale), "current", len(cmd.Current))
-		m.Propose(ctx, "node configuration status", cmd)
-	}
+		m.Env.Log.Warn("node configuration status changed", "serial", serial, "stale", len(cmd.Stale), "current", len(cmd.Current))
+		m.Env.Propose(ctx, "node configuration status", cmd)
+	})
 }
 
 // configStatusCommand returns the command that updates the nodes' stale marks, or nil if none

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"muster/ctld/leader/task"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -86,10 +87,10 @@ func (m *Monitor) revokeLeases(ctx context.Context, sv *survey) {
 		if !revoked {
 			continue
 		}
-		m.Log.Warn("node lease expired; removing the node from its leased jobs", "node", lease.node.Name, "silent", lease.silence, "lease_s", lease.seconds)
+		m.Env.Log.Warn("node lease expired; removing the node from its leased jobs", "node", lease.node.Name, "silent", lease.silence, "lease_s", lease.seconds)
 		expiry := &state.NodeUnresponsive{Nodes: []job.NodeID{lease.node.ID}, SilentMS: []uint64{uint64(lease.silence.Milliseconds())}, ExpiredLease: lease.seconds}
-		if m.Propose(ctx, "lease expiry", expiry) {
-			m.Nodes.RestoreLease(lease.node.Name, m.Core.Snapshot().Index())
+		if m.Env.Propose(ctx, "lease expiry", expiry) != task.Uncommitted {
+			m.Nodes.RestoreLease(lease.node.Name, m.Env.Core.Snapshot().Index())
 		}
 	}
 }

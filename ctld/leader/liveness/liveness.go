@@ -8,11 +8,10 @@ package liveness
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 	"time"
 
-	"muster/internal/clock"
+	"muster/ctld/leader/task"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -30,11 +29,6 @@ const (
 	// massOutageFactor multiplies the timeouts for nodes in a mass outage.
 	massOutageFactor = 10
 )
-
-// Core is the part of the controller that a Monitor uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-}
 
 // Nodes provides the leader's view of the node daemons. dispatch.Dispatcher implements it.
 type Nodes interface {
@@ -56,32 +50,17 @@ type Nodes interface {
 
 // Monitor watches the nodes during one term of leadership.
 type Monitor struct {
-	Core  Core
+	Env   *task.Env
 	Nodes Nodes
-	Clock clock.Clock
-	Log   *slog.Logger
-	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
 
 // WatchHeartbeats marks nodes as not responding, responding again or down, and revokes expired
 // leases, until ctx is canceled.
 func (m *Monitor) WatchHeartbeats(ctx context.Context) {
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		snap := m.Core.Snapshot()
+	m.Env.Every(ctx, checkInterval, func(snap, _ *state.Snapshot) {
 		c := snap.Cluster()
-		if c == nil {
-			continue
-		}
 		sv := survey{unresponsiveAfter: time.Duration(c.Timers.NotRespondingTimeout) * time.Second, downAfter: time.Duration(c.Timers.NodeTimeout) * time.Second}
-		now := m.Clock.Now()
+		now := m.Env.Clock.Now()
 		for n := range snap.Nodes() {
 			silence := now.Sub(m.Nodes.LastHeard(n.Name))
 			sv.add(n, silence)
@@ -91,11 +70,11 @@ func (m *Monitor) WatchHeartbeats(ctx context.Context) {
 			sv.checkLeases(snap, n, silence, m.Nodes.RevokedLease(n.Name))
 		}
 		if list := sv.commands(); len(list) > 0 {
-			m.Log.Warn("node liveness changed", "unresponsive", len(sv.toMark), "recovered", len(sv.toClear), "down", len(sv.nodesToSetDown()))
-			m.Propose(ctx, "node liveness", list...)
+			m.Env.Log.Warn("node liveness changed", "unresponsive", len(sv.toMark), "recovered", len(sv.toClear), "down", len(sv.nodesToSetDown()))
+			m.Env.Propose(ctx, "node liveness", list...)
 		}
 		m.revokeLeases(ctx, &sv)
-	}
+	})
 }
 
 // survey classifies the nodes by how long they have been silent, for one pass of the monitor.

@@ -7,12 +7,9 @@ package mail
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
-	"muster/internal/clock"
-	"muster/internal/panics"
-	"muster/job"
+	"muster/ctld/leader/task"
 	"muster/state"
 )
 
@@ -25,21 +22,9 @@ const (
 	limitCheckInterval = time.Second
 )
 
-// Core is the part of the controller that a Sender uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-	Changed(*state.Snapshot) <-chan struct{}
-	Now() job.Time // state time
-}
-
 // Sender sends mails during one term of leadership.
 type Sender struct {
-	Core  Core
-	Clock clock.Clock
-	Log   *slog.Logger
-	Guard *panics.Guard
-	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
+	Env *task.Env
 	// Deliver sends one mail. If nil, the configured mail program is run.
 	Deliver func(ctx context.Context, m *Message) error
 
@@ -66,12 +51,12 @@ func (s *Sender) Run(ctx context.Context) {
 		go func() {
 			defer func() { exited <- struct{}{} }()
 			for m := range work {
-				s.Guard.Do("mail delivery", func() { s.send(ctx, &m) })
+				s.Env.Guard.Do("mail delivery", func() { s.send(ctx, &m) })
 				done <- m.number
 			}
 		}()
 	}
-	s.Guard.Restart(ctx, "mail queue", func(ctx context.Context) { s.loop(ctx, work, done) })
+	s.Env.Guard.Restart(ctx, "mail queue", func(ctx context.Context) { s.loop(ctx, work, done) })
 	close(work)
 	for running := numWorkers; running > 0; {
 		select {
@@ -92,9 +77,9 @@ type queuedMail struct {
 func (s *Sender) loop(ctx context.Context, work chan<- queuedMail, done <-chan uint64) {
 	inProgress := map[uint64]bool{} // being sent, or sent but still in the state
 	watcher := limitWatcher{}
-	limitCheck := s.Clock.After(limitCheckInterval)
+	limitCheck := s.Env.Clock.After(limitCheckInterval)
 	for {
-		snap := s.Core.Snapshot()
+		snap := s.Env.Core.Snapshot()
 		s.logDropped(snap)
 		next := s.nextMail(snap, inProgress)
 		var out chan<- queuedMail // nil, and thus never ready, if there is nothing to send
@@ -110,11 +95,13 @@ func (s *Sender) loop(ctx context.Context, work chan<- queuedMail, done <-chan u
 			s.sent = append(s.sent, n)
 			s.commitSent(ctx, done, inProgress)
 		case <-limitCheck:
-			s.commitSent(ctx, done, inProgress)
-			if list := watcher.dueEvents(snap, s.Core.Now()); len(list) > 0 {
-				s.Propose(ctx, "time limit mails", &state.QueueLimitMail{List: list})
-			}
-			limitCheck = s.Clock.After(limitCheckInterval)
+			s.Env.Measure(ctx, func() {
+				s.commitSent(ctx, done, inProgress)
+				if list := watcher.dueEvents(snap, s.Env.Core.Now()); len(list) > 0 {
+					s.Env.Propose(ctx, "time limit mails", &state.QueueLimitMail{List: list})
+				}
+			})
+			limitCheck = s.Env.Clock.After(limitCheckInterval)
 		case <-s.changedIfIdle(snap, out != nil):
 		}
 	}
@@ -125,7 +112,7 @@ func (s *Sender) changedIfIdle(snap *state.Snapshot, busy bool) <-chan struct{} 
 	if busy {
 		return nil
 	}
-	return s.Core.Changed(snap)
+	return s.Env.Core.Changed(snap)
 }
 
 // nextMail returns the oldest mail that is not in progress. Its number is 0 if there is none. A
@@ -136,7 +123,7 @@ func (s *Sender) nextMail(snap *state.Snapshot, inProgress map[uint64]bool) queu
 			continue
 		}
 		next := queuedMail{number: n}
-		if s.Guard.Do("mail composition", func() { next.message = *compose(snap.Cluster(), e) }) {
+		if s.Env.Guard.Do("mail composition", func() { next.message = *compose(snap.Cluster(), e) }) {
 			return next
 		}
 		inProgress[n] = true
@@ -156,7 +143,7 @@ func (s *Sender) commitSent(ctx context.Context, done <-chan uint64, inProgress 
 			more = false
 		}
 	}
-	if len(s.sent) == 0 || !s.Propose(ctx, "sent mails", &state.AckMail{Numbers: s.sent}) {
+	if len(s.sent) == 0 || s.Env.Propose(ctx, "sent mails", &state.AckMail{Numbers: s.sent}) != task.Applied {
 		return
 	}
 	for _, n := range s.sent {
@@ -170,14 +157,14 @@ func (s *Sender) send(ctx context.Context, m *queuedMail) {
 	runCtx, cancel := context.WithTimeout(ctx, programTimeout)
 	defer cancel()
 	if err := s.Deliver(runCtx, &m.message); err != nil && ctx.Err() == nil {
-		s.Log.Error("failed to send mail", "to", m.message.To, "subject", m.message.Subject, "program", m.message.Program, "err", err)
+		s.Env.Log.Error("failed to send mail", "to", m.message.To, "subject", m.message.Subject, "program", m.message.Program, "err", err)
 	}
 }
 
 // logDropped logs any mails newly dropped because the queue was full.
 func (s *Sender) logDropped(snap *state.Snapshot) {
 	if n := snap.DroppedMails(); n > s.dropped {
-		s.Log.Error("mail queue overflowed; check whether the mail program hangs", "dropped", n-s.dropped)
+		s.Env.Log.Error("mail queue overflowed; check whether the mail program hangs", "dropped", n-s.dropped)
 		s.dropped = n
 	}
 }

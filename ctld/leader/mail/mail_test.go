@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"muster/conf/settings"
+	"muster/ctld/leader/task"
 	"muster/internal/clock"
 	"muster/internal/panics"
 	"muster/job"
@@ -77,16 +78,15 @@ func (c *fakeCore) Changed(r *state.Snapshot) <-chan struct{} {
 	return c.changed
 }
 
-func (c *fakeCore) propose(_ context.Context, _ string, list ...state.Command) bool {
+func (c *fakeCore) commit(_ context.Context, list ...state.Command) ([]state.Result, error) {
 	c.mu.Lock()
 	c.proposals++
 	fail := c.failProposals
 	c.mu.Unlock()
 	if fail {
-		return false
+		return nil, errors.New("no quorum")
 	}
-	c.apply(list...)
-	return true
+	return c.apply(list...), nil
 }
 
 // queueMails queues n mails by submitting and cancelling n jobs.
@@ -126,15 +126,13 @@ func (c *fakeCore) waitFor(condition string, ok func() bool) {
 
 // startSender runs s in the background. stop cancels it and waits for it to exit.
 func startSender(c *fakeCore, s *Sender) (stop func()) {
-	s.Core = c
-	s.Propose = c.propose
-	if s.Clock == nil {
-		s.Clock = clock.NewFake(time.Unix(1_700_000_000, 0))
+	if s.Env == nil {
+		s.Env = &task.Env{Clock: clock.NewFake(time.Unix(1_700_000_000, 0))}
 	}
-	if s.Log == nil {
-		s.Log = slog.New(slog.DiscardHandler)
-	}
-	s.Guard = panics.NewGuard(s.Log)
+	s.Env.Core = c
+	s.Env.Commit = c.commit
+	s.Env.Log = slog.New(slog.DiscardHandler)
+	s.Env.Guard = panics.NewGuard(s.Env.Log)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {
@@ -235,7 +233,7 @@ func TestSender_RetriesCommit(t *testing.T) {
 	c.queueMails(1)
 	fake := clock.NewFake(time.Unix(1_700_000_000, 0))
 	sent := make(chan struct{}, 10)
-	stop := startSender(c, &Sender{Clock: fake, Deliver: func(context.Context, *Message) error {
+	stop := startSender(c, &Sender{Env: &task.Env{Clock: fake}, Deliver: func(context.Context, *Message) error {
 		sent <- struct{}{}
 		return nil
 	}})

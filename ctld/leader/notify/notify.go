@@ -9,13 +9,12 @@ package notify
 import (
 	"context"
 	"encoding/json"
-	"log/slog"
-	"math/rand/v2"
 	"time"
 
 	"muster/conf/settings"
+	"muster/ctld/leader/task"
 	"muster/event"
-	"muster/internal/clock"
+	"muster/internal/retry"
 	"muster/state"
 )
 
@@ -24,7 +23,7 @@ const (
 	groupWait = time.Second
 	// maxBatch is the maximum number of alerts in one delivery.
 	maxBatch = 500
-	// The delay before a retry doubles from minBackoff to maxBackoff. Jitter adds up to as much again.
+	// The delay before a retry doubles from minBackoff to maxBackoff.
 	minBackoff = time.Second
 	maxBackoff = 30 * time.Second
 	// maxAlertAge is the age beyond which alerts are dropped if their delivery fails, so that alerts
@@ -32,20 +31,10 @@ const (
 	maxAlertAge = 24 * time.Hour
 )
 
-// Core is the part of the controller that a Sender uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-	Changed(*state.Snapshot) <-chan struct{}
-}
-
 // Sender sends alerts to one receiver during one term of leadership.
 type Sender struct {
 	Receiver event.Receiver
-	Core     Core
-	Clock    clock.Clock
-	Log      *slog.Logger
-	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
+	Env      *task.Env
 }
 
 // batch is the content of one delivery.
@@ -57,42 +46,37 @@ type batch struct {
 
 // Run sends alerts until ctx is canceled.
 func (s *Sender) Run(ctx context.Context) {
-	backoff := minBackoff
+	backoff := retry.Backoff{Min: minBackoff, Max: maxBackoff}
 	for ctx.Err() == nil {
-		snap := s.Core.Snapshot()
+		snap := s.Env.Core.Snapshot()
 		b := s.nextBatch(snap)
-		switch {
-		case len(b.alerts) == 0:
+		if len(b.alerts) == 0 {
 			s.awaitAlerts(ctx)
-		case s.send(ctx, snap, b):
-			backoff = minBackoff
-			if len(b.alerts) < maxBatch {
-				s.sleep(ctx, groupWait)
-			}
-		default:
-			s.sleep(ctx, backoff+rand.N(backoff))
-			backoff = min(2*backoff, maxBackoff)
+			continue
+		}
+		var sent bool
+		s.Env.Measure(ctx, func() { sent = s.send(ctx, snap, b) })
+		if !sent {
+			s.Env.Sleep(ctx, backoff.Next())
+			continue
+		}
+		backoff.Reset()
+		if len(b.alerts) < maxBatch {
+			s.Env.Sleep(ctx, groupWait)
 		}
 	}
 }
 
 // awaitAlerts blocks until alerts have been pending for groupWait, or ctx is canceled.
 func (s *Sender) awaitAlerts(ctx context.Context) {
-	for snap := s.Core.Snapshot(); len(s.nextBatch(snap).alerts) == 0; snap = s.Core.Snapshot() {
+	for snap := s.Env.Core.Snapshot(); len(s.nextBatch(snap).alerts) == 0; snap = s.Env.Core.Snapshot() {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.Core.Changed(snap):
+		case <-s.Env.Core.Changed(snap):
 		}
 	}
-	s.sleep(ctx, groupWait)
-}
-
-func (s *Sender) sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-s.Clock.After(d):
-	}
+	s.Env.Sleep(ctx, groupWait)
 }
 
 // nextBatch returns the oldest alerts that the receiver has not acknowledged, if it is configured.
@@ -115,7 +99,7 @@ func (s *Sender) nextBatch(snap *state.Snapshot) batch {
 // send delivers a batch and acknowledges it. It returns false if the batch must be sent again.
 func (s *Sender) send(ctx context.Context, snap *state.Snapshot, b batch) bool {
 	err := s.deliver(ctx, snap.Cluster(), b)
-	log := s.Log.With("receiver", s.Receiver.String(), "alerts", len(b.alerts))
+	log := s.Env.Log.With("receiver", s.Receiver.String(), "alerts", len(b.alerts))
 	newest := b.alerts[len(b.alerts)-1]
 	switch {
 	case ctx.Err() != nil:
@@ -126,12 +110,13 @@ func (s *Sender) send(ctx context.Context, snap *state.Snapshot, b batch) bool {
 		log.Error("failed to send alerts; giving up because of their age", "max_age", maxAlertAge, "err", err)
 	default:
 		log.Error("failed to send alerts; will retry", "err", err)
+		s.Env.CountError(ctx)
 		return false
 	}
 	if b.dropped > 0 {
 		log.Error("earlier alerts were dropped because the queue was full", "dropped", b.dropped)
 	}
-	return s.Propose(ctx, "acknowledge alerts", &state.AckAlerts{Receiver: s.Receiver, Through: b.through})
+	return s.Env.Propose(ctx, "acknowledge alerts", &state.AckAlerts{Receiver: s.Receiver, Through: b.through}) == task.Applied
 }
 
 func (s *Sender) deliver(ctx context.Context, cluster *settings.Cluster, b batch) error {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"muster/ctld/leader/task"
 	"muster/event"
 	"muster/health"
 	"muster/job"
@@ -57,12 +58,13 @@ func (f *fixture) run(receiver event.Receiver) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	f.stop = cancel
-	s := &Sender{Receiver: receiver, Core: f, Clock: instantClock{f}, Log: slog.New(slog.NewTextHandler(&f.log, nil))}
-	s.Propose = func(_ context.Context, _ string, cmds ...state.Command) bool {
+	env := &task.Env{Core: f, Clock: instantClock{f}, Log: slog.New(slog.NewTextHandler(&f.log, nil))}
+	env.Commit = func(_ context.Context, cmds ...state.Command) ([]state.Result, error) {
 		f.proposals++
 		f.MustApply(f.t, cmds[0])
-		return true
+		return nil, nil
 	}
+	s := &Sender{Env: env, Receiver: receiver}
 	s.Run(ctx)
 }
 
@@ -125,8 +127,8 @@ func TestSender_RetriesWithBoundedBackoff(t *testing.T) {
 		t.Fatalf("got %d requests and %d proposals, want %d and 1", len(received), f.proposals, len(statuses)+1)
 	}
 	for i := range statuses {
-		if least := min(minBackoff<<i, maxBackoff); f.delays[i] < least || f.delays[i] >= 2*least {
-			t.Errorf("delay %d is %v, want %v to %v", i, f.delays[i], least, 2*least)
+		if least := min(minBackoff<<i, maxBackoff) / 2; f.delays[i] < least || f.delays[i] >= 3*least {
+			t.Errorf("delay %d is %v, want %v to %v", i, f.delays[i], least, 3*least)
 		}
 	}
 	if log := f.log.String(); strings.Count(log, "will retry") != len(statuses) {

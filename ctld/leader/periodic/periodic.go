@@ -9,12 +9,10 @@ package periodic
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
+	"muster/ctld/leader/task"
 	"muster/ctld/service"
-	"muster/internal/clock"
-	"muster/internal/panics"
 	"muster/job"
 	"muster/state"
 )
@@ -29,56 +27,34 @@ const (
 	maxPurgeBatch = 5000
 )
 
-// Core is the part of the controller that a Runner uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-	Changed(*state.Snapshot) <-chan struct{}
-	Now() job.Time // state time
-	Signal(context.Context, service.Signal) error
-}
-
 // Runner runs the periodic tasks during one term of leadership.
 type Runner struct {
-	Core  Core
-	Clock clock.Clock
-	Log   *slog.Logger
-	Guard *panics.Guard
-	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
+	Env *task.Env
+	// Signal delivers a signal to the nodes of a job.
+	Signal func(context.Context, service.Signal) error
 }
 
 // Run performs the tasks that are due, once a second, until ctx is canceled.
 func (r *Runner) Run(ctx context.Context) {
-	tick := time.NewTicker(tickInterval)
-	defer tick.Stop()
 	var pending pendingTimers
-	cron := cronRequeuer{log: r.Log}
-	reservations := reservationUpdater{log: r.Log}
+	cron := cronRequeuer{log: r.Env.Log}
+	reservations := reservationUpdater{log: r.Env.Log}
 	var steps stepLimits
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		snap := r.Core.Snapshot()
-		now := r.Core.Now()
+	r.Env.Every(ctx, tickInterval, func(snap, _ *state.Snapshot) {
+		now := r.Env.Core.Now()
 		c := snap.Cluster()
-		if c == nil {
-			continue
-		}
 		if now.Sub(snap.Now()) >= state.TickInterval {
 			// After a step of state time, nothing may be judged by a snapshot from before it.
-			if !r.Propose(ctx, "tick", &state.Tick{}) {
-				continue
+			if r.Env.Propose(ctx, "tick", &state.Tick{}) == task.Uncommitted {
+				return
 			}
-			snap = r.Core.Snapshot()
+			snap = r.Env.Core.Snapshot()
 			now = snap.Now()
 		}
 		var list []state.Command
 		// A task that panics must not keep the others from running.
-		collect := func(task string, commands func(*state.Snapshot, job.Time) []state.Command) bool {
-			return r.Guard.Do(task, func() { list = append(list, commands(snap, now)...) })
+		collect := func(name string, commands func(*state.Snapshot, job.Time) []state.Command) bool {
+			return r.Env.Guard.Do(name, func() { list = append(list, commands(snap, now)...) })
 		}
 		collect("time limit check", func(snap *state.Snapshot, now job.Time) []state.Command {
 			return overdueJobs(snap, now, c.Timers.OverTimeLimit, c.Timers.KillWait)
@@ -97,11 +73,9 @@ func (r *Runner) Run(ctx context.Context) {
 		collect("reboot check", rebootCommands)
 		collect("health expiry", healthCommands)
 		collect("drain warnings", drainWarningCommands)
-		if len(list) > 0 {
-			r.Propose(ctx, "periodic tasks", list...)
-		}
+		r.Env.Propose(ctx, "periodic tasks", list...)
 		r.terminateSteps(ctx, steps.expired(snap, now, time.Duration(c.Timers.KillWait)*time.Second))
-	}
+	})
 }
 
 // overdueJobs returns termination commands for jobs whose nodes failed to enforce their time

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"muster/ctld/leader/task"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/sched/priority"
@@ -19,12 +20,13 @@ const maxBatch = 4096
 func (r *Runner) RunPriorities(ctx context.Context) {
 	updater := r.NewPriorityUpdater()
 	for {
-		snap := updater.Update(ctx)
+		var snap *state.Snapshot
+		r.Env.Measure(ctx, func() { snap = updater.Update(ctx) })
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.Core.Changed(snap):
-		case <-r.Clock.After(max(r.untilUsageUpdate(snap), time.Second)):
+		case <-r.Env.Core.Changed(snap):
+		case <-r.Env.Clock.After(max(r.untilUsageUpdate(snap), time.Second)):
 		}
 	}
 }
@@ -46,7 +48,7 @@ func (r *Runner) NewPriorityUpdater() *PriorityUpdater { return &PriorityUpdater
 func (u *PriorityUpdater) Update(ctx context.Context) *state.Snapshot {
 	r := u.runner
 	prev := u.prev
-	snap := r.updateUsage(ctx, r.Core.Snapshot())
+	snap := r.updateUsage(ctx, r.Env.Core.Snapshot())
 	policyChanged := prev == nil || prev.Registry() != snap.Registry() || prev.Cluster() != snap.Cluster()
 	all := policyChanged || prev.UsageAt() != snap.UsageAt()
 	if policyChanged {
@@ -66,8 +68,8 @@ func (u *PriorityUpdater) Update(ctx context.Context) *state.Snapshot {
 // startAccrual lets pending jobs start accruing age priority if an accrual limit prevented that
 // when they became eligible.
 func (r *Runner) startAccrual(ctx context.Context, snap *state.Snapshot) {
-	for list := range slices.Chunk(priority.StartAccruing(snap.Rules(), snap, snap.PendingJobs(), r.Core.Now()), maxBatch) {
-		if !r.Propose(ctx, "age accrual", &state.StartAccrual{Jobs: list}) {
+	for list := range slices.Chunk(priority.StartAccruing(snap.Rules(), snap, snap.PendingJobs(), r.Env.Core.Now()), maxBatch) {
+		if r.Env.Propose(ctx, "age accrual", &state.StartAccrual{Jobs: list}) == task.Uncommitted {
 			return
 		}
 	}
@@ -77,7 +79,7 @@ func (r *Runner) startAccrual(ctx context.Context, snap *state.Snapshot) {
 // a time limit, as Slurm does.
 func (r *Runner) updateTimeLimits(ctx context.Context, snap *state.Snapshot) {
 	for list := range slices.Chunk(snap.OutdatedTimeLimits(), maxBatch) {
-		if !r.Propose(ctx, "default time limits", &state.SetTimeLimits{List: list}) {
+		if r.Env.Propose(ctx, "default time limits", &state.SetTimeLimits{List: list}) == task.Uncommitted {
 			return
 		}
 	}
@@ -100,7 +102,7 @@ func needsNewPriority(old, j *job.Job) bool {
 // is set, and otherwise only the jobs that changed since prev.
 func (r *Runner) updatePriorities(ctx context.Context, ranker *priority.Ranker, snap, prev *state.Snapshot, all bool) {
 	var list []state.JobPriority
-	now := r.Core.Now()
+	now := r.Env.Core.Now()
 	check := func(j *job.Job) {
 		if j == nil || j.State != job.Pending {
 			return
@@ -126,7 +128,7 @@ func (r *Runner) updatePriorities(ctx context.Context, ranker *priority.Ranker, 
 	}
 	for len(list) > 0 {
 		n := min(len(list), maxBatch)
-		if !r.Propose(ctx, "priorities", &state.Reprioritize{List: list[:n]}) {
+		if r.Env.Propose(ctx, "priorities", &state.Reprioritize{List: list[:n]}) == task.Uncommitted {
 			return
 		}
 		list = list[n:]

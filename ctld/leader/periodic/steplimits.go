@@ -8,6 +8,7 @@ import (
 
 	"syscall"
 
+	"muster/ctld/leader/task"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -72,17 +73,17 @@ func (r *Runner) terminateSteps(ctx context.Context, expired []expiredStep) {
 	for _, s := range expired {
 		sig := service.Signal{Job: s.job, Number: uint8(syscall.SIGKILL), Step: &s.step}
 		if !s.kill {
-			if !r.Propose(ctx, "step time limit", &state.StepCancel{Job: s.job, Attempt: s.attempt, Step: s.step, TimedOut: true}) {
+			if r.Env.Propose(ctx, "step time limit", &state.StepCancel{Job: s.job, Attempt: s.attempt, Step: s.step, TimedOut: true}) != task.Applied {
 				continue // retried on the next tick
 			}
 			sig.Number = uint8(syscall.SIGTERM)
 			sig.TimedOut = true
 		}
-		go r.Guard.Do("step termination", func() { // a node may be slow to respond
+		go r.Env.Guard.Do("step termination", func() { // a node may be slow to respond
 			ctx, cancel := context.WithTimeout(ctx, signalTimeout)
 			defer cancel()
-			if err := r.Core.Signal(ctx, sig); err != nil {
-				r.Log.Warn("failed to signal step after its time limit", "job", s.job, "step", s.step, "err", err)
+			if err := r.Signal(ctx, sig); err != nil {
+				r.Env.Log.Warn("failed to signal step after its time limit", "job", s.job, "step", s.step, "err", err)
 			}
 		}, "job", s.job)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"muster/conf/settings"
+	"muster/ctld/leader/task"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -16,11 +17,11 @@ func (r *Runner) updateUsage(ctx context.Context, snap *state.Snapshot) *state.S
 	if r.untilUsageUpdate(snap) > 0 {
 		return snap
 	}
-	if !r.Propose(ctx, "usage decay", &state.DecayUsage{Reset: lastUsageReset(snap.Cluster(), r.Core.Now())}) {
+	if r.Env.Propose(ctx, "usage decay", &state.DecayUsage{Reset: lastUsageReset(snap.Cluster(), r.Env.Core.Now())}) == task.Uncommitted {
 		return snap
 	}
-	r.enforceUsageLimits(ctx, r.Core.Snapshot())
-	return r.Core.Snapshot()
+	r.enforceUsageLimits(ctx, r.Env.Core.Snapshot())
+	return r.Env.Core.Snapshot()
 }
 
 // untilUsageUpdate returns the time until the next usage update is due.
@@ -29,7 +30,7 @@ func (r *Runner) untilUsageUpdate(snap *state.Snapshot) time.Duration {
 	if snap.UsageAt() == 0 {
 		return 0
 	}
-	return max(0, snap.UsageAt().Add(period).Sub(r.Core.Now()))
+	return max(0, snap.UsageAt().Add(period).Sub(r.Env.Core.Now()))
 }
 
 // lastUsageReset returns the latest time at or before now at which usage is to be reset

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"muster/accounting"
+	"muster/ctld/leader/task"
 	"muster/job"
 	"muster/state"
 )
@@ -11,9 +12,9 @@ import (
 // enforceUsageLimits terminates running jobs whose association, account or QOS has exhausted a
 // usage limit (GrpTRESMins and GrpWall in sacctmgr(1)). It is called after each usage update.
 func (r *Runner) enforceUsageLimits(ctx context.Context, snap *state.Snapshot) {
-	list := jobsOverUsageLimits(snap, r.Core.Now())
+	list := jobsOverUsageLimits(snap, r.Env.Core.Now())
 	for _, e := range list {
-		r.Log.Info("terminating job: usage limit reached", "job", e.Targets[0].Job, "reason", e.Detail)
+		r.Env.Log.Info("terminating job: usage limit reached", "job", e.Targets[0].Job, "reason", e.Detail)
 	}
 	for len(list) > 0 {
 		n := min(len(list), maxBatch)
@@ -21,7 +22,7 @@ func (r *Runner) enforceUsageLimits(ctx context.Context, snap *state.Snapshot) {
 		for i, e := range list[:n] {
 			batch[i] = e
 		}
-		if !r.Propose(ctx, "terminate jobs over usage limits", batch...) {
+		if r.Env.Propose(ctx, "terminate jobs over usage limits", batch...) == task.Uncommitted {
 			return
 		}
 		list = list[n:]

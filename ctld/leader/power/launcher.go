@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"muster/ctld/leader/task"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -48,14 +49,14 @@ func newLauncher(r *Runner) *launcher {
 // isRunning reports whether a program that started recently is still running for a node.
 func (l *launcher) isRunning(id job.NodeID) bool {
 	r := l.latest[id]
-	return r != nil && !r.hasExited() && l.runner.Core.Now().Sub(r.started) < overtakeAfter
+	return r != nil && !r.hasExited() && l.runner.Env.Core.Now().Sub(r.started) < overtakeAfter
 }
 
 // startPending commits the exits of programs, and starts the pending programs that have not run in this
 // term. It reports whether all of them have started.
 func (l *launcher) startPending(ctx context.Context) bool {
 	l.commitExits(ctx)
-	snap := l.runner.Core.Snapshot()
+	snap := l.runner.Env.Core.Snapshot()
 	due := map[partition.PowerAction][]*partition.Node{}
 	for n := range snap.Nodes() {
 		r := l.latest[n.ID]
@@ -82,7 +83,7 @@ func (l *launcher) commitExits(ctx context.Context) {
 			cmd.Exited = append(cmd.Exited, state.PowerRun{Node: id, Seq: r.seqs[id]})
 		}
 	}
-	if len(cmd.Exited) == 0 || !l.runner.Propose(ctx, "exit of power programs", cmd) {
+	if len(cmd.Exited) == 0 || l.runner.Env.Propose(ctx, "exit of power programs", cmd) == task.Uncommitted {
 		return
 	}
 	for _, exited := range cmd.Exited {
@@ -103,12 +104,12 @@ func (l *launcher) start(ctx context.Context, snap *state.Snapshot, action parti
 	if ctx.Err() != nil {
 		return false
 	}
-	r := &run{seqs: map[job.NodeID]uint32{}, started: l.runner.Core.Now(), done: make(chan struct{})}
+	r := &run{seqs: map[job.NodeID]uint32{}, started: l.runner.Env.Core.Now(), done: make(chan struct{})}
 	for _, n := range nodes {
 		r.seqs[n.ID] = n.Power.Seq
 		l.latest[n.ID] = r
 	}
-	log := l.runner.Log.With("nodes", p.nodeList)
+	log := l.runner.Env.Log.With("nodes", p.nodeList)
 	switch action {
 	case partition.PowerSuspend:
 		log.Info("powering down nodes")
@@ -119,7 +120,7 @@ func (l *launcher) start(ctx context.Context, snap *state.Snapshot, action parti
 	}
 	go func() { // ends with the program, which may outlive the term
 		defer close(r.done)
-		err := l.runner.Guard.Run("power program", func() error { return p.run(l.runner.Dir) })
+		err := l.runner.Env.Guard.Run("power program", func() error { return p.run(l.runner.Dir) })
 		if err != nil {
 			log.Error("power program failed", "program", p.command, "err", err)
 		}
@@ -136,13 +137,13 @@ func (l *launcher) addTokens(ctx context.Context, p *program, nodes []*partition
 		}
 		text, hash, err := l.runner.NewToken()
 		if err != nil {
-			l.runner.Log.Error("failed to create a join token", "node", n.Name, "err", err)
+			l.runner.Env.Log.Error("failed to create a join token", "node", n.Name, "err", err)
 			return false
 		}
 		p.tokens = append(p.tokens, nodeToken{node: n.Name, text: text})
 		cmd.Tokens = append(cmd.Tokens, state.NodeToken{Node: n.ID, Hash: hash})
 	}
-	return len(cmd.Tokens) == 0 || l.runner.Propose(ctx, "join tokens of cloud nodes", cmd)
+	return len(cmd.Tokens) == 0 || l.runner.Env.Propose(ctx, "join tokens of cloud nodes", cmd) == task.Applied
 }
 
 // nodeList returns the names of nodes as a host list.

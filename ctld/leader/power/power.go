@@ -8,28 +8,18 @@ package power
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
-	"muster/internal/panics"
-	"muster/job"
+	"muster/ctld/leader/task"
 	"muster/state"
 )
 
 // tickInterval is how often the nodes are checked. The nodes of one tick share one run of a program.
 const tickInterval = 500 * time.Millisecond
 
-// Core is the part of the controller that a Runner uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-	Now() job.Time // state time
-}
-
 // Runner manages the power states of the nodes during one term of leadership.
 type Runner struct {
-	Core  Core
-	Log   *slog.Logger
-	Guard *panics.Guard
+	Env *task.Env
 	// Dir is a private directory for the files that the programs read.
 	Dir string
 	// Controllers returns the addresses at which cloud nodes join.
@@ -37,30 +27,21 @@ type Runner struct {
 	// NewToken returns a new join token for a node, and the hash of its secret.
 	NewToken func() (text string, hash []byte, err error)
 	Needed   NeededFunc
-	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
 
 // Run changes power states and starts the pending programs until ctx is canceled. As in Slurm, programs
 // that are still running then are left to finish.
 func (r *Runner) Run(ctx context.Context) {
-	tick := time.NewTicker(tickInterval)
-	defer tick.Stop()
 	programs := newLauncher(r)
-	planner := NewPlanner(r.Core.Now(), r.Needed)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	planner := NewPlanner(r.Env.Core.Now(), r.Needed)
+	r.Env.Every(ctx, tickInterval, func(_, _ *state.Snapshot) {
 		// A pending program must have started before the next change replaces it.
 		if !programs.startPending(ctx) {
-			continue
+			return
 		}
-		cmd := planner.Plan(r.Core.Snapshot(), r.Core.Now(), programs.isRunning)
-		if cmd != nil && r.Propose(ctx, "power states", cmd) {
+		cmd := planner.Plan(r.Env.Core.Snapshot(), r.Env.Core.Now(), programs.isRunning)
+		if cmd != nil && r.Env.Propose(ctx, "power states", cmd) != task.Uncommitted {
 			programs.startPending(ctx)
 		}
-	}
+	})
 }

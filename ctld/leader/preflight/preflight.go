@@ -9,94 +9,49 @@ package preflight
 import (
 	"cmp"
 	"context"
-	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"time"
 
-	"muster/internal/panics"
+	"muster/ctld/leader/task"
 	"muster/job"
 	"muster/state"
 )
 
-const (
-	// responseTimeout is how long a node may take to respond, in addition to the timeout of the
-	// site's program. A node that takes longer passes: the liveness monitor handles it.
-	responseTimeout = 3 * time.Second
-	// retryDelay is the minimum time before checks are repeated whose result was not committed.
-	retryDelay = time.Second
-)
-
-// Core is the part of the controller that a Runner uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-	Changed(*state.Snapshot) <-chan struct{}
-}
+// responseTimeout is how long a node may take to respond, in addition to the timeout of the site's
+// program. A node that takes longer passes: the liveness monitor handles it.
+const responseTimeout = 3 * time.Second
 
 // Runner runs preflight checks during one term of leadership.
 type Runner struct {
-	Core  Core
-	Log   *slog.Logger
-	Guard *panics.Guard
+	Env *task.Env
 	// Check runs the check on the node at the given index of j's allocation. It returns an error if
 	// the node does not respond before ctx is canceled.
 	Check func(ctx context.Context, snap *state.Snapshot, j *job.Job, index int) (failure string, err error)
-	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
 
 // Run checks the nodes of each job that waits for it, until ctx is canceled.
 func (r *Runner) Run(ctx context.Context) {
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // also after a panic
 	// Both are keyed by the ID of the job or of its heterogeneous job's leader.
+	workers := task.NewWorkers[job.ID](r.Env, "preflight check")
 	waiting := map[job.ID]bool{}
-	running := map[job.ID]bool{}
-	done := make(chan job.ID)
-	enqueue := func(j *job.Job) {
-		if j != nil && j.AwaitsPreflight() {
-			waiting[cmp.Or(j.Het.Leader, j.ID)] = true
+	workers.OnChange(ctx, func(snap, previous *state.Snapshot) {
+		for id := range snap.DiffJobs(previous) {
+			if j := snap.Job(id); j != nil && j.AwaitsPreflight() {
+				waiting[cmp.Or(j.Het.Leader, j.ID)] = true
+			}
 		}
-	}
-	snap := r.Core.Snapshot()
-	for j := range snap.AllocatedJobs() {
-		enqueue(j)
-	}
-	for {
 		for id := range waiting {
-			if running[id] {
+			if workers.IsBusy(id) {
 				continue
 			}
 			switch pending, ready := readiness(snap, id); {
 			case !pending:
 				delete(waiting, id)
 			case ready:
-				running[id] = true
-				current := snap
-				workers.Go(func() {
-					r.runChecks(ctx, current, current.Job(id))
-					select {
-					case done <- id:
-					case <-ctx.Done():
-					}
-				})
+				workers.Start(id, func(ctx context.Context) state.Command { return r.checkNodes(ctx, snap, snap.Job(id)) })
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-r.Core.Changed(snap):
-		case id := <-done:
-			delete(running, id)
-		}
-		previous := snap
-		snap = r.Core.Snapshot()
-		for id := range snap.DiffJobs(previous) {
-			enqueue(snap.Job(id))
-		}
-	}
+	})
 }
 
 // readiness reports whether a job waits for its checks, and whether they can run. They come after
@@ -116,22 +71,6 @@ func readiness(snap *state.Snapshot, id job.ID) (pending, ready bool) {
 	return pending, ready
 }
 
-// runChecks checks the nodes of a job and commits the result.
-func (r *Runner) runChecks(ctx context.Context, snap *state.Snapshot, j *job.Job) {
-	committed := false
-	r.Guard.Do("preflight check", func() {
-		exit := r.checkNodes(ctx, snap, j)
-		committed = ctx.Err() == nil && r.Propose(ctx, "preflight check", exit)
-	}, "job", j.ID)
-	if committed {
-		return
-	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(retryDelay + rand.N(retryDelay)):
-	}
-}
-
 // checkNodes checks all nodes of a job at once. It waits for all of them even after a failure, so
 // that the next attempt avoids every faulty node.
 func (r *Runner) checkNodes(ctx context.Context, snap *state.Snapshot, j *job.Job) *state.PreflightExit {
@@ -147,7 +86,7 @@ func (r *Runner) checkNodes(ctx context.Context, snap *state.Snapshot, j *job.Jo
 		node := component.Alloc.Nodes[index].Name
 		failure, err := r.Check(checkCtx, snap, component, index)
 		if err != nil && ctx.Err() == nil {
-			r.Log.Warn("no preflight result; starting the job anyway", "job", component.ID, "node", node, "err", err)
+			r.Env.Log.Warn("no preflight result; starting the job anyway", "job", component.ID, "node", node, "err", err)
 		}
 		if failure != "" {
 			firstFailure.Do(func() {
@@ -163,7 +102,7 @@ func (r *Runner) checkNodes(ctx context.Context, snap *state.Snapshot, j *job.Jo
 		}
 		for i := range component.Alloc.Nodes {
 			if share := &component.Alloc.Nodes[i]; !share.Released && snap.NeedsPreflight(component, share.Node) {
-				checks.Go(func() { r.Guard.Do("preflight check", func() { checkNode(component, i) }, "job", j.ID) })
+				checks.Go(func() { r.Env.Guard.Do("preflight check", func() { checkNode(component, i) }, "job", j.ID) })
 			}
 		}
 	}

@@ -10,16 +10,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"math/rand/v2"
+	"maps"
 	"os/exec"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"muster/ctld/leader/task"
 	"muster/ctld/nodecmd"
 	"muster/health"
-	"muster/internal/panics"
+	"muster/internal/retry"
 	"muster/internal/siteprogram"
 	"muster/job"
 	"muster/partition"
@@ -31,86 +31,58 @@ const (
 	// maxCommands bounds the commands of one tick, so that a fault on thousands of nodes cannot
 	// crowd out other work.
 	maxCommands = 256
-	// retryDelay is the minimum delay before a command to a node or a commit is retried.
+	// retryDelay is the mean delay before a command to a node is retried.
 	retryDelay = 500 * time.Millisecond
 )
 
-// Core is the part of the controller that a Runner uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-	Now() job.Time // state time
-}
-
 // Runner runs repairs during one term of leadership.
 type Runner struct {
-	Core  Core
-	Log   *slog.Logger
-	Guard *panics.Guard
+	Env   *task.Env
 	Nodes nodecmd.Sender
-	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
 
-// task identifies the execution of a running step.
-type task struct {
+// step identifies the execution of a running step.
+type step struct {
 	node  job.NodeID
 	since job.Time // start of the step
 	// daemon is the start time of the node daemon that performs a reset. If it restarts, the result
-	// is lost and the reset becomes a new task.
+	// is lost and the reset runs again.
 	daemon job.Time
 }
 
 // Run advances repairs until ctx is canceled. It then kills the running repair programs and waits
 // for them to exit.
 func (r *Runner) Run(ctx context.Context) {
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // also after a panic
-	tick := time.NewTicker(tickInterval)
-	defer tick.Stop()
-	started := map[task]context.CancelFunc{}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		if commands := dueCommands(r.Core.Snapshot(), r.Core.Now()); len(commands) > 0 {
-			r.Propose(ctx, "repairs", commands...)
-		}
-		snap := r.Core.Snapshot()
-		due := dueTasks(snap)
-		for t, cancelTask := range started {
-			if due[t] == nil {
-				cancelTask()
-				delete(started, t)
+	workers := task.NewWorkers[step](r.Env, "repair step")
+	withHealth := map[job.NodeID]bool{} // kept up to date from differences, so that healthy nodes cost nothing
+	workers.Every(ctx, tickInterval, func(snap, previous *state.Snapshot) {
+		for id := range snap.DiffNodes(previous) {
+			delete(withHealth, id)
+			if n := snap.Node(id); n != nil && n.Health != nil {
+				withHealth[id] = true
 			}
 		}
-		for t, n := range due {
-			if started[t] == nil {
-				taskCtx, cancelTask := context.WithCancel(ctx)
-				started[t] = cancelTask
-				workers.Go(func() { r.runTask(taskCtx, &snap.Cluster().Health.Repair, n) })
+		nodes := slices.Sorted(maps.Keys(withHealth))
+		r.Env.Propose(ctx, "repairs", dueCommands(snap, nodes, r.Env.Core.Now())...)
+		snap = r.Env.Core.Snapshot()
+		due := dueSteps(snap, nodes)
+		for s := range workers.Busy() {
+			if due[s] == nil {
+				workers.Cancel(s)
 			}
 		}
-	}
+		for s, n := range due {
+			workers.Start(s, func(ctx context.Context) state.Command { return r.runStep(ctx, &snap.Cluster().Health.Repair, n) })
+		}
+	})
 }
 
-// dueCommands returns a command for each node whose repairs can advance. It lets steps start only
-// up to the limit on concurrent repairs.
-func dueCommands(snap *state.Snapshot, now job.Time) []state.Command {
-	if snap.Cluster() == nil {
-		return nil
-	}
+// dueCommands returns a command for each of the candidates whose repairs can advance. It lets steps
+// start only up to the limit on concurrent repairs. The candidates are all nodes with a health status.
+func dueCommands(snap *state.Snapshot, candidates []job.NodeID, now job.Time) []state.Command {
 	slots := int(snap.Cluster().Health.Repair.MaxConcurrent)
-	var candidates []job.NodeID
-	for n := range snap.Nodes() {
-		if n.Health == nil {
-			continue
-		}
-		candidates = append(candidates, n.ID)
-		if n.Health.RunningRepair() != nil {
+	for _, id := range candidates {
+		if snap.Node(id).Health.RunningRepair() != nil {
 			slots--
 		}
 	}
@@ -133,27 +105,31 @@ func dueCommands(snap *state.Snapshot, now job.Time) []state.Command {
 	return commands
 }
 
-// dueTasks returns the running resets and repair programs, with their nodes.
-func dueTasks(snap *state.Snapshot) map[task]*partition.Node {
-	tasks := map[task]*partition.Node{}
-	for n := range snap.Nodes() {
+// dueSteps returns the running resets and repair programs of the candidates, with their nodes.
+func dueSteps(snap *state.Snapshot, candidates []job.NodeID) map[step]*partition.Node {
+	steps := map[step]*partition.Node{}
+	for _, id := range candidates {
+		n := snap.Node(id)
+		if n == nil {
+			continue
+		}
 		switch repair := n.Health.RunningRepair(); {
 		case repair == nil:
 		case repair.Step == health.StepReset:
-			tasks[task{node: n.ID, since: repair.Since, daemon: n.Started}] = n
+			steps[step{node: n.ID, since: repair.Since, daemon: n.Started}] = n
 		case repair.Step == health.StepProgram:
-			tasks[task{node: n.ID, since: repair.Since}] = n
+			steps[step{node: n.ID, since: repair.Since}] = n
 		}
 	}
-	return tasks
+	return steps
 }
 
-// runTask executes the running step of a node and commits its result, unless ctx is canceled first.
-func (r *Runner) runTask(ctx context.Context, config *health.RepairConfig, n *partition.Node) {
+// runStep executes the running step of a node and returns its result.
+func (r *Runner) runStep(ctx context.Context, config *health.RepairConfig, n *partition.Node) state.Command {
 	repair := n.Health.RunningRepair()
 	timeout := time.Duration(config.Timeout) * time.Second
-	r.Log.Info("starting repair step", "node", n.Name, "step", repair.Step, "device", repair.Device, "attempt", repair.Attempts)
-	err := r.Guard.Run("repair step", func() error {
+	r.Env.Log.Info("starting repair step", "node", n.Name, "step", repair.Step, "device", repair.Device, "attempt", repair.Attempts)
+	err := r.Env.Guard.Run("repair step", func() error {
 		if repair.Step == health.StepReset {
 			return r.resetGPU(ctx, n.Name, repair, timeout)
 		}
@@ -161,25 +137,23 @@ func (r *Runner) runTask(ctx context.Context, config *health.RepairConfig, n *pa
 	}, "node", n.Name)
 	result := &state.AdvanceRepair{Node: n.ID, Ended: repair.Since}
 	if err != nil && ctx.Err() == nil {
-		r.Log.Warn("repair step failed", "node", n.Name, "step", repair.Step, "device", repair.Device, "err", err)
+		r.Env.Log.Warn("repair step failed", "node", n.Name, "step", repair.Step, "device", repair.Device, "err", err)
 		result.Error = err.Error()
 	}
-	for ctx.Err() == nil && !r.Propose(ctx, "repair result", result) {
-		pause(ctx)
-	}
+	return result
 }
 
 // resetGPU asks a node to reset a GPU. It waits for a node that is not connected, as right after a
 // failover, until the step's timeout.
 func (r *Runner) resetGPU(ctx context.Context, node string, repair *health.Repair, timeout time.Duration) error {
-	deadline := time.Now().Add(timeout - r.Core.Now().Sub(repair.Since))
+	deadline := time.Now().Add(timeout - r.Env.Core.Now().Sub(repair.Since))
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	for ctx.Err() == nil {
 		failure, err := nodecmd.ResetGPU(repair.Device, time.Until(deadline)).Send(ctx, r.Nodes, node)
 		switch {
 		case err != nil:
-			pause(ctx)
+			retry.Wait(ctx, retryDelay)
 		case failure != "":
 			return errors.New(failure)
 		default:
@@ -210,12 +184,4 @@ func runProgram(ctx context.Context, program string, n *partition.Node, repair *
 			"MUSTER_CONDITIONS=" + strings.Join(conditions, "\n"),
 		}
 	}, nil)
-}
-
-// pause waits for a jittered retryDelay, or until ctx is canceled.
-func pause(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(retryDelay + rand.N(retryDelay)):
-	}
 }

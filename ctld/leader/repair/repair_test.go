@@ -21,14 +21,14 @@ func TestDueCommands_BoundsConcurrency(t *testing.T) {
 		statetest.Apply(t, m, &state.NodeRegister{Name: n.Name, BootID: "boot"},
 			&state.HealthReport{Node: n.Name, Report: health.Report{Stream: "s", Seq: 1, Active: []health.Finding{lost}}})
 	}
-	advance := func() map[job.NodeID]task {
-		statetest.Apply(t, m, dueCommands(m.Snapshot(), m.Snapshot().Now())...)
-		if again := dueCommands(m.Snapshot(), m.Snapshot().Now()); len(again) > 0 {
+	advance := func() map[job.NodeID]step {
+		statetest.Apply(t, m, dueCommands(m.Snapshot(), candidates(m), m.Snapshot().Now())...)
+		if again := dueCommands(m.Snapshot(), candidates(m), m.Snapshot().Now()); len(again) > 0 {
 			t.Fatalf("%d commands are due although nothing has changed", len(again))
 		}
-		running := map[job.NodeID]task{}
-		for task := range dueTasks(m.Snapshot()) {
-			running[task.node] = task
+		running := map[job.NodeID]step{}
+		for s := range dueSteps(m.Snapshot(), candidates(m)) {
+			running[s.node] = s
 		}
 		return running
 	}
@@ -40,4 +40,14 @@ func TestDueCommands_BoundsConcurrency(t *testing.T) {
 	if running = advance(); len(running) != 2 || running[3].node == 0 {
 		t.Errorf("got tasks %v, want the third node to take the free slot", running)
 	}
+}
+
+// candidates returns the nodes with a health status.
+func candidates(m *state.Machine) (ids []job.NodeID) {
+	for n := range m.Snapshot().Nodes() {
+		if n.Health != nil {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
 }

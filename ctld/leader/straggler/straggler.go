@@ -13,7 +13,7 @@ import (
 	"muster/api"
 	"muster/conf/settings"
 	"muster/ctld/leader/straggler/pace"
-	"muster/internal/clock"
+	"muster/ctld/leader/task"
 	"muster/job"
 	"muster/sched/feed"
 	"muster/sched/replace"
@@ -28,19 +28,11 @@ const (
 	maxSampleInterval = 5 * time.Second
 )
 
-// Core is the part of the controller that a Detector uses.
-type Core interface {
-	Snapshot() *state.Snapshot
-	Now() job.Time
-	Live(node string) (api.NodeLive, bool)
-}
-
 // Detector compares the nodes of each running job during one term of leadership.
 type Detector struct {
-	Core  Core
-	Clock clock.Clock
-	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
+	Env *task.Env
+	// Live returns the latest heartbeat of a node.
+	Live func(node string) (api.NodeLive, bool)
 }
 
 // watch is the comparison of the nodes of one run.
@@ -55,30 +47,28 @@ func (d *Detector) Run(ctx context.Context) {
 	var watches map[state.Run]*watch
 	for {
 		interval := maxSampleInterval
-		if window := windowOf(&d.Core.Snapshot().Cluster().Recovery); window > 0 {
-			watches = d.update(ctx, watches)
+		if window := windowOf(&d.Env.Core.Snapshot().Cluster().Recovery); window > 0 {
+			d.Env.Measure(ctx, func() { watches = d.update(ctx, watches) })
 			interval = min(interval, window/samplesPerWindow)
 		} else {
 			watches = nil
 		}
-		select {
-		case <-ctx.Done():
+		if !d.Env.Sleep(ctx, interval) {
 			return
-		case <-d.Clock.After(interval):
 		}
 	}
 }
 
-func windowOf(settings *settings.Recovery) time.Duration {
-	return time.Duration(settings.StragglerWindow) * time.Second
+func windowOf(config *settings.Recovery) time.Duration {
+	return time.Duration(config.StragglerWindow) * time.Second
 }
 
 // update samples every watched job, acts on the windows that have ended, and returns the watches of the
 // current runs.
 func (d *Detector) update(ctx context.Context, previous map[state.Run]*watch) map[state.Run]*watch {
-	snap := d.Core.Snapshot()
-	settings := &snap.Cluster().Recovery
-	now := d.Core.Now()
+	snap := d.Env.Core.Snapshot()
+	config := &snap.Cluster().Recovery
+	now := d.Env.Core.Now()
 	watches := map[state.Run]*watch{}
 	for j := range snap.AllocatedJobs() {
 		if !j.IsWatchedForStragglers() {
@@ -92,17 +82,17 @@ func (d *Detector) update(ctx context.Context, previous map[state.Run]*watch) ma
 		watches[run] = w
 		d.sample(w, j)
 		w.sampledAt = now
-		if now.Sub(w.windowStart) < windowOf(settings) {
+		if now.Sub(w.windowStart) < windowOf(config) {
 			continue
 		}
 		w.windowStart = now
-		report := w.closeWindow(j, settings, now)
+		report := w.closeWindow(j, config, now)
 		if snap.MayReplaceStragglers(j) && len(report.Slow) > 0 {
-			findReplacements(d.Core.Snapshot(), j, report.Slow, now)
+			findReplacements(d.Env.Core.Snapshot(), j, report.Slow, now)
 		}
 		report.Slow = slices.DeleteFunc(report.Slow, func(s state.Straggler) bool { return j.Alloc.IsStraggler(s.Node) && !s.HasReplacement })
 		if len(report.Slow)+len(report.CaughtUp) > 0 {
-			d.Propose(ctx, "stragglers", report)
+			d.Env.Propose(ctx, "stragglers", report)
 		}
 	}
 	return watches
@@ -111,7 +101,7 @@ func (d *Detector) update(ctx context.Context, previous map[state.Run]*watch) ma
 // sample adds the latest heartbeat of each node of j that has sent one since the previous sample.
 func (d *Detector) sample(w *watch, j *job.Job) {
 	for _, share := range j.Alloc.Workers() {
-		live, _ := d.Core.Live(share.Name)
+		live, _ := d.Live(share.Name)
 		if !share.IsInUse() || live.Usage == nil || live.UsageAt < w.sampledAt {
 			continue
 		}
@@ -122,8 +112,8 @@ func (d *Detector) sample(w *watch, j *job.Job) {
 }
 
 // closeWindow returns all stragglers of j, and the former stragglers that have caught up.
-func (w *watch) closeWindow(j *job.Job, settings *settings.Recovery, now job.Time) *state.ReportStragglers {
-	thresholds := pace.Thresholds{Percent: int(settings.StragglerPercent), Windows: int(settings.StragglerWindows)}
+func (w *watch) closeWindow(j *job.Job, config *settings.Recovery, now job.Time) *state.ReportStragglers {
+	thresholds := pace.Thresholds{Percent: int(config.StragglerPercent), Windows: int(config.StragglerWindows)}
 	w.nodes.CloseWindow(thresholds)
 	report := &state.ReportStragglers{Run: state.RunOf(j)}
 	for _, share := range j.Alloc.Workers() {
@@ -131,7 +121,7 @@ func (w *watch) closeWindow(j *job.Job, settings *settings.Recovery, now job.Tim
 		switch {
 		case !share.IsInUse():
 		case verdict.IsSlow:
-			since := now.Add(-time.Duration(verdict.Windows) * windowOf(settings))
+			since := now.Add(-time.Duration(verdict.Windows) * windowOf(config))
 			report.Slow = append(report.Slow, state.Straggler{Node: share.Node, Evidence: verdict.Evidence, Since: since})
 		case verdict.IsNormal && j.Alloc.IsStraggler(share.Node):
 			report.CaughtUp = append(report.CaughtUp, share.Node)

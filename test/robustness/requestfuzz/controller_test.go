@@ -34,6 +34,7 @@ import (
 	"muster/ctld/handler/steps"
 	"muster/ctld/leader/periodic"
 	"muster/ctld/leader/schedule"
+	"muster/ctld/leader/task"
 	"muster/ctld/service"
 	"muster/internal/clock"
 	"muster/internal/panics"
@@ -114,12 +115,16 @@ func (c *controller) Propose(ctx context.Context, e state.Envelope, blobs ...sta
 
 // proposeInternal commits the controller's own commands in one entry.
 func (c *controller) proposeInternal(_ context.Context, purpose string, commands ...state.Command) bool {
+	c.commitInternal(purpose, commands)
+	return true
+}
+
+func (c *controller) commitInternal(purpose string, commands []state.Command) []state.Result {
 	entry := &state.Entry{}
 	for _, command := range commands {
 		entry.Commands = append(entry.Commands, state.NewEnvelope(command, state.Actor{}, state.RequestID{}))
 	}
-	c.commit(purpose, entry)
-	return true
+	return c.commit(purpose, entry)
 }
 
 // commit applies an entry and checks the outcome.
@@ -253,7 +258,10 @@ func (c *controller) startLoops(ctx context.Context) {
 		synctest.Wait()
 	}
 	newRunner := func(l *loop) *periodic.Runner {
-		return &periodic.Runner{Core: l, Clock: l.clock, Log: log, Guard: guard, Propose: c.proposeInternal}
+		commit := func(_ context.Context, commands ...state.Command) ([]state.Result, error) {
+			return c.commitInternal(l.name, commands), nil
+		}
+		return &periodic.Runner{Env: &task.Env{Core: l, Clock: l.clock, Log: log, Guard: guard, Commit: commit}, Signal: l.Signal}
 	}
 	start(periodicTasks, func(l *loop) { newRunner(l).Run(ctx) })
 	start(priorityUpdate, func(l *loop) { newRunner(l).RunPriorities(ctx) })
@@ -293,9 +301,6 @@ func (c *controller) advance(d time.Duration) {
 			close(changed)
 			synctest.Wait()
 			l.clock.Advance(time.Second)
-			if l.name == periodicTasks {
-				time.Sleep(time.Second) // its ticker follows the clock of the bubble
-			}
 			synctest.Wait()
 		})
 	}

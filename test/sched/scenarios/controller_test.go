@@ -18,6 +18,7 @@ import (
 	"muster/ctld/handler/reservations"
 	"muster/ctld/leader/periodic"
 	"muster/ctld/leader/power"
+	"muster/ctld/leader/task"
 	"muster/ctld/reservation"
 	"muster/ctld/service"
 	"muster/internal/clock"
@@ -79,14 +80,14 @@ func newController(t *testing.T, config string, v variant) (*controller, error) 
 	core.Time = epoch
 
 	c := &controller{Core: core, variant: v, feed: feed.New(), plan: &sched.Plan{}}
-	runner := &periodic.Runner{
+	runner := &periodic.Runner{Env: &task.Env{
 		Core: c,
 		Log:  slog.New(slog.DiscardHandler),
-		Propose: func(_ context.Context, _ string, commands ...state.Command) bool {
+		Commit: func(_ context.Context, commands ...state.Command) ([]state.Result, error) {
 			c.commit(commands...)
-			return c.rejected == nil
+			return nil, c.rejected
 		},
-	}
+	}}
 	c.power = power.NewPlanner(epoch, wake.Needed)
 	c.priorities = runner.NewPriorityUpdater()
 	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now, RecentJobs: c.recentJobs}, clock.NewFake(epoch.Std()))
