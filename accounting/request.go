@@ -1,6 +1,7 @@
 package accounting
 
 import (
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 )
@@ -28,7 +29,7 @@ func MinRequested(q *job.Request, p *partition.Partition, pol *partition.Policy)
 			u.Others = u.Others.With("license/"+l.Name, uint64(l.Count))
 		}
 	}
-	gpus := u.Get("gres/gpu")
+	gpus := u.Get(gres.GPUTRES)
 	u.CPUs = max(u.CPUs, gpus*uint64(pol.CPUsPerGPUFor(q, p)))
 	switch m := pol.MemoryFor(q, p); m.Per {
 	case job.MemoryPerNode:

@@ -5,6 +5,7 @@ import (
 
 	"muster/gres"
 	"muster/job"
+	"muster/partition"
 )
 
 // NodeQuery selects node records. An empty list matches all nodes.
@@ -75,12 +76,12 @@ const NeverSuspend = math.MaxUint32
 
 // NodeRecord is the read-only view of a node. Memory and disk sizes are in MB.
 type NodeRecord struct {
-	Name        string    `wire:"1"`
-	Base        NodeBase  `wire:"2"`
-	Flags       NodeFlag  `wire:"3"`
-	Shape       NodeShape `wire:"4"`
-	Reported    NodeShape `wire:"5"` // hardware that the node reported
-	Used        Resources `wire:"6"`
+	Name        string             `wire:"1"`
+	Base        NodeBase           `wire:"2"`
+	Flags       NodeFlag           `wire:"3"`
+	Shape       partition.Hardware `wire:"4"`
+	Reported    partition.Hardware `wire:"5"` // hardware that the node reported
+	Used        Resources          `wire:"6"`
 	NodeLive    `wire:"inline"`
 	HasLive     bool        `wire:"9"` // Load and FreeMemory are known
 	GRES        []gres.Item `wire:"10"`
@@ -147,27 +148,6 @@ type GRESUsage struct {
 	// Allocated indexes for each entry of NodeRecord.GRES (gres.Inventory.UsedDetail), or empty.
 	Details []string `wire:"37"`
 }
-
-// NodeShape describes a node's hardware: CPU topology, memory and temporary disk.
-type NodeShape struct {
-	Boards         uint16 `wire:"1"`
-	Sockets        uint16 `wire:"2"`
-	CoresPerSocket uint16 `wire:"3"`
-	ThreadsPerCore uint16 `wire:"4"`
-	CPUs           uint32 `wire:"5"`
-	MemoryMB       uint64 `wire:"6"`
-	TmpDiskMB      uint64 `wire:"7"`
-	CoreSpec       uint16 `wire:"8"`
-	MemSpecMB      uint64 `wire:"9"`
-}
-
-// EffectiveCPUs returns the CPUs that are not reserved for the system.
-func (s NodeShape) EffectiveCPUs() uint32 {
-	return s.CPUs - min(s.CPUs, uint32(s.CoreSpec)*uint32(max(s.ThreadsPerCore, 1)))
-}
-
-// EffectiveMemoryMB returns the memory that is not reserved for the system.
-func (s NodeShape) EffectiveMemoryMB() uint64 { return s.MemoryMB - min(s.MemoryMB, s.MemSpecMB) }
 
 // PartitionQuery selects partitions by name. An empty list selects all.
 type PartitionQuery struct {

@@ -5,12 +5,13 @@ import (
 
 	"muster/internal/wire"
 	"muster/internal/wiretest"
+	"muster/partition"
 )
 
 func TestRecordCodecs(t *testing.T) {
 	for _, m := range []wire.Message{
 		new(JobRef), new(JobQuery), new(JobList), new(AcctQuery), new(JobRecord), new(JobArray), new(JobHet), new(JobOwner),
-		new(JobCount), new(JobMemory), new(Resources), new(NodeQuery), new(NodeList), new(NodeRecord), new(NodeShape),
+		new(JobCount), new(JobMemory), new(Resources), new(NodeQuery), new(NodeList), new(NodeRecord), new(partition.Hardware),
 		new(PartitionQuery), new(PartitionList), new(PartitionRecord), new(PingReply), new(ControllerRecord), new(ConfigReply),
 		new(ConfigPair), new(ScriptRequest), new(ScriptReply), new(NameQuery), new(ReservationList), new(ReservationRecord),
 		new(HealthQuery), new(HealthList), new(ClearHealthRequest), new(ClearHealthReply), new(BreakerRequest), new(BreakerReply),

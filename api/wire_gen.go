@@ -991,19 +991,6 @@ func (n *NodeResume) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (n *NodeShape) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &n.Boards)
-	wire.Uint(coder, 2, &n.Sockets)
-	wire.Uint(coder, 3, &n.CoresPerSocket)
-	wire.Uint(coder, 4, &n.ThreadsPerCore)
-	wire.Uint(coder, 5, &n.CPUs)
-	coder.Uint64(6, &n.MemoryMB)
-	coder.Uint64(7, &n.TmpDiskMB)
-	wire.Uint(coder, 8, &n.CoreSpec)
-	coder.Uint64(9, &n.MemSpecMB)
-}
-
-// Code implements wire.Message.
 func (n *NodeStep) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &n.Job)
 	wire.Uint(coder, 2, &n.Step)

@@ -280,7 +280,7 @@ func addDetectedGPUs(values map[string]any, detected *gres.Inventory) {
 		return
 	}
 	for _, d := range detected.Devices {
-		if d.Name == "gpu" {
+		if d.Name == gres.GPU {
 			listed = append(listed, strings.TrimSuffix("gpu:"+d.Type, ":")+":1")
 		}
 	}

@@ -193,7 +193,7 @@ func (b *builder) markLinked(devices []gres.Device) {
 	name := ""
 	for i := range devices {
 		if d := &devices[i]; b.hasVisibilityVariable(gres.Item{Name: d.Name}) {
-			if d.Name == "gpu" || name != "" && name != d.Name {
+			if d.Name == gres.GPU || name != "" && name != d.Name {
 				return
 			}
 			name = d.Name
@@ -207,8 +207,8 @@ func (b *builder) markLinked(devices []gres.Device) {
 // hasVisibilityVariable reports whether an environment variable lists this GRES's devices to jobs,
 // in which case they need indexes.
 func (b *builder) hasVisibilityVariable(item gres.Item) bool {
-	known := slices.Contains([]string{"npu", "mlu", "dcu"}, item.Name) || b.schema.GRES.Visible[item.Name] != ""
-	return item.Name == "gpu" || known && item.Count <= maxDevices
+	known := gres.IsAccelerator(item.Name) || b.schema.GRES.Visible[item.Name] != ""
+	return item.Name == gres.GPU || known && item.Count <= maxDevices
 }
 
 // checkShards verifies that a node's shards are untyped and divide evenly among its GPUs.
@@ -259,7 +259,7 @@ func parseGRESItem(text string) (gres.Item, error) {
 	if _, ok := gres.ParsePageSize(item.Type); item.Name == gres.HugePages && item.Type != "" && !ok {
 		return item, fmt.Errorf("%s: the type of huge pages is their size, as in hugepages:2MB:512", describe(text))
 	}
-	if item.Name == "gpu" && item.Count > maxDevices {
+	if item.Name == gres.GPU && item.Count > maxDevices {
 		return item, fmt.Errorf("%s: a node has at most %d GPUs", describe(text), maxDevices)
 	}
 	return item, nil

@@ -52,7 +52,7 @@ func (n StarterNodes) gpus() uint64 {
 	var count uint64
 	for _, text := range n.GRES {
 		if spec, err := gres.ParseSpec(text); err == nil {
-			count += spec.Count("gpu")
+			count += spec.Count(gres.GPU)
 		}
 	}
 	return count

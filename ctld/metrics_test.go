@@ -216,6 +216,7 @@ func TestMetrics_MatchDocumentation(t *testing.T) {
 	leader, _ := tc.waitLeader()
 	tc.submit(1, "c1")
 	leader.metrics.ObserveDamage("file")
+	leader.metrics.CountTaskError("repairs")
 	tc.waitForSeries(`muster_call_seconds_count{method="job.submit"} 1`)
 
 	t.Run("muster", func(t *testing.T) {

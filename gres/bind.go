@@ -84,7 +84,7 @@ func SplitTRESBind(text string) (gpu string, others []string, ok bool) {
 		if _, valid := ParseBinding(bind); !isGRES || !valid {
 			return "", nil, false
 		}
-		if name == "gpu" {
+		if name == GPU {
 			gpu = bind
 		} else {
 			others = append(others, name)

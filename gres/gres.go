@@ -69,8 +69,9 @@ type Device struct {
 	Linked bool `wire:"8"`
 }
 
-// IsAccelerator reports whether the device is a GPU or is treated like one.
-func (d *Device) IsAccelerator() bool { return d.Name == gpuName || d.Linked }
+// IsLinked reports whether the device has a row in Inventory.Links: it is a GPU or, on a node without
+// GPUs, one of the accelerators that placement and health treat like GPUs.
+func (d *Device) IsLinked() bool { return d.Name == GPU || d.Linked }
 
 // Inventory lists all GRES of a node.
 type Inventory struct {
@@ -84,9 +85,16 @@ type Inventory struct {
 	NoConsume []string `wire:"105"`
 }
 
+// GPU is the GRES name that Slurm's GPU options, such as --gpus and --mem-per-gpu, refer to, and GPUTRES
+// is its TRES name. Code that means the devices of any vendor uses IsAccelerator instead.
+const (
+	GPU     = "gpu"
+	GPUTRES = "gres/" + GPU
+)
+
 // AcceleratorNames returns the GRES names of GPUs and of similar devices of other vendors: Ascend NPUs,
 // Cambricon MLUs and Hygon DCUs.
-func AcceleratorNames() []string { return []string{gpuName, "npu", "mlu", "dcu"} }
+func AcceleratorNames() []string { return []string{GPU, "npu", "mlu", "dcu"} }
 
 // IsAccelerator reports whether a GRES name is one of AcceleratorNames.
 func IsAccelerator(name string) bool { return slices.Contains(AcceleratorNames(), name) }

@@ -57,8 +57,8 @@ func (v *Inventory) Relabel(declared []Device) Inventory {
 			continue
 		}
 		d := v.Devices[k]
-		hasDetectedRow := d.Name == gpuName && d.Index >= 0 && d.Index < gpus
-		if declared[i].hasRow() && hasDetectedRow {
+		hasDetectedRow := d.Name == GPU && d.Index >= 0 && d.Index < gpus
+		if declared[i].IsLinked() && hasDetectedRow {
 			rows = append(rows, d.Index)
 		}
 		d.Name = declared[i].Name

@@ -27,7 +27,7 @@ func (v *Inventory) Kinds() []Kind {
 				return &out[i]
 			}
 		}
-		out = append(out, Kind{Name: name, Type: typ, Slice: name == gpuName && IsSliceType(typ)})
+		out = append(out, Kind{Name: name, Type: typ, Slice: name == GPU && IsSliceType(typ)})
 		return &out[len(out)-1]
 	}
 	for i := range v.Devices {

@@ -7,9 +7,6 @@ import (
 	"muster/internal/bitset"
 )
 
-// gpuName is the GRES name of GPUs, which always have rows in the link matrix; see Device.Linked.
-const gpuName = "gpu"
-
 // maxExactSearch is the largest number of free devices for which Choose tries all sets.
 const maxExactSearch = 16
 
@@ -42,9 +39,9 @@ func newLayout(v *Inventory, name, typ string) *Layout {
 			l.index = append(l.index, d.Index)
 			l.domain = append(l.domain, l.internDomain(d.Cores))
 			rows = append(rows, row)
-			known = known && d.hasRow()
+			known = known && d.IsLinked()
 		}
-		if d.hasRow() {
+		if d.IsLinked() {
 			row++
 		}
 	}

@@ -195,14 +195,11 @@ func (v *Inventory) NICRole(k int) NICRole {
 	return role
 }
 
-// hasRow reports whether the device has a row in the link matrix.
-func (d *Device) hasRow() bool { return d.Name == gpuName || d.Linked }
-
 // deviceRows returns the number of rows in the link matrix that precede the NICs.
 func (v *Inventory) deviceRows() int {
 	n := 0
 	for i := range v.Devices {
-		if v.Devices[i].hasRow() {
+		if v.Devices[i].IsLinked() {
 			n++
 		}
 	}
@@ -220,7 +217,7 @@ func (v *Inventory) NearestNICs(selected func(index int) bool) []string {
 	picked := make([]bool, len(v.NICs))
 	row := 0
 	for i := range v.Devices {
-		if !v.Devices[i].hasRow() {
+		if !v.Devices[i].IsLinked() {
 			continue
 		}
 		if selected(v.Devices[i].Index) {

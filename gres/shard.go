@@ -31,7 +31,7 @@ func (v *Inventory) Shards() Shards {
 		return s
 	}
 	for i := range v.Devices {
-		if d := &v.Devices[i]; d.Name == gpuName {
+		if d := &v.Devices[i]; d.Name == GPU {
 			s.GPUs = append(s.GPUs, d.Index)
 		}
 	}
@@ -54,14 +54,14 @@ func (s *Shards) Blocked(name string, index *bitset.Set) (other string, blocked 
 	}
 	for k, gpu := range s.GPUs {
 		switch {
-		case name == gpuName && index.Has(gpu):
+		case name == GPU && index.Has(gpu):
 			blocked.AddRange(k*s.PerGPU, (k+1)*s.PerGPU)
 		case name == Shard && s.CountAt(k, index) > 0:
 			blocked.Add(gpu)
 		}
 	}
 	if name == Shard {
-		return gpuName, blocked
+		return GPU, blocked
 	}
 	return Shard, blocked
 }

@@ -17,7 +17,7 @@ func (v *Inventory) UsedDetail(kind Item, held map[string]*bitset.Set) string {
 	}
 	var used bitset.Set
 	files := false
-	described := kind.Type != "" || kind.Name == gpuName && v.Shards().PerGPU > 0
+	described := kind.Type != "" || kind.Name == GPU && v.Shards().PerGPU > 0
 	for i := range v.Devices {
 		if d := &v.Devices[i]; d.Name == kind.Name && d.Type == kind.Type {
 			files = files || d.File != ""
@@ -38,7 +38,7 @@ func (v *Inventory) usedShards(held map[string]*bitset.Set) string {
 	var each []string
 	for k, gpu := range s.GPUs {
 		used := strconv.Itoa(s.CountAt(k, held[Shard]))
-		if used == "0" && held[gpuName].Has(gpu) {
+		if used == "0" && held[GPU].Has(gpu) {
 			used = "-"
 		}
 		each = append(each, used+"/"+strconv.Itoa(s.PerGPU))

@@ -18,6 +18,21 @@ func (s *Size) TasksOn(nodes uint32) uint32 {
 	return max(1, uint32(s.TasksPerNode)) * nodes
 }
 
+// LeastCPUs returns the number of CPUs that the node, task and CPU counts imply. It is the initial
+// value of MinCPUs.
+func (s *Size) LeastCPUs() uint32 {
+	nodes := uint64(max(1, s.MinNodes))
+	tasks := uint64(s.Tasks)
+	if tasks == 0 {
+		tasks = nodes * uint64(max(1, s.TasksPerNode))
+	}
+	cpus := tasks * uint64(max(1, s.CPUsPerTask))
+	if s.Overcommit {
+		cpus = nodes
+	}
+	return uint32(min(cpus, 1<<31))
+}
+
 // GRESOn returns the total GRES of a job that gets the given number of nodes, with one item for each
 // name and type. It does not add the spare nodes; see WithSpares.
 func (q *Request) GRESOn(nodes uint32) gres.Spec {
@@ -37,6 +52,14 @@ func (q *Request) GRESOn(nodes uint32) gres.Spec {
 func (q *Request) CountGRESOn(name string, nodes uint32) uint64 {
 	lists := q.gresLists(nodes)
 	return lists[lists.largest(name)].count(name)
+}
+
+// CountAcceleratorsOn is CountGRESOn for the accelerators of all vendors.
+func (q *Request) CountAcceleratorsOn(nodes uint32) (count uint64) {
+	for _, name := range gres.AcceleratorNames() {
+		count += q.CountGRESOn(name, nodes)
+	}
+	return count
 }
 
 // gresList is one of a request's GRES lists, and how often the job needs it.

@@ -3,6 +3,8 @@ package job
 import (
 	"strconv"
 	"strings"
+
+	"muster/gres"
 )
 
 // GPUDefaults holds the CPUs and memory that a job gets for each of its GPUs unless it requests
@@ -27,5 +29,5 @@ func (d GPUDefaults) String() string {
 
 // HasGPUs reports whether g requests whole GPUs.
 func (g *GRESRequest) HasGPUs() bool {
-	return g.PerNode.Count("gpu") > 0 || g.PerJob.Count("gpu") > 0 || g.PerSocket.Count("gpu") > 0 || g.PerTask.Count("gpu") > 0
+	return g.PerNode.Count(gres.GPU) > 0 || g.PerJob.Count(gres.GPU) > 0 || g.PerSocket.Count(gres.GPU) > 0 || g.PerTask.Count(gres.GPU) > 0
 }

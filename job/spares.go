@@ -68,7 +68,7 @@ func (q *Request) totalTasks() uint64 {
 	if q.Size.Tasks > 0 {
 		return uint64(q.Size.Tasks)
 	}
-	return min(q.GRES.PerJob.Count("gpu"), 1<<32) * uint64(q.Size.TasksPerGPU)
+	return min(q.GRES.PerJob.Count(gres.GPU), 1<<32) * uint64(q.Size.TasksPerGPU)
 }
 
 // validateSpareShape returns an error unless all nodes of the job get the same resources, so that a

@@ -35,7 +35,7 @@ func (g *GRESRequest) BindText() string {
 	if g.Bind != "" {
 		return "gres/gpu:" + g.Bind
 	}
-	if gpus := g.PerTask.Count("gpu"); gpus > 0 {
+	if gpus := g.PerTask.Count(gres.GPU); gpus > 0 {
 		return "gres/gpu:per_task:" + strconv.FormatUint(gpus, 10)
 	}
 	return ""

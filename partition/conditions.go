@@ -23,7 +23,7 @@ func (n *Node) hasOnlyBlockedGPUs() bool {
 	blocked := false
 	for i := range n.GRES.Devices {
 		d := &n.GRES.Devices[i]
-		if !d.IsAccelerator() {
+		if !d.IsLinked() {
 			continue
 		}
 		if !n.Health.BlocksDevice(d.Name, d.Index) {
@@ -46,11 +46,9 @@ func (n *Node) WithHealth() *Node {
 	if n.BlockedByHealth() {
 		shown.Flags |= NodeDrain
 	}
-	isDisabled := n.State == NodeDown || n.Flags&(NodeDrain|NodeFail|NodeInvalidReg) != 0
+	isDisabled := n.IsDisabled() || n.Flags&NodeInvalidReg != 0
 	if !isDisabled || n.Reason == "" {
-		shown.Reason = reason
-		shown.ReasonBy = HealthUser
-		shown.ReasonAt = since
+		shown.SetReason(reason, HealthUser, since)
 	}
 	return &shown
 }

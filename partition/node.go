@@ -41,6 +41,8 @@ type Node struct {
 	Since    job.Time       `wire:"40"` // when its current state and size took effect
 	Scratch  string         `wire:"41"` // parent of per-job directories; empty disables them
 	Reboot   Reboot         `wire:"42"`
+	// ReasonCause is the cause of Reason.
+	ReasonCause ReasonCause `wire:"28"`
 	// MetricsPort is the port of the node's HTTP metrics; 0 if it serves none.
 	MetricsPort uint16 `wire:"30"`
 	// GPUMonitor is the command line of the node's GPU monitor. It is empty to choose one by the
@@ -118,16 +120,6 @@ func (n *Node) OverrideAddress(address string) {
 	}
 }
 
-// Reboot describes a pending `scontrol reboot`. It is meaningful while the node has
-// NodeRebootRequested or NodeRebootIssued.
-type Reboot struct {
-	Issued  job.Time `wire:"1"`  // when the reboot command was issued; 0 if not yet
-	Drained bool     `wire:"2"`  // the request drained the node, until the reboot completes
-	Resume  bool     `wire:"3"`  // resume the node afterwards, even if it was already drained
-	Down    bool     `wire:"4"`  // keep the node down afterwards
-	Repair  bool     `wire:"43"` // the reboot is a step of the repair ladder
-}
-
 // Hardware describes a node's processors, memory and disk. MB means 2^20 bytes.
 type Hardware struct {
 	Boards         uint16 `wire:"1"`
@@ -147,6 +139,26 @@ const MinMemoryPercent = 98
 
 // Cores returns the total number of cores.
 func (s Hardware) Cores() int { return int(s.Sockets) * int(s.CoresPerSocket) }
+
+// CPUsPerCore returns the number of CPUs that a core counts as. It is 1 if the node declares a CPU for
+// each core, however many threads the cores have.
+func (s Hardware) CPUsPerCore() uint32 {
+	if s.CPUs <= uint32(s.Cores()) {
+		return 1
+	}
+	return uint32(max(s.ThreadsPerCore, 1))
+}
+
+// EffectiveCores returns the cores that are not reserved for the system.
+func (s Hardware) EffectiveCores() int { return max(0, s.Cores()-int(s.CoreSpec)) }
+
+// EffectiveCPUs returns the CPUs that are not reserved for the system.
+func (s Hardware) EffectiveCPUs() uint32 {
+	return s.CPUs - min(s.CPUs, uint32(s.CoreSpec)*s.CPUsPerCore())
+}
+
+// EffectiveMemoryMB returns the memory that is not reserved for the system.
+func (s Hardware) EffectiveMemoryMB() uint64 { return s.MemoryMB - min(s.MemoryMB, s.MemSpecMB) }
 
 // NodeState is the base state of a node.
 type NodeState uint8
@@ -244,8 +256,6 @@ func (n *Node) Size() Hardware {
 	if s.CoresPerSocket == 0 { // only CPUs were declared, so derive the cores
 		s.CoresPerSocket = uint16(max(1, s.CPUs/uint32(s.Sockets)/uint32(s.ThreadsPerCore)))
 	}
-	if s.CPUs <= uint32(s.Cores()) {
-		s.ThreadsPerCore = 1 // each CPU of this node is a whole core
-	}
+	s.ThreadsPerCore = uint16(s.CPUsPerCore())
 	return s
 }

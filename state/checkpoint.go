@@ -74,7 +74,7 @@ func (s *Snapshot) drainCause(j *job.Job, share *job.Share, now job.Time) string
 	if n == nil || share.Spare || share.Failed || share.Leaving || share.Released {
 		return ""
 	}
-	if n.Flags&(partition.NodeDrain|partition.NodeFail) != 0 {
+	if n.IsDrained() {
 		return cmp.Or(n.Reason, "drained")
 	}
 	if repair := n.Health.NodeRepair(); repair != nil {

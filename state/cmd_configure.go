@@ -231,7 +231,7 @@ func (m *Machine) configureNodes(before, c *settings.Cluster, conflicts []Config
 func (m *Machine) addNode(n partition.Node) job.NodeID {
 	n.ID = m.work.counters.Node
 	m.work.counters.Node++
-	m.setNodeReason(&n, n.Reason, "slurm")
+	n.SetReason(n.Reason, partition.ControllerUser, m.work.now)
 	m.putNode(n)
 	return n.ID
 }
@@ -283,10 +283,7 @@ func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 	n.Scratch = def.Scratch
 	n.GPUMonitor = def.GPUMonitor
 	n.SuspendTime = def.SuspendTime
-	n.Flags = n.Flags&^partition.NodeCloud | def.Flags&partition.NodeCloud
-	if n.State == partition.NodeUnknown { // a cloud node starts powered down
-		n.Flags |= def.Flags & partition.NodePoweredDown
-	}
+	n.ConfigureCloud(def)
 	n.CPUBind = ""
 	n.GRES = *old.FullGRES()
 	n.GRESOverride = nil
@@ -376,9 +373,6 @@ func (m *Machine) dropDeletedNodes(v *partition.Reservation) {
 	v.NodeList = hostlist.Compress(names)
 }
 
-// staleConfigReason is the reason given to a node with a stale configuration if it has no other.
-const staleConfigReason = "Configuration not applied"
-
 // SetNodeConfigStatus records which nodes have failed to apply the current configuration and which
 // have caught up. A node with a stale configuration gets no new jobs.
 type SetNodeConfigStatus struct {
@@ -402,12 +396,10 @@ func (c *SetNodeConfigStatus) apply(m *Machine) Result {
 				continue
 			}
 			n := *old
-			n.Flags ^= partition.NodeConfigStale
-			switch {
-			case stale && n.Reason == "" && n.Flags&partition.NodeNotResponding == 0:
-				m.setNodeReason(&n, staleConfigReason, "slurm")
-			case !stale && n.Reason == staleConfigReason:
-				m.setNodeReason(&n, "", "")
+			if stale {
+				n.MarkConfigStale(m.work.now)
+			} else {
+				n.MarkConfigCurrent()
 			}
 			m.putNode(n)
 		}

@@ -232,7 +232,7 @@ func TestSetNodeConfigStatus_StaleNodeGetsNoJobs(t *testing.T) {
 	h.mustFail(NoLongerFits, h.startCmd(id, job.NoTask, 1, "n1"))
 	h.must(&SetNodeConfigStatus{Serial: 2, Stale: []job.NodeID{n2}, Current: []job.NodeID{n1}})
 	h.must(h.startCmd(id, job.NoTask, 1, "n1"))
-	if n := h.node("n2"); n.Flags&partition.NodeConfigStale == 0 || n.Reason != staleConfigReason {
+	if n := h.node("n2"); n.Flags&partition.NodeConfigStale == 0 || n.Reason != "Configuration not applied" {
 		t.Errorf("n2 is not marked as stale: %+v", n)
 	}
 	if n := h.node("n1"); n.Reason != "" {

@@ -225,19 +225,23 @@ func (m *Machine) redefineNode(before, def *partition.Node, detected *gres.Inven
 	}
 	if conflict := m.work.checkResize(before, &n, m.work.cluster); isResized && conflict != "" {
 		n = *m.work.Node(before.ID)
-		m.setNodeProblem(&n, "new definition not applied: "+conflict+"; restart noded when the node has no jobs")
+		n.SetProblem("new definition not applied: "+conflict+"; restart noded when the node has no jobs", m.work.now)
 		m.putNode(n)
 		return
 	}
 	lost := describeLostHardware(before, &n)
 	switch {
 	case isNew && (def.State == partition.NodeDown || def.Flags&partition.NodeDrain != 0):
-		n.State = max(n.State, def.State)
-		n.Flags |= def.Flags & partition.NodeDrain
-		m.setNodeReason(&n, def.Reason, "slurm")
+		if def.State == partition.NodeDown {
+			n.SetDown()
+		}
+		if def.Flags&partition.NodeDrain != 0 {
+			n.Drain()
+		}
+		n.SetReason(def.Reason, partition.ControllerUser, m.work.now)
 	case !isNew && lost != "" && previous.Parameters == def.Dynamic.Parameters && n.Flags&partition.NodeDrain == 0:
-		n.Flags |= partition.NodeDrain
-		m.setNodeReason(&n, "has fewer resources than before: "+lost, "slurm")
+		n.Drain()
+		n.SetReason("has fewer resources than before: "+lost, partition.ControllerUser, m.work.now)
 	}
 	m.putNode(n)
 	if isNew || !slices.Equal(before.Features, n.Features) {
@@ -260,9 +264,11 @@ func describeLostHardware(before, after *partition.Node) string {
 	if hasLostMemory(before, after) {
 		list = append(list, fmt.Sprintf("RealMemory %d of %d", after.Declared.MemoryMB, before.Declared.MemoryMB))
 	}
-	gpus := after.FullGRES().Totals().Count("gpu")
-	if earlier := before.FullGRES().Totals().Count("gpu"); gpus > 0 && gpus < earlier {
-		list = append(list, fmt.Sprintf("gres/gpu %d of %d", gpus, earlier))
+	for _, name := range gres.AcceleratorNames() {
+		count := after.FullGRES().Totals().Count(name)
+		if earlier := before.FullGRES().Totals().Count(name); count > 0 && count < earlier {
+			list = append(list, fmt.Sprintf("gres/%s %d of %d", name, count, earlier))
+		}
 	}
 	return strings.Join(list, ", ")
 }

@@ -12,9 +12,6 @@ import (
 	"muster/partition"
 )
 
-// notRespondingReason is the reason that Slurm gives an unresponsive node.
-const notRespondingReason = "Not responding"
-
 // NodeRegister registers a noded that has started or reconnected, along with the hardware it
 // detected.
 type NodeRegister struct {
@@ -69,13 +66,13 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	case n.Flags&partition.NodePoweringDown != 0:
 		return Result{Code: Stale, Text: "it is powering down; it can register once its suspend_timeout has passed"}
 	case n.IsOff():
-		m.completePowerUp(&n)
+		n.CompletePowerUp(m.work.now)
 	}
 	if isNewDaemon && m.work.cluster.Programs.HealthCheck.RunsAtStart(booted || old.IsOff()) {
 		n.HealthCheckPending = true
 	}
-	if isNewDaemon && n.Dynamic != nil && n.State == partition.NodeFuture {
-		n.State = partition.NodeUnknown // the node that scontrol announced has arrived
+	if isNewDaemon && n.Dynamic != nil {
+		n.Arrive() // if scontrol has announced it
 	}
 	reboot := m.work.rebootInterruption(old, c.BootTime)
 	if lostState {
@@ -104,10 +101,10 @@ func (c *NodeRegister) apply(m *Machine) Result {
 		n.PendingRestore = 0
 	}
 	if booted {
-		m.completeReboot(&n)
+		n.CompleteReboot(m.work.now)
 	}
-	m.markResponding(&n)
-	m.setNodeProblem(&n, c.Problem)
+	n.MarkResponding(m.work.now)
+	n.SetProblem(c.Problem, m.work.now)
 	m.putNode(n)
 	m.releaseUnlisted(&n, c.Running, reboot, lostState)
 	if def := c.Definition; def != nil && def.DefinesItself() && old.DefinesItself() && def.Dynamic.TokenID == old.Dynamic.TokenID {
@@ -116,44 +113,6 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	m.registerHealth(n.ID, booted, c.Health)
 	m.admitBootedNode(n.ID)
 	return Result{}
-}
-
-// setNodeProblem takes a node out of service while it reports a problem. Problems come and go by
-// themselves, so the reason for which the node was drained or set down is left alone.
-func (m *Machine) setNodeProblem(n *partition.Node, problem string) {
-	wasInvalid := n.Flags&partition.NodeInvalidReg != 0
-	n.Flags &^= partition.NodeInvalidReg
-	if problem != "" {
-		n.Flags |= partition.NodeInvalidReg
-	}
-	isDisabled := n.State == partition.NodeDown || n.Flags&(partition.NodeDrain|partition.NodeFail) != 0
-	hasOtherReason := isDisabled && n.ReasonBy != ""
-	if (wasInvalid || problem != "") && !hasOtherReason {
-		m.setNodeReason(n, problem, "")
-	}
-}
-
-// markResponding returns a responding node to service, unless an administrator took it down or it
-// still has attempts from before a restore.
-func (m *Machine) markResponding(n *partition.Node) {
-	if n.PendingRestore != 0 {
-		return
-	}
-	n.Flags &^= partition.NodeNotResponding
-	n.LastHeartbeat = 0
-	switch {
-	case n.State == partition.NodeUnknown:
-		n.State = partition.NodeUp
-	case n.State == partition.NodeDown && n.Flags&partition.NodeLost != 0:
-		n.State = partition.NodeUp
-		n.Flags &^= partition.NodeLost
-		if n.Flags&(partition.NodeDrain|partition.NodeFail) == 0 || n.Reason == notRespondingReason {
-			m.setNodeReason(n, "", "")
-		}
-	}
-	if n.Flags&partition.NodeConfigStale != 0 && n.Reason == "" {
-		m.setNodeReason(n, staleConfigReason, "slurm")
-	}
 }
 
 // releaseUnlisted removes node n from the attempts that it did not list when registering. Running
@@ -305,22 +264,14 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 			continue
 		}
 		if c.Responding {
-			m.markResponding(&n)
+			n.MarkResponding(m.work.now)
 			m.putNode(n)
 			continue
 		}
-		n.Flags |= partition.NodeNotResponding
-		if n.Reason == staleConfigReason { // a consequence of the silence, not its cause
-			m.setNodeReason(&n, "", "")
-		}
+		n.MarkNotResponding()
 		wasDown := n.State == partition.NodeDown
-		if c.Down && !wasDown && n.State != partition.NodeFuture {
-			n.State = partition.NodeDown
-			n.Flags |= partition.NodeLost
+		if c.Down && n.MarkLost(m.work.now) {
 			m.raiseFaultScore(&n)
-			if n.Reason == "" {
-				m.setNodeReason(&n, notRespondingReason, "slurm")
-			}
 		}
 		n.LastSeen = m.work.now
 		m.putNode(n)
@@ -437,7 +388,7 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 			continue // the name is repeated, and the node is already updated
 		}
 		if wasPoweringDown && c.State == "RESUME" { // the administrator knows that the node is off
-			m.markPoweredDown(&n)
+			n.CompletePowerDown(m.work.now)
 			m.putPoweredDown(n)
 			continue
 		}
@@ -458,35 +409,28 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 // updateNode applies c to one node record. It returns an error text, or "" on success.
 func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) string {
 	if c.Reason != nil {
-		m.setNodeReason(n, *c.Reason, m.actor.User)
+		n.SetReason(*c.Reason, m.actor.User, m.work.now)
 	}
 	switch c.State {
 	case "":
 	case "DOWN":
-		n.State = partition.NodeDown
-		n.Flags &^= partition.NodeLost
-		if n.Reboot.Repair {
-			n.Reboot.Down = true // the end of the reboot must not undo this
-		}
+		n.SetDown()
 	case "DRAIN":
-		n.Flags |= partition.NodeDrain
+		n.Drain()
 	case "FAIL":
-		n.Flags |= partition.NodeFail
+		n.Fail()
 	case "UNDRAIN":
-		n.Flags &^= partition.NodeDrain | partition.NodeFail
-		if n.State != partition.NodeDown {
-			m.setNodeReason(n, "", "") // the reason no longer applies
-		}
+		n.Undrain()
 	case "RESUME", "IDLE":
-		m.resumeNode(n)
+		n.Resume(m.work.cluster.Power.IsEnabled())
 	case "FUTURE":
-		n.State = partition.NodeFuture
+		n.SetFuture()
 	case "POWER_DOWN", "POWER_DOWN_ASAP", "POWER_DOWN_FORCE", "POWER_UP", "POWER_UP_FORCE":
 		if reason := m.requestPower(n, c); reason != "" {
 			return reason
 		}
 	case "CANCEL_REBOOT":
-		if reason := m.cancelReboot(n); reason != "" {
+		if reason := cancelReboot(n); reason != "" {
 			return reason
 		}
 	default:
@@ -563,35 +507,6 @@ func mergeDetectedGRES(n *partition.Node, detected *gres.Inventory) {
 // isSubset reports whether every element of list is in all.
 func isSubset(list, all []string) bool {
 	return !slices.ContainsFunc(list, func(s string) bool { return !slices.Contains(all, s) })
-}
-
-// resumeNode returns a node to service and clears its drain, fail and reboot flags.
-func (m *Machine) resumeNode(n *partition.Node) {
-	n.Flags &^= partition.NodeDrain | partition.NodeFail | partition.NodeLost | partition.NodeRebootRequested | partition.NodeRebootIssued
-	n.Reboot = partition.Reboot{}
-	if n.State == partition.NodeDown || n.State == partition.NodeFuture {
-		n.State = partition.NodeUp
-		canPowerUp := n.IsOff() && m.work.cluster.Power.IsEnabled()
-		if (n.BootID == "" || n.IsOff()) && !canPowerUp {
-			n.State = partition.NodeUnknown
-		}
-	}
-	hasProblemReason := n.Flags&partition.NodeInvalidReg != 0 && n.ReasonBy == ""
-	if !hasProblemReason { // only the node can clear its problem
-		m.setNodeReason(n, "", "")
-	}
-}
-
-// setNodeReason sets a node's reason along with its author and time. An empty reason clears all
-// three.
-func (m *Machine) setNodeReason(n *partition.Node, reason, by string) {
-	n.Reason = reason
-	n.ReasonBy = by
-	n.ReasonAt = m.work.now
-	if reason == "" {
-		n.ReasonBy = ""
-		n.ReasonAt = 0
-	}
 }
 
 // jobsOn returns the IDs of the jobs on a node as a slice, so that the caller can modify them.

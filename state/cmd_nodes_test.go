@@ -77,7 +77,7 @@ func TestNodeUnresponsive(t *testing.T) {
 	if j := h.job(fenced); j.State != job.NodeFail || !j.Alloc.HoldsNodes() {
 		t.Errorf("in the fenced partition: %s", job.StateName(j.State, j.Flags, false))
 	}
-	if n := h.node("n1"); n.State != partition.NodeDown || n.Reason != notRespondingReason {
+	if n := h.node("n1"); n.State != partition.NodeDown || n.Reason != "Not responding" {
 		t.Errorf("node: %+v", n)
 	}
 	h.register("n1", "boot1") // the node returns without any attempts

@@ -10,9 +10,6 @@ import (
 	"muster/partition"
 )
 
-// resumeTimeoutReason is the reason that Slurm gives a node that did not power up in time.
-const resumeTimeoutReason = "ResumeTimeout reached"
-
 // ChangePower advances the power states of nodes. The leader proposes it before it runs the power
 // programs. Nodes to which a change no longer applies are skipped.
 type ChangePower struct {
@@ -53,20 +50,24 @@ func (c *ChangePower) apply(m *Machine) Result {
 		}
 	}
 	for _, id := range c.Suspend {
-		if n := m.work.Node(id); n != nil && m.work.CanSuspend(n) {
-			m.suspendNode(*n)
+		if old := m.work.Node(id); old != nil && m.work.CanSuspend(old) {
+			n := *old
+			n.BeginPowerDown(m.work.cluster.Power.IdleOnNodeSuspend, m.work.now)
+			m.putNode(n)
 		}
 	}
 	for _, id := range c.PoweredDown {
 		if old := m.work.Node(id); old != nil && old.Flags&partition.NodePoweringDown != 0 {
 			n := *old
-			m.markPoweredDown(&n)
+			n.CompletePowerDown(m.work.now)
 			m.putPoweredDown(n)
 		}
 	}
 	for _, id := range c.Resume {
-		if n := m.work.Node(id); n != nil && n.Flags&partition.NodePoweredDown != 0 {
-			m.powerUpNode(*n)
+		if old := m.work.Node(id); old != nil && old.Flags&partition.NodePoweredDown != 0 {
+			n := *old
+			n.BeginPowerUp(m.work.now)
+			m.putNode(n)
 		}
 	}
 	for _, id := range c.TimedOut {
@@ -83,78 +84,6 @@ func (s *Snapshot) CanSuspend(n *partition.Node) bool {
 	const busy = partition.NodePoweringUp | partition.NodePoweringDown | partition.NodeRebootRequested | partition.NodeRebootIssued
 	isDone := n.Flags&(partition.NodePoweredDown|partition.NodePowerDown) == partition.NodePoweredDown
 	return n.Flags&busy == 0 && !isDone && s.NodeUse(n.ID) == nil
-}
-
-// setPowerState replaces the flag that says whether n is powering down, powered down or powering
-// up. flag is 0 for a node that is on.
-func (m *Machine) setPowerState(n *partition.Node, flag partition.NodeFlag) {
-	n.Flags = n.Flags&^(partition.NodePoweringDown|partition.NodePoweredDown|partition.NodePoweringUp) | flag
-	n.Power.Since = m.work.now
-	n.Power.Tokens = nil
-}
-
-// requireProgram records that the leader must run a power program for n.
-func requireProgram(n *partition.Node, action partition.PowerAction) {
-	n.Power.Pending = action
-	n.Power.Seq++
-}
-
-// clearPowerDownRequest withdraws a request to power n down.
-func clearPowerDownRequest(n *partition.Node) {
-	n.Flags &^= partition.NodePowerDown
-	n.Power.DownDue = false
-	n.Power.Undrain = false
-}
-
-// forgetDaemon clears the parts of a node's record that describe a running daemon.
-func (m *Machine) forgetDaemon(n *partition.Node) {
-	n.Flags &^= partition.NodeNotResponding | partition.NodeConfigStale
-	n.HealthCheckPending = false
-	n.LastHeartbeat = 0
-	n.MetricsPort = 0
-	if n.Reason == staleConfigReason {
-		m.setNodeReason(n, "", "")
-	}
-	if n.State == partition.NodeUnknown {
-		n.State = partition.NodeUp
-	}
-}
-
-// suspendNode begins to power down an idle node.
-func (m *Machine) suspendNode(n partition.Node) {
-	switch {
-	case m.work.cluster.Power.IdleOnNodeSuspend && n.State != partition.NodeFuture:
-		m.resumeNode(&n)
-	case n.Power.Undrain && n.Flags&partition.NodeDrain != 0:
-		n.Flags &^= partition.NodeDrain
-		if n.Reason == powerDownASAPReason {
-			m.setNodeReason(&n, "", "")
-		}
-	}
-	clearPowerDownRequest(&n)
-	m.forgetDaemon(&n)
-	m.setPowerState(&n, partition.NodePoweringDown)
-	requireProgram(&n, partition.PowerSuspend)
-	m.putNode(n)
-}
-
-// markPoweredDown marks n as powered down. A cloud node loses the attributes of its machine. The
-// caller stores n with putPoweredDown.
-func (m *Machine) markPoweredDown(n *partition.Node) {
-	m.setPowerState(n, partition.NodePoweredDown)
-	m.setNodeProblem(n, "")
-	if n.Flags&partition.NodeCloud == 0 {
-		return
-	}
-	if n.Flags&partition.NodeLost != 0 { // the next machine has not stopped responding
-		m.markResponding(n)
-	}
-	n.Address = []string{n.Name}
-	n.AddressOverride = ""
-	n.HostName = n.Name
-	n.InstanceID = ""
-	n.InstanceType = ""
-	n.Active = n.Features
 }
 
 // putPoweredDown stores a node that has just powered down. The machine of a cloud node no longer
@@ -177,110 +106,37 @@ func (m *Machine) putPoweredDown(n partition.Node) {
 // computeRole is the role in the certificates of nodes.
 const computeRole = "compute"
 
-// powerUpNode begins to power up a node that is powered down.
-func (m *Machine) powerUpNode(n partition.Node) {
-	n.Flags &^= partition.NodePowerUp
-	tokens := n.Power.Tokens // see requestPowerUp
-	m.setPowerState(&n, partition.NodePoweringUp)
-	n.Power.Tokens = tokens
-	requireProgram(&n, partition.PowerResume)
-	m.putNode(n)
-}
-
 // failPowerUp sets a node DOWN that has not registered within its resume timeout, and releases its
 // jobs to other nodes.
 func (m *Machine) failPowerUp(n partition.Node) {
-	hasReason := n.State == partition.NodeDown && n.Reason != ""
-	clearPowerDownRequest(&n)
-	m.markPoweredDown(&n)
-	n.State = partition.NodeDown
-	n.Flags &^= partition.NodePowerUp
-	if !hasReason {
-		m.setNodeReason(&n, resumeTimeoutReason, "slurm")
-	}
-	requireProgram(&n, partition.PowerResumeFail)
+	n.FailPowerUp(m.work.now)
 	m.putPoweredDown(n)
 	m.evictJobs(&n, true)
 	m.flushBatched()
 }
 
-// completePowerUp marks a node as on when its daemon registers, whether or not that was expected. A
-// node that has missed its resume timeout stays DOWN.
-func (m *Machine) completePowerUp(n *partition.Node) {
-	n.Flags &^= partition.NodePowerUp
-	m.setPowerState(n, 0)
-	if n.Power.Pending != partition.PowerResumeFail {
-		n.Power.Pending = partition.PowerNone
-	}
-	if n.State != partition.NodeDown && n.Flags&(partition.NodeDrain|partition.NodeFail) == 0 {
-		m.setNodeReason(n, "", "") // the reason for powering down
-	}
-}
-
 // requestPower applies an update that sets one of the power states. It returns an error text, or ""
 // on success.
 func (m *Machine) requestPower(n *partition.Node, c *UpdateNodes) string {
-	switch {
-	case !m.work.cluster.Power.IsEnabled():
+	if !m.work.cluster.Power.IsEnabled() {
 		return "Invalid power action" // Slurm's text
-	case c.State == "POWER_UP" || c.State == "POWER_UP_FORCE":
-		m.requestPowerUp(n, c.State == "POWER_UP_FORCE")
-		return ""
 	}
-	m.requestPowerDown(n, c.State)
+	isIdle := m.work.NodeUse(n.ID) == nil
+	mode := partition.PowerDownWhenIdle
+	switch c.State {
+	case "POWER_UP", "POWER_UP_FORCE":
+		n.RequestPowerUp(c.State == "POWER_UP_FORCE", isIdle, m.work.now)
+		return ""
+	case "POWER_DOWN_ASAP":
+		mode = partition.PowerDownASAP
+	case "POWER_DOWN_FORCE":
+		mode = partition.PowerDownForce
+	}
+	n.RequestPowerDown(mode, isIdle, m.actor.User, m.work.now)
 	if c.Reason != nil { // returning the node to service has cleared it
-		m.setNodeReason(n, *c.Reason, m.actor.User)
+		n.SetReason(*c.Reason, m.actor.User, m.work.now)
 	}
 	return ""
-}
-
-// powerDownASAPReason is the reason that Slurm gives a node that is drained in order to power down.
-const powerDownASAPReason = "POWER_DOWN_ASAP"
-
-// requestPowerDown marks a node to be powered down once it is idle (scontrol(1), power down). state
-// is POWER_DOWN, POWER_DOWN_ASAP or POWER_DOWN_FORCE. For POWER_DOWN_FORCE, the caller evicts the
-// node's jobs.
-func (m *Machine) requestPowerDown(n *partition.Node, state string) {
-	if n.Flags&partition.NodePoweringDown != 0 {
-		n.Flags &^= partition.NodePowerUp
-		return
-	}
-	isRebooting := n.Flags&(partition.NodeRebootRequested|partition.NodeRebootIssued) != 0
-	isForced := state == "POWER_DOWN_FORCE"
-	abortsPowerUp := n.Flags&partition.NodePoweringUp != 0 && (isForced || n.State == partition.NodeDown)
-	if abortsPowerUp {
-		m.setPowerState(n, partition.NodePoweredDown)
-		n.Power.Pending = partition.PowerNone
-	}
-	if isRebooting || isForced && n.State != partition.NodeFuture {
-		m.resumeNode(n)
-	}
-	if state == "POWER_DOWN_ASAP" {
-		n.Flags |= partition.NodeDrain
-		if n.Reason == "" {
-			m.setNodeReason(n, powerDownASAPReason, m.actor.User)
-		}
-	}
-	n.Flags = n.Flags&^partition.NodePowerUp | partition.NodePowerDown
-	n.Power.Undrain = true
-	n.Power.DownDue = isForced || m.work.NodeUse(n.ID) == nil
-}
-
-// requestPowerUp marks a node to be powered up (scontrol(1), power up). For a node that is on, it
-// only withdraws a request to power down, unless force is set or the node does not respond. With force,
-// the caller evicts the node's jobs.
-func (m *Machine) requestPowerUp(n *partition.Node, force bool) {
-	clearPowerDownRequest(n)
-	isAbsent := n.State == partition.NodeUnknown || n.Flags&partition.NodeNotResponding != 0 && m.work.NodeUse(n.ID) == nil
-	if force || isAbsent || n.Flags&partition.NodePoweringUp != 0 {
-		m.forgetDaemon(n)
-		tokens := n.Power.Tokens // a machine may be booting with one of them
-		m.setPowerState(n, partition.NodePoweredDown)
-		n.Power.Tokens = tokens
-	}
-	if n.IsOff() {
-		n.Flags |= partition.NodePowerUp
-	}
 }
 
 // trackPowerDownRequests updates the nodes that a job gets or leaves when its allocation changes from
@@ -295,7 +151,7 @@ func (t *tables) trackPowerDownRequests(before, after *job.Allocation) {
 		old := t.work.Node(s.Node)
 		if p != nil && p.Power.DownOnIdle && old != nil && old.Flags&partition.NodePowerDown == 0 {
 			n := *old
-			n.Flags |= partition.NodePowerDown
+			n.PowerDownAfterJobs()
 			t.putNode(n)
 		}
 	}
@@ -310,25 +166,12 @@ func (t *tables) trackPowerDownRequests(before, after *job.Allocation) {
 	}
 }
 
-// configurePower adapts the nodes to a new configuration. A powered-down node can get jobs only if
-// there is a program to power it up.
+// configurePower adapts the nodes to a new configuration.
 func (m *Machine) configurePower() {
-	isEnabled := m.work.cluster.Power.IsEnabled()
 	for _, id := range m.work.order {
-		n := *m.work.Node(id)
-		isOff := n.Flags&(partition.NodePoweringDown|partition.NodePoweredDown) != 0
-		switch {
-		case isEnabled && isOff && n.State == partition.NodeUnknown:
-			n.State = partition.NodeUp
-		case !isEnabled && isOff && n.State == partition.NodeUp:
-			n.State = partition.NodeUnknown
-			clearPowerDownRequest(&n)
-		case !isEnabled && n.Flags&partition.NodePowerDown != 0:
-			clearPowerDownRequest(&n)
-		default:
-			continue
+		if n := *m.work.Node(id); n.ConfigurePower(m.work.cluster.Power.IsEnabled()) {
+			m.putNode(n)
 		}
-		m.putNode(n)
 	}
 }
 

@@ -2,7 +2,6 @@ package state
 
 import (
 	"fmt"
-	"strings"
 
 	"muster/job"
 	"muster/partition"
@@ -57,26 +56,15 @@ func CanReboot(n *partition.Node, force bool) bool {
 	if n.State == partition.NodeFuture || n.IsOff() {
 		return false
 	}
-	return force || n.Flags&(partition.NodeRebootRequested|partition.NodeRebootIssued) == 0
+	return force || !n.IsRebooting()
 }
 
 // requestReboot marks a node to be rebooted once it is idle. With Force, its jobs are ended.
 func (m *Machine) requestReboot(n *partition.Node, c *Reboot) {
-	n.Flags = n.Flags&^partition.NodeRebootIssued | partition.NodeRebootRequested
-	n.Reboot = partition.Reboot{Resume: c.Resume, Down: c.Down, Drained: n.Reboot.Drained}
 	if c.Reason != "" {
-		m.setNodeReason(n, c.Reason, m.actor.User)
+		n.SetReason(c.Reason, m.actor.User, m.work.now)
 	}
-	if c.ASAP || c.Force {
-		n.Reboot.Drained = n.Reboot.Drained || n.Flags&partition.NodeDrain == 0
-		n.Flags |= partition.NodeDrain
-		if n.Reason == "" {
-			m.setNodeReason(n, "Reboot ASAP", m.actor.User)
-		}
-	}
-	if n.Reason == "" {
-		m.setNodeReason(n, "reboot requested", m.actor.User)
-	}
+	n.RequestReboot(partition.Reboot{Resume: c.Resume, Down: c.Down}, c.ASAP || c.Force, m.actor.User, m.work.now)
 	m.putNode(*n)
 	if c.Force {
 		m.evictJobs(n, n.Flags&partition.NodeNotResponding != 0)
@@ -86,78 +74,28 @@ func (m *Machine) requestReboot(n *partition.Node, c *Reboot) {
 // issueReboot sets an idle node DOWN and marks its reboot as issued, which makes its noded reboot
 // it.
 func (m *Machine) issueReboot(n partition.Node) {
-	n.Flags = n.Flags&^(partition.NodeRebootRequested|partition.NodeLost) | partition.NodeRebootIssued
-	n.State = partition.NodeDown
-	n.Reboot.Issued = m.work.now
-	m.appendNodeReason(&n, "reboot issued")
+	n.IssueReboot(m.work.now)
 	m.putNode(n)
 }
 
 // failReboot sets a node DOWN that did not come back from a reboot in time, and evicts its jobs.
 func (m *Machine) failReboot(n partition.Node) {
-	n.Flags &^= partition.NodeRebootIssued
-	if n.Reboot.Repair && !n.Reboot.Down {
-		n.Flags |= partition.NodeLost // a later step of the repair may bring the node back
-	}
-	n.State = partition.NodeDown
-	n.Reboot = partition.Reboot{}
-	m.appendNodeReason(&n, "reboot timed out")
+	n.FailReboot(m.work.now)
 	m.putNode(n)
 	m.evictJobs(&n, true)
 }
 
-// completeReboot finishes a requested or issued reboot when the node registers with a new boot ID.
-func (m *Machine) completeReboot(n *partition.Node) {
-	const reboot = partition.NodeRebootRequested | partition.NodeRebootIssued
-	if n.Flags&reboot == 0 {
-		return
-	}
-	request := n.Reboot
-	n.Flags &^= reboot
-	n.Reboot = partition.Reboot{}
-	if request.Drained || request.Resume || request.Down {
-		n.Flags &^= partition.NodeDrain
-	}
-	switch {
-	case request.Down:
-		n.State = partition.NodeDown
-		m.appendNodeReason(n, "reboot complete")
-		return
-	case n.State == partition.NodeDown:
-		n.State = partition.NodeUp
-	}
-	if n.Flags&(partition.NodeDrain|partition.NodeFail) == 0 {
-		m.setNodeReason(n, "", "")
-	}
-}
-
 // cancelReboot withdraws a reboot request that has not been issued yet. It returns an error text,
 // or "" on success.
-func (m *Machine) cancelReboot(n *partition.Node) string {
+func cancelReboot(n *partition.Node) string {
 	switch {
 	case n.Flags&partition.NodeRebootIssued != 0:
 		return "Reboot already in progress"
 	case n.Flags&partition.NodeRebootRequested == 0:
 		return "Invalid node state specified" // Slurm's text when no reboot is pending
 	}
-	n.Flags &^= partition.NodeRebootRequested
-	if n.Reboot.Drained {
-		n.Flags &^= partition.NodeDrain
-		m.setNodeReason(n, "", "")
-	}
-	n.Reboot = partition.Reboot{}
+	n.CancelReboot()
 	return ""
-}
-
-// appendNodeReason appends text to a node's reason, as Slurm does.
-func (m *Machine) appendNodeReason(n *partition.Node, text string) {
-	switch {
-	case strings.HasSuffix(n.Reason, text):
-		return
-	case n.Reason != "":
-		text = n.Reason + " : " + text
-	}
-	m.setNodeReason(n, text, "slurm")
 }
 
 // rebootForJob issues a reboot of the nodes of a starting job (sbatch(1), --reboot). The nodes
@@ -168,8 +106,7 @@ func (m *Machine) rebootForJob(r *jobRow) {
 		if n.IsOff() && r.Alloc.AwaitsPower { // it is about to boot anyway
 			continue
 		}
-		n.Flags = n.Flags&^partition.NodeRebootRequested | partition.NodeRebootIssued
-		n.Reboot.Issued = m.work.now
+		n.IssueRebootForJob(m.work.now)
 		m.putNode(n)
 	}
 }

@@ -40,7 +40,7 @@ func (c *AdvanceRepair) apply(m *Machine) Result {
 		return Result{}
 	}
 	n.Reboot = partition.Reboot{Repair: true}
-	m.setNodeReason(&n, "health repair", "slurm")
+	n.SetReason("health repair", partition.ControllerUser, m.work.now)
 	m.issueReboot(n)
 	return Result{}
 }

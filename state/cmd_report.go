@@ -143,8 +143,8 @@ func (m *Machine) drainAfterFailure(old *partition.Node, reason string) {
 		return
 	}
 	n := *old
-	n.Flags |= partition.NodeDrain
-	m.setNodeReason(&n, reason, "root")
+	n.Drain()
+	n.SetReason(reason, "root", m.work.now)
 	m.putNode(n)
 }
 

@@ -348,9 +348,9 @@ func (m *Machine) checkShare(s *job.Share, q *job.Request, part string, maxShare
 	switch {
 	case s.CPUs > 0 && s.Cores.Empty():
 		return "allocation specifies no cores"
-	case m.work.cluster.Policy.TrackMemory && s.MemoryMB == 0 && size.MemoryMB > size.MemSpecMB:
+	case m.work.cluster.Policy.TrackMemory && s.MemoryMB == 0 && size.EffectiveMemoryMB() > 0:
 		return "allocation specifies no memory" // the job would run without a memory limit
-	case m.work.cluster.Policy.TrackMemory && u.MemoryMB+s.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
+	case m.work.cluster.Policy.TrackMemory && u.MemoryMB+s.MemoryMB > size.EffectiveMemoryMB():
 		return fmt.Sprintf("requested %d MB, but %d of %d are allocated", s.MemoryMB, u.MemoryMB, size.MemoryMB)
 	}
 	for i := range s.GRES {

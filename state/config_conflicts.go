@@ -87,10 +87,10 @@ func (s *Snapshot) checkResize(n, after *partition.Node, c *settings.Cluster) st
 	// Jobs hold cores by index, and the indices mean something else in another topology.
 	case oldSize.Sockets != size.Sockets || oldSize.CoresPerSocket != size.CoresPerSocket || oldSize.ThreadsPerCore != size.ThreadsPerCore:
 		return "the node's sockets, cores or threads would change"
-	case u.BusyCPUs(&size) > size.CPUs || u.Cores.Max() >= size.Cores()-int(size.CoreSpec) && size.CoreSpec > oldSize.CoreSpec:
+	case u.BusyCPUs(&size) > size.CPUs || u.Cores.Max() >= size.EffectiveCores() && size.CoreSpec > oldSize.CoreSpec:
 		return fmt.Sprintf("jobs hold %d CPUs, the node would have %d", u.BusyCPUs(&size), size.CPUs)
-	case c.Policy.TrackMemory && u.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
-		return fmt.Sprintf("jobs hold %d MB, the node would have %d", u.MemoryMB, size.MemoryMB-min(size.MemSpecMB, size.MemoryMB))
+	case c.Policy.TrackMemory && u.MemoryMB > size.EffectiveMemoryMB():
+		return fmt.Sprintf("jobs hold %d MB, the node would have %d", u.MemoryMB, size.EffectiveMemoryMB())
 	}
 	if name := missingGRES(after, u); name != "" {
 		return "jobs hold GRES " + name + " that the node would not have"

@@ -386,7 +386,7 @@ func TestNodeUnresponsive_ReplacesStaleConfigReason(t *testing.T) {
 			h.must(c)
 		}
 		h.must(&NodeUnresponsive{Nodes: []job.NodeID{1}, Down: true})
-		if got := h.m.Snapshot().Node(1).Reason; got != notRespondingReason {
+		if got := h.m.Snapshot().Node(1).Reason; got != "Not responding" {
 			t.Errorf("got reason %q", got)
 		}
 	}

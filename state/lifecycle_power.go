@@ -93,11 +93,10 @@ func isUnfitAfterBoot(n *partition.Node, j *job.Job) bool {
 	if n.Flags&partition.NodeRebootIssued != 0 {
 		return false
 	}
-	node := *n
 	if n.ReasonAt < n.Power.Since {
-		node.Flags &^= partition.NodeDrain
+		n = n.WithoutDrain()
 	}
-	return !node.AvailableFor(j.Request)
+	return !n.AvailableFor(j.Request)
 }
 
 // admitBootedNode lets the jobs that wait for a node proceed once it has registered and run its

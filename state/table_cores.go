@@ -57,7 +57,7 @@ func (u *NodeUse) checkCores(s *job.Share, part string, maxSharers int, size *pa
 		return "partition " + part + " does not allow oversubscription"
 	case !s.Shared && u.BusyCPUs(size)+s.CPUs > size.CPUs:
 		return fmt.Sprintf("requested %d CPUs, but %d of %d are allocated", s.CPUs, u.BusyCPUs(size), size.CPUs)
-	case !u.canOverlap(s, part, maxSharers) || s.Cores.Max() >= size.Cores()-int(size.CoreSpec):
+	case !u.canOverlap(s, part, maxSharers) || s.Cores.Max() >= size.EffectiveCores():
 		return "cores are already allocated or do not exist"
 	}
 	return ""

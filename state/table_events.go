@@ -100,7 +100,7 @@ func nodeEventKind(n *partition.Node) accounting.EventKind {
 		return accounting.NodePoweredDown
 	case n.State == partition.NodeDown || n.Flags&partition.NodeInvalidReg != 0:
 		return accounting.NodeDown
-	case n.Flags&(partition.NodeDrain|partition.NodeFail) != 0:
+	case n.IsDrained():
 		return accounting.NodeDrained
 	}
 	return accounting.NodeInService
@@ -173,7 +173,7 @@ func (s *Snapshot) ReservationEvent(v *partition.Reservation, to job.Time) *acco
 		e.Nodes = append(e.Nodes, n.Name)
 		if i < len(v.Cores) {
 			have, _ := e.TRES.Get("cpu")
-			e.TRES = e.TRES.With("cpu", have+uint64(v.Cores[i])*uint64(max(1, n.Declared.ThreadsPerCore)))
+			e.TRES = e.TRES.With("cpu", have+uint64(v.Cores[i])*uint64(n.Declared.CPUsPerCore()))
 			continue
 		}
 		for _, a := range NodeTRES(n) {

@@ -13,6 +13,7 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/dev"
 	"muster/cmd/muster/setup"
+	"muster/gres"
 )
 
 func devCommand() *cli.Command {
@@ -136,7 +137,7 @@ func gresForTopology(file string, requested []string, inConf bool) ([]string, er
 	}
 	described, have := 0, 0
 	for _, d := range m.Devices {
-		if d.Name == "gpu" {
+		if d.Name == gres.GPU {
 			described++
 		}
 	}

@@ -101,7 +101,7 @@ func (m *migration) nodeGRES(p slurmconf.Param) []gresItem {
 		case item.name == gres.Shard: // shards take their type from the node's GPUs
 			shards += item.count
 			continue
-		case item.name == "gpu":
+		case item.name == gres.GPU:
 			gpus += item.count
 		case item.name == "mps":
 			m.noteLost(entry, "imported as a plain count that is not tied to any GPU; use shard instead")
@@ -319,7 +319,7 @@ func (m *migration) importVisibleDevices(c *gresConf) {
 	counts := map[slurmconf.Param]int{} // number of variables that each parameter selects
 	var sources []slurmconf.Param
 	for _, group := range m.slurm.NodeGroups {
-		isGPU := func(text string) bool { return parseGRESItem(text).name == "gpu" }
+		isGPU := func(text string) bool { return parseGRESItem(text).name == gres.GPU }
 		if !slices.ContainsFunc(group.Params.Get("Gres").List(), isGPU) {
 			continue
 		}

@@ -180,36 +180,30 @@ var nodeStates = []string{
 	"down", "unresponsive", "unhealthy", "draining", "drained", "invalid", "maintenance", "future", "unknown",
 }
 
+// statusLabels are the labels of the nodes whose jobs do not affect the label.
+var statusLabels = map[partition.NodeStatus]string{
+	partition.StatusFuture:        "future",
+	partition.StatusUnknown:       "unknown",
+	partition.StatusRebooting:     "maintenance",
+	partition.StatusDown:          "down",
+	partition.StatusNotResponding: "unresponsive",
+	partition.StatusInvalid:       "invalid",
+	partition.StatusUnhealthy:     "unhealthy",
+	partition.StatusMaintenance:   "maintenance",
+	partition.StatusPoweringDown:  "powering_down",
+	partition.StatusPoweringUp:    "powering_up",
+	partition.StatusPoweredDown:   "powered_down",
+}
+
 // nodeStateLabel returns one of nodeStates. The first six are those of available nodes.
 func nodeStateLabel(n *partition.Node, r *api.NodeRecord) string {
-	isDrained := n.Flags&(partition.NodeDrain|partition.NodeFail) != 0
-	switch {
-	case n.State == partition.NodeFuture:
-		return "future"
-	case n.State == partition.NodeUnknown:
-		return "unknown"
-	case n.Flags&partition.NodeRebootIssued != 0:
-		return "maintenance"
-	case n.State == partition.NodeDown:
-		return "down"
-	case n.Flags&partition.NodeNotResponding != 0:
-		return "unresponsive"
-	case n.Flags&(partition.NodeInvalidReg|partition.NodeConfigStale) != 0:
-		return "invalid"
-	case isDrained && r.Base == api.NodeIdle:
+	switch status := n.Status(); {
+	case status == partition.StatusDrained && r.Base == api.NodeIdle:
 		return "drained"
-	case isDrained:
+	case status == partition.StatusDrained:
 		return "draining"
-	case n.BlockedByHealth():
-		return "unhealthy"
-	case !n.Available():
-		return "maintenance"
-	case n.Flags&partition.NodePoweringDown != 0:
-		return "powering_down"
-	case n.Flags&partition.NodePoweringUp != 0:
-		return "powering_up"
-	case n.IsOff():
-		return "powered_down"
+	case status != partition.StatusInService:
+		return statusLabels[status]
 	case r.Base == api.NodeIdle:
 		return "idle"
 	case r.Base == api.NodeMixed:

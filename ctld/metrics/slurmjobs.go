@@ -8,6 +8,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"muster/ctld/readmodel"
+	"muster/gres"
 	"muster/job"
 	"muster/state"
 )
@@ -73,7 +74,7 @@ func (t *jobTotals) addAllocation(a *job.Allocation) {
 	for i := range a.Nodes {
 		t.nodes[a.Nodes[i].Node] = true
 		for _, g := range a.Nodes[i].GRES {
-			if g.Name == "gpu" {
+			if g.Name == gres.GPU {
 				t.gpus += float64(g.Count)
 			}
 		}

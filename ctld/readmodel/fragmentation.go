@@ -62,7 +62,7 @@ func (f *Fragmentation) freeResources(n *partition.Node) (r gres.NodeFree, unava
 	shards := n.GRES.Shards()
 	for i := range n.GRES.Devices {
 		d := &n.GRES.Devices[i]
-		if !d.IsAccelerator() {
+		if !d.IsLinked() {
 			continue
 		}
 		free := int32(gres.WholeDevice)

@@ -7,6 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -167,7 +168,7 @@ func fillPendingNodeRange(c *api.JobCount, j *job.Job, lowest, cpus uint32) {
 // requestedGPUs returns the GPUs of a job that is shown with the nodes in c. These may be more than it can
 // use, so --gpus takes precedence, as in Slurm.
 func requestedGPUs(q *job.Request, c *api.JobCount) uint32 {
-	return uint32(cmp.Or(q.GRES.PerJob.Count("gpu"), q.CountGRESOn("gpu", c.Nodes)))
+	return uint32(cmp.Or(q.GRES.PerJob.Count(gres.GPU), q.CountGRESOn(gres.GPU, c.Nodes)))
 }
 
 // requestedTRES returns the TRES that a job requests, including its spare nodes.
@@ -189,7 +190,7 @@ func (v *Jobs) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p *pa
 	case job.MemoryPerCPU:
 		r.MemoryMB = m.MB * uint64(c.CPUs)
 	case job.MemoryPerGPU:
-		r.MemoryMB = m.MB * q.CountGRESOn("gpu", c.Nodes)
+		r.MemoryMB = m.MB * q.CountGRESOn(gres.GPU, c.Nodes)
 	default:
 		r.MemoryMB = m.MB * uint64(c.Nodes)
 		if m.MB == 0 {

@@ -70,7 +70,7 @@ func (n *Nodes) InAnyPartition(node *partition.Node, names map[string]bool) bool
 func (n *Nodes) Record(node *partition.Node) api.NodeRecord {
 	node = node.WithHealth()
 	r := api.NodeRecord{
-		Name: node.Name, Shape: toNodeShape(node.Declared), Reported: toNodeShape(node.Reported),
+		Name: node.Name, Shape: node.Declared, Reported: node.Reported,
 		Features: node.Features, Active: node.Active, Partitions: n.partitions[node.ID],
 		Weight: node.Weight, Comment: node.Comment, Extra: node.Extra,
 		Reason: node.Reason, ReasonBy: node.ReasonBy, ReasonAt: node.ReasonAt,
@@ -171,12 +171,9 @@ func (n *Nodes) fillState(r *api.NodeRecord, node *partition.Node) {
 		r.Base = api.NodeFuture
 	case node.State == partition.NodeUnknown:
 		r.Base = api.NodeUnknown
-	case r.Used.CPUs == 0:
-		r.Base = api.NodeIdle
-	case r.Used.CPUs >= toNodeShape(node.Declared).EffectiveCPUs():
-		r.Base = api.NodeAllocated
 	default:
-		r.Base = api.NodeMixed
+		bases := [...]api.NodeBase{partition.Idle: api.NodeIdle, partition.Mixed: api.NodeMixed, partition.Allocated: api.NodeAllocated}
+		r.Base = bases[node.Size().Occupancy(r.Used.CPUs)]
 	}
 	if n.planned[node.ID] && (r.Base == api.NodeIdle || r.Base == api.NodeMixed) {
 		r.Flags |= api.NodePlanned
@@ -209,13 +206,6 @@ func Inventory(inv *gres.Inventory) []gres.Item {
 		items[i].Count++
 	}
 	return append(items, inv.Counts...)
-}
-
-func toNodeShape(s partition.Hardware) api.NodeShape {
-	return api.NodeShape{
-		Boards: s.Boards, Sockets: s.Sockets, CoresPerSocket: s.CoresPerSocket, ThreadsPerCore: s.ThreadsPerCore,
-		CPUs: s.CPUs, MemoryMB: s.MemoryMB, TmpDiskMB: s.TmpDiskMB, CoreSpec: s.CoreSpec, MemSpecMB: s.MemSpecMB,
-	}
 }
 
 // Health returns the health of a node. hideJobs removes the evidence, which may name a job's process.

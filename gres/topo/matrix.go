@@ -81,7 +81,7 @@ func parseMatrix(text string) (*Machine, error) {
 
 // addGPU adds a GPU given the affinity columns of its row.
 func (m *Machine) addGPU(rest []string) {
-	d := gres.Device{Name: "gpu", Index: len(m.Devices)}
+	d := gres.Device{Name: gres.GPU, Index: len(m.Devices)}
 	numa := -1
 	if len(rest) > 0 {
 		d.Cores = parseCPUList(rest[0])

@@ -80,7 +80,7 @@ func (t *pciTree) machine() (*Machine, error) {
 	m := &Machine{}
 	for i := range t.gpus {
 		g := &t.gpus[i]
-		m.Devices = append(m.Devices, gres.Device{Name: "gpu", Type: g.model, Index: i, UUID: g.uuid, Cores: g.cpus, File: g.file, VisibleEnv: g.visibleEnv})
+		m.Devices = append(m.Devices, gres.Device{Name: gres.GPU, Type: g.model, Index: i, UUID: g.uuid, Cores: g.cpus, File: g.file, VisibleEnv: g.visibleEnv})
 		m.NUMA = append(m.NUMA, g.numa)
 		if g.parentFile != "" {
 			if m.Slices == nil {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+
+	"muster/gres"
 )
 
 // This file chooses nodes for a job that requests a total of GPUs (--gpus, or --gpus-per-task with
@@ -14,7 +16,7 @@ import (
 // SplitsGRES reports whether the placement decides how many of the job's GRES each node provides.
 func (req *Requirements) SplitsGRES() bool {
 	perTask := req.Tasks > 1 && !isEmpty(req.GRES.Task)
-	perJob := len(req.GRES.Job) == 1 && req.GRES.Job.Count("gpu") > 0
+	perJob := len(req.GRES.Job) == 1 && req.GRES.Job.Count(gres.GPU) > 0
 	return req.MaxNodes != 1 && (perJob || perTask && isEmpty(req.GRES.Job))
 }
 

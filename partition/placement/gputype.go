@@ -73,7 +73,7 @@ func (req *Requirements) MustChooseGPUType(hosts iter.Seq[*Host]) bool {
 func (g *GRESRequirements) untypedGPUs() (item gres.Item, ok bool) {
 	for _, list := range [...]gres.Spec{g.Node, g.Task, g.Job} {
 		for _, it := range list {
-			if it.Name != "gpu" || it.Count == 0 {
+			if it.Name != gres.GPU || it.Count == 0 {
 				continue
 			}
 			if it.HasType() {
@@ -90,7 +90,7 @@ func (g GRESRequirements) WithGPUType(typ string) GRESRequirements {
 	for _, list := range [...]*gres.Spec{&g.Node, &g.Task, &g.Job} {
 		*list = slices.Clone(*list)
 		for i := range *list {
-			if it := &(*list)[i]; it.Name == "gpu" && !it.HasType() {
+			if it := &(*list)[i]; it.Name == gres.GPU && !it.HasType() {
 				it.Type = typ
 			}
 		}

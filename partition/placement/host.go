@@ -48,16 +48,16 @@ func (h *Host) complete() {
 	if h.Shards.PerGPU > 0 {
 		h.shardKind = slices.IndexFunc(h.Kinds, func(k gres.Kind) bool { return k.Name == gres.Shard })
 	}
-	h.Cores = max(0, h.Size.Cores()-int(h.Size.CoreSpec))
+	h.Cores = h.Size.EffectiveCores()
 	h.Threads = int(h.Size.ThreadsPerCore)
-	h.total = Resources{Cores: h.Cores, MemoryMB: int64(h.Size.MemoryMB) - int64(h.Size.MemSpecMB)}
+	h.total = Resources{Cores: h.Cores, MemoryMB: int64(h.Size.EffectiveMemoryMB())}
 	for i, k := range h.Kinds {
 		allocatable := int64(k.Total)
 		if k.NoConsume {
 			allocatable = 0
 		}
 		h.total.Devices = append(h.total.Devices, allocatable)
-		if k.Name == "gpu" {
+		if k.Name == gres.GPU {
 			h.GPUs = append(h.GPUs, i)
 		} else if slices.ContainsFunc(n.GRES.Devices, func(d gres.Device) bool { return d.Linked && d.Name == k.Name }) {
 			h.Accelerators = append(h.Accelerators, i)

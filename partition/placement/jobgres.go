@@ -32,7 +32,7 @@ func (pl *Placer) measureJobGRES(req *Requirements, c *Candidate, tasks int) int
 	for i, it := range req.GRES.Job {
 		limit := int(min(uint64(freeMatching(it, c)), it.Count))
 		perGPU := 0
-		if it.Name == "gpu" && req.Tasks > 0 {
+		if it.Name == gres.GPU && req.Tasks > 0 {
 			perGPU = req.TasksPerGPU
 		}
 		if perGPU > 0 && uint64(req.Tasks) >= it.Count*uint64(perGPU) { // every GPU gets its full number of tasks
@@ -42,7 +42,7 @@ func (pl *Placer) measureJobGRES(req *Requirements, c *Candidate, tasks int) int
 			pl.share[i].Count = uint64(less + 1)
 			return tasks == 0 || !pl.canHost(req, c, pl.share, 1, &pl.scratch)
 		})
-		bindsCores := req.EnforceBinding && it.Name == "gpu" && !req.Overcommit
+		bindsCores := req.EnforceBinding && it.Name == gres.GPU && !req.Overcommit
 		if bindsCores && limit > 0 && req.Tasks > 0 {
 			tasks = pl.tasksNearGPUs(req, c, i, limit, tasks)
 		}

@@ -368,8 +368,8 @@ func (pl *Placer) distribute(req *Requirements, cands []Candidate) ([]Assignment
 	for k, i := range pl.picks {
 		pl.pickedCapacity = append(pl.pickedCapacity, pl.capacity[i])
 		limitedByGPUs := shares != nil && req.Tasks > 0 && req.TasksPerGPU > 0
-		if limitedByGPUs && shares[k].Count("gpu") > 0 {
-			pl.pickedCapacity[k] = min(pl.capacity[i], int(shares[k].Count("gpu"))*req.TasksPerGPU)
+		if limitedByGPUs && shares[k].Count(gres.GPU) > 0 {
+			pl.pickedCapacity[k] = min(pl.capacity[i], int(shares[k].Count(gres.GPU))*req.TasksPerGPU)
 		}
 	}
 	if shares != nil && req.SplitsGRES() {

@@ -150,7 +150,7 @@ func ChoosesFromNodelist(r *job.Request) bool {
 // setNodeCounts reconciles the node and task counts. named is the length of --nodelist, which is
 // the minimum node count unless --nodes is given.
 func (req *Requirements) setNodeCounts(s *job.Size, named int) {
-	gpus := req.GRES.Job.Count("gpu")
+	gpus := req.GRES.Job.Count(gres.GPU)
 	tasksFollowGPUs := req.Tasks == 0 && req.TasksPerGPU > 0
 	if tasksFollowGPUs && gpus > 0 && gpus < 1<<20 {
 		req.Tasks = int(gpus) * req.TasksPerGPU
@@ -179,7 +179,7 @@ func (req *Requirements) setNodeCounts(s *job.Size, named int) {
 func (req *Requirements) setGRES(g *job.GRESRequest, s *job.Size) {
 	req.GRES.Node = g.PerNode
 	bySocket := withoutNames(withoutNames(g.PerSocket, g.PerNode), g.PerJob)
-	req.GPUsPerSocket = int(min(bySocket.Count("gpu"), math.MaxUint16))
+	req.GPUsPerSocket = int(min(bySocket.Count(gres.GPU), math.MaxUint16))
 	for range max(1, s.SocketsPerNode) {
 		if sum, ok := req.GRES.Node.Add(bySocket); ok {
 			req.GRES.Node = sum

@@ -16,7 +16,7 @@ func (h *Host) addShardsOfGPUs(devices []int64) {
 		return
 	}
 	for i := range h.Kinds {
-		if h.Kinds[i].Name == "gpu" {
+		if h.Kinds[i].Name == gres.GPU {
 			devices[h.shardKind] += devices[i] * int64(h.Shards.PerGPU)
 		}
 	}
@@ -26,7 +26,7 @@ func (h *Host) addShardsOfGPUs(devices []int64) {
 func (h *Host) RequestedShards(devices []int64) int64 {
 	n := devices[h.shardKind]
 	for i := range h.Kinds {
-		if h.Kinds[i].Name == "gpu" {
+		if h.Kinds[i].Name == gres.GPU {
 			n -= devices[i] * int64(h.Shards.PerGPU)
 		}
 	}
@@ -63,7 +63,7 @@ func (h *Host) MarkHeld(held []*bitset.Set, d *job.GRESShare) {
 // AddGPUs adds a set of GPUs, given by device index, to the per-kind counts in devices.
 func (h *Host) AddGPUs(gpus *bitset.Set, devices []int64) {
 	for k := range h.Kinds {
-		if h.Kinds[k].Name == "gpu" {
+		if h.Kinds[k].Name == gres.GPU {
 			ofKind := gpus.Clone()
 			ofKind.Intersect(h.Kinds[k].Index)
 			devices[k] += int64(ofKind.Len())
@@ -90,7 +90,7 @@ func (h *Host) ShardsHeld(gpu int, s *job.Share) int {
 		switch d := &s.GRES[i]; {
 		case d.Name == gres.Shard:
 			count += h.Shards.CountAt(gpu, d.Index)
-		case d.Name == "gpu" && d.Index.Has(h.Shards.GPUs[gpu]):
+		case d.Name == gres.GPU && d.Index.Has(h.Shards.GPUs[gpu]):
 			return h.Shards.PerGPU
 		}
 	}

@@ -25,7 +25,7 @@ type gpuSplit struct {
 // candidates in pl.order, stopping as soon as they suffice.
 func (pl *Placer) placeUnevenly(req *Requirements, cands []Candidate, low, high int) ([]Assignment, bool) {
 	list := req.GRES.Job
-	onlyGPUs := len(list) == 1 && list[0].Name == "gpu" && list[0].Count > 0
+	onlyGPUs := len(list) == 1 && list[0].Name == gres.GPU && list[0].Count > 0
 	fixedTasks := req.Tasks != 0 && req.TasksPerGPU <= 0 && !req.Overcommit
 	if !onlyGPUs || !fixedTasks || list[0].Count > maxSplitWork {
 		return nil, false

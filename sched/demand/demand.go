@@ -75,7 +75,7 @@ func NewFleet(nodes iter.Seq[*partition.Node]) *Fleet {
 // the last.
 func countGPUs(n *partition.Node) (gpuKind kind, count int) {
 	for i := range n.GRES.Devices {
-		if d := &n.GRES.Devices[i]; d.IsAccelerator() {
+		if d := &n.GRES.Devices[i]; d.IsLinked() {
 			gpuKind = kind{d.Name, d.Type}
 			count++
 		}
@@ -112,18 +112,16 @@ func (f *Fleet) Mix(sample iter.Seq[*job.Request]) *gres.Mix {
 // Demand estimates the CPUs, memory in MB and GPUs that a request needs on each of its nodes,
 // without partition defaults.
 func (f *Fleet) Demand(r *job.Request) gres.Demand {
-	nodes := int64(max(1, r.Size.MinNodes))
+	nodes := int64(r.Size.LeastNodes())
 	tasks := min(maxCount, cmp.Or(int64(r.Size.TasksPerNode), ceilDiv(int64(r.Size.Tasks), nodes), 1))
 	a := gres.Demand{Share: gres.WholeDevice}
-	f.addGPUs(&a, r.GRES.PerNode, 1, 1)
-	f.addGPUs(&a, r.GRES.PerSocket, int64(max(1, r.Size.SocketsPerNode)), 1)
-	f.addGPUs(&a, r.GRES.PerTask, tasks, 1)
-	f.addGPUs(&a, r.GRES.PerJob, 1, nodes)
+	total := r.GRESOn(uint32(nodes))
+	f.setGPUs(&a, total, nodes)
 	if a.Count > 0 && a.Types == 0 && r.Placement.Constraint != "" {
 		a.Types = f.typesFor(r.Placement.Constraint)
 	}
 	if a.Count > 0 && len(f.named) > 1 {
-		a.Types = cmp.Or(a.Types, math.MaxUint64) & f.typesNamedIn(&r.GRES)
+		a.Types = cmp.Or(a.Types, math.MaxUint64) & f.typesNamedIn(total)
 	}
 	a.CPUs = min(maxCount, max(tasks*int64(max(1, r.Size.CPUsPerTask)), int64(a.Count)*int64(r.GRES.CPUsPerGPU)))
 	switch mb := int64(min(r.Memory.MB, 1<<40)); r.Memory.Per {
@@ -137,12 +135,11 @@ func (f *Fleet) Demand(r *job.Request) gres.Demand {
 	return a
 }
 
-// addGPUs adds a GRES list to a, multiplied by times and divided over nodes. The lists of one
-// request describe the same devices (sbatch(1), --gpus), so the largest count wins.
-func (f *Fleet) addGPUs(a *gres.Demand, list gres.Spec, times, nodes int64) {
+// setGPUs sets the devices of a to one node's part of the total GRES of a job.
+func (f *Fleet) setGPUs(a *gres.Demand, total gres.Spec, nodes int64) {
 	gpus := int64(0)
-	for _, it := range list {
-		count := ceilDiv(int64(min(it.Count, maxCount))*times, nodes)
+	for _, it := range total {
+		count := ceilDiv(int64(min(it.Count, math.MaxInt32)), nodes)
 		switch {
 		case f.named[it.Name] != 0:
 			gpus += count
@@ -155,20 +152,18 @@ func (f *Fleet) addGPUs(a *gres.Demand, list gres.Spec, times, nodes int64) {
 		}
 	}
 	if gpus > 0 {
-		a.Count = max(a.Count, int(min(gpus, maxCount)))
+		a.Count = int(min(gpus, maxCount))
 		a.Share = gres.WholeDevice
 	}
 }
 
 // typesNamedIn returns the set of types under the GRES names that a job requests, so that an NPU
 // is not offered to a job that needs a GPU.
-func (f *Fleet) typesNamedIn(g *job.GRESRequest) (types uint64) {
-	for _, list := range [...]gres.Spec{g.PerNode, g.PerSocket, g.PerTask, g.PerJob} {
-		for _, it := range list {
-			types |= f.named[it.Name]
-			if it.Name == gres.Shard {
-				types |= f.named["gpu"]
-			}
+func (f *Fleet) typesNamedIn(total gres.Spec) (types uint64) {
+	for _, it := range total {
+		types |= f.named[it.Name]
+		if it.Name == gres.Shard {
+			types |= f.named[gres.GPU]
 		}
 	}
 	return types

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"muster/accounting"
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -136,7 +137,7 @@ func (d *demand) nodesWithRoom(v *view.View) []int {
 		if d.need.Capacity(n.Host, &free, d.minTasks(), &share) < d.minTasks() {
 			continue
 		}
-		if d.need.GRES.Job.Count("gpu") == 0 || n.Host.CountGPUs(&free) > 0 {
+		if d.need.GRES.Job.Count(gres.GPU) == 0 || n.Host.CountGPUs(&free) > 0 {
 			nodes = append(nodes, i)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/gres"
 	"muster/internal/bitset"
 	"muster/internal/english"
 	"muster/job"
@@ -154,7 +155,7 @@ func bookedNodes(c *Cycle, d *demand) (nodes []int, jobs []job.ID) {
 		left[i] = free
 		now := freeNow(n)
 		lost := d.need.Capacity(n.Host, &free, d.need.TotalTasks(1), &share) < d.need.Capacity(n.Host, &now, d.need.TotalTasks(1), &share)
-		lostGPUs := d.need.GRES.Job.Count("gpu") > 0 && n.Host.CountGPUs(&free) < n.Host.CountGPUs(&now)
+		lostGPUs := d.need.GRES.Job.Count(gres.GPU) > 0 && n.Host.CountGPUs(&free) < n.Host.CountGPUs(&now)
 		if len(booked) > 0 && (lost || lostGPUs || d.needsIdleNodes()) {
 			nodes = append(nodes, i)
 			jobs = append(jobs, booked...)

@@ -178,7 +178,7 @@ func (s *suggester) tryFewerNodes() {
 func (s *suggester) tryFewerGPUs() {
 	g := &s.demand.job.Request.GRES
 	items := slices.Concat(g.PerNode, g.PerJob)
-	if len(items) != 1 || items[0].Name != "gpu" || len(g.PerTask)+len(g.PerSocket) > 0 {
+	if len(items) != 1 || items[0].Name != gres.GPU || len(g.PerTask)+len(g.PerSocket) > 0 {
 		return
 	}
 	set := func(r *job.Request, n int) {

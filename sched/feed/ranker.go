@@ -17,7 +17,7 @@ func NewRanker(snap *state.Snapshot) *priority.Ranker {
 	parts := slices.Collect(snap.Partitions())
 	r := priority.New(weights, parts, snap.TotalCPUs(), snap.Registry(), snap.FairShares())
 	r.Nodes = snap.NodeCount()
-	if len(weights.TRES) > 0 {
+	if len(weights.TRES) > 0 || weights.JobSize > 0 {
 		r.MeasurePartitions(snap.Cluster(), snap.Node)
 	}
 	return r

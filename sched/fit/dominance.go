@@ -49,7 +49,7 @@ func (q *Query) size() (size, bool) {
 	}
 	s := size{perNode: q.perNode, wholeNodes: need.WholeNodes || need.Isolated, nodes: q.MinNodes, duration: view.Duration(q.Limit)}
 	for _, item := range need.GRES.Node {
-		if item.Name != "gpu" {
+		if item.Name != gres.GPU {
 			return size{}, false
 		}
 		s.gpuType = item.Type

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
@@ -145,7 +146,7 @@ func capMaxNodes(need *placement.Requirements, p *view.Partition) int {
 
 // jobGPUs returns the GPUs requested with --gpus, capped so that sums cannot overflow.
 func jobGPUs(need *placement.Requirements) int64 {
-	return int64(min(need.GRES.Job.Count("gpu"), 1<<30))
+	return int64(min(need.GRES.Job.Count(gres.GPU), 1<<30))
 }
 
 func ceilDiv(a, b int) int { return (a + b - 1) / b }
@@ -168,7 +169,7 @@ func (q *Query) setTotals(share *placement.NodeShare) {
 		maxThreads = max(maxThreads, h.Threads)
 	}
 	q.MinNodes = max(q.MinNodes, ceilDiv(need.Tasks, maxTasks), ceilDiv(int(jobGPUs(need)), maxGPUs))
-	gpusPerTask := int64(min(need.GRES.Task.Count("gpu"), 1<<16))
+	gpusPerTask := int64(min(need.GRES.Task.Count(gres.GPU), 1<<16))
 	q.totals.GPUs = max(jobGPUs(need), int64(need.Tasks)*gpusPerTask)
 	if !need.Overcommit {
 		q.totals.Cores = int64(need.Tasks * need.CPUsPerTask / maxThreads)

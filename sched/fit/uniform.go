@@ -1,6 +1,7 @@
 package fit
 
 import (
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -22,7 +23,7 @@ func (q *Query) takesUniformShares() bool {
 	if len(need.GRES.Node) == 0 {
 		return true
 	}
-	if len(need.GRES.Node) > 1 || need.GRES.Node[0].Name != "gpu" {
+	if len(need.GRES.Node) > 1 || need.GRES.Node[0].Name != gres.GPU {
 		return false
 	}
 	for h := range q.set.hosts {

@@ -119,6 +119,9 @@ func Association(registry *accounting.Registry, j *job.Job) *accounting.Associat
 func (r *Ranker) inputs(j *job.Job, now job.Time) Inputs {
 	size := &j.Request.WithSpares().Size
 	m := Inputs{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(size.MinCPUs), TotalCPUs: r.totalCPUs, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
+	if r.Weights.JobSize > 0 && r.policy != nil {
+		m.CPUs = r.requested(j).CPUs // includes the CPUs for its GPUs
+	}
 	m.Nodes = uint64(size.LeastNodes())
 	m.TotalNodes = uint64(r.Nodes)
 	if q := r.Registry.LookupQOS(j.QOS); q != nil {

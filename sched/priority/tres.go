@@ -45,7 +45,7 @@ type partitionSize struct {
 }
 
 // MeasurePartitions records the total CPUs, memory, nodes, GRES and licenses of each partition, and the
-// defaults of requests. It must be called before Rank if there are TRES weights.
+// defaults of requests. It must be called before Rank if there are TRES weights or a job size weight.
 func (r *Ranker) MeasurePartitions(cluster *settings.Cluster, node func(job.NodeID) *partition.Node) {
 	r.policy = &cluster.Policy
 	r.sizes = make(map[string]*partitionSize, len(r.parts))

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"muster/gres"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
@@ -66,7 +67,7 @@ func newSimulation(setup *Setup) (*simulation, error) {
 	for n := range s.machine.Current().Nodes() {
 		size := Resources{CPUs: n.Size().CPUs}
 		for _, d := range n.GRES.Devices {
-			if d.Name == "gpu" {
+			if d.Name == gres.GPU {
 				size.GPUs++
 			}
 		}
@@ -234,7 +235,7 @@ func (s *simulation) recordSpan(j *job.Job) {
 		span.Nodes[i] = share.Node
 		span.Shares[i].CPUs = uint32(share.CPUs)
 		for _, d := range share.GRES {
-			if d.Name == "gpu" {
+			if d.Name == gres.GPU {
 				span.Shares[i].GPUs += uint32(d.Count)
 				span.GPUs += d.Count
 			}

@@ -51,7 +51,7 @@ func GPUCluster(nodes []trace.GPUNode) settings.Cluster {
 			node.Features = []string{n.Model}
 		}
 		for k := range n.GPUs {
-			node.GRES.Devices = append(node.GRES.Devices, gres.Device{Name: "gpu", Type: n.Model, Index: k})
+			node.GRES.Devices = append(node.GRES.Devices, gres.Device{Name: gres.GPU, Type: n.Model, Index: k})
 		}
 		c.Nodes = append(c.Nodes, node)
 	}

@@ -13,6 +13,7 @@ import (
 	"muster/api/slurm/format"
 	"muster/gres"
 	"muster/job"
+	"muster/partition"
 )
 
 func testJobs() *api.JobList {
@@ -44,7 +45,7 @@ func document(t *testing.T, yaml bool, fill func(*Writer)) string {
 // Every document is valid JSON and has the top-level keys that clients look for.
 func TestDocumentsParse(t *testing.T) {
 	jobs := testJobs()
-	node := api.NodeRecord{Name: "n1", Base: api.NodeIdle, Flags: api.NodeDrain, Shape: api.NodeShape{CPUs: 8, MemoryMB: 4000}, Partitions: []string{"debug"}}
+	node := api.NodeRecord{Name: "n1", Base: api.NodeIdle, Flags: api.NodeDrain, Shape: partition.Hardware{CPUs: 8, MemoryMB: 4000}, Partitions: []string{"debug"}}
 	part := api.PartitionRecord{Name: "debug", State: "UP", MaxTime: job.Unlimited, Default: true}
 	for key, fill := range map[string]func(*Writer){
 		"jobs":       func(w *Writer) { WriteJobList(w, jobs) },

@@ -8,6 +8,7 @@ import (
 	"muster/api/slurm/format"
 	"muster/internal/bitset"
 	"muster/job"
+	"muster/partition"
 )
 
 // WriteJobs writes jobs in the format of squeue --json and scontrol show job --json. The response
@@ -60,7 +61,7 @@ func WriteJobStateElements(w *Writer, list *api.JobList) {
 
 // WriteResourceLayout writes the cores, memory and GRES that a job holds on each node. shapes maps
 // the names of the nodes to their hardware.
-func WriteResourceLayout(w *Writer, shares []job.Share, shapes map[string]api.NodeShape) {
+func WriteResourceLayout(w *Writer, shares []job.Share, shapes map[string]partition.Hardware) {
 	w.List("nodes", func() {
 		for i := range shares {
 			share := &shares[i]

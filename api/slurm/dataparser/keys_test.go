@@ -15,6 +15,7 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
+	"muster/partition"
 )
 
 // The files in testdata/keys list the key paths and value types in Slurm 26.05's documents, one
@@ -159,7 +160,7 @@ func fullTables() *AccountingTables {
 
 func fullNode() api.NodeRecord {
 	return api.NodeRecord{Name: "n1", Base: api.NodeIdle, Features: []string{"fast"}, Partitions: []string{"debug"},
-		Shape: api.NodeShape{CPUs: 8, MemoryMB: 4000}, GRES: []gres.Item{{Name: "gpu", Count: 4}}}
+		Shape: partition.Hardware{CPUs: 8, MemoryMB: 4000}, GRES: []gres.Item{{Name: "gpu", Count: 4}}}
 }
 
 func fullPartition() api.PartitionRecord {

@@ -338,7 +338,7 @@ func DistributionVars(dist string) []string {
 func FormatGPUs(spec gres.Spec) string {
 	var parts []string
 	for _, item := range spec {
-		if item.Name != "gpu" {
+		if item.Name != gres.GPU {
 			continue
 		}
 		n := strconv.FormatUint(item.Count, 10)

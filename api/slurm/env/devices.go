@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"muster/gres"
 )
 
 // Device is a GPU or other accelerator on a node that a process can open.
@@ -26,13 +28,13 @@ func (d *Device) variables() []string {
 	switch {
 	case d.Variables != "":
 		return strings.Split(d.Variables, ",")
-	case d.Name == "npu", d.Name == "gpu" && strings.HasPrefix(strings.ToLower(d.Type), "ascend"):
+	case d.Name == "npu", d.Name == gres.GPU && strings.HasPrefix(strings.ToLower(d.Type), "ascend"):
 		return []string{"ASCEND_RT_VISIBLE_DEVICES"}
 	case d.Name == "mlu":
 		return []string{"MLU_VISIBLE_DEVICES"}
 	case d.Name == "dcu":
 		return []string{"HIP_VISIBLE_DEVICES"}
-	case d.Name == "gpu":
+	case d.Name == gres.GPU:
 		return []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL", "ZE_AFFINITY_MASK"}
 	}
 	return nil
@@ -41,7 +43,7 @@ func (d *Device) variables() []string {
 // IsVisibleDevicesVar reports whether variable selects devices for a vendor library, like
 // CUDA_VISIBLE_DEVICES.
 func IsVisibleDevicesVar(variable string) bool {
-	for _, kind := range []string{"gpu", "npu", "mlu", "dcu"} {
+	for _, kind := range gres.AcceleratorNames() {
 		if d := (Device{Name: kind}); slices.Contains(d.variables(), variable) {
 			return true
 		}

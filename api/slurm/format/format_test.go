@@ -10,6 +10,7 @@ import (
 	"muster/gres"
 	"muster/internal/taskset"
 	"muster/job"
+	"muster/partition"
 )
 
 var testNow = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
@@ -258,7 +259,7 @@ func TestSacctTable(t *testing.T) {
 
 // sinfo lists partitions in configuration order and groups nodes by state.
 func TestSinfo(t *testing.T) {
-	shape := api.NodeShape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}
+	shape := partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}
 	nodes := []api.NodeRecord{
 		{Name: "n1", Base: api.NodeIdle, Shape: shape, Features: []string{"fast"}}, {Name: "n2", Base: api.NodeMixed, Shape: shape, Used: api.Resources{CPUs: 3}, Features: []string{"fast"}},
 		{Name: "n3", Base: api.NodeIdle, Flags: api.NodeDrain, Shape: shape, Reason: "bad disk", ReasonBy: "root", ReasonAt: minutesFromNow(-1)},

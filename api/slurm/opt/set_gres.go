@@ -44,7 +44,7 @@ func setGRES(o *Options, v string) error {
 	}
 	o.gresGPU = false
 	for _, item := range spec {
-		o.gresGPU = o.gresGPU || item.Name == "gpu"
+		o.gresGPU = o.gresGPU || item.Name == gres.GPU
 	}
 	return nil
 }
@@ -59,11 +59,11 @@ func withGRESPrefix(v string) string {
 }
 
 func replaceGPUs(field *gres.Spec, v string) error {
-	spec, err := gres.ParseCounts("gpu", v)
+	spec, err := gres.ParseCounts(gres.GPU, v)
 	if err != nil {
 		return errGRES()
 	}
-	replaceGRES(field, spec, "gpu")
+	replaceGRES(field, spec, gres.GPU)
 	return nil
 }
 
@@ -149,7 +149,7 @@ func setTRESPerTask(o *Options, v string) error {
 			}
 		case strings.HasPrefix(strings.ToLower(part), "gres/"):
 			devices = append(devices, part)
-			o.taskGPUs = o.taskGPUs || gresName(part) == "gpu"
+			o.taskGPUs = o.taskGPUs || gresName(part) == gres.GPU
 		default:
 			if slices.Contains([]string{"mem", "node", "billing", "energy", "vmem", "pages"}, strings.ToLower(name)) {
 				return &Error{Text: "Invalid TRES for --tres-per-task: " + name, Fatal: true, Code: 1}

@@ -13,7 +13,7 @@ import (
 func (o *Options) checkGRES() error {
 	o.dropEmptyCounts()
 	if o.isStep() && o.isExplicit("gpus") && o.set["gpus-per-node"] == FromEnvironment { // inherited from the job
-		o.Job.GRES.PerNode = withoutGRES(o.Job.GRES.PerNode, "gpu")
+		o.Job.GRES.PerNode = withoutGRES(o.Job.GRES.PerNode, gres.GPU)
 	}
 	if o.isStep() { // counts inherited from the job may conflict; the controller applies the most specific one
 		if o.isExplicit("gpus-per-socket") {
@@ -26,7 +26,7 @@ func (o *Options) checkGRES() error {
 	}
 	o.countTasksByNode()
 	g := &o.Job.GRES
-	if !o.requestsGRES("gpu") {
+	if !o.requestsGRES(gres.GPU) {
 		if o.memPerGPU > 0 {
 			return gresCountError("Requested mem_per_tres=gres/gpu:%d but did not request any GPU.", o.memPerGPU)
 		}
@@ -123,14 +123,14 @@ func (o *Options) countTasksByGPU() error {
 	if tasks == 0 && o.hasExactNodeCount() {
 		tasks = nodes
 	}
-	switch gpus := g.PerJob.Count("gpu"); {
+	switch gpus := g.PerJob.Count(gres.GPU); {
 	case tasksPerGPU == 0:
 	case gpus > 0:
 		o.setTaskCount(gpus * tasksPerGPU)
-	case g.PerNode.Count("gpu") > 0:
-		o.setTaskCount(g.PerNode.Count("gpu") * nodes * tasksPerGPU)
+	case g.PerNode.Count(gres.GPU) > 0:
+		o.setTaskCount(g.PerNode.Count(gres.GPU) * nodes * tasksPerGPU)
 	case tasks > 0:
-		g.PerJob = append(g.PerJob, gres.Item{Name: "gpu", Count: max(tasks/tasksPerGPU, 1)})
+		g.PerJob = append(g.PerJob, gres.Item{Name: gres.GPU, Count: max(tasks/tasksPerGPU, 1)})
 		g.Implied = true
 		if g.Bind == "" {
 			g.Bind = fmt.Sprintf("single:%d", tasksPerGPU)
@@ -219,7 +219,7 @@ func (o *Options) checkPerSocket(c *gresCounts) error {
 
 func (o *Options) checkTasksPerGPU(c *gresCounts) error {
 	s := &o.Job.Size
-	applies := c.name == "gpu" && s.TasksPerGPU > 0 && o.HasTaskCount
+	applies := c.name == gres.GPU && s.TasksPerGPU > 0 && o.HasTaskCount
 	if applies && s.Tasks%uint32(s.TasksPerGPU) != 0 {
 		return gresCountError("Failed to validate job spec, -n/--ntasks has to be a multiple of --ntasks-per-%s.", c.name)
 	}
@@ -234,7 +234,7 @@ func (o *Options) checkPerTask(c *gresCounts) error {
 	s := &o.Job.Size
 	switch {
 	case c.job == 0 && o.HasTaskCount:
-	case c.job == 0 && c.name == "gpu":
+	case c.job == 0 && c.name == gres.GPU:
 		return gresCountError("Failed to validate job spec. --gpus-per-task or --tres-per-task used without either --gpus or -n/--ntasks is not allowed.")
 	case c.job == 0:
 		return gresCountError("Failed to validate job spec. --tres-per-task used without -n/--ntasks is not allowed.")
@@ -262,7 +262,7 @@ func (o *Options) checkTaskLayout(c *gresCounts) error {
 		return gresCountError("Failed to validate job spec, --%ss-per-socket not multiple of --%ss-per-task.", c.name, c.name)
 	case c.socket > 0 && s.TasksPerSocket != 0 && uint64(s.TasksPerSocket) != c.socket/c.task:
 		return gresCountError("Failed to validate job spec. Based on --%ss-per-socket and --%ss-per-task requested number of tasks per sockets differ from --ntasks-per-socket.", c.name, c.name)
-	case c.name == "gpu" && cpus > 0 && s.CPUsPerTask != 0 && uint64(s.CPUsPerTask) != cpus:
+	case c.name == gres.GPU && cpus > 0 && s.CPUsPerTask != 0 && uint64(s.CPUsPerTask) != cpus:
 		return gresCountError("Failed to validate job spec. Based on --cpus-per-%s and --%ss-per-task requested number of cpus differ from -c/--cpus-per-task.", c.name, c.name)
 	}
 	return nil

@@ -52,10 +52,10 @@ func (c *Cluster) prepareHardware(d *Daemon) ([]string, error) {
 // gpuModels returns the model name of each declared GPU or, if there is none, of each other
 // accelerator.
 func gpuModels(d *conf.Declaration) []string {
-	hasGPUs := slices.ContainsFunc(d.GRES, func(g conf.DeclaredGRES) bool { return g.Name == "gpu" })
+	hasGPUs := slices.ContainsFunc(d.GRES, func(g conf.DeclaredGRES) bool { return g.Name == gres.GPU })
 	var models []string
 	for _, g := range d.GRES {
-		if g.Name != "gpu" && (hasGPUs || !gres.IsAccelerator(g.Name)) {
+		if g.Name != gres.GPU && (hasGPUs || !gres.IsAccelerator(g.Name)) {
 			continue
 		}
 		for range max(int(g.Count), len(g.Files)) {

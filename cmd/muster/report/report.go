@@ -82,7 +82,7 @@ func (r *Report) usage(use *api.UsageReply) {
 	r.Labels = 2
 	r.Bars = 2
 	if len(accelerators) > 0 {
-		r.Bars = len(r.Columns) + max(0, slices.Index(accelerators, "gres/gpu")) // a name sorts before its types
+		r.Bars = len(r.Columns) + max(0, slices.Index(accelerators, gres.GPUTRES)) // a name sorts before its types
 	}
 	for _, name := range accelerators {
 		r.Columns = append(r.Columns, strings.TrimPrefix(name, "gres/")+"_hours")

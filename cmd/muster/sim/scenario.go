@@ -10,7 +10,6 @@ import (
 
 	"muster/api/slurm"
 	"muster/api/slurm/opt"
-	"muster/job"
 	"muster/sched/sim/trace"
 )
 
@@ -40,7 +39,7 @@ func parseSbatchOptions(args []string, named trace.NameResolver) (*trace.Submiss
 		return nil, errors.New("--hold, --begin and --deadline are not simulated; use at=")
 	}
 	r := o.Job
-	r.Size.MinCPUs = minCPUs(&r.Size)
+	r.Size.MinCPUs = r.Size.LeastCPUs()
 	submission := &trace.Submission{Request: &r}
 	if o.Array != "" {
 		a, err := slurm.ParseArray(o.Array, slurm.MaxArrayIndex+1)
@@ -98,14 +97,4 @@ func resolveDependencyNames(text string, named trace.NameResolver) (string, erro
 		parts[i] = strings.Join(out, ":")
 	}
 	return strings.Join(parts, string(separator)), nil
-}
-
-// minCPUs returns the number of CPUs implied by a request's node, task and CPU counts.
-func minCPUs(s *job.Size) uint32 {
-	nodes := max(1, s.MinNodes)
-	tasks := s.Tasks
-	if tasks == 0 {
-		tasks = nodes * uint32(max(1, s.TasksPerNode))
-	}
-	return max(tasks*uint32(max(1, s.CPUsPerTask)), nodes*uint32(max(1, s.MinCPUsPerNode)))
 }

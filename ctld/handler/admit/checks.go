@@ -164,7 +164,7 @@ func (s *submission) checkGRES(req *job.Request) error {
 				return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: fmt.Sprintf("no node in this cluster has GRES %q", item.Name)}
 			}
 		}
-		whole = whole || spec.Count("gpu") > 0
+		whole = whole || spec.Count(gres.GPU) > 0
 		shards = shards || spec.Count(gres.Shard) > 0
 	}
 	if whole && shards {

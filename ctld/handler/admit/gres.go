@@ -67,7 +67,7 @@ func gresCountConflict(req *job.Request, name string) string {
 	onSockets := product(g.PerSocket.Count(name), max(1, size.SocketsPerNode))
 	eachNode := max(perNode, onSockets)
 	minNodes := max(1, size.MinNodes)
-	tasksPerGPU := name == "gpu" && size.TasksPerGPU > 0
+	tasksPerGPU := name == gres.GPU && size.TasksPerGPU > 0
 	switch {
 	case perNode > 0 && onSockets > perNode:
 		return fmt.Sprintf("the sockets of a node need %d %s, but the job requests %d per node", onSockets, name, perNode)

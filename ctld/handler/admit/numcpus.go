@@ -10,14 +10,14 @@ import (
 // NumCPUs= is given again.
 func (u *jobUpdate) setCPUs(s *job.Size) {
 	before := &u.job.Request.Size
-	s.MinCPUs = MinCPUs(s)
+	s.MinCPUs = s.LeastCPUs()
 	switch {
 	case u.numCPUs > 0:
 		s.MinCPUs = u.numCPUs
-	case before.MinCPUs > MinCPUs(before):
+	case before.MinCPUs > before.LeastCPUs():
 		s.MinCPUs = max(s.MinCPUs, before.MinCPUs)
 	}
-	if limit := u.maxNodeCPUs(); limit > 0 && s.MinCPUs > MinCPUs(s) { // use enough nodes to hold that many CPUs
+	if limit := u.maxNodeCPUs(); limit > 0 && s.MinCPUs > s.LeastCPUs() { // use enough nodes to hold that many CPUs
 		s.MinNodes = max(s.MinNodes, (s.MinCPUs+limit-1)/limit)
 	}
 }

@@ -299,7 +299,7 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	req.AdminComment = ""
 	req.SitePriority = 0
 	req.Batch.Rlimits = s.propagatedLimits(req.Batch.Rlimits)
-	req.Size.MinCPUs = MinCPUs(&req.Size)
+	req.Size.MinCPUs = req.Size.LeastCPUs()
 	req.Memory = req.Memory.Normalized()
 }
 
@@ -390,21 +390,6 @@ func (s *submission) propagatedLimits(limits []job.Rlimit) []job.Rlimit {
 		}
 	}
 	return out
-}
-
-// MinCPUs returns the total number of CPUs implied by a job's node, task and CPU counts. It is
-// shown as NumCPUs= while the job is pending.
-func MinCPUs(s *job.Size) uint32 {
-	nodes := uint64(max(1, s.MinNodes))
-	tasks := uint64(s.Tasks)
-	if tasks == 0 {
-		tasks = nodes * uint64(max(1, s.TasksPerNode))
-	}
-	cpus := tasks * uint64(max(1, s.CPUsPerTask))
-	if s.Overcommit {
-		cpus = nodes
-	}
-	return uint32(min(cpus, 1<<31))
 }
 
 // setArray parses --array into out.

@@ -185,12 +185,13 @@ func (r *row) describe() v1.PlanRow {
 
 // unavailableState returns why a node accepts no new jobs, or "" if it does.
 func unavailableState(n *partition.Node) string {
-	switch {
-	case n.Available():
+	if n.Available() {
 		return ""
-	case n.State != partition.NodeUp || n.Flags&partition.NodeNotResponding != 0:
+	}
+	switch n.Status() {
+	case partition.StatusUnknown, partition.StatusDown, partition.StatusNotResponding:
 		return "down"
-	case n.Flags&partition.NodeDrain != 0 || n.BlockedByHealth():
+	case partition.StatusDrained, partition.StatusUnhealthy:
 		return "drain"
 	}
 	return "unavailable"

@@ -102,7 +102,7 @@ func proposeAudited(ctx context.Context, core service.Core, r *service.Request, 
 func resumeObstacle(n *partition.Node) string {
 	if n.Flags&partition.NodeInvalidReg != 0 {
 		cause := ""
-		if n.ReasonBy == "" && n.Reason != "" {
+		if n.ReasonCause == partition.CauseProblem {
 			cause = " (" + n.Reason + ")"
 		}
 		return fmt.Sprintf("the registration of node %s is invalid%s; repair the node and restart its daemon, or correct cluster.toml. "+

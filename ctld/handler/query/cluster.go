@@ -124,7 +124,7 @@ func listReservations(_ context.Context, core service.Core, r *service.Request) 
 				}
 				if i < len(res.Cores) {
 					rec.Parts = append(rec.Parts, api.NodeCores{Node: n.Name, Cores: reservedCoreIDs(snap, res, id, res.Cores[i])})
-					rec.CPUs += res.Cores[i] * uint32(max(1, n.Declared.ThreadsPerCore))
+					rec.CPUs += res.Cores[i] * n.Declared.CPUsPerCore()
 					continue
 				}
 				rec.CPUs += n.Declared.CPUs

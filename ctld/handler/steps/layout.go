@@ -138,12 +138,12 @@ func (l *stepLayout) tasksForGPUs() (uint32, error) {
 	if perGPU == 0 {
 		return 0, nil
 	}
-	held := l.countOnNodes(gres.Item{Name: "gpu"})
-	perStep := l.gres.PerJob.Count("gpu")
+	held := l.countOnNodes(gres.Item{Name: gres.GPU})
+	perStep := l.gres.PerJob.Count(gres.GPU)
 	if l.jobGPUs {
 		perStep = min(perStep, held)
 	}
-	gpus := max(perStep, l.gres.PerNode.Count("gpu")*uint64(len(l.nodes)))
+	gpus := max(perStep, l.gres.PerNode.Count(gres.GPU)*uint64(len(l.nodes)))
 	switch {
 	case held == 0:
 		return 0, &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "--ntasks-per-gpu requires a job with GPUs"}
@@ -187,7 +187,7 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 		}
 		unused := *unusedByNode[s.Node]
 		out = append(out, stepNode{share: s, index: i, free: unused.CPUs, named: missing[s.Name], busy: busy.Has(int(s.Node)),
-			usable: j.Request.UsableCPUs(s.CPUs, s.Cores.Len()), unused: unused, threads: max(1, uint32(n.Declared.ThreadsPerCore))})
+			usable: j.Request.UsableCPUs(s.CPUs, s.Cores.Len()), unused: unused, threads: n.Size().CPUsPerCore()})
 		delete(missing, s.Name)
 	}
 	for _, name := range req.Nodes {
@@ -379,7 +379,7 @@ func (l *stepLayout) applyCPUsPerGPU(n *stepNode) error {
 // gpus returns the number of GPUs that the step holds on the node.
 func (n *stepNode) gpus() (count uint64) {
 	for _, d := range n.part.GRES {
-		if d.Name == "gpu" {
+		if d.Name == gres.GPU {
 			count += d.Count
 		}
 	}

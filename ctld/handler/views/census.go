@@ -144,7 +144,8 @@ func newJobCensus(core service.Core, snap *state.Snapshot) *jobCensus {
 		group, owner := c.lookup(j, strings.Join(j.Request.Partitions, ","), reason)
 		tasks := countTasks(j)
 		group.counts.pending += tasks
-		group.pendingGPUs += tasks * requestedGPUs(j)
+		q := j.Request.WithSpares()
+		group.pendingGPUs += tasks * q.CountAcceleratorsOn(q.Size.LeastNodes())
 		group.oldestSubmit = min(group.oldestSubmit, j.Times.Submit)
 		owner.counts.pending += tasks
 		owner.pending = insertBounded(owner.pending, j.ID, cmp.Compare)

@@ -126,7 +126,7 @@ func nodeActions(n *partition.Node) []string {
 	if n.Flags&partition.NodeDrain == 0 {
 		actions = append(actions, "drain")
 	}
-	if n.State == partition.NodeDown || n.Flags&(partition.NodeDrain|partition.NodeFail) != 0 {
+	if n.IsDisabled() {
 		actions = append(actions, "resume")
 	}
 	return actions

@@ -18,8 +18,6 @@ import (
 	"muster/state"
 )
 
-const gpuTRES = "gres/gpu"
-
 func teamMethods() []service.Method {
 	h := &teamsHandler{}
 	return []service.Method{service.View(v1.MethodTeams, h.listTeams)}
@@ -266,8 +264,9 @@ func addTeamUsage(sum, part *v1.TeamUsage) {
 
 // requestedTRES returns the least amount of a TRES that one task of a pending job needs.
 func requestedTRES(snap *state.Snapshot, j *job.Job, tres string) uint64 {
-	if tres == gpuTRES {
-		return requestedGPUs(j)
+	if tres == gres.GPUTRES { // the usual case, without the cost of the others
+		q := j.Request.WithSpares()
+		return q.CountGRESOn(gres.GPU, q.Size.LeastNodes())
 	}
 	if len(j.Request.Partitions) == 0 {
 		return 0
@@ -278,10 +277,4 @@ func requestedTRES(snap *state.Snapshot, j *job.Job, tres string) uint64 {
 	}
 	requested := accounting.MinRequested(j.Request, p, &snap.Cluster().Policy)
 	return requested.Get(tres)
-}
-
-// requestedGPUs is requestedTRES for GPUs. It is fast enough to run for every pending job.
-func requestedGPUs(j *job.Job) uint64 {
-	q := j.Request.WithSpares()
-	return q.CountGRESOn("gpu", q.Size.LeastNodes())
 }

@@ -20,7 +20,7 @@ type linkMatrix struct {
 func buildTopology(n *partition.Node) v1.NodeTopology {
 	m := linkMatrix{inventory: &n.GRES}
 	for i := range n.GRES.Devices {
-		if d := &n.GRES.Devices[i]; d.IsAccelerator() {
+		if d := &n.GRES.Devices[i]; d.IsLinked() {
 			m.gpus = append(m.gpus, d)
 		}
 	}

@@ -275,7 +275,7 @@ func addTopology(inv *gres.Inventory, f *pb.Inventory) {
 	const maxEndpoints = 256 // GPUs plus NICs per node
 	gpus := 0
 	for i := range inv.Devices {
-		if inv.Devices[i].Name == "gpu" {
+		if inv.Devices[i].Name == gres.GPU {
 			gpus++
 		}
 	}

@@ -72,7 +72,7 @@ type gpuCount struct {
 func countGPUs(n *partition.Node, found *pb.Inventory) []gpuCount {
 	var detected []gres.Device
 	for _, d := range found.Devices {
-		if d.Name == "gpu" {
+		if d.Name == gres.GPU {
 			detected = append(detected, gres.Device{Name: d.Name, Type: d.Type, UUID: d.Uuid})
 		}
 	}
@@ -83,7 +83,7 @@ func countGPUs(n *partition.Node, found *pb.Inventory) []gpuCount {
 	var declared []gres.Device
 	var countOf []int // index in counts of each declared device
 	for _, k := range n.GRES.Kinds() {
-		if k.Name != "gpu" {
+		if k.Name != gres.GPU {
 			continue
 		}
 		for range k.Total {

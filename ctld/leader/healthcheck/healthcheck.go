@@ -94,13 +94,13 @@ func matchesState(states settings.HealthCheckStates, n *partition.Node, use *sta
 		return false
 	case states&settings.HealthCheckAny == settings.HealthCheckAny:
 		return true
-	case use != nil && use.BusyCPUs(&size) < size.CPUs:
+	case use != nil && size.Occupancy(use.BusyCPUs(&size)) != partition.Allocated:
 		return states&settings.HealthCheckMixed != 0
 	case use != nil:
 		return states&settings.HealthCheckAlloc != 0
 	case n.State != partition.NodeUp:
 		return false
-	case n.Flags&partition.NodeDrain != 0:
+	case n.WithHealth().Flags&partition.NodeDrain != 0: // as sinfo shows it
 		return states&settings.HealthCheckIdle != 0
 	}
 	return states&(settings.HealthCheckIdle|settings.HealthCheckNondrainedIdle) != 0

@@ -11,6 +11,7 @@ import (
 	"muster/api/slurm/dataparser"
 	v1 "muster/api/v1"
 	"muster/job"
+	"muster/partition"
 )
 
 // readOperations returns the operations that change nothing.
@@ -203,7 +204,7 @@ func getJobResources(c *call) error {
 	if err := c.invoke(api.MethodNodes, &query, &nodes); err != nil {
 		return err
 	}
-	shapes := map[string]api.NodeShape{}
+	shapes := map[string]partition.Hardware{}
 	for i := range nodes.Nodes {
 		shapes[nodes.Nodes[i].Name] = nodes.Nodes[i].Shape
 	}

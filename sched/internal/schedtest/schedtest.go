@@ -43,7 +43,7 @@ func NewView(nodes, cores int) *view.View {
 			Declared: partition.Hardware{Sockets: 1, CoresPerSocket: uint16(cores), ThreadsPerCore: 1, CPUs: uint32(cores), MemoryMB: MemoryMB},
 		}
 		for index := range GPUs {
-			n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: "gpu", Type: "a100", Index: index, File: "/dev/null"})
+			n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: gres.GPU, Type: "a100", Index: index, File: "/dev/null"})
 		}
 		v.Nodes = append(v.Nodes, view.Node{Host: placement.NewHost(n), BusyCores: &bitset.Set{}, Position: i})
 		all = append(all, i)
@@ -140,7 +140,7 @@ func DrawJob(t *rapid.T) func(*job.Job) {
 			r.Memory = job.Memory{Per: job.MemoryPerNode, MB: memoryMB}
 		}
 		if gpus > 0 {
-			r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: gpus}}
+			r.GRES.PerNode = gres.Spec{{Name: gres.GPU, Count: gpus}}
 		}
 		switch kind {
 		case 0:
@@ -151,7 +151,7 @@ func DrawJob(t *rapid.T) func(*job.Job) {
 			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 5), Throttle: 3}
 		case 3:
 			// Submission rejects fewer GPUs than nodes.
-			r.GRES = job.GRESRequest{PerJob: gres.Spec{{Name: "gpu", Count: max(gpus+1, uint64(nodes))}}}
+			r.GRES = job.GRESRequest{PerJob: gres.Spec{{Name: gres.GPU, Count: max(gpus+1, uint64(nodes))}}}
 		case 4:
 			r.Placement.Nodes = []string{"n2"}
 		case 5:
@@ -179,7 +179,7 @@ func Occupy(v *view.View, i int, r placement.Resources, until job.Time) {
 			n.BusyDevices = n.Host.NewDeviceSets()
 		}
 		first := n.BusyDevices[0].Len()
-		share.GRES = []job.GRESShare{{Name: "gpu", Type: "a100", Count: uint64(gpus), Index: bitset.Range(first, first+gpus)}}
+		share.GRES = []job.GRESShare{{Name: gres.GPU, Type: "a100", Count: uint64(gpus), Index: bitset.Range(first, first+gpus)}}
 		n.BusyDevices[0].Union(share.GRES[0].Index)
 	}
 	record := &job.Job{State: job.Running, Request: &job.Request{}, Alloc: &job.Allocation{Partition: "debug", Nodes: []job.Share{share}}}

@@ -77,7 +77,7 @@ func ParseOpenb(data []byte) (*Workload, error) {
 		r := &job.Request{Size: job.Size{Tasks: 1, CPUsPerTask: uint16(min(cpus, 1<<16-1)), MinCPUs: uint32(cpus), MinNodes: 1, MaxNodes: 1},
 			Memory: job.Memory{Per: job.MemoryPerNode, MB: uint64(max(1, p.MiB))}}
 		if p.GPUs > 0 {
-			r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: uint64(p.GPUs)}}
+			r.GRES.PerNode = gres.Spec{{Name: gres.GPU, Count: uint64(p.GPUs)}}
 			r.Placement.Constraint = p.Models
 		}
 		timed = timed || p.Deleted > 0

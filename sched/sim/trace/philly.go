@@ -74,6 +74,6 @@ func phillyRequest(gpus int) *job.Request {
 		CPUsPerTask:  uint16(perNode),
 		MinCPUs:      uint32(nodes * perNode),
 	}}
-	r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: uint64(perNode)}}
+	r.GRES.PerNode = gres.Spec{{Name: gres.GPU, Count: uint64(perNode)}}
 	return r
 }

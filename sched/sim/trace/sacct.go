@@ -233,7 +233,7 @@ func sacctTRES(text string, nodes uint64, q *job.Request) error {
 		if typed != gpus {
 			kind = "" // mixed GPU types
 		}
-		q.GRES.PerJob = gres.Spec{{Name: "gpu", Type: kind, Count: gpus}}
+		q.GRES.PerJob = gres.Spec{{Name: gres.GPU, Type: kind, Count: gpus}}
 	}
 	return nil
 }
