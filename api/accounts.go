@@ -2,12 +2,6 @@ package api
 
 import "muster/job"
 
-// RPC methods for accounts, users, associations and QOS.
-const (
-	MethodAccountingChange = "book.change" // AccountingChange, AccountingChangeReply: sacctmgr add, modify, delete
-	MethodAccountingList   = "book.list"   // TableQuery, Table: sacctmgr show, sshare, sprio
-)
-
 // AccountingChange is one sacctmgr(1) command that changes the registry. It holds the arguments as
 // typed, except for their letter case.
 type AccountingChange struct {

@@ -2,10 +2,6 @@ package api
 
 import "muster/job"
 
-// MethodAudit lists the audit log of changes that users requested. Only operators and
-// administrators may call it, and not from a compute node.
-const MethodAudit = "audit.list" // AuditQuery; one AuditList per chunk: muster audit
-
 // AuditQuery filters the audit log. An empty field matches everything.
 type AuditQuery struct {
 	// From and To select the records in [From, To).

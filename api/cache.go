@@ -2,12 +2,6 @@ package api
 
 import "muster/job"
 
-// RPC methods of muster cache. Both take a CacheRequest and stream CacheReply chunks.
-const (
-	MethodCacheList  = "cache.list"
-	MethodCachePrune = "cache.prune" // removes the selected entries that are not in use
-)
-
 // MaxCacheEntries is the number of entries that one node reports. It omits the smallest.
 const MaxCacheEntries = 1000
 

@@ -162,32 +162,3 @@ const (
 
 // MaxFrame is the maximum length of a frame, in bytes.
 const MaxFrame = 16 << 20
-
-// RPC methods, each with its request and response messages. A read responds with a list message
-// split into chunks; a write responds with a single chunk.
-const (
-	MethodPing              = "ping"             // PingReply; at ReadLocal, the agent asks every controller
-	MethodSubmit            = "job.submit"       // SubmitRequest, SubmitReply
-	MethodCancel            = "job.cancel"       // CancelRequest, CancelReply
-	MethodUpdateJob         = "job.update"       // UpdateRequest, ChangeReply
-	MethodControlJob        = "job.control"      // ControlRequest (hold, release, requeue, suspend, …), ChangeReply
-	MethodWaitJob           = "job.wait"         // WaitRequest, WaitReply: blocks until the job ends
-	MethodJobs              = "job.list"         // JobQuery, JobList
-	MethodScript            = "job.script"       // ScriptRequest, ScriptReply
-	MethodNodes             = "node.list"        // NodeQuery, NodeList
-	MethodUpdateNode        = "node.update"      // UpdateRequest, ChangeReply
-	MethodPartitions        = "partition.list"   // PartitionQuery, PartitionList
-	MethodUpdatePartition   = "partition.update" // UpdateRequest, ChangeReply
-	MethodReservations      = "reservation.list"
-	MethodUpdateReservation = "reservation.update"
-	MethodLicenses          = "license.list"
-	MethodConfig            = "config.show"        // ConfigReply
-	MethodConfigure         = "config.apply"       // ConfigureRequest, ConfigureReply
-	MethodConfigHistory     = "config.history"     // ConfigHistoryRequest, ConfigHistoryReply
-	MethodControllers       = "controllers.change" // ControllersRequest
-	MethodBackup            = "backup"             // no request; one BackupPart per chunk
-	MethodAccounting        = "acct.jobs"          // AcctQuery, AcctList
-	MethodStats             = "stats"              // StatsReply
-	MethodResetStats        = "stats.reset"        // no request; ChangeReply (sdiag --reset)
-	MethodWhy               = "job.why"            // WhyRequest, WhyReply
-)

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -101,7 +100,7 @@ func Connect() (*Client, error) {
 		}
 		c.timeout = time.Duration(n) * time.Second
 	}
-	err := c.dial(time.Now().Add(c.timeoutFor(MethodPing)))
+	err := c.dial(time.Now().Add(c.timeoutFor(MethodPing.Info())))
 	// A restarting agent refuses connections for a moment; Do will retry.
 	if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 		return nil, &NoAgentError{Socket: path, Err: err}
@@ -139,7 +138,8 @@ func (c *Client) Close() error {
 // reached.
 func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 	c.prepare(call)
-	deadline := time.Now().Add(c.timeoutFor(call.Method))
+	method := LookUpMethod(call.Method)
+	deadline := time.Now().Add(c.timeoutFor(method))
 	var lastEnd *End // from the most recent try that the agent answered
 	waitingSince := time.Now()
 	c.waitReason = ""
@@ -158,13 +158,13 @@ func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 		case timedOut && lastEnd != nil:
 			return lastEnd, lastEnd.Err // this try was too short for the agent to repeat its error
 		}
-		if IsLongPoll(call.Method) && time.Since(start) > waitNoticeDelay {
+		if method.LongPoll && time.Since(start) > waitNoticeDelay {
 			waitingSince = time.Now() // until now it may have been waiting for its job
 		}
-		if IsLongPoll(call.Method) && time.Since(start) > ReadTimeout {
+		if method.LongPoll && time.Since(start) > ReadTimeout {
 			// The call was healthy until now, so it gets a fresh timeout.
 			try = 0
-			deadline = time.Now().Add(c.timeoutFor(call.Method))
+			deadline = time.Now().Add(c.timeoutFor(method))
 		}
 		if delivered && isRetryable(err) && !errors.Is(err, ErrInterrupted) {
 			err = fmt.Errorf("%w: %w", ErrInterrupted, err)
@@ -189,7 +189,7 @@ func (c *Client) reportWait(reason string) {
 // ReadAll sends call and returns all response chunks, starting over if the response is
 // interrupted. Use it for reads that need the complete response.
 func (c *Client) ReadAll(call *Call) ([][]byte, *End, error) {
-	deadline := time.Now().Add(c.timeoutFor(call.Method))
+	deadline := time.Now().Add(c.timeoutFor(LookUpMethod(call.Method)))
 	for try := 0; ; try++ {
 		var chunks [][]byte
 		end, err := c.Do(call, func(b []byte) error {
@@ -201,29 +201,6 @@ func (c *Client) ReadAll(call *Call) ([][]byte, *End, error) {
 		}
 		return chunks, end, err
 	}
-}
-
-// Invoke calls method with request, which may be nil, and decodes the response into reply. Each
-// chunk is a complete message; the lists of successive chunks are concatenated. Reads use
-// DefaultReadLevel, except for long polls and MethodPing, which do not need a quorum.
-func (c *Client) Invoke(method string, request, reply wire.Message) (*End, error) {
-	call := &Call{Method: method}
-	if IsReadOnly(method) && !IsLongPoll(method) && method != MethodPing {
-		call.Read = DefaultReadLevel(method)
-	}
-	if request != nil {
-		call.Body = wire.Encode(nil, request)
-	}
-	chunks, end, err := c.ReadAll(call)
-	if err != nil {
-		return end, err
-	}
-	for _, b := range chunks {
-		if err := wire.Decode(b, reply); err != nil {
-			return end, fmt.Errorf("decode response to %s: %w", method, err)
-		}
-	}
-	return end, nil
 }
 
 // prepare fills in the fields that every call carries.
@@ -328,72 +305,20 @@ func (c *Client) dial(deadline time.Time) error {
 }
 
 // timeoutFor returns the total timeout of a call to method, retries included.
-func (c *Client) timeoutFor(method string) time.Duration {
+func (c *Client) timeoutFor(method MethodInfo) time.Duration {
 	switch {
 	case c.timeout != 0:
 		return c.timeout
-	case IsReadOnly(method):
+	case method.ReadOnly:
 		return ReadTimeout
 	}
 	return writeTimeout
 }
 
-// ViewPrefix begins the names of view RPCs. They are read-only, and their requests and replies are the
-// JSON documents of package api/v1. A reply may be split into several chunks.
-const ViewPrefix = "view."
-
-// IsReadOnly reports whether method leaves the cluster's state unchanged.
-func IsReadOnly(method string) bool {
-	if strings.HasPrefix(method, ViewPrefix) {
-		return true
-	}
-	switch method {
-	case MethodEvents, MethodReliability, MethodIncidents:
-		return true
-	case MethodPing, MethodWaitJob, MethodJobs, MethodScript, MethodNodes, MethodPartitions, MethodReservations,
-		MethodLicenses, MethodConfig, MethodAccounting, MethodStats, MethodWhy, MethodReady, MethodNodeSteps, MethodLogs,
-		MethodLocalLogs, MethodConfigHistory, MethodAccountingList, MethodCrontab, MethodUsage, MethodTop, MethodAudit,
-		MethodHealth, MethodLiveMetrics:
-		return true
-	case MethodTestPlan, MethodTestStatus, MethodCheckHosts, MethodCheckLocalHost, MethodCacheList:
-		return true
-	}
-	return false
-}
-
-// DefaultReadLevel returns the level at which the response to a read is current and complete.
-func DefaultReadLevel(method string) ReadLevel {
-	switch method {
-	case MethodNodes, MethodConfig, MethodAccounting, MethodStats, MethodNodeSteps, MethodTop, MethodLogs, MethodCheckHosts, MethodCacheList:
-		return ReadLive
-	}
-	return ReadLinearizable
-}
-
-// IsLongPoll reports whether method waits for a change before it responds, such as the start or
-// end of a job, which may take weeks.
-func IsLongPoll(method string) bool {
-	switch method {
-	case MethodWaitJob, MethodReady, MethodStep, MethodDiagnoseStep, MethodRun, MethodEvents:
-		return true
-	}
-	return false
-}
-
-// IsInteractive reports whether method serves a job that a command such as srun or salloc runs
-// from a cluster host. The agent on that host tracks such jobs.
-func IsInteractive(method string) bool {
-	switch method {
-	case MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodDiagnoseStep, MethodRun:
-		return true
-	}
-	return false
-}
-
 // idleTimeout returns how long to wait for the next frame from the agent; 0 means forever. It
 // extends past deadline so that the agent gives up first and its more specific error arrives.
 func idleTimeout(method string, deadline time.Time) time.Duration {
-	if IsLongPoll(method) {
+	if LookUpMethod(method).LongPoll {
 		return 0
 	}
 	left := max(time.Until(deadline), 0)

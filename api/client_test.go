@@ -68,7 +68,7 @@ func TestClient_ReusesConnection(t *testing.T) {
 	c := New(path)
 	defer c.Close()
 	for i := 1; i <= 3; i++ {
-		chunks, e, err := c.ReadAll(&Call{Method: MethodJobs, Body: []byte("body")})
+		chunks, e, err := c.ReadAll(&Call{Method: MethodJobs.Name, Body: []byte("body")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +98,7 @@ func TestClient_RetriesWithSameRequestID(t *testing.T) {
 	})
 	c := New(path)
 	defer c.Close()
-	e, err := c.Do(&Call{Method: MethodSubmit}, nil)
+	e, err := c.Do(&Call{Method: MethodSubmit.Name}, nil)
 	if err != nil || e.Index != 7 {
 		t.Fatalf("got %+v, %v", e, err)
 	}
@@ -124,7 +124,7 @@ func TestClient_DoesNotRetryRejection(t *testing.T) {
 	})
 	c := New(path)
 	defer c.Close()
-	_, err := c.Do(&Call{Method: MethodCancel}, nil)
+	_, err := c.Do(&Call{Method: MethodCancel.Name}, nil)
 	var rpcErr *Error
 	if !errors.As(err, &rpcErr) || rpcErr.Kind != ErrInvalid || rpcErr.Hint != "see squeue" {
 		t.Errorf("got %v", err)
@@ -142,7 +142,7 @@ func TestClient_StopsRetryingAtTimeout(t *testing.T) {
 	c := New(path)
 	defer c.Close()
 	c.SetTimeout(200 * time.Millisecond)
-	_, err := c.Do(&Call{Method: MethodSubmit}, nil)
+	_, err := c.Do(&Call{Method: MethodSubmit.Name}, nil)
 	var rpcErr *Error
 	if !errors.As(err, &rpcErr) || rpcErr.Kind != ErrUnavailable {
 		t.Errorf("got %v", err)
@@ -161,7 +161,7 @@ func TestClient_KeepsAgentErrorAfterTimeout(t *testing.T) {
 	c := New(path)
 	defer c.Close()
 	c.SetTimeout(200 * time.Millisecond)
-	if _, err := c.Invoke(MethodPing, nil, nil); err == nil || err.Error() != "no controller answers" {
+	if err := MethodPing.Invoke(c, nil, nil); err == nil || err.Error() != "no controller answers" {
 		t.Errorf("got %v, want the agent's error", err)
 	}
 }
@@ -177,10 +177,10 @@ func TestClient_InterruptedResponse(t *testing.T) {
 	})
 	c := New(path)
 	defer c.Close()
-	if _, err := c.Do(&Call{Method: MethodJobs}, func([]byte) error { return nil }); !errors.Is(err, ErrInterrupted) {
+	if _, err := c.Do(&Call{Method: MethodJobs.Name}, func([]byte) error { return nil }); !errors.Is(err, ErrInterrupted) {
 		t.Errorf("Do: got %v, want ErrBroken", err)
 	}
-	chunks, _, err := c.ReadAll(&Call{Method: MethodJobs})
+	chunks, _, err := c.ReadAll(&Call{Method: MethodJobs.Name})
 	if err != nil || len(chunks) != 1 || chunks[0][0] != 3 {
 		t.Errorf("ReadAll: got %v, %v; want only the third response", chunks, err)
 	}
@@ -278,7 +278,7 @@ func TestClient_ReportsOutage(t *testing.T) {
 	var reasons []string
 	c.onWait = func(reason string) { reasons = append(reasons, reason) }
 	t.Parallel() // the client waits another second for the agent
-	if _, err := c.Invoke(MethodJobs, nil, nil); err == nil || !strings.Contains(err.Error(), summary) {
+	if err := MethodJobs.Invoke(c, &JobQuery{}, &JobList{}); err == nil || !strings.Contains(err.Error(), summary) {
 		t.Errorf("got %v, want an error with %q", err, summary)
 	}
 	if len(reasons) != 1 || reasons[0] != summary {

@@ -2,10 +2,6 @@ package api
 
 import "muster/job"
 
-// MethodPinImage makes all nodes of a job agree on the digest of an image. The first digest that is
-// proposed for a reference is stored in the job, and is the answer to every later request.
-const MethodPinImage = "job.pin-image" // PinImageRequest, PinImageReply
-
 // PinImageRequest proposes a digest for an image reference. Only the job's owner may send it.
 type PinImageRequest struct {
 	Job job.ID `wire:"1"`

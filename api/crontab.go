@@ -2,12 +2,6 @@ package api
 
 import "muster/job"
 
-// RPC methods of scrontab. Both operate on the caller's own crontab.
-const (
-	MethodCrontab    = "crontab.show" // NameQuery, CrontabReply
-	MethodSetCrontab = "crontab.set"  // CrontabRequest, CrontabResult
-)
-
 // CrontabReply holds a user's crontab. Text is empty if there is none.
 type CrontabReply struct {
 	Text string `wire:"1"`

@@ -2,15 +2,6 @@ package api
 
 import "muster/job"
 
-// RPC methods that inspect or control the daemons themselves.
-const (
-	MethodNodeSteps     = "node.steps"   // NodeStepsRequest, NodeStepsReply: scontrol listpids and similar
-	MethodLogLevel      = "log.level"    // LogLevelRequest, ChangeReply: scontrol setdebug
-	MethodLocalLogLevel = "log.level.of" // like MethodLogLevel, for the called controller only
-	MethodLogs          = "log.job"      // LogsRequest, LogsReply: muster logs
-	MethodLocalLogs     = "log.job.of"   // like MethodLogs, for the called controller only
-)
-
 // NodeStepsRequest asks a node which steps are running on it.
 type NodeStepsRequest struct {
 	Node string `wire:"1"`

@@ -6,11 +6,6 @@ import (
 	"muster/event"
 )
 
-// MethodEvents returns the next page of the event stream. Any controller serves it, and cursors are
-// valid on all of them. Call it at ReadLinearizable, so that a controller that has lost contact with
-// the leader fails the call instead of reporting that nothing has happened.
-const MethodEvents = "event.list" // EventQuery, EventList: muster events
-
 // MaxEventWait is how long a query with Wait blocks if no event matches.
 const MaxEventWait = 5 * time.Second
 

@@ -5,13 +5,6 @@ import (
 	"muster/job"
 )
 
-// RPCs of muster health.
-const (
-	MethodHealth       = "health.list"    // HealthQuery; one HealthList per chunk
-	MethodClearHealth  = "health.clear"   // ClearHealthRequest; ClearHealthReply. Operators only.
-	MethodResetBreaker = "health.breaker" // BreakerRequest; BreakerReply. Administrators only.
-)
-
 // MaxHealthHistory bounds HealthQuery.Limit.
 const MaxHealthHistory = 10_000
 

@@ -5,13 +5,6 @@ import (
 	"muster/job"
 )
 
-// RPC methods of `muster health test`. All require operator rights.
-const (
-	MethodTestPlan   = "health.test.plan"   // TestPlanRequest, TestPlanReply
-	MethodTestSubmit = "health.test.submit" // TestSubmitRequest, SubmitReply
-	MethodTestStatus = "health.test.status" // TestStatusRequest, TestStatusReply
-)
-
 // TestPlanRequest asks which of the site's health tests can run on which nodes.
 type TestPlanRequest struct {
 	Nodes string   `wire:"1"` // hostlist expression, or ALL

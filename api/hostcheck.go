@@ -1,13 +1,5 @@
 package api
 
-// RPC methods of muster doctor.
-const (
-	// MethodCheckHosts checks the controllers and nodes.
-	MethodCheckHosts = "hosts.check" // HostCheck, HostReports
-	// MethodCheckLocalHost checks the host of the called controller. Only controllers may call it.
-	MethodCheckLocalHost = "hosts.check.of" // HostCheck, HostReport
-)
-
 // MaxCheckedUsers is the maximum length of HostCheck.Users.
 const MaxCheckedUsers = 32
 

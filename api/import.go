@@ -2,10 +2,6 @@ package api
 
 import "muster/job"
 
-// MethodImport imports the history of jobs that ran under another workload manager. Only
-// administrators may call it, and not from a compute node.
-const MethodImport = "history.import" // ImportRequest, ImportReply: muster import
-
 // Limits on one ImportRequest, which becomes a single Raft log entry: the number of jobs and the
 // encoded size in bytes.
 const (

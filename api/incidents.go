@@ -2,9 +2,6 @@ package api
 
 import "muster/job"
 
-// MethodIncidents lists the interruptions of jobs, for muster incidents and seff.
-const MethodIncidents = "acct.incidents" // IncidentQuery, IncidentList in chunks
-
 // IncidentQuery selects incidents. A field with its zero value does not filter.
 type IncidentQuery struct {
 	// Job names a job, an array or an array task. Only ID, Task and HasTask are used.

@@ -2,17 +2,6 @@ package api
 
 import "muster/job"
 
-// RPC methods that control admission to the cluster.
-const (
-	MethodTokens = "tokens.change"   // TokenRequest, TokenReply
-	MethodRevoke = "identity.revoke" // RevokeRequest, RevokeReply
-	// MethodUserToken issues a token that authenticates as the caller.
-	MethodUserToken = "user.token" // UserTokenRequest, UserTokenReply
-	// MethodJoin is the call that a controller makes internally for a host that presents a join
-	// token. Agents may not call it.
-	MethodJoin = "identity.join" // JoinRequest, JoinReply
-)
-
 // Frame kinds of the join exchange. The host sends its JoinRequest in a JoinFrame. The controller
 // responds with a JoinReply in a JoinFrame or with an Error in a JoinRefused frame.
 const (

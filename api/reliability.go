@@ -2,9 +2,6 @@ package api
 
 import "muster/job"
 
-// MethodReliability returns the figures of muster report reliability.
-const MethodReliability = "acct.reliability" // ReliabilityQuery, ReliabilityReply
-
 // ReliabilityQuery selects the period [From, To).
 type ReliabilityQuery struct {
 	From job.Time `wire:"1"`

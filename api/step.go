@@ -10,20 +10,6 @@ import (
 	"muster/job"
 )
 
-// RPC methods of srun and salloc. MethodAllocate submits a job without a script; the agent ends
-// that job when the requesting connection closes.
-const (
-	MethodAllocate     = "job.allocate"  // SubmitRequest, SubmitReply
-	MethodReady        = "job.ready"     // ReadyRequest, ReadyReply: blocks while the job is pending
-	MethodComplete     = "job.complete"  // CompleteRequest, ChangeReply
-	MethodStep         = "step.create"   // StepRequest, StepReply: blocks until the step has resources
-	MethodStepEnd      = "step.end"      // StepEndRequest, StepEndReply
-	MethodStepLimit    = "step.limit"    // StepLimitRequest, ChangeReply
-	MethodDiagnoseStep = "step.diagnose" // DiagnoseStepRequest, DiagnoseStepReply: blocks until the nodes are checked
-	MethodAdopt        = "login.adopt"   // AdoptRequest, AdoptReply: served by the agent
-	MethodRun          = "step.run"      // StepStart, then StepInput frames; StepEvents: served by the agent
-)
-
 // ReadyRequest blocks until a job has started or ended.
 type ReadyRequest struct {
 	Job job.ID `wire:"1"`

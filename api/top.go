@@ -6,9 +6,6 @@ import (
 	"slices"
 )
 
-// MethodTop reports the current use of nodes, jobs and GPUs.
-const MethodTop = "usage.live" // TopQuery, TopReply: muster top
-
 // GPULoad sums up the latest readings of a set of GPUs. MemoryTotalMB, Watts and MaxCelsius are 0
 // if they were not measured.
 type GPULoad struct {

@@ -2,9 +2,6 @@ package api
 
 import "muster/job"
 
-// MethodUsage reports resource usage and cluster utilization for a period.
-const MethodUsage = "acct.use" // UsageQuery, UsageReply: sreport, muster report
-
 // UsageQuery selects the reporting period, which is widened to whole hours in the cluster's time
 // zone.
 type UsageQuery struct {

@@ -8,14 +8,6 @@ import (
 	"time"
 )
 
-// RPC methods that manage browser sessions. Secrets never reach the leader, only their SHA-256 hashes.
-const (
-	// MethodWebLink registers a sign-in link for the caller.
-	MethodWebLink = "web.link" // WebLinkRequest, WebLinkReply
-	// MethodWebSession starts or ends a session. Only controllers may call it.
-	MethodWebSession = "web.session" // WebSessionRequest, WebSessionReply
-)
-
 // WebLinkLifetime is how long a sign-in link can be used.
 const WebLinkLifetime = 5 * time.Minute
 

@@ -21,7 +21,7 @@ func TestAuthz_NodeRootLimitedToOwnNode(t *testing.T) {
 	here, _ := tc.submit(1, leader.cfg.Name)
 	tc.waitFor("the job is launched on n1", func() bool { return n1.hasReceived(isLaunchOf(here)) })
 	root := api.Caller{User: "root", Group: "root"}
-	node, jobs := api.MethodUpdateNode, api.MethodUpdateJob
+	node, jobs := api.MethodUpdateNode.Name, api.MethodUpdateJob.Name
 	ours := api.Pair{Name: "NodeName", Value: "n1"}
 	theirs := api.Pair{Name: "NodeName", Value: "n2"}
 	this := api.Pair{Name: "JobId", Value: fmt.Sprint(here)}
@@ -50,9 +50,9 @@ func TestAuthz_NodeRootLimitedToOwnNode(t *testing.T) {
 		{"unknown job", jobs, pairs(api.Pair{Name: "JobId", Value: "999"}, comment), false},
 		{"this job and another", jobs, pairs(api.Pair{Name: "JobId", Value: this.Value + ",999"}, comment), false},
 		{"jobs by name", jobs, pairs(api.Pair{Name: "JobName", Value: "j"}, comment), false},
-		{"partition", api.MethodUpdatePartition, pairs(api.Pair{Name: "PartitionName", Value: "debug"}, api.Pair{Name: "State", Value: "DOWN"}), false},
-		{"cancel", api.MethodCancel, &api.CancelRequest{}, false},
-		{"hold", api.MethodControlJob, &api.ControlRequest{}, false},
+		{"partition", api.MethodUpdatePartition.Name, pairs(api.Pair{Name: "PartitionName", Value: "debug"}, api.Pair{Name: "State", Value: "DOWN"}), false},
+		{"cancel", api.MethodCancel.Name, &api.CancelRequest{}, false},
+		{"hold", api.MethodControlJob.Name, &api.ControlRequest{}, false},
 	} {
 		via := []string{leader.cfg.Name, followers[0].cfg.Name}[i%2]
 		r := api.Call{Method: c.method, RequestID: [16]byte{7, byte(i)}, FirstTry: int64(leader.store.Now())}
@@ -65,7 +65,7 @@ func TestAuthz_NodeRootLimitedToOwnNode(t *testing.T) {
 	if _, end := call(t, tc.client(identity.Compute, "n2", leader.cfg.Name), root, r, pairs(this, comment)); end.Err == nil || end.Err.Kind != api.ErrDenied {
 		t.Errorf("root on n2 commenting on a job on n1: got %+v, want it denied", end.Err)
 	}
-	r = api.Call{Method: api.MethodStep, RequestID: [16]byte{9}, FirstTry: int64(leader.store.Now())}
+	r = api.Call{Method: api.MethodStep.Name, RequestID: [16]byte{9}, FirstTry: int64(leader.store.Now())}
 	_, end := call(t, tc.client(identity.Compute, "n1", leader.cfg.Name), root, r, &api.StepRequest{})
 	if end.Err == nil || !strings.Contains(end.Err.Hint, "submit the job as an ordinary user") {
 		t.Errorf("root on n1 starting a step: got %+v, want advice to use another user", end.Err)
@@ -108,8 +108,8 @@ func TestAuthz_NodeRootReadsOwnNode(t *testing.T) {
 		}
 		var nodes api.NodeList
 		var jobs api.JobList
-		list(api.MethodNodes, &api.NodeQuery{}, &nodes)
-		list(api.MethodJobs, &api.JobQuery{AnyState: true}, &jobs)
+		list(api.MethodNodes.Name, &api.NodeQuery{}, &nodes)
+		list(api.MethodJobs.Name, &api.JobQuery{AnyState: true}, &jobs)
 		var names []string
 		for _, n := range nodes.Nodes {
 			names = append(names, n.Name)
@@ -143,7 +143,7 @@ func TestAuthz_ControllerUserIsAdministratorOnControllers(t *testing.T) {
 		{identity.Login, "muster", false},
 		{identity.Compute, "muster", false},
 	} {
-		r := api.Call{Method: api.MethodUpdateNode, RequestID: [16]byte{7, byte(i)}, FirstTry: int64(leader.store.Now())}
+		r := api.Call{Method: api.MethodUpdateNode.Name, RequestID: [16]byte{7, byte(i)}, FirstTry: int64(leader.store.Now())}
 		caller := api.Caller{UID: 999, User: tt.user, OnController: true}
 		if _, end := call(t, tc.client(tt.role, leader.cfg.Name, leader.cfg.Name), caller, r, update); (end.Err == nil) != tt.ok {
 			t.Errorf("%s on a %s host: got %+v, want allowed = %t", tt.user, tt.role, end.Err, tt.ok)

@@ -52,29 +52,29 @@ func TestAuthz_NodeKeyCannotImpersonate(t *testing.T) {
 			body   wire.Message
 			ok     bool
 		}{
-			{"user with a job on the node submits", identity.Compute, "n1", alice, api.MethodSubmit, nil, true},
-			{"user name root with another UID", identity.Compute, "n1", fakeRoot, api.MethodSubmit, nil, false},
-			{"user name root with another UID, from a login host", identity.Login, "login", fakeRoot, api.MethodSubmit, nil, false},
-			{"another user's name", identity.Compute, "n1", aliceWith(func(c *api.Caller) { c.User = "bob" }), api.MethodSubmit, nil, false},
-			{"root's group", identity.Compute, "n1", aliceWith(func(c *api.Caller) { c.GID = 0 }), api.MethodSubmit, nil, false},
-			{"own script, from the job's node", identity.Compute, "n1", alice, api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: id}}, true},
-			{"own script, from another node", identity.Compute, "n2", alice, api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: id}}, false},
-			{"user's script, as root of the node", identity.Compute, "n1", root, api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: id}}, false},
-			{"account change from a compute node", identity.Compute, "n1", alice, api.MethodAccountingChange, nil, false},
-			{"configuration change from a compute node", identity.Compute, "n1", alice, api.MethodConfigure, nil, false},
-			{"membership change from a compute node", identity.Compute, "n1", alice, api.MethodControllers, nil, false},
-			{"administrator reads another user's script from a login host", identity.Login, "login", alice, api.MethodScript, &api.ScriptRequest{Job: other}, true},
-			{"administrator reads another user's script from a compute node", identity.Compute, "n1", alice, api.MethodScript, &api.ScriptRequest{Job: other}, false},
-			{"administrator updates a partition from a login host", identity.Login, "login", alice, api.MethodUpdatePartition, part, true},
-			{"administrator updates a partition from a compute node", identity.Compute, "n1", alice, api.MethodUpdatePartition, part, false},
-			{"configuration source from a compute node", identity.Compute, "n1", alice, api.MethodConfigHistory, &api.ConfigHistoryRequest{Serial: 1}, false},
-			{"crontab of a user without a job", identity.Compute, "n1", bob, api.MethodCrontab, nil, false},
+			{"user with a job on the node submits", identity.Compute, "n1", alice, api.MethodSubmit.Name, nil, true},
+			{"user name root with another UID", identity.Compute, "n1", fakeRoot, api.MethodSubmit.Name, nil, false},
+			{"user name root with another UID, from a login host", identity.Login, "login", fakeRoot, api.MethodSubmit.Name, nil, false},
+			{"another user's name", identity.Compute, "n1", aliceWith(func(c *api.Caller) { c.User = "bob" }), api.MethodSubmit.Name, nil, false},
+			{"root's group", identity.Compute, "n1", aliceWith(func(c *api.Caller) { c.GID = 0 }), api.MethodSubmit.Name, nil, false},
+			{"own script, from the job's node", identity.Compute, "n1", alice, api.MethodScript.Name, &api.ScriptRequest{Job: api.JobRef{ID: id}}, true},
+			{"own script, from another node", identity.Compute, "n2", alice, api.MethodScript.Name, &api.ScriptRequest{Job: api.JobRef{ID: id}}, false},
+			{"user's script, as root of the node", identity.Compute, "n1", root, api.MethodScript.Name, &api.ScriptRequest{Job: api.JobRef{ID: id}}, false},
+			{"account change from a compute node", identity.Compute, "n1", alice, api.MethodAccountingChange.Name, nil, false},
+			{"configuration change from a compute node", identity.Compute, "n1", alice, api.MethodConfigure.Name, nil, false},
+			{"membership change from a compute node", identity.Compute, "n1", alice, api.MethodControllers.Name, nil, false},
+			{"administrator reads another user's script from a login host", identity.Login, "login", alice, api.MethodScript.Name, &api.ScriptRequest{Job: other}, true},
+			{"administrator reads another user's script from a compute node", identity.Compute, "n1", alice, api.MethodScript.Name, &api.ScriptRequest{Job: other}, false},
+			{"administrator updates a partition from a login host", identity.Login, "login", alice, api.MethodUpdatePartition.Name, part, true},
+			{"administrator updates a partition from a compute node", identity.Compute, "n1", alice, api.MethodUpdatePartition.Name, part, false},
+			{"configuration source from a compute node", identity.Compute, "n1", alice, api.MethodConfigHistory.Name, &api.ConfigHistoryRequest{Serial: 1}, false},
+			{"crontab of a user without a job", identity.Compute, "n1", bob, api.MethodCrontab.Name, nil, false},
 		} {
 			n++
 			r, body := newSubmit(100 + n)
 			r.Method = c.call
 			var m wire.Message = body
-			if c.call != api.MethodSubmit {
+			if c.call != api.MethodSubmit.Name {
 				m = c.body
 			}
 			_, end := call(t, tc.client(c.role, c.host, via), c.caller, r, m)
@@ -125,7 +125,7 @@ func TestAuthz_FollowerForwardsAuthorizedCaller(t *testing.T) {
 	var root api.Caller
 	root.User = "root"
 	// The leader serves this RPC, so its counters show which caller it saw.
-	if _, end := call(t, client, root, api.Call{Method: api.MethodStats, Read: api.ReadLive}, nil); end.Err != nil {
+	if _, end := call(t, client, root, api.Call{Method: api.MethodStats.Name, Read: api.ReadLive}, nil); end.Err != nil {
 		t.Fatalf("%s: %+v", api.MethodStats, end.Err)
 	}
 	// A call is counted after its reply has been sent.
@@ -142,12 +142,12 @@ func TestAuthz_NodeCannotBorrowNameOrToken(t *testing.T) {
 	c, _ := tc.waitLeader()
 	n1 := identity.Peer{Role: identity.Compute, Name: "n1"}
 	note := &api.UpdateRequest{Pairs: []api.Pair{{Name: "NodeName", Value: "n1"}, {Name: "Comment", Value: "x"}}}
-	r := &service.Request{Call: api.Call{Method: api.MethodUpdateNode, Body: wire.Encode(nil, note)}, Caller: api.Caller{User: "alice"}}
+	r := &service.Request{Call: api.Call{Method: api.MethodUpdateNode.Name, Body: wire.Encode(nil, note)}, Caller: api.Caller{User: "alice"}}
 	if err := c.authorizer.Authorize(t.Context(), n1, 0, r, c.methods[r.Method]); err != nil || r.Actor().User != "root" {
 		t.Errorf("got actor %+v and error %v, want root", r.Actor(), err)
 	}
 	token := userToken(t, tc.client(identity.Login, "login", "c1"), alice)
-	if c.authorizer.Authorize(t.Context(), n1, 0, &service.Request{Call: api.Call{Token: token}}, c.methods[api.MethodAccountingChange]) == nil {
+	if c.authorizer.Authorize(t.Context(), n1, 0, &service.Request{Call: api.Call{Token: token}}, c.methods[api.MethodAccountingChange.Name]) == nil {
 		t.Error("a compute node was allowed to change accounts with a user token")
 	}
 }

@@ -12,7 +12,7 @@ import (
 // userToken requests a token for caller.
 func userToken(t *testing.T, client pb.ControllerClient, caller api.Caller) string {
 	t.Helper()
-	chunks, end := call(t, client, caller, api.Call{Method: api.MethodUserToken}, &api.UserTokenRequest{})
+	chunks, end := call(t, client, caller, api.Call{Method: api.MethodUserToken.Name}, &api.UserTokenRequest{})
 	if end.Err != nil {
 		t.Fatalf("token of %s: %+v", caller.User, end.Err)
 	}
@@ -58,13 +58,13 @@ func TestAuthz_TokenActsAsItsUser(t *testing.T) {
 			}
 		}
 		_, job := newSubmit(0)
-		refused("submit without a token", laptop, alice, api.Call{Method: api.MethodSubmit}, job)
-		refused("query without a token", laptop, alice, api.Call{Method: api.MethodJobs}, &api.JobQuery{})
-		refused("tampered token", laptop, alice, api.Call{Method: api.MethodSubmit, Token: token[:len(token)-4] + "AAAA"}, job)
-		refused("token request with a token", laptop, alice, api.Call{Method: api.MethodUserToken, Token: token}, &api.UserTokenRequest{})
-		refused("allocation with a token", laptop, alice, api.Call{Method: api.MethodAllocate, Token: token}, job)
-		refused("token for root", tc.client(identity.Controller, "c1", via), root, api.Call{Method: api.MethodUserToken}, &api.UserTokenRequest{})
-		refused("token request from a compute node", tc.client(identity.Compute, "n1", via), alice, api.Call{Method: api.MethodUserToken}, &api.UserTokenRequest{})
+		refused("submit without a token", laptop, alice, api.Call{Method: api.MethodSubmit.Name}, job)
+		refused("query without a token", laptop, alice, api.Call{Method: api.MethodJobs.Name}, &api.JobQuery{})
+		refused("tampered token", laptop, alice, api.Call{Method: api.MethodSubmit.Name, Token: token[:len(token)-4] + "AAAA"}, job)
+		refused("token request with a token", laptop, alice, api.Call{Method: api.MethodUserToken.Name, Token: token}, &api.UserTokenRequest{})
+		refused("allocation with a token", laptop, alice, api.Call{Method: api.MethodAllocate.Name, Token: token}, job)
+		refused("token for root", tc.client(identity.Controller, "c1", via), root, api.Call{Method: api.MethodUserToken.Name}, &api.UserTokenRequest{})
+		refused("token request from a compute node", tc.client(identity.Compute, "n1", via), alice, api.Call{Method: api.MethodUserToken.Name}, &api.UserTokenRequest{})
 	}
 }
 
@@ -79,14 +79,14 @@ func TestAuthz_RevokedTokens(t *testing.T) {
 	alices := userToken(t, login, alice)
 	bobs := userToken(t, login, bob)
 	revoke := &api.RevokeRequest{Role: "user", Name: "alice"}
-	if _, end := call(t, login, bob, api.Call{Method: api.MethodRevoke, RequestID: [16]byte{3}}, revoke); end.Err == nil {
+	if _, end := call(t, login, bob, api.Call{Method: api.MethodRevoke.Name, RequestID: [16]byte{3}}, revoke); end.Err == nil {
 		t.Error("bob was allowed to revoke alice's tokens")
 	}
-	if _, end := call(t, login, carol, api.Call{Method: api.MethodRevoke, RequestID: [16]byte{4}}, revoke); end.Err != nil {
+	if _, end := call(t, login, carol, api.Call{Method: api.MethodRevoke.Name, RequestID: [16]byte{4}}, revoke); end.Err != nil {
 		t.Fatalf("revoke: %+v", end.Err)
 	}
 	query := func(token string) *api.Error {
-		_, end := call(t, tc.client(identity.Remote, "laptop", leader.cfg.Name), alice, api.Call{Method: api.MethodJobs, Token: token}, &api.JobQuery{})
+		_, end := call(t, tc.client(identity.Remote, "laptop", leader.cfg.Name), alice, api.Call{Method: api.MethodJobs.Name, Token: token}, &api.JobQuery{})
 		return end.Err
 	}
 	if err := query(alices); err == nil || err.Kind != api.ErrDenied {

@@ -12,7 +12,6 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
-	v1 "muster/api/v1"
 	"muster/ctld/authz"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
@@ -47,7 +46,7 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 		return sendError(stream, api.Errorf(api.ErrUnknownCall, "this controller does not support the RPC %q", r.Method))
 	}
 	start := c.clock.Now()
-	done := c.metrics.TrackCall(m.Name)
+	done := c.metrics.TrackCall(m.MethodInfo)
 	defer done()
 	defer func() {
 		elapsed := c.clock.Now().Sub(start)
@@ -64,7 +63,7 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 			rpc.ThrottleDenial(ctx)
 			return sendError(stream, err)
 		}
-		if r.Token != "" && api.IsLongPoll(m.Name) {
+		if r.Token != "" && m.LongPoll {
 			ctx, cancel := c.authorizer.WhileValid(ctx, r.Token)
 			defer cancel()
 			return c.route(ctx, in, &r, m, stream)
@@ -98,15 +97,15 @@ func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.R
 	if local {
 		return c.runHandler(ctx, r, m, stream)
 	}
-	if err := chargeRead(r); err != nil {
+	if err := chargeRead(r, m); err != nil {
 		return sendError(stream, toAPIError(err))
 	}
-	return c.forward(ctx, in, r, stream)
+	return c.forward(ctx, in, r, m, stream)
 }
 
 // chargeRead charges for a read that is about to produce its response. Until then, it holds only its request.
-func chargeRead(r *service.Request) error {
-	if !api.IsReadOnly(r.Method) || api.IsLongPoll(r.Method) {
+func chargeRead(r *service.Request, m service.Method) error {
+	if !m.ReadOnly || m.LongPoll {
 		return nil
 	}
 	return r.Memory.Charge(flowcontrol.ReadCost)
@@ -115,12 +114,13 @@ func chargeRead(r *service.Request) error {
 // chunkCharger charges for the largest chunk of a response, because chunks are sent one at a time.
 type chunkCharger struct {
 	request *service.Request
+	isRead  bool
 	largest int
 }
 
 func (c *chunkCharger) charge(chunk []byte) error {
 	growth := len(chunk) - c.largest
-	if growth <= 0 || !api.IsReadOnly(c.request.Method) { // a committed write must be answered
+	if growth <= 0 || !c.isRead { // a committed write must be answered
 		return nil
 	}
 	c.largest = len(chunk)
@@ -128,7 +128,7 @@ func (c *chunkCharger) charge(chunk []byte) error {
 }
 
 // isShortRead reports whether any controller can serve m, and m is not long-lived.
-func isShortRead(m service.Method) bool { return !m.LeaderOnly && !api.IsLongPoll(m.Name) }
+func isShortRead(m service.Method) bool { return !m.LeaderOnly && !m.LongPoll }
 
 // canServeLocally reports whether this controller can serve r rather than forward
 // it. Before returning true, it waits until the local state is as recent as r requires.
@@ -138,10 +138,8 @@ func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m 
 	switch {
 	case m.LeaderOnly:
 		return isLeader || c.awaitLeader(ctx, ""), nil
-	case m.Name == api.MethodPing && !linearizable:
-		return true, nil // each controller reports its own view, with or without a quorum
-	case m.Name == v1.MethodSession && !linearizable:
-		return true, nil // the web UI must load in order to report the loss of quorum
+	case m.WithoutQuorum && !linearizable:
+		return true, nil
 	case linearizable && isLeader:
 		if err := c.store.Verify(ctx); err != nil {
 			return false, unavailable(err)
@@ -172,7 +170,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		stream = keepalive
 	}
 	r.Storage = c.storage
-	charger := chunkCharger{request: r}
+	charger := chunkCharger{request: r, isRead: m.ReadOnly}
 	r.Send = func(chunk []byte) error {
 		if err := charger.charge(chunk); err != nil {
 			return err
@@ -182,7 +180,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	}
 
 	// Hold back the leader's response until it is known to be up to date.
-	isBuffered := m.LeaderOnly && !api.IsLongPoll(m.Name) && m.Name != api.MethodBackup
+	isBuffered := m.LeaderOnly && !m.LongPoll && !m.Unbuffered
 	var buffered [][]byte
 	if isBuffered {
 		r.Send = func(chunk []byte) error {
@@ -190,7 +188,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 			return charger.charge(chunk)
 		}
 	}
-	if isBuffered && !api.IsReadOnly(m.Name) {
+	if isBuffered && !m.ReadOnly {
 		release, err := c.writeLimiter.Acquire(ctx, flowcontrol.Client{UID: r.Caller.UID, Host: r.Caller.Host})
 		if err != nil {
 			return sendEnd(stream, &api.End{Err: toAPIError(err), Leader: c.leaderAddress()})
@@ -211,7 +209,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	end := api.End{AgeMS: c.stalenessMS(), Leader: c.leaderAddress()}
 	err := func() error {
 		defer leaveGate() // also after a panic
-		if err := chargeRead(r); err != nil {
+		if err := chargeRead(r, m); err != nil {
 			return err
 		}
 		return m.Handle(ctx, c, r)

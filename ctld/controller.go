@@ -22,21 +22,7 @@ import (
 	"muster/ctld/divergence"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/forecast"
-	"muster/ctld/handler/accounts"
-	"muster/ctld/handler/admin"
-	"muster/ctld/handler/admit"
-	"muster/ctld/handler/config"
-	"muster/ctld/handler/events"
-	"muster/ctld/handler/healthtest"
-	"muster/ctld/handler/hosts"
-	"muster/ctld/handler/jobs"
-	"muster/ctld/handler/nodecache"
-	"muster/ctld/handler/nodes"
-	"muster/ctld/handler/query"
-	"muster/ctld/handler/reliability"
-	"muster/ctld/handler/reservations"
-	"muster/ctld/handler/steps"
-	"muster/ctld/handler/views"
+	"muster/ctld/handler"
 	"muster/ctld/history"
 	"muster/ctld/join"
 	"muster/ctld/loadhistory"
@@ -188,7 +174,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.storage = flowcontrol.NewStorage(func() (flowcontrol.Space, error) { return flowcontrol.SpaceOf(c.cfg.Data) })
 	c.submitFilter = submitfilter.NewCache(c.clock)
 	c.methods = map[string]service.Method{}
-	for _, m := range allMethods() {
+	for _, m := range handler.Methods() {
 		c.methods[m.Name] = m
 	}
 
@@ -270,13 +256,6 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		return c.store.Snapshot().Trust().IsRevoked(string(peer.Role), peer.Name, job.Time(issued))
 	})
 	return nil
-}
-
-// allMethods returns the handlers of all client RPCs.
-func allMethods() []service.Method {
-	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
-		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
-		events.Methods(), reliability.Methods(), nodecache.Methods(), hosts.Methods(), views.Methods())
 }
 
 // run starts the background tasks and blocks until ctx is canceled, a task fails or

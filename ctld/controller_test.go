@@ -224,7 +224,7 @@ func call(t testing.TB, c pb.ControllerClient, caller api.Caller, r api.Call, bo
 
 // newSubmit returns a submit RPC whose request ID is derived from n.
 func newSubmit(n byte) (api.Call, *api.SubmitRequest) {
-	return api.Call{Method: api.MethodSubmit, RequestID: [16]byte{1, n}, FirstTry: time.Now().UnixMilli()},
+	return api.Call{Method: api.MethodSubmit.Name, RequestID: [16]byte{1, n}, FirstTry: time.Now().UnixMilli()},
 		&api.SubmitRequest{Jobs: []api.SubmitJob{{Request: job.Request{Name: "j",
 			Batch: job.Batch{WorkDir: "/", Umask: 0o22}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 10}}}},
 			Script: []byte("#!/bin/sh\ntrue\n"), Environment: []byte("A=1\x00")}
@@ -378,7 +378,7 @@ func TestController_RunsJobViaFollowers(t *testing.T) {
 	// A client reads its own write on every controller.
 	for _, name := range tc.names {
 		chunks, end := call(t, tc.client(identity.Login, "login", name), alice,
-			api.Call{Method: api.MethodJobs, MinIndex: index}, &api.JobQuery{})
+			api.Call{Method: api.MethodJobs.Name, MinIndex: index}, &api.JobQuery{})
 		if end.Err != nil || end.Index < index || len(chunks) == 0 {
 			t.Errorf("job list at %s: index %d (want %d), %d chunks, %+v", name, end.Index, index, len(chunks), end.Err)
 		}
@@ -484,7 +484,7 @@ func TestAuthz_ByHostRole(t *testing.T) {
 		if ok := end.Err == nil; ok != c.ok || !ok && end.Err.Kind != api.ErrDenied {
 			t.Errorf("%s as %q from %s %s: %+v", r.Method, c.caller.User, c.role, c.host, end.Err)
 		}
-		if _, end := call(t, client, c.caller, api.Call{Method: api.MethodJobs}, &api.JobQuery{}); end.Err != nil {
+		if _, end := call(t, client, c.caller, api.Call{Method: api.MethodJobs.Name}, &api.JobQuery{}); end.Err != nil {
 			t.Errorf("a read as %q from %s %s: %+v", c.caller.User, c.role, c.host, end.Err)
 		}
 	}

@@ -76,7 +76,7 @@ func (s *credentialSite) createToken(client pb.ControllerClient, q api.TokenRequ
 	s.t.Helper()
 	q.Verb = "create"
 	var reply api.TokenReply
-	s.must(client, administrator, api.Call{Method: api.MethodTokens}, &q, &reply)
+	s.must(client, administrator, api.Call{Method: api.MethodTokens.Name}, &q, &reply)
 	return reply.Token
 }
 
@@ -92,7 +92,7 @@ func (s *credentialSite) accepts(id *identity.Identity) bool {
 	conn, err := rpc.Dial(id, s.addrs["c1"])
 	s.check(err)
 	defer conn.Close()
-	ping := wire.Encode(nil, &api.Call{Method: api.MethodPing, Version: api.Version})
+	ping := wire.Encode(nil, &api.Call{Method: api.MethodPing.Name, Version: api.Version})
 	stream, err := pb.NewControllerClient(conn).Call(s.t.Context(), &pb.CallRequest{Call: ping})
 	if err == nil {
 		_, err = stream.Recv()
@@ -103,7 +103,7 @@ func (s *credentialSite) accepts(id *identity.Identity) bool {
 // signIn returns the session cookie that user gets from muster web on a host.
 func (s *credentialSite) signIn(client pb.ControllerClient, user api.Caller, ticket string) *http.Cookie {
 	s.t.Helper()
-	s.must(client, user, api.Call{Method: api.MethodWebLink}, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, new(api.WebLinkReply))
+	s.must(client, user, api.Call{Method: api.MethodWebLink.Name}, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, new(api.WebLinkReply))
 	mux := http.NewServeMux()
 	s.c.newAuthenticator().RegisterSessions(mux, func(_ http.ResponseWriter, _ *http.Request, _ int, err *api.Error) { s.t.Fatalf("sign in: %+v", err) })
 	w := httptest.NewRecorder()
@@ -172,13 +172,13 @@ func TestCompromisedHost_LeavesNoCredential(t *testing.T) {
 		working := s.exploit(role, name)
 		req := &api.RevokeRequest{Role: string(role), Name: name}
 		if role == identity.Controller {
-			if _, end := call(t, s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, req); end.Err == nil {
+			if _, end := call(t, s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, req); end.Err == nil {
 				t.Error("the hosts that a controller admitted were revoked without a choice")
 			}
 		}
 		req.JoinedHosts = joinedHosts
 		var reply api.RevokeReply
-		s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, req, &reply)
+		s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, req, &reply)
 		if kinds := working(); len(kinds) > 0 || len(reply.Hosts) != 3 {
 			t.Errorf("%s: the attacker keeps %q, and the response lists the hosts %v", role, kinds, reply.Hosts)
 		}
@@ -212,10 +212,10 @@ func TestCompromisedNode_SubmissionsAreHeld(t *testing.T) {
 	body.Jobs[0].Request.Timing.Begin = s.c.Now().Add(time.Hour)
 	s.must(node, alice, c, body, new(api.SubmitReply))
 	entry := api.CrontabEntry{Cron: job.Cron{Spec: "0 0 1 1 *"}, Script: body.Script, Job: body.Jobs[0]}
-	s.must(node, alice, api.Call{Method: api.MethodSetCrontab}, &api.CrontabRequest{Text: "0 0 1 1 * true\n", Entries: []api.CrontabEntry{entry}}, new(api.CrontabResult))
+	s.must(node, alice, api.Call{Method: api.MethodSetCrontab.Name}, &api.CrontabRequest{Text: "0 0 1 1 * true\n", Entries: []api.CrontabEntry{entry}}, new(api.CrontabResult))
 	for _, hold := range []bool{false, true} {
 		var reply api.RevokeReply
-		s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, &api.RevokeRequest{Role: "compute", Name: "n1", Hold: hold}, &reply)
+		s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, &api.RevokeRequest{Role: "compute", Name: "n1", Hold: hold}, &reply)
 		if len(reply.Jobs) != 2 || reply.Jobs[1].Cron == "" {
 			t.Fatalf("got %+v, want a job and a crontab entry", reply.Jobs)
 		}
@@ -250,7 +250,7 @@ func TestNodeKey_EndsWithRejoinAndRemoval(t *testing.T) {
 		t.Error("want only the latest key to work after a rejoin")
 	}
 	source := strings.ReplaceAll(s.c.Snapshot().Cluster().Source, "n[1-2]", "n1")
-	s.must(s.admin, rootCaller, api.Call{Method: api.MethodConfigure}, &api.ConfigureRequest{Source: source, Commit: true, Force: true}, new(api.ConfigureReply))
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodConfigure.Name}, &api.ConfigureRequest{Source: source, Commit: true, Force: true}, new(api.ConfigureReply))
 	if s.accepts(second) || !s.accepts(s.issue(identity.Compute, "n1")) {
 		t.Error("want only the key of the removed node to be revoked")
 	}
@@ -275,7 +275,7 @@ func TestUserCredentials_AreResolvedLimitedAndAudited(t *testing.T) {
 		t.Errorf("the session lasts %d s, want max_token_lifespan", age)
 	}
 	var audit api.AuditList
-	s.must(s.admin, rootCaller, api.Call{Method: api.MethodAudit}, &api.AuditQuery{User: "alice"}, &audit)
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodAudit.Name}, &api.AuditQuery{User: "alice"}, &audit)
 	for _, request := range []string{"scontrol token", "muster web", "sign in"} {
 		if !slices.ContainsFunc(audit.Records, func(r api.AuditRecord) bool { return r.Request == request && len(r.Parts) == 1 }) {
 			t.Errorf("no audit record of %q in %+v", request, audit.Records)
@@ -288,11 +288,11 @@ func TestToken_GrantsNothingThatOutlivesIt(t *testing.T) {
 	login := s.client(identity.Login, "l1", "c1")
 	token := userToken(t, login, administrator)
 	for method, body := range map[string]wire.Message{
-		api.MethodTokens:      &api.TokenRequest{Verb: "create", Role: "login", Uses: 1},
-		api.MethodRevoke:      &api.RevokeRequest{Role: "user", Name: "bob"},
-		api.MethodConfigure:   &api.ConfigureRequest{Source: s.c.Snapshot().Cluster().Source, Commit: true},
-		api.MethodControllers: nil, api.MethodImport: nil, api.MethodBackup: nil,
-		api.MethodAccountingChange: &api.AccountingChange{Verb: "add", Entity: "user", Names: []string{"bob"}, Commit: true,
+		api.MethodTokens.Name:      &api.TokenRequest{Verb: "create", Role: "login", Uses: 1},
+		api.MethodRevoke.Name:      &api.RevokeRequest{Role: "user", Name: "bob"},
+		api.MethodConfigure.Name:   &api.ConfigureRequest{Source: s.c.Snapshot().Cluster().Source, Commit: true},
+		api.MethodControllers.Name: nil, api.MethodImport.Name: nil, api.MethodBackup.Name: nil,
+		api.MethodAccountingChange.Name: &api.AccountingChange{Verb: "add", Entity: "user", Names: []string{"bob"}, Commit: true,
 			Set: []api.Pair{{Name: "account", Value: "root"}, {Name: "adminlevel", Value: "Operator"}}},
 	} {
 		if _, end := call(t, login, alice, api.Call{Method: method, Token: token}, body); end.Err == nil || end.Err.Kind != api.ErrDenied {
@@ -306,14 +306,14 @@ func TestToken_StreamEndsWithRevocation(t *testing.T) {
 	token := userToken(t, s.client(identity.Login, "l1", "c1"), alice)
 	ctx, cancel := s.c.authorizer.WhileValid(t.Context(), token)
 	defer cancel()
-	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, &api.RevokeRequest{Role: "login", Name: "l1"}, new(api.RevokeReply))
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, &api.RevokeRequest{Role: "login", Name: "l1"}, new(api.RevokeReply))
 	s.waitFor("the stream's context is canceled", func() bool { return ctx.Err() != nil })
 }
 
 func TestRevoke_ReportsWrongNames(t *testing.T) {
 	s := newCredentialSite(t)
 	for _, name := range []string{"n1 n2", "n[1-2]", "x 1\ncontroller c1 99999999999999\ncompute y"} {
-		if _, end := call(t, s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, &api.RevokeRequest{Role: "compute", Name: name}); end.Err == nil {
+		if _, end := call(t, s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, &api.RevokeRequest{Role: "compute", Name: name}); end.Err == nil {
 			t.Errorf("the name %q was accepted", name)
 		}
 	}
@@ -322,7 +322,7 @@ func TestRevoke_ReportsWrongNames(t *testing.T) {
 		{Role: "user", Name: "root"}: false, {Role: "user", Name: "alise"}: true,
 	} {
 		var reply api.RevokeReply
-		s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, &req, &reply)
+		s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, &req, &reply)
 		if reply.Unknown != want {
 			t.Errorf("%s %s: Unknown = %v, want %v", req.Role, req.Name, reply.Unknown, want)
 		}
@@ -334,11 +334,11 @@ func TestCompromisedUser_HostsAreRevoked(t *testing.T) {
 	host, err := s.join(s.createToken(s.admin, api.TokenRequest{Role: "login", Uses: 1}), "planted")
 	s.check(err)
 	req := &api.RevokeRequest{Role: "user", Name: administrator.User}
-	if _, end := call(t, s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, req); end.Err == nil || !s.accepts(host) {
+	if _, end := call(t, s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, req); end.Err == nil || !s.accepts(host) {
 		t.Fatal("the host that the user admitted was ignored, or revoked without a choice")
 	}
 	req.JoinedHosts = api.RevokeJoinedHosts
-	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, req, new(api.RevokeReply))
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, req, new(api.RevokeReply))
 	if s.accepts(host) {
 		t.Error("the host is still accepted")
 	}
@@ -347,7 +347,7 @@ func TestCompromisedUser_HostsAreRevoked(t *testing.T) {
 func TestPortal_OriginNamesTheUser(t *testing.T) {
 	s := newCredentialSite(t)
 	token := s.createToken(s.admin, api.TokenRequest{Role: api.PortalRole, Portal: "x", Users: []string{"alice"}})
-	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke}, &api.RevokeRequest{Role: "user", Name: "alice"}, new(api.RevokeReply))
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, &api.RevokeRequest{Role: "user", Name: "alice"}, new(api.RevokeReply))
 	r := httptest.NewRequest("GET", "/", nil)
 	r.Header.Set("X-SLURM-USER-TOKEN", token)
 	var origin job.Origin

@@ -18,7 +18,6 @@ import (
 	"muster/ctld/nodecmd"
 	"muster/ctld/service"
 	"muster/health/hostcheck"
-	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -70,11 +69,10 @@ func (c *Controller) SetLogLevels(ctx context.Context, level slog.Level) error {
 	ctx, cancel := context.WithTimeout(ctx, nodecmd.DefaultTimeout)
 	defer cancel()
 	errs := []error{c.SetLogLevel(ctx, level)}
-	call := &api.Call{Method: api.MethodLocalLogLevel, Body: wire.Encode(nil, &api.LogLevelRequest{Level: int32(level)})}
 	names := c.peers.Names()
 	slices.Sort(names)
 	for _, name := range names {
-		if err := c.callPeer(ctx, name, call, nil); err != nil {
+		if err := callPeer(ctx, c, name, api.MethodLocalLogLevel, &api.LogLevelRequest{Level: int32(level)}, &api.ChangeReply{}); err != nil {
 			errs = append(errs, fmt.Errorf("controller %s: %w", name, err))
 		}
 	}
@@ -131,8 +129,7 @@ func (c *Controller) Logs(ctx context.Context, id job.ID, nodes []string) (lines
 // fetchPeerLogs returns another controller's log lines about a job.
 func (c *Controller) fetchPeerLogs(ctx context.Context, name string, id job.ID) ([]api.LogLine, error) {
 	var reply api.LogsReply
-	call := &api.Call{Method: api.MethodLocalLogs, Body: wire.Encode(nil, &api.LogsRequest{Job: id})}
-	err := c.callPeer(ctx, name, call, &reply)
+	err := callPeer(ctx, c, name, api.MethodLocalLogs, &api.LogsRequest{Job: id}, &reply)
 	return reply.Lines, err
 }
 
@@ -142,5 +139,5 @@ func (c *Controller) CheckController(ctx context.Context, name string, request *
 		return hostcheck.Host{Certs: c.cfg.Certs, DataDir: c.cfg.Data}.Run(ctx, request)
 	}
 	report := new(api.HostReport)
-	return report, c.callPeer(ctx, name, &api.Call{Method: api.MethodCheckLocalHost, Body: wire.Encode(nil, request)}, report)
+	return report, callPeer(ctx, c, name, api.MethodCheckLocalHost, request, report)
 }

@@ -116,7 +116,7 @@ func TestDivergence_SuspendsWritesWithoutQuorum(t *testing.T) {
 	if end.Err.Kind != api.ErrUnavailable || end.Err.Hint == "" {
 		t.Errorf("got %+v, want ErrUnavailable with a hint", end.Err)
 	}
-	if _, end := call(t, c1, bobCaller, api.Call{Method: api.MethodJobs}, &api.JobQuery{}); end.Err != nil {
+	if _, end := call(t, c1, bobCaller, api.Call{Method: api.MethodJobs.Name}, &api.JobQuery{}); end.Err != nil {
 		t.Errorf("read while writes are suspended: %+v", end.Err)
 	}
 	if !tc.running["c1"].store.WritesBlocked() && !tc.running["c2"].store.WritesBlocked() {

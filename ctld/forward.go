@@ -32,7 +32,7 @@ const noLeaderText = "the cluster has no leader at the moment"
 // forward sends an RPC to the leader and copies its response to stream. The leader
 // trusts the caller that a controller names, so r.Caller must be the result of
 // authorization rather than the one in the original request.
-func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, r *service.Request, stream replyStream) error {
+func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, r *service.Request, m service.Method, stream replyStream) error {
 	leaderName := c.store.Leader()
 	client, ok := c.peers.Client(leaderName)
 	if !ok {
@@ -48,7 +48,7 @@ func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, r *service
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	upstream, err := client.Call(ctx, &pb.CallRequest{Call: in.Call, Caller: wire.Encode(nil, &r.Caller), Hops: in.Hops + 1})
-	charger := chunkCharger{request: r}
+	charger := chunkCharger{request: r, isRead: m.ReadOnly}
 	for err == nil {
 		var reply *pb.CallReply
 		reply, err = upstream.Recv()
@@ -112,16 +112,15 @@ func (c *Controller) leaderAddress() string {
 }
 
 // callPeer makes an RPC that the named controller serves itself, and decodes the
-// response into reply unless reply is nil.
-func (c *Controller) callPeer(ctx context.Context, name string, call *api.Call, reply wire.Message) error {
+// response into reply.
+func callPeer[Request, Reply wire.Message](ctx context.Context, c *Controller, name string, m api.Method[Request, Reply], request Request, reply Reply) error {
 	client, ok := c.peers.Client(name)
 	if !ok {
 		return errors.New("no longer a member")
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	call.Version = api.Version
-	stream, err := client.Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Hops: maxHops})
+	stream, err := client.Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, m.NewCall(request)), Hops: maxHops})
 	if err != nil {
 		return err
 	}
@@ -131,13 +130,13 @@ func (c *Controller) callPeer(ctx context.Context, name string, call *api.Call, 
 // routeJoin has the leader, which may be this controller, handle a join request.
 func (c *Controller) routeJoin(ctx context.Context, req *api.JoinRequest) (*api.JoinReply, *api.Error) {
 	r := &service.Request{
-		Call:   api.Call{Method: api.MethodJoin, Body: wire.Encode(nil, req)},
+		Call:   *api.MethodJoin.NewCall(req),
 		Caller: authz.Nobody(req.Name),
 	}
 	copy(r.RequestID[:], req.RequestID)
 	in := &pb.CallRequest{Call: wire.Encode(nil, &r.Call), Caller: wire.Encode(nil, &r.Caller)}
 	response := &responseDecoder{ctx: ctx}
-	if err := c.route(ctx, in, r, c.methods[api.MethodJoin], response); err != nil {
+	if err := c.route(ctx, in, r, c.methods[r.Method], response); err != nil {
 		return nil, toAPIError(err)
 	}
 	if response.end.Err != nil {

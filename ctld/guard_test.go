@@ -22,7 +22,7 @@ func TestHandlerPanic_FailsOnlyItsRequest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{api.MethodCancel, api.MethodNodes} {
+	for _, name := range []string{api.MethodCancel.Name, api.MethodNodes.Name} {
 		m := c.methods[name]
 		m.Handle = func(context.Context, service.Core, *service.Request) error { panic("secret") }
 		c.methods[name] = m
@@ -36,7 +36,7 @@ func TestHandlerPanic_FailsOnlyItsRequest(t *testing.T) {
 	// There are more panics than flow-control slots, and the second host turns the limit on.
 	clients := []pb.ControllerClient{tc.client(identity.Login, "login1", "c1"), tc.client(identity.Login, "login2", "c1")}
 	for i := range 40 {
-		method := []string{api.MethodCancel, api.MethodNodes}[i/20]
+		method := []string{api.MethodCancel.Name, api.MethodNodes.Name}[i/20]
 		_, end := call(t, clients[i%2], alice, api.Call{Method: method}, nil)
 		if end.Err == nil || end.Err.Kind != api.ErrInternal || strings.Contains(end.Err.Text, "secret") {
 			t.Fatalf("call %d: got %v, want an internal error without the panic's value", i, end.Err)

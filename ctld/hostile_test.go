@@ -19,6 +19,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/ctld/flowcontrol"
+	"muster/ctld/handler"
 	"muster/event"
 	"muster/internal/wire"
 	"muster/job"
@@ -57,7 +58,7 @@ func TestHostile_NonUTF8JobName(t *testing.T) {
 
 func TestHostile_EmptyElementsUseLittleMemory(t *testing.T) {
 	tc, _ := startSingleController(t)
-	r := api.Call{Method: api.MethodSubmit, Body: bytes.Repeat([]byte{1<<3 | 2, 0}, 1<<18)} // empty job components
+	r := api.Call{Method: api.MethodSubmit.Name, Body: bytes.Repeat([]byte{1<<3 | 2, 0}, 1<<18)} // empty job components
 	if mb := allocatedMB(func() { call(t, tc.client(identity.Login, "login", "c1"), alice, r, nil) }); mb > 200 {
 		t.Errorf("a submit of %d KiB allocated %d MiB", len(r.Body)>>10, mb)
 	}
@@ -74,8 +75,8 @@ func TestHostile_EmptyElementsUseLittleMemory(t *testing.T) {
 
 func TestHostile_RejectedCallersGetNoCounter(t *testing.T) {
 	tc, leader := startSingleController(t)
-	call(t, tc.client(identity.Compute, "n1", "c1"), api.Caller{UID: 77, User: "made up"}, api.Call{Method: api.MethodCancel}, nil)
-	tc.waitFor("the RPC is counted", func() bool { return leader.metrics.Counters().Calls[api.MethodCancel].Count > 0 })
+	call(t, tc.client(identity.Compute, "n1", "c1"), api.Caller{UID: 77, User: "made up"}, api.Call{Method: api.MethodCancel.Name}, nil)
+	tc.waitFor("the RPC is counted", func() bool { return leader.metrics.Counters().Calls[api.MethodCancel.Name].Count > 0 })
 	if u, ok := leader.metrics.Counters().Users[77]; ok {
 		t.Errorf("got counter %+v for a rejected caller, want none", u)
 	}
@@ -93,7 +94,7 @@ func TestHostile_UnaryRPCRejectedBeforeDecoding(t *testing.T) {
 func TestHostile_SharedStreamLimits(t *testing.T) {
 	tc, _ := startSingleController(t)
 	client := tc.client(identity.Compute, "n1", "c1")
-	up := &pb.CallBatch{Calls: []*pb.BatchedCall{{Request: &pb.CallRequest{Call: wire.Encode(nil, &api.Call{Method: api.MethodJobs})}}}}
+	up := &pb.CallBatch{Calls: []*pb.BatchedCall{{Request: &pb.CallRequest{Call: wire.Encode(nil, &api.Call{Method: api.MethodJobs.Name})}}}}
 	for range 100 {
 		stream, err := client.Calls(t.Context())
 		if err != nil {
@@ -130,9 +131,9 @@ func TestHostile_LongPollsNeedCPUSlotOnlyToCompute(t *testing.T) {
 
 	// Each kind of waiting request would fill the slots by itself.
 	for range slots {
-		go start(t.Context(), api.MethodEvents, &api.EventQuery{Wait: true, Filter: event.Filter{Types: []string{"health"}}})
-		go start(t.Context(), api.MethodReady, &api.ReadyRequest{Job: 1})
-		go start(t.Context(), api.MethodWaitJob, &api.WaitRequest{Job: 1})
+		go start(t.Context(), api.MethodEvents.Name, &api.EventQuery{Wait: true, Filter: event.Filter{Types: []string{"health"}}})
+		go start(t.Context(), api.MethodReady.Name, &api.ReadyRequest{Job: 1})
+		go start(t.Context(), api.MethodWaitJob.Name, &api.WaitRequest{Job: 1})
 	}
 	tc.waitFor("the requests have arrived", func() bool { return leader.memory.Used() >= int64(3*slots*flowcontrol.RequestCost) })
 	var leaves []func()
@@ -145,7 +146,7 @@ func TestHostile_LongPollsNeedCPUSlotOnlyToCompute(t *testing.T) {
 	}
 
 	done := make(chan error, 1)
-	go func() { done <- start(t.Context(), api.MethodEvents, &api.EventQuery{}) }()
+	go func() { done <- start(t.Context(), api.MethodEvents.Name, &api.EventQuery{}) }()
 	select {
 	case err := <-done:
 		t.Fatalf("events were read without a CPU slot; error %v", err)
@@ -205,7 +206,7 @@ func TestHostile_LowDiskRefusesNewJobsOfUsers(t *testing.T) {
 		return end.Err
 	}
 	cancel := func(id string) *api.Error {
-		_, end := call(t, client, alice, api.Call{Method: api.MethodCancel}, &api.CancelRequest{Jobs: []string{id}})
+		_, end := call(t, client, alice, api.Call{Method: api.MethodCancel.Name}, &api.CancelRequest{Jobs: []string{id}})
 		return end.Err
 	}
 	if err := submit(1, alice); err != nil {
@@ -229,7 +230,7 @@ func TestHostile_WaitingRPCsAreChargedToTheirUser(t *testing.T) {
 	client := tc.client(identity.Login, "login", "c1")
 	query := &api.EventQuery{Wait: true, Filter: event.Filter{Nodes: "absent[1-65535]", Types: []string{"health"}}}
 	request := &pb.CallRequest{
-		Call:   wire.Encode(nil, &api.Call{Method: api.MethodEvents, Body: wire.Encode(nil, query)}),
+		Call:   wire.Encode(nil, &api.Call{Method: api.MethodEvents.Name, Body: wire.Encode(nil, query)}),
 		Caller: wire.Encode(nil, &alice),
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -247,7 +248,7 @@ func TestHostile_WaitingRPCsAreChargedToTheirUser(t *testing.T) {
 	if !ok || refusal.Kind != api.ErrBusy || !strings.Contains(refusal.Text, "limit of 128 MiB") {
 		t.Fatalf("got %v, want ErrBusy with the limit", refusal)
 	}
-	if _, end := call(t, client, api.Caller{UID: 1001, GID: 1001, User: "bob"}, api.Call{Method: api.MethodEvents}, &api.EventQuery{}); end.Err != nil {
+	if _, end := call(t, client, api.Caller{UID: 1001, GID: 1001, User: "bob"}, api.Call{Method: api.MethodEvents.Name}, &api.EventQuery{}); end.Err != nil {
 		t.Errorf("another user: %v", end.Err)
 	}
 	cancel()
@@ -262,7 +263,7 @@ func (idleCore) Usage(job.ID) (job.Usage, bool)           { return job.Usage{}, 
 
 func TestHostile_MaxTaskIndexUsesLittleMemory(t *testing.T) {
 	q := &api.JobQuery{AnyState: true, Jobs: []api.JobRef{{ID: 2, HasTask: true, Task: job.NoTask}, {ID: 1}}}
-	c := handlertest.New(t, allMethods())
+	c := handlertest.New(t, handler.Methods())
 	c.RunJob(t, "n1")
 	if _, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Array = "1-3" }); err != nil {
 		t.Fatal(err)

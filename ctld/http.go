@@ -83,7 +83,7 @@ func (c *Controller) callAuthorized(ctx context.Context, caller api.Caller, call
 		return nil, api.Errorf(api.ErrUnknownCall, "this controller does not support the RPC %q", call.Method)
 	}
 	start := c.clock.Now()
-	defer c.metrics.TrackCall(m.Name)()
+	defer c.metrics.TrackCall(m.MethodInfo)()
 	defer func() { c.metrics.ObserveCall(m.Name, &caller, c.clock.Now().Sub(start)) }()
 	in := &pb.CallRequest{Call: wire.Encode(nil, call)}
 	stream := &callbackStream{ctx: ctx, onChunk: onChunk}
@@ -136,7 +136,7 @@ func (c *Controller) liveMetrics(ctx context.Context) *api.LiveMetrics {
 	ctx, cancel := context.WithTimeout(ctx, liveMetricsTimeout)
 	defer cancel()
 	var live api.LiveMetrics
-	if err := c.callPeer(ctx, c.store.Leader(), &api.Call{Method: api.MethodLiveMetrics, Read: api.ReadLive}, &live); err != nil {
+	if err := callPeer(ctx, c, c.store.Leader(), api.MethodLiveMetrics.At(api.ReadLive), nil, &live); err != nil {
 		c.log.Debug("failed to fetch metrics from the leader", "err", err)
 		return nil
 	}

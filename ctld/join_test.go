@@ -32,7 +32,7 @@ var rootCaller = api.Caller{User: "root", Group: "root"}
 func (tc *testCluster) createJoinToken(via string, q api.TokenRequest) *identity.Token {
 	tc.t.Helper()
 	q.Verb = "create"
-	chunks, end := call(tc.t, tc.client(identity.Controller, tc.names[0], via), rootCaller, api.Call{Method: api.MethodTokens}, &q)
+	chunks, end := call(tc.t, tc.client(identity.Controller, tc.names[0], via), rootCaller, api.Call{Method: api.MethodTokens.Name}, &q)
 	if end.Err != nil {
 		tc.t.Fatalf("token: %v", end.Err)
 	}
@@ -97,7 +97,7 @@ func TestJoin_ValidatesToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, end := call(t, pb.NewControllerClient(conn), alice, api.Call{Method: api.MethodPing}, nil); end.Err != nil {
+	if _, end := call(t, pb.NewControllerClient(conn), alice, api.Call{Method: api.MethodPing.Name}, nil); end.Err != nil {
 		t.Errorf("RPC with the new certificate: %v", end.Err)
 	}
 	many := api.TokenRequest{Role: "compute", Names: "n[1-2]"}
@@ -179,12 +179,12 @@ func TestJoin_RestrictsUntrustedHosts(t *testing.T) {
 	tc := startClusterWithCA(t, 1)
 	leader, _ := tc.waitLeader()
 	token := tc.createJoinToken(leader.cfg.Name, api.TokenRequest{Role: "login", Names: "login", Uses: 1})
-	_, end := call(t, tc.client(identity.Compute, "n1", leader.cfg.Name), rootCaller, api.Call{Method: api.MethodJoin}, &api.JoinRequest{Name: "n1"})
+	_, end := call(t, tc.client(identity.Compute, "n1", leader.cfg.Name), rootCaller, api.Call{Method: api.MethodJoin.Name}, &api.JoinRequest{Name: "n1"})
 	if end.Err == nil || end.Err.Kind != api.ErrDenied {
 		t.Errorf("join RPC from a compute node: got %v, want it denied", end.Err)
 	}
 	for _, caller := range []api.Caller{alice, rootCaller} {
-		if _, end := call(t, tc.client(identity.Login, "login", leader.cfg.Name), caller, api.Call{Method: api.MethodTokens}, &api.TokenRequest{Verb: "create", Role: "login", Uses: 1}); end.Err == nil {
+		if _, end := call(t, tc.client(identity.Login, "login", leader.cfg.Name), caller, api.Call{Method: api.MethodTokens.Name}, &api.TokenRequest{Verb: "create", Role: "login", Uses: 1}); end.Err == nil {
 			t.Errorf("%s on a login host was allowed to create a token", caller.User)
 		}
 	}
@@ -208,7 +208,7 @@ func TestJoin_ControllerToken(t *testing.T) {
 	administrator := api.Caller{UID: 54_321, User: "root", Host: via}
 	client := tc.client(identity.Controller, via, via)
 	for role, wantDenied := range map[string]bool{"login": false, "controller": true} {
-		_, end := call(t, client, administrator, api.Call{Method: api.MethodTokens}, &api.TokenRequest{Verb: "create", Role: role, Uses: 1})
+		_, end := call(t, client, administrator, api.Call{Method: api.MethodTokens.Name}, &api.TokenRequest{Verb: "create", Role: role, Uses: 1})
 		if (end.Err != nil) != wantDenied {
 			t.Errorf("%s token of an administrator: got error %v, want denied = %t", role, end.Err, wantDenied)
 		}
@@ -233,7 +233,7 @@ func TestRevoke_NodeCertificate(t *testing.T) {
 	tc := startClusterWithCA(t, 1)
 	leader, _ := tc.waitLeader()
 	old := tc.client(identity.Compute, "n1", leader.cfg.Name)
-	if _, end := call(t, old, alice, api.Call{Method: api.MethodPing}, nil); end.Err != nil {
+	if _, end := call(t, old, alice, api.Call{Method: api.MethodPing.Name}, nil); end.Err != nil {
 		t.Fatal(end.Err)
 	}
 	node := tc.connectNode("n1", leader.cfg.Name)
@@ -242,14 +242,14 @@ func TestRevoke_NodeCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, end := call(t, tc.client(identity.Controller, tc.names[0], leader.cfg.Name), rootCaller, api.Call{Method: api.MethodRevoke}, &api.RevokeRequest{Role: "compute", Name: "n1"})
+	_, end := call(t, tc.client(identity.Controller, tc.names[0], leader.cfg.Name), rootCaller, api.Call{Method: api.MethodRevoke.Name}, &api.RevokeRequest{Role: "compute", Name: "n1"})
 	if end.Err != nil {
 		t.Fatal(end.Err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	for desc, client := range map[string]pb.ControllerClient{"existing connection": old, "a new connection": tc.client(identity.Compute, "n1", leader.cfg.Name)} {
-		stream, err := client.Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, &api.Call{Version: api.Version, Method: api.MethodPing}), Caller: wire.Encode(nil, &alice)})
+		stream, err := client.Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, &api.Call{Version: api.Version, Method: api.MethodPing.Name}), Caller: wire.Encode(nil, &alice)})
 		if err == nil {
 			_, err = stream.Recv()
 		}
@@ -278,7 +278,7 @@ func TestRevoke_NodeCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, end := call(t, pb.NewControllerClient(conn), alice, api.Call{Method: api.MethodPing}, nil); end.Err != nil {
+	if _, end := call(t, pb.NewControllerClient(conn), alice, api.Call{Method: api.MethodPing.Name}, nil); end.Err != nil {
 		t.Errorf("with the new certificate: %v", end.Err)
 	}
 }
@@ -292,19 +292,19 @@ func TestRevoke_ControllerCertificate(t *testing.T) {
 	at := leader.cfg.Name
 	admin := tc.client(identity.Controller, at, at)
 	revoke := &api.RevokeRequest{Role: "controller", Name: removed}
-	_, end := call(t, admin, rootCaller, api.Call{Method: api.MethodRevoke}, revoke)
+	_, end := call(t, admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, revoke)
 	if end.Err == nil || !strings.Contains(end.Err.Text, "muster controllers remove "+removed) {
 		t.Errorf("revoking a member: got %v, want an error that names the remove command", end.Err)
 	}
 	old := tc.client(identity.Controller, removed, at)
-	if _, end := call(t, old, rootCaller, api.Call{Method: api.MethodPing}, nil); end.Err != nil {
+	if _, end := call(t, old, rootCaller, api.Call{Method: api.MethodPing.Name}, nil); end.Err != nil {
 		t.Fatal(end.Err)
 	}
 	tc.stop(removed)
-	if _, end := call(t, admin, rootCaller, api.Call{Method: api.MethodControllers}, &api.ControllersRequest{Verb: "remove", Name: removed}); end.Err != nil {
+	if _, end := call(t, admin, rootCaller, api.Call{Method: api.MethodControllers.Name}, &api.ControllersRequest{Verb: "remove", Name: removed}); end.Err != nil {
 		t.Fatal(end.Err)
 	}
-	if _, end := call(t, admin, rootCaller, api.Call{Method: api.MethodRevoke}, revoke); end.Err != nil {
+	if _, end := call(t, admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, revoke); end.Err != nil {
 		t.Fatal(end.Err)
 	}
 	for _, role := range []identity.Role{identity.Login, identity.Remote} {

@@ -45,7 +45,7 @@ func TestLargeJobRecord_IsReadBack(t *testing.T) {
 	tc.runJobs(n1, 2, 0)
 	client := tc.client(identity.Controller, "c1", "c1")
 
-	chunks, end := call(t, client, alice, api.Call{Method: api.MethodAccounting},
+	chunks, end := call(t, client, alice, api.Call{Method: api.MethodAccounting.Name},
 		&api.AcctQuery{Filter: api.JobQuery{Fields: api.JobAll, AnyState: true, Jobs: []api.JobRef{{ID: id}}}})
 	var list api.JobList
 	for _, b := range chunks {
@@ -66,7 +66,7 @@ func TestLargeJobRecord_IsReadBack(t *testing.T) {
 		t.Errorf("copy the ledger: %v", err)
 	}
 
-	chunks, end = call(t, client, api.Caller{User: "root"}, api.Call{Method: api.MethodBackup}, nil)
+	chunks, end = call(t, client, api.Caller{User: "root"}, api.Call{Method: api.MethodBackup.Name}, nil)
 	if end.Err != nil {
 		t.Fatalf("backup: %v", end.Err)
 	}

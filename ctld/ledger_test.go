@@ -94,7 +94,7 @@ func TestLedger_IncompleteIsUnavailable(t *testing.T) {
 	tc.runJobs(n1, 1, 2)
 	acct := func() ([][]byte, *api.End) {
 		tc.waitLeader()
-		return call(t, tc.client(identity.Login, "login", "c1"), alice, api.Call{Method: api.MethodAccounting}, &api.AcctQuery{})
+		return call(t, tc.client(identity.Login, "login", "c1"), alice, api.Call{Method: api.MethodAccounting.Name}, &api.AcctQuery{})
 	}
 	kept := tc.loseLedger("c1")
 	chunks, end := acct()

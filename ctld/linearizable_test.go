@@ -21,7 +21,7 @@ func TestLinearizableRead_SeesAcknowledgedWrites(t *testing.T) {
 	for n := range byte(12) {
 		id, _ := tc.submit(n+1, tc.names[int(n)%len(tc.names)])
 		for _, name := range tc.names {
-			r := api.Call{Method: api.MethodJobs, Read: api.ReadLinearizable}
+			r := api.Call{Method: api.MethodJobs.Name, Read: api.ReadLinearizable}
 			query := &api.JobQuery{AnyState: true, Jobs: []api.JobRef{{ID: id}}}
 			chunks, end := call(t, tc.client(identity.Login, "login", name), bobCaller, r, query)
 			if end.Err != nil {
@@ -48,11 +48,11 @@ func TestLinearizableRead_FailsWithoutQuorum(t *testing.T) {
 	tc.stop(leader.cfg.Name)
 	tc.stop(followers[0].cfg.Name)
 	c := tc.client(identity.Login, "login", followers[1].cfg.Name)
-	_, end := call(t, c, bobCaller, api.Call{Method: api.MethodJobs, Read: api.ReadLinearizable}, &api.JobQuery{})
+	_, end := call(t, c, bobCaller, api.Call{Method: api.MethodJobs.Name, Read: api.ReadLinearizable}, &api.JobQuery{})
 	if end.Err == nil || end.Err.Kind != api.ErrUnavailable {
 		t.Errorf("linearizable read: got %+v, want ErrUnavailable", end.Err)
 	}
-	_, end = call(t, c, bobCaller, api.Call{Method: api.MethodJobs}, &api.JobQuery{})
+	_, end = call(t, c, bobCaller, api.Call{Method: api.MethodJobs.Name}, &api.JobQuery{})
 	if end.Err != nil {
 		t.Errorf("local read: %+v", end.Err)
 	}
@@ -64,7 +64,7 @@ func TestWrite_NotRejectedWithoutQuorum(t *testing.T) {
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()
 	c := tc.client(identity.Login, "login", leader.cfg.Name)
-	hold := api.Call{Method: api.MethodControlJob, RequestID: api.NewRequestID(), FirstTry: time.Now().UnixMilli()}
+	hold := api.Call{Method: api.MethodControlJob.Name, RequestID: api.NewRequestID(), FirstTry: time.Now().UnixMilli()}
 	body := &api.ControlRequest{Verb: "hold", Jobs: []string{"999"}}
 	if chunks, end := call(t, c, bobCaller, hold, body); end.Err != nil || len(chunks) != 1 {
 		t.Fatalf("with a quorum: got %+v and %d chunks, want one chunk reporting an unknown job", end.Err, len(chunks))

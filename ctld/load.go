@@ -2,7 +2,6 @@ package ctld
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"muster/api"
@@ -20,12 +19,10 @@ func (c *Controller) LoadHistory(resource string, span time.Duration) v1.LoadHis
 func (c *Controller) recordLoad(ctx context.Context) {
 	client := &gateway.Client{Caller: api.Caller{User: "root"}, Transport: c.callAuthorized}
 	c.loadHistory.Record(ctx, func(ctx context.Context) (*v1.ClusterLoad, error) {
-		reply, err := client.View(ctx, v1.MethodLoad, api.ReadLive, struct{}{})
+		load, err := gateway.View(ctx, client, v1.MethodLoad, &struct{}{})
 		if err != nil {
 			c.log.Debug("failed to sample the cluster's load", "err", err)
-			return nil, err
 		}
-		load := &v1.ClusterLoad{}
-		return load, json.Unmarshal(reply, load)
+		return load, err
 	})
 }

@@ -150,7 +150,7 @@ func (s *sharedStream) handle(req *pb.CallRequest, buf *replyBuffer) error {
 	}
 	// The whole response is buffered, so only RPCs with small responses are allowed.
 	var call api.Call
-	if wire.Decode(req.Call, &call) == nil && call.Method != api.MethodSubmit {
+	if wire.Decode(req.Call, &call) == nil && !api.LookUpMethod(call.Method).Multiplexed {
 		return status.Error(codes.InvalidArgument, "only job submissions may use a shared stream")
 	}
 	release, err := rpc.AcquireCall(s.ctx, size)

@@ -63,7 +63,7 @@ func TestController_SlowReadersBlockNothing(t *testing.T) {
 
 	names, release := startBlockedReads(t, leader.Controller)
 	defer release()
-	for _, want := range []string{api.MethodJobs, api.MethodNodes, api.MethodPartitions, api.MethodAccounting} {
+	for _, want := range []string{api.MethodJobs.Name, api.MethodNodes.Name, api.MethodPartitions.Name, api.MethodAccounting.Name} {
 		if !names[want] {
 			t.Errorf("%s is not blocked in its response; blocked methods: %v", want, names)
 		}

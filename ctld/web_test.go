@@ -168,12 +168,12 @@ func TestWeb_SignInLinkNeedsTrustedHost(t *testing.T) {
 		call   api.Call
 		want   bool
 	}{
-		{"user on a login host", login, alice, api.Call{Method: api.MethodWebLink}, true},
-		{"root on a controller", tc.client(identity.Controller, "c1", "c1"), root, api.Call{Method: api.MethodWebLink}, true},
-		{"root on a login host", login, root, api.Call{Method: api.MethodWebLink}, false},
-		{"compute node", tc.client(identity.Compute, "n1", "c1"), alice, api.Call{Method: api.MethodWebLink}, false},
-		{"token", login, alice, api.Call{Method: api.MethodWebLink, Token: userToken(t, login, alice)}, false},
-		{"session without a link", login, alice, api.Call{Method: api.MethodWebSession}, false},
+		{"user on a login host", login, alice, api.Call{Method: api.MethodWebLink.Name}, true},
+		{"root on a controller", tc.client(identity.Controller, "c1", "c1"), root, api.Call{Method: api.MethodWebLink.Name}, true},
+		{"root on a login host", login, root, api.Call{Method: api.MethodWebLink.Name}, false},
+		{"compute node", tc.client(identity.Compute, "n1", "c1"), alice, api.Call{Method: api.MethodWebLink.Name}, false},
+		{"token", login, alice, api.Call{Method: api.MethodWebLink.Name, Token: userToken(t, login, alice)}, false},
+		{"session without a link", login, alice, api.Call{Method: api.MethodWebSession.Name}, false},
 	} {
 		if _, end := call(t, c.client, c.caller, c.call, &api.WebLinkRequest{Ticket: [32]byte{1, byte(i)}}); (end.Err == nil) != c.want {
 			t.Errorf("%s: got the error %v, want success: %t", c.name, end.Err, c.want)

@@ -6,12 +6,6 @@ import (
 	"muster/job"
 )
 
-// View RPCs for incidents.
-const (
-	MethodIncidents = "view.incidents" // IncidentFilter, IncidentPage
-	MethodIncident  = "view.incident"  // IncidentRef, IncidentDetail
-)
-
 // IncidentFilter selects incidents. A field with its zero value does not filter.
 type IncidentFilter struct {
 	Job    string `json:"job" query:"job" doc:"A job, array or array task, such as 12 or 12_3."`

@@ -1,13 +1,5 @@
 package v1
 
-// View RPCs about one job.
-const (
-	MethodJob          = "view.job"           // JobPageQuery, JobPage
-	MethodJobWhy       = "view.job.why"       // JobPageQuery, JobWhy
-	MethodJobTelemetry = "view.job.telemetry" // JobTelemetryQuery, JobTelemetry
-	MethodJobOutput    = "view.job.output"    // JobOutputQuery, JobOutput
-)
-
 // JobPageQuery names a live or finished job.
 type JobPageQuery struct {
 	ID string `json:"id" path:"id" maxLength:"64" doc:"A job or a whole array (12), an array task (12_3) or a component (12+1)."`

@@ -38,9 +38,6 @@ type JobSummary struct {
 	CanRequeue bool `json:"can_requeue" doc:"The job is a batch job that allows requeuing, has started, and is still in the controller's memory."`
 }
 
-// MethodJobs is the view RPC that answers a JobSearch with a JobList.
-const MethodJobs = "view.jobs"
-
 // JobSearch selects a page of jobs. A job must match every filter that is set.
 type JobSearch struct {
 	Text      string `json:"q" query:"q" maxLength:"256" doc:"A job ID (12, 12_3, 12+1), or a part of the job's name or user in any case."`

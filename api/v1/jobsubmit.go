@@ -32,9 +32,6 @@ type JobEstimate struct {
 	Warnings  []string `json:"warnings"`
 }
 
-// MethodSubmitChoices is the view RPC that returns SubmitChoices.
-const MethodSubmitChoices = "view.submit_choices"
-
 // SubmitChoices lists the values that the caller can use in a JobSubmission.
 type SubmitChoices struct {
 	Home           string            `json:"home,omitempty" doc:"Omitted if the controller cannot look up the user."`

@@ -2,12 +2,6 @@ package v1
 
 import "muster/api"
 
-// View RPCs about nodes.
-const (
-	MethodNodeList = "view.nodes" // NodeListQuery, NodeList
-	MethodNode     = "view.node"  // NodeQuery, NodeDetail
-)
-
 // Classes of node states. Each of Slurm's states belongs to one class.
 const (
 	NodeIdle      = "idle"

@@ -2,12 +2,6 @@ package v1
 
 import "muster/api/eventformat"
 
-// View RPCs of the overview.
-const (
-	MethodOverview = "view.overview" // OverviewQuery, Overview
-	MethodLoad     = "view.load"     // no query, ClusterLoad
-)
-
 // OverviewQuery selects the history in an Overview.
 type OverviewQuery struct {
 	Resource string `query:"resource" enum:"gpu,cpu" doc:"The resource of the history. The default is gpu if the cluster has GPUs."`

@@ -2,9 +2,6 @@ package v1
 
 import "muster/job"
 
-// MethodPlan is the view RPC that returns a Plan for a PlanQuery.
-const MethodPlan = "view.plan"
-
 // PlanQuery selects the nodes and the time range of a Plan.
 type PlanQuery struct {
 	Partition      string `json:"partition" query:"partition"`

@@ -7,9 +7,6 @@ import (
 	"muster/api"
 )
 
-// MethodTeams is the view RPC that returns Teams for a TeamsQuery.
-const MethodTeams = "view.teams"
-
 // TeamsQuery selects the resource of Teams, and the account whose users it lists.
 type TeamsQuery struct {
 	TRES    string `query:"tres" doc:"One of the resources in tres_choices. The default is the first."`

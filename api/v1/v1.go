@@ -1,7 +1,7 @@
 // Package v1 defines the documents of Muster's REST API, /api/v1. Package ctld/rest serves them and
 // derives the OpenAPI description from their struct tags.
 //
-// Most documents are also the JSON replies of view RPCs (see api.ViewPrefix), so they are built once, by
+// Most documents are also the JSON replies of view RPCs (see View), so they are built once, by
 // the controller that has the data.
 //
 // JSON names are in snake case. A time is a number of milliseconds since the Unix epoch, and is omitted if
@@ -14,6 +14,3 @@ type Session struct {
 	Cluster  string `json:"cluster"`
 	Operator bool   `json:"operator" doc:"The user may change nodes and other users' jobs."`
 }
-
-// MethodSession is the view RPC that returns a Session.
-const MethodSession = "view.session"

@@ -78,7 +78,7 @@ func adopt(c *cli.Context) error {
 	client := api.New(cmp.Or(socket, nodeSocket()))
 	defer client.Close()
 	var reply api.AdoptReply
-	if _, err := client.Invoke(api.MethodAdopt, q, &reply); err != nil {
+	if err := api.MethodAdopt.Invoke(client, q, &reply); err != nil {
 		return err
 	}
 	if byPAM {

@@ -13,7 +13,6 @@ import (
 	"muster/api/slurm"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/timezone"
-	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -54,15 +53,15 @@ func audit(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	chunks, _, err := client.ReadAll(&api.Call{Method: api.MethodAudit, Body: wire.Encode(nil, q), Read: api.ReadLinearizable})
+	chunks, _, err := client.ReadAll(api.MethodAudit.NewCall(q))
 	if err != nil {
 		return err
 	}
 	found := 0
 	for _, b := range chunks {
 		var list api.AuditList
-		if err := wire.Decode(b, &list); err != nil {
-			return fmt.Errorf("decode %s response: %w", api.MethodAudit, err)
+		if err := api.MethodAudit.DecodeReply(&list, b); err != nil {
+			return err
 		}
 		found += len(list.Records)
 		if err := writeAudits(c.App.Writer, &list, c.Bool("json")); err != nil {

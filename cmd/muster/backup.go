@@ -72,7 +72,7 @@ func writeBackup(c *cli.Context, out io.Writer) error {
 		return err
 	}
 	var head *api.BackupPart
-	_, err = client.Do(&api.Call{Method: api.MethodBackup}, func(part []byte) error {
+	_, err = client.Do(api.MethodBackup.NewCall(nil), func(part []byte) error {
 		if head == nil {
 			head = new(api.BackupPart)
 			if err := wire.Decode(part, head); err != nil {

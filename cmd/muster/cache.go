@@ -186,14 +186,14 @@ func expandCacheNodes(c *cli.Context) ([]string, error) {
 }
 
 // showCacheEntries calls a cache RPC and prints its entries. It returns an error if any node has failed.
-func showCacheEntries(c *cli.Context, method string, request *api.CacheRequest) ([]cacheRow, error) {
+func showCacheEntries(c *cli.Context, method api.Method[*api.CacheRequest, *api.CacheReply], request *api.CacheRequest) ([]cacheRow, error) {
 	client, err := api.Connect()
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
 	var reply api.CacheReply
-	if _, err := client.Invoke(method, request, &reply); err != nil {
+	if err := method.Invoke(client, request, &reply); err != nil {
 		return nil, err
 	}
 	rows := []cacheRow{}

@@ -143,7 +143,7 @@ func revokeCert(c *cli.Context) error {
 	defer client.Close()
 	req := &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First(), Hold: c.Bool("hold"), JoinedHosts: c.String("joined-hosts")}
 	var reply api.RevokeReply
-	if _, err := client.Invoke(api.MethodRevoke, req, &reply); err != nil {
+	if err := api.MethodRevoke.Invoke(client, req, &reply); err != nil {
 		return err
 	}
 	p := &linePrinter{out: c.App.Writer}

@@ -144,14 +144,14 @@ func confShow(c *cli.Context) error {
 	}
 	defer client.Close()
 	var history, current api.ConfigHistoryReply
-	if _, err := client.Invoke(api.MethodConfigHistory, &api.ConfigHistoryRequest{}, &history); err != nil {
+	if err := api.MethodConfigHistory.Invoke(client, &api.ConfigHistoryRequest{}, &history); err != nil {
 		return err
 	}
 	if len(history.Configs) == 0 {
 		return errors.New("the cluster has no configuration yet")
 	}
 	request := &api.ConfigHistoryRequest{Serial: history.Configs[len(history.Configs)-1].Serial}
-	if _, err := client.Invoke(api.MethodConfigHistory, request, &current); err != nil {
+	if err := api.MethodConfigHistory.Invoke(client, request, &current); err != nil {
 		return err
 	}
 	_, err = io.WriteString(c.App.Writer, current.Source)

@@ -57,7 +57,7 @@ func confDiff(c *cli.Context) error {
 	}
 	defer client.Close()
 	var reply api.ConfigureReply
-	if _, err := client.Invoke(api.MethodConfigure, request, &reply); err != nil {
+	if err := api.MethodConfigure.Invoke(client, request, &reply); err != nil {
 		return err
 	}
 	return writePreview(c.App.Writer, &reply)
@@ -99,7 +99,7 @@ func applyConfig(c *cli.Context, request *api.ConfigureRequest) error {
 	}
 	defer client.Close()
 	var preview, applied api.ConfigureReply
-	if _, err := client.Invoke(api.MethodConfigure, request, &preview); err != nil {
+	if err := api.MethodConfigure.Invoke(client, request, &preview); err != nil {
 		return err
 	}
 	if err := writePreview(c.App.Writer, &preview); err != nil || preview.Unchanged {
@@ -112,7 +112,7 @@ func applyConfig(c *cli.Context, request *api.ConfigureRequest) error {
 		request.RollbackTo = preview.RollbackTo
 		request.RollbackPrevious = false
 	}
-	if _, err := client.Invoke(api.MethodConfigure, request, &applied); err != nil {
+	if err := api.MethodConfigure.Invoke(client, request, &applied); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "Applied as configuration %d. To roll back to configuration %d, run muster conf undo.\n", applied.Serial, preview.Serial)
@@ -168,7 +168,7 @@ func confHistory(c *cli.Context) error {
 	}
 	defer client.Close()
 	var reply api.ConfigHistoryReply
-	if _, err := client.Invoke(api.MethodConfigHistory, request, &reply); err != nil {
+	if err := api.MethodConfigHistory.Invoke(client, request, &reply); err != nil {
 		return err
 	}
 	if request.Serial != 0 {

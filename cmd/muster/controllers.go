@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,7 +12,6 @@ import (
 
 	"muster/api"
 	"muster/cmd/muster/cmdline"
-	"muster/internal/wire"
 )
 
 func controllersCommand() *cli.Command {
@@ -93,12 +91,8 @@ func membershipAction(minArgs, maxArgs int, want string, f func(*membership) err
 
 // controllers returns the members as the leader sees them, waiting for an election if necessary.
 func (m *membership) controllers() ([]api.ControllerRecord, error) {
-	chunks, _, err := m.client.ReadAll(&api.Call{Method: api.MethodPing, Read: api.ReadLive})
-	if err != nil {
-		return nil, err
-	}
 	var reply api.PingReply
-	err = wire.Decode(bytes.Join(chunks, nil), &reply)
+	err := api.MethodPing.At(api.ReadLive).Invoke(m.client, nil, &reply)
 	return reply.Controllers, err
 }
 
@@ -115,7 +109,7 @@ func (m *membership) find(name string) (*api.ControllerRecord, error) {
 
 func (m *membership) runList() error {
 	var status api.PingReply
-	if _, err := m.client.Invoke(api.MethodPing, nil, &status); err != nil {
+	if err := api.MethodPing.Invoke(m.client, nil, &status); err != nil {
 		return err
 	}
 	p := &linePrinter{out: m.out}
@@ -140,7 +134,7 @@ func (m *membership) runList() error {
 }
 
 func (m *membership) change(verb, name, address string) error {
-	_, err := m.client.Invoke(api.MethodControllers, &api.ControllersRequest{Verb: verb, Name: name, Address: address, Force: m.c.Bool("force")}, nil)
+	err := api.MethodControllers.Invoke(m.client, &api.ControllersRequest{Verb: verb, Name: name, Address: address, Force: m.c.Bool("force")}, &api.ChangeReply{})
 	return err
 }
 

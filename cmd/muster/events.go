@@ -106,21 +106,7 @@ func parseEventFilter(c *cli.Context) (event.Filter, error) {
 
 func fetchEvents(client *api.Client, q *api.EventQuery) (*api.EventList, error) {
 	page := &api.EventList{}
-	return page, readLinearizable(client, api.MethodEvents, q, page)
-}
-
-// readLinearizable calls a read-only method at api.ReadLinearizable and decodes its response.
-func readLinearizable(client *api.Client, method string, request, reply wire.Message) error {
-	chunks, _, err := client.ReadAll(&api.Call{Method: method, Body: wire.Encode(nil, request), Read: api.ReadLinearizable})
-	if err != nil {
-		return err
-	}
-	for _, b := range chunks {
-		if err := wire.Decode(b, reply); err != nil {
-			return fmt.Errorf("decode %s response: %w", method, err)
-		}
-	}
-	return nil
+	return page, api.MethodEvents.Invoke(client, q, page)
 }
 
 // eventStream reads the event stream page by page.

@@ -64,15 +64,15 @@ func queryHealth(q *api.HealthQuery) (*api.HealthList, error) {
 		return nil, err
 	}
 	defer client.Close()
-	chunks, _, err := client.ReadAll(&api.Call{Method: api.MethodHealth, Body: wire.Encode(nil, q), Read: api.ReadLinearizable})
+	chunks, _, err := client.ReadAll(api.MethodHealth.NewCall(q))
 	if err != nil {
 		return nil, err
 	}
 	all := &api.HealthList{}
 	for i, chunk := range chunks {
 		var list api.HealthList
-		if err := wire.Decode(chunk, &list); err != nil {
-			return nil, fmt.Errorf("decode %s response: %w", api.MethodHealth, err)
+		if err := api.MethodHealth.DecodeReply(&list, chunk); err != nil {
+			return nil, err
 		}
 		if i == 0 {
 			all.Summary = list.Summary
@@ -184,12 +184,11 @@ func closeBreaker(c *cli.Context) error {
 }
 
 // invoke sends one RPC through the local agent.
-func invoke(method string, request, reply wire.Message) error {
+func invoke[Request, Reply wire.Message](m api.Method[Request, Reply], request Request, reply Reply) error {
 	client, err := api.Connect()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	_, err = client.Invoke(method, request, reply)
-	return err
+	return m.Invoke(client, request, reply)
 }

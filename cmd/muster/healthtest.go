@@ -74,7 +74,7 @@ func runHealthTests(c *cli.Context) error {
 	}
 	defer client.Close()
 	var plan api.TestPlanReply
-	if _, err := client.Invoke(api.MethodTestPlan, &api.TestPlanRequest{Nodes: c.Args().First(), Tests: c.StringSlice("test")}, &plan); err != nil {
+	if err := api.MethodTestPlan.Invoke(client, &api.TestPlanRequest{Nodes: c.Args().First(), Tests: c.StringSlice("test")}, &plan); err != nil {
 		return err
 	}
 
@@ -114,7 +114,7 @@ func (r *testRunner) runRound(ctx context.Context, test string, runs []nodetest.
 			continue
 		}
 		var reply api.SubmitReply
-		_, err := r.client.Invoke(api.MethodTestSubmit, &api.TestSubmitRequest{Test: test, Nodes: run.Nodes, Suspect: run.Suspect}, &reply)
+		err := api.MethodTestSubmit.Invoke(r.client, &api.TestSubmitRequest{Test: test, Nodes: run.Nodes, Suspect: run.Suspect}, &reply)
 		var apiErr *api.Error
 		switch {
 		case errors.As(err, &apiErr) && apiErr.Kind == api.ErrState: // such as a node that has just failed
@@ -154,7 +154,7 @@ func (r *testRunner) wait(ctx context.Context, unfinished map[job.ID]int, result
 		case <-time.After(interval):
 		}
 		var reply api.TestStatusReply
-		if _, err := r.client.Invoke(api.MethodTestStatus, &api.TestStatusRequest{Jobs: slices.Collect(maps.Keys(unfinished))}, &reply); err != nil {
+		if err := api.MethodTestStatus.Invoke(r.client, &api.TestStatusRequest{Jobs: slices.Collect(maps.Keys(unfinished))}, &reply); err != nil {
 			return err
 		}
 		for _, result := range reply.Results {
@@ -178,7 +178,7 @@ func (r *testRunner) cancel(ids []job.ID) {
 	for _, id := range ids {
 		req.Jobs = append(req.Jobs, id.String())
 	}
-	if _, err := r.client.Invoke(api.MethodCancel, req, &api.CancelReply{}); err != nil {
+	if err := api.MethodCancel.Invoke(r.client, req, &api.CancelReply{}); err != nil {
 		r.progress.printf("failed to cancel jobs %s: %v", strings.Join(req.Jobs, ","), err)
 	}
 }

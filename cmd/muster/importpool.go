@@ -40,7 +40,7 @@ func newImportPool() (*importPool, error) {
 			defer c.Close()
 			for batch := range p.batches {
 				var reply api.ImportReply
-				_, err := c.Invoke(api.MethodImport, batch, &reply)
+				err := api.MethodImport.Invoke(c, batch, &reply)
 				p.record(&reply, err)
 			}
 		})

@@ -44,7 +44,7 @@ func listIncidents(c *cli.Context) error {
 	}
 	defer client.Close()
 	var list api.IncidentList
-	if err := readLinearizable(client, api.MethodIncidents, q, &list); err != nil {
+	if err := api.MethodIncidents.Invoke(client, q, &list); err != nil {
 		return err
 	}
 	switch {

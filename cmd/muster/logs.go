@@ -42,7 +42,7 @@ func showLogs(c *cli.Context) error {
 	// Include requeued attempts, which may have run on other nodes.
 	query := &api.AcctQuery{Filter: api.JobQuery{Jobs: refs}, Duplicates: true}
 	list := new(api.JobList)
-	if _, err := client.Invoke(api.MethodAccounting, query, list); err != nil {
+	if err := api.MethodAccounting.Invoke(client, query, list); err != nil {
 		return err
 	}
 	requested := map[job.ID]*api.LogsRequest{}
@@ -73,7 +73,7 @@ func showJobLogs(c *cli.Context, client *api.Client, q *api.LogsRequest) error {
 	slices.Sort(q.Nodes)
 	q.Nodes = slices.Compact(q.Nodes)
 	reply := new(api.LogsReply)
-	if _, err := client.Invoke(api.MethodLogs, q, reply); err != nil {
+	if err := api.MethodLogs.Invoke(client, q, reply); err != nil {
 		return err
 	}
 	zone := timezone.LoadOrUTC(reply.Zone)

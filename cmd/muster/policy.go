@@ -61,7 +61,7 @@ func testPolicy(c *cli.Context) error {
 	}
 	defer client.Close()
 	list := new(api.JobList)
-	if _, err := client.Invoke(api.MethodAccounting, &api.AcctQuery{From: job.NewTime(since), Filter: api.JobQuery{Fields: api.JobRequest}}, list); err != nil {
+	if err := api.MethodAccounting.Invoke(client, &api.AcctQuery{From: job.NewTime(since), Filter: api.JobQuery{Fields: api.JobRequest}}, list); err != nil {
 		return err
 	}
 	return tryPolicy(c.App.Writer, p, list.Jobs)

@@ -45,7 +45,7 @@ func showQuota(c *cli.Context) error {
 	}
 	defer client.Close()
 	var table api.Table
-	if _, err := client.Invoke(api.MethodAccountingList, &api.TableQuery{Entity: "quota"}, &table); err != nil {
+	if err := api.MethodAccountingList.Invoke(client, &api.TableQuery{Entity: "quota"}, &table); err != nil {
 		return err
 	}
 	rows, err := v1.ParseQuotas(&table)

@@ -71,7 +71,7 @@ func runReport(c *cli.Context) error {
 	if name == report.Reliability {
 		var figures api.ReliabilityReply
 		q := &api.ReliabilityQuery{From: job.NewTime(p.From), To: job.NewTime(p.To)}
-		if err := readLinearizable(client, api.MethodReliability, q, &figures); err != nil {
+		if err := api.MethodReliability.Invoke(client, q, &figures); err != nil {
 			return err
 		}
 		return deliver(c, report.NewReliability(p, &figures), m)
@@ -116,7 +116,7 @@ func deliver(c *cli.Context, r *report.Report, m *reportMail) error {
 func queryUsage(client *api.Client, from, to time.Time) (*api.UsageReply, error) {
 	q := &api.UsageQuery{From: job.NewTime(from), To: job.NewTime(to)}
 	reply := &api.UsageReply{}
-	return reply, readLinearizable(client, api.MethodUsage, q, reply)
+	return reply, api.MethodUsage.Invoke(client, q, reply)
 }
 
 // replaceFile atomically replaces a report file with the output of write. On any error, including a

@@ -57,7 +57,7 @@ func callTokens(q *api.TokenRequest) (*api.TokenReply, error) {
 	}
 	defer client.Close()
 	reply := new(api.TokenReply)
-	_, err = client.Invoke(api.MethodTokens, q, reply)
+	err = api.MethodTokens.Invoke(client, q, reply)
 	return reply, err
 }
 

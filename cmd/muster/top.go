@@ -113,7 +113,7 @@ func (r *topRequest) fetch() (*top.View, error) {
 	}
 	defer client.Close()
 	var reply api.TopReply
-	if _, err := client.Invoke(api.MethodTop, &r.query, &reply); err != nil {
+	if err := api.MethodTop.Invoke(client, &r.query, &reply); err != nil {
 		return nil, err
 	}
 	if r.requiresGPUs && reply.GPUNodes > api.MaxReadingNodes {

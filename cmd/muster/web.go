@@ -45,7 +45,7 @@ func printWebLink(c *cli.Context) error {
 	defer client.Close()
 	ticket := rand.Text()
 	var reply api.WebLinkReply
-	if _, err := client.Invoke(api.MethodWebLink, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, &reply); err != nil {
+	if err := api.MethodWebLink.Invoke(client, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, &reply); err != nil {
 		return err
 	}
 	base := strings.TrimSuffix(os.Getenv("MUSTER_URL"), "/")

@@ -40,7 +40,7 @@ func explainJob(c *cli.Context) error {
 	}
 	defer client.Close()
 	var reply api.WhyReply
-	if _, err := client.Invoke(api.MethodWhy, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
+	if err := api.MethodWhy.Invoke(client, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
 		return err
 	}
 	_, err = io.WriteString(c.App.Writer, why.Format(&reply))

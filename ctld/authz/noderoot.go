@@ -26,7 +26,7 @@ func (a *Authorizer) authorizeNodeRoot(ctx context.Context, node string, r *serv
 	if a.checkWithCatchUp(ctx, func() bool { return isNodeLocalUpdate(a.Store.Snapshot(), node, &r.Call) }) {
 		return nil
 	}
-	if r.Method == api.MethodStep {
+	if r.Method == api.MethodStep.Name {
 		return denied("root cannot start steps from compute node %s, so srun does not work in root's batch jobs; "+
 			"submit the job as an ordinary user", node)
 	}
@@ -37,7 +37,7 @@ func (a *Authorizer) authorizeNodeRoot(ctx context.Context, node string, r *serv
 // isNodeLocalUpdate reports whether call changes only fields that root on node may
 // change.
 func isNodeLocalUpdate(snap *state.Snapshot, node string, call *api.Call) bool {
-	if call.Method != api.MethodUpdateNode && call.Method != api.MethodUpdateJob {
+	if call.Method != api.MethodUpdateNode.Name && call.Method != api.MethodUpdateJob.Name {
 		return false
 	}
 	var req api.UpdateRequest
@@ -47,7 +47,7 @@ func isNodeLocalUpdate(snap *state.Snapshot, node string, call *api.Call) bool {
 	hasTarget := false
 	for _, p := range req.Pairs {
 		var isTarget, allowed bool
-		if call.Method == api.MethodUpdateNode {
+		if call.Method == api.MethodUpdateNode.Name {
 			isTarget = p.Name == "NodeName"
 			allowed = isAllowedNodePair(node, p)
 		} else {

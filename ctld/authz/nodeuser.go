@@ -23,8 +23,8 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 		return deniedOnComputeNode(node)
 	}
 	creds := new(jobCredentials)
-	// A ping shows only public data and must not wait for a leader.
-	if r.Caller.UID != 0 && m.Name != api.MethodPing {
+	// A public read, such as a ping, must not wait for a leader.
+	if r.Caller.UID != 0 && !m.Public {
 		a.checkWithCatchUp(ctx, func() bool {
 			creds = credentialsOnNode(a.Store.Snapshot(), node, r.Caller.UID)
 			return creds.jobs > 0

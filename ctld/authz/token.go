@@ -50,7 +50,7 @@ func AuthorizeRemote(m service.Method) *api.Error {
 	switch {
 	case m.AllowsTokens:
 		return nil
-	case api.IsInteractive(m.Name):
+	case m.Interactive:
 		return denied("srun and salloc must run on a cluster host; log in to one, or submit a script with sbatch")
 	}
 	return denied("a token cannot be used to manage credentials or controllers, or to import or back up data; " +

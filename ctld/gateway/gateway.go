@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/ctld/flowcontrol"
 	"muster/internal/retry"
 	"muster/internal/wire"
@@ -86,36 +87,40 @@ func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) er
 	}
 }
 
-// Invoke makes an RPC and decodes all chunks of the response into reply, like api.Client.Invoke.
-func (c *Client) Invoke(ctx context.Context, method string, request, reply wire.Message) (*api.End, error) {
-	call := &api.Call{Method: method}
-	if api.IsReadOnly(method) {
-		call.Read = api.DefaultReadLevel(method)
-	}
-	if request != nil {
-		call.Body = wire.Encode(nil, request)
-	}
-	return c.Do(ctx, call, func(chunk []byte) error {
-		if api.IsReadOnly(method) { // a committed write must be answered
+// Invoke makes an RPC and decodes all chunks of the response into reply, like api.Method.Invoke.
+func Invoke[Request, Reply wire.Message](ctx context.Context, c *Client, m api.Method[Request, Reply], request Request, reply Reply) error {
+	_, err := c.Do(ctx, m.NewCall(request), func(chunk []byte) error {
+		if m.ReadOnly { // a committed write must be answered
 			if err := c.Memory.ChargeResponse(decodedCopies * len(chunk)); err != nil {
 				return err
 			}
 		}
-		if err := wire.Decode(bytes.Clone(chunk), reply); err != nil {
-			return fmt.Errorf("decode response to %s: %w", method, err)
-		}
-		return nil
+		return m.DecodeReply(reply, bytes.Clone(chunk))
 	})
+	return err
 }
 
-// View makes a view RPC and returns its JSON reply.
-func (c *Client) View(ctx context.Context, method string, level api.ReadLevel, query any) ([]byte, error) {
+// View makes a view RPC and returns its reply.
+func View[Query, Reply any](ctx context.Context, c *Client, view v1.View[Query, Reply], query *Query) (*Reply, error) {
+	encoded, err := ViewJSON(ctx, c, view, query)
+	if err != nil {
+		return nil, err
+	}
+	reply := new(Reply)
+	if err := json.Unmarshal(encoded, reply); err != nil {
+		return nil, fmt.Errorf("decode response to %s: %w", view.Name, err)
+	}
+	return reply, nil
+}
+
+// ViewJSON is like View but does not decode the reply.
+func ViewJSON[Query, Reply any](ctx context.Context, c *Client, view v1.View[Query, Reply], query *Query) ([]byte, error) {
 	body, err := json.Marshal(query)
 	if err != nil {
 		return nil, err
 	}
 	var reply []byte
-	_, err = c.Do(ctx, &api.Call{Method: method, Read: level, Body: body}, func(chunk []byte) error {
+	_, err = c.Do(ctx, &api.Call{Method: view.Name, Read: view.Read, Body: body}, func(chunk []byte) error {
 		reply = append(reply, chunk...)
 		return c.Memory.ChargeResponse(2 * len(chunk)) // append leaves spare capacity
 	})

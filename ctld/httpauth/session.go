@@ -126,7 +126,7 @@ func (a *Authenticator) signOut(w http.ResponseWriter, r *http.Request, reject E
 func (a *Authenticator) commit(ctx context.Context, caller api.Caller, req *api.WebSessionRequest) (*api.WebSessionReply, error) {
 	client := &gateway.Client{Caller: caller, Transport: a.cfg.ControllerTransport}
 	reply := new(api.WebSessionReply)
-	_, err := client.Invoke(ctx, api.MethodWebSession, req, reply)
+	err := gateway.Invoke(ctx, client, api.MethodWebSession, req, reply)
 	return reply, err
 }
 

@@ -139,8 +139,8 @@ func (r *Recorder) ResetCounters(now job.Time) {
 
 // TrackCall counts an RPC as in flight until done is called. Long-lived RPCs, which
 // only wait for a job, are not counted.
-func (r *Recorder) TrackCall(method string) (done func()) {
-	if api.IsLongPoll(method) {
+func (r *Recorder) TrackCall(method api.MethodInfo) (done func()) {
+	if method.LongPoll {
 		return func() {}
 	}
 	r.callsInFlight.Add(1)

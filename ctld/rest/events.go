@@ -135,7 +135,7 @@ func sendEvents(stream eventStream, page *v1.EventPage) error {
 
 func fetchEvents(ctx context.Context, query *api.EventQuery) (*v1.EventPage, error) {
 	var list api.EventList
-	if _, err := gateway.FromContext(ctx).Invoke(ctx, api.MethodEvents, query, &list); err != nil {
+	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodEvents, query, &list); err != nil {
 		return nil, err
 	}
 	zone, err := time.LoadLocation(list.Zone)

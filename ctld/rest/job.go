@@ -2,14 +2,12 @@ package rest
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"strconv"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/gateway"
 )
@@ -24,17 +22,17 @@ const (
 )
 
 func registerJob(spec huma.API) {
-	registerView[v1.JobPageQuery, v1.JobPage](spec, v1.MethodJob, api.ReadLive, huma.Operation{
+	registerView(spec, v1.MethodJob, huma.Operation{
 		OperationID: "getJob", Path: "/jobs/{id}", Summary: "Describe a live or finished job",
 	})
-	registerView[v1.JobPageQuery, v1.JobWhy](spec, v1.MethodJobWhy, api.ReadLinearizable, huma.Operation{
+	registerView(spec, v1.MethodJobWhy, huma.Operation{
 		OperationID: "explainJob", Path: "/jobs/{id}/why", Summary: "Explain why a job is pending",
 		Description: "An explanation costs a scheduling cycle, so do not poll it. The status is 429 if too many are requested.",
 	})
-	registerView[v1.JobTelemetryQuery, v1.JobTelemetry](spec, v1.MethodJobTelemetry, api.ReadLive, huma.Operation{
+	registerView(spec, v1.MethodJobTelemetry, huma.Operation{
 		OperationID: "getJobTelemetry", Path: "/jobs/{id}/telemetry", Summary: "Show how a job uses its GPUs, CPUs and memory",
 	})
-	registerView[v1.JobOutputQuery, v1.JobOutput](spec, v1.MethodJobOutput, api.ReadLive, huma.Operation{
+	registerView(spec, v1.MethodJobOutput, huma.Operation{
 		OperationID: "getJobOutput", Path: "/jobs/{id}/output", Summary: "Read a part of a job's output",
 		Description: "The file is read on a node with the rights of the caller, who must own the job or be an operator.",
 	})
@@ -56,7 +54,7 @@ func followOutput(ctx context.Context, in *followOutputInput) (*huma.StreamRespo
 		query.Offset = in.LastEventID
 	}
 	client := gateway.FromContext(ctx)
-	first, err := readOutput(ctx, client, &query) // before the stream begins, so that errors get their status
+	first, err := gateway.View(ctx, client, v1.MethodJobOutput, &query) // before the stream begins, so that errors get their status
 	if err != nil {
 		return nil, err
 	}
@@ -66,15 +64,6 @@ func followOutput(ctx context.Context, in *followOutputInput) (*huma.StreamRespo
 			stream.send("problem", "", toProblem(err))
 		}
 	}), nil
-}
-
-func readOutput(ctx context.Context, client *gateway.Client, query *v1.JobOutputQuery) (*v1.JobOutput, error) {
-	body, err := client.View(ctx, v1.MethodJobOutput, api.ReadLive, query)
-	if err != nil {
-		return nil, err
-	}
-	output := new(v1.JobOutput)
-	return output, json.Unmarshal(body, output)
 }
 
 // streamOutput sends output, and then polls the file until the job has finished or ctx is done.
@@ -108,10 +97,10 @@ func streamOutput(ctx context.Context, stream eventStream, client *gateway.Clien
 
 		previous = output
 		query.Offset = previous.NextOffset
-		output, err = readOutput(ctx, client, &query)
+		output, err = gateway.View(ctx, client, v1.MethodJobOutput, &query)
 		if err == nil && output.Path != previous.Path && query.Offset != 0 { // a new attempt writes to its own file
 			query.Offset = 0
-			output, err = readOutput(ctx, client, &query)
+			output, err = gateway.View(ctx, client, v1.MethodJobOutput, &query)
 		}
 		if err != nil {
 			return err

@@ -42,7 +42,7 @@ func registerJobActions(spec huma.API) {
 // cancelJob is like scancel, but reports unknown and finished jobs.
 func cancelJob(ctx context.Context, id string) error {
 	var reply api.CancelReply
-	if _, err := gateway.FromContext(ctx).Invoke(ctx, api.MethodCancel, &api.CancelRequest{Jobs: []string{id}}, &reply); err != nil {
+	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodCancel, &api.CancelRequest{Jobs: []string{id}}, &reply); err != nil {
 		return err
 	}
 	for _, result := range reply.Jobs {
@@ -64,7 +64,7 @@ const taskSucceeded = "No error"
 // controlJob is like scontrol VERB ID. It succeeds for an array if the verb applied to any task.
 func controlJob(ctx context.Context, verb, id string) error {
 	var reply api.ChangeReply
-	if _, err := gateway.FromContext(ctx).Invoke(ctx, api.MethodControlJob, &api.ControlRequest{Verb: verb, Jobs: []string{id}}, &reply); err != nil {
+	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodControlJob, &api.ControlRequest{Verb: verb, Jobs: []string{id}}, &reply); err != nil {
 		return err
 	}
 	for _, failure := range reply.Failures {

@@ -2,7 +2,6 @@ package rest
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"net/http"
 	"path"
@@ -28,7 +27,7 @@ type submittedOutput struct {
 type estimateOutput struct{ Body v1.JobEstimate }
 
 func registerJobSubmission(spec huma.API) {
-	registerView[struct{}, v1.SubmitChoices](spec, v1.MethodSubmitChoices, api.ReadLocal, huma.Operation{
+	registerView(spec, v1.MethodSubmitChoices, huma.Operation{
 		OperationID: "getSubmitChoices", Path: "/submit-choices", Summary: "List the caller's partitions, accounts and home directory",
 	})
 	register(spec, huma.Operation{
@@ -87,7 +86,7 @@ func sendSubmission(ctx context.Context, submission *v1.JobSubmission, isTest bo
 	}
 	request.TestOnly = isTest
 	var reply api.SubmitReply
-	if _, err := client.Invoke(ctx, api.MethodSubmit, request, &reply); err != nil {
+	if err := gateway.Invoke(ctx, client, api.MethodSubmit, request, &reply); err != nil {
 		return nil, err
 	}
 	reply.Messages = append([]string{}, slices.Concat(warnings, reply.Messages)...)
@@ -99,12 +98,8 @@ func submitDirectory(ctx context.Context, client *gateway.Client, submission *v1
 	if path.IsAbs(submission.WorkingDirectory) {
 		return submission.WorkingDirectory, nil
 	}
-	encoded, err := client.View(ctx, v1.MethodSubmitChoices, api.ReadLocal, struct{}{})
+	choices, err := gateway.View(ctx, client, v1.MethodSubmitChoices, &struct{}{})
 	if err != nil {
-		return "", err
-	}
-	var choices v1.SubmitChoices
-	if err := json.Unmarshal(encoded, &choices); err != nil {
 		return "", err
 	}
 	if choices.Home == "" {
@@ -144,7 +139,7 @@ func sbatchOptions(submission *v1.JobSubmission) []string {
 // submission is rejected for its unknown option.
 func fetchSiteOptions(ctx context.Context, client *gateway.Client) []api.SiteOption {
 	var reply api.ConfigReply
-	if _, err := client.Invoke(ctx, api.MethodConfig, &api.NameQuery{}, &reply); err != nil {
+	if err := gateway.Invoke(ctx, client, api.MethodConfig, nil, &reply); err != nil {
 		return nil
 	}
 	return reply.Options

@@ -22,11 +22,11 @@ func registerNodes(spec huma.API) {
 	// huma would describe the json.Number of a test result as a string.
 	spec.OpenAPI().Components.Schemas.RegisterTypeAlias(reflect.TypeFor[json.Number](), reflect.TypeFor[float64]())
 
-	registerView[v1.NodeListQuery, v1.NodeList](spec, v1.MethodNodeList, api.ReadLive, huma.Operation{
+	registerView(spec, v1.MethodNodeList, huma.Operation{
 		OperationID: "listNodes", Path: "/nodes", Summary: "List nodes",
 		Description: "On a large cluster, callers share the data for up to 5 seconds.",
 	})
-	registerView[v1.NodeQuery, v1.NodeDetail](spec, v1.MethodNode, api.ReadLive, huma.Operation{
+	registerView(spec, v1.MethodNode, huma.Operation{
 		OperationID: "getNode", Path: "/nodes/{name}", Summary: "Describe a node with its devices, jobs, health and history",
 	})
 	register(spec, huma.Operation{
@@ -66,7 +66,7 @@ func resumeNode(ctx context.Context, in *v1.NodeQuery) (*struct{}, error) {
 }
 
 func updateNode(ctx context.Context, action string, pairs ...api.Pair) error {
-	_, err := gateway.FromContext(ctx).Invoke(ctx, api.MethodUpdateNode, &api.UpdateRequest{Action: action, Pairs: pairs}, &api.ChangeReply{})
+	err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodUpdateNode, &api.UpdateRequest{Action: action, Pairs: pairs}, &api.ChangeReply{})
 	return err
 }
 
@@ -86,7 +86,7 @@ func getHealth(ctx context.Context, in *healthInput) (*healthOutput, error) {
 		query.Since = job.NewTime(time.Now().Add(-defaultHealthHistory))
 	}
 	var list api.HealthList
-	if _, err := gateway.FromContext(ctx).Invoke(ctx, api.MethodHealth, query, &list); err != nil {
+	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodHealth, query, &list); err != nil {
 		return nil, err
 	}
 	return &healthOutput{Body: v1.NewHealthReport(&list)}, nil
@@ -122,7 +122,7 @@ func getTelemetry(ctx context.Context, in *telemetryInput) (*telemetryOutput, er
 		}
 	}
 	var reply api.TopReply
-	if _, err := gateway.FromContext(ctx).Invoke(ctx, api.MethodTop, query, &reply); err != nil {
+	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodTop, query, &reply); err != nil {
 		return nil, err
 	}
 	if tables.GPUs && reply.GPUNodes > api.MaxReadingNodes {

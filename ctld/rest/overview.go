@@ -9,11 +9,10 @@ import (
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/gateway"
-	"muster/internal/wire"
 )
 
 func registerOverview(spec huma.API) {
-	registerView[v1.OverviewQuery, v1.Overview](spec, v1.MethodOverview, api.ReadLive, huma.Operation{
+	registerView(spec, v1.MethodOverview, huma.Operation{
 		OperationID: "getOverview", Path: "/overview", Summary: "Summarize the load, the queue and the health of the cluster",
 	})
 	register(spec, huma.Operation{
@@ -27,8 +26,7 @@ type controllersResponse struct{ Body v1.ControllerOverview }
 
 func listControllers(ctx context.Context, _ *struct{}) (*controllersResponse, error) {
 	var ping api.PingReply
-	call := &api.Call{Method: api.MethodPing, Read: api.ReadLocal}
-	if _, err := gateway.FromContext(ctx).Do(ctx, call, func(chunk []byte) error { return wire.Decode(chunk, &ping) }); err != nil {
+	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodPing, nil, &ping); err != nil {
 		return nil, err
 	}
 	overview := v1.ControllerOverview{HasQuorum: ping.HasQuorum(), Controllers: []v1.ControllerStatus{}}

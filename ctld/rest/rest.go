@@ -46,7 +46,7 @@ func New(index func() (applied uint64, isCurrent bool)) *API {
 
 	a := &API{mux: http.NewServeMux(), changes: newChangeFeed(index)}
 	a.spec = humago.New(a.mux, config)
-	registerView[struct{}, v1.Session](a.spec, v1.MethodSession, api.ReadLocal, huma.Operation{
+	registerView(a.spec, v1.MethodSession, huma.Operation{
 		OperationID: "getSession", Path: "/session", Summary: "Describe the authenticated user",
 	})
 	describeSignIn(a.spec)
@@ -96,8 +96,8 @@ type viewResponse struct {
 }
 
 // registerView adds a GET operation that answers with a view RPC. The fields of Query need path or query
-// tags. level is api.ReadLive for data that only the leader has.
-func registerView[Query, Reply any](spec huma.API, method string, level api.ReadLevel, op huma.Operation) {
+// tags.
+func registerView[Query, Reply any](spec huma.API, view v1.View[Query, Reply], op huma.Operation) {
 	schema := spec.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Reply](), true, "")
 	op.Method = http.MethodGet
 	op.Responses = map[string]*huma.Response{
@@ -105,7 +105,7 @@ func registerView[Query, Reply any](spec huma.API, method string, level api.Read
 		"default": problemResponse(spec),
 	}
 	register(spec, op, func(ctx context.Context, query *Query) (*viewResponse, error) {
-		body, err := gateway.FromContext(ctx).View(ctx, method, level, query)
+		body, err := gateway.ViewJSON(ctx, gateway.FromContext(ctx), view, query)
 		return &viewResponse{ContentType: "application/json", Body: body}, err
 	})
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func registerTeams(spec huma.API) {
-	registerView[v1.TeamsQuery, v1.Teams](spec, v1.MethodTeams, api.ReadLocal, huma.Operation{
+	registerView(spec, v1.MethodTeams, huma.Operation{
 		OperationID: "listTeams", Path: "/teams", Summary: "List the guarantee, demand, fair share and usage of each account",
 	})
 	register(spec, huma.Operation{
@@ -24,7 +24,7 @@ type quotasResponse struct{ Body []v1.Quota }
 
 func listQuotas(ctx context.Context, _ *struct{}) (*quotasResponse, error) {
 	var table api.Table
-	if _, err := gateway.FromContext(ctx).Invoke(ctx, api.MethodAccountingList, &api.TableQuery{Entity: "quota"}, &table); err != nil {
+	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodAccountingList, &api.TableQuery{Entity: "quota"}, &table); err != nil {
 		return nil, err
 	}
 	quotas, err := v1.ParseQuotas(&table)

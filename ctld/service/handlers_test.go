@@ -31,12 +31,12 @@ func TestPermissions(t *testing.T) {
 			t.Errorf("%s by another user: %+v, %v", verb, reply, err)
 		}
 	}
-	for method, pair := range map[string]api.Pair{
+	for method, pair := range map[api.AnyMethod]api.Pair{
 		api.MethodUpdateNode: {Name: "NodeName", Value: "n1"}, api.MethodUpdatePartition: {Name: "PartitionName", Value: "debug"}, api.MethodUpdateReservation: {Name: "ReservationName", Value: "r"},
 	} {
 		req := &api.UpdateRequest{Action: "update", Pairs: []api.Pair{pair, {Name: "State", Value: "DOWN"}}}
 		if err := c.Call(t, 1000, method, req, &api.ChangeReply{}); err == nil || !strings.Contains(err.Error(), "Invalid user id") {
-			t.Errorf("%s by a user: %v", method, err)
+			t.Errorf("%s by a user: %v", method.Info().Name, err)
 		}
 	}
 }
@@ -55,7 +55,7 @@ func TestRetry_ReturnsStoredResult(t *testing.T) {
 		{Name: "Nodes", Value: "n1"}, {Name: "StartTime", Value: "1796086400"}, {Name: "Duration", Value: "5"}}}
 	for _, x := range []struct {
 		uid     uint32
-		method  string
+		method  api.AnyMethod
 		request wire.Message
 	}{{1000, api.MethodUpdateJob, comment}, {1000, api.MethodControlJob, hold}, {0, api.MethodUpdateReservation, resv}} {
 		first := newCore(t)
@@ -68,16 +68,16 @@ func TestRetry_ReturnsStoredResult(t *testing.T) {
 			return err != nil || len(reply.Failures) > 0
 		}
 		if try(0) {
-			t.Fatalf("%s: first try was rejected", x.method)
+			t.Fatalf("%s: first try was rejected", x.method.Info().Name)
 		}
 		if x.method != api.MethodUpdateReservation {
 			first.MustApply(t, &state.Terminate{FinalState: job.Cancelled, Targets: []state.Target{{Job: id}}})
 		}
 		if try(400) {
-			t.Errorf("%s: retry of an applied request was rejected", x.method)
+			t.Errorf("%s: retry of an applied request was rejected", x.method.Info().Name)
 		}
 		if !try(0) {
-			t.Errorf("%s: first try was not validated against the current state", x.method)
+			t.Errorf("%s: first try was not validated against the current state", x.method.Info().Name)
 		}
 	}
 	var one, two api.SubmitReply
@@ -131,10 +131,10 @@ func TestChangesAreAudited(t *testing.T) {
 		t.Errorf("submit left an audit record: %s", got)
 	}
 	var change api.ChangeReply
-	mustCall := func(uid uint32, method string, q, reply wire.Message) {
+	mustCall := func(uid uint32, method api.AnyMethod, q, reply wire.Message) {
 		t.Helper()
 		if err := c.Call(t, uid, method, q, reply); err != nil {
-			t.Fatalf("%s: %v", method, err)
+			t.Fatalf("%s: %v", method.Info().Name, err)
 		}
 	}
 	pair := func(name, value string) api.Pair { return api.Pair{Name: name, Value: value} }

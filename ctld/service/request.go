@@ -11,7 +11,6 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/internal/english"
-	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
 )
@@ -22,19 +21,6 @@ const MaxTargets = 10000
 // MaxTextLen is the maximum length in bytes of job names, account names and other short strings in
 // a request.
 const MaxTextLen = 1024
-
-// Decode decodes the request body, which is untrusted input, and charges for the result. It returns an
-// api.ErrInvalid error if the body is malformed.
-func (r *Request) Decode(into wire.Message) error {
-	size, err := wire.DecodeMeasured(r.Body, into)
-	if err != nil {
-		return api.Errorf(api.ErrInvalid, "%s: %v", r.Method, err)
-	}
-	return r.Memory.Charge(size - len(r.Body))
-}
-
-// Reply encodes m and sends it to the client.
-func (r *Request) Reply(m wire.Message) error { return r.Send(wire.Encode(nil, m)) }
 
 // Actor returns the caller's identity as recorded in commands and in the audit log.
 func (r *Request) Actor() state.Actor {

@@ -1,8 +1,10 @@
 // Package service defines the interface between the controller and its RPC handlers, which live
 // under ctld/handler.
 //
-// A handler is registered as a Method. It receives the Request and a Core, through which it reads
-// state snapshots and proposes commands. The package also holds the helpers that several handlers
+// A handler is bound to the declaration of its RPC in a Method. It receives the Request, the decoded
+// message and a Core, through which it reads state snapshots and proposes commands.
+//
+// The package also holds the helpers that several handlers
 // share: authorization checks, deduplication of retries, resolution of job IDs (JobFinder) and
 // parsing of scontrol's Name=Value assignments.
 package service
@@ -274,23 +276,4 @@ type Request struct {
 	Index uint64
 
 	digest uint64 // cached result of retryDigest; 0 until it is computed
-}
-
-// Method binds an RPC name to its handler and says where and by whom it may be called.
-type Method struct {
-	Name string
-	// LeaderOnly makes followers forward the RPC to the leader.
-	LeaderOnly bool
-	// ClusterWide marks RPCs that change or read the cluster as a whole. They are never accepted
-	// from a compute node.
-	ClusterWide bool
-	// ControllersOnly marks RPCs that only a controller may send, on behalf of a host that has no
-	// certificate yet.
-	ControllersOnly bool
-	// OwnerOnly marks reads of a user's private data: scripts, environments and crontabs.
-	OwnerOnly bool
-	// AllowsTokens marks RPCs that are available with a user token, a portal token, an ID token or a
-	// browser session. Such an RPC must not yield a credential or a role, which would outlive the token.
-	AllowsTokens bool
-	Handle       func(ctx context.Context, core Core, r *Request) error
 }

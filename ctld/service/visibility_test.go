@@ -71,28 +71,28 @@ func TestPrivateData_HiddenObjectsLookMissing(t *testing.T) {
 		request wire.Message
 	}
 	calls := []call{
-		{api.MethodCancel, &api.CancelRequest{List: true}},
-		{api.MethodCancel, &api.CancelRequest{Users: []string{"alice"}}},
-		{api.MethodCancel, &api.CancelRequest{Jobs: ids}},
-		{api.MethodCancel, &api.CancelRequest{Jobs: ids, Names: []string{"j"}}},
-		{api.MethodUpdateJob, &api.UpdateRequest{Pairs: []api.Pair{{Name: "JobId", Value: ids[0]}, {Name: "Comment", Value: "x"}}}},
-		{api.MethodUpdateJob, &api.UpdateRequest{Pairs: []api.Pair{{Name: "JobName", Value: "j"}, {Name: "Comment", Value: "x"}}}},
-		{api.MethodComplete, &api.CompleteRequest{Job: id}},
-		{api.MethodPinImage, &api.PinImageRequest{Job: id}},
-		{api.MethodReady, &api.ReadyRequest{Job: id}},
-		{api.MethodWaitJob, &api.WaitRequest{Job: id, Start: true}},
-		{api.MethodStep, &api.StepRequest{Job: id}},
-		{api.MethodStep, &api.StepRequest{Job: id, Attach: true, Step: job.BatchStep}},
-		{api.MethodStepEnd, &api.StepEndRequest{Job: id}},
-		{api.MethodStepLimit, &api.StepLimitRequest{Job: id, All: true}},
-		{api.MethodSubmit, submit(func(j *api.SubmitJob) { j.Dependency = "afterok:" + ids[0] })},
-		{api.MethodSubmit, submit(func(j *api.SubmitJob) { j.Dependency = "afterany:" + ids[0] })},
-		{api.MethodSubmit, submit(func(j *api.SubmitJob) { j.Request.Reservation = "secret" })},
-		{api.MethodAccountingChange, &api.AccountingChange{Verb: "modify", Entity: "job",
+		{api.MethodCancel.Name, &api.CancelRequest{List: true}},
+		{api.MethodCancel.Name, &api.CancelRequest{Users: []string{"alice"}}},
+		{api.MethodCancel.Name, &api.CancelRequest{Jobs: ids}},
+		{api.MethodCancel.Name, &api.CancelRequest{Jobs: ids, Names: []string{"j"}}},
+		{api.MethodUpdateJob.Name, &api.UpdateRequest{Pairs: []api.Pair{{Name: "JobId", Value: ids[0]}, {Name: "Comment", Value: "x"}}}},
+		{api.MethodUpdateJob.Name, &api.UpdateRequest{Pairs: []api.Pair{{Name: "JobName", Value: "j"}, {Name: "Comment", Value: "x"}}}},
+		{api.MethodComplete.Name, &api.CompleteRequest{Job: id}},
+		{api.MethodPinImage.Name, &api.PinImageRequest{Job: id}},
+		{api.MethodReady.Name, &api.ReadyRequest{Job: id}},
+		{api.MethodWaitJob.Name, &api.WaitRequest{Job: id, Start: true}},
+		{api.MethodStep.Name, &api.StepRequest{Job: id}},
+		{api.MethodStep.Name, &api.StepRequest{Job: id, Attach: true, Step: job.BatchStep}},
+		{api.MethodStepEnd.Name, &api.StepEndRequest{Job: id}},
+		{api.MethodStepLimit.Name, &api.StepLimitRequest{Job: id, All: true}},
+		{api.MethodSubmit.Name, submit(func(j *api.SubmitJob) { j.Dependency = "afterok:" + ids[0] })},
+		{api.MethodSubmit.Name, submit(func(j *api.SubmitJob) { j.Dependency = "afterany:" + ids[0] })},
+		{api.MethodSubmit.Name, submit(func(j *api.SubmitJob) { j.Request.Reservation = "secret" })},
+		{api.MethodAccountingChange.Name, &api.AccountingChange{Verb: "modify", Entity: "job",
 			Where: []api.Pair{{Name: "jobid", Value: ids[0]}}, Set: []api.Pair{{Name: "comment", Value: "x"}}}},
 	}
 	for _, verb := range []string{"hold", "release", "requeue", "suspend", "notify"} {
-		calls = append(calls, call{api.MethodControlJob, &api.ControlRequest{Verb: verb, Jobs: []string{ids[0], "name=j"}}})
+		calls = append(calls, call{api.MethodControlJob.Name, &api.ControlRequest{Verb: verb, Jobs: []string{ids[0], "name=j"}}})
 	}
 	for _, x := range calls {
 		if got, want := responseToBob(t, busy, x.method, x.request), responseToBob(t, empty, x.method, x.request); got != want {

@@ -151,7 +151,7 @@ func TestAgent_CallerFromPeerCredentials(t *testing.T) {
 		return endAt(1)
 	})
 	s.startAgent(c.addr)
-	if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit}, nil); err != nil {
+	if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit.Name}, nil); err != nil {
 		t.Fatal(err)
 	}
 	me, err := osuser.Current()
@@ -182,7 +182,7 @@ func TestAgent_StreamsResponses(t *testing.T) {
 	})
 	s.startAgent(c.addr)
 	body := bytes.Repeat([]byte("b"), 3<<20)
-	chunks, end, err := s.client().ReadAll(&api.Call{Method: api.MethodJobs, Body: body})
+	chunks, end, err := s.client().ReadAll(&api.Call{Method: api.MethodJobs.Name, Body: body})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,7 +195,7 @@ func TestAgent_ReadYourWrites(t *testing.T) {
 	s := newTestCluster(t)
 	mins := make(chan uint64, 1)
 	answer := func(call *api.Call, _ *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
-		if call.Method == api.MethodSubmit {
+		if call.Method == api.MethodSubmit.Name {
 			return endAt(42)
 		}
 		mins <- call.MinIndex
@@ -206,12 +206,12 @@ func TestAgent_ReadYourWrites(t *testing.T) {
 		method string
 		min    uint64 // MinIndex of the request
 		want   uint64
-	}{{api.MethodJobs, 0, 0}, {api.MethodSubmit, 0, 0}, {api.MethodJobs, 0, 42}, {api.MethodJobs, 41, 42}, {api.MethodJobs, 60, 60}} {
+	}{{api.MethodJobs.Name, 0, 0}, {api.MethodSubmit.Name, 0, 0}, {api.MethodJobs.Name, 0, 42}, {api.MethodJobs.Name, 41, 42}, {api.MethodJobs.Name, 60, 60}} {
 		// Use a new connection each time: the index belongs to the user.
 		if _, err := s.client().Do(&api.Call{Method: c.method, MinIndex: c.min}, nil); err != nil {
 			t.Fatal(err)
 		}
-		if c.method == api.MethodSubmit {
+		if c.method == api.MethodSubmit.Name {
 			continue
 		}
 		if got := <-mins; got != c.want {
@@ -235,7 +235,7 @@ func TestAgent_FailsOver(t *testing.T) {
 	client := s.client()
 	do := func() {
 		t.Helper()
-		if _, err := client.Do(&api.Call{Method: api.MethodSubmit}, nil); err != nil {
+		if _, err := client.Do(&api.Call{Method: api.MethodSubmit.Name}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -268,7 +268,7 @@ func TestAgent_PrefersKnownLeader(t *testing.T) {
 		waitForState(t, c.conn, connectivity.Ready, false)
 	}
 	for range 5 {
-		if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit}, nil); err != nil {
+		if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit.Name}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -290,7 +290,7 @@ func TestAgent_RetriesWithSameRequestID(t *testing.T) {
 		return endAt(1)
 	})
 	s.startAgent(c.addr)
-	if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit}, nil); err != nil {
+	if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit.Name}, nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range ids {
@@ -312,7 +312,7 @@ func TestAgent_ForwardsErrors(t *testing.T) {
 		return &api.End{Err: &api.Error{Kind: api.ErrNotFound, Text: "Invalid job id specified", Hint: "hint"}}
 	})
 	s.startAgent(c.addr)
-	_, err := s.client().Do(&api.Call{Method: api.MethodCancel}, nil)
+	_, err := s.client().Do(&api.Call{Method: api.MethodCancel.Name}, nil)
 	var refused *api.Error
 	if !errors.As(err, &refused) || refused.Kind != api.ErrNotFound || refused.Hint != "hint" {
 		t.Errorf("got %v", err)
@@ -334,7 +334,7 @@ func TestAgent_CancelsOnHangup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := api.WriteFrame(raw, api.FrameCall, wire.Encode(nil, &api.Call{Method: api.MethodWaitJob})); err != nil {
+	if err := api.WriteFrame(raw, api.FrameCall, wire.Encode(nil, &api.Call{Method: api.MethodWaitJob.Name})); err != nil {
 		t.Fatal(err)
 	}
 	<-begun
@@ -359,7 +359,7 @@ func TestAgent_SurvivesGarbage(t *testing.T) {
 		response.ReadFrom(raw) // returns when the agent closes the connection
 		raw.Close()
 	}
-	if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit}, nil); err != nil {
+	if _, err := s.client().Do(&api.Call{Method: api.MethodSubmit.Name}, nil); err != nil {
 		t.Error(err)
 	}
 }
@@ -420,7 +420,7 @@ func BenchmarkCall(b *testing.B) {
 	body := make([]byte, 8<<10)
 	for b.Loop() {
 		client := api.New(s.path)
-		if _, err := client.Do(&api.Call{Method: api.MethodSubmit, Body: body}, nil); err != nil {
+		if _, err := client.Do(&api.Call{Method: api.MethodSubmit.Name, Body: body}, nil); err != nil {
 			b.Fatal(err)
 		}
 		client.Close()
@@ -428,7 +428,7 @@ func BenchmarkCall(b *testing.B) {
 }
 
 func TestCountsTowardLimit(t *testing.T) {
-	if !countsTowardLimit(api.MethodWaitJob, largeFrameBytes) || countsTowardLimit(api.MethodWaitJob, 100) || countsTowardLimit(api.MethodRun, largeFrameBytes) {
+	if !countsTowardLimit(api.MethodWaitJob.Name, largeFrameBytes) || countsTowardLimit(api.MethodWaitJob.Name, 100) || countsTowardLimit(api.MethodRun.Name, largeFrameBytes) {
 		t.Error("want long-running requests to count only if they are large and held by a controller")
 	}
 }
@@ -438,7 +438,7 @@ func TestAgent_PanicFailsOnlyItsRequest(t *testing.T) {
 	s.adopt = func(context.Context, *api.AdoptRequest) (job.ID, error) { panic("planted") }
 	s.startAgent("127.0.0.1:1")
 	for range 2 {
-		call := &api.Call{Method: api.MethodAdopt, Body: wire.Encode(nil, &api.AdoptRequest{UID: uint32(os.Getuid())})}
+		call := &api.Call{Method: api.MethodAdopt.Name, Body: wire.Encode(nil, &api.AdoptRequest{UID: uint32(os.Getuid())})}
 		_, err := s.client().Do(call, func([]byte) error { return nil })
 		if apiErr, ok := errors.AsType[*api.Error](err); !ok || apiErr.Kind != api.ErrInternal {
 			t.Fatalf("got %v, want an internal error", err)

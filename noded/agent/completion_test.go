@@ -19,7 +19,7 @@ func TestAgent_RepeatsFailedCompletion(t *testing.T) {
 	s := newTestCluster(t)
 	calls := make(chan *api.Call, 2)
 	f := s.startController("127.0.0.1:0", func(call *api.Call, _ *api.Caller, stream grpc.ServerStreamingServer[pb.CallReply]) *api.End {
-		if call.Method == api.MethodAllocate {
+		if call.Method == api.MethodAllocate.Name {
 			stream.Send(&pb.CallReply{Chunk: wire.Encode(nil, &api.SubmitReply{Jobs: []job.ID{5}})})
 			return endAt(1)
 		}
@@ -29,11 +29,11 @@ func TestAgent_RepeatsFailedCompletion(t *testing.T) {
 	})
 	s.startAgent(f.addr)
 	c := s.client()
-	if _, err := c.Invoke(api.MethodAllocate, &api.SubmitRequest{}, &api.SubmitReply{}); err != nil {
+	if err := api.MethodAllocate.Invoke(c, &api.SubmitRequest{}, &api.SubmitReply{}); err != nil {
 		t.Fatal(err)
 	}
 	want := api.CompleteRequest{Job: 5, ExitCode: 3}
-	if _, err := c.Invoke(api.MethodComplete, &want, &api.ChangeReply{}); err == nil {
+	if err := api.MethodComplete.Invoke(c, &want, &api.ChangeReply{}); err == nil {
 		t.Fatal("the first try succeeded")
 	}
 	<-calls

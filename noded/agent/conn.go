@@ -166,24 +166,25 @@ type callHeader struct {
 // login adoption are handled locally.
 func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byte) error {
 	switch call.method {
-	case api.MethodRun:
+	case api.MethodRun.Name:
 		return c.runStep(ctx, payload)
-	case api.MethodAdopt:
+	case api.MethodAdopt.Name:
 		return c.adopt(ctx, payload)
 	}
-	isRead := api.IsReadOnly(call.method)
+	method := api.LookUpMethod(call.method)
+	isRead := method.ReadOnly
 	caller, apiErr := c.encodedCaller(ctx, isRead)
 	if apiErr != nil {
 		return c.writeEnd(&api.End{Err: apiErr})
 	}
-	if call.method == api.MethodPing && call.read == api.ReadLocal {
+	if call.method == api.MethodPing.Name && call.read == api.ReadLocal {
 		return c.ping(ctx, &pb.CallRequest{Call: payload, Caller: caller})
 	}
 	index, wroteRecently := c.user.lastWrite(time.Now())
 	if isRead && index > call.minIndex {
 		payload = withMinIndex(payload, index)
 	}
-	isLongRunning := api.IsLongPoll(call.method)
+	isLongRunning := method.LongPoll
 	target := toLeader
 	switch {
 	case !isRead || wroteRecently || call.read == api.ReadLive:
@@ -207,9 +208,9 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 	sent := time.Now()
 	stopWatching := c.agent.upstream.watchForOutage(ctx, c.notifyOutage)
 	ctx = rpc.AnnounceUpload(ctx, c.caller.UID, len(payload))
-	end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: payload, Caller: caller}, call.method, target, relay)
+	end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: payload, Caller: caller}, method, target, relay)
 	outage := stopWatching()
-	if call.method == api.MethodComplete {
+	if call.method == api.MethodComplete.Name {
 		c.trackCompletion(payload, sent, err == nil && end.Err == nil)
 	}
 	if err != nil {

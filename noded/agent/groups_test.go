@@ -23,12 +23,12 @@ func TestMain(m *testing.M) {
 	if path == "" {
 		os.Exit(m.Run())
 	}
-	if _, err := api.New(path).Do(&api.Call{Method: api.MethodJobs}, nil); err != nil {
+	if _, err := api.New(path).Do(&api.Call{Method: api.MethodJobs.Name}, nil); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	// Writes are rejected for a user unknown to the name service.
-	_, err := api.New(path).Do(&api.Call{Method: api.MethodSubmit}, nil)
+	_, err := api.New(path).Do(&api.Call{Method: api.MethodSubmit.Name}, nil)
 	fmt.Println(err)
 	os.Exit(0)
 }
@@ -41,7 +41,7 @@ func TestUserOfManyGroups(t *testing.T) {
 	s := newTestCluster(t)
 	callers := make(chan *api.Caller, 1)
 	c := s.startController("", func(call *api.Call, caller *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
-		if call.Method == api.MethodSubmit {
+		if call.Method == api.MethodSubmit.Name {
 			t.Error("a write by an unknown user was forwarded")
 		}
 		callers <- caller

@@ -22,10 +22,9 @@ import (
 // for every message larger than 32 KiB.
 const maxCallsPerMessage = 4
 
-// canMultiplex reports whether a request uses the multiplexed stream. Submits arrive by the
-// thousand, and a stream for each would cost both ends more than the submit itself.
-func canMultiplex(method string, r *pb.CallRequest) bool {
-	return method == api.MethodSubmit && len(r.Call)+len(r.Caller) <= rpc.MaxSharedCallBytes
+// canMultiplex reports whether a request uses the multiplexed stream.
+func canMultiplex(method api.MethodInfo, r *pb.CallRequest) bool {
+	return method.Multiplexed && len(r.Call)+len(r.Caller) <= rpc.MaxSharedCallBytes
 }
 
 // replyStream yields a controller's replies to one request, followed by io.EOF.

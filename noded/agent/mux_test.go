@@ -58,7 +58,7 @@ func TestMux_SubmitsShareStream(t *testing.T) {
 	for n := range byte(clients) {
 		client := s.client()
 		all.Go(func() {
-			chunks, end, err := client.ReadAll(&api.Call{Method: api.MethodSubmit, Body: []byte{n}})
+			chunks, end, err := client.ReadAll(&api.Call{Method: api.MethodSubmit.Name, Body: []byte{n}})
 			if err != nil || end.Index != uint64(n) || len(chunks) != 1 || chunks[0][0] != n {
 				t.Errorf("client %d: %v, %+v, %v", n, chunks, end, err)
 			}
@@ -77,7 +77,7 @@ func TestMux_RetriesWhenStreamEnds(t *testing.T) {
 	other := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End { return endAt(7) })
 	s.startAgent(c.addr, other.addr)
 	s.agent.upstream.setLeader(c.addr)
-	end, err := s.client().Do(&api.Call{Method: api.MethodSubmit}, nil)
+	end, err := s.client().Do(&api.Call{Method: api.MethodSubmit.Name}, nil)
 	if err != nil || end.Index != 7 {
 		t.Errorf("%+v, %v; want the other controller's answer", end, err)
 	}

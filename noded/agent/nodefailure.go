@@ -118,10 +118,9 @@ func (r *stepRun) awaitFailure(ctx context.Context, watch *api.FailureWatch) *ap
 	if apiErr != nil {
 		return reply
 	}
-	body := wire.Encode(nil, &api.WaitRequest{Job: r.grant.Job, Failures: watch})
-	call := wire.Encode(nil, &api.Call{Method: api.MethodWaitJob, Body: body, Version: api.Version})
+	call := wire.Encode(nil, api.MethodWaitJob.NewCall(&api.WaitRequest{Job: r.grant.Job, Failures: watch}))
 	decode := func(chunk []byte) error { return wire.Decode(chunk, reply) }
-	if _, err := r.c.agent.upstream.forward(ctx, &pb.CallRequest{Call: call, Caller: caller}, api.MethodWaitJob, toLastUsed, decode); err != nil {
+	if _, err := r.c.agent.upstream.forward(ctx, &pb.CallRequest{Call: call, Caller: caller}, api.MethodWaitJob.Info(), toLastUsed, decode); err != nil {
 		return new(api.WaitReply)
 	}
 	return reply

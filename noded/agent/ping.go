@@ -68,7 +68,7 @@ func (c *controller) pingRepeatedly(ctx context.Context, r *pb.CallRequest, repo
 	for first := true; ; first = false {
 		reply := new(api.PingReply)
 		decode := func(chunk []byte) error { return wire.Decode(chunk, reply) }
-		end, _, err := forwardOnce(ctx, c, r, api.MethodPing, responseTimeout, decode)
+		end, _, err := forwardOnce(ctx, c, r, api.MethodPing.Info(), responseTimeout, decode)
 		if err != nil || ctx.Err() != nil {
 			return
 		}

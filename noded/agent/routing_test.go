@@ -37,7 +37,7 @@ func newFakeTrio(t *testing.T) *fakeTrio {
 				<-s.Context().Done()
 				return nil
 			}
-			if call.Method != api.MethodPing && f.leaderless.Load() {
+			if call.Method != api.MethodPing.Name && f.leaderless.Load() {
 				return &api.End{Err: api.Errorf(api.ErrUnavailable, "no leader")}
 			}
 			var view api.PingReply
@@ -62,7 +62,7 @@ func (f *fakeTrio) read(level api.ReadLevel, count int) (calls [3]int32) {
 	f.t.Helper()
 	client := f.client()
 	for range count {
-		if _, _, err := client.ReadAll(&api.Call{Method: api.MethodJobs, Read: level}); err != nil {
+		if _, _, err := client.ReadAll(&api.Call{Method: api.MethodJobs.Name, Read: level}); err != nil {
 			f.t.Fatal(err)
 		}
 	}
@@ -110,7 +110,7 @@ func TestAgent_Ping(t *testing.T) {
 				f.silent[i].Store(true)
 			}
 			var status api.PingReply
-			if _, err := f.client().Invoke(api.MethodPing, nil, &status); err != nil || status.Summary() != summary {
+			if err := api.MethodPing.Invoke(f.client(), nil, &status); err != nil || status.Summary() != summary {
 				t.Fatalf("got %q and error %v", status.Summary(), err)
 			}
 			for i, c := range status.Controllers {
@@ -135,7 +135,7 @@ func TestAgent_ReportsOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer raw.Close()
-	if err := api.WriteFrame(raw, api.FrameCall, wire.Encode(nil, &api.Call{Method: api.MethodCancel})); err != nil {
+	if err := api.WriteFrame(raw, api.FrameCall, wire.Encode(nil, &api.Call{Method: api.MethodCancel.Name})); err != nil {
 		t.Fatal(err)
 	}
 	kind, payload, err := api.ReadFrame(bufio.NewReader(raw), nil)

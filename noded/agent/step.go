@@ -498,7 +498,7 @@ func (r *stepRun) reportEnd() {
 	}
 	// The tasks may have been killed for a node failure that the watch has not reported yet.
 	var reply api.StepEndReply
-	if wire.Decode(r.c.writeAsCaller(api.MethodStepEnd, &r.end, time.Now()), &reply) == nil {
+	if wire.Decode(r.c.writeAsCaller(api.MethodStepEnd.NewCall(&r.end), time.Now()), &reply) == nil {
 		r.announceFailures(r.nodeIndexes(reply.FailedNodes))
 	}
 }
@@ -507,17 +507,18 @@ func (r *stepRun) reportEnd() {
 // given time. If the controllers are unavailable it returns, so that an outage does not prolong the
 // job, and the report is retried in the background until the agent stops. The result is
 // the encoded reply, or nil if there was none.
-func (c *conn) writeAsCaller(method string, m wire.Message, ended time.Time) []byte {
+func (c *conn) writeAsCaller(call *api.Call, ended time.Time) []byte {
 	lookup, cancel := context.WithTimeout(context.Background(), endReportWait)
 	defer cancel()
 	caller, apiErr := c.encodedCaller(lookup, false)
 	if apiErr != nil {
-		c.agent.config.Log.Error("agent: failed to send request on behalf of client", "method", method, "uid", c.caller.UID, "err", apiErr)
+		c.agent.config.Log.Error("agent: failed to send request on behalf of client", "method", call.Method, "uid", c.caller.UID, "err", apiErr)
 		return nil
 	}
-	call := api.Call{Method: method, Body: wire.Encode(nil, m), RequestID: api.NewRequestID(), FirstTry: ended.UnixMilli(), Version: api.Version}
+	call.RequestID = api.NewRequestID()
+	call.FirstTry = ended.UnixMilli()
 	tried := make(chan []byte, 1)
-	go c.retryAsCaller(&call, caller, ended, func(reply []byte) {
+	go c.retryAsCaller(call, caller, ended, func(reply []byte) {
 		select {
 		case tried <- reply:
 		default: // only the first round is waited for
@@ -546,7 +547,7 @@ func (c *conn) retryAsCaller(call *api.Call, caller []byte, ended time.Time, onT
 	deadline, _ := ctx.Deadline()
 	for try := 0; ; try++ {
 		call.AgeMS = uint64(time.Since(ended).Milliseconds())
-		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Caller: caller}, call.Method, toLeader, keepReply)
+		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Caller: caller}, api.LookUpMethod(call.Method), toLeader, keepReply)
 		if err == nil && (end.Err == nil || !end.Err.IsRetryable()) {
 			if end.Err == nil {
 				c.user.recordWrite(end.Index, time.Now())
@@ -567,7 +568,7 @@ func (c *conn) retryAsCaller(call *api.Call, caller []byte, ended time.Time, onT
 // closes: an allocation, or a step that is not running yet.
 func (c *conn) trackResponse(method string, payload, chunk []byte) {
 	switch method {
-	case api.MethodAllocate:
+	case api.MethodAllocate.Name:
 		var call api.Call
 		var request api.SubmitRequest
 		var reply api.SubmitReply
@@ -579,7 +580,7 @@ func (c *conn) trackResponse(method string, payload, chunk []byte) {
 				c.allocations = append(c.allocations, allocation{end: api.CompleteRequest{Job: id, Signal: 9}})
 			}
 		}
-	case api.MethodStep:
+	case api.MethodStep.Name:
 		var reply api.StepReply
 		var g api.Grant
 		if wire.Decode(chunk, &reply) != nil || wire.Decode(reply.Grant, &g) != nil {
@@ -624,12 +625,12 @@ func (c *conn) releaseResources() {
 	for _, e := range c.pendingSteps {
 		if c.agentCtx.Err() == nil {
 			e.Signal = 9
-			c.writeAsCaller(api.MethodStepEnd, &e, now)
+			c.writeAsCaller(api.MethodStepEnd.NewCall(&e), now)
 		}
 	}
 	for _, a := range c.allocations {
 		if c.agentCtx.Err() == nil {
-			c.writeAsCaller(api.MethodComplete, &a.end, cmp.Or(a.ended, now))
+			c.writeAsCaller(api.MethodComplete.NewCall(&a.end), cmp.Or(a.ended, now))
 		}
 	}
 }

@@ -31,7 +31,7 @@ func TestRunStep_RejectsForgedGrant(t *testing.T) {
 	for _, forged := range []bool{false, true} {
 		client := s.client()
 		start := &api.StepStart{}
-		if _, err := client.Invoke(api.MethodStep, &api.StepRequest{Job: 7}, &start.StepReply); err != nil {
+		if err := api.MethodStep.Invoke(client, &api.StepRequest{Job: 7}, &start.StepReply); err != nil {
 			t.Fatal(err)
 		}
 		if uid := <-caller; forged {
@@ -54,7 +54,7 @@ func TestRunStep_RejectsForgedGrant(t *testing.T) {
 func TestNewStepRun_KeepsStartEncoded(t *testing.T) {
 	start := &api.StepStart{Programs: []api.Program{{Args: make([]string, 200_000)}}}
 	start.Grant = wire.Encode(nil, &api.Grant{Job: 7, Nodes: []api.GrantNode{{Name: "n1"}}})
-	payload := wire.Encode(nil, &api.Call{Method: api.MethodRun, Body: wire.Encode(nil, start)})
+	payload := wire.Encode(nil, &api.Call{Method: api.MethodRun.Name, Body: wire.Encode(nil, start)})
 	c := &conn{user: newUserTable().connect(0), grant: start.Grant}
 	liveBytes := func() int64 {
 		var m runtime.MemStats

@@ -90,7 +90,7 @@ func (c *controller) knownName() string {
 }
 
 // call sends a request, on the multiplexed stream if possible.
-func (c *controller) call(ctx context.Context, r *pb.CallRequest, method string) (replyStream, error) {
+func (c *controller) call(ctx context.Context, r *pb.CallRequest, method api.MethodInfo) (replyStream, error) {
 	if c.mux != nil && canMultiplex(method, r) {
 		stream, err := c.mux.get()
 		if err != nil {
@@ -306,7 +306,7 @@ func (u *upstream) waitForStateChange(ctx context.Context) {
 // keepalive. It tries the controllers in turn until one responds or retryTimeout passes.
 // Controller and transport failures are returned in the End; an error means that relay failed, the
 // response was malformed or ctx was canceled.
-func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method string, target routing, relay func([]byte) error) (*api.End, error) {
+func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method api.MethodInfo, target routing, relay func([]byte) error) (*api.End, error) {
 	start := time.Now()
 	deadline := start.Add(retryTimeout)
 	var end *api.End // the most recent failure
@@ -330,10 +330,10 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method string
 				}
 				return got, nil
 			}
-			u.log.Debug("agent: controller unavailable; retrying", "controller", c.addr, "method", method, "err", got.Err.Text)
+			u.log.Debug("agent: controller unavailable; retrying", "controller", c.addr, "method", method.Name, "err", got.Err.Text)
 			end = got
 			failed = c
-			if api.IsLongPoll(method) {
+			if method.LongPoll {
 				u.markFailed(c, 0) // its silence until now was expected
 			} else {
 				u.markFailed(c, time.Since(sentAt))
@@ -372,11 +372,11 @@ func (u *upstream) addresses() []string {
 // forwardOnce makes one attempt on one controller. relayed reports whether any chunk was passed to
 // relay. Unless method is a long poll, the first reply must arrive within firstTimeout. Transport
 // errors are returned in end, not in err.
-func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method string, firstTimeout time.Duration, relay func([]byte) error) (end *api.End, relayed bool, err error) {
+func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method api.MethodInfo, firstTimeout time.Duration, relay func([]byte) error) (end *api.End, relayed bool, err error) {
 	callCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	keepalive := func() error { return nil }
-	if !api.IsLongPoll(method) {
+	if !method.LongPoll {
 		timeout := time.AfterFunc(firstTimeout, func() { cancel(errNoResponse) })
 		defer timeout.Stop()
 		relayKeepalive := relay

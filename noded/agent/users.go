@@ -36,7 +36,8 @@ const maxUncountedBytes = 64 << 10
 // limited number of bytes per host, and one user must not take them all. A running step holds
 // nothing on a controller.
 func countsTowardLimit(method string, bytes int) bool {
-	return !api.IsLongPoll(method) || method != api.MethodRun && bytes > maxUncountedBytes
+	info := api.LookUpMethod(method)
+	return !info.LongPoll || !info.ServedByAgent && bytes > maxUncountedBytes
 }
 
 // maxTrackedUsers is the table size at which users without a connection are evicted.

@@ -88,7 +88,7 @@ func WriteAccountingStats(w *Writer, s *api.StatsReply) {
 		w.Map("rollups", func() {})
 		w.List("RPCs", func() {
 			for _, call := range s.Calls {
-				if call.Method != api.MethodAccounting && call.Method != api.MethodAccountingList {
+				if call.Method != api.MethodAccounting.Name && call.Method != api.MethodAccountingList.Name {
 					continue
 				}
 				w.Map("", func() {

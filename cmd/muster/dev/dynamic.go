@@ -44,7 +44,7 @@ func (c *Cluster) StartDynamic(ctx context.Context, target string, node DynamicN
 	client := api.New(c.LoginSocket())
 	defer client.Close()
 	var list api.NodeList
-	if _, err := client.Invoke(api.MethodNodes, &api.NodeQuery{}, &list); err != nil {
+	if err := api.MethodNodes.Invoke(client, &api.NodeQuery{}, &list); err != nil {
 		return err
 	}
 	d, _, _ := c.find(target) // nil for a new node
@@ -100,7 +100,7 @@ func (n DynamicNode) define(name string) (*partition.Node, error) {
 func (c *Cluster) join(ctx context.Context, client *api.Client, name string) error {
 	var created api.TokenReply
 	tokenRequest := &api.TokenRequest{Verb: "create", Role: string(identity.Compute), Names: name, Uses: 1, Dynamic: true, Lifetime: 60}
-	if _, err := client.Invoke(api.MethodTokens, tokenRequest, &created); err != nil {
+	if err := api.MethodTokens.Invoke(client, tokenRequest, &created); err != nil {
 		return err
 	}
 	token, err := identity.ParseToken(created.Token)
@@ -135,7 +135,7 @@ func (c *Cluster) addCreatedNode(target string, notFound error) (*Daemon, error)
 	client := api.New(c.LoginSocket())
 	defer client.Close()
 	var list api.NodeList
-	_, err := client.Invoke(api.MethodNodes, &api.NodeQuery{Names: []string{name}}, &list)
+	err := api.MethodNodes.Invoke(client, &api.NodeQuery{Names: []string{name}}, &list)
 	isNodeTarget := kind == "node" || kind == kindNode
 	if err != nil || !isNodeTarget || len(list.Nodes) != 1 || list.Nodes[0].Flags&api.NodeDynamic == 0 {
 		return nil, notFound

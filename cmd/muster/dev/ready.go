@@ -51,14 +51,14 @@ func (c *Cluster) notReadyReason() string {
 	defer client.Close()
 	client.SetTimeout(rpcTimeout)
 	var ping api.PingReply
-	if _, err := client.Invoke(api.MethodPing, nil, &ping); err != nil {
+	if err := api.MethodPing.Invoke(client, nil, &ping); err != nil {
 		return err.Error()
 	}
 	if ping.Leader() == "" {
 		return "no leader"
 	}
 	var list api.NodeList
-	if _, err := client.Invoke(api.MethodNodes, &api.NodeQuery{}, &list); err != nil {
+	if err := api.MethodNodes.Invoke(client, &api.NodeQuery{}, &list); err != nil {
 		return err.Error()
 	}
 	if list.Cluster == "" {
@@ -103,7 +103,7 @@ func (c *Cluster) leader() (string, error) {
 	client.SetTimeout(rpcTimeout)
 	for deadline := time.Now().Add(readyTimeout); ; time.Sleep(50 * time.Millisecond) {
 		var ping api.PingReply
-		_, err := client.Invoke(api.MethodPing, nil, &ping)
+		err := api.MethodPing.Invoke(client, nil, &ping)
 		if name := ping.Leader(); err == nil && name != "" {
 			return name, nil
 		}

@@ -18,7 +18,7 @@ import (
 func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []string) {
 	d.Client.SetTimeout(queryTimeout)
 	var status api.PingReply
-	if _, err := d.Client.Invoke(api.MethodPing, nil, &status); err != nil {
+	if err := api.MethodPing.Invoke(d.Client, nil, &status); err != nil {
 		r.add(Error, checkServices, r.Host, "commands cannot reach the cluster: "+err.Error(),
 			"Start muster-login or muster-noded. On a new host, run muster init or muster join.")
 		checkControllerPorts(ctx, r, configured)
@@ -38,7 +38,7 @@ func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []strin
 	}
 
 	var nodes api.NodeList
-	if _, err := d.Client.Invoke(api.MethodNodes, &api.NodeQuery{WithAddresses: true}, &nodes); err != nil {
+	if err := api.MethodNodes.Invoke(d.Client, &api.NodeQuery{WithAddresses: true}, &nodes); err != nil {
 		r.skip("the state and ports of the nodes: %v", err)
 	} else {
 		checkNodePorts(ctx, r, judgeNodes(r, nodes.Nodes))
@@ -118,8 +118,7 @@ func (d *Doctor) checkOtherHosts(ctx context.Context, r *Report, leader string) 
 	var arrived time.Time
 	d.Client.SetTimeout(checkTimeout)
 	sent := time.Now()
-	call := &api.Call{Method: api.MethodCheckHosts, Read: api.ReadLive, Body: wire.Encode(nil, request)}
-	_, err := d.Client.Do(call, func(chunk []byte) error {
+	_, err := d.Client.Do(api.MethodCheckHosts.NewCall(request), func(chunk []byte) error {
 		if arrived.IsZero() {
 			arrived = time.Now()
 		}

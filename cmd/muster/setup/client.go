@@ -70,20 +70,19 @@ type controllerClient struct {
 }
 
 // invoke sends one RPC to the first controller that accepts it.
-func (c *controllerClient) invoke(ctx context.Context, method string, request, reply wire.Message) error {
+func invoke[Request, Reply wire.Message](ctx context.Context, c *controllerClient, m api.Method[Request, Reply], request Request, reply Reply) error {
 	me, err := user.Current()
 	if err != nil {
 		return err
 	}
-	call := api.Call{Version: api.Version, Method: method, RequestID: api.NewRequestID(), FirstTry: time.Now().UnixMilli()}
-	if api.IsReadOnly(method) {
-		call.Read = api.ReadLive
+	if m.ReadOnly {
+		m = m.At(api.ReadLive)
 	}
-	if request != nil {
-		call.Body = wire.Encode(nil, request)
-	}
+	call := m.NewCall(request)
+	call.RequestID = api.NewRequestID()
+	call.FirstTry = time.Now().UnixMilli()
 	caller := api.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), User: me.Username, Host: c.id.Name, OnController: true}
-	message := &pb.CallRequest{Call: wire.Encode(nil, &call), Caller: wire.Encode(nil, &caller)}
+	message := &pb.CallRequest{Call: wire.Encode(nil, call), Caller: wire.Encode(nil, &caller)}
 	var failures []error
 	for _, address := range c.addresses {
 		err := c.send(ctx, address, message, reply)
@@ -121,7 +120,7 @@ func (c *controllerClient) isRejected(ctx context.Context) bool {
 	defer cancel()
 	rejected := false
 	_ = keepTrying(ctx, maxPollBackoff, func() error {
-		err := c.invoke(ctx, api.MethodPing, nil, nil)
+		err := invoke(ctx, c, api.MethodPing, nil, &api.PingReply{})
 		if _, isResponse := errors.AsType[*api.Error](err); err == nil || isResponse {
 			return nil
 		}
@@ -139,7 +138,7 @@ func (c *controllerClient) isRejected(ctx context.Context) bool {
 func (c *controllerClient) activeConfig(ctx context.Context) (*conf.File, error) {
 	var reply api.ConfigReply
 	err := keepTrying(ctx, maxPollBackoff, func() error {
-		if err := c.invoke(ctx, api.MethodConfig, nil, &reply); err != nil {
+		if err := invoke(ctx, c, api.MethodConfig, nil, &reply); err != nil {
 			return classify(err)
 		}
 		if reply.Source == "" {
@@ -156,14 +155,13 @@ func (c *controllerClient) activeConfig(ctx context.Context) (*conf.File, error)
 func (c *controllerClient) createToken(ctx context.Context, request *api.TokenRequest) (*api.TokenReply, error) {
 	request.Verb = "create"
 	reply := new(api.TokenReply)
-	return reply, c.invoke(ctx, api.MethodTokens, request, reply)
+	return reply, invoke(ctx, c, api.MethodTokens, request, reply)
 }
 
 // invokeAgent sends one RPC through the agent at socket, as a command would.
-func invokeAgent(socket, method string, request, reply wire.Message) error {
+func invokeAgent[Request, Reply wire.Message](socket string, m api.Method[Request, Reply], request Request, reply Reply) error {
 	client := api.New(socket)
 	defer client.Close()
 	client.SetTimeout(2 * time.Second)
-	_, err := client.Invoke(method, request, reply)
-	return err
+	return m.Invoke(client, request, reply)
 }

@@ -57,11 +57,11 @@ func (h *Host) joinController(ctx context.Context, m member, s settings, o *Join
 	}
 	var status api.PingReply
 	err = keepTrying(ctx, maxPollBackoff, func() error {
-		if err := client.invoke(ctx, api.MethodControllers, &api.ControllersRequest{Verb: api.VerbActivate, Name: o.Name}, nil); err != nil {
+		if err := invoke(ctx, client, api.MethodControllers, &api.ControllersRequest{Verb: api.VerbActivate, Name: o.Name}, &api.ChangeReply{}); err != nil {
 			return classify(err)
 		}
 		status = api.PingReply{}
-		return client.invoke(ctx, api.MethodPing, nil, &status)
+		return invoke(ctx, client, api.MethodPing, nil, &status)
 	})
 	if err != nil {
 		return h.withLog(fmt.Errorf("controller %s has not caught up: %w; run this command again to keep waiting", o.Name, err), ControllerUnit)
@@ -92,7 +92,7 @@ func (h *Host) enroll(ctx context.Context, client *controllerClient, o *JoinOpti
 		HTTPPort: o.HTTPPort,
 		HasData:  hasData(h.Layout.controllerData(file, o.Name)),
 	}
-	err = keepTrying(ctx, maxPollBackoff, func() error { return classify(client.invoke(ctx, api.MethodControllers, request, nil)) })
+	err = keepTrying(ctx, maxPollBackoff, func() error { return classify(invoke(ctx, client, api.MethodControllers, request, &api.ChangeReply{})) })
 	if err != nil {
 		return nil, err
 	}

@@ -124,7 +124,7 @@ func fetchState(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer client.Close()
-	_, err = client.Do(&api.Call{Method: api.MethodBackup}, func(part []byte) error {
+	_, err = client.Do(api.MethodBackup.NewCall(nil), func(part []byte) error {
 		p := new(api.BackupPart)
 		if err := wire.Decode(part, p); err != nil {
 			return err

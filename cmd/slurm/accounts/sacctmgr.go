@@ -166,7 +166,7 @@ func runClear(in *cli.Invocation, list []string, o *tableOptions) int {
 	c, err := in.Connect()
 	if err == nil {
 		defer c.Close()
-		_, err = c.Invoke(api.MethodResetStats, &api.NameQuery{}, &api.ChangeReply{})
+		err = api.MethodResetStats.Invoke(c, nil, &api.ChangeReply{})
 	}
 	if err != nil {
 		return in.ReportRPCError(in.Name, err)
@@ -338,7 +338,7 @@ func commitChange(in *cli.Invocation, req *api.AccountingChange, o *tableOptions
 // settled reports that there is nothing left to commit.
 func sendChange(in *cli.Invocation, c *api.Client, req *api.AccountingChange, o *tableOptions, show bool) (code int, settled bool) {
 	var reply api.AccountingChangeReply
-	_, err := c.Invoke(api.MethodAccountingChange, req, &reply)
+	err := api.MethodAccountingChange.Invoke(c, req, &reply)
 	var refused *api.Error
 	if errors.As(err, &refused) && refused.Kind != api.ErrUnavailable {
 		fmt.Fprint(in.Stdout, refused.Output)

@@ -82,7 +82,7 @@ func formatTimes(in *cli.Invocation, t *api.Table) error {
 // settings under Slurm's names.
 func showConfiguration(in *cli.Invocation) int {
 	var reply api.ConfigReply
-	if code := in.FetchOrReport("Error with request", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
+	if code := cli.FetchOrReport(in, "Error with request", api.MethodConfig, nil, &reply); code != 0 {
 		return code
 	}
 	fmt.Fprintf(in.Stdout, "Configuration data as of %s\n", cli.FormatISOTime(reply.Now, in.Now()))
@@ -99,7 +99,7 @@ func showConfiguration(in *cli.Invocation) int {
 // responds. There is no separate accounting daemon and no rollup to report on.
 func showStats(in *cli.Invocation) int {
 	var s api.StatsReply
-	if code := in.FetchOrReport("Error with request", api.MethodStats, &api.NameQuery{}, &s); code != 0 {
+	if code := cli.FetchOrReport(in, "Error with request", api.MethodStats, nil, &s); code != 0 {
 		return code
 	}
 	stars := strings.Repeat("*", 67)

@@ -244,7 +244,7 @@ func runReport(in *cli.Invocation, rest []string, o *tableOptions) int {
 		return in.ReportRPCError(in.Name, err)
 	}
 	defer c.Close()
-	if err := cli.Read(c, api.MethodUsage, &api.UsageQuery{From: job.NewTime(from), To: job.NewTime(to), Reserved: spec.title == "Reservation Utilization"}, &r.usage); err != nil {
+	if err := api.MethodUsage.Invoke(c, &api.UsageQuery{From: job.NewTime(from), To: job.NewTime(to), Reserved: spec.title == "Reservation Utilization"}, &r.usage); err != nil {
 		return in.ReportRPCError(in.Name, err)
 	}
 	if !r.selectTRES() {

@@ -41,7 +41,7 @@ func runSizeReport(in *cli.Invocation, r *usageReport, from, to time.Time, o *ta
 		return in.ReportRPCError(in.Name, err)
 	}
 	defer c.Close()
-	if err := cli.Read(c, api.MethodUsage, &api.UsageQuery{From: job.NewTime(from), To: job.NewTime(to), Sizes: true, Filter: filter}, &r.usage); err != nil {
+	if err := api.MethodUsage.Invoke(c, &api.UsageQuery{From: job.NewTime(from), To: job.NewTime(to), Sizes: true, Filter: filter}, &r.usage); err != nil {
 		return in.ReportRPCError(in.Name, err)
 	}
 	groups.collectSizes(r.usage.Sizes)

@@ -56,7 +56,7 @@ func (c *ClusterSelection) Verify(in *Invocation) int {
 		return 0
 	}
 	var reply api.PingReply
-	if code := in.FetchOrReport("slurm_load_ctl_conf", api.MethodPing, &api.NameQuery{}, &reply); code != 0 {
+	if code := FetchOrReport(in, "slurm_load_ctl_conf", api.MethodPing.At(api.ReadLinearizable), nil, &reply); code != 0 {
 		return code
 	}
 	if !c.Check(in, reply.Cluster) {

@@ -241,7 +241,7 @@ func mainSyntax(f opt.Flag) string {
 // ListGRES prints the cluster's GRES types in the syntax of --gres and returns the exit code.
 func (in *Invocation) ListGRES() int {
 	var reply api.ConfigReply
-	if code := in.FetchOrReport("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
+	if code := FetchOrReport(in, "slurm_load_ctl_conf", api.MethodConfig, nil, &reply); code != 0 {
 		return code
 	}
 	for _, p := range reply.Pairs {

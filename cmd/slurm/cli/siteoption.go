@@ -38,7 +38,7 @@ func (in *Invocation) fetchSiteOptions() []api.SiteOption {
 	defer client.Close()
 	client.SetTimeout(siteOptionsTimeout)
 	var reply api.ConfigReply
-	if _, err := client.Invoke(api.MethodConfig, &api.NameQuery{}, &reply); err != nil {
+	if err := api.MethodConfig.Invoke(client, nil, &reply); err != nil {
 		return nil
 	}
 	return reply.Options

@@ -28,7 +28,7 @@ func (in *Invocation) QueryTable(q *api.TableQuery) (t *api.Table, ok bool, code
 	}
 	defer c.Close()
 	t = &api.Table{}
-	if err := Read(c, api.MethodAccountingList, q, t); err != nil {
+	if err := api.MethodAccountingList.Invoke(c, q, t); err != nil {
 		return nil, false, in.ReportRPCError(in.Name, err)
 	}
 	return t, true, 0

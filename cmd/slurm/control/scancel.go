@@ -97,7 +97,7 @@ func Scancel(in *cli.Invocation) int {
 		}
 	}
 	var reply api.CancelReply
-	if _, err := client.Invoke(api.MethodCancel, &o.request, &reply); err != nil {
+	if err := api.MethodCancel.Invoke(client, &o.request, &reply); err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
@@ -332,7 +332,7 @@ func confirmJobs(in *cli.Invocation, client *api.Client, o *scancelOptions) (cod
 	list := *r
 	list.List = true
 	var reply api.CancelReply
-	if _, err := client.Invoke(api.MethodCancel, &list, &reply); err != nil {
+	if err := api.MethodCancel.Invoke(client, &list, &reply); err != nil {
 		return 0, err
 	}
 	answers := bufio.NewReader(in.Stdin)

@@ -37,7 +37,7 @@ func fetchNodeSteps(in *cli.Invocation, node string) ([]api.NodeStep, error) {
 		}
 	}
 	var reply api.NodeStepsReply
-	err := in.Fetch(api.MethodNodeSteps, &api.NodeStepsRequest{Node: node}, &reply)
+	err := cli.Fetch(in, api.MethodNodeSteps, &api.NodeStepsRequest{Node: node}, &reply)
 	return reply.Steps, err
 }
 
@@ -51,7 +51,7 @@ func stepsToList(in *cli.Invocation, args []string) ([]api.NodeStep, error) {
 	}
 	q := &api.JobQuery{Fields: api.JobSteps | api.JobAllocated | api.JobRequest | api.JobEnding, States: 1<<job.Running | 1<<job.Suspended}
 	var list api.JobList
-	if err := in.Fetch(api.MethodJobs, q, &list); err != nil {
+	if err := cli.Fetch(in, api.MethodJobs, q, &list); err != nil {
 		return nil, err
 	}
 	for i := range list.Jobs {
@@ -96,7 +96,7 @@ func showSlurmd(in *cli.Invocation, _ *ScontrolOptions, _ string) int {
 	}
 	var list api.NodeList
 	if err == nil {
-		err = in.Fetch(api.MethodNodes, &api.NodeQuery{Names: []string{node}}, &list)
+		err = cli.Fetch(in, api.MethodNodes, &api.NodeQuery{Names: []string{node}}, &list)
 	}
 	if err != nil || len(list.Nodes) == 0 {
 		fmt.Fprintf(in.Stderr, "slurm_load_slurmd_status:%s\n", cli.ErrorText(err))
@@ -317,7 +317,7 @@ func scontrolTakeover(in *cli.Invocation, _ *ScontrolOptions, args []string) int
 	}
 	requested := index
 	var reply api.PingReply
-	if code := in.FetchOrReport("slurm_takeover", api.MethodPing, &api.NameQuery{}, &reply); code != 0 {
+	if code := cli.FetchOrReport(in, "slurm_takeover", api.MethodPing.At(api.ReadLinearizable), nil, &reply); code != 0 {
 		return code
 	}
 	for _, c := range reply.Controllers {

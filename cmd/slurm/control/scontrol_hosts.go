@@ -88,7 +88,7 @@ func showAliases(in *cli.Invocation, host string) int {
 		host, _ = os.Hostname()
 	}
 	var list api.NodeList
-	if code := in.FetchOrReport("slurm_load_node", api.MethodNodes, &api.NodeQuery{}, &list); code != 0 {
+	if code := cli.FetchOrReport(in, "slurm_load_node", api.MethodNodes, &api.NodeQuery{}, &list); code != 0 {
 		return code
 	}
 	var names []string
@@ -109,7 +109,7 @@ func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, args []string) in
 		return 1
 	}
 	var list api.NodeList
-	if code := in.FetchOrReport("slurm_load_node", api.MethodNodes, &api.NodeQuery{}, &list); code != 0 {
+	if code := cli.FetchOrReport(in, "slurm_load_node", api.MethodNodes, &api.NodeQuery{}, &list); code != 0 {
 		return code
 	}
 	code := 0

@@ -11,6 +11,7 @@ import (
 	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/steps"
+	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -94,7 +95,7 @@ func resolveJobID(in *cli.Invocation, id job.ID, sluid uint64) (job.ID, error) {
 		return id, nil
 	}
 	var list api.JobList
-	err := in.Fetch(api.MethodJobs, &api.JobQuery{Jobs: []api.JobRef{{SLUID: sluid}}, AnyState: true}, &list)
+	err := cli.Fetch(in, api.MethodJobs, &api.JobQuery{Jobs: []api.JobRef{{SLUID: sluid}}, AnyState: true}, &list)
 	var refused *api.Error
 	if errors.As(err, &refused) && refused.Text == slurm.TextNoSuchJob {
 		return 0, nil
@@ -117,19 +118,19 @@ func reportInvalidJobs(in *cli.Invocation, o *ScontrolOptions, names []string) i
 
 // sendChange sends an RPC that changes state and returns the exit code. It prints an error if the
 // RPC fails as a whole; failures of single targets are in reply.
-func sendChange(in *cli.Invocation, o *ScontrolOptions, method string, request message, reply message) int {
-	return sendChangeWithPrefix(in, "", method, request, reply)
+func sendChange[Request, Reply wire.Message](in *cli.Invocation, o *ScontrolOptions, m api.Method[Request, Reply], request Request, reply Reply) int {
+	return sendChangeWithPrefix(in, "", m, request, reply)
 }
 
 // sendChangeWithPrefix is like sendChange but prints prefix before an error from the controller.
-func sendChangeWithPrefix(in *cli.Invocation, prefix, method string, request message, reply message) int {
+func sendChangeWithPrefix[Request, Reply wire.Message](in *cli.Invocation, prefix string, m api.Method[Request, Reply], request Request, reply Reply) int {
 	client, err := in.Connect()
 	if err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
 	defer client.Close()
-	if _, err := client.Invoke(method, request, reply); err != nil {
+	if err := m.Invoke(client, request, reply); err != nil {
 		var e *api.Error
 		if !errors.As(err, &e) {
 			in.Errorf("%v", err)
@@ -197,7 +198,7 @@ func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, args []string) int 
 	}
 	defer client.Close()
 	var found api.WaitReply
-	if _, err := client.Invoke(api.MethodWaitJob, &api.WaitRequest{Job: name.ID, Start: true}, &found); err != nil {
+	if err := api.MethodWaitJob.Invoke(client, &api.WaitRequest{Job: name.ID, Start: true}, &found); err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
@@ -234,7 +235,7 @@ func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 		return in.ReportRPCError("slurm_job_batch_script", err)
 	}
 	defer client.Close()
-	if err := cli.Read(client, api.MethodScript, &api.ScriptRequest{Job: refs[0]}, &reply); err != nil {
+	if err := api.MethodScript.Invoke(client, &api.ScriptRequest{Job: refs[0]}, &reply); err != nil {
 		fmt.Fprintf(in.Stderr, "job script retrieval failed: %s\n", cli.ErrorText(err))
 		return 0 // as in Slurm
 	}

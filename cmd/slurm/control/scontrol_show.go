@@ -134,7 +134,7 @@ func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		q.Jobs = append(q.Jobs, refs...)
 	}
 	var list api.JobList
-	if err := in.Fetch(api.MethodJobs, q, &list); err != nil {
+	if err := cli.Fetch(in, api.MethodJobs, q, &list); err != nil {
 		if o.quiet {
 			return 1
 		}
@@ -171,7 +171,7 @@ func showNodes(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		}
 	}
 	var list api.NodeList
-	if code := in.FetchOrReport("slurm_load_node", api.MethodNodes, &api.NodeQuery{Names: names, WithUsage: true}, &list); code != 0 {
+	if code := cli.FetchOrReport(in, "slurm_load_node", api.MethodNodes, &api.NodeQuery{Names: names, WithUsage: true}, &list); code != 0 {
 		return code
 	}
 	if o.json || o.yaml {
@@ -214,7 +214,7 @@ func reportNotFound(in *cli.Invocation, kind string, names []string, found map[s
 // showPartitions implements "scontrol show partition".
 func showPartitions(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	var list api.PartitionList
-	if code := in.FetchOrReport("slurm_load_partitions", api.MethodPartitions, &api.PartitionQuery{Names: cli.SplitList(id)}, &list); code != 0 {
+	if code := cli.FetchOrReport(in, "slurm_load_partitions", api.MethodPartitions, &api.PartitionQuery{Names: cli.SplitList(id)}, &list); code != 0 {
 		return code
 	}
 	x := in.FormatContext(job.NewTime(in.Now()), list.Cluster, false)
@@ -237,7 +237,7 @@ func showPartitions(in *cli.Invocation, o *ScontrolOptions, id string) int {
 // showReservations implements "scontrol show reservation".
 func showReservations(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	var list api.ReservationList
-	if code := in.FetchOrReport("slurm_load_reservations", api.MethodReservations, &api.NameQuery{Names: cli.SplitList(id)}, &list); code != 0 {
+	if code := cli.FetchOrReport(in, "slurm_load_reservations", api.MethodReservations, &api.NameQuery{Names: cli.SplitList(id)}, &list); code != 0 {
 		return code
 	}
 	if o.json || o.yaml {
@@ -259,7 +259,7 @@ func showReservations(in *cli.Invocation, o *ScontrolOptions, id string) int {
 // showLicenses implements "scontrol show licenses".
 func showLicenses(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	var list api.LicenseList
-	if code := in.FetchOrReport("slurm_load_licenses", api.MethodLicenses, &api.NameQuery{Names: cli.SplitList(id)}, &list); code != 0 {
+	if code := cli.FetchOrReport(in, "slurm_load_licenses", api.MethodLicenses, &api.NameQuery{Names: cli.SplitList(id)}, &list); code != 0 {
 		return code
 	}
 	if o.json || o.yaml {
@@ -285,7 +285,7 @@ func showLicenses(in *cli.Invocation, o *ScontrolOptions, id string) int {
 // showConfig implements "scontrol show config".
 func showConfig(in *cli.Invocation, o *ScontrolOptions) int {
 	var reply api.ConfigReply
-	if code := in.FetchOrReport("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
+	if code := cli.FetchOrReport(in, "slurm_load_ctl_conf", api.MethodConfig, nil, &reply); code != 0 {
 		return code
 	}
 	for i := range reply.Pairs {
@@ -316,7 +316,7 @@ func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		named = refs[0].HasStep
 	}
 	var list api.JobList
-	if err := in.Fetch(api.MethodJobs, q, &list); err != nil {
+	if err := cli.Fetch(in, api.MethodJobs, q, &list); err != nil {
 		in.Errorf("scontrol_print_step: slurm_get_job_steps(%s) failed: %s", id, cli.ErrorText(err))
 		return 1
 	}
@@ -362,7 +362,7 @@ func ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	c, err := in.Connect()
 	if err == nil {
 		defer c.Close()
-		_, err = c.Invoke(api.MethodPing, &api.NameQuery{}, &reply)
+		err = api.MethodPing.Invoke(c, nil, &reply)
 	}
 	if service == accountingService {
 		for i, ctl := range reply.Controllers {
@@ -404,7 +404,7 @@ func ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 // showCompleting lists the jobs in state COMPLETING.
 func showCompleting(in *cli.Invocation) int {
 	var list api.JobList
-	if code := in.FetchOrReport("slurm_load_jobs", api.MethodJobs, &api.JobQuery{Flags: job.Completing}, &list); code != 0 {
+	if code := cli.FetchOrReport(in, "slurm_load_jobs", api.MethodJobs, &api.JobQuery{Flags: job.Completing}, &list); code != 0 {
 		return code
 	}
 	x := in.FormatContext(list.Now, list.Cluster, false)

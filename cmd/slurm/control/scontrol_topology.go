@@ -76,7 +76,7 @@ func showTopology(in *cli.Invocation, args []string) int {
 		return 1
 	}
 	var list api.PartitionList
-	if code := in.FetchOrReport("slurm_load_topo", api.MethodPartitions, &api.PartitionQuery{Topology: true}, &list); code != 0 || len(list.Topology) == 0 {
+	if code := cli.FetchOrReport(in, "slurm_load_topo", api.MethodPartitions, &api.PartitionQuery{Topology: true}, &list); code != 0 || len(list.Topology) == 0 {
 		return code
 	}
 	if filter.topology == "" {

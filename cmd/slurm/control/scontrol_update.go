@@ -9,11 +9,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
-	"muster/internal/wire"
 )
-
-// message is the body of an RPC request or response.
-type message = wire.Message
 
 // findUpdateEntity returns the kind of object that an update changes, taken from the first field
 // that identifies one. It returns 0 if there is none.
@@ -34,7 +30,7 @@ func findUpdateEntity(pairs []api.Pair) slurm.Entity {
 }
 
 // updateMethod returns the RPC method that changes objects of kind e.
-func updateMethod(e slurm.Entity) string {
+func updateMethod(e slurm.Entity) api.UpdateMethod {
 	switch e {
 	case slurm.UpdateNode:
 		return api.MethodUpdateNode

@@ -71,7 +71,7 @@ func Sdiag(in *cli.Invocation) int {
 		return resetStats(in)
 	}
 	var s api.StatsReply
-	if code := in.FetchOrReport("slurm_get_statistics", api.MethodStats, &api.NameQuery{}, &s); code != 0 {
+	if code := cli.FetchOrReport(in, "slurm_get_statistics", api.MethodStats, nil, &s); code != 0 {
 		return code
 	}
 	if structured {
@@ -83,7 +83,7 @@ func Sdiag(in *cli.Invocation) int {
 
 // resetStats implements --reset.
 func resetStats(in *cli.Invocation) int {
-	if code := sendChangeWithPrefix(in, "slurm_reset_statistics: ", api.MethodResetStats, &api.NameQuery{}, &api.ChangeReply{}); code != 0 {
+	if code := sendChangeWithPrefix(in, "slurm_reset_statistics: ", api.MethodResetStats, nil, &api.ChangeReply{}); code != 0 {
 		return 255 // as in Slurm
 	}
 	fmt.Fprintln(in.Stdout, "Reset scheduling statistics")

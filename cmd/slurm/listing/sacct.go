@@ -477,7 +477,7 @@ func (o *sacctOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
 		return nil, code
 	}
 	list := &api.JobList{}
-	if err := cli.ReadAt(c, o.readLevel(), api.MethodAccounting, &o.query, list); err != nil {
+	if err := fetchJobs(c, o.readLevel(), &o.query, list); err != nil {
 		return nil, in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	if !o.clusters.Check(in, list.Cluster) {
@@ -532,4 +532,14 @@ func (o *sacctOptions) selectsStep(r *api.JobRecord, step job.StepID) bool {
 		}
 	}
 	return false
+}
+
+// fetchJobs reads the jobs that q selects into list, which it allocates only once.
+func fetchJobs(c *api.Client, level api.ReadLevel, q *api.AcctQuery, list *api.JobList) error {
+	chunks, _, err := c.ReadAll(api.MethodAccounting.At(level).NewCall(q))
+	if err != nil {
+		return err
+	}
+	list.Grow(len(chunks), q.Filter.Fields)
+	return api.MethodAccounting.DecodeReply(list, chunks...)
 }

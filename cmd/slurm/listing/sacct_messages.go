@@ -179,7 +179,7 @@ func (o *sacctOptions) printScripts(in *cli.Invocation) int {
 			fmt.Fprintf(in.Stdout, "%s\n%s\n", title, strings.Repeat("-", 80))
 		}
 		var reply api.ScriptReply
-		_, err := c.Invoke(api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: r.ID}, Environment: o.envVars}, &reply)
+		err := api.MethodScript.Invoke(c, &api.ScriptRequest{Job: api.JobRef{ID: r.ID}, Environment: o.envVars}, &reply)
 		switch {
 		case err != nil:
 			fmt.Fprintln(in.Stdout, "NONE")

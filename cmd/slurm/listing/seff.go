@@ -50,7 +50,7 @@ func Seff(in *cli.Invocation) int {
 	defer c.Close()
 	query := &api.AcctQuery{Filter: api.JobQuery{Fields: api.JobAll &^ api.JobPlanned, Jobs: refs}}
 	var list api.JobList
-	if err := cli.Read(c, api.MethodAccounting, query, &list); err != nil {
+	if err := api.MethodAccounting.Invoke(c, query, &list); err != nil {
 		return in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	for i := len(list.Jobs) - 1; i >= 0; i-- { // the latest attempt is last in the list
@@ -74,7 +74,7 @@ func printETTR(in *cli.Invocation, c *api.Client, r *api.JobRecord) int {
 		query.Job = api.JobRef{ID: r.Array.JobID, Task: r.Array.Task, HasTask: true}
 	}
 	var list api.IncidentList
-	if err := cli.Read(c, api.MethodIncidents, query, &list); err != nil {
+	if err := api.MethodIncidents.Invoke(c, query, &list); err != nil {
 		return in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	for i := range list.Jobs {

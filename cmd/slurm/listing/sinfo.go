@@ -259,7 +259,7 @@ func (o *sinfoOptions) list(in *cli.Invocation) int {
 	}
 	defer c.Close()
 	var list api.NodeList
-	if err := cli.ReadAt(c, o.readLevel(in), api.MethodNodes, &api.NodeQuery{WithUsage: true, WithFrag: o.showsGRESFrag(in)}, &list); err != nil {
+	if err := api.MethodNodes.At(o.readLevel(in)).Invoke(c, &api.NodeQuery{WithUsage: true, WithFrag: o.showsGRESFrag(in)}, &list); err != nil {
 		return in.ReportRPCError("slurm_load_partitions", err)
 	}
 	if !o.clusters.Check(in, list.Cluster) {
@@ -399,7 +399,7 @@ func (o *sinfoOptions) listReservations(in *cli.Invocation) int {
 	}
 	defer c.Close()
 	var list api.ReservationList
-	if err := cli.Read(c, api.MethodReservations, &api.NameQuery{}, &list); err != nil {
+	if err := api.MethodReservations.Invoke(c, &api.NameQuery{}, &list); err != nil {
 		return in.ReportRPCError("slurm_load_reservations", err)
 	}
 	if len(list.Reservations) == 0 {

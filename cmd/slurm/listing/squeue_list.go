@@ -128,7 +128,7 @@ func (o *squeueOptions) fetchChunks(in *cli.Invocation) ([][]byte, int) {
 		return nil, in.ReportRPCError("slurm_load_jobs", err)
 	}
 	defer c.Close()
-	chunks, err := cli.ReadChunks(c, api.MethodJobs, &o.query)
+	chunks, _, err := c.ReadAll(api.MethodJobs.NewCall(&o.query))
 	var refused *api.Error
 	isRefusal := errors.As(err, &refused)
 	switch {

@@ -116,7 +116,7 @@ func printStepUsage(in *cli.Invocation, table *format.AcctTable, o *sstatOptions
 		q.Jobs = append(q.Jobs, refs...)
 	}
 	var list api.JobList
-	err := in.Fetch(api.MethodJobs, q, &list)
+	err := cli.Fetch(in, api.MethodJobs, q, &list)
 	var refused *api.Error
 	if err != nil && !(errors.As(err, &refused) && refused.Text == slurm.TextNoSuchJob) {
 		return in.ReportRPCError("slurm_job_step_stat", err)
@@ -178,7 +178,7 @@ func fetchStepUsage(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.
 	defer client.Close()
 	start := &api.StepStart{Programs: []api.Program{{Args: []string{"sstat"}}}, Stat: true}
 	request := &api.StepRequest{Job: r.ID, Attach: true, Step: s.ID}
-	if _, err := client.Invoke(api.MethodStep, request, &start.StepReply); err != nil {
+	if err := api.MethodStep.Invoke(client, request, &start.StepReply); err != nil {
 		return nil // the step has just ended or belongs to another user
 	}
 	var g api.Grant

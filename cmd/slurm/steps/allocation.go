@@ -17,7 +17,6 @@ import (
 	"muster/api/slurm/format"
 	"muster/cmd/slurm/submit"
 	"muster/internal/hostlist"
-	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -43,7 +42,7 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 		return nil, 1
 	}
 	var reply api.SubmitReply
-	if _, err := c.Client.Invoke(api.MethodAllocate, request, &reply); err != nil {
+	if err := api.MethodAllocate.Invoke(c.Client, request, &reply); err != nil {
 		return nil, c.reportAllocationError(err)
 	}
 	if len(reply.Jobs) == 0 {
@@ -98,7 +97,7 @@ func (c *StepCommand) runTestOnly() int {
 		single := *request
 		single.Jobs = request.Jobs[i : i+1]
 		var reply api.SubmitReply
-		if _, err := c.Client.Invoke(api.MethodSubmit, &single, &reply); err != nil {
+		if err := api.MethodSubmit.Invoke(c.Client, &single, &reply); err != nil {
 			return s.ReportRejection(err, true)
 		}
 		if !c.opts.Client.Quiet {
@@ -131,7 +130,7 @@ func (c *StepCommand) testPendingJob() int {
 	}
 	request := &api.SubmitRequest{TestOnly: true, Script: []byte("#!/bin/sh\n"), Jobs: []api.SubmitJob{{Request: *r.Request}}}
 	var reply api.SubmitReply
-	if _, err := c.Client.Invoke(api.MethodSubmit, request, &reply); err != nil {
+	if err := api.MethodSubmit.Invoke(c.Client, request, &reply); err != nil {
 		return s.ReportRejection(err, true)
 	}
 	// Prefer the job's own planned start: the test copy would queue behind it.
@@ -237,7 +236,7 @@ func (c *StepCommand) waitForStart(id job.ID) (int, bool) {
 	client := c.Client
 	go func() {
 		var result readyResult
-		_, result.err = client.Invoke(api.MethodReady, &api.ReadyRequest{Job: id}, &result.reply)
+		result.err = api.MethodReady.Invoke(client, &api.ReadyRequest{Job: id}, &result.reply)
 		done <- result
 	}()
 	signals := make(chan os.Signal, 4)
@@ -337,7 +336,7 @@ func (c *StepCommand) revoke(id job.ID) {
 	}
 	defer client.Close()
 	var reply api.ChangeReply
-	if _, err := client.Invoke(api.MethodComplete, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &reply); err != nil && !isAlreadyEnded(err) {
+	if err := api.MethodComplete.Invoke(client, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &reply); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to end job %d: %v", id, err)
 	}
 }
@@ -361,16 +360,9 @@ func (c *StepCommand) LookupAllocationByRef(ref api.JobRef) (*api.JobRecord, err
 // lookupJob returns the record of a job in any state.
 func (c *StepCommand) lookupJob(ref api.JobRef) (*api.JobRecord, error) {
 	q := &api.JobQuery{Jobs: []api.JobRef{ref}, Fields: api.JobRequest | api.JobAllocated | api.JobPlanned, AnyState: true}
-	call := api.Call{Method: api.MethodJobs, Body: wire.Encode(nil, q), Read: api.ReadLinearizable}
-	chunks, _, err := c.Client.ReadAll(&call)
-	if err != nil {
-		return nil, err
-	}
 	var list api.JobList
-	for _, b := range chunks {
-		if err := wire.Decode(b, &list); err != nil {
-			return nil, err
-		}
+	if err := api.MethodJobs.Invoke(c.Client, q, &list); err != nil {
+		return nil, err
 	}
 	resolvedByController := ref.HasHet || ref.HasTask || ref.SLUID != 0
 	for i := range list.Jobs {

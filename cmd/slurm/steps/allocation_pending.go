@@ -7,7 +7,6 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
-	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -23,15 +22,9 @@ func (c *StepCommand) fetchPendingJob(id job.ID) *api.JobRecord {
 	}
 	defer client.Close()
 	q := &api.JobQuery{Jobs: []api.JobRef{{ID: id}}, AnyState: true}
-	chunks, _, err := client.ReadAll(&api.Call{Method: api.MethodJobs, Body: wire.Encode(nil, q), Read: api.ReadLinearizable})
-	if err != nil {
-		return nil
-	}
 	var list api.JobList
-	for _, b := range chunks {
-		if wire.Decode(b, &list) != nil {
-			return nil
-		}
+	if api.MethodJobs.Invoke(client, q, &list) != nil {
+		return nil
 	}
 	at := slices.IndexFunc(list.Jobs, func(r api.JobRecord) bool { return r.ID == id })
 	if at < 0 {

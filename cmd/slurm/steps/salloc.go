@@ -181,10 +181,10 @@ func (c *StepCommand) watchAllocation(id job.ID, p *os.Process, revoked, release
 		}
 		return nil
 	}
-	body := wire.Encode(nil, &api.WaitRequest{Job: id, Notices: true})
-	_, err := c.Client.Do(&api.Call{Method: api.MethodWaitJob, Body: body}, notices)
+	request := &api.WaitRequest{Job: id, Notices: true}
+	_, err := c.Client.Do(api.MethodWaitJob.NewCall(request), notices)
 	for errors.Is(err, api.ErrInterrupted) { // the stream broke after a notice; the client has already backed off
-		_, err = c.Client.Do(&api.Call{Method: api.MethodWaitJob, Body: body}, notices)
+		_, err = c.Client.Do(api.MethodWaitJob.NewCall(request), notices)
 	}
 	if err != nil {
 		return // the connection is closed once the command has exited
@@ -215,7 +215,7 @@ func (c *StepCommand) relinquish(id job.ID, code uint32, sig uint8) {
 	}
 	defer client.Close()
 	var reply api.ChangeReply
-	if _, err := client.Invoke(api.MethodComplete, &api.CompleteRequest{Job: id, ExitCode: code, Signal: sig}, &reply); err != nil && !isAlreadyEnded(err) {
+	if err := api.MethodComplete.Invoke(client, &api.CompleteRequest{Job: id, ExitCode: code, Signal: sig}, &reply); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to clean up job allocation %d: %v", id, err)
 	}
 }

@@ -197,7 +197,7 @@ func (s *stepRunner) requestAttach(ref *api.JobRef) error {
 		}
 		request.Job = r.ID
 	}
-	_, err := s.cmd.Client.Invoke(api.MethodStep, request, &s.start.StepReply)
+	err := api.MethodStep.Invoke(s.cmd.Client, request, &s.start.StepReply)
 	return err
 }
 

@@ -235,7 +235,7 @@ func (b *sbcastCommand) componentTargets(ids []job.ID) (targets []*api.StepReque
 func (c *StepCommand) stepNodes(id job.ID, step job.StepID) (names []string, err error) {
 	var reply api.StepReply
 	var grant api.Grant
-	if _, err = c.Client.Invoke(api.MethodStep, &api.StepRequest{Job: id, Attach: true, Step: step}, &reply); err == nil {
+	if err = api.MethodStep.Invoke(c.Client, &api.StepRequest{Job: id, Attach: true, Step: step}, &reply); err == nil {
 		err = wire.Decode(reply.Grant, &grant)
 	}
 	if err != nil {
@@ -257,7 +257,7 @@ func (c *StepCommand) runHidden(request *api.StepRequest) int {
 	}
 	defer c.Client.Close()
 	s := &stepRunner{cmd: c, start: &api.StepStart{Programs: []api.Program{{Args: c.args}}}, grant: &api.Grant{}, mayHaveSuccessor: true}
-	if _, err := c.Client.Invoke(api.MethodStep, request, &s.start.StepReply); err != nil {
+	if err := api.MethodStep.Invoke(c.Client, request, &s.start.StepReply); err != nil {
 		text := strings.TrimSpace(err.Error())
 		if text == slurm.TextDenied {
 			text = slurm.TextInvalidUser // Slurm's message in this case

@@ -395,7 +395,7 @@ func (c *StepCommand) allocateAndRun() int {
 	request := api.CompleteRequest{Job: a.ID}
 	request.ExitCode, request.Signal = c.app.jobResult(code)
 	var done api.ChangeReply
-	if _, err := holder.Invoke(api.MethodComplete, &request, &done); err != nil && !isAlreadyEnded(err) {
+	if err := api.MethodComplete.Invoke(holder, &request, &done); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to end job %d: %v", a.ID, err)
 	}
 	return code
@@ -566,7 +566,7 @@ const stepWaitWarningDelay = 2 * time.Minute
 func (s *stepRunner) requestStep(request *api.StepRequest) error {
 	mayWait := !request.Immediate || s.cmd.opts.Step.Immediate > 1
 	request.Immediate = true
-	_, err := s.cmd.Client.Invoke(api.MethodStep, request, &s.start.StepReply)
+	err := api.MethodStep.Invoke(s.cmd.Client, request, &s.start.StepReply)
 	var busy *api.Error
 	nodesBusy := errors.As(err, &busy) && busy.Kind == api.ErrState && busy.Text == slurm.TextNodesBusy
 	if !mayWait || !nodesBusy {
@@ -601,7 +601,7 @@ func (s *stepRunner) waitForResources(request *api.StepRequest, busy error) erro
 	done := make(chan error, 1)
 	client := s.cmd.Client
 	go func() {
-		_, err := client.Invoke(api.MethodStep, request, &s.start.StepReply)
+		err := api.MethodStep.Invoke(client, request, &s.start.StepReply)
 		done <- err
 	}()
 	select {

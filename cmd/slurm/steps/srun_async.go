@@ -76,7 +76,7 @@ func (c *StepCommand) isAsyncChild() bool { return c.opts.Step.Async && c.In.Env
 // and the parent srun gets its ID and exits before the wait begins.
 func (s *stepRunner) queueStep(request *api.StepRequest) error {
 	request.Queue = true
-	if _, err := s.cmd.Client.Invoke(api.MethodStep, request, &s.start.StepReply); err != nil {
+	if err := api.MethodStep.Invoke(s.cmd.Client, request, &s.start.StepReply); err != nil {
 		return err
 	}
 	var grant api.Grant
@@ -90,7 +90,7 @@ func (s *stepRunner) queueStep(request *api.StepRequest) error {
 	request.Dequeue = true
 	request.Step = grant.Step
 	s.start.StepReply = api.StepReply{}
-	_, err := s.cmd.Client.Invoke(api.MethodStep, request, &s.start.StepReply)
+	err := api.MethodStep.Invoke(s.cmd.Client, request, &s.start.StepReply)
 	return err
 }
 

@@ -97,7 +97,7 @@ func (s *stepRunner) requestRestart(request *api.StepRequest) error {
 		used := job.Minutes(restarts.elapsed / time.Minute)
 		request.Limit -= min(used, request.Limit-1)
 	}
-	_, err := s.cmd.Client.Invoke(api.MethodStep, request, &s.start.StepReply)
+	err := api.MethodStep.Invoke(s.cmd.Client, request, &s.start.StepReply)
 	return err
 }
 
@@ -217,6 +217,6 @@ func (d *diagnoser) diagnose(age time.Duration) diagnosisResult {
 		Job: g.Job, Attempt: g.Attempt, Step: g.Step, Generation: g.JobInfo.Generation, AgeMS: uint32(min(age, time.Hour).Milliseconds()),
 	}
 	var reply api.DiagnoseStepReply
-	_, err = client.Invoke(api.MethodDiagnoseStep, request, &reply)
+	err = api.MethodDiagnoseStep.Invoke(client, request, &reply)
 	return diagnosisResult{reply.FailedNodes, err}
 }

@@ -88,7 +88,7 @@ func Swait(in *cli.Invocation) int {
 func waitForSteps(in *cli.Invocation, client *api.Client, id job.ID, timeout time.Duration) int {
 	done := make(chan error, 1)
 	go func() { // on timeout, this ends when the process exits
-		_, err := client.Invoke(api.MethodWaitJob, &api.WaitRequest{Job: id, Steps: true}, &api.WaitReply{})
+		err := api.MethodWaitJob.Invoke(client, &api.WaitRequest{Job: id, Steps: true}, &api.WaitReply{})
 		done <- err
 	}()
 	var expired <-chan time.Time
@@ -121,7 +121,7 @@ func lookupRunningJob(client *api.Client, name string) (job.ID, error) {
 		return 0, fmt.Errorf("%s: give a single array task", name)
 	}
 	var list api.JobList
-	if err := cli.Read(client, api.MethodJobs, &api.JobQuery{Jobs: refs, AnyState: true}, &list); err != nil {
+	if err := api.MethodJobs.Invoke(client, &api.JobQuery{Jobs: refs, AnyState: true}, &list); err != nil {
 		return 0, fmt.Errorf("cannot load JobId=%s: %w", name, err)
 	}
 	switch {

@@ -290,7 +290,7 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 		return 1
 	}
 	var reply api.SubmitReply
-	if _, err := client.Invoke(api.MethodSubmit, request, &reply); err != nil {
+	if err := api.MethodSubmit.Invoke(client, request, &reply); err != nil {
 		return s.ReportRejection(err, request.TestOnly)
 	}
 	if !quiet {
@@ -348,7 +348,7 @@ func (s *Submission) testComponents(client *api.Client, request *api.SubmitReque
 		single := *request
 		single.Jobs = request.Jobs[i : i+1]
 		var reply api.SubmitReply
-		if _, err := client.Invoke(api.MethodSubmit, &single, &reply); err != nil {
+		if err := api.MethodSubmit.Invoke(client, &single, &reply); err != nil {
 			return s.ReportRejection(err, true)
 		}
 		s.PrintMessages(&reply)
@@ -423,7 +423,7 @@ func (s *Submission) ReportRejection(err error, testOnly bool) int {
 // one was killed by a signal.
 func waitForJob(in *cli.Invocation, client *api.Client, id job.ID) int {
 	var reply api.WaitReply
-	if _, err := client.Invoke(api.MethodWaitJob, &api.WaitRequest{Job: id}, &reply); err != nil {
+	if err := api.MethodWaitJob.Invoke(client, &api.WaitRequest{Job: id}, &reply); err != nil {
 		in.Errorf("Currently unable to load job state information: %v", err)
 		return 1
 	}

@@ -160,7 +160,7 @@ type crontabCommand struct {
 // fetch returns the user's crontab ("" if there is none) and an exit code.
 func (c *crontabCommand) fetch() (string, int) {
 	var reply api.CrontabReply
-	code := c.in.FetchOrReport("slurm_request_crontab", api.MethodCrontab, &api.NameQuery{}, &reply)
+	code := cli.FetchOrReport(c.in, "slurm_request_crontab", api.MethodCrontab, nil, &reply)
 	return reply.Text, code
 }
 
@@ -397,7 +397,7 @@ func (c *crontabCommand) callSetCrontab(r *api.CrontabRequest, reply *api.Cronta
 		return 1
 	}
 	defer client.Close()
-	if _, err := client.Invoke(api.MethodSetCrontab, r, reply); err != nil {
+	if err := api.MethodSetCrontab.Invoke(client, r, reply); err != nil {
 		c.in.Errorf("%s", cli.ErrorText(err))
 		return 1
 	}

@@ -23,7 +23,7 @@ import (
 
 // Methods returns the RPC that changes accounts, users, QOS and the records of finished jobs.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodAccountingChange, LeaderOnly: true, ClusterWide: true, AllowsTokens: true, Handle: handleChange}}
+	return []service.Method{service.Unary(api.MethodAccountingChange, handleChange)}
 }
 
 // maxConflictRetries is how many times a request is attempted if concurrent updates keep
@@ -33,54 +33,50 @@ const maxConflictRetries = 16
 // handleChange handles book.change: sacctmgr add, modify, delete and load. It uses optimistic
 // concurrency: the changes are computed from the current registry, and recomputed if the state
 // machine reports that the registry has changed since.
-func handleChange(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.AccountingChange
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
-	if err := checkPairs(&req); err != nil {
-		return err
+func handleChange(ctx context.Context, core service.Core, r *service.Request, req *api.AccountingChange) (*api.AccountingChangeReply, error) {
+	if err := checkPairs(req); err != nil {
+		return nil, err
 	}
 	if req.Verb+" "+req.Entity == "modify job" {
-		return modifyJobs(ctx, core, r, &req)
+		return modifyJobs(ctx, core, r, req)
 	}
-	if err := checkOperators(&req); err != nil {
-		return err
+	if err := checkOperators(req); err != nil {
+		return nil, err
 	}
 	accumulateLists(req.Set)
 	for range maxConflictRetries {
 		snap := core.Snapshot()
-		tx := &transaction{registry: snap.Registry(), cluster: snap.Cluster().Name, req: &req, isOperator: r.IsOperator(snap)}
+		tx := &transaction{registry: snap.Registry(), cluster: snap.Cluster().Name, req: req, isOperator: r.IsOperator(snap)}
 		if err := tx.checkRequestSize(r.Body); err != nil {
-			return err
+			return nil, err
 		}
 		selfOnly, err := tx.precheckAccess(snap, r)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if selfOnly && tx.ignoreOwnLimits(r.Caller.User) {
-			return r.Reply(&api.AccountingChangeReply{Text: tx.output.String(), NothingChanged: true})
+			return &api.AccountingChangeReply{Text: tx.output.String(), NothingChanged: true}, nil
 		}
 		if err := tx.build(); err != nil {
-			return err
+			return nil, err
 		}
 		tx.registry = snap.Registry() // load replaces tx.registry with one that has the file's QOS
 		if err := tx.validate(snap, r); err != nil {
-			return err
+			return nil, err
 		}
 		tx.warnUnenforcedLimits(snap)
 		reply := &api.AccountingChangeReply{Text: tx.output.String(), NothingChanged: len(tx.changes) == 0 && !tx.noopOK, UpToDate: len(tx.changes) == 0 && tx.noopOK}
 		reply.Warning = strings.Join(tx.warnings, "\n")
 		if len(tx.changes) == 0 || !req.Commit {
-			return r.Reply(reply)
+			return reply, nil
 		}
 		if done, err := tx.commit(ctx, core, r); err != nil {
-			return err
+			return nil, err
 		} else if done {
-			return r.Reply(reply)
+			return reply, nil
 		}
 	}
-	return api.Errorf(api.ErrUnavailable, "conflicting concurrent account updates; retry")
+	return nil, api.Errorf(api.ErrUnavailable, "conflicting concurrent account updates; retry")
 }
 
 // precheckAccess rejects a caller who could not be allowed any part of the request. selfOnly means

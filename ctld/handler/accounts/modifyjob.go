@@ -31,31 +31,31 @@ type jobAmendment struct {
 }
 
 // modifyJobs implements sacctmgr modify job.
-func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req *api.AccountingChange) error {
+func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req *api.AccountingChange) (*api.AccountingChangeReply, error) {
 	c := &jobAmendment{snap: core.Snapshot()}
 	c.visibility = r.Visibility(c.snap, "jobs")
 	if !r.IsOperator(c.snap) {
 		c.owner = &r.Caller
 	}
 	if err := c.parseSet(req.Set); err != nil {
-		return err
+		return nil, err
 	}
 	if err := c.parseWhere(req); err != nil {
-		return err
+		return nil, err
 	}
 	const head = " Modified jobs...\n"
 	denied := &api.Error{Kind: api.ErrDenied, Output: head, Text: "sacctmgr: error: Your user doesn't have privilege to perform this action\n Error with request: " + slurm.TextDenied}
 	if c.needsOperator && c.owner != nil {
-		return denied
+		return nil, denied
 	}
 	found, foreign, err := c.findJobs(ctx, core)
 	switch {
 	case foreign:
-		return denied
+		return nil, denied
 	case err != nil:
-		return err
+		return nil, err
 	case len(found) == 0:
-		return &api.Error{Kind: api.ErrNotFound, Output: head, Text: " Error with request: Data has not changed since time specified"}
+		return nil, &api.Error{Kind: api.ErrNotFound, Output: head, Text: " Error with request: Data has not changed since time specified"}
 	}
 	var text strings.Builder
 	text.WriteString(head)
@@ -63,7 +63,7 @@ func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req 
 	attempts := make([]accounting.Attempt, len(found))
 	for i, j := range found {
 		if key := c.set.WCKey; key != nil && !c.snap.MayUseWCKey(j.user, *key) {
-			return &api.Error{Kind: api.ErrDenied, Output: head, Text: " Error with request: " + slurm.TextWCKey}
+			return nil, &api.Error{Kind: api.ErrDenied, Output: head, Text: " Error with request: " + slurm.TextWCKey}
 		}
 		attempts[i] = j.attempt
 		fmt.Fprintf(&text, "  %d submitted at %s\n", j.attempt.ID, j.submit.Std().In(zone).Format("2006-01-02T15:04:05"))
@@ -78,10 +78,10 @@ func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req 
 			err = service.ResultError(result)
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return r.Reply(&api.AccountingChangeReply{Text: text.String()})
+	return &api.AccountingChangeReply{Text: text.String()}, nil
 }
 
 // parseSet parses the fields to change.

@@ -11,17 +11,17 @@ import (
 func Methods() []service.Method {
 	issuer := new(credentialIssuer)
 	return []service.Method{
-		{Name: api.MethodImport, LeaderOnly: true, ClusterWide: true, Handle: importJobs},
-		{Name: api.MethodBackup, LeaderOnly: true, ClusterWide: true, Handle: backup},
-		{Name: api.MethodControllers, LeaderOnly: true, ClusterWide: true, Handle: changeControllers},
-		{Name: api.MethodTokens, LeaderOnly: true, ClusterWide: true, Handle: manageTokens},
-		{Name: api.MethodUserToken, LeaderOnly: true, ClusterWide: true, Handle: issuer.createUserToken},
-		{Name: api.MethodWebLink, LeaderOnly: true, ClusterWide: true, Handle: issuer.createWebLink},
-		{Name: api.MethodWebSession, LeaderOnly: true, ControllersOnly: true, Handle: issuer.changeWebSession},
-		{Name: api.MethodRevoke, LeaderOnly: true, ClusterWide: true, Handle: revoke},
-		{Name: api.MethodLogLevel, LeaderOnly: true, ClusterWide: true, AllowsTokens: true, Handle: setLogLevel},
-		{Name: api.MethodLocalLogLevel, ControllersOnly: true, Handle: setLocalLogLevel},
-		{Name: api.MethodResetStats, LeaderOnly: true, AllowsTokens: true, Handle: resetStats},
-		{Name: api.MethodJoin, LeaderOnly: true, ControllersOnly: true, Handle: join},
+		service.Unary(api.MethodImport, importJobs),
+		service.Stream(api.MethodBackup, backup),
+		service.Unary(api.MethodControllers, changeControllers),
+		service.Unary(api.MethodTokens, manageTokens),
+		service.Unary(api.MethodUserToken, issuer.createUserToken),
+		service.Unary(api.MethodWebLink, issuer.createWebLink),
+		service.Unary(api.MethodWebSession, issuer.changeWebSession),
+		service.Unary(api.MethodRevoke, revoke),
+		service.Unary(api.MethodLogLevel, setLogLevel),
+		service.Unary(api.MethodLocalLogLevel, setLocalLogLevel),
+		service.Unary(api.MethodResetStats, resetStats),
+		service.Unary(api.MethodJoin, join),
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // backup streams a backup of the whole cluster. Only root may call it, because the backup contains
 // every user's scripts and environments.
-func backup(ctx context.Context, core service.Core, r *service.Request) error {
+func backup(ctx context.Context, core service.Core, r *service.Request, _ *api.Empty, _ func(*api.BackupPart) error) error {
 	if r.Caller.UID != 0 {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser, Hint: "a backup contains all users' job scripts; run it as root on a controller or login host"}
 	}

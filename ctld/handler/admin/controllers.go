@@ -30,17 +30,17 @@ func parseMemberOp(verb string) service.MemberOp {
 
 // changeControllers handles controllers.change, which changes the Raft membership or transfers
 // leadership.
-func changeControllers(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.ControllersRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func changeControllers(ctx context.Context, core service.Core, r *service.Request, req *api.ControllersRequest) (*api.ChangeReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return api.Denied(slurm.TextInvalidUser)
+		return nil, api.Denied(slurm.TextInvalidUser)
 	}
+	return nil, applyControllerVerb(ctx, core, r, req)
+}
+
+func applyControllerVerb(ctx context.Context, core service.Core, r *service.Request, req *api.ControllersRequest) error {
 	switch req.Verb {
 	case api.VerbEnroll:
-		return enroll(ctx, core, r, &req)
+		return enroll(ctx, core, r, req)
 	case api.VerbActivate:
 		return activate(ctx, core, r, req.Name)
 	}
@@ -55,7 +55,7 @@ func changeControllers(ctx context.Context, core service.Core, r *service.Reques
 			return api.Invalid("controller " + c.Name + ": " + strconv.Quote(c.Address) + " is not a valid address; want host:port")
 		}
 	}
-	if err := changeMember(ctx, core, r, &req, c); err != nil {
+	if err := changeMember(ctx, core, r, req, c); err != nil {
 		return err
 	}
 	if c.Op == service.RemoveMember {

@@ -59,7 +59,7 @@ func TestNewCredentials_ShareOneRateLimitPerUser(t *testing.T) {
 	c := newIssuingCore(t)
 	start := c.Time
 	token := func(uid uint32) error {
-		return c.send(uid, 0, api.MethodUserToken, &api.UserTokenRequest{}, new(api.UserTokenReply))
+		return c.send(uid, 0, api.MethodUserToken.Name, &api.UserTokenRequest{}, new(api.UserTokenReply))
 	}
 	for i := range credentialBurst {
 		if err := token(1000); err != nil {
@@ -73,8 +73,8 @@ func TestNewCredentials_ShareOneRateLimitPerUser(t *testing.T) {
 	secret := state.SecretHash{1}
 	for kind, err := range map[string]error{
 		"token":   token(1000),
-		"link":    c.send(1000, 0, api.MethodWebLink, &api.WebLinkRequest{Ticket: secret}, new(api.WebLinkReply)),
-		"session": c.send(1000, 0, api.MethodWebSession, &api.WebSessionRequest{Redeem: secret}, new(api.WebSessionReply)),
+		"link":    c.send(1000, 0, api.MethodWebLink.Name, &api.WebLinkRequest{Ticket: secret}, new(api.WebLinkReply)),
+		"session": c.send(1000, 0, api.MethodWebSession.Name, &api.WebSessionRequest{Redeem: secret}, new(api.WebSessionReply)),
 	} {
 		if !hasKind(err, api.ErrBusy) {
 			t.Errorf("a %s after the burst: got %v, want ErrBusy", kind, err)
@@ -104,7 +104,7 @@ func TestJoin_CloudNodeMayOnlyRetry(t *testing.T) {
 	join := func(requestID byte, key, from string) (certificate string, err error) {
 		c.Time += 500
 		var reply api.JoinReply
-		err = c.send(0, requestID, api.MethodJoin, &api.JoinRequest{Name: "cloud", Secret: []byte("secret"), Certificate: []byte(key), From: from}, &reply)
+		err = c.send(0, requestID, api.MethodJoin.Name, &api.JoinRequest{Name: "cloud", Secret: []byte("secret"), Certificate: []byte(key), From: from}, &reply)
 		return string(reply.Certificate), err
 	}
 
@@ -121,7 +121,7 @@ func TestJoin_CloudNodeMayOnlyRetry(t *testing.T) {
 	if _, err := join(1, "other key", "10.0.0.1"); err == nil {
 		t.Error("a retry got a certificate for another key")
 	}
-	if err := c.send(0, 0, api.MethodRevoke, &api.RevokeRequest{Role: roleCompute, Name: "cloud"}, new(api.RevokeReply)); err != nil {
+	if err := c.send(0, 0, api.MethodRevoke.Name, &api.RevokeRequest{Role: roleCompute, Name: "cloud"}, new(api.RevokeReply)); err != nil {
 		t.Fatal(err)
 	}
 	if retry, err := join(1, "key", "10.0.0.1"); err == nil && retry != first {
@@ -141,12 +141,12 @@ func TestRevoke_JoinedHostsFollowTheChoice(t *testing.T) {
 
 			var reply api.RevokeReply
 			for _, invalid := range []string{"", "all"} {
-				err := c.send(0, 0, api.MethodRevoke, &api.RevokeRequest{Role: roleLogin, Name: "l1", JoinedHosts: invalid}, &reply)
+				err := c.send(0, 0, api.MethodRevoke.Name, &api.RevokeRequest{Role: roleLogin, Name: "l1", JoinedHosts: invalid}, &reply)
 				if !hasKind(err, api.ErrInvalid) || isRevoked(login) {
 					t.Fatalf("with the choice %q: got %v, want ErrInvalid and no revocation", invalid, err)
 				}
 			}
-			if err := c.send(0, 0, api.MethodRevoke, &api.RevokeRequest{Role: roleLogin, Name: "l1", JoinedHosts: choice}, &reply); err != nil {
+			if err := c.send(0, 0, api.MethodRevoke.Name, &api.RevokeRequest{Role: roleLogin, Name: "l1", JoinedHosts: choice}, &reply); err != nil {
 				t.Fatal(err)
 			}
 			if !isRevoked(login) || c.Snapshot().Trust().Token(1) != nil || len(reply.Tokens) != 1 {
@@ -178,7 +178,7 @@ func TestRevoke_HoldsCrontabEntryAcrossRuns(t *testing.T) {
 			requeue := &state.Requeue{Targets: []state.Target{{Job: id}}, Begin: c.Time.Add(time.Hour)}
 			var reply api.RevokeReply
 			revoke := func() error {
-				return c.send(0, 1, api.MethodRevoke, &api.RevokeRequest{Role: roleLogin, Name: "l1", Hold: true}, &reply)
+				return c.send(0, 1, api.MethodRevoke.Name, &api.RevokeRequest{Role: roleLogin, Name: "l1", Hold: true}, &reply)
 			}
 			if hasEnded {
 				c.MustApply(t, end)

@@ -17,22 +17,15 @@ const maxOutboxBacklog = 50_000
 
 // importJobs handles one batch of muster import. Jobs and events that are already in the ledger
 // are skipped.
-func importJobs(ctx context.Context, core service.Core, r *service.Request) error {
+func importJobs(ctx context.Context, core service.Core, r *service.Request, req *api.ImportRequest) (*api.ImportReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return api.Denied("only an administrator may import job history")
-	}
-	var req api.ImportRequest
-	if len(r.Body) > api.MaxImportBytes {
-		return api.Invalid("an import batch may be at most 256 KiB; send smaller batches")
-	}
-	if err := r.Decode(&req); err != nil {
-		return err
+		return nil, api.Denied("only an administrator may import job history")
 	}
 	if n := len(req.Jobs) + len(req.Events); n == 0 || n > api.MaxImportJobs {
-		return api.Invalid("an import batch must contain 1 to 256 jobs and events")
+		return nil, api.Invalid("an import batch must contain 1 to 256 jobs and events")
 	}
 	if err := waitForOutbox(ctx, core); err != nil {
-		return err
+		return nil, err
 	}
 	// Drop records older than the retention period. They would never be found in the ledger, so
 	// every import would count them again.
@@ -43,11 +36,11 @@ func importJobs(ctx context.Context, core service.Core, r *service.Request) erro
 	expired := all - len(req.Jobs) - len(req.Events)
 	fresh, err := filterNewJobs(ctx, core, req.Jobs)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	events, err := filterNewEvents(ctx, core, req.Events)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for i := range fresh {
 		restoreBillingFraction(core.Snapshot(), &fresh[i])
@@ -55,7 +48,7 @@ func importJobs(ctx context.Context, core service.Core, r *service.Request) erro
 	reply := &api.ImportReply{Imported: uint32(len(fresh) + len(events)), Expired: uint32(expired)}
 	reply.Duplicates = uint32(len(req.Jobs)+len(req.Events)) - reply.Imported
 	if reply.Imported == 0 {
-		return r.Reply(reply)
+		return reply, nil
 	}
 	commandLine := ""
 	if req.Name != "" {
@@ -63,12 +56,12 @@ func importJobs(ctx context.Context, core service.Core, r *service.Request) erro
 	}
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ImportJobs{Jobs: fresh, Charge: req.Charge, Events: events}, commandLine))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := service.ResultError(result); err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(reply)
+	return reply, nil
 }
 
 // restoreBillingFraction restores the fractional part of a job's billing, which sacct omits. It

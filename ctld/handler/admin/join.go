@@ -34,27 +34,23 @@ const (
 // manageTokens handles tokens.change, which creates, lists and drops join and portal tokens. It requires
 // administrator rights, because a login host that joins with a token can act as any user except
 // root.
-func manageTokens(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.TokenRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func manageTokens(ctx context.Context, core service.Core, r *service.Request, req *api.TokenRequest) (*api.TokenReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return api.Denied(slurm.TextInvalidUser)
+		return nil, api.Denied(slurm.TextInvalidUser)
 	}
 	switch req.Verb {
 	case "create":
-		return createToken(ctx, core, r, &req)
+		return createToken(ctx, core, r, req)
 	case "list":
 		return listTokens(core, r)
 	case "drop":
 		commandLine := new(service.CommandLine).Add("muster", "token", "drop", strconv.FormatUint(req.ID, 10))
 		if err := commitTrust(ctx, core, r, &state.ChangeTrust{Delete: req.ID}, commandLine.String()); err != nil {
-			return err
+			return nil, err
 		}
-		return r.Reply(&api.TokenReply{})
+		return &api.TokenReply{}, nil
 	}
-	return api.Invalid(fmt.Sprintf("unknown token operation %q; use create, list or drop", req.Verb))
+	return nil, api.Invalid(fmt.Sprintf("unknown token operation %q; use create, list or drop", req.Verb))
 }
 
 // currentTrust returns the credentials that are valid under the current CA.
@@ -101,26 +97,26 @@ func newJoinToken(core service.Core, req *api.TokenRequest, expires job.Time) (s
 }
 
 // createToken creates a join token or a portal token.
-func createToken(ctx context.Context, core service.Core, r *service.Request, req *api.TokenRequest) error {
+func createToken(ctx context.Context, core service.Core, r *service.Request, req *api.TokenRequest) (*api.TokenReply, error) {
 	lifetime := time.Duration(req.Lifetime) * time.Second
 	if lifetime == 0 {
 		lifetime = defaultTokenLifetime
 	}
 	if lifetime > maxTokenLifetime {
-		return api.Invalid(fmt.Sprintf("token lifetime %s exceeds the maximum of %s", lifetime, maxTokenLifetime))
+		return nil, api.Invalid(fmt.Sprintf("token lifetime %s exceeds the maximum of %s", lifetime, maxTokenLifetime))
 	}
 	if req.Role == roleController {
 		if err := checkControllerToken(core, r, req.Uses, lifetime); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	for _, s := range req.Subnets {
 		if _, err := netip.ParsePrefix(s); err != nil {
-			return api.Invalid(fmt.Sprintf("subnet %q: want CIDR notation, such as 10.1.0.0/16", s))
+			return nil, api.Invalid(fmt.Sprintf("subnet %q: want CIDR notation, such as 10.1.0.0/16", s))
 		}
 	}
 	if err := checkDynamicToken(core.Snapshot(), req); err != nil {
-		return err
+		return nil, err
 	}
 	var text string
 	var token *state.JoinToken
@@ -131,23 +127,23 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 		text, token, err = newJoinToken(core, req, core.Now().Add(lifetime))
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	token.Origin = newOrigin(core, r)
 	result, err := proposeTrust(ctx, core, r, &state.ChangeTrust{Create: token}, "muster token create")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := service.ResultError(result); err != nil {
-		return err
+		return nil, err
 	}
 	if result.Duplicate { // the secret was only in the lost reply
-		return api.Errorf(api.ErrUnavailable, "the token was created but the reply containing it was lost; drop the newest token in `muster token list` and create another")
+		return nil, api.Errorf(api.ErrUnavailable, "the token was created but the reply containing it was lost; drop the newest token in `muster token list` and create another")
 	}
-	return r.Reply(&api.TokenReply{Token: text, Controllers: memberAddresses(core)})
+	return &api.TokenReply{Token: text, Controllers: memberAddresses(core)}, nil
 }
 
-func listTokens(core service.Core, r *service.Request) error {
+func listTokens(core service.Core, r *service.Request) (*api.TokenReply, error) {
 	snap := core.Snapshot()
 	reply := &api.TokenReply{Zone: snap.Cluster().TimeZone}
 	for _, t := range currentTrust(core, snap).Tokens {
@@ -158,7 +154,7 @@ func listTokens(core service.Core, r *service.Request) error {
 	for _, revocation := range snap.Trust().Revocations {
 		reply.Revocations = append(reply.Revocations, api.RevocationRecord(revocation))
 	}
-	return r.Reply(reply)
+	return reply, nil
 }
 
 func tokenRecord(t *state.JoinToken) api.TokenRecord {
@@ -176,12 +172,8 @@ const joinRetryWindow = 15 * time.Minute
 //
 // Every try of one request gets a certificate with the issue time that the first try recorded, so a
 // retry neither needs another use of the token nor escapes a revocation.
-func join(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.JoinRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
-	sent := req
+func join(ctx context.Context, core service.Core, r *service.Request, req *api.JoinRequest) (*api.JoinReply, error) {
+	sent := *req
 	sent.From = "" // a retry may come from another of the host's addresses
 	content := wire.Encode(nil, &sent)
 	r.MatchRetriesOn(content)
@@ -191,29 +183,29 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 		token := currentTrust(core, snap).Token(req.ID)
 		if token == nil {
 			if n := snap.NodeWithToken(req.Name, use.Hash); n != nil {
-				return joinCloudNode(ctx, core, r, &req, n.Name, use.Hash)
+				return joinCloudNode(ctx, core, r, req, n.Name, use.Hash)
 			}
 		}
-		if err := useToken(ctx, core, r, &req, token, use); err != nil {
-			return err
+		if err := useToken(ctx, core, r, req, token, use); err != nil {
+			return nil, err
 		}
 		var err error
 		if snap, err = core.WaitIndex(ctx, r.Index); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	host := findJoin(core, snap, use.Request)
 	if host == nil {
-		return api.Denied("the certificate for this request has been revoked or replaced")
+		return nil, api.Denied("the certificate for this request has been revoked or replaced")
 	}
-	reply, err := certify(core, &req, host.Certificate)
+	reply, err := certify(core, req, host.Certificate)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	n := snap.NodeByName(req.Name)
 	reply.Dynamic = reply.Role == roleCompute && n != nil && n.DefinesItself()
 	addHostSettings(reply, req.Name, snap.Cluster().Source, core.Controllers())
-	return r.Reply(reply)
+	return reply, nil
 }
 
 // findJoin returns the host that recently joined with the given request and is not revoked, or nil.

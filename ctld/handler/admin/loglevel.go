@@ -15,18 +15,14 @@ import (
 
 // setLogLevel implements scontrol setdebug. It sets the log level of the controllers, or of the
 // named nodes' daemons, until they restart.
-func setLogLevel(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.LogLevelRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func setLogLevel(ctx context.Context, core service.Core, r *service.Request, req *api.LogLevelRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return api.Denied("Permission denied") // Slurm uses the errno text here
+		return nil, api.Denied("Permission denied") // Slurm uses the errno text here
 	}
 	for _, n := range req.Nodes {
 		if snap.NodeByName(n) == nil {
-			return api.Errorf(api.ErrNotFound, "%s", slurm.TextNodeName)
+			return nil, api.Errorf(api.ErrNotFound, "%s", slurm.TextNodeName)
 		}
 	}
 	levelName := slurm.LogLevelName(req.Level)
@@ -44,12 +40,12 @@ func setLogLevel(ctx context.Context, core service.Core, r *service.Request) err
 	part.SetObjects(hostlist.Compress(names), len(names))
 	part.AddChange("LogLevel", "", levelName)
 	if err := r.RecordAudit(ctx, core, w.String(), 0, part); err != nil {
-		return err
+		return nil, err
 	}
 	if err := applyLogLevel(ctx, core, slog.Level(req.Level), req.Nodes); err != nil {
-		return api.Errorf(api.ErrUnavailable, "%v", err)
+		return nil, api.Errorf(api.ErrUnavailable, "%v", err)
 	}
-	return r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }
 
 // applyLogLevel sets the log level of the given nodes' daemons, or of the controllers if there are none.
@@ -65,23 +61,19 @@ func applyLogLevel(ctx context.Context, core service.Core, level slog.Level, nod
 }
 
 // setLocalLogLevel sets this controller's log level at the request of another controller.
-func setLocalLogLevel(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.LogLevelRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func setLocalLogLevel(ctx context.Context, core service.Core, r *service.Request, req *api.LogLevelRequest) (*api.ChangeReply, error) {
 	if err := core.SetLogLevel(ctx, slog.Level(req.Level)); err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }
 
 // resetStats implements sdiag --reset, which requires operator rights. It resets the leader's
 // counters, the ones that sdiag shows.
-func resetStats(_ context.Context, core service.Core, r *service.Request) error {
+func resetStats(_ context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.ChangeReply, error) {
 	if !r.IsOperator(core.Snapshot()) {
-		return api.Denied(slurm.TextDenied)
+		return nil, api.Denied(slurm.TextDenied)
 	}
 	core.ResetCounters()
-	return r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }

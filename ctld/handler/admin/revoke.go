@@ -26,17 +26,13 @@ const maxUserName = 255 // bytes
 
 // revoke handles identity.revoke, which revokes all certificates issued so far to a daemon, or all
 // tokens of a user, together with the credentials that came from them.
-func revoke(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.RevokeRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func revoke(ctx context.Context, core service.Core, r *service.Request, req *api.RevokeRequest) (*api.RevokeReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return api.Denied(slurm.TextInvalidUser)
+		return nil, api.Denied(slurm.TextInvalidUser)
 	}
 	before := currentTrust(core, core.Snapshot())
-	if err := checkRevocation(core, before, &req); err != nil {
-		return err
+	if err := checkRevocation(core, before, req); err != nil {
+		return nil, err
 	}
 	commandLine := new(service.CommandLine).Add("muster", "certs", "revoke", "--role", req.Role).Flag("--hold", req.Hold).
 		Flag("--joined-hosts="+req.JoinedHosts, req.JoinedHosts != "").Add(req.Name).String()
@@ -45,11 +41,11 @@ func revoke(ctx context.Context, core service.Core, r *service.Request) error {
 		KeepDescendants: req.JoinedHosts == api.KeepJoinedHosts,
 	}
 	if err := commitTrust(ctx, core, r, change, commandLine); err != nil {
-		return err
+		return nil, err
 	}
 	snap, err := core.WaitIndex(ctx, r.Index)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reply := new(api.RevokeReply)
 	for _, t := range before.Tokens {
@@ -63,13 +59,13 @@ func revoke(ctx context.Context, core service.Core, r *service.Request) error {
 	jobs := submittedThrough(snap, job.Origin(reply.Hosts).With(job.Credential{Role: req.Role, Name: req.Name}))
 	if req.Hold {
 		if err := holdJobs(ctx, core, r, jobs, commandLine); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	reply.Jobs = jobs[:min(len(jobs), maxListedJobs)]
 	reply.MoreJobs = uint32(len(jobs) - len(reply.Jobs))
-	reply.Unknown = len(jobs)+len(reply.Tokens)+len(reply.Hosts) == 0 && !isKnown(ctx, snap, &req)
-	return r.Reply(reply)
+	reply.Unknown = len(jobs)+len(reply.Tokens)+len(reply.Hosts) == 0 && !isKnown(ctx, snap, req)
+	return reply, nil
 }
 
 // isKnown reports whether the cluster knows the host or user that a request names. It does not know

@@ -50,14 +50,10 @@ func (i *credentialIssuer) admit(uid uint32, now time.Time) error {
 
 // createUserToken handles user.token, which issues a token that authenticates as the caller.
 // Tokens are audited but not stored. A token is valid until it expires or its origin is revoked.
-func (i *credentialIssuer) createUserToken(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.UserTokenRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func (i *credentialIssuer) createUserToken(ctx context.Context, core service.Core, r *service.Request, req *api.UserTokenRequest) (*api.UserTokenReply, error) {
 	snap := core.Snapshot()
 	if err := authorizeUserCredential(snap, r); err != nil {
-		return err
+		return nil, err
 	}
 	limit := credentialLifespan(snap, r, maxUserTokenLifetime)
 	lifetime := time.Duration(req.Lifetime) * time.Second
@@ -66,23 +62,23 @@ func (i *credentialIssuer) createUserToken(ctx context.Context, core service.Cor
 	}
 	switch {
 	case r.Caller.UID == 0:
-		return api.Denied("tokens are not issued to root, because a leaked one would grant full access everywhere; use an administrator account (policy.administrators)")
+		return nil, api.Denied("tokens are not issued to root, because a leaked one would grant full access everywhere; use an administrator account (policy.administrators)")
 	case lifetime > limit:
-		return api.Invalid(fmt.Sprintf("token lifetime of %d seconds exceeds the maximum of %d", req.Lifetime, limit/time.Second))
+		return nil, api.Invalid(fmt.Sprintf("token lifetime of %d seconds exceeds the maximum of %d", req.Lifetime, limit/time.Second))
 	}
 	if err := i.admit(r.Caller.UID, core.Now().Std()); err != nil {
-		return err
+		return nil, err
 	}
 	owner := &job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: newOrigin(core, r)}
 	r.RequestID = state.RequestID{} // a retry yields another token, which needs its own record
 	if err := r.RecordAudit(ctx, core, "scontrol token", 0, state.UserCredentialPart("user token", owner, core.Now().Add(lifetime))); err != nil {
-		return err
+		return nil, err
 	}
 	text, err := core.Authority().NewUserToken(owner, lifetime)
 	if err != nil {
-		return api.Errorf(api.ErrInternal, "%v", err)
+		return nil, api.Errorf(api.ErrInternal, "%v", err)
 	}
-	return r.Reply(&api.UserTokenReply{Token: text})
+	return &api.UserTokenReply{Token: text}, nil
 }
 
 // authorizeUserCredential checks that the caller may get a token or a sign-in link.

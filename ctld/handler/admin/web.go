@@ -18,18 +18,14 @@ import (
 )
 
 // createWebLink handles web.link, which registers a one-time sign-in link for the caller.
-func (i *credentialIssuer) createWebLink(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.WebLinkRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func (i *credentialIssuer) createWebLink(ctx context.Context, core service.Core, r *service.Request, req *api.WebLinkRequest) (*api.WebLinkReply, error) {
 	if err := authorizeUserCredential(core.Snapshot(), r); err != nil {
-		return err
+		return nil, err
 	}
 	link := &state.WebSession{Ticket: req.Ticket, Expires: core.Now().Add(api.WebLinkLifetime)}
 	link.Owner = job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: newOrigin(core, r)}
 	if err := i.startSession(ctx, core, r, &state.WebSessionChange{Start: link}, "muster web"); err != nil {
-		return err
+		return nil, err
 	}
 	cfg := &core.Snapshot().Cluster().HTTP
 	reply := &api.WebLinkReply{URL: cfg.PublicURL}
@@ -40,32 +36,28 @@ func (i *credentialIssuer) createWebLink(ctx context.Context, core service.Core,
 			reply.Down = append(reply.Down, service.WebURL(cfg, c))
 		}
 	}
-	return r.Reply(reply)
+	return reply, nil
 }
 
 // changeWebSession handles web.session. The calling controller has authenticated the browser.
-func (i *credentialIssuer) changeWebSession(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.WebSessionRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func (i *credentialIssuer) changeWebSession(ctx context.Context, core service.Core, r *service.Request, req *api.WebSessionRequest) (*api.WebSessionReply, error) {
 	if req.End != (state.SecretHash{}) {
-		return commitTrust(ctx, core, r, &state.ChangeTrust{Session: &state.WebSessionChange{End: req.End}}, "")
+		return nil, commitTrust(ctx, core, r, &state.ChangeTrust{Session: &state.WebSessionChange{End: req.End}}, "")
 	}
 	snap := core.Snapshot()
 	lifetime := time.Duration(snap.Cluster().HTTP.SessionLifetime) * time.Second
 	if !r.Caller.Origin.Includes(job.RoleProvider, snap.Cluster().HTTP.OIDC.Issuer) {
 		if req.Redeem == (state.SecretHash{}) {
-			return api.Denied("the identity provider has changed; sign in again")
+			return nil, api.Denied("the identity provider has changed; sign in again")
 		}
 		lifetime = credentialLifespan(snap, r, lifetime)
 	}
 	session := &state.WebSession{Cookie: req.Cookie, Ticket: req.Ticket, Expires: core.Now().Add(lifetime)}
 	session.Owner = job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: r.Caller.Origin}
 	if err := i.startSession(ctx, core, r, &state.WebSessionChange{Start: session, Redeem: req.Redeem}, "sign in"); err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(&api.WebSessionReply{Lifetime: uint32(lifetime / time.Second)})
+	return &api.WebSessionReply{Lifetime: uint32(lifetime / time.Second)}, nil
 }
 
 // startSession commits a change that starts a session or creates a link.

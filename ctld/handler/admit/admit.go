@@ -16,9 +16,9 @@ import (
 // Methods returns the RPCs that submit jobs, update them and install crontabs.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodSubmit, LeaderOnly: true, AllowsTokens: true, Handle: submit},
-		{Name: api.MethodAllocate, LeaderOnly: true, Handle: submit},
-		{Name: api.MethodUpdateJob, LeaderOnly: true, AllowsTokens: true, Handle: updateJob},
-		{Name: api.MethodSetCrontab, LeaderOnly: true, AllowsTokens: true, Handle: setCrontab},
+		service.Unary(api.MethodSubmit, submit),
+		service.Unary(api.MethodAllocate, submit),
+		service.Unary(api.MethodUpdateJob, updateJob),
+		service.Unary(api.MethodSetCrontab, setCrontab),
 	}
 }

@@ -22,20 +22,16 @@ const (
 
 // setCrontab handles crontab.set, which replaces the caller's crontab. Each entry is validated
 // like a submitted job. If any entry is rejected, nothing changes.
-func setCrontab(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.CrontabRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func setCrontab(ctx context.Context, core service.Core, r *service.Request, req *api.CrontabRequest) (*api.CrontabResult, error) {
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
 		if err := service.ResultError(result); err != nil {
-			return err
+			return nil, err
 		}
-		return r.Reply(&api.CrontabResult{Jobs: result.Jobs})
+		return &api.CrontabResult{Jobs: result.Jobs}, nil
 	}
 	snap := core.Snapshot()
-	if err := checkCrontab(snap, &req); err != nil {
-		return err
+	if err := checkCrontab(snap, req); err != nil {
+		return nil, err
 	}
 	cmd := &state.SetCrontab{Table: state.Crontab{UID: r.Caller.UID, Text: req.Text}, Jobs: make([]state.NewJob, len(req.Entries))}
 	env := newBlob(req.Environment)
@@ -46,7 +42,7 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 	reply := &api.CrontabResult{}
 	for i := range req.Entries {
 		if err := ctx.Err(); err != nil {
-			return err
+			return nil, err
 		}
 		e := &req.Entries[i]
 		s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now()}
@@ -58,28 +54,28 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 		case errors.As(err, &apiErr):
 			reply.Failure = apiErr.Text
 			reply.FailedEntry = uint32(i)
-			return r.Reply(reply)
+			return reply, nil
 		case err != nil:
-			return err
+			return nil, err
 		}
 		if err := service.ResultError(snap.CheckSubmitCost(cmd.Jobs[:i+1])); err != nil {
-			return err
+			return nil, err
 		}
 		blobs = append(blobs, script)
 		reply.Messages = append(reply.Messages, s.messages...)
 	}
 	if err := checkSizes(snap, cmd.Jobs); err != nil {
-		return err
+		return nil, err
 	}
 	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd), blobs...)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := service.ResultError(result); err != nil {
-		return err
+		return nil, err
 	}
 	reply.Jobs = result.Jobs
-	return r.Reply(reply)
+	return reply, nil
 }
 
 // checkCrontab validates a crontab as a whole, before its entries are validated individually.

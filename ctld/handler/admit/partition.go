@@ -150,7 +150,7 @@ func (s *submission) checkAccess(req *job.Request, p *partition.Partition, reque
 // warnPending warns the user of an interactive allocation that the partition cannot currently run
 // it. Batch submissions get no warning, because nobody is waiting on them.
 func (s *submission) warnPending(text string) {
-	if s.r.Method == api.MethodAllocate && !slices.Contains(s.messages, text) {
+	if s.r.Method == api.MethodAllocate.Name && !slices.Contains(s.messages, text) {
 		s.messages = append(s.messages, text)
 	}
 }

@@ -39,11 +39,7 @@ type submission struct {
 
 // submit handles job.submit and interactive allocations. It validates the job and adds it to the
 // queue.
-func submit(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.SubmitRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func submit(ctx context.Context, core service.Core, r *service.Request, req *api.SubmitRequest) (*api.SubmitReply, error) {
 	snap := core.Snapshot()
 	r.MatchRetriesOn(nil) // a retry gets only the stored job IDs, and the script is costly to hash
 	reply := &api.SubmitReply{Cluster: snap.Cluster().Name}
@@ -52,14 +48,14 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
 		if err := service.ResultError(result); err != nil {
-			return err
+			return nil, err
 		}
 		reply.Jobs = result.Jobs
-		return r.Reply(reply)
+		return reply, nil
 	}
 	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.Immediate}
-	if err := s.checkRequest(&req); err != nil {
-		return err
+	if err := s.checkRequest(req); err != nil {
+		return nil, err
 	}
 	if s.cluster.JobSubmit.Source != "" {
 		s.script = scriptHead(req.Script)
@@ -72,37 +68,37 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 		setBlobs(&j.Request.Batch, script, env)
 		j.Request.Cron = job.Cron{} // only crontab.set creates recurring jobs
 		if err := s.admit(ctx, j, &cmd.Jobs[i]); err != nil {
-			return err
+			return nil, err
 		}
 		if err := service.ResultError(snap.CheckSubmitCost(cmd.Jobs[:i+1])); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if err := checkSizes(snap, cmd.Jobs); err != nil {
-		return err
+		return nil, err
 	}
 	reply.Messages = s.messages
 	if req.TestOnly {
 		test, err := s.estimateStart(ctx, &cmd.Jobs[0])
 		if err != nil {
-			return err
+			return nil, err
 		}
 		reply.Test = test
 		reply.Messages = s.messages
-		return r.Reply(reply)
+		return reply, nil
 	}
 	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd), script, env)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := service.ResultError(result); err != nil {
-		return err
+		return nil, err
 	}
 	reply.Jobs = result.Jobs
 	if result.Duplicate {
 		reply.Messages = nil
 	}
-	return r.Reply(reply)
+	return reply, nil
 }
 
 // newBlob returns data as a content-addressed blob. Empty data yields the zero Blob.
@@ -122,7 +118,7 @@ func (s *submission) checkRequest(req *api.SubmitRequest) error {
 		return api.Invalid("The request contains no job")
 	case len(req.Jobs) > maxComponents:
 		return api.Invalid(fmt.Sprintf("A heterogeneous job may have at most %d components", maxComponents))
-	case len(req.Script) == 0 && s.r.Method != api.MethodAllocate:
+	case len(req.Script) == 0 && s.r.Method != api.MethodAllocate.Name:
 		return api.Invalid(slurm.TextScriptMissing)
 	case limits.MaxScript > 0 && len(req.Script) > int(limits.MaxScript):
 		return api.Invalid(fmt.Sprintf("The batch script is %d bytes, which exceeds the cluster's limit of %d", len(req.Script), limits.MaxScript))
@@ -135,7 +131,7 @@ func (s *submission) checkRequest(req *api.SubmitRequest) error {
 	if err := checkJobCount(s.snap, len(req.Jobs)); err != nil {
 		return err
 	}
-	if s.r.Method == api.MethodAllocate {
+	if s.r.Method == api.MethodAllocate.Name {
 		req.Script = nil
 		req.Environment = nil
 	} else if err := opt.CheckScript(req.Script); err != nil {
@@ -145,7 +141,7 @@ func (s *submission) checkRequest(req *api.SubmitRequest) error {
 		if err := s.checkCluster(req.Jobs[i].Request.Cluster); err != nil {
 			return err
 		}
-		canBeArray := len(req.Jobs) == 1 && s.r.Method != api.MethodAllocate
+		canBeArray := len(req.Jobs) == 1 && s.r.Method != api.MethodAllocate.Name
 		if req.Jobs[i].Array != "" && !canBeArray {
 			return api.Invalid(slurm.ErrArray.Error())
 		}
@@ -264,7 +260,7 @@ func (s *submission) checkEligibility(req *job.Request, account, qos string) err
 // applyDefaults fills in unspecified options and overwrites the fields that a client may not set.
 func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	req := &j.Request
-	req.Interactive = s.r.Method == api.MethodAllocate
+	req.Interactive = s.r.Method == api.MethodAllocate.Name
 	req.SetImpliedAction()
 	switch j.Requeue {
 	case job.Yes:

@@ -30,13 +30,9 @@ const maxLongFieldBytes = 16 << 20
 const fieldOverheadBytes = 512
 
 // updateJob handles job.update: scontrol update JobId=.
-func updateJob(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.UpdateRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func updateJob(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	if countJobIDs(req.Pairs) > service.MaxTargets {
-		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
+		return nil, api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 	}
 	names, fields := service.SplitTargetPair(req.Pairs, "JobId")
 	var userIDs []api.Pair
@@ -49,29 +45,29 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 	var reply api.ChangeReply
 	switch {
 	case len(fields) == 0:
-		return api.Invalid("No changes specified")
+		return nil, api.Invalid("No changes specified")
 	case len(fields) > maxUpdateFields:
-		return api.Errorf(api.ErrInvalid, "a request may set at most %d fields", maxUpdateFields)
+		return nil, api.Errorf(api.ErrInvalid, "a request may set at most %d fields", maxUpdateFields)
 	case len(names) == 0:
 		var failure *api.Failure
 		names, failure = findJobsByName(core.Snapshot(), r, fields, userIDs)
 		if failure != nil {
 			reply.Failures = append(reply.Failures, *failure)
-			return r.Reply(&reply)
+			return &reply, nil
 		}
 	}
 	c := &updateCall{core: core, r: r, fields: fields}
 	for i, name := range names {
 		if err := ctx.Err(); err != nil {
-			return err
+			return nil, err
 		}
 		failed, err := c.updateTarget(ctx, name, i)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		reply.Failures = append(reply.Failures, failed...)
 	}
-	return r.Reply(&reply)
+	return &reply, nil
 }
 
 // countJobIDs returns the number of IDs in the JobId pairs, without allocating a list of them.

@@ -21,7 +21,7 @@ import (
 
 // Methods returns the RPC that changes the configuration.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodConfigure, LeaderOnly: true, ClusterWide: true, AllowsTokens: true, Handle: configure}}
+	return []service.Method{service.Unary(api.MethodConfigure, configure)}
 }
 
 // describeRequest describes a configuration change for the audit log.
@@ -37,29 +37,25 @@ func describeRequest(q *api.ConfigureRequest) string {
 
 // configure handles config.apply. It previews a cluster.toml and, if Commit is set, applies it.
 // The text is always validated here, even if the client has done so.
-func configure(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.ConfigureRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func configure(ctx context.Context, core service.Core, r *service.Request, req *api.ConfigureRequest) (*api.ConfigureReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return api.Denied(slurm.TextInvalidUser)
+		return nil, api.Denied(slurm.TextInvalidUser)
 	}
 	if req.Commit && r.Caller.ByToken { // the configuration names administrators, and programs that run as root
-		return api.Denied("a token can preview a configuration but not apply it; log in to a cluster host and unset SLURM_JWT")
+		return nil, api.Denied("a token can preview a configuration but not apply it; log in to a cluster host and unset SLURM_JWT")
 	}
 	reply := api.ConfigureReply{Serial: snap.Configuration().Serial}
-	if err := resolveUndo(snap, &req, &reply); err != nil {
-		return err
+	if err := resolveUndo(snap, req, &reply); err != nil {
+		return nil, err
 	}
 	after, err := conf.Parse(req.Name, []byte(req.Source))
 	if err != nil {
-		return api.Invalid(err.Error())
+		return nil, api.Invalid(err.Error())
 	}
 	for _, o := range after.Cluster.Options {
 		if opt.IsJobOption(o.Name) {
-			return api.Invalid(fmt.Sprintf("%s: site option --%s conflicts with a built-in option; choose another name", req.Name, o.Name))
+			return nil, api.Invalid(fmt.Sprintf("%s: site option --%s conflicts with a built-in option; choose another name", req.Name, o.Name))
 		}
 	}
 	reply.Warnings = after.WarningLines(req.Name)
@@ -72,16 +68,16 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	// As in Slurm, scontrol reconfigure reverts changes made with scontrol even if the file is the same.
 	if sameText && !(req.RejectStale && hasScontrolChanges(snap)) {
 		reply.Unchanged = true
-		return r.Reply(&reply)
+		return &reply, nil
 	}
 	p := preview{snap: snap, after: after, newControllers: req.RollbackTo != 0 || matchesMembers(after, core.Controllers())}
 	if err := p.compute(); err != nil {
-		return api.Invalid(req.Name + ": " + err.Error())
+		return nil, api.Invalid(req.Name + ": " + err.Error())
 	}
 	if req.RejectStale {
 		file := localFile{parsed: after, host: r.Caller.Host, modified: core.Now() - job.Time(req.FileAgeMS) - job.Time(r.AgeMS)}
 		if reason := file.staleReason(snap); reason != "" && !sameText {
-			return staleFileError(req.Name, reason, reply.Serial, p.changes)
+			return nil, staleFileError(req.Name, reason, reply.Serial, p.changes)
 		}
 		req.Base = reply.Serial // a concurrent change would make the file stale
 	}
@@ -89,30 +85,30 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	reply.Effects = p.effects
 	reply.Displaced = p.ends
 	if !req.Commit {
-		return r.Reply(&reply)
+		return &reply, nil
 	}
 	cmd := &state.Configure{Cluster: after.Cluster, BaseSerial: req.Base, Force: req.Force, RollbackTo: req.RollbackTo}
 	cmd.RevokeThrough = core.Authority().WallClock()
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, describeRequest(&req)))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, describeRequest(req)))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	switch result.Code {
 	case state.OK:
 	case state.InUse:
-		return &api.Error{Kind: api.ErrState, Text: "configuration not applied: " + result.Text,
+		return nil, &api.Error{Kind: api.ErrState, Text: "configuration not applied: " + result.Text,
 			Hint: "correct the file, or wait for any listed jobs to end; to make the change anyway, use muster conf apply or undo with --force"}
 	case state.Conflict:
-		return &api.Error{Kind: api.ErrState, Text: "configuration not applied: " + result.Text, Hint: "review the diff again and retry"}
+		return nil, &api.Error{Kind: api.ErrState, Text: "configuration not applied: " + result.Text, Hint: "review the diff again and retry"}
 	default:
-		return service.ResultError(result)
+		return nil, service.ResultError(result)
 	}
 	now, err := core.WaitIndex(ctx, r.Index)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reply.Serial = now.Configuration().Serial
-	return r.Reply(&reply)
+	return &reply, nil
 }
 
 // keepJoinedControllers returns file with the active configuration's joined controllers, or nil if

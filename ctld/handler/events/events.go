@@ -30,20 +30,16 @@ const rescanInterval = 50 * time.Millisecond
 // Methods returns the RPCs of this package. Any controller serves them.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodEvents, AllowsTokens: true, Handle: listEvents},
+		service.Unary(api.MethodEvents, listEvents),
 	}
 }
 
-func listEvents(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.EventQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
-	page, err := Read(ctx, core, r, &q)
+func listEvents(ctx context.Context, core service.Core, r *service.Request, q *api.EventQuery) (*api.EventList, error) {
+	page, err := Read(ctx, core, r, q)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(page)
+	return page, nil
 }
 
 // Source provides the replicated state. service.Core implements it.

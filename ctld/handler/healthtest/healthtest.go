@@ -24,9 +24,9 @@ const maxSpares = 2
 // Methods returns the RPCs that plan, submit and watch health tests.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodTestPlan, AllowsTokens: true, Handle: planTests},
-		{Name: api.MethodTestSubmit, LeaderOnly: true, ClusterWide: true, AllowsTokens: true, Handle: submitTest},
-		{Name: api.MethodTestStatus, AllowsTokens: true, Handle: testStatus},
+		service.Unary(api.MethodTestPlan, planTests),
+		service.Unary(api.MethodTestSubmit, submitTest),
+		service.Unary(api.MethodTestStatus, testStatus),
 	}
 }
 
@@ -55,28 +55,24 @@ func testNames(config *health.Config) []string {
 }
 
 // planTests handles health.test.plan.
-func planTests(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.TestPlanRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func planTests(ctx context.Context, core service.Core, r *service.Request, req *api.TestPlanRequest) (*api.TestPlanReply, error) {
 	snap := core.Snapshot()
 	if err := authorize(snap, r); err != nil {
-		return err
+		return nil, err
 	}
 	configured := testNames(&snap.Cluster().Health)
 	if len(configured) == 0 {
-		return &api.Error{Kind: api.ErrState, Text: "no health tests are configured",
+		return nil, &api.Error{Kind: api.ErrState, Text: "no health tests are configured",
 			Hint: "add a [[health.test]] table to cluster.toml and run muster conf apply; see docs/admin/node-tests.md"}
 	}
 	for _, name := range req.Tests {
 		if _, err := findTest(snap, name); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	names, err := service.ExpandNodes(snap, req.Nodes)
 	if err != nil {
-		return &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("%q is not a list of this cluster's nodes", req.Nodes), Hint: "list the nodes with sinfo -N"}
+		return nil, &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("%q is not a list of this cluster's nodes", req.Nodes), Hint: "list the nodes with sinfo -N"}
 	}
 	requested := map[string]bool{}
 	for _, name := range names {
@@ -92,14 +88,14 @@ func planTests(ctx context.Context, core service.Core, r *service.Request) error
 		}
 		builder, err := testjob.NewBuilder(ctx, snap, test, core.Now())
 		if err != nil {
-			return api.Invalid(err.Error())
+			return nil, api.Invalid(err.Error())
 		}
 		reply.Tests = append(reply.Tests, planTest(snap, builder, test, requested))
 	}
 	if len(reply.Tests) == 0 {
-		return &api.Error{Kind: api.ErrState, Text: "no selected test applies to " + req.Nodes, Hint: "see the nodes key of [[health.test]] in muster conf show"}
+		return nil, &api.Error{Kind: api.ErrState, Text: "no selected test applies to " + req.Nodes, Hint: "see the nodes key of [[health.test]] in muster conf show"}
 	}
-	return r.Reply(reply)
+	return reply, nil
 }
 
 // planTest groups the requested nodes that a test applies to by their location.
@@ -150,33 +146,29 @@ func planTest(snap *state.Snapshot, builder *testjob.Builder, test *health.Test,
 }
 
 // submitTest handles health.test.submit.
-func submitTest(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.TestSubmitRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func submitTest(ctx context.Context, core service.Core, r *service.Request, req *api.TestSubmitRequest) (*api.SubmitReply, error) {
 	snap := core.Snapshot()
 	if err := authorize(snap, r); err != nil {
-		return err
+		return nil, err
 	}
 	result, answered := r.PriorResult(core, r.CommandID(0))
 	if !answered {
-		cmd, err := buildSubmit(ctx, snap, &req, core.Now())
+		cmd, err := buildSubmit(ctx, snap, req, core.Now())
 		if err != nil {
-			return err
+			return nil, err
 		}
 		commandLine := fmt.Sprintf("muster health test %s --test %s", strings.Join(req.Nodes, ","), req.Test)
 		cmd.Jobs[0].Request.SubmitLine = commandLine
 		cmd.Jobs[0].Request.AdminComment = "requested by " + r.Caller.User
 		result, err = r.Propose(ctx, core, r.NewEnvelope(core, cmd), testjob.Script())
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if err := service.ResultError(result); err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(&api.SubmitReply{Jobs: result.Jobs})
+	return &api.SubmitReply{Jobs: result.Jobs}, nil
 }
 
 func buildSubmit(ctx context.Context, snap *state.Snapshot, req *api.TestSubmitRequest, now job.Time) (*state.Submit, error) {
@@ -204,14 +196,10 @@ func buildSubmit(ctx context.Context, snap *state.Snapshot, req *api.TestSubmitR
 }
 
 // testStatus handles health.test.status.
-func testStatus(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.TestStatusRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func testStatus(ctx context.Context, core service.Core, r *service.Request, req *api.TestStatusRequest) (*api.TestStatusReply, error) {
 	snap := core.Snapshot()
 	if err := authorize(snap, r); err != nil {
-		return err
+		return nil, err
 	}
 	var jobs []*job.Job
 	var purged []job.ID
@@ -229,10 +217,10 @@ func testStatus(ctx context.Context, core service.Core, r *service.Request) erro
 			return len(jobs) < want
 		})
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if len(jobs) < want {
-			return api.Errorf(api.ErrNotFound, "some of the test jobs do not exist")
+			return nil, api.Errorf(api.ErrNotFound, "some of the test jobs do not exist")
 		}
 	}
 
@@ -240,16 +228,16 @@ func testStatus(ctx context.Context, core service.Core, r *service.Request) erro
 	for _, j := range jobs {
 		switch {
 		case j.Request.HealthTest == nil:
-			return api.Errorf(api.ErrInvalid, "job %d is not a health test", j.ID)
+			return nil, api.Errorf(api.ErrInvalid, "job %d is not a health test", j.ID)
 		case j.State == job.Pending:
 			reply.Pending = append(reply.Pending, j.ID)
 		case j.IsTerminal():
 			test, err := findTest(snap, j.Request.HealthTest.Name)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			reply.Results = append(reply.Results, test.Evaluate(j))
 		}
 	}
-	return r.Reply(reply)
+	return reply, nil
 }

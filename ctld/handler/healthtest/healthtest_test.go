@@ -86,7 +86,7 @@ func TestRefusals(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		uid     uint32
-		method  string
+		method  api.AnyMethod
 		request wire.Message
 		want    api.ErrorKind
 	}{

@@ -38,21 +38,17 @@ const (
 func Methods() []service.Method {
 	c := &checker{userSlots: make(chan struct{}, maxUserChecks)}
 	return []service.Method{
-		{Name: api.MethodCheckHosts, AllowsTokens: true, Handle: c.checkHosts},
-		{Name: api.MethodCheckLocalHost, ControllersOnly: true, Handle: checkLocalHost},
+		service.Stream(api.MethodCheckHosts, c.checkHosts),
+		service.Unary(api.MethodCheckLocalHost, checkLocalHost),
 	}
 }
 
-func checkLocalHost(ctx context.Context, core service.Core, r *service.Request) error {
-	var request api.HostCheck
-	if err := r.Decode(&request); err != nil {
-		return err
-	}
-	report, err := core.CheckController(ctx, "", &request)
+func checkLocalHost(ctx context.Context, core service.Core, r *service.Request, request *api.HostCheck) (*api.HostReport, error) {
+	report, err := core.CheckController(ctx, "", request)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(report)
+	return report, nil
 }
 
 // checker handles api.MethodCheckHosts.
@@ -72,11 +68,7 @@ func (c *checker) acquireUserSlot(ctx context.Context) (release func(), err erro
 }
 
 // checkHosts checks all controllers and then the powered-on nodes, and streams their reports.
-func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.Request) error {
-	var request api.HostCheck
-	if err := r.Decode(&request); err != nil {
-		return err
-	}
+func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.Request, request *api.HostCheck, send func(*api.HostReports) error) error {
 	isTooLong := func(name string) bool { return len(name) > maxUserName }
 	if len(request.Users) > api.MaxCheckedUsers || slices.ContainsFunc(request.Users, isTooLong) {
 		return api.Invalid(fmt.Sprintf("at most %d user names of %d bytes can be checked", api.MaxCheckedUsers, maxUserName))
@@ -99,7 +91,7 @@ func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.
 	for i := range reports {
 		reports[i].IsController = true
 	}
-	if err := r.Reply(&api.HostReports{Hosts: reports}); err != nil {
+	if err := send(&api.HostReports{Hosts: reports}); err != nil {
 		return err
 	}
 
@@ -119,12 +111,12 @@ func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.
 		if time.Now().After(deadline) {
 			break
 		}
-		if err := r.Reply(&api.HostReports{Hosts: collect(ctx, batch, checkNode, nodeCheck)}); err != nil {
+		if err := send(&api.HostReports{Hosts: collect(ctx, batch, checkNode, nodeCheck)}); err != nil {
 			return err
 		}
 		unchecked -= len(batch)
 	}
-	return r.Reply(&api.HostReports{Unchecked: uint32(unchecked)})
+	return send(&api.HostReports{Unchecked: uint32(unchecked)})
 }
 
 // runningNodes returns the nodes whose daemons are expected to respond.

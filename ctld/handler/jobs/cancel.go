@@ -22,17 +22,13 @@ import (
 const sigkill = 9
 
 // cancel handles job.cancel, which terminates or signals jobs.
-func cancel(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.CancelRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func cancel(ctx context.Context, core service.Core, r *service.Request, req *api.CancelRequest) (*api.CancelReply, error) {
 	if len(req.Jobs) > service.MaxTargets {
-		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs; use a filter such as --user or --name", service.MaxTargets)
+		return nil, api.Errorf(api.ErrInvalid, "a request may name at most %d jobs; use a filter such as --user or --name", service.MaxTargets)
 	}
-	c := &canceller{core: core, r: r, req: &req, snap: core.Snapshot(), filter: newCancelFilter(&req)}
+	c := &canceller{core: core, r: r, req: req, snap: core.Snapshot(), filter: newCancelFilter(req)}
 	if err := c.selectTargets(); err != nil {
-		return err
+		return nil, err
 	}
 	if !req.List && len(c.targets) > 0 {
 		var err error
@@ -42,10 +38,10 @@ func cancel(ctx context.Context, core service.Core, r *service.Request) error {
 			err = c.signal(ctx)
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return r.Reply(&c.reply)
+	return &c.reply, nil
 }
 
 // canceller holds the state of one job.cancel request.

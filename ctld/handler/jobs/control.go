@@ -19,18 +19,14 @@ var controlVerbs = []string{"hold", "uhold", "release", "requeue", "requeuehold"
 
 // controlJob handles job.control: scontrol hold, release, requeue, suspend, resume, notify and
 // top. Failures are reported per job.
-func controlJob(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.ControlRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func controlJob(ctx context.Context, core service.Core, r *service.Request, req *api.ControlRequest) (*api.ChangeReply, error) {
 	if len(req.Jobs) > service.MaxTargets {
-		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
+		return nil, api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 	}
 	if !slices.Contains(controlVerbs, req.Verb) {
-		return api.Errorf(api.ErrInvalid, "scontrol %.64s is not supported by this controller", req.Verb)
+		return nil, api.Errorf(api.ErrInvalid, "scontrol %.64s is not supported by this controller", req.Verb)
 	}
-	c := &controlCall{core: core, r: r, req: &req, finder: r.NewJobFinder(core.Snapshot())}
+	c := &controlCall{core: core, r: r, req: req, finder: r.NewJobFinder(core.Snapshot())}
 	if c.req.Verb == "top" {
 		return c.top(ctx)
 	}
@@ -39,24 +35,24 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request) erro
 	for _, text := range req.Jobs {
 		named, err := c.finder.ExpandName(text)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		ids = append(ids, named...)
 		if len(ids) > service.MaxTargets {
-			return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
+			return nil, api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 		}
 	}
 	for n, id := range ids {
 		if err := ctx.Err(); err != nil {
-			return err
+			return nil, err
 		}
 		failures, err := c.applyTo(ctx, id, n)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		reply.Failures = append(reply.Failures, failures...)
 	}
-	return r.Reply(&reply)
+	return &reply, nil
 }
 
 // controlCall holds the state of one job.control request.

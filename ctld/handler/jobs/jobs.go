@@ -10,11 +10,11 @@ import (
 // Methods returns the RPCs that control jobs or wait for them.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodCancel, LeaderOnly: true, AllowsTokens: true, Handle: cancel},
-		{Name: api.MethodControlJob, LeaderOnly: true, AllowsTokens: true, Handle: controlJob},
-		{Name: api.MethodComplete, LeaderOnly: true, Handle: complete},
-		{Name: api.MethodPinImage, LeaderOnly: true, AllowsTokens: true, Handle: new(imagePinner).handle},
-		{Name: api.MethodWaitJob, LeaderOnly: false, AllowsTokens: true, Handle: waitJob},
-		{Name: api.MethodReady, LeaderOnly: false, Handle: waitReady},
+		service.Unary(api.MethodCancel, cancel),
+		service.Unary(api.MethodControlJob, controlJob),
+		service.Unary(api.MethodComplete, complete),
+		service.Unary(api.MethodPinImage, new(imagePinner).handle),
+		service.Stream(api.MethodWaitJob, waitJob),
+		service.Unary(api.MethodReady, waitReady),
 	}
 }

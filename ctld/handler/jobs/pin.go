@@ -17,19 +17,15 @@ type imagePinner struct {
 	proposing [64]sync.Mutex // indexed by job ID modulo the length
 }
 
-func (p *imagePinner) handle(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.PinImageRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
-	digest, err := lookupPin(core, r, &req)
+func (p *imagePinner) handle(ctx context.Context, core service.Core, r *service.Request, req *api.PinImageRequest) (*api.PinImageReply, error) {
+	digest, err := lookupPin(core, r, req)
 	if err == nil && digest == "" && req.Pin.Digest != "" {
-		digest, err = p.propose(ctx, core, r, &req)
+		digest, err = p.propose(ctx, core, r, req)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(&api.PinImageReply{Digest: digest})
+	return &api.PinImageReply{Digest: digest}, nil
 }
 
 // propose commits the requested pin unless another call has stored one, and returns the job's digest.

@@ -29,23 +29,23 @@ const maxTopJobs = 100_000
 // partition, account and QOS (scontrol(1), top). Those jobs swap priorities among themselves, so
 // the user gains nothing over other users. Only an operator's request makes a nice value negative:
 // a user could keep that gain and reset the nice values of the other jobs.
-func (c *controlCall) top(ctx context.Context) error {
+func (c *controlCall) top(ctx context.Context) (*api.ChangeReply, error) {
 	names := strings.Join(c.req.Jobs, ",")
 	result, answered := c.r.PriorResult(c.core, c.r.CommandID(0))
 	if !answered {
 		cmd, reason := c.buildTop()
 		if reason != "" {
-			return c.r.Reply(&api.ChangeReply{Failures: []api.Failure{{Target: names, Text: reason}}})
+			return &api.ChangeReply{Failures: []api.Failure{{Target: names, Text: reason}}}, nil
 		}
 		var err error
 		if result, err = c.r.Propose(ctx, c.core, c.r.NewAuditedEnvelope(c.core, cmd, "scontrol top "+names)); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if err := service.ResultError(result); err != nil {
-		return err
+		return nil, err
 	}
-	return c.r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }
 
 // peerKey identifies a group of jobs that may swap priorities.

@@ -13,21 +13,17 @@ import (
 )
 
 // complete handles job.complete, which ends an interactive allocation.
-func complete(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.CompleteRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func complete(ctx context.Context, core service.Core, r *service.Request, req *api.CompleteRequest) (*api.ChangeReply, error) {
 	j := r.VisibleJob(core.Snapshot(), req.Job)
 	switch {
 	case j == nil:
-		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return api.Denied(slurm.TextDenied)
+		return nil, api.Denied(slurm.TextDenied)
 	}
 	_, outageEnd := core.Snapshot().LastOutage()
 	if r.FirstSent(core) < outageEnd && core.Now() < outageEnd.Add(state.StepEndWait) && j.HasActiveSteps() {
-		return api.Errorf(api.ErrUnavailable, "job %d is waiting for its steps to report after an outage; retry", j.ID)
+		return nil, api.Errorf(api.ErrUnavailable, "job %d is waiting for its steps to report after an outage; retry", j.ID)
 	}
 	cmd := &state.CompleteAllocation{Job: req.Job, Attempt: j.Attempt, ExitCode: req.ExitCode, Signal: req.Signal, FirstSent: r.FirstSent(core)}
 	result, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd))
@@ -35,21 +31,17 @@ func complete(ctx context.Context, core service.Core, r *service.Request) error 
 		err = service.ResultError(result)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }
 
 // waitReady handles job.ready. It blocks until the job is no longer pending and its nodes have
 // booted, or the job is gone.
-func waitReady(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.ReadyRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func waitReady(ctx context.Context, core service.Core, r *service.Request, req *api.ReadyRequest) (*api.ReadyReply, error) {
 	if r.MinIndex > 0 {
 		if _, err := core.WaitIndex(ctx, r.MinIndex); err != nil {
-			return api.Errorf(api.ErrUnavailable, "waiting for index %d: %v", r.MinIndex, err)
+			return nil, api.Errorf(api.ErrUnavailable, "waiting for index %d: %v", r.MinIndex, err)
 		}
 	}
 	vis := r.Visibility(core.Snapshot(), "jobs")
@@ -65,10 +57,10 @@ func waitReady(ctx context.Context, core service.Core, r *service.Request) error
 				reply.Detail = j.Detail
 			}
 			r.Index = snap.Index()
-			return r.Reply(reply)
+			return reply, nil
 		}
 		if err := service.Await(ctx, core.Changed(snap), 0); err != nil {
-			return api.Errorf(api.ErrUnavailable, "waiting for job %d: %v", req.Job, err)
+			return nil, api.Errorf(api.ErrUnavailable, "waiting for job %d: %v", req.Job, err)
 		}
 	}
 }
@@ -82,18 +74,14 @@ func isStarting(j *job.Job) bool {
 
 // waitJob handles job.wait. It blocks until all records of the job have finished or, if the
 // request says so, until one starts or no step is running.
-func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.WaitRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func waitJob(ctx context.Context, core service.Core, r *service.Request, req *api.WaitRequest, send func(*api.WaitReply) error) error {
 	if r.MinIndex > 0 {
 		if _, err := core.WaitIndex(ctx, r.MinIndex); err != nil {
 			return api.Errorf(api.ErrUnavailable, "waiting for index %d: %v", r.MinIndex, err)
 		}
 	}
 	if req.Failures != nil {
-		return waitForNodeFailure(ctx, core, r, &req)
+		return waitForNodeFailure(ctx, core, r, req, send)
 	}
 	var seen uint32 // number of the last notice seen
 	watching := false
@@ -101,19 +89,19 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 	vis := r.Visibility(core.Snapshot(), "jobs")
 	for {
 		snap := core.Snapshot()
-		records := recordsToWatch(snap, &req)
+		records := recordsToWatch(snap, req)
 		if len(records) == 0 || !vis.CanSeeJobs(records) {
 			reply, err := outcomeFromLedger(ctx, core, vis, req.Job)
 			if err != nil {
 				return err
 			}
-			return r.Reply(reply)
+			return send(reply)
 		}
 		if req.Start && slices.ContainsFunc(records, func(j *job.Job) bool { return j.State.IsActive() }) {
-			return r.Reply(&api.WaitReply{Known: true, State: job.Running})
+			return send(&api.WaitReply{Known: true, State: job.Running})
 		}
 		if req.Steps && !hasRunningSteps(snap.Job(req.Job)) {
-			return r.Reply(&api.WaitReply{Known: true, State: job.Running})
+			return send(&api.WaitReply{Known: true, State: job.Running})
 		}
 		if req.Notices {
 			for _, f := range records[0].FaultsAfter(seenFault) {
@@ -121,19 +109,19 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 				if !watching {
 					continue // sent before the client reconnected
 				}
-				if err := r.Reply(&api.WaitReply{Notice: f.Message()}); err != nil {
+				if err := send(&api.WaitReply{Notice: f.Message()}); err != nil {
 					return err
 				}
 			}
 		}
 		if service.AllFinished(records) {
 			r.Index = snap.Index()
-			return r.Reply(combinedOutcome(records))
+			return send(combinedOutcome(records))
 		}
 		if n := records[0].Notice; req.Notices && n != nil && n.Number != seen {
 			seen = n.Number
 			if watching {
-				if err := r.Reply(&api.WaitReply{Notice: n.Text}); err != nil {
+				if err := send(&api.WaitReply{Notice: n.Text}); err != nil {
 					return err
 				}
 			}
@@ -151,13 +139,13 @@ const failureCheckInterval = 250 * time.Millisecond
 
 // waitForNodeFailure blocks until more nodes of a step have failed than the caller knows of. It
 // also waits if the step is unknown, because this controller may lag behind the leader.
-func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Request, req *api.WaitRequest) error {
+func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Request, req *api.WaitRequest, send func(*api.WaitReply) error) error {
 	watch := req.Failures
 	for {
 		snap := core.Snapshot()
 		j := r.VisibleJob(snap, req.Job)
 		if failed := snap.FailedStepNodes(j, watch.Attempt, watch.Step); uint32(len(failed)) > watch.Known {
-			return r.Reply(&api.WaitReply{Known: true, State: j.State, FailedNodes: failed})
+			return send(&api.WaitReply{Known: true, State: j.State, FailedNodes: failed})
 		}
 		if err := service.Await(ctx, core.Changed(snap), failureCheckInterval); err != nil {
 			return api.Errorf(api.ErrUnavailable, "watching step %d.%d: %v", req.Job, watch.Step, err)

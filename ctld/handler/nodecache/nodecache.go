@@ -23,25 +23,21 @@ const maxFilterBytes = 64 << 10
 // Methods returns the RPCs of muster cache. A prune is idempotent without a stored result.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodCacheList, LeaderOnly: true, AllowsTokens: true, Handle: list},
-		{Name: api.MethodCachePrune, LeaderOnly: true, AllowsTokens: true, Handle: prune},
+		service.Stream(api.MethodCacheList, list),
+		service.Stream(api.MethodCachePrune, prune),
 	}
 }
 
-func list(ctx context.Context, core service.Core, r *service.Request) error {
-	return relay(ctx, core, r, false)
+func list(ctx context.Context, core service.Core, r *service.Request, q *api.CacheRequest, send func(*api.CacheReply) error) error {
+	return relay(ctx, core, r, q, send, false)
 }
 
-func prune(ctx context.Context, core service.Core, r *service.Request) error {
-	return relay(ctx, core, r, true)
+func prune(ctx context.Context, core service.Core, r *service.Request, q *api.CacheRequest, send func(*api.CacheReply) error) error {
+	return relay(ctx, core, r, q, send, true)
 }
 
 // relay sends the caller's filter to the selected nodes and streams their responses.
-func relay(ctx context.Context, core service.Core, r *service.Request, prune bool) error {
-	var q api.CacheRequest
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func relay(ctx context.Context, core service.Core, r *service.Request, q *api.CacheRequest, send func(*api.CacheReply) error, prune bool) error {
 	if wire.Size(&q.Filter) > maxFilterBytes {
 		return api.Invalid("too many labels in one request")
 	}
@@ -69,14 +65,14 @@ func relay(ctx context.Context, core service.Core, r *service.Request, prune boo
 		}
 		caches = slices.DeleteFunc(caches, func(c api.NodeCache) bool { return len(c.Entries) == 0 && c.Error == "" })
 		// An empty reply shows the client that the request is making progress.
-		if err := r.Reply(&api.CacheReply{}); err != nil {
+		if err := send(&api.CacheReply{}); err != nil {
 			return err
 		}
 		for _, c := range caches {
 			if hideNames && len(c.Entries) == 0 {
 				c = api.NodeCache{Error: "a node did not respond"}
 			}
-			if err := r.Reply(&api.CacheReply{Nodes: []api.NodeCache{c}}); err != nil {
+			if err := send(&api.CacheReply{Nodes: []api.NodeCache{c}}); err != nil {
 				return err
 			}
 		}

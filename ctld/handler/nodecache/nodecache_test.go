@@ -37,7 +37,7 @@ func TestAuthorization(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		caller uint32
-		method string
+		method api.AnyMethod
 		filter api.CacheFilter
 		want   *api.CacheFilter // nil if the request is denied
 	}{
@@ -58,7 +58,7 @@ func TestAuthorization(t *testing.T) {
 				t.Errorf("nodes got filter %+v (error %v), want %+v", c.filter, err, test.want)
 			}
 			if !denied && c.prune != (test.method == api.MethodCachePrune) {
-				t.Errorf("nodes got prune = %t for %s", c.prune, test.method)
+				t.Errorf("nodes got prune = %t for %s", c.prune, test.method.Info().Name)
 			}
 		})
 	}

@@ -19,16 +19,16 @@ const textCreateNode = "Error creating node(s): "
 const textNodeState = "Invalid node state specified"
 
 // createNodes implements scontrol create NodeName=.
-func createNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) error {
+func createNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return api.Denied(textCreateNode + slurm.TextDenied)
+		return nil, api.Denied(textCreateNode + slurm.TextDenied)
 	}
 	var params []conf.NodeParameter
 	nodeState := ""
 	for _, p := range req.Pairs {
 		if p.Op != "" {
-			return api.Invalid(textCreateNode + service.InvalidValueError(p).Error())
+			return nil, api.Invalid(textCreateNode + service.InvalidValueError(p).Error())
 		}
 		if strings.EqualFold(p.Name, "State") {
 			nodeState = strings.ToUpper(p.Value)
@@ -36,42 +36,42 @@ func createNodes(ctx context.Context, core service.Core, r *service.Request, req
 		params = append(params, conf.NodeParameter{Name: p.Name, Value: p.Value})
 	}
 	if nodeState != "FUTURE" && nodeState != "CLOUD" {
-		return &api.Error{Kind: api.ErrInvalid, Hint: "use State=FUTURE or State=CLOUD",
+		return nil, &api.Error{Kind: api.ErrInvalid, Hint: "use State=FUTURE or State=CLOUD",
 			Text: "Only State=FUTURE, CLOUD, or EXTERNAL allowed for nodes created by scontrol\n" + textCreateNode + textNodeState}
 	}
 	definer, err := conf.NewNodeDefiner(snap.Cluster().Source)
 	if err != nil {
-		return api.Errorf(api.ErrInternal, "%s%v", textCreateNode, err)
+		return nil, api.Errorf(api.ErrInternal, "%s%v", textCreateNode, err)
 	}
 	nodes, err := definer.Create(params)
 	if err != nil {
-		return api.Invalid(textCreateNode + err.Error())
+		return nil, api.Invalid(textCreateNode + err.Error())
 	}
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.CreateNodes{Nodes: nodes}, service.DescribeUpdate(req)))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	switch result.Code {
 	case state.OK:
-		return r.Reply(&api.ChangeReply{})
+		return &api.ChangeReply{}, nil
 	case state.Exists:
-		return &api.Error{Kind: api.ErrState, Text: textCreateNode + "Node already exists in the node table", Hint: result.Text}
+		return nil, &api.Error{Kind: api.ErrState, Text: textCreateNode + "Node already exists in the node table", Hint: result.Text}
 	case state.TooLarge:
-		return &api.Error{Kind: api.ErrState, Text: textCreateNode + "Unable to add node, node table is full", Hint: result.Text}
+		return nil, &api.Error{Kind: api.ErrState, Text: textCreateNode + "Unable to add node, node table is full", Hint: result.Text}
 	}
-	return api.Invalid(textCreateNode + result.Text)
+	return nil, api.Invalid(textCreateNode + result.Text)
 }
 
 // deleteNodes implements scontrol delete NodeName=. As in Slurm, it deletes as many of the nodes as
 // possible, and fails if any remain.
-func deleteNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) error {
+func deleteNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return api.Denied(slurm.TextDenied)
+		return nil, api.Denied(slurm.TextDenied)
 	}
 	names, err := namesToDelete(snap, req.Pairs)
 	if err != nil || len(names) == 0 {
-		return api.Invalid(slurm.TextNodeName)
+		return nil, api.Invalid(slurm.TextNodeName)
 	}
 	_, isRetry := r.PriorResult(core, r.CommandID(0))
 	cmd := new(state.DeleteNodes)
@@ -91,16 +91,16 @@ func deleteNodes(ctx context.Context, core service.Core, r *service.Request, req
 		cmd.RevokeThrough = core.Authority().WallClock()
 		result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(req)))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if result.Code != state.OK {
-			return deletionError(names, result)
+			return nil, deletionError(names, result)
 		}
 	}
 	if len(remaining) > 0 {
-		return deletionError(remaining, obstacle)
+		return nil, deletionError(remaining, obstacle)
 	}
-	return r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }
 
 // namesToDelete expands the node lists of a request, which may name node sets. The nodes need not

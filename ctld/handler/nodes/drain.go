@@ -14,35 +14,35 @@ import (
 // drainOrResume handles the actions "drain" and "resume" of the REST API. Each takes the NodeName of a
 // single node, and "drain" also a Reason. Unlike scontrol update, which follows Slurm in requiring an
 // administrator, they are open to operators, who can already reserve any node for maintenance.
-func drainOrResume(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) error {
+func drainOrResume(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
 	if !r.IsOperator(snap) {
-		return api.Errorf(api.ErrDenied, "only operators and administrators may %s a node", req.Action)
+		return nil, api.Errorf(api.ErrDenied, "only operators and administrators may %s a node", req.Action)
 	}
 	name := pairValue(req.Pairs, "NodeName")
 	node := snap.NodeByName(name)
 	if node == nil {
-		return api.Errorf(api.ErrNotFound, "node %.64q does not exist in this cluster", name)
+		return nil, api.Errorf(api.ErrNotFound, "node %.64q does not exist in this cluster", name)
 	}
 	cmd := &state.UpdateNodes{Names: []string{name}, State: strings.ToUpper(req.Action)}
 	if req.Action == "drain" {
 		reason := strings.TrimSpace(pairValue(req.Pairs, "Reason"))
 		if reason == "" || len(reason) > service.MaxTextLen {
-			return api.Errorf(api.ErrInvalid, "draining node %s requires a reason of 1 to %d bytes", name, service.MaxTextLen)
+			return nil, api.Errorf(api.ErrInvalid, "draining node %s requires a reason of 1 to %d bytes", name, service.MaxTextLen)
 		}
 		cmd.Reason = &reason
 	} else if node.State == partition.NodeFuture {
-		return api.Errorf(api.ErrState, "node %s is FUTURE; an administrator can add it to the cluster with scontrol update", name)
+		return nil, api.Errorf(api.ErrState, "node %s is FUTURE; an administrator can add it to the cluster with scontrol update", name)
 	}
 	request := new(service.CommandLine).Add(req.Action).Pairs(req.Pairs).String()
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, request))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if result.Code != state.OK {
-		return api.Errorf(api.ErrState, "%s node %s: %s", req.Action, name, service.ResultText(result.Code, result.Text))
+		return nil, api.Errorf(api.ErrState, "%s node %s: %s", req.Action, name, service.ResultText(result.Code, result.Text))
 	}
-	return r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }
 
 // pairValue returns the value of the first assignment to name, or "" if there is none.

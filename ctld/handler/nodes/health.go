@@ -15,22 +15,18 @@ import (
 )
 
 // clearHealth serves muster health clear. It requires operator rights.
-func clearHealth(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.ClearHealthRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func clearHealth(ctx context.Context, core service.Core, r *service.Request, req *api.ClearHealthRequest) (*api.ClearHealthReply, error) {
 	snap := core.Snapshot()
 	if !r.IsOperator(snap) {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may clear health conditions"}
+		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may clear health conditions"}
 	}
 	names, err := service.ExpandHealthNodes(snap, req.Nodes)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	cmd := &state.ClearHealth{Check: health.Check(req.Check), Device: req.Device}
 	if cmd.Check != "" && !slices.Contains(health.Checks(), cmd.Check) {
-		return api.Errorf(api.ErrInvalid, "unknown check %.64q; the checks are %v", req.Check, health.Checks())
+		return nil, api.Errorf(api.ErrInvalid, "unknown check %.64q; the checks are %v", req.Check, health.Checks())
 	}
 	var polled []string
 	for _, name := range names {
@@ -52,21 +48,17 @@ func clearHealth(ctx context.Context, core service.Core, r *service.Request) err
 			line.Add("--device", req.Device)
 		}
 		if err := proposeAudited(ctx, core, r, cmd, line); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return r.Reply(&api.ClearHealthReply{Cleared: hostlist.Compress(cmd.Names), Polled: hostlist.Compress(polled)})
+	return &api.ClearHealthReply{Cleared: hostlist.Compress(cmd.Names), Polled: hostlist.Compress(polled)}, nil
 }
 
 // resetBreaker serves muster health breaker close and apply. It requires administrator rights.
-func resetBreaker(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.BreakerRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func resetBreaker(ctx context.Context, core service.Core, r *service.Request, req *api.BreakerRequest) (*api.BreakerReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only administrators may override the circuit breaker"}
+		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only administrators may override the circuit breaker"}
 	}
 	cmd := &state.ResetBreaker{Close: req.Close}
 	line := new(service.CommandLine).Add("muster", "health", "breaker")
@@ -76,17 +68,17 @@ func resetBreaker(ctx context.Context, core service.Core, r *service.Request) er
 	if req.Apply != "" {
 		names, err := service.ExpandHealthNodes(snap, req.Apply)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		cmd.Apply = slices.DeleteFunc(names, func(name string) bool { return !snap.NodeByName(name).Health.Any(state.IsWithheldByBreaker) })
 		line.Add("apply", req.Apply)
 	}
 	if cmd.Close || len(cmd.Apply) > 0 {
 		if err := proposeAudited(ctx, core, r, cmd, line); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return r.Reply(&api.BreakerReply{Applied: hostlist.Compress(cmd.Apply)})
+	return &api.BreakerReply{Applied: hostlist.Compress(cmd.Apply)}, nil
 }
 
 func proposeAudited(ctx context.Context, core service.Core, r *service.Request, cmd state.Command, line *service.CommandLine) error {

@@ -28,75 +28,71 @@ const textInvalidTransition = "Invalid node state transition"
 
 // updateNode handles node.update: scontrol update, create, delete and reboot of nodes. It requires
 // administrator rights, except for drainOrResume.
-func updateNode(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.UpdateRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func updateNode(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	switch req.Action {
 	case "create":
-		return createNodes(ctx, core, r, &req)
+		return createNodes(ctx, core, r, req)
 	case "delete":
-		return deleteNodes(ctx, core, r, &req)
+		return deleteNodes(ctx, core, r, req)
 	case "reboot":
-		return rebootNodes(ctx, core, r, &req)
+		return rebootNodes(ctx, core, r, req)
 	case "exclude":
-		return updateExclusions(ctx, core, r, &req)
+		return updateExclusions(ctx, core, r, req)
 	case "drain", "resume":
-		return drainOrResume(ctx, core, r, &req)
+		return drainOrResume(ctx, core, r, req)
 	}
 	names, fields := service.SplitTargetPair(req.Pairs, "NodeName")
 	cmd := &state.UpdateNodes{}
 	for _, p := range fields {
 		if err := setNodeField(cmd, p); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if !r.IsAdministrator(core.Snapshot()) {
-		return api.Denied(service.UpdateErrorPrefix + slurm.TextInvalidUser)
+		return nil, api.Denied(service.UpdateErrorPrefix + slurm.TextInvalidUser)
 	}
 	needsReason := cmd.State == "DOWN" || cmd.State == "DRAIN" || cmd.State == "FAIL"
 	if needsReason && (cmd.Reason == nil || *cmd.Reason == "") {
-		return api.Invalid("You must specify a reason when DOWNING or DRAINING a node. Request denied")
+		return nil, api.Invalid("You must specify a reason when DOWNING or DRAINING a node. Request denied")
 	}
 	snap := core.Snapshot()
 	for _, list := range names {
 		expanded, err := service.ExpandNodes(snap, list)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		cmd.Names = append(cmd.Names, expanded...)
 	}
 	if len(cmd.Names) == 0 || len(fields) == 0 {
-		return api.Invalid("No changes specified")
+		return nil, api.Invalid("No changes specified")
 	}
 	if err := checkNodeValues(snap, cmd); err != nil {
-		return err
+		return nil, err
 	}
 	var refusal error // reported after the other nodes have been resumed, as in Slurm
 	if cmd.State == "RESUME" || cmd.State == "IDLE" {
 		refusal = skipUnresumable(snap, cmd)
 	}
 	if len(cmd.Names) == 0 {
-		return refusal
+		return nil, refusal
 	}
 	if cmd.State == "RESUME" && !slices.ContainsFunc(cmd.Names, func(name string) bool { return canResume(snap.NodeByName(name)) }) {
 		if refusal != nil {
-			return refusal
+			return nil, refusal
 		}
-		return api.Invalid(service.UpdateErrorPrefix + textInvalidTransition)
+		return nil, api.Invalid(service.UpdateErrorPrefix + textInvalidTransition)
 	}
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(&req)))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(req)))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if result.Code != state.OK {
-		return &api.Error{Kind: api.ErrState, Text: service.UpdateErrorPrefix + service.ResultText(result.Code, result.Text)}
+		return nil, &api.Error{Kind: api.ErrState, Text: service.UpdateErrorPrefix + service.ResultText(result.Code, result.Text)}
 	}
 	if refusal != nil {
-		return refusal
+		return nil, refusal
 	}
-	return r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }
 
 // checkNodeValues checks the values of cmd that depend on its nodes.

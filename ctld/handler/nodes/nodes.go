@@ -10,9 +10,9 @@ import (
 // Methods returns the RPCs that change nodes and partitions.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodUpdateNode, LeaderOnly: true, AllowsTokens: true, Handle: updateNode},
-		{Name: api.MethodUpdatePartition, LeaderOnly: true, AllowsTokens: true, Handle: updatePartition},
-		{Name: api.MethodClearHealth, LeaderOnly: true, AllowsTokens: true, Handle: clearHealth},
-		{Name: api.MethodResetBreaker, LeaderOnly: true, AllowsTokens: true, Handle: resetBreaker},
+		service.Unary(api.MethodUpdateNode, updateNode),
+		service.Unary(api.MethodUpdatePartition, updatePartition),
+		service.Unary(api.MethodClearHealth, clearHealth),
+		service.Unary(api.MethodResetBreaker, resetBreaker),
 	}
 }

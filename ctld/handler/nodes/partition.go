@@ -19,11 +19,7 @@ import (
 
 // updatePartition handles partition.update: scontrol create, update and delete PartitionName=. It
 // requires administrator rights. Changes last until cluster.toml is next applied.
-func updatePartition(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.UpdateRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func updatePartition(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	names, fields := service.SplitTargetPair(req.Pairs, "PartitionName")
 	snap := core.Snapshot()
 	prefix := service.UpdateErrorPrefix
@@ -34,52 +30,52 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request)
 		prefix = "" // scontrol adds its own prefix
 	}
 	if !r.IsAdministrator(snap) {
-		return api.Denied(prefix + slurm.TextInvalidUser)
+		return nil, api.Denied(prefix + slurm.TextInvalidUser)
 	}
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok && result.Code == state.OK {
-		return r.Reply(&api.ChangeReply{})
+		return &api.ChangeReply{}, nil
 	}
 	if len(names) != 1 || len(fields) == 0 && req.Action == "update" {
-		return api.Invalid("No changes specified")
+		return nil, api.Invalid("No changes specified")
 	}
 	cmd := &state.SetPartition{Create: req.Action == "create", Delete: req.Action == "delete"}
 	p := snap.Partition(names[0])
 	switch {
 	case cmd.Create && p != nil:
-		return api.Invalid(prefix + slurm.TextPartition)
+		return nil, api.Invalid(prefix + slurm.TextPartition)
 	case cmd.Create:
 		p = &partition.Partition{Name: names[0], State: partition.PartitionUp, PriorityTier: 1, JobFactor: 1, MinNodes: 1}
 		if !partition.IsValidName(names[0]) {
-			return api.Invalid(prefix + slurm.TextPartition)
+			return nil, api.Invalid(prefix + slurm.TextPartition)
 		}
 		if n := len(slices.Collect(snap.Partitions())); n >= partition.MaxPartitions {
-			return api.Errorf(api.ErrInvalid, "%sthe cluster already has %d partitions and the maximum is %d", prefix, n, partition.MaxPartitions)
+			return nil, api.Errorf(api.ErrInvalid, "%sthe cluster already has %d partitions and the maximum is %d", prefix, n, partition.MaxPartitions)
 		}
 	}
 	if p == nil {
-		return &api.Error{Kind: api.ErrNotFound, Text: prefix + slurm.TextPartition}
+		return nil, &api.Error{Kind: api.ErrNotFound, Text: prefix + slurm.TextPartition}
 	}
 	value := *p
 	for _, f := range fields {
 		if f.Op != "" && f.Name != "Nodes" {
-			return api.Invalid("Option " + f.Name + " does not accept [+|-]= syntax")
+			return nil, api.Invalid("Option " + f.Name + " does not accept [+|-]= syntax")
 		}
 		if err := setPartitionField(snap, &value, f); err != nil {
-			return replacePrefix(err, prefix)
+			return nil, replacePrefix(err, prefix)
 		}
 	}
 	if !cmd.Delete && value.SpareNodes > 0 && int(value.SpareNodes) >= len(value.Nodes) {
-		return api.Errorf(api.ErrInvalid, "%spartition %s must have more nodes than its spare pool of %d; lower spare_nodes in cluster.toml first", prefix, value.Name, value.SpareNodes)
+		return nil, api.Errorf(api.ErrInvalid, "%spartition %s must have more nodes than its spare pool of %d; lower spare_nodes in cluster.toml first", prefix, value.Name, value.SpareNodes)
 	}
 	cmd.Value = value
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(&req)))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(req)))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if result.Code != state.OK {
-		return &api.Error{Kind: api.ErrState, Text: prefix + service.ResultText(result.Code, result.Text)}
+		return nil, &api.Error{Kind: api.ErrState, Text: prefix + service.ResultText(result.Code, result.Text)}
 	}
-	return r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }
 
 // replacePrefix replaces scontrol's update prefix in err with the prefix of another action.

@@ -39,29 +39,29 @@ const hostCharacters = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRST
 
 // updateExclusions implements scontrol update of SuspendExcNodes, SuspendExcParts and
 // SuspendExcStates.
-func updateExclusions(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) error {
+func updateExclusions(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return api.Denied(service.UpdateErrorPrefix + slurm.TextInvalidUser)
+		return nil, api.Denied(service.UpdateErrorPrefix + slurm.TextInvalidUser)
 	}
 	snap := core.Snapshot()
 	cmd := &state.SetSuspendExclusions{Old: snap.Cluster().Power.Exclusions, New: snap.Cluster().Power.Exclusions}
 	cmdline := new(service.CommandLine).Add("scontrol", "update")
 	for _, p := range req.Pairs {
 		if err := setExclusion(snap, &cmd.New, p); err != nil {
-			return err
+			return nil, err
 		}
 		cmdline.Add(p.Name + p.Op + "=" + p.Value)
 	}
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, cmdline.String()))
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case result.Code == state.Conflict:
-		return api.Errorf(api.ErrBusy, "%s", result.Text)
+		return nil, api.Errorf(api.ErrBusy, "%s", result.Text)
 	case result.Code != state.OK:
-		return service.ResultError(result)
+		return nil, service.ResultError(result)
 	}
-	return r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }
 
 // maxExclusionLen bounds the length of SuspendExcNodes in bytes.

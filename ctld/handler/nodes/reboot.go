@@ -12,25 +12,25 @@ import (
 )
 
 // rebootNodes implements scontrol reboot. Each node reboots once it has no jobs.
-func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) error {
+func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return api.Denied(textReboot + slurm.TextInvalidUser)
+		return nil, api.Denied(textReboot + slurm.TextInvalidUser)
 	}
 	if snap.Cluster().Programs.Reboot == "" {
-		return service.NoRebootProgramError()
+		return nil, service.NoRebootProgramError()
 	}
 	cmd := &state.Reboot{}
 	var names []string
 	for _, p := range req.Pairs {
 		if len(p.Value) > service.MaxTextLen {
-			return service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
+			return nil, service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
 		}
 		switch p.Name {
 		case "NodeName":
 			list, err := service.ExpandNodes(snap, p.Value)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			names = append(names, list...)
 		case "ASAP":
@@ -43,10 +43,10 @@ func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req
 			cmd.Down = p.Value == "DOWN"
 			cmd.Resume = p.Value == "RESUME"
 			if !cmd.Down && !cmd.Resume {
-				return service.InvalidValueError(p)
+				return nil, service.InvalidValueError(p)
 			}
 		default:
-			return service.InvalidValueError(p)
+			return nil, service.InvalidValueError(p)
 		}
 	}
 	var skipped []string
@@ -65,13 +65,13 @@ func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req
 	if len(cmd.Names) > 0 {
 		result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, describeReboot(req)))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if result.Code != state.OK {
-			return &api.Error{Kind: api.ErrState, Text: textReboot + service.ResultText(result.Code, result.Text)}
+			return nil, &api.Error{Kind: api.ErrState, Text: textReboot + service.ResultText(result.Code, result.Text)}
 		}
 	}
-	return r.Reply(reply)
+	return reply, nil
 }
 
 // textReboot is the prefix that scontrol prints before the reason why a reboot was rejected.

@@ -18,11 +18,7 @@ import (
 const auditChunk = 16
 
 // listAudits serves muster audit. It requires operator rights.
-func listAudits(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.AuditQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listAudits(ctx context.Context, core service.Core, r *service.Request, q *api.AuditQuery, send func(*api.AuditList) error) error {
 	snap := core.Snapshot()
 	if !r.IsOperator(snap) {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the audit log"}
@@ -31,11 +27,11 @@ func listAudits(ctx context.Context, core service.Core, r *service.Request) erro
 	out := api.AuditList{Zone: snap.Cluster().TimeZone}
 	var sendErr error
 	flush := func() {
-		sendErr = r.Reply(&out)
+		sendErr = send(&out)
 		out.Records = out.Records[:0]
 	}
 	err := core.Ledger().Audits(ctx, q.From, q.To, func(a *accounting.Audit) bool {
-		if auditMatches(&q, a) {
+		if auditMatches(q, a) {
 			out.Records = append(out.Records, auditRecord(a))
 		}
 		if len(out.Records) == auditChunk {

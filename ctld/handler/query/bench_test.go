@@ -99,7 +99,7 @@ func (c *fakeCore) queryChunks(b *testing.B, q *api.JobQuery) (chunks [][]byte) 
 		chunks = append(chunks, append([]byte(nil), chunk...))
 		return nil
 	}
-	if err := listJobs(b.Context(), c, r); err != nil {
+	if err := serve(b.Context(), c, api.MethodJobs, r); err != nil {
 		b.Fatal(err)
 	}
 	return chunks
@@ -129,7 +129,7 @@ func BenchmarkAssociations(b *testing.B) {
 		b.Run(entity, func(b *testing.B) {
 			for b.Loop() {
 				r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.TableQuery{Entity: entity})}, Send: func([]byte) error { return nil }}
-				if err := listTable(b.Context(), c, r); err != nil {
+				if err := serve(b.Context(), c, api.MethodAccountingList, r); err != nil {
 					b.Fatal(err)
 				}
 			}

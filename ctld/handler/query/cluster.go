@@ -18,7 +18,7 @@ import (
 )
 
 // ping replies with the list of controllers and their status.
-func ping(_ context.Context, core service.Core, r *service.Request) error {
+func ping(_ context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.PingReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	reply := api.PingReply{Cluster: snap.Cluster().Name}
@@ -27,22 +27,18 @@ func ping(_ context.Context, core service.Core, r *service.Request) error {
 			Name: c.Name, Address: c.Address, Leader: c.Leader, Up: c.Up, Voter: c.Voter, Index: c.Index,
 		})
 	}
-	return r.Reply(&reply)
+	return &reply, nil
 }
 
 // listPartitions serves scontrol show partition and topology.
-func listPartitions(_ context.Context, core service.Core, r *service.Request) error {
-	var q api.PartitionQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listPartitions(_ context.Context, core service.Core, r *service.Request, q *api.PartitionQuery) (*api.PartitionList, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	if r.IsPrivate(snap, "partitions") {
-		return errPrivate()
+		return nil, errPrivate()
 	}
 	if q.Topology {
-		return r.Reply(&api.PartitionList{Cluster: snap.Cluster().Name, Topology: topologyUnits(snap.Cluster().Topologies)})
+		return &api.PartitionList{Cluster: snap.Cluster().Name, Topology: topologyUnits(snap.Cluster().Topologies)}, nil
 	}
 	n := readmodel.NewNodes(core, snap)
 	list := api.PartitionList{Cluster: snap.Cluster().Name}
@@ -51,7 +47,7 @@ func listPartitions(_ context.Context, core service.Core, r *service.Request) er
 			list.Partitions = append(list.Partitions, n.Partition(p, false))
 		}
 	}
-	return r.Reply(&list)
+	return &list, nil
 }
 
 // topologyUnits lists the switches and blocks of the given topologies.
@@ -93,11 +89,7 @@ func reservedCoreIDs(snap *state.Snapshot, res *partition.Reservation, id job.No
 }
 
 // listReservations serves scontrol show reservation and sinfo -T.
-func listReservations(_ context.Context, core service.Core, r *service.Request) error {
-	var q api.NameQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listReservations(_ context.Context, core service.Core, r *service.Request, q *api.NameQuery) (*api.ReservationList, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	list := api.ReservationList{Now: core.Now(), Cluster: snap.Cluster().Name}
@@ -139,7 +131,7 @@ func listReservations(_ context.Context, core service.Core, r *service.Request) 
 		}
 		list.Reservations = append(list.Reservations, rec)
 	}
-	return r.Reply(&list)
+	return &list, nil
 }
 
 // reservedLicenses returns how many licenses with the given name active reservations hold.
@@ -155,11 +147,7 @@ func reservedLicenses(snap *state.Snapshot, name string, now job.Time) (n uint32
 }
 
 // listLicenses serves scontrol show licenses.
-func listLicenses(_ context.Context, core service.Core, r *service.Request) error {
-	var q api.NameQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listLicenses(_ context.Context, core service.Core, r *service.Request, q *api.NameQuery) (*api.LicenseList, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	list := api.LicenseList{Cluster: snap.Cluster().Name}
@@ -171,39 +159,35 @@ func listLicenses(_ context.Context, core service.Core, r *service.Request) erro
 		}
 	}
 	slices.SortFunc(list.Licenses, func(a, b api.LicenseRecord) int { return strings.Compare(a.Name, b.Name) })
-	return r.Reply(&list)
+	return &list, nil
 }
 
 // getScript returns a job's batch script or environment to its owner or an operator.
-func getScript(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.ScriptRequest
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func getScript(ctx context.Context, core service.Core, r *service.Request, q *api.ScriptRequest) (*api.ScriptReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	j, err := findScriptJob(ctx, core, snap, &q.Job)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if !r.Visibility(snap, "jobs").CanSeeJob(j) {
-		return readmodel.ErrNoJob()
+		return nil, readmodel.ErrNoJob()
 	}
 	if r.Caller.UID != j.Owner.UID && !r.IsOperator(snap) {
-		return api.Errorf(api.ErrDenied, "Invalid user id")
+		return nil, api.Errorf(api.ErrDenied, "Invalid user id")
 	}
 	hash := j.Request.Batch.Script
 	if q.Environment {
 		hash = j.Request.Batch.Environment
 	}
 	if hash == (job.Hash{}) {
-		return api.Errorf(api.ErrNotFound, "job script retrieval failed: Requested operation not supported on this system")
+		return nil, api.Errorf(api.ErrNotFound, "job script retrieval failed: Requested operation not supported on this system")
 	}
 	data, err := core.Blob(ctx, hash)
 	if err != nil {
-		return api.Errorf(api.ErrNotFound, "job %d: the batch script is no longer stored", j.ID)
+		return nil, api.Errorf(api.ErrNotFound, "job %d: the batch script is no longer stored", j.ID)
 	}
-	return r.Reply(&api.ScriptReply{ID: j.ID, Data: data})
+	return &api.ScriptReply{ID: j.ID, Data: data}, nil
 }
 
 // findScriptJob looks up a job in the snapshot or, if it has been purged, in the ledger.
@@ -249,7 +233,7 @@ func schedulerStats(snap *state.Snapshot, c *service.Counters, now job.Time) api
 }
 
 // getStats serves sdiag.
-func getStats(_ context.Context, core service.Core, r *service.Request) error {
+func getStats(_ context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.StatsReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	c := core.Counters()
@@ -277,5 +261,5 @@ func getStats(_ context.Context, core service.Core, r *service.Request) error {
 		}
 		return strings.Compare(a.Method, b.Method)
 	})
-	return r.Reply(&reply)
+	return &reply, nil
 }

@@ -24,7 +24,7 @@ import (
 // showConfig serves scontrol show config, which presents the configuration under Slurm's parameter
 // names. It omits parameters that would be meaningless, such as file locations of daemons that
 // Muster does not have.
-func showConfig(_ context.Context, core service.Core, r *service.Request) error {
+func showConfig(_ context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.ConfigReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	c := snap.Cluster()
@@ -37,7 +37,7 @@ func showConfig(_ context.Context, core service.Core, r *service.Request) error 
 	if r.IsAdministrator(snap) {
 		reply.Source = c.Source
 	}
-	return r.Reply(&reply)
+	return &reply, nil
 }
 
 // configPairs returns the configuration as Slurm parameters, sorted by name.

@@ -13,11 +13,7 @@ import (
 
 // listConfigHistory handles config.history, which lists the stored configurations. Only
 // administrators may fetch the text of one.
-func listConfigHistory(_ context.Context, core service.Core, r *service.Request) error {
-	var q api.ConfigHistoryRequest
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listConfigHistory(_ context.Context, core service.Core, r *service.Request, q *api.ConfigHistoryRequest) (*api.ConfigHistoryReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	reply := api.ConfigHistoryReply{Zone: snap.Cluster().TimeZone}
@@ -31,10 +27,10 @@ func listConfigHistory(_ context.Context, core service.Core, r *service.Request)
 		}
 	}
 	if q.Serial != 0 && !r.IsAdministrator(snap) {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser}
+		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser}
 	}
 	if !found {
-		return api.Errorf(api.ErrNotFound, "configuration %d is not in the history", q.Serial)
+		return nil, api.Errorf(api.ErrNotFound, "configuration %d is not in the history", q.Serial)
 	}
 	var stale []string
 	for n := range snap.Nodes() {
@@ -43,5 +39,5 @@ func listConfigHistory(_ context.Context, core service.Core, r *service.Request)
 		}
 	}
 	reply.StaleNodes = hostlist.Compress(stale)
-	return r.Reply(&reply)
+	return &reply, nil
 }

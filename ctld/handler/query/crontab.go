@@ -8,12 +8,12 @@ import (
 )
 
 // getCrontab handles crontab.show, which returns the caller's crontab.
-func getCrontab(_ context.Context, core service.Core, r *service.Request) error {
+func getCrontab(_ context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.CrontabReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	reply := &api.CrontabReply{}
 	if t := snap.Crontab(r.Caller.UID); t != nil {
 		reply.Text = t.Text
 	}
-	return r.Reply(reply)
+	return reply, nil
 }

@@ -19,11 +19,7 @@ const healthChunk = 32
 
 // listHealth serves muster health. The private_data category "nodes" hides all of it, "events" the
 // history, and "jobs" the affected jobs and the evidence, which may name a job's process.
-func listHealth(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.HealthQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listHealth(ctx context.Context, core service.Core, r *service.Request, q *api.HealthQuery, send func(*api.HealthList) error) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	if r.IsPrivate(snap, "nodes") {
@@ -42,7 +38,7 @@ func listHealth(ctx context.Context, core service.Core, r *service.Request) erro
 	var history []health.Transition
 	if q.Limit > 0 && !r.IsPrivate(snap, "events") {
 		var err error
-		history, summary.OmittedHistory, err = recentTransitions(ctx, core, &q, selected)
+		history, summary.OmittedHistory, err = recentTransitions(ctx, core, q, selected)
 		if err != nil {
 			return err
 		}
@@ -65,7 +61,7 @@ func listHealth(ctx context.Context, core service.Core, r *service.Request) erro
 		chunks = append(chunks, api.HealthList{History: part})
 	}
 	for i := range chunks {
-		if err := r.Reply(&chunks[i]); err != nil {
+		if err := send(&chunks[i]); err != nil {
 			return err
 		}
 	}

@@ -62,7 +62,7 @@ func TestListHealth_RespectsPrivateData(t *testing.T) {
 				}
 				return err
 			}
-			denied := listHealth(t.Context(), outboxCore{c}, r) != nil
+			denied := serve(t.Context(), outboxCore{c}, api.MethodHealth, r) != nil
 			if denied != test.denied || history != test.history || evidence != test.evidence {
 				t.Errorf("denied %t, history %t, evidence %t; want %+v", denied, history, evidence, test)
 			}

@@ -12,11 +12,7 @@ import (
 )
 
 // listJobs serves squeue and scontrol show job.
-func listJobs(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.JobQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listJobs(ctx context.Context, core service.Core, r *service.Request, q *api.JobQuery, _ func(*api.JobList) error) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	s := newJobStream(ctx, r, readmodel.NewJobs(core, snap, q.Fields), snap, core.Now())
@@ -25,11 +21,11 @@ func listJobs(ctx context.Context, core service.Core, r *service.Request) error 
 			return api.Errorf(api.ErrNotFound, "%s%s", api.InvalidNode, name)
 		}
 	}
-	f := readmodel.NewFilter(&q, r.Visibility(snap, "jobs").WithJobsOn(snap.NodeByName(r.Caller.RootOf)))
+	f := readmodel.NewFilter(q, r.Visibility(snap, "jobs").WithJobsOn(snap.NodeByName(r.Caller.RootOf)))
 	if len(q.Jobs) > 0 {
-		return sendByID(snap, s, f, &q)
+		return sendByID(snap, s, f, q)
 	}
-	for j := range candidates(snap, &q) {
+	for j := range candidates(snap, q) {
 		if !f.InState(j) || !f.Match(j) {
 			continue
 		}
@@ -129,14 +125,10 @@ func markListed(seen map[job.ID]*taskset.Set, j *job.Job) bool {
 }
 
 // explainJob serves muster why, which explains why a job is pending or recovering.
-func explainJob(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.WhyRequest
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func explainJob(ctx context.Context, core service.Core, r *service.Request, q *api.WhyRequest) (*api.WhyReply, error) {
 	reply, err := readmodel.Why(ctx, core, r, &q.Job)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(reply)
+	return reply, nil
 }

@@ -38,7 +38,7 @@ func TestJobStream_ChunksByBytes(t *testing.T) {
 		}
 		return wire.Decode(b, &list)
 	}
-	if err := listAccounting(t.Context(), c, r); err != nil || len(list.Jobs) != 14 {
+	if err := serve(t.Context(), c, api.MethodAccounting, r); err != nil || len(list.Jobs) != 14 {
 		t.Fatalf("got %d jobs (%v), want 14", len(list.Jobs), err)
 	}
 	got := list.Jobs[12].Steps

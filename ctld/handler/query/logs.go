@@ -13,26 +13,18 @@ const maxLogNodes = 1024
 
 // getLogs handles log.job, which collects the daemons' buffered log lines about a job. It requires
 // operator rights, because the lines mention files and hosts.
-func getLogs(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.LogsRequest
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func getLogs(ctx context.Context, core service.Core, r *service.Request, q *api.LogsRequest) (*api.LogsReply, error) {
 	snap := core.Snapshot()
 	if !r.IsOperator(snap) {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the daemons' logs"}
+		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the daemons' logs"}
 	}
 	reply := &api.LogsReply{Zone: snap.Cluster().TimeZone}
 	reply.Lines, reply.Unresponsive = core.Logs(ctx, q.Job, q.Nodes[:min(len(q.Nodes), maxLogNodes)])
-	return r.Reply(reply)
+	return reply, nil
 }
 
 // getLocalLogs returns this controller's log lines about a job at the request of another
 // controller.
-func getLocalLogs(_ context.Context, core service.Core, r *service.Request) error {
-	var q api.LogsRequest
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
-	return r.Reply(&api.LogsReply{Lines: core.LocalLogs(q.Job)})
+func getLocalLogs(_ context.Context, core service.Core, r *service.Request, q *api.LogsRequest) (*api.LogsReply, error) {
+	return &api.LogsReply{Lines: core.LocalLogs(q.Job)}, nil
 }

@@ -22,6 +22,6 @@ func LiveMetrics(core service.Core) *api.LiveMetrics {
 }
 
 // getLiveMetrics serves the followers' metrics endpoints.
-func getLiveMetrics(_ context.Context, core service.Core, r *service.Request) error {
-	return r.Reply(LiveMetrics(core))
+func getLiveMetrics(_ context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.LiveMetrics, error) {
+	return LiveMetrics(core), nil
 }

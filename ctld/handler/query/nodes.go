@@ -13,11 +13,7 @@ import (
 const chunkNodes = 512
 
 // listNodes serves sinfo and scontrol show node.
-func listNodes(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.NodeQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listNodes(ctx context.Context, core service.Core, r *service.Request, q *api.NodeQuery, send func(*api.NodeList) error) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	ownNode := snap.NodeByName(r.Caller.RootOf)
@@ -50,7 +46,7 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request) error
 			continue
 		}
 		if len(list.Nodes) == chunkNodes {
-			if err := r.Reply(&list); err != nil {
+			if err := send(&list); err != nil {
 				return err
 			}
 			list = api.NodeList{}
@@ -72,5 +68,5 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request) error
 		}
 		list.Nodes = append(list.Nodes, record)
 	}
-	return r.Reply(&list)
+	return send(&list)
 }

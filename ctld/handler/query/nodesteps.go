@@ -9,19 +9,15 @@ import (
 )
 
 // listNodeSteps returns the steps running on a node, as reported by its daemon.
-func listNodeSteps(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.NodeStepsRequest
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listNodeSteps(ctx context.Context, core service.Core, r *service.Request, q *api.NodeStepsRequest) (*api.NodeStepsReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	if snap.NodeByName(q.Node) == nil {
-		return api.Errorf(api.ErrNotFound, "node %s does not exist in this cluster", q.Node)
+		return nil, api.Errorf(api.ErrNotFound, "node %s does not exist in this cluster", q.Node)
 	}
 	steps, err := nodecmd.ListSteps().Send(ctx, core, q.Node)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	reply := api.NodeStepsReply{}
 	vis := r.Visibility(snap, "jobs")
@@ -37,5 +33,5 @@ func listNodeSteps(ctx context.Context, core service.Core, r *service.Request) e
 		}
 		reply.Steps = append(reply.Steps, s)
 	}
-	return r.Reply(&reply)
+	return &reply, nil
 }

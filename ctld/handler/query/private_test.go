@@ -53,20 +53,20 @@ func TestPrivateData(t *testing.T) {
 			hidden := private && (caller.user == "alice" || caller.user == "bob")
 			wantErr := map[bool]string{true: "Access/permission denied"}[hidden]
 			var nodes api.NodeList
-			if got := as(caller.user, caller.uid, api.MethodNodes, &api.NodeQuery{}, &nodes); got != wantErr {
+			if got := as(caller.user, caller.uid, api.MethodNodes.Name, &api.NodeQuery{}, &nodes); got != wantErr {
 				t.Errorf("nodes, private %v, %s: %q", private, caller.user, got)
 			}
 			var parts api.PartitionList
-			if got := as(caller.user, caller.uid, api.MethodPartitions, &api.PartitionQuery{}, &parts); got != wantErr {
+			if got := as(caller.user, caller.uid, api.MethodPartitions.Name, &api.PartitionQuery{}, &parts); got != wantErr {
 				t.Errorf("partitions, private %v, %s: %q", private, caller.user, got)
 			}
 			var jobs api.JobList
-			as(caller.user, caller.uid, api.MethodJobs, &api.JobQuery{AnyState: true}, &jobs)
+			as(caller.user, caller.uid, api.MethodJobs.Name, &api.JobQuery{AnyState: true}, &jobs)
 			if seen := slices.ContainsFunc(jobs.Jobs, func(j api.JobRecord) bool { return j.ID == id }); seen == (hidden && caller.user != "bob") { // bob coordinates its account
 				t.Errorf("another user's job, private %v, %s: seen %v", private, caller.user, seen)
 			}
 			var list api.ReservationList
-			as(caller.user, caller.uid, api.MethodReservations, &api.NameQuery{}, &list)
+			as(caller.user, caller.uid, api.MethodReservations.Name, &api.NameQuery{}, &list)
 			var names []string
 			for _, r := range list.Reservations {
 				names = append(names, r.Name)
@@ -123,7 +123,7 @@ func TestPrivateData_HidesOtherUsersInStats(t *testing.T) {
 		var reply api.StatsReply
 		r := &service.Request{Caller: tt.caller}
 		r.Send = func(b []byte) error { return wire.Decode(b, &reply) }
-		if err := getStats(t.Context(), activeUsersCore{c}, r); err != nil {
+		if err := serve(t.Context(), activeUsersCore{c}, api.MethodStats, r); err != nil {
 			t.Fatal(err)
 		}
 		var got []string

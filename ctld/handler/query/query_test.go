@@ -195,26 +195,26 @@ func (c *fakeCore) exit(t *testing.T, id job.ID, code uint32) {
 }
 
 // call invokes an RPC as uid and decodes all chunks into reply.
-func (c *fakeCore) call(t *testing.T, uid uint32, method string, query, reply wire.Message) error {
+func (c *fakeCore) call(t *testing.T, uid uint32, method api.AnyMethod, query, reply wire.Message) error {
 	t.Helper()
-	for _, m := range Methods() {
-		if m.Name != method {
-			continue
-		}
-		sent := 0
-		r := &service.Request{Call: api.Call{Method: method, Body: wire.Encode(nil, query)}, Caller: api.Caller{UID: uid}}
-		r.Send = func(b []byte) error {
-			sent++
-			return wire.Decode(b, reply)
-		}
-		err := m.Handle(t.Context(), c, r)
-		if err == nil && (sent == 0 || r.Index != c.m.Snapshot().Index()) {
-			t.Errorf("%s: %d chunks, index %d", method, sent, r.Index)
-		}
-		return err
+	sent := 0
+	r := &service.Request{Call: api.Call{Method: method.Info().Name, Body: wire.Encode(nil, query)}, Caller: api.Caller{UID: uid}}
+	r.Send = func(b []byte) error {
+		sent++
+		return wire.Decode(b, reply)
 	}
-	t.Fatalf("no method %s", method)
-	return nil
+	err := serve(t.Context(), c, method, r)
+	if err == nil && (sent == 0 || r.Index != c.m.Snapshot().Index()) {
+		t.Errorf("%s: %d chunks, index %d", r.Method, sent, r.Index)
+	}
+	return err
+}
+
+// serve passes r to the handler of method.
+func serve(ctx context.Context, core service.Core, method api.AnyMethod, r *service.Request) error {
+	methods := Methods()
+	at := slices.IndexFunc(methods, func(m service.Method) bool { return m.MethodInfo == method.Info() })
+	return methods[at].Handle(ctx, core, r)
 }
 
 func (c *fakeCore) jobs(t *testing.T, q api.JobQuery) *api.JobList {
@@ -326,7 +326,7 @@ func TestChunks(t *testing.T) {
 		chunks++
 		return wire.Decode(b, &list)
 	}
-	if err := listJobs(t.Context(), c, r); err != nil {
+	if err := serve(t.Context(), c, api.MethodJobs, r); err != nil {
 		t.Fatal(err)
 	}
 	if chunks != 2 || len(list.Jobs) != api.RecordsPerChunk(0)+5 {
@@ -334,7 +334,7 @@ func TestChunks(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := listJobs(ctx, c, r); !errors.Is(err, context.Canceled) {
+	if err := serve(ctx, c, api.MethodJobs, r); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled request: got %v, want context.Canceled", err)
 	}
 }

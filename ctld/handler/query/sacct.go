@@ -19,15 +19,11 @@ import (
 // listAccounting serves sacct. It combines finished attempts from the ledger with pending and
 // running jobs from the snapshot. The snapshot is taken first, so a job that ends in between is
 // not missed. A job found in both is shown once, as finished.
-func listAccounting(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.AcctQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listAccounting(ctx context.Context, core service.Core, r *service.Request, q *api.AcctQuery, _ func(*api.JobList) error) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	a := &sacctQuery{
-		snap: snap, view: readmodel.NewJobs(core, snap, q.Filter.Fields), q: &q, now: core.Now(),
+		snap: snap, view: readmodel.NewJobs(core, snap, q.Filter.Fields), q: q, now: core.Now(),
 		filter: readmodel.NewFilter(&q.Filter, r.Visibility(snap, "jobs")), groups: setof.List(q.Groups), wckeys: setof.List(q.WCKeys),
 	}
 	a.filter.IncludeHidden = q.Duplicates

@@ -25,11 +25,7 @@ import (
 
 // listTable serves sacctmgr show, sshare, sprio and muster quota. The response is a table of
 // preformatted strings.
-func listTable(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.TableQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listTable(ctx context.Context, core service.Core, r *service.Request, q *api.TableQuery) (*api.Table, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	t := &tableBuilder{snap: snap, registry: snap.Registry(), cluster: snap.Cluster().Name}
@@ -52,7 +48,7 @@ func listTable(ctx context.Context, core service.Core, r *service.Request) error
 		t.problems()
 	case "dump":
 		if r.IsPrivate(snap, "users") || r.IsPrivate(snap, "accounts") {
-			return &api.Error{Kind: api.ErrDenied, Text: "account data is private on this cluster (PrivateData); only an operator may dump it"}
+			return nil, &api.Error{Kind: api.ErrDenied, Text: "account data is private on this cluster (PrivateData); only an operator may dump it"}
 		}
 		t.dump()
 	case "share":
@@ -68,19 +64,19 @@ func listTable(ctx context.Context, core service.Core, r *service.Request) error
 	case "wckey":
 		t.wckeys()
 	case "transaction", "event", "reservation":
-		if err := t.history(ctx, core, r, &q); err != nil {
-			return err
+		if err := t.history(ctx, core, r, q); err != nil {
+			return nil, err
 		}
 	default:
-		return api.Errorf(api.ErrInvalid, "unknown table %q", q.Entity)
+		return nil, api.Errorf(api.ErrInvalid, "unknown table %q", q.Entity)
 	}
 	if q.Deleted {
 		if err := t.addDeletedRows(ctx, core, q.Entity); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	t.hidePrivateRows(q.Entity, r)
-	return r.Reply(&t.out)
+	return &t.out, nil
 }
 
 // hidePrivateRows applies PrivateData. It keeps only the caller's own rows and those of accounts

@@ -35,7 +35,7 @@ func (c *fakeCore) table(t *testing.T, user, entity string, fields ...string) st
 	var out api.Table
 	r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.TableQuery{Entity: entity})}, Caller: api.Caller{UID: 1001, User: user}}
 	r.Send = func(b []byte) error { return wire.Decode(b, &out) }
-	if err := listTable(t.Context(), c, r); err != nil {
+	if err := serve(t.Context(), c, api.MethodAccountingList, r); err != nil {
 		t.Fatal(err)
 	}
 	var words []string

@@ -17,11 +17,7 @@ const topChunkRows = 1000
 
 // reportTop serves muster top. A job is visible only if both its record and its usage are. A caller
 // from whom nodes are hidden still sees the GPUs of the visible jobs.
-func reportTop(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.TopQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func reportTop(ctx context.Context, core service.Core, r *service.Request, q *api.TopQuery, send func(*api.TopReply) error) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	nodesHidden := r.IsPrivate(snap, "nodes")
@@ -72,7 +68,7 @@ func reportTop(ctx context.Context, core service.Core, r *service.Request) error
 		}
 		readings = restrictReadings(readings, jobs, onlyJobs)
 	}
-	return sendTop(r, head, nodeRows, jobRows, readings)
+	return sendTop(send, head, nodeRows, jobRows, readings)
 }
 
 // restrictReadings removes all but the given jobs from the readings. With onlyJobs, it also removes
@@ -91,7 +87,7 @@ func restrictReadings(readings []api.GPUReading, jobs map[job.ID]bool, onlyJobs 
 	return kept
 }
 
-func sendTop(r *service.Request, head *api.TopReply, nodes []api.TopNode, jobs []api.TopJob, gpus []api.GPUReading) error {
+func sendTop(send func(*api.TopReply) error, head *api.TopReply, nodes []api.TopNode, jobs []api.TopJob, gpus []api.GPUReading) error {
 	chunks := []*api.TopReply{head}
 	for rows := range slices.Chunk(nodes, topChunkRows) {
 		chunks = append(chunks, &api.TopReply{Nodes: rows})
@@ -103,7 +99,7 @@ func sendTop(r *service.Request, head *api.TopReply, nodes []api.TopNode, jobs [
 		chunks = append(chunks, &api.TopReply{GPUs: rows})
 	}
 	for _, chunk := range chunks {
-		if err := r.Reply(chunk); err != nil {
+		if err := send(chunk); err != nil {
 			return err
 		}
 	}

@@ -114,7 +114,7 @@ func TestTop(t *testing.T) {
 			r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &tt.query)}, Caller: api.Caller{UID: 1002, User: "bob"}}
 			r.Send = func(b []byte) error { return wire.Decode(b, &reply) }
 			var got []string
-			if err := reportTop(t.Context(), c, r); err != nil {
+			if err := serve(t.Context(), c, api.MethodTop, r); err != nil {
 				got = append(got, err.Error())
 			}
 			for _, n := range reply.Nodes {
@@ -165,7 +165,7 @@ func BenchmarkTop(b *testing.B) {
 	}
 	r := &service.Request{Send: func([]byte) error { return nil }}
 	for b.Loop() {
-		if err := reportTop(b.Context(), c, r); err != nil {
+		if err := serve(b.Context(), c, api.MethodTop, r); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -18,19 +18,15 @@ import (
 const maxReportLookahead = 366 * 24 * time.Hour
 
 // reportUsage serves sreport and muster report.
-func reportUsage(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.UsageQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func reportUsage(ctx context.Context, core service.Core, r *service.Request, q *api.UsageQuery) (*api.UsageReply, error) {
 	q.From = max(q.From, 0)
 	q.To = min(q.To, core.Now()+job.Time(maxReportLookahead.Milliseconds()))
 	if q.From >= q.To {
-		return api.Errorf(api.ErrInvalid, "the report period must start before it ends and at most a year from now")
+		return nil, api.Errorf(api.ErrInvalid, "the report period must start before it ends and at most a year from now")
 	}
 	u, err := core.Ledger().UsageRollup(ctx, q.From, q.To)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
@@ -54,7 +50,7 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request) err
 	reply.Accounts = withDeletedAccounts(reply.Accounts, reply.Rows)
 	if q.Sizes {
 		if reply.Sizes, err = usageBySize(ctx, core, snap, u, vis, &q.Filter); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	for _, name := range u.Resources() {
@@ -75,12 +71,12 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request) err
 		if e.Kind == accounting.Reserved && q.Reserved {
 			event.Resources = toUseAmounts(reservableTRES(e.TRES))
 			if err := reserved.fill(ctx, &event); err != nil {
-				return err
+				return nil, err
 			}
 		}
 		reply.Events = append(reply.Events, event)
 	}
-	return r.Reply(&reply)
+	return &reply, nil
 }
 
 // usageRows returns the visible usage, merging the sums that differ only in group ID or job size.

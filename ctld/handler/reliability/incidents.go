@@ -21,13 +21,9 @@ const incidentChunk = 256
 
 // listIncidents serves muster incidents. If private_data hides jobs or the history of nodes, callers
 // see only the incidents of their own jobs and of the accounts that they coordinate.
-func listIncidents(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.IncidentQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func listIncidents(ctx context.Context, core service.Core, r *service.Request, q *api.IncidentQuery, send func(*api.IncidentList) error) error {
 	snap := core.Snapshot()
-	matches, err := NewIncidentFilter(r, snap, &q)
+	matches, err := NewIncidentFilter(r, snap, q)
 	if err != nil {
 		return err
 	}
@@ -53,7 +49,7 @@ func listIncidents(ctx context.Context, core service.Core, r *service.Request) e
 		chunks = append(chunks, api.IncidentList{Jobs: part})
 	}
 	for i := range chunks {
-		if err := r.Reply(&chunks[i]); err != nil {
+		if err := send(&chunks[i]); err != nil {
 			return err
 		}
 	}

@@ -16,35 +16,31 @@ import (
 
 // Methods returns the RPCs of this package. Any controller serves them.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodReliability, AllowsTokens: true, Handle: report}, {Name: api.MethodIncidents, AllowsTokens: true, Handle: listIncidents}}
+	return []service.Method{service.Unary(api.MethodReliability, report), service.Stream(api.MethodIncidents, listIncidents)}
 }
 
-func report(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.ReliabilityQuery
-	if err := r.Decode(&q); err != nil {
-		return err
-	}
+func report(ctx context.Context, core service.Core, r *service.Request, q *api.ReliabilityQuery) (*api.ReliabilityReply, error) {
 	if q.From >= q.To {
-		return api.Invalid("the report period must start before it ends")
+		return nil, api.Invalid("the report period must start before it ends")
 	}
 	snap := core.Snapshot()
 	if r.HidesNodeHistory(snap) {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "the history of nodes is private on this cluster (private_data)"}
+		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "the history of nodes is private on this cluster (private_data)"}
 	}
 	now := max(core.Now(), snap.Now())
 	h := newHistory(interval{max(q.From, snap.Retention().Events, 1), min(q.To, now+1)})
 	if !h.period.isEmpty() {
 		if err := h.load(ctx, core.Ledger(), snap, now); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	reply := h.summarize()
 	reply.Cluster = snap.Cluster().Name
 	reply.Now = now
 	if err := addIncidents(ctx, core.Ledger(), snap, interval{q.From, q.To}, reply); err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(reply)
+	return reply, nil
 }
 
 // load reads the records that are relevant to the period.

@@ -9,5 +9,5 @@ import (
 
 // Methods returns the RPC that creates, updates and deletes reservations.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodUpdateReservation, LeaderOnly: true, AllowsTokens: true, Handle: updateReservation}}
+	return []service.Method{service.Unary(api.MethodUpdateReservation, updateReservation)}
 }

@@ -35,11 +35,7 @@ const (
 
 // updateReservation handles reservation.update: scontrol create, update and delete of a
 // reservation. It requires operator rights, except as userCanDelete allows.
-func updateReservation(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.UpdateRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func updateReservation(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
 	now := core.Now()
 	u := &reservationUpdate{snap: snap, now: now, user: r.Caller.User, create: req.Action == "create", prefix: service.UpdateErrorPrefix}
@@ -51,30 +47,30 @@ func updateReservation(ctx context.Context, core service.Core, r *service.Reques
 	if req.Action == "delete" {
 		u.prefix = "" // scontrol adds its own prefix
 	}
-	if !r.IsOperator(u.snap) && !u.userCanDelete(&req, names, r) {
-		return api.Denied(u.prefix + slurm.TextInvalidUser)
+	if !r.IsOperator(u.snap) && !u.userCanDelete(req, names, r) {
+		return nil, api.Denied(u.prefix + slurm.TextInvalidUser)
 	}
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok && result.Code == state.OK && len(names) == 1 {
-		return r.Reply(successReply(req.Action, names[0]))
+		return successReply(req.Action, names[0]), nil
 	}
 	cmd, err := u.buildCommand(req.Action, names, fields)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(&req)))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(req)))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	switch result.Code {
 	case state.OK:
 	case state.Exists:
-		return api.Invalid(u.prefix + textDuplicateName)
+		return nil, api.Invalid(u.prefix + textDuplicateName)
 	case state.InUse:
-		return api.Invalid(u.prefix + textInUse)
+		return nil, api.Invalid(u.prefix + textInUse)
 	default:
-		return &api.Error{Kind: api.ErrState, Text: u.prefix + service.ResultText(result.Code, result.Text)}
+		return nil, &api.Error{Kind: api.ErrState, Text: u.prefix + service.ResultText(result.Code, result.Text)}
 	}
-	return r.Reply(successReply(req.Action, cmd.Value.Name))
+	return successReply(req.Action, cmd.Value.Name), nil
 }
 
 // successReply returns scontrol's output for a successful action.

@@ -40,51 +40,47 @@ type stepKey struct {
 // diagnoseStep handles step.diagnose. Tasks usually notice a node failure before the controller does,
 // so it blocks until each node of the step has either responded to a check or been marked as failed in
 // the job.
-func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.DiagnoseStepRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *service.Request, req *api.DiagnoseStepRequest) (*api.DiagnoseStepReply, error) {
 	j := r.VisibleJob(core.Snapshot(), req.Job)
 	switch {
 	case j == nil:
-		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return api.Denied(slurm.TextDenied)
+		return nil, api.Denied(slurm.TextDenied)
 	}
 	key := stepKey{req.Job, req.Attempt, req.Step}
 	if _, isRunning := g.running.LoadOrStore(key, nil); isRunning {
-		return api.Errorf(api.ErrUnavailable, "the nodes of step %d.%d are already being checked; try again", req.Job, req.Step)
+		return nil, api.Errorf(api.ErrUnavailable, "the nodes of step %d.%d are already being checked; try again", req.Job, req.Step)
 	}
 	defer g.running.Delete(key)
 	var checks sync.WaitGroup
 	defer checks.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	d := &diagnosis{req: &req, silences: map[job.NodeID]time.Duration{}}
+	d := &diagnosis{req: req, silences: map[job.NodeID]time.Duration{}}
 	var results chan nodeCheck
 	for {
 		snap := core.Snapshot()
 		found := d.evaluate(snap)
 		if found.isFinal {
-			return r.Reply(&api.DiagnoseStepReply{FailedNodes: found.failed})
+			return &api.DiagnoseStepReply{FailedNodes: found.failed}, nil
 		}
 		if found.suspect != nil {
 			result, err := proposeRecovery(ctx, core, r, found.suspect)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			if found.suspect.WasSilent && result.Code == state.OK {
-				return r.Reply(&api.DiagnoseStepReply{FailedNodes: []string{snap.Node(found.suspect.Node).Name}})
+				return &api.DiagnoseStepReply{FailedNodes: []string{snap.Node(found.suspect.Node).Name}}, nil
 			}
 			// The job has ended or lost the node, unless the command was refused.
-			return r.Reply(&api.DiagnoseStepReply{FailedNodes: d.evaluate(core.Snapshot()).failed})
+			return &api.DiagnoseStepReply{FailedNodes: d.evaluate(core.Snapshot()).failed}, nil
 		}
 		if results == nil {
 			results = make(chan nodeCheck, len(found.unchecked))
 			for _, share := range found.unchecked {
 				checks.Go(func() {
-					if silence, err := checkNode(ctx, core, share.Name, &req); err == nil {
+					if silence, err := checkNode(ctx, core, share.Name, req); err == nil {
 						results <- nodeCheck{share.Node, silence}
 					}
 				})
@@ -99,7 +95,7 @@ func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *serv
 		}
 		resume()
 		if ctx.Err() != nil {
-			return api.Errorf(api.ErrUnavailable, "checking the nodes of step %d.%d: %v", req.Job, req.Step, ctx.Err())
+			return nil, api.Errorf(api.ErrUnavailable, "checking the nodes of step %d.%d: %v", req.Job, req.Step, ctx.Err())
 		}
 		for range len(results) {
 			check := <-results

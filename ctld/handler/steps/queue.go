@@ -14,16 +14,16 @@ import (
 
 // queueStep stores a step of srun --async that has to wait, and replies with a grant that has only
 // its ID. srun then repeats the request with Dequeue.
-func queueStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, req *api.StepRequest, key uint64) error {
+func queueStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, req *api.StepRequest, key uint64) (*api.StepReply, error) {
 	step := (&stepLayout{req: req}).toStep()
 	step.QueueKey = key
 	if err := core.Snapshot().CheckStepSize(j, &step); err != nil {
-		return api.Invalid(err.Error())
+		return nil, api.Invalid(err.Error())
 	}
 	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: step, EvenInGrace: true, Queue: true}
 	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	return resendGrant(core, r, req, result)
 }

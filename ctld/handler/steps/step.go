@@ -33,49 +33,45 @@ const (
 
 // createStep handles step.create. It allocates part of a running job's resources to a step,
 // waiting for other steps to release them if necessary.
-func createStep(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.StepRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func createStep(ctx context.Context, core service.Core, r *service.Request, req *api.StepRequest) (*api.StepReply, error) {
 	if req.HasStepID && req.Step == job.InteractiveStep {
 		req.Interactive = true // no other layout may have this ID
 	}
-	if err := validateRequest(&req); err != nil {
-		return err
+	if err := validateRequest(req); err != nil {
+		return nil, err
 	}
-	if err := checkTexts(&req); err != nil {
-		return err
+	if err := checkTexts(req); err != nil {
+		return nil, err
 	}
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
-		return resendGrant(core, r, &req, result)
+		return resendGrant(core, r, req, result)
 	}
 	if req.AutoResume == job.Yes && !req.Attach {
 		if err := enableAutoResume(ctx, core, r, req.Job); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	key := queueKey(&req)
+	key := queueKey(req)
 	for {
 		snap := core.Snapshot()
 		j, err := lookupJob(snap, r, req.Job)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if req.Attach {
 			return attach(core, r, snap, j, req.Step)
 		}
 		dropNonConsumable(j, &req.GRES)
 		if req.Dequeue && !isPending(j, req.Step) { // it was canceled
-			return &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
+			return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
 		}
 		var layout *stepLayout
-		busy := earlierInQueue(j, &req, key)
+		busy := earlierInQueue(j, req, key)
 		if len(req.Previous) > 0 && j.IsRecovering() {
 			busy = "the job is recovering from a node failure"
 		}
 		if busy == "" {
-			layout, busy, err = layoutStep(snap, j, adaptToRecoveries(j.Alloc, &req))
+			layout, busy, err = layoutStep(snap, j, adaptToRecoveries(j.Alloc, req))
 		}
 		if j.Alloc.Booting {
 			busy = "the job's nodes are booting, or its PrologSlurmctld is running"
@@ -84,28 +80,28 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		}
 		switch {
 		case err != nil:
-			return err
+			return nil, err
 		case busy == "" && req.Hidden:
 			return sendGrant(core, r, snap, j, layout, job.StepID(1<<31|rand.Uint32N(1<<30)))
 		case busy == "":
 			result, err := proposeStep(ctx, core, r, j, layout)
 			switch {
 			case err != nil:
-				return err
+				return nil, err
 			case result.Duplicate:
-				return resendGrant(core, r, &req, result)
+				return resendGrant(core, r, req, result)
 			case result.Code == state.OK:
 				return sendGrant(core, r, snap, j, layout, result.Step)
 			case result.Code != state.StepMustWait:
-				return service.ResultError(result)
+				return nil, service.ResultError(result)
 			}
 		case req.Queue:
-			return queueStep(ctx, core, r, j, &req, key)
+			return queueStep(ctx, core, r, j, req, key)
 		case req.Immediate:
-			return &api.Error{Kind: api.ErrState, Text: textNodesBusy, Hint: busy}
+			return nil, &api.Error{Kind: api.ErrState, Text: textNodesBusy, Hint: busy}
 		}
 		if err := service.Await(ctx, core.Changed(snap), 0); err != nil {
-			return api.Errorf(api.ErrUnavailable, "waiting for resources of job %d: %v", req.Job, err)
+			return nil, api.Errorf(api.ErrUnavailable, "waiting for resources of job %d: %v", req.Job, err)
 		}
 	}
 }
@@ -141,7 +137,7 @@ func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *
 }
 
 // sendGrant replies with a signed grant that authorizes the step on its nodes.
-func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, l *stepLayout, id job.StepID) error {
+func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, l *stepLayout, id job.StepID) (*api.StepReply, error) {
 	g := &api.Grant{Cluster: snap.Cluster().Name, Job: j.ID, Attempt: j.Attempt, Step: id, UID: j.Owner.UID,
 		Expires: core.Now() + grantLifetime, KillWait: snap.Cluster().Timers.KillWait, Hidden: l.req.Hidden, Attach: l.req.Attach, GPUBind: l.req.GRES.Bind}
 	if programs := snap.Cluster().Programs; !g.Hidden && !g.Attach {
@@ -168,7 +164,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		n := &l.nodes[i]
 		address, err := nodeAddress(snap, n.share)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		out := api.GrantNode{Name: n.share.Name, Address: address, Preferred: preferredAddresses(snap.Node(n.share.Node)),
 			CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
@@ -180,20 +176,20 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 	reply := &api.StepReply{Grant: wire.Encode(nil, g)}
 	var err error
 	if reply.Signature, reply.Certificate, err = core.Sign(reply.Grant); err != nil {
-		return api.Errorf(api.ErrInternal, "sign the grant for step %d.%d: %v", j.ID, id, err)
+		return nil, api.Errorf(api.ErrInternal, "sign the grant for step %d.%d: %v", j.ID, id, err)
 	}
-	return r.Reply(reply)
+	return reply, nil
 }
 
 // attach replies with a grant to read the output of a running step and write to its input.
-func attach(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, id job.StepID) error {
+func attach(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, id job.StepID) (*api.StepReply, error) {
 	if at := j.Alloc.ShareIndex(j.Alloc.BatchNode); id == job.BatchStep && at >= 0 {
 		script := stepNode{share: &j.Alloc.Nodes[at], ranks: []uint32{0}}
 		return sendGrant(core, r, snap, j, &stepLayout{req: &api.StepRequest{Attach: true}, nodes: []stepNode{script}}, id)
 	}
 	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id && s.IsActive() })
 	if at < 0 {
-		return &api.Error{Kind: api.ErrNotFound, Text: "Job/step already completing or completed"}
+		return nil, &api.Error{Kind: api.ErrNotFound, Text: "Job/step already completing or completed"}
 	}
 	return sendGrant(core, r, snap, j, layoutOfStep(j, &j.Steps[at], &api.StepRequest{Attach: true, Dist: j.Steps[at].Dist}), id)
 }
@@ -215,22 +211,22 @@ func layoutOfStep(j *job.Job, s *job.Step, req *api.StepRequest) *stepLayout {
 // resendGrant replies to a retry with the stored result of its first try. The nodes and resources
 // come from the step's record. req supplies only the rank order and GPU binding, which the record
 // lacks; a successful result proves that req equals the request that was validated.
-func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, result state.Result) error {
+func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, result state.Result) (*api.StepReply, error) {
 	if err := service.ResultError(result); err != nil {
-		return err
+		return nil, err
 	}
 	id := result.Step
 	snap := core.Snapshot()
 	j, err := lookupJob(snap, r, req.Job)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if isPending(j, id) {
 		return sendGrant(core, r, snap, j, &stepLayout{req: req}, id)
 	}
 	step := j.FindStep(id)
 	if step == nil {
-		return &api.Error{Kind: api.ErrNotFound, Text: "Job/step already completing or completed"}
+		return nil, &api.Error{Kind: api.ErrNotFound, Text: "Job/step already completing or completed"}
 	}
 	return sendGrant(core, r, snap, j, layoutOfStep(j, step, req), id)
 }
@@ -259,25 +255,21 @@ func preferredAddresses(n *partition.Node) (out []string) {
 }
 
 // endStep handles step.end, which records a step's exit status and usage.
-func endStep(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.StepEndRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func endStep(ctx context.Context, core service.Core, r *service.Request, req *api.StepEndRequest) (*api.StepEndReply, error) {
 	snap := core.Snapshot()
 	j := r.VisibleJob(snap, req.Job)
 	switch {
 	case j == nil:
-		return r.Reply(&api.StepEndReply{}) // purged; the job's end already closed the step
+		return &api.StepEndReply{}, nil // purged; the job's end already closed the step
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return api.Denied(slurm.TextDenied)
+		return nil, api.Denied(slurm.TextDenied)
 	}
 	cmd := &state.StepEnd{Job: req.Job, Attempt: req.Attempt, Step: req.Step, ExitCode: req.ExitCode, Signal: req.Signal,
-		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, &req), SucceededNodes: req.SucceededNodes}
+		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, req), SucceededNodes: req.SucceededNodes}
 	if _, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd)); err != nil {
-		return err
+		return nil, err
 	}
-	return r.Reply(&api.StepEndReply{FailedNodes: snap.FailedStepNodes(j, req.Attempt, req.Step)})
+	return &api.StepEndReply{FailedNodes: snap.FailedStepNodes(j, req.Attempt, req.Step)}, nil
 }
 
 // usageRanges returns the per-task usage ranges that srun reported, if they are plausible for the

@@ -14,9 +14,9 @@ import (
 // Methods returns the RPCs that create, update, diagnose and end steps.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodStep, LeaderOnly: true, Handle: createStep},
-		{Name: api.MethodStepEnd, LeaderOnly: true, Handle: endStep},
-		{Name: api.MethodDiagnoseStep, LeaderOnly: true, Handle: new(diagnoser).diagnoseStep},
-		{Name: api.MethodStepLimit, LeaderOnly: true, AllowsTokens: true, Handle: updateTimeLimit},
+		service.Unary(api.MethodStep, createStep),
+		service.Unary(api.MethodStepEnd, endStep),
+		service.Unary(api.MethodDiagnoseStep, new(diagnoser).diagnoseStep),
+		service.Unary(api.MethodStepLimit, updateTimeLimit),
 	}
 }

@@ -14,20 +14,16 @@ import (
 
 // updateTimeLimit handles step.limit, which changes the time limit of running steps (scontrol
 // update StepId=).
-func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.StepLimitRequest
-	if err := r.Decode(&req); err != nil {
-		return err
-	}
+func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request, req *api.StepLimitRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
 	j := r.VisibleJob(snap, req.Job)
 	switch {
 	case j == nil:
-		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
 	case j.Owner.UID != r.Caller.UID && !r.IsOperator(snap):
-		return api.Denied(slurm.TextDenied)
+		return nil, api.Denied(slurm.TextDenied)
 	case !j.State.IsActive():
-		return &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
+		return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
 	}
 	found := false
 	for _, s := range j.Steps {
@@ -35,14 +31,14 @@ func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request)
 			continue
 		}
 		found = true
-		if err := updateStepLimit(ctx, core, r, &req, s.ID); err != nil {
-			return err
+		if err := updateStepLimit(ctx, core, r, req, s.ID); err != nil {
+			return nil, err
 		}
 	}
 	if !found && !req.All {
-		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
 	}
-	return r.Reply(&api.ChangeReply{})
+	return &api.ChangeReply{}, nil
 }
 
 // updateStepLimit changes one step's time limit and retries if it was changed concurrently. It

@@ -27,13 +27,11 @@ const (
 )
 
 func jobMethods() []service.Method {
-	output := service.View(v1.MethodJobOutput, readJobOutput)
-	output.OwnerOnly = true
 	return []service.Method{
 		service.View(v1.MethodJob, describeJobPage),
 		service.View(v1.MethodJobWhy, newJobExplainer().explain),
 		service.View(v1.MethodJobTelemetry, newTelemetryReader().read),
-		output,
+		service.View(v1.MethodJobOutput, readJobOutput),
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/api"
 	"muster/api/slurm/dataparser"
 	"muster/ctld/gateway"
 	"muster/internal/english"
@@ -57,9 +58,8 @@ func (c *call) run(op *operation) {
 }
 
 // invoke makes an RPC as the user of the request.
-func (c *call) invoke(method string, request, reply wire.Message) error {
-	_, err := c.client.Invoke(c.request.Context(), method, request, reply)
-	return err
+func invoke[Request, Reply wire.Message](c *call, m api.Method[Request, Reply], request Request, reply Reply) error {
+	return gateway.Invoke(c.request.Context(), c.client, m, request, reply)
 }
 
 // Limits on the errors and on the warnings in a response.

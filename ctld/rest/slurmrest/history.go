@@ -148,7 +148,7 @@ func (c *call) replyWithHistory(search *historySearch) error {
 	return c.stream(func(w *dataparser.Writer) error {
 		w.UserName = newUserNameCache()
 		isEmpty := true
-		err := c.writeJobs(w, api.MethodAccounting, &search.query, func(w *dataparser.Writer, list *api.JobList) {
+		err := writeJobs(c, w, api.MethodAccounting, &search.query, func(w *dataparser.Writer, list *api.JobList) {
 			search.filter.Apply(list)
 			for i := range list.Jobs {
 				if r := &list.Jobs[i]; search.matches(list.Cluster, r) {

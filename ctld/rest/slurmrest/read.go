@@ -1,8 +1,6 @@
 package slurmrest
 
 import (
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -10,6 +8,7 @@ import (
 	"muster/api"
 	"muster/api/slurm/dataparser"
 	v1 "muster/api/v1"
+	"muster/ctld/gateway"
 	"muster/job"
 	"muster/partition"
 )
@@ -51,7 +50,7 @@ func getPing(write func(*dataparser.Writer, *api.PingReply, int64)) func(*call) 
 	return func(c *call) error {
 		start := time.Now()
 		var reply api.PingReply
-		if err := c.invoke(api.MethodPing, nil, &reply); err != nil {
+		if err := invoke(c, api.MethodPing.At(api.ReadLinearizable), nil, &reply); err != nil {
 			return err
 		}
 		latency := time.Since(start)
@@ -63,7 +62,7 @@ func getPing(write func(*dataparser.Writer, *api.PingReply, int64)) func(*call) 
 func getStats(write func(*dataparser.Writer, *api.StatsReply)) func(*call) error {
 	return func(c *call) error {
 		var reply api.StatsReply
-		if err := c.invoke(api.MethodStats, nil, &reply); err != nil {
+		if err := invoke(c, api.MethodStats, nil, &reply); err != nil {
 			return err
 		}
 		c.reply(func(w *dataparser.Writer) { write(w, &reply) })
@@ -84,13 +83,9 @@ func (c *call) checkUpdateTime(list string) (lastUpdate job.Time, isUnchanged bo
 	if p.err != nil {
 		return 0, false, p.err
 	}
-	reply, err := c.client.View(c.request.Context(), v1.MethodLastChange, api.ReadLive, v1.LastChangeQuery{List: list})
+	change, err := gateway.View(c.request.Context(), c.client, v1.MethodLastChange, &v1.LastChangeQuery{List: list})
 	if err != nil {
 		return 0, false, err
-	}
-	var change v1.LastChange
-	if err := json.Unmarshal(reply, &change); err != nil {
-		return 0, false, fmt.Errorf("decode response to %s: %w", v1.MethodLastChange, err)
 	}
 	now := job.Time(change.Now)
 	if job.Time(change.Changed) < since && since > now.Add(-maxUnchangedAge) {
@@ -126,7 +121,7 @@ func getJobs(c *call) error {
 		return nil
 	}
 	return c.stream(func(w *dataparser.Writer) error {
-		err := c.writeJobs(w, api.MethodJobs, &api.JobQuery{Fields: jobFields, AnyState: true}, dataparser.WriteJobElements)
+		err := writeJobs(c, w, api.MethodJobs, &api.JobQuery{Fields: jobFields, AnyState: true}, dataparser.WriteJobElements)
 		dataparser.WriteJobsTrailer(w, lastUpdate)
 		return err
 	})
@@ -139,7 +134,7 @@ func getJobStates(c *call) error {
 		return p.err
 	}
 	return c.stream(func(w *dataparser.Writer) error {
-		return c.writeJobs(w, api.MethodJobs, query, dataparser.WriteJobStateElements)
+		return writeJobs(c, w, api.MethodJobs, query, dataparser.WriteJobStateElements)
 	})
 }
 
@@ -153,7 +148,7 @@ func (c *call) findJob(fields api.JobFields) (*api.JobList, error) {
 		c.warnf("job_id", "Job steps are not supported for job searches. Showing whole job instead.")
 	}
 	var list api.JobList
-	err = c.invoke(api.MethodJobs, &api.JobQuery{Fields: fields, Jobs: refs, AnyState: true}, &list)
+	err = invoke(c, api.MethodJobs, &api.JobQuery{Fields: fields, Jobs: refs, AnyState: true}, &list)
 	if err != nil && toFailure(err).document.Number != errnoInvalidJobID {
 		return nil, err
 	}
@@ -201,7 +196,7 @@ func getJobResources(c *call) error {
 		query.Names = append(query.Names, r.Alloc.Nodes[i].Name)
 	}
 	var nodes api.NodeList
-	if err := c.invoke(api.MethodNodes, &query, &nodes); err != nil {
+	if err := invoke(c, api.MethodNodes, &query, &nodes); err != nil {
 		return err
 	}
 	shapes := map[string]partition.Hardware{}
@@ -221,7 +216,7 @@ func getNodes(c *call) error {
 		return c.replyNotModified()
 	}
 	var list api.NodeList
-	if err := c.invoke(api.MethodNodes, &api.NodeQuery{WithUsage: true}, &list); err != nil {
+	if err := invoke(c, api.MethodNodes, &api.NodeQuery{WithUsage: true}, &list); err != nil {
 		return err
 	}
 	list.Now = lastUpdate
@@ -235,7 +230,7 @@ func getNode(c *call) error {
 	}
 	name := c.request.PathValue("node_name")
 	var list api.NodeList
-	if err := c.invoke(api.MethodNodes, &api.NodeQuery{Names: []string{name}, WithUsage: true}, &list); err != nil {
+	if err := invoke(c, api.MethodNodes, &api.NodeQuery{Names: []string{name}, WithUsage: true}, &list); err != nil {
 		return err
 	}
 	if len(list.Nodes) == 0 {
@@ -264,7 +259,7 @@ func getPartitions(c *call) error {
 	}
 	names := c.namesInPath("partition_name")
 	var list api.PartitionList
-	if err := c.invoke(api.MethodPartitions, &api.PartitionQuery{Names: names}, &list); err != nil {
+	if err := invoke(c, api.MethodPartitions, &api.PartitionQuery{Names: names}, &list); err != nil {
 		return err
 	}
 	if len(names) > len(list.Partitions) {
@@ -284,7 +279,7 @@ func getReservations(c *call) error {
 	}
 	names := c.namesInPath("reservation_name")
 	var list api.ReservationList
-	if err := c.invoke(api.MethodReservations, &api.NameQuery{Names: names}, &list); err != nil {
+	if err := invoke(c, api.MethodReservations, &api.NameQuery{Names: names}, &list); err != nil {
 		return err
 	}
 	if len(names) > len(list.Reservations) {
@@ -297,7 +292,7 @@ func getReservations(c *call) error {
 
 func getLicenses(c *call) error {
 	var list api.LicenseList
-	if err := c.invoke(api.MethodLicenses, &api.NameQuery{}, &list); err != nil {
+	if err := invoke(c, api.MethodLicenses, &api.NameQuery{}, &list); err != nil {
 		return err
 	}
 	c.reply(func(w *dataparser.Writer) {

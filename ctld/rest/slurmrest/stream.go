@@ -2,7 +2,6 @@ package slurmrest
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"net/http"
 	"time"
@@ -48,14 +47,13 @@ func (b *streamBody) Write(data []byte) (int, error) {
 
 // writeJobs writes the list "jobs" from the response to an RPC. It calls write with a few complete jobs at
 // a time, and does not retain them.
-func (c *call) writeJobs(w *dataparser.Writer, method string, query wire.Message, write func(*dataparser.Writer, *api.JobList)) error {
+func writeJobs[Query wire.Message](c *call, w *dataparser.Writer, m api.Method[Query, *api.JobList], query Query, write func(*dataparser.Writer, *api.JobList)) error {
 	var err error
 	w.List("jobs", func() {
 		var list api.JobList
-		rpc := &api.Call{Method: method, Read: api.DefaultReadLevel(method), Body: wire.Encode(nil, query)}
-		_, err = c.client.Do(c.request.Context(), rpc, func(chunk []byte) error {
-			if err := wire.Decode(bytes.Clone(chunk), &list); err != nil {
-				return fmt.Errorf("decode response to %s: %w", method, err)
+		_, err = c.client.Do(c.request.Context(), m.NewCall(query), func(chunk []byte) error {
+			if err := m.DecodeReply(&list, bytes.Clone(chunk)); err != nil {
+				return err
 			}
 			if len(list.Jobs) == 0 {
 				return nil

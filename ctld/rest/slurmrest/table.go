@@ -15,7 +15,7 @@ type row func(column string) string
 
 func (c *call) fetchTable(entity string, withDeleted bool) (table, error) {
 	t := table{&api.Table{}}
-	return t, c.invoke(api.MethodAccountingList, &api.TableQuery{Entity: entity, Deleted: withDeleted}, t.Table)
+	return t, invoke(c, api.MethodAccountingList, &api.TableQuery{Entity: entity, Deleted: withDeleted}, t.Table)
 }
 
 // keep removes the rows for which isWanted returns false. It visits the rows in order.

@@ -135,9 +135,9 @@ func messageFailure(err error) error {
 }
 
 // change makes an RPC that changes one object.
-func (c *call) change(method string, request *api.UpdateRequest) (*api.ChangeReply, error) {
+func (c *call) change(method api.UpdateMethod, request *api.UpdateRequest) (*api.ChangeReply, error) {
 	var reply api.ChangeReply
-	if err := c.invoke(method, request, &reply); err != nil {
+	if err := invoke(c, method, request, &reply); err != nil {
 		return nil, err
 	}
 	if len(reply.Failures) > 0 {

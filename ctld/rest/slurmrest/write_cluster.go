@@ -12,7 +12,7 @@ import (
 )
 
 // sendChange makes an RPC that changes one object and sends an empty response.
-func (c *call) sendChange(method string, request *api.UpdateRequest) error {
+func (c *call) sendChange(method api.UpdateMethod, request *api.UpdateRequest) error {
 	if _, err := c.change(method, request); err != nil {
 		return err
 	}
@@ -22,7 +22,7 @@ func (c *call) sendChange(method string, request *api.UpdateRequest) error {
 
 // deleteObject returns a handler that deletes the object in a path parameter. field is scontrol's field
 // for the object's name.
-func deleteObject(method, field, parameter string) func(*call) error {
+func deleteObject(method api.UpdateMethod, field, parameter string) func(*call) error {
 	return func(c *call) error {
 		name := api.Pair{Name: field, Value: c.request.PathValue(parameter)}
 		return c.sendChange(method, &api.UpdateRequest{Action: "delete", Pairs: []api.Pair{name}})
@@ -55,7 +55,7 @@ func setPartitions(c *call) error {
 	}
 	for _, change := range changes {
 		var list api.PartitionList
-		if err := c.invoke(api.MethodPartitions, &api.PartitionQuery{}, &list); err != nil {
+		if err := invoke(c, api.MethodPartitions, &api.PartitionQuery{}, &list); err != nil {
 			return err
 		}
 		exists := slices.ContainsFunc(list.Partitions, func(p api.PartitionRecord) bool { return p.Name == change.Name })
@@ -96,7 +96,7 @@ func applyReservations(c *call, changes []message.Change) error {
 		names = append(names, name)
 	}
 	var list api.ReservationList
-	if err := c.invoke(api.MethodReservations, &api.NameQuery{}, &list); err != nil {
+	if err := invoke(c, api.MethodReservations, &api.NameQuery{}, &list); err != nil {
 		return err
 	}
 	c.reply(func(w *dataparser.Writer) {
@@ -115,7 +115,7 @@ func applyReservations(c *call, changes []message.Change) error {
 // the change has none.
 func applyReservation(c *call, change message.Change) (string, error) {
 	var list api.ReservationList
-	if err := c.invoke(api.MethodReservations, &api.NameQuery{}, &list); err != nil {
+	if err := invoke(c, api.MethodReservations, &api.NameQuery{}, &list); err != nil {
 		return "", err
 	}
 	exists := findReservation(&list, change.Name) != nil
@@ -159,14 +159,14 @@ func writeReservationDesc(w *dataparser.Writer, r *api.ReservationRecord) {
 // applied that configuration yet.
 func reconfigure(c *call) error {
 	var history api.ConfigHistoryReply
-	if err := c.invoke(api.MethodConfigHistory, &api.ConfigHistoryRequest{}, &history); err != nil {
+	if err := invoke(c, api.MethodConfigHistory, &api.ConfigHistoryRequest{}, &history); err != nil {
 		return err
 	}
 	var current uint64
 	for _, config := range history.Configs {
 		current = max(current, config.Serial)
 	}
-	if err := c.invoke(api.MethodConfigure, &api.ConfigureRequest{RollbackTo: current}, &api.ConfigureReply{}); err != nil {
+	if err := invoke(c, api.MethodConfigure, &api.ConfigureRequest{RollbackTo: current}, &api.ConfigureReply{}); err != nil {
 		return err
 	}
 	c.warnf("", "Nothing was read again: the controllers store the configuration; change it with muster conf apply")

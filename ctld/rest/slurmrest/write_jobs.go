@@ -30,7 +30,7 @@ func submitJob(c *call) error {
 		return err
 	}
 	var reply api.SubmitReply
-	if err := c.invoke(api.MethodSubmit, request, &reply); err != nil {
+	if err := invoke(c, api.MethodSubmit, request, &reply); err != nil {
 		return fmt.Errorf("batch job submission failed: %w", err)
 	}
 	c.reply(func(w *dataparser.Writer) {
@@ -80,14 +80,14 @@ func applyJobUpdate(c *call, id string, update *message.JobUpdate) ([]api.Failur
 	var reply api.ChangeReply
 	if len(update.Pairs) > 0 {
 		request := &api.UpdateRequest{Action: "update", Pairs: slices.Insert(update.Pairs, 0, api.Pair{Name: "JobId", Value: id})}
-		if err := c.invoke(api.MethodUpdateJob, request, &reply); err != nil {
+		if err := invoke(c, api.MethodUpdateJob, request, &reply); err != nil {
 			return nil, err
 		}
 	}
 	if update.Verb == "" || len(reply.Failures) > 0 {
 		return reply.Failures, nil
 	}
-	err := c.invoke(api.MethodControlJob, &api.ControlRequest{Verb: update.Verb, Jobs: []string{id}}, &reply)
+	err := invoke(c, api.MethodControlJob, &api.ControlRequest{Verb: update.Verb, Jobs: []string{id}}, &reply)
 	return reply.Failures, err
 }
 
@@ -142,7 +142,7 @@ func killJob(c *call) error {
 		return sendKill(c, kill)
 	}
 	var reply api.ChangeReply
-	if err := c.invoke(api.MethodControlJob, &api.ControlRequest{Verb: "requeue", Jobs: []string{id}}, &reply); err != nil {
+	if err := invoke(c, api.MethodControlJob, &api.ControlRequest{Verb: "requeue", Jobs: []string{id}}, &reply); err != nil {
 		return err
 	}
 	c.addFailures(reply.Failures)
@@ -175,7 +175,7 @@ func killJobs(c *call) error {
 // has already ended is not a failure.
 func sendKill(c *call, kill *message.Kill) error {
 	var reply api.CancelReply
-	if err := c.invoke(api.MethodCancel, &kill.Request, &reply); err != nil {
+	if err := invoke(c, api.MethodCancel, &kill.Request, &reply); err != nil {
 		return err
 	}
 	var status, failures []api.Failure
@@ -240,7 +240,7 @@ func requeueJob(c *call) error {
 		return err
 	}
 	var reply api.ChangeReply
-	if err := c.invoke(api.MethodControlJob, request, &reply); err != nil {
+	if err := invoke(c, api.MethodControlJob, request, &reply); err != nil {
 		return err
 	}
 	c.addFailures(reply.Failures)
@@ -254,7 +254,7 @@ func requeueJobs(c *call) error {
 		return err
 	}
 	var reply api.ChangeReply
-	if err := c.invoke(api.MethodControlJob, request, &reply); err != nil {
+	if err := invoke(c, api.MethodControlJob, request, &reply); err != nil {
 		return err
 	}
 	c.addFailures(reply.Failures)

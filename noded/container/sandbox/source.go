@@ -71,7 +71,7 @@ func (s *imageSource) pin(reference string, resolve func() (string, error)) (str
 	propose := func(digest string) (string, error) {
 		request := &api.PinImageRequest{Job: s.spec.Job, Pin: job.ImagePin{Reference: reference, Digest: digest}}
 		var pinned api.PinImageReply
-		if _, err := client.Invoke(api.MethodPinImage, request, &pinned); err != nil {
+		if err := api.MethodPinImage.Invoke(client, request, &pinned); err != nil {
 			return "", fmt.Errorf("record the image's digest in job %d: %w", s.spec.Job, err)
 		}
 		return pinned.Digest, nil

@@ -155,7 +155,8 @@ func (c *cluster) submit(ctx context.Context, j state.NewJob) error {
 	request.QOS = j.QOS
 	request.Batch = job.Batch{WorkDir: "/", Stdout: "/dev/null"}
 	body := &api.SubmitRequest{Script: []byte("#!/bin/sh\n"), Jobs: []api.SubmitJob{{Request: request}}}
-	call := &api.Call{Method: api.MethodSubmit, Body: wire.Encode(nil, body), Version: api.Version, FirstTry: time.Now().UnixMilli()}
+	call := api.MethodSubmit.NewCall(body)
+	call.FirstTry = time.Now().UnixMilli()
 	rand.Read(call.RequestID[:])
 	caller := &api.Caller{UID: j.Owner.UID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group}
 

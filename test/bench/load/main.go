@@ -21,7 +21,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/internal/wire"
 	"muster/job"
 	"muster/test/framework/daemons"
 )
@@ -178,7 +177,7 @@ func (l *load) runConnection(deadline time.Time) {
 // random index and counts as an entry of its own.
 func (l *load) submit(client *api.Client) (*api.End, error) {
 	if !l.useSbatch {
-		return client.Do(&api.Call{Method: api.MethodSubmit, Body: wire.Encode(nil, l.newRequest())}, func([]byte) error { return nil })
+		return client.Do(api.MethodSubmit.NewCall(l.newRequest()), func([]byte) error { return nil })
 	}
 	out, err := exec.Command("sbatch", "-H", "-D", "/", "-o", "/dev/null", "--wrap", "true").CombinedOutput()
 	if err != nil {

@@ -44,7 +44,7 @@ func importAndShow(t *testing.T, path string) (output, []migrate.Note) {
 	}
 	core := idleCore{handlertest.NewUnconfigured(query.Methods())}
 	core.MustApply(t, &state.Configure{Cluster: file.Cluster})
-	call := func(method string, request, reply wire.Message) {
+	call := func(method api.AnyMethod, request, reply wire.Message) {
 		if err := core.CallOn(t, core, 0, method, request, reply); err != nil {
 			t.Fatal(err)
 		}

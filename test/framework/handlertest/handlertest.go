@@ -214,22 +214,22 @@ func callerFor(uid uint32) api.Caller {
 }
 
 // Call invokes an RPC as root (0), alice (1000) or bob (1001).
-func (c *Core) Call(t testing.TB, uid uint32, method string, request, reply wire.Message) error {
+func (c *Core) Call(t testing.TB, uid uint32, method api.AnyMethod, request, reply wire.Message) error {
 	t.Helper()
 	return c.CallOn(t, c, uid, method, request, reply)
 }
 
 // CallOn is like Call but passes the handler outer, a core that wraps c.
-func (c *Core) CallOn(t testing.TB, outer service.Core, uid uint32, method string, request, reply wire.Message) error {
+func (c *Core) CallOn(t testing.TB, outer service.Core, uid uint32, method api.AnyMethod, request, reply wire.Message) error {
 	t.Helper()
-	return c.handle(t, outer, callerFor(uid), api.Call{Method: method, Body: wire.Encode(nil, request)}, reply)
+	return c.handle(t, outer, callerFor(uid), api.Call{Method: method.Info().Name, Body: wire.Encode(nil, request)}, reply)
 }
 
 // Retry is like Call but uses a fixed request ID and claims that the first try was ageMS
 // milliseconds ago. An age of 0 makes it a first try.
-func (c *Core) Retry(t testing.TB, ageMS uint64, uid uint32, method string, request, reply wire.Message) error {
+func (c *Core) Retry(t testing.TB, ageMS uint64, uid uint32, method api.AnyMethod, request, reply wire.Message) error {
 	t.Helper()
-	return c.handle(t, c, callerFor(uid), api.Call{Method: method, RequestID: [16]byte{9}, AgeMS: ageMS, Body: wire.Encode(nil, request)}, reply)
+	return c.handle(t, c, callerFor(uid), api.Call{Method: method.Info().Name, RequestID: [16]byte{9}, AgeMS: ageMS, Body: wire.Encode(nil, request)}, reply)
 }
 
 // NewRequestID returns an ID for the next command. Unlike a random ID, it keeps the state reproducible.

@@ -88,7 +88,7 @@ func (d *directClient) read(ctx context.Context, controller, id string) (jobStat
 		return jobState{}, err
 	}
 	query := &api.JobQuery{AnyState: true, Fields: api.JobRequest, Jobs: []api.JobRef{{ID: job.ID(number)}}}
-	chunks, err := d.call(ctx, controller, api.Call{Method: api.MethodJobs, Read: api.ReadLinearizable, Body: wire.Encode(nil, query)})
+	chunks, err := d.call(ctx, controller, api.Call{Method: api.MethodJobs.Name, Read: api.ReadLinearizable, Body: wire.Encode(nil, query)})
 	if err != nil {
 		return jobState{}, err
 	}
@@ -115,13 +115,13 @@ func (d *directClient) update(ctx context.Context, controller string, op jobOp, 
 	var into wire.Message = &reply
 	switch op.verb {
 	case "comment":
-		r.Method = api.MethodUpdateJob
+		r.Method = api.MethodUpdateJob.Name
 		r.Body = wire.Encode(nil, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{{Name: "JobId", Value: op.job}, {Name: "Comment", Value: op.value}}})
 	case "hold", "release":
-		r.Method = api.MethodControlJob
+		r.Method = api.MethodControlJob.Name
 		r.Body = wire.Encode(nil, &api.ControlRequest{Verb: op.verb, Jobs: []string{op.job}})
 	case "cancel":
-		r.Method = api.MethodCancel
+		r.Method = api.MethodCancel.Name
 		r.Body = wire.Encode(nil, &api.CancelRequest{Jobs: []string{op.job}})
 		into = &cancelled
 	}

@@ -114,11 +114,11 @@ func runArray(client *api.Client, number int) error {
 		Jobs:        []api.SubmitJob{{Request: request, Array: fmt.Sprintf("1-%d", tasksPerSubmission)}},
 	}
 	var submitted api.SubmitReply
-	if _, err := client.Invoke(api.MethodSubmit, submit, &submitted); err != nil {
+	if err := api.MethodSubmit.Invoke(client, submit, &submitted); err != nil {
 		return err
 	}
 	var ended api.WaitReply
-	if _, err := client.Invoke(api.MethodWaitJob, &api.WaitRequest{Job: submitted.Jobs[0]}, &ended); err != nil {
+	if err := api.MethodWaitJob.Invoke(client, &api.WaitRequest{Job: submitted.Jobs[0]}, &ended); err != nil {
 		return err
 	}
 	if ended.Exit != 0 || ended.Signal != 0 {

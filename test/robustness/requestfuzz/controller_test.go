@@ -18,20 +18,7 @@ import (
 	"muster/ctld/authz"
 	"muster/ctld/diagnoses"
 	"muster/ctld/forecast"
-	"muster/ctld/handler/accounts"
-	"muster/ctld/handler/admin"
-	"muster/ctld/handler/admit"
-	"muster/ctld/handler/config"
-	"muster/ctld/handler/events"
-	"muster/ctld/handler/healthtest"
-	"muster/ctld/handler/hosts"
-	"muster/ctld/handler/jobs"
-	"muster/ctld/handler/nodecache"
-	"muster/ctld/handler/nodes"
-	"muster/ctld/handler/query"
-	"muster/ctld/handler/reliability"
-	"muster/ctld/handler/reservations"
-	"muster/ctld/handler/steps"
+	"muster/ctld/handler"
 	"muster/ctld/leader/periodic"
 	"muster/ctld/leader/schedule"
 	"muster/ctld/leader/task"
@@ -46,12 +33,9 @@ import (
 	"muster/test/framework/handlertest"
 )
 
-// allMethods returns the handlers of all client RPCs. TestEveryMethodHasGenerator fails if one is
-// missing.
+// allMethods returns the handlers of all client RPCs except for the views, whose requests are JSON.
 func allMethods() []service.Method {
-	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
-		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
-		events.Methods(), reliability.Methods(), nodecache.Methods(), hosts.Methods())
+	return slices.DeleteFunc(handler.Methods(), func(m service.Method) bool { return m.NewRequest == nil })
 }
 
 // controller is a leader without Raft or a network. It must be used inside a synctest bubble.

@@ -17,114 +17,94 @@ import (
 type production struct {
 	method   string
 	weight   int
-	generate func(*generator) wire.Message // nil if the method has no request body
+	generate func(*generator) wire.Message
 }
 
 // grammar has a production for every method that a user can send to a controller, including those
-// that must be denied.
-var grammar = []production{
-	{api.MethodSubmit, 120, (*generator).submit},
-	{api.MethodAllocate, 15, (*generator).submit},
-	{api.MethodSetCrontab, 20, (*generator).crontab},
-	{api.MethodUpdateJob, 80, (*generator).updateJob},
-	{api.MethodCancel, 50, (*generator).cancel},
-	{api.MethodControlJob, 50, (*generator).control},
-	{api.MethodStep, 60, (*generator).step},
-	{api.MethodStepEnd, 10, func(g *generator) wire.Message {
+// that must be denied. A method without a realistic one gets an empty request, whose fields are left to
+// mutation.
+var grammar = func() []production {
+	all := slices.Clone(realistic)
+	for _, m := range allMethods() {
+		if !slices.ContainsFunc(all, func(p production) bool { return p.method == m.Name }) {
+			all = append(all, production{m.Name, 1, func(*generator) wire.Message { return m.NewRequest() }})
+		}
+	}
+	return all
+}()
+
+var realistic = []production{
+	{api.MethodSubmit.Name, 120, (*generator).submit},
+	{api.MethodAllocate.Name, 15, (*generator).submit},
+	{api.MethodSetCrontab.Name, 20, (*generator).crontab},
+	{api.MethodUpdateJob.Name, 80, (*generator).updateJob},
+	{api.MethodCancel.Name, 50, (*generator).cancel},
+	{api.MethodControlJob.Name, 50, (*generator).control},
+	{api.MethodStep.Name, 60, (*generator).step},
+	{api.MethodStepEnd.Name, 10, func(g *generator) wire.Message {
 		j := g.runningJob()
 		return &api.StepEndRequest{Job: j.ID, Attempt: j.Attempt, Step: g.stepID(j), ExitCode: g.Uint32N(2)}
 	}},
-	{api.MethodDiagnoseStep, 3, func(g *generator) wire.Message {
+	{api.MethodDiagnoseStep.Name, 3, func(g *generator) wire.Message {
 		j := g.runningJob()
 		return &api.DiagnoseStepRequest{Job: j.ID, Attempt: j.Attempt, Step: g.stepID(j)}
 	}},
-	{api.MethodStepLimit, 5, func(g *generator) wire.Message {
+	{api.MethodStepLimit.Name, 5, func(g *generator) wire.Message {
 		j := g.runningJob()
 		return &api.StepLimitRequest{Job: j.ID, Step: g.stepID(j), All: g.IntN(2) == 0, Limit: 1, Change: oneOf(g, "", "+", "-")}
 	}},
-	{api.MethodComplete, 5, func(g *generator) wire.Message {
+	{api.MethodComplete.Name, 5, func(g *generator) wire.Message {
 		return &api.CompleteRequest{Job: g.runningJob().ID, ExitCode: g.Uint32N(2)}
 	}},
-	{api.MethodPinImage, 2, func(g *generator) wire.Message {
+	{api.MethodPinImage.Name, 2, func(g *generator) wire.Message {
 		digest := oneOf(g, "", "sha256:"+strings.Repeat("a", 64), "sha256:"+strings.Repeat("b", 64))
 		return &api.PinImageRequest{Job: g.runningJob().ID, Pin: job.ImagePin{Reference: g.privateText(), Digest: digest}}
 	}},
-	{api.MethodWaitJob, 3, func(g *generator) wire.Message {
+	{api.MethodWaitJob.Name, 3, func(g *generator) wire.Message {
 		return &api.WaitRequest{Job: g.visibleJob().ID, Notices: g.IntN(2) == 0}
 	}},
-	{api.MethodReady, 3, func(g *generator) wire.Message { return &api.ReadyRequest{Job: g.visibleJob().ID} }},
+	{api.MethodReady.Name, 3, func(g *generator) wire.Message { return &api.ReadyRequest{Job: g.visibleJob().ID} }},
 
-	{api.MethodJobs, 15, func(g *generator) wire.Message { return g.jobQuery() }},
-	{api.MethodAccounting, 8, func(g *generator) wire.Message {
+	{api.MethodJobs.Name, 15, func(g *generator) wire.Message { return g.jobQuery() }},
+	{api.MethodAccounting.Name, 8, func(g *generator) wire.Message {
 		return &api.AcctQuery{Filter: *g.jobQuery(), Duplicates: g.IntN(2) == 0}
 	}},
-	{api.MethodTestPlan, 1, func(g *generator) wire.Message { return &api.TestPlanRequest{Nodes: "ALL"} }},
-	{api.MethodTestSubmit, 1, func(g *generator) wire.Message { return &api.TestSubmitRequest{Test: "disk", Nodes: g.nodeNames()} }},
-	{api.MethodTestStatus, 1, func(g *generator) wire.Message { return &api.TestStatusRequest{Jobs: []job.ID{g.visibleJob().ID}} }},
-	{api.MethodWhy, 8, func(g *generator) wire.Message { return &api.WhyRequest{Job: g.visibleJob()} }},
-	{api.MethodScript, 2, func(g *generator) wire.Message { return &api.ScriptRequest{Job: g.visibleJob()} }},
-	{api.MethodCrontab, 2, func(g *generator) wire.Message { return &api.NameQuery{Names: []string{oneOf(g, users...).name}} }},
-	{api.MethodAccountingList, 5, func(g *generator) wire.Message {
+	{api.MethodTestPlan.Name, 1, func(g *generator) wire.Message { return &api.TestPlanRequest{Nodes: "ALL"} }},
+	{api.MethodTestSubmit.Name, 1, func(g *generator) wire.Message { return &api.TestSubmitRequest{Test: "disk", Nodes: g.nodeNames()} }},
+	{api.MethodTestStatus.Name, 1, func(g *generator) wire.Message { return &api.TestStatusRequest{Jobs: []job.ID{g.visibleJob().ID}} }},
+	{api.MethodWhy.Name, 8, func(g *generator) wire.Message { return &api.WhyRequest{Job: g.visibleJob()} }},
+	{api.MethodScript.Name, 2, func(g *generator) wire.Message { return &api.ScriptRequest{Job: g.visibleJob()} }},
+	{api.MethodCrontab.Name, 2, func(*generator) wire.Message { return &api.Empty{} }},
+	{api.MethodAccountingList.Name, 5, func(g *generator) wire.Message {
 		return &api.TableQuery{Entity: oneOf(g, "account", "user", "assoc", "ownassoc", "qos", "cluster", "tres", "problem", "dump",
 			"share", "priority", "manager", "weight", "wckey", "transaction", "event", "reservation")}
 	}},
-	{api.MethodNodes, 2, func(g *generator) wire.Message {
+	{api.MethodNodes.Name, 2, func(g *generator) wire.Message {
 		return &api.NodeQuery{Names: g.nodeNames(), WithUsage: true, WithFrag: true}
 	}},
-	{api.MethodNodeSteps, 1, func(g *generator) wire.Message { return &api.NodeStepsRequest{Node: g.nodeNames()[0]} }},
-	{api.MethodCacheList, 1, func(g *generator) wire.Message { return &api.CacheRequest{Nodes: g.nodeNames()} }},
-	{api.MethodCachePrune, 1, empty[api.CacheRequest]},
-	{api.MethodTop, 1, func(g *generator) wire.Message {
+	{api.MethodNodeSteps.Name, 1, func(g *generator) wire.Message { return &api.NodeStepsRequest{Node: g.nodeNames()[0]} }},
+	{api.MethodCacheList.Name, 1, func(g *generator) wire.Message { return &api.CacheRequest{Nodes: g.nodeNames()} }},
+	{api.MethodTop.Name, 1, func(g *generator) wire.Message {
 		return &api.TopQuery{Nodes: g.nodeNames(), MaxReadingNodes: uint32(g.IntN(3))}
 	}},
-	{api.MethodUsage, 1, func(g *generator) wire.Message {
+	{api.MethodUsage.Name, 1, func(g *generator) wire.Message {
 		return &api.UsageQuery{From: g.snapshot().Now() - 86_400_000, To: g.futureTime(), Sizes: g.IntN(2) == 0}
 	}},
-	{api.MethodHealth, 1, func(g *generator) wire.Message { return &api.HealthQuery{Nodes: g.nodeNames()[0], Limit: 10} }},
-	{api.MethodClearHealth, 1, func(g *generator) wire.Message { return &api.ClearHealthRequest{Nodes: g.nodeNames()[0], Check: "xid"} }},
-	{api.MethodResetBreaker, 1, func(g *generator) wire.Message { return &api.BreakerRequest{Close: g.IntN(2) == 0, Apply: "ALL"} }},
-	{api.MethodPartitions, 1, empty[api.PartitionQuery]},
-	{api.MethodReservations, 1, empty[api.NameQuery]},
-	{api.MethodLicenses, 1, empty[api.NameQuery]},
-	{api.MethodConfigHistory, 1, empty[api.ConfigHistoryRequest]},
-	{api.MethodEvents, 1, empty[api.EventQuery]},
-	{api.MethodIncidents, 1, func(*generator) wire.Message { return &api.IncidentQuery{} }},
-	{api.MethodReliability, 1, func(*generator) wire.Message { return &api.ReliabilityQuery{To: math.MaxInt64} }},
-	{api.MethodAudit, 1, empty[api.AuditQuery]},
-	{api.MethodUserToken, 1, empty[api.UserTokenRequest]},
-	{api.MethodWebLink, 1, empty[api.WebLinkRequest]},
-	{api.MethodWebSession, 1, empty[api.WebSessionRequest]},
-	{api.MethodPing, 1, nil},
-	{api.MethodConfig, 1, nil},
-	{api.MethodStats, 1, nil},
+	{api.MethodHealth.Name, 1, func(g *generator) wire.Message { return &api.HealthQuery{Nodes: g.nodeNames()[0], Limit: 10} }},
+	{api.MethodClearHealth.Name, 1, func(g *generator) wire.Message { return &api.ClearHealthRequest{Nodes: g.nodeNames()[0], Check: "xid"} }},
+	{api.MethodResetBreaker.Name, 1, func(g *generator) wire.Message { return &api.BreakerRequest{Close: g.IntN(2) == 0, Apply: "ALL"} }},
+	{api.MethodIncidents.Name, 1, func(*generator) wire.Message { return &api.IncidentQuery{} }},
+	{api.MethodReliability.Name, 1, func(*generator) wire.Message { return &api.ReliabilityQuery{To: math.MaxInt64} }},
 
-	{api.MethodUpdateNode, 1, func(g *generator) wire.Message { return g.update(slurm.UpdateNode, "NodeName", "n[1-2]") }},
-	{api.MethodUpdatePartition, 1, func(g *generator) wire.Message { return g.update(slurm.UpdatePartition, "PartitionName", "main") }},
-	{api.MethodUpdateReservation, 2, func(g *generator) wire.Message { return g.update(slurm.UpdateReservation, "ReservationName", "resv") }},
-	{api.MethodAccountingChange, 4, (*generator).accountingChange},
-	{api.MethodConfigure, 1, empty[api.ConfigureRequest]},
-	{api.MethodControllers, 1, empty[api.ControllersRequest]},
-	{api.MethodImport, 1, empty[api.ImportRequest]},
-	{api.MethodTokens, 1, empty[api.TokenRequest]},
-	{api.MethodRevoke, 1, empty[api.RevokeRequest]},
-	{api.MethodJoin, 1, empty[api.JoinRequest]},
-	{api.MethodLogLevel, 1, empty[api.LogLevelRequest]},
-	{api.MethodLocalLogLevel, 1, empty[api.LogLevelRequest]},
-	{api.MethodLogs, 1, empty[api.LogsRequest]},
-	{api.MethodLiveMetrics, 1, nil},
-	{api.MethodLocalLogs, 1, empty[api.LogsRequest]},
-	{api.MethodCheckHosts, 1, empty[api.HostCheck]},
-	{api.MethodCheckLocalHost, 1, empty[api.HostCheck]},
-	{api.MethodBackup, 1, nil},
-	{api.MethodResetStats, 1, nil},
+	{api.MethodUpdateNode.Name, 1, func(g *generator) wire.Message { return g.update(slurm.UpdateNode, "NodeName", "n[1-2]") }},
+	{api.MethodUpdatePartition.Name, 1, func(g *generator) wire.Message { return g.update(slurm.UpdatePartition, "PartitionName", "main") }},
+	{api.MethodUpdateReservation.Name, 2, func(g *generator) wire.Message { return g.update(slurm.UpdateReservation, "ReservationName", "resv") }},
+	{api.MethodAccountingChange.Name, 4, (*generator).accountingChange},
 }
 
 func productionFor(method string) production {
 	return grammar[slices.IndexFunc(grammar, func(p production) bool { return p.method == method })]
 }
-
-// empty generates a zero request, whose fields are left to mutation.
-func empty[T any](*generator) wire.Message { return any(new(T)).(wire.Message) }
 
 // production chooses a method by weight. Each sequence scales the weights differently.
 func (g *generator) production() production {

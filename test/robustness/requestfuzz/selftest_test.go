@@ -2,13 +2,8 @@ package requestfuzz
 
 import (
 	"context"
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -16,51 +11,6 @@ import (
 	"muster/ctld/service"
 	"muster/internal/panics"
 )
-
-func TestEveryMethodHasGenerator(t *testing.T) {
-	servedByAgent := []string{api.MethodAdopt, api.MethodRun}
-	methods := declaredMethods(t)
-	if len(methods) < len(grammar) {
-		t.Fatalf("found %d Method constants in package api, but the grammar has %d methods", len(methods), len(grammar))
-	}
-	for _, name := range methods {
-		if slices.Contains(servedByAgent, name) {
-			continue
-		}
-		if !slices.ContainsFunc(grammar, func(p production) bool { return p.method == name }) {
-			t.Errorf("%s has no generator; add it to grammar", name)
-		}
-		if !slices.ContainsFunc(allMethods(), func(m service.Method) bool { return m.Name == name }) {
-			t.Errorf("%s has no handler; add its package to allMethods", name)
-		}
-	}
-}
-
-// declaredMethods returns the values of the Method constants in package api.
-func declaredMethods(t *testing.T) (methods []string) {
-	paths, err := filepath.Glob("../../../api/*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range paths {
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for node := range ast.Preorder(file) {
-			spec, ok := node.(*ast.ValueSpec)
-			if !ok || !strings.HasPrefix(spec.Names[0].Name, "Method") {
-				continue
-			}
-			name, err := strconv.Unquote(spec.Values[0].(*ast.BasicLit).Value)
-			if err != nil {
-				t.Fatal(err)
-			}
-			methods = append(methods, name)
-		}
-	}
-	return methods
-}
 
 const faultVariable = "REQUESTFUZZ_FAULT"
 

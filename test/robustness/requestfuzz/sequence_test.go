@@ -144,7 +144,7 @@ func (s *sequence) cancelAllJobs() {
 	for _, u := range users {
 		fmt.Print("    ")
 		cancel := &api.CancelRequest{Users: []string{u.name}, Cron: true}
-		s.sendRepeatedly(request{production: productionFor(api.MethodCancel), user: u, message: cancel}, 1)
+		s.sendRepeatedly(request{production: productionFor(api.MethodCancel.Name), user: u, message: cancel}, 1)
 	}
 	s.reportFromNodes()
 }
@@ -158,7 +158,7 @@ func (s *sequence) startFirstJobs() {
 		r.Size.MinNodes = 1 + s.g.Uint32N(2)
 		r.Timing.Limit = job.Unlimited
 		fmt.Print("    ")
-		s.sendRepeatedly(request{production: productionFor(api.MethodSubmit), user: u, message: submit}, 1)
+		s.sendRepeatedly(request{production: productionFor(api.MethodSubmit.Name), user: u, message: submit}, 1)
 	}
 	s.controller.advance(time.Second)
 }
@@ -175,9 +175,6 @@ func (s *sequence) isExhausted() bool {
 func (s *sequence) generate(p production) request {
 	g := s.g
 	r := request{production: p, user: g.user}
-	if p.generate == nil {
-		return r
-	}
 	r.message = p.generate(g)
 	r.tasks = g.tasks
 	if g.IntN(10) == 0 || g.chance("mutate "+p.method, 18) {
@@ -194,7 +191,7 @@ func (s *sequence) sendNew() {
 	g.user = favorite(g, "user", users...)
 	r := s.generate(g.production())
 	times := 1
-	if !api.IsReadOnly(r.production.method) && g.chance("repeat "+r.production.method, 6) {
+	if !api.LookUpMethod(r.production.method).ReadOnly && g.chance("repeat "+r.production.method, 6) {
 		times = favorite(g, "repetitions", 5, 20, 100, 100, 1000)
 	}
 	s.sendRepeatedly(r, times)
@@ -277,15 +274,15 @@ func (s *sequence) send(r request) error {
 		s.previous = r
 	}
 	switch call.Method {
-	case api.MethodStep:
+	case api.MethodStep.Name:
 		s.progress.Steps++
-	case api.MethodSubmit, api.MethodAllocate:
+	case api.MethodSubmit.Name, api.MethodAllocate.Name:
 		var submitted api.SubmitReply
 		if err := wire.Decode(reply, &submitted); err != nil {
 			s.t.Fatal(err)
 		}
 		s.addJobs(r.user, submitted.Jobs, r.tasks)
-	case api.MethodSetCrontab:
+	case api.MethodSetCrontab.Name:
 		var result api.CrontabResult
 		if err := wire.Decode(reply, &result); err != nil {
 			s.t.Fatal(err)

@@ -54,7 +54,7 @@ func musterWhy(in *cli.Invocation) int {
 		return 1
 	}
 	var reply api.WhyReply
-	if err := in.Fetch(api.MethodWhy, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
+	if err := cli.Fetch(in, api.MethodWhy, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}

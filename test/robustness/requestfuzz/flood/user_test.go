@@ -76,12 +76,12 @@ var userAttacks = []attack{
 	}},
 	{"RPCs that wait with large filters", func(r *round) {
 		query := &api.EventQuery{Wait: true, Filter: event.Filter{Nodes: hostList(r, 24)}}
-		r.call(api.MethodEvents, query, r.upTo(400))
+		r.call(api.MethodEvents.Name, query, r.upTo(400))
 	}},
 	{"large invalid RPCs", func(r *round) {
 		text := strings.Repeat("\x01", r.upTo(15*mib))
-		r.call(api.MethodIncidents, &api.IncidentQuery{Nodes: text}, r.upTo(4))
-		r.call(api.MethodSubmit, &api.SubmitRequest{Jobs: []api.SubmitJob{{Request: job.Request{Name: text}}}}, r.upTo(4))
+		r.call(api.MethodIncidents.Name, &api.IncidentQuery{Nodes: text}, r.upTo(4))
+		r.call(api.MethodSubmit.Name, &api.SubmitRequest{Jobs: []api.SubmitJob{{Request: job.Request{Name: text}}}}, r.upTo(4))
 		r.call(text[:min(len(text), 4*mib)], &api.NameQuery{}, r.upTo(4))
 	}},
 }

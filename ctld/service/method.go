@@ -1,0 +1,102 @@
+package service
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"muster/api"
+	v1 "muster/api/v1"
+	"muster/internal/wire"
+)
+
+// Method binds the declaration of an RPC to its handler. Build one with Unary, Stream or View.
+type Method struct {
+	api.MethodInfo
+	// Handle decodes the request, runs the handler and sends the response.
+	Handle func(ctx context.Context, core Core, r *Request) error
+	// NewRequest returns an empty request. It is nil for a view.
+	NewRequest func() wire.Message
+}
+
+// message constrains P to be a *T that is a wire.Message.
+type message[T any] interface {
+	*T
+	wire.Message
+}
+
+// Unary binds m to a handler that returns one reply, or nil for an empty one. The request is untrusted
+// input.
+func Unary[T, U any, Req message[T], Reply message[U]](m api.Method[Req, Reply], handle func(context.Context, Core, *Request, Req) (Reply, error)) Method {
+	return Stream(m, func(ctx context.Context, core Core, r *Request, req Req, send func(Reply) error) error {
+		reply, err := handle(ctx, core, r, req)
+		if err != nil || reply == nil {
+			return err
+		}
+		return send(reply)
+	})
+}
+
+// Stream is like Unary for a handler that sends any number of replies. send does not retain its argument.
+func Stream[T any, Req message[T], Reply wire.Message](m api.Method[Req, Reply], handle func(ctx context.Context, core Core, r *Request, req Req, send func(Reply) error) error) Method {
+	method := newMethod(m, func(ctx context.Context, core Core, r *Request) error {
+		req := Req(new(T))
+		if err := r.decode(req); err != nil {
+			return err
+		}
+		return handle(ctx, core, r, req, func(reply Reply) error { return r.Send(wire.Encode(nil, reply)) })
+	})
+	method.NewRequest = func() wire.Message { return Req(new(T)) }
+	return method
+}
+
+// decode decodes the request body and charges for the result.
+func (r *Request) decode(into wire.Message) error {
+	size, err := wire.DecodeMeasured(r.Body, into)
+	if err != nil {
+		return api.Errorf(api.ErrInvalid, "%s: %v", r.Method, err)
+	}
+	return r.Memory.Charge(size - len(r.Body))
+}
+
+// viewChunkBytes is the size of the chunks of a view's reply.
+const viewChunkBytes = 256 << 10
+
+// View binds a view to its handler. The query is untrusted, because clients can send the RPC without
+// passing through the REST API's validation.
+func View[Query, Reply any](view v1.View[Query, Reply], handle func(context.Context, Core, *Request, *Query) (*Reply, error)) Method {
+	return newMethod(view, func(ctx context.Context, core Core, r *Request) error {
+		query := new(Query)
+		if err := json.Unmarshal(r.Body, query); err != nil {
+			return api.Errorf(api.ErrInvalid, "%s: %v", view.Name, err)
+		}
+		reply, err := handle(ctx, core, r, query)
+		if err != nil {
+			return err
+		}
+		data, err := json.Marshal(reply)
+		if err != nil {
+			return err
+		}
+		if err := r.Memory.ChargeResponse(cap(data)); err != nil {
+			return err
+		}
+		for chunk := range slices.Chunk(data, viewChunkBytes) {
+			if err := r.Send(chunk); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// newMethod binds m to handle, which sees only requests within the declared size.
+func newMethod(m api.AnyMethod, handle func(context.Context, Core, *Request) error) Method {
+	info := m.Info()
+	return Method{MethodInfo: info, Handle: func(ctx context.Context, core Core, r *Request) error {
+		if limit := info.MaxRequestBytes; limit > 0 && len(r.Body) > limit {
+			return api.Errorf(api.ErrInvalid, "%s: the request has %d bytes, which exceeds the limit of %d", info.Name, len(r.Body), limit)
+		}
+		return handle(ctx, core, r)
+	}}
+}
