@@ -48,30 +48,14 @@ func audit(c *cli.Context) error {
 		}
 		*at = job.NewTime(t)
 	}
-	client, err := api.Connect()
-	if err != nil {
+	var list api.AuditList
+	if err := invoke(api.MethodAudit, q, &list); err != nil {
 		return err
 	}
-	defer client.Close()
-	chunks, _, err := client.ReadAll(api.MethodAudit.NewCall(q))
-	if err != nil {
-		return err
-	}
-	found := 0
-	for _, b := range chunks {
-		var list api.AuditList
-		if err := api.MethodAudit.DecodeReply(&list, b); err != nil {
-			return err
-		}
-		found += len(list.Records)
-		if err := writeAudits(c.App.Writer, &list, c.Bool("json")); err != nil {
-			return err
-		}
-	}
-	if found == 0 {
+	if len(list.Records) == 0 {
 		fmt.Fprintln(c.App.ErrWriter, "muster audit: no matching changes")
 	}
-	return nil
+	return writeAudits(c.App.Writer, &list, c.Bool("json"))
 }
 
 func writeAudits(out io.Writer, list *api.AuditList, asJSON bool) error {

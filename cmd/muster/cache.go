@@ -187,13 +187,8 @@ func expandCacheNodes(c *cli.Context) ([]string, error) {
 
 // showCacheEntries calls a cache RPC and prints its entries. It returns an error if any node has failed.
 func showCacheEntries(c *cli.Context, method api.Method[*api.CacheRequest, *api.CacheReply], request *api.CacheRequest) ([]cacheRow, error) {
-	client, err := api.Connect()
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
 	var reply api.CacheReply
-	if err := method.Invoke(client, request, &reply); err != nil {
+	if err := invoke(method, request, &reply); err != nil {
 		return nil, err
 	}
 	rows := []cacheRow{}
@@ -219,6 +214,7 @@ func showCacheEntries(c *cli.Context, method api.Method[*api.CacheRequest, *api.
 			})
 		}
 	}
+	var err error
 	switch {
 	case c.Bool("json"):
 		encoder := json.NewEncoder(c.App.Writer)

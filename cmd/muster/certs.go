@@ -136,14 +136,9 @@ func revokeCert(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 1, 1, "the name of a host"); err != nil {
 		return err
 	}
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	req := &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First(), Hold: c.Bool("hold"), JoinedHosts: c.String("joined-hosts")}
 	var reply api.RevokeReply
-	if err := api.MethodRevoke.Invoke(client, req, &reply); err != nil {
+	if err := invoke(api.MethodRevoke, req, &reply); err != nil {
 		return err
 	}
 	p := &linePrinter{out: c.App.Writer}

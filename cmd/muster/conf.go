@@ -138,22 +138,17 @@ func confShow(c *cli.Context) error {
 		fmt.Print(conf.Defaults())
 		return nil
 	}
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	var history, current api.ConfigHistoryReply
-	if err := api.MethodConfigHistory.Invoke(client, &api.ConfigHistoryRequest{}, &history); err != nil {
+	if err := invoke(api.MethodConfigHistory, &api.ConfigHistoryRequest{}, &history); err != nil {
 		return err
 	}
 	if len(history.Configs) == 0 {
 		return errors.New("the cluster has no configuration yet")
 	}
 	request := &api.ConfigHistoryRequest{Serial: history.Configs[len(history.Configs)-1].Serial}
-	if err := api.MethodConfigHistory.Invoke(client, request, &current); err != nil {
+	if err := invoke(api.MethodConfigHistory, request, &current); err != nil {
 		return err
 	}
-	_, err = io.WriteString(c.App.Writer, current.Source)
+	_, err := io.WriteString(c.App.Writer, current.Source)
 	return err
 }

@@ -51,13 +51,8 @@ func confDiff(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	var reply api.ConfigureReply
-	if err := api.MethodConfigure.Invoke(client, request, &reply); err != nil {
+	if err := invoke(api.MethodConfigure, request, &reply); err != nil {
 		return err
 	}
 	return writePreview(c.App.Writer, &reply)
@@ -93,13 +88,8 @@ func requestFromFile(c *cli.Context) (*api.ConfigureRequest, error) {
 // applyConfig prints a preview of the request and then commits it. The commit fails if the
 // configuration changed in between.
 func applyConfig(c *cli.Context, request *api.ConfigureRequest) error {
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	var preview, applied api.ConfigureReply
-	if err := api.MethodConfigure.Invoke(client, request, &preview); err != nil {
+	if err := invoke(api.MethodConfigure, request, &preview); err != nil {
 		return err
 	}
 	if err := writePreview(c.App.Writer, &preview); err != nil || preview.Unchanged {
@@ -112,10 +102,10 @@ func applyConfig(c *cli.Context, request *api.ConfigureRequest) error {
 		request.RollbackTo = preview.RollbackTo
 		request.RollbackPrevious = false
 	}
-	if err := api.MethodConfigure.Invoke(client, request, &applied); err != nil {
+	if err := invoke(api.MethodConfigure, request, &applied); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(c.App.Writer, "Applied as configuration %d. To roll back to configuration %d, run muster conf undo.\n", applied.Serial, preview.Serial)
+	_, err := fmt.Fprintf(c.App.Writer, "Applied as configuration %d. To roll back to configuration %d, run muster conf undo.\n", applied.Serial, preview.Serial)
 	return err
 }
 
@@ -162,13 +152,8 @@ func confHistory(c *cli.Context) error {
 		}
 		request.Serial = n
 	}
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	var reply api.ConfigHistoryReply
-	if err := api.MethodConfigHistory.Invoke(client, request, &reply); err != nil {
+	if err := invoke(api.MethodConfigHistory, request, &reply); err != nil {
 		return err
 	}
 	if request.Serial != 0 {

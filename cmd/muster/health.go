@@ -11,7 +11,6 @@ import (
 	"muster/api/slurm"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/healthview"
-	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -57,30 +56,9 @@ func showHealth(c *cli.Context) error {
 	return healthview.WriteText(c.App.Writer, list, c.NArg() > 0)
 }
 
-// queryHealth returns the chunks of the response to q, merged into one.
 func queryHealth(q *api.HealthQuery) (*api.HealthList, error) {
-	client, err := api.Connect()
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
-	chunks, _, err := client.ReadAll(api.MethodHealth.NewCall(q))
-	if err != nil {
-		return nil, err
-	}
-	all := &api.HealthList{}
-	for i, chunk := range chunks {
-		var list api.HealthList
-		if err := api.MethodHealth.DecodeReply(&list, chunk); err != nil {
-			return nil, err
-		}
-		if i == 0 {
-			all.Summary = list.Summary
-		}
-		all.Nodes = append(all.Nodes, list.Nodes...)
-		all.History = append(all.History, list.History...)
-	}
-	return all, nil
+	list := new(api.HealthList)
+	return list, invoke(api.MethodHealth, q, list)
 }
 
 func clearHealthCommand() *cli.Command {
@@ -181,14 +159,4 @@ func closeBreaker(c *cli.Context) error {
 		return err
 	}
 	return showBreaker(c)
-}
-
-// invoke sends one RPC through the local agent.
-func invoke[Request, Reply wire.Message](m api.Method[Request, Reply], request Request, reply Reply) error {
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return m.Invoke(client, request, reply)
 }

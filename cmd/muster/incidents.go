@@ -38,13 +38,8 @@ func listIncidents(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	var list api.IncidentList
-	if err := api.MethodIncidents.Invoke(client, q, &list); err != nil {
+	if err := invoke(api.MethodIncidents, q, &list); err != nil {
 		return err
 	}
 	switch {

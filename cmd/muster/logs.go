@@ -34,15 +34,10 @@ func showLogs(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	// Include requeued attempts, which may have run on other nodes.
 	query := &api.AcctQuery{Filter: api.JobQuery{Jobs: refs}, Duplicates: true}
 	list := new(api.JobList)
-	if err := api.MethodAccounting.Invoke(client, query, list); err != nil {
+	if err := invoke(api.MethodAccounting, query, list); err != nil {
 		return err
 	}
 	requested := map[job.ID]*api.LogsRequest{}
@@ -61,7 +56,7 @@ func showLogs(c *cli.Context) error {
 		return fmt.Errorf("job %s not found", c.Args().First())
 	}
 	for _, id := range slices.Sorted(maps.Keys(requested)) {
-		if err := showJobLogs(c, client, requested[id]); err != nil {
+		if err := showJobLogs(c, requested[id]); err != nil {
 			return err
 		}
 	}
@@ -69,11 +64,11 @@ func showLogs(c *cli.Context) error {
 }
 
 // showJobLogs prints the log lines of one job and warns about daemons that did not respond.
-func showJobLogs(c *cli.Context, client *api.Client, q *api.LogsRequest) error {
+func showJobLogs(c *cli.Context, q *api.LogsRequest) error {
 	slices.Sort(q.Nodes)
 	q.Nodes = slices.Compact(q.Nodes)
 	reply := new(api.LogsReply)
-	if err := api.MethodLogs.Invoke(client, q, reply); err != nil {
+	if err := invoke(api.MethodLogs, q, reply); err != nil {
 		return err
 	}
 	zone := timezone.LoadOrUTC(reply.Zone)

@@ -55,13 +55,8 @@ func testPolicy(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("--since: %w", err)
 	}
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	list := new(api.JobList)
-	if err := api.MethodAccounting.Invoke(client, &api.AcctQuery{From: job.NewTime(since), Filter: api.JobQuery{Fields: api.JobRequest}}, list); err != nil {
+	if err := invoke(api.MethodAccounting, &api.AcctQuery{From: job.NewTime(since), Filter: api.JobQuery{Fields: api.JobRequest}}, list); err != nil {
 		return err
 	}
 	return tryPolicy(c.App.Writer, p, list.Jobs)

@@ -39,13 +39,8 @@ Set a guarantee with: sacctmgr modify account NAME set GuaranteedTRES=gres/gpu=1
 }
 
 func showQuota(c *cli.Context) error {
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	var table api.Table
-	if err := api.MethodAccountingList.Invoke(client, &api.TableQuery{Entity: "quota"}, &table); err != nil {
+	if err := invoke(api.MethodAccountingList, &api.TableQuery{Entity: "quota"}, &table); err != nil {
 		return err
 	}
 	rows, err := v1.ParseQuotas(&table)

@@ -50,13 +50,8 @@ func runReport(c *cli.Context) error {
 			return err
 		}
 	}
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	// The period depends on the cluster's time zone, so fetch that first with a small query.
-	zoned, err := queryUsage(client, time.Now().Add(-time.Hour), time.Now())
+	zoned, err := queryUsage(time.Now().Add(-time.Hour), time.Now())
 	if err != nil {
 		return err
 	}
@@ -71,12 +66,12 @@ func runReport(c *cli.Context) error {
 	if name == report.Reliability {
 		var figures api.ReliabilityReply
 		q := &api.ReliabilityQuery{From: job.NewTime(p.From), To: job.NewTime(p.To)}
-		if err := api.MethodReliability.Invoke(client, q, &figures); err != nil {
+		if err := invoke(api.MethodReliability, q, &figures); err != nil {
 			return err
 		}
 		return deliver(c, report.NewReliability(p, &figures), m)
 	}
-	use, err := queryUsage(client, p.From, p.To)
+	use, err := queryUsage(p.From, p.To)
 	if err != nil {
 		return err
 	}
@@ -113,10 +108,10 @@ func deliver(c *cli.Context, r *report.Report, m *reportMail) error {
 	return write(c.App.Writer)
 }
 
-func queryUsage(client *api.Client, from, to time.Time) (*api.UsageReply, error) {
+func queryUsage(from, to time.Time) (*api.UsageReply, error) {
 	q := &api.UsageQuery{From: job.NewTime(from), To: job.NewTime(to)}
 	reply := &api.UsageReply{}
-	return reply, api.MethodUsage.Invoke(client, q, reply)
+	return reply, invoke(api.MethodUsage, q, reply)
 }
 
 // replaceFile atomically replaces a report file with the output of write. On any error, including a

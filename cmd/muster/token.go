@@ -51,14 +51,8 @@ func tokenCommand() *cli.Command {
 
 // callTokens sends one token RPC.
 func callTokens(q *api.TokenRequest) (*api.TokenReply, error) {
-	client, err := api.Connect()
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
 	reply := new(api.TokenReply)
-	err = api.MethodTokens.Invoke(client, q, reply)
-	return reply, err
+	return reply, invoke(api.MethodTokens, q, reply)
 }
 
 func createToken(c *cli.Context) error {

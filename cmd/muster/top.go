@@ -107,13 +107,8 @@ func splitCommas(list string) []string {
 
 // fetch queries the controllers and returns the view to display.
 func (r *topRequest) fetch() (*top.View, error) {
-	client, err := api.Connect()
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
 	var reply api.TopReply
-	if err := api.MethodTop.Invoke(client, &r.query, &reply); err != nil {
+	if err := invoke(api.MethodTop, &r.query, &reply); err != nil {
 		return nil, err
 	}
 	if r.requiresGPUs && reply.GPUNodes > api.MaxReadingNodes {

@@ -38,14 +38,9 @@ func printWebLink(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 0, 1, "a job ID or a page"); err != nil {
 		return err
 	}
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	ticket := rand.Text()
 	var reply api.WebLinkReply
-	if err := api.MethodWebLink.Invoke(client, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, &reply); err != nil {
+	if err := invoke(api.MethodWebLink, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, &reply); err != nil {
 		return err
 	}
 	base := strings.TrimSuffix(os.Getenv("MUSTER_URL"), "/")
@@ -58,7 +53,7 @@ func printWebLink(c *cli.Context) error {
 	if base == "" {
 		return errors.New("no running controller serves HTTP; set http_port in cluster.toml, or use --url")
 	}
-	_, err = fmt.Fprintln(c.App.Writer, webLink(base, ticket, c.Args().First()))
+	_, err := fmt.Fprintln(c.App.Writer, webLink(base, ticket, c.Args().First()))
 	return err
 }
 

@@ -34,13 +34,8 @@ func explainJob(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	client, err := api.Connect()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	var reply api.WhyReply
-	if err := api.MethodWhy.Invoke(client, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
+	if err := invoke(api.MethodWhy, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
 		return err
 	}
 	_, err = io.WriteString(c.App.Writer, why.Format(&reply))
