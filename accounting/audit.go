@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"muster/internal/english"
+	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -37,6 +38,8 @@ type AuditPart struct {
 	Truncated bool          `wire:"4"` // Objects was cut short
 	Changes   []AuditChange `wire:"5"`
 	Omitted   uint32        `wire:"6"` // number of changes dropped beyond MaxAuditChanges
+	// Deleted holds the last values of an account, user, association or QOS that was deleted.
+	Deleted *Change `wire:"7"`
 }
 
 // AuditKind is the type of object that an audit record refers to. The numeric values are
@@ -91,6 +94,22 @@ func (p *AuditPart) SetObjects(list string, count int) {
 	}
 	if strings.Count(p.Objects, "[") > strings.Count(p.Objects, "]") {
 		p.Objects += "]"
+	}
+}
+
+// SetDeleted records that the record in c was deleted. Of a very large one, only the names are kept.
+func (p *AuditPart) SetDeleted(c Change) {
+	p.Deleted = &c
+	switch {
+	case new(wire.Sizer).Size(&c) <= maxAuditObjects:
+	case c.Account != nil:
+		c.Account = &Account{Name: c.Account.Name}
+	case c.User != nil:
+		c.User = &User{Name: c.User.Name}
+	case c.Assoc != nil:
+		c.Assoc = &Association{Account: c.Assoc.Account, User: c.Assoc.User, Partition: c.Assoc.Partition, Parent: c.Assoc.Parent}
+	case c.QOS != nil:
+		c.QOS = &QOS{Name: c.QOS.Name}
 	}
 }
 

@@ -2,6 +2,7 @@ package accounting
 
 import (
 	"math/bits"
+	"slices"
 	"strings"
 
 	"muster/partition"
@@ -46,10 +47,11 @@ func qosFlagNames() []string {
 		"PartitionMinNodes", "PartitionTimeLimit", "RequiresReservation", "UsageFactorSafe", "Relative"}
 }
 
-// flagsInDisplayOrder returns the flags in the order in which Slurm prints them.
-func flagsInDisplayOrder() []QOSFlags {
-	return []QOSFlags{DenyOnLimit, EnforceUsageThreshold, PartitionMinNodes, PartitionMaxNodes, PartitionTimeLimit,
+// List returns the flags that are set, in the order in which Slurm prints them.
+func (f QOSFlags) List() []QOSFlags {
+	all := []QOSFlags{DenyOnLimit, EnforceUsageThreshold, PartitionMinNodes, PartitionMaxNodes, PartitionTimeLimit,
 		RequiresReservation, OverPartQOS, NoReserve, NoDecay, Relative, UsageFactorSafe}
+	return slices.DeleteFunc(all, func(g QOSFlags) bool { return !f.Has(g) })
 }
 
 // WaivedLimits returns the partition limits that do not apply to jobs of q, which may be nil.
@@ -64,10 +66,8 @@ func (q *QOS) WaivedLimits() partition.WaivedLimits {
 func (f QOSFlags) String() string {
 	var out []string
 	names := qosFlagNames()
-	for _, g := range flagsInDisplayOrder() {
-		if f.Has(g) {
-			out = append(out, names[bits.TrailingZeros32(uint32(g))])
-		}
+	for _, g := range f.List() {
+		out = append(out, names[bits.TrailingZeros32(uint32(g))])
 	}
 	return strings.Join(out, ",")
 }

@@ -63,6 +63,7 @@ func (a *AuditPart) Code(coder *wire.Coder) {
 	coder.Bool(4, &a.Truncated)
 	wire.Slice(coder, 5, &a.Changes)
 	wire.Uint(coder, 6, &a.Omitted)
+	wire.Pointer(coder, 7, &a.Deleted)
 }
 
 // Code implements wire.Message.

@@ -143,7 +143,7 @@ var (
 	MethodAccountingChange = Method[*AccountingChange, *AccountingChangeReply]{
 		Name: "book.change", LeaderOnly: true, ClusterWide: true, AllowsTokens: true}
 	// MethodAccountingList serves sacctmgr show, sshare and sprio.
-	MethodAccountingList = Method[*TableQuery, *Table]{
+	MethodAccountingList = Method[*AccountingListQuery, *AccountingList]{
 		Name: "book.list", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
 	// MethodAccounting lists finished, running and pending jobs, for sacct.
 	MethodAccounting = Method[*AcctQuery, *JobList]{

@@ -18,6 +18,7 @@ func TestRecordCodecs(t *testing.T) {
 		new(WhyRequest), new(WhyReply), new(WhyReason), new(WhyBlocker), new(WhySuggestion),
 		new(TopQuery), new(TopReply), new(NodeLoad), new(GPUReadings), new(CacheRequest), new(CacheReply),
 		new(EventQuery), new(EventList), new(ReliabilityQuery), new(ReliabilityReply), new(IncidentQuery), new(IncidentList),
+		new(AccountingListQuery), new(AccountingList),
 		new(PinImageRequest), new(PinImageReply),
 		new(LicenseList), new(LicenseRecord), new(StatsReply), new(StatsJobs), new(StatsCycles), new(StatsCall),
 	} {

@@ -3,10 +3,18 @@
 package api
 
 import (
+	"muster/accounting"
 	"muster/gres"
 	"muster/internal/wire"
 	"muster/job"
 )
+
+// Code implements wire.Message.
+func (a *AccountRecord) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &a.Account)
+	wire.Slice(coder, 2, (*[]accounting.TRESCount)(&a.GuaranteedTRES))
+	coder.Bool(3, &a.Deleted)
+}
 
 // Code implements wire.Message.
 func (a *AccountingChange) Code(coder *wire.Coder) {
@@ -25,6 +33,37 @@ func (a *AccountingChangeReply) Code(coder *wire.Coder) {
 	coder.Bool(2, &a.NothingChanged)
 	coder.Bool(3, &a.UpToDate)
 	coder.String(100, &a.Warning)
+}
+
+// Code implements wire.Message.
+func (a *AccountingList) Code(coder *wire.Coder) {
+	coder.String(1, &a.Cluster)
+	wire.Slice(coder, 2, &a.Accounts)
+	wire.Slice(coder, 3, &a.Users)
+	wire.Slice(coder, 4, &a.Associations)
+	wire.Slice(coder, 5, &a.QOS)
+	wire.Slice(coder, 6, &a.Clusters)
+	wire.Texts(coder, 7, &a.TRES)
+	wire.Slice(coder, 8, &a.WCKeys)
+	wire.Texts(coder, 9, &a.EmptyAccounts)
+	coder.String(10, &a.Dump)
+	wire.Slice(coder, 11, &a.Shares)
+	wire.Slice(coder, 12, &a.Quotas)
+	wire.Slice(coder, 13, &a.Priorities)
+	wire.Struct(coder, 14, &a.Weights)
+	wire.Struct(coder, 15, &a.Manager)
+	wire.Slice(coder, 16, &a.Transactions)
+	wire.Slice(coder, 17, &a.Events)
+	wire.Slice(coder, 18, &a.Reservations)
+}
+
+// Code implements wire.Message.
+func (a *AccountingListQuery) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &a.Kinds)
+	wire.Int(coder, 2, &a.From)
+	wire.Int(coder, 3, &a.To)
+	coder.Bool(4, &a.Deleted)
+	coder.Bool(5, &a.OwnLimits)
 }
 
 // Code implements wire.Message.
@@ -53,6 +92,32 @@ func (a *AdoptRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &a.UID)
 	wire.Uint(coder, 2, &a.PID)
 	wire.Uint(coder, 3, &a.Job)
+}
+
+// Code implements wire.Message.
+func (a *AssocManager) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &a.Users)
+	wire.Slice(coder, 2, &a.Associations)
+	wire.Slice(coder, 3, &a.QOS)
+}
+
+// Code implements wire.Message.
+func (a *AssociationRecord) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &a.Association)
+	wire.Uint(coder, 2, &a.Depth)
+	coder.String(3, &a.Lineage)
+	coder.String(4, &a.DefaultAccount)
+	coder.String(5, &a.DefaultWCKey)
+	wire.Uint(coder, 6, &a.Admin)
+	coder.Bool(7, &a.Deleted)
+}
+
+// Code implements wire.Message.
+func (a *AssociationUse) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &a.Association)
+	wire.Struct(coder, 2, &a.Share)
+	wire.Uint(coder, 3, &a.LevelShares)
+	wire.Struct(coder, 4, &a.Use)
 }
 
 // Code implements wire.Message.
@@ -244,6 +309,16 @@ func (c *ClearHealthRequest) Code(coder *wire.Coder) {
 	coder.String(1, &c.Nodes)
 	coder.String(2, &c.Check)
 	coder.String(3, &c.Device)
+}
+
+// Code implements wire.Message.
+func (c *ClusterRecord) Code(coder *wire.Coder) {
+	coder.String(1, &c.Host)
+	wire.Uint(coder, 2, &c.Port)
+	wire.Struct(coder, 3, &c.Root)
+	coder.String(4, &c.Nodes)
+	wire.Uint(coder, 5, &c.NodeCount)
+	wire.Slice(coder, 6, (*[]accounting.TRESCount)(&c.TRES))
 }
 
 // Code implements wire.Message.
@@ -542,6 +617,19 @@ func (g *GrantNode) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 8, &g.Cores)
 	wire.Texts(coder, 9, &g.Preferred)
 	coder.Bool(90, &g.X11)
+}
+
+// Code implements wire.Message.
+func (g *GroupUse) Code(coder *wire.Coder) {
+	coder.String(1, &g.Name)
+	coder.Uint64(2, &g.Jobs)
+	coder.Uint64(3, &g.Submitted)
+	coder.Uint64(4, &g.Accruing)
+	wire.Slice(coder, 5, (*[]accounting.TRESCount)(&g.Held))
+	wire.Slice(coder, 6, (*[]accounting.TRESCount)(&g.RunMinutes))
+	wire.Slice(coder, 7, (*[]accounting.TRESCount)(&g.UsedMinutes))
+	coder.Uint64(8, &g.RawUsage)
+	coder.Uint64(9, &g.WallSeconds)
 }
 
 // Code implements wire.Message.
@@ -889,6 +977,12 @@ func (n *NodeCores) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (n *NodeEvent) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &n.Event)
+	coder.Bool(2, &n.Open)
+}
+
+// Code implements wire.Message.
 func (n *NodeHealth) Code(coder *wire.Coder) {
 	coder.String(1, &n.Name)
 	coder.Bool(2, &n.Blocked)
@@ -1139,6 +1233,31 @@ func (p *PingReply) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *PriorityFactor) Code(coder *wire.Coder) {
+	coder.Uint64(1, &p.Points)
+	wire.Uint(coder, 2, &p.Normalized)
+}
+
+// Code implements wire.Message.
+func (p *PriorityRecord) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &p.Job)
+	coder.String(2, &p.Partition)
+	coder.String(3, &p.User)
+	coder.String(4, &p.Account)
+	coder.String(5, &p.QOS)
+	wire.Uint(coder, 6, &p.Priority)
+	wire.Int(coder, 7, &p.Site)
+	wire.Int(coder, 8, &p.Nice)
+	wire.Struct(coder, 9, &p.AgeFactor)
+	wire.Struct(coder, 10, &p.AssocFactor)
+	wire.Struct(coder, 11, &p.FairShareFactor)
+	wire.Struct(coder, 12, &p.JobSizeFactor)
+	wire.Struct(coder, 13, &p.PartitionFactor)
+	wire.Struct(coder, 14, &p.QOSFactor)
+	wire.Slice(coder, 15, &p.TRESFactors)
+}
+
+// Code implements wire.Message.
 func (p *Process) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.PID)
 	coder.Bool(2, &p.IsTask)
@@ -1150,6 +1269,34 @@ func (p *Process) Code(coder *wire.Coder) {
 func (p *Program) Code(coder *wire.Coder) {
 	wire.Ints(coder, 1, &p.Ranks)
 	wire.Texts(coder, 2, &p.Args)
+}
+
+// Code implements wire.Message.
+func (q *QOSRecord) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &q.QOS)
+	coder.Bool(2, &q.Deleted)
+}
+
+// Code implements wire.Message.
+func (q *QOSUse) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &q.QOS)
+	wire.Struct(coder, 2, &q.Use)
+	wire.Slice(coder, 3, &q.Accounts)
+	wire.Slice(coder, 4, &q.Users)
+}
+
+// Code implements wire.Message.
+func (q *QuotaRecord) Code(coder *wire.Coder) {
+	coder.String(1, &q.Account)
+	coder.String(2, &q.Parent)
+	wire.Uint(coder, 3, &q.Depth)
+	coder.String(4, &q.TRES)
+	coder.Uint64(5, &q.Guaranteed)
+	coder.Uint64(6, &q.Used)
+	coder.Uint64(7, &q.Borrowed)
+	coder.Uint64(8, &q.Lent)
+	wire.Uint(coder, 9, &q.Limit)
+	coder.Uint64(10, &q.Capacity)
 }
 
 // Code implements wire.Message.
@@ -1203,6 +1350,15 @@ func (r *ReservationList) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &r.Now)
 	coder.String(2, &r.Cluster)
 	wire.Slice(coder, 3, &r.Reservations)
+}
+
+// Code implements wire.Message.
+func (r *ReservationPeriod) Code(coder *wire.Coder) {
+	coder.String(1, &r.Name)
+	wire.Slice(coder, 2, (*[]accounting.TRESCount)(&r.TRES))
+	wire.Int(coder, 3, &r.From)
+	wire.Int(coder, 4, &r.To)
+	coder.Uint64(5, &r.UnusedSeconds)
 }
 
 // Code implements wire.Message.
@@ -1274,6 +1430,26 @@ func (s *ScriptReply) Code(coder *wire.Coder) {
 func (s *ScriptRequest) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &s.Job)
 	coder.Bool(2, &s.Environment)
+}
+
+// Code implements wire.Message.
+func (s *ShareRecord) Code(coder *wire.Coder) {
+	coder.String(1, &s.Account)
+	coder.String(2, &s.User)
+	coder.String(3, &s.Partition)
+	coder.String(4, &s.Parent)
+	wire.Uint(coder, 5, &s.Depth)
+	wire.Uint(coder, 6, &s.Shares)
+	wire.Uint(coder, 7, &s.NormShares)
+	wire.Uint(coder, 8, &s.NormUsage)
+	wire.Uint(coder, 9, &s.EffectiveUsage)
+	wire.Uint(coder, 10, &s.FairShare)
+	wire.Uint(coder, 11, &s.LevelFS)
+	coder.Uint64(12, &s.RawUsage)
+	wire.Slice(coder, 13, (*[]accounting.TRESCount)(&s.GrpTRESMins))
+	wire.Slice(coder, 14, (*[]accounting.TRESCount)(&s.UsedSeconds))
+	wire.Slice(coder, 15, (*[]accounting.TRESCount)(&s.RunSeconds))
+	wire.Slice(coder, 16, &s.Quotas)
 }
 
 // Code implements wire.Message.
@@ -1555,22 +1731,10 @@ func (s *SubmittedJob) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (t *Table) Code(coder *wire.Coder) {
-	wire.Texts(coder, 1, &t.Fields)
-	wire.Slice(coder, 2, &t.Rows)
-}
-
-// Code implements wire.Message.
-func (t *TableQuery) Code(coder *wire.Coder) {
-	coder.String(1, &t.Entity)
-	wire.Int(coder, 2, &t.From)
-	wire.Int(coder, 3, &t.To)
-	coder.Bool(4, &t.Deleted)
-}
-
-// Code implements wire.Message.
-func (t *TableRow) Code(coder *wire.Coder) {
-	wire.Texts(coder, 1, &t.Values)
+func (t *TRESFactor) Code(coder *wire.Coder) {
+	coder.String(1, &t.Name)
+	coder.Uint64(2, &t.Points)
+	coder.Uint64(3, &t.Hundredths)
 }
 
 // Code implements wire.Message.
@@ -1753,6 +1917,13 @@ func (t *TopologyUnit) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (t *TransactionRecord) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &t.At)
+	coder.String(2, &t.Actor)
+	wire.Struct(coder, 3, &t.Part)
+}
+
+// Code implements wire.Message.
 func (u *UntestedNode) Code(coder *wire.Coder) {
 	coder.String(1, &u.Name)
 	coder.String(2, &u.Reason)
@@ -1890,6 +2061,13 @@ func (u *UsageTotals) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (u *UserRecord) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &u.User)
+	wire.Texts(coder, 2, &u.Coordinates)
+	coder.Bool(3, &u.Deleted)
+}
+
+// Code implements wire.Message.
 func (u *UserTokenReply) Code(coder *wire.Coder) {
 	coder.String(1, &u.Token)
 }
@@ -1910,6 +2088,12 @@ func (u *Utilization) Code(coder *wire.Coder) {
 	coder.Uint64(7, &u.Reported)
 	coder.Uint64(8, &u.Overcommitted)
 	coder.Uint64(116, &u.Spare)
+}
+
+// Code implements wire.Message.
+func (w *WCKeyRecord) Code(coder *wire.Coder) {
+	coder.String(1, &w.Name)
+	coder.String(2, &w.User)
 }
 
 // Code implements wire.Message.

@@ -225,21 +225,40 @@ func (a *auditor) addConfiguration(out *accounting.Audit, updated Configuration)
 // addRegistry adds the changes to each registry record named in changes.
 func (a *auditor) addRegistry(out *accounting.Audit, changes []accounting.Change, updated *accounting.Registry) {
 	for i := range changes {
-		switch c := &changes[i]; {
+		c := &changes[i]
+		var p accounting.AuditPart
+		var old accounting.Change
+		var before, after []auditfields.Field
+		switch {
 		case c.Account != nil:
-			name := c.Account.Name
-			a.addObject(out, accounting.AuditAccount, name, auditfields.Account(a.registry.Account(name)), auditfields.Account(updated.Account(name)))
+			p.Kind = accounting.AuditAccount
+			p.SetObjects(c.Account.Name, 1)
+			old.Account = a.registry.Account(c.Account.Name)
+			before, after = auditfields.Account(old.Account), auditfields.Account(updated.Account(c.Account.Name))
 		case c.User != nil:
-			name := c.User.Name
-			a.addObject(out, accounting.AuditUser, name, auditfields.User(a.registry.User(name)), auditfields.User(updated.User(name)))
+			p.Kind = accounting.AuditUser
+			p.SetObjects(c.User.Name, 1)
+			old.User = a.registry.User(c.User.Name)
+			before, after = auditfields.User(old.User), auditfields.User(updated.User(c.User.Name))
 		case c.Assoc != nil:
 			v := c.Assoc
-			a.addObject(out, accounting.AuditAssociation, v.String(),
-				auditfields.Association(a.registry.Assoc(v.Account, v.User, v.Partition)), auditfields.Association(updated.Assoc(v.Account, v.User, v.Partition)))
+			p.Kind = accounting.AuditAssociation
+			p.SetObjects(v.String(), 1)
+			old.Assoc = a.registry.Assoc(v.Account, v.User, v.Partition)
+			before, after = auditfields.Association(old.Assoc), auditfields.Association(updated.Assoc(v.Account, v.User, v.Partition))
 		case c.QOS != nil:
-			name := c.QOS.Name
-			a.addObject(out, accounting.AuditQOS, name, auditfields.QOS(a.registry.LookupQOS(name)), auditfields.QOS(updated.LookupQOS(name)))
+			p.Kind = accounting.AuditQOS
+			p.SetObjects(c.QOS.Name, 1)
+			old.QOS = a.registry.LookupQOS(c.QOS.Name)
+			before, after = auditfields.QOS(old.QOS), auditfields.QOS(updated.LookupQOS(c.QOS.Name))
+		default:
+			continue
 		}
+		auditfields.Diff(&p, before, after)
+		if before != nil && after == nil {
+			p.SetDeleted(old)
+		}
+		out.Add(p)
 	}
 }
 

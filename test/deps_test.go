@@ -53,7 +53,7 @@ func importRules() []importRule {
 		{"cmd/muster-shepherd", "noded/shepherd noded/pmi noded/x11proxy noded/joboutput/fileread noded/progress/filewatch",
 			"the shepherd outlives noded, runs as root and must stay small"},
 
-		{"cmd/slurm/...", "cmd/slurm/... api api/slurm/... partition " + base, "the commands must start in milliseconds and so link no daemon code"},
+		{"cmd/slurm/...", "cmd/slurm/... api api/slurm/... accounting partition " + base, "the commands must start in milliseconds and so link no daemon code"},
 		{"cmd/muster/...", control + " cmd/muster/... gres/... health/hostcheck ctld/restore ctld/handler/accounts", "the admin tool runs the daemons as separate programs"},
 		{"cmd/muster-container cmd/muster-nvml cmd/muster-pmix", "api gres/gpumon noded/cache/... noded/container/... noded/shepherd", "helper programs link no daemon code"},
 		{"cmd/musterd test/...", "...", ""},

@@ -1,11 +1,6 @@
 package v1
 
-import (
-	"fmt"
-	"strconv"
-
-	"muster/api"
-)
+import "muster/api"
 
 // TeamsQuery selects the resource of Teams, and the account whose users it lists.
 type TeamsQuery struct {
@@ -82,46 +77,17 @@ type Quota struct {
 	Depth int `json:"-"` // 0 for the root account
 }
 
-// ParseQuotas converts the controller's quota table. The result is never nil.
-func ParseQuotas(table *api.Table) ([]Quota, error) {
-	rows := make([]Quota, len(table.Rows))
-	for i := range rows {
-		row := &rows[i]
-		for k, field := range table.Fields {
-			if err := row.set(field, table.Rows[i].Values[k]); err != nil {
-				return nil, fmt.Errorf("column %s: %w", field, err)
-			}
+// NewQuotas converts the controller's records. The result is never nil.
+func NewQuotas(records []api.QuotaRecord) []Quota {
+	quotas := make([]Quota, len(records))
+	for i, r := range records {
+		quotas[i] = Quota{
+			Account: r.Account, Parent: r.Parent, TRES: r.TRES, Depth: int(r.Depth),
+			Guaranteed: r.Guaranteed, Used: r.Used, Borrowed: r.Borrowed, Lent: r.Lent, Capacity: r.Capacity,
+		}
+		if n, ok := r.Limit.Get(); ok {
+			quotas[i].Limit = &n
 		}
 	}
-	return rows, nil
-}
-
-// set stores the value of one column of the controller's table.
-func (q *Quota) set(field, value string) (err error) {
-	switch field {
-	case "account":
-		q.Account = value
-	case "parentname":
-		q.Parent = value
-	case "depth":
-		q.Depth, err = strconv.Atoi(value)
-	case "tres":
-		q.TRES = value
-	case "guaranteed":
-		q.Guaranteed, err = strconv.ParseUint(value, 10, 64)
-	case "used":
-		q.Used, err = strconv.ParseUint(value, 10, 64)
-	case "borrowed":
-		q.Borrowed, err = strconv.ParseUint(value, 10, 64)
-	case "lent":
-		q.Lent, err = strconv.ParseUint(value, 10, 64)
-	case "capacity":
-		q.Capacity, err = strconv.ParseUint(value, 10, 64)
-	case "limit":
-		if value != "" {
-			q.Limit = new(uint64)
-			*q.Limit, err = strconv.ParseUint(value, 10, 64)
-		}
-	}
-	return err
+	return quotas
 }

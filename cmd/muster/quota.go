@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -39,15 +38,13 @@ Set a guarantee with: sacctmgr modify account NAME set GuaranteedTRES=gres/gpu=1
 }
 
 func showQuota(c *cli.Context) error {
-	var table api.Table
-	if err := invoke(api.MethodAccountingList, &api.TableQuery{Entity: "quota"}, &table); err != nil {
+	var list api.AccountingList
+	if err := invoke(api.MethodAccountingList, &api.AccountingListQuery{Kinds: api.ListQuotas}, &list); err != nil {
 		return err
 	}
-	rows, err := v1.ParseQuotas(&table)
-	if err != nil {
-		return fmt.Errorf("decode the quota table: %w", err)
-	}
+	rows := v1.NewQuotas(list.Quotas)
 	if c.Args().Present() {
+		var err error
 		rows, err = selectSubtrees(rows, c.Args().Slice())
 		if err != nil {
 			return err
@@ -91,7 +88,7 @@ func writeQuotaTables(out io.Writer, rows []v1.Quota) error {
 	slices.SortStableFunc(rows, func(a, b v1.Quota) int { return strings.Compare(a.TRES, b.TRES) })
 	table := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	for i, r := range rows {
-		format := func(n uint64) string { return formatQuotaAmount(r.TRES, n) }
+		format := func(n uint64) string { return slurm.FormatTRESCount(r.TRES, n) }
 		if i == 0 || r.TRES != rows[i-1].TRES {
 			if i > 0 {
 				fmt.Fprintln(table)
@@ -107,12 +104,4 @@ func writeQuotaTables(out io.Writer, rows []v1.Quota) error {
 			format(r.Guaranteed), format(r.Used), format(r.Borrowed), format(r.Lent), limit)
 	}
 	return table.Flush()
-}
-
-// formatQuotaAmount formats an amount of a TRES.
-func formatQuotaAmount(tres string, n uint64) string {
-	if tres == "mem" {
-		return slurm.FormatSize(n, slurm.Mega)
-	}
-	return strconv.FormatUint(n, 10)
 }

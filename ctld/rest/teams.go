@@ -23,10 +23,9 @@ func registerTeams(spec huma.API) {
 type quotasResponse struct{ Body []v1.Quota }
 
 func listQuotas(ctx context.Context, _ *struct{}) (*quotasResponse, error) {
-	var table api.Table
-	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodAccountingList, &api.TableQuery{Entity: "quota"}, &table); err != nil {
+	var list api.AccountingList
+	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodAccountingList, &api.AccountingListQuery{Kinds: api.ListQuotas}, &list); err != nil {
 		return nil, err
 	}
-	quotas, err := v1.ParseQuotas(&table)
-	return &quotasResponse{quotas}, err
+	return &quotasResponse{v1.NewQuotas(list.Quotas)}, nil
 }

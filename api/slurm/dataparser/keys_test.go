@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/api/slurm/format"
 	"muster/gres"
@@ -41,15 +42,15 @@ func TestKeysMatchSlurm(t *testing.T) {
 		"statistics": func(w *Writer) {
 			WriteStats(w, &api.StatsReply{Calls: []api.StatsCall{{Method: "job.list", Count: 2, Sum: 5}}, Users: []api.StatsUser{{User: "bob"}}})
 		},
-		"accounts":     func(w *Writer) { fullTables().Write(w, "account") },
-		"associations": func(w *Writer) { fullTables().Write(w, "association") },
-		"clusters":     func(w *Writer) { fullTables().Write(w, "cluster") },
-		"qos":          func(w *Writer) { fullTables().Write(w, "qos") },
-		"tres":         func(w *Writer) { fullTables().Write(w, "tre") },
-		"users":        func(w *Writer) { fullTables().Write(w, "user") },
-		"wckeys":       func(w *Writer) { fullTables().Write(w, "wckey") },
+		"accounts":     func(w *Writer) { WriteRecords(w, fullAccounting(), api.ListAccounts) },
+		"associations": func(w *Writer) { WriteRecords(w, fullAccounting(), api.ListAssociations) },
+		"clusters":     func(w *Writer) { WriteRecords(w, fullAccounting(), api.ListClusters) },
+		"qos":          func(w *Writer) { WriteRecords(w, fullAccounting(), api.ListQOS) },
+		"tres":         func(w *Writer) { WriteRecords(w, fullAccounting(), api.ListTRES) },
+		"users":        func(w *Writer) { WriteRecords(w, fullAccounting(), api.ListUsers) },
+		"wckeys":       func(w *Writer) { WriteRecords(w, fullAccounting(), api.ListWCKeys) },
 		"shares": func(w *Writer) {
-			WriteShares(w, newTable("account physics", "user alice", "tresseconds cpu=60", "tresrunseconds cpu=9", "grptresmins cpu=5", "normshares 0.5"))
+			WriteShares(w, fullAccounting())
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -133,28 +134,22 @@ func fullJobs() *api.JobList {
 	return list
 }
 
-// newTable returns a one-row table from "column value" pairs.
-func newTable(pairs ...string) *api.Table {
-	t := &api.Table{Rows: make([]api.TableRow, 1)}
-	for _, p := range pairs {
-		name, value, _ := strings.Cut(p, " ")
-		t.Fields = append(t.Fields, name)
-		t.Rows[0].Values = append(t.Rows[0].Values, value)
+// fullAccounting returns records that give every list in the output an element.
+func fullAccounting() *api.AccountingList {
+	tres := accounting.TRESList{{Name: "cpu", Count: 4}, {Name: "gres/gpu", Count: 1}}
+	limits := accounting.Limits{
+		GrpTRES: tres, GrpTRESMins: tres, GrpTRESRunMins: tres, MaxTRES: tres, MaxTRESMins: tres, MaxTRESPerNode: tres, MaxWall: accounting.AtMost(1440),
 	}
-	return t
-}
-
-// fullTables returns tables that give every list in the output an element.
-func fullTables() *AccountingTables {
-	var amounts []string
-	for name := range strings.FieldsSeq("grptres grptresmins grptresrunmins maxtres maxtresmins maxtrespernode maxtrespu maxtrespa maxtresrunminspa maxtresrunminspu mintres tres") {
-		amounts = append(amounts, name+" cpu=4,gres/gpu=1")
-	}
-	return &AccountingTables{
-		Accounts: newTable("account physics", "coord bob"), Users: newTable("user alice", "adminlevel None", "coord physics"), WCKeys: newTable("wckey w"),
-		Assocs:   newTable(append(amounts, "account physics", "user alice", "qos normal,high", "maxwall 1-00:00:00")...),
-		Clusters: newTable(append(amounts, "cluster c")...), TRES: newTable("type cpu", "id 1"),
-		QOS: newTable(append(amounts, "name normal", "flags DenyOnLimit", "preempt low", "preemptmode cluster", "usagefactor 1.000000")...),
+	member := accounting.MemberLimits{TRES: tres, TRESRunMins: tres}
+	return &api.AccountingList{
+		Accounts:     []api.AccountRecord{{Account: accounting.Account{Name: "physics", Coordinators: []string{"bob"}}}},
+		Users:        []api.UserRecord{{User: accounting.User{Name: "alice"}, Coordinates: []string{"physics"}}},
+		Associations: []api.AssociationRecord{{Association: accounting.Association{Account: "physics", User: "alice", QOS: []string{"normal", "high"}, Limits: limits}}},
+		QOS: []api.QOSRecord{{QOS: accounting.QOS{
+			Name: "normal", Flags: accounting.DenyOnLimit, Preempt: []string{"low"}, Limits: limits, PerUser: member, PerAccount: member, MinTRES: tres,
+		}}},
+		Clusters: []api.ClusterRecord{{TRES: tres}}, TRES: []string{"cpu"}, WCKeys: []api.WCKeyRecord{{Name: "w"}},
+		Shares: []api.ShareRecord{{Account: "physics", User: "alice", UsedSeconds: tres, RunSeconds: tres, GrpTRESMins: tres, NormShares: api.NewRatio(0.5)}},
 	}
 }
 

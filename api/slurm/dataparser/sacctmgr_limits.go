@@ -1,121 +1,117 @@
 package dataparser
 
 import (
-	"strings"
-
+	"muster/accounting"
+	"muster/api"
 	"muster/api/slurm"
+	"muster/partition"
 )
 
-func (b *AccountingTables) writeAssociation(w *Writer, r record) {
-	shares := r["share"]
-	if shares == "parent" {
-		shares = "2147483647"
-	}
-	isDefault := func(w *Writer, key string) { w.Bool(key, r["user"] != "" && r["defaccount"] == r["account"]) }
+func (b accountingWriter) writeAssociation(w *Writer, r *api.AssociationRecord) {
 	leaves := []leaf{
 		{"accounting", listValue(nil)},
-		{"account", stringValue(r["account"])},
-		{"cluster", stringValue(r["cluster"])},
-		{"comment", stringValue(r["comment"])},
-		{"default/qos", stringValue(r["defaultqos"])},
+		{"account", stringValue(r.Account)},
+		{"cluster", stringValue(b.list.Cluster)},
+		{"comment", stringValue(r.Comment)},
+		{"default/qos", stringValue(r.DefaultQOS)},
 		{"flags", listValue(nil)},
-		{"max/jobs/per/count", countValue(r["grpjobs"])},
-		{"max/jobs/per/accruing", countValue(r["grpjobsaccrue"])},
-		{"max/jobs/per/submitted", countValue(r["grpsubmit"])},
-		{"max/tres/total", b.tresValue(r["grptres"])},
-		{"max/tres/group/minutes", b.tresValue(r["grptresmins"])},
-		{"max/tres/group/active", b.tresValue(r["grptresrunmins"])},
+		{"max/jobs/per/count", boundValue(r.Limits.GrpJobs)},
+		{"max/jobs/per/accruing", boundValue(r.Limits.GrpJobsAccrue)},
+		{"max/jobs/per/submitted", boundValue(r.Limits.GrpSubmit)},
+		{"max/tres/total", b.tresValue(r.Limits.GrpTRES)},
+		{"max/tres/group/minutes", b.tresValue(r.Limits.GrpTRESMins)},
+		{"max/tres/group/active", b.tresValue(r.Limits.GrpTRESRunMins)},
 		{"max/tres/minutes/total", listValue(nil)},
-		{"max/per/account/wall_clock", durationValue(r["grpwall"], 60)},
-		{"id", func(w *Writer, key string) {
-			w.Int(key, slurm.AssociationID(r["account"], r["user"], r["partition"]))
-		}},
-		{"is_default", isDefault},
-		{"lineage", stringValue(r["lineage"])},
-		{"max/jobs/active", countValue(r["maxjobs"])},
-		{"max/jobs/accruing", countValue(r["maxjobsaccrue"])},
-		{"max/jobs/total", countValue(r["maxsubmit"])},
-		{"max/tres/minutes/per/job", b.tresValue(r["maxtresmins"])},
-		{"max/tres/per/job", b.tresValue(r["maxtres"])},
-		{"max/tres/per/node", b.tresValue(r["maxtrespernode"])},
-		{"max/jobs/per/wall_clock", durationValue(r["maxwall"], 60)},
-		{"min/priority_threshold", countValue(r["minprio"])},
-		{"parent_account", stringValue(r["parentname"])},
-		{"partition", stringValue(r["partition"])},
-		{"priority", countValue(r["priority"])},
-		{"qos", listValue(splitList(r["qos"]))},
-		{"shares_raw", func(w *Writer, key string) { w.Int(key, parseIntOrZero(shares)) }},
-		{"user", stringValue(r["user"])},
+		{"max/per/account/wall_clock", boundValue(r.Limits.GrpWall)},
+		{"id", intValue(slurm.AssociationID(r.Account, r.User, r.Partition))},
+		{"is_default", func(w *Writer, key string) { w.Bool(key, r.IsDefault()) }},
+		{"lineage", stringValue(r.Lineage)},
+		{"max/jobs/active", boundValue(r.Limits.MaxJobs)},
+		{"max/jobs/accruing", boundValue(r.Limits.MaxJobsAccrue)},
+		{"max/jobs/total", boundValue(r.Limits.MaxSubmit)},
+		{"max/tres/minutes/per/job", b.tresValue(r.Limits.MaxTRESMins)},
+		{"max/tres/per/job", b.tresValue(r.Limits.MaxTRES)},
+		{"max/tres/per/node", b.tresValue(r.Limits.MaxTRESPerNode)},
+		{"max/jobs/per/wall_clock", boundValue(r.Limits.MaxWall)},
+		{"min/priority_threshold", boundValue(r.Limits.MinPrio)},
+		{"parent_account", stringValue(r.Parent)},
+		{"partition", stringValue(r.Partition)},
+		{"priority", boundValue(r.Priority)},
+		{"qos", listValue(r.QOS)},
+		{"shares_raw", intValue(int64(r.Shares))},
+		{"user", stringValue(r.User)},
 	}
 	// Slurm's schema has no such key, so it appears only where a guarantee is set.
-	if guarantee := r["guaranteedtres"]; guarantee != "" {
-		leaves = append(leaves, leaf{"guaranteed_tres", b.tresValue(guarantee)})
+	if len(r.GuaranteedTRES) > 0 {
+		leaves = append(leaves, leaf{"guaranteed_tres", b.tresValue(r.GuaranteedTRES)})
 	}
 	writeLeaves(w, leaves)
 }
 
-func (b *AccountingTables) writeQOS(w *Writer, r record) {
+func (b accountingWriter) writeQOS(w *Writer, r *api.QOSRecord) {
 	writeLeaves(w, []leaf{
-		{"description", stringValue(r["description"])},
-		{"flags", listValue(qosFlagNames(r["flags"]))},
-		{"id", func(w *Writer, key string) { w.Int(key, slurm.QOSID(r["name"])) }},
-		{"limits/grace_time", func(w *Writer, key string) { w.Int(key, parseSeconds(r["gracetime"])) }},
-		{"limits/max/active_jobs/accruing", countValue(r["grpjobsaccrue"])},
-		{"limits/max/active_jobs/count", countValue(r["grpjobs"])},
-		{"limits/max/jobs/count", countValue(r["grpsubmit"])},
-		{"limits/max/tres/total", b.tresValue(r["grptres"])},
-		{"limits/max/tres/minutes/total", b.tresValue(r["grptresmins"])},
-		{"limits/max/tres/minutes/per/qos", b.tresValue(r["grptresrunmins"])},
-		{"name", stringValue(r["name"])},
-		{"limits/max/wall_clock/per/qos", durationValue(r["grpwall"], 60)},
-		{"limits/factor", floatValue(r["limitfactor"])},
-		{"limits/max/jobs/active_jobs/per/account", countValue(r["maxjobspa"])},
-		{"limits/max/jobs/active_jobs/per/user", countValue(r["maxjobspu"])},
-		{"limits/max/accruing/per/account", countValue(r["maxjobsaccruepa"])},
-		{"limits/max/accruing/per/user", countValue(r["maxjobsaccruepu"])},
-		{"limits/max/jobs/per/account", countValue(r["maxsubmitpa"])},
-		{"limits/max/jobs/per/user", countValue(r["maxsubmitpu"])},
-		{"limits/max/tres/minutes/per/job", b.tresValue(r["maxtresmins"])},
-		{"limits/max/tres/per/account", b.tresValue(r["maxtrespa"])},
-		{"limits/max/tres/per/job", b.tresValue(r["maxtres"])},
-		{"limits/max/tres/per/node", b.tresValue(r["maxtrespernode"])},
-		{"limits/max/tres/per/user", b.tresValue(r["maxtrespu"])},
-		{"limits/max/tres/minutes/per/account", b.tresValue(r["maxtresrunminspa"])},
-		{"limits/max/tres/minutes/per/user", b.tresValue(r["maxtresrunminspu"])},
-		{"limits/max/wall_clock/per/job", durationValue(r["maxwall"], 60)},
-		{"limits/min/priority_threshold", countValue(r["minprio"])},
-		{"limits/min/tres/per/job", b.tresValue(r["mintres"])},
-		{"preempt/list", listValue(splitList(r["preempt"]))},
-		{"preempt/mode", listValue(PreemptModes(r["preemptmode"]))},
-		{"preempt/exempt_time", durationValue(r["preemptexempttime"], 1)},
-		{"priority", countValue(r["priority"])},
-		{"usage_factor", floatValue(r["usagefactor"])},
-		{"usage_threshold", floatValue(r["usagethreshold"])},
+		{"description", stringValue(r.Description)},
+		{"flags", listValue(qosFlagNames(r))},
+		{"id", intValue(slurm.QOSID(r.Name))},
+		{"limits/grace_time", intValue(int64(r.GraceTime))},
+		{"limits/max/active_jobs/accruing", boundValue(r.Limits.GrpJobsAccrue)},
+		{"limits/max/active_jobs/count", boundValue(r.Limits.GrpJobs)},
+		{"limits/max/jobs/count", boundValue(r.Limits.GrpSubmit)},
+		{"limits/max/tres/total", b.tresValue(r.Limits.GrpTRES)},
+		{"limits/max/tres/minutes/total", b.tresValue(r.Limits.GrpTRESMins)},
+		{"limits/max/tres/minutes/per/qos", b.tresValue(r.Limits.GrpTRESRunMins)},
+		{"name", stringValue(r.Name)},
+		{"limits/max/wall_clock/per/qos", boundValue(r.Limits.GrpWall)},
+		{"limits/factor", decimalValue(slurm.FormatThousandths(r.LimitFactor))},
+		{"limits/max/jobs/active_jobs/per/account", boundValue(r.PerAccount.Jobs)},
+		{"limits/max/jobs/active_jobs/per/user", boundValue(r.PerUser.Jobs)},
+		{"limits/max/accruing/per/account", boundValue(r.PerAccount.JobsAccrue)},
+		{"limits/max/accruing/per/user", boundValue(r.PerUser.JobsAccrue)},
+		{"limits/max/jobs/per/account", boundValue(r.PerAccount.Submit)},
+		{"limits/max/jobs/per/user", boundValue(r.PerUser.Submit)},
+		{"limits/max/tres/minutes/per/job", b.tresValue(r.Limits.MaxTRESMins)},
+		{"limits/max/tres/per/account", b.tresValue(r.PerAccount.TRES)},
+		{"limits/max/tres/per/job", b.tresValue(r.Limits.MaxTRES)},
+		{"limits/max/tres/per/node", b.tresValue(r.Limits.MaxTRESPerNode)},
+		{"limits/max/tres/per/user", b.tresValue(r.PerUser.TRES)},
+		{"limits/max/tres/minutes/per/account", b.tresValue(r.PerAccount.TRESRunMins)},
+		{"limits/max/tres/minutes/per/user", b.tresValue(r.PerUser.TRESRunMins)},
+		{"limits/max/wall_clock/per/job", boundValue(r.Limits.MaxWall)},
+		{"limits/min/priority_threshold", boundValue(r.Limits.MinPrio)},
+		{"limits/min/tres/per/job", b.tresValue(r.MinTRES)},
+		{"preempt/list", listValue(r.Preempt)},
+		{"preempt/mode", listValue([]string{PreemptModeName(r.PreemptMode)})},
+		{"preempt/exempt_time", boundValue(r.PreemptExemptTime)},
+		{"priority", boundValue(accounting.AtMost(uint64(r.Priority)))},
+		{"usage_factor", decimalValue(slurm.FormatUsageFactor(r.UsageFactor))},
+		{"usage_threshold", decimalValue(slurm.FormatMillionths(r.UsageThreshold))},
 	})
 }
 
-// PreemptModes converts the PreemptMode of a QOS, as sacctmgr shows it, to its names in Slurm's JSON, which
-// has none for the modifiers "within" and "priority".
-func PreemptModes(shown string) []string {
-	for _, mode := range splitList(strings.ToUpper(shown)) {
-		switch mode {
-		case "SUSPEND", "REQUEUE", "CANCEL":
-			return []string{mode}
-		}
+// PreemptModeName returns the name of a QOS's PreemptMode in Slurm's JSON.
+func PreemptModeName(mode partition.PreemptMode) string {
+	switch mode {
+	case partition.PreemptSuspend, partition.PreemptRequeue, partition.PreemptCancel:
+		return mode.String()
 	}
-	return []string{"DISABLED"}
+	return "DISABLED"
 }
 
-// qosFlagNames converts a comma-separated list of QOS flags to their names in Slurm's JSON.
-func qosFlagNames(shown string) []string {
-	names := map[string]string{
-		"DenyOnLimit": "DENY_LIMIT", "EnforceUsageThreshold": "ENFORCE_USAGE_THRESHOLD", "PartitionMinNodes": "PARTITION_MINIMUM_NODE",
-		"PartitionMaxNodes": "PARTITION_MAXIMUM_NODE", "PartitionTimeLimit": "PARTITION_TIME_LIMIT", "RequiresReservation": "REQUIRED_RESERVATION",
-		"OverPartQOS": "OVERRIDE_PARTITION_QOS", "NoReserve": "NO_RESERVE", "NoDecay": "NO_DECAY", "UsageFactorSafe": "USAGE_FACTOR_SAFE", "Relative": "RELATIVE",
+// qosFlagNames returns the names of a QOS's flags in Slurm's JSON.
+func qosFlagNames(q *api.QOSRecord) []string {
+	names := map[accounting.QOSFlags]string{
+		accounting.DenyOnLimit: "DENY_LIMIT", accounting.EnforceUsageThreshold: "ENFORCE_USAGE_THRESHOLD",
+		accounting.PartitionMinNodes: "PARTITION_MINIMUM_NODE", accounting.PartitionMaxNodes: "PARTITION_MAXIMUM_NODE",
+		accounting.PartitionTimeLimit: "PARTITION_TIME_LIMIT", accounting.RequiresReservation: "REQUIRED_RESERVATION",
+		accounting.OverPartQOS: "OVERRIDE_PARTITION_QOS", accounting.NoReserve: "NO_RESERVE", accounting.NoDecay: "NO_DECAY",
+		accounting.UsageFactorSafe: "USAGE_FACTOR_SAFE", accounting.Relative: "RELATIVE",
 	}
-	out := splitList(shown)
-	for i := range out {
-		out[i] = names[out[i]]
+	if q.Deleted {
+		return []string{"DELETED"}
+	}
+	var out []string
+	for _, flag := range q.Flags.List() {
+		out = append(out, names[flag])
 	}
 	return out
 }

@@ -1,74 +1,67 @@
 package dataparser
 
 import (
-	"strings"
+	"math"
+	"strconv"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/api/slurm"
 )
 
-// WriteShares writes the fair share table t in the format of sshare --json.
-func WriteShares(w *Writer, t *api.Table) {
+// WriteShares writes l.Shares in the format of sshare --json. It needs l.TRES.
+func WriteShares(w *Writer, l *api.AccountingList) {
 	w.Map("shares", func() {
-		w.List("shares", func() {
-			for r := range records(t) {
-				w.Map("", func() { writeShare(w, r) })
-			}
-		})
+		writeRecords(w, "shares", l.Shares, accountingWriter{l}.writeShare)
 		w.Int("total_shares", 0)
 	})
 }
 
-func writeShare(w *Writer, r record) {
-	name := r["account"]
-	parent := r["parentname"]
+func (b accountingWriter) writeShare(w *Writer, s *api.ShareRecord) {
+	name := s.Account
+	parent := s.Parent
 	kind := "ASSOCIATION"
-	if r["user"] != "" {
-		name = r["user"]
-		parent = r["account"]
+	if s.User != "" {
+		name = s.User
+		parent = s.Account
 		kind = "USER"
 	}
-	w.Int("id", slurm.AssociationID(r["account"], r["user"], r["partition"]))
-	w.String("cluster", r["cluster"])
+	w.Int("id", slurm.AssociationID(s.Account, s.User, s.Partition))
+	w.String("cluster", b.list.Cluster)
 	w.String("name", name)
 	w.String("parent", parent)
-	w.String("partition", r["partition"])
-	floatValue(r["normshares"])(w, "shares_normalized")
-	raw := r["rawshares"]
-	w.Number("shares", raw != "" && raw != "parent", raw == "parent", parseIntOrZero(raw))
+	w.String("partition", s.Partition)
+	writeRatio(w, "shares_normalized", s.NormShares)
+	if ofParent := s.Shares == accounting.SharesOfParent; s.Depth == 0 || ofParent {
+		w.Number("shares", false, s.Depth > 0, 0)
+	} else {
+		w.SetNumber("shares", int64(s.Shares))
+	}
 	w.Map("tres", func() {
-		writeList := func(key, amounts string, value func(n string)) {
-			w.List(key, func() {
-				for _, item := range splitList(amounts) {
-					name, n, _ := strings.Cut(item, "=")
-					w.Map("", func() {
-						w.String("name", name)
-						value(n)
-					})
-				}
+		writeList := func(key string, amounts accounting.TRESList, value func(n uint64, isListed bool)) {
+			writeRecords(w, key, b.list.TRES, func(w *Writer, name *string) {
+				w.String("name", *name)
+				value(amounts.Get(*name))
 			})
 		}
-		limits := "," + r["grptresmins"]
-		writeList("run_seconds", r["tresrunseconds"], func(n string) { countValue(n)(w, "value") })
-		w.List("group_minutes", func() {
-			for _, item := range splitList(r["tresseconds"]) {
-				name, _, _ := strings.Cut(item, "=")
-				_, limit, _ := strings.Cut(limits, ","+name+"=")
-				limit, _, _ = strings.Cut(limit, ",")
-				w.Map("", func() {
-					w.String("name", name)
-					countValue(limit)(w, "value")
-				})
-			}
-		})
-		writeList("usage", r["tresseconds"], func(n string) { w.Decimal("value", n+".0") })
+		writeList("run_seconds", s.RunSeconds, func(n uint64, _ bool) { w.SetNumber("value", int64(n)) })
+		writeList("group_minutes", s.GrpTRESMins, func(n uint64, isSet bool) { w.Number("value", isSet, !isSet, int64(n)) })
+		writeList("usage", s.UsedSeconds, func(n uint64, _ bool) { w.Decimal("value", decimal(n)+".0") })
 	})
-	floatValue(r["effectvusage"])(w, "effective_usage")
-	floatValue(r["normusage"])(w, "usage_normalized")
-	w.Int("usage", parseIntOrZero(r["rawusage"]))
+	writeRatio(w, "effective_usage", s.EffectiveUsage)
+	writeRatio(w, "usage_normalized", s.NormUsage)
+	w.Int("usage", int64(s.RawUsage))
 	w.Map("fairshare", func() {
-		floatValue(r["fairshare"])(w, "factor")
-		floatValue(r["levelfs"])(w, "level")
+		writeRatio(w, "factor", s.FairShare)
+		writeRatio(w, "level", s.LevelFS)
 	})
 	w.Strings("type", []string{kind})
+}
+
+func writeRatio(w *Writer, key string, r api.Ratio) {
+	digits := ""
+	if r != api.NoRatio && !math.IsInf(r.Float(), 0) {
+		digits = strconv.FormatFloat(r.Float(), 'f', 6, 64)
+	}
+	decimalValue(digits)(w, key)
 }

@@ -58,20 +58,15 @@ func runDump(in *cli.Invocation, list []string) int {
 	if code := in.VerifyClusters(cluster); code != 0 {
 		return code
 	}
-	t, ok, code := in.FetchTable("dump")
-	if !ok {
+	records, code := in.FetchAccounting(api.AccountingListQuery{Kinds: api.ListDump})
+	if code != 0 {
 		return code
 	}
 	if file == "" {
 		file = "./" + cluster + ".cfg"
 		fmt.Fprintf(in.Stdout, " No filename given, using %s.\n", file)
 	}
-	var text strings.Builder
-	text.WriteString(dumpFileHeader)
-	for i := range t.Rows {
-		text.WriteString(t.Rows[i].Values[0] + "\n")
-	}
-	if err := os.WriteFile(file, []byte(text.String()), 0o666); err != nil {
+	if err := os.WriteFile(file, []byte(dumpFileHeader+records.Dump), 0o666); err != nil {
 		in.Errorf("the dump is incomplete: %v", err)
 		return 1
 	}

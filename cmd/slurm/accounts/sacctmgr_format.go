@@ -1,7 +1,6 @@
 package accounts
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,7 +66,7 @@ func parseSacctmgrFormat(available []column, format string, tree bool) ([]column
 		name, width, hasWidth := strings.Cut(word, "%")
 		at := slices.IndexFunc(fields, func(f formatField) bool { return f.matches(strings.ToLower(name)) })
 		if at < 0 {
-			return nil, fmt.Errorf("Unknown field '%s'", name)
+			return nil, unknownFieldError(name)
 		}
 		h := column{name: fields[at].header, width: fields[at].width}
 		if k := slices.IndexFunc(available, func(x column) bool { return x.name == h.name || x.name == "WCKey" && h.name == "WCKeys" }); k >= 0 {

@@ -3,11 +3,13 @@ package accounts
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 
 	"muster/api"
+	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 	"muster/job"
 )
@@ -33,9 +35,9 @@ func runShow(in *cli.Invocation, list []string, o *tableOptions) int {
 	case entity == "runawayjob":
 		// The accounting record is the job itself, so no record can stay running after its job has
 		// ended.
-		t, ok, code := in.FetchTable("cluster")
-		if ok {
-			fmt.Fprintln(in.Stdout, "Runaway Jobs: No runaway jobs found on cluster "+clusterName(t))
+		records, code := in.FetchAccounting(api.AccountingListQuery{})
+		if code == 0 {
+			fmt.Fprintln(in.Stdout, "Runaway Jobs: No runaway jobs found on cluster "+records.Cluster)
 		}
 		return code
 	case columns == nil && entity != "":
@@ -65,41 +67,17 @@ func runShow(in *cli.Invocation, list []string, o *tableOptions) int {
 	return showTable(in, q, o)
 }
 
-// showTable fetches the table for q, filters it and prints it.
+// showTable fetches the records for q, filters them and prints them.
 func showTable(in *cli.Invocation, q *showQuery, o *tableOptions) int {
-	t := &api.Table{} // stays empty for federations, cloud instances and remote resources
-	if table := q.tableName(); table != "" {
-		var ok bool
+	list := &api.AccountingList{} // stays empty for federations, cloud instances and remote resources
+	if q.kind() != 0 {
 		var code int
-		t, ok, code = in.QueryTable(&api.TableQuery{Entity: table, From: q.from, To: q.to, Deleted: q.withDeleted})
-		if !ok {
+		if list, code = in.FetchAccounting(q.request()); code != 0 {
 			return code
 		}
 	}
-	if q.entity == "problem" {
-		if code := addUserProblems(in, t); code != 0 {
-			return code
-		}
-	}
-	addIDColumns(t)
-	if q.entity == "user" && !q.withAssoc && len(q.accounts) > 0 {
-		if code := q.selectAccountUsers(in); code != 0 {
-			return code
-		}
-	}
-	q.filter(t)
-	addSingleTRESColumns(t)
-	if q.withAssoc && q.entity == "account" {
-		accounts, ok, code := in.FetchTable("account")
-		if !ok {
-			return code
-		}
-		addAccountDetails(t, accounts)
-	}
-	if q.entity == "event" {
-		appendUIDs(t)
-	}
-	if err := formatTimes(in, t); err != nil {
+	times, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatEnv), in.Now())
+	if err != nil {
 		in.Errorf("%v", err)
 	}
 	selected, err := q.selectColumns(o)
@@ -107,30 +85,7 @@ func showTable(in *cli.Invocation, q *showQuery, o *tableOptions) int {
 		fmt.Fprintln(in.Stderr, err)
 		return 1
 	}
-	printTable(in, selected, t, o)
-	return 0
-}
-
-// selectAccountUsers restricts q to the users of the requested accounts. For such a listing
-// without associations, Slurm first asks for confirmation and gives up if it is not run
-// interactively.
-func (q *showQuery) selectAccountUsers(in *cli.Invocation) int {
-	t, ok, code := in.FetchTable("assoc")
-	if !ok {
-		return code
-	}
-	user := cli.ColumnIndex(t, "user")
-	cli.FilterRows(t, "account", q.accounts)
-	found := []string{""}
-	for _, r := range t.Rows {
-		name := r.Values[user]
-		requested := len(q.users)+len(q.names) == 0 || slices.Contains(q.users, name) || slices.Contains(q.names, name)
-		if name != "" && requested {
-			found = append(found, name)
-		}
-	}
-	q.users = found
-	q.names = nil
+	printTable(in, selected, q.filter(list, times), o)
 	return 0
 }
 
@@ -291,109 +246,165 @@ func (q *showQuery) applyAssociationKeyword(w string) bool {
 	return true
 }
 
-// tableName returns the name of the table to fetch from the controller, or "" if the listing is
-// always empty.
-func (q *showQuery) tableName() string {
-	switch q.entity {
-	case "account", "user", "association":
-		switch {
-		case q.entity != "association" && !q.withAssoc:
-		case q.ownLimits:
-			return "ownassoc"
-		default:
-			return "assoc"
-		}
-	case "qos", "cluster", "tre", "problem", "event", "transaction", "wckey", "reservation":
-	default:
-		return ""
+// kind returns the records that the listing has a row for, or 0 if it is always empty.
+func (q *showQuery) kind() api.ListKinds {
+	if q.withAssoc && (q.entity == "account" || q.entity == "user") {
+		return api.ListAssociations
 	}
-	if q.entity == "tre" {
-		return "tres"
-	}
-	return q.entity
+	return map[string]api.ListKinds{
+		"account": api.ListAccounts, "user": api.ListUsers, "association": api.ListAssociations, "qos": api.ListQOS,
+		"cluster": api.ListClusters, "tre": api.ListTRES, "wckey": api.ListWCKeys, "problem": api.ListEmptyAccounts,
+		"event": api.ListEvents, "transaction": api.ListTransactions, "reservation": api.ListReservations,
+	}[q.entity]
 }
 
-// filter removes the rows that do not match the query, and sorts or indents the rest as the
-// listing requires.
-func (q *showQuery) filter(t *api.Table) {
-	if q.withSubaccounts {
-		q.accounts = withSubaccounts(t, q.accounts)
+// request returns the query for the records that filter needs.
+func (q *showQuery) request() api.AccountingListQuery {
+	r := api.AccountingListQuery{Kinds: q.kind(), From: q.from, To: q.to, Deleted: q.withDeleted, OwnLimits: q.ownLimits}
+	switch {
+	case q.entity == "account":
+		r.Kinds |= api.ListAccounts
+	case q.entity == "user" && len(q.accounts) > 0:
+		r.Kinds |= api.ListAssociations
+	case q.entity == "problem":
+		r.Kinds |= api.ListUsers | api.ListAssociations
+		r.Deleted = false
 	}
-	if q.partitions != nil {
-		at := cli.ColumnIndex(t, "partition")
-		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
-			if len(q.partitions) == 0 {
-				return r.Values[at] != ""
+	return r
+}
+
+// filter removes the records of q's kind that do not match from l, and returns the rows of the rest
+// in the order of the listing. times formats the rows of the history.
+func (q *showQuery) filter(l *api.AccountingList, times *slurm.TimeFormat) []row {
+	switch q.kind() {
+	case api.ListAccounts:
+		return keep(&l.Accounts, accountRow, q.matcher("account", slices.Concat(q.names, q.accounts)))
+	case api.ListUsers:
+		if len(q.accounts) > 0 {
+			members := map[string]bool{}
+			for i := range l.Associations {
+				if a := &l.Associations[i]; cli.Selects(q.accounts, a.Account) {
+					members[a.User] = true
+				}
 			}
-			return !slices.Contains(q.partitions, r.Values[at])
-		})
-	}
-	if at := cli.ColumnIndex(t, "parentname"); q.withoutParents && at >= 0 {
-		for i := range t.Rows {
-			t.Rows[i].Values[at] = ""
+			l.Users = slices.DeleteFunc(l.Users, func(u api.UserRecord) bool { return !members[u.Name] })
 		}
+		return keep(&l.Users, userRow, q.matcher("user", slices.Concat(q.names, q.users)))
+	case api.ListAssociations:
+		return q.filterAssociations(l)
+	case api.ListQOS:
+		return keep(&l.QOS, qosRow, q.matcher("name", q.names))
+	case api.ListClusters:
+		return keep(&l.Clusters, func(c *api.ClusterRecord) row { return clusterRow(l.Cluster, c) }, q.matcher("cluster", q.names))
+	case api.ListTRES:
+		tracked := slices.Clone(l.TRES)
+		return keep(&l.TRES, func(name *string) row { return tresRow(tracked, *name) }, q.matcher("", nil))
+	case api.ListWCKeys:
+		return keep(&l.WCKeys, func(k *api.WCKeyRecord) row {
+			return textRow(map[string]string{"wckey": k.Name, "cluster": l.Cluster, "user": k.User})
+		}, q.matcher("wckey", q.names))
+	case api.ListEmptyAccounts:
+		return slices.DeleteFunc(problemRows(l), func(r row) bool { return !cli.Selects(q.accounts, r("account")) || !cli.Selects(q.users, r("user")) })
+	case api.ListEvents:
+		if q.onlyOpen || q.start == "" && q.conditions["state"] != nil {
+			l.Events = slices.DeleteFunc(l.Events, func(e api.NodeEvent) bool { return !e.Open })
+		}
+		withUID := uidAppender()
+		return keep(&l.Events, func(e *api.NodeEvent) row { return eventRow(l.Cluster, e, times, withUID) }, q.matcher("nodename", q.names))
+	case api.ListTransactions:
+		return keep(&l.Transactions, func(t *api.TransactionRecord) row { return transactionRow(t, times) }, q.matcher("", nil))
+	case api.ListReservations:
+		return keep(&l.Reservations, func(p *api.ReservationPeriod) row { return reservationRow(l.Cluster, p, times) }, q.matcher("name", q.names))
 	}
-	if q.onlyDefaults {
-		account := cli.ColumnIndex(t, "account")
-		def := cli.ColumnIndex(t, "defaccount")
-		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[account] != r.Values[def] })
+	return nil
+}
+
+// keep removes the records whose row does not match, and returns the rows of the rest.
+func keep[R any](records *[]R, newRow func(*R) row, matches func(row) bool) []row {
+	*records = slices.DeleteFunc(*records, func(r R) bool { return !matches(newRow(&r)) })
+	rows := make([]row, len(*records))
+	for i := range rows {
+		rows[i] = newRow(&(*records)[i])
 	}
-	if slices.Contains([]string{"account", "user", "qos", "association"}, q.entity) {
-		q.filterRecords(t)
+	return rows
+}
+
+// filterAssociations is filter for associations, and for accounts and users with their associations.
+func (q *showQuery) filterAssociations(l *api.AccountingList) []row {
+	accounts, users := q.accounts, q.users
+	if q.withSubaccounts {
+		accounts = l.WithSubaccounts(accounts)
 	}
 	switch q.entity {
 	case "account":
-		cli.FilterRows(t, "account", append(q.names, q.accounts...))
-		if at := cli.ColumnIndex(t, "account"); q.withAssoc && !q.tree && at >= 0 {
-			slices.SortStableFunc(t.Rows, func(a, b api.TableRow) int { return strings.Compare(a.Values[at], b.Values[at]) })
-		}
+		accounts, users = slices.Concat(q.names, accounts), nil
 	case "user":
-		cli.FilterRows(t, "user", append(q.names, q.users...))
-		cli.FilterRows(t, "account", q.accounts)
-		if at := cli.ColumnIndex(t, "user"); at >= 0 {
-			t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[at] == "" })
-			slices.SortStableFunc(t.Rows, func(a, b api.TableRow) int { return strings.Compare(a.Values[at], b.Values[at]) })
+		users = slices.Concat(q.names, users)
+	}
+	l.Associations = slices.DeleteFunc(l.Associations, func(a api.AssociationRecord) bool {
+		inPartition := q.partitions == nil || slices.Contains(q.partitions, a.Partition) || len(q.partitions) == 0 && a.Partition == ""
+		hasQOS := len(q.conditions["qos"]) == 0 || slices.ContainsFunc(a.QOS, func(name string) bool { return cli.Selects(q.conditions["qos"], name) })
+		hasUser := cli.Selects(users, a.User) && (a.User != "" || q.entity != "user")
+		return !inPartition || !hasQOS || !hasUser || q.onlyDefaults && !a.IsDefault()
+	})
+	switch {
+	case q.entity == "user":
+		slices.SortStableFunc(l.Associations, func(a, b api.AssociationRecord) int { return strings.Compare(a.User, b.User) })
+	case q.entity == "account" && !q.tree:
+		slices.SortStableFunc(l.Associations, func(a, b api.AssociationRecord) int { return strings.Compare(a.Account, b.Account) })
+	}
+	details := map[string]*api.AccountRecord{}
+	for i := range l.Accounts {
+		details[l.Accounts[i].Name] = &l.Accounts[i]
+	}
+	if q.withoutParents {
+		for i := range l.Associations {
+			l.Associations[i].Parent = ""
 		}
-	case "qos":
-		cli.FilterRows(t, "name", q.names)
-	case "cluster":
-		cli.FilterRows(t, "cluster", q.names)
-	case "event", "transaction", "wckey", "reservation", "tre":
-		q.filterHistory(t)
-	case "problem":
-		cli.FilterRows(t, "account", q.accounts)
-		cli.FilterRows(t, "user", q.users)
-	case "association":
-		cli.FilterRows(t, "user", q.users)
-		cli.FilterRows(t, "account", q.accounts)
-		if q.tree {
-			indentAccounts(t)
+	}
+	newRow := func(a *api.AssociationRecord) row { return associationRow(l.Cluster, a, details[a.Account]) }
+	rows := keep(&l.Associations, newRow, q.matcher("account", accounts))
+	if q.tree && q.entity == "association" {
+		indentAccounts(l.Associations, rows)
+	}
+	return rows
+}
+
+// indentAccounts indents the account in the row of each association by its depth in the tree.
+func indentAccounts(associations []api.AssociationRecord, rows []row) {
+	top := uint32(math.MaxUint32)
+	for i := range associations {
+		top = min(top, associations[i].Depth)
+	}
+	for i, plain := range rows {
+		rows[i] = func(field string) string {
+			if field == "account" {
+				return strings.Repeat(" ", int(associations[i].Depth-top)) + plain(field)
+			}
+			return plain(field)
 		}
 	}
 }
 
-// filterRecords applies q.conditions to accounts, users, QOS or associations. A QOS list matches
-// if it contains one of the values, and an admin level matches by prefix.
-func (q *showQuery) filterRecords(t *api.Table) {
-	for field, values := range q.conditions {
-		values = normalizeAdminLevels(field, values)
-		if len(values) == 0 {
-			continue
-		}
-		at := cli.ColumnIndex(t, field)
-		if field != "qos" && field != "adminlevel" || at < 0 {
-			cli.FilterRows(t, field, values)
-			continue
-		}
-		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
-			return !slices.ContainsFunc(values, func(v string) bool {
-				v, have := strings.ToLower(v), strings.ToLower(r.Values[at])
-				if field == "qos" {
-					return slices.Contains(cli.SplitList(have), v)
+// matcher returns a predicate that reports whether a row meets q.conditions and has one of the names,
+// if there are any, in nameField. Reasons and actions match by substring.
+func (q *showQuery) matcher(nameField string, names []string) func(row) bool {
+	normalize := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, " ", "")) }
+	return func(r row) bool {
+		for field, values := range q.conditions {
+			switch field {
+			case "qos": // a list; see filterAssociations
+			case "reason", "action":
+				if !slices.ContainsFunc(values, func(v string) bool { return strings.Contains(normalize(r(field)), normalize(v)) }) {
+					return false
 				}
-				return strings.HasPrefix(have, v)
-			})
-		})
+			default:
+				if !cli.Selects(normalizeAdminLevels(field, values), r(field)) {
+					return false
+				}
+			}
+		}
+		return cli.Selects(names, r(nameField))
 	}
 }
 
@@ -415,34 +426,4 @@ func normalizeAdminLevels(field string, words []string) []string {
 		}
 	}
 	return out
-}
-
-// withSubaccounts returns accounts extended by all their descendants in t.
-func withSubaccounts(t *api.Table, accounts []string) []string {
-	account := cli.ColumnIndex(t, "account")
-	parent := cli.ColumnIndex(t, "parentname")
-	for _, r := range t.Rows { // parents precede their children
-		if slices.Contains(accounts, r.Values[parent]) && !slices.Contains(accounts, r.Values[account]) {
-			accounts = append(accounts, r.Values[account])
-		}
-	}
-	return accounts
-}
-
-// indentAccounts indents the account names in t by their depth in the tree.
-func indentAccounts(t *api.Table) {
-	account := cli.ColumnIndex(t, "account")
-	depth := cli.ColumnIndex(t, "depth")
-	depths := make([]int, len(t.Rows))
-	for i := range t.Rows {
-		depths[i], _ = strconv.Atoi(t.Rows[i].Values[depth])
-	}
-	if len(depths) == 0 {
-		return
-	}
-	top := slices.Min(depths)
-	for i := range t.Rows {
-		v := t.Rows[i].Values
-		v[account] = strings.Repeat(" ", depths[i]-top) + v[account]
-	}
 }

@@ -3,7 +3,6 @@ package accounts
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -11,14 +10,8 @@ import (
 	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"
-	"muster/internal/setof"
 	"muster/job"
 )
-
-// timeColumns maps the columns that hold timestamps to the text shown for an unset time.
-func timeColumns() map[string]string {
-	return map[string]string{"time": "Unknown", "timestart": "Unknown", "timeend": "Unknown"}
-}
 
 // setPeriod parses start= and end= of a history listing. Without a start, events are listed from
 // the beginning of the previous day, as in Slurm, and transactions without limit.
@@ -40,40 +33,6 @@ func (q *showQuery) setPeriod(in *cli.Invocation, start, end string) error {
 			return err
 		}
 		*t.to = job.NewTime(at)
-	}
-	return nil
-}
-
-// appendUIDs rewrites the user column of an event table as name(uid).
-func appendUIDs(t *api.Table) {
-	at := cli.ColumnIndex(t, "user")
-	uids := make(map[string]string)
-	for i := range t.Rows {
-		name := t.Rows[i].Values[at]
-		if _, ok := uids[name]; !ok && name != "" {
-			if a, err := cli.LookupUser(name, 0); err == nil {
-				uids[name] = "(" + strconv.FormatUint(uint64(a.UID), 10) + ")"
-			}
-		}
-		t.Rows[i].Values[at] += uids[name]
-	}
-}
-
-// formatTimes converts the timestamps in t from Unix seconds to this host's time zone and format.
-func formatTimes(in *cli.Invocation, t *api.Table) error {
-	timeFormat, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatEnv), in.Now())
-	if err != nil {
-		return err
-	}
-	for at, field := range t.Fields {
-		unsetText, ok := timeColumns()[field]
-		if !ok {
-			continue
-		}
-		for i := range t.Rows {
-			s, _ := strconv.ParseInt(t.Rows[i].Values[at], 10, 64)
-			t.Rows[i].Values[at] = string(timeFormat.Append(nil, job.Time(s*1000), unsetText))
-		}
 	}
 	return nil
 }
@@ -120,39 +79,6 @@ func showStats(in *cli.Invocation) int {
 	return 0
 }
 
-// addUserProblems adds to the table of problems the users that this host cannot resolve to a UID,
-// and those without an association.
-func addUserProblems(in *cli.Invocation, problems *api.Table) int {
-	users, ok, code := in.FetchTable("user")
-	if !ok {
-		return code
-	}
-	assocs, ok, code := in.FetchTable("ownassoc")
-	if !ok {
-		return code
-	}
-	associated := setof.List(columnValues(assocs, "user"))
-	known := cli.FullNames(columnValues(users, "user"))
-	for _, name := range columnValues(users, "user") {
-		if _, hasUID := known[name]; !hasUID {
-			problems.Rows = append(problems.Rows, api.TableRow{Values: []string{"", "", name, "User does not have a uid"}})
-		} else if !associated[name] {
-			problems.Rows = append(problems.Rows, api.TableRow{Values: []string{"", "", name, "User has no Associations"}})
-		}
-	}
-	return 0
-}
-
-// columnValues returns the values of one column of t.
-func columnValues(t *api.Table, field string) []string {
-	at := cli.ColumnIndex(t, field)
-	values := make([]string, len(t.Rows))
-	for i := range t.Rows {
-		values[i] = t.Rows[i].Values[at]
-	}
-	return values
-}
-
 // applyEntityCondition applies a condition that is specific to q's entity and reports whether p
 // was one. is reports whether p's name abbreviates the given name.
 func (q *showQuery) applyEntityCondition(p *api.Pair, is func(name string, minLen int) bool) bool {
@@ -162,7 +88,7 @@ func (q *showQuery) applyEntityCondition(p *api.Pair, is func(name string, minLe
 		column string
 	}
 	columns := map[string][]condition{
-		"event":       {{"node", 1, "nodename"}, {"reason", 1, "reason"}, {"state", 4, "state"}, {"user", 1, "user"}},
+		"event":       {{"node", 1, "nodename"}, {"reason", 1, "reason"}, {"state", 4, "state"}, {"user", 1, "login"}},
 		"transaction": {{"account", 3, "accounts"}, {"action", 4, "action"}, {"actor", 4, "actor"}, {"user", 1, "users"}},
 		"reservation": {{"name", 1, "name"}},
 		"tre":         {{"type", 1, "type"}, {"name", 1, "name"}, {"id", 1, "id"}},
@@ -209,32 +135,6 @@ func addCondition(to map[string][]string, column, values string) map[string][]st
 	return to
 }
 
-// filterHistory applies the query to events, transactions, reservations, TRES or wckeys. Reasons
-// and actions match by substring.
-func (q *showQuery) filterHistory(t *api.Table) {
-	if len(q.names) > 0 {
-		cli.FilterRows(t, map[string]string{"wckey": "wckey", "reservation": "name", "event": "nodename"}[q.entity], q.names)
-	}
-	onlyOpen := q.onlyOpen || q.start == "" && q.conditions["state"] != nil
-	if q.entity == "event" && onlyOpen {
-		end := cli.ColumnIndex(t, "timeend")
-		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[end] != "" })
-	}
-	for field, values := range q.conditions {
-		if field != "reason" && field != "action" {
-			cli.FilterRows(t, field, values)
-			continue
-		}
-		at := cli.ColumnIndex(t, field)
-		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
-			return !slices.ContainsFunc(values, func(v string) bool {
-				normalize := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, " ", "")) }
-				return strings.Contains(normalize(r.Values[at]), normalize(v))
-			})
-		})
-	}
-}
-
 // singleTRESColumn is a column such as GrpCPUs that shows one resource of a TRES limit.
 type singleTRESColumn struct {
 	column   column
@@ -249,77 +149,5 @@ func singleTRESColumns() []singleTRESColumn {
 		{column{"MaxCPUs", 8, "maxcpus", "maxcpusperjob"}, "maxtres", "cpu"}, {column{"MaxNodes", 8, "maxnodes", "maxnodesperjob"}, "maxtres", "node"},
 		{column{"MaxCPUMins", 11, "maxcpumins", "maxcpuminsperjob"}, "maxtresmins", "cpu"},
 		{column{"MaxCPUsPU", 9, "maxcpuspu", "maxcpusperuser"}, "maxtrespu", "cpu"}, {column{"MaxNodesPU", 10, "maxnodespu", "maxnodesperuser"}, "maxtrespu", "node"},
-	}
-}
-
-// addSingleTRESColumns adds to t the single-resource columns whose TRES list it has.
-func addSingleTRESColumns(t *api.Table) {
-	for _, s := range singleTRESColumns() {
-		at := cli.ColumnIndex(t, s.list)
-		if at < 0 {
-			continue
-		}
-		t.Fields = append(t.Fields, s.column.field)
-		for i := range t.Rows {
-			value := ""
-			for _, item := range cli.SplitList(t.Rows[i].Values[at]) {
-				if name, n, _ := strings.Cut(item, "="); name == s.resource {
-					value = n
-				}
-			}
-			t.Rows[i].Values = append(t.Rows[i].Values, value)
-		}
-	}
-}
-
-// addIDColumns adds the numeric ID columns to a table of associations or QOS.
-func addIDColumns(t *api.Table) {
-	account := cli.ColumnIndex(t, "account")
-	user := cli.ColumnIndex(t, "user")
-	partition := cli.ColumnIndex(t, "partition")
-	qos := cli.ColumnIndex(t, "qos")
-	switch name := cli.ColumnIndex(t, "name"); {
-	case account >= 0 && user >= 0 && partition >= 0:
-		t.Fields = append(t.Fields, "id", "qosraw")
-		for i := range t.Rows {
-			v := t.Rows[i].Values
-			var raw []string
-			if qos >= 0 {
-				for _, q := range cli.SplitList(v[qos]) {
-					raw = append(raw, strconv.FormatInt(slurm.QOSID(q), 10))
-				}
-			}
-			t.Rows[i].Values = append(v, strconv.FormatInt(slurm.AssociationID(v[account], v[user], v[partition]), 10), strings.Join(raw, ","))
-		}
-	case name >= 0 && cli.ColumnIndex(t, "gracetime") >= 0: // QOS
-		t.Fields = append(t.Fields, "id")
-		for i := range t.Rows {
-			v := t.Rows[i].Values
-			t.Rows[i].Values = append(v, strconv.FormatInt(slurm.QOSID(v[name]), 10))
-		}
-	}
-}
-
-// addAccountDetails adds the description and organization from accounts to a table of
-// associations.
-func addAccountDetails(t, accounts *api.Table) {
-	name := cli.ColumnIndex(accounts, "account")
-	account := cli.ColumnIndex(t, "account")
-	if name < 0 || account < 0 {
-		return
-	}
-	for _, field := range []string{"descr", "org"} {
-		from := cli.ColumnIndex(accounts, field)
-		if from < 0 || cli.ColumnIndex(t, field) >= 0 {
-			continue
-		}
-		texts := make(map[string]string, len(accounts.Rows))
-		for _, r := range accounts.Rows {
-			texts[r.Values[name]] = r.Values[from]
-		}
-		t.Fields = append(t.Fields, field)
-		for i := range t.Rows {
-			t.Rows[i].Values = append(t.Rows[i].Values, texts[t.Rows[i].Values[account]])
-		}
 	}
 }

@@ -1,10 +1,12 @@
 package accounts
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/clitest"
@@ -24,7 +26,7 @@ func TestParseArgumentsAndEntity(t *testing.T) {
 }
 
 func TestPrintTable(t *testing.T) {
-	table := &api.Table{Fields: []string{"user", "adminlevel", "defaccount"}, Rows: []api.TableRow{{Values: []string{"root", "Administrator", "root"}}}}
+	table := []row{userRow(&api.UserRecord{User: accounting.User{Name: "root", DefaultAccount: "root", Admin: accounting.Administrator}})}
 	for _, c := range []struct {
 		format string
 		o      tableOptions
@@ -54,63 +56,67 @@ func TestPrintTable(t *testing.T) {
 // The expected values are Slurm's output for numbers that are too long for their columns.
 func TestFormatScientific(t *testing.T) {
 	for _, c := range []struct {
-		value string
+		value float64
 		width int
 		want  string
-	}{{"12345.678900", 10, "1.2346e+04"}, {"1234567890.123456", 10, "1.2346e+09"}} {
+	}{{12345.6789, 10, "1.2346e+04"}, {1234567890.123456, 10, "1.2346e+09"}} {
 		if got := formatScientific(c.value, c.width); got != c.want {
-			t.Errorf("%s in %d: got %s, want %s", c.value, c.width, got, c.want)
+			t.Errorf("%f in %d: got %s, want %s", c.value, c.width, got, c.want)
 		}
 	}
 }
 
 // Keywords and conditions of "sacctmgr show" select the rows that sacctmgr(1) describes.
 func TestShowQuery_Filter(t *testing.T) {
-	rows := func(fields string, list ...string) *api.Table {
-		t := &api.Table{Fields: strings.Fields(fields)}
-		for _, r := range list {
-			t.Rows = append(t.Rows, api.TableRow{Values: strings.Split(r, "|")})
+	newList := func() *api.AccountingList {
+		l := &api.AccountingList{Users: []api.UserRecord{{User: accounting.User{Name: "ann", DefaultWCKey: "8"}}}}
+		for i, a := range []accounting.Association{
+			{Account: "root"}, {Account: "lab", Parent: "root"}, {Account: "a", Parent: "lab"}, {Account: "a", User: "ann"},
+			{Account: "a", User: "ann", Partition: "gpu"}, {Account: "lab", User: "ann"}, {Account: "chem", Parent: "root"},
+		} {
+			l.Associations = append(l.Associations, api.AssociationRecord{Association: a, DefaultAccount: "a", DefaultWCKey: fmt.Sprint(i + 1)})
 		}
-		return t
+		for i, kind := range []accounting.EventKind{accounting.NodeDown, accounting.NodeDrained, accounting.NodeDrained} {
+			l.Events = append(l.Events, api.NodeEvent{Event: accounting.Event{Kind: kind, Name: fmt.Sprint("n", i+1), Reason: fmt.Sprint(i + 1)}, Open: i == 1})
+		}
+		return l
 	}
-	tree := []string{"root|||||1", "lab|||root||2", "a|||lab||3", "a|ann||a|a|4", "a|ann|gpu|a|a|5", "lab|ann||lab|a|6", "chem|||root||7"}
-	events := []string{"n1|5|DOWN|Node|1", "n2||DRAIN|Node|2", "n3|7|DRAIN|Node|3"}
-	for _, c := range []struct{ line, table, want string }{
-		{"assoc", "assoc", "1 2 3 4 5 6 7"},
-		{"assoc accounts=lab", "assoc", "2 6"},
-		{"assoc accounts=lab withsubaccounts", "assoc", "2 3 4 5 6"},
-		{"assoc partitions=gpu woplimits", "ownassoc", "5"},
-		{"assoc partitions='' users=ann", "assoc", "4 6"},
-		{"assoc onlydefaults", "assoc", "4 5"},
-		{"event", "event", "1 2 3"},
-		{"event condflags=open", "event", "2"},
-		{"event states=drain", "event", "2"},
-		{"event states=drain start=now-1days", "event", "2 3"},
-		{"event nodes=n3 event=node", "event", "3"},
-		{"user withdeleted", "user", "4 5 6"},
-		{"account woplimits", "", ""},
+	for _, c := range []struct{ line, want string }{
+		{"assoc", "1 2 3 4 5 6 7"},
+		{"assoc accounts=lab", "2 6"},
+		{"assoc accounts=lab withsubaccounts", "2 3 4 5 6"},
+		{"assoc partitions=gpu woplimits", "5"},
+		{"assoc partitions='' users=ann", "4 6"},
+		{"assoc onlydefaults", "4 5"},
+		{"event", "1 2 3"},
+		{"event condflags=open", "2"},
+		{"event states=drain", "2"},
+		{"event states=drain start=now-1days", "2 3"},
+		{"event nodes=n3 event=node", "3"},
+		{"user withassoc", "4 5 6"},
+		{"user withdeleted accounts=lab", "8"},
+		{"user accounts=chem", ""},
+		{"account woplimits", "error"},
 	} {
 		words := strings.Fields(c.line)
 		names, where, _ := parseArguments(words[1:])
 		entity := parseEntity(words[0])
 		q := &showQuery{entity: entity, columns: defaultColumns(entity)}
 		if err := q.parse(names, where, &tableOptions{}); err != nil {
-			if c.want != "" {
+			if c.want != "error" {
 				t.Errorf("%s: %v", c.line, err)
 			}
 			continue
 		}
-		table := rows("nodename timeend state event n", events...)
-		if entity != "event" {
-			table = rows("account user partition parentname defaccount n", tree...)
-		}
-		q.filter(table)
 		var got []string
-		for _, r := range table.Rows {
-			got = append(got, r.Values[len(r.Values)-1])
+		for _, r := range q.filter(newList(), nil) {
+			got = append(got, r("defwckey")+r("reason"))
 		}
-		if q.tableName() != c.table || strings.Join(got, " ") != c.want {
-			t.Errorf("%s: %q of %s, want %q of %s", c.line, got, q.tableName(), c.want, c.table)
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: got %q, want %q", c.line, got, c.want)
+		}
+		if got := q.request().OwnLimits; got != strings.Contains(c.line, "woplimits") {
+			t.Errorf("%s: OwnLimits is %v", c.line, got)
 		}
 	}
 }

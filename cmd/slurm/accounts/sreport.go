@@ -19,9 +19,9 @@ import (
 type reportSpec struct {
 	title         string
 	columns       []column
-	options       string                          // space-separated arguments accepted besides start, end and format
-	showsDuration bool                            // the title shows the length of the period
-	rows          func(r *usageReport) *api.Table // nil for job size reports
+	options       string                            // space-separated arguments accepted besides start, end and format
+	showsDuration bool                              // the title shows the length of the period
+	rows          func(r *usageReport) *reportTable // nil for job size reports
 }
 
 // usageReport is the state of one report while it is built.
@@ -331,7 +331,7 @@ func (r *usageReport) selectTRES() bool {
 }
 
 // printReport prints the title and the table and returns the exit code.
-func printReport(in *cli.Invocation, r *usageReport, t *api.Table, o *tableOptions) int {
+func printReport(in *cli.Invocation, r *usageReport, t *reportTable, o *tableOptions) int {
 	selected := r.sizedColumns(o.format == "")
 	if o.format != "" {
 		var err error
@@ -347,7 +347,7 @@ func printReport(in *cli.Invocation, r *usageReport, t *api.Table, o *tableOptio
 		}
 		printReportTitle(in, r, "Usage reported in "+label+r.unit.label())
 	}
-	printTable(in, selected, t, o)
+	printTable(in, selected, t.rows(), o)
 	return 0
 }
 

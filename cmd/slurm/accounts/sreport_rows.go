@@ -94,8 +94,8 @@ func (r *usageReport) sortByUsage(list []*usageRow) {
 }
 
 // table converts rows to a table with one line per row and resource.
-func (r *usageReport) table(list []*usageRow) *api.Table {
-	t := &api.Table{Fields: []string{"cluster", "account", "login", "proper", "wckey", "qos", "partition", "tresname", "used", "energy"}}
+func (r *usageReport) table(list []*usageRow) *reportTable {
+	t := &reportTable{fields: []string{"cluster", "account", "login", "proper", "wckey", "qos", "partition", "tresname", "used", "energy"}}
 	names := map[string]string{}
 	if r.fullNames != nil {
 		var logins []string
@@ -108,8 +108,8 @@ func (r *usageReport) table(list []*usageRow) *api.Table {
 	for _, l := range list {
 		for _, resource := range r.tres {
 			total := r.breakdown(resource).Reported
-			t.Rows = append(t.Rows, api.TableRow{Values: []string{r.usage.Cluster, l.account, l.user, names[l.user], l.wckey, l.qos, l.partition, resource,
-				r.formatAmount("used", l.used[resource], total), r.formatAmount("energy", l.used["energy"], energy)}})
+			t.cells = append(t.cells, []string{r.usage.Cluster, l.account, l.user, names[l.user], l.wckey, l.qos, l.partition, resource,
+				r.formatAmount("used", l.used[resource], total), r.formatAmount("energy", l.used["energy"], energy)})
 		}
 	}
 	return t
@@ -117,7 +117,7 @@ func (r *usageReport) table(list []*usageRow) *api.Table {
 
 // byAccount builds AccountUtilizationByUser. Each account has a total that includes its
 // subaccounts, followed by its users and then its subaccounts. Deleted accounts come last.
-func (r *usageReport) byAccount() *api.Table {
+func (r *usageReport) byAccount() *reportTable {
 	list := r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{account: row.Account, user: row.User} })
 	tree := r.tree(list)
 	sums := tree.sums(list, func(*usageRow) string { return "" })
@@ -140,7 +140,7 @@ func (r *usageReport) byAccount() *api.Table {
 
 // byQOS builds AccountUtilizationByQOS: the usage of each account, including its subaccounts, per
 // QOS.
-func (r *usageReport) byQOS() *api.Table {
+func (r *usageReport) byQOS() *reportTable {
 	list := r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{account: row.Account, qos: row.QOS} })
 	tree := r.tree(list)
 	sums := tree.sums(list, func(l *usageRow) string { return l.qos })
@@ -213,13 +213,13 @@ func (t *accountTree) label(name string, extra int) string {
 	return strings.Repeat(" ", max(0, t.depth[name]-1+extra)) + name
 }
 
-func (r *usageReport) byUser() *api.Table {
+func (r *usageReport) byUser() *reportTable {
 	list := r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{account: row.Account, user: row.User} })
 	r.sortByUsage(list)
 	return r.table(list)
 }
 
-func (r *usageReport) byUserWCKey() *api.Table {
+func (r *usageReport) byUserWCKey() *reportTable {
 	list := r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{user: row.User, wckey: row.WCKey} })
 	list = slices.DeleteFunc(list, func(l *usageRow) bool { return l.wckey == "" }) // jobs without a wckey
 	r.sortByUsage(list)
@@ -227,7 +227,7 @@ func (r *usageReport) byUserWCKey() *api.Table {
 }
 
 // byWCKey builds WCKeyUtilizationByUser: a total for each wckey, followed by its users.
-func (r *usageReport) byWCKey() *api.Table {
+func (r *usageReport) byWCKey() *reportTable {
 	var out []*usageRow
 	for _, sum := range r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{wckey: row.WCKey} }) {
 		if sum.wckey == "" {
@@ -244,7 +244,7 @@ func (r *usageReport) byWCKey() *api.Table {
 }
 
 // topUsers builds TopUsage: the users with the highest usage.
-func (r *usageReport) topUsers() *api.Table {
+func (r *usageReport) topUsers() *reportTable {
 	partitioned := map[api.UsagePartition]bool{}
 	for _, p := range r.usage.Partitioned {
 		partitioned[p] = true
@@ -288,8 +288,8 @@ func (r *usageReport) listUserAccounts(list []*usageRow) {
 	}
 }
 
-func (r *usageReport) utilization() *api.Table {
-	t := &api.Table{Fields: []string{"cluster", "tresname", "allocated", "down", "planneddown", "idle", "planned", "reported", "overcommitted", "spare"}}
+func (r *usageReport) utilization() *reportTable {
+	t := &reportTable{fields: []string{"cluster", "tresname", "allocated", "down", "planneddown", "idle", "planned", "reported", "overcommitted", "spare"}}
 	for _, resource := range r.tres {
 		p := r.breakdown(resource)
 		if p.Reported == 0 || strings.HasPrefix(resource, "license/") {
@@ -297,17 +297,17 @@ func (r *usageReport) utilization() *api.Table {
 		}
 		values := []string{r.usage.Cluster, resource}
 		for i, n := range []uint64{p.Allocated, p.Down, p.PlannedDown, p.Idle, p.Planned, p.Reported, p.Overcommitted, p.Spare} {
-			values = append(values, r.formatAmount(t.Fields[i+2], n, p.Reported))
+			values = append(values, r.formatAmount(t.fields[i+2], n, p.Reported))
 		}
-		t.Rows = append(t.Rows, api.TableRow{Values: values})
+		t.cells = append(t.cells, values)
 	}
 	return t
 }
 
 // reservations builds the reservation report: one row per resource for each interval in which a
 // reservation was unchanged. Neither the interval nor its usage is clipped to the report's period.
-func (r *usageReport) reservations() *api.Table {
-	t := &api.Table{Fields: []string{"cluster", "name", "start", "end", "tresname", "allocated", "idle", "nodes", "totaltime", "trescount", "trestime"}}
+func (r *usageReport) reservations() *reportTable {
+	t := &reportTable{fields: []string{"cluster", "name", "start", "end", "tresname", "allocated", "idle", "nodes", "totaltime", "trescount", "trestime"}}
 	slices.SortStableFunc(r.usage.Events, func(a, b api.UsageEvent) int {
 		return cmp.Or(cmp.Compare(a.From.Unix(), b.From.Unix()), cmp.Compare(a.Name, b.Name))
 	})
@@ -324,9 +324,9 @@ func (r *usageReport) reservations() *api.Table {
 			total := a.Seconds * seconds
 			held := e.Allocated[k].Seconds
 			const layout = "2006-01-02T15:04:05"
-			t.Rows = append(t.Rows, api.TableRow{Values: []string{r.usage.Cluster, e.Name, e.From.Std().In(r.zone).Format(layout), e.To.Std().In(r.zone).Format(layout),
+			t.cells = append(t.cells, []string{r.usage.Cluster, e.Name, e.From.Std().In(r.zone).Format(layout), e.To.Std().In(r.zone).Format(layout),
 				a.Name, r.unit.format(held, total), r.unit.format(total-min(held, total), total), hostlist.Compress(e.Nodes),
-				string(slurm.AppendDuration(nil, int64(seconds))), strconv.FormatUint(a.Seconds, 10), string(slurm.AppendDuration(nil, int64(total)))}})
+				string(slurm.AppendDuration(nil, int64(seconds))), strconv.FormatUint(a.Seconds, 10), string(slurm.AppendDuration(nil, int64(total)))})
 		}
 	}
 	return t
@@ -359,4 +359,23 @@ func parseSizeBounds(grouping string) ([]uint32, error) {
 		out = append(out, uint32(n))
 	}
 	return out, nil
+}
+
+// reportTable is the text of a report.
+type reportTable struct {
+	fields []string
+	cells  [][]string // for each line, one cell per field
+}
+
+func (t *reportTable) rows() []row {
+	rows := make([]row, len(t.cells))
+	for i, cells := range t.cells {
+		rows[i] = func(field string) string {
+			if at := slices.Index(t.fields, field); at >= 0 && at < len(cells) {
+				return cells[at]
+			}
+			return ""
+		}
+	}
+	return rows
 }

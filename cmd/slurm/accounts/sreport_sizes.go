@@ -64,7 +64,7 @@ func runSizeReport(in *cli.Invocation, r *usageReport, from, to time.Time, o *ta
 	if !o.noHeader {
 		printReportTitle(in, r, subtitle)
 	}
-	printTable(in, columns, t, o)
+	printTable(in, columns, t.rows(), o)
 	return 0
 }
 
@@ -155,7 +155,7 @@ func (r *usageReport) controllerFilter() (filter api.UsageFilter, err error) {
 }
 
 // sizeTable builds the table of a job size report, with the rows that sizeRowLabels assigns.
-func (r *usageReport) sizeTable(groups *sizeGroups) *api.Table {
+func (r *usageReport) sizeTable(groups *sizeGroups) *reportTable {
 	_, flat := r.args["flatview"]
 	_, count := r.args["printjobcount"]
 	sums := map[string][]uint64{}
@@ -180,11 +180,11 @@ func (r *usageReport) sizeTable(groups *sizeGroups) *api.Table {
 			sums[account][at] += amount
 		}
 	}
-	t := &api.Table{Fields: []string{"cluster", r.spec.columns[0].field}}
+	t := &reportTable{fields: []string{"cluster", r.spec.columns[0].field}}
 	for i := range groups.numColumns() {
-		t.Fields = append(t.Fields, fmt.Sprint("size", i))
+		t.fields = append(t.fields, fmt.Sprint("size", i))
 	}
-	t.Fields = append(t.Fields, "total", "part")
+	t.fields = append(t.fields, "total", "part")
 	for _, account := range slices.Sorted(maps.Keys(sums)) {
 		row := []string{r.usage.Cluster, account}
 		total := uint64(0)
@@ -193,7 +193,7 @@ func (r *usageReport) sizeTable(groups *sizeGroups) *api.Table {
 			total += n
 		}
 		row = append(row, r.unit.format(total, grandTotal), timeUnit{percent: true}.format(total, grandTotal))
-		t.Rows = append(t.Rows, api.TableRow{Values: row})
+		t.cells = append(t.cells, row)
 	}
 	return t
 }

@@ -147,8 +147,8 @@ func TestTopUsageByPartition(t *testing.T) {
 		}
 		table := r.topUsers()
 		got := []string(nil)
-		for _, l := range table.Rows {
-			got = append(got, strings.TrimSpace(l.Values[slices.Index(table.Fields, "partition")]+" "+l.Values[slices.Index(table.Fields, "used")]))
+		for _, l := range table.cells {
+			got = append(got, strings.TrimSpace(l[slices.Index(table.fields, "partition")]+" "+l[slices.Index(table.fields, "used")]))
 		}
 		shown := slices.ContainsFunc(r.sizedColumns(true), func(h column) bool { return h.field == "partition" })
 		if !slices.Equal(got, want) || shown != (of != "") {
@@ -205,8 +205,8 @@ func TestJobSizeReport(t *testing.T) {
 			t.Fatal(err)
 		}
 		groups.collectSizes(use.Sizes)
-		for _, row := range r.sizeTable(groups).Rows {
-			got = append(got, strings.Join(row.Values, "|"))
+		for _, row := range r.sizeTable(groups).cells {
+			got = append(got, strings.Join(row, "|"))
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%v: %q, want %q", c.words, got, c.want)
@@ -225,9 +225,9 @@ func TestFullNames(t *testing.T) {
 	}
 	r := &usageReport{spec: newReportSpec("cluster UserUtilizationByAccount"), usage: recordedUsage(), tres: []string{"cpu"}, unit: timeUnit{seconds: 60}, maxSeconds: map[string]uint64{},
 		fullNames: func([]string) map[string]string { return map[string]string{"bob": "Bob Builder"} }}
-	for _, row := range r.byUser().Rows {
-		if want := map[string]string{"bob": "Bob Builder"}[row.Values[2]]; row.Values[3] != want {
-			t.Errorf("%v: real name %q, want %q", row.Values, row.Values[3], want)
+	for _, row := range r.byUser().cells {
+		if want := map[string]string{"bob": "Bob Builder"}[row[2]]; row[3] != want {
+			t.Errorf("%v: real name %q, want %q", row, row[3], want)
 		}
 	}
 }

@@ -1,12 +1,17 @@
 package accounts
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"os/user"
 	"slices"
+	"strconv"
 	"strings"
 
+	"muster/accounting"
 	"muster/api"
+	"muster/api/slurm"
 	"muster/api/slurm/dataparser"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
@@ -49,9 +54,9 @@ func quotaColumns() []column {
 
 // defaultQuotaColumns returns the quota columns to append to the default ones, as wide as their
 // values. There are none without guarantees, or if the options ask for output that scripts parse.
-func defaultQuotaColumns(t *api.Table, o *tableOptions) []column {
+func defaultQuotaColumns(list *api.AccountingList, o *tableOptions) []column {
 	forScripts := o.parsable || o.parsable2 || o.noHeader
-	hasGuarantees := slices.ContainsFunc(columnValues(t, "guaranteedtres"), func(value string) bool { return value != "" })
+	hasGuarantees := slices.ContainsFunc(list.Shares, func(s api.ShareRecord) bool { return len(s.Quotas) > 0 })
 	if forScripts || !hasGuarantees {
 		return nil
 	}
@@ -59,8 +64,8 @@ func defaultQuotaColumns(t *api.Table, o *tableOptions) []column {
 	for i := range columns {
 		c := &columns[i]
 		c.width = len(c.name)
-		for _, value := range columnValues(t, c.field) {
-			c.width = max(c.width, len(value))
+		for k := range list.Shares {
+			c.width = max(c.width, len(shareText(list, &list.Shares[k], c.field)))
 		}
 	}
 	return columns
@@ -82,8 +87,8 @@ func Sshare(in *cli.Invocation) int {
 		printShareFields(in)
 		return 0
 	}
-	t, ok, code := in.FetchTable("share")
-	if !ok {
+	list, code := in.FetchAccounting(api.AccountingListQuery{Kinds: api.ListShares | api.ListTRES})
+	if code != 0 {
 		return code
 	}
 	columns := shareColumns()
@@ -94,33 +99,148 @@ func Sshare(in *cli.Invocation) int {
 		case "normusage", "grptresmins", "tresrunmins":
 			return !o.has("long")
 		case "levelfs": // empty with the classic fair-share algorithm
-			at := cli.ColumnIndex(t, h.field)
-			return !o.has("long") || !slices.ContainsFunc(t.Rows, func(r api.TableRow) bool { return r.Values[at] != "" })
+			return !o.has("long") || !slices.ContainsFunc(list.Shares, func(s api.ShareRecord) bool { return s.LevelFS != api.NoRatio })
 		}
 		return h.field == "cluster" || h.field == "grptresraw" || h.field == "id"
 	})
 	if o.format != "" {
 		var err error
 		if selected, err = parseFormat(slices.Concat(columns, quotaColumns()), o.format); err != nil {
-			text := strings.TrimSpace(err.Error())
-			if name, ok := strings.CutPrefix(text, "Unknown field '"); ok {
-				text = "Invalid field requested: \"" + strings.TrimSuffix(name, "'") + "\""
+			if name, ok := errors.AsType[unknownFieldError](err); ok {
+				err = fmt.Errorf("Invalid field requested: \"%s\"", string(name))
 			}
-			in.Errorf("%s", text)
+			in.Errorf("%v", err)
 			return 1
 		}
 	}
-	addIDColumns(t)
-	filterShares(in, t, o)
+	list.Shares = filterShares(in, list.Shares, o)
 	if o.isStructured() {
-		return in.PrintDocument(o.has("yaml"), clusterName(t), nil, func(w *dataparser.Writer) { dataparser.WriteShares(w, t) })
+		return in.PrintDocument(o.has("yaml"), list.Cluster, nil, func(w *dataparser.Writer) { dataparser.WriteShares(w, list) })
 	}
 	if o.format == "" {
-		selected = append(selected, defaultQuotaColumns(t, o)...)
+		selected = append(selected, defaultQuotaColumns(list, o)...)
 	}
-	indentAccounts(t)
-	printTable(in, selected, t, o)
+	printShares(in, selected, list, o)
 	return 0
+}
+
+// printShares prints the shares with their accounts indented by depth.
+func printShares(in *cli.Invocation, columns []column, list *api.AccountingList, o *tableOptions) {
+	if !o.noHeader {
+		printHeader(in, columns, o)
+	}
+	top := uint32(math.MaxUint32)
+	for i := range list.Shares {
+		top = min(top, list.Shares[i].Depth)
+	}
+	for i := range list.Shares {
+		s := &list.Shares[i]
+		values := make([]string, len(columns))
+		for k, c := range columns {
+			values[k] = shareText(list, s, c.field)
+			width := max(c.width, -c.width)
+			if r, isRatio := shareRatio(s, c.field); isRatio && len(values[k]) > width && !o.parsable && !o.parsable2 {
+				values[k] = formatScientific(r.Float(), width)
+			}
+			if c.field == "account" {
+				values[k] = strings.Repeat(" ", int(s.Depth-top)) + values[k]
+			}
+		}
+		printRow(in, columns, values, o)
+	}
+}
+
+// shareRatio returns the value of a field, if it is a ratio.
+func shareRatio(s *api.ShareRecord, field string) (api.Ratio, bool) {
+	switch field {
+	case "normshares":
+		return s.NormShares, true
+	case "normusage":
+		return s.NormUsage, true
+	case "effectvusage":
+		return s.EffectiveUsage, true
+	case "fairshare":
+		return s.FairShare, true
+	case "levelfs":
+		return s.LevelFS, true
+	}
+	return api.NoRatio, false
+}
+
+// isShareFigure reports whether a field is one of the numbers of sshare, which are never truncated.
+func isShareFigure(field string) bool {
+	_, isRatio := shareRatio(&api.ShareRecord{}, field)
+	return isRatio || field == "rawusage" || field == "rawshares"
+}
+
+// shareText returns the text of a field of sshare.
+func shareText(list *api.AccountingList, s *api.ShareRecord, field string) string {
+	minutes := func(seconds accounting.TRESList) string {
+		items := make([]string, len(list.TRES))
+		for i, name := range list.TRES {
+			n, _ := seconds.Get(name)
+			items[i] = name + "=" + strconv.FormatUint(n/60, 10)
+		}
+		return strings.Join(items, ",")
+	}
+	balance := func(amount func(*api.QuotaRecord) uint64) string {
+		var l accounting.TRESList
+		for i := range s.Quotas {
+			l = l.With(s.Quotas[i].TRES, amount(&s.Quotas[i]))
+		}
+		return slurm.FormatTRESList(l)
+	}
+	switch field {
+	case "cluster":
+		return list.Cluster
+	case "account":
+		return s.Account
+	case "user":
+		return s.User
+	case "partition":
+		return s.Partition
+	case "id":
+		return fmt.Sprint(slurm.AssociationID(s.Account, s.User, s.Partition))
+	case "rawshares":
+		if s.Depth == 0 {
+			return ""
+		}
+		return slurm.FormatShares(s.Shares)
+	case "rawusage":
+		return strconv.FormatUint(s.RawUsage, 10)
+	case "grptresmins":
+		return slurm.FormatTRESList(s.GrpTRESMins)
+	case "tresrunmins":
+		return minutes(s.RunSeconds)
+	case "grptresraw":
+		return minutes(s.UsedSeconds)
+	case "guaranteedtres":
+		return balance(func(q *api.QuotaRecord) uint64 { return q.Guaranteed })
+	case "usedtres":
+		return balance(func(q *api.QuotaRecord) uint64 { return q.Used })
+	case "borrowedtres":
+		return balance(func(q *api.QuotaRecord) uint64 { return q.Borrowed })
+	case "lenttres":
+		return balance(func(q *api.QuotaRecord) uint64 { return q.Lent })
+	}
+	switch r, _ := shareRatio(s, field); {
+	case r == api.NoRatio:
+		return ""
+	case math.IsInf(r.Float(), 1):
+		return "inf"
+	default:
+		return strconv.FormatFloat(r.Float(), 'f', 6, 64)
+	}
+}
+
+// formatScientific formats a number that is too long for its column in scientific notation with as
+// many digits as fit, as Slurm does.
+func formatScientific(x float64, width int) string {
+	digits := width
+	if n := len(fmt.Sprintf("%.*e", width, x)); n > width {
+		digits = max(0, width-(n-width))
+	}
+	return fmt.Sprintf("%.*e", digits, x)
 }
 
 // printShareFields prints the column names for --helpformat, four per line.
@@ -140,27 +260,27 @@ func printShareFields(in *cli.Invocation) {
 
 // filterShares applies the row filters. Without -a or -u it keeps the accounts and the caller's
 // own associations.
-func filterShares(in *cli.Invocation, t *api.Table, o *tableOptions) {
+func filterShares(in *cli.Invocation, shares []api.ShareRecord, o *tableOptions) []api.ShareRecord {
 	users := cli.SplitList(o.flags["users"])
 	if len(users) == 0 && !o.has("all") {
 		if u, err := user.LookupId(fmt.Sprint(in.UID)); err == nil {
 			users = []string{u.Username}
 		}
 	}
-	at := cli.ColumnIndex(t, "user")
 	accounts := cli.SplitList(o.flags["accounts"])
 	if o.has("verbose") {
 		printSelection(in, "Users", users)
 		printSelection(in, "Accounts", accounts)
 	}
-	t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
-		name := r.Values[at]
-		if name == "" {
+	return slices.DeleteFunc(shares, func(s api.ShareRecord) bool {
+		switch {
+		case !cli.Selects(accounts, s.Account):
+			return true
+		case s.User == "":
 			return o.has("Users")
 		}
-		return len(users) > 0 && !slices.Contains(users, name)
+		return len(users) > 0 && !slices.Contains(users, s.User)
 	})
-	cli.FilterRows(t, "account", accounts)
 }
 
 // printSelection prints the selected users or accounts for --verbose. No names means all.

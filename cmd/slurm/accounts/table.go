@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/api"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
@@ -16,7 +15,7 @@ import (
 type column struct {
 	name    string // header text
 	width   int    // negative means left-aligned
-	field   string // field in the controller's table; "" if Muster has no such data
+	field   string // argument for a row; "" if Muster has no such data
 	aliases string // space-separated alternative names for a format
 }
 
@@ -29,8 +28,14 @@ func (c *column) matches(word string) bool {
 // maxColumnWidth is the largest width that a format can request.
 const maxColumnWidth = 1 << 16
 
+// unknownFieldError is a name in a format that selects no column.
+type unknownFieldError string
+
+// Error returns Slurm's message.
+func (e unknownFieldError) Error() string { return fmt.Sprintf("Unknown field '%s'", string(e)) }
+
 // parseFormat returns the columns that format selects, in its order and with its widths (name%20,
-// name%-20). An unknown name yields Slurm's error message.
+// name%-20). An unknown name yields an unknownFieldError.
 func parseFormat(columns []column, format string) ([]column, error) {
 	var out []column
 	for _, word := range cli.SplitList(format) {
@@ -42,7 +47,7 @@ func parseFormat(columns []column, format string) ([]column, error) {
 			})
 		}
 		if at < 0 {
-			return nil, fmt.Errorf("Unknown field '%s'", name)
+			return nil, unknownFieldError(name)
 		}
 		h := columns[at]
 		if hasWidth {
@@ -69,21 +74,18 @@ func (o *tableOptions) has(name string) bool {
 	return ok
 }
 
-// printTable prints the given columns of t, with a header unless --noheader was given.
-func printTable(in *cli.Invocation, columns []column, t *api.Table, o *tableOptions) {
-	at := make([]int, len(columns))
-	for i, h := range columns {
-		at[i] = slices.Index(t.Fields, h.field)
-	}
+// row returns the text of a record's field, or "" if the record has no such field.
+type row func(field string) string
+
+// printTable prints the given columns of rows, with a header unless --noheader was given.
+func printTable(in *cli.Invocation, columns []column, rows []row, o *tableOptions) {
 	if !o.noHeader {
 		printHeader(in, columns, o)
 	}
-	for _, r := range t.Rows {
+	for _, r := range rows {
 		values := make([]string, len(columns))
 		for i := range columns {
-			if at[i] >= 0 && at[i] < len(r.Values) {
-				values[i] = r.Values[at[i]]
-			}
+			values[i] = r(columns[i].field)
 		}
 		printRow(in, columns, values, o)
 	}
@@ -121,30 +123,12 @@ func printRow(in *cli.Invocation, columns []column, values []string, o *tableOpt
 	for i, h := range columns {
 		w := max(h.width, -h.width)
 		v := values[i]
-		switch {
-		case len(v) <= w, h.field == "rawusage" || h.field == "rawshares":
-		case slices.Contains([]string{"normshares", "normusage", "effectvusage", "fairshare", "levelfs"}, h.field):
-			v = formatScientific(v, w)
-		default:
+		if len(v) > w && !isShareFigure(h.field) {
 			v = v[:w-1] + "+"
 		}
 		fmt.Fprintf(in.Stdout, "%*s ", h.width, v)
 	}
 	fmt.Fprintln(in.Stdout)
-}
-
-// formatScientific rewrites a number that is too long for its column in scientific notation with
-// as many digits as fit, as Slurm does.
-func formatScientific(v string, width int) string {
-	x, err := strconv.ParseFloat(v, 64)
-	if err != nil {
-		return v
-	}
-	digits := width
-	if n := len(fmt.Sprintf("%.*e", width, x)); n > width {
-		digits = max(0, width-(n-width))
-	}
-	return fmt.Sprintf("%.*e", digits, x)
 }
 
 // TableFlags returns the options that sacctmgr, sreport and sshare share. noHeader and format are

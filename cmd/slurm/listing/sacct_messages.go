@@ -3,7 +3,6 @@ package listing
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -42,14 +41,13 @@ func (o *sacctOptions) checkUnknownUsers(in *cli.Invocation) int {
 	if len(o.unknownUsers) == 0 {
 		return 0
 	}
-	t, ok, code := in.FetchTable("user")
-	if !ok {
+	list, code := in.FetchAccounting(api.AccountingListQuery{Kinds: api.ListUsers})
+	if code != 0 {
 		return code
 	}
-	col := cli.ColumnIndex(t, "user")
 	known := map[string]bool{}
-	for _, r := range t.Rows {
-		known[r.Values[col]] = true
+	for i := range list.Users {
+		known[list.Users[i].Name] = true
 	}
 	for _, name := range o.unknownUsers {
 		if !known[name] {
@@ -65,17 +63,16 @@ func (o *sacctOptions) checkQOS(in *cli.Invocation) int {
 	if len(o.query.Filter.QOS) == 0 {
 		return 0
 	}
-	t, ok, code := in.FetchTable("qos")
-	if !ok {
+	list, code := in.FetchAccounting(api.AccountingListQuery{Kinds: api.ListQOS})
+	if code != 0 {
 		return code
 	}
-	col := cli.ColumnIndex(t, "name")
 	var known []string
-	for _, r := range t.Rows {
-		known = append(known, r.Values[col])
+	for i := range list.QOS {
+		known = append(known, list.QOS[i].Name)
 	}
 	for _, name := range o.query.Filter.QOS {
-		if !slices.ContainsFunc(known, func(k string) bool { return strings.EqualFold(k, name) }) {
+		if !cli.Selects(known, name) {
 			in.Errorf("You gave a bad qos '%s'. Valid QOS's are %s", name, strings.Join(known, ","))
 			fmt.Fprintln(in.Stderr, "sacct: fatal: problem processing qos list")
 			return 1

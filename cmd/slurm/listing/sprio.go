@@ -14,43 +14,115 @@ import (
 	"muster/api/slurm/format"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/partition"
 )
 
 // PriorityColumn is one output column of sprio.
 type PriorityColumn struct {
 	Letter byte // format letter for -o
 	header string
-	field  string // field name in the controller's table
 }
 
 // PriorityColumns returns all columns of sprio.
 func PriorityColumns() []PriorityColumn {
 	return []PriorityColumn{
-		{'i', "JOBID", "jobid"}, {'r', "PARTITION", "partition"}, {'u', "USER", "user"}, {'o', "ACCOUNT", "account"}, {'Y', "PRIORITY", "priority"}, {'S', "SITE", "site"},
-		{'A', "AGE", "age"}, {'B', "ASSOC", "assoc"}, {'F', "FAIRSHARE", "fairshare"}, {'J', "JOBSIZE", "jobsize"}, {'P', "PARTITION", "partitionprio"}, {'n', "QOSNAME", "qosname"},
-		{'Q', "QOS", "qos"}, {'N', "NICE", "nice"}, {'a', "AGE", "nage"}, {'b', "ASSOC", "nassoc"}, {'f', "FAIRSHARE", "nfairshare"}, {'j', "JOBSIZE", "njobsize"},
-		{'p', "PARTITION", "npartition"}, {'q', "QOS", "nqos"}, {'T', "TRES", "tres"}, {'t', "TRES", "ntres"}, {'c', "CLUSTER", "cluster"}, {'s', "SLUID", "sluid"},
-		{'y', "PRIORITY", "priority"},
+		{'i', "JOBID"}, {'r', "PARTITION"}, {'u', "USER"}, {'o', "ACCOUNT"}, {'Y', "PRIORITY"}, {'S', "SITE"},
+		{'A', "AGE"}, {'B', "ASSOC"}, {'F', "FAIRSHARE"}, {'J', "JOBSIZE"}, {'P', "PARTITION"}, {'n', "QOSNAME"},
+		{'Q', "QOS"}, {'N', "NICE"}, {'a', "AGE"}, {'b', "ASSOC"}, {'f', "FAIRSHARE"}, {'j', "JOBSIZE"},
+		{'p', "PARTITION"}, {'q', "QOS"}, {'T', "TRES"}, {'t', "TRES"}, {'c', "CLUSTER"}, {'s', "SLUID"},
+		{'y', "PRIORITY"},
 	}
 }
 
-// value returns the column's text for row r, or "" if t lacks the field.
-func (c PriorityColumn) value(t *api.Table, r api.TableRow) string {
-	col := cli.ColumnIndex(t, c.field)
-	if col < 0 {
-		return ""
+// priorityFactor returns the factor that a format letter shows, weighted in upper case and
+// normalized in lower case, or nil if it shows none.
+func priorityFactor(r *api.PriorityRecord, letter byte) *api.PriorityFactor {
+	switch letter {
+	case 'A', 'a':
+		return &r.AgeFactor
+	case 'B', 'b':
+		return &r.AssocFactor
+	case 'F', 'f':
+		return &r.FairShareFactor
+	case 'J', 'j':
+		return &r.JobSizeFactor
+	case 'P', 'p':
+		return &r.PartitionFactor
+	case 'Q', 'q':
+		return &r.QOSFactor
 	}
-	if c.Letter != 'y' && c.Letter != 's' {
-		return r.Values[col]
+	return nil
+}
+
+// priorityNumber returns the value of a numeric column and its number of decimals.
+func priorityNumber(r *api.PriorityRecord, letter byte) (x float64, decimals int, ok bool) {
+	switch f := priorityFactor(r, letter); {
+	case f != nil && letter >= 'a':
+		return f.Normalized.Float(), 7, true
+	case f != nil:
+		return float64(f.Points), 0, true
+	case letter == 'Y':
+		return float64(r.Priority), 0, true
+	case letter == 'y':
+		return float64(r.Priority) / math.MaxUint32, 14, true
+	case letter == 'S':
+		return float64(r.Site), 0, true
+	case letter == 'N':
+		return float64(r.Nice), 0, true
 	}
-	n, err := strconv.ParseUint(r.Values[col], 10, 64)
-	switch {
-	case err != nil:
-		return ""
-	case c.Letter == 's':
-		return string(format.AppendSLUID(nil, n))
+	return 0, 0, false
+}
+
+// priorityText returns the text of a column for one job.
+func priorityText(r *api.PriorityRecord, cluster string, letter byte) string {
+	if x, decimals, ok := priorityNumber(r, letter); ok {
+		return strconv.FormatFloat(x, 'f', decimals, 64)
 	}
-	return strconv.FormatFloat(float64(n)/math.MaxUint32, 'f', 14, 64)
+	switch letter {
+	case 'i':
+		if r.Job.HasTask {
+			return fmt.Sprintf("%d_%d", r.Job.ID, r.Job.Task)
+		}
+		return r.Job.ID.String()
+	case 's':
+		return string(format.AppendSLUID(nil, r.Job.SLUID))
+	case 'r':
+		return r.Partition
+	case 'u':
+		return r.User
+	case 'o':
+		return r.Account
+	case 'n':
+		return r.QOS
+	case 'c':
+		return cluster
+	}
+	items := make([]string, len(r.TRESFactors))
+	for i, f := range r.TRESFactors {
+		items[i] = fmt.Sprintf("%s=%d", f.Name, f.Points)
+		if letter == 't' {
+			items[i] = fmt.Sprintf("%s=%d.%02d", f.Name, f.Hundredths/100, f.Hundredths%100)
+		}
+	}
+	return strings.Join(items, ",")
+}
+
+// factorWeights returns the weights by the format letter of their factor.
+func factorWeights(w *partition.Priority) map[byte]uint32 {
+	return map[byte]uint32{'S': 1, 'A': w.Age, 'B': w.Assoc, 'F': w.FairShare, 'J': w.JobSize, 'P': w.Partition, 'Q': w.QOS}
+}
+
+// weightText returns the text of a column for --weights.
+func weightText(w *partition.Priority, letter byte) string {
+	switch weight, ok := factorWeights(w)[letter]; {
+	case ok:
+		return fmt.Sprint(weight)
+	case letter == 'i':
+		return "Weights"
+	case letter == 'T':
+		return slurm.FormatTRESWeights(w.TRES)
+	}
+	return ""
 }
 
 // Built-in formats of sprio.
@@ -186,8 +258,12 @@ func Sprio(in *cli.Invocation) int {
 
 // list prints the factor weights or the pending jobs and returns the exit code.
 func (o *sprioOptions) list(in *cli.Invocation) int {
-	weights, ok, code := in.FetchTable("weight")
-	if !ok {
+	q := api.AccountingListQuery{Kinds: api.ListWeights}
+	if !o.weights {
+		q.Kinds |= api.ListPriorities
+	}
+	list, code := in.FetchAccounting(q)
+	if code != 0 {
 		return code
 	}
 	text := o.format
@@ -198,56 +274,45 @@ func (o *sprioOptions) list(in *cli.Invocation) int {
 	case o.long:
 		text = sprioLong
 	default:
-		text = map[bool]string{false: sprioWeighted, true: sprioNormalized}[o.norm] + weightedFactorFormat(weights, o.norm)
+		text = map[bool]string{false: sprioWeighted, true: sprioNormalized}[o.norm] + weightedFactorFormat(&list.Weights, o.norm)
 		if len(o.users) > 0 {
 			text = strings.Replace(text, "%9r", "%9r %.8u", 1)
 		}
 	}
-	t := weights
 	if o.weights {
-		if len(weights.Rows) > 0 {
-			weights.Fields = append(weights.Fields, "jobid")
-			weights.Rows[0].Values = append(weights.Rows[0].Values, "Weights")
-		}
-	} else {
-		t, ok, code = in.FetchTable("priority")
-		if !ok {
-			return code
-		}
-		if len(o.jobs) > 0 && len(t.Rows) == 0 {
-			fmt.Fprintln(in.Stdout, "Unable to find jobs matching user/id(s) specified")
-			return 0
-		}
-		filterPriorityJobs(t, o.jobs)
-		cli.FilterRows(t, "user", resolveUserNames(o.users))
-		cli.FilterRows(t, "partition", o.partitions)
-		if bad, ok := sortPriorities(t, o.sort); !ok {
-			in.Errorf("Invalid sort specification: %c", bad)
-			return 1
-		}
+		return printPriorities(in, text, o.noHeader, 1, func(_ int, letter byte) string { return weightText(&list.Weights, letter) })
 	}
-	return printPriorities(in, text, t, o.noHeader)
+	if len(o.jobs) > 0 && len(list.Priorities) == 0 {
+		fmt.Fprintln(in.Stdout, "Unable to find jobs matching user/id(s) specified")
+		return 0
+	}
+	users := resolveUserNames(o.users)
+	records := slices.DeleteFunc(filterPriorityJobs(list.Priorities, o.jobs), func(r api.PriorityRecord) bool {
+		return !cli.Selects(users, r.User) || !cli.Selects(o.partitions, r.Partition)
+	})
+	if bad, ok := sortPriorities(records, o.sort); !ok {
+		in.Errorf("Invalid sort specification: %c", bad)
+		return 1
+	}
+	return printPriorities(in, text, o.noHeader, len(records), func(i int, letter byte) string { return priorityText(&records[i], list.Cluster, letter) })
 }
 
-// filterPriorityJobs keeps the rows of the given jobs, arrays, tasks and SLUIDs, or all rows if jobs
+// filterPriorityJobs keeps the records of the given jobs, arrays, tasks and SLUIDs, or all if jobs
 // is empty.
-func filterPriorityJobs(t *api.Table, jobs []string) {
+func filterPriorityJobs(records []api.PriorityRecord, jobs []string) []api.PriorityRecord {
 	if len(jobs) == 0 {
-		return
+		return records
 	}
-	wanted := map[string]bool{}
-	sluids := map[string]bool{}
+	wanted := map[api.JobRef]bool{}
 	for _, text := range jobs {
-		if spec, _ := slurm.ParseJobSpec(text); spec.SLUID != 0 { // Sprio has validated the list
-			sluids[strconv.FormatUint(spec.SLUID, 10)] = true
+		refs, _ := slurm.ParseJobRefs(text) // Sprio has validated the list
+		for _, ref := range refs {
+			wanted[ref] = true
 		}
-		wanted[text] = true
 	}
-	id := cli.ColumnIndex(t, "jobid")
-	sluid := cli.ColumnIndex(t, "sluid")
-	t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
-		array, _, _ := strings.Cut(r.Values[id], "_")
-		return !wanted[r.Values[id]] && !wanted[array] && !sluids[r.Values[sluid]]
+	return slices.DeleteFunc(records, func(r api.PriorityRecord) bool {
+		j := r.Job
+		return !wanted[api.JobRef{ID: j.ID}] && !wanted[api.JobRef{ID: j.ID, HasTask: j.HasTask, Task: j.Task}] && !wanted[api.JobRef{SLUID: j.SLUID}]
 	})
 }
 
@@ -264,26 +329,41 @@ func resolveUserNames(users []string) []string {
 }
 
 // weightedFactorFormat returns the format string for the factors that have a nonzero weight.
-func weightedFactorFormat(weights *api.Table, norm bool) string {
+func weightedFactorFormat(w *partition.Priority, norm bool) string {
 	var b strings.Builder
-	for _, f := range []struct{ field, plain, norm string }{
-		{"age", "A", "a"}, {"assoc", "B", "b"}, {"fairshare", "F", "f"}, {"jobsize", "J", "j"}, {"partitionprio", "P", "p"}, {"qos", "Q", "q"},
-	} {
-		col := cli.ColumnIndex(weights, f.field)
-		if len(weights.Rows) == 0 || col < 0 || weights.Rows[0].Values[col] == "0" {
-			continue
+	weights := factorWeights(w)
+	for _, letter := range []byte("ABFJPQ") {
+		if weights[letter] != 0 {
+			b.WriteString(map[bool]string{false: " %.10" + string(letter), true: " %10" + strings.ToLower(string(letter))}[norm])
 		}
-		b.WriteString(map[bool]string{false: " %.10" + f.plain, true: " %10" + f.norm}[norm])
 	}
-	if col := cli.ColumnIndex(weights, "tres"); len(weights.Rows) > 0 && col >= 0 && weights.Rows[0].Values[col] != "" {
+	if len(w.TRES) > 0 {
 		b.WriteString(map[bool]string{false: " %.20T", true: " %20t"}[norm])
 	}
 	return b.String()
 }
 
-// sortPriorities sorts t by a comma-separated list of format letters, each with an optional + or -
+// comparePriorities compares two records in one column.
+func comparePriorities(a, b *api.PriorityRecord, letter byte) int {
+	if x, _, isNumber := priorityNumber(a, letter); isNumber {
+		y, _, _ := priorityNumber(b, letter)
+		return cmp.Compare(x, y)
+	}
+	if letter != 'i' {
+		return strings.Compare(priorityText(a, "", letter), priorityText(b, "", letter))
+	}
+	task := func(r *api.PriorityRecord) int64 {
+		if r.Job.HasTask {
+			return int64(r.Job.Task)
+		}
+		return -1
+	}
+	return cmp.Or(cmp.Compare(a.Job.ID, b.Job.ID), cmp.Compare(task(a), task(b)))
+}
+
+// sortPriorities sorts records by a comma-separated list of format letters, each with an optional + or -
 // prefix. For an unknown letter it returns that letter and false.
-func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
+func sortPriorities(records []api.PriorityRecord, order string) (bad byte, ok bool) {
 	keys := cli.SplitList(order)
 	for i := len(keys) - 1; i >= 0; i-- { // stable sorts, from the least significant key to the most
 		key := strings.TrimLeft(keys[i], "+-")
@@ -291,10 +371,9 @@ func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
 		if col < 0 {
 			return (key + "?")[0], false
 		}
-		c := PriorityColumns()[col]
 		descending := strings.HasPrefix(keys[i], "-")
-		slices.SortStableFunc(t.Rows, func(a, b api.TableRow) int {
-			n := compareValues(c.value(t, a), c.value(t, b))
+		slices.SortStableFunc(records, func(a, b api.PriorityRecord) int {
+			n := comparePriorities(&a, &b, key[0])
 			if descending {
 				return -n
 			}
@@ -304,27 +383,9 @@ func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
 	return 0, true
 }
 
-// compareValues compares two column values: numerically if they are numbers or array task IDs such
-// as 12_3, otherwise as strings.
-func compareValues(a, b string) int {
-	for {
-		x, restA, _ := strings.Cut(a, "_")
-		y, restB, _ := strings.Cut(b, "_")
-		n, errA := strconv.ParseFloat(x, 64)
-		m, errB := strconv.ParseFloat(y, 64)
-		if errA != nil || errB != nil {
-			return strings.Compare(a, b)
-		}
-		if n != m || restA == "" && restB == "" {
-			return cmp.Compare(n, m)
-		}
-		a = restA
-		b = restB
-	}
-}
-
-// printPriorities prints the rows of t in a format such as "%.15i %9r".
-func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader bool) int {
+// printPriorities prints a number of rows in a format such as "%.15i %9r". cell returns the text of
+// a column in a row.
+func printPriorities(in *cli.Invocation, text string, noHeader bool, rows int, cell func(row int, letter byte) string) int {
 	type piece struct {
 		text  string // literal text before the column
 		width int    // negative means left-aligned
@@ -380,8 +441,8 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 	if !noHeader {
 		printLine(func(c PriorityColumn) string { return c.header })
 	}
-	for _, r := range t.Rows {
-		printLine(func(c PriorityColumn) string { return c.value(t, r) })
+	for row := range rows {
+		printLine(func(c PriorityColumn) string { return cell(row, c.Letter) })
 	}
 	return 0
 }

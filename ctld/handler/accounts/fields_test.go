@@ -5,7 +5,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/dumpfile"
+	"muster/api/slurm"
 )
 
 // TRES limits are set, adjusted and removed individually.
@@ -23,7 +23,7 @@ func TestSetTRES_PerResource(t *testing.T) {
 		{"node+=-1", ""},
 	} {
 		err := setQOSField(&q, api.Pair{Name: "grptres", Value: x.value})
-		if got := dumpfile.FormatTRES(q.Limits.GrpTRES); (err != nil) != (x.want == "") || err == nil && got != x.want {
+		if got := slurm.FormatTRESList(q.Limits.GrpTRES); (err != nil) != (x.want == "") || err == nil && got != x.want {
 			t.Errorf("%s: %q, %v", x.value, got, err)
 		}
 	}

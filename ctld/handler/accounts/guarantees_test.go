@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/accounting"
+	"muster/api/slurm"
 	"muster/ctld/handler/dumpfile"
 	"muster/test/framework/handlertest"
 )
@@ -109,7 +110,7 @@ func TestGuarantees_DumpAndLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = "gres/gpu:h100=2,gres/gpu=8,mem=4G"
-	if got := dumpfile.FormatTRESSorted(loaded.Assoc("vision", "", "").GuaranteedTRES); got != want {
+	if got := slurm.FormatTRESLimits(loaded.Assoc("vision", "", "").GuaranteedTRES); got != want {
 		t.Errorf("GuaranteedTRES of vision = %s, want %s", got, want)
 	}
 	_, err = LoadDump(empty, strings.Replace(dump, "gres/gpu=16", "gres/gpu=10", 1))

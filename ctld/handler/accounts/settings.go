@@ -7,7 +7,6 @@ import (
 
 	"muster/accounting"
 	"muster/api/slurm"
-	"muster/ctld/handler/dumpfile"
 )
 
 // formatSettings lists the non-default settings of a new association, with sacctmgr's labels and
@@ -40,17 +39,17 @@ func formatSettings(a *accounting.Association, parent string) string {
 	bound("GrpJobs", l.GrpJobs)
 	bound("GrpJobsAccrue           ", l.GrpJobsAccrue)
 	bound("GrpSubmitJobs", l.GrpSubmit)
-	text("GrpTRES", dumpfile.FormatTRES(l.GrpTRES))
-	text("GrpTRESMins", dumpfile.FormatTRES(l.GrpTRESMins))
-	text("GrpTRESRunMins", dumpfile.FormatTRES(l.GrpTRESRunMins))
+	text("GrpTRES", slurm.FormatTRESList(l.GrpTRES))
+	text("GrpTRESMins", slurm.FormatTRESList(l.GrpTRESMins))
+	text("GrpTRESRunMins", slurm.FormatTRESList(l.GrpTRESRunMins))
 	wall("GrpWall", l.GrpWall)
-	text("GuaranteedTRES", dumpfile.FormatTRES(a.GuaranteedTRES))
+	text("GuaranteedTRES", slurm.FormatTRESList(a.GuaranteedTRES))
 	bound("MaxJobs", l.MaxJobs)
 	bound("MaxJobsPrioAcc", l.MaxJobsAccrue)
 	bound("MaxSubmitJobs", l.MaxSubmit)
-	text("MaxTRES", dumpfile.FormatTRES(l.MaxTRES))
-	text("MaxTRESPerNode", dumpfile.FormatTRES(l.MaxTRESPerNode))
-	text("MaxTRESMins", dumpfile.FormatTRES(l.MaxTRESMins))
+	text("MaxTRES", slurm.FormatTRESList(l.MaxTRES))
+	text("MaxTRESPerNode", slurm.FormatTRESList(l.MaxTRESPerNode))
+	text("MaxTRESMins", slurm.FormatTRESList(l.MaxTRESMins))
 	wall("MaxWall", l.MaxWall)
 	bound("MinPrioThresh", l.MinPrio)
 	text("Parent", parent)

@@ -5,7 +5,6 @@ package dumpfile
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -93,19 +92,6 @@ func (o *options) add(name, value string) {
 	}
 }
 
-func (o *options) addBound(name string, b accounting.Bound) {
-	if n, ok := b.Get(); ok {
-		o.add(name, strconv.FormatUint(n, 10))
-	}
-}
-
-// addFactor adds a value stored in thousandths, formatted with six decimals.
-func (o *options) addFactor(name string, b accounting.Bound) {
-	if n, ok := b.Get(); ok {
-		o.add(name, fmt.Sprintf("%d.%03d000", n/1000, n%1000))
-	}
-}
-
 func qosOptions(q *accounting.QOS) []Option {
 	var o options
 	l := &q.Limits
@@ -114,44 +100,42 @@ func qosOptions(q *accounting.QOS) []Option {
 	if q.GraceTime > 0 {
 		o.add("GraceTime", strconv.FormatUint(uint64(q.GraceTime), 10))
 	}
-	o.addBound("GrpJobs", l.GrpJobs)
-	o.addBound("GrpJobsAccrue", l.GrpJobsAccrue)
-	o.addBound("GrpSubmitJobs", l.GrpSubmit)
-	o.add("GrpTRES", FormatTRESSorted(l.GrpTRES))
-	o.add("GrpTRESMins", FormatTRESSorted(l.GrpTRESMins))
-	o.add("GrpTRESRunMins", FormatTRESSorted(l.GrpTRESRunMins))
-	o.addBound("GrpWall", l.GrpWall)
-	o.addFactor("LimitFactor", q.LimitFactor)
-	o.addBound("MaxJobsAccruePA", q.PerAccount.JobsAccrue)
-	o.addBound("MaxJobsAccruePU", q.PerUser.JobsAccrue)
-	o.addBound("MaxJobsPA", q.PerAccount.Jobs)
-	o.addBound("MaxJobsPU", q.PerUser.Jobs)
-	o.addBound("MaxSubmitJobsPA", q.PerAccount.Submit)
-	o.addBound("MaxSubmitJobsPU", q.PerUser.Submit)
-	o.add("MaxTRESMinsPerJob", FormatTRESSorted(l.MaxTRESMins))
-	o.add("MaxTRESPerAccount", FormatTRESSorted(q.PerAccount.TRES))
-	o.add("MaxTRESPerJob", FormatTRESSorted(l.MaxTRES))
-	o.add("MaxTRESPerNode", FormatTRESSorted(l.MaxTRESPerNode))
-	o.add("MaxTRESPerUser", FormatTRESSorted(q.PerUser.TRES))
-	o.add("MaxTRESRunMinsPerAccount", FormatTRESSorted(q.PerAccount.TRESRunMins))
-	o.add("MaxTRESRunMinsPerUser", FormatTRESSorted(q.PerUser.TRESRunMins))
-	o.addBound("MaxWallDurationPerJob", l.MaxWall)
-	o.addBound("MinPrioThresh", l.MinPrio)
-	o.add("MinTRESPerJob", FormatTRESSorted(q.MinTRES))
+	o.add("GrpJobs", slurm.FormatBound(l.GrpJobs))
+	o.add("GrpJobsAccrue", slurm.FormatBound(l.GrpJobsAccrue))
+	o.add("GrpSubmitJobs", slurm.FormatBound(l.GrpSubmit))
+	o.add("GrpTRES", slurm.FormatTRESLimits(l.GrpTRES))
+	o.add("GrpTRESMins", slurm.FormatTRESLimits(l.GrpTRESMins))
+	o.add("GrpTRESRunMins", slurm.FormatTRESLimits(l.GrpTRESRunMins))
+	o.add("GrpWall", slurm.FormatBound(l.GrpWall))
+	o.add("LimitFactor", slurm.FormatThousandths(q.LimitFactor))
+	o.add("MaxJobsAccruePA", slurm.FormatBound(q.PerAccount.JobsAccrue))
+	o.add("MaxJobsAccruePU", slurm.FormatBound(q.PerUser.JobsAccrue))
+	o.add("MaxJobsPA", slurm.FormatBound(q.PerAccount.Jobs))
+	o.add("MaxJobsPU", slurm.FormatBound(q.PerUser.Jobs))
+	o.add("MaxSubmitJobsPA", slurm.FormatBound(q.PerAccount.Submit))
+	o.add("MaxSubmitJobsPU", slurm.FormatBound(q.PerUser.Submit))
+	o.add("MaxTRESMinsPerJob", slurm.FormatTRESLimits(l.MaxTRESMins))
+	o.add("MaxTRESPerAccount", slurm.FormatTRESLimits(q.PerAccount.TRES))
+	o.add("MaxTRESPerJob", slurm.FormatTRESLimits(l.MaxTRES))
+	o.add("MaxTRESPerNode", slurm.FormatTRESLimits(l.MaxTRESPerNode))
+	o.add("MaxTRESPerUser", slurm.FormatTRESLimits(q.PerUser.TRES))
+	o.add("MaxTRESRunMinsPerAccount", slurm.FormatTRESLimits(q.PerAccount.TRESRunMins))
+	o.add("MaxTRESRunMinsPerUser", slurm.FormatTRESLimits(q.PerUser.TRESRunMins))
+	o.add("MaxWallDurationPerJob", slurm.FormatBound(l.MaxWall))
+	o.add("MinPrioThresh", slurm.FormatBound(l.MinPrio))
+	o.add("MinTRESPerJob", slurm.FormatTRESLimits(q.MinTRES))
 	o.addQuoted("Preempt", strings.Join(q.Preempt, ","))
 	if text := q.PreemptModeString(); text != "cluster" {
 		o.addQuoted("PreemptMode", text)
 	}
-	o.addBound("PreemptExemptTime", q.PreemptExemptTime)
+	o.add("PreemptExemptTime", slurm.FormatBound(q.PreemptExemptTime))
 	if q.Priority > 0 {
 		o.add("Priority", strconv.FormatUint(uint64(q.Priority), 10))
 	}
 	if n, ok := q.UsageFactor.Get(); ok && n != 1000 {
-		o.addFactor("UsageFactor", q.UsageFactor)
+		o.add("UsageFactor", slurm.FormatThousandths(q.UsageFactor))
 	}
-	if n, ok := q.UsageThreshold.Get(); ok {
-		o.add("UsageThreshold", fmt.Sprintf("%d.%06d", n/1_000_000, n%1_000_000))
-	}
+	o.add("UsageThreshold", slurm.FormatMillionths(q.UsageThreshold))
 	return o
 }
 
@@ -162,23 +146,23 @@ func AssociationOptions(a *accounting.Association) []Option {
 	o.addQuoted("Comment", a.Comment)
 	o.addQuoted("DefaultQOS", a.DefaultQOS)
 	o.add("Fairshare", strconv.FormatUint(uint64(a.Shares), 10))
-	o.add("GrpTRESMins", FormatTRESSorted(l.GrpTRESMins))
-	o.add("GrpTRESRunMins", FormatTRESSorted(l.GrpTRESRunMins))
-	o.add("GrpTRES", FormatTRESSorted(l.GrpTRES))
-	o.addBound("GrpJobs", l.GrpJobs)
-	o.addBound("GrpJobsAccrue", l.GrpJobsAccrue)
-	o.addBound("GrpSubmitJobs", l.GrpSubmit)
-	o.addBound("GrpWall", l.GrpWall)
-	o.add("GuaranteedTRES", FormatTRESSorted(a.GuaranteedTRES))
-	o.add("MaxTRESMinsPerJob", FormatTRESSorted(l.MaxTRESMins))
-	o.add("MaxTRESPerJob", FormatTRESSorted(l.MaxTRES))
-	o.add("MaxTRESPerNode", FormatTRESSorted(l.MaxTRESPerNode))
-	o.addBound("MaxJobs", l.MaxJobs)
-	o.addBound("MaxJobsAccrue", l.MaxJobsAccrue)
-	o.addBound("MaxSubmitJobs", l.MaxSubmit)
-	o.addBound("MaxWallDurationPerJob", l.MaxWall)
-	o.addBound("MinPrioThresh", l.MinPrio)
-	o.addBound("Priority", a.Priority)
+	o.add("GrpTRESMins", slurm.FormatTRESLimits(l.GrpTRESMins))
+	o.add("GrpTRESRunMins", slurm.FormatTRESLimits(l.GrpTRESRunMins))
+	o.add("GrpTRES", slurm.FormatTRESLimits(l.GrpTRES))
+	o.add("GrpJobs", slurm.FormatBound(l.GrpJobs))
+	o.add("GrpJobsAccrue", slurm.FormatBound(l.GrpJobsAccrue))
+	o.add("GrpSubmitJobs", slurm.FormatBound(l.GrpSubmit))
+	o.add("GrpWall", slurm.FormatBound(l.GrpWall))
+	o.add("GuaranteedTRES", slurm.FormatTRESLimits(a.GuaranteedTRES))
+	o.add("MaxTRESMinsPerJob", slurm.FormatTRESLimits(l.MaxTRESMins))
+	o.add("MaxTRESPerJob", slurm.FormatTRESLimits(l.MaxTRES))
+	o.add("MaxTRESPerNode", slurm.FormatTRESLimits(l.MaxTRESPerNode))
+	o.add("MaxJobs", slurm.FormatBound(l.MaxJobs))
+	o.add("MaxJobsAccrue", slurm.FormatBound(l.MaxJobsAccrue))
+	o.add("MaxSubmitJobs", slurm.FormatBound(l.MaxSubmit))
+	o.add("MaxWallDurationPerJob", slurm.FormatBound(l.MaxWall))
+	o.add("MinPrioThresh", slurm.FormatBound(l.MinPrio))
+	o.add("Priority", slurm.FormatBound(a.Priority))
 	o.addQuoted("QOS", strings.Join(a.QOS, ","))
 	return o
 }
@@ -208,35 +192,4 @@ func userLine(registry *accounting.Registry, a *accounting.Association, coordina
 		o.addQuoted("Coordinator", strings.Join(coordinates, ","))
 	}
 	return Line{Kind: "User", Name: a.User, Options: append(o, AssociationOptions(a)...)}
-}
-
-// FormatTRES formats a TRES list in Slurm's order, with the built-in TRES first.
-func FormatTRES(l accounting.TRESList) string {
-	var out []string
-	add := func(a accounting.TRESCount) {
-		text := strconv.FormatUint(a.Count, 10)
-		if a.Name == "mem" {
-			text = slurm.FormatSize(a.Count, slurm.Mega)
-		}
-		out = append(out, a.Name+"="+text)
-	}
-	first := []string{"cpu", "mem", "energy", "node", "billing"}
-	for _, name := range first {
-		if n, ok := l.Get(name); ok {
-			add(accounting.TRESCount{Name: name, Count: n})
-		}
-	}
-	for _, a := range l {
-		if !slices.Contains(first, a.Name) {
-			add(a)
-		}
-	}
-	return strings.Join(out, ",")
-}
-
-// FormatTRESSorted is like FormatTRES but sorts by name, as listings and dumps do for limits.
-func FormatTRESSorted(l accounting.TRESList) string {
-	items := strings.Split(FormatTRES(l), ",")
-	slices.Sort(items)
-	return strings.Join(items, ",")
 }

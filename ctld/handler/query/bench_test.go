@@ -125,10 +125,10 @@ func BenchmarkAssociations(b *testing.B) {
 		list = append(list, accounting.Change{User: &accounting.User{Name: user, DefaultAccount: group}}, accounting.Change{Assoc: &accounting.Association{Account: group, User: user, Shares: 1}})
 	}
 	c.mustApply(b, &state.UpdateRegistry{BaseSerial: c.m.Snapshot().Registry().Serial, Changes: list})
-	for _, entity := range []string{"assoc", "share", "dump"} {
-		b.Run(entity, func(b *testing.B) {
+	for name, kind := range map[string]api.ListKinds{"assoc": api.ListAssociations, "share": api.ListShares, "dump": api.ListDump} {
+		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.TableQuery{Entity: entity})}, Send: func([]byte) error { return nil }}
+				r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.AccountingListQuery{Kinds: kind})}, Send: func([]byte) error { return nil }}
 				if err := serve(b.Context(), c, api.MethodAccountingList, r); err != nil {
 					b.Fatal(err)
 				}

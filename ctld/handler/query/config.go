@@ -105,7 +105,7 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		{Key: "PriorityWeightJobSize", Value: strconv.Itoa(int(p.Priority.JobSize))},
 		{Key: "PriorityWeightPartition", Value: strconv.Itoa(int(p.Priority.Partition))},
 		{Key: "PriorityWeightQOS", Value: strconv.Itoa(int(p.Priority.QOS))},
-		{Key: "PriorityWeightTRES", Value: cmp.Or(formatTRESWeights(p.Priority.TRES), "(null)")},
+		{Key: "PriorityWeightTRES", Value: cmp.Or(slurm.FormatTRESWeights(p.Priority.TRES), "(null)")},
 		{Key: "PrivateData", Value: orNone(p.PrivateData)},
 		{Key: "PrologEpilogTimeout", Value: strconv.Itoa(int(c.Programs.Timeout))},
 		{Key: "PropagateResourceLimits", Value: map[bool]string{true: "ALL", false: "(null)"}[len(p.PropagateExcept) == 0]},

@@ -3,8 +3,7 @@
 //
 // Handlers read one snapshot, and the ledger for finished jobs. They filter on the controller,
 // apply PrivateData (see service.Visibility) and stream large results in chunks. Package readmodel
-// converts state to API records, and tableBuilder produces the text tables of sacctmgr, sshare and
-// sprio.
+// converts state to API records, and registryLister those of sacctmgr, sshare and sprio.
 package query
 
 import (
@@ -29,7 +28,7 @@ func Methods() []service.Method {
 		service.Unary(api.MethodStats, getStats),
 		service.Unary(api.MethodWhy, explainJob),
 		service.Unary(api.MethodConfigHistory, listConfigHistory),
-		service.Unary(api.MethodAccountingList, listTable),
+		service.Stream(api.MethodAccountingList, listAccountingRecords),
 		service.Unary(api.MethodCrontab, getCrontab),
 		service.Unary(api.MethodUsage, reportUsage),
 		service.Stream(api.MethodTop, reportTop),

@@ -1,43 +1,46 @@
 package query
 
 import (
-	"strconv"
+	"slices"
 
 	"muster/accounting"
-	"muster/ctld/handler/dumpfile"
-	"muster/ctld/service"
+	"muster/api"
 	"muster/partition"
 	"muster/sched/quota"
-	"muster/state"
 )
 
-// quotas lists the balances of accounts for muster quota, in tree order and with one row for each
-// account and TRES. Counts are plain numbers, with memory in MB. limit is the account's GrpTRES, or
-// empty, and capacity is that of the nodes in service.
-func (t *tableBuilder) quotas() {
-	t.setColumns("account parentname depth tres guaranteed used borrowed lent limit capacity")
+// quotas lists the balances of accounts, which reveal both the accounts and their usage.
+func (t *registryLister) quotas() {
+	isVisible := t.visible("usage", "accounts")
+	t.out.Quotas = slices.DeleteFunc(t.quotaRecords(), func(q api.QuotaRecord) bool { return !isVisible(q.Account, "") })
+}
+
+// quotaRecords returns the balances of all accounts in tree order.
+func (t *registryLister) quotaRecords() (list []api.QuotaRecord) {
 	balances := t.quotaBalances()
 	capacity := t.snap.Capacity((*partition.Node).Available)
-	count := func(n uint64) string { return strconv.FormatUint(n, 10) }
 	t.walk(func(a *accounting.Association, depth int) {
 		if a.User != "" {
 			return
 		}
 		for _, b := range balances[a.Account] {
-			limit := ""
-			if n, ok := a.Limits.GrpTRES.Get(b.TRES); ok {
-				limit = count(n)
+			record := api.QuotaRecord{
+				Account: a.Account, Parent: a.Parent, Depth: uint32(depth), TRES: b.TRES,
+				Guaranteed: b.Guaranteed, Used: b.Used, Borrowed: b.Borrowed, Lent: b.Lent,
 			}
-			inService, _ := capacity.Get(b.TRES)
-			t.addRow(a.Account, a.Parent, strconv.Itoa(depth), b.TRES,
-				count(b.Guaranteed), count(b.Used), count(b.Borrowed), count(b.Lent), limit, count(inService))
+			if n, ok := a.Limits.GrpTRES.Get(b.TRES); ok {
+				record.Limit = accounting.AtMost(n)
+			}
+			record.Capacity, _ = capacity.Get(b.TRES)
+			list = append(list, record)
 		}
 	})
+	return list
 }
 
 // quotaBalances returns the balances of each account, sorted by TRES. It omits a TRES that the
 // account neither uses nor has a guarantee for.
-func (t *tableBuilder) quotaBalances() map[string][]quota.Balance {
+func (t *registryLister) quotaBalances() map[string][]quota.Balance {
 	tree := quota.New(t.registry, t.snap)
 	if tree == nil {
 		return nil
@@ -54,34 +57,4 @@ func (t *tableBuilder) quotaBalances() map[string][]quota.Balance {
 		}
 	}
 	return byAccount
-}
-
-// quotaCategory returns the PrivateData category that governs the quota table, which reveals both
-// accounts and their usage.
-func quotaCategory(snap *state.Snapshot, r *service.Request) string {
-	if r.IsPrivate(snap, "usage") {
-		return "usage"
-	}
-	return "accounts"
-}
-
-// quotaLists holds an account's balances as TRES lists, such as cpu=64,gres/gpu=8, for sshare.
-type quotaLists struct {
-	guaranteed, used, borrowed, lent string
-}
-
-func formatBalances(balances []quota.Balance) quotaLists {
-	var guaranteed, used, borrowed, lent accounting.TRESList
-	for _, b := range balances {
-		guaranteed = guaranteed.With(b.TRES, b.Guaranteed)
-		used = used.With(b.TRES, b.Used)
-		borrowed = borrowed.With(b.TRES, b.Borrowed)
-		lent = lent.With(b.TRES, b.Lent)
-	}
-	return quotaLists{
-		guaranteed: dumpfile.FormatTRES(guaranteed),
-		used:       dumpfile.FormatTRES(used),
-		borrowed:   dumpfile.FormatTRES(borrowed),
-		lent:       dumpfile.FormatTRES(lent),
-	}
 }

@@ -1,9 +1,11 @@
 package query
 
 import (
+	"fmt"
 	"testing"
 
 	"muster/accounting"
+	"muster/api"
 	"muster/state"
 )
 
@@ -25,7 +27,8 @@ func TestQuotas_PrivateData(t *testing.T) {
 			cluster := *c.m.Snapshot().Cluster()
 			cluster.Policy.PrivateData = []string{tc.private}
 			c.mustApply(t, &state.Configure{Cluster: cluster})
-			if got := c.table(t, "alice", "quota", "account", "guaranteed"); got != tc.want {
+			quotas := c.list(t, "alice", api.AccountingListQuery{Kinds: api.ListQuotas}).Quotas
+			if got := describe(quotas, func(q *api.QuotaRecord) string { return fmt.Sprint(q.Account, "|", q.Guaranteed) }); got != tc.want {
 				t.Errorf("alice sees %q, want %q", got, tc.want)
 			}
 		})

@@ -1,85 +1,84 @@
 package query
 
 import (
+	"math"
 	"math/big"
-	"strconv"
-	"strings"
 
 	"muster/accounting"
-	"muster/ctld/handler/dumpfile"
+	"muster/api"
 )
 
 // shares lists the fair-share tree (sshare(1)). Usage of finished jobs is included immediately,
 // and that of running jobs up to the last calc_period.
-func (t *tableBuilder) shares() {
-	t.setColumns("cluster account user partition rawshares normshares rawusage normusage effectvusage fairshare levelfs grptresmins tresrunmins grptresraw depth parentname tresseconds tresrunseconds " +
-		"guaranteedtres usedtres borrowedtres lenttres")
-	balances := t.quotaBalances()
+func (t *registryLister) shares() {
+	quotas := map[string][]api.QuotaRecord{}
+	for _, q := range t.quotaRecords() {
+		quotas[q.Account] = append(quotas[q.Account], q)
+	}
 	names := trackedTRES(t.snap)
+	seconds := func(u *accounting.Usage) accounting.TRESList {
+		return nonzeroTRES(names, func(name string) uint64 { return u.Get(name).Seconds() })
+	}
 	left := t.remainingUsage()
-	for _, s := range accounting.ComputeShares(t.registry, t.snap, t.snap, &t.snap.Cluster().Policy.Priority) {
+	isVisible := t.visible("usage")
+	for _, s := range t.computeShares() {
 		a := s.Assoc
-		raw := formatShares(a)
-		factor := ""
-		level := formatRatio(s.LevelFS)
-		normal := formatRatio(s.NormUsage)
-		if s.Depth == 0 {
-			raw = ""
-			level = ""
-			normal = ""
+		if !isVisible(a.Account, a.User) {
+			continue
 		}
-		if a.User != "" {
-			factor = formatFairShare(s)
+		record := t.shareRecord(s)
+		record.GrpTRESMins = a.Limits.GrpTRESMins
+		record.UsedSeconds = seconds(&s.Usage)
+		if running := left[a]; running != nil {
+			record.RunSeconds = seconds(running)
 		}
-		if a.Shares == accounting.SharesOfParent || t.snap.Cluster().Policy.Priority.Classic {
-			level = ""
-		}
-		running := left[a]
-		if running == nil {
-			running = &accounting.Usage{}
-		}
-		var guarantee quotaLists
 		if a.User == "" {
-			guarantee = formatBalances(balances[a.Account])
+			record.Quotas = quotas[a.Account]
 		}
-		t.addRow(t.cluster, a.Account, a.User, a.Partition, raw, formatRatio(s.NormShares), strconv.FormatUint(s.Usage.Raw.Seconds(), 10), normal, formatRatio(s.EffectiveUsage),
-			factor, level, dumpfile.FormatTRES(a.Limits.GrpTRESMins),
-			formatUsage(names, running.Get, 60), formatUsage(names, s.Usage.Get, 60), strconv.Itoa(s.Depth), a.Parent,
-			formatUsage(names, s.Usage.Get, 1), formatUsage(names, running.Get, 1),
-			guarantee.guaranteed, guarantee.used, guarantee.borrowed, guarantee.lent)
+		t.out.Shares = append(t.out.Shares, record)
 	}
 }
 
-// formatFairShare formats the fair-share factor as Slurm does.
-func formatFairShare(s *accounting.Share) string {
-	if s.Rank > 0 {
-		return formatRatio(big.NewRat(int64(s.Rank), int64(s.Users)))
-	}
-	return strconv.FormatFloat(float64(s.Factor)/float64(accounting.One), 'f', 6, 64)
+func (t *registryLister) computeShares() []*accounting.Share {
+	return accounting.ComputeShares(t.registry, t.snap, t.snap, &t.snap.Cluster().Policy.Priority)
 }
 
-// formatRatio formats a ratio with six decimals. nil means infinity.
-func formatRatio(r *big.Rat) string {
+// shareRecord returns the record of s without its lists.
+func (t *registryLister) shareRecord(s *accounting.Share) api.ShareRecord {
+	a := s.Assoc
+	record := api.ShareRecord{
+		Account: a.Account, User: a.User, Partition: a.Partition, Parent: a.Parent, Depth: uint32(s.Depth), Shares: a.Shares,
+		NormShares: ratio(s.NormShares), NormUsage: ratio(s.NormUsage), EffectiveUsage: ratio(s.EffectiveUsage),
+		FairShare: api.NoRatio, LevelFS: ratio(s.LevelFS), RawUsage: s.Usage.Raw.Seconds(),
+	}
+	switch {
+	case s.Rank > 0:
+		record.FairShare = ratio(big.NewRat(int64(s.Rank), int64(s.Users)))
+	case a.User != "":
+		record.FairShare = api.NewRatio(float64(s.Factor) / float64(accounting.One))
+	}
+	if s.Depth == 0 {
+		record.NormUsage = api.NoRatio
+	}
+	if s.Depth == 0 || a.Shares == accounting.SharesOfParent || t.snap.Cluster().Policy.Priority.Classic {
+		record.LevelFS = api.NoRatio
+	}
+	return record
+}
+
+// ratio rounds r, for which nil means infinity.
+func ratio(r *big.Rat) api.Ratio {
 	if r == nil {
-		return "inf"
+		return api.NewRatio(math.Inf(1))
 	}
 	x, _ := r.Float64()
-	return strconv.FormatFloat(x, 'f', 6, 64)
-}
-
-// formatUsage formats the usage of each named TRES, in whole units of the given number of seconds.
-func formatUsage(names []string, get func(string) accounting.TRESSeconds, seconds uint64) string {
-	out := make([]string, len(names))
-	for i, name := range names {
-		out[i] = name + "=" + strconv.FormatUint(get(name).Seconds()/seconds, 10)
-	}
-	return strings.Join(out, ",")
+	return api.NewRatio(x)
 }
 
 // remainingUsage returns the usage that running jobs will add if they run to their time limits,
 // counted from the last usage update. It is summed for each association and its ancestors. Jobs
 // without a limit are left out.
-func (t *tableBuilder) remainingUsage() map[*accounting.Association]*accounting.Usage {
+func (t *registryLister) remainingUsage() map[*accounting.Association]*accounting.Usage {
 	left := map[*accounting.Association]*accounting.Usage{}
 	for j := range t.snap.AllocatedJobs() {
 		seconds := j.Times.LimitEnd.Unix() - max(t.snap.UsageAt(), j.Times.Start).Unix()

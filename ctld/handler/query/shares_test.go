@@ -1,10 +1,10 @@
 package query
 
 import (
-	"strings"
+	"fmt"
 	"testing"
 
-	"muster/accounting"
+	"muster/api"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/state"
@@ -31,24 +31,24 @@ func TestShares_Usage(t *testing.T) {
 	if raw("alice") != 600 || raw("bob") != 200 {
 		t.Fatalf("alice used %d, bob %d", raw("alice"), raw("bob"))
 	}
-	want := "root|800|1.000000| root|0|0.000000|0.000000|1.000000|inf bio|0|0.000000|0.000000|inf phys|800|1.000000|1.000000|0.500000 " +
-		"phys|600|0.750000|0.750000|0.666667|1.000000 phys|200|0.250000|0.250000|0.666667|1.000000"
-	got := c.table(t, "alice", "share", "account", "rawusage", "normusage", "effectvusage", "fairshare", "levelfs")
-	if strings.ReplaceAll(strings.ReplaceAll(got, "||", "|"), "||", "|") != want {
+	shares := c.list(t, "alice", api.AccountingListQuery{Kinds: api.ListShares}).Shares
+	got := describe(shares, func(s *api.ShareRecord) string {
+		return fmt.Sprintf("%s|%d|%g|%g|%.6f|%g", s.Account, s.RawUsage, s.NormUsage.Float(), s.EffectiveUsage.Float(), s.FairShare.Float(), s.LevelFS.Float())
+	})
+	want := "root|800|NaN|1|NaN|NaN root|0|0|0|1.000000|+Inf bio|0|0|0|NaN|+Inf phys|800|1|1|NaN|0.5 phys|600|0.75|0.75|0.666667|1 phys|200|0.25|0.25|0.666667|1"
+	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	minutes := c.table(t, "alice", "share", "grptresraw")
-	if first, _, _ := strings.Cut(minutes, " "); !strings.HasPrefix(first, "cpu=13,mem=800,energy=0,node=6,billing=13,") {
-		t.Errorf("TRES-minutes of root: %s", first)
+	if got, want := fmt.Sprint(shares[0].UsedSeconds), "[billing=800 cpu=800 mem=48000M node=400]"; got != want {
+		t.Errorf("TRES-seconds of root: got %s, want %s", got, want)
 	}
 	cluster := *j.Cluster()
 	cluster.Policy.Priority.Classic = true
 	c.mustApply(t, &state.Configure{Cluster: cluster})
-	if got := c.table(t, "alice", "share", "user", "fairshare", "levelfs"); got != "|| root|1.000000| || || alice|0.176777| bob|0.088388|" {
+	got = describe(c.list(t, "alice", api.AccountingListQuery{Kinds: api.ListShares}).Shares, func(s *api.ShareRecord) string {
+		return fmt.Sprintf("%s|%.6f|%g", s.User, s.FairShare.Float(), s.LevelFS.Float())
+	})
+	if got != "|NaN|NaN root|1.000000|NaN |NaN|NaN |NaN|NaN alice|0.176777|NaN bob|0.088388|NaN" {
 		t.Errorf("classic: %s", got)
-	}
-	var none accounting.Share
-	if formatFairShare(&none) != "0.000000" {
-		t.Error("a zero share is not formatted as 0.000000")
 	}
 }

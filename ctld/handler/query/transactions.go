@@ -2,16 +2,13 @@ package query
 
 import (
 	"context"
-	"fmt"
+	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
 	"muster/api/slurm"
-	"muster/ctld/service"
 	"muster/job"
 )
 
@@ -19,110 +16,109 @@ import (
 // records.
 const maxHistoryRows = 100_000
 
-// history implements sacctmgr show transactions, events and reservations. Times are Unix seconds,
-// which the client formats in its own time zone.
-func (t *tableBuilder) history(ctx context.Context, core service.Core, r *service.Request, q *api.TableQuery) error {
-	if !r.IsOperator(t.snap) && r.IsPrivate(t.snap, "events") {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied}
+// transactionChunk is the number of transactions per response chunk. One takes at most 70 kB.
+const transactionChunk = 128
+
+// history lists the requested transactions, events and reservations.
+func (t *registryLister) history(ctx context.Context) error {
+	kinds := t.query.Kinds
+	if kinds&(api.ListTransactions|api.ListEvents|api.ListReservations) != 0 && t.request.IsPrivate(t.snap, "events") {
+		return errPrivate()
 	}
-	if q.Entity != "transaction" {
-		return t.events(ctx, core, r, q)
+	if kinds&api.ListTransactions != 0 {
+		if err := t.transactions(ctx); err != nil {
+			return err
+		}
 	}
-	if !r.IsOperator(t.snap) {
+	if kinds&(api.ListEvents|api.ListReservations) != 0 {
+		return t.events(ctx)
+	}
+	return nil
+}
+
+// transactions lists the audited changes to accounts, users, associations, QOS and job records.
+func (t *registryLister) transactions(ctx context.Context) error {
+	if !t.request.IsOperator(t.snap) {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the audit log"}
 	}
-	t.setColumns("time action actor where info accounts users")
-	return core.Ledger().Audits(ctx, q.From, q.To, func(a *accounting.Audit) bool {
-		for i := range a.Parts {
-			t.addTransactionRow(a, &a.Parts[i])
+	kinds := []accounting.AuditKind{accounting.AuditAccount, accounting.AuditUser, accounting.AuditAssociation, accounting.AuditQOS, accounting.AuditRecord}
+	return t.core.Ledger().Audits(ctx, t.query.From, t.query.To, func(a *accounting.Audit) bool {
+		for _, p := range a.Parts {
+			if slices.Contains(kinds, p.Kind) && len(p.Changes) > 0 {
+				t.out.Transactions = append(t.out.Transactions, api.TransactionRecord{At: a.At, Actor: a.User, Part: p})
+			}
 		}
-		return len(t.out.Rows) < maxHistoryRows
+		return len(t.out.Transactions) < maxHistoryRows
 	})
 }
 
-// addTransactionRow adds a row for an audited change to accounts, users, associations, QOS or job
-// records. The info column lists the values that were set.
-func (t *tableBuilder) addTransactionRow(a *accounting.Audit, p *accounting.AuditPart) {
-	entity := map[accounting.AuditKind]string{
-		accounting.AuditAccount: "Accounts", accounting.AuditUser: "Users", accounting.AuditAssociation: "Associations", accounting.AuditQOS: "QOS",
-		accounting.AuditRecord: "Job",
-	}[p.Kind]
-	if entity == "" || len(p.Changes) == 0 {
-		return
+// findDeleted finds the last values of the records that were deleted and not recreated, sorted by
+// name. They come from the audit log and so disappear when its records expire.
+func (t *registryLister) findDeleted(ctx context.Context) error {
+	type key struct {
+		kind  accounting.AuditKind
+		names [3]string
 	}
-	verb := "Modify"
-	var info []string
-	value := map[string]string{}
-	for _, c := range p.Changes {
-		switch c.Field {
-		case "Name", "Account":
-			if c.Before == "" {
-				verb = "Add"
-			} else if c.After == "" {
-				verb = "Remove"
+	last := map[key]*accounting.Change{}
+	err := t.core.Ledger().Audits(ctx, 0, 0, func(a *accounting.Audit) bool {
+		for _, p := range a.Parts {
+			switch c := p.Deleted; {
+			case c == nil:
+			case c.Assoc != nil && t.registry.Assoc(c.Assoc.Account, c.Assoc.User, c.Assoc.Partition) == nil:
+				last[key{p.Kind, [3]string{c.Assoc.Account, c.Assoc.User, c.Assoc.Partition}}] = c
+			case c.Account != nil && t.registry.Account(c.Account.Name) == nil,
+				c.User != nil && t.registry.User(c.User.Name) == nil,
+				c.QOS != nil && t.registry.LookupQOS(c.QOS.Name) == nil:
+				last[key{p.Kind, [3]string{p.Objects}}] = c
 			}
 		}
-		value[c.Field] = c.Before + c.After
-		info = append(info, fmt.Sprintf("%s='%s'", c.Field, c.After))
+		return len(last) < maxHistoryRows
+	})
+	for _, k := range slices.SortedFunc(maps.Keys(last), func(a, b key) int { return slices.Compare(a.names[:], b.names[:]) }) {
+		t.deleted = append(t.deleted, last[k])
 	}
-	if verb == "Remove" {
-		info = nil
-	}
-	accounts := value["Account"]
-	users := value["User"]
-	switch p.Kind {
-	case accounting.AuditAccount:
-		accounts = p.Objects
-	case accounting.AuditUser:
-		users = p.Objects
-	}
-	t.addRow(strconv.FormatInt(a.At.Unix(), 10), verb+" "+entity, a.User, p.Objects, strings.Join(info, ", "), accounts, users)
+	return err
 }
 
 // events lists the periods in which nodes were down or drained, or the periods of reservations, by
-// start time. An ongoing node event has no end time.
-func (t *tableBuilder) events(ctx context.Context, core service.Core, r *service.Request, q *api.TableQuery) error {
-	from, to := q.From, q.To
+// start time.
+func (t *registryLister) events(ctx context.Context) error {
+	from, to := t.query.From, t.query.To
 	if from == 0 {
 		from = 1000
 	}
-	now := core.Now()
+	now := t.core.Now()
 	if to == 0 || to > now {
 		to = now + 1000
 	}
-	use, err := core.Ledger().UsageRollup(ctx, from, to)
+	use, err := t.core.Ledger().UsageRollup(ctx, from, to)
 	if err != nil {
 		return err
 	}
 	slices.SortStableFunc(use.Events, func(a, b accounting.Event) int { return int(a.From/1000 - b.From/1000) })
-	if q.Entity == "reservation" {
-		if r.IsPrivate(t.snap, "reservations") {
-			use.Events = slices.DeleteFunc(use.Events, func(e accounting.Event) bool { return !service.CanUseReservation(t.snap, r, e.Name) })
-		}
+	if t.query.Kinds&api.ListReservations != 0 {
 		t.reservations(use, from, to)
+	}
+	if t.query.Kinds&api.ListEvents == 0 {
 		return nil
 	}
-	t.setColumns("cluster nodename timestart timeend duration event state reason user tres")
 	for i := range use.Events {
 		e := &use.Events[i]
 		isOutage := e.Kind == accounting.NodeDown || e.Kind == accounting.NodeDrained || e.Kind == accounting.NodePoweredDown
 		if !isOutage || e.To < from || e.From >= to {
 			continue
 		}
-		duration := string(slurm.AppendDuration(nil, e.To.Unix()-e.From.Unix()))
-		t.addRow(t.cluster, e.Name, strconv.FormatInt(e.From.Unix(), 10), t.eventEnd(e), duration,
-			"Node", e.Kind.String(), e.Reason, e.User, formatAmounts(e.TRES))
-		if len(t.out.Rows) == maxHistoryRows {
+		n := t.snap.NodeByName(e.Name)
+		t.out.Events = append(t.out.Events, api.NodeEvent{Event: *e, Open: n != nil && n.Since == e.From})
+		if len(t.out.Events) == maxHistoryRows {
 			break
 		}
 	}
 	return nil
 }
 
-// reservations lists reservation periods. UnusedWall is a reservation's idle CPU time over all its
-// periods, divided by its CPU count.
-func (t *tableBuilder) reservations(use *rollup.Report, from, to job.Time) {
-	t.setColumns("cluster name tres timestart timeend unusedwall")
+// reservations lists reservation periods.
+func (t *registryLister) reservations(use *rollup.Report, from, to job.Time) {
 	reserved := map[string]uint64{}
 	used := map[string]uint64{}
 	for i := range use.Events {
@@ -138,40 +134,13 @@ func (t *tableBuilder) reservations(use *rollup.Report, from, to job.Time) {
 	for i := range use.Events {
 		e := &use.Events[i]
 		inPeriod := e.To >= from && e.From < to
-		if e.Kind != accounting.Reserved || !inPeriod || len(t.out.Rows) == maxHistoryRows {
+		if e.Kind != accounting.Reserved || !inPeriod || len(t.out.Reservations) == maxHistoryRows || t.request.HidesReservation(t.snap, e.Name) {
 			continue
 		}
 		cpus, _ := e.TRES.Get("cpu")
 		idle := (reserved[e.Name] - min(reserved[e.Name], used[e.Name])) / max(1, cpus)
-		end := plannedEnd(t.snap, e.Name, e.From, e.To)
-		t.addRow(t.cluster, e.Name, formatAmounts(reservableTRES(e.TRES)),
-			strconv.FormatInt(e.From.Unix(), 10), strconv.FormatInt(end.Unix(), 10), strconv.FormatUint(idle, 10))
+		t.out.Reservations = append(t.out.Reservations, api.ReservationPeriod{
+			Name: e.Name, TRES: reservableTRES(e.TRES), From: e.From, To: plannedEnd(t.snap, e.Name, e.From, e.To), UnusedSeconds: idle,
+		})
 	}
-}
-
-// eventEnd formats the end time of an event, or "" if the node is still in that state.
-func (t *tableBuilder) eventEnd(e *accounting.Event) string {
-	if n := t.snap.NodeByName(e.Name); n != nil && n.Since == e.From {
-		return ""
-	}
-	return strconv.FormatInt(max(e.To, job.Time(1)).Unix(), 10)
-}
-
-func formatAmounts(l accounting.TRESList) string {
-	var out []string
-	for _, a := range l {
-		out = append(out, fmt.Sprintf("%s=%d", a.Name, a.Count))
-	}
-	return strings.Join(out, ",")
-}
-
-// wckeys lists the WCKeys, sorted by key and user.
-func (t *tableBuilder) wckeys() {
-	t.setColumns("wckey cluster user")
-	for _, u := range t.registry.Users {
-		for _, k := range u.WCKeys {
-			t.addRow(k, t.cluster, u.Name)
-		}
-	}
-	slices.SortStableFunc(t.out.Rows, func(a, b api.TableRow) int { return strings.Compare(a.Values[0], b.Values[0]) })
 }

@@ -59,28 +59,53 @@ func accountingOperations() []operation {
 	}
 }
 
-// replyWithRecords responds with the records of a kind that dataparser.AccountingTables.Write accepts.
-// listed is their table. As in slurmrestd, an empty list is a success with a warning.
-func (c *call) replyWithRecords(kind string, listed table, tables *dataparser.AccountingTables) error {
-	tres, err := c.fetchTable("tres", false)
-	if err != nil {
-		return err
+// fetchAccounting returns the requested records, and the TRES that they refer to.
+func (c *call) fetchAccounting(q api.AccountingListQuery) (*api.AccountingList, error) {
+	q.Kinds |= api.ListTRES
+	var list api.AccountingList
+	if err := invoke(c, api.MethodAccountingList, &q, &list); err != nil {
+		return nil, err
 	}
-	tables.TRES = tres.Table
-	if len(listed.Rows) == 0 {
+	for i := range list.Associations {
+		list.Associations[i].GuaranteedTRES = nil // not in Slurm's schema
+	}
+	return &list, nil
+}
+
+// replyWithRecords responds with one part of a list, which has count records. As in slurmrestd, an
+// empty list is a success with a warning.
+func (c *call) replyWithRecords(list *api.AccountingList, kind api.ListKinds, count int) error {
+	if count == 0 {
 		c.warnf("", "The query found nothing")
 	}
-	c.reply(func(w *dataparser.Writer) { tables.Write(w, kind) })
+	c.reply(func(w *dataparser.Writer) { dataparser.WriteRecords(w, list, kind) })
 	return nil
 }
 
-// fetchTableIf returns a table with records to embed in others, or nil if it is not wanted.
-func (c *call) fetchTableIf(isWanted bool, entity string, withDeleted bool) (*api.Table, error) {
-	if !isWanted {
-		return nil, nil
+// matcher returns a predicate that reports whether any of its arguments is wanted, ignoring case. If
+// nothing is wanted, it is always true.
+func matcher(wanted []string) func(values ...string) bool {
+	isWanted := map[string]bool{}
+	for _, value := range wanted {
+		isWanted[strings.ToLower(value)] = true
 	}
-	t, err := c.fetchTable(entity, withDeleted)
-	return t.Table, err
+	return func(values ...string) bool {
+		return len(wanted) == 0 || slices.ContainsFunc(values, func(value string) bool { return isWanted[strings.ToLower(value)] })
+	}
+}
+
+// keepMatches keeps the records whose value is wanted, or all if nothing is wanted.
+func keepMatches[R any](records *[]R, wanted []string, value func(*R) string) {
+	matches := matcher(wanted)
+	*records = slices.DeleteFunc(*records, func(r R) bool { return !matches(value(&r)) })
+}
+
+// kindIf returns kind if isWanted is true, and otherwise no kind.
+func kindIf(isWanted bool, kind api.ListKinds) api.ListKinds {
+	if isWanted {
+		return kind
+	}
+	return 0
 }
 
 func getAccounts(c *call) error {
@@ -93,26 +118,21 @@ func getAccounts(c *call) error {
 	if p.err != nil {
 		return p.err
 	}
-	accounts, err := c.fetchTable("account", withDeleted)
+	list, err := c.fetchAccounting(api.AccountingListQuery{Kinds: api.ListAccounts | kindIf(withAssociations, api.ListAssociations), Deleted: withDeleted})
 	if err != nil {
 		return err
 	}
-	accounts.keepValues("account", c.namesInPath("account_name"))
-	accounts.keepValues("descr", p.list("description"))
-	accounts.keep(func(r row) bool {
-		if r("flags") == "UsersAreCoords" {
-			return !onlyUncoordinated
-		}
-		return !onlyCoordinated
+	keepMatches(&list.Accounts, c.namesInPath("account_name"), func(a *api.AccountRecord) string { return a.Name })
+	keepMatches(&list.Accounts, p.list("description"), func(a *api.AccountRecord) string { return a.Description })
+	list.Accounts = slices.DeleteFunc(list.Accounts, func(a api.AccountRecord) bool {
+		return a.UsersAreCoords && onlyUncoordinated || !a.UsersAreCoords && onlyCoordinated
 	})
 	if !withCoordinators {
-		accounts.clearColumn("coord")
+		for i := range list.Accounts {
+			list.Accounts[i].Coordinators = nil
+		}
 	}
-	associations, err := c.fetchTableIf(withAssociations, "assoc", withDeleted)
-	if err != nil {
-		return err
-	}
-	return c.replyWithRecords("account", accounts, &dataparser.AccountingTables{Accounts: accounts.Table, Assocs: associations})
+	return c.replyWithRecords(list, api.ListAccounts, len(list.Accounts))
 }
 
 func getUsers(c *call) error {
@@ -131,98 +151,86 @@ func getUsers(c *call) error {
 	if p.err != nil {
 		return p.err
 	}
-	users, err := c.fetchTable("user", withDeleted)
+	kinds := api.ListUsers | kindIf(withAssociations, api.ListAssociations) | kindIf(withWCKeys, api.ListWCKeys)
+	list, err := c.fetchAccounting(api.AccountingListQuery{Kinds: kinds, Deleted: withDeleted})
 	if err != nil {
 		return err
 	}
-	users.keepValues("user", c.namesInPath("name"))
-	users.keepValues("adminlevel", levels)
-	users.keepValues("defaccount", p.list("default_account"))
-	users.keepValues("defwckey", p.list("default_wckey"))
-	if !withCoordinators {
-		users.clearColumn("coord")
+	keepMatches(&list.Users, c.namesInPath("name"), func(u *api.UserRecord) string { return u.Name })
+	keepMatches(&list.Users, levels, func(u *api.UserRecord) string { return u.Admin.String() })
+	keepMatches(&list.Users, p.list("default_account"), func(u *api.UserRecord) string { return u.DefaultAccount })
+	keepMatches(&list.Users, p.list("default_wckey"), func(u *api.UserRecord) string { return u.DefaultWCKey })
+	for i := range list.Users {
+		u := &list.Users[i]
+		if !withCoordinators {
+			u.Coordinates = nil
+		}
+		if withoutDefaults {
+			u.DefaultAccount = ""
+			u.DefaultWCKey = ""
+		}
 	}
-	if withoutDefaults {
-		users.clearColumn("defaccount")
-		users.clearColumn("defwckey")
-	}
-	tables := &dataparser.AccountingTables{Users: users.Table}
-	tables.Assocs, err = c.fetchTableIf(withAssociations, "assoc", withDeleted)
-	if err != nil {
-		return err
-	}
-	tables.WCKeys, err = c.fetchTableIf(withWCKeys, "wckey", false)
-	if err != nil {
-		return err
-	}
-	return c.replyWithRecords("user", users, tables)
+	return c.replyWithRecords(list, api.ListUsers, len(list.Users))
 }
 
 // findAssociations returns the associations that the query parameters select.
-func (c *call) findAssociations() (table, error) {
+func (c *call) findAssociations() (*api.AccountingList, error) {
 	p := queryParser{values: c.query}
-	entity := "assoc"
-	if p.boolean(paramWithoutParentLimits) {
-		entity = "ownassoc"
-	}
-	withDeleted := p.boolean(paramDeletedAssociations)
+	q := api.AccountingListQuery{Kinds: api.ListAssociations, OwnLimits: p.boolean(paramWithoutParentLimits), Deleted: p.boolean(paramDeletedAssociations)}
 	onlyDefaults := p.boolean(paramOnlyDefaults)
 	withSubaccounts := p.boolean(paramSubaccounts)
 	withoutParent := p.boolean(paramWithoutParent)
 	c.warnUnsupported(&p, paramUsage, paramRawQOS)
 	if p.err != nil {
-		return table{}, p.err
+		return nil, p.err
 	}
-	t, err := c.fetchTable(entity, withDeleted)
+	list, err := c.fetchAccounting(q)
 	if err != nil {
-		return t, err
+		return nil, err
 	}
 	accounts := p.list("account")
 	if withSubaccounts {
-		t.keep(func(r row) bool { // parents precede their children
-			if r("user") == "" && slices.Contains(accounts, r("parentname")) {
-				accounts = append(accounts, r("account"))
-			}
-			return true
-		})
+		accounts = list.WithSubaccounts(accounts)
 	}
-	t.keepValues("account", accounts)
-	t.keepValues("cluster", p.list("cluster"))
-	t.keepValues("defaultqos", p.list("default_qos"))
-	t.keepValues("parentname", p.list("parent_account"))
-	t.keepValues("partition", p.list("partition"))
-	t.keepValues("user", p.list("user"))
-	t.keepMatches(p.list("qos"), func(r row) []string { return strings.Split(r("qos"), ",") })
-	t.keepMatches(p.list("id"), func(r row) []string { return idValue(slurm.AssociationID(r("account"), r("user"), r("partition"))) })
-	if onlyDefaults {
-		t.keep(func(r row) bool { return r("account") == r("defaccount") })
-	}
+	found := &list.Associations
+	keepMatches(found, accounts, func(a *api.AssociationRecord) string { return a.Account })
+	keepMatches(found, p.list("cluster"), func(*api.AssociationRecord) string { return list.Cluster })
+	keepMatches(found, p.list("default_qos"), func(a *api.AssociationRecord) string { return a.DefaultQOS })
+	keepMatches(found, p.list("parent_account"), func(a *api.AssociationRecord) string { return a.Parent })
+	keepMatches(found, p.list("partition"), func(a *api.AssociationRecord) string { return a.Partition })
+	keepMatches(found, p.list("user"), func(a *api.AssociationRecord) string { return a.User })
+	keepMatches(found, p.list("id"), func(a *api.AssociationRecord) string {
+		return formatID(slurm.AssociationID(a.Account, a.User, a.Partition))
+	})
+	matchesQOS := matcher(p.list("qos"))
+	*found = slices.DeleteFunc(*found, func(a api.AssociationRecord) bool { return !matchesQOS(a.QOS...) || onlyDefaults && !a.IsDefault() })
 	if withoutParent {
-		t.clearColumn("parentname")
+		for i := range list.Associations {
+			list.Associations[i].Parent = ""
+		}
 	}
-	t.clearColumn("guaranteedtres") // not in Slurm's schema
-	return t, nil
+	return list, nil
 }
 
-func idValue(id int64) []string { return []string{strconv.FormatInt(id, 10)} }
+func formatID(id int64) string { return strconv.FormatInt(id, 10) }
 
 func getAssociations(c *call) error {
-	t, err := c.findAssociations()
+	list, err := c.findAssociations()
 	if err != nil {
 		return err
 	}
-	return c.replyWithRecords("association", t, &dataparser.AccountingTables{Assocs: t.Table})
+	return c.replyWithRecords(list, api.ListAssociations, len(list.Associations))
 }
 
 func getAssociation(c *call) error {
-	t, err := c.findAssociations()
+	list, err := c.findAssociations()
 	if err != nil {
 		return err
 	}
-	if len(t.Rows) > 1 {
-		return errorf(errnoAmbiguousQuery, "", "%d associations match; add parameters such as account and user", len(t.Rows))
+	if n := len(list.Associations); n > 1 {
+		return errorf(errnoAmbiguousQuery, "", "%d associations match; add parameters such as account and user", n)
 	}
-	return c.replyWithRecords("association", t, &dataparser.AccountingTables{Assocs: t.Table})
+	return c.replyWithRecords(list, api.ListAssociations, len(list.Associations))
 }
 
 func getQOS(c *call) error {
@@ -231,34 +239,33 @@ func getQOS(c *call) error {
 	if p.err != nil {
 		return p.err
 	}
-	t, err := c.fetchTable("qos", withDeleted)
+	list, err := c.fetchAccounting(api.AccountingListQuery{Kinds: api.ListQOS, Deleted: withDeleted})
 	if err != nil {
 		return err
 	}
-	t.keepValues("name", c.namesInPath("qos"))
-	t.keepValues("name", p.list("name"))
-	t.keepValues("description", p.list("description"))
-	t.keepMatches(p.list("id"), func(r row) []string { return idValue(slurm.QOSID(r("name"))) })
-	t.keepMatches(p.list("preempt_mode"), func(r row) []string { return dataparser.PreemptModes(r("preemptmode")) })
-	return c.replyWithRecords("qos", t, &dataparser.AccountingTables{QOS: t.Table})
+	keepMatches(&list.QOS, c.namesInPath("qos"), func(q *api.QOSRecord) string { return q.Name })
+	keepMatches(&list.QOS, p.list("name"), func(q *api.QOSRecord) string { return q.Name })
+	keepMatches(&list.QOS, p.list("description"), func(q *api.QOSRecord) string { return q.Description })
+	keepMatches(&list.QOS, p.list("id"), func(q *api.QOSRecord) string { return formatID(slurm.QOSID(q.Name)) })
+	keepMatches(&list.QOS, p.list("preempt_mode"), func(q *api.QOSRecord) string { return dataparser.PreemptModeName(q.PreemptMode) })
+	return c.replyWithRecords(list, api.ListQOS, len(list.QOS))
 }
 
 func getTRES(c *call) error {
-	t, err := c.fetchTable("tres", false)
+	list, err := c.fetchAccounting(api.AccountingListQuery{})
 	if err != nil {
 		return err
 	}
-	c.reply(func(w *dataparser.Writer) { (&dataparser.AccountingTables{TRES: t.Table}).WriteTRES(w, "TRES") })
-	return nil
+	return c.replyWithRecords(list, api.ListTRES, len(list.TRES))
 }
 
 func getClusters(c *call) error {
-	t, err := c.fetchTable("cluster", false)
+	list, err := c.fetchAccounting(api.AccountingListQuery{Kinds: api.ListClusters})
 	if err != nil {
 		return err
 	}
-	t.keepValues("cluster", c.namesInPath("cluster_name"))
-	return c.replyWithRecords("cluster", t, &dataparser.AccountingTables{Clusters: t.Table})
+	keepMatches(&list.Clusters, c.namesInPath("cluster_name"), func(*api.ClusterRecord) string { return list.Cluster })
+	return c.replyWithRecords(list, api.ListClusters, len(list.Clusters))
 }
 
 func getWCKeys(c *call) error {
@@ -270,36 +277,33 @@ func getWCKeys(c *call) error {
 	if p.err != nil {
 		return p.err
 	}
-	t, err := c.fetchTable("wckey", false)
+	list, err := c.fetchAccounting(api.AccountingListQuery{Kinds: api.ListWCKeys})
 	if err != nil {
 		return err
 	}
-	id := func(r row) []string { return idValue(slurm.RecordID("wckey", r("wckey"), r("user"))) }
-	t.keepMatches(c.namesInPath("id"), id)
-	t.keepMatches(p.list("id"), id)
-	t.keepValues("cluster", p.list("cluster"))
-	t.keepValues("wckey", p.list("name"))
-	t.keepValues("user", p.list("user"))
-	return c.replyWithRecords("wckey", t, &dataparser.AccountingTables{WCKeys: t.Table})
+	id := func(k *api.WCKeyRecord) string { return formatID(slurm.RecordID("wckey", k.Name, k.User)) }
+	keepMatches(&list.WCKeys, c.namesInPath("id"), id)
+	keepMatches(&list.WCKeys, p.list("id"), id)
+	keepMatches(&list.WCKeys, p.list("cluster"), func(*api.WCKeyRecord) string { return list.Cluster })
+	keepMatches(&list.WCKeys, p.list("name"), func(k *api.WCKeyRecord) string { return k.Name })
+	keepMatches(&list.WCKeys, p.list("user"), func(k *api.WCKeyRecord) string { return k.User })
+	return c.replyWithRecords(list, api.ListWCKeys, len(list.WCKeys))
 }
 
 func getAccountingConfig(c *call) error {
-	var tables dataparser.AccountingTables
-	for entity, field := range map[string]**api.Table{
-		"cluster": &tables.Clusters, "tres": &tables.TRES, "account": &tables.Accounts, "user": &tables.Users,
-		"qos": &tables.QOS, "wckey": &tables.WCKeys, "assoc": &tables.Assocs,
-	} {
-		t, err := c.fetchTable(entity, false)
-		if err != nil {
-			return err
-		}
-		*field = t.Table
+	kinds := []api.ListKinds{api.ListClusters, api.ListAccounts, api.ListUsers, api.ListQOS, api.ListWCKeys, api.ListAssociations}
+	var q api.AccountingListQuery
+	for _, kind := range kinds {
+		q.Kinds |= kind
 	}
-	table{tables.Assocs}.clearColumn("guaranteedtres") // not in Slurm's schema
+	list, err := c.fetchAccounting(q)
+	if err != nil {
+		return err
+	}
 	c.reply(func(w *dataparser.Writer) {
-		tables.WriteTRES(w, "tres")
-		for _, kind := range []string{"cluster", "account", "user", "qos", "wckey", "association"} {
-			tables.Write(w, kind)
+		dataparser.WriteTRES(w, "tres", list.TRES, list.TRES)
+		for _, kind := range kinds {
+			dataparser.WriteRecords(w, list, kind)
 		}
 	})
 	return nil

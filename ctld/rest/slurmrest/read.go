@@ -303,16 +303,16 @@ func getLicenses(c *call) error {
 }
 
 func getShares(c *call) error {
-	shares, err := c.fetchTable("share", false)
+	list, err := c.fetchAccounting(api.AccountingListQuery{Kinds: api.ListShares})
 	if err != nil {
 		return err
 	}
 	p := queryParser{values: c.query}
-	shares.keepValues("account", p.list("accounts"))
+	keepMatches(&list.Shares, p.list("accounts"), func(s *api.ShareRecord) string { return s.Account })
 	if users := p.list("users"); len(users) > 0 {
 		// As in sshare, the rows of the accounts remain.
-		shares.keep(func(r row) bool { return r("user") == "" || slices.Contains(users, r("user")) })
+		list.Shares = slices.DeleteFunc(list.Shares, func(s api.ShareRecord) bool { return s.User != "" && !slices.Contains(users, s.User) })
 	}
-	c.reply(func(w *dataparser.Writer) { dataparser.WriteShares(w, shares.Table) })
+	c.reply(func(w *dataparser.Writer) { dataparser.WriteShares(w, list) })
 	return nil
 }
