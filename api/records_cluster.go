@@ -38,10 +38,17 @@ type SiteOption struct {
 	TakesValue bool   `wire:"3"` // the option takes a value
 }
 
-// ConfigPair is one configuration parameter and its value.
+// ConfigPair is one configuration parameter. Value is only for display: programs read the other
+// fields, of which those that do not apply are zero.
 type ConfigPair struct {
-	Key   string `wire:"1"`
-	Value string `wire:"2"`
+	Key       string   `wire:"1"`
+	Value     string   `wire:"2"` // as scontrol show config prints it
+	Number    int64    `wire:"3"` // in the unit that Value names; 1 or 0 for a switch
+	HasNumber bool     `wire:"7"`
+	Unlimited bool     `wire:"4"`
+	Items     []string `wire:"5"` // the elements of a list, or a single text
+	// Parameter is the name of a parameter with several numbered keys, such as Prolog for Prolog[0].
+	Parameter string `wire:"6"`
 }
 
 // ScriptRequest requests the script or environment that a job was submitted with. Only the job's

@@ -345,6 +345,11 @@ func (c *ConfigHistoryRequest) Code(coder *wire.Coder) {
 func (c *ConfigPair) Code(coder *wire.Coder) {
 	coder.String(1, &c.Key)
 	coder.String(2, &c.Value)
+	coder.Int64(3, &c.Number)
+	coder.Bool(4, &c.Unlimited)
+	wire.Texts(coder, 5, &c.Items)
+	coder.String(6, &c.Parameter)
+	coder.Bool(7, &c.HasNumber)
 }
 
 // Code implements wire.Message.

@@ -1,7 +1,8 @@
 package dataparser
 
 import (
-	"strconv"
+	"cmp"
+	"slices"
 	"strings"
 
 	"muster/api"
@@ -52,89 +53,61 @@ VSizeFactor# WaitTime# X11Parameters*
 
 // WriteConfig writes the configuration in the format of scontrol show config --json.
 func WriteConfig(w *Writer, c *api.ConfigReply) {
-	values := make(map[string]string, len(c.Pairs))
+	values := make(map[string]api.ConfigPair, len(c.Pairs))
+	var controllers []api.ConfigPair
 	for _, p := range c.Pairs {
-		if strings.HasPrefix(p.Key, "SlurmctldHost[") {
-			values["controllers"] += "," + p.Value
+		name := strings.ToLower(cmp.Or(p.Parameter, p.Key))
+		if p.Parameter == "SlurmctldHost" && len(p.Items) == 2 {
+			controllers = append(controllers, p)
 		}
-		if name, _, numbered := strings.Cut(strings.ToLower(p.Key), "["); numbered { // such as Prolog[0]
-			values[name] = strings.TrimPrefix(values[name]+","+p.Value, ",")
-		}
-		if p.Value != "(null)" {
-			values[strings.ToLower(p.Key)] = p.Value
-		}
+		p.Items = slices.Concat(values[name].Items, p.Items)
+		values[name] = p
 	}
 	w.Map("slurm_conf", func() {
 		for key := range strings.FieldsSeq(configKeys) {
 			name := strings.TrimRight(key, "#?*!")
+			if name == "controllers" {
+				writeRecords(w, name, controllers, writeControllerHost)
+				continue
+			}
 			writeSetting(w, name, key[len(name):], values[strings.ToLower(name)])
 		}
 	})
 	w.Map("slurm_conf_meta", func() {
 		w.Int("LastUpdate", c.Now.Unix())
-		w.Int("BOOT_TIME", leadingNumber(values["boot_time"]))
+		writeSetting(w, "BOOT_TIME", "#", values["boot_time"])
 		w.Number("ClusterId", false, false, 0)
 		w.Int("HashValue", 0)
-		next, known := values["next_job_id"]
-		w.Number("NEXT_JOB_ID", known, false, leadingNumber(next))
-		w.String("SLURM_CONF", values["slurm_conf"])
+		writeSetting(w, "NEXT_JOB_ID", "!", values["next_job_id"])
+		writeSetting(w, "SLURM_CONF", "", values["slurm_conf"])
 		w.String("SLURM_VERSION", api.SlurmVersion)
 	})
 }
 
-// writeSetting writes one parameter. kind is its suffix in configKeys, and value its text form.
-func writeSetting(w *Writer, name, kind, value string) {
+// writeSetting writes one parameter. kind is its suffix in configKeys.
+func writeSetting(w *Writer, name, kind string, p api.ConfigPair) {
 	switch {
-	case name == "controllers":
-		w.List(name, func() { writeControllers(w, value) })
 	case name == "SrunPortRange":
 		w.Map(name, func() {
 			w.Int("minimum", 0)
 			w.Int("maximum", 0)
 			w.Bool("set", false)
 		})
-	case name == "SlurmUser" || name == "SlurmdUser":
-		user, _, _ := strings.Cut(value, "(")
-		w.String(name, user)
 	case kind == "#":
-		w.Int(name, leadingNumber(value))
+		w.Int(name, p.Number)
 	case kind == "?":
-		w.Bool(name, value == "1" || strings.EqualFold(value, "yes"))
+		w.Bool(name, p.Number != 0)
 	case kind == "*":
-		w.Strings(name, splitConfigList(value))
+		w.Strings(name, p.Items)
 	case kind == "!":
-		n, err := strconv.ParseInt(strings.TrimSuffix(value, " sec"), 10, 64)
-		w.Number(name, err == nil, value == "UNLIMITED" || value == "INFINITE", n)
+		w.Number(name, p.HasNumber, p.Unlimited, p.Number)
 	default:
-		w.String(name, value)
+		w.String(name, strings.Join(p.Items, ","))
 	}
 }
 
-// writeControllers writes the controllers from a comma-separated list of name(address).
-func writeControllers(w *Writer, list string) {
-	for _, c := range splitConfigList(strings.TrimPrefix(list, ",")) {
-		name, address, _ := strings.Cut(strings.TrimSuffix(c, ")"), "(")
-		w.Map("", func() {
-			w.String("address", address)
-			w.String("machine", name)
-		})
-	}
-}
-
-// splitConfigList splits a comma-separated value. "none" is the empty list.
-func splitConfigList(value string) []string {
-	if value == "" || value == "none" {
-		return nil
-	}
-	return strings.Split(value, ",")
-}
-
-// leadingNumber returns the number at the start of a value such as "5 sec", or 0.
-func leadingNumber(value string) int64 {
-	digits, _, _ := strings.Cut(value, " ")
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil {
-		return 0
-	}
-	return n
+// writeControllerHost writes a SlurmctldHost, whose items are its name and address.
+func writeControllerHost(w *Writer, p *api.ConfigPair) {
+	w.String("address", p.Items[1])
+	w.String("machine", p.Items[0])
 }

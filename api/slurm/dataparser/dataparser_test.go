@@ -62,7 +62,7 @@ func TestDocumentsParse(t *testing.T) {
 			WriteNodeGroups(w, []*format.NodeGroup{{Part: &part, Nodes: []*api.NodeRecord{&node}}, {Part: &part}})
 		},
 		"slurm_conf": func(w *Writer) {
-			WriteConfig(w, &api.ConfigReply{Pairs: []api.ConfigPair{{Key: "KillWait", Value: "5 sec"}}})
+			WriteConfig(w, &api.ConfigReply{Pairs: []api.ConfigPair{{Key: "KillWait", Number: 5, HasNumber: true}}})
 		},
 		"statistics": func(w *Writer) { WriteStats(w, &api.StatsReply{}) },
 	} {

@@ -164,10 +164,10 @@ func fullPartition() api.PartitionRecord {
 
 // fullConfig returns a configuration in which every list has an element.
 func fullConfig() *api.ConfigReply {
-	c := &api.ConfigReply{Pairs: []api.ConfigPair{{Key: "SlurmctldHost[0]", Value: "c1(10.0.0.1)"}}}
+	c := &api.ConfigReply{Pairs: []api.ConfigPair{{Key: "SlurmctldHost[0]", Parameter: "SlurmctldHost", Items: []string{"c1", "10.0.0.1"}}}}
 	for key := range strings.FieldsSeq(configKeys) {
 		if name, list := strings.CutSuffix(key, "*"); list && name != "controllers" {
-			c.Pairs = append(c.Pairs, api.ConfigPair{Key: name, Value: "a,b"})
+			c.Pairs = append(c.Pairs, api.ConfigPair{Key: name, Items: []string{"a", "b"}})
 		}
 	}
 	return c

@@ -1,7 +1,6 @@
 package format
 
 import (
-	"strconv"
 	"strings"
 	"time"
 
@@ -247,9 +246,7 @@ func AppendConfig(dst []byte, x *Context, c *api.ConfigReply) []byte {
 	for _, p := range c.Pairs {
 		value := p.Value
 		if p.Key == "BOOT_TIME" {
-			if n, err := strconv.ParseInt(value, 10, 64); err == nil {
-				value = formatTime(x, job.Time(n*1000), "Unknown")
-			}
+			value = formatTime(x, job.Time(p.Number*1000), "Unknown")
 		}
 		start := len(dst)
 		dst = append(dst, p.Key...)

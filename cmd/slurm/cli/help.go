@@ -245,10 +245,10 @@ func (in *Invocation) ListGRES() int {
 		return code
 	}
 	for _, p := range reply.Pairs {
-		if p.Key != "GresTypes" || p.Value == "(null)" {
+		if p.Key != "GresTypes" {
 			continue
 		}
-		for kind := range strings.SplitSeq(p.Value, ",") {
+		for _, kind := range p.Items {
 			fmt.Fprintf(in.Stdout, "%s[[:type]:count]\n", kind)
 		}
 	}

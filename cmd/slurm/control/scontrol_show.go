@@ -291,6 +291,7 @@ func showConfig(in *cli.Invocation, o *ScontrolOptions) int {
 	for i := range reply.Pairs {
 		if p := &reply.Pairs[i]; p.Key == "SLURM_CONF" { // the file that "scontrol reconfigure" reads on this host
 			p.Value = cmp.Or(in.Env(api.ConfEnv), p.Value)
+			p.Items = []string{p.Value}
 		}
 	}
 	if o.json || o.yaml {

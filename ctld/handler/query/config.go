@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/user"
 	"slices"
@@ -45,107 +44,109 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 	t := &c.Timers
 	l := &c.Limits
 	p := &c.Policy
+	exemptTime := api.ConfigPair{Key: "PreemptExemptTime", Value: formatSpan(p.Preempt.ExemptTime)}
+	exemptTime.Number = int64(p.Preempt.ExemptTime)
+	exemptTime.HasNumber = p.Preempt.ExemptTime != 0
 	pairs := []api.ConfigPair{
-		{Key: "AccountingStorageEnforce", Value: orNone(p.Enforce)},
-		{Key: "AccountingStorageTRES", Value: strings.Join(trackedTRES(core.Snapshot()), ",")},
-		{Key: "AccountingStorageType", Value: "accounting_storage/slurmdbd"}, // scripts detect accounting by this value
-		{Key: "AcctGatherNodeFreq", Value: "0 sec"},
-		{Key: "BatchStartTimeout", Value: formatSeconds(t.BatchStartTimeout)},
-		{Key: "BOOT_TIME", Value: strconv.FormatInt(core.Counters().Started.Unix(), 10)},
-		{Key: "ClusterName", Value: c.Name},
+		shownEmptyAs("none", textSetting("AccountingStorageEnforce", p.Enforce...)),
+		textSetting("AccountingStorageTRES", trackedTRES(core.Snapshot())...),
+		textSetting("AccountingStorageType", "accounting_storage/slurmdbd"), // scripts detect accounting by this value
+		secondsSetting("AcctGatherNodeFreq", 0),
+		secondsSetting("BatchStartTimeout", t.BatchStartTimeout),
+		numberSetting("BOOT_TIME", core.Counters().Started.Unix(), ""),
+		textSetting("ClusterName", c.Name),
 		memorySetting("DefMem", p.DefMemory),
-		{Key: "JobDefaults", Value: orDefault(p.GPUDefaults.String(), "(null)")},
-		{Key: "EnforcePartLimits", Value: orDefault(p.EnforcePartLimits, "NO")},
-		{Key: "FairShareDampeningFactor", Value: strconv.Itoa(int(max(1, p.Priority.DampeningFactor)))},
-		{Key: "FirstJobId", Value: max(1, l.FirstJobID).String()},
-		{Key: "DependencyParameters", Value: dependencyParameters(p)},
-		{Key: "GresTypes", Value: orDefault(strings.Join(gresTypes(core.Snapshot()), ","), "(null)")},
-		{Key: "InactiveLimit", Value: "0 sec"},
-		{Key: "DisableRootJobs", Value: "no"},
-		{Key: "JobAcctGatherType", Value: "jobacct_gather/cgroup"},
-		{Key: "ProctrackType", Value: "proctrack/cgroup"},
-		{Key: "TaskPlugin", Value: "task/cgroup,task/affinity"},
-		{Key: "TmpFS", Value: "/tmp"},
-		{Key: "TrackWCKey", Value: yesIf(slices.Contains(p.Enforce, "wckeys"))},
-		{Key: "HealthCheckInterval", Value: formatSeconds(c.Programs.HealthCheck.Interval)},
-		{Key: "HealthCheckNodeState", Value: c.Programs.HealthCheck.States.String()},
-		{Key: "HealthCheckProgram", Value: orDefault(c.Programs.HealthCheck.Program, "(null)")},
-		{Key: "HealthCheckTimeout", Value: formatSeconds(c.Programs.HealthCheck.Timeout)},
-		{Key: "JobAcctGatherFrequency", Value: strconv.Itoa(int(t.SampleInterval))},
-		{Key: "JobCompLoc", Value: cmp.Or(p.CompletionProgram, p.CompletionFile, "(null)")},
-		{Key: "JobCompType", Value: jobCompType(p)},
-		{Key: "JobFileAppend", Value: "0"},
-		{Key: "JobRequeue", Value: oneIf(p.Requeue)},
-		{Key: "KillOnBadExit", Value: oneIf(p.KillOnBadExit)},
-		{Key: "KillWait", Value: formatSeconds(t.KillWait)},
-		{Key: "Licenses", Value: licenseList(c.Licenses)},
-		{Key: "MaxArraySize", Value: strconv.Itoa(int(l.MaxArraySize))},
-		{Key: "MaxJobCount", Value: strconv.Itoa(int(l.MaxJobs))},
+		listSetting("JobDefaults", p.GPUDefaults.String()),
+		textSetting("EnforcePartLimits", cmp.Or(p.EnforcePartLimits, "NO")),
+		numberSetting("FairShareDampeningFactor", max(1, p.Priority.DampeningFactor), ""),
+		numberSetting("FirstJobId", max(1, l.FirstJobID), ""),
+		textSetting("DependencyParameters", textIf(p.KillInvalidDepend, "kill_invalid_depend")),
+		textSetting("GresTypes", gresTypes(core.Snapshot())...),
+		secondsSetting("InactiveLimit", 0),
+		yesNoSetting("DisableRootJobs", false),
+		textSetting("JobAcctGatherType", "jobacct_gather/cgroup"),
+		textSetting("ProctrackType", "proctrack/cgroup"),
+		textSetting("TaskPlugin", "task/cgroup", "task/affinity"),
+		textSetting("TmpFS", "/tmp"),
+		yesNoSetting("TrackWCKey", slices.Contains(p.Enforce, "wckeys")),
+		secondsSetting("HealthCheckInterval", c.Programs.HealthCheck.Interval),
+		listSetting("HealthCheckNodeState", c.Programs.HealthCheck.States.String()),
+		textSetting("HealthCheckProgram", c.Programs.HealthCheck.Program),
+		secondsSetting("HealthCheckTimeout", c.Programs.HealthCheck.Timeout),
+		textSetting("JobAcctGatherFrequency", strconv.Itoa(int(t.SampleInterval))),
+		textSetting("JobCompLoc", cmp.Or(p.CompletionProgram, p.CompletionFile)),
+		textSetting("JobCompType", jobCompType(p)),
+		numberSetting("JobFileAppend", 0, ""),
+		numberSetting("JobRequeue", oneIf(p.Requeue), ""),
+		numberSetting("KillOnBadExit", oneIf(p.KillOnBadExit), ""),
+		secondsSetting("KillWait", t.KillWait),
+		textSetting("Licenses", licenseList(c.Licenses)...),
+		numberSetting("MaxArraySize", l.MaxArraySize, ""),
+		numberSetting("MaxJobCount", l.MaxJobs, ""),
 		memorySetting("MaxMem", p.MaxMemory),
-		{Key: "MaxNodeCount", Value: strconv.Itoa(c.NodeLimit())},
-		{Key: "MinJobAge", Value: formatSeconds(t.MinJobAge)},
-		{Key: "MpiDefault", Value: orDefault(c.Programs.MPI, "(null)")},
-		{Key: "MpiParams", Value: mpiParams(&c.Programs)},
-		{Key: "OverTimeLimit", Value: fmt.Sprintf("%d min", t.OverTimeLimit)},
-		{Key: "PreemptExemptTime", Value: string(slurm.AppendDuration(nil, int64(p.Preempt.ExemptTime)))},
-		{Key: "PreemptMode", Value: readmodel.PreemptMode(p)},
-		{Key: "PreemptParameters", Value: preemptParameters(p)},
-		{Key: "SignalChildrenProcesses", Value: yesIf(p.SignalChildren)},
-		{Key: "PreemptType", Value: preemptType(p)},
-		{Key: "PriorityCalcPeriod", Value: formatSpan(p.Priority.CalcPeriod)},
-		{Key: "PriorityDecayHalfLife", Value: formatSpan(p.Priority.HalfLife)},
-		{Key: "PriorityFavorSmall", Value: yesIf(p.Priority.FavorSmall)},
-		{Key: "PriorityFlags", Value: priorityFlags(&p.Priority)},
-		{Key: "PriorityMaxAge", Value: formatSpan(p.Priority.MaxAge)},
-		{Key: "PriorityType", Value: priorityType(p)},
-		{Key: "PriorityUsageResetPeriod", Value: [...]string{"NONE", "DAILY", "WEEKLY", "MONTHLY", "QUARTERLY", "YEARLY"}[min(p.Priority.Reset, partition.ResetYearly)]},
-		{Key: "PriorityWeightAge", Value: strconv.Itoa(int(p.Priority.Age))},
-		{Key: "PriorityWeightAssoc", Value: strconv.Itoa(int(p.Priority.Assoc))},
-		{Key: "PriorityWeightFairShare", Value: strconv.Itoa(int(p.Priority.FairShare))},
-		{Key: "PriorityWeightJobSize", Value: strconv.Itoa(int(p.Priority.JobSize))},
-		{Key: "PriorityWeightPartition", Value: strconv.Itoa(int(p.Priority.Partition))},
-		{Key: "PriorityWeightQOS", Value: strconv.Itoa(int(p.Priority.QOS))},
-		{Key: "PriorityWeightTRES", Value: cmp.Or(slurm.FormatTRESWeights(p.Priority.TRES), "(null)")},
-		{Key: "PrivateData", Value: orNone(p.PrivateData)},
-		{Key: "PrologEpilogTimeout", Value: strconv.Itoa(int(c.Programs.Timeout))},
-		{Key: "PropagateResourceLimits", Value: map[bool]string{true: "ALL", false: "(null)"}[len(p.PropagateExcept) == 0]},
-		{Key: "PropagateResourceLimitsExcept", Value: orDefault(strings.Join(p.PropagateExcept, ","), "(null)")},
-		{Key: "RebootProgram", Value: orDefault(c.Programs.Reboot, "(null)")},
-		{Key: "RequeueExit", Value: formatExitCodes(p.RequeueExit)},
-		{Key: "RequeueExitHold", Value: formatExitCodes(p.RequeueExitHold)},
-		{Key: "ResvOverRun", Value: "0 min"},
-		{Key: "ReturnToService", Value: "1"},
-		{Key: "SchedulerParameters", Value: schedulerParameters(p)},
-		{Key: "SchedulerTimeSlice", Value: "30 sec"},
-		{Key: "SchedulerType", Value: "sched/backfill"},
-		{Key: "SelectType", Value: "select/cons_tres"},
-		{Key: "SelectTypeParameters", Value: selectParameters(p)},
-		{Key: "SLURM_VERSION", Value: api.SlurmVersion},
-		{Key: "SlurmctldParameters", Value: slurmctldParameters(p)},
-		{Key: "SrunEpilog", Value: orDefault(c.Programs.SrunEpilog, "(null)")},
-		{Key: "SrunProlog", Value: orDefault(c.Programs.SrunProlog, "(null)")},
-		{Key: "TaskEpilog", Value: orDefault(c.Programs.TaskEpilog, "(null)")},
-		{Key: "TaskProlog", Value: orDefault(c.Programs.TaskProlog, "(null)")},
-		{Key: "TopologyPlugin", Value: topologyPlugin(c)},
-		{Key: "UsePam", Value: "no"},
-		{Key: "WaitTime", Value: formatSeconds(t.WaitTime)},
-		{Key: "TaskPluginParam", Value: map[bool]string{true: "OOMKillStep", false: "(null)"}[p.OOMKillStep]},
-		{Key: "UnkillableStepProgram", Value: orDefault(c.Programs.UnkillableStep, "(null)")},
-		{Key: "UnkillableStepTimeout", Value: formatSeconds(t.UnkillableStepTimeout)},
-		{Key: "SlurmctldDebug", Value: slurm.LogLevelName(int32(core.LogLevel()))},
-		{Key: "SlurmUser", Value: processUser()},
-		{Key: "SlurmdUser", Value: "root(0)"},
-		{Key: "SlurmdTimeout", Value: formatSeconds(t.NodeTimeout)},
+		numberSetting("MaxNodeCount", c.NodeLimit(), ""),
+		secondsSetting("MinJobAge", t.MinJobAge),
+		textSetting("MpiDefault", c.Programs.MPI),
+		textSetting("MpiParams", mpiParams(&c.Programs)),
+		numberSetting("OverTimeLimit", t.OverTimeLimit, "min"),
+		exemptTime,
+		listSetting("PreemptMode", readmodel.PreemptMode(p)),
+		textSetting("PreemptParameters", textIf(p.Preempt.SendUserSignal, "send_user_signal")),
+		yesNoSetting("SignalChildrenProcesses", p.SignalChildren),
+		textSetting("PreemptType", preemptType(p)),
+		textSetting("PriorityCalcPeriod", formatSpan(p.Priority.CalcPeriod)),
+		textSetting("PriorityDecayHalfLife", formatSpan(p.Priority.HalfLife)),
+		yesNoSetting("PriorityFavorSmall", p.Priority.FavorSmall),
+		shownEmptyAs("", textSetting("PriorityFlags", priorityFlags(&p.Priority)...)),
+		textSetting("PriorityMaxAge", formatSpan(p.Priority.MaxAge)),
+		textSetting("PriorityType", priorityType(p)),
+		textSetting("PriorityUsageResetPeriod", [...]string{"NONE", "DAILY", "WEEKLY", "MONTHLY", "QUARTERLY", "YEARLY"}[min(p.Priority.Reset, partition.ResetYearly)]),
+		numberSetting("PriorityWeightAge", p.Priority.Age, ""),
+		numberSetting("PriorityWeightAssoc", p.Priority.Assoc, ""),
+		numberSetting("PriorityWeightFairShare", p.Priority.FairShare, ""),
+		numberSetting("PriorityWeightJobSize", p.Priority.JobSize, ""),
+		numberSetting("PriorityWeightPartition", p.Priority.Partition, ""),
+		numberSetting("PriorityWeightQOS", p.Priority.QOS, ""),
+		textSetting("PriorityWeightTRES", slurm.FormatTRESWeights(p.Priority.TRES)),
+		shownEmptyAs("none", textSetting("PrivateData", p.PrivateData...)),
+		numberSetting("PrologEpilogTimeout", c.Programs.Timeout, ""),
+		textSetting("PropagateResourceLimits", textIf(len(p.PropagateExcept) == 0, "ALL")),
+		textSetting("PropagateResourceLimitsExcept", p.PropagateExcept...),
+		textSetting("RebootProgram", c.Programs.Reboot),
+		textSetting("RequeueExit", exitCodeRanges(p.RequeueExit)...),
+		textSetting("RequeueExitHold", exitCodeRanges(p.RequeueExitHold)...),
+		numberSetting("ResvOverRun", 0, "min"),
+		textSetting("ReturnToService", "1"),
+		textSetting("SchedulerParameters", textIf(p.Priority.UserTop, "enable_user_top"), textIf(p.NoHoldOnPrologFail, "nohold_on_prolog_fail")),
+		secondsSetting("SchedulerTimeSlice", 30),
+		textSetting("SchedulerType", "sched/backfill"),
+		textSetting("SelectType", "select/cons_tres"),
+		textSetting("SelectTypeParameters", selectParameters(p)),
+		textSetting("SLURM_VERSION", api.SlurmVersion),
+		textSetting("SlurmctldParameters", textIf(p.ExpeditedRequeue, "enable_expedited_requeue")),
+		textSetting("SrunEpilog", c.Programs.SrunEpilog),
+		textSetting("SrunProlog", c.Programs.SrunProlog),
+		textSetting("TaskEpilog", c.Programs.TaskEpilog),
+		textSetting("TaskProlog", c.Programs.TaskProlog),
+		textSetting("TopologyPlugin", topologyPlugin(c)),
+		yesNoSetting("UsePam", false),
+		secondsSetting("WaitTime", t.WaitTime),
+		textSetting("TaskPluginParam", textIf(p.OOMKillStep, "OOMKillStep")),
+		textSetting("UnkillableStepProgram", c.Programs.UnkillableStep),
+		secondsSetting("UnkillableStepTimeout", t.UnkillableStepTimeout),
+		textSetting("SlurmctldDebug", slurm.LogLevelName(int32(core.LogLevel()))),
+		userSetting("SlurmUser", processUser(), os.Getuid()),
+		userSetting("SlurmdUser", "root", 0),
+		secondsSetting("SlurmdTimeout", t.NodeTimeout),
 	}
 	pairs = append(pairs, fixedParameters(core, c)...)
 	pairs = append(pairs, powerParameters(c)...)
 	pairs = append(pairs, programSettings(&c.Programs)...)
 	for i, ctl := range core.Controllers() {
-		host, _, err := net.SplitHostPort(ctl.Address)
-		if err != nil {
-			host = ctl.Address
-		}
-		pairs = append(pairs, api.ConfigPair{Key: fmt.Sprintf("SlurmctldHost[%d]", i), Value: ctl.Name + "(" + host + ")"})
+		host, _ := splitAddress(ctl.Address)
+		pairs = append(pairs, api.ConfigPair{
+			Key: fmt.Sprintf("SlurmctldHost[%d]", i), Value: ctl.Name + "(" + host + ")", Parameter: "SlurmctldHost", Items: []string{ctl.Name, host},
+		})
 	}
 	slices.SortStableFunc(pairs, func(a, b api.ConfigPair) int {
 		return strings.Compare(strings.ToLower(a.Key), strings.ToLower(b.Key))
@@ -153,29 +154,52 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 	return pairs
 }
 
-func formatSeconds(n uint32) string { return strconv.Itoa(int(n)) + " sec" }
-
-func orDefault(s, fallback string) string {
-	if s == "" {
-		return fallback
-	}
-	return s
+// textSetting returns a parameter that is a text or a list. Empty items are left out.
+func textSetting(key string, items ...string) api.ConfigPair {
+	items = slices.DeleteFunc(slices.Clone(items), func(item string) bool { return item == "" })
+	return api.ConfigPair{Key: key, Value: cmp.Or(strings.Join(items, ","), "(null)"), Items: items}
 }
 
-func orNone(list []string) string { return orDefault(strings.Join(list, ","), "none") }
-
-func oneIf(b bool) string {
-	if b {
-		return "1"
-	}
-	return "0"
+// listSetting returns a parameter whose setting is a comma-separated list in Slurm's syntax.
+func listSetting(key, list string) api.ConfigPair {
+	return textSetting(key, strings.Split(list, ",")...)
 }
 
-func yesIf(b bool) string {
-	if b {
-		return "yes"
+// shownEmptyAs makes a textSetting without items appear as text instead of (null).
+func shownEmptyAs(text string, p api.ConfigPair) api.ConfigPair {
+	if len(p.Items) == 0 {
+		p.Value = text
 	}
-	return "no"
+	return p
+}
+
+// numberSetting returns a parameter that is a number, followed by unit unless that is empty.
+func numberSetting[N ~int | ~int64 | ~uint16 | ~uint32 | ~uint64](key string, n N, unit string) api.ConfigPair {
+	return api.ConfigPair{Key: key, Value: strings.TrimSpace(fmt.Sprintf("%d %s", n, unit)), Number: int64(n), HasNumber: true}
+}
+
+func secondsSetting(key string, n uint32) api.ConfigPair { return numberSetting(key, n, "sec") }
+
+func yesNoSetting(key string, on bool) api.ConfigPair {
+	return api.ConfigPair{Key: key, Value: cmp.Or(textIf(on, "yes"), "no"), Number: oneIf(on), HasNumber: true}
+}
+
+func userSetting(key, name string, uid int) api.ConfigPair {
+	return api.ConfigPair{Key: key, Value: fmt.Sprintf("%s(%d)", name, uid), Items: []string{name}}
+}
+
+func textIf(condition bool, text string) string {
+	if condition {
+		return text
+	}
+	return ""
+}
+
+func oneIf(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
 }
 
 // formatSpan formats seconds as a Slurm time span.
@@ -189,7 +213,7 @@ func jobCompType(p *partition.Policy) string {
 	case p.CompletionFile != "":
 		return "jobcomp/filetxt"
 	}
-	return "(null)"
+	return ""
 }
 
 // topologyPlugin returns the TopologyPlugin that corresponds to the default topology.
@@ -203,13 +227,13 @@ func topologyPlugin(c *settings.Cluster) string {
 	return "topology/tree"
 }
 
-// processUser returns the user that the controller runs as, formatted like root(0).
+// processUser returns the user that the controller runs as.
 func processUser() string {
 	uid := strconv.Itoa(os.Getuid())
 	if u, err := user.LookupId(uid); err == nil {
-		return u.Username + "(" + uid + ")"
+		return u.Username
 	}
-	return uid + "(" + uid + ")"
+	return uid
 }
 
 // gresTypes returns the sorted names of all GRES that nodes have.
@@ -236,26 +260,26 @@ func gresTypes(snap *state.Snapshot) []string {
 // memorySetting returns a memory default or limit, with PerCPU or PerNode appended to name
 // according to its unit.
 func memorySetting(name string, m job.Memory) api.ConfigPair {
-	pair := api.ConfigPair{Key: name + "PerNode", Value: "UNLIMITED"}
+	key := name + "PerNode"
 	if m.Per == job.MemoryPerCPU {
-		pair.Key = name + "PerCPU"
+		key = name + "PerCPU"
 	}
-	if m.MB != 0 {
-		pair.Value = strconv.FormatUint(m.MB, 10)
+	if m.MB == 0 {
+		return api.ConfigPair{Key: key, Value: "UNLIMITED", Unlimited: true}
 	}
-	return pair
+	return numberSetting(key, m.MB, "")
 }
 
-func licenseList(list []partition.License) string {
+func licenseList(list []partition.License) []string {
 	texts := make([]string, len(list))
 	for i, l := range list {
 		texts[i] = l.Name + ":" + strconv.Itoa(int(l.Total))
 	}
-	return orDefault(strings.Join(texts, ","), "(null)")
+	return texts
 }
 
 // priorityFlags returns the PriorityFlags that correspond to the priority settings.
-func priorityFlags(p *partition.Priority) string {
+func priorityFlags(p *partition.Priority) []string {
 	var out []string
 	if p.Classic {
 		out = append(out, "NO_FAIR_TREE")
@@ -266,32 +290,7 @@ func priorityFlags(p *partition.Priority) string {
 	case partition.BillMaxAndGRES:
 		out = append(out, "MAX_TRES_GRES")
 	}
-	return strings.Join(out, ",")
-}
-
-func slurmctldParameters(p *partition.Policy) string {
-	if p.ExpeditedRequeue {
-		return "enable_expedited_requeue"
-	}
-	return "(null)"
-}
-
-func schedulerParameters(p *partition.Policy) string {
-	var words []string
-	if p.Priority.UserTop {
-		words = append(words, "enable_user_top")
-	}
-	if p.NoHoldOnPrologFail {
-		words = append(words, "nohold_on_prolog_fail")
-	}
-	return orDefault(strings.Join(words, ","), "(null)")
-}
-
-func dependencyParameters(p *partition.Policy) string {
-	if p.KillInvalidDepend {
-		return "kill_invalid_depend"
-	}
-	return "(null)"
+	return out
 }
 
 func priorityType(p *partition.Policy) string {
@@ -315,7 +314,7 @@ func selectParameters(p *partition.Policy) string {
 // preemptType returns the PreemptType that corresponds to the preemption policy.
 func preemptType(p *partition.Policy) string {
 	if p.Preempt.Type == "" {
-		return "(null)"
+		return ""
 	}
 	return "preempt/" + p.Preempt.Type
 }
@@ -323,15 +322,7 @@ func preemptType(p *partition.Policy) string {
 // mpiParams returns MpiParams, the port range that steps may reserve.
 func mpiParams(p *settings.Programs) string {
 	if p.Ports.Count == 0 {
-		return "(null)"
+		return ""
 	}
 	return "ports=" + p.Ports.String()
-}
-
-// preemptParameters returns the value of PreemptParameters.
-func preemptParameters(p *partition.Policy) string {
-	if p.Preempt.SendUserSignal {
-		return "send_user_signal"
-	}
-	return "(null)"
 }

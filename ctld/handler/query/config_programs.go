@@ -2,7 +2,6 @@ package query
 
 import (
 	"fmt"
-	"strings"
 
 	"muster/api"
 	"muster/conf/settings"
@@ -13,7 +12,7 @@ func programSettings(p *settings.Programs) []api.ConfigPair {
 	var pairs []api.ConfigPair
 	add := func(name string, programs []string) {
 		for i, program := range programs {
-			pairs = append(pairs, api.ConfigPair{Key: fmt.Sprintf("%s[%d]", name, i), Value: program})
+			pairs = append(pairs, api.ConfigPair{Key: fmt.Sprintf("%s[%d]", name, i), Value: program, Parameter: name, Items: []string{program}})
 		}
 	}
 	add("Epilog", p.Epilog)
@@ -23,8 +22,8 @@ func programSettings(p *settings.Programs) []api.ConfigPair {
 	return pairs
 }
 
-// formatExitCodes formats ascending exit codes as in 1-9,18.
-func formatExitCodes(codes []uint32) string {
+// exitCodeRanges formats ascending exit codes as ranges, such as 1-9 and 18.
+func exitCodeRanges(codes []uint32) []string {
 	var ranges []string
 	for len(codes) > 0 {
 		n := 1
@@ -38,5 +37,5 @@ func formatExitCodes(codes []uint32) string {
 		ranges = append(ranges, text)
 		codes = codes[n:]
 	}
-	return orDefault(strings.Join(ranges, ","), "(null)")
+	return ranges
 }

@@ -1,8 +1,6 @@
 package query
 
 import (
-	"cmp"
-	"fmt"
 	"strings"
 
 	"muster/api"
@@ -18,25 +16,29 @@ func powerParameters(c *settings.Cluster) []api.ConfigPair {
 	if p.IsEnabled() {
 		resumeTimeout = p.Timers.ResumeTimeout
 	}
-	suspendTime := formatSeconds(p.Timers.SuspendTime)
+	suspendTime := secondsSetting("SuspendTime", p.Timers.SuspendTime)
 	if p.Timers.SuspendTime == partition.NeverSuspend {
-		suspendTime = "INFINITE"
+		suspendTime = api.ConfigPair{Key: "SuspendTime", Value: "INFINITE", Unlimited: true}
 	}
-	suspendTimeout := formatSeconds(p.Timers.SuspendTimeout)
+	suspendTimeout := secondsSetting("SuspendTimeout", p.Timers.SuspendTimeout)
 	if p.Timers.SuspendTimeout == 0 {
-		suspendTimeout = "NONE"
+		suspendTimeout.Value = "NONE"
+	}
+	states := make([]string, len(p.Exclusions.States))
+	for i, state := range p.Exclusions.States {
+		states[i] = strings.ToLower(state)
 	}
 	return []api.ConfigPair{
-		{Key: "ResumeFailProgram", Value: cmp.Or(p.ResumeFailProgram, "(null)")},
-		{Key: "ResumeProgram", Value: cmp.Or(p.ResumeProgram, "(null)")},
-		{Key: "ResumeRate", Value: fmt.Sprintf("%d nodes/min", p.ResumeRate)},
-		{Key: "ResumeTimeout", Value: formatSeconds(resumeTimeout)},
-		{Key: "SuspendExcNodes", Value: cmp.Or(p.Exclusions.Nodes, "(null)")},
-		{Key: "SuspendExcParts", Value: cmp.Or(strings.Join(p.Exclusions.Partitions, ","), "(null)")},
-		{Key: "SuspendExcStates", Value: cmp.Or(strings.ToLower(strings.Join(p.Exclusions.States, ",")), "(null)")},
-		{Key: "SuspendProgram", Value: cmp.Or(p.SuspendProgram, "(null)")},
-		{Key: "SuspendRate", Value: fmt.Sprintf("%d nodes/min", p.SuspendRate)},
-		{Key: "SuspendTime", Value: suspendTime},
-		{Key: "SuspendTimeout", Value: suspendTimeout},
+		textSetting("ResumeFailProgram", p.ResumeFailProgram),
+		textSetting("ResumeProgram", p.ResumeProgram),
+		numberSetting("ResumeRate", p.ResumeRate, "nodes/min"),
+		secondsSetting("ResumeTimeout", resumeTimeout),
+		listSetting("SuspendExcNodes", p.Exclusions.Nodes),
+		textSetting("SuspendExcParts", p.Exclusions.Partitions...),
+		textSetting("SuspendExcStates", states...),
+		textSetting("SuspendProgram", p.SuspendProgram),
+		numberSetting("SuspendRate", p.SuspendRate, "nodes/min"),
+		suspendTime,
+		suspendTimeout,
 	}
 }
