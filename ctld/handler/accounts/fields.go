@@ -371,7 +371,7 @@ func setTRES(l *accounting.TRESList, p api.Pair, allowEnergy bool) error {
 		if err != nil && name == "mem" {
 			n, err = slurm.ParseMegabytes(text)
 		}
-		if err != nil && name == "mem" && strings.Contains(text, ".") { // sacctmgr dump writes 1.50T
+		if err != nil && name == "mem" { // sacctmgr dump writes 1.50T and 2P
 			n, err = slurm.ParseSize(strings.ToUpper(text), slurm.Mega)
 		}
 		if err != nil {

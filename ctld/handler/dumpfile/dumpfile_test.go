@@ -44,7 +44,8 @@ func TestParse_Errors(t *testing.T) {
 	}
 }
 
-// The output matches that of sacctmgr 26.05.3 for the same registry.
+// The output matches that of sacctmgr 26.05.3 for the same registry, except that Slurm replaces an
+// apostrophe with a backquote.
 func TestLines_MatchSlurm(t *testing.T) {
 	b, err := accounting.NewRegistry().With([]accounting.Change{
 		{QOS: &accounting.QOS{Name: "high", Description: "high", Priority: 1000, Preempt: []string{"normal"}, GraceTime: 60, Limits: accounting.Limits{MaxWall: accounting.AtMost(1440)}}},
@@ -69,7 +70,7 @@ User - 'root':DefaultAccount='root':AdminLevel='Administrator':Fairshare=1
 Account - 'phys':Description='physics':Organization='sci':Fairshare=1
 Parent - 'phys'
 User - 'alice':DefaultAccount='phys':Coordinator='lab':Fairshare=1
-Account - 'lab':Description='one` + "`" + `s':Organization='phys':Fairshare=7:GrpJobs=8:MaxTRESPerJob=cpu=2,mem=2G
+Account - 'lab':Description='one''s':Organization='phys':Fairshare=7:GrpJobs=8:MaxTRESPerJob=cpu=2,mem=2G
 Parent - 'lab'
 User - 'alice':Partition='debug':DefaultAccount='phys':Coordinator='lab':DefaultQOS='high':Fairshare=2147483647:QOS='+high'
 `

@@ -94,12 +94,13 @@ func inGRES(s string) bool {
 	return strings.HasPrefix(item, "gres/")
 }
 
-// unquote strips surrounding whitespace and matching quotes from a value.
+// unquote strips surrounding whitespace and matching quotes from a value. Inside quotes, a doubled
+// quotation mark stands for itself.
 func unquote(s string) string {
 	s = strings.TrimSpace(s)
 	hasOpenQuote := len(s) >= 2 && (s[0] == '\'' || s[0] == '"')
 	if hasOpenQuote && s[len(s)-1] == s[0] {
-		s = s[1 : len(s)-1]
+		s = strings.ReplaceAll(s[1:len(s)-1], s[:1]+s[:1], s[:1])
 	}
 	return strings.TrimSpace(s)
 }

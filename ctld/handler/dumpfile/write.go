@@ -69,8 +69,7 @@ func (l *Line) String() string {
 	for _, o := range l.Options {
 		v := o.Value
 		if o.quoted {
-			// An apostrophe would close the quotes.
-			v = "'" + strings.ReplaceAll(v, "'", "`") + "'"
+			v = "'" + strings.ReplaceAll(v, "'", "''") + "'"
 		}
 		fmt.Fprintf(&s, ":%s=%s", o.Name, v)
 	}
@@ -103,9 +102,9 @@ func qosOptions(q *accounting.QOS) []Option {
 	o.add("GrpJobs", slurm.FormatBound(l.GrpJobs))
 	o.add("GrpJobsAccrue", slurm.FormatBound(l.GrpJobsAccrue))
 	o.add("GrpSubmitJobs", slurm.FormatBound(l.GrpSubmit))
-	o.add("GrpTRES", slurm.FormatTRESLimits(l.GrpTRES))
-	o.add("GrpTRESMins", slurm.FormatTRESLimits(l.GrpTRESMins))
-	o.add("GrpTRESRunMins", slurm.FormatTRESLimits(l.GrpTRESRunMins))
+	o.add("GrpTRES", formatTRES(l.GrpTRES))
+	o.add("GrpTRESMins", formatTRES(l.GrpTRESMins))
+	o.add("GrpTRESRunMins", formatTRES(l.GrpTRESRunMins))
 	o.add("GrpWall", slurm.FormatBound(l.GrpWall))
 	o.add("LimitFactor", slurm.FormatThousandths(q.LimitFactor))
 	o.add("MaxJobsAccruePA", slurm.FormatBound(q.PerAccount.JobsAccrue))
@@ -114,16 +113,16 @@ func qosOptions(q *accounting.QOS) []Option {
 	o.add("MaxJobsPU", slurm.FormatBound(q.PerUser.Jobs))
 	o.add("MaxSubmitJobsPA", slurm.FormatBound(q.PerAccount.Submit))
 	o.add("MaxSubmitJobsPU", slurm.FormatBound(q.PerUser.Submit))
-	o.add("MaxTRESMinsPerJob", slurm.FormatTRESLimits(l.MaxTRESMins))
-	o.add("MaxTRESPerAccount", slurm.FormatTRESLimits(q.PerAccount.TRES))
-	o.add("MaxTRESPerJob", slurm.FormatTRESLimits(l.MaxTRES))
-	o.add("MaxTRESPerNode", slurm.FormatTRESLimits(l.MaxTRESPerNode))
-	o.add("MaxTRESPerUser", slurm.FormatTRESLimits(q.PerUser.TRES))
-	o.add("MaxTRESRunMinsPerAccount", slurm.FormatTRESLimits(q.PerAccount.TRESRunMins))
-	o.add("MaxTRESRunMinsPerUser", slurm.FormatTRESLimits(q.PerUser.TRESRunMins))
+	o.add("MaxTRESMinsPerJob", formatTRES(l.MaxTRESMins))
+	o.add("MaxTRESPerAccount", formatTRES(q.PerAccount.TRES))
+	o.add("MaxTRESPerJob", formatTRES(l.MaxTRES))
+	o.add("MaxTRESPerNode", formatTRES(l.MaxTRESPerNode))
+	o.add("MaxTRESPerUser", formatTRES(q.PerUser.TRES))
+	o.add("MaxTRESRunMinsPerAccount", formatTRES(q.PerAccount.TRESRunMins))
+	o.add("MaxTRESRunMinsPerUser", formatTRES(q.PerUser.TRESRunMins))
 	o.add("MaxWallDurationPerJob", slurm.FormatBound(l.MaxWall))
 	o.add("MinPrioThresh", slurm.FormatBound(l.MinPrio))
-	o.add("MinTRESPerJob", slurm.FormatTRESLimits(q.MinTRES))
+	o.add("MinTRESPerJob", formatTRES(q.MinTRES))
 	o.addQuoted("Preempt", strings.Join(q.Preempt, ","))
 	if text := q.PreemptModeString(); text != "cluster" {
 		o.addQuoted("PreemptMode", text)
@@ -146,17 +145,17 @@ func AssociationOptions(a *accounting.Association) []Option {
 	o.addQuoted("Comment", a.Comment)
 	o.addQuoted("DefaultQOS", a.DefaultQOS)
 	o.add("Fairshare", strconv.FormatUint(uint64(a.Shares), 10))
-	o.add("GrpTRESMins", slurm.FormatTRESLimits(l.GrpTRESMins))
-	o.add("GrpTRESRunMins", slurm.FormatTRESLimits(l.GrpTRESRunMins))
-	o.add("GrpTRES", slurm.FormatTRESLimits(l.GrpTRES))
+	o.add("GrpTRESMins", formatTRES(l.GrpTRESMins))
+	o.add("GrpTRESRunMins", formatTRES(l.GrpTRESRunMins))
+	o.add("GrpTRES", formatTRES(l.GrpTRES))
 	o.add("GrpJobs", slurm.FormatBound(l.GrpJobs))
 	o.add("GrpJobsAccrue", slurm.FormatBound(l.GrpJobsAccrue))
 	o.add("GrpSubmitJobs", slurm.FormatBound(l.GrpSubmit))
 	o.add("GrpWall", slurm.FormatBound(l.GrpWall))
-	o.add("GuaranteedTRES", slurm.FormatTRESLimits(a.GuaranteedTRES))
-	o.add("MaxTRESMinsPerJob", slurm.FormatTRESLimits(l.MaxTRESMins))
-	o.add("MaxTRESPerJob", slurm.FormatTRESLimits(l.MaxTRES))
-	o.add("MaxTRESPerNode", slurm.FormatTRESLimits(l.MaxTRESPerNode))
+	o.add("GuaranteedTRES", formatTRES(a.GuaranteedTRES))
+	o.add("MaxTRESMinsPerJob", formatTRES(l.MaxTRESMins))
+	o.add("MaxTRESPerJob", formatTRES(l.MaxTRES))
+	o.add("MaxTRESPerNode", formatTRES(l.MaxTRESPerNode))
 	o.add("MaxJobs", slurm.FormatBound(l.MaxJobs))
 	o.add("MaxJobsAccrue", slurm.FormatBound(l.MaxJobsAccrue))
 	o.add("MaxSubmitJobs", slurm.FormatBound(l.MaxSubmit))
@@ -192,4 +191,16 @@ func userLine(registry *accounting.Registry, a *accounting.Association, coordina
 		o.addQuoted("Coordinator", strings.Join(coordinates, ","))
 	}
 	return Line{Kind: "User", Name: a.User, Options: append(o, AssociationOptions(a)...)}
+}
+
+// formatTRES formats limits as sacctmgr shows them, except that memory is in plain MB where the
+// display would round it.
+func formatTRES(l accounting.TRESList) string {
+	return slurm.JoinTRES(slurm.SortTRESLimits(l), func(name string, n uint64) string {
+		shown := slurm.FormatTRESCount(name, n)
+		if parsed, err := slurm.ParseSize(shown, slurm.Mega); err != nil || parsed != n {
+			return strconv.FormatUint(n, 10)
+		}
+		return shown
+	})
 }
