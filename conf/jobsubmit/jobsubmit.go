@@ -14,6 +14,8 @@ import (
 
 	"go.starlark.net/starlark"
 	"go.starlark.net/syntax"
+
+	"muster/internal/english"
 )
 
 // entryPoint is the name of the script function that is called for each job.
@@ -162,13 +164,7 @@ func addNote(t *starlark.Thread, text string) {
 
 // sanitize turns text into a single line of limited length that is safe to print on a terminal.
 func sanitize(text string) string {
-	text = strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f {
-			return ' '
-		}
-		return r
-	}, strings.ToValidUTF8(text, "?"))
-	return strings.TrimSpace(text[:min(len(text), maxStringLen)])
+	return strings.TrimSpace(english.Clip(english.Printable(strings.ToValidUTF8(text, "?")), maxStringLen))
 }
 
 // withLineNumber prefixes a Starlark evaluation error with the script line where it occurred.

@@ -4,6 +4,7 @@ package english
 import (
 	"fmt"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -68,4 +69,17 @@ func Truncate(s string, maxBytes int) string {
 		end--
 	}
 	return s[:end] + "..."
+}
+
+// Clip returns the valid UTF-8 in the first maxBytes of s. Unlike Truncate, it leaves no mark.
+func Clip(s string, maxBytes int) string { return strings.ToValidUTF8(s[:min(len(s), maxBytes)], "") }
+
+// Printable replaces the characters that could control a terminal or break a line with spaces.
+func Printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, s)
 }

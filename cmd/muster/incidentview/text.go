@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/timezone"
 	"muster/job"
@@ -26,10 +27,10 @@ func Table(list *api.IncidentList) string {
 	fmt.Fprintln(w, "DETECTED\tJOB\tUSER\tCAUSE\tNODE\tOUTCOME\tREPLACEMENT\tDETECT\tFENCE\tREPLACE\tPROGRESS\tEVIDENCE")
 	for _, i := range list.Incidents {
 		cells := []string{
-			i.DetectedAt.Std().In(zone).Format(timeLayout), jobName(i.Job, i.ArrayID, i.Task), printable(i.User), i.Cause.String(),
+			i.DetectedAt.Std().In(zone).Format(timeLayout), jobName(i.Job, i.ArrayID, i.Task), english.Printable(i.User), i.Cause.String(),
 			cmp.Or(nodeList(&i), "-"), i.Outcome.String(), cmp.Or(i.Replacement, "-"),
 			seconds(i.TimeToDetect()), seconds(i.TimeToFence()), seconds(i.TimeToReplace()), seconds(i.TimeToProgress()),
-			printable(i.Evidence),
+			english.Printable(i.Evidence),
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
@@ -58,11 +59,11 @@ func Details(list *api.IncidentList) string {
 }
 
 func writeIncident(out *strings.Builder, i *job.Incident, zone *time.Location) {
-	fmt.Fprintf(out, "Job %s of %s, attempt %d: %s", jobName(i.Job, i.ArrayID, i.Task), printable(i.User), i.Attempt, i.Cause)
+	fmt.Fprintf(out, "Job %s of %s, attempt %d: %s", jobName(i.Job, i.ArrayID, i.Task), english.Printable(i.User), i.Attempt, i.Cause)
 	if i.Node != "" {
 		fmt.Fprintf(out, " on %s", nodeList(i))
 	}
-	fmt.Fprintf(out, "\n  %-16s%s\n  %-16s%s\n", "Evidence:", cmp.Or(printable(i.Evidence), "none"), "Outcome:", describeOutcome(i))
+	fmt.Fprintf(out, "\n  %-16s%s\n  %-16s%s\n", "Evidence:", cmp.Or(english.Printable(i.Evidence), "none"), "Outcome:", describeOutcome(i))
 	writeTime := func(label string, at job.Time, phase string) {
 		if at != 0 {
 			line := fmt.Sprintf("  %-16s%s  %s", label+":", at.Std().In(zone).Format(timeLayout+".000"), phase)
@@ -121,13 +122,3 @@ func seconds(d time.Duration, isKnown bool) string {
 }
 
 func duration(ms job.Time) string { return string(slurm.AppendDuration(nil, int64(ms+500)/1000)) }
-
-// printable replaces control characters, because evidence comes from nodes and jobs.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if strconv.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, s)
-}

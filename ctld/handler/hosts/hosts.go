@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"muster/api"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/nodecmd"
 	"muster/ctld/service"
 	"muster/health/hostcheck"
+	"muster/internal/english"
 	"muster/partition"
 	"muster/state"
 )
@@ -172,11 +172,5 @@ func sanitizeReport(report *api.HostReport, users int) api.HostReport {
 }
 
 func sanitize(text string) string {
-	printable := func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}
-	return strings.Clone(strings.Map(printable, text[:min(len(text), maxText)]))
+	return strings.Clone(english.Printable(english.Clip(text, maxText)))
 }

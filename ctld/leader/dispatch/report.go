@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"muster/api/pb"
@@ -10,6 +9,7 @@ import (
 	"muster/ctld/nodecmd"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/internal/english"
 	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"
@@ -203,10 +203,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 }
 
 // sanitize truncates a string from a node and makes it valid UTF-8, as metric labels require.
-func sanitize(s string) string {
-	const maxBytes = 1024
-	return strings.ToValidUTF8(s[:min(len(s), maxBytes)], "")
-}
+func sanitize(s string) string { return english.Clip(s, 1024) }
 
 func toUsage(u *pb.Usage) job.Usage {
 	usage := job.Usage{UserUS: u.UserUs, SystemUS: u.SystemUs, MaxRSSKB: u.MaxRssKb, MaxVMKB: u.MaxVmKb,

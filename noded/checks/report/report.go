@@ -11,12 +11,11 @@ import (
 	"crypto/rand"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"muster/health"
+	"muster/internal/english"
 	"muster/internal/retry"
 )
 
@@ -352,12 +351,4 @@ func sanitize(f health.Finding) health.Finding {
 	return f
 }
 
-func sanitizeText(text string) string {
-	text = strings.Map(func(c rune) rune {
-		if unicode.IsPrint(c) {
-			return c
-		}
-		return ' '
-	}, text)
-	return strings.ToValidUTF8(text[:min(len(text), health.MaxText)], "")
-}
+func sanitizeText(text string) string { return english.Clip(english.Printable(text), health.MaxText) }
