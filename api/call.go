@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"muster/internal/english"
 	"muster/job"
@@ -92,6 +91,7 @@ type Error struct {
 	Text   string    `wire:"2"`
 	Hint   string    `wire:"3"`
 	Output string    `wire:"4"`
+	Errno  Code      `wire:"5"` // 0 if Slurm has no number for the error
 }
 
 // Error implements error.
@@ -108,6 +108,7 @@ const (
 func (e *Error) Truncated() *Error {
 	return &Error{
 		Kind:   e.Kind,
+		Errno:  e.Errno,
 		Text:   english.Truncate(e.Text, maxErrorText),
 		Hint:   english.Truncate(e.Hint, maxErrorHint),
 		Output: english.Truncate(e.Output, maxErrorOutput),
@@ -136,15 +137,10 @@ func Errorf(k ErrorKind, format string, args ...any) *Error {
 	return &Error{Kind: k, Text: fmt.Sprintf(format, args...)}
 }
 
-// Invalid returns an ErrInvalid error. The text should be Slurm's.
+// Invalid returns an ErrInvalid error without a code. For one with a code, use Reject.
 func Invalid(text string) error { return &Error{Kind: ErrInvalid, Text: text} }
 
-// InvalidWithHint is like Invalid and uses the message of cause as the hint.
-func InvalidWithHint(text string, cause error) error {
-	return &Error{Kind: ErrInvalid, Text: text, Hint: strings.TrimPrefix(cause.Error(), text+": ")}
-}
-
-// Denied returns an ErrDenied error. The text should be Slurm's.
+// Denied returns an ErrDenied error without a code.
 func Denied(text string) error { return &Error{Kind: ErrDenied, Text: text} }
 
 // IsRetryable reports whether the call may be retried with the same request ID.

@@ -110,9 +110,6 @@ func (l *JobList) Grow(chunks int, fields JobFields) {
 	l.Jobs = slices.Grow(l.Jobs, chunks*RecordsPerChunk(fields))
 }
 
-// InvalidNode is the prefix of the error text for a query that names an unknown node.
-const InvalidNode = "Invalid node name "
-
 // AcctQuery selects finished, running and pending jobs for sacct. With Duplicates, a requeued job
 // has one record per attempt.
 type AcctQuery struct {

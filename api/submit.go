@@ -80,6 +80,13 @@ type CancelResult struct {
 	Finished  bool   `wire:"5"` // the job had already ended
 	Known     bool   `wire:"6"` // the job exists
 	Step      bool   `wire:"7"` // the target is a step of the job
+	Errno     Code   `wire:"8"` // of Failure; 0 if Slurm has no number for it
+}
+
+// Fail records why the job was not canceled or signaled.
+func (r *CancelResult) Fail(err error) {
+	r.Errno = CodeOf(err)
+	r.Failure = err.Error()
 }
 
 // UpdateRequest is an scontrol update, create or delete command for a job, node, partition or
@@ -122,7 +129,13 @@ type Failure struct {
 	PerTask bool `wire:"3"`
 	// UsageError marks a nonsensical request, which scontrol reports as its own error.
 	UsageError bool `wire:"4"`
+	Errno      Code `wire:"5"` // 0 if Slurm has no number for Text
+	// Succeeded marks the tasks of an array that were changed, which Slurm lists with the others.
+	Succeeded bool `wire:"6"`
 }
+
+// Err returns the failure as an ErrInvalid error.
+func (f *Failure) Err() *Error { return &Error{Kind: ErrInvalid, Errno: f.Errno, Text: f.Text} }
 
 // WaitRequest blocks until a job, array or heterogeneous job ends. With Start it returns as soon
 // as the job is running or has ended; with Steps, once none of its steps is running.

@@ -290,6 +290,7 @@ func (c *CancelResult) Code(coder *wire.Coder) {
 	coder.Bool(5, &c.Finished)
 	coder.Bool(6, &c.Known)
 	coder.Bool(7, &c.Step)
+	wire.Int(coder, 8, &c.Errno)
 }
 
 // Code implements wire.Message.
@@ -479,6 +480,7 @@ func (e *Error) Code(coder *wire.Coder) {
 	coder.String(2, &e.Text)
 	coder.String(3, &e.Hint)
 	coder.String(4, &e.Output)
+	wire.Int(coder, 5, &e.Errno)
 }
 
 // Code implements wire.Message.
@@ -502,6 +504,8 @@ func (f *Failure) Code(coder *wire.Coder) {
 	coder.String(2, &f.Text)
 	coder.Bool(3, &f.PerTask)
 	coder.Bool(4, &f.UsageError)
+	wire.Int(coder, 5, &f.Errno)
+	coder.Bool(6, &f.Succeeded)
 }
 
 // Code implements wire.Message.

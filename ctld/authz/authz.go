@@ -111,7 +111,7 @@ func (a *Authorizer) checkWithCatchUp(ctx context.Context, cond func() bool) boo
 
 // denied returns Slurm's permission error with a formatted hint.
 func denied(format string, args ...any) *api.Error {
-	return &api.Error{Kind: api.ErrDenied, Text: "Access/permission denied", Hint: fmt.Sprintf(format, args...)}
+	return api.Reject(api.ErrDenied, api.CodeDenied).WithHint(fmt.Sprintf(format, args...))
 }
 
 // deniedOnComputeNode returns the error for a cluster-wide operation that was

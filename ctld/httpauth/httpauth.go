@@ -223,7 +223,7 @@ func (a *Authenticator) rejectCredentials(w http.ResponseWriter, r *http.Request
 		reject(w, r, http.StatusServiceUnavailable, &api.Error{Kind: api.ErrUnavailable, Text: err.Error()})
 	default:
 		w.Header().Set("WWW-Authenticate", "Bearer")
-		reject(w, r, http.StatusUnauthorized, &api.Error{Kind: api.ErrDenied, Text: "Authentication failure", Hint: err.Error()})
+		reject(w, r, http.StatusUnauthorized, api.Reject(api.ErrDenied, api.CodeAuthentication).WithHint(err.Error()))
 	}
 }
 

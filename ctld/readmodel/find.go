@@ -12,7 +12,7 @@ import (
 )
 
 // ErrNoJob returns Slurm's error for an unknown job ID.
-func ErrNoJob() error { return api.Errorf(api.ErrNotFound, "Invalid job id specified") }
+func ErrNoJob() error { return api.Reject(api.ErrNotFound, api.CodeNoSuchJob) }
 
 // Find returns the jobs that ref names, by ascending ID. A pending array task is returned as a
 // record of its own.

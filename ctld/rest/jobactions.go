@@ -48,18 +48,15 @@ func cancelJob(ctx context.Context, id string) error {
 	for _, result := range reply.Jobs {
 		switch {
 		case result.Failure != "":
-			return jobActionError("cancel", id, result.Failure)
+			return jobActionError("cancel", id, &api.Error{Errno: result.Errno, Text: result.Failure})
 		case !result.Known:
-			return jobActionError("cancel", id, slurm.TextNoSuchJob)
+			return jobActionError("cancel", id, api.Reject(api.ErrState, api.CodeNoSuchJob))
 		case result.Finished:
-			return jobActionError("cancel", id, slurm.TextEnded)
+			return jobActionError("cancel", id, api.Reject(api.ErrState, api.CodeEnded))
 		}
 	}
 	return nil
 }
-
-// taskSucceeded is the text of an api.Failure for the tasks of an array that were changed.
-const taskSucceeded = "No error"
 
 // controlJob is like scontrol VERB ID. It succeeds for an array if the verb applied to any task.
 func controlJob(ctx context.Context, verb, id string) error {
@@ -68,31 +65,31 @@ func controlJob(ctx context.Context, verb, id string) error {
 		return err
 	}
 	for _, failure := range reply.Failures {
-		if failure.Text == taskSucceeded {
+		if failure.Succeeded {
 			return nil
 		}
 	}
 	if len(reply.Failures) > 0 {
-		return jobActionError(verb, id, reply.Failures[0].Text)
+		return jobActionError(verb, id, reply.Failures[0].Err())
 	}
 	return nil
 }
 
-// jobActionError classifies the text with which Slurm reports a failure for one job.
-func jobActionError(verb, id, failure string) error {
-	err := &api.Error{Kind: api.ErrState, Text: fmt.Sprintf("Cannot %s job %s: %s", verb, id, failure)}
-	switch failure {
-	case slurm.TextNoSuchJob, slurm.TextNotHet:
+// jobActionError classifies the failure for one job.
+func jobActionError(verb, id string, failure *api.Error) error {
+	err := &api.Error{Kind: api.ErrState, Errno: failure.Errno, Text: fmt.Sprintf("Cannot %s job %s: %s", verb, id, failure.Text)}
+	switch failure.Errno {
+	case api.CodeNoSuchJob, api.CodeNotHet:
 		err.Kind = api.ErrNotFound
 		err.Hint = "The job does not exist, or finished too long ago."
-	case slurm.TextDenied, slurm.TextInvalidUser:
+	case api.CodeDenied, api.CodeInvalidUser:
 		err.Kind = api.ErrDenied
-		err.Text = fmt.Sprintf("Cannot %s job %s: %s", verb, id, slurm.TextDenied)
+		err.Text = fmt.Sprintf("Cannot %s job %s: %s", verb, id, api.CodeDenied.Text())
 		err.Hint = "Only the job's user, a coordinator of its account or an operator may change it."
-		if verb == "release" && failure == slurm.TextDenied {
+		if verb == "release" && failure.Errno == api.CodeDenied {
 			err.Hint = "An administrator has held the job, so only an operator can release it."
 		}
-	case slurm.TextDisabled:
+	case api.CodeDisabled:
 		err.Hint = "The job does not allow requeuing; submit it again instead."
 	}
 	return err

@@ -2,7 +2,6 @@ package service
 
 import (
 	"muster/api"
-	"muster/api/slurm"
 	"muster/state"
 )
 
@@ -12,33 +11,21 @@ func NoRebootProgramError() error {
 	return &api.Error{Kind: api.ErrState, Text: "RebootProgram isn't defined", Hint: "set reboot in the [programs] section of cluster.toml to a program that reboots a node"}
 }
 
-// ResultText returns Slurm's error text for a command's result code. For codes without one it
-// returns text, or a generic message if text is empty.
-func ResultText(code state.Code, text string) string {
-	switch code {
-	case state.NoSuchJob:
-		return slurm.TextNoSuchJob
-	case state.NoSuchNode:
-		return slurm.TextNodeName
-	case state.NoSuchPartition:
-		return slurm.TextPartition
-	case state.NoSuchReservation:
-		return slurm.TextReservation
-	case state.AlreadyDone:
-		return slurm.TextFinished
-	case state.NotRequeueable:
-		return slurm.TextDisabled
-	case state.NotBatchJob:
-		return slurm.TextBatchOnly
-	case state.OverLimit:
-		return slurm.TextPolicy
-	case state.Denied:
-		return slurm.TextDenied
+// Rejection returns an api.ErrState error with Slurm's message for a command's result code. For
+// codes without one it has text, or a generic message if text is empty.
+func Rejection(code state.Code, text string) *api.Error {
+	slurmCode, ok := map[state.Code]api.Code{
+		state.NoSuchJob: api.CodeNoSuchJob, state.NoSuchNode: api.CodeNodeName, state.NoSuchPartition: api.CodePartition,
+		state.NoSuchReservation: api.CodeReservation, state.AlreadyDone: api.CodeFinished, state.NotRequeueable: api.CodeDisabled,
+		state.NotBatchJob: api.CodeBatchOnly, state.OverLimit: api.CodePolicy, state.Denied: api.CodeDenied,
+	}[code]
+	switch {
+	case ok:
+		return api.Reject(api.ErrState, slurmCode)
+	case text == "":
+		return api.Reject(api.ErrState, api.CodeDisabled)
 	}
-	if text != "" {
-		return text
-	}
-	return slurm.TextDisabled
+	return &api.Error{Kind: api.ErrState, Errno: api.CodeForText(text), Text: text}
 }
 
 // ResultError converts the result of a rejected command into an *api.Error. It returns nil if the
@@ -57,5 +44,7 @@ func ResultError(res state.Result) error {
 	case state.Invalid, state.TooLarge:
 		kind = api.ErrInvalid
 	}
-	return &api.Error{Kind: kind, Text: ResultText(res.Code, res.Text)}
+	e := Rejection(res.Code, res.Text)
+	e.Kind = kind
+	return e
 }

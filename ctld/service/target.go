@@ -86,18 +86,18 @@ const jobNamePrefix = "name="
 // PendingArrayFailure is like Failure, but if the target consists only of pending array tasks it
 // lists all pending tasks of that array. Slurm keeps them in a single record, and commands such as
 // requeue report on that record.
-func (t *JobTarget) PendingArrayFailure(text string) *api.Failure {
+func (t *JobTarget) PendingArrayFailure(reason *api.Error) *api.Failure {
 	if len(t.Records) == 1 && t.Records[0].IsArrayMeta() {
 		all := JobTarget{Name: t.Records[0].Array.JobID.String(), Records: t.Records}
-		return all.Failure(text)
+		return all.Failure(reason)
 	}
-	return t.Failure(text)
+	return t.Failure(reason)
 }
 
-// Failure returns a failure with the given text for this target. Array tasks are formatted as
+// Failure returns a failure with the given reason for this target. Array tasks are formatted as
 // ID_[indices]. The text is cut to MaxTextLen bytes, because a reply may repeat it for every job.
-func (t *JobTarget) Failure(text string) *api.Failure {
-	out := &api.Failure{Target: t.Name, Text: english.Truncate(text, MaxTextLen)}
+func (t *JobTarget) Failure(reason *api.Error) *api.Failure {
+	out := &api.Failure{Target: t.Name, Errno: reason.Errno, Text: english.Truncate(reason.Text, MaxTextLen)}
 	id, rest, ok := strings.Cut(t.Name, "_")
 	if ok {
 		out.Target = id + "_[" + strings.Trim(rest, "[]") + "]"
@@ -113,16 +113,16 @@ func (t *JobTarget) Failure(text string) *api.Failure {
 // records or hit a limit, and nil otherwise.
 func (t *JobTarget) FailureIfUnchanged(r *state.Result) *api.Failure {
 	if r.Code != state.OK {
-		return t.Failure(ResultText(r.Code, r.Text))
+		return t.Failure(Rejection(r.Code, r.Text))
 	}
 	if i := slices.IndexFunc(r.Skipped, func(s state.Skip) bool { return s.Code == state.TooLarge || s.Code == state.Conflict }); i >= 0 {
-		return t.Failure(r.Skipped[i].Text)
+		return t.Failure(Rejection(r.Skipped[i].Code, r.Skipped[i].Text))
 	}
 	if slices.ContainsFunc(r.Skipped, func(s state.Skip) bool { return s.Code == state.Denied }) {
-		return t.Failure(slurm.TextDenied)
+		return t.Failure(api.Reject(api.ErrState, api.CodeDenied))
 	}
 	if skipped := t.Skipped(r); len(skipped) > 0 && len(skipped) >= len(t.Records) {
-		return t.Failure(ResultText(skipped[0].Code, skipped[0].Text))
+		return t.Failure(Rejection(skipped[0].Code, skipped[0].Text))
 	}
 	return nil
 }

@@ -46,11 +46,12 @@ func SplitTargetPair(pairs []api.Pair, name string) (targets []string, rest []ap
 func ExpandNodes(snap *state.Snapshot, list string) ([]string, error) {
 	selector, err := snap.Cluster().NodeSelector(list)
 	if err != nil {
-		return nil, &api.Error{Kind: api.ErrInvalid, Text: UpdateErrorPrefix + slurm.TextNodeName, Hint: err.Error()}
+		return nil, api.Reject(api.ErrInvalid, api.CodeNodeName).WithPrefix(UpdateErrorPrefix).WithHint(err.Error())
 	}
 	for _, n := range selector.Names {
 		if snap.NodeByName(n) == nil {
-			return nil, &api.Error{Kind: api.ErrNotFound, Text: UpdateErrorPrefix + slurm.TextNodeName, Hint: fmt.Sprintf("node %q does not exist; list nodes with sinfo -N", n)}
+			return nil, api.Reject(api.ErrNotFound, api.CodeNodeName).WithPrefix(UpdateErrorPrefix).
+				WithHint(fmt.Sprintf("node %q does not exist; list nodes with sinfo -N", n))
 		}
 	}
 	if len(selector.Sets) == 0 && !selector.All {

@@ -260,8 +260,7 @@ func (c *conn) encodedCaller(ctx context.Context, isRead bool) ([]byte, *api.Err
 		caller.Group = strconv.FormatUint(uint64(caller.GID), 10)
 		return wire.Encode(nil, &caller), nil
 	case errors.Is(err, nss.ErrUnknown):
-		return nil, &api.Error{Kind: api.ErrDenied, Text: "Invalid user id",
-			Hint: "the name service of " + caller.Host + " has no user " + uid}
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser).WithHint("the name service of " + caller.Host + " has no user " + uid)
 	}
 	c.agent.config.Log.Warn("agent: failed to look up caller", "uid", caller.UID, "err", err)
 	return nil, &api.Error{Kind: api.ErrUnavailable, Text: err.Error(), Hint: "try `getent passwd " + uid + "` on " + caller.Host}

@@ -148,7 +148,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	}
 	switch {
 	case err == nil && r.grant.UID != c.caller.UID && c.caller.UID != 0:
-		return nil, api.Errorf(api.ErrDenied, "Access/permission denied")
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	case err != nil:
 		return nil, api.Errorf(api.ErrInvalid, "invalid step start request: %v", err)
 	case len(r.grant.Nodes) == 0:

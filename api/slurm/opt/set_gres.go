@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/api/slurm"
+	"muster/api"
 	"muster/gres"
 )
 
@@ -103,7 +103,7 @@ func (o *Options) storeGPUBind(option, bind string) {
 func setTRESBind(o *Options, v string) error {
 	bind, others, ok := gres.SplitTRESBind(v)
 	if !ok {
-		return o.submitError(slurm.TextTRES)
+		return o.submitError(api.CodeTRES.Text())
 	}
 	for _, name := range others {
 		o.warnIgnored("tres-bind=gres/"+name, reasonOnlyGPUBinding)
@@ -154,7 +154,7 @@ func setTRESPerTask(o *Options, v string) error {
 			if slices.Contains([]string{"mem", "node", "billing", "energy", "vmem", "pages"}, strings.ToLower(name)) {
 				return &Error{Text: "Invalid TRES for --tres-per-task: " + name, Fatal: true, Code: 1}
 			}
-			return o.submitError(slurm.TextTRES)
+			return o.submitError(api.CodeTRES.Text())
 		}
 	}
 	spec, err := gres.ParseSpec(strings.ReplaceAll(strings.Join(devices, ","), "=", ":"))

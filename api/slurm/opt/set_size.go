@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 
+	"muster/api"
 	"muster/api/slurm"
 	"muster/job"
 )
@@ -108,7 +109,7 @@ func setNodeInfo(o *Options, v string) error {
 			shown := parts[i][:min(len(parts[i]), 47)] // Slurm truncates the value to this length
 			return &Error{Text: fmt.Sprintf("Invalid numeric value \"%s\" for %s arg of -B.", shown, [...]string{"first", "second", "third"}[i]), Code: 1}
 		case n == 0:
-			return o.submitError(slurm.TextNodeCount)
+			return o.submitError(api.CodeNodeCount.Text())
 		}
 		*field = uint16(n)
 	}

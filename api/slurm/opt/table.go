@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"muster/api/slurm"
+	"muster/api"
 )
 
 // Option is one entry of the job option table.
@@ -76,7 +76,7 @@ func ignored(name string, arg Arg, reason string, parse func(value string) ([]st
 	o.Set = func(o *Options, value string) error {
 		variables, err := parse(value)
 		if err == nil && len(value) > 1024 {
-			return o.submitError(slurm.TextTooLong)
+			return o.submitError(api.CodeTooLong.Text())
 		}
 		o.ExtraEnv = append(o.ExtraEnv, variables...)
 		if err == nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"muster/api"
 	"muster/api/slurm"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -261,7 +262,7 @@ func (o *Options) nodeListError(err error, include bool) error {
 	if include && strings.Contains(optErr.Hint, "[") {
 		return err
 	}
-	return &Error{Text: o.submitError(slurm.TextNodeName).(*Error).Text, Hint: optErr.Hint, Code: 1}
+	return &Error{Text: o.submitError(api.CodeNodeName.Text()).(*Error).Text, Hint: optErr.Hint, Code: 1}
 }
 
 // uniqueNames removes duplicates from names in place, keeping the first occurrence.
@@ -401,9 +402,9 @@ func (o *Options) inheritArbitrary() {
 func (o *Options) checkEmptyNames() error {
 	switch {
 	case o.isExplicit("account") && o.Job.Account == "":
-		return o.submitError(slurm.TextAccount)
+		return o.submitError(api.CodeAccount.Text())
 	case o.isExplicit("qos") && o.Job.QOS == "":
-		return o.submitError(slurm.TextQOS)
+		return o.submitError(api.CodeQOS.Text())
 	case o.isExplicit("clusters") && o.Job.Cluster == "":
 		return &Error{Details: "No cluster '' known by database.", Text: slurm.TextCluster(""), Code: 1}
 	}
@@ -443,10 +444,10 @@ func (o *Options) reconcileNodeCount() error {
 	s := &o.Job.Size
 	hasNodeCount := o.set["nodes"] != Unset
 	if hasNodeCount && s.MinNodes == 0 && s.MaxNodes == 0 {
-		return o.submitError(slurm.TextNodeCount)
+		return o.submitError(api.CodeNodeCount.Text())
 	}
 	if o.isExplicit("nodelist") && len(o.Job.Placement.Nodes) == 0 && !hasNodeCount {
-		return o.submitError(slurm.TextNodeCount)
+		return o.submitError(api.CodeNodeCount.Text())
 	}
 	if distinct := countDistinct(o.Job.Placement.Nodes); distinct > 0 && !hasNodeCount {
 		s.MinNodes = uint32(distinct)

@@ -345,7 +345,7 @@ func confirmJobs(in *cli.Invocation, client *api.Client, o *scancelOptions) (cod
 		if j.Finished {
 			code = 1
 			if !o.quiet {
-				in.Errorf("Kill job error on %s %s: %s", subject, j.Job, slurm.TextNoSuchJob)
+				in.Errorf("Kill job error on %s %s: %s", subject, j.Job, api.CodeNoSuchJob.Text())
 			}
 			continue
 		}
@@ -386,35 +386,35 @@ func reportCancelResults(in *cli.Invocation, o *scancelOptions, reply *api.Cance
 		case j.Step && (j.Finished || j.Failure != ""):
 			code = max(code, 1)
 			name := j.Job
-			if j.Failure == slurm.TextFinished { // the job exists but the step does not
+			if j.Errno == api.CodeFinished { // the job exists but the step does not
 				o.logAction(in, name)
 				name, _, _ = strings.Cut(name, ".")
 				code = exitNoStep
 			}
 			if !o.quiet {
-				in.Errorf("Kill job error on job step id %s: %s", name, slurm.TextNoSuchJob)
+				in.Errorf("Kill job error on job step id %s: %s", name, api.CodeNoSuchJob.Text())
 			}
 		case j.Failure != "":
 			in.Errorf("Kill job error on job id %s: %s", j.Job, j.Failure)
-			switch j.Failure {
-			case slurm.TextDenied:
+			switch j.Errno {
+			case api.CodeDenied:
 				code = exitDenied
-			case slurm.TextWholeHet:
+			case api.CodeWholeHet:
 				code = exitWholeHet
-			case slurm.TextNoScript:
+			case api.CodeNoScript:
 				code = exitNoScript
-			case slurm.TextNotHet:
+			case api.CodeNotHet:
 				code = exitNotHet
-			case slurm.TextTransition:
+			case api.CodeTransition:
 				code = exitTransitionState
 			default:
 				code = 1
 			}
 		case j.Finished && (o.verbose > 0 || unknownBatchJob):
 			o.logAction(in, j.Job)
-			text := slurm.TextFinished
+			text := api.CodeFinished.Text()
 			if !j.Known {
-				text = slurm.TextNoSuchJob
+				text = api.CodeNoSuchJob.Text()
 				code = max(code, unknownJobExitCode(o))
 			}
 			in.Errorf("Kill job error on job id %s: %s", j.Job, text)

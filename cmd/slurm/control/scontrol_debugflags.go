@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm"
+	"muster/api"
 	"muster/cmd/slurm/cli"
 )
 
@@ -65,7 +65,7 @@ func scontrolSchedLogLevel(in *cli.Invocation, _ *ScontrolOptions, args []string
 	case in.UID != 0:
 		fmt.Fprintln(in.Stderr, "slurm_set_schedlog_level error:Permission denied")
 	default:
-		fmt.Fprintln(in.Stderr, "slurm_set_schedlog_level error:"+slurm.TextDisabled)
+		fmt.Fprintln(in.Stderr, "slurm_set_schedlog_level error:"+api.CodeDisabled.Text())
 	}
 	return 1
 }

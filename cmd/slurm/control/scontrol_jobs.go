@@ -41,7 +41,7 @@ func jobAction(name string) func(*cli.Invocation, *ScontrolOptions, []string) in
 			if !ok {
 				code := reportInvalidJobs(in, o, []string{w})
 				if isHoldOrRelease(name) && !o.quiet {
-					fmt.Fprintf(in.Stderr, "slurm_suspend error:%s\n", slurm.TextNoSuchJob)
+					fmt.Fprintf(in.Stderr, "slurm_suspend error:%s\n", api.CodeNoSuchJob.Text())
 				}
 				return code
 			}
@@ -96,8 +96,7 @@ func resolveJobID(in *cli.Invocation, id job.ID, sluid uint64) (job.ID, error) {
 	}
 	var list api.JobList
 	err := cli.Fetch(in, api.MethodJobs, &api.JobQuery{Jobs: []api.JobRef{{SLUID: sluid}}, AnyState: true}, &list)
-	var refused *api.Error
-	if errors.As(err, &refused) && refused.Text == slurm.TextNoSuchJob {
+	if api.CodeOf(err) == api.CodeNoSuchJob {
 		return 0, nil
 	}
 	if err != nil || len(list.Jobs) == 0 {
@@ -110,7 +109,7 @@ func resolveJobID(in *cli.Invocation, id job.ID, sluid uint64) (job.ID, error) {
 func reportInvalidJobs(in *cli.Invocation, o *ScontrolOptions, names []string) int {
 	if !o.quiet {
 		for _, n := range names {
-			fmt.Fprintf(in.Stderr, "%s for job %s\n", slurm.TextNoSuchJob, n)
+			fmt.Fprintf(in.Stderr, "%s for job %s\n", api.CodeNoSuchJob.Text(), n)
 		}
 	}
 	return 1
@@ -136,11 +135,8 @@ func sendChangeWithPrefix[Request, Reply wire.Message](in *cli.Invocation, prefi
 			in.Errorf("%v", err)
 			return 1
 		}
-		text, note, hasNote := strings.Cut(e.Text, "\nNote, ")
-		if hasNote { // Slurm prints the note to standard output
-			fmt.Fprintln(in.Stdout, "Note, "+note)
-		}
-		fmt.Fprintln(in.Stderr, prefix+text)
+		fmt.Fprint(in.Stdout, e.Output)
+		fmt.Fprintln(in.Stderr, prefix+e.Text)
 		if e.Hint != "" {
 			fmt.Fprintf(in.Stderr, "scontrol: %s\n", e.Hint)
 		}

@@ -314,7 +314,7 @@ func resolvePair(in *cli.Invocation, action string, entity slurm.Entity, p api.P
 		}
 		in.Errorf("Invalid %s time %s=%s.  No reservation %s.", strings.ToLower(strings.TrimSuffix(p.Name, "Time")), typed, p.Value, done)
 		if done == "update" && err != nil {
-			fmt.Fprintln(in.Stderr, "slurm_update error: "+slurm.TextTime)
+			fmt.Fprintln(in.Stderr, "slurm_update error: "+api.CodeTime.Text())
 		}
 		return p, false, false
 	}
@@ -346,10 +346,10 @@ func checkUsersAndGroups(in *cli.Invocation, action string, p *api.Pair) bool {
 	if p.Name != "Users" && p.Name != "Groups" {
 		return true
 	}
-	prefix, noUser := "Error creating the reservation", "Unspecified error" // Slurm's text
+	prefix, noUser := "Error creating the reservation", api.CodeUnspecified.Text() // Slurm's text
 	if action == "update" {
 		prefix = "slurm_update error"
-		noUser = slurm.TextInvalidUser
+		noUser = api.CodeInvalidUser.Text()
 		if rest, ok := strings.CutPrefix(p.Value, "+"); ok && p.Op == "" {
 			p.Op = "+"
 			p.Value = rest

@@ -3,7 +3,6 @@ package listing
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"muster/api"
 	"muster/api/slurm/acctfilter"
@@ -134,7 +133,7 @@ func (o *squeueOptions) fetchChunks(in *cli.Invocation) ([][]byte, int) {
 	switch {
 	case err == nil:
 		return chunks, 0
-	case isRefusal && strings.HasPrefix(refused.Text, api.InvalidNode):
+	case isRefusal && refused.Errno == api.CodeNodeName:
 		in.Errorf("%s", refused.Text)
 		return nil, 1
 	case isRefusal && refused.Kind == api.ErrNotFound:

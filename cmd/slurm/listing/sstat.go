@@ -1,7 +1,6 @@
 package listing
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -117,8 +116,7 @@ func printStepUsage(in *cli.Invocation, table *format.AcctTable, o *sstatOptions
 	}
 	var list api.JobList
 	err := cli.Fetch(in, api.MethodJobs, q, &list)
-	var refused *api.Error
-	if err != nil && !(errors.As(err, &refused) && refused.Text == slurm.TextNoSuchJob) {
+	if err != nil && api.CodeOf(err) != api.CodeNoSuchJob {
 		return in.ReportRPCError("slurm_job_step_stat", err)
 	}
 	x := in.FormatContext(list.Now, list.Cluster, o.keepUnits)

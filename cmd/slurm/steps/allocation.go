@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/api/slurm/env"
 	"muster/api/slurm/format"
 	"muster/cmd/slurm/submit"
@@ -124,9 +123,9 @@ func (c *StepCommand) testPendingJob() int {
 	r, err := c.lookupJob(api.JobRef{ID: id})
 	switch {
 	case err != nil:
-		return s.ReportRejection(&api.Error{Text: slurm.TextNoSuchJob}, true)
+		return s.ReportRejection(&api.Error{Text: api.CodeNoSuchJob.Text()}, true)
 	case r.State != job.Pending:
-		return s.ReportRejection(&api.Error{Text: "Requested operation is presently disabled", Hint: "the job is no longer pending"}, true)
+		return s.ReportRejection(&api.Error{Text: api.CodeDisabled.Text(), Hint: "the job is no longer pending"}, true)
 	}
 	request := &api.SubmitRequest{TestOnly: true, Script: []byte("#!/bin/sh\n"), Jobs: []api.SubmitJob{{Request: *r.Request}}}
 	var reply api.SubmitReply
@@ -252,7 +251,7 @@ func (c *StepCommand) waitForStart(id job.ID) (int, bool) {
 	}
 	announced := false
 	if c.opts.Hold {
-		c.infof("Job is in held state, pending scheduler release")
+		c.infof(api.CodeHeld.Text())
 		c.reportQueued(id)
 		announced = true
 		queued = nil
@@ -263,7 +262,7 @@ func (c *StepCommand) waitForStart(id job.ID) (int, bool) {
 			return c.reportStart(id, result, announced)
 		case <-queued:
 			if r := c.fetchPendingJob(id); r != nil {
-				if text := pendingMessage(r); text != "" && !slices.Contains(c.messages, text) {
+				if text := pendingCode(r).Text(); text != "" && !slices.Contains(c.messages, text) {
 					c.infof("%s", text)
 				}
 			}
@@ -370,7 +369,7 @@ func (c *StepCommand) lookupJob(ref api.JobRef) (*api.JobRecord, error) {
 			return r, nil
 		}
 	}
-	return nil, errors.New(slurm.TextNoSuchJob)
+	return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
 }
 
 // Environment returns base with the job's SLURM_* variables set.

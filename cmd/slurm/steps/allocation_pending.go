@@ -5,13 +5,8 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/format"
 	"muster/job"
 )
-
-// textBusy is Slurm's message for an allocation that has to wait for other jobs.
-const textBusy = "Requested nodes are busy"
 
 // fetchPendingJob returns the job's record, for its pending reason, or nil if it cannot be
 // fetched.
@@ -33,50 +28,50 @@ func (c *StepCommand) fetchPendingJob(id job.ID) *api.JobRecord {
 	return &list.Jobs[at]
 }
 
-// pendingMessage returns Slurm's message for a job's pending reason, or "" if Slurm only reports
+// pendingCode returns Slurm's code for a job's pending reason, or 0 if Slurm only reports
 // that the job is queued.
-func pendingMessage(r *api.JobRecord) string {
+func pendingCode(r *api.JobRecord) api.Code {
 	switch r.Reason {
 	case job.ReasonLicenses:
-		return "Licenses currently unavailable"
+		return api.CodeLicensesBusy
 	case job.ReasonReqNodeNotAvail, job.ReasonReservation, job.ReasonNodeDown:
-		return "Required node not available (down, drained or reserved)"
+		return api.CodeNodeUnavailable
 	case job.ReasonPartitionDown, job.ReasonPartitionInactive:
-		return "Partition in DOWN state"
+		return api.CodePartitionDown
 	case job.ReasonPartitionNodeLimit, job.ReasonPartitionConfig, job.ReasonAccountNotAllowed, job.ReasonQOSNotAllowed:
-		return "Requested partition configuration not available now"
+		return api.CodePartitionConfig
 	}
-	if strings.HasPrefix(format.Reason(r), "Nodes required for job are DOWN") {
-		return "Required node not available (down, drained or reserved)"
+	if r.Reason == job.ReasonResources && r.Detail != "" { // it has a detail only if too many nodes are unavailable
+		return api.CodeNodeUnavailable
 	}
-	return ""
+	return 0
 }
 
-// immediateMessage returns Slurm's error for a job that could not start at once with --immediate.
-func immediateMessage(r *api.JobRecord) string {
+// immediateCode returns Slurm's error for a job that could not start at once with --immediate.
+func immediateCode(r *api.JobRecord) api.Code {
 	word := r.Reason.String()
-	switch text := pendingMessage(r); {
-	case text != "":
-		return text
+	switch code := pendingCode(r); {
+	case code != 0:
+		return code
 	case r.Reason == job.ReasonBeginTime, r.Reason == job.ReasonDependency:
-		return "Job dependency problem"
+		return api.CodeDependency
 	case strings.HasPrefix(word, "QOS"), strings.HasPrefix(word, "Assoc"), strings.HasPrefix(word, "Max"):
-		return slurm.TextPolicy
+		return api.CodePolicy
 	}
-	return textBusy
+	return api.CodeNodesBusy
 }
 
 // failImmediate revokes an allocation that was not granted within the time of --immediate, prints
 // the reason and returns the exit code.
 func (c *StepCommand) failImmediate(id job.ID) int {
-	text, prefix := textBusy, "Unable to allocate resources"
+	text, prefix := api.CodeNodesBusy.Text(), "Unable to allocate resources"
 	switch r := c.fetchPendingJob(id); {
 	case c.opts.Step.Immediate > 1 && c.In.Name == "salloc":
 		text = "Connection timed out"
 	case c.opts.Step.Immediate > 1 || r == nil:
 	default:
-		text = immediateMessage(r)
-		if text != textBusy {
+		if code := immediateCode(r); code != api.CodeNodesBusy {
+			text = code.Text()
 			prefix = c.rejectionPrefix()
 		}
 	}

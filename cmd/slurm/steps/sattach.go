@@ -172,13 +172,13 @@ func diagnoseStepID(word string) stepSyntaxError {
 	id, step, _ := strings.Cut(word, ".")
 	id, task, array := strings.Cut(id, "_")
 	_, badTask := strconv.ParseUint(task, 10, 32)
-	reason := "StepID includes unexpected non-numeric characters"
+	reason := api.CodeStepIDSyntax.Text()
 	if n, err := strconv.ParseUint(id, 10, 32); err != nil || n == 0 {
-		reason = "JobID can not be zero"
+		reason = api.CodeJobIDZero.Text()
 	} else if array && badTask != nil {
-		reason = "Job Array ID includes unexpected non-numeric characters"
+		reason = api.CodeArrayIDSyntax.Text()
 	} else if step == "" {
-		reason = "StepID must not be an empty string"
+		reason = api.CodeStepIDEmpty.Text()
 	}
 	return stepSyntaxError(word + ": " + reason)
 }

@@ -191,8 +191,8 @@ func (b *sbcastCommand) targets(id job.ID) ([]*api.StepRequest, error) {
 	}
 	r, err := b.cmd.lookupAllocation(id)
 	switch {
-	case err != nil && strings.HasSuffix(err.Error(), slurm.TextNoSuchJob):
-		return nil, fmt.Errorf("Failed to load JobId=%d: '%s'", id, slurm.TextNoSuchJob)
+	case api.CodeOf(err) == api.CodeNoSuchJob:
+		return nil, fmt.Errorf("Failed to load JobId=%d: '%s'", id, api.CodeNoSuchJob.Text())
 	case err != nil: // the step request will fail and report the reason
 	case ref.HasStep && len(b.nodes) == 0:
 		nodes, err := b.cmd.stepNodes(id, ref.Step)
@@ -259,8 +259,8 @@ func (c *StepCommand) runHidden(request *api.StepRequest) int {
 	s := &stepRunner{cmd: c, start: &api.StepStart{Programs: []api.Program{{Args: c.args}}}, grant: &api.Grant{}, mayHaveSuccessor: true}
 	if err := api.MethodStep.Invoke(c.Client, request, &s.start.StepReply); err != nil {
 		text := strings.TrimSpace(err.Error())
-		if text == slurm.TextDenied {
-			text = slurm.TextInvalidUser // Slurm's message in this case
+		if api.CodeOf(err) == api.CodeDenied {
+			text = api.CodeInvalidUser.Text() // Slurm's message in this case
 		}
 		in.Errorf("Slurm job %d lookup error: %s", request.Job, text)
 		return 255

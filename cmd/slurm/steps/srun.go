@@ -568,7 +568,7 @@ func (s *stepRunner) requestStep(request *api.StepRequest) error {
 	request.Immediate = true
 	err := api.MethodStep.Invoke(s.cmd.Client, request, &s.start.StepReply)
 	var busy *api.Error
-	nodesBusy := errors.As(err, &busy) && busy.Kind == api.ErrState && busy.Text == slurm.TextNodesBusy
+	nodesBusy := errors.As(err, &busy) && busy.Kind == api.ErrState && busy.Errno == api.CodeNodesBusy
 	if !mayWait || !nodesBusy {
 		return err
 	}
@@ -625,13 +625,13 @@ func (c *StepCommand) reportStepError(id job.ID, err error) int {
 		c.In.Errorf("Unable to create step for job %d: %v", id, err)
 		return 1
 	}
-	isJobGone := e.Kind == api.ErrNotFound || e.Text == slurm.TextFinished || e.Text == slurm.TextPending
+	isJobGone := e.Kind == api.ErrNotFound || e.Errno == api.CodeFinished || e.Errno == api.CodePending
 	if isJobGone && c.restarts.count > 0 {
 		c.In.Errorf("Unable to restart the step: job %d lost its allocation, for example because no replacement node was available; see muster incidents %d", id, id)
 		return 1
 	}
 	if isJobGone {
-		if e.Text == slurm.TextFinished {
+		if e.Errno == api.CodeFinished {
 			c.In.Errorf("Slurm job %d has expired", id)
 		} else {
 			c.In.Errorf("Unable to confirm allocation for job %d: %s", id, e.Text)

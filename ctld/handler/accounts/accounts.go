@@ -16,7 +16,6 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/state"
 )
@@ -103,13 +102,13 @@ func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error 
 		}
 	}
 	if r.Caller.ByToken && tx.grantsRole() {
-		return api.Denied("sacctmgr: error: a token cannot grant a role; log in to a cluster host and unset SLURM_JWT\n Error with request: " + slurm.TextDenied)
+		return api.Reject(api.ErrDenied, api.CodeDenied).WithPrefix("sacctmgr: error: a token cannot grant a role; log in to a cluster host and unset SLURM_JWT\n Error with request: ")
 	}
 	if !r.IsAdministrator(snap) && tx.changesAdminLevel() {
-		return api.Denied("sacctmgr: error: only administrators may change admin levels; operators may add new operators\n Error with request: " + slurm.TextDenied)
+		return api.Reject(api.ErrDenied, api.CodeDenied).WithPrefix("sacctmgr: error: only administrators may change admin levels; operators may add new operators\n Error with request: ")
 	}
 	if !r.IsAdministrator(snap) && slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return c.ResetUsage }) {
-		return api.Denied("sacctmgr: error: only administrators may reset usage\n Error with request: " + slurm.TextDenied)
+		return api.Reject(api.ErrDenied, api.CodeDenied).WithPrefix("sacctmgr: error: only administrators may reset usage\n Error with request: ")
 	}
 	if err := tx.checkDefaultAccountKept(); err != nil {
 		return err
@@ -332,9 +331,9 @@ func (tx *transaction) deniedError() error {
 			}
 			output = tx.output.String()
 		}
-		return &api.Error{Kind: api.ErrDenied, Output: output, Text: " Problem adding QOS: " + slurm.TextDenied}
+		return &api.Error{Kind: api.ErrDenied, Output: output, Text: " Problem adding QOS: " + api.CodeDenied.Text()}
 	case "add user":
-		return api.Denied(" error: Problem adding user associations: " + slurm.TextDenied + " (Only admins/operators/coordinators can add accounts)")
+		return api.Denied(" error: Problem adding user associations: " + api.CodeDenied.Text() + " (Only admins/operators/coordinators can add accounts)")
 	case "add account", "add coordinator":
 		return api.Denied(" error: Only admins/operators/coordinators can add " + tx.req.Entity + "s")
 	case "modify account", "modify user":
@@ -344,7 +343,7 @@ func (tx *transaction) deniedError() error {
 		}
 		tx.printf(" Modified %s%s...\n", tx.req.Entity, suffix)
 	}
-	return tx.errorWithOutput(api.ErrDenied, "sacctmgr: error: Your user doesn't have privilege to perform this action\n Error with request: "+slurm.TextDenied)
+	return tx.errorWithOutput(api.ErrDenied, "sacctmgr: error: Your user doesn't have privilege to perform this action\n Error with request: "+api.CodeDenied.Text())
 }
 
 func (tx *transaction) printf(format string, args ...any) { fmt.Fprintf(&tx.output, format, args...) }

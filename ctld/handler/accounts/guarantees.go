@@ -5,7 +5,6 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/internal/setof"
 	"muster/partition"
 	"muster/state"
@@ -44,7 +43,7 @@ func (tx *transaction) checkCoordinatorGuarantees(coordinator string, next *acco
 		for _, total := range after[team.Name].Total {
 			if old, _ := before[team.Name].Total.Get(total.Name); total.Count > old {
 				return api.Denied(fmt.Sprintf("sacctmgr: error: this would raise the guarantee of account %s from %s to %s; ask an operator to raise it\n Error with request: %s",
-					team.Name, accounting.TRESCount{Name: total.Name, Count: old}, total, slurm.TextDenied))
+					team.Name, accounting.TRESCount{Name: total.Name, Count: old}, total, api.CodeDenied.Text()))
 			}
 		}
 	}

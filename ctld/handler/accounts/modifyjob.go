@@ -44,7 +44,7 @@ func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req 
 		return nil, err
 	}
 	const head = " Modified jobs...\n"
-	denied := &api.Error{Kind: api.ErrDenied, Output: head, Text: "sacctmgr: error: Your user doesn't have privilege to perform this action\n Error with request: " + slurm.TextDenied}
+	denied := &api.Error{Kind: api.ErrDenied, Output: head, Text: "sacctmgr: error: Your user doesn't have privilege to perform this action\n Error with request: " + api.CodeDenied.Text()}
 	if c.needsOperator && c.owner != nil {
 		return nil, denied
 	}
@@ -63,7 +63,7 @@ func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req 
 	attempts := make([]accounting.Attempt, len(found))
 	for i, j := range found {
 		if key := c.set.WCKey; key != nil && !c.snap.MayUseWCKey(j.user, *key) {
-			return nil, &api.Error{Kind: api.ErrDenied, Output: head, Text: " Error with request: " + slurm.TextWCKey}
+			return nil, &api.Error{Kind: api.ErrDenied, Output: head, Text: " Error with request: " + api.CodeWCKey.Text()}
 		}
 		attempts[i] = j.attempt
 		fmt.Fprintf(&text, "  %d submitted at %s\n", j.attempt.ID, j.submit.Std().In(zone).Format("2006-01-02T15:04:05"))

@@ -10,7 +10,6 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
@@ -216,7 +215,7 @@ func TestModifyJob_EnforcesWCKeys(t *testing.T) {
 		req := &api.AccountingChange{Verb: "modify", Entity: "job", Commit: true,
 			Where: []api.Pair{{Name: "jobid", Value: "7"}}, Set: []api.Pair{{Name: "newwckey", Value: key}}}
 		err := c.CallOn(t, c, 1000, api.MethodAccountingChange, req, &api.AccountingChangeReply{})
-		if isAllowed != (err == nil) || err != nil && !strings.Contains(err.Error(), slurm.TextWCKey) {
+		if isAllowed != (err == nil) || err != nil && !strings.Contains(err.Error(), api.CodeWCKey.Text()) {
 			t.Errorf("newwckey=%s: got %v, want allowed=%t", key, err, isAllowed)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 )
 
@@ -12,7 +11,7 @@ import (
 // every user's scripts and environments.
 func backup(ctx context.Context, core service.Core, r *service.Request, _ *api.Empty, _ func(*api.BackupPart) error) error {
 	if r.Caller.UID != 0 {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser, Hint: "a backup contains all users' job scripts; run it as root on a controller or login host"}
+		return api.Reject(api.ErrDenied, api.CodeInvalidUser).WithHint("a backup contains all users' job scripts; run it as root on a controller or login host")
 	}
 	return core.Backup(ctx, func(p *api.BackupPart) error { return api.SendBackupPart(p, r.Send) })
 }

@@ -7,7 +7,6 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 )
 
@@ -32,7 +31,7 @@ func parseMemberOp(verb string) service.MemberOp {
 // leadership.
 func changeControllers(ctx context.Context, core service.Core, r *service.Request, req *api.ControllersRequest) (*api.ChangeReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return nil, api.Denied(slurm.TextInvalidUser)
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
 	}
 	return nil, applyControllerVerb(ctx, core, r, req)
 }

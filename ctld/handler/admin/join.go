@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/conf"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
@@ -36,7 +35,7 @@ const (
 // root.
 func manageTokens(ctx context.Context, core service.Core, r *service.Request, req *api.TokenRequest) (*api.TokenReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return nil, api.Denied(slurm.TextInvalidUser)
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
 	}
 	switch req.Verb {
 	case "create":

@@ -22,7 +22,7 @@ func setLogLevel(ctx context.Context, core service.Core, r *service.Request, req
 	}
 	for _, n := range req.Nodes {
 		if snap.NodeByName(n) == nil {
-			return nil, api.Errorf(api.ErrNotFound, "%s", slurm.TextNodeName)
+			return nil, api.Reject(api.ErrNotFound, api.CodeNodeName)
 		}
 	}
 	levelName := slurm.LogLevelName(req.Level)
@@ -72,7 +72,7 @@ func setLocalLogLevel(ctx context.Context, core service.Core, r *service.Request
 // counters, the ones that sdiag shows.
 func resetStats(_ context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.ChangeReply, error) {
 	if !r.IsOperator(core.Snapshot()) {
-		return nil, api.Denied(slurm.TextDenied)
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	core.ResetCounters()
 	return &api.ChangeReply{}, nil

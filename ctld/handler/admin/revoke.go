@@ -7,7 +7,6 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/internal/english"
 	"muster/internal/hostlist"
@@ -28,7 +27,7 @@ const maxUserName = 255 // bytes
 // tokens of a user, together with the credentials that came from them.
 func revoke(ctx context.Context, core service.Core, r *service.Request, req *api.RevokeRequest) (*api.RevokeReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return nil, api.Denied(slurm.TextInvalidUser)
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
 	}
 	before := currentTrust(core, core.Snapshot())
 	if err := checkRevocation(core, before, req); err != nil {

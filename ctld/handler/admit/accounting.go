@@ -7,7 +7,6 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -27,12 +26,12 @@ func (s *submission) resolveAccounting(req *job.Request, account, qos *string) e
 	*account, *qos = s.withDefaultAccount(req, *account, *qos)
 	assoc := s.association(req, *account)
 	if assoc == nil && rules.Associations {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextAccount}
+		return api.Reject(api.ErrDenied, api.CodeAccount)
 	}
 	unknown := registry.LookupQOS(*qos) == nil
 	forbidden := rules.QOS && !req.QOSByAdmin && !slices.Contains(registry.AllowedQOS(assoc), *qos)
 	if rules.Associations && unknown || forbidden {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextQOS}
+		return api.Reject(api.ErrDenied, api.CodeQOS)
 	}
 	if err := s.resolveWCKey(req); err != nil {
 		return err
@@ -50,7 +49,7 @@ func (s *submission) resolveWCKey(req *job.Request) error {
 	if key := strings.TrimPrefix(req.WCKey, "*"); key == "" && u.DefaultWCKey != "" {
 		req.WCKey = "*" + u.DefaultWCKey
 	} else if !s.snap.MayUseWCKey(s.owner.User, key) {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextWCKey}
+		return api.Reject(api.ErrDenied, api.CodeWCKey)
 	}
 	return nil
 }
@@ -63,7 +62,8 @@ func (s *submission) checkQOSFlags(req *job.Request, name string) error {
 	if qos != nil && qos.Flags.Has(accounting.Relative) {
 		for p := range s.snap.Partitions() {
 			if p.QOS == name {
-				return &api.Error{Kind: api.ErrDenied, Text: slurm.TextQOS, Hint: "QOS " + name + " has limits relative to partition " + p.Name + " and cannot be used as a job QOS; choose another --qos"}
+				return api.Reject(api.ErrDenied, api.CodeQOS).
+					WithHint("QOS " + name + " has limits relative to partition " + p.Name + " and cannot be used as a job QOS; choose another --qos")
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func (s *submission) checkQOSFlags(req *job.Request, name string) error {
 	if !needsReservation || req.Reservation != "" {
 		return nil
 	}
-	return &api.Error{Kind: api.ErrDenied, Text: slurm.TextQOS, Hint: "QOS " + name + " requires a reservation; add --reservation"}
+	return api.Reject(api.ErrDenied, api.CodeQOS).WithHint("QOS " + name + " requires a reservation; add --reservation")
 }
 
 // association returns the user's association with account for the first of the job's partitions
@@ -132,7 +132,7 @@ func (s *submission) checkLimitsIn(others accounting.InUseSource, req *job.Reque
 			violation = rules.CheckFeasible(&limitReq)
 		}
 		if violation.Refused() {
-			return &api.Error{Kind: api.ErrDenied, Text: violation.Reason.String() + "\n" + slurm.TextPolicy, Hint: violation.Detail}
+			return api.Reject(api.ErrDenied, api.CodePolicy).WithPrefix(violation.Reason.String() + "\n").WithHint(violation.Detail)
 		}
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/job"
 	"muster/state"
 )
@@ -30,7 +29,7 @@ func TestSubmit_AccountAndQOS(t *testing.T) {
 		{uid: 1000, qos: "nosuch", err: "Invalid qos specification"},
 		{uid: 1000, qos: "high", err: "Invalid qos specification"},
 		{uid: 1000, qos: "short", limit: 5, want: "phys/short"},
-		{uid: 1000, qos: "short", limit: 6, err: "QOSMaxWallDurationPerJobLimit\n" + slurm.TextPolicy},
+		{uid: 1000, qos: "short", limit: 6, err: "QOSMaxWallDurationPerJobLimit\n" + api.CodePolicy.Text()},
 	} {
 		id, err := c.Submit(t, tt.uid, func(j *api.SubmitJob) {
 			j.Request.Account = tt.account
@@ -82,7 +81,7 @@ func TestSubmit_DenyOnLimit(t *testing.T) {
 			switch {
 			case (tt.want == "") != (err == nil):
 				t.Errorf("got %v, want %q", err, tt.want)
-			case err != nil && rejection.Text != tt.want+"\n"+slurm.TextPolicy:
+			case err != nil && rejection.Text != tt.want+"\n"+api.CodePolicy.Text():
 				t.Errorf("got %q (%s), want %s", rejection.Text, rejection.Hint, tt.want)
 			}
 		})

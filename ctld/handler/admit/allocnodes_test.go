@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/test/framework/handlertest"
 )
 
@@ -41,9 +40,9 @@ func TestSubmit_PartitionRestrictions(t *testing.T) {
 		want       string
 	}{
 		{"listed host", 1000, []string{"near"}, ""},
-		{"other host", 1000, []string{"far"}, slurm.TextDenied},
-		{"root on another host", 0, []string{"far"}, slurm.TextDenied},
-		{"no reservation", 1000, []string{"reserved"}, slurm.TextDenied},
+		{"other host", 1000, []string{"far"}, api.CodeDenied.Text()},
+		{"root on another host", 0, []string{"far"}, api.CodeDenied.Text()},
+		{"no reservation", 1000, []string{"reserved"}, api.CodeDenied.Text()},
 		{"no default partition", 1000, nil, "No partition specified"},
 	} {
 		_, err := c.Submit(t, test.uid, func(j *api.SubmitJob) {
@@ -72,7 +71,7 @@ func TestAllocNodes_CannotBeBypassed(t *testing.T) {
 		t.Fatal(failure)
 	}
 	checkPartitions("an update")
-	if got := updateField(t, c, 1000, id, "Partition", "far"); !strings.Contains(got, slurm.TextDenied) {
-		t.Errorf("moving the job to far: got %q, want %q", got, slurm.TextDenied)
+	if got := updateField(t, c, 1000, id, "Partition", "far"); !strings.Contains(got, api.CodeDenied.Text()) {
+		t.Errorf("moving the job to far: got %q, want %q", got, api.CodeDenied.Text())
 	}
 }

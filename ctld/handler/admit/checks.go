@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/gres"
@@ -34,7 +33,7 @@ func (s *submission) checkStrings(req *job.Request) error {
 		{"mail user", req.Mail.User}, {"host name", b.SubmitHost}, {"GPU frequency", req.GRES.Freq},
 	} {
 		if len(t.text) > service.MaxTextLen {
-			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTooLong, Hint: fmt.Sprintf("the %s is longer than %d bytes", t.what, service.MaxTextLen)}
+			return api.Reject(api.ErrInvalid, api.CodeTooLong).WithHint(fmt.Sprintf("the %s is longer than %d bytes", t.what, service.MaxTextLen))
 		}
 		if strings.ContainsAny(t.text, "\x00\n") {
 			return api.Invalid(fmt.Sprintf("The %s contains a line break or NUL byte", t.what))
@@ -57,12 +56,12 @@ func (s *submission) checkStrings(req *job.Request) error {
 		}
 	}
 	if strings.HasPrefix(req.WCKey, "*") && req.WCKey != s.oldWCKey {
-		return api.Invalid(slurm.TextWCKey)
+		return api.Reject(api.ErrInvalid, api.CodeWCKey)
 	}
 	for _, text := range []string{req.Account, req.Comment, req.Extra, strings.Join(req.Partitions, ",")} {
 		if len(text) > service.MaxTextLen {
 			hint := fmt.Sprintf("the account, comment, extra text and partition list are limited to %d bytes each", service.MaxTextLen)
-			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTooLong, Hint: hint}
+			return api.Reject(api.ErrInvalid, api.CodeTooLong).WithHint(hint)
 		}
 	}
 	if err := s.checkStaging(&req.Staging); err != nil {
@@ -108,26 +107,26 @@ func (s *submission) checkNumbers(req *job.Request) error {
 	tasks := uint64(max(1, size.Tasks, size.MinNodes))
 	switch {
 	case size.MaxNodes != 0 && size.MaxNodes < size.MinNodes, size.MinNodes > maxNodeCount, size.MaxNodes > maxNodeCount:
-		return api.Invalid(slurm.TextNodeCount)
+		return api.Reject(api.ErrInvalid, api.CodeNodeCount)
 	case tasks*uint64(max(1, size.CPUsPerTask))*uint64(max(1, size.TasksPerNode)) >= maxCount*1024, size.Tasks >= maxCount:
-		return api.Invalid(slurm.TextNodeConfig)
+		return api.Reject(api.ErrInvalid, api.CodeNodeConfig)
 	case req.Nice < 0 && !s.callerIsOperator():
-		return api.Invalid(slurm.TextNice)
+		return api.Reject(api.ErrInvalid, api.CodeNice)
 	case req.Signal.Resv && s.cluster.Policy.Preempt.Type == "":
-		return api.Invalid(slurm.TextNoPreemption) // --signal=R: applies only to preemption by a reservation
+		return api.Reject(api.ErrInvalid, api.CodeNoPreemption) // --signal=R: applies only to preemption by a reservation
 	case req.Memory.MB > 1<<40, req.Placement.TmpDiskMB > 1<<40:
-		return api.Invalid(slurm.TextNodeConfig)
+		return api.Reject(api.ErrInvalid, api.CodeNodeConfig)
 	case req.Timing.Deadline != 0 && !s.canMeetDeadline(req):
 		if req.Timing.MinLimit != 0 && req.Timing.Deadline >= max(s.now, req.Timing.Begin) {
-			return api.Invalid(slurm.TextTimeMin)
+			return api.Reject(api.ErrInvalid, api.CodeTimeMin)
 		}
-		return api.Invalid(slurm.TextTimeLimit)
+		return api.Reject(api.ErrInvalid, api.CodeTimeLimit)
 	case req.Timing.Begin < 0 || req.Timing.Deadline < 0:
-		return api.Invalid(slurm.TextTimeLimit)
+		return api.Reject(api.ErrInvalid, api.CodeTimeLimit)
 	}
 	for i, n := range size.NodeCounts {
 		if n == 0 || i > 0 && n <= size.NodeCounts[i-1] {
-			return api.Invalid(slurm.TextNodeCount)
+			return api.Reject(api.ErrInvalid, api.CodeNodeCount)
 		}
 	}
 	return nil
@@ -146,7 +145,7 @@ func (s *submission) checkTimeMin(req *job.Request) error {
 		}
 	}
 	if limit != 0 && req.Timing.MinLimit > limit {
-		return api.Invalid(slurm.TextTimeMin)
+		return api.Reject(api.ErrInvalid, api.CodeTimeMin)
 	}
 	return nil
 }
@@ -155,23 +154,23 @@ func (s *submission) checkTimeMin(req *job.Request) error {
 // whole GPUs and shards.
 func (s *submission) checkGRES(req *job.Request) error {
 	if err := req.GRES.Validate(); err != nil {
-		return api.InvalidWithHint(gres.ErrorText, err)
+		return api.Reject(api.ErrInvalid, api.CodeGRES).WithCause(err)
 	}
 	whole, shards := false, false
 	for _, spec := range []gres.Spec{req.GRES.PerNode, req.GRES.PerJob, req.GRES.PerSocket, req.GRES.PerTask} {
 		for _, item := range spec {
 			if !s.snap.HasGRES(item.Name) && !s.awaitsNodes(req) {
-				return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: fmt.Sprintf("no node in this cluster has GRES %q", item.Name)}
+				return api.Reject(api.ErrInvalid, api.CodeGRES).WithHint(fmt.Sprintf("no node in this cluster has GRES %q", item.Name))
 			}
 		}
 		whole = whole || spec.Count(gres.GPU) > 0
 		shards = shards || spec.Count(gres.Shard) > 0
 	}
 	if whole && shards {
-		return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: "a job may request whole GPUs or shards, but not both"}
+		return api.Reject(api.ErrInvalid, api.CodeGRES).WithHint("a job may request whole GPUs or shards, but not both")
 	}
 	if needsGPUs := req.Memory.Per == job.MemoryPerGPU || req.GRES.CPUsPerGPU > 0; needsGPUs && !whole {
-		return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: "--mem-per-gpu and --cpus-per-gpu require at least one GPU"}
+		return api.Reject(api.ErrInvalid, api.CodeGRES).WithHint("--mem-per-gpu and --cpus-per-gpu require at least one GPU")
 	}
 	return nil
 }
@@ -189,7 +188,7 @@ func (s *submission) awaitsNodes(req *job.Request) bool {
 func (s *submission) checkLicenses(req *job.Request) error {
 	l, err := partition.ParseLicenses(req.Licenses)
 	if err != nil {
-		return api.InvalidWithHint(slurm.TextLicense, err)
+		return api.Reject(api.ErrInvalid, api.CodeLicense).WithCause(err)
 	}
 	err = l.Validate(req.Licenses, func(name string) uint32 {
 		for _, have := range s.cluster.Licenses {
@@ -200,31 +199,31 @@ func (s *submission) checkLicenses(req *job.Request) error {
 		return 0
 	})
 	if err != nil {
-		return api.InvalidWithHint(slurm.TextLicense, err)
+		return api.Reject(api.ErrInvalid, api.CodeLicense).WithCause(err)
 	}
 	return nil
 }
 
-// featureExprs yields --constraint and --prefer, each with Slurm's error text for it.
-func featureExprs(req *job.Request) iter.Seq2[string, string] {
-	return func(yield func(string, string) bool) {
-		_ = yield(req.Placement.Constraint, slurm.TextFeature) && yield(req.Placement.Prefer, slurm.TextPrefer)
+// featureExprs yields --constraint and --prefer, each with Slurm's error code for it.
+func featureExprs(req *job.Request) iter.Seq2[string, api.Code] {
+	return func(yield func(string, api.Code) bool) {
+		_ = yield(req.Placement.Constraint, api.CodeFeature) && yield(req.Placement.Prefer, api.CodePrefer)
 	}
 }
 
 // checkFeatures checks that feature expressions parse and name only features that some node has.
 func (s *submission) checkFeatures(req *job.Request) error {
-	for text, errText := range featureExprs(req) {
+	for text, code := range featureExprs(req) {
 		if text == "" {
 			continue
 		}
 		f, err := partition.ParseConstraint(text)
 		if err != nil {
-			return api.InvalidWithHint(errText, err)
+			return api.Reject(api.ErrInvalid, code).WithCause(err)
 		}
 		for _, name := range f.Names() {
 			if !s.snap.HasFeature(name) && !s.awaitsNodes(req) {
-				return &api.Error{Kind: api.ErrInvalid, Text: errText, Hint: fmt.Sprintf("no node has the feature %q", name)}
+				return api.Reject(api.ErrInvalid, code).WithHint(fmt.Sprintf("no node has the feature %q", name))
 			}
 		}
 	}
@@ -236,14 +235,14 @@ func (s *submission) checkNodes(req *job.Request) error {
 	for _, list := range [][]string{req.Placement.Nodes, req.Placement.Exclude} {
 		for _, name := range list {
 			if s.snap.NodeByName(name) == nil {
-				return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeName, Hint: fmt.Sprintf("node %q does not exist; list nodes with sinfo -N", name)}
+				return api.Reject(api.ErrInvalid, api.CodeNodeName).WithHint(fmt.Sprintf("node %q does not exist; list nodes with sinfo -N", name))
 			}
 		}
 	}
 	excluded := setof.List(req.Placement.Exclude)
 	for _, name := range req.Placement.Nodes {
 		if excluded[name] {
-			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeName, Hint: fmt.Sprintf("node %s is both required and excluded", name)}
+			return api.Reject(api.ErrInvalid, api.CodeNodeName).WithHint(fmt.Sprintf("node %s is both required and excluded", name))
 		}
 	}
 	return nil
@@ -264,15 +263,15 @@ func (s *submission) checkReservation(req *job.Request, account, qos string) err
 		}
 		switch {
 		case r == nil:
-			return api.Invalid(slurm.TextReservation)
+			return api.Reject(api.ErrInvalid, api.CodeReservation)
 		case len(req.Partitions) == 0, slices.ContainsFunc(req.Partitions, acceptsIn): // checkPartitions rejects the former
 		case s.r.HidesReservation(s.snap, name):
-			return api.Invalid(slurm.TextReservation)
+			return api.Reject(api.ErrInvalid, api.CodeReservation)
 		case r.FloatOffset == 0 && r.PermitsOwner(requester):
-			return &api.Error{Kind: api.ErrDenied, Text: textReservationProblem + "\n" + slurm.TextNodeConfig,
-				Hint: fmt.Sprintf("reservation %s does not admit the job's QOS or partition; see scontrol show reservation", name)}
+			return api.Reject(api.ErrDenied, api.CodeNodeConfig).WithPrefix(textReservationProblem + "\n").
+				WithHint(fmt.Sprintf("reservation %s does not admit the job's QOS or partition; see scontrol show reservation", name))
 		default:
-			return api.Denied(slurm.TextReservationUse)
+			return api.Reject(api.ErrDenied, api.CodeReservationUse)
 		}
 	}
 	return nil
@@ -366,7 +365,7 @@ func (s *submission) checkReboot(req *job.Request) error {
 	case !req.Reboot:
 		return nil
 	case !s.r.IsAdministrator(s.snap):
-		return api.Denied("rebooting of nodes is only allowed for admins\n" + slurm.TextDenied)
+		return api.Reject(api.ErrDenied, api.CodeDenied).WithPrefix("rebooting of nodes is only allowed for admins\n")
 	case s.cluster.Programs.Reboot == "":
 		return service.NoRebootProgramError()
 	}
@@ -377,7 +376,7 @@ func (s *submission) checkReboot(req *job.Request) error {
 // checkExpedite refuses --requeue=expedite if the cluster has disabled it.
 func (s *submission) checkExpedite(req *job.Request) error {
 	if req.Expedite && !s.cluster.Policy.ExpeditedRequeue {
-		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNotSupported, Hint: "--requeue=expedite is disabled on this cluster ([policy] expedited_requeue); use --requeue"}
+		return api.Reject(api.ErrInvalid, api.CodeNotSupported).WithHint("--requeue=expedite is disabled on this cluster ([policy] expedited_requeue); use --requeue")
 	}
 	return nil
 }

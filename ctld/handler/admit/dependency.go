@@ -28,7 +28,10 @@ func (s *submission) setDependencies(ctx context.Context, j *api.SubmitJob, out 
 // other jobs are decided now by resolveFromLedger.
 func (s *submission) resolveDependencies(ctx context.Context, text string) ([]job.Dependency, bool, error) {
 	list, anyOf, err := slurm.ParseDependency(text)
-	if errors.Is(err, slurm.ErrExpand) || errors.Is(err, slurm.ErrTooManyDependencies) {
+	if errors.Is(err, slurm.ErrExpand) {
+		return nil, false, &api.Error{Kind: api.ErrInvalid, Errno: api.CodeNotSupported, Text: err.Error()}
+	}
+	if errors.Is(err, slurm.ErrTooManyDependencies) {
 		return nil, false, api.Invalid(err.Error())
 	}
 	if err != nil {
@@ -87,11 +90,11 @@ func resolveFromLedger(ctx context.Context, ledger *ledgerOutcomes, d *job.Depen
 	needsExitStatus := d.Kind == job.DependAfterOK || d.Kind == job.DependAfterNotOK || d.Kind == job.DependAfterCorr
 	switch {
 	case !found && !ledger.vis.SeesAll():
-		return false, &api.Error{Kind: api.ErrInvalid, Text: slurm.ErrDependency.Error(), Hint: fmt.Sprintf("job %d does not exist or is private to another user", d.On)}
+		return false, api.Reject(api.ErrInvalid, api.CodeDependency).WithHint(fmt.Sprintf("job %d does not exist or is private to another user", d.On))
 	case !needsExitStatus:
 		return true, nil
 	case !found:
-		return false, &api.Error{Kind: api.ErrInvalid, Text: slurm.ErrDependency.Error(), Hint: fmt.Sprintf("job %d does not exist", d.On)}
+		return false, api.Reject(api.ErrInvalid, api.CodeDependency).WithHint(fmt.Sprintf("job %d does not exist", d.On))
 	case succeeded == (d.Kind != job.DependAfterNotOK):
 		return true, nil
 	}

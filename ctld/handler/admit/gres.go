@@ -7,13 +7,9 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/gres"
 	"muster/job"
 )
-
-// textGRESType is Slurm's error for a GRES that is requested both with and without a type.
-const textGRESType = "Invalid GRES specification (with and without type identification)"
 
 // checkGRESCounts rejects per-job, per-node, per-socket and per-task requests for one GRES that
 // contradict each other. They describe the same devices, so placement satisfies only one of them.
@@ -28,10 +24,10 @@ func checkGRESCounts(req *job.Request) error {
 		}
 		checked[it.Name] = true
 		if !sameGRESTypes(lists, it.Name) {
-			return &api.Error{Kind: api.ErrInvalid, Text: textGRESType, Hint: "name the same types of " + it.Name + " in every option that requests it"}
+			return api.Reject(api.ErrInvalid, api.CodeGRESType).WithHint("name the same types of " + it.Name + " in every option that requests it")
 		}
 		if conflict := gresCountConflict(req, it.Name); conflict != "" {
-			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig, Hint: conflict}
+			return api.Reject(api.ErrInvalid, api.CodeNodeConfig).WithHint(conflict)
 		}
 	}
 	return nil

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/job"
 )
 
@@ -18,7 +17,7 @@ func checkComponents(jobs []api.SubmitJob) error {
 			return api.Invalid("--checkpoint-signal is not supported for heterogeneous jobs; use --signal")
 		}
 		if i > 0 && req.Licenses != "" {
-			return api.Invalid(fmt.Sprintf("%d: license request allowed only on leader job\n%s", i, slurm.TextLicense))
+			return api.Reject(api.ErrInvalid, api.CodeLicense).WithPrefix(fmt.Sprintf("%d: license request allowed only on leader job\n", i))
 		}
 		if len(jobs) > 1 && req.Recovery.HangTimeout != 0 {
 			return api.Invalid("--hang-timeout is not supported for heterogeneous jobs")
@@ -28,8 +27,8 @@ func checkComponents(jobs []api.SubmitJob) error {
 		}
 		for _, node := range req.Placement.Nodes {
 			if k, ok := named[node]; ok && k != i {
-				return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeName,
-					Hint: fmt.Sprintf("components %d and %d both require node %s, but components cannot share a node", k, i, node)}
+				return api.Reject(api.ErrInvalid, api.CodeNodeName).
+					WithHint(fmt.Sprintf("components %d and %d both require node %s, but components cannot share a node", k, i, node))
 			}
 			named[node] = i
 		}

@@ -7,20 +7,12 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/gres"
 	"muster/internal/setof"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
 )
-
-// textPartitionLimits is Slurm's error for a request that exceeds a partition's limits, when those
-// are enforced at submission.
-const textPartitionLimits = "Requested partition configuration not available now"
-
-// textPartitionDown is Slurm's message for a partition that accepts jobs but starts none.
-const textPartitionDown = "Partition in DOWN state"
 
 // textReservationProblem is Slurm's message for a job that cannot run in its reservation.
 const textReservationProblem = "Problem using reservation"
@@ -30,8 +22,7 @@ const textReservationProblem = "Problem using reservation"
 // empty. The last check is skipped for a held job, which may be changed before it is released.
 func (s *submission) checkPartitions(req *job.Request, account, qos string) error {
 	if len(req.Partitions) == 0 {
-		return &api.Error{Kind: api.ErrInvalid, Text: "No partition specified or system default partition",
-			Hint: "use --partition, or mark a partition as the default in cluster.toml"}
+		return api.Reject(api.ErrInvalid, api.CodeNoPartition).WithHint("use --partition, or mark a partition as the default in cluster.toml")
 	}
 	requester := s.requester(account, qos)
 	var rejections []error
@@ -42,17 +33,17 @@ func (s *submission) checkPartitions(req *job.Request, account, qos string) erro
 	for _, name := range req.Partitions {
 		p := s.snap.Partition(name)
 		if p == nil {
-			return api.Invalid("invalid partition specified: " + name + "\n" + slurm.TextPartition)
+			return api.Reject(api.ErrInvalid, api.CodePartition).WithPrefix("invalid partition specified: " + name + "\n")
 		}
 		if !p.AcceptsJobs() {
-			rejections = append(rejections, api.Invalid(slurm.TextPartitionDown))
+			rejections = append(rejections, api.Reject(api.ErrInvalid, api.CodePartitionUnavailable))
 			continue
 		}
 		if p.State == partition.PartitionDown && len(req.Partitions) == 1 {
 			if s.immediate {
-				return api.Invalid(textPartitionDown)
+				return api.Reject(api.ErrInvalid, api.CodePartitionDown)
 			}
-			s.warnPending(textPartitionDown)
+			s.warnPending(api.CodePartitionDown.Text())
 		}
 		rejection, err := s.checkAccess(req, p, requester)
 		if err != nil {
@@ -102,7 +93,7 @@ func (s *submission) raiseMinNodes(req *job.Request) {
 func (s *submission) checkAccess(req *job.Request, p *partition.Partition, requester *partition.Requester) (rejection, err error) {
 	if host := req.Batch.SubmitHost; !p.AllowsSubmitHost(host) {
 		hint := fmt.Sprintf("partition %s accepts jobs only from %s, not from %s", p.Name, p.AllocNodes, host)
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: hint}, nil
+		return api.Reject(api.ErrDenied, api.CodeDenied).WithHint(hint), nil
 	}
 	reason, detail := p.CheckJob(req, requester)
 	enforce := s.cluster.Policy.EnforcePartLimits
@@ -117,7 +108,7 @@ func (s *submission) checkAccess(req *job.Request, p *partition.Partition, reque
 		if lenient {
 			return nil, nil
 		}
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextGroup, Hint: detail}, nil
+		return api.Reject(api.ErrDenied, api.CodeGroup).WithHint(detail), nil
 	case job.ReasonAccountNotAllowed, job.ReasonQOSNotAllowed:
 		if lenient {
 			return nil, nil
@@ -125,7 +116,7 @@ func (s *submission) checkAccess(req *job.Request, p *partition.Partition, reque
 	case job.ReasonPartitionNodeLimit, job.ReasonPartitionTimeLimit:
 		if lenient {
 			if reason == job.ReasonPartitionNodeLimit {
-				s.warnPending(textPartitionLimits)
+				s.warnPending(api.CodePartitionConfig.Text())
 			}
 			return nil, nil
 		}
@@ -136,15 +127,15 @@ func (s *submission) checkAccess(req *job.Request, p *partition.Partition, reque
 	case job.ReasonQOSNotAllowed:
 		return nil, &api.Error{Kind: api.ErrDenied, Text: "Job's QOS not permitted to use this partition (" + detail + ")"}
 	case job.ReasonPartitionNodeLimit, job.ReasonPartitionTimeLimit:
-		text := textPartitionLimits
+		code := api.CodePartitionConfig
 		if reason == job.ReasonPartitionTimeLimit {
-			text = slurm.TextTimeLimit
+			code = api.CodeTimeLimit
 		}
-		return &api.Error{Kind: api.ErrInvalid, Text: text, Hint: detail}, nil
+		return api.Reject(api.ErrInvalid, code).WithHint(detail), nil
 	case job.ReasonReservation:
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: detail}, nil
+		return api.Reject(api.ErrDenied, api.CodeDenied).WithHint(detail), nil
 	}
-	return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: detail}, nil
+	return api.Reject(api.ErrDenied, api.CodeDenied).WithHint(detail), nil
 }
 
 // warnPending warns the user of an interactive allocation that the partition cannot currently run
@@ -161,7 +152,7 @@ func (s *submission) warnPending(text string) {
 func (s *submission) checkFeasible(req *job.Request, p *partition.Partition) (nodes int, rejection error) {
 	need := placement.NewRequirements(req, p, &s.cluster.Policy)
 	if need.MinNodes > len(p.Nodes) {
-		s.warnPending(textPartitionLimits)
+		s.warnPending(api.CodePartitionConfig.Text())
 		return 0, nil
 	}
 	hosts, missing := s.sampleCandidates(req, p, need)
@@ -169,10 +160,11 @@ func (s *submission) checkFeasible(req *job.Request, p *partition.Partition) (no
 		return 0, s.nodeConfigError(need, nil, true)
 	}
 	if missing != "" && s.bindingReservation(req) != nil {
-		return 0, &api.Error{Kind: api.ErrInvalid, Text: textReservationProblem + "\n" + slurm.TextNodeConfig, Hint: fmt.Sprintf("node %s is not part of reservation %s in partition %s", missing, req.Reservation, p.Name)}
+		return 0, api.Reject(api.ErrInvalid, api.CodeNodeConfig).WithPrefix(textReservationProblem + "\n").
+			WithHint(fmt.Sprintf("node %s is not part of reservation %s in partition %s", missing, req.Reservation, p.Name))
 	}
 	if missing != "" {
-		return 0, &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig, Hint: fmt.Sprintf("node %s is not in partition %s", missing, p.Name)}
+		return 0, api.Reject(api.ErrInvalid, api.CodeNodeConfig).WithHint(fmt.Sprintf("node %s is not in partition %s", missing, p.Name))
 	}
 	counted, rejection := checkFeatureCounts(req, hosts)
 	if rejection != nil {
@@ -188,7 +180,7 @@ func (s *submission) checkFeasible(req *job.Request, p *partition.Partition) (no
 		small := *need
 		small.Tasks = need.MinNodes
 		if _, _, ok := placer.Place(&small, hosts); ok {
-			s.warnPending(textPartitionLimits)
+			s.warnPending(api.CodePartitionConfig.Text())
 			return 0, nil
 		}
 	}
@@ -200,7 +192,7 @@ func (s *submission) checkFeasible(req *job.Request, p *partition.Partition) (no
 func checkFeatureCounts(req *job.Request, hosts []placement.Candidate) (nodes int, rejection error) {
 	f, err := partition.ParseConstraint(req.Placement.Constraint)
 	if err != nil {
-		return 0, api.InvalidWithHint(slurm.TextFeature, err)
+		return 0, api.Reject(api.ErrInvalid, api.CodeFeature).WithCause(err)
 	}
 	for i := range f.Counts {
 		g := &f.Counts[i]
@@ -211,7 +203,8 @@ func checkFeatureCounts(req *job.Request, hosts []placement.Candidate) (nodes in
 			}
 		}
 		if have < g.Count {
-			return 0, &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig, Hint: fmt.Sprintf("need %d nodes for --constraint=%s, but only %d match", g.Count, req.Placement.Constraint, have)}
+			return 0, api.Reject(api.ErrInvalid, api.CodeNodeConfig).
+				WithHint(fmt.Sprintf("need %d nodes for --constraint=%s, but only %d match", g.Count, req.Placement.Constraint, have))
 		}
 		nodes += g.Count
 	}
@@ -228,17 +221,18 @@ func (s *submission) nodeConfigError(need *placement.Requirements, hosts []place
 		cpus = max(cpus, h.Free.Cores*h.Host.Threads)
 		memory = max(memory, h.Free.MemoryMB)
 	}
-	text := slurm.TextNodeConfig
+	prefix := ""
 	switch {
 	case len(hosts) == 0 && badShape:
-		text = "Socket, core and/or thread specification can not be satisfied\n" + text
+		prefix = "Socket, core and/or thread specification can not be satisfied\n"
 	case len(hosts) == 0:
 	case int64(minNodeMemory(need)) > memory:
-		text = "Memory specification can not be satisfied\n" + text
+		prefix = "Memory specification can not be satisfied\n"
 	case max(need.CPUsPerTask*max(need.TasksPerNode, 1), need.MinCPUs) > cpus:
-		text = "CPU count per node can not be satisfied\n" + text
+		prefix = "CPU count per node can not be satisfied\n"
 	}
-	return &api.Error{Kind: api.ErrInvalid, Text: text, Hint: cmp.Or(sliceHint(need, hosts), oneTypeHint(need, hosts), gresHint(need, hosts))}
+	return api.Reject(api.ErrInvalid, api.CodeNodeConfig).WithPrefix(prefix).
+		WithHint(cmp.Or(sliceHint(need, hosts), oneTypeHint(need, hosts), gresHint(need, hosts)))
 }
 
 // sliceHint returns a hint if a job that names no GPU type would fit only on MIG slices, which

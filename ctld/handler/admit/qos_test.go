@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/job"
 	"muster/test/framework/handlertest"
 )
@@ -31,8 +30,8 @@ func TestRequiresReservation(t *testing.T) {
 	}
 	wantRejected := func(what, text string) {
 		t.Helper()
-		if !strings.Contains(text, slurm.TextQOS) {
-			t.Errorf("%s: got %q, want %q", what, text, slurm.TextQOS)
+		if !strings.Contains(text, api.CodeQOS.Text()) {
+			t.Errorf("%s: got %q, want %q", what, text, api.CodeQOS.Text())
 		}
 	}
 	_, err := submit("rr", "")

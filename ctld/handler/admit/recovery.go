@@ -5,7 +5,6 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -70,11 +69,10 @@ func (s *submission) checkSpareLimits(req *job.Request, limitReq accounting.Limi
 	if s.snap.Rules().CheckAlone(&limitReq).Refused() {
 		return nil // the spares are not the cause
 	}
-	return &api.Error{Kind: api.ErrDenied, Text: violation.Reason.String() + "\n" + slurm.TextPolicy,
-		Hint: fmt.Sprintf("%s; --spare-nodes=%d counts toward the job's limits", violation.Detail, req.Recovery.SpareNodes)}
+	return api.Reject(api.ErrDenied, api.CodePolicy).WithPrefix(violation.Reason.String() + "\n").
+		WithHint(fmt.Sprintf("%s; --spare-nodes=%d counts toward the job's limits", violation.Detail, req.Recovery.SpareNodes))
 }
 
 func tooManySpares(req *job.Request, detail string) error {
-	return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig,
-		Hint: fmt.Sprintf("with --spare-nodes=%d the job %s", req.Recovery.SpareNodes, detail)}
+	return api.Reject(api.ErrInvalid, api.CodeNodeConfig).WithHint(fmt.Sprintf("with --spare-nodes=%d the job %s", req.Recovery.SpareNodes, detail))
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
@@ -85,7 +84,7 @@ func TestRulesAtSubmit(t *testing.T) {
 		}
 	}
 	// A rule cannot give a user an account that the user may not use.
-	if _, err := c.Submit(t, 0, nil); err == nil || err.Error() != slurm.TextAccount {
+	if _, err := c.Submit(t, 0, nil); err == nil || err.Error() != api.CodeAccount.Text() {
 		t.Errorf("rule sets a forbidden account: %v", err)
 	}
 }
@@ -171,7 +170,7 @@ func TestUpdate_PendingTimeLimit(t *testing.T) {
 	for _, tt := range []struct {
 		uid         uint32
 		limit, text string
-	}{{1000, "60", ""}, {1000, "61", slurm.TextDenied}, {0, "90", ""}, {1000, "70", ""}, {1000, "UNLIMITED", slurm.TextDenied}} {
+	}{{1000, "60", ""}, {1000, "61", api.CodeDenied.Text()}, {0, "90", ""}, {1000, "70", ""}, {1000, "UNLIMITED", api.CodeDenied.Text()}} {
 		if got := updateField(t, c, tt.uid, id, "TimeLimit", tt.limit); got != tt.text {
 			t.Errorf("uid %d, %s: %q, want %q", tt.uid, tt.limit, got, tt.text)
 		}

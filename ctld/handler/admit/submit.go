@@ -143,7 +143,7 @@ func (s *submission) checkRequest(req *api.SubmitRequest) error {
 		}
 		canBeArray := len(req.Jobs) == 1 && s.r.Method != api.MethodAllocate.Name
 		if req.Jobs[i].Array != "" && !canBeArray {
-			return api.Invalid(slurm.ErrArray.Error())
+			return api.Reject(api.ErrInvalid, api.CodeArray)
 		}
 	}
 	return checkComponents(req.Jobs)
@@ -395,7 +395,7 @@ func (s *submission) setArray(j *api.SubmitJob, out *state.NewJob) error {
 	}
 	a, err := slurm.ParseArray(j.Array, int(s.cluster.Limits.MaxArraySize))
 	if err != nil {
-		return api.Invalid(err.Error())
+		return &api.Error{Kind: api.ErrInvalid, Errno: api.CodeArray, Text: err.Error()}
 	}
 	out.Tasks = a.Tasks
 	out.Throttle = a.Limit

@@ -6,7 +6,6 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/sched"
@@ -122,8 +121,8 @@ func TestUpdate_ArrayTimeLimitRaisesNoRunningTask(t *testing.T) {
 		id := submitArray(t, c)
 		startJobs(t, c)
 		mustSucceed(t, updateAsOwner(t, c, id.String()+[]string{"_0", "_1"}[task], "TimeLimit=5"))
-		if failure := updateAsOwner(t, c, id.String(), "TimeLimit=30"); failure != slurm.TextDenied {
-			t.Errorf("task %d: got %q, want %q", task, failure, slurm.TextDenied)
+		if failure := updateAsOwner(t, c, id.String(), "TimeLimit=30"); failure != api.CodeDenied.Text() {
+			t.Errorf("task %d: got %q, want %q", task, failure, api.CodeDenied.Text())
 		}
 		if short, long := taskOf(c, id, task).Times.Limit, taskOf(c, id, 1-task).Times.Limit; short != 5 || long != 30 {
 			t.Errorf("task %d: the limits are %d and %d, want 5 and 30", task, short, long)
@@ -199,8 +198,8 @@ func TestSuspend_OwnerCannotUndoOthers(t *testing.T) {
 		id := c.RunJob(t, "n1")
 		c.MustApply(t, &state.Suspend{Targets: []state.Target{{Job: id}}, Preempt: preempt})
 		mustSucceed(t, control(t, c, 1000, "suspend", id.String()))
-		if failure := control(t, c, 1000, "resume", id.String()); failure != slurm.TextDenied {
-			t.Errorf("preempt=%t: got %q, want %q", preempt, failure, slurm.TextDenied)
+		if failure := control(t, c, 1000, "resume", id.String()); failure != api.CodeDenied.Text() {
+			t.Errorf("preempt=%t: got %q, want %q", preempt, failure, api.CodeDenied.Text())
 		}
 		if j := c.Snapshot().Job(id); j.State != job.Suspended || j.Alloc.AdminSuspended {
 			t.Errorf("preempt=%t: the job is %s with %+v", preempt, j.State, j.Alloc)

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -69,7 +68,7 @@ func (s *submission) estimateIgnoringQueue(n *state.NewJob) (api.TestResult, err
 			return r, nil
 		}
 	}
-	return api.TestResult{}, api.Invalid(slurm.TextNodeConfig)
+	return api.TestResult{}, api.Reject(api.ErrInvalid, api.CodeNodeConfig)
 }
 
 // estimateInPartition is estimateIgnoringQueue for one partition. It returns false if the job does

@@ -146,9 +146,9 @@ func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
 		switch u.job.State {
 		case job.Running:
-			return &api.Error{Kind: api.ErrState, Text: slurm.TextExternStep}
+			return api.Reject(api.ErrState, api.CodeExternStep)
 		case job.Suspended:
-			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
+			return api.Reject(api.ErrState, api.CodeNotPending)
 		}
 		mb, err := slurm.ParseMegabytes(p.Value)
 		if err != nil {
@@ -172,7 +172,7 @@ func gresSetter(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) er
 		}
 		spec, err := gres.ParseSpec(strings.ReplaceAll(p.Value, "=", ":"))
 		if err != nil {
-			return api.Invalid(gres.ErrorText)
+			return api.Reject(api.ErrInvalid, api.CodeGRES)
 		}
 		*get(&u.request) = spec
 		u.changed = true
@@ -186,7 +186,7 @@ func nodeListSetter(get func(*job.Request) *[]string) func(*jobUpdate, api.Pair)
 		if p.Value != "" {
 			var err error
 			if names, err = hostlist.Expand(p.Value); err != nil {
-				return api.InvalidWithHint(slurm.TextNodeName, err)
+				return api.Reject(api.ErrInvalid, api.CodeNodeName).WithCause(err)
 			}
 		}
 		*get(&u.request) = names
@@ -208,7 +208,7 @@ func resetAccrueTime(u *jobUpdate, p api.Pair) error {
 func setTRESBind(u *jobUpdate, p api.Pair) error {
 	bind, others, ok := gres.SplitTRESBind(p.Value)
 	if !ok || len(others) > 0 || len(bind) > service.MaxTextLen {
-		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTRES, Hint: "use gres/gpu:TYPE, with a TYPE as for --gpu-bind"}
+		return api.Reject(api.ErrInvalid, api.CodeTRES).WithHint("use gres/gpu:TYPE, with a TYPE as for --gpu-bind")
 	}
 	u.request.GRES.Bind = bind
 	u.changed = true
@@ -219,7 +219,7 @@ func setTRESBind(u *jobUpdate, p api.Pair) error {
 func setTRESFreq(u *jobUpdate, p api.Pair) error {
 	frequency, isGPU := strings.CutPrefix(p.Value, "gpu:")
 	if p.Value != "" && (!isGPU || !gres.ValidFrequency(frequency)) {
-		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTRES, Hint: "use gpu:SPEC, with a SPEC as for --gpu-freq"}
+		return api.Reject(api.ErrInvalid, api.CodeTRES).WithHint("use gpu:SPEC, with a SPEC as for --gpu-freq")
 	}
 	u.request.GRES.Freq = p.Value
 	u.changed = true
@@ -258,7 +258,7 @@ func setThrottle(u *jobUpdate, p api.Pair) error {
 		return service.InvalidValueError(p)
 	}
 	if !u.array {
-		return scontrolError{"Update of ArrayTaskThrottle is only allowed on ArrayJobId", slurm.TextNotSupported}
+		return scontrolError{"Update of ArrayTaskThrottle is only allowed on ArrayJobId", api.CodeNotSupported}
 	}
 	limit := uint32(n)
 	u.cmd.Throttle = &limit
@@ -282,11 +282,11 @@ func setPriority(u *jobUpdate, p api.Pair) error {
 	}
 	switch {
 	case u.job.State != job.Pending && !u.callerIsOperator():
-		return &api.Error{Kind: api.ErrState, Text: slurm.TextPriority}
+		return api.Reject(api.ErrState, api.CodePriority)
 	case u.job.State == job.Pending && u.job.Hold.IsHeld():
-		return &api.Error{Kind: api.ErrState, Text: slurm.TextHeld}
+		return api.Reject(api.ErrState, api.CodeHeld)
 	case !u.callerIsOperator() && uint32(n) >= u.job.Priority:
-		return api.Denied(slurm.TextDenied)
+		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	priority := uint32(n)
 	u.cmd.Priority = &priority
@@ -301,7 +301,7 @@ func setNice(u *jobUpdate, p api.Pair) error {
 	case err != nil || n > maxNice || n < -maxNice:
 		return service.InvalidValueError(p)
 	case n < 0 && !u.callerIsOperator():
-		return api.Denied(slurm.TextDenied)
+		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	u.request.Nice = int32(n)
 	u.changed = true
@@ -310,7 +310,7 @@ func setNice(u *jobUpdate, p api.Pair) error {
 
 func setAccount(u *jobUpdate, p api.Pair) error {
 	if p.Value == "" {
-		return api.Invalid(slurm.TextAccount)
+		return api.Reject(api.ErrInvalid, api.CodeAccount)
 	}
 	u.cmd.Account = &p.Value
 	u.request.Account = p.Value
@@ -321,7 +321,7 @@ func setAccount(u *jobUpdate, p api.Pair) error {
 func setQOS(u *jobUpdate, p api.Pair) error {
 	if u.job.State != job.Pending {
 		if p.Value != u.job.QOS {
-			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
+			return api.Reject(api.ErrState, api.CodeNotPending)
 		}
 		return nil
 	}
@@ -332,9 +332,6 @@ func setQOS(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-// textCircular is Slurm's error for a dependency cycle.
-const textCircular = "Circular job dependency"
-
 // setDependency replaces all dependencies. An empty value removes them.
 func setDependency(u *jobUpdate, p api.Pair) error {
 	list, anyOf, err := u.resolveDependencies(u.ctx, p.Value)
@@ -342,10 +339,10 @@ func setDependency(u *jobUpdate, p api.Pair) error {
 		return err
 	}
 	if slices.ContainsFunc(list, func(d job.Dependency) bool { return d.On == u.job.ID }) {
-		return api.Invalid(slurm.ErrDependency.Error())
+		return api.Reject(api.ErrInvalid, api.CodeDependency)
 	}
 	if u.dependsOnItself(list) {
-		return api.Invalid(textCircular)
+		return api.Reject(api.ErrInvalid, api.CodeCircularDependency)
 	}
 	u.cmd.Deps = &state.Dependencies{List: list, Any: anyOf}
 	return nil
@@ -381,7 +378,7 @@ func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 func setPartition(u *jobUpdate, p api.Pair) error {
 	if u.job.State != job.Pending {
 		if p.Value != u.job.Alloc.Partition {
-			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
+			return api.Reject(api.ErrState, api.CodeNotPending)
 		}
 		return nil
 	}
@@ -389,7 +386,7 @@ func setPartition(u *jobUpdate, p api.Pair) error {
 		u.request.Timing.Limit = u.currentLimit()
 	}
 	if len(p.Value) > service.MaxTextLen {
-		return api.Invalid(slurm.TextTooLong)
+		return api.Reject(api.ErrInvalid, api.CodeTooLong)
 	}
 	names := strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' })
 	u.request.Partitions = dedupe(u.resolveAlternates(names))
@@ -403,7 +400,7 @@ func setPartition(u *jobUpdate, p api.Pair) error {
 func setNumNodes(u *jobUpdate, p api.Pair) error {
 	c, err := slurm.ParseNodeCount(p.Value)
 	if err != nil || c.Min == 0 && c.Max == 0 {
-		return api.Invalid(slurm.TextNodeCount)
+		return api.Reject(api.ErrInvalid, api.CodeNodeCount)
 	}
 	if u.job.State != job.Pending {
 		return u.shrink(c)
@@ -505,10 +502,12 @@ func setSwitchWait(u *jobUpdate, p api.Pair) error {
 
 // rejectDenied is the setter for fields that nobody may change, as in Slurm without
 // AllowSpecResourcesUsage.
-func rejectDenied(*jobUpdate, api.Pair) error { return api.Denied(slurm.TextDenied) }
+func rejectDenied(*jobUpdate, api.Pair) error { return api.Reject(api.ErrDenied, api.CodeDenied) }
 
 // rejectUnsupported is the setter for fields of features that Muster lacks.
-func rejectUnsupported(*jobUpdate, api.Pair) error { return api.Invalid(slurm.TextNotSupported) }
+func rejectUnsupported(*jobUpdate, api.Pair) error {
+	return api.Reject(api.ErrInvalid, api.CodeNotSupported)
+}
 
 // setSiteFactor sets the amount that an administrator adds to the job's priority. It has the
 // range of a nice value.

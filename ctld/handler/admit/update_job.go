@@ -156,13 +156,13 @@ func (c *updateCall) updateTarget(ctx context.Context, name string, n int) ([]ap
 	var failure *api.Failure
 	switch {
 	case err != nil, strings.HasSuffix(name, "_*"):
-		failure = &api.Failure{Target: name, Text: slurm.TextNoSuchJob}
+		failure = &api.Failure{Target: name, Errno: api.CodeNoSuchJob, Text: api.CodeNoSuchJob.Text()}
 	case len(t.Records) == 0:
-		failure = t.Failure(slurm.TextNoSuchJob)
+		failure = t.Failure(api.Reject(api.ErrState, api.CodeNoSuchJob))
 	case !r.CanModify(snap, t.Records):
-		failure = t.Failure(slurm.TextInvalidUser)
+		failure = t.Failure(api.Reject(api.ErrState, api.CodeInvalidUser))
 	case t.Records[0].Request.Cron.Spec != "":
-		failure = t.Failure(slurm.TextCronModify)
+		failure = t.Failure(api.Reject(api.ErrState, api.CodeCronModify))
 	}
 	if failure != nil {
 		if result, ok := r.PriorResult(c.core, r.CommandID(n)); ok {
@@ -246,10 +246,10 @@ func countTasks(t *service.JobTarget) uint64 {
 func toFailures(t *service.JobTarget, err error) ([]api.Failure, error) {
 	var scontrolErr scontrolError
 	if errors.As(err, &scontrolErr) {
-		if scontrolErr.jobText == "" {
+		if scontrolErr.jobCode == 0 {
 			return []api.Failure{{Text: scontrolErr.text, UsageError: true}}, nil
 		}
-		jobFailure := *t.Failure(scontrolErr.jobText)
+		jobFailure := *t.Failure(api.Reject(api.ErrInvalid, scontrolErr.jobCode))
 		if jobFailure.PerTask { // for array tasks the reason goes on the same line
 			jobFailure.Text += " (" + scontrolErr.text + ")"
 			return []api.Failure{jobFailure}, nil
@@ -259,7 +259,7 @@ func toFailures(t *service.JobTarget, err error) ([]api.Failure, error) {
 	var e *api.Error
 	if errors.As(err, &e) && isRejection(e.Kind) {
 		lines := strings.Split(e.Text, "\n")
-		return []api.Failure{*t.Failure(lines[len(lines)-1])}, nil
+		return []api.Failure{*t.Failure(&api.Error{Errno: e.Errno, Text: lines[len(lines)-1]})}, nil
 	}
 	return nil, err
 }
@@ -271,8 +271,11 @@ func isRejection(kind api.ErrorKind) bool {
 }
 
 // scontrolError is a rejection that scontrol prints as its own error rather than as a per-job
-// result. jobText, if set, is the per-job result printed after it.
-type scontrolError struct{ text, jobText string }
+// result. jobCode, if set, is the per-job result printed after it.
+type scontrolError struct {
+	text    string
+	jobCode api.Code
+}
 
 func (e scontrolError) Error() string { return e.text }
 
@@ -302,13 +305,13 @@ func (u *jobUpdate) apply(fields []api.Pair) error {
 		case p.Op != "" && !f.relative:
 			return api.Invalid("Option " + p.Name + " does not accept [+|-]= syntax")
 		case f.operator && f.running && !u.callerIsOperator():
-			return api.Denied(slurm.TextDenied)
+			return api.Reject(api.ErrDenied, api.CodeDenied)
 		case u.job.State.HasEnded():
-			return &api.Error{Kind: api.ErrState, Text: slurm.TextEnded}
+			return api.Reject(api.ErrState, api.CodeEnded)
 		case u.job.State != job.Pending && !f.running:
-			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
+			return api.Reject(api.ErrState, api.CodeNotPending)
 		case f.operator && !u.callerIsOperator():
-			return api.Denied(slurm.TextDenied)
+			return api.Reject(api.ErrDenied, api.CodeDenied)
 		}
 		if err := f.set(u, p); err != nil {
 			return err
@@ -333,7 +336,7 @@ func (u *jobUpdate) measure() {
 func (u *jobUpdate) finish() error {
 	req := &u.request
 	if redirectsFiles(u.job.Request, req) && u.r.Caller.UID != u.job.Owner.UID && !u.r.IsAdministrator(u.snap) {
-		return api.Denied(slurm.TextDenied)
+		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	u.oldWCKey = u.job.Request.WCKey
 	if err := u.applyRules(); err != nil {
@@ -385,7 +388,7 @@ func (u *jobUpdate) checkPlacement() error {
 	// As in Slurm, the node count may be raised above the task count, but the task count may not be
 	// lowered below the node count.
 	if req.Size.Tasks != 0 && req.Size.Tasks < req.Size.MinNodes && req.Size.Tasks != u.job.Request.Size.Tasks {
-		return api.Invalid(slurm.TextTaskCount)
+		return api.Reject(api.ErrInvalid, api.CodeTaskCount)
 	}
 	u.setCPUs(&req.Size)
 	if !u.callerIsOperator() && req.Size.MinCPUs > u.job.Request.Size.MinCPUs {
@@ -423,7 +426,7 @@ func (u *jobUpdate) checkCPUCount(req *job.Request) error {
 		}
 	}
 	if req.Size.MinCPUs > all {
-		return api.Invalid(textPartitionLimits)
+		return api.Reject(api.ErrInvalid, api.CodePartitionConfig)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 	}
 	switch want := int(max(c.Min, c.Max)); {
 	case want > len(have) || len(c.Sizes) > 0:
-		return &api.Error{Kind: api.ErrState, Text: slurm.TextNotSupported}
+		return api.Reject(api.ErrState, api.CodeNotSupported)
 	case want < len(have):
 		u.keepWorkers(have[:want])
 	}
@@ -43,7 +43,7 @@ func setNodes(u *jobUpdate, p api.Pair) error {
 	}
 	names, err := hostlist.Expand(p.Value)
 	if err != nil {
-		return api.InvalidWithHint(slurm.TextNodeName, err)
+		return api.Reject(api.ErrInvalid, api.CodeNodeName).WithCause(err)
 	}
 	var keep []job.NodeID
 	for _, s := range u.job.Alloc.Workers() {
@@ -52,7 +52,7 @@ func setNodes(u *jobUpdate, p api.Pair) error {
 		}
 	}
 	if len(keep) == 0 || len(keep) != len(names) || !slices.Contains(keep, u.job.Alloc.Nodes[max(0, u.job.Alloc.ShareIndex(u.job.Alloc.BatchNode))].Node) {
-		return api.Invalid(slurm.TextNodeName)
+		return api.Reject(api.ErrInvalid, api.CodeNodeName)
 	}
 	if len(keep) < len(u.job.Alloc.Workers()) {
 		u.keepWorkers(keep)
@@ -66,9 +66,9 @@ func setReservation(u *jobUpdate, p api.Pair) error {
 	if u.job.State != job.Pending {
 		isUnknown := u.snap.Reservation(p.Value) == nil || u.r.HidesReservation(u.snap, p.Value)
 		if p.Value != "" && isUnknown {
-			return api.Invalid(slurm.TextReservation)
+			return api.Reject(api.ErrInvalid, api.CodeReservation)
 		}
-		return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
+		return api.Reject(api.ErrState, api.CodeNotPending)
 	}
 	return stringSetter(func(req *job.Request) *string { return &req.Reservation })(u, p)
 }
@@ -80,14 +80,14 @@ func setLicenses(u *jobUpdate, p api.Pair) error {
 		return err
 	}
 	if p.Value != "" && !u.callerIsOperator() {
-		return api.Denied(slurm.TextDenied)
+		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	if err := u.checkLicenses(&u.request); err != nil {
 		return err
 	}
 	l, _ := partition.ParseLicenses(p.Value) // validated by checkLicenses
 	if l.Any {
-		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextLicense, Hint: "a running job cannot have alternative licenses; list exactly the licenses it should hold"}
+		return api.Reject(api.ErrInvalid, api.CodeLicense).WithHint("a running job cannot have alternative licenses; list exactly the licenses it should hold")
 	}
 	u.cmd.SetLicenses = true
 	u.cmd.Licenses = l.List

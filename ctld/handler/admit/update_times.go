@@ -70,7 +70,7 @@ func (u *jobUpdate) changeLimit(m, old job.Minutes) error {
 			}
 		}
 		if m > old && m > limit && !u.callerIsOperator() {
-			return api.Denied(slurm.TextDenied)
+			return api.Reject(api.ErrDenied, api.CodeDenied)
 		}
 		t := &u.request.Timing
 		t.Limit = m
@@ -82,7 +82,7 @@ func (u *jobUpdate) changeLimit(m, old job.Minutes) error {
 		return nil
 	}
 	if m > old && !u.callerIsOperator() {
-		return api.Denied(slurm.TextDenied)
+		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	u.cmd.Limit = &m
 	return nil
@@ -97,7 +97,7 @@ func setEndTime(u *jobUpdate, p api.Pair) error {
 	}
 	start := u.job.Times.Start
 	if !u.job.State.IsActive() {
-		return &api.Error{Kind: api.ErrState, Text: slurm.TextNotRunning}
+		return api.Reject(api.ErrState, api.CodeNotRunning)
 	}
 	if t <= start {
 		return service.InvalidValueError(p)
@@ -138,13 +138,13 @@ func setStartTime(u *jobUpdate, p api.Pair) error {
 func setDeadline(u *jobUpdate, p api.Pair) error {
 	t, err := service.ParseTimePair(p)
 	if t != 0 && t <= u.now {
-		return api.Invalid(slurm.TextTime)
+		return api.Reject(api.ErrInvalid, api.CodeTime)
 	}
 	if u.job.State != job.Pending {
 		return err // the job has already started, so a deadline has no effect
 	}
 	if !u.callerIsOperator() {
-		return api.Denied(slurm.TextDenied)
+		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	u.request.Timing.Deadline = t
 	u.changed = true

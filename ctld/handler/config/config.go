@@ -11,7 +11,6 @@ import (
 	"strconv"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/api/slurm/opt"
 	"muster/conf"
 	"muster/ctld/service"
@@ -40,7 +39,7 @@ func describeRequest(q *api.ConfigureRequest) string {
 func configure(ctx context.Context, core service.Core, r *service.Request, req *api.ConfigureRequest) (*api.ConfigureReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return nil, api.Denied(slurm.TextInvalidUser)
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
 	}
 	if req.Commit && r.Caller.ByToken { // the configuration names administrators, and programs that run as root
 		return nil, api.Denied("a token can preview a configuration but not apply it; log in to a cluster host and unset SLURM_JWT")

@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -175,17 +174,17 @@ func (c *canceller) add(t service.JobTarget, step *job.StepID) {
 	signalOnly := c.req.Signal != 0 && c.req.Signal != sigkill
 	switch {
 	case t.Component && len(t.Records) == 0 && c.isNotHetJob(&t):
-		result.Failure = slurm.TextNotHet
+		result.Fail(refuse(api.CodeNotHet))
 	case len(t.Records) > 0 && service.AllFinished(t.Records) && signalOnly:
-		result.Failure = slurm.TextNoSuchJob // no job that a signal could reach
+		result.Fail(refuse(api.CodeNoSuchJob)) // no job that a signal could reach
 	case len(t.Records) == 0, service.AllFinished(t.Records):
 		result.Finished = true // scancel is silent about finished and unknown jobs
 	case !c.r.CanModify(c.snap, t.Records):
-		result.Failure = slurm.TextDenied
+		result.Fail(refuse(api.CodeDenied))
 	case t.Component && c.req.Signal == 0 && t.Records[0].State == job.Pending:
-		result.Failure = slurm.TextWholeHet // pending components can only be canceled together
+		result.Fail(refuse(api.CodeWholeHet)) // pending components can only be canceled together
 	case c.req.Signal == 0 && !c.req.Cron && slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.Request.Cron.Spec != "" }):
-		result.Failure = slurm.TextCronCancel
+		result.Fail(refuse(api.CodeCronCancel))
 	default:
 		c.targets = append(c.targets, cancelTarget{t, step, len(c.reply.Jobs)})
 	}
@@ -295,16 +294,16 @@ func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
 			continue // it has no steps yet, and Slurm reports no error
 		}
 		if !j.State.IsActive() || j.FindStep(*target.step) == nil {
-			result.Failure = slurm.TextFinished
+			result.Fail(refuse(api.CodeFinished))
 			continue
 		}
 		envelope := state.NewEnvelope(&state.StepCancel{Job: j.ID, Attempt: j.Attempt, Step: *target.step}, c.r.Actor(), state.RequestID{})
 		if _, err := c.r.Propose(ctx, c.core, envelope); err != nil { // lets sacct show who canceled it
-			result.Failure = err.Error()
+			result.Fail(err)
 			continue
 		}
 		if err := c.core.Signal(ctx, service.Signal{Job: j.ID, Number: sigkill, Step: target.step}); err != nil {
-			result.Failure = err.Error()
+			result.Fail(err)
 		}
 	}
 }
@@ -312,7 +311,7 @@ func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
 // reportSkipped adds the jobs that the state machine skipped to the reply.
 func (c *canceller) reportSkipped(skipped []state.Skip) {
 	finished := map[job.ID]bool{}
-	failures := map[job.ID]string{}
+	failures := map[job.ID]error{}
 	for _, s := range skipped {
 		if s.Code == state.AlreadyDone || s.Code == state.NoSuchJob {
 			finished[s.Job] = true
@@ -322,12 +321,14 @@ func (c *canceller) reportSkipped(skipped []state.Skip) {
 		if j := c.snap.Job(id); j != nil && s.Code == state.TooLarge {
 			id = j.Array.JobID // any of the array's meta records may have hit the limit
 		}
-		failures[id] = service.ResultText(s.Code, s.Text)
+		failures[id] = service.Rejection(s.Code, s.Text)
 	}
 	for _, target := range c.targets {
 		result := &c.reply.Jobs[target.index]
 		result.Finished = finished[target.target.State.Job]
-		result.Failure = cmp.Or(failures[target.target.State.Job], result.Failure)
+		if err := failures[target.target.State.Job]; err != nil {
+			result.Fail(err)
+		}
 	}
 }
 
@@ -358,16 +359,16 @@ func (c *canceller) signal(ctx context.Context) error {
 		for _, j := range target.target.Records {
 			if !j.State.IsActive() {
 				if !j.State.HasEnded() && !c.req.Batch {
-					c.reply.Jobs[target.index].Failure = slurm.TextNoSuchJob // no job that a signal could reach
+					c.reply.Jobs[target.index].Fail(refuse(api.CodeNoSuchJob)) // no job that a signal could reach
 				}
 				continue
 			}
 			if j.State == job.Suspended {
-				c.reply.Jobs[target.index].Failure = slurm.TextTransition // a suspended job cannot handle signals
+				c.reply.Jobs[target.index].Fail(refuse(api.CodeTransition)) // a suspended job cannot handle signals
 				continue
 			}
 			if c.req.Batch && target.step == nil && j.Request.Interactive {
-				c.reply.Jobs[target.index].Failure = slurm.TextNoScript
+				c.reply.Jobs[target.index].Fail(refuse(api.CodeNoScript))
 				continue
 			}
 			err := c.core.Signal(ctx, service.Signal{Job: j.ID, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: target.step})
@@ -375,7 +376,7 @@ func (c *canceller) signal(ctx context.Context) error {
 				err = c.recordStopped(ctx, j, number)
 			}
 			if err != nil {
-				c.reply.Jobs[target.index].Failure = err.Error()
+				c.reply.Jobs[target.index].Fail(err)
 			}
 		}
 	}

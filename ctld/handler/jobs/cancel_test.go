@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/job"
 )
 
@@ -50,7 +49,7 @@ func TestSignal_RejectedWhileSuspended(t *testing.T) {
 		if err := c.Call(t, 0, api.MethodCancel, &api.CancelRequest{Jobs: []string{id.String()}, Signal: signal}, &reply); err != nil {
 			t.Fatal(err)
 		}
-		if refused := reply.Jobs[0].Failure == slurm.TextTransition; refused != (signal == 10) || len(c.Signals) != 0 {
+		if refused := reply.Jobs[0].Failure == api.CodeTransition.Text(); refused != (signal == 10) || len(c.Signals) != 0 {
 			t.Errorf("signal %d: %+v, %d signals were sent", signal, reply.Jobs, len(c.Signals))
 		}
 	}

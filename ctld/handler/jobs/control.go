@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"muster/api"
@@ -74,9 +73,9 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 		return c.failures(&t, &result), nil
 	}
 	if err != nil || len(t.Records) == 0 {
-		reason := slurm.TextNoSuchJob
+		reason := refuse(api.CodeNoSuchJob)
 		if c.req.Verb == "suspend" || c.req.Verb == "resume" {
-			reason = "Unexpected message received" // Slurm's text for this case
+			reason = refuse(api.CodeUnexpectedMessage) // as in Slurm
 		}
 		return []api.Failure{*t.Failure(reason)}, nil
 	}
@@ -87,13 +86,13 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 	suspendVerb := c.req.Verb == "suspend" || c.req.Verb == "resume"
 	requeueVerb := c.req.Verb == "requeue" || c.req.Verb == "requeuehold"
 	switch {
-	case reason == slurm.TextDenied && suspendVerb:
-		return []api.Failure{{Target: text, Text: reason}}, nil
-	case reason != "" && len(t.Records) > 1 && t.Records[0].Array.JobID != 0:
+	case reason != nil && reason.Errno == api.CodeDenied && suspendVerb:
+		return []api.Failure{{Target: text, Errno: reason.Errno, Text: reason.Text}}, nil
+	case reason != nil && len(t.Records) > 1 && t.Records[0].Array.JobID != 0:
 		return c.perTaskResults(&t), nil
-	case reason != "" && (requeueVerb || suspendVerb):
+	case reason != nil && (requeueVerb || suspendVerb):
 		return []api.Failure{*t.PendingArrayFailure(reason)}, nil
-	case reason != "":
+	case reason != nil:
 		return []api.Failure{*t.Failure(reason)}, nil
 	case cmd == nil:
 		return nil, nil // already in the requested state
@@ -147,30 +146,32 @@ func (c *controlCall) perTaskResults(t *service.JobTarget) []api.Failure {
 	for _, j := range t.Records {
 		task := service.JobTarget{Name: j.Array.JobID.String(), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}
 		_, reason := c.buildCommand(&task)
-		parts = append(parts, *task.Failure(cmp.Or(reason, "No error")))
+		part := task.Failure(cmp.Or(reason, &api.Error{Text: slurm.ErrorText(0)}))
+		part.Succeeded = reason == nil
+		parts = append(parts, *part)
 	}
 	return service.JoinFailures(parts)
 }
 
 // buildCommand returns the state command for the verb, or the reason for rejecting it. Both are
-// empty if there is nothing to do.
-func (c *controlCall) buildCommand(t *service.JobTarget) (state.Command, string) {
+// nil if there is nothing to do.
+func (c *controlCall) buildCommand(t *service.JobTarget) (state.Command, *api.Error) {
 	isOperator := c.r.IsOperator(c.finder.Snapshot)
 	canModify := c.r.CanModify(c.finder.Snapshot, t.Records)
 	switch c.req.Verb {
 	case "hold", "uhold", "release":
 		if !canModify {
-			return nil, slurm.TextInvalidUser
+			return nil, refuse(api.CodeInvalidUser)
 		}
 		return c.hold(t, isOperator)
 	case "requeue", "requeuehold":
 		if !canModify {
-			return nil, slurm.TextDenied
+			return nil, refuse(api.CodeDenied)
 		}
 		return c.requeue(t)
 	case "suspend", "resume":
 		if !canModify {
-			return nil, slurm.TextDenied
+			return nil, refuse(api.CodeDenied)
 		}
 		return c.suspend(t, isOperator)
 	}
@@ -179,14 +180,14 @@ func (c *controlCall) buildCommand(t *service.JobTarget) (state.Command, string)
 
 // hold builds the command for hold, uhold and release. Only an operator can release an operator's
 // hold, and a user's hold does not replace it.
-func (c *controlCall) hold(t *service.JobTarget, isOperator bool) (state.Command, string) {
+func (c *controlCall) hold(t *service.JobTarget, isOperator bool) (state.Command, *api.Error) {
 	for _, j := range t.Records {
 		if c.req.Verb == "release" && j.Hold == job.HeldByAdmin && !isOperator {
-			return nil, slurm.TextDenied
+			return nil, refuse(api.CodeDenied)
 		}
 	}
 	if service.AllFinished(t.Records) {
-		return nil, slurm.TextEnded
+		return nil, refuse(api.CodeEnded)
 	}
 	held := job.HeldByUser
 	switch {
@@ -195,37 +196,37 @@ func (c *controlCall) hold(t *service.JobTarget, isOperator bool) (state.Command
 	case c.req.Verb == "hold" && isOperator:
 		held = job.HeldByAdmin
 	}
-	return &state.Update{Target: t.State, Hold: &held, ByOperator: isOperator}, ""
+	return &state.Update{Target: t.State, Hold: &held, ByOperator: isOperator}, nil
 }
 
 // maxNotice is the maximum length in bytes of a notify message, which is stored in the job record.
 const maxNotice = 1024
 
 // notify builds the command that shows a message to the clients attached to a running job.
-func (c *controlCall) notify(t *service.JobTarget, canModify bool) (state.Command, string) {
+func (c *controlCall) notify(t *service.JobTarget, canModify bool) (state.Command, *api.Error) {
 	switch {
 	case !canModify:
-		return nil, slurm.TextInvalidUser
+		return nil, refuse(api.CodeInvalidUser)
 	case service.AllFinished(t.Records):
-		return nil, slurm.TextFinished
+		return nil, refuse(api.CodeFinished)
 	case !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.State.IsActive() }):
-		return nil, slurm.TextDisabled
+		return nil, refuse(api.CodeDisabled)
 	case len(c.req.Text) > maxNotice:
-		return nil, fmt.Sprintf("the message is longer than %d bytes", maxNotice)
+		return nil, api.Errorf(api.ErrInvalid, "the message is longer than %d bytes", maxNotice)
 	}
-	return &state.Update{Target: t.State, Notice: &c.req.Text}, ""
+	return &state.Update{Target: t.State, Notice: &c.req.Text}, nil
 }
 
 // requeue builds the command for requeue and requeuehold.
-func (c *controlCall) requeue(t *service.JobTarget) (state.Command, string) {
+func (c *controlCall) requeue(t *service.JobTarget) (state.Command, *api.Error) {
 	if j := t.Records[0]; j.Het.Leader != 0 && j.Het.Leader != j.ID {
-		return nil, slurm.TextNotHetLeader
+		return nil, refuse(api.CodeNotHetLeader)
 	}
 	if j := t.Records[0]; len(t.Records) == 1 && j.Request.Cron.Spec != "" && c.req.Verb == "requeue" {
 		return c.skipCronRun(j)
 	}
 	if !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return !j.Request.Interactive }) {
-		return nil, slurm.TextBatchOnly
+		return nil, refuse(api.CodeBatchOnly)
 	}
 	pending, forbidden := 0, 0
 	for _, j := range t.Records {
@@ -238,15 +239,15 @@ func (c *controlCall) requeue(t *service.JobTarget) (state.Command, string) {
 	}
 	switch {
 	case forbidden == len(t.Records):
-		return nil, slurm.TextDisabled
+		return nil, refuse(api.CodeDisabled)
 	case pending == len(t.Records):
-		return nil, slurm.TextPending
+		return nil, refuse(api.CodePending)
 	}
 	cmd := &state.Requeue{Targets: []state.Target{t.State}, Special: c.req.Special, OnlyActive: c.req.Incomplete, Begin: c.core.Now().Add(state.RequeueDelay)}
 	if c.req.Verb == "requeuehold" {
 		cmd.Hold = job.HeldByUser // also when an operator asks, as in Slurm
 	}
-	return cmd, ""
+	return cmd, nil
 }
 
 // holdSuspended holds the suspended jobs of t before they are requeued. In Slurm a suspended job
@@ -266,22 +267,22 @@ func (c *controlCall) holdSuspended(ctx context.Context, t *service.JobTarget) e
 }
 
 // skipCronRun implements requeue for a cron job, which skips its next run (scrontab(1)).
-func (c *controlCall) skipCronRun(j *job.Job) (state.Command, string) {
+func (c *controlCall) skipCronRun(j *job.Job) (state.Command, *api.Error) {
 	next, err := service.NextCronRun(c.finder.Snapshot, j.Request.Cron.Spec, max(c.core.Now(), j.Request.Timing.Begin))
 	if err != nil {
-		return nil, err.Error()
+		return nil, api.Errorf(api.ErrInvalid, "%v", err)
 	}
 	target := state.Target{Job: j.ID}
 	if j.State != job.Pending {
-		return &state.Requeue{Targets: []state.Target{target}, Begin: next}, ""
+		return &state.Requeue{Targets: []state.Target{target}, Begin: next}, nil
 	}
 	req := *j.Request
 	req.Timing.Begin = next
-	return &state.Update{Target: target, Request: &req, Revision: new(j.Revision)}, ""
+	return &state.Update{Target: target, Request: &req, Revision: new(j.Revision)}, nil
 }
 
 // suspend builds the command for suspend and resume.
-func (c *controlCall) suspend(t *service.JobTarget, isOperator bool) (state.Command, string) {
+func (c *controlCall) suspend(t *service.JobTarget, isOperator bool) (state.Command, *api.Error) {
 	resume := c.req.Verb == "resume"
 	from := job.Running
 	if resume {
@@ -290,13 +291,16 @@ func (c *controlCall) suspend(t *service.JobTarget, isOperator bool) (state.Comm
 	if !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.State == from }) {
 		switch {
 		case service.AllFinished(t.Records):
-			return nil, slurm.TextFinished
+			return nil, refuse(api.CodeFinished)
 		case t.Records[0].State == job.Pending:
-			return nil, slurm.TextPending
+			return nil, refuse(api.CodePending)
 		case resume:
-			return nil, "Job is not suspended"
+			return nil, refuse(api.CodeNotSuspended)
 		}
 		// Suspending a suspended job is not an error.
 	}
-	return &state.Suspend{Targets: []state.Target{t.State}, Resume: resume, ByUser: !isOperator}, ""
+	return &state.Suspend{Targets: []state.Target{t.State}, Resume: resume, ByUser: !isOperator}, nil
 }
+
+// refuse returns the reason why a request does not apply to one job.
+func refuse(code api.Code) *api.Error { return api.Reject(api.ErrState, code) }

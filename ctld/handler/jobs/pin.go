@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -54,9 +53,9 @@ func lookupPin(core service.Core, r *service.Request, req *api.PinImageRequest) 
 	j := r.VisibleJob(core.Snapshot(), req.Job)
 	switch {
 	case j == nil:
-		return "", &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+		return "", api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return "", api.Denied(slurm.TextDenied)
+		return "", api.Reject(api.ErrDenied, api.CodeDenied)
 	case !j.State.IsActive():
 		return "", api.Errorf(api.ErrState, "job %d is not running", j.ID)
 	}

@@ -4,22 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )
 
 const (
-	textSeveralPartitions = "Requested partition configuration not available now" // Slurm's text
-	textFixedPriority     = "The job's priority was set by an operator and can only be changed with scontrol update"
-	textLowestPriority    = "The user's jobs already have the lowest priority and cannot be reordered; hold the other jobs, or ask an administrator to set weights in [priority]"
+	textFixedPriority  = "The job's priority was set by an operator and can only be changed with scontrol update"
+	textLowestPriority = "The user's jobs already have the lowest priority and cannot be reordered; hold the other jobs, or ask an administrator to set weights in [priority]"
 )
 
 // maxTopJobs bounds the jobs whose priorities one request may swap.
@@ -34,8 +31,8 @@ func (c *controlCall) top(ctx context.Context) (*api.ChangeReply, error) {
 	result, answered := c.r.PriorResult(c.core, c.r.CommandID(0))
 	if !answered {
 		cmd, reason := c.buildTop()
-		if reason != "" {
-			return &api.ChangeReply{Failures: []api.Failure{{Target: names, Text: reason}}}, nil
+		if reason != nil {
+			return &api.ChangeReply{Failures: []api.Failure{{Target: names, Errno: reason.Errno, Text: reason.Text}}}, nil
 		}
 		var err error
 		if result, err = c.r.Propose(ctx, c.core, c.r.NewAuditedEnvelope(c.core, cmd, "scontrol top "+names)); err != nil {
@@ -59,9 +56,9 @@ func peerKeyFor(j *job.Job) peerKey {
 }
 
 // buildTop returns the command for scontrol top, or the reason for rejecting it.
-func (c *controlCall) buildTop() (*state.Reprioritize, string) {
+func (c *controlCall) buildTop() (*state.Reprioritize, *api.Error) {
 	positions, reason := c.topPositions()
-	if reason != "" {
+	if reason != nil {
 		return nil, reason
 	}
 	snap := c.finder.Snapshot
@@ -71,7 +68,7 @@ func (c *controlCall) buildTop() (*state.Reprioritize, string) {
 	}
 	rank := c.rankFunc()
 	add := func(j *job.Job) {
-		if group, ok := groups[peerKeyFor(j)]; ok && immovableReason(j) == "" {
+		if group, ok := groups[peerKeyFor(j)]; ok && immovableReason(j) == nil {
 			groups[peerKeyFor(j)] = append(group, rank(j))
 		}
 	}
@@ -92,39 +89,39 @@ func (c *controlCall) buildTop() (*state.Reprioritize, string) {
 	for _, group := range groups {
 		list, ok := swapPriorities(group, positions, c.r.IsOperator(snap))
 		if !ok {
-			return nil, textLowestPriority
+			return nil, api.Errorf(api.ErrState, textLowestPriority)
 		}
 		cmd.List = append(cmd.List, list...)
 	}
 	if len(cmd.List) > maxTopJobs {
-		return nil, fmt.Sprintf("scontrol top can reorder at most %d pending jobs; use scontrol update Nice= instead", maxTopJobs)
+		return nil, api.Errorf(api.ErrInvalid, "scontrol top can reorder at most %d pending jobs; use scontrol update Nice= instead", maxTopJobs)
 	}
-	return cmd, ""
+	return cmd, nil
 }
 
 // topPositions numbers the named jobs from 1. As in Slurm, running and held jobs are skipped, and
 // it is an error only if no job remains.
-func (c *controlCall) topPositions() (positions map[job.ID]int, reason string) {
+func (c *controlCall) topPositions() (positions map[job.ID]int, reason *api.Error) {
 	operator := c.r.IsOperator(c.finder.Snapshot)
 	if !operator && !c.finder.Snapshot.Cluster().Policy.Priority.UserTop {
-		return nil, slurm.TextDenied
+		return nil, refuse(api.CodeDenied)
 	}
-	positions, skipReason := map[job.ID]int{}, slurm.TextNoSuchJob
+	positions, skipReason := map[job.ID]int{}, refuse(api.CodeNoSuchJob)
 	for _, name := range c.req.Jobs {
 		t, err := c.finder.Find(name)
 		if errors.Is(err, service.ErrTooMuchWork) {
-			return nil, err.Error()
+			return nil, api.Errorf(api.ErrInvalid, "%v", err)
 		}
 		if err != nil || len(t.Records) == 0 {
-			return nil, slurm.TextNoSuchJob
+			return nil, refuse(api.CodeNoSuchJob)
 		}
 		for _, j := range t.Records {
 			switch reason := immovableReason(j); {
 			case !operator && j.Owner.UID != c.r.Caller.UID:
-				return nil, slurm.TextDenied
-			case reason == textSeveralPartitions || reason == textFixedPriority:
+				return nil, refuse(api.CodeDenied)
+			case reason != nil && (reason.Errno == api.CodePartitionConfig || reason.Errno == 0): // 0 for a fixed priority
 				return nil, reason
-			case reason != "":
+			case reason != nil:
 				skipReason = reason
 			case positions[j.ID] == 0:
 				positions[j.ID] = len(positions) + 1
@@ -134,24 +131,24 @@ func (c *controlCall) topPositions() (positions map[job.ID]int, reason string) {
 	if len(positions) == 0 {
 		return nil, skipReason
 	}
-	return positions, ""
+	return positions, nil
 }
 
-// immovableReason returns why a job's priority cannot be swapped, or "" if it can.
-func immovableReason(j *job.Job) string {
+// immovableReason returns why a job's priority cannot be swapped, or nil if it can.
+func immovableReason(j *job.Job) *api.Error {
 	switch {
 	case j.State != job.Pending:
-		return slurm.TextNotPending
+		return refuse(api.CodeNotPending)
 	case len(j.Request.Partitions) > 1:
-		return textSeveralPartitions
+		return refuse(api.CodePartitionConfig)
 	case j.Hold.IsHeld():
-		return slurm.TextHeld
+		return refuse(api.CodeHeld)
 	case j.FixedPriority:
-		return textFixedPriority
+		return api.Errorf(api.ErrState, textFixedPriority)
 	case j.Het.Leader != 0 && j.Het.Leader != j.ID:
-		return slurm.TextNotHetLeader
+		return refuse(api.CodeNotHetLeader)
 	}
-	return ""
+	return nil
 }
 
 // rankedJob is a pending job with its current priority.

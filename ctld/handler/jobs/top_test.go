@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/handler/admit"
 	"muster/ctld/service"
 	"muster/job"
@@ -30,10 +29,10 @@ func TestTop_ReordersOneUsersJobs(t *testing.T) {
 		{"multifactor = false\nuser_top = true", 0, 1000, "5", "[1 3 5 2 4]"}, // a user cannot raise job 5
 		{"job_size = 1000", 220, 0, "5", "[1 5 3 2 4]"},                       // its nice value outweighs all factors
 		{"job_size = 1000", 0, 0, "5", "[1 3 5 2 4]"},
-		{"job_size = 1000", 0, 1000, "5", slurm.TextDenied},
-		{"user_top = true", 0, 1000, "5,3", slurm.TextDenied},
+		{"job_size = 1000", 0, 1000, "5", api.CodeDenied.Text()},
+		{"user_top = true", 0, 1000, "5,3", api.CodeDenied.Text()},
 		{"", 0, 0, "5", textLowestPriority},
-		{"", 0, 0, "9", slurm.TextNoSuchJob},
+		{"", 0, 0, "9", api.CodeNoSuchJob.Text()},
 	} {
 		c := handlertest.NewFromConfig(t, file+tt.conf, Methods(), admit.Methods())
 		for i, uid := range []uint32{1001, 1000, 1001, 1000, 1000} {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -17,9 +16,9 @@ func complete(ctx context.Context, core service.Core, r *service.Request, req *a
 	j := r.VisibleJob(core.Snapshot(), req.Job)
 	switch {
 	case j == nil:
-		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return nil, api.Denied(slurm.TextDenied)
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	_, outageEnd := core.Snapshot().LastOutage()
 	if r.FirstSent(core) < outageEnd && core.Now() < outageEnd.Add(state.StepEndWait) && j.HasActiveSteps() {

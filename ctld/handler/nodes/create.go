@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/conf"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
@@ -15,14 +14,11 @@ import (
 // textCreateNode is the prefix that scontrol prints before the reason why nodes were not created.
 const textCreateNode = "Error creating node(s): "
 
-// textNodeState is Slurm's error for a node whose state does not allow an operation.
-const textNodeState = "Invalid node state specified"
-
 // createNodes implements scontrol create NodeName=.
 func createNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return nil, api.Denied(textCreateNode + slurm.TextDenied)
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied).WithPrefix(textCreateNode)
 	}
 	var params []conf.NodeParameter
 	nodeState := ""
@@ -36,8 +32,8 @@ func createNodes(ctx context.Context, core service.Core, r *service.Request, req
 		params = append(params, conf.NodeParameter{Name: p.Name, Value: p.Value})
 	}
 	if nodeState != "FUTURE" && nodeState != "CLOUD" {
-		return nil, &api.Error{Kind: api.ErrInvalid, Hint: "use State=FUTURE or State=CLOUD",
-			Text: "Only State=FUTURE, CLOUD, or EXTERNAL allowed for nodes created by scontrol\n" + textCreateNode + textNodeState}
+		return nil, api.Reject(api.ErrInvalid, api.CodeNodeState).WithPrefix("Only State=FUTURE, CLOUD, or EXTERNAL allowed for nodes created by scontrol\n" + textCreateNode).
+			WithHint("use State=FUTURE or State=CLOUD")
 	}
 	definer, err := conf.NewNodeDefiner(snap.Cluster().Source)
 	if err != nil {
@@ -67,11 +63,11 @@ func createNodes(ctx context.Context, core service.Core, r *service.Request, req
 func deleteNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return nil, api.Denied(slurm.TextDenied)
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	names, err := namesToDelete(snap, req.Pairs)
 	if err != nil || len(names) == 0 {
-		return nil, api.Invalid(slurm.TextNodeName)
+		return nil, api.Reject(api.ErrInvalid, api.CodeNodeName)
 	}
 	_, isRetry := r.PriorResult(core, r.CommandID(0))
 	cmd := new(state.DeleteNodes)
@@ -120,13 +116,12 @@ func namesToDelete(snap *state.Snapshot, pairs []api.Pair) ([]string, error) {
 // deletionError returns Slurm's error for nodes that were not deleted. obstacle is the reason for one
 // of them.
 func deletionError(names []string, obstacle state.Result) error {
-	e := &api.Error{Kind: api.ErrState, Text: textNodeState, Hint: "failed to delete nodes " + hostlist.Compress(names) + ": " + obstacle.Text}
+	e := api.Reject(api.ErrState, api.CodeNodeState)
 	switch obstacle.Code {
 	case state.NoSuchNode:
-		e.Kind = api.ErrInvalid
-		e.Text = slurm.TextNodeName
+		e = api.Reject(api.ErrInvalid, api.CodeNodeName)
 	case state.InUse:
-		e.Text = "Requested nodes are busy"
+		e = api.Reject(api.ErrState, api.CodeNodesBusy)
 	}
-	return e
+	return e.WithHint("failed to delete nodes " + hostlist.Compress(names) + ": " + obstacle.Text)
 }

@@ -40,7 +40,7 @@ func drainOrResume(ctx context.Context, core service.Core, r *service.Request, r
 		return nil, err
 	}
 	if result.Code != state.OK {
-		return nil, api.Errorf(api.ErrState, "%s node %s: %s", req.Action, name, service.ResultText(result.Code, result.Text))
+		return nil, api.Errorf(api.ErrState, "%s node %s: %s", req.Action, name, service.Rejection(result.Code, result.Text).Text)
 	}
 	return &api.ChangeReply{}, nil
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/health"
 	"muster/internal/hostlist"
@@ -18,7 +17,7 @@ import (
 func clearHealth(ctx context.Context, core service.Core, r *service.Request, req *api.ClearHealthRequest) (*api.ClearHealthReply, error) {
 	snap := core.Snapshot()
 	if !r.IsOperator(snap) {
-		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may clear health conditions"}
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied).WithHint("only operators and administrators may clear health conditions")
 	}
 	names, err := service.ExpandHealthNodes(snap, req.Nodes)
 	if err != nil {
@@ -58,7 +57,7 @@ func clearHealth(ctx context.Context, core service.Core, r *service.Request, req
 func resetBreaker(ctx context.Context, core service.Core, r *service.Request, req *api.BreakerRequest) (*api.BreakerReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only administrators may override the circuit breaker"}
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied).WithHint("only administrators may override the circuit breaker")
 	}
 	cmd := &state.ResetBreaker{Close: req.Close}
 	line := new(service.CommandLine).Add("muster", "health", "breaker")
@@ -161,5 +160,5 @@ func skipUnresumable(snap *state.Snapshot, cmd *state.UpdateNodes) error {
 	if len(cmd.InstanceIDs) > 1 || len(cmd.InstanceTypes) > 1 {
 		cmd.Names = nil // the values would no longer line up with the nodes
 	}
-	return &api.Error{Kind: api.ErrState, Text: service.UpdateErrorPrefix + textInvalidTransition, Hint: hint}
+	return api.Reject(api.ErrState, api.CodeNodeTransition).WithPrefix(service.UpdateErrorPrefix).WithHint(hint)
 }

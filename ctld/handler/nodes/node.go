@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/internal/hostlist"
@@ -22,9 +21,6 @@ var nodeStates = []string{
 	"CANCEL_REBOOT", "DOWN", "DRAIN", "FAIL", "FUTURE", "IDLE", "RESUME", "UNDRAIN",
 	"POWER_DOWN", "POWER_DOWN_ASAP", "POWER_DOWN_FORCE", "POWER_UP", "POWER_UP_FORCE",
 }
-
-// textInvalidTransition is Slurm's error for a node that cannot be resumed.
-const textInvalidTransition = "Invalid node state transition"
 
 // updateNode handles node.update: scontrol update, create, delete and reboot of nodes. It requires
 // administrator rights, except for drainOrResume.
@@ -49,7 +45,7 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request, req 
 		}
 	}
 	if !r.IsAdministrator(core.Snapshot()) {
-		return nil, api.Denied(service.UpdateErrorPrefix + slurm.TextInvalidUser)
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser).WithPrefix(service.UpdateErrorPrefix)
 	}
 	needsReason := cmd.State == "DOWN" || cmd.State == "DRAIN" || cmd.State == "FAIL"
 	if needsReason && (cmd.Reason == nil || *cmd.Reason == "") {
@@ -80,14 +76,14 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request, req 
 		if refusal != nil {
 			return nil, refusal
 		}
-		return nil, api.Invalid(service.UpdateErrorPrefix + textInvalidTransition)
+		return nil, api.Reject(api.ErrInvalid, api.CodeNodeTransition).WithPrefix(service.UpdateErrorPrefix)
 	}
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(req)))
 	if err != nil {
 		return nil, err
 	}
 	if result.Code != state.OK {
-		return nil, &api.Error{Kind: api.ErrState, Text: service.UpdateErrorPrefix + service.ResultText(result.Code, result.Text)}
+		return nil, service.Rejection(result.Code, result.Text).WithPrefix(service.UpdateErrorPrefix)
 	}
 	if refusal != nil {
 		return nil, refusal
@@ -102,8 +98,8 @@ func checkNodeValues(snap *state.Snapshot, cmd *state.UpdateNodes) error {
 	}
 	for _, values := range [][]string{cmd.InstanceIDs, cmd.InstanceTypes, cmd.Addresses, cmd.HostNames} {
 		if len(values) > 1 && len(values) != len(cmd.Names) {
-			return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + slurm.TextNodeName,
-				Hint: fmt.Sprintf("%d values for %d nodes; give one for all nodes or one for each", len(values), len(cmd.Names))}
+			return api.Reject(api.ErrInvalid, api.CodeNodeName).WithPrefix(service.UpdateErrorPrefix).
+				WithHint(fmt.Sprintf("%d values for %d nodes; give one for all nodes or one for each", len(values), len(cmd.Names)))
 		}
 	}
 	if !cmd.SetGRES {
@@ -119,7 +115,7 @@ func checkNodeValues(snap *state.Snapshot, cmd *state.UpdateNodes) error {
 
 // invalidGRESError returns Slurm's error for a node's GRES, with the reason in err as its hint.
 func invalidGRESError(err error) error {
-	return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + gres.ErrorText, Hint: strings.TrimPrefix(err.Error(), gres.ErrorText+": ")}
+	return api.Reject(api.ErrInvalid, api.CodeGRES).WithPrefix(service.UpdateErrorPrefix).WithCause(err)
 }
 
 // parseNodeGRES parses Gres=. It ignores no_consume, which only cluster.toml can change.

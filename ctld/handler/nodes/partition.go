@@ -30,7 +30,7 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request,
 		prefix = "" // scontrol adds its own prefix
 	}
 	if !r.IsAdministrator(snap) {
-		return nil, api.Denied(prefix + slurm.TextInvalidUser)
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser).WithPrefix(prefix)
 	}
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok && result.Code == state.OK {
 		return &api.ChangeReply{}, nil
@@ -42,18 +42,18 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request,
 	p := snap.Partition(names[0])
 	switch {
 	case cmd.Create && p != nil:
-		return nil, api.Invalid(prefix + slurm.TextPartition)
+		return nil, api.Reject(api.ErrInvalid, api.CodePartition).WithPrefix(prefix)
 	case cmd.Create:
 		p = &partition.Partition{Name: names[0], State: partition.PartitionUp, PriorityTier: 1, JobFactor: 1, MinNodes: 1}
 		if !partition.IsValidName(names[0]) {
-			return nil, api.Invalid(prefix + slurm.TextPartition)
+			return nil, api.Reject(api.ErrInvalid, api.CodePartition).WithPrefix(prefix)
 		}
 		if n := len(slices.Collect(snap.Partitions())); n >= partition.MaxPartitions {
 			return nil, api.Errorf(api.ErrInvalid, "%sthe cluster already has %d partitions and the maximum is %d", prefix, n, partition.MaxPartitions)
 		}
 	}
 	if p == nil {
-		return nil, &api.Error{Kind: api.ErrNotFound, Text: prefix + slurm.TextPartition}
+		return nil, api.Reject(api.ErrNotFound, api.CodePartition).WithPrefix(prefix)
 	}
 	value := *p
 	for _, f := range fields {
@@ -73,7 +73,7 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request,
 		return nil, err
 	}
 	if result.Code != state.OK {
-		return nil, &api.Error{Kind: api.ErrState, Text: prefix + service.ResultText(result.Code, result.Text)}
+		return nil, service.Rejection(result.Code, result.Text).WithPrefix(prefix)
 	}
 	return &api.ChangeReply{}, nil
 }
@@ -161,7 +161,7 @@ func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 			return err
 		}
 		if slices.ContainsFunc(*field, func(q string) bool { return snap.Registry().LookupQOS(q) == nil }) {
-			return api.Invalid(service.UpdateErrorPrefix + slurm.TextQOS)
+			return api.Reject(api.ErrInvalid, api.CodeQOS).WithPrefix(service.UpdateErrorPrefix)
 		}
 		return nil
 	case "Nodes":
@@ -310,7 +310,8 @@ func splitSigned(list string) []string {
 func setPartitionSharing(v *partition.Partition, f api.Pair) error {
 	word, ok := partition.ParseOverSubscribe(f.Value)
 	if !ok || word == partition.OverSubscribeUser {
-		return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + slurm.TextNotSupported, Hint: "OverSubscribe must be NO, YES[:count], FORCE[:count] or EXCLUSIVE"}
+		return api.Reject(api.ErrInvalid, api.CodeNotSupported).WithPrefix(service.UpdateErrorPrefix).
+			WithHint("OverSubscribe must be NO, YES[:count], FORCE[:count] or EXCLUSIVE")
 	}
 	v.OverSubscribe = word
 	return nil
@@ -323,7 +324,8 @@ func setPartitionBilling(v *partition.Partition, f api.Pair) error {
 	for _, text := range strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' }) {
 		w, ok := partition.ParseBillingWeight(text)
 		if !ok {
-			return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + slurm.TextTRES, Hint: "use NAME=WEIGHT with at most three decimals, as in CPU=1.0,Mem=0.25G"}
+			return api.Reject(api.ErrInvalid, api.CodeTRES).WithPrefix(service.UpdateErrorPrefix).
+				WithHint("use NAME=WEIGHT with at most three decimals, as in CPU=1.0,Mem=0.25G")
 		}
 		v.Billing = append(v.Billing, w)
 	}
@@ -345,14 +347,14 @@ func setPartitionExclusive(v *partition.Partition, f api.Pair) error {
 	case "NO", "NONE":
 		v.OverSubscribe = "NO"
 	default:
-		return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + slurm.TextNotSupported, Hint: "Exclusive must be NO, NODE or USER"}
+		return api.Reject(api.ErrInvalid, api.CodeNotSupported).WithPrefix(service.UpdateErrorPrefix).WithHint("Exclusive must be NO, NODE or USER")
 	}
 	return nil
 }
 
 func setPartitionQOS(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
 	if f.Value != "" && snap.Registry().LookupQOS(f.Value) == nil {
-		return api.Invalid(service.UpdateErrorPrefix + slurm.TextQOS)
+		return api.Reject(api.ErrInvalid, api.CodeQOS).WithPrefix(service.UpdateErrorPrefix)
 	}
 	v.QOS = f.Value
 	return nil
@@ -360,7 +362,7 @@ func setPartitionQOS(snap *state.Snapshot, v *partition.Partition, f api.Pair) e
 
 func setPartitionAlternate(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
 	if f.Value != "" && snap.Partition(f.Value) == nil {
-		return api.Invalid(service.UpdateErrorPrefix + slurm.TextPartition)
+		return api.Reject(api.ErrInvalid, api.CodePartition).WithPrefix(service.UpdateErrorPrefix)
 	}
 	v.Alternate = f.Value
 	return nil
@@ -395,7 +397,7 @@ func setPartitionJobDefaults(v *partition.Partition, f api.Pair) error {
 		case err == nil && strings.EqualFold(name, "DefMemPerGPU"):
 			v.GPUDefaults.MemoryMB = n
 		default:
-			return api.Invalid(service.UpdateErrorPrefix + "Invalid JobDefaults specification")
+			return api.Reject(api.ErrInvalid, api.CodeJobDefaults).WithPrefix(service.UpdateErrorPrefix)
 		}
 	}
 	return nil

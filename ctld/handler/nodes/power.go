@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
@@ -21,8 +20,8 @@ func isPowerState(name string) bool { return strings.HasPrefix(name, "POWER_") }
 
 // noPowerProgramsError returns the error for a power request to a cluster without power programs.
 func noPowerProgramsError() error {
-	return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + "Invalid power action",
-		Hint: "set suspend_program and resume_program in [power] of cluster.toml"}
+	return api.Reject(api.ErrInvalid, api.CodePowerAction).WithPrefix(service.UpdateErrorPrefix).
+		WithHint("set suspend_program and resume_program in [power] of cluster.toml")
 }
 
 // parseHosts parses NodeAddr= or NodeHostname=, a hostlist expression of host names or IP addresses.
@@ -41,7 +40,7 @@ const hostCharacters = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRST
 // SuspendExcStates.
 func updateExclusions(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return nil, api.Denied(service.UpdateErrorPrefix + slurm.TextInvalidUser)
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser).WithPrefix(service.UpdateErrorPrefix)
 	}
 	snap := core.Snapshot()
 	cmd := &state.SetSuspendExclusions{Old: snap.Cluster().Power.Exclusions, New: snap.Cluster().Power.Exclusions}
@@ -72,22 +71,22 @@ func setExclusion(snap *state.Snapshot, e *partition.SuspendExclusions, p api.Pa
 	if len(p.Value)+len(e.Nodes) > maxExclusionLen && p.Op == "+" || len(p.Value) > maxExclusionLen {
 		return service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
 	}
-	invalid := func(text string, err error) error {
-		return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + text, Hint: err.Error()}
+	invalid := func(code api.Code, err error) error {
+		return api.Reject(api.ErrInvalid, code).WithPrefix(service.UpdateErrorPrefix).WithHint(err.Error())
 	}
 	names := strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' })
 	switch p.Name {
 	case "SuspendExcNodes":
 		nodes, err := updateExcludedNodes(snap, e.Nodes, p)
 		if err != nil {
-			return invalid(slurm.TextNodeName, err)
+			return invalid(api.CodeNodeName, err)
 		}
 		e.Nodes = nodes
 		return nil
 	case "SuspendExcParts":
 		for _, name := range names {
 			if p.Op != "-" && snap.Partition(name) == nil {
-				return invalid("Invalid partition name specified", fmt.Errorf("partition %q does not exist", name))
+				return invalid(api.CodePartition, fmt.Errorf("partition %q does not exist", name))
 			}
 		}
 		return service.UpdateList(&e.Partitions, p)
@@ -95,7 +94,7 @@ func setExclusion(snap *state.Snapshot, e *partition.SuspendExclusions, p api.Pa
 		for i, name := range names {
 			full, err := partition.ParseSuspendExcState(name)
 			if err != nil {
-				return invalid("Invalid node state specified", err)
+				return invalid(api.CodeNodeState, err)
 			}
 			names[i] = full
 		}

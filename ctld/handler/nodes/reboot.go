@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/state"
@@ -15,7 +14,7 @@ import (
 func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return nil, api.Denied(textReboot + slurm.TextInvalidUser)
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser).WithPrefix(textReboot)
 	}
 	if snap.Cluster().Programs.Reboot == "" {
 		return nil, service.NoRebootProgramError()
@@ -68,7 +67,7 @@ func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req
 			return nil, err
 		}
 		if result.Code != state.OK {
-			return nil, &api.Error{Kind: api.ErrState, Text: textReboot + service.ResultText(result.Code, result.Text)}
+			return nil, service.Rejection(result.Code, result.Text).WithPrefix(textReboot)
 		}
 	}
 	return reply, nil

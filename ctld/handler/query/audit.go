@@ -8,7 +8,6 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 )
@@ -21,7 +20,7 @@ const auditChunk = 16
 func listAudits(ctx context.Context, core service.Core, r *service.Request, q *api.AuditQuery, send func(*api.AuditList) error) error {
 	snap := core.Snapshot()
 	if !r.IsOperator(snap) {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the audit log"}
+		return api.Reject(api.ErrDenied, api.CodeDenied).WithHint("only operators and administrators may read the audit log")
 	}
 	r.Index = snap.Index()
 	out := api.AuditList{Zone: snap.Cluster().TimeZone}

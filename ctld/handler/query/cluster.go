@@ -174,14 +174,14 @@ func getScript(ctx context.Context, core service.Core, r *service.Request, q *ap
 		return nil, readmodel.ErrNoJob()
 	}
 	if r.Caller.UID != j.Owner.UID && !r.IsOperator(snap) {
-		return nil, api.Errorf(api.ErrDenied, "Invalid user id")
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
 	}
 	hash := j.Request.Batch.Script
 	if q.Environment {
 		hash = j.Request.Batch.Environment
 	}
 	if hash == (job.Hash{}) {
-		return nil, api.Errorf(api.ErrNotFound, "job script retrieval failed: Requested operation not supported on this system")
+		return nil, api.Reject(api.ErrNotFound, api.CodeNotSupported).WithPrefix("job script retrieval failed: ")
 	}
 	data, err := core.Blob(ctx, hash)
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/partition"
@@ -27,7 +26,7 @@ func listConfigHistory(_ context.Context, core service.Core, r *service.Request,
 		}
 	}
 	if q.Serial != 0 && !r.IsAdministrator(snap) {
-		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser}
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
 	}
 	if !found {
 		return nil, api.Errorf(api.ErrNotFound, "configuration %d is not in the history", q.Serial)

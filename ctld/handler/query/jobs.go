@@ -18,7 +18,7 @@ func listJobs(ctx context.Context, core service.Core, r *service.Request, q *api
 	s := newJobStream(ctx, r, readmodel.NewJobs(core, snap, q.Fields), snap, core.Now())
 	for _, name := range q.Nodes {
 		if snap.NodeByName(name) == nil {
-			return api.Errorf(api.ErrNotFound, "%s%s", api.InvalidNode, name)
+			return &api.Error{Kind: api.ErrNotFound, Errno: api.CodeNodeName, Text: "Invalid node name " + name}
 		}
 	}
 	f := readmodel.NewFilter(q, r.Visibility(snap, "jobs").WithJobsOn(snap.NodeByName(r.Caller.RootOf)))

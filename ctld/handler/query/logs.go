@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 )
 
@@ -16,7 +15,7 @@ const maxLogNodes = 1024
 func getLogs(ctx context.Context, core service.Core, r *service.Request, q *api.LogsRequest) (*api.LogsReply, error) {
 	snap := core.Snapshot()
 	if !r.IsOperator(snap) {
-		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the daemons' logs"}
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied).WithHint("only operators and administrators may read the daemons' logs")
 	}
 	reply := &api.LogsReply{Zone: snap.Cluster().TimeZone}
 	reply.Lines, reply.Unresponsive = core.Logs(ctx, q.Job, q.Nodes[:min(len(q.Nodes), maxLogNodes)])

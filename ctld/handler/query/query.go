@@ -8,7 +8,6 @@ package query
 
 import (
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 )
 
@@ -43,4 +42,4 @@ func Methods() []service.Method {
 
 // errPrivate returns the error for private nodes and partitions, which Slurm denies entirely
 // instead of filtering.
-func errPrivate() error { return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied} }
+func errPrivate() error { return api.Reject(api.ErrDenied, api.CodeDenied) }

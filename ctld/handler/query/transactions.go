@@ -8,7 +8,6 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/job"
 )
 
@@ -39,7 +38,7 @@ func (t *registryLister) history(ctx context.Context) error {
 // transactions lists the audited changes to accounts, users, associations, QOS and job records.
 func (t *registryLister) transactions(ctx context.Context) error {
 	if !t.request.IsOperator(t.snap) {
-		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the audit log"}
+		return api.Reject(api.ErrDenied, api.CodeDenied).WithHint("only operators and administrators may read the audit log")
 	}
 	kinds := []accounting.AuditKind{accounting.AuditAccount, accounting.AuditUser, accounting.AuditAssociation, accounting.AuditQOS, accounting.AuditRecord}
 	return t.core.Ledger().Audits(ctx, t.query.From, t.query.To, func(a *accounting.Audit) bool {

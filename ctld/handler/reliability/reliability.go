@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
@@ -25,7 +24,7 @@ func report(ctx context.Context, core service.Core, r *service.Request, q *api.R
 	}
 	snap := core.Snapshot()
 	if r.HidesNodeHistory(snap) {
-		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "the history of nodes is private on this cluster (private_data)"}
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied).WithHint("the history of nodes is private on this cluster (private_data)")
 	}
 	now := max(core.Now(), snap.Now())
 	h := newHistory(interval{max(q.From, snap.Retention().Events, 1), min(q.To, now+1)})

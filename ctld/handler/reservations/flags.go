@@ -103,7 +103,8 @@ func (u *reservationUpdate) resolveFlags() error {
 		v.FloatOffset = v.Start - u.now
 	}
 	if floats && v.FloatOffset <= 0 {
-		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextTime, Hint: "a TIME_FLOAT reservation must start in the future, for example StartTime=now+10minutes"}
+		return api.Reject(api.ErrInvalid, api.CodeTime).WithPrefix(u.prefix).
+			WithHint("a TIME_FLOAT reservation must start in the future, for example StartTime=now+10minutes")
 	}
 	recurs := 0
 	for _, f := range v.Flags {
@@ -120,7 +121,7 @@ func (u *reservationUpdate) resolveFlags() error {
 	case v.HasFlag(reservation.PartNodes) && u.create && !wholePartition:
 		return api.Invalid("scontrol: error: PART_NODES flag requires specifying a Partition and ALL nodes" + u.errorSuffix())
 	case u.create && u.demand.NodesNamed && replacesNodes:
-		return api.Invalid("scontrol: error: REPLACE or REPLACE_DOWN flags should be used with the NodeCnt reservation option; do not specify Nodes\n" + u.prefix + slurm.TextNodeName)
+		return api.Reject(api.ErrInvalid, api.CodeNodeName).WithPrefix("scontrol: error: REPLACE or REPLACE_DOWN flags should be used with the NodeCnt reservation option; do not specify Nodes\n" + u.prefix)
 	case replacesNodes && (u.demand.NodesNamed || v.HasFlag(reservation.SpecNodes)):
 		return u.flagConflictError("REPLACE and REPLACE_DOWN flags cannot be used with named nodes; use NodeCnt")
 	case replacesNodes && (v.HasFlag(partition.FlagStatic) || v.IsMaintenance()):
@@ -130,16 +131,16 @@ func (u *reservationUpdate) resolveFlags() error {
 	case recurs > 1,
 		recurs == 1 && v.End == 0,
 		v.HasFlag(partition.FlagAnyNodes) && len(v.Licenses) == 0 && !u.demand.NodesNamed:
-		return api.Invalid(u.prefix + slurm.TextReservation)
+		return api.Reject(api.ErrInvalid, api.CodeReservation).WithPrefix(u.prefix)
 	case v.Period != 0 && v.End-v.Start > v.Period:
-		return api.Invalid(u.prefix + textOverlap)
+		return api.Reject(api.ErrInvalid, api.CodeReservationOverlap).WithPrefix(u.prefix)
 	}
 	return nil
 }
 
 // flagConflictError returns Slurm's error for flags that exclude each other.
 func (u *reservationUpdate) flagConflictError(reason string) error {
-	return api.Invalid("scontrol: error: " + reason + "\n" + u.prefix + slurm.TextNotSupported)
+	return api.Reject(api.ErrInvalid, api.CodeNotSupported).WithPrefix("scontrol: error: " + reason + "\n" + u.prefix)
 }
 
 // sortFlags sorts the flags into Slurm's display order.
@@ -157,7 +158,7 @@ func (u *reservationUpdate) skipOccurrence() error {
 		return api.Errorf(api.ErrUnavailable, "failed to load the cluster's time zone on this controller: %v", err)
 	}
 	if !reservation.Advance(&u.value, zone) {
-		return api.Invalid(u.prefix + "Reservation given is not skipable, try deleting instead")
+		return api.Reject(api.ErrInvalid, api.CodeReservationNoSkip).WithPrefix(u.prefix)
 	}
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/reservation"
 	"muster/ctld/service"
 )
@@ -36,7 +35,7 @@ func (u *reservationUpdate) setNodes(f api.Pair) error {
 		}
 	}
 	if len(u.value.Nodes) == 0 && !u.create {
-		return api.Invalid(u.prefix + slurm.TextReservation)
+		return api.Reject(api.ErrInvalid, api.CodeReservation).WithPrefix(u.prefix)
 	}
 	u.demand.NodesNamed = true
 	u.allNodes = f.Op == "" && strings.EqualFold(f.Value, "ALL")
@@ -49,9 +48,9 @@ func (u *reservationUpdate) changeNodes(op, list string) error {
 	names, err := service.ExpandNodes(u.snap, list)
 	switch {
 	case err != nil && u.create:
-		return api.Invalid(u.prefix + slurm.TextNodeName)
+		return api.Reject(api.ErrInvalid, api.CodeNodeName).WithPrefix(u.prefix)
 	case err != nil:
-		return api.Invalid(u.prefix + slurm.TextReservation)
+		return api.Reject(api.ErrInvalid, api.CodeReservation).WithPrefix(u.prefix)
 	}
 	var current []string
 	for _, id := range u.value.Nodes {
@@ -116,11 +115,11 @@ func (u *reservationUpdate) selectWholeNodes() error {
 		switch {
 		case names != nil:
 		case u.create && v.Features != "":
-			return api.Invalid(u.prefix + slurm.TextNodeConfig + textOnePartition)
+			return u.onePartitionError(api.CodeNodeConfig)
 		case u.create:
-			return api.Invalid(u.prefix + textBusyNodes + textOnePartition)
+			return u.onePartitionError(api.CodeNodesBusy)
 		default:
-			return api.Invalid(u.prefix + textBusyNodes)
+			return api.Reject(api.ErrInvalid, api.CodeNodesBusy).WithPrefix(u.prefix)
 		}
 		u.selector.SetNodes(names)
 	}
@@ -149,7 +148,7 @@ func (u *reservationUpdate) setPartition(name string) error {
 	case name == "" && !u.create:
 		v.Flags = slices.DeleteFunc(slices.Clone(v.Flags), func(f string) bool { return f == reservation.PartNodes })
 	case u.snap.Partition(name) == nil:
-		return api.Invalid(u.prefix + slurm.TextPartition)
+		return api.Reject(api.ErrInvalid, api.CodePartition).WithPrefix(u.prefix)
 	}
 	v.Partition = name
 	return nil
@@ -162,16 +161,23 @@ func (u *reservationUpdate) checkConflicts() error {
 	for i, id := range v.Nodes {
 		if i < len(v.Cores) {
 			if int(v.Cores[i]) > u.selector.FreeCores(id) {
-				return api.Invalid(u.prefix + textBusyNodes)
+				return api.Reject(api.ErrInvalid, api.CodeNodesBusy).WithPrefix(u.prefix)
 			}
 			continue
 		}
 		if u.selector.Overlaps(id) {
-			return api.Invalid(u.prefix + textOverlap)
+			return api.Reject(api.ErrInvalid, api.CodeReservationOverlap).WithPrefix(u.prefix)
 		}
 		if u.selector.IsBusy(id) {
-			return api.Invalid(u.prefix + textBusyNodes)
+			return api.Reject(api.ErrInvalid, api.CodeNodesBusy).WithPrefix(u.prefix)
 		}
 	}
 	return nil
+}
+
+// onePartitionError returns an error with Slurm's note that a reservation lies in one partition.
+func (u *reservationUpdate) onePartitionError(code api.Code) error {
+	e := api.Reject(api.ErrInvalid, code).WithPrefix(u.prefix)
+	e.Output = textOnePartition
+	return e
 }

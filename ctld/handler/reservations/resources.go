@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/reservation"
 	"muster/gres"
 	"muster/partition"
@@ -65,12 +64,12 @@ func (u *reservationUpdate) setTRESPerNode(value string) error {
 		}
 		n, err := strconv.ParseUint(count, 10, 16)
 		if err != nil || n == 0 {
-			return api.Invalid(u.prefix + slurm.TextTRES)
+			return api.Reject(api.ErrInvalid, api.CodeTRES).WithPrefix(u.prefix)
 		}
 		u.demand.CoresPerNode = int(n)
 	}
 	if len(u.demand.GRESPerNode) == 0 {
-		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextTRES, Hint: "TRESPerNode must include a GRES; to reserve only cores, use CoreCnt"}
+		return api.Reject(api.ErrInvalid, api.CodeTRES).WithPrefix(u.prefix).WithHint("TRESPerNode must include a GRES; to reserve only cores, use CoreCnt")
 	}
 	return nil
 }
@@ -81,7 +80,8 @@ func (u *reservationUpdate) addGRES(to *gres.Spec, name, count string) error {
 	kind, ok := strings.CutPrefix(strings.ToLower(name), "gres/")
 	n, err := strconv.ParseUint(count, 10, 31)
 	if !ok || err != nil || n == 0 {
-		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextTRES, Hint: "supported TRES are cpu, node, license/NAME, gres/NAME and gres/NAME:TYPE, each with a positive count"}
+		return api.Reject(api.ErrInvalid, api.CodeTRES).WithPrefix(u.prefix).
+			WithHint("supported TRES are cpu, node, license/NAME, gres/NAME and gres/NAME:TYPE, each with a positive count")
 	}
 	it := gres.Item{Name: kind, Count: n}
 	it.Name, it.Type, _ = strings.Cut(kind, ":")
@@ -91,17 +91,17 @@ func (u *reservationUpdate) addGRES(to *gres.Spec, name, count string) error {
 			return nil
 		}
 	}
-	return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextTRES, Hint: "no node has " + name}
+	return api.Reject(api.ErrInvalid, api.CodeTRES).WithPrefix(u.prefix).WithHint("no node has " + name)
 }
 
 // selectPartialNodes reserves cores or GRES on nodes, as opposed to whole nodes.
 func (u *reservationUpdate) selectPartialNodes(allocate func(*reservation.Demand) bool) error {
 	if f, err := partition.ParseConstraint(u.value.Features); err == nil && (len(f.Counts) > 0 || len(f.Any) > 1) {
-		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextFeature,
-			Hint: "feature counts and brackets apply only to whole-node reservations; list the nodes with Nodes="}
+		return api.Reject(api.ErrInvalid, api.CodeFeature).WithPrefix(u.prefix).
+			WithHint("feature counts and brackets apply only to whole-node reservations; list the nodes with Nodes=")
 	}
 	if !allocate(&u.demand) {
-		return api.Invalid(u.prefix + textBusyNodes)
+		return api.Reject(api.ErrInvalid, api.CodeNodesBusy).WithPrefix(u.prefix)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (u *reservationUpdate) selectPartialNodes(allocate func(*reservation.Demand
 func (u *reservationUpdate) setLicenses(f api.Pair) error {
 	l, err := partition.ParseLicenses(f.Value)
 	if err != nil || l.Any {
-		return api.Invalid(u.prefix + slurm.TextLicense)
+		return api.Reject(api.ErrInvalid, api.CodeLicense).WithPrefix(u.prefix)
 	}
 	u.value.Licenses = l.List
 	return nil

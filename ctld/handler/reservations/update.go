@@ -20,17 +20,13 @@ import (
 
 // Slurm's error texts for reservations.
 const (
-	textCreate        = "Error creating the reservation: "
-	textBusyNodes     = "Requested nodes are busy"
-	textOverlap       = "Requested reservation overlaps with another reservation"
-	textDuplicateName = "Duplicate reservation name"
-	textInUse         = "Requested reservation is in use"
-	textNeedsStart    = "scontrol: error: A start time must be given.  No reservation created."
-	textNeedsEnd      = "scontrol: error: An end time or duration must be given.  No reservation created."
-	textOnePartition  = "\nNote, unless nodes are directly requested a reservation must exist in a single partition.\nIf no partition is requested the default partition is assumed."
-	textNeedsNodes    = "scontrol: error: CoreCnt, Nodes, NodeCnt, TRES or Watts must be specified.  No reservation created."
-	textDuration      = "scontrol: error: Invalid duration duration="
-	textNeedsUsers    = "scontrol: error: Either Users/Groups, AllowedPartitions, QOS and/or Accounts must be specified.  No reservation created."
+	textCreate       = "Error creating the reservation: "
+	textNeedsStart   = "scontrol: error: A start time must be given.  No reservation created."
+	textNeedsEnd     = "scontrol: error: An end time or duration must be given.  No reservation created."
+	textOnePartition = "Note, unless nodes are directly requested a reservation must exist in a single partition.\nIf no partition is requested the default partition is assumed.\n"
+	textNeedsNodes   = "scontrol: error: CoreCnt, Nodes, NodeCnt, TRES or Watts must be specified.  No reservation created."
+	textDuration     = "scontrol: error: Invalid duration duration="
+	textNeedsUsers   = "scontrol: error: Either Users/Groups, AllowedPartitions, QOS and/or Accounts must be specified.  No reservation created."
 )
 
 // updateReservation handles reservation.update: scontrol create, update and delete of a
@@ -48,7 +44,7 @@ func updateReservation(ctx context.Context, core service.Core, r *service.Reques
 		u.prefix = "" // scontrol adds its own prefix
 	}
 	if !r.IsOperator(u.snap) && !u.userCanDelete(req, names, r) {
-		return nil, api.Denied(u.prefix + slurm.TextInvalidUser)
+		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser).WithPrefix(u.prefix)
 	}
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok && result.Code == state.OK && len(names) == 1 {
 		return successReply(req.Action, names[0]), nil
@@ -64,11 +60,11 @@ func updateReservation(ctx context.Context, core service.Core, r *service.Reques
 	switch result.Code {
 	case state.OK:
 	case state.Exists:
-		return nil, api.Invalid(u.prefix + textDuplicateName)
+		return nil, api.Reject(api.ErrInvalid, api.CodeReservationDuplicate).WithPrefix(u.prefix)
 	case state.InUse:
-		return nil, api.Invalid(u.prefix + textInUse)
+		return nil, api.Reject(api.ErrInvalid, api.CodeReservationInUse).WithPrefix(u.prefix)
 	default:
-		return nil, &api.Error{Kind: api.ErrState, Text: u.prefix + service.ResultText(result.Code, result.Text)}
+		return nil, service.Rejection(result.Code, result.Text).WithPrefix(u.prefix)
 	}
 	return successReply(req.Action, cmd.Value.Name), nil
 }
@@ -120,11 +116,11 @@ func (u *reservationUpdate) buildCommand(action string, names []string, fields [
 	case len(names) > 1 || len(name) > service.MaxTextLen || strings.ContainsAny(name, " ,\n\x00"):
 		return nil, api.Invalid(u.prefix + "Invalid reservation name")
 	case u.create && old != nil:
-		return nil, api.Invalid(u.prefix + textDuplicateName)
+		return nil, api.Reject(api.ErrInvalid, api.CodeReservationDuplicate).WithPrefix(u.prefix)
 	case !u.create && old == nil:
-		return nil, &api.Error{Kind: api.ErrNotFound, Text: u.prefix + slurm.TextReservation}
+		return nil, api.Reject(api.ErrNotFound, api.CodeReservation).WithPrefix(u.prefix)
 	case action == "delete" && reservation.HasJobs(u.snap, name):
-		return nil, api.Invalid(u.prefix + textInUse)
+		return nil, api.Reject(api.ErrInvalid, api.CodeReservationInUse).WithPrefix(u.prefix)
 	case action == "delete":
 		return &state.SetReservation{Delete: true, Value: *old}, nil
 	case action != "create" && action != "update":
@@ -144,7 +140,8 @@ func (u *reservationUpdate) buildCommand(action string, names []string, fields [
 		return nil, err
 	}
 	if v := &u.value; v.MaxStartDelay > 0 && (len(v.Cores) > 0 || len(v.Nodes) == 0) {
-		return nil, &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextNotSupported, Hint: "MaxStartDelay applies only to whole nodes; reserve whole nodes or omit it"}
+		return nil, api.Reject(api.ErrInvalid, api.CodeNotSupported).WithPrefix(u.prefix).
+			WithHint("MaxStartDelay applies only to whole nodes; reserve whole nodes or omit it")
 	}
 	return &state.SetReservation{Create: u.create, Value: u.value}, nil
 }
@@ -160,7 +157,7 @@ func (u *reservationUpdate) setField(f api.Pair) error {
 		}
 		if f.Name == "StartTime" {
 			if !u.create && v.Start != 0 && v.Start <= u.now {
-				return api.Invalid(u.prefix + "Reservation already started")
+				return api.Reject(api.ErrInvalid, api.CodeReservationStarted).WithPrefix(u.prefix)
 			}
 			if u.duration == 0 && v.End != 0 && v.Start != 0 {
 				v.End += t - v.Start // changing the start keeps the duration
@@ -196,7 +193,7 @@ func (u *reservationUpdate) setField(f api.Pair) error {
 			return api.Invalid("scontrol: error: \"" + f.Value + "\" is not a valid node count")
 		case n.Min == 0 && u.create: // valid for a license-only reservation; see resolve
 		case n.Min == 0:
-			return api.Invalid(u.prefix + slurm.TextReservation)
+			return api.Reject(api.ErrInvalid, api.CodeReservation).WithPrefix(u.prefix)
 		}
 		u.demand.Nodes = int(n.Min)
 		return nil
@@ -212,10 +209,10 @@ func (u *reservationUpdate) setField(f api.Pair) error {
 		return nil
 	case "Features":
 		if _, err := partition.ParseConstraint(f.Value); err != nil {
-			return api.InvalidWithHint(u.prefix+slurm.TextFeature, err)
+			return api.Reject(api.ErrInvalid, api.CodeFeature).WithPrefix(u.prefix).WithCause(err)
 		}
 		if !u.create && f.Value != v.Features && u.demand.Nodes == 0 {
-			return api.Invalid(u.prefix + slurm.TextNotSupported) // its nodes were selected by the old features
+			return api.Reject(api.ErrInvalid, api.CodeNotSupported).WithPrefix(u.prefix) // its nodes were selected by the old features
 		}
 		v.Features = f.Value
 		return nil
@@ -278,7 +275,7 @@ func (u *reservationUpdate) setQOS(f api.Pair) error {
 	}
 	for _, name := range u.value.QOS {
 		if u.snap.Registry().LookupQOS(strings.TrimPrefix(name, "-")) == nil {
-			return api.Invalid(u.prefix + slurm.TextQOS)
+			return api.Reject(api.ErrInvalid, api.CodeQOS).WithPrefix(u.prefix)
 		}
 	}
 	return nil
@@ -292,7 +289,7 @@ func (u *reservationUpdate) setAllowedPartitions(f api.Pair) error {
 	}
 	for _, name := range u.value.AllowedPartitions {
 		if u.snap.Partition(strings.TrimPrefix(name, "-")) == nil {
-			return api.Invalid(u.prefix + slurm.TextPartition)
+			return api.Reject(api.ErrInvalid, api.CodePartition).WithPrefix(u.prefix)
 		}
 	}
 	return nil
@@ -367,7 +364,8 @@ func (u *reservationUpdate) resolve() error {
 		return err
 	}
 	if !u.selector.LicensesFit() { // after resolveFlags, which sets the recurrence
-		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextLicense, Hint: "concurrent reservations would hold more licenses than the cluster has; see scontrol show licenses"}
+		return api.Reject(api.ErrInvalid, api.CodeLicense).WithPrefix(u.prefix).
+			WithHint("concurrent reservations would hold more licenses than the cluster has; see scontrol show licenses")
 	}
 	if u.demand.NodesNamed {
 		u.setNodeFlags()
@@ -383,7 +381,8 @@ func (u *reservationUpdate) resolve() error {
 	case hasGres:
 		return u.selectPartialNodes(u.selector.AllocateGRES)
 	case len(v.GRES) > 0 && (u.demand.Nodes+u.demand.Cores > 0 || u.demand.NodesNamed):
-		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextReservation, Hint: "the reservation holds GRES; also give TRES= to say what it should hold on the new nodes"}
+		return api.Reject(api.ErrInvalid, api.CodeReservation).WithPrefix(u.prefix).
+			WithHint("the reservation holds GRES; also give TRES= to say what it should hold on the new nodes")
 	case u.demand.Cores > 0:
 		return u.selectPartialNodes(u.selector.AllocateCores)
 	}
@@ -405,19 +404,19 @@ func (u *reservationUpdate) validate() error {
 	case v.End != 0 && v.End <= v.Start && u.create:
 		return api.Invalid("scontrol: error: Start time cannot be after end time.  No reservation created.")
 	case v.End != 0 && v.End <= v.Start:
-		return api.Invalid(u.prefix + slurm.TextTime)
+		return api.Reject(api.ErrInvalid, api.CodeTime).WithPrefix(u.prefix)
 	case u.create && v.Start < u.now.Add(-maxStartInPast) && !(v.HasFlag(partition.FlagForceStart) && v.End >= u.now.Add(-maxStartInPast)):
-		return api.Invalid(u.prefix + slurm.TextTime)
+		return api.Reject(api.ErrInvalid, api.CodeTime).WithPrefix(u.prefix)
 	case !v.HasAccessList() && u.create:
 		return api.Invalid(textNeedsUsers)
 	case !v.HasAccessList():
-		return api.Invalid(u.prefix + "Reservation request lacks users, groups or accounts")
+		return api.Reject(api.ErrInvalid, api.CodeReservationEmpty).WithPrefix(u.prefix)
 	case len(v.Users) > 0 && len(v.Groups) > 0 && u.create:
 		return api.Invalid("scontrol: error: Users and Groups are mutually exclusive.  You can have one or the other, but not both.  No reservation created.")
 	case len(v.Users) > 0 && len(v.Groups) > 0:
-		return api.Invalid(u.prefix + "Reservations can't have users and groups specified, only one or the other")
+		return api.Reject(api.ErrInvalid, api.CodeReservationUsersAndGroups).WithPrefix(u.prefix)
 	case !u.accountsAreValid():
-		return api.Invalid(u.prefix + slurm.TextAccount)
+		return api.Reject(api.ErrInvalid, api.CodeAccount).WithPrefix(u.prefix)
 	}
 	return nil
 }

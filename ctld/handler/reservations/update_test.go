@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/accounting"
+	"muster/api"
 	"muster/ctld/reservation"
 	"muster/job"
 	"muster/state"
@@ -137,10 +138,10 @@ func TestReservation_Cores(t *testing.T) {
 		{name: "named nodes", fields: []string{"Nodes=n1,n2", "CoreCnt=5"}, nodes: "n[1-2]", cores: []uint32{3, 2}},
 		{name: "one core", fields: []string{"CoreCnt=1"}, nodes: "n1", cores: []uint32{1}},
 		{name: "as TRES", fields: []string{"TRES=cpu=2,license/foo=1"}, nodes: "n[1-2]", cores: []uint32{1, 1}},
-		{name: "more than are free", fields: []string{"CoreCnt=12"}, err: textBusyNodes},
-		{name: "more than are free on the named node", fields: []string{"Nodes=n1", "CoreCnt=4"}, err: textBusyNodes},
+		{name: "more than are free", fields: []string{"CoreCnt=12"}, err: api.CodeNodesBusy.Text()},
+		{name: "more than are free on the named node", fields: []string{"Nodes=n1", "CoreCnt=4"}, err: api.CodeNodesBusy.Text()},
 		{name: "per-node list", fields: []string{"Nodes=n1,n2", "CoreCnt=1,6"}, err: "no longer valid"},
-		{name: "whole node overlaps reserved cores", fields: []string{"Nodes=n1"}, err: textOverlap},
+		{name: "whole node overlaps reserved cores", fields: []string{"Nodes=n1"}, err: api.CodeReservationOverlap.Text()},
 		{name: "unknown GRES", fields: []string{"TRES=gres/foo=2"}, err: "Invalid Trackable RESource"},
 	} {
 		c := newCore(t)
@@ -177,7 +178,7 @@ func TestReservation_GPUs(t *testing.T) {
 		{name: "of named nodes", fields: []string{"Nodes=n1,n2", "TRES=gres/gpu=3"}, nodes: "n[1-2]", cores: []uint32{8, 8}, gpus: []uint64{2, 1}},
 		{name: "spread evenly", fields: []string{"NodeCnt=2", "TRES=gres/gpu=2,cpu=6"}, nodes: "n[1-2]", cores: []uint32{3, 3}, gpus: []uint64{1, 1}},
 		{name: "with CoreCnt", fields: []string{"Nodes=n1", "CoreCnt=2", "TRES=gres/gpu=1"}, nodes: "n1", cores: []uint32{2}, gpus: []uint64{1}},
-		{name: "more than there are", fields: []string{"TRES=gres/gpu=40"}, err: textBusyNodes},
+		{name: "more than there are", fields: []string{"TRES=gres/gpu=40"}, err: api.CodeNodesBusy.Text()},
 	} {
 		c := newCore(t)
 		_, err := c.Reserve(t, "create", "r", append(tt.fields, "Users=alice", handlertest.Tomorrow, "Duration=60")...)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/nodecmd"
 	"muster/ctld/service"
@@ -44,9 +43,9 @@ func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *serv
 	j := r.VisibleJob(core.Snapshot(), req.Job)
 	switch {
 	case j == nil:
-		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return nil, api.Denied(slurm.TextDenied)
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	key := stepKey{req.Job, req.Attempt, req.Step}
 	if _, isRunning := g.running.LoadOrStore(key, nil); isRunning {

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/internal/hostlist"
@@ -79,7 +78,7 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 	l = &stepLayout{req: req, gresByNode: map[gres.Item][]uint64{}}
 	l.resolveGRES(j)
 	if l.isArbitrary() && len(req.Nodes) == 0 {
-		return nil, "", &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "--distribution=arbitrary requires a node list from --nodelist or SLURM_HOSTFILE"}
+		return nil, "", api.Reject(api.ErrInvalid, api.CodeNodeConfig).WithHint("--distribution=arbitrary requires a node list from --nodelist or SLURM_HOSTFILE")
 	}
 	if l.isArbitrary() && req.Tasks == 0 {
 		req.Tasks = uint32(len(req.Nodes))
@@ -146,9 +145,9 @@ func (l *stepLayout) tasksForGPUs() (uint32, error) {
 	gpus := max(perStep, l.gres.PerNode.Count(gres.GPU)*uint64(len(l.nodes)))
 	switch {
 	case held == 0:
-		return 0, &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "--ntasks-per-gpu requires a job with GPUs"}
+		return 0, api.Reject(api.ErrInvalid, api.CodeGRES).WithHint("--ntasks-per-gpu requires a job with GPUs")
 	case gpus == 0 && uint64(l.req.Tasks) > held*perGPU:
-		return 0, &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "the job has too few GPUs for --ntasks and --ntasks-per-gpu"}
+		return 0, api.Reject(api.ErrInvalid, api.CodeGRES).WithHint("the job has too few GPUs for --ntasks and --ntasks-per-gpu")
 	case gpus == 0 && l.req.Tasks == 0:
 		gpus = held
 	}
@@ -160,7 +159,7 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 	req := l.req
 	features, err := partition.ParseConstraint(req.Constraint)
 	if err != nil {
-		return nil, api.InvalidWithHint(slurm.TextFeature, err)
+		return nil, api.Reject(api.ErrInvalid, api.CodeFeature).WithCause(err)
 	}
 	var out []stepNode
 	lacking := 0
@@ -192,14 +191,14 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 	}
 	for _, name := range req.Nodes {
 		if missing[name] {
-			return nil, &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "node " + name + " is not allocated to the job or is excluded"}
+			return nil, api.Reject(api.ErrInvalid, api.CodeNodeConfig).WithHint("node " + name + " is not allocated to the job or is excluded")
 		}
 	}
 	switch {
 	case len(out) == 0 && lacking > 0:
-		return nil, &api.Error{Kind: api.ErrInvalid, Text: slurm.TextFeature, Hint: "no node of the job matches the constraint " + req.Constraint}
+		return nil, api.Reject(api.ErrInvalid, api.CodeFeature).WithHint("no node of the job matches the constraint " + req.Constraint)
 	case len(out) == 0:
-		return nil, &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "all nodes of the job are excluded or released; check --exclude and --relative"}
+		return nil, api.Reject(api.ErrInvalid, api.CodeNodeConfig).WithHint("all nodes of the job are excluded or released; check --exclude and --relative")
 	}
 	return out, nil
 }
@@ -221,7 +220,7 @@ func (l *stepLayout) selectNodes(all []stepNode) error {
 		want = min(want, int(req.Tasks))
 	}
 	if int(req.MinNodes) > len(all) {
-		return &api.Error{Kind: api.ErrInvalid, Text: "Requested node configuration is not available"}
+		return api.Reject(api.ErrInvalid, api.CodeNodeConfig)
 	}
 	if l.isPacked() && req.Tasks > 0 {
 		want = min(want, l.minPackedNodes(all))
@@ -358,7 +357,7 @@ func (l *stepLayout) assignResources(perNode []uint32) error {
 		n.part.Cores = n.pickCores()
 		n.part.MemoryMB = l.memoryMB(n)
 		if n.share.MemoryMB > 0 && n.part.MemoryMB > n.share.MemoryMB {
-			return &api.Error{Kind: api.ErrInvalid, Text: textMemory}
+			return api.Reject(api.ErrInvalid, api.CodeTaskMemory)
 		}
 	}
 	return nil

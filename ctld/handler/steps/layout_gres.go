@@ -62,7 +62,7 @@ func (l *stepLayout) assignGRES(n *stepNode) error {
 		if isPerTask && countGRES(n.share, gres.Item{Name: it.Name}) > 0 {
 			return tooLargeError("the job has too few %s on node %s", it.Name, n.share.Name)
 		}
-		return &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "the job has too few " + it.Name + " on node " + n.share.Name}
+		return api.Reject(api.ErrInvalid, api.CodeGRES).WithHint("the job has too few " + it.Name + " on node " + n.share.Name)
 	}
 	return nil
 }

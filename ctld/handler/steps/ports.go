@@ -8,9 +8,6 @@ import (
 	"muster/state"
 )
 
-// textPorts is Slurm's error for a --resv-ports request that cannot be met.
-const textPorts = "Requires more ports than can be reserved"
-
 // reservePorts chooses a port range for --resv-ports that no step holds on any of the layout's
 // nodes. The results mean the same as those of layoutStep.
 func (l *stepLayout) reservePorts(snap *state.Snapshot, j *job.Job) (busy string, err error) {
@@ -25,9 +22,9 @@ func (l *stepLayout) reservePorts(snap *state.Snapshot, j *job.Job) (busy string
 	}
 	switch {
 	case pool.Count == 0:
-		return "", &api.Error{Kind: api.ErrInvalid, Text: textPorts, Hint: "no port range is configured; set ports in the [programs] section of cluster.toml"}
+		return "", api.Reject(api.ErrInvalid, api.CodePorts).WithHint("no port range is configured; set ports in the [programs] section of cluster.toml")
 	case count < 1 || count > int(pool.Count):
-		return "", &api.Error{Kind: api.ErrInvalid, Text: textPorts, Hint: "the cluster reserves ports " + pool.String() + "; request fewer with --resv-ports=COUNT"}
+		return "", api.Reject(api.ErrInvalid, api.CodePorts).WithHint("the cluster reserves ports " + pool.String() + "; request fewer with --resv-ports=COUNT")
 	}
 	held := snap.ReservedPorts(nodes)
 	offsets := int(pool.Count) - count + 1

@@ -25,10 +25,10 @@ func TestLayout_AfterRecovery(t *testing.T) {
 	}{
 		{"named node is replaced", api.StepRequest{Nodes: []string{"old"}}, false, "n1:[0]/4"},
 		{"excluded node is replaced", api.StepRequest{Exclude: []string{"old"}}, false, "n2:[0]/4"},
-		{"named node is lost", api.StepRequest{Nodes: []string{"lost"}}, false, textStepNodes},
+		{"named node is lost", api.StepRequest{Nodes: []string{"lost"}}, false, api.CodeNodeConfig.Text()},
 		{"inherited counts", api.StepRequest{MinNodes: 3, MaxNodes: 3, Tasks: 3, TasksFromEnv: true}, false, "n1:[0]/4 n2:[1]/4"},
 		{"explicit task count", api.StepRequest{Tasks: 3}, false, "n1:[0 1]/4 n2:[2]/4"},
-		{"more nodes than the job ever had", api.StepRequest{MinNodes: 4}, false, textStepNodes},
+		{"more nodes than the job ever had", api.StepRequest{MinNodes: 4}, false, api.CodeNodeConfig.Text()},
 		{"restart keeps its node", api.StepRequest{MinNodes: 1, Previous: previous("n2")}, false, "n2:[0 1]/4"},
 		{"restart shrinks", api.StepRequest{MinNodes: 3, Tasks: 6, Previous: previous("old", "n2", "lost")}, false, "n1:[0 1]/4 n2:[2 3]/4"},
 		{"restart takes another node", api.StepRequest{MinNodes: 2, Previous: previous("n2", "lost")}, false, "n1:[0 1]/4 n2:[2 3]/4"},

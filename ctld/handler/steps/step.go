@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/job"
@@ -23,13 +22,7 @@ import (
 const grantLifetime = 10 * 60_000
 
 // Slurm's error texts for steps.
-const (
-	textMoreCPUs  = "More processors requested than permitted"
-	textNodesBusy = slurm.TextNodesBusy
-	textStepNodes = "Requested node configuration is not available"
-	textMemory    = "Memory required by task is not available"
-	textStepGRES  = "Invalid generic resource (gres) specification"
-)
+const ()
 
 // createStep handles step.create. It allocates part of a running job's resources to a step,
 // waiting for other steps to release them if necessary.
@@ -63,7 +56,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request, req 
 		}
 		dropNonConsumable(j, &req.GRES)
 		if req.Dequeue && !isPending(j, req.Step) { // it was canceled
-			return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
+			return nil, api.Reject(api.ErrState, api.CodeFinished)
 		}
 		var layout *stepLayout
 		busy := earlierInQueue(j, req, key)
@@ -98,7 +91,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request, req 
 		case req.Queue:
 			return queueStep(ctx, core, r, j, req, key)
 		case req.Immediate:
-			return nil, &api.Error{Kind: api.ErrState, Text: textNodesBusy, Hint: busy}
+			return nil, api.Reject(api.ErrState, api.CodeNodesBusy).WithHint(busy)
 		}
 		if err := service.Await(ctx, core.Changed(snap), 0); err != nil {
 			return nil, api.Errorf(api.ErrUnavailable, "waiting for resources of job %d: %v", req.Job, err)
@@ -112,13 +105,13 @@ func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, e
 	j := r.VisibleJob(snap, id)
 	switch {
 	case j == nil:
-		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return nil, api.Denied(slurm.TextDenied)
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	case j.State == job.Pending:
-		return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextPending}
+		return nil, api.Reject(api.ErrState, api.CodePending)
 	case !j.State.IsActive() || j.Cancel != nil && !j.InGraceTime():
-		return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
+		return nil, api.Reject(api.ErrState, api.CodeFinished)
 	}
 	return j, nil
 }
@@ -189,7 +182,7 @@ func attach(core service.Core, r *service.Request, snap *state.Snapshot, j *job.
 	}
 	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id && s.IsActive() })
 	if at < 0 {
-		return nil, &api.Error{Kind: api.ErrNotFound, Text: "Job/step already completing or completed"}
+		return nil, api.Reject(api.ErrNotFound, api.CodeFinished)
 	}
 	return sendGrant(core, r, snap, j, layoutOfStep(j, &j.Steps[at], &api.StepRequest{Attach: true, Dist: j.Steps[at].Dist}), id)
 }
@@ -226,7 +219,7 @@ func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, re
 	}
 	step := j.FindStep(id)
 	if step == nil {
-		return nil, &api.Error{Kind: api.ErrNotFound, Text: "Job/step already completing or completed"}
+		return nil, api.Reject(api.ErrNotFound, api.CodeFinished)
 	}
 	return sendGrant(core, r, snap, j, layoutOfStep(j, step, req), id)
 }
@@ -262,7 +255,7 @@ func endStep(ctx context.Context, core service.Core, r *service.Request, req *ap
 	case j == nil:
 		return &api.StepEndReply{}, nil // purged; the job's end already closed the step
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return nil, api.Denied(slurm.TextDenied)
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	cmd := &state.StepEnd{Job: req.Job, Attempt: req.Attempt, Step: req.Step, ExitCode: req.ExitCode, Signal: req.Signal,
 		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, req), SucceededNodes: req.SucceededNodes}
@@ -314,5 +307,5 @@ func (l *stepLayout) toStep() job.Step {
 // tooLargeError returns Slurm's error for a step that does not fit in the job's allocation, with a
 // formatted hint.
 func tooLargeError(format string, args ...any) error {
-	return &api.Error{Kind: api.ErrInvalid, Text: textMoreCPUs, Hint: fmt.Sprintf(format, args...)}
+	return api.Reject(api.ErrInvalid, api.CodeTooManyCPUs).WithHint(fmt.Sprintf(format, args...))
 }

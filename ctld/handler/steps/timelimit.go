@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -19,11 +18,11 @@ func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request,
 	j := r.VisibleJob(snap, req.Job)
 	switch {
 	case j == nil:
-		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
 	case j.Owner.UID != r.Caller.UID && !r.IsOperator(snap):
-		return nil, api.Denied(slurm.TextDenied)
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	case !j.State.IsActive():
-		return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
+		return nil, api.Reject(api.ErrState, api.CodeFinished)
 	}
 	found := false
 	for _, s := range j.Steps {
@@ -36,7 +35,7 @@ func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request,
 		}
 	}
 	if !found && !req.All {
-		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
 	}
 	return &api.ChangeReply{}, nil
 }

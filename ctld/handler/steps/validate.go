@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"muster/api"
-	"muster/gres"
 	"muster/job"
 )
 
@@ -32,7 +31,7 @@ func validateRequest(req *api.StepRequest) error {
 		return api.Invalid("The request has a negative number of ports")
 	}
 	if err := req.GRES.Validate(); err != nil {
-		return api.InvalidWithHint(gres.ErrorText, err)
+		return api.Reject(api.ErrInvalid, api.CodeGRES).WithCause(err)
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/gantt"
 	"muster/ctld/service"
@@ -32,10 +31,10 @@ func (v *planView) plan(_ context.Context, core service.Core, r *service.Request
 	snap := core.Snapshot()
 	hidesPartitions := r.IsPrivate(snap, "partitions")
 	if r.IsPrivate(snap, "nodes") {
-		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "Nodes are private on this cluster (private_data)."}
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied).WithHint("Nodes are private on this cluster (private_data).")
 	}
 	if hidesPartitions && q.Partition != "" {
-		return nil, &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "Partitions are private on this cluster (private_data)."}
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied).WithHint("Partitions are private on this cluster (private_data).")
 	}
 	key := chartKey{query: *q}
 	if !hidesPartitions { // hidden partitions hide the topology too, as in scontrol

@@ -228,7 +228,7 @@ func getAssociation(c *call) error {
 		return err
 	}
 	if n := len(list.Associations); n > 1 {
-		return errorf(errnoAmbiguousQuery, "", "%d associations match; add parameters such as account and user", n)
+		return errorf(api.CodeAmbiguousQuery, "", "%d associations match; add parameters such as account and user", n)
 	}
 	return c.replyWithRecords(list, api.ListAssociations, len(list.Associations))
 }

@@ -42,7 +42,7 @@ func (c *call) run(op *operation) {
 	c.meta.Group = c.client.Caller.Group
 	query, err := url.ParseQuery(c.request.URL.RawQuery)
 	if err != nil {
-		c.fail(errorf(errnoInvalidQuery, "", "parse the query string: %v", err))
+		c.fail(errorf(api.CodeInvalidQuery, "", "parse the query string: %v", err))
 		return
 	}
 	c.query = query
@@ -106,7 +106,7 @@ func (c *call) fail(err error) {
 func (c *call) reply(fill func(*dataparser.Writer)) {
 	status := http.StatusOK
 	if len(c.meta.Errors) > 0 {
-		status = httpStatus(c.meta.Errors[0].Number)
+		status = httpStatus(api.Code(c.meta.Errors[0].Number))
 	}
 	c.replyWithStatus(status, fill)
 }

@@ -22,7 +22,7 @@ type queryParser struct {
 
 func (p *queryParser) reject(name, format string, args ...any) {
 	if p.err == nil {
-		p.err = errorf(errnoInvalidQuery, name, "query parameter "+name+": "+format, args...)
+		p.err = errorf(api.CodeInvalidQuery, name, "query parameter "+name+": "+format, args...)
 	}
 }
 
@@ -120,7 +120,7 @@ func (c *call) jobsInPath() ([]api.JobRef, error) {
 	text := c.request.PathValue("job_id")
 	refs, err := slurm.ParseJobRefs(text)
 	if err != nil || len(refs) == 0 {
-		return nil, errorf(errnoInvalidQuery, "job_id", "%q is not a job ID", text)
+		return nil, errorf(api.CodeInvalidQuery, "job_id", "%q is not a job ID", text)
 	}
 	return refs, nil
 }

@@ -149,11 +149,11 @@ func (c *call) findJob(fields api.JobFields) (*api.JobList, error) {
 	}
 	var list api.JobList
 	err = invoke(c, api.MethodJobs, &api.JobQuery{Fields: fields, Jobs: refs, AnyState: true}, &list)
-	if err != nil && toFailure(err).document.Number != errnoInvalidJobID {
+	if err != nil && api.CodeOf(err) != api.CodeNoSuchJob {
 		return nil, err
 	}
 	if len(list.Jobs) == 0 { // a private job must look like a missing job
-		return nil, errorf(errnoInvalidJobID, "job_id", "Unable to query JobId=%s", c.request.PathValue("job_id"))
+		return nil, errorf(api.CodeNoSuchJob, "job_id", "Unable to query JobId=%s", c.request.PathValue("job_id"))
 	}
 	return &list, nil
 }
@@ -189,7 +189,7 @@ func getJobResources(c *call) error {
 	}
 	r := &list.Jobs[0]
 	if r.Alloc == nil || !r.State.IsActive() {
-		return api.Errorf(api.ErrState, "Job is not running")
+		return api.Reject(api.ErrState, api.CodeNotRunning)
 	}
 	var query api.NodeQuery
 	for i := range r.Alloc.Nodes {
@@ -234,7 +234,7 @@ func getNode(c *call) error {
 		return err
 	}
 	if len(list.Nodes) == 0 {
-		return c.replyNotFound(errorf(errnoInvalidNode, "node_name", "Failure to query node %s", name))
+		return c.replyNotFound(errorf(api.CodeNodeName, "node_name", "Failure to query node %s", name))
 	}
 	c.reply(func(w *dataparser.Writer) { dataparser.WriteNodes(w, &list) })
 	return nil
@@ -283,7 +283,7 @@ func getReservations(c *call) error {
 		return err
 	}
 	if len(names) > len(list.Reservations) {
-		return c.replyNotFound(errorf(errnoInvalidResv, "reservation_name", "Unable to find reservation %s", names[0]))
+		return c.replyNotFound(errorf(api.CodeReservation, "reservation_name", "Unable to find reservation %s", names[0]))
 	}
 	list.Now = lastUpdate
 	c.reply(func(w *dataparser.Writer) { dataparser.WriteReservations(w, &list) })

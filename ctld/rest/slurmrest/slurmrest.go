@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/api"
 	"muster/api/slurm/dataparser"
 )
 
@@ -69,7 +70,7 @@ func NewHandler(clusterName func() string) http.Handler {
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		err := unsupportedWrite(r)
 		if err == nil {
-			err = errorf(errnoUnknownURL, "", "%s does not exist; the versions are v0.0.44 and v0.0.45, and /openapi/v3 lists their paths", r.URL.Path)
+			err = errorf(api.CodeUnknownURL, "", "%s does not exist; the versions are v0.0.44 and v0.0.45, and /openapi/v3 lists their paths", r.URL.Path)
 		}
 		newCall(w, r, dataparser.Latest, clusterName()).fail(err)
 	})
@@ -100,5 +101,5 @@ func (rt *route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	allowed := strings.Join(methods, ", ")
 	w.Header().Set("Allow", allowed)
-	c.fail(errorf(errnoUnknownMethod, "", "%s does not support %s; use %s", r.URL.Path, r.Method, allowed))
+	c.fail(errorf(api.CodeUnknownMethod, "", "%s does not support %s; use %s", r.URL.Path, r.Method, allowed))
 }

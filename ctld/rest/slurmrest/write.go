@@ -80,7 +80,7 @@ func unsupportedWrite(r *http.Request) error {
 	isWrite := r.Method == http.MethodPost || r.Method == http.MethodDelete
 	for _, version := range dataparser.Versions() {
 		if isWrite && strings.HasPrefix(r.URL.Path, "/slurmdb/"+version.String()+"/") {
-			return errorf(errnoNotSupported, "", "the REST API cannot change accounting records; use sacctmgr")
+			return errorf(api.CodeNotSupported, "", "the REST API cannot change accounting records; use sacctmgr")
 		}
 	}
 	return nil
@@ -90,7 +90,7 @@ func unsupportedWrite(r *http.Request) error {
 func (c *call) readBody() (*message.Object, error) {
 	data, err := io.ReadAll(c.request.Body)
 	if err != nil {
-		return nil, errorf(errnoBadRequest, "", "read the request body: %v", err)
+		return nil, errorf(api.CodeBadRequest, "", "read the request body: %v", err)
 	}
 	body, err := message.Parse(data)
 	return body, messageFailure(err)
@@ -115,15 +115,15 @@ func convertObject[T any](c *call, o *message.Object, convert func(*message.Obje
 	return value, messageFailure(err)
 }
 
-var messageErrorNumbers = map[message.Kind]int{
-	message.Malformed:          errnoParse,
-	message.WrongType:          errnoConversion,
-	message.Invalid:            errnoBadRequest,
-	message.Unsupported:        errnoNotSupported,
-	message.Denied:             errnoAccessDenied,
-	message.MissingScript:      errnoMissingScript,
-	message.MissingEnvironment: errnoMissingEnv,
-	message.MissingDirectory:   errnoMissingDir,
+var messageErrorNumbers = map[message.Kind]api.Code{
+	message.Malformed:          api.CodeParse,
+	message.WrongType:          api.CodeConversion,
+	message.Invalid:            api.CodeBadRequest,
+	message.Unsupported:        api.CodeNotSupported,
+	message.Denied:             api.CodeDenied,
+	message.MissingScript:      api.CodeNoScript,
+	message.MissingEnvironment: api.CodeNoEnvironment,
+	message.MissingDirectory:   api.CodeNoWorkDir,
 }
 
 // messageFailure converts a *message.Error and returns any other error unchanged.
@@ -142,7 +142,7 @@ func (c *call) change(method api.UpdateMethod, request *api.UpdateRequest) (*api
 	}
 	if len(reply.Failures) > 0 {
 		f := reply.Failures[0]
-		return nil, fmt.Errorf("%s: %w", f.Target, api.Invalid(f.Text))
+		return nil, fmt.Errorf("%s: %w", f.Target, f.Err())
 	}
 	return &reply, nil
 }

@@ -42,14 +42,14 @@ func submitJob(c *call) error {
 }
 
 func allocateJob(*call) error {
-	return errorf(errnoNotSupported, "", "the REST API cannot create an allocation; submit a batch job or use salloc")
+	return errorf(api.CodeNotSupported, "", "the REST API cannot create an allocation; submit a batch job or use salloc")
 }
 
 // targetJob returns the job ID in the request's path.
 func (c *call) targetJob() (string, error) {
 	id := c.request.PathValue("job_id")
 	if _, err := slurm.ParseJobSpec(id); err != nil {
-		return "", errorf(errnoInvalidJobID, "job_id", "invalid job ID %.40q", id)
+		return "", errorf(api.CodeNoSuchJob, "job_id", "invalid job ID %.40q", id)
 	}
 	return id, nil
 }
@@ -100,9 +100,9 @@ func (c *call) addFailures(failures []api.Failure) {
 
 func jobError(f api.Failure) error {
 	if f.Target == "" {
-		return api.Invalid(f.Text)
+		return f.Err()
 	}
-	return fmt.Errorf("job %s: %w", f.Target, api.Invalid(f.Text))
+	return fmt.Errorf("job %s: %w", f.Target, f.Err())
 }
 
 // numericJobID returns the number at the start of a job ID, such as 12 for 12_3, or 0.
@@ -156,7 +156,7 @@ func killJobs(c *call) error {
 	filter := message.FromQuery(c.query, killJobsQuery)
 	if c.request.ContentLength != 0 {
 		if len(c.query) > 0 {
-			return errorf(errnoBadRequest, "", "give the filter either in the body or in the query string")
+			return errorf(api.CodeBadRequest, "", "give the filter either in the body or in the query string")
 		}
 		body, err := c.readBody()
 		if err != nil {
@@ -180,15 +180,15 @@ func sendKill(c *call, kill *message.Kill) error {
 	}
 	var status, failures []api.Failure
 	for _, j := range reply.Jobs {
-		result := api.Failure{Target: j.Job, Text: j.Failure}
+		result := api.Failure{Target: j.Job, Errno: j.Errno, Text: j.Failure}
 		switch {
 		case j.Failure != "":
 			failures = append(failures, result)
 		case !j.Known:
-			result.Text = slurm.TextNoSuchJob
+			result.Errno, result.Text = api.CodeNoSuchJob, api.CodeNoSuchJob.Text()
 			failures = append(failures, result)
 		case j.Finished:
-			result.Text = errorText(errnoAlreadyDone)
+			result.Errno, result.Text = api.CodeFinished, api.CodeFinished.Text()
 		}
 		if result.Text != "" || kill.Verbose {
 			status = append(status, result)
