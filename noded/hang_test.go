@@ -93,7 +93,7 @@ func TestLaunch_HangingDirectoryBlocksOnlyItsJob(t *testing.T) {
 	// The blocked jobs can be terminated, including one that has not started.
 	s.waitForOutput("o5", "up")
 	for _, id := range []uint32{2, 5} {
-		s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: id}, Reason: "CANCELLED", Immediate: true}}}})
+		s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: id}, State: uint32(job.Cancelled), Immediate: true}}}})
 		if r := s.waitReleased(id); r.ExitSignal == 0 || !r.Ended {
 			t.Errorf("cancelled job %d: %v", id, r)
 		}

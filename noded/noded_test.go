@@ -331,7 +331,7 @@ func TestCancelAndTimeLimit(t *testing.T) {
 			if c.limit {
 				s.send(&pb.ToNode{Desired: &pb.DesiredState{TimeLimits: []*pb.TimeLimit{{Attempt: &pb.Attempt{Job: c.id}, EndMs: time.Now().UnixMilli()}}}})
 			} else {
-				s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: c.id}, Reason: "CANCELLED"}}}})
+				s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: c.id}, State: uint32(job.Cancelled)}}}})
 			}
 			r := s.waitReleased(c.id)
 			if r.ExitCode != c.code || r.ExitSignal != c.signal || r.TimedOut != c.timedOut {
@@ -423,7 +423,7 @@ func TestBlobIsFetchedAndSignalsAnswered(t *testing.T) {
 
 func TestTerminate_UnknownAttempt(t *testing.T) {
 	s := newTestNode(t)
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 8}, Reason: "CANCELLED"}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 8}, State: uint32(job.Cancelled)}}}})
 	if r := s.waitReleased(8); !r.Released || r.ExitSignal == 0 {
 		t.Errorf("reported %v", r)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"muster/api/pb"
+	"muster/job"
 )
 
 // stallingFS is a file system on which close(2) blocks while the mutex is held, as if its server
@@ -50,7 +51,7 @@ func mountStalling(t *testing.T, source string) (dir string, server *stallingFS)
 }
 
 func cancellation(id uint32) *pb.ToNode {
-	return &pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: id}, Reason: "CANCELLED"}}}}
+	return &pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: id}, State: uint32(job.Cancelled)}}}}
 }
 
 func TestOutput_LateStallBlocksOnlyItsJob(t *testing.T) {

@@ -4976,7 +4976,7 @@ func (x *TimeLimit) GetConfirmMs() int64 {
 type Termination struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason" json:"reason,omitempty"` // such as TIMEOUT or CANCELLED, for the message in the job's output
+	State         uint32                 `protobuf:"varint,2,opt,name=state" json:"state,omitempty"` // the job.State that the job gets, Pending if it is requeued; 0 if it just leaves this node
 	AtMs          int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`
 	Immediate     bool                   `protobuf:"varint,4,opt,name=immediate" json:"immediate,omitempty"`         // send SIGKILL without waiting
 	GraceS        uint32                 `protobuf:"varint,5,opt,name=grace_s,json=graceS" json:"grace_s,omitempty"` // seconds that a preempted attempt keeps running before it is terminated
@@ -5022,11 +5022,11 @@ func (x *Termination) GetAttempt() *Attempt {
 	return nil
 }
 
-func (x *Termination) GetReason() string {
+func (x *Termination) GetState() uint32 {
 	if x != nil {
-		return x.Reason
+		return x.State
 	}
-	return ""
+	return 0
 }
 
 func (x *Termination) GetAtMs() int64 {
@@ -7072,10 +7072,10 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
 	"\x06end_ms\x18\x02 \x01(\x03R\x05endMs\x12\x1d\n" +
 	"\n" +
-	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\xb7\x01\n" +
+	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\xb5\x01\n" +
 	"\vTermination\x12)\n" +
-	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x13\n" +
+	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\rR\x05state\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
 	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x19\n" +

@@ -97,7 +97,7 @@ func (a *runner) failureTime(o *outcome) (at time.Time, failed bool) {
 		return time.Time{}, false
 	case a.deadlines.Ending != nil:
 		age := a.set.cfg.Steps.LeaderNow().Sub(time.UnixMilli(a.deadlines.Ending.AtMs))
-		return time.Now().Add(-age), a.deadlines.Ending.Reason == job.Failed.String()
+		return time.Now().Add(-age), a.deadlines.Ending.State == uint32(job.Failed)
 	default:
 		return time.Now().Add(a.clock.until(o.endMS)), o.code != 0 || o.signal != 0
 	}
@@ -229,7 +229,7 @@ func (a *runner) terminateSteps(o *outcome) {
 		}
 		e := &pb.Termination{Attempt: a.launch.Attempt}
 		if o.code != 0 || o.signal != 0 {
-			e.Reason = job.Failed.String()
+			e.State = uint32(job.Failed)
 		}
 		a.set.Steps.AnnounceJobEnd(a.key, e)
 		a.do(a.deadlines.TerminateSteps(a.facts()))

@@ -110,7 +110,7 @@ func (s *Set) reportUnknown(e *pb.Termination) {
 	a := s.newRunner(&hook.Attempt{Launch: &pb.Launch{Attempt: e.Attempt}}, 0, 0)
 	a.deadlines.Ending = e
 	s.runners[a.key] = a
-	a.finish(&outcome{signal: uint32(unix.SIGTERM), releaseOnly: e.Reason == "", detail: "terminated before it reached this node"})
+	a.finish(&outcome{signal: uint32(unix.SIGTERM), releaseOnly: e.State == 0, detail: "terminated before it reached this node"})
 }
 
 // Notify shows a message to the job's user: in the batch script's output or, if there is no

@@ -204,14 +204,14 @@ func (a *runner) setTimeLimit(l *pb.TimeLimit) {
 // expire reports that the attempt's time is up, and terminates it.
 func (a *runner) expire(reason job.State) {
 	a.report(&pb.Report{AtMs: a.clock.now(), TimedOut: true})
-	a.terminate(&pb.Termination{Attempt: a.launch.Attempt, Reason: reason.String()})
+	a.terminate(&pb.Termination{Attempt: a.launch.Attempt, State: uint32(reason)})
 }
 
 func (a *runner) terminate(e *pb.Termination) {
 	before := a.deadlines.Ending
 	actions := a.deadlines.Terminate(a.facts(), e, a.set.Steps.HasTasks(a.key))
 	if a.deadlines.Ending != before && a.launch.Batch && a.phase.IsLaunched() {
-		a.set.cfg.Log.Info("terminating job", "job", a.key.Job, "attempt", a.key.Attempt, "reason", e.Reason, "immediate", e.Immediate)
+		a.set.cfg.Log.Info("terminating job", "job", a.key.Job, "attempt", a.key.Attempt, "state", job.State(e.State), "immediate", e.Immediate)
 	}
 	a.do(actions)
 }

@@ -207,7 +207,7 @@ func TestSet_LaunchesOnce(t *testing.T) {
 func TestSet_TerminatesOnceAcrossRestart(t *testing.T) {
 	n := newNode(t)
 	script := shepherd.Process{Key: shepherd.Key{Job: 1}, PID: noPID}
-	cancel := &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, Reason: "CANCELLED"}}}
+	cancel := &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, State: uint32(job.Cancelled)}}}
 	n.launch(1, true)
 	n.reconcile(cancel)
 	n.wantRequests("launch")

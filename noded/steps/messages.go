@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/job"
 )
 
 // Termination reasons for CancelledLine, in Slurm's wording.
@@ -22,18 +23,18 @@ func ErrorLine(err error) string { return "slurmstepd: error: " + err.Error() + 
 // subject is, for example, "JOB 7".
 func TerminationLine(l *pb.Launch, subject, node string, e *pb.Termination, now time.Time) string {
 	reason := ""
-	switch e.Reason {
-	case "FAILED":
+	switch job.State(e.State) {
+	case job.Failed:
 		return fmt.Sprintf("slurmstepd: error: *** %s ON %s FAILED (non-zero exit code or other failure mode) ***\n", subject, node)
-	case "TIMEOUT", "DEADLINE":
+	case job.Timeout, job.Deadline:
 		reason = ReasonTimeLimit
-	case "PREEMPTED":
+	case job.Preempted:
 		reason = ReasonPreempted
-	case "NODE_FAIL":
+	case job.NodeFail:
 		reason = " DUE TO NODE FAILURE, SEE SLURMCTLD LOG FOR DETAILS"
-	case "REQUEUED":
+	case job.Pending:
 		reason = " DUE TO JOB REQUEUE"
-	case "CANCELLED":
+	case job.Cancelled:
 		reason = ReasonTerminated
 		if e.Immediate {
 			reason = ReasonKilled

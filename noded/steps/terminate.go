@@ -90,7 +90,7 @@ func matchesStep(k, attempt shepherd.Key, only *uint32) bool {
 
 // AnnounceJobEnd tells the srun of each of the attempt's steps why the job is being terminated.
 func (r *Runner) AnnounceJobEnd(attempt shepherd.Key, e *pb.Termination) {
-	if e.Reason == "" && e.Immediate { // the job no longer belongs on this node
+	if e.State == 0 && e.Immediate { // the job no longer belongs on this node
 		return
 	}
 	announced := map[*step]bool{}

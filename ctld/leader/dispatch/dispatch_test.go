@@ -323,7 +323,7 @@ func TestDispatcher_CancelMultiNodeJob(t *testing.T) {
 	}
 	c.mustApply(&state.Terminate{Targets: []state.Target{{Job: id}}, FinalState: job.Cancelled})
 	for _, n := range []*fakeNode{n1, n2} {
-		if e := n.waitTermination(id); e.Reason != "CANCELLED" || e.Immediate {
+		if e := n.waitTermination(id); e.State != uint32(job.Cancelled) || e.Immediate {
 			t.Errorf("node %s: got %v, want a graceful cancellation", n.name, e)
 		}
 	}
@@ -347,7 +347,7 @@ func TestDispatcher_ScriptExitTerminatesOtherNodes(t *testing.T) {
 	n1.waitLaunch(id)
 	n2.waitLaunch(id)
 	n1.report(&pb.Report{Attempt: attempt(id, 0), Ended: true})
-	if e := n2.waitTermination(id); e.Reason != "" {
+	if e := n2.waitTermination(id); e.State != 0 {
 		t.Errorf("second node: got %v, want a termination without a reason", e)
 	}
 	n1.expectNoUpdate("the batch node cleans up on its own")
@@ -442,7 +442,7 @@ func TestDispatcher_AdminDownNodeTerminatesJobs(t *testing.T) {
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
 	c.mustApply(&state.UpdateNodes{Names: []string{"n1"}, State: "DOWN"})
-	if e := n1.waitTermination(id); e.Immediate || e.Reason != "NODE_FAIL" {
+	if e := n1.waitTermination(id); e.Immediate || e.State != uint32(job.NodeFail) {
 		t.Errorf("got %v, want a graceful termination with reason NODE_FAIL", e)
 	}
 	if j := c.job(id); j.IsTerminal() || j.State != job.NodeFail {

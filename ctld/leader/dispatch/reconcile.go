@@ -277,11 +277,11 @@ func newTermination(j *job.Job) *pb.Termination {
 		e.Immediate = !recovery.IsChecking()
 		switch {
 		case recovery.IsChecking():
-			e.Reason = job.Failed.String()
+			e.State = uint32(job.Failed)
 		case recovery.Cause.IsNodeFailure():
-			e.Reason = job.NodeFail.String()
+			e.State = uint32(job.NodeFail)
 		default:
-			e.Reason = "REQUEUED"
+			e.State = uint32(job.Pending)
 		}
 		return e
 	}
@@ -290,12 +290,12 @@ func newTermination(j *job.Job) *pb.Termination {
 		e.AtMs = int64(j.Times.End)      // the job ended on another node, or on its own
 		e.Immediate = j.State.IsActive() // the job continues without this node
 		if j.State == job.NodeFail || j.State == job.Failed {
-			e.Reason = j.State.String()
+			e.State = uint32(j.State)
 		}
 		return e
 	}
 	e.AtMs = int64(c.At)
-	e.Reason = c.FinalState.String()
+	e.State = uint32(c.FinalState)
 	if j.InGraceTime() {
 		e.GraceS = c.Grace
 		e.Reclaim = j.WasPreempted() && j.Preemption.Reclaim
@@ -303,7 +303,7 @@ func newTermination(j *job.Job) *pb.Termination {
 		e.Immediate = c.SkipKillWait
 	}
 	if c.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 && c.FinalState != job.Preempted && c.FinalState != job.NodeFail {
-		e.Reason = "REQUEUED"
+		e.State = uint32(job.Pending)
 	}
 	return e
 }

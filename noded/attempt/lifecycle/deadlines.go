@@ -212,7 +212,7 @@ func (d *Deadlines) Terminate(f Facts, e *pb.Termination, hasTasks bool) []Actio
 	d.due[limitTimer] = 0
 	d.due[warnTimer] = 0
 	var actions []Action
-	if isFirst && e.Reason == job.Preempted.String() && f.SendsUserSignal {
+	if isFirst && e.State == uint32(job.Preempted) && f.SendsUserSignal {
 		actions = d.warn(f)
 	}
 	switch f.Phase {

@@ -11,6 +11,7 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/wire"
+	"muster/job"
 )
 
 func TestAdvance(t *testing.T) {
@@ -56,9 +57,9 @@ func (s *sim) do(actions []Action) {
 	}
 	switch {
 	case slices.Contains(actions, ReportLimit):
-		s.terminate(&pb.Termination{Reason: "TIMEOUT"})
+		s.terminate(&pb.Termination{State: uint32(job.Timeout)})
 	case slices.Contains(actions, ReportGraceEnd):
-		s.terminate(&pb.Termination{Reason: "PREEMPTED"})
+		s.terminate(&pb.Termination{State: uint32(job.Preempted)})
 	case slices.Contains(actions, FinishHolding):
 		s.enter(Finishing)
 	}
@@ -97,9 +98,9 @@ func (s *sim) restart() {
 func (s *sim) run()                        { s.enter(Starting, Running) }
 func (s *sim) limit(second int64)          { s.d.EndMS = startMS + second*1000 }
 func (s *sim) terminate(e *pb.Termination) { s.do(s.d.Terminate(s.f, e, s.hasTasks)) }
-func (s *sim) cancel()                     { s.terminate(&pb.Termination{Reason: "CANCELLED"}) }
+func (s *sim) cancel()                     { s.terminate(&pb.Termination{State: uint32(job.Cancelled)}) }
 func (s *sim) kill()                       { s.terminate(&pb.Termination{Immediate: true}) }
-func (s *sim) preempt()                    { s.terminate(&pb.Termination{Reason: "PREEMPTED", GraceS: 60}) }
+func (s *sim) preempt()                    { s.terminate(&pb.Termination{State: uint32(job.Preempted), GraceS: 60}) }
 func (s *sim) written()                    { s.do(s.d.MessageWritten(s.f)) }
 func (s *sim) suspend(catches bool)        { s.do(s.d.Suspend(s.f, func() bool { return catches })) }
 func (s *sim) resume()                     { s.do(s.d.Resume(s.f)) }
