@@ -14,6 +14,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/internal/wire"
+	"muster/test/framework/poll"
 )
 
 // fakeTrio is an agent with three controllers, c1 to c3.
@@ -102,6 +103,10 @@ func TestAgent_Ping(t *testing.T) {
 		t.Run(summary, func(t *testing.T) {
 			t.Parallel()
 			f := newFakeTrio(t)
+			poll.Until(t, "connections to all controllers", func() bool { // on a busy host, handshakes outlast a ping
+				var status api.PingReply
+				return api.MethodPing.Invoke(f.client(), nil, &status) == nil && status.Summary() == "3 of 3 controllers are up"
+			})
 			f.leaderless.Store(tt.leaderless)
 			for _, i := range tt.stopped {
 				f.controllers[i].stop()
