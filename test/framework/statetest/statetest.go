@@ -12,15 +12,19 @@ import (
 // entry, and returns their results.
 func Apply(t testing.TB, m *state.Machine, commands ...state.Command) []state.Result {
 	t.Helper()
-	e := &state.Entry{Now: m.Snapshot().Now() + 1}
-	for _, c := range commands {
-		e.Commands = append(e.Commands, state.NewEnvelope(c, state.Actor{}, state.RequestID{}))
-	}
-	res, err := m.Apply(m.Snapshot().Index()+1, e)
+	res, err := applyAt(m, m.Snapshot().Now()+1, commands)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return res
+}
+
+func applyAt(m *state.Machine, now job.Time, commands []state.Command) ([]state.Result, error) {
+	e := &state.Entry{Now: now}
+	for _, c := range commands {
+		e.Commands = append(e.Commands, state.NewEnvelope(c, state.Actor{}, state.RequestID{}))
+	}
+	return m.Apply(m.Snapshot().Index()+1, e)
 }
 
 // SubmitPending submits n jobs to the partition "main", each in its own entry, and returns their
