@@ -1,6 +1,7 @@
 package reservation
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/job"
@@ -65,16 +66,7 @@ func (s *Selector) allocateCores(d *Demand) bool {
 			}
 		}
 	} else {
-		for _, name := range s.PartitionNodes() {
-			if n := s.snap.NodeByName(name); s.isSelectable(n) && s.hasFeatures(n) && s.FreeCores(n.ID) > 0 {
-				nodes = append(nodes, n)
-			}
-		}
-		limit := d.Cores
-		if d.Nodes > 0 {
-			limit = d.Nodes
-		}
-		nodes = nodes[:min(len(nodes), limit)]
+		nodes = s.pickForCores(cmp.Or(d.Nodes, d.Cores), d.Cores)
 	}
 	coresByNode, ok := s.distributeCores(nodes, d.Cores)
 	if !ok || len(nodes) < d.Nodes {
@@ -94,6 +86,25 @@ func (s *Selector) allocateCores(d *Demand) bool {
 		v.Cores = append(v.Cores, uint32(coresByNode[id]))
 	}
 	return true
+}
+
+// pickForCores returns the first count nodes that have a free core or, if those cannot supply total
+// cores, the nodes that have the most.
+func (s *Selector) pickForCores(count, total int) []*partition.Node {
+	var nodes []*partition.Node
+	free := map[job.NodeID]int{}
+	for _, name := range s.PartitionNodes() {
+		if n := s.snap.NodeByName(name); s.isSelectable(n) && s.hasFeatures(n) {
+			if free[n.ID] = s.FreeCores(n.ID); free[n.ID] > 0 {
+				nodes = append(nodes, n)
+			}
+		}
+	}
+	count = min(count, len(nodes))
+	if _, ok := s.distributeCores(nodes[:count], total); !ok {
+		slices.SortStableFunc(nodes, func(a, b *partition.Node) int { return cmp.Compare(free[b.ID], free[a.ID]) })
+	}
+	return nodes[:count]
 }
 
 // distributeCores spreads total cores over nodes and returns the count for each, or false if they

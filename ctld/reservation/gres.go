@@ -131,17 +131,22 @@ func takeGRES(to *gres.Spec, kinds []gres.Kind, free []int64, it *gres.Item, lim
 	return got
 }
 
-// spreadCores distributes total cores over the shares as evenly as possible and reports whether
+// spreadCores distributes total cores over the shares, evenly where they have room, and reports whether
 // they fit. A total of 0 leaves the shares unchanged.
 func spreadCores(shares []nodeShare, total int) bool {
 	if total == 0 {
 		return true
 	}
 	left := total
+	freeLater := 0 // on the nodes after the current one
+	for _, p := range shares {
+		freeLater += p.free
+	}
 	for i := range shares {
 		p := &shares[i]
 		nodes := len(shares) - i
-		p.cores = min(p.free, (left+nodes-1)/nodes)
+		freeLater -= p.free
+		p.cores = min(p.free, max((left+nodes-1)/nodes, left-freeLater))
 		left -= p.cores
 		if p.cores == 0 {
 			return false

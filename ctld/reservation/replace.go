@@ -50,37 +50,37 @@ func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation, 
 			kept = append(kept, n.Name)
 		}
 	}
-	if len(lost)+len(used) == 0 {
+	waiting := slices.Concat(lost, used)
+	features, err := partition.ParseConstraint(r.Features)
+	if len(waiting) == 0 || err != nil {
 		return nil, false
 	}
 	free, promised := splitByPromise(snap, r, s.PartitionNodes())
-	replaced := 0
-	down := len(lost)
-	lost = append(lost, used...)
 	for i, name := range append(free, promised...) {
-		if i >= len(free) && replaced >= down {
+		mayTakeOver := func(old string) bool { return i < len(free) || !snap.NodeByName(old).Available() }
+		if len(waiting) == 0 || !mayTakeOver(waiting[0]) {
 			break
 		}
 		n := snap.NodeByName(name)
-		if replaced >= len(lost) || slices.Contains(r.Nodes, n.ID) {
+		idle := n.Available() && !slices.Contains(r.Nodes, n.ID) && !busy(n.ID) && !s.Overlaps(n.ID) && !s.underMaintenance(n.ID)
+		if !idle || !s.hasFeatures(n) {
 			continue
 		}
-		idle := n.Available() && !busy(n.ID) && !s.Overlaps(n.ID) && !s.underMaintenance(n.ID)
-		old := lost[replaced]
-		if !idle || !s.canReplace(n, snap.NodeByName(old)) {
-			continue
-		}
-		if len(r.Cores) == 0 || s.canSupply(n, cores[old], devices[old]) {
+		at := slices.IndexFunc(waiting, func(old string) bool {
+			return mayTakeOver(old) && canReplace(features, n, snap.NodeByName(old)) &&
+				(len(r.Cores) == 0 || s.canSupply(n, cores[old], devices[old]))
+		})
+		if at >= 0 {
 			kept = append(kept, name)
-			cores[name] = cores[old]
-			devices[name] = devices[old]
-			replaced++
+			cores[name] = cores[waiting[at]]
+			devices[name] = devices[waiting[at]]
+			waiting = slices.Delete(waiting, at, at+1)
 		}
 	}
-	if replaced == 0 {
+	if len(waiting) == len(lost)+len(used) {
 		return nil, false
 	}
-	s.SetNodes(append(kept, lost[replaced:]...))
+	s.SetNodes(append(kept, waiting...))
 	if len(r.Cores) > 0 {
 		s.value.Cores = nil
 		s.value.GRES = nil
@@ -149,11 +149,7 @@ func SyncNodes(snap *state.Snapshot, r *partition.Reservation) (*partition.Reser
 }
 
 // canReplace reports whether n has all the requested features that other has.
-func (s *Selector) canReplace(n, other *partition.Node) bool {
-	f, err := partition.ParseConstraint(s.value.Features)
-	if err != nil || !s.hasFeatures(n) {
-		return false
-	}
+func canReplace(f *partition.Constraint, n, other *partition.Node) bool {
 	lacks := func(e partition.Expr) bool {
 		return e.Matches(other.ActiveFeatures()) && !e.Matches(n.ActiveFeatures())
 	}
