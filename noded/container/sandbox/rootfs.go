@@ -122,7 +122,7 @@ func shadowDirs(upper, lower string, paths []string) {
 	defer root.Close()
 	for _, path := range paths {
 		if resolved, err := securejoin.SecureJoin(lower, filepath.Dir(path)); err == nil {
-			root.MkdirAll("."+strings.TrimPrefix(resolved, filepath.Clean(lower)), 0o755)
+			root.MkdirAll("./"+strings.TrimPrefix(resolved, filepath.Clean(lower)), 0o755)
 		}
 	}
 }
