@@ -126,7 +126,7 @@ func TestAuthz_FollowerForwardsAuthorizedCaller(t *testing.T) {
 	root.User = "root"
 	// The leader serves this RPC, so its counters show which caller it saw.
 	if _, end := call(t, client, root, api.Call{Method: api.MethodStats.Name, Read: api.ReadLive}, nil); end.Err != nil {
-		t.Fatalf("%s: %+v", api.MethodStats, end.Err)
+		t.Fatalf("%s: %+v", api.MethodStats.Name, end.Err)
 	}
 	// A call is counted after its reply has been sent.
 	tc.waitFor("the leader has counted the call", func() bool { return len(leader.metrics.Counters().Users) > 0 })
