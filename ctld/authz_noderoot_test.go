@@ -14,6 +14,7 @@ import (
 // Root on a compute node may manage that node and comment on its jobs, via the leader or a
 // follower, and may change nothing else.
 func TestAuthz_NodeRootLimitedToOwnNode(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()
@@ -75,6 +76,7 @@ func TestAuthz_NodeRootLimitedToOwnNode(t *testing.T) {
 // Health checks such as NHC list their own node and its jobs, which private_data must not hide from
 // root on that node. It hides everything else.
 func TestAuthz_NodeRootReadsOwnNode(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	text, err := os.ReadFile(tc.file)
 	if err == nil {
@@ -122,6 +124,7 @@ func TestAuthz_NodeRootReadsOwnNode(t *testing.T) {
 
 // The controllers' account runs the power programs, which call scontrol. No other host may claim its rights.
 func TestAuthz_ControllerUserIsAdministratorOnControllers(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	text, err := os.ReadFile(tc.file)
 	if err == nil {

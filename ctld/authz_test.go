@@ -14,6 +14,7 @@ import (
 // A stolen compute node key cannot impersonate other users, whether it connects to the leader or
 // to a follower that the leader trusts.
 func TestAuthz_NodeKeyCannotImpersonate(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.appendConfig("[policy]\nadministrators = [\"alice\"]\n")
 	tc.start(tc.names...)
@@ -88,6 +89,7 @@ func TestAuthz_NodeKeyCannotImpersonate(t *testing.T) {
 // A job submitted from a compute node gets only the groups of the user's jobs on that node, and
 // the host named in the certificate, even via a follower.
 func TestAuthz_NodeCannotForgeGroupsOrHost(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()
@@ -118,6 +120,7 @@ func TestAuthz_NodeCannotForgeGroupsOrHost(t *testing.T) {
 
 // A follower forwards the authorized caller, not the one that the host claimed.
 func TestAuthz_FollowerForwardsAuthorizedCaller(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()
@@ -137,6 +140,7 @@ func TestAuthz_FollowerForwardsAuthorizedCaller(t *testing.T) {
 }
 
 func TestAuthz_NodeCannotBorrowNameOrToken(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	c, _ := tc.waitLeader()

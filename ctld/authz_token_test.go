@@ -26,6 +26,7 @@ func userToken(t *testing.T, client pb.ControllerClient, caller api.Caller) stri
 // A token's bearer acts as its user, even from a host outside the cluster. Without a token such a
 // host can do nothing.
 func TestAuthz_TokenActsAsItsUser(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.appendConfig("[policy]\nadministrators = [\"carol\"]\n")
 	tc.start(tc.names...)
@@ -69,6 +70,7 @@ func TestAuthz_TokenActsAsItsUser(t *testing.T) {
 }
 
 func TestAuthz_RevokedTokens(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.appendConfig("[policy]\nadministrators = [\"carol\"]\n")
 	tc.start(tc.names...)

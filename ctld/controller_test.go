@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,6 +27,7 @@ import (
 	"muster/job"
 	"muster/state"
 	"muster/test/framework/poll"
+	"muster/test/framework/ports"
 )
 
 // testCluster runs real controllers in this process, with real Raft, files and TLS on loopback.
@@ -63,16 +63,12 @@ func newTestCluster(t testing.TB, n int) *testCluster {
 	tc := &testCluster{t: t, dir: t.TempDir(), addrs: map[string]string{}, clocks: map[string]clock.Clock{}, ca: auth, running: map[string]*runningController{}}
 	var text strings.Builder
 	fmt.Fprintln(&text, `name = "test"`)
+	firstPort := ports.Reserve(t)
 	for i := range n {
 		name := fmt.Sprintf("c%d", i+1)
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close() // hold each port until all are chosen, so that they are distinct
-		port := l.Addr().(*net.TCPAddr).Port
+		port := firstPort + i
 		tc.names = append(tc.names, name)
-		tc.addrs[name] = l.Addr().String()
+		tc.addrs[name] = fmt.Sprint("127.0.0.1:", port)
 		tc.issue(identity.Controller, name)
 		fmt.Fprintf(&text, "[[controller]]\nname = %q\naddresses = [\"127.0.0.1\"]\nbind = \"127.0.0.1\"\nport = %d\n", name, port)
 	}
@@ -368,6 +364,7 @@ func (tc *testCluster) submit(n byte, via string) (job.ID, uint64) {
 }
 
 func TestController_RunsJobViaFollowers(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()
@@ -405,6 +402,7 @@ func TestController_RunsJobViaFollowers(t *testing.T) {
 }
 
 func TestFailover_KeepsStreamsAndJobs(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()
@@ -439,6 +437,7 @@ func TestFailover_KeepsStreamsAndJobs(t *testing.T) {
 }
 
 func TestController_FullRestartKeepsJobs(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, _ := tc.waitLeader()
@@ -456,6 +455,7 @@ func TestController_FullRestartKeepsJobs(t *testing.T) {
 }
 
 func TestAuthz_ByHostRole(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()
@@ -497,6 +497,7 @@ func TestAuthz_ByHostRole(t *testing.T) {
 }
 
 func TestServer_StreamsRequireRole(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	tc.waitLeader()
@@ -533,6 +534,7 @@ func TestServer_StreamsRequireRole(t *testing.T) {
 // Controllers buffer and relay a node's messages, so oversized ones from a compromised node could
 // exhaust memory or break the relay stream that other nodes share.
 func TestSync_RejectsOversizedMessages(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	tc.waitLeader()
@@ -559,6 +561,7 @@ func TestSync_RejectsOversizedMessages(t *testing.T) {
 // A follower that restarts while nothing is committed takes the state time from the leader. If it
 // resumed from its last entry, running jobs would appear to have run for less time.
 func TestFollower_TakesTimeFromLeader(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start("c1", "c2", "c3")
 	leader, followers := tc.waitLeader()
@@ -574,6 +577,7 @@ func TestFollower_TakesTimeFromLeader(t *testing.T) {
 }
 
 func TestRun_RejectsInvalidConfig(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	tc.waitLeader()
@@ -596,6 +600,7 @@ func TestRun_RejectsInvalidConfig(t *testing.T) {
 }
 
 func TestLeader_BootstrapsConfig(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()

@@ -165,6 +165,7 @@ func (s *credentialSite) exploit(role identity.Role, name string) (working func(
 }
 
 func TestCompromisedHost_LeavesNoCredential(t *testing.T) {
+	t.Parallel()
 	s := newCredentialSite(t)
 	bystander := userToken(t, s.client(identity.Login, "l1", "c1"), administrator)
 	for role, joinedHosts := range map[identity.Role]string{identity.Login: "", identity.Controller: api.RevokeJoinedHosts} {
@@ -189,6 +190,7 @@ func TestCompromisedHost_LeavesNoCredential(t *testing.T) {
 }
 
 func TestCompromisedAuthority_LeavesNoCredential(t *testing.T) {
+	t.Parallel()
 	s := newCredentialSite(t)
 	working := s.exploit(identity.Controller, "forged")
 	s.stop("c1")
@@ -203,6 +205,7 @@ func TestCompromisedAuthority_LeavesNoCredential(t *testing.T) {
 }
 
 func TestCompromisedNode_SubmissionsAreHeld(t *testing.T) {
+	t.Parallel()
 	s := newCredentialSite(t)
 	n1 := s.connectNode("n1", "c1")
 	own, _ := s.submit(1, "c1")
@@ -231,6 +234,7 @@ func TestCompromisedNode_SubmissionsAreHeld(t *testing.T) {
 }
 
 func TestNodeKey_EndsWithRejoinAndRemoval(t *testing.T) {
+	t.Parallel()
 	s := newCredentialSite(t)
 	token := s.createJoinToken("c1", api.TokenRequest{Role: "compute", Names: "n2", Uses: 1})
 	_, csr, err := identity.NewCertificateRequest()
@@ -257,6 +261,7 @@ func TestNodeKey_EndsWithRejoinAndRemoval(t *testing.T) {
 }
 
 func TestUserCredentials_AreResolvedLimitedAndAudited(t *testing.T) {
+	t.Parallel()
 	s := newCredentialSite(t)
 	login := s.client(identity.Login, "l1", "c1")
 	for _, name := range []string{"unknown", "bob"} {
@@ -284,6 +289,7 @@ func TestUserCredentials_AreResolvedLimitedAndAudited(t *testing.T) {
 }
 
 func TestToken_GrantsNothingThatOutlivesIt(t *testing.T) {
+	t.Parallel()
 	s := newCredentialSite(t)
 	login := s.client(identity.Login, "l1", "c1")
 	token := userToken(t, login, administrator)
@@ -302,6 +308,7 @@ func TestToken_GrantsNothingThatOutlivesIt(t *testing.T) {
 }
 
 func TestToken_StreamEndsWithRevocation(t *testing.T) {
+	t.Parallel()
 	s := newCredentialSite(t)
 	token := userToken(t, s.client(identity.Login, "l1", "c1"), alice)
 	ctx, cancel := s.c.authorizer.WhileValid(t.Context(), token)
@@ -311,6 +318,7 @@ func TestToken_StreamEndsWithRevocation(t *testing.T) {
 }
 
 func TestRevoke_ReportsWrongNames(t *testing.T) {
+	t.Parallel()
 	s := newCredentialSite(t)
 	for _, name := range []string{"n1 n2", "n[1-2]", "x 1\ncontroller c1 99999999999999\ncompute y"} {
 		if _, end := call(t, s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, &api.RevokeRequest{Role: "compute", Name: name}); end.Err == nil {
@@ -330,6 +338,7 @@ func TestRevoke_ReportsWrongNames(t *testing.T) {
 }
 
 func TestCompromisedUser_HostsAreRevoked(t *testing.T) {
+	t.Parallel()
 	s := newCredentialSite(t)
 	host, err := s.join(s.createToken(s.admin, api.TokenRequest{Role: "login", Uses: 1}), "planted")
 	s.check(err)
@@ -345,6 +354,7 @@ func TestCompromisedUser_HostsAreRevoked(t *testing.T) {
 }
 
 func TestPortal_OriginNamesTheUser(t *testing.T) {
+	t.Parallel()
 	s := newCredentialSite(t)
 	token := s.createToken(s.admin, api.TokenRequest{Role: api.PortalRole, Portal: "x", Users: []string{"alice"}})
 	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, &api.RevokeRequest{Role: "user", Name: "alice"}, new(api.RevokeReply))

@@ -49,6 +49,7 @@ func (tc *testCluster) skipSubmissions(name string) {
 // A replica that a quorum contradicts shuts down, saves its state for inspection and refuses to
 // restart with it. The others continue.
 func TestDivergence_DivergedReplicaStops(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	tc.waitLeader()
@@ -92,6 +93,7 @@ func TestDivergence_DivergedReplicaStops(t *testing.T) {
 // While two replicas differ and the third is down, writes are suspended. When the third returns,
 // the corrupt one shuts down and the others continue.
 func TestDivergence_SuspendsWritesWithoutQuorum(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	tc.waitLeader()
@@ -133,6 +135,7 @@ func TestDivergence_SuspendsWritesWithoutQuorum(t *testing.T) {
 }
 
 func TestHashes_OnlyForControllers(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()

@@ -17,6 +17,7 @@ import (
 )
 
 func TestHandlerPanic_FailsOnlyItsRequest(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	c, listener, err := open(tc.config("c1"))
 	if err != nil {
@@ -70,6 +71,7 @@ func (panickingReceiver) Receive(*pb.FromNode) { panic("receive") }
 func (panickingReceiver) Close()               {}
 
 func TestGuardAttach(t *testing.T) {
+	t.Parallel()
 	guard := panics.NewGuard(slog.New(slog.DiscardHandler))
 	attach := guardAttach(guard, func(hello *pb.Hello, _ nodeconn.Outbox) nodeconn.Receiver {
 		if hello.Name == "bad" {

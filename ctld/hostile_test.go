@@ -45,6 +45,7 @@ func allocatedMB(f func()) uint64 {
 }
 
 func TestHostile_NonUTF8JobName(t *testing.T) {
+	t.Parallel()
 	tc, _ := startSingleController(t)
 	n1 := tc.connectNode("n1", "c1")
 	r, body := newSubmit(1)
@@ -74,6 +75,7 @@ func TestHostile_EmptyElementsUseLittleMemory(t *testing.T) {
 }
 
 func TestHostile_RejectedCallersGetNoCounter(t *testing.T) {
+	t.Parallel()
 	tc, leader := startSingleController(t)
 	call(t, tc.client(identity.Compute, "n1", "c1"), api.Caller{UID: 77, User: "made up"}, api.Call{Method: api.MethodCancel.Name}, nil)
 	tc.waitFor("the RPC is counted", func() bool { return leader.metrics.Counters().Calls[api.MethodCancel.Name].Count > 0 })
@@ -83,6 +85,7 @@ func TestHostile_RejectedCallersGetNoCounter(t *testing.T) {
 }
 
 func TestHostile_UnaryRPCRejectedBeforeDecoding(t *testing.T) {
+	t.Parallel()
 	tc, _ := startSingleController(t)
 	malformed := new(pb.HashesRequest)
 	malformed.ProtoReflect().SetUnknown([]byte{0xff})
@@ -92,6 +95,7 @@ func TestHostile_UnaryRPCRejectedBeforeDecoding(t *testing.T) {
 }
 
 func TestHostile_SharedStreamLimits(t *testing.T) {
+	t.Parallel()
 	tc, _ := startSingleController(t)
 	client := tc.client(identity.Compute, "n1", "c1")
 	up := &pb.CallBatch{Calls: []*pb.BatchedCall{{Request: &pb.CallRequest{Call: wire.Encode(nil, &api.Call{Method: api.MethodJobs.Name})}}}}
@@ -113,6 +117,7 @@ func TestHostile_SharedStreamLimits(t *testing.T) {
 }
 
 func TestHostile_LongPollsNeedCPUSlotOnlyToCompute(t *testing.T) {
+	t.Parallel()
 	tc, leader := startSingleController(t)
 	client := tc.client(identity.Login, "login", "c1")
 	r, body := newSubmit(1)
@@ -161,6 +166,7 @@ func TestHostile_LongPollsNeedCPUSlotOnlyToCompute(t *testing.T) {
 }
 
 func TestHostile_OversizedRecordsAreRateLimited(t *testing.T) {
+	t.Parallel()
 	tc, _ := startSingleController(t)
 	client := tc.client(identity.Login, "login", "c1")
 	submit := func(n byte, caller api.Caller, argumentBytes int) *api.Error {
@@ -187,6 +193,7 @@ func TestHostile_OversizedRecordsAreRateLimited(t *testing.T) {
 }
 
 func TestHostile_LowDiskRefusesNewJobsOfUsers(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.trustRoot = true
 	c, listener, err := open(tc.config("c1"))
@@ -226,6 +233,7 @@ func TestHostile_LowDiskRefusesNewJobsOfUsers(t *testing.T) {
 }
 
 func TestHostile_WaitingRPCsAreChargedToTheirUser(t *testing.T) {
+	t.Parallel()
 	tc, leader := startSingleController(t)
 	client := tc.client(identity.Login, "login", "c1")
 	query := &api.EventQuery{Wait: true, Filter: event.Filter{Nodes: "absent[1-65535]", Types: []string{"health"}}}

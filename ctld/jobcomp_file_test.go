@@ -32,6 +32,7 @@ func readJobIDs(t *testing.T, path string) (ids []int) {
 // Each job is written to the completion file exactly once, across a restart, a rotation of the
 // file and a truncated line.
 func TestJobCompFile_WritesEachJobOnce(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	path := filepath.Join(tc.dir, "ended.jsonl")
 	tc.appendConfig(fmt.Sprintf("[policy]\ncompletion_file = %q\n", path))

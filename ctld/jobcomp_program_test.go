@@ -11,6 +11,7 @@ import (
 // The job completion program receives each finished job. A failed delivery is retried and a
 // successful one is not repeated, even across a leader change.
 func TestJobCompProgram_DeliversEachJobOnce(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	output := filepath.Join(tc.dir, "heard")
 	broken := filepath.Join(tc.dir, "broken")

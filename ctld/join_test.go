@@ -22,6 +22,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/retry"
 	"muster/internal/wire"
 )
 
@@ -81,6 +82,7 @@ func startClusterWithCA(t *testing.T, n int) *testCluster {
 // A token gets a host a certificate with the right role and name, via any controller. A token that
 // is used up or meant for other hosts does not.
 func TestJoin_ValidatesToken(t *testing.T) {
+	t.Parallel()
 	tc := startClusterWithCA(t, 3)
 	leader, followers := tc.waitLeader()
 	follower := followers[0].cfg.Name
@@ -153,6 +155,7 @@ func TestJoin_ManyHostsShareToken(t *testing.T) {
 			_, request, err := identity.NewCertificateRequest()
 			q := api.JoinRequest{Name: fmt.Sprintf("m%d", i+1), Certificate: request, RequestID: binary.BigEndian.AppendUint64(make([]byte, 8), uint64(i+1))}
 			var refused *api.Error
+			backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 			for try := i; err == nil; try++ { // retry like muster join: some requests are rejected under load
 				_, _, err = rpc.Join(t.Context(), token, tc.addrs[tc.names[try%3]], q)
 				if err == nil {
@@ -160,7 +163,7 @@ func TestJoin_ManyHostsShareToken(t *testing.T) {
 				}
 				if t.Context().Err() == nil && (!errors.As(err, &refused) || refused.Kind == api.ErrUnavailable || refused.Kind == api.ErrBusy) {
 					err = nil
-					time.Sleep(200 * time.Millisecond) // there is no event to wait for
+					backoff.Wait(t.Context())
 				}
 			}
 			t.Errorf("%s: %v", q.Name, err)
@@ -176,6 +179,7 @@ func TestJoin_ManyHostsShareToken(t *testing.T) {
 // Only controllers may make the join RPC or create tokens, and the size of a request from a host
 // without a certificate is bounded.
 func TestJoin_RestrictsUntrustedHosts(t *testing.T) {
+	t.Parallel()
 	tc := startClusterWithCA(t, 1)
 	leader, _ := tc.waitLeader()
 	token := tc.createJoinToken(leader.cfg.Name, api.TokenRequest{Role: "login", Names: "login", Uses: 1})
@@ -201,6 +205,7 @@ func TestJoin_RestrictsUntrustedHosts(t *testing.T) {
 
 // Only root can create a controller token, and only that token yields the CA key.
 func TestJoin_ControllerToken(t *testing.T) {
+	t.Parallel()
 	tc := startClusterWithCA(t, 1)
 	leader, _ := tc.waitLeader()
 	via := leader.cfg.Name
@@ -230,6 +235,7 @@ func TestJoin_ControllerToken(t *testing.T) {
 // A revoked certificate cannot open connections and loses its existing ones. The host may join
 // again.
 func TestRevoke_NodeCertificate(t *testing.T) {
+	t.Parallel()
 	tc := startClusterWithCA(t, 1)
 	leader, _ := tc.waitLeader()
 	old := tc.client(identity.Compute, "n1", leader.cfg.Name)
@@ -286,6 +292,7 @@ func TestRevoke_NodeCertificate(t *testing.T) {
 // A controller's certificate can be revoked once it is no longer a member. The other controllers
 // then reject it, and login and remote hosts receive the revocation.
 func TestRevoke_ControllerCertificate(t *testing.T) {
+	t.Parallel()
 	tc := startClusterWithCA(t, 3)
 	leader, followers := tc.waitLeader()
 	removed := followers[0].cfg.Name
@@ -330,6 +337,7 @@ func TestRevoke_ControllerCertificate(t *testing.T) {
 }
 
 func TestJoin_IdleConnectionsKeepNoHostOut(t *testing.T) {
+	t.Parallel()
 	tc := startClusterWithCA(t, 1)
 	tc.waitLeader()
 	token := tc.createJoinToken("c1", api.TokenRequest{Role: string(identity.Compute), Names: "n1"})

@@ -22,6 +22,7 @@ import (
 // A job record that is larger than a frame and than a request message survives being listed,
 // copied to another controller's ledger, backed up and restored.
 func TestLargeJobRecord_IsReadBack(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()

@@ -47,6 +47,7 @@ func (tc *testCluster) loseLedger(name string) (movedTo string) {
 }
 
 func TestLedger_RestoredFromPeers(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()
@@ -86,6 +87,7 @@ func TestLedger_RestoredFromPeers(t *testing.T) {
 // No controller can supply the missing records here. A query must then fail with an error that
 // makes the agent try another controller, not return an incomplete list.
 func TestLedger_IncompleteIsUnavailable(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	tc.waitLeader()

@@ -15,6 +15,7 @@ var bobCaller = api.Caller{UID: 1002, GID: 1002, User: "bob", Group: "bob"}
 // A linearizable read on any controller includes writes that were acknowledged to other clients
 // via other controllers.
 func TestLinearizableRead_SeesAcknowledgedWrites(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	tc.waitLeader()
@@ -42,6 +43,7 @@ func TestLinearizableRead_SeesAcknowledgedWrites(t *testing.T) {
 
 // Without a quorum, linearizable reads fail and local reads still succeed.
 func TestLinearizableRead_FailsWithoutQuorum(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()
@@ -60,6 +62,7 @@ func TestLinearizableRead_FailsWithoutQuorum(t *testing.T) {
 
 // A leader that has lost its quorum must not reject a write based on its possibly stale state.
 func TestWrite_NotRejectedWithoutQuorum(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()

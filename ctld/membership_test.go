@@ -12,6 +12,7 @@ import (
 
 // Invalid membership changes are rejected with an error that gives the reason.
 func TestChangeMember_RejectsInvalidChanges(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start("c1", "c2", "c3")
 	leader, followers := tc.waitLeader()
@@ -53,6 +54,7 @@ func TestChangeMember_RejectsInvalidChanges(t *testing.T) {
 
 // A promotion probes the controller again, because its last report may predate a restart.
 func TestChangeMember_PromoteProbesAgain(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start("c1", "c2", "c3")
 	leader, followers := tc.waitLeader()
@@ -70,6 +72,7 @@ func TestChangeMember_PromoteProbesAgain(t *testing.T) {
 // Every controller, including followers, updates its connections and voter count when the members
 // change.
 func TestChangeMember_UpdatesAllControllers(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start("c1", "c2", "c3")
 	leader, followers := tc.waitLeader()

@@ -51,6 +51,7 @@ func (tc *testCluster) waitForSeries(lines ...string) {
 
 // Followers report the same cluster as the leader, and keep counting after a failover.
 func TestMetrics_SameOnAllControllers(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()
@@ -102,6 +103,7 @@ func TestMetrics_SameOnAllControllers(t *testing.T) {
 }
 
 func TestMetrics_PrivateData(t *testing.T) {
+	t.Parallel()
 	const (
 		user    = `username="alice"`
 		account = `account="`
@@ -147,6 +149,7 @@ func TestMetrics_PrivateData(t *testing.T) {
 }
 
 func TestWeb_ServiceDiscovery(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()
@@ -211,6 +214,7 @@ func servedFamilies(t *testing.T, c *runningController, prefix string) map[strin
 }
 
 func TestMetrics_MatchDocumentation(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()

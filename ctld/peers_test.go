@@ -8,6 +8,7 @@ import (
 )
 
 func TestPeers_FallBackToSecondAddress(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	text, err := os.ReadFile(tc.file)
 	text = bytes.ReplaceAll(text, []byte("addresses = ["), []byte(`addresses = ["127.0.0.2", `))

@@ -32,6 +32,7 @@ func (tc *testCluster) submitExclusive(n byte, via string) job.ID {
 // A new leader keeps and shows the committed promises, even where it would have scheduled
 // differently.
 func TestFailover_KeepsPromises(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()

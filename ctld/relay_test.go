@@ -11,6 +11,7 @@ import (
 // The leader keeps reading a relay stream even if the follower reads nothing. Otherwise two full
 // streams would deadlock.
 func TestRelay_LeaderReadsWhileSendBlocked(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
 	leader, followers := tc.waitLeader()

@@ -20,6 +20,7 @@ func (h *recordingStream) Send(r *pb.CallReply) error {
 
 // Keepalives are sent until the first chunk, and never between chunks.
 func TestKeepaliveStream_StopsAtFirstChunk(t *testing.T) {
+	t.Parallel()
 	h := &recordingStream{sent: make(chan *pb.CallReply, 100)}
 	s := startKeepalive(h, time.Millisecond)
 	for range 3 {

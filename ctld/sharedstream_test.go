@@ -13,6 +13,7 @@ import (
 
 // Every RPC on a shared stream gets its own result, and an invalid one does not affect the others.
 func TestSharedStream_ServesEachCall(t *testing.T) {
+	t.Parallel()
 	const submits = 2*maxStreamWorkers + 1
 	tc := newTestCluster(t, 1)
 	tc.start("c1")

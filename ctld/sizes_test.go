@@ -16,6 +16,7 @@ import (
 
 // Each limit on what is written must leave room in everything that carries it.
 func TestSizeLimits_Agree(t *testing.T) {
+	t.Parallel()
 	const largestSubmit = conf.MaxBlobsMB<<20 + state.MaxRequestBytes
 	for _, c := range []struct {
 		written, carrier string
@@ -34,6 +35,7 @@ func TestSizeLimits_Agree(t *testing.T) {
 }
 
 func TestSendChunk_CutsLongResponse(t *testing.T) {
+	t.Parallel()
 	want := &api.SubmitReply{Jobs: []job.ID{1}, Cluster: "test"}
 	for _, fill := range []string{"a", "b", "c"} {
 		want.Messages = append(want.Messages, strings.Repeat(fill, api.MaxFrame*2/5))

@@ -53,6 +53,7 @@ func startBlockedReads(t *testing.T, c *Controller) (names map[string]bool, rele
 
 // Slow readers do not delay writes, scheduling, job starts or the ledger.
 func TestController_SlowReadersBlockNothing(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()

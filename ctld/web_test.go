@@ -37,6 +37,7 @@ func httpGetFrom(t testing.TB, h http.Handler, client, path string) (int, string
 }
 
 func TestWeb_Leader(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()
@@ -68,6 +69,7 @@ func TestWeb_Leader(t *testing.T) {
 
 // A controller without a quorum is live but not ready. One whose replica has failed is not live.
 func TestWeb_UnhealthyController(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start("c1")
 	c1 := tc.running["c1"]
@@ -92,6 +94,7 @@ func TestWeb_UnhealthyController(t *testing.T) {
 }
 
 func TestWeb_NamesOnlyForTrustedClients(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.appendConfig("[policy]\nhttp_trusted_networks = ['10.1.0.0/24', '2001:db8::7']\n")
 	tc.start("c1")
@@ -123,6 +126,7 @@ func submitNamed(tc *testCluster, name string) {
 }
 
 func TestWeb_RequiresTLS(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()
@@ -156,6 +160,7 @@ func TestWeb_RequiresTLS(t *testing.T) {
 }
 
 func TestWeb_SignInLinkNeedsTrustedHost(t *testing.T) {
+	t.Parallel()
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	tc.waitLeader()

@@ -41,6 +41,7 @@ func devCommand() *cli.Command {
 					&cli.StringSliceFlag{Name: "gres", Usage: "`GRES` of each node, such as gpu:a100:8; fake device files are created under DIR"},
 					&cli.StringFlag{Name: "topology", Usage: "`FILE` that describes each node's GPU topology (see muster gres show --from)"},
 					&cli.StringFlag{Name: "conf", Usage: "use this cluster `FILE` instead of --nodes, --cpus, --mem and --gres"},
+					&cli.IntFlag{Name: "port", Usage: "give the controllers consecutive ports from `PORT`, two for each", DefaultText: "free ports at random"},
 					&cli.StringSliceFlag{Name: "ctld", Usage: "extra `ARGUMENT` for musterd ctld, such as --snapshot-commands=1000"},
 				},
 				Action: devUp,
@@ -91,7 +92,7 @@ func devUp(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
-	for _, name := range []string{"controllers", "cpus"} {
+	for _, name := range []string{"controllers", "cpus", "port"} {
 		if c.IsSet(name) && c.Int(name) < 1 {
 			return fmt.Errorf("--%s %d: want 1 or more", name, c.Int(name))
 		}
@@ -110,9 +111,10 @@ func devUp(c *cli.Context) error {
 	cluster, err := dev.Up(c.Context, dev.Options{
 		Dir: c.String("dir"), Programs: programs, Conf: c.String("conf"), Controllers: c.Int("controllers"),
 		Nodes: c.Int("nodes"), CPUs: c.Int("cpus"), MemoryMB: c.Uint64("mem"), GRES: devices,
-		Empty:    c.IsSet("nodes") && c.Int("nodes") == 0,
-		Topology: c.String("topology"),
-		Ctld:     c.StringSlice("ctld"),
+		Empty:     c.IsSet("nodes") && c.Int("nodes") == 0,
+		Topology:  c.String("topology"),
+		FirstPort: c.Int("port"),
+		Ctld:      c.StringSlice("ctld"),
 	})
 	if err != nil {
 		return err

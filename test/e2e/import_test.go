@@ -24,7 +24,6 @@ import (
 // have 2,043 and 400 jobs from Slurm 22.05.8. Set MUSTER_HISTORY to test another directory,
 // recorded with testdata/history/record from a local Slurm.
 func TestImport_SlurmHistory(t *testing.T) {
-	t.Parallel()
 	for _, dir := range strings.Fields(cmp.Or(os.Getenv("MUSTER_HISTORY"), "testdata/history26 testdata/history testdata/history400")) {
 		t.Run(filepath.Base(dir), func(t *testing.T) { testImport(t, dir) })
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	osuser "os/user"
@@ -16,6 +15,7 @@ import (
 
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
+	"muster/test/framework/ports"
 )
 
 // nobody is the UID of a user that exists on every host.
@@ -71,16 +71,6 @@ func (i *install) startDaemon(name string, args ...string) int {
 	return cmd.Process.Pid
 }
 
-func freePort(t *testing.T) int {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
-}
-
 // TestInstall_ManualSetup follows docs/admin/installation.md: it sets up a certificate authority,
 // a controller, the agent on the controller's host and a node that joins with a token, and then
 // runs a job. As root, the controller switches to a dedicated user. The controller's first address
@@ -96,7 +86,7 @@ func TestInstall_ManualSetup(t *testing.T) {
 		t.Fatal(err)
 	}
 	i := &install{t: t, bin: cluster.BinDir(t), dir: dir, socket: filepath.Join(dir, "admin.sock")}
-	port := freePort(t)
+	port := ports.Reserve(t)
 	file := filepath.Join(dir, "cluster.toml")
 	text := fmt.Sprintf("name = \"byhand\"\n[[controller]]\nname = \"c1\"\naddresses = [\"::1\", \"127.0.0.1\"]\ndata_dir = \"lib/c1-data\"\nbind = \"127.0.0.1\"\nport = %d\n"+
 		"[[node]]\nnames = \"n1\"\naddresses = [\"127.0.0.2\", \"127.0.0.3\"]\nbind = \"127.0.0.3\"\ndata_dir = \"n1-data\"\n"+

@@ -24,7 +24,7 @@ import (
 // generateConfig returns a cluster file with identical nodes of the size given in o.
 func generateConfig(o Options) ([]byte, error) {
 	o.setDefaults()
-	controllers, err := newControllers(o.Controllers, nil)
+	controllers, err := newControllers(o.Controllers, nil, o.FirstPort)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +88,7 @@ func adaptConfig(o Options) ([]byte, error) {
 	case n == 0:
 		n = 3
 	}
-	controllers, err := newControllers(n, names)
+	controllers, err := newControllers(n, names, o.FirstPort)
 	if err != nil {
 		return nil, err
 	}
@@ -138,10 +138,10 @@ func withoutControllers(text string) string {
 	return strings.TrimRight(b.String(), "\n") + "\n"
 }
 
-// newControllers returns n controllers on free loopback ports. If names is nil, they are named c1,
-// c2 and so on.
-func newControllers(n int, names []string) ([]conf.Daemon, error) {
-	ports, err := freePorts(2 * n)
+// newControllers returns n controllers on loopback ports; see choosePorts. If names is nil, they are
+// named c1, c2 and so on.
+func newControllers(n int, names []string, firstPort int) ([]conf.Daemon, error) {
+	ports, err := choosePorts(firstPort, 2*n)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -33,6 +34,7 @@ type Options struct {
 	MemoryMB    uint64
 	GRES        []string
 	Topology    string   // file that describes each node's GPU topology
+	FirstPort   int      // of the controllers; 0 chooses free ports
 	Ctld        []string // extra arguments for musterd ctld
 }
 
@@ -224,6 +226,21 @@ func (c *Cluster) linkDefaultSocket() error {
 		c.Link = api.DefaultSocket
 	}
 	return err
+}
+
+// choosePorts returns n consecutive ports from first or, if that is 0, n free ports.
+func choosePorts(first, n int) ([]int, error) {
+	if first == 0 {
+		return freePorts(n)
+	}
+	if first > math.MaxUint16-n+1 {
+		return nil, fmt.Errorf("--port %d: the controllers need %d ports, and the highest is %d", first, n, math.MaxUint16)
+	}
+	ports := make([]int, n)
+	for i := range ports {
+		ports[i] = first + i
+	}
+	return ports, nil
 }
 
 // freePorts returns n unused loopback ports below the kernel's ephemeral range, so that a

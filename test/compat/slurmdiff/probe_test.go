@@ -42,6 +42,7 @@ func probeFilter(t *testing.T) *regexp.Regexp {
 // TestProbes compares the observations of each probe suite with Slurm's. It runs the probes whose
 // name matches $SLURMDIFF_PROBE, all of them if MUSTER_FULL is set, and otherwise a sample.
 func TestProbes(t *testing.T) {
+	t.Parallel()
 	filter := probeFilter(t)
 	for _, s := range probeSuites() {
 		t.Run(s.name, func(t *testing.T) {

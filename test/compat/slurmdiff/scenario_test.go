@@ -11,6 +11,7 @@ const scenarioFile = "testdata/scenarios.txt"
 // TestScenarios runs the scenarios whose title contains $SLURMDIFF_SCENARIO (by default all) and
 // compares the answers with Slurm's.
 func TestScenarios(t *testing.T) {
+	t.Parallel()
 	all, err := readScenarios(scenarioFile)
 	if err != nil {
 		t.Fatal(err)

@@ -132,6 +132,7 @@ func TestGenerator_CasesAreRecorded(t *testing.T) {
 // TestSubmit compares Muster's answers to the sbatch cases with Slurm's. It runs a sample unless
 // MUSTER_FULL is set.
 func TestSubmit(t *testing.T) {
+	t.Parallel()
 	recorded, err := ReadRecording(recordingFile)
 	if err != nil {
 		t.Fatal(err)
@@ -237,6 +238,7 @@ func runListingCases(t *testing.T, c *Cluster, cases []Case) []Answer {
 
 // TestListings compares the output of the listing commands with Slurm's.
 func TestListings(t *testing.T) {
+	t.Parallel()
 	recorded, err := ReadRecording(listingFile)
 	if err != nil {
 		t.Fatal(err)
@@ -252,6 +254,7 @@ func TestListings(t *testing.T) {
 // TestChanges compares the output of commands that modify state, and the resulting state, with
 // Slurm's.
 func TestChanges(t *testing.T) {
+	t.Parallel()
 	recorded, err := ReadRecording(changeFile)
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -23,6 +22,7 @@ import (
 	"muster/conf"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
+	"muster/test/framework/ports"
 )
 
 const (
@@ -214,12 +214,7 @@ func startAlertmanager(t *testing.T, webhookURL string) string {
 // startServer runs Prometheus or Alertmanager in dir until the test ends. It returns the server's
 // address once it is ready.
 func startServer(t *testing.T, dir, program string, args ...string) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := listener.Addr().String()
-	listener.Close()
+	address := fmt.Sprint("127.0.0.1:", ports.Reserve(t))
 	var log strings.Builder
 	cmd := exec.CommandContext(t.Context(), program, append(args, "--web.listen-address="+address)...)
 	cmd.Dir = dir

@@ -12,12 +12,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"muster/internal/rmtree"
+	"muster/test/framework/ports"
 )
 
 // Cluster is a running temporary cluster. Methods that do not return an error fail the test that
@@ -87,6 +89,7 @@ func UpWithSetup(t testing.TB, prepare func(dir string), args ...string) *Cluste
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
+	firstPort := strconv.Itoa(ports.Reserve(t)) // first, so that it is released after the cluster has stopped
 	c := &Cluster{Dir: filepath.Join(dir, "c"), Bin: BinDir(t), t: t}
 	t.Cleanup(func() {
 		c.Muster("dev", "down", "--dir", c.Dir)
@@ -97,7 +100,7 @@ func UpWithSetup(t testing.TB, prepare func(dir string), args ...string) *Cluste
 		rmtree.Remove(dir) // node caches hold read-only directories
 	})
 	prepare(c.Dir)
-	if out, err := c.Muster(append([]string{"dev", "up", "--dir", c.Dir}, args...)...); err != nil {
+	if out, err := c.Muster(append([]string{"dev", "up", "--dir", c.Dir, "--port", firstPort}, args...)...); err != nil {
 		t.Fatalf("muster dev up: %v\n%s", err, out)
 	}
 	return c

@@ -2,14 +2,12 @@ package setup
 
 import (
 	"context"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -203,21 +201,3 @@ func wantError(t *testing.T, err error, part string) {
 		t.Fatalf("got error %v, want one with %q", err, part)
 	}
 }
-
-// freePort returns an unused port below the ephemeral range, so that no outgoing connection takes it
-// before a daemon binds it or while the daemon restarts.
-func freePort(t *testing.T) uint16 {
-	t.Helper()
-	const first, count = 10_000, 5_000
-	for range count {
-		port := first + (os.Getpid()*50+int(portsTried.Add(1)))%count
-		if l, err := net.Listen("tcp", ":"+strconv.Itoa(port)); err == nil {
-			l.Close()
-			return uint16(port)
-		}
-	}
-	t.Fatal("no free port")
-	return 0
-}
-
-var portsTried atomic.Int32

@@ -12,19 +12,20 @@ import (
 	"muster/cmd/muster/doctor"
 	"muster/cmd/muster/setup"
 	"muster/test/framework/poll"
+	"muster/test/framework/ports"
 )
 
 const loopback = "127.0.0.1"
 
 func initOptions(t *testing.T) setup.InitOptions {
-	return setup.InitOptions{Name: "lab", Address: loopback, Port: freePort(t), HTTPPort: freePort(t)}
+	return setup.InitOptions{Name: "lab", Address: loopback, Port: uint16(ports.Reserve(t)), HTTPPort: uint16(ports.Reserve(t))}
 }
 
 // asController completes an invitation for a controller that shares this machine with others.
 func asController(t *testing.T, o setup.JoinOptions) setup.JoinOptions {
 	o.Address = loopback
-	o.Port = freePort(t)
-	o.HTTPPort = freePort(t)
+	o.Port = uint16(ports.Reserve(t))
+	o.HTTPPort = uint16(ports.Reserve(t))
 	return o
 }
 
@@ -40,7 +41,7 @@ func TestGrowAndFailOver(t *testing.T) {
 	printed := c1.init(initOptions(t))
 
 	node := invitation(t, printed, "Compute nodes")
-	node.Port = freePort(t)
+	node.Port = uint16(ports.Reserve(t))
 	node.Features = []string{"a", "b"}
 	wantContains(t, n1.join(node), "Node n1 has registered", "partition main")
 	wantContains(t, c1.run("sinfo", "-h", "-o", "%N %f"), "n1 a,b")
@@ -108,7 +109,7 @@ func TestSingleHost(t *testing.T) {
 	keys := h.read("certs/key.pem") + h.read("certs/ca-key.pem")
 
 	node := invitation(t, printed, "Compute nodes")
-	node.Port = freePort(t)
+	node.Port = uint16(ports.Reserve(t))
 	h.missing = setup.NodeUnit
 	_, err := h.tryJoin(node)
 	wantError(t, err, "this is a compute token")
@@ -193,7 +194,7 @@ func TestImport(t *testing.T) {
 	if err := os.WriteFile(c1.path("slurm.conf"), []byte(slurmConf), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	options := setup.InitOptions{Import: c1.path("slurm.conf"), Port: freePort(t), HTTPPort: freePort(t), NodePort: freePort(t)}
+	options := setup.InitOptions{Import: c1.path("slurm.conf"), Port: uint16(ports.Reserve(t)), HTTPPort: uint16(ports.Reserve(t)), NodePort: uint16(ports.Reserve(t))}
 	printed := c1.init(options)
 	wantContains(t, printed, "Cluster old is running", "SlurmUser no-such-user does not exist")
 	wantContains(t, n1.join(invitation(t, printed, "Compute nodes declared")), "Node n1 has registered", "partition batch")

@@ -73,7 +73,6 @@ func TestOutages(t *testing.T) {
 	for i := range envInt(t, "CHAOS_CLUSTERS", 1) {
 		t.Run(fmt.Sprint("cluster ", seed+i), func(t *testing.T) {
 			n := newNetworkRig(t, uint64(seed+i))
-			// Resumes once all clusters are up, so none takes a dead controller's port.
 			t.Parallel()
 			acquire()
 			defer release()

@@ -3,7 +3,6 @@ package failover
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,18 +12,8 @@ import (
 
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
+	"muster/test/framework/ports"
 )
-
-// freePort returns an unused loopback port.
-func freePort(t *testing.T) int {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
-}
 
 // declareControllers appends controllers to cluster.toml and returns their addresses.
 func declareControllers(t *testing.T, c *cluster.Cluster, names ...string) (addresses []string) {
@@ -35,7 +24,7 @@ func declareControllers(t *testing.T, c *cluster.Cluster, names ...string) (addr
 		t.Fatal(err)
 	}
 	for _, name := range names {
-		port := freePort(t)
+		port := ports.Reserve(t)
 		text = fmt.Appendf(text, "\n[[controller]]\nname = %q\naddresses = [\"127.0.0.1\"]\nbind = \"127.0.0.1\"\nport = %d\n", name, port)
 		addresses = append(addresses, fmt.Sprintf("127.0.0.1:%d", port))
 	}
