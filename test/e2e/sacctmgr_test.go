@@ -55,6 +55,11 @@ func TestSacctmgr_WithDeleted(t *testing.T) {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
 	}
+	for _, line := range []string{"account old", "user ann", "assoc account=old", "qos fast"} {
+		if got := s.MustRun(s.dir, "sacctmgr", strings.Fields("--json show "+line+" withdeleted")...); !strings.Contains(got, `"DELETED"`) {
+			t.Errorf("--json show %s withdeleted does not mark the record:\n%s", line, got)
+		}
+	}
 	s.MustRun(s.dir, "sacctmgr", "-i", "add", "account", "old", "description=new")
 	if got := s.MustRun(s.dir, "sacctmgr", "-nP", "show", "account", "old", "withdeleted"); got != "old|new|old\n" {
 		t.Errorf("re-created account: got %q, want only the new one", got)

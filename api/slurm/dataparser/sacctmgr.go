@@ -87,7 +87,11 @@ func (b accountingWriter) writeUser(w *Writer, u *api.UserRecord, associations [
 		w.String("account", u.DefaultAccount)
 		w.String("wckey", u.DefaultWCKey)
 	})
-	w.Strings("flags", []string{"NONE"})
+	flag := "NONE"
+	if u.Deleted {
+		flag = "DELETED"
+	}
+	w.Strings("flags", []string{flag})
 	w.String("name", u.Name)
 	w.String("old_name", "")
 	writeRecords(w, "wckeys", wckeys, b.writeWCKey)

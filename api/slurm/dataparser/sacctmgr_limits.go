@@ -8,13 +8,17 @@ import (
 )
 
 func (b accountingWriter) writeAssociation(w *Writer, r *api.AssociationRecord) {
+	var flags []string
+	if r.Deleted {
+		flags = []string{"DELETED"}
+	}
 	leaves := []leaf{
 		{"accounting", listValue(nil)},
 		{"account", stringValue(r.Account)},
 		{"cluster", stringValue(b.list.Cluster)},
 		{"comment", stringValue(r.Comment)},
 		{"default/qos", stringValue(r.DefaultQOS)},
-		{"flags", listValue(nil)},
+		{"flags", listValue(flags)},
 		{"max/jobs/per/count", boundValue(r.Limits.GrpJobs)},
 		{"max/jobs/per/accruing", boundValue(r.Limits.GrpJobsAccrue)},
 		{"max/jobs/per/submitted", boundValue(r.Limits.GrpSubmit)},

@@ -2,7 +2,6 @@ package steps
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"muster/ctld/flowcontrol"
 	"muster/ctld/nodecmd"
 	"muster/ctld/service"
+	"muster/internal/retry"
 	"muster/job"
 	"muster/state"
 )
@@ -119,9 +119,7 @@ func checkNode(ctx context.Context, nodes service.Nodes, node string, req *api.D
 				return silence, nil
 			}
 		}
-		select {
-		case <-time.After(checkRetryDelay/2 + rand.N(checkRetryDelay)):
-		case <-ctx.Done():
+		if !retry.Wait(ctx, checkRetryDelay) {
 			return 0, ctx.Err()
 		}
 	}

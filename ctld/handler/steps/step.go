@@ -21,9 +21,6 @@ import (
 // enough to tolerate clock skew.
 const grantLifetime = 10 * 60_000
 
-// Slurm's error texts for steps.
-const ()
-
 // createStep handles step.create. It allocates part of a running job's resources to a step,
 // waiting for other steps to release them if necessary.
 func createStep(ctx context.Context, core service.Core, r *service.Request, req *api.StepRequest) (*api.StepReply, error) {

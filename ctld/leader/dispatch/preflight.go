@@ -3,11 +3,11 @@ package dispatch
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"muster/api/pb"
 	"muster/ctld/nodecmd"
+	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -26,10 +26,8 @@ func (d *Dispatcher) Preflight(ctx context.Context, snap *state.Snapshot, j *job
 		if err == nil {
 			return sanitize(failure), nil
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Wait(ctx, retryDelay) {
 			return "", errors.Join(err, ctx.Err())
-		case <-time.After(retryDelay + rand.N(retryDelay)):
 		}
 	}
 }

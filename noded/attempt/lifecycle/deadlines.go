@@ -347,6 +347,7 @@ func (d *Deadlines) Resume(f Facts) []Action {
 	switch {
 	case f.Phase.IsLaunching():
 		d.Suspended = false
+		return []Action{Save} // another event may have saved the suspension
 	case !f.Phase.IsActive() || d.Ending != nil:
 	case f.Fenced:
 		d.resumePending = true

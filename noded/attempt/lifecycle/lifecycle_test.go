@@ -246,6 +246,12 @@ func TestDeadlines(t *testing.T) {
 			s.run()
 			s.do(s.d.SuspendStarted(s.f, func() bool { return false }))
 		}, []string{"3: save, freeze"}},
+		{"resume during the launch replaces a saved suspension", func(s *sim) {
+			s.suspend(false)
+			s.do(s.d.SetLimit(s.f, startMS+100_000))
+			s.until(1)
+			s.resume()
+		}, []string{"0: save", "1: save"}},
 		{"resume waits for the lease", func(s *sim) {
 			s.run()
 			s.suspend(false)
