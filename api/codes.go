@@ -226,17 +226,6 @@ func (c Code) Text() string {
 	return ""
 }
 
-// CodeForText returns the code whose message is exactly text, or 0. It is only for the results of the
-// state machine, which cannot import this package.
-func CodeForText(text string) Code {
-	for i := range codeTexts {
-		if codeTexts[i].text == text {
-			return codeTexts[i].code
-		}
-	}
-	return 0
-}
-
 // CodeOf returns the code of the Error in err's chain, or 0 if there is none.
 func CodeOf(err error) Code {
 	if e, ok := errors.AsType[*Error](err); ok {

@@ -221,7 +221,8 @@ type AssociationUse struct {
 	Use         GroupUse          `wire:"4"`
 }
 
-// QOSUse is a QOS with its usage, and that of the accounts and users that have jobs in it.
+// QOSUse is a QOS with its usage, and that of the accounts and users that have jobs in it. If
+// usage or users are private, Use is empty and the lists hold only what the caller may see.
 type QOSUse struct {
 	QOS      accounting.QOS `wire:"1"`
 	Use      GroupUse       `wire:"2"`

@@ -98,6 +98,7 @@ type ReservationRecord struct {
 	Parts     []NodeCores   `wire:"18"` // set if the reservation has cores rather than whole nodes
 
 	MaxStartDelay uint32 `wire:"19"` // seconds; 0 for none
+	PurgeSeconds  int64  `wire:"20"` // the duration of the flag PURGE_COMP
 
 	AllowedPartitions []string `wire:"105"`
 }

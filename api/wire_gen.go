@@ -1391,6 +1391,7 @@ func (r *ReservationRecord) Code(coder *wire.Coder) {
 	wire.Slice(coder, 17, (*[]gres.Item)(&r.GRES))
 	wire.Slice(coder, 18, &r.Parts)
 	wire.Uint(coder, 19, &r.MaxStartDelay)
+	coder.Int64(20, &r.PurgeSeconds)
 	wire.Texts(coder, 105, &r.AllowedPartitions)
 }
 

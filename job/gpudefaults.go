@@ -16,7 +16,10 @@ type GPUDefaults struct {
 
 // String formats the defaults like Slurm's JobDefaults: DefCpuPerGPU=8,DefMemPerGPU=4000. It
 // returns "" if none is set.
-func (d GPUDefaults) String() string {
+func (d GPUDefaults) String() string { return strings.Join(d.Items(), ",") }
+
+// Items returns the defaults that are set, each as NAME=VALUE.
+func (d GPUDefaults) Items() []string {
 	var parts []string
 	if d.CPUs > 0 {
 		parts = append(parts, "DefCpuPerGPU="+strconv.Itoa(int(d.CPUs)))
@@ -24,7 +27,7 @@ func (d GPUDefaults) String() string {
 	if d.MemoryMB > 0 {
 		parts = append(parts, "DefMemPerGPU="+strconv.FormatUint(d.MemoryMB, 10))
 	}
-	return strings.Join(parts, ",")
+	return parts
 }
 
 // HasGPUs reports whether g requests whole GPUs.

@@ -461,6 +461,20 @@ func ReasonNames() []string {
 	return slices.DeleteFunc(slices.Clone(reasonNames[:ReasonAssocGuaranteeLimit]), func(s string) bool { return s == "" })
 }
 
+// IsPolicyLimit reports whether r is a limit or restriction that a QOS, an association or the
+// cluster's policy imposes.
+func (r Reason) IsPolicyLimit() bool {
+	within := func(first, last Reason) bool { return first <= r && r <= last }
+	return within(ReasonAssociationJobLimit, ReasonAssociationTimeLimit) ||
+		within(ReasonQOSUsageThreshold, ReasonQOSTimeLimit) ||
+		within(ReasonQOSGrpCpuLimit, ReasonAssocMaxSubmitJobLimit) ||
+		within(ReasonAssocGrpUnknown, ReasonQOSMinBB) ||
+		within(ReasonMaxBBPerAccount, ReasonMaxSubmitJobsPerAccount) ||
+		within(ReasonMaxMemPerLimit, ReasonQOSMinBilling) ||
+		within(ReasonMaxBBRunMinsPerAccount, ReasonMaxPoweredUpNodes) ||
+		r == ReasonQOSNotAllowed || r == ReasonAssocGuaranteeLimit
+}
+
 // String returns the name that squeue prints for %r.
 func (r Reason) String() string {
 	if int(r) < len(reasonNames) {

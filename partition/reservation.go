@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -39,6 +40,8 @@ type Reservation struct {
 	// DSTShift is the number of milliseconds by which Start is later than the usual time of day
 	// because a daylight saving change skipped that time.
 	DSTShift job.Time `wire:"23"`
+	// PurgeSeconds is how long it may be without jobs if it has FlagPurgeComp, and otherwise 0.
+	PurgeSeconds int64 `wire:"24"`
 	// AllowedPartitions lists the partitions whose jobs may use it. Partition, in contrast, is the
 	// source of its nodes.
 	AllowedPartitions []string `wire:"105"`
@@ -56,7 +59,7 @@ const (
 	FlagMaint              = "MAINT"
 	FlagNoHoldJobsAfterEnd = "NO_HOLD_JOBS_AFTER_END" // jobs still pending when it ends are not held
 	FlagOverlap            = "OVERLAP"
-	FlagPurgeComp          = "PURGE_COMP"   // PURGE_COMP=hh:mm:ss deletes it after that long without jobs
+	FlagPurgeComp          = "PURGE_COMP"   // delete it after PurgeSeconds without jobs
 	FlagReplace            = "REPLACE"      // replace down or allocated nodes with idle ones
 	FlagReplaceDown        = "REPLACE_DOWN" // replace down nodes (the default)
 	FlagStatic             = "STATIC"       // never replace nodes
@@ -69,6 +72,19 @@ const (
 
 // HasFlag reports whether the reservation has the flag.
 func (r *Reservation) HasFlag(flag string) bool { return slices.Contains(r.Flags, flag) }
+
+// FormatReservationFlags formats flags as scontrol does, where PURGE_COMP includes its duration.
+func FormatReservationFlags(flags []string, purgeSeconds int64) string {
+	if at := slices.Index(flags, FlagPurgeComp); at >= 0 {
+		span := fmt.Sprintf("%02d:%02d:%02d", purgeSeconds/3600%24, purgeSeconds/60%60, purgeSeconds%60)
+		if days := purgeSeconds / 86400; days > 0 {
+			span = fmt.Sprintf("%d-%s", days, span)
+		}
+		flags = slices.Clone(flags)
+		flags[at] += "=" + span
+	}
+	return strings.Join(flags, ",")
+}
 
 // ConfinesJobs reports whether the reservation's jobs are restricted to its nodes and time window.
 // It returns false for a nil reservation.

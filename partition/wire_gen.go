@@ -303,6 +303,7 @@ func (r *Reservation) Code(coder *wire.Coder) {
 	wire.Slice(coder, 21, &r.GRES)
 	wire.Uint(coder, 22, &r.MaxStartDelay)
 	wire.Int(coder, 23, &r.DSTShift)
+	coder.Int64(24, &r.PurgeSeconds)
 	wire.Texts(coder, 105, &r.AllowedPartitions)
 }
 

@@ -56,7 +56,7 @@ func (c *cycle) leavePending(j *candidate, reasons []job.PendingReason) {
 		j.reserved = c.timetable.byJob[j.id()][:1]
 	}
 	if j.promise != nil && len(reasons) > 0 && j.reserved == nil && j.promise.old.Partition == c.partitionName(j) {
-		j.notePromiseLost(reasons[0].Detail, nil)
+		j.notePromiseLost(reasons[0].Describe(), nil)
 	}
 	best := j
 	if j.hasSeveralPartitions() {

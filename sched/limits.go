@@ -90,7 +90,8 @@ func (g *limitGuard) checkMinimum(p *view.PendingJob, cp *classPartition) job.Pe
 	if p.Info.AdminLimit {
 		limit = 0
 	}
-	return job.PendingReason(g.tracker.CheckMinimum(p.Info.Subject, &usage, partition.Name, limit))
+	refusal := g.tracker.CheckMinimum(p.Info.Subject, &usage, partition.Name, limit)
+	return refusal.Reason.With(refusal.Detail)
 }
 
 // cachedRefusal returns the reason for which an identical job was refused, so that the search is
@@ -111,7 +112,7 @@ func (c *cycle) chargeLimits(j *candidate, q *fit.Query, runs []limits.Run) job.
 	}
 	if refusal := g.tracker.CheckStarts(runs); refusal.Refused() {
 		g.noteWaiting(j.entry, waitsForLimit, runs)
-		return job.PendingReason(refusal)
+		return refusal.Reason.With(refusal.Detail)
 	}
 	reason := c.checkLimitOrder(j, runs)
 	if !reason.IsSet() {

@@ -65,12 +65,12 @@ func TestAudit_RejectedForOneNode(t *testing.T) {
 	h := newHarness(t)
 	h.doAudited("features", &UpdateNodes{Names: []string{"n1"}, Features: []string{"a"}, SetFeatures: true})
 	res := h.doAudited("active", &UpdateNodes{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
-	if res.Code != Invalid {
+	if res.Code != FeatureUnavailable {
 		t.Fatalf("got %+v", res)
 	}
 	h.doAudited("weights", &UpdateNodes{Names: []string{"n1"}, Features: []string{}, SetActive: true})
 	res = h.doAudited("both", &UpdateNodes{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
-	if res.Code != Invalid {
+	if res.Code != FeatureUnavailable {
 		t.Fatalf("got %+v", res)
 	}
 	h.wantAudits(

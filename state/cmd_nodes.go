@@ -371,8 +371,8 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 	}
 	for _, name := range c.Names {
 		trial := *m.work.NodeByName(name)
-		if reason := m.updateNode(&trial, c); reason != "" {
-			return Result{Code: Invalid, Text: reason}
+		if res := m.updateNode(&trial, c); res.Code != OK {
+			return res
 		}
 	}
 	for i, name := range c.Names {
@@ -384,7 +384,7 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 		booting := m.isRebooting(n.ID)
 		wasPoweringDown := n.Flags&partition.NodePoweringDown != 0
 		staysOff := n.IsOff() && c.State == "POWER_DOWN_FORCE" // no daemon will report the end of its jobs
-		if m.updateNode(&n, c) != "" {
+		if m.updateNode(&n, c).Code != OK {
 			continue // the name is repeated, and the node is already updated
 		}
 		if wasPoweringDown && c.State == "RESUME" { // the administrator knows that the node is off
@@ -406,8 +406,8 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 	return Result{}
 }
 
-// updateNode applies c to one node record. It returns an error text, or "" on success.
-func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) string {
+// updateNode applies c to one node record.
+func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) Result {
 	if c.Reason != nil {
 		n.SetReason(*c.Reason, m.actor.User, m.work.now)
 	}
@@ -426,15 +426,15 @@ func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) string {
 	case "FUTURE":
 		n.SetFuture()
 	case "POWER_DOWN", "POWER_DOWN_ASAP", "POWER_DOWN_FORCE", "POWER_UP", "POWER_UP_FORCE":
-		if reason := m.requestPower(n, c); reason != "" {
-			return reason
+		if res := m.requestPower(n, c); res.Code != OK {
+			return res
 		}
 	case "CANCEL_REBOOT":
-		if reason := cancelReboot(n); reason != "" {
-			return reason
+		if res := cancelReboot(n); res.Code != OK {
+			return res
 		}
 	default:
-		return fmt.Sprintf("invalid node state %s; use DOWN, DRAIN, UNDRAIN, FAIL, RESUME, IDLE, FUTURE or CANCEL_REBOOT", c.State)
+		return Result{Code: Invalid, Text: fmt.Sprintf("invalid node state %s; use DOWN, DRAIN, UNDRAIN, FAIL, RESUME, IDLE, FUTURE or CANCEL_REBOOT", c.State)}
 	}
 	if c.Weight != nil {
 		n.Weight = *c.Weight
@@ -442,12 +442,12 @@ func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) string {
 	switch {
 	case c.SetFeatures && c.SetActive:
 		if !isSubset(c.Active, c.Features) {
-			return "Active features not subset of available features"
+			return Result{Code: FeatureUnavailable, Text: "active features must be available"}
 		}
 		n.Features = c.Features
 		n.Active = c.Active
 	case c.SetFeatures && !isSubset(n.Active, c.Features), c.SetActive && !isSubset(c.Features, n.Features):
-		return "Active features not subset of available features"
+		return Result{Code: FeatureUnavailable, Text: "active features must be available"}
 	case c.SetFeatures:
 		n.Features = c.Features
 		n.Active = slices.Clone(c.Features)
@@ -464,9 +464,11 @@ func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) string {
 		n.CPUBind = *c.CPUBind
 	}
 	if c.SetGRES {
-		return m.overrideGRES(n, c.GRES)
+		if reason := m.overrideGRES(n, c.GRES); reason != "" {
+			return Result{Code: Invalid, Text: reason}
+		}
 	}
-	return ""
+	return Result{}
 }
 
 // valueForNode returns the entry of values for the i-th node of an update, or current if there is

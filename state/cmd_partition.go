@@ -41,7 +41,7 @@ func (c *SetPartition) apply(m *Machine) Result {
 	case c.Delete && at < 0:
 		return Result{Code: NoSuchPartition, Text: fmt.Sprintf("partition %s does not exist", p.Name)}
 	case c.Delete && m.isPartitionInUse(p.Name):
-		return Result{Code: InUse, Text: "Partition is in use"}
+		return Result{Code: PartitionInUse, Text: fmt.Sprintf("partition %s has jobs", p.Name)}
 	}
 	if at >= 0 {
 		m.work.hash.sub(list[at].hash)

@@ -30,7 +30,7 @@ func TestSetPartition_CreateAndDelete(t *testing.T) {
 	checkSameSnapshots(t, h.m.Snapshot(), again.Snapshot())
 	id := h.submit(func(n *NewJob) { n.Request.Partitions = []string{"main", "extra"} })
 	gone := &SetPartition{Value: partition.Partition{Name: "extra"}, Delete: true}
-	h.mustFail(InUse, gone)
+	h.mustFail(PartitionInUse, gone)
 	h.cancel(Target{Job: id})
 	h.must(gone)
 	h.mustFail(NoSuchPartition, gone)

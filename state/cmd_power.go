@@ -115,18 +115,17 @@ func (m *Machine) failPowerUp(n partition.Node) {
 	m.flushBatched()
 }
 
-// requestPower applies an update that sets one of the power states. It returns an error text, or ""
-// on success.
-func (m *Machine) requestPower(n *partition.Node, c *UpdateNodes) string {
+// requestPower applies an update that sets one of the power states.
+func (m *Machine) requestPower(n *partition.Node, c *UpdateNodes) Result {
 	if !m.work.cluster.Power.IsEnabled() {
-		return "Invalid power action" // Slurm's text
+		return Result{Code: NoPowerSaving, Text: "power saving is not configured"}
 	}
 	isIdle := m.work.NodeUse(n.ID) == nil
 	mode := partition.PowerDownWhenIdle
 	switch c.State {
 	case "POWER_UP", "POWER_UP_FORCE":
 		n.RequestPowerUp(c.State == "POWER_UP_FORCE", isIdle, m.work.now)
-		return ""
+		return Result{}
 	case "POWER_DOWN_ASAP":
 		mode = partition.PowerDownASAP
 	case "POWER_DOWN_FORCE":
@@ -136,7 +135,7 @@ func (m *Machine) requestPower(n *partition.Node, c *UpdateNodes) string {
 	if c.Reason != nil { // returning the node to service has cleared it
 		n.SetReason(*c.Reason, m.actor.User, m.work.now)
 	}
-	return ""
+	return Result{}
 }
 
 // trackPowerDownRequests updates the nodes that a job gets or leaves when its allocation changes from

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"strings"
 	"testing"
 
 	"muster/conf/settings"
@@ -131,7 +132,7 @@ func TestHealthCheckPending(t *testing.T) {
 		{settings.HealthCheckStartOnly, true, true},
 		{settings.HealthCheckRebootOnly, false, true},
 	} {
-		t.Run(tt.states.String(), func(t *testing.T) {
+		t.Run(strings.Join(tt.states.Names(), ","), func(t *testing.T) {
 			h := newHarness(t)
 			c := testCluster("n1")
 			c.Programs.HealthCheck = settings.HealthCheck{Program: "/check", Interval: 60, States: tt.states}

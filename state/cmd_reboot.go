@@ -85,17 +85,16 @@ func (m *Machine) failReboot(n partition.Node) {
 	m.evictJobs(&n, true)
 }
 
-// cancelReboot withdraws a reboot request that has not been issued yet. It returns an error text,
-// or "" on success.
-func cancelReboot(n *partition.Node) string {
+// cancelReboot withdraws a reboot request that has not been issued yet.
+func cancelReboot(n *partition.Node) Result {
 	switch {
 	case n.Flags&partition.NodeRebootIssued != 0:
-		return "Reboot already in progress"
+		return Result{Code: RebootIssued, Text: fmt.Sprintf("node %s is already rebooting", n.Name)}
 	case n.Flags&partition.NodeRebootRequested == 0:
-		return "Invalid node state specified" // Slurm's text when no reboot is pending
+		return Result{Code: NoRebootPending, Text: fmt.Sprintf("no reboot of node %s is pending", n.Name)}
 	}
 	n.CancelReboot()
-	return ""
+	return Result{}
 }
 
 // rebootForJob issues a reboot of the nodes of a starting job (sbatch(1), --reboot). The nodes

@@ -76,7 +76,7 @@ func TestReboot_CancelAndTimeout(t *testing.T) {
 	if h.node("n1").State != partition.NodeUp {
 		t.Error("n1 reboots although the request was cancelled")
 	}
-	h.mustFail(Invalid, cancel("n2"))
+	h.mustFail(RebootIssued, cancel("n2"))
 	h.must(&Reboot{TimedOut: []job.NodeID{n2}})
 	if got, want := h.condition("n2"), "DOWN+DRAIN Reboot ASAP : reboot issued : reboot timed out"; got != want {
 		t.Errorf("after the timeout: %s, want %s", got, want)
@@ -136,7 +136,7 @@ func TestReboot_RequestedTwice(t *testing.T) {
 	if got := h.condition("n1"); got != "UP" {
 		t.Errorf("after the boot n1 is %s", got)
 	}
-	h.mustFail(Invalid, &UpdateNodes{Names: []string{"n1"}, State: "CANCEL_REBOOT"})
+	h.mustFail(NoRebootPending, &UpdateNodes{Names: []string{"n1"}, State: "CANCEL_REBOOT"})
 }
 
 // A --no-kill job stops waiting for a node's reboot when it loses or gives up the node, or when an

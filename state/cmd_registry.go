@@ -58,11 +58,11 @@ func (m *Machine) checkDeletable(changes []accounting.Change) string {
 				key.Partition = c.Assoc.Partition
 			}
 			if u := m.work.InUse(key); !u.IsEmpty() {
-				return "Job(s) active, cancel job(s) before remove: " + c.Assoc.String()
+				return c.Assoc.String() + " has jobs"
 			}
 		case c.QOS != nil:
 			if u := m.work.InUse(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: c.QOS.Name}); !u.IsEmpty() {
-				return "Job(s) active, cancel job(s) before remove: QOS " + c.QOS.Name
+				return "QOS " + c.QOS.Name + " has jobs"
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func (c *StepCreate) apply(m *Machine) Result {
 	}
 	switch {
 	case r.endedSteps.len()+len(r.Steps) >= MaxSteps:
-		return Result{Code: Invalid, Text: "Step limit reached for this job"}
+		return Result{Code: TooManySteps, Text: fmt.Sprintf("job %d has had %d steps", c.Job, MaxSteps)}
 	case c.Queue:
 		return c.queue(m, r)
 	case len(c.Step.Parts) == 0 || len(c.Step.Parts) != len(c.Step.Nodes):

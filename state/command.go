@@ -230,5 +230,11 @@ const (
 	// Incomplete means that the sender has used up its work budget for this entry. Proposing the
 	// same envelope again continues the command.
 	Incomplete
-	Denied // only an operator may make the change
+	Denied             // only an operator may make the change
+	PartitionInUse     // the partition has unfinished jobs
+	TooManySteps       // the job has had MaxSteps steps
+	RebootIssued       // it is too late to cancel the reboot
+	NoRebootPending    // there is no reboot to cancel
+	FeatureUnavailable // an active feature is not among the node's available features
+	NoPowerSaving      // requires power saving to be configured
 )

@@ -145,7 +145,7 @@ func Reservation(r *partition.Reservation, nodes []string) []Field {
 	return []Field{
 		{"StartTime", FormatTime(r.Start)}, {"EndTime", FormatTime(r.End)}, {"Nodes", hostlist.Compress(nodes)}, {"Users", FormatList(r.Users)},
 		{"Accounts", FormatList(r.Accounts)}, {"Groups", FormatList(r.Groups)}, {"QOS", FormatList(r.QOS)}, {"PartitionName", r.Partition},
-		{"Flags", FormatList(r.Flags)}, {"Features", r.Features}, {"CoreCnt", FormatUint(r.CoreCount)}, {"Licenses", FormatList(licenses)}, {"Comment", r.Comment},
+		{"Flags", partition.FormatReservationFlags(r.Flags, r.PurgeSeconds)}, {"Features", r.Features}, {"CoreCnt", FormatUint(r.CoreCount)}, {"Licenses", FormatList(licenses)}, {"Comment", r.Comment},
 		{"MaxStartDelay", delay}, {"AllowedPartitions", FormatList(r.AllowedPartitions)},
 	}
 }

@@ -1,5 +1,5 @@
 package slurm
 
-// BcastExclude lists the directories whose libraries every node is assumed to have. They are not
+// BcastExclude returns the directories whose libraries every node is assumed to have. They are not
 // broadcast unless the user gives another list. See BcastExclude in slurm.conf(5).
-const BcastExclude = "/lib,/usr/lib,/lib64,/usr/lib64"
+func BcastExclude() []string { return []string{"/lib", "/usr/lib", "/lib64", "/usr/lib64"} }

@@ -69,11 +69,27 @@ const ellipsis = ",..."
 // AbbreviateIndices is like FormatIndices for messages: it ends a long list with "...".
 func AbbreviateIndices(s IndexSet) string { return formatIndices(s, maxAbbreviatedLen) }
 
+// NeedsAbbreviation reports whether AbbreviateIndices omits some members of s.
+func NeedsAbbreviation(s IndexSet) bool {
+	_, more := leadingIndices(s, maxAbbreviatedLen)
+	return more
+}
+
 func formatIndices(s IndexSet, limit int) string {
+	list, more := leadingIndices(s, limit)
+	if more {
+		return list + ellipsis
+	}
+	return list
+}
+
+// leadingIndices formats members of s until the list exceeds limit bytes, and reports whether s has
+// more.
+func leadingIndices(s IndexSet, limit int) (list string, more bool) {
 	var dst []byte
 	for i := s.Next(0); i >= 0; {
 		if len(dst) > limit {
-			return string(dst) + ellipsis
+			return string(dst), true
 		}
 		end := s.NextGap(i) - 1
 		if len(dst) > 0 {
@@ -85,5 +101,5 @@ func formatIndices(s IndexSet, limit int) string {
 		}
 		i = s.Next(end + 1)
 	}
-	return string(dst)
+	return string(dst), false
 }

@@ -1,7 +1,5 @@
 package settings
 
-import "strings"
-
 // HealthCheck configures the site's HealthCheckProgram (slurm.conf(5)).
 type HealthCheck struct {
 	Program  string            `wire:"1"`
@@ -31,13 +29,13 @@ func HealthCheckStateNames() []string {
 	return []string{"CYCLE", "IDLE", "ALLOC", "MIXED", "NONDRAINED_IDLE", "REBOOT_ONLY", "START_ONLY"}
 }
 
-// String formats the set as scontrol show config does.
-func (s HealthCheckStates) String() string {
+// Names returns the names that scontrol show config lists for the set.
+func (s HealthCheckStates) Names() []string {
 	switch s {
 	case 0, HealthCheckAny:
-		return "ANY"
+		return []string{"ANY"}
 	case HealthCheckCycle | HealthCheckAny:
-		return "CYCLE,ANY"
+		return []string{"CYCLE", "ANY"}
 	}
 	var names []string
 	for i, name := range HealthCheckStateNames() {
@@ -45,7 +43,7 @@ func (s HealthCheckStates) String() string {
 			names = append(names, name)
 		}
 	}
-	return strings.Join(names, ",")
+	return names
 }
 
 // IsPeriodic reports whether the program runs every Interval.

@@ -45,4 +45,5 @@ type wireReason struct{ job.PendingReason }
 func (r *wireReason) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &r.Reason)
 	c.String(2, &r.Detail)
+	wire.Uint(c, 3, &r.Unavailable)
 }

@@ -20,7 +20,7 @@ func TestSender_SendsOnlyChanges(t *testing.T) {
 	for id := range job.ID(pending) {
 		table[id+1] = sched.Diagnosis{
 			Job:     id + 1,
-			Reasons: []job.PendingReason{{Reason: job.ReasonResources, Detail: fmt.Sprint(id)}},
+			Reasons: []job.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Unavailable: 2, Detail: fmt.Sprint(id)}},
 			Planned: 5,
 			Nodes:   []job.NodeID{1},
 		}

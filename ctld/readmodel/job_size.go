@@ -3,12 +3,10 @@ package readmodel
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"muster/accounting"
 	"muster/api"
 	"muster/gres"
-	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
 )
@@ -20,8 +18,8 @@ func (v *Jobs) fillDiagnosedReason(r *api.JobRecord, j *job.Job, reasons []job.P
 		return
 	}
 	r.Reason = reasons[0].Reason
-	d := reasons[0].Detail
-	if missing, ok := strings.CutPrefix(d, "UnavailableNodes:"); ok && v.lacksNodes(j, missing) {
+	d := reasons[0].Describe()
+	if missing := int(reasons[0].Unavailable); missing > 0 && v.lacksNodes(j, missing) {
 		r.Reason = job.ReasonResources
 		r.Detail = textNodesDown
 		return
@@ -36,15 +34,14 @@ func (v *Jobs) fillDiagnosedReason(r *api.JobRecord, j *job.Job, reasons []job.P
 const textNodesDown = "Nodes required for job are DOWN, DRAINED or reserved for jobs in higher priority partitions"
 
 // lacksNodes reports whether a job that names no nodes needs more than its partition has without
-// the missing ones, given as a hostlist.
-func (v *Jobs) lacksNodes(j *job.Job, missing string) bool {
+// the given number of missing ones.
+func (v *Jobs) lacksNodes(j *job.Job, missing int) bool {
 	q := j.Request
 	if len(q.Placement.Nodes) > 0 || len(q.Partitions) == 0 {
 		return false
 	}
 	p := v.snap.Partition(q.Partitions[0])
-	names, err := hostlist.Expand(missing)
-	return p != nil && err == nil && int(max(1, q.WithSpares().Size.MinNodes)) > len(p.Nodes)-len(names)
+	return p != nil && int(max(1, q.WithSpares().Size.MinNodes)) > len(p.Nodes)-missing
 }
 
 // firstRealTimeSignal is SIGRTMIN, the first real-time signal that the C library leaves to

@@ -2,6 +2,7 @@ package readmodel
 
 import (
 	"slices"
+	"strings"
 
 	"muster/api"
 	"muster/internal/hostlist"
@@ -61,32 +62,32 @@ func (n *Nodes) Partition(p *partition.Partition, withNodeNames bool) api.Partit
 // preemptMode returns the partition's preemption mode, or the cluster's if it has none.
 func (n *Nodes) preemptMode(p *partition.Partition) string {
 	if m, _ := partition.ParsePreemptMode(p.PreemptMode); m != partition.PreemptUnset {
-		return formatPreemptMode(m)
+		return strings.Join(preemptModeNames(m), ",")
 	}
-	return PreemptMode(&n.snap.Cluster().Policy)
+	return strings.Join(PreemptMode(&n.snap.Cluster().Policy), ",")
 }
 
-// PreemptMode returns the cluster's PreemptMode in Slurm's syntax.
-func PreemptMode(p *partition.Policy) string {
+// PreemptMode returns the keywords of the cluster's PreemptMode in Slurm's order.
+func PreemptMode(p *partition.Policy) []string {
 	if p.Preempt.Type == "" {
-		return "OFF"
+		return []string{"OFF"}
 	}
-	mode := formatPreemptMode(p.Preempt.Mode)
-	if p.Preempt.ByPriority {
-		mode = "PRIORITY," + mode
-	}
+	var names []string
 	if p.Preempt.Within {
-		mode = "WITHIN," + mode
+		names = append(names, "WITHIN")
 	}
-	return mode
+	if p.Preempt.ByPriority {
+		names = append(names, "PRIORITY")
+	}
+	return append(names, preemptModeNames(p.Preempt.Mode)...)
 }
 
-// formatPreemptMode formats a mode as Slurm does, where SUSPEND implies GANG.
-func formatPreemptMode(m partition.PreemptMode) string {
+// preemptModeNames returns Slurm's keywords for a mode, where SUSPEND implies GANG.
+func preemptModeNames(m partition.PreemptMode) []string {
 	if m == partition.PreemptSuspend {
-		return "GANG,SUSPEND"
+		return []string{"GANG", "SUSPEND"}
 	}
-	return m.String()
+	return []string{m.String()}
 }
 
 // PartitionStateName returns Slurm's name for a partition state.

@@ -18,6 +18,8 @@ func Rejection(code state.Code, text string) *api.Error {
 		state.NoSuchJob: api.CodeNoSuchJob, state.NoSuchNode: api.CodeNodeName, state.NoSuchPartition: api.CodePartition,
 		state.NoSuchReservation: api.CodeReservation, state.AlreadyDone: api.CodeFinished, state.NotRequeueable: api.CodeDisabled,
 		state.NotBatchJob: api.CodeBatchOnly, state.OverLimit: api.CodePolicy, state.Denied: api.CodeDenied,
+		state.PartitionInUse: api.CodePartitionInUse, state.TooManySteps: api.CodeStepLimit, state.RebootIssued: api.CodeRebooting,
+		state.NoRebootPending: api.CodeNodeState, state.FeatureUnavailable: api.CodeActiveFeatures, state.NoPowerSaving: api.CodePowerAction,
 	}[code]
 	switch {
 	case ok:
@@ -25,7 +27,7 @@ func Rejection(code state.Code, text string) *api.Error {
 	case text == "":
 		return api.Reject(api.ErrState, api.CodeDisabled)
 	}
-	return &api.Error{Kind: api.ErrState, Errno: api.CodeForText(text), Text: text}
+	return &api.Error{Kind: api.ErrState, Text: text}
 }
 
 // ResultError converts the result of a rejected command into an *api.Error. It returns nil if the
@@ -41,7 +43,7 @@ func ResultError(res state.Result) error {
 		kind = api.ErrDenied
 	case state.TooOld:
 		kind = api.ErrTooOld
-	case state.Invalid, state.TooLarge:
+	case state.Invalid, state.TooLarge, state.TooManySteps:
 		kind = api.ErrInvalid
 	}
 	e := Rejection(res.Code, res.Text)

@@ -26,6 +26,8 @@ type JobTarget struct {
 	Component bool
 	// Array is set if the ID names a whole array, including tasks that have started.
 	Array bool
+
+	named *taskset.Set // the tasks that Name lists, or nil
 }
 
 // maxFindWork limits the effort of resolving the job IDs of one request, beyond visiting every job
@@ -148,11 +150,33 @@ func (t *JobTarget) Skipped(r *state.Result) []state.Skip {
 	return slices.DeleteFunc(slices.Clone(r.Skipped), func(s state.Skip) bool { return !own[s.Job] })
 }
 
+// PartFailure is a failure together with the part of a target that it is about.
+type PartFailure struct {
+	Part    *JobTarget
+	Failure api.Failure
+}
+
+// listedTasks returns the array tasks that the failure lists, or nil if it does not list tasks in
+// full.
+func (p *PartFailure) listedTasks() *taskset.Set {
+	switch {
+	case !p.Failure.PerTask:
+		return nil
+	case p.Part.named != nil:
+		return p.Part.named
+	}
+	if tasks := TargetOfRecords(p.Part.Records).Tasks; tasks != nil && !slurm.NeedsAbbreviation(tasks) {
+		return tasks
+	}
+	return nil
+}
+
 // JoinFailures merges failures of tasks of one array that have the same text, and sorts them by
 // first task. Failures that do not list array tasks in full come first, unchanged.
-func JoinFailures(parts []api.Failure) []api.Failure {
+func JoinFailures(parts []PartFailure) []api.Failure {
 	type group struct {
 		failure api.Failure
+		array   job.ID
 		sets    []*taskset.Set
 		first   int
 	}
@@ -160,24 +184,23 @@ func JoinFailures(parts []api.Failure) []api.Failure {
 	var groups []*group
 	byText := map[string]*group{}
 	for _, p := range parts {
-		n, err := slurm.ParseJobSpec(p.Target)
-		if err != nil || n.Tasks == nil {
-			out = append(out, p)
+		tasks := p.listedTasks()
+		if tasks == nil {
+			out = append(out, p.Failure)
 			continue
 		}
-		g := byText[p.Text]
+		g := byText[p.Failure.Text]
 		if g == nil {
-			g = &group{failure: p, first: n.Tasks.Next(0)}
-			byText[p.Text] = g
+			g = &group{failure: p.Failure, array: p.Part.State.Job, first: tasks.Next(0)}
+			byText[p.Failure.Text] = g
 			groups = append(groups, g)
 		}
-		g.sets = append(g.sets, n.Tasks)
-		g.first = min(g.first, n.Tasks.Next(0))
+		g.sets = append(g.sets, tasks)
+		g.first = min(g.first, tasks.Next(0))
 	}
 	slices.SortFunc(groups, func(a, b *group) int { return a.first - b.first })
 	for _, g := range groups {
-		id, _, _ := strings.Cut(g.failure.Target, "_")
-		g.failure.Target = id + "_[" + slurm.AbbreviateIndices(taskset.Union(g.sets...)) + "]"
+		g.failure.Target = g.array.String() + "_[" + slurm.AbbreviateIndices(taskset.Union(g.sets...)) + "]"
 		out = append(out, g.failure)
 	}
 	return out
@@ -191,7 +214,7 @@ func (f *JobFinder) Find(text string) (JobTarget, error) {
 	if err != nil {
 		return JobTarget{Name: text}, err
 	}
-	t := JobTarget{Name: text, State: state.Target{Job: n.ID, Tasks: n.Tasks}}
+	t := JobTarget{Name: text, State: state.Target{Job: n.ID, Tasks: n.Tasks}, named: n.Tasks}
 	switch {
 	case n.SLUID != 0:
 		if j := f.sluids.Job(snap, n.SLUID); j != nil {
@@ -238,7 +261,7 @@ func (t *JobTarget) SplitByRequest() []JobTarget {
 		if !ok {
 			i = len(parts)
 			positions[updateKeyFor(j)] = i
-			parts = append(parts, JobTarget{Name: t.Name, Array: t.Array})
+			parts = append(parts, JobTarget{Name: t.Name, Array: t.Array, named: t.named})
 		}
 		parts[i].Records = append(parts[i].Records, j)
 	}
@@ -377,12 +400,10 @@ func AllFinished(records []*job.Job) bool {
 // A record with a very long index list is identified by its SLUID.
 func JobDisplayID(j *job.Job) string {
 	switch {
+	case j.IsArrayMeta() && slurm.NeedsAbbreviation(j.Array.Pending):
+		return string(format.AppendSLUID(nil, j.SLUID))
 	case j.IsArrayMeta():
-		list := slurm.AbbreviateIndices(j.Array.Pending)
-		if strings.HasSuffix(list, "...") {
-			return string(format.AppendSLUID(nil, j.SLUID))
-		}
-		return j.Array.JobID.String() + "_[" + list + "]"
+		return j.Array.JobID.String() + "_[" + slurm.FormatIndices(j.Array.Pending) + "]"
 	case j.Array.JobID != 0 && j.Array.Task != job.NoTask:
 		return j.Array.JobID.String() + "_" + job.ID(j.Array.Task).String()
 	case j.Het.Leader != 0:

@@ -41,16 +41,16 @@ func SplitTargetPair(pairs []api.Pair, name string) (targets []string, rest []ap
 	return targets, rest
 }
 
-// ExpandNodes expands a hostlist expression, or ALL, into node names. It returns an error if the
+// ResolveNodes expands a hostlist expression, or ALL, into node names. It returns an error if the
 // expression is malformed or names an unknown node.
-func ExpandNodes(snap *state.Snapshot, list string) ([]string, error) {
+func ResolveNodes(snap *state.Snapshot, list string) ([]string, error) {
 	selector, err := snap.Cluster().NodeSelector(list)
 	if err != nil {
-		return nil, api.Reject(api.ErrInvalid, api.CodeNodeName).WithPrefix(UpdateErrorPrefix).WithHint(err.Error())
+		return nil, api.Reject(api.ErrInvalid, api.CodeNodeName).WithHint(err.Error())
 	}
 	for _, n := range selector.Names {
 		if snap.NodeByName(n) == nil {
-			return nil, api.Reject(api.ErrNotFound, api.CodeNodeName).WithPrefix(UpdateErrorPrefix).
+			return nil, api.Reject(api.ErrNotFound, api.CodeNodeName).
 				WithHint(fmt.Sprintf("node %q does not exist; list nodes with sinfo -N", n))
 		}
 	}
@@ -60,9 +60,18 @@ func ExpandNodes(snap *state.Snapshot, list string) ([]string, error) {
 	return selector.Select(snap.Nodes()), nil
 }
 
-// ExpandHealthNodes is like ExpandNodes for muster health, whose errors do not follow Slurm's.
+// ExpandNodes is like ResolveNodes for scontrol update, whose errors have UpdateErrorPrefix.
+func ExpandNodes(snap *state.Snapshot, list string) ([]string, error) {
+	names, err := ResolveNodes(snap, list)
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		return nil, e.WithPrefix(UpdateErrorPrefix)
+	}
+	return names, err
+}
+
+// ExpandHealthNodes is like ResolveNodes for muster health, whose errors do not follow Slurm's.
 func ExpandHealthNodes(snap *state.Snapshot, list string) ([]string, error) {
-	names, err := ExpandNodes(snap, list)
+	names, err := ResolveNodes(snap, list)
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return nil, &api.Error{Kind: e.Kind, Text: e.Hint}
 	}

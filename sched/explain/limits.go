@@ -42,14 +42,14 @@ func checkLimits(c *Cycle, demands []*demand) limitStatus {
 	}
 	if refusal := checkAlone(c, req); refusal.Refused() {
 		// Another partition may have other limits.
-		return limitStatus{reason: job.PendingReason(refusal), exceedsAlone: len(j.Request.Partitions) == 1}
+		return limitStatus{reason: refusal.Reason.With(refusal.Detail), exceedsAlone: len(j.Request.Partitions) == 1}
 	}
 	tracker := accounts.Begin(c.Now)
 	refusal := accounts.Rules.CheckStart(tracker, &req)
 	if !refusal.Refused() || !hasReason(c.Reasons, refusal.Reason) {
 		return limitStatus{}
 	}
-	status := limitStatus{reason: job.PendingReason(refusal)}
+	status := limitStatus{reason: refusal.Reason.With(refusal.Detail)}
 	if exhausted, ok := tracker.FirstExhausted(&subject, &req.Want, d.partition.Name); ok {
 		share := func(j *job.Job) uint64 { return tracker.Share(exhausted, j) }
 		status.holders, status.freedBy = findHolders(c, exhausted.TRES, "of the limit", share, exhausted.Missing)

@@ -19,9 +19,6 @@ import (
 // Explain adds the names of the others.
 var BehindOthers = job.ReasonPriority.With("jobs ahead of it are waiting for the same nodes")
 
-// unavailablePrefix begins Slurm's text for ReqNodeNotAvail. A list of nodes follows.
-const unavailablePrefix = "UnavailableNodes:"
-
 // describeReasons returns the cycle's pending reasons, each once and with full details, followed by
 // the circumstances that they do not cover.
 func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.PendingReason {
@@ -44,8 +41,8 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 			add(describeResources(c, demands)...)
 		case r.Reason == job.ReasonPartitionConfig && isSimple:
 			add(describeMisfit(c.View, demands[0], r))
-		case strings.HasPrefix(r.Detail, unavailablePrefix):
-			add(r.Reason.Withf("it needs nodes that are down or drained: %s; sinfo -R says why", r.Detail[len(unavailablePrefix):]))
+		case r.Unavailable > 0:
+			add(r.Reason.Withf("it needs nodes that are down or drained: %s; sinfo -R says why", r.Detail))
 		default:
 			add(r)
 		}

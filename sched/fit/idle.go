@@ -40,7 +40,7 @@ func (f *Finder) checkFeasibility(q *Query) job.PendingReason {
 		if at := slices.IndexFunc(q.set.pooled, isMissing); at >= 0 {
 			return job.ReasonReqNodeNotAvail.Withf("node %s is in a spare pool, which runs only preemptible jobs", f.host(q.set.pooled[at]).Node.Name)
 		}
-		return job.ReasonReqNodeNotAvail.With("UnavailableNodes:" + strings.Join(q.set.missing, ","))
+		return job.NodesUnavailable(len(q.set.missing), strings.Join(q.set.missing, ","))
 	}
 	if !f.fitsPool(q) {
 		return job.ReasonReservation.Withf("it needs more than reservation %s holds; request less, or have the reservation enlarged", q.Target.Reservation.Name)
@@ -56,7 +56,7 @@ func (f *Finder) checkFeasibility(q *Query) job.PendingReason {
 		}
 	}
 	if down := q.set.unavailable; len(down) > 0 && f.fitsIdle(q, slices.Concat(q.Nodes.List, down)) {
-		return job.ReasonReqNodeNotAvail.With("UnavailableNodes:" + f.listNodes(down))
+		return job.NodesUnavailable(len(down), f.listNodes(down))
 	}
 	if pooled := q.set.pooled; len(pooled) > 0 && f.fitsIdle(q, slices.Concat(q.Nodes.List, q.set.unavailable, pooled)) {
 		p := q.Partition
@@ -66,7 +66,7 @@ func (f *Finder) checkFeasibility(q *Query) job.PendingReason {
 		return job.ReasonReqNodeNotAvail.With("it needs nodes of a spare pool, which runs only preemptible jobs: " + f.listNodes(pooled))
 	}
 	if degraded := f.nodesAwaitingRepair(q); len(degraded) > 0 {
-		return job.ReasonReqNodeNotAvail.With("UnavailableNodes:" + f.listNodes(degraded))
+		return job.NodesUnavailable(len(degraded), f.listNodes(degraded))
 	}
 	return job.ReasonPartitionConfig.Withf("no nodes of partition %s can ever satisfy the request", q.Partition.Name)
 }

@@ -262,8 +262,7 @@ func WriteReservations(w *Writer, list *api.ReservationList) {
 				w.List("core_specializations", func() {})
 				w.SetNumber("end_time", r.End.Unix())
 				w.String("features", r.Features)
-				flags, purge := reservationFlags(r.Flags)
-				w.Strings("flags", flags)
+				w.Strings("flags", r.Flags)
 				w.String("groups", strings.Join(r.Groups, ","))
 				w.String("licenses", format.Licenses(r.Licenses))
 				w.Int("max_start_delay", int64(r.MaxStartDelay))
@@ -271,7 +270,7 @@ func WriteReservations(w *Writer, list *api.ReservationList) {
 				w.Int("node_count", int64(r.NodeCount))
 				w.String("node_list", r.Nodes)
 				w.String("partition", r.Partition)
-				w.Map("purge_completed", func() { w.Number("time", purge != 0, false, purge) })
+				w.Map("purge_completed", func() { w.Number("time", r.PurgeSeconds != 0, false, r.PurgeSeconds) })
 				w.SetNumber("start_time", r.Start.Unix())
 				if w.Version == V44 {
 					w.Number("watts", false, false, 0)
@@ -351,17 +350,4 @@ func writePing(w *Writer, c *api.ControllerRecord, micros int64, mode string) {
 	if w.Version >= V45 {
 		w.String("status", status)
 	}
-}
-
-// reservationFlags returns the flag names without values, and the duration of PURGE_COMP in
-// seconds, or 0 if it is not set.
-func reservationFlags(shown []string) (flags []string, purge int64) {
-	for _, f := range shown {
-		name, duration, timed := strings.Cut(f, "=")
-		flags = append(flags, name)
-		if timed {
-			purge, _ = slurm.ParseSeconds(duration) // the controller has already validated it
-		}
-	}
-	return flags, purge
 }

@@ -190,8 +190,8 @@ func TestWriteJobs_OrdersParts(t *testing.T) {
 	}
 }
 
-func TestWriteReservations_SplitsPurgeComp(t *testing.T) {
-	list := &api.ReservationList{Reservations: []api.ReservationRecord{{Flags: []string{"PURGE_COMP=00:05:00"}}}}
+func TestWriteReservations_PurgeComp(t *testing.T) {
+	list := &api.ReservationList{Reservations: []api.ReservationRecord{{Flags: []string{"PURGE_COMP"}, PurgeSeconds: 300}}}
 	text := strings.Join(strings.Fields(document(t, false, func(w *Writer) { WriteReservations(w, list) })), "")
 	for _, want := range []string{`"flags":["PURGE_COMP"]`, `"purge_completed":{"time":{"set":true,"infinite":false,"number":300}}`} {
 		if !strings.Contains(text, want) {

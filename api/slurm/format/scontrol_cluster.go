@@ -7,6 +7,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/job"
+	"muster/partition"
 )
 
 // AppendNode appends one node in the format of scontrol show node.
@@ -207,7 +208,7 @@ func AppendReservation(dst []byte, x *Context, r *api.ReservationRecord, oneLine
 	w.pair("ReservationName", r.Name).add("StartTime", formatTime(x, r.Start, "Unknown")).add("EndTime", formatTime(x, r.End, "Unknown")).
 		add("Duration", string(slurm.AppendDuration(nil, int64(r.End.Sub(r.Start)/time.Second))))
 	w.newLine("Nodes", orNull(r.Nodes)).add("NodeCnt", decimal(r.NodeCount)).add("CoreCnt", decimal(r.Cores)).add("Features", orNull(r.Features)).
-		add("PartitionName", orNull(r.Partition)).add("Flags", strings.Join(r.Flags, ","))
+		add("PartitionName", orNull(r.Partition)).add("Flags", partition.FormatReservationFlags(r.Flags, r.PurgeSeconds))
 	for _, p := range r.Parts {
 		w.newLine("  NodeName", p.Node).add("CoreIDs", p.Cores)
 	}

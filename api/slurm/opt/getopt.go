@@ -42,7 +42,10 @@ type ParsedFlag struct {
 
 // UsageError is a syntax error in a command line or directive. The text matches glibc's, because
 // programs parse it.
-type UsageError struct{ Text string }
+type UsageError struct {
+	Text        string
+	UnknownLong bool // the error is a long option that matches no flag
+}
 
 // Error returns the message without the command name.
 func (e *UsageError) Error() string { return e.Text }
@@ -93,10 +96,10 @@ func parseLongOption(args []string, flags []Flag) (ParsedFlag, int, error) {
 	}
 	switch {
 	case f.Arg == NoArg && hasValue && !f.IgnoreValue:
-		return ParsedFlag{}, 0, &UsageError{fmt.Sprintf("option '--%s' doesn't allow an argument", f.Name)}
+		return ParsedFlag{}, 0, &UsageError{Text: fmt.Sprintf("option '--%s' doesn't allow an argument", f.Name)}
 	case f.Arg == RequiredArg && !hasValue:
 		if len(args) < 2 {
-			return ParsedFlag{}, 0, &UsageError{fmt.Sprintf("option '--%s' requires an argument", f.Name)}
+			return ParsedFlag{}, 0, &UsageError{Text: fmt.Sprintf("option '--%s' requires an argument", f.Name)}
 		}
 		return ParsedFlag{f, args[1], true}, 2, nil
 	}
@@ -121,7 +124,7 @@ func findLong(word, name string, flags []Flag) (*Flag, error) {
 	}
 	switch {
 	case len(matches) == 0:
-		return nil, &UsageError{fmt.Sprintf("unrecognized option '%s'", word)}
+		return nil, &UsageError{Text: fmt.Sprintf("unrecognized option '%s'", word), UnknownLong: true}
 	case len(matches) == 1:
 		return matches[0], nil
 	}
@@ -129,7 +132,7 @@ func findLong(word, name string, flags []Flag) (*Flag, error) {
 	for _, f := range matches {
 		names = append(names, " '--"+f.Name+"'")
 	}
-	return nil, &UsageError{fmt.Sprintf("option '%s' is ambiguous; possibilities:%s", word, strings.Join(names, ""))}
+	return nil, &UsageError{Text: fmt.Sprintf("option '%s' is ambiguous; possibilities:%s", word, strings.Join(names, ""))}
 }
 
 // isSynonym reports whether f and other are two long names of one option. As in glibc, a prefix of
@@ -144,7 +147,7 @@ func parseShortOptions(args []string, flags []Flag) (given []ParsedFlag, used in
 	for i := 1; i < len(word); i++ {
 		f := findShort(word[i], flags)
 		if f == nil {
-			return nil, 0, &UsageError{fmt.Sprintf("invalid option -- '%c'", word[i])}
+			return nil, 0, &UsageError{Text: fmt.Sprintf("invalid option -- '%c'", word[i])}
 		}
 		switch rest := word[i+1:]; {
 		case f.Arg == NoArg:
@@ -154,7 +157,7 @@ func parseShortOptions(args []string, flags []Flag) (given []ParsedFlag, used in
 		case f.Arg == OptionalArg:
 			return append(given, ParsedFlag{Flag: f}), 1, nil
 		case len(args) < 2:
-			return nil, 0, &UsageError{fmt.Sprintf("option requires an argument -- '%c'", word[i])}
+			return nil, 0, &UsageError{Text: fmt.Sprintf("option requires an argument -- '%c'", word[i])}
 		default:
 			return append(given, ParsedFlag{f, args[1], true}), 2, nil
 		}

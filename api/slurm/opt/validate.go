@@ -230,15 +230,15 @@ func (o *Options) expandNodeLists() error {
 		if o.set["nodefile"] == FromEnvironment {
 			o.useHostfile()
 		}
-	} else if err := o.expandNodeList(&place.Nodes); err != nil {
-		return o.nodeListError(err, true)
+	} else if err := o.expandNodeList(&place.Nodes, true); err != nil {
+		return err
 	}
 	if o.in.Program == Sbatch && place.Dist != "arbitrary" { // an arbitrary distribution lists a node once per task
 		place.Nodes = uniqueNames(place.Nodes)
 	}
-	err := o.expandNodeList(&place.Exclude)
+	err := o.expandNodeList(&place.Exclude, false)
 	place.Exclude = uniqueNames(place.Exclude)
-	return o.nodeListError(err, false)
+	return err
 }
 
 // useHostfile makes the nodes from SLURM_HOSTFILE an arbitrary distribution, with one line per
@@ -249,20 +249,6 @@ func (o *Options) useHostfile() {
 	if o.HasTaskCount {
 		place.Nodes = place.Nodes[:min(len(place.Nodes), int(o.Job.Size.Tasks))]
 	}
-}
-
-// nodeListError converts a node list error into the one that Slurm would report. Slurm's commands
-// check only the brackets of --nodelist (include is true) and leave all other errors to the
-// controller.
-func (o *Options) nodeListError(err error, include bool) error {
-	var optErr *Error
-	if !errors.As(err, &optErr) || !optErr.Fatal {
-		return err
-	}
-	if include && strings.Contains(optErr.Hint, "[") {
-		return err
-	}
-	return &Error{Text: o.submitError(api.CodeNodeName.Text()).(*Error).Text, Hint: optErr.Hint, Code: 1}
 }
 
 // uniqueNames removes duplicates from names in place, keeping the first occurrence.
@@ -276,8 +262,9 @@ func uniqueNames(names []string) []string {
 }
 
 // expandNodeList replaces the unexpanded expression that a setter stored in list with the node
-// names. An expression that contains a slash is a file name.
-func (o *Options) expandNodeList(list *[]string) error {
+// names. An expression that contains a slash is a file name. Slurm's commands check only the brackets
+// of --nodelist (include is true) and leave all other errors to the controller.
+func (o *Options) expandNodeList(list *[]string, include bool) error {
 	if len(*list) == 0 {
 		return nil
 	}
@@ -295,8 +282,11 @@ func (o *Options) expandNodeList(list *[]string) error {
 		return nil
 	}
 	names, err := hostlist.Expand(expr)
-	if err != nil {
+	switch {
+	case err != nil && include && strings.ContainsAny(expr, "[]"):
 		return &Error{Text: "Invalid node list specified", Fatal: true, Hint: err.Error(), Code: 1}
+	case err != nil:
+		return &Error{Text: o.submitError(api.CodeNodeName.Text()).(*Error).Text, Hint: err.Error(), Code: 1}
 	}
 	*list = names
 	return nil

@@ -5,7 +5,6 @@ package sbatch
 
 import (
 	"errors"
-	"strings"
 
 	"muster/api/slurm/opt"
 )
@@ -98,5 +97,5 @@ func applyWithInherited(o *opt.Options, components [][]opt.ParsedFlag, n int, fr
 // IsUnknownOption reports whether err is about an unrecognized long option, which the site may define.
 func IsUnknownOption(err error) bool {
 	usage, ok := errors.AsType[*opt.UsageError](err)
-	return ok && strings.HasPrefix(usage.Text, "unrecognized option '--")
+	return ok && usage.UnknownLong
 }

@@ -2,7 +2,6 @@ package steps
 
 import (
 	"slices"
-	"strings"
 
 	"muster/api"
 	"muster/job"
@@ -49,13 +48,12 @@ func pendingCode(r *api.JobRecord) api.Code {
 
 // immediateCode returns Slurm's error for a job that could not start at once with --immediate.
 func immediateCode(r *api.JobRecord) api.Code {
-	word := r.Reason.String()
 	switch code := pendingCode(r); {
 	case code != 0:
 		return code
 	case r.Reason == job.ReasonBeginTime, r.Reason == job.ReasonDependency:
 		return api.CodeDependency
-	case strings.HasPrefix(word, "QOS"), strings.HasPrefix(word, "Assoc"), strings.HasPrefix(word, "Max"):
+	case r.Reason.IsPolicyLimit():
 		return api.CodePolicy
 	}
 	return api.CodeNodesBusy

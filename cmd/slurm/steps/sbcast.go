@@ -23,7 +23,7 @@ func SbcastFlags() []opt.Flag {
 	const required, optional = opt.RequiredArg, opt.OptionalArg
 	return []opt.Flag{
 		{Name: "compress", Short: 'C', Arg: optional, ArgName: "LIBRARY", Note: "ignored: the file is sent uncompressed"},
-		{Name: "exclude", Arg: required, ArgName: "DIRS|NONE", Help: "directories whose libraries --send-libs skips (default: " + slurm.BcastExclude + ")"},
+		{Name: "exclude", Arg: required, ArgName: "DIRS|NONE", Help: "directories whose libraries --send-libs skips (default: " + strings.Join(slurm.BcastExclude(), ",") + ")"},
 		{Name: "fanout", Short: 'F', Arg: required, ArgName: "N", Help: "same as --treewidth"},
 		{Name: "treewidth", Arg: required, ArgName: "N", Help: "fan-out of the tree in which nodes forward the file"},
 		{Name: "no-allocation", Short: 'Z', Unsupported: "files can be sent only within a job"},

@@ -23,9 +23,8 @@ const makeDirectory = "/"
 func sharedLibraries(program, exclude string) ([]string, error) {
 	var excludedDirs []string
 	if exclude == "" {
-		exclude = slurm.BcastExclude
-	}
-	if !strings.EqualFold(exclude, "NONE") {
+		excludedDirs = slurm.BcastExclude()
+	} else if !strings.EqualFold(exclude, "NONE") {
 		excludedDirs = strings.Split(exclude, ",")
 	}
 	for _, dir := range excludedDirs {

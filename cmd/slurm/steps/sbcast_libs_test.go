@@ -19,7 +19,7 @@ func TestParseLddOutput(t *testing.T) {
 		without string
 		want    []string
 	}{
-		{slurm.BcastExclude, []string{"/home/a/lib/libmine.so", "/libs/libdl.so"}},
+		{strings.Join(slurm.BcastExclude(), ","), []string{"/home/a/lib/libmine.so", "/libs/libdl.so"}},
 		{"/home/a/,/libs", []string{"/lib/x86_64-linux-gnu/libc.so.6"}},
 	} {
 		got, err := parseLddOutput(lddOutput, strings.Split(c.without, ","))

@@ -157,8 +157,8 @@ func (tx *transaction) commit(ctx context.Context, core service.Core, r *service
 		return false, err
 	}
 	text := result.Text
-	if active, _, ok := strings.Cut(text, ": "); ok && strings.HasPrefix(text, textActive) {
-		text = active + tx.listBlockingJobs(core.Snapshot())
+	if result.Code == state.InUse {
+		text = api.CodeJobsActive.Text() + tx.listBlockingJobs(core.Snapshot())
 	}
 	return false, &api.Error{Kind: api.ErrState, Text: " Error with request: " + text}
 }

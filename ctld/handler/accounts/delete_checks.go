@@ -11,10 +11,8 @@ import (
 	"muster/state"
 )
 
-// textActive starts the state machine's error for deleting a record that unfinished jobs use.
-const textActive = "Job(s) active"
-
-// maxListedJobs is the maximum number of jobs listed in that error.
+// maxListedJobs is the maximum number of jobs listed in the error for deleting a record that
+// unfinished jobs use.
 const maxListedJobs = 100
 
 // checkDefaultAccountKept rejects removing a user from their default account.

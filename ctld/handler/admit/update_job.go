@@ -171,7 +171,7 @@ func (c *updateCall) updateTarget(ctx context.Context, name string, n int) ([]ap
 		return []api.Failure{*failure}, nil
 	}
 	t.Array = t.State.Tasks == nil && t.Records[0].Array.JobID == t.State.Job
-	var failed []api.Failure
+	var failed []service.PartFailure
 	for i, part := range t.SplitByRequest() {
 		id := r.CommandID(n)
 		if i > 0 { // stable across retries, whatever has changed in between
@@ -181,7 +181,9 @@ func (c *updateCall) updateTarget(ctx context.Context, name string, n int) ([]ap
 		if err != nil {
 			return nil, err
 		}
-		failed = append(failed, failures...)
+		for _, failure := range failures {
+			failed = append(failed, service.PartFailure{Part: &part, Failure: failure})
+		}
 	}
 	return service.JoinFailures(failed), nil
 }
@@ -258,8 +260,10 @@ func toFailures(t *service.JobTarget, err error) ([]api.Failure, error) {
 	}
 	var e *api.Error
 	if errors.As(err, &e) && isRejection(e.Kind) {
-		lines := strings.Split(e.Text, "\n")
-		return []api.Failure{*t.Failure(&api.Error{Errno: e.Errno, Text: lines[len(lines)-1]})}, nil
+		if e.Errno != 0 { // Slurm explains a code only when a job is submitted
+			e = api.Reject(e.Kind, e.Errno)
+		}
+		return []api.Failure{*t.Failure(e)}, nil
 	}
 	return nil, err
 }

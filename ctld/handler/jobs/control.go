@@ -142,13 +142,13 @@ func (c *controlCall) failures(t *service.JobTarget, r *state.Result) []api.Fail
 
 // perTaskResults reports for each task of an array whether the verb applies to it.
 func (c *controlCall) perTaskResults(t *service.JobTarget) []api.Failure {
-	var parts []api.Failure
+	var parts []service.PartFailure
 	for _, j := range t.Records {
 		task := service.JobTarget{Name: j.Array.JobID.String(), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}
 		_, reason := c.buildCommand(&task)
 		part := task.Failure(cmp.Or(reason, &api.Error{Text: slurm.ErrorText(0)}))
 		part.Succeeded = reason == nil
-		parts = append(parts, *part)
+		parts = append(parts, service.PartFailure{Part: &task, Failure: *part})
 	}
 	return service.JoinFailures(parts)
 }

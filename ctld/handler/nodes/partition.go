@@ -61,7 +61,10 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request,
 			return nil, api.Invalid("Option " + f.Name + " does not accept [+|-]= syntax")
 		}
 		if err := setPartitionField(snap, &value, f); err != nil {
-			return nil, replacePrefix(err, prefix)
+			if e, ok := errors.AsType[*api.Error](err); ok && e.Errno != 0 {
+				return nil, e.WithPrefix(prefix)
+			}
+			return nil, err
 		}
 	}
 	if !cmd.Delete && value.SpareNodes > 0 && int(value.SpareNodes) >= len(value.Nodes) {
@@ -78,22 +81,8 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request,
 	return &api.ChangeReply{}, nil
 }
 
-// replacePrefix replaces scontrol's update prefix in err with the prefix of another action.
-func replacePrefix(err error, prefix string) error {
-	var e *api.Error
-	if !errors.As(err, &e) {
-		return err
-	}
-	rest, ok := strings.CutPrefix(e.Text, service.UpdateErrorPrefix)
-	if !ok {
-		return err
-	}
-	other := *e
-	other.Text = prefix + rest
-	return &other
-}
-
-// setPartitionField applies one Name=Value assignment to v.
+// setPartitionField applies one Name=Value assignment to v. An error without a code is one that
+// Slurm's scontrol finds itself, and prints without a prefix.
 func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
 	list := func(field *[]string) error {
 		*field = strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' })
@@ -161,7 +150,7 @@ func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 			return err
 		}
 		if slices.ContainsFunc(*field, func(q string) bool { return snap.Registry().LookupQOS(q) == nil }) {
-			return api.Reject(api.ErrInvalid, api.CodeQOS).WithPrefix(service.UpdateErrorPrefix)
+			return api.Reject(api.ErrInvalid, api.CodeQOS)
 		}
 		return nil
 	case "Nodes":
@@ -266,7 +255,7 @@ func setPartitionNodes(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 		return nil
 	}
 	all := f.Op == "" && strings.EqualFold(f.Value, "ALL")
-	names, err := service.ExpandNodes(snap, f.Value)
+	names, err := service.ResolveNodes(snap, f.Value)
 	if err != nil {
 		return err
 	}
@@ -310,7 +299,7 @@ func splitSigned(list string) []string {
 func setPartitionSharing(v *partition.Partition, f api.Pair) error {
 	word, ok := partition.ParseOverSubscribe(f.Value)
 	if !ok || word == partition.OverSubscribeUser {
-		return api.Reject(api.ErrInvalid, api.CodeNotSupported).WithPrefix(service.UpdateErrorPrefix).
+		return api.Reject(api.ErrInvalid, api.CodeNotSupported).
 			WithHint("OverSubscribe must be NO, YES[:count], FORCE[:count] or EXCLUSIVE")
 	}
 	v.OverSubscribe = word
@@ -324,7 +313,7 @@ func setPartitionBilling(v *partition.Partition, f api.Pair) error {
 	for _, text := range strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' }) {
 		w, ok := partition.ParseBillingWeight(text)
 		if !ok {
-			return api.Reject(api.ErrInvalid, api.CodeTRES).WithPrefix(service.UpdateErrorPrefix).
+			return api.Reject(api.ErrInvalid, api.CodeTRES).
 				WithHint("use NAME=WEIGHT with at most three decimals, as in CPU=1.0,Mem=0.25G")
 		}
 		v.Billing = append(v.Billing, w)
@@ -347,14 +336,14 @@ func setPartitionExclusive(v *partition.Partition, f api.Pair) error {
 	case "NO", "NONE":
 		v.OverSubscribe = "NO"
 	default:
-		return api.Reject(api.ErrInvalid, api.CodeNotSupported).WithPrefix(service.UpdateErrorPrefix).WithHint("Exclusive must be NO, NODE or USER")
+		return api.Reject(api.ErrInvalid, api.CodeNotSupported).WithHint("Exclusive must be NO, NODE or USER")
 	}
 	return nil
 }
 
 func setPartitionQOS(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
 	if f.Value != "" && snap.Registry().LookupQOS(f.Value) == nil {
-		return api.Reject(api.ErrInvalid, api.CodeQOS).WithPrefix(service.UpdateErrorPrefix)
+		return api.Reject(api.ErrInvalid, api.CodeQOS)
 	}
 	v.QOS = f.Value
 	return nil
@@ -362,7 +351,7 @@ func setPartitionQOS(snap *state.Snapshot, v *partition.Partition, f api.Pair) e
 
 func setPartitionAlternate(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
 	if f.Value != "" && snap.Partition(f.Value) == nil {
-		return api.Reject(api.ErrInvalid, api.CodePartition).WithPrefix(service.UpdateErrorPrefix)
+		return api.Reject(api.ErrInvalid, api.CodePartition)
 	}
 	v.Alternate = f.Value
 	return nil
@@ -397,7 +386,7 @@ func setPartitionJobDefaults(v *partition.Partition, f api.Pair) error {
 		case err == nil && strings.EqualFold(name, "DefMemPerGPU"):
 			v.GPUDefaults.MemoryMB = n
 		default:
-			return api.Reject(api.ErrInvalid, api.CodeJobDefaults).WithPrefix(service.UpdateErrorPrefix)
+			return api.Reject(api.ErrInvalid, api.CodeJobDefaults)
 		}
 	}
 	return nil

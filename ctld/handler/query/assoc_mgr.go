@@ -33,18 +33,18 @@ func (t *registryLister) assocManager() {
 			})
 		}
 	}
-	if !isVisible("", "") { // the usage of a QOS is that of all its users
-		return
-	}
 	add := func(list []api.GroupUse, name string, key accounting.UsageKey) []api.GroupUse {
-		if use := t.snap.InUse(key); !use.IsEmpty() {
+		if use := t.snap.InUse(key); !use.IsEmpty() && isVisible(key.Account, key.User) {
 			list = append(list, describe(name, use, &accounting.Usage{}))
 		}
 		return list
 	}
 	for _, q := range t.registry.QOS {
-		held := t.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: q.Name})
-		record := api.QOSUse{QOS: *q, Use: describe("", held, t.snap.Usage("", "", "", q.Name))}
+		record := api.QOSUse{QOS: *q}
+		if isVisible("", "") { // the total would reveal the usage of other users
+			held := t.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: q.Name})
+			record.Use = describe("", held, t.snap.Usage("", "", "", q.Name))
+		}
 		for _, a := range t.registry.Accounts {
 			record.Accounts = add(record.Accounts, a.Name, accounting.UsageKey{Kind: accounting.HeldByQOSAccount, QOS: q.Name, Account: a.Name})
 		}

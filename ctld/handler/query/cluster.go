@@ -105,7 +105,7 @@ func listReservations(_ context.Context, core service.Core, r *service.Request, 
 		rec := api.ReservationRecord{
 			Name: res.Name, Start: res.Start, End: res.End, Users: res.Users, Accounts: res.Accounts, MaxStartDelay: res.MaxStartDelay,
 			Partition: res.Partition, Flags: res.Flags, Features: res.Features, Licenses: res.Licenses, Comment: res.Comment, Groups: res.Groups, QOS: res.QOS,
-			AllowedPartitions: res.AllowedPartitions,
+			AllowedPartitions: res.AllowedPartitions, PurgeSeconds: res.PurgeSeconds,
 		}
 		var names []string
 		for i, id := range res.Nodes {

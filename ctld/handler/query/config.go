@@ -56,7 +56,7 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		numberSetting("BOOT_TIME", core.Counters().Started.Unix(), ""),
 		textSetting("ClusterName", c.Name),
 		memorySetting("DefMem", p.DefMemory),
-		listSetting("JobDefaults", p.GPUDefaults.String()),
+		textSetting("JobDefaults", p.GPUDefaults.Items()...),
 		textSetting("EnforcePartLimits", cmp.Or(p.EnforcePartLimits, "NO")),
 		numberSetting("FairShareDampeningFactor", max(1, p.Priority.DampeningFactor), ""),
 		numberSetting("FirstJobId", max(1, l.FirstJobID), ""),
@@ -70,7 +70,7 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		textSetting("TmpFS", "/tmp"),
 		yesNoSetting("TrackWCKey", slices.Contains(p.Enforce, "wckeys")),
 		secondsSetting("HealthCheckInterval", c.Programs.HealthCheck.Interval),
-		listSetting("HealthCheckNodeState", c.Programs.HealthCheck.States.String()),
+		textSetting("HealthCheckNodeState", c.Programs.HealthCheck.States.Names()...),
 		textSetting("HealthCheckProgram", c.Programs.HealthCheck.Program),
 		secondsSetting("HealthCheckTimeout", c.Programs.HealthCheck.Timeout),
 		textSetting("JobAcctGatherFrequency", strconv.Itoa(int(t.SampleInterval))),
@@ -90,7 +90,7 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		textSetting("MpiParams", mpiParams(&c.Programs)),
 		numberSetting("OverTimeLimit", t.OverTimeLimit, "min"),
 		exemptTime,
-		listSetting("PreemptMode", readmodel.PreemptMode(p)),
+		textSetting("PreemptMode", readmodel.PreemptMode(p)...),
 		textSetting("PreemptParameters", textIf(p.Preempt.SendUserSignal, "send_user_signal")),
 		yesNoSetting("SignalChildrenProcesses", p.SignalChildren),
 		textSetting("PreemptType", preemptType(p)),
@@ -158,11 +158,6 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 func textSetting(key string, items ...string) api.ConfigPair {
 	items = slices.DeleteFunc(slices.Clone(items), func(item string) bool { return item == "" })
 	return api.ConfigPair{Key: key, Value: cmp.Or(strings.Join(items, ","), "(null)"), Items: items}
-}
-
-// listSetting returns a parameter whose setting is a comma-separated list in Slurm's syntax.
-func listSetting(key, list string) api.ConfigPair {
-	return textSetting(key, strings.Split(list, ",")...)
 }
 
 // shownEmptyAs makes a textSetting without items appear as text instead of (null).

@@ -39,7 +39,7 @@ func fixedParameters(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		textSetting("AcctGatherEnergyType", "acct_gather_energy/rapl"),
 		yesNoSetting("AllowSpecResourcesUsage", false),
 		textSetting("AuthType", "auth/muster"),
-		listSetting("BcastExclude", slurm.BcastExclude),
+		textSetting("BcastExclude", slurm.BcastExclude()...),
 		textSetting("CpuFreqGovernors"),
 		textSetting("CpuFreqDef", "Unknown"),
 		textSetting("CredType", "cred/muster"),

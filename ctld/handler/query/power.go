@@ -33,7 +33,7 @@ func powerParameters(c *settings.Cluster) []api.ConfigPair {
 		textSetting("ResumeProgram", p.ResumeProgram),
 		numberSetting("ResumeRate", p.ResumeRate, "nodes/min"),
 		secondsSetting("ResumeTimeout", resumeTimeout),
-		listSetting("SuspendExcNodes", p.Exclusions.Nodes),
+		textSetting("SuspendExcNodes", strings.Split(p.Exclusions.Nodes, ",")...), // stored as the administrator wrote it
 		textSetting("SuspendExcParts", p.Exclusions.Partitions...),
 		textSetting("SuspendExcStates", states...),
 		textSetting("SuspendProgram", p.SuspendProgram),

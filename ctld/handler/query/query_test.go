@@ -292,7 +292,7 @@ func TestJobRecord(t *testing.T) {
 		n.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}
 	})
 	c.diagnoses[id] = sched.Diagnosis{Job: id, Planned: c.now + 60_000, Nodes: []job.NodeID{c.m.Snapshot().NodeByName("n3").ID},
-		Reasons: []job.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
+		Reasons: []job.PendingReason{job.NodesUnavailable(1, "n4")}}
 	list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll})
 	r := &list.Jobs[0]
 	if format.Reason(r) != "ReqNodeNotAvail, UnavailableNodes:n4" || r.SchedNodes != "n3" || r.Times.Planned != c.diagnoses[id].Planned {
@@ -501,10 +501,23 @@ func TestReason_NodesDown(t *testing.T) {
 				n.Request.Placement.Nodes = []string{named}
 			}
 		})
-		c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []job.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
+		c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []job.PendingReason{job.NodesUnavailable(1, "n4")}}
 		list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll})
 		if got := format.Reason(&list.Jobs[0]); got != want {
 			t.Errorf("nodes %q: %s, want %s", named, got, want)
+		}
+	}
+}
+
+// The reason depends on the number of unavailable nodes, of which the detail may name only some.
+func TestReason_CountsUnlistedNodes(t *testing.T) {
+	c := newCore(t)
+	id := c.submit(t, func(n *state.NewJob) { n.Request.Size.MinNodes = 2 })
+	for count, want := range map[int]job.Reason{2: job.ReasonReqNodeNotAvail, 3: job.ReasonResources} {
+		reason := job.NodesUnavailable(count, fmt.Sprintf("n1,and %d more", count-1))
+		c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []job.PendingReason{reason}}
+		if got := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll}).Jobs[0].Reason; got != want {
+			t.Errorf("%d of 4 nodes unavailable: got %s, want %s", count, got, want)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func TestPrivateAccounts(t *testing.T) {
 	c.mustApply(t, &state.Configure{Cluster: cluster})
 	for kind, want := range map[api.ListKinds]string{
 		api.ListAccounts: "phys", api.ListUsers: "alice", api.ListAssociations: "phys| phys|alice", api.ListShares: "phys| phys|alice",
-		api.ListQOS: "normal", api.ListManager: "alice:phys| phys|alice", api.ListEmptyAccounts: "",
+		api.ListQOS: "normal", api.ListManager: "alice:phys| phys|alicenormal", api.ListEmptyAccounts: "",
 	} {
 		if got := c.visibleNames(t, "alice", kind); got != want {
 			t.Errorf("kind %#x: alice sees %q, want %q", kind, got, want)
@@ -117,6 +117,38 @@ func TestPrivateAccounts(t *testing.T) {
 	for kind, want := range map[api.ListKinds]string{api.ListUsers: "bob", api.ListAssociations: "phys| phys|alice phys|bob", api.ListShares: "phys| phys|alice phys|bob"} {
 		if got := c.visibleNames(t, "bob", kind); got != want {
 			t.Errorf("kind %#x: the coordinator sees %q, want %q", kind, got, want)
+		}
+	}
+}
+
+// As in Slurm, every user sees the limits of every QOS. Unlike in Slurm, others' usage stays private.
+func TestAssocManager_ShowsQOSWithoutPrivateUsage(t *testing.T) {
+	for _, category := range []string{"usage", "users"} {
+		c := newSharesCore(t)
+		c.mustApply(t, &state.UpdateRegistry{BaseSerial: c.m.Snapshot().Registry().Serial, Changes: []accounting.Change{
+			{User: &accounting.User{Name: "carol", DefaultAccount: "bio"}}, {Assoc: &accounting.Association{Account: "bio", User: "carol", Shares: 1}},
+		}})
+		cluster := *c.m.Snapshot().Cluster()
+		cluster.Policy.PrivateData = []string{category}
+		c.mustApply(t, &state.Configure{Cluster: cluster})
+		for user, account := range map[string]string{"alice": "phys", "bob": "phys", "carol": "bio"} {
+			c.submit(t, func(n *state.NewJob) {
+				n.Owner.User = user
+				n.Account = account
+			})
+		}
+		submitted := func(u *api.GroupUse) string { return fmt.Sprintf("%s=%d", u.Name, u.Submitted) }
+		for user, want := range map[string]string{
+			"alice": "normal=0; phys=2; alice=1",
+			"carol": "normal=0; bio=1; carol=1",
+			"root":  "normal=3; bio=1 phys=2; alice=1 bob=1 carol=1",
+		} {
+			got := describe(c.list(t, user, api.AccountingListQuery{Kinds: api.ListManager}).Manager.QOS, func(q *api.QOSUse) string {
+				return fmt.Sprintf("%s=%d; %s; %s", q.QOS.Name, q.Use.Submitted, describe(q.Accounts, submitted), describe(q.Users, submitted))
+			})
+			if got != want {
+				t.Errorf("private %s: %s sees %q, want %q", category, user, got, want)
+			}
 		}
 	}
 }

@@ -55,41 +55,41 @@ func (u *reservationUpdate) setFlags(f api.Pair) error {
 			op = word[:1]
 			word = word[1:]
 		}
-		flag, ok := parseFlag(word)
+		flag, seconds, ok := parseFlag(word)
 		if !ok {
 			return &api.Error{Kind: api.ErrInvalid, Text: "scontrol: error: Error parsing flags " + f.Value + u.errorSuffix(),
 				Hint: fmt.Sprintf("unknown flag %s; supported flags are %s", word, strings.Join(supportedFlags, ", "))}
 		}
-		v.Flags = slices.DeleteFunc(slices.Clone(v.Flags), func(had string) bool { return flagName(had) == flagName(flag) })
+		v.Flags = slices.DeleteFunc(slices.Clone(v.Flags), func(had string) bool { return had == flag })
 		if op != "-" {
 			v.Flags = append(v.Flags, flag)
 		}
+		if flag == partition.FlagPurgeComp {
+			v.PurgeSeconds = seconds
+		}
+	}
+	if !v.HasFlag(partition.FlagPurgeComp) {
+		v.PurgeSeconds = 0
 	}
 	return nil
 }
 
-// parseFlag returns the canonical form of a flag keyword. PURGE_COMP includes its duration.
-func parseFlag(word string) (flag string, ok bool) {
+// parseFlag returns the canonical form of a flag keyword, and the duration of PURGE_COMP.
+func parseFlag(word string) (flag string, seconds int64, ok bool) {
 	name, span, timed := strings.Cut(word, "=")
 	at := slices.IndexFunc(flagSpellings, func(s flagSpelling) bool { return len(name) >= s.minLen && strings.HasPrefix(s.word, name) })
 	if at < 0 {
-		return "", false
+		return "", 0, false
 	}
 	flag = flagSpellings[at].flag
 	if flag != partition.FlagPurgeComp {
-		return flag, !timed
+		return flag, 0, !timed
 	}
 	if !timed {
 		span = "5" // default in minutes (scontrol(1))
 	}
 	seconds, err := slurm.ParseSeconds(span)
-	return flag + "=" + string(slurm.AppendDuration(nil, seconds)), err == nil && seconds >= 0
-}
-
-// flagName strips the =duration suffix from a flag.
-func flagName(flag string) string {
-	name, _, _ := strings.Cut(flag, "=")
-	return name
+	return flag, seconds, err == nil && seconds >= 0
 }
 
 // resolveFlags validates the combination of flags and derives the recurrence period and the
@@ -145,7 +145,7 @@ func (u *reservationUpdate) flagConflictError(reason string) error {
 
 // sortFlags sorts the flags into Slurm's display order.
 func (u *reservationUpdate) sortFlags() {
-	order := func(f string) int { return slices.Index(supportedFlags, flagName(f)) }
+	order := func(f string) int { return slices.Index(supportedFlags, f) }
 	u.value.Flags = slices.Clone(u.value.Flags)
 	slices.SortStableFunc(u.value.Flags, func(a, b string) int { return order(a) - order(b) })
 }

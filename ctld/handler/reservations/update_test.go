@@ -11,6 +11,7 @@ import (
 	"muster/api"
 	"muster/ctld/reservation"
 	"muster/job"
+	"muster/partition"
 	"muster/state"
 	"muster/test/framework/handlertest"
 )
@@ -98,6 +99,7 @@ func TestReservation_NodesAndFlags(t *testing.T) {
 		{name: "flags with signs", create: []string{"NodeCnt=1", "Flags=flex,purge_comp=1"}, update: []string{"Flags=-flex,purge_comp,+maint"}, nodes: "n1", flags: "MAINT"},
 		{name: "short flags", create: []string{"NodeCnt=1", "Flags=maintenance,ignore,purge"}, nodes: "n1", flags: "MAINT,IGNORE_JOBS,PURGE_COMP=00:05:00"},
 		{name: "new purge time", create: []string{"NodeCnt=1", "Flags=purge_comp=1"}, update: []string{"Flags=purge_comp=90"}, nodes: "n1", flags: "PURGE_COMP=01:30:00"},
+		{name: "purge time is kept", create: []string{"NodeCnt=1", "Flags=purge_comp=2-03:04:05"}, update: []string{"Flags=flex"}, nodes: "n1", flags: "FLEX,PURGE_COMP=2-03:04:05"},
 		{name: "swap a node", create: []string{"Nodes=n1"}, update: []string{"Nodes=-n1,+n2"}, nodes: "n2", flags: "SPEC_NODES"},
 		{name: "reselect", create: []string{"Nodes=n2"}, update: []string{"Nodes="}, nodes: "n1"},
 		{name: "count overrides names", create: []string{"Nodes=n1"}, update: []string{"Nodes=n2", "NodeCnt=2"}, nodes: "n[1-2]", flags: "SPEC_NODES"},
@@ -116,7 +118,7 @@ func TestReservation_NodesAndFlags(t *testing.T) {
 			}
 		}
 		r := c.Snapshot().Reservation("r")
-		if flags := strings.Join(r.Flags, ","); r.NodeList != tt.nodes || flags != tt.flags {
+		if flags := partition.FormatReservationFlags(r.Flags, r.PurgeSeconds); r.NodeList != tt.nodes || flags != tt.flags {
 			t.Errorf("%s: nodes %s, flags %s; want %s, %s", tt.name, r.NodeList, flags, tt.nodes, tt.flags)
 		}
 		if got := r.End - r.Start; got != job.Time(365*24*3600_000) {

@@ -2,6 +2,7 @@ package healthcheck
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"muster/conf/settings"
@@ -39,7 +40,7 @@ func TestMatchesState(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s selects %v, want %v", states, got, want)
+			t.Errorf("%s selects %v, want %v", states.Names(), got, want)
 		}
 	}
 }
@@ -56,7 +57,7 @@ func TestIsDue(t *testing.T) {
 		{settings.HealthCheckStartOnly, 0, 0},
 		{settings.HealthCheckRebootOnly, 0, 0},
 	} {
-		t.Run(tt.states.String(), func(t *testing.T) {
+		t.Run(strings.Join(tt.states.Names(), ","), func(t *testing.T) {
 			config := &settings.HealthCheck{Program: "/check", Interval: 10, States: tt.states}
 			total := 0
 			for second := range job.Time(10) {

@@ -2,19 +2,13 @@ package periodic
 
 import (
 	"log/slog"
-	"strings"
 	"time"
 
-	"muster/api/slurm"
 	"muster/ctld/reservation"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
 )
-
-// defaultPurgeComp is how long a PURGE_COMP reservation may be without jobs if the flag gives no
-// duration; see scontrol(1).
-const defaultPurgeComp = 5 * time.Minute
 
 // reservationUpdater advances recurring reservations, replaces their nodes, and deletes expired
 // ones.
@@ -89,8 +83,7 @@ func (u *reservationUpdater) expire(snap *state.Snapshot, r *partition.Reservati
 // shouldPurge reports whether a PURGE_COMP reservation has been without jobs for long enough, and
 // records in idle since when. The count restarts after a leader change or an outage.
 func (u *reservationUpdater) shouldPurge(snap *state.Snapshot, r *partition.Reservation, now job.Time, idle map[string]job.Time) bool {
-	wait, ok := purgeDelay(r)
-	if !ok || reservation.HasJobs(snap, r.Name) {
+	if !r.HasFlag(partition.FlagPurgeComp) || reservation.HasJobs(snap, r.Name) {
 		return false
 	}
 	since, ok := u.idleSince[r.Name]
@@ -100,21 +93,5 @@ func (u *reservationUpdater) shouldPurge(snap *state.Snapshot, r *partition.Rese
 	_, outageEnd := snap.LastOutage()
 	since = max(since, outageEnd)
 	idle[r.Name] = since
-	return now.Sub(since) >= wait
-}
-
-// purgeDelay returns the duration of r's PURGE_COMP[=hh:mm:ss] flag, or false if r does not have
-// the flag.
-func purgeDelay(r *partition.Reservation) (time.Duration, bool) {
-	for _, f := range r.Flags {
-		name, text, timed := strings.Cut(f, "=")
-		if name != partition.FlagPurgeComp {
-			continue
-		}
-		if seconds, err := slurm.ParseSeconds(text); timed && err == nil {
-			return time.Duration(seconds) * time.Second, true
-		}
-		return defaultPurgeComp, true
-	}
-	return 0, false
+	return now.Sub(since) >= time.Duration(r.PurgeSeconds)*time.Second
 }

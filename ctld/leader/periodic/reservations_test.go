@@ -38,8 +38,8 @@ func TestReservationUpdater_Lifecycle(t *testing.T) {
 		{"weekly", []string{partition.FlagWeekly}, at(24, 9, 0), at(31, 8, 0)},
 		{"on weekdays", []string{partition.FlagWeekday}, at(24, 9, 0), at(26, 8, 0)},
 		{"at weekends", []string{partition.FlagWeekend}, at(25, 12, 0), at(31, 8, 0)},
-		{"unused, but not for long enough", []string{"PURGE_COMP=00:30:00"}, at(24, 8, 29), saturday},
-		{"unused for long enough", []string{"PURGE_COMP=00:30:00"}, at(24, 8, 30), 0},
+		{"unused, but not for long enough", []string{partition.FlagPurgeComp}, at(24, 8, 29), saturday},
+		{"unused for long enough", []string{partition.FlagPurgeComp}, at(24, 8, 30), 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := state.New()
@@ -53,7 +53,7 @@ func TestReservationUpdater_Lifecycle(t *testing.T) {
 				}
 			}
 			apply(&state.Configure{Cluster: settings.Cluster{Name: "c", TimeZone: "Europe/Berlin", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}}}})
-			apply(&state.SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: saturday, End: at(24, 9, 0), Users: []string{"a"}, Flags: c.flags}})
+			apply(&state.SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: saturday, End: at(24, 9, 0), Users: []string{"a"}, Flags: c.flags, PurgeSeconds: 30 * 60}})
 			v := &reservationUpdater{log: slog.New(slog.DiscardHandler)}
 			for _, now := range []job.Time{saturday, c.now} {
 				for _, cmd := range v.commands(m.Snapshot(), now) {

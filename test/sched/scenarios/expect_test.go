@@ -265,5 +265,5 @@ func (s *script) describePending(j *job.Job) string {
 		planned = "(" + formatTime(diagnosis.Planned) + ")"
 	}
 	reason := diagnosis.Reasons[0]
-	return fmt.Sprintf("%s\t-\t\t%s: %s", planned, reason.Reason, reason.Detail)
+	return fmt.Sprintf("%s\t-\t\t%s: %s", planned, reason.Reason, reason.Describe())
 }
