@@ -37,7 +37,7 @@ func (b *builder) healthCheckStates(list string) settings.HealthCheckStates {
 	}
 	for _, only := range []settings.HealthCheckStates{settings.HealthCheckStartOnly, settings.HealthCheckRebootOnly} {
 		if states&only != 0 && states != only {
-			b.fail("programs."+key, "%s: %s cannot be combined with other values", key, only)
+			b.fail("programs."+key, "%s: %s cannot be combined with other values", key, only.Names()[0])
 			break
 		}
 	}
