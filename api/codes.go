@@ -99,6 +99,7 @@ const (
 	CodeExternStep                Code = 2186
 	CodePowerAction               Code = 2187
 	CodeJobsActive                Code = 7001
+	CodeClusterName               Code = 7104
 	CodeInvalidQuery              Code = 9000
 	CodeParse                     Code = 9001
 	CodeJobDescription            Code = 9002
@@ -203,6 +204,7 @@ var codeTexts = [...]struct {
 	{CodeExternStep, "Requested operation requires extern step"},
 	{CodePowerAction, "Invalid power action"},
 	{CodeJobsActive, "Job(s) active, cancel job(s) before remove"},
+	{CodeClusterName, "Invalid cluster name"},
 	{CodeInvalidQuery, "Query empty or not RFC7320 compliant"},
 	{CodeParse, "Failure during parsing"},
 	{CodeJobDescription, "Jobs description entry not found, empty or not dictionary or list"},
@@ -233,6 +235,10 @@ func CodeOf(err error) Code {
 	}
 	return 0
 }
+
+// IsFoundByClient reports whether Slurm's commands detect the error themselves, before they submit a job.
+// They print such an error without saying that the submission failed.
+func (c Code) IsFoundByClient() bool { return c == CodeGRES || c == CodeClusterName }
 
 // Reject returns an Error with a code and Slurm's message for it.
 func Reject(k ErrorKind, c Code) *Error { return &Error{Kind: k, Errno: c, Text: c.Text()} }

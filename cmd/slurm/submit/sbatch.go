@@ -398,17 +398,13 @@ func (s *Submission) ReportRejection(err error, testOnly bool) int {
 	}
 	lines := strings.Split(e.Text, "\n")
 	last := len(lines) - 1
-	if testOnly && strings.HasSuffix(lines[0], "can not be satisfied") { // Slurm prints this only for real submissions
-		lines = lines[last:]
-		last = 0
-	}
 	for _, line := range lines[:last] {
 		s.In.Errorf("%s", line)
 	}
 	switch {
 	case testOnly:
 		fmt.Fprintf(s.In.Stderr, "allocation failure: %s\n", lines[last])
-	case strings.HasPrefix(lines[last], "Invalid generic resource"), strings.HasPrefix(lines[last], "'"):
+	case e.Errno.IsFoundByClient():
 		s.In.Errorf("%s", lines[last])
 	default:
 		s.In.Errorf("Batch job submission failed: %s", lines[last])

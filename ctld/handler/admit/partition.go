@@ -223,6 +223,7 @@ func (s *submission) nodeConfigError(need *placement.Requirements, hosts []place
 	}
 	prefix := ""
 	switch {
+	case s.testOnly: // Slurm names the resource only for real submissions
 	case len(hosts) == 0 && badShape:
 		prefix = "Socket, core and/or thread specification can not be satisfied\n"
 	case len(hosts) == 0:

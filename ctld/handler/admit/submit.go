@@ -33,6 +33,7 @@ type submission struct {
 	owner     job.Owner // the job's owner
 	held      bool      // the job is submitted held
 	immediate bool      // the allocation must be granted immediately or fail
+	testOnly  bool      // the job is only tested
 	script    string    // batch script for the job submit script; "" if unavailable
 	messages  []string  // warnings and notices for the user
 }
@@ -53,7 +54,7 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 		reply.Jobs = result.Jobs
 		return reply, nil
 	}
-	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.Immediate}
+	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.Immediate, testOnly: req.TestOnly}
 	if err := s.checkRequest(req); err != nil {
 		return nil, err
 	}
@@ -176,7 +177,7 @@ func (s *submission) checkCluster(list string) error {
 		}
 	}
 	if !found {
-		return api.Invalid(strings.Join(unknown, "\n") + "\n" + slurm.TextCluster(list))
+		return &api.Error{Kind: api.ErrInvalid, Errno: api.CodeClusterName, Text: strings.Join(unknown, "\n") + "\n" + slurm.TextCluster(list)}
 	}
 	for _, text := range unknown {
 		s.messages = append(s.messages, "error: "+text)
