@@ -46,7 +46,7 @@ func NewWorkers[K comparable](env *Env, unit string) *Workers[K] {
 // Every is like Env.Every. Before it returns, it cancels the workers and waits for them.
 func (w *Workers[K]) Every(ctx context.Context, interval time.Duration, pass Pass) {
 	if w.env.Sleep(ctx, interval) {
-		w.run(ctx, pass, func(*state.Snapshot) { w.env.Sleep(ctx, interval) })
+		w.run(ctx, pass, func(*state.Snapshot) { w.env.Sleep(w.ctx, interval) })
 	}
 }
 
@@ -55,7 +55,7 @@ func (w *Workers[K]) Every(ctx context.Context, interval time.Duration, pass Pas
 func (w *Workers[K]) OnChange(ctx context.Context, pass Pass) {
 	w.run(ctx, pass, func(snap *state.Snapshot) {
 		select {
-		case <-ctx.Done():
+		case <-w.ctx.Done():
 		case <-w.env.Core.Changed(snap):
 		case <-w.wake:
 		}
