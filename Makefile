@@ -2,7 +2,7 @@
 # make install         copy them, with systemd units, manual pages, completions and monitoring files, to $(DESTDIR)$(PREFIX)
 # make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
 # make demo            start a local cluster, run the examples and a GPU failure on it, and stop it
-# make test-unit       run the tests that start no daemon; make test-race runs them with the race detector
+# make test-unit       run the unit tests, which start no daemon; make test-race runs them with the race detector
 # make test            run go vet and every test that needs only Go and a C compiler
 # make test-full       add the slow tests and the race detector; installs the packages that they need
 # make test-full-PART  run one part of that: core, e2e, compat, robustness, sched, install or race
@@ -78,9 +78,11 @@ FULL_TEST = MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES="$(abspat
             $(GO_TEST) -tags '$(TAGS),full,$(PMIX)' -timeout 90m
 FULL_PARTS := core e2e compat robustness sched install race
 
-# The packages whose tests start controllers, node daemons or shepherds, and the rest.
+# The packages whose tests start controllers, node daemons or shepherds.
 DAEMON_PACKAGES := ./ctld ./noded ./noded/shepherd ./test/e2e/... ./test/compat/... ./test/robustness/... ./test/install/... ./test/bench/...
-UNIT_PACKAGES = $(filter-out $(shell $(GO) list $(DAEMON_PACKAGES)),$(shell $(GO) list ./...))
+# The others outside test/, whose simulations and structural checks are slow. Those without tests need no build.
+UNIT_PACKAGES = $(filter-out muster/test muster/test/% $(shell $(GO) list $(DAEMON_PACKAGES)), \
+                  $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 
 .PHONY: build install deb rpm demo test test-unit test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-setup docs-test fuzz lint cover conformance bench bench-live bench-packages \
         chaos-selftest ui generate clean
@@ -128,10 +130,10 @@ demo: build
 	BIN="$(abspath $(BIN))" examples/demo.sh
 
 test-unit:
-	$(GO_TEST) -short -timeout 5m $(UNIT_PACKAGES)
+	@$(GO_TEST) -short -timeout 5m $(UNIT_PACKAGES)
 
 test-race:
-	$(GO_TEST) -race -short -timeout 20m $(UNIT_PACKAGES)
+	@$(GO_TEST) -race -short -timeout 20m $(UNIT_PACKAGES)
 
 # The slow cluster tests start first, so that none of them runs alone at the end.
 test: build

@@ -160,6 +160,9 @@ func TestAudit_RetryRecordedOnce(t *testing.T) {
 // An audit record has a bounded size regardless of the change. It is covered by the state hash and
 // survives a restore.
 func TestAudit_BoundedSize(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	h := newHarness(t)
 	var names []string
 	for i := range 10_000 {

@@ -49,6 +49,9 @@ func submitWith(edit func(*NewJob)) *Submit {
 }
 
 func TestStepCreate_LimitsBytesOfAllSteps(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	h := newHarness(t)
 	id := h.submit(nil)
 	h.start(id, "n1")

@@ -9,6 +9,9 @@ import (
 
 // Looking up thousands of SLUIDs takes two scans of the job table, not one per lookup.
 func TestSLUIDFinder_ManyLookups(t *testing.T) {
+	if testing.Short() {
+		t.Skip("measures time, which the race detector distorts")
+	}
 	h := newHarness(t)
 	const jobs, rounds = 5_000, 50
 	ids := map[uint64]job.ID{}

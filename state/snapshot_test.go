@@ -118,6 +118,9 @@ func refCounts(m *Machine) map[Hash]int {
 // Corrupting any byte of a snapshot file, or truncating it anywhere, makes Restore fail and leaves
 // the machine unchanged.
 func TestRestore_DetectsCorruption(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	good := encodeSnapshot(t, newPopulatedHarness(t).m.Snapshot())
 	m := New()
 	before := m.Snapshot().Hash()

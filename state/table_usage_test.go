@@ -316,6 +316,9 @@ func TestUsage_MatchesModel(t *testing.T) {
 
 // Years of periodic decay match the closed-form result without accumulating rounding error.
 func TestUsage_NoDriftOverYears(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const halfLife, period, billing = 30 * 86_400, 300_000, 1 << 40
 	h := newUsageHarness(t, halfLife, accounting.QOS{})
 	h.must(&DecayUsage{})

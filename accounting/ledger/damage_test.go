@@ -172,6 +172,9 @@ func TestDamageIsReportedAndRepaired(t *testing.T) {
 // Whichever byte changes under an open ledger, queries and writes succeed with the right result or
 // fail with ErrIncomplete.
 func TestChangedByteIsNeverServed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	peer := newSample(t)
 	want, _ := queryAll(peer)
 	rng := rand.New(rand.NewPCG(1, 2))

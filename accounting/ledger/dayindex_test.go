@@ -16,6 +16,9 @@ import (
 // For any interval, JobsDuring returns each retained record of an overlapping job exactly once,
 // whether or not it is rolled up or packed.
 func TestJobsDuring_MatchesRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const begin, end = 1772323200, 1796083200 // March to December 2026
 	rapid.Check(t, func(rt *rapid.T) {
 		dir, err := os.MkdirTemp(t.TempDir(), "")
@@ -90,6 +93,9 @@ func TestJobsDuring_MatchesRecords(t *testing.T) {
 
 // A query for an old day must not scan the jobs that ended since.
 func TestJobsDuring_UsesDayIndex(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	l := openLedger(t, t.TempDir())
 	const jobs, day = 3000, job.Time(daySeconds * 1000)
 	var list []NumberedRecord

@@ -201,6 +201,9 @@ func TestChecksums_IndependentOfBatching(t *testing.T) {
 
 // A ledger filled from another's encoded records has the same checksums.
 func TestReadEncoded_CopyIsIdentical(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const n = 2*maxBatchRecords + 10 // crosses a month boundary and batch boundaries
 	a := openLedger(t, t.TempDir())
 	b := openLedger(t, t.TempDir())
@@ -311,6 +314,9 @@ func TestOpen_RejectsInvalidFiles(t *testing.T) {
 }
 
 func TestHundredThousandRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const n = 100_000
 	l := openLedger(t, t.TempDir())
 	fill(t, l, 1, n, 5000)

@@ -89,6 +89,9 @@ func energyUntil(j *job.Job, seconds uint64, length int64) uint64 {
 // Usage over any range of hours matches the records, however they were batched, whether or not all
 // are rolled up, and after the rollup file is lost.
 func TestUsage_MatchesRecords(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		t.Fatal(err)

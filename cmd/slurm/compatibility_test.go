@@ -402,6 +402,9 @@ func writeKnownDifferences(b *strings.Builder) {
 // TestCompatibility checks that the commands' tables cover every name in Slurm's man pages and
 // that the compatibility page is up to date. With MUSTER_GENERATE set, it rewrites the page.
 func TestCompatibility(t *testing.T) {
+	if testing.Short() {
+		t.Skip("reads the whole module")
+	}
 	all := surfaces()
 	const slurmAPI = "../../api/slurm"
 	commands := readSources(t, "cli", "submit", "steps", "listing", "accounts", "control",

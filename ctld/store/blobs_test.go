@@ -168,6 +168,9 @@ func zero(t *testing.T, f *os.File, at int64, n int) {
 }
 
 func TestSweep_ReclaimsSpace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const big = packBytes / 8
 	dir := t.TempDir()
 	b := openTestBlobs(t, dir)

@@ -104,6 +104,9 @@ func TestGenerate_RejectsInvalidTags(t *testing.T) {
 }
 
 func TestGeneratedFilesAreCurrent(t *testing.T) {
+	if testing.Short() {
+		t.Skip("loads the whole module")
+	}
 	files, err := generateAll([]string{"muster/..."})
 	if err != nil {
 		t.Fatal(err)
