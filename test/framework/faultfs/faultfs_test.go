@@ -165,7 +165,9 @@ func TestTrap_StopsDisk(t *testing.T) {
 	if err := <-done; err == nil {
 		t.Error("sync on a stopped disk succeeded, want an error")
 	}
+	d.mu.Lock()
 	d.powerOff = make(chan struct{})
+	d.mu.Unlock()
 	must(t, d.PowerLoss(nil))
 	got, err := os.ReadFile(filepath.Join(d.dir, "f"))
 	if err != nil || string(got) != "text" {
