@@ -121,8 +121,8 @@ func TestMaxPIDs_StopsForkBomb(t *testing.T) {
 }
 
 // usesCgroups reports whether the daemon tracks job processes with cgroups.
-func (c *Config) usesCgroups() bool {
-	b, err := os.ReadFile(filepath.Join(c.DataDir, "cgroups"))
+func (cfg *Config) usesCgroups() bool {
+	b, err := os.ReadFile(filepath.Join(cfg.DataDir, "cgroups"))
 	return err == nil && len(b) > 0
 }
 

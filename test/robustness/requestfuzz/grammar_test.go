@@ -76,7 +76,8 @@ var realistic = []production{
 	{api.MethodScript.Name, 2, func(g *generator) wire.Message { return &api.ScriptRequest{Job: g.visibleJob()} }},
 	{api.MethodCrontab.Name, 2, func(*generator) wire.Message { return &api.Empty{} }},
 	{api.MethodAccountingList.Name, 5, func(g *generator) wire.Message {
-		return &api.AccountingListQuery{Kinds: 1<<g.IntN(18) | 1<<g.IntN(18), Deleted: g.IntN(2) == 0, OwnLimits: g.IntN(2) == 0}
+		first, second := g.IntN(18), g.IntN(18)
+		return &api.AccountingListQuery{Kinds: 1<<first | 1<<second, Deleted: g.IntN(2) == 0, OwnLimits: g.IntN(2) == 0}
 	}},
 	{api.MethodNodes.Name, 2, func(g *generator) wire.Message {
 		return &api.NodeQuery{Names: g.nodeNames(), WithUsage: true, WithFrag: true}
