@@ -73,7 +73,7 @@ type NodeExclusion struct {
 // as "n[1-8]:2,login1" (slurm.conf(5), SuspendExcNodes).
 func ParseNodeExclusions(text string) ([]NodeExclusion, error) {
 	var list []NodeExclusion
-	for _, entry := range splitOutsideBrackets(text) {
+	for _, entry := range hostlist.Split(text) {
 		expr, countText, hasCount := strings.Cut(entry, ":")
 		names, err := hostlist.Expand(expr)
 		if err != nil {
@@ -90,17 +90,6 @@ func ParseNodeExclusions(text string) ([]NodeExclusion, error) {
 		list = append(list, exclusion)
 	}
 	return list, nil
-}
-
-// splitOutsideBrackets splits text at the commas that are not part of a range.
-func splitOutsideBrackets(text string) []string {
-	inRange := false
-	return strings.FieldsFunc(text, func(r rune) bool {
-		if r == '[' || r == ']' {
-			inRange = r == '['
-		}
-		return r == ',' && !inRange
-	})
 }
 
 // PowerAction names one of the power programs.

@@ -42,7 +42,7 @@ func parseList(expr string) (items [][]part, size Size, err error) {
 	if len(expr) > MaxBytes+Max {
 		return nil, Size{}, fmt.Errorf("host list %s: %w", quoteShort(expr), errTooManyBytes)
 	}
-	for _, item := range split(expr) {
+	for _, item := range Split(expr) {
 		parts, err := parse(item)
 		if err == nil {
 			err = size.add(parts)
@@ -91,9 +91,9 @@ func quoteShort(expr string) string {
 	return strconv.Quote(expr)
 }
 
-// split splits an expression at the separators outside brackets. Unbalanced brackets are left for
-// parse to report.
-func split(expr string) []string {
+// Split splits an expression at the separators outside brackets, as in "n[1,3]" and "login1". It omits
+// empty items, and does not check the syntax.
+func Split(expr string) []string {
 	var items []string
 	inside := false
 	start := 0

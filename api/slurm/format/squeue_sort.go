@@ -263,6 +263,7 @@ func JoinArrays(jobs []*api.JobRecord) []*api.JobRecord {
 			tasks = taskset.Of(int(r.Array.Task))
 		}
 		joined[r.Array.JobID] = append(joined[r.Array.JobID], tasks)
+		// Slurm's squeue also omits a reason that is part of the text so far.
 		if reason := Reason(r); !strings.Contains(Reason(target), reason) {
 			target.Detail = Reason(target) + "," + reason
 		}

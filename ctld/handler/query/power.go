@@ -5,6 +5,7 @@ import (
 
 	"muster/api"
 	"muster/conf/settings"
+	"muster/internal/hostlist"
 	"muster/partition"
 )
 
@@ -33,7 +34,7 @@ func powerParameters(c *settings.Cluster) []api.ConfigPair {
 		textSetting("ResumeProgram", p.ResumeProgram),
 		numberSetting("ResumeRate", p.ResumeRate, "nodes/min"),
 		secondsSetting("ResumeTimeout", resumeTimeout),
-		textSetting("SuspendExcNodes", strings.Split(p.Exclusions.Nodes, ",")...), // stored as the administrator wrote it
+		textSetting("SuspendExcNodes", hostlist.Split(p.Exclusions.Nodes)...), // stored as the administrator wrote it
 		textSetting("SuspendExcParts", p.Exclusions.Partitions...),
 		textSetting("SuspendExcStates", states...),
 		textSetting("SuspendProgram", p.SuspendProgram),
