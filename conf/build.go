@@ -43,7 +43,6 @@ func (b *builder) build() *File {
 			HeartbeatInterval:     uint32(s.Timers.Heartbeat),
 			OverTimeLimit:         s.Timers.OverTimeLimit,
 			SampleInterval:        uint32(s.Timers.SampleInterval),
-			BatchStartTimeout:     uint32(s.Timers.BatchStartTimeout),
 			Lease:                 uint32(s.Timers.Lease),
 			RebootTimeout:         uint32(s.Timers.RebootTimeout),
 		},

@@ -28,10 +28,7 @@ type File struct {
 	User        string   // user that controllers switch to; "" means no switch
 	Controllers []Daemon // in file order; the number of voters is odd
 	Nodes       []Daemon // parallel to Cluster.Nodes
-	// Warnings lists keys that are set but have no effect yet. Callers should show them to the
-	// user.
-	Warnings []Problem
-	schema   *schema // decoded values, for Diff
+	schema      *schema  // decoded values, for Diff
 }
 
 // Daemon holds the addresses and host-local settings of a controller or noded.
@@ -98,15 +95,6 @@ func (e *Error) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// WarningLines formats each warning as "name:line: warning: message".
-func (f *File) WarningLines(name string) []string {
-	lines := make([]string, len(f.Warnings))
-	for i, w := range f.Warnings {
-		lines[i] = fmt.Sprintf("%s:%d: warning: %s", name, w.Line, w.Text)
-	}
-	return lines
-}
-
 // Load reads and parses the cluster file at path. It returns either an I/O error or an *Error.
 func Load(path string) (*File, error) {
 	text, err := os.ReadFile(path)
@@ -143,7 +131,6 @@ func parseText(name string, text []byte, strict bool) (*File, error) {
 		return nil, &Error{Name: name, Problems: d.problems}
 	}
 	file.Cluster.Source = string(text)
-	file.Warnings = d.warnings
 	file.schema = &s
 	return file, nil
 }

@@ -320,17 +320,6 @@ func TestParse_ReportsAllProblems(t *testing.T) {
 	}
 }
 
-// Setting a key that has no effect yet must produce a warning.
-func TestWarnings(t *testing.T) {
-	f := parse(t, minimalConfig+"[timers]\nbatch_start_timeout = \"5s\"\n")
-	if len(f.Warnings) != 1 || f.Warnings[0].Line != 6 || !strings.Contains(f.Warnings[0].Text, "batch_start_timeout in [timers] has no effect yet") {
-		t.Errorf("got %+v", f.Warnings)
-	}
-	if f := parse(t, minimalConfig); len(f.Warnings) != 0 {
-		t.Errorf("got warnings %+v, want none", f.Warnings)
-	}
-}
-
 // Billing weights are stored per unit, and per MB for memory.
 func TestBillingWeights(t *testing.T) {
 	f := parse(t, minimalConfig+"[[partition]]\nname = \"p\"\ntres_billing_weights = [\"CPU=1.5\", \"mem=0.25G\", \"mem=2\", \"mem=1k\", \"mem=1T\", \"gres/gpu=3\"]\n[priority]\nbilling = \"MAX_TRES\"\nusage_reset = \"WEEKLY\"\nfair_share_rule = \"classic\"\n")

@@ -12,7 +12,6 @@ import (
 type decoder struct {
 	lines    lineIndex
 	problems []Problem
-	warnings []Problem
 }
 
 // fail records a problem at a key path such as "node#0.names".
@@ -31,13 +30,11 @@ type setter interface {
 func (d *decoder) decodeTable(path string, raw map[string]any, into any) {
 	v := reflect.ValueOf(into).Elem()
 	known := map[string]reflect.Value{}
-	unimplemented := map[string]string{}
 	var names []string
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
 		name := f.Tag.Get("toml")
 		known[name] = v.Field(i)
-		unimplemented[name] = f.Tag.Get("unimplemented")
 		names = append(names, name)
 		if text, ok := f.Tag.Lookup("default"); ok {
 			if err := assign(v.Field(i), defaultValue(v.Field(i), text)); err != nil {
@@ -54,9 +51,6 @@ func (d *decoder) decodeTable(path string, raw map[string]any, into any) {
 		if !ok {
 			d.fail(at, "unknown key %s%s%s", key, inTableSuffix(path), suggestKey(key, names))
 			continue
-		}
-		if unimplemented[key] != "" {
-			d.warnings = append(d.warnings, Problem{d.lines.lookup(at), key + inTableSuffix(path) + " has no effect yet; it requires " + unimplemented[key]})
 		}
 		d.decodeValue(at, key, raw[key], field)
 	}

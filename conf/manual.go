@@ -49,6 +49,6 @@ func manualEntry(f reflect.StructField) manpage.Entry {
 	}
 	return manpage.Entry{
 		Term:        fmt.Sprintf("%s (%s)", f.Tag.Get("toml"), details),
-		Description: f.Tag.Get("doc") + strings.ReplaceAll(unimplementedNote(f), "**", ""),
+		Description: f.Tag.Get("doc"),
 	}
 }

@@ -82,18 +82,10 @@ func Reference() string {
 			if set {
 				shown = "`" + defaultText(f, text) + "`"
 			}
-			fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.Tag.Get("toml"), typeName(f.Type), shown, f.Tag.Get("doc")+unimplementedNote(f))
+			fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.Tag.Get("toml"), typeName(f.Type), shown, f.Tag.Get("doc"))
 		}
 	}
 	return b.String()
-}
-
-// unimplementedNote returns the reference page's note for a key that has no effect yet, or "".
-func unimplementedNote(f reflect.StructField) string {
-	if feature := f.Tag.Get("unimplemented"); feature != "" {
-		return " **No effect yet**: requires " + feature + "."
-	}
-	return ""
 }
 
 // tableDoc describes one TOML table for the reference page.

@@ -5,8 +5,6 @@ package conf
 //   - toml is the key.
 //   - default is the value used when the key is absent.
 //   - doc is the description on the reference page.
-//   - unimplemented names the missing feature for a key that is stored and displayed but has no
-//     effect yet. Setting such a key produces a warning.
 //
 // Validation that involves more than one value is done by builder.
 type schema struct {
@@ -202,7 +200,6 @@ type timersTable struct {
 	OverTimeLimit         uint32  `toml:"over_time_limit" default:"0" doc:"Minutes that a job may run past its time limit (OverTimeLimit)."`
 	SampleInterval        seconds `toml:"job_acct_gather_frequency" default:"30s" doc:"Interval between samples of a job's memory usage; 0 disables sampling (JobAcctGatherFrequency)."`
 	RebootTimeout         seconds `toml:"reboot_timeout" default:"15m" doc:"Time allowed for a node to come back after scontrol reboot or --reboot before it is set DOWN (ResumeTimeout)."`
-	BatchStartTimeout     seconds `toml:"batch_start_timeout" default:"10s" doc:"Time allowed for a batch script to start (BatchStartTimeout)." unimplemented:"launch monitoring"`
 }
 
 type programsTable struct {

@@ -69,7 +69,6 @@ type Timers struct {
 	HeartbeatInterval     uint32 `wire:"5"`  // milliseconds between node heartbeats
 	OverTimeLimit         uint32 `wire:"6"`  // OverTimeLimit, minutes
 	SampleInterval        uint32 `wire:"7"`  // seconds between memory usage samples
-	BatchStartTimeout     uint32 `wire:"8"`  // seconds allowed for a batch script to start
 	Lease                 uint32 `wire:"9"`  // seconds that FenceLease jobs keep running without the leader
 	RebootTimeout         uint32 `wire:"10"` // ResumeTimeout: seconds allowed for a node to reboot
 	WaitTime              uint32 `wire:"85"` // default for srun --wait, in seconds

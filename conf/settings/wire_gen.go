@@ -263,7 +263,6 @@ func (t *Timers) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &t.HeartbeatInterval)
 	wire.Uint(coder, 6, &t.OverTimeLimit)
 	wire.Uint(coder, 7, &t.SampleInterval)
-	wire.Uint(coder, 8, &t.BatchStartTimeout)
 	wire.Uint(coder, 9, &t.Lease)
 	wire.Uint(coder, 10, &t.RebootTimeout)
 	wire.Uint(coder, 85, &t.WaitTime)

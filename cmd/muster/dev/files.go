@@ -65,9 +65,6 @@ func adaptConfig(o Options) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, line := range given.WarningLines(o.Conf) {
-		fmt.Fprintln(os.Stderr, line)
-	}
 	text := given.Cluster.Source
 	if _, err := user.Lookup(given.User); given.User != "" && err != nil {
 		fmt.Fprintf(os.Stderr, "%s: warning: ignoring the user %s, which does not exist on this host\n", o.Conf, given.User)

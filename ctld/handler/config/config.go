@@ -57,7 +57,6 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 			return nil, api.Invalid(fmt.Sprintf("%s: site option --%s conflicts with a built-in option; choose another name", req.Name, o.Name))
 		}
 	}
-	reply.Warnings = after.WarningLines(req.Name)
 	if completed := keepJoinedControllers(snap, after, core.Controllers()); completed != nil {
 		after = completed
 		req.Source = completed.Cluster.Source

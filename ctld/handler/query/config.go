@@ -52,7 +52,7 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		textSetting("AccountingStorageTRES", trackedTRES(core.Snapshot())...),
 		textSetting("AccountingStorageType", "accounting_storage/slurmdbd"), // scripts detect accounting by this value
 		secondsSetting("AcctGatherNodeFreq", 0),
-		secondsSetting("BatchStartTimeout", t.BatchStartTimeout),
+		secondsSetting("BatchStartTimeout", 10), // Slurm's default; a slow launch does not fail a job
 		numberSetting("BOOT_TIME", core.Counters().Started.Unix(), ""),
 		textSetting("ClusterName", c.Name),
 		memorySetting("DefMem", p.DefMemory),
