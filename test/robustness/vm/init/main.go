@@ -41,7 +41,7 @@ func setUpSystem() error {
 			return fmt.Errorf("mount %s: %w", m.at, err)
 		}
 	}
-	if err := os.Chmod("/tmp", 0o1777); err != nil {
+	if err := os.Chmod("/tmp", os.ModeSticky|0o777); err != nil {
 		return err
 	}
 	return enableLoopback()
