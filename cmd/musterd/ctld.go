@@ -15,6 +15,7 @@ import (
 
 	"muster/conf"
 	"muster/ctld"
+	"muster/ctld/flowcontrol"
 	"muster/internal/gctune"
 	"muster/internal/logbuf"
 )
@@ -98,7 +99,8 @@ func ctldCommand() *cli.Command {
 // runCtld completes cfg from cluster.toml, drops privileges and runs the controller until ctx is
 // canceled.
 func runCtld(ctx context.Context, cfg ctld.Config) error {
-	cfg.Restoring = func() (done func()) { return gctune.SetPercent(restoreGCPercent) }
+	pacer := gctune.StartPacer(flowcontrol.BaseCapacity)
+	cfg.Restoring = func() (done func()) { return pacer.Override(restoreGCPercent) }
 	cfg.Lines = logbuf.New(os.Stderr)
 	cfg.Log = cfg.Lines.Logger(cfg.Level)
 

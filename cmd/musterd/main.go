@@ -20,7 +20,7 @@ import (
 	"muster/internal/version"
 )
 
-// Defaults of GOGC. A controller otherwise uses the runtime's 100, because its heap can be large.
+// Defaults of GOGC. A controller otherwise uses at most 100 (see gctune.Pacer), because its heap can be large.
 const (
 	nodedGCPercent   = 400 // the live heap is a few MB
 	restoreGCPercent = 800 // most allocations of a Raft snapshot restore stay live

@@ -8,10 +8,10 @@ import (
 	"muster/internal/budget"
 )
 
-// The memory that all users' requests may hold on a controller is baseCapacity plus capacityPerJob for each
+// The memory that all users' requests may hold on a controller is BaseCapacity plus capacityPerJob for each
 // running job, for whose srun or sbatch --wait the controller may keep a request open.
 const (
-	baseCapacity   = 256 << 20
+	BaseCapacity   = 256 << 20
 	capacityPerJob = 2 * RequestCost
 )
 
@@ -32,7 +32,7 @@ type Memory struct{ pool *budget.Pool }
 
 // NewMemory returns an unused budget. runningJobs returns the number of jobs that hold resources.
 func NewMemory(runningJobs func() int) *Memory {
-	return &Memory{budget.NewPool(func() int64 { return baseCapacity + int64(runningJobs())*capacityPerJob })}
+	return &Memory{budget.NewPool(func() int64 { return BaseCapacity + int64(runningJobs())*capacityPerJob })}
 }
 
 // Used returns the bytes that requests are charged for.

@@ -14,11 +14,11 @@ func TestMemory_DelegateCannotLockOutOthers(t *testing.T) {
 	} {
 		m := NewMemory(func() int { return 0 })
 		for caller.UID = 1000; caller.UID < 1100; caller.UID++ {
-			for bytes := baseCapacity; bytes > 0; bytes /= 2 {
+			for bytes := BaseCapacity; bytes > 0; bytes /= 2 {
 				_ = m.Open(&caller).Charge(bytes) // takes all that it can get
 			}
 		}
-		if err := m.Open(&api.Caller{UID: 1000, Host: "login"}).Charge(baseCapacity / 8); err != nil {
+		if err := m.Open(&api.Caller{UID: 1000, Host: "login"}).Charge(BaseCapacity / 8); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

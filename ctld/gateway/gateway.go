@@ -26,7 +26,8 @@ type Transport func(ctx context.Context, caller api.Caller, call *api.Call, onCh
 type Client struct {
 	Caller    api.Caller
 	Transport Transport
-	// Memory belongs to the HTTP request. Invoke and View charge it for the responses that they return.
+	// Memory belongs to the HTTP request. It is charged for large calls, and by Invoke and View for the
+	// responses that they return.
 	Memory flowcontrol.Lease
 }
 
@@ -56,6 +57,12 @@ const decodedCopies = 8
 func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
 	if len(call.Body) > api.MaxFrame {
 		return nil, api.Errorf(api.ErrTooLarge, "the request expands to more than the limit of %d MiB", api.MaxFrame>>20)
+	}
+	// A short URL or body can expand to a large call, which the handler holds while it waits for a CPU slot.
+	if len(call.Body) > flowcontrol.RequestCost {
+		if err := c.Memory.Charge(flowcontrol.Copies * len(call.Body)); err != nil {
+			return nil, err
+		}
 	}
 	resume := flowcontrol.Yield(ctx) // the RPC takes a CPU slot of its own
 	defer resume()
