@@ -1,6 +1,7 @@
 # make build           build the programs and the Slurm command links in bin/
 # make install         copy them, with systemd units, manual pages, completions and monitoring files, to $(DESTDIR)$(PREFIX)
 # make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
+# make release         like make deb rpm, but fail unless the packages need no more than glibc 2.28 (needs micromamba)
 # make demo            start a local cluster, run the examples and a GPU failure on it, and stop it
 # make test-unit       run the unit tests, which start no daemon; make test-race runs them with the race detector
 # make test            run go vet and every test that needs only Go and a C compiler
@@ -37,18 +38,27 @@ FUZZ_SEED ?= 1
 TRACES ?=
 
 DIST ?= dist
+CACHE = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster
 HOST_ARCH = $(shell $(GO) env GOHOSTARCH)
 ARCH = $(HOST_ARCH)
 TRIPLET = $(subst arm64,aarch64,$(subst amd64,x86_64,$(ARCH)))-linux-gnu
 CROSS_CC = $(TRIPLET)-gcc
 # The environment of a cross build; empty for this host's architecture.
 CROSS = $(if $(filter-out $(HOST_ARCH),$(ARCH)),GOARCH=$(ARCH) CC=$(CROSS_CC) PKG_CONFIG_LIBDIR=/usr/lib/$(TRIPLET)/pkgconfig)
+# Packages are linked against the C library of the oldest supported distribution, if micromamba can provide it.
+OLDEST_GLIBC := 2.28
+SYSROOT_ENV = $(CACHE)/sysroot-$(ARCH)-$(OLDEST_GLIBC)
+SYSROOT ?= $(if $(shell command -v micromamba),$(SYSROOT_ENV)/$(TRIPLET:-linux-gnu=-conda-linux-gnu)/sysroot)
+# The host's libpmix needs the host's C library, which the target has its own versions of.
+SYSROOT_FLAGS = CGO_CFLAGS='$(CGO_CFLAGS) --sysroot=$(SYSROOT)' \
+                CGO_LDFLAGS='--sysroot=$(SYSROOT) -B$(SYSROOT)/usr/lib64 -L$(SYSROOT)/usr/lib64 -L$(SYSROOT)/lib64 -Wl,--allow-shlib-undefined'
 PROGRAMS = $(if $(CROSS),$(DIST)/bin-$(ARCH),$(BIN))
+CGO_PROGRAMS = $(if $(SYSROOT),$(DIST)/cgo-$(ARCH),$(PROGRAMS))
 # Raise RELEASE to package the same version again.
 RELEASE = 1
 MAINTAINER = Muster maintainers <maintainers@muster.invalid>
 NFPM_VERSION := v2.48.0
-NFPM = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster/nfpm-$(NFPM_VERSION)/nfpm
+NFPM = $(CACHE)/nfpm-$(NFPM_VERSION)/nfpm
 
 # Programs and tests use the same tags, so that the tests exercise the pure Go resolver of the
 # static programs and each package is compiled only once.
@@ -84,13 +94,17 @@ DAEMON_PACKAGES := ./ctld ./noded ./noded/shepherd ./test/e2e/... ./test/compat/
 UNIT_PACKAGES = $(filter-out muster/test muster/test/% $(shell $(GO) list $(DAEMON_PACKAGES)), \
                   $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 
-.PHONY: build install deb rpm demo test test-unit test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-setup docs-test fuzz lint cover conformance bench bench-live bench-packages \
+.PHONY: build build-cgo install deb rpm release demo test test-unit test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-setup docs-test fuzz lint cover conformance bench bench-live bench-packages \
         chaos-selftest ui generate clean
 
-build:
-	@mkdir -p $(BIN)
+build: build-cgo
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd ./cmd/muster-container
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/muster-cmds ./cmd/slurm
+	@for c in $(COMMANDS); do ln -sfn muster-cmds $(BIN)/$$c; done
+
+# The programs that are linked against the C library.
+build-cgo:
+	@mkdir -p $(BIN)
 	@if command -v "$${CC:-cc}" >/dev/null; then \
 		echo CGO_ENABLED=1 $(GO) build -o $(BIN)/ ./cmd/muster-nvml; \
 		CGO_ENABLED=1 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-nvml; \
@@ -99,7 +113,6 @@ build:
 		echo CGO_ENABLED=1 $(GO) build -tags pmix -o $(BIN)/ ./cmd/muster-pmix; \
 		CGO_ENABLED=1 $(GO) build -tags $(TAGS),pmix -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-pmix; \
 	else rm -f $(BIN)/muster-pmix; echo "skipping muster-pmix (srun --mpi=pmix): it needs a C compiler, pkg-config and libpmix-dev"; fi
-	@for c in $(COMMANDS); do ln -sfn muster-cmds $(BIN)/$$c; done
 
 # install(1) replaces files instead of overwriting them, so running programs are not affected.
 install:
@@ -111,17 +124,27 @@ install:
 	done
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/muster/monitoring docs/monitoring/*
 	install -D -m 644 packaging/systemd/muster.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/muster.conf
+	install -D -m 644 packaging/systemd/logind.conf $(DESTDIR)$(PREFIX)/lib/systemd/logind.conf.d/50-muster.conf
 	@packaging/generate.sh $(BIN) $(DESTDIR)$(PREFIX)/share zsh/site-functions $(notdir $(wildcard $(BIN)/muster*)) $(COMMANDS)
 	@for f in packaging/systemd/*.service; do \
 		sed 's,/usr/local/bin,$(PREFIX)/bin,' $$f > $(DESTDIR)$(PREFIX)/lib/systemd/system/$${f##*/} || exit 1; \
 	done
 
 # The native programs are always needed, because they generate the manual pages.
-deb rpm: build $(NFPM)
+deb rpm: build $(NFPM) $(SYSROOT)
 	@$(if $(CROSS),command -v $(CROSS_CC) >/dev/null || { echo "muster-nvml for $(ARCH) needs the cross compiler $(CROSS_CC)" >&2; exit 1; })
 	$(if $(CROSS),$(CROSS) $(MAKE) build BIN=$(PROGRAMS))
+	$(if $(SYSROOT),$(CROSS) $(SYSROOT_FLAGS) $(MAKE) build-cgo BIN=$(CGO_PROGRAMS))
 	@ARCH=$(ARCH) VERSION=$(VERSION) RELEASE=$(RELEASE) MAINTAINER='$(MAINTAINER)' COMMANDS='$(COMMANDS)' \
-		NFPM="$(abspath $(NFPM))" BIN="$(abspath $(BIN))" PROGRAMS="$(abspath $(PROGRAMS))" DIST="$(abspath $(DIST))" packaging/package.sh $@
+		OLDEST_GLIBC=$(OLDEST_GLIBC) PORTABLE=$(PORTABLE) NFPM="$(abspath $(NFPM))" BIN="$(abspath $(BIN))" \
+		PROGRAMS="$(abspath $(PROGRAMS))" CGO_PROGRAMS="$(abspath $(CGO_PROGRAMS))" DIST="$(abspath $(DIST))" packaging/package.sh $@
+
+release:
+	$(MAKE) deb rpm PORTABLE=1
+
+$(SYSROOT_ENV)/%/sysroot:
+	micromamba create --yes --quiet --prefix $(SYSROOT_ENV) --override-channels --channel conda-forge \
+		sysroot_linux-$(subst arm64,aarch64,$(subst amd64,64,$(ARCH)))=$(OLDEST_GLIBC)
 
 $(NFPM):
 	GOBIN="$(abspath $(@D))" GOFLAGS= $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@$(NFPM_VERSION)

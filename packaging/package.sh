@@ -8,7 +8,7 @@ repo=$PWD
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-if [ ! -x "$PROGRAMS/muster-nvml" ]; then
+if [ ! -x "$CGO_PROGRAMS/muster-nvml" ]; then
 	echo "cannot build muster-node: muster-nvml, which GPU nodes require, needs a C compiler for $ARCH" >&2
 	exit 1
 fi
@@ -39,10 +39,15 @@ add_commands() {
 	done
 }
 
+add_unit() {
+	mkdir -p "root/$units"
+	sed 's,/usr/local/bin,/usr/bin,' "$repo/packaging/systemd/$1" >"root/$units/$1"
+}
+
 # add_service installs a unit, and the scripts that restart and stop it.
 add_service() {
-	mkdir -p "root/$units" scripts
-	sed 's,/usr/local/bin,/usr/bin,' "$repo/packaging/systemd/$1" >"root/$units/$1"
+	add_unit "$1"
+	mkdir -p scripts
 	for script in postinstall preremove postremove; do
 		sed "s/@UNIT@/$1/; s/@SYSTEMCTL@/$systemctl/" "$repo/packaging/scripts/$script" >scripts/$script
 	done
@@ -64,18 +69,25 @@ stage_client() {
 }
 
 stage_node() {
-	add_programs muster-shepherd muster-container muster-nvml
-	if [ -x "$PROGRAMS/muster-pmix" ]; then
-		add_programs muster-pmix
+	add_programs muster-shepherd muster-container
+	install "$CGO_PROGRAMS/muster-nvml" root/usr/lib/muster/bin/
+	if [ -x "$CGO_PROGRAMS/muster-pmix" ]; then
+		install "$CGO_PROGRAMS/muster-pmix" root/usr/lib/muster/bin/
 	else
 		echo "warning: muster-node lacks muster-pmix (srun --mpi=pmix), which needs pkg-config and libpmix-dev for $ARCH" >&2
 	fi
 	add_manuals $(ls root/usr/lib/muster/bin)
 	add_service muster-noded.service
-	install -m 644 "$repo/packaging/systemd/muster-jobs.service" "root/$units/"
+	add_unit muster-jobs.service
+	add_unit muster-join.service
+	install -D -m 644 "$repo/packaging/systemd/logind.conf" root/usr/lib/systemd/logind.conf.d/50-muster.conf
 	# The newest symbol version that the dynamically linked programs use.
 	GLIBC=$(readelf --version-info root/usr/lib/muster/bin/* | sed -n 's/.*Name: GLIBC_\([0-9.]*\) .*/\1/p' | sort -V | tail -n 1)
 	export GLIBC
+	if [ "$(printf '%s\n' "$GLIBC" "$OLDEST_GLIBC" | sort -V | tail -n 1)" != "$OLDEST_GLIBC" ]; then
+		echo "muster-node needs glibc $GLIBC, so it cannot be installed on all supported distributions; see docs/admin/packages.md" >&2
+		[ -z "$PORTABLE" ] || exit 1
+	fi
 }
 
 stage_controller() {
