@@ -43,16 +43,15 @@ const (
 // Caller identifies the user behind an RPC. The agent fills it in from the socket's peer
 // credentials and the name service. A controller trusts it only as far as the agent's role allows.
 type Caller struct {
-	UID    uint32   `wire:"1"`
-	GID    uint32   `wire:"2"`
-	User   string   `wire:"3"`
-	Group  string   `wire:"4"`
-	Groups []uint32 `wire:"5"`
-	Host   string   `wire:"6"` // host name of the agent
-	PID    int32    `wire:"7"`
-	// GroupNames lists the user's groups according to the name service, or is nil if they are
-	// unknown. Groups, in contrast, holds the group IDs of the calling process.
-	GroupNames []string `wire:"8"`
+	UID   uint32 `wire:"1"`
+	GID   uint32 `wire:"2"`
+	User  string `wire:"3"`
+	Group string `wire:"4"`
+	Host  string `wire:"6"` // host name of the agent
+	PID   int32  `wire:"7"`
+	// GroupNames lists the user's groups according to the name service of the controller that handles the call. It
+	// is nil if the lookup has failed, or if nothing in the cluster depends on groups.
+	GroupNames []string `wire:"-"`
 	// Unprivileged is set by the controller when the identity comes from a compute node or a portal.
 	// Such a caller may act only on the user's own objects.
 	Unprivileged bool `wire:"9"`

@@ -49,6 +49,8 @@ type NodeHealth struct {
 	// Base and Flags are the node's state as sinfo shows it.
 	Base  NodeBase `wire:"4"`
 	Flags NodeFlag `wire:"5"`
+	// Problem is what the node waits for or lacks, as in sinfo -R. It keeps all new jobs off the node.
+	Problem string `wire:"6"`
 }
 
 // ClearHealthRequest clears latched conditions. An empty Check or Device matches every condition.

@@ -14,6 +14,8 @@ type HostCheck struct {
 type SiteProgram struct {
 	Key  string `wire:"1"` // such as "programs.prolog"
 	Path string `wire:"2"`
+	// Loss, if set, makes the program optional, and says what does not work without it.
+	Loss string `wire:"3"`
 }
 
 // HostReports is one chunk of the response to MethodCheckHosts.

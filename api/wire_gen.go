@@ -246,10 +246,8 @@ func (c *Caller) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &c.GID)
 	coder.String(3, &c.User)
 	coder.String(4, &c.Group)
-	wire.Ints(coder, 5, &c.Groups)
 	coder.String(6, &c.Host)
 	wire.Int(coder, 7, &c.PID)
-	wire.Texts(coder, 8, &c.GroupNames)
 	coder.Bool(9, &c.Unprivileged)
 	coder.String(43, &c.RootOf)
 	wire.Slice(coder, 90, (*[]job.Credential)(&c.Origin))
@@ -998,6 +996,7 @@ func (n *NodeHealth) Code(coder *wire.Coder) {
 	wire.Struct(coder, 3, &n.Status)
 	wire.Uint(coder, 4, &n.Base)
 	wire.Uint(coder, 5, &n.Flags)
+	coder.String(6, &n.Problem)
 }
 
 // Code implements wire.Message.
@@ -1473,6 +1472,7 @@ func (s *SiteOption) Code(coder *wire.Coder) {
 func (s *SiteProgram) Code(coder *wire.Coder) {
 	coder.String(1, &s.Key)
 	coder.String(2, &s.Path)
+	coder.String(3, &s.Loss)
 }
 
 // Code implements wire.Message.

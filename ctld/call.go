@@ -170,6 +170,9 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		stream = keepalive
 	}
 	r.Storage = c.storage
+	if !m.Public {
+		c.authorizer.AddGroups(ctx, &r.Caller)
+	}
 	charger := chunkCharger{request: r, isRead: m.ReadOnly}
 	r.Send = func(chunk []byte) error {
 		if err := charger.charge(chunk); err != nil {

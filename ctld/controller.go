@@ -1,6 +1,7 @@
 package ctld
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,8 +66,8 @@ type Config struct {
 	// root. It is meant for development clusters, where one user runs all daemons.
 	RootFromAnywhere bool
 
-	// LookUpUser resolves the users of tokens and sessions. nil means nss.AccountByName.
-	LookUpUser func(ctx context.Context, name string) (nss.Account, error)
+	// NameService resolves the users of tokens and sessions, and the groups for access rules. nil means nss.System.
+	NameService nss.Source
 
 	Clock     clock.Clock // nil means the system clock
 	Timing    store.Timing
@@ -97,6 +98,7 @@ type Controller struct {
 	guard       *panics.Guard
 
 	methods      map[string]service.Method // RPC handlers by name
+	names        *nss.Resolver
 	authorizer   *authz.Authorizer
 	writeLimiter *flowcontrol.Limiter
 	cpuGate      *flowcontrol.CPUGate
@@ -151,6 +153,7 @@ func open(cfg Config) (*Controller, *rpc.Listener, error) {
 	if c.clock == nil {
 		c.clock = clock.System{}
 	}
+	c.names = nss.NewResolver(cmp.Or[nss.Source](cfg.NameService, nss.System{}), c.clock.Now)
 	if err := c.openComponents(listener); err != nil {
 		return nil, nil, errors.Join(err, listener.Close())
 	}
@@ -236,12 +239,8 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		}
 	}
 
-	lookUpUser := c.cfg.LookUpUser
-	if lookUpUser == nil {
-		lookUpUser = nss.AccountByName
-	}
 	c.authorizer = &authz.Authorizer{
-		Users:         nss.NewAccountCache(lookUpUser, c.clock.Now),
+		Names:         c.names,
 		Store:         c.store,
 		Identity:      c.id,
 		Clock:         c.clock,
@@ -260,6 +259,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 func (c *Controller) run(ctx context.Context, listener *rpc.Listener) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	defer c.names.Close()
 	var tasks sync.WaitGroup
 	// start runs a task whose failure stops the controller.
 	start := func(name string, task func() error) {

@@ -116,7 +116,7 @@ func (tc *testCluster) issue(role identity.Role, name string) *identity.Identity
 
 func (tc *testCluster) config(name string) Config {
 	return Config{Name: name, Data: filepath.Join(tc.dir, name), Certs: filepath.Join(tc.dir, "controller-"+name),
-		Clock: tc.clocks[name], File: tc.file, RootFromAnywhere: tc.trustRoot, LookUpUser: lookUpTestUser, Log: slog.New(slog.DiscardHandler)}
+		Clock: tc.clocks[name], File: tc.file, RootFromAnywhere: tc.trustRoot, NameService: newTestDirectory(), Log: slog.New(slog.DiscardHandler)}
 }
 
 func (tc *testCluster) start(names ...string) {
@@ -187,7 +187,7 @@ func (tc *testCluster) client(role identity.Role, host, controller string) pb.Co
 	return pb.NewControllerClient(conn)
 }
 
-var alice = api.Caller{UID: 1001, GID: 1001, User: "alice", Group: "alice", Groups: []uint32{1001}}
+var alice = api.Caller{UID: 1001, GID: 1001, User: "alice", Group: "alice"}
 
 // call makes a client RPC and returns the response's chunks and its end.
 func call(t testing.TB, c pb.ControllerClient, caller api.Caller, r api.Call, body wire.Message) ([][]byte, *api.End) {

@@ -1,7 +1,6 @@
 package ctld
 
 import (
-	"context"
 	"crypto/sha256"
 	"net/http"
 	"net/http/httptest"
@@ -17,18 +16,18 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/ctld/gateway"
-	"muster/internal/nss"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/test/framework/nsstest"
 )
 
-// lookUpTestUser is the name service of the test controllers.
-func lookUpTestUser(_ context.Context, name string) (nss.Account, error) {
-	uid, ok := map[string]uint32{"alice": 1001, "bob": 1002, "carol": 1003}[name]
-	if !ok {
-		return nss.Account{}, nss.ErrUnknown
+// newTestDirectory returns the name service of a test controller.
+func newTestDirectory() *nsstest.Directory {
+	d := new(nsstest.Directory)
+	for name, uid := range map[string]uint32{"alice": 1001, "bob": 1002, "carol": 1003} {
+		d.SetUser(uid, name)
 	}
-	return nss.Account{User: nss.User{UID: uid, GID: uid, Name: name, Group: name}, GIDs: []uint32{uid}}, nil
+	return d
 }
 
 var administrator = api.Caller{UID: 1003, GID: 1003, User: "carol", Group: "carol"}
@@ -270,11 +269,11 @@ func TestUserCredentials_AreResolvedLimitedAndAudited(t *testing.T) {
 		}
 	}
 	c, body := newSubmit(1)
-	c.Token = userToken(t, login, api.Caller{UID: alice.UID, User: "alice", Groups: []uint32{0, 6}})
+	c.Token = userToken(t, login, api.Caller{UID: alice.UID, User: "alice", GID: 6})
 	var submitted api.SubmitReply
 	s.must(login, alice, c, body, &submitted)
-	if o := s.c.Snapshot().Job(submitted.Jobs[0]).Owner; o.GID != alice.GID || !slices.Equal(o.Groups, alice.Groups) {
-		t.Errorf("got the owner %+v, want the groups that the controller knows", o)
+	if o := s.c.Snapshot().Job(submitted.Jobs[0]).Owner; o.GID != alice.GID {
+		t.Errorf("got the owner %+v, want the group that the controller knows", o)
 	}
 	if age := s.signIn(login, alice, "ticket").MaxAge; age != 3600 {
 		t.Errorf("the session lasts %d s, want max_token_lifespan", age)

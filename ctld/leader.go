@@ -11,6 +11,7 @@ import (
 	"muster/conf"
 	"muster/ctld/history"
 	"muster/ctld/leader/dispatch"
+	"muster/ctld/leader/groups"
 	"muster/ctld/leader/hang"
 	"muster/ctld/leader/healthcheck"
 	"muster/ctld/leader/healthtest"
@@ -118,6 +119,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"heartbeat monitor":     monitor.WatchHeartbeats,
 		"configuration monitor": monitor.WatchConfig,
 		"history tasks":         l.history.Run,
+		"group updates":         (&groups.Updater{Env: env, Names: c.names}).Run,
 		"mail sender":           (&mail.Sender{Env: env}).Run,
 		"prologs and epilogs":   (&prolog.Runner{Env: env}).Run,
 		"health tests":          (&healthtest.Runner{Env: env, Jobs: c, Envelope: c.internalEnvelope}).Run,

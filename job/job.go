@@ -52,6 +52,8 @@ type Job struct {
 	LaunchFailures uint8 `wire:"24"`
 	// NodeFaults counts consecutive attempts that a node ended because of a fault of its own.
 	NodeFaults uint8 `wire:"41"`
+	// Rejections describes the consecutive attempts that nodes have rejected. It is nil if there are none.
+	Rejections *Rejections `wire:"45"`
 	// BootFailures counts consecutive attempts whose nodes failed to power up.
 	BootFailures uint8 `wire:"210"`
 	// Delays records the most recent postponements of the job's promised start.
@@ -260,9 +262,9 @@ type Allocation struct {
 	PrologPending bool `wire:"75"`
 	EpilogPending bool `wire:"76"`
 	// PreflightPending is set until all nodes have passed their preflight checks, except in a job for
-	// which IsSingleNodeBatch holds. PreflightFailed is set if a node has rejected the attempt.
+	// which IsSingleNodeBatch holds. Rejected is set if a node has rejected the attempt.
 	PreflightPending bool `wire:"43"`
-	PreflightFailed  bool `wire:"44"`
+	Rejected         bool `wire:"44"`
 	// AdminSuspended is set if a job that is suspended by preemption (Share.PreemptSuspended) was
 	// also suspended explicitly. It then does not resume automatically when its preemptors end.
 	AdminSuspended bool `wire:"12"`

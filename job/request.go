@@ -16,15 +16,15 @@ func (id ID) String() string { return strconv.FormatUint(uint64(id), 10) }
 // NodeID identifies a node for the lifetime of the cluster. IDs are never reused.
 type NodeID uint32
 
-// Owner is the identity that a job runs as, resolved by the name service of the submitting host.
+// Owner is the identity that a job runs as. The IDs and their names come from the submitting host.
 type Owner struct {
-	UID    uint32   `wire:"1"`
-	GID    uint32   `wire:"2"`
-	User   string   `wire:"3"`
-	Group  string   `wire:"4"`
-	Groups []uint32 `wire:"5"` // supplementary groups, ascending
-	// GroupNames are the sorted names of the user's groups, or nil if the name service did not
-	// provide them.
+	UID   uint32 `wire:"1"`
+	GID   uint32 `wire:"2"`
+	User  string `wire:"3"`
+	Group string `wire:"4"`
+	// GroupNames are the sorted names of the user's groups, for access rules. The leader keeps them current. They are
+	// nil while it cannot look them up, or if nothing in the cluster depends on groups. The groups of the job's
+	// processes are resolved by each node.
 	GroupNames []string `wire:"6"`
 	// Origin lists the host, and any token, through which the user was authenticated.
 	Origin Origin `wire:"90"`
@@ -213,8 +213,9 @@ const (
 type Placement struct {
 	Constraint  string   `wire:"1"` // --constraint, as given
 	Prefer      string   `wire:"2"`
-	Nodes       []string `wire:"3"` // --nodelist, expanded, in the order given
-	Exclude     []string `wire:"4"` // --exclude, expanded
+	Nodes       []string `wire:"3"`  // --nodelist, expanded, in the order given
+	Exclude     []string `wire:"4"`  // --exclude, expanded
+	Avoid       []string `wire:"40"` // nodes that have recently rejected the job; see Rejections
 	Sharing     Sharing  `wire:"5"`
 	Contiguous  bool     `wire:"6"`
 	Spread      bool     `wire:"7"` // --spread-job

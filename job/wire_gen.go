@@ -29,7 +29,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Int(coder, 20, &a.UnconfirmedSince)
 	wire.Int(coder, 21, &a.ClockLag)
 	coder.Bool(43, &a.PreflightPending)
-	coder.Bool(44, &a.PreflightFailed)
+	coder.Bool(44, &a.Rejected)
 	wire.Pointer(coder, 61, &a.GPUUsage)
 	coder.Bool(75, &a.PrologPending)
 	coder.Bool(76, &a.EpilogPending)
@@ -333,6 +333,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Uint(coder, 40, &j.StepBytes)
 	wire.Uint(coder, 41, &j.NodeFaults)
 	wire.Slice(coder, 42, &j.Faults)
+	wire.Pointer(coder, 45, &j.Rejections)
 	wire.Uint(coder, 70, &j.FairSharePoints)
 	wire.Pointer(coder, 75, &j.EndedAttempt)
 	wire.Pointer(coder, 76, &j.Preemption)
@@ -398,7 +399,6 @@ func (o *Owner) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &o.GID)
 	coder.String(3, &o.User)
 	coder.String(4, &o.Group)
-	wire.Ints(coder, 5, &o.Groups)
 	wire.Texts(coder, 6, &o.GroupNames)
 	wire.Slice(coder, 90, (*[]Credential)(&o.Origin))
 }
@@ -419,6 +419,7 @@ func (p *Placement) Code(coder *wire.Coder) {
 	coder.Uint64(12, &p.TmpDiskMB)
 	coder.String(13, &p.Dist)
 	coder.String(14, &p.Hint)
+	wire.Texts(coder, 40, &p.Avoid)
 }
 
 // Code implements wire.Message.
@@ -459,6 +460,13 @@ func (r *RecoveryOptions) Code(coder *wire.Coder) {
 	coder.String(18, &r.ProgressFile)
 	wire.Uint(coder, 23, &r.OnStraggler)
 	wire.Struct(coder, 27, &r.CheckpointSignal)
+}
+
+// Code implements wire.Message.
+func (r *Rejections) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Count)
+	wire.Int(coder, 2, &r.RetryAt)
+	wire.Int(coder, 3, &r.AvoidUntil)
 }
 
 // Code implements wire.Message.

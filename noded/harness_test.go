@@ -22,6 +22,7 @@ import (
 
 	"muster/api/pb"
 	"muster/conf/settings"
+	"muster/internal/nss"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/shepherd"
@@ -29,6 +30,9 @@ import (
 
 // TestMain lets the test binary act as the shepherd when it is executed under that name.
 func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == shepherd.LoginEnvCommand {
+		os.Exit(shepherd.LoginEnvMain(os.Args[2:]))
+	}
 	if filepath.Base(os.Args[0]) == "muster-shepherd" {
 		if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserCommand {
 			os.Exit(shepherd.AsUserMain(os.Args[2:]))
@@ -259,6 +263,8 @@ func newTestNode(t testing.TB, change ...func(*Config)) *testNode {
 		HostRoot: filepath.Join(dir, "host"), // the faults of the real machine are not the node's
 		Log:      slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
+	s.cfg.Names = nss.NewResolver(nss.System{}, time.Now)
+	t.Cleanup(s.cfg.Names.Close)
 	for _, f := range change {
 		f(&s.cfg)
 	}

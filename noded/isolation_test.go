@@ -2,10 +2,8 @@ package noded
 
 import (
 	"errors"
-	"maps"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -126,27 +124,6 @@ func (cfg *Config) usesCgroups() bool {
 	return err == nil && len(b) > 0
 }
 
-// A job gets all supplementary groups of a user who has 200.
-func TestLaunch_SetsAllGroups(t *testing.T) {
-	needRoot(t)
-	s := newTestNode(t)
-	want := map[string]bool{strconv.Itoa(int(s.gid)): true}
-	s.launch(1, "id -G", stdout("o"), func(l *pb.Launch, _ *job.Request) {
-		for g := range uint32(200) {
-			l.Groups = append(l.Groups, 80000+g)
-			want[strconv.Itoa(int(80000+g))] = true
-		}
-	})
-	s.waitReleased(1)
-	got := map[string]bool{}
-	for _, g := range strings.Fields(s.output("o")) {
-		got[g] = true
-	}
-	if !maps.Equal(got, want) {
-		t.Errorf("%d groups, want %d: %v", len(got), len(want), got)
-	}
-}
-
 func TestRlimit_ClampedToHardLimit(t *testing.T) {
 	s := newTestNode(t)
 	s.launch(1, "ulimit -Sn; ulimit -Hn", stdout("o"), func(_ *pb.Launch, r *job.Request) {
@@ -224,17 +201,5 @@ func TestLaunch_RejectsUnknownUser(t *testing.T) {
 	s.launch(1, "true", func(l *pb.Launch, _ *job.Request) { l.Uid = 3_999_999_111 })
 	if r := s.waitReleased(1); !r.Failed || !strings.Contains(r.Detail, "3999999111") {
 		t.Errorf("reported %v", r)
-	}
-}
-
-func TestGetUserEnv_AddsLoginVariables(t *testing.T) {
-	s := newTestNode(t)
-	s.launch(1, "echo $HOME $USER", stdout("o"), func(l *pb.Launch, r *job.Request) {
-		r.Batch.GetUserEnv = true
-		l.Script.EnvironmentData = []byte("USER=given")
-	})
-	s.waitReleased(1)
-	if got := strings.Fields(s.output("o")); len(got) != 2 || !filepath.IsAbs(got[0]) || got[1] != "given" {
-		t.Errorf("home and user are %q", got)
 	}
 }

@@ -37,7 +37,7 @@ func (n *Node) hello() (*pb.Hello, []*pb.Report) {
 		Name: n.cfg.Name, BootId: n.cfg.BootID, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
 		BootTimeMs: inv.BootTime.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
 		Os: system, Arch: arch, Version: cmp.Or(n.cfg.Version, api.SlurmVersion), Inventory: inv.Message(),
-		Problem: n.problems.Summary(), ConfigSerial: n.applied.configSerial, RestoreId: n.attempts.RestoreID(), RunsPreflight: true,
+		Problem: n.problems.Summary(), Starting: n.prober.IsStarting(), ConfigSerial: n.applied.configSerial, RestoreId: n.attempts.RestoreID(), RunsPreflight: true,
 		Dynamic: n.cfg.Dynamic, NodeParameters: n.cfg.NodeParameters,
 		Running: n.attempts.Present(), Health: wire.Encode(nil, n.checks.Reporter.Report()),
 	}
@@ -130,6 +130,7 @@ func (n *Node) applyConfig(w *pb.NodeConfig) {
 	n.problems.Record(nodehealth.Devices, n.machine.CheckDevices())
 	n.checks.Configure(s)
 	if s.ScratchDir != previous.ScratchDir {
+		n.prober.Readiness.SetScratch(s.ScratchDir)
 		n.setScratchBase(s.ScratchDir)
 	}
 	n.cache.Configure(s.Cache)

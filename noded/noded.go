@@ -100,6 +100,8 @@ type Config struct {
 	// RunsStep, if set, reports whether a local process is running a step through the agent, as
 	// srun does.
 	RunsStep func(pid int) bool
+	// Names is the node's name service.
+	Names *nss.Resolver
 	// Logins delivers login adoption requests. It may be nil.
 	Logins login.Requests
 	// Verify checks that a message was signed by a controller.
@@ -153,7 +155,6 @@ type Node struct {
 	spool     *spool.Dir
 	tree      *cgroup.Tree // nil if cgroups are unavailable
 	treeErr   error        // why tree is nil
-	names     *nss.Resolver
 	cache     *cache.Manager
 	usage     *jobusage.Recorder
 
@@ -224,7 +225,6 @@ func open(cfg Config) (*Node, error) {
 
 func (n *Node) close() {
 	n.records.Close()
-	n.names.Close()
 	if n.tree != nil {
 		n.tree.Close()
 	}
@@ -309,7 +309,9 @@ func (n *Node) wireHealth(inv *inventory.Inventory) {
 	})
 	n.problems = &nodehealth.Problems{OnChange: n.link.Reconnect, Log: cfg.Log}
 	n.prober = &nodehealth.Prober{
-		Loop: n.loop, Problems: n.problems,
+		Loop: n.loop, Problems: n.problems, Names: cfg.Names,
+		Readiness:  &nodehealth.Readiness{Node: cfg.Name, Root: cmp.Or(cfg.HostRoot, "/")},
+		OnReady:    func() { n.setScratchBase(n.attempts.Settings.ScratchDir) }, // its disk may have been mounted only now
 		CheckSpace: func() error { return n.preparer.CheckSpace() },
 		Probe:      func(ctx context.Context, like *pb.Launch) error { return n.preparer.Probe(ctx, like, n.attempts.Steps) },
 	}
@@ -327,12 +329,11 @@ const gpuUsageFile = "gpu-usage"
 // wireAttempts creates the components that run jobs and act on them.
 func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 	cfg := &n.cfg
-	n.names = nss.New()
 	n.cache = cache.NewManager(cfg.Name, cfg.DataDir, cfg.Log)
 	n.usage = jobusage.NewRecorder(filepath.Join(n.spool.Path, gpuUsageFile), cfg.Log)
 	n.preparer = launch.NewPreparer(launch.Config{
 		Node: cfg.Name, BootID: cfg.BootID, DataDir: cfg.DataDir, Socket: cfg.Socket, Shepherd: cfg.Shepherd, MaxPIDs: cfg.MaxPIDs,
-		Spool: n.spool, Records: n.records, Tree: n.tree, Names: n.names, Inventory: n.machine.Inventory, Controller: n.link.Client, Log: cfg.Log,
+		Spool: n.spool, Records: n.records, Tree: n.tree, Names: cfg.Names, Inventory: n.machine.Inventory, Controller: n.link.Client, Log: cfg.Log,
 	})
 	n.wireHooks()
 	var meter *energy.Meter
@@ -357,8 +358,8 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 	}
 	n.commands = &command.Executor{
 		Node: cfg.Name, Shepherd: cfg.Shepherd, Loop: n.loop, Send: n.link.Send, Log: cfg.Log, Panics: cfg.Panics,
-		Attempts: n.attempts, Machine: n.machine, Checks: n.checks, Usage: n.usage, Cache: n.cache, Progress: n.hangs.Status,
-		Outputs: joboutput.NewReader(cfg.Shepherd), CgroupErr: n.treeErr, Level: cfg.Level, LogBuffer: cfg.LogBuffer,
+		Attempts: n.attempts, Machine: n.machine, Checks: n.checks, Prober: n.prober, Usage: n.usage, Cache: n.cache, Progress: n.hangs.Status,
+		Outputs: joboutput.NewReader(cfg.Shepherd, cfg.Names), CgroupErr: n.treeErr, Level: cfg.Level, LogBuffer: cfg.LogBuffer,
 		Host: hostcheck.Host{Certs: cfg.Certs, DataDir: cfg.DataDir, Root: cmp.Or(cfg.HostRoot, "/"), NVML: cfg.NVML},
 	}
 	n.logins = &login.Adopter{Node: cfg.Name, Loop: n.loop, Attempts: n.attempts.List, Shepherd: n.shepherd, Log: cfg.Log}
@@ -399,13 +400,13 @@ func (n *Node) serve(ctx context.Context) error {
 	start(n.machine.Sampler.Run)
 	start(n.machine.JobMap.Run)
 	n.machine.AwaitFirstSnapshot(ctx)
-	n.problems.Record(nodehealth.Space, n.preparer.CheckSpace())
 	n.attempts.Adopt(welcome, n.inherited)
 	n.inherited = nil
 	start(n.shepherd.Run)
 	start(n.checks.Run)
 	loops.Go(func() {
-		<-n.checks.Monitor.Ready() // so that the node registers with its faults
+		n.prober.Start(ctx) // so that the node registers with its faults
+		<-n.checks.Monitor.Ready()
 		n.link.Run(ctx)
 	})
 	start(n.attempts.MonitorUsage)

@@ -16,7 +16,7 @@ type Requester struct {
 	User         string
 	Account, QOS string
 	Partition    string   // checked only by reservations; "" passes their partition lists
-	Groups       []string // names of the user's Unix groups
+	Groups       []string // names of the user's Unix groups; nil if they are unknown
 	Waived       WaivedLimits
 	Accounts     AccountTree // nil means that accounts have no hierarchy
 }
@@ -116,10 +116,17 @@ func (p *Partition) CheckAccess(requester *Requester) (job.Reason, string) {
 		return job.ReasonAccountNotAllowed, fmt.Sprintf("partition %s is not open to account %s", p.Name, requester.Account)
 	case len(p.AllowQOS) > 0 && !containsOrAll(p.AllowQOS, requester.QOS), slices.Contains(p.DenyQOS, requester.QOS):
 		return job.ReasonQOSNotAllowed, fmt.Sprintf("partition %s is not open to QOS %s", p.Name, requester.QOS)
+	case !p.AllowsGroups(requester) && requester.Groups == nil:
+		return job.ReasonSystemFailure, GroupsUnknown(requester.User)
 	case !p.AllowsGroups(requester):
 		return job.ReasonPartitionConfig, fmt.Sprintf("partition %s is open to groups %s only", p.Name, strings.Join(p.AllowGroups, ","))
 	}
 	return job.ReasonNone, ""
+}
+
+// GroupsUnknown explains why a rule on groups cannot be applied to a user.
+func GroupsUnknown(user string) string {
+	return fmt.Sprintf("the controller cannot look up the groups of user %s at present; if that lasts, ask an administrator to check its name service", user)
 }
 
 // AllowsGroups reports whether the requester passes AllowGroups. Root always does; a user whose

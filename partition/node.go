@@ -54,6 +54,9 @@ type Node struct {
 	// HealthCheckPending is set from the start of the node's daemon until the HealthCheckProgram has
 	// run. The node gets no jobs meanwhile.
 	HealthCheckPending bool `wire:"43"`
+	// AwaitsReadiness qualifies NodeInvalidReg: the daemon has just started, and waits for something that is usually
+	// late, such as a mount. The jobs for which the node has booted wait too. The daemon ends this after a few minutes.
+	AwaitsReadiness bool `wire:"45"`
 	// RunsPreflight is whether the node's daemon checks the node before each job. Simulated nodes do not.
 	RunsPreflight bool `wire:"44"`
 	// UnresponsiveSince is when the node was marked as not responding. It is 0 if the node responds,

@@ -66,6 +66,7 @@ func (n *Node) Resume(hasPowerSaving bool) {
 func (n *Node) SetProblem(problem string, now job.Time) {
 	wasInvalid := n.Flags&NodeInvalidReg != 0
 	n.Flags &^= NodeInvalidReg
+	n.AwaitsReadiness = false
 	if problem != "" {
 		n.Flags |= NodeInvalidReg
 	}

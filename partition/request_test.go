@@ -121,7 +121,7 @@ func TestCheckJob(t *testing.T) {
 		{"all accounts", Partition{Nodes: nodes, AllowAccounts: []string{"ALL"}}, job.Request{}, user, job.ReasonNone},
 		{"account denied", Partition{Nodes: nodes, DenyAccounts: []string{"phys"}}, job.Request{}, user, job.ReasonAccountNotAllowed},
 		{"QOS not in the list", Partition{Nodes: nodes, AllowQOS: []string{"high"}}, job.Request{}, user, job.ReasonQOSNotAllowed},
-		{"no groups known", Partition{Nodes: nodes, AllowGroups: []string{"staff"}}, job.Request{}, Requester{UID: 1000}, job.ReasonPartitionConfig},
+		{"no groups known", Partition{Nodes: nodes, AllowGroups: []string{"staff"}}, job.Request{}, Requester{UID: 1000}, job.ReasonSystemFailure},
 		{"group in the list", Partition{Nodes: nodes, AllowGroups: []string{"staff", "users"}}, job.Request{}, user, job.ReasonNone},
 		{"groups, root", Partition{Nodes: nodes, AllowGroups: []string{"staff"}}, job.Request{}, Requester{}, job.ReasonNone},
 		{"group not in the list", Partition{Nodes: nodes, AllowGroups: []string{"staff"}}, job.Request{}, user, job.ReasonPartitionConfig},
@@ -164,5 +164,12 @@ func TestReservation_Permits(t *testing.T) {
 		if got := c.r.Permits(&requester); got != c.want {
 			t.Errorf("users %v groups %v accounts %v QOS %v: %v", c.r.Users, c.r.Groups, c.r.Accounts, c.r.QOS, got)
 		}
+	}
+}
+
+func TestReservation_ExcludedGroupFailsClosed(t *testing.T) {
+	r := Reservation{Groups: []string{"-students"}}
+	if r.Permits(&Requester{UID: 1000, User: "alice"}) {
+		t.Error("a user whose groups are unknown was admitted")
 	}
 }

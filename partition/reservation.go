@@ -178,10 +178,16 @@ func (r *Reservation) Permits(requester *Requester) bool {
 
 // PermitsOwner is like Permits but ignores the requester's QOS and partition.
 func (r *Reservation) PermitsOwner(requester *Requester) bool {
-	return r.HasAccessList() &&
+	return r.HasAccessList() && !r.NeedsGroupsOf(requester) &&
 		accessListAllows(r.Users, func(name string) bool { return name == requester.User }) &&
 		accessListAllows(r.Groups, func(name string) bool { return slices.Contains(requester.Groups, name) }) &&
 		accessListAllows(r.Accounts, requester.inAccount)
+}
+
+// NeedsGroupsOf reports whether access depends on the requester's groups, and those are unknown. The reservation
+// then does not admit the requester, who may be in a group that it excludes.
+func (r *Reservation) NeedsGroupsOf(requester *Requester) bool {
+	return len(r.Groups) > 0 && requester.Groups == nil
 }
 
 // AcceptsJobsFrom reports whether the requester may submit a job to the reservation. Root bypasses

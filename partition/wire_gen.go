@@ -109,6 +109,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Struct(coder, 42, &n.Reboot)
 	coder.Bool(43, &n.HealthCheckPending)
 	coder.Bool(44, &n.RunsPreflight)
+	coder.Bool(45, &n.AwaitsReadiness)
 	coder.Uint64(50, &n.PendingRestore)
 	wire.Pointer(coder, 60, &n.Health)
 	wire.Int(coder, 76, &n.UnresponsiveSince)

@@ -172,7 +172,7 @@ func (a *admissionCache) hasAccess(v *view.View, p *view.PendingJob, part int) b
 	if reason, _ := target.CheckAccess(&requester); reason != job.ReasonNone {
 		return false
 	}
-	// Groups and the UID are not part of the subject; each job has those of its submission.
+	// Groups and the UID are not part of the subject, and the leader updates the groups job by job.
 	dependsOnJob := requester.UID == 0 || len(target.AllowGroups) > 0 || target.DisableRoot
 	if subject != 0 && !dependsOnJob {
 		a.subjects[part].Add(subject)
@@ -213,6 +213,8 @@ func (c *cycle) findReservation(j *job.Job, part int) (*partition.Reservation, j
 		return active, job.PendingReason{}
 	case next != nil:
 		return next, job.ReasonReservation.Withf("reservation %s has not started", next.Name)
+	case denied != nil && denied.NeedsGroupsOf(&requester):
+		return nil, job.ReasonSystemFailure.With(partition.GroupsUnknown(requester.User))
 	case denied != nil:
 		return nil, job.ReasonReservationInvalid.Withf("it may not use reservation %s", denied.Name)
 	}

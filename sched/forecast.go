@@ -94,7 +94,7 @@ func (c *cycle) forecastIgnoringHolds(p *view.PendingJob) *Forecast {
 		if q.LacksRequiredNodes() {
 			continue
 		}
-		from := max(c.now, p.Job.Request.Timing.Begin)
+		from := max(c.now, p.Job.NotBefore())
 		if r.ConfinesJobs() {
 			from = max(from, r.Start)
 		}

@@ -36,7 +36,7 @@ func benchJob(i int) NewJob {
 	user := i / 10 % 1000
 	name := fmt.Sprintf("job-%d", i/10%10_000)
 	return NewJob{
-		Owner:    job.Owner{UID: uint32(10_000 + user), GID: 100, User: fmt.Sprintf("user%d", user), Group: "users", Groups: []uint32{100, 200}},
+		Owner:    job.Owner{UID: uint32(10_000 + user), GID: 100, User: fmt.Sprintf("user%d", user), Group: "users"},
 		Account:  fmt.Sprintf("account%d", user%50),
 		QOS:      "normal",
 		Priority: uint32(1_000_000 + i*7919%100_000),

@@ -131,7 +131,7 @@ func TestDynamicNode_ClaimName(t *testing.T) {
 		{"silent node with a job", func(h *harness) {
 			h.start(h.submit(nil), "x1")
 			silence(h)
-		}, "x1", 1, InUse},
+		}, "x1", 1, OK},
 		{"node created by scontrol", func(h *harness) {
 			h.must(&CreateNodes{Nodes: []partition.Node{dynamicDefinition("x2", 0, 4)}})
 		}, "x2", 1, Exists},

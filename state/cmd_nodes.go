@@ -30,6 +30,7 @@ type NodeRegister struct {
 	GRES     partition.Node     `wire:"13"` // only the Gres field is used
 	Running  []AttemptID        `wire:"14"` // attempts that are still present on the node
 	Problem  string             `wire:"15"` // why the node must not run jobs; "" if it is healthy
+	Starting bool               `wire:"44"` // see partition.Node.AwaitsReadiness
 	Restore  uint64             `wire:"30"` // the last restore for which noded has discarded its attempts
 	// MetricsPort is the port of the node's HTTP metrics; 0 if it serves none.
 	MetricsPort   uint16         `wire:"31"`
@@ -105,6 +106,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	}
 	n.MarkResponding(m.work.now)
 	n.SetProblem(c.Problem, m.work.now)
+	n.AwaitsReadiness = c.Starting && c.Problem != ""
 	m.putNode(n)
 	m.releaseUnlisted(&n, c.Running, reboot, lostState)
 	if def := c.Definition; def != nil && def.DefinesItself() && old.DefinesItself() && def.Dynamic.TokenID == old.Dynamic.TokenID {

@@ -25,7 +25,7 @@ func (c *PreflightExit) apply(m *Machine) Result {
 		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d does not wait for a preflight check", c.Attempt, c.Job)}
 	}
 	if c.Node != "" {
-		m.rejectWaiting(j, c.Node, preflightDetail(c.Node, c.Failure))
+		m.rejectWaiting(j, c.Node, rejectionDetail(c.Node, c.Failure))
 		return Result{Jobs: []job.ID{c.Job}}
 	}
 	for _, component := range m.work.Components(j) {
@@ -40,11 +40,6 @@ func (c *PreflightExit) apply(m *Machine) Result {
 		m.put(r)
 	}
 	return Result{Jobs: []job.ID{c.Job}}
-}
-
-// preflightDetail describes a failed preflight check to the job's owner.
-func preflightDetail(node, failure string) string {
-	return fmt.Sprintf("preflight check failed on node %s: %s", node, failure)
 }
 
 // rejectWaiting requeues a job that waits for its nodes because one of them is unfit, along with the
@@ -100,39 +95,4 @@ func (m *Machine) waitsForPreflight(r *jobRow) bool {
 		return false
 	}
 	return anyShare(r.Alloc, func(s *job.Share) bool { return m.work.NeedsPreflight(&r.Job, s.Node) })
-}
-
-// endRejected ends an attempt that a node rejected before any part of it ran.
-func (m *Machine) endRejected(r *jobRow, node, detail string) {
-	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
-	r.markRejected(node, detail)
-}
-
-// markRejected records that a node was unfit for an ended attempt. The job is not to blame and
-// has had no effect, so it is requeued even if it is not requeueable, and no failure is counted.
-func (r *jobRow) markRejected(node, detail string) {
-	next := *r.Alloc
-	next.PreflightFailed = true
-	r.Alloc = &next
-	if r.Flags&requeueFlags == 0 {
-		r.Flags |= job.Requeued
-	}
-	r.Detail = detail
-	r.Result.FailedNode = node
-	r.Result.SystemComment = r.Detail
-}
-
-// applyRejection handles the report that the only node of a batch job has rejected it. The node's
-// finding arrives first, and may already have ended the attempt as if it had run.
-func (m *Machine) applyRejection(r *jobRow, c *AttemptReport) {
-	switch {
-	case r.State.IsActive():
-		m.endRejected(r, c.Node, preflightDetail(c.Node, c.Detail))
-	case r.State == job.NodeFail:
-		if r.NodeFaults == maxNodeFaults {
-			r.LaunchFailures = 0
-		}
-		r.NodeFaults -= min(r.NodeFaults, 1)
-		r.markRejected(c.Node, preflightDetail(c.Node, c.Detail))
-	}
 }

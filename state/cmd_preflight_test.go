@@ -32,7 +32,7 @@ func lostGPUReport(node string) *HealthReport {
 // the leader learns of it.
 func TestPreflight_Rejection(t *testing.T) {
 	report := func(h *harness, id job.ID, attempt uint32) {
-		h.must(&AttemptReport{Job: id, Attempt: attempt, Node: "n1", Failed: true, NodeFault: true, PreflightFailed: true, Released: true})
+		h.must(&AttemptReport{Job: id, Attempt: attempt, Node: "n1", Failed: true, NodeFault: true, Rejected: true, Released: true})
 	}
 	exit := func(h *harness, id job.ID, attempt uint32) {
 		h.must(&PreflightExit{Job: id, Attempt: attempt, Node: h.job(id).Alloc.Nodes[len(h.job(id).Alloc.Nodes)-1].Name})

@@ -52,8 +52,11 @@ type AttemptReport struct {
 	// NodeFault is set if the node, not the job, caused the attempt to end, with the cause in
 	// Detail. It takes precedence over Ended and Failed.
 	NodeFault bool `wire:"20"`
-	// PreflightFailed qualifies NodeFault: the node rejected the attempt before anything ran.
-	PreflightFailed bool `wire:"43"`
+	// Rejected qualifies NodeFault: the node rejected the attempt before anything ran.
+	Rejected bool `wire:"43"`
+	// Inconclusive qualifies Ended or Failed: the batch script could not be started, for a reason that may lie with
+	// the job or with the node.
+	Inconclusive bool `wire:"44"`
 	// Unkillable qualifies DrainReason: all processes of the attempt were sent SIGKILL, and some are
 	// stuck in the kernel.
 	Unkillable bool `wire:"110"`
@@ -93,7 +96,9 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)
 	}
-	if m.applyCheckpointExit(r, c, n, at) || m.applyRecoveryReport(r, c, n, at) {
+	c = forgiveInconclusive(&r.Job, c)
+	isRejection := isCleanRejection(&r.Job, c, at)
+	if !isRejection && (m.applyCheckpointExit(r, c, n, at) || m.applyRecoveryReport(r, c, n, at)) {
 		return Result{Jobs: []job.ID{c.Job}}
 	}
 	batch := isBatchShare(r.Alloc, at)
@@ -105,7 +110,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	switch {
 	case c.Confirms != 0:
 		m.confirmAttempt(r, c.Confirms, c.At)
-	case c.PreflightFailed && r.IsSingleNodeBatch() && r.Cancel == nil:
+	case isRejection:
 		m.applyRejection(r, c)
 	case isRunning:
 		m.endFromReport(r, c, batch)
@@ -248,15 +253,18 @@ func (m *Machine) endLaunchFailed(r *jobRow, c *AttemptReport, at job.Time) {
 // endNodeFault ends an attempt as NODE_FAIL because its node reported a fault of its own. A
 // requeueable job is requeued, and held only after maxNodeFaults such attempts.
 func (m *Machine) endNodeFault(r *jobRow, c *AttemptReport, at job.Time) {
-	if !c.PreflightFailed {
+	if !c.Rejected {
 		m.openIncident(r, c.interruption())
+		r.countNodeFault()
 	}
-	r.countNodeFault()
 	r.Detail = c.Detail
 	r.markFailedNode(m.work.NodeByName(c.Node).ID)
 	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
 	if r.State == job.NodeFail {
 		r.requeueAfterNodeFailure()
+	}
+	if c.Rejected && r.State == job.NodeFail && r.Flags&job.Requeued != 0 {
+		r.editAlloc().Rejected = true
 	}
 	r.Result.FailedNode = c.Node
 	r.Result.SystemComment = c.Detail

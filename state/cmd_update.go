@@ -245,6 +245,7 @@ func (m *Machine) updateHold(r *jobRow, c *Update) {
 		r.Detail = ""
 		r.LaunchFailures = 0
 		r.NodeFaults = 0
+		r.Rejections = nil
 		r.Flags &^= job.SpecialExit
 		r.Priority = 0
 		r.FixedPriority = false

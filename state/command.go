@@ -69,6 +69,7 @@ const (
 
 	KindAckAlerts Kind = 60
 	KindPinImage  Kind = 69
+	KindSetGroups Kind = 70
 )
 
 // Command kinds of dynamic nodes.
@@ -142,6 +143,7 @@ var commandConstructors = [...]func() Command{
 	KindSetJobCompCursor:    func() Command { return new(SetJobCompCursor) },
 	KindStartAccrual:        func() Command { return new(StartAccrual) },
 	KindSetRetention:        func() Command { return new(SetRetention) },
+	KindSetGroups:           func() Command { return new(SetGroups) },
 	KindReboot:              func() Command { return new(Reboot) },
 	KindHealthCheckExit:     func() Command { return new(HealthCheckExit) },
 	KindPreflightExit:       func() Command { return new(PreflightExit) },

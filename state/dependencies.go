@@ -7,12 +7,15 @@ import (
 	"muster/job"
 )
 
-// nextDueTime returns when a pending job must be reevaluated because its begin time or a
-// dependency delay expires, or 0 if never.
+// nextDueTime returns when a pending job must be reevaluated because its begin time, a
+// dependency delay or its avoidance of nodes expires, or 0 if never.
 func nextDueTime(j *job.Job) job.Time {
 	var t job.Time
 	if j.Reason == job.ReasonBeginTime {
 		t = j.Request.Timing.Begin
+	}
+	if j.Rejections != nil && len(j.Request.Placement.Avoid) > 0 && (t == 0 || j.Rejections.AvoidUntil < t) {
+		t = j.Rejections.AvoidUntil
 	}
 	for i := range j.Deps {
 		d := &j.Deps[i]

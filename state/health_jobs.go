@@ -114,7 +114,7 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 			continue
 		}
 		if j.AwaitsPreflight() {
-			m.rejectWaiting(j, n.Name, preflightDetail(n.Name, effect.condition.Finding.String()))
+			m.rejectWaiting(j, n.Name, rejectionDetail(n.Name, effect.condition.Finding.String()))
 			continue
 		}
 		r := m.edit(id)

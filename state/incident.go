@@ -119,7 +119,7 @@ func isFurtherFailure(j *job.Job, n *partition.Node) bool {
 		return false
 	}
 	at := j.Alloc.ShareIndex(n.ID)
-	if at < 0 || j.Alloc.PreflightFailed {
+	if at < 0 || j.Alloc.Rejected {
 		return false
 	}
 	share := &j.Alloc.Nodes[at]
@@ -205,7 +205,7 @@ func (m *Machine) concludeIncidents(r *jobRow) {
 	if len(r.CurrentIncidents()) == 0 {
 		return
 	}
-	wasRejected := r.Alloc != nil && r.Alloc.PreflightFailed
+	wasRejected := r.Alloc != nil && r.Alloc.Rejected
 	if wasRejected {
 		m.revertRejectedStart(r)
 	}

@@ -69,6 +69,7 @@ func (m *Machine) putPending(r *jobRow) {
 		m.endPending(r, job.Cancelled, job.ReasonDependencyNeverSatisfied, false)
 		return
 	}
+	r.expireAvoidance(m.work.now)
 	t := &r.Times
 	reason := m.ineligibleReason(r, outcome)
 	switch {
@@ -219,11 +220,11 @@ func (m *Machine) endComponents(leader *jobRow) {
 }
 
 // returnToQueue resets an ended row for its next attempt and stores it as pending. A job that was
-// preempted, failed a preflight check or left a draining node keeps its place in the queue and its
+// preempted, was rejected by a node or left a draining node keeps its place in the queue and its
 // age priority.
 func (m *Machine) returnToQueue(r *jobRow) {
 	times := job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
-	wasRejected := r.Alloc != nil && r.Alloc.PreflightFailed
+	wasRejected := r.Alloc != nil && r.Alloc.Rejected
 	leftDrain := r.Alloc != nil && r.Alloc.SavedFor == job.CheckpointDrain
 	if r.State == job.Preempted || wasRejected || leftDrain {
 		times.Queued = r.Times.QueuedSince()
@@ -234,6 +235,11 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	byExitCode := special && r.Flags&job.Requeued != 0
 	if r.State == job.Completed || r.State == job.Failed && r.Reason != job.ReasonJobLaunchFailure {
 		r.NodeFaults = 0 // only now is it certain that no node was at fault
+	}
+	if wasRejected {
+		r.countRejection(m.work.now)
+	} else if r.Reason != job.ReasonJobLaunchFailure {
+		r.Rejections = nil
 	}
 	r.State = job.Pending
 	r.Flags = 0

@@ -56,7 +56,7 @@ func (s *Snapshot) AwaitsNodes(j *job.Job) bool {
 		if n == nil {
 			return false
 		}
-		return n.Flags&partition.NodeRebootIssued != 0 || j.Alloc.AwaitsPower && isStarting(n)
+		return n.Flags&partition.NodeRebootIssued != 0 || n.AwaitsReadiness || j.Alloc.AwaitsPower && isStarting(n)
 	}
 	if anyShare(j.Alloc, isBooting) {
 		return true
@@ -80,10 +80,10 @@ func (s *Snapshot) allComponents(j *job.Job) []*job.Job {
 // awaitsPower reports whether a job has not run yet because it was given nodes that were off.
 func awaitsPower(j *job.Job) bool { return j.State.IsActive() && j.Alloc.AwaitsPower }
 
-// isStarting reports whether a node has yet to register, to run its HealthCheckProgram, or to
+// isStarting reports whether a node has yet to register, to become ready, to run its HealthCheckProgram, or to
 // acknowledge a restore, for which it would kill the jobs that it is given meanwhile.
 func isStarting(n *partition.Node) bool {
-	return n.IsOff() || n.HealthCheckPending || n.PendingRestore != 0
+	return n.IsOff() || n.AwaitsReadiness || n.HealthCheckPending || n.PendingRestore != 0
 }
 
 // isUnfitAfterBoot reports whether a node that has just powered up cannot run a job that waits for it.

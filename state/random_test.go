@@ -98,6 +98,9 @@ func (g *generator) command() Command {
 	case 23, 24, 25:
 		return g.healthCmd()
 	case 26:
+		if g.pick("groups", 2) == 0 {
+			return &SetGroups{UID: 1000, Names: []string{fmt.Sprint("g", g.pick("group", 2))}, Jobs: []job.ID{g.anyJob(), g.anyJob()}}
+		}
 		return &WarnOfDrains{Jobs: []job.ID{g.anyJob(), g.anyJob()}}
 	case 27:
 		return &PinImage{Job: g.anyJob(), Pin: testPin(fmt.Sprint("image:", g.pick("tag", 2)), fmt.Sprint(g.pick("digest", 2)))}
@@ -197,7 +200,11 @@ func (g *generator) startCmd() Command {
 func (g *generator) reportCmd() Command {
 	c := &AttemptReport{Job: g.anyJob(), Node: g.node(), Ended: g.pick("ended", 3) > 0, Released: g.pick("released", 3) > 0,
 		OOM: g.pick("oom", 6) == 0, Failed: g.pick("failed", 6) == 0, NodeFault: g.pick("node fault", 6) == 0, At: g.h.now}
+	c.Rejected = c.Failed && c.NodeFault
+	c.Inconclusive = c.Ended && g.pick("inconclusive", 4) == 0
 	if g.pick("staged", 3) == 0 {
+		c.Rejected = false
+		c.Inconclusive = false
 		c.Ended = false
 		c.Released = false
 		c.Failed = false

@@ -25,7 +25,7 @@ func newPopulatedHarness(t tester) *harness {
 	h.must(&StepEnd{Job: a, Step: 0, ExitCode: 1})
 	b := h.submit(func(n *NewJob) {
 		n.Owner.UID = 2000
-		n.Owner.Groups = []uint32{1, 2}
+		n.Owner.GroupNames = []string{"a", "b"}
 	})
 	h.start(b, "n3")
 	h.exit(b, 1)

@@ -64,7 +64,8 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(15, &a.Staged)
 	coder.Uint64(16, &a.Joules)
 	coder.Bool(20, &a.NodeFault)
-	coder.Bool(43, &a.PreflightFailed)
+	coder.Bool(43, &a.Rejected)
+	coder.Bool(44, &a.Inconclusive)
 	wire.Pointer(coder, 61, &a.GPUUsage)
 	coder.Bool(110, &a.Unkillable)
 	coder.Bool(120, &a.LeaseHeld)
@@ -322,6 +323,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	coder.Uint64(30, &n.Restore)
 	wire.Uint(coder, 31, &n.MetricsPort)
 	coder.Bool(43, &n.RunsPreflight)
+	coder.Bool(44, &n.Starting)
 	wire.Pointer(coder, 200, &n.Definition)
 }
 
@@ -521,6 +523,13 @@ func (r *Run) Code(coder *wire.Coder) {
 func (s *SetCrontab) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &s.Table)
 	wire.Slice(coder, 2, &s.Jobs)
+}
+
+// Code implements wire.Message.
+func (s *SetGroups) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.UID)
+	wire.Texts(coder, 2, &s.Names)
+	wire.Ints(coder, 3, &s.Jobs)
 }
 
 // Code implements wire.Message.

@@ -94,7 +94,7 @@ func thirdPartyRules() map[string]string {
 		"tags.cncf.io/container-device-interface": "noded/container/cdi",
 		"github.com/cyphar/filepath-securejoin":   "noded/container/...",
 		"github.com/opencontainers/runtime-spec":  "noded/container/...",
-		"github.com/moby/sys/mountinfo":           "noded/checks noded/container/...",
+		"github.com/moby/sys/mountinfo":           "health/hostcheck noded/checks noded/container/...",
 		"github.com/moby/sys/userns":              "noded/cgroup noded/container/...",
 		"github.com/tidwall/btree":                "state sched sched/feed internal/...",
 		"github.com/klauspost/compress":           "sched/sim/trace sched/cyclelog accounting/ledger ctld/store ctld/web noded/container/image/... test/framework/images",

@@ -1303,6 +1303,7 @@ type Hello struct {
 	Inventory      *Inventory             `protobuf:"bytes,12,opt,name=inventory" json:"inventory,omitempty"`
 	Running        []*Attempt             `protobuf:"bytes,13,rep,name=running" json:"running,omitempty"`
 	Problem        string                 `protobuf:"bytes,14,opt,name=problem" json:"problem,omitempty"`                                      // why the node cannot run jobs; empty if it can
+	Starting       bool                   `protobuf:"varint,44,opt,name=starting" json:"starting,omitempty"`                                   // with problem: the daemon has just started, and expects the problem to clear
 	ConfigSerial   uint64                 `protobuf:"varint,15,opt,name=config_serial,json=configSerial" json:"config_serial,omitempty"`       // configuration that the node uses; 0 if it has none yet
 	StreamSeq      uint64                 `protobuf:"varint,16,opt,name=stream_seq,json=streamSeq" json:"stream_seq,omitempty"`                // counts the streams this daemon has opened; the highest is current
 	RestoreId      uint64                 `protobuf:"varint,18,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`                // the last DesiredState.restore_id that this daemon has acted on
@@ -1447,6 +1448,13 @@ func (x *Hello) GetProblem() string {
 		return x.Problem
 	}
 	return ""
+}
+
+func (x *Hello) GetStarting() bool {
+	if x != nil {
+		return x.Starting
+	}
+	return false
 }
 
 func (x *Hello) GetConfigSerial() uint64 {
@@ -2110,7 +2118,8 @@ type Report struct {
 	ConfirmsMs        int64                  `protobuf:"varint,17,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`                           // the attempt is still running; echoes TimeLimit.confirm_ms
 	GpuUsage          []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
 	LeaseHeld         bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredState.leases
-	PreflightFailed   bool                   `protobuf:"varint,43,opt,name=preflight_failed,json=preflightFailed" json:"preflight_failed,omitempty"`            // with node_fault: the preflight check failed, and nothing has run
+	Rejected          bool                   `protobuf:"varint,43,opt,name=rejected" json:"rejected,omitempty"`                                                 // with node_fault: the node could not launch the attempt, and nothing has run there
+	Inconclusive      bool                   `protobuf:"varint,44,opt,name=inconclusive" json:"inconclusive,omitempty"`                                         // the batch script could not be started, and another node may do better
 	Unkillable        bool                   `protobuf:"varint,110,opt,name=unkillable" json:"unkillable,omitempty"`                                            // with drain_reason: all processes were sent SIGKILL, and some have not exited
 	WarnedOfTimeLimit bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
 	unknownFields     protoimpl.UnknownFields
@@ -2280,9 +2289,16 @@ func (x *Report) GetLeaseHeld() bool {
 	return false
 }
 
-func (x *Report) GetPreflightFailed() bool {
+func (x *Report) GetRejected() bool {
 	if x != nil {
-		return x.PreflightFailed
+		return x.Rejected
+	}
+	return false
+}
+
+func (x *Report) GetInconclusive() bool {
+	if x != nil {
+		return x.Inconclusive
 	}
 	return false
 }
@@ -2965,8 +2981,7 @@ type OutputRequest struct {
 	Offset        int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"` // negative to read the end of the file
 	Limit         uint32                 `protobuf:"varint,3,opt,name=limit" json:"limit,omitempty"`   // bytes
 	Uid           uint32                 `protobuf:"varint,4,opt,name=uid" json:"uid,omitempty"`       // never 0
-	Gid           uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`
-	Groups        []uint32               `protobuf:"varint,6,rep,packed,name=groups" json:"groups,omitempty"`
+	Gid           uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`       // the node adds the user's other groups
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3034,13 +3049,6 @@ func (x *OutputRequest) GetGid() uint32 {
 		return x.Gid
 	}
 	return 0
-}
-
-func (x *OutputRequest) GetGroups() []uint32 {
-	if x != nil {
-		return x.Groups
-	}
-	return nil
 }
 
 // OutputChunk is a part of a job's output file.
@@ -5069,7 +5077,7 @@ type Launch struct {
 	Gid       uint32                 `protobuf:"varint,7,opt,name=gid" json:"gid,omitempty"`
 	User      string                 `protobuf:"bytes,8,opt,name=user" json:"user,omitempty"`
 	Group     string                 `protobuf:"bytes,9,opt,name=group" json:"group,omitempty"`
-	Groups    []uint32               `protobuf:"varint,10,rep,packed,name=groups" json:"groups,omitempty"`
+	Groups    []uint32               `protobuf:"varint,10,rep,packed,name=groups" json:"groups,omitempty"` // set by the node, which may also replace gid and group
 	Info      *JobInfo               `protobuf:"bytes,11,opt,name=info" json:"info,omitempty"`
 	Script    *BatchScript           `protobuf:"bytes,12,opt,name=script" json:"script,omitempty"`
 	Nodes     []*AllocatedNode       `protobuf:"bytes,13,rep,name=nodes" json:"nodes,omitempty"`               // all nodes of the job, in rank order
@@ -6743,7 +6751,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0e.muster.ReportR\x06report\x129\n" +
 	"\rsignal_result\x18\x04 \x01(\v2\x14.muster.SignalResultR\fsignalResult\x12@\n" +
 	"\x0ecommand_result\x18\x05 \x01(\v2\x19.muster.NodeCommandResultR\rcommandResult\x12\x16\n" +
-	"\x06health\x18\x06 \x01(\fR\x06health\"\xa7\x05\n" +
+	"\x06health\x18\x06 \x01(\fR\x06health\"\xc3\x05\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -6763,7 +6771,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aversion\x18\v \x01(\tR\aversion\x12/\n" +
 	"\tinventory\x18\f \x01(\v2\x11.muster.InventoryR\tinventory\x12)\n" +
 	"\arunning\x18\r \x03(\v2\x0f.muster.AttemptR\arunning\x12\x18\n" +
-	"\aproblem\x18\x0e \x01(\tR\aproblem\x12#\n" +
+	"\aproblem\x18\x0e \x01(\tR\aproblem\x12\x1a\n" +
+	"\bstarting\x18, \x01(\bR\bstarting\x12#\n" +
 	"\rconfig_serial\x18\x0f \x01(\x04R\fconfigSerial\x12\x1d\n" +
 	"\n" +
 	"stream_seq\x18\x10 \x01(\x04R\tstreamSeq\x12\x1d\n" +
@@ -6824,7 +6833,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xa0\x05\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xb5\x05\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -6849,8 +6858,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"confirmsMs\x12\x1b\n" +
 	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x1d\n" +
 	"\n" +
-	"lease_held\x18x \x01(\bR\tleaseHeld\x12)\n" +
-	"\x10preflight_failed\x18+ \x01(\bR\x0fpreflightFailed\x12\x1e\n" +
+	"lease_held\x18x \x01(\bR\tleaseHeld\x12\x1a\n" +
+	"\brejected\x18+ \x01(\bR\brejected\x12\"\n" +
+	"\finconclusive\x18, \x01(\bR\finconclusive\x12\x1e\n" +
 	"\n" +
 	"unkillable\x18n \x01(\bR\n" +
 	"unkillable\x120\n" +
@@ -6908,14 +6918,13 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\bGPUReset\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\x02 \x01(\x03R\ttimeoutMs\"\x8d\x01\n" +
+	"timeout_ms\x18\x02 \x01(\x03R\ttimeoutMs\"u\n" +
 	"\rOutputRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x10\n" +
 	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
-	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x16\n" +
-	"\x06groups\x18\x06 \x03(\rR\x06groups\"\xea\x01\n" +
+	"\x03gid\x18\x05 \x01(\rR\x03gid\"\xea\x01\n" +
 	"\vOutputChunk\x122\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1a.muster.OutputChunk.StatusR\x06status\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +

@@ -32,7 +32,6 @@ func ParseExport(text string) (Export, error) {
 		case part == "":
 		case strings.EqualFold(part, "ALL"):
 			e.All = true
-			e.UserEnv = false
 		case name == "":
 			e.Unnamed = true
 		case strings.ContainsAny(name, "\x00\n"):

@@ -35,6 +35,7 @@ type (
 		Name       string            `json:"name"`
 		State      string            `json:"state"`
 		Health     string            `json:"health" enum:"healthy,withheld,partial,blocked"`
+		Problem    string            `json:"problem,omitempty" doc:"What the node waits for or lacks. It gets no jobs until then."`
 		Score      float64           `json:"fault_score"`
 		Conditions []HealthCondition `json:"conditions"`
 
@@ -121,7 +122,7 @@ func newHealthBreaker(b *api.BreakerStatus, zone *time.Location) HealthBreaker {
 
 // NewHealthNode converts the health of a node, with times in zone.
 func NewHealthNode(n *api.NodeHealth, now job.Time, zone *time.Location) HealthNode {
-	out := HealthNode{Name: n.Name, State: format.NodeState(n.Base, n.Flags, false), Health: HealthOf(n), Score: FaultScore(n, now), Conditions: []HealthCondition{}}
+	out := HealthNode{Name: n.Name, State: format.NodeState(n.Base, n.Flags, false), Health: HealthOf(n), Problem: n.Problem, Score: FaultScore(n, now), Conditions: []HealthCondition{}}
 	for i := range n.Status.Conditions {
 		out.Conditions = append(out.Conditions, *NewHealthCondition(&n.Status.Conditions[i], zone))
 	}

@@ -36,6 +36,9 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserCommand {
 		os.Exit(shepherd.AsUserMain(os.Args[2:]))
 	}
+	if len(os.Args) > 1 && os.Args[1] == shepherd.LoginEnvCommand {
+		os.Exit(shepherd.LoginEnvMain(os.Args[2:]))
+	}
 	if len(os.Args) > 1 && os.Args[1] == filewatch.Command {
 		runHelper(filewatch.Serve)
 	}

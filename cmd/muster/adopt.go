@@ -60,7 +60,7 @@ func adopt(c *cli.Context) error {
 			return nil // root must always be able to log in for maintenance
 		}
 		resetEnvironment()
-		user, err := nss.ByName(c.Context, name)
+		user, err := nss.System{}.UserByName(c.Context, name)
 		if err != nil {
 			return err
 		}

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 // PAM runs muster adopt as root with the user's variables ahead of its own. The user must not be
 // able to run programs through PATH or to impersonate another user.
 func TestAdopt_IgnoresUserEnvironment(t *testing.T) {
-	user, err := nss.ByName(t.Context(), "nobody")
+	user, err := nss.System{}.UserByName(t.Context(), "nobody")
 	if err != nil {
 		t.Skip("needs the user nobody: ", err)
 	}

@@ -170,7 +170,7 @@ func resolveUID(ctx context.Context, name string) (uint32, error) {
 	if uid, err := strconv.ParseUint(name, 10, 32); err == nil {
 		return uint32(uid), nil
 	}
-	user, err := nss.ByName(ctx, name)
+	user, err := nss.System{}.UserByName(ctx, name)
 	return user.UID, err
 }
 
@@ -192,7 +192,7 @@ func showCacheEntries(c *cli.Context, method api.Method[*api.CacheRequest, *api.
 		return nil, err
 	}
 	rows := []cacheRow{}
-	users := nss.New()
+	users := nss.NewResolver(nss.System{}, time.Now)
 	defer users.Close()
 	failures := 0
 	for _, node := range reply.Nodes {

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -21,6 +22,7 @@ import (
 	"muster/conf"
 	"muster/internal/gctune"
 	"muster/internal/logbuf"
+	"muster/internal/nss"
 	"muster/internal/owneddir"
 	"muster/internal/panics"
 	"muster/noded"
@@ -191,6 +193,9 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 	}
 	opts.node.Panics = panics.NewGuard(opts.node.Log)
 	cfg := agent.Config{Socket: opts.node.Socket, Host: opts.node.Name, Identity: id, Controllers: opts.node.Controllers, Log: opts.node.Log, Panics: opts.node.Panics}
+	cfg.Names = nss.NewResolver(nss.System{}, time.Now)
+	defer cfg.Names.Close()
+	opts.node.Names = cfg.Names // a user whose job has started can then run srun during an outage of the directory
 	cfg.ControllersFile = filepath.Join(opts.certs, controllersFile)
 	opts.node.Controllers = agent.KnownControllers(cfg.Controllers, cfg.ControllersFile)
 	if !opts.login {

@@ -1,14 +1,15 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
-	"strconv"
 	"syscall"
+
+	"muster/internal/nss"
 )
 
 // dropPrivileges transfers ownership of dirs to the named user, then switches the process to that
@@ -39,23 +40,18 @@ func dropPrivileges(name string, dirs ...string) error {
 }
 
 func lookupIDs(name string) (uid, gid int, groups []int, err error) {
-	u, err := user.Lookup(name)
+	u, err := nss.System{}.UserByName(context.Background(), name)
 	if err != nil {
 		return 0, 0, nil, err
 	}
-	groupIDs, err := u.GroupIds()
-	if err != nil {
-		return 0, 0, nil, err
+	gids, err := nss.System{}.GroupIDs(context.Background(), u)
+	if err != nil { // an outage of the directory must not keep the controller down
+		fmt.Fprintf(os.Stderr, "musterd: running without supplementary groups: %v\n", err)
 	}
-	var ids []int
-	for _, id := range append([]string{u.Uid, u.Gid}, groupIDs...) {
-		n, err := strconv.Atoi(id)
-		if err != nil {
-			return 0, 0, nil, fmt.Errorf("ID %q of user %s is not a number", id, name)
-		}
-		ids = append(ids, n)
+	for _, id := range gids {
+		groups = append(groups, int(id))
 	}
-	return ids[0], ids[1], ids[2:], nil
+	return int(u.UID), int(u.GID), groups, nil
 }
 
 // chownTree transfers dir, and everything in it that root owns, to uid and gid. It runs at every

@@ -1,6 +1,7 @@
 package jobsubmit
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -21,7 +22,7 @@ type Job struct {
 	Update    bool // true for an update of a pending job, false for a submission
 	User      string
 	UID       uint32
-	Groups    []string
+	Groups    []string // nil if they are unknown
 	Name      string
 	Nodes     uint32 // maximum node count requested
 	Tasks     uint32
@@ -81,6 +82,9 @@ func (v *jobValue) Attr(name string) (starlark.Value, error) {
 	case "uid":
 		return starlark.MakeUint64(uint64(j.UID)), nil
 	case "groups":
+		if j.Groups == nil {
+			return nil, errGroupsUnknown
+		}
 		return frozenList(j.Groups), nil
 	case "name":
 		return starlark.String(j.Name), nil
@@ -166,3 +170,5 @@ func toNames(v starlark.Value) ([]string, error) {
 	}
 	return out, nil
 }
+
+var errGroupsUnknown = errors.New("the groups of the user are unknown")

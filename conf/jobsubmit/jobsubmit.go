@@ -60,8 +60,9 @@ func Parse(text string, maxSteps uint64) (*Program, error) {
 
 // Result is the script's decision about a job, apart from the changes it made to the Job.
 type Result struct {
-	Refusal string   // reason for rejecting the job; "" if it is accepted
-	Notes   []string // messages to show to the user
+	LacksGroups bool     // the script has failed because it needs Job.Groups
+	Refusal     string   // reason for rejecting the job; "" if it is accepted
+	Notes       []string // messages to show to the user
 }
 
 // Run calls the script with j, which it may modify. It returns an error if the script fails or
@@ -73,6 +74,7 @@ func (p *Program) Run(j *Job) (Result, error) {
 	t.OnMaxSteps = l.check
 	l.grantSteps(t)
 	_, err := starlark.Call(t, p.fn, starlark.Tuple{&jobValue{job: j}}, nil)
+	v.LacksGroups = errors.Is(err, errGroupsUnknown)
 	var refused refusal
 	if errors.As(err, &refused) {
 		v.Refusal = string(refused)

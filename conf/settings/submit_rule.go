@@ -104,3 +104,8 @@ func RequestedNodes(q *job.Request) uint32 {
 	}
 	return nodes
 }
+
+// HasGroupRules reports whether any submit rule has a condition on groups.
+func (c *Cluster) HasGroupRules() bool {
+	return slices.ContainsFunc(c.Rules, func(r SubmitRule) bool { return len(r.Groups) > 0 })
+}

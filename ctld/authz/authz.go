@@ -41,7 +41,7 @@ func Nobody(host string) api.Caller {
 type Authorizer struct {
 	Store    *store.Store
 	Identity *identity.Identity // verifies user tokens
-	Users    *nss.AccountCache  // the controller's name service
+	Names    *nss.Resolver      // the controller's name service
 	Clock    clock.Clock
 	// CatchUp blocks until a follower's state includes every committed write.
 	CatchUp func(context.Context) error
@@ -119,4 +119,11 @@ func denied(format string, args ...any) *api.Error {
 func deniedOnComputeNode(node string) *api.Error {
 	return denied("compute node %s may not change accounts, configuration or controllers, or request tokens; "+
 		"run the command on a login or controller host", node)
+}
+
+// AddGroups sets the groups of an authorized caller, if the cluster depends on groups and the lookup succeeds.
+func (a *Authorizer) AddGroups(ctx context.Context, caller *api.Caller) {
+	if a.Store.Snapshot().DependsOnGroups() {
+		caller.GroupNames, _ = a.Names.GroupNames(ctx, caller.UID, caller.User, nss.ShortWait) // each rule handles nil
+	}
 }

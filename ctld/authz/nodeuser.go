@@ -3,8 +3,6 @@ package authz
 import (
 	"cmp"
 	"context"
-	"maps"
-	"slices"
 	"strconv"
 
 	"muster/api"
@@ -53,8 +51,6 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 type jobCredentials struct {
 	jobs          int
 	userNames     map[string]bool
-	gids          map[uint32]bool
-	groupNames    map[string]bool
 	primaryGroups map[uint32]string // group name by GID
 }
 
@@ -63,8 +59,6 @@ type jobCredentials struct {
 func credentialsOnNode(snap *state.Snapshot, node string, uid uint32) *jobCredentials {
 	c := &jobCredentials{
 		userNames:     map[string]bool{},
-		gids:          map[uint32]bool{},
-		groupNames:    map[string]bool{},
 		primaryGroups: map[uint32]string{},
 	}
 	n := snap.NodeByName(node)
@@ -77,14 +71,7 @@ func credentialsOnNode(snap *state.Snapshot, node string, uid uint32) *jobCreden
 		}
 		c.jobs++
 		c.userNames[j.Owner.User] = true
-		c.gids[j.Owner.GID] = true
 		c.primaryGroups[j.Owner.GID] = j.Owner.Group
-		for _, gid := range j.Owner.Groups {
-			c.gids[gid] = true
-		}
-		for _, name := range j.Owner.GroupNames {
-			c.groupNames[name] = true
-		}
 	}
 	return c
 }
@@ -94,24 +81,12 @@ func holdsResources(j *job.Job) bool {
 	return j.State.IsActive() || j.Flags&job.Completing != 0
 }
 
-// restrict rejects a caller whose user name or primary group is not in c, and
-// removes supplementary groups that are not. A job submitted with those groups
-// would gain their rights on other nodes.
+// restrict rejects a caller whose user name is not in c, and replaces the name of the primary group. The node may
+// claim any GID, because a job gets its GID only on a node whose name service lists the user in that group.
 func (c *jobCredentials) restrict(caller *api.Caller, node string) *api.Error {
 	if !c.userNames[caller.User] {
 		return denied("the jobs of this UID on compute node %s have a user name other than %s", node, caller.User)
 	}
-	if !c.gids[caller.GID] {
-		return denied("the user's jobs on compute node %s do not have the caller's group; use newgrp to switch to one of their groups", node)
-	}
 	caller.Group = cmp.Or(c.primaryGroups[caller.GID], strconv.FormatUint(uint64(caller.GID), 10))
-	gids := slices.Compact(slices.Sorted(slices.Values(caller.Groups)))
-	caller.Groups = slices.DeleteFunc(gids, func(gid uint32) bool { return !c.gids[gid] })
-	if len(c.groupNames) == 0 {
-		// The submitting host sent no group names, and this node's are not trusted.
-		caller.GroupNames = nil
-		return nil
-	}
-	caller.GroupNames = slices.Sorted(maps.Keys(c.groupNames))
 	return nil
 }

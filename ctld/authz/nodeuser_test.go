@@ -1,30 +1,22 @@
 package authz
 
 import (
-	"slices"
 	"testing"
 
 	"muster/api"
 	"muster/state"
 )
 
-func TestJobCredentials_RestrictDropsUnknownGroups(t *testing.T) {
-	creds := &jobCredentials{
-		jobs:       1,
-		userNames:  map[string]bool{"alice": true},
-		gids:       map[uint32]bool{5: true, 7: true},
-		groupNames: map[string]bool{"phys": true},
+func TestJobCredentials_RestrictTrustsOnlyTheJobsNames(t *testing.T) {
+	creds := &jobCredentials{jobs: 1, userNames: map[string]bool{"alice": true}, primaryGroups: map[uint32]string{5: "phys"}}
+	for gid, want := range map[uint32]string{5: "phys", 7: "7"} {
+		caller := api.Caller{UID: 1, GID: gid, User: "alice", Group: "wheel"}
+		if err := creds.restrict(&caller, "n1"); err != nil || caller.Group != want {
+			t.Errorf("GID %d: got the group %q and %v, want %q", gid, caller.Group, err, want)
+		}
 	}
-	caller := api.Caller{UID: 1, GID: 7, User: "alice", Groups: []uint32{5, 6, 7}, GroupNames: []string{"wheel"}}
-	original := caller.Groups
-	if err := creds.restrict(&caller, "n1"); err != nil {
-		t.Fatal(err)
-	}
-	if !slices.Equal(caller.Groups, []uint32{5, 7}) || !slices.Equal(caller.GroupNames, []string{"phys"}) {
-		t.Errorf("got caller %+v, want groups [5 7] and group names [phys]", caller)
-	}
-	if !slices.Equal(original, []uint32{5, 6, 7}) {
-		t.Error("restrict modified the caller's original group slice")
+	if creds.restrict(&api.Caller{UID: 1, GID: 5, User: "carol"}, "n1") == nil {
+		t.Error("another user name was accepted")
 	}
 }
 

@@ -82,24 +82,21 @@ func (a *Authorizer) LookUpOwner(ctx context.Context, owner *job.Owner) (api.Cal
 	return caller, err
 }
 
-// LookUpCaller returns the named user, with the groups that the controller's name service lists, as the
+// LookUpCaller returns the named user, according to the controller's name service, as the
 // holder of a token or session with the given origin. It fails if the origin is revoked or the user is
 // unknown. The error is an *api.Error only if the name service is unavailable.
 func (a *Authorizer) LookUpCaller(ctx context.Context, name string, origin job.Origin) (api.Caller, error) {
 	if err := a.Store.Snapshot().Trust().CheckOrigin(origin); err != nil {
 		return api.Caller{}, err
 	}
-	account, err := a.Users.Account(ctx, name)
+	user, err := a.Names.UserByName(ctx, name)
 	switch {
 	case errors.Is(err, nss.ErrUnknown):
 		return api.Caller{}, fmt.Errorf("the controller's name service has no user %q", name)
 	case err != nil:
 		return api.Caller{}, api.Errorf(api.ErrUnavailable, "look up user %q: %v", name, err)
 	}
-	return api.Caller{
-		UID: account.UID, GID: account.GID, User: account.Name, Group: account.Group, Groups: account.GIDs, GroupNames: account.Groups,
-		Origin: origin, ByToken: true,
-	}, nil
+	return api.Caller{UID: user.UID, GID: user.GID, User: user.Name, Group: a.Names.GroupLabel(ctx, user.GID), Origin: origin, ByToken: true}, nil
 }
 
 // recheckInterval bounds how long a stream outlives its token.

@@ -212,6 +212,10 @@ func Inventory(inv *gres.Inventory) []gres.Item {
 func (n *Nodes) Health(node *partition.Node, hideJobs bool) api.NodeHealth {
 	record := n.Record(node)
 	h := api.NodeHealth{Name: node.Name, Blocked: node.BlockedByHealth(), Base: record.Base, Flags: record.Flags}
+	if node.ReasonCause == partition.CauseProblem {
+		h.Blocked = true
+		h.Problem = node.Reason
+	}
 	if node.Health == nil {
 		return h
 	}

@@ -55,14 +55,14 @@ type Builder struct {
 
 // NewBuilder returns a Builder for the test. It fails if this host does not know the test's user.
 func NewBuilder(ctx context.Context, snap *state.Snapshot, test *health.Test, now job.Time) (*Builder, error) {
-	user, err := nss.ByName(ctx, test.User)
+	user, err := nss.System{}.UserByName(ctx, test.User)
 	if err != nil {
 		return nil, fmt.Errorf("look up the user of test %s: %w", test.Name, err)
 	}
 	b := &Builder{
 		snap:         snap,
 		test:         test,
-		owner:        job.Owner{UID: user.UID, GID: user.GID, User: user.Name, Group: user.Group},
+		owner:        job.Owner{UID: user.UID, GID: user.GID, User: user.Name},
 		partitions:   map[job.NodeID]string{},
 		refusals:     map[job.NodeID]string{},
 		reservations: map[job.NodeID]*partition.Reservation{},

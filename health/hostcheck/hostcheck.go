@@ -24,6 +24,10 @@ const (
 	CheckGPUs         = "gpus"
 	CheckNamespaces   = "namespaces"
 	CheckUsers        = "users"
+	CheckKernel       = "kernel"
+	CheckFstab        = "mounts"
+	CheckBoot         = "boot"
+	CheckLogins       = "logins"
 )
 
 const (
@@ -71,6 +75,8 @@ func (h Host) check(ctx context.Context, request *api.HostCheck) *api.HostReport
 	if h.Root != "" {
 		found.checkGPUs(h.Root, h.NVML)
 		found.checkUserNamespaces(h.Root)
+		found.checkSystemCalls(hasSystemCall)
+		found.checkSite(h.Root)
 	}
 	users := found.lookUpUsers(ctx, request.Users)
 	return &api.HostReport{Version: version.Number, StartMS: now.UnixMilli(), EndMS: time.Now().UnixMilli(), Users: users, Problems: found}
@@ -102,7 +108,7 @@ func (p *problems) lookUpUsers(ctx context.Context, names []string) []api.HostUs
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	known, err := nss.Lookup(ctx, names)
+	known, err := nss.System{}.Users(ctx, names)
 	if err != nil {
 		p.addError(CheckUsers, "Check /etc/nsswitch.conf and the directory service, for example with getent passwd USER.", "the name service fails: %v", err)
 		return nil

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"muster/api"
 )
 
@@ -56,6 +58,31 @@ func (p *problems) checkUserNamespaces(root string) {
 			p.addWarning(CheckNamespaces, fix, "container jobs cannot start, because %s is %s", sysctl.name, sysctl.bad)
 		}
 	}
+}
+
+// checkSystemCalls reports what a node cannot do because of an old kernel or a seccomp filter.
+func (p *problems) checkSystemCalls(has func(number uintptr) bool) {
+	for _, call := range []struct {
+		number            uintptr
+		name, since, loss string
+	}{
+		{unix.SYS_CLONE3, "clone3", "5.3", "a stalled file server can block the launches of other jobs"},
+		{unix.SYS_OPENAT2, "openat2", "5.6", "the paths of output files are checked less strictly"},
+		{unix.SYS_PIDFD_GETFD, "pidfd_getfd", "5.6", "SSH logins cannot enter jobs with private directories"},
+		{unix.SYS_CLOSE_RANGE, "close_range", "5.9", "a stalled file server can block the launches of other jobs"},
+		{unix.SYS_MOUNT_SETATTR, "mount_setattr", "5.12", "container jobs cannot start"},
+	} {
+		if !has(call.number) {
+			p.addWarning(CheckKernel, "Use Linux "+call.since+" or later, without a seccomp filter for this call.", "the system call %s is missing, so %s", call.name, call.loss)
+		}
+	}
+}
+
+// hasSystemCall makes a call with arguments that each of those in checkSystemCalls rejects.
+func hasSystemCall(number uintptr) bool {
+	const invalid = 1<<32 - 1
+	_, _, errno := unix.Syscall6(number, invalid, 0, invalid, 0, 0, 0)
+	return errno != unix.ENOSYS
 }
 
 // CgroupProblem describes a node whose daemon could not create cgroups. Its jobs still run.

@@ -18,6 +18,9 @@ const (
 	SkipFence  = "skip-fence"   // the leases of a node expire as soon as it is unresponsive
 	Unsorted   = "unsorted"     // Apply terminates jobs in map iteration order
 
+	// SkipReadiness makes a node take jobs before it is ready, and blame them for the launches that fail.
+	SkipReadiness = "skip-readiness"
+
 	// PoisonEntry makes Apply panic on a command that contains "poison-panic", and allocate 1 GiB
 	// first on one that contains "poison-memory".
 	PoisonEntry = "poison-entry"

@@ -14,170 +14,242 @@ import (
 	"muster/internal/capture"
 )
 
-// exitNotFound is getent's exit status for an unknown key (getent(1)).
-const exitNotFound = 2
+// The databases of getent(1), and its exit status for an unknown key.
+const (
+	passwdDB     = "passwd"
+	groupDB      = "group"
+	initgroupsDB = "initgroups"
 
-// maxLineBytes limits the length of an entry. A group may list thousands of members.
-const maxLineBytes = 4 << 20
+	exitNotFound = 2
+)
 
-// resolveUID looks up a user and their groups with getent, or in /etc if getent is not installed.
-func resolveUID(ctx context.Context, uid uint32) (User, error) {
-	get := getent
-	if _, err := exec.LookPath("getent"); err != nil {
-		get = readFromFile
-	}
-	u, err := lookupUser(ctx, uid, get)
+const (
+	// lookupTimeout bounds one run of getent. A cold cache and hundreds of groups can take many seconds.
+	lookupTimeout = 30 * time.Second
+	// maxOutputBytes holds the largest possible list of groups, or the passwd entries of maxKeys users.
+	maxOutputBytes = 1 << 20
+	maxKeys        = 1000
+)
+
+// System is the host's name service. It reads /etc/passwd and /etc/group, and runs getent(1) for all other
+// entries. It caches nothing.
+type System struct{}
+
+var _ Source = System{}
+
+// User returns the user with a name or a numeric ID.
+func (System) User(ctx context.Context, key string) (User, error) {
+	line, err := findEntry(ctx, passwdDB, key)
 	if err != nil {
-		return u, err
+		return User{}, fmt.Errorf("user %.64s: %w", key, err)
 	}
-	limited, cancel := context.WithTimeout(ctx, groupsTimeout)
-	defer cancel()
-	if u.Groups, err = lookupGroups(limited, &u); err != nil {
-		u.Groups = nil // a user without groups is better than no user
-	}
-	return u, nil
+	return parseUser(line)
 }
 
-// ByName looks up a user by name, without groups and without caching. The error wraps ErrUnknown
-// if there is no such user.
-func ByName(ctx context.Context, name string) (User, error) {
-	limited, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	line, err := getent(limited, "passwd", name)
-	if err != nil {
-		return User{}, fmt.Errorf("user %s: %w", name, err)
-	}
-	u, err := parseUser(line)
-	if err == nil && u.Name != name { // getent interprets a numeric name as a UID
-		err = fmt.Errorf("user %s: %w", name, ErrUnknown)
+// UserByName implements Source.
+func (s System) UserByName(ctx context.Context, name string) (User, error) {
+	u, err := s.User(ctx, name)
+	if err == nil && u.Name != name { // a number, or another spelling
+		return User{}, fmt.Errorf("user %.64s: %w", name, ErrUnknown)
 	}
 	return u, err
 }
 
-// groupsTimeout limits the lookup of a user's groups.
-const groupsTimeout = 2 * time.Second
-
-// lookupGroups returns the sorted names of a user's groups.
-func lookupGroups(ctx context.Context, u *User) ([]string, error) {
-	if _, err := exec.LookPath("getent"); err != nil {
-		text, err := os.ReadFile("/etc/group")
-		return parseMembership(string(text), u), err
+// UserByID implements Source.
+func (s System) UserByID(ctx context.Context, uid uint32) (User, error) {
+	u, err := s.User(ctx, formatID(uid))
+	if err == nil && u.UID != uid {
+		return User{}, fmt.Errorf("user %d: %w, which returned UID %d", uid, ErrUnknown, u.UID)
 	}
-	line, err := getent(ctx, "initgroups", u.Name)
+	return u, err
+}
+
+// CurrentUser returns the user of this process.
+func (s System) CurrentUser(ctx context.Context) (User, error) {
+	return s.UserByID(ctx, uint32(os.Getuid()))
+}
+
+// Users returns the named users, and omits those that are unknown. After an error, it returns the users that it
+// has found so far.
+func (System) Users(ctx context.Context, names []string) (map[string]User, error) {
+	users := map[string]User{}
+	wanted := map[string]bool{}
+	for _, name := range names {
+		wanted[name] = isValidKey(name)
+	}
+	add := func(entries string) {
+		for line := range strings.Lines(entries) {
+			if u, err := parseUser(line); err == nil && wanted[u.Name] {
+				users[u.Name] = u
+				delete(wanted, u.Name)
+			}
+		}
+	}
+	add(readFile(passwdDB))
+	var remaining []string
+	for name, isValid := range wanted {
+		if isValid {
+			remaining = append(remaining, name)
+		}
+	}
+	for batch := range slices.Chunk(remaining, maxKeys) {
+		entries, err := getent(ctx, passwdDB, batch...)
+		add(entries)
+		if err != nil && !errors.Is(err, ErrUnknown) {
+			return users, err
+		}
+	}
+	return users, nil
+}
+
+// Group returns the group with a name or a numeric ID.
+func (System) Group(ctx context.Context, key string) (Group, error) {
+	line, err := findEntry(ctx, groupDB, key)
+	if err != nil {
+		return Group{}, fmt.Errorf("group %.64s: %w", key, err)
+	}
+	f := strings.SplitN(line, ":", 4)
+	if len(f) != 4 || f[0] == "" {
+		return Group{}, malformed(groupDB, line)
+	}
+	gid, err := parseID(f[2])
+	if err != nil {
+		return Group{}, malformed(groupDB, line)
+	}
+	return Group{GID: gid, Name: f[0]}, nil
+}
+
+// GroupByID implements Source.
+func (s System) GroupByID(ctx context.Context, gid uint32) (Group, error) {
+	return s.Group(ctx, formatID(gid))
+}
+
+// GroupIDs implements Source.
+func (System) GroupIDs(ctx context.Context, u User) ([]uint32, error) {
+	fields, err := listMemberships(ctx, u.Name)
+	if err != nil {
+		return nil, fmt.Errorf("groups of user %s: %w", u.Name, err)
+	}
+	gids := []uint32{u.GID}
+	for _, field := range fields {
+		gid, err := parseID(field)
+		if err != nil {
+			return nil, malformed(initgroupsDB, field)
+		}
+		gids = append(gids, gid)
+	}
+	slices.Sort(gids)
+	return slices.Compact(gids), nil
+}
+
+// listMemberships returns the numeric IDs of the groups that list a user as a member.
+func listMemberships(ctx context.Context, name string) (gids []string, err error) {
+	if !hasGetent() {
+		for line := range strings.Lines(readFile(groupDB)) {
+			if f := strings.Split(strings.TrimSpace(line), ":"); len(f) == 4 && slices.Contains(strings.Split(f[3], ","), name) {
+				gids = append(gids, f[2])
+			}
+		}
+		return gids, nil
+	}
+	// initgroups(3) skips a source that fails. Its daemon may stop or start meanwhile, so check twice.
+	if err := CheckDaemons("/"); err != nil {
+		return nil, err
+	}
+	line, err := getent(ctx, initgroupsDB, name)
 	if err != nil {
 		return nil, err
 	}
-	keys := append(strings.Fields(line)[min(1, len(strings.Fields(line))):], strconv.FormatUint(uint64(u.GID), 10))
-	text, err := getentAll(ctx, "group", keys...)
-	if err != nil && !errors.Is(err, ErrUnknown) { // partitions cannot refer to a group without a name
-		return nil, err
-	}
-	var names []string
-	for line := range strings.Lines(text) {
-		if name, _, ok := strings.Cut(line, ":"); ok && name != "" {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names), nil
+	return strings.Fields(strings.TrimPrefix(line, name)), CheckDaemons("/")
 }
 
-// parseMembership returns a user's groups from the contents of a group(5) file.
-func parseMembership(text string, u *User) []string {
-	gid := strconv.FormatUint(uint64(u.GID), 10)
-	var names []string
-	for line := range strings.Lines(text) {
-		f := strings.Split(strings.TrimSpace(line), ":")
-		if len(f) == 4 && (f[2] == gid || slices.Contains(strings.Split(f[3], ","), u.Name)) {
-			names = append(names, f[0])
-		}
+// findEntry returns the line of passwdDB or groupDB with a name or a numeric ID.
+func findEntry(ctx context.Context, database, key string) (string, error) {
+	if !isValidKey(key) {
+		return "", ErrUnknown
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
-// lookupUser builds a User from the passwd and group databases.
-func lookupUser(ctx context.Context, uid uint32, get func(ctx context.Context, database, key string) (string, error)) (User, error) {
-	line, err := get(ctx, "passwd", strconv.FormatUint(uint64(uid), 10))
-	if err != nil {
-		return User{}, fmt.Errorf("uid %d: %w", uid, err)
+	column := 0
+	if _, err := parseID(key); err == nil {
+		column = 2
 	}
-	u, err := parseUser(line)
-	if err != nil {
-		return User{}, err
-	}
-	if u.UID != uid {
-		return User{}, fmt.Errorf("uid %d: %w (the name service returned uid %d)", uid, ErrUnknown, u.UID)
-	}
-	u.Group = strconv.FormatUint(uint64(u.GID), 10)
-	line, err = get(ctx, "group", u.Group)
-	switch name, _, _ := strings.Cut(line, ":"); {
-	case err == nil && name != "":
-		u.Group = name
-	case err != nil && !errors.Is(err, ErrUnknown):
-		return User{}, fmt.Errorf("group %s of uid %d: %w", u.Group, uid, err)
-	}
-	return u, nil
-}
-
-// parseUser parses a passwd(5) line.
-func parseUser(line string) (User, error) {
-	f := strings.Split(line, ":")
-	if len(f) != 7 || f[0] == "" {
-		return User{}, fmt.Errorf("the name service returned %q, want a passwd line with 7 fields", line)
-	}
-	uid, err := strconv.ParseUint(f[2], 10, 32)
-	gid, err2 := strconv.ParseUint(f[3], 10, 32)
-	if err := errors.Join(err, err2); err != nil {
-		return User{}, fmt.Errorf("passwd line of %s: %w", f[0], err)
-	}
-	return User{Name: f[0], UID: uint32(uid), GID: uint32(gid), Home: f[5], Shell: f[6]}, nil
-}
-
-// getent returns the entry for one key of a name service database.
-func getent(ctx context.Context, database, key string) (string, error) {
-	text, err := getentAll(ctx, database, key)
-	if err != nil {
-		return "", err
-	}
-	line, _, _ := strings.Cut(text, "\n")
-	return line, nil
-}
-
-// getentAll returns the entries for several keys. If some are unknown, it returns the others along
-// with ErrUnknown.
-func getentAll(ctx context.Context, database string, keys ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "getent", append([]string{database}, keys...)...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}
-	cmd.WaitDelay = time.Second // a child of an NSS module may keep the pipe open
-	out := capture.Head{Max: maxLineBytes * len(keys)}
-	cmd.Stdout = &out
-	err := cmd.Run()
-	var exit *exec.ExitError
-	switch {
-	case out.Truncated:
-		return "", fmt.Errorf("getent %s %s: more than %d bytes", database, keys[0], out.Max)
-	case errors.As(err, &exit) && exit.ExitCode() == exitNotFound:
-		return string(out.Bytes), ErrUnknown
-	case ctx.Err() != nil:
-		return "", fmt.Errorf("getent %s %s: %w", database, keys[0], ErrTimeout)
-	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
-		return "", fmt.Errorf("getent %s %s: %w", database, keys[0], err)
-	}
-	return string(out.Bytes), nil
-}
-
-// readFromFile returns the line of /etc/passwd or /etc/group whose numeric ID is key.
-func readFromFile(_ context.Context, database, key string) (string, error) {
-	text, err := os.ReadFile("/etc/" + database)
-	if err != nil {
-		return "", err
-	}
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSuffix(line, "\n")
-		if f := strings.SplitN(line, ":", 4); len(f) == 4 && f[2] == key {
+	for line := range strings.Lines(readFile(database)) {
+		if f := strings.SplitN(line, ":", 4); len(f) == 4 && f[column] == key && isValidKey(f[0]) {
 			return line, nil
 		}
 	}
-	return "", ErrUnknown
+	text, err := getent(ctx, database, key)
+	line, _, _ := strings.Cut(text, "\n")
+	return line, err
+}
+
+// readFile returns the local file of a database, or "" if it cannot be read. getent then decides.
+func readFile(database string) string {
+	text, _ := os.ReadFile("/etc/" + database)
+	return string(text)
+}
+
+func hasGetent() bool {
+	_, err := exec.LookPath("getent")
+	return err == nil
+}
+
+// getent returns the entries for some keys. If any is unknown, it returns the others along with an error.
+func getent(ctx context.Context, database string, keys ...string) (string, error) {
+	if !hasGetent() {
+		return "", ErrUnknown
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "getent", append([]string{database}, keys...)...)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}
+	cmd.WaitDelay = time.Second // a child of an NSS module may keep the pipe open
+	out := capture.Head{Max: maxOutputBytes}
+	cmd.Stdout = &out
+	err := cmd.Run()
+	exit, hasExited := errors.AsType[*exec.ExitError](err)
+	switch {
+	case out.Truncated && database != groupDB: // a group's members are not needed
+		return "", fmt.Errorf("%w: getent %s printed more than %d bytes", ErrUnavailable, database, out.Max)
+	case hasExited && exit.ExitCode() == exitNotFound: // also the status for a source that fails
+		if err := CheckDaemons("/"); err != nil {
+			return string(out.Bytes), err
+		}
+		return string(out.Bytes), ErrUnknown
+	case err == nil || errors.Is(err, exec.ErrWaitDelay):
+		return string(out.Bytes), nil
+	case ctx.Err() != nil:
+		return "", fmt.Errorf("%w: getent %s timed out", ErrUnavailable, database)
+	}
+	return "", fmt.Errorf("%w: getent %s: %w", ErrUnavailable, database, err)
+}
+
+func parseUser(line string) (User, error) {
+	f := strings.Split(strings.TrimSuffix(line, "\n"), ":")
+	if len(f) != 7 || f[0] == "" {
+		return User{}, malformed(passwdDB, line)
+	}
+	uid, uidErr := parseID(f[2])
+	gid, gidErr := parseID(f[3])
+	if uidErr != nil || gidErr != nil {
+		return User{}, malformed(passwdDB, line)
+	}
+	fullName, _, _ := strings.Cut(f[4], ",")
+	return User{UID: uid, GID: gid, Name: f[0], FullName: fullName, Home: f[5], Shell: f[6]}, nil
+}
+
+func malformed(database, text string) error {
+	return fmt.Errorf("%w: malformed %s entry %.100q", ErrUnavailable, database, text)
+}
+
+func parseID(text string) (uint32, error) {
+	id, err := strconv.ParseUint(text, 10, 32)
+	return uint32(id), err
+}
+
+func formatID(id uint32) string { return strconv.FormatUint(uint64(id), 10) }
+
+// isValidKey reports whether key can be a name or an ID. That excludes options of getent, and the comments and
+// NIS entries of the files. Names from Active Directory may contain spaces.
+func isValidKey(key string) bool {
+	return key != "" && len(key) <= 256 && !strings.ContainsAny(key[:1], "-+# ") && !strings.ContainsAny(key, ":\t\n\x00")
 }

@@ -37,6 +37,7 @@ type Config struct {
 	Host        string             // name of this node or login host
 	Identity    *identity.Identity // TLS identity used toward controllers and nodes
 	Controllers []string           // host:port, at least one
+	Names       *nss.Resolver
 	// ControllersFile, if set, keeps the addresses that the cluster announces across restarts.
 	ControllersFile string
 	Log             *slog.Logger
@@ -57,7 +58,6 @@ const maxSocketPath = 107
 type Agent struct {
 	config   Config
 	listener *net.UnixListener
-	names    *nss.Resolver
 	upstream *upstream
 	users    *userTable
 	nodes    *nodePool
@@ -84,7 +84,7 @@ func Listen(c Config) (*Agent, error) {
 		listener.Close()
 		return nil, err
 	}
-	a := &Agent{config: c, listener: listener, names: nss.New(), upstream: up, users: newUserTable(), stepClients: map[int32]int{}}
+	a := &Agent{config: c, listener: listener, upstream: up, users: newUserTable(), stepClients: map[int32]int{}}
 	a.nodes = newNodePool(func(at nodeAddr) (*grpc.ClientConn, error) { return rpc.DialNode(c.Identity, at.node, at.addr) })
 	return a, nil
 }
@@ -152,7 +152,6 @@ func (a *Agent) Serve(ctx context.Context) error {
 }
 
 func (a *Agent) close() {
-	a.names.Close()
 	a.nodes.close()
 	a.upstream.close()
 }

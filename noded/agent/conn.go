@@ -69,7 +69,7 @@ func (a *Agent) serveConn(ctx context.Context, sock fdpass.Untrusted) {
 		a.config.Log.Error("agent: failed to get peer credentials", "err", err)
 		return
 	}
-	c.caller = api.Caller{UID: creds.uid, GID: creds.gid, Groups: creds.groups, Host: a.config.Host, PID: creds.pid, OnController: true}
+	c.caller = api.Caller{UID: creds.uid, GID: creds.gid, Host: a.config.Host, PID: creds.pid, OnController: true}
 	c.user = a.users.connect(creds.uid)
 	if c.user == nil {
 		c.writeEnd(&api.End{Err: api.Errorf(api.ErrBusy, "too many connections to this host's agent: the limit is %d per user", maxUserConnections)})
@@ -243,16 +243,12 @@ func (c *conn) encodedCaller(ctx context.Context, isRead bool) ([]byte, *api.Err
 		return c.callerBytes, nil
 	}
 	caller := c.caller
-	u, err := c.agent.names.User(ctx, caller.UID)
+	u, err := c.agent.config.Names.User(ctx, caller.UID)
 	uid := strconv.FormatUint(uint64(caller.UID), 10)
 	switch {
 	case err == nil:
 		caller.User = u.Name
-		caller.Group = u.Group
-		caller.GroupNames = u.Groups
-		if u.GID != caller.GID { // changed by newgrp(1)
-			caller.Group = strconv.FormatUint(uint64(caller.GID), 10)
-		}
+		caller.Group = c.agent.config.Names.GroupLabel(ctx, caller.GID)
 		c.callerBytes = wire.Encode(nil, &caller)
 		return c.callerBytes, nil
 	case isRead:

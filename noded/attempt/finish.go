@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/internal/faults"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/attempt/lifecycle"
@@ -31,16 +32,17 @@ type endState struct {
 
 // outcome describes how an attempt ended on this node.
 type outcome struct {
-	code, signal    uint32
-	failed          bool // the launch failed
-	nodeFault       bool // the node, not the job, is to blame
-	preflightFailed bool // with nodeFault: the node rejected the job before anything ran
-	releaseOnly     bool // no script ran here; report only that the node is released
-	detail          string
-	drain           string // if set, the reason to drain the node
-	endMS           int64  // end time on the attempt clock; 0 means now
-	usage           pb.Usage
-	steps           pb.Usage // usage of step tasks, which is accounted separately
+	code, signal uint32
+	failed       bool // the launch failed
+	nodeFault    bool // the node, not the job, is to blame
+	rejected     bool // with nodeFault: the node rejected the job before anything ran
+	inconclusive bool // the script was not started, and another node may do better
+	releaseOnly  bool // no script ran here; report only that the node is released
+	detail       string
+	drain        string // if set, the reason to drain the node
+	endMS        int64  // end time on the attempt clock; 0 means now
+	usage        pb.Usage
+	steps        pb.Usage // usage of step tasks, which is accounted separately
 }
 
 // fail records an error of the script's hooks. It turns a success into exit code 1.
@@ -49,6 +51,11 @@ func (o *outcome) fail(err error) {
 	if o.code == 0 && o.signal == 0 {
 		o.code = 1
 	}
+}
+
+// rejection returns the outcome of an attempt that the node cannot launch for a reason of its own.
+func rejection(cause error) *outcome {
+	return &outcome{failed: true, nodeFault: true, rejected: true, detail: cause.Error()}
 }
 
 // finish cleans up an attempt and reports its end. A job that leaves no processes behind, the
@@ -93,7 +100,7 @@ func (a *runner) conclude(o *outcome) {
 // another. failed is false if it succeeded, never ran, or was terminated for another reason.
 func (a *runner) failureTime(o *outcome) (at time.Time, failed bool) {
 	switch {
-	case o.failed || o.nodeFault || a.tracker == nil:
+	case o.failed || o.nodeFault || o.inconclusive || a.tracker == nil:
 		return time.Time{}, false
 	case a.deadlines.Ending != nil:
 		age := a.set.cfg.Steps.LeaderNow().Sub(time.UnixMilli(a.deadlines.Ending.AtMs))
@@ -112,7 +119,8 @@ func (a *runner) tearDown(o *outcome, endedOnItsOwn bool) {
 		r.Ended = !o.failed
 		r.Failed = o.failed
 		r.NodeFault = o.nodeFault
-		r.PreflightFailed = o.preflightFailed
+		r.Rejected = o.rejected
+		r.Inconclusive = o.inconclusive && !faults.Enabled(faults.SkipReadiness)
 		r.ExitCode = o.code
 		r.ExitSignal = o.signal
 		r.Detail = o.detail

@@ -66,7 +66,7 @@ func (s *Set) start(l *pb.Launch, index uint64) {
 	case !s.isForThisBoot(l):
 		a.finish(&outcome{failed: true, nodeFault: true, detail: "the launch was meant for a different boot or data directory of this node"})
 	case bindErr != nil:
-		a.finish(&outcome{failed: true, nodeFault: true, detail: bindErr.Error()})
+		a.finish(rejection(bindErr))
 	default:
 		a.prepare()
 	}

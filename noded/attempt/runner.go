@@ -213,6 +213,9 @@ func (a *runner) terminate(e *pb.Termination) {
 	if a.deadlines.Ending != before && a.launch.Batch && a.phase.IsLaunched() {
 		a.set.cfg.Log.Info("terminating job", "job", a.key.Job, "attempt", a.key.Attempt, "state", job.State(e.State), "immediate", e.Immediate)
 	}
+	if a.deadlines.Ending != nil && a.phase == lifecycle.Starting && a.start.cancel != nil {
+		a.start.cancel() // stops waiting for the login environment
+	}
 	a.do(actions)
 }
 

@@ -2,6 +2,7 @@ package attempt
 
 import (
 	"context"
+	"errors"
 
 	"golang.org/x/sys/unix"
 
@@ -34,8 +35,36 @@ func (a *runner) bindScript(p *launch.Prepared) {
 	}
 }
 
-// launchScript sets up the hooks of a batch script and sends the script to the shepherd.
+// launchScript loads the login environment of a batch script, if it needs one, and starts the script.
 func (a *runner) launchScript(p *launch.Prepared) {
+	if !p.NeedsLoginEnv() {
+		a.startScript(p)
+		return
+	}
+	ctx, cancel := context.WithCancel(a.set.ctx)
+	a.start.cancel = cancel
+	a.runBackground(func() { // not on a worker: the user's login scripts may hang
+		defer cancel()
+		err := a.set.cfg.Preparer.LoadLoginEnv(ctx, p, a.set.Steps)
+		if a.set.ctx.Err() != nil {
+			return
+		}
+		a.post(func() {
+			switch {
+			case a.phase != lifecycle.Starting:
+			case a.deadlines.Ending != nil:
+				a.finish(&outcome{signal: uint32(unix.SIGTERM)})
+			case err != nil:
+				a.failLaunch(&outcome{failed: true, inconclusive: errors.Is(err, hook.ErrTimeout), detail: err.Error()}, nil)
+			default:
+				a.startScript(p)
+			}
+		})
+	})
+}
+
+// startScript sets up the hooks of a batch script and sends the script to the shepherd.
+func (a *runner) startScript(p *launch.Prepared) {
 	cfg := &a.set.cfg
 	send := func() {
 		steps.AddTaskPrologs(p.Spec, cfg.Steps.Shepherd, a.hooks.Settings.Programs.TaskProlog, "")
@@ -57,6 +86,8 @@ func (a *runner) launchScript(p *launch.Prepared) {
 			case a.phase != lifecycle.Starting:
 			case a.deadlines.Ending != nil:
 				a.finish(&outcome{signal: uint32(unix.SIGTERM)})
+			case errors.Is(err, hook.ErrTimeout):
+				a.failLaunch(&outcome{failed: true, inconclusive: true, detail: err.Error()}, nil)
 			case err != nil:
 				cfg.Log.Warn("failed to set up batch script", "job", a.key.Job, "attempt", a.key.Attempt, "err", err)
 				a.script.setupErr = err

@@ -15,6 +15,7 @@ import (
 
 	"muster/api/pb"
 	"muster/conf/settings"
+	"muster/internal/nss"
 	"muster/noded/energy"
 	"muster/noded/hook"
 	"muster/noded/jobusage"
@@ -68,6 +69,8 @@ type Checks interface {
 
 // Prober tells whether the node can launch jobs; see nodehealth.Prober.
 type Prober interface {
+	Admit(ctx context.Context, uid uint32, wait time.Duration) (nss.Account, error)
+	NoteLaunch(uid uint32, err error)
 	Diagnose(ctx context.Context, l *pb.Launch, cause error) error
 	RecordFault(*pb.Launch, error)
 	RequestProbe(*pb.Launch)

@@ -60,8 +60,12 @@ func (n *node) Signal(s *shepherd.Signal) {
 
 type healthy struct{}
 
-func (healthy) Preflight(context.Context, *pb.Launch) error       { return nil }
-func (healthy) AwaitGPUSample(context.Context, time.Time)         {}
+func (healthy) Preflight(context.Context, *pb.Launch) error { return nil }
+func (healthy) AwaitGPUSample(context.Context, time.Time)   {}
+func (healthy) NoteLaunch(uint32, error)                    {}
+func (healthy) Admit(context.Context, uint32, time.Duration) (nss.Account, error) {
+	return nss.Account{}, nil
+}
 func (healthy) SendUnsent()                                       {}
 func (healthy) Diagnose(context.Context, *pb.Launch, error) error { return nil }
 func (healthy) RecordFault(*pb.Launch, error)                     {}
@@ -89,7 +93,7 @@ func (n *node) start(w *shepherd.Welcome) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		n.t.Fatal(err)
 	}
-	names := nss.New()
+	names := nss.NewResolver(nss.System{}, time.Now)
 	set, err := NewSet(Config{
 		Node: "n1", BootID: "boot", Loop: events, Journal: reports, Records: records, Shepherd: n, Log: log,
 		Checks: healthy{}, Prober: healthy{}, Devices: healthy{}, Usage: jobusage.NewRecorder(filepath.Join(n.dir, "usage"), log),

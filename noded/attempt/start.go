@@ -3,12 +3,15 @@ package attempt
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strconv"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/internal/nss"
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/hook"
 	"muster/noded/journal"
@@ -20,7 +23,7 @@ import (
 
 // startState holds what an attempt needs until it is active.
 type startState struct {
-	cancel context.CancelFunc // cancels preparation or input transfers
+	cancel context.CancelFunc // cancels the preparation, the input transfers or the login shell
 	// claimed is set by the worker that prepares the attempt, or by a termination that comes first.
 	claimed        atomic.Bool
 	transferred    *launch.Prepared // set once the input has arrived on this node
@@ -28,17 +31,52 @@ type startState struct {
 	signals        []*pb.Signal     // received before the job was running
 }
 
-// prepare attaches the hooks of a new attempt, and has a worker run the preflight check and the prolog, and
-// create its resources.
+// prepare attaches the hooks of a new attempt, and looks up its owner in the background.
 func (a *runner) prepare() {
 	if err := a.hooks.Attach(hookRunner{a}); err != nil {
 		a.failLaunch(&outcome{failed: true, detail: err.Error()}, err)
 		return
 	}
-	cfg := &a.set.cfg
-	record := journal.Record{Instance: cfg.Shepherd.Instance(), Index: a.index, ClockOffsetMS: int64(a.clock)}
 	ctx, cancel := context.WithCancel(a.set.ctx)
 	a.start.cancel = cancel
+	uid := a.launch.Uid
+	a.runBackground(func() { // not on a worker: the name service may be slow
+		account, err := a.set.cfg.Prober.Admit(ctx, uid, nss.LongWait)
+		if ctx.Err() != nil {
+			return // cancelLaunch has finished the attempt, or the daemon stops
+		}
+		a.post(func() {
+			switch {
+			case a.phase != lifecycle.Preparing:
+			case err != nil:
+				cancel()
+				a.set.cfg.Log.Warn("rejecting job", "job", a.key.Job, "attempt", a.key.Attempt, "err", err)
+				a.handlePrepared(nil, err)
+			default:
+				a.assumeIdentity(&account)
+				a.createResources(ctx, cancel)
+			}
+		})
+	})
+}
+
+// assumeIdentity gives the attempt the current groups of its owner.
+func (a *runner) assumeIdentity(account *nss.Account) {
+	l := a.launch
+	l.Groups = account.GIDs
+	if gid := account.PrimaryGroup(l.Gid); gid != l.Gid {
+		if l.Batch {
+			a.output.queued += fmt.Sprintf("slurmstepd: warning: user %s is not a member of group %s: running with group %d instead\n", l.User, l.Group, gid)
+		}
+		l.Gid = gid
+		l.Group = strconv.FormatUint(uint64(gid), 10)
+	}
+}
+
+// createResources has a worker run the preflight check and the prolog, and create the attempt's resources.
+func (a *runner) createResources(ctx context.Context, cancel context.CancelFunc) {
+	cfg := &a.set.cfg
+	record := journal.Record{Instance: cfg.Shepherd.Instance(), Index: a.index, ClockOffsetMS: int64(a.clock)}
 	cfg.Loop.RunWorker(ctx, func() {
 		defer cancel() // the daemon's context would keep this one, and with it the attempt
 		if a.start.claimed.Swap(true) {
@@ -86,10 +124,10 @@ func (a *runner) handlePrepared(p *launch.Prepared, err error) {
 	}
 	var prologErr launch.PrologError
 	var nodeErr *hook.NodeError
-	var preflightErr nodehealth.PreflightError
+	var rejected nodehealth.Rejection
 	switch {
-	case errors.As(err, &preflightErr):
-		a.finish(&outcome{failed: true, nodeFault: true, preflightFailed: true, detail: err.Error()})
+	case errors.As(err, &rejected):
+		a.finish(rejection(err))
 	case errors.As(err, &prologErr) && a.deadlines.Ending == nil:
 		a.failLaunch(&outcome{failed: true, signal: uint32(unix.SIGTERM), detail: err.Error(), drain: prologErr.DrainReason()}, err)
 	case errors.As(err, &prologErr):
@@ -97,7 +135,7 @@ func (a *runner) handlePrepared(p *launch.Prepared, err error) {
 	case a.deadlines.Ending != nil:
 		a.finish(a.canceledOutcome())
 	case errors.As(err, &nodeErr):
-		a.failLaunch(&outcome{failed: true, nodeFault: true, detail: err.Error(), drain: nodeErr.Error()}, err)
+		a.failLaunch(&outcome{failed: true, nodeFault: true, rejected: true, detail: err.Error(), drain: nodeErr.Error()}, err)
 	case err != nil:
 		a.failLaunch(&outcome{failed: true, detail: err.Error()}, err)
 	case a.hooks.InputPending():
@@ -171,6 +209,7 @@ func (a *runner) launchPrepared(p *launch.Prepared) {
 // announceStart tells the hooks and the waiting steps that the attempt is active.
 func (a *runner) announceStart() {
 	a.hooks.Observe(hook.Started)
+	a.set.cfg.Prober.NoteLaunch(a.launch.Uid, nil)
 	a.set.Steps.WakeWaiting(a.key)
 }
 
@@ -224,17 +263,21 @@ func (a *runner) handleLaunchFailure(f *shepherd.Failure) {
 	switch f.Fault {
 	case shepherd.FaultOutput:
 		o.signal = outputFailureSignal
+		o.inconclusive = f.Errno != 0
 	case shepherd.FaultExec:
 		o.code = f.Errno
 	case shepherd.FaultAborted:
 		o.signal = uint32(unix.SIGKILL)
+		a.finish(o)
+		return
 	default:
 		o.failed = true
-		a.failLaunch(o, nil)
-		return
 	}
-	a.finish(o)
+	a.failLaunch(o, nil)
 }
+
+// errLaunchFailed stands in for the cause in the node's reason, which all users can read.
+var errLaunchFailed = errors.New("see the log of noded")
 
 // failLaunch finishes an attempt that could not be launched, once a probe has shown whether the
 // node is at fault. cause is the error from preparing the attempt, if any.
@@ -249,10 +292,11 @@ func (a *runner) failLaunch(o *outcome, cause error) {
 		}
 		a.post(func() {
 			cfg.Log.Warn("failed to launch job", "job", a.key.Job, "attempt", a.key.Attempt, "node_fault", fault != nil || o.nodeFault, "err", o.detail)
-			if fault != nil {
-				cfg.Prober.RecordFault(a.launch, fault)
-				o.nodeFault = true
-				o.drain = "" // the node returns by itself
+			switch {
+			case fault != nil: // without o.drain, because the node returns by itself
+				o = rejection(fmt.Errorf("%s (%w)", o.detail, fault))
+			case o.failed || o.inconclusive:
+				cfg.Prober.NoteLaunch(a.launch.Uid, errLaunchFailed)
 			}
 			a.conclude(o)
 		})

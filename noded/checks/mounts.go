@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,13 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/health"
+	"muster/health/hostcheck"
 )
-
-// networkFileSystems lists the types of the mounts that are checked without configuration.
-var networkFileSystems = []string{
-	"nfs", "nfs4", "lustre", "gpfs", "beegfs", "wekafs", "ceph", "cifs", "smb3", "panfs", "pvfs2",
-	"fuse.ceph-fuse", "fuse.glusterfs", "fuse.juicefs", "fuse.daos", "fuse.quobyte", "fuse.hf3fs",
-}
 
 // systemMounts lists the mount points whose free space is checked without configuration.
 var systemMounts = []string{"/", "/tmp", "/var", "/var/tmp"}
@@ -74,7 +68,7 @@ func (q *mountQuery) isDone() bool {
 
 // run queries all mount points at once and waits for the answers.
 func (mp *mountProbe) run(ctx context.Context, p *poll) {
-	mounts, err := mp.readMounts()
+	mounts, err := hostcheck.ReadMounts(mp.hostRoot)
 	if err != nil {
 		if !mp.warned {
 			mp.warned = true
@@ -105,15 +99,6 @@ func (mp *mountProbe) run(ctx context.Context, p *poll) {
 	for _, t := range targets {
 		evaluateMount(p, t, mp.pending[t.path], timeout)
 	}
-}
-
-func (mp *mountProbe) readMounts() ([]*mountinfo.Info, error) {
-	f, err := os.Open(filepath.Join(mp.hostRoot, "proc/self/mountinfo"))
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return mountinfo.GetMountsFromReader(f, nil)
 }
 
 // selectMounts returns the configured mount points, the system's, and one of each network file
@@ -155,7 +140,7 @@ func selectMounts(mounts []*mountinfo.Info, configured []string) []mountTarget {
 // isNetworkMount reports whether m is a network file system that root has mounted. Any user can
 // mount a FUSE file system of any type, and make it hang.
 func isNetworkMount(m *mountinfo.Info) bool {
-	if !slices.Contains(networkFileSystems, m.FSType) {
+	if !hostcheck.IsNetworkFileSystem(m.FSType) {
 		return false
 	}
 	return !strings.HasPrefix(m.FSType, "fuse.") || slices.Contains(strings.Split(m.VFSOptions, ","), "user_id=0")

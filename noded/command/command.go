@@ -30,6 +30,9 @@ import (
 	"muster/noded/steps"
 )
 
+// preflightLookupWait is shorter than the time that the leader allows for a preflight check.
+const preflightLookupWait = 6 * time.Second
+
 // Executor executes commands. Its methods must be called on the event loop.
 type Executor struct {
 	Node     string // node name
@@ -43,6 +46,7 @@ type Executor struct {
 	Attempts  *attempt.Set
 	Machine   *hardware.Machine
 	Checks    *nodehealth.Checks
+	Prober    *nodehealth.Prober
 	Usage     *jobusage.Recorder
 	Cache     *cache.Manager
 	Outputs   *joboutput.Reader
@@ -88,7 +92,11 @@ func (x *Executor) prepareSlowCommand(ctx context.Context, cmd *pb.NodeCommand) 
 		}
 	case *pb.NodeCommand_Preflight:
 		return func(resp *pb.NodeCommandResult) error {
-			if err := x.Checks.Preflight(ctx, c.Preflight); err != nil {
+			_, err := x.Prober.Admit(ctx, c.Preflight.GetUid(), preflightLookupWait)
+			if err == nil {
+				err = x.Checks.Preflight(ctx, c.Preflight)
+			}
+			if err != nil {
 				resp.Result = &pb.NodeCommandResult_PreflightFailure{PreflightFailure: link.Truncate(err.Error())}
 			}
 			return nil

@@ -2,12 +2,17 @@ package hook
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
 	"os"
 	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/fdpass"
 	"muster/job"
 	"muster/noded/shepherd"
 )
@@ -88,7 +93,55 @@ type HelperID uint32
 const (
 	ContainerStart HelperID = iota + 5
 	ContainerStop
+	LoginEnv
 )
+
+// ErrTimeout is wrapped by the error for a helper that took too long. The cause is usually a stalled file system,
+// so a batch script is tried on another node.
+var ErrTimeout = errors.New("timed out")
+
+// RunHelper runs a process from HelperSpec with a control socket at the given path, in a directory that only
+// root can write to. It returns the process's exit status and up to maxBytes that it wrote to shepherd.ControlFD.
+func (g *Group) RunHelper(ctx context.Context, s *shepherd.Spec, socket string, limit time.Duration, maxBytes int64) (status uint32, output []byte, err error) {
+	s.ControlSocket = socket
+	os.Remove(socket) // left by an earlier run; ListenControl reports any problem
+	listener, err := shepherd.ListenControl(socket)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer os.Remove(socket)
+	defer fdpass.CloseUntrusted(listener)
+	reading, stopReading := context.WithCancel(ctx)
+	defer stopReading()
+	read := make(chan []byte, 1)
+	go func() { read <- readControl(reading, listener, maxBytes) }()
+
+	start := time.Now()
+	status, err = g.Runner.RunProcess(ctx, s, limit)
+	defer time.AfterFunc(controlDrainTime, stopReading).Stop()
+	output = <-read
+	if err == nil && status != 0 && time.Since(start) >= limit {
+		err = fmt.Errorf("%w after %s", ErrTimeout, limit)
+	}
+	return status, output, err
+}
+
+// controlDrainTime bounds reading from a helper that has exited. Its output is already buffered, but a process
+// that inherited the socket may keep it open.
+const controlDrainTime = time.Second
+
+func readControl(ctx context.Context, listener *net.UnixListener, maxBytes int64) []byte {
+	defer context.AfterFunc(ctx, func() { listener.SetDeadline(time.Now()) })()
+	accepted, err := listener.AcceptUnix()
+	if err != nil {
+		return nil
+	}
+	conn := fdpass.Untrusted{UnixConn: accepted}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Now()) })()
+	data, _ := io.ReadAll(io.LimitReader(conn, maxBytes)) // a timeout ends the output like EOF
+	return data
+}
 
 // HelperSpec returns the specification of a process that runs args with the group's user, cgroup, mount
 // namespace and environment, but without its streams, working directory, bindings and resource limits.

@@ -15,6 +15,7 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/capture"
+	"muster/internal/nss"
 	"muster/internal/siteprogram"
 	"muster/noded/joboutput/fileread"
 	"muster/noded/shepherd"
@@ -35,6 +36,7 @@ const (
 // Reader reads files as their users. It is safe for concurrent use.
 type Reader struct {
 	program string
+	names   *nss.Resolver
 	timeout time.Duration
 
 	mu      sync.Mutex
@@ -43,8 +45,8 @@ type Reader struct {
 }
 
 // NewReader returns a Reader. program is the path of muster-shepherd.
-func NewReader(program string) *Reader {
-	return &Reader{program: program, timeout: readTimeout, helpers: map[uint32]int{}}
+func NewReader(program string, names *nss.Resolver) *Reader {
+	return &Reader{program: program, names: names, timeout: readTimeout, helpers: map[uint32]int{}}
 }
 
 // Read reads a part of a file. It returns within a few seconds, even if the helper is stuck.
@@ -111,8 +113,12 @@ func (r *Reader) runHelper(ctx context.Context, request *pb.OutputRequest) (*pb.
 	if err != nil {
 		return nil, err
 	}
+	account, err := r.names.Account(ctx, request.Uid, nss.ShortWait)
+	if err != nil {
+		return nil, fmt.Errorf("read job output: %w", err)
+	}
 	output := capture.Tail{Max: maxResponseBytes}
-	args := shepherd.HelperArgs(r.program, fileread.Command, request.Uid, request.Gid, request.Groups)
+	args := shepherd.HelperArgs(r.program, fileread.Command, request.Uid, account.PrimaryGroup(request.Gid), account.GIDs)
 	err = siteprogram.Run(ctx, r.timeout, args, func(cmd *exec.Cmd) {
 		cmd.Dir = "/"
 		cmd.Env = []string{"GOMAXPROCS=1"}

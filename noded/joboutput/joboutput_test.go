@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/internal/nss"
+	"muster/test/framework/nsstest"
 )
 
 func TestRead_RefusesRoot(t *testing.T) {
-	reader := NewReader(fakeHelper(t, "echo {}"))
+	reader := NewReader(fakeHelper(t, "echo {}"), newNames(t))
 	if chunk, err := reader.Read(t.Context(), &pb.OutputRequest{Uid: 0}); err == nil {
 		t.Errorf("got %v, want an error", chunk)
 	}
@@ -31,7 +33,7 @@ func TestRead_Bounds(t *testing.T) {
 		{"timeout", "sleep 600", 10 * time.Millisecond, nil, pb.OutputChunk_STATUS_BUSY},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			reader := NewReader(fakeHelper(t, test.helper))
+			reader := NewReader(fakeHelper(t, test.helper), newNames(t))
 			reader.timeout = test.timeout
 			for _, uid := range test.others {
 				reader.acquire(uid)
@@ -49,4 +51,14 @@ func fakeHelper(t *testing.T, script string) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+// newNames returns a name service that knows the user of this process and UID 1000.
+func newNames(t *testing.T) *nss.Resolver {
+	directory := new(nsstest.Directory)
+	directory.SetUser(uint32(os.Getuid()), "self")
+	directory.SetUser(1000, "alice")
+	names := nss.NewResolver(directory, time.Now)
+	t.Cleanup(names.Close)
+	return names
 }

@@ -11,7 +11,6 @@ import (
 	"muster/api/slurm/env"
 	"muster/api/slurm/format"
 	"muster/internal/bitset"
-	"muster/internal/nss"
 	"muster/job"
 	"muster/noded/hook"
 	"muster/noded/shepherd"
@@ -63,27 +62,6 @@ func (p *Preparer) batchEnv(a *hook.Attempt, req *job.Request, base []byte, endM
 		b = append(append(b, v...), 0)
 	}
 	return b
-}
-
-// withLoginEnv adds the variables that a login would set and that base lacks (--export=NONE,
-// --get-user-env). Unlike Slurm, it does not run the user's login scripts. PATH includes programDir,
-// the directory of Muster's programs, so that the script finds srun.
-func withLoginEnv(base []byte, u nss.User, programDir string) []byte {
-	dirs := []string{"/usr/local/bin", "/usr/bin", "/bin"}
-	if filepath.IsAbs(programDir) && !slices.Contains(dirs, programDir) {
-		dirs = slices.Insert(dirs, 0, programDir)
-	}
-	has := map[string]bool{}
-	for _, e := range slurm.SplitEnvironment(base) {
-		name, _, _ := strings.Cut(e, "=")
-		has[name] = true
-	}
-	for _, v := range [][2]string{{"HOME", u.Home}, {"SHELL", u.Shell}, {"USER", u.Name}, {"LOGNAME", u.Name}, {"PATH", strings.Join(dirs, ":")}} {
-		if !has[v[0]] && v[1] != "" {
-			base = slurm.JoinEnvironment(base, v[0]+"="+v[1])
-		}
-	}
-	return base
 }
 
 // hetJobEnv returns the heterogeneous job information for the job's environment.

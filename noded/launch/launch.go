@@ -64,16 +64,14 @@ type Prepared struct {
 	Tracker Tracker
 	Spec    *shepherd.Spec // nil if no script runs on this node
 	Request *job.Request   // nil if no script runs on this node
+
+	withLoginEnv func(login []string) []byte // returns Spec.Env; nil unless the script needs the login environment
 }
 
 // Prepare creates the script and the process tracker of an attempt, completes and writes its launch record,
 // and sets up its hooks. state returns the attempt's latest state.
 func (p *Preparer) Prepare(ctx context.Context, a *hook.Attempt, record journal.Record, state func() *journal.State) (*Prepared, error) {
 	l := a.Launch
-	user, err := p.lookupUser(ctx, l.Uid)
-	if err != nil {
-		return nil, err
-	}
 	record.Launch = journal.StripLaunch(l)
 	if !l.Batch {
 		if err := owneddir.Ensure(p.cfg.Spool.Path); err != nil {
@@ -96,10 +94,11 @@ func (p *Preparer) Prepare(ctx context.Context, a *hook.Attempt, record journal.
 		return nil, fmt.Errorf("get job environment: %w", err)
 	}
 	if req.HealthTest != nil {
-		env = p.withTestPath(slices.Clip(env))
-	}
-	if req.Batch.GetUserEnv {
-		env = withLoginEnv(slices.Clip(env), user, filepath.Dir(p.cfg.Shepherd))
+		user, err := p.cfg.Names.User(ctx, l.Uid)
+		if err != nil {
+			return nil, err
+		}
+		env = p.withDefaults(p.withTestPath(slices.Clip(env)), shepherd.BaseLoginEnv(user.Name, user.Home, user.Shell))
 	}
 	name, err := p.cfg.Spool.WriteScript(a.Key(), script, l.Uid, l.Gid)
 	if err != nil {
@@ -116,7 +115,13 @@ func (p *Preparer) Prepare(ctx context.Context, a *hook.Attempt, record journal.
 		return nil, err
 	}
 	spec := p.scriptSpec(a, req, name, p.batchEnv(a, req, env, state().Deadlines.EndMS), tracker)
-	return &Prepared{Tracker: tracker, Spec: spec, Request: req}, nil
+	prepared := &Prepared{Tracker: tracker, Spec: spec, Request: req}
+	if req.Batch.GetUserEnv && req.HealthTest == nil {
+		prepared.withLoginEnv = func(login []string) []byte {
+			return p.batchEnv(a, req, p.withDefaults(env, login), state().Deadlines.EndMS)
+		}
+	}
+	return prepared, nil
 }
 
 // Restore returns what Prepare returned for a batch script that a previous noded process launched, without
@@ -168,19 +173,6 @@ func (p *Preparer) RemoveFiles(l *pb.Launch) {
 	if err := p.cfg.Records.Remove(l.Attempt); err != nil {
 		p.cfg.Log.Error("failed to remove launch record", "job", l.Attempt.Job, "err", err)
 	}
-}
-
-// lookupUser resolves uid and fails only if the node's name service says that the user does not
-// exist. An unreachable name service does not block the launch, which already carries the IDs.
-func (p *Preparer) lookupUser(ctx context.Context, uid uint32) (nss.User, error) {
-	user, err := p.cfg.Names.User(ctx, uid)
-	if errors.Is(err, nss.ErrUnknown) {
-		return user, fmt.Errorf("uid %d is not known on node %s; check its name service with: getent passwd %d", uid, p.cfg.Node, uid)
-	}
-	if err != nil {
-		p.cfg.Log.Warn("failed to look up user; launching anyway", "uid", uid, "err", err)
-	}
-	return user, nil
 }
 
 // scriptSpec builds the shepherd's launch specification for a batch script.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"muster/api/pb"
 	"muster/api/slurm"
@@ -34,7 +35,7 @@ func newPreparer(t *testing.T) *Preparer {
 		t.Fatal(err)
 	}
 	t.Cleanup(records.Close)
-	names := nss.New()
+	names := nss.NewResolver(nss.System{}, time.Now)
 	t.Cleanup(func() { names.Close() })
 	inv := new(inventory.Inventory)
 	for i := range uint32(4) {

@@ -31,12 +31,12 @@ const (
 
 // CheckSpace returns an error if the file system of the data or spool directory is full or unusable.
 func (p *Preparer) CheckSpace() error {
-	return cmp.Or(checkFileSystem(p.cfg.DataDir), checkFileSystem(p.cfg.Spool.Path), p.cfg.Spool.CheckMount())
+	return cmp.Or(CheckFileSystem(p.cfg.DataDir), CheckFileSystem(p.cfg.Spool.Path), p.cfg.Spool.CheckMount())
 }
 
-// checkFileSystem returns an error if the file system of dir is full or read-only. A missing dir
+// CheckFileSystem returns an error if the file system of dir is full or read-only. A missing dir
 // passes.
-func checkFileSystem(dir string) error {
+func CheckFileSystem(dir string) error {
 	var st unix.Statfs_t
 	err := unix.Statfs(dir, &st)
 	switch { // a total of 0 means that the file system has no such limit
@@ -60,11 +60,6 @@ func checkFileSystem(dir string) error {
 func (p *Preparer) Probe(ctx context.Context, like *pb.Launch, runner hook.ProcessRunner) error {
 	if err := p.CheckSpace(); err != nil {
 		return err
-	}
-	if base := like.GetScratch().GetBase(); base != "" {
-		if err := checkFileSystem(base); err != nil {
-			return err
-		}
 	}
 	var limits cgroup.Limits
 	if like != nil {

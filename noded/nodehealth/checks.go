@@ -134,13 +134,13 @@ func (c *Checks) FlushFindings(ctx context.Context) {
 	}
 }
 
-// PreflightError is the reason why the node rejects a job.
-type PreflightError string
+// Rejection is the reason why the node cannot take a job, which may run elsewhere.
+type Rejection string
 
 // Error implements error.
-func (e PreflightError) Error() string { return string(e) }
+func (e Rejection) Error() string { return string(e) }
 
-// Preflight runs the preflight check if l asks for it, and returns a PreflightError if it fails.
+// Preflight runs the preflight check if l asks for it, and returns a Rejection if it fails.
 func (c *Checks) Preflight(ctx context.Context, l *pb.Launch) error {
 	if l.Preflight == nil {
 		return nil
@@ -164,5 +164,5 @@ func (c *Checks) Preflight(ctx context.Context, l *pb.Launch) error {
 		return nil
 	}
 	c.cfg.Log.Warn("preflight check failed; rejecting job", "job", l.Attempt.Job, "attempt", l.Attempt.Attempt, "reason", failure)
-	return PreflightError(failure)
+	return Rejection(failure)
 }

@@ -41,9 +41,11 @@ func TestProblems_ReportsOnlyChanges(t *testing.T) {
 func newProber(t *testing.T, probe func() error) *Prober {
 	log := slog.New(slog.DiscardHandler)
 	p := &Prober{
-		Loop:     loop.New(panics.NewGuard(log)),
-		Problems: &Problems{OnChange: func() {}, Log: log},
-		Probe:    func(context.Context, *pb.Launch) error { return probe() },
+		Loop:       loop.New(panics.NewGuard(log)),
+		Problems:   &Problems{OnChange: func() {}, Log: log},
+		Readiness:  &Readiness{Root: t.TempDir()},
+		CheckSpace: func() error { return nil },
+		Probe:      func(context.Context, *pb.Launch) error { return probe() },
 	}
 	go p.Loop.Run()
 	t.Cleanup(p.Loop.Stop)
@@ -82,5 +84,42 @@ func TestProber_ClearsFaultOnceProbeIsDue(t *testing.T) {
 	poll.Until(t, "the node's return", func() (isHealthy bool) {
 		p.Loop.Call(t.Context(), func() { isHealthy = !p.Problems.Has(Launch) })
 		return isHealthy
+	})
+}
+
+func TestProber_PausesOnlyForFailuresOfSeveralUsers(t *testing.T) {
+	p := newProber(t, func() error { return nil })
+	failed := errors.New("failed")
+	p.Loop.Call(t.Context(), func() {
+		for range 100 {
+			p.NoteLaunch(1, failed)
+		}
+		p.NoteLaunch(2, failed)
+		p.NoteLaunch(3, nil)
+		p.NoteLaunch(4, failed)
+		p.NoteLaunch(5, failed)
+		if p.Problems.Has(Launch) {
+			t.Errorf("the node has paused: %s", p.Problems.Summary())
+		}
+		if p.NoteLaunch(6, failed); !p.Problems.Has(Launch) {
+			t.Error("the node has not paused")
+		}
+	})
+}
+
+func TestProber_StopsExpectingToBecomeReady(t *testing.T) {
+	p := newProber(t, func() error { return nil })
+	p.Start(t.Context())
+	p.Loop.Call(t.Context(), func() {
+		if p.recordReadiness(errors.New("unmounted"), time.Now()); p.IsStarting() {
+			t.Error("a node that has been ready counts as starting")
+		}
+		p.startingUntil = time.Now().Add(startingTime)
+		if p.recordReadiness(errors.New("unmounted"), time.Now()); !p.IsStarting() {
+			t.Error("the node has given up at once")
+		}
+		if p.recordReadiness(errors.New("unmounted"), time.Now().Add(2*startingTime)); p.IsStarting() {
+			t.Error("the node never gives up")
+		}
 	})
 }

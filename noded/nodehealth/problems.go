@@ -1,5 +1,5 @@
 // Package nodehealth decides whether a node may get jobs. Problems holds the reasons for which it refuses
-// all jobs, a Prober tells whether a failed launch is the node's fault, and Checks connects the health
+// all jobs, a Prober tells whether it is ready and whether a failed launch is its fault, and Checks connects the health
 // checks, the site's programs and the preflight check to the health report.
 package nodehealth
 
@@ -19,6 +19,7 @@ type Component string
 const (
 	Space    Component = "space"
 	Launch   Component = "launch"
+	Site     Component = "site" // see Readiness
 	Journal  Component = "journal"
 	Devices  Component = "devices"
 	Settings Component = "settings"
@@ -33,10 +34,14 @@ type Problems struct {
 }
 
 // Record takes the node out of service if the check of a component failed, and otherwise clears that
-// component's problem. The first error stays until then.
+// component's problem. The first error stays until then, except for Site, whose list of what is missing shrinks.
 func (p *Problems) Record(c Component, err error) {
+	reason := ""
+	if err != nil {
+		reason = strings.ReplaceAll(link.Truncate(err.Error()), "\n", "; ")
+	}
 	switch {
-	case p.Has(c) == (err != nil):
+	case reason == p.reasons[c], c != Site && p.Has(c) && err != nil:
 		return
 	case err == nil:
 		delete(p.reasons, c)
@@ -45,7 +50,7 @@ func (p *Problems) Record(c Component, err error) {
 		if p.reasons == nil {
 			p.reasons = map[Component]string{}
 		}
-		p.reasons[c] = strings.ReplaceAll(link.Truncate(err.Error()), "\n", "; ")
+		p.reasons[c] = reason
 		p.Log.Error("node fault; not accepting jobs", "component", c, "err", err)
 	}
 	p.OnChange()

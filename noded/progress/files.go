@@ -77,7 +77,11 @@ func (w *Watch) watchFiles(ctx context.Context) {
 func (w *Watch) runHelper(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, w.cfg.Helper[0], w.cfg.Helper[1:]...)
+	args, err := w.cfg.Helper(ctx)
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir = "/"
 	cmd.Env = []string{"GOMAXPROCS=1"}
 	in, err := cmd.StdinPipe()

@@ -19,10 +19,10 @@ import (
 type Config struct {
 	Timeout    time.Duration // --hang-timeout, which determines how often files are sampled
 	Generation uint32        // job.Allocation.Generation at the launch
-	// Files lists the files whose changes are progress, and Helper is the command line that runs
+	// Files lists the files whose changes are progress, and Helper returns the command line that runs
 	// filewatch.Serve as the job's user.
 	Files  []filewatch.File
-	Helper []string
+	Helper func(context.Context) ([]string, error)
 	// CountsOutput means that the output of tasks is progress.
 	CountsOutput bool
 	// Socket is the path of the job's notification socket, or "" if it has none. Start creates its

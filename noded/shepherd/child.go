@@ -81,7 +81,7 @@ func (t *thread) prepare(s *Spec, nsFD int) (*streams, *Failure) {
 		return nil, &Failure{s.Key, FaultNode, 0, err.Error()}
 	}
 	if err != nil {
-		return nil, &Failure{s.Key, FaultOutput, 0, err.Error()}
+		return nil, streamFailure(s, err)
 	}
 	if files.held, err = holdPipes(s); err == nil && s.Terminal {
 		files.held.terminal, err = openTerminal(files, s.Rows, s.Columns)
@@ -127,6 +127,21 @@ func (t *thread) prepare(s *Spec, nsFD int) (*streams, *Failure) {
 	return files, nil
 }
 
+// streamFailure describes the failure to open a standard stream, and tells whether a file system seems to be missing
+// or broken on this node.
+func streamFailure(s *Spec, err error) *Failure {
+	f := &Failure{s.Key, FaultOutput, 0, err.Error()}
+	errno, _ := errors.AsType[unix.Errno](err)
+	switch {
+	case slices.Contains([]unix.Errno{unix.ESTALE, unix.EIO, unix.ENOTCONN, unix.ETIMEDOUT, unix.EHOSTDOWN, unix.ESHUTDOWN}, errno):
+		f.Errno = uint32(errno)
+	case changeDir(s.Dir) == unix.ENOENT:
+		f.Errno = uint32(unix.ENOENT)
+		f.Text += "; the working directory " + s.Dir + " does not exist"
+	}
+	return f
+}
+
 // fork starts the process as the user, with the thread's working directory and umask. controlFD is
 // its connection to noded, or -1.
 func (t *thread) fork(s *Spec, h *handle, files *streams, controlFD int) (*child, *Failure) {
@@ -162,7 +177,11 @@ func (t *thread) fork(s *Spec, h *handle, files *streams, controlFD int) (*child
 		return nil, t.forkFailure(s, files, err)
 	}
 	c := &child{pid: int(h.pid.Load()), pidfd: int(h.pidfd.Load()), inheritedKB: inheritedKB}
-	if err := t.setUpChild(s, c.pid, files, cgroupsV1); err != nil {
+	cgroups := cgroupsV1
+	if s.CgroupV2 != "" && t.pool.spawner.fallback.Load() {
+		cgroups = append(slices.Clip(cgroups), s.CgroupV2)
+	}
+	if err := t.setUpChild(s, c.pid, files, cgroups); err != nil {
 		h.discard()
 		return nil, &Failure{s.Key, FaultNode, 0, err.Error()}
 	}
@@ -174,7 +193,7 @@ func (t *thread) fork(s *Spec, h *handle, files *streams, controlFD int) (*child
 func (t *thread) forkFailure(s *Spec, files *streams, err error) *Failure {
 	errno, _ := err.(syscall.Errno)
 	switch errno {
-	case 0, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.EBUSY, syscall.ENODEV, syscall.EOPNOTSUPP, syscall.EINVAL:
+	case 0, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.EBUSY, syscall.ENODEV, syscall.EOPNOTSUPP, syscall.EINVAL, syscall.ENOSYS:
 		return &Failure{s.Key, FaultNode, uint32(errno), fmt.Sprintf("start %s: %v", s.Path, err)}
 	}
 	if err := t.impersonate(s); err != nil { // root must not open user-supplied paths
@@ -189,14 +208,14 @@ func (t *thread) forkFailure(s *Spec, files *streams, err error) *Failure {
 }
 
 // setUpChild configures a child that is stopped at the first instruction of its program, and then
-// detaches from it. It moves the child into any v1 cgroups it was not created in, applies limits
+// detaches from it. It moves the child into any cgroups it was not created in, applies limits
 // and bindings, and writes its PID into its environment, so that no job code runs without them.
-func (t *thread) setUpChild(s *Spec, pid int, files *streams, cgroupsV1 []string) error {
+func (t *thread) setUpChild(s *Spec, pid int, files *streams, cgroups []string) error {
 	if err := WaitForStop(pid); err != nil {
 		return err
 	}
 	id := []byte(strconv.Itoa(pid))
-	for _, dir := range cgroupsV1 {
+	for _, dir := range cgroups {
 		if err := writeKernelFile(filepath.Join(dir, "cgroup.procs"), id); err != nil {
 			return fmt.Errorf("add process %d to its cgroup: %w", pid, err)
 		}

@@ -296,7 +296,9 @@ func (s *Server) recordStart(k Key, p *proc, c *child) {
 	s.mu.Unlock()
 	s.leases.setSession(k, c.pid)
 	w := watchedProc{k, c.pid, c.inheritedKB}
-	if err := s.reaper.watch(w, c.pidfd); err != nil {
+	if c.pidfd < 0 { // before Linux 5.2, each process takes a thread
+		go s.reaper.wait(w)
+	} else if err := s.reaper.watch(w, c.pidfd); err != nil {
 		s.log.Error("failed to watch process; killing it", "job", k.Job, "pid", c.pid, "err", err)
 		unix.Kill(c.pid, unix.SIGKILL)
 		go s.reaper.wait(w)

@@ -33,7 +33,7 @@ type command struct {
 	env      []*byte             // NUL-terminated entries
 	files    []uintptr           // become descriptors 0, 1, ...
 	user     *syscall.Credential // nil keeps the shepherd's credentials
-	cgroup   int                 // open v2 cgroup directory to start in; -1 keeps the shepherd's
+	cgroup   int                 // open v2 cgroup directory to start in, or -1; forkExec ignores it
 	terminal bool                // make stdin the controlling terminal
 }
 
@@ -115,11 +115,11 @@ func (s *spawner) spawn(cmd *command, h *handle) (inheritedKB uint64, err error)
 	return 0, err
 }
 
-// forkExec spawns a child with syscall.ForkExec.
+// forkExec spawns a child with syscall.ForkExec. The caller must move it into its v2 cgroup, because starting it
+// there needs clone3.
 func forkExec(cmd *command, h *handle) error {
 	pidfd := -1
-	sys := &syscall.SysProcAttr{Setsid: true, PidFD: &pidfd, Ptrace: true, Setctty: cmd.terminal,
-		Credential: cmd.user, UseCgroupFD: cmd.cgroup >= 0, CgroupFD: cmd.cgroup}
+	sys := &syscall.SysProcAttr{Setsid: true, PidFD: &pidfd, Ptrace: true, Setctty: cmd.terminal, Credential: cmd.user}
 	env := make([]string, len(cmd.env))
 	for i, entry := range cmd.env {
 		env[i] = unix.BytePtrToString(entry)
@@ -142,8 +142,8 @@ type handle struct {
 func (h *handle) kill() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.pid.Load() != 0 {
-		unix.PidfdSendSignal(int(h.pidfd.Load()), unix.SIGKILL, nil, 0)
+	if pid := h.pid.Load(); pid != 0 && unix.PidfdSendSignal(int(h.pidfd.Load()), unix.SIGKILL, nil, 0) != nil && h.pidfd.Load() < 0 {
+		unix.Kill(int(pid), unix.SIGKILL) // a kernel without pidfds; the child has not been reaped
 	}
 }
 
@@ -151,10 +151,14 @@ func (h *handle) kill() {
 func (h *handle) discard() {
 	h.kill()
 	var info unix.Siginfo
-	for unix.Waitid(unix.P_PIDFD, int(h.pidfd.Load()), &info, unix.WEXITED, nil) == unix.EINTR {
+	err := unix.Waitid(unix.P_PIDFD, int(h.pidfd.Load()), &info, unix.WEXITED, nil)
+	for err == unix.EINTR {
+		err = unix.Waitid(unix.P_PIDFD, int(h.pidfd.Load()), &info, unix.WEXITED, nil)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.pid.Store(0)
+	if pid := h.pid.Swap(0); pid != 0 && (err == unix.EINVAL || err == unix.EBADF) { // before Linux 5.4
+		go unix.Wait4(int(pid), nil, 0, nil)
+	}
 	unix.Close(int(h.pidfd.Load()))
 }

@@ -17,7 +17,7 @@ import (
 type candidateSet struct {
 	nodes       *profile.NodeSet
 	kinds       []nodeKind               // by first appearance
-	unavailable []int                    // nodes that match but are down, drained or too degraded
+	unavailable []int                    // nodes that match but are down, drained, too degraded or avoided
 	pooled      []int                    // nodes that match but are in a spare pool
 	missing     []string                 // required nodes that cannot be used
 	subsets     map[string]*candidateSet // see capableOf
@@ -46,7 +46,7 @@ type candidateKey struct {
 	partition               int
 	reservation             *partition.Reservation
 	constraint, prefer      string
-	nodes, exclude          string
+	nodes, exclude, avoid   string
 	sockets, cores, threads uint16
 	tmpDiskMB               uint64
 	sharing                 job.Sharing
@@ -71,6 +71,7 @@ func (c *cluster) candidatesFor(t Target, maxNodes int) *candidateSet {
 		prefer:          p.Prefer,
 		nodes:           strings.Join(p.Nodes, ","),
 		exclude:         strings.Join(p.Exclude, ","),
+		avoid:           strings.Join(p.Avoid, ","),
 		sockets:         req.Size.SocketsPerNode,
 		cores:           req.Size.CoresPerSocket,
 		threads:         req.Size.ThreadsPerCore,
@@ -100,6 +101,7 @@ func (c *cluster) filterNodes(class *view.Class, key *candidateKey) *candidateSe
 	p := &class.Request.Placement
 	listed := c.nodesNamed(p.Nodes)
 	excluded := c.nodesNamed(p.Exclude)
+	avoided := c.nodesNamed(p.Avoid)
 	var reserved *bitset.Set
 	if key.reservation.ConfinesToNodes() {
 		reserved = c.nodesOf(key.reservation)
@@ -120,7 +122,7 @@ func (c *cluster) filterNodes(class *view.Class, key *candidateKey) *candidateSe
 		}
 		switch {
 		case !matches[group]:
-		case !h.Node.AvailableFor(class.Request):
+		case !h.Node.AvailableFor(class.Request), avoided.Has(node):
 			unavailable = append(unavailable, node)
 		case h.Node.SparePool != "" && !key.usesSparePools:
 			pooled = append(pooled, node)

@@ -43,7 +43,7 @@ func addMagneticEntries(v *view.View, now job.Time, entries []Entry) []Entry {
 func attractionTest(v *view.View, now job.Time) func(*Entry) bool {
 	anyMagnetic := false
 	// A negative result applies to all jobs with the same limits.Subject, unless a magnetic
-	// reservation grants access by group: each job has the groups that its user had at submission.
+	// reservation grants access by group: the leader updates the groups job by job.
 	cacheable := true
 	for _, r := range v.Reservations {
 		if r.HasFlag(partition.FlagMagnetic) {

@@ -73,7 +73,7 @@ func ClassKey(r *job.Request) string {
 	for _, text := range [...]string{p.Constraint, p.Prefer, p.Hint, r.Licenses, r.Reservation, r.GRES.Flags} {
 		b = appendText(b, text)
 	}
-	for _, list := range [...][]string{r.Partitions, p.Nodes, p.Exclude} {
+	for _, list := range [...][]string{r.Partitions, p.Nodes, p.Exclude, p.Avoid} {
 		b = appendText(b, strings.Join(list, ","))
 	}
 	if r.HealthTest != nil {

@@ -65,7 +65,7 @@ func NewJobInfo(j *job.Job, subject *limits.Subject) JobInfo {
 		Subject:    subject,
 		MinUsage:   limits.MinimumUsage(j),
 		AdminLimit: j.Request.Timing.ByAdmin,
-		begin:      j.Request.Timing.Begin,
+		begin:      j.NotBefore(),
 	}
 	info.Summary = JobSummary{
 		ReadyAt:         readyAt(j),
@@ -129,6 +129,9 @@ func holds(j *job.Job, now job.Time) []job.PendingReason {
 	}
 	if j.Request.Timing.Begin > now {
 		reasons = append(reasons, job.ReasonBeginTime.With("its begin time has not been reached"))
+	} else if j.NotBefore() > now {
+		reasons = append(reasons, job.ReasonSystemFailure.Withf("%d launches in a row have failed, and it will be tried again; the last: %s",
+			j.Rejections.Count, j.Result.SystemComment))
 	}
 	if j.Flags&job.Completing != 0 {
 		reasons = append(reasons, job.ReasonCleaning.With("its previous attempt is still being cleaned up"))
@@ -180,5 +183,5 @@ func readyAt(j *job.Job) job.Time {
 	if held || cleaning || j.Times.Eligible == 0 || checkDependencies(j).IsSet() {
 		return Never
 	}
-	return max(j.Request.Timing.Begin, j.Times.Eligible)
+	return max(j.NotBefore(), j.Times.Eligible)
 }

@@ -353,19 +353,15 @@ func testRootSquashedHome(s *session) {
 	}
 }
 
+// A job gets the groups that the name service lists, not those that the submitting shell still has.
 func testSupplementaryGroups(s *session) {
-	l := s.outputLines(s.submitAsUser("", "-o", "groups.out", "--wrap", "id -G"), "groups.out")
-	has := map[string]bool{}
-	for _, g := range strings.Fields(l[0]) {
-		has[g] = true
+	want, err := exec.Command("id", "-G", strconv.Itoa(testUID)).Output()
+	if err != nil {
+		s.t.Fatal(err)
 	}
-	for i := range numGroups {
-		if !has[strconv.Itoa(firstGroup+i)] {
-			s.t.Errorf("the job is not in group %d", firstGroup+i)
-		}
-	}
-	if len(has) != numGroups+1 {
-		s.t.Errorf("the job is in %d groups, want %d and its own", len(has), numGroups)
+	got := s.outputLines(s.submitAsUser("", "-o", "groups.out", "--wrap", "id -G"), "groups.out")
+	if got[0] != strings.TrimSpace(string(want)) {
+		s.t.Errorf("the job is in the groups %s, want %s", got[0], want)
 	}
 }
 

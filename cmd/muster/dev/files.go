@@ -2,11 +2,11 @@ package dev
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/user"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,6 +18,7 @@ import (
 	"muster/api/identity"
 	"muster/conf"
 	"muster/internal/hostlist"
+	"muster/internal/nss"
 	"muster/partition"
 )
 
@@ -46,11 +47,11 @@ func generateConfig(o Options) ([]byte, error) {
 
 // administrators returns the current user as the cluster's administrator, or nil for root.
 func administrators() []string {
-	me, err := user.Current()
-	if err != nil || me.Uid == "0" {
+	me, err := nss.System{}.CurrentUser(context.Background())
+	if err != nil || me.UID == 0 {
 		return nil
 	}
-	return []string{me.Username}
+	return []string{me.Name}
 }
 
 // adaptConfig returns the user's cluster file with its controllers moved to free loopback ports.
@@ -66,7 +67,7 @@ func adaptConfig(o Options) ([]byte, error) {
 		return nil, err
 	}
 	text := given.Cluster.Source
-	if _, err := user.Lookup(given.User); given.User != "" && err != nil {
+	if _, err := (nss.System{}).UserByName(context.Background(), given.User); given.User != "" && err != nil {
 		fmt.Fprintf(os.Stderr, "%s: warning: ignoring the user %s, which does not exist on this host\n", o.Conf, given.User)
 		text = withoutUser(text)
 	}

@@ -1,15 +1,16 @@
 package doctor
 
 import (
+	"context"
 	"fmt"
 	"os"
-	"os/user"
 	"slices"
 	"strconv"
 	"strings"
 
 	"muster/api"
 	"muster/health/hostcheck"
+	"muster/internal/nss"
 )
 
 // Range of the UIDs of ordinary users (login.defs(5)).
@@ -22,8 +23,8 @@ const (
 // and the owners of home directories, who may come from a directory service.
 func selectUsers() []string {
 	candidates := []string{os.Getenv("SUDO_USER")}
-	if me, err := user.Current(); err == nil {
-		candidates = append(candidates, me.Username)
+	if me, err := (nss.System{}).CurrentUser(context.Background()); err == nil {
+		candidates = append(candidates, me.Name)
 	}
 	passwd, _ := os.ReadFile("/etc/passwd")
 	for line := range strings.Lines(string(passwd)) {
@@ -49,7 +50,7 @@ func selectUsers() []string {
 }
 
 // judgeUsers reports users whose IDs differ from those on this host or, if a user is unknown here, on
-// the first host that knows the user. Controllers need not know the users.
+// the first host that knows the user. Controllers need not know the users, unless the cluster has rules on groups.
 func judgeUsers(r *Report, names []string, local *api.HostReport, hosts []api.HostReport) {
 	reports := []*api.HostReport{local}
 	for i := range hosts {
@@ -74,7 +75,7 @@ func judgeUsers(r *Report, names []string, local *api.HostReport, hosts []api.Ho
 					fmt.Sprintf("user %s has UID %d and GID %d here, but %d and %d on %s", name, got.UID, got.GID, want.UID, want.GID, reference.Name),
 					"Give each user the same UID and GID on all hosts, with a directory service or usermod and groupmod.")
 			case host != local && !host.IsController:
-				r.add(Warning, hostcheck.CheckUsers, host.Name, fmt.Sprintf("user %s is unknown here, so the user's jobs fail on this node", name),
+				r.add(Warning, hostcheck.CheckUsers, host.Name, fmt.Sprintf("user %s is unknown here, so the user's jobs cannot run on this node", name),
 					fmt.Sprintf("If the user runs jobs, create the user with UID %d and GID %d, or connect the node to the directory service.", want.UID, want.GID))
 			}
 		}

@@ -56,6 +56,7 @@ func WriteText(out io.Writer, list *api.HealthList, detailed bool) error {
 	p.printCounts(list.Nodes)
 	p.printBreaker()
 	p.printNodes(list.Nodes, detailed)
+	p.printProblems(list.Nodes)
 	p.printConditions(list.Nodes)
 	p.printRepairs(list.Nodes)
 	if detailed {
@@ -129,6 +130,21 @@ func (p *printer) printNodes(nodes []api.NodeHealth, all bool) {
 const minNotableScore = 0.5
 
 func nodeState(n *api.NodeHealth) string { return format.NodeState(n.Base, n.Flags, false) }
+
+func (p *printer) printProblems(nodes []api.NodeHealth) {
+	first := true
+	for i := range nodes {
+		if nodes[i].Problem == "" {
+			continue
+		}
+		if first {
+			p.line("")
+			p.row("NODE", "NOT READY")
+			first = false
+		}
+		p.row(nodes[i].Name, nodes[i].Problem)
+	}
+}
 
 func (p *printer) printConditions(nodes []api.NodeHealth) {
 	first := true

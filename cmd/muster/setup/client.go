@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/user"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/conf"
+	"muster/internal/nss"
 	"muster/internal/retry"
 	"muster/internal/wire"
 )
@@ -71,7 +71,7 @@ type controllerClient struct {
 
 // invoke sends one RPC to the first controller that accepts it.
 func invoke[Request, Reply wire.Message](ctx context.Context, c *controllerClient, m api.Method[Request, Reply], request Request, reply Reply) error {
-	me, err := user.Current()
+	me, err := nss.System{}.CurrentUser(ctx)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func invoke[Request, Reply wire.Message](ctx context.Context, c *controllerClien
 	call := m.NewCall(request)
 	call.RequestID = api.NewRequestID()
 	call.FirstTry = time.Now().UnixMilli()
-	caller := api.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), User: me.Username, Host: c.id.Name, OnController: true}
+	caller := api.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), User: me.Name, Host: c.id.Name, OnController: true}
 	message := &pb.CallRequest{Call: wire.Encode(nil, call), Caller: wire.Encode(nil, &caller)}
 	var failures []error
 	for _, address := range c.addresses {

@@ -3,16 +3,17 @@ package setup
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"slices"
 	"strings"
 
 	"muster/conf"
 	"muster/conf/migrate"
+	"muster/internal/nss"
 	"muster/partition"
 )
 
@@ -139,11 +140,11 @@ func starterText(self conf.Daemon) (string, error) {
 		User:         defaultUser(),
 	}
 	if os.Geteuid() != 0 {
-		me, err := user.Current()
+		me, err := nss.System{}.CurrentUser(context.Background())
 		if err != nil {
 			return "", err
 		}
-		starter.Administrators = []string{me.Username}
+		starter.Administrators = []string{me.Name}
 	}
 	var text strings.Builder
 	err := conf.Init(&text, starter)
@@ -183,11 +184,11 @@ func (h *Host) importedText(o *InitOptions, self conf.Daemon) (string, error) {
 	fallback := defaultUser()
 	if os.Geteuid() != 0 {
 		// As the controllers' user, the caller is an administrator and can finish the setup.
-		me, err := user.Current()
+		me, err := nss.System{}.CurrentUser(context.Background())
 		if err != nil {
 			return "", err
 		}
-		fallback = me.Username
+		fallback = me.Name
 	}
 	switch {
 	case file.User != "" && !userExists(file.User):
@@ -209,6 +210,6 @@ func defaultUser() string {
 }
 
 func userExists(name string) bool {
-	_, err := user.Lookup(name)
-	return err == nil
+	_, err := nss.System{}.UserByName(context.Background(), name)
+	return !errors.Is(err, nss.ErrUnknown)
 }

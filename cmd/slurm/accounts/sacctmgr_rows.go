@@ -2,7 +2,6 @@ package accounts
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"muster/accounting"
@@ -284,7 +283,7 @@ func problemRows(l *api.AccountingList) (rows []row) {
 	for i := range l.Users {
 		names = append(names, l.Users[i].Name)
 	}
-	known := cli.FullNames(slices.Clone(names))
+	known := cli.FullNames(names)
 	for _, name := range names {
 		if _, hasUID := known[name]; !hasUID {
 			rows = append(rows, textRow(map[string]string{"user": name, "problem": "User does not have a uid"}))

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os/user"
 	"slices"
 	"strconv"
 	"strings"
@@ -263,9 +262,7 @@ func printShareFields(in *cli.Invocation) {
 func filterShares(in *cli.Invocation, shares []api.ShareRecord, o *tableOptions) []api.ShareRecord {
 	users := cli.SplitList(o.flags["users"])
 	if len(users) == 0 && !o.has("all") {
-		if u, err := user.LookupId(fmt.Sprint(in.UID)); err == nil {
-			users = []string{u.Username}
-		}
+		users = []string{cli.UserName(fmt.Sprint(in.UID))}
 	}
 	accounts := cli.SplitList(o.flags["accounts"])
 	if o.has("verbose") {

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"os"
-	"os/user"
 	"strconv"
 
 	"muster/api/slurm/dataparser"
@@ -44,9 +43,5 @@ func (in *Invocation) PrintDocument(yaml bool, cluster string, errors []string, 
 // currentGroupName returns the name of this process's group, or its numeric ID if the host has no
 // name for it.
 func currentGroupName() string {
-	gid := strconv.Itoa(os.Getgid())
-	if g, err := user.LookupGroupId(gid); err == nil {
-		return g.Name
-	}
-	return gid
+	return GroupName(strconv.Itoa(os.Getgid()))
 }

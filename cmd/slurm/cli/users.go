@@ -1,48 +1,49 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 
 	"muster/api/slurm/opt"
+	"muster/internal/nss"
 )
 
-// UserExists reports whether the host knows a user by that name or numeric ID. Inside a job, the job's
-// user counts as known, because a container may lack the passwd entry.
+// UserExists reports whether the host may know a user by that name or numeric ID. While the name service is
+// unavailable, every name passes. Inside a job, so does the job's user, because a container may lack the entry.
 func UserExists(name string) bool {
-	isJobUser := name == os.Getenv("SLURM_JOB_USER") || name == os.Getenv("SLURM_JOB_UID")
-	return name != "" && isJobUser || entryExists("passwd", name)
+	if name != "" && (name == os.Getenv("SLURM_JOB_USER") || name == os.Getenv("SLURM_JOB_UID")) {
+		return true
+	}
+	_, err := nss.System{}.User(context.Background(), name)
+	return !errors.Is(err, nss.ErrUnknown)
 }
 
-// GroupExists reports whether the host knows a group by that name or numeric ID.
-func GroupExists(name string) bool { return entryExists("group", name) }
-
-// entryExists reports whether database ("passwd" or "group") has an entry with that name or
-// numeric ID. It checks the file in /etc first, which usually avoids running getent.
-func entryExists(database, name string) bool {
-	data, _ := os.ReadFile("/etc/" + database)
-	for line := range strings.Lines(string(data)) {
-		if f := strings.SplitN(line, ":", 4); len(f) == 4 && (f[0] == name || f[2] == name) {
-			return true
-		}
-	}
-	return exec.Command("getent", database, "--", name).Run() == nil
+// GroupExists is like UserExists for a group.
+func GroupExists(name string) bool {
+	_, err := nss.System{}.Group(context.Background(), name)
+	return !errors.Is(err, nss.ErrUnknown)
 }
 
-// LookupName returns the name for a numeric ID in database ("passwd" or "group"), or the ID itself
-// if the host has no such entry.
-func LookupName(database, number string) string {
-	line, err := exec.Command("getent", database, "--", number).Output()
-	if name, _, ok := strings.Cut(string(line), ":"); ok && err == nil {
-		return name
+// UserName returns the name of the user with a name or a numeric ID, or key itself if the lookup fails.
+func UserName(key string) string {
+	if u, err := (nss.System{}).User(context.Background(), key); err == nil {
+		return u.Name
 	}
-	return number
+	return key
+}
+
+// GroupName is like UserName for a group.
+func GroupName(key string) string {
+	if g, err := (nss.System{}).Group(context.Background(), key); err == nil {
+		return g.Name
+	}
+	return key
 }
 
 // HostUID returns the ID by which the cluster knows the user of this process. That differs from the
@@ -67,31 +68,16 @@ func remappedUID(uidMap, jobUID string) uint32 {
 	return uint32(uid)
 }
 
-// User is a user's passwd entry on this host.
-type User struct {
-	Name, Home string
-	UID, gid   uint32
-}
-
 // LookupUser finds a user by name or numeric ID. An empty name selects defaultUID.
-func LookupUser(name string, defaultUID uint32) (*User, error) {
+func LookupUser(name string, defaultUID uint32) (*nss.User, error) {
 	if name == "" {
 		name = strconv.FormatUint(uint64(defaultUID), 10)
 	}
-	line, err := exec.Command("getent", "passwd", "--", name).Output()
-	f := strings.Split(strings.TrimSpace(string(line)), ":")
-	if err != nil || len(f) < 7 {
+	u, err := nss.System{}.User(context.Background(), name)
+	if errors.Is(err, nss.ErrUnknown) {
 		return nil, fmt.Errorf("Could not find user %s", name)
 	}
-	uid, err := strconv.ParseUint(f[2], 10, 32)
-	if err != nil {
-		return nil, fmt.Errorf("parse UID of user %s: %w", name, err)
-	}
-	gid, err := strconv.ParseUint(f[3], 10, 32)
-	if err != nil {
-		return nil, fmt.Errorf("parse GID of user %s: %w", name, err)
-	}
-	return &User{Name: f[0], Home: f[5], UID: uint32(uid), gid: uint32(gid)}, nil
+	return &u, err
 }
 
 // SwitchUserByName calls SwitchUser for the values of --uid and --gid. It does nothing if both are
@@ -100,92 +86,71 @@ func (in *Invocation) SwitchUserByName(user, group string) error {
 	if user == "" && group == "" {
 		return nil
 	}
-	u := &User{UID: in.UID, gid: uint32(os.Getgid())}
+	u := &nss.User{UID: in.UID, GID: uint32(os.Getgid())}
+	var err error
 	if user != "" {
-		var err error
 		if u, err = LookupUser(user, 0); err != nil {
-			return &opt.Error{Text: "Invalid --uid specification", Code: 255}
+			return invalidID("--uid", err)
 		}
 	}
 	if group != "" {
-		var err error
-		if u.gid, err = LookupGID(group); err != nil {
-			return &opt.Error{Text: "Invalid --gid specification", Code: 255}
+		if u.GID, err = LookupGID(group); err != nil {
+			return invalidID("--gid", err)
 		}
 	}
 	return in.SwitchUser(u)
 }
 
+func invalidID(option string, cause error) error {
+	if errors.Is(cause, nss.ErrUnavailable) {
+		return cause
+	}
+	return &opt.Error{Text: "Invalid " + option + " specification", Code: 255}
+}
+
 // LookupGID returns the ID of the group with that name or numeric ID on this host.
 func LookupGID(group string) (uint32, error) {
-	line, err := exec.Command("getent", "group", "--", group).Output()
-	if f := strings.Split(string(line), ":"); err == nil && len(f) > 2 {
-		gid, err := strconv.ParseUint(f[2], 10, 32)
-		return uint32(gid), err
+	g, err := nss.System{}.Group(context.Background(), group)
+	if errors.Is(err, nss.ErrUnknown) {
+		return 0, fmt.Errorf("Invalid group id: %s", group)
 	}
-	return 0, fmt.Errorf("Invalid group id: %s", group)
+	return g.GID, err
 }
 
-// lookupGroupIDs returns the IDs of all groups that user belongs to.
-func lookupGroupIDs(user string) ([]int, error) {
-	if user == "" {
-		return nil, nil
-	}
-	out, err := exec.Command("id", "-G", "--", user).Output()
-	if err != nil {
-		return nil, fmt.Errorf("list groups of user %s: %w", user, err)
-	}
-	var groups []int
-	for word := range strings.FieldsSeq(string(out)) {
-		gid, err := strconv.Atoi(word)
-		if err != nil {
-			return nil, fmt.Errorf("parse groups of user %s: %w", user, err)
-		}
-		groups = append(groups, gid)
-	}
-	return groups, nil
-}
-
-// SwitchUser permanently changes the process's user and groups to those of u, so that the agent
-// and the file system see that user from then on. Only root may call it.
-func (in *Invocation) SwitchUser(u *User) error {
+// SwitchUser permanently changes the process's user and primary group to those of u, with the user's other
+// groups, so that the agent and the file system see that user from then on. Only root may call it.
+func (in *Invocation) SwitchUser(u *nss.User) error {
 	if in.UID != 0 {
 		return fmt.Errorf("only root may act as user %s", u.Name)
 	}
-	groups, err := lookupGroupIDs(u.Name)
-	if err != nil {
-		return err
+	var groups []int
+	if u.Name != "" {
+		gids, err := nss.System{}.GroupIDs(context.Background(), *u)
+		if err != nil {
+			return err
+		}
+		for _, gid := range gids {
+			groups = append(groups, int(gid))
+		}
 	}
-	if err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(int(u.gid)), syscall.Setuid(int(u.UID))); err != nil {
+	if err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(int(u.GID)), syscall.Setuid(int(u.UID))); err != nil {
 		return fmt.Errorf("switch to user %s: %w", u.Name, err)
 	}
 	in.UID = u.UID
 	return nil
 }
 
-// FullNames maps login names to full names, taken from the GECOS field up to its first comma. It
-// reads /etc/passwd once and asks the slower name service only for the remaining logins. It
-// reorders and overwrites logins.
+// KnownUsers returns the entries of the named users for display, without those whose lookup fails.
+func KnownUsers(logins []string) map[string]nss.User {
+	users, _ := nss.System{}.Users(context.Background(), logins) // a report is useful without full names
+	return users
+}
+
+// FullNames maps login names to full names.
 func FullNames(logins []string) map[string]string {
 	names := map[string]string{}
-	addEntries := func(entries []byte) {
-		for line := range strings.Lines(string(entries)) {
-			if f := strings.Split(line, ":"); len(f) >= 7 {
-				names[f[0]], _, _ = strings.Cut(f[4], ",")
-			}
-		}
-	}
-	file, _ := os.ReadFile("/etc/passwd")
-	addEntries(file)
-	slices.Sort(logins)
-	logins = slices.DeleteFunc(slices.Compact(logins), func(n string) bool {
-		_, known := names[n]
-		return n == "" || known
-	})
-	for batch := range slices.Chunk(logins, 1000) {
-		// getent fails if any name is unknown, but still prints the others.
-		out, _ := exec.Command("getent", append([]string{"passwd", "--"}, batch...)...).Output()
-		addEntries(out)
+	for login, u := range KnownUsers(logins) {
+		names[login] = u.FullName
 	}
 	return names
 }

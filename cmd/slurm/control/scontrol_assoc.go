@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -128,16 +127,9 @@ func lookupUIDs(m *api.AssocManager) map[string]string {
 	for i := range m.Associations { // a coordinator sees those of other users
 		names[m.Associations[i].Association.User] = true
 	}
-	delete(names, "")
 	uids := map[string]string{}
-	if len(names) == 0 {
-		return uids
-	}
-	out, _ := exec.Command("getent", slices.AppendSeq([]string{"passwd", "--"}, maps.Keys(names))...).Output() // fails if any user is unknown, but prints the others
-	for line := range strings.Lines(string(out)) {
-		if f := strings.Split(line, ":"); len(f) > 2 {
-			uids[f[0]] = f[2]
-		}
+	for name, u := range cli.KnownUsers(slices.Collect(maps.Keys(names))) {
+		uids[name] = strconv.FormatUint(uint64(u.UID), 10)
 	}
 	return uids
 }

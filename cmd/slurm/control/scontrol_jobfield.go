@@ -2,7 +2,6 @@ package control
 
 import (
 	"fmt"
-	"os/user"
 	"strconv"
 	"strings"
 
@@ -99,12 +98,12 @@ func resolveUser(in *cli.Invocation, p *api.Pair) bool {
 	if _, err := strconv.ParseUint(p.Value, 10, 32); err == nil {
 		return true
 	}
-	u, err := user.Lookup(p.Value)
+	u, err := cli.LookupUser(p.Value, in.UID)
 	if err != nil {
 		fmt.Fprintf(in.Stderr, "Invalid UserID: %s\nRequest aborted\n", p.Value)
 		return false
 	}
-	p.Value = u.Uid
+	p.Value = strconv.FormatUint(uint64(u.UID), 10)
 	return true
 }
 

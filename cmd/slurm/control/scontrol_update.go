@@ -367,18 +367,18 @@ func checkUsersAndGroups(in *cli.Invocation, action string, p *api.Pair) bool {
 			return false
 		}
 	}
-	p.Value = resolveIDs(p.Value, map[string]string{"Users": "passwd", "Groups": "group"}[p.Name])
+	p.Value = resolveIDs(p.Value, map[string]func(string) string{"Users": cli.UserName, "Groups": cli.GroupName}[p.Name])
 	return true
 }
 
 // resolveIDs replaces the numeric user or group IDs in a list with names, because the controller
 // compares names.
-func resolveIDs(list, database string) string {
+func resolveIDs(list string, nameOf func(id string) string) string {
 	items := strings.Split(list, ",")
 	for i, w := range items {
 		name := strings.TrimLeft(w, "+-")
-		if _, err := strconv.ParseUint(name, 10, 32); err == nil {
-			items[i] = w[:len(w)-len(name)] + cli.LookupName(database, name)
+		if _, err := strconv.ParseUint(name, 10, 32); err == nil && nameOf != nil {
+			items[i] = w[:len(w)-len(name)] + nameOf(name)
 		}
 	}
 	return strings.Join(items, ",")

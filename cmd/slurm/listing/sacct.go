@@ -204,7 +204,7 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code 
 				return failf(in, "Invalid group id: %s", w)
 			}
 			// A job records its group's name, or the ID if its submit host knew no name.
-			q.Groups = append(q.Groups, w, cli.LookupName("group", w))
+			q.Groups = append(q.Groups, w, cli.GroupName(w))
 		}
 	case "help", "usage", "version", "help-fields", "helpformat", "helpreason", "helpstate":
 		o.help = g.Flag.Name

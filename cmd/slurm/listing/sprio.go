@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"os/user"
 	"slices"
 	"strconv"
 	"strings"
@@ -320,10 +319,7 @@ func filterPriorityJobs(records []api.PriorityRecord, jobs []string) []api.Prior
 func resolveUserNames(users []string) []string {
 	out := make([]string, len(users))
 	for i, u := range users {
-		out[i] = u
-		if found, err := user.LookupId(u); err == nil {
-			out[i] = found.Username
-		}
+		out[i] = cli.UserName(u)
 	}
 	return out
 }

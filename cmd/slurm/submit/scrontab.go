@@ -13,6 +13,7 @@ import (
 	"muster/api/slurm"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/internal/nss"
 	"muster/job"
 )
 
@@ -154,7 +155,7 @@ func readCrontabFile(in *cli.Invocation, name string) (string, error) {
 // crontabCommand is one run of scrontab on behalf of a user.
 type crontabCommand struct {
 	in   *cli.Invocation
-	user *cli.User
+	user *nss.User
 }
 
 // fetch returns the user's crontab ("" if there is none) and an exit code.

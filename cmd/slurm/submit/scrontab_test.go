@@ -9,6 +9,7 @@ import (
 
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/internal/nss"
 )
 
 func TestCrontabRequest(t *testing.T) {
@@ -17,7 +18,7 @@ func TestCrontabRequest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &crontabCommand{in: &cli.Invocation{Name: "scrontab", Args: []string{"-"}, Now: time.Now, UID: 1000}, user: &cli.User{Name: "anna", Home: "/home/anna"}}
+	c := &crontabCommand{in: &cli.Invocation{Name: "scrontab", Args: []string{"-"}, Now: time.Now, UID: 1000}, user: &nss.User{Name: "anna", Home: "/home/anna"}}
 	r, err := c.buildRequest(text, entries)
 	if err != nil || len(r.Entries) != 2 || r.Text != text || string(r.Environment) != "SLURM_GET_USER_ENV=1" {
 		t.Fatalf("%+v, %v", r, err)

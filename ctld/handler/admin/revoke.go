@@ -71,7 +71,7 @@ func revoke(ctx context.Context, core service.Core, r *service.Request, req *api
 // a controller or login host that has never used a join token.
 func isKnown(ctx context.Context, snap *state.Snapshot, req *api.RevokeRequest) bool {
 	if req.Role == job.RoleUser {
-		_, err := nss.AccountByName(ctx, req.Name)
+		_, err := nss.System{}.UserByName(ctx, req.Name)
 		return err == nil
 	}
 	return snap.Trust().Host(req.Role, req.Name) != nil || req.Role == roleCompute && snap.NodeByName(req.Name) != nil

@@ -265,6 +265,8 @@ func (s *submission) checkReservation(req *job.Request, account, qos string) err
 		case r == nil:
 			return api.Reject(api.ErrInvalid, api.CodeReservation)
 		case len(req.Partitions) == 0, slices.ContainsFunc(req.Partitions, acceptsIn): // checkPartitions rejects the former
+		case r.NeedsGroupsOf(requester):
+			return s.groupsUnavailable()
 		case s.r.HidesReservation(s.snap, name):
 			return api.Reject(api.ErrInvalid, api.CodeReservation)
 		case r.FloatOffset == 0 && r.PermitsOwner(requester):

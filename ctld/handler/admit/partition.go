@@ -101,6 +101,9 @@ func (s *submission) checkAccess(req *job.Request, p *partition.Partition, reque
 	switch reason {
 	case job.ReasonNone:
 		return nil, nil
+	case job.ReasonSystemFailure: // the scheduler decides once the groups are known
+		s.warnPending(detail)
+		return nil, nil
 	case job.ReasonPartitionConfig:
 		if p.AllowsGroups(requester) {
 			break

@@ -8,6 +8,7 @@ import (
 	"muster/api"
 	"muster/conf/settings"
 	"muster/job"
+	"muster/partition"
 )
 
 // ruleInput returns the job attributes that submit rules match on. An unspecified account or QOS
@@ -15,7 +16,7 @@ import (
 func (s *submission) ruleInput(req *job.Request, account, qos string) *settings.RuleInput {
 	account, qos = s.withDefaultAccount(req, account, qos)
 	a := &settings.RuleInput{
-		User: s.owner.User, Groups: append([]string{s.owner.Group}, s.owner.GroupNames...),
+		User: s.owner.User, Groups: s.owner.GroupNames,
 		Account: account, QOS: qos, Partitions: slices.Clone(req.Partitions),
 		Devices: settings.RequestedGRESNames(&req.GRES), Nodes: settings.RequestedNodes(req), Limit: req.Timing.Limit,
 	}
@@ -52,6 +53,9 @@ func (s *submission) withDefaultAccount(req *job.Request, account, qos string) (
 func (s *submission) applyRules(req *job.Request) error {
 	if len(s.cluster.Rules) == 0 {
 		return s.applySubmitScript(req)
+	}
+	if err := s.checkGroupsForRules(); err != nil {
+		return err
 	}
 	before := s.ruleInput(req, req.Account, req.QOS)
 	after := *before
@@ -92,6 +96,9 @@ func (u *jobUpdate) applyRules() error {
 	account, qos := u.accountAndQOS()
 	wanted := u.ruleInput(&u.request, account, qos)
 	if !reflect.DeepEqual(before, wanted) {
+		if err := u.checkGroupsForRules(); err != nil {
+			return err
+		}
 		after := *wanted
 		if r := settings.ApplyRules(u.cluster.Rules, &after); r != nil {
 			return &api.Error{Kind: api.ErrDenied, Text: r.Reject}
@@ -118,4 +125,17 @@ func (u *jobUpdate) mergeRuleChanges(wanted, after *settings.RuleInput) {
 	if after.QOS != wanted.QOS {
 		u.cmd.QOS = &after.QOS
 	}
+}
+
+// checkGroupsForRules fails if a submit rule depends on groups, and the owner's are not known.
+func (s *submission) checkGroupsForRules() error {
+	if s.owner.GroupNames == nil && s.cluster.HasGroupRules() {
+		return s.groupsUnavailable()
+	}
+	return nil
+}
+
+// groupsUnavailable returns the error for a decision that needs the owner's groups. Commands retry it.
+func (s *submission) groupsUnavailable() error {
+	return api.Errorf(api.ErrUnavailable, "%s", partition.GroupsUnknown(s.owner.User))
 }

@@ -189,7 +189,7 @@ func (s *submission) checkCluster(list string) error {
 func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.NewJob) error {
 	req := &j.Request
 	c := &s.r.Caller
-	s.owner = job.Owner{UID: c.UID, GID: c.GID, User: c.User, Group: c.Group, Groups: slices.Sorted(slices.Values(c.Groups)), GroupNames: c.GroupNames, Origin: c.Origin}
+	s.owner = job.Owner{UID: c.UID, GID: c.GID, User: c.User, Group: c.Group, GroupNames: c.GroupNames, Origin: c.Origin}
 	out.Owner = s.owner
 	// Only the controller may set these flags; ignore the client's values.
 	req.Timing.ByAdmin = false
@@ -198,6 +198,7 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 	req.Size.ByAdmin = false
 	req.QOSByAdmin = false
 	req.HealthTest = nil
+	req.Placement.Avoid = nil
 	s.applyDefaults(j, out)
 	if err := s.applyRules(req); err != nil {
 		return err

@@ -30,6 +30,8 @@ func (s *submission) runSubmitScript(req *job.Request, account, qos string, upda
 		v, scriptErr = p.Run(&modified)
 	}
 	switch {
+	case v.LacksGroups:
+		return nil, nil, s.groupsUnavailable()
 	case scriptErr != nil && s.cluster.JobSubmit.FailOpen:
 		s.messages = append(s.messages, "warning: the job submit script failed; the job was accepted unchanged")
 		return nil, nil, nil

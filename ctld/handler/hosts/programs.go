@@ -7,7 +7,7 @@ import (
 	"muster/conf/settings"
 )
 
-// defaultMailProgram is not checked, because many sites send no mail and never set mail_prog.
+// defaultMailProgram is optional, because many sites send no mail and never set mail_prog.
 const defaultMailProgram = "/bin/mail"
 
 // programList collects the configured programs of a kind of host.
@@ -31,6 +31,8 @@ func controllerPrograms(c *settings.Cluster) []api.SiteProgram {
 	l.add("policy.completion_program", c.Policy.CompletionProgram)
 	if c.Policy.MailProg != defaultMailProgram {
 		l.add("policy.mail_prog", c.Policy.MailProg)
+	} else {
+		l = append(l, api.SiteProgram{Key: "policy.mail_prog", Path: defaultMailProgram, Loss: "job mail (--mail-type) is not sent"})
 	}
 	l.add("notify.program", c.Notify.Program)
 	l.add("health.repair.program", c.Health.Repair.Program)

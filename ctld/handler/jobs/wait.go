@@ -67,7 +67,7 @@ func waitReady(ctx context.Context, core service.Core, r *service.Request, req *
 // isStarting reports whether a job will start but cannot run steps yet. An allocation is requeued
 // if a node fails its preflight check.
 func isStarting(j *job.Job) bool {
-	isRejected := j.IsRequeuing() && j.Alloc != nil && j.Alloc.PreflightFailed
+	isRejected := j.IsRequeuing() && j.Alloc != nil && j.Alloc.Rejected
 	return j.State == job.Pending || isRejected || j.State.IsActive() && j.Alloc.Booting
 }
 

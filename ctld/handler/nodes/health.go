@@ -96,7 +96,8 @@ func resumeObstacle(n *partition.Node) string {
 		if n.ReasonCause == partition.CauseProblem {
 			cause = " (" + n.Reason + ")"
 		}
-		return fmt.Sprintf("the registration of node %s is invalid%s; repair the node and restart its daemon, or correct cluster.toml. "+
+		return fmt.Sprintf("the registration of node %s is invalid%s; it returns by itself once the cause is gone, but after a change of hardware "+
+			"restart its daemon or correct cluster.toml. "+
 			"State=UNDRAIN removes only a drain", n.Name, cause)
 	}
 	if canResume(n) {

@@ -21,7 +21,7 @@ func TestResume_RefusedWithRemedy(t *testing.T) {
 	}{
 		{"polled", &state.HealthReport{Node: "n1", Report: health.Report{Active: []health.Finding{brokenPort}}}, "(mlx5_0/1: port is down); it returns by itself"},
 		{"latched", &state.HealthReport{Node: "n1", Report: health.Report{Events: []health.Event{{Seq: 1, Finding: brokenPort}}}}, "muster health clear n1"},
-		{"invalid", &state.NodeRegister{Name: "n1", BootID: "b", Problem: "no cgroups"}, "(no cgroups); repair the node"},
+		{"invalid", &state.NodeRegister{Name: "n1", BootID: "b", Problem: "no cgroups"}, "(no cgroups); it returns by itself"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := newCore(t)

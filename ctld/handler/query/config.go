@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/user"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"muster/conf/settings"
 	"muster/ctld/readmodel"
 	"muster/ctld/service"
+	"muster/internal/nss"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -224,11 +224,10 @@ func topologyPlugin(c *settings.Cluster) string {
 
 // processUser returns the user that the controller runs as.
 func processUser() string {
-	uid := strconv.Itoa(os.Getuid())
-	if u, err := user.LookupId(uid); err == nil {
-		return u.Username
+	if u, err := (nss.System{}).CurrentUser(context.Background()); err == nil {
+		return u.Name
 	}
-	return uid
+	return strconv.Itoa(os.Getuid())
 }
 
 // gresTypes returns the sorted names of all GRES that nodes have.

@@ -42,9 +42,9 @@ func outputPath(record *api.JobRecord, path func(*api.JobRecord, bool) string, e
 func outputIdentity(caller *api.Caller, owner *job.Owner) *pb.OutputRequest {
 	switch {
 	case caller.UID != 0:
-		return &pb.OutputRequest{Uid: caller.UID, Gid: caller.GID, Groups: caller.Groups}
+		return &pb.OutputRequest{Uid: caller.UID, Gid: caller.GID}
 	case owner.UID != 0:
-		return &pb.OutputRequest{Uid: owner.UID, Gid: owner.GID, Groups: owner.Groups}
+		return &pb.OutputRequest{Uid: owner.UID, Gid: owner.GID}
 	}
 	return &pb.OutputRequest{Uid: nobodyID, Gid: nobodyID}
 }

@@ -17,7 +17,7 @@ func listSubmitChoices(ctx context.Context, core service.Core, r *service.Reques
 	snap := core.Snapshot()
 	registry := snap.Registry()
 	choices := &v1.SubmitChoices{Accounts: []string{}, Partitions: []v1.SubmitPartition{}}
-	if user, err := nss.ByName(ctx, r.Caller.User); err == nil && user.UID == r.Caller.UID {
+	if user, err := (nss.System{}).UserByName(ctx, r.Caller.User); err == nil && user.UID == r.Caller.UID {
 		choices.Home = user.Home
 	}
 	if user := registry.User(r.Caller.User); user != nil {

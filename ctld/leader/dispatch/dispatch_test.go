@@ -148,7 +148,7 @@ func (c *fakeCluster) job(id job.ID) *job.Job { return c.m.Snapshot().Job(id) }
 func (c *fakeCluster) startJob(nodes ...string) job.ID {
 	c.t.Helper()
 	r := c.mustApply(&state.Submit{Jobs: []state.NewJob{{
-		Owner:    job.Owner{UID: 1000, GID: 100, User: "user", Group: "users", Groups: []uint32{100}},
+		Owner:    job.Owner{UID: 1000, GID: 100, User: "user", Group: "users"},
 		Request:  job.Request{Name: "j", Partitions: []string{"debug"}, Requeue: true, Batch: job.Batch{Script: job.Hash{1}, WorkDir: "/"}},
 		Priority: 1,
 	}}})

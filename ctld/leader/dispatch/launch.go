@@ -65,7 +65,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	l := &pb.Launch{
 		Attempt: toAttempt(j), BootId: n.BootID, JournalId: n.Journal,
 		Batch: runsScript(j, n.ID), NodeIndex: uint32(i),
-		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Groups: j.Owner.Groups,
+		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group,
 		Resources: newNodeResources(&snap.Cluster().Policy, n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
 		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
 		Settings: s.d.launchSettings.get(snap.Cluster()),

@@ -193,7 +193,8 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	}
 	out.GPUUsage = decodeGPUUsage(r.GpuUsage)
 	out.Unkillable = r.Unkillable && out.DrainReason != ""
-	out.PreflightFailed = r.PreflightFailed
+	out.Rejected = r.Rejected
+	out.Inconclusive = r.Inconclusive
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
 	out.LeaseHeld = r.LeaseHeld
 	if r.Usage != nil {
@@ -236,7 +237,7 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	r := &state.NodeRegister{
 		Name: h.Name, BootID: sanitize(h.BootId), Journal: sanitize(h.JournalId), BootTime: job.Time(h.BootTimeMs), Started: job.Time(h.StartedMs),
 		Port: uint16(min(h.Port, 65_535)), HostName: sanitize(h.HostName), OS: sanitize(h.Os), Arch: sanitize(h.Arch), Version: sanitize(h.Version),
-		Problem: sanitize(problem), Restore: h.RestoreId, RunsPreflight: h.RunsPreflight,
+		Problem: sanitize(problem), Starting: h.Starting, Restore: h.RestoreId, RunsPreflight: h.RunsPreflight,
 	}
 	r.MetricsPort = uint16(min(h.MetricsPort, 65_535))
 	for _, a := range h.Addresses[:min(len(h.Addresses), maxAddresses)] {

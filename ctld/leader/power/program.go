@@ -7,12 +7,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
+	"muster/internal/nss"
 	"muster/internal/siteprogram"
 	"muster/partition"
 	"muster/state"
@@ -99,8 +98,8 @@ func (p *program) run(parent string) error {
 func (p *program) environment() []string {
 	env := append(os.Environ(), siteprogram.CommandPathEnv(), "SLURM_CLUSTER_NAME="+p.cluster)
 	// The controller may have been started as root.
-	if me, err := user.LookupId(strconv.Itoa(os.Getuid())); err == nil {
-		env = append(env, "HOME="+me.HomeDir, "USER="+me.Username, "LOGNAME="+me.Username)
+	if me, err := (nss.System{}).CurrentUser(context.Background()); err == nil {
+		env = append(env, "HOME="+me.Home, "USER="+me.Name, "LOGNAME="+me.Name)
 	}
 	return env
 }

@@ -19,7 +19,7 @@ import (
 
 // responseTimeout is how long a node may take to respond, in addition to the timeout of the site's
 // program. A node that takes longer passes: the liveness monitor handles it.
-const responseTimeout = 3 * time.Second
+const responseTimeout = 8 * time.Second
 
 // Runner runs preflight checks during one term of leadership.
 type Runner struct {

@@ -103,9 +103,9 @@ func TestRun_Outcome(t *testing.T) {
 	}{
 		{"checks run at once", "", map[string]answer{"n1": {2 * second, ""}, "n2": {2 * second, ""}}, 2 * second, ""},
 		{"first failure after all answers", "", map[string]answer{"n1": {second, "late"}, "n2": {0, "no GPU"}, "n3": {2 * second, ""}}, 2 * second, "n2"},
-		{"silent node passes", "", map[string]answer{"n1": {time.Hour, "late"}}, 3 * second, ""},
-		{"silent node hides no failure", "", map[string]answer{"n1": {time.Hour, ""}, "n3": {0, "no GPU"}}, 3 * second, "n3"},
-		{"program gets its timeout", "/check", map[string]answer{"n1": {12 * second, "no GPU"}, "n2": {time.Hour, ""}}, 13 * second, "n1"},
+		{"silent node passes", "", map[string]answer{"n1": {time.Hour, "late"}}, responseTimeout, ""},
+		{"silent node hides no failure", "", map[string]answer{"n1": {time.Hour, ""}, "n3": {0, "no GPU"}}, responseTimeout, "n3"},
+		{"program gets its timeout", "/check", map[string]answer{"n1": {12 * second, "no GPU"}, "n2": {time.Hour, ""}}, responseTimeout + 10*second, "n1"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -127,7 +127,7 @@ func TestRun_Outcome(t *testing.T) {
 				for _, ended := range f.Snapshot().OutboxJobs(0) {
 					rejection = ended.Result.SystemComment
 				}
-				if tt.failedNode != "" && (j.State != job.Pending || !strings.Contains(rejection, tt.failedNode+": no GPU")) {
+				if tt.failedNode != "" && (j.State != job.Pending || !strings.Contains(rejection, tt.failedNode+" rejected the job: no GPU")) {
 					t.Errorf("the job is %v after %q, want it requeued because of %s", j.State, rejection, tt.failedNode)
 				}
 			})

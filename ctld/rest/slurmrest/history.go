@@ -1,7 +1,7 @@
 package slurmrest
 
 import (
-	"os/user"
+	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +13,7 @@ import (
 	"muster/api/slurm/dataparser"
 	"muster/api/slurm/format"
 	"muster/internal/hostlist"
+	"muster/internal/nss"
 	"muster/job"
 )
 
@@ -200,8 +201,8 @@ func newUserNameCache() func(uid uint32) string {
 	return func(uid uint32) string {
 		if names[uid] == "" {
 			names[uid] = strconv.FormatUint(uint64(uid), 10)
-			if u, err := user.LookupId(names[uid]); err == nil {
-				names[uid] = u.Username
+			if u, err := (nss.System{}).UserByID(context.Background(), uid); err == nil {
+				names[uid] = u.Name
 			}
 		}
 		return names[uid]

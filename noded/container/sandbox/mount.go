@@ -207,7 +207,7 @@ func cloneTree(path string, recursive bool) (*os.File, error) {
 	}
 	fd, err := unix.OpenTree(unix.AT_FDCWD, path, flags)
 	if err != nil {
-		return nil, os.NewSyscallError("open_tree", err)
+		return nil, mountAPIError("open_tree", err)
 	}
 	return os.NewFile(uintptr(fd), path), nil
 }
@@ -223,5 +223,13 @@ func setAttributes(path string, attributes uint64, flags uint) error {
 	if attributes&unix.MOUNT_ATTR__ATIME != 0 {
 		attr.Attr_clr = unix.MOUNT_ATTR__ATIME // the access time modes are an enumeration
 	}
-	return os.NewSyscallError("mount_setattr", unix.MountSetattr(unix.AT_FDCWD, path, flags, attr))
+	return mountAPIError("mount_setattr", unix.MountSetattr(unix.AT_FDCWD, path, flags, attr))
+}
+
+// mountAPIError is like os.NewSyscallError for the calls that older kernels lack.
+func mountAPIError(call string, err error) error {
+	if errors.Is(err, unix.ENOSYS) {
+		return fmt.Errorf("containers need Linux 5.12 or later, but this node lacks the system call %s", call)
+	}
+	return os.NewSyscallError(call, err)
 }

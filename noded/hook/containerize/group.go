@@ -5,16 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"muster/internal/fdpass"
 	"muster/internal/owneddir"
 	"muster/job"
 	"muster/noded/container"
@@ -28,10 +25,8 @@ const (
 	// noTimeout leaves container.StopCommand the rest of the job's time, to save a large container.
 	noTimeout = math.MaxInt64
 
-	// Limits on reading why a command failed. The text is already buffered when the command has exited,
-	// but a process that inherited the socket may keep it open.
+	// maxReasonBytes bounds the text with which a command explains its failure.
 	maxReasonBytes = 4 << 10
-	reasonTimeout  = 100 * time.Millisecond
 )
 
 // groupHook manages the container of one step on this node, or of the batch script.
@@ -142,34 +137,15 @@ func (h *groupHook) run(ctx context.Context, id hook.HelperID, command string, l
 		return err
 	}
 	s := h.group.HelperSpec(id, h.program(), command, h.dir)
-	s.ControlSocket = h.dir + "." + command // in the root-owned parent directory
-	os.Remove(s.ControlSocket)              // left by an earlier run; ListenControl reports any problem
-	listener, err := shepherd.ListenControl(s.ControlSocket)
-	if err != nil {
-		return err
+	status, output, err := h.group.RunHelper(ctx, s, h.dir+"."+command, limit, maxReasonBytes) // the parent belongs to root
+	if errors.Is(err, hook.ErrTimeout) {
+		return fmt.Errorf("%s %s %w; a file system may be stalled", container.Program, command, err)
 	}
-	defer fdpass.CloseUntrusted(listener)
-	status, err := h.group.Runner.RunProcess(ctx, s, limit)
 	if err != nil || status == 0 {
 		return err
 	}
-	if reason := readReason(listener); reason != "" {
+	if reason := strings.TrimSpace(strings.ToValidUTF8(string(output), "?")); reason != "" {
 		return errors.New(reason)
 	}
 	return fmt.Errorf("%s %s failed with status %d: %w", container.Program, command, status, errNoReason)
-}
-
-// readReason returns the text that an exited command wrote to its control socket, or "".
-func readReason(listener *net.UnixListener) string {
-	deadline := time.Now().Add(reasonTimeout)
-	listener.SetDeadline(deadline)
-	accepted, err := listener.AcceptUnix()
-	if err != nil {
-		return ""
-	}
-	conn := fdpass.Untrusted{UnixConn: accepted}
-	defer conn.Close()
-	conn.SetDeadline(deadline)
-	text, _ := io.ReadAll(io.LimitReader(conn, maxReasonBytes)) // a timeout ends the text like EOF
-	return strings.TrimSpace(strings.ToValidUTF8(string(text), "?"))
 }

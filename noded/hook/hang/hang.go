@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/internal/nss"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/hook"
@@ -33,6 +34,7 @@ type Provider struct {
 	Node     string          // node name
 	Socket   string          // path of the agent's socket
 	Helper   string          // path of muster-shepherd, which watches files as the job's user
+	Names    *nss.Resolver
 	Shepherd Shepherd
 	// OnStepTime receives the step times that an attempt reports; see progress.Config.
 	OnStepTime func(shepherd.Key, time.Duration)
@@ -104,7 +106,7 @@ func (w *watcher) Attach(r hook.Runner) error {
 	cfg := progress.Config{
 		Timeout:        time.Duration(l.Progress.TimeoutS) * time.Second,
 		Generation:     l.Progress.Generation,
-		Helper:         shepherd.HelperArgs(p.Helper, filewatch.Command, l.Uid, l.Gid, l.Groups),
+		Helper:         p.helperArgs(l.Uid, l.Gid),
 		CountsOutput:   sign == job.ProgressOutput && l.Progress.TimeoutS != 0,
 		Socket:         w.socket,
 		CountsMessages: sign == job.ProgressNotify,
@@ -124,6 +126,14 @@ func (w *watcher) Attach(r hook.Runner) error {
 	w.openRelay()
 	r.After(0, w.tick) // once an adopted attempt has its phase
 	return nil
+}
+
+// helperArgs returns a progress.Config.Helper. The launch has no groups yet when the watch starts.
+func (p *Provider) helperArgs(uid, gid uint32) func(context.Context) ([]string, error) {
+	return func(ctx context.Context) ([]string, error) {
+		account, err := p.Names.Account(ctx, uid, nss.LongWait)
+		return shepherd.HelperArgs(p.Helper, filewatch.Command, uid, account.PrimaryGroup(gid), account.GIDs), err
+	}
 }
 
 // resolvePaths sets the paths of the watched files and of the hang report in the launch, so that the launch

@@ -201,15 +201,12 @@ func (c *Core) MustApply(t testing.TB, cmd state.Command) {
 
 // Groups returns the names of a test user's groups.
 func Groups(uid uint32) []string {
-	if uid == 1001 {
-		return []string{"bob", "wheel"}
-	}
-	return nil
+	return map[uint32][]string{0: {"root"}, 1000: {"alice"}, 1001: {"bob", "wheel"}}[uid]
 }
 
-// callerFor returns the identity of root (0), alice (1000) or bob (1001).
+// callerFor returns the identity of root (0), alice (1000), bob (1001) or carol (1002), whose groups are unknown.
 func callerFor(uid uint32) api.Caller {
-	user := map[uint32]string{0: "root", 1000: "alice", 1001: "bob"}[uid]
+	user := map[uint32]string{0: "root", 1000: "alice", 1001: "bob", 1002: "carol"}[uid]
 	return api.Caller{UID: uid, GID: uid, User: user, Host: "login", GroupNames: Groups(uid)}
 }
 

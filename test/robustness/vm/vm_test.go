@@ -28,7 +28,7 @@ var nodedTests = []string{
 	"TestSuspend_FreezesJob",
 	"TestRlimit_Propagated",
 	"TestMaxPIDs_StopsForkBomb",
-	"TestLaunch_SetsAllGroups",
+	"TestLaunch_GivesTheCurrentGroups",
 	"TestOrphans_KilledWithJob",
 	"TestRestart_KeepsExitStatus",
 	"TestCancelAndTimeLimit",

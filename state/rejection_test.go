@@ -1,0 +1,88 @@
+package state
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"muster/job"
+)
+
+func (h *harness) reject(id job.ID, node string) {
+	h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: node, Failed: true, NodeFault: true, Rejected: true, Released: true, Detail: "no /home"})
+}
+
+func TestRejection_AvoidsTheNodesForAWhile(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(func(n *NewJob) { n.Request.Requeue = false })
+	for _, node := range []string{"n1", "n2", "n3"} {
+		if j := h.job(id); j.NotBefore() > h.now {
+			t.Errorf("the job must wait after only %d rejections", j.Rejections.Count)
+		}
+		h.start(id, node)
+		h.reject(id, node)
+		h.wantState(id, job.Pending, job.ReasonNone)
+	}
+	j := h.job(id)
+	if !slices.Equal(j.Request.Placement.Avoid, []string{"n1", "n2", "n3"}) || j.NotBefore() <= h.now || !strings.Contains(j.Result.SystemComment, "no /home") {
+		t.Errorf("the job avoids %v, may start at %d and has the comment %q", j.Request.Placement.Avoid, j.NotBefore(), j.Result.SystemComment)
+	}
+	h.now = j.Rejections.AvoidUntil
+	h.must(&Tick{})
+	if avoid := h.job(id).Request.Placement.Avoid; len(avoid) != 0 {
+		t.Errorf("the job still avoids %v", avoid)
+	}
+	h.start(id, "n1")
+	h.exit(id, 0)
+	h.wantState(id, job.Completed, job.ReasonNone)
+}
+
+func TestRejection_HoldsAJobThatNoNodeTakesForADay(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	start := h.now
+	for range maxRejections {
+		h.wantState(id, job.Pending, job.ReasonNone)
+		h.now = max(h.now, h.job(id).NotBefore())
+		h.start(id, "n1")
+		h.reject(id, "n1")
+	}
+	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
+	if hours := (h.now - start) / 3_600_000; hours < 20 || hours > 28 {
+		t.Errorf("held after %d hours", hours)
+	}
+}
+
+// Only the node of the batch script knows that nothing has run.
+func TestRejection_OfMultiNodeJobThatMayNotBeRequeued(t *testing.T) {
+	for node, want := range map[string]job.State{"n1": job.Pending, "n2": job.NodeFail} {
+		h := newHarness(t)
+		id := h.submit(func(n *NewJob) { n.Request.Requeue = false })
+		h.start(id, "n1", "n2")
+		h.reject(id, node)
+		other := map[string]string{"n1": "n2", "n2": "n1"}[node]
+		h.must(&AttemptReport{Job: id, Node: other, Released: true})
+		if j := h.job(id); j.State != want || j.NodeFaults != 0 {
+			t.Errorf("rejected by %s: state %s after %d counted faults, want %s", node, j.State, j.NodeFaults, want)
+		}
+	}
+}
+
+func TestInconclusiveFailure_GetsSecondOpinions(t *testing.T) {
+	for workDir, opinions := range map[string]int{"/typo": secondOpinions, "/home/submitted": provenDirOpinions} {
+		h := newHarness(t)
+		id := h.submit(func(n *NewJob) {
+			n.Request.Requeue = false
+			n.Request.Batch.SubmitDir = "/home/submitted"
+			n.Request.Batch.WorkDir = workDir
+		})
+		for attempt := range uint32(opinions + 1) {
+			h.wantState(id, job.Pending, job.ReasonNone)
+			h.start(id, "n1")
+			h.must(&AttemptReport{Job: id, Attempt: attempt, Node: "n1", Ended: true, Inconclusive: true, Released: true, Result: job.Result{Signal: 53}})
+		}
+		if j := h.job(id); j.State != job.Failed || j.Result.Signal != 53 {
+			t.Errorf("%s: the job is %s with %+v, want FAILED 0:53", workDir, j.State, j.Result)
+		}
+	}
+}
