@@ -117,7 +117,7 @@ func skipRules() []rule {
 		{"StateSaveLocation SlurmdSpoolDir SlurmctldPidFile SlurmdPidFile", unneeded("each daemon keeps its files in its data_dir, on a local disk")},
 		{"SlurmctldTimeout", unneeded("three or more controllers elect a new leader by themselves")},
 		{"SrunPortRange", unneeded("srun does not listen on any port")},
-		{"GroupUpdateForce GroupUpdateTime CacheGroups", unneeded("groups are looked up for each job")},
+		{"GroupUpdateForce GroupUpdateTime CacheGroups", unneeded("groups are looked up when they are used, and cached for a minute")},
 		{"SchedulerTimeSlice CliFilterParameters PrEpParameters PriorityParameters PrioritySiteFactorParameters PluginDir",
 			unneeded("configures Slurm's plugins")},
 		{"MessageTimeout TCPTimeout EioTimeout EpilogMsgTime BatchStartTimeout KeepAliveTime TreeWidth RoutePlugin AcctGatherNodeFreq " +

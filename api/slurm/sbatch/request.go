@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"muster/api"
 	"muster/api/slurm"
@@ -95,9 +94,6 @@ func (origin *Origin) jobEnvironment(jobs []*opt.Options) (vars []byte, userEnv 
 		vars = slurm.JoinEnvironment(vars, "SLURM_JOB_DEPENDENCY="+o.Dependency)
 	}
 	vars = slurm.JoinEnvironment(vars, OptionVariables(o, origin.Getenv)...)
-	if all, more, _ := strings.Cut(o.Job.Batch.Export, ","); strings.EqualFold(all, "ALL") && more != "" {
-		vars = slurm.JoinEnvironment(vars, "SLURM_GET_USER_ENV=1") // Slurm sets this even though everything is exported
-	}
 	if len(jobs) > 1 {
 		vars = appendComponentVariables(vars, jobs)
 	}

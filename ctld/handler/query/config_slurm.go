@@ -44,7 +44,7 @@ func fixedParameters(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		textSetting("CpuFreqDef", "Unknown"),
 		textSetting("CredType", "cred/muster"),
 		secondsSetting("CompleteWait", 0),
-		numberSetting("GroupUpdateForce", 1, ""), // groups are looked up for each job
+		numberSetting("GroupUpdateForce", 1, ""),
 		secondsSetting("GroupUpdateTime", 0),
 		shownEmptyAs("", textSetting("InteractiveStepOptions", c.Programs.InteractiveStepOptions)),
 		textSetting("JobSubmitPlugins", textIf(c.JobSubmit.Source != "", "starlark")),
