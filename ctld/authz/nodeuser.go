@@ -3,10 +3,13 @@ package authz
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"strconv"
 
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/nss"
 	"muster/job"
 	"muster/state"
 )
@@ -32,7 +35,7 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 	case creds.jobs > 0:
 		// Drop privileges: root on the node could impersonate an operator.
 		r.Caller.Unprivileged = true
-		return creds.restrict(&r.Caller, node)
+		return creds.restrict(&r.Caller, node, func() (nss.Account, error) { return a.Names.Account(ctx, r.Caller.UID, nss.ShortWait) })
 	case m.LeaderOnly:
 		return denied("only users with a job on compute node %s may make changes from it", node)
 	case m.OwnerOnly:
@@ -81,11 +84,19 @@ func holdsResources(j *job.Job) bool {
 	return j.State.IsActive() || j.Flags&job.Completing != 0
 }
 
-// restrict rejects a caller whose user name is not in c, and replaces the name of the primary group. The node may
-// claim any GID, because a job gets its GID only on a node whose name service lists the user in that group.
-func (c *jobCredentials) restrict(caller *api.Caller, node string) *api.Error {
+// restrict rejects a caller whose user name is not in c. A primary group that is not in c, as after newgrp(1), must
+// be confirmed by lookUp. If that fails, the caller gets the group of one of the jobs, which must keep working.
+func (c *jobCredentials) restrict(caller *api.Caller, node string, lookUp func() (nss.Account, error)) *api.Error {
 	if !c.userNames[caller.User] {
 		return denied("the jobs of this UID on compute node %s have a user name other than %s", node, caller.User)
+	}
+	if _, isJobs := c.primaryGroups[caller.GID]; !isJobs {
+		switch account, err := lookUp(); {
+		case err != nil:
+			caller.GID = slices.Min(slices.Collect(maps.Keys(c.primaryGroups)))
+		case !slices.Contains(account.GIDs, caller.GID):
+			return denied("user %s is not a member of the caller's group %d; use newgrp to switch to one of the user's groups", caller.User, caller.GID)
+		}
 	}
 	caller.Group = cmp.Or(c.primaryGroups[caller.GID], strconv.FormatUint(uint64(caller.GID), 10))
 	return nil

@@ -4,19 +4,29 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/internal/nss"
 	"muster/state"
 )
 
-func TestJobCredentials_RestrictTrustsOnlyTheJobsNames(t *testing.T) {
+func TestJobCredentials_RestrictConfirmsThePrimaryGroup(t *testing.T) {
 	creds := &jobCredentials{jobs: 1, userNames: map[string]bool{"alice": true}, primaryGroups: map[uint32]string{5: "phys"}}
-	for gid, want := range map[uint32]string{5: "phys", 7: "7"} {
-		caller := api.Caller{UID: 1, GID: gid, User: "alice", Group: "wheel"}
-		if err := creds.restrict(&caller, "n1"); err != nil || caller.Group != want {
-			t.Errorf("GID %d: got the group %q and %v, want %q", gid, caller.Group, err, want)
+	for _, tt := range []struct {
+		user      string
+		gid       uint32
+		lookupErr error
+		want      string // the caller's group; "" if it is rejected
+	}{
+		{"alice", 5, nil, "phys"},
+		{"alice", 7, nil, "7"},
+		{"alice", 0, nil, ""},
+		{"alice", 0, nss.ErrUnavailable, "phys"},
+		{"carol", 5, nil, ""},
+	} {
+		caller := api.Caller{UID: 1, GID: tt.gid, User: tt.user, Group: "wheel"}
+		err := creds.restrict(&caller, "n1", func() (nss.Account, error) { return nss.Account{GIDs: []uint32{7}}, tt.lookupErr })
+		if (err != nil) != (tt.want == "") || err == nil && (caller.Group != tt.want || caller.GID == 0) {
+			t.Errorf("%+v: got %+v, %v", tt, caller, err)
 		}
-	}
-	if creds.restrict(&api.Caller{UID: 1, GID: 5, User: "carol"}, "n1") == nil {
-		t.Error("another user name was accepted")
 	}
 }
 

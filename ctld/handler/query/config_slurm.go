@@ -9,6 +9,7 @@ import (
 	"muster/api/slurm"
 	"muster/conf/settings"
 	"muster/ctld/service"
+	"muster/internal/nss"
 	"muster/job"
 	"muster/state"
 )
@@ -45,7 +46,7 @@ func fixedParameters(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		textSetting("CredType", "cred/muster"),
 		secondsSetting("CompleteWait", 0),
 		numberSetting("GroupUpdateForce", 1, ""),
-		secondsSetting("GroupUpdateTime", 0),
+		secondsSetting("GroupUpdateTime", uint32(nss.MembershipTTL.Seconds())),
 		shownEmptyAs("", textSetting("InteractiveStepOptions", c.Programs.InteractiveStepOptions)),
 		textSetting("JobSubmitPlugins", textIf(c.JobSubmit.Source != "", "starlark")),
 		textSetting("LaunchParameters", textIf(c.Programs.UseInteractiveStep, "use_interactive_step")),
