@@ -111,15 +111,24 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 	}
 	timers := &periodic.Runner{Env: env, Signal: c.Signal}
 	monitor := &liveness.Monitor{Env: env, Nodes: l.dispatcher}
+	groupUpdater := &groups.Updater{Env: env, Names: c.names}
+	groupsUpdated := make(chan struct{})
+	markUpdated := sync.OnceFunc(func() { close(groupsUpdated) })
 	tasks := map[string]func(context.Context){
-		"dispatcher":            l.dispatcher.Run,
-		"scheduling cycle":      scheduler.Run,
+		"dispatcher": l.dispatcher.Run,
+		"scheduling cycle": func(ctx context.Context) {
+			select {
+			case <-groupsUpdated:
+				scheduler.Run(ctx)
+			case <-ctx.Done():
+			}
+		},
 		"periodic tasks":        timers.Run,
 		"priority update":       timers.RunPriorities,
 		"heartbeat monitor":     monitor.WatchHeartbeats,
 		"configuration monitor": monitor.WatchConfig,
 		"history tasks":         l.history.Run,
-		"group updates":         (&groups.Updater{Env: env, Names: c.names}).Run,
+		"group updates":         func(ctx context.Context) { groupUpdater.Run(ctx, markUpdated) },
 		"mail sender":           (&mail.Sender{Env: env}).Run,
 		"prologs and epilogs":   (&prolog.Runner{Env: env}).Run,
 		"health tests":          (&healthtest.Runner{Env: env, Jobs: c, Envelope: c.internalEnvelope}).Run,

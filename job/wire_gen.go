@@ -467,6 +467,8 @@ func (r *Rejections) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Count)
 	wire.Int(coder, 2, &r.RetryAt)
 	wire.Int(coder, 3, &r.AvoidUntil)
+	wire.Int(coder, 4, &r.Since)
+	wire.Texts(coder, 5, &r.Opinions)
 }
 
 // Code implements wire.Message.

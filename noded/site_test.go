@@ -152,11 +152,15 @@ func TestLaunch_GivesTheCurrentGroups(t *testing.T) {
 
 func TestLaunch_MissingDirectoryIsInconclusive(t *testing.T) {
 	s := newTestNode(t)
+	mountPoint := filepath.Join(s.work, "unmounted")
+	if err := os.Mkdir(mountPoint, 0o555); err != nil {
+		t.Fatal(err)
+	}
 	for i, c := range []struct {
-		dir          string
+		dir, output  string
 		inconclusive bool
-	}{{"/dev/no-such-home", true}, {s.work, false}} {
-		s.launch(uint32(1+i), "true", stdout("/dev/no-such-home/out"), func(_ *pb.Launch, r *job.Request) { r.Batch.WorkDir = c.dir })
+	}{{"/dev/no-such-home", "out", true}, {mountPoint, "out", true}, {s.work, "unmounted/out", false}} {
+		s.launch(uint32(1+i), "true", stdout(c.output), func(_ *pb.Launch, r *job.Request) { r.Batch.WorkDir = c.dir })
 		if r := s.waitReleased(uint32(1 + i)); r.Inconclusive != c.inconclusive || r.ExitSignal != 53 || r.NodeFault {
 			t.Errorf("in %s: got %v", c.dir, r)
 		}

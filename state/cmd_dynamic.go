@@ -92,9 +92,9 @@ func (m *Machine) addDynamicNodes(nodes []partition.Node) {
 
 // claimNodeName lets a host that presents a dynamic token become the named node, which is created
 // if necessary. The host may replace an earlier host, such as itself before a reinstallation, only
-// if that host is gone and had joined with the same token, or if the token lists the name. The jobs of the
-// earlier host are lost when the new one registers, as after any other reboot.
-func (m *Machine) claimNodeName(token *JoinToken, name string) Result {
+// if that host is gone and had joined with the same token, or if the token lists the name. While the earlier host has jobs,
+// the new one must have its address: the registration counts as proof that those jobs have stopped.
+func (m *Machine) claimNodeName(token *JoinToken, name, address string) Result {
 	grant := &partition.DynamicNode{TokenID: token.ID, FeatureLimit: token.FeatureLimit}
 	old := m.work.NodeByName(name)
 	if old == nil {
@@ -118,11 +118,25 @@ func (m *Machine) claimNodeName(token *JoinToken, name string) Result {
 	case !isGone:
 		return Result{Code: InUse, Text: fmt.Sprintf("node %s is responding; "+
 			"choose another name, or first run `scontrol delete nodename=%[1]s`", name)}
+	case m.work.hasStartedJobs(old) && !slices.Contains(old.Address, address):
+		return Result{Code: InUse, Text: fmt.Sprintf("node %s has jobs, and had another address than %s; "+
+			"wait for node_timeout or, if the earlier host is off, run `scontrol update nodename=%[1]s state=down reason=replaced`", name, address)}
 	}
 	n := *old
 	n.Dynamic = grant
 	m.putNode(n)
 	return Result{}
+}
+
+// hasStartedJobs reports whether node n has jobs other than those that wait for it to power up. A
+// diskless host joins each time it powers up, usually for a job.
+func (s *Snapshot) hasStartedJobs(n *partition.Node) bool {
+	for j := range s.JobsOnNode(n.ID) {
+		if !n.IsOff() || !awaitsPower(j) {
+			return true
+		}
+	}
+	return false
 }
 
 // DeleteNodes removes dynamic nodes (scontrol delete NodeName=). It removes either all of them or

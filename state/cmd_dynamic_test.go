@@ -128,10 +128,10 @@ func TestDynamicNode_ClaimName(t *testing.T) {
 		{"silent node, same token", silence, "x1", 1, OK},
 		{"silent node, other token", silence, "x1", 2, Exists},
 		{"silent node, token that lists it", silence, "x1", 3, OK},
-		{"silent node with a job", func(h *harness) {
+		{"silent node with a job, other address", func(h *harness) {
 			h.start(h.submit(nil), "x1")
 			silence(h)
-		}, "x1", 1, OK},
+		}, "x1", 1, InUse},
 		{"node created by scontrol", func(h *harness) {
 			h.must(&CreateNodes{Nodes: []partition.Node{dynamicDefinition("x2", 0, 4)}})
 		}, "x2", 1, Exists},
@@ -332,4 +332,21 @@ func BenchmarkDynamicNodes(b *testing.B) {
 			}
 		})
 	}
+}
+
+func TestDynamicNode_RejoinsAfterCrashUnderJob(t *testing.T) {
+	h := newDynamicHarness(t, 3)
+	h.addDynamic("x1")
+	registration := h.registerCmd("x1", 4)
+	registration.Address = []string{"x1", "10.0.0.7"}
+	h.must(registration)
+	id := h.submit(nil)
+	h.start(id, "x1")
+	h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.m.Snapshot().NodeByName("x1").ID}})
+	join := h.joinCmd("x1", 1)
+	join.Use.Address = "10.0.0.7"
+	h.must(join)
+	registration.BootID = "after the crash"
+	h.must(registration)
+	h.wantState(id, job.Pending, job.ReasonNone)
 }

@@ -23,12 +23,16 @@ func (c *SetGroups) apply(m *Machine) Result {
 			continue
 		}
 		r := m.edit(id)
-		owner := *r.Owner
-		owner.GroupNames = c.Names
-		r.Owner = &owner
+		r.setGroupNames(c.Names)
 		m.put(r)
 	}
 	return Result{}
+}
+
+func (r *jobRow) setGroupNames(names []string) {
+	owner := *r.Owner
+	owner.GroupNames = names
+	r.Owner = &owner
 }
 
 // DependsOnGroups reports whether a partition, a reservation, a submit rule or the job submit script may

@@ -96,7 +96,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)
 	}
-	c = forgiveInconclusive(&r.Job, c)
+	c = m.forgiveInconclusive(r, c)
 	isRejection := isCleanRejection(&r.Job, c, at)
 	if !isRejection && (m.applyCheckpointExit(r, c, n, at) || m.applyRecoveryReport(r, c, n, at)) {
 		return Result{Jobs: []job.ID{c.Job}}

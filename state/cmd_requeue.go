@@ -75,6 +75,7 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 		if r.Request.Cron.Spec != "" { // each run of a cron job resolves image tags again
 			r.ImagePins = nil
 		}
+		r.setGroupNames(nil) // the leader has not kept them current
 		r.Flags |= flags
 		deferBegin(r, c.Begin)
 		m.returnToQueue(r)

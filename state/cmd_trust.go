@@ -33,6 +33,7 @@ type TokenUse struct {
 	// Request is a hash of the whole join request, by which a retry is recognized.
 	Request SecretHash `wire:"90"`
 	Renew   bool       `wire:"91"` // the host has an earlier certificate
+	Address string     `wire:"92"` // the host's IP address, as a controller saw it
 }
 
 // Kind implements Command.
@@ -112,7 +113,7 @@ func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
 		next.revoke(Revocation{Role: role, Name: use.Name, Through: use.RevokeThrough})
 	}
 	if token.Dynamic { // comes last of the steps that can fail, because it changes the nodes
-		if result := m.claimNodeName(token, use.Name); result.Code != OK {
+		if result := m.claimNodeName(token, use.Name, use.Address); result.Code != OK {
 			return result
 		}
 	}

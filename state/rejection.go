@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"slices"
 
+	"muster/internal/setof"
 	"muster/job"
 )
 
 const (
-	// maxRejections is the number of consecutive rejections after which a job is held. They take about a day.
-	maxRejections = 150
+	// A job is held once it has been rejected minRejectionsForHold times in a row, over more than maxRejectionTime.
+	minRejectionsForHold          = 20
+	maxRejectionTime     job.Time = 24 * 3_600_000
 	// maxAvoidedNodes bounds job.Placement.Avoid. The nodes that rejected the job first are dropped.
 	maxAvoidedNodes = 16
 	// A job gets secondOpinions further attempts after an inconclusive failure. If the failure concerns the
@@ -23,16 +25,28 @@ func rejectionDetail(node, failure string) string {
 	return fmt.Sprintf("node %s rejected the job: %s", node, failure)
 }
 
-// forgiveInconclusive turns the report of an inconclusive launch failure into a rejection, unless the job has
-// failed on so many tries that it must be at fault. It returns any other report as it is.
-func forgiveInconclusive(j *job.Job, c *AttemptReport) *AttemptReport {
-	limit := uint32(secondOpinions)
-	if b := &j.Request.Batch; c.Ended && b.WorkDir == b.SubmitDir {
-		limit = provenDirOpinions
-	}
-	if !c.Inconclusive || j.Rejections.Total() >= limit || j.Request.HealthTest != nil {
+// forgiveInconclusive turns the report of an inconclusive launch failure into a rejection, unless so many tries have
+// failed that the job must be at fault. It returns any other report as it is.
+func (m *Machine) forgiveInconclusive(r *jobRow, c *AttemptReport) *AttemptReport {
+	if !c.Inconclusive || r.Request.HealthTest != nil {
 		return c
 	}
+	var next job.Rejections
+	if r.Rejections != nil {
+		next = *r.Rejections
+	}
+	limit := secondOpinions
+	if b := &r.Request.Batch; c.Ended && b.WorkDir == b.SubmitDir {
+		limit = provenDirOpinions
+	}
+	// On a busy cluster, a broken node is the only idle one. Its opinion counts once, unless there is no other.
+	if !slices.Contains(next.Opinions, c.Node) || !m.hasOtherBatchNode(&r.Job, next.Opinions) {
+		if len(next.Opinions) >= limit {
+			return c
+		}
+		next.Opinions = append(slices.Clip(next.Opinions), c.Node)
+	}
+	r.Rejections = &next
 	rejection := *c
 	rejection.NodeFault = true
 	rejection.Rejected = true
@@ -40,10 +54,26 @@ func forgiveInconclusive(j *job.Job, c *AttemptReport) *AttemptReport {
 	return &rejection
 }
 
+// hasOtherBatchNode reports whether a node other than the given ones might run a job's script. It errs toward yes,
+// after which the job is held rather than failed.
+func (m *Machine) hasOtherBatchNode(j *job.Job, tried []string) bool {
+	p := m.work.Partition(j.Alloc.Partition)
+	placement := &j.Request.Placement
+	if p == nil || len(placement.Nodes) >= len(j.Alloc.Nodes) || len(j.Alloc.Nodes) == len(p.Nodes) {
+		return false
+	}
+	m.charge(len(placement.Exclude))
+	excluded := setof.List(slices.Concat(placement.Exclude, tried))
+	return slices.ContainsFunc(p.Nodes, func(id job.NodeID) bool {
+		n := m.work.Node(id)
+		return n != nil && !excluded[n.Name]
+	})
+}
+
 // isCleanRejection reports whether a report shows that no part of an attempt has run. That is certain only if it
 // comes from the node of the batch script, which starts everything else. at is the index of the node's share.
 func isCleanRejection(j *job.Job, c *AttemptReport, at int) bool {
-	return c.Rejected && runsScriptOn(j, at) && j.Alloc.Generation == 0 && j.Cancel == nil
+	return c.Rejected && runsScriptOn(j, at) && j.Het.Offset == 0 && j.Alloc.Generation == 0 && j.Cancel == nil
 }
 
 // applyRejection handles a report for which isCleanRejection holds. The node's finding arrives first, and may
@@ -82,13 +112,13 @@ func (r *jobRow) markRejected(node, detail string) {
 // countRejection delays the next attempt of a job that is being requeued, and steers it away from the node that
 // has rejected the last one.
 func (r *jobRow) countRejection(now job.Time) {
-	r.Rejections = r.Rejections.Next(now)
-	if r.Rejections.Count >= maxRejections {
-		r.LaunchFailures = maxLaunchFailures
-	}
 	avoid := r.Request.Placement.Avoid
 	if node := r.Result.FailedNode; !slices.Contains(avoid, node) {
 		r.setAvoidedNodes(append(slices.Clone(avoid[max(0, len(avoid)+1-maxAvoidedNodes):]), node))
+	}
+	r.Rejections = r.Rejections.Next(now, len(r.Request.Placement.Avoid))
+	if r.Rejections.Count >= minRejectionsForHold && now-r.Rejections.Since > maxRejectionTime {
+		r.LaunchFailures = maxLaunchFailures
 	}
 }
 

@@ -41,14 +41,13 @@ func TestRejection_HoldsAJobThatNoNodeTakesForADay(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(nil)
 	start := h.now
-	for range maxRejections {
-		h.wantState(id, job.Pending, job.ReasonNone)
-		h.now = max(h.now, h.job(id).NotBefore())
+	for i := 0; i < 1000 && !h.job(id).Hold.IsHeld(); i++ {
 		h.start(id, "n1")
 		h.reject(id, "n1")
+		h.now = h.job(id).Rejections.AvoidUntil
 	}
 	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
-	if hours := (h.now - start) / 3_600_000; hours < 20 || hours > 28 {
+	if hours := (h.now - start) / 3_600_000; hours != 24 {
 		t.Errorf("held after %d hours", hours)
 	}
 }
@@ -69,20 +68,61 @@ func TestRejection_OfMultiNodeJobThatMayNotBeRequeued(t *testing.T) {
 }
 
 func TestInconclusiveFailure_GetsSecondOpinions(t *testing.T) {
-	for workDir, opinions := range map[string]int{"/typo": secondOpinions, "/home/submitted": provenDirOpinions} {
-		h := newHarness(t)
-		id := h.submit(func(n *NewJob) {
-			n.Request.Requeue = false
-			n.Request.Batch.SubmitDir = "/home/submitted"
-			n.Request.Batch.WorkDir = workDir
+	const submitDir = "/home/submitted"
+	for name, tt := range map[string]struct {
+		workDir  string
+		nodelist []string
+		failures []string // nodes; only the last fails the job
+	}{
+		"each node counts once": {"/typo", nil, append(slices.Repeat([]string{"n1"}, 20), "n2", "n1", "n2", "n3")},
+		"no other node":         {"/typo", []string{"n1"}, slices.Repeat([]string{"n1"}, secondOpinions+1)},
+		"directory that exists": {submitDir, []string{"n1"}, slices.Repeat([]string{"n1"}, provenDirOpinions+1)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t)
+			id := h.submit(func(n *NewJob) {
+				n.Request.Requeue = false
+				n.Request.Batch.SubmitDir = submitDir
+				n.Request.Batch.WorkDir = tt.workDir
+				n.Request.Placement.Nodes = tt.nodelist
+			})
+			for range secondOpinions + 1 { // these must not count
+				h.start(id, "n1")
+				h.reject(id, "n1")
+			}
+			for _, node := range tt.failures {
+				h.wantState(id, job.Pending, job.ReasonNone)
+				h.start(id, node)
+				h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: node, Ended: true, Inconclusive: true, Released: true, Result: job.Result{Signal: 53}})
+			}
+			if j := h.job(id); j.State != job.Failed || j.Result.Signal != 53 {
+				t.Errorf("the job is %s with %+v, want FAILED 0:53", j.State, j.Result)
+			}
 		})
-		for attempt := range uint32(opinions + 1) {
-			h.wantState(id, job.Pending, job.ReasonNone)
-			h.start(id, "n1")
-			h.must(&AttemptReport{Job: id, Attempt: attempt, Node: "n1", Ended: true, Inconclusive: true, Released: true, Result: job.Result{Signal: 53}})
-		}
-		if j := h.job(id); j.State != job.Failed || j.Result.Signal != 53 {
-			t.Errorf("%s: the job is %s with %+v, want FAILED 0:53", workDir, j.State, j.Result)
-		}
+	}
+}
+
+func TestRejection_SendsNoMail(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(func(n *NewJob) { n.Request.Mail.Types = job.MailBegin | job.MailEnd | job.MailFail | job.MailRequeue })
+	for range 3 {
+		h.start(id, "n1")
+		h.reject(id, "n1")
+	}
+	h.start(id, "n2")
+	h.exit(id, 0)
+	if got := h.m.Snapshot().mails.Len(); got != 2 {
+		t.Errorf("%d mails, want one for the beginning and one for the end", got)
+	}
+}
+
+func TestRequeue_OfFinishedJobForgetsItsGroups(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(func(n *NewJob) { n.Owner.GroupNames = []string{"former"} })
+	h.start(id, "n1")
+	h.exit(id, 0)
+	h.must(&Requeue{Targets: []Target{{Job: id}}})
+	if j := h.job(id); j.State != job.Pending || j.Owner.GroupNames != nil {
+		t.Errorf("the job is %s with the groups %v", j.State, j.Owner.GroupNames)
 	}
 }

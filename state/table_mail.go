@@ -27,6 +27,10 @@ func (t *tables) queueTransitionMail(before *job.Job, r *jobRow) {
 		t.queueArrayMail(before, r)
 		return
 	}
+	isRetry := r.Rejections != nil && r.State == job.Running
+	if isRetry && before.State == job.Pending || r.IsRequeuing() && r.Alloc != nil && r.Alloc.Rejected {
+		return // nothing has run, and an outage can cause many tries
+	}
 	cancelledWhilePending := before.State == job.Pending && r.State == job.Cancelled
 	switch {
 	case before.State == job.Pending && r.State == job.Running:

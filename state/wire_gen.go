@@ -697,6 +697,7 @@ func (t *TokenUse) Code(coder *wire.Coder) {
 	coder.String(3, &t.Name)
 	coder.Fixed(90, t.Request[:])
 	coder.Bool(91, &t.Renew)
+	coder.String(92, &t.Address)
 	wire.Int(coder, 200, &t.RevokeThrough)
 }
 

@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	// failureTTL is how long an error is remembered. It is short, so that work continues soon after an outage.
-	failureTTL = 2 * time.Second
+	// An error is remembered for a quarter of the time for which the lookup has been failing, within these bounds.
+	// Work then continues soon after an outage, and entries that never existed cost little.
+	minFailureTTL = 2 * time.Second
+	maxFailureTTL = 30 * time.Second
 	// unknownGrace is how long a cache with keepsAnswers doubts that an entry has been deleted.
 	unknownGrace         = 10 * time.Minute
 	maxConcurrentLookups = 8
@@ -31,18 +33,22 @@ type cache[K comparable, V any] struct {
 	ttl     time.Duration
 	// keepsAnswers makes the cache serve an expired answer while it cannot be renewed.
 	keepsAnswers bool
-	slots        chan struct{}
+	// expectsUnknown makes the cache treat ErrUnknown like an answer: it is kept for MembershipTTL, and served while
+	// it is renewed.
+	expectsUnknown bool
+	slots          chan struct{}
 
 	mu      sync.Mutex
 	entries map[K]*entry[V]
 }
 
 type entry[V any] struct {
-	value      V
-	answeredAt time.Time // when the lookup of value started; zero if there is none
-	err        error     // of the last lookup
-	failedAt   time.Time
-	unknownAt  time.Time // the first ErrUnknown since the last answer
+	value        V
+	answeredAt   time.Time // when the lookup of value started; zero if there is none
+	err          error     // of the last lookup
+	failedAt     time.Time
+	failingSince time.Time
+	unknownAt    time.Time // the first ErrUnknown since the last answer
 
 	startedAt time.Time
 	done      chan struct{} // not nil during a lookup
@@ -58,6 +64,9 @@ func (c *cache[K, V]) get(ctx context.Context, key K, wait time.Duration) (value
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.refreshLocked(key)
+	if !c.isUsable(e) && c.isExpectedUnknown(e) {
+		return value, e.err
+	}
 	if !c.isUsable(e) && e.done != nil {
 		done := e.done
 		timer := time.NewTimer(wait - c.lookups.now().Sub(e.startedAt))
@@ -102,6 +111,17 @@ func (c *cache[K, V]) isUsable(e *entry[V]) bool {
 	return e.unknownAt.IsZero() && now.Sub(e.answeredAt) < c.ttl
 }
 
+func (c *cache[K, V]) isExpectedUnknown(e *entry[V]) bool {
+	return c.expectsUnknown && errors.Is(e.err, ErrUnknown)
+}
+
+func (c *cache[K, V]) failureTTL(e *entry[V]) time.Duration {
+	if c.isExpectedUnknown(e) {
+		return MembershipTTL
+	}
+	return min(max(e.failedAt.Sub(e.failingSince)/4, minFailureTTL), maxFailureTTL)
+}
+
 // refreshLocked returns the entry for key, and starts a lookup if its answer is missing or about to expire.
 func (c *cache[K, V]) refreshLocked(key K) *entry[V] {
 	e := c.entries[key]
@@ -112,7 +132,7 @@ func (c *cache[K, V]) refreshLocked(key K) *entry[V] {
 	}
 	now := c.lookups.now()
 	isRecent := e.err == nil && !e.answeredAt.IsZero() && now.Sub(e.answeredAt) < c.ttl*3/4
-	hasJustFailed := e.err != nil && now.Sub(e.failedAt) < failureTTL
+	hasJustFailed := e.err != nil && now.Sub(e.failedAt) < c.failureTTL(e)
 	if e.done == nil && !isRecent && !hasJustFailed {
 		e.startedAt = now
 		e.done = make(chan struct{})
@@ -129,6 +149,9 @@ func (c *cache[K, V]) run(key K, e *entry[V]) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if e.err == nil {
+		e.failingSince = c.lookups.now()
+	}
 	e.err = err
 	switch {
 	case err == nil:

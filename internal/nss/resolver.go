@@ -62,6 +62,7 @@ func NewResolver(source Source, now func() time.Time) *Resolver {
 	}
 	r.users.keepsAnswers = true
 	r.groupNames.keepsAnswers = true
+	r.groupNames.expectsUnknown = true // common with Active Directory
 	r.accounts = newCache(l, MembershipTTL, func(ctx context.Context, uid uint32) (Account, error) {
 		u, err := source.UserByID(ctx, uid)
 		if err != nil {

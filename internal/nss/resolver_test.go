@@ -83,7 +83,7 @@ func TestResolver_OutageKeepsNamesButNotGroups(t *testing.T) {
 			}
 			synctest.Wait()
 			d.Fail(nil)
-			time.Sleep(5 * time.Second)
+			time.Sleep(30 * time.Second)
 			if account, err := r.Account(t.Context(), 1, nss.ShortWait); err != nil || len(account.GIDs) != 2 {
 				t.Errorf("after the outage: got %+v, %v", account, err)
 			}
@@ -133,6 +133,25 @@ func TestResolver_GroupsNeedMatchingNameAndID(t *testing.T) {
 	run(t, func(t *testing.T, _ *slowDirectory, r *nss.Resolver) {
 		if names, err := r.GroupNames(t.Context(), 1, "mallory", nss.ShortWait); !errors.Is(err, nss.ErrUnknown) {
 			t.Errorf("got %v, %v", names, err)
+		}
+	})
+}
+
+func TestResolver_NamelessGroupsDelayOnlyTheFirstCaller(t *testing.T) {
+	run(t, func(t *testing.T, d *slowDirectory, r *nss.Resolver) {
+		d.SetUser(1, "alice", nss.Group{GID: 99})
+		d.groupDelay = time.Second
+		var waited time.Duration
+		for range 100 {
+			start := time.Now()
+			if _, err := r.GroupNames(t.Context(), 1, "alice", nss.ShortWait); err != nil {
+				t.Fatal(err)
+			}
+			waited += time.Since(start)
+			time.Sleep(3 * time.Second)
+		}
+		if waited != d.groupDelay {
+			t.Errorf("the callers waited for %s in all", waited)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func fakeGetent(t *testing.T, script string) string {
 }
 
 func TestSystem_FailureIsNeitherUnknownNorEmpty(t *testing.T) {
-	for _, script := range []string{"exit 1", "kill -SEGV $$", "echo garbage", "yes"} {
+	for _, script := range []string{"exit 1", "kill -SEGV $$", "echo garbage", "seq 500000"} {
 		fakeGetent(t, script)
 		if u, err := (System{}).User(t.Context(), "remote"); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("%s: got the user %+v, %v", script, u, err)

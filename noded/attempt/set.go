@@ -69,8 +69,8 @@ type Checks interface {
 
 // Prober tells whether the node can launch jobs; see nodehealth.Prober.
 type Prober interface {
-	Admit(ctx context.Context, uid uint32, wait time.Duration) (nss.Account, error)
-	NoteLaunch(uid uint32, err error)
+	Admit(ctx context.Context, l *pb.Launch, wait time.Duration) (nss.Account, error)
+	NoteLaunch(l *pb.Launch, err error)
 	Diagnose(ctx context.Context, l *pb.Launch, cause error) error
 	RecordFault(*pb.Launch, error)
 	RequestProbe(*pb.Launch)

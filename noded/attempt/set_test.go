@@ -62,8 +62,8 @@ type healthy struct{}
 
 func (healthy) Preflight(context.Context, *pb.Launch) error { return nil }
 func (healthy) AwaitGPUSample(context.Context, time.Time)   {}
-func (healthy) NoteLaunch(uint32, error)                    {}
-func (healthy) Admit(context.Context, uint32, time.Duration) (nss.Account, error) {
+func (healthy) NoteLaunch(*pb.Launch, error)                {}
+func (healthy) Admit(context.Context, *pb.Launch, time.Duration) (nss.Account, error) {
 	return nss.Account{}, nil
 }
 func (healthy) SendUnsent()                                       {}

@@ -39,9 +39,8 @@ func (a *runner) prepare() {
 	}
 	ctx, cancel := context.WithCancel(a.set.ctx)
 	a.start.cancel = cancel
-	uid := a.launch.Uid
 	a.runBackground(func() { // not on a worker: the name service may be slow
-		account, err := a.set.cfg.Prober.Admit(ctx, uid, nss.LongWait)
+		account, err := a.set.cfg.Prober.Admit(ctx, a.launch, nss.LongWait)
 		if ctx.Err() != nil {
 			return // cancelLaunch has finished the attempt, or the daemon stops
 		}
@@ -137,7 +136,7 @@ func (a *runner) handlePrepared(p *launch.Prepared, err error) {
 	case errors.As(err, &nodeErr):
 		a.failLaunch(&outcome{failed: true, nodeFault: true, rejected: true, detail: err.Error(), drain: nodeErr.Error()}, err)
 	case err != nil:
-		a.failLaunch(&outcome{failed: true, detail: err.Error()}, err)
+		a.failLaunch(&outcome{failed: true, inconclusive: a.launch.Batch, detail: err.Error()}, err)
 	case a.hooks.InputPending():
 		a.transferIn(p)
 	default:
@@ -209,7 +208,7 @@ func (a *runner) launchPrepared(p *launch.Prepared) {
 // announceStart tells the hooks and the waiting steps that the attempt is active.
 func (a *runner) announceStart() {
 	a.hooks.Observe(hook.Started)
-	a.set.cfg.Prober.NoteLaunch(a.launch.Uid, nil)
+	a.set.cfg.Prober.NoteLaunch(a.launch, nil)
 	a.set.Steps.WakeWaiting(a.key)
 }
 
@@ -272,6 +271,7 @@ func (a *runner) handleLaunchFailure(f *shepherd.Failure) {
 		return
 	default:
 		o.failed = true
+		o.inconclusive = true
 	}
 	a.failLaunch(o, nil)
 }
@@ -295,8 +295,8 @@ func (a *runner) failLaunch(o *outcome, cause error) {
 			switch {
 			case fault != nil: // without o.drain, because the node returns by itself
 				o = rejection(fmt.Errorf("%s (%w)", o.detail, fault))
-			case o.failed || o.inconclusive:
-				cfg.Prober.NoteLaunch(a.launch.Uid, errLaunchFailed)
+			case o.inconclusive:
+				cfg.Prober.NoteLaunch(a.launch, errLaunchFailed)
 			}
 			a.conclude(o)
 		})

@@ -92,7 +92,7 @@ func (x *Executor) prepareSlowCommand(ctx context.Context, cmd *pb.NodeCommand) 
 		}
 	case *pb.NodeCommand_Preflight:
 		return func(resp *pb.NodeCommandResult) error {
-			_, err := x.Prober.Admit(ctx, c.Preflight.GetUid(), preflightLookupWait)
+			_, err := x.Prober.Admit(ctx, c.Preflight, preflightLookupWait)
 			if err == nil {
 				err = x.Checks.Preflight(ctx, c.Preflight)
 			}

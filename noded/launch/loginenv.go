@@ -2,12 +2,15 @@ package launch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"muster/api/slurm"
 	"muster/internal/english"
@@ -45,6 +48,8 @@ func (p *Preparer) runLoginShell(ctx context.Context, script *shepherd.Spec, run
 	switch {
 	case err != nil:
 		return nil, err
+	case status == uint32(unix.SIGKILL):
+		return nil, errors.New("the login shell was killed, as happens if the job's memory limit is too low")
 	case status != 0 || len(output) == 0:
 		return nil, fmt.Errorf("%s (status %d)", english.Clip(string(output), 256), status)
 	}

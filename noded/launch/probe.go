@@ -29,6 +29,9 @@ const (
 	minFreeInodes = 16
 )
 
+// ErrFull is wrapped by the error for a file system without free space or inodes.
+var ErrFull = errors.New("is full")
+
 // CheckSpace returns an error if the file system of the data or spool directory is full or unusable.
 func (p *Preparer) CheckSpace() error {
 	return cmp.Or(CheckFileSystem(p.cfg.DataDir), CheckFileSystem(p.cfg.Spool.Path), p.cfg.Spool.CheckMount())
@@ -47,9 +50,9 @@ func CheckFileSystem(dir string) error {
 	case st.Flags&unix.ST_RDONLY != 0:
 		return fmt.Errorf("%s is read-only", dir)
 	case st.Blocks > 0 && st.Bavail*uint64(st.Bsize) < minFreeBytes:
-		return fmt.Errorf("%s is full", dir)
+		return fmt.Errorf("%s %w", dir, ErrFull)
 	case st.Files > 0 && st.Ffree < minFreeInodes:
-		return fmt.Errorf("%s is out of inodes", dir)
+		return fmt.Errorf("%s %w (out of inodes)", dir, ErrFull)
 	}
 	return nil
 }

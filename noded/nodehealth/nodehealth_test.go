@@ -92,16 +92,17 @@ func TestProber_PausesOnlyForFailuresOfSeveralUsers(t *testing.T) {
 	failed := errors.New("failed")
 	p.Loop.Call(t.Context(), func() {
 		for range 100 {
-			p.NoteLaunch(1, failed)
+			p.NoteLaunch(&pb.Launch{Uid: 1}, failed)
 		}
-		p.NoteLaunch(2, failed)
-		p.NoteLaunch(3, nil)
-		p.NoteLaunch(4, failed)
-		p.NoteLaunch(5, failed)
+		p.NoteLaunch(&pb.Launch{Uid: 2}, failed)
+		p.NoteLaunch(&pb.Launch{Uid: 3}, nil)
+		p.NoteLaunch(&pb.Launch{Uid: 4}, failed)
+		p.NoteLaunch(&pb.Launch{Uid: 5}, failed)
+		p.NoteLaunch(&pb.Launch{Uid: 7, Attempt: &pb.Attempt{Attempt: 1}}, failed)
 		if p.Problems.Has(Launch) {
 			t.Errorf("the node has paused: %s", p.Problems.Summary())
 		}
-		if p.NoteLaunch(6, failed); !p.Problems.Has(Launch) {
+		if p.NoteLaunch(&pb.Launch{Uid: 6}, failed); !p.Problems.Has(Launch) {
 			t.Error("the node has not paused")
 		}
 	})

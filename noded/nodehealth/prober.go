@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,8 @@ const (
 	// suspectUsers is the number of users whose launches must fail in a row before the node pauses although its
 	// probe passes. One user's bad jobs never count as more than one.
 	suspectUsers = 3
+	// suspectTime is how long a failure counts toward that.
+	suspectTime = time.Minute
 	// ProbeInterval is the time between probes while the node cannot launch jobs, and thus the
 	// shortest time that it stays out of service.
 	ProbeInterval = 10 * time.Second
@@ -55,7 +58,7 @@ type Prober struct {
 
 	unready       atomic.Pointer[error] // the last result of Readiness.Check
 	startingUntil time.Time             // zero once the node has been ready, or has waited for startingTime
-	failedUsers   map[uint32]bool       // the owners of the launches that have failed since the last success
+	failedUsers   map[uint32]time.Time  // the owners of the launches that have failed since the last success
 }
 
 // Start runs the first checks and the first probe, so that the node registers with their results. It returns
@@ -92,7 +95,8 @@ func (p *Prober) IsStarting() bool { return !p.startingUntil.IsZero() && p.Probl
 
 // Admit returns the current account of a job's owner, or a Rejection if the node is not ready or cannot look it
 // up. wait is as for nss.Resolver.Account.
-func (p *Prober) Admit(ctx context.Context, uid uint32, wait time.Duration) (nss.Account, error) {
+func (p *Prober) Admit(ctx context.Context, l *pb.Launch, wait time.Duration) (nss.Account, error) {
+	uid := l.GetUid()
 	if err := p.unready.Load(); err != nil && *err != nil {
 		return nss.Account{}, Rejection((*err).Error())
 	}
@@ -102,21 +106,25 @@ func (p *Prober) Admit(ctx context.Context, uid uint32, wait time.Duration) (nss
 	}
 	// Not even an unknown user is the job's fault: the submitting host knew the user, and the directory may be down.
 	rejection := Rejection(fmt.Sprintf("cannot look up the job's user: %v; check with getent passwd %d", err, uid))
-	p.Loop.Post(ctx, func() { p.NoteLaunch(uid, rejection) })
+	p.Loop.Post(ctx, func() { p.NoteLaunch(l, rejection) })
 	return account, rejection
 }
 
-// NoteLaunch records the result of a user's launch. If launches keep failing for different users, the node pauses
-// until its next probe.
-func (p *Prober) NoteLaunch(uid uint32, err error) {
+// NoteLaunch records the result of a launch. If launches keep failing for different users, the node pauses until its
+// next probe. Only first attempts count, so that a bad job does not pause each node that it tries.
+func (p *Prober) NoteLaunch(l *pb.Launch, err error) {
 	if err == nil {
 		p.failedUsers = nil
 		return
 	}
-	if p.failedUsers == nil {
-		p.failedUsers = map[uint32]bool{}
+	if l.GetAttempt().GetAttempt() != 0 {
+		return
 	}
-	p.failedUsers[uid] = true
+	if p.failedUsers == nil {
+		p.failedUsers = map[uint32]time.Time{}
+	}
+	maps.DeleteFunc(p.failedUsers, func(_ uint32, at time.Time) bool { return time.Since(at) > suspectTime })
+	p.failedUsers[l.Uid] = time.Now()
 	if len(p.failedUsers) >= suspectUsers {
 		p.failedUsers = nil
 		p.RecordFault(nil, fmt.Errorf("paused after launches of %d users failed in a row; the last: %w", suspectUsers, err))

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"muster/health/hostcheck"
 	"muster/internal/faults"
@@ -19,11 +22,22 @@ type Readiness struct {
 	Node string // node name
 	Root string // the directory that contains etc, proc and var
 
-	scratch atomic.Pointer[string]
+	scratch atomic.Pointer[scratchDisk]
+}
+
+// scratchTimeout is how long the scratch disk may take to respond.
+const scratchTimeout = 5 * time.Second
+
+type scratchDisk struct {
+	base string
+	// hadSpace is set once the disk has had free space. If it fills up after that, a job has filled it, and a
+	// user must not be able to take the node out.
+	hadSpace atomic.Bool
+	checks   singleflight.Group // a disk that hangs costs one thread
 }
 
 // SetScratch sets the parent of the scratch directories, or "" if there is none.
-func (r *Readiness) SetScratch(base string) { r.scratch.Store(&base) }
+func (r *Readiness) SetScratch(base string) { r.scratch.Store(&scratchDisk{base: base}) }
 
 // Check returns what the node is waiting for, or nil if it is ready.
 func (r *Readiness) Check() error {
@@ -38,16 +52,27 @@ func (r *Readiness) Check() error {
 }
 
 func (r *Readiness) checkScratch() error {
-	base := r.scratch.Load()
-	if base == nil || *base == "" {
+	d := r.scratch.Load()
+	if d == nil || d.base == "" {
 		return nil
 	}
-	err := launch.CheckFileSystem(*base)
+	select {
+	case result := <-d.checks.DoChan("", func() (any, error) { return nil, d.check(r.Node) }):
+		if result.Err == nil {
+			return nil
+		}
+		return fmt.Errorf("waiting for scratch space: %w", result.Err)
+	case <-time.After(scratchTimeout):
+		return fmt.Errorf("waiting for scratch space: %s does not respond", d.base)
+	}
+}
+
+func (d *scratchDisk) check(node string) error {
+	err := launch.CheckFileSystem(d.base)
 	if err == nil {
-		err = owneddir.Ensure(filepath.Join(*base, r.Node))
+		d.hadSpace.Store(true)
+	} else if !errors.Is(err, launch.ErrFull) || !d.hadSpace.Load() {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("waiting for scratch space: %w", err)
-	}
-	return nil
+	return owneddir.Ensure(filepath.Join(d.base, node))
 }

@@ -138,8 +138,25 @@ func streamFailure(s *Spec, err error) *Failure {
 	case changeDir(s.Dir) == unix.ENOENT:
 		f.Errno = uint32(unix.ENOENT)
 		f.Text += "; the working directory " + s.Dir + " does not exist"
+	case errno == unix.EACCES && strings.HasPrefix(s.Stdout, s.Dir+"/") && isEmptyDir(s.Dir): // like a mount point with nothing on it
+		f.Errno = uint32(errno)
 	}
 	return f
+}
+
+func isEmptyDir(name string) bool {
+	fd, err := openPath(name, unix.O_RDONLY|unix.O_DIRECTORY)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	buf := make([]byte, 1024)
+	n, err := unix.ReadDirent(fd, buf)
+	if err != nil {
+		return false
+	}
+	_, count, _ := unix.ParseDirent(buf[:n], 1, nil)
+	return count == 0
 }
 
 // fork starts the process as the user, with the thread's working directory and umask. controlFD is

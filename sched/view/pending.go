@@ -130,8 +130,7 @@ func holds(j *job.Job, now job.Time) []job.PendingReason {
 	if j.Request.Timing.Begin > now {
 		reasons = append(reasons, job.ReasonBeginTime.With("its begin time has not been reached"))
 	} else if j.NotBefore() > now {
-		reasons = append(reasons, job.ReasonSystemFailure.Withf("%d launches in a row have failed, and it will be tried again; the last: %s",
-			j.Rejections.Count, j.Result.SystemComment))
+		reasons = append(reasons, j.RejectionReason())
 	}
 	if j.Flags&job.Completing != 0 {
 		reasons = append(reasons, job.ReasonCleaning.With("its previous attempt is still being cleaned up"))

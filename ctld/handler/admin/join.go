@@ -176,7 +176,7 @@ func join(ctx context.Context, core service.Core, r *service.Request, req *api.J
 	sent.From = "" // a retry may come from another of the host's addresses
 	content := wire.Encode(nil, &sent)
 	r.MatchRetriesOn(content)
-	use := &state.TokenUse{ID: req.ID, Hash: core.Authority().TokenHash(req.Secret), Name: req.Name, Request: sha256.Sum256(content), Renew: req.Renew}
+	use := &state.TokenUse{ID: req.ID, Hash: core.Authority().TokenHash(req.Secret), Name: req.Name, Request: sha256.Sum256(content), Renew: req.Renew, Address: req.From}
 	snap := core.Snapshot()
 	if findJoin(core, snap, use.Request) == nil {
 		token := currentTrust(core, snap).Token(req.ID)

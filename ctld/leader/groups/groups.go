@@ -26,6 +26,8 @@ const (
 type Updater struct {
 	Env   *task.Env
 	Names *nss.Resolver
+
+	isClear bool // no job has groups
 }
 
 type user struct {
@@ -33,29 +35,37 @@ type user struct {
 	name string
 }
 
-// Run updates the groups until ctx is canceled.
-func (u *Updater) Run(ctx context.Context) {
-	isClear := false // no job has groups, and none will get any
-	u.Env.Every(ctx, interval, func(snap, _ *state.Snapshot) {
-		isNeeded := snap.DependsOnGroups()
-		if isClear && !isNeeded {
-			return
+// Run updates the groups until ctx is canceled. It calls updated after its first pass. No job may start before that,
+// because the cluster may have been without a leader for any length of time.
+func (u *Updater) Run(ctx context.Context, updated func()) {
+	func() {
+		defer updated() // also after a panic
+		if snap := u.Env.Core.Snapshot(); snap.DependsOnGroups() {
+			u.update(ctx, snap)
 		}
-		jobs := jobsByUser(snap)
-		var groups map[user][]string
-		if isNeeded {
-			groups = u.lookUp(ctx, jobs)
-		}
-		isClear = !isNeeded
-		for owner, list := range jobs {
-			for _, cmd := range updates(owner.uid, groups[owner], list) {
-				isClear = false
-				if u.Env.Propose(ctx, "group updates", cmd) == task.Uncommitted {
-					return
-				}
+	}()
+	u.Env.Every(ctx, interval, func(snap, _ *state.Snapshot) { u.update(ctx, snap) })
+}
+
+func (u *Updater) update(ctx context.Context, snap *state.Snapshot) {
+	isNeeded := snap.DependsOnGroups()
+	if u.isClear && !isNeeded {
+		return
+	}
+	jobs := jobsByUser(snap)
+	var groups map[user][]string
+	if isNeeded {
+		groups = u.lookUp(ctx, jobs)
+	}
+	u.isClear = !isNeeded
+	for owner, list := range jobs {
+		for _, cmd := range updates(owner.uid, groups[owner], list) {
+			u.isClear = false
+			if u.Env.Propose(ctx, "group updates", cmd) == task.Uncommitted {
+				return
 			}
 		}
-	})
+	}
 }
 
 func jobsByUser(snap *state.Snapshot) map[user][]*job.Job {
@@ -76,7 +86,7 @@ func (u *Updater) lookUp(ctx context.Context, jobs map[user][]*job.Job) map[user
 	var lookups sync.WaitGroup
 	for owner, list := range jobs {
 		lookups.Go(func() { // the resolver bounds the lookups that run at once
-			names, err := u.Names.GroupNames(ctx, owner.uid, owner.name, nss.LongWait)
+			names, err := u.Names.GroupNames(ctx, owner.uid, owner.name, nss.ShortWait)
 			if err != nil && ctx.Err() == nil && list[0].Owner.GroupNames != nil {
 				u.Env.Log.Warn("failed to look up groups; jobs that depend on them wait", "user", owner.name, "err", err)
 			}

@@ -29,7 +29,7 @@ func TestUpdater_FollowsTheDirectory(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		env := &task.Env{Core: c, Clock: clock.System{}, Log: slog.New(slog.DiscardHandler), Commit: c.Commit}
-		go (&Updater{Env: env, Names: names}).Run(ctx)
+		go (&Updater{Env: env, Names: names}).Run(ctx, func() {})
 
 		gpu := nss.Group{GID: 5000, Name: "gpu"}
 		for _, step := range []struct {
@@ -64,5 +64,19 @@ func TestUpdates_AreBoundedAndSkipCurrentJobs(t *testing.T) {
 	cmds := updates(0, names, jobs)
 	if len(cmds) != 2 || cmds[0].(*state.SetGroups).Jobs[0] != 2 || len(cmds[1].(*state.SetGroups).Jobs) != 1 {
 		t.Errorf("got %d commands, want two that leave out job 1", len(cmds))
+	}
+}
+
+func TestUpdater_NewLeaderUpdatesBeforeJobsStart(t *testing.T) {
+	c := statetest.NewCluster(t, 1, func(config *settings.Cluster) { config.Partitions[0].AllowGroups = []string{"gpu"} })
+	id := c.Submit(job.Request{})[0]
+	c.MustApply(&state.SetGroups{UID: c.Snapshot().Job(id).Owner.UID, Names: []string{"gpu"}, Jobs: []job.ID{id}})
+	names := nss.NewResolver(new(nsstest.Directory), time.Now)
+	defer names.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	env := &task.Env{Core: c, Clock: clock.System{}, Log: slog.New(slog.DiscardHandler), Commit: c.Commit}
+	(&Updater{Env: env, Names: names}).Run(ctx, cancel)
+	if got := c.Snapshot().Job(id).Owner.GroupNames; got != nil {
+		t.Errorf("the job still has the groups %v", got)
 	}
 }
