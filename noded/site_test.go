@@ -212,7 +212,7 @@ func TestLoginEnv_HangEndsWithTheJob(t *testing.T) {
 	s.waitReleased(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r := s.reports[0]; r.ExitSignal != uint32(unix.SIGTERM) {
-		t.Errorf("got %v, want SIGTERM", r)
+	if r := s.reports[0]; r.ExitSignal != uint32(unix.SIGTERM) || !strings.Contains(r.Detail, "login scripts") {
+		t.Errorf("got %v, want SIGTERM and the cause", r)
 	}
 }

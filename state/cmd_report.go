@@ -118,9 +118,10 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		r.setScriptResult(c.Result) // the earlier termination has already decided the state
 	}
 	scriptExited := c.Ended && batch && !c.NodeFault
-	if scriptExited && r.Request.HealthTest != nil {
-		r.Result.SystemComment = c.Detail // the last line of the test's output
-	} else if scriptExited {
+	if scriptExited && c.Detail != "" && (r.Result.SystemComment == "" || r.Request.HealthTest != nil) {
+		r.Result.SystemComment = c.Detail // why the script could not start, or the last line of a test's output
+	}
+	if scriptExited && r.Request.HealthTest == nil {
 		m.requeueSavedLate(r, c)
 		m.requeueOnExit(r)
 	}

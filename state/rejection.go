@@ -6,6 +6,7 @@ import (
 
 	"muster/internal/setof"
 	"muster/job"
+	"muster/partition"
 )
 
 const (
@@ -62,12 +63,22 @@ func (m *Machine) hasOtherBatchNode(j *job.Job, tried []string) bool {
 	if p == nil || len(placement.Nodes) >= len(j.Alloc.Nodes) || len(j.Alloc.Nodes) == len(p.Nodes) {
 		return false
 	}
-	m.charge(len(placement.Exclude))
+	m.charge(len(placement.Exclude) + len(placement.Constraint))
 	excluded := setof.List(slices.Concat(placement.Exclude, tried))
+	features := partition.Expr{}
+	if c, err := partition.ParseConstraint(placement.Constraint); err == nil && c.IsPerNode() {
+		features = c.Any[0]
+	}
 	return slices.ContainsFunc(p.Nodes, func(id job.NodeID) bool {
 		n := m.work.Node(id)
-		return n != nil && !excluded[n.Name]
+		return n != nil && !excluded[n.Name] && features.Matches(n.Features) && hasGRESOf(n, &j.Alloc.Nodes[0])
 	})
+}
+
+// hasGRESOf reports whether a node has some of each GRES in a share.
+func hasGRESOf(n *partition.Node, s *job.Share) bool {
+	totals := n.GRES.Totals()
+	return !slices.ContainsFunc(s.GRES, func(g job.GRESShare) bool { return totals.Count(g.Name) == 0 })
 }
 
 // isCleanRejection reports whether a report shows that no part of an attempt has run. That is certain only if it

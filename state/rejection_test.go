@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/gres"
 	"muster/job"
 )
 
@@ -93,12 +94,39 @@ func TestInconclusiveFailure_GetsSecondOpinions(t *testing.T) {
 			for _, node := range tt.failures {
 				h.wantState(id, job.Pending, job.ReasonNone)
 				h.start(id, node)
-				h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: node, Ended: true, Inconclusive: true, Released: true, Result: job.Result{Signal: 53}})
+				h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: node, Ended: true, Inconclusive: true, Released: true,
+					Detail: "no such directory", Result: job.Result{Signal: 53}})
 			}
-			if j := h.job(id); j.State != job.Failed || j.Result.Signal != 53 {
-				t.Errorf("the job is %s with %+v, want FAILED 0:53", j.State, j.Result)
+			if j := h.job(id); j.State != job.Failed || j.Result.Signal != 53 || j.Result.SystemComment != "no such directory" {
+				t.Errorf("the job is %s with %+v, want FAILED 0:53 and the cause", j.State, j.Result)
 			}
 		})
+	}
+}
+
+func TestHasOtherBatchNode_NeedsTheJobsFeaturesAndGRES(t *testing.T) {
+	h := newHarness(t)
+	c := testCluster("n1", "n2", "n3", "n4")
+	c.Nodes[0].Features = []string{"big"}
+	c.Nodes[1].Features = []string{"big"}
+	c.Nodes[1].GRES = gres.Inventory{}
+	h.must(&Configure{Cluster: c})
+	for _, tt := range []struct {
+		constraint string
+		gres       []job.GRESShare
+		want       bool
+	}{
+		{"big", nil, true},
+		{"", []job.GRESShare{{Name: "gpu", Count: 1}}, true},
+		{"big", []job.GRESShare{{Name: "gpu", Count: 1}}, false},
+	} {
+		j := &job.Job{
+			Request: &job.Request{Placement: job.Placement{Constraint: tt.constraint}},
+			Alloc:   &job.Allocation{Partition: "main", Nodes: []job.Share{{Name: "n1", GRES: tt.gres}}},
+		}
+		if got := h.m.hasOtherBatchNode(j, []string{"n1"}); got != tt.want {
+			t.Errorf("constraint %q, GRES %v: got %v, want %v", tt.constraint, tt.gres, got, tt.want)
+		}
 	}
 }
 

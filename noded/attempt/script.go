@@ -53,7 +53,7 @@ func (a *runner) launchScript(p *launch.Prepared) {
 			switch {
 			case a.phase != lifecycle.Starting:
 			case a.deadlines.Ending != nil:
-				a.finish(&outcome{signal: uint32(unix.SIGTERM)})
+				a.finish(&outcome{signal: uint32(unix.SIGTERM), detail: "the script never started, because the user's login scripts were still running"})
 			case err != nil:
 				a.failLaunch(&outcome{failed: true, inconclusive: errors.Is(err, hook.ErrTimeout), detail: err.Error()}, nil)
 			default:
