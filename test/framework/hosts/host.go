@@ -12,64 +12,63 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
 
+// bootTimeout limits a boot and a shutdown.
 const bootTimeout = 3 * time.Minute
 
-// launchScript runs in a new mount namespace, so that the root file system is unmounted whenever the
-// host ends. Its arguments are the image, the host's directory and systemd-nspawn's options. It
-// first waits until it has been moved to the host's cgroups.
-const launchScript = `read -r _
-mount -t overlay overlay -o "lowerdir=$1,upperdir=$2/upper,workdir=$2/work" "$2/root" || exit
-root=$2/root
-shift 2
-exec systemd-nspawn --directory="$root" "$@"`
+// haltSignal is SIGRTMIN+4, which makes systemd stop all units and power off.
+const haltSignal = syscall.Signal(38)
 
-// afterBootScript undoes two restrictions that a real host does not have. systemd-nspawn mounts the
-// cgroup v1 controllers read-only, and covers parts of /proc and /sys, after which the kernel refuses
-// to mount them in the user namespaces of container jobs.
-const afterBootScript = `set -e
-for dir in $(findmnt --noheadings --list --types cgroup --output TARGET); do
-	mount -o remount,bind,rw "$dir"
-done
-mkdir -p /run/uncovered/proc /run/uncovered/sys
-mount -t proc proc /run/uncovered/proc
-mount -t sysfs sysfs /run/uncovered/sys`
-
-// Host is a container that runs systemd. Commands may run concurrently, but not during PowerOn or
-// PowerOff.
+// Host is a container that runs systemd. Commands may run at any time, and fail while the host is off.
+// Only one goroutine at a time may switch the host on or off.
 type Host struct {
 	Name    string
 	Address string // IPv4 address in Subnet
 
-	id      string // unique on this machine
-	dir     string
-	image   string
-	mounts  []string // options of systemd-nspawn
-	network *network
+	id        string // unique on this machine
+	disk      disk
+	addresses string // content of /etc/hosts
+	network   *network
+	bridge    *network
+	port      string // the bridge's end of the host's link
 
-	nspawn  *exec.Cmd   // nil while the host is off
-	systemd *os.Process // the host's PID 1
+	nspawn  *exec.Cmd                  // nil while the host is off
+	systemd atomic.Pointer[os.Process] // the host's PID 1
 }
 
-// createFiles creates the host's layer over the image. addresses is the content of /etc/hosts.
-func (h *Host) createFiles(addresses string) error {
-	for _, dir := range []string{"upper/etc", "work", "root"} {
-		if err := os.MkdirAll(filepath.Join(h.dir, dir), 0o755); err != nil {
-			return err
-		}
+// ResetDisk discards every change to the files of a host that is off, as a diskless host does when it
+// loses power. It then runs a bash script as root on the clean files, without booting.
+func (h *Host) ResetDisk(setup string) error {
+	if h.nspawn != nil {
+		return fmt.Errorf("reset the disk of %s: the host is on", h.Name)
 	}
-	return errors.Join(
-		os.WriteFile(filepath.Join(h.dir, "upper/etc/hosts"), []byte(addresses), 0o644),
-		os.WriteFile(filepath.Join(h.dir, "upper/etc/hostname"), []byte(h.Name+"\n"), 0o644),
-	)
+	if err := h.disk.create(map[string]string{"etc/hosts": h.addresses, "etc/hostname": h.Name + "\n"}); err != nil {
+		return err
+	}
+	if setup == "" {
+		return nil
+	}
+	return h.disk.run(h.id, setup)
 }
 
 // PowerOn boots a host that is off, and returns when its enabled services have been started.
 func (h *Host) PowerOn() error {
-	// systemd-nspawn reports the PID of the host's systemd, and the end of the boot, as in sd_notify(3).
+	if err := h.BeginBoot(); err != nil {
+		return err
+	}
+	return h.AwaitBoot()
+}
+
+// BeginBoot is like PowerOn, but returns as soon as the host can run commands.
+func (h *Host) BeginBoot() error {
+	if h.nspawn != nil {
+		return fmt.Errorf("boot %s: the host is on", h.Name)
+	}
+	// systemd-nspawn reports the PID of the host's systemd as in sd_notify(3).
 	socket := &net.UnixAddr{Net: "unixgram", Name: "@" + h.id}
 	notifications, err := net.ListenUnixgram(socket.Net, socket)
 	if err != nil {
@@ -77,76 +76,91 @@ func (h *Host) PowerOn() error {
 	}
 	defer notifications.Close()
 	if err := h.launch(socket.Name); err != nil {
-		return fmt.Errorf("boot %s: %w", h.Name, err)
+		return h.bootError(err)
 	}
-	if err := h.awaitBoot(notifications); err != nil {
-		console, _ := os.ReadFile(filepath.Join(h.dir, "console.log"))
-		return fmt.Errorf("boot %s: %w\n%s", h.Name, err, console)
+	systemd, err := awaitInit(notifications)
+	if err != nil {
+		return h.bootError(err)
 	}
-	_, err = h.Run(afterBootScript)
-	return err
+	h.systemd.Store(systemd)
+	return h.awaitState("starting|running|degraded")
 }
 
-func (h *Host) launch(notifySocket string) error {
-	console, err := os.Create(filepath.Join(h.dir, "console.log"))
-	if err != nil {
-		return err
-	}
-	defer console.Close()
-	args := []string{
-		"--mount", "sh", "-c", launchScript, "sh", h.image, h.dir,
-		"--boot", "--register=no", "--keep-unit", "--notify-ready=yes", "--console=read-only",
-		"--machine=" + h.id, "--hostname=" + h.Name, "--network-namespace-path=" + h.network.path(),
-		"--resolv-conf=off", "--timezone=off", "--link-journal=no", "--system-call-filter=bpf @keyring",
-	}
-	cmd := exec.Command("unshare", append(args, h.mounts...)...)
-	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+notifySocket)
-	cmd.Stdout = console
-	cmd.Stderr = console
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM} // SIGTERM halts the host
-	proceed, err := cmd.StdinPipe()
-	if err != nil {
-		return err
-	}
-	defer proceed.Close()
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	h.nspawn = cmd
-	if err := createCgroups(h.id, cmd.Process.Pid); err != nil {
-		cmd.Process.Kill()
-		return err
+// AwaitBoot returns when every enabled service and mount of the host has started or failed.
+func (h *Host) AwaitBoot() error { return h.awaitState("running|degraded") }
+
+// awaitState waits until systemctl is-system-running prints one of the states, which "|" separates.
+func (h *Host) awaitState(states string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), bootTimeout)
+	defer cancel()
+	script := "until [[ $(systemctl is-system-running) == @(" + states + ") ]]; do sleep 0.25; done"
+	if err := h.Command(ctx, "root", script).Run(); err != nil {
+		return h.bootError(err)
 	}
 	return nil
 }
 
-func (h *Host) awaitBoot(notifications *net.UnixConn) error {
-	if err := notifications.SetReadDeadline(time.Now().Add(bootTimeout)); err != nil {
+func (h *Host) bootError(err error) error {
+	return fmt.Errorf("boot %s: %w\n%s", h.Name, err, h.Console())
+}
+
+// Console returns what the host has printed on its console since it was last switched on.
+func (h *Host) Console() string {
+	text, err := os.ReadFile(h.consolePath())
+	if err != nil {
+		return err.Error()
+	}
+	return string(text)
+}
+
+func (h *Host) consolePath() string { return filepath.Join(h.disk.dir, "console.log") }
+
+func (h *Host) launch(notifySocket string) error {
+	console, err := os.Create(h.consolePath())
+	if err != nil {
 		return err
 	}
+	defer console.Close()
+	cmd := h.disk.nspawn(h.id, "--boot", "--console=read-only", "--hostname="+h.Name,
+		"--network-namespace-path="+h.network.path(), "--system-call-filter=bpf @keyring")
+	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+notifySocket)
+	cmd.Stdout = console
+	cmd.Stderr = console
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM} // SIGTERM halts the host
+	if err := startInCgroups(cmd, h.id); err != nil {
+		return err
+	}
+	h.nspawn = cmd
+	return nil
+}
+
+// awaitInit returns the first process of a container, once systemd-nspawn has started it.
+func awaitInit(notifications *net.UnixConn) (*os.Process, error) {
+	if err := notifications.SetReadDeadline(time.Now().Add(bootTimeout)); err != nil {
+		return nil, err
+	}
+	var pid int
 	ready := false
 	buf := make([]byte, 4096)
-	for !ready || h.systemd == nil {
+	for !ready || pid == 0 {
 		n, err := notifications.Read(buf)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for line := range strings.SplitSeq(string(buf[:n]), "\n") {
 			switch key, value, _ := strings.Cut(line, "="); key {
 			case "READY":
 				ready = true
 			case "STOPPING":
-				return errors.New("systemd-nspawn is exiting")
+				return nil, errors.New("systemd-nspawn is exiting")
 			case "X_NSPAWN_LEADER_PID":
-				pid, err := strconv.Atoi(value)
-				if err != nil {
-					return err
+				if pid, err = strconv.Atoi(value); err != nil {
+					return nil, err
 				}
-				h.systemd, _ = os.FindProcess(pid) // never fails on Unix
 			}
 		}
 	}
-	return nil
+	return os.FindProcess(pid)
 }
 
 // PowerOff kills every process of the host at once. The host keeps its files.
@@ -154,24 +168,62 @@ func (h *Host) PowerOff() error {
 	if h.nspawn == nil {
 		return nil
 	}
-	if h.systemd != nil {
-		h.systemd.Kill()
+	if systemd := h.systemd.Swap(nil); systemd != nil {
+		systemd.Kill()
 	} else {
 		h.nspawn.Process.Kill()
 	}
+	return h.awaitExit()
+}
+
+// Shutdown stops the host's services and unmounts its file systems, as poweroff(8) does, and returns
+// when the host is off.
+func (h *Host) Shutdown() error {
+	systemd := h.systemd.Swap(nil)
+	if systemd == nil {
+		return fmt.Errorf("shut down %s: the host is off", h.Name)
+	}
+	if err := systemd.Signal(haltSignal); err != nil {
+		return errors.Join(fmt.Errorf("shut down %s: %w", h.Name, err), h.awaitExit())
+	}
+	cutPower := time.AfterFunc(bootTimeout, func() { systemd.Kill() })
+	err := h.awaitExit()
+	if !cutPower.Stop() {
+		return fmt.Errorf("shut down %s: still on after %v\n%s", h.Name, bootTimeout, h.Console())
+	}
+	return err
+}
+
+// Reboot calls Shutdown and PowerOn.
+func (h *Host) Reboot() error {
+	if err := h.Shutdown(); err != nil {
+		return err
+	}
+	return h.PowerOn()
+}
+
+func (h *Host) awaitExit() error {
 	h.nspawn.Wait()
 	h.nspawn = nil
-	h.systemd = nil
 	return removeCgroups(h.id)
 }
+
+// Disconnect makes the network drop all packets from and to the host. Its link stays up.
+func (h *Host) Disconnect() error { return h.bridge.configure("link set " + h.port + " nomaster") }
+
+// Reconnect undoes Disconnect.
+func (h *Host) Reconnect() error { return h.bridge.configure("link set " + h.port + " master br0") }
 
 // Command returns a command that runs a bash script on the host, in a login shell of user and in
 // that user's home directory.
 func (h *Host) Command(ctx context.Context, user, script string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "nsenter", "--all", "--target", strconv.Itoa(h.systemd.Pid),
+	cmd := exec.CommandContext(ctx, "nsenter", "--all", "--target", strconv.Itoa(h.PID()),
 		"setpriv", "--reuid", user, "--regid", user, "--init-groups", "--reset-env",
 		"bash", "--login", "-c", "cd\n"+script)
 	cmd.WaitDelay = time.Second // background processes may hold the output open
+	if h.PID() == 0 {
+		cmd.Err = errors.New("the host is off")
+	}
 	return cmd
 }
 
@@ -192,5 +244,10 @@ func (h *Host) RunAs(user, script string) (string, error) {
 	return string(out), nil
 }
 
-// PID returns the ID that the host's systemd has on this machine.
-func (h *Host) PID() int { return h.systemd.Pid }
+// PID returns the ID that the host's systemd has on this machine, or 0 while the host is off.
+func (h *Host) PID() int {
+	if systemd := h.systemd.Load(); systemd != nil {
+		return systemd.Pid
+	}
+	return 0
+}

@@ -29,11 +29,37 @@ const (
 	Subnet = "10.77.0.0/24"
 )
 
+// unrestrictUnit undoes two restrictions that a real host does not have, before any daemon starts.
+// systemd-nspawn mounts the cgroup v1 controllers read-only, and covers parts of /proc and /sys, after
+// which the kernel refuses to mount them in the user namespaces of container jobs.
+const unrestrictUnit = `[Unit]
+DefaultDependencies=no
+Before=sysinit.target
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -c 'findmnt --noheadings --list --types cgroup --output TARGET | xargs -r -n1 mount -o remount,bind,rw'
+ExecStart=mount --mkdir -t proc proc /run/uncovered/proc
+ExecStart=mount --mkdir -t sysfs sysfs /run/uncovered/sys
+
+[Install]
+RequiredBy=sysinit.target
+`
+
 // Config describes a Group.
 type Config struct {
 	Names []string // host names
 	// Mounts maps directories on the hosts to directories of this machine. They are read-only.
 	Mounts map[string]string
+	// WritableMounts is like Mounts, but the hosts can change the files.
+	WritableMounts map[string]string
+	// DebianPackages are added to the hosts' image.
+	DebianPackages []string
+	// Setup is a bash script that runs once as root, before any host boots. All hosts see its changes.
+	Setup string
+	// HostSetup maps host names to scripts that run after Setup, on the files of that host alone.
+	HostSetup map[string]string
 }
 
 // Group is a set of hosts on one network.
@@ -50,7 +76,7 @@ func Boot(cfg Config) (*Group, error) {
 	if err := CheckPrerequisites(); err != nil {
 		return nil, err
 	}
-	image, err := DebianImage()
+	image, err := DebianImage(cfg.DebianPackages...)
 	if err != nil {
 		return nil, err
 	}
@@ -73,15 +99,24 @@ func (g *Group) boot(image string, cfg Config) error {
 	for target, source := range cfg.Mounts {
 		mounts = append(mounts, "--bind-ro="+source+":"+target)
 	}
+	for target, source := range cfg.WritableMounts {
+		mounts = append(mounts, "--bind="+source+":"+target)
+	}
+	common := disk{dir: filepath.Join(g.Dir, "common"), lower: image, mounts: mounts}
+	if err := common.create(map[string]string{"etc/systemd/system/unrestrict.service": unrestrictUnit}); err != nil {
+		return err
+	}
+	if err := common.run(filepath.Base(g.Dir), "systemctl enable unrestrict.service\n"+cfg.Setup); err != nil {
+		return err
+	}
 	addresses := "127.0.0.1 localhost\n::1 localhost\n"
 	for i, name := range cfg.Names {
 		h := &Host{
 			Name:    name,
 			Address: fmt.Sprintf("10.77.0.%d", 11+i),
 			id:      filepath.Base(g.Dir) + "-" + name,
-			dir:     filepath.Join(g.Dir, "hosts", name),
-			image:   image,
-			mounts:  mounts,
+			disk:    disk{dir: filepath.Join(g.Dir, "hosts", name), lower: common.upper() + ":" + image, mounts: mounts},
+			port:    fmt.Sprintf("port%d", i),
 		}
 		g.hosts = append(g.hosts, h)
 		addresses += h.Address + " " + name + "\n"
@@ -91,8 +126,9 @@ func (g *Group) boot(image string, cfg Config) error {
 	}
 	var boots errgroup.Group
 	for _, h := range g.hosts {
+		h.addresses = addresses
 		boots.Go(func() error {
-			if err := h.createFiles(addresses); err != nil {
+			if err := h.ResetDisk(cfg.HostSetup[h.Name]); err != nil {
 				return err
 			}
 			return h.PowerOn()
@@ -112,12 +148,13 @@ func (g *Group) createNetwork() (err error) {
 	if err != nil {
 		return err
 	}
-	for i, h := range g.hosts {
+	for _, h := range g.hosts {
+		h.bridge = g.bridge
 		h.network, err = newNetwork()
 		if err != nil {
 			return err
 		}
-		err = g.bridge.configure(fmt.Sprintf("link add port%d up master br0 type veth peer name eth0 netns %d", i, h.network.holder.Process.Pid))
+		err = g.bridge.configure(fmt.Sprintf("link add %s up master br0 type veth peer name eth0 netns %d", h.port, h.network.holder.Process.Pid))
 		if err != nil {
 			return err
 		}

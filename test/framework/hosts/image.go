@@ -45,14 +45,15 @@ func CheckPrerequisites() error {
 	return nil
 }
 
-// DebianImage returns the directory of a root file system with this machine's Debian release. The
-// first call builds it. The caller must not change it.
-func DebianImage() (string, error) {
+// DebianImage returns the directory of a root file system with this machine's Debian release and
+// the extra Debian packages. The first call builds it. The caller must not change it.
+func DebianImage(extra ...string) (string, error) {
+	packages := strings.Join(append([]string{imagePackages}, extra...), ",")
 	release, err := exec.Command("sh", "-c", `. /etc/os-release && printf %s "$VERSION_CODENAME"`).Output()
 	if err != nil {
 		return "", fmt.Errorf("read /etc/os-release: %w", err)
 	}
-	recipe := sha256.Sum256([]byte(imagePackages + imageSetup))
+	recipe := sha256.Sum256([]byte(packages + imageSetup))
 	image := filepath.Join(cacheDir, fmt.Sprintf("%s-%x", release, recipe[:4]))
 	if err := os.MkdirAll(cacheDir, 0o755); err != nil {
 		return "", err
@@ -68,10 +69,10 @@ func DebianImage() (string, error) {
 	if _, err := os.Stat(image); err == nil {
 		return image, nil
 	}
-	return image, buildImage(image, string(release))
+	return image, buildImage(image, string(release), packages)
 }
 
-func buildImage(image, release string) error {
+func buildImage(image, release, packages string) error {
 	sources, err := aptSources(release)
 	if err != nil {
 		return err
@@ -82,7 +83,7 @@ func buildImage(image, release string) error {
 	}
 	// In a mount namespace, an interrupted build cannot leave /dev or /sys mounted in the directory.
 	args := []string{
-		"--mount", "mmdebstrap", "--variant=apt", "--include=" + imagePackages,
+		"--mount", "mmdebstrap", "--variant=apt", "--include=" + packages,
 		"--aptopt=Acquire::Check-Valid-Until false", // snapshots and caching mirrors serve expired indexes
 		`--customize-hook=chroot "$1" sh -c "` + imageSetup + `"`,
 		release, partial,

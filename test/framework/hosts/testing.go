@@ -31,17 +31,22 @@ func StartConfig(t testing.TB, cfg Config) *Group {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		for _, h := range g.hosts {
-			if t.Failed() && h.systemd != nil {
-				journal, _ := h.Run("journalctl --no-pager --lines=40 --unit='muster-*'")
-				t.Logf("journal of %s:\n%s", h.Name, journal)
-			}
-		}
+		g.LogIfFailed(t)
 		if err := g.Close(); err != nil {
 			t.Error(err)
 		}
 	})
 	return g
+}
+
+// LogIfFailed logs the end of Muster's journal on each host that is on, if the test has failed.
+func (g *Group) LogIfFailed(t testing.TB) {
+	for _, h := range g.hosts {
+		if t.Failed() && h.PID() != 0 {
+			journal, _ := h.Run("journalctl --no-pager --lines=40 --unit='muster-*'")
+			t.Logf("journal of %s:\n%s", h.Name, journal)
+		}
+	}
 }
 
 // SkipIfUnavailable skips the test if this machine cannot boot hosts.
