@@ -84,7 +84,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/NVIDIA/go-nvml":               "cmd/muster-nvml",
 		"golang.org/x/sys":                        "noded/... internal/... health/hostcheck cmd/muster/... cmd/musterd ctld/flowcontrol ctld/leader/schedule test/robustness/vm/init test/robustness/requestfuzz/flood",
 		"golang.org/x/net":                        "test/robustness/requestfuzz/flood",
-		"golang.org/x/sync":                       "api/rpc noded/agent noded/container/image test/framework/hosts test/install/packaging",
+		"golang.org/x/sync":                       "api/rpc noded/agent noded/container/image test/framework/hosts test/framework/site test/install/packaging",
 		"github.com/prometheus/client_golang":     "ctld/... noded/exporter",
 		"github.com/prometheus/procfs":            "noded/... test/bench/livebench test/robustness/requestfuzz/flood",
 		"github.com/prometheus/client_model":      "ctld/metrics noded/exporter",

@@ -5,6 +5,9 @@
 //
 //	go run -tags full ./test/framework/hosts/boot c1 n1 n2
 //
+// With -site N instead of host names, it boots the site of test/framework/site, with N compute nodes
+// and a running cluster.
+//
 // It prints the path of a script that runs commands on the hosts. They have dist/ at /packages and
 // bin/ at /build, so after make build the installed programs can be replaced without a new package:
 //
@@ -14,6 +17,7 @@ package main
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/signal"
@@ -21,18 +25,21 @@ import (
 	"syscall"
 
 	"muster/test/framework/hosts"
+	"muster/test/framework/site"
 )
 
 func main() {
-	if err := run(os.Args[1:]); err != nil {
+	siteNodes := flag.Int("site", 0, "boot a site with `N` compute nodes")
+	flag.Parse()
+	if err := run(flag.Args(), *siteNodes); err != nil {
 		fmt.Fprintln(os.Stderr, "boot:", err)
 		os.Exit(1)
 	}
 }
 
-func run(names []string) (err error) {
-	if len(names) == 0 {
-		return errors.New("usage: boot HOST...")
+func run(names []string, siteNodes int) error {
+	if (len(names) == 0) == (siteNodes == 0) {
+		return errors.New("usage: boot HOST... | boot -site N")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -46,17 +53,27 @@ func run(names []string) (err error) {
 			return fmt.Errorf("%w; run make deb first", err)
 		}
 	}
+	if siteNodes > 0 {
+		s, err := site.Boot(site.Config{Nodes: siteNodes, Mounts: mounts})
+		if err != nil {
+			return err
+		}
+		return errors.Join(serve(ctx, s.Group(), site.Users()[0]), s.Close())
+	}
 	g, err := hosts.Boot(hosts.Config{Names: names, Mounts: mounts})
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, g.Close()) }()
+	return errors.Join(serve(ctx, g, hosts.User), g.Close())
+}
 
+// serve explains how to use the hosts as root or user, and waits until ctx ends.
+func serve(ctx context.Context, g *hosts.Group, user string) error {
 	script := filepath.Join(g.Dir, "on")
 	if err := os.WriteFile(script, []byte(accessScript(g)), 0o755); err != nil {
 		return err
 	}
-	fmt.Printf("Run a command or a shell:  %s [%s@]HOST [COMMAND]\n", script, hosts.User)
+	fmt.Printf("Run a command or a shell:  %s [%s@]HOST [COMMAND]\n", script, user)
 	fmt.Printf("Reach %s:        nsenter --net=%s PROGRAM\n", hosts.Subnet, g.NetworkNamespace())
 	fmt.Printf("Remove the hosts:          kill %d\n", os.Getpid())
 	<-ctx.Done()
