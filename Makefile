@@ -8,6 +8,7 @@
 # make test-full-PART  run one part of that: core, e2e, compat, robustness, sched, install or race
 # make test-slowest    list the slowest tests of the last run
 # make docs-test       run the commands in the documentation against the packages (needs root)
+# make test-site       test the packages at a site with LDAP, network mounts, logind and Lmod (needs root)
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, then flood it for FLOOD_TIME
 # make lint            check formatting and run staticcheck
 # make cover           report statement coverage, including the end-to-end tests
@@ -84,7 +85,7 @@ DAEMON_PACKAGES := ./ctld ./noded ./noded/shepherd ./test/e2e/... ./test/compat/
 UNIT_PACKAGES = $(filter-out muster/test muster/test/% $(shell $(GO) list $(DAEMON_PACKAGES)), \
                   $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 
-.PHONY: build install deb rpm demo test test-unit test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-setup docs-test fuzz lint cover conformance bench bench-live bench-packages \
+.PHONY: build install deb rpm demo test test-unit test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-setup docs-test test-site fuzz lint cover conformance bench bench-live bench-packages \
         chaos-selftest ui generate clean
 
 build:
@@ -169,6 +170,10 @@ test-full-race: test-full-setup
 
 docs-test: build
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -timeout 30m ./test/install/docs
+
+# The tests mostly wait, so more of them run at once.
+test-site: build
+	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -parallel 6 -timeout 30m ./test/install/site
 
 fuzz: build
 	$(GO) test -v -count=1 -timeout 0 -run '^TestFuzz$$' ./test/robustness/requestfuzz -duration $(FUZZ_TIME) -seed $(FUZZ_SEED) -keep-going

@@ -17,6 +17,7 @@ import (
 // It first waits for the end of its input, so that the caller can move it to other cgroups.
 const launchScript = `read -r _
 mount -t overlay overlay -o "lowerdir=$1,upperdir=$2/upper,workdir=$2/work" "$2/root" || exit
+mount --mkdir -t tmpfs tmpfs /run/systemd/nspawn || exit # it would leave directories behind there
 root=$2/root
 shift 2
 exec systemd-nspawn --directory="$root" "$@"`
