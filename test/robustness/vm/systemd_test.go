@@ -4,6 +4,7 @@ package vm
 
 import (
 	"context"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -11,38 +12,54 @@ import (
 	"time"
 
 	"muster/test/framework/hosts"
+	"muster/test/install/docs"
 )
 
-// On cgroup v2, systemd cannot start a service whose cgroup has children with controllers. The
-// containers of test/framework/hosts cannot show that on a machine whose controllers are in cgroup v1.
-func TestNodedService_RestartsUnderJob(t *testing.T) {
+// The containers of test/framework/hosts have this machine's kernel, which may lack NFS and keep its
+// controllers in cgroup v1. One boot serves all scripts in testdata, because emulation is slow.
+func TestPackages_CgroupV2AndNFS(t *testing.T) {
 	hosts.SkipIfUnavailable(t)
 	for _, tool := range []string{"qemu-system-x86_64", "mke2fs"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("needs %s (packages qemu-system-x86, e2fsprogs)", tool)
 		}
 	}
-	kernel := kernelImage(t)
-	image, err := hosts.DebianImage()
+	dir := t.TempDir()
+	kernel := debianKernel(t, dir)
+	image, err := hosts.DebianImage("udev", "kmod", "libpam-systemd", "dbus-user-session", "nfs-kernel-server")
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	sh(t, ".", "cp -a "+image+" "+dir+"/root && cp testdata/restart.sh "+hosts.Packages(t)+"/*_amd64.deb "+dir+"/root/")
+	sshSetup, err := docs.SSHSetup("../../../docs/admin/installation.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sh(t, ".", "cp -a "+image+" "+dir+"/root && cp testdata/*.sh "+hosts.Packages(t)+"/*_amd64.deb "+dir+"/root/")
+	if err := os.WriteFile(filepath.Join(dir, "root/ssh-setup.sh"), []byte(sshSetup), 0o644); err != nil {
+		t.Fatal(err)
+	}
 	sh(t, dir, `set -e
+		mv lib/modules root/usr/lib/
+		chroot root depmod "$(ls root/usr/lib/modules)"
 		echo vm >root/etc/hostname
 		echo 127.0.0.1 localhost vm >root/etc/hosts
 		chroot root sh -c 'dpkg -i /*.deb && rm /*.deb'
 		mke2fs -q -t ext4 -d root disk 2G`)
 
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "qemu-system-x86_64", "-accel", "tcg", "-cpu", "max", "-m", "1500", "-nodefaults", "-no-user-config",
 		"-display", "none", "-no-reboot", "-serial", "stdio", "-kernel", kernel,
 		"-drive", "if=none,id=disk,format=raw,cache=unsafe,file="+filepath.Join(dir, "disk"), "-device", "nvme,serial=disk,drive=disk",
-		"-append", "console=ttyS0 quiet panic=-1 root=/dev/nvme0n1 rootwait rw systemd.run=/restart.sh "+
+		"-append", "console=ttyS0 quiet panic=-1 root=/dev/nvme0n1 rootwait rw systemd.run=/main.sh "+
 			"systemd.run_success_action=poweroff-immediate systemd.run_failure_action=poweroff-force").CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "RESULT: passed") {
-		t.Fatalf("the script failed (qemu: %v):\n%s", err, out)
+	t.Logf("VM console output:\n%s", out)
+	if err != nil {
+		t.Errorf("qemu: %v", err)
+	}
+	for _, script := range []string{"restart", "nfs", "ssh"} {
+		if !strings.Contains(string(out), "RESULT: "+script+" passed") {
+			t.Errorf("testdata/%s.sh did not pass", script)
+		}
 	}
 }

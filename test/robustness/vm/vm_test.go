@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// kernelEnvVar is the environment variable with the path of the kernel image to boot. If it is
-// unset, a kernel is downloaded.
+// kernelEnvVar is the environment variable with the path of the kernel image for
+// TestNoded_PureCgroupV2. If it is unset, a kernel is downloaded.
 const kernelEnvVar = "MUSTER_VM_KERNEL"
 
 // guestPrograms lists the host programs that the tests need inside the VM.
@@ -52,7 +52,10 @@ func TestNoded_PureCgroupV2(t *testing.T) {
 			t.Skipf("needs %s (packages qemu-system-x86, cpio, gzip)", tool)
 		}
 	}
-	kernel := kernelImage(t)
+	kernel := os.Getenv(kernelEnvVar)
+	if kernel == "" {
+		kernel = debianKernel(t, t.TempDir())
+	}
 	root := t.TempDir()
 	buildRootFS(t, root)
 	initrd := filepath.Join(t.TempDir(), "initrd.gz")
@@ -78,20 +81,16 @@ func TestNoded_PureCgroupV2(t *testing.T) {
 	}
 }
 
-// kernelImage returns the path of the kernel to boot. The default is Debian's cloud kernel, which
-// has the required features built in.
-func kernelImage(t *testing.T) string {
+// debianKernel unpacks Debian's cloud kernel, which boots without an initrd, into dir. It returns the
+// path of the image; the modules are in lib/modules.
+func debianKernel(t *testing.T, dir string) string {
 	t.Helper()
-	if k := os.Getenv(kernelEnvVar); k != "" {
-		return k
-	}
-	dir := t.TempDir()
 	out, err := exec.Command("sh", "-c", "cd "+dir+` &&
 		apt-get download "$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/.*Depends: \(linux-image-[0-9].*\)/\1/p')" &&
 		dpkg-deb -x linux-image-*.deb .`).CombinedOutput()
 	images, _ := filepath.Glob(filepath.Join(dir, "boot", "vmlinuz-*"))
 	if err != nil || len(images) != 1 {
-		t.Skipf("needs the package linux-image-cloud-amd64, which could not be downloaded (or $%s): %v\n%s", kernelEnvVar, err, out)
+		t.Skipf("needs the package linux-image-cloud-amd64, which could not be downloaded: %v\n%s", err, out)
 	}
 	return images[0]
 }

@@ -1,15 +1,4 @@
-#!/bin/sh
-# Runs as root in a virtual machine with systemd, only cgroup v2, and the installed packages.
-set -eux
-exec >/dev/ttyS0 2>&1
-trap 'journalctl --no-pager --lines=40 --unit="muster-*"' EXIT
-cd /home/alice
-
-as_user() { runuser -u alice -- "$@"; }
-await() { until "$@"; do sleep 1; done; }
-
-test "$(stat -f -c %T /sys/fs/cgroup)" = cgroup2fs
-muster init --node --wait 10m
+# A job keeps its limits and its steps when the node daemon restarts.
 id=$(as_user sbatch --parsable --mem=100M -o out --wrap '
 	echo $$ >pid.new && mv pid.new pid
 	until [ -e finish ]; do sleep 1; done
@@ -32,6 +21,3 @@ test "$(cat out)" = 'next step'
 # An idle daemon removes its cgroups when it stops, and must be able to create them again.
 systemctl restart muster-noded
 as_user srun --mem=100M grep muster-jobs.service /proc/self/cgroup
-
-trap - EXIT
-echo "RESULT: passed"

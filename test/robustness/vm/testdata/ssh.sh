@@ -1,0 +1,18 @@
+# With the setup of the installation guide, an SSH login cannot start a process outside its job.
+sh -e /ssh-setup.sh
+as_user sh -c "mkdir -m 700 .ssh && ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519 && cp .ssh/id_ed25519.pub .ssh/authorized_keys"
+login() { as_user ssh -o StrictHostKeyChecking=accept-new vm "$@"; }
+escape() { login systemd-run --user --wait cp /proc/self/cgroup escaped; }
+
+id=$(as_user sbatch --parsable --mem=200M --wrap 'touch started; sleep infinity')
+await test -e started
+login grep "/job_$id" /proc/self/cgroup
+if escape; then exit 1; fi
+test ! -e escaped
+
+# Without the mask, the same command does leave the job.
+systemctl unmask user@.service
+await sh -c '! loginctl show-user alice'
+escape
+grep /user.slice/ escaped
+scancel "$id"
