@@ -38,8 +38,8 @@ func expectEachRanOnce(t *testing.T, s *site.Site, id string) {
 // awaitReason waits until sinfo and muster health say that n1 is out of service, and name the cause.
 func awaitReason(t *testing.T, s *site.Site, cause string) {
 	t.Helper()
-	s.Login.Await(t, user, "sinfo -hR -o '%N %E' | tee /dev/stderr | grep -i '^n1 .*"+cause+"'")
-	s.Login.Await(t, user, "muster health | tee /dev/stderr | grep -i 'n1.*"+cause+"'")
+	s.Controllers[0].Await(t, "root", "sinfo -hR -o '%N %E' | tee /dev/stderr | grep -i '^n1 .*"+cause+"'")
+	s.Controllers[0].Await(t, "root", "muster health | tee /dev/stderr | grep -i 'n1.*"+cause+"'")
 }
 
 func jobsWaitForLateMount(t *testing.T, s *site.Site) {
