@@ -70,13 +70,16 @@ head -n 1 "$0"`)
 }
 
 func doctorFindsSiteProblems(t *testing.T, s *site.Site) {
-	const mail = "install /bin/true /bin/mail"
-	s.Controllers[0].MustRun(t, "root", mail)
+	s.Controllers[0].MustRun(t, "root", "install /bin/true /bin/mail")
 	for _, test := range []struct{ check, host, cause, want string }{
 		{"programs", "c1", "rm /bin/mail", "/bin/mail"},
+		{"logins", "n1", "rm /usr/lib/systemd/logind.conf.d/*muster*", "RemoveIPC"},
+		{"boot", "n1", "sed s/remote-fs.target// /lib/systemd/system/muster-noded.service >/etc/systemd/system/muster-noded.service", "network file systems"},
+		{"mounts", "n1", "systemctl stop " + site.SharedDir, site.SharedDir},
+		{"users", "n1", "systemctl stop sssd", "SSSD"},
 	} {
 		if got := findings(t, s, test.check); got != "" {
-			t.Errorf("check %s finds a problem at a healthy site: %s", test.check, got)
+			t.Errorf("before %s, check %s finds %q", test.cause, test.check, got)
 		}
 		s.Host(test.host).MustRun(t, "root", test.cause)
 		if got := findings(t, s, test.check); !strings.Contains(got, test.want) {
