@@ -106,7 +106,10 @@ func (p *problems) checkDataPath(dir string, isNode bool) {
 func (p *problems) checkProgram(program api.SiteProgram) {
 	fix := fmt.Sprintf("Install the program with mode 755, or change %s in cluster.toml.", program.Key)
 	paths, err := siteprogram.Expand([]string{program.Path})
-	if err != nil {
+	switch {
+	case err != nil && program.Loss != "":
+		p.addWarning(CheckPrograms, fix, "%s, because %s is missing", program.Loss, program.Path)
+	case err != nil:
 		p.addError(CheckPrograms, fix, "%s: %v", program.Key, err)
 	}
 	for _, path := range paths {

@@ -72,6 +72,14 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
+func TestPrograms_MissingOptionalOneIsWarning(t *testing.T) {
+	var found problems
+	found.checkProgram(api.SiteProgram{Key: "policy.mail_prog", Path: "/missing/mail", Loss: "no mail is sent"})
+	if len(found) != 1 || found[0].IsError || found[0].Text != "no mail is sent, because /missing/mail is missing" {
+		t.Errorf("got %+v, want one warning that names the loss", found)
+	}
+}
+
 func TestKernel(t *testing.T) {
 	const device = "sys/bus/pci/devices/0000:17:00.0/"
 	nvidia := []string{device + "vendor=0x10de", device + "class=0x030200"}
