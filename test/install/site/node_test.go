@@ -52,6 +52,9 @@ func logoutKeepsFilesOfJob(t *testing.T, s *site.Site) {
 	setup, err := docs.SSHSetup("../../../docs/admin/installation.md")
 	must(t, err)
 	n1.MustRun(t, "root", "set -e\n"+setup)
+	if got := findings(t, s, "logins"); got != "" {
+		t.Errorf("muster doctor objects to the setup of the guide: %s", got)
+	}
 	id := submit(t, s, "--output out", `echo data >/dev/shm/data
 touch started
 until [ -e finish ]; do sleep 0.2; done
@@ -72,7 +75,7 @@ head -n 1 "$0"`)
 func doctorFindsSiteProblems(t *testing.T, s *site.Site) {
 	s.Controllers[0].MustRun(t, "root", "install /bin/true /bin/mail")
 	for _, test := range []struct{ check, host, cause, want string }{
-		{"programs", "c1", "rm /bin/mail", "/bin/mail"},
+		{"programs", "c1", "rm /bin/mail", "warning: c1: job mail"},
 		{"logins", "n1", "rm /usr/lib/systemd/logind.conf.d/*muster*", "RemoveIPC"},
 		{"boot", "n1", "sed s/remote-fs.target// /lib/systemd/system/muster-noded.service >/etc/systemd/system/muster-noded.service", "network file systems"},
 		{"mounts", "n1", "systemctl stop " + site.SharedDir, site.SharedDir},

@@ -87,7 +87,8 @@ sacct -nXP -j `+id+` -o State,ExitCode | sort | uniq -c`)
 	}
 }
 
-// findings returns the problems that a check of muster doctor finds, one line for each.
+// findings returns the problems that a check of muster doctor finds, as lines of the form
+// "warning: n1: PROBLEM".
 func findings(t *testing.T, s *site.Site, check string) string {
 	t.Helper()
 	var report doctor.Report
@@ -98,7 +99,7 @@ func findings(t *testing.T, s *site.Site, check string) string {
 	var lines []string
 	for _, f := range report.Findings {
 		if f.Check == check {
-			lines = append(lines, f.Hosts+": "+f.Problem)
+			lines = append(lines, f.Severity+": "+f.Hosts+": "+f.Problem)
 		}
 	}
 	return strings.Join(lines, "\n")

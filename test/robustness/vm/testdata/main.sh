@@ -21,7 +21,7 @@ install -d -m 700 -o alice -g alice /srv/export
 echo '/srv/export 127.0.0.1(rw,root_squash,fsid=0,no_subtree_check)' >/etc/exports
 echo '127.0.0.1:/ /nfs nfs vers=4.2 0 0' >>/etc/fstab
 printf '[nfsd]\ngrace-time=10\nvers3=n\nthreads=2\n' >/etc/nfs.conf
-systemctl start nfs-server ssh systemd-user-sessions
+systemctl start nfs-server dbus systemd-logind systemd-user-sessions ssh
 mount --mkdir /nfs
 
 muster init --node --wait 10m

@@ -6,7 +6,7 @@ escape() { login systemd-run --user --wait cp /proc/self/cgroup escaped; }
 
 id=$(as_user sbatch --parsable --mem=200M --wrap 'touch started; sleep infinity')
 await test -e started
-login grep "/job_$id" /proc/self/cgroup
+login "printenv XDG_SESSION_ID && grep /job_$id /proc/self/cgroup"
 if escape; then exit 1; fi
 test ! -e escaped
 
