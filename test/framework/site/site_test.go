@@ -58,4 +58,8 @@ func TestSite_InjectsFaults(t *testing.T) {
 	n1.MustRun(t, "root", "! findmnt "+SharedDir)
 	must(n1.Mount())
 	n1.MustRun(t, "bob", "test -e ~/.ssh")
+
+	// A daemon that starts at boot can confine jobs, and they can mount /proc as containers do.
+	s.Login.MustRun(t, "bob", `srun cat /proc/self/cgroup >cgroups && ! grep -E '^0:|:memory:' cgroups | grep -v /job_`)
+	s.Login.MustRun(t, "bob", "srun unshare --map-root-user --pid --fork --mount-proc true")
 }
