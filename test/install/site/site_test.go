@@ -17,7 +17,7 @@ import (
 const user = "bob"
 
 // Every test has a site of its own, because a site boots in seconds and many faults affect all its
-// hosts. They share the packages, which take longer to build. The slowest tests come first.
+// hosts. They share the packages, which take longer to build.
 func TestSite(t *testing.T) {
 	hosts.SkipIfUnavailable(t)
 	packages := hosts.Packages(t)
