@@ -115,8 +115,6 @@ func (p *problems) checkProgram(program api.SiteProgram) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		switch {
-		case err != nil && program.Loss != "":
-			p.addWarning(CheckPrograms, fix, "%s, because %s is missing", program.Loss, path)
 		case err != nil:
 			p.addError(CheckPrograms, fix, "%s: %v", program.Key, err)
 		case !info.Mode().IsRegular() || info.Mode().Perm()&0o111 == 0:
