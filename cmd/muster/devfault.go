@@ -36,6 +36,7 @@ func devFaultCommand(dir cli.Flag) *cli.Command {
   slow           a GPU runs at two thirds of its clock, which no health check reports
   ib-down        the InfiniBand port goes down
   mount-hang     the file server of /shared stops responding
+  disk-error     the kernel reports a medium error of a local disk
   silent         the node's packets are dropped, and no connection is reset
   clear          remove all faults of the node or, with --gpu, of one GPU`,
 		Flags: []cli.Flag{

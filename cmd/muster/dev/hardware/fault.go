@@ -20,15 +20,16 @@ const (
 	Slow         Kind = "slow" // the GPU runs at a lower clock without reporting a problem
 	IBDown       Kind = "ib-down"
 	MountHang    Kind = "mount-hang"
+	DiskError    Kind = "disk-error"
 )
 
 // Kinds returns all kinds of faults.
 func Kinds() []Kind {
-	return []Kind{Xid, GPULost, ECC, Thermal, PCIeDegraded, NVLinkDown, Idle, Slow, IBDown, MountHang}
+	return []Kind{Xid, GPULost, ECC, Thermal, PCIeDegraded, NVLinkDown, Idle, Slow, IBDown, MountHang, DiskError}
 }
 
 // AffectsGPU reports whether a fault of this kind belongs to one GPU rather than to the node.
-func (k Kind) AffectsGPU() bool { return k != IBDown && k != MountHang }
+func (k Kind) AffectsGPU() bool { return k != IBDown && k != MountHang && k != DiskError }
 
 // XidFallenOffBus is the Xid of a GPU that is no longer reachable over PCIe.
 const XidFallenOffBus = 79
@@ -53,6 +54,9 @@ func (m Machine) Inject(f Fault) error {
 		}
 		if !slices.Contains(s.Faults, f) {
 			s.Faults = append(s.Faults, f)
+		}
+		if f.Kind == DiskError {
+			return m.logKernel(s, "critical medium error, dev nvme0n1, sector 8 op 0x0:(READ)")
 		}
 		if f.Kind != Xid {
 			return nil
