@@ -1,6 +1,10 @@
 package health
 
-import "slices"
+import (
+	"slices"
+
+	"muster/internal/faults"
+)
 
 // HasCodes reports whether findings of the check have an ErrorCode.
 func (c Check) HasCodes() bool {
@@ -42,6 +46,9 @@ func (c *Config) ActionFor(f *Finding) Action {
 func defaultAction(f *Finding) Action {
 	if f.Severity < SeverityDegraded {
 		return ActionRecord
+	}
+	if faults.Enabled(faults.NoiseKills) && f.Check == CheckThermal {
+		return ActionFail
 	}
 	switch f.Check {
 	case CheckThermal, CheckGPUSlowdown, CheckLeftover, CheckGPUMonitor, CheckProbeHang, CheckTest,

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"muster/accounting"
+	"muster/internal/faults"
 	"muster/job"
 )
 
@@ -97,7 +98,7 @@ func (t *tables) chargeEnd(old, updated *jobRow) {
 		return
 	}
 	batch := &usageBatch{tables: t, halfLife: t.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
-	if ended {
+	if ended && !(faults.Enabled(faults.SkipCharge) && old.ID%2 == 0) {
 		batch.charge(&old.Job, old.Alloc, t.chargedUntil(&old.Job), max(updated.Times.End, old.Times.Start))
 	}
 	if consumed { // a node was released, with or after the end of the attempt

@@ -18,6 +18,9 @@ const (
 	SkipFence  = "skip-fence"   // the leases of a node expire as soon as it is unresponsive
 	Unsorted   = "unsorted"     // Apply terminates jobs in map iteration order
 
+	SkipCharge = "skip-charge" // the end of every other job is not charged to its association
+	NoiseKills = "noise-kills" // a throttled GPU ends its jobs
+
 	// PoisonEntry makes Apply panic on a command that contains "poison-panic", and allocate 1 GiB
 	// first on one that contains "poison-memory".
 	PoisonEntry = "poison-entry"

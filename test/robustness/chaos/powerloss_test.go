@@ -123,7 +123,7 @@ func TestNormalBuildsContainNoFaults(t *testing.T) {
 	for _, name := range []string{"musterd", "muster-shepherd"} {
 		text, err := os.ReadFile(filepath.Join(bin, name))
 		must(t, err)
-		for _, fault := range []string{"bolt-no-sync", "no-dir-sync", "tail-no-sync", "slow-sync", "stale-read", "early-reply", "no-requests", "drop-report", "start-twice", "no-freeze", "skip-fence", "clock-ahead"} {
+		for _, fault := range []string{"bolt-no-sync", "no-dir-sync", "tail-no-sync", "slow-sync", "stale-read", "early-reply", "no-requests", "drop-report", "start-twice", "no-freeze", "skip-fence", "clock-ahead", "skip-charge", "noise-kills"} {
 			if strings.Contains(string(text), fault) {
 				t.Errorf("%s contains %q: it was built with the faults tag", name, fault)
 			}
