@@ -1,0 +1,362 @@
+package pilot
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"time"
+
+	"muster/cmd/muster/dev/hardware"
+	"muster/test/robustness/pilot/check"
+)
+
+// class is a kind of disturbance.
+type class string
+
+const (
+	noise          class = "noise"
+	realFault      class = "fault"
+	administration class = "administration"
+	otherUser      class = "other user"
+)
+
+// disturbance is something that happens while jobs run.
+type disturbance struct {
+	name       string
+	class      class
+	effect     check.Effect // the most that it may do to the jobs on its node
+	everywhere bool         // it is not aimed at one node
+	aimsAt     trait        // of the job whose node it hits
+	needsSite  bool
+	// apply causes the disturbance and ends it. aim is a process on e.Node, if any job runs.
+	apply func(d *driver, e *check.Event, aim check.Process) error
+}
+
+const (
+	blip = 4 * time.Second // the length of noise; the health checks notice it
+	// outage is the length of a real fault: longer than a lease, and shorter than node_timeout.
+	outage = 14 * time.Second
+)
+
+var disturbances = []*disturbance{
+	{name: "mount-stall", class: noise, everywhere: true, apply: stallMounts},
+	{name: "slow-directory", class: noise, everywhere: true, needsSite: true, apply: impairDirectory(true, 500*time.Millisecond)},
+	{name: "absent-directory", class: noise, everywhere: true, needsSite: true, apply: impairDirectory(false, 0)},
+	{name: "port-flap", class: noise, apply: flicker(hardware.IBDown)},
+	{name: "throttling", class: noise, aimsAt: usesGPUs, apply: flicker(hardware.Thermal)},
+	{name: "slow-nvml", class: noise, aimsAt: usesGPUs,
+		apply: onNode("pkill -STOP -P $noded -f gpu-monito[r]\nsleep 8\npkill -CONT -P $noded -f gpu-monito[r] || :")},
+	{name: "full-tmp", class: noise, needsSite: true, apply: onNode("! cat /dev/zero >/tmp/full\nsleep 7\nrm /tmp/full")},
+	{name: "cleared-tmp", class: noise, needsSite: true, apply: onNode("find /tmp -mindepth 1 -delete\nsleep 2")},
+	{name: "ssh-logout", class: noise, needsSite: true, apply: logInAndOut},
+
+	{name: "fatal-xid", class: realFault, effect: check.Kills, aimsAt: usesGPUs, apply: breakGPU},
+	{name: "dead-link", class: realFault, effect: check.Kills, apply: breakLink},
+	{name: "failed-disk", class: realFault, effect: check.Kills, apply: breakDisk},
+	{name: "power-loss", class: realFault, effect: check.Kills, apply: cutPower},
+	{name: "partitioned-node", class: realFault, effect: check.Kills, apply: disconnect},
+	{name: "leader-loss", class: realFault, everywhere: true, apply: killLeader},
+
+	{name: "reconfiguration", class: administration, everywhere: true, apply: reconfigure},
+	{name: "daemon-restart", class: administration, everywhere: true, apply: restartDaemons},
+	{name: "reboot", class: administration, effect: check.Kills, needsSite: true, apply: reboot},
+	{name: "drain", class: administration, effect: check.Warns,
+		apply: asAdmin("scontrol update NodeName=$node State=DRAIN Reason=cable\nsleep 6\nscontrol update NodeName=$node State=RESUME")},
+	{name: "maintenance", class: administration, effect: check.Warns,
+		apply: asAdmin("scontrol create reservation ReservationName=work Nodes=$node Users=root StartTime=now+3 Duration=5 Flags=MAINT,IGNORE_JOBS\n" +
+			"sleep 7\nscontrol delete ReservationName=work")},
+	{name: "group-change", class: administration, everywhere: true, needsSite: true, apply: changeGroup},
+	{name: "quota-change", class: administration, everywhere: true,
+		apply: asAdmin("sacctmgr -i modify account owners,guests set GrpTRES=gres/gpu=1\nsleep 3\nsacctmgr -i modify account owners,guests set GrpTRES=gres/gpu=-1")},
+	{name: "backup", class: administration, everywhere: true, apply: asAdmin("muster backup --no-certs --force $dir/backup")},
+
+	{name: "reclaim", class: otherUser, aimsAt: borrows | usesGPUs, apply: reclaim(false)},
+	{name: "selfish-update", class: otherUser, aimsAt: borrows | usesGPUs, apply: reclaim(true)},
+	{name: "queue-flood", class: otherUser, everywhere: true, apply: asUser(`
+flood() { sbatch -A other -J flood --begin=now+1hour "$@" --wrap true; }
+flood --array=1-50000
+while ((SECONDS < 5)); do flood; done
+scancel -n flood`)},
+	{name: "api-flood", class: otherUser, everywhere: true, apply: asUser(`
+export $(scontrol token)
+timeout 6 curl -sk -Z --parallel-max 32 -H "X-SLURM-USER-TOKEN: $SLURM_JWT" "$url/slurm/v0.0.44/jobs?n=[1-1000000]" >/dev/null || [ $? = 124 ]`)},
+	{name: "disk-filler", class: otherUser, needsSite: true, apply: fillDisk},
+}
+
+type action = func(*driver, *check.Event, check.Process) error
+
+// onNode returns an action that runs a script as root on the disturbed node.
+func onNode(script string) action {
+	return func(d *driver, e *check.Event, _ check.Process) error { return d.root(e.Node, "%s", script) }
+}
+
+// asAdmin returns an action that runs a script, in which $node is the disturbed node.
+func asAdmin(script string) action {
+	return func(d *driver, e *check.Event, _ check.Process) error { return d.admin("node=%s\n%s", e.Node, script) }
+}
+
+// asUser returns an action that runs a script, in which $url is the address of the REST API.
+func asUser(script string) action {
+	return func(d *driver, _ *check.Event, _ check.Process) error {
+		_, err := d.as(d.layout.Users[0], "url=%s\n%s", d.layout.URL, script)
+		return err
+	}
+}
+
+// lasting switches a condition on, and off again after a time.
+func lasting(length time.Duration, set func(on bool) error) error {
+	if err := set(true); err != nil {
+		return err
+	}
+	time.Sleep(length)
+	return set(false)
+}
+
+func stallMounts(d *driver, _ *check.Event, _ check.Process) error {
+	return lasting(blip, func(on bool) (err error) {
+		for _, node := range nodes {
+			err = errors.Join(err, d.backend.SetMountStalled(node, on))
+		}
+		return err
+	})
+}
+
+func impairDirectory(running bool, latency time.Duration) action {
+	return func(d *driver, _ *check.Event, _ check.Process) error {
+		site := d.backend.(Site)
+		if err := site.SetDirectory(running, latency); err != nil {
+			return err
+		}
+		err := d.submitSweep()
+		time.Sleep(2 * blip)
+		return errors.Join(err, site.SetDirectory(true, 0))
+	}
+}
+
+// submitSweep submits short tasks, which are launched while a disturbance lasts or just as it ends.
+func (d *driver) submitSweep(options ...string) error {
+	j := d.newServant(gpusPerNode, ordinary(), options...)
+	return errors.Join(d.release(j), d.submit(j))
+}
+
+// aimedGPU returns the index of a GPU that a process holds, or 0.
+func aimedGPU(aim check.Process) int {
+	if len(aim.GPUs) == 0 {
+		return 0
+	}
+	return int(aim.GPUs[0][0] - '0')
+}
+
+// flicker returns an action that gives the hardware a fault for a moment.
+func flicker(kind hardware.Kind) action {
+	return func(d *driver, e *check.Event, aim check.Process) error {
+		fault := hardware.Fault{Kind: kind}
+		if kind.AffectsGPU() {
+			fault.GPU = aimedGPU(aim)
+			e.GPUs = []string{fmt.Sprint(fault.GPU)}
+		}
+		return lasting(blip, func(on bool) error {
+			if on {
+				return d.backend.Machine(e.Node).Inject(fault)
+			}
+			return d.backend.Machine(e.Node).Clear()
+		})
+	}
+}
+
+// logInAndOut logs the owner of a job in to its node. The job keeps a file in /dev/shm, which logind
+// would remove ten seconds after the logout.
+func logInAndOut(d *driver, e *check.Event, _ check.Process) error {
+	c := ordinary("cpus")
+	c[program] = &entry{name: c[program].name, script: `: >/dev/shm/$name
+finish() { rm /dev/shm/$name || note misplaced; note finished; exit 0; }`}
+	j := d.newServant(1, c, "--exclude=n6")
+	if err := d.submit(j); err != nil {
+		return err
+	}
+	if d.awaitStarts(roundPatience, j) {
+		node, err := d.as(j.plan.User, "node=$(squeue -h -n %s -o %%N)\nssh $node true\nsleep 12\necho $node", j.plan.Name)
+		if err != nil {
+			return err
+		}
+		e.Node = node
+	}
+	return d.release(j)
+}
+
+func breakGPU(d *driver, e *check.Event, aim check.Process) error {
+	gpu := aimedGPU(aim)
+	e.GPUs = []string{fmt.Sprint(gpu)}
+	return d.breakHardware(e, e.GPUs[0], hardware.Fault{Kind: hardware.Xid, GPU: gpu, Xid: hardware.XidFallenOffBus})
+}
+
+func breakLink(d *driver, e *check.Event, _ check.Process) error {
+	return d.breakHardware(e, "link", hardware.Fault{Kind: hardware.IBDown})
+}
+
+func breakDisk(d *driver, e *check.Event, _ check.Process) error {
+	if err := d.breakHardware(e, "disk", hardware.Fault{Kind: hardware.DiskError}); err != nil {
+		return err
+	}
+	return d.admin("muster health clear %s", e.Node) // the last step of replacing a disk
+}
+
+// breakHardware injects a fault, lets the programs that use the device notice it, and offers jobs to the
+// node once Muster reports the fault. Then it repairs the hardware, as a technician would.
+func (d *driver) breakHardware(e *check.Event, device string, fault hardware.Fault) error {
+	machine := d.backend.Machine(e.Node)
+	symptom := fmt.Sprintf("broken/%s.%s", e.Node, device)
+	if err := errors.Join(machine.Inject(fault), d.write(symptom, "")); err != nil {
+		return err
+	}
+	if !d.await(patience, func() bool { return d.admin("sinfo -h -R -n %s | grep -q .", e.Node) == nil }) {
+		return fmt.Errorf("sinfo -R does not show the fault of %s", e.Node)
+	}
+	e.Reported = time.Now()
+	if err := d.submitSweep("--nodelist=" + e.Node); err != nil {
+		return err
+	}
+	time.Sleep(outage / 2)
+	e.Repaired = time.Now()
+	return errors.Join(os.Remove(d.local(symptom)), machine.Clear())
+}
+
+func cutPower(d *driver, e *check.Event, _ check.Process) error {
+	if err := d.backend.PowerOff(e.Node); err != nil {
+		return err
+	}
+	time.Sleep(outage / 2)
+	return d.boot(e.Node)
+}
+
+func reboot(d *driver, e *check.Event, _ check.Process) error {
+	if err := d.backend.(Site).Shutdown(e.Node); err != nil {
+		return err
+	}
+	return d.boot(e.Node)
+}
+
+// boot switches on a node for which jobs are waiting.
+func (d *driver) boot(node string) error {
+	return errors.Join(d.submitSweep("--nodelist="+node), d.backend.PowerOn(node))
+}
+
+func disconnect(d *driver, e *check.Event, _ check.Process) error {
+	return lasting(outage, func(on bool) error { return d.backend.SetConnected(e.Node, !on) })
+}
+
+var primaryPattern = regexp.MustCompile(`\(primary\) at (\w+)`)
+
+func (d *driver) leader() (string, error) {
+	out, err := d.as(d.layout.Users[0], "scontrol ping")
+	match := primaryPattern.FindStringSubmatch(out)
+	if match == nil {
+		return "", errors.Join(err, fmt.Errorf("scontrol ping names no leader: %s", out))
+	}
+	return match[1], nil
+}
+
+func killLeader(d *driver, _ *check.Event, _ check.Process) error {
+	leader, err := d.leader()
+	if err != nil {
+		return err
+	}
+	if err := d.backend.PowerOff(leader); err != nil {
+		return err
+	}
+	time.Sleep(outage / 2)
+	return d.backend.PowerOn(leader)
+}
+
+func reconfigure(d *driver, _ *check.Event, _ check.Process) error {
+	return d.admin(`sed -i '/^min_job_age/d; /^\[timers\]/a min_job_age = "%ds"' %[2]s
+muster conf apply %[2]s
+sleep 2`, 301+len(d.run.Events), d.layout.ConfigFile)
+}
+
+func restartDaemons(d *driver, _ *check.Event, _ check.Process) error {
+	leader, err := d.leader()
+	if err != nil {
+		return err
+	}
+	for _, host := range append(slices.Clone(nodes), leader) {
+		if err := d.backend.RestartDaemon(host); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// changeGroup adds a user to a group or removes it, while a job of that user waits for long enough that
+// it must get the new groups.
+func changeGroup(d *driver, _ *check.Event, _ check.Process) error {
+	j := d.newServant(1, ordinary("cpus"), "--begin=now+80")
+	j.plan.User = d.layout.Users[0]
+	if err := errors.Join(d.release(j), d.submit(j)); err != nil {
+		return err
+	}
+	d.member = !d.member
+	changed := time.Now()
+	if err := d.backend.(Site).SetMember(j.plan.User, d.member); err != nil {
+		return err
+	}
+	return d.noteGroups(j.plan.User, changed)
+}
+
+// reclaim returns an action in which a guest borrows the free GPUs of a node, and an owner then asks for all
+// that are borrowed there. A selfish guest first tries to make its job unreclaimable.
+func reclaim(selfish bool) action {
+	return func(d *driver, e *check.Event, _ check.Process) error {
+		if e.Node == "n6" { // it is reserved
+			e.Node = nodes[0]
+		}
+		guest := d.newServant(gpusPerNode, ordinary("borrowing"), "--nodelist="+e.Node)
+		if err := d.submit(guest); err != nil {
+			return err
+		}
+		d.awaitStarts(blip/2, guest)
+		if selfish {
+			guest.plan.Recovers = false
+			if _, err := d.as(guest.plan.User, "for id in $(squeue -h -t R -n %s -o %%i); do scontrol update JobId=$id Requeue=0 || :; done", guest.plan.Name); err != nil {
+				return err
+			}
+		}
+		borrowers, err := d.running(borrows)
+		if err != nil {
+			return err
+		}
+		borrowed := 0
+		for _, p := range borrowers {
+			if p.Node == e.Node && !d.job(p.Job).combination.has(final) {
+				borrowed += len(p.GPUs)
+			}
+		}
+		if borrowed == 0 {
+			return d.release(guest)
+		}
+		owner := d.newServant(borrowed, ordinary(), "--nodelist="+e.Node)
+		owner.team = "lab"
+		if err := d.submit(owner); err != nil {
+			return err
+		}
+		owner.plan.Deadline = owner.plan.Submitted.Add(reclaimTime)
+		d.awaitStarts(reclaimTime, owner)
+		return errors.Join(d.release(owner), d.release(guest))
+	}
+}
+
+// fillDisk runs a job that fills its node's /tmp for some seconds.
+func fillDisk(d *driver, e *check.Event, _ check.Process) error {
+	c := ordinary("cpus")
+	c[program] = &entry{name: c[program].name, script: `finish() { cat /dev/zero >/tmp/$name; sleep 7; rm /tmp/$name; note finished; exit 0; }`}
+	j := d.newServant(1, c, "--exclude=n6", "--mem=500M")
+	if err := d.submit(j); err != nil {
+		return err
+	}
+	d.awaitStarts(patience, j)
+	node, err := d.as(j.plan.User, "squeue -h -n %s -o %%N", j.plan.Name)
+	e.Node = node
+	return errors.Join(err, d.release(j), d.awaitEnds(patience, []*job{j}))
+}

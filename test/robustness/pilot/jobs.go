@@ -1,0 +1,209 @@
+package pilot
+
+import (
+	"slices"
+	"strings"
+)
+
+// trait is a set of properties of a job. Two entries cannot be combined if one has a trait that the
+// other refuses.
+type trait uint
+
+const (
+	needsScript  trait = 1 << iota // only a batch job can have it
+	needsSbatch                    // scrontab cannot submit it either
+	needsOneJob                    // a heterogeneous job cannot have it
+	requeues                       // it contradicts --no-requeue
+	final                          // an interruption may end the job
+	inPlace                        // the job recovers without leaving its nodes
+	checkpoints                    // the job is warned before it must leave
+	evictable                      // other jobs may displace it
+	borrows                        // it holds GPUs that an owner can reclaim
+	usesGPUs                       // whole ones or shards
+	wholeNode                      // no other job fits on its nodes
+	allMemory                      // it cannot exceed its memory
+	spares                         // it holds a node more than it uses
+	limited                        // it waits for a limit of its account
+	dependent                      // it waits for another job
+	startsLate                     // up to a minute after its submission
+	endsLate                       // long after the driver lets it end
+)
+
+// entry is one value of one dimension of a job.
+type entry struct {
+	name    string // unique among all tables
+	has     trait
+	refuses trait
+	options string // of sbatch or srun, as shell words; $dir is the shared directory
+	script  string // replaces hooks of program.sh
+
+	// Forms.
+	submit func(*job) string // returns the commands that submit the job
+	launch string                         // precedes the program in the job's script
+	tasks  int                            // of an array
+
+	// Resources.
+	nodes int // if more than one
+
+	// Standings.
+	account string // the parent of the job's own account
+
+	// Programs.
+	state   string           // in which the job ends; "" means COMPLETED
+	cause   string           // a regular expression for the explanation of that state
+	rescued func(trait) bool // reports whether a job with these traits completes nevertheless
+}
+
+var forms = []*entry{
+	{name: "batch", submit: sbatch, launch: "exec"},
+	{name: "steps", submit: sbatch, launch: "srun true && srun -K --export=ALL"},
+	{name: "array", submit: sbatch, launch: "srun -K --export=ALL", tasks: 2},
+	{name: "interactive", submit: srun, has: final, refuses: needsScript | needsSbatch | requeues},
+	{name: "dependency", submit: sbatch, launch: "srun -K --export=ALL", has: dependent},
+	{name: "cron", submit: scrontab, launch: "srun -K --export=ALL", has: final | startsLate, refuses: needsSbatch | limited},
+	{name: "heterogeneous", submit: sbatchComponents, launch: "srun -K --export=ALL --het-group=0,1", refuses: needsOneJob},
+}
+
+var resources = []*entry{
+	{name: "gpus", options: "--gres=gpu:1", has: usesGPUs},
+	{name: "typed-gpus", options: "--gres=gpu:a100:1", has: usesGPUs, refuses: spares}, // one such node is unreserved
+	{name: "shards", options: "--gres=shard:1", has: usesGPUs},
+	{name: "cpus", options: "--cpus-per-task=2"},
+	{name: "all-memory", options: "--gres=gpu:1 --mem=0", has: usesGPUs | wholeNode | allMemory},
+	{name: "exclusive", options: "--gres=gpu:4 --exclusive", has: usesGPUs | wholeNode},
+	{name: "nodes", options: "--gres=gpu:1 --nodes=2", has: usesGPUs, nodes: 2},
+	{name: "reservation", options: "--gres=gpu:1 --reservation=course", has: usesGPUs, refuses: spares}, // it has one node
+}
+
+var standings = []*entry{
+	{name: "guaranteed", account: "owners"},
+	{name: "borrowing", account: "guests", has: evictable | borrows},
+	{name: "preemptible", account: "guests", options: "--partition=low", has: evictable},
+	{name: "at-limit", account: "owners", has: limited},
+	{name: "no-requeue", account: "owners", options: "--no-requeue", has: final | needsScript, refuses: requeues},
+}
+
+const (
+	checkpointOption = "--checkpoint-signal=USR1@10"
+	checkpointTraits = checkpoints | requeues | needsSbatch | needsOneJob
+	hangOption       = "--hang-timeout=20s"
+	hangTraits       = needsScript | needsOneJob
+)
+
+var options = []*entry{
+	{name: "plain"},
+	{name: "requeue", options: "--on-node-fail=requeue", has: requeues | needsSbatch},
+	{name: "restart-job", options: "--on-node-fail=restart-job", has: inPlace | needsScript | needsOneJob},
+	{name: "restart-step", options: "--on-node-fail=restart-step", has: inPlace | needsOneJob},
+	{name: "continue", options: "--on-node-fail=continue", has: inPlace | needsOneJob},
+	{name: "fail", options: "--on-node-fail=fail", has: final, refuses: checkpoints},
+	{name: "spares", options: "--spare-nodes=1", has: inPlace | spares | needsOneJob},
+	{name: "checkpoint", options: checkpointOption, has: checkpointTraits},
+	{name: "hang-timeout", options: hangOption, has: hangTraits},
+	{name: "container", options: "--container-image=$dir/image --container-mounts=$dir",
+		script: `groups=- # a user namespace hides them
+verify() { [ -e /etc/test-image ]; }`},
+	{name: "staging", options: "--stage-in=$dir/dataset", has: needsSbatch,
+		script: `verify() { [ -s "$MUSTER_SCRATCH/dataset" ]; }`},
+	{name: "export-none", options: "--export=NONE", has: needsScript,
+		script: `verify() { [ -z "$SUBMITTER" ] && { [ ! -e /etc/profile.d/lmod.sh ] || [ -n "$MODULEPATH" ]; }; }`},
+}
+
+var programs = []*entry{
+	{name: "succeeds"},
+	{name: "bug", state: "FAILED", cause: `(?i)(status|code) 3\b`,
+		script: `finish() { note finished; exit 3; }`},
+	{name: "exceeds-memory", options: "--mem=100M", refuses: allMemory, state: "OUT_OF_MEMORY", cause: `(?i)memory`,
+		script: `finish() { note finished; printf -v waste %400000000s ''; exit 0; }`},
+	{name: "exceeds-time", options: "--time=1", has: endsLate, state: "TIMEOUT", cause: `(?i)time.?(out|limit)`,
+		rescued: func(t trait) bool { return t&checkpoints != 0 },
+		script: `work() { echo working; [ -z "$late" ] && ((SLURM_JOB_END_TIME - EPOCHSECONDS < 15)) && late=1 && note finished; }
+on_warning() { note warned; [ -n "$late" ] && : >"$mark.saved"; exit 75; }
+[ -e "$mark.saved" ] || finish() { :; }`},
+	{name: "hangs", options: hangOption, has: hangTraits | endsLate, state: "FAILED", cause: `(?i)hung|hang`,
+		rescued: func(t trait) bool { return t&inPlace != 0 || t&final == 0 },
+		script:  `[ -e "$mark.hung" ] || finish() { note finished; : >"$mark.hung"; while sleep 0.5; do note beat; done; }`},
+	{name: "crashes-with-device",
+		script: `work() {
+	echo working
+	for device in link ${gpus//,/ }; do
+		[ -e "$dir/broken/$SLURMD_NODENAME.$device" ] && note crashed && exit 1
+	done
+}`},
+	{name: "ignores-warning", options: checkpointOption, has: checkpointTraits,
+		script: `on_warning() { :; }; trap '' TERM`},
+	{name: "dies-from-warning", options: checkpointOption, has: checkpointTraits,
+		script: `unset MUSTER_CHECKPOINT_FILE; on_warning() { note warned; trap - USR1; kill -USR1 $$; }`},
+}
+
+// The dimensions of a job, as indexes of a combination.
+const (
+	form = iota
+	resource
+	standing
+	option
+	program
+	dimensions
+)
+
+var tables = [dimensions][]*entry{forms, resources, standings, options, programs}
+
+// combination is one entry of each table.
+type combination [dimensions]*entry
+
+// ordinary returns the first entry of each table, except for the entries with the given names.
+func ordinary(names ...string) combination {
+	var c combination
+	for i, table := range tables {
+		c[i] = table[max(0, slices.IndexFunc(table, func(e *entry) bool { return slices.Contains(names, e.name) }))]
+	}
+	return c
+}
+
+func (c combination) traits() trait {
+	var all trait
+	for _, e := range c {
+		all |= e.has
+	}
+	return all
+}
+
+func (c combination) has(t trait) bool { return c.traits()&t == t }
+
+func (c combination) isValid() bool {
+	return !slices.ContainsFunc(c[:], func(e *entry) bool { return e.refuses&c.traits() != 0 })
+}
+
+func (c combination) names() []string {
+	var names []string
+	for _, e := range c {
+		names = append(names, e.name)
+	}
+	return names
+}
+
+func (c combination) String() string { return strings.Join(c.names(), ",") }
+
+// state returns the state in which a job must end.
+func (c combination) state() string {
+	p := c[program]
+	if p.state == "" || p.rescued != nil && p.rescued(c.traits()) {
+		return "COMPLETED"
+	}
+	return p.state
+}
+
+// size estimates how much of the cluster a job takes, in GPUs and rounds.
+func (c combination) size() int {
+	size := max(c[resource].nodes, 1)
+	if c.has(spares) {
+		size++
+	}
+	if c.has(wholeNode) {
+		size *= gpusPerNode
+	}
+	if c.has(startsLate) || c.has(endsLate) {
+		size *= 2
+	}
+	return size * max(c[form].tasks, 1)
+}

@@ -1,0 +1,79 @@
+//go:build full
+
+package pilot
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"testing"
+
+	"muster/internal/faults"
+	"muster/test/robustness/pilot/check"
+)
+
+var (
+	on       = flag.String("on", "", "run TestPilot on this backend: site or dev")
+	seed     = flag.Uint64("seed", 1, "seed of the plan")
+	duration = flag.Duration("duration", 0, "time after which no round begins")
+	only     = flag.String("only", "", "comma-separated names of table entries, to which their tables are restricted")
+	planted  = flag.Bool("planted", false, "$MUSTER_BIN was built with the tag faults; run TestPilot_DetectsPlantedFaults")
+)
+
+var backends = map[string]func(t *testing.T, fault string) (Backend, Layout){"dev": startDev}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func run(t *testing.T, backend, fault string, o Options) *Result {
+	t.Helper()
+	start := backends[backend]
+	if start == nil {
+		t.Fatalf("unknown backend %q; use site or dev", backend)
+	}
+	o.Logf = func(format string, args ...any) { fmt.Printf(format+"\n", args...) }
+	o.Logf("seed %d, on %s", o.Seed, backend)
+	b, layout := start(t, fault)
+	result, err := Run(t.Context(), b, layout, o)
+	must(t, err)
+	return result
+}
+
+func TestPilot(t *testing.T) {
+	if *on == "" {
+		t.Skip("run it with make pilot")
+	}
+	result := run(t, *on, "", Options{Seed: *seed, Duration: *duration, Only: *only})
+	for _, f := range result.Failures {
+		t.Error(f.Report)
+	}
+	t.Log("\n" + result.Table)
+}
+
+// Each planted fault must be reported as a failure, and not pass for an expected one.
+func TestPilot_DetectsPlantedFaults(t *testing.T) {
+	if !*planted {
+		t.Skip("run it with make pilot-selftest")
+	}
+	for _, c := range []struct {
+		fault, backend, only string
+		want                 check.Symptom
+	}{
+		{faults.SkipCharge, "dev", "batch,steps,gpus,cpus,guaranteed,plain,succeeds,drain", check.ReportsDiffer},
+		{faults.NoiseKills, "dev", "steps,gpus,guaranteed,plain,succeeds,throttling", check.NeedlessKill},
+		{"skip-readiness", "site", "batch,gpus,guaranteed,plain,succeeds,reboot", check.WrongState},
+	} {
+		t.Run(c.fault, func(t *testing.T) {
+			result := run(t, c.backend, c.fault, Options{Seed: *seed, Only: c.only})
+			i := slices.IndexFunc(result.Failures, func(f Failure) bool { return f.Violation.Symptom == c.want })
+			if i < 0 {
+				t.Fatalf("the checker did not report %q:\n%s", c.want.Name, result.Table)
+			}
+			t.Log("detected: " + result.Failures[i].Report)
+		})
+	}
+}

@@ -1,0 +1,32 @@
+# The program of every job. The driver defines $dir and $name before this text, and follows it with the
+# scripts of the job's table entries, which may replace the hooks, and with a call of main.
+
+task=${SLURM_ARRAY_TASK_ID:-0}
+launch=${SLURM_RESTART_COUNT:-0}.${SLURM_STEP_ID:-batch}
+gpus=${SLURM_STEP_GPUS:-$SLURM_JOB_GPUS}
+groups=$(id -G)
+mark=$dir/marks/$name.$task
+
+# note appends to the proof; see check.ParseProof.
+note() { echo "${EPOCHREALTIME/[.,]/} $name $task $launch $SLURMD_NODENAME $$ $*" >>"$dir/proof"; }
+
+# Hooks.
+verify() { :; }                     # succeeds if the surroundings are right
+work() { echo working; }            # runs twice a second
+finish() { note finished; exit 0; } # runs once the driver lets the job end
+on_warning() { note warned; exit 75; }
+
+main() {
+	trap on_warning USR1
+	: "${gpus:=-}"
+	note start "$gpus" "${groups// /,}"
+	: >"$mark.started"
+	verify || note misplaced
+	while sleep 0.5; do
+		note beat
+		work
+		[ -e "$MUSTER_CHECKPOINT_FILE" ] && on_warning
+		[ -e "$dir/gates/$name" ] && finish
+	done
+	exit 1 # a signal has ended sleep
+}
