@@ -9,6 +9,8 @@
 # make test-slowest    list the slowest tests of the last run
 # make docs-test       run the commands in the documentation against the packages (needs root)
 # make test-site       test the packages at a site with LDAP, network mounts, logind and Lmod (needs root)
+# make pilot           run jobs that combine features on that site for 15 minutes, with noise, faults and administration (needs root)
+# make pilot-selftest  check that the pilot detects deliberately injected bugs (needs root)
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, then flood it for FLOOD_TIME
 # make lint            check formatting and run staticcheck
 # make cover           report statement coverage, including the end-to-end tests
@@ -34,6 +36,11 @@ COVER_DIR ?= cover
 FUZZ_TIME ?= 30m
 FLOOD_TIME ?= 5m
 FUZZ_SEED ?= 1
+# The pilot begins rounds for PILOT_TIME, on the site or on dev, a development cluster. PILOT_ONLY restricts its tables.
+PILOT_TIME ?= 12m
+PILOT_SEED ?= 1
+PILOT_ON ?= site
+PILOT_ONLY ?=
 # The directory of real workload traces for test/baselines in make test-full. Without it, those tests are skipped.
 TRACES ?=
 
@@ -86,7 +93,7 @@ UNIT_PACKAGES = $(filter-out muster/test muster/test/% $(shell $(GO) list $(DAEM
                   $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 
 .PHONY: build install deb rpm demo test test-unit test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-setup docs-test test-site fuzz lint cover conformance bench bench-live bench-packages \
-        chaos-selftest ui generate clean
+        chaos-selftest pilot pilot-selftest ui generate clean
 
 build:
 	@mkdir -p $(BIN)
@@ -175,6 +182,15 @@ docs-test: build
 test-site: build
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -parallel 6 -timeout 30m ./test/install/site
 
+PILOT = $(GO) test -C test/robustness/pilot -tags '$(TAGS),full' -v -count=1 -timeout 0
+
+pilot: build
+	MUSTER_BIN="$(abspath $(BIN))" $(PILOT) -run '^TestPilot$$' -on $(PILOT_ON) -seed $(PILOT_SEED) -duration $(PILOT_TIME) -only '$(PILOT_ONLY)'
+
+pilot-selftest:
+	$(MAKE) build BIN=$(BIN)-faults TAGS=$(TAGS),faults
+	MUSTER_BIN="$(abspath $(BIN)-faults)" MUSTER_DIST= $(PILOT) -run Planted -planted
+
 fuzz: build
 	$(GO) test -v -count=1 -timeout 0 -run '^TestFuzz$$' ./test/robustness/requestfuzz -duration $(FUZZ_TIME) -seed $(FUZZ_SEED) -keep-going
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -v -count=1 -timeout 0 ./test/robustness/requestfuzz/flood -duration $(FLOOD_TIME) -seed $(FUZZ_SEED)
@@ -223,4 +239,4 @@ generate:
 	else echo "protoc is not installed: api/pb was not regenerated"; fi
 
 clean:
-	rm -rf $(BIN) $(DIST) $(COVER_DIR)
+	rm -rf $(BIN) $(BIN)-faults $(DIST) $(COVER_DIR)

@@ -20,7 +20,7 @@ var (
 	planted  = flag.Bool("planted", false, "$MUSTER_BIN was built with the tag faults; run TestPilot_DetectsPlantedFaults")
 )
 
-var backends = map[string]func(t *testing.T, fault string) (Backend, Layout){"dev": startDev}
+var backends = map[string]func(t *testing.T, fault string) (Backend, Layout){"site": startSite, "dev": startDev}
 
 func must(t *testing.T, err error) {
 	t.Helper()

@@ -121,7 +121,8 @@ func (p *planner) next() round {
 // choose returns the best job to add to a round, or nil if none fits. The first job always fits.
 func (p *planner) choose(r *round, room int) *candidate {
 	var best *candidate
-	var bestNew, bestUses int
+	var bestGain float64
+	var bestUses int
 	for i := range p.candidates {
 		c := &p.candidates[i]
 		if c.size > room && len(r.jobs) > 0 || slices.Contains(r.jobs, c.combination) {
@@ -134,8 +135,9 @@ func (p *planner) choose(r *round, room int) *candidate {
 				fresh++
 			}
 		})
-		if best == nil || fresh > bestNew || fresh == bestNew && total < bestUses {
-			best, bestNew, bestUses = c, fresh, total
+		gain := float64(fresh) / float64(c.size+gpusPerNode) // a large job must make up for the room that it takes
+		if best == nil || gain > bestGain || gain == bestGain && total < bestUses {
+			best, bestGain, bestUses = c, gain, total
 		}
 	}
 	return best
