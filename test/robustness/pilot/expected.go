@@ -30,8 +30,8 @@ var expectedFailures = []expectedFailure{
 		"A job that crashes from a dead link is not recovered (R1)."},
 	{50, check.MissingIncident, "crashes-with-device", "dead-link",
 		"A job that crashes from a dead link leaves no incident (R1)."},
-	{53, check.UnexplainedEnd, "bug,hangs", "",
-		"muster why gives only the state of a job that has ended (A1)."},
+	{53, check.UnexplainedEnd, "bug,exceeds-memory,hangs", "",
+		"muster why gives only the state of a job that has ended (A1, A2)."},
 }
 
 // matches reports whether the fault explains a violation by a job with the given entries.

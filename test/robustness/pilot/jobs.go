@@ -10,23 +10,25 @@ import (
 type trait uint
 
 const (
-	needsScript  trait = 1 << iota // only a batch job can have it
-	needsSbatch                    // scrontab cannot submit it either
-	needsOneJob                    // a heterogeneous job cannot have it
-	requeues                       // it contradicts --no-requeue
-	final                          // an interruption may end the job
-	inPlace                        // the job recovers without leaving its nodes
-	checkpoints                    // the job is warned before it must leave
-	evictable                      // other jobs may displace it
-	borrows                        // it holds GPUs that an owner can reclaim
-	usesGPUs                       // whole ones or shards
-	wholeNode                      // no other job fits on its nodes
-	allMemory                      // it cannot exceed its memory
-	spares                         // it holds a node more than it uses
-	limited                        // it waits for a limit of its account
-	dependent                      // it waits for another job
-	startsLate                     // up to a minute after its submission
-	endsLate                       // long after the driver lets it end
+	needsScript trait = 1 << iota // only a batch job can have it
+	needsSbatch                   // scrontab cannot submit it either
+	needsOneJob                   // a heterogeneous job cannot have it
+	requeues                      // it contradicts --no-requeue
+	final                         // an interruption may end the job
+	inPlace                       // the job recovers without leaving its nodes
+	checkpoints                   // the job is warned before it must leave
+	evictable                     // other jobs may displace it
+	borrows                       // it holds GPUs that an owner can reclaim
+	usesGPUs                      // whole ones or shards
+	wholeNode                     // no other job fits on its nodes
+	allMemory                     // it cannot exceed its memory
+	spares                        // it holds a node more than it uses
+	components                    // it has two, on different nodes
+	hasSteps                      // its script starts the program with srun
+	limited                       // it waits for a limit of its account
+	dependent                     // it waits for another job
+	startsLate                    // up to a minute after its submission
+	endsLate                      // long after the driver lets it end
 )
 
 // entry is one value of one dimension of a job.
@@ -39,8 +41,8 @@ type entry struct {
 
 	// Forms.
 	submit func(*job) string // returns the commands that submit the job
-	launch string                         // precedes the program in the job's script
-	tasks  int                            // of an array
+	launch string            // precedes the program in the job's script
+	tasks  int               // of an array
 
 	// Resources.
 	nodes int // if more than one
@@ -49,19 +51,18 @@ type entry struct {
 	account string // the parent of the job's own account
 
 	// Programs.
-	state   string           // in which the job ends; "" means COMPLETED
-	cause   string           // a regular expression for the explanation of that state
-	rescued func(trait) bool // reports whether a job with these traits completes nevertheless
+	state func(c combination) string // in which the job must end; nil means COMPLETED
+	cause string                     // a regular expression for the explanation of another state
 }
 
 var forms = []*entry{
 	{name: "batch", submit: sbatch, launch: "exec"},
-	{name: "steps", submit: sbatch, launch: "srun true && srun -K --export=ALL"},
-	{name: "array", submit: sbatch, launch: "srun -K --export=ALL", tasks: 2},
+	{name: "steps", submit: sbatch, launch: "srun --export=ALL true && srun -K --export=ALL", has: hasSteps},
+	{name: "array", submit: sbatch, launch: "srun -K --export=ALL", has: hasSteps, tasks: 2},
 	{name: "interactive", submit: srun, has: final, refuses: needsScript | needsSbatch | requeues},
-	{name: "dependency", submit: sbatch, launch: "srun -K --export=ALL", has: dependent},
-	{name: "cron", submit: scrontab, launch: "srun -K --export=ALL", has: final | startsLate, refuses: needsSbatch | limited},
-	{name: "heterogeneous", submit: sbatchComponents, launch: "srun -K --export=ALL --het-group=0,1", refuses: needsOneJob},
+	{name: "dependency", submit: sbatch, launch: "srun -K --export=ALL", has: hasSteps | dependent},
+	{name: "cron", submit: scrontab, launch: "srun -K --export=ALL", has: hasSteps | final | startsLate, refuses: needsSbatch | limited},
+	{name: "heterogeneous", submit: sbatchComponents, launch: "srun -K --export=ALL --het-group=0,1", has: hasSteps | components, refuses: needsOneJob},
 }
 
 var resources = []*entry{
@@ -72,7 +73,7 @@ var resources = []*entry{
 	{name: "all-memory", options: "--gres=gpu:1 --mem=0", has: usesGPUs | wholeNode | allMemory},
 	{name: "exclusive", options: "--gres=gpu:4 --exclusive", has: usesGPUs | wholeNode},
 	{name: "nodes", options: "--gres=gpu:1 --nodes=2", has: usesGPUs, nodes: 2},
-	{name: "reservation", options: "--gres=gpu:1 --reservation=course", has: usesGPUs, refuses: spares}, // it has one node
+	{name: "reservation", options: "--gres=gpu:1 --reservation=course", has: usesGPUs, refuses: spares | components}, // it has one node
 }
 
 var standings = []*entry{
@@ -111,18 +112,20 @@ verify() { [ -e /etc/test-image ]; }`},
 
 var programs = []*entry{
 	{name: "succeeds"},
-	{name: "bug", state: "FAILED", cause: `(?i)(status|code) 3\b`,
+	{name: "bug", cause: `(?i)(status|code) 3\b`,
+		state:  func(combination) string { return "FAILED" },
 		script: `finish() { note finished; exit 3; }`},
-	{name: "exceeds-memory", options: "--mem=100M", refuses: allMemory, state: "OUT_OF_MEMORY", cause: `(?i)memory`,
+	{name: "exceeds-memory", options: "--mem=100M", refuses: allMemory, cause: `(?i)memory`,
+		state:  func(c combination) string { return either(c.has(hasSteps), "FAILED", "OUT_OF_MEMORY") }, // a script outlives its step
 		script: `finish() { note finished; printf -v waste %400000000s ''; exit 0; }`},
-	{name: "exceeds-time", options: "--time=1", has: endsLate, state: "TIMEOUT", cause: `(?i)time.?(out|limit)`,
-		rescued: func(t trait) bool { return t&checkpoints != 0 },
+	{name: "exceeds-time", options: "--time=1", has: endsLate, cause: `(?i)time.?(out|limit)`,
+		state: func(c combination) string { return either(c.has(checkpoints), "COMPLETED", "TIMEOUT") },
 		script: `work() { echo working; [ -z "$late" ] && ((SLURM_JOB_END_TIME - EPOCHSECONDS < 15)) && late=1 && note finished; }
 on_warning() { note warned; [ -n "$late" ] && : >"$mark.saved"; exit 75; }
 [ -e "$mark.saved" ] || finish() { :; }`},
-	{name: "hangs", options: hangOption, has: hangTraits | endsLate, state: "FAILED", cause: `(?i)hung|hang`,
-		rescued: func(t trait) bool { return t&inPlace != 0 || t&final == 0 },
-		script:  `[ -e "$mark.hung" ] || finish() { note finished; : >"$mark.hung"; while sleep 0.5; do note beat; done; }`},
+	{name: "hangs", options: hangOption, has: hangTraits | endsLate, cause: `(?i)hung|hang`,
+		state:  func(c combination) string { return either(c.has(final) && !c.has(inPlace), "FAILED", "COMPLETED") }, // it hangs once
+		script: `[ -e "$mark.hung" ] || finish() { note finished; : >"$mark.hung"; while sleep 0.5; do note beat; done; }`},
 	{name: "crashes-with-device",
 		script: `work() {
 	echo working
@@ -186,11 +189,17 @@ func (c combination) String() string { return strings.Join(c.names(), ",") }
 
 // state returns the state in which a job must end.
 func (c combination) state() string {
-	p := c[program]
-	if p.state == "" || p.rescued != nil && p.rescued(c.traits()) {
+	if c[program].state == nil {
 		return "COMPLETED"
 	}
-	return p.state
+	return c[program].state(c)
+}
+
+func either(condition bool, yes, no string) string {
+	if condition {
+		return yes
+	}
+	return no
 }
 
 // size estimates how much of the cluster a job takes, in GPUs and rounds.

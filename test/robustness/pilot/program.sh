@@ -3,7 +3,8 @@
 
 task=${SLURM_ARRAY_TASK_ID:-0}
 launch=${SLURM_RESTART_COUNT:-0}.${SLURM_STEP_ID:-batch}
-gpus=${SLURM_STEP_GPUS:-$SLURM_JOB_GPUS}
+gpus=$SLURM_JOB_GPUS
+[ -z "$SLURM_STEP_ID" ] || gpus=$SLURM_STEP_GPUS
 groups=$(id -G)
 mark=$dir/marks/$name.$task
 
