@@ -47,11 +47,17 @@ func TestPilot(t *testing.T) {
 	if *on == "" {
 		t.Skip("run it with make pilot")
 	}
-	result := run(t, *on, "", Options{Seed: *seed, Duration: *duration, Only: *only})
-	for _, f := range result.Failures {
-		t.Error(f.Report)
+	result := &Result{}
+	t.Cleanup(func() { // after the logs of the hosts, which the backend prints for a failed test
+		for _, f := range result.Failures {
+			fmt.Print("\n", f.Report, "\n")
+		}
+		fmt.Print("\n", result.Table, "\n")
+	})
+	result = run(t, *on, "", Options{Seed: *seed, Duration: *duration, Only: *only})
+	if n := len(result.Failures); n > 0 {
+		t.Errorf("%d unexpected failures", n)
 	}
-	t.Log("\n" + result.Table)
 }
 
 // Each planted fault must be reported as a failure, and not pass for an expected one.

@@ -2,9 +2,12 @@
 # scripts of the job's table entries, which may replace the hooks, and with a call of main.
 
 task=${SLURM_ARRAY_TASK_ID:-0}
-launch=${SLURM_RESTART_COUNT:-0}.${SLURM_STEP_ID:-batch}
-gpus=$SLURM_JOB_GPUS
-[ -z "$SLURM_STEP_ID" ] || gpus=$SLURM_STEP_GPUS
+launch=${SLURM_RESTART_COUNT:-0}.$SLURM_STEP_ID
+gpus=$SLURM_STEP_GPUS
+if ((SLURM_STEP_ID < 0)); then
+	launch=${launch%.*}.batch
+	gpus=$SLURM_JOB_GPUS
+fi
 groups=$(id -G)
 mark=$dir/marks/$name.$task
 
