@@ -21,6 +21,9 @@ const (
 	SkipCharge = "skip-charge" // the end of every other job is not charged to its association
 	NoiseKills = "noise-kills" // a throttled GPU ends its jobs
 
+	// SkipReadiness makes a node take jobs before it is ready, and blame them for the launches that fail.
+	SkipReadiness = "skip-readiness"
+
 	// PoisonEntry makes Apply panic on a command that contains "poison-panic", and allocate 1 GiB
 	// first on one that contains "poison-memory".
 	PoisonEntry = "poison-entry"
