@@ -21,7 +21,7 @@ func (d *driver) collect() error {
 	}
 	var errs [9]error
 	r.Queue, errs[0] = d.queue()
-	d.await(patience, func() bool {
+	d.await(cleanUpPatience, func() bool {
 		r.OutOfService, errs[1] = d.outOfService()
 		r.Leftovers, errs[2] = d.leftovers()
 		return len(r.OutOfService) == 0 && (len(r.Leftovers) == 0 || len(r.Queue) > 0)

@@ -21,6 +21,8 @@ const (
 	roundPatience = 8 * time.Second
 	// patience is how long the driver waits for something that must happen.
 	patience = 90 * time.Second
+	// cleanUpPatience exceeds the two minutes for which a node keeps the output of a step whose srun is gone.
+	cleanUpPatience = 150 * time.Second
 	// endPatience is how long the jobs that are left after the last round may take.
 	endPatience = 4 * time.Minute
 )

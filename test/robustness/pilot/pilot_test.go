@@ -71,7 +71,7 @@ func TestPilot_DetectsPlantedFaults(t *testing.T) {
 	}{
 		{faults.SkipCharge, "dev", "batch,steps,gpus,cpus,guaranteed,plain,succeeds,drain", check.ReportsDiffer},
 		{faults.NoiseKills, "dev", "steps,gpus,guaranteed,plain,succeeds,throttling", check.NeedlessKill},
-		{"skip-readiness", "site", "batch,gpus,guaranteed,plain,succeeds,reboot", check.WrongState},
+		{faults.SkipReadiness, "site", "batch,gpus,guaranteed,plain,succeeds,reboot", check.WrongState},
 	} {
 		t.Run(c.fault, func(t *testing.T) {
 			result := run(t, c.backend, c.fault, Options{Seed: *seed, Only: c.only})

@@ -92,7 +92,7 @@ func (b *siteBackend) simulateHardware(t *testing.T, node, model string) string 
 	root := filepath.Join(siteDir, "hardware", node)
 	must(t, machine.Create(slices.Repeat([]string{"Simulated " + model}, gpusPerNode)))
 	must(t, os.RemoveAll(filepath.Join(local, "proc")))
-	for _, path := range []string{"/proc", "/etc", "/run", "/tmp", site.SharedDir} {
+	for _, path := range []string{"/proc", "/etc", "/run", "/var", "/tmp", site.SharedDir} {
 		must(t, os.Symlink(path, filepath.Join(local, path)))
 	}
 	gpus := conf.DeclaredGRES{Name: "gpu", Type: model}

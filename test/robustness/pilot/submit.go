@@ -170,10 +170,8 @@ func (j *job) options(omit ...int) string {
 	return strings.Join(append(words, j.extra...), " ")
 }
 
-// script returns the job's script, to be put in double quotes. With --export=NONE, the commands of a
-// development cluster are not in PATH.
 func (j *job) script() string {
-	return fmt.Sprintf(`PATH=\$PATH:$(dirname $(command -v srun)); %s bash $dir/programs/%s`, j.combination[form].launch, j.plan.Name)
+	return j.combination[form].launch + " bash $dir/programs/" + j.plan.Name
 }
 
 func (j *job) output() string { return "--open-mode=append --output=" + j.plan.Name + ".out" }
