@@ -1,11 +1,13 @@
 package pilot
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"muster/cmd/muster/dev/hardware"
@@ -52,7 +54,7 @@ var disturbances = []*disturbance{
 	{name: "cleared-tmp", class: noise, needsSite: true, apply: onNode("find /tmp -mindepth 1 -delete\nsleep 2")},
 	{name: "ssh-logout", class: noise, needsSite: true, apply: logInAndOut},
 
-	{name: "fatal-xid", class: realFault, effect: check.Kills, aimsAt: usesGPUs, apply: breakGPU},
+	{name: "fatal-xid", class: realFault, effect: check.Kills, aimsAt: usesGPUs, apply: breakGPUs},
 	{name: "dead-link", class: realFault, effect: check.Kills, apply: breakLink},
 	{name: "failed-disk", class: realFault, effect: check.Kills, apply: breakDisk},
 	{name: "power-loss", class: realFault, effect: check.Kills, apply: cutPower},
@@ -72,8 +74,8 @@ var disturbances = []*disturbance{
 		apply: asAdmin("sacctmgr -i modify account owners,guests set GrpTRES=gres/gpu=1\nsleep 3\nsacctmgr -i modify account owners,guests set GrpTRES=gres/gpu=-1")},
 	{name: "backup", class: administration, everywhere: true, apply: asAdmin("muster backup --no-certs --force $dir/backup")},
 
-	{name: "reclaim", class: otherUser, aimsAt: borrows | usesGPUs, apply: reclaim(false)},
-	{name: "selfish-update", class: otherUser, aimsAt: borrows | usesGPUs, apply: reclaim(true)},
+	{name: "reclaim", class: otherUser, apply: reclaim(false)},
+	{name: "selfish-update", class: otherUser, apply: reclaim(true)},
 	{name: "queue-flood", class: otherUser, everywhere: true, apply: asUser(`
 flood() { sbatch -A other -J flood --begin=now+1hour "$@" --wrap true; }
 flood --array=1-50000
@@ -141,28 +143,31 @@ func (d *driver) submitSweep(options ...string) error {
 	return errors.Join(d.release(j), d.submit(j))
 }
 
-// aimedGPU returns the index of a GPU that a process holds, or 0.
-func aimedGPU(aim check.Process) int {
-	if len(aim.GPUs) == 0 {
-		return 0
+// inject gives the disturbed node a fault. A fault of GPUs hits one of the aim's and its neighbor.
+func (d *driver) inject(e *check.Event, aim check.Process, fault hardware.Fault) error {
+	machine := d.backend.Machine(e.Node)
+	if !fault.Kind.AffectsGPU() {
+		return machine.Inject(fault)
 	}
-	return int(aim.GPUs[0][0] - '0')
+	first := 0
+	if len(aim.GPUs) > 0 {
+		first = int(aim.GPUs[0][0] - '0')
+	}
+	for _, fault.GPU = range []int{first, first ^ 1} {
+		e.GPUs = append(e.GPUs, fmt.Sprint(fault.GPU))
+		if err := machine.Inject(fault); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // flicker returns an action that gives the hardware a fault for a moment.
 func flicker(kind hardware.Kind) action {
 	return func(d *driver, e *check.Event, aim check.Process) error {
-		fault := hardware.Fault{Kind: kind}
-		if kind.AffectsGPU() {
-			fault.GPU = aimedGPU(aim)
-			e.GPUs = []string{fmt.Sprint(fault.GPU)}
-		}
-		return lasting(blip, func(on bool) error {
-			if on {
-				return d.backend.Machine(e.Node).Inject(fault)
-			}
-			return d.backend.Machine(e.Node).Clear()
-		})
+		err := d.inject(e, aim, hardware.Fault{Kind: kind})
+		time.Sleep(blip)
+		return errors.Join(err, d.backend.Machine(e.Node).Clear())
 	}
 }
 
@@ -186,29 +191,35 @@ finish() { rm /dev/shm/$name || note misplaced; note finished; exit 0; }`}
 	return d.release(j)
 }
 
-func breakGPU(d *driver, e *check.Event, aim check.Process) error {
-	gpu := aimedGPU(aim)
-	e.GPUs = []string{fmt.Sprint(gpu)}
-	return d.breakHardware(e, e.GPUs[0], hardware.Fault{Kind: hardware.Xid, GPU: gpu, Xid: hardware.XidFallenOffBus})
+func breakGPUs(d *driver, e *check.Event, aim check.Process) error {
+	if err := d.inject(e, aim, hardware.Fault{Kind: hardware.Xid, Xid: hardware.XidFallenOffBus}); err != nil {
+		return err
+	}
+	return d.repairLater(e, e.GPUs...)
 }
 
-func breakLink(d *driver, e *check.Event, _ check.Process) error {
-	return d.breakHardware(e, "link", hardware.Fault{Kind: hardware.IBDown})
+func breakLink(d *driver, e *check.Event, aim check.Process) error {
+	if err := d.inject(e, aim, hardware.Fault{Kind: hardware.IBDown}); err != nil {
+		return err
+	}
+	return d.repairLater(e, "link")
 }
 
-func breakDisk(d *driver, e *check.Event, _ check.Process) error {
-	if err := d.breakHardware(e, "disk", hardware.Fault{Kind: hardware.DiskError}); err != nil {
+func breakDisk(d *driver, e *check.Event, aim check.Process) error {
+	if err := d.inject(e, aim, hardware.Fault{Kind: hardware.DiskError}); err != nil {
+		return err
+	}
+	if err := d.repairLater(e); err != nil {
 		return err
 	}
 	return d.admin("muster health clear %s", e.Node) // the last step of replacing a disk
 }
 
-// breakHardware injects a fault, lets the programs that use the device notice it, and offers jobs to the
-// node once Muster reports the fault. Then it repairs the hardware, as a technician would.
-func (d *driver) breakHardware(e *check.Event, device string, fault hardware.Fault) error {
-	machine := d.backend.Machine(e.Node)
-	symptom := fmt.Sprintf("broken/%s.%s", e.Node, device)
-	if err := errors.Join(machine.Inject(fault), d.write(symptom, "")); err != nil {
+// repairLater lets the programs that use the broken devices of a node notice them, and offers jobs to the node
+// once Muster reports the fault. Then it repairs the hardware, as a technician would.
+func (d *driver) repairLater(e *check.Event, devices ...string) error {
+	symptom := "broken/" + e.Node
+	if err := d.write(symptom, strings.Join(devices, "\n")); err != nil {
 		return err
 	}
 	if !d.await(patience, func() bool { return d.admin("sinfo -h -R -n %s | grep -q .", e.Node) == nil }) {
@@ -220,7 +231,7 @@ func (d *driver) breakHardware(e *check.Event, device string, fault hardware.Fau
 	}
 	time.Sleep(outage / 2)
 	e.Repaired = time.Now()
-	return errors.Join(os.Remove(d.local(symptom)), machine.Clear())
+	return errors.Join(os.Remove(d.local(symptom)), d.backend.Machine(e.Node).Clear())
 }
 
 func cutPower(d *driver, e *check.Event, _ check.Process) error {
@@ -309,9 +320,15 @@ func changeGroup(d *driver, _ *check.Event, _ check.Process) error {
 // that are borrowed there. A selfish guest first tries to make its job unreclaimable.
 func reclaim(selfish bool) action {
 	return func(d *driver, e *check.Event, _ check.Process) error {
-		if e.Node == "n6" { // it is reserved
-			e.Node = nodes[0]
+		processes, err := d.running(0)
+		if err != nil {
+			return err
 		}
+		load := countByNode(processes)
+		borrowed := d.borrowedGPUs(processes)
+		e.Node = slices.MaxFunc(nodes[:len(nodes)-1], func(a, b string) int { // the last node is reserved
+			return cmp.Or(borrowed[a]-borrowed[b], load[b]-load[a])
+		})
 		guest := d.newServant(gpusPerNode, ordinary("borrowing"), "--nodelist="+e.Node)
 		if err := d.submit(guest); err != nil {
 			return err
@@ -323,20 +340,14 @@ func reclaim(selfish bool) action {
 				return err
 			}
 		}
-		borrowers, err := d.running(borrows)
-		if err != nil {
+		if processes, err = d.running(0); err != nil {
 			return err
 		}
-		borrowed := 0
-		for _, p := range borrowers {
-			if p.Node == e.Node && !d.job(p.Job).combination.has(final) {
-				borrowed += len(p.GPUs)
-			}
-		}
-		if borrowed == 0 {
+		claim := d.borrowedGPUs(processes)[e.Node]
+		if claim == 0 {
 			return d.release(guest)
 		}
-		owner := d.newServant(borrowed, ordinary(), "--nodelist="+e.Node)
+		owner := d.newServant(claim, ordinary(), "--nodelist="+e.Node)
 		owner.team = "lab"
 		if err := d.submit(owner); err != nil {
 			return err
@@ -345,6 +356,17 @@ func reclaim(selfish bool) action {
 		d.awaitStarts(reclaimTime, owner)
 		return errors.Join(d.release(owner), d.release(guest))
 	}
+}
+
+// borrowedGPUs counts, by node, the GPUs that an owner can reclaim from processes.
+func (d *driver) borrowedGPUs(processes []check.Process) map[string]int {
+	counts := map[string]int{}
+	for _, p := range processes {
+		if c := d.job(p.Job).combination; c.has(borrows) && !c.has(final) {
+			counts[p.Node] += len(p.GPUs)
+		}
+	}
+	return counts
 }
 
 // fillDisk runs a job that fills its node's /tmp for some seconds.

@@ -164,10 +164,7 @@ func (d *driver) disturb(r round) error {
 	if err != nil {
 		return err
 	}
-	aim := check.Process{Node: nodes[0]}
-	if len(aims) > 0 {
-		aim = aims[r.aim%len(aims)]
-	}
+	aim := chooseAim(aims, r.aim)
 	if !kind.everywhere {
 		e.Node = aim.Node
 	}
@@ -179,6 +176,33 @@ func (d *driver) disturb(r round) error {
 	e.To = time.Now()
 	d.run.Events = append(d.run.Events, e)
 	return nil
+}
+
+// chooseAim selects a process by a random number. Two times in three it is on the busiest node, so that a
+// disturbance hits many jobs.
+func chooseAim(processes []check.Process, random int) check.Process {
+	if len(processes) == 0 {
+		return check.Process{Node: nodes[0]}
+	}
+	aim := processes[random/3%len(processes)]
+	if random%3 == 0 {
+		return aim
+	}
+	load := countByNode(processes)
+	for _, p := range processes {
+		if load[p.Node] > load[aim.Node] {
+			aim = p
+		}
+	}
+	return aim
+}
+
+func countByNode(processes []check.Process) map[string]int {
+	counts := map[string]int{}
+	for _, p := range processes {
+		counts[p.Node]++
+	}
+	return counts
 }
 
 // running returns the live processes of the jobs that have the given traits, sorted by job.

@@ -130,7 +130,7 @@ on_warning() { note warned; [ -n "$late" ] && : >"$mark.saved"; exit 75; }
 		script: `work() {
 	echo working
 	for device in link ${gpus//,/ }; do
-		[ -e "$dir/broken/$SLURMD_NODENAME.$device" ] && note crashed && exit 1
+		grep -qsx -e $device "$dir/broken/$SLURMD_NODENAME" && note crashed && exit 1
 	done
 }`},
 	{name: "ignores-warning", options: checkpointOption, has: checkpointTraits,

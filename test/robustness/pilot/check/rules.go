@@ -196,10 +196,17 @@ func (c *judge) checkInterruptions(t *task) {
 			c.report(NeedlessWarning, t.job.Name, l.last, "launch %s was told to save and leave", l.name)
 		case e == nil:
 			c.report(NeedlessKill, t.job.Name, l.last, "launch %s was interrupted", l.name)
-		case e.Fault && !slices.ContainsFunc(t.records, func(r Record) bool { return slices.Contains(c.run.Incidents, Incident{r.ID, e.Node}) }):
+		case e.Fault && !c.hasIncident(t, e.Node):
 			c.report(MissingIncident, t.job.Name, l.last, "no incident says that %s interrupted launch %s", e.Node, l.name)
 		}
 	}
+}
+
+// hasIncident reports whether a task, or another component of its job, has an incident on a node.
+func (c *judge) hasIncident(t *task, node string) bool {
+	return slices.ContainsFunc(c.run.Records, func(r Record) bool {
+		return r.Job == t.job.Name && r.Task == t.index && slices.Contains(c.run.Incidents, Incident{r.ID, node})
+	})
 }
 
 // checkAttempts is the part of rule 3 that a task never runs twice at once.
