@@ -36,6 +36,10 @@ func TestSite_InjectsFaults(t *testing.T) {
 	must(s.Directory.SetLatency(2 * time.Second))
 	blocks("id carol")
 	must(s.Directory.SetLatency(0))
+	must(s.Directory.Pause())
+	blocks("ldapsearch -x -H ldap://ldap -b dc=site")
+	must(s.Directory.Resume())
+	n1.MustRun(t, "root", "ldapsearch -x -H ldap://ldap -b dc=site")
 	must(s.Directory.Stop())
 	n1.MustRun(t, "root", "! id dave")
 	must(s.Directory.Start())
@@ -54,4 +58,8 @@ func TestSite_InjectsFaults(t *testing.T) {
 	n1.MustRun(t, "root", "! findmnt "+SharedDir)
 	must(n1.Mount())
 	n1.MustRun(t, "bob", "test -e ~/.ssh")
+
+	// A daemon that starts at boot can confine jobs, and they can mount /proc as containers do.
+	s.Login.MustRun(t, "bob", `srun cat /proc/self/cgroup >cgroups && ! grep -E '^0:|:memory:' cgroups | grep -v /job_`)
+	s.Login.MustRun(t, "bob", "srun unshare --map-root-user --pid --fork --mount-proc true")
 }
