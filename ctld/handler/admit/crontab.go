@@ -122,6 +122,9 @@ func (s *submission) admitEntry(ctx context.Context, e *api.CrontabEntry, env []
 	if err != nil {
 		return api.Invalid(err.Error())
 	}
+	if e.Job.Requeue == job.No {
+		s.messages = append(s.messages, "warning: --no-requeue is ignored in a crontab, so a run that is interrupted starts again")
+	}
 	e.Job.Requeue = job.Yes // the job is requeued after each run
 	e.Job.Request.Cron = e.Cron
 	e.Job.Request.Timing.Begin = next

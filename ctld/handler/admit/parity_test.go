@@ -205,3 +205,21 @@ func TestCrontab_ChecksLines(t *testing.T) {
 		}
 	}
 }
+
+func TestCrontab_WarnsThatNoRequeueIsIgnored(t *testing.T) {
+	c := newCore(t)
+	for _, noRequeue := range []bool{false, true} {
+		submit := handlertest.MinimalSubmit()
+		entry := api.CrontabEntry{Job: submit.Jobs[0], Script: submit.Script, Cron: job.Cron{Spec: "@daily"}}
+		if noRequeue {
+			entry.Job.Requeue = job.No
+		}
+		var reply api.CrontabResult
+		if err := c.Call(t, 1000, api.MethodSetCrontab, &api.CrontabRequest{Text: "a\n", Entries: []api.CrontabEntry{entry}}, &reply); err != nil {
+			t.Fatal(err)
+		}
+		if warned := strings.Contains(strings.Join(reply.Messages, "\n"), "--no-requeue"); warned != noRequeue || len(reply.Jobs) != 1 {
+			t.Errorf("with --no-requeue %t: got %+v", noRequeue, reply)
+		}
+	}
+}
