@@ -61,7 +61,7 @@ var forms = []*entry{
 	{name: "array", submit: sbatch, launch: "srun -K --export=ALL", has: hasSteps, tasks: 2},
 	{name: "interactive", submit: srun, has: final, refuses: needsScript | needsSbatch | requeues},
 	{name: "dependency", submit: sbatch, launch: "srun -K --export=ALL", has: hasSteps | dependent},
-	{name: "cron", submit: scrontab, launch: "srun -K --export=ALL", has: hasSteps | startsLate, refuses: needsSbatch | limited},
+	{name: "cron", submit: scrontab, launch: "srun -K --export=ALL", has: hasSteps | requeues | startsLate, refuses: needsSbatch | limited},
 	{name: "heterogeneous", submit: sbatchComponents, launch: "srun -K --export=ALL --het-group=0,1", has: hasSteps | components, refuses: needsOneJob},
 }
 
