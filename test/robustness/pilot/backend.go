@@ -57,9 +57,12 @@ const (
 	adminHost = "c1"
 )
 
-const gpusPerNode = 4
+const (
+	gpusPerNode  = 4
+	reservedNode = "n6" // it belongs to the reservation "course"
+)
 
-var nodes = []string{"n1", "n2", "n3", "n4", "n5", "n6"}
+var nodes = []string{"n1", "n2", "n3", "n4", "n5", reservedNode}
 
 // reclaimTime is the longest that an owner may wait under ClusterConfig: the minimum run time, the grace
 // time and kill_wait, with an allowance for a busy machine.

@@ -131,15 +131,19 @@ func impairDirectory(running bool, latency time.Duration) action {
 		if err := site.SetDirectory(running, latency); err != nil {
 			return err
 		}
-		err := d.submitSweep()
+		err := d.submitSweep("")
 		time.Sleep(2 * blip)
 		return errors.Join(err, site.SetDirectory(true, 0))
 	}
 }
 
-// submitSweep submits short tasks, which are launched while a disturbance lasts or just as it ends.
-func (d *driver) submitSweep(options ...string) error {
-	j := d.newServant(gpusPerNode, ordinary(), options...)
+// submitSweep submits short tasks, which are launched while a disturbance lasts or just as it ends. They
+// require the node, unless that is "".
+func (d *driver) submitSweep(node string) error {
+	j := d.newServant(gpusPerNode, ordinary(either(node == reservedNode, "reservation", "gpus")))
+	if node != "" {
+		j.extra = []string{"--nodelist=" + node}
+	}
 	return errors.Join(d.release(j), d.submit(j))
 }
 
@@ -177,7 +181,7 @@ func logInAndOut(d *driver, e *check.Event, _ check.Process) error {
 	c := ordinary("cpus")
 	c[program] = &entry{name: c[program].name, script: `: >/dev/shm/$name
 finish() { rm /dev/shm/$name || note misplaced; note finished; exit 0; }`}
-	j := d.newServant(1, c, "--exclude=n6")
+	j := d.newServant(1, c)
 	if err := d.submit(j); err != nil {
 		return err
 	}
@@ -226,7 +230,7 @@ func (d *driver) repairLater(e *check.Event, devices ...string) error {
 		return fmt.Errorf("sinfo -R does not show the fault of %s", e.Node)
 	}
 	e.Reported = time.Now()
-	if err := d.submitSweep("--nodelist=" + e.Node); err != nil {
+	if err := d.submitSweep(e.Node); err != nil {
 		return err
 	}
 	time.Sleep(outage / 2)
@@ -251,7 +255,7 @@ func reboot(d *driver, e *check.Event, _ check.Process) error {
 
 // boot switches on a node for which jobs are waiting.
 func (d *driver) boot(node string) error {
-	return errors.Join(d.submitSweep("--nodelist="+node), d.backend.PowerOn(node))
+	return errors.Join(d.submitSweep(node), d.backend.PowerOn(node))
 }
 
 func disconnect(d *driver, e *check.Event, _ check.Process) error {
@@ -373,7 +377,7 @@ func (d *driver) borrowedGPUs(processes []check.Process) map[string]int {
 func fillDisk(d *driver, e *check.Event, _ check.Process) error {
 	c := ordinary("cpus")
 	c[program] = &entry{name: c[program].name, script: `finish() { cat /dev/zero >/tmp/$name; sleep 7; rm /tmp/$name; note finished; exit 0; }`}
-	j := d.newServant(1, c, "--exclude=n6", "--mem=500M")
+	j := d.newServant(1, c, "--mem=500M")
 	if err := d.submit(j); err != nil {
 		return err
 	}

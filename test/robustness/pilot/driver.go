@@ -117,7 +117,7 @@ sacctmgr -i add account owners GuaranteedTRES=gres/gpu=16
 sacctmgr -i add account lab GuaranteedTRES=gres/gpu=4
 sacctmgr -i add account guests,other
 sacctmgr -i add user %[1]s account=other
-scontrol create reservation ReservationName=course Nodes=n6 Users=%[1]s StartTime=now Duration=infinite`, strings.Join(d.layout.Users, ","))
+scontrol create reservation ReservationName=course Nodes=%s Users=%[1]s StartTime=now Duration=infinite`, strings.Join(d.layout.Users, ","), reservedNode)
 }
 
 func (d *driver) runRound(r round) error {
