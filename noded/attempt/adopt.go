@@ -61,6 +61,7 @@ func (s *Set) Adopt(w *shepherd.Welcome, records []journal.Record) {
 			s.cfg.Shepherd.Signal(&shepherd.Signal{Key: r.Key, Number: uint32(unix.SIGKILL), Group: true})
 		}
 	}
+	s.Steps.SweepDirs(known)
 	s.cfg.Preparer.SweepCgroups(records)
 	s.cfg.Devices.UpdateJobMap()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -47,6 +48,21 @@ func (r *Runner) Adopt(ctx context.Context, k shepherd.Key, e *shepherd.Event) {
 			}
 		})
 	})
+}
+
+// SweepDirs removes the directories of steps whose attempt is not among the known ones. A step without srun keeps
+// its directory for a while after its job has ended, and noded may have stopped in that time.
+func (r *Runner) SweepDirs(known map[shepherd.Key]bool) {
+	entries, err := os.ReadDir(r.cfg.SpoolDir)
+	for _, e := range entries {
+		var attempt shepherd.Key
+		if _, notStep := fmt.Sscanf(e.Name(), "step%d.%d.", &attempt.Job, &attempt.Attempt); notStep == nil && !known[attempt] {
+			err = errors.Join(err, owneddir.Remove(filepath.Join(r.cfg.SpoolDir, e.Name())))
+		}
+	}
+	if err != nil {
+		r.cfg.Log.Warn("failed to remove the directories of ended steps", "err", err)
+	}
 }
 
 // stepDir returns the directory that holds the pipes of all tasks in k's step.

@@ -1,0 +1,31 @@
+package steps
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"muster/noded/shepherd"
+)
+
+func TestSweepDirs_RemovesOnlyStepsOfEndedAttempts(t *testing.T) {
+	r := &Runner{cfg: Config{SpoolDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}}
+	kept := map[string]bool{
+		r.stepDir(shepherd.Key{Job: 7, Attempt: 1, Step: 3}):  true,
+		r.stepDir(shepherd.Key{Job: 7, Attempt: 0, Step: 1}):  false,
+		r.stepDir(shepherd.Key{Job: 70, Attempt: 1, Step: 1}): false,
+		filepath.Join(r.cfg.SpoolDir, "job00008"):             true,
+	}
+	for dir := range kept {
+		if err := os.Mkdir(dir, 0o711); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.SweepDirs(map[shepherd.Key]bool{{Job: 7, Attempt: 1}: true})
+	for dir, want := range kept {
+		if _, err := os.Stat(dir); (err == nil) != want {
+			t.Errorf("%s: error %v, want it kept: %t", dir, err, want)
+		}
+	}
+}
