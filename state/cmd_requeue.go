@@ -21,6 +21,8 @@ type Requeue struct {
 	Begin   job.Time `wire:"5"` // earliest time of the next start; 0 means immediately
 	// OnlyActive leaves jobs that are neither running nor suspended unchanged, without an error.
 	OnlyActive bool `wire:"75"`
+	// OnlyCron does the same for jobs that do not recur, as when their crontab has just been replaced.
+	OnlyCron bool `wire:"76"`
 }
 
 // Kind implements Command.
@@ -50,6 +52,7 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 	isPending := r.State == job.Pending || r.IsRequeuing() && r.Het.Offset == 0
 	switch {
 	case c.OnlyActive && !r.State.IsActive():
+	case c.OnlyCron && r.Request.Cron.Spec == "":
 	case r.Request.Interactive:
 		return newSkip(r, NotBatchJob, "has no batch script")
 	case !r.Request.Requeue:

@@ -497,6 +497,7 @@ func (r *Requeue) Code(coder *wire.Coder) {
 	coder.String(4, &r.Detail)
 	wire.Int(coder, 5, &r.Begin)
 	coder.Bool(75, &r.OnlyActive)
+	coder.Bool(76, &r.OnlyCron)
 }
 
 // Code implements wire.Message.

@@ -27,7 +27,7 @@ func (c *cronRequeuer) commands(snap *state.Snapshot, now job.Time) []state.Comm
 			c.log.Error("failed to compute the next run of a cron job", "job", id, "user", j.Owner.User, "err", err)
 			continue
 		}
-		list = append(list, &state.Requeue{Targets: []state.Target{{Job: id}}, Begin: next})
+		list = append(list, &state.Requeue{Targets: []state.Target{{Job: id}}, Begin: next, OnlyCron: true})
 	}
 	c.snap = snap
 	return list

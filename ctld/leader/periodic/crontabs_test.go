@@ -62,6 +62,13 @@ func TestCronRequeuer(t *testing.T) {
 	if list := (&cronRequeuer{log: c.log}).commands(m.Snapshot(), now); len(list) != 0 {
 		t.Errorf("after a leader change: got %v, want no commands", list)
 	}
+
+	// The crontab is removed between the leader's decision and its commit.
+	apply(&state.SetCrontab{Table: state.Crontab{UID: 9}})
+	apply(requeue)
+	if j := m.Snapshot().Job(ids[0]); !j.IsTerminal() {
+		t.Errorf("the job of a removed crontab is %s", j.State)
+	}
 }
 
 // An entry that ends before it starts would end again after every requeue.
