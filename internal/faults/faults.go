@@ -18,6 +18,9 @@ const (
 	SkipFence  = "skip-fence"   // the leases of a node expire as soon as it is unresponsive
 	Unsorted   = "unsorted"     // Apply terminates jobs in map iteration order
 
+	SkipCharge = "skip-charge" // the end of every other job is not charged to its association
+	NoiseKills = "noise-kills" // a throttled GPU ends its jobs
+
 	// SkipReadiness makes a node take jobs before it is ready, and blame them for the launches that fail.
 	SkipReadiness = "skip-readiness"
 
