@@ -163,15 +163,18 @@ func (s *Set) Launches() []*pb.Launch {
 	return list
 }
 
-// Present returns the attempts on this node, sorted by job ID. It includes those whose final report is
-// unacknowledged, because the leader still considers them running.
+// Present returns the attempts on this node, sorted by job ID. It includes those whose end the leader has not yet
+// acknowledged. A report of mere progress does not count: after a reboot, it would hide that the attempt is lost, and
+// the leader would launch it a second time.
 func (s *Set) Present() []*pb.Attempt {
 	seen := map[shepherd.Key]*pb.Attempt{}
 	for k, a := range s.runners {
 		seen[k] = a.launch.Attempt
 	}
 	for _, r := range s.unacked {
-		seen[hook.KeyOf(r.Attempt)] = r.Attempt
+		if r.Ended || r.Failed || r.NodeFault || r.TimedOut || r.Released {
+			seen[hook.KeyOf(r.Attempt)] = r.Attempt
+		}
 	}
 	return slices.SortedFunc(maps.Values(seen), func(a, b *pb.Attempt) int { return cmp.Compare(a.GetJob(), b.GetJob()) })
 }

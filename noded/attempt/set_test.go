@@ -288,3 +288,14 @@ func TestHookState_SurvivesRestart(t *testing.T) {
 		}
 	})
 }
+
+func TestPresent_OmitsLostAttemptsThatOnlyReportedProgress(t *testing.T) {
+	s := &Set{unacked: map[uint64]*pb.Report{}}
+	for i, r := range []*pb.Report{{Staged: true}, {LeaseHeld: true}, {ConfirmsMs: 1}, {Ended: true}, {Released: true}} {
+		r.Attempt = &pb.Attempt{Job: uint32(i)}
+		s.unacked[uint64(i)] = r
+	}
+	if got := s.Present(); len(got) != 2 || got[0].Job != 3 || got[1].Job != 4 {
+		t.Errorf("got %v, want jobs 3 and 4", got)
+	}
+}
