@@ -2,6 +2,8 @@ package state
 
 import (
 	"fmt"
+	"slices"
+	"time"
 
 	"muster/job"
 	"muster/partition"
@@ -204,7 +206,7 @@ func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
 		reason = job.ReasonOutOfMemory
 		res.ExitCode = 0
 		res.Signal = job.OOMSignal
-	case c.TimedOut:
+	case c.TimedOut, (res.Signal != 0 || res.ExitCode != 0) && m.hasComponentTimedOut(&r.Job, at):
 		state = job.Timeout
 		reason = job.ReasonTimeLimit
 	case res.Signal != 0:
@@ -219,6 +221,20 @@ func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
 		r.LaunchFailures = 0
 	}
 	r.setScriptResult(res)
+}
+
+// hasComponentTimedOut reports whether another component of a heterogeneous job, with the same time limit, had run
+// out of time at the given moment. Each has its own clock, so the script may fail from that just before its own limit.
+func (m *Machine) hasComponentTimedOut(leader *job.Job, at job.Time) bool {
+	overTime := time.Duration(m.work.cluster.Timers.OverTimeLimit) * time.Minute
+	return slices.ContainsFunc(leader.Het.IDs, func(id job.ID) bool {
+		c := m.work.Job(id)
+		if c == nil || id == leader.ID || c.Times.Limit != leader.Times.Limit {
+			return false
+		}
+		isOverdue := c.State.IsActive() && c.Times.LimitEnd != 0 && !c.IsLimitPaused() && c.Times.LimitEnd.Add(overTime) <= at
+		return c.State == job.Timeout || isOverdue // its node's report may still be on its way
+	})
 }
 
 // setScriptResult stores the exit status and usage of the batch script of an ended attempt,

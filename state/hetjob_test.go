@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"muster/internal/bitset"
 	"muster/job"
@@ -149,6 +150,38 @@ func TestHetJob_EndsWithLeader(t *testing.T) {
 }
 
 // If any component is requeued on its own, the whole heterogeneous job is requeued.
+func TestHetJob_ScriptFailsFromTimeLimitOfComponent(t *testing.T) {
+	for name, tt := range map[string]struct {
+		limit    job.Minutes // of the second component; the first has 10
+		elapsed  time.Duration
+		reported bool
+		code     uint32
+		want     job.State
+	}{
+		"reported":          {10, 0, true, 1, job.Timeout},
+		"not yet reported":  {10, 10 * time.Minute, false, 1, job.Timeout},
+		"time is left":      {10, 9 * time.Minute, false, 1, job.Failed},
+		"script succeeds":   {10, 0, true, 0, job.Completed},
+		"a different limit": {5, 5 * time.Minute, true, 1, job.Failed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t)
+			ids := h.submitHet(2)
+			start := h.hetCmd("n1", ids...)
+			start.Components[1].Limit = tt.limit
+			h.must(start)
+			h.now = h.now.Add(tt.elapsed)
+			if tt.reported {
+				h.must(&AttemptReport{Job: ids[1], Node: "n1", TimedOut: true, At: h.now})
+			}
+			h.exit(ids[0], tt.code)
+			if got := h.job(ids[0]).State; got != tt.want {
+				t.Errorf("the job is %s, want %s", got, tt.want)
+			}
+		})
+	}
+}
+
 func TestHetJob_RequeuedTogether(t *testing.T) {
 	for _, lost := range []int{0, 1, 2} {
 		t.Run(fmt.Sprint("the node of component ", lost), func(t *testing.T) {
