@@ -12,7 +12,7 @@ import (
 type expectedFailure struct {
 	issue   int
 	symptom check.Symptom
-	entry   string // comma-separated names, of which the job must have one; a+b needs both; "" for any job
+	entry   string // comma-separated names, of which the job must have one; "" for any job
 	during  string // the same for the disturbance
 	reason  string
 }
@@ -20,10 +20,6 @@ type expectedFailure struct {
 const conditionNoise = "mount-stall,port-flap,throttling,full-tmp,disk-filler"
 
 var expectedFailures = []expectedFailure{
-	{49, check.WrongState, "heterogeneous+exceeds-time", "",
-		"A heterogeneous job ends FAILED if its time limit stops another component first."},
-	{49, check.MissingIncident, "no-requeue", "power-loss",
-		"A job whose node loses power just after its start counts as never started, and runs again."},
 	{50, check.NeedlessWarning, "checkpoint,dies-from-warning", conditionNoise,
 		"A health condition of a few seconds sends the checkpoint warning (R7 to R10)."},
 	{50, check.WrongState, "dies-from-warning", conditionNoise + ",dead-link,failed-disk,drain,maintenance",
@@ -41,10 +37,7 @@ var expectedFailures = []expectedFailure{
 // matches reports whether the fault explains a violation by a job with the given entries.
 func (f *expectedFailure) matches(v check.Violation, entries []string) bool {
 	allows := func(list string, names ...string) bool {
-		lacks := func(name string) bool { return !slices.Contains(names, name) }
-		return list == "" || slices.ContainsFunc(strings.Split(list, ","), func(all string) bool {
-			return !slices.ContainsFunc(strings.Split(all, "+"), lacks)
-		})
+		return list == "" || slices.ContainsFunc(strings.Split(list, ","), func(name string) bool { return slices.Contains(names, name) })
 	}
 	return v.Symptom == f.symptom && allows(f.entry, entries...) && allows(f.during, v.Event)
 }

@@ -15,6 +15,7 @@ const (
 	needsOneJob                   // a heterogeneous job cannot have it
 	requeues                      // it contradicts --no-requeue
 	final                         // an interruption may end the job
+	runsOnce                      // it may not be requeued
 	inPlace                       // the job recovers without leaving its nodes
 	checkpoints                   // the job is warned before it must leave
 	evictable                     // other jobs may displace it
@@ -81,7 +82,7 @@ var standings = []*entry{
 	{name: "borrowing", account: "guests", has: evictable | borrows},
 	{name: "preemptible", account: "guests", options: "--partition=low", has: evictable},
 	{name: "at-limit", account: "owners", has: limited},
-	{name: "no-requeue", account: "owners", options: "--no-requeue", has: final | needsScript, refuses: requeues},
+	{name: "no-requeue", account: "owners", options: "--no-requeue", has: final | runsOnce | needsScript, refuses: requeues},
 }
 
 const (

@@ -97,7 +97,7 @@ func TestTables_HaveUniqueNames(t *testing.T) {
 func TestExpectedFailures_AreNarrow(t *testing.T) {
 	known := mustPlan(t, 1, "", true).ids
 	for _, f := range expectedFailures {
-		names := strings.FieldsFunc(f.entry+","+f.during, func(r rune) bool { return r == ',' || r == '+' })
+		names := strings.FieldsFunc(f.entry+","+f.during, func(r rune) bool { return r == ',' })
 		if len(names) == 0 || f.issue == 0 || f.reason == "" {
 			t.Errorf("%+v needs a combination, an issue and a reason", f)
 		}
@@ -108,7 +108,7 @@ func TestExpectedFailures_AreNarrow(t *testing.T) {
 		}
 	}
 
-	f := expectedFailure{symptom: check.WrongState, entry: "array+succeeds,batch+hangs", during: "drain"}
+	f := expectedFailure{symptom: check.WrongState, entry: "bug,hangs", during: "drain"}
 	for _, c := range []struct {
 		violation check.Violation
 		entry     string

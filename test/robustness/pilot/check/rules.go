@@ -39,6 +39,7 @@ var (
 	NeedlessKill     = Symptom{2, "killed without a cause"}
 	NeedlessWarning  = Symptom{2, "warned without a cause"}
 	Overlap          = Symptom{3, "overlap"}
+	RanAgain         = Symptom{3, "ran again"}
 	BrokenDevice     = Symptom{3, "started on broken hardware"}
 	WrongCharge      = Symptom{4, "wrong charge"}
 	ReportsDiffer    = Symptom{4, "reports differ"}
@@ -209,8 +210,11 @@ func (c *judge) hasIncident(t *task, node string) bool {
 	})
 }
 
-// checkAttempts is the part of rule 3 that a task never runs twice at once.
+// checkAttempts is the part of rule 3 that a task never runs twice at once, nor at all if it forbids that.
 func (c *judge) checkAttempts(t *task) {
+	if t.job.RunsOnce && len(t.launches) > 1 {
+		c.report(RanAgain, t.job.Name, t.launches[1].first, "launch %s began although the job forbids a requeue", t.launches[1].name)
+	}
 	for i, l := range t.launches {
 		for _, earlier := range t.launches[:i] {
 			if l.first.Before(earlier.last) {

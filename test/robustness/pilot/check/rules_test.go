@@ -78,6 +78,7 @@ func TestViolations(t *testing.T) {
 		{"evicted for nobody", func(r *Run) { evict(r); r.Records = r.Records[:2] }, []Symptom{NeedlessKill}},
 
 		{"attempts overlap", func(r *Run) { r.Proof[0].Last = at(111) }, []Symptom{Overlap}},
+		{"requeued against its will", func(r *Run) { r.Jobs[0].RunsOnce = true }, []Symptom{RanAgain}},
 		{"GPU is shared", func(r *Run) {
 			r.Proof = append(r.Proof, Process{Job: "b", Node: "n2", GPUs: []string{"0"}, First: at(150), Last: at(160)})
 		}, []Symptom{Overlap}},

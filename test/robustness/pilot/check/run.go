@@ -34,6 +34,7 @@ type Job struct {
 	Tasks     int    // number of array tasks; 1 for other jobs
 	State     string // the state in which it must end
 	Recovers  bool   // it must reach State even if it is interrupted
+	RunsOnce  bool   // it must not start again if it is interrupted
 	Evictable bool   // it borrows or is preemptible
 	UsesGPUs  bool
 	Submitted time.Time
