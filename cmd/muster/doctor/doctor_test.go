@@ -40,7 +40,7 @@ func TestFindings(t *testing.T) {
 			})
 		}, []string{
 			"ERROR [users] n1: user alice has UID 1001 and GID 1000 here, but 1000 and 1000 on c1",
-			"WARNING [users] n2: user alice is unknown here, so the user's jobs fail on this node",
+			"WARNING [users] n2: user alice is unknown here, so the user's jobs cannot run on this node",
 		}},
 		{"many nodes", func(r *Report) {
 			var nodes []api.NodeRecord
