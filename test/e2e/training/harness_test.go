@@ -141,7 +141,8 @@ func (j *trainingJob) command(name string, args ...string) string {
 // submit submits train.sh. The options override its directives.
 func (j *trainingJob) submit(options ...string) {
 	path := strings.Join([]string{j.dir, j.Bin, os.Getenv("PATH")}, ":")
-	j.id = j.command("sbatch", slices.Concat([]string{"--parsable", "--export=ALL,PATH=" + path}, j.options, options, []string{"train.sh"})...)
+	args := slices.Concat([]string{"--parsable"}, j.options, options, []string{"train.sh"})
+	j.id = strings.TrimSpace(j.WithEnv("PATH="+path).MustRun(j.dir, "sbatch", args...))
 }
 
 func (j *trainingJob) await(event string, hasHappened func() bool) {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -25,8 +26,9 @@ import (
 // Cluster is a running temporary cluster. Methods that do not return an error fail the test that
 // started the cluster.
 type Cluster struct {
-	Dir string // cluster directory, as passed to `muster dev --dir`
-	Bin string // directory of the binaries under test
+	env []string // see WithEnv
+	Dir string   // cluster directory, as passed to `muster dev --dir`
+	Bin string   // directory of the binaries under test
 	t   testing.TB
 }
 
@@ -145,7 +147,15 @@ func (c *Cluster) Fault(node string, args ...string) {
 // Env returns the process environment with PATH and MUSTER_SOCKET set so that commands use this
 // cluster.
 func (c *Cluster) Env() []string {
-	return append(os.Environ(), "PATH="+c.Bin+":"+os.Getenv("PATH"), "MUSTER_SOCKET="+c.Socket())
+	return slices.Concat(os.Environ(), []string{"PATH=" + c.Bin + ":" + os.Getenv("PATH"), "MUSTER_SOCKET=" + c.Socket()}, c.env)
+}
+
+// WithEnv returns a copy of c whose commands also have the given NAME=VALUE entries. Use it to pass variables to a
+// job: sbatch --export would run the login scripts of whoever runs the tests.
+func (c *Cluster) WithEnv(entries ...string) *Cluster {
+	with := *c
+	with.env = slices.Concat(c.env, entries)
+	return &with
 }
 
 // Socket returns the path of the login agent's socket.

@@ -287,8 +287,8 @@ func (f *fencedCluster) runRounds(rounds int) (done, moved int, err error) {
 	f.t.Helper()
 	var jobs []string
 	for _, options := range f.jobOptions {
-		args := append([]string{"--parsable", "--open-mode=append", "--mem=100", "--export=ALL,PROOF=" + f.proofFile}, options...)
-		o := f.c.Run(f.t.Context(), f.c.Dir, f.script, "sbatch", args...)
+		args := append([]string{"--parsable", "--open-mode=append", "--mem=100"}, options...)
+		o := f.c.WithEnv("PROOF="+f.proofFile).Run(f.t.Context(), f.c.Dir, f.script, "sbatch", args...)
 		if o.Code != 0 {
 			return 0, 0, errors.New(o.Stderr)
 		}

@@ -387,7 +387,7 @@ say end $SLURM_JOB_ID ${SLURM_RESTART_COUNT:-0}
 // submitJobs submits gpuJobScript repeatedly until ctx is done.
 func (n *networkRig) submitJobs(ctx context.Context) {
 	for ctx.Err() == nil {
-		o := n.c.Run(context.Background(), n.c.Dir, gpuJobScript, "sbatch", "--parsable", "-J", "short", "--gres=gpu:1", "-o", "/dev/null", "--mem=10", "--export=ALL,PROOF="+n.proofFile)
+		o := n.c.WithEnv("PROOF="+n.proofFile).Run(context.Background(), n.c.Dir, gpuJobScript, "sbatch", "--parsable", "-J", "short", "--gres=gpu:1", "-o", "/dev/null", "--mem=10")
 		if o.Code != 0 {
 			n.recordError(fmt.Errorf("sbatch: exit code %d: %s", o.Code, o.Stderr)) // sbatch has already retried for a minute
 			return

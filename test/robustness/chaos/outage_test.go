@@ -32,7 +32,7 @@ func (n *networkRig) runOutage(duration time.Duration, release, acquire func()) 
 	}
 	for range sleepJobs {
 		seconds := n.rng.IntN(int(duration.Seconds()) + 5)
-		o := n.c.Run(n.t.Context(), n.c.Dir, fmt.Sprintf(sleepScript, seconds), "sbatch", "--parsable", "-J", "short", "-o", "/dev/null", "--mem=10", "--export=ALL,PROOF="+n.proofFile)
+		o := n.c.WithEnv("PROOF="+n.proofFile).Run(n.t.Context(), n.c.Dir, fmt.Sprintf(sleepScript, seconds), "sbatch", "--parsable", "-J", "short", "-o", "/dev/null", "--mem=10")
 		if o.Code != 0 {
 			return fmt.Errorf("sbatch: exit code %d: %s", o.Code, o.Stderr)
 		}

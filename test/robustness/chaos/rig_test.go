@@ -153,7 +153,7 @@ func (r *rig) powerCycle(names []string) error {
 // run runs a client command and returns its trimmed standard output, or an error if it exits with
 // a non-zero code.
 func (r *rig) run(ctx context.Context, input, name string, args ...string) (string, error) {
-	o := r.c.Run(ctx, r.dir, input, name, args...)
+	o := r.c.WithEnv("PROOF="+r.proofFile).Run(ctx, r.dir, input, name, args...)
 	if o.Code != 0 {
 		return "", fmt.Errorf("%s: exit code %d: %s", name, o.Code, o.Stderr)
 	}
@@ -163,7 +163,7 @@ func (r *rig) run(ctx context.Context, input, name string, args ...string) (stri
 // submit submits a batch script that writes to the proof file, and records the job ID once it is
 // acknowledged.
 func (r *rig) submit(ctx context.Context, script string) error {
-	id, err := r.run(ctx, script, "sbatch", "--parsable", "-o", "/dev/null", "--requeue", "--mem=50", "--export=ALL,PROOF="+r.proofFile)
+	id, err := r.run(ctx, script, "sbatch", "--parsable", "-o", "/dev/null", "--requeue", "--mem=50")
 	if err != nil {
 		return err
 	}

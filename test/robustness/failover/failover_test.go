@@ -52,8 +52,7 @@ func TestNoJobLostWhenDaemonsKilled(t *testing.T) {
 	for k := range 8 {
 		clients.Go(func() {
 			for i := k; i < n; i += 8 {
-				o := c.Run(ctx, dir, jobScript, "sbatch", "--parsable", "-o", "/dev/null", "--requeue", "--mem=10",
-					"--export=ALL,PROOF="+proofFile)
+				o := c.WithEnv("PROOF="+proofFile).Run(ctx, dir, jobScript, "sbatch", "--parsable", "-o", "/dev/null", "--requeue", "--mem=10")
 				if o.Code != 0 {
 					t.Errorf("sbatch: exit code %d: %s", o.Code, o.Stderr)
 					continue

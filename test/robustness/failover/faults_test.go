@@ -44,8 +44,8 @@ func (b *testBed) submit(gate string, args ...string) string {
 		wait := fmt.Sprintf("while [ ! -e %s ]; do sleep 0.05; done\n", filepath.Join(b.dir, gate))
 		text = strings.Replace(jobScript, "say end", wait+"say end", 1)
 	}
-	args = append([]string{"--parsable", "-o", "/dev/null", "--mem=10", "--export=ALL,PROOF=" + b.proofFile}, args...)
-	o := b.c.Run(b.ctx, b.dir, text, "sbatch", args...)
+	args = append([]string{"--parsable", "-o", "/dev/null", "--mem=10"}, args...)
+	o := b.c.WithEnv("PROOF="+b.proofFile).Run(b.ctx, b.dir, text, "sbatch", args...)
 	if o.Code != 0 {
 		b.t.Fatalf("sbatch: exit code %d: %s", o.Code, o.Stderr)
 	}
