@@ -125,8 +125,9 @@ var programs = []*entry{
 on_warning() { note warned; [ -n "$late" ] && : >"$mark.saved"; exit 75; }
 [ -e "$mark.saved" ] || finish() { :; }`},
 	{name: "hangs", options: hangOption, has: hangTraits | endsLate, cause: `(?i)hung|hang`,
-		state:  func(c combination) string { return either(c.has(final) && !c.has(inPlace), "FAILED", "COMPLETED") }, // it hangs once
-		script: `[ -e "$mark.hung" ] || finish() { note finished; : >"$mark.hung"; while sleep 0.5; do note beat; done; }`},
+		state: func(c combination) string { return either(c.has(final) && !c.has(inPlace), "FAILED", "COMPLETED") },
+		script: `# If the job may recover, it hangs only once. Otherwise a preemption must not cure it.
+[ $state = COMPLETED -a -e "$mark.hung" ] || finish() { note finished; : >"$mark.hung"; while sleep 0.5; do note beat; done; }`},
 	{name: "crashes-with-device",
 		script: `work() {
 	echo working

@@ -1,5 +1,5 @@
-# The program of every job. The driver defines $dir and $name before this text, and follows it with the
-# scripts of the job's table entries, which may replace the hooks, and with a call of main.
+# The program of every job. The driver defines $dir, $name and the expected $state before this text, and follows
+# it with the scripts of the job's table entries, which may replace the hooks, and with a call of main.
 
 task=${SLURM_ARRAY_TASK_ID:-0}
 launch=${SLURM_RESTART_COUNT:-0}.$SLURM_STEP_ID

@@ -139,7 +139,7 @@ func (d *driver) submit(j *job) error {
 
 // enqueue writes a job's program and runs the command that submits it.
 func (d *driver) enqueue(j *job) error {
-	text := fmt.Sprintf("dir=%s name=%s\n%s\n", d.layout.Dir, j.plan.Name, programText)
+	text := fmt.Sprintf("dir=%s name=%s state=%s\n%s\n", d.layout.Dir, j.plan.Name, j.plan.State, programText)
 	for _, e := range j.combination {
 		text += e.script + "\n"
 	}
