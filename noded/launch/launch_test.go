@@ -49,7 +49,7 @@ func newPreparer(t *testing.T) *Preparer {
 }
 
 func newAttempt() *hook.Attempt {
-	req := &job.Request{Batch: job.Batch{WorkDir: "/work", Stderr: "%N-%j.err"}}
+	req := &job.Request{Batch: job.Batch{WorkDir: "/project", Stderr: "%N-%j.err"}}
 	return &hook.Attempt{Launch: &pb.Launch{
 		Attempt: &pb.Attempt{Job: 7}, Batch: true, Uid: uint32(os.Getuid()), Gid: uint32(os.Getgid()),
 		Info:   &pb.JobInfo{ArrayTask: job.NoTask, Request: wire.Encode(nil, req)},
@@ -79,7 +79,7 @@ func TestPrepare(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := prepared.Spec
-	if script, _ := os.ReadFile(s.Path); string(script) != "#!/bin/sh\n" || s.Stdout != "/work/slurm-7.out" || s.Stderr != "/work/n1-7.err" {
+	if script, _ := os.ReadFile(s.Path); string(script) != "#!/bin/sh\n" || s.Stdout != "/project/slurm-7.out" || s.Stderr != "/project/n1-7.err" {
 		t.Errorf("the script is %q, with the output in %s and %s", script, s.Stdout, s.Stderr)
 	}
 	env := slurm.SplitEnvironment(s.Env)

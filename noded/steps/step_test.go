@@ -30,7 +30,7 @@ func newTestStep(t *testing.T, ranks ...uint32) *step {
 		job:       &Job{Launch: &pb.Launch{User: "alice", Uid: uint32(os.Getuid()), Gid: uint32(os.Getgid()), Resources: resources}, Hooks: &hook.Attempt{}},
 		grant:     &api.Grant{Job: 7, Step: 2},
 		nodeGrant: &api.GrantNode{Tasks: ranks},
-		start:     &api.StepStart{Dir: "/work", Programs: []api.Program{{Args: []string{"true"}}}},
+		start:     &api.StepStart{Dir: "/project", Programs: []api.Program{{Args: []string{"true"}}}},
 		dir:       t.TempDir(),
 		events:    newEventQueue(0),
 		bindings:  make([]binding, len(ranks)),
@@ -65,7 +65,7 @@ func TestExpandPath(t *testing.T) {
 	st.nodeIndex = 1
 	st.start.NodeOffset = 4
 	st.start.TaskOffset = 10
-	for pattern, want := range map[string]string{"": "", "%j.%s-%3t": "/work/7.2-013", "/log/%u/%N.%n": "/log/alice/n1.5", `\%t`: "/work/%t"} {
+	for pattern, want := range map[string]string{"": "", "%j.%s-%3t": "/project/7.2-013", "/log/%u/%N.%n": "/log/alice/n1.5", `\%t`: "/project/%t"} {
 		if got := st.tasks[0].expandPath(pattern); got != want {
 			t.Errorf("%q: got %q, want %q", pattern, got, want)
 		}

@@ -22,13 +22,13 @@ func (s *fakeShepherd) Release(...shepherd.Key)   { s.releases++ }
 func TestWatch_FollowsAttempt(t *testing.T) {
 	s := new(fakeShepherd)
 	p := &Provider{Context: t.Context(), Socket: filepath.Join(t.TempDir(), "s"), Shepherd: s, Log: slog.New(slog.DiscardHandler)}
-	req := &job.Request{Batch: job.Batch{WorkDir: "/work", Stdout: "/dev/null"}}
+	req := &job.Request{Batch: job.Batch{WorkDir: "/project", Stdout: "/dev/null"}}
 	l := &pb.Launch{
 		Attempt: &pb.Attempt{Job: 7}, Info: &pb.JobInfo{Request: wire.Encode(nil, req)},
 		Progress: &pb.ProgressWatch{TimeoutS: 60, HasSocket: true, Sign: uint32(job.ProgressNotify)},
 	}
 	r := hooktest.Attach(t, p, l)
-	if got := l.Progress.ReportFile; got != "/work/slurm-7.hang-0.txt" {
+	if got := l.Progress.ReportFile; got != "/project/slurm-7.hang-0.txt" {
 		t.Errorf("the report goes to %s", got)
 	}
 	idleMS := func() int64 { return p.Status(&pb.ProgressQuery{Attempt: l.Attempt}).IdleMs }
