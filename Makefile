@@ -207,7 +207,9 @@ test-site: build
 
 PILOT = $(GO) test -C test/robustness/pilot -tags '$(TAGS),full' -v -count=1 -timeout 0
 
+# A pilot that is restricted to some entries skips the tests of the health policy.
 pilot: build
+	$(if $(PILOT_ONLY),,MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -count=1 -parallel 6 -timeout 30m ./test/robustness/recovery)
 	MUSTER_BIN="$(abspath $(BIN))" $(PILOT) -run '^TestPilot$$' -on $(PILOT_ON) -seed $(PILOT_SEED) -duration $(PILOT_TIME) -only '$(PILOT_ONLY)'
 
 pilot-selftest:
@@ -256,7 +258,7 @@ $(UI)/node_modules: $(UI)/package-lock.json
 # or later, protoc-gen-go and protoc-gen-go-grpc.
 generate:
 	$(GO) generate ./internal/wire
-	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash|TestPackagesPage)$$' ./conf ./cmd/slurm ./state ./test
+	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash|TestPackagesPage)$$' ./conf ./health ./cmd/slurm ./state ./test
 	@if command -v protoc >/dev/null; then \
 		protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative api/pb/muster.proto; \
 	else echo "protoc is not installed: api/pb was not regenerated"; fi

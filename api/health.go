@@ -32,13 +32,19 @@ type HealthSummary struct {
 	OmittedHistory uint32 `wire:"5"`
 }
 
-// BreakerStatus describes the circuit breaker of the health policy.
+// BreakerStatus describes the circuit breakers of the health policy.
 type BreakerStatus struct {
-	WindowSeconds uint32   `wire:"1"` // 0 if the breaker is disabled
-	Limit         uint32   `wire:"2"` // nodes that the policy may act on within the window
-	Counted       uint32   `wire:"3"` // nodes that count toward Limit now
-	OpenedAt      job.Time `wire:"4"` // 0 while it is closed
-	Withheld      string   `wire:"5"` // hostlist of the nodes with an action that it has withheld
+	WindowSeconds uint32         `wire:"1"` // 0 if they are disabled
+	Limit         uint32         `wire:"2"` // nodes that the policy may act on, for each check, within the window
+	Withheld      string         `wire:"5"` // hostlist of the nodes with an action that a breaker has withheld
+	Checks        []CheckBreaker `wire:"6"` // the breakers that are open or count any node
+}
+
+// CheckBreaker describes the circuit breaker of one check.
+type CheckBreaker struct {
+	Check    health.Check `wire:"1"`
+	Counted  uint32       `wire:"2"` // nodes that count toward the limit now
+	OpenedAt job.Time     `wire:"3"` // 0 while it is closed
 }
 
 // NodeHealth is the health of one node.
@@ -66,6 +72,20 @@ type ClearHealthReply struct {
 	// Polled is the hostlist of the nodes with matching conditions that cannot be cleared, because a
 	// probe still finds the fault.
 	Polled string `wire:"2"`
+}
+
+// OverrideHealthRequest lets jobs use hardware in spite of its conditions. An empty Check or Device matches every
+// condition.
+type OverrideHealthRequest struct {
+	Nodes  string `wire:"1"` // hostlist or ALL
+	Check  string `wire:"2"`
+	Device string `wire:"3"`
+	Cancel bool   `wire:"4"` // end the override instead
+}
+
+// OverrideHealthReply is the response to an OverrideHealthRequest.
+type OverrideHealthReply struct {
+	Changed string `wire:"1"` // hostlist of the nodes with conditions that the request changed
 }
 
 // BreakerRequest overrides the circuit breaker.

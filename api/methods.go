@@ -117,6 +117,9 @@ var (
 	// MethodClearHealth clears conditions. Only operators may call it.
 	MethodClearHealth = Method[*ClearHealthRequest, *ClearHealthReply]{
 		Name: "health.clear", LeaderOnly: true, AllowsTokens: true}
+	// MethodOverrideHealth overrides conditions. Only operators may call it.
+	MethodOverrideHealth = Method[*OverrideHealthRequest, *OverrideHealthReply]{
+		Name: "health.override", LeaderOnly: true, AllowsTokens: true}
 	// MethodResetBreaker acts on the health policy's circuit breaker. Only administrators may call it.
 	MethodResetBreaker = Method[*BreakerRequest, *BreakerReply]{
 		Name: "health.breaker", LeaderOnly: true, AllowsTokens: true}
@@ -243,7 +246,7 @@ var methods = []AnyMethod{
 	MethodDiagnoseStep, MethodRun, MethodAdopt,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,
 	MethodUpdateReservation, MethodLicenses, MethodTop, MethodCacheList, MethodCachePrune,
-	MethodHealth, MethodClearHealth, MethodResetBreaker, MethodTestPlan, MethodTestSubmit, MethodTestStatus,
+	MethodHealth, MethodClearHealth, MethodOverrideHealth, MethodResetBreaker, MethodTestPlan, MethodTestSubmit, MethodTestStatus,
 	MethodCheckHosts, MethodCheckLocalHost,
 	MethodAccountingChange, MethodAccountingList, MethodAccounting, MethodUsage, MethodReliability, MethodIncidents,
 	MethodAudit, MethodEvents, MethodImport,

@@ -15,6 +15,7 @@ func TestRecordCodecs(t *testing.T) {
 		new(PartitionQuery), new(PartitionList), new(PartitionRecord), new(PingReply), new(ControllerRecord), new(ConfigReply),
 		new(ConfigPair), new(ScriptRequest), new(ScriptReply), new(NameQuery), new(ReservationList), new(ReservationRecord),
 		new(HealthQuery), new(HealthList), new(ClearHealthRequest), new(ClearHealthReply), new(BreakerRequest), new(BreakerReply),
+		new(OverrideHealthRequest), new(OverrideHealthReply),
 		new(WhyRequest), new(WhyReply), new(WhyReason), new(WhyBlocker), new(WhySuggestion),
 		new(TopQuery), new(TopReply), new(NodeLoad), new(GPUReadings), new(CacheRequest), new(CacheReply),
 		new(EventQuery), new(EventList), new(ReliabilityQuery), new(ReliabilityReply), new(IncidentQuery), new(IncidentList),

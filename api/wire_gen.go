@@ -192,9 +192,8 @@ func (b *BreakerRequest) Code(coder *wire.Coder) {
 func (b *BreakerStatus) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &b.WindowSeconds)
 	wire.Uint(coder, 2, &b.Limit)
-	wire.Uint(coder, 3, &b.Counted)
-	wire.Int(coder, 4, &b.OpenedAt)
 	coder.String(5, &b.Withheld)
+	wire.Slice(coder, 6, &b.Checks)
 }
 
 // Code implements wire.Message.
@@ -295,6 +294,13 @@ func (c *CancelResult) Code(coder *wire.Coder) {
 func (c *ChangeReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &c.Failures)
 	coder.String(2, &c.Output)
+}
+
+// Code implements wire.Message.
+func (c *CheckBreaker) Code(coder *wire.Coder) {
+	wire.Text(coder, 1, &c.Check)
+	wire.Uint(coder, 2, &c.Counted)
+	wire.Int(coder, 3, &c.OpenedAt)
 }
 
 // Code implements wire.Message.
@@ -1124,6 +1130,19 @@ func (o *Output) Code(coder *wire.Coder) {
 	coder.Bytes(3, &o.Data)
 	coder.Uint64(4, &o.End)
 	coder.Bool(5, &o.EOF)
+}
+
+// Code implements wire.Message.
+func (o *OverrideHealthReply) Code(coder *wire.Coder) {
+	coder.String(1, &o.Changed)
+}
+
+// Code implements wire.Message.
+func (o *OverrideHealthRequest) Code(coder *wire.Coder) {
+	coder.String(1, &o.Nodes)
+	coder.String(2, &o.Check)
+	coder.String(3, &o.Device)
+	coder.Bool(4, &o.Cancel)
 }
 
 // Code implements wire.Message.

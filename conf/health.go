@@ -12,12 +12,13 @@ const maxBreakerNodes = 2000
 
 type healthTable struct {
 	DryRun          bool     `toml:"dry_run" default:"false" doc:"Record conditions and show the actions that the policy calls for, but do not carry them out."`
-	Breaker         bool     `toml:"breaker" default:"true" doc:"Withhold actions when too many nodes fail at once, which usually points to a shared cause such as a file server."`
+	GracePeriod     seconds  `toml:"grace_period" default:"3m" doc:"How long a fault that may pass, such as a port that is down, must last before jobs are asked to leave or a repair begins. New jobs stay away from the start."`
+	Breaker         bool     `toml:"breaker" default:"true" doc:"Withhold the evictions and repairs of a check that fails on too many nodes at once, which usually points to a shared cause such as a switch."`
 	BreakerWindow   seconds  `toml:"breaker_window" default:"5m" doc:"Time over which the circuit breaker counts nodes."`
-	BreakerPercent  uint32   `toml:"breaker_percent" default:"20" doc:"Percentage of all nodes that the policy may act on within breaker_window, from 1 to 100. Nodes that have recovered do not count."`
+	BreakerPercent  uint32   `toml:"breaker_percent" default:"20" doc:"Percentage of all nodes that the policy may act on, for each check, within breaker_window, from 1 to 100. Nodes that have recovered do not count."`
 	BreakerMinNodes uint32   `toml:"breaker_min_nodes" default:"3" doc:"Number of nodes that the policy may act on even if breaker_percent yields fewer. It is lowered to breaker_max_nodes if that is smaller."`
 	BreakerMaxNodes count    `toml:"breaker_max_nodes" default:"200" doc:"Number of nodes that the policy may act on even if breaker_percent yields more, up to 2000."`
-	EscalateUsers   uint16   `toml:"escalate_users" default:"3" doc:"Number of users, from 2 to 100, whose jobs must encounter application errors such as Xid 31 on one GPU before the GPU counts as degraded. An error is forgotten an hour after its last occurrence. 0 disables this."`
+	EscalateUsers   uint16   `toml:"escalate_users" default:"3" doc:"Number of users, from 2 to 100, whose jobs must encounter application errors such as Xid 31 on one GPU before its node is tested. An error is forgotten an hour after its last occurrence. 0 disables this."`
 	Mounts          []string `toml:"mounts" doc:"Mount points that every node must have. They are checked for hangs, and local ones for free space. Network file systems are checked without being listed, unless they are automounted."`
 
 	Checks healthChecksTable `toml:"checks" doc:"Thresholds of the health checks that every node runs, and exceptions from them."`
@@ -64,6 +65,7 @@ func (b *builder) buildHealth() {
 	t := &b.schema.Health
 	c := &b.file.Cluster.Health
 	c.DryRun = t.DryRun
+	c.GraceSeconds = uint32(t.GracePeriod)
 	c.Breaker = b.healthBreaker(t)
 	c.EscalateUsers = uint32(t.EscalateUsers)
 	if t.EscalateUsers == 1 || t.EscalateUsers > 100 {

@@ -13,7 +13,7 @@ type healthChecksTable struct {
 	Disable            []string  `toml:"disable" doc:"Checks whose findings nodes do not report, such as leftover. To see the findings of a check without acting on them, write a rule with action = \"record\" instead."`
 	IgnoreDevices      []string  `toml:"ignore_devices" doc:"Devices and mount points whose findings nodes do not report, such as mlx5_2/1 or /mnt/*. A * does not match a slash."`
 	MountInterval      millis    `toml:"mount_interval" default:"1s" doc:"Time between two queries of each file system by each node. Raise it if the queries are a burden on the file servers."`
-	MountTimeout       millis    `toml:"mount_timeout" default:"1500ms" doc:"Time in which a file system must answer. Raise it if file servers pause for longer under load."`
+	MountTimeout       millis    `toml:"mount_timeout" default:"5s" doc:"Time in which a file system must answer. Raise it if file servers pause for longer under load."`
 	MinFreeSpace       megabytes `toml:"min_free_space" default:"100M" doc:"A local file system is nearly full if less than this, and less than 5% of it, is free."`
 	MinPCIeWidth       uint16    `toml:"min_pcie_width" default:"0" doc:"Number of PCIe lanes that every GPU must have, up to 32. With 0, each GPU must only keep the highest number that it has had."`
 	MaxErrorsPerMinute count     `toml:"max_errors_per_minute" default:"100" doc:"Highest normal rate of the errors of a network port, a GPU's NVLinks, a PCIe link or a memory controller."`

@@ -5,19 +5,6 @@ import (
 	"slices"
 )
 
-// Checks returns the names of all checks, in alphabetical order.
-func Checks() []Check {
-	return slices.Sorted(slices.Values([]Check{
-		CheckXid, CheckSXid, CheckAMDGPU, CheckGPUError, CheckGPULost, CheckGPUMonitor, CheckGPURecovery, CheckECC,
-		CheckRowRemap, CheckThermal, CheckGPUSlowdown, CheckPCIeDegraded, CheckNVLinkDown, CheckNVLinkFabric,
-		CheckIBDown, CheckLinkRate, CheckLinkFlap, CheckLinkErrors, CheckNIC, CheckPCIeErrors, CheckEDAC,
-		CheckDisk, CheckReadOnly, CheckNFS, CheckHungTask, CheckSoftLockup,
-		CheckMountHang, CheckDiskSpace, CheckClockOffset, CheckLeftover, CheckProbeHang,
-		CheckPreflight,
-		CheckTest,
-	}))
-}
-
 // CheckConfig is the [health.checks] table of cluster.toml.
 type CheckConfig struct {
 	Disabled []Check `wire:"1"`
@@ -37,7 +24,7 @@ type CheckConfig struct {
 func DefaultCheckConfig() CheckConfig {
 	return CheckConfig{
 		MountIntervalMS:    1000,
-		MountTimeoutMS:     1500,
+		MountTimeoutMS:     5000,
 		MinFreeMB:          100,
 		MaxErrorsPerMinute: 100,
 		MaxClockOffsetMS:   5000,

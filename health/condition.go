@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"muster/job"
 )
@@ -42,6 +43,10 @@ type Condition struct {
 	// Users holds the UIDs of the users whose jobs have encountered an application error, up to
 	// Config.EscalateUsers.
 	Users []uint32 `wire:"8"`
+	// Lasted is set once a fault that is not certain has outlasted Config.GraceSeconds.
+	Lasted bool `wire:"9"`
+	// Holder is set for an error that a program can bring about, if one job held the device.
+	Holder *Holder `wire:"10"`
 }
 
 // Withheld is the reason why a condition's action is not carried out, or 0 if it is.
@@ -49,13 +54,48 @@ type Withheld uint8
 
 // Reasons to withhold an action. The values are persisted.
 const (
-	WithheldDryRun Withheld = iota + 1
-	WithheldBreaker
+	WithheldDryRun   Withheld = iota + 1
+	WithheldBreaker           // withholds evictions and repairs only
+	WithheldOverride          // by an operator, until the fault clears or gets worse
 )
 
-// Blocks reports whether the condition keeps new jobs off its devices or, if it names none, off
-// the node.
-func (c *Condition) Blocks() bool { return c.Action >= ActionDrain && c.Withheld == 0 }
+// Blocks reports whether the condition keeps new jobs off its devices or, if it names none, off the node. A breaker
+// lifts that only for a failed test, because a broken test program would otherwise stop the cluster for good.
+func (c *Condition) Blocks() bool {
+	return c.Action >= ActionDrain && (c.Withheld == 0 || c.Withheld == WithheldBreaker && c.Owner != OwnerTest)
+}
+
+// IsLasting reports whether the condition blocks and is not expected to pass by itself.
+func (c *Condition) IsLasting() bool { return c.Blocks() && c.IsConfirmed() }
+
+// IsConfirmed reports whether the fault is certain, has outlasted the grace period, or is one for which the site
+// ends jobs.
+func (c *Condition) IsConfirmed() bool {
+	return c.Lasted || c.Action == ActionFail || c.Owner == OwnerTest || c.Finding.Response().Basis == Certain
+}
+
+// HasOutlasted reports whether Lasted is due to be set at time now.
+func (c *Condition) HasOutlasted(config *Config, now job.Time) bool {
+	return c.Action >= ActionDrain && !c.IsConfirmed() && now.Sub(c.First) >= seconds(config.GraceSeconds)
+}
+
+// EndsJobs reports whether the jobs that the condition affects are ended.
+func (c *Condition) EndsJobs() bool { return c.Action == ActionFail && c.Withheld == 0 }
+
+// AsksJobsToLeave reports whether the affected jobs that can save a checkpoint should do so and move.
+func (c *Condition) AsksJobsToLeave() bool {
+	return c.Withheld == 0 && c.IsLasting() && c.Finding.Response().Basis >= Transient
+}
+
+// IsDisruptive reports whether the condition calls for more than a pause of new jobs that ends by itself. Such
+// conditions count toward the breaker of their check.
+func (c *Condition) IsDisruptive() bool {
+	isEnforced := c.Withheld == 0 || c.Withheld == WithheldBreaker
+	if !isEnforced || c.Action < ActionDrain || !c.IsConfirmed() {
+		return false
+	}
+	return c.Action >= ActionRepair || c.Owner == OwnerTest || c.Finding.Response().Basis >= Transient
+}
 
 // Compare orders conditions by ascending seriousness: by their effect, then by severity.
 func (c *Condition) Compare(other *Condition) int {
@@ -77,20 +117,33 @@ func (c *Condition) scope() int {
 	return 2
 }
 
-// recordLifetime is how long, in milliseconds, an event that is only recorded remains a condition
-// after its last occurrence.
-const recordLifetime = 60 * 60 * 1000
+// How long an event remains a condition after its last occurrence.
+const (
+	recordLifetime = time.Hour        // if it is only recorded
+	pauseLifetime  = 10 * time.Minute // if it keeps new jobs away without being certain
+)
 
-// HasExpired reports whether the condition is an event that needs no action and has not recurred
-// for an hour.
+// HasExpired reports whether the condition is an event that needs no repair and has not recurred for a while.
 func (c *Condition) HasExpired(now job.Time) bool {
-	return c.Owner == OwnerEvent && c.Action == ActionRecord && now >= c.Last+recordLifetime
+	switch {
+	case c.Owner != OwnerEvent:
+		return false
+	case c.Action == ActionDrain && c.Finding.Response().Basis != Certain:
+		return now.Sub(c.Last) >= pauseLifetime
+	}
+	return c.Action == ActionRecord && now.Sub(c.Last) >= recordLifetime
 }
 
 // Status is the health of one node in the replicated state. It is immutable once it is stored.
 type Status struct {
 	Conditions []Condition `wire:"1"` // in the order in which they were raised
-	Score      Score       `wire:"20"`
+	// Cleared holds the conditions that have cleared lately and may yet explain a crash, oldest first. Their Last is
+	// when they could last have harmed a job.
+	Cleared []Condition `wire:"5"`
+	// SuspectedAt is when the jobs of several users last had application errors on one device, or 0. The node then
+	// repeats its tests when it is next idle.
+	SuspectedAt job.Time `wire:"6"`
+	Score       Score    `wire:"20"`
 	// Stream and Seq identify the last report that was applied, and EventSeq its last event.
 	Stream   string `wire:"2"`
 	Seq      uint64 `wire:"3"`

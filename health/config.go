@@ -9,9 +9,11 @@ type Config struct {
 	DryRun  bool          `wire:"3"`
 	Breaker BreakerConfig `wire:"4"`
 	// EscalateUsers is the number of users whose jobs must encounter application errors on one device
-	// before the device counts as degraded. 0 means never.
-	EscalateUsers uint32       `wire:"5"`
-	Repair        RepairConfig `wire:"43"`
+	// before the node is tested. 0 means never.
+	EscalateUsers uint32 `wire:"5"`
+	// GraceSeconds is how long a fault that is not certain must last before jobs leave or a repair begins.
+	GraceSeconds uint32       `wire:"6"`
+	Repair       RepairConfig `wire:"43"`
 
 	Tests []Test `wire:"51"`
 	// MaxConcurrentTests bounds the test jobs that the leader starts on its own.

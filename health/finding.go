@@ -16,7 +16,8 @@ type Check string
 const (
 	CheckXid          Check = "xid"           // NVIDIA driver error; ErrorCode is the Xid
 	CheckSXid         Check = "sxid"          // NVSwitch error; ErrorCode is the SXid
-	CheckGPULost      Check = "gpu-lost"      // the GPU is off the bus or does not respond
+	CheckGPULost      Check = "gpu-lost"      // the GPU is off the bus
+	CheckGPUHang      Check = "gpu-hang"      // queries of the GPU block
 	CheckGPUMonitor   Check = "gpu-monitor"   // the GPU monitor program fails, hangs or prints invalid output
 	CheckECC          Check = "ecc"           // uncorrectable memory error
 	CheckRowRemap     Check = "row-remap"     // a memory row remapping is pending or has failed
@@ -85,8 +86,8 @@ type Finding struct {
 	// finding concerns the whole node.
 	Device string `wire:"3"`
 	// GRES and Indexes identify the allocatable devices that the part provides: one for a whole
-	// GPU, several for its MIG slices. Both are empty if the finding can affect every job on the
-	// node.
+	// GPU, several for its MIG slices. Without Indexes, the finding concerns the whole node, and affects
+	// the jobs that hold any device of GRES or, if that is empty too, all jobs.
 	GRES     string   `wire:"4"`
 	Indexes  []uint32 `wire:"5"`
 	Severity Severity `wire:"6"`
@@ -113,6 +114,11 @@ func (f *Finding) String() string {
 		return summary
 	}
 	return f.Device + ": " + summary
+}
+
+// ConcernsAllGPUs reports whether f is a fault of the node's GPUs that cannot be pinned on one of them.
+func (f *Finding) ConcernsAllGPUs() bool {
+	return len(f.Indexes) == 0 && slices.Contains([]Check{CheckXid, CheckSXid, CheckAMDGPU, CheckNVLinkFabric}, f.Check)
 }
 
 // SameEffect reports whether two findings with the same key call for the same response.

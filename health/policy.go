@@ -8,12 +8,8 @@ import (
 
 // HasCodes reports whether findings of the check have an ErrorCode.
 func (c Check) HasCodes() bool {
-	switch c {
-	case CheckXid, CheckSXid, CheckAMDGPU, CheckGPUError, CheckNIC, CheckDisk, CheckNVLinkFabric,
-		CheckLinkFlap, CheckPCIeErrors, CheckEDAC:
-		return true
-	}
-	return false
+	listsCodes := func(r Response) bool { return r.Check == c && r.Codes != nil }
+	return c == CheckSXid || c == CheckGPUError || slices.ContainsFunc(responses, listsCodes)
 }
 
 // Rule is one row of the site's policy. A field with its zero value matches every finding.
@@ -25,55 +21,43 @@ type Rule struct {
 }
 
 func (r *Rule) matches(f *Finding) bool {
-	checkMatches := r.Check == "" || r.Check == f.Check
-	codeMatches := len(r.Codes) == 0 || slices.Contains(r.Codes, f.ErrorCode)
-	severityMatches := r.Severity == 0 || r.Severity == f.Severity
-	return checkMatches && codeMatches && severityMatches
+	return (r.Check == "" || r.Check == f.Check) && f.matches(r.Codes, r.Severity)
 }
 
-// ActionFor returns the action of the first rule that matches f, or else the default action.
+// matches reports whether f has one of the codes and the severity. Zero values match every finding.
+func (f *Finding) matches(codes []uint32, severity Severity) bool {
+	return (len(codes) == 0 || slices.Contains(codes, f.ErrorCode)) && (severity == 0 || severity == f.Severity)
+}
+
+// isSpecific reports whether the rule selects findings by more than their check.
+func (r *Rule) isSpecific() bool { return len(r.Codes) > 0 || r.Severity != 0 }
+
+// isMild reports whether f is the harmless form of a fault, such as a slow answer for mount-hang.
+func (f *Finding) isMild() bool {
+	return f.ErrorCode == CodeMild && slices.Contains([]Check{CheckThermal, CheckPCIeDegraded, CheckLinkErrors, CheckMountHang}, f.Check)
+}
+
+// ActionFor returns the action of the first rule that matches f, or else the default action. A rule for a whole
+// check does not cover its mild findings.
 func (c *Config) ActionFor(f *Finding) Action {
 	for i := range c.Rules {
-		if c.Rules[i].matches(f) {
+		if c.Rules[i].matches(f) && (!f.isMild() || c.Rules[i].isSpecific()) {
 			return c.Rules[i].Action
 		}
 	}
 	return defaultAction(f)
 }
 
-// defaultAction ends jobs only for a broken device that they hold, or a broken NVSwitch, which
-// connects all GPUs. Other faults of the whole node may be temporary, or harmless to most jobs.
+// defaultAction returns the action of the finding's Response, unless that needs a GPU and the finding names none.
 func defaultAction(f *Finding) Action {
-	if f.Severity < SeverityDegraded {
-		return ActionRecord
-	}
-	if faults.Enabled(faults.NoiseKills) && f.Check == CheckThermal {
-		return ActionFail
-	}
-	switch f.Check {
-	case CheckThermal, CheckGPUSlowdown, CheckLeftover, CheckGPUMonitor, CheckProbeHang, CheckTest,
-		CheckMountHang, CheckDiskSpace, CheckClockOffset:
-		return ActionDrain // neither a reset nor a reboot is known to help
-	}
-	isGPUFault := len(f.Indexes) > 0 || f.Check == CheckSXid
+	action := f.Response().Action
 	switch {
-	case isGPUFault && f.Severity == SeverityBroken:
+	case faults.Enabled(faults.NoiseKills) && f.Check == CheckThermal:
 		return ActionFail
-	case isGPUFault, f.NeedsReboot, f.Check == CheckXid:
-		return ActionRepair
+	case len(f.Indexes) > 0 || f.Check == CheckSXid:
+		return action
+	case f.NeedsReboot || f.ConcernsAllGPUs():
+		return min(action, ActionRepair)
 	}
-	return ActionDrain
-}
-
-// ExplainsFailure reports whether a job that fails while it is affected by the condition counts as
-// a victim of the node rather than as having failed by itself.
-func (c *Condition) ExplainsFailure() bool {
-	switch c.Finding.Check {
-	case CheckGPUMonitor, CheckProbeHang, CheckClockOffset, CheckLeftover, CheckPreflight, CheckTest:
-		return false // these do not indicate a hardware fault under a running job
-	case CheckDiskSpace:
-		return false // the job may have filled the disk itself
-	}
-	isEnforced := c.Action >= ActionDrain && c.Withheld != WithheldDryRun
-	return isEnforced && (c.Finding.Severity == SeverityBroken || c.Action == ActionFail)
+	return min(action, ActionDrain)
 }

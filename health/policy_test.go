@@ -10,6 +10,7 @@ func TestActionFor(t *testing.T) {
 		{Check: CheckXid, Codes: []uint32{109}, Action: ActionDrain},
 		{Check: CheckXid, Codes: []uint32{109}, Action: ActionRecord},
 		{Check: CheckIBDown, Severity: SeverityDegraded, Action: ActionRecord},
+		{Check: CheckPCIeDegraded, Action: ActionFail},
 	}}
 	gpu := []uint32{0}
 	for _, test := range []struct {
@@ -22,6 +23,8 @@ func TestActionFor(t *testing.T) {
 		{Finding{Check: CheckXid, ErrorCode: 31, Indexes: gpu, Severity: SeverityApplication}, ActionRecord},
 		{Finding{Check: CheckSXid, ErrorCode: 109, Severity: SeverityBroken}, ActionFail},
 		{Finding{Check: CheckRowRemap, Indexes: gpu, Severity: SeverityDegraded}, ActionRepair},
+		{Finding{Check: CheckPCIeDegraded, Indexes: gpu, Severity: SeverityDegraded}, ActionFail},
+		{Finding{Check: CheckPCIeDegraded, ErrorCode: CodeMild, Indexes: gpu, Severity: SeverityInfo}, ActionRecord},
 		{Finding{Check: CheckThermal, Indexes: gpu, Severity: SeverityDegraded}, ActionDrain},
 		{Finding{Check: CheckIBDown, Severity: SeverityDegraded}, ActionRecord},
 		{Finding{Check: CheckIBDown, Severity: SeverityBroken}, ActionDrain},

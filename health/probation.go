@@ -18,6 +18,16 @@ func (s *Status) AwaitsTest(name string) bool {
 	return s != nil && slices.Contains(s.PendingTests, name)
 }
 
+// IsSuspect reports whether application errors have cast doubt on the node since it last ran a test that follows
+// repairs. s may be nil.
+func (s *Status) IsSuspect(test *Test) bool {
+	if s == nil || s.SuspectedAt == 0 || !test.AfterRepair {
+		return false
+	}
+	last := s.LastResult(test.Name)
+	return last == nil || last.At < s.SuspectedAt
+}
+
 // StartsProbation reports whether the check finds faults of the node's own hardware, whose repair is
 // followed by probation.
 func (c Check) StartsProbation() bool {
@@ -33,7 +43,7 @@ func (c Check) StartsProbation() bool {
 // StartsTests reports whether a probation after a fault of this check begins with the site's tests.
 func (c Check) StartsTests() bool {
 	switch c {
-	case CheckXid, CheckSXid, CheckGPULost, CheckECC, CheckRowRemap, CheckPCIeDegraded, CheckNVLinkDown,
+	case CheckXid, CheckSXid, CheckGPULost, CheckGPUHang, CheckECC, CheckRowRemap, CheckPCIeDegraded, CheckNVLinkDown,
 		CheckNVLinkFabric, CheckGPURecovery, CheckAMDGPU, CheckGPUError,
 		CheckIBDown, CheckLinkRate, CheckLinkFlap, CheckEDAC, CheckNIC, CheckDisk, CheckReadOnly:
 		return true

@@ -72,6 +72,9 @@ type Repair struct {
 // administrator, because only the test can determine whether a step has helped.
 func (c *Condition) NeedsRepair() bool { return c.Action >= ActionRepair && c.Owner != OwnerTest }
 
+// IsRepairDue reports whether the repair of the condition may go ahead.
+func (c *Condition) IsRepairDue() bool { return c.NeedsRepair() && c.IsConfirmed() && c.Withheld == 0 }
+
 // blocksNode reports whether the repair keeps new jobs off the whole node.
 func (r *Repair) blocksNode() bool {
 	return r.Device == "" && r.Phase != PhaseExhausted && r.Phase != PhaseDone
@@ -218,14 +221,16 @@ type repairPlanner struct {
 // advance adds the next state of a repair to the plan and returns it. Phase 0 stands for no repair.
 func (p *repairPlanner) advance(old Repair, conditions []*Condition) Repair {
 	r := old
-	faults := slices.DeleteFunc(slices.Clone(conditions), func(c *Condition) bool { return !c.Blocks() })
+	faults := slices.DeleteFunc(slices.Clone(conditions), func(c *Condition) bool { return !c.IsRepairDue() })
 	switch {
 	case r.Phase == PhaseRunning:
 		p.awaitStep(&r, faults)
 	case len(conditions) == 0:
 		p.conclude(&r)
-	case len(faults) == 0 || len(p.ctx.Config.Steps) == 0: // withheld or disabled
-		if r.Phase != PhaseDone {
+	case len(faults) == 0 || len(p.ctx.Config.Steps) == 0: // not yet due, withheld or disabled
+		r.Next = 0
+		r.Phase = PhaseDone // so that the ladder continues where it stopped
+		if r.Step == 0 {
 			r.Phase = 0
 		}
 	default:
@@ -276,19 +281,12 @@ func (p *repairPlanner) conclude(r *Repair) {
 func (p *repairPlanner) escalate(r *Repair, faults []*Condition) {
 	now := p.ctx.Now
 	delay := seconds(p.ctx.Config.RetryDelay)
-	switch r.Phase {
-	case PhaseVerifying:
+	if r.Phase == PhaseVerifying {
 		if now < r.Since.Add(max(delay<<(r.Attempts-1), settleTime)) {
 			return
 		}
 		if r.Error == "" {
 			p.record(RepairFailed, faults, "the fault persists after "+r.describeAttempt())
-		}
-	case 0, PhaseDone:
-		// A polled fault, such as a flapping link, may clear by itself, so wait before draining the node.
-		isLasting := func(c *Condition) bool { return c.Owner != OwnerProbe || now >= c.First.Add(delay) }
-		if r.Device == "" && !slices.ContainsFunc(faults, isLasting) {
-			return
 		}
 	}
 	r.Next = p.nextStep(r, faults)

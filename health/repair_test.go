@@ -75,6 +75,7 @@ func (l *ladder) run(d time.Duration) {
 func TestPlanRepairs(t *testing.T) {
 	nodeWide := func(c *Condition) {
 		c.Owner = OwnerProbe
+		c.Action = ActionRepair
 		c.Finding = Finding{Check: CheckIBDown, Device: "mlx5_0/1"}
 	}
 	recur := func(after time.Duration) func(*ladder) {
@@ -130,7 +131,10 @@ func TestPlanRepairs(t *testing.T) {
 		}, "reset reset failed failed reboot completed", false},
 		{"recurs soon", recur(time.Minute), "reset completed reboot failed program failed exhausted", false},
 		{"recurs after the window", recur(2 * time.Hour), "reset completed reset completed", false},
-		{"fault of the node", func(l *ladder) { l.raise(nodeWide) }, "reboot failed program failed exhausted", true},
+		{"fault of the node", func(l *ladder) {
+			l.raise(nodeWide)
+			l.status.Conditions[0].Lasted = true
+		}, "reboot failed program failed exhausted", true},
 		{"brief polled fault", func(l *ladder) {
 			l.raise(nodeWide)
 			l.run(20 * time.Second)

@@ -46,7 +46,7 @@ func (f *Finding) Sanitize() {
 	f.Summary = sanitizeText(f.Summary, MaxText)
 	f.Evidence = sanitizeText(f.Evidence, MaxText)
 	f.Severity = min(max(f.Severity, SeverityInfo), SeverityBroken)
-	if f.GRES == "" || len(f.Indexes) == 0 || len(f.Indexes) > maxIndexes {
+	if f.GRES == "" || len(f.Indexes) > maxIndexes {
 		f.GRES = ""
 		f.Indexes = nil
 	}

@@ -13,6 +13,7 @@ type Transition struct {
 	Detail    string     `wire:"5"` // such as "GPU reset" or "node rebooted"
 	User      string     `wire:"6"` // the administrator who caused the change, if any
 	Jobs      []job.ID   `wire:"7"` // jobs that were using the device or node
+	Check     Check      `wire:"8"` // of the circuit breaker that changed
 }
 
 // TransitionKind is the kind of change that a Transition records.
@@ -34,4 +35,5 @@ const (
 	RepairCompleted // the conditions have cleared after a repair step
 	RepairExhausted // no repair step is left, so an administrator is needed
 	Straggler       // the node was persistently slower than the other nodes of a job
+	TestRequested   // application errors of several users have cast doubt on a device
 )

@@ -12,6 +12,8 @@ func (b *Breaker) Code(coder *wire.Coder) {
 	wire.Int(coder, 2, &b.OpenedAt)
 	wire.Int(coder, 3, &b.WindowStart)
 	wire.Uint(coder, 4, &b.Faults)
+	wire.Text(coder, 5, &b.Check)
+	wire.Int(coder, 6, &b.ClosedAt)
 }
 
 // Code implements wire.Message.
@@ -20,6 +22,11 @@ func (b *BreakerConfig) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &b.Percent)
 	wire.Uint(coder, 3, &b.MinNodes)
 	wire.Uint(coder, 4, &b.MaxNodes)
+}
+
+// Code implements wire.Message.
+func (b *Breakers) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &b.List)
 }
 
 // Code implements wire.Message.
@@ -44,6 +51,8 @@ func (c *Condition) Code(coder *wire.Coder) {
 	wire.Uint(coder, 6, &c.Action)
 	wire.Uint(coder, 7, &c.Withheld)
 	wire.Ints(coder, 8, &c.Users)
+	coder.Bool(9, &c.Lasted)
+	wire.Pointer(coder, 10, &c.Holder)
 }
 
 // Code implements wire.Message.
@@ -53,6 +62,7 @@ func (c *Config) Code(coder *wire.Coder) {
 	coder.Bool(3, &c.DryRun)
 	wire.Struct(coder, 4, &c.Breaker)
 	wire.Uint(coder, 5, &c.EscalateUsers)
+	wire.Uint(coder, 6, &c.GraceSeconds)
 	wire.Struct(coder, 43, &c.Repair)
 	wire.Slice(coder, 51, &c.Tests)
 	wire.Uint(coder, 52, &c.MaxConcurrentTests)
@@ -81,6 +91,15 @@ func (f *Finding) Code(coder *wire.Coder) {
 	coder.String(7, &f.Summary)
 	coder.String(8, &f.Evidence)
 	coder.Bool(9, &f.NeedsReboot)
+}
+
+// Code implements wire.Message.
+func (h *Holder) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &h.Job)
+	wire.Uint(coder, 2, &h.Array)
+	wire.Uint(coder, 3, &h.Attempt)
+	wire.Uint(coder, 4, &h.Generation)
+	coder.Bool(5, &h.Blamed)
 }
 
 // Code implements wire.Message.
@@ -168,6 +187,8 @@ func (s *Status) Code(coder *wire.Coder) {
 	coder.String(2, &s.Stream)
 	coder.Uint64(3, &s.Seq)
 	coder.Uint64(4, &s.EventSeq)
+	wire.Slice(coder, 5, &s.Cleared)
+	wire.Int(coder, 6, &s.SuspectedAt)
 	wire.Struct(coder, 20, &s.Score)
 	wire.Slice(coder, 43, &s.Repairs)
 	wire.Int(coder, 51, &s.ProbationUntil)
@@ -209,4 +230,5 @@ func (t *Transition) Code(coder *wire.Coder) {
 	coder.String(5, &t.Detail)
 	coder.String(6, &t.User)
 	wire.Ints(coder, 7, &t.Jobs)
+	wire.Text(coder, 8, &t.Check)
 }

@@ -106,6 +106,9 @@ type RestartHistory struct {
 	// determines the backoff.
 	Streak uint8 `wire:"2"`
 	Last   Time  `wire:"3"` // when the latest recovery began
+	// Suspected is the number of consecutive crashes that were put down to faults that were not certain and had not
+	// lasted.
+	Suspected uint8 `wire:"4"`
 }
 
 // RecoveryPhase is the stage of a recovery in place.

@@ -517,6 +517,7 @@ func (r *RestartHistory) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Count)
 	wire.Uint(coder, 2, &r.Streak)
 	wire.Int(coder, 3, &r.Last)
+	wire.Uint(coder, 4, &r.Suspected)
 }
 
 // Code implements wire.Message.

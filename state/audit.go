@@ -74,6 +74,8 @@ func auditNodes(c Command) []string {
 		return c.Names
 	case *ClearHealth:
 		return c.Names
+	case *OverrideHealth:
+		return c.Names
 	case *ResetBreaker:
 		return c.Apply
 	}
@@ -85,7 +87,7 @@ func auditNodes(c Command) []string {
 func (a *auditor) finish(m *Machine, res *Result) *accounting.Audit {
 	out := &accounting.Audit{At: m.work.now, UID: m.actor.UID, User: m.actor.User, Host: m.actor.Host, Request: a.text}
 	switch c := a.command.(type) {
-	case *UpdateNodes, *CreateNodes, *DeleteNodes, *Reboot, *ClearHealth, *ResetBreaker:
+	case *UpdateNodes, *CreateNodes, *DeleteNodes, *Reboot, *ClearHealth, *OverrideHealth, *ResetBreaker:
 		a.addNodes(m, out, auditNodes(c))
 	case *SetPartition:
 		old := findPartition(a.partitions, c.Value.Name)

@@ -97,7 +97,7 @@ func findBlockingCondition(n *partition.Node, share *job.Share) *health.Conditio
 		return nil
 	}
 	for i := range n.Health.Conditions {
-		if c := &n.Health.Conditions[i]; c.Blocks() && affectsShare(n, &c.Finding, share) {
+		if c := &n.Health.Conditions[i]; c.AsksJobsToLeave() && affectsShare(n, &c.Finding, share) {
 			return c
 		}
 	}

@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 
+	"muster/health"
 	"muster/job"
 )
 
@@ -46,7 +47,7 @@ type RecoverStep struct {
 	Attempt uint32     `wire:"2"`
 	Node    job.NodeID `wire:"3"`
 	// WasSilent means that the node did not respond when the tasks failed, but has returned. The job
-	// keeps the node. Otherwise the node must have a fault, and is replaced.
+	// keeps the node. Otherwise the node must have had a fault, and is replaced if it still has it.
 	WasSilent bool `wire:"4"`
 }
 
@@ -63,22 +64,26 @@ func (c *RecoverStep) apply(m *Machine) Result {
 	if at < 0 || !r.Alloc.Nodes[at].IsWorking() || !r.NodeFailAction().IsInPlace() || r.Alloc.Recovery.StopsAllNodes() {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d cannot restart a step on node %s", c.Job, n.Name)}
 	}
-	fault := findFault(n, &r.Alloc.Nodes[at])
+	cause := m.work.explainShare(m.work.newInquiry(&r.Job, m.work.now), &r.Alloc.Nodes[at])
+	mayRestart := m.work.mayRecoverInPlace(&r.Job)
 	switch {
-	case fault != nil:
-		m.loseShare(r, n, conditionInterruption(n, fault), false)
-	case c.WasSilent && m.work.mayRecoverInPlace(&r.Job):
-		why := m.work.silenceInterruption(n)
-		m.openIncident(r, why)
-		m.beginRecovery(r, job.RecoveryReplacing, why.Cause)
-		m.putActive(r)
+	case cause.blame >= health.BlamePresent:
+		m.acceptExplanation(r, cause)
+		m.loseShare(r, n, cause.interruption(), false)
+	case mayRestart && c.WasSilent:
+		m.restartStep(r, m.work.silenceInterruption(n))
+	case mayRestart && cause.blame == health.BlamePassed:
+		m.acceptExplanation(r, cause)
+		m.restartStep(r, cause.interruption())
 	default:
 		return Result{Code: WrongState, Text: fmt.Sprintf("node %s has no fault, or job %d has used all its restarts", n.Name, c.Job)}
 	}
 	return Result{Jobs: []job.ID{c.Job}}
 }
 
-// HasFault reports whether the node of a share has a condition that can make tasks on the share fail.
-func (s *Snapshot) HasFault(share *job.Share) bool {
-	return findFault(s.Node(share.Node), share) != nil
+// restartStep begins a recovery in which the job keeps all its nodes. It stores r.
+func (m *Machine) restartStep(r *jobRow, why job.Interruption) {
+	m.openIncident(r, why)
+	m.beginRecovery(r, job.RecoveryReplacing, why.Cause)
+	m.putActive(r)
 }

@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 
+	"muster/health"
 	"muster/job"
 	"muster/partition"
 )
@@ -109,14 +110,12 @@ func (s *Snapshot) explainHang(j *job.Job) (*partition.Node, job.Interruption) {
 			return n, s.silenceInterruption(n)
 		}
 	}
-	n, c := s.explainFailure(j)
-	if c == nil {
-		return nil, job.Interruption{}
+	q := s.newInquiry(j, s.now)
+	q.least = health.BlamePresent
+	if cause := s.explainFailure(q); cause.blame != health.BlameNone {
+		return cause.node, cause.interruption()
 	}
-	if share := &j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)]; share.Released || share.Leaving {
-		return nil, job.Interruption{}
-	}
-	return n, conditionInterruption(n, c)
+	return nil, job.Interruption{}
 }
 
 // restartRefusal returns why a hung job gets no further attempt, or "" if it may restart.

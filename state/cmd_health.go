@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"muster/health"
 	"muster/job"
@@ -97,6 +98,7 @@ func (e *healthEdit) applyEvent(event *health.Event) {
 		}, "device reset")
 	case event.Reset:
 	case isCurrent:
+		e.traceProgram(&seen)
 		e.observe(seen)
 	default: // the event is from an earlier boot, and may explain why the node went down
 		seen.Action = e.m.work.cluster.Health.ActionFor(&seen.Finding)
@@ -167,9 +169,13 @@ func (s *Snapshot) isRepeat(n *partition.Node, event *health.Event) bool {
 	if event.Finding.Severity > known.Finding.Severity || event.Finding.NeedsReboot && !known.Finding.NeedsReboot {
 		return false
 	}
+	// A failed step is diagnosed at once, so it must not wait for the event that explains it.
+	if known.Finding.Response().Lookback > 0 && !known.Blocks() && event.First.Sub(known.Last) >= time.Second {
+		return false
+	}
 	c := *known
 	c.Last = max(c.Last, event.Last)
-	return !s.hasUnnotifiedJobs(n, &c)
+	return !s.isNewsToJobs(n, &c)
 }
 
 // ClearHealth clears latched conditions at an operator's request (muster health clear). Polled
@@ -186,15 +192,16 @@ func (*ClearHealth) Kind() Kind { return KindClearHealth }
 
 // Selects reports whether the command's check and device match the condition.
 func (c *ClearHealth) Selects(cond *health.Condition) bool {
-	checkMatches := c.Check == "" || c.Check == cond.Finding.Check
-	return checkMatches && (c.Device == "" || c.Device == cond.Finding.Device)
+	return isSelected(cond, c.Check, c.Device)
+}
+
+func isSelected(c *health.Condition, check health.Check, device string) bool {
+	return (check == "" || check == c.Finding.Check) && (device == "" || device == c.Finding.Device)
 }
 
 func (c *ClearHealth) apply(m *Machine) Result {
-	for _, name := range c.Names {
-		if m.work.NodeByName(name) == nil {
-			return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not known", name)}
-		}
+	if res := m.work.checkNodeNames(c.Names); res.Code != OK {
+		return res
 	}
 	isClearable := func(cond *health.Condition) bool { return cond.Owner != health.OwnerProbe && c.Selects(cond) }
 	for _, name := range c.Names {
@@ -211,46 +218,89 @@ func (c *ClearHealth) apply(m *Machine) Result {
 	return Result{}
 }
 
-// ExpireHealth clears expired conditions and advances the circuit breaker's window. The leader
-// proposes it when either is due.
-type ExpireHealth struct {
-	Nodes []job.NodeID `wire:"1"` // nodes with conditions that have expired
-	// Recovered is set if the breaker is open but no longer withholds any action.
-	Recovered bool `wire:"2"`
+// OverrideHealth lets jobs use hardware in spite of its conditions, at an operator's request (muster health
+// override).
+type OverrideHealth struct {
+	Names  []string     `wire:"1"`
+	Check  health.Check `wire:"2"` // "" selects all checks
+	Device string       `wire:"3"` // "" selects all devices
+	Cancel bool         `wire:"4"` // end the override instead
 }
 
 // Kind implements Command.
-func (*ExpireHealth) Kind() Kind { return KindExpireHealth }
+func (*OverrideHealth) Kind() Kind { return KindOverrideHealth }
 
-func (c *ExpireHealth) apply(m *Machine) Result {
-	now := m.work.now
-	hasExpired := func(cond *health.Condition) bool { return cond.HasExpired(now) }
-	for _, id := range c.Nodes {
-		if n := m.work.Node(id); n != nil && n.Health.Any(hasExpired) {
+// Changes reports whether the command would change the condition.
+func (c *OverrideHealth) Changes(cond *health.Condition) bool {
+	isOverridden := cond.Withheld == health.WithheldOverride
+	return isSelected(cond, c.Check, c.Device) && cond.Action > health.ActionRecord && isOverridden == c.Cancel
+}
+
+func (c *OverrideHealth) apply(m *Machine) Result {
+	if res := m.work.checkNodeNames(c.Names); res.Code != OK {
+		return res
+	}
+	withheld, detail := health.WithheldOverride, "overridden by an operator"
+	if c.Cancel {
+		withheld, detail = 0, "override canceled"
+	}
+	for _, name := range c.Names {
+		if n := m.work.NodeByName(name); n.Health.Any(c.Changes) {
 			e := m.editHealth(n)
-			e.clear(hasExpired, "expired")
+			e.user = m.actor.User
+			e.revise(c.Changes, func(cond *health.Condition) { cond.Withheld = withheld }, detail)
 			e.commit()
 		}
-	}
-	config := &m.work.cluster.Health.Breaker
-	b := m.work.breaker
-	switch {
-	case c.Recovered:
-		m.closeBreaker("the nodes have recovered", "")
-	case !b.WindowEnded(config, now):
-	case b.IsCalm(config, len(m.work.order)):
-		m.closeBreaker("the rate of faults has fallen", "")
-	default:
-		b.WindowStart = now
-		b.Faults = 0
-		m.setBreaker(b)
 	}
 	return Result{}
 }
 
+// checkNodeNames returns the result NoSuchNode if one of the nodes is unknown.
+func (s *Snapshot) checkNodeNames(names []string) Result {
+	for _, name := range names {
+		if s.NodeByName(name) == nil {
+			return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not known", name)}
+		}
+	}
+	return Result{}
+}
+
+// AdvanceHealth clears expired conditions, acts on those that have outlasted the grace period, and advances the
+// circuit breakers. The leader proposes it when any of that is due.
+type AdvanceHealth struct {
+	Nodes []job.NodeID `wire:"1"` // nodes with such conditions
+}
+
+// Kind implements Command.
+func (*AdvanceHealth) Kind() Kind { return KindAdvanceHealth }
+
+func (c *AdvanceHealth) apply(m *Machine) Result {
+	now := m.work.now
+	hasExpired := func(cond *health.Condition) bool { return cond.HasExpired(now) }
+	hasOutlasted := func(cond *health.Condition) bool { return cond.HasOutlasted(&m.work.cluster.Health, now) }
+	for _, id := range c.Nodes {
+		if n := m.work.Node(id); n != nil && m.work.IsHealthDue(n, now) {
+			e := m.editHealth(n)
+			e.clear(hasExpired, "expired")
+			e.revise(hasOutlasted, func(cond *health.Condition) { cond.Lasted = true }, "the fault has outlasted the grace period")
+			e.commit()
+		}
+	}
+	m.advanceBreakers()
+	return Result{}
+}
+
+// IsHealthDue reports whether AdvanceHealth would change the conditions of n at time now. Those of a silent node
+// wait, because they may have cleared.
+func (s *Snapshot) IsHealthDue(n *partition.Node, now job.Time) bool {
+	return n.Health.Any(func(c *health.Condition) bool {
+		return c.HasExpired(now) || n.UnresponsiveSince == 0 && c.HasOutlasted(&s.cluster.Health, now)
+	})
+}
+
 // ResetBreaker overrides the circuit breaker at an administrator's request (muster health breaker).
 type ResetBreaker struct {
-	// Close closes the breaker and restarts its count of nodes.
+	// Close closes all breakers and restarts their counts of nodes.
 	Close bool `wire:"1"`
 	// Apply names the nodes whose withheld actions are carried out. They do not count toward the
 	// breaker's limit.
@@ -261,10 +311,8 @@ type ResetBreaker struct {
 func (*ResetBreaker) Kind() Kind { return KindResetBreaker }
 
 func (c *ResetBreaker) apply(m *Machine) Result {
-	for _, name := range c.Apply {
-		if m.work.NodeByName(name) == nil {
-			return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not known", name)}
-		}
+	if res := m.work.checkNodeNames(c.Apply); res.Code != OK {
+		return res
 	}
 	for _, name := range c.Apply {
 		n := m.work.NodeByName(name)
@@ -273,18 +321,11 @@ func (c *ResetBreaker) apply(m *Machine) Result {
 		}
 		e := m.editHealth(n)
 		e.user = m.actor.User
-		for i := range e.status.Conditions {
-			cond := &e.status.Conditions[i]
-			if IsWithheldByBreaker(cond) {
-				cond.Withheld = 0
-				e.announce(health.Updated, cond, "withheld action applied")
-			}
-		}
+		e.applyWithheld(IsWithheldByBreaker)
 		e.commit()
 	}
 	if c.Close {
-		m.closeBreaker("closed by an administrator", m.actor.User)
-		m.setBreaker(health.Breaker{})
+		m.resetBreakers("closed by an administrator")
 	}
 	return Result{}
 }

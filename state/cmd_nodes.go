@@ -206,8 +206,7 @@ func (m *Machine) failOnNode(r *jobRow, why job.Interruption) {
 	switch {
 	case r.State != job.NodeFail:
 	case isAtLimit:
-		r.Result.SystemComment = fmt.Sprintf("not restarted: the limit of %d restarts is reached", r.Restarts.Count)
-		r.Flags &^= requeueFlags
+		r.refuseRestart()
 	default:
 		r.requeueAfterNodeFailure()
 	}

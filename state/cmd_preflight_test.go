@@ -40,6 +40,7 @@ func TestPreflight_Rejection(t *testing.T) {
 	flap := func(h *harness, node string, attempt uint32) {
 		c := lostGPUReport(node)
 		c.Report.Active[0].Indexes = nil
+		c.Report.Active[0].GRES = ""
 		c.Report.Seq = uint64(2*attempt + 1)
 		h.must(c)
 		h.must(&HealthReport{Node: node, Report: health.Report{Stream: "s", Seq: c.Report.Seq + 1}})

@@ -84,11 +84,8 @@ const administratorFlags = partition.NodeDrain | partition.NodeFail | partition.
 func (s *Snapshot) isIdleForRepair(n *partition.Node, r *health.Repair) bool {
 	target := &health.Finding{GRES: r.GRES, Indexes: r.Indexes}
 	for j := range s.JobsOnNode(n.ID) {
-		share := j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)]
-		// The job's processes may still be running.
-		share.Leaving = false
-		share.Failed = false
-		if r.Device == "" || affectsShare(n, target, &share) {
+		share := &j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)]
+		if r.Device == "" || !share.Released && holdsDevice(n, target, share) {
 			return false
 		}
 	}

@@ -64,8 +64,9 @@ const (
 	KindProgramExit
 	KindHealthReport
 	KindClearHealth
-	KindExpireHealth
+	KindAdvanceHealth
 	KindResetBreaker
+	KindOverrideHealth
 
 	KindAckAlerts Kind = 60
 	KindPinImage  Kind = 69
@@ -165,8 +166,9 @@ var commandConstructors = [...]func() Command{
 	KindProgramExit:         func() Command { return new(ProgramExit) },
 	KindHealthReport:        func() Command { return new(HealthReport) },
 	KindClearHealth:         func() Command { return new(ClearHealth) },
-	KindExpireHealth:        func() Command { return new(ExpireHealth) },
+	KindAdvanceHealth:       func() Command { return new(AdvanceHealth) },
 	KindPinImage:            func() Command { return new(PinImage) },
+	KindOverrideHealth:      func() Command { return new(OverrideHealth) },
 	KindResetBreaker:        func() Command { return new(ResetBreaker) },
 
 	KindChangePower:          func() Command { return new(ChangePower) },

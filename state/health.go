@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -16,11 +17,12 @@ const maxLatched = health.MaxFindings
 
 // healthEdit collects the changes that one command makes to the health of one node.
 type healthEdit struct {
-	m       *Machine
-	node    partition.Node
-	status  *health.Status // node.Health; a copy whose conditions may be modified
-	user    string         // the operator who requested the changes, if any
-	effects []jobEffect    // carried out by commit
+	m        *Machine
+	node     partition.Node
+	status   *health.Status // node.Health; a copy whose conditions may be modified
+	user     string         // the operator who requested the changes, if any
+	effects  []jobEffect    // carried out by commit
+	culprits []culprit      // stopped by commit
 }
 
 // editHealth begins a change to the health of node n. It takes effect with commit.
@@ -41,11 +43,12 @@ func (e *healthEdit) commit() {
 		e.status.Score = e.status.Score.WithFault(e.m.work.now)
 	}
 	e.m.putNode(e.node)
-	if !e.status.Any((*health.Condition).Blocks) {
-		e.m.forgetRecovered(e.node.ID)
-	}
+	e.m.forgetRecovered(e.node.ID, e.status)
 	for i := range e.effects {
 		e.m.notifyJobs(&e.node, &e.effects[i])
+	}
+	for i := range e.culprits {
+		e.m.stopCulprit(&e.node, &e.culprits[i])
 	}
 	for i := range e.effects {
 		e.m.reviseFailedJobs(&e.node, &e.effects[i])
@@ -54,9 +57,10 @@ func (e *healthEdit) commit() {
 }
 
 // countsAsFault reports whether a condition raises the node's fault score. A condition that the
-// breaker withholds probably has a cause outside the node.
+// breaker withholds probably has a cause outside the node, as does an error that programs can imitate.
 func countsAsFault(c *health.Condition) bool {
-	return c.Action >= health.ActionRepair && c.Withheld != health.WithheldBreaker
+	isNodes := !IsWithheldByBreaker(c) && c.Finding.Response().Program != health.MayImitate
+	return c.Action >= health.ActionRepair && c.IsConfirmed() && isNodes
 }
 
 // raiseFaultScore raises the fault score of n, which the caller stores.
@@ -85,6 +89,10 @@ func (e *healthEdit) observe(seen health.Condition) {
 	// A latched fault has not become less severe because a milder error followed it.
 	if seen.Owner == health.OwnerProbe || seen.Finding.Severity >= c.Finding.Severity {
 		c.Finding = seen.Finding
+		c.Holder = cmp.Or(seen.Holder, c.Holder)
+	}
+	if c.Withheld == health.WithheldOverride && c.Finding.Severity > before.Finding.Severity && c.Finding.Response().Basis == health.Certain {
+		c.Withheld = 0
 	}
 	if seen.Owner != health.OwnerProbe {
 		c.Finding.NeedsReboot = before.Finding.NeedsReboot || seen.Finding.NeedsReboot
@@ -96,7 +104,7 @@ func (e *healthEdit) observe(seen health.Condition) {
 // add stores a new condition with the action that the policy gives it.
 func (e *healthEdit) add(c health.Condition) {
 	e.countUser(&c)
-	e.applyPolicy(&c)
+	e.applyPolicy(&c, &health.Condition{})
 	fits := c.Owner == health.OwnerProbe || e.makeRoom(&c)
 	e.announce(health.Raised, &c, "")
 	if !fits {
@@ -107,39 +115,51 @@ func (e *healthEdit) add(c health.Condition) {
 }
 
 // update applies the policy to an existing condition, and announces the condition if its effect has
-// changed since before or it affects a job that has not been notified.
+// changed since before or its recurrence is news to a job.
 func (e *healthEdit) update(c, before *health.Condition, detail string) {
-	e.applyPolicy(c)
-	sameAction := c.Action == before.Action && c.Withheld == before.Withheld
+	e.applyPolicy(c, before)
+	sameAction := c.Action == before.Action && c.Withheld == before.Withheld && c.Lasted == before.Lasted
 	isUnchanged := sameAction && c.Finding.SameEffect(&before.Finding)
 	hasRecurred := c.Count != before.Count
-	if !isUnchanged || hasRecurred && e.m.work.hasUnnotifiedJobs(&e.node, c) {
+	if !isUnchanged || hasRecurred && e.m.work.isNewsToJobs(&e.node, c) {
 		e.announce(health.Updated, c, detail)
 	}
 }
 
-// applyPolicy sets the action of c and decides whether to withhold it. An action that the breaker has
-// withheld stays withheld, so that the nodes of a mass failure are not drained in waves.
-func (e *healthEdit) applyPolicy(c *health.Condition) {
+// revise changes the conditions that match, and then updates them.
+func (e *healthEdit) revise(match func(*health.Condition) bool, change func(*health.Condition), detail string) {
+	for i := range e.status.Conditions {
+		if c := &e.status.Conditions[i]; match(c) {
+			before := *c
+			change(c)
+			e.update(c, &before, detail)
+		}
+	}
+}
+
+// applyPolicy sets the action of c and decides whether to withhold it. The breaker is asked once, when the
+// condition becomes disruptive.
+func (e *healthEdit) applyPolicy(c, before *health.Condition) {
 	config := &e.m.work.cluster.Health
-	wasBlocking := c.Blocks()
+	isOverridden := c.Withheld == health.WithheldOverride
 	c.Action = config.ActionFor(&c.Finding)
+	c.Withheld = 0
 	switch {
 	case c.Action == health.ActionRecord:
-		c.Withheld = 0
+	case isOverridden:
+		c.Withheld = health.WithheldOverride
 	case config.DryRun:
 		c.Withheld = health.WithheldDryRun
-	case wasBlocking:
-	case c.Withheld == health.WithheldBreaker && config.Breaker.Window != 0:
-	case e.m.breakerAllows(&e.node):
-		c.Withheld = 0
-	default:
+	case !c.IsDisruptive() || config.Breaker.Window == 0:
+	case before.IsDisruptive():
+		c.Withheld = before.Withheld
+	case !e.m.breakerAllows(&e.node, c.Finding.Check):
 		c.Withheld = health.WithheldBreaker
 	}
 }
 
 // countUser attributes an application error to the user whose job holds the device. Once enough
-// users have encountered such errors there, the device is the likelier cause, and c becomes degraded.
+// users have encountered such errors there, the device may be the cause, and the node is tested.
 func (e *healthEdit) countUser(c *health.Condition) {
 	threshold := int(e.m.work.cluster.Health.EscalateUsers)
 	isApplicationError := c.Owner == health.OwnerEvent && c.Finding.Severity == health.SeverityApplication
@@ -150,7 +170,7 @@ func (e *healthEdit) countUser(c *health.Condition) {
 	for _, j := range e.m.work.affectedJobs(&e.node, c) {
 		holders = withUser(holders, j.Owner.UID)
 	}
-	if len(holders) != 1 || len(c.Users) >= threshold {
+	if len(holders) != 1 || len(c.Users) >= threshold || slices.Contains(c.Users, holders[0]) {
 		return // the error cannot be attributed if several users hold shards of the device
 	}
 	c.Users = withUser(c.Users, holders[0])
@@ -165,8 +185,9 @@ func (e *healthEdit) countUser(c *health.Condition) {
 		}
 	}
 	if len(users) >= threshold {
-		c.Finding.Severity = health.SeverityDegraded
-		c.Finding.Summary += fmt.Sprintf(" (in jobs of %d users)", len(users))
+		e.status.SuspectedAt = e.m.work.now
+		detail := fmt.Sprintf("jobs of %d users had errors on %s, so it should be tested", len(users), c.Finding.Device)
+		e.record(health.Transition{Kind: health.TestRequested, Detail: detail})
 	}
 }
 
@@ -230,6 +251,7 @@ func (e *healthEdit) clear(match func(*health.Condition) bool, detail string) {
 		e.record(health.Transition{Kind: health.Cleared, Condition: &c, Detail: detail})
 		if detail != tooManyConditions {
 			e.beginProbation(&c)
+			e.status.Remember(c, e.m.work.now)
 		}
 		return true
 	})
@@ -271,18 +293,18 @@ func (m *Machine) recordTransition(t health.Transition) {
 // forgetHealth records the end of the conditions of a node that is being removed.
 func (m *Machine) forgetHealth(n *partition.Node) {
 	m.editHealth(n).clear(func(*health.Condition) bool { return true }, "node removed")
-	m.forgetRecovered(n.ID)
+	m.forgetRecovered(n.ID, nil)
 }
 
 // reevaluateHealth applies a new configuration to the breaker and to all existing conditions.
 func (m *Machine) reevaluateHealth() {
 	config := &m.work.cluster.Health
 	if config.Breaker.Window == 0 || config.DryRun {
-		m.closeBreaker("configuration changed", m.actor.User)
+		m.resetBreakers("configuration changed")
 	}
 	isOutdated := func(c *health.Condition) bool {
 		action := config.ActionFor(&c.Finding)
-		isDryRun := config.DryRun && action != health.ActionRecord
+		isDryRun := config.DryRun && action != health.ActionRecord && c.Withheld != health.WithheldOverride
 		breakerRemoved := c.Withheld == health.WithheldBreaker && config.Breaker.Window == 0
 		return action != c.Action || isDryRun != (c.Withheld == health.WithheldDryRun) || breakerRemoved
 	}
@@ -292,11 +314,7 @@ func (m *Machine) reevaluateHealth() {
 		}
 		e := m.editHealth(n)
 		e.user = m.actor.User
-		for i := range e.status.Conditions {
-			c := &e.status.Conditions[i]
-			before := *c
-			e.update(c, &before, "policy changed")
-		}
+		e.revise(isOutdated, func(*health.Condition) {}, "policy changed")
 		e.commit()
 	}
 }

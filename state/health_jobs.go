@@ -33,13 +33,15 @@ func (s *Snapshot) affectedJobs(n *partition.Node, c *health.Condition) []*job.J
 	return jobs
 }
 
-// affectsShare reports whether a job's share of node n includes the device of a finding, or a shard
-// of it. A finding without a device affects every share.
+// affectsShare reports whether a job still uses its share of node n, and holdsDevice is true for it.
 func affectsShare(n *partition.Node, f *health.Finding, share *job.Share) bool {
-	if share.Released || share.Leaving || share.Failed {
-		return false
-	}
-	if len(f.Indexes) == 0 {
+	return !share.Released && !share.Leaving && !share.Failed && holdsDevice(n, f, share)
+}
+
+// holdsDevice reports whether a share of node n includes the device of a finding, or a shard of it. A finding
+// without a GRES concerns every share.
+func holdsDevice(n *partition.Node, f *health.Finding, share *job.Share) bool {
+	if f.GRES == "" {
 		return true
 	}
 	for _, g := range share.GRES {
@@ -49,7 +51,8 @@ func affectsShare(n *partition.Node, f *health.Finding, share *job.Share) bool {
 			shards := n.GRES.Shards()
 			name, held = shards.Blocked(name, held)
 		}
-		if name == f.GRES && slices.ContainsFunc(f.Indexes, func(i uint32) bool { return held.Has(int(i)) }) {
+		isHeld := func(i uint32) bool { return held.Has(int(i)) }
+		if name == f.GRES && (len(f.Indexes) == 0 || slices.ContainsFunc(f.Indexes, isHeld)) {
 			return true
 		}
 	}
@@ -61,30 +64,37 @@ func faultText(n *partition.Node, f *health.Finding) string {
 	return "node " + n.Name + ": " + f.String()
 }
 
-// withFault returns the faults of j with c added, or nil if the job need not be notified of c. A
-// harmless finding that is not about one of the job's devices is of no interest to its user.
+// withFault returns the faults of j with c added, or nil if the job has that fault already.
 func (s *Snapshot) withFault(j *job.Job, n *partition.Node, c *health.Condition) []job.Fault {
-	f := &c.Finding
-	if f.Severity == health.SeverityInfo && len(f.Indexes) == 0 && c.Action == health.ActionRecord {
-		return nil
-	}
-	severity := f.Severity
-	if endsJobs(c) {
+	severity := c.Finding.Severity
+	if c.EndsJobs() {
 		severity = health.SeverityBroken + 1 // outranks every fault that the job survives
 	}
-	return j.WithFault(s.now, uint8(severity), faultText(n, f))
+	return j.WithFault(s.now, uint8(severity), faultText(n, &c.Finding))
 }
 
-func endsJobs(c *health.Condition) bool { return c.Action == health.ActionFail && c.Blocks() }
+// isNoteworthy reports whether the users of running jobs are told of c. They have no interest in a fault that may
+// pass, or in a harmless one that is not about their devices.
+func isNoteworthy(c *health.Condition) bool {
+	f := &c.Finding
+	isHarmless := f.Severity == health.SeverityInfo && len(f.Indexes) == 0 && c.Action == health.ActionRecord
+	return c.IsConfirmed() && !isHarmless
+}
 
-// hasUnnotifiedJobs reports whether c affects a job that has not been notified of it.
-func (s *Snapshot) hasUnnotifiedJobs(n *partition.Node, c *health.Condition) bool {
-	return slices.ContainsFunc(s.affectedJobs(n, c), func(j *job.Job) bool { return s.withFault(j, n, c) != nil })
+// isNewsToJobs reports whether c affects a job that has not been notified of it, or whose failure it may explain.
+func (s *Snapshot) isNewsToJobs(n *partition.Node, c *health.Condition) bool {
+	return slices.ContainsFunc(s.affectedJobs(n, c), func(j *job.Job) bool {
+		mayExplain := hasOwnOutcome(j) && hasFailed(j) && c.Finding.Response().Lookback > 0
+		return mayExplain || isNoteworthy(c) && s.withFault(j, n, c) != nil
+	})
 }
 
 // notifyJobs adds the condition to the records of the affected jobs, from where the dispatcher sends
 // it to their output.
 func (m *Machine) notifyJobs(n *partition.Node, effect *jobEffect) {
+	if !isNoteworthy(&effect.condition) {
+		return
+	}
 	for _, id := range effect.jobs {
 		if faults := m.work.withFault(m.work.Job(id), n, &effect.condition); faults != nil {
 			r := m.edit(id)
@@ -96,7 +106,7 @@ func (m *Machine) notifyJobs(n *partition.Node, effect *jobEffect) {
 
 // failJobs takes node n away from the affected jobs if the condition's action is to fail them.
 func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
-	if !endsJobs(&effect.condition) {
+	if !effect.condition.EndsJobs() {
 		return
 	}
 	for _, id := range effect.jobs {
@@ -123,32 +133,4 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 		}
 		m.loseShare(r, n, conditionInterruption(n, &effect.condition), false)
 	}
-}
-
-// explainFailure returns a condition that can have made j fail, and its node, or nil if there is
-// none.
-func (s *Snapshot) explainFailure(j *job.Job) (*partition.Node, *health.Condition) {
-	for i := range j.Alloc.Nodes {
-		share := &j.Alloc.Nodes[i]
-		n := s.Node(share.Node)
-		if c := findFault(n, share); c != nil {
-			return n, c
-		}
-	}
-	return nil, nil
-}
-
-// findFault returns a condition of node n that can make tasks on a share fail, or nil if there is none.
-// n may be nil.
-func findFault(n *partition.Node, share *job.Share) *health.Condition {
-	if n == nil || n.Health == nil || share.Spare {
-		return nil
-	}
-	for k := range n.Health.Conditions {
-		c := &n.Health.Conditions[k]
-		if c.ExplainsFailure() && affectsShare(n, &c.Finding, share) {
-			return c
-		}
-	}
-	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"muster/accounting"
 	"muster/gres"
@@ -114,7 +115,7 @@ func TestHealth_LatchedConditionClears(t *testing.T) {
 		{"resume", func(h *harness) { h.must(&UpdateNodes{Names: []string{"n1"}, State: "RESUME"}) }, false},
 		{"time", func(h *harness) {
 			h.now += 48 * 3600_000
-			h.must(&ExpireHealth{Nodes: []job.NodeID{1}})
+			h.must(&AdvanceHealth{Nodes: []job.NodeID{1}})
 		}, false},
 		{"reset of another GPU", func(h *harness) {
 			h.sendEvent("n1", health.Event{Reset: true, Finding: health.Finding{Device: "gpu1"}})
@@ -163,7 +164,7 @@ func TestHealth_HarmlessEventsExpireAndGiveWay(t *testing.T) {
 		t.Errorf("got %d conditions, want %d", n, maxLatched)
 	}
 	h.now += 3600_000
-	h.must(&ExpireHealth{Nodes: []job.NodeID{1}})
+	h.must(&AdvanceHealth{Nodes: []job.NodeID{1}})
 	h.wantConditions("n1", "gpu0 fail x1", "gpu1 fail x1")
 }
 
@@ -257,7 +258,7 @@ func TestHealth_JobThatBreaksEveryGPUIsHeld(t *testing.T) {
 	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
 }
 
-func TestHealth_ApplicationErrorsOfSeveralUsersEscalate(t *testing.T) {
+func TestHealth_ApplicationErrorsOfSeveralUsersCallForATest(t *testing.T) {
 	h := newHarness(t)
 	h.configureHealth(health.Config{EscalateUsers: 3})
 	crash := func(uid, code uint32) {
@@ -272,8 +273,15 @@ func TestHealth_ApplicationErrorsOfSeveralUsersEscalate(t *testing.T) {
 		crash(uid, 31)
 	}
 	h.wantConditions("n1", "gpu0 record x4")
+	test := &health.Test{Name: "diag", AfterRepair: true}
+	if h.node("n1").Health.IsSuspect(test) {
+		t.Error("two users made the node suspect")
+	}
 	crash(3, 13)
-	h.wantConditions("n1", "gpu0 record x4", "gpu0 repair x1")
+	h.wantConditions("n1", "gpu0 record x4", "gpu0 record x1")
+	if !h.node("n1").Health.IsSuspect(test) {
+		t.Error("three users did not make the node suspect")
+	}
 }
 
 func TestHealth_NewPolicyAppliesToExistingConditions(t *testing.T) {
@@ -287,6 +295,37 @@ func TestHealth_NewPolicyAppliesToExistingConditions(t *testing.T) {
 	h.wantState(id, job.Running, job.ReasonNone)
 	h.configureHealth(health.Config{})
 	h.wantState(id, job.NodeFail, job.ReasonNodeDown)
+}
+
+func TestHealth_SwitchErrorSparesJobsWithoutGPUs(t *testing.T) {
+	h := newHarness(t)
+	withGPU := h.runWithGRES(1, 0, "gpu", 1)
+	without := h.runWithGRES(1, 1, "", 0)
+	h.sendEvent("n1", health.Event{Finding: health.Finding{Check: health.CheckSXid, GRES: "gpu", Severity: health.SeverityBroken}})
+	h.wantState(withGPU, job.NodeFail, job.ReasonNodeDown)
+	h.wantState(without, job.Running, job.ReasonNone)
+}
+
+func TestOverrideHealth_HoldsUntilTheErrorGetsWorse(t *testing.T) {
+	h := newHarness(t)
+	h.sendXid("n1", 0, 154, health.SeverityDegraded)
+	h.must(&OverrideHealth{Names: []string{"n1"}})
+	id := h.runWithGRES(1, 0, "gpu", 0)
+	h.configureHealth(health.Config{DryRun: true})
+	h.configureHealth(health.Config{})
+	h.sendXid("n1", 0, 154, health.SeverityDegraded)
+	h.wantConditions("n1", "gpu0 repair x2 override")
+	h.sendXid("n1", 0, 154, health.SeverityBroken)
+	h.wantState(id, job.NodeFail, job.ReasonNodeDown)
+}
+
+func TestHealth_UncertainEventBlocksOnlyForAWhile(t *testing.T) {
+	h := newHarness(t)
+	h.sendEvent("n1", health.Event{Finding: health.Finding{Check: health.CheckNIC, ErrorCode: 2, Severity: health.SeverityDegraded}})
+	h.advanceHealth(5 * time.Minute)
+	h.wantConditions("n1", "drain x1")
+	h.advanceHealth(5 * time.Minute)
+	h.wantConditions("n1")
 }
 
 func TestHealth_KeepsAdministratorsDrain(t *testing.T) {
@@ -343,40 +382,6 @@ func TestStart_RefusesBlockedGPU(t *testing.T) {
 	}
 }
 
-func TestBreaker_WithholdsActionsDuringAStorm(t *testing.T) {
-	h := newHarness(t)
-	h.configureHealth(health.Config{Breaker: health.BreakerConfig{Window: 300, Percent: 25, MinNodes: 1, MaxNodes: 10}})
-	wantOpen := func(want bool) {
-		t.Helper()
-		if got := h.m.Snapshot().Breaker().IsOpen(); got != want {
-			t.Fatalf("open: got %t, want %t", got, want)
-		}
-	}
-	h.sendActive("n4", hungMount)
-	h.sendActive("n4") // a node that has recovered does not count
-	for _, node := range []string{"n1", "n2", "n3"} {
-		h.sendActive(node, hungMount)
-	}
-	wantOpen(true)
-	h.wantConditions("n1", "/shared drain x1")
-	h.wantConditions("n2", "/shared drain x1 breaker")
-	h.sendActive("n1")
-	h.wantConditions("n1")
-
-	for _, open := range []bool{true, false} { // the first window saw the rest of the storm
-		h.now += 300_000
-		h.must(&ExpireHealth{})
-		wantOpen(open)
-	}
-	h.sendActive("n2", hungMount, xidFinding(0, 63, health.SeverityInfo))
-	h.wantConditions("n2", "/shared drain x1 breaker", "gpu0 record x1")
-	h.sendActive("n4", hungMount)
-	h.wantConditions("n4", "/shared drain x1")
-	h.must(&ResetBreaker{Apply: []string{"n3"}})
-	h.wantConditions("n3", "/shared drain x1")
-	wantOpen(false)
-}
-
 func TestNodeUnresponsive_ReplacesStaleConfigReason(t *testing.T) {
 	stale := &SetNodeConfigStatus{Serial: 1, Stale: []job.NodeID{1}}
 	silent := &NodeUnresponsive{Nodes: []job.NodeID{1}}
@@ -398,9 +403,9 @@ func (g *generator) healthCmd() Command {
 		if g.pick("whole node", 4) == 0 {
 			return hungMount
 		}
-		return xidFinding(uint32(g.pick("gpu", 2)), uint32(g.pick("xid", 2)), health.Severity(1+g.pick("severity", 4)))
+		return xidFinding(uint32(g.pick("gpu", 2)), []uint32{0, 109}[g.pick("xid", 2)], health.Severity(1+g.pick("severity", 4)))
 	}
-	switch g.pick("health", 11) {
+	switch g.pick("health", 12) {
 	case 4, 5, 6:
 		c := &AdvanceRepair{Node: job.NodeID(1 + g.pick("node", 4)), MayStart: g.pick("may start", 4) != 0}
 		if n := g.h.m.Snapshot().Node(c.Node); n != nil && n.Health != nil && len(n.Health.Repairs) > 0 {
@@ -412,7 +417,9 @@ func (g *generator) healthCmd() Command {
 		return &ClearHealth{Names: []string{g.node()}}
 	case 1:
 		g.h.now += job.Time(g.pick("hours", 2)) * 3600_000
-		return &ExpireHealth{Nodes: []job.NodeID{job.NodeID(1 + g.pick("node", 4))}, Recovered: g.pick("recovered", 4) == 0}
+		return &AdvanceHealth{Nodes: []job.NodeID{job.NodeID(1 + g.pick("node", 4))}}
+	case 7:
+		return &OverrideHealth{Names: []string{g.node()}, Cancel: g.pick("cancel", 2) == 0}
 	case 2:
 		return &ResetBreaker{Close: g.pick("close", 2) == 0, Apply: []string{g.node()}}
 	case 3:

@@ -66,10 +66,9 @@ func isFailureOf(test string) func(*health.Condition) bool {
 	return func(c *health.Condition) bool { return c.Owner == health.OwnerTest && c.Finding.Device == test }
 }
 
-// beginProbation puts the node on probation if c, which has just cleared, was a hardware fault that
-// kept jobs away.
+// beginProbation puts the node on probation if c, which has just cleared, was a lasting hardware fault.
 func (e *healthEdit) beginProbation(c *health.Condition) {
-	if !c.Blocks() || !c.Finding.Check.StartsProbation() {
+	if !c.IsLasting() || !c.Finding.Check.StartsProbation() {
 		return
 	}
 	config := &e.m.work.cluster.Health

@@ -235,6 +235,7 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	byExitCode := special && r.Flags&job.Requeued != 0
 	if r.State == job.Completed || r.State == job.Failed && r.Reason != job.ReasonJobLaunchFailure {
 		r.NodeFaults = 0 // only now is it certain that no node was at fault
+		r.Restarts.Suspected = 0
 	}
 	if wasRejected {
 		r.countRejection(m.work.now)

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"fmt"
 	"slices"
 
 	"muster/health"
@@ -42,12 +43,13 @@ func (m *Machine) attributeOutcome(r *jobRow) {
 	if !hasFailed(&r.Job) {
 		return
 	}
-	if n, c := m.work.explainFailure(&r.Job); c != nil {
-		m.blameCondition(r, n, c)
-		return
-	}
-	if n := m.work.findSilentNode(&r.Job); n != nil {
-		m.blameNode(r, m.work.silenceInterruption(n))
+	cause := m.work.explainFailure(m.work.newExitInquiry(r, r.Times.End, r.State == job.Failed))
+	silent := m.work.findSilentNode(&r.Job)
+	switch {
+	case silent != nil && cause.blame < health.BlameLasting:
+		m.blameNode(r, m.work.silenceInterruption(silent))
+	case cause.blame != health.BlameNone:
+		m.blameCondition(r, cause)
 	}
 }
 
@@ -111,22 +113,19 @@ func (m *Machine) reviseOutcomes(n *partition.Node, why job.Interruption, lost b
 // reviseFailedJobs turns the failure of the completing jobs that a new condition affects into
 // NODE_FAIL, if the condition explains it.
 func (m *Machine) reviseFailedJobs(n *partition.Node, effect *jobEffect) {
-	if !effect.condition.ExplainsFailure() {
-		return
-	}
 	for _, id := range effect.jobs {
 		j := m.work.Job(id)
-		// A fault that begins during a long epilog is not the cause.
-		if hasOwnOutcome(j) && hasFailed(j) && effect.condition.First <= j.Times.End+maxDetectionDelay {
-			r := m.edit(id)
-			m.blameCondition(r, n, &effect.condition)
+		if !hasOwnOutcome(j) || !hasFailed(j) {
+			continue
+		}
+		r := m.edit(id)
+		q := m.work.newExitInquiry(r, j.Times.End, j.State == job.Failed)
+		if cause := m.work.explainShare(q, &j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)]); cause.blame != health.BlameNone {
+			m.blameCondition(r, cause)
 			m.put(r)
 		}
 	}
 }
-
-// maxDetectionDelay is how long, in milliseconds, a node's probes may take to find a fault.
-const maxDetectionDelay = 5000
 
 // failWithStep ends a running job as NODE_FAIL if its step s has failed while one of the step's nodes
 // is not responding. It reports whether it did, in which case it has stored r.
@@ -147,11 +146,9 @@ func (m *Machine) failWithStep(r *jobRow, s *job.Step) bool {
 }
 
 // blameCondition is like blameNode, and also records the condition with the job.
-func (m *Machine) blameCondition(r *jobRow, n *partition.Node, c *health.Condition) {
-	if faults := m.work.withFault(&r.Job, n, c); faults != nil {
-		r.Faults = faults
-	}
-	m.blameNode(r, conditionInterruption(n, c))
+func (m *Machine) blameCondition(r *jobRow, cause explanation) {
+	m.acceptExplanation(r, cause)
+	m.blameNode(r, cause.interruption())
 }
 
 // blameNode changes the outcome of an ended attempt to a node failure, and marks the job for
@@ -162,5 +159,15 @@ func (m *Machine) blameNode(r *jobRow, why job.Interruption) {
 	r.State = job.NodeFail
 	r.Reason = job.ReasonNodeDown
 	r.Result.FailedNode = why.Node
+	if r.NodeFailAction().IsInPlace() && m.work.isAtRestartLimit(&r.Job) {
+		r.refuseRestart()
+		return
+	}
 	r.requeueAfterNodeFailure()
+}
+
+// refuseRestart keeps an ended job that has used all its recoveries from being requeued.
+func (r *jobRow) refuseRestart() {
+	r.Result.SystemComment = fmt.Sprintf("not restarted: the limit of %d restarts is reached", r.Restarts.Count)
+	r.Flags &^= requeueFlags
 }

@@ -66,6 +66,12 @@ func (r *jobRow) editAlloc() *job.Allocation {
 // failShare starts or extends a recovery in place because the node of the share at the given index
 // has failed. cleanedUp means that no process of the job can still run there. It stores r.
 func (m *Machine) failShare(r *jobRow, at int, why job.Interruption, cleanedUp bool) {
+	m.markShareFailed(r, at, why, cleanedUp)
+	m.putActive(r)
+}
+
+// markShareFailed is like failShare, but leaves storing r to the caller.
+func (m *Machine) markShareFailed(r *jobRow, at int, why job.Interruption, cleanedUp bool) {
 	cleanedUp = cleanedUp || r.Alloc.IsParked(at)
 	share := &r.editAlloc().Nodes[at]
 	if !share.Failed {
@@ -82,11 +88,10 @@ func (m *Machine) failShare(r *jobRow, at int, why job.Interruption, cleanedUp b
 	if cleanedUp {
 		markStopped(&r.Alloc.Nodes[at])
 	}
-	m.putActive(r)
 }
 
-// restartInPlace runs the script of a job again on the same nodes, after an interruption for which
-// no node is to blame. The job must satisfy mayRecoverInPlace. It stores r.
+// restartInPlace runs the script of a job again on the same nodes, after an interruption that has left
+// them usable. The job must satisfy mayRecoverInPlace. It stores r.
 func (m *Machine) restartInPlace(r *jobRow, why job.Interruption) {
 	m.openIncident(r, why)
 	m.beginRecovery(r, job.RecoveryRestarting, why.Cause)
@@ -312,8 +317,7 @@ func (m *Machine) applyStopReport(r *jobRow, c *AttemptReport, n *partition.Node
 // concludeNodeCheck restarts a job whose script has failed if a fault of one of its nodes explains that,
 // and otherwise ends it with the script's exit status. It stores r.
 func (m *Machine) concludeNodeCheck(r *jobRow) {
-	if n, c := m.work.explainFailure(&r.Job); c != nil && m.work.mayRecoverInPlace(&r.Job) {
-		m.failShare(r, r.Alloc.ShareIndex(n.ID), conditionInterruption(n, c), false)
+	if m.restartAfterFault(r) {
 		return
 	}
 	recovery := r.Alloc.Recovery

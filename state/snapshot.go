@@ -50,7 +50,7 @@ type Snapshot struct {
 	quotas         *quotaTable
 	registry       *accounting.Registry
 	trust          *Trust
-	breaker        health.Breaker
+	breakers       health.Breakers
 	inUse          *btree.BTreeG[*inUseRow]
 	usage          *btree.BTreeG[*usageRow]
 	fairShares     *fairShareCache

@@ -188,7 +188,7 @@ func (s *restorer) loadRecord(table byte, b []byte) error {
 		return wire.Decode(b, w.trust)
 	case tableBreaker:
 		s.addToHash(table, 0, b)
-		return wire.Decode(b, &w.breaker)
+		return wire.Decode(b, &w.breakers)
 	case tableUsage:
 		row := &usageRow{}
 		if err := wire.Decode(b, &row.Usage); err != nil {

@@ -89,8 +89,8 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 	if !s.trust.isEmpty() {
 		sw.put(tableTrust, s.trust)
 	}
-	if !isIdleBreaker(&s.breaker) {
-		sw.put(tableBreaker, &s.breaker)
+	if len(s.breakers.List) > 0 {
+		sw.put(tableBreaker, &s.breakers)
 	}
 	for u := range s.Usages() {
 		sw.put(tableUsage, u)

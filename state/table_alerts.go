@@ -121,7 +121,7 @@ func (t *tables) queueHealthAlerts(transition *health.Transition) {
 	case health.Updated:
 		t.queueSeverityChange(transition)
 	case health.BreakerOpened, health.BreakerClosed:
-		a := &event.Alert{Name: event.AlertBreaker, Severity: health.SeverityBroken, Start: t.work.breaker.OpenedAt, Transition: transition}
+		a := &event.Alert{Name: event.AlertBreaker, Severity: health.SeverityBroken, Start: t.work.breakers.Get(transition.Check).OpenedAt, Transition: transition}
 		if transition.Kind == health.BreakerClosed {
 			a.End = transition.At
 		}

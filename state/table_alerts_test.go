@@ -63,6 +63,7 @@ func TestAlerts(t *testing.T) {
 		{"breaker", health.SeverityBroken, func(h *harness) {
 			h.reportLink("n1", health.SeverityDegraded)
 			h.reportLink("n2", health.SeverityDegraded)
+			h.advanceHealth(0)
 			h.must(&ResetBreaker{Close: true})
 		}, []string{"MusterBreakerOpen broken firing", "MusterBreakerOpen broken resolved after 1s"}},
 		{"exhausted repair", health.SeverityBroken, func(h *harness) {

@@ -32,6 +32,11 @@ func (a *Actor) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (a *AdvanceHealth) Code(coder *wire.Coder) {
+	wire.Ints(coder, 1, &a.Nodes)
+}
+
+// Code implements wire.Message.
 func (a *AdvanceRepair) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &a.Node)
 	coder.Bool(2, &a.MayStart)
@@ -203,12 +208,6 @@ func (e *Envelope) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (e *ExpireHealth) Code(coder *wire.Coder) {
-	wire.Ints(coder, 1, &e.Nodes)
-	coder.Bool(2, &e.Recovered)
-}
-
-// Code implements wire.Message.
 func (f *FirstProgress) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &f.Run)
 	wire.Int(coder, 2, &f.At)
@@ -341,6 +340,14 @@ func (n *NodeUnresponsive) Code(coder *wire.Coder) {
 	coder.String(4, &n.Reason)
 	wire.Uint(coder, 5, &n.ExpiredLease)
 	wire.Ints(coder, 140, &n.SilentMS)
+}
+
+// Code implements wire.Message.
+func (o *OverrideHealth) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &o.Names)
+	wire.Text(coder, 2, &o.Check)
+	coder.String(3, &o.Device)
+	coder.Bool(4, &o.Cancel)
 }
 
 // Code implements wire.Message.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"muster/accounting"
+	"muster/health"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -100,8 +101,26 @@ func Node(n *partition.Node) []Field {
 		{"State", state}, {"Reason", n.Reason}, {"Weight", FormatUint(n.Weight)}, {"AvailableFeatures", FormatList(n.Features)},
 		{"ActiveFeatures", FormatList(n.Active)}, {"Comment", n.Comment}, {"Extra", n.Extra},
 		{"Gres", n.GRES.Totals().String()}, {"CpuBind", n.CPUBind}, {"InstanceId", n.InstanceID}, {"InstanceType", n.InstanceType},
-		{"NodeAddr", n.AddressOverride},
+		{"NodeAddr", n.AddressOverride}, {"Conditions", formatConditions(n.Health)},
 	}
+}
+
+// formatConditions lists the conditions that call for an action. status may be nil.
+func formatConditions(status *health.Status) string {
+	if status == nil {
+		return ""
+	}
+	var list []string
+	for _, c := range status.Conditions {
+		text := strings.TrimSpace(string(c.Finding.Check) + " " + c.Finding.Device)
+		if c.Withheld != 0 {
+			text += " (" + c.Withheld.String() + ")"
+		}
+		if c.Action > health.ActionRecord {
+			list = append(list, text)
+		}
+	}
+	return FormatList(list)
 }
 
 // Partition returns the audited fields of a partition.

@@ -21,14 +21,19 @@ type (
 		History        []HealthTransition `json:"history"`
 		OmittedHistory uint32             `json:"history_omitted"`
 	}
-	// HealthBreaker is the state of the health policy's circuit breaker.
+	// HealthBreaker is the state of the health policy's circuit breakers.
 	HealthBreaker struct {
-		State         string    `json:"state"`
-		OpenedAt      time.Time `json:"opened_at,omitzero"`
-		WindowSeconds uint32    `json:"window_seconds"`
-		Limit         uint32    `json:"limit"`
-		Counted       uint32    `json:"counted"`
-		Withheld      string    `json:"withheld_nodes,omitempty"`
+		State         string               `json:"state" doc:"open if the breaker of any check is, and otherwise closed or disabled."`
+		WindowSeconds uint32               `json:"window_seconds"`
+		Limit         uint32               `json:"limit"`
+		Checks        []HealthCheckBreaker `json:"checks"`
+		Withheld      string               `json:"withheld_nodes,omitempty"`
+	}
+	// HealthCheckBreaker is the circuit breaker of a check that has had faults lately.
+	HealthCheckBreaker struct {
+		Check    health.Check `json:"check"`
+		Counted  uint32       `json:"counted"`
+		OpenedAt time.Time    `json:"opened_at,omitzero"`
 	}
 	// HealthNode is the health of one node.
 	HealthNode struct {
@@ -109,13 +114,17 @@ func NewHealthReport(list *api.HealthList) *HealthReport {
 }
 
 func newHealthBreaker(b *api.BreakerStatus, zone *time.Location) HealthBreaker {
-	out := HealthBreaker{State: "closed", WindowSeconds: b.WindowSeconds, Limit: b.Limit, Counted: b.Counted, Withheld: b.Withheld}
-	switch {
-	case b.WindowSeconds == 0:
+	out := HealthBreaker{State: "closed", WindowSeconds: b.WindowSeconds, Limit: b.Limit, Checks: []HealthCheckBreaker{}, Withheld: b.Withheld}
+	if b.WindowSeconds == 0 {
 		out.State = "disabled"
-	case b.OpenedAt != 0:
-		out.State = "open"
-		out.OpenedAt = b.OpenedAt.Std().In(zone)
+	}
+	for _, c := range b.Checks {
+		check := HealthCheckBreaker{Check: c.Check, Counted: c.Counted}
+		if c.OpenedAt != 0 {
+			out.State = "open"
+			check.OpenedAt = c.OpenedAt.Std().In(zone)
+		}
+		out.Checks = append(out.Checks, check)
 	}
 	return out
 }

@@ -58,7 +58,7 @@ type NodeOverview struct {
 	States         map[string]int      `json:"states" doc:"The number of nodes in each state that occurs."`
 	ConditionCount int                 `json:"condition_count" doc:"The number of open health conditions."`
 	Conditions     []ConditionOverview `json:"conditions" doc:"The most serious open conditions."`
-	BreakerOpen    bool                `json:"breaker_open" doc:"The circuit breaker withholds the actions of the health policy."`
+	BreakerOpen    bool                `json:"breaker_open" doc:"The circuit breaker of a check withholds evictions and repairs."`
 }
 
 // ConditionOverview describes an open health condition.

@@ -22,16 +22,26 @@ const usage = `Usage:
   muster-nvml              print the GPUs' inventory, readings and Xid errors as JSON lines
   muster-nvml --once       print one line with the inventory and readings, and exit
   muster-nvml reset INDEX  reset a GPU with nvidia-smi; no process may have it open
+
+Options:
+  --interval TIME      time between samples, from 250ms to 5s (default 1s)
+  --hang-timeout TIME  how long a query may block before its GPU takes no new jobs (default 30s)
 `
 
 func main() {
 	once := flag.Bool("once", false, "")
+	interval := flag.Duration("interval", time.Second, "")
+	hangTimeout := flag.Duration("hang-timeout", 30*time.Second, "")
 	flag.Usage = func() { fmt.Fprint(os.Stderr, usage) }
 	flag.Parse()
 	var err error
 	switch {
+	case *interval < minInterval || *interval > maxInterval:
+		err = fmt.Errorf("--interval %v: want %v to %v", *interval, minInterval, maxInterval)
+	case *hangTimeout < *interval:
+		err = fmt.Errorf("--hang-timeout %v: want at least the interval, %v", *hangTimeout, *interval)
 	case flag.NArg() == 0:
-		m := &monitor{lib: nvml.New(), proc: os.DirFS("/proc"), interval: time.Second, hangTimeout: 30 * time.Second}
+		m := &monitor{lib: nvml.New(), proc: os.DirFS("/proc"), interval: *interval, hangTimeout: *hangTimeout}
 		err = m.run(os.Stdout, *once)
 	case flag.NArg() == 2 && flag.Arg(0) == "reset":
 		err = resetGPU(flag.Arg(1))

@@ -155,11 +155,11 @@ func TestPoll_HungGPU(t *testing.T) {
 		if s := m.poll(pollers, time.Second); s[0].Lost != "" || s[1].Resets == nil {
 			t.Errorf("after a second: %+v; want no lost GPU, and readings of GPU 1", s)
 		}
-		if s := m.poll(pollers, m.hangTimeout); s[0].Lost == "" || s[1].Lost != "" {
-			t.Errorf("after the timeout: %+v; want only GPU 0 lost", s)
+		if s := m.poll(pollers, m.hangTimeout); s[0].Lost != "" || !strings.Contains(s[0].Unresponsive, "30s") || s[1].Failure() != "" {
+			t.Errorf("after the timeout: %+v; want only GPU 0 unresponsive, and none lost", s)
 		}
 		close(release)
-		if s := m.poll(pollers, time.Second); s[0].Lost != "" {
+		if s := m.poll(pollers, time.Second); s[0].Failure() != "" {
 			t.Errorf("after the query returned: %+v; want no lost GPU", s)
 		}
 	})
@@ -221,7 +221,7 @@ func TestWatchLostGPUs(t *testing.T) {
 }
 
 func TestThrottleReasons(t *testing.T) {
-	for mask, want := range map[uint64]string{1: "[]", 8: "[hardware]", 8 | 64: "[thermal]", 4 | 32: "[power_cap thermal]", 8 | 128: "[power_brake]"} {
+	for mask, want := range map[uint64]string{1: "[]", 8: "[hardware]", 8 | 64: "[thermal]", 4 | 32: "[power_cap software_thermal]", 8 | 128: "[power_brake]"} {
 		if got := fmt.Sprint(throttleReasons(&mask)); got != want {
 			t.Errorf("mask %#x: got %s, want %s", mask, got, want)
 		}

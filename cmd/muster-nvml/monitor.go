@@ -16,12 +16,18 @@ import (
 	"muster/gres/gpumon"
 )
 
+// Bounds on the time between samples. noded restarts a monitor that is silent for ten seconds.
+const (
+	minInterval = 250 * time.Millisecond
+	maxInterval = 5 * time.Second
+)
+
 // monitor prints the readings and errors of all GPUs.
 type monitor struct {
 	lib         nvml.Interface
 	proc        fs.FS         // the host's /proc
 	interval    time.Duration // time between samples
-	hangTimeout time.Duration // how long a GPU's queries may block before it counts as lost
+	hangTimeout time.Duration // how long a GPU's queries may block before it counts as unresponsive
 }
 
 // run prints the inventory and the first samples. Unless once is set, it then prints samples and
@@ -53,7 +59,7 @@ func (m *monitor) run(out io.Writer, once bool) error {
 		pollers[i] = newPoller(g)
 	}
 	encoder := json.NewEncoder(out)
-	first := gpumon.Message{Inventory: inventory, Samples: m.poll(pollers, 5*m.interval)}
+	first := gpumon.Message{Inventory: inventory, Samples: m.poll(pollers, min(5*m.interval, maxInterval))}
 	if err := encoder.Encode(first); err != nil || once {
 		return err
 	}
@@ -115,7 +121,9 @@ type poller struct {
 }
 
 func newPoller(g *gpu) *poller {
-	return &poller{gpu: g, latest: g.identity(), results: make(chan gpumon.Sample, 1)}
+	p := &poller{gpu: g, latest: g.identity(), results: make(chan gpumon.Sample, 1)}
+	p.latest.Unresponsive = "no response from the driver yet" // an empty sample would clear the GPU's known faults
+	return p
 }
 
 // poll returns a sample of each GPU. A GPU that takes longer than wait repeats its previous sample
@@ -133,7 +141,7 @@ func (m *monitor) poll(pollers []*poller, wait time.Duration) []gpumon.Sample {
 	for _, p := range pollers {
 		if !p.receive(ctx) && time.Since(p.started) > m.hangTimeout {
 			p.latest = p.gpu.identity()
-			p.latest.Lost = fmt.Sprintf("no response from the driver for %v", m.hangTimeout)
+			p.latest.Unresponsive = fmt.Sprintf("no response from the driver for %v", m.hangTimeout)
 		}
 		samples = append(samples, p.latest)
 	}

@@ -178,15 +178,15 @@ func throttleReasons(mask *uint64) []gpumon.ThrottleReason {
 	if mask == nil {
 		return nil
 	}
-	const (
-		hardwareCauses = nvml.ClocksThrottleReasonHwThermalSlowdown | nvml.ClocksThrottleReasonHwPowerBrakeSlowdown
-		thermal        = nvml.ClocksThrottleReasonHwThermalSlowdown | nvml.ClocksEventReasonSwThermalSlowdown
-	)
+	const hardwareCauses = nvml.ClocksThrottleReasonHwThermalSlowdown | nvml.ClocksThrottleReasonHwPowerBrakeSlowdown
 	var reasons []gpumon.ThrottleReason
 	if *mask&nvml.ClocksEventReasonSwPowerCap != 0 {
 		reasons = append(reasons, gpumon.ThrottlePowerCap)
 	}
-	if *mask&thermal != 0 {
+	if *mask&nvml.ClocksEventReasonSwThermalSlowdown != 0 {
+		reasons = append(reasons, gpumon.ThrottleSoftwareThermal)
+	}
+	if *mask&nvml.ClocksThrottleReasonHwThermalSlowdown != 0 {
 		reasons = append(reasons, gpumon.ThrottleThermal)
 	}
 	if *mask&nvml.ClocksThrottleReasonHwPowerBrakeSlowdown != 0 {

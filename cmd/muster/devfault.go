@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -24,17 +25,28 @@ func devFaultCommand(dir cli.Flag) *cli.Command {
 	return &cli.Command{
 		Name:      "fault",
 		Usage:     "inject a fault into a node's simulated hardware, where the health checks find it",
-		UsageText: "muster dev fault --dir DIR --node NODE KIND [--gpu N] [--code N] [--transient]",
+		UsageText: "muster dev fault --dir DIR --node NODE KIND [--gpu N] [--code N] [--message TEXT] [--transient]",
 		Description: `KIND is one of:
   xid            the driver reports an Xid error for a GPU
-  gpu-lost       a GPU stops responding
+  gpu-lost       a GPU falls off the bus
+  gpu-hang       the queries of a GPU time out
+  gpu-error      the GPU monitor reports another vendor's error
+  gpu-recovery   the driver asks for the reset of a GPU
+  row-remap      a memory row of a GPU awaits remapping
   ecc            a GPU has an uncorrectable memory error
   thermal        a GPU overheats and slows down
-  pcie-degraded  a GPU's PCIe link drops from 16 to 4 lanes
+  pcie-degraded  a GPU's PCIe link drops from 16 to 4 lanes, which counts once the GPU is busy
+  pcie-errors    a GPU has a fatal PCIe error
+  nvlink-fabric  a GPU fails to join its NVLink fabric
   nvlink-down    one NVLink of a GPU goes down
   idle           a GPU stays unused while a job holds it
   slow           a GPU runs at two thirds of its clock, which no health check reports
   ib-down        the InfiniBand port goes down
+  link-flap      the port goes down for an instant
+  link-rate      the port drops to a quarter of its rate
+  link-errors    the port has a burst of errors
+  edac           the host's memory has an uncorrectable error
+  kernel         the kernel logs the text of --message
   mount-hang     the file server of /shared stops responding
   disk-error     the kernel reports a medium error of a local disk
   silent         the node's packets are dropped, and no connection is reset
@@ -44,6 +56,7 @@ func devFaultCommand(dir cli.Flag) *cli.Command {
 			&cli.StringFlag{Name: "node", Usage: "`NODE` that has the fault", Required: true},
 			&cli.IntFlag{Name: "gpu", Usage: "index `N` of the GPU that has the fault"},
 			&cli.UintFlag{Name: "code", Usage: "Xid number `N`", Value: hardware.XidFallenOffBus},
+			&cli.StringFlag{Name: "message", Usage: "`TEXT` of the kernel's message"},
 			&cli.BoolFlag{Name: "transient", Usage: "let a GPU reset or a reboot repair the fault; otherwise only clear does"},
 		},
 		Action: devFault,
@@ -68,7 +81,7 @@ func devFault(c *cli.Context) error {
 		case kind == faultClear:
 			return cluster.ClearFaults(node)
 		}
-		fault := hardware.Fault{Kind: kind, GPU: c.Int("gpu"), Transient: c.Bool("transient")}
+		fault := hardware.Fault{Kind: kind, GPU: c.Int("gpu"), Message: c.String("message"), Transient: c.Bool("transient")}
 		if kind == hardware.Xid {
 			fault.Xid = uint32(c.Uint("code"))
 		}
@@ -87,6 +100,8 @@ func checkFaultFlags(c *cli.Context, kind hardware.Kind) error {
 		return fmt.Errorf("--gpu does not apply to %s, which affects the whole node", kind)
 	case c.IsSet("code") && kind != hardware.Xid:
 		return fmt.Errorf("--code applies only to xid, not to %s", kind)
+	case c.IsSet("message") != (kind == hardware.Kernel):
+		return errors.New("the fault kernel and --message must be used together")
 	case c.Uint("code") == 0 || c.Uint("code") > math.MaxUint16:
 		return fmt.Errorf("--code %d: want an Xid number such as 79", c.Uint("code"))
 	case c.Bool("transient") && !isHardware:

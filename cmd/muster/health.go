@@ -29,6 +29,7 @@ func healthCommand() *cli.Command {
 		Action: showHealth,
 		Subcommands: []*cli.Command{
 			clearHealthCommand(),
+			overrideHealthCommand(),
 			breakerCommand(),
 			healthTestCommand(),
 		},
@@ -95,7 +96,44 @@ func clearHealth(c *cli.Context) error {
 	}
 	if reply.Polled != "" {
 		return fmt.Errorf("the checks on %s still find a fault, whose condition clears when the fault is gone; "+
-			"to use the hardware anyway, add a [[health.rule]] with action = \"record\"", reply.Polled)
+			"to use the hardware anyway, run muster health override %[1]s", reply.Polled)
+	}
+	return p.err
+}
+
+func overrideHealthCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "override",
+		Usage:     "let jobs use hardware in spite of its conditions",
+		UsageText: "muster health override NODES [--check NAME] [--device NAME] [--cancel]",
+		Description: "NODES is a hostlist or ALL. The conditions stay visible, but have no effect until they clear or the\n" +
+			"driver reports a worse error. Later conditions are not overridden. Requires operator rights, and is audited.",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "check", Usage: "override only the conditions of the check `NAME`, such as link-rate"},
+			&cli.StringFlag{Name: "device", Usage: "override only the conditions of the device `NAME`, such as gpu3"},
+			&cli.BoolFlag{Name: "cancel", Usage: "end the override; this may end jobs"},
+		},
+		Action: overrideHealth,
+	}
+}
+
+func overrideHealth(c *cli.Context) error {
+	if err := cmdline.CheckArgs(c, 1, 1, "a list of nodes, such as n[1-4],n7"); err != nil {
+		return err
+	}
+	req := &api.OverrideHealthRequest{Nodes: c.Args().First(), Check: c.String("check"), Device: c.String("device"), Cancel: c.Bool("cancel")}
+	var reply api.OverrideHealthReply
+	if err := invoke(api.MethodOverrideHealth, req, &reply); err != nil {
+		return err
+	}
+	p := &linePrinter{out: c.App.Writer}
+	switch {
+	case reply.Changed == "":
+		p.printf("No matching conditions.")
+	case req.Cancel:
+		p.printf("Canceled the overrides of %s.", reply.Changed)
+	default:
+		p.printf("Overrode conditions of %s.", reply.Changed)
 	}
 	return p.err
 }
@@ -103,7 +141,7 @@ func clearHealth(c *cli.Context) error {
 func breakerCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "breaker",
-		Usage:     "show or override the circuit breaker, which withholds actions when many nodes fail at once",
+		Usage:     "show or override the circuit breakers, which withhold evictions and repairs when a check fails on many nodes",
 		UsageText: "muster health breaker [close | apply [NODES]]",
 		Action:    showBreaker,
 		Subcommands: []*cli.Command{
@@ -115,7 +153,7 @@ func breakerCommand() *cli.Command {
 			},
 			{
 				Name:      "close",
-				Usage:     "close the breaker and restart its count; withheld actions stay withheld",
+				Usage:     "close all breakers and restart their counts; withheld actions stay withheld",
 				UsageText: "muster health breaker close",
 				Action:    closeBreaker,
 			},

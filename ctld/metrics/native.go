@@ -320,11 +320,11 @@ func collectHealth(f *families, snap *state.Snapshot) {
 	for _, k := range keys {
 		conditions.add(counts[k], label("check", k.check), label("severity", k.severity), label("action", k.action))
 	}
-	for _, reason := range []health.Withheld{health.WithheldDryRun, health.WithheldBreaker} {
+	for _, reason := range []health.Withheld{health.WithheldDryRun, health.WithheldBreaker, health.WithheldOverride} {
 		withheld.add(byReason[reason], label("reason", reason.String()))
 	}
-	f.gauge("muster_health_breaker_open", "1 while the circuit breaker withholds the actions of the health policy.").
-		add(boolValue(snap.Breaker().IsOpen()))
+	f.gauge("muster_health_breaker_open", "1 while the circuit breaker of any check withholds evictions and repairs.").
+		add(boolValue(snap.Breakers().AnyOpen()))
 }
 
 func collectRepairs(f *families, snap *state.Snapshot) {

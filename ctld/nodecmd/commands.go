@@ -18,6 +18,8 @@ const (
 	displayTimeout = 2 * time.Second
 	// checkTimeout applies to commands that are repeated, because one is lost if the node's stream breaks.
 	checkTimeout = 5 * time.Second
+	// recheckTimeout is the same for a command that waits for a file system that may hang.
+	recheckTimeout = 12 * time.Second
 )
 
 // MaxDevices bounds the devices that one node may report, and their numbers.
@@ -43,7 +45,7 @@ func Ping() Command[None] {
 // committed.
 func CheckFailure(id job.ID, attempt uint32, age time.Duration) Command[None] {
 	check := &pb.FailureCheck{Attempt: &pb.Attempt{Job: uint32(id), Attempt: attempt}, AgeMs: age.Milliseconds()}
-	return Command[None]{Message: &pb.NodeCommand{Command: &pb.NodeCommand_FailureCheck{FailureCheck: check}}, timeout: checkTimeout}
+	return Command[None]{Message: &pb.NodeCommand{Command: &pb.NodeCommand_FailureCheck{FailureCheck: check}}, timeout: recheckTimeout}
 }
 
 // SetLogLevel sets the daemon's log level until it restarts.

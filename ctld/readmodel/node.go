@@ -220,6 +220,7 @@ func (n *Nodes) Health(node *partition.Node, hideJobs bool) api.NodeHealth {
 		return h
 	}
 	h.Status = *node.Health
+	h.Status.Cleared = nil // part of the history, which may be private
 	h.Status.Conditions = slices.Clone(h.Status.Conditions)
 	for i := range h.Status.Conditions {
 		RedactCondition(&h.Status.Conditions[i], hideJobs)
@@ -227,9 +228,10 @@ func (n *Nodes) Health(node *partition.Node, hideJobs bool) api.NodeHealth {
 	return h
 }
 
-// RedactCondition removes the users from c and, with hideJobs, the evidence.
+// RedactCondition removes the users and the holder from c and, with hideJobs, the evidence.
 func RedactCondition(c *health.Condition, hideJobs bool) {
 	c.Users = nil
+	c.Holder = nil
 	if hideJobs {
 		c.Finding.Evidence = ""
 	}

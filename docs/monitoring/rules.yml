@@ -49,7 +49,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'So many nodes have faults that Muster has stopped taking them out of service.'
+          summary: 'A check fails on so many nodes that Muster withholds its evictions and repairs.'
           description: 'Look for a common cause, such as a switch or a file server, with `muster health`.'
 
       - alert: MusterNodeDown

@@ -103,7 +103,7 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: a, severity: critical}
             exp_annotations:
-              summary: 'So many nodes have faults that Muster has stopped taking them out of service.'
+              summary: 'A check fails on so many nodes that Muster withholds its evictions and repairs.'
               description: 'Look for a common cause, such as a switch or a file server, with `muster health`.'
 
   - name: MusterNodeDown

@@ -7,6 +7,8 @@
 // if it succeeded. docs/reference/gpu-monitor.md is the specification.
 package gpumon
 
+import "cmp"
+
 // Message is one line of a monitor's output.
 type Message struct {
 	// Inventory is optional. If it is present, it must be in or before the first line of samples.
@@ -46,8 +48,10 @@ type Sample struct {
 	UUID  string `json:"uuid,omitempty"`
 	BusID string `json:"bus_id,omitempty"` // PCI address, such as "0000:18:00.0"
 	Model string `json:"model,omitempty"`
-	// Lost is the error with which the GPU fails to respond, or "" if it responds.
+	// Lost is the error with which the driver reports that the GPU is gone, or "". It ends the GPU's jobs.
 	Lost string `json:"lost,omitempty"`
+	// Unresponsive describes a query of the GPU that has timed out, or is "". The driver may be merely busy.
+	Unresponsive string `json:"unresponsive,omitempty"`
 	// Resets increases when the GPU has been reset, which clears the faults that need a reset.
 	Resets *uint64 `json:"resets,omitempty"`
 
@@ -89,6 +93,9 @@ type Sample struct {
 	Recovery Recovery `json:"recovery,omitempty"`
 }
 
+// Failure returns why the sample has no readings, or "" if the GPU has responded.
+func (s *Sample) Failure() string { return cmp.Or(s.Lost, s.Unresponsive) }
+
 // FabricState is the state of a GPU's registration with its fabric.
 type FabricState string
 
@@ -113,10 +120,11 @@ type ThrottleReason string
 
 // Throttle reasons.
 const (
-	ThrottlePowerCap   ThrottleReason = "power_cap" // normal under full load
-	ThrottleThermal    ThrottleReason = "thermal"
-	ThrottlePowerBrake ThrottleReason = "power_brake"
-	ThrottleHardware   ThrottleReason = "hardware" // a hardware slowdown with no other reason
+	ThrottlePowerCap        ThrottleReason = "power_cap"        // normal under full load
+	ThrottleThermal         ThrottleReason = "thermal"          // by the hardware
+	ThrottleSoftwareThermal ThrottleReason = "software_thermal" // by the driver; common on healthy GPUs
+	ThrottlePowerBrake      ThrottleReason = "power_brake"
+	ThrottleHardware        ThrottleReason = "hardware" // a hardware slowdown with no other reason
 )
 
 // Link is one link between GPUs, such as an NVLink.

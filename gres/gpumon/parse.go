@@ -65,7 +65,7 @@ func (d *Device) normalize() {
 
 func (s *Sample) normalize() error {
 	s.BusID = normalizeBusID(s.BusID)
-	truncate(&s.UUID, &s.Model, &s.Lost, &s.FabricError)
+	truncate(&s.UUID, &s.Model, &s.Lost, &s.Unresponsive, &s.FabricError)
 	for _, reason := range s.Throttle {
 		if err := checkEnum("throttle", reason, ThrottleReasons()...); err != nil {
 			return err
@@ -100,7 +100,7 @@ func (e *Event) normalize() error {
 
 // ThrottleReasons returns all throttle reasons.
 func ThrottleReasons() []ThrottleReason {
-	return []ThrottleReason{ThrottlePowerCap, ThrottleThermal, ThrottlePowerBrake, ThrottleHardware}
+	return []ThrottleReason{ThrottlePowerCap, ThrottleThermal, ThrottleSoftwareThermal, ThrottlePowerBrake, ThrottleHardware}
 }
 
 func checkIndex(index int) error {

@@ -25,9 +25,10 @@ type endState struct {
 	needsEpilog atomic.Bool // the prolog has been started or skipped
 	// epilogEnv has a buffer of one, and receives the environment that the leader sends for the epilog.
 	epilogEnv    chan *pb.EpilogEnv
-	failure      string // reason the launch failed
-	abandoned    bool   // the cleanup has panicked
-	onFaultAcked func() // runs once the leader has acknowledged a report of a node fault
+	failure      string    // reason the launch failed
+	taskFailedAt time.Time // when a task of a step last failed on this node
+	abandoned    bool      // the cleanup has panicked
+	onFaultAcked func()    // runs once the leader has acknowledged a report of a node fault
 }
 
 // outcome describes how an attempt ended on this node.
@@ -71,8 +72,8 @@ func (a *runner) finishHolding() {
 	a.finish(&outcome{releaseOnly: !a.deadlines.TimedOut, signal: uint32(unix.SIGTERM)})
 }
 
-// conclude is the part of finish that needs the outcome. If the attempt has failed while holding GPUs, the
-// health checks first get to evaluate a sample taken after the failure. Their findings then reach the leader
+// conclude is the part of finish that needs the outcome. If the attempt has failed, the
+// health checks first run again. Their findings then reach the leader
 // ahead of the attempt's reports; see handleReportDurable.
 func (a *runner) conclude(o *outcome) {
 	if o.failed {
@@ -84,30 +85,37 @@ func (a *runner) conclude(o *outcome) {
 	}
 	endedOnItsOwn := a.deadlines.Ending == nil && !o.nodeFault
 	failedAt, failed := a.failureTime(o)
-	if !failed || !a.set.cfg.Devices.HoldsGPUs(a.launch) {
+	if !failed {
 		a.tearDown(o, endedOnItsOwn)
 		return
 	}
+	holdsGPUs := a.set.cfg.Devices.HoldsGPUs(a.launch)
 	a.runBackground(func() {
-		a.set.cfg.Checks.AwaitGPUSample(a.set.ctx, failedAt)
+		a.set.cfg.Checks.Recheck(a.set.ctx, failedAt, holdsGPUs)
 		if a.set.ctx.Err() == nil {
 			a.post(func() { a.tearDown(o, endedOnItsOwn) })
 		}
 	})
 }
 
+// recentFailure is how long after the failure of a task the periodic checks may not have found its cause.
+const recentFailure = 10 * time.Second
+
 // failureTime returns the local time at which a finishing attempt's program failed, on this node or
 // another. failed is false if it succeeded, never ran, or was terminated for another reason.
 func (a *runner) failureTime(o *outcome) (at time.Time, failed bool) {
+	ending := a.deadlines.Ending
 	switch {
 	case o.failed || o.nodeFault || o.inconclusive || a.tracker == nil:
 		return time.Time{}, false
-	case a.deadlines.Ending != nil:
-		age := a.set.cfg.Steps.LeaderNow().Sub(time.UnixMilli(a.deadlines.Ending.AtMs))
-		return time.Now().Add(-age), a.deadlines.Ending.State == uint32(job.Failed)
-	default:
-		return time.Now().Add(a.clock.until(o.endMS)), o.code != 0 || o.signal != 0
+	case ending != nil && ending.State != uint32(job.Completed):
+		age := a.set.cfg.Steps.LeaderNow().Sub(time.UnixMilli(ending.AtMs))
+		return time.Now().Add(-age), ending.State == uint32(job.Failed)
+	case ending == nil && (o.code != 0 || o.signal != 0):
+		return time.Now().Add(a.clock.until(o.endMS)), true
 	}
+	// A command after srun hides its exit status.
+	return a.end.taskFailedAt, time.Since(a.end.taskFailedAt) < recentFailure
 }
 
 // tearDown removes the processes and the tracker of a finishing attempt and reports its outcome.

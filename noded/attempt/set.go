@@ -63,7 +63,7 @@ type Shepherd interface {
 // Checks are the node's health checks; see nodehealth.Checks.
 type Checks interface {
 	Preflight(context.Context, *pb.Launch) error
-	AwaitGPUSample(ctx context.Context, failedAt time.Time)
+	Recheck(ctx context.Context, failedAt time.Time, holdsGPUs bool)
 	SendUnsent()
 }
 

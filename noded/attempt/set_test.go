@@ -61,7 +61,7 @@ func (n *node) Signal(s *shepherd.Signal) {
 type healthy struct{}
 
 func (healthy) Preflight(context.Context, *pb.Launch) error { return nil }
-func (healthy) AwaitGPUSample(context.Context, time.Time)   {}
+func (healthy) Recheck(context.Context, time.Time, bool)    {}
 func (healthy) NoteLaunch(*pb.Launch, error)                {}
 func (healthy) Admit(context.Context, *pb.Launch, time.Duration) (nss.Account, error) {
 	return nss.Account{}, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -78,6 +79,9 @@ func (h stepHost) TaskExited(e *shepherd.Exit) {
 		u.SystemUs += e.SystemUS
 		u.ReadKb += e.ReadKB
 		u.WrittenKb += e.WrittenKB
+		if e.Status != 0 || e.Signal != 0 {
+			a.end.taskFailedAt = time.Now()
+		}
 	}
 }
 

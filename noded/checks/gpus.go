@@ -50,6 +50,12 @@ func probeGPUs(p *poll, gpus []telemetry.GPU) {
 			f.NeedsReboot = true
 			p.add(f)
 			p.keepDevice(gpu.Name)
+		case gpu.Sample.Unresponsive != "":
+			f := gpuFinding(gpu, health.CheckGPUHang, degraded, "GPU does not respond")
+			f.Evidence = gpu.Sample.Unresponsive
+			f.NeedsReboot = true
+			p.add(f)
+			p.keepDevice(gpu.Name)
 		default:
 			probeMemory(p, gpu)
 			probeSlowdown(p, gpu)
@@ -110,6 +116,9 @@ func probeSlowdown(p *poll, gpu *telemetry.GPU) {
 		f = gpuFinding(gpu, health.CheckGPUSlowdown, degraded, "GPU is slowed down by the power brake")
 	case slices.Contains(s.Throttle, gpumon.ThrottleHardware):
 		f = gpuFinding(gpu, health.CheckGPUSlowdown, degraded, "GPU is slowed down by its hardware")
+	case slices.Contains(s.Throttle, gpumon.ThrottleSoftwareThermal):
+		f = gpuFinding(gpu, health.CheckThermal, info, "the driver lowers the clock to hold the temperature")
+		f.ErrorCode = health.CodeMild
 	default:
 		return
 	}
@@ -118,13 +127,16 @@ func probeSlowdown(p *poll, gpu *telemetry.GPU) {
 	p.addConfirmed(f)
 }
 
+// minBusyPercent is the utilization from which a GPU must use all its PCIe lanes. An idle one may turn some off.
+const minBusyPercent = 10
+
 // probePCIe checks the width of the GPU's PCIe link. The speed is ignored, because it drops whenever
 // the GPU is idle.
 func probePCIe(p *poll, gpu *telemetry.GPU) {
 	s := &gpu.Sample
 	if s.PCIeReplays != nil {
 		f := gpuFinding(gpu, health.CheckPCIeErrors, degraded, "PCIe replays are rising")
-		f.ErrorCode = pcieReplays
+		f.ErrorCode = health.CodePCIeReplays
 		p.addIfRising(*s.PCIeReplays, f)
 	}
 	width := valueOf(s.PCIeWidth)
@@ -137,16 +149,28 @@ func probePCIe(p *poll, gpu *telemetry.GPU) {
 		expected = min(expected, supported)
 	}
 	expected = max(expected, uint64(p.config.Checks.MinPCIeWidth))
-	var f health.Finding
+	f := gpuFinding(gpu, health.CheckPCIeDegraded, degraded, fmt.Sprintf("PCIe link is x%d instead of x%d", width, expected))
+	f.Evidence = fmt.Sprintf("width x%d, GPU supports x%d", width, supported)
+	// No job can load a GPU that is out of service, so the finding stands only until a reset or a reboot. The next
+	// job then tests the link.
+	baseline := "pcie-narrow-resets/" + gpu.Name
+	resets, wasNarrow := p.reporter.Baseline(baseline)
+	stands := p.previousSeverity(&f) != 0 && wasNarrow && resets == valueOf(s.Resets)
+	isBusy := s.Utilization == nil || *s.Utilization >= minBusyPercent
 	switch {
+	case width < expected && (isBusy || stands):
+		p.reporter.SetBaseline(baseline, report.Baseline{Value: valueOf(s.Resets), PerBoot: true})
+		p.addConfirmed(f)
+		return
 	case width < expected:
-		f = gpuFinding(gpu, health.CheckPCIeDegraded, degraded, fmt.Sprintf("PCIe link is x%d instead of x%d", width, expected))
+		f.Summary = fmt.Sprintf("PCIe link is x%d while the GPU is idle", width)
 	case width < supported && p.config.Checks.MinPCIeWidth == 0: // the slot may have fewer lanes by design
-		f = gpuFinding(gpu, health.CheckPCIeDegraded, info, fmt.Sprintf("PCIe link has always been x%d", width))
+		f.Summary = fmt.Sprintf("PCIe link has always been x%d", width)
 	default:
 		return
 	}
-	f.Evidence = fmt.Sprintf("width x%d, GPU supports x%d", width, supported)
+	f.ErrorCode = health.CodeMild
+	f.Severity = info
 	p.addConfirmed(f)
 }
 
@@ -170,12 +194,12 @@ func probeLinks(p *poll, gpu *telemetry.GPU) {
 		}
 	}
 	p.reporter.SetBaseline(name, report.Baseline{Value: wereUp})
-	p.addIfRising(errorCount, gpuFinding(gpu, health.CheckLinkErrors, degraded, "NVLink errors are rising"))
+	p.addLinkErrors(errorCount, gpuFinding(gpu, health.CheckLinkErrors, degraded, "NVLink errors are rising"))
 	isTraining := gpu.Sample.Fabric == gpumon.FabricPending
 	if len(down) > 0 && !isTraining {
 		f := gpuFinding(gpu, health.CheckNVLinkDown, broken, "NVLink is down")
 		f.Evidence = fmt.Sprintf("links %v of %d are down", down, len(gpu.Sample.Links))
-		p.addConfirmed(f)
+		p.add(f)
 	}
 }
 
@@ -186,12 +210,12 @@ func probeDriverState(p *poll, gpu *telemetry.GPU) {
 	switch s.Fabric {
 	case gpumon.FabricFailed:
 		f := gpuFinding(gpu, health.CheckNVLinkFabric, degraded, "GPU failed to join the NVLink fabric")
-		f.ErrorCode = fabricNotJoined
+		f.ErrorCode = health.CodeFabricNotJoined
 		f.Evidence = s.FabricError
-		p.addConfirmed(f)
+		p.add(f)
 	case gpumon.FabricPending:
 		f := gpuFinding(gpu, health.CheckNVLinkFabric, degraded, "GPU has not joined the NVLink fabric")
-		f.ErrorCode = fabricNotJoined
+		f.ErrorCode = health.CodeFabricNotJoined
 		f.Evidence = "check that the fabric manager is running"
 		p.addAfter(fabricTimeout, f)
 	}

@@ -103,13 +103,13 @@ func probeEDAC(p *poll, hostRoot string) {
 		dir := filepath.Join(parent, entry.Name())
 		f := health.Finding{Check: health.CheckEDAC, Device: entry.Name()}
 		if count, ok := readCounter(dir, "ce_count"); ok {
-			f.ErrorCode = correctedErrors
+			f.ErrorCode = health.CodeCorrected
 			f.Severity = info
 			f.Summary = "corrected memory errors are rising"
 			p.addIfRising(count, f)
 		}
 		if count, _ := readCounter(dir, "ue_count"); count > 0 {
-			f.ErrorCode = uncorrectedErrors
+			f.ErrorCode = health.CodeUncorrected
 			f.Severity = degraded
 			f.NeedsReboot = true
 			f.Summary = "uncorrectable memory error"
@@ -135,14 +135,14 @@ func probeAER(p *poll, hostRoot string, snapshot *telemetry.Snapshot) {
 			f = onGPU(gpu, f)
 		}
 		if strings.HasSuffix(entry.Name(), ".0") { // the functions of a device share its link
-			f.ErrorCode = correctedErrors
+			f.ErrorCode = health.CodeCorrected
 			f.Severity = info
 			f.Summary = "corrected PCIe errors are rising"
 			p.addIfRising(corrected, f)
 		}
 		fatal, ok := readCounter(dir, "aer_dev_fatal")
 		if ok && p.increase("aer-fatal/"+entry.Name(), fatal) > 0 {
-			f.ErrorCode = uncorrectedErrors
+			f.ErrorCode = health.CodeUncorrected
 			f.Severity = degraded
 			f.Summary = "fatal PCIe error"
 			f.Evidence = fmt.Sprintf("%s has had %d fatal errors since boot", entry.Name(), fatal)

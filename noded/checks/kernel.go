@@ -2,18 +2,22 @@ package checks
 
 import (
 	"context"
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"muster/health"
 	"muster/internal/clock"
 	"muster/noded/checks/kmsg"
 	"muster/noded/checks/report"
 	"muster/noded/telemetry"
 )
 
-// maxHistoryAge is the age up to which a message counts when the daemon runs on a node for the first
-// time. The fault behind an older one may have been repaired since, unless it needs a reboot.
+// maxHistoryAge is the age up to which a message from before the start of the daemon counts even if its device
+// seems to work.
 const maxHistoryAge = 10 * time.Minute
 
 // kernelLog turns the records of the kernel's log into events.
@@ -21,9 +25,8 @@ type kernelLog struct {
 	cfg       *Config
 	gpuErrors *gpuErrors
 
-	next    uint64 // sequence number of the first record that has not been handled
-	live    bool   // the records that existed at the start have been read
-	skipped int    // old messages that were ignored on the first start
+	next uint64 // sequence number of the first record that has not been handled
+	live bool   // the records that existed at the start have been read
 }
 
 // follow reads the log until ctx is canceled. It calls caughtUp when it has read the existing
@@ -36,9 +39,6 @@ func (k *kernelLog) follow(ctx context.Context, caughtUp func()) {
 		CaughtUp: func() {
 			k.live = true
 			k.cfg.Reporter.SetCursor(k.next)
-			if k.skipped > 0 {
-				k.cfg.Log.Info("ignoring kernel errors from before the first start of the daemon", "messages", k.skipped)
-			}
 			caughtUp()
 		},
 		Overrun: sync.OnceFunc(func() {
@@ -63,16 +63,75 @@ func (k *kernelLog) handleRecord(record kmsg.Record) {
 	if !k.live {
 		o.Age = max(0, time.Duration(clock.MonotonicMS())*time.Millisecond-record.SinceBoot)
 	}
-	if k.cfg.Reporter.Start() == report.FirstStart && o.Age > maxHistoryAge && !m.finding.NeedsReboot {
-		k.skipped++
-		return
+	if k.isHistory(&m, o.Age) {
+		o.Finding.Severity = info
+		o.Finding.NeedsReboot = false
+		o.Finding.Summary += " (before the daemon started)"
+	}
+	snapshot := k.cfg.Snapshot()
+	if m.gpuBus != "" {
+		o.Finding = onGPU(gpuAt(snapshot, m.gpuBus), o.Finding)
+	}
+	if o.Finding.ConcernsAllGPUs() && snapshot != nil && len(snapshot.GPUs) > 0 {
+		o.Finding.GRES = snapshot.GPUs[0].GRES // spares the jobs without GPUs
 	}
 	if m.gpuBus == "" {
 		k.cfg.Reporter.Add(o)
 		return
 	}
-	o.Finding = onGPU(gpuAt(k.cfg.Snapshot(), m.gpuBus), o.Finding)
 	k.gpuErrors.add(o, m.origin)
+}
+
+// isHistory reports whether a message is from before the daemon's first start in this boot, and its fault appears
+// to be over. NICs often log errors while they initialize, so their messages need not be old.
+func (k *kernelLog) isHistory(m *kernelMessage, age time.Duration) bool {
+	f := &m.finding
+	start := k.cfg.Reporter.Start()
+	switch {
+	case k.live || start == report.Restart || m.reset:
+		return false
+	case f.Check == health.CheckNIC:
+		return nicWorks(k.cfg.HostRoot, f.Device)
+	case age <= maxHistoryAge:
+		return false
+	case start == report.FirstStart && !f.NeedsReboot: // it may have been repaired since
+		return true
+	case m.gpuBus != "" || f.ConcernsAllGPUs():
+		return gpusWork(k.cfg.Snapshot(), m.gpuBus)
+	}
+	return anyFileReads(filepath.Join(k.cfg.HostRoot, "sys/class/nvme", f.Device, "state"), "live")
+}
+
+// gpusWork reports whether the GPU at a PCI address responds or, if bus is "", whether all do. snapshot may be nil.
+func gpusWork(snapshot *telemetry.Snapshot, bus string) bool {
+	if snapshot == nil || snapshot.GPUsAt.IsZero() {
+		return false
+	}
+	if bus != "" {
+		sample := &gpuAt(snapshot, bus).Sample
+		return sample.BusID != "" && sample.Failure() == ""
+	}
+	return !slices.ContainsFunc(snapshot.GPUs, func(gpu telemetry.GPU) bool { return gpu.Sample.Failure() != "" })
+}
+
+// nicWorks reports whether the NIC at a PCI address has a port that is up. If sysfs does not have that address, any
+// RDMA port stands in for it.
+func nicWorks(hostRoot, bus string) bool {
+	const rdmaStates, active = "infiniband/*/ports/*/state", "4: ACTIVE"
+	functions := filepath.Join(hostRoot, "sys/bus/pci/devices", bus+".*")
+	if found, _ := filepath.Glob(functions); len(found) == 0 {
+		return anyFileReads(filepath.Join(hostRoot, "sys/class", rdmaStates), active)
+	}
+	return anyFileReads(filepath.Join(functions, rdmaStates), active) || anyFileReads(filepath.Join(functions, "net/*/operstate"), "up")
+}
+
+// anyFileReads reports whether a file that matches a pattern consists of the given line.
+func anyFileReads(pattern, line string) bool {
+	paths, _ := filepath.Glob(pattern) // a malformed pattern matches nothing
+	return slices.ContainsFunc(paths, func(path string) bool {
+		data, err := os.ReadFile(path)
+		return err == nil && strings.TrimSpace(string(data)) == line
+	})
 }
 
 // gpuAt returns the GPU at a PCI address without a function. An unknown GPU is named after the

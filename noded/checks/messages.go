@@ -58,7 +58,7 @@ const (
 )
 
 var messageRules = []messageRule{
-	{health.CheckNVLinkFabric, fabricDiscoveryFailed, degraded, true, "NVLink discovery failed",
+	{health.CheckNVLinkFabric, health.CodeFabricDiscovery, degraded, true, "NVLink discovery failed",
 		anchored(`NVRM: (?:GPU\d+ )?knvlink\w+: (?:Getting peer\d+'s postRxDetLinkMask failed|Failed to update Rx Detect Link mask)`)},
 
 	{health.CheckAMDGPU, 1, broken, false, "uncorrectable GPU error",
@@ -71,7 +71,7 @@ var messageRules = []messageRule{
 
 	{health.CheckNIC, 1, broken, true, "fatal NIC error",
 		anchored(mlx5Prefix + `(?:device's health compromised|synd 0x[0-9a-f]+: unrecoverable hardware error)`)},
-	{health.CheckNIC, 2, degraded, true, "NIC firmware command timed out",
+	{health.CheckNIC, 2, degraded, false, "NIC firmware command timed out",
 		anchored(mlx5Prefix + `\w+\(0x[0-9a-f]+\) timeout\. Will cause a leak`)},
 	{health.CheckNIC, 3, degraded, false, "NIC transceiver is too hot",
 		anchored(mlx5Prefix + `Port module event\[error\]: module \d+, Cable error, High Temperature`)},

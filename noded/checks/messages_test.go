@@ -45,7 +45,7 @@ func TestClassifyMessage_RealLines(t *testing.T) {
 		{"xid31", "", "xid application"},
 		{"xid32", "", "xid application"},
 		{"xid38", "", "xid info"},
-		{"xid45", "", "xid info"},
+		{"xid45", "caused by previous", "xid application"},
 		{"xid79", "", "xid broken"},
 		{"xid94", "", "xid application"},
 		{"xid109", "", "xid broken"},
@@ -94,6 +94,9 @@ func TestClassifyMessage_RealLines(t *testing.T) {
 			t.Errorf("%s:\ngot %q, want %q", text, got, want)
 		}
 		m, ok := classifyMessage(text)
+		if ok && !m.reset && m.finding.Response().Text == "" {
+			t.Errorf("%s:\nthe default policy has no row for %+v", text, m.finding)
+		}
 		if code != "" && fmt.Sprint(m.finding.ErrorCode) != code {
 			t.Errorf("%s:\ngot code %d, want %s", text, m.finding.ErrorCode, code)
 		}

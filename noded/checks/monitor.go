@@ -15,6 +15,7 @@ import (
 	"muster/gres/gpumon"
 	"muster/health"
 	"muster/internal/panics"
+	"muster/internal/refresh"
 	"muster/noded/checks/report"
 	"muster/noded/telemetry"
 )
@@ -46,6 +47,7 @@ type Monitor struct {
 	gpuErrors  *gpuErrors
 	clock      leaderClock
 	ready      chan struct{}
+	probes     []*periodicProbe
 	fabricNICs atomic.Pointer[[]string] // nil until SetFabricNICs is called
 
 	// Owned by HandleSnapshot.
@@ -58,7 +60,7 @@ type Monitor struct {
 // NewMonitor returns a Monitor. Pass it all telemetry, and call Run.
 func NewMonitor(cfg Config) *Monitor {
 	cfg.HostRoot = cmp.Or(cfg.HostRoot, "/")
-	return &Monitor{
+	m := &Monitor{
 		cfg:           cfg,
 		gpuErrors:     newGPUErrors(cfg.Reporter),
 		ready:         make(chan struct{}),
@@ -67,6 +69,8 @@ func NewMonitor(cfg Config) *Monitor {
 		portSource:    source{name: "ports", reporter: cfg.Reporter},
 		ports:         portProbe{hostRoot: cfg.HostRoot, started: time.Now(), flaps: map[string][]time.Time{}},
 	}
+	m.probes = m.periodicProbes()
+	return m
 }
 
 // SetFabricNICs names the NICs that carry the traffic of jobs. Each must have an active port.
@@ -107,11 +111,14 @@ func (m *Monitor) Ready() <-chan struct{} { return m.ready }
 type periodicProbe struct {
 	name     string
 	interval func() time.Duration
-	run      func(*poll)
-	deadline atomic.Pointer[time.Time] // of the current run; nil between runs
+	run      func(context.Context, *poll)
+	// explainsCrashes is set if the probe runs again when a job has failed.
+	explainsCrashes bool
+	loop            refresh.Loop
+	deadline        atomic.Pointer[time.Time] // of the current run; nil between runs
 }
 
-func (m *Monitor) periodicProbes(ctx context.Context) []*periodicProbe {
+func (m *Monitor) periodicProbes() []*periodicProbe {
 	cfg := &m.cfg
 	every := func(d time.Duration) func() time.Duration { return func() time.Duration { return d } }
 	mountInterval := func() time.Duration {
@@ -119,11 +126,13 @@ func (m *Monitor) periodicProbes(ctx context.Context) []*periodicProbe {
 	}
 	mounts := &mountProbe{hostRoot: cfg.HostRoot, log: cfg.Log, pending: map[string]*mountQuery{}}
 	return []*periodicProbe{
-		{name: "mounts", interval: mountInterval, run: func(p *poll) { mounts.run(ctx, p) }},
-		{name: "leftovers", interval: every(5 * time.Second), run: func(p *poll) { probeLeftovers(ctx, p, cfg) }},
-		{name: "edac", interval: every(2 * time.Second), run: func(p *poll) { probeEDAC(p, cfg.HostRoot) }},
+		{name: "mounts", interval: mountInterval, explainsCrashes: true, run: mounts.run},
+		{name: "leftovers", interval: every(5 * time.Second), run: func(ctx context.Context, p *poll) { probeLeftovers(ctx, p, cfg) }},
+		{name: "edac", interval: every(2 * time.Second), explainsCrashes: true,
+			run: func(_ context.Context, p *poll) { probeEDAC(p, cfg.HostRoot) }},
 		// A large server has hundreds of PCIe devices.
-		{name: "aer", interval: every(30 * time.Second), run: func(p *poll) { probeAER(p, cfg.HostRoot, cfg.Snapshot()) }},
+		{name: "aer", interval: every(30 * time.Second), explainsCrashes: true,
+			run: func(_ context.Context, p *poll) { probeAER(p, cfg.HostRoot, cfg.Snapshot()) }},
 	}
 }
 
@@ -132,7 +141,7 @@ func (m *Monitor) periodicProbes(ctx context.Context) []*periodicProbe {
 func (m *Monitor) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	probes := m.periodicProbes(ctx)
+	probes := m.probes
 	firstResults := make(chan struct{}, len(probes)+1)
 	signalOnce := func() func() { return sync.OnceFunc(func() { firstResults <- struct{}{} }) }
 
@@ -163,20 +172,28 @@ func (m *Monitor) Run(ctx context.Context) {
 // repeat runs a probe until ctx is canceled, and calls finished after each run.
 func (m *Monitor) repeat(ctx context.Context, probe *periodicProbe, finished func()) {
 	s := &source{name: probe.name, reporter: m.cfg.Reporter}
-	for {
+	run := func(p *poll) { probe.run(ctx, p) }
+	probe.loop.Run(ctx, probe.interval, func(bool) {
 		now := time.Now()
 		// The mount probe waits for its own timeout.
 		mountTimeout := time.Duration(m.cfg.Reporter.Config().Checks.MountTimeoutMS) * time.Millisecond
 		probe.deadline.Store(new(now.Add(probeTimeout + mountTimeout)))
-		m.cfg.Panics.Do("health probe", func() { s.run(now, probe.run) }, "probe", probe.name)
+		m.cfg.Panics.Do("health probe", func() { s.run(now, run) }, "probe", probe.name)
 		probe.deadline.Store(nil)
 		finished()
-		select {
-		case <-time.After(probe.interval()):
-		case <-ctx.Done():
-			return
+	})
+}
+
+// Recheck runs the probes of file systems and error counters that can explain a crash, and returns when they have
+// finished or ctx ends.
+func (m *Monitor) Recheck(ctx context.Context) {
+	var runs sync.WaitGroup
+	for _, probe := range m.probes {
+		if probe.explainsCrashes {
+			runs.Go(func() { probe.loop.Refresh(ctx) })
 		}
 	}
+	runs.Wait()
 }
 
 // watch reports the probes that hang, and checks the clock, until ctx is canceled.

@@ -128,6 +128,9 @@ func (h *host) want(want ...string) {
 	for _, name := range []string{"gpu-monitor", "gpus", "ports", "watchdog", "test"} {
 		for _, f := range h.cfg.Reporter.Active(name) {
 			got = append(got, fmt.Sprint(f.Check, " ", f.Device, " ", f.Severity))
+			if f.Response().Text == "" {
+				h.t.Errorf("the default policy has no row for %+v", f)
+			}
 		}
 	}
 	slices.Sort(got)
@@ -177,15 +180,17 @@ func TestMonitor_FindsPolledFaults(t *testing.T) {
 		{"remap failed", gpu(func(s *gpumon.Sample) { s.RemapFailed = true }), 1, []string{"row-remap gpu1 broken"}},
 		{"temperature", gpu(func(s *gpumon.Sample) { *s.Temperature = 89 }), 2, []string{"thermal gpu1 degraded"}},
 		{"throttle", gpu(func(s *gpumon.Sample) { s.Throttle[0] = gpumon.ThrottleThermal }), 2, []string{"thermal gpu1 degraded"}},
+		{"mild throttle", gpu(func(s *gpumon.Sample) { s.Throttle[0] = gpumon.ThrottleSoftwareThermal }), 2, []string{"thermal gpu1 info"}},
+		{"slow driver", gpu(func(s *gpumon.Sample) { *s = gpumon.Sample{Unresponsive: "busy"} }), 1, []string{"gpu-hang gpu1 degraded"}},
 		{"brake", gpu(func(s *gpumon.Sample) { s.Throttle[0] = gpumon.ThrottlePowerBrake }), 2, []string{"gpu-slowdown gpu1 degraded"}},
 		{"pcie", gpu(func(s *gpumon.Sample) { *s.PCIeWidth = 8 }), 2, []string{"pcie-degraded gpu1 degraded"}},
-		{"nvlink", gpu(func(s *gpumon.Sample) { s.Links[0].Up = false }), 2, []string{"nvlink-down gpu1 broken"}},
-		{"fabric", gpu(func(s *gpumon.Sample) { s.Fabric = gpumon.FabricFailed }), 2, []string{"nvlink-fabric gpu1 degraded"}},
+		{"nvlink", gpu(func(s *gpumon.Sample) { s.Links[0].Up = false }), 1, []string{"nvlink-down gpu1 broken"}},
+		{"fabric", gpu(func(s *gpumon.Sample) { s.Fabric = gpumon.FabricFailed }), 1, []string{"nvlink-fabric gpu1 degraded"}},
 		{"no fabric", gpu(func(s *gpumon.Sample) { s.Fabric = gpumon.FabricPending }), 301, []string{"nvlink-fabric gpu1 degraded"}},
 		{"recovery", gpu(func(s *gpumon.Sample) { s.Recovery = gpumon.RecoveryReboot }), 1, []string{"gpu-recovery gpu1 degraded"}},
-		{"port down", func(s *telemetry.Snapshot) { s.Ports[0].Up = false }, 2, []string{"ib-down mlx5_0/1 degraded"}},
-		{"port gone", func(s *telemetry.Snapshot) { s.Ports = s.Ports[1:] }, 2, []string{"ib-down mlx5_0/1 degraded"}},
-		{"port slow", func(s *telemetry.Snapshot) { s.Ports[0].BitsPerSecond /= 4 }, 2, []string{"link-rate mlx5_0/1 degraded"}},
+		{"port down", func(s *telemetry.Snapshot) { s.Ports[0].Up = false }, 1, []string{"ib-down mlx5_0/1 degraded"}},
+		{"port gone", func(s *telemetry.Snapshot) { s.Ports = s.Ports[1:] }, 1, []string{"ib-down mlx5_0/1 degraded"}},
+		{"port slow", func(s *telemetry.Snapshot) { s.Ports[0].BitsPerSecond /= 4 }, 1, []string{"link-rate mlx5_0/1 degraded"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			h := newHost(t)
@@ -280,6 +285,8 @@ func TestPorts_RisingErrors(t *testing.T) {
 	port.Errors = 50000 // long ago
 	h.sample(10)
 	port.Errors += 5000 // one burst
+	h.sample(1)
+	h.want("link-errors mlx5_0/1 info")
 	h.sample(180)
 	h.want()
 	for range 180 {
@@ -354,12 +361,12 @@ func TestKernelLog_ReadsEachRecordOnce(t *testing.T) {
 		log := &kernelLog{cfg: &h.cfg, gpuErrors: h.gpuErrors}
 		log.follow(ctx, cancel)
 	}
-	logXid(4, time.Hour, "01", 48) // may have been repaired before the first start
+	logXid(4, time.Hour, "01", 48)
 	logXid(4, time.Hour, "01", 79)
 	logXid(4, time.Minute, "02", 119)
 	logXid(12, 0, "02", 95) // written by a process
 	read()
-	h.wantEvents("xid 79 gpu0[0] x1", "xid 119 gpu1[1] x1")
+	h.wantEvents("xid 48 gpu0[0] x1", "xid 79 gpu0[0] x1", "xid 119 gpu1[1] x1")
 
 	h.restart("boot-1")
 	logXid(4, time.Hour, "ff", 62)
@@ -371,6 +378,56 @@ func TestKernelLog_ReadsEachRecordOnce(t *testing.T) {
 	logXid(4, time.Hour, "01", 143)
 	read()
 	h.wantEvents("xid 143 gpu0[0] x1")
+}
+
+func TestKernelLog_OldMessagesCountOnlyIfTheDeviceIsStillDown(t *testing.T) {
+	const (
+		offBus     = "NVRM: Xid (PCI:0000:01:00): 79, GPU has fallen off the bus."
+		nicTimeout = "mlx5_core 0000:5e:00.0: wait_func:1132:(pid 1): ENABLE_HCA(0x104) timeout. Will cause a leak of a command resource"
+		portState  = "sys/bus/pci/devices/0000:5e:00.0/infiniband/mlx5_0/ports/1/state"
+	)
+	for _, tt := range []struct {
+		name, text string
+		age        time.Duration
+		prepare    func(*host)
+		want       health.Severity
+	}{
+		{"GPU works", offBus, time.Hour, func(*host) {}, info},
+		{"GPU is lost", offBus, time.Hour, func(h *host) { h.snapshot.GPUs[0].Sample.Lost = "lost" }, broken},
+		{"recent", offBus, time.Minute, func(*host) {}, broken},
+		{"while the daemon was stopped", offBus, time.Hour, func(h *host) { h.restart("boot-1") }, broken},
+		{"NIC works", nicTimeout, time.Minute, func(*host) {}, info},
+		{"NIC works after each boot", nicTimeout, time.Minute, func(h *host) { h.restart("boot-2") }, info},
+		{"NIC is down", nicTimeout, time.Minute, func(h *host) { h.write(portState, "1: DOWN\n") }, degraded},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			h := newHost(t)
+			h.write(portState, "4: ACTIVE\n")
+			h.sample(1)
+			tt.prepare(h)
+			log := &kernelLog{cfg: &h.cfg, gpuErrors: h.gpuErrors}
+			log.handleRecord(kmsg.Record{Text: tt.text, SinceBoot: time.Duration(clock.MonotonicMS())*time.Millisecond - tt.age})
+			if got := h.cfg.Reporter.Findings(); len(got) != 1 || got[0].Severity != tt.want {
+				t.Errorf("got %+v, want one finding of severity %s", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestPCIe_WidthCountsOnlyUnderLoad(t *testing.T) {
+	h := newHost(t)
+	s := &h.snapshot.GPUs[0].Sample
+	h.sample(1)
+	*s.PCIeWidth = 8
+	for _, step := range []struct {
+		load, resets uint64
+		want         string
+	}{{0, 0, "info"}, {90, 0, "degraded"}, {0, 0, "degraded"}, {0, 1, "info"}} {
+		s.Utilization = &step.load
+		s.Resets = &step.resets
+		h.sample(2)
+		h.want("pcie-degraded gpu0 " + step.want)
+	}
 }
 
 func TestKernelLog_UnreadableIsOneLogLine(t *testing.T) {
@@ -440,8 +497,6 @@ func TestMounts_HangCostsOneGoroutine(t *testing.T) {
 		c.Checks.MountTimeoutMS = 60000
 		c.Mounts = []string{"/scratch"}
 	})
-	poll()
-	h.want()
 	poll()
 	h.want("mount-hang /scratch degraded")
 }
@@ -539,7 +594,7 @@ func TestMonitor_ReportsHungProbes(t *testing.T) {
 		h := newHost(t)
 		h.sample(1) // the ports are never read again
 		release := make(chan struct{})
-		probe := &periodicProbe{name: "stuck", interval: func() time.Duration { return time.Second }, run: func(*poll) { <-release }}
+		probe := &periodicProbe{name: "stuck", interval: func() time.Duration { return time.Second }, run: func(context.Context, *poll) { <-release }}
 		go h.repeat(t.Context(), probe, func() {})
 		go h.watch(t.Context(), []*periodicProbe{probe})
 		time.Sleep(probeTimeout)

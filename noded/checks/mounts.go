@@ -30,6 +30,8 @@ const (
 	// The wait for an answer is split into timeoutSteps sleeps. If the daemon itself is stalled, that
 	// uses up only one of them.
 	timeoutSteps = 6
+	// An answer that takes slowSteps of them is recorded, because it may explain a crash.
+	slowSteps = 2
 )
 
 // mountProbe checks that file systems respond and have free space.
@@ -54,6 +56,7 @@ type mountQuery struct {
 	done    chan struct{} // closed when stat and err are set
 	stat    unix.Statfs_t
 	err     error
+	slow    bool // it has outlasted slowSteps
 	overdue bool // it has outlasted a whole timeout
 }
 
@@ -97,8 +100,17 @@ func (mp *mountProbe) run(ctx context.Context, p *poll) {
 		return
 	}
 	for _, t := range targets {
+		if t.mount == nil && mp.isMountedNow(t.path) {
+			continue
+		}
 		evaluateMount(p, t, mp.pending[t.path], timeout)
 	}
+}
+
+// isMountedNow reports whether the query of a configured mount point has made an automounter mount it.
+func (mp *mountProbe) isMountedNow(path string) bool {
+	mounts, err := hostcheck.ReadMounts(mp.hostRoot)
+	return err == nil && selectMounts(mounts, []string{path})[0].mount != nil
 }
 
 // selectMounts returns the configured mount points, the system's, and one of each network file
@@ -189,12 +201,22 @@ func (mp *mountProbe) await(ctx context.Context, timeout time.Duration) bool {
 			case <-q.done:
 			case <-tick.C:
 				steps++
+				if steps == slowSteps {
+					mp.markSlow()
+				}
 			case <-ctx.Done():
 				return false
 			}
 		}
 	}
 	return true
+}
+
+// markSlow marks the queries that have not been answered.
+func (mp *mountProbe) markSlow() {
+	for _, q := range mp.pending {
+		q.slow = !q.isDone()
+	}
 }
 
 // isUnreachable reports whether err means that a file system has lost its server or device.
@@ -218,16 +240,18 @@ func evaluateMount(p *poll, t mountTarget, q *mountQuery, timeout time.Duration)
 		p.add(f)
 		p.keepDevice(t.path)
 	case t.mount == nil:
-		// The query may have made an automounter mount it, which the next run sees.
 		f.Summary = "file system is not mounted"
 		f.Evidence = "it is listed in health.mounts"
-		p.addAfter(confirmDelay, f)
+		p.add(f)
 	case isUnreachable(q.err):
 		f.Summary = "file system is unreachable"
 		f.Evidence = fmt.Sprintf("%s (%s): %v", t.mount.Source, t.mount.FSType, q.err)
-		p.addConfirmed(f)
+		p.add(f)
 	case q.err == nil && t.checkSpace:
 		checkFreeSpace(p, t.path, &q.stat)
+	}
+	if q.slow && !q.overdue {
+		p.add(health.Finding{Check: health.CheckMountHang, ErrorCode: health.CodeMild, Device: t.path, Severity: info, Summary: "file system was slow to respond"})
 	}
 }
 

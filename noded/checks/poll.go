@@ -19,19 +19,6 @@ const (
 	risingWindows = 2
 )
 
-// Error codes of the polled checks that have several findings. Sites' policies refer to them.
-const (
-	singleFlap    = 1 // link-flap
-	repeatedFlaps = 2
-
-	correctedErrors   = 1 // edac and pcie-errors
-	uncorrectedErrors = 2
-	pcieReplays       = 3
-
-	fabricDiscoveryFailed = 1 // nvlink-fabric
-	fabricNotJoined       = 2
-)
-
 // source runs one probe repeatedly and reports its findings. It is not safe for concurrent use.
 type source struct {
 	name     string
@@ -121,7 +108,7 @@ func (p *poll) addAfter(delay time.Duration, f health.Finding) {
 }
 
 // addConfirmed adds f unless the fault is momentary. The first run does not wait, so that the node
-// registers with the finding.
+// registers with the finding. It must not be used for a fault that can crash a job, however brief.
 func (p *poll) addConfirmed(f health.Finding) {
 	if p.last == nil {
 		p.addAfter(0, f)
@@ -160,6 +147,20 @@ func (p *poll) addIfRising(counter uint64, f health.Finding) {
 	p.rates[f.Key()] = rate
 	if rate.excess >= risingWindows {
 		f.Evidence = fmt.Sprintf("more than %d errors per minute; %d in total", limit, counter)
+		p.add(f)
+	}
+}
+
+// addLinkErrors is like addIfRising, but also records a single burst of errors, which may have crashed a job.
+func (p *poll) addLinkErrors(counter uint64, f health.Finding) {
+	p.addIfRising(counter, f)
+	rate := p.rates[f.Key()]
+	isBurst := rate.excess > 0 || counter-rate.base > uint64(p.config.Checks.MaxErrorsPerMinute)
+	if isBurst && rate.excess < risingWindows {
+		f.ErrorCode = health.CodeMild
+		f.Severity = info
+		f.Summary = "burst of link errors"
+		f.Evidence = fmt.Sprintf("%d errors in total", counter)
 		p.add(f)
 	}
 }

@@ -87,7 +87,7 @@ func addPortDown(p *poll, port, evidence string) {
 		f.Severity = broken
 	}
 	p.keep(func(old *health.Finding) bool { return old.Device == port && old.Check != health.CheckIBDown })
-	p.addConfirmed(f)
+	p.add(f)
 }
 
 func (pp *portProbe) checkActive(p *poll, port *telemetry.Port) {
@@ -101,9 +101,9 @@ func (pp *portProbe) checkActive(p *poll, port *telemetry.Port) {
 	if port.BitsPerSecond != 0 && port.BitsPerSecond < best {
 		f := finding(health.CheckLinkRate, fmt.Sprintf("port runs at %g Gb/s instead of %g", gigabits(port.BitsPerSecond), gigabits(best)))
 		f.Evidence = "the link has lost lanes or negotiated a lower speed"
-		p.addConfirmed(f)
+		p.add(f)
 	}
-	p.addIfRising(port.Errors, finding(health.CheckLinkErrors, "port errors are rising"))
+	p.addLinkErrors(port.Errors, finding(health.CheckLinkErrors, "port errors are rising"))
 	pp.checkFlaps(p, port)
 }
 
@@ -119,14 +119,14 @@ func (pp *portProbe) checkFlaps(p *poll, port *telemetry.Port) {
 	evidence := fmt.Sprintf("the link has gone down %d times since boot", port.LinkDowns)
 	if downs > 0 {
 		p.reporter.Emit(health.Finding{
-			Check: health.CheckLinkFlap, ErrorCode: singleFlap, Device: port.Name, Severity: info,
+			Check: health.CheckLinkFlap, ErrorCode: health.CodeSingleFlap, Device: port.Name, Severity: info,
 			Summary: "port was down briefly", Evidence: evidence,
 		})
 		flaps := append(pp.flaps[port.Name], slices.Repeat([]time.Time{p.now}, int(min(downs, maxFlaps)))...)
 		pp.flaps[port.Name] = flaps[max(0, len(flaps)-maxFlaps):]
 	}
 	f := health.Finding{
-		Check: health.CheckLinkFlap, ErrorCode: repeatedFlaps, Device: port.Name, Severity: degraded,
+		Check: health.CheckLinkFlap, ErrorCode: health.CodeRepeatedFlaps, Device: port.Name, Severity: degraded,
 		Summary: "port keeps going down", Evidence: evidence,
 	}
 	flaps := pp.flaps[port.Name]

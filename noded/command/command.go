@@ -106,9 +106,7 @@ func (x *Executor) prepareSlowCommand(ctx context.Context, cmd *pb.NodeCommand) 
 		holdsGPUs := ok && x.Machine.HoldsGPUs(a.Launch)
 		failedAt := time.Now().Add(-time.Duration(c.FailureCheck.AgeMs) * time.Millisecond)
 		return func(*pb.NodeCommandResult) error {
-			if holdsGPUs {
-				x.Checks.AwaitGPUSample(ctx, failedAt)
-			}
+			x.Checks.Recheck(ctx, failedAt, holdsGPUs)
 			x.Checks.FlushFindings(ctx)
 			return nil
 		}

@@ -17,7 +17,7 @@ func emitGPU(node emitter, gpu *telemetry.GPU, assignments []telemetry.Assignmen
 	e := node.with("gpu", strconv.Itoa(gpu.Number), "uuid", s.UUID)
 	e.with("device", gpu.Name, "model", s.Model, "pci_bus_id", s.BusID, "gres", gpu.GRES).
 		gauge("muster_gpu_info", "Identity of the GPU; always 1.", flag(true))
-	e.gauge("muster_gpu_up", "Whether the GPU responds.", flag(s.Lost == ""))
+	e.gauge("muster_gpu_up", "Whether the GPU responds.", flag(s.Failure() == ""))
 	e.gauge("muster_gpu_last_xid", "Most recent Xid error since the GPU was reset or noded started; 0 if none.", new(float64(gpu.LastXid)))
 	var jobs []job.ID
 	for _, a := range assignments {
@@ -26,7 +26,7 @@ func emitGPU(node emitter, gpu *telemetry.GPU, assignments []telemetry.Assignmen
 			e.with("job_id", fmt.Sprint(a.Job)).gauge("muster_gpu_job_info", "A job that holds the GPU or a part of it; always 1.", flag(true))
 		}
 	}
-	if s.Lost != "" {
+	if s.Failure() != "" {
 		return
 	}
 	e.gauge("muster_gpu_utilization_ratio", "Fraction of time during which a kernel was running.", scaled(s.Utilization, 1, 100))

@@ -89,7 +89,7 @@ func exclusiveGPUs(s *telemetry.Snapshot, devices []*pb.AllocatedGres) []*teleme
 	}
 	var gpus []*telemetry.GPU
 	for i := range s.GPUs {
-		if g := &s.GPUs[i]; g.Sample.Lost == "" && holds(devices, g, true) {
+		if g := &s.GPUs[i]; g.Sample.Failure() == "" && holds(devices, g, true) {
 			gpus = append(gpus, g)
 		}
 	}

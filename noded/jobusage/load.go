@@ -78,7 +78,7 @@ func (r *Recorder) unusedTime(attempt shepherd.Key, gpu string) time.Duration {
 func gpuLoad(g *telemetry.GPU) *api.GPULoad {
 	l := &api.GPULoad{}
 	sample := &g.Sample
-	if sample.Lost != "" {
+	if sample.Failure() != "" {
 		return l
 	}
 	if sample.Utilization != nil {
@@ -107,7 +107,7 @@ func (r *Recorder) Readings(s *telemetry.Snapshot, jobs []Job) []api.GPUReading 
 	var readings []api.GPUReading
 	for i := range s.GPUs {
 		g := &s.GPUs[i]
-		reading := api.GPUReading{Name: g.Name, Model: shorten(g.Sample.Model), Error: shorten(cmp.Or(s.MonitorError, g.Sample.Lost))}
+		reading := api.GPUReading{Name: g.Name, Model: shorten(g.Sample.Model), Error: shorten(cmp.Or(s.MonitorError, g.Sample.Failure()))}
 		for k := range jobs {
 			if holds(jobs[k].Devices, g, false) {
 				reading.Jobs = append(reading.Jobs, job.ID(jobs[k].Key.Job))

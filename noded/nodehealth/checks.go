@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	// GPUCheckTimeout bounds the wait for a GPU sample after a job has failed.
-	GPUCheckTimeout = 2 * time.Second
+	// RecheckTimeout bounds the wait for fresh readings after a job has failed. It covers the default mount timeout.
+	RecheckTimeout = 7 * time.Second
 	// gpuSampleLatency is the time allowed for a monitor to read the GPUs and deliver the sample. A
 	// sample that arrives sooner after a failure may have been taken before it.
 	gpuSampleLatency = 250 * time.Millisecond
@@ -116,12 +116,18 @@ func (c *Checks) SendUnsent() {
 	}
 }
 
-// AwaitGPUSample waits, for up to GPUCheckTimeout, until the checks have evaluated a GPU sample taken after
-// failedAt.
-func (c *Checks) AwaitGPUSample(ctx context.Context, failedAt time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, GPUCheckTimeout)
+// Recheck runs the checks that can explain the failure of a job at failedAt, and waits up to RecheckTimeout for
+// their findings. The GPUs cannot be sampled on request, so only a job that holds some waits for their next sample.
+func (c *Checks) Recheck(ctx context.Context, failedAt time.Time, holdsGPUs bool) {
+	ctx, cancel := context.WithTimeout(ctx, RecheckTimeout)
 	defer cancel()
-	c.cfg.Sampler.AwaitGPUSample(ctx, failedAt.Add(gpuSampleLatency))
+	var readings sync.WaitGroup
+	readings.Go(func() { c.Monitor.Recheck(ctx) })
+	readings.Go(func() { c.cfg.Sampler.RefreshPorts(ctx) })
+	if holdsGPUs {
+		c.cfg.Sampler.AwaitGPUSample(ctx, failedAt.Add(gpuSampleLatency))
+	}
+	readings.Wait()
 }
 
 // FlushFindings blocks until the leader has committed the node's findings, or findingsTimeout.

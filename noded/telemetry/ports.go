@@ -32,6 +32,9 @@ func newPortReader(root string, log *slog.Logger) *portReader {
 	return &portReader{root: root, log: log}
 }
 
+// expireCounters makes the next read a complete one.
+func (r *portReader) expireCounters() { r.countedAt = time.Time{} }
+
 // read returns the ports. The caller must not modify them.
 func (r *portReader) read(now time.Time) []Port {
 	if now.Sub(r.countedAt) < counterInterval && !slices.ContainsFunc(r.ports, r.hasChanged) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/gres/gpumon"
+	"muster/internal/refresh"
 	"muster/noded/inventory"
 )
 
@@ -26,10 +27,11 @@ type Config struct {
 // Sampler runs the node's GPU monitor, polls its network ports, and publishes the readings. Its
 // methods are safe for concurrent use.
 type Sampler struct {
-	cfg     Config
-	monitor *supervisor
-	latest  atomic.Pointer[Snapshot]
-	ready   chan struct{}
+	cfg      Config
+	monitor  *supervisor
+	latest   atomic.Pointer[Snapshot]
+	ready    chan struct{}
+	portLoop refresh.Loop
 
 	// mu guards the remaining fields, and is held during callbacks so that they run in order.
 	mu         sync.Mutex
@@ -163,26 +165,26 @@ func (s *Sampler) handleReset(index int) {
 	s.gpus.history(index).pendingResets++
 }
 
+// RefreshPorts reads the ports and their counters, and returns when the OnSnapshot callbacks have processed them or
+// ctx ends.
+func (s *Sampler) RefreshPorts(ctx context.Context) { s.portLoop.Refresh(ctx) }
+
 // pollPorts reads the network ports until ctx is canceled.
 func (s *Sampler) pollPorts(ctx context.Context) {
 	reader := newPortReader(s.cfg.HostRoot, s.cfg.Log)
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for {
+	s.portLoop.Run(ctx, func() time.Duration { return pollInterval }, func(requested bool) {
+		if requested {
+			reader.expireCounters()
+		}
 		ports := reader.read(time.Now())
 		s.mu.Lock()
+		defer s.mu.Unlock()
 		s.ports = ports
 		s.portsAt = time.Now()
 		if s.Latest() != nil && ctx.Err() == nil { // the first snapshot waits for the GPU monitor
 			s.publish()
 		}
-		s.mu.Unlock()
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-	}
+	})
 }
 
 // publish creates a snapshot and passes it to the subscribers. s.mu must be held.

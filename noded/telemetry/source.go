@@ -28,6 +28,9 @@ func chooseSource(cfg Config, gpus []inventory.GPU, command []string) source {
 	if slices.Equal(command, []string{"none"}) {
 		return source{}
 	}
+	if len(command) > 0 && filepath.Base(command[0]) == "muster-nvml" { // with the site's options
+		return source{command: command, vendor: inventory.NVIDIA}
+	}
 	if len(command) > 0 {
 		return source{command: command}
 	}

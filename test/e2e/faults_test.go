@@ -31,8 +31,8 @@ func injectedFaults() []injectedFault {
 		{[]string{"gpu-lost", "--gpu=1"}, nodeCondition{"gpu-lost", "gpu1", "fail"}},
 		{[]string{"ecc", "--gpu=1"}, nodeCondition{"ecc", "gpu1", "fail"}},
 		{[]string{"thermal", "--gpu=1"}, nodeCondition{"thermal", "gpu1", "drain"}},
-		{[]string{"pcie-degraded", "--gpu=1"}, nodeCondition{"pcie-degraded", "gpu1", "repair"}},
-		{[]string{"nvlink-down", "--gpu=1"}, nodeCondition{"nvlink-down", "gpu1", "fail"}},
+		{[]string{"gpu-hang", "--gpu=1"}, nodeCondition{"gpu-hang", "gpu1", "repair"}},
+		{[]string{"nvlink-down", "--gpu=1"}, nodeCondition{"nvlink-down", "gpu1", "repair"}},
 		{[]string{"ib-down"}, nodeCondition{"ib-down", "mlx5_0/1", "drain"}},
 		{[]string{"mount-hang"}, nodeCondition{"mount-hang", "/shared", "drain"}},
 	}

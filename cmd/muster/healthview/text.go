@@ -96,14 +96,19 @@ func (p *printer) printBreaker() {
 	case p.summary.DryRun:
 		p.line("Dry run: conditions are recorded, but no action is carried out")
 	case b.WindowSeconds == 0:
-		p.line("Circuit breaker: disabled")
-	case b.OpenedAt != 0:
-		p.line("Circuit breaker: open since %s (limit: %s in %s)", p.date(b.OpenedAt), english.Count(b.Limit, "node"), window)
-	default:
-		p.line("Circuit breaker: closed (%d of at most %s in %s)", b.Counted, english.Count(b.Limit, "node"), window)
+		p.line("Circuit breakers: disabled")
+	case len(b.Checks) == 0:
+		p.line("Circuit breakers: closed (limit for each check: %s in %s)", english.Count(b.Limit, "node"), window)
+	}
+	for _, c := range b.Checks {
+		if c.OpenedAt != 0 {
+			p.line("Circuit breaker of %s: open since %s (limit: %s in %s)", c.Check, p.date(c.OpenedAt), english.Count(b.Limit, "node"), window)
+		} else {
+			p.line("Circuit breaker of %s: closed (%d of at most %s in %s)", c.Check, c.Counted, english.Count(b.Limit, "node"), window)
+		}
 	}
 	if b.Withheld != "" {
-		p.line("Actions on %s are withheld; to carry them out, run muster health breaker apply", b.Withheld)
+		p.line("Evictions and repairs on %s are withheld; to carry them out now, run muster health breaker apply", b.Withheld)
 	}
 }
 

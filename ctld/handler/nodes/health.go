@@ -16,17 +16,11 @@ import (
 // clearHealth serves muster health clear. It requires operator rights.
 func clearHealth(ctx context.Context, core service.Core, r *service.Request, req *api.ClearHealthRequest) (*api.ClearHealthReply, error) {
 	snap := core.Snapshot()
-	if !r.IsOperator(snap) {
-		return nil, api.Reject(api.ErrDenied, api.CodeDenied).WithHint("only operators and administrators may clear health conditions")
-	}
-	names, err := service.ExpandHealthNodes(snap, req.Nodes)
+	names, err := selectConditions(snap, r, req.Nodes, req.Check)
 	if err != nil {
 		return nil, err
 	}
 	cmd := &state.ClearHealth{Check: health.Check(req.Check), Device: req.Device}
-	if cmd.Check != "" && !slices.Contains(health.Checks(), cmd.Check) {
-		return nil, api.Errorf(api.ErrInvalid, "unknown check %.64q; the checks are %v", req.Check, health.Checks())
-	}
 	var polled []string
 	for _, name := range names {
 		status := snap.NodeByName(name).Health
@@ -34,23 +28,61 @@ func clearHealth(ctx context.Context, core service.Core, r *service.Request, req
 		if hasLatched || len(cmd.WaivedTests(status)) > 0 {
 			cmd.Names = append(cmd.Names, name)
 		}
-		if status.Any(func(c *health.Condition) bool { return cmd.Selects(c) && c.Owner == health.OwnerProbe }) {
+		if status.Any(func(c *health.Condition) bool { return cmd.Selects(c) && c.Owner == health.OwnerProbe && c.Blocks() }) {
 			polled = append(polled, name)
 		}
 	}
 	if len(cmd.Names) > 0 {
-		line := new(service.CommandLine).Add("muster", "health", "clear", req.Nodes)
-		if req.Check != "" {
-			line.Add("--check", req.Check)
-		}
-		if req.Device != "" {
-			line.Add("--device", req.Device)
-		}
+		line := conditionCommandLine("clear", req.Nodes, req.Check, req.Device)
 		if err := proposeAudited(ctx, core, r, cmd, line); err != nil {
 			return nil, err
 		}
 	}
 	return &api.ClearHealthReply{Cleared: hostlist.Compress(cmd.Names), Polled: hostlist.Compress(polled)}, nil
+}
+
+// overrideHealth serves muster health override. It requires operator rights.
+func overrideHealth(ctx context.Context, core service.Core, r *service.Request, req *api.OverrideHealthRequest) (*api.OverrideHealthReply, error) {
+	snap := core.Snapshot()
+	names, err := selectConditions(snap, r, req.Nodes, req.Check)
+	if err != nil {
+		return nil, err
+	}
+	cmd := &state.OverrideHealth{Check: health.Check(req.Check), Device: req.Device, Cancel: req.Cancel}
+	cmd.Names = slices.DeleteFunc(names, func(name string) bool { return !snap.NodeByName(name).Health.Any(cmd.Changes) })
+	if len(cmd.Names) > 0 {
+		line := conditionCommandLine("override", req.Nodes, req.Check, req.Device)
+		if req.Cancel {
+			line.Add("--cancel")
+		}
+		if err := proposeAudited(ctx, core, r, cmd, line); err != nil {
+			return nil, err
+		}
+	}
+	return &api.OverrideHealthReply{Changed: hostlist.Compress(cmd.Names)}, nil
+}
+
+// selectConditions validates a request to change conditions, and returns the names of its nodes.
+func selectConditions(snap *state.Snapshot, r *service.Request, nodes, check string) ([]string, error) {
+	if !r.IsOperator(snap) {
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied).WithHint("only operators and administrators may clear or override health conditions")
+	}
+	if check != "" && !slices.Contains(health.Checks(), health.Check(check)) {
+		return nil, api.Errorf(api.ErrInvalid, "unknown check %.64q; the checks are %v", check, health.Checks())
+	}
+	return service.ExpandHealthNodes(snap, nodes)
+}
+
+// conditionCommandLine returns a request to change conditions as the audit log shows it.
+func conditionCommandLine(verb, nodes, check, device string) *service.CommandLine {
+	line := new(service.CommandLine).Add("muster", "health", verb, nodes)
+	if check != "" {
+		line.Add("--check", check)
+	}
+	if device != "" {
+		line.Add("--device", device)
+	}
+	return line
 }
 
 // resetBreaker serves muster health breaker close and apply. It requires administrator rights.
@@ -109,7 +141,7 @@ func resumeObstacle(n *partition.Node) string {
 	}
 	remedy := "see muster health " + n.Name
 	if worst := n.Health.Worst(); worst != nil && worst.Blocks() {
-		remedy = "it returns by itself once the fault is gone"
+		remedy = "it returns by itself once the fault is gone, or with muster health override " + n.Name
 		if worst.Owner != health.OwnerProbe {
 			remedy = "once it is repaired, run muster health clear " + n.Name
 		}

@@ -47,6 +47,7 @@ func TestClearHealth(t *testing.T) {
 	var reply api.ClearHealthReply
 	for _, err := range []error{
 		c.Call(t, 1000, api.MethodClearHealth, req, &reply),
+		c.Call(t, 1000, api.MethodOverrideHealth, &api.OverrideHealthRequest{Nodes: "n2"}, &api.OverrideHealthReply{}),
 		c.Call(t, 1000, api.MethodResetBreaker, &api.BreakerRequest{Close: true}, &api.BreakerReply{}),
 	} {
 		if e, ok := errors.AsType[*api.Error](err); !ok || e.Kind != api.ErrDenied {
@@ -60,6 +61,23 @@ func TestClearHealth(t *testing.T) {
 		t.Error("want only n2 to stay blocked")
 	}
 	if log := c.AuditLog(); !strings.Contains(log, "muster health clear n[1-2]") {
+		t.Errorf("audit log: %s", log)
+	}
+}
+
+func TestOverrideHealth(t *testing.T) {
+	c := newCore(t)
+	c.MustApply(t, &state.HealthReport{Node: "n2", Report: health.Report{Active: []health.Finding{brokenPort}}})
+	for _, cancel := range []bool{false, true} {
+		var reply api.OverrideHealthReply
+		if err := c.Call(t, 0, api.MethodOverrideHealth, &api.OverrideHealthRequest{Nodes: "ALL", Cancel: cancel}, &reply); err != nil || reply.Changed != "n2" {
+			t.Errorf("got %+v, %v", reply, err)
+		}
+		if got := c.Snapshot().NodeByName("n2").BlockedByHealth(); got != cancel {
+			t.Errorf("with Cancel = %t, n2 is blocked = %t", cancel, got)
+		}
+	}
+	if log := c.AuditLog(); !strings.Contains(log, "muster health override ALL --cancel") || !strings.Contains(log, "ib-down mlx5_0/1 (override)") {
 		t.Errorf("audit log: %s", log)
 	}
 }

@@ -13,6 +13,7 @@ func Methods() []service.Method {
 		service.Unary(api.MethodUpdateNode, updateNode),
 		service.Unary(api.MethodUpdatePartition, updatePartition),
 		service.Unary(api.MethodClearHealth, clearHealth),
+		service.Unary(api.MethodOverrideHealth, overrideHealth),
 		service.Unary(api.MethodResetBreaker, resetBreaker),
 	}
 }

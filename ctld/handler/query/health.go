@@ -77,6 +77,12 @@ func healthSummary(core service.Core, snap *state.Snapshot) api.HealthSummary {
 			withheld = append(withheld, n.Name)
 		}
 	}
+	var breakers []api.CheckBreaker
+	for _, b := range snap.Breakers().List {
+		if counted := len(b.Active(&config.Breaker, now)); counted > 0 || b.IsOpen() {
+			breakers = append(breakers, api.CheckBreaker{Check: b.Check, Counted: uint32(counted), OpenedAt: b.OpenedAt})
+		}
+	}
 	return api.HealthSummary{
 		Now:    now,
 		Zone:   snap.Cluster().TimeZone,
@@ -84,8 +90,7 @@ func healthSummary(core service.Core, snap *state.Snapshot) api.HealthSummary {
 		Breaker: api.BreakerStatus{
 			WindowSeconds: config.Breaker.Window,
 			Limit:         uint32(snap.BreakerLimit()),
-			Counted:       uint32(len(snap.Breaker().Active(&config.Breaker, now))),
-			OpenedAt:      snap.Breaker().OpenedAt,
+			Checks:        breakers,
 			Withheld:      hostlist.Compress(withheld),
 		},
 	}

@@ -9,6 +9,7 @@ import (
 	"muster/ctld/flowcontrol"
 	"muster/ctld/nodecmd"
 	"muster/ctld/service"
+	"muster/health"
 	"muster/internal/retry"
 	"muster/job"
 	"muster/state"
@@ -60,7 +61,7 @@ func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *serv
 	var results chan nodeCheck
 	for {
 		snap := core.Snapshot()
-		found := d.evaluate(snap)
+		found := d.evaluate(snap, core.Now())
 		if found.isFinal {
 			return &api.DiagnoseStepReply{FailedNodes: found.failed}, nil
 		}
@@ -69,11 +70,11 @@ func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *serv
 			if err != nil {
 				return nil, err
 			}
-			if found.suspect.WasSilent && result.Code == state.OK {
+			if found.keepsNode && result.Code == state.OK {
 				return &api.DiagnoseStepReply{FailedNodes: []string{snap.Node(found.suspect.Node).Name}}, nil
 			}
 			// The job has ended or lost the node, unless the command was refused.
-			return &api.DiagnoseStepReply{FailedNodes: d.evaluate(core.Snapshot()).failed}, nil
+			return &api.DiagnoseStepReply{FailedNodes: d.evaluate(core.Snapshot(), core.Now()).failed}, nil
 		}
 		if results == nil {
 			results = make(chan nodeCheck, len(found.unchecked))
@@ -139,11 +140,12 @@ type finding struct {
 	isFinal   bool
 	failed    []string           // with isFinal: the nodes that interrupted the step
 	suspect   *state.RecoverStep // a node that explains the failure and still belongs to the job
+	keepsNode bool               // the suspect has recovered
 	unchecked []*job.Share
 }
 
 // evaluate looks for the cause of the failure in a snapshot and in the checks so far.
-func (d *diagnosis) evaluate(snap *state.Snapshot) finding {
+func (d *diagnosis) evaluate(snap *state.Snapshot, now job.Time) finding {
 	j := snap.Job(d.req.Job)
 	isRunning := j != nil && j.Attempt == d.req.Attempt && j.State.IsActive() && j.Cancel == nil
 	if !isRunning || j.Alloc.Recovery.StopsAllNodes() {
@@ -155,6 +157,7 @@ func (d *diagnosis) evaluate(snap *state.Snapshot) finding {
 	}
 	d.indexShares(j)
 	var found finding
+	var recovered *state.RecoverStep
 	for _, id := range step.Nodes {
 		share := d.shares[id]
 		silence, isChecked := d.silences[id]
@@ -163,13 +166,21 @@ func (d *diagnosis) evaluate(snap *state.Snapshot) finding {
 		case isReplaced || share != nil && share.Failed:
 			found.failed = append(found.failed, j.Alloc.NodeName(id))
 		case share == nil || !share.IsWorking(): // the job has released it
-		case snap.HasFault(share):
+		case snap.BlameFor(j, share, now) >= health.BlamePresent:
+			found.keepsNode = false
 			found.suspect = &state.RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: id}
 		case !isChecked:
 			found.unchecked = append(found.unchecked, share)
 		case silence >= minSilence && found.suspect == nil:
 			found.suspect = &state.RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: id, WasSilent: true}
+			found.keepsNode = true
+		case snap.BlameFor(j, share, now) == health.BlamePassed:
+			recovered = &state.RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: id}
 		}
+	}
+	if found.suspect == nil && len(found.unchecked) == 0 { // no node has a better explanation
+		found.suspect = recovered
+		found.keepsNode = true
 	}
 	isHealthy := found.suspect == nil && len(found.unchecked) == 0
 	found.isFinal = len(found.failed) > 0 || isHealthy

@@ -25,7 +25,7 @@ type nodeCensus struct {
 
 func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 	c := &nodeCensus{partitions: map[string]*v1.PartitionLoad{}}
-	c.overview = v1.NodeOverview{States: map[string]int{}, BreakerOpen: snap.Breaker().IsOpen()}
+	c.overview = v1.NodeOverview{States: map[string]int{}, BreakerOpen: snap.Breakers().AnyOpen()}
 	c.overview.Conditions, c.overview.ConditionCount = worstConditions(snap, overviewConditions)
 	for p := range snap.Partitions() {
 		c.partitions[p.Name] = &v1.PartitionLoad{}

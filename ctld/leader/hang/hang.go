@@ -127,6 +127,8 @@ func (d *Detector) check(ctx context.Context, j *job.Job, grace time.Duration) t
 		d.Env.Propose(ctx, "first progress", &state.FirstProgress{Run: run, At: now.Add(-v.firstAge)})
 	}
 	switch {
+	case v.remaining <= 0 && snap.MayBeStalled(j, now):
+		return retryDelay
 	case v.remaining <= 0:
 		d.reportHang(ctx, j, v, now.Add(-v.idle))
 		return retryDelay

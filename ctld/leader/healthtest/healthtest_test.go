@@ -114,12 +114,12 @@ func (f *fixture) setFaults(node string, findings ...health.Finding) {
 var portDown = health.Finding{Check: health.CheckIBDown, Device: "mlx5_0/1", Severity: health.SeverityBroken}
 
 func degradedGPU(index uint32) health.Finding {
-	return health.Finding{Check: health.CheckPCIeDegraded, Device: fmt.Sprint("gpu", index), GRES: "gpu", Indexes: []uint32{index}, Severity: health.SeverityDegraded}
+	return health.Finding{Check: health.CheckRowRemap, Device: fmt.Sprint("gpu", index), GRES: "gpu", Indexes: []uint32{index}, Severity: health.SeverityDegraded}
 }
 
 func (f *fixture) repair(names ...string) {
 	for _, node := range names {
-		f.setFaults(node, portDown)
+		f.setFaults(node, degradedGPU(0))
 		f.setFaults(node)
 	}
 }
@@ -208,6 +208,8 @@ func TestProbation_NeedsBlockingHardwareFault(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			f := newFixture(t, tc.config+testTable("a"))
 			f.setFaults("n1", tc.fault)
+			f.Time = f.Time.Add(5 * time.Minute)
+			f.MustApply(t, &state.AdvanceHealth{Nodes: []job.NodeID{f.node("n1").ID}})
 			f.setFaults("n1")
 			f.advance(0)
 			if got := f.node("n1").Health.OnProbation(f.Time); got != tc.probation {
@@ -216,6 +218,7 @@ func TestProbation_NeedsBlockingHardwareFault(t *testing.T) {
 		})
 	}
 }
+
 
 func TestAfterRepair_RunsEachTestOnceBeforeOtherJobs(t *testing.T) {
 	f := newFixture(t, testTable("a")+testTable("b")+testTable("manual", "after_repair = false")+testTable("elsewhere", `nodes = "n2"`))

@@ -215,7 +215,7 @@ func (p *plan) isDue(n *partition.Node, test *health.Test, trigger job.TestTrigg
 	switch {
 	case trigger == job.TriggerRepair && !isPending:
 		return false
-	case trigger == job.TriggerIdle && (isPending || !p.isIdleLongEnough(n, test)):
+	case trigger == job.TriggerIdle && (isPending || !p.isIdleLongEnough(n, test) && !n.Health.IsSuspect(test)):
 		return false
 	}
 	return p.isFree(n, trigger) && test.Covers(n.Name) && !p.tracked.isPostponed(n.Name, test.Name, p.now)

@@ -111,7 +111,8 @@ func newAlert(cluster string, a *event.Alert) alert {
 	case event.AlertRepair:
 		out.Annotations.set("summary", "automatic repair of "+a.Node+" gave up; see muster health "+a.Node)
 	case event.AlertBreaker:
-		out.Annotations.set("summary", "the circuit breaker withholds automatic drains")
+		out.Labels.set("check", string(a.Transition.Check))
+		out.Annotations.set("summary", "the circuit breaker of "+string(a.Transition.Check)+" withholds evictions and repairs")
 	case event.AlertCondition:
 		out.describeCondition(a.Transition)
 	}

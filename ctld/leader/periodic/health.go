@@ -1,30 +1,22 @@
 package periodic
 
 import (
-	"muster/health"
 	"muster/job"
 	"muster/state"
 )
 
-// maxExpiryBatch bounds the nodes whose conditions one command expires.
-const maxExpiryBatch = 500
+// maxHealthBatch bounds the nodes whose conditions one command changes.
+const maxHealthBatch = 500
 
-// healthCommands expires harmless conditions, and closes the circuit breaker once a burst of faults
-// is over.
+// healthCommands returns the changes of conditions and circuit breakers that the passing of time calls for.
 func healthCommands(snap *state.Snapshot, now job.Time) []state.Command {
-	breaker := snap.Breaker()
-	cmd := &state.ExpireHealth{Recovered: breaker.IsOpen()}
-	hasExpired := func(c *health.Condition) bool { return c.HasExpired(now) }
+	cmd := &state.AdvanceHealth{}
 	for n := range snap.Nodes() {
-		if n.Health.Any(state.IsWithheldByBreaker) {
-			cmd.Recovered = false
-		}
-		if len(cmd.Nodes) < maxExpiryBatch && n.Health.Any(hasExpired) {
+		if len(cmd.Nodes) < maxHealthBatch && snap.IsHealthDue(n, now) {
 			cmd.Nodes = append(cmd.Nodes, n.ID)
 		}
 	}
-	isBreakerDue := cmd.Recovered || breaker.WindowEnded(&snap.Cluster().Health.Breaker, now)
-	if len(cmd.Nodes) == 0 && !isBreakerDue {
+	if len(cmd.Nodes) == 0 && !snap.IsBreakerDue(now) {
 		return nil
 	}
 	return []state.Command{cmd}

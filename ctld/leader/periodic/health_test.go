@@ -20,14 +20,20 @@ func TestHealthCommands(t *testing.T) {
 			c.MustApply(t, cmd)
 		}
 	}
-	hang := []health.Finding{{Check: health.CheckMountHang, Severity: health.SeverityBroken}}
+	down := []health.Finding{{Check: health.CheckIBDown, Severity: health.SeverityBroken}}
 	harmless := []health.Event{{Seq: 1, Finding: health.Finding{Check: health.CheckXid, Severity: health.SeverityInfo}}}
-	c.MustApply(t, &state.HealthReport{Node: "n1", Report: health.Report{Seq: 1, Active: hang}})
-	c.MustApply(t, &state.HealthReport{Node: "n2", Report: health.Report{Seq: 1, Active: hang, Events: harmless}})
+	c.MustApply(t, &state.HealthReport{Node: "n1", Report: health.Report{Seq: 1, Active: down}})
+	c.MustApply(t, &state.HealthReport{Node: "n2", Report: health.Report{Seq: 1, Active: down, Events: harmless}})
+	run(0)
+	c.Time += 181_000
+	run(1)
+	if !c.Snapshot().Breakers().AnyOpen() {
+		t.Error("the breaker is closed after the grace period")
+	}
 	run(0)
 	c.MustApply(t, &state.HealthReport{Node: "n2", Report: health.Report{Seq: 2}})
 	run(1)
-	if c.Snapshot().Breaker().IsOpen() {
+	if c.Snapshot().Breakers().AnyOpen() {
 		t.Error("the breaker stayed open after the withheld node recovered")
 	}
 	run(0)

@@ -71,7 +71,7 @@ func (r *Runner) Run(ctx context.Context) {
 		collect("cron job requeue", cron.commands)
 		collect("reservation update", reservations.commands)
 		collect("reboot check", rebootCommands)
-		collect("health expiry", healthCommands)
+		collect("health timers", healthCommands)
 		collect("drain warnings", drainWarningCommands)
 		r.Env.Propose(ctx, "periodic tasks", list...)
 		r.terminateSteps(ctx, steps.expired(snap, now, time.Duration(c.Timers.KillWait)*time.Second))

@@ -170,7 +170,7 @@ func runProgram(ctx context.Context, program string, n *partition.Node, repair *
 	}
 	var conditions []string
 	for i := range n.Health.Conditions {
-		if c := &n.Health.Conditions[i]; c.NeedsRepair() && c.Blocks() {
+		if c := &n.Health.Conditions[i]; c.IsRepairDue() {
 			f := &c.Finding
 			conditions = append(conditions, fmt.Sprintf("%s\t%d\t%s\t%s", f.Check, f.ErrorCode, f.Device, f.Summary))
 		}

@@ -10,11 +10,13 @@ import (
 
 // A polled finding clears once it has been absent for minClearDelay. After it has returned more
 // than toleratedReturns times, each within flapMemory of clearing, the delay starts at
-// flapClearDelay and doubles up to flapMemory.
+// flapClearDelay and doubles up to maxClearDelay. That is short, because a file server that pauses for every
+// checkpoint must not keep the whole cluster out of service.
 const (
 	minClearDelay    = time.Second
 	toleratedReturns = 2
 	flapClearDelay   = 10 * time.Second
+	maxClearDelay    = 40 * time.Second
 	flapMemory       = 10 * time.Minute
 )
 
@@ -154,7 +156,7 @@ func (e *activeEntry) clearDelay() time.Duration {
 		return minClearDelay
 	}
 	doublings := min(e.returns-toleratedReturns-1, 10)
-	return min(flapClearDelay<<doublings, flapMemory)
+	return min(flapClearDelay<<doublings, maxClearDelay)
 }
 
 // expire clears and returns the findings whose delay has passed, and forgets old ones.

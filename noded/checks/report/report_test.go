@@ -157,7 +157,7 @@ func TestReporter_FlappingProbeStaysRaised(t *testing.T) {
 				n.Set("gpus", nil)
 				time.Sleep(period)
 			}
-			time.Sleep(flapMemory)
+			time.Sleep(time.Minute) // however often it has flapped
 			n.wantActive(0)
 			if len(n.reports) > 13 {
 				t.Errorf("100 flaps of %s caused %d reports", period, len(n.reports))

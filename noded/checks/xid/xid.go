@@ -16,6 +16,8 @@ import (
 
 // Xids with special handling.
 const (
+	cleanup        = 45
+	nvlinkError    = 74
 	FallenOffBus   = 79
 	recoveryAction = 154 // the driver's verdict on another Xid
 )
@@ -93,6 +95,10 @@ func Classify(code uint32, text string) health.Finding {
 	switch {
 	case code == recoveryAction:
 		action, description = decodeRecoveryAction(text)
+	case code == cleanup && followsFault(text):
+		action = "RESTART_APP"
+	case code == nvlinkError && isHarmlessLinkError(text):
+		action = "IGNORE"
 	case nvlinkRows()[code] != nil:
 		action = decodeNVLinkError(code, text)
 	}
@@ -120,6 +126,36 @@ func severityOf(action string) health.Severity {
 	}
 	// IGNORE; WORKFLOW_XID_45, which leaves the action to the Xid that it follows; or no action.
 	return health.SeverityInfo
+}
+
+var causePattern = regexp.MustCompile(`caused by previous Xid (\d{1,4})\s*$`)
+
+// followsFault reports whether the text of Xid 45 names a cause that can crash a correct program. Without a cause,
+// the driver is cleaning up after a process that was killed.
+func followsFault(text string) bool {
+	match := causePattern.FindStringSubmatch(text)
+	if match == nil {
+		return false
+	}
+	code, _ := strconv.ParseUint(match[1], 10, 32) // the pattern admits only valid numbers
+	cause := Classify(uint32(code), "")
+	response := cause.Response()
+	return response.Lookback > 0 && response.Program == health.Uninvolved
+}
+
+// firstRegisterPattern matches the end of Xid 74 if only the first register has bits set, and captures it.
+var firstRegisterPattern = regexp.MustCompile(`\(0x([0-9a-f]{1,8})(?:, ?0x0+)+\)\s*$`)
+
+// isHarmlessLinkError reports whether the text of Xid 74 has only bits that NVIDIA's WORKFLOW_NVLINK_ERR ignores.
+// Without a text, the kernel's message or the state of the link decides.
+func isHarmlessLinkError(text string) bool {
+	const ignored = 1<<0 | 1<<23 | 1<<30
+	match := firstRegisterPattern.FindStringSubmatch(text)
+	if match == nil {
+		return text == ""
+	}
+	bits, _ := strconv.ParseUint(match[1], 16, 32) // the pattern admits only valid numbers
+	return bits != 0 && bits&^ignored == 0
 }
 
 var recoveryPattern = regexp.MustCompile(`GPU recovery action changed from 0x[0-9a-f]+ \([\w ]+\) to 0x([0-9a-f]+) \(([\w ]+)\)\s*$`)

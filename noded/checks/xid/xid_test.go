@@ -21,8 +21,8 @@ func TestClassify_FollowsCatalog(t *testing.T) {
 		"IGNORE": info, "RESTART_APP": application, "RESET_GPU": broken, "RESTART_BM": broken, "CONTACT_SUPPORT": degraded, "": info,
 	}
 	byCode := map[uint32]health.Severity{
-		45: info, 48: broken, 54: degraded, 74: broken, 78: degraded, 151: broken, 154: info, 159: degraded,
-		144: info, 145: info, 146: info, 147: info, 148: info, 149: info, 150: info, // without a message
+		45: info, 48: broken, 54: degraded, 78: degraded, 151: broken, 154: info, 159: degraded,
+		74: info, 144: info, 145: info, 146: info, 147: info, 148: info, 149: info, 150: info, // without a message
 	}
 	for code := uint32(1); code <= 172; code++ {
 		if !IsKnown(code) {
@@ -78,6 +78,12 @@ func TestClassify_ReadsMessage(t *testing.T) {
 		want   health.Severity
 		reboot bool
 	}{
+		{74, "NVLink: fatal error detected on link 14(0x40800001, 0x0, 0x0, 0x0, 0x0, 0x0, 0x0)", info, false},
+		{74, "NVLink: fatal error detected on link 14(0x101, 0x0, 0x0, 0x0, 0x0, 0x0, 0x0)", broken, false},
+		{74, "name=(0x1, 0x0), NVLink: fatal error detected on link 14(0x1, 0x0, 0x40, 0x0, 0x0, 0x0, 0x0)", broken, false},
+		{45, "Ch 00000001 caused by previous Xid 145", application, false},
+		{45, "Ch 00000001 caused by previous Xid 31", info, false},
+		{45, "Ch 00000001", info, false},
 		{154, "GPU recovery action changed from 0x1 (GPU Reset Required) to 0x0 (None)", info, false},
 		{154, changed + "0x1 (GPU Reset Required)", broken, false},
 		{154, changed + "0x2 (Node Reboot Required)", broken, true},

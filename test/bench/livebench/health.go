@@ -38,7 +38,7 @@ func (b *benchmark) measureHealth(ctx context.Context) error {
 	}
 	fmt.Printf("Raft entries of the healthy cluster in %s: %.0f\n", healthyPeriod, before["muster_index"]-start["muster_index"])
 
-	fault := health.Finding{Check: health.CheckIBDown, Device: "mlx5_0/1", Severity: health.SeverityBroken, Summary: "port is down"}
+	fault := health.Finding{Check: health.CheckNIC, ErrorCode: 1, Device: "0000:5e:00", Severity: health.SeverityBroken, Summary: "fatal NIC error"}
 	begin := time.Now()
 	for _, n := range b.workload.Nodes()[:b.settings.faults] {
 		b.nodes.Fail(ctx, n.Name, fault)

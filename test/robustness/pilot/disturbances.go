@@ -32,6 +32,7 @@ type disturbance struct {
 	everywhere bool         // it is not aimed at one node
 	aimsAt     trait        // of the job whose node it hits
 	needsSite  bool
+	suspect    bool // noise that Muster cannot tell from the cause of a crash
 	// apply causes the disturbance and ends it. aim is a process on e.Node, if any job runs.
 	apply func(d *driver, e *check.Event, aim check.Process) error
 }
@@ -43,10 +44,11 @@ const (
 )
 
 var disturbances = []*disturbance{
-	{name: "mount-stall", class: noise, everywhere: true, apply: stallMounts},
+	{name: "mount-stall", class: noise, everywhere: true, suspect: true, apply: stallMounts},
 	{name: "slow-directory", class: noise, everywhere: true, needsSite: true, apply: impairDirectory(true, 500*time.Millisecond)},
 	{name: "absent-directory", class: noise, everywhere: true, needsSite: true, apply: impairDirectory(false, 0)},
-	{name: "port-flap", class: noise, apply: flicker(hardware.IBDown)},
+	{name: "port-flap", class: noise, suspect: true, apply: flicker(hardware.IBDown)},
+	{name: "blocked-query", class: noise, suspect: true, aimsAt: usesGPUs, apply: flicker(hardware.GPUHang)},
 	{name: "throttling", class: noise, aimsAt: usesGPUs, apply: flicker(hardware.Thermal)},
 	{name: "slow-nvml", class: noise, aimsAt: usesGPUs,
 		apply: onNode("pkill -STOP -P $noded -f gpu-monito[r]\nsleep 8\npkill -CONT -P $noded -f gpu-monito[r] || :")},
@@ -56,6 +58,7 @@ var disturbances = []*disturbance{
 
 	{name: "fatal-xid", class: realFault, effect: check.Kills, aimsAt: usesGPUs, apply: breakGPUs},
 	{name: "dead-link", class: realFault, effect: check.Kills, apply: breakLink},
+	{name: "fatal-flap", class: realFault, effect: check.Kills, apply: flapFatally},
 	{name: "failed-disk", class: realFault, effect: check.Kills, apply: breakDisk},
 	{name: "power-loss", class: realFault, effect: check.Kills, apply: cutPower},
 	{name: "partitioned-node", class: realFault, effect: check.Kills, apply: disconnect},
@@ -117,7 +120,7 @@ func lasting(length time.Duration, set func(on bool) error) error {
 }
 
 func stallMounts(d *driver, _ *check.Event, _ check.Process) error {
-	return lasting(blip, func(on bool) (err error) {
+	return lasting(2*blip, func(on bool) (err error) {
 		for _, node := range nodes {
 			err = errors.Join(err, d.backend.SetMountStalled(node, on))
 		}
@@ -207,6 +210,16 @@ func breakLink(d *driver, e *check.Event, aim check.Process) error {
 		return err
 	}
 	return d.repairLater(e, "link")
+}
+
+// flapFatally takes a link down for an instant, which crashes the programs that are using it.
+func flapFatally(d *driver, e *check.Event, aim check.Process) error {
+	symptom := "broken/" + e.Node + ".once"
+	if err := errors.Join(d.inject(e, aim, hardware.Fault{Kind: hardware.LinkFlap}), d.write(symptom, "")); err != nil {
+		return err
+	}
+	time.Sleep(2 * blip)
+	return os.Remove(d.local(symptom))
 }
 
 func breakDisk(d *driver, e *check.Event, aim check.Process) error {

@@ -159,7 +159,7 @@ func (d *driver) runRound(r round) error {
 // disturb applies a round's disturbance, and waits until the cluster has got over it.
 func (d *driver) disturb(r round) error {
 	kind := r.disturbance
-	e := check.Event{Name: kind.name, Effect: kind.effect, Fault: kind.class == realFault}
+	e := check.Event{Name: kind.name, Effect: kind.effect, Fault: kind.class == realFault, Suspect: kind.suspect}
 	aims, err := d.running(kind.aimsAt)
 	if err != nil {
 		return err

@@ -131,6 +131,7 @@ on_warning() { note warned; [ -n "$late" ] && : >"$mark.saved"; exit 75; }
 	{name: "crashes-with-device",
 		script: `work() {
 	echo working
+	[ "$dir/broken/$SLURMD_NODENAME.once" -nt "$mark.started" ] && note crashed && exit 1
 	for device in link ${gpus//,/ }; do
 		grep -qsx -e $device "$dir/broken/$SLURMD_NODENAME" && note crashed && exit 1
 	done

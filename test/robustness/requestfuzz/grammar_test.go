@@ -92,6 +92,9 @@ var realistic = []production{
 	}},
 	{api.MethodHealth.Name, 1, func(g *generator) wire.Message { return &api.HealthQuery{Nodes: g.nodeNames()[0], Limit: 10} }},
 	{api.MethodClearHealth.Name, 1, func(g *generator) wire.Message { return &api.ClearHealthRequest{Nodes: g.nodeNames()[0], Check: "xid"} }},
+	{api.MethodOverrideHealth.Name, 1, func(g *generator) wire.Message {
+		return &api.OverrideHealthRequest{Nodes: "ALL", Cancel: g.IntN(2) == 0}
+	}},
 	{api.MethodResetBreaker.Name, 1, func(g *generator) wire.Message { return &api.BreakerRequest{Close: g.IntN(2) == 0, Apply: "ALL"} }},
 	{api.MethodIncidents.Name, 1, func(*generator) wire.Message { return &api.IncidentQuery{} }},
 	{api.MethodReliability.Name, 1, func(*generator) wire.Message { return &api.ReliabilityQuery{To: math.MaxInt64} }},

@@ -21,24 +21,39 @@ const (
 	IBDown       Kind = "ib-down"
 	MountHang    Kind = "mount-hang"
 	DiskError    Kind = "disk-error"
+	GPUHang      Kind = "gpu-hang"
+	GPUError     Kind = "gpu-error"
+	GPURecovery  Kind = "gpu-recovery"
+	RowRemap     Kind = "row-remap"
+	NVLinkFabric Kind = "nvlink-fabric"
+	PCIeErrors   Kind = "pcie-errors"
+	LinkFlap     Kind = "link-flap"
+	LinkRate     Kind = "link-rate"
+	LinkErrors   Kind = "link-errors"
+	EDAC         Kind = "edac"
+	Kernel       Kind = "kernel" // the kernel logs Fault.Message
+)
+
+var (
+	gpuKinds  = []Kind{Xid, GPULost, GPUHang, GPUError, GPURecovery, ECC, RowRemap, Thermal, PCIeDegraded, PCIeErrors, NVLinkDown, NVLinkFabric, Idle, Slow}
+	nodeKinds = []Kind{IBDown, LinkFlap, LinkRate, LinkErrors, MountHang, DiskError, EDAC, Kernel}
 )
 
 // Kinds returns all kinds of faults.
-func Kinds() []Kind {
-	return []Kind{Xid, GPULost, ECC, Thermal, PCIeDegraded, NVLinkDown, Idle, Slow, IBDown, MountHang, DiskError}
-}
+func Kinds() []Kind { return slices.Concat(gpuKinds, nodeKinds) }
 
 // AffectsGPU reports whether a fault of this kind belongs to one GPU rather than to the node.
-func (k Kind) AffectsGPU() bool { return k != IBDown && k != MountHang && k != DiskError }
+func (k Kind) AffectsGPU() bool { return slices.Contains(gpuKinds, k) }
 
 // XidFallenOffBus is the Xid of a GPU that is no longer reachable over PCIe.
 const XidFallenOffBus = 79
 
 // Fault is a simulated fault.
 type Fault struct {
-	Kind Kind
-	GPU  int    // index of the GPU; 0 unless Kind.AffectsGPU
-	Xid  uint32 // error number, for Kind Xid
+	Kind    Kind
+	GPU     int    // index of the GPU; 0 unless Kind.AffectsGPU
+	Xid     uint32 // error number, for Kind Xid
+	Message string // for Kind Kernel
 	// Transient means that a reboot repairs the fault, and so does a reset of a GPU that is still
 	// on the bus. Other faults remain until Clear.
 	Transient bool
@@ -55,16 +70,26 @@ func (m Machine) Inject(f Fault) error {
 		if !slices.Contains(s.Faults, f) {
 			s.Faults = append(s.Faults, f)
 		}
-		if f.Kind == DiskError {
+		switch f.Kind {
+		case IBDown, LinkFlap:
+			s.LinkDowns++
+		case LinkErrors:
+			s.LinkErrors += 10_000
+		case PCIeErrors:
+			s.GPUs[f.GPU].PCIeErrors++
+		case GPUError:
+			s.GPUs[f.GPU].VendorErrors++
+		case Kernel:
+			return m.logKernel(s, f.Message)
+		case DiskError:
 			return m.logKernel(s, "critical medium error, dev nvme0n1, sector 8 op 0x0:(READ)")
+		case Xid:
+			g := &s.GPUs[f.GPU]
+			g.Xids++
+			g.LastXid = f.Xid
+			return m.logKernel(s, fmt.Sprintf("NVRM: Xid (PCI:%s): %d, %s", g.BusID, f.Xid, xidText(f.Xid)))
 		}
-		if f.Kind != Xid {
-			return nil
-		}
-		g := &s.GPUs[f.GPU]
-		g.Xids++
-		g.LastXid = f.Xid
-		return m.logKernel(s, fmt.Sprintf("NVRM: Xid (PCI:%s): %d, %s", g.BusID, f.Xid, xidText(f.Xid)))
+		return nil
 	})
 }
 

@@ -42,6 +42,8 @@ type state struct {
 	GPUs      []gpu
 	Faults    []Fault // present until they are cleared or repaired
 	KernelSeq uint64  // sequence number of the next kernel log record
+	// Counters of the InfiniBand port.
+	LinkDowns, LinkErrors uint64
 }
 
 // gpu is the persistent state of a simulated GPU.
@@ -52,6 +54,8 @@ type gpu struct {
 	Resets  uint64
 	Xids    uint64 // number of Xid errors so far
 	LastXid uint32
+	// Numbers of faults of the kinds PCIeErrors and GPUError so far.
+	PCIeErrors, VendorErrors uint64
 }
 
 // Create builds a healthy machine with one GPU of each given model, one InfiniBand port and one NFS
@@ -84,12 +88,11 @@ func initialFiles() map[string]string {
 
 		"sys/class/infiniband/mlx5_0/fw_ver": "28.39.1002\n",
 		portDir + "/link_layer":              "InfiniBand\n",
-		portDir + "/rate":                    "400 Gb/sec (4X NDR)\n",
 		portDir + "/hw_counters/lifespan":    "12\n",
 		"sys/class/net/eth0/operstate":       "up\n",
 		"sys/class/net/eth0/speed":           "100000\n",
 	}
-	for _, counter := range []string{"link_downed", "port_rcv_data", "port_rcv_errors", "port_xmit_data", "symbol_error"} {
+	for _, counter := range []string{"port_rcv_data", "port_rcv_errors", "port_xmit_data"} {
 		files[portDir+"/counters/"+counter] = "0\n"
 	}
 	return files
@@ -156,13 +159,41 @@ func (m Machine) load() (*state, error) {
 	return s, nil
 }
 
-// save writes the state, and makes the port and the mount match its faults.
+// save writes the state, and makes sysfs and the mount match its faults.
 func (m Machine) save(s *state) error {
 	text, err := json.MarshalIndent(s, "", "\t")
 	if err != nil {
 		return err
 	}
-	return errors.Join(m.writeFile(stateFile, string(text)), m.setPortDown(s.has(IBDown, 0)), m.setMountHung(s.has(MountHang, 0)))
+	return errors.Join(m.writeFile(stateFile, string(text)), m.setPortDown(s.has(IBDown, 0)), m.writeReadings(s), m.setMountHung(s.has(MountHang, 0)))
+}
+
+// writeReadings writes the rates and error counters in sysfs.
+func (m Machine) writeReadings(s *state) error {
+	const rate, memoryErrors = portDir + "/rate", "sys/devices/system/edac/mc/mc0/ue_count"
+	readings := map[string]any{
+		rate:                               "400 Gb/sec (4X NDR)",
+		memoryErrors:                       0,
+		portDir + "/counters/link_downed":  s.LinkDowns,
+		portDir + "/counters/symbol_error": s.LinkErrors,
+	}
+	if s.has(LinkRate, 0) {
+		readings[rate] = "100 Gb/sec (1X NDR)"
+	}
+	if s.has(EDAC, 0) {
+		readings[memoryErrors] = 1
+	}
+	for _, g := range s.GPUs {
+		device := "sys/bus/pci/devices/" + g.BusID + ".0"
+		readings[device+"/aer_dev_correctable"] = "TOTAL_ERR_COR 0"
+		readings[device+"/aer_dev_fatal"] = fmt.Sprint("TOTAL_ERR_FATAL ", g.PCIeErrors)
+	}
+	for name, value := range readings {
+		if err := m.writeFile(name, fmt.Sprintln(value)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // writeFile replaces a file atomically, because noded may be reading it.

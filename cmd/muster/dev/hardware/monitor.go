@@ -53,12 +53,9 @@ func (m Machine) Monitor(ctx context.Context, out io.Writer, jobsDir string) err
 		if err := encoder.Encode(gpumon.Message{Samples: samples}); err != nil {
 			return err
 		}
-		for i, g := range s.GPUs {
-			// Like the driver, the simulator reports an Xid both here and in the kernel log.
-			if g.Xids != previous.GPUs[i].Xids && s.has(Xid, i) {
-				if err := encoder.Encode(gpumon.Message{Event: &gpumon.Event{Index: i, Xid: g.LastXid}}); err != nil {
-					return err
-				}
+		for _, event := range s.eventsSince(previous) {
+			if err := encoder.Encode(gpumon.Message{Event: &event}); err != nil {
+				return err
 			}
 		}
 		previous = s
@@ -68,6 +65,21 @@ func (m Machine) Monitor(ctx context.Context, out io.Writer, jobsDir string) err
 			return nil
 		}
 	}
+}
+
+// eventsSince returns the errors that have occurred since an earlier state.
+func (s *state) eventsSince(previous *state) []gpumon.Event {
+	var events []gpumon.Event
+	for i, g := range s.GPUs {
+		// Like the driver, the simulator reports an Xid both here and in the kernel log.
+		if g.Xids != previous.GPUs[i].Xids && s.has(Xid, i) {
+			events = append(events, gpumon.Event{Index: i, Xid: g.LastXid})
+		}
+		if g.VendorErrors != previous.GPUs[i].VendorErrors && s.has(GPUError, i) {
+			events = append(events, gpumon.Event{Index: i, Code: 1, Severity: "degraded", Text: "simulated error"})
+		}
+	}
+	return events
 }
 
 func hasJob(jobsDir string, index int) bool {
@@ -81,6 +93,10 @@ func (s *state) sample(index int, allocated bool) gpumon.Sample {
 	sample := gpumon.Sample{Index: index, UUID: g.UUID, BusID: g.BusID + ".0", Model: g.Model, Resets: new(g.Resets)}
 	if s.has(GPULost, index) {
 		sample.Lost = "GPU is lost"
+		return sample
+	}
+	if s.has(GPUHang, index) {
+		sample.Unresponsive = "no response from the driver"
 		return sample
 	}
 	var load uint64 // percent
@@ -110,6 +126,13 @@ func (s *state) sample(index int, allocated bool) gpumon.Sample {
 
 	if s.has(ECC, index) {
 		*sample.ECCUncorrected = 1
+	}
+	sample.RemapPending = s.has(RowRemap, index)
+	if s.has(GPURecovery, index) {
+		sample.Recovery = gpumon.RecoveryReset
+	}
+	if s.has(NVLinkFabric, index) {
+		sample.Fabric = gpumon.FabricFailed
 	}
 	if s.has(Thermal, index) {
 		*sample.Temperature = slowdownCelsius + 2

@@ -115,6 +115,14 @@ func (c *judge) cause(t *task, l *launch) *Event {
 	return nil
 }
 
+// hasSuspect reports whether a launch met an event that Muster must consider as the cause of its failure.
+func (c *judge) hasSuspect(t *task, l *launch) bool {
+	return slices.ContainsFunc(c.run.Events, func(e Event) bool {
+		isEverywhere := e.Suspect && e.Node == "" && l.first.Before(e.To) && l.last.After(e.From)
+		return isEverywhere || (e.Suspect || e.Fault) && e.hits(t, l)
+	})
+}
+
 // hits reports whether the launch's job held the event's hardware while the event lasted.
 func (e *Event) hits(t *task, l *launch) bool {
 	if l.first.After(e.To) || l.last.Before(e.From.Add(-beatSlack)) || e.GPUs != nil && !t.job.UsesGPUs {
@@ -177,6 +185,7 @@ func (c *judge) checkOutcome(t *task) {
 	switch {
 	case final.State == j.State && l.noted(Finished):
 	case final.State == "NODE_FAIL" && !j.Recovers && c.cause(t, l) != nil:
+	case final.State == "NODE_FAIL" && !j.Recovers && j.State == "FAILED" && l.noted(Finished) && c.hasSuspect(t, l):
 	case final.State == "PREEMPTED" && !j.Recovers && c.wasEvicted(t, l):
 	case final.State == j.State:
 		c.report(WrongState, j.Name, l.last, "task %d is %s, but its program did not reach its end", t.index, final.State)

@@ -56,6 +56,7 @@ type Event struct {
 	Name     string
 	Effect   Effect
 	Fault    bool     // a real fault, for which an interrupted job must get an incident
+	Suspect  bool     // noise that looks like a real fault if a program fails soon afterwards
 	Node     string   // the node that it hits
 	GPUs     []string // the indexes of the GPUs that it hits; nil for the whole node
 	From, To time.Time

@@ -9,9 +9,15 @@ import { humanize, pluralize } from "../../format";
 type Node = Schemas["NodeDetail"];
 type Condition = Schemas["HealthCondition"];
 
+const withheldEffects: Record<string, string> = {
+  "dry-run": "No action was taken, because the health policy is in dry-run mode.",
+  breaker: "Many nodes have this fault, so the circuit breaker withholds evictions and repairs.",
+  override: "An operator has overridden it, so jobs still start here.",
+};
+
 function describeEffect({ action, withheld, device, indexes }: Condition): string {
   if (withheld) {
-    return `No action was taken, because ${withheld === "breaker" ? "the circuit breaker is open" : "the health policy is in dry-run mode"}.`;
+    return withheldEffects[withheld];
   }
   const subject = indexes?.length ? device : "the node";
   const effects: Record<string, string> = {

@@ -16,7 +16,7 @@ export function Health({ nodes }: { nodes: Nodes }) {
     <Card title="Health" flush actions={count > 0 && <a class="small" href="/nodes?state=unhealthy">{pluralize(count, "open condition")}</a>}>
       {nodes.breaker_open && (
         <div class="card-body">
-          <Notice tone="bad">Too many nodes failed at once, so the circuit breaker has stopped automatic drains.</Notice>
+          <Notice tone="bad">A check failed on too many nodes at once, so its circuit breaker withholds evictions and repairs.</Notice>
         </div>
       )}
       {count === 0 && <Empty icon={ShieldCheck} tone="ok" title="No open health conditions" />}

@@ -1,0 +1,248 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"muster/health"
+	"muster/job"
+	"muster/partition"
+)
+
+const (
+	// maxDetectionDelay is how long a node's probes may take to find a fault, in addition to the mount timeout.
+	maxDetectionDelay = 5 * time.Second
+	// maxSuspectedFaults bounds the consecutive crashes that are put down to faults that may be harmless or the
+	// job's own doing. A run of suspicionMemory starts the count again.
+	maxSuspectedFaults = 3
+	suspicionMemory    = time.Hour
+)
+
+// explanation is a condition that can have made a job fail. The zero value means that there is none.
+type explanation struct {
+	node      *partition.Node
+	condition *health.Condition
+	blame     health.Blame
+}
+
+func (e explanation) interruption() job.Interruption {
+	return conditionInterruption(e.node, e.condition)
+}
+
+// inquiry is the search for a condition that explains one failure of a job.
+type inquiry struct {
+	job   *job.Job
+	crash health.Crash
+	least health.Blame // the weakest explanation that counts
+}
+
+// runStart returns when a job's program was started or last restarted.
+func runStart(j *job.Job) job.Time { return max(j.Times.AttemptStart(), j.Restarts.Last) }
+
+// suspectedFaults returns the number of consecutive crashes before one at the given time that were put down to
+// faults that had not lasted.
+func suspectedFaults(j *job.Job, at job.Time) uint8 {
+	if at.Sub(runStart(j)) >= suspicionMemory {
+		return 0
+	}
+	return j.Restarts.Suspected
+}
+
+// newInquiry begins the search for the cause of a failure at the given time.
+func (s *Snapshot) newInquiry(j *job.Job, at job.Time) inquiry {
+	mountTimeout := time.Duration(s.cluster.Health.Node.Checks.MountTimeoutMS) * time.Millisecond
+	q := inquiry{
+		job:   j,
+		crash: health.Crash{Started: runStart(j), At: at, DetectedBy: at.Add(maxDetectionDelay + mountTimeout)},
+		least: health.BlamePassed,
+	}
+	if suspectedFaults(j, at) >= maxSuspectedFaults || j.Request.HealthTest != nil {
+		q.least = health.BlameLasting
+	}
+	return q
+}
+
+// newExitInquiry is like newInquiry, for a script that exited at the given time after it or one of its steps had
+// failed. Only a lasting fault counts if the script got over the failure, or if the failure has a known cause.
+func (s *Snapshot) newExitInquiry(r *jobRow, at job.Time, scriptFailed bool) inquiry {
+	q := s.newInquiry(&r.Job, at)
+	last := r.lastEndedStep()
+	stepFailed := last != nil && isFailedStep(last)
+	if stepFailed { // the script may have cleaned up for a long time
+		q.crash.At = min(at, last.End)
+	}
+	hasKnownCause := slices.ContainsFunc(r.allSteps(), func(step job.Step) bool {
+		isLatest := last == nil || step.End >= last.End
+		return isLatest && (step.UserCancelled || step.TimedOut || step.State == job.OutOfMemory)
+	})
+	switch {
+	case hasKnownCause, !scriptFailed && !stepFailed:
+		q.least = health.BlameLasting
+	case !scriptFailed:
+		q = s.newInquiry(&r.Job, q.crash.At)
+	}
+	return q
+}
+
+// explainShare returns the strongest explanation on the node of one share.
+func (s *Snapshot) explainShare(q inquiry, share *job.Share) explanation {
+	var best explanation
+	n := s.Node(share.Node)
+	if n == nil || share.Spare || s.cluster.Health.DryRun {
+		return best
+	}
+	for c, cleared := range n.Health.Recent() {
+		isOwnDoing := c.Holder != nil && c.Holder.Blamed && c.Holder.Job == q.job.ID
+		blame := c.Blame(q.crash, cleared)
+		if blame >= q.least && blame > best.blame && !isOwnDoing && affectsShare(n, &c.Finding, share) {
+			best = explanation{node: n, condition: c, blame: blame}
+		}
+	}
+	return best
+}
+
+// explainFailure returns the strongest explanation on any node of the job.
+func (s *Snapshot) explainFailure(q inquiry) explanation {
+	var best explanation
+	for i := range q.job.Alloc.Nodes {
+		if e := s.explainShare(q, &q.job.Alloc.Nodes[i]); e.blame > best.blame {
+			best = e
+		}
+	}
+	return best
+}
+
+// BlameFor returns how strongly the health of a share's node explains that tasks of j have just failed.
+func (s *Snapshot) BlameFor(j *job.Job, share *job.Share, now job.Time) health.Blame {
+	return s.explainShare(s.newInquiry(j, now), share).blame
+}
+
+// MayBeStalled reports whether a passing fault, such as a busy file server, can be the reason why j makes no
+// progress. Such a job is not hung.
+func (s *Snapshot) MayBeStalled(j *job.Job, now job.Time) bool {
+	for _, share := range j.Alloc.Workers() {
+		n := s.Node(share.Node)
+		if n == nil {
+			continue
+		}
+		for c, cleared := range n.Health.Recent() {
+			if c.MayStall(cleared, now) && affectsShare(n, &c.Finding, &share) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// acceptExplanation records with the job that e is taken as the cause of its failure. The caller stores r.
+func (m *Machine) acceptExplanation(r *jobRow, e explanation) {
+	if faults := m.work.withFault(&r.Job, e.node, e.condition); faults != nil {
+		r.Faults = faults
+	}
+	r.Restarts.Suspected = suspectedFaults(&r.Job, m.work.now)
+	if e.blame < health.BlameLasting {
+		r.Restarts.Suspected++
+	}
+}
+
+// restartAfterFault restarts a job in place if a fault explains the failure of its script, and reports whether
+// it did, in which case it has stored r. The nodes that still have such a fault are replaced.
+func (m *Machine) restartAfterFault(r *jobRow) bool {
+	recovery := r.Alloc.Recovery
+	q := m.work.newExitInquiry(r, recovery.Since, recovery.Exit.ExitCode != 0 || recovery.Exit.Signal != 0)
+	cause := m.work.explainFailure(q)
+	if cause.blame == health.BlameNone || !m.work.mayRecoverInPlace(&r.Job) {
+		return false
+	}
+	var unfit []explanation
+	for i := range r.Alloc.Nodes {
+		if e := m.work.explainShare(q, &r.Alloc.Nodes[i]); e.blame >= health.BlamePresent {
+			unfit = append(unfit, e)
+		}
+	}
+	m.acceptExplanation(r, cause)
+	if len(unfit) == 0 {
+		m.restartInPlace(r, cause.interruption())
+		return true
+	}
+	for _, e := range unfit {
+		m.markShareFailed(r, r.Alloc.ShareIndex(e.node.ID), e.interruption(), false)
+	}
+	m.putActive(r)
+	return true
+}
+
+// traceProgram notes the job under which an error occurred, if a program can bring that error about. If the job
+// has had the same error on another device before a restart, the program is the likelier cause.
+func (e *healthEdit) traceProgram(c *health.Condition) {
+	if c.Finding.Response().Program == health.Uninvolved || len(c.Finding.Indexes) == 0 || e.m.work.cluster.Health.DryRun {
+		return
+	}
+	var holders []*job.Job
+	for j := range e.m.work.JobsOnNode(e.node.ID) {
+		// The share has failed already if this is not the first of its devices with the error.
+		if holdsDevice(&e.node, &c.Finding, &j.Alloc.Nodes[j.Alloc.ShareIndex(e.node.ID)]) {
+			holders = append(holders, j)
+		}
+	}
+	if len(holders) != 1 {
+		return
+	}
+	j := holders[0]
+	c.Holder = &health.Holder{Job: j.ID, Array: j.Array.JobID, Attempt: j.Attempt, Generation: j.Alloc.Generation}
+	isFirstRun := j.Attempt == 0 && j.Alloc.Generation == 0 && j.Array.JobID == 0
+	if isFirstRun || e.m.work.cluster.Health.ActionFor(&c.Finding) == health.ActionRecord {
+		return
+	}
+	if earlier := e.findEarlierDevice(c); earlier != "" {
+		e.culprits = append(e.culprits, culprit{condition: *c, earlier: earlier})
+		c.BlameProgram()
+	}
+}
+
+// findEarlierDevice names another device that had the error of c in another run of the same program, or returns
+// "" if there is none.
+func (e *healthEdit) findEarlierDevice(c *health.Condition) string {
+	for n := range e.m.work.Nodes() {
+		for other := range n.Health.Recent() {
+			sameDevice := n.ID == e.node.ID && other.Finding.Device == c.Finding.Device
+			if c.SharesProgram(other) && (other.Holder.Blamed || !sameDevice && *other.Holder != *c.Holder) {
+				return other.Finding.Device + " of " + n.Name
+			}
+		}
+	}
+	return ""
+}
+
+// culprit is a condition whose error has followed a program from an earlier device.
+type culprit struct {
+	condition health.Condition
+	earlier   string
+}
+
+// stopCulprit ends the job that has caused an error on node n as FAILED, and puts the same error on other devices
+// down to it too.
+func (m *Machine) stopCulprit(n *partition.Node, found *culprit) {
+	c := &found.condition
+	comment := fmt.Sprintf("%s; it followed the job from %s, so the program is the likely cause", faultText(n, &c.Finding), found.earlier)
+	switch r := m.edit(c.Holder.Job); {
+	case r.State.IsActive() && r.Cancel == nil:
+		m.openIncident(r, conditionInterruption(n, c))
+		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Failed}
+		m.endAttempt(r, job.Failed, job.ReasonNone, m.work.now)
+		r.Result.SystemComment = comment
+		m.finish(r)
+	case r.State == job.Failed && r.Flags&job.Completing != 0 && r.Result.SystemComment == "":
+		r.Result.SystemComment = comment
+		m.put(r)
+	}
+	isSame := func(other *health.Condition) bool { return c.SharesProgram(other) && !other.Holder.Blamed }
+	for other := range m.work.Nodes() {
+		if other.Health.Any(isSame) {
+			e := m.editHealth(other)
+			e.revise(isSame, (*health.Condition).BlameProgram, "the error followed a job to another device")
+			e.commit()
+		}
+	}
+}

@@ -1,0 +1,244 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"muster/health"
+	"muster/internal/bitset"
+	"muster/job"
+)
+
+// findingFor returns a finding on GPU 0 that matches a row of the default policy.
+func findingFor(r health.Response) health.Finding {
+	f := health.Finding{Check: r.Check, Severity: cmp.Or(r.Severity, health.SeverityDegraded), Device: "gpu0", GRES: "gpu", Indexes: []uint32{0}}
+	if r.Severity == 0 && r.Action == health.ActionRecord {
+		f.Severity = health.SeverityInfo
+	}
+	if r.Codes != nil {
+		f.ErrorCode = r.Codes[0]
+	}
+	return f
+}
+
+// startOnGPU starts a job on GPU 0 of each node, and lets a second pass.
+func (h *harness) startOnGPU(id job.ID, nodes ...string) {
+	h.t.Helper()
+	start := h.startCmd(id, job.NoTask, 0, nodes...)
+	for i := range start.Alloc.Nodes {
+		start.Alloc.Nodes[i].GRES = []job.GRESShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(0)}}
+	}
+	h.must(start)
+	h.now += 1000
+}
+
+// advanceHealth lets time pass, and does what the leader then would.
+func (h *harness) advanceHealth(d time.Duration) {
+	h.t.Helper()
+	h.now = h.now.Add(d)
+	h.must(&AdvanceHealth{Nodes: []job.NodeID{1, 2, 3, 4, 5, 6}})
+}
+
+var downPort = health.Finding{Check: health.CheckIBDown, Device: "mlx5_0/1", Severity: health.SeverityDegraded}
+
+func TestCrash_RecoversExactlyIfTheTableSaysSo(t *testing.T) {
+	timelines := []struct {
+		events    string
+		explained bool
+	}{
+		{"script-fails:n1 raise", true},
+		{"raise script-fails:n1", true},
+		{"raise clear minute script-fails:n1", true},
+		{"raise clear quarter-hour script-fails:n1", false},
+		{"script-fails:n1 minute raise", false},
+	}
+	for _, row := range health.Responses() {
+		for _, action := range []job.NodeFailAction{job.NodeFailDefault, job.NodeFailRestartJob} {
+			for _, timeline := range timelines {
+				if row.Action == health.ActionFail && !timeline.explained {
+					continue // the job does not live that long
+				}
+				h := newRecoveryHarness(t)
+				id := h.submit(func(j *NewJob) { j.Request.Recovery.OnNodeFail = action })
+				h.startOnGPU(id, "n1", "n2")
+				for event := range strings.FieldsSeq(timeline.events + " stops:n2") {
+					switch event {
+					case "raise":
+						h.sendActive("n2", findingFor(row))
+					case "clear":
+						h.sendActive("n2")
+					default:
+						h.applyRecoveryEvent(id, event)
+					}
+				}
+				j := h.job(id)
+				recovers := (j.State == job.Pending || j.IsRecovering()) && j.HasOpenIncident()
+				if want := timeline.explained && row.Lookback > 0; recovers != want || !want && j.State != job.Failed {
+					t.Errorf("%s (%s), action %q, %s: %s, want a recovery = %t", row.Check, row.Text, action, timeline.events, h.describeRecovery(id), want)
+				}
+			}
+		}
+	}
+}
+
+func TestNoise_TouchesNoJobAndLeavesNoMark(t *testing.T) {
+	for _, row := range health.Responses() {
+		if row.Basis == health.Certain {
+			continue
+		}
+		t.Run(fmt.Sprint(row.Check, row.Codes), func(t *testing.T) {
+			h := newRecoveryHarness(t)
+			h.configureHealth(health.Config{GraceSeconds: 180, ProbationSeconds: 3600})
+			id := h.submit(nil)
+			h.startOnGPU(id, "n1")
+			h.sendActive("n1", findingFor(row))
+			h.advanceHealth(2 * time.Minute)
+			status := h.node("n1").Health
+			if status.BlocksDevice("gpu", 0) != (row.Action > health.ActionRecord) || status.Any((*health.Condition).IsDisruptive) {
+				t.Errorf("after two minutes: %+v, want at most a pause of new jobs", status.Conditions)
+			}
+			h.sendActive("n1")
+			if risk := h.node("n1").Health.Risk(h.now); risk != 0 || len(h.job(id).Faults) > 0 {
+				t.Errorf("the node's risk is %d, and the job was told of %v", risk, h.job(id).Faults)
+			}
+
+			h.sendActive("n1", findingFor(row))
+			h.advanceHealth(time.Hour)
+			want := row.Basis == health.Transient && row.Action > health.ActionRecord
+			if got := h.node("n1").Health.Any((*health.Condition).AsksJobsToLeave); got != want {
+				t.Errorf("after an hour, jobs are asked to leave = %t, want %t", got, want)
+			}
+			h.wantState(id, job.Running, job.ReasonNone)
+		})
+	}
+}
+
+func (h *harness) flapPort(node string) {
+	h.t.Helper()
+	h.sendActive(node, downPort)
+	h.now += 1000
+	h.sendActive(node)
+}
+
+func TestCrash_RetriesAreBounded(t *testing.T) {
+	for _, test := range []struct {
+		name  string
+		flaps int // attempts during which the port flaps
+		run   time.Duration
+		want  int // retries
+	}{
+		{"one flap excuses one crash", 1, 0, 1},
+		{"a flap in every attempt", 9, 0, maxSuspectedFaults},
+		{"long runs start the count again", 4, suspicionMemory, 4},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			h := newHarness(t)
+			id := h.submit(nil)
+			for i := 0; h.job(id).State == job.Pending; i++ {
+				h.startOnGPU(id, "n1")
+				h.now = h.now.Add(test.run)
+				if i < test.flaps {
+					h.flapPort("n1")
+				}
+				h.exit(id, 1)
+			}
+			if want := append(slices.Repeat([]string{"NODE_FAIL"}, test.want), "FAILED"); !slices.Equal(h.ends(id), want) {
+				t.Errorf("got %v, want %v", h.ends(id), want)
+			}
+		})
+	}
+}
+
+func TestCrash_RespectsMaxRestarts(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.submit(func(j *NewJob) {
+		j.Request.Recovery.OnNodeFail = job.NodeFailRestartJob
+		j.Request.Recovery.MaxRestarts = new(uint32)
+	})
+	h.startOnGPU(id, "n1")
+	h.flapPort("n1")
+	h.exit(id, 1)
+	h.wantState(id, job.NodeFail, job.ReasonNodeDown)
+}
+
+func TestCrash_ScriptThatRetriedItsStepCompletes(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.startOnGPU(id, "n1", "n2")
+	h.applyRecoveryEvent(id, "step:n2")
+	h.flapPort("n2")
+	h.applyRecoveryEvent(id, "step-fails")
+	h.applyRecoveryEvent(id, "step:n2")
+	h.must(&StepEnd{Job: id, Step: 1, At: h.now})
+	h.exit(id, 0)
+	h.wantState(id, job.Completed, job.ReasonNone)
+}
+
+func TestMayBeStalled_EndsWithTheStallOrTheGracePeriod(t *testing.T) {
+	h := newHarness(t)
+	h.configureHealth(health.Config{GraceSeconds: 180})
+	id := h.submit(nil)
+	h.startOnGPU(id, "n1")
+	want := func(after time.Duration, want bool) {
+		t.Helper()
+		h.advanceHealth(after)
+		if got := h.m.Snapshot().MayBeStalled(h.job(id), h.now); got != want {
+			t.Errorf("MayBeStalled = %t, want %t", got, want)
+		}
+	}
+	stall := health.Finding{Check: health.CheckMountHang, Severity: health.SeverityDegraded}
+	h.sendActive("n1", stall)
+	want(90*time.Second, true)
+	h.sendActive("n1")
+	want(10*time.Second, true)
+	want(time.Minute, false)
+	h.sendActive("n1", stall)
+	want(3*time.Minute, false)
+}
+
+func TestError_ThatFollowsAJobIsBlamedOnIt(t *testing.T) {
+	for _, test := range []struct {
+		name       string
+		code       uint32
+		between    time.Duration
+		crashFirst bool
+		want       job.State
+		blocked    bool
+	}{
+		{"the GPUs return", 109, 0, false, job.Failed, false},
+		{"the program crashes first", 109, 0, true, job.Failed, false},
+		{"the GPUs need a reset", 119, 0, false, job.Failed, true},
+		{"they need one after a crash", 119, 0, true, job.Failed, true},
+		{"days apart", 109, 48 * time.Hour, false, job.Pending, true},
+		{"no program can cause it", 79, 0, false, job.Pending, true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			h := newHarness(t)
+			id := h.submit(nil)
+			for _, nodes := range [][]string{{"n1", "n2"}, {"n3", "n4"}} {
+				h.startOnGPU(id, nodes...)
+				h.now = h.now.Add(test.between)
+				if test.crashFirst {
+					h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: nodes[0], Ended: true, Result: job.Result{ExitCode: 1}})
+				}
+				for _, node := range nodes {
+					h.sendXid(node, 0, test.code, health.SeverityBroken)
+				}
+				h.exit(id, 1)
+			}
+			j := h.job(id)
+			if isTold := strings.Contains(j.Result.SystemComment, "followed the job"); j.State != test.want || isTold != (test.want == job.Failed) {
+				t.Errorf("the job is %s (%s), want %s", j.State, j.Result.SystemComment, test.want)
+			}
+			for n := range h.m.Snapshot().Nodes() {
+				if got := n.Health.BlocksDevice("gpu", 0); got != test.blocked {
+					t.Errorf("the GPU of %s is blocked = %t, want %t", n.Name, got, test.blocked)
+				}
+			}
+		})
+	}
+}
