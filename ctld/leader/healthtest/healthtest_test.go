@@ -219,7 +219,6 @@ func TestProbation_NeedsBlockingHardwareFault(t *testing.T) {
 	}
 }
 
-
 func TestAfterRepair_RunsEachTestOnceBeforeOtherJobs(t *testing.T) {
 	f := newFixture(t, testTable("a")+testTable("b")+testTable("manual", "after_repair = false")+testTable("elsewhere", `nodes = "n2"`))
 	f.setFaults("n1", portDown)
@@ -440,4 +439,25 @@ func TestIdle_IsolatesSlowNodeOfPair(t *testing.T) {
 	f.exit("n2", 1, "")
 	f.advance(0)
 	f.wantOutOfService("n2")
+}
+
+func TestApplicationErrors_TestTheNodeOnceAndKeepItInService(t *testing.T) {
+	f := newFixture(t, testTable("a"))
+	pageFault := health.Finding{Check: health.CheckXid, ErrorCode: 31, Device: "gpu0", GRES: "gpu", Indexes: []uint32{0}, Severity: health.SeverityApplication}
+	for uid := uint32(1000); uid < 1003; uid++ {
+		f.advance(time.Second)
+		if _, err := f.Submit(t, uid, func(j *api.SubmitJob) {
+			j.Request.Placement.Nodes = []string{"n1"}
+			j.Request.GRES.PerNode = gres.List{{Name: "gpu", Count: 2}}
+		}); err != nil {
+			t.Fatal(err)
+		}
+		f.schedule()
+		f.MustApply(t, &state.HealthReport{Node: "n1", Report: health.Report{Events: []health.Event{{Seq: uint64(uid), Finding: pageFault, Count: 1}}}})
+		f.exit("n1", 1, "")
+	}
+	f.wantOutOfService()
+	f.advance(time.Second, "a n1 RUNNING")
+	f.exit("n1", 0, "")
+	f.advance(time.Hour)
 }
