@@ -15,6 +15,7 @@ import (
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/reservations"
 	"muster/ctld/leader/task"
+	"muster/gres"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
@@ -448,7 +449,7 @@ func TestApplicationErrors_TestTheNodeOnceAndKeepItInService(t *testing.T) {
 		f.advance(time.Second)
 		if _, err := f.Submit(t, uid, func(j *api.SubmitJob) {
 			j.Request.Placement.Nodes = []string{"n1"}
-			j.Request.GRES.PerNode = gres.List{{Name: "gpu", Count: 2}}
+			j.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 2}}
 		}); err != nil {
 			t.Fatal(err)
 		}
