@@ -20,6 +20,8 @@ type Event struct {
 	Maint  bool      `wire:"9"` // the reservation has the MAINT flag
 	// IdleSpare is set if the node was in service, in a spare pool and without jobs.
 	IdleSpare bool `wire:"116"`
+	// Blocked is the part of TRES that health conditions kept from jobs while the node was in service.
+	Blocked TRESList `wire:"80"`
 }
 
 // EventKind is the node state or reservation that an event records. The numeric values are

@@ -106,6 +106,7 @@ func (e *Event) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, (*[]TRESCount)(&e.TRES))
 	wire.Texts(coder, 8, &e.Nodes)
 	coder.Bool(9, &e.Maint)
+	wire.Slice(coder, 80, (*[]TRESCount)(&e.Blocked))
 	coder.Bool(116, &e.IdleSpare)
 }
 

@@ -13,7 +13,8 @@ type JobRecovery struct {
 	Current     *job.Recovery      `wire:"7"` // the recovery in progress, or nil
 	FailedNodes string             `wire:"8"` // hostlist of the nodes that await a replacement
 
-	OnStraggler job.StragglerAction `wire:"130"`
+	OnStraggler      job.StragglerAction `wire:"130"`
+	RestartOnFailure bool                `wire:"80"`
 }
 
 // Phases of a recovery in progress, as commands show them.

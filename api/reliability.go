@@ -44,7 +44,8 @@ type Reliability struct {
 	Faulty      job.Time `wire:"6"` // time in the period with at least one fault
 	Interrupted uint64   `wire:"7"` // job attempts that ended as NODE_FAIL
 	// Observed is the time for which the nodes or controllers were part of the cluster, and Down the
-	// part of it in which they were out of service. A check has the values of all nodes.
+	// part of it in which they were out of service, where a blocked device counts as its share of its node.
+	// A check has the values of all nodes.
 	Observed job.Time `wire:"8"`
 	Down     job.Time `wire:"9"`
 }

@@ -877,6 +877,7 @@ func (j *JobRecovery) Code(coder *wire.Coder) {
 	wire.OptUint(coder, 6, &j.MaxRestarts)
 	wire.Pointer(coder, 7, &j.Current)
 	coder.String(8, &j.FailedNodes)
+	coder.Bool(80, &j.RestartOnFailure)
 	wire.Uint(coder, 130, &j.OnStraggler)
 }
 

@@ -28,7 +28,7 @@ const (
 )
 
 // StartupSeconds returns how long the job may take to show its first progress, after its start and
-// after each recovery.
+// after each recovery. An explicit timeout also holds after that progress.
 func (o *RecoveryOptions) StartupSeconds() uint32 {
 	if o.StartupTimeout != 0 {
 		return o.StartupTimeout

@@ -18,7 +18,10 @@ const (
 	CauseNodeFault                      // the node reported that it cannot run the job
 	CauseHang                           // the job showed no progress within --hang-timeout
 	CauseStraggler                      // the node was persistently slower than the job's other nodes
-	CauseDrain                          // the job saved a checkpoint to leave a draining node
+	CauseDrain                          // the job left a draining node after a checkpoint warning
+	CauseCrash                          // the script of a job with --restart-on-failure failed on healthy nodes
+	CauseWarning                        // the job failed after a warning of its time limit, a preemption or a change of nodes
+	CauseFreeze                         // the job's lease expired on a node that it has kept
 )
 
 // causeNames maps each cause to its name in command output and metric labels.
@@ -31,6 +34,9 @@ var causeNames = [...]string{
 	CauseHang:          "hang",
 	CauseStraggler:     "straggler",
 	CauseDrain:         "drain",
+	CauseCrash:         "crash",
+	CauseWarning:       "warning",
+	CauseFreeze:        "freeze",
 }
 
 // String returns the name of the cause, such as "not_responding".
@@ -194,6 +200,16 @@ type IncidentLog struct {
 	// Notice describes the latest recovery for the output of attempt NoticeAttempt.
 	Notice        Notice `wire:"4"`
 	NoticeAttempt uint32 `wire:"5"`
+	// Freeze is the latest time for which a lease froze the job. The reports of further nodes extend it.
+	Freeze *Incident `wire:"80"`
+}
+
+// LastFreeze returns the incident of the current attempt's latest freeze, or nil if it has had none.
+func (j *Job) LastFreeze() *Incident {
+	if j.Incidents == nil || j.Incidents.Freeze == nil || j.Incidents.Freeze.Attempt != j.Attempt {
+		return nil
+	}
+	return j.Incidents.Freeze
 }
 
 // CurrentIncidents returns the incidents that are kept in the job's record, oldest first.

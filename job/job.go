@@ -312,8 +312,10 @@ type Allocation struct {
 	// DrainWarnings lists the draining nodes for which the current attempt has received a checkpoint
 	// warning.
 	DrainWarnings []NodeID `wire:"135"`
-	// SavedFor is the reason for the checkpoint warning if the attempt is requeued because it has saved a
-	// checkpoint, and 0 otherwise.
+	// DrainWarnedAt is the time of the latest of these warnings.
+	DrainWarnedAt Time `wire:"80"`
+	// SavedFor is the reason for the checkpoint warning if the attempt is requeued because it has ended in
+	// response, and 0 otherwise.
 	SavedFor CheckpointReason `wire:"136"`
 }
 

@@ -37,4 +37,6 @@ type MailEvent struct {
 	Requeued   bool   `wire:"12"` // at least one task of the array was requeued
 	HasSeconds bool   `wire:"13"` // whether Seconds is valid
 	Seconds    uint32 `wire:"14"` // queued time for MailBegin, otherwise run time
+	// Recovery describes a recovery in place, such as "restarted after a hang". Event is then MailRequeue.
+	Recovery string `wire:"80"`
 }

@@ -75,6 +75,9 @@ type RecoveryOptions struct {
 
 	OnStraggler StragglerAction `wire:"23"`
 
+	// RestartOnFailure restarts the script in place if it fails on healthy nodes (--restart-on-failure).
+	RestartOnFailure bool `wire:"80"`
+
 	// CheckpointSignal is --checkpoint-signal, or the zero value without that option. Its Number is 0
 	// if the job is warned only through its checkpoint file.
 	CheckpointSignal Signal `wire:"27"`
@@ -106,6 +109,8 @@ type RestartHistory struct {
 	// determines the backoff.
 	Streak uint8 `wire:"2"`
 	Last   Time  `wire:"3"` // when the latest recovery began
+	// EarlyCrashes is the number of consecutive attempts that crashed soon after their start.
+	EarlyCrashes uint8 `wire:"80"`
 }
 
 // RecoveryPhase is the stage of a recovery in place.

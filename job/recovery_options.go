@@ -17,12 +17,12 @@ const (
 	signalStop = 19
 )
 
-// SetImpliedAction selects the action of a job that has spare nodes or --on-straggler=replace, but no
-// --on-node-fail.
+// SetImpliedAction selects the action of a job that has spare nodes, --on-straggler=replace or
+// --restart-on-failure, but no --on-node-fail.
 func (q *Request) SetImpliedAction() {
 	o := &q.Recovery
-	replacesNodes := o.SpareNodes > 0 || o.OnStraggler == StragglerReplace
-	if o.OnNodeFail != NodeFailDefault || !replacesNodes {
+	staysInPlace := o.SpareNodes > 0 || o.OnStraggler == StragglerReplace || o.RestartOnFailure
+	if o.OnNodeFail != NodeFailDefault || !staysInPlace {
 		return
 	}
 	o.OnNodeFail = NodeFailRestartJob
@@ -35,8 +35,8 @@ func (q *Request) SetImpliedAction() {
 func (a NodeFailAction) ImpliesRequeue() bool { return a == NodeFailRequeue || a.IsInPlace() }
 
 // ValidateRecovery returns an error if --on-node-fail, --spare-nodes, --spare-wait, --max-restarts,
-// --node-change-signal or --on-straggler is out of range or contradicts another option. Requeue and the
-// implied action must already be set.
+// --restart-on-failure, --node-change-signal or --on-straggler is out of range or contradicts another option.
+// Requeue and the implied action must already be set.
 func (q *Request) ValidateRecovery() error {
 	o := &q.Recovery
 	action := o.OnNodeFail
@@ -58,6 +58,10 @@ func (q *Request) ValidateRecovery() error {
 		return errors.New("--on-node-fail=fail and --requeue=expedite are mutually exclusive")
 	case o.SpareNodes > 0 && !action.IsInPlace():
 		return fmt.Errorf("--on-node-fail=%s replaces no node, so --spare-nodes would stay unused: use %s", action, inPlace)
+	case o.RestartOnFailure && q.Interactive:
+		return errors.New("--restart-on-failure requires a batch script: submit the job with sbatch")
+	case o.RestartOnFailure && !action.IsInPlace():
+		return fmt.Errorf("--restart-on-failure restarts the job in place, which contradicts --on-node-fail=%s: use %s", action, inPlace)
 	case o.SpareWait != nil && !action.IsInPlace():
 		return fmt.Errorf("--spare-wait requires %s", inPlace)
 	case o.MaxRestarts != nil && !mayRestart:

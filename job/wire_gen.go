@@ -33,6 +33,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 61, &a.GPUUsage)
 	coder.Bool(75, &a.PrologPending)
 	coder.Bool(76, &a.EpilogPending)
+	wire.Int(coder, 80, &a.DrainWarnedAt)
 	wire.Pointer(coder, 110, &a.Recovery)
 	wire.Uint(coder, 111, &a.Generation)
 	wire.Slice(coder, 112, &a.Departed)
@@ -286,6 +287,7 @@ func (i *IncidentLog) Code(coder *wire.Coder) {
 	wire.Ints(coder, 3, &i.Previous)
 	wire.Struct(coder, 4, &i.Notice)
 	wire.Uint(coder, 5, &i.NoticeAttempt)
+	wire.Pointer(coder, 80, &i.Freeze)
 }
 
 // Code implements wire.Message.
@@ -373,6 +375,7 @@ func (m *MailEvent) Code(coder *wire.Coder) {
 	coder.Bool(12, &m.Requeued)
 	coder.Bool(13, &m.HasSeconds)
 	wire.Uint(coder, 14, &m.Seconds)
+	coder.String(80, &m.Recovery)
 }
 
 // Code implements wire.Message.
@@ -460,6 +463,7 @@ func (r *RecoveryOptions) Code(coder *wire.Coder) {
 	coder.String(18, &r.ProgressFile)
 	wire.Uint(coder, 23, &r.OnStraggler)
 	wire.Struct(coder, 27, &r.CheckpointSignal)
+	coder.Bool(80, &r.RestartOnFailure)
 }
 
 // Code implements wire.Message.
@@ -517,6 +521,7 @@ func (r *RestartHistory) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Count)
 	wire.Uint(coder, 2, &r.Streak)
 	wire.Int(coder, 3, &r.Last)
+	wire.Uint(coder, 80, &r.EarlyCrashes)
 }
 
 // Code implements wire.Message.

@@ -30,7 +30,7 @@ type batchedAlloc struct {
 // other report, which the caller must apply after flushBatched.
 func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 	j := m.work.Job(c.Job)
-	if j == nil || j.Attempt != c.Attempt {
+	if j == nil || j.Attempt != c.Attempt || c.FrozenSince != 0 {
 		return false
 	}
 	if j.Alloc == nil || len(j.Alloc.Nodes) <= maxUnbatchedShares {

@@ -12,7 +12,7 @@ import (
 )
 
 // A job with --checkpoint-signal is warned before a planned end, and resumed if it then exits with
-// job.ExitSaved. Each kind of warning has its own source:
+// job.ExitSaved or dies from the warning. Each kind of warning has its own source:
 //
 //   - Time limit: a timer on each node, which needs no controller. The report of the script's exit says
 //     whether it has fired.
@@ -42,6 +42,7 @@ func (c *WarnOfDrains) apply(m *Machine) Result {
 		r := m.edit(id)
 		alloc := r.editAlloc()
 		alloc.DrainWarnings = slices.Concat(alloc.DrainWarnings, nodes)
+		alloc.DrainWarnedAt = m.work.now
 		m.put(r)
 		res.Jobs = append(res.Jobs, id)
 	}
@@ -119,7 +120,7 @@ func isMaintenanceDue(r *partition.Reservation, j *job.Job, now job.Time) bool {
 
 // finalStatus returns the exit status of a batch script. Later commands must not hide unfinished work,
 // so a script that succeeded has job.ExitSaved if any step has, and otherwise the status of the last
-// step to end. As in a shell, a signal counts as 128 plus its number.
+// step to end.
 func finalStatus(r *jobRow, c *AttemptReport) uint32 {
 	code := c.Result.ExitCode
 	signal := c.Result.Signal
@@ -135,32 +136,66 @@ func finalStatus(r *jobRow, c *AttemptReport) uint32 {
 			signal = last.Signal
 		}
 	}
-	if signal != 0 {
-		return 128 + uint32(signal)
-	}
-	return code
+	return shellStatus(code, signal)
 }
 
-// savedFor returns the reason for the warning after which a job has exited with job.ExitSaved, or 0 if
-// it has not. c reports the exit of its script. Preemptions are not covered, because they requeue the
-// job regardless of that status.
-func savedFor(r *jobRow, c *AttemptReport) job.CheckpointReason {
-	isWarned := c.WarnedOfTimeLimit || len(r.Alloc.DrainWarnings) > 0
-	switch {
-	case !r.Request.WantsCheckpointWarnings() || !isWarned || finalStatus(r, c) != job.ExitSaved:
+// answeredWarning returns the reason for the warning in response to which a job has exited with job.ExitSaved
+// or died, or 0 if there is none. c reports the exit of its script. Preemptions are not covered, because they
+// requeue the job regardless of its status.
+func (m *Machine) answeredWarning(r *jobRow, c *AttemptReport) job.CheckpointReason {
+	if !r.Request.WantsCheckpointWarnings() {
 		return 0
-	case c.WarnedOfTimeLimit:
-		return job.CheckpointTimeLimit
 	}
-	return job.CheckpointDrain
+	hasSaved := finalStatus(r, c) == job.ExitSaved
+	limitWarnedAt := r.Times.LimitEnd.Add(-r.timeToSave())
+	switch {
+	case c.WarnedOfTimeLimit && (hasSaved || m.diedFromWarning(r, c, limitWarnedAt)):
+		return job.CheckpointTimeLimit
+	case len(r.Alloc.DrainWarnings) > 0 && (hasSaved || m.diedFromWarning(r, c, r.Alloc.DrainWarnedAt)):
+		return job.CheckpointDrain
+	}
+	return 0
 }
 
-// applyCheckpointExit applies the report of a script's exit if the job has saved a checkpoint and
-// restarts in place, and reports whether it did. Otherwise it ends an active attempt that has saved, or
+func (r *jobRow) timeToSave() time.Duration {
+	return time.Duration(r.Request.Recovery.CheckpointSignal.Before) * time.Second
+}
+
+// diedFromWarning reports whether a checkpoint warning at the given time explains why a job has ended without
+// job.ExitSaved. A launcher hides both that status and the signal, so any failure within the time to save counts.
+func (m *Machine) diedFromWarning(r *jobRow, c *AttemptReport, warnedAt job.Time) bool {
+	if c.TimedOut || c.OOM || finalStatus(r, c) == job.ExitSaved {
+		return false
+	}
+	exit := newScriptExit(&c.Result, m.reportedEnd(r, c))
+	if signal := r.Request.Recovery.CheckpointSignal.Number; signal != 0 {
+		killed := shellStatus(0, signal)
+		wasKilled := func(s job.Step) bool {
+			return s.End >= warnedAt-eventClockSlack && shellStatus(s.ExitCode, s.Signal) == killed
+		}
+		if exit.status == killed || slices.ContainsFunc(r.allSteps(), wasKilled) {
+			return true
+		}
+	}
+	deliveredBy := max(warnedAt, r.Times.Suspend) // a suspended job is warned when it resumes
+	return r.failedDuring(exit, warnedAt, deliveredBy.Add(r.timeToSave()))
+}
+
+// warningInterruption describes the death of a job from the warning of a time limit or a preemption.
+func warningInterruption(reason job.CheckpointReason) job.Interruption {
+	return job.Interruption{Cause: job.CauseWarning, Evidence: fmt.Sprintf("ended without status %d after the checkpoint warning (%s)", job.ExitSaved, reason)}
+}
+
+// applyCheckpointExit applies the report of a script's exit if the job has answered a warning and
+// restarts in place, and reports whether it did. Otherwise it ends an active attempt that has answered, or
 // that has finished in its grace time, and leaves storing r to the caller.
 func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.Node, at int) bool {
 	isExit := c.Ended && !c.NodeFault && runsScriptOn(&r.Job, at)
 	if !isExit || !r.Request.WantsCheckpointWarnings() || !r.State.IsActive() || r.Alloc.Recovery.StopsAllNodes() {
+		return false
+	}
+	if r.InGraceTime() && m.diedFromWarning(r, c, r.Cancel.At) {
+		m.openIncident(r, warningInterruption(job.CheckpointPreemption))
 		return false
 	}
 	if r.InGraceTime() && !c.TimedOut && finalStatus(r, c) == 0 {
@@ -169,7 +204,7 @@ func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.
 		m.endExited(r, c, m.reportedEnd(r, c))
 		return false
 	}
-	reason := savedFor(r, c)
+	reason := m.answeredWarning(r, c)
 	if reason == 0 || r.Cancel != nil {
 		return false
 	}
@@ -181,6 +216,9 @@ func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.
 		m.openIncident(r, m.work.drainInterruption(&r.Job, r.Alloc.DrainWarnings[0]))
 		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.reportedEnd(r, c))
 	} else {
+		if finalStatus(r, c) != job.ExitSaved {
+			m.openIncident(r, warningInterruption(reason))
+		}
 		m.endAttempt(r, job.Timeout, job.ReasonTimeLimit, m.reportedEnd(r, c))
 	}
 	r.setScriptResult(c.Result)
@@ -223,17 +261,20 @@ func (m *Machine) leaveDrainingNodes(r *jobRow) *jobRow {
 // requeueSavedLate requeues a job that has saved a checkpoint between its time limit and SIGKILL. c
 // reports the exit of its script.
 func (m *Machine) requeueSavedLate(r *jobRow, c *AttemptReport) {
-	if c.TimedOut && r.State == job.Timeout && !r.IsRequeuing() && savedFor(r, c) == job.CheckpointTimeLimit {
+	if c.TimedOut && r.State == job.Timeout && !r.IsRequeuing() && m.answeredWarning(r, c) == job.CheckpointTimeLimit {
 		m.requeueSaved(r, job.CheckpointTimeLimit)
 	}
 }
 
-// requeueSaved marks an ended attempt that has saved a checkpoint for requeue, or records why it cannot
+// requeueSaved marks an ended attempt that has answered a warning for requeue, or records why it cannot
 // be resumed. Only a requeue at the time limit counts toward --max-restarts, because a job cannot cause
 // a drain.
 func (m *Machine) requeueSaved(r *jobRow, reason job.CheckpointReason) {
 	isTimeLimit := reason == job.CheckpointTimeLimit
 	comment := fmt.Sprintf("saved a checkpoint (%s)", reason)
+	if finalStatus(r, &AttemptReport{Result: r.Result}) != job.ExitSaved {
+		comment = warningInterruption(reason).Evidence
+	}
 	switch {
 	case !isRequeueable(r):
 		comment += "; not resumed: the job may not be requeued"

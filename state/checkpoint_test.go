@@ -40,6 +40,9 @@ func (h *harness) applyCheckpointEvents(id job.ID, events string) {
 		switch event {
 		case "near-limit":
 			exit.WarnedOfTimeLimit = true
+			h.now = h.job(id).Times.LimitEnd - 60_000
+		case "later":
+			h.now += 180_000
 		case "limit":
 			exit.TimedOut = true
 			h.must(&AttemptReport{Job: id, Attempt: exit.Attempt, Node: "n1", TimedOut: true})
@@ -59,10 +62,10 @@ func (h *harness) applyCheckpointEvents(id job.ID, events string) {
 			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Flags: job.Requeued, Preemptor: 99})
 		case "cancel":
 			h.cancel(Target{Job: id})
-		case "step-75", "step-1", "step-0":
+		case "step-75", "step-1", "step-0", "step-killed":
 			step := h.must(&StepCreate{Job: id, Attempt: exit.Attempt, Step: stepOn(h, "n2", 0), EvenInGrace: true}).Step
-			code := map[string]uint32{"step-75": job.ExitSaved, "step-1": 1}[event]
-			h.must(&StepEnd{Job: id, Attempt: exit.Attempt, Step: step, ExitCode: code})
+			code := map[string]uint32{"step-75": job.ExitSaved, "step-1": 1, "step-killed": 138}[event]
+			h.must(&StepEnd{Job: id, Attempt: exit.Attempt, Step: step, ExitCode: code, At: h.now})
 		case "exit-0", "exit-1", "exit-75":
 			exit.Result.ExitCode = map[string]uint32{"exit-1": 1, "exit-75": job.ExitSaved}[event]
 			second := h.job(id).Alloc.Nodes[1].Name
@@ -86,7 +89,16 @@ func TestCheckpoint_DecidesOutcome(t *testing.T) {
 		{"saved at the time limit", "near-limit exit-75", "TIMEOUT PENDING"},
 		{"saved before SIGKILL", "near-limit limit exit-75", "TIMEOUT PENDING"},
 		{"finished after the warning", "near-limit exit-0", "COMPLETED"},
-		{"failed after the warning", "near-limit exit-1", "FAILED"},
+		{"died from the warning", "near-limit exit-1", "TIMEOUT PENDING"},
+		{"dying is bounded like saving", "near-limit exit-1 start near-limit exit-1", "TIMEOUT TIMEOUT"},
+		{"dying gains nothing that the site forbids", "forbid near-limit exit-1", "TIMEOUT"},
+		{"ignored the warning", "near-limit limit exit-1", "TIMEOUT"},
+		{"died from a drain warning", "drain warn exit-1", "CANCELLED PENDING"},
+		{"last line hides the death", "drain warn step-1 later exit-0", "CANCELLED PENDING"},
+		{"a later step hides the death", "drain warn step-killed later step-0 exit-0", "CANCELLED PENDING"},
+		{"a later step hides the death in the grace time", "preempt step-killed step-0 exit-0", "PREEMPTED PENDING"},
+		{"failed long after a drain warning", "drain warn later exit-1", "FAILED"},
+		{"a step failed before the warning", "step-1 later drain warn exit-0", "COMPLETED"},
 		{"last line hides the status", "near-limit step-75 exit-0", "TIMEOUT PENDING"},
 		{"a later step hides the status", "near-limit step-75 step-0 exit-0", "TIMEOUT PENDING"},
 		{"restart limit", "near-limit exit-75 start exit-75", "TIMEOUT TIMEOUT"},
@@ -115,6 +127,18 @@ func TestCheckpoint_DecidesOutcome(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestCheckpoint_DeathLeavesIncident(t *testing.T) {
+	for _, action := range []job.NodeFailAction{job.NodeFailDefault, job.NodeFailRestartJob, job.NodeFailRestartStep, job.NodeFailContinue} {
+		for warning, want := range map[string]string{"drain warn": "drain", "near-limit": "warning", "preempt": "warning"} {
+			h, id := newCheckpointHarness(t, action)
+			h.applyCheckpointEvents(id, warning+" exit-1")
+			if got, state := h.causes(id), h.job(id).State; got != want || state.HasEnded() {
+				t.Errorf("%q with %q: %s after %q, want it to resume after %q", warning, action, state, got, want)
+			}
+		}
 	}
 }
 

@@ -119,7 +119,7 @@ func (s *Snapshot) explainHang(j *job.Job) (*partition.Node, job.Interruption) {
 	return n, conditionInterruption(n, c)
 }
 
-// restartRefusal returns why a hung job gets no further attempt, or "" if it may restart.
+// restartRefusal returns why a hung or crashed job gets no further attempt, or "" if it may restart.
 func (s *Snapshot) restartRefusal(j *job.Job) string {
 	switch action := j.NodeFailAction(); {
 	case action == job.NodeFailFail:

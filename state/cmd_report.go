@@ -66,6 +66,9 @@ type AttemptReport struct {
 	WarnedOfTimeLimit bool `wire:"135"`
 	// LeaseHeld is set if the report only says that the node now enforces the attempt's lease.
 	LeaseHeld bool `wire:"120"`
+	// FrozenSince is set if an expired lease has frozen the attempt from this time, on the attempt clock,
+	// until At. Without Ended, the report says nothing else.
+	FrozenSince job.Time `wire:"80"`
 }
 
 // Kind implements Command.
@@ -94,6 +97,14 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		r.editAlloc().Nodes[at].LeasePending = false
 		m.put(r)
 		return Result{Jobs: []job.ID{c.Job}}
+	}
+	if c.FrozenSince != 0 {
+		m.recordFreeze(r, c, at)
+		m.put(r)
+		if !c.Ended {
+			return Result{Jobs: []job.ID{c.Job}}
+		}
+		r = m.edit(c.Job)
 	}
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)
@@ -164,6 +175,9 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 	case c.NodeFault:
 		m.endNodeFault(r, c, at)
 	case c.Failed:
+		if r.Cancel == nil && (r.Alloc.Generation > 0 || r.StepSeq > 0) { // otherwise there was nothing to interrupt
+			m.openIncident(r, c.interruption())
+		}
 		m.endLaunchFailed(r, c, at)
 	case c.Ended && batch:
 		m.endExited(r, c, at)
@@ -221,6 +235,7 @@ func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
 		r.LaunchFailures = 0
 	}
 	r.setScriptResult(res)
+	m.recordCrash(r)
 }
 
 // hasComponentTimedOut reports whether another component of a heterogeneous job, with the same time limit, had run
@@ -282,6 +297,8 @@ func (m *Machine) endNodeFault(r *jobRow, c *AttemptReport, at job.Time) {
 	}
 	if c.Rejected && r.State == job.NodeFail && r.Flags&job.Requeued != 0 {
 		r.editAlloc().Rejected = true
+	} else if r.State == job.NodeFail {
+		m.openIncident(r, c.interruption())
 	}
 	r.Result.FailedNode = c.Node
 	r.Result.SystemComment = c.Detail

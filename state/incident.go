@@ -61,13 +61,18 @@ func (m *Machine) updateIncidents(r *jobRow, match func(job.Incident) bool, upda
 		update(i)
 		i.At = m.work.now
 		if !i.IsOpen() {
-			i.Revision++
-			record := *i
-			m.appendOutbox(&outboxRow{incident: &record, hash: m.hasher.hashRecord(tableIncidents, m.work.counters.Outbox, &record)})
+			m.recordIncident(i)
 		}
 		updated = append(updated, *i)
 	}
 	return updated
+}
+
+// recordIncident appends the next revision of an incident to the outbox.
+func (m *Machine) recordIncident(i *job.Incident) {
+	i.Revision++
+	record := *i
+	m.appendOutbox(&outboxRow{incident: &record, hash: m.hasher.hashRecord(tableIncidents, m.work.counters.Outbox, &record)})
 }
 
 func isOpen(i job.Incident) bool { return i.IsOpen() }
@@ -94,6 +99,11 @@ func (m *Machine) openIncident(r *jobRow, why job.Interruption) {
 		last.OtherNodes = append(slices.Clip(last.OtherNodes), why.Node)
 		return
 	}
+	log.Current = append(log.Current, m.newIncident(r, log, why))
+}
+
+// newIncident returns the job's next incident, counts it in the job's log and emits its event.
+func (m *Machine) newIncident(r *jobRow, log *job.IncidentLog, why job.Interruption) job.Incident {
 	log.Count++
 	now := m.work.now
 	start := r.Times.AttemptStart()
@@ -108,8 +118,38 @@ func (m *Machine) openIncident(r *jobRow, why job.Interruption) {
 	if r.State.HasEnded() {
 		i.FaultAt = min(i.FaultAt, r.Times.End)
 	}
-	log.Current = append(log.Current, i)
 	m.emitIncidentEvent(event.JobInterrupted, &r.Job, &i)
+	return i
+}
+
+// recordFreeze records the time for which a node reports that it had frozen the attempt. One frozen node
+// stalls the others, so overlapping reports form one incident. at is the index of the node's share.
+func (m *Machine) recordFreeze(r *jobRow, c *AttemptReport, at int) {
+	from := max(c.FrozenSince+r.Alloc.ClockLag, r.Times.AttemptStart())
+	to := min(c.At+r.Alloc.ClockLag, m.work.now)
+	if from >= to || !r.Alloc.Nodes[at].IsWorking() || hasOpenIncidentOn(&r.Job, c.Node) {
+		return
+	}
+	var i job.Incident
+	switch last := r.LastFreeze(); {
+	case last == nil || from > last.ResumedAt:
+		evidence := "the job's lease expired while " + c.Node + " had no contact with the controllers"
+		i = m.newIncident(r, r.editIncidents(), job.Interruption{Cause: job.CauseFreeze, Evidence: evidence, FaultAt: from, DetectedAt: to})
+		i.Outcome = job.OutcomeCancelled
+		if !c.Ended {
+			i.Outcome = job.OutcomeContinued
+			m.emitIncidentEvent(event.JobRecovered, &r.Job, &i)
+		}
+	case to < last.FaultAt, from > last.FaultAt-eventClockSlack && to < last.ResumedAt+eventClockSlack:
+		return // a repeated report, or one that adds too little for another record
+	default:
+		i = *last
+	}
+	i.At = m.work.now
+	i.FaultAt = min(i.FaultAt, from)
+	i.ResumedAt = max(i.ResumedAt, to)
+	m.recordIncident(&i)
+	r.editIncidents().Freeze = &i
 }
 
 // isFurtherFailure reports whether the loss of node n adds to the interruption that has already ended
@@ -283,8 +323,8 @@ func (m *Machine) markIncidentsProgress(r *jobRow, at job.Time) {
 }
 
 // announceRecovery emits a job.recovered event for each incident in resumed, and sets the message for
-// the job's output. recovered is the job's record after the recovery. Jobs without recovery options get
-// no message, as in Slurm.
+// the job's output and its owner's mail. recovered is the job's record after the recovery. Jobs without
+// recovery options get no message, as in Slurm.
 func (m *Machine) announceRecovery(r *jobRow, recovered *job.Job, verb string, resumed []job.Incident) {
 	for k := range resumed {
 		m.emitIncidentEvent(event.JobRecovered, recovered, &resumed[k])
@@ -292,8 +332,12 @@ func (m *Machine) announceRecovery(r *jobRow, recovered *job.Job, verb string, r
 	if len(resumed) == 0 || !r.HasRecoveryOptions() {
 		return
 	}
+	text := verb + " after " + describeIncidents(resumed)
+	if resumed[0].Outcome != job.OutcomeRequeued { // a requeue has its own mail
+		m.queueRecoveryMail(r, resumed[0].Cause, text)
+	}
 	log := r.editIncidents()
-	log.Notice = job.Notice{Number: log.Notice.Number + 1, Text: fmt.Sprintf("job %d %s after %s", r.ID, verb, describeIncidents(resumed))}
+	log.Notice = job.Notice{Number: log.Notice.Number + 1, Text: fmt.Sprintf("job %d %s", r.ID, text)}
 	log.NoticeAttempt = recovered.Attempt
 }
 
@@ -337,6 +381,12 @@ func (m *Machine) emitIncidentEvent(eventType event.Type, j *job.Job, i *job.Inc
 // conditionInterruption describes the interruption that condition c of node n causes.
 func conditionInterruption(n *partition.Node, c *health.Condition) job.Interruption {
 	return job.Interruption{Cause: job.CauseHealthCheck, Node: n.Name, Evidence: c.Finding.String(), FaultAt: c.First}
+}
+
+// lostStepInterruption describes the end of a script after step s, for which isLostStep holds.
+func lostStepInterruption(j *job.Job, s *job.Step) job.Interruption {
+	evidence := fmt.Sprintf("the script ended after step %d had lost the node", s.ID)
+	return job.Interruption{Cause: job.CauseNodeFault, Node: j.Alloc.NodeName(s.FailedNodes[0]), Evidence: evidence, FaultAt: s.End}
 }
 
 // downInterruption describes the interruption that setting node n down causes.

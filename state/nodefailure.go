@@ -33,6 +33,7 @@ func (m *Machine) attributeOutcome(r *jobRow) {
 	}
 	if r.NodeFailAction().IsInPlace() {
 		if last := r.lastEndedStep(); isLostStep(last) { // the job could not restart its script
+			m.openIncident(r, lostStepInterruption(&r.Job, last))
 			r.State = job.NodeFail
 			r.Reason = job.ReasonNodeDown
 			r.Result.FailedNode = r.Alloc.NodeName(last.FailedNodes[0])

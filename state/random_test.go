@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -405,6 +406,7 @@ func (g *generator) mailCmd() Command {
 
 // checkEnds checks the new job records in the outbox and counts them.
 func (g *generator) checkEnds() {
+	g.checkIncidents()
 	for n, j := range g.h.m.Snapshot().OutboxJobs(g.seen) {
 		g.seen = n + 1
 		if j.Flags&job.Resizing != 0 {
@@ -417,6 +419,24 @@ func (g *generator) checkEnds() {
 		}
 		if !j.State.HasEnded() || j.Alloc.HoldsNodes() {
 			g.Fatalf("outbox %d holds %s", n, job.StateName(j.State, j.Flags, false))
+		}
+	}
+}
+
+// checkIncidents checks that each new record of an attempt that a node failure or a drain has ended comes
+// with an incident. checkRecovery does the same for recoveries in place.
+func (g *generator) checkIncidents() {
+	for _, j := range g.h.m.Snapshot().OutboxJobs(g.seen) {
+		hasRun := j.Alloc != nil && !j.Alloc.Rejected && !j.Alloc.Booting
+		if !hasRun || j.State != job.NodeFail && j.Alloc.SavedFor != job.CheckpointDrain {
+			continue
+		}
+		if j.Het.Offset != 0 && j.Result.FailedNode == "" {
+			continue // it has ended with its leader, which has the incident
+		}
+		endedAttempt := func(i job.Incident) bool { return i.Attempt == j.Attempt && i.Outcome != job.OutcomeContinued }
+		if !slices.ContainsFunc(g.h.incidents(j.ID), endedAttempt) {
+			g.Fatalf("attempt %d of job %d ended as %s without an incident", j.Attempt, j.ID, j.State)
 		}
 	}
 }

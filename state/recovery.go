@@ -118,6 +118,9 @@ func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase, cause job.Ca
 	if recovery.Cause == 0 && phase != job.RecoveryChecking {
 		recovery.Cause = cause
 		recovery.NotBefore = m.work.now.Add(m.countRestart(r))
+		if cause != job.CauseCrash {
+			r.Restarts.EarlyCrashes = 0
+		}
 	}
 	if cause.IsNodeFailure() && !recovery.Cause.IsNodeFailure() {
 		recovery.Cause = cause
@@ -270,6 +273,7 @@ func (m *Machine) beginNodeCheck(r *jobRow, c *AttemptReport) {
 	case r.IsRecovering():
 		m.beginRecovery(r, job.RecoveryRestarting, r.Alloc.Recovery.Cause)
 	case isLostStep(r.lastEndedStep()): // its node has been replaced, but the work is unfinished
+		m.openIncident(r, lostStepInterruption(&r.Job, r.lastEndedStep()))
 		m.beginRecovery(r, job.RecoveryRestarting, job.CauseNodeFault)
 	default:
 		m.beginRecovery(r, job.RecoveryChecking, 0)
@@ -316,6 +320,9 @@ func (m *Machine) concludeNodeCheck(r *jobRow) {
 		m.failShare(r, r.Alloc.ShareIndex(n.ID), conditionInterruption(n, c), false)
 		return
 	}
+	if m.restartAfterCrash(r) {
+		return
+	}
 	recovery := r.Alloc.Recovery
 	m.endExited(r, &AttemptReport{Result: *recovery.Exit}, recovery.Since)
 	m.requeueOnExit(r)
@@ -349,6 +356,9 @@ func (m *Machine) expireRecovery(r *jobRow) {
 		return
 	case recovery.Cause == job.CauseDrain:
 		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.work.now)
+		if recovery.Exit != nil {
+			r.setScriptResult(*recovery.Exit)
+		}
 		m.requeueSaved(r, job.CheckpointDrain)
 		m.finish(r)
 		return

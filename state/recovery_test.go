@@ -92,6 +92,8 @@ func (h *harness) applyRecoveryEvent(id job.ID, event string) {
 		h.must(&StepEnd{Job: id, Attempt: report.Attempt, ExitCode: 1, At: h.now})
 	case "step-survives":
 		h.must(&StepEnd{Job: id, Attempt: report.Attempt, Signal: signalKill, SucceededNodes: 1, At: h.now})
+	case "thaws":
+		h.must(&AttemptReport{Job: id, Attempt: report.Attempt, Node: arg, FrozenSince: h.now - 30_000, At: h.now})
 	case "hangs":
 		h.must(&ReportHang{Run: RunOf(h.job(id))})
 	case "slow":
@@ -368,6 +370,9 @@ func checkRecovery(t tester, j *job.Job) {
 	if a.Recovery != nil && (!j.State.IsActive() || j.Cancel != nil || a.Recovery.Fenced != isFenced(a)) {
 		t.Fatalf("job %d is %s with recovery %+v and shares %+v", j.ID, j.State, a.Recovery, a.Nodes)
 	}
+	if a.Recovery != nil && !a.Recovery.IsChecking() && !j.HasOpenIncident() {
+		t.Fatalf("job %d has recovery %+v but no incident", j.ID, a.Recovery)
+	}
 	for i, s := range a.Nodes {
 		isVacant := s.Failed && j.State.IsActive()
 		switch {
@@ -436,6 +441,8 @@ func (g *generator) interruptionCmd(j *job.Job, share *job.Share) Command {
 		return &SetSparePools{Changes: []PoolChange{{Node: share.Node, Partition: "main", State: partition.SpareIdle}}}
 	case 7:
 		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, DrainReason: "Kill task failed", Unkillable: true}
+	case 8:
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, FrozenSince: g.h.now - 5000, At: g.h.now}
 	}
 	return &NodeUnresponsive{Nodes: []job.NodeID{share.Node}, ExpiredLease: 20}
 }
@@ -456,6 +463,7 @@ func TestRandomRecoveries(t *testing.T) {
 				options.OnNodeFail = job.NodeFailRestartJob + job.NodeFailAction(g.pick("action", 3))
 				options.SpareNodes = uint32(g.pick("spares", min(len(nodes), 3)))
 				options.OnStraggler = job.StragglerReplace
+				options.RestartOnFailure = g.pick("restart on failure", 2) == 0
 				j.Request.Size.MinNodes = uint32(g.pick("minimum", 3))
 			})
 			g.h.must(g.h.startCmd(id, job.NoTask, core, nodes...))

@@ -86,6 +86,8 @@ func NodeEvent(n *partition.Node, to job.Time) *accounting.Event {
 	if kind != accounting.NodeInService {
 		e.Reason = n.Reason
 		e.User = n.ReasonBy
+	} else {
+		e.Blocked = blockedTRES(n)
 	}
 	return e
 }
@@ -114,7 +116,8 @@ func sameInterval(a, b *partition.Node) bool {
 		return false
 	}
 	if kind == accounting.NodeInService {
-		return (a.SpareState == partition.SpareIdle) == (b.SpareState == partition.SpareIdle)
+		sameUse := (a.SpareState == partition.SpareIdle) == (b.SpareState == partition.SpareIdle)
+		return sameUse && slices.Equal(blockedTRES(a), blockedTRES(b))
 	}
 	return sameReason
 }
@@ -131,6 +134,20 @@ func NodeTRES(n *partition.Node) accounting.TRESList {
 	tres := accounting.TRESList{{Name: "cpu", Count: uint64(n.Declared.CPUs)}, {Name: "mem", Count: n.Declared.MemoryMB}, {Name: "node", Count: 1}}
 	for _, k := range n.GRES.Kinds() {
 		tres = tres.PlusGRES(k.Name, k.Type, k.Total)
+	}
+	return tres
+}
+
+// blockedTRES returns the devices of a node that a health condition has taken out of service.
+func blockedTRES(n *partition.Node) accounting.TRESList {
+	if n.Health == nil {
+		return nil
+	}
+	var tres accounting.TRESList
+	for _, d := range n.GRES.Devices {
+		if n.Health.BlocksDevice(d.Name, d.Index) {
+			tres = tres.PlusGRES(d.Name, d.Type, 1)
+		}
 	}
 	return tres
 }

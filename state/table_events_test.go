@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/health"
 	"muster/job"
 	"muster/partition"
 )
@@ -160,5 +161,15 @@ func TestReservationEvents_RemovedNodes(t *testing.T) {
 	}
 	if less.NodeList != "n1" {
 		t.Errorf("node list = %s, want n1", less.NodeList)
+	}
+}
+
+func TestNodeEvents_RecordBlockedGPUs(t *testing.T) {
+	h := newHarness(t)
+	h.sendXid("n1", 0, 79, health.SeverityBroken)
+	lostAt := h.m.Snapshot().Now()
+	e := NodeEvent(h.node("n1"), lostAt+1000)
+	if gpus, _ := e.Blocked.Get("gres/gpu"); gpus != 1 || e.From != lostAt {
+		t.Errorf("got %+v, want one GPU blocked from %d", e, lostAt)
 	}
 }

@@ -84,7 +84,7 @@ func (t *tables) queueArrayMail(before *job.Job, r *jobRow) {
 		status := exitStatus(j)
 		e.MinStatus = min(e.MinStatus, status)
 		e.MaxStatus = max(e.MaxStatus, status)
-		e.Requeued = e.Requeued || j.Attempt > 0
+		e.Requeued = e.Requeued || j.Attempt > 0 || j.Restarts.Count > 0
 	}
 	types := r.Request.Mail.Types
 	if e.Requeued {
@@ -143,6 +143,20 @@ func (t *tables) queueJobMail(r *jobRow, eventType uint32) {
 	}
 	e.MaxStatus = e.MinStatus
 	t.queueMail(r.Request.Mail.Types, e, eventType)
+}
+
+// queueRecoveryMail queues the mail about a recovery in place, for an owner who would have got mail about a
+// requeue for the same cause. text is job.MailEvent.Recovery.
+func (t *tables) queueRecoveryMail(r *jobRow, cause job.Cause, text string) {
+	types := r.Request.Mail.Types
+	if types&job.MailFail != 0 && cause != job.CauseDrain {
+		types |= job.MailRequeue
+	}
+	e := newMailEvent(r, job.MailRequeue)
+	e.Recovery = text
+	if !e.Summary {
+		t.queueMail(types, e, job.MailRequeue)
+	}
 }
 
 // toSeconds converts a duration in milliseconds to seconds. Negative durations become 0.

@@ -232,3 +232,25 @@ func TestMail_NoMailProgram(t *testing.T) {
 	h.cancel(Target{Job: h.submit(withMail(job.MailEnd))})
 	h.wantMails()
 }
+
+func TestMail_RecoveryInPlace(t *testing.T) {
+	const text = "restarted after the failure of n2, replaced by n3"
+	for types, want := range map[uint32][]string{job.MailFail: {text}, job.MailRequeue: {text}, job.MailFail | job.MailRequeue: {text}, job.MailEnd: nil} {
+		h := newRecoveryHarness(t)
+		id := h.submit(func(j *NewJob) {
+			j.Request.Recovery.OnNodeFail = job.NodeFailRestartJob
+			j.Request.Mail.Types = types
+		})
+		h.start(id, "n1", "n2")
+		for _, event := range []string{"broken:n2", "stops:n1,n2", "replace:n2>n3"} {
+			h.applyRecoveryEvent(id, event)
+		}
+		var got []string
+		for _, e := range h.m.Snapshot().Mails() {
+			got = append(got, e.Recovery)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("mail types %b: got %q, want %q", types, got, want)
+		}
+	}
+}

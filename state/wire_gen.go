@@ -67,6 +67,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(43, &a.Rejected)
 	coder.Bool(44, &a.Inconclusive)
 	wire.Pointer(coder, 61, &a.GPUUsage)
+	wire.Int(coder, 80, &a.FrozenSince)
 	coder.Bool(110, &a.Unkillable)
 	coder.Bool(120, &a.LeaseHeld)
 	coder.Bool(135, &a.WarnedOfTimeLimit)

@@ -99,6 +99,7 @@ func (c *ClusterTotals) addEvent(e *accounting.Event, seconds uint64) {
 		if e.Kind != accounting.NodeInService {
 			addAll(&c.Down, e.TRES, seconds)
 		}
+		addAll(&c.Down, e.Blocked, seconds)
 		if e.IdleSpare {
 			addAll(&c.Spare, e.TRES, seconds)
 		}

@@ -2122,6 +2122,7 @@ type Report struct {
 	Inconclusive      bool                   `protobuf:"varint,44,opt,name=inconclusive" json:"inconclusive,omitempty"`                                         // the batch script could not be started, and another node may do better
 	Unkillable        bool                   `protobuf:"varint,110,opt,name=unkillable" json:"unkillable,omitempty"`                                            // with drain_reason: all processes were sent SIGKILL, and some have not exited
 	WarnedOfTimeLimit bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
+	FrozenSinceMs     int64                  `protobuf:"varint,80,opt,name=frozen_since_ms,json=frozenSinceMs" json:"frozen_since_ms,omitempty"`                // alone or with ended: an expired lease froze the attempt from this time until at_ms
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -2315,6 +2316,13 @@ func (x *Report) GetWarnedOfTimeLimit() bool {
 		return x.WarnedOfTimeLimit
 	}
 	return false
+}
+
+func (x *Report) GetFrozenSinceMs() int64 {
+	if x != nil {
+		return x.FrozenSinceMs
+	}
+	return 0
 }
 
 // SignalResult is a node's response to the Signal with the same ID.
@@ -3836,6 +3844,7 @@ type ProgressStatus struct {
 	IdleMs        int64                  `protobuf:"varint,1,opt,name=idle_ms,json=idleMs" json:"idle_ms,omitempty"`                // for how long the attempt has run on the node without a sign of progress
 	ExtensionMs   int64                  `protobuf:"varint,2,opt,name=extension_ms,json=extensionMs" json:"extension_ms,omitempty"` // the remainder of the time requested with EXTEND_TIMEOUT_USEC
 	FirstAgeMs    int64                  `protobuf:"varint,3,opt,name=first_age_ms,json=firstAgeMs" json:"first_age_ms,omitempty"`  // time since the first sign of progress; 0 if there was none
+	RunningMs     int64                  `protobuf:"varint,80,opt,name=running_ms,json=runningMs" json:"running_ms,omitempty"`      // how long the attempt has run since its start or its latest recovery, without pauses
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3887,6 +3896,13 @@ func (x *ProgressStatus) GetExtensionMs() int64 {
 func (x *ProgressStatus) GetFirstAgeMs() int64 {
 	if x != nil {
 		return x.FirstAgeMs
+	}
+	return 0
+}
+
+func (x *ProgressStatus) GetRunningMs() int64 {
+	if x != nil {
+		return x.RunningMs
 	}
 	return 0
 }
@@ -6833,7 +6849,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xb5\x05\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xdd\x05\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -6864,7 +6880,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"unkillable\x18n \x01(\bR\n" +
 	"unkillable\x120\n" +
-	"\x14warned_of_time_limit\x18\x87\x01 \x01(\bR\x11warnedOfTimeLimit\"4\n" +
+	"\x14warned_of_time_limit\x18\x87\x01 \x01(\bR\x11warnedOfTimeLimit\x12&\n" +
+	"\x0ffrozen_since_ms\x18P \x01(\x03R\rfrozenSinceMs\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\"\xaf\x03\n" +
@@ -6988,12 +7005,14 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
-	"generation\"n\n" +
+	"generation\"\x8d\x01\n" +
 	"\x0eProgressStatus\x12\x17\n" +
 	"\aidle_ms\x18\x01 \x01(\x03R\x06idleMs\x12!\n" +
 	"\fextension_ms\x18\x02 \x01(\x03R\vextensionMs\x12 \n" +
 	"\ffirst_age_ms\x18\x03 \x01(\x03R\n" +
-	"firstAgeMs\"\x95\x01\n" +
+	"firstAgeMs\x12\x1d\n" +
+	"\n" +
+	"running_ms\x18P \x01(\x03R\trunningMs\"\x95\x01\n" +
 	"\x11InspectionRequest\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x18\n" +
 	"\aprogram\x18\x02 \x01(\tR\aprogram\x12\x1b\n" +

@@ -60,9 +60,12 @@ func FormatMailTypes(types uint32) string {
 	return strings.Join(out, ",")
 }
 
-// MailEventText returns the event's name as used in mail subjects and SLURM_JOB_MAIL_TYPE.
-func MailEventText(event uint32) string {
-	switch event {
+// MailType returns the event's name as used in mail subjects and SLURM_JOB_MAIL_TYPE.
+func MailType(e *job.MailEvent) string {
+	if e.Recovery != "" {
+		return "Recovered"
+	}
+	switch e.Event {
 	case job.MailInvalidDepend:
 		return "Invalid dependency"
 	case job.MailBegin:
@@ -88,7 +91,10 @@ func MailEventText(event uint32) string {
 // MailSubject returns Slurm's subject line for a mail event. Control characters in the job name
 // are replaced with question marks.
 func MailSubject(e *job.MailEvent) string {
-	event := MailEventText(e.Event)
+	event := MailType(e)
+	if e.Recovery != "" {
+		event += ", " + e.Recovery
+	}
 	name := strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f {
 			return '?'

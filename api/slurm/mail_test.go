@@ -104,6 +104,10 @@ func TestMailSubject(t *testing.T) {
 			e.MinStatus = 9
 			e.MaxStatus = 256
 		}),
+		"Slurm Job_id=7 Name=sim Recovered, restarted after a hang": with(func(e *job.MailEvent) {
+			e.Event = job.MailRequeue
+			e.Recovery = "restarted after a hang"
+		}),
 		"Slurm Array Task Job_id=5_3 (7) Name=sim Ended, Run time 00:00:04, COMPLETED, ExitCode 0": with(func(e *job.MailEvent) {
 			e.Array = 5
 			e.Task = 3

@@ -39,6 +39,8 @@ type JobDetails struct {
 	Comment     string `json:"comment,omitempty"`
 	Image       string `json:"image,omitempty" doc:"The container image."`
 	OnNodeFail  string `json:"on_node_fail,omitempty"`
+
+	RestartOnFailure bool `json:"restart_on_failure,omitempty" doc:"The script runs again if it fails on healthy nodes."`
 }
 
 // JobArray describes the tasks of an array.

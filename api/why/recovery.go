@@ -1,10 +1,16 @@
 package why
 
-import "muster/api"
+import (
+	"muster/api"
+	"muster/job"
+)
 
 // printRecovery explains the recovery in progress of a running job.
 func (p *printer) printRecovery(id string, r *api.JobRecovery) {
 	p.line("Job %s is recovering in place (--on-node-fail=%s) and keeps its healthy nodes.", id, r.Action)
+	if r.Current != nil && r.Current.Cause == job.CauseCrash {
+		p.line("  Its script failed on healthy nodes, and it has --restart-on-failure.")
+	}
 	if r.FailedNodes != "" {
 		p.line("  Failed nodes: %s", r.FailedNodes)
 	}
@@ -16,6 +22,10 @@ func (p *printer) printRecovery(id string, r *api.JobRecovery) {
 	}
 	switch phase, until := r.Phase(p.now); phase {
 	case api.PhaseChecking:
+		if r.RestartOnFailure {
+			p.line("Its script has failed. It restarts once its nodes are checked, unless it is in a crash loop.")
+			break
+		}
 		p.line("Its script has failed. It restarts if a node is at fault, and ends otherwise.")
 	case api.PhaseStopping:
 		p.line("It is waiting for its processes to stop. On an unreachable node, that takes until the job's lease expires.")

@@ -18,6 +18,7 @@ func (v *Jobs) recovery(j *job.Job) *api.JobRecovery {
 	}
 	r := &api.JobRecovery{Action: action, ReqSpares: options.SpareNodes, Restarts: j.Restarts.Count, MaxRestarts: options.MaxRestarts}
 	r.OnStraggler = options.OnStraggler
+	r.RestartOnFailure = options.RestartOnFailure
 	if !action.IsInPlace() {
 		return r
 	}

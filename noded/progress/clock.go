@@ -16,6 +16,8 @@ const maxTickGap = 4 * TickInterval
 type Status struct {
 	// Idle is how long the attempt has run here without a sign of progress.
 	Idle time.Duration
+	// Running is how long the attempt has been seen to run since the last recovery, without its pauses.
+	Running time.Duration
 	// Extension is the remainder of the time that the job asked for with EXTEND_TIMEOUT_USEC.
 	Extension time.Duration
 	// First is the time of the first sign since the last recovery, or zero if there was none.
@@ -29,6 +31,7 @@ type Clock struct {
 	generation uint32
 	first      time.Time
 	idleSince  time.Time
+	running    time.Duration
 	extendedTo time.Time
 	lastTick   time.Time
 	paused     bool // at the last tick
@@ -41,6 +44,8 @@ func (c *Clock) Tick(now time.Time, paused bool) {
 	gap := now.Sub(c.lastTick)
 	if paused || c.paused || gap > maxTickGap {
 		c.idleSince = now
+	} else {
+		c.running += gap
 	}
 	if c.paused && c.extendedTo.After(c.lastTick) {
 		c.extendedTo = c.extendedTo.Add(gap)
@@ -77,6 +82,7 @@ func (c *Clock) advance(now time.Time, generation uint32) bool {
 	}
 	c.generation = generation
 	c.first = time.Time{}
+	c.running = 0
 	c.idleSince = now
 	return true
 }
@@ -84,5 +90,5 @@ func (c *Clock) advance(now time.Time, generation uint32) bool {
 func (c *Clock) status(now time.Time) Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return Status{Idle: max(now.Sub(c.idleSince), 0), Extension: max(c.extendedTo.Sub(now), 0), First: c.first}
+	return Status{Idle: max(now.Sub(c.idleSince), 0), Extension: max(c.extendedTo.Sub(now), 0), First: c.first, Running: c.running}
 }

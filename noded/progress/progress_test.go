@@ -57,6 +57,9 @@ func TestClock(t *testing.T) {
 	run(time.Minute, true)
 	run(TickInterval, false)
 	check("after a pause", 0, 7*time.Second-TickInterval, true)
+	if got := c.status(now).Running; got != 8*time.Second {
+		t.Errorf("ran for %s apart from the pause, want 8s", got)
+	}
 	now = now.Add(time.Hour)
 	c.Tick(now, false)
 	check("after the daemon was stopped", 0, 0, true)

@@ -17,6 +17,9 @@ func writeJobRecovery(w *recordWriter, x *Context, r *api.JobRecovery) {
 	if action := r.OnStraggler.String(); action != "" {
 		w.add("OnStraggler", action)
 	}
+	if r.RestartOnFailure {
+		w.add("RestartOnFailure", "Yes")
+	}
 	if r.Action.IsInPlace() {
 		w.newLine("SpareNodes", orNull(r.Spares)).add("NumSpares", decimal(r.ReqSpares)).
 			add("SpareWait", string(slurm.AppendDuration(nil, int64(r.SpareWait))))

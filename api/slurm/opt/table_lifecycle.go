@@ -73,6 +73,8 @@ func appendLifecycleOptions(table []Option) []Option {
 			setRequeue, "SBATCH_REQUEUE").only(Sbatch).
 			differs("with expedite, a script that fails on healthy nodes ends as FAILED instead of being requeued and held, "+
 				"and an expedited job is PENDING, not EXPEDITING, and leads only its partition tier"),
+		flag("restart-on-failure", 0, "run the script again on the same nodes if it fails, within --max-restarts and unless it keeps failing early",
+			func(o *Options) { o.Job.Recovery.RestartOnFailure = true }, "SBATCH_RESTART_ON_FAILURE").only(Sbatch).extension(),
 		withValue("signal", 0, "SPEC", "send a signal before the time limit: [{R|B}:]SIGNAL[@SECONDS] (default 60 seconds)",
 			setSignal, "SBATCH_SIGNAL"),
 		withValue("spare-nodes", 0, "N", "also allocate N idle nodes that replace failed nodes; implies a restart in place",
@@ -88,7 +90,7 @@ func appendLifecycleOptions(table []Option) []Option {
 		withValue("stage-out", 0, "LIST", "copy NAME[:DEST],... out of the job's scratch directory after the job ends",
 			setStageOut).only(Sbatch).extension().
 			differs(noteStaging),
-		withValue("startup-timeout", 0, "TIME", "time allowed until the first progress (default 5 times --hang-timeout, at least 1m)",
+		withValue("startup-timeout", 0, "TIME", "time after each start in which the job never counts as hung (default: until the first progress, up to 5 times --hang-timeout or 1m)",
 			timeoutSetter("startup-timeout", func(o *Options) *uint32 { return &o.Job.Recovery.StartupTimeout })).only(Sbatch).extension(),
 		flag("stepmgr", 0, "let the job's nodes manage its steps (always enabled)",
 			func(*Options) {}),

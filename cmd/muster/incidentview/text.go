@@ -76,7 +76,7 @@ func writeIncident(out *strings.Builder, i *job.Incident, zone *time.Location) {
 	writeTime("Resumed", i.ResumedAt, seconds(i.TimeToReplace())+" to replace")
 	writeTime("First step", i.StepAt, seconds(i.TimeToFirstStep())+" after resuming")
 	writeTime("First progress", i.ProgressAt, seconds(i.TimeToProgress())+" after resuming")
-	if i.ResumedAt != 0 && i.ProgressAt == 0 {
+	if i.ResumedAt != 0 && i.ProgressAt == 0 && i.Cause != job.CauseFreeze {
 		out.WriteString("  First progress: unknown; it is measured only for jobs with --hang-timeout\n")
 	}
 }

@@ -19,6 +19,9 @@ func checkComponents(jobs []api.SubmitJob) error {
 		if i > 0 && req.Licenses != "" {
 			return api.Reject(api.ErrInvalid, api.CodeLicense).WithPrefix(fmt.Sprintf("%d: license request allowed only on leader job\n", i))
 		}
+		if len(jobs) > 1 && req.Recovery.RestartOnFailure {
+			return api.Invalid("--restart-on-failure is not supported for heterogeneous jobs")
+		}
 		if len(jobs) > 1 && req.Recovery.HangTimeout != 0 {
 			return api.Invalid("--hang-timeout is not supported for heterogeneous jobs")
 		}

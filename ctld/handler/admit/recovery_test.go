@@ -27,6 +27,8 @@ func TestRecoveryOptions(t *testing.T) {
 		{job.RecoveryOptions{OnNodeFail: job.NodeFailContinue}, job.No, "action=continue requeue=false"},
 		{job.RecoveryOptions{OnNodeFail: job.NodeFailFail}, job.Default, "action=fail requeue=false"},
 		{job.RecoveryOptions{OnNodeFail: job.NodeFailRequeue}, job.No, "mutually exclusive"},
+		{job.RecoveryOptions{RestartOnFailure: true}, job.Default, "action=restart-job"},
+		{job.RecoveryOptions{RestartOnFailure: true, OnNodeFail: job.NodeFailRequeue}, job.Default, "contradicts --on-node-fail=requeue"},
 		{job.RecoveryOptions{OnNodeFail: 99}, job.Default, "invalid --on-node-fail"},
 		{job.RecoveryOptions{SpareNodes: 1<<32 - 1}, job.Default, "--spare-nodes must be at most"},
 		{job.RecoveryOptions{MaxRestarts: new(uint32(1))}, job.Default, "never restarts"},

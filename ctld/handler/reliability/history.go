@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"muster/accounting"
@@ -59,10 +60,29 @@ type fault struct {
 	device string
 }
 
+// degradation is a time in which a node was in service without some of its devices.
+type degradation struct {
+	interval
+	share float64 // of the devices that were blocked, from 0 to 1
+}
+
+// blockedShare returns the largest share of any GRES, such as gpu, that was blocked during an event.
+func blockedShare(e *accounting.Event) float64 {
+	var share float64
+	for _, blocked := range e.Blocked {
+		isTyped := strings.Contains(blocked.Name, ":")
+		if total, _ := e.TRES.Get(blocked.Name); total > 0 && !isTyped {
+			share = max(share, float64(blocked.Count)/float64(total))
+		}
+	}
+	return share
+}
+
 // nodeHistory holds the records of one node.
 type nodeHistory struct {
 	observed []interval
 	down     []interval
+	degraded []degradation
 	faults   []fault
 	jobEnds  []job.Time // when attempts ended because of the node
 }
@@ -105,6 +125,9 @@ func (h *history) addEvent(e *accounting.Event, now job.Time) {
 	h.firstRecord = min(h.firstRecord, span.from)
 	if e.Kind != accounting.NodeInService {
 		n.down = append(n.down, span)
+	}
+	if share := blockedShare(e); share > 0 {
+		n.degraded = append(n.degraded, degradation{span, share})
 	}
 	if e.Kind == accounting.NodeUnresponsive {
 		n.faults = append(n.faults, fault{interval: span, check: notResponding})
@@ -177,6 +200,11 @@ func compareRows(a, b api.Reliability) int {
 func (h *history) countNode(row *api.Reliability, n *nodeHistory) {
 	row.Observed += h.period.covered(n.observed)
 	row.Down += h.period.covered(n.down)
+	for _, d := range n.degraded {
+		if part := (interval{max(d.from, h.period.from), min(d.to, h.period.to)}); !part.isEmpty() {
+			row.Down += job.Time(d.share * float64(part.to-part.from-part.covered(n.down)))
+		}
+	}
 	h.countFaults(row, n.faults)
 }
 

@@ -145,6 +145,12 @@ func TestReport(t *testing.T) {
 		},
 			all: row{Faults: 2, Open: 1, Recovered: 1, Recovery: 10, Faulty: 13, Interrupted: 1, Observed: 100, Down: 18}, controllers: row{Observed: 50},
 			checks: []row{{Name: "not-responding", Faults: 2, Open: 1, Recovered: 1, Recovery: 10, Faulty: 13, Interrupted: 1, Observed: 100, Down: 18}}},
+		{name: "one of four GPUs is blocked", now: 200, setup: func(c coreWithLedger) {
+			e := &c.ledger.events[0]
+			e.TRES = e.TRES.PlusGRES("gpu", "a100", 1).PlusGRES("gpu", "h100", 3)
+			e.Blocked = e.Blocked.PlusGRES("gpu", "a100", 1)
+			c.addEvent(accounting.NodeDown, "n1", 0, 20)
+		}, all: row{Observed: 200, Down: 20 + 80/4}, controllers: row{Observed: 100}},
 		{name: "outages of the controllers", now: 200, setup: func(c coreWithLedger) {
 			c.addEvent(accounting.ControllersDown, "c1", -2, 1)
 			c.addEvent(accounting.ControllersDown, "c2", 40, 45)

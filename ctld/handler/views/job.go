@@ -169,6 +169,7 @@ func describeRequest(record *api.JobRecord, expand bool) v1.JobDetails {
 	}
 	if record.Recovery != nil && record.Recovery.Action.IsInPlace() {
 		details.OnNodeFail = record.Recovery.Action.String()
+		details.RestartOnFailure = record.Recovery.RestartOnFailure
 	}
 	return details
 }

@@ -197,6 +197,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.Inconclusive = r.Inconclusive
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
 	out.LeaseHeld = r.LeaseHeld
+	out.FrozenSince = job.Time(r.FrozenSinceMs)
 	if r.Usage != nil {
 		out.Result.Usage = toUsage(r.Usage)
 	}

@@ -163,6 +163,7 @@ func evaluateProgress(o *job.RecoveryOptions, hasProgressed bool, views []nodePr
 	if v.isStarting {
 		v.timeout = time.Duration(o.StartupSeconds()) * time.Second
 	}
+	v.remaining = startupLeft(o, views)
 	isUncertain := len(views) == 0
 	for _, w := range views {
 		if w.status != nil {
@@ -181,6 +182,18 @@ func evaluateProgress(o *job.RecoveryOptions, hasProgressed bool, views []nodePr
 		v.remaining = retryDelay
 	}
 	return v
+}
+
+// startupLeft returns the rest of an explicit startup timeout. Progress does not end it, because a script may
+// print a banner and then load its data for minutes.
+func startupLeft(o *job.RecoveryOptions, views []nodeProgress) time.Duration {
+	var left time.Duration
+	for _, w := range views {
+		if w.status != nil {
+			left = max(left, time.Duration(o.StartupTimeout)*time.Second-toDuration(w.status.RunningMs))
+		}
+	}
+	return left
 }
 
 // maxDuration bounds the durations that a node reports.

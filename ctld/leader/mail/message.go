@@ -31,7 +31,7 @@ func compose(c *settings.Cluster, e *job.MailEvent) *Message {
 	set("SLURM_JOB_NAME", e.Name)
 	set("SLURM_JOB_USER", e.Owner)
 	set("SLURM_JOB_STATE", e.State.String())
-	set("SLURM_JOB_MAIL_TYPE", slurm.MailEventText(e.Event))
+	set("SLURM_JOB_MAIL_TYPE", slurm.MailType(e))
 	if e.Array != 0 {
 		set("SLURM_ARRAY_JOB_ID", strconv.Itoa(int(e.Array)))
 		if e.Task != job.NoTask {

@@ -68,7 +68,7 @@ func (p *Provider) Status(q *pb.ProgressQuery) *pb.ProgressStatus {
 	now := time.Now()
 	w.watch.Clock.Tick(now, isPaused(w.runner.Status()))
 	s := w.watch.Status(now, q.Generation)
-	status := &pb.ProgressStatus{IdleMs: s.Idle.Milliseconds(), ExtensionMs: s.Extension.Milliseconds()}
+	status := &pb.ProgressStatus{IdleMs: s.Idle.Milliseconds(), ExtensionMs: s.Extension.Milliseconds(), RunningMs: s.Running.Milliseconds()}
 	if !s.First.IsZero() {
 		status.FirstAgeMs = cmp.Or(now.Sub(s.First).Milliseconds(), 1)
 	}

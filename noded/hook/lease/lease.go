@@ -56,6 +56,9 @@ func (p *Provider) Renew(sentNS int64) {
 	if sentNS <= p.renewed || sentNS > p.SinceBoot() {
 		return
 	}
+	for _, h := range p.holders {
+		h.reportFreeze()
+	}
 	p.renewed = sentNS
 	renewal := &shepherd.Renewal{From: sentNS}
 	for k, h := range p.holders {
@@ -101,6 +104,7 @@ type holder struct {
 	provider *Provider
 	attempt  *hook.Attempt
 	runner   hook.Runner
+	attached int64 // in ns since boot
 	// pending is the lease, in seconds, that the leader has added to the attempt, until the shepherd
 	// enforces it.
 	pending uint32
@@ -117,6 +121,7 @@ type addedLease struct {
 var _ interface {
 	hook.Observer
 	hook.Fence
+	hook.Reporter
 } = (*holder)(nil)
 
 // errUnsupported is the drain reason when the running shepherd, which survives noded upgrades, predates leases.
@@ -140,6 +145,7 @@ func (h *holder) Teardown(context.Context) error { return nil }
 // Attach implements hook.Observer.
 func (h *holder) Attach(r hook.Runner) error {
 	h.runner = r
+	h.attached = h.provider.SinceBoot()
 	h.provider.holders.Add(h.attempt, h)
 	var added addedLease
 	err := r.LoadState(stateName, &added)
@@ -183,4 +189,33 @@ func (h *holder) install() {
 		lease := shepherd.Lease{Duration: time.Duration(seconds) * time.Second, FreezerFile: freezer}
 		h.provider.Shepherd.AddLease(&shepherd.AttemptLease{Key: h.attempt.Key(), Lease: lease})
 	})
+}
+
+// frozenSince returns when the lease froze the attempt, on the attempt clock, or 0 if it is not frozen.
+func (h *holder) frozenSince() int64 {
+	p := h.provider
+	if p.renewed == 0 || !h.IsFenced() {
+		return 0
+	}
+	s := h.runner.Status()
+	expiry := p.renewed + int64(h.attempt.Launch.LeaseS)*int64(time.Second)
+	awaitsFirstRenewal := expiry <= h.attached && !s.Adopted
+	if awaitsFirstRenewal || s.Deadlines.Suspended {
+		return 0
+	}
+	return s.NowMS - time.Duration(p.SinceBoot()-expiry).Milliseconds()
+}
+
+// reportFreeze tells the leader for how long the attempt has been frozen, if it is.
+func (h *holder) reportFreeze() {
+	if since := h.frozenSince(); since != 0 && h.runner.Status().Phase.IsActive() {
+		h.runner.Report(&pb.Report{FrozenSinceMs: since, AtMs: h.runner.Status().NowMS})
+	}
+}
+
+// DescribeEnd implements hook.Reporter. An attempt can reach its time limit while it is frozen.
+func (h *holder) DescribeEnd(r *pb.Report) {
+	if r.Ended && r.TimedOut {
+		r.FrozenSinceMs = h.frozenSince()
+	}
 }

@@ -82,3 +82,18 @@ func TestLease_NeedsSupportOfShepherd(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLease_ReportsFrozenTime(t *testing.T) {
+	n := start(t, 10)
+	n.provider.ShepherdConnected(&shepherd.Welcome{LastRenewal: int64(time.Minute)}) // for an earlier job
+	n.provider.Renew(n.provider.Timestamp())
+	n.Want("heartbeat", "renew, keep []", "unfence")
+	n.now += 25 * time.Second
+	end := &pb.Report{Ended: true, TimedOut: true}
+	n.Hooks.DescribeEnd(end)
+	if got := n.Status().NowMS - end.FrozenSinceMs; got != 15_000 {
+		t.Errorf("frozen for %d ms, want 15000", got)
+	}
+	n.provider.Renew(n.provider.Timestamp())
+	n.Want("report", "renew, keep []", "unfence")
+}

@@ -49,9 +49,9 @@ cd '%s' || exit 0
 while [ -e hold ]; do sleep 0.1; done
 `
 
-// trainer is an implementation of "python3 train.py".
+// trainer is an implementation of "torchrun train.py".
 type trainer struct {
-	install     func(path string) error // creates the python3 command
+	install     func(path string) error // creates the torchrun command
 	lease       string                  // short, but safe under the load that the trainer causes
 	hangTimeout string
 	// containerOptions, if not nil, returns the sbatch options that run a job from dir in a container.
@@ -73,7 +73,7 @@ func newTrainingJob(t *testing.T, tr trainer, s scenario) *trainingJob {
 	j.write("train.sh", guideBlock(t, "bash"))
 	j.write("train.py", guideBlock(t, "python"))
 	j.write("epilog", fmt.Sprintf(epilogScript, j.dir))
-	if err := tr.install(j.path("python3")); err != nil {
+	if err := tr.install(j.path("torchrun")); err != nil {
 		t.Fatal(err)
 	}
 	if tr.containerOptions != nil {
@@ -213,7 +213,7 @@ func (j *trainingJob) runs() []run {
 }
 
 // describeRuns returns the ID of each run and its nodes in rank order. It checks that the job's node
-// list has the same order, because train.sh takes MASTER_ADDR from it.
+// list has the same order, because train.sh takes its rendezvous host from it.
 func (j *trainingJob) describeRuns() []string {
 	var descriptions []string
 	for _, r := range j.runs() {

@@ -12,27 +12,35 @@ import (
 	"muster/test/framework/images"
 )
 
-// pyTorchTrainer returns the trainer whose python3 command is the given script.
-func pyTorchTrainer(python3 string) trainer {
+// pyTorchTrainer returns the trainer whose torchrun command is the given script.
+func pyTorchTrainer(torchrun string) trainer {
 	return trainer{
-		install:     func(path string) error { return os.WriteFile(path, []byte(python3), 0o755) },
+		install:     func(path string) error { return os.WriteFile(path, []byte(torchrun), 0o755) },
 		lease:       "10s",
 		hangTimeout: "30s",
 	}
 }
 
-// observedPython returns a python3 command that runs a script under testdata/observe.py, and the path of
+// observedTorchrun returns a torchrun command that runs train.py under testdata/observe.py, and the path of
 // that file.
-func observedPython(t *testing.T) (script, observer string) {
+func observedTorchrun(t *testing.T) (script, observer string) {
 	observer, err := filepath.Abs("testdata/observe.py")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return fmt.Sprintf("#!/bin/sh\nOMP_NUM_THREADS=1 exec '%s' '%s' \"$@\"\n", cluster.FindPyTorch(t), observer), observer
+	const wrapper = `#!/bin/sh
+for word; do
+	shift
+	[ "$word" = train.py ] && set -- "$@" '%s'
+	set -- "$@" "$word"
+done
+OMP_NUM_THREADS=1 exec '%s' "$@"
+`
+	return fmt.Sprintf(wrapper, observer, filepath.Join(filepath.Dir(cluster.FindPyTorch(t)), "torchrun")), observer
 }
 
 // runPyTorchScenarios runs the scenarios one at a time, because the jobs of all clusters use the same
-// MASTER_PORT.
+// rendezvous port.
 func runPyTorchScenarios(t *testing.T, tr trainer) {
 	weights := runUndisturbed(t, tr)
 	t.Logf("weights of the undisturbed run: %s", weights)
@@ -42,14 +50,14 @@ func runPyTorchScenarios(t *testing.T, tr trainer) {
 }
 
 func TestPyTorch_SurvivesFaults(t *testing.T) {
-	python3, _ := observedPython(t)
-	runPyTorchScenarios(t, pyTorchTrainer(python3))
+	torchrun, _ := observedTorchrun(t)
+	runPyTorchScenarios(t, pyTorchTrainer(torchrun))
 }
 
 // The batch script and its steps run in containers. PyTorch is mounted rather than copied into the image,
-// and only the image has a working python3 command.
+// and only the image has a working torchrun command.
 func TestPyTorch_SurvivesFaultsInContainer(t *testing.T) {
-	python3, observer := observedPython(t)
+	torchrun, observer := observedTorchrun(t)
 	environment := filepath.Dir(filepath.Dir(cluster.FindPyTorch(t)))
 	var glibc []string
 	for _, name := range []string{"libdl.so.2", "libm.so.6", "libmvec.so.1", "libpthread.so.0", "libresolv.so.2", "librt.so.1", "libutil.so.1"} {
@@ -57,10 +65,10 @@ func TestPyTorch_SurvivesFaultsInContainer(t *testing.T) {
 		glibc = append(glibc, paths...)
 	}
 	files := images.HostFiles(t, glibc...)
-	files["/usr/bin/python3"] = images.File{Data: python3}
+	files["/usr/bin/torchrun"] = images.File{Data: torchrun}
 	image := images.NewRegistry(t).Push(t, "pytorch:1", images.New(t, images.Config{}, images.Layer(t, files)))
 
-	tr := pyTorchTrainer("#!/bin/sh\necho 'python3 ran on the host' >&2\nexit 1\n")
+	tr := pyTorchTrainer("#!/bin/sh\necho 'torchrun ran on the host' >&2\nexit 1\n")
 	tr.containerOptions = func(dir string) []string {
 		return []string{
 			"--container-image=" + image,

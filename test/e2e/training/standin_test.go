@@ -11,16 +11,17 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// Files in the job's directory. testdata/observe.py uses the first two as well.
+// Files in the job's directory. testdata/observe.py uses them as well.
 const (
 	presenceFile = "presence.log" // every rank appends a line ten times a second, even if it is blocked
 	throttleFile = "throttle"     // slows the training down, so that it cannot end before a fault
-	crashFile    = "crash"        // makes rank 1 of the stand-in fail
+	crashFile    = "crash"        // makes rank 1 of the first attempt fail
 )
 
 const (
@@ -30,9 +31,9 @@ const (
 	exitResume     = 75
 )
 
-// TestMain runs one rank of the stand-in trainer if the binary is called as python3.
+// TestMain runs one rank of the stand-in trainer if the binary is called as torchrun.
 func TestMain(m *testing.M) {
-	if filepath.Base(os.Args[0]) != "python3" {
+	if filepath.Base(os.Args[0]) != "torchrun" {
 		os.Exit(m.Run())
 	}
 	status, err := runRank()
@@ -40,14 +41,19 @@ func TestMain(m *testing.M) {
 		fmt.Fprintf(os.Stderr, "rank %s: %v\n", os.Getenv("SLURM_PROCID"), err)
 		os.Exit(1)
 	}
-	os.Exit(status)
+	os.Exit(min(status, 1)) // torchrun hides the status of its workers
 }
 
 // runRank behaves like train.py: every step needs all ranks, rank 0 saves a checkpoint every ten
 // steps, and a rank fails if a peer closes its connection. It returns the exit status.
 func runRank() (int, error) {
+	// The Go runtime would ignore the signal, which kills torchrun.
 	warnings := make(chan os.Signal, 1)
 	signal.Notify(warnings, syscall.SIGUSR1)
+	go func() {
+		<-warnings
+		os.Exit(128 + int(syscall.SIGUSR1))
+	}()
 	run := cmp.Or(os.Getenv("SLURM_RESTART_COUNT"), "0") + "." + os.Getenv("SLURM_STEP_ID")
 	if err := startPresenceLog(run); err != nil {
 		return 0, err
@@ -63,7 +69,7 @@ func runRank() (int, error) {
 	g.logf("starting after step %d", saved.step)
 	weights := saved.weights
 	for step := saved.step + 1; step <= totalSteps; step++ {
-		if g.rank == 1 && exists(crashFile) {
+		if g.rank == 1 && run == "0.0" && exists(crashFile) {
 			return 0, errors.New("the loss is not a number")
 		}
 		weights, err = g.allReduce(gradient(weights, step, g.rank, g.size))
@@ -74,7 +80,11 @@ func runRank() (int, error) {
 			time.Sleep(400 * time.Millisecond)
 		}
 		g.logf("step %d: done", step)
-		warnedRanks, err := g.allReduce(uint64(len(warnings)))
+		var warned uint64
+		if exists(os.Getenv("MUSTER_CHECKPOINT_FILE")) {
+			warned = 1
+		}
+		warnedRanks, err := g.allReduce(warned)
 		if err != nil {
 			return 0, err
 		}
@@ -143,16 +153,17 @@ type group struct {
 	peers      []net.Conn // all other ranks for rank 0, and otherwise only rank 0
 }
 
-// joinGroup connects all ranks of a run to rank 0 at MASTER_ADDR. Concurrent tests would share
-// MASTER_PORT, so rank 0 chooses a free port and publishes it in a file.
+// joinGroup connects all ranks of a run to rank 0 at --rdzv-endpoint. Concurrent tests would share
+// its port, so rank 0 chooses a free port and publishes it in a file.
 func joinGroup(run string) (*group, error) {
 	g := &group{}
 	if _, err := fmt.Sscan(os.Getenv("SLURM_PROCID")+" "+os.Getenv("SLURM_NTASKS"), &g.rank, &g.size); err != nil {
 		return nil, fmt.Errorf("read SLURM_PROCID and SLURM_NTASKS: %w", err)
 	}
-	host := os.Getenv("MASTER_ADDR")
+	_, endpoint, _ := strings.Cut(strings.Join(os.Args, " "), "--rdzv-endpoint=")
+	host, _, _ := strings.Cut(endpoint, ":")
 	if host == "" {
-		return nil, errors.New("MASTER_ADDR is not set")
+		return nil, errors.New("--rdzv-endpoint names no host")
 	}
 	portFile := "port." + run
 	if g.rank == 0 {

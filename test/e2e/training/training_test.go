@@ -98,6 +98,32 @@ func faultScenarios(tr trainer) []scenario {
 			wantAttempts:  []string{"REQUEUED", "COMPLETED"},
 			wantIncidents: []string{"drain n2"},
 		},
+		{
+			name:          "warning that kills the launcher",
+			options:       []string{"--checkpoint-signal=USR1@120"},
+			inject:        func(j *trainingJob) { j.command("scontrol", "update", "node=n2", "state=drain", "reason=maintenance") },
+			wantRun:       "1.0: n1 n5 n3 n4",
+			wantAttempts:  []string{"REQUEUED", "COMPLETED"},
+			wantIncidents: []string{"drain n2"},
+		},
+		{
+			name: "crash before the fault is detected",
+			inject: func(j *trainingJob) {
+				j.Fault("n2", "nvlink-down")
+				j.write(crashFile, "")
+			},
+			wantRun:       "1.0: n1 n5 n3 n4",
+			wantAttempts:  []string{"NODE_FAIL n2", "COMPLETED"},
+			wantIncidents: []string{"health_check n2"},
+		},
+		{
+			name:          "unexplained crash",
+			options:       []string{"--restart-on-failure"},
+			inject:        func(j *trainingJob) { j.write(crashFile, "") },
+			wantRun:       "1.0: n1 n2 n3 n4",
+			wantAttempts:  []string{"REQUEUED", "COMPLETED"},
+			wantIncidents: []string{"crash"},
+		},
 	}
 }
 

@@ -22,10 +22,6 @@ const conditionNoise = "mount-stall,port-flap,throttling,full-tmp,disk-filler"
 var expectedFailures = []expectedFailure{
 	{50, check.NeedlessWarning, "checkpoint,dies-from-warning", conditionNoise,
 		"A health condition of a few seconds sends the checkpoint warning."},
-	{50, check.WrongState, "dies-from-warning", conditionNoise + ",dead-link,failed-disk,drain,maintenance",
-		"A job that dies from Muster's own warning is not resumed."},
-	{50, check.MissingIncident, "dies-from-warning", "dead-link,failed-disk",
-		"A job that dies from Muster's own warning leaves no incident."},
 	{50, check.WrongState, "crashes-with-device", "dead-link",
 		"A job that crashes from a dead link is not recovered."},
 	{50, check.MissingIncident, "crashes-with-device", "dead-link",

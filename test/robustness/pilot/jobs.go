@@ -90,16 +90,19 @@ const (
 	checkpointTraits = checkpoints | requeues | needsSbatch | needsOneJob
 	hangOption       = "--hang-timeout=20s"
 	hangTraits       = needsScript | needsOneJob
+	restartOption    = "--restart-on-failure"
+	restartTraits    = inPlace | needsScript | needsOneJob
 )
 
 var options = []*entry{
 	{name: "plain"},
-	{name: "requeue", options: "--on-node-fail=requeue", has: requeues | needsSbatch},
+	{name: "requeue", options: "--on-node-fail=requeue", has: requeues | needsSbatch, refuses: inPlace},
 	{name: "restart-job", options: "--on-node-fail=restart-job", has: inPlace | needsScript | needsOneJob},
 	{name: "restart-step", options: "--on-node-fail=restart-step", has: inPlace | needsOneJob},
 	{name: "continue", options: "--on-node-fail=continue", has: inPlace | needsOneJob},
-	{name: "fail", options: "--on-node-fail=fail", has: final, refuses: checkpoints},
+	{name: "fail", options: "--on-node-fail=fail", has: final, refuses: checkpoints | inPlace},
 	{name: "spares", options: "--spare-nodes=1", has: inPlace | spares | needsOneJob},
+	{name: "restart-on-failure", options: restartOption, has: restartTraits},
 	{name: "checkpoint", options: checkpointOption, has: checkpointTraits},
 	{name: "hang-timeout", options: hangOption, has: hangTraits},
 	{name: "container", options: "--container-image=$dir/image --container-mounts=$dir",
@@ -128,6 +131,8 @@ on_warning() { note warned; [ -n "$late" ] && : >"$mark.saved"; exit 75; }
 		state: func(c combination) string { return either(c.has(final) && !c.has(inPlace), "FAILED", "COMPLETED") },
 		script: `# If the job may recover, it hangs only once. Otherwise a preemption must not cure it.
 [ $state = COMPLETED -a -e "$mark.hung" ] || finish() { note finished; : >"$mark.hung"; while sleep 0.5; do note beat; done; }`},
+	{name: "crashes-once", options: restartOption, has: restartTraits,
+		script: `[ -e "$mark.crashed" ] || finish() { note finished; : >"$mark.crashed"; exit 1; }`},
 	{name: "crashes-with-device",
 		script: `work() {
 	echo working

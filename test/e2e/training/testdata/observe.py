@@ -1,4 +1,4 @@
-"""Runs a PyTorch script unchanged, with the presence log and the throttle of standin_test.go."""
+"""Runs a PyTorch script unchanged, with the presence log, the throttle and the crash of standin_test.go."""
 
 import itertools
 import os
@@ -28,6 +28,12 @@ def throttle(*_):
         time.sleep(0.4)
 
 
+def crash(*_):
+    if os.environ["SLURM_PROCID"] == "1" and "SLURM_RESTART_COUNT" not in os.environ and os.path.exists("crash"):
+        raise RuntimeError("a collective has failed")
+
+
 threading.Thread(target=log_presence, daemon=True).start()
 register_optimizer_step_post_hook(throttle)
+register_optimizer_step_post_hook(crash)
 runpy.run_path(sys.argv[1], run_name="__main__")

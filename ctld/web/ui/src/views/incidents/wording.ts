@@ -14,6 +14,9 @@ const causes: Record<string, string> = {
   hang: "Job stopped making progress",
   straggler: "Node was too slow",
   drain: "Node was drained",
+  crash: "Job crashed on healthy nodes",
+  warning: "Job ended after a warning",
+  freeze: "Job was frozen by its lease",
 };
 
 export function describeCause({ cause, evidence }: Incident): string {

@@ -142,6 +142,7 @@ function RequestCard({ page }: { page: JobPage }) {
           ["Reservation", request.reservation],
           ["Licenses", request.licenses],
           ["On node failure", request.on_node_fail],
+          ["On script failure", request.restart_on_failure && "restart in place"],
           ["Container", mono(request.image)],
           ["Script", mono(request.command)],
           ["Directory", mono(request.work_dir)],
