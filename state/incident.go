@@ -127,6 +127,9 @@ func (m *Machine) newIncident(r *jobRow, log *job.IncidentLog, why job.Interrupt
 func (m *Machine) recordFreeze(r *jobRow, c *AttemptReport, at int) {
 	from := max(c.FrozenSince+r.Alloc.ClockLag, r.Times.AttemptStart())
 	to := min(c.At+r.Alloc.ClockLag, m.work.now)
+	if r.State.HasEnded() {
+		to = min(to, r.Times.End)
+	}
 	if from >= to || !r.Alloc.Nodes[at].IsWorking() || hasOpenIncidentOn(&r.Job, c.Node) {
 		return
 	}
