@@ -159,7 +159,7 @@ func (h *holder) Attach(r hook.Runner) error {
 func (h *holder) Observe(e hook.Event) {
 	switch e {
 	case hook.Launched:
-		if h.IsFenced() || h.pending != 0 {
+		if h.hasLease() || h.pending != 0 { // the last renewal, for an earlier attempt, may be about to expire
 			h.provider.SendHeartbeat()
 		}
 	case hook.Removed:
@@ -199,7 +199,7 @@ func (h *holder) frozenSince() int64 {
 	}
 	s := h.runner.Status()
 	expiry := p.renewed + int64(h.attempt.Launch.LeaseS)*int64(time.Second)
-	awaitsFirstRenewal := expiry <= h.attached && !s.Adopted
+	awaitsFirstRenewal := p.renewed < h.attached && !s.Adopted
 	if awaitsFirstRenewal || s.Deadlines.Suspended {
 		return 0
 	}

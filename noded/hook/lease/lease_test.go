@@ -97,3 +97,11 @@ func TestLease_ReportsFrozenTime(t *testing.T) {
 	n.provider.Renew(n.provider.Timestamp())
 	n.Want("report", "renew, keep []", "unfence")
 }
+
+func TestLease_RenewedAtLaunchBeforeItExpires(t *testing.T) {
+	n := start(t, 10)
+	n.Want("heartbeat")
+	n.provider.ShepherdConnected(&shepherd.Welcome{LastRenewal: int64(n.now - 9*time.Second)})
+	n.Hooks.Observe(hook.Launched)
+	n.Want("heartbeat")
+}
