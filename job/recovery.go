@@ -111,6 +111,9 @@ type RestartHistory struct {
 	Last   Time  `wire:"3"` // when the latest recovery began
 	// EarlyCrashes is the number of consecutive attempts that crashed soon after their start.
 	EarlyCrashes uint8 `wire:"80"`
+	// Suspected is the number of consecutive crashes that were put down to faults that were not certain and had not
+	// lasted.
+	Suspected uint8 `wire:"4"`
 }
 
 // RecoveryPhase is the stage of a recovery in place.
