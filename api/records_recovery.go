@@ -34,7 +34,7 @@ func (r *JobRecovery) Phase(now job.Time) (phase string, until job.Time) {
 		return PhaseChecking, r.Current.Deadline
 	case !r.Current.Fenced:
 		return PhaseStopping, r.Current.Deadline
-	case now < r.Current.NotBefore || r.FailedNodes == "":
+	case now < r.Current.NotBefore:
 		return PhaseBackoff, r.Current.NotBefore
 	}
 	return PhaseWaiting, r.Current.Deadline

@@ -36,6 +36,17 @@ type WhyReply struct {
 	Likely job.Time `wire:"90"`
 	// Recovery is set for a running job with a recovery in progress.
 	Recovery *JobRecovery `wire:"113"`
+	// Degraded is the hostlist of the nodes that a running job should leave. MoveDeadline is set once it has
+	// been asked to; see job.Job.MoveDeadline.
+	Degraded      string   `wire:"70"`
+	MoveDeadline  job.Time `wire:"71"`
+	MissingSpares uint32   `wire:"72"`
+}
+
+// NeedsNodes reports whether the job has started and needs other or further nodes. Reasons then says why it
+// does not have them.
+func (r *WhyReply) NeedsNodes() bool {
+	return r.Recovery != nil || r.Degraded != "" || r.MissingSpares > 0
 }
 
 // WhyReason is one constraint that keeps a job pending.

@@ -57,6 +57,11 @@ const (
 // the node.
 func (c *Condition) Blocks() bool { return c.Action >= ActionDrain && c.Withheld == 0 }
 
+// IsLasting reports whether the condition blocks, and is certain or has lasted for minutes.
+func (c *Condition) IsLasting() bool {
+	return c.Blocks() && (c.Owner != OwnerProbe || c.Action >= ActionRepair)
+}
+
 // Compare orders conditions by ascending seriousness: by their effect, then by severity.
 func (c *Condition) Compare(other *Condition) int {
 	return cmp.Or(

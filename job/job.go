@@ -84,6 +84,9 @@ type Job struct {
 	Faults []Fault `wire:"42"`
 	// Expedited is set while a pending job leads the queue after a node failure; see WillBeExpedited.
 	Expedited bool `wire:"80"`
+	// MoveDeadline is set when the job is warned to leave a degraded node. Until then, or until it runs
+	// again, the scheduler keeps its next place free.
+	MoveDeadline Time `wire:"74"`
 	// Restarts counts the restarts that --max-restarts limits. Slurm's Restarts is Attempt.
 	Restarts RestartHistory `wire:"110"`
 	// Incidents is nil if the job has never been interrupted.
@@ -296,6 +299,8 @@ type Allocation struct {
 	Generation uint32 `wire:"111"`
 	// Departed lists the nodes that have left the current attempt of a job that recovers in place.
 	Departed []DepartedNode `wire:"112"`
+	// FailedSpares counts the spares that have reported a failure to launch or keep the job.
+	FailedSpares uint32 `wire:"70"`
 	// AutoResume is set once a step has enabled NodeFailRestartStep in a job that was submitted without
 	// an action. It lasts as long as the allocation.
 	AutoResume bool `wire:"120"`
@@ -385,6 +390,8 @@ type Share struct {
 	// Spare is set if the node is held as a replacement and runs no tasks. Spares follow all other
 	// shares.
 	Spare bool `wire:"14"`
+	// Dormant is set for a spare on which only the next attempt is launched; see Allocation.LaunchesSpareOn.
+	Dormant bool `wire:"70"`
 	// Failed is set if the node has failed and the share keeps its position for the replacement.
 	Failed bool `wire:"15"`
 	// Stopping is set from when a recovery stops the attempt on this node until the node has cleaned

@@ -95,9 +95,24 @@ func (j *Job) ForbidsScriptRestart() bool { return j.Alloc.AutoResume && !j.Requ
 // MayEscalateRecovery reports whether a job that waits to restart a step may restart its script instead.
 // The new attempt can use nodes that have left the current attempt.
 func (j *Job) MayEscalateRecovery() bool {
-	isRestartingStep := j.IsRecovering() && j.Alloc.Recovery.Phase == RecoveryReplacing && j.NodeFailAction() == NodeFailRestartStep
-	return isRestartingStep && !j.Request.Interactive && j.Request.Requeue
+	return j.IsRecovering() && j.Alloc.Recovery.Phase == RecoveryReplacing && j.CanReuseNodes()
 }
+
+// CanReuseNodes reports whether a recovery of a running job can use a node that has left the current attempt,
+// which takes a restart of the script.
+func (j *Job) CanReuseNodes() bool {
+	action := j.NodeFailAction()
+	mayEscalate := action == NodeFailRestartStep && !j.Request.Interactive && j.Request.Requeue
+	return action == NodeFailRestartJob || mayEscalate || j.Alloc.Recovery.StopsAllNodes()
+}
+
+// IsUndisturbed reports whether the job is running, and is not starting, ending or recovering.
+func (j *Job) IsUndisturbed() bool {
+	return j.State == Running && j.Cancel == nil && j.Flags&Configuring == 0 && !j.IsRecovering()
+}
+
+// IsMoving reports whether the scheduler keeps a place free for the job; see Job.MoveDeadline.
+func (j *Job) IsMoving(now Time) bool { return now < j.MoveDeadline }
 
 // RestartHistory counts a job's recoveries, across all its attempts.
 type RestartHistory struct {
@@ -136,6 +151,8 @@ type Recovery struct {
 	// Deadline is when the job stops waiting: for its nodes to stop or, once Fenced is set, for
 	// replacement nodes.
 	Deadline Time `wire:"6"`
+	// HasPreempted is set once a job has been terminated to free a replacement.
+	HasPreempted bool `wire:"70"`
 	// Exit is the result of the batch script, or nil if it has not exited.
 	Exit *Result `wire:"7"`
 }
@@ -149,11 +166,11 @@ func (r *Recovery) IsChecking() bool { return r != nil && r.Phase == RecoveryChe
 // IsRecovering reports whether a recovery in place is in progress.
 func (j *Job) IsRecovering() bool { return j.Alloc != nil && j.Alloc.Recovery != nil }
 
-// IsParked reports whether the share at index i is held for the job's next attempt, after its node
-// has cleaned up the current one.
+// IsParked reports whether the share at index i is held for the job's next attempt, while nothing of
+// the current one is on its node.
 func (a *Allocation) IsParked(i int) bool {
 	s := &a.Nodes[i]
-	return a.Recovery.StopsAllNodes() && !s.Stopping && !s.Leaving && !s.Released
+	return (s.Dormant || a.Recovery.StopsAllNodes()) && !s.Stopping && !s.Leaving && !s.Released
 }
 
 // Workers returns the shares that have a rank, which are all but the spares.
@@ -187,6 +204,29 @@ func (a *Allocation) AcceptsNode(id NodeID) bool {
 		return at < 0 || a.Nodes[at].Failed && a.Nodes[at].Released
 	}
 	return at < 0 && a.NodeName(id) == ""
+}
+
+// MayShrinkTo reports whether a job can run on the nodes of next that have not failed.
+func (j *Job) MayShrinkTo(next *Allocation) bool {
+	var nodes, tasks uint32
+	for _, s := range next.Workers() {
+		if !s.Released && !s.Leaving {
+			nodes++
+			tasks += s.Tasks
+		}
+	}
+	if nodes == 0 {
+		return false
+	}
+	if next.Recovery.Phase == RecoveryReplacing && j.NodeFailAction() == NodeFailContinue {
+		return true
+	}
+	q := j.Request
+	isInRange := q.Size.MinNodes != 0 && nodes >= q.Size.MinNodes
+	isAllowedCount := len(q.Size.NodeCounts) == 0 || slices.Contains(q.Size.NodeCounts, nodes)
+	fillsSegments := q.Placement.Segment == 0 || nodes%q.Placement.Segment == 0
+	keepsTotals := tasks >= q.Size.Tasks && len(q.GRES.PerJob) == 0
+	return isInRange && isAllowedCount && fillsSegments && keepsTotals
 }
 
 // DepartedNode is a node that has left an attempt. Its name remains for the records of its steps.

@@ -17,11 +17,13 @@ func (j *Job) IsRequeuing() bool { return j.State.HasEnded() && j.Flags&RequeueF
 
 // WillBeExpedited reports whether a requeuing job will lead the queue once it is cleaned up. That
 // requires --requeue=expedite or a recovery in place, and also a failed node, so that users cannot
-// trigger it. An update forfeits it, or a job could grow at the head of the queue.
+// trigger it. A job that has saved in time to leave a degraded node also qualifies.
+// An update forfeits it, or a job could grow at the head of the queue.
 func (j *Job) WillBeExpedited() bool {
 	lostNode := j.State == NodeFail && j.Result.FailedNode != ""
 	isRequested := j.Request.Expedite || j.NodeFailAction().IsInPlace()
-	return lostNode && isRequested && j.Flags&RequeueFlags == Requeued && !j.Hold.IsHeld() && j.EndedAttempt == nil
+	hasMoved := j.Alloc != nil && j.Alloc.SavedFor == CheckpointDrain && j.IsMoving(j.Times.End)
+	return (lostNode && isRequested || hasMoved) && j.Flags&RequeueFlags == Requeued && !j.Hold.IsHeld() && j.EndedAttempt == nil
 }
 
 // AsPending returns a copy of a requeuing job that is pending, and held if the requeue will hold

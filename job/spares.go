@@ -128,3 +128,26 @@ func (a *Allocation) SpareNames() []string {
 	}
 	return names
 }
+
+// MissingSpares returns how many spares the job should be given now.
+func (j *Job) MissingSpares() int {
+	if j.Request.Recovery.SpareNodes == 0 || !j.IsUndisturbed() {
+		return 0
+	}
+	return max(0, int(j.Request.Recovery.SpareNodes)-len(j.Alloc.SpareNames()))
+}
+
+// maxFailedSpares is the value of Allocation.FailedSpares from which new spares are dormant. The job may
+// cause the failures, and must not have its prolog drain one node after another.
+const maxFailedSpares = 3
+
+// LaunchesSpareOn reports whether the current attempt would be launched on a new spare. A node runs an attempt
+// only once.
+func (a *Allocation) LaunchesSpareOn(id NodeID) bool {
+	return a.FailedSpares < maxFailedSpares && a.NodeName(id) == ""
+}
+
+// MayAddSpare reports whether a node would be of use to a running job as a new spare.
+func (j *Job) MayAddSpare(id NodeID) bool {
+	return j.Alloc.ShareIndex(id) < 0 && (j.CanReuseNodes() || j.Alloc.LaunchesSpareOn(id))
+}

@@ -31,6 +31,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	coder.Bool(43, &a.PreflightPending)
 	coder.Bool(44, &a.Rejected)
 	wire.Pointer(coder, 61, &a.GPUUsage)
+	wire.Uint(coder, 70, &a.FailedSpares)
 	coder.Bool(75, &a.PrologPending)
 	coder.Bool(76, &a.EpilogPending)
 	wire.Pointer(coder, 110, &a.Recovery)
@@ -335,6 +336,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Slice(coder, 42, &j.Faults)
 	wire.Pointer(coder, 45, &j.Rejections)
 	wire.Uint(coder, 70, &j.FairSharePoints)
+	wire.Int(coder, 74, &j.MoveDeadline)
 	wire.Pointer(coder, 75, &j.EndedAttempt)
 	wire.Pointer(coder, 76, &j.Preemption)
 	coder.Bool(80, &j.Expedited)
@@ -445,6 +447,7 @@ func (r *Recovery) Code(coder *wire.Coder) {
 	wire.Int(coder, 5, &r.NotBefore)
 	wire.Int(coder, 6, &r.Deadline)
 	wire.Pointer(coder, 7, &r.Exit)
+	coder.Bool(70, &r.HasPreempted)
 }
 
 // Code implements wire.Message.
@@ -556,6 +559,7 @@ func (s *Share) Code(coder *wire.Coder) {
 	coder.Bool(14, &s.Spare)
 	coder.Bool(15, &s.Failed)
 	coder.Bool(16, &s.Stopping)
+	coder.Bool(70, &s.Dormant)
 	coder.Bool(120, &s.LeasePending)
 	wire.Texts(coder, 121, &s.Replaces)
 }

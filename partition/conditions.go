@@ -1,8 +1,11 @@
 package partition
 
 import (
+	"slices"
 	"strings"
 
+	"muster/gres"
+	"muster/health"
 	"muster/job"
 )
 
@@ -66,4 +69,38 @@ func (n *Node) healthReason() (reason string, since job.Time) {
 		return "testing after repair: " + strings.Join(n.Health.PendingTests, ", "), n.Health.RepairedAt
 	}
 	return "", 0
+}
+
+// WithLastingConditions returns the node as it will be once its transient conditions have cleared, which are
+// those that block but are not lasting. It returns n itself if there are none.
+func (n *Node) WithLastingConditions() *Node {
+	isTransient := func(c health.Condition) bool { return c.Blocks() && !c.IsLasting() }
+	if n.Health == nil || !slices.ContainsFunc(n.Health.Conditions, isTransient) {
+		return n
+	}
+	settled := *n
+	settled.Health = new(*n.Health)
+	settled.Health.Conditions = slices.DeleteFunc(slices.Clone(n.Health.Conditions), isTransient)
+	return &settled
+}
+
+// IsFitFor reports whether the node, and the devices of a share of it, could run tasks at once.
+func (n *Node) IsFitFor(share *job.Share) bool {
+	for _, d := range share.GRES {
+		if d.Name == gres.Shard {
+			shards := n.GRES.Shards()
+			d.Name, d.Index = shards.Blocked(d.Name, d.Index)
+		}
+		for index := range d.Index.All {
+			if n.Health.BlocksDevice(d.Name, index) {
+				return false
+			}
+		}
+	}
+	return n.IsReady()
+}
+
+// IsBrieflyUnfitFor reports whether only transient conditions keep IsFitFor from holding.
+func (n *Node) IsBrieflyUnfitFor(share *job.Share) bool {
+	return !n.IsFitFor(share) && n.WithLastingConditions().IsFitFor(share)
 }

@@ -37,8 +37,8 @@ type cycle struct {
 	idleCores  int                    // on available nodes; maintained only in quick cycles
 	needsFull  bool                   // a quick cycle has reached a decision that it cannot make
 
-	replacements map[job.NodeID]job.ID // see replace.Plan.Holders
-	lendsSpares  bool                  // the cluster has both preemption and spare pools
+	replacements *replace.Plan // nil if no running job needs nodes
+	lendsSpares  bool          // the cluster has both preemption and spare pools
 
 	cache      *Cache
 	unnumbered map[*view.Class]*classState
@@ -72,11 +72,15 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 		unnumbered:  map[*view.Class]*classState{},
 		queries:     map[fit.Target]*fit.Query{},
 	}
-	if len(v.Recovering) > 0 {
-		c.replacements = replace.Choose(c.finder, v, now).Holders
-	}
 	c.preemptor = newPreemptor(v, now, c.finder, c.guarantees.ledger, &c.alarm)
+	if v.RunningJobsNeedNodes() {
+		c.replacements = replace.NewPlan(c.finder, v, now, c)
+		c.replacements.Choose()
+		c.serveMoves()
+		c.plan.Held = c.replacements.Holders
+	}
 	c.queue = c.orderByGuarantees(c.queue)
+	queue.PutMovingFirst(v, c.queue, now)
 	if b.Quick {
 		c.idleCores = c.countIdleCores()
 	}
@@ -173,6 +177,12 @@ func (c *cycle) finish(unreached []queue.Entry) *Plan {
 	}
 	c.plan.Resume = c.preemptor.resumable(c.plan.Starts)
 	c.settlePromises(unreached)
+	if len(unreached) == 0 {
+		c.replenishSpares()
+	}
+	if c.replacements != nil {
+		c.plan.PowerUp = c.replacements.PowerUp
+	}
 	for _, r := range c.view.Reservations {
 		c.alarm.set(r.Start)
 		c.alarm.set(r.End)

@@ -16,7 +16,8 @@ import (
 
 // Explain runs a cycle up to a pending job and describes why the job waits. With the budget of the
 // real cycles it finds the same planned start as they do. A component of a heterogeneous job stands
-// for the whole job. Explain returns false if the job is not in the queue.
+// for the whole job. Explain returns false if the job neither is in the queue nor waits for nodes while
+// it runs.
 func Explain(v *view.View, now job.Time, b Budget, id job.ID) (*explain.Explanation, bool) {
 	return new(Cache).Explain(v, now, b, id)
 }
@@ -27,14 +28,14 @@ func (cache *Cache) Explain(v *view.View, now job.Time, b Budget, id job.ID) (*e
 	c.rerankQueue()
 	first, last := c.entriesOf(id)
 	if first < 0 {
-		return nil, false
+		return c.explainRunning(id)
 	}
 	p := &c.view.Pending[c.queue[first].Index]
 	c.run(c.queue[:first])
 	beyondPlan := c.timetable.planned >= c.budget.Planned || c.isOutOfSteps()
 	c.run(c.queue[first : last+1])
 
-	stopped := &explain.Cycle{View: c.view, Now: now, Job: p, Ahead: countJobs(c.queue[:first]), Victims: c.victimsOf(p), Replacements: c.replacements}
+	stopped := &explain.Cycle{View: c.view, Now: now, Job: p, Ahead: countJobs(c.queue[:first]), Victims: c.victimsOf(p), Replacements: c.plan.Held}
 	if d := c.plan.diagnosisOf(p.Summary.ID); d != nil {
 		stopped.Reasons = d.Reasons
 	}
@@ -55,6 +56,17 @@ func (cache *Cache) Explain(v *view.View, now job.Time, b Budget, id job.ID) (*e
 	}
 	stopped.Prober = probe
 	return explain.Explain(stopped), true
+}
+
+// explainRunning returns why a running job does not get the nodes that it needs.
+func (c *cycle) explainRunning(id job.ID) (*explain.Explanation, bool) {
+	if slices.ContainsFunc(c.view.ShortOfSpares, func(j *job.Job) bool { return j.ID == id }) {
+		c.finish(c.run(c.queue))
+	}
+	if c.replacements == nil || c.replacements.Waits[id] == nil {
+		return nil, false
+	}
+	return &explain.Explanation{IsRunning: true, Reasons: c.replacements.Waits[id]}, true
 }
 
 // countJobs counts the jobs of some entries. A job has an entry for each of its partitions.

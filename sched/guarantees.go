@@ -72,6 +72,11 @@ func runningQuotaJobs(v *view.View) []quota.Job {
 			jobs = append(jobs, q)
 		}
 	}
+	for _, j := range v.Recovering {
+		if j.Alloc.UnreleasedCount() == 0 && j.Alloc.Reservation == "" { // all its nodes have failed
+			jobs = append(jobs, newQuotaJob(v, j, v.PartitionIndex(j.Alloc.Partition), accounting.AllocationInUse(j.Alloc)))
+		}
+	}
 	return jobs
 }
 

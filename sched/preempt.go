@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"cmp"
+
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched/fit"
@@ -104,6 +106,13 @@ func (c *cycle) preemptNow(j *candidate, q *fit.Query, before job.Time) (fit.Slo
 		return fit.Slot{}, false
 	}
 
+	c.evict(j, victims, &s)
+	return s, true
+}
+
+// evict preempts victims now, and takes their resources for a job's slot.
+func (c *cycle) evict(j *candidate, victims []*victim, s *fit.Slot) {
+	pr := c.preemptor
 	pr.yield(victims, s.End)
 	var suspended []*victim
 	for _, v := range victims {
@@ -117,8 +126,7 @@ func (c *cycle) preemptNow(j *candidate, q *fit.Query, before job.Time) (fit.Slo
 		}
 	}
 	pr.handOverCores(suspended)
-	pr.markGone(victims, j.id(), &s)
-	return s, true
+	pr.markGone(victims, j.id(), s)
 }
 
 func (c *cycle) limitsAllowSlot(j *candidate, q *fit.Query, s *fit.Slot) bool {
@@ -216,7 +224,7 @@ func (c *cycle) findVictimsInOrder(j *candidate, queries []*fit.Query, order []i
 
 func setGone(victims []*victim, gone bool) {
 	for _, v := range victims {
-		v.gone = gone
+		cmp.Or(v.original, v).gone = gone
 		if v.twin != nil {
 			v.twin.gone = gone
 		}

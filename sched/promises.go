@@ -351,7 +351,7 @@ func (c *cycle) blame(blocked *blockedSlot) string {
 	s.AllNodes(nodes.Add)
 	for node := range nodes.All {
 		n := c.view.Nodes[node].Host.Node
-		if id, held := c.replacements[n.ID]; held {
+		if id, held := c.plan.Held[n.ID]; held {
 			return fmt.Sprintf("job %d needs node %s to replace a failed node", id, n.Name)
 		}
 	}

@@ -31,8 +31,8 @@ type Budget struct {
 	// GridNodes is the cluster size from which the availability profile uses a grid. Zero means
 	// DefaultGridNodes.
 	GridNodes int
-	// Quick selects a cycle that evaluates only the front of the queue and reports only Starts and
-	// Expired. It starts no job that a full cycle would not start.
+	// Quick selects a cycle that evaluates only the front of the queue and reports only Starts,
+	// Expired, and what it does for recoveries and moves. It starts no job that a full cycle would not start.
 	Quick bool
 	// SkipReasons omits pending reasons and planned nodes, and the diagnoses of jobs without a
 	// planned start. The decisions are the same. Simulations use it.
@@ -48,6 +48,12 @@ type Plan struct {
 	Diagnoses []Diagnosis    // of the evaluated jobs that remain pending
 	Promises  []view.Promise // all backfill reservations to commit, in the order of View.Pending
 	Delays    []Delay        // promises of the view that were postponed or dropped
+
+	// For running jobs that need nodes.
+	Moves   []job.ID // jobs to ask to leave their degraded nodes, because their next place is ready
+	Spares  []Spare
+	Held    map[job.NodeID]job.ID // see replace.Plan.Holders
+	PowerUp []job.NodeID          // see replace.Plan.PowerUp
 
 	Steps      int
 	Backfilled int  // starts behind a job that has a backfill reservation
@@ -68,7 +74,14 @@ type Start struct {
 	Limit job.Minutes
 }
 
-// Preemption terminates or suspends a running job for a pending one.
+// Spare is a new spare node for a running job.
+type Spare struct {
+	Job     job.ID
+	Attempt uint32
+	Share   job.Share
+}
+
+// Preemption terminates or suspends a running job for another job.
 type Preemption struct {
 	Victim, For job.ID
 	Attempt     uint32 // of the victim
@@ -100,7 +113,7 @@ func Schedule(v *view.View, now job.Time, b Budget) *Plan {
 
 // Schedule is like the function Schedule, and faster for successive views of one cluster.
 func (cache *Cache) Schedule(v *view.View, now job.Time, b Budget) *Plan {
-	if len(v.Pending) == 0 && len(v.Promises) == 0 && v.PreemptSuspended == 0 {
+	if len(v.Pending) == 0 && len(v.Promises) == 0 && v.PreemptSuspended == 0 && !v.RunningJobsNeedNodes() {
 		cache.trim()
 		return &Plan{Quick: b.Quick}
 	}

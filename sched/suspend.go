@@ -148,6 +148,16 @@ func (pr *preemptor) closeSurplus(p *view.PendingJob, part int) {
 	})
 }
 
+// closeAllSurplus takes back all surplus cores.
+func (pr *preemptor) closeAllSurplus() {
+	for _, o := range pr.surplus.list {
+		for i := range o.victim.shares {
+			pr.takeBack(o, &o.victim.shares[i])
+		}
+	}
+	pr.surplus = surplus{}
+}
+
 // takeBack counts the cores of a suspended job that no other job has received as taken again.
 // Reservations name no cores, so their number is inferred from the timeline.
 func (pr *preemptor) takeBack(o openVictim, s *victimShare) {

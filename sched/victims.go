@@ -87,6 +87,8 @@ type victim struct {
 	grace        job.Time // duration
 	end          job.Time // when it would be gone
 
+	borrowsPool bool // it is on a node of a spare pool, where any recovery of the pool's partition may preempt it
+
 	lenders []string // advance reservations whose nodes it has borrowed
 	notice  job.Time // the grace time that they give it
 
@@ -138,13 +140,14 @@ func (pr *preemptor) allVictims() []*victim {
 	byLeader := map[job.ID]*victim{}
 	seen := map[job.ID]bool{}
 	isSafe := safeAllocTest(pr.view)
+	borrowers := poolBorrowers(pr.view)
 	for node := range pr.view.Nodes {
 		n := &pr.view.Nodes[node]
 		checked := false
 		overlapping := false
 		for k := range n.Allocs {
 			a := &n.Allocs[k]
-			if isSafe(a) && !pr.isReclaimable(a.Leader()) {
+			if isSafe(a) && !pr.isReclaimable(a.Leader()) && !borrowers[a.Job] {
 				continue
 			}
 			if !a.Record.State.IsActive() || a.Record.Cancel != nil { // it is terminating
@@ -187,7 +190,14 @@ func (pr *preemptor) allVictims() []*victim {
 			pr.addTwin(v)
 			pr.running = append(pr.running, v.twin)
 		}
-		if pr.view.Preempts() && (v.exemptUntil != view.Never || v.lenders != nil) {
+		v.borrowsPool = borrowers[v.job.ID]
+		if v.borrowsPool && v.job.Request.HealthTest != nil { // it is canceled at once, whatever the policy
+			v.exemptUntil = 0
+			v.grace = 0
+			v.suspends = false
+			v.noRequeue = true
+		}
+		if v.borrowsPool || pr.view.Preempts() && (v.exemptUntil != view.Never || v.lenders != nil) {
 			v.complete(pr.now)
 			pr.running = append(pr.running, v)
 		}

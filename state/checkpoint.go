@@ -23,6 +23,9 @@ import (
 // service. It ignores the jobs for which Snapshot.NewDrains is empty.
 type WarnOfDrains struct {
 	Jobs []job.ID `wire:"1"`
+	// HasPlace means that the scheduler has set nodes aside for the jobs, so that they are also warned of
+	// degraded nodes; see Snapshot.MoveOf.
+	HasPlace bool `wire:"70"`
 }
 
 // Kind implements Command.
@@ -35,11 +38,14 @@ func (c *WarnOfDrains) apply(m *Machine) Result {
 		if j == nil {
 			continue
 		}
-		nodes := m.work.NewDrains(j, m.work.now)
+		nodes := m.work.NewDrains(j, m.work.now, c.HasPlace)
 		if len(nodes) == 0 {
 			continue
 		}
 		r := m.edit(id)
+		if c.HasPlace {
+			r.MoveDeadline = moveDeadline(j, m.work.now)
+		}
 		alloc := r.editAlloc()
 		alloc.DrainWarnings = slices.Concat(alloc.DrainWarnings, nodes)
 		m.put(r)
@@ -48,47 +54,60 @@ func (c *WarnOfDrains) apply(m *Machine) Result {
 	return res
 }
 
-// NewDrains returns the draining nodes of a job for which it has not been warned yet. A job that could
-// not be resumed is not warned, because saving would end it.
-func (s *Snapshot) NewDrains(j *job.Job, now job.Time) []job.NodeID {
-	if !j.Request.WantsCheckpointWarnings() {
-		return nil
-	}
-	isRunning := j.State == job.Running && j.Cancel == nil && j.Flags&job.Configuring == 0 && !j.IsRecovering()
-	if !isRunning || !j.Request.Requeue && !s.mayRecoverInPlace(j) {
+// NewDrains returns the draining nodes of a job for which it has not been warned yet. Nodes that are merely
+// degraded count only if the job has a place to go to.
+func (s *Snapshot) NewDrains(j *job.Job, now job.Time, hasPlace bool) []job.NodeID {
+	if !s.acceptsDrainWarnings(j) {
 		return nil
 	}
 	var nodes []job.NodeID
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
-		if s.drainCause(j, share, now) != "" && !slices.Contains(j.Alloc.DrainWarnings, share.Node) {
+		cause, isDegraded := s.outOfServiceCause(j, share, now)
+		shouldLeave := cause != "" && share.IsWorking() && (hasPlace || !isDegraded)
+		if shouldLeave && !slices.Contains(j.Alloc.DrainWarnings, share.Node) {
 			nodes = append(nodes, share.Node)
 		}
 	}
 	return nodes
 }
 
-// drainCause describes why a job should leave the node of a share, or returns "" if it need not.
+// acceptsDrainWarnings is false for a job that could not be resumed, because saving would end it.
+func (s *Snapshot) acceptsDrainWarnings(j *job.Job) bool {
+	return j.Request.WantsCheckpointWarnings() && j.IsUndisturbed() && (j.Request.Requeue || s.mayRecoverInPlace(j))
+}
+
+// drainCause describes why a job's tasks should leave the node of a share, or returns "" if they need not.
 func (s *Snapshot) drainCause(j *job.Job, share *job.Share, now job.Time) string {
-	n := s.Node(share.Node)
-	if n == nil || share.Spare || share.Failed || share.Leaving || share.Released {
+	if !share.IsWorking() {
 		return ""
 	}
+	cause, _ := s.outOfServiceCause(j, share, now)
+	return cause
+}
+
+// outOfServiceCause describes why a share is being taken out of service, or returns "" if it is not.
+// isDegraded means that the cause is the node's health, and not an administrator.
+func (s *Snapshot) outOfServiceCause(j *job.Job, share *job.Share, now job.Time) (cause string, isDegraded bool) {
+	n := s.Node(share.Node)
+	if n == nil {
+		return "", false
+	}
 	if n.IsDrained() {
-		return cmp.Or(n.Reason, "drained")
-	}
-	if repair := n.Health.NodeRepair(); repair != nil {
-		return repair.String()
-	}
-	if c := findBlockingCondition(n, share); c != nil {
-		return c.Finding.String()
+		return cmp.Or(n.Reason, "drained"), false
 	}
 	for _, r := range s.reservations {
 		if isMaintenanceDue(&r.Reservation, j, now) && r.members.Has(int(n.ID)) {
-			return "maintenance reservation " + r.Name
+			return "maintenance reservation " + r.Name, false
 		}
 	}
-	return ""
+	if repair := n.Health.NodeRepair(); repair != nil {
+		return repair.String(), true
+	}
+	if c := findBlockingCondition(n, share); c != nil {
+		return c.Finding.String(), true
+	}
+	return "", false
 }
 
 // findBlockingCondition returns a condition that would keep new jobs off a share of node n, or nil.
@@ -97,7 +116,7 @@ func findBlockingCondition(n *partition.Node, share *job.Share) *health.Conditio
 		return nil
 	}
 	for i := range n.Health.Conditions {
-		if c := &n.Health.Conditions[i]; c.Blocks() && affectsShare(n, &c.Finding, share) {
+		if c := &n.Health.Conditions[i]; c.IsLasting() && affectsShare(n, &c.Finding, share) {
 			return c
 		}
 	}

@@ -62,7 +62,7 @@ func (c *ReplaceNodes) apply(m *Machine) Result {
 	switch {
 	case vacancies > 0 && !isOverdue:
 		return Result{Code: NoLongerFits, Text: fmt.Sprintf("job %d: %d failed nodes have no replacement", c.Job, vacancies)}
-	case vacancies > 0 && !mayShrinkTo(&r.Job, next):
+	case vacancies > 0 && !r.MayShrinkTo(next):
 		m.expireRecovery(r)
 	default:
 		m.resumeIn(r, next)
@@ -112,17 +112,26 @@ func (m *Machine) checkReplacement(r *jobRow, s *job.Share) (share job.Share, re
 	if at := r.Alloc.ShareIndex(n.ID); at >= 0 && r.Alloc.Nodes[at].Spare {
 		share = r.Alloc.Nodes[at]
 		share.Spare = false
-		if share.Leaving || !n.Available() {
+		if share.Leaving || !n.IsFitFor(&share) || share.Dormant && !r.Alloc.Recovery.StopsAllNodes() {
 			return share, "spare node " + n.Name + " is out of service"
 		}
 		return share, ""
 	}
+	if !r.Alloc.AcceptsNode(n.ID) {
+		return share, "node " + n.Name + " has already run this attempt"
+	}
+	return m.checkNewShare(r, s)
+}
+
+// checkNewShare returns the share that a running job gets on a further node, or why it cannot have it.
+func (m *Machine) checkNewShare(r *jobRow, s *job.Share) (share job.Share, reason string) {
+	n := m.work.Node(s.Node)
+	if n == nil {
+		return share, fmt.Sprintf("node %d is not known", s.Node)
+	}
 	share = job.Share{Node: n.ID, Name: n.Name, CPUs: s.CPUs, Cores: s.Cores, MemoryMB: s.MemoryMB, GRES: s.GRES, WholeNode: s.WholeNode, Shared: s.Shared}
 	if n.IsOff() {
 		return share, "node " + n.Name + " is not powered up"
-	}
-	if !r.Alloc.AcceptsNode(n.ID) {
-		return share, "node " + n.Name + " has already run this attempt"
 	}
 	p := m.work.partition(r.Alloc.Partition)
 	if p == nil {
@@ -133,29 +142,6 @@ func (m *Machine) checkReplacement(r *jobRow, s *job.Share) (share job.Share, re
 		return share, reason
 	}
 	return share, m.checkPartitionShare(r, p, &share)
-}
-
-// mayShrinkTo reports whether a job can run on the nodes of next that have not failed.
-func mayShrinkTo(j *job.Job, next *job.Allocation) bool {
-	var nodes, tasks uint32
-	for _, s := range next.Workers() {
-		if !s.Released && !s.Leaving {
-			nodes++
-			tasks += s.Tasks
-		}
-	}
-	if nodes == 0 {
-		return false
-	}
-	if next.Recovery.Phase == job.RecoveryReplacing && j.NodeFailAction() == job.NodeFailContinue {
-		return true
-	}
-	q := j.Request
-	isInRange := q.Size.MinNodes != 0 && nodes >= q.Size.MinNodes
-	isAllowedCount := len(q.Size.NodeCounts) == 0 || slices.Contains(q.Size.NodeCounts, nodes)
-	fillsSegments := q.Placement.Segment == 0 || nodes%q.Placement.Segment == 0
-	keepsTotals := tasks >= q.Size.Tasks && len(q.GRES.PerJob) == 0
-	return isInRange && isAllowedCount && fillsSegments && keepsTotals
 }
 
 // resumeIn ends the recovery of a job, which continues in the repaired allocation next without the
@@ -186,10 +172,12 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 		next.DroppedTasks = 0
 		for i := range next.Nodes {
 			next.Nodes[i].Replaces = nil
+			next.Nodes[i].Dormant = false
 			next.Nodes[i].LeasePending = false // the next launch carries the lease
 		}
 		next.Joules = 0
 		next.GPUUsage = nil
+		r.MoveDeadline = 0
 		r.Attempt++
 	}
 	r.Alloc = next
@@ -235,4 +223,13 @@ func (m *Machine) recordStoppedAttempt(r *jobRow) {
 	r.endedSteps = nil
 	r.StepBytes = 0
 	r.StepSeq = 0
+}
+
+// notePreemptor records that jobs have been preempted for a job, if it is recovering.
+func (m *Machine) notePreemptor(id job.ID) {
+	if j := m.work.Job(id); j != nil && j.IsRecovering() && !j.Alloc.Recovery.HasPreempted {
+		r := m.edit(id)
+		r.editAlloc().Recovery.HasPreempted = true
+		m.put(r)
+	}
 }

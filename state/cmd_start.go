@@ -100,6 +100,7 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	r.State = job.Running
 	r.Flags = 0
 	r.Expedited = false
+	r.MoveDeadline = 0
 	r.Alloc = alloc
 	r.Cancel = nil
 	r.Deps = nil // fulfilled for good, and every task of an array would repeat them

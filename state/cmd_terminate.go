@@ -37,6 +37,7 @@ func (c *Terminate) apply(m *Machine) Result {
 	if faults.Enabled(faults.Unsorted) {
 		list = shuffleTargets(list)
 	}
+	m.notePreemptor(c.Preemptor)
 	return m.forEachTarget(list, func(r *jobRow) *Skip { return m.terminateJob(r, c) })
 }
 

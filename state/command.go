@@ -95,6 +95,7 @@ const (
 	KindReportStragglers
 	KindEnableAutoResume
 	KindRecoverStep
+	KindUpdateSpares Kind = 74
 )
 
 // Command kinds of power saving.
@@ -151,6 +152,7 @@ var commandConstructors = [...]func() Command{
 	KindReplaceNodes:        func() Command { return new(ReplaceNodes) },
 	KindWarnOfDrains:        func() Command { return new(WarnOfDrains) },
 	KindReportHang:          func() Command { return new(ReportHang) },
+	KindUpdateSpares:        func() Command { return new(UpdateSpares) },
 	KindReportStragglers:    func() Command { return new(ReportStragglers) },
 	KindFirstProgress:       func() Command { return new(FirstProgress) },
 	KindSetSparePools:       func() Command { return new(SetSparePools) },

@@ -190,7 +190,7 @@ func (m *Machine) markIncidentsRecovered(r *jobRow, next *job.Allocation) {
 		case at < 0 || !r.Alloc.Nodes[at].Failed:
 		case next.Nodes[at].Failed:
 			i.Outcome = job.OutcomeShrunk
-		default:
+		case next.Nodes[at].Name != i.Node:
 			i.Replacement = next.Nodes[at].Name
 			before := r.Alloc.ShareIndex(next.Nodes[at].Node)
 			i.FromSpare = before >= 0 && r.Alloc.Nodes[before].Spare

@@ -128,7 +128,7 @@ func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase, cause job.Ca
 	}
 	if recovery.StopsAllNodes() && !wasStopping {
 		for i := range alloc.Nodes {
-			alloc.Nodes[i].Stopping = !alloc.Nodes[i].Released
+			alloc.Nodes[i].Stopping = !alloc.Nodes[i].Released && !alloc.Nodes[i].Dormant
 		}
 	}
 	recovery.Fenced = false
@@ -211,6 +211,7 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 	case share.Stopping:
 		m.applyStopReport(r, c, n, at)
 	case share.Spare && (c.NodeFault || c.Failed || c.Released):
+		r.editAlloc().FailedSpares++
 		m.loseShare(r, n, c.interruption(), c.Released || c.Failed)
 	case !r.NodeFailAction().IsInPlace() || r.Cancel != nil || r.Flags&job.Configuring != 0:
 		return false
@@ -323,9 +324,9 @@ func (m *Machine) concludeNodeCheck(r *jobRow) {
 }
 
 // abandonRecovery ends the recovery of an attempt that is ending, if there is one. The nodes that have
-// already cleaned up will send no further report, so they are released.
+// already cleaned up, and dormant spares, will send no further report, so they are released.
 func (r *jobRow) abandonRecovery() {
-	if !r.IsRecovering() {
+	if !r.IsRecovering() && r.Request.Recovery.SpareNodes == 0 {
 		return
 	}
 	alloc := r.editAlloc()

@@ -771,6 +771,13 @@ func (u *UpdateRegistry) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (u *UpdateSpares) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &u.Job)
+	wire.Uint(coder, 2, &u.Attempt)
+	wire.Pointer(coder, 3, &u.Add)
+}
+
+// Code implements wire.Message.
 func (u *UseNodeToken) Code(coder *wire.Coder) {
 	coder.String(1, &u.Name)
 	coder.Bytes(2, &u.Hash)
@@ -780,6 +787,7 @@ func (u *UseNodeToken) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (w *WarnOfDrains) Code(coder *wire.Coder) {
 	wire.Ints(coder, 1, &w.Jobs)
+	coder.Bool(70, &w.HasPlace)
 }
 
 // Code implements wire.Message.

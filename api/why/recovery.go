@@ -1,9 +1,27 @@
 package why
 
-import "muster/api"
+import (
+	"muster/api"
+	"muster/internal/english"
+)
+
+// printRunning explains which nodes a running job needs.
+func (p *printer) printRunning(r *api.WhyReply) {
+	switch {
+	case r.Recovery != nil:
+		p.printRecovery(r.Job, r.Recovery, len(r.Reasons) > 0)
+	case r.MoveDeadline != 0:
+		p.line("Job %s has been asked to save a checkpoint and leave %s. Its next place is kept free until %s.", r.Job, r.Degraded, p.date(r.MoveDeadline))
+	case r.Degraded != "":
+		p.line("Job %s keeps running on degraded hardware (%s). It will be asked to save a checkpoint once it has somewhere to go.", r.Job, r.Degraded)
+	}
+	if r.MissingSpares > 0 {
+		p.line("Job %s is running, and is waiting for %s.", r.Job, english.Count(r.MissingSpares, "spare node"))
+	}
+}
 
 // printRecovery explains the recovery in progress of a running job.
-func (p *printer) printRecovery(id string, r *api.JobRecovery) {
+func (p *printer) printRecovery(id string, r *api.JobRecovery, hasReasons bool) {
 	p.line("Job %s is recovering in place (--on-node-fail=%s) and keeps its healthy nodes.", id, r.Action)
 	if r.FailedNodes != "" {
 		p.line("  Failed nodes: %s", r.FailedNodes)
@@ -22,6 +40,10 @@ func (p *printer) printRecovery(id string, r *api.JobRecovery) {
 	case api.PhaseBackoff:
 		p.line("Its restart is delayed until %s, because it has restarted recently.", p.date(until))
 	case api.PhaseWaiting:
+		if hasReasons {
+			p.line("It is waiting for nodes that should be ready soon:")
+			return
+		}
 		p.line("It is waiting for replacement nodes until %s (%s).", p.date(until), p.fromNow(until))
 		p.line("It then continues on fewer nodes if its request allows that, and is otherwise requeued if it may be.")
 	}

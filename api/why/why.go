@@ -17,18 +17,17 @@ func Format(r *api.WhyReply) string {
 	if r.Booting != "" {
 		return describeBoot(r) + "\n"
 	}
-	if r.State != job.Pending && r.Recovery == nil {
+	if r.State != job.Pending && !r.NeedsNodes() {
 		return fmt.Sprintf("Job %s is not pending; its state is %s.\n", r.Job, r.State)
 	}
 	p := newPrinter(r)
-	if r.Recovery != nil {
-		p.printRecovery(r.Job, r.Recovery)
+	if r.NeedsNodes() {
+		p.printRunning(r)
+		p.printReasons(r.Reasons)
 		return p.text.String()
 	}
 	p.line("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)
-	for _, w := range r.Reasons {
-		p.line("  %s: %s", w.Reason, w.Detail)
-	}
+	p.printReasons(r.Reasons)
 	if r.Preemption != nil {
 		p.printPreemption(r.Preemption)
 	}
@@ -36,6 +35,12 @@ func Format(r *api.WhyReply) string {
 	p.printStart(r)
 	p.printSuggestions(r)
 	return p.text.String()
+}
+
+func (p *printer) printReasons(reasons []api.WhyReason) {
+	for _, w := range reasons {
+		p.line("  %s: %s", w.Reason, w.Detail)
+	}
 }
 
 func describeBoot(r *api.WhyReply) string {
@@ -52,8 +57,8 @@ func Notes(r *api.WhyReply) []string {
 	switch {
 	case r.Booting != "":
 		p.line("%s", describeBoot(r))
-	case r.Recovery != nil:
-		p.printRecovery(r.Job, r.Recovery)
+	case r.NeedsNodes():
+		p.printRunning(r)
 	case r.State != job.Pending:
 	case r.Planned != 0 && !r.Never:
 		p.printPostponement(r)

@@ -59,13 +59,13 @@ func (w *workspace) release() {
 }
 
 // Explain returns why a job is pending in the latest snapshot and when it is likely to start, or
-// false if it is not pending.
+// why a running job waits for nodes. It returns false for any other job.
 func (f *Forecaster) Explain(ctx context.Context, id job.ID) (x *explain.Explanation, ok bool, err error) {
 	budget := sched.Budget{Steps: maxForecastSteps, Planned: state.MaxPromises} // as in the leader's cycles
 	err = f.workspace.use(ctx, f.state.Snapshot, func(v *view.View, cache *sched.Cache) {
 		now := f.state.Now()
 		x, ok = cache.Explain(v, now, budget, id)
-		if ok {
+		if ok && !x.IsRunning {
 			x.Likely = f.likelyStart(ctx, v, now, id, x)
 		}
 	})

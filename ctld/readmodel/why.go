@@ -12,8 +12,8 @@ import (
 	"muster/sched/explain"
 )
 
-// Why explains why a job is pending or recovering, within what the caller may see. For a pending job, it
-// calls core.Explain.
+// Why explains why a job is pending, or waits for nodes while it runs, within what the caller may see. For
+// such a job, it calls core.Explain.
 func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.JobRef) (*api.WhyReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
@@ -32,17 +32,22 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
-		if j.IsRecovering() {
-			reply.Now = core.Now()
-			reply.Recovery = v.recovery(j)
+		if !v.fillWhyRunning(&reply, j) {
+			return &reply, nil
 		}
-		return &reply, nil
+		x, ok, err := core.Explain(ctx, j.ID)
+		if ok && x.IsRunning {
+			for _, w := range x.Reasons {
+				reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: Redact(snap, r, w.Detail)})
+			}
+		}
+		return &reply, err
 	}
 	x, ok, err := core.Explain(ctx, j.ID)
 	if err != nil {
 		return nil, err
 	}
-	if !ok {
+	if !ok || x.IsRunning {
 		return nil, api.Errorf(api.ErrState, "job %s is no longer pending, or another component of its heterogeneous job is not", reply.Job)
 	}
 	reply.Ahead = uint32(x.Ahead)
@@ -87,6 +92,24 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		reply.Postponed = Redact(snap, r, j.Delays[len(j.Delays)-1].Cause)
 	}
 	return &reply, nil
+}
+
+// fillWhyRunning describes the nodes that a job needs after its start, and reports whether there are any.
+func (v *Jobs) fillWhyRunning(reply *api.WhyReply, j *job.Job) bool {
+	if j.IsRecovering() {
+		reply.Recovery = v.recovery(j)
+	}
+	if move, ok := v.snap.MoveOf(j); ok {
+		reply.Degraded = v.nodeNames(move.Nodes)
+		if !move.NeedsWarning {
+			reply.MoveDeadline = j.MoveDeadline
+		}
+	}
+	reply.MissingSpares = uint32(j.MissingSpares())
+	if reply.NeedsNodes() {
+		reply.Now = v.core.Now()
+	}
+	return reply.NeedsNodes()
 }
 
 // fillWhyStart fills in the start that squeue shows for a pending job. The explanation's own result

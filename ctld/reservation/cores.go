@@ -16,7 +16,7 @@ func (s *Selector) freeResources(id job.NodeID) placement.Resources {
 	if n == nil {
 		return placement.Resources{}
 	}
-	h := placement.NewHost(n)
+	h := lastingHost(n)
 	free := h.Total()
 	free.Devices = slices.Clone(free.Devices)
 	for other := range s.snap.Reservations() {

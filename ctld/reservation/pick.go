@@ -47,9 +47,10 @@ func pickGroups(nodes []*partition.Node, groups []partition.FeatureCount, count 
 }
 
 // candidates returns the nodes that the reservation may take, in order of preference: its own
-// nodes that run jobs, its other nodes, free nodes, and nodes that its flags allow it to share.
+// nodes that run jobs, its other nodes, free nodes, nodes that its flags allow it to share, and nodes
+// that have lost a device or are blocked for the moment.
 func (s *Selector) candidates() []*partition.Node {
-	var used, own, free, shared []*partition.Node
+	var used, own, free, shared, impaired []*partition.Node
 	strict := *s
 	strict.onlyFree = true
 	for _, name := range s.PartitionNodes() {
@@ -58,6 +59,8 @@ func (s *Selector) candidates() []*partition.Node {
 		case !s.isSelectable(n) || s.Overlaps(n.ID) || s.IsBusy(n.ID):
 		case held && s.snap.NodeUse(n.ID) != nil:
 			used = append(used, n)
+		case isDegraded(n) || !held && !n.Available():
+			impaired = append(impaired, n)
 		case held:
 			own = append(own, n)
 		case strict.Overlaps(n.ID) || strict.IsBusy(n.ID):
@@ -66,5 +69,5 @@ func (s *Selector) candidates() []*partition.Node {
 			free = append(free, n)
 		}
 	}
-	return slices.Concat(used, own, free, shared)
+	return slices.Concat(used, own, free, shared, impaired)
 }

@@ -4,13 +4,15 @@ import (
 	"slices"
 
 	"muster/gres"
+	"muster/health"
 	"muster/internal/setof"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/state"
 )
 
-// ReplaceNodes returns a copy of r in which unavailable nodes, and with REPLACE also nodes that
+// ReplaceNodes returns a copy of r in which lost nodes (see isLost), and with REPLACE also nodes that
 // run jobs, are replaced by idle nodes as far as there are any. It returns false if nothing
 // changes. Explicitly named nodes are never replaced, and nodes under maintenance never replace
 // others. justAllocated lists nodes that count as running jobs even if snap shows none there.
@@ -24,6 +26,13 @@ func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation, 
 	next := *r
 	s := NewSelector(snap, now, &next)
 	allocated := setof.List(justAllocated)
+	for j := range snap.RecoveringJobs() { // they may return to their failed nodes
+		for _, at := range j.Alloc.Vacancies() {
+			if id := j.Alloc.Nodes[at].Node; !slices.Contains(r.Nodes, id) {
+				allocated[id] = true
+			}
+		}
+	}
 	busy := func(id job.NodeID) bool {
 		for range snap.JobsOnNode(id) {
 			return true
@@ -42,7 +51,7 @@ func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation, 
 		}
 		switch {
 		case n == nil:
-		case !n.Available():
+		case s.isLost(n):
 			lost = append(lost, n.Name)
 		case r.HasFlag(partition.FlagReplace) && busy(id):
 			used = append(used, n.Name)
@@ -56,19 +65,29 @@ func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation, 
 		return nil, false
 	}
 	free, promised := splitByPromise(snap, r, s.PartitionNodes())
-	for i, name := range append(free, promised...) {
-		mayTakeOver := func(old string) bool { return i < len(free) || !snap.NodeByName(old).Available() }
+	// Nodes with the same accelerators come first. No other replaces a node that has only lost devices.
+	candidates := slices.Concat(free, promised)
+	for i, name := range slices.Concat(candidates, candidates) {
+		isSecondPass := i >= len(candidates)
+		isFree := i%len(candidates) < len(free)
+		mayTakeOver := func(old string) bool { return isFree || slices.Contains(lost, old) }
 		if len(waiting) == 0 || !mayTakeOver(waiting[0]) {
-			break
+			continue
 		}
 		n := snap.NodeByName(name)
 		idle := n.Available() && !slices.Contains(r.Nodes, n.ID) && !busy(n.ID) && !s.Overlaps(n.ID) && !s.underMaintenance(n.ID)
-		if !idle || !s.hasFeatures(n) {
+		if !idle || !s.hasFeatures(n) || slices.Contains(kept, name) {
 			continue
 		}
 		at := slices.IndexFunc(waiting, func(old string) bool {
-			return mayTakeOver(old) && canReplace(features, n, snap.NodeByName(old)) &&
-				(len(r.Cores) == 0 || s.canSupply(n, cores[old], devices[old]))
+			if !mayTakeOver(old) || !canReplace(features, n, snap.NodeByName(old)) {
+				return false
+			}
+			if len(r.Cores) == 0 {
+				other := snap.NodeByName(old)
+				return !isDegraded(n) && (hasAcceleratorsOf(n, other) || isSecondPass && !isDegraded(other))
+			}
+			return s.canSupply(n, cores[old], devices[old])
 		})
 		if at >= 0 {
 			kept = append(kept, name)
@@ -93,6 +112,37 @@ func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation, 
 		}
 	}
 	return &next, true
+}
+
+// isLost reports whether a node of the reservation is out of service, or has lost a device that the reservation
+// needs. Transient conditions do not count.
+func (s *Selector) isLost(n *partition.Node) bool {
+	if !n.WithLastingConditions().Available() {
+		return true
+	}
+	return isDegraded(n) && (len(s.value.Cores) == 0 || !s.canSupply(n, 0, s.value.GRESOn(n.ID)))
+}
+
+// lastingHost returns a node's resources without the devices that lasting conditions block.
+func lastingHost(n *partition.Node) *placement.Host {
+	return placement.NewUsableHost(n.WithLastingConditions())
+}
+
+func isDegraded(n *partition.Node) bool {
+	return n.Health.Any((*health.Condition).IsLasting) && lastingHost(n).IsDegraded()
+}
+
+// hasAcceleratorsOf reports whether n has at least as many accelerators of each type as other.
+func hasAcceleratorsOf(n, other *partition.Node) bool {
+	have := n.GRES.Kinds()
+	h := placement.NewHost(other)
+	for _, k := range h.Accelerators {
+		want := &h.Kinds[k]
+		if !slices.ContainsFunc(have, func(k gres.Kind) bool { return k.Name == want.Name && k.Type == want.Type && k.Total >= want.Total }) {
+			return false
+		}
+	}
+	return true
 }
 
 // splitByPromise separates the nodes that are promised to a pending job before the reservation

@@ -191,7 +191,7 @@ func toBlockers(c *Cycle, occupants []occupant) []Blocker {
 				nodes = append(nodes, share.Candidate)
 			}
 		}
-		b.Nodes = formatNodes(c.View, nodes)
+		b.Nodes = c.View.FormatNodes(nodes)
 		blockers = append(blockers, b)
 	}
 	return blockers

@@ -74,6 +74,9 @@ type Victim struct {
 // Explanation describes one pending job. Times that are not known are 0. Texts refer to other jobs
 // as "job 12" and to advance reservations as "reservation NAME", so that callers can redact them.
 type Explanation struct {
+	// IsRunning is set for a running job that waits for nodes. It has only Reasons.
+	IsRunning bool
+
 	Ahead   int                 // number of jobs ahead of it in the queue
 	Reasons []job.PendingReason // the decisive one first
 	Planned job.Time

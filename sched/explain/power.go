@@ -35,10 +35,10 @@ func describePower(c *Cycle, d *demand) []job.PendingReason {
 	var reasons []job.PendingReason
 	if len(stopping) > 0 {
 		reasons = append(reasons, job.ReasonResources.Withf("%s %s powering down, and cannot be powered up before the suspend timeout ends",
-			formatNodes(c.View, stopping), english.Choose(len(stopping), "is", "are")))
+			c.View.FormatNodes(stopping), english.Choose(len(stopping), "is", "are")))
 	}
 	if len(off) > 0 {
-		reasons = append(reasons, job.ReasonResources.Withf("%s will be powered up for its planned start", formatNodes(c.View, off)))
+		reasons = append(reasons, job.ReasonResources.Withf("%s will be powered up for its planned start", c.View.FormatNodes(off)))
 	}
 	return reasons
 }

@@ -135,7 +135,7 @@ func describeObstacle(c *Cycle, d *demand) string {
 		return d.describeTopology(c.View)
 	}
 	return fmt.Sprintf("%s %s room now, but %s kept for %s, which it would delay",
-		formatNodes(c.View, nodes), english.Choose(len(nodes), "has", "have"), english.Choose(len(nodes), "is", "are"), formatJobs(jobs))
+		c.View.FormatNodes(nodes), english.Choose(len(nodes), "has", "have"), english.Choose(len(nodes), "is", "are"), formatJobs(jobs))
 }
 
 // bookedNodes returns the nodes with room now that the jobs ahead need before the job would end,
@@ -231,7 +231,7 @@ func describeSpares(c *Cycle, d *demand) []job.PendingReason {
 	}
 	var reasons []job.PendingReason
 	if len(d.pooled) > 0 {
-		reasons = append(reasons, job.ReasonResources.With("a spare pool, which runs only preemptible jobs, holds "+formatNodes(c.View, d.pooled)))
+		reasons = append(reasons, job.ReasonResources.With("a spare pool, which runs only preemptible jobs, holds "+c.View.FormatNodes(d.pooled)))
 	}
 	var held []int
 	var jobs []job.ID
@@ -242,7 +242,7 @@ func describeSpares(c *Cycle, d *demand) []job.PendingReason {
 		}
 	}
 	if len(held) > 0 {
-		reasons = append(reasons, job.ReasonResources.Withf("the recovery of %s from a node failure needs %s", formatJobs(jobs), formatNodes(c.View, held)))
+		reasons = append(reasons, job.ReasonResources.Withf("the recovery of %s from a node failure needs %s", formatJobs(jobs), c.View.FormatNodes(held)))
 	}
 	return reasons
 }

@@ -7,7 +7,6 @@ import (
 
 	"muster/gres"
 	"muster/internal/english"
-	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -347,18 +346,4 @@ func mostInOneLeaf(v *view.View, t *partition.Topology, nodes []int) int {
 		most = max(most, count)
 	}
 	return most
-}
-
-// formatNodes formats nodes as a hostlist. A long list is cut short, and the rest counted.
-func formatNodes(v *view.View, nodes []int) string {
-	names := make([]string, len(nodes))
-	for k, i := range nodes {
-		names[k] = v.Nodes[i].Host.Node.Name
-	}
-	hostlist.Sort(names)
-	const maxLength = 60
-	if list := hostlist.Compress(names); len(list) <= maxLength || len(names) <= maxListed {
-		return list
-	}
-	return fmt.Sprintf("%s and %s", hostlist.Compress(names[:maxListed]), english.Count(len(names)-maxListed, "more node"))
 }

@@ -64,6 +64,9 @@ func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) view.
 
 func (f *Feed) addJob(j *job.Job) {
 	f.view.PreemptSuspended += suspendedCount(j)
+	if mayNeedNodes(j) {
+		f.watched[j.ID] = true
+	}
 	subject := uint32(f.internSubject(j).Number)
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
@@ -90,6 +93,7 @@ func suspendedCount(j *job.Job) int {
 
 func (f *Feed) removeJob(j *job.Job) {
 	f.view.PreemptSuspended -= suspendedCount(j)
+	delete(f.watched, j.ID)
 	for i := range j.Alloc.Nodes {
 		if at, ok := f.nodeIndex[j.Alloc.Nodes[i].Node]; ok {
 			removeAlloc(f.modifyNode(at), j.ID)

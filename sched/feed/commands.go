@@ -36,6 +36,12 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	list = appendVictimPriorities(list, plan, snap)
 	list = appendExpired(list, plan, snap)
 	list = appendStarts(list, plan, snap)
+	if len(plan.Moves) > 0 {
+		list = append(list, &state.WarnOfDrains{Jobs: plan.Moves, HasPlace: true})
+	}
+	for _, s := range plan.Spares {
+		list = append(list, &state.UpdateSpares{Job: s.Job, Attempt: s.Attempt, Add: &s.Share})
+	}
 	for _, id := range plan.Resume {
 		list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, id)}, Resume: true, Preempt: true})
 	}
@@ -49,15 +55,6 @@ func ReplaceNodes(r *replace.Recovery) *state.ReplaceNodes {
 		cmd.Replacements = append(cmd.Replacements, state.Replacement(x))
 	}
 	return cmd
-}
-
-// PoolPreemptions converts the preemptions on pool nodes into state commands.
-func PoolPreemptions(plan *replace.Plan, snap *state.Snapshot) []state.Command {
-	var converted sched.Plan
-	for _, p := range plan.Preempt {
-		converted.Preempt = append(converted.Preempt, sched.Preemption{Victim: p.Victim, For: p.For, Attempt: p.Attempt, Requeue: p.Requeue, Grace: p.Grace})
-	}
-	return Commands(&converted, snap)
 }
 
 // SetSparePools converts the result of replace.Refill into its state command.

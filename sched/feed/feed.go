@@ -31,6 +31,7 @@ type Feed struct {
 	view           view.View
 	nodeIndex      map[job.NodeID]int       // index of each node in view.Nodes
 	pending        map[job.ID]*pendingEntry // cached data of each pending job
+	watched        map[job.ID]bool          // see mayNeedNodes
 	classes        map[string]*classRef     // by view.ClassKey
 	idleClasses    int                      // classes without pending jobs
 	freeNumbers    []int                    // class numbers available for reuse
@@ -101,12 +102,7 @@ func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *view.View {
 	for r := range snap.Reservations() {
 		f.view.Reservations = append(f.view.Reservations, r)
 	}
-	f.view.Recovering = nil
-	for j := range snap.RecoveringJobs() {
-		if j.State == job.Running {
-			f.view.Recovering = append(f.view.Recovering, j)
-		}
-	}
+	f.updateRunning(snap)
 	f.view.Limits = nil
 	f.view.Registry = snap.Registry()
 	f.view.Usage = nil
@@ -190,7 +186,7 @@ func (f *Feed) configChanged(snap *state.Snapshot) bool {
 func (f *Feed) rebuild(snap *state.Snapshot) {
 	*f = Feed{
 		nodeIndex: map[job.NodeID]int{}, pending: make(map[job.ID]*pendingEntry, snap.PendingCount()), subjects: map[limits.Subject]*limits.Subject{}, limitCache: &limits.Cache{},
-		classes: map[string]*classRef{}, classByRequest: map[*job.Request]*classRef{}, snap: f.snap, exclude: f.exclude,
+		classes: map[string]*classRef{}, classByRequest: map[*job.Request]*classRef{}, watched: map[job.ID]bool{}, snap: f.snap, exclude: f.exclude,
 	}
 	for n := range snap.Nodes() {
 		f.view.Nodes = append(f.view.Nodes, newNode(snap, n, len(f.view.Nodes)))

@@ -167,8 +167,8 @@ func (f *Finder) hasFreeCPUs(q *Query, cpus int, from, to job.Time) bool {
 
 // Capacity returns how many of a job's tasks, at most want, fit on a node from start on.
 func (f *Finder) Capacity(q *Query, node int, start job.Time, want int) int {
-	end := view.EndOf(start, q.Limit)
-	if f.isBlocked(q, node, start, end) {
+	end := min(view.EndOf(start, q.Limit), view.OrNever(q.until))
+	if q.until != 0 && start >= end || f.isBlocked(q, node, start, end) {
 		return 0
 	}
 	return f.capacity(q, node, start, end, want)

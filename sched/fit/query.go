@@ -56,6 +56,7 @@ type Query struct {
 	uniform         bool // see takesUniformShares
 
 	// Set only in derived queries.
+	until      job.Time                    // when the job ends whatever its start; 0 if it is not running
 	excluded   *bitset.Set                 // nodes to avoid
 	extraCores func(node int) []sharedCore // allocated cores that the job may also use
 }
@@ -255,7 +256,7 @@ func (q *Query) PooledNodes() []int { return q.set.pooled }
 
 // EndOf returns the latest end of a job, by its time limit or by its advance reservation.
 func (q *Query) EndOf(start job.Time, limit job.Minutes) job.Time {
-	end := view.EndOf(start, limit)
+	end := min(view.EndOf(start, limit), view.OrNever(q.until))
 	if r := q.Target.Reservation; r.ConfinesJobs() {
 		return min(end, view.OrNever(r.End))
 	}

@@ -30,7 +30,7 @@ func (f *Finder) at(q *Query, start job.Time, limit job.Minutes, open profile.Ma
 
 // atReady is like at for a job whose time limit counts from ready.
 func (f *Finder) atReady(q *Query, start, ready job.Time, limit job.Minutes, open profile.Mask) (Slot, bool) {
-	if q.LacksRequiredNodes() {
+	if q.LacksRequiredNodes() || q.until != 0 && start >= q.until {
 		return Slot{}, false
 	}
 	r := q.Target.Reservation

@@ -8,6 +8,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
+	"muster/sched/profile"
 	"muster/sched/view"
 )
 
@@ -78,6 +79,9 @@ func commonAlternative(c *partition.Constraint, hosts []*placement.Host) *partit
 
 // Nodes returns the available nodes that meet the job's constraints, whether or not they have room.
 func (s *Substitution) Nodes() []int { return s.query.Nodes.List }
+
+// UnavailableNodes returns the nodes that meet the job's constraints, but are out of service or too degraded.
+func (s *Substitution) UnavailableNodes() []int { return s.query.set.unavailable }
 
 // IsPreferred reports whether a node has the features of the job's --prefer and lies in its advance
 // reservation, where the job has either.
@@ -172,11 +176,29 @@ func (v *Vacancy) Distance(node int) (distance int, ok bool) {
 // HasRoom reports whether a node from Nodes has room for the share now.
 func (v *Vacancy) HasRoom(node int) bool { return v.fit(node, false) }
 
-// HasRoomIfIdle reports whether a node from Nodes would have room for the share without its current
-// jobs.
-func (v *Vacancy) HasRoomIfIdle(node int) bool { return v.fit(node, true) }
+// Query returns the query with which a victim search places the share, on those nodes that pass keep and
+// would suit the share without their jobs.
+func (v *Vacancy) Query(keep func(node int) bool) *Query {
+	q := v.need.OnNodes(func(node int) bool {
+		_, isInReach := v.Distance(node)
+		return isInReach && keep(node) && v.fit(node, true)
+	})
+	// The choice of nodes has applied what concerns the job as a whole, and the job has its licenses.
+	request := *q.request()
+	request.Licenses = ""
+	request.Placement = job.Placement{}
+	q.Target.Class = view.NewClass(&request)
+	q.network = nil
+	q.extraCores = nil
+	q.interchangeable = true
+	q.MinNodes = 1
+	q.Limit = job.Unlimited
+	q.until = v.end
+	return q
+}
 
-// fit is HasRoom or HasRoomIfIdle. It leaves the resulting share in the Finder's buffer.
+// fit reports whether a node has room for the share, with or without its jobs. It leaves the resulting share in
+// the Finder's buffer.
 func (v *Vacancy) fit(node int, assumeIdle bool) bool {
 	f := v.finder
 	q := v.need
@@ -201,27 +223,44 @@ func (v *Vacancy) Take(node int) (job.Share, bool) {
 	if !v.HasRoom(node) {
 		return job.Share{}, false
 	}
-	a := placement.Assignment{Candidate: node, NodeShare: f.share}
-	a.Devices = slices.Clone(a.Devices)
-	s := Slot{Start: f.now, End: v.end, Nodes: []placement.Assignment{a}, pool: f.poolOf(v.need)}
-	if v.need.extraCores != nil {
-		f.assignSharedCores(&s, v.need.extraCores)
-	}
-	f.offerShards(v.need, &s)
+	_, s := v.SlotOn(node)
 	share, ok := f.allocator.allocateShare(v.need.Need, &s.Nodes[0], v.rails(f.host(node)))
 	if !ok {
 		return job.Share{}, false
 	}
-	f.allocator.blockSharedGPU(&s, node, &share)
-	f.Commit(v.need, &s, &job.Allocation{Partition: v.job.Alloc.Partition, Nodes: []job.Share{share}})
+	f.allocator.blockSharedGPU(s, node, &share)
+	f.Commit(v.need, s, &job.Allocation{Partition: v.job.Alloc.Partition, Nodes: []job.Share{share}})
 	return share, true
 }
 
-// Hold keeps other jobs off a node whose current jobs are terminating to make room for the share.
-func (v *Vacancy) Hold(node int) {
-	s := Slot{Start: v.finder.now, End: v.end}
-	s.block(node, s.Start, v.finder.host(node).Total())
-	v.finder.profile.Reserve(s.extra[0])
+// SlotOn returns the placement of the share on a node that has room, and its query.
+func (v *Vacancy) SlotOn(node int) (*Query, *Slot) {
+	f := v.finder
+	v.fit(node, false)
+	a := placement.Assignment{Candidate: node, NodeShare: f.share}
+	a.Devices = slices.Clone(a.Devices)
+	s := &Slot{Start: f.now, End: v.end, Nodes: []placement.Assignment{a}, pool: f.poolOf(v.need)}
+	if v.need.extraCores != nil {
+		f.assignSharedCores(s, v.need.extraCores)
+	}
+	f.offerShards(v.need, s)
+	return v.need, s
+}
+
+// HoldNode keeps other jobs off a node from now until the given time.
+func (f *Finder) HoldNode(node int, until job.Time) {
+	s := Slot{Start: f.now, End: until}
+	s.block(node, s.Start, f.host(node).Total())
+	f.profile.Reserve(s.extra[0])
+}
+
+// Hold is like Reserve, and also allows no backfill before the slot, because its job takes the resources as soon
+// as they are free.
+func (f *Finder) Hold(s *Slot) {
+	f.Reserve(s)
+	if s.Start > f.now {
+		f.profile.Reserve(profile.Claim{Start: f.now, End: s.Start, Nodes: s.Nodes})
+	}
 }
 
 // rails returns one vote for each accelerator index of the failed share, or nil if it has none.

@@ -145,6 +145,19 @@ func (b *Builder) moveExpeditedFirst(v *view.View, entries []Entry) {
 	})
 }
 
+// PutMovingFirst puts the jobs that were requeued to leave a degraded node ahead of all tiers and guarantees,
+// for as long as a place is kept for them.
+func PutMovingFirst(v *view.View, entries []Entry, now job.Time) {
+	front := 0
+	for i, e := range entries {
+		if e.expedited && v.Pending[e.Index].Job.IsMoving(now) {
+			copy(entries[front+1:], entries[front:i])
+			entries[front] = e
+			front++
+		}
+	}
+}
+
 // returnToArray moves the last entry, a preempted array task, ahead of the rest of its array and of
 // the jobs submitted since. The task got its own job ID only when it started.
 func returnToArray(v *view.View, entries []Entry) {

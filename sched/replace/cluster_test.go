@@ -19,13 +19,13 @@ import (
 
 // cluster drives a real state machine as the leader's scheduling loop does.
 type cluster struct {
-	t       testing.TB
-	m       *state.Machine
-	now     job.Time
-	feed    *feed.Feed
-	cache   sched.Cache
-	planner replace.Planner
-	plan    *sched.Plan // of the last cycle
+	t          testing.TB
+	m          *state.Machine
+	now        job.Time
+	feed       *feed.Feed
+	cache      sched.Cache
+	recoveries sched.Cache
+	plan       *sched.Plan // of the last cycle
 }
 
 // newConfig returns nodes n1 to nN with 4 cores and 4 GPUs each, in the partition "train" and in the
@@ -100,8 +100,8 @@ func (c *cluster) apply(commands ...state.Command) []state.Result {
 // schedule runs the recoveries, refills the pools and runs a scheduling cycle.
 func (c *cluster) schedule() {
 	c.t.Helper()
-	plan := c.planner.Plan(c.feed.Update(c.m.Snapshot()), c.now)
-	commands := feed.PoolPreemptions(plan, c.m.Snapshot())
+	plan, preemptions := c.recoveries.Recover(c.feed.Update(c.m.Snapshot()), c.now)
+	commands := feed.Commands(preemptions, c.m.Snapshot())
 	for i := range plan.Complete {
 		commands = append(commands, feed.ReplaceNodes(&plan.Complete[i]))
 	}
@@ -199,8 +199,8 @@ func (c *cluster) cancel(id job.ID) {
 	c.cleanUp(id)
 }
 
-// expectJob checks a running job's nodes in rank order, with "!" before a failed node. Any other job is
-// described by its state.
+// expectJob checks a running job's nodes in rank order, with "!" before a failed node and "+" before a
+// spare. Any other job is described by its state.
 func (c *cluster) expectJob(id job.ID, want string) {
 	c.t.Helper()
 	j := c.job(id)
@@ -210,6 +210,9 @@ func (c *cluster) expectJob(id job.ID, want string) {
 		for _, s := range j.Alloc.Nodes {
 			if s.Failed {
 				s.Name = "!" + s.Name
+			}
+			if s.Spare {
+				s.Name = "+" + s.Name
 			}
 			names = append(names, s.Name)
 		}

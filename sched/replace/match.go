@@ -2,6 +2,7 @@ package replace
 
 import (
 	"cmp"
+	"slices"
 
 	"muster/internal/bitset"
 	"muster/job"
@@ -10,13 +11,19 @@ import (
 	"muster/sched/view"
 )
 
-// chooser holds the state of one call of Choose.
+// chooser holds the state of one Plan.
 type chooser struct {
-	finder   *fit.Finder
-	view     *view.View
-	now      job.Time
-	plan     *Plan
-	promised *bitset.Set // IDs of the nodes promised to pending jobs; nil until needed
+	finder    *fit.Finder
+	view      *view.View
+	now       job.Time
+	plan      *Plan
+	promised  *bitset.Set // IDs of the nodes promised to pending jobs; nil until needed
+	vacated   bitset.Set  // IDs of the failed nodes that are fit for their jobs again
+	preemptor Preemptor   // may be nil
+
+	// Set only by Plan.Move.
+	isMove bool
+	avoid  *bitset.Set
 }
 
 // source is the origin of a replacement. The constants are in order of preference.
@@ -26,13 +33,10 @@ const (
 	ownSpare source = iota
 	freePoolNode
 	freeNode
-	clearingPoolNode // a pool node whose jobs are all terminating
-	lentPoolNode     // a pool node whose jobs must be preempted
-	offNode          // a node that must power up first
-	failedNode       // one of the job's failed nodes, which is in service again or has other GPUs
+	clearedNode // a node on which other jobs make way
+	offNode     // a node that must power up first
+	failedNode  // one of the job's failed nodes, which is in service again or has other GPUs
 )
-
-func (s source) needsClearing() bool { return s == clearingPoolNode || s == lentPoolNode }
 
 // option is a possible replacement for one failed node.
 type option struct {
@@ -40,9 +44,8 @@ type option struct {
 	source   source
 	distance int // see fit.Vacancy.Distance
 	risk     int32
-	power    int    // see placement.Rank.Power
-	lostCPUs uint32 // of the jobs to preempt
-	fallback bool   // see fit.Substitution.IsPreferred
+	power    int  // see placement.Rank.Power
+	fallback bool // see fit.Substitution.IsPreferred
 	promised bool
 }
 
@@ -53,22 +56,10 @@ func (o *option) isBetter(other *option) bool {
 		cmp.Compare(o.power, other.power),
 		cmp.Compare(o.distance, other.distance),
 		cmp.Compare(o.source, other.source),
-		cmp.Compare(o.lostCPUs, other.lostCPUs),
 		compareBools(o.fallback, other.fallback),
 		cmp.Compare(o.risk, other.risk),
 		compareBools(o.promised, other.promised),
 	) < 0
-}
-
-// canFill reports whether the option's node has room for a vacancy, or will have once it is cleared.
-func (o *option) canFill(v *fit.Vacancy) bool {
-	switch {
-	case o.source == ownSpare:
-		return true
-	case o.source.needsClearing():
-		return v.HasRoomIfIdle(o.node)
-	}
-	return v.HasRoom(o.node)
 }
 
 // compareBools orders false before true.
@@ -88,6 +79,7 @@ type match struct {
 	found   bool
 	failed  *job.Share
 	vacancy *fit.Vacancy // nil if the job can use only its own spares
+	opening *Opening     // set by makeRoom
 }
 
 // match chooses a different node for each failed share of a job. It takes no resources.
@@ -119,6 +111,7 @@ func (c *chooser) match(j *job.Job) []match {
 			}
 		}
 	}
+	c.keepRanks(matches)
 	return matches
 }
 
@@ -137,7 +130,7 @@ func (c *chooser) best(v *fit.Vacancy, options []option, used *bitset.Set, onlyN
 		if !allowed || onlyNearest && !isNearest || found && !o.isBetter(&best) {
 			continue
 		}
-		if o.canFill(v) {
+		if o.source == ownSpare || v.HasRoom(o.node) {
 			best = o
 			found = true
 		}
@@ -149,7 +142,7 @@ func (c *chooser) best(v *fit.Vacancy, options []option, used *bitset.Set, onlyN
 func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
 	var options []option
 	for _, spare := range j.Alloc.Spares() {
-		if node, ok := c.finder.NodeIndex(spare.Node); ok && isUsableSpare(c.node(node), &spare) {
+		if node, ok := c.finder.NodeIndex(spare.Node); ok && isUsableSpare(j, c.node(node), &spare) {
 			options = append(options, option{node: node, source: ownSpare, risk: c.node(node).Health.Risk(c.now)})
 		}
 	}
@@ -170,7 +163,8 @@ func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
 	for _, node := range s.Nodes() {
 		n := c.node(node)
 		isInOtherPool := n.SparePool != "" && n.SparePool != j.Alloc.Partition
-		if isInOtherPool || current.Has(int(n.ID)) {
+		isOtherJobs := c.vacated.Has(int(n.ID)) && !former.Has(int(n.ID))
+		if isInOtherPool || isOtherJobs || current.Has(int(n.ID)) || c.avoid.Has(node) {
 			continue
 		}
 		o := option{node: node, source: freeNode, risk: n.Health.Risk(c.now), fallback: !s.IsPreferred(node), promised: c.isPromised(n.ID)}
@@ -193,9 +187,6 @@ func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
 			o.source = failedNode
 		case n.SparePool != "":
 			o.source = freePoolNode
-			if cleared, ok := c.clearOption(j, o); ok {
-				options = append(options, cleared)
-			}
 		}
 		options = append(options, o)
 	}
@@ -203,15 +194,40 @@ func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
 }
 
 // isUsableSpare reports whether a job's spare, on node n, can run tasks.
-func isUsableSpare(n *partition.Node, spare *job.Share) bool {
-	for _, d := range spare.GRES {
-		for index := range d.Index.All {
-			if n.Health.BlocksDevice(d.Name, index) {
-				return false
-			}
+func isUsableSpare(j *job.Job, n *partition.Node, spare *job.Share) bool {
+	isLaunched := !spare.Dormant || j.Alloc.Recovery.StopsAllNodes()
+	return isLaunched && n.IsFitFor(spare) && !spare.Leaving && !spare.Failed && !spare.Released
+}
+
+// noteVacated keeps other recoveries off the failed nodes to which a job can return.
+func (c *chooser) noteVacated(j *job.Job) {
+	for _, at := range j.Alloc.Vacancies() {
+		share := &j.Alloc.Nodes[at]
+		if node, ok := c.finder.NodeIndex(share.Node); ok && j.CanReuseNodes() && c.node(node).IsFitFor(share) {
+			c.vacated.Add(int(share.Node))
 		}
 	}
-	return n.IsReady() && !spare.Leaving && !spare.Failed && !spare.Released
+}
+
+// keepRanks exchanges matches so that a failed node which serves again returns to its own position.
+func (c *chooser) keepRanks(matches []match) {
+	for i := range matches {
+		m := &matches[i]
+		at := slices.IndexFunc(matches, func(other match) bool { return other.found && c.node(other.node).ID == m.failed.Node })
+		if at < 0 || at == i {
+			continue
+		}
+		other := &matches[at]
+		if m.accepts(other.option) && (!m.found || other.accepts(m.option)) {
+			m.option, other.option = other.option, m.option
+			m.found, other.found = other.found, m.found
+		}
+	}
+}
+
+func (m *match) accepts(o option) bool {
+	_, isInReach := m.vacancy.Distance(o.node)
+	return isInReach && (o.source == ownSpare || m.vacancy.HasRoom(o.node))
 }
 
 func (c *chooser) node(index int) *partition.Node { return c.view.Nodes[index].Host.Node }

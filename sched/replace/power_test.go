@@ -7,6 +7,7 @@ import (
 	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
+	"muster/sched"
 	"muster/state"
 )
 
@@ -21,7 +22,7 @@ func newPoweredCluster(t *testing.T, nodes int, off string) *cluster {
 
 func (c *cluster) expectPowerUp(want []job.NodeID) {
 	c.t.Helper()
-	if got := c.planner.Plan(c.feed.Update(c.m.Snapshot()), c.now).PowerUp; !slices.Equal(got, want) {
+	if got := sched.Schedule(c.feed.Update(c.m.Snapshot()), c.now, sched.Budget{}).PowerUp; !slices.Equal(got, want) {
 		c.t.Fatalf("the nodes to power up are %v, want %v", got, want)
 	}
 }

@@ -3,81 +3,98 @@ package replace
 import (
 	"slices"
 
+	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
+	"muster/sched/fit"
 	"muster/sched/view"
 )
 
-// clearTimeout is how long a recovery waits for the jobs on a pool node to end, in addition to its own
-// deadline and their grace time.
-const clearTimeout = 5 * view.Minute
+// ClearTimeout is how long a job waits beyond its deadline for jobs that will make way for it, and how
+// long it waits for them beyond their grace time.
+const ClearTimeout = 5 * view.Minute
 
-// Preemption terminates a job on a pool node for a recovery.
-type Preemption struct {
-	Victim, For job.ID
-	Attempt     uint32 // of the victim
-	Requeue     bool
-	Grace       uint32 // seconds
+// Preemptor is the scheduler's victim search.
+type Preemptor interface {
+	// MakeRoom finds a different node for each of the openings of d, on which running jobs make way, and
+	// takes its resources. It does nothing and returns false unless d.Suffices holds afterwards.
+	MakeRoom(d *Demand) bool
 }
 
-// clearOption returns the option of preempting the jobs on a pool node for j, and whether that is
-// possible.
-func (c *chooser) clearOption(j *job.Job, o option) (option, bool) {
-	o.source = clearingPoolNode
-	var longestGrace uint32
-	allocs := c.view.Nodes[o.node].Allocs
-	for i := range allocs {
-		a := &allocs[i]
-		if isLeaving(a) {
-			if a.Record.Cancel != nil {
-				longestGrace = max(longestGrace, a.Record.Cancel.Grace)
-			}
+// Demand describes the nodes that a running job lacks.
+type Demand struct {
+	Job      *job.Job
+	Openings []*Opening
+	// Suffices reports whether the job can run with the openings that have been found.
+	Suffices func() bool
+}
+
+// Opening is a vacancy for which no node is free.
+type Opening struct {
+	Vacancy *fit.Vacancy
+	Query   *fit.Query // see fit.Vacancy.Query
+
+	// Results of MakeRoom.
+	Found bool
+	Node  int
+	Share *job.Share // set if the node is ready now, because its jobs are suspended
+}
+
+// makeRoom improves the matches of a job by preemption, and reports whether it did. It clears nodes
+// outside the spare pool only with anyNode, and only for vacancies that have no other prospect.
+func (c *chooser) makeRoom(j *job.Job, matches []match, anyNode bool) bool {
+	needsRoom := func(m match) bool { return m.vacancy != nil && (!m.found || m.source > freeNode) }
+	first := slices.IndexFunc(matches, needsRoom)
+	if first < 0 || c.preemptor == nil {
+		return false
+	}
+	var allowed bitset.Set
+	for _, o := range c.optionsFor(j, matches[first].vacancy.Substitution) {
+		if o.source != ownSpare && o.source != offNode {
+			allowed.Add(o.node)
+		}
+	}
+	for _, m := range matches {
+		if m.found {
+			allowed.Remove(m.node)
+		}
+	}
+	d := &Demand{Job: j, Suffices: func() bool { return c.canRunOn(j, matches) }}
+	for i := range matches {
+		m := &matches[i]
+		if !needsRoom(*m) {
 			continue
 		}
-		p, ok := c.preemptionOf(a, j)
-		if !ok {
-			return o, false
-		}
-		longestGrace = max(longestGrace, p.Grace)
-		o.source = lentPoolNode
-		o.lostCPUs += a.Record.Alloc.CPUs
+		hasProspect := m.found && (m.source != offNode || !isOverdue(j, c.now))
+		m.opening = &Opening{Vacancy: m.vacancy, Query: m.vacancy.Query(func(node int) bool {
+			return allowed.Has(node) && (anyNode && !hasProspect || c.node(node).SparePool != "")
+		})}
+		d.Openings = append(d.Openings, m.opening)
 	}
-	isHeld := c.plan.Holders[c.node(o.node).ID] != 0
-	waitEnd := j.Alloc.Recovery.Deadline + job.Time(longestGrace)*view.Second + clearTimeout
-	return o, len(allocs) > 0 && !isHeld && c.now < waitEnd
+	if !c.preemptor.MakeRoom(d) {
+		return false
+	}
+	for i := range matches {
+		if m := &matches[i]; m.hasOpening() {
+			m.found = true
+			m.option = option{node: m.opening.Node, source: clearedNode}
+			c.plan.Holders[c.node(m.node).ID] = j.ID
+		}
+	}
+	return true
 }
 
-// preemptionOf returns how a job on a pool node is preempted for j, and whether it may be preempted
-// now.
-func (c *chooser) preemptionOf(a *view.NodeAlloc, j *job.Job) (Preemption, bool) {
-	victim := a.Record
-	part := c.view.PartitionIndex(a.Partition)
-	if !c.view.MayUseSparePools(victim, part) {
-		return Preemption{}, false
-	}
-	p := Preemption{Victim: victim.ID, For: j.ID, Attempt: victim.Attempt}
-	if victim.Request.HealthTest != nil {
-		return p, true
-	}
-	mode, exempt, grace := view.PreemptionOf(c.view.Policy, c.view.Registry, victim, c.view.Partitions[part].Partition)
-	p.Requeue = mode == partition.PreemptRequeue && victim.Request.IsRequeueable()
-	p.Grace = grace
-	return p, c.now >= victim.Times.Start+job.Time(exempt)*view.Second
-}
+func (m *match) hasOpening() bool { return m.opening != nil && m.opening.Found }
 
-// clear preempts the jobs on the pool node of a match, and keeps other jobs off it.
-func (c *chooser) clear(j *job.Job, m *match) {
-	m.vacancy.Hold(m.node)
-	c.plan.Holders[c.node(m.node).ID] = j.ID
-	allocs := c.view.Nodes[m.node].Allocs
-	for i := range allocs {
-		a := &allocs[i]
-		isListed := slices.ContainsFunc(c.plan.Preempt, func(p Preemption) bool { return p.Victim == a.Job })
-		if isLeaving(a) || isListed {
-			continue
-		}
-		if p, ok := c.preemptionOf(a, j); ok {
-			c.plan.Preempt = append(c.plan.Preempt, p)
-		}
+// canRunOn reports whether a job can continue with the matches and openings that have been found. A job
+// that moves never shrinks for that.
+func (c *chooser) canRunOn(j *job.Job, matches []match) bool {
+	next := *j.Alloc
+	next.Nodes = slices.Clone(next.Nodes)
+	isComplete := true
+	for i, at := range j.Alloc.Vacancies() {
+		isFilled := matches[i].found || matches[i].hasOpening()
+		next.Nodes[at].Released = !isFilled
+		isComplete = isComplete && isFilled
 	}
+	return isComplete || !c.isMove && j.MayShrinkTo(&next)
 }

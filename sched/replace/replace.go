@@ -14,17 +14,19 @@ import (
 	"muster/sched/view"
 )
 
-// Plan is the result of Choose.
+// Plan holds the choices of one cycle.
 type Plan struct {
 	// Complete lists the recoveries that end now: every failed node has a replacement, or the
 	// deadline has passed.
 	Complete []Recovery
-	// Preempt lists the jobs that must leave pool nodes.
-	Preempt []Preemption
 	// PowerUp lists the replacements that are off. Their recoveries complete once they are up.
 	PowerUp []job.NodeID
 	// Holders maps each node that is set aside as a replacement to the job that needs it.
 	Holders map[job.NodeID]job.ID
+	// Waits says why jobs do not have their nodes yet.
+	Waits map[job.ID][]job.PendingReason
+
+	chooser *chooser
 }
 
 // Recovery is the outcome of one job's recovery.
@@ -42,85 +44,107 @@ type Replacement struct {
 	Share  job.Share
 }
 
-// Planner runs Choose outside of scheduling cycles. The zero value is ready to use. It is not safe
-// for concurrent use.
-type Planner struct{ finder *fit.Finder }
-
-// Plan is like Choose, but reuses its fit.Finder while the nodes and partitions are unchanged.
-func (p *Planner) Plan(v *view.View, now job.Time) *Plan {
-	if p.finder == nil || !p.finder.Matches(v, false) {
-		p.finder = fit.NewFinder(v, false)
-	}
-	p.finder.Begin(v, now)
-	return Choose(p.finder, v, now)
+// NewPlan returns an empty plan whose choices take resources from f, which must have begun a cycle for v.
+// If preemptor is nil, only free nodes are chosen.
+func NewPlan(f *fit.Finder, v *view.View, now job.Time, preemptor Preemptor) *Plan {
+	p := &Plan{Holders: map[job.NodeID]job.ID{}, Waits: map[job.ID][]job.PendingReason{}}
+	p.chooser = &chooser{finder: f, view: v, now: now, plan: p, preemptor: preemptor}
+	return p
 }
 
-// Choose finds replacements for the failed nodes of v.Recovering, and takes their resources from f,
-// which must have begun a cycle for v. Jobs are served in order, except that a job which cannot
-// replace all its nodes does not block a job which can.
-func Choose(f *fit.Finder, v *view.View, now job.Time) *Plan {
-	c := &chooser{finder: f, view: v, now: now, plan: &Plan{Holders: map[job.NodeID]job.ID{}}}
+// Choose finds replacements for the failed nodes of View.Recovering. Jobs are served in order, except that
+// those which have preempted come first, and that a job which cannot replace all its nodes does not block a
+// job which can.
+func (p *Plan) Choose() {
+	c := p.chooser
+	jobs := slices.Clone(c.view.Recovering)
+	slices.SortStableFunc(jobs, func(a, b *job.Job) int {
+		return compareBools(b.Alloc.Recovery.HasPreempted, a.Alloc.Recovery.HasPreempted)
+	})
+	for _, j := range jobs {
+		c.noteVacated(j)
+	}
 	var short []*job.Job
-	for _, j := range v.Recovering {
-		if isOverdue(j, now) && !isReady(j, now) { // the job's nodes did not stop in time
-			c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt})
-			continue
-		}
-		matches := c.match(j)
-		isShort := slices.ContainsFunc(matches, isUnmatched)
-		if isShort && c.escalate(j) {
-			continue
-		}
-		if isShort && !isOverdue(j, now) {
+	for _, j := range jobs {
+		if !c.serve(j) {
 			short = append(short, j)
-			continue
 		}
-		c.take(j, matches)
 	}
 	for _, j := range short {
-		c.take(j, c.match(j))
+		c.conclude(j, c.match(j))
 	}
-	return c.plan
+	for _, j := range jobs {
+		c.holdBlockedNodes(j)
+	}
+}
+
+// serve chooses nodes for a job. It takes none and returns false if the job has to wait for more.
+func (c *chooser) serve(j *job.Job) bool {
+	if isOverdue(j, c.now) && !isReady(j, c.now) { // the job's nodes did not stop in time
+		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt})
+		return true
+	}
+	r := j.Alloc.Recovery
+	matches := c.match(j)
+	canEscalate := slices.ContainsFunc(matches, isUnmatched) && c.canEscalate(j)
+	// Only after the fence is it known whether the failed nodes can serve again. A job can fake a straggler.
+	mayPreempt := (r.Fenced || r.HasPreempted) && !canEscalate && r.Cause != job.CauseStraggler
+	hasMadeRoom := c.makeRoom(j, matches, mayPreempt)
+	isShort := slices.ContainsFunc(matches, isUnmatched)
+	switch {
+	case isShort && canEscalate && isReady(j, c.now):
+		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt, RestartScript: true})
+	case isShort && !hasMadeRoom && !r.HasPreempted && !isOverdue(j, c.now):
+		return false
+	default:
+		c.conclude(j, matches)
+	}
+	return true
 }
 
 func isUnmatched(m match) bool { return !m.found }
 
-// escalate plans a restart of the script for a job that finds too few nodes to restart a step, but enough
-// if it may use nodes that have left its attempt. It reports whether it did.
-func (c *chooser) escalate(j *job.Job) bool {
-	if !j.MayEscalateRecovery() || !isReady(j, c.now) {
+// canEscalate reports whether a job that waits to restart a step would find enough nodes if it restarted its
+// script, which lets it use nodes that have left its attempt.
+func (c *chooser) canEscalate(j *job.Job) bool {
+	if !j.MayEscalateRecovery() {
 		return false
 	}
 	restarting := *j
 	restarting.Alloc = new(*j.Alloc)
 	restarting.Alloc.Recovery = new(*j.Alloc.Recovery)
 	restarting.Alloc.Recovery.Phase = job.RecoveryRestarting
-	if slices.ContainsFunc(c.match(&restarting), isUnmatched) {
-		return false
-	}
-	c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt, RestartScript: true})
-	return true
+	return !slices.ContainsFunc(c.match(&restarting), isUnmatched)
 }
 
-// take allocates the matched nodes, and completes the job's recovery if it is due. The wait
-// for preempted jobs extends the deadline.
-func (c *chooser) take(j *job.Job, matches []match) {
-	recovery := Recovery{Job: j.ID, Attempt: j.Attempt}
-	awaitsVictims := false
+// conclude takes the matched nodes, and completes the job's recovery if it is due. The waits for preempted
+// jobs and for transient conditions extend the deadline.
+func (c *chooser) conclude(j *job.Job, matches []match) {
+	replacements, awaitsVictims := c.take(j, matches)
+	if c.awaitsHealth(j, matches) || awaitsVictims {
+		return
+	}
+	if isOverdue(j, c.now) || len(replacements) == len(matches) && isReady(j, c.now) {
+		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt, Replacements: replacements})
+	}
+}
+
+// take allocates or holds the matched nodes, and returns those that are ready.
+func (c *chooser) take(j *job.Job, matches []match) (ready []Replacement, awaitsVictims bool) {
 	for _, m := range matches {
-		if m.found && m.source.needsClearing() {
-			c.clear(j, &m)
+		if m.found && m.source == clearedNode && m.opening.Share == nil {
 			awaitsVictims = true
 		} else if m.found && m.source == offNode {
 			c.awaitBoot(j, &m)
 		} else if share, ok := c.shareOf(j, &m); ok {
-			recovery.Replacements = append(recovery.Replacements, Replacement{Failed: m.failed.Node, Share: share})
+			ready = append(ready, Replacement{Failed: m.failed.Node, Share: share})
 		}
 	}
-	isRepaired := len(recovery.Replacements) == len(matches)
-	if isOverdue(j, c.now) && !awaitsVictims || isRepaired && isReady(j, c.now) {
-		c.plan.Complete = append(c.plan.Complete, recovery)
-	}
+	return ready, awaitsVictims
+}
+
+func (c *chooser) note(j *job.Job, reason job.PendingReason) {
+	c.plan.Waits[j.ID] = append(c.plan.Waits[j.ID], reason)
 }
 
 // awaitBoot requests that the node of a match be powered up, and keeps other jobs off it. The boot
@@ -130,7 +154,8 @@ func (c *chooser) awaitBoot(j *job.Job, m *match) {
 		return
 	}
 	id := c.node(m.node).ID
-	m.vacancy.Hold(m.node)
+	c.finder.HoldNode(m.node, view.AllocEnd(j.Times.LimitEnd, c.now))
+	c.note(j, job.ReasonResources.Withf("node %s is powering up", c.node(m.node).Name))
 	c.plan.Holders[id] = j.ID
 	c.plan.PowerUp = append(c.plan.PowerUp, id)
 }
@@ -142,6 +167,9 @@ func (c *chooser) shareOf(j *job.Job, m *match) (job.Share, bool) {
 	}
 	if m.source == ownSpare {
 		return job.Share{Node: c.node(m.node).ID}, true
+	}
+	if m.source == clearedNode {
+		return *m.opening.Share, true
 	}
 	share, ok := m.vacancy.Take(m.node)
 	if ok {

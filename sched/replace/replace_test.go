@@ -100,7 +100,7 @@ func TestChoose_OwnSpare(t *testing.T) {
 	c.breakNodes("n1")
 	c.cleanUp(id)
 	c.schedule()
-	c.expectJob(id, "n4 n2")
+	c.expectJob(id, "n4 n2 +n3")
 }
 
 func TestChoose_KeepsGPUIndexes(t *testing.T) {
@@ -231,14 +231,14 @@ func BenchmarkPlan(b *testing.B) {
 	v := c.feed.Update(c.m.Snapshot())
 	b.Run("cold", func(b *testing.B) {
 		for b.Loop() {
-			if len(new(replace.Planner).Plan(v, c.now).Complete) != 1 {
+			if plan, _ := new(sched.Cache).Recover(v, c.now); len(plan.Complete) != 1 {
 				b.Fatal("the recovery did not complete")
 			}
 		}
 	})
 	b.Run("warm", func(b *testing.B) {
 		for b.Loop() {
-			c.planner.Plan(v, c.now)
+			c.recoveries.Recover(v, c.now)
 		}
 	})
 	b.Run("refill", func(b *testing.B) {

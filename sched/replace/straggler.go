@@ -1,28 +1,24 @@
 package replace
 
 import (
-	"slices"
-
 	"muster/job"
+	"muster/sched/fit"
 	"muster/sched/view"
 )
 
 // Replaceable returns the slow nodes of a running job for which a spare or an idle node is free now,
 // after the recoveries in progress have been served.
-func (p *Planner) Replaceable(v *view.View, j *job.Job, slow []job.NodeID, now job.Time) []job.NodeID {
-	alloc := *j.Alloc
-	alloc.Recovery = &job.Recovery{Phase: job.RecoveryReplacing, Cause: job.CauseStraggler, Deadline: now + 1}
-	alloc.Nodes = slices.Clone(alloc.Nodes)
-	for i := range alloc.Nodes {
-		alloc.Nodes[i].Failed = slices.Contains(slow, alloc.Nodes[i].Node)
+func Replaceable(v *view.View, j *job.Job, slow []job.NodeID, now job.Time) []job.NodeID {
+	f := fit.NewFinder(v, false)
+	f.Begin(v, now)
+	plan := NewPlan(f, v, now, nil)
+	plan.Choose()
+	trial := withFailedNodes(j, slow, job.Recovery{Phase: job.RecoveryReplacing, Cause: job.CauseStraggler, Deadline: now + 1})
+	if j.NodeFailAction() == job.NodeFailRestartJob {
+		trial.Alloc.Recovery.Phase = job.RecoveryRestarting
 	}
-	trial := *j
-	trial.Alloc = &alloc
-
-	plan := p.Plan(v, now)
-	c := &chooser{finder: p.finder, view: v, now: now, plan: plan}
 	var nodes []job.NodeID
-	for _, m := range c.match(&trial) {
+	for _, m := range plan.chooser.match(trial) {
 		if m.found && m.source <= freeNode {
 			nodes = append(nodes, m.failed.Node)
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"muster/job"
+	"muster/sched/replace"
 	"muster/state"
 )
 
@@ -21,7 +22,7 @@ func TestReplaceable(t *testing.T) {
 	id := c.submit("train", "n[1-5]", inPlace, replacesStragglers)
 	expect := func(slow string, want []job.NodeID) {
 		t.Helper()
-		got := c.planner.Replaceable(c.feed.Update(c.m.Snapshot()), c.job(id), c.nodeIDs(slow), c.now)
+		got := replace.Replaceable(c.feed.Update(c.m.Snapshot()), c.job(id), c.nodeIDs(slow), c.now)
 		if !slices.Equal(got, want) {
 			t.Errorf("of %s, the nodes %v are replaceable, want %v", slow, got, want)
 		}

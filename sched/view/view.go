@@ -7,10 +7,13 @@ package view
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"muster/accounting"
 	"muster/internal/bitset"
+	"muster/internal/english"
+	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -28,6 +31,8 @@ type View struct {
 	LicenseAllocs []LicenseAlloc
 	Pending       []PendingJob         // by descending priority, then ascending ID
 	Recovering    []*job.Job           // running jobs with a recovery in place, the longest waiting first
+	Moves         []Move               // those that are under way first
+	ShortOfSpares []*job.Job           // running jobs that have lost spares, by ascending ID
 	Promises      []Promise            // at most one per job
 	Limits        *limits.Accounts     // nil if accounting is not enforced
 	Registry      *accounting.Registry // accounts and QOS; may be nil
@@ -38,6 +43,34 @@ type View struct {
 
 	// PreemptSuspended is the number of jobs that preemption has suspended.
 	PreemptSuspended int
+}
+
+// Move describes a running job that should leave degraded nodes.
+type Move struct {
+	Job          *job.Job
+	Nodes        []job.NodeID // all that it would leave
+	InPlace      bool         // otherwise it is requeued
+	NeedsWarning bool         // it has not been warned of all the nodes
+}
+
+// RunningJobsNeedNodes reports whether any job is recovering, moving or short of spares.
+func (v *View) RunningJobsNeedNodes() bool {
+	return len(v.Recovering)+len(v.Moves)+len(v.ShortOfSpares) > 0
+}
+
+// FormatNodes formats nodes as a hostlist. A long list is cut short, and the rest counted.
+func (v *View) FormatNodes(nodes []int) string {
+	names := make([]string, len(nodes))
+	for k, i := range nodes {
+		names[k] = v.Nodes[i].Host.Node.Name
+	}
+	hostlist.Sort(names)
+	const maxLength = 60
+	const maxListed = 5
+	if list := hostlist.Compress(names); len(list) <= maxLength || len(names) <= maxListed {
+		return list
+	}
+	return fmt.Sprintf("%s and %s", hostlist.Compress(names[:maxListed]), english.Count(len(names)-maxListed, "more node"))
 }
 
 // Usage provides the past usage and the current allocations of associations.

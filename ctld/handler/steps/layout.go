@@ -171,7 +171,7 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 		s := &j.Alloc.Nodes[i]
 		beforeRelative := req.Relative > 0 && i < int(req.Relative)
 		// A hidden step (sbcast) also runs on the spares, which need the file once they run tasks.
-		isIdleSpare := s.Spare && !req.Hidden
+		isIdleSpare := s.Spare && !req.Hidden || s.Dormant
 		isGone := s.Released && !s.Failed || s.Leaving // a failed share will get a new node
 		if isGone || isIdleSpare || excluded[s.Name] || beforeRelative {
 			continue

@@ -182,7 +182,7 @@ func (t *timeline) addIncident(i *job.Incident, id string) {
 	}
 	t.add(i.FaultAt, "interrupted", title, i.Evidence)
 	var replacement string
-	if i.Replacement != "" && i.Replacement != i.Node {
+	if i.Replacement != "" {
 		replacement = i.Replacement + " replaced " + i.Node
 	}
 	t.add(i.ResumedAt, "recovered", "Recovered", replacement)

@@ -70,8 +70,9 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
 		Settings: s.d.launchSettings.get(snap.Cluster()),
 	}
-	// A recovery does not wait for the checks of all nodes: a rejection starts another recovery.
-	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0
+	// A recovery does not wait for the checks of all nodes: a rejection starts another recovery. A spare
+	// is not checked again until it runs tasks, or a transient condition would cost the job its spare.
+	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0 && !share.Spare
 	if isUnchecked && snap.NeedsPreflight(j, n.ID) {
 		l.Preflight = newPreflight(snap, n)
 	}

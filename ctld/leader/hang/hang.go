@@ -208,7 +208,7 @@ func askAll[R any](ctx context.Context, sender nodecmd.Sender, nodes []string, t
 func workerNames(j *job.Job) []string {
 	var names []string
 	for _, share := range j.Alloc.Workers() {
-		if !share.Released && !share.Leaving {
+		if !share.Released && !share.Leaving && !share.Dormant {
 			names = append(names, share.Name)
 		}
 	}

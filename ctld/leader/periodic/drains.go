@@ -9,12 +9,13 @@ import (
 // nodes in total.
 const maxDrainWarningShares = 5000
 
-// drainWarningCommands warns the jobs with --checkpoint-signal whose nodes have begun to drain.
+// drainWarningCommands warns the jobs with --checkpoint-signal whose nodes have begun to drain. The
+// scheduler warns of degraded nodes.
 func drainWarningCommands(snap *state.Snapshot, now job.Time) []state.Command {
 	cmd := &state.WarnOfDrains{}
 	shares := 0
 	for j := range snap.AllocatedJobs() {
-		if len(snap.NewDrains(j, now)) == 0 {
+		if len(snap.NewDrains(j, now, false)) == 0 {
 			continue
 		}
 		cmd.Jobs = append(cmd.Jobs, j.ID)
@@ -27,4 +28,15 @@ func drainWarningCommands(snap *state.Snapshot, now job.Time) []state.Command {
 		return nil
 	}
 	return []state.Command{cmd}
+}
+
+// spareReleaseCommands releases the spares that have left service. The scheduler replenishes them.
+func spareReleaseCommands(snap *state.Snapshot, now job.Time) []state.Command {
+	var list []state.Command
+	for j := range snap.AllocatedJobs() {
+		if len(snap.UnusableSpares(j, now)) > 0 {
+			list = append(list, &state.UpdateSpares{Job: j.ID, Attempt: j.Attempt})
+		}
+	}
+	return list
 }

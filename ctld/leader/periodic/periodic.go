@@ -73,6 +73,7 @@ func (r *Runner) Run(ctx context.Context) {
 		collect("reboot check", rebootCommands)
 		collect("health expiry", healthCommands)
 		collect("drain warnings", drainWarningCommands)
+		collect("spare release", spareReleaseCommands)
 		r.Env.Propose(ctx, "periodic tasks", list...)
 		r.terminateSteps(ctx, steps.expired(snap, now, time.Duration(c.Timers.KillWait)*time.Second))
 	})

@@ -2,10 +2,12 @@ package schedule
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"muster/internal/bitset"
 	"muster/job"
+	"muster/sched"
 	"muster/sched/feed"
 	"muster/sched/replace"
 	"muster/sched/wake"
@@ -26,7 +28,7 @@ const (
 
 // recoveries is the leader's working state while jobs recover in place.
 type recoveries struct {
-	planner replace.Planner
+	cache   sched.Cache
 	holders map[job.NodeID]job.ID // see replace.Plan.Holders
 	// proposed holds the latest proposal for each job.
 	proposed map[job.ID]recoveryProposal
@@ -53,14 +55,13 @@ func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.
 	}
 	if !isAnyRecovering {
 		s.recoveries = recoveries{}
-		s.offReplacements.Store(nil)
 		return maxCycleInterval
 	}
 
-	plan := s.recoveries.planner.Plan(s.planner.view(snap), now)
+	snap = s.repairReservations(ctx, snap)
+	plan, preemptions := s.recoveries.cache.Recover(s.planner.view(snap), now)
 	s.recoveries.holders = plan.Holders
-	s.offReplacements.Store(&plan.PowerUp)
-	list := feed.PoolPreemptions(plan, snap)
+	list := feed.Commands(preemptions, snap)
 	proposed := map[job.ID]recoveryProposal{}
 	for i := range plan.Complete {
 		cmd := feed.ReplaceNodes(&plan.Complete[i])
@@ -87,7 +88,7 @@ func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.
 }
 
 // NeededNodes returns the IDs of the nodes that power saving should keep on or power up: the result of
-// wake.Needed, and the replacements that recovering jobs wait for. It is safe for concurrent use.
+// wake.Needed, and the nodes that running jobs wait for. It is safe for concurrent use.
 func (s *Scheduler) NeededNodes(snap *state.Snapshot, now job.Time) *bitset.Set {
 	needed := wake.Needed(snap, now)
 	if ids := s.offReplacements.Load(); ids != nil {
@@ -105,7 +106,10 @@ func (s *Scheduler) refillPools(ctx context.Context) {
 	if !hasSparePools(snap) && s.withoutPools == snap.Cluster() {
 		return
 	}
-	changes := replace.Refill(s.planner.view(snap), s.Core.Now(), s.recoveries.holders)
+	held := map[job.NodeID]job.ID{}
+	maps.Copy(held, s.held)
+	maps.Copy(held, s.recoveries.holders)
+	changes := replace.Refill(s.planner.view(snap), s.Core.Now(), held)
 	s.withoutPools = nil
 	if len(changes) > 0 {
 		s.Propose(ctx, "spare pools", feed.SetSparePools(changes))

@@ -21,10 +21,26 @@ func (s *Scheduler) replaceAllocatedNodes(ctx context.Context, list []state.Comm
 		if r == nil || !r.HasFlag(partition.FlagReplace) {
 			continue
 		}
-		next, changed := reservation.ReplaceNodes(snap, s.Core.Now(), r, allocated[name]...)
-		if changed && s.Propose(ctx, "reservation update", &state.SetReservation{Value: *next}) {
-			s.Log.Info("replaced nodes of reservation", "reservation", name, "nodes", next.NodeList, "before", r.NodeList)
+		s.replaceReservedNodes(ctx, snap, r, allocated[name]...)
+	}
+}
+
+// repairReservations replaces the failed nodes of the reservations in which jobs are recovering, and returns
+// the resulting snapshot. The periodic check may come after the deadline of a recovery.
+func (s *Scheduler) repairReservations(ctx context.Context, snap *state.Snapshot) *state.Snapshot {
+	for j := range snap.RecoveringJobs() {
+		if r := snap.Reservation(j.Alloc.Reservation); r != nil {
+			s.replaceReservedNodes(ctx, snap, r)
+			snap = s.Core.Snapshot()
 		}
+	}
+	return snap
+}
+
+func (s *Scheduler) replaceReservedNodes(ctx context.Context, snap *state.Snapshot, r *partition.Reservation, justAllocated ...job.NodeID) {
+	next, changed := reservation.ReplaceNodes(snap, s.Core.Now(), r, justAllocated...)
+	if changed && s.Propose(ctx, "reservation update", &state.SetReservation{Value: *next}) {
+		s.Log.Info("replaced nodes of reservation", "reservation", r.Name, "nodes", next.NodeList, "before", r.NodeList)
 	}
 }
 

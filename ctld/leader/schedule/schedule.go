@@ -82,7 +82,8 @@ type Scheduler struct {
 	fullCycles   fullCyclePacer
 	waits        waitTracker
 	recoveries   recoveries
-	// offReplacements holds replace.Plan.PowerUp for NeededNodes. It may be nil.
+	held         map[job.NodeID]job.ID // sched.Plan.Held of the last cycle
+	// offReplacements holds sched.Plan.PowerUp for NeededNodes. It may be nil.
 	offReplacements atomic.Pointer[[]job.NodeID]
 	// withoutPools is the last configuration that had neither spare pools nor pool members. refillPools
 	// has nothing to do while it is current.
@@ -154,6 +155,7 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bo
 	s.OnCPUTime(cpu)
 	end := s.Clock.Now()
 	list := feed.Commands(plan, snap)
+	s.held = plan.Held
 	s.waits.annotateStarts(list, now)
 	pause = min(end.Sub(start)*pauseFactor, maxPause)
 	timeout = maxCycleInterval
@@ -164,6 +166,7 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bo
 		}
 	} else {
 		s.fullCycles.record(start, end)
+		s.offReplacements.Store(new(plan.PowerUp))
 		promised, wait := s.promises.commands(plan, snap, start)
 		list = append(list, promised...)
 		s.Publish(s.withSkipReasons(plan, snap))

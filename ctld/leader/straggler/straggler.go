@@ -137,8 +137,7 @@ func findReplacements(snap *state.Snapshot, j *job.Job, stragglers []state.Strag
 		slow = append(slow, s.Node)
 	}
 	withoutQueue := feed.NewExcluding(func(*job.Job) bool { return true })
-	var planner replace.Planner
-	replaceable := planner.Replaceable(withoutQueue.Update(snap), j, slow, now)
+	replaceable := replace.Replaceable(withoutQueue.Update(snap), j, slow, now)
 	for i := range stragglers {
 		stragglers[i].HasReplacement = slices.Contains(replaceable, stragglers[i].Node)
 	}

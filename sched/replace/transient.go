@@ -1,0 +1,73 @@
+package replace
+
+import (
+	"slices"
+
+	"muster/job"
+	"muster/sched/view"
+)
+
+// transientWait is how long a recovery waits beyond its deadline for transient health conditions to clear.
+const transientWait = 3 * view.Minute
+
+// awaitsHealth reports whether a recovery must wait for transient conditions to clear: on a node that would
+// reject the restart of the script, or on enough nodes to fill the remaining vacancies.
+func (c *chooser) awaitsHealth(j *job.Job, matches []match) bool {
+	if c.now >= j.Alloc.Recovery.Deadline+transientWait {
+		return false
+	}
+	blocked := c.blockedReplacements(j, matches)
+	if j.Alloc.Recovery.StopsAllNodes() && (blocked != nil || c.canRunOn(j, matches)) {
+		blocked = append(blocked, c.blockedShares(j, (*job.Share).IsWorking)...)
+	}
+	if blocked != nil {
+		c.note(j, job.ReasonReqNodeNotAvail.Withf("a health condition that may soon clear blocks %s", c.view.FormatNodes(blocked)))
+	}
+	return blocked != nil
+}
+
+// blockedShares returns the nodes of those shares that pass keep and that only a transient condition
+// makes unusable.
+func (c *chooser) blockedShares(j *job.Job, keep func(*job.Share) bool) []int {
+	var nodes []int
+	for i := range j.Alloc.Nodes {
+		share := &j.Alloc.Nodes[i]
+		if node, ok := c.finder.NodeIndex(share.Node); ok && keep(share) && c.node(node).IsBrieflyUnfitFor(share) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// blockedReplacements returns the nodes that may fill a job's unmatched vacancies once their transient
+// conditions have cleared, or nil if they are too few.
+func (c *chooser) blockedReplacements(j *job.Job, matches []match) []int {
+	unmatched := slices.DeleteFunc(slices.Clone(matches), func(m match) bool { return m.found })
+	if len(unmatched) == 0 {
+		return nil
+	}
+	mayReturn := j.CanReuseNodes()
+	nodes := c.blockedShares(j, func(s *job.Share) bool { return !s.Leaving && (s.Spare || s.Failed && mayReturn) })
+	if v := unmatched[0].vacancy; v != nil && len(nodes) < len(unmatched) {
+		for _, node := range v.UnavailableNodes() {
+			n := c.node(node)
+			mayHaveRoom := len(c.view.Nodes[node].Allocs) == 0 || c.view.MayPreempt()
+			if mayHaveRoom && j.Alloc.ShareIndex(n.ID) < 0 && n.IsBrieflyUnfitFor(unmatched[0].failed) {
+				nodes = append(nodes, node)
+			}
+		}
+	}
+	if len(nodes) < len(unmatched) {
+		return nil
+	}
+	return nodes
+}
+
+// holdBlockedNodes keeps pending jobs off the failed nodes to which a job may return. A condition of one
+// GPU leaves the rest of its node in service.
+func (c *chooser) holdBlockedNodes(j *job.Job) {
+	for _, node := range c.blockedShares(j, func(s *job.Share) bool { return s.Failed && j.CanReuseNodes() }) {
+		c.finder.HoldNode(node, view.AllocEnd(j.Times.LimitEnd, c.now))
+		c.plan.Holders[c.node(node).ID] = j.ID
+	}
+}

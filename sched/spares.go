@@ -1,0 +1,71 @@
+package sched
+
+import (
+	"slices"
+
+	"muster/accounting"
+	"muster/job"
+	"muster/sched/fit"
+	"muster/sched/limits"
+	"muster/sched/queue"
+	"muster/sched/view"
+)
+
+// replenishSpares gives one more spare to each job of View.ShortOfSpares for which a node is free. It runs
+// after all pending jobs have their reservations, so it delays none of them.
+func (c *cycle) replenishSpares() {
+	for _, j := range c.view.ShortOfSpares {
+		if c.isVictim(j.ID) {
+			continue
+		}
+		c.preemptor.closeAllSurplus()
+		charge := func(q *fit.Query, s *fit.Slot) job.PendingReason { return c.chargeSpare(j, q, s) }
+		if share, ok := c.replacements.Replenish(j, charge); ok {
+			c.plan.Spares = append(c.plan.Spares, Spare{Job: j.ID, Attempt: j.Attempt, Share: share})
+		}
+	}
+}
+
+// chargeSpare counts a new spare against a job's limits and guarantee, or returns why the job may not have it.
+func (c *cycle) chargeSpare(j *job.Job, q *fit.Query, s *fit.Slot) job.PendingReason {
+	if reason := q.Partition.StateReason(); reason != job.ReasonNone {
+		return reason.Withf("partition %s is not starting jobs", q.Partition.Name)
+	}
+	if reason := c.timetable.checkOpenEnded(q, s); reason.IsSet() {
+		return reason
+	}
+	spare := limits.Run{Job: j, Alloc: new(c.finder.Amounts(q, s)), Limit: job.Unlimited}
+	if j.Times.LimitEnd != 0 {
+		spare.Limit = job.Minutes(max(1, (j.Times.LimitEnd-c.now)/view.Minute))
+	}
+	if reason := c.checkSpareLimits(spare); reason.IsSet() {
+		return reason
+	}
+	if ledger := c.guarantees.ledger; ledger != nil && j.Alloc.Reservation == "" {
+		wanted := newQuotaJob(c.view, j, q.Target.Partition, accounting.AllocationInUse(spare.Alloc))
+		if ledger.CheckStart(&wanted) != nil || ledger.ClaimOf(&wanted) < ledger.ClaimOfRunning(j.ID) {
+			return job.ReasonAssocGuaranteeLimit.With("another spare would exceed its account's guarantee")
+		}
+		ledger.Book(&wanted)
+	}
+	if c.limits.isEnforced() {
+		c.limits.tracker.RecordStart(j, spare.Alloc, spare.Limit)
+	}
+	return job.PendingReason{}
+}
+
+// checkSpareLimits returns a reason if a job with one more spare would exceed a limit, or delay a job that
+// waits under one.
+func (c *cycle) checkSpareLimits(spare limits.Run) job.PendingReason {
+	whole := spare
+	whole.Alloc = new(*spare.Job.Alloc)
+	whole.Alloc.Nodes = slices.Concat(whole.Alloc.Nodes, spare.Alloc.Nodes)
+	whole.Alloc.CPUs += spare.Alloc.CPUs
+	whole.Alloc.MemoryMB += spare.Alloc.MemoryMB
+	whole.Alloc.Billing += spare.Alloc.Billing
+	if reason := c.checkLimitsInstead(whole); reason.IsSet() {
+		return reason
+	}
+	last := &candidate{entry: &queue.Entry{Index: -1}}
+	return c.checkLimitOrder(last, []limits.Run{spare})
+}

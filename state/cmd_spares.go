@@ -1,0 +1,71 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"muster/job"
+)
+
+// UpdateSpares releases the spares of a running job that Snapshot.UnusableSpares lists, or adds one.
+type UpdateSpares struct {
+	Job     job.ID     `wire:"1"`
+	Attempt uint32     `wire:"2"`
+	Add     *job.Share `wire:"3"` // nil to release
+}
+
+// Kind implements Command.
+func (*UpdateSpares) Kind() Kind { return KindUpdateSpares }
+
+func (c *UpdateSpares) apply(m *Machine) Result {
+	j := m.work.Job(c.Job)
+	if j == nil || j.Attempt != c.Attempt {
+		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
+	}
+	if c.Add != nil {
+		return m.addSpare(m.edit(c.Job), c.Add)
+	}
+	for _, node := range m.work.UnusableSpares(j, m.work.now) {
+		r := m.edit(c.Job)
+		m.dropShare(r, r.Alloc.ShareIndex(node), false)
+	}
+	return Result{Jobs: []job.ID{c.Job}}
+}
+
+func (m *Machine) addSpare(r *jobRow, s *job.Share) Result {
+	if r.MissingSpares() == 0 || !r.MayAddSpare(s.Node) {
+		return Result{Code: Stale, Text: fmt.Sprintf("job %d cannot use node %s as a spare", r.ID, s.Name)}
+	}
+	share, reason := m.checkNewShare(r, s)
+	if reason != "" {
+		return Result{Code: NoLongerFits, Text: fmt.Sprintf("job %d: %s", r.ID, reason)}
+	}
+	share.Spare = true
+	share.Tasks = r.Alloc.Nodes[0].Tasks
+	share.Dormant = !r.Alloc.LaunchesSpareOn(share.Node)
+	next := *r.Alloc
+	next.Nodes = append(slices.Clip(next.Nodes), share)
+	m.updateTotals(&next)
+	m.chargeResize(r, &next, true)
+	r.Alloc = &next
+	m.put(r)
+	return Result{Jobs: []job.ID{r.ID}}
+}
+
+// UnusableSpares returns the spares of a job that are out of service for more than a moment. Holding them
+// would only cost the job, and delay their repair.
+func (s *Snapshot) UnusableSpares(j *job.Job, now job.Time) []job.NodeID {
+	if !j.IsUndisturbed() {
+		return nil
+	}
+	var nodes []job.NodeID
+	for _, share := range j.Alloc.Spares() {
+		if share.Leaving || share.Released {
+			continue
+		}
+		if cause, _ := s.outOfServiceCause(j, &share, now); cause != "" {
+			nodes = append(nodes, share.Node)
+		}
+	}
+	return nodes
+}
