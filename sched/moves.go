@@ -18,7 +18,7 @@ import (
 func (c *cycle) serveMoves() {
 	for _, m := range c.view.Moves {
 		j := m.Job
-		if c.isVictim(j.ID) {
+		if c.isVictim(j.ID) || !m.NeedsWarning && !j.IsMoving(c.now) {
 			continue
 		}
 		var isReady bool

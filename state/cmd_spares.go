@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"muster/health"
 	"muster/job"
 )
 
@@ -60,10 +61,15 @@ func (s *Snapshot) UnusableSpares(j *job.Job, now job.Time) []job.NodeID {
 	}
 	var nodes []job.NodeID
 	for _, share := range j.Alloc.Spares() {
-		if share.Leaving || share.Released {
+		n := s.Node(share.Node)
+		if n == nil || share.Leaving || share.Released {
 			continue
 		}
-		if cause, _ := s.outOfServiceCause(j, &share, now); cause != "" {
+		// This includes conditions for which a worker need not leave.
+		isBlocked := n.Health.Any(func(c *health.Condition) bool {
+			return c.IsLasting() && c.Withheld == 0 && affectsShare(n, &c.Finding, &share)
+		})
+		if cause, _ := s.outOfServiceCause(j, &share, now); cause != "" || isBlocked {
 			nodes = append(nodes, share.Node)
 		}
 	}

@@ -398,6 +398,12 @@ func (g *generator) recoveryCmd() Command {
 		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, LeaseHeld: true}
 	case 2:
 		return &RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: share.Node, WasSilent: g.pick("silent", 2) == 0}
+	case 3, 4:
+		c := &UpdateSpares{Job: j.ID, Attempt: j.Attempt}
+		if node := g.node(); j.MissingSpares() > 0 && g.h.m.Snapshot().NodeByName(node) != nil {
+			c.Add = &g.h.startCmd(j.ID, job.NoTask, g.pick("core", 4), node).Alloc.Nodes[0]
+		}
+		return c
 	}
 	if !j.IsRecovering() || g.pick("another failure", 5) == 0 {
 		return g.interruptionCmd(j, &share)

@@ -8,6 +8,7 @@ import (
 
 	"muster/conf/settings"
 	"muster/gres"
+	"muster/health"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -38,6 +39,14 @@ func (c cluster) add(r *partition.Reservation) {
 
 func (c cluster) drain(names ...string) {
 	c.MustApply(&state.UpdateNodes{Names: names, State: "DRAIN", Reason: new("broken")})
+}
+
+func (c cluster) report(node string, f health.Finding) {
+	c.MustApply(&state.HealthReport{Node: node, Report: health.Report{Seq: 1, Active: []health.Finding{f}}})
+}
+
+func (c cluster) loseGPU(node string) {
+	c.report(node, health.Finding{Check: health.CheckGPULost, Severity: health.SeverityBroken, Device: "gpu0", GRES: "gpu", Indexes: []uint32{0}})
 }
 
 func (c cluster) selector(r *partition.Reservation) *Selector {
@@ -190,6 +199,14 @@ func TestLicensesFit_PeakDemand(t *testing.T) {
 }
 
 // The reservation holds n1 and n2.
+func TestPickNodes_DegradedNodesLast(t *testing.T) {
+	c := newCluster(t)
+	c.loseGPU("n1")
+	if got := strings.Join(c.selector(c.draft("")).PickNodes(4), " "); got != "n2 n3 n4 n1" {
+		t.Errorf("got %s, want n1 last", got)
+	}
+}
+
 func TestReplaceNodes(t *testing.T) {
 	type draft = partition.Reservation
 	drainFirst := func(c cluster, _ *draft) { c.drain("n1") }
@@ -207,6 +224,19 @@ func TestReplaceNodes(t *testing.T) {
 		want        string // "" if it does not change
 	}{
 		{"drained", "", drainFirst, "n[2-3]"},
+		{"lost a GPU", "", func(c cluster, _ *draft) {
+			c.loseGPU("n1")
+			c.loseGPU("n3")
+		}, "n[2,4]"},
+		{"lost a GPU that is reserved", "REPLACE_DOWN", func(c cluster, r *draft) {
+			r.Cores = []uint32{1, 1}
+			r.GRES = []partition.ReservedGRES{{Node: 1, Item: gres.Item{Name: "gpu", Count: 3}}, {Node: 2, Item: gres.Item{Name: "gpu", Count: 4}}}
+			c.loseGPU("n1")
+			c.loseGPU("n2")
+		}, "n[1,3] [1 1] n1:gpu:3 n3:gpu:4"},
+		{"transient condition", "", func(c cluster, _ *draft) {
+			c.report("n1", health.Finding{Check: health.CheckMountHang, Severity: health.SeverityDegraded, Device: "/home"})
+		}, ""},
 		{"static", "STATIC", drainFirst, ""},
 		{"named", "SPEC_NODES", drainFirst, ""},
 		{"maintenance", "MAINT", drainFirst, ""},

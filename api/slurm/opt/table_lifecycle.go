@@ -75,9 +75,9 @@ func appendLifecycleOptions(table []Option) []Option {
 				"and an expedited job is PENDING, not EXPEDITING, and leads only its partition tier"),
 		withValue("signal", 0, "SPEC", "send a signal before the time limit: [{R|B}:]SIGNAL[@SECONDS] (default 60 seconds)",
 			setSignal, "SBATCH_SIGNAL"),
-		withValue("spare-nodes", 0, "N", "also allocate N idle nodes that replace failed nodes; implies a restart in place",
+		withValue("spare-nodes", 0, "N", "also allocate N idle nodes that replace failed nodes and are replenished; implies a restart in place",
 			setSpareNodes, "SBATCH_SPARE_NODES").extension(),
-		withValue("spare-wait", 0, "TIME", "how long to wait for a replacement node before shrinking or requeueing, such as 90s or 10m",
+		withValue("spare-wait", 0, "TIME", "how long to look for a replacement node before shrinking or requeueing, such as 90s or 10m",
 			setSpareWait, "SBATCH_SPARE_WAIT").extension(),
 		withValue("stage-in", 0, "LIST", "copy SOURCE,... into the job's scratch directory before the job starts",
 			setStageIn).only(Sbatch).extension().

@@ -26,6 +26,7 @@ import (
 	"muster/sched"
 	"muster/sched/explain"
 	"muster/sched/feed"
+	"muster/sched/replace"
 	"muster/sched/sim"
 	"muster/sched/wake"
 	"muster/state"
@@ -164,13 +165,33 @@ func (c *controller) lead() bool {
 		}
 	}
 	c.priorities.Update(context.Background())
-	if c.changePower() {
+	if c.changePower() || c.recoverJobs() {
 		return true
 	}
 	if c.variant.quickFirst && c.runCycle(true) {
 		return true
 	}
 	return c.runCycle(false)
+}
+
+// recoverJobs stops the attempts that recoveries interrupt, completes the recoveries that are due, and reports
+// whether there was anything to do.
+func (c *controller) recoverJobs() bool {
+	snap := c.Snapshot()
+	plan, preemptions := new(sched.Cache).Recover(c.feed.Update(snap), c.Time)
+	commands := feed.Commands(preemptions, snap)
+	for i := range plan.Complete {
+		commands = append(commands, feed.ReplaceNodes(&plan.Complete[i]))
+	}
+	for j := range snap.RecoveringJobs() {
+		for _, share := range j.Alloc.Nodes {
+			if share.Stopping || share.Leaving {
+				commands = append(commands, &state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, Released: true})
+			}
+		}
+	}
+	c.commit(commands...)
+	return len(commands) > 0
 }
 
 // runCycle runs a scheduling cycle, commits its plan and reports whether that changed any job.
@@ -198,6 +219,9 @@ func (c *controller) timers() []job.Time {
 	times := []job.Time{c.plan.Wake, snap.UsageAt() + calcPeriod}
 	if snap.Cluster().Power.IsEnabled() {
 		times = append(times, c.Time+powerTick-c.Time%powerTick)
+	}
+	for j := range snap.RecoveringJobs() {
+		times = append(times, replace.NextWakeup(j, c.Time))
 	}
 	for _, p := range snap.Promises() {
 		times = append(times, p.Start)

@@ -1,0 +1,82 @@
+package replace_test
+
+import (
+	"testing"
+
+	"muster/job"
+	"muster/state"
+)
+
+func withSpare(r *job.Request) {
+	inPlace(r)
+	r.Recovery.SpareNodes = 1
+}
+
+func TestReplenish_NeitherPreemptsNorDelays(t *testing.T) {
+	c := newCluster(t, newConfig(4))
+	id := c.submit("train", "1", withSpare)
+	c.submit("train", "n3", func(r *job.Request) { r.Timing.Limit = 10 })
+	low := c.submit("low", "n4")
+	c.fail(id, "n1")
+	c.expectVictims()
+	c.expectWait(id, "no suitable node is free")
+	wide := c.submit("train", "2")
+	c.cancel(low)
+	c.schedule()
+	c.expectJob(id, "n2")
+	c.apply(&state.Terminate{Targets: []state.Target{{Job: wide}}, FinalState: job.Cancelled})
+	c.schedule()
+	c.expectJob(id, "n2 +n4")
+}
+
+func TestReplenish_LeavesPoolAlone(t *testing.T) {
+	c := newCluster(t, newPoolConfig(3, 1))
+	id := c.submit("train", "1", withSpare)
+	c.fail(id, "n1")
+	c.expectJob(id, "n2")
+}
+
+func TestReplenish_ExchangesOnlyForLastingFault(t *testing.T) {
+	c := newCluster(t, newConfig(3))
+	id := c.submit("train", "1", withSpare)
+	c.stall("n2")
+	c.apply(&state.UpdateSpares{Job: id})
+	c.schedule()
+	c.expectJob(id, "n1 +n2")
+	c.degrade("n2")
+	c.apply(&state.UpdateSpares{Job: id}, &state.AttemptReport{Job: id, Node: "n2", Released: true})
+	c.schedule()
+	c.expectJob(id, "n1 +n3")
+}
+
+// A job that fails on every spare must not be launched on every node.
+func TestReplenish_BoundsFailedLaunches(t *testing.T) {
+	c := newCluster(t, newConfig(8))
+	id := c.submit("train", "1", withSpare)
+	launches := 0
+	for !c.job(id).Alloc.IsParked(1) {
+		launches++
+		c.blame(id, c.job(id).Alloc.Nodes[1].Name)
+	}
+	if launches != 3 {
+		t.Errorf("launched on %d spares, want 3", launches)
+	}
+	c.apply(&state.AttemptReport{Job: id, Node: "n1", Ended: true, Released: true})
+	if !c.job(id).IsTerminal() {
+		t.Error("the job waits for a report from its dormant spare")
+	}
+}
+
+func TestReplenish_FormerSpareReturns(t *testing.T) {
+	c := newCluster(t, newConfig(2))
+	id := c.submit("train", "1", withSpare)
+	c.blame(id, "n2")
+	c.expectJob(id, "n1 +n2")
+	c.breakNodes("n1")
+	c.apply(&state.AttemptReport{Job: id, Node: "n1", Released: true})
+	c.schedule()
+	c.expectJob(id, "n2")
+	if c.job(id).Alloc.IsParked(0) {
+		t.Error("the new attempt is not launched")
+	}
+}

@@ -1,0 +1,74 @@
+package replace_test
+
+import (
+	"testing"
+
+	"muster/health"
+	"muster/job"
+	"muster/sched/view"
+	"muster/state"
+)
+
+// stall gives nodes a transient condition.
+func (c *cluster) stall(list string) {
+	for _, name := range c.expand(list) {
+		c.report(name, health.Finding{Check: health.CheckMountHang, Severity: health.SeverityDegraded, Device: "/home"})
+	}
+	c.schedule()
+}
+
+// heal clears the polled conditions of nodes, one after the other.
+func (c *cluster) heal(list string) {
+	for _, name := range c.expand(list) {
+		c.apply(&state.HealthReport{Node: name, Report: health.Report{Seq: c.m.Snapshot().Index()}})
+		c.schedule()
+	}
+}
+
+// blame makes nodes report a fault that has ended a job.
+func (c *cluster) blame(id job.ID, list string) {
+	for _, name := range c.expand(list) {
+		c.apply(&state.AttemptReport{Job: id, Attempt: c.job(id).Attempt, Node: name, NodeFault: true, Released: true})
+	}
+	c.schedule()
+}
+
+func TestTransient_JobsReturnToTheirOwnNodes(t *testing.T) {
+	c := newCluster(t, newConfig(3))
+	id := c.submit("train", "n[1-2]", inPlace)
+	other := c.submit("train", "n3", inPlace)
+	pending := c.submit("train", "1")
+	c.stall("n[1-3]")
+	c.blame(id, "n[1-2]")
+	c.blame(other, "n3")
+	c.wait(100 * view.Second)
+	c.expectWait(id, "may soon clear blocks n[1-2]")
+	c.heal("n2,n1,n3")
+	c.expectJob(id, "n1 n2")
+	c.expectJob(other, "n3")
+	c.expectJob(pending, "PENDING")
+}
+
+func TestTransient_WaitIsBounded(t *testing.T) {
+	c := newCluster(t, newConfig(1))
+	id := c.submit("train", "1", inPlace)
+	c.stall("n1")
+	c.blame(id, "n1")
+	c.wait(4 * view.Minute)
+	c.expectJob(id, "PENDING")
+}
+
+func TestTransient_RestartWaitsForBlockedNodes(t *testing.T) {
+	for name, node := range map[string]string{"a node that stays": "n1", "the only replacement": "n3"} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, newConfig(3))
+			id := c.submit("train", "n[1-2]", inPlace)
+			c.stall(node)
+			c.fail(id, "n2")
+			c.wait(90 * view.Second)
+			c.expectJob(id, "n1 !n2")
+			c.heal(node)
+			c.expectJob(id, "n1 n3")
+		})
+	}
+}
