@@ -37,8 +37,10 @@ type cycle struct {
 	idleCores  int                    // on available nodes; maintained only in quick cycles
 	needsFull  bool                   // a quick cycle has reached a decision that it cannot make
 
-	replacements *replace.Plan // nil if no running job needs nodes
-	lendsSpares  bool          // the cluster has both preemption and spare pools
+	replacements *replace.Plan      // nil if no running job needs nodes
+	sparesDue    map[int][]*job.Job // see spareTurns
+	evaluated    int                // queue entries so far
+	lendsSpares  bool               // the cluster has both preemption and spare pools
 
 	cache      *Cache
 	unnumbered map[*view.Class]*classState
@@ -81,6 +83,7 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 	}
 	c.queue = c.orderByGuarantees(c.queue)
 	queue.PutMovingFirst(v, c.queue, now)
+	c.sparesDue = c.spareTurns()
 	if b.Quick {
 		c.idleCores = c.countIdleCores()
 	}
@@ -105,6 +108,8 @@ func (c *cycle) run(entries []queue.Entry) (unreached []queue.Entry) {
 // reserve the earliest interval in which it does. Every job ahead has already taken its resources
 // from the profile, so neither can delay it.
 func (c *cycle) evaluate(e *queue.Entry) {
+	c.replenishSpares()
+	c.evaluated++
 	j := c.newCandidate(e)
 	if j.hasStartedElsewhere() {
 		return
@@ -177,9 +182,7 @@ func (c *cycle) finish(unreached []queue.Entry) *Plan {
 	}
 	c.plan.Resume = c.preemptor.resumable(c.plan.Starts)
 	c.settlePromises(unreached)
-	if len(unreached) == 0 {
-		c.replenishSpares()
-	}
+	c.replenishSpares()
 	if c.replacements != nil {
 		c.plan.PowerUp = c.replacements.PowerUp
 	}

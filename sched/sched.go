@@ -32,7 +32,7 @@ type Budget struct {
 	// DefaultGridNodes.
 	GridNodes int
 	// Quick selects a cycle that evaluates only the front of the queue and reports only Starts,
-	// Expired, and what it does for recoveries and moves. It starts no job that a full cycle would not start.
+	// Expired, and what it does for running jobs. It starts no job that a full cycle would not start.
 	Quick bool
 	// SkipReasons omits pending reasons and planned nodes, and the diagnoses of jobs without a
 	// planned start. The decisions are the same. Simulations use it.

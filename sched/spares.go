@@ -11,16 +11,51 @@ import (
 	"muster/sched/view"
 )
 
-// replenishSpares gives one more spare to each job of View.ShortOfSpares for which a node is free. It runs
-// after all pending jobs have their reservations, so it delays none of them.
-func (c *cycle) replenishSpares() {
+// spareTurns returns the jobs of View.ShortOfSpares by the number of queue entries that go before them. A new
+// spare comes after every job that its own job does not clearly outrank.
+func (c *cycle) spareTurns() map[int][]*job.Job {
+	if len(c.view.ShortOfSpares) == 0 {
+		return nil
+	}
+	turns := map[int][]*job.Job{}
 	for _, j := range c.view.ShortOfSpares {
+		tier := c.view.Tier(c.view.PartitionIndex(j.Alloc.Partition))
+		turn := len(c.queue)
+		for turn > 0 && c.spareOutranks(j, tier, &c.queue[turn-1]) {
+			turn--
+		}
+		turns[turn] = append(turns[turn], j)
+	}
+	return turns
+}
+
+func (c *cycle) spareOutranks(j *job.Job, tier int, e *queue.Entry) bool {
+	p := &c.view.Pending[e.Index]
+	if promise := c.promises.byJob[p.Summary.ID]; e.Guaranteed || p.IsExpedited() || promise != nil && promise.old.HasPreempted {
+		return false
+	}
+	if other := c.view.Tier(int(e.Partition)); other != tier {
+		return tier > other
+	}
+	if other := p.Info.Subject.QOS; other != j.QOS {
+		qos := c.view.QOS(j.QOS)
+		return c.view.PreemptsByQOS() && qos != nil && slices.Contains(qos.Preempt, other)
+	}
+	isReranked := c.view.Usage != nil
+	return !isReranked && j.Alloc.Priority > p.Summary.Priority
+}
+
+// replenishSpares gives one more spare to each job whose turn it is, if a node is free. The jobs ahead have
+// their reservations, so it delays none of them.
+func (c *cycle) replenishSpares() {
+	for _, j := range c.sparesDue[c.evaluated] {
 		if c.isVictim(j.ID) {
 			continue
 		}
 		c.preemptor.closeAllSurplus()
 		charge := func(q *fit.Query, s *fit.Slot) job.PendingReason { return c.chargeSpare(j, q, s) }
 		if share, ok := c.replacements.Replenish(j, charge); ok {
+			c.replacements.Holders[share.Node] = j.ID
 			c.plan.Spares = append(c.plan.Spares, Spare{Job: j.ID, Attempt: j.Attempt, Share: share})
 		}
 	}

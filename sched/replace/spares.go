@@ -12,7 +12,7 @@ import (
 // share of it. check returns a reason if the job may not have a share.
 func (p *Plan) Replenish(j *job.Job, check func(*fit.Query, *fit.Slot) job.PendingReason) (job.Share, bool) {
 	c := p.chooser
-	reason := job.ReasonResources.With("no suitable node is free until its time limit; a new spare never preempts or delays another job")
+	reason := job.ReasonResources.With("no suitable node is free until its time limit; a new spare never preempts, or delays a job ahead of it")
 	s := c.finder.NewSubstitution(j)
 	worker := slices.IndexFunc(j.Alloc.Nodes, func(s job.Share) bool { return s.IsWorking() })
 	if s == nil || worker < 0 {

@@ -80,3 +80,14 @@ func TestReplenish_FormerSpareReturns(t *testing.T) {
 		t.Error("the new attempt is not launched")
 	}
 }
+
+func TestReplenish_PrecedesLowerTier(t *testing.T) {
+	c := newCluster(t, newConfig(3))
+	id := c.submit("train", "1", withSpare)
+	running := c.submit("low", "1")
+	c.submit("low", "1")
+	c.fail(id, "n1")
+	c.cancel(running)
+	c.schedule()
+	c.expectJob(id, "n2 +n3")
+}
