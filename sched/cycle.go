@@ -100,6 +100,7 @@ func (c *cycle) run(entries []queue.Entry) (unreached []queue.Entry) {
 			return entries[i:]
 		}
 		c.evaluate(&entries[i])
+		c.evaluated++
 	}
 	return nil
 }
@@ -109,7 +110,6 @@ func (c *cycle) run(entries []queue.Entry) (unreached []queue.Entry) {
 // from the profile, so neither can delay it.
 func (c *cycle) evaluate(e *queue.Entry) {
 	c.replenishSpares()
-	c.evaluated++
 	j := c.newCandidate(e)
 	if j.hasStartedElsewhere() {
 		return

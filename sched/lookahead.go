@@ -14,6 +14,7 @@ func (c *cycle) runReranked(order *queue.Reranker) (unreached []queue.Entry) {
 		}
 		c.evaluateAndCharge(order, e)
 		order.RemoveFirst()
+		c.evaluated++
 	}
 	if c.budget.Quick {
 		return nil // a quick cycle settles no promises

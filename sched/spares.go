@@ -48,7 +48,12 @@ func (c *cycle) spareOutranks(j *job.Job, tier int, e *queue.Entry) bool {
 // replenishSpares gives one more spare to each job whose turn it is, if a node is free. The jobs ahead have
 // their reservations, so it delays none of them.
 func (c *cycle) replenishSpares() {
-	for _, j := range c.sparesDue[c.evaluated] {
+	if len(c.sparesDue) == 0 {
+		return
+	}
+	due := c.sparesDue[c.evaluated]
+	delete(c.sparesDue, c.evaluated)
+	for _, j := range due {
 		if c.isVictim(j.ID) {
 			continue
 		}
