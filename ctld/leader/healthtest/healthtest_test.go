@@ -15,6 +15,7 @@ import (
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/reservations"
 	"muster/ctld/leader/task"
+	"muster/gres"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
@@ -114,12 +115,12 @@ func (f *fixture) setFaults(node string, findings ...health.Finding) {
 var portDown = health.Finding{Check: health.CheckIBDown, Device: "mlx5_0/1", Severity: health.SeverityBroken}
 
 func degradedGPU(index uint32) health.Finding {
-	return health.Finding{Check: health.CheckPCIeDegraded, Device: fmt.Sprint("gpu", index), GRES: "gpu", Indexes: []uint32{index}, Severity: health.SeverityDegraded}
+	return health.Finding{Check: health.CheckRowRemap, Device: fmt.Sprint("gpu", index), GRES: "gpu", Indexes: []uint32{index}, Severity: health.SeverityDegraded}
 }
 
 func (f *fixture) repair(names ...string) {
 	for _, node := range names {
-		f.setFaults(node, portDown)
+		f.setFaults(node, degradedGPU(0))
 		f.setFaults(node)
 	}
 }
@@ -208,6 +209,8 @@ func TestProbation_NeedsBlockingHardwareFault(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			f := newFixture(t, tc.config+testTable("a"))
 			f.setFaults("n1", tc.fault)
+			f.Time = f.Time.Add(5 * time.Minute)
+			f.MustApply(t, &state.AdvanceHealth{Nodes: []job.NodeID{f.node("n1").ID}})
 			f.setFaults("n1")
 			f.advance(0)
 			if got := f.node("n1").Health.OnProbation(f.Time); got != tc.probation {
@@ -437,4 +440,25 @@ func TestIdle_IsolatesSlowNodeOfPair(t *testing.T) {
 	f.exit("n2", 1, "")
 	f.advance(0)
 	f.wantOutOfService("n2")
+}
+
+func TestApplicationErrors_TestTheNodeOnceAndKeepItInService(t *testing.T) {
+	f := newFixture(t, testTable("a"))
+	pageFault := health.Finding{Check: health.CheckXid, ErrorCode: 31, Device: "gpu0", GRES: "gpu", Indexes: []uint32{0}, Severity: health.SeverityApplication}
+	for uid := uint32(1000); uid < 1003; uid++ {
+		f.advance(time.Second)
+		if _, err := f.Submit(t, uid, func(j *api.SubmitJob) {
+			j.Request.Placement.Nodes = []string{"n1"}
+			j.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 2}}
+		}); err != nil {
+			t.Fatal(err)
+		}
+		f.schedule()
+		f.MustApply(t, &state.HealthReport{Node: "n1", Report: health.Report{Events: []health.Event{{Seq: uint64(uid), Finding: pageFault, Count: 1}}}})
+		f.exit("n1", 1, "")
+	}
+	f.wantOutOfService()
+	f.advance(time.Second, "a n1 RUNNING")
+	f.exit("n1", 0, "")
+	f.advance(time.Hour)
 }
