@@ -37,8 +37,10 @@ type cycle struct {
 	idleCores  int                    // on available nodes; maintained only in quick cycles
 	needsFull  bool                   // a quick cycle has reached a decision that it cannot make
 
-	replacements map[job.NodeID]job.ID // see replace.Plan.Holders
-	lendsSpares  bool                  // the cluster has both preemption and spare pools
+	replacements *replace.Plan      // nil if no running job needs nodes
+	sparesDue    map[int][]*job.Job // see spareTurns
+	evaluated    int                // queue entries so far
+	lendsSpares  bool               // the cluster has both preemption and spare pools
 
 	cache      *Cache
 	unnumbered map[*view.Class]*classState
@@ -72,11 +74,16 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 		unnumbered:  map[*view.Class]*classState{},
 		queries:     map[fit.Target]*fit.Query{},
 	}
-	if len(v.Recovering) > 0 {
-		c.replacements = replace.Choose(c.finder, v, now).Holders
-	}
 	c.preemptor = newPreemptor(v, now, c.finder, c.guarantees.ledger, &c.alarm)
+	if v.RunningJobsNeedNodes() {
+		c.replacements = replace.NewPlan(c.finder, v, now, c)
+		c.replacements.Choose()
+		c.serveMoves()
+		c.plan.Held = c.replacements.Holders
+	}
 	c.queue = c.orderByGuarantees(c.queue)
+	queue.PutMovingFirst(v, c.queue, now)
+	c.sparesDue = c.spareTurns()
 	if b.Quick {
 		c.idleCores = c.countIdleCores()
 	}
@@ -93,6 +100,7 @@ func (c *cycle) run(entries []queue.Entry) (unreached []queue.Entry) {
 			return entries[i:]
 		}
 		c.evaluate(&entries[i])
+		c.evaluated++
 	}
 	return nil
 }
@@ -101,6 +109,7 @@ func (c *cycle) run(entries []queue.Entry) (unreached []queue.Entry) {
 // reserve the earliest interval in which it does. Every job ahead has already taken its resources
 // from the profile, so neither can delay it.
 func (c *cycle) evaluate(e *queue.Entry) {
+	c.replenishSpares()
 	j := c.newCandidate(e)
 	if j.hasStartedElsewhere() {
 		return
@@ -173,6 +182,10 @@ func (c *cycle) finish(unreached []queue.Entry) *Plan {
 	}
 	c.plan.Resume = c.preemptor.resumable(c.plan.Starts)
 	c.settlePromises(unreached)
+	c.replenishSpares()
+	if c.replacements != nil {
+		c.plan.PowerUp = c.replacements.PowerUp
+	}
 	for _, r := range c.view.Reservations {
 		c.alarm.set(r.Start)
 		c.alarm.set(r.End)
