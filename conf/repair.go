@@ -14,6 +14,7 @@ type repairTable struct {
 	RecurrenceWindow seconds `toml:"recurrence_window" default:"24h" doc:"Time after a repair during which a new fault of the same GPU or node continues the ladder instead of starting it again."`
 	MaxConcurrent    count   `toml:"max_concurrent" default:"10" doc:"Number of nodes on which a repair step may run at once."`
 	Program          string  `toml:"program" doc:"The site's repair program, which the leader runs as the controller's user with the node's name as its argument. It must exist on every controller, and runs again if the leader changes in the meantime."`
+	ResetServices    string  `toml:"reset_services" default:"nvidia-dcgm-exporter,dcgm-exporter,nvidia-dcgm" doc:"Comma-separated systemd units that keep GPUs open. muster-nvml stops the active ones in this order before a reset, and starts them again afterwards. Other GPU monitors get the list in MUSTER_RESET_SERVICES."`
 	Timeout          seconds `toml:"timeout" default:"10m" doc:"Maximum time for a GPU reset or a run of program. Reboots use [timers] reboot_timeout."`
 }
 
@@ -34,6 +35,12 @@ func (b *builder) buildRepair() {
 		MaxConcurrent:    uint32(t.MaxConcurrent),
 		Program:          b.absolutePath(path, "program", t.Program),
 		Timeout:          uint32(t.Timeout),
+	}
+	for name := range strings.FieldsSeq(strings.ReplaceAll(t.ResetServices, ",", " ")) {
+		if strings.HasPrefix(name, "-") || strings.ContainsAny(name, "*?[/") {
+			b.fail(path+".reset_services", "reset_services: %q: want the name of a systemd unit, such as nvidia-dcgm", name)
+		}
+		c.ResetServices = append(c.ResetServices, name)
 	}
 	for i, name := range strings.Fields(strings.ReplaceAll(t.Steps, ",", " ")) {
 		step := parseEnum(b, path, "steps", name, health.StepReset, health.StepReboot, health.StepProgram)

@@ -20,6 +20,8 @@ type RepairConfig struct {
 	MaxConcurrent    uint32 `wire:"5"` // nodes on which a step may run at once
 	Program          string `wire:"6"`
 	Timeout          uint32 `wire:"7"` // for a reset or a run of Program
+	// ResetServices are the systemd units that are stopped during a GPU reset.
+	ResetServices []string `wire:"75"`
 }
 
 // RepairStep is a step of the repair ladder.

@@ -138,6 +138,7 @@ func (r *RepairConfig) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &r.MaxConcurrent)
 	coder.String(6, &r.Program)
 	wire.Uint(coder, 7, &r.Timeout)
+	wire.Texts(coder, 75, &r.ResetServices)
 }
 
 // Code implements wire.Message.

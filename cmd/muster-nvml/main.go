@@ -21,7 +21,8 @@ import (
 const usage = `Usage:
   muster-nvml              print the GPUs' inventory, readings and Xid errors as JSON lines
   muster-nvml --once       print one line with the inventory and readings, and exit
-  muster-nvml reset INDEX  reset a GPU with nvidia-smi; no process may have it open
+  muster-nvml reset INDEX  reset a GPU with nvidia-smi, with persistence mode off and the systemd
+                           units in $MUSTER_RESET_SERVICES stopped; restore both afterwards
 `
 
 func main() {
@@ -34,7 +35,7 @@ func main() {
 		m := &monitor{lib: nvml.New(), proc: os.DirFS("/proc"), interval: time.Second, hangTimeout: 30 * time.Second}
 		err = m.run(os.Stdout, *once)
 	case flag.NArg() == 2 && flag.Arg(0) == "reset":
-		err = resetGPU(flag.Arg(1))
+		err = runReset(flag.Arg(1))
 	default:
 		err = errors.New("unexpected arguments; see muster-nvml --help")
 	}

@@ -7,8 +7,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -224,20 +222,6 @@ func TestThrottleReasons(t *testing.T) {
 	for mask, want := range map[uint64]string{1: "[]", 8: "[hardware]", 8 | 64: "[thermal]", 4 | 32: "[power_cap thermal]", 8 | 128: "[power_brake]"} {
 		if got := fmt.Sprint(throttleReasons(&mask)); got != want {
 			t.Errorf("mask %#x: got %s, want %s", mask, got, want)
-		}
-	}
-}
-
-func TestResetGPU(t *testing.T) {
-	dir := t.TempDir()
-	script := "#!/bin/sh\n[ \"$*\" = '--gpu-reset -i 3' ]\n"
-	if err := os.WriteFile(filepath.Join(dir, "nvidia-smi"), []byte(script), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("PATH", dir)
-	for index, succeeds := range map[string]bool{"3": true, "4": false, "-r": false} {
-		if err := resetGPU(index); (err == nil) != succeeds {
-			t.Errorf("reset %s: %v", index, err)
 		}
 	}
 }

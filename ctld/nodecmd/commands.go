@@ -183,9 +183,9 @@ func Preflight(l *pb.Launch) Command[string] {
 }
 
 // ResetGPU resets a GPU, such as "gpu3", within timeout. The result is why that failed, or "".
-func ResetGPU(device string, timeout time.Duration) Command[string] {
+func ResetGPU(device string, services []string, timeout time.Duration) Command[string] {
 	return Command[string]{
-		Message: &pb.NodeCommand{Command: &pb.NodeCommand_ResetGpu{ResetGpu: &pb.GPUReset{Device: device, TimeoutMs: timeout.Milliseconds()}}},
+		Message: &pb.NodeCommand{Command: &pb.NodeCommand_ResetGpu{ResetGpu: &pb.GPUReset{Device: device, Services: services, TimeoutMs: timeout.Milliseconds()}}},
 		decode:  field((*pb.NodeCommandResult).GetResetError),
 	}
 }

@@ -116,7 +116,7 @@ func (x *Executor) prepareSlowCommand(ctx context.Context, cmd *pb.NodeCommand) 
 		err := x.Machine.CheckGPUUnused(c.ResetGpu.Device)
 		return func(resp *pb.NodeCommandResult) error {
 			if err == nil {
-				err = x.resetGPU(ctx, c.ResetGpu.Device, time.Duration(c.ResetGpu.TimeoutMs)*time.Millisecond)
+				err = x.resetGPU(ctx, c.ResetGpu.Device, c.ResetGpu.Services, time.Duration(c.ResetGpu.TimeoutMs)*time.Millisecond)
 			}
 			if err != nil {
 				resp.Result = &pb.NodeCommandResult_ResetError{ResetError: link.Truncate(err.Error())}
@@ -262,11 +262,11 @@ func groupByStep(a attempt.Info, tasks []steps.TaskProcess, pids []int) []*pb.No
 }
 
 // resetGPU resets a GPU that no job holds. It runs outside the event loop.
-func (x *Executor) resetGPU(ctx context.Context, name string, timeout time.Duration) error {
+func (x *Executor) resetGPU(ctx context.Context, name string, services []string, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	x.Log.Warn("resetting GPU", "gpu", name)
-	return x.Machine.Sampler.ResetGPU(ctx, name)
+	return x.Machine.Sampler.ResetGPU(ctx, name, services...)
 }
 
 // checkHost runs an encoded api.HostCheck for muster doctor, and returns the encoded report. It runs

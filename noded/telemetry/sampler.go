@@ -116,15 +116,15 @@ func (s *Sampler) OnEvent(f func(GPU, gpumon.Event)) {
 
 // ResetGPU resets the GPU with the given name, such as "gpu3". The monitor is stopped meanwhile,
 // because its open handles would make the reset fail. The caller must ensure that no job uses the
-// GPU, and should set a deadline on ctx.
-func (s *Sampler) ResetGPU(ctx context.Context, name string) error {
+// GPU, and should set a deadline on ctx. services are passed in gpumon.ResetServicesVariable.
+func (s *Sampler) ResetGPU(ctx context.Context, name string, services ...string) error {
 	s.mu.Lock()
 	index, err := s.gpus.monitorIndex(name)
 	s.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return s.monitor.reset(ctx, index)
+	return s.monitor.reset(ctx, index, services)
 }
 
 func (s *Sampler) handleInventory(ctx context.Context, devices []gpumon.Device) {

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os/exec"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"muster/gres/gpumon"
@@ -52,9 +55,10 @@ type supervisor struct {
 }
 
 type resetRequest struct {
-	ctx    context.Context
-	index  int
-	result chan error // buffered
+	services []string
+	ctx      context.Context
+	index    int
+	result   chan error // buffered
 }
 
 // outcome describes how one run of a monitor ended.
@@ -262,11 +266,11 @@ func (s *supervisor) publishSamples(src source, samples []gpumon.Sample, count i
 
 // reset asks the supervisor's goroutine to reset the GPU with the given monitor index, and waits
 // for the result.
-func (s *supervisor) reset(ctx context.Context, index int) error {
+func (s *supervisor) reset(ctx context.Context, index int, services []string) error {
 	if src, _ := s.currentSource(); len(src.command) == 0 {
 		return errNoReset
 	}
-	request := resetRequest{ctx: ctx, index: index, result: make(chan error, 1)}
+	request := resetRequest{ctx: ctx, index: index, services: services, result: make(chan error, 1)}
 	select {
 	case s.resets <- request:
 		return <-request.result
@@ -287,7 +291,12 @@ func (s *supervisor) runReset(ctx context.Context, src source, request *resetReq
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
 	args := slices.Concat(src.command, []string{"reset", strconv.Itoa(request.index)})
-	err := siteprogram.Run(resetCtx, resetTimeout, args, inheritEnvironment, nil)
+	err := siteprogram.Run(resetCtx, resetTimeout, args, func(cmd *exec.Cmd) {
+		inheritEnvironment(cmd)
+		cmd.Env = append(cmd.Env, gpumon.ResetServicesVariable+"="+strings.Join(request.services, " "))
+		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+		cmd.WaitDelay = gpumon.ResetCleanupSeconds * time.Second
+	}, nil)
 	if err == nil {
 		s.sampler.handleReset(request.index)
 	}

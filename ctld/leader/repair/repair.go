@@ -131,7 +131,7 @@ func (r *Runner) runStep(ctx context.Context, config *health.RepairConfig, n *pa
 	r.Env.Log.Info("starting repair step", "node", n.Name, "step", repair.Step, "device", repair.Device, "attempt", repair.Attempts)
 	err := r.Env.Guard.Run("repair step", func() error {
 		if repair.Step == health.StepReset {
-			return r.resetGPU(ctx, n.Name, repair, timeout)
+			return r.resetGPU(ctx, n.Name, repair, config.ResetServices, timeout)
 		}
 		return runProgram(ctx, config.Program, n, repair, timeout)
 	}, "node", n.Name)
@@ -145,12 +145,12 @@ func (r *Runner) runStep(ctx context.Context, config *health.RepairConfig, n *pa
 
 // resetGPU asks a node to reset a GPU. It waits for a node that is not connected, as right after a
 // failover, until the step's timeout.
-func (r *Runner) resetGPU(ctx context.Context, node string, repair *health.Repair, timeout time.Duration) error {
+func (r *Runner) resetGPU(ctx context.Context, node string, repair *health.Repair, services []string, timeout time.Duration) error {
 	deadline := time.Now().Add(timeout - r.Env.Core.Now().Sub(repair.Since))
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	for ctx.Err() == nil {
-		failure, err := nodecmd.ResetGPU(repair.Device, time.Until(deadline)).Send(ctx, r.Nodes, node)
+		failure, err := nodecmd.ResetGPU(repair.Device, services, time.Until(deadline)).Send(ctx, r.Nodes, node)
 		switch {
 		case err != nil:
 			retry.Wait(ctx, retryDelay)
