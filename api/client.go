@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"muster/internal/wire"
+	"muster/partition"
 )
 
 // Environment variables that configure a Client, and their defaults.
@@ -38,6 +39,10 @@ const (
 	writeTimeout = 60 * time.Second
 	ReadTimeout  = 20 * time.Second
 )
+
+// DaemonRestartTimeout is how long the commands and steps of a job wait for a node daemon to return. It outlasts the
+// time for which the leader does.
+const DaemonRestartTimeout = partition.MaxAbsenceSeconds*time.Second + time.Minute
 
 // waitNoticeDelay is how long a call may fail and be retried before the user is notified. It outlasts
 // an ordinary failover.
@@ -71,6 +76,7 @@ type Client struct {
 	path    string
 	token   string
 	timeout time.Duration // 0 selects the method's default
+	inJob   bool          // the process belongs to a job on this node
 	conn    *socket
 	in      *bufio.Reader
 	out     []byte
@@ -90,6 +96,7 @@ func Connect() (*Client, error) {
 	}
 	c := New(path)
 	c.token = os.Getenv(TokenEnv)
+	c.inJob = os.Getenv("SLURMD_NODENAME") != ""
 	c.onWait = func(reason string) {
 		fmt.Fprintf(os.Stderr, "%s: waiting for the cluster: %s\n", filepath.Base(os.Args[0]), reason)
 	}
@@ -137,6 +144,7 @@ func (c *Client) Close() error {
 // an *Error if the cluster rejected the call and a *NoAgentError if the agent could not be
 // reached.
 func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
+	isNew := call.FirstTry == 0
 	c.prepare(call)
 	method := LookUpMethod(call.Method)
 	deadline := time.Now().Add(c.timeoutFor(method))
@@ -144,6 +152,12 @@ func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 	waitingSince := time.Now()
 	c.waitReason = ""
 	for try := 0; ; try++ {
+		if waited := c.awaitAgent(); waited > 0 {
+			deadline = deadline.Add(waited)
+			if try == 0 && isNew {
+				call.FirstTry = time.Now().UnixMilli()
+			}
+		}
 		start := time.Now()
 		end, delivered, err := c.tryOnce(call, onChunk, deadline)
 		if err == nil {
@@ -174,6 +188,27 @@ func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 		}
 		if c.waitReason == "" && time.Since(waitingSince) > waitNoticeDelay {
 			c.reportWait(err.Error())
+		}
+	}
+}
+
+// awaitAgent connects a command of a job to a node daemon that is restarting, so that the job's script does not fail.
+// It returns the time that it has waited, or 0 if that did not help. An explicit timeout disables it.
+func (c *Client) awaitAgent() time.Duration {
+	if c.conn != nil || !c.inJob || c.timeout != 0 {
+		return 0
+	}
+	start := time.Now()
+	for try := 0; ; try++ {
+		err := c.dial(time.Now())
+		if err == nil && try > 0 {
+			return time.Since(start)
+		}
+		if !errors.Is(err, syscall.ECONNREFUSED) || !backoff(try, start.Add(DaemonRestartTimeout)) {
+			return 0
+		}
+		if time.Since(start) > waitNoticeDelay {
+			c.reportWait("the node daemon is not running")
 		}
 	}
 }

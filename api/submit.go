@@ -154,6 +154,8 @@ type FailureWatch struct {
 	Attempt uint32     `wire:"1"`
 	Step    job.StepID `wire:"2"`
 	Known   uint32     `wire:"3"`
+	// Node, if set, asks for an immediate reply that says whether this node of the job is absent.
+	Node string `wire:"75"`
 }
 
 // WaitReply holds the highest exit code of all tasks. Signal is set if the script was killed.
@@ -166,4 +168,5 @@ type WaitReply struct {
 	// reply.
 	Notice      string   `wire:"5"`
 	FailedNodes []string `wire:"85"` // see FailureWatch
+	IsAbsent    bool     `wire:"75"` // see FailureWatch.Node and partition.Node.IsAbsent
 }

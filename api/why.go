@@ -36,6 +36,17 @@ type WhyReply struct {
 	Likely job.Time `wire:"90"`
 	// Recovery is set for a running job with a recovery in progress.
 	Recovery *JobRecovery `wire:"113"`
+	// Waits is set for a job with an allocation that waits for some of its nodes.
+	Waits *NodeWaits `wire:"75"`
+}
+
+// NodeWaits lists the nodes of a job that hold it up, as hostlists.
+type NodeWaits struct {
+	Silent  string `wire:"1"` // not responding
+	Absent  string `wire:"2"` // the daemon is stopped or starting
+	Staging string `wire:"3"` // copying the job's input
+	Lease   uint32 `wire:"4"` // the job's lease in seconds; 0 if it has none
+	InPlace bool   `wire:"5"` // the job replaces failed nodes
 }
 
 // WhyReason is one constraint that keeps a job pending.

@@ -511,6 +511,7 @@ func (f *FailureWatch) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &f.Attempt)
 	wire.Uint(coder, 2, &f.Step)
 	wire.Uint(coder, 3, &f.Known)
+	coder.String(75, &f.Node)
 }
 
 // Code implements wire.Message.
@@ -1115,6 +1116,15 @@ func (n *NodeStepsRequest) Code(coder *wire.Coder) {
 func (n *NodeTaskCount) Code(coder *wire.Coder) {
 	coder.String(1, &n.Node)
 	wire.Uint(coder, 2, &n.Tasks)
+}
+
+// Code implements wire.Message.
+func (n *NodeWaits) Code(coder *wire.Coder) {
+	coder.String(1, &n.Silent)
+	coder.String(2, &n.Absent)
+	coder.String(3, &n.Staging)
+	wire.Uint(coder, 4, &n.Lease)
+	coder.Bool(5, &n.InPlace)
 }
 
 // Code implements wire.Message.
@@ -2113,6 +2123,7 @@ func (w *WaitReply) Code(coder *wire.Coder) {
 	coder.Bool(3, &w.Known)
 	wire.Uint(coder, 4, &w.State)
 	coder.String(5, &w.Notice)
+	coder.Bool(75, &w.IsAbsent)
 	wire.Texts(coder, 85, &w.FailedNodes)
 }
 
@@ -2183,6 +2194,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 14, &w.MoreBlockers)
 	wire.Pointer(coder, 15, &w.Preemption)
 	coder.String(16, &w.Postponed)
+	wire.Pointer(coder, 75, &w.Waits)
 	wire.Int(coder, 90, &w.Likely)
 	wire.Pointer(coder, 113, &w.Recovery)
 	coder.String(230, &w.Booting)

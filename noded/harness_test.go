@@ -106,6 +106,8 @@ func (l *fakeLeader) Sync(s pb.Controller_SyncServer) error {
 		}
 		l.mu.Lock()
 		switch {
+		case m.Hello.GetAnnouncesAbsence():
+			s.Send(&pb.ToNode{Absence: &pb.Absence{}})
 		case m.Hello != nil:
 			l.stream = s
 			l.hello = m.Hello

@@ -13,6 +13,7 @@ import (
 	"muster/noded/hook/sweep"
 	"muster/noded/inventory"
 	"muster/noded/nodehealth"
+	"muster/noded/shepherd"
 )
 
 // applied identifies the latest messages from a leader that the node has applied. It is owned by the event
@@ -38,7 +39,7 @@ func (n *Node) hello() (*pb.Hello, []*pb.Report) {
 		BootTimeMs: inv.BootTime.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
 		Os: system, Arch: arch, Version: cmp.Or(n.cfg.Version, api.SlurmVersion), Inventory: inv.Message(),
 		Problem: n.problems.Summary(), Starting: n.prober.IsStarting(), ConfigSerial: n.applied.configSerial, RestoreId: n.attempts.RestoreID(), RunsPreflight: true,
-		Dynamic: n.cfg.Dynamic, NodeParameters: n.cfg.NodeParameters,
+		Dynamic: n.cfg.Dynamic, NodeParameters: n.cfg.NodeParameters, SentNs: shepherd.SinceBoot(),
 		Running: n.attempts.Present(), Health: wire.Encode(nil, n.checks.Reporter.Report()),
 	}
 	if n.exporter != nil {

@@ -64,6 +64,8 @@ type Config struct {
 	OnControllers func([]string)
 	// OnRevoked, if set, is called with certificate revocations to add to those already known.
 	OnRevoked func([]*pb.Revocation)
+	// OnStop, if set, is called when the daemon stops serving steps, a moment after it was asked to stop.
+	OnStop func()
 	// Dynamic makes a node that joined with a dynamic token define itself, with the detected hardware
 	// and the slurm.conf node parameters in NodeParameters.
 	Dynamic        bool
@@ -188,20 +190,16 @@ func Run(ctx context.Context, cfg Config) error {
 	return n.run(ctx)
 }
 
-// open initializes a Node from local state, without connecting to the shepherd or a controller.
+// open initializes a Node from local state. It connects to the shepherd and a controller only for announceStart.
 func open(cfg Config) (*Node, error) {
 	if err := cfg.setDefaults(); err != nil {
 		return nil, err
 	}
-	inv, err := inventory.Detect(cfg.InventoryFile, nil)
-	if err != nil {
-		return nil, err
-	}
-	cfg.HostName = cmp.Or(cfg.HostName, inv.HostName)
 	if err := owneddir.EnsureAll(cfg.DataDir); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	n := &Node{cfg: cfg, started: time.Now(), loop: loop.New(cfg.Panics)}
+	var err error
 	if n.journal, err = journal.Open(cfg.DataDir); err != nil {
 		return nil, err
 	}
@@ -212,8 +210,20 @@ func open(cfg Config) (*Node, error) {
 		n.journal.Close()
 		return nil, err
 	}
+	n.link = link.New(link.Config{
+		Controllers: cfg.Controllers, Dial: cfg.Dial, OnControllers: cfg.OnControllers, Loop: n.loop, Log: cfg.Log,
+		Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
+	})
+	n.announceStart()
+	inv, err := inventory.Detect(cfg.InventoryFile, nil)
+	if err != nil {
+		n.journal.Close()
+		n.close()
+		return nil, err
+	}
+	n.cfg.HostName = cmp.Or(cfg.HostName, inv.HostName)
 	n.openCgroups(inv)
-	n.wireLinks()
+	n.wireShepherd()
 	n.wireHealth(inv)
 	if err := n.wireAttempts(inv); err != nil {
 		n.journal.Close()
@@ -262,13 +272,9 @@ func (cfg *Config) jobHostName() string {
 	return cfg.HostName
 }
 
-// wireLinks creates the connections to the controllers and to the shepherd.
-func (n *Node) wireLinks() {
+// wireShepherd creates the connection to the shepherd.
+func (n *Node) wireShepherd() {
 	cfg := &n.cfg
-	n.link = link.New(link.Config{
-		Controllers: cfg.Controllers, Dial: cfg.Dial, OnControllers: cfg.OnControllers, Loop: n.loop, Log: cfg.Log,
-		Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
-	})
 	n.shepherd = shepherdlink.New(shepherdlink.Config{
 		Program: cfg.Shepherd, DataDir: cfg.DataDir, HostName: cfg.jobHostName(), Loop: n.loop, Log: cfg.Log,
 		OnConnect: func(w *shepherd.Welcome) {
@@ -283,6 +289,8 @@ func (n *Node) wireLinks() {
 			switch {
 			case e.Joined != nil:
 				n.logins.HandleJoined(e.Joined)
+			case e.Extension != nil:
+				n.leases.SetExtension(*e.Extension)
 			case e.LeaseAdded != nil:
 				n.leases.Confirm(*e.LeaseAdded)
 			default:
@@ -369,11 +377,10 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 // run runs a node returned by open until ctx is canceled, and then closes it.
 func (n *Node) run(ctx context.Context) error {
 	defer n.close()
-	defer context.AfterFunc(ctx, n.loop.Stop)()
 	var journalDone sync.WaitGroup
 	writing, stopWriting := context.WithCancel(context.Background())
 	journalDone.Go(func() { n.journal.Run(writing) })
-	err := n.serve(n.loop.Context())
+	err := n.serve(ctx)
 	n.loop.Stop()
 	n.loop.Wait()
 	stopWriting()
@@ -384,15 +391,24 @@ func (n *Node) run(ctx context.Context) error {
 	return nil
 }
 
-// serve adopts the jobs of the previous noded process and then runs the event loop.
-func (n *Node) serve(ctx context.Context) error {
+// serve adopts the jobs of the previous noded process and then runs the event loop, until stopCtx is canceled
+// and the stop is announced.
+func (n *Node) serve(stopCtx context.Context) error {
+	ctx := n.loop.Context()
+	// Until the node registers, the announcement of its start covers a stop too.
+	deferStop := context.AfterFunc(stopCtx, n.loop.Stop)
+	defer deferStop()
 	welcome, err := n.shepherd.Connect()
 	if err != nil {
 		return err
 	}
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	defer func() { n.shepherd.Close() }() // the connection may have been replaced by then
+	var absentUntil atomic.Int64
+	defer func() {
+		n.shepherd.Close() // the connection may have been replaced by then
+		n.extendLeases(absentUntil.Load())
+	}()
 	if err := n.openExporter(); err != nil {
 		return err
 	}
@@ -407,7 +423,13 @@ func (n *Node) serve(ctx context.Context) error {
 	loops.Go(func() {
 		n.prober.Start(ctx) // so that the node registers with its faults
 		<-n.checks.Monitor.Ready()
-		n.link.Run(ctx)
+		if !deferStop() {
+			return
+		}
+		defer n.loop.Stop()
+		n.endExtension(stopCtx)
+		n.link.Run(stopCtx)
+		absentUntil.Store(n.announceStop())
 	})
 	start(n.attempts.MonitorUsage)
 	start(n.recordGPUUsage)
@@ -422,6 +444,9 @@ func (n *Node) serve(ctx context.Context) error {
 		start(n.serveSteps)
 	}
 	n.loop.Run()
+	if n.cfg.OnStop != nil {
+		n.cfg.OnStop()
+	}
 	return nil
 }
 

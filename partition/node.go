@@ -60,8 +60,10 @@ type Node struct {
 	// RunsPreflight is whether the node's daemon checks the node before each job. Simulated nodes do not.
 	RunsPreflight bool `wire:"44"`
 	// UnresponsiveSince is when the node was marked as not responding. It is 0 if the node responds,
-	// or if it was out of service or rebooting when it stopped.
+	// is absent, or was out of service or rebooting when it stopped.
 	UnresponsiveSince job.Time `wire:"76"`
+	// Absence is nil unless the daemon has announced its silence.
+	Absence *Absence `wire:"77"`
 	// LastHeartbeat is when the leader last heard from a node that is not responding, or 0 if unknown.
 	LastHeartbeat job.Time `wire:"140"`
 	// GRESOverride is set while GRES differs from the configuration because of scontrol update.
@@ -211,7 +213,7 @@ const unavailableFlags = NodeDrain | NodeFail | NodeNotResponding | NodeMaint | 
 // Available reports whether the node is in service, so that new jobs may use it. It may have to change
 // its power state first; see IsReady and IsPoweringDown.
 func (n *Node) Available() bool {
-	return n.State == NodeUp && n.Flags&unavailableFlags == 0 && !n.HealthCheckPending && !n.BlockedByHealth()
+	return n.State == NodeUp && n.Flags&unavailableFlags == 0 && !n.IsAbsent() && !n.HealthCheckPending && !n.BlockedByHealth()
 }
 
 // AvailableFor reports whether a job with the given request may start on the node. Unlike other
@@ -234,7 +236,7 @@ func (n *Node) AvailableForTest(trigger job.TestTrigger) bool {
 	if n.IsPoweringDown() || n.IsOff() && trigger != job.TriggerRequest {
 		return false
 	}
-	return n.State == NodeUp && flags == 0 && !n.HealthCheckPending && !n.Health.BlocksTests() && !n.hasOnlyBlockedGPUs()
+	return n.State == NodeUp && flags == 0 && !n.IsAbsent() && !n.HealthCheckPending && !n.Health.BlocksTests() && !n.hasOnlyBlockedGPUs()
 }
 
 // Size returns the hardware that the scheduler assumes: the values declared in cluster.toml, with

@@ -34,7 +34,7 @@ func (n *Node) Status() NodeStatus {
 		return StatusRebooting
 	case n.State == NodeDown:
 		return StatusDown
-	case n.Flags&NodeNotResponding != 0:
+	case n.Flags&NodeNotResponding != 0, n.IsAbsent():
 		return StatusNotResponding
 	case n.Flags&(NodeInvalidReg|NodeConfigStale) != 0:
 		return StatusInvalid

@@ -8,6 +8,12 @@ import (
 )
 
 // Code implements wire.Message.
+func (a *Absence) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &a.Seconds)
+	coder.Int64(2, &a.SentNS)
+}
+
+// Code implements wire.Message.
 func (d *DynamicNode) Code(coder *wire.Coder) {
 	coder.Uint64(1, &d.TokenID)
 	wire.Struct(coder, 2, &d.FeatureLimit)
@@ -113,6 +119,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.Uint64(50, &n.PendingRestore)
 	wire.Pointer(coder, 60, &n.Health)
 	wire.Int(coder, 76, &n.UnresponsiveSince)
+	wire.Pointer(coder, 77, &n.Absence)
 	wire.Pointer(coder, 105, &n.GRESOverride)
 	coder.String(106, &n.CPUBind)
 	coder.String(107, &n.InstanceID)

@@ -36,6 +36,7 @@ type NodeRegister struct {
 	MetricsPort   uint16         `wire:"31"`
 	Health        *health.Report `wire:"16"` // sanitized; nil if the node sent none
 	RunsPreflight bool           `wire:"43"`
+	SentNS        int64          `wire:"75"` // nanoseconds since the node booted
 	// Definition is the new definition of a node that joined with a dynamic token, or nil.
 	Definition *partition.Node `wire:"200"`
 }
@@ -62,6 +63,9 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	lostState := booted || n.BootID != "" && n.Journal != c.Journal
 	isNewDaemon := n.BootID != c.BootID || n.Started != c.Started
 	switch {
+	case !booted && n.Absence != nil && c.SentNS <= n.Absence.SentNS:
+		// A controller has replayed the hello of a dead stream. The node's leases are still extended.
+		return Result{Code: Stale, Text: "its daemon has stopped since it sent this registration"}
 	case !isNewDaemon && n.Flags&(partition.NodePoweringDown|partition.NodePoweredDown) != 0:
 		return Result{} // the daemon has not stopped yet
 	case n.Flags&partition.NodePoweringDown != 0:
@@ -79,6 +83,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	if lostState {
 		m.reviseOutcomes(old, reboot, true)
 	}
+	n.Absence = nil
 	n.BootID = c.BootID
 	n.Journal = c.Journal
 	n.BootTime = c.BootTime
@@ -158,7 +163,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, 
 		case share.Leaving || share.Spare:
 			m.dropShare(r, at, cleanedUp)
 			return
-		case m.work.mayRecoverInPlace(&r.Job) && !(runsScriptOn(&r.Job, at) && r.ForbidsScriptRestart()):
+		case m.work.SurvivesLossOf(&r.Job, at):
 			m.failShare(r, at, why, cleanedUp)
 			return
 		case outlivesNodes(&r.Job) && r.Cancel == nil && !isBatchShare(r.Alloc, at) && r.Alloc.UnreleasedCount() > 1:
@@ -240,6 +245,8 @@ type NodeUnresponsive struct {
 	// ExpiredLease, if not 0, leaves the nodes unchanged and instead gives up their attempts whose
 	// lease is at most this many seconds. The nodes have frozen those attempts by now.
 	ExpiredLease uint32 `wire:"5"`
+	// OnlyJob, if not 0, restricts ExpiredLease to that job.
+	OnlyJob job.ID `wire:"75"`
 	// SilentMS holds, for each of Nodes, the milliseconds since its last heartbeat. It may be empty.
 	SilentMS []uint64 `wire:"140"`
 }
@@ -258,8 +265,10 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 			n.LastHeartbeat = m.work.now - job.Time(c.SilentMS[i])
 		}
 		if c.ExpiredLease != 0 {
-			m.reviseOutcomes(old, m.work.silenceInterruption(&n), true)
-			m.expireLeases(&n, c.ExpiredLease)
+			if c.OnlyJob == 0 {
+				m.reviseOutcomes(old, m.work.silenceInterruption(&n), true)
+			}
+			m.expireLeases(&n, c.ExpiredLease, c.OnlyJob)
 			continue
 		}
 		if n.IsOff() {
@@ -283,7 +292,7 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		}
 		if faults.Enabled(faults.SkipFence) {
 			m.flushBatched()
-			m.expireLeases(&n, math.MaxUint32)
+			m.expireLeases(&n, math.MaxUint32, 0)
 		}
 	}
 	return Result{}
@@ -311,10 +320,13 @@ func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 
 // expireLeases gives up the attempts on node n whose lease is at most the given number of seconds.
 // The node has frozen them, and they cannot continue until a leader responds to it, which no
-// leader does once this command is committed.
-func (m *Machine) expireLeases(n *partition.Node, seconds uint32) {
+// leader does once this command is committed. If only is not 0, other jobs are left alone.
+func (m *Machine) expireLeases(n *partition.Node, seconds uint32, only job.ID) {
 	for _, id := range m.jobsOn(n.ID) {
-		if lease := m.work.Job(id).Alloc.LeaseOn(n.ID); lease != 0 && lease <= seconds {
+		if only != 0 && id != only {
+			continue
+		}
+		if lease := n.EffectiveLease(m.work.Job(id).Alloc.LeaseOn(n.ID)); lease != 0 && lease <= seconds {
 			m.recordFurtherFailure(id, n, m.work.silenceInterruption(n))
 			m.loseShare(m.edit(id), n, m.work.silenceInterruption(n), true)
 		}

@@ -70,6 +70,8 @@ const (
 	KindAckAlerts Kind = 60
 	KindPinImage  Kind = 69
 	KindSetGroups Kind = 70
+
+	KindAnnounceAbsence Kind = 77
 )
 
 // Command kinds of dynamic nodes.
@@ -166,6 +168,7 @@ var commandConstructors = [...]func() Command{
 	KindHealthReport:        func() Command { return new(HealthReport) },
 	KindClearHealth:         func() Command { return new(ClearHealth) },
 	KindExpireHealth:        func() Command { return new(ExpireHealth) },
+	KindAnnounceAbsence:     func() Command { return new(AnnounceAbsence) },
 	KindPinImage:            func() Command { return new(PinImage) },
 	KindResetBreaker:        func() Command { return new(ResetBreaker) },
 

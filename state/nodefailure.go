@@ -86,6 +86,9 @@ func dependsOn(j *job.Job, n *partition.Node) bool {
 // already silent when they ended. A job that succeeded entirely keeps its outcome while the node may
 // still return, because only its daemon may be restarting; lost means that it will not.
 func (m *Machine) reviseOutcomes(n *partition.Node, why job.Interruption, lost bool) {
+	if n.IsAbsent() && !lost {
+		return
+	}
 	markedAt := n.UnresponsiveSince
 	if markedAt == 0 { // it rebooted before it was marked
 		markedAt = m.work.now

@@ -47,6 +47,11 @@ func (s *Snapshot) mayRecoverInPlace(j *job.Job) bool {
 	return isCounted || !s.isAtRestartLimit(j)
 }
 
+// SurvivesLossOf reports whether a job would recover in place if it lost the share at the given index.
+func (s *Snapshot) SurvivesLossOf(j *job.Job, at int) bool {
+	return s.mayRecoverInPlace(j) && !(runsScriptOn(j, at) && j.ForbidsScriptRestart())
+}
+
 // isAtRestartLimit reports whether a job has used all the recoveries that it is allowed.
 func (s *Snapshot) isAtRestartLimit(j *job.Job) bool {
 	return j.Restarts.Count >= s.cluster.Recovery.MaxRestartsFor(j.Request)

@@ -42,7 +42,7 @@ func (t *tables) recordNodeRemoval(n *partition.Node) {
 func (t *tables) trackUnresponsive(old, updated *partition.Node) {
 	updated.UnresponsiveSince = old.UnresponsiveSince
 	switch {
-	case updated.Flags&partition.NodeNotResponding == 0:
+	case updated.Flags&partition.NodeNotResponding == 0, updated.IsAbsent():
 		updated.UnresponsiveSince = 0
 		t.recordUnresponsive(old)
 	case old.UnresponsiveSince == 0 && t.isExpectedToRespond(old):

@@ -40,6 +40,14 @@ func (a *AdvanceRepair) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (a *AnnounceAbsence) Code(coder *wire.Coder) {
+	coder.String(1, &a.Node)
+	coder.String(2, &a.BootID)
+	coder.Int64(3, &a.SentNS)
+	wire.Uint(coder, 4, &a.Seconds)
+}
+
+// Code implements wire.Message.
 func (a *AttemptID) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &a.Job)
 	wire.Uint(coder, 2, &a.Attempt)
@@ -324,6 +332,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	wire.Uint(coder, 31, &n.MetricsPort)
 	coder.Bool(43, &n.RunsPreflight)
 	coder.Bool(44, &n.Starting)
+	coder.Int64(75, &n.SentNS)
 	wire.Pointer(coder, 200, &n.Definition)
 }
 
@@ -340,6 +349,7 @@ func (n *NodeUnresponsive) Code(coder *wire.Coder) {
 	coder.Bool(3, &n.Responding)
 	coder.String(4, &n.Reason)
 	wire.Uint(coder, 5, &n.ExpiredLease)
+	wire.Uint(coder, 75, &n.OnlyJob)
 	wire.Ints(coder, 140, &n.SilentMS)
 }
 

@@ -17,12 +17,15 @@ func Format(r *api.WhyReply) string {
 	if r.Booting != "" {
 		return describeBoot(r) + "\n"
 	}
-	if r.State != job.Pending && r.Recovery == nil {
-		return fmt.Sprintf("Job %s is not pending; its state is %s.\n", r.Job, r.State)
-	}
 	p := newPrinter(r)
+	if r.State != job.Pending && r.Recovery == nil {
+		p.line("Job %s is not pending; its state is %s.", r.Job, r.State)
+		p.printNodeWaits(r.Waits)
+		return p.text.String()
+	}
 	if r.Recovery != nil {
 		p.printRecovery(r.Job, r.Recovery)
+		p.printNodeWaits(r.Waits)
 		return p.text.String()
 	}
 	p.line("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)
@@ -60,6 +63,7 @@ func Notes(r *api.WhyReply) []string {
 	default:
 		p.printStart(r)
 	}
+	p.printNodeWaits(r.Waits)
 	notes := []string{}
 	for line := range strings.Lines(p.text.String()) {
 		notes = append(notes, strings.TrimSpace(line))

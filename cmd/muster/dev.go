@@ -61,8 +61,15 @@ func devCommand() *cli.Command {
 				Action:    devKill,
 			},
 			{
+				Name:      "stop",
+				Usage:     "stop a daemon cleanly, as systemctl stop does; jobs keep running",
+				UsageText: "muster dev stop --dir DIR ctld/leader | ctld/2 | noded/n3 | noded/n[1-2]",
+				Flags:     []cli.Flag{dir},
+				Action:    devStop,
+			},
+			{
 				Name:  "start",
-				Usage: "restart killed daemons and start nodes newly added to cluster.toml or with scontrol create; all except cloud nodes, or only TARGET, such as node/n[1-2]",
+				Usage: "restart killed or stopped daemons and start nodes newly added to cluster.toml or with scontrol create; all except cloud nodes, or only TARGET, such as node/n[1-2]",
 				UsageText: "muster dev start --dir DIR [TARGET]\n" +
 					"muster dev start --dir DIR --dynamic [--features a,b] [--cpus N] [--mem MB] [--gres gpu:a100:8] node/NAME",
 				Flags: []cli.Flag{
@@ -188,6 +195,13 @@ func devEnv(c *cli.Context) error {
 	fmt.Printf("export PATH=%s:\"$PATH\" MUSTER_SOCKET=%s MUSTER_CONF=%s MUSTER_URL=%s\n",
 		setup.ShellQuote(programs), setup.ShellQuote(cluster.LoginSocket()), setup.ShellQuote(cluster.File()), setup.ShellQuote(cluster.URL()))
 	return nil
+}
+
+func devStop(c *cli.Context) error {
+	if err := cmdline.CheckArgs(c, 1, 1, "one, such as noded/n3"); err != nil {
+		return err
+	}
+	return withCluster(c, func(cluster *dev.Cluster) error { return cluster.Stop(c.Args().First()) })
 }
 
 func devKill(c *cli.Context) error {

@@ -241,11 +241,15 @@ func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, id
 	cfg.RunsStep = a.RunsStep
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	agentCtx, stopAgent := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopAgent()
+	cfg.OnStop = stopAgent
 	var errs [2]error
 	var wg sync.WaitGroup
-	for i, f := range []func() error{func() error { return a.Serve(ctx) }, func() error { return noded.Run(ctx, cfg) }} {
+	for i, f := range []func() error{func() error { return a.Serve(agentCtx) }, func() error { return noded.Run(ctx, cfg) }} {
 		wg.Go(func() {
 			defer cancel()
+			defer stopAgent()
 			errs[i] = f()
 		})
 	}

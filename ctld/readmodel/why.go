@@ -8,8 +8,10 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/service"
+	"muster/internal/hostlist"
 	"muster/job"
 	"muster/sched/explain"
+	"muster/state"
 )
 
 // Why explains why a job is pending or recovering, within what the caller may see. For a pending job, it
@@ -32,6 +34,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
+		reply.Waits = nodeWaits(snap, j)
 		if j.IsRecovering() {
 			reply.Now = core.Now()
 			reply.Recovery = v.recovery(j)
@@ -118,4 +121,30 @@ func displayID(j *job.Job) string {
 		return fmt.Sprintf("%d_[%s]", j.Array.JobID, slurm.AbbreviateIndices(j.Array.Pending))
 	}
 	return fmt.Sprint(j.ID)
+}
+
+// nodeWaits returns the nodes that hold up a running or completing job, or nil if there are none.
+func nodeWaits(snap *state.Snapshot, j *job.Job) *api.NodeWaits {
+	if !j.Alloc.HoldsNodes() || j.Alloc.Booting {
+		return nil
+	}
+	var silent, absent, staging []string
+	for _, share := range j.Alloc.Nodes {
+		switch n := snap.Node(share.Node); {
+		case share.Released || n == nil:
+		case n.IsAbsent():
+			absent = append(absent, n.Name)
+		case n.UnresponsiveSince != 0:
+			silent = append(silent, n.Name)
+		case share.Staging && j.State.IsActive():
+			staging = append(staging, n.Name)
+		}
+	}
+	if len(silent)+len(absent)+len(staging) == 0 {
+		return nil
+	}
+	return &api.NodeWaits{
+		Silent: hostlist.Compress(silent), Absent: hostlist.Compress(absent), Staging: hostlist.Compress(staging),
+		Lease: j.Alloc.Lease, InPlace: j.State.IsActive() && j.NodeFailAction().IsInPlace(),
+	}
 }

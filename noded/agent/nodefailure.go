@@ -126,6 +126,11 @@ func (r *stepRun) awaitFailure(ctx context.Context, watch *api.FailureWatch) *ap
 	return reply
 }
 
+// isAbsent reports whether the controllers expect the daemon of node i to return.
+func (r *stepRun) isAbsent(i int) bool {
+	return r.awaitFailure(r.ctx, &api.FailureWatch{Node: r.grant.Nodes[i].Name}).IsAbsent
+}
+
 // handleFailures stops waiting for failed nodes and, as srun(1) describes for --no-kill, kills the
 // step. If the failure has ended the job, its nodes terminate the step with the usual grace.
 func (r *stepRun) handleFailures(nodes []int, jobState job.State) {

@@ -38,6 +38,10 @@ const endReportTimeout = 30 * 24 * time.Hour
 // restarting while the tasks keep running.
 const nodeReconnectTimeout = 45 * time.Second
 
+// absenceCheckTime is the last part of nodeReconnectTimeout, in which the agent asks whether the node has announced its
+// absence. If so, the timeout starts over.
+const absenceCheckTime = 25 * time.Second
+
 // leaveTimeout is how long the nodes may take to kill the tasks of a disconnected client.
 const leaveTimeout = 10 * time.Second
 
@@ -235,6 +239,9 @@ func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
 	deadline := time.Now().Add(nodeReconnectTimeout)
 	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; {
 		responded, err := r.relayStream(&b, resume, linked)
+		if err != nil && !responded && time.Until(deadline) < absenceCheckTime && r.isAbsent(i) {
+			deadline = time.Now().Add(nodeReconnectTimeout)
+		}
 		switch {
 		case err == nil || r.ctx.Err() != nil || r.c.agentCtx.Err() != nil:
 			return

@@ -267,3 +267,10 @@ func (l *Launches) compact() error {
 
 // Close closes the file.
 func (l *Launches) Close() { l.file.Close() }
+
+// Len returns the number of records.
+func (l *Launches) Len() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.live)
+}

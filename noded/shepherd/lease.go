@@ -51,6 +51,7 @@ type leaseEnforcer struct {
 	renewed   *sync.Cond
 	wakeups   int   // incremented by wakeWaiters
 	renewedAt int64 // time of the last renewal
+	extension Extension
 	fences    map[Key]*fence
 	attempts  map[Key]Lease // by AttemptKey: the lease of launches that have none of their own
 	wake      chan struct{} // signals run to check the leases again
@@ -103,7 +104,7 @@ func (l *leaseEnforcer) enforce() time.Duration {
 	now := SinceBoot()
 	var wait time.Duration
 	for k, f := range l.fences {
-		left := f.remaining(l.renewedAt, now)
+		left := l.remaining(f, now)
 		if left <= 0 && !faults.Enabled(faults.NoFreeze) {
 			if err := f.freeze(); err != nil {
 				l.log.Error("failed to freeze job with expired lease", "job", k.Job, "err", err)
@@ -118,13 +119,9 @@ func (l *leaseEnforcer) enforce() time.Duration {
 	return wait
 }
 
-// remaining returns the time left of a lease last renewed at from. It is 0 if there has been no
-// renewal.
-func (f *fence) remaining(from, now int64) time.Duration {
-	if from == 0 {
-		return 0
-	}
-	return time.Duration(from-now) + f.lease.Duration
+// remaining returns the time left of f's lease. The caller must hold l.mu.
+func (l *leaseEnforcer) remaining(f *fence, now int64) time.Duration {
+	return time.Duration(l.extension.Expiry(f.lease.Duration, l.renewedAt) - now)
 }
 
 func (l *leaseEnforcer) triggerCheck() {
@@ -194,7 +191,7 @@ func (l *leaseEnforcer) waitValid(k Key, keepWaiting func() bool) {
 // isValidLocked reports whether the process k may run. The caller must hold l.mu.
 func (l *leaseEnforcer) isValidLocked(k Key) bool {
 	f := l.fences[k]
-	return f == nil || f.remaining(l.renewedAt, SinceBoot()) > 0
+	return f == nil || l.remaining(f, SinceBoot()) > 0
 }
 
 // wakeWaiters makes callers of waitValid check their condition again.
@@ -253,7 +250,7 @@ func (l *leaseEnforcer) renew(r *Renewal) {
 		keep[k] = true
 	}
 	for k, f := range l.fences {
-		if !f.frozen || f.remaining(l.renewedAt, now) <= 0 {
+		if !f.frozen || l.remaining(f, now) <= 0 {
 			continue
 		}
 		if keep[k.AttemptKey()] {

@@ -182,6 +182,9 @@ type Request struct {
 	Relay *Relay `wire:"125"`
 	// AddLease puts all current and future processes of an attempt under a lease.
 	AddLease *AttemptLease `wire:"120"`
+	// ExtendUntil and EndExtension change the Extension of all leases.
+	ExtendUntil  int64 `wire:"75"`
+	EndExtension bool  `wire:"76"`
 }
 
 // Signal requests that a process, or its process group, be signaled.
@@ -213,6 +216,7 @@ type Event struct {
 	MessageWritten *Key        `wire:"5"`   // a Message was written, or could not be
 	LeaseAdded     *Key        `wire:"120"` // the lease of Request.AddLease is being enforced
 	Joined         *JoinResult `wire:"6"`
+	Extension      *Extension  `wire:"75"` // after a request to change it
 }
 
 // Key returns the key of the process that e is about, or the zero Key if there is none.
@@ -241,4 +245,6 @@ type Welcome struct {
 	SupportsLeases          bool      `wire:"7"` // false for an old shepherd that survived a noded upgrade
 	SupportsMountNamespaces bool      `wire:"8"` // false for an old shepherd, or without root
 	SupportsControlSockets  bool      `wire:"9"` // false for an old shepherd that ignores Spec.ControlSocket
+
+	Extension Extension `wire:"75"`
 }

@@ -150,6 +150,10 @@ func (s *Server) serveConn(p *peer) {
 			}
 			break
 		}
+		if req.ExtendUntil != 0 || req.EndExtension {
+			s.changeExtension(p, &req)
+			continue
+		}
 		steps.resolve(&req)
 		s.handleRequest(&req)
 	}
@@ -163,6 +167,7 @@ func (s *Server) serveConn(p *peer) {
 // welcomeLocked returns the server's full state. The caller must hold s.mu.
 func (s *Server) welcomeLocked() *Welcome {
 	w := &Welcome{Instance: s.instance, PID: os.Getpid(), LastRenewal: s.leases.lastRenewal(), SupportsLeases: true, SupportsMountNamespaces: s.threads.namespaces.host >= 0, SupportsControlSockets: true}
+	w.Extension = s.leases.currentExtension()
 	for k, p := range s.procs {
 		w.Running = append(w.Running, Process{Key: k, PID: p.pid})
 	}

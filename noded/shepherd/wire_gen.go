@@ -20,6 +20,7 @@ func (e *Event) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 4, &e.Exited)
 	wire.Pointer(coder, 5, &e.MessageWritten)
 	wire.Pointer(coder, 6, &e.Joined)
+	wire.Pointer(coder, 75, &e.Extension)
 	wire.Pointer(coder, 120, &e.LeaseAdded)
 }
 
@@ -35,6 +36,13 @@ func (e *Exit) Code(coder *wire.Coder) {
 	coder.Int64(8, &e.EndMS)
 	coder.Uint64(9, &e.ReadKB)
 	coder.Uint64(10, &e.WrittenKB)
+}
+
+// Code implements wire.Message.
+func (e *Extension) Code(coder *wire.Coder) {
+	coder.Int64(1, &e.Until)
+	wire.Int(coder, 2, &e.Lapsed)
+	coder.Int64(3, &e.EndedAt)
 }
 
 // Code implements wire.Message.
@@ -138,6 +146,8 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 8, &r.Join)
 	wire.Pointer(coder, 9, &r.Resize)
 	wire.Pointer(coder, 10, &r.Step)
+	coder.Int64(75, &r.ExtendUntil)
+	coder.Bool(76, &r.EndExtension)
 	wire.Pointer(coder, 120, &r.AddLease)
 	wire.Pointer(coder, 125, &r.Relay)
 }
@@ -210,4 +220,5 @@ func (w *Welcome) Code(coder *wire.Coder) {
 	coder.Bool(7, &w.SupportsLeases)
 	coder.Bool(8, &w.SupportsMountNamespaces)
 	coder.Bool(9, &w.SupportsControlSockets)
+	wire.Struct(coder, 75, &w.Extension)
 }

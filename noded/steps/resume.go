@@ -18,7 +18,7 @@ import (
 
 // resumeTimeout is how long a step's tasks keep running without srun, for example while the
 // connection is down or noded or srun's agent restarts.
-const resumeTimeout = 2 * time.Minute
+const resumeTimeout = api.DaemonRestartTimeout
 
 // orphan is a task started by a previous noded process whose srun has not reconnected yet. last is
 // the shepherd's latest event about it.

@@ -293,7 +293,7 @@ func (c *Cluster) Down() error {
 	for _, d := range c.daemonsOfKind(kindNode) {
 		errs = append(errs, c.cutPower(d))
 	}
-	errs = append(errs, c.stop(append(c.daemonsOfKind(kindController), c.daemonsOfKind(kindLogin)...)))
+	errs = append(errs, c.stop(append(c.daemonsOfKind(kindController), c.daemonsOfKind(kindLogin)...), 3*time.Second))
 	if target, err := os.Readlink(c.Link); err == nil && target == c.LoginSocket() {
 		errs = append(errs, os.Remove(c.Link))
 	}
@@ -313,8 +313,28 @@ func (c *Cluster) Down() error {
 	return errors.Join(os.Remove(c.path(stateFile)), os.Remove(c.path("dev.lock")))
 }
 
-// stop sends SIGTERM to the daemons, and SIGKILL to those still running after three seconds.
-func (c *Cluster) stop(list []*Daemon) error {
+// Stop stops the daemons that target names, as a service manager would.
+func (c *Cluster) Stop(target string) error {
+	targets, err := expandTarget(target)
+	if err != nil {
+		return err
+	}
+	var list []*Daemon
+	for _, t := range targets {
+		d, wholeNode, err := c.find(t)
+		if err != nil {
+			return err
+		}
+		if wholeNode {
+			return fmt.Errorf("%s is not a daemon: stop noded/%s, or kill the node", t, d.Name)
+		}
+		list = append(list, d)
+	}
+	return c.stop(list, 30*time.Second)
+}
+
+// stop sends SIGTERM to the daemons, and SIGKILL to those still running after timeout.
+func (c *Cluster) stop(list []*Daemon, timeout time.Duration) error {
 	remaining := func() (out []process, err error) {
 		for _, d := range list {
 			if p, running := c.process(d); running {
@@ -334,7 +354,7 @@ func (c *Cluster) stop(list []*Daemon) error {
 	if err := send(unix.SIGTERM); err != nil {
 		return err
 	}
-	for deadline := time.Now().Add(3 * time.Second); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		if left, _ := remaining(); len(left) == 0 {
 			return nil
 		}

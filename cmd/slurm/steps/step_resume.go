@@ -12,7 +12,7 @@ import (
 
 // reconnectTimeout is how long srun tries to reconnect to its step after losing the connection.
 // The tasks keep running meanwhile.
-const reconnectTimeout = time.Minute
+const reconnectTimeout = api.DaemonRestartTimeout
 
 // resumeState is the state that srun needs to resume its step over a new connection.
 type resumeState struct {

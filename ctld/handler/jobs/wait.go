@@ -143,6 +143,11 @@ func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Reque
 	for {
 		snap := core.Snapshot()
 		j := r.VisibleJob(snap, req.Job)
+		if watch.Node != "" {
+			n := snap.NodeByName(watch.Node)
+			isOfJob := j != nil && j.Alloc != nil && n != nil && j.Alloc.ShareIndex(n.ID) >= 0
+			return send(&api.WaitReply{Known: j != nil, IsAbsent: isOfJob && n.IsAbsent()})
+		}
 		if failed := snap.FailedStepNodes(j, watch.Attempt, watch.Step); uint32(len(failed)) > watch.Known {
 			return send(&api.WaitReply{Known: true, State: j.State, FailedNodes: failed})
 		}

@@ -90,8 +90,8 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 	if err := l.selectNodes(l.rotateAfterLastStep(snap, j, nodes)); err != nil {
 		return nil, "", err
 	}
-	if at := slices.IndexFunc(l.nodes, func(n stepNode) bool { return n.share.Failed }); at >= 0 {
-		return nil, "node " + l.nodes[at].share.Name + " has failed and is being replaced", nil
+	if reason := l.unreadyReason(snap); reason != "" {
+		return nil, reason, nil
 	}
 	gpuTasks, err := l.tasksForGPUs()
 	if err != nil {

@@ -164,3 +164,18 @@ func nodeVariables(a *job.Allocation) []string {
 		"SLURM_JOB_NUM_NODES=" + strconv.Itoa(len(names)), "SLURM_JOB_CPUS_PER_NODE=" + env.CompressCounts(cpus),
 	}
 }
+
+// unreadyReason describes a node of the step that cannot launch tasks yet, or returns "".
+func (l *stepLayout) unreadyReason(snap *state.Snapshot) string {
+	for i := range l.nodes {
+		switch share := l.nodes[i].share; {
+		case share.Failed:
+			return "node " + share.Name + " has failed and is being replaced"
+		case snap.Node(share.Node).IsAbsent():
+			return "the daemon of node " + share.Name + " is stopped or starting"
+		case share.Staging:
+			return "node " + share.Name + " is staging in the job's input"
+		}
+	}
+	return ""
+}

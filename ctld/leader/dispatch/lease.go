@@ -2,7 +2,12 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"muster/api/pb"
+	"muster/partition"
+	"muster/state"
 )
 
 // A node freezes its jobs that have a lease when no leader has acknowledged its heartbeats for the
@@ -119,4 +124,42 @@ func (d *Dispatcher) RestoreLease(node string, index uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.leases[node] = leaseState{resumeIndex: index}
+}
+
+// grantAbsence commits the absence that the session's hello announces, and then tells the node how long its leases
+// hold. That time counts from the node's last message on a regular session, so a daemon that keeps restarting
+// cannot prolong it. A later leader counts from its election, and therefore waits longer.
+func (s *Session) grantAbsence() {
+	d := s.d
+	command := &state.AnnounceAbsence{Node: s.name, BootID: sanitize(s.hello.BootId), SentNS: s.hello.SentNs}
+	if c := d.cfg.Core.Snapshot().Cluster(); c != nil {
+		command.Seconds = min(c.Timers.NodeTimeout, partition.MaxAbsenceSeconds)
+	}
+	d.mu.Lock()
+	remaining := time.Duration(command.Seconds)*time.Second - d.silentFor(s.name)
+	d.mu.Unlock()
+	err := d.cfg.Core.Submit(state.NewEnvelope(command, nodeActor(s.name), state.RequestID{}), func(r state.Result, _ uint64, err error) {
+		if err != nil {
+			s.out.Close(err)
+			return
+		}
+		reply := &pb.Absence{}
+		if r.Code == state.OK {
+			reply.GrantedNs = int64(max(remaining, 0))
+		}
+		s.out.Send(&pb.ToNode{Term: d.cfg.Term, Absence: reply})
+	})
+	if err != nil {
+		s.out.Close(err)
+	}
+}
+
+// errReturned closes the stream of a node for which hasReturned holds.
+var errReturned = errors.New("the node is recorded as absent and must register again")
+
+// hasReturned reports whether a delayed announcement was committed after the node had registered again. The caller
+// must hold the dispatcher's mutex.
+func (s *Session) hasReturned() bool {
+	n := s.d.snap.Node(s.node)
+	return n != nil && n.IsAbsent() && n.Absence.SentNS < s.hello.SentNs
 }

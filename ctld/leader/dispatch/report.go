@@ -239,6 +239,7 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 		Port: uint16(min(h.Port, 65_535)), HostName: sanitize(h.HostName), OS: sanitize(h.Os), Arch: sanitize(h.Arch), Version: sanitize(h.Version),
 		Problem: sanitize(problem), Starting: h.Starting, Restore: h.RestoreId, RunsPreflight: h.RunsPreflight,
 	}
+	r.SentNS = h.SentNs
 	r.MetricsPort = uint16(min(h.MetricsPort, 65_535))
 	for _, a := range h.Addresses[:min(len(h.Addresses), maxAddresses)] {
 		r.Address = append(r.Address, sanitize(a))

@@ -91,6 +91,10 @@ func (s *Session) isNewerThan(h *pb.Hello) bool {
 func (d *Dispatcher) Attach(hello *pb.Hello, out nodeconn.Outbox) *Session {
 	s := &Session{d: d, name: hello.Name, out: out, hello: hello, attached: d.cfg.Clock.Now(),
 		attempts: map[job.ID]*sentAttempt{}, reports: map[uint64]*pb.Report{}}
+	if hello.AnnouncesAbsence {
+		s.grantAbsence()
+		return s
+	}
 	switch superseded, known := d.install(s); {
 	case superseded:
 		out.Close(errSuperseded)
@@ -125,7 +129,7 @@ func (d *Dispatcher) install(s *Session) (superseded, known bool) {
 // node has merely reconnected.
 func (s *Session) isRegistered(snap *state.Snapshot) bool {
 	n := snap.NodeByName(s.name)
-	if n == nil || n.State != partition.NodeUp {
+	if n == nil || n.State != partition.NodeUp || n.Absence != nil {
 		return false
 	}
 	h := s.hello
@@ -239,6 +243,9 @@ func (s *Session) Receive(m *pb.FromNode) {
 		}
 		if s.synced && isTimedOut(d.snap.Node(s.node)) {
 			s.out.Close(errTimedOut)
+		}
+		if s.synced && s.hasReturned() {
+			s.out.Close(errReturned)
 		}
 	}
 }

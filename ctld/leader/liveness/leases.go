@@ -49,7 +49,7 @@ func (sv *survey) checkLeases(snap *state.Snapshot, n *partition.Node, silence t
 		return
 	}
 	for j := range snap.JobsOnNode(n.ID) {
-		if s := j.Alloc.LeaseOn(n.ID); silence > leaseTimeout(s) && holdsNode(j, n.ID) {
+		if s := n.EffectiveLease(j.Alloc.LeaseOn(n.ID)); silence > leaseTimeout(s) && holdsNode(j, n.ID) {
 			lease.seconds = max(lease.seconds, s)
 		}
 	}
@@ -66,7 +66,7 @@ func holdsNode(j *job.Job, n job.NodeID) bool {
 
 // shouldRevoke reports whether an expired lease should be revoked now. During a mass outage it
 // waits much longer: the jobs stay frozen and continue when their nodes return (invariant 11 in
-// docs/internals/architecture.md).
+// docs/internals/architecture.md), unless moveJobs finds them other nodes.
 func (sv *survey) shouldRevoke(lease expiredLease) bool {
 	timeout := leaseTimeout(lease.seconds)
 	// A healthy node is silent for less than half of any lease (three heartbeats).

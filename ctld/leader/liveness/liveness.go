@@ -2,7 +2,8 @@
 //
 // Monitor marks a node as not responding when its heartbeats stop, sets it down after NodeTimeout,
 // and requeues jobs whose lease on it has expired. When many nodes go silent at once, the network
-// is the likely cause, so it waits much longer before acting. Monitor also flags nodes that have
+// is the likely cause, so it waits much longer, except for jobs that have replacement nodes.
+// Monitor also flags nodes that have
 // not acknowledged the active configuration.
 package liveness
 
@@ -57,6 +58,7 @@ type Monitor struct {
 // WatchHeartbeats marks nodes as not responding, responding again or down, and revokes expired
 // leases, until ctx is canceled.
 func (m *Monitor) WatchHeartbeats(ctx context.Context) {
+	var lastMove time.Time
 	m.Env.Every(ctx, checkInterval, func(snap, _ *state.Snapshot) {
 		c := snap.Cluster()
 		sv := survey{unresponsiveAfter: time.Duration(c.Timers.NotRespondingTimeout) * time.Second, downAfter: time.Duration(c.Timers.NodeTimeout) * time.Second}
@@ -74,6 +76,10 @@ func (m *Monitor) WatchHeartbeats(ctx context.Context) {
 			m.Env.Propose(ctx, "node liveness", list...)
 		}
 		m.revokeLeases(ctx, &sv)
+		if len(sv.leases) > 0 && now.Sub(lastMove) >= moveInterval {
+			m.moveJobs(ctx, sv.leases)
+			lastMove = m.Env.Clock.Now()
+		}
 	})
 }
 

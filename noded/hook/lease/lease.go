@@ -26,7 +26,8 @@ type Provider struct {
 	SendHeartbeat func()       // requests a renewal without waiting for the next heartbeat
 	SinceBoot     func() int64 // shepherd.SinceBoot
 
-	renewed   int64       // send time of the last answered heartbeat, in ns since boot
+	renewed   int64 // send time of the last answered heartbeat, in ns since boot
+	extension shepherd.Extension
 	supported atomic.Bool // the shepherd supports leases
 	holders   hook.Table[*holder]
 }
@@ -37,8 +38,15 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook { return &holder{provider: p,
 // ShepherdConnected takes over the state of a newly connected shepherd.
 func (p *Provider) ShepherdConnected(w *shepherd.Welcome) {
 	p.renewed = w.LastRenewal
+	p.extension = w.Extension
 	p.supported.Store(w.SupportsLeases)
 }
+
+// SetExtension records the extension that the shepherd has reported.
+func (p *Provider) SetExtension(e shepherd.Extension) { p.extension = e }
+
+// IsExtended reports whether attempts may run for longer than their lease from now without a renewal.
+func (p *Provider) IsExtended() bool { return p.extension.IsOpen() }
 
 // Timestamp returns the send time to put in a heartbeat, in nanoseconds since boot, or 0 if no attempt
 // needs a renewal.
@@ -167,7 +175,7 @@ func (h *holder) Observe(e hook.Event) {
 // IsFenced implements hook.Fence.
 func (h *holder) IsFenced() bool {
 	p := h.provider
-	return h.hasLease() && (p.renewed == 0 || p.SinceBoot() >= p.renewed+int64(h.attempt.Launch.LeaseS)*int64(time.Second))
+	return h.hasLease() && p.SinceBoot() >= p.extension.Expiry(time.Duration(h.attempt.Launch.LeaseS)*time.Second, p.renewed)
 }
 
 // install saves the pending lease, so that a restarted noded keeps renewing it, and then passes it to the
