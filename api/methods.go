@@ -61,6 +61,9 @@ var (
 	// MethodStepLimit changes the time limit of steps.
 	MethodStepLimit = Method[*StepLimitRequest, *ChangeReply]{
 		Name: "step.limit", LeaderOnly: true, AllowsTokens: true}
+	// MethodRecordBroadcast keeps track of the files that a job's replacement nodes need.
+	MethodRecordBroadcast = Method[*RecordBroadcastRequest, *Empty]{
+		Name: "job.record-broadcast", LeaderOnly: true, AllowsTokens: true}
 	// MethodDiagnoseStep blocks until the nodes of a failed step are checked.
 	MethodDiagnoseStep = Method[*DiagnoseStepRequest, *DiagnoseStepReply]{
 		Name: "step.diagnose", LongPoll: true, Interactive: true, LeaderOnly: true}
@@ -240,7 +243,7 @@ var methods = []AnyMethod{
 	MethodSubmit, MethodCancel, MethodUpdateJob, MethodControlJob, MethodWaitJob, MethodJobs,
 	MethodScript, MethodWhy, MethodPinImage, MethodCrontab, MethodSetCrontab,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
-	MethodDiagnoseStep, MethodRun, MethodAdopt,
+	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,
 	MethodUpdateReservation, MethodLicenses, MethodTop, MethodCacheList, MethodCachePrune,
 	MethodHealth, MethodClearHealth, MethodResetBreaker, MethodTestPlan, MethodTestSubmit, MethodTestStatus,

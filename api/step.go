@@ -113,10 +113,24 @@ type DiagnoseStepReply struct {
 	FailedNodes []string `wire:"1"`
 }
 
-// CopyProgram is the only program that a hidden step can run. It is built into the nodes, and writes
+// RecordBroadcastRequest reports a completed sbcast, or a node that has received GrantNode.MissedBroadcasts.
+type RecordBroadcastRequest struct {
+	Job      job.ID         `wire:"1"`
+	Sent     *job.Broadcast `wire:"2"`
+	CaughtUp string         `wire:"3"` // node name
+}
+
+// Programs with which hidden steps copy a named container between nodes. Their argument is its name.
+const (
+	FindContainerProgram   = "find-container"   // prints the node's name if it has the container
+	ExportContainerProgram = "export-container" // writes the container to standard output
+	ImportContainerProgram = "import-container" // creates it from standard input, unless it exists
+)
+
+// CopyProgram is the program with which a hidden step receives a file. It is built into the nodes, and writes
 // its standard input to a file. Its arguments are:
 //  1. the destination
-//  2. "force" to replace an existing file
+//  2. "force" to replace an existing file, or "create" to also create its directory
 //  3. the file mode in octal
 //  4. the modification time in Unix seconds, or empty
 //  5. the file name to use if the destination is a directory
@@ -187,6 +201,10 @@ type Grant struct {
 	// OnNodeFail is job.NodeFailRestartStep if srun launches the step again after a node failure,
 	// job.NodeFailContinue if the step keeps running, and otherwise job.NodeFailDefault.
 	OnNodeFail job.NodeFailAction `wire:"120"`
+
+	// These are set only after a recovery in place.
+	Broadcasts []job.Broadcast `wire:"75"` // see job.Allocation
+	Survivor   string          `wire:"76"` // a working node that is not a replacement, or ""
 }
 
 // GrantJob describes a job at the time when one of its steps is created, for the environment of the
@@ -221,6 +239,9 @@ type GrantNode struct {
 	Cores     *bitset.Set     `wire:"8"`  // cores on the node; nil means the job's cores
 	Preferred []string        `wire:"9"`  // host:port pairs from cluster.toml, tried before Address
 	X11       bool            `wire:"90"` // the job's --x11 selects this node
+
+	IsReplacement    bool   `wire:"75"` // the node has taken over a rank during this attempt
+	MissedBroadcasts uint64 `wire:"76"` // see job.Share
 }
 
 // Route returns all of the node's addresses, comma-separated, in order of preference.

@@ -590,6 +590,8 @@ func (g *Grant) Code(coder *wire.Coder) {
 	coder.String(14, &g.Epilog)
 	coder.String(15, &g.MPI)
 	wire.Struct(coder, 16, &g.Ports)
+	wire.Slice(coder, 75, &g.Broadcasts)
+	coder.String(76, &g.Survivor)
 	wire.Struct(coder, 80, &g.JobInfo)
 	coder.Bool(85, &g.KillOnBadExit)
 	wire.Uint(coder, 86, &g.WaitTime)
@@ -624,6 +626,8 @@ func (g *GrantNode) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, &g.PerTask)
 	wire.Pointer(coder, 8, &g.Cores)
 	wire.Texts(coder, 9, &g.Preferred)
+	coder.Bool(75, &g.IsReplacement)
+	coder.Uint64(76, &g.MissedBroadcasts)
 	coder.Bool(90, &g.X11)
 }
 
@@ -1329,6 +1333,13 @@ func (r *ReadyReply) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (r *ReadyRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Job)
+}
+
+// Code implements wire.Message.
+func (r *RecordBroadcastRequest) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Pointer(coder, 2, &r.Sent)
+	coder.String(3, &r.CaughtUp)
 }
 
 // Code implements wire.Message.

@@ -86,5 +86,5 @@ const nullDevice = "/dev/null"
 // progress.
 func (j *Job) ExpectsProgress() bool {
 	isRunning := j.State == Running && j.Flags&Configuring == 0 && j.Cancel == nil
-	return isRunning && j.Request.Recovery.HangTimeout != 0 && !j.IsRecovering()
+	return isRunning && j.Request.Recovery.HangTimeout != 0 && !j.IsRecovering() && !j.Alloc.IsStagingIn()
 }

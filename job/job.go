@@ -294,6 +294,8 @@ type Allocation struct {
 	Recovery *Recovery `wire:"110"`
 	// Generation is the number of recoveries in place that have completed in this allocation.
 	Generation uint32 `wire:"111"`
+	// Broadcasts lists the files that sbcast has sent.
+	Broadcasts []Broadcast `wire:"77"`
 	// Departed lists the nodes that have left the current attempt of a job that recovers in place.
 	Departed []DepartedNode `wire:"112"`
 	// AutoResume is set once a step has enabled NodeFailRestartStep in a job that was submitted without
@@ -392,6 +394,12 @@ type Share struct {
 	Stopping bool `wire:"16"`
 	// LeasePending is set until the node has confirmed a lease that began while the attempt was running.
 	LeasePending bool `wire:"120"`
+	// KeepsData is set if the node has stopped the attempt but still has its scratch directory.
+	KeepsData bool `wire:"75"`
+	// DataRestarts is the number of earlier attempts that have used the same scratch directory on this node.
+	DataRestarts uint32 `wire:"76"`
+	// MissedBroadcasts has bit i set if the node lacks Allocation.Broadcasts[i].
+	MissedBroadcasts uint64 `wire:"77"`
 	// Replaces names the failed nodes that held this position earlier in the attempt.
 	Replaces []string `wire:"121"`
 }

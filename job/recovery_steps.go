@@ -46,3 +46,8 @@ func (a *Allocation) AwaitsLease() bool {
 func (a *Allocation) NodeListVersion() uint32 {
 	return a.Generation + uint32(len(a.Departed)+len(a.Vacancies()))
 }
+
+// IsStagingIn reports whether a working node is still copying the job's input.
+func (a *Allocation) IsStagingIn() bool {
+	return slices.ContainsFunc(a.Nodes, func(s Share) bool { return s.Staging && s.IsWorking() })
+}

@@ -17,7 +17,7 @@ func (j *Job) ApproxSize(sizer *wire.Sizer) int {
 		size += sizer.Size(j.Request)
 	}
 	if j.Alloc != nil {
-		size += shareBytes * len(j.Alloc.Nodes)
+		size += shareBytes*len(j.Alloc.Nodes) + BroadcastBytes(j.Alloc.Broadcasts...)
 	}
 	return size
 }

@@ -66,7 +66,7 @@ func (m *Machine) tryBatchLease(j *job.Job, n *partition.Node) bool {
 // tryBatchStop batches the report that a healthy node has cleaned up for a recovery, provided that
 // other nodes of the job are still stopping.
 func (m *Machine) tryBatchStop(j *job.Job, n *partition.Node, c *AttemptReport) bool {
-	isPlainRelease := c.Released && !c.Ended && !c.Failed && !c.NodeFault && c.DrainReason == ""
+	isPlainRelease := (c.Released || c.Parked) && !c.Ended && !c.Failed && !c.NodeFault && c.DrainReason == ""
 	if !isPlainRelease || c.Confirms != 0 || c.Joules > 0 && m.roundsUsage(j) {
 		return false
 	}
@@ -78,6 +78,7 @@ func (m *Machine) tryBatchStop(j *job.Job, n *partition.Node, c *AttemptReport) 
 		return false
 	}
 	markStopped(s)
+	s.KeepsData = c.Parked
 	b.alloc.Joules += c.Joules
 	b.alloc.GPUUsage = b.alloc.GPUUsage.Plus(c.GPUUsage)
 	return true
@@ -91,7 +92,7 @@ func isCompleting(j *job.Job) bool { return !j.State.IsActive() && j.Flags&job.C
 func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptReport) bool {
 	scriptExited := c.Ended && (j.Alloc.BatchNode == n.ID || j.Alloc.BatchNode == 0)
 	roundsEnergy := c.Joules > 0 && m.roundsUsage(j)
-	if !isCompleting(j) || scriptExited || roundsEnergy {
+	if !isCompleting(j) || scriptExited || roundsEnergy || c.Parked {
 		return false
 	}
 	b := m.batchFor(j)
@@ -123,7 +124,7 @@ func (m *Machine) tryBatchStaged(j *job.Job, n *partition.Node, c *AttemptReport
 	}
 	b := m.batchFor(j)
 	s := b.shareOn(n.ID)
-	if s == nil || s.Released || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.Staging }) {
+	if s == nil || s.Released || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.Staging && (o.IsWorking() || !s.IsWorking()) }) {
 		return false
 	}
 	s.Staging = false

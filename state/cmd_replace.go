@@ -92,6 +92,7 @@ func (m *Machine) repairAllocation(r *jobRow, list []Replacement) (next *job.All
 		used[share.Node] = true
 		share.Tasks = next.Nodes[at].Tasks
 		share.Replaces = append(slices.Clip(next.Nodes[at].Replaces), next.Nodes[at].Name)
+		share.MissedBroadcasts |= r.BroadcastsTo(share.Replaces...)
 		next.Nodes[at] = share
 		next.AddDeparted(&r.Alloc.Nodes[at])
 		if isBatchShare(r.Alloc, at) {
@@ -118,6 +119,7 @@ func (m *Machine) checkReplacement(r *jobRow, s *job.Share) (share job.Share, re
 		return share, ""
 	}
 	share = job.Share{Node: n.ID, Name: n.Name, CPUs: s.CPUs, Cores: s.Cores, MemoryMB: s.MemoryMB, GRES: s.GRES, WholeNode: s.WholeNode, Shared: s.Shared}
+	markLacksData(&r.Job, &share)
 	if n.IsOff() {
 		return share, "node " + n.Name + " is not powered up"
 	}
@@ -180,6 +182,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	m.chargeResize(r, next, !restarts)
 	if restarts {
 		m.recordStoppedAttempt(r)
+		handOverData(&r.Job, next)
 		next.Departed = nil
 		next.DrainWarnings = nil
 		next.DroppedNodes = 0
@@ -226,6 +229,9 @@ func (m *Machine) updateTotals(a *job.Allocation) {
 func (m *Machine) recordStoppedAttempt(r *jobRow) {
 	stopped := &jobRow{Job: *r.AsStopped(), endedSteps: r.endedSteps}
 	stopped.Times.End = r.ConfirmedUntil(m.work.now)
+	for i := range stopped.editAlloc().Nodes {
+		stopped.Alloc.Nodes[i].KeepsData = false // the data belongs to the next attempt
+	}
 	stopped.abandonRecovery()
 	closeSteps(stopped, stopped.Times.End)
 	deriveExitCode(stopped)

@@ -64,6 +64,8 @@ type AttemptReport struct {
 	Unkillable bool `wire:"110"`
 	// WarnedOfTimeLimit qualifies Ended: the node had given the checkpoint warning for the time limit.
 	WarnedOfTimeLimit bool `wire:"135"`
+	// Parked is like Released, but the node keeps the scratch directory for a restart in place.
+	Parked bool `wire:"75"`
 	// LeaseHeld is set if the report only says that the node now enforces the attempt's lease.
 	LeaseHeld bool `wire:"120"`
 }
@@ -97,6 +99,10 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	}
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)
+	}
+	if c.Parked {
+		m.applyParked(r, c, at)
+		return Result{Jobs: []job.ID{c.Job}}
 	}
 	c = m.forgiveInconclusive(r, c)
 	isRejection := isCleanRejection(&r.Job, c, at)
@@ -133,7 +139,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		r.Alloc.Joules += c.Joules
 		r.Alloc.GPUUsage = r.Alloc.GPUUsage.Plus(c.GPUUsage)
 	case c.Staged:
-		r.Alloc = markStaged(r.Alloc, at)
+		m.applyStaged(r, at)
 	}
 	m.finishConfiguring(r)
 	if r.State.IsActive() {

@@ -72,6 +72,7 @@ const (
 	KindSetGroups Kind = 70
 
 	KindAnnounceAbsence Kind = 77
+	KindRecordBroadcast Kind = 78
 )
 
 // Command kinds of dynamic nodes.
@@ -169,6 +170,7 @@ var commandConstructors = [...]func() Command{
 	KindClearHealth:         func() Command { return new(ClearHealth) },
 	KindExpireHealth:        func() Command { return new(ExpireHealth) },
 	KindAnnounceAbsence:     func() Command { return new(AnnounceAbsence) },
+	KindRecordBroadcast:     func() Command { return new(RecordBroadcast) },
 	KindPinImage:            func() Command { return new(PinImage) },
 	KindResetBreaker:        func() Command { return new(ResetBreaker) },
 

@@ -95,11 +95,3 @@ func (m *Machine) beginStageIn(r *jobRow, alloc *job.Allocation) {
 		r.capAtReservationEnd()
 	}
 }
-
-// markStaged returns a copy of a in which the share at the given index has finished staging in.
-func markStaged(a *job.Allocation, at int) *job.Allocation {
-	next := *a
-	next.Nodes = slices.Clone(a.Nodes)
-	next.Nodes[at].Staging = false
-	return &next
-}

@@ -212,6 +212,9 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 	scriptExited := c.Ended && isBatchShare(r.Alloc, at)
 	hasVanished := c.Released && !scriptExited && !c.Failed && !c.TimedOut
 	switch {
+	case r.Alloc.IsParked(at) && share.KeepsData && c.Released:
+		r.editAlloc().Nodes[at].KeepsData = false
+		m.put(r)
 	case r.Alloc.IsParked(at): // a repeated report
 	case share.Stopping:
 		m.applyStopReport(r, c, n, at)
@@ -328,14 +331,14 @@ func (m *Machine) concludeNodeCheck(r *jobRow) {
 }
 
 // abandonRecovery ends the recovery of an attempt that is ending, if there is one. The nodes that have
-// already cleaned up will send no further report, so they are released.
+// already cleaned up will send no further report, so they are released, unless they keep data.
 func (r *jobRow) abandonRecovery() {
 	if !r.IsRecovering() {
 		return
 	}
 	alloc := r.editAlloc()
 	for i := range alloc.Nodes {
-		if alloc.IsParked(i) {
+		if alloc.IsParked(i) && !alloc.Nodes[i].KeepsData {
 			alloc.Nodes[i].Released = true
 		}
 		alloc.Nodes[i].Stopping = false

@@ -418,7 +418,7 @@ func (g *generator) recoveryCmd() Command {
 
 // interruptionCmd returns a command that interrupts job j on the given share, or prepares for that.
 func (g *generator) interruptionCmd(j *job.Job, share *job.Share) Command {
-	switch g.pick("interruption", 12) {
+	switch g.pick("interruption", 16) {
 	case 0:
 		return &ReportHang{Run: RunOf(j), Evidence: "no output", LastProgress: g.h.now}
 	case 1:
@@ -436,6 +436,12 @@ func (g *generator) interruptionCmd(j *job.Job, share *job.Share) Command {
 		return &SetSparePools{Changes: []PoolChange{{Node: share.Node, Partition: "main", State: partition.SpareIdle}}}
 	case 7:
 		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, DrainReason: "Kill task failed", Unkillable: true}
+	case 8, 9:
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, Parked: true}
+	case 10:
+		return &AnnounceAbsence{Node: share.Name, BootID: "boot1", Seconds: 300}
+	case 11:
+		return &RecordBroadcast{Job: j.ID, Sent: &job.Broadcast{Source: "/a", Dest: "/b"}, CaughtUp: share.Node}
 	}
 	return &NodeUnresponsive{Nodes: []job.NodeID{share.Node}, ExpiredLease: 20}
 }

@@ -75,6 +75,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(43, &a.Rejected)
 	coder.Bool(44, &a.Inconclusive)
 	wire.Pointer(coder, 61, &a.GPUUsage)
+	coder.Bool(75, &a.Parked)
 	coder.Bool(110, &a.Unkillable)
 	coder.Bool(120, &a.LeaseHeld)
 	coder.Bool(135, &a.WarnedOfTimeLimit)
@@ -450,6 +451,13 @@ func (r *Reboot) Code(coder *wire.Coder) {
 	coder.Bool(6, &r.Down)
 	wire.Ints(coder, 7, &r.Issue)
 	wire.Ints(coder, 8, &r.TimedOut)
+}
+
+// Code implements wire.Message.
+func (r *RecordBroadcast) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Pointer(coder, 2, &r.Sent)
+	wire.Uint(coder, 3, &r.CaughtUp)
 }
 
 // Code implements wire.Message.

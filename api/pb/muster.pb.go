@@ -2135,6 +2135,7 @@ type Report struct {
 	NodeFault         bool                   `protobuf:"varint,16,opt,name=node_fault,json=nodeFault" json:"node_fault,omitempty"`                              // the node, not the job, caused the attempt to end; see detail
 	ConfirmsMs        int64                  `protobuf:"varint,17,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`                           // the attempt is still running; echoes TimeLimit.confirm_ms
 	GpuUsage          []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
+	Parked            bool                   `protobuf:"varint,75,opt,name=parked" json:"parked,omitempty"`                                                     // like released, but the node keeps the job's data; see Termination.keep_data
 	LeaseHeld         bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredState.leases
 	Rejected          bool                   `protobuf:"varint,43,opt,name=rejected" json:"rejected,omitempty"`                                                 // with node_fault: the node could not launch the attempt, and nothing has run there
 	Inconclusive      bool                   `protobuf:"varint,44,opt,name=inconclusive" json:"inconclusive,omitempty"`                                         // the batch script could not be started, and another node may do better
@@ -2298,6 +2299,13 @@ func (x *Report) GetGpuUsage() []byte {
 		return x.GpuUsage
 	}
 	return nil
+}
+
+func (x *Report) GetParked() bool {
+	if x != nil {
+		return x.Parked
+	}
+	return false
 }
 
 func (x *Report) GetLeaseHeld() bool {
@@ -5061,13 +5069,16 @@ func (x *TimeLimit) GetConfirmMs() int64 {
 
 // Termination asks a node to stop an attempt.
 type Termination struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
-	State         uint32                 `protobuf:"varint,2,opt,name=state" json:"state,omitempty"` // the job.State that the job gets, Pending if it is requeued; 0 if it just leaves this node
-	AtMs          int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`
-	Immediate     bool                   `protobuf:"varint,4,opt,name=immediate" json:"immediate,omitempty"`         // send SIGKILL without waiting
-	GraceS        uint32                 `protobuf:"varint,5,opt,name=grace_s,json=graceS" json:"grace_s,omitempty"` // seconds that a preempted attempt keeps running before it is terminated
-	Reclaim       bool                   `protobuf:"varint,135,opt,name=reclaim" json:"reclaim,omitempty"`           // with grace_s: the preemptor takes back guaranteed resources
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Attempt   *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	State     uint32                 `protobuf:"varint,2,opt,name=state" json:"state,omitempty"` // the job.State that the job gets, Pending if it is requeued; 0 if it just leaves this node
+	AtMs      int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`
+	Immediate bool                   `protobuf:"varint,4,opt,name=immediate" json:"immediate,omitempty"`         // send SIGKILL without waiting
+	GraceS    uint32                 `protobuf:"varint,5,opt,name=grace_s,json=graceS" json:"grace_s,omitempty"` // seconds that a preempted attempt keeps running before it is terminated
+	// The job may restart on this node. A node that has a scratch directory for it keeps that, and reports parked.
+	// It releases the attempt after a termination without this field.
+	KeepData      bool `protobuf:"varint,75,opt,name=keep_data,json=keepData" json:"keep_data,omitempty"`
+	Reclaim       bool `protobuf:"varint,135,opt,name=reclaim" json:"reclaim,omitempty"` // with grace_s: the preemptor takes back guaranteed resources
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5135,6 +5146,13 @@ func (x *Termination) GetGraceS() uint32 {
 		return x.GraceS
 	}
 	return 0
+}
+
+func (x *Termination) GetKeepData() bool {
+	if x != nil {
+		return x.KeepData
+	}
+	return false
 }
 
 func (x *Termination) GetReclaim() bool {
@@ -5541,6 +5559,7 @@ type Scratch struct {
 	Base          string                 `protobuf:"bytes,1,opt,name=base" json:"base,omitempty"`       // parent directory, on a local disk
 	Private       []string               `protobuf:"bytes,2,rep,name=private" json:"private,omitempty"` // directories that the job sees replaced by private ones
 	Staging       *Staging               `protobuf:"bytes,3,opt,name=staging" json:"staging,omitempty"`
+	Restarts      uint32                 `protobuf:"varint,4,opt,name=restarts" json:"restarts,omitempty"` // job.Share.DataRestarts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5594,6 +5613,13 @@ func (x *Scratch) GetStaging() *Staging {
 		return x.Staging
 	}
 	return nil
+}
+
+func (x *Scratch) GetRestarts() uint32 {
+	if x != nil {
+		return x.Restarts
+	}
+	return 0
 }
 
 // Staging describes the data copied into a job's directory and out of it.
@@ -6914,7 +6940,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xb5\x05\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xcd\x05\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -6937,7 +6963,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"node_fault\x18\x10 \x01(\bR\tnodeFault\x12\x1f\n" +
 	"\vconfirms_ms\x18\x11 \x01(\x03R\n" +
 	"confirmsMs\x12\x1b\n" +
-	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x1d\n" +
+	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x16\n" +
+	"\x06parked\x18K \x01(\bR\x06parked\x12\x1d\n" +
 	"\n" +
 	"lease_held\x18x \x01(\bR\tleaseHeld\x12\x1a\n" +
 	"\brejected\x18+ \x01(\bR\brejected\x12\"\n" +
@@ -7167,13 +7194,14 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
 	"\x06end_ms\x18\x02 \x01(\x03R\x05endMs\x12\x1d\n" +
 	"\n" +
-	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\xb5\x01\n" +
+	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\xd2\x01\n" +
 	"\vTermination\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\rR\x05state\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
-	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x19\n" +
+	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x1b\n" +
+	"\tkeep_data\x18K \x01(\bR\bkeepData\x12\x19\n" +
 	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\x96\a\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
@@ -7220,11 +7248,12 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vreport_file\x18\a \x01(\tR\n" +
 	"reportFile\"%\n" +
 	"\tPreflight\x12\x18\n" +
-	"\arequest\x18\x01 \x01(\fR\arequest\"b\n" +
+	"\arequest\x18\x01 \x01(\fR\arequest\"~\n" +
 	"\aScratch\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\tR\x04base\x12\x18\n" +
 	"\aprivate\x18\x02 \x03(\tR\aprivate\x12)\n" +
-	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\"\xbe\x01\n" +
+	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\x12\x1a\n" +
+	"\brestarts\x18\x04 \x01(\rR\brestarts\"\xbe\x01\n" +
 	"\aStaging\x12\x18\n" +
 	"\aprogram\x18\x01 \x03(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12\x0e\n" +

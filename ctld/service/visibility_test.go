@@ -78,6 +78,7 @@ func TestPrivateData_HiddenObjectsLookMissing(t *testing.T) {
 		{api.MethodUpdateJob.Name, &api.UpdateRequest{Pairs: []api.Pair{{Name: "JobId", Value: ids[0]}, {Name: "Comment", Value: "x"}}}},
 		{api.MethodUpdateJob.Name, &api.UpdateRequest{Pairs: []api.Pair{{Name: "JobName", Value: "j"}, {Name: "Comment", Value: "x"}}}},
 		{api.MethodComplete.Name, &api.CompleteRequest{Job: id}},
+		{api.MethodRecordBroadcast.Name, &api.RecordBroadcastRequest{Job: id}},
 		{api.MethodPinImage.Name, &api.PinImageRequest{Job: id}},
 		{api.MethodReady.Name, &api.ReadyRequest{Job: id}},
 		{api.MethodWaitJob.Name, &api.WaitRequest{Job: id, Start: true}},

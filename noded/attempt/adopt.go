@@ -71,6 +71,14 @@ func (s *Set) adopt(r journal.Record, w *shepherd.Welcome) {
 	hooks, bindErr := hook.Bind(s.cfg.Hooks, r.Launch)
 	a := s.newRunner(hooks, r.Index, attemptClock(r.ClockOffsetMS))
 	a.isAdopted = true
+	a.data.hasStarted = true
+	if r.State.IsParked {
+		a.data.isParked = true
+		s.runners[a.key] = a
+		a.enter(lifecycle.Finishing)
+		a.report(&pb.Report{Parked: true}) // the previous process may not have got that far
+		return
+	}
 	a.tracker = s.cfg.Preparer.FindTracker(r)
 	a.deadlines = r.State.Deadlines
 	a.hookStates = slices.Clone(r.State.Hooks)
@@ -101,7 +109,11 @@ func (s *Set) adopt(r journal.Record, w *shepherd.Welcome) {
 		// The shepherd survived but never received the launch, so nothing has run. The leader will
 		// send the launch again.
 		s.discardTracker(a.key, a.tracker) // the script's hooks may have started processes
-		s.tearDownHooks(a.hooks)
+		if a.hooks.InheritsData() {
+			s.parkHooks(a.hooks)
+		} else {
+			s.tearDownHooks(a.hooks)
+		}
 		s.cfg.Preparer.RemoveFiles(r.Launch)
 	default:
 		a.reattach(lifecycle.Starting)

@@ -37,6 +37,7 @@ type outcome struct {
 	nodeFault    bool // the node, not the job, is to blame
 	rejected     bool // with nodeFault: the node rejected the job before anything ran
 	inconclusive bool // the script was not started, and another node may do better
+	mayPark      bool // see runner.mayPark
 	releaseOnly  bool // no script ran here; report only that the node is released
 	detail       string
 	drain        string // if set, the reason to drain the node
@@ -112,6 +113,7 @@ func (a *runner) failureTime(o *outcome) (at time.Time, failed bool) {
 
 // tearDown removes the processes and the tracker of a finishing attempt and reports its outcome.
 func (a *runner) tearDown(o *outcome, endedOnItsOwn bool) {
+	o.mayPark = a.mayPark(o)
 	o.steps.UserUs = a.usage.exitedTasks.UserUs
 	o.steps.SystemUs = a.usage.exitedTasks.SystemUs
 	r := &pb.Report{AtMs: o.endMS, TimedOut: a.deadlines.TimedOut, DrainReason: o.drain}
@@ -322,18 +324,33 @@ func (a *runner) handleTrackerRemoved(o *outcome, r *pb.Report, err error) {
 	a.release(o, r)
 }
 
-// release runs the hooks' output transfers, if any, and then cleans up. The job's end is reported
-// before the transfers start.
+// release completes an attempt that has no processes left. It runs outside the event loop.
 func (a *runner) release(o *outcome, r *pb.Report) {
+	if o.mayPark {
+		a.parkOrRelease(o, r)
+	} else {
+		a.transferOut(o, r)
+	}
+}
+
+// reportEndFirst sends r if it has the job's end, and returns the report for the rest of the cleanup.
+func (a *runner) reportEndFirst(r *pb.Report) *pb.Report {
+	if !r.Ended {
+		return r
+	}
+	rest := &pb.Report{DrainReason: r.DrainReason}
+	a.postReport(r)
+	return rest
+}
+
+// transferOut runs the hooks' output transfers, if any, and then cleans up. The job's end is reported
+// before the transfers start.
+func (a *runner) transferOut(o *outcome, r *pb.Report) {
 	if !a.hooks.OutputPending() {
 		a.cleanUp(o, r)
 		return
 	}
-	if r.Ended {
-		end := r
-		r = &pb.Report{DrainReason: end.DrainReason}
-		a.postReport(end)
-	}
+	r = a.reportEndFirst(r)
 	a.runBackground(func() { // not on a worker: this may take hours
 		a.hooks.TransferOut(a.set.ctx)
 		if a.set.ctx.Err() == nil {
@@ -361,12 +378,17 @@ func (a *runner) cleanUp(o *outcome, r *pb.Report) {
 		r.DrainReason = cmp.Or(r.DrainReason, drain)
 		r.AtMs = a.clock.now()
 	}
-	a.set.tearDownHooks(a.hooks)
-	r.Released = true
 	r.Joules = cfg.Meter.Joules() - a.usage.startJoules
 	if summary := cfg.Usage.Summary(a.key); summary != nil {
 		r.GpuUsage = wire.Encode(nil, summary)
 	}
+	if r.Parked {
+		a.set.parkHooks(a.hooks)
+		a.post(func() { a.park(r) })
+		return
+	}
+	a.set.tearDownHooks(a.hooks)
+	r.Released = true
 	a.postReport(r)
 }
 
@@ -400,6 +422,13 @@ func (a *runner) setEpilogEnv(e *pb.EpilogEnv) {
 // tearDownHooks tears down the hooks of an attempt that has no processes left, and logs any error.
 func (s *Set) tearDownHooks(hooks *hook.Attempt) {
 	if err := hooks.Teardown(s.ctx); err != nil {
+		s.cfg.Log.Error("failed to clean up after job", "job", hooks.Key().Job, "err", err)
+	}
+}
+
+// parkHooks is like tearDownHooks, but keeps the attempt's data.
+func (s *Set) parkHooks(hooks *hook.Attempt) {
+	if err := hooks.Park(s.ctx); err != nil {
 		s.cfg.Log.Error("failed to clean up after job", "job", hooks.Key().Job, "err", err)
 	}
 }

@@ -13,10 +13,12 @@ import (
 func (s *Set) Reconcile(d *pb.DesiredState, index uint64) {
 	if d.Full {
 		s.beginRestore(d.RestoreId)
-		s.terminateUnlisted(d, index)
 	}
 	for _, l := range d.Launch {
 		s.guard(hook.KeyOf(l.Attempt), func() { s.start(l, index) })
+	}
+	if d.Full {
+		s.terminateUnlisted(d, index) // after the launches, which may take over their data
 	}
 	for _, e := range d.EpilogEnvs {
 		s.with(e.Attempt, func(a *runner) { a.setEpilogEnv(e) })

@@ -34,7 +34,7 @@ func (a *runner) report(r *pb.Report) {
 	if r.Released && a.phase != lifecycle.Released { // an abandoned cleanup may complete after all
 		a.enter(lifecycle.Released)
 	}
-	if s.allReleased() {
+	if s.allReleased() || a.hooks.Dir != "" && a.launch.LeaseS != 0 { // a restart in place may be waiting
 		s.cfg.Journal.FlushSoon()
 	}
 }
@@ -75,6 +75,7 @@ func (a *runner) handleReportDurable(r *pb.Report) {
 	s.cfg.Usage.Forget(a.key)
 	delete(s.runners, a.key)
 	s.noteChange(a)
+	a.releasePredecessors()
 	if faults.Enabled(faults.StartTwice) && a.launch.Batch {
 		s.start(a.launch, a.index) // injected fault: relaunch before it is marked done
 	}

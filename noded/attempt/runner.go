@@ -44,6 +44,7 @@ type runner struct {
 
 	start  startState
 	end    endState
+	data   dataState
 	output outputState
 	usage  usageState
 	kills  killLog
@@ -61,6 +62,7 @@ func (s *Set) newRunner(hooks *hook.Attempt, index uint64, clock attemptClock) *
 	a := &runner{set: s, key: hooks.Key(), launch: hooks.Launch, hooks: hooks, index: index, clock: clock}
 	a.deadlines.EndMS = a.launch.EndMs
 	a.saved.Store(&journal.State{Deadlines: a.deadlines})
+	a.data.init()
 	a.end.epilogEnv = make(chan *pb.EpilogEnv, 1)
 	a.usage.startJoules = s.cfg.Meter.Joules()
 	return a
@@ -179,10 +181,14 @@ func (a *runner) act(action lifecycle.Action) {
 	}
 }
 
+func (a *runner) state() *journal.State {
+	return &journal.State{Deadlines: a.deadlines, Hooks: slices.Clone(a.hookStates), IsParked: a.data.isParked}
+}
+
 // save updates the attempt's launch record in the background, because the disk may be slow. If that
 // succeeds, it calls onSaved, which may be nil.
 func (a *runner) save(onSaved func()) {
-	a.saved.Store(&journal.State{Deadlines: a.deadlines, Hooks: slices.Clone(a.hookStates)})
+	a.saved.Store(a.state())
 	a.runBackground(func() {
 		if err := a.set.cfg.Records.Update(a.launch.Attempt, a.saved.Load); err != nil {
 			a.set.cfg.Log.Error("failed to update launch record; a restart may repeat a signal", "job", a.key.Job, "err", err)
@@ -208,6 +214,10 @@ func (a *runner) expire(reason job.State) {
 }
 
 func (a *runner) terminate(e *pb.Termination) {
+	a.decideData(e)
+	if a.data.isParked {
+		return
+	}
 	before := a.deadlines.Ending
 	actions := a.deadlines.Terminate(a.facts(), e, a.set.Steps.HasTasks(a.key))
 	if a.deadlines.Ending != before && a.launch.Batch && a.phase.IsLaunched() {

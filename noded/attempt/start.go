@@ -192,6 +192,7 @@ func (a *runner) handleAllTransferred() {
 // opens it for steps.
 func (a *runner) launchPrepared(p *launch.Prepared) {
 	a.hooks.MarkStarted()
+	a.data.hasStarted = true
 	if p.Spec != nil {
 		a.enter(lifecycle.Starting)
 		a.launchScript(p)
@@ -208,6 +209,7 @@ func (a *runner) launchPrepared(p *launch.Prepared) {
 // announceStart tells the hooks and the waiting steps that the attempt is active.
 func (a *runner) announceStart() {
 	a.hooks.Observe(hook.Started)
+	a.releasePredecessors()
 	a.set.cfg.Prober.NoteLaunch(a.launch, nil)
 	a.set.Steps.WakeWaiting(a.key)
 }

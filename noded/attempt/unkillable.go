@@ -59,6 +59,9 @@ func (a *runner) watchKilledStep(step string) {
 	}
 	a.kills.watched[step] = true
 	a.after(seconds(a.set.Settings.Timers.UnkillableStepTimeout), func() {
+		if a.data.isParked {
+			return
+		}
 		live := a.tracker.LiveSteps()
 		slices.Sort(live)
 		for _, name := range live {

@@ -34,6 +34,12 @@ type Transferer interface {
 	TransferOut(ctx context.Context)
 }
 
+// DataOwner is implemented by an attempt's Hook whose resources outlast a restart in place.
+type DataOwner interface {
+	// OwnsData only marks the hook.
+	OwnsData()
+}
+
 // Attempt is one run of a job on this node, with its hooks. Its fields do not change after Bind.
 type Attempt struct {
 	Launch   *pb.Launch
@@ -100,6 +106,17 @@ func (a *Attempt) Setup(ctx context.Context) error { return a.hooks.Setup(ctx) }
 
 // Teardown tears down the hooks in reverse order. The attempt must have no processes left.
 func (a *Attempt) Teardown(ctx context.Context) error { return a.hooks.Teardown(ctx) }
+
+// Park is like Teardown, but skips the DataOwners.
+func (a *Attempt) Park(ctx context.Context) error {
+	return slices.DeleteFunc(slices.Clone(a.hooks), func(h Hook) bool {
+		_, ownsData := h.(DataOwner)
+		return ownsData
+	}).Teardown(ctx)
+}
+
+// InheritsData reports whether Dir comes from the job's previous attempt.
+func (a *Attempt) InheritsData() bool { return a.Launch.GetScratch().GetRestarts() > 0 }
 
 // InputPending reports whether TransferIn must run before the attempt starts.
 func (a *Attempt) InputPending() bool {

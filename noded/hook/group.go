@@ -34,6 +34,8 @@ type Wrapper interface {
 // Options are the user's options that hooks of a group act on. They have not been validated on this node.
 type Options struct {
 	Container *job.Container // nil runs the group on the host
+	// TransfersContainer is set for a hidden step that runs a program such as api.ExportContainerProgram.
+	TransfersContainer bool
 }
 
 // ProcessRunner runs processes through the shepherd; see steps.Runner.RunProcess.

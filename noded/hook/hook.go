@@ -21,6 +21,9 @@
 //	Hook.Teardown               after the epilog
 //	Observer.Observe *          Removed
 //
+// For a restart in place, the attempt is parked: TransferOut and the Teardown of DataOwners are left to the next
+// attempt, or follow once it is known that there is none.
+//
 // noded can restart at any point. The new process binds and attaches the hooks again, from the launch record
 // (see journal.StripLaunch), and continues without repeating Setup. A hook therefore keeps any state that
 // must outlive the process in files, or saves it with Runner.SaveState.

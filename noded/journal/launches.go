@@ -48,6 +48,7 @@ type Record struct {
 type State struct {
 	Deadlines lifecycle.Deadlines `wire:"1"`
 	Hooks     []HookState         `wire:"2"`
+	IsParked  bool                `wire:"3"` // only the attempt's data remains
 }
 
 // HookState is the state that one hook has saved.

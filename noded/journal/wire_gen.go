@@ -25,6 +25,7 @@ func (r *Record) Code(coder *wire.Coder) {
 func (s *State) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &s.Deadlines)
 	wire.Slice(coder, 2, &s.Hooks)
+	coder.Bool(3, &s.IsParked)
 }
 
 // Code implements wire.Message.

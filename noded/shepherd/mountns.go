@@ -158,8 +158,7 @@ func (ns *MountNamespace) create(uid, gid int) (int, error) {
 		if !ns.Covers(name) {
 			continue
 		}
-		// The user cannot write there yet, so the path cannot have been redirected.
-		if err := os.MkdirAll(name, 0o755); err != nil {
+		if err := ns.createMountPoint(filepath.Clean(name)); err != nil {
 			return -1, err
 		}
 		if err := dirs.bind(len(ns.Mounts)+i, name); err != nil {
@@ -175,6 +174,24 @@ func (ns *MountNamespace) create(uid, gid int) (int, error) {
 		}
 	}
 	return openCurrentNamespace()
+}
+
+// createMountPoint creates a directory below one of the mounts. The user cannot write there yet, but an earlier attempt
+// may have left a link that would redirect the path.
+func (ns *MountNamespace) createMountPoint(name string) error {
+	if parent := filepath.Dir(name); parent != name && ns.Covers(parent) {
+		if err := ns.createMountPoint(parent); err != nil {
+			return err
+		}
+	}
+	if err := os.Mkdir(name, 0o755); !os.IsExist(err) {
+		return err
+	}
+	var stat unix.Stat_t
+	if err := unix.Lstat(name, &stat); err != nil || int(stat.Uid) != os.Geteuid() || stat.Mode&unix.S_IFMT != unix.S_IFDIR {
+		return fmt.Errorf("the job has replaced %s, which Muster needs as a mount point", name)
+	}
+	return nil
 }
 
 // openDirs is a list of directory descriptors; -1 marks an entry without a directory.

@@ -21,6 +21,7 @@ if [ -n "$7" ]; then
 		exec mkdir -p -m 0700 "$to"
 	fi
 	to="$to/$7"
+elif [ "$2" = create ]; then mkdir -p "$(dirname "${to}x")"; if [ -d "$to" ]; then to="$to/$5"; fi
 elif [ "$2" != force ] && [ -e "$to" ]; then fail "File exists" 17; fi
 dir=$(dirname "$to")
 if ! [ -d "$dir" ]; then fail "No such file or directory" 2; fi
@@ -37,16 +38,24 @@ trap - EXIT`
 // other code.
 const copyEnvironment = "PATH=/usr/local/bin:/usr/bin:/bin\x00"
 
+// isContainerTransfer reports whether the command line of a hidden step is one that the container hook executes.
+func isContainerTransfer(args []string) bool {
+	return len(args) == 2 && slices.Contains([]string{api.FindContainerProgram, api.ExportContainerProgram, api.ImportContainerProgram}, args[0])
+}
+
 // restrictToCopy returns the start message of a hidden step with everything removed that could run
-// a program other than copyScript. A hidden step has no record and no task prolog.
+// a program other than copyScript or a container transfer. A hidden step has no record and no task prolog.
 func restrictToCopy(start *api.StepStart) (*api.StepStart, error) {
 	args := start.Programs[0].Args
-	if len(args) == 0 || args[0] != api.CopyProgram {
+	switch {
+	case len(args) > 0 && args[0] == api.CopyProgram:
+		args = slices.Concat([]string{"/bin/sh", "-c", copyScript}, args)
+	case !isContainerTransfer(args):
 		return nil, errors.New("a hidden step can only receive a file; create an ordinary step to run a program")
 	}
 	return &api.StepStart{
 		StepReply: start.StepReply,
-		Programs:  []api.Program{{Args: slices.Concat([]string{"/bin/sh", "-c", copyScript}, args)}},
+		Programs:  []api.Program{{Args: args}},
 		Env:       []byte(copyEnvironment),
 		Dir:       start.Dir,
 		Umask:     start.Umask,

@@ -19,6 +19,7 @@ func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) {
 		Template:  *first,
 		Runner:    st.runner,
 	}
+	g.Options.TransfersContainer = st.grant.Hidden && isContainerTransfer(st.start.Programs[0].Args)
 	g.Template.CgroupsV1, g.Template.CgroupV2 = st.cgroups()
 	if tracker, ok := st.job.Tracker.(*procs.Tracker); ok {
 		g.Template.Limits = []shepherd.Limit{tracker.MarkerLimit()}

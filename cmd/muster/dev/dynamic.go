@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"muster/api"
 	"muster/api/identity"
@@ -63,7 +64,7 @@ func (c *Cluster) StartDynamic(ctx context.Context, target string, node DynamicN
 	if node.Features != "" {
 		d.Args = append(d.Args, "--conf", "Feature="+node.Features)
 	}
-	if err := errors.Join(c.stop([]*Daemon{d}), os.RemoveAll(c.path("dev", name))); err != nil {
+	if err := errors.Join(c.stop([]*Daemon{d}, 3*time.Second), os.RemoveAll(c.path("dev", name))); err != nil {
 		return err
 	}
 	if err := errors.Join(c.writeDeclaration(*machine, "", false), c.writeHosts(), c.save()); err != nil {

@@ -2,6 +2,7 @@ package steps
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -44,8 +45,10 @@ func SbcastFlags() []opt.Flag {
 // sbcastCommand is one run of sbcast.
 type sbcastCommand struct {
 	cmd                      *StepCommand
-	nodes                    []string // empty means all nodes of the job
+	record                   *api.JobRecord // nil if the lookup has failed
+	nodes                    []string       // empty means all nodes of the job
 	force, preserve, verbose bool
+	createsDirs              bool   // on a replacement node, which has missed the script's mkdir too
 	sendLibs                 bool   // --send-libs
 	exclude                  string // --exclude; see sharedLibraries
 }
@@ -83,10 +86,14 @@ func Sbcast(in *cli.Invocation) int {
 		in.Errorf("%v", err)
 		return 1
 	}
+	sent := b.describe(rest[0], rest[1])
+	b.force = b.force || b.repeatsEarlierAttempt(sent)
 	for _, target := range targets {
 		if code := b.send(target, rest[0], rest[1]); code != 0 {
 			return code
 		}
+		sent.Nodes = target.Nodes
+		b.recordSent(sent)
 	}
 	return 0
 }
@@ -163,6 +170,9 @@ func (b *sbcastCommand) send(request *api.StepRequest, source, dest string) int 
 	if b.force {
 		overwrite = "force"
 	}
+	if b.createsDirs {
+		overwrite = "create"
+	}
 	b.cmd.args = []string{api.CopyProgram, dest, overwrite, fmt.Sprintf("%04o", mode), stamp, filepath.Base(source)}
 	in.Stdin = f
 	if b.verbose {
@@ -190,6 +200,7 @@ func (b *sbcastCommand) targets(id job.ID) ([]*api.StepRequest, error) {
 		ref = refs[0]
 	}
 	r, err := b.cmd.lookupAllocation(id)
+	b.record = r
 	switch {
 	case api.CodeOf(err) == api.CodeNoSuchJob:
 		return nil, fmt.Errorf("Failed to load JobId=%d: '%s'", id, api.CodeNoSuchJob.Text())
@@ -250,6 +261,11 @@ func (c *StepCommand) stepNodes(id job.ID, step job.StepID) (names []string, err
 // runHidden runs c.args as a hidden step, which does not appear among the job's steps, and returns
 // the exit code.
 func (c *StepCommand) runHidden(request *api.StepRequest) int {
+	return c.runHiddenTo(request, os.Stdout)
+}
+
+// runHiddenTo is like runHidden, with the tasks' standard output going to stdout.
+func (c *StepCommand) runHiddenTo(request *api.StepRequest, stdout io.Writer) int {
 	in := c.In
 	if err := c.connect(); err != nil {
 		in.Errorf("%v", err)
@@ -273,5 +289,6 @@ func (c *StepCommand) runHidden(request *api.StepRequest) int {
 		in.Errorf("%v", err)
 		return 1
 	}
+	s.stdout = stdout
 	return s.run()
 }

@@ -446,8 +446,8 @@ func (c *StepCommand) launchStep(s *stepRunner, environ []string) int {
 	defer func() { c.Client.Close() }()
 	c.app = newApplication(s)
 	environ = s.refreshEnvironment(environ)
-	var err error
-	if c.opts.Step.Bcast {
+	err := s.equipReplacements()
+	if err == nil && c.opts.Step.Bcast {
 		err = s.broadcastProgram()
 	}
 	if err == nil && c.isAsyncChild() {

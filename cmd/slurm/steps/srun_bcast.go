@@ -2,6 +2,7 @@ package steps
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -45,9 +46,7 @@ func (s *stepRunner) broadcastProgram() error {
 			to += "/"
 		}
 	}
-	send := &StepCommand{In: &cli.Invocation{}, opts: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
-	*send.In = *in
-	send.In.Stdin = f
+	send := newHiddenCommand(in, f)
 	target := to
 	if strings.HasSuffix(to, "/") {
 		target += fmt.Sprintf("slurm_bcast_%d.%d_", s.grant.Job, s.grant.Step)
@@ -70,4 +69,11 @@ func (s *stepRunner) broadcastProgram() error {
 	}
 	s.libraryDir = libBase + "_libs"
 	return nil
+}
+
+// newHiddenCommand returns a command for runHidden, with its own connection and standard input.
+func newHiddenCommand(in *cli.Invocation, stdin io.Reader, args ...string) *StepCommand {
+	c := &StepCommand{In: new(*in), args: args, opts: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
+	c.In.Stdin = stdin
+	return c
 }

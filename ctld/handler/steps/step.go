@@ -163,6 +163,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.Tasks += uint32(len(n.ranks))
 		g.Nodes = append(g.Nodes, out)
 	}
+	describeMissingData(g, j, l)
 	reply := &api.StepReply{Grant: wire.Encode(nil, g)}
 	var err error
 	if reply.Signature, reply.Certificate, err = core.Sign(reply.Grant); err != nil {

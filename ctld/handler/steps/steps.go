@@ -16,6 +16,7 @@ func Methods() []service.Method {
 	return []service.Method{
 		service.Unary(api.MethodStep, createStep),
 		service.Unary(api.MethodStepEnd, endStep),
+		service.Unary(api.MethodRecordBroadcast, recordBroadcast),
 		service.Unary(api.MethodDiagnoseStep, new(diagnoser).diagnoseStep),
 		service.Unary(api.MethodStepLimit, updateTimeLimit),
 	}

@@ -20,13 +20,13 @@ func heldShareOn(j *job.Job, n job.NodeID) int {
 
 // heldShare returns i if j still holds the share at index i of its allocation, and -1 otherwise. A
 // parked share (see job.Allocation.IsParked) counts as not held, because its node has already cleaned
-// up.
+// up, unless the node keeps data.
 func heldShare(j *job.Job, i int) int {
 	if i < 0 {
 		return -1
 	}
 	holdsResources := j.State.IsActive() || j.Flags&job.Completing != 0
-	if !holdsResources || j.Alloc.Nodes[i].Released || j.Alloc.IsParked(i) {
+	if !holdsResources || j.Alloc.Nodes[i].Released || j.Alloc.IsParked(i) && !j.Alloc.Nodes[i].KeepsData {
 		return -1
 	}
 	return i
@@ -38,7 +38,22 @@ func shouldRun(j *job.Job) bool { return j.State.IsActive() && j.Cancel == nil }
 // shouldRunOn is like shouldRun for the node at index i of the allocation.
 func shouldRunOn(j *job.Job, i int) bool {
 	share := &j.Alloc.Nodes[i]
-	return shouldRun(j) && !share.Leaving && !share.Stopping
+	return shouldRun(j) && !share.Leaving && !share.Stopping && !share.KeepsData
+}
+
+// shouldKeepData reports whether j may run its script again with the node at index i of the allocation.
+func shouldKeepData(j *job.Job, i int) bool {
+	return j.Alloc.Recovery.StopsAllNodes() && j.Alloc.Nodes[i].IsInUse()
+}
+
+// terminate returns the termination of j for the node at index i of the allocation, and records it as sent.
+func (t *sentAttempt) terminate(j *job.Job, i int) *pb.Termination {
+	t.terminating = true
+	t.mayEscalate = mayEscalate(j)
+	t.keepsData = shouldKeepData(j, i)
+	e := newTermination(j)
+	e.KeepData = t.keepsData
+	return e
 }
 
 // mayEscalate reports whether a job's termination may be followed by a second termination with an
@@ -88,19 +103,18 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 		s.reconcileRecovery(snap, j, i, s.pendingUpdate)
 		s.requestConfirmation(snap, j, i, t)
 	case t == nil:
-		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, mayEscalate: mayEscalate(j)}
-		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, newTermination(j))
-	case !t.terminating, t.mayEscalate && !mayEscalate(j):
+		s.attempts[id] = &sentAttempt{attempt: j.Attempt}
+		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, s.attempts[id].terminate(j, i))
+	case !t.terminating, t.mayEscalate && !mayEscalate(j), t.keepsData && !shouldKeepData(j, i):
 		if !t.terminating && j.WasPreempted() {
 			notice := &pb.Notice{Attempt: toAttempt(j), Text: fmt.Sprintf("job %d is being %s", j.ID, j.Preemption)}
 			s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, notice)
 		}
-		t.terminating = true
-		t.mayEscalate = mayEscalate(j)
-		if t.ended {
-			return // the node cleans up on its own
+		e := t.terminate(j, i)
+		if t.ended && j.Alloc.Lease == 0 {
+			return // the node cleans up on its own; with a lease, it waits to learn whether to keep the data
 		}
-		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, newTermination(j))
+		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, e)
 	}
 }
 

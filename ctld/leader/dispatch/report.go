@@ -113,7 +113,7 @@ func (s *Session) concernsFailure(r *pb.Report) bool {
 		return r.ExitCode != 0 || r.ExitSignal != 0
 	}
 	j := s.d.cfg.Core.Snapshot().Job(job.ID(r.Attempt.GetJob()))
-	return r.Released && j != nil && (j.State == job.Failed || j.IsRecovering())
+	return (r.Released || r.Parked) && j != nil && (j.State == job.Failed || j.IsRecovering())
 }
 
 // reportDone handles the outcome of proposing r: it acknowledges the report, or schedules a retry
@@ -196,6 +196,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.Rejected = r.Rejected
 	out.Inconclusive = r.Inconclusive
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
+	out.Parked = r.Parked
 	out.LeaseHeld = r.LeaseHeld
 	if r.Usage != nil {
 		out.Result.Usage = toUsage(r.Usage)

@@ -53,6 +53,7 @@ type sentAttempt struct {
 	// mayEscalate means that the termination has a delay, such as a grace time, which a second
 	// termination can shorten.
 	mayEscalate   bool
+	keepsData     bool // the termination had KeepData
 	suspended     bool
 	ended         bool // the node reported that the script has exited
 	sentEpilogEnv bool
@@ -320,9 +321,7 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		full.Notices = append(full.Notices, recentFaultNotices(j, s.d.cfg.Core.Now())...)
 		switch {
 		case !shouldRunOn(j, i):
-			t.terminating = true
-			t.mayEscalate = mayEscalate(j)
-			full.Terminate = append(full.Terminate, newTermination(j))
+			full.Terminate = append(full.Terminate, t.terminate(j, i))
 			if e := s.newEpilogEnv(snap, j, t); e != nil {
 				full.EpilogEnvs = append(full.EpilogEnvs, e)
 			}

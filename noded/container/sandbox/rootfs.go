@@ -16,6 +16,9 @@ import (
 	"muster/noded/container/image"
 )
 
+// upperDir, in rootFS.changesDir, is the overlay's upper directory.
+const upperDir = "upper"
+
 // rootFS is a container's root file system, mounted in the monitor's own mount namespace without any of
 // the container's other mounts.
 type rootFS struct {
@@ -74,7 +77,7 @@ func mountTmpfsAt(dir string) error {
 // mountOverlay mounts the image's layers below the directory of changes. newPaths are the files that the
 // monitor may create in it.
 func (r *rootFS) mountOverlay(newPaths []string) error {
-	upper := filepath.Join(r.changesDir, "upper")
+	upper := filepath.Join(r.changesDir, upperDir)
 	work := filepath.Join(r.changesDir, "work")
 	// A volatile mount leaves a marker in the work directory that prevents the next mount.
 	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700), os.MkdirAll(upper, 0o755)); err != nil {

@@ -108,6 +108,9 @@ func (h *attemptHook) Teardown(context.Context) error {
 
 // BindGroup implements hook.GroupProvider.
 func (h *attemptHook) BindGroup(g *hook.Group) hook.Hook {
+	if g.Options.TransfersContainer {
+		return &transferHook{parent: h}
+	}
 	if g.Options.Container == nil {
 		return nil
 	}

@@ -60,7 +60,11 @@ func (m *mounts) Setup(context.Context) error {
 		return &hook.NodeError{Err: errCannotMount}
 	}
 	for _, dir := range m.sources {
-		if err := os.Mkdir(dir, 0o700); err != nil {
+		err := os.Mkdir(dir, 0o700)
+		if errors.Is(err, os.ErrExist) { // after a restart in place, it is taken back until it is mounted
+			err = errors.Join(os.Lchown(dir, os.Geteuid(), os.Getegid()), os.Chmod(dir, 0o700))
+		}
+		if err != nil {
 			return &hook.NodeError{Err: fmt.Errorf("create private directory on node %s: %w", m.provider.Node, err)}
 		}
 	}

@@ -1,7 +1,7 @@
 // Package scratch is the attempt hook that gives each attempt a directory on the node's scratch disk.
 //
 // BASE/NODE/JOB.ATTEMPT, below the base set in cluster.toml, is owned by root. It contains the user's
-// scratch directory and the files of later hooks.
+// scratch directory and the files of later hooks. It keeps its name after a restart in place.
 package scratch
 
 import (
@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"muster/api/pb"
 	"muster/internal/owneddir"
 	"muster/noded/hook"
 )
@@ -29,11 +30,18 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 	if base == "" {
 		return nil
 	}
-	a.Dir = filepath.Join(base, p.Node, a.Key().String())
+	a.Dir = filepath.Join(base, p.Node, Name(a.Launch))
 	a.ScratchDir = filepath.Join(a.Dir, "scratch")
 	a.Env = append(a.Env, Variable+"="+a.ScratchDir)
 	a.SharedPaths = append(a.SharedPaths, a.ScratchDir)
 	return &directory{node: p.Node, attempt: a}
+}
+
+// Name returns the name of an attempt's directory.
+func Name(l *pb.Launch) string {
+	creator := hook.KeyOf(l.Attempt)
+	creator.Attempt -= l.GetScratch().GetRestarts()
+	return creator.String()
 }
 
 // List returns the directories of a node's attempts below base, including any that lost their launch record
@@ -62,6 +70,9 @@ type directory struct {
 	attempt *hook.Attempt
 }
 
+// OwnsData implements hook.DataOwner.
+func (d *directory) OwnsData() {}
+
 // Setup implements hook.Hook.
 func (d *directory) Setup(context.Context) error {
 	if err := d.create(); err != nil {
@@ -74,6 +85,9 @@ func (d *directory) create() error {
 	a := d.attempt
 	if err := owneddir.Ensure(filepath.Dir(a.Dir)); err != nil {
 		return err
+	}
+	if _, err := os.Lstat(a.ScratchDir); err == nil && a.InheritsData() {
+		return owneddir.Check(a.Dir)
 	}
 	if err := owneddir.Remove(a.Dir); err != nil {
 		return err

@@ -23,7 +23,7 @@ func Orphans(base, node string, launches []*pb.Launch) ([]string, error) {
 	dirs, err := scratch.List(base, node)
 	known := map[string]bool{}
 	for _, l := range launches {
-		known[hook.KeyOf(l.Attempt).String()] = true
+		known[scratch.Name(l)] = true
 	}
 	return slices.DeleteFunc(dirs, func(dir string) bool { return known[filepath.Base(dir)] }), err
 }

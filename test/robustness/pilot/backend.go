@@ -24,6 +24,8 @@ type Backend interface {
 	PowerOn(host string) error
 	// RestartDaemon restarts the daemon of a node or controller.
 	RestartDaemon(host string) error
+	// ControlNoded stops or starts a node's daemon cleanly; verb is "stop" or "start".
+	ControlNoded(verb, node string) error
 	// SetConnected cuts a node off the network, or connects it again.
 	SetConnected(node string, connected bool) error
 	// SetMountStalled makes a node's network file system stop answering, or answer again.

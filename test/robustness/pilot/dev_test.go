@@ -82,6 +82,8 @@ func (b *devBackend) RestartDaemon(host string) error {
 	return b.dev("start", target(host, "noded/"))
 }
 
+func (b *devBackend) ControlNoded(verb, node string) error { return b.dev(verb, "noded/"+node) }
+
 func (b *devBackend) SetConnected(node string, connected bool) error {
 	return b.setFault(node, "silent", !connected)
 }

@@ -145,6 +145,11 @@ func (b *siteBackend) RestartDaemon(host string) error {
 	return err
 }
 
+func (b *siteBackend) ControlNoded(verb, node string) error {
+	_, err := b.site.Host(node).Run("systemctl " + verb + " muster-noded")
+	return err
+}
+
 func (b *siteBackend) SetConnected(node string, connected bool) error {
 	if connected {
 		return b.site.Host(node).Reconnect()

@@ -56,6 +56,9 @@ var realistic = []production{
 	{api.MethodComplete.Name, 5, func(g *generator) wire.Message {
 		return &api.CompleteRequest{Job: g.runningJob().ID, ExitCode: g.Uint32N(2)}
 	}},
+	{api.MethodRecordBroadcast.Name, 2, func(g *generator) wire.Message {
+		return &api.RecordBroadcastRequest{Job: g.runningJob().ID, Sent: &job.Broadcast{Source: "/" + g.privateText(), Dest: "/" + g.privateText()}}
+	}},
 	{api.MethodPinImage.Name, 2, func(g *generator) wire.Message {
 		digest := oneOf(g, "", "sha256:"+strings.Repeat("a", 64), "sha256:"+strings.Repeat("b", 64))
 		return &api.PinImageRequest{Job: g.runningJob().ID, Pin: job.ImagePin{Reference: g.privateText(), Digest: digest}}

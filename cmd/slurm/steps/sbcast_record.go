@@ -1,0 +1,48 @@
+package steps
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"muster/api"
+	"muster/job"
+)
+
+// describe returns the record of sending source to dest.
+func (b *sbcastCommand) describe(source, dest string) *job.Broadcast {
+	absolute := func(path string) string {
+		if filepath.IsAbs(path) {
+			return path
+		}
+		return filepath.Join(b.cmd.In.Dir, path)
+	}
+	sent := &job.Broadcast{Source: absolute(source), Dest: absolute(dest), Preserve: b.preserve, SendLibs: b.sendLibs, Exclude: b.exclude}
+	if info, err := os.Stat(source); err == nil { // send reports the error
+		sent.Size = info.Size()
+		sent.ModTime = info.ModTime().UnixNano()
+	}
+	return sent
+}
+
+// repeatsEarlierAttempt reports whether the script wrote the same destination before a restart in place. The nodes that
+// have stayed still have that file, which must not fail the script.
+func (b *sbcastCommand) repeatsEarlierAttempt(sent *job.Broadcast) bool {
+	return b.record != nil && slices.ContainsFunc(b.record.Alloc.Broadcasts, func(earlier job.Broadcast) bool {
+		return earlier.Dest == sent.Dest && earlier.Attempt < b.record.Attempt
+	})
+}
+
+// recordSent records a broadcast in the job. Any job that is not heterogeneous may come to replace nodes, through
+// srun --auto-resume.
+func (b *sbcastCommand) recordSent(sent *job.Broadcast) {
+	if b.record == nil || b.record.Het.Leader != 0 {
+		return
+	}
+	defer b.cmd.Client.Close()
+	request := &api.RecordBroadcastRequest{Job: b.record.ID, Sent: sent}
+	if err := api.MethodRecordBroadcast.Invoke(b.cmd.Client, request, &api.Empty{}); err != nil {
+		fmt.Fprintf(b.cmd.In.Stderr, "sbcast: warning: a node that replaces a failed one will not get %s: %v\n", sent.Dest, err)
+	}
+}

@@ -1,0 +1,50 @@
+package steps
+
+import (
+	"context"
+	"slices"
+
+	"muster/api"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+// recordBroadcast handles job.record-broadcast.
+func recordBroadcast(ctx context.Context, core service.Core, r *service.Request, req *api.RecordBroadcastRequest) (*api.Empty, error) {
+	snap := core.Snapshot()
+	if _, err := lookupJob(snap, r, req.Job); err != nil {
+		return nil, err
+	}
+	cmd := &state.RecordBroadcast{Job: req.Job, Sent: req.Sent}
+	switch n := snap.NodeByName(req.CaughtUp); {
+	case req.Sent != nil:
+		if err := req.Sent.Validate(); err != nil {
+			return nil, api.Invalid(err.Error())
+		}
+	case n == nil:
+		return nil, api.Invalid("the request names neither a file nor a known node")
+	default:
+		cmd.CaughtUp = n.ID
+	}
+	result, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd))
+	if err != nil {
+		return nil, err
+	}
+	return &api.Empty{}, service.ResultError(result)
+}
+
+// describeMissingData adds to a grant what srun needs to bring the step's replacement nodes up to date.
+func describeMissingData(g *api.Grant, j *job.Job, l *stepLayout) {
+	if j.Alloc.Generation == 0 || g.Attach {
+		return
+	}
+	g.Broadcasts = j.Alloc.Broadcasts
+	for i := range l.nodes {
+		g.Nodes[i].IsReplacement = len(l.nodes[i].share.Replaces) > 0
+		g.Nodes[i].MissedBroadcasts = l.nodes[i].share.MissedBroadcasts
+	}
+	if at := slices.IndexFunc(j.Alloc.Nodes, func(s job.Share) bool { return s.IsWorking() && len(s.Replaces) == 0 }); at >= 0 {
+		g.Survivor = j.Alloc.Nodes[at].Name
+	}
+}

@@ -1,0 +1,64 @@
+package state
+
+import (
+	"slices"
+
+	"muster/job"
+)
+
+// applyParked applies a node's report that it has stopped an attempt and keeps its data. If the job no longer wants to
+// restart there, the node is told so and then reports its release. It stores r.
+func (m *Machine) applyParked(r *jobRow, c *AttemptReport, at int) {
+	if r.Alloc.Nodes[at].KeepsData || r.Alloc.IsParked(at) { // a repeated report
+		return
+	}
+	alloc := r.editAlloc()
+	alloc.Joules += c.Joules
+	alloc.GPUUsage = alloc.GPUUsage.Plus(c.GPUUsage)
+	share := &alloc.Nodes[at]
+	share.KeepsData = true
+	if !r.State.IsActive() || !share.IsInUse() {
+		m.put(r)
+		return
+	}
+	markStopped(share)
+	m.putActive(r)
+}
+
+// markLacksData records what a node that joins a running job has yet to receive.
+func markLacksData(j *job.Job, s *job.Share) {
+	s.Staging = j.Request.Staging.HasInput()
+	s.MissedBroadcasts = j.BroadcastsTo()
+}
+
+// handOverData prepares next for a restart of j's script, which repeats its broadcasts. A node that has kept its scratch
+// directory uses it again, and any other stages in.
+func handOverData(j *job.Job, next *job.Allocation) {
+	for i := range next.Nodes {
+		s := &next.Nodes[i]
+		s.DataRestarts++
+		if !s.KeepsData {
+			s.DataRestarts = 0
+		}
+		s.Staging = !s.KeepsData && j.Request.Staging.HasInput()
+		s.KeepsData = false
+		s.MissedBroadcasts = 0
+	}
+	if len(next.Broadcasts) > job.MaxBroadcasts/2 { // make room, in case each attempt uses other names
+		next.Broadcasts = slices.DeleteFunc(slices.Clone(next.Broadcasts), func(b job.Broadcast) bool { return b.Attempt != j.Attempt })
+	}
+}
+
+// applyStaged records that a node has the job's input. An interrupted job has resumed only once all its working nodes do.
+// The caller stores the row.
+func (m *Machine) applyStaged(r *jobRow, at int) {
+	wasStaging := r.Alloc.IsStagingIn()
+	r.editAlloc().Nodes[at].Staging = false
+	if wasStaging && !r.Alloc.IsStagingIn() {
+		hasResumed := func(i job.Incident) bool { return i.ResumedAt != 0 && i.Outcome != job.OutcomeShrunk }
+		m.updateIncidents(r, hasResumed, func(i *job.Incident) {
+			i.ResumedAt = m.work.now
+			i.StepAt = 0 // a step on other nodes did not resume the work
+		})
+	}
+}
