@@ -113,11 +113,11 @@ type DiagnoseStepReply struct {
 	FailedNodes []string `wire:"1"`
 }
 
-// RecordBroadcastRequest reports a completed sbcast, or a node that has received GrantNode.MissedBroadcasts.
+// RecordBroadcastRequest reports a completed sbcast, or a step whose nodes have received what they had missed.
 type RecordBroadcastRequest struct {
 	Job      job.ID         `wire:"1"`
 	Sent     *job.Broadcast `wire:"2"`
-	CaughtUp string         `wire:"3"` // node name
+	CaughtUp job.StepID     `wire:"3"` // used if Sent is nil
 }
 
 // Programs with which hidden steps copy a named container between nodes. Their argument is its name.

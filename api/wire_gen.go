@@ -1339,7 +1339,7 @@ func (r *ReadyRequest) Code(coder *wire.Coder) {
 func (r *RecordBroadcastRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Job)
 	wire.Pointer(coder, 2, &r.Sent)
-	coder.String(3, &r.CaughtUp)
+	wire.Uint(coder, 3, &r.CaughtUp)
 }
 
 // Code implements wire.Message.

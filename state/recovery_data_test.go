@@ -67,7 +67,14 @@ func TestRecordBroadcast_ReplacementMissesFilesOfItsRank(t *testing.T) {
 	if got := h.job(id).Alloc.Nodes[1].MissedBroadcasts; got != 0b101 {
 		t.Errorf("n3 has missed %b, want 101", got)
 	}
-	h.must(&RecordBroadcast{Job: id, CaughtUp: h.node("n3").ID})
+	h.applyRecoveryEvent(id, "step:n3")
+	for range 2 {
+		h.applyRecoveryEvent(id, "minute")
+		h.must(&RecordBroadcast{Job: id})
+	}
+	if i := h.job(id).CurrentIncidents()[0]; (i.ResumedAt-i.FencedAt)/60_000 != 1 {
+		t.Errorf("the replacement took %d ms, want it to include the copy once", i.ResumedAt-i.FencedAt)
+	}
 	if got := h.job(id).Alloc.Nodes[1].MissedBroadcasts; got != 0 {
 		t.Errorf("n3 still misses %b", got)
 	}

@@ -441,7 +441,7 @@ func (g *generator) interruptionCmd(j *job.Job, share *job.Share) Command {
 	case 10:
 		return &AnnounceAbsence{Node: share.Name, BootID: "boot1", Seconds: 300}
 	case 11:
-		return &RecordBroadcast{Job: j.ID, Sent: &job.Broadcast{Source: "/a", Dest: "/b"}, CaughtUp: share.Node}
+		return &RecordBroadcast{Job: j.ID, Sent: &job.Broadcast{Source: "/a", Dest: "/b"}}
 	}
 	return &NodeUnresponsive{Nodes: []job.NodeID{share.Node}, ExpiredLease: 20}
 }

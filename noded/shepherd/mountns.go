@@ -183,12 +183,15 @@ func (ns *MountNamespace) createMountPoint(name string) error {
 		if err := ns.createMountPoint(parent); err != nil {
 			return err
 		}
+		var stat unix.Stat_t
+		if err := unix.Stat(parent, &stat); err != nil || int(stat.Uid) != os.Geteuid() {
+			return fmt.Errorf("the job has replaced %s, which holds a mount point of Muster", parent)
+		}
 	}
 	if err := os.Mkdir(name, 0o755); !os.IsExist(err) {
 		return err
 	}
-	var stat unix.Stat_t
-	if err := unix.Lstat(name, &stat); err != nil || int(stat.Uid) != os.Geteuid() || stat.Mode&unix.S_IFMT != unix.S_IFDIR {
+	if info, err := os.Lstat(name); ns.Covers(filepath.Dir(name)) && (err != nil || !info.IsDir()) {
 		return fmt.Errorf("the job has replaced %s, which Muster needs as a mount point", name)
 	}
 	return nil

@@ -160,13 +160,13 @@ func (t *task) buildSpec() error {
 }
 
 // wrapCommand surrounds the task's command with, from the inside out, the wrappers of the step's hooks,
-// the task prologs and the supervisor of --wait-for-children. Hidden steps have none.
+// the task prologs and the supervisor of --wait-for-children. Hidden steps have only the first.
 func (t *task) wrapCommand() {
 	st := t.step
+	st.hooks.Wrap(t.spec)
 	if st.grant.Hidden {
 		return
 	}
-	st.hooks.Wrap(t.spec)
 	AddTaskPrologs(t.spec, st.runner.cfg.Shepherd, st.job.Hooks.Settings.Programs.TaskProlog, st.start.TaskProlog)
 	if st.start.WaitForChildren {
 		t.spec.Supervise(st.runner.cfg.Shepherd, st.start.KillOnBadExit)

@@ -446,8 +446,9 @@ func (c *StepCommand) launchStep(s *stepRunner, environ []string) int {
 	defer func() { c.Client.Close() }()
 	c.app = newApplication(s)
 	environ = s.refreshEnvironment(environ)
-	err := s.equipReplacements()
-	if err == nil && c.opts.Step.Bcast {
+	s.equipReplacements()
+	var err error
+	if c.opts.Step.Bcast {
 		err = s.broadcastProgram()
 	}
 	if err == nil && c.isAsyncChild() {

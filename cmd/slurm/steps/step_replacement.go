@@ -14,24 +14,35 @@ import (
 
 // equipReplacements gives the step's replacement nodes what earlier commands of the script have put on the other nodes:
 // the files of sbcast, and the step's named container. It does so with hidden steps, so everything runs as the user.
-func (s *stepRunner) equipReplacements() error {
+//
+// A failure is only reported. The step may not need the file, and if a node has failed, the step is restarted as usual.
+func (s *stepRunner) equipReplacements() {
+	hasCopied := false
 	for i := range s.grant.Nodes {
 		if n := &s.grant.Nodes[i]; n.MissedBroadcasts != 0 {
-			if err := s.repeatBroadcasts(n); err != nil {
-				return err
-			}
+			s.repeatBroadcasts(n)
+			hasCopied = true
 		}
 	}
 	hasReplacement := slices.ContainsFunc(s.grant.Nodes, func(n api.GrantNode) bool { return n.IsReplacement })
 	if c := s.cmd.opts.Job.Container; hasReplacement && c != nil && c.Name != "" && c.NameMode != job.NameCreate {
-		return s.copyContainer(c.Name)
+		copied, err := s.copyContainer(c.Name)
+		if err != nil {
+			s.cmd.In.Errorf("%v", err)
+		}
+		hasCopied = hasCopied || copied
 	}
-	return nil
+	if !hasCopied {
+		return
+	}
+	request := &api.RecordBroadcastRequest{Job: s.grant.Job, CaughtUp: s.grant.Step}
+	if err := api.MethodRecordBroadcast.Invoke(s.cmd.Client, request, &api.Empty{}); err != nil {
+		s.cmd.In.Errorf("Unable to record the copies to replacement nodes, so the next step repeats them: %v", err)
+	}
 }
 
-// repeatBroadcasts sends a node the files that it has missed. A file that cannot be sent is only reported, because the step
-// may not need it.
-func (s *stepRunner) repeatBroadcasts(n *api.GrantNode) error {
+// repeatBroadcasts sends a node the files that it has missed.
+func (s *stepRunner) repeatBroadcasts(n *api.GrantNode) {
 	in := s.cmd.In
 	for i, sent := range s.grant.Broadcasts {
 		if n.MissedBroadcasts&(1<<i) == 0 {
@@ -46,7 +57,6 @@ func (s *stepRunner) repeatBroadcasts(n *api.GrantNode) error {
 			in.Errorf("Unable to copy %s to the replacement node %s; run sbcast again", source, n.Name)
 		}
 	}
-	return api.MethodRecordBroadcast.Invoke(s.cmd.Client, &api.RecordBroadcastRequest{Job: s.grant.Job, CaughtUp: n.Name}, &api.Empty{})
 }
 
 // locateBroadcast returns a file with the content of a broadcast, or "" if there is none, and its destination. localNode is
@@ -69,7 +79,7 @@ func locateBroadcast(b *job.Broadcast, localNode string) (source, dest string) {
 
 // copyContainer copies a named container to the replacement nodes that lack it. If no node has it, the step creates it
 // or fails as usual.
-func (s *stepRunner) copyContainer(name string) error {
+func (s *stepRunner) copyContainer(name string) (copied bool, err error) {
 	run := func(program string, stdin io.Reader, stdout io.Writer, nodes ...string) bool {
 		return newHiddenCommand(s.cmd.In, stdin, program, name).runHiddenTo(api.NewCopyRequest(s.grant.Job, nodes), stdout) == 0
 	}
@@ -87,14 +97,14 @@ func (s *stepRunner) copyContainer(name string) error {
 	candidates := slices.Concat(others, replacements)
 	var found strings.Builder
 	if !run(api.FindContainerProgram, strings.NewReader(""), &found, candidates...) {
-		return fmt.Errorf("Unable to find out which nodes have container %q", name)
+		return false, fmt.Errorf("Unable to find out which nodes have container %q", name)
 	}
 	holders := strings.Fields(found.String())
 	isHolder := func(node string) bool { return slices.Contains(holders, node) }
 	from := slices.IndexFunc(candidates, isHolder)
 	lacking := slices.DeleteFunc(replacements, isHolder)
 	if from < 0 || len(lacking) == 0 {
-		return nil
+		return false, nil
 	}
 	s.infof("Copying container %q from %s to %s", name, candidates[from], strings.Join(lacking, ","))
 	failure := fmt.Errorf("Unable to copy container %q from node %s", name, candidates[from])
@@ -107,7 +117,7 @@ func (s *stepRunner) copyContainer(name string) error {
 		w.Close()
 	}()
 	if !run(api.ImportContainerProgram, archive, io.Discard, lacking...) {
-		return failure
+		return false, failure
 	}
-	return nil
+	return true, nil
 }

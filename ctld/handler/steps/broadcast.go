@@ -12,20 +12,14 @@ import (
 
 // recordBroadcast handles job.record-broadcast.
 func recordBroadcast(ctx context.Context, core service.Core, r *service.Request, req *api.RecordBroadcastRequest) (*api.Empty, error) {
-	snap := core.Snapshot()
-	if _, err := lookupJob(snap, r, req.Job); err != nil {
+	if _, err := lookupJob(core.Snapshot(), r, req.Job); err != nil {
 		return nil, err
 	}
-	cmd := &state.RecordBroadcast{Job: req.Job, Sent: req.Sent}
-	switch n := snap.NodeByName(req.CaughtUp); {
-	case req.Sent != nil:
+	cmd := &state.RecordBroadcast{Job: req.Job, Sent: req.Sent, CaughtUp: req.CaughtUp}
+	if req.Sent != nil {
 		if err := req.Sent.Validate(); err != nil {
 			return nil, api.Invalid(err.Error())
 		}
-	case n == nil:
-		return nil, api.Invalid("the request names neither a file nor a known node")
-	default:
-		cmd.CaughtUp = n.ID
 	}
 	result, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd))
 	if err != nil {

@@ -63,6 +63,7 @@ var disturbances = []*disturbance{
 
 	{name: "reconfiguration", class: administration, everywhere: true, apply: reconfigure},
 	{name: "daemon-restart", class: administration, everywhere: true, apply: restartDaemons},
+	{name: "daemon-stop", class: administration, apply: stopNoded},
 	{name: "reboot", class: administration, effect: check.Kills, needsSite: true, apply: reboot},
 	{name: "drain", class: administration, effect: check.Warns,
 		apply: asAdmin("scontrol update NodeName=$node State=DRAIN Reason=cable\nsleep 6\nscontrol update NodeName=$node State=RESUME")},
@@ -289,6 +290,10 @@ func reconfigure(d *driver, _ *check.Event, _ check.Process) error {
 	return d.admin(`sed -i '/^min_job_age/d; /^\[timers\]/a min_job_age = "%ds"' %[2]s
 muster conf apply %[2]s
 sleep 2`, 301+len(d.run.Events), d.layout.ConfigFile)
+}
+
+func stopNoded(d *driver, e *check.Event, _ check.Process) error {
+	return lasting(outage, func(on bool) error { return d.backend.ControlNoded(either(on, "stop", "start"), e.Node) })
 }
 
 func restartDaemons(d *driver, _ *check.Event, _ check.Process) error {
