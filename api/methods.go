@@ -120,6 +120,9 @@ var (
 	// MethodClearHealth clears conditions. Only operators may call it.
 	MethodClearHealth = Method[*ClearHealthRequest, *ClearHealthReply]{
 		Name: "health.clear", LeaderOnly: true, AllowsTokens: true}
+	// MethodOverrideHealth overrides conditions. Only operators may call it.
+	MethodOverrideHealth = Method[*OverrideHealthRequest, *OverrideHealthReply]{
+		Name: "health.override", LeaderOnly: true, AllowsTokens: true}
 	// MethodResetBreaker acts on the health policy's circuit breaker. Only administrators may call it.
 	MethodResetBreaker = Method[*BreakerRequest, *BreakerReply]{
 		Name: "health.breaker", LeaderOnly: true, AllowsTokens: true}
@@ -246,7 +249,7 @@ var methods = []AnyMethod{
 	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,
 	MethodUpdateReservation, MethodLicenses, MethodTop, MethodCacheList, MethodCachePrune,
-	MethodHealth, MethodClearHealth, MethodResetBreaker, MethodTestPlan, MethodTestSubmit, MethodTestStatus,
+	MethodHealth, MethodClearHealth, MethodOverrideHealth, MethodResetBreaker, MethodTestPlan, MethodTestSubmit, MethodTestStatus,
 	MethodCheckHosts, MethodCheckLocalHost,
 	MethodAccountingChange, MethodAccountingList, MethodAccounting, MethodUsage, MethodReliability, MethodIncidents,
 	MethodAudit, MethodEvents, MethodImport,
