@@ -294,7 +294,7 @@ func (c *AdvanceHealth) apply(m *Machine) Result {
 // wait, because they may have cleared.
 func (s *Snapshot) IsHealthDue(n *partition.Node, now job.Time) bool {
 	return n.Health.Any(func(c *health.Condition) bool {
-		return c.HasExpired(now) || n.UnresponsiveSince == 0 && c.HasOutlasted(&s.cluster.Health, now)
+		return c.HasExpired(now) || n.Flags&partition.NodeNotResponding == 0 && c.HasOutlasted(&s.cluster.Health, now)
 	})
 }
 

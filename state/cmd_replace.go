@@ -92,6 +92,7 @@ func (m *Machine) repairAllocation(r *jobRow, list []Replacement) (next *job.All
 		used[share.Node] = true
 		share.Tasks = next.Nodes[at].Tasks
 		share.Replaces = append(slices.Clip(next.Nodes[at].Replaces), next.Nodes[at].Name)
+		share.MissedBroadcasts |= r.BroadcastsTo(share.Replaces...)
 		next.Nodes[at] = share
 		next.AddDeparted(&r.Alloc.Nodes[at])
 		if isBatchShare(r.Alloc, at) {
@@ -130,6 +131,7 @@ func (m *Machine) checkNewShare(r *jobRow, s *job.Share) (share job.Share, reaso
 		return share, fmt.Sprintf("node %d is not known", s.Node)
 	}
 	share = job.Share{Node: n.ID, Name: n.Name, CPUs: s.CPUs, Cores: s.Cores, MemoryMB: s.MemoryMB, GRES: s.GRES, WholeNode: s.WholeNode, Shared: s.Shared}
+	markLacksData(&r.Job, &share)
 	if n.IsOff() {
 		return share, "node " + n.Name + " is not powered up"
 	}
@@ -166,6 +168,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	m.chargeResize(r, next, !restarts)
 	if restarts {
 		m.recordStoppedAttempt(r)
+		handOverData(&r.Job, next)
 		next.Departed = nil
 		next.DrainWarnings = nil
 		next.DroppedNodes = 0
@@ -214,6 +217,9 @@ func (m *Machine) updateTotals(a *job.Allocation) {
 func (m *Machine) recordStoppedAttempt(r *jobRow) {
 	stopped := &jobRow{Job: *r.AsStopped(), endedSteps: r.endedSteps}
 	stopped.Times.End = r.ConfirmedUntil(m.work.now)
+	for i := range stopped.editAlloc().Nodes {
+		stopped.Alloc.Nodes[i].KeepsData = false // the data belongs to the next attempt
+	}
 	stopped.abandonRecovery()
 	closeSteps(stopped, stopped.Times.End)
 	deriveExitCode(stopped)

@@ -71,6 +71,9 @@ const (
 	KindAckAlerts Kind = 60
 	KindPinImage  Kind = 69
 	KindSetGroups Kind = 70
+
+	KindAnnounceAbsence Kind = 77
+	KindRecordBroadcast Kind = 78
 )
 
 // Command kinds of dynamic nodes.
@@ -169,6 +172,8 @@ var commandConstructors = [...]func() Command{
 	KindHealthReport:        func() Command { return new(HealthReport) },
 	KindClearHealth:         func() Command { return new(ClearHealth) },
 	KindAdvanceHealth:       func() Command { return new(AdvanceHealth) },
+	KindAnnounceAbsence:     func() Command { return new(AnnounceAbsence) },
+	KindRecordBroadcast:     func() Command { return new(RecordBroadcast) },
 	KindPinImage:            func() Command { return new(PinImage) },
 	KindOverrideHealth:      func() Command { return new(OverrideHealth) },
 	KindResetBreaker:        func() Command { return new(ResetBreaker) },

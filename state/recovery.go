@@ -47,6 +47,11 @@ func (s *Snapshot) mayRecoverInPlace(j *job.Job) bool {
 	return isCounted || !s.isAtRestartLimit(j)
 }
 
+// SurvivesLossOf reports whether a job would recover in place if it lost the share at the given index.
+func (s *Snapshot) SurvivesLossOf(j *job.Job, at int) bool {
+	return s.mayRecoverInPlace(j) && !(runsScriptOn(j, at) && j.ForbidsScriptRestart())
+}
+
 // isAtRestartLimit reports whether a job has used all the recoveries that it is allowed.
 func (s *Snapshot) isAtRestartLimit(j *job.Job) bool {
 	return j.Restarts.Count >= s.cluster.Recovery.MaxRestartsFor(j.Request)
@@ -215,6 +220,9 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 	scriptExited := c.Ended && isBatchShare(r.Alloc, at)
 	hasVanished := c.Released && !scriptExited && !c.Failed && !c.TimedOut
 	switch {
+	case r.Alloc.IsParked(at) && share.KeepsData && c.Released:
+		r.editAlloc().Nodes[at].KeepsData = false
+		m.put(r)
 	case r.Alloc.IsParked(at): // a repeated report
 	case share.Stopping:
 		m.applyStopReport(r, c, n, at)
@@ -335,14 +343,14 @@ func (m *Machine) concludeNodeCheck(r *jobRow) {
 }
 
 // abandonRecovery ends the recovery of an attempt that is ending, if there is one. The nodes that have
-// already cleaned up, and dormant spares, will send no further report, so they are released.
+// already cleaned up, and dormant spares, will send no further report, so they are released, unless they keep data.
 func (r *jobRow) abandonRecovery() {
 	if !r.IsRecovering() && r.Request.Recovery.SpareNodes == 0 {
 		return
 	}
 	alloc := r.editAlloc()
 	for i := range alloc.Nodes {
-		if alloc.IsParked(i) {
+		if alloc.IsParked(i) && !alloc.Nodes[i].KeepsData {
 			alloc.Nodes[i].Released = true
 		}
 		alloc.Nodes[i].Stopping = false

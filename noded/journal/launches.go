@@ -48,6 +48,7 @@ type Record struct {
 type State struct {
 	Deadlines lifecycle.Deadlines `wire:"1"`
 	Hooks     []HookState         `wire:"2"`
+	IsParked  bool                `wire:"3"` // only the attempt's data remains
 }
 
 // HookState is the state that one hook has saved.
@@ -267,3 +268,10 @@ func (l *Launches) compact() error {
 
 // Close closes the file.
 func (l *Launches) Close() { l.file.Close() }
+
+// Len returns the number of records.
+func (l *Launches) Len() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.live)
+}

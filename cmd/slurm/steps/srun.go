@@ -446,6 +446,7 @@ func (c *StepCommand) launchStep(s *stepRunner, environ []string) int {
 	defer func() { c.Client.Close() }()
 	c.app = newApplication(s)
 	environ = s.refreshEnvironment(environ)
+	s.equipReplacements()
 	var err error
 	if c.opts.Step.Bcast {
 		err = s.broadcastProgram()

@@ -113,7 +113,7 @@ func (s *Session) concernsFailure(r *pb.Report) bool {
 		return r.ExitCode != 0 || r.ExitSignal != 0
 	}
 	j := s.d.cfg.Core.Snapshot().Job(job.ID(r.Attempt.GetJob()))
-	return r.Released && j != nil && (j.State == job.Failed || j.IsRecovering())
+	return (r.Released || r.Parked) && j != nil && (j.State == job.Failed || j.IsRecovering())
 }
 
 // reportDone handles the outcome of proposing r: it acknowledges the report, or schedules a retry
@@ -196,6 +196,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.Rejected = r.Rejected
 	out.Inconclusive = r.Inconclusive
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
+	out.Parked = r.Parked
 	out.LeaseHeld = r.LeaseHeld
 	out.FrozenSince = job.Time(r.FrozenSinceMs)
 	if r.Usage != nil {
@@ -240,6 +241,7 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 		Port: uint16(min(h.Port, 65_535)), HostName: sanitize(h.HostName), OS: sanitize(h.Os), Arch: sanitize(h.Arch), Version: sanitize(h.Version),
 		Problem: sanitize(problem), Starting: h.Starting, Restore: h.RestoreId, RunsPreflight: h.RunsPreflight,
 	}
+	r.SentNS = h.SentNs
 	r.MetricsPort = uint16(min(h.MetricsPort, 65_535))
 	for _, a := range h.Addresses[:min(len(h.Addresses), maxAddresses)] {
 		r.Address = append(r.Address, sanitize(a))

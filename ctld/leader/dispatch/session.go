@@ -53,6 +53,7 @@ type sentAttempt struct {
 	// mayEscalate means that the termination has a delay, such as a grace time, which a second
 	// termination can shorten.
 	mayEscalate   bool
+	keepsData     bool // the termination had KeepData
 	suspended     bool
 	ended         bool // the node reported that the script has exited
 	sentEpilogEnv bool
@@ -91,6 +92,10 @@ func (s *Session) isNewerThan(h *pb.Hello) bool {
 func (d *Dispatcher) Attach(hello *pb.Hello, out nodeconn.Outbox) *Session {
 	s := &Session{d: d, name: hello.Name, out: out, hello: hello, attached: d.cfg.Clock.Now(),
 		attempts: map[job.ID]*sentAttempt{}, reports: map[uint64]*pb.Report{}}
+	if hello.AnnouncesAbsence {
+		s.grantAbsence()
+		return s
+	}
 	switch superseded, known := d.install(s); {
 	case superseded:
 		out.Close(errSuperseded)
@@ -125,7 +130,7 @@ func (d *Dispatcher) install(s *Session) (superseded, known bool) {
 // node has merely reconnected.
 func (s *Session) isRegistered(snap *state.Snapshot) bool {
 	n := snap.NodeByName(s.name)
-	if n == nil || n.State != partition.NodeUp {
+	if n == nil || n.State != partition.NodeUp || n.Absence != nil {
 		return false
 	}
 	h := s.hello
@@ -240,6 +245,9 @@ func (s *Session) Receive(m *pb.FromNode) {
 		if s.synced && isTimedOut(d.snap.Node(s.node)) {
 			s.out.Close(errTimedOut)
 		}
+		if s.synced && s.hasReturned() {
+			s.out.Close(errReturned)
+		}
 	}
 }
 
@@ -313,9 +321,7 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		full.Notices = append(full.Notices, recentFaultNotices(j, s.d.cfg.Core.Now())...)
 		switch {
 		case !shouldRunOn(j, i):
-			t.terminating = true
-			t.mayEscalate = mayEscalate(j)
-			full.Terminate = append(full.Terminate, newTermination(j))
+			full.Terminate = append(full.Terminate, t.terminate(j, i))
 			if e := s.newEpilogEnv(snap, j, t); e != nil {
 				full.EpilogEnvs = append(full.EpilogEnvs, e)
 			}
