@@ -517,6 +517,7 @@ func (f *FailureWatch) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &f.Attempt)
 	wire.Uint(coder, 2, &f.Step)
 	wire.Uint(coder, 3, &f.Known)
+	coder.String(75, &f.Node)
 }
 
 // Code implements wire.Message.
@@ -595,6 +596,8 @@ func (g *Grant) Code(coder *wire.Coder) {
 	coder.String(14, &g.Epilog)
 	coder.String(15, &g.MPI)
 	wire.Struct(coder, 16, &g.Ports)
+	wire.Slice(coder, 75, &g.Broadcasts)
+	coder.String(76, &g.Survivor)
 	wire.Struct(coder, 80, &g.JobInfo)
 	coder.Bool(85, &g.KillOnBadExit)
 	wire.Uint(coder, 86, &g.WaitTime)
@@ -629,6 +632,8 @@ func (g *GrantNode) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, &g.PerTask)
 	wire.Pointer(coder, 8, &g.Cores)
 	wire.Texts(coder, 9, &g.Preferred)
+	coder.Bool(75, &g.IsReplacement)
+	coder.Uint64(76, &g.MissedBroadcasts)
 	coder.Bool(90, &g.X11)
 }
 
@@ -1125,6 +1130,15 @@ func (n *NodeTaskCount) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (n *NodeWaits) Code(coder *wire.Coder) {
+	coder.String(1, &n.Silent)
+	coder.String(2, &n.Absent)
+	coder.String(3, &n.Staging)
+	wire.Uint(coder, 4, &n.Lease)
+	coder.Bool(5, &n.InPlace)
+}
+
+// Code implements wire.Message.
 func (o *Output) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &o.Task)
 	coder.Bool(2, &o.Stderr)
@@ -1339,6 +1353,13 @@ func (r *ReadyReply) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (r *ReadyRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Job)
+}
+
+// Code implements wire.Message.
+func (r *RecordBroadcastRequest) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Pointer(coder, 2, &r.Sent)
+	wire.Uint(coder, 3, &r.CaughtUp)
 }
 
 // Code implements wire.Message.
@@ -2133,6 +2154,7 @@ func (w *WaitReply) Code(coder *wire.Coder) {
 	coder.Bool(3, &w.Known)
 	wire.Uint(coder, 4, &w.State)
 	coder.String(5, &w.Notice)
+	coder.Bool(75, &w.IsAbsent)
 	wire.Texts(coder, 85, &w.FailedNodes)
 }
 
@@ -2206,6 +2228,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	coder.String(70, &w.Degraded)
 	wire.Int(coder, 71, &w.MoveDeadline)
 	wire.Uint(coder, 72, &w.MissingSpares)
+	wire.Pointer(coder, 75, &w.Waits)
 	wire.Int(coder, 90, &w.Likely)
 	wire.Pointer(coder, 113, &w.Recovery)
 	coder.String(230, &w.Booting)

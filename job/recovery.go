@@ -280,6 +280,11 @@ func (j *Job) AsStopped() *Job {
 		stopped.State = NodeFail
 		stopped.Reason = ReasonNodeDown
 		stopped.Result.FailedNode = j.Alloc.FirstFailedNode()
+		for _, i := range j.CurrentIncidents() { // the node stays in the job if its fault has passed
+			if stopped.Result.FailedNode == "" && i.Attempt == j.Attempt {
+				stopped.Result.FailedNode = i.Node
+			}
+		}
 	default:
 		stopped.State = Cancelled // with the Requeued flag, as after scontrol requeue
 	}

@@ -34,6 +34,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Uint(coder, 70, &a.FailedSpares)
 	coder.Bool(75, &a.PrologPending)
 	coder.Bool(76, &a.EpilogPending)
+	wire.Slice(coder, 77, &a.Broadcasts)
 	wire.Int(coder, 80, &a.DrainWarnedAt)
 	wire.Pointer(coder, 110, &a.Recovery)
 	wire.Uint(coder, 111, &a.Generation)
@@ -94,6 +95,19 @@ func (b *Batch) Code(coder *wire.Coder) {
 	coder.Bool(16, &b.WaitAll)
 	wire.Uint(coder, 17, &b.ScriptSize)
 	wire.Uint(coder, 18, &b.EnvironmentSize)
+}
+
+// Code implements wire.Message.
+func (b *Broadcast) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &b.Attempt)
+	coder.String(2, &b.Source)
+	coder.String(3, &b.Dest)
+	coder.Int64(4, &b.Size)
+	coder.Int64(5, &b.ModTime)
+	wire.Texts(coder, 6, &b.Nodes)
+	coder.Bool(7, &b.Preserve)
+	coder.Bool(8, &b.SendLibs)
+	coder.String(9, &b.Exclude)
 }
 
 // Code implements wire.Message.
@@ -566,6 +580,9 @@ func (s *Share) Code(coder *wire.Coder) {
 	coder.Bool(15, &s.Failed)
 	coder.Bool(16, &s.Stopping)
 	coder.Bool(70, &s.Dormant)
+	coder.Bool(75, &s.KeepsData)
+	wire.Uint(coder, 76, &s.DataRestarts)
+	coder.Uint64(77, &s.MissedBroadcasts)
 	coder.Bool(120, &s.LeasePending)
 	wire.Texts(coder, 121, &s.Replaces)
 }

@@ -102,17 +102,17 @@ func (s *Snapshot) outOfServiceCause(j *job.Job, share *job.Share, now job.Time)
 			return "maintenance reservation " + r.Name, false
 		}
 	}
-	if repair := n.Health.NodeRepair(); repair != nil {
+	if repair := n.Health.NodeRepair(); repair != nil && n.Health.Any((*health.Condition).AsksJobsToLeave) {
 		return repair.String(), true
 	}
-	if c := findBlockingCondition(n, share); c != nil {
+	if c := findConditionToLeave(n, share); c != nil {
 		return c.Finding.String(), true
 	}
 	return "", false
 }
 
-// findBlockingCondition returns a condition that would keep new jobs off a share of node n, or nil.
-func findBlockingCondition(n *partition.Node, share *job.Share) *health.Condition {
+// findConditionToLeave returns a condition that asks a job to leave its share of node n, or nil.
+func findConditionToLeave(n *partition.Node, share *job.Share) *health.Condition {
 	if n.Health == nil {
 		return nil
 	}

@@ -162,7 +162,7 @@ func (m *Machine) restartAfterFault(r *jobRow) bool {
 		}
 	}
 	m.acceptExplanation(r, cause)
-	if len(unfit) == 0 {
+	if len(unfit) == 0 || len(unfit) == len(r.Alloc.Workers()) && isSharedStall(unfit) {
 		m.restartInPlace(r, cause.interruption())
 		return true
 	}
@@ -171,6 +171,14 @@ func (m *Machine) restartAfterFault(r *jobRow) bool {
 	}
 	m.putActive(r)
 	return true
+}
+
+// isSharedStall reports whether several nodes have only a timeout that may pass. Its cause, such as a file server,
+// would affect their replacements too, so the restart waits for it instead.
+func isSharedStall(list []explanation) bool {
+	return len(list) > 1 && !slices.ContainsFunc(list, func(e explanation) bool {
+		return e.blame == health.BlameLasting || e.condition.Finding.Response().Basis != health.Timeout
+	})
 }
 
 // traceProgram notes the job under which an error occurred, if a program can bring that error about. If the job

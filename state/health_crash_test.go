@@ -242,3 +242,26 @@ func TestError_ThatFollowsAJobIsBlamedOnIt(t *testing.T) {
 		})
 	}
 }
+
+func TestCrash_ReplacesOnlyNodesWithAFaultOfTheirOwn(t *testing.T) {
+	for _, test := range []struct {
+		fault health.Finding
+		nodes []string
+		want  string
+	}{
+		{hungMount, []string{"n2"}, "RUNNING 0 [n1 !n2] []"},
+		{hungMount, []string{"n1", "n2"}, "RUNNING 0 [n1 n2] []"},
+		{downPort, []string{"n1", "n2"}, "RUNNING 0 [!n1 !n2] []"},
+	} {
+		h := newRecoveryHarness(t)
+		id := h.submit(func(j *NewJob) { j.Request.Recovery.OnNodeFail = job.NodeFailRestartJob })
+		h.startOnGPU(id, "n1", "n2")
+		for _, node := range test.nodes {
+			h.sendActive(node, test.fault)
+		}
+		h.exit(id, 1)
+		if got := h.describeRecovery(id); got != test.want {
+			t.Errorf("%s on %v: got %s, want %s", test.fault.Check, test.nodes, got, test.want)
+		}
+	}
+}

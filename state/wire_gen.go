@@ -45,6 +45,14 @@ func (a *AdvanceRepair) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (a *AnnounceAbsence) Code(coder *wire.Coder) {
+	coder.String(1, &a.Node)
+	coder.String(2, &a.BootID)
+	coder.Int64(3, &a.SentNS)
+	wire.Uint(coder, 4, &a.Seconds)
+}
+
+// Code implements wire.Message.
 func (a *AttemptID) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &a.Job)
 	wire.Uint(coder, 2, &a.Attempt)
@@ -72,6 +80,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(43, &a.Rejected)
 	coder.Bool(44, &a.Inconclusive)
 	wire.Pointer(coder, 61, &a.GPUUsage)
+	coder.Bool(75, &a.Parked)
 	wire.Int(coder, 80, &a.FrozenSince)
 	coder.Bool(110, &a.Unkillable)
 	coder.Bool(120, &a.LeaseHeld)
@@ -324,6 +333,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	wire.Uint(coder, 31, &n.MetricsPort)
 	coder.Bool(43, &n.RunsPreflight)
 	coder.Bool(44, &n.Starting)
+	coder.Int64(75, &n.SentNS)
 	wire.Pointer(coder, 200, &n.Definition)
 }
 
@@ -340,6 +350,7 @@ func (n *NodeUnresponsive) Code(coder *wire.Coder) {
 	coder.Bool(3, &n.Responding)
 	coder.String(4, &n.Reason)
 	wire.Uint(coder, 5, &n.ExpiredLease)
+	wire.Uint(coder, 75, &n.OnlyJob)
 	wire.Ints(coder, 140, &n.SilentMS)
 }
 
@@ -448,6 +459,13 @@ func (r *Reboot) Code(coder *wire.Coder) {
 	coder.Bool(6, &r.Down)
 	wire.Ints(coder, 7, &r.Issue)
 	wire.Ints(coder, 8, &r.TimedOut)
+}
+
+// Code implements wire.Message.
+func (r *RecordBroadcast) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Pointer(coder, 2, &r.Sent)
+	wire.Uint(coder, 3, &r.CaughtUp)
 }
 
 // Code implements wire.Message.

@@ -79,7 +79,7 @@ func (x OutputChunk_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OutputChunk_Status.Descriptor instead.
 func (OutputChunk_Status) EnumDescriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38, 0}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39, 0}
 }
 
 // RevocationsRequest subscribes to certificate revocations.
@@ -1287,32 +1287,36 @@ func (x *FromNode) GetHealth() []byte {
 
 // Hello identifies a node and describes its hardware and running attempts.
 type Hello struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Name           string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
-	BootId         string                 `protobuf:"bytes,2,opt,name=boot_id,json=bootId" json:"boot_id,omitempty"`
-	JournalId      string                 `protobuf:"bytes,3,opt,name=journal_id,json=journalId" json:"journal_id,omitempty"`
-	BootTimeMs     int64                  `protobuf:"varint,4,opt,name=boot_time_ms,json=bootTimeMs" json:"boot_time_ms,omitempty"`
-	StartedMs      int64                  `protobuf:"varint,5,opt,name=started_ms,json=startedMs" json:"started_ms,omitempty"` // start time of the node daemon
-	Addresses      []string               `protobuf:"bytes,6,rep,name=addresses" json:"addresses,omitempty"`
-	Port           uint32                 `protobuf:"varint,7,opt,name=port" json:"port,omitempty"`
-	HostName       string                 `protobuf:"bytes,8,opt,name=host_name,json=hostName" json:"host_name,omitempty"`
-	Os             string                 `protobuf:"bytes,9,opt,name=os" json:"os,omitempty"`
-	Arch           string                 `protobuf:"bytes,10,opt,name=arch" json:"arch,omitempty"`
-	MetricsPort    uint32                 `protobuf:"varint,30,opt,name=metrics_port,json=metricsPort" json:"metrics_port,omitempty"` // port of the HTTP metrics; 0 if there are none
-	Version        string                 `protobuf:"bytes,11,opt,name=version" json:"version,omitempty"`
-	Inventory      *Inventory             `protobuf:"bytes,12,opt,name=inventory" json:"inventory,omitempty"`
-	Running        []*Attempt             `protobuf:"bytes,13,rep,name=running" json:"running,omitempty"`
-	Problem        string                 `protobuf:"bytes,14,opt,name=problem" json:"problem,omitempty"`                                      // why the node cannot run jobs; empty if it can
-	Starting       bool                   `protobuf:"varint,44,opt,name=starting" json:"starting,omitempty"`                                   // with problem: the daemon has just started, and expects the problem to clear
-	ConfigSerial   uint64                 `protobuf:"varint,15,opt,name=config_serial,json=configSerial" json:"config_serial,omitempty"`       // configuration that the node uses; 0 if it has none yet
-	StreamSeq      uint64                 `protobuf:"varint,16,opt,name=stream_seq,json=streamSeq" json:"stream_seq,omitempty"`                // counts the streams this daemon has opened; the highest is current
-	RestoreId      uint64                 `protobuf:"varint,18,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`                // the last DesiredState.restore_id that this daemon has acted on
-	RunsPreflight  bool                   `protobuf:"varint,43,opt,name=runs_preflight,json=runsPreflight" json:"runs_preflight,omitempty"`    // the node has hardware to check; false for simulated nodes in benchmarks
-	Health         []byte                 `protobuf:"bytes,19,opt,name=health" json:"health,omitempty"`                                        // wire-encoded health.Report
-	Dynamic        bool                   `protobuf:"varint,200,opt,name=dynamic" json:"dynamic,omitempty"`                                    // the daemon runs with --dynamic
-	NodeParameters string                 `protobuf:"bytes,201,opt,name=node_parameters,json=nodeParameters" json:"node_parameters,omitempty"` // its --conf option
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
+	BootId        string                 `protobuf:"bytes,2,opt,name=boot_id,json=bootId" json:"boot_id,omitempty"`
+	JournalId     string                 `protobuf:"bytes,3,opt,name=journal_id,json=journalId" json:"journal_id,omitempty"`
+	BootTimeMs    int64                  `protobuf:"varint,4,opt,name=boot_time_ms,json=bootTimeMs" json:"boot_time_ms,omitempty"`
+	StartedMs     int64                  `protobuf:"varint,5,opt,name=started_ms,json=startedMs" json:"started_ms,omitempty"` // start time of the node daemon
+	Addresses     []string               `protobuf:"bytes,6,rep,name=addresses" json:"addresses,omitempty"`
+	Port          uint32                 `protobuf:"varint,7,opt,name=port" json:"port,omitempty"`
+	HostName      string                 `protobuf:"bytes,8,opt,name=host_name,json=hostName" json:"host_name,omitempty"`
+	Os            string                 `protobuf:"bytes,9,opt,name=os" json:"os,omitempty"`
+	Arch          string                 `protobuf:"bytes,10,opt,name=arch" json:"arch,omitempty"`
+	MetricsPort   uint32                 `protobuf:"varint,30,opt,name=metrics_port,json=metricsPort" json:"metrics_port,omitempty"` // port of the HTTP metrics; 0 if there are none
+	Version       string                 `protobuf:"bytes,11,opt,name=version" json:"version,omitempty"`
+	Inventory     *Inventory             `protobuf:"bytes,12,opt,name=inventory" json:"inventory,omitempty"`
+	Running       []*Attempt             `protobuf:"bytes,13,rep,name=running" json:"running,omitempty"`
+	Problem       string                 `protobuf:"bytes,14,opt,name=problem" json:"problem,omitempty"`                                   // why the node cannot run jobs; empty if it can
+	Starting      bool                   `protobuf:"varint,44,opt,name=starting" json:"starting,omitempty"`                                // with problem: the daemon has just started, and expects the problem to clear
+	ConfigSerial  uint64                 `protobuf:"varint,15,opt,name=config_serial,json=configSerial" json:"config_serial,omitempty"`    // configuration that the node uses; 0 if it has none yet
+	StreamSeq     uint64                 `protobuf:"varint,16,opt,name=stream_seq,json=streamSeq" json:"stream_seq,omitempty"`             // counts the streams this daemon has opened; the highest is current
+	RestoreId     uint64                 `protobuf:"varint,18,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`             // the last DesiredState.restore_id that this daemon has acted on
+	RunsPreflight bool                   `protobuf:"varint,43,opt,name=runs_preflight,json=runsPreflight" json:"runs_preflight,omitempty"` // the node has hardware to check; false for simulated nodes in benchmarks
+	Health        []byte                 `protobuf:"bytes,19,opt,name=health" json:"health,omitempty"`                                     // wire-encoded health.Report
+	SentNs        int64                  `protobuf:"varint,75,opt,name=sent_ns,json=sentNs" json:"sent_ns,omitempty"`                      // nanoseconds since the node booted
+	// The stream only announces that the daemon will be silent while its jobs keep running, and is answered
+	// with ToNode.absence. Only name, boot_id and sent_ns are set.
+	AnnouncesAbsence bool   `protobuf:"varint,76,opt,name=announces_absence,json=announcesAbsence" json:"announces_absence,omitempty"`
+	Dynamic          bool   `protobuf:"varint,200,opt,name=dynamic" json:"dynamic,omitempty"`                                    // the daemon runs with --dynamic
+	NodeParameters   string `protobuf:"bytes,201,opt,name=node_parameters,json=nodeParameters" json:"node_parameters,omitempty"` // its --conf option
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -1490,6 +1494,20 @@ func (x *Hello) GetHealth() []byte {
 		return x.Health
 	}
 	return nil
+}
+
+func (x *Hello) GetSentNs() int64 {
+	if x != nil {
+		return x.SentNs
+	}
+	return 0
+}
+
+func (x *Hello) GetAnnouncesAbsence() bool {
+	if x != nil {
+		return x.AnnouncesAbsence
+	}
+	return false
 }
 
 func (x *Hello) GetDynamic() bool {
@@ -2117,6 +2135,7 @@ type Report struct {
 	NodeFault         bool                   `protobuf:"varint,16,opt,name=node_fault,json=nodeFault" json:"node_fault,omitempty"`                              // the node, not the job, caused the attempt to end; see detail
 	ConfirmsMs        int64                  `protobuf:"varint,17,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`                           // the attempt is still running; echoes TimeLimit.confirm_ms
 	GpuUsage          []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
+	Parked            bool                   `protobuf:"varint,75,opt,name=parked" json:"parked,omitempty"`                                                     // like released, but the node keeps the job's data; see Termination.keep_data
 	LeaseHeld         bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredState.leases
 	Rejected          bool                   `protobuf:"varint,43,opt,name=rejected" json:"rejected,omitempty"`                                                 // with node_fault: the node could not launch the attempt, and nothing has run there
 	Inconclusive      bool                   `protobuf:"varint,44,opt,name=inconclusive" json:"inconclusive,omitempty"`                                         // the batch script could not be started, and another node may do better
@@ -2283,6 +2302,13 @@ func (x *Report) GetGpuUsage() []byte {
 	return nil
 }
 
+func (x *Report) GetParked() bool {
+	if x != nil {
+		return x.Parked
+	}
+	return false
+}
+
 func (x *Report) GetLeaseHeld() bool {
 	if x != nil {
 		return x.LeaseHeld
@@ -2396,6 +2422,7 @@ type ToNode struct {
 	Revoked       []*Revocation `protobuf:"bytes,10,rep,name=revoked" json:"revoked,omitempty"`                       // in addition to those sent earlier
 	HealthAck     uint64        `protobuf:"varint,11,opt,name=health_ack,json=healthAck" json:"health_ack,omitempty"` // the state reflects the health report with this Seq
 	Refusal       string        `protobuf:"bytes,200,opt,name=refusal" json:"refusal,omitempty"`                      // why the node cannot register; the last message of a stream
+	Absence       *Absence      `protobuf:"bytes,75,opt,name=absence" json:"absence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2514,6 +2541,58 @@ func (x *ToNode) GetRefusal() string {
 	return ""
 }
 
+func (x *ToNode) GetAbsence() *Absence {
+	if x != nil {
+		return x.Absence
+	}
+	return nil
+}
+
+// Absence answers Hello.announces_absence.
+type Absence struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	GrantedNs     int64                  `protobuf:"varint,1,opt,name=granted_ns,json=grantedNs" json:"granted_ns,omitempty"` // time after Hello.sent_ns until which unexpired leases hold; 0 if refused
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Absence) Reset() {
+	*x = Absence{}
+	mi := &file_api_pb_muster_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Absence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Absence) ProtoMessage() {}
+
+func (x *Absence) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Absence.ProtoReflect.Descriptor instead.
+func (*Absence) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *Absence) GetGrantedNs() int64 {
+	if x != nil {
+		return x.GrantedNs
+	}
+	return 0
+}
+
 // Revocation invalidates a daemon's certificates issued at or before through_ms.
 type Revocation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2526,7 +2605,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_api_pb_muster_proto_msgTypes[33]
+	mi := &file_api_pb_muster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2538,7 +2617,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[33]
+	mi := &file_api_pb_muster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2551,7 +2630,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{33}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Revocation) GetRole() string {
@@ -2606,7 +2685,7 @@ type NodeCommand struct {
 
 func (x *NodeCommand) Reset() {
 	*x = NodeCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[34]
+	mi := &file_api_pb_muster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2697,7 @@ func (x *NodeCommand) String() string {
 func (*NodeCommand) ProtoMessage() {}
 
 func (x *NodeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[34]
+	mi := &file_api_pb_muster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2710,7 @@ func (x *NodeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommand.ProtoReflect.Descriptor instead.
 func (*NodeCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{34}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *NodeCommand) GetId() uint64 {
@@ -2901,7 +2980,7 @@ type Empty struct {
 
 func (x *Empty) Reset() {
 	*x = Empty{}
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2913,7 +2992,7 @@ func (x *Empty) String() string {
 func (*Empty) ProtoMessage() {}
 
 func (x *Empty) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2926,7 +3005,7 @@ func (x *Empty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Empty.ProtoReflect.Descriptor instead.
 func (*Empty) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
 }
 
 // GPUReset asks a node to reset a GPU, which no job may be using.
@@ -2934,13 +3013,14 @@ type GPUReset struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Device        string                 `protobuf:"bytes,1,opt,name=device" json:"device,omitempty"` // such as "gpu3"
 	TimeoutMs     int64                  `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs" json:"timeout_ms,omitempty"`
+	Services      []string               `protobuf:"bytes,3,rep,name=services" json:"services,omitempty"` // systemd units to stop meanwhile
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GPUReset) Reset() {
 	*x = GPUReset{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2952,7 +3032,7 @@ func (x *GPUReset) String() string {
 func (*GPUReset) ProtoMessage() {}
 
 func (x *GPUReset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2965,7 +3045,7 @@ func (x *GPUReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GPUReset.ProtoReflect.Descriptor instead.
 func (*GPUReset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GPUReset) GetDevice() string {
@@ -2982,6 +3062,13 @@ func (x *GPUReset) GetTimeoutMs() int64 {
 	return 0
 }
 
+func (x *GPUReset) GetServices() []string {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
 // OutputRequest asks for a part of a job's output file, which is read with the given identity.
 type OutputRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2996,7 +3083,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +3095,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +3108,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *OutputRequest) GetPath() []byte {
@@ -3072,7 +3159,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3084,7 +3171,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3097,7 +3184,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *OutputChunk) GetStatus() OutputChunk_Status {
@@ -3139,7 +3226,7 @@ type UsageHistory struct {
 
 func (x *UsageHistory) Reset() {
 	*x = UsageHistory{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3151,7 +3238,7 @@ func (x *UsageHistory) String() string {
 func (*UsageHistory) ProtoMessage() {}
 
 func (x *UsageHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3164,7 +3251,7 @@ func (x *UsageHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageHistory.ProtoReflect.Descriptor instead.
 func (*UsageHistory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UsageHistory) GetPoints() []*UsagePoint {
@@ -3196,7 +3283,7 @@ type UsagePoint struct {
 
 func (x *UsagePoint) Reset() {
 	*x = UsagePoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3295,7 @@ func (x *UsagePoint) String() string {
 func (*UsagePoint) ProtoMessage() {}
 
 func (x *UsagePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3308,7 @@ func (x *UsagePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsagePoint.ProtoReflect.Descriptor instead.
 func (*UsagePoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UsagePoint) GetAgeMs() int64 {
@@ -3280,7 +3367,7 @@ type DeviceUsage struct {
 
 func (x *DeviceUsage) Reset() {
 	*x = DeviceUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3292,7 +3379,7 @@ func (x *DeviceUsage) String() string {
 func (*DeviceUsage) ProtoMessage() {}
 
 func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3305,7 +3392,7 @@ func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceUsage.ProtoReflect.Descriptor instead.
 func (*DeviceUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeviceUsage) GetGres() string {
@@ -3354,7 +3441,7 @@ type CacheCommand struct {
 
 func (x *CacheCommand) Reset() {
 	*x = CacheCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3366,7 +3453,7 @@ func (x *CacheCommand) String() string {
 func (*CacheCommand) ProtoMessage() {}
 
 func (x *CacheCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3379,7 +3466,7 @@ func (x *CacheCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
 func (*CacheCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CacheCommand) GetFilter() []byte {
@@ -3408,7 +3495,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3420,7 +3507,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3433,7 +3520,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -3477,7 +3564,7 @@ type NodeCommandResult struct {
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3489,7 +3576,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3502,7 +3589,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -3705,7 +3792,7 @@ type NodeSteps struct {
 
 func (x *NodeSteps) Reset() {
 	*x = NodeSteps{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3717,7 +3804,7 @@ func (x *NodeSteps) String() string {
 func (*NodeSteps) ProtoMessage() {}
 
 func (x *NodeSteps) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3730,7 +3817,7 @@ func (x *NodeSteps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSteps.ProtoReflect.Descriptor instead.
 func (*NodeSteps) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NodeSteps) GetSteps() []*NodeStep {
@@ -3750,7 +3837,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3762,7 +3849,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3775,7 +3862,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *LogLines) GetLines() []*LogLine {
@@ -3796,7 +3883,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3808,7 +3895,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3821,7 +3908,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -3851,7 +3938,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3863,7 +3950,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3876,7 +3963,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -3920,7 +4007,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3932,7 +4019,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3945,7 +4032,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -3987,7 +4074,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3999,7 +4086,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4012,7 +4099,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Inspection) GetText() []byte {
@@ -4042,7 +4129,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4054,7 +4141,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4067,7 +4154,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -4110,7 +4197,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4122,7 +4209,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4135,7 +4222,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -4170,7 +4257,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4182,7 +4269,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4195,7 +4282,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -4225,7 +4312,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4237,7 +4324,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4250,7 +4337,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -4294,7 +4381,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4306,7 +4393,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4319,7 +4406,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -4364,7 +4451,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4376,7 +4463,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4389,7 +4476,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *NodeConfig) GetSerial() uint64 {
@@ -4441,7 +4528,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4453,7 +4540,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4466,7 +4553,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -4586,7 +4673,7 @@ type DrainWarning struct {
 
 func (x *DrainWarning) Reset() {
 	*x = DrainWarning{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4598,7 +4685,7 @@ func (x *DrainWarning) String() string {
 func (*DrainWarning) ProtoMessage() {}
 
 func (x *DrainWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4611,7 +4698,7 @@ func (x *DrainWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
 func (*DrainWarning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DrainWarning) GetAttempt() *Attempt {
@@ -4647,7 +4734,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4659,7 +4746,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4672,7 +4759,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Lease) GetAttempt() *Attempt {
@@ -4704,7 +4791,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4716,7 +4803,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4729,7 +4816,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *NodeList) GetAttempt() *Attempt {
@@ -4778,7 +4865,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4790,7 +4877,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4803,7 +4890,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -4831,7 +4918,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4843,7 +4930,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4856,7 +4943,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -4885,7 +4972,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4897,7 +4984,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4910,7 +4997,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -4947,7 +5034,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4959,7 +5046,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4972,7 +5059,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -4998,20 +5085,23 @@ func (x *TimeLimit) GetConfirmMs() int64 {
 
 // Termination asks a node to stop an attempt.
 type Termination struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
-	State         uint32                 `protobuf:"varint,2,opt,name=state" json:"state,omitempty"` // the job.State that the job gets, Pending if it is requeued; 0 if it just leaves this node
-	AtMs          int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`
-	Immediate     bool                   `protobuf:"varint,4,opt,name=immediate" json:"immediate,omitempty"`         // send SIGKILL without waiting
-	GraceS        uint32                 `protobuf:"varint,5,opt,name=grace_s,json=graceS" json:"grace_s,omitempty"` // seconds that a preempted attempt keeps running before it is terminated
-	Reclaim       bool                   `protobuf:"varint,135,opt,name=reclaim" json:"reclaim,omitempty"`           // with grace_s: the preemptor takes back guaranteed resources
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Attempt   *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	State     uint32                 `protobuf:"varint,2,opt,name=state" json:"state,omitempty"` // the job.State that the job gets, Pending if it is requeued; 0 if it just leaves this node
+	AtMs      int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`
+	Immediate bool                   `protobuf:"varint,4,opt,name=immediate" json:"immediate,omitempty"`         // send SIGKILL without waiting
+	GraceS    uint32                 `protobuf:"varint,5,opt,name=grace_s,json=graceS" json:"grace_s,omitempty"` // seconds that a preempted attempt keeps running before it is terminated
+	// The job may restart on this node. A node that has a scratch directory for it keeps that, and reports parked.
+	// It releases the attempt after a termination without this field.
+	KeepData      bool `protobuf:"varint,75,opt,name=keep_data,json=keepData" json:"keep_data,omitempty"`
+	Reclaim       bool `protobuf:"varint,135,opt,name=reclaim" json:"reclaim,omitempty"` // with grace_s: the preemptor takes back guaranteed resources
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5023,7 +5113,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5036,7 +5126,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -5072,6 +5162,13 @@ func (x *Termination) GetGraceS() uint32 {
 		return x.GraceS
 	}
 	return 0
+}
+
+func (x *Termination) GetKeepData() bool {
+	if x != nil {
+		return x.KeepData
+	}
+	return false
 }
 
 func (x *Termination) GetReclaim() bool {
@@ -5123,7 +5220,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5135,7 +5232,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5148,7 +5245,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -5350,7 +5447,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5362,7 +5459,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5375,7 +5472,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -5437,7 +5534,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5449,7 +5546,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5462,7 +5559,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -5478,13 +5575,14 @@ type Scratch struct {
 	Base          string                 `protobuf:"bytes,1,opt,name=base" json:"base,omitempty"`       // parent directory, on a local disk
 	Private       []string               `protobuf:"bytes,2,rep,name=private" json:"private,omitempty"` // directories that the job sees replaced by private ones
 	Staging       *Staging               `protobuf:"bytes,3,opt,name=staging" json:"staging,omitempty"`
+	Restarts      uint32                 `protobuf:"varint,4,opt,name=restarts" json:"restarts,omitempty"` // job.Share.DataRestarts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5496,7 +5594,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5509,7 +5607,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Scratch) GetBase() string {
@@ -5533,6 +5631,13 @@ func (x *Scratch) GetStaging() *Staging {
 	return nil
 }
 
+func (x *Scratch) GetRestarts() uint32 {
+	if x != nil {
+		return x.Restarts
+	}
+	return 0
+}
+
 // Staging describes the data copied into a job's directory and out of it.
 type Staging struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5548,7 +5653,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5560,7 +5665,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5573,7 +5678,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -5629,7 +5734,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5641,7 +5746,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5654,7 +5759,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Dataset) GetSource() string {
@@ -5682,7 +5787,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5694,7 +5799,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5707,7 +5812,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Copy) GetFrom() string {
@@ -5757,7 +5862,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5769,7 +5874,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5782,7 +5887,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -5962,7 +6067,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5974,7 +6079,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5987,7 +6092,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -6053,7 +6158,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6065,7 +6170,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6078,7 +6183,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -6122,7 +6227,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6134,7 +6239,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6147,7 +6252,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -6194,7 +6299,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6206,7 +6311,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6219,7 +6324,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -6284,7 +6389,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6296,7 +6401,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6309,7 +6414,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -6352,7 +6457,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6364,7 +6469,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6377,7 +6482,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -6418,7 +6523,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6430,7 +6535,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6443,7 +6548,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -6518,7 +6623,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6530,7 +6635,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6543,7 +6648,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -6592,7 +6697,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6604,7 +6709,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6617,7 +6722,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -6645,7 +6750,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6657,7 +6762,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6670,7 +6775,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -6767,7 +6872,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0e.muster.ReportR\x06report\x129\n" +
 	"\rsignal_result\x18\x04 \x01(\v2\x14.muster.SignalResultR\fsignalResult\x12@\n" +
 	"\x0ecommand_result\x18\x05 \x01(\v2\x19.muster.NodeCommandResultR\rcommandResult\x12\x16\n" +
-	"\x06health\x18\x06 \x01(\fR\x06health\"\xc3\x05\n" +
+	"\x06health\x18\x06 \x01(\fR\x06health\"\x89\x06\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -6795,7 +6900,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"restore_id\x18\x12 \x01(\x04R\trestoreId\x12%\n" +
 	"\x0eruns_preflight\x18+ \x01(\bR\rrunsPreflight\x12\x16\n" +
-	"\x06health\x18\x13 \x01(\fR\x06health\x12\x19\n" +
+	"\x06health\x18\x13 \x01(\fR\x06health\x12\x17\n" +
+	"\asent_ns\x18K \x01(\x03R\x06sentNs\x12+\n" +
+	"\x11announces_absence\x18L \x01(\bR\x10announcesAbsence\x12\x19\n" +
 	"\adynamic\x18\xc8\x01 \x01(\bR\adynamic\x12(\n" +
 	"\x0fnode_parameters\x18\xc9\x01 \x01(\tR\x0enodeParametersJ\x04\b\x11\x10\x12\"\xc3\x02\n" +
 	"\tInventory\x12\x16\n" +
@@ -6849,7 +6956,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xdd\x05\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xf5\x05\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -6872,7 +6979,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"node_fault\x18\x10 \x01(\bR\tnodeFault\x12\x1f\n" +
 	"\vconfirms_ms\x18\x11 \x01(\x03R\n" +
 	"confirmsMs\x12\x1b\n" +
-	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x1d\n" +
+	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x16\n" +
+	"\x06parked\x18K \x01(\bR\x06parked\x12\x1d\n" +
 	"\n" +
 	"lease_held\x18x \x01(\bR\tleaseHeld\x12\x1a\n" +
 	"\brejected\x18+ \x01(\bR\brejected\x12\"\n" +
@@ -6884,7 +6992,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x0ffrozen_since_ms\x18P \x01(\x03R\rfrozenSinceMs\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"\xaf\x03\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\xda\x03\n" +
 	"\x06ToNode\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12*\n" +
@@ -6900,7 +7008,11 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	" \x03(\v2\x12.muster.RevocationR\arevoked\x12\x1d\n" +
 	"\n" +
 	"health_ack\x18\v \x01(\x04R\thealthAck\x12\x19\n" +
-	"\arefusal\x18\xc8\x01 \x01(\tR\arefusal\"S\n" +
+	"\arefusal\x18\xc8\x01 \x01(\tR\arefusal\x12)\n" +
+	"\aabsence\x18K \x01(\v2\x0f.muster.AbsenceR\aabsence\"(\n" +
+	"\aAbsence\x12\x1d\n" +
+	"\n" +
+	"granted_ns\x18\x01 \x01(\x03R\tgrantedNs\"S\n" +
 	"\n" +
 	"Revocation\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
@@ -6931,11 +7043,12 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"host_check\x18\x11 \x01(\fH\x00R\thostCheckB\t\n" +
 	"\acommand\"\a\n" +
-	"\x05Empty\"A\n" +
+	"\x05Empty\"]\n" +
 	"\bGPUReset\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\x02 \x01(\x03R\ttimeoutMs\"u\n" +
+	"timeout_ms\x18\x02 \x01(\x03R\ttimeoutMs\x12\x1a\n" +
+	"\bservices\x18\x03 \x03(\tR\bservices\"u\n" +
 	"\rOutputRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
@@ -7100,13 +7213,14 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
 	"\x06end_ms\x18\x02 \x01(\x03R\x05endMs\x12\x1d\n" +
 	"\n" +
-	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\xb5\x01\n" +
+	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\xd2\x01\n" +
 	"\vTermination\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\rR\x05state\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
-	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x19\n" +
+	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x1b\n" +
+	"\tkeep_data\x18K \x01(\bR\bkeepData\x12\x19\n" +
 	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\x96\a\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
@@ -7153,11 +7267,12 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vreport_file\x18\a \x01(\tR\n" +
 	"reportFile\"%\n" +
 	"\tPreflight\x12\x18\n" +
-	"\arequest\x18\x01 \x01(\fR\arequest\"b\n" +
+	"\arequest\x18\x01 \x01(\fR\arequest\"~\n" +
 	"\aScratch\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\tR\x04base\x12\x18\n" +
 	"\aprivate\x18\x02 \x03(\tR\aprivate\x12)\n" +
-	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\"\xbe\x01\n" +
+	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\x12\x1a\n" +
+	"\brestarts\x18\x04 \x01(\rR\brestarts\"\xbe\x01\n" +
 	"\aStaging\x12\x18\n" +
 	"\aprogram\x18\x01 \x03(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12\x0e\n" +
@@ -7295,7 +7410,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -7331,60 +7446,61 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*Report)(nil),             // 31: muster.Report
 	(*SignalResult)(nil),       // 32: muster.SignalResult
 	(*ToNode)(nil),             // 33: muster.ToNode
-	(*Revocation)(nil),         // 34: muster.Revocation
-	(*NodeCommand)(nil),        // 35: muster.NodeCommand
-	(*Empty)(nil),              // 36: muster.Empty
-	(*GPUReset)(nil),           // 37: muster.GPUReset
-	(*OutputRequest)(nil),      // 38: muster.OutputRequest
-	(*OutputChunk)(nil),        // 39: muster.OutputChunk
-	(*UsageHistory)(nil),       // 40: muster.UsageHistory
-	(*UsagePoint)(nil),         // 41: muster.UsagePoint
-	(*DeviceUsage)(nil),        // 42: muster.DeviceUsage
-	(*CacheCommand)(nil),       // 43: muster.CacheCommand
-	(*FailureCheck)(nil),       // 44: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 45: muster.NodeCommandResult
-	(*NodeSteps)(nil),          // 46: muster.NodeSteps
-	(*LogLines)(nil),           // 47: muster.LogLines
-	(*ProgressQuery)(nil),      // 48: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 49: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 50: muster.InspectionRequest
-	(*Inspection)(nil),         // 51: muster.Inspection
-	(*SuspectProcess)(nil),     // 52: muster.SuspectProcess
-	(*HangReport)(nil),         // 53: muster.HangReport
-	(*LogLine)(nil),            // 54: muster.LogLine
-	(*NodeStep)(nil),           // 55: muster.NodeStep
-	(*Process)(nil),            // 56: muster.Process
-	(*NodeConfig)(nil),         // 57: muster.NodeConfig
-	(*DesiredState)(nil),       // 58: muster.DesiredState
-	(*DrainWarning)(nil),       // 59: muster.DrainWarning
-	(*Lease)(nil),              // 60: muster.Lease
-	(*NodeList)(nil),           // 61: muster.NodeList
-	(*EpilogEnv)(nil),          // 62: muster.EpilogEnv
-	(*Reboot)(nil),             // 63: muster.Reboot
-	(*Notice)(nil),             // 64: muster.Notice
-	(*TimeLimit)(nil),          // 65: muster.TimeLimit
-	(*Termination)(nil),        // 66: muster.Termination
-	(*Launch)(nil),             // 67: muster.Launch
-	(*ProgressWatch)(nil),      // 68: muster.ProgressWatch
-	(*Preflight)(nil),          // 69: muster.Preflight
-	(*Scratch)(nil),            // 70: muster.Scratch
-	(*Staging)(nil),            // 71: muster.Staging
-	(*Dataset)(nil),            // 72: muster.Dataset
-	(*Copy)(nil),               // 73: muster.Copy
-	(*JobInfo)(nil),            // 74: muster.JobInfo
-	(*HetComponent)(nil),       // 75: muster.HetComponent
-	(*BatchScript)(nil),        // 76: muster.BatchScript
-	(*AllocatedNode)(nil),      // 77: muster.AllocatedNode
-	(*NodeResources)(nil),      // 78: muster.NodeResources
-	(*AllocatedGres)(nil),      // 79: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 80: muster.WarningSignal
-	(*Signal)(nil),             // 81: muster.Signal
-	(*RelayRequest)(nil),       // 82: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 83: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 84: muster.RelayReply
+	(*Absence)(nil),            // 34: muster.Absence
+	(*Revocation)(nil),         // 35: muster.Revocation
+	(*NodeCommand)(nil),        // 36: muster.NodeCommand
+	(*Empty)(nil),              // 37: muster.Empty
+	(*GPUReset)(nil),           // 38: muster.GPUReset
+	(*OutputRequest)(nil),      // 39: muster.OutputRequest
+	(*OutputChunk)(nil),        // 40: muster.OutputChunk
+	(*UsageHistory)(nil),       // 41: muster.UsageHistory
+	(*UsagePoint)(nil),         // 42: muster.UsagePoint
+	(*DeviceUsage)(nil),        // 43: muster.DeviceUsage
+	(*CacheCommand)(nil),       // 44: muster.CacheCommand
+	(*FailureCheck)(nil),       // 45: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 46: muster.NodeCommandResult
+	(*NodeSteps)(nil),          // 47: muster.NodeSteps
+	(*LogLines)(nil),           // 48: muster.LogLines
+	(*ProgressQuery)(nil),      // 49: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 50: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 51: muster.InspectionRequest
+	(*Inspection)(nil),         // 52: muster.Inspection
+	(*SuspectProcess)(nil),     // 53: muster.SuspectProcess
+	(*HangReport)(nil),         // 54: muster.HangReport
+	(*LogLine)(nil),            // 55: muster.LogLine
+	(*NodeStep)(nil),           // 56: muster.NodeStep
+	(*Process)(nil),            // 57: muster.Process
+	(*NodeConfig)(nil),         // 58: muster.NodeConfig
+	(*DesiredState)(nil),       // 59: muster.DesiredState
+	(*DrainWarning)(nil),       // 60: muster.DrainWarning
+	(*Lease)(nil),              // 61: muster.Lease
+	(*NodeList)(nil),           // 62: muster.NodeList
+	(*EpilogEnv)(nil),          // 63: muster.EpilogEnv
+	(*Reboot)(nil),             // 64: muster.Reboot
+	(*Notice)(nil),             // 65: muster.Notice
+	(*TimeLimit)(nil),          // 66: muster.TimeLimit
+	(*Termination)(nil),        // 67: muster.Termination
+	(*Launch)(nil),             // 68: muster.Launch
+	(*ProgressWatch)(nil),      // 69: muster.ProgressWatch
+	(*Preflight)(nil),          // 70: muster.Preflight
+	(*Scratch)(nil),            // 71: muster.Scratch
+	(*Staging)(nil),            // 72: muster.Staging
+	(*Dataset)(nil),            // 73: muster.Dataset
+	(*Copy)(nil),               // 74: muster.Copy
+	(*JobInfo)(nil),            // 75: muster.JobInfo
+	(*HetComponent)(nil),       // 76: muster.HetComponent
+	(*BatchScript)(nil),        // 77: muster.BatchScript
+	(*AllocatedNode)(nil),      // 78: muster.AllocatedNode
+	(*NodeResources)(nil),      // 79: muster.NodeResources
+	(*AllocatedGres)(nil),      // 80: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 81: muster.WarningSignal
+	(*Signal)(nil),             // 82: muster.Signal
+	(*RelayRequest)(nil),       // 83: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 84: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 85: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
-	34,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
+	35,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
 	8,   // 1: muster.CallBatch.calls:type_name -> muster.BatchedCall
 	5,   // 2: muster.BatchedCall.request:type_name -> muster.CallRequest
 	10,  // 3: muster.CallResultBatch.results:type_name -> muster.CallResult
@@ -7394,7 +7510,7 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	28,  // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
 	31,  // 8: muster.FromNode.report:type_name -> muster.Report
 	32,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	45,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	46,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
 	24,  // 11: muster.Hello.inventory:type_name -> muster.Inventory
 	27,  // 12: muster.Hello.running:type_name -> muster.Attempt
 	26,  // 13: muster.Inventory.devices:type_name -> muster.Device
@@ -7405,111 +7521,112 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	30,  // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
 	27,  // 19: muster.Report.attempt:type_name -> muster.Attempt
 	30,  // 20: muster.Report.usage:type_name -> muster.Usage
-	57,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
-	58,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	81,  // 23: muster.ToNode.signal:type_name -> muster.Signal
-	35,  // 24: muster.ToNode.command:type_name -> muster.NodeCommand
-	34,  // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	36,  // 26: muster.NodeCommand.ping:type_name -> muster.Empty
-	36,  // 27: muster.NodeCommand.list_steps:type_name -> muster.Empty
-	36,  // 28: muster.NodeCommand.list_gpus:type_name -> muster.Empty
-	36,  // 29: muster.NodeCommand.health_check:type_name -> muster.Empty
-	44,  // 30: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	67,  // 31: muster.NodeCommand.preflight:type_name -> muster.Launch
-	37,  // 32: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
-	48,  // 33: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	50,  // 34: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	53,  // 35: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	43,  // 36: muster.NodeCommand.cache:type_name -> muster.CacheCommand
-	38,  // 37: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
-	27,  // 38: muster.NodeCommand.usage_history:type_name -> muster.Attempt
-	0,   // 39: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	41,  // 40: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	42,  // 41: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	27,  // 42: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	46,  // 43: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
-	47,  // 44: muster.NodeCommandResult.log:type_name -> muster.LogLines
-	49,  // 45: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	51,  // 46: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	39,  // 47: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	40,  // 48: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	55,  // 49: muster.NodeSteps.steps:type_name -> muster.NodeStep
-	54,  // 50: muster.LogLines.lines:type_name -> muster.LogLine
-	27,  // 51: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	27,  // 52: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	52,  // 53: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	27,  // 54: muster.HangReport.attempt:type_name -> muster.Attempt
-	27,  // 55: muster.NodeStep.attempt:type_name -> muster.Attempt
-	56,  // 56: muster.NodeStep.processes:type_name -> muster.Process
-	67,  // 57: muster.DesiredState.launch:type_name -> muster.Launch
-	66,  // 58: muster.DesiredState.terminate:type_name -> muster.Termination
-	27,  // 59: muster.DesiredState.keep:type_name -> muster.Attempt
-	65,  // 60: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	27,  // 61: muster.DesiredState.suspend:type_name -> muster.Attempt
-	27,  // 62: muster.DesiredState.resume:type_name -> muster.Attempt
-	64,  // 63: muster.DesiredState.notices:type_name -> muster.Notice
-	27,  // 64: muster.DesiredState.begin:type_name -> muster.Attempt
-	63,  // 65: muster.DesiredState.reboot:type_name -> muster.Reboot
-	60,  // 66: muster.DesiredState.leases:type_name -> muster.Lease
-	61,  // 67: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	62,  // 68: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	59,  // 69: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	27,  // 70: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	27,  // 71: muster.Lease.attempt:type_name -> muster.Attempt
-	27,  // 72: muster.NodeList.attempt:type_name -> muster.Attempt
-	27,  // 73: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	27,  // 74: muster.Notice.attempt:type_name -> muster.Attempt
-	27,  // 75: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	27,  // 76: muster.Termination.attempt:type_name -> muster.Attempt
-	27,  // 77: muster.Launch.attempt:type_name -> muster.Attempt
-	74,  // 78: muster.Launch.info:type_name -> muster.JobInfo
-	76,  // 79: muster.Launch.script:type_name -> muster.BatchScript
-	77,  // 80: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	78,  // 81: muster.Launch.resources:type_name -> muster.NodeResources
-	80,  // 82: muster.Launch.signal:type_name -> muster.WarningSignal
-	70,  // 83: muster.Launch.scratch:type_name -> muster.Scratch
-	61,  // 84: muster.Launch.node_list:type_name -> muster.NodeList
-	69,  // 85: muster.Launch.preflight:type_name -> muster.Preflight
-	68,  // 86: muster.Launch.progress:type_name -> muster.ProgressWatch
-	80,  // 87: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	71,  // 88: muster.Scratch.staging:type_name -> muster.Staging
-	73,  // 89: muster.Staging.out:type_name -> muster.Copy
-	72,  // 90: muster.Staging.datasets:type_name -> muster.Dataset
-	75,  // 91: muster.JobInfo.het:type_name -> muster.HetComponent
-	77,  // 92: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	79,  // 93: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	27,  // 94: muster.Signal.attempt:type_name -> muster.Attempt
-	22,  // 95: muster.RelayRequest.message:type_name -> muster.FromNode
-	83,  // 96: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	28,  // 97: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	33,  // 98: muster.RelayReply.message:type_name -> muster.ToNode
-	5,   // 99: muster.Controller.Call:input_type -> muster.CallRequest
-	7,   // 100: muster.Controller.Calls:input_type -> muster.CallBatch
-	22,  // 101: muster.Controller.Sync:input_type -> muster.FromNode
-	11,  // 102: muster.Controller.Blob:input_type -> muster.BlobRequest
-	13,  // 103: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	15,  // 104: muster.Controller.Plans:input_type -> muster.PlansRequest
-	82,  // 105: muster.Controller.Relay:input_type -> muster.RelayRequest
-	17,  // 106: muster.Controller.Index:input_type -> muster.IndexRequest
-	19,  // 107: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 108: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	3,   // 109: muster.Node.Step:input_type -> muster.StepStreamRequest
-	6,   // 110: muster.Controller.Call:output_type -> muster.CallReply
-	9,   // 111: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	33,  // 112: muster.Controller.Sync:output_type -> muster.ToNode
-	12,  // 113: muster.Controller.Blob:output_type -> muster.BlobChunk
-	14,  // 114: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	16,  // 115: muster.Controller.Plans:output_type -> muster.PlansReply
-	84,  // 116: muster.Controller.Relay:output_type -> muster.RelayReply
-	18,  // 117: muster.Controller.Index:output_type -> muster.IndexReply
-	20,  // 118: muster.Controller.Hashes:output_type -> muster.HashesReply
-	2,   // 119: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	4,   // 120: muster.Node.Step:output_type -> muster.StepStreamReply
-	110, // [110:121] is the sub-list for method output_type
-	99,  // [99:110] is the sub-list for method input_type
-	99,  // [99:99] is the sub-list for extension type_name
-	99,  // [99:99] is the sub-list for extension extendee
-	0,   // [0:99] is the sub-list for field type_name
+	58,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
+	59,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
+	82,  // 23: muster.ToNode.signal:type_name -> muster.Signal
+	36,  // 24: muster.ToNode.command:type_name -> muster.NodeCommand
+	35,  // 25: muster.ToNode.revoked:type_name -> muster.Revocation
+	34,  // 26: muster.ToNode.absence:type_name -> muster.Absence
+	37,  // 27: muster.NodeCommand.ping:type_name -> muster.Empty
+	37,  // 28: muster.NodeCommand.list_steps:type_name -> muster.Empty
+	37,  // 29: muster.NodeCommand.list_gpus:type_name -> muster.Empty
+	37,  // 30: muster.NodeCommand.health_check:type_name -> muster.Empty
+	45,  // 31: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	68,  // 32: muster.NodeCommand.preflight:type_name -> muster.Launch
+	38,  // 33: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
+	49,  // 34: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	51,  // 35: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	54,  // 36: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	44,  // 37: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	39,  // 38: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
+	27,  // 39: muster.NodeCommand.usage_history:type_name -> muster.Attempt
+	0,   // 40: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	42,  // 41: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	43,  // 42: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	27,  // 43: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	47,  // 44: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
+	48,  // 45: muster.NodeCommandResult.log:type_name -> muster.LogLines
+	50,  // 46: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	52,  // 47: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	40,  // 48: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	41,  // 49: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	56,  // 50: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	55,  // 51: muster.LogLines.lines:type_name -> muster.LogLine
+	27,  // 52: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	27,  // 53: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	53,  // 54: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	27,  // 55: muster.HangReport.attempt:type_name -> muster.Attempt
+	27,  // 56: muster.NodeStep.attempt:type_name -> muster.Attempt
+	57,  // 57: muster.NodeStep.processes:type_name -> muster.Process
+	68,  // 58: muster.DesiredState.launch:type_name -> muster.Launch
+	67,  // 59: muster.DesiredState.terminate:type_name -> muster.Termination
+	27,  // 60: muster.DesiredState.keep:type_name -> muster.Attempt
+	66,  // 61: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	27,  // 62: muster.DesiredState.suspend:type_name -> muster.Attempt
+	27,  // 63: muster.DesiredState.resume:type_name -> muster.Attempt
+	65,  // 64: muster.DesiredState.notices:type_name -> muster.Notice
+	27,  // 65: muster.DesiredState.begin:type_name -> muster.Attempt
+	64,  // 66: muster.DesiredState.reboot:type_name -> muster.Reboot
+	61,  // 67: muster.DesiredState.leases:type_name -> muster.Lease
+	62,  // 68: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	63,  // 69: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	60,  // 70: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	27,  // 71: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	27,  // 72: muster.Lease.attempt:type_name -> muster.Attempt
+	27,  // 73: muster.NodeList.attempt:type_name -> muster.Attempt
+	27,  // 74: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	27,  // 75: muster.Notice.attempt:type_name -> muster.Attempt
+	27,  // 76: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	27,  // 77: muster.Termination.attempt:type_name -> muster.Attempt
+	27,  // 78: muster.Launch.attempt:type_name -> muster.Attempt
+	75,  // 79: muster.Launch.info:type_name -> muster.JobInfo
+	77,  // 80: muster.Launch.script:type_name -> muster.BatchScript
+	78,  // 81: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	79,  // 82: muster.Launch.resources:type_name -> muster.NodeResources
+	81,  // 83: muster.Launch.signal:type_name -> muster.WarningSignal
+	71,  // 84: muster.Launch.scratch:type_name -> muster.Scratch
+	62,  // 85: muster.Launch.node_list:type_name -> muster.NodeList
+	70,  // 86: muster.Launch.preflight:type_name -> muster.Preflight
+	69,  // 87: muster.Launch.progress:type_name -> muster.ProgressWatch
+	81,  // 88: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	72,  // 89: muster.Scratch.staging:type_name -> muster.Staging
+	74,  // 90: muster.Staging.out:type_name -> muster.Copy
+	73,  // 91: muster.Staging.datasets:type_name -> muster.Dataset
+	76,  // 92: muster.JobInfo.het:type_name -> muster.HetComponent
+	78,  // 93: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	80,  // 94: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	27,  // 95: muster.Signal.attempt:type_name -> muster.Attempt
+	22,  // 96: muster.RelayRequest.message:type_name -> muster.FromNode
+	84,  // 97: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	28,  // 98: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	33,  // 99: muster.RelayReply.message:type_name -> muster.ToNode
+	5,   // 100: muster.Controller.Call:input_type -> muster.CallRequest
+	7,   // 101: muster.Controller.Calls:input_type -> muster.CallBatch
+	22,  // 102: muster.Controller.Sync:input_type -> muster.FromNode
+	11,  // 103: muster.Controller.Blob:input_type -> muster.BlobRequest
+	13,  // 104: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	15,  // 105: muster.Controller.Plans:input_type -> muster.PlansRequest
+	83,  // 106: muster.Controller.Relay:input_type -> muster.RelayRequest
+	17,  // 107: muster.Controller.Index:input_type -> muster.IndexRequest
+	19,  // 108: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 109: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	3,   // 110: muster.Node.Step:input_type -> muster.StepStreamRequest
+	6,   // 111: muster.Controller.Call:output_type -> muster.CallReply
+	9,   // 112: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	33,  // 113: muster.Controller.Sync:output_type -> muster.ToNode
+	12,  // 114: muster.Controller.Blob:output_type -> muster.BlobChunk
+	14,  // 115: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	16,  // 116: muster.Controller.Plans:output_type -> muster.PlansReply
+	85,  // 117: muster.Controller.Relay:output_type -> muster.RelayReply
+	18,  // 118: muster.Controller.Index:output_type -> muster.IndexReply
+	20,  // 119: muster.Controller.Hashes:output_type -> muster.HashesReply
+	2,   // 120: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	4,   // 121: muster.Node.Step:output_type -> muster.StepStreamReply
+	111, // [111:122] is the sub-list for method output_type
+	100, // [100:111] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -7517,7 +7634,7 @@ func file_api_pb_muster_proto_init() {
 	if File_api_pb_muster_proto != nil {
 		return
 	}
-	file_api_pb_muster_proto_msgTypes[34].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[35].OneofWrappers = []any{
 		(*NodeCommand_Ping)(nil),
 		(*NodeCommand_ListSteps)(nil),
 		(*NodeCommand_LogLevel)(nil),
@@ -7535,7 +7652,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommand_UsageHistory)(nil),
 		(*NodeCommand_HostCheck)(nil),
 	}
-	file_api_pb_muster_proto_msgTypes[44].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[45].OneofWrappers = []any{
 		(*NodeCommandResult_Steps)(nil),
 		(*NodeCommandResult_Log)(nil),
 		(*NodeCommandResult_Gpus)(nil),
@@ -7554,7 +7671,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   84,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

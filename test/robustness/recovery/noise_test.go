@@ -25,6 +25,7 @@ var recoveryOptions = []string{
 	"--on-node-fail=restart-step",
 	"--on-node-fail=continue",
 	"--on-node-fail=fail",
+	"--restart-on-failure",
 }
 
 // episode is a fault that running jobs survive.
@@ -74,15 +75,16 @@ func (l *lab) stallMounts(nodes []string) {
 	}
 }
 
-// restartWithOldMessage restarts the daemons as if for the first time, with an error from the boot in the log.
+// restartWithOldMessage stops the daemons for a while, and starts them as if for the first time, with an error from the boot in the log.
 func (l *lab) restartWithOldMessage(nodes []string) {
 	for _, node := range nodes {
-		l.Kill("noded/" + node)
+		l.run("muster", "dev", "stop", "--dir", l.Dir, "noded/"+node)
 		l.Fault(node, "kernel", "--message", "mlx5_core 0000:5e:00.0: wait_func:1132:(pid 1): ENABLE_HCA(0x104) timeout. Will cause a leak of a command resource")
 		if err := os.Remove(filepath.Join(l.Dir, "noded", node, "data", "health.json")); err != nil {
 			l.t.Fatal(err)
 		}
 	}
+	time.Sleep(30 * time.Second) // longer than a lease
 	l.Start("")
 	for _, node := range nodes {
 		l.awaitCondition(node, health.CheckNIC)
