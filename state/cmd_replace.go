@@ -159,6 +159,9 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 		first := slices.IndexFunc(next.Nodes, func(s job.Share) bool { return !s.Released && !s.Leaving })
 		next.BatchNode = next.Nodes[first].Node
 	}
+	if restarts {
+		m.keepAsSpares(r, next)
+	}
 	next.Recovery = nil
 	next.Generation++
 	next.HasProgressed = false

@@ -53,6 +53,28 @@ func (m *Machine) addSpare(r *jobRow, s *job.Share) Result {
 	return Result{Jobs: []job.ID{r.ID}}
 }
 
+// keepAsSpares makes up for the spares that a restart in the allocation next has used, with the replaced nodes
+// that have no lasting fault. A transient condition thus costs the job no node.
+func (m *Machine) keepAsSpares(r *jobRow, next *job.Allocation) {
+	p := m.work.partition(next.Partition)
+	for _, at := range r.Alloc.Vacancies() {
+		share := r.Alloc.Nodes[at]
+		n := m.work.Node(share.Node)
+		isNeeded := len(next.Spares()) < len(r.Alloc.Spares()) && next.ShareIndex(share.Node) < 0
+		if !isNeeded || p == nil || n == nil || n.IsOff() || n.SparePool != "" || next.IsStraggler(n.ID) {
+			continue
+		}
+		share.Failed = false
+		share.Released = false
+		share.Spare = true
+		share.Dormant = true
+		start := &Start{Alloc: job.Allocation{Reservation: next.Reservation, Nodes: []job.Share{share}}}
+		if next.Recovery.Cause.IsNodeFailure() && m.checkReservations(r.Request, start) == "" && m.checkPartitionShare(r, p, &share) == "" {
+			next.Nodes = append(next.Nodes, share)
+		}
+	}
+}
+
 // UnusableSpares returns the spares of a job that are out of service for more than a moment. Holding them
 // would only cost the job, and delay their repair.
 func (s *Snapshot) UnusableSpares(j *job.Job, now job.Time) []job.NodeID {

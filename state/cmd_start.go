@@ -327,6 +327,9 @@ func (m *Machine) checkShare(s *job.Share, q *job.Request, part string, maxShare
 	if n == nil {
 		return "not known"
 	}
+	if s.Dormant { // it runs no tasks before it is checked again
+		n = n.WithLastingConditions()
+	}
 	if !n.AvailableFor(q) || n.IsPoweringDown() {
 		return "takes no new work"
 	}

@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if found != 66 {
-		t.Errorf("%d kinds are known, want 66", found)
+	if found != 67 {
+		t.Errorf("%d kinds are known, want 67", found)
 	}
 }
 

@@ -72,3 +72,15 @@ func TestTransient_RestartWaitsForBlockedNodes(t *testing.T) {
 		})
 	}
 }
+
+func TestTransient_ReplacedNodeBecomesTheSpare(t *testing.T) {
+	c := newCluster(t, newConfig(2))
+	id := c.submit("train", "1", withSpare)
+	c.submit("train", "1")
+	c.stall("n1")
+	c.blame(id, "n1")
+	c.cleanUp(id)
+	c.schedule()
+	c.heal("n1")
+	c.expectJob(id, "n2 +n1")
+}
