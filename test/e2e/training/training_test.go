@@ -22,7 +22,7 @@ type scenario struct {
 	afterEnd     func(j *trainingJob) // optional
 
 	wantRun       string   // the second run, as described by describeRuns
-	wantAttempts  []string // state and failed node
+	wantAttempts  []string // state and failed node; a new spare adds RESIZING
 	wantIncidents []string // cause and node
 }
 
@@ -34,7 +34,7 @@ func faultScenarios(tr trainer) []scenario {
 			expiresLease:  true,
 			inject:        func(j *trainingJob) { j.Kill("node/n4") },
 			wantRun:       "1.0: n1 n2 n3 n5",
-			wantAttempts:  []string{"NODE_FAIL n4", "COMPLETED"},
+			wantAttempts:  []string{"NODE_FAIL n4", "RESIZING", "COMPLETED"},
 			wantIncidents: []string{"not_responding n4"},
 		},
 		{
@@ -47,7 +47,7 @@ func faultScenarios(tr trainer) []scenario {
 				j.await("the end of the old rank 2", func() bool { return j.signalRank(2, 0) != nil })
 			},
 			wantRun:       "1.0: n1 n2 n5 n4",
-			wantAttempts:  []string{"NODE_FAIL n3", "COMPLETED"},
+			wantAttempts:  []string{"NODE_FAIL n3", "RESIZING", "COMPLETED"},
 			wantIncidents: []string{"not_responding n3"},
 		},
 		{
@@ -55,7 +55,7 @@ func faultScenarios(tr trainer) []scenario {
 			expiresLease:  true,
 			inject:        func(j *trainingJob) { j.Kill("node/n1") },
 			wantRun:       "1.0: n5 n2 n3 n4",
-			wantAttempts:  []string{"NODE_FAIL n1", "COMPLETED"},
+			wantAttempts:  []string{"NODE_FAIL n1", "RESIZING", "COMPLETED"},
 			wantIncidents: []string{"not_responding n1"},
 		},
 		{
@@ -81,21 +81,21 @@ func faultScenarios(tr trainer) []scenario {
 				})
 			},
 			wantRun:       "1.0: n1 n5 n3 n4",
-			wantAttempts:  []string{"NODE_FAIL n2", "COMPLETED"},
+			wantAttempts:  []string{"NODE_FAIL n2", "RESIZING", "COMPLETED"},
 			wantIncidents: []string{"health_check n2"},
 		},
 		{
 			name:          "Xid 79",
 			inject:        func(j *trainingJob) { j.Fault("n2", "xid", "--code", "79") },
 			wantRun:       "1.0: n1 n5 n3 n4",
-			wantAttempts:  []string{"NODE_FAIL n2", "COMPLETED"},
+			wantAttempts:  []string{"NODE_FAIL n2", "RESIZING", "COMPLETED"},
 			wantIncidents: []string{"health_check n2"},
 		},
 		{
 			name:          "planned drain",
 			inject:        func(j *trainingJob) { j.command("scontrol", "update", "node=n2", "state=drain", "reason=maintenance") },
 			wantRun:       "1.0: n1 n5 n3 n4",
-			wantAttempts:  []string{"REQUEUED", "COMPLETED"},
+			wantAttempts:  []string{"REQUEUED", "RESIZING", "COMPLETED"},
 			wantIncidents: []string{"drain n2"},
 		},
 	}
@@ -109,7 +109,7 @@ func variantScenarios() []scenario {
 			options:       []string{"--on-node-fail=restart-step"},
 			inject:        func(j *trainingJob) { j.Fault("n2", "xid") },
 			wantRun:       "1.1: n1 n5 n3 n4", // the second step of the same script
-			wantAttempts:  []string{"RESIZING", "COMPLETED"},
+			wantAttempts:  []string{"RESIZING", "RESIZING", "COMPLETED"},
 			wantIncidents: []string{"health_check n2"},
 		},
 		{
@@ -121,7 +121,7 @@ func variantScenarios() []scenario {
 				})
 			},
 			wantRun:       "1.0: n1 n5 n3 n4",
-			wantAttempts:  []string{"NODE_FAIL n2", "COMPLETED"},
+			wantAttempts:  []string{"NODE_FAIL n2", "RESIZING", "COMPLETED"},
 			wantIncidents: []string{"health_check n2"},
 		},
 		{
