@@ -34,8 +34,13 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
+<<<<<<< HEAD
 	if found != 69 {
 		t.Errorf("%d kinds are known, want 69", found)
+=======
+	if found != 67 {
+		t.Errorf("%d kinds are known, want 67", found)
+>>>>>>> rights
 	}
 }
 
