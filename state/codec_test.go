@@ -34,13 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-<<<<<<< HEAD
 	if found != 69 {
 		t.Errorf("%d kinds are known, want 69", found)
-=======
-	if found != 67 {
-		t.Errorf("%d kinds are known, want 67", found)
->>>>>>> rights
 	}
 }
 
