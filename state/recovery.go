@@ -77,7 +77,8 @@ func (m *Machine) failShare(r *jobRow, at int, why job.Interruption, cleanedUp b
 
 // markShareFailed is like failShare, but leaves storing r to the caller.
 func (m *Machine) markShareFailed(r *jobRow, at int, why job.Interruption, cleanedUp bool) {
-	cleanedUp = cleanedUp || r.Alloc.IsParked(at)
+	// A node that keeps data has yet to stage it out, which must not overtake the results of the next attempt.
+	cleanedUp = cleanedUp || r.Alloc.IsParked(at) && !r.Alloc.Nodes[at].KeepsData
 	share := &r.editAlloc().Nodes[at]
 	if !share.Failed {
 		share.Failed = true
@@ -176,6 +177,7 @@ func (m *Machine) countRestart(r *jobRow) time.Duration {
 func markStopped(s *job.Share) {
 	s.Stopping = false
 	s.Released = s.Failed
+	s.KeepsData = false
 }
 
 // isFenced reports whether the attempt has ended on every node on which the recovery stops it.

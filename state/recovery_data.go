@@ -21,7 +21,7 @@ func (m *Machine) applyParked(r *jobRow, c *AttemptReport, at int) {
 		m.put(r)
 		return
 	}
-	markStopped(share)
+	share.Stopping = false
 	m.putActive(r)
 }
 
