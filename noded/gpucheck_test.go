@@ -13,7 +13,6 @@ import (
 	"muster/gres"
 	"muster/health"
 	"muster/job"
-	"muster/noded/nodehealth"
 )
 
 func withGPU(l *pb.Launch, _ *job.Request) {
@@ -79,7 +78,7 @@ func TestGPUCheck_DelaysOnlyFailedGPUJobs(t *testing.T) {
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{cancel}}})
 
 	failed := s.waitReleased(2) // no sample follows, so the wait must time out
-	if late := time.UnixMilli(failed.AtMs).Sub(exited); late > nodehealth.GPUCheckTimeout/2 {
+	if late := time.UnixMilli(failed.AtMs).Sub(exited); late > time.Second {
 		t.Errorf("the end time is %v after the script's exit", late)
 	}
 	for _, id := range []uint32{1, 3, 4} {

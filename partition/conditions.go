@@ -84,6 +84,20 @@ func (n *Node) WithLastingConditions() *Node {
 	return &settled
 }
 
+// Settled is like WithLastingConditions, and also assumes that a restart of the node's daemon is over.
+func (n *Node) Settled() *Node {
+	if !n.IsAbsent() && !n.HealthCheckPending {
+		return n.WithLastingConditions()
+	}
+	settled := *n.WithLastingConditions()
+	settled.HealthCheckPending = false
+	if n.IsAbsent() {
+		settled.Absence = nil
+		settled.Flags &^= NodeNotResponding
+	}
+	return &settled
+}
+
 // IsFitFor reports whether the node, and the devices of a share of it, could run tasks at once.
 func (n *Node) IsFitFor(share *job.Share) bool {
 	for _, d := range share.GRES {
@@ -100,7 +114,7 @@ func (n *Node) IsFitFor(share *job.Share) bool {
 	return n.IsReady()
 }
 
-// IsBrieflyUnfitFor reports whether only transient conditions keep IsFitFor from holding.
+// IsBrieflyUnfitFor reports whether only transient conditions or a restart of the daemon keep IsFitFor from holding.
 func (n *Node) IsBrieflyUnfitFor(share *job.Share) bool {
-	return !n.IsFitFor(share) && n.WithLastingConditions().IsFitFor(share)
+	return !n.IsFitFor(share) && n.Settled().IsFitFor(share)
 }

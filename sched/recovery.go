@@ -30,6 +30,13 @@ func (cache *Cache) Recover(v *view.View, now job.Time) (*replace.Plan, *Plan) {
 	return c.replacements, c.plan
 }
 
+// CanReplace reports whether a running job would get a replacement, if need be by preemption, for each of the given
+// nodes and those that it has already lost.
+func (cache *Cache) CanReplace(v *view.View, j *job.Job, lost []job.NodeID, now job.Time) bool {
+	plan, _ := cache.Recover(replace.AfterLoss(v, j, lost, now), now)
+	return slices.Contains(plan.Served, j.ID)
+}
+
 // room is a slot for a running job, with the jobs that have yet to make way for it.
 type room struct {
 	slot    fit.Slot

@@ -159,7 +159,7 @@ func nodeWaits(snap *state.Snapshot, j *job.Job) *api.NodeWaits {
 			absent = append(absent, n.Name)
 		case n.UnresponsiveSince != 0:
 			silent = append(silent, n.Name)
-		case share.Staging && j.State.IsActive():
+		case share.Staging && !share.Dormant && j.State.IsActive():
 			staging = append(staging, n.Name)
 		}
 	}

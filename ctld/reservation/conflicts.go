@@ -52,7 +52,7 @@ func (s *Selector) underMaintenance(id job.NodeID) bool {
 // isSelectable reports whether a node may be selected by count. Nodes under maintenance can only be
 // reserved by name, kept, or selected by a reservation whose flags ask to overlap.
 func (s *Selector) isSelectable(n *partition.Node) bool {
-	return n.WithLastingConditions().Available() && (mayShare(s.value) || slices.Contains(s.value.Nodes, n.ID) || !s.underMaintenance(n.ID))
+	return n.Settled().Available() && (mayShare(s.value) || slices.Contains(s.value.Nodes, n.ID) || !s.underMaintenance(n.ID))
 }
 
 // yieldsTo reports whether the resources that other holds are unavailable to the reservation.

@@ -117,7 +117,7 @@ func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation, 
 // isLost reports whether a node of the reservation is out of service, or has lost a device that the reservation
 // needs. Transient conditions do not count.
 func (s *Selector) isLost(n *partition.Node) bool {
-	if !n.WithLastingConditions().Available() {
+	if !n.Settled().Available() {
 		return true
 	}
 	return isDegraded(n) && (len(s.value.Cores) == 0 || !s.canSupply(n, 0, s.value.GRESOn(n.ID)))

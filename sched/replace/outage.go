@@ -7,17 +7,21 @@ import (
 	"muster/sched/view"
 )
 
-// CanReplace reports whether a running job that lost the given nodes, in addition to those that have already failed,
-// would find a replacement for each, after the other recoveries have been served. Nodes that are off do not count.
-func CanReplace(v *view.View, j *job.Job, lost []job.NodeID, now job.Time) bool {
+// AfterLoss returns v as it would be once a running job had lost the given nodes, in addition to those that have
+// already failed, and had stopped. The job is the last to be served.
+func AfterLoss(v *view.View, j *job.Job, lost []job.NodeID, now job.Time) *view.View {
+	recovery := job.Recovery{Phase: job.RecoveryReplacing, Cause: job.CauseNotResponding, Fenced: true, Deadline: now + 1}
+	if j.CanReuseNodes() {
+		recovery.Phase = job.RecoveryRestarting
+	}
 	var failed []job.NodeID
 	for _, share := range j.Alloc.Workers() {
 		if share.Failed || slices.Contains(lost, share.Node) {
 			failed = append(failed, share.Node)
 		}
 	}
-	trial := withFailedNodes(j, failed, job.Recovery{Phase: job.RecoveryReplacing, Cause: job.CauseNotResponding, Deadline: now + 1})
-	others := *v
-	others.Recovering = slices.DeleteFunc(slices.Clone(v.Recovering), func(o *job.Job) bool { return o.ID == j.ID })
-	return !slices.ContainsFunc(matchFreeNodes(&others, trial, now), func(m match) bool { return !m.found || m.source == offNode })
+	after := *v
+	after.Recovering = slices.DeleteFunc(slices.Clone(v.Recovering), func(o *job.Job) bool { return o.ID == j.ID })
+	after.Recovering = append(after.Recovering, withFailedNodes(j, failed, recovery))
+	return &after
 }

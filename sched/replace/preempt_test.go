@@ -160,3 +160,18 @@ func TestPreempt_NotIfFailedNodeHasOtherGPUs(t *testing.T) {
 		t.Errorf("got the notice %q, want no replacement in it", notice)
 	}
 }
+
+func TestCanReplace_CountsOnlyNodesThatTheJobMayClear(t *testing.T) {
+	c := newCluster(t, newConfig(4))
+	id := c.submit("train", "n[1-2]", inPlace)
+	c.submit("low", "n3")
+	c.submit("train", "n4")
+	for i, want := range []bool{true, false} {
+		lost := i + 1
+		nodes := []job.NodeID{1, 2}[:lost]
+		c.apply(&state.NodeUnresponsive{Nodes: nodes})
+		if got := c.recoveries.CanReplace(c.feed.Update(c.m.Snapshot()), c.job(id), nodes, c.now); got != want {
+			t.Errorf("after the loss of %d nodes: got %t, want %t", lost, got, want)
+		}
+	}
+}

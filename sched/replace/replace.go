@@ -19,6 +19,8 @@ type Plan struct {
 	// Complete lists the recoveries that end now: every failed node has a replacement, or the
 	// deadline has passed.
 	Complete []Recovery
+	// Served lists the jobs that have a replacement for every failed node, which is up but may not be free yet.
+	Served []job.ID
 	// PowerUp lists the replacements that are off. Their recoveries complete once they are up.
 	PowerUp []job.NodeID
 	// Holders maps each node that is set aside as a replacement to the job that needs it.
@@ -120,6 +122,9 @@ func (c *chooser) canEscalate(j *job.Job) bool {
 // conclude takes the matched nodes, and completes the job's recovery if it is due. The waits for preempted
 // jobs and for transient conditions extend the deadline.
 func (c *chooser) conclude(j *job.Job, matches []match) {
+	if !slices.ContainsFunc(matches, func(m match) bool { return !m.found || m.source == offNode }) {
+		c.plan.Served = append(c.plan.Served, j.ID)
+	}
 	replacements, awaitsVictims := c.take(j, matches)
 	if c.awaitsHealth(j, matches) || awaitsVictims {
 		return

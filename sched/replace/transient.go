@@ -21,7 +21,7 @@ func (c *chooser) awaitsHealth(j *job.Job, matches []match) bool {
 		blocked = append(blocked, c.blockedShares(j, (*job.Share).IsWorking)...)
 	}
 	if blocked != nil {
-		c.note(j, job.ReasonReqNodeNotAvail.Withf("a health condition that may soon clear blocks %s", c.view.FormatNodes(blocked)))
+		c.note(j, job.ReasonReqNodeNotAvail.Withf("a daemon restart or a health condition that may soon clear blocks %s", c.view.FormatNodes(blocked)))
 	}
 	return blocked != nil
 }

@@ -84,3 +84,13 @@ func TestTransient_ReplacedNodeBecomesTheSpare(t *testing.T) {
 	c.heal("n1")
 	c.expectJob(id, "n2 +n1")
 }
+
+func TestTransient_StoppedDaemonIsNoLastingLoss(t *testing.T) {
+	c := newCluster(t, newConfig(2))
+	n2 := c.m.Snapshot().NodeByName("n2")
+	c.apply(&state.AnnounceAbsence{Node: n2.Name, BootID: n2.BootID, Seconds: 300})
+	c.apply(&state.NodeUnresponsive{Nodes: []job.NodeID{n2.ID}})
+	if !c.m.Snapshot().Node(n2.ID).IsBrieflyUnfitFor(&job.Share{}) {
+		t.Error("a node whose daemon has announced its stop counts as lost")
+	}
+}

@@ -10,8 +10,8 @@ import (
 	"muster/internal/retry"
 	"muster/job"
 	"muster/partition"
+	"muster/sched"
 	"muster/sched/feed"
-	"muster/sched/replace"
 	"muster/state"
 )
 
@@ -32,12 +32,13 @@ func (m *Monitor) moveJobs(ctx context.Context, leases []expiredLease) {
 			jobs[j.ID] = true
 		}
 	}
+	var cache sched.Cache
 	withoutQueue := feed.NewExcluding(func(*job.Job) bool { return true })
 	for _, id := range slices.Sorted(maps.Keys(jobs)) {
 		snap := m.Env.Core.Snapshot() // includes the claims of the jobs before this one
 		j := snap.Job(id)
 		lost := lostNodes(snap, j, silences)
-		if len(lost) > 0 && replace.CanReplace(withoutQueue.Update(snap), j, lost, m.Env.Core.Now()) {
+		if len(lost) > 0 && cache.CanReplace(withoutQueue.Update(snap), j, lost, m.Env.Core.Now()) {
 			m.expireJob(ctx, snap, j, lost, silences)
 		}
 	}
