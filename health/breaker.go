@@ -92,10 +92,10 @@ func (b *Breaker) indexOf(node job.NodeID) int {
 
 // Flood describes the conditions of one check in the whole cluster.
 type Flood struct {
-	Nodes     int          // in the cluster
-	Affected  int          // nodes with a condition that counts toward the breaker
-	Withheld  []job.NodeID // those of them on which it has withheld an action
-	Uncertain bool         // one of the withheld conditions is not certain
+	Nodes    int          // in the cluster
+	Affected int          // nodes with a condition that counts toward the breaker
+	Withheld []job.NodeID // those of them on which it has withheld an action
+	MayPass  bool         // one of the withheld conditions is neither certain nor waits for a reset
 }
 
 // BreakerPlan is the result of Breaker.Plan.
@@ -111,8 +111,8 @@ const releaseDelay = 30 * time.Second
 
 // Plan returns what is due at time now for a breaker that is open or has withheld actions left.
 //
-// The breaker closes when no more nodes are affected than its limit. Faults that are certain do not go away without
-// a repair, so it also closes after a window with few new ones. It then releases its limit of nodes in each window.
+// The breaker closes when no more nodes are affected than its limit. Many faults do not go away without
+// a repair, so for those it also closes after a window with few new ones. It then releases its limit of nodes in each window.
 func (b Breaker) Plan(c *BreakerConfig, flood *Flood, now job.Time) BreakerPlan {
 	limit := c.Limit(flood.Nodes)
 	windowEnded := now >= b.WindowStart+c.window()
@@ -121,7 +121,7 @@ func (b Breaker) Plan(c *BreakerConfig, flood *Flood, now job.Time) BreakerPlan 
 	switch {
 	case len(flood.Withheld) == 0:
 		b = Breaker{Check: b.Check, Recent: b.Recent}
-	case b.IsOpen() && (flood.Affected <= limit || isCalm && !flood.Uncertain):
+	case b.IsOpen() && (flood.Affected <= limit || isCalm && !flood.MayPass):
 		b = Breaker{Check: b.Check, Recent: b.Recent, ClosedAt: now}
 	case b.IsOpen() && windowEnded:
 		b.WindowStart = now
@@ -171,4 +171,13 @@ func (all *Breakers) Set(b Breaker) {
 // AnyOpen reports whether the breaker of any check is open.
 func (all *Breakers) AnyOpen() bool {
 	return slices.ContainsFunc(all.List, func(b Breaker) bool { return b.IsOpen() })
+}
+
+// Breaker names the breaker that counts f. The errors that programs can bring about have their own, so that a user
+// cannot open the breaker of the others.
+func (f *Finding) Breaker() Check {
+	if f.Response().Program != Uninvolved {
+		return f.Check + "-program"
+	}
+	return f.Check
 }

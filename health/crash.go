@@ -125,8 +125,8 @@ func (c *Condition) MayStall(cleared bool, now job.Time) bool {
 
 // Holder identifies the job that held a device when it had an error that a program can bring about.
 type Holder struct {
-	Job   job.ID `wire:"1"`
-	Array job.ID `wire:"2"` // 0 unless the job is an array task
+	Job  job.ID `wire:"1"`
+	Rank uint32 `wire:"2"` // position of the node in the job
 	// Attempt and Generation distinguish the runs of the job's program.
 	Attempt    uint32 `wire:"3"`
 	Generation uint32 `wire:"4"`
@@ -134,15 +134,15 @@ type Holder struct {
 	Blamed bool `wire:"5"`
 }
 
-// SharesProgram reports whether two conditions are the same error under the same program, at most an hour apart.
-// The tasks of an array count as one program only for an error that is more often the program's than not.
+// SharesProgram reports whether two conditions are the same error under the same job, at most an hour apart. A wide
+// job can meet two devices that fail by themselves, so an error that is often the hardware's must also keep its rank.
 func (c *Condition) SharesProgram(other *Condition) bool {
 	a, b := c.Holder, other.Holder
 	if a == nil || b == nil || c.Finding.Check != other.Finding.Check || c.Finding.ErrorCode != other.Finding.ErrorCode {
 		return false
 	}
-	sameArray := a.Array != 0 && a.Array == b.Array && c.Finding.Response().Program == MayImitate
-	return (a.Job == b.Job || sameArray) && c.Last.Sub(other.Last) < clearedMemory
+	hasFollowed := a.Rank == b.Rank || b.Blamed || c.Finding.Response().Program == MayImitate
+	return a.Job == b.Job && hasFollowed && c.Last.Sub(other.Last) < clearedMemory
 }
 
 // BlameProgram puts the error of a condition with a Holder down to that job's program.

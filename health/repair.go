@@ -292,6 +292,12 @@ func (p *repairPlanner) escalate(r *Repair, faults []*Condition) {
 		}
 	}
 	r.Next = p.nextStep(r, faults)
+	if repeatsReset(r, faults) && slices.Contains(p.ctx.Config.Steps, StepReset) {
+		r.Next = StepReset
+		if r.Phase == PhaseDone && now < r.Since.Add(delay<<(r.Attempts-1)) {
+			return
+		}
+	}
 	if r.Next == 0 {
 		isNewlyExhausted := r.Phase != PhaseExhausted
 		r.Phase = PhaseExhausted
@@ -305,6 +311,13 @@ func (p *repairPlanner) escalate(r *Repair, faults []*Condition) {
 	if p.ctx.MayStart && !p.busy && canRun && p.ctx.IsIdle(r) {
 		p.start(r, faults)
 	}
+}
+
+// repeatsReset reports whether errors that have recurred after a successful reset call for another one, because a
+// program may have caused them. The growing delay keeps a device that is at fault mostly out of service.
+func repeatsReset(r *Repair, faults []*Condition) bool {
+	isHardware := func(c *Condition) bool { return c.Holder == nil }
+	return r.Step == StepReset && r.Error == "" && r.Attempts < MaxRepairAttempts && !slices.ContainsFunc(faults, isHardware)
 }
 
 // nextStep returns the step of the next attempt, or 0 if none is left. Only a step that failed is

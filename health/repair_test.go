@@ -130,6 +130,10 @@ func TestPlanRepairs(t *testing.T) {
 			l.raise(func(c *Condition) { c.Finding.Device = "gpu2" })
 		}, "reset reset failed failed reboot completed", false},
 		{"recurs soon", recur(time.Minute), "reset completed reboot failed program failed exhausted", false},
+		{"recurs under a program that may cause it", func(l *ladder) {
+			recur(10 * time.Second)(l)
+			l.status.Conditions[0].Holder = &Holder{Job: 1}
+		}, "reset completed reset completed", false},
 		{"recurs after the window", recur(2 * time.Hour), "reset completed reset completed", false},
 		{"fault of the node", func(l *ladder) {
 			l.raise(nodeWide)

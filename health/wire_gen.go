@@ -96,7 +96,7 @@ func (f *Finding) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (h *Holder) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &h.Job)
-	wire.Uint(coder, 2, &h.Array)
+	wire.Uint(coder, 2, &h.Rank)
 	wire.Uint(coder, 3, &h.Attempt)
 	wire.Uint(coder, 4, &h.Generation)
 	coder.Bool(5, &h.Blamed)

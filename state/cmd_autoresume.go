@@ -48,7 +48,8 @@ type RecoverStep struct {
 	Node    job.NodeID `wire:"3"`
 	// WasSilent means that the node did not respond when the tasks failed, but has returned. The job
 	// keeps the node. Otherwise the node must have had a fault, and is replaced if it still has it.
-	WasSilent bool `wire:"4"`
+	WasSilent bool     `wire:"4"`
+	Started   job.Time `wire:"5"` // when the step did
 }
 
 // Kind implements Command.
@@ -64,11 +65,17 @@ func (c *RecoverStep) apply(m *Machine) Result {
 	if at < 0 || !r.Alloc.Nodes[at].IsWorking() || !r.NodeFailAction().IsInPlace() || r.Alloc.Recovery.StopsAllNodes() {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d cannot restart a step on node %s", c.Job, n.Name)}
 	}
-	cause := m.work.explainShare(m.work.newInquiry(&r.Job, m.work.now), &r.Alloc.Nodes[at])
+	q := m.work.newStepInquiry(&r.Job, c.Started, m.work.now)
+	cause := m.work.explainShare(q, &r.Alloc.Nodes[at])
 	mayRestart := m.work.mayRecoverInPlace(&r.Job)
 	switch {
 	case cause.blame >= health.BlamePresent:
 		m.acceptExplanation(r, cause)
+		for _, other := range m.work.explainUnfit(q) { // the next step would crash there too
+			if i := r.Alloc.ShareIndex(other.node.ID); i != at && m.work.SurvivesLossOf(&r.Job, i) {
+				m.markShareFailed(r, i, other.interruption(), false)
+			}
+		}
 		m.loseShare(r, n, cause.interruption(), false)
 	case mayRestart && c.WasSilent:
 		m.restartStep(r, m.work.silenceInterruption(n))

@@ -75,6 +75,7 @@ func (c *ReportHang) apply(m *Machine) Result {
 		if !m.work.mayRecoverInPlace(&r.Job) {
 			r.countNodeFault()
 		}
+		why.FaultAt = max(why.FaultAt, c.LastProgress)
 		m.loseShare(r, n, why, false)
 		return done
 	}
@@ -113,7 +114,7 @@ func (s *Snapshot) explainHang(j *job.Job) (*partition.Node, job.Interruption) {
 	q := s.newInquiry(j, s.now)
 	q.least = health.BlamePresent
 	if cause := s.explainFailure(q); cause.blame != health.BlameNone {
-		return cause.node, cause.interruption()
+		return cause.node, conditionInterruption(cause.node, cause.condition)
 	}
 	return nil, job.Interruption{}
 }

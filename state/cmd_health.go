@@ -169,7 +169,7 @@ func (s *Snapshot) isRepeat(n *partition.Node, event *health.Event) bool {
 	if event.Finding.Severity > known.Finding.Severity || event.Finding.NeedsReboot && !known.Finding.NeedsReboot {
 		return false
 	}
-	// A failed step is diagnosed at once, so it must not wait for the event that explains it.
+	// Jobs run here, and a failed step is diagnosed at once, so it must not wait for the event that explains it.
 	if known.Finding.Response().Lookback > 0 && !known.Blocks() && event.First.Sub(known.Last) >= time.Second {
 		return false
 	}

@@ -25,10 +25,12 @@ const (
 type scriptExit struct {
 	status uint32 // see shellStatus
 	at     job.Time
+	// wasStopped means that the script itself died from SIGKILL or SIGTERM, which come from a person or from --signal.
+	wasStopped bool
 }
 
 func newScriptExit(res *job.Result, at job.Time) scriptExit {
-	return scriptExit{shellStatus(res.ExitCode, res.Signal), at}
+	return scriptExit{shellStatus(res.ExitCode, res.Signal), at, res.Signal == signalKill || res.Signal == signalTerm}
 }
 
 // shellStatus returns an exit status as a shell does: a signal counts as 128 plus its number.
@@ -119,6 +121,9 @@ func (m *Machine) wantsRestart(r *jobRow, exit scriptExit) bool {
 func (m *Machine) crashRefusal(r *jobRow, exit scriptExit) string {
 	if last := r.lastEndedStep(); last != nil && last.State == job.OutOfMemory {
 		return "a step ran out of memory"
+	}
+	if exit.wasStopped || r.endedWithStoppedStep(exit.at) {
+		return "the script or its last step was canceled, or reached a time limit"
 	}
 	if n := earlyCrashes(r, exit); n > maxEarlyCrashes {
 		return fmt.Sprintf("crash loop: %d attempts in a row failed within %d minutes", n, stableTime/time.Minute)

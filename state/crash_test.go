@@ -90,3 +90,13 @@ func TestFreeze_MergesOverlappingReports(t *testing.T) {
 		t.Errorf("lost time (-want +got):\n%s", diff)
 	}
 }
+
+func TestCrash_ScriptThatWasTerminatedIsNotRestarted(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.submit(func(j *NewJob) {
+		j.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRestartJob, RestartOnFailure: true}
+	})
+	h.start(id, "n1")
+	h.must(&AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, Result: job.Result{Signal: signalTerm}})
+	h.wantState(id, job.Failed, job.ReasonRaisedSignal)
+}

@@ -91,7 +91,8 @@ func (e *healthEdit) observe(seen health.Condition) {
 		c.Finding = seen.Finding
 		c.Holder = cmp.Or(seen.Holder, c.Holder)
 	}
-	if c.Withheld == health.WithheldOverride && c.Finding.Severity > before.Finding.Severity && c.Finding.Response().Basis == health.Certain {
+	isWorse := c.Finding.Severity > before.Finding.Severity || seen.Owner == health.OwnerEvent && seen.Finding.Severity == health.SeverityBroken
+	if c.Withheld == health.WithheldOverride && isWorse && c.Finding.Response().Basis == health.Certain {
 		c.Withheld = 0
 	}
 	if seen.Owner != health.OwnerProbe {
@@ -153,7 +154,7 @@ func (e *healthEdit) applyPolicy(c, before *health.Condition) {
 	case !c.IsDisruptive() || config.Breaker.Window == 0:
 	case before.IsDisruptive():
 		c.Withheld = before.Withheld
-	case !e.m.breakerAllows(&e.node, c.Finding.Check):
+	case !e.m.breakerAllows(&e.node, c.Finding.Breaker()):
 		c.Withheld = health.WithheldBreaker
 	}
 }

@@ -17,6 +17,8 @@ const (
 	// job's own doing. A run of suspicionMemory starts the count again.
 	maxSuspectedFaults = 3
 	suspicionMemory    = time.Hour
+	// scriptTail is the time within which a script counts as having ended with one of its steps.
+	scriptTail = 10 * time.Second
 )
 
 // explanation is a condition that can have made a job fail. The zero value means that there is none.
@@ -24,10 +26,14 @@ type explanation struct {
 	node      *partition.Node
 	condition *health.Condition
 	blame     health.Blame
+	crash     health.Crash
 }
 
+// interruption dates the fault at the crash, because the job may have run well with the condition for days.
 func (e explanation) interruption() job.Interruption {
-	return conditionInterruption(e.node, e.condition)
+	why := conditionInterruption(e.node, e.condition)
+	why.FaultAt = e.crash.At
+	return why
 }
 
 // inquiry is the search for a condition that explains one failure of a job.
@@ -64,26 +70,76 @@ func (s *Snapshot) newInquiry(j *job.Job, at job.Time) inquiry {
 }
 
 // newExitInquiry is like newInquiry, for a script that exited at the given time after it or one of its steps had
-// failed. Only a lasting fault counts if the script got over the failure, or if the failure has a known cause.
+// failed.
 func (s *Snapshot) newExitInquiry(r *jobRow, at job.Time, scriptFailed bool) inquiry {
+	if !scriptFailed {
+		return s.newHiddenFailureInquiry(r, at)
+	}
 	q := s.newInquiry(&r.Job, at)
-	last := r.lastEndedStep()
-	stepFailed := last != nil && isFailedStep(last)
-	if stepFailed { // the script may have cleaned up for a long time
+	if last := r.lastEndedStep(); last != nil && isFailedStep(last) { // the script may have cleaned up for a long time
 		q.crash.At = min(at, last.End)
 	}
-	hasKnownCause := slices.ContainsFunc(r.allSteps(), func(step job.Step) bool {
-		isLatest := last == nil || step.End >= last.End
-		return isLatest && (step.UserCancelled || step.TimedOut || step.State == job.OutOfMemory)
-	})
-	switch {
-	case hasKnownCause, !scriptFailed && !stepFailed:
+	if r.endedWithStoppedStep(at) {
 		q.least = health.BlameLasting
-	case !scriptFailed:
-		q = s.newInquiry(&r.Job, q.crash.At)
 	}
 	return q
 }
+
+// newHiddenFailureInquiry is newExitInquiry for a script that succeeded. Its later commands may hide the failure of a
+// step, or may have dealt with it, so the further it went on, the stronger the explanation must be.
+func (s *Snapshot) newHiddenFailureInquiry(r *jobRow, at job.Time) inquiry {
+	step := r.lastUnresolvedStep()
+	if step == nil {
+		return inquiry{job: &r.Job, least: nothingExplains}
+	}
+	q := s.newInquiry(&r.Job, min(at, step.End))
+	isLast := step.ID == r.lastEndedStep().ID
+	recovers := r.NodeFailAction().IsInPlace()
+	switch {
+	case isLast && (recovers || at.Sub(step.End) <= scriptTail):
+	case isLast:
+		q.least = health.BlameLasting
+	case recovers:
+		q.least = max(q.least, health.BlamePresent)
+	default:
+		q.least = nothingExplains
+	}
+	return q
+}
+
+// nothingExplains is the value of inquiry.least that no condition reaches.
+const nothingExplains = health.BlameLasting + 1
+
+// lastUnresolvedStep returns the latest step that failed without a later step of the same name succeeding, or nil.
+func (r *jobRow) lastUnresolvedStep() *job.Step {
+	retriedAt := map[string]job.Time{}
+	for _, step := range slices.Backward(r.allSteps()) {
+		switch {
+		case step.State == job.Completed:
+			retriedAt[step.Name] = max(retriedAt[step.Name], step.Start)
+		case isFailedStep(&step) && !isStoppedStep(&step) && retriedAt[step.Name] < step.End:
+			return &step
+		}
+	}
+	return nil
+}
+
+// isStoppedStep reports whether a step was canceled or exceeded one of its limits.
+func isStoppedStep(s *job.Step) bool {
+	return s.UserCancelled || s.TimedOut || s.State == job.OutOfMemory
+}
+
+// endedWithStoppedStep reports whether such a step is the likely cause of a script's failure at the given time.
+func (r *jobRow) endedWithStoppedStep(at job.Time) bool {
+	if last := r.lastEndedStep(); last != nil && (isFailedStep(last) || isStoppedStep(last)) {
+		return isStoppedStep(last)
+	}
+	return slices.ContainsFunc(r.allSteps(), func(s job.Step) bool { return s.UserCancelled && at.Sub(s.End) <= cancelTail })
+}
+
+// cancelTail is the time within which a script that fails because a step was canceled exits. It is short, because
+// scripts also cancel their own helpers.
+const cancelTail = 2 * time.Second
 
 // explainShare returns the strongest explanation on the node of one share.
 func (s *Snapshot) explainShare(q inquiry, share *job.Share) explanation {
@@ -96,7 +152,7 @@ func (s *Snapshot) explainShare(q inquiry, share *job.Share) explanation {
 		isOwnDoing := c.Holder != nil && c.Holder.Blamed && c.Holder.Job == q.job.ID
 		blame := c.Blame(q.crash, cleared)
 		if blame >= q.least && blame > best.blame && !isOwnDoing && affectsShare(n, &c.Finding, share) {
-			best = explanation{node: n, condition: c, blame: blame}
+			best = explanation{node: n, condition: c, blame: blame, crash: q.crash}
 		}
 	}
 	return best
@@ -113,9 +169,28 @@ func (s *Snapshot) explainFailure(q inquiry) explanation {
 	return best
 }
 
-// BlameFor returns how strongly the health of a share's node explains that tasks of j have just failed.
-func (s *Snapshot) BlameFor(j *job.Job, share *job.Share, now job.Time) health.Blame {
-	return s.explainShare(s.newInquiry(j, now), share).blame
+// newStepInquiry is like newInquiry, for a step that began at the given time. The restart of another step must not
+// hide a fault from it.
+func (s *Snapshot) newStepInquiry(j *job.Job, started, now job.Time) inquiry {
+	q := s.newInquiry(j, now)
+	q.crash.Started = started
+	return q
+}
+
+// BlameFor returns how strongly the health of a share's node explains that tasks of a step have just failed.
+func (s *Snapshot) BlameFor(j *job.Job, step *job.Step, share *job.Share, now job.Time) health.Blame {
+	return s.explainShare(s.newStepInquiry(j, step.Start, now), share).blame
+}
+
+// explainUnfit returns the explanations on those nodes of the job that still have the fault.
+func (s *Snapshot) explainUnfit(q inquiry) []explanation {
+	var unfit []explanation
+	for i := range q.job.Alloc.Nodes {
+		if e := s.explainShare(q, &q.job.Alloc.Nodes[i]); e.blame >= health.BlamePresent {
+			unfit = append(unfit, e)
+		}
+	}
+	return unfit
 }
 
 // MayBeStalled reports whether a passing fault, such as a busy file server, can be the reason why j makes no
@@ -141,7 +216,8 @@ func (m *Machine) acceptExplanation(r *jobRow, e explanation) {
 		r.Faults = faults
 	}
 	r.Restarts.Suspected = suspectedFaults(&r.Job, m.work.now)
-	if e.blame < health.BlameLasting {
+	isCounted := e.crash.Started < r.Restarts.Last // another step has crashed from the same fault
+	if e.blame < health.BlameLasting && !isCounted {
 		r.Restarts.Suspected++
 	}
 }
@@ -155,12 +231,7 @@ func (m *Machine) restartAfterFault(r *jobRow) bool {
 	if cause.blame == health.BlameNone || !m.work.mayRecoverInPlace(&r.Job) {
 		return false
 	}
-	var unfit []explanation
-	for i := range r.Alloc.Nodes {
-		if e := m.work.explainShare(q, &r.Alloc.Nodes[i]); e.blame >= health.BlamePresent {
-			unfit = append(unfit, e)
-		}
-	}
+	unfit := m.work.explainUnfit(q)
 	m.acceptExplanation(r, cause)
 	if len(unfit) == 0 || len(unfit) == len(r.Alloc.Workers()) && isSharedStall(unfit) {
 		m.restartInPlace(r, cause.interruption())
@@ -198,8 +269,8 @@ func (e *healthEdit) traceProgram(c *health.Condition) {
 		return
 	}
 	j := holders[0]
-	c.Holder = &health.Holder{Job: j.ID, Array: j.Array.JobID, Attempt: j.Attempt, Generation: j.Alloc.Generation}
-	isFirstRun := j.Attempt == 0 && j.Alloc.Generation == 0 && j.Array.JobID == 0
+	c.Holder = &health.Holder{Job: j.ID, Rank: uint32(j.Alloc.ShareIndex(e.node.ID)), Attempt: j.Attempt, Generation: j.Alloc.Generation}
+	isFirstRun := j.Attempt == 0 && j.Alloc.Generation == 0
 	if isFirstRun || e.m.work.cluster.Health.ActionFor(&c.Finding) == health.ActionRecord {
 		return
 	}
@@ -215,7 +286,11 @@ func (e *healthEdit) findEarlierDevice(c *health.Condition) string {
 	for n := range e.m.work.Nodes() {
 		for other := range n.Health.Recent() {
 			sameDevice := n.ID == e.node.ID && other.Finding.Device == c.Finding.Device
-			if c.SharesProgram(other) && (other.Holder.Blamed || !sameDevice && *other.Holder != *c.Holder) {
+			if !c.SharesProgram(other) {
+				continue
+			}
+			sameRun := other.Holder.Attempt == c.Holder.Attempt && other.Holder.Generation == c.Holder.Generation
+			if other.Holder.Blamed || !sameDevice && !sameRun {
 				return other.Finding.Device + " of " + n.Name
 			}
 		}

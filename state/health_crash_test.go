@@ -165,17 +165,68 @@ func TestCrash_RespectsMaxRestarts(t *testing.T) {
 	h.wantState(id, job.NodeFail, job.ReasonNodeDown)
 }
 
-func TestCrash_ScriptThatRetriedItsStepCompletes(t *testing.T) {
+// In the events, NAME=STATUS is a step, and a number is the script's exit.
+func TestCrash_ReadsTheStepsOfTheScript(t *testing.T) {
+	for _, test := range []struct {
+		name, events       string
+		byDefault, inPlace bool // whether the job runs again
+	}{
+		{"a last command hides the crash", "flap train=1 0", true, true},
+		{"the script went on", "flap grep=1 minute 0", false, true},
+		{"the script retried", "port-down:n1 train=1 train=0 0", false, false},
+		{"a last step hides the crash", "port-down:n1 train=1 rm=0 0", false, true},
+		{"the fault came later", "probe=1 minute disk train=0 0", false, false},
+		{"the user canceled the step", "flap train=cancel 1", false, false},
+		{"the script canceled a helper", "flap train=1 monitor=cancel 1", true, true},
+		{"it did so long ago", "monitor=cancel minute flap 1", true, true},
+	} {
+		for action, want := range map[job.NodeFailAction]bool{job.NodeFailDefault: test.byDefault, job.NodeFailRestartJob: test.inPlace} {
+			h := newRecoveryHarness(t)
+			id := h.submit(func(j *NewJob) { j.Request.Recovery.OnNodeFail = action })
+			h.startOnGPU(id, "n1")
+			for event := range strings.FieldsSeq(test.events) {
+				switch name, status, isStep := strings.Cut(event, "="); {
+				case isStep:
+					step := stepOn(h, "n1", 0)
+					step.Name = name
+					end := &StepEnd{Job: id, Step: job.StepID(h.job(id).StepSeq)}
+					if status != "0" {
+						end.ExitCode = 1
+					}
+					h.must(&StepCreate{Job: id, Step: step})
+					if status == "cancel" {
+						h.must(&StepCancel{Job: id, Step: end.Step})
+					}
+					end.At = h.now
+					h.must(end)
+				case event == "flap":
+					h.flapPort("n1")
+				case event == "disk":
+					h.sendActive("n1", health.Finding{Check: health.CheckDisk, ErrorCode: 6, Severity: health.SeverityDegraded})
+				case event == "0", event == "1":
+					h.exit(id, uint32(event[0]-'0'))
+				default:
+					h.applyRecoveryEvent(id, event)
+				}
+			}
+			if got := !h.job(id).IsTerminal(); got != want {
+				t.Errorf("%s, action %q: %s, want another run = %t", test.name, action, h.describeRecovery(id), want)
+			}
+		}
+	}
+}
+
+func TestCrash_InterruptionBeginsAtTheCrash(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(nil)
-	h.startOnGPU(id, "n1", "n2")
-	h.applyRecoveryEvent(id, "step:n2")
-	h.flapPort("n2")
-	h.applyRecoveryEvent(id, "step-fails")
-	h.applyRecoveryEvent(id, "step:n2")
-	h.must(&StepEnd{Job: id, Step: 1, At: h.now})
-	h.exit(id, 0)
-	h.wantState(id, job.Completed, job.ReasonNone)
+	h.startOnGPU(id, "n1")
+	h.sendActive("n1", downPort)
+	h.advanceHealth(24 * time.Hour)
+	crashed := h.now
+	h.exit(id, 1)
+	if got := h.job(id).CurrentIncidents()[0].FaultAt; got != crashed {
+		t.Errorf("the interruption began %v before the crash", crashed.Sub(got))
+	}
 }
 
 func TestMayBeStalled_EndsWithTheStallOrTheGracePeriod(t *testing.T) {

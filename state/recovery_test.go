@@ -203,7 +203,7 @@ func TestRecovery_InPlace(t *testing.T) {
 		{"step outlives a node", job.NodeFailContinue, nil,
 			"step:n2 expires:n2 replace:n2>n4 step-survives script-succeeds:n1 stops:n4,n3", "COMPLETED 0 [] [COMPLETED]"},
 		{"last line hides a step that died with a node", job.NodeFailContinue, nil,
-			"step:n2 expires:n2 replace:n2>n4 step-fails script-succeeds:n1 stops:n4,n3 minute replace", "RUNNING 1 [n1 n4 n3] [NODE_FAIL]"},
+			"step:n2 expires:n2 replace:n2>n4 step-fails script-succeeds:n1 stops:n4,n3 minute replace", "RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2]"},
 		{"last line hides a step that died before the fault was found", job.NodeFailContinue, nil,
 			"step:n2 step-fails script-succeeds:n1 broken:n2 stops:n2,n3 replace:n2>n4", "RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2]"},
 		{"lost step without a restart left", job.NodeFailContinue, func(q *job.Request) { q.Recovery.MaxRestarts = new(uint32(1)) },

@@ -33,12 +33,12 @@ func IsWithheldByBreaker(c *health.Condition) bool { return c.Withheld == health
 
 // withheldBy returns a function that matches the conditions that the breaker of a check has withheld.
 func withheldBy(check health.Check) func(*health.Condition) bool {
-	return func(c *health.Condition) bool { return c.Finding.Check == check && IsWithheldByBreaker(c) }
+	return func(c *health.Condition) bool { return c.Finding.Breaker() == check && IsWithheldByBreaker(c) }
 }
 
 // guardedBy returns a function that matches the conditions that count toward the breaker of a check.
 func guardedBy(check health.Check) func(*health.Condition) bool {
-	return func(c *health.Condition) bool { return c.Finding.Check == check && c.IsDisruptive() }
+	return func(c *health.Condition) bool { return c.Finding.Breaker() == check && c.IsDisruptive() }
 }
 
 // breakerAllows reports whether the policy may act on a finding of a check on node n, and counts the node either
@@ -93,14 +93,17 @@ func (s *Snapshot) planBreaker(b health.Breaker, now job.Time) health.BreakerPla
 	flood := health.Flood{Nodes: len(s.order)}
 	isGuarded := guardedBy(b.Check)
 	isWithheld := withheldBy(b.Check)
-	isUncertain := func(c *health.Condition) bool { return isWithheld(c) && c.Finding.Response().Basis != health.Certain }
+	mayPass := func(c *health.Condition) bool {
+		awaitsReset := c.Action == health.ActionRepair && len(c.Finding.Indexes) > 0 && !c.Finding.NeedsReboot
+		return isWithheld(c) && c.Finding.Response().Basis != health.Certain && !awaitsReset
+	}
 	for n := range s.Nodes() {
 		if n.Health.Any(isGuarded) {
 			flood.Affected++
 		}
 		if n.Health.Any(isWithheld) {
 			flood.Withheld = append(flood.Withheld, n.ID)
-			flood.Uncertain = flood.Uncertain || n.Health.Any(isUncertain)
+			flood.MayPass = flood.MayPass || n.Health.Any(mayPass)
 		}
 	}
 	return b.Plan(&s.cluster.Health.Breaker, &flood, now)

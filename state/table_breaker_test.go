@@ -81,3 +81,24 @@ func TestBreaker_WorksOffCertainFaultsAtItsLimit(t *testing.T) {
 		t.Error("a breaker without withheld actions still causes commands")
 	}
 }
+
+func TestBreaker_ErrorsOfProgramsDoNotCoverALostGPU(t *testing.T) {
+	h := newBreakerHarness(t)
+	h.sendXid("n1", 0, 109, health.SeverityBroken)
+	h.sendXid("n2", 0, 109, health.SeverityBroken)
+	h.wantBreakerOpen(true)
+	h.sendXid("n3", 0, 79, health.SeverityBroken)
+	h.wantConditions("n3", "gpu0 fail x1")
+}
+
+func TestBreaker_ReleasesResetsAfterTheFlood(t *testing.T) {
+	h := newBreakerHarness(t)
+	for _, node := range []string{"n1", "n2", "n3"} {
+		h.sendActive(node, findingFor(health.Response{Check: health.CheckNVLinkDown, Severity: health.SeverityBroken}))
+	}
+	for _, open := range []bool{true, true, false, false} {
+		h.advanceHealth(5 * time.Minute)
+		h.wantBreakerOpen(open)
+	}
+	h.wantConditions("n2", "gpu0 repair x1")
+}

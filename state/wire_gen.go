@@ -480,6 +480,7 @@ func (r *RecoverStep) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &r.Attempt)
 	wire.Uint(coder, 3, &r.Node)
 	coder.Bool(4, &r.WasSilent)
+	wire.Int(coder, 5, &r.Started)
 }
 
 // Code implements wire.Message.

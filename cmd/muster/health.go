@@ -107,7 +107,7 @@ func overrideHealthCommand() *cli.Command {
 		Usage:     "let jobs use hardware in spite of its conditions",
 		UsageText: "muster health override NODES [--check NAME] [--device NAME] [--cancel]",
 		Description: "NODES is a hostlist or ALL. The conditions stay visible, but have no effect until they clear or the\n" +
-			"driver reports a worse error. Later conditions are not overridden. Requires operator rights, and is audited.",
+			"driver reports a worse or fatal error. Later conditions are not overridden. Requires operator rights, and is audited.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "check", Usage: "override only the conditions of the check `NAME`, such as link-rate"},
 			&cli.StringFlag{Name: "device", Usage: "override only the conditions of the device `NAME`, such as gpu3"},

@@ -166,6 +166,9 @@ func (d *diagnoser) cancel() {
 // recordExit records the exit of a task. Tasks that stop after saving a checkpoint have not failed.
 func (d *diagnoser) recordExit(x *api.TaskExit) {
 	isFailure := x.Status != 0 || x.Signal != 0 || x.Failure != ""
+	if x.Signal == job.OOMSignal { // no node is to blame, nor for the tasks that fail next
+		d.cancel()
+	}
 	if d != nil && isFailure && d.step.exitCode != job.ExitSaved {
 		d.recordFailure()
 	}
@@ -196,7 +199,12 @@ func (d *diagnoser) conclude() ([]string, error) {
 	if d.first == nil || d.canceled.Err() != nil {
 		return nil, nil
 	}
-	result := <-d.first
+	var result diagnosisResult
+	select {
+	case result = <-d.first:
+	case <-d.canceled.Done(): // the diagnosis may wait for a fault to pass
+		return nil, nil
+	}
 	isExplained := len(result.failedNodes) > 0
 	if isExplained || d.lastFailure.IsZero() && result.err == nil {
 		return result.failedNodes, nil

@@ -2,6 +2,7 @@ package steps
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +13,8 @@ import (
 	"muster/health"
 	"muster/internal/retry"
 	"muster/job"
+	"muster/sched"
+	"muster/sched/feed"
 	"muster/state"
 )
 
@@ -128,8 +131,9 @@ func checkNode(ctx context.Context, nodes service.Nodes, node string, req *api.D
 
 // diagnosis is the progress of one step.diagnose request.
 type diagnosis struct {
-	req      *api.DiagnoseStepRequest
-	silences map[job.NodeID]time.Duration // of the nodes that have responded
+	req        *api.DiagnoseStepRequest
+	silences   map[job.NodeID]time.Duration // of the nodes that have responded
+	searchedAt job.Time                     // see canReplace
 
 	lastJob *job.Job // record from which shares was built
 	shares  map[job.NodeID]*job.Share
@@ -157,34 +161,65 @@ func (d *diagnosis) evaluate(snap *state.Snapshot, now job.Time) finding {
 	}
 	d.indexShares(j)
 	var found finding
-	var recovered *state.RecoverStep
+	var lasting, present, silent, passed []job.NodeID
 	for _, id := range step.Nodes {
 		share := d.shares[id]
 		silence, isChecked := d.silences[id]
 		isReplaced := share == nil && j.Alloc.Generation > d.req.Generation
-		switch {
-		case isReplaced || share != nil && share.Failed:
+		if isReplaced || share != nil && share.Failed {
 			found.failed = append(found.failed, j.Alloc.NodeName(id))
-		case share == nil || !share.IsWorking(): // the job has released it
-		case snap.BlameFor(j, share, now) >= health.BlamePresent:
-			found.keepsNode = false
-			found.suspect = &state.RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: id}
+		}
+		if share == nil || !share.IsWorking() {
+			continue
+		}
+		switch blame := snap.BlameFor(j, step, share, now); {
+		case blame == health.BlameLasting:
+			lasting = append(lasting, id)
 		case !isChecked:
 			found.unchecked = append(found.unchecked, share)
-		case silence >= minSilence && found.suspect == nil:
-			found.suspect = &state.RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: id, WasSilent: true}
-			found.keepsNode = true
-		case snap.BlameFor(j, share, now) == health.BlamePassed:
-			recovered = &state.RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: id}
+		case blame == health.BlamePresent:
+			present = append(present, id)
+		case silence >= minSilence:
+			silent = append(silent, id)
+		case blame == health.BlamePassed:
+			passed = append(passed, id)
 		}
 	}
-	if found.suspect == nil && len(found.unchecked) == 0 { // no node has a better explanation
-		found.suspect = recovered
-		found.keepsNode = true
+	suspect := func(id job.NodeID) *state.RecoverStep {
+		return &state.RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: id, Started: step.Start, WasSilent: slices.Contains(silent, id)}
 	}
-	isHealthy := found.suspect == nil && len(found.unchecked) == 0
-	found.isFinal = len(found.failed) > 0 || isHealthy
+	switch recovered := slices.Concat(silent, passed); {
+	case len(found.failed) > 0:
+		found.isFinal = true
+	case len(lasting) > 0:
+		found.suspect = suspect(lasting[0])
+	case len(found.unchecked) > 0:
+	case len(present) > 0:
+		// A node that leaves cannot return to the attempt, so the step otherwise waits for the fault to pass or last.
+		if d.canReplace(snap, j, present, now) {
+			found.suspect = suspect(present[0])
+		}
+	case len(recovered) > 0:
+		found.suspect = suspect(recovered[0])
+		found.keepsNode = true
+	default:
+		found.isFinal = true
+	}
 	return found
+}
+
+// searchInterval is the shortest time between two searches for replacements by one diagnosis.
+const searchInterval = 10 * time.Second
+
+// canReplace reports whether the job would survive the loss of some nodes, and get others.
+func (d *diagnosis) canReplace(snap *state.Snapshot, j *job.Job, nodes []job.NodeID, now job.Time) bool {
+	isVital := func(id job.NodeID) bool { return !snap.SurvivesLossOf(j, j.Alloc.ShareIndex(id)) }
+	if now.Sub(d.searchedAt) < searchInterval || slices.ContainsFunc(nodes, isVital) {
+		return false
+	}
+	d.searchedAt = now
+	withoutQueue := feed.NewExcluding(func(*job.Job) bool { return true })
+	return new(sched.Cache).CanReplace(withoutQueue.Update(snap), j, nodes, now)
 }
 
 // indexShares updates d.shares if the job's record has changed.

@@ -103,7 +103,7 @@ func faultScenarios(tr trainer) []scenario {
 			options:       []string{"--checkpoint-signal=USR1@120"},
 			inject:        func(j *trainingJob) { j.command("scontrol", "update", "node=n2", "state=drain", "reason=maintenance") },
 			wantRun:       "1.0: n1 n5 n3 n4",
-			wantAttempts:  []string{"REQUEUED", "COMPLETED"},
+			wantAttempts:  []string{"REQUEUED", "RESIZING", "COMPLETED"},
 			wantIncidents: []string{"drain n2"},
 		},
 		{
