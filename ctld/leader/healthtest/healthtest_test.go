@@ -236,7 +236,7 @@ func TestAfterRepair_RunsEachTestOnceBeforeOtherJobs(t *testing.T) {
 	f.exit("n1", health.SkipStatus, "")
 	f.advance(0)
 	f.wantState(waiting, job.Running)
-	if got, want := f.history(), "raised cleared test-passed test-skipped"; got != want {
+	if got, want := f.history(), "raised updated cleared test-passed test-skipped"; got != want {
 		t.Errorf("got history %q, want %q", got, want)
 	}
 }
