@@ -277,6 +277,21 @@ func (m *Machine) leaveDrainingNodes(r *jobRow) *jobRow {
 	return r
 }
 
+// missedLimitWarning reports whether a recovery, a freeze or a stop of a node's daemon has cut into the time that an
+// active job has to save before its time limit. If it then times out, it is resumed from its last checkpoint.
+func (s *Snapshot) missedLimitWarning(r *jobRow) bool {
+	if !r.Request.WantsCheckpointWarnings() || r.Times.LimitEnd == 0 {
+		return false
+	}
+	warnAt := r.Times.LimitEnd.Add(-r.timeToSave())
+	freeze := r.LastFreeze()
+	wasPaused := r.IsRecovering() || r.Alloc.Generation > 0 && r.Times.Resized > warnAt || freeze != nil && freeze.ResumedAt > warnAt
+	return wasPaused || slices.ContainsFunc(r.Alloc.Workers(), func(share job.Share) bool {
+		n := s.Node(share.Node)
+		return n != nil && (n.Status() == partition.StatusNotResponding || n.Started > max(warnAt, r.Times.Start))
+	})
+}
+
 // requeueSavedLate requeues a job that has saved a checkpoint between its time limit and SIGKILL. c
 // reports the exit of its script.
 func (m *Machine) requeueSavedLate(r *jobRow, c *AttemptReport) {
@@ -295,6 +310,7 @@ func (m *Machine) requeueSaved(r *jobRow, reason job.CheckpointReason) {
 		comment = warningInterruption(reason).Evidence
 	}
 	switch {
+	case r.Alloc.SavedFor != 0: // see missedLimitWarning
 	case !isRequeueable(r):
 		comment += "; not resumed: the job may not be requeued"
 	case isTimeLimit && !m.work.cluster.Recovery.ResumeAfterTimeLimit:

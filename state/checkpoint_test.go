@@ -193,3 +193,34 @@ func TestCheckpoint_KillWaitServesAsGraceTime(t *testing.T) {
 		t.Errorf("job is %s with %+v, want 30 s of grace time and no KillWait", j.State, j.Cancel)
 	}
 }
+
+func TestTimeLimit_ResumesAJobThatMissedItsWarning(t *testing.T) {
+	for _, test := range []struct {
+		events string
+		want   job.State
+	}{
+		{"minute", job.Timeout},
+		{"broken:n2 stops:n1,n2 replace:n2>n3 minute", job.Timeout},
+		{"minute broken:n2 stops:n1,n2 replace:n2>n3", job.Pending},
+		{"minute silent:n2", job.Pending},
+	} {
+		h := newRecoveryHarness(t)
+		cluster := *h.m.Snapshot().Cluster()
+		cluster.Recovery.ResumeAfterTimeLimit = true
+		h.must(&Configure{Cluster: cluster})
+		id := h.submit(func(j *NewJob) {
+			j.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRestartJob, CheckpointSignal: job.Signal{Before: 70}}
+		})
+		start := h.startCmd(id, job.NoTask, 0, "n1", "n2")
+		start.Limit = 2
+		h.must(start)
+		for event := range strings.FieldsSeq(test.events + " minute") {
+			h.applyRecoveryEvent(id, event)
+		}
+		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: "n1", TimedOut: true})
+		h.exit(id, 143)
+		if got := h.job(id).State; got != test.want {
+			t.Errorf("%s: got %s, want %s", test.events, got, test.want)
+		}
+	}
+}

@@ -21,6 +21,7 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	if r.Alloc.AwaitsPower {
 		r.Times.Start = at
 	}
+	missedWarning := m.work.missedLimitWarning(r)
 	r.abandonRecovery()
 	r.Result = job.Result{}
 	r.Flags &^= job.Configuring | job.Stopped
@@ -42,6 +43,9 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	closeSteps(r, at)
 	deriveExitCode(r)
 	m.attributeOutcome(r)
+	if state == job.Timeout && missedWarning && !r.IsRequeuing() {
+		m.requeueSaved(r, job.CheckpointTimeLimit)
+	}
 }
 
 // releaseShare returns a copy of a with the share at the given index released. A share that the
