@@ -34,7 +34,7 @@ func (t *thread) start(s *Spec, h *handle, proceed func() bool) (*child, *Failur
 	}
 	nsFD, err := t.pool.namespaces.open(s)
 	if err != nil {
-		return nil, &Failure{s.Key, FaultNode, 0, err.Error()}
+		return nil, &Failure{s.Key, namespaceFault(err), 0, err.Error()}
 	}
 	if nsFD >= 0 {
 		defer unix.Close(nsFD)

@@ -1,6 +1,7 @@
 package shepherd
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -176,6 +177,16 @@ func (ns *MountNamespace) create(uid, gid int) (int, error) {
 	return openCurrentNamespace()
 }
 
+var errMountPointReplaced = errors.New("the job has replaced this directory, which Muster needs for a mount point")
+
+// namespaceFault classifies an error of namespaceTable.open.
+func namespaceFault(err error) Fault {
+	if errors.Is(err, errMountPointReplaced) {
+		return FaultOutput
+	}
+	return FaultNode
+}
+
 // createMountPoint creates a directory below one of the mounts. The user cannot write there yet, but an earlier attempt
 // may have left a link that would redirect the path.
 func (ns *MountNamespace) createMountPoint(name string) error {
@@ -185,14 +196,14 @@ func (ns *MountNamespace) createMountPoint(name string) error {
 		}
 		var stat unix.Stat_t
 		if err := unix.Stat(parent, &stat); err != nil || int(stat.Uid) != os.Geteuid() {
-			return fmt.Errorf("the job has replaced %s, which holds a mount point of Muster", parent)
+			return fmt.Errorf("%s: %w", parent, errMountPointReplaced)
 		}
 	}
 	if err := os.Mkdir(name, 0o755); !os.IsExist(err) {
 		return err
 	}
 	if info, err := os.Lstat(name); ns.Covers(filepath.Dir(name)) && (err != nil || !info.IsDir()) {
-		return fmt.Errorf("the job has replaced %s, which Muster needs as a mount point", name)
+		return fmt.Errorf("%s: %w", name, errMountPointReplaced)
 	}
 	return nil
 }

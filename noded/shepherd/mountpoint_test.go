@@ -11,8 +11,8 @@ func TestCreateMountPoint_RefusesLinkOfEarlierAttempt(t *testing.T) {
 	if err := os.Symlink(t.TempDir(), private+"/link"); err != nil {
 		t.Fatal(err)
 	}
-	if ns.createMountPoint(private+"/link/spool") == nil {
-		t.Error("followed the link")
+	if err := ns.createMountPoint(private + "/link/spool"); namespaceFault(err) != FaultOutput {
+		t.Errorf("got %v for a link, want a failure of the job", err)
 	}
 	for range 2 {
 		if err := ns.createMountPoint(private + "/data/spool"); err != nil {

@@ -140,8 +140,8 @@ const (
 	// FaultNode means that the node failed to set up the process, possibly because of what the job
 	// asked for. No job code ran.
 	FaultNode Fault = iota + 1
-	// FaultOutput means that a file for the standard streams could not be opened. Errno is set only if a file
-	// system seems to be missing or broken on this node.
+	// FaultOutput means that a file for the standard streams, or a directory of the job, could not be opened. Errno
+	// is set only if a file system seems to be missing or broken on this node.
 	FaultOutput
 	// FaultExec means that the script or its interpreter could not be executed. The reason is on
 	// the job's stderr, and Errno is the exit code that Slurm reports.
