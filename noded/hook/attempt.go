@@ -28,6 +28,9 @@ type Transferer interface {
 	TransferIn(ctx context.Context) error
 	// MarkStarted records that the attempt starts. It runs on the event loop.
 	MarkStarted()
+	// MarkUsed records that the job's script, a step or a login runs on this node, so that it may have results. It
+	// must be quick, and safe for concurrent use.
+	MarkUsed()
 	// OutputPending reports whether an attempt that has ended needs TransferOut.
 	OutputPending() bool
 	// TransferOut saves the attempt's results. The job has already ended, so the hook handles errors.
@@ -140,6 +143,13 @@ func (a *Attempt) TransferIn(ctx context.Context) error {
 func (a *Attempt) MarkStarted() {
 	for _, t := range implementing[Transferer](a.hooks) {
 		t.MarkStarted()
+	}
+}
+
+// MarkUsed records that the job's script, a step or a login runs on this node.
+func (a *Attempt) MarkUsed() {
+	for _, t := range implementing[Transferer](a.hooks) {
+		t.MarkUsed()
 	}
 }
 

@@ -12,6 +12,7 @@
 //	Transferer.TransferIn       then the node waits for the job's other nodes
 //	Transferer.MarkStarted *
 //	Observer.Observe *          Launched, Started and other events
+//	    Transferer.MarkUsed *
 //	    GroupProvider.BindGroup     for the batch script and for each step
 //	    Hook.Setup
 //	    Wrapper.Wrap                for each process

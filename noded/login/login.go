@@ -105,6 +105,7 @@ func (d *Adopter) adopt(l *request) {
 		return
 	}
 	d.Log.Info("adopted login into job", "job", a.Key.Job, "uid", l.req.UID, "pid", pid)
+	a.Hooks.MarkUsed()
 	ns := a.Hooks.MountNamespace
 	if len(ns.Mounts) == 0 {
 		l.result <- done

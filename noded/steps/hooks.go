@@ -24,6 +24,9 @@ func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) {
 	if tracker, ok := st.job.Tracker.(*procs.Tracker); ok {
 		g.Template.Limits = []shepherd.Limit{tracker.MarkerLimit()}
 	}
+	if !st.grant.Hidden {
+		st.job.Hooks.MarkUsed()
+	}
 	st.hooks = st.job.Hooks.BindGroup(g)
 	if !st.resumed {
 		st.hookErr = st.hooks.Setup(ctx)

@@ -27,6 +27,7 @@ import (
 // Root-owned marker files in hook.Attempt.Dir.
 const (
 	startedMarker  = "begun"     // stage-in completed and the attempt started
+	unusedMarker   = "unused"    // the job has run nothing here, as on a spare
 	stageOutMarker = "stage-out" // holds the launch while stage-out is pending
 )
 
@@ -137,19 +138,35 @@ func (s *stager) TransferIn(ctx context.Context) error {
 
 // MarkStarted implements hook.Transferer.
 func (s *stager) MarkStarted() {
+	if s.hasMarker(startedMarker) { // by an earlier attempt, whose results stay
+		return
+	}
 	dir, err := owneddir.Open(s.attempt.Dir)
 	if err == nil {
 		defer dir.Close()
-		err = dir.WriteFile(startedMarker, nil, 0o600)
+		err = errors.Join(dir.WriteFile(unusedMarker, nil, 0o600), dir.WriteFile(startedMarker, nil, 0o600))
 	}
 	if err != nil {
 		s.log.Error("failed to write start marker; stage-out will be skipped", "err", err)
 	}
 }
 
-// OutputPending implements hook.Transferer.
+// MarkUsed implements hook.Transferer. It removes a marker, which also works on a full disk.
+func (s *stager) MarkUsed() {
+	dir, err := owneddir.Open(s.attempt.Dir)
+	if err == nil {
+		defer dir.Close()
+		err = dir.Remove(unusedMarker)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		s.log.Error("failed to mark scratch directory as used; stage-out will be skipped", "err", err)
+	}
+}
+
+// OutputPending implements hook.Transferer. An unused node has only the input, which must not overwrite the results of
+// other nodes.
 func (s *stager) OutputPending() bool {
-	return len(s.settings.Out) > 0 && (s.hasMarker(startedMarker) || s.hasMarker(stageOutMarker))
+	return len(s.settings.Out) > 0 && (s.hasMarker(startedMarker) && !s.hasMarker(unusedMarker) || s.hasMarker(stageOutMarker))
 }
 
 // TransferOut implements hook.Transferer. On failure the results stay, and the next noded process
