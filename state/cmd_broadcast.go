@@ -8,7 +8,7 @@ import (
 	"muster/job"
 )
 
-// RecordBroadcast records that sbcast has sent a file, or that srun has copied to the nodes of a step what they had
+// RecordBroadcast records that sbcast sends a file, or that srun has copied to the nodes of a step what they had
 // missed.
 type RecordBroadcast struct {
 	Job      job.ID         `wire:"1"`

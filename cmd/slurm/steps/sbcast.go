@@ -89,11 +89,18 @@ func Sbcast(in *cli.Invocation) int {
 	sent := b.describe(rest[0], rest[1])
 	b.force = b.force || b.repeatsEarlierAttempt(sent)
 	for _, target := range targets {
+		sent.Nodes = target.Nodes
+		// The record comes first, because a node failure can end sbcast when some nodes already have the file.
+		isRecorded := isLikelyToSucceed(sent, b.force) && b.recordSent(sent) == nil
 		if code := b.send(target, rest[0], rest[1]); code != 0 {
 			return code
 		}
-		sent.Nodes = target.Nodes
-		b.recordSent(sent)
+		if isRecorded {
+			continue
+		}
+		if err := b.recordSent(sent); err != nil {
+			fmt.Fprintf(in.Stderr, "sbcast: warning: a node that replaces a failed one will not get %s: %v\n", sent.Dest, err)
+		}
 	}
 	return 0
 }

@@ -1,7 +1,6 @@
 package steps
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,13 +35,29 @@ func (b *sbcastCommand) repeatsEarlierAttempt(sent *job.Broadcast) bool {
 
 // recordSent records a broadcast in the job. Any job that is not heterogeneous may come to replace nodes, through
 // srun --auto-resume.
-func (b *sbcastCommand) recordSent(sent *job.Broadcast) {
+func (b *sbcastCommand) recordSent(sent *job.Broadcast) error {
 	if b.record == nil || b.record.Het.Leader != 0 {
-		return
+		return nil
 	}
 	defer b.cmd.Client.Close()
 	request := &api.RecordBroadcastRequest{Job: b.record.ID, Sent: sent}
-	if err := api.MethodRecordBroadcast.Invoke(b.cmd.Client, request, &api.Empty{}); err != nil {
-		fmt.Fprintf(b.cmd.In.Stderr, "sbcast: warning: a node that replaces a failed one will not get %s: %v\n", sent.Dest, err)
+	return api.MethodRecordBroadcast.Invoke(b.cmd.Client, request, &api.Empty{})
+}
+
+// isLikelyToSucceed reports whether a broadcast has a source and, judging by this host, no file in its way. The record
+// of a refused broadcast would let a restarted script overwrite that file.
+func isLikelyToSucceed(b *job.Broadcast, force bool) bool {
+	if info, err := os.Stat(b.Source); err != nil || !info.Mode().IsRegular() {
+		return false
 	}
+	_, err := os.Lstat(localDest(b))
+	return force || os.IsNotExist(err)
+}
+
+// localDest returns the file that a broadcast writes on this host.
+func localDest(b *job.Broadcast) string {
+	if info, err := os.Stat(b.Dest); err == nil && info.IsDir() {
+		return filepath.Join(b.Dest, filepath.Base(b.Source))
+	}
+	return b.Dest
 }

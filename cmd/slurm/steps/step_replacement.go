@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -64,9 +63,7 @@ func (s *stepRunner) repeatBroadcasts(n *api.GrantNode) {
 func locateBroadcast(b *job.Broadcast, localNode string) (source, dest string) {
 	dest = b.Dest
 	if localNode != "" && (len(b.Nodes) == 0 || slices.Contains(b.Nodes, localNode)) {
-		if info, err := os.Stat(dest); err == nil && info.IsDir() {
-			dest = filepath.Join(dest, filepath.Base(b.Source))
-		}
+		dest = localDest(b)
 		if _, err := os.Stat(dest); err == nil && !b.SendLibs { // libraries may be found relative to the source
 			return dest, dest
 		}
