@@ -184,6 +184,8 @@ func checkRecord(t tester, j *job.Job) {
 		t.Fatalf("terminal job %d is inconsistent: %+v", j.ID, j)
 	case j.Times.Resized != 0 && j.Times.Resized < j.Times.Start:
 		t.Fatalf("job %d was resized before it started: %+v", j.ID, j.Times)
+	case j.State.HasEnded() && j.Alloc != nil && j.Times.End < max(j.Times.Start, j.Times.Resized):
+		t.Fatalf("the record of job %d ends before it starts: %+v", j.ID, j.Times)
 	case (j.Priority == 0) != j.Hold.IsHeld() && j.State == job.Pending:
 		t.Fatalf("job %d has priority %d and hold %d", j.ID, j.Priority, j.Hold)
 	}

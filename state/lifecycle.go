@@ -17,6 +17,7 @@ func isRequeueable(r *jobRow) bool { return r.Request.IsRequeueable() }
 func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at job.Time) {
 	if r.IsUnconfirmed() {
 		r.setUnconfirmedSince(0)
+		r.Times.Resized = min(r.Times.Resized, at) // or clampEnd would charge the job for the outage
 	}
 	if r.Alloc.AwaitsPower {
 		r.Times.Start = at
@@ -162,6 +163,7 @@ func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser 
 // EpilogSlurmctld. After that, its record is appended to the outbox and the job is requeued if its
 // flags request that.
 func (m *Machine) finish(r *jobRow) {
+	r.clampEnd()
 	r.releaseUnlaunched()
 	m.endComponents(r)
 	if r.Alloc.HoldsNodes() || r.AwaitsEpilog() && m.runsControllerPrograms() {
@@ -194,6 +196,14 @@ func (m *Machine) finish(r *jobRow) {
 	}
 	next.Expedited = updated.WillBeExpedited()
 	m.returnToQueue(next)
+}
+
+// clampEnd keeps an accounting record from ending before it starts. An end can be backdated, as to the exit of a
+// script, while the loss of a node has begun a new record since.
+func (r *jobRow) clampEnd() {
+	if r.Alloc != nil {
+		r.Times.End = max(r.Times.End, r.Times.Start, r.Times.Resized)
+	}
 }
 
 // endComponents ends the running components of a heterogeneous job when its leader has ended,

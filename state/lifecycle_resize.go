@@ -92,6 +92,7 @@ func (m *Machine) recordPart(r, part *jobRow) {
 	part.Incidents = nil // they have their own records
 	part.Owner = &part.owner.Owner
 	part.Request = &part.request.Request
+	part.clampEnd()
 	m.recordAttempt(part)
 	r.Times.Resized = m.work.now
 	r.ResizedSLUID = m.nextSLUID()

@@ -143,8 +143,8 @@ func (a *sacctQuery) add(number uint64, j *job.Job) {
 	if i, ok := a.last[j.ID]; ok && !a.q.Duplicates {
 		old := &a.found[i]
 		replacesImported := old.imported && !h.imported
-		isLaterAttempt := old.imported == h.imported && h.attempt >= old.attempt
-		if replacesImported || isLaterAttempt {
+		isLater := h.attempt > old.attempt || h.attempt == old.attempt && (old.resizing || !h.resizing)
+		if replacesImported || old.imported == h.imported && isLater {
 			*old = h
 		}
 		return

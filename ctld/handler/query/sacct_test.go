@@ -198,3 +198,18 @@ func TestSacct_TimeWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestSacct_PrefersFinalRecordToResize(t *testing.T) {
+	final := &job.Job{ID: 5, State: job.Failed, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
+	resize := new(*final)
+	resize.Flags = job.Resizing
+	for _, list := range [][]*job.Job{{final, resize}, {resize, final}} {
+		a := &sacctQuery{q: &api.AcctQuery{}, filter: readmodel.NewFilter(&api.JobQuery{}, service.Visibility{}), last: map[job.ID]int{}}
+		for _, j := range list {
+			a.add(0, j)
+		}
+		if len(a.found) != 1 || a.found[0].job != final {
+			t.Errorf("found %+v", a.found)
+		}
+	}
+}
