@@ -53,13 +53,13 @@ func (b *Broadcast) Repeats(other Broadcast) bool {
 	return b.Source == other.Source && b.Dest == other.Dest && slices.Equal(b.Nodes, other.Nodes)
 }
 
-// BroadcastsTo returns the current attempt's broadcasts that were addressed to one of the named nodes or, if there are
-// no names, to all nodes. The result is a mask like Share.MissedBroadcasts.
+// BroadcastsTo returns the current attempt's broadcasts that were addressed to all nodes, or to one of the named
+// nodes. The result is a mask like Share.MissedBroadcasts.
 func (j *Job) BroadcastsTo(names ...string) uint64 {
 	var mask uint64
 	for i, b := range j.Alloc.Broadcasts {
 		isNamed := slices.ContainsFunc(names, func(name string) bool { return slices.Contains(b.Nodes, name) })
-		if b.Attempt == j.Attempt && (isNamed || len(names)+len(b.Nodes) == 0) {
+		if b.Attempt == j.Attempt && (isNamed || len(b.Nodes) == 0) {
 			mask |= 1 << i
 		}
 	}

@@ -301,8 +301,10 @@ type Allocation struct {
 	Broadcasts []Broadcast `wire:"77"`
 	// Departed lists the nodes that have left the current attempt of a job that recovers in place.
 	Departed []DepartedNode `wire:"112"`
-	// FailedSpares counts the spares that have reported a failure to launch or keep the job.
-	FailedSpares uint32 `wire:"70"`
+	// FailedSpares counts the spares that have reported a failure to launch or keep the job, and SpareFailedAt is
+	// when the latest did; see ForgetFailedSpares.
+	FailedSpares  uint32 `wire:"70"`
+	SpareFailedAt Time   `wire:"78"`
 	// AutoResume is set once a step has enabled NodeFailRestartStep in a job that was submitted without
 	// an action. It lasts as long as the allocation.
 	AutoResume bool `wire:"120"`

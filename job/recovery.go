@@ -161,6 +161,9 @@ type Recovery struct {
 	Deadline Time `wire:"6"`
 	// HasPreempted is set once a job has been terminated to free a replacement.
 	HasPreempted bool `wire:"70"`
+	// Suspects lists the nodes whose transient conditions have crashed the job, and that keep its data. Their shares
+	// fail only once the job has replacements, or the conditions have lasted.
+	Suspects []NodeID `wire:"75"`
 	// Exit is the result of the batch script, or nil if it has not exited.
 	Exit *Result `wire:"7"`
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"muster/gres"
 )
@@ -140,6 +141,29 @@ func (j *Job) MissingSpares() int {
 // maxFailedSpares is the value of Allocation.FailedSpares from which new spares are dormant. The job may
 // cause the failures, and must not have its prolog drain one node after another.
 const maxFailedSpares = 3
+
+const (
+	spareBackoff       = 30 * time.Second // added by each failure in a series but the first
+	spareFailureMemory = time.Hour        // the pause that ends a series
+)
+
+// NextSpareAt returns the end of the backoff after failures of spares, or 0 if there is none.
+func (j *Job) NextSpareAt() Time {
+	if j.Alloc.FailedSpares < 2 {
+		return 0
+	}
+	backoff := spareBackoff * time.Duration(min(j.Alloc.FailedSpares, maxFailedSpares)-1)
+	jitter := backoff * time.Duration(j.ID%16) / 64
+	return j.Alloc.SpareFailedAt.Add(backoff + jitter)
+}
+
+// ForgetFailedSpares resets FailedSpares if the latest failure was long ago. It is called at a failure and at a
+// recovery. If time alone sufficed, a job that fails on every spare would work its way through the cluster.
+func (a *Allocation) ForgetFailedSpares(now Time) {
+	if now.Sub(a.SpareFailedAt) >= spareFailureMemory {
+		a.FailedSpares = 0
+	}
+}
 
 // LaunchesSpareOn reports whether the current attempt would be launched on a new spare. A node runs an attempt
 // only once.

@@ -35,6 +35,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	coder.Bool(75, &a.PrologPending)
 	coder.Bool(76, &a.EpilogPending)
 	wire.Slice(coder, 77, &a.Broadcasts)
+	wire.Int(coder, 78, &a.SpareFailedAt)
 	wire.Int(coder, 80, &a.DrainWarnedAt)
 	wire.Pointer(coder, 110, &a.Recovery)
 	wire.Uint(coder, 111, &a.Generation)
@@ -465,6 +466,7 @@ func (r *Recovery) Code(coder *wire.Coder) {
 	wire.Int(coder, 6, &r.Deadline)
 	wire.Pointer(coder, 7, &r.Exit)
 	coder.Bool(70, &r.HasPreempted)
+	wire.Ints(coder, 75, &r.Suspects)
 }
 
 // Code implements wire.Message.

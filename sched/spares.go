@@ -57,6 +57,11 @@ func (c *cycle) replenishSpares() {
 		if c.isVictim(j.ID) {
 			continue
 		}
+		if at := j.NextSpareAt(); c.now < at {
+			c.noteWait(j.ID, job.ReasonResources.Withf("%d spares have failed in a row, so the next one is delayed", j.Alloc.FailedSpares))
+			c.alarm.set(at)
+			continue
+		}
 		c.preemptor.closeAllSurplus()
 		charge := func(q *fit.Query, s *fit.Slot) job.PendingReason { return c.chargeSpare(j, q, s) }
 		if share, ok := c.replacements.Replenish(j, charge); ok {

@@ -64,7 +64,7 @@ func (m *Machine) tryBatchLease(j *job.Job, n *partition.Node) bool {
 }
 
 // tryBatchStop batches the report that a healthy node has cleaned up for a recovery, provided that
-// other nodes of the job are still stopping.
+// other workers of the job are still stopping.
 func (m *Machine) tryBatchStop(j *job.Job, n *partition.Node, c *AttemptReport) bool {
 	isPlainRelease := (c.Released || c.Parked) && !c.Ended && !c.Failed && !c.NodeFault && c.DrainReason == ""
 	if !isPlainRelease || c.Confirms != 0 || c.Joules > 0 && m.roundsUsage(j) {
@@ -74,7 +74,7 @@ func (m *Machine) tryBatchStop(j *job.Job, n *partition.Node, c *AttemptReport) 
 	s := b.shareOn(n.ID)
 	isHealthy := s != nil && s.Stopping && !s.Failed && !s.Leaving
 	overflows := b.alloc.Joules+c.Joules < c.Joules
-	if !isHealthy || overflows || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.Stopping }) {
+	if !isHealthy || overflows || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.Stopping && !o.Spare }) {
 		return false
 	}
 	markStopped(s)

@@ -21,6 +21,8 @@ type ReplaceNodes struct {
 	// RestartScript replaces no node yet, but turns the restart of a step into a restart of the script;
 	// see job.Job.MayEscalateRecovery.
 	RestartScript bool `wire:"4"`
+	// GiveUp replaces no node yet either, but fails the shares of these job.Recovery.Suspects.
+	GiveUp []job.NodeID `wire:"5"`
 }
 
 // Replacement names the node that takes over from a failed node.
@@ -42,6 +44,9 @@ func (c *ReplaceNodes) apply(m *Machine) Result {
 	isOverdue := m.work.now >= recovery.Deadline
 	isReady := recovery.Fenced && m.work.now >= recovery.NotBefore
 	switch {
+	case len(c.GiveUp) > 0:
+		m.failSuspects(r, c.GiveUp)
+		return Result{Jobs: []job.ID{c.Job}}
 	case c.RestartScript && !r.MayEscalateRecovery():
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d cannot restart its script instead of a step", c.Job)}
 	case c.RestartScript:
@@ -92,7 +97,7 @@ func (m *Machine) repairAllocation(r *jobRow, list []Replacement) (next *job.All
 		used[share.Node] = true
 		share.Tasks = next.Nodes[at].Tasks
 		share.Replaces = append(slices.Clip(next.Nodes[at].Replaces), next.Nodes[at].Name)
-		share.MissedBroadcasts |= r.BroadcastsTo(share.Replaces...)
+		share.MissedBroadcasts = r.BroadcastsTo(share.Replaces...)
 		next.Nodes[at] = share
 		next.AddDeparted(&r.Alloc.Nodes[at])
 		if isBatchShare(r.Alloc, at) {
@@ -131,7 +136,7 @@ func (m *Machine) checkNewShare(r *jobRow, s *job.Share) (share job.Share, reaso
 		return share, fmt.Sprintf("node %d is not known", s.Node)
 	}
 	share = job.Share{Node: n.ID, Name: n.Name, CPUs: s.CPUs, Cores: s.Cores, MemoryMB: s.MemoryMB, GRES: s.GRES, WholeNode: s.WholeNode, Shared: s.Shared}
-	markLacksData(&r.Job, &share)
+	share.Staging = r.Request.Staging.HasInput()
 	if n.IsOff() {
 		return share, "node " + n.Name + " is not powered up"
 	}
@@ -166,6 +171,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	}
 	next.Recovery = nil
 	next.Generation++
+	next.ForgetFailedSpares(m.work.now)
 	next.HasProgressed = false
 	m.updateTotals(next)
 	m.chargeResize(r, next, !restarts)

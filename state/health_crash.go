@@ -223,7 +223,8 @@ func (m *Machine) acceptExplanation(r *jobRow, e explanation) {
 }
 
 // restartAfterFault restarts a job in place if a fault explains the failure of its script, and reports whether
-// it did, in which case it has stored r. The nodes that still have such a fault are replaced.
+// it did, in which case it has stored r. The nodes that still have such a fault are replaced, or become
+// job.Recovery.Suspects.
 func (m *Machine) restartAfterFault(r *jobRow) bool {
 	recovery := r.Alloc.Recovery
 	q := m.work.newExitInquiry(r, recovery.Since, recovery.Exit.ExitCode != 0 || recovery.Exit.Signal != 0)
@@ -238,7 +239,12 @@ func (m *Machine) restartAfterFault(r *jobRow) bool {
 		return true
 	}
 	for _, e := range unfit {
-		m.markShareFailed(r, r.Alloc.ShareIndex(e.node.ID), e.interruption(), false)
+		at := r.Alloc.ShareIndex(e.node.ID)
+		if e.blame < health.BlameLasting && r.Alloc.Nodes[at].KeepsData {
+			m.markSuspect(r, e.node.ID, e.interruption())
+		} else {
+			m.markShareFailed(r, at, e.interruption(), false)
+		}
 	}
 	m.putActive(r)
 	return true

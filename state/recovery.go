@@ -183,6 +183,9 @@ func markStopped(s *job.Share) {
 // isFenced reports whether the attempt has ended on every node on which the recovery stops it.
 func isFenced(a *job.Allocation) bool {
 	return !slices.ContainsFunc(a.Nodes, func(s job.Share) bool {
+		if s.Spare && a.Recovery.IsChecking() { // it explains no failure; a restart still waits for it
+			return false
+		}
 		// The release of a leaving node could not be matched to its attempt after a restart.
 		return s.Stopping || s.Leaving && a.Recovery.StopsAllNodes()
 	})
@@ -229,7 +232,10 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 	case share.Stopping:
 		m.applyStopReport(r, c, n, at)
 	case share.Spare && (c.NodeFault || c.Failed || c.Released):
-		r.editAlloc().FailedSpares++
+		alloc := r.editAlloc()
+		alloc.ForgetFailedSpares(m.work.now)
+		alloc.FailedSpares++
+		alloc.SpareFailedAt = m.work.now
 		m.loseShare(r, n, c.interruption(), c.Released || c.Failed)
 	case !r.NodeFailAction().IsInPlace() || r.Cancel != nil || r.Flags&job.Configuring != 0:
 		return false

@@ -25,10 +25,22 @@ func (m *Machine) applyParked(r *jobRow, c *AttemptReport, at int) {
 	m.putActive(r)
 }
 
-// markLacksData records what a node that joins a running job has yet to receive.
-func markLacksData(j *job.Job, s *job.Share) {
-	s.Staging = j.Request.Staging.HasInput()
-	s.MissedBroadcasts = j.BroadcastsTo()
+// markSuspect restarts a job because of a node that stays parked for now. The caller stores the row.
+func (m *Machine) markSuspect(r *jobRow, node job.NodeID, why job.Interruption) {
+	m.openIncident(r, why)
+	m.beginRecovery(r, job.RecoveryRestarting, why.Cause)
+	r.Alloc.Recovery.Suspects = append(slices.Clip(r.Alloc.Recovery.Suspects), node)
+}
+
+// failSuspects fails the shares of those of the given nodes that are suspects, whose incidents are already open. It
+// stores r.
+func (m *Machine) failSuspects(r *jobRow, nodes []job.NodeID) {
+	for _, node := range r.Alloc.Recovery.Suspects {
+		if at := r.Alloc.ShareIndex(node); at >= 0 && slices.Contains(nodes, node) {
+			m.markShareFailed(r, at, job.Interruption{Cause: job.CauseHealthCheck, Node: r.Alloc.Nodes[at].Name}, false)
+		}
+	}
+	m.putActive(r)
 }
 
 // handOverData prepares next for a restart of j's script, which repeats its broadcasts. A node that has kept its scratch

@@ -79,3 +79,14 @@ func TestRecordBroadcast_ReplacementMissesFilesOfItsRank(t *testing.T) {
 		t.Errorf("n3 still misses %b", got)
 	}
 }
+
+func TestRecordBroadcast_SpareCatchesUpWhenItTakesARank(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.startWithSpare()
+	h.must(&RecordBroadcast{Job: id, Sent: &job.Broadcast{Source: "/a", Dest: "/b"}})
+	h.applyRecoveryEvent(id, "expires:n2")
+	h.applyRecoveryEvent(id, "replace:n2>n3")
+	if got := h.job(id).Alloc.Nodes[1].MissedBroadcasts; got != 1 {
+		t.Errorf("n3 has missed %b, want 1", got)
+	}
+}

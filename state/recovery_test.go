@@ -218,6 +218,9 @@ func TestRecovery_InPlace(t *testing.T) {
 			"broken:n2 stops:n1,n2 expires:n3 unfit replace:n2>n4", "RUNNING 1 [n1 n4] [NODE_FAIL/n2]"},
 		{"silent spare is not used", job.NodeFailRestartStep, withSpare,
 			"silent:n3 expires:n2 unfit:n2>n3", "RUNNING 0 [n1 !n2 +n3] []"},
+		{"the check does not wait for a spare", job.NodeFailRestartJob, withSpare, "script-fails:n1 stops:n2", "COMPLETING 0 [] []"},
+		{"the restart after a check does", job.NodeFailRestartJob, withSpare,
+			"port-down:n2 script-fails:n1 stops:n2 too-early:n2>n4 stops:n3 replace:n2>n4", "RUNNING 1 [n1 n4 +n3] [NODE_FAIL/n2]"},
 		{"silent spare explains no failure", job.NodeFailRestartJob, withSpare,
 			"silent:n3 script-fails:n1 stops:n2 expires:n3", "FAILED 0 [] [FAILED]"},
 
@@ -320,6 +323,40 @@ func TestRecovery_CheckKeepsExitStatus(t *testing.T) {
 	for _, record := range h.m.Snapshot().OutboxJobs(0) {
 		if record.Result.ExitCode != 7 || record.Times.End != exitedAt {
 			t.Errorf("recorded exit code %d at %d, want 7 at %d", record.Result.ExitCode, record.Times.End, exitedAt)
+		}
+	}
+}
+
+// startWithSpare starts a job on n1 and n2, with the spare n3.
+func (h *harness) startWithSpare() job.ID {
+	id := h.submit(func(j *NewJob) {
+		j.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRestartStep, SpareNodes: 1}
+	})
+	h.start(id, "n1", "n2", "n3")
+	return id
+}
+
+func TestRecovery_NoRecordEndsBeforeItStarts(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.startWithSpare()
+	for event := range strings.FieldsSeq("script-fails:n1 minute expires:n3 stops:n2") {
+		h.applyRecoveryEvent(id, event)
+	}
+	if j := h.job(id); j.State != job.Failed || j.Times.End != j.Times.Resized {
+		t.Errorf("the job is %s with %+v, want it to have failed when its last record began", j.State, j.Times)
+	}
+}
+
+func TestRecovery_ForgetsOldFailuresOfSpares(t *testing.T) {
+	for pause, want := range map[job.Time]uint32{60_000: 1, 3600_000: 0} {
+		h := newRecoveryHarness(t)
+		id := h.startWithSpare()
+		h.applyRecoveryEvent(id, "faults:n3")
+		h.now += pause
+		h.applyRecoveryEvent(id, "expires:n2")
+		h.applyRecoveryEvent(id, "replace:n2>n4")
+		if got := h.job(id).Alloc.FailedSpares; got != want {
+			t.Errorf("after %d ms, %d failures count, want %d", pause, got, want)
 		}
 	}
 }

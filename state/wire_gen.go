@@ -489,6 +489,7 @@ func (r *ReplaceNodes) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &r.Attempt)
 	wire.Slice(coder, 3, &r.Replacements)
 	coder.Bool(4, &r.RestartScript)
+	wire.Ints(coder, 5, &r.GiveUp)
 }
 
 // Code implements wire.Message.

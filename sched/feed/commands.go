@@ -50,7 +50,7 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 
 // ReplaceNodes converts the outcome of a recovery into its state command.
 func ReplaceNodes(r *replace.Recovery) *state.ReplaceNodes {
-	cmd := &state.ReplaceNodes{Job: r.Job, Attempt: r.Attempt, RestartScript: r.RestartScript}
+	cmd := &state.ReplaceNodes{Job: r.Job, Attempt: r.Attempt, RestartScript: r.RestartScript, GiveUp: r.GiveUp}
 	for _, x := range r.Replacements {
 		cmd.Replacements = append(cmd.Replacements, state.Replacement(x))
 	}

@@ -21,7 +21,7 @@ type chooser struct {
 	vacated   bitset.Set  // IDs of the failed nodes that are fit for their jobs again
 	preemptor Preemptor   // may be nil
 
-	// Set only by Plan.Move.
+	// Set only while choosing for a job that could also stay on its nodes.
 	isMove bool
 	avoid  *bitset.Set
 }

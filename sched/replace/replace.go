@@ -38,6 +38,8 @@ type Recovery struct {
 	Replacements []Replacement
 	// RestartScript is set, without replacements, if only a restart of the script can complete the recovery.
 	RestartScript bool
+	// GiveUp lists, without replacements, the job.Recovery.Suspects that the job no longer waits for.
+	GiveUp []job.NodeID
 }
 
 // Replacement is a job's share of the node that takes over from a failed node.
@@ -84,6 +86,10 @@ func (p *Plan) Choose() {
 func (c *chooser) serve(j *job.Job) bool {
 	if isOverdue(j, c.now) && !isReady(j, c.now) { // the job's nodes did not stop in time
 		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt})
+		return true
+	}
+	if nodes := c.giveUpSuspects(j); nodes != nil {
+		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt, GiveUp: nodes})
 		return true
 	}
 	r := j.Alloc.Recovery

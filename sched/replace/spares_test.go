@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"muster/job"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -57,6 +58,7 @@ func TestReplenish_BoundsFailedLaunches(t *testing.T) {
 	for !c.job(id).Alloc.IsParked(1) {
 		launches++
 		c.blame(id, c.job(id).Alloc.Nodes[1].Name)
+		c.wait(2 * view.Minute)
 	}
 	if launches != 3 {
 		t.Errorf("launched on %d spares, want 3", launches)
@@ -90,4 +92,18 @@ func TestReplenish_PrecedesLowerTier(t *testing.T) {
 	c.cancel(running)
 	c.schedule()
 	c.expectJob(id, "n2 +n3")
+}
+
+func TestReplenish_BacksOffWithinASeriesOfFailures(t *testing.T) {
+	c := newCluster(t, newConfig(8))
+	id := c.submit("train", "1", withSpare, func(r *job.Request) { r.Timing.Limit = 600 })
+	c.blame(id, "n2")
+	c.blame(id, "n3")
+	c.expectJob(id, "n1")
+	c.expectWait(id, "2 spares have failed in a row")
+	c.wait(view.Minute)
+	c.expectJob(id, "n1 +n4")
+	c.wait(60 * view.Minute)
+	c.blame(id, "n4")
+	c.expectJob(id, "n1 +n5")
 }

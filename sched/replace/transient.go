@@ -26,6 +26,41 @@ func (c *chooser) awaitsHealth(j *job.Job, matches []match) bool {
 	return blocked != nil
 }
 
+// giveUpSuspects returns the job.Recovery.Suspects that a job should leave: those that will not be fit in time or, if
+// it can set replacements aside for them, all that are still unfit.
+func (c *chooser) giveUpSuspects(j *job.Job) []job.NodeID {
+	r := j.Alloc.Recovery
+	var blocked, lost []job.NodeID
+	for _, id := range r.Suspects {
+		at := j.Alloc.ShareIndex(id)
+		node, ok := c.finder.NodeIndex(id)
+		switch {
+		case !ok || at < 0 || !j.Alloc.Nodes[at].IsWorking() || c.node(node).IsFitFor(&j.Alloc.Nodes[at]):
+		case c.node(node).IsBrieflyUnfitFor(&j.Alloc.Nodes[at]) && c.now < r.Deadline+transientWait:
+			blocked = append(blocked, id)
+		default:
+			lost = append(lost, id)
+		}
+	}
+	if lost != nil || blocked == nil {
+		return lost
+	}
+	leaving := slices.Clone(blocked)
+	for _, at := range j.Alloc.Vacancies() {
+		leaving = append(leaving, j.Alloc.Nodes[at].Node)
+	}
+	mover := *c
+	mover.isMove = true
+	trial := withFailedNodes(j, leaving, *r)
+	matches := mover.match(trial)
+	mover.makeRoom(trial, matches, r.Fenced)
+	if slices.ContainsFunc(matches, isUnmatched) {
+		return nil
+	}
+	mover.take(trial, matches)
+	return blocked
+}
+
 // blockedShares returns the nodes of those shares that pass keep and that only a transient condition
 // makes unusable.
 func (c *chooser) blockedShares(j *job.Job, keep func(*job.Share) bool) []int {

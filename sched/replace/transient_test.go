@@ -94,3 +94,64 @@ func TestTransient_StoppedDaemonIsNoLastingLoss(t *testing.T) {
 		t.Error("a node whose daemon has announced its stop counts as lost")
 	}
 }
+
+// crashWithPortDown makes the script of a job fail from a port of n2. All its nodes keep their data.
+func (c *cluster) crashWithPortDown(id job.ID) {
+	c.report("n2", health.Finding{Check: health.CheckIBDown, Severity: health.SeverityDegraded, Device: "mlx5_0/1"})
+	c.apply(&state.AttemptReport{Job: id, Node: "n1", Ended: true, Result: job.Result{ExitCode: 1}})
+	for _, s := range c.job(id).Alloc.Nodes {
+		c.apply(&state.AttemptReport{Job: id, Node: s.Name, Parked: true})
+	}
+	c.schedule()
+}
+
+func TestSuspect_KeepsItsDataWithoutAReplacement(t *testing.T) {
+	c := newCluster(t, newConfig(2))
+	id := c.submit("train", "2", inPlace)
+	c.crashWithPortDown(id)
+	c.wait(100 * view.Second)
+	c.expectWait(id, "may soon clear blocks n2")
+	c.heal("n2")
+	if j := c.job(id); j.Attempt != 1 || j.Alloc.Nodes[1].DataRestarts != 1 {
+		t.Errorf("attempt %d has the shares %+v, want a restart with the data of n2", j.Attempt, j.Alloc.Nodes)
+	}
+}
+
+func TestSuspect_IsReplacedAtOnce(t *testing.T) {
+	for source, want := range map[string]string{"idle": "n1 n3", "spare": "n1 n3 +n2", "preemption": "n1 n3"} {
+		t.Run(source, func(t *testing.T) {
+			c := newCluster(t, newConfig(3))
+			options := inPlace
+			if source == "spare" {
+				options = withSpare
+			}
+			id := c.submit("train", "n[1-2]", options)
+			var victims []job.ID
+			if source == "preemption" {
+				victims = append(victims, c.submit("low", "n3"))
+			}
+			c.crashWithPortDown(id)
+			c.expectVictims(victims...)
+			for _, victim := range victims {
+				c.cleanUp(victim)
+			}
+			c.apply(&state.AttemptReport{Job: id, Node: "n2", Released: true})
+			c.schedule()
+			c.expectJob(id, want)
+			if list := c.job(id).CurrentIncidents(); len(list) != 1 || list[0].Replacement != "n3" {
+				t.Errorf("got the incidents %+v, want one with the replacement n3", list)
+			}
+		})
+	}
+}
+
+func TestSuspect_FailsOnceItsConditionHasLasted(t *testing.T) {
+	c := newCluster(t, newConfig(2))
+	id := c.submit("train", "2", inPlace)
+	c.crashWithPortDown(id)
+	c.wait(3 * view.Minute)
+	c.expectJob(id, "n1 n2")
+	c.apply(&state.AdvanceHealth{Nodes: c.nodeIDs("n2")})
+	c.schedule()
+	c.expectJob(id, "n1 !n2")
+}

@@ -170,10 +170,8 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
 		beforeRelative := req.Relative > 0 && i < int(req.Relative)
-		// A hidden step (sbcast) also runs on the spares, which need the file once they run tasks.
-		isIdleSpare := s.Spare && !req.Hidden || s.Dormant
 		isGone := s.Released && !s.Failed || s.Leaving // a failed share will get a new node
-		if isGone || isIdleSpare || excluded[s.Name] || beforeRelative {
+		if isGone || s.Spare || excluded[s.Name] || beforeRelative {
 			continue
 		}
 		n := snap.Node(s.Node)

@@ -297,3 +297,17 @@ func TestAssignGRES_WholeGPUsBeforeSlices(t *testing.T) {
 		}
 	}
 }
+
+func TestLayout_BroadcastSkipsSpares(t *testing.T) {
+	c := newCore(t)
+	j := newRunningJob(c)
+	j.Alloc.Nodes[1].Spare = true
+	j.Alloc.Nodes[1].Staging = true
+	l, busy, err := layoutStep(c.Snapshot(), j, api.NewCopyRequest(j.ID, nil))
+	if err != nil || busy != "" {
+		t.Fatalf("got the error %v and the wait %q", err, busy)
+	}
+	if got, want := formatLayout(l), "n1:[0]/4"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
