@@ -130,9 +130,12 @@ func (r *Runner) Notify(attempt shepherd.Key, text string) {
 }
 
 // Forget drops the record of which steps a finished attempt has launched, and aborts its launches
-// that still hang.
+// that still hang. Its steps wait for their srun for at most collectTimeout.
 func (r *Runner) Forget(attempt shepherd.Key) {
 	r.Kill(attempt, nil)
+	for _, st := range r.steps.byAttempt(attempt) {
+		go st.unlessResumed(collectTimeout, st.events.close)
+	}
 	for k := range r.epilogs {
 		if k.AttemptKey() == attempt {
 			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL)})

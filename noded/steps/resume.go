@@ -20,6 +20,10 @@ import (
 // connection is down or noded or srun's agent restarts.
 const resumeTimeout = api.DaemonRestartTimeout
 
+// collectTimeout is how long a step of an ended attempt keeps its output for an srun that is not connected. Only an
+// srun outside the job can still return, so there is no need to outlast a node daemon's absence.
+const collectTimeout = 2 * time.Minute
+
 // orphan is a task started by a previous noded process whose srun has not reconnected yet. last is
 // the shepherd's latest event about it.
 type orphan struct{ last *shepherd.Event }
@@ -161,16 +165,20 @@ func (s *server) serveStream(stream pb.Node_StepServer, st *step, acked uint64) 
 	if st.ended.Load() {
 		return nil
 	}
-	go func() { // a timer would keep the step in memory after its end
-		select {
-		case <-st.done:
-		case <-time.After(resumeTimeout):
-			if !st.events.isAttached() {
-				st.abandon(s.ctx)
-			}
-		}
-	}()
+	go st.unlessResumed(resumeTimeout, func() { st.abandon(s.ctx) })
 	return nil
+}
+
+// unlessResumed waits for the timeout, and calls giveUp if the step then has no srun. Unlike a timer, it does not keep a
+// step in memory after its end.
+func (st *step) unlessResumed(timeout time.Duration, giveUp func()) {
+	select {
+	case <-st.done:
+	case <-time.After(timeout):
+		if !st.events.isAttached() {
+			giveUp()
+		}
+	}
 }
 
 // guard runs f, which works on the step. If f panics, the step fails and its tasks are killed.

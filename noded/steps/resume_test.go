@@ -5,7 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"muster/api"
 	"muster/noded/shepherd"
 )
 
@@ -28,4 +31,19 @@ func TestSweepDirs_RemovesOnlyStepsOfEndedAttempts(t *testing.T) {
 			t.Errorf("%s: error %v, want it kept: %t", dir, err, want)
 		}
 	}
+}
+
+func TestForget_StopsWaitingForDeadSrun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &Runner{steps: newStepTable()}
+		st := &step{runner: r, grant: &api.Grant{Job: 7}, events: newEventQueue(0), done: make(chan struct{})}
+		r.steps.add(st)
+		st.send(&api.StepEvent{Done: true})
+		start := time.Now()
+		r.Forget(shepherd.Key{Job: 7})
+		st.events.waitUntilAcked()
+		if waited := time.Since(start); waited != collectTimeout {
+			t.Errorf("step waited for %v, want %v", waited, collectTimeout)
+		}
+	})
 }
