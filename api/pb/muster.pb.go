@@ -5640,13 +5640,15 @@ func (x *Scratch) GetRestarts() uint32 {
 
 // Staging describes the data copied into a job's directory and out of it.
 type Staging struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Program       []string               `protobuf:"bytes,1,rep,name=program" json:"program,omitempty"`                    // copy command and its leading arguments
-	TimeoutS      uint32                 `protobuf:"varint,2,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"` // for each copy
-	In            []string               `protobuf:"bytes,3,rep,name=in" json:"in,omitempty"`
-	Out           []*Copy                `protobuf:"bytes,4,rep,name=out" json:"out,omitempty"`
-	OthersDone    bool                   `protobuf:"varint,5,opt,name=others_done,json=othersDone" json:"others_done,omitempty"` // no other node is still staging in, so start once this one has the data
-	Datasets      []*Dataset             `protobuf:"bytes,6,rep,name=datasets" json:"datasets,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Program    []string               `protobuf:"bytes,1,rep,name=program" json:"program,omitempty"`                    // copy command and its leading arguments
+	TimeoutS   uint32                 `protobuf:"varint,2,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"` // for each copy
+	In         []string               `protobuf:"bytes,3,rep,name=in" json:"in,omitempty"`
+	Out        []*Copy                `protobuf:"bytes,4,rep,name=out" json:"out,omitempty"`
+	OthersDone bool                   `protobuf:"varint,5,opt,name=others_done,json=othersDone" json:"others_done,omitempty"` // no other node is still staging in, so start once this one has the data
+	Datasets   []*Dataset             `protobuf:"bytes,6,rep,name=datasets" json:"datasets,omitempty"`
+	// The node is a spare, and stages out only if the job comes to use it.
+	Spare         bool `protobuf:"varint,7,opt,name=spare" json:"spare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5721,6 +5723,13 @@ func (x *Staging) GetDatasets() []*Dataset {
 		return x.Datasets
 	}
 	return nil
+}
+
+func (x *Staging) GetSpare() bool {
+	if x != nil {
+		return x.Spare
+	}
+	return false
 }
 
 // Dataset is a stage-in source that the node keeps in its cache; see job.Dataset.
@@ -7272,7 +7281,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04base\x18\x01 \x01(\tR\x04base\x12\x18\n" +
 	"\aprivate\x18\x02 \x03(\tR\aprivate\x12)\n" +
 	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\x12\x1a\n" +
-	"\brestarts\x18\x04 \x01(\rR\brestarts\"\xbe\x01\n" +
+	"\brestarts\x18\x04 \x01(\rR\brestarts\"\xd4\x01\n" +
 	"\aStaging\x12\x18\n" +
 	"\aprogram\x18\x01 \x03(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12\x0e\n" +
@@ -7280,7 +7289,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03out\x18\x04 \x03(\v2\f.muster.CopyR\x03out\x12\x1f\n" +
 	"\vothers_done\x18\x05 \x01(\bR\n" +
 	"othersDone\x12+\n" +
-	"\bdatasets\x18\x06 \x03(\v2\x0f.muster.DatasetR\bdatasets\";\n" +
+	"\bdatasets\x18\x06 \x03(\v2\x0f.muster.DatasetR\bdatasets\x12\x14\n" +
+	"\x05spare\x18\a \x01(\bR\x05spare\";\n" +
 	"\aDataset\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\"*\n" +

@@ -194,7 +194,6 @@ func (a *runner) launchPrepared(p *launch.Prepared) {
 	a.hooks.MarkStarted()
 	a.data.hasStarted = true
 	if p.Spec != nil {
-		a.hooks.MarkUsed()
 		a.enter(lifecycle.Starting)
 		a.launchScript(p)
 		a.hooks.Observe(hook.Launched)

@@ -28,7 +28,7 @@ type Transferer interface {
 	TransferIn(ctx context.Context) error
 	// MarkStarted records that the attempt starts. It runs on the event loop.
 	MarkStarted()
-	// MarkUsed records that the job's script, a step or a login runs on this node, so that it may have results. It
+	// MarkUsed records that a step or a login runs on this node, so that it may have results. It
 	// must be quick, and safe for concurrent use.
 	MarkUsed()
 	// OutputPending reports whether an attempt that has ended needs TransferOut.
@@ -146,7 +146,7 @@ func (a *Attempt) MarkStarted() {
 	}
 }
 
-// MarkUsed records that the job's script, a step or a login runs on this node.
+// MarkUsed records that a step or a login runs on this node.
 func (a *Attempt) MarkUsed() {
 	for _, t := range implementing[Transferer](a.hooks) {
 		t.MarkUsed()

@@ -86,7 +86,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		c := snap.Cluster().Scratch
 		l.Scratch = &pb.Scratch{Base: n.Scratch, Private: c.Private, Restarts: share.DataRestarts}
 		if stage.HasFiles() {
-			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, OthersDone: j.Flags&job.Configuring == 0}
+			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, OthersDone: j.Flags&job.Configuring == 0, Spare: share.Spare}
 			for _, d := range stage.Datasets {
 				l.Scratch.Staging.Datasets = append(l.Scratch.Staging.Datasets, &pb.Dataset{Source: d.Source, Version: d.Version})
 			}

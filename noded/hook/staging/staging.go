@@ -27,7 +27,7 @@ import (
 // Root-owned marker files in hook.Attempt.Dir.
 const (
 	startedMarker  = "begun"     // stage-in completed and the attempt started
-	unusedMarker   = "unused"    // the job has run nothing here, as on a spare
+	unusedMarker   = "unused"    // a spare on which the job has run nothing
 	stageOutMarker = "stage-out" // holds the launch while stage-out is pending
 )
 
@@ -139,12 +139,18 @@ func (s *stager) TransferIn(ctx context.Context) error {
 // MarkStarted implements hook.Transferer.
 func (s *stager) MarkStarted() {
 	if s.hasMarker(startedMarker) { // by an earlier attempt, whose results stay
+		if !s.settings.Spare {
+			s.MarkUsed()
+		}
 		return
 	}
 	dir, err := owneddir.Open(s.attempt.Dir)
 	if err == nil {
 		defer dir.Close()
-		err = errors.Join(dir.WriteFile(unusedMarker, nil, 0o600), dir.WriteFile(startedMarker, nil, 0o600))
+		if s.settings.Spare {
+			err = dir.WriteFile(unusedMarker, nil, 0o600)
+		}
+		err = errors.Join(err, dir.WriteFile(startedMarker, nil, 0o600))
 	}
 	if err != nil {
 		s.log.Error("failed to write start marker; stage-out will be skipped", "err", err)
@@ -163,7 +169,7 @@ func (s *stager) MarkUsed() {
 	}
 }
 
-// OutputPending implements hook.Transferer. An unused node has only the input, which must not overwrite the results of
+// OutputPending implements hook.Transferer. An unused spare has only the input, which must not overwrite the results of
 // other nodes.
 func (s *stager) OutputPending() bool {
 	return len(s.settings.Out) > 0 && (s.hasMarker(startedMarker) && !s.hasMarker(unusedMarker) || s.hasMarker(stageOutMarker))
