@@ -319,6 +319,15 @@ func TestOverrideHealth_HoldsUntilTheErrorGetsWorse(t *testing.T) {
 	h.wantState(id, job.NodeFail, job.ReasonNodeDown)
 }
 
+func TestOverrideHealth_EndsWhenAFatalErrorRecurs(t *testing.T) {
+	h := newHarness(t)
+	h.sendXid("n1", 0, 79, health.SeverityBroken)
+	h.must(&OverrideHealth{Names: []string{"n1"}})
+	id := h.runWithGRES(1, 0, "gpu", 0)
+	h.sendXid("n1", 0, 79, health.SeverityBroken)
+	h.wantState(id, job.NodeFail, job.ReasonNodeDown)
+}
+
 func TestHealth_UncertainEventBlocksOnlyForAWhile(t *testing.T) {
 	h := newHarness(t)
 	h.sendEvent("n1", health.Event{Finding: health.Finding{Check: health.CheckNIC, ErrorCode: 2, Severity: health.SeverityDegraded}})
