@@ -365,6 +365,9 @@ func reclaim(selfish bool) action {
 		if processes, err = d.running(0); err != nil {
 			return err
 		}
+		if processes, err = d.withoutVictims(processes); err != nil {
+			return err
+		}
 		claim := d.borrowedGPUs(processes)[e.Node]
 		if claim == 0 {
 			return d.release(guest)
@@ -378,6 +381,20 @@ func reclaim(selfish bool) action {
 		d.awaitStarts(reclaimTime, owner)
 		return errors.Join(d.release(owner), d.release(guest))
 	}
+}
+
+// withoutVictims drops the processes of jobs that are already being preempted, or have just been. Their GPUs go to
+// the job that they were preempted for.
+func (d *driver) withoutVictims(processes []check.Process) ([]check.Process, error) {
+	rows, err := d.rows(3, "squeue -h -t R,CG -O 'Name:|,State:|,PreemptTime:'")
+	isVictim := map[string]bool{}
+	for _, row := range rows {
+		isVictim[row[0]] = isVictim[row[0]] || row[1] != "RUNNING" || row[2] != "N/A"
+	}
+	return slices.DeleteFunc(processes, func(p check.Process) bool {
+		victim, holdsNodes := isVictim[p.Job]
+		return victim || !holdsNodes
+	}), err
 }
 
 // borrowedGPUs counts, by node, the GPUs that an owner can reclaim from processes.
