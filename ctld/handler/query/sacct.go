@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -104,8 +105,28 @@ func (a *sacctQuery) collect(ctx context.Context, ledger service.Ledger) error {
 			a.addLive(j)
 		}
 	}
-	slices.SortStableFunc(a.found, hit.compare)
+	sortHits(a.found)
 	return nil
+}
+
+// sortHits sorts hits for display, and keeps the attempts of a job in order. A resize moves the submit time of a
+// record forward, but a later requeue restores it.
+func sortHits(hits []hit) {
+	slices.SortStableFunc(hits, func(x, y hit) int {
+		return cmp.Or(cmp.Compare(x.id, y.id), cmp.Compare(x.attempt, y.attempt), cmp.Compare(x.submit, y.submit))
+	})
+	var previous *hit
+	for i := range hits {
+		h := &hits[i]
+		if h.imported {
+			continue
+		}
+		if previous != nil && previous.id == h.id {
+			h.submit = max(h.submit, previous.submit)
+		}
+		previous = h
+	}
+	slices.SortStableFunc(hits, hit.compare)
 }
 
 // addLive adds a job from the snapshot, unless the ledger has already supplied the end of that

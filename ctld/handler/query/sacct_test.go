@@ -31,6 +31,16 @@ func TestSacct_Order(t *testing.T) {
 	}
 }
 
+func TestSacct_RequeueFollowsRestartInPlace(t *testing.T) {
+	hits := []hit{{id: 7, attempt: 2, submit: 28}, {id: 7, attempt: 0, submit: 28}, {id: 7, attempt: 1, submit: 40}}
+	sortHits(hits)
+	for i, h := range hits {
+		if int(h.attempt) != i {
+			t.Errorf("record %d is attempt %d", i, h.attempt)
+		}
+	}
+}
+
 // An imported job does not hide a local job with the same ID.
 func TestSacct_PrefersLocalJobs(t *testing.T) {
 	past := &job.Job{ID: 5, Imported: true, State: job.Completed, Attempt: 2, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
