@@ -32,6 +32,7 @@ func programs() map[string]func(*cli.Invocation) int {
 		"muster":   musterWhy,
 		"sacct":    listing.Sacct,
 		"sacctmgr": accounts.Sacctmgr,
+		"salloc":   submit.Sbatch, // the real one would wait for the job; serve makes the job interactive
 		"sbatch":   submit.Sbatch,
 		"scancel":  control.Scancel,
 		"scontrol": control.Scontrol,
@@ -92,7 +93,7 @@ func (h *loginHost) run(user string, args ...string) (output string, code int, e
 			if err != nil {
 				return
 			}
-			server.Go(func() { h.serve(conn, caller) })
+			server.Go(func() { h.serve(conn, caller, args[0] == "salloc") })
 		}
 	})
 	var clients []*api.Client
@@ -125,7 +126,7 @@ func (h *loginHost) run(user string, args ...string) (output string, code int, e
 }
 
 // serve answers the calls on conn until the client closes it.
-func (h *loginHost) serve(conn io.ReadWriteCloser, caller api.Caller) {
+func (h *loginHost) serve(conn io.ReadWriteCloser, caller api.Caller, interactive bool) {
 	defer conn.Close()
 	for {
 		_, payload, err := api.ReadFrame(conn, nil)
@@ -137,6 +138,9 @@ func (h *loginHost) serve(conn io.ReadWriteCloser, caller api.Caller) {
 			Send:   func(chunk []byte) error { return api.WriteFrame(conn, api.FrameChunk, chunk) },
 		}
 		err = wire.Decode(payload, &request.Call)
+		if err == nil && interactive && request.Method == api.MethodSubmit.Name {
+			request.Method = api.MethodAllocate.Name
+		}
 		if err == nil {
 			err = h.handle(request)
 		}

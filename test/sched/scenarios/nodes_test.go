@@ -2,6 +2,7 @@ package scenarios
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -25,6 +26,7 @@ const never = job.Time(math.MaxInt64)
 type cluster struct {
 	controller *controller
 	runTimes   map[job.ID]job.Time // by submitted ID; a job without an entry runs until its limit
+	afterCycle func()              // may be nil
 }
 
 // setTopology registers the nodes again with the GPU links and NICs of a topology file. As on a
@@ -96,16 +98,21 @@ func (c *cluster) endJobs() {
 	}
 }
 
+var errUnsettled = errors.New("jobs still start or stop")
+
 // settle ends jobs and runs the scheduler until nothing more happens at the current time.
 func (c *cluster) settle() error {
 	for range maxCyclesPerInstant {
 		c.endJobs()
 		changed := c.controller.lead()
+		if c.afterCycle != nil {
+			c.afterCycle()
+		}
 		if !changed || c.controller.rejected != nil {
 			return c.controller.rejected
 		}
 	}
-	return fmt.Errorf("jobs still start or stop after %d scheduling cycles at %s", maxCyclesPerInstant, formatTime(c.controller.Time))
+	return fmt.Errorf("%w after %d scheduling cycles at %s", errUnsettled, maxCyclesPerInstant, formatTime(c.controller.Time))
 }
 
 // advance moves the clock from event to event until it reaches target.

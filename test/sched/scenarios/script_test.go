@@ -44,6 +44,28 @@ type script struct {
 	labels  []string          // in the order of submission
 	ids     map[string]job.ID // by label
 	output  string            // of the last command
+
+	log func(format string, args ...any) // receives each command and its output; may be nil
+}
+
+// errCommandFailed reports that a command exited with a status other than 0.
+var errCommandFailed = errors.New("the command failed")
+
+// newScript begins a scenario on the cluster of a cluster.toml. The function removes its files.
+func newScript(t *testing.T, config string, v variant) (*script, func(), error) {
+	controller, err := newController(t, config, v)
+	if err != nil {
+		return nil, nil, err
+	}
+	host, cleanup, err := newLoginHost(controller)
+	if err != nil {
+		return nil, nil, err
+	}
+	return &script{
+		cluster: &cluster{controller: controller, runTimes: map[job.ID]job.Time{}},
+		host:    host,
+		ids:     map[string]job.ID{},
+	}, cleanup, nil
 }
 
 // runScenario runs a scenario. The error names the first line that failed and shows the schedule.
@@ -52,22 +74,16 @@ func runScenario(t *testing.T, file, source string, v variant) error {
 	if len(statements) == 0 || statements[0].text != "cluster" {
 		return fmt.Errorf("%s:1: a scenario must begin with a cluster statement", file)
 	}
-	controller, err := newController(t, statements[0].block, v)
+	s, cleanup, err := newScript(t, statements[0].block, v)
 	if err != nil {
 		return fmt.Errorf("%s:%d: %w", file, statements[0].line, err)
 	}
-	host, cleanup, err := newLoginHost(controller)
-	if err != nil {
-		return err
-	}
 	defer cleanup()
-	s := &script{
-		cluster: &cluster{controller: controller, runTimes: map[job.ID]job.Time{}},
-		host:    host,
-		ids:     map[string]job.ID{},
+	if testing.Verbose() {
+		s.log = t.Logf
 	}
 	for _, st := range statements[1:] {
-		if err := s.execute(t, st); err != nil {
+		if err := s.execute(st); err != nil {
 			return fmt.Errorf("%s:%d: %s\n%w\n\n%s", file, st.line, st.text, err, s.schedule())
 		}
 	}
@@ -77,7 +93,7 @@ func runScenario(t *testing.T, file, source string, v variant) error {
 	return nil
 }
 
-func (s *script) execute(t *testing.T, st statement) error {
+func (s *script) execute(st statement) error {
 	if st.block != "" {
 		return errors.New("only the cluster statement takes indented lines")
 	}
@@ -100,8 +116,8 @@ func (s *script) execute(t *testing.T, st statement) error {
 		return s.cluster.setTopology(words[1], words[2])
 	}
 	err = s.runCommand(words, negated)
-	if testing.Verbose() {
-		t.Logf("%s\n%s", text, s.output)
+	if s.log != nil {
+		s.log("%s\n%s", text, s.output)
 	}
 	return err
 }
@@ -179,9 +195,11 @@ func parseCommand(words []string) (command, error) {
 	return c, errors.New("the command is missing")
 }
 
+func (c *command) submits() bool { return c.args[0] == "sbatch" || c.args[0] == "salloc" }
+
 func (c *command) validate() error {
-	if c.label != "" && c.args[0] != "sbatch" {
-		return errors.New("only sbatch takes a label")
+	if c.label != "" && !c.submits() {
+		return errors.New("only sbatch and salloc take a label")
 	}
 	if c.run != 0 && c.label == "" {
 		return errors.New("run= needs a label")
@@ -198,7 +216,7 @@ func (s *script) runCommand(words []string, mustFail bool) error {
 	}
 	switch {
 	case c.user != "":
-	case c.args[0] == "sbatch":
+	case c.submits():
 		c.user = "alice"
 	default:
 		c.user = "root"
@@ -209,7 +227,7 @@ func (s *script) runCommand(words []string, mustFail bool) error {
 	case err != nil:
 		return err
 	case code != 0 && !mustFail:
-		return fmt.Errorf("the command failed:\n%s", output)
+		return fmt.Errorf("%w:\n%s", errCommandFailed, output)
 	case code == 0 && mustFail:
 		return fmt.Errorf("the command succeeded:\n%s", output)
 	}
