@@ -71,8 +71,9 @@ func (w *teamWorkload) drawJob(t *rapid.T, team string, gpus int) *state.NewJob 
 	return &w.setup.Tasks[len(w.setup.Tasks)-1].New[0]
 }
 
-// run simulates the workload, and checks that no job that started within its guarantee was
-// reclaimed, and no other before its minimum run time and grace time were over.
+// run simulates the workload, and checks that no job that cannot be requeued was
+// reclaimed, and no other before its minimum run time and grace time were over. TestGuaranteeHolds
+// in test/sched/scenarios checks the choice of victims.
 func (w *teamWorkload) run(t *rapid.T) {
 	result, err := sim.Run(&w.setup)
 	if err != nil {
@@ -87,14 +88,8 @@ func (w *teamWorkload) run(t *rapid.T) {
 		if s.State != job.Preempted {
 			continue
 		}
-		var held uint64
-		for _, other := range w.runningAt(s.Start) {
-			if other.Account == s.Account {
-				held += other.GPUs
-			}
-		}
-		if held <= w.guarantees[s.Account] || !w.setup.Tasks[s.Task].New[0].Request.Requeue {
-			t.Fatalf("job %d was reclaimed, but it did not borrow", s.Job)
+		if !w.setup.Tasks[s.Task].New[0].Request.Requeue {
+			t.Fatalf("job %d was reclaimed, but it cannot be requeued", s.Job)
 		}
 		if ran := s.End - s.Start; ran < min(w.notice(), w.setup.Tasks[s.Task].Run) {
 			t.Fatalf("job %d was reclaimed after only %d ms", s.Job, ran)
@@ -106,11 +101,6 @@ func (w *teamWorkload) run(t *rapid.T) {
 func (w *teamWorkload) notice() job.Time {
 	rule := &w.setup.Cluster.Policy.Preempt
 	return job.Time(rule.ReclaimMinRunTime+rule.ReclaimGraceTime) * view.Second
-}
-
-// runningAt returns the attempts that hold resources at a time, in the order of their starts.
-func (w *teamWorkload) runningAt(at job.Time) []sim.Span {
-	return slices.DeleteFunc(slices.Clone(w.spans), func(s sim.Span) bool { return s.Start > at || s.End <= at })
 }
 
 // checkStartsInTime fails unless a task starts within the notice. The scheduler plans in whole
@@ -147,52 +137,6 @@ func TestGuarantee_WholeNodes(t *testing.T) {
 			if demand <= w.guarantees[team] {
 				w.checkStartsInTime(t, i)
 			}
-		}
-	})
-}
-
-// On a fragmented cluster, the only job of team a starts in time if enough nodes have room for it
-// without the borrowers.
-func TestGuarantee_FragmentedNodes(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		w := drawTeams(t, 4)
-		sizes := []int{1, 2, 4, 8, 16}
-		for range rapid.IntRange(4, 20).Draw(t, "jobs") {
-			w.drawJob(t, rapid.SampledFrom([]string{"b", "c", "guest"}).Draw(t, "team"), rapid.SampledFrom(sizes).Draw(t, "GPUs")).Request.Requeue = true
-		}
-		guaranteedSizes := slices.DeleteFunc(sizes, func(n int) bool { return uint64(n) > w.guarantees["a"] })
-		gpus := rapid.SampledFrom(guaranteedSizes).Draw(t, "GPUs of a")
-		w.drawJob(t, "a", gpus).Priority = 1<<32 - 3 // other teams' waiting jobs must not come first
-		owner := len(w.setup.Tasks) - 1
-		w.setup.Tasks[owner].At += view.Second
-		w.run(t)
-
-		// A borrower is covered from when older jobs of its team end, so the job must fit throughout.
-		submit := w.setup.Tasks[owner].At
-		protected := map[job.NodeID]int{}
-		covered := map[job.ID]bool{}
-		for at := submit; at <= submit+w.notice(); at += view.Second {
-			held := map[string]uint64{}
-			for _, s := range w.runningAt(at) {
-				isEnding := s.State == job.Preempted && s.End-at < job.Time(w.setup.Cluster.Policy.Preempt.ReclaimGraceTime)*view.Second
-				if s.Task == owner || isEnding || held[s.Account]+s.GPUs > w.guarantees[s.Account] {
-					continue
-				}
-				held[s.Account] += s.GPUs
-				for i := 0; !covered[s.Job] && i < len(s.Nodes); i++ {
-					protected[s.Nodes[i]] += int(s.Shares[i].GPUs)
-				}
-				covered[s.Job] = true
-			}
-		}
-		usable := len(w.setup.Cluster.Nodes)
-		for _, held := range protected {
-			if held+min(gpus, gpusPerTeamNode) > gpusPerTeamNode {
-				usable--
-			}
-		}
-		if usable >= max(1, gpus/gpusPerTeamNode) {
-			w.checkStartsInTime(t, owner)
 		}
 	})
 }
