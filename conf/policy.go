@@ -86,14 +86,15 @@ func (b *builder) preemption() partition.Preemption {
 	modeName, within, byPriority := partition.SplitPreemptMode(p.PreemptMode)
 	mode, _ := partition.ParsePreemptMode(b.oneOf("policy", "preempt_mode", modeName, "OFF", "CANCEL", "REQUEUE", "SUSPEND"))
 	out := partition.Preemption{
-		Type:              kind,
-		Mode:              mode,
-		ExemptTime:        uint32(p.PreemptExempt),
-		Within:            within,
-		ByPriority:        byPriority,
-		SendUserSignal:    p.SendUserSignal,
-		ReclaimMinRunTime: uint32(p.ReclaimMinRunTime),
-		ReclaimGraceTime:  uint32(p.ReclaimGraceTime),
+		Type:                kind,
+		Mode:                mode,
+		ExemptTime:          uint32(p.PreemptExempt),
+		Within:              within,
+		ByPriority:          byPriority,
+		SendUserSignal:      p.SendUserSignal,
+		RebalanceMinRunTime: uint32(p.RebalanceMinRunTime),
+		ReclaimMinRunTime:   uint32(p.ReclaimMinRunTime),
+		ReclaimGraceTime:    uint32(p.ReclaimGraceTime),
 	}
 	if within && kind == partition.PreemptByTier {
 		b.fail("policy.preempt_mode", "preempt_mode: WITHIN applies only to QOS preemption; remove it when preempt = %q", kind)

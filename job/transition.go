@@ -95,6 +95,16 @@ func (a *Allocation) HoldsNodes() bool {
 	return a.Recovery != nil
 }
 
+// FirstHeldNode returns the first node that the allocation has not released, or else its first node.
+func (a *Allocation) FirstHeldNode() NodeID {
+	for i := range a.Nodes {
+		if !a.Nodes[i].Released {
+			return a.Nodes[i].Node
+		}
+	}
+	return a.Nodes[0].Node
+}
+
 // UnreleasedCount returns the number of shares that have not been released.
 func (a *Allocation) UnreleasedCount() int {
 	n := 0

@@ -453,7 +453,7 @@ func (p *Preemption) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.By)
 	wire.Int(coder, 2, &p.At)
 	wire.Uint(coder, 3, &p.Attempt)
-	coder.Bool(4, &p.Reclaim)
+	wire.Uint(coder, 4, &p.Cause)
 }
 
 // Code implements wire.Message.

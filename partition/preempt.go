@@ -65,6 +65,9 @@ type Preemption struct {
 	// borrowed can be reclaimed, and ReclaimGraceTime its grace time then. Both apply whatever Type is.
 	ReclaimMinRunTime uint32 `wire:"75"`
 	ReclaimGraceTime  uint32 `wire:"76"`
+	// RebalanceMinRunTime is the number of seconds after which a borrower can be requeued for an account
+	// that has borrowed less. 0 means never.
+	RebalanceMinRunTime uint32 `wire:"77"`
 }
 
 // SplitPreemptMode splits a comma-separated PreemptMode value (slurm.conf(5), sacctmgr(1)) into

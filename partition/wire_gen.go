@@ -246,6 +246,7 @@ func (p *Preemption) Code(coder *wire.Coder) {
 	coder.Bool(70, &p.SendUserSignal)
 	wire.Uint(coder, 75, &p.ReclaimMinRunTime)
 	wire.Uint(coder, 76, &p.ReclaimGraceTime)
+	wire.Uint(coder, 77, &p.RebalanceMinRunTime)
 }
 
 // Code implements wire.Message.

@@ -29,7 +29,7 @@ func (c *cycle) backfill(j *candidate) {
 		if entitled && c.limits.isPlannedFull(j) && !c.awaitsVictims(j) {
 			j.markLimitFull()
 		} else if entitled {
-			slots = c.withinPlannedLimits(j, c.findSlots(j))
+			slots = c.withinPlannedLimits(j, c.withinGuarantee(j, c.findSlots(j)))
 		}
 		// A job in several partitions preempts only after all of them have been tried.
 		if n < maxPreemptingTasks && !j.hasSeveralPartitions() {
@@ -159,7 +159,6 @@ func (c *cycle) reserve(j *candidate, slots []fit.Slot) {
 	// A new reservation beyond the budget is not committed: jobs ahead without one may need its place.
 	beyondBudget := c.timetable.planned >= c.budget.Planned || c.isOutOfSteps()
 	commit := preempted || j.promise != nil || !beyondBudget || !c.groups.hasLeader(int(j.classes[0].index))
-	strength := c.claimOf(j).strength
 	bookings := make([]*booking, len(slots))
 	for i, q := range j.queries {
 		b := &booking{
@@ -172,14 +171,13 @@ func (c *cycle) reserve(j *candidate, slots []fit.Slot) {
 			kept:      j.isPromised(i, c.view, &slots[i]),
 			commit:    commit && !j.pending.Summary.Terminating,
 			preempted: preempted,
-			claim:     strength,
 		}
 		c.finder.Reserve(&b.slot)
 		c.finder.ClaimSockets(b.job.Summary.ID, q, &b.slot)
 		c.timetable.add(b)
 		bookings[i] = b
 	}
-	bookings[0].unbook = c.bookGuarantee(j)
+	c.bookGuarantee(j, bookings[0], slots)
 	if j.reserved == nil {
 		j.reserved = bookings
 	}
@@ -194,11 +192,13 @@ func (c *cycle) cancelReservation(j *candidate) []fit.Slot {
 	for _, b := range j.reserved {
 		c.finder.Release(&b.slot)
 		c.timetable.cancel(b)
+		if b.charge != nil {
+			c.guarantees.ledger.Unbook(b.charge)
+		}
 		slots = append(slots, b.slot)
 	}
 	if slots != nil {
 		c.throttles.add(j.pending, -1)
-		j.reserved[0].unbook()
 	}
 	j.reserved = nil
 	return slots
@@ -224,6 +224,9 @@ func (c *cycle) reserveFrom(j *candidate, from, keepFrom job.Time) {
 func (c *cycle) reserveUnderQuota(j *candidate) {
 	if j.lacksQuota {
 		c.reserveByDisplacing(j)
+	}
+	if j.lacksQuota && j.reserved == nil {
+		c.reserveUnderGuarantee(j)
 	}
 	if j.reserved == nil {
 		c.reserveUnderLimit(j)
@@ -270,7 +273,7 @@ func (c *cycle) reserveAtHorizon(j *candidate) {
 		return
 	}
 	for i, q := range j.queries {
-		b := &booking{kind: bookedOpenEnded, entry: j.entry, job: &j.components[i], task: j.task, query: q, slot: slots[i], claim: c.claimOf(j).strength, barrier: view.Never}
+		b := &booking{kind: bookedOpenEnded, entry: j.entry, job: &j.components[i], task: j.task, query: q, slot: slots[i], barrier: view.Never}
 		// The profile does not count what an advance reservation or MaxCPUsPerNode leaves. There,
 		// as in EASY backfill (Lifka, JSSPP 1995), jobs behind must end before the running ones.
 		if q.Target.Reservation != nil || q.Partition.MaxCPUsPerNode > 0 {
@@ -282,6 +285,9 @@ func (c *cycle) reserveAtHorizon(j *candidate) {
 			c.finder.Reserve(&b.slot)
 		}
 		c.timetable.add(b)
+		if i == 0 {
+			c.bookGuarantee(j, b, slots)
+		}
 	}
 	c.groups.add(j.classes[0], j.queries[0])
 	c.limits.noteWaiting(j.entry, waitsForNodes, nil)

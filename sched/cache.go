@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"muster/accounting"
 	"muster/job"
 	"muster/partition"
 	"muster/sched/fit"
@@ -29,7 +30,8 @@ type classState struct {
 // classPartition is a class in one partition.
 type classPartition struct {
 	class     *view.Class
-	query     *fit.Query // outside of advance reservations and without a switch limit; may be nil
+	query     *fit.Query        // outside of advance reservations and without a switch limit; may be nil
+	requested *accounting.InUse // see cycle.minimumUse; may be nil
 	limit     job.Minutes
 	index     int16 // in View.Partitions; -1 if the partition does not exist
 	admitsAll bool  // the partition starts such jobs for every user

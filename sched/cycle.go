@@ -64,7 +64,7 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 		profile:     cache.finder.Profile(),
 		promises:    newPromiseSet(v, cache.finder),
 		limits:      newLimitGuard(v, now),
-		guarantees:  newGuarantees(v),
+		guarantees:  newGuarantees(v, now, cache.finder),
 		holes:       newHoleSearch(v),
 		groups:      newContentionGroups(len(v.Partitions), cache.cycles),
 		alarm:       alarm{now: now},

@@ -24,43 +24,45 @@ func (c *cycle) reserveByDisplacing(j *candidate) {
 		return
 	}
 	for range maxPreemptingTasks {
-		j.claim = c.claimOf(j)
-		s, ok := c.displace(j, view.Never)
-		if !ok {
+		if j.claim = c.claimOf(j); j.claim.from > c.now {
+			j.claim = claim{}
+		}
+		e := c.displace(j, view.Never)
+		if e == nil {
 			return
 		}
-		c.reserve(j, []fit.Slot{s})
+		c.evict(j, e)
+		c.reserve(j, e.slots)
 		if !c.advanceAfterReservation(j) {
 			return
 		}
 	}
 }
 
-// displace finds a slot that begins before the given time, by preempting the jobs that hold the
-// quota which a job needs, and any others that are then still in its way.
-func (c *cycle) displace(j *candidate, before job.Time) (fit.Slot, bool) {
+// displace returns an eviction with a start before the given time, or nil. Its victims are the jobs
+// that hold the quota which a job needs, and any others that are then still in its way.
+func (c *cycle) displace(j *candidate, before job.Time) *eviction {
 	pr := c.preemptor
 	q := j.queries[0]
 	key := refusalKey{subject: *j.pending.Info.Subject, query: q}
 	gaveUp := pr.undisplaceable[key] || len(pr.undisplaceable) >= maxDisplaceFailures
 	if !canUsePreemption(q) || gaveUp && !j.hasPreempted() {
-		return fit.Slot{}, false
+		return nil
 	}
-	set := pr.victimsOf(j.pending.Job, j.claim.strength, q, false)
+	set := pr.victimsOf(j.pending.Job, j.claim.Claim, q, false)
 	if set.isEmpty() && !j.hasPreempted() {
-		return fit.Slot{}, false
+		return nil
 	}
-	victims, s, ok := c.findDisplaced(j, q, set)
+	victims, s, ok := c.findDisplaced(j, c.onOwnedNodes(j), set)
 	if !ok || s.Start >= before || len(victims) > 0 && c.limitsAllowBy(j, &s) || c.view.MissesDeadline(j.pending.Job, q.Target.Partition, s.Start) {
 		pr.undisplaceable[key] = true
-		return fit.Slot{}, false
+		return nil
 	}
 	if c.budget.Quick {
 		c.needsFull = true
-		return fit.Slot{}, false
+		return nil
 	}
-	c.preemptInTime(j, victims, &s)
-	return s, true
+	return &eviction{slots: []fit.Slot{s}, victims: victims, isLater: true}
 }
 
 // limitsAllowBy reports whether the limits that hold a job now will allow it by the start of a slot
@@ -81,8 +83,8 @@ func (c *cycle) findDisplaced(j *candidate, q *fit.Query, set *victimSet) ([]*vi
 	if !ok {
 		return nil, fit.Slot{}, false
 	}
-	candidates := slices.DeleteFunc(set.available(), func(v *victim) bool { return v.suspends })
-	holders, ok := smallestPrefixSet(c.quotaHolders(j, candidates), func(some []*victim) bool { return c.quotaAllows(j, &idle, some) })
+	set = set.subset(func(v *victim) bool { return !v.suspends })
+	holders, ok := smallestPrefixSet(c.quotaHolders(j, set.available()), func(some []*victim) bool { return c.quotaAllows(j, &idle, some) })
 	if !ok {
 		return nil, fit.Slot{}, false
 	}
@@ -102,11 +104,11 @@ func (c *cycle) findDisplaced(j *candidate, q *fit.Query, set *victimSet) ([]*vi
 	s, ok := c.placeAt(j, q, start)
 	if !ok {
 		var more []*victim
-		more, s, ok = pr.findVictimsAt(start, q, slices.DeleteFunc(candidates, func(v *victim) bool { return slices.Contains(holders, v) }))
+		more, s, ok = pr.findVictimsAt(start, q, set.subset(func(v *victim) bool { return !slices.Contains(holders, v) }))
 		victims = append(victims, more...)
 	}
 	undo()
-	if !ok || !c.quotaAllows(j, &s, victims) {
+	if !ok || !c.quotaAllows(j, &s, victims) || len(pr.forbidden(set, victims)) > 0 {
 		return nil, fit.Slot{}, false
 	}
 	// Victims that had to go for their nodes may free enough quota by themselves.
@@ -174,10 +176,7 @@ func (c *cycle) lastDisplacedEnd(j *candidate) job.Time {
 func (c *cycle) quotaAllows(j *candidate, s *fit.Slot, victims []*victim) bool {
 	q := j.queries[0]
 	runs := []limits.Run{c.runOf(j.pending.Job, q, s)}
-	if j.claim.strength != quota.NoClaim && c.claimWithout(j, runs, victims) < j.claim.strength {
-		return false
-	}
-	if c.isSubjectToGuarantees(j) && j.claim.strength == quota.NoClaim && c.borrowingReason(j, c.placedQuotaJob(j, runs)).IsSet() {
+	if c.isSubjectToGuarantees(j) && !c.hasClaimWithout(j, s, victims) {
 		return false
 	}
 	if !c.limits.isEnforced() {
@@ -198,22 +197,29 @@ func (c *cycle) quotaAllows(j *candidate, s *fit.Slot, victims []*victim) bool {
 	return !c.limits.tracker.CheckStartsReplacing(ended, ahead, runs).Refused()
 }
 
-// claimWithout returns the claim of a placed job once the victims are gone.
-func (c *cycle) claimWithout(j *candidate, runs []limits.Run, victims []*victim) quota.Claim {
-	ids := make([]job.ID, len(victims))
-	for i, v := range victims {
-		ids[i] = v.job.ID
+// hasClaimWithout reports whether a job may start in a slot, with its claim, once the victims are gone.
+func (c *cycle) hasClaimWithout(j *candidate, s *fit.Slot, victims []*victim) bool {
+	var charges []*quota.Job
+	for _, v := range victims {
+		if v.charge != nil {
+			charges = append(charges, v.charge)
+		}
 	}
-	return c.guarantees.ledger.ClaimOf(c.placedQuotaJob(j, runs), ids...)
+	defer c.guarantees.unbook(charges)()
+	return c.guarantees.hasStrength(j.claim.Strength)(c.chargeOf(j, j.queries, []fit.Slot{*s}))
 }
 
-// claimCovers reports whether a job that reclaims from any of the victims has its claim in the slot.
-// The claim was computed from an estimate.
-func (c *cycle) claimCovers(j *candidate, q *fit.Query, s *fit.Slot, victims []*victim) bool {
-	if !slices.ContainsFunc(victims, func(v *victim) bool { return v.byGuarantee }) {
-		return true
+// onOwnedNodes narrows the query of a job that displaces to the kinds of nodes on which it has its claim.
+func (c *cycle) onOwnedNodes(j *candidate) *fit.Query {
+	q := j.queries[0]
+	if g := &c.guarantees; j.claim.displaces && g.ledger.HasTypes() {
+		defer g.unbook(g.ledger.LessUrgent(j.account(), quota.UrgencyOf(c.view, j.pending.Job.QOS)))()
+		c.steer(j, j.queries, g.hasStrength(j.claim.Strength), func(queries []*fit.Query) []fit.Slot {
+			q = queries[0]
+			return c.idleSlots(queries, c.now)
+		})
 	}
-	return c.claimWithout(j, []limits.Run{c.runOf(j.pending.Job, q, s)}, victims) >= j.claim.strength
+	return q
 }
 
 // smallestPrefixSet returns a sufficient subset of list from which no victim can be left out, and

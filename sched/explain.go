@@ -103,8 +103,8 @@ func appendFirstTask(slots []explain.Slot, s explain.Slot) []explain.Slot {
 // victimsOf returns the running jobs that the cycle has chosen to preempt for a job.
 func (c *cycle) victimsOf(p *view.PendingJob) []explain.Victim {
 	var victims []explain.Victim
-	for _, v := range c.preemptor.running {
-		if v.gone && v.goneFor == p.Summary.ID && !v.suspended {
+	for _, v := range c.preemptor.chosen[p.Summary.ID] {
+		if !v.suspended {
 			victims = append(victims, explain.Victim{Job: v.job.ID, Exempt: v.exemptUntil > c.now && v.lenders == nil})
 		}
 	}

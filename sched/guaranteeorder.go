@@ -5,35 +5,33 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/sched/limits"
 	"muster/sched/queue"
 	"muster/sched/quota"
 	"muster/sched/view"
 )
 
-// orderByGuarantees moves the jobs that have a claim to the front of the queue, the strongest claim
-// first, and orders the borrowers behind them by fair share. An array is split into several entries
-// where its tasks belong in different places.
+// orderByGuarantees moves the jobs that have a claim to the front of the queue, and orders the borrowers
+// behind them by fair share. An array is split into several entries where its tasks belong in different
+// places.
 func (c *cycle) orderByGuarantees(entries []queue.Entry) []queue.Entry {
 	if c.guarantees.ledger == nil {
 		return entries
 	}
-	s := claimSorter{cycle: c, claims: map[int32]jobClaim{}}
-	// A job that has preempted goes first, or its victims would take its claim and their nodes back.
+	s := claimSorter{cycle: c, claims: map[int32]jobClaim{}, incumbents: map[string][]*queue.Entry{}}
+	s.addUnderWay(entries)
 	for i := range entries {
-		if promise := c.promises.byJob[c.view.Pending[entries[i].Index].Summary.ID]; promise != nil && promise.old.HasPreempted {
-			s.add(&entries[i], true)
-		}
-	}
-	for i := range entries {
+		s.addIncumbentsBefore(&entries[i])
 		s.add(&entries[i], false)
 	}
 	front, rest := s.split(entries)
 	rest = c.orderBorrowers(rest, s.claims)
 
-	for _, undo := range s.undo {
-		undo()
+	c.guarantees.unbook(s.booked)
+	for _, t := range c.guarantees.teams { // order does not matter: teams are independent
+		clear(t.unclaimed)
+		t.failedSteers, t.failedWaits = 0, 0
 	}
-	clear(c.guarantees.unclaimed)
 	return append(front, rest...)
 }
 
@@ -41,54 +39,187 @@ func (c *cycle) orderByGuarantees(entries []queue.Entry) []queue.Entry {
 type claimSorter struct {
 	cycle  *cycle
 	claims map[int32]jobClaim // by index in View.Pending
-	undo   []func()
-	job    candidate // buffer
+	// incumbents holds each account's jobs for which its guarantee was booked in the last cycle.
+	incumbents map[string][]*queue.Entry
+	booked     []*quota.Job
+	job        candidate // buffer
 }
 
-// jobClaim is the claim of a job, or of the first tasks of an array.
+// jobClaim is the place of a job, or of the first tasks of an array, at the front of the queue.
 type jobClaim struct {
-	strength   quota.Claim
-	due        job.Time // see dueStart
-	tasks      int      // that have the claim
+	strength   quota.Strength // NoClaim leads only the borrowers
+	due        job.Time       // see dueStart
+	turn       int            // in which it was booked
+	tasks      int            // that have the place
 	otherTasks int
 }
 
-// add books the tasks of an entry's job for as long as they have the claim of the first. A job that
-// has preempted is booked even without a claim, and then leads the borrowers: if one of them could take
-// its reservation, its victims would regain their claims and restart, only to be preempted again.
-func (s *claimSorter) add(e *queue.Entry, hasPreempted bool) {
+// addUnderWay adds the jobs that have preempted, or their victims would take their claims and nodes back,
+// and directly behind each the jobs that it has moved. It also lists the incumbents.
+func (s *claimSorter) addUnderWay(entries []queue.Entry) {
+	c := s.cycle
+	var moved []*queue.Entry
+	preemptors := map[job.ID]jobClaim{}
+	for i := range entries {
+		e := &entries[i]
+		p := &c.view.Pending[e.Index]
+		switch promise := c.promises.byJob[p.Summary.ID]; {
+		case promise != nil && promise.old.HasPreempted:
+			if s.add(e, true) {
+				preemptors[p.Summary.ID] = s.claims[e.Index]
+			}
+		case p.Summary.MovedFor != 0 && (p.Summary.Terminating || c.now-p.Job.Times.Eligible <= c.reclaimDeadline()-c.now):
+			moved = append(moved, e)
+		case promise != nil && promise.old.Cover != view.NotCovered:
+			s.incumbents[p.Info.Subject.Account] = append(s.incumbents[p.Info.Subject.Account], e)
+		}
+	}
+	// The largest first, as when their places were found.
+	share := func(e *queue.Entry) uint64 { return c.guarantees.ledger.Share(&c.view.Pending[e.Index].Info.MinUsage) }
+	slices.SortStableFunc(moved, func(a, b *queue.Entry) int { return cmp.Compare(share(b), share(a)) })
+	for _, e := range moved {
+		if !s.add(e, true) {
+			continue
+		}
+		place, waits := preemptors[c.view.Pending[e.Index].Summary.MovedFor]
+		if !waits {
+			place = jobClaim{strength: quota.FullClaim, due: c.reclaimDeadline()}
+		}
+		s.claims[e.Index] = jobClaim{strength: place.strength, due: place.due, turn: len(s.claims), tasks: 1}
+	}
+}
+
+// addIncumbentsBefore lets the incumbents of an entry's account keep their bookings against a job that is
+// ahead of them only because it is shorter.
+func (s *claimSorter) addIncumbentsBefore(e *queue.Entry) {
+	v := s.cycle.view
+	p := &v.Pending[e.Index]
+	account := p.Info.Subject.Account
+	if len(s.incumbents[account]) == 0 || p.Summary.ReadyAt > s.cycle.now {
+		return
+	}
+	s.incumbents[account] = slices.DeleteFunc(s.incumbents[account], func(incumbent *queue.Entry) bool {
+		// View.Pending is in the order of priority without shortness.
+		staysAhead := incumbent == e || incumbent.Index < e.Index && !s.cycle.outranks(e, incumbent)
+		if staysAhead {
+			s.add(incumbent, false)
+		}
+		return staysAhead
+	})
+}
+
+func (c *cycle) outranks(a, b *queue.Entry) bool {
+	return c.view.Pending[a.Index].Job.QOS != c.view.Pending[b.Index].Job.QOS || a.Partition != b.Partition
+}
+
+// add books the tasks of an entry's job for as long as they have the claim of the first, and reports
+// whether it has given the job a place. A job that is under way gets one even without a claim: if a borrower
+// could take its reservation, its victims would regain their claims and restart, only to be preempted again.
+func (s *claimSorter) add(e *queue.Entry, isUnderWay bool) bool {
 	c := s.cycle
 	j := &s.job
 	if _, known := s.claims[e.Index]; known || e.Magnetic || c.view.Pending[e.Index].Summary.ReadyAt > c.now {
-		return
+		return false
 	}
 	c.initCandidate(j, e)
-	first := c.claimOf(j)
-	if !hasPreempted && (first.strength == quota.NoClaim || !c.mayUseClaim(j, first)) {
-		return
+	cl, charge := s.usableClaim(j)
+	if !cl.exists() && !isUnderWay {
+		return false
 	}
-	found := jobClaim{strength: first.strength, due: c.dueStart(j), otherTasks: c.schedulableTasks(j)}
-	for found.otherTasks > 0 {
-		s.undo = append(s.undo, c.bookGuarantee(j))
-		found.tasks++
-		found.otherTasks--
-		if first.strength == quota.NoClaim && found.tasks > len(c.promises.byJob[j.id()].old.NextTasks) {
-			break
-		}
-		if c.claimOf(j).strength != first.strength {
-			break
-		}
+	found := jobClaim{strength: cl.Strength, due: c.dueStart(j), turn: len(s.claims)}
+	isLater := cl.from > c.now
+	// Such a job may start sooner by borrowing, so it goes ahead only while the guarantee lies idle.
+	goesAhead := !isLater || isUnderWay || c.guarantees.ledger.HasIdleGuarantee(charge)
+	if isLater && !isUnderWay {
+		found.strength, found.due = quota.NoClaim, view.Never
 	}
+	tasks := c.schedulableTasks(j)
+	if cl.exists() {
+		found.tasks = s.bookCovered(j, cl, charge, tasks)
+	} else {
+		found.tasks = s.bookPromised(j, tasks)
+	}
+	if !goesAhead {
+		found.tasks = 0
+	}
+	found.otherTasks = tasks - found.tasks
 	s.claims[e.Index] = found
+	return true
+}
+
+// usableClaim returns a job's claim and charge. It makes the first job of each account that would have a
+// claim later the account's next.
+func (s *claimSorter) usableClaim(j *candidate) (claim, *quota.Job) {
+	c := s.cycle
+	if !c.isSubjectToGuarantees(j) {
+		return claim{}, nil
+	}
+	cl, charge := c.claimNow(j)
+	if cl.exists() && c.mayUseClaim(j, cl) {
+		return cl, charge
+	}
+	t := c.guarantees.teamOf(j)
+	if cl.exists() || t.next != 0 || t.failedWaits >= maxFailedWaits || !c.hasRoom(j, limits.FarFuture, 0) || !c.mayUseClaim(j, claim{}) {
+		return claim{}, nil
+	}
+	if cl, charge = c.claimLater(j); cl.exists() {
+		t.next = j.id()
+	} else {
+		t.failedWaits++
+	}
+	return cl, charge
+}
+
+// bookPromised books up to the given number of a job's tasks, as far as its promise reaches, and returns
+// how many.
+func (s *claimSorter) bookPromised(j *candidate, tasks int) int {
+	c := s.cycle
+	if promise := c.promises.byJob[j.id()]; promise != nil {
+		tasks = min(tasks, 1+len(promise.old.NextTasks))
+	}
+	for i := 0; i < tasks && c.isSubjectToGuarantees(j); i++ {
+		if charge := c.expectedCharge(j, c.now, anyCharge); charge != nil {
+			s.book(charge)
+		}
+	}
+	return tasks
+}
+
+func (s *claimSorter) book(charge *quota.Job) {
+	s.cycle.guarantees.ledger.Book(charge, quota.Planned)
+	s.booked = append(s.booked, charge)
+}
+
+// bookCovered books up to the given number of a job's tasks, of which the first has the given claim and charge,
+// and returns how many. A job that nodes have delayed in spite of its claim is booked for its promised
+// start, so that it leaves the guarantee to others until then.
+func (s *claimSorter) bookCovered(j *candidate, first claim, charge *quota.Job, tasks int) (booked int) {
+	c := s.cycle
+	start := first.from
+	if p := c.promises.byJob[j.id()]; p != nil && p.old.Start > max(start, c.reclaimDeadline()) && (p.old.Cover == view.CoveredNow || start > c.now) {
+		start = p.old.Start
+	}
+	for cl := first; booked < tasks && cl.exists() && cl.Strength == first.Strength; {
+		charge.Start, charge.End = start, view.EndOf(start, j.classes[0].limit)
+		s.book(charge)
+		booked++
+		switch {
+		case booked == tasks || first.from > c.now:
+			return booked
+		case start > c.now:
+			cl, charge = c.claimAt(j, start)
+		default:
+			cl, charge = c.claimNow(j)
+		}
+	}
+	return booked
 }
 
 // dueStart returns a job's promised start if the job has preempted for it, or if reclaiming could take
 // as long; otherwise Never. Among equal claims, such a start goes first. A job that lost it would have
 // to wait for a minimum run time and a grace time all over again.
 func (c *cycle) dueStart(j *candidate) job.Time {
-	rule := &c.view.Policy.Preempt
-	soon := c.now + job.Time(rule.ReclaimMinRunTime+rule.ReclaimGraceTime)*view.Second + 2*view.Overrun
-	if promise := c.promises.byJob[j.id()]; promise != nil && (promise.old.HasPreempted || promise.old.Start <= soon) {
+	if promise := c.promises.byJob[j.id()]; promise != nil && (promise.old.HasPreempted || promise.old.Start <= c.reclaimDeadline()) {
 		return promise.old.Start
 	}
 	return view.Never
@@ -142,7 +273,7 @@ func (s *claimSorter) split(entries []queue.Entry) (front, rest []queue.Entry) {
 	slices.SortStableFunc(front, func(a, b queue.Entry) int {
 		x := s.claims[a.Index]
 		y := s.claims[b.Index]
-		return cmp.Or(cmp.Compare(y.strength, x.strength), cmp.Compare(x.due, y.due))
+		return cmp.Or(cmp.Compare(y.strength, x.strength), cmp.Compare(x.due, y.due), cmp.Compare(x.turn, y.turn))
 	})
 	return front, rest
 }
@@ -212,11 +343,7 @@ func (c *cycle) loanShare(j *candidate) uint64 {
 			return 0
 		}
 	}
-	var share uint64
-	for _, cp := range j.classes {
-		share += c.guarantees.ledger.Share(c.expectedUse(cp))
-	}
-	return share
+	return c.guarantees.ledger.Share(c.minimumUse(j))
 }
 
 // arraySplitRatio bounds the error of fair share within an array: an entry holds at most this

@@ -2,12 +2,15 @@ package sched
 
 import (
 	"cmp"
+	"slices"
+	"sort"
 
 	"muster/accounting"
 	"muster/job"
 	"muster/partition"
 	"muster/sched/fit"
 	"muster/sched/limits"
+	"muster/sched/profile"
 	"muster/sched/quota"
 	"muster/sched/view"
 )
@@ -16,106 +19,69 @@ import (
 // Jobs in advance reservations have their own resources, and are neither protected nor restricted.
 type guarantees struct {
 	ledger *quota.Ledger // nil if no account has a guarantee
+	teams  map[string]*team
 
-	expectedUse map[*classPartition]*accounting.InUse
-	// unclaimed holds the kinds of jobs that are known to have no claim. Booking more keeps that true.
-	unclaimed map[claimKey]bool
+	wholeNodeUse map[*classPartition]*accounting.InUse // see cycle.minimumUse
+	// reclaiming lists the reservations whose jobs will have to reclaim, and so depend on their claims.
+	reclaiming []*booking
 }
 
-// claimKey identifies pending jobs that have the same claim.
+// team is what a cycle remembers about the pending jobs of one account. Each account has its own
+// budgets, so that the jobs of one cannot keep another from its guarantee.
+type team struct {
+	next   job.ID // the job that waits for room in the guarantee; only it can have a later claim
+	leader job.ID // its first job with a claim that cannot start; the cycle's budgets do not apply to it
+
+	// The classes that are known to have no claim now, and those that may not start if they cannot be
+	// reclaimed. Booking more keeps both true.
+	unclaimed map[claimKey]bool
+	refused   map[*classPartition]*quota.OverdraftError
+
+	// Searches in vain so far.
+	failedSteers, failedResorts, failedWaits int
+}
+
+// claimKey identifies the jobs of an account that have the same claim.
 type claimKey struct {
-	subject     *limits.Subject
 	class       *classPartition
+	qos         string
 	reclaimable bool
 }
 
 // claim is a pending job's right to take resources back.
 type claim struct {
-	strength quota.Claim
-	// displaces is set if the job has that strength only in place of less urgent jobs of its account.
+	quota.Claim
+	from job.Time // when its guarantee has room for it
+	// displaces is set if the job has the claim only in place of less urgent jobs of its account.
 	displaces bool
 }
 
-func newGuarantees(v *view.View) guarantees {
+func (cl claim) exists() bool { return cl.Strength != quota.NoClaim }
+
+func newGuarantees(v *view.View, now job.Time, f *fit.Finder) guarantees {
 	if !v.HasGuarantees() {
 		return guarantees{}
 	}
 	return guarantees{
-		ledger:      quota.NewLedger(v.Registry, v.Capacity, runningQuotaJobs(v)),
-		expectedUse: map[*classPartition]*accounting.InUse{},
-		unclaimed:   map[claimKey]bool{},
+		ledger:       quota.FromView(v, now, f.FenceOf),
+		teams:        map[string]*team{},
+		wholeNodeUse: map[*classPartition]*accounting.InUse{},
 	}
 }
 
-// runningQuotaJobs returns the jobs that count against guarantees. A job that is terminating has
-// already given its resources up.
-func runningQuotaJobs(v *view.View) []quota.Job {
-	var jobs []quota.Job
-	hetJobs := map[job.ID]int{} // index in jobs
-	for i := range v.Nodes {
-		n := &v.Nodes[i]
-		for k := range n.Allocs {
-			a := &n.Allocs[k]
-			j := a.Record
-			if j == nil || !j.State.IsActive() || j.Cancel != nil || j.Alloc.Reservation != "" || firstHeldNode(j.Alloc) != n.Host.Node.ID {
-				continue
-			}
-			q := newQuotaJob(v, j, v.PartitionIndex(a.Partition), accounting.AllocationInUse(j.Alloc))
-			q.ID = a.Leader()
-			if index, ok := hetJobs[q.ID]; ok {
-				addQuotaComponent(&jobs[index], &q)
-				continue
-			}
-			if j.Het.Leader != 0 {
-				hetJobs[q.ID] = len(jobs)
-			}
-			jobs = append(jobs, q)
-		}
+func (g *guarantees) teamOf(j *candidate) *team {
+	t := g.teams[j.account()]
+	if t == nil {
+		t = &team{unclaimed: map[claimKey]bool{}, refused: map[*classPartition]*quota.OverdraftError{}}
+		g.teams[j.account()] = t
 	}
-	for _, j := range v.Recovering {
-		if j.Alloc.UnreleasedCount() == 0 && j.Alloc.Reservation == "" { // all its nodes have failed
-			jobs = append(jobs, newQuotaJob(v, j, v.PartitionIndex(j.Alloc.Partition), accounting.AllocationInUse(j.Alloc)))
-		}
-	}
-	return jobs
+	return t
 }
 
-func newQuotaJob(v *view.View, j *job.Job, part int, use accounting.InUse) quota.Job {
-	return quota.Job{ID: j.ID, Account: j.Account, Use: use, Start: j.Times.Start, Urgency: urgencyOf(v, j), Reclaimable: isReclaimable(v, j, part)}
-}
-
-// addQuotaComponent adds a component to a heterogeneous job.
-func addQuotaComponent(whole, component *quota.Job) {
-	whole.Use = whole.Use.Plus(&component.Use)
-	whole.Urgency = max(whole.Urgency, component.Urgency)
-	whole.Reclaimable = whole.Reclaimable && component.Reclaimable
-}
-
-// urgencyOf returns the priority of a job's QOS. The job's own priority changes with time, so jobs
-// of one account would displace each other in turn.
-func urgencyOf(v *view.View, j *job.Job) uint32 {
-	if qos := v.QOS(j.QOS); qos != nil {
-		return qos.Priority
-	}
-	return 0
-}
+func (j *candidate) account() string { return j.pending.Info.Subject.Account }
 
 func isRequeueable(j *job.Job) bool {
 	return j.Request != nil && j.Request.IsRequeueable()
-}
-
-// isReclaimable reports whether a job in a partition can be made to return what it borrows. For a
-// running job that was settled when it started.
-func isReclaimable(v *view.View, j *job.Job, part int) bool {
-	if part >= 0 && v.Partitions[part].PreemptMode != "" {
-		if mode, _ := partition.ParsePreemptMode(v.Partitions[part].PreemptMode); mode == partition.PreemptOff {
-			return false
-		}
-	}
-	if j.State.IsActive() {
-		return j.Alloc.Requeueable
-	}
-	return isRequeueable(j)
 }
 
 // isSubjectToGuarantees reports whether guarantees exist and apply to a pending job.
@@ -134,48 +100,42 @@ func (c *cycle) isSubjectToGuarantees(j *candidate) bool {
 	return true
 }
 
-// quotaJobOf returns a job, or one task of an array, as guarantees count it. useOf returns the use
-// of one component.
-func (c *cycle) quotaJobOf(j *candidate, useOf func(component int) accounting.InUse) *quota.Job {
-	whole := newQuotaJob(c.view, j.components[0].Job, int(j.classes[0].index), useOf(0))
-	for i := 1; i < len(j.components); i++ {
-		component := newQuotaJob(c.view, j.components[i].Job, int(j.classes[i].index), useOf(i))
-		addQuotaComponent(&whole, &component)
-	}
-	return &whole
-}
-
-// expectedQuotaJob is quotaJobOf for a job that has not been placed.
-func (c *cycle) expectedQuotaJob(j *candidate) *quota.Job {
-	return c.quotaJobOf(j, func(i int) accounting.InUse { return *c.expectedUse(j.classes[i]) })
-}
-
-// placedQuotaJob is quotaJobOf for a job with the given runs, one per component.
-func (c *cycle) placedQuotaJob(j *candidate, runs []limits.Run) *quota.Job {
-	return c.quotaJobOf(j, func(i int) accounting.InUse { return accounting.AllocationInUse(runs[i].Alloc) })
-}
-
-// expectedUse estimates what a job of a class will hold. The request says neither how large whole
-// nodes are nor which type of GPU the job gets, so where those matter it is placed on idle nodes.
-func (c *cycle) expectedUse(cp *classPartition) *accounting.InUse {
-	g := &c.guarantees
-	if use := g.expectedUse[cp]; use != nil {
-		return use
-	}
-	use := c.requestedUse(cp)
-	if q := c.queryFor(cp, nil, false); q.Need.WholeNodes || g.ledger.HasTypes() {
-		if s, ok := c.finder.OnIdleNodes(q); ok {
-			alloc := c.finder.Amounts(q, &s)
-			use = accounting.AllocationInUse(&alloc)
+func (c *cycle) isReclaimable(j *candidate) bool {
+	for i, cp := range j.classes {
+		if !quota.IsReclaimable(c.view, j.components[i].Job, int(cp.index)) {
+			return false
 		}
 	}
-	g.expectedUse[cp] = &use
-	return &use
+	return true
 }
 
-// requestedUse returns a lower bound on what a job of a class will hold.
-func (c *cycle) requestedUse(cp *classPartition) accounting.InUse {
-	return accounting.MinRequested(cp.class.Request, c.view.Partitions[cp.index].Partition, c.view.Policy)
+// minimumUse returns a lower bound on what a job, or one task of an array, will hold.
+func (c *cycle) minimumUse(j *candidate) *accounting.InUse {
+	use := c.minimumUseOf(j.classes[0])
+	for _, cp := range j.classes[1:] {
+		use = new(use.Plus(c.minimumUseOf(cp)))
+	}
+	return use
+}
+
+func (c *cycle) minimumUseOf(cp *classPartition) *accounting.InUse {
+	if cp.requested != nil {
+		return cp.requested
+	}
+	if use := c.guarantees.wholeNodeUse[cp]; use != nil {
+		return use
+	}
+	use := accounting.MinRequested(cp.class.Request, c.view.Partitions[cp.index].Partition, c.view.Policy)
+	q := c.queryFor(cp, nil, false)
+	if !q.Need.WholeNodes || q.WantsGRES() {
+		cp.requested = &use
+		return &use
+	}
+	if s, ok := c.finder.OnIdleNodes(q); ok { // the request does not say which devices come with the nodes
+		use = accounting.AllocationInUse(new(c.finder.Amounts(q, &s)))
+	}
+	c.guarantees.wholeNodeUse[cp] = &use
+	return &use
 }
 
 // claimOf returns the claim of a job's next task, after all that the cycle has booked so far.
@@ -183,36 +143,137 @@ func (c *cycle) claimOf(j *candidate) claim {
 	if !c.isSubjectToGuarantees(j) {
 		return claim{}
 	}
-	g := &c.guarantees
-	key := claimKey{subject: j.pending.Info.Subject, class: j.classes[0], reclaimable: isRequeueable(j.pending.Job)}
-	if g.unclaimed[key] && !j.isHeterogeneous() {
-		return claim{}
+	cl, _ := c.claimNow(j)
+	if !cl.exists() && c.guarantees.teamOf(j).next == j.id() {
+		cl, _ = c.claimLater(j)
 	}
-	wanted := c.expectedQuotaJob(j)
-	if strength := g.ledger.ClaimOf(wanted); strength != quota.NoClaim {
-		return claim{strength: strength}
+	return cl
+}
+
+// claimNow returns the claim of a job that starts now and, if there is one, the charge that it covers.
+func (c *cycle) claimNow(j *candidate) (claim, *quota.Job) {
+	ledger := c.guarantees.ledger
+	qos := j.pending.Info.Subject.QOS
+	urgency := quota.UrgencyOf(c.view, qos)
+	if !c.hasRoom(j, c.now, urgency) {
+		return claim{}, nil
 	}
-	if lessUrgent := g.ledger.LessUrgent(wanted); len(lessUrgent) > 0 && !j.isHeterogeneous() {
-		if strength := g.ledger.ClaimOf(wanted, lessUrgent...); strength != quota.NoClaim {
-			return claim{strength: strength, displaces: true}
+	t := c.guarantees.teamOf(j)
+	key := claimKey{class: j.classes[0], qos: qos, reclaimable: isRequeueable(j.pending.Job)}
+	if t.unclaimed[key] {
+		return claim{}, nil
+	}
+	cl, charge := c.claimAt(j, c.now)
+	if cl.exists() || j.isHeterogeneous() {
+		return cl, charge
+	}
+	if lessUrgent := ledger.LessUrgent(j.account(), urgency); len(lessUrgent) > 0 {
+		defer c.guarantees.unbook(lessUrgent)()
+		cl, charge = c.claimAt(j, c.now)
+		cl.displaces = cl.exists()
+	}
+	t.unclaimed[key] = !cl.exists()
+	return cl, charge
+}
+
+// claimLater is like claimNow for the first time at which the end of other jobs gives the job a claim.
+func (c *cycle) claimLater(j *candidate) (cl claim, charge *quota.Job) {
+	c.firstEndThat(j, func(t job.Time) bool {
+		then, use := c.claimAt(j, t)
+		if then.exists() {
+			cl, charge = then, use
 		}
+		return then.exists()
+	})
+	return cl, charge
+}
+
+// firstEndThat bisects the ends of the jobs that compete for a job's guarantee, and returns the last
+// that has passed the test, or Never.
+func (c *cycle) firstEndThat(j *candidate, test func(job.Time) bool) job.Time {
+	t := c.guarantees.teamOf(j)
+	defer func(failed int) { t.failedSteers = failed }(t.failedSteers) // half of the tests are meant to fail
+	ends := c.guarantees.ledger.Ends(j.account())
+	first := sort.Search(len(ends), func(i int) bool {
+		t.failedSteers = 0
+		return test(ends[i])
+	})
+	return append(ends, view.Never)[first]
+}
+
+// claimAt returns the strongest claim that a job can have on any nodes, from a time on.
+func (c *cycle) claimAt(j *candidate, start job.Time) (claim, *quota.Job) {
+	if !c.hasRoom(j, start, 0) {
+		return claim{}, nil
 	}
-	if !j.isHeterogeneous() {
-		g.unclaimed[key] = true
+	var best quota.Claim
+	var bestCharge *quota.Job
+	for best.Strength < quota.FullClaim {
+		charge := c.expectedCharge(j, start, c.guarantees.hasStrength(best.Strength+1))
+		if charge == nil {
+			break
+		}
+		stronger := c.guarantees.ledger.ClaimOf(charge)
+		if stronger.Strength == quota.NoClaim {
+			break
+		}
+		best, bestCharge = stronger, charge
 	}
-	return claim{}
+	return claim{Claim: best, from: start}, bestCharge
+}
+
+func (c *cycle) hasRoom(j *candidate, start job.Time, urgency uint32) bool {
+	return c.guarantees.ledger.HasRoom(j.account(), c.minimumUse(j), start, view.EndOf(start, j.classes[0].limit), urgency)
+}
+
+// hasStrength returns a test for charges that may start, with a claim of at least the given strength.
+func (g *guarantees) hasStrength(least quota.Strength) chargeTest {
+	return func(charge *quota.Job) bool {
+		return (least <= quota.NoClaim || g.ledger.StrengthOf(charge) >= least) && g.ledger.CheckStart(charge) == nil
+	}
+}
+
+// unbook takes jobs off the ledger, and returns a function that undoes that.
+func (g *guarantees) unbook(jobs []*quota.Job) func() {
+	var log undoLog
+	for _, j := range jobs {
+		log.add(g.ledger.Unbook(j))
+	}
+	return log.undo
+}
+
+// undoLog collects the functions that undo tentative changes.
+type undoLog []func()
+
+func (l *undoLog) add(f func()) { *l = append(*l, f) }
+
+func (l *undoLog) undo() {
+	for _, f := range slices.Backward(*l) {
+		f()
+	}
+	*l = nil
 }
 
 // checkBorrowing returns a reason if a job would have to borrow on any nodes, but may not.
 func (c *cycle) checkBorrowing(j *candidate) job.PendingReason {
-	if !c.isSubjectToGuarantees(j) || !j.isHeterogeneous() && isReclaimable(c.view, j.pending.Job, int(j.entry.Partition)) {
+	if !c.isSubjectToGuarantees(j) || c.isReclaimable(j) {
 		return job.PendingReason{}
 	}
-	return c.borrowingReason(j, c.quotaJobOf(j, func(i int) accounting.InUse { return c.requestedUse(j.classes[i]) }))
+	g := &c.guarantees
+	t := g.teamOf(j)
+	err := t.refused[j.classes[0]]
+	if err == nil && c.expectedCharge(j, c.now, g.hasStrength(quota.NoClaim)) == nil {
+		if charge := c.expectedCharge(j, c.now, anyCharge); charge != nil {
+			err = g.ledger.CheckStart(charge)
+		}
+		if !j.isHeterogeneous() {
+			t.refused[j.classes[0]] = err
+		}
+	}
+	return overdraftReason(j, err)
 }
 
-func (c *cycle) borrowingReason(j *candidate, wanted *quota.Job) job.PendingReason {
-	err := c.guarantees.ledger.CheckStart(wanted)
+func overdraftReason(j *candidate, err *quota.OverdraftError) job.PendingReason {
 	if err == nil {
 		return job.PendingReason{}
 	}
@@ -223,30 +284,131 @@ func (c *cycle) borrowingReason(j *candidate, wanted *quota.Job) job.PendingReas
 	return job.ReasonAssocGuaranteeLimit.Withf("%v; %s", err, remedy)
 }
 
-// chargeQuotas counts a start against the job's limits and guarantees, or returns why they do not
-// allow it. runs has one element per component.
-func (c *cycle) chargeQuotas(j *candidate, q *fit.Query, runs []limits.Run) job.PendingReason {
-	if !c.isSubjectToGuarantees(j) || q.Target.Reservation != nil {
-		return c.chargeLimits(j, q, runs)
+// checkGuarantees returns a reason if guarantees do not allow a job the given slots.
+func (c *cycle) checkGuarantees(j *candidate, queries []*fit.Query, slots []fit.Slot) job.PendingReason {
+	if !c.isSubjectToGuarantees(j) || queries[0].Target.Reservation != nil {
+		return job.PendingReason{}
 	}
-	started := c.placedQuotaJob(j, runs)
-	if reason := c.borrowingReason(j, started); reason.IsSet() {
+	charge := c.chargeOf(j, queries, slots)
+	if err := c.guarantees.ledger.CheckStart(charge); err != nil {
+		return overdraftReason(j, err)
+	}
+	return c.guarantees.checkClaimsAhead(charge)
+}
+
+// checkClaimsAhead returns a reason if a charge would cost a job ahead the claim on which its planned
+// start depends. Without it, an account's small jobs would keep its large one from ever reclaiming.
+func (g *guarantees) checkClaimsAhead(charge *quota.Job) job.PendingReason {
+	for _, b := range g.reclaiming {
+		if b.charge.ID != charge.ID && g.ledger.Weakens(charge, b.charge) {
+			return job.ReasonAssocGuaranteeLimit.Withf("it would still run when job %d, which is ahead of it, needs the guarantee to reclaim its nodes", b.charge.ID)
+		}
+	}
+	return job.PendingReason{}
+}
+
+// chargeQuotas counts a start against the job's limits and guarantees, or returns why they do not
+// allow it. The slices have one element per component.
+func (c *cycle) chargeQuotas(j *candidate, queries []*fit.Query, slots []fit.Slot, runs []limits.Run) job.PendingReason {
+	if reason := c.checkGuarantees(j, queries, slots); reason.IsSet() {
 		return reason
 	}
-	reason := c.chargeLimits(j, q, runs)
-	if !reason.IsSet() {
-		c.guarantees.ledger.Book(started)
+	reason := c.chargeLimits(j, queries[0], runs)
+	if !reason.IsSet() && c.isSubjectToGuarantees(j) && queries[0].Target.Reservation == nil {
+		c.guarantees.ledger.Book(c.chargeOf(j, queries, slots), quota.Running)
 	}
 	return reason
 }
 
-// bookGuarantee counts a backfill reservation against the job's guarantee, and returns a function
-// that undoes that.
-func (c *cycle) bookGuarantee(j *candidate) (undo func()) {
+// bookGuarantee counts a backfill reservation, whose first booking is b, against the job's guarantee.
+// A borrower's reservation does not count before it has preempted, because it never keeps others out.
+func (c *cycle) bookGuarantee(j *candidate, b *booking, slots []fit.Slot) {
 	if !c.isSubjectToGuarantees(j) {
-		return func() {}
+		return
 	}
-	return c.guarantees.ledger.Book(c.expectedQuotaJob(j))
+	g := &c.guarantees
+	cl := c.claimOf(j)
+	if !cl.exists() && !b.preempted && c.isReclaimable(j) {
+		return
+	}
+	b.charge = c.chargeOf(j, j.queries, slots)
+	if b.kind == bookedOpenEnded {
+		b.charge.Start = limits.FarFuture // the horizon of a grid looks like a real time
+	}
+	if cl.exists() {
+		b.claim = claim{Claim: g.ledger.ClaimOf(b.charge), from: cl.from}
+	}
+	g.ledger.Book(b.charge, quota.Planned)
+	if b.claim.exists() && (c.preemptor.reclaimers[j.id()] || b.kind == bookedOpenEnded && c.hasBorrowersIn(j, b)) {
+		g.reclaiming = append(g.reclaiming, b)
+	}
+}
+
+// hasBorrowersIn reports whether a job could reclaim any of the nodes that are reserved for it.
+func (c *cycle) hasBorrowersIn(j *candidate, b *booking) bool {
+	nodes := b.slot.NodeSet()
+	victims := c.preemptor.victimsOf(j.pending.Job, b.claim.Claim, b.query, false).available()
+	return slices.ContainsFunc(victims, func(v *victim) bool { return v.isOn(nodes) && !v.endsBy(b.slot.Start) })
+}
+
+// withinGuarantee returns the planned slots of a job or, if it would be refused there, others.
+func (c *cycle) withinGuarantee(j *candidate, slots []fit.Slot) []fit.Slot {
+	if slots == nil || !c.isSubjectToGuarantees(j) || c.isReclaimable(j) || c.guarantees.ledger.CheckStart(c.chargeOf(j, j.queries, slots)) == nil {
+		return slots
+	}
+	return c.earliestWithinGuarantee(j, slots[0].Start)
+}
+
+// maxFailedWaits is the number of an account's jobs for which a cycle searches in vain for the time at
+// which its guarantee has room.
+const maxFailedWaits = 4
+
+// earliestWithinGuarantee returns the first slots from a time on in which a job that cannot be
+// reclaimed would not have to borrow, or nil.
+func (c *cycle) earliestWithinGuarantee(j *candidate, from job.Time) []fit.Slot {
+	t := c.guarantees.teamOf(j)
+	if t.failedWaits >= maxFailedWaits && t.next != j.id() {
+		return nil
+	}
+	mayStart := c.guarantees.hasStrength(quota.NoClaim)
+	if c.expectedCharge(j, from, mayStart) == nil {
+		from = c.firstEndThat(j, func(end job.Time) bool { return end > from && c.expectedCharge(j, end, mayStart) != nil })
+	}
+	var slots []fit.Slot
+	if from < c.profile.Horizon() {
+		slots = c.steer(j, j.queries, mayStart, func(queries []*fit.Query) []fit.Slot {
+			return c.earliest(j, queries, profile.Window{From: from})
+		})
+	}
+	if slots == nil {
+		t.failedWaits++
+	}
+	return slots
+}
+
+// reserveUnderGuarantee plans a job that cannot be reclaimed for the time at which it need not borrow.
+func (c *cycle) reserveUnderGuarantee(j *candidate) {
+	if !c.isSubjectToGuarantees(j) || c.isReclaimable(j) || j.hasSeveralPartitions() || c.limits.waiterOf(j.entry) != nil || !c.mayReserve(j, 0) {
+		return
+	}
+	slots := c.earliestWithinGuarantee(j, c.now)
+	if slots != nil && slots[0].Start <= c.now {
+		return // something else holds it
+	}
+	if sooner := c.preempt(j, slots, searchLater); sooner != nil {
+		slots = sooner
+	}
+	if slots != nil {
+		c.reserve(j, slots)
+	} else if c.guarantees.teamOf(j).next == j.id() {
+		c.reserveAtHorizon(j)
+	}
+}
+
+// reclaimDeadline returns when a job that starts now will have made way, if the cluster's terms apply.
+func (c *cycle) reclaimDeadline() job.Time {
+	rule := &c.view.Policy.Preempt
+	return view.CeilSecond(c.now + job.Time(max(rule.ReclaimMinRunTime, rule.ExemptTime)+rule.ReclaimGraceTime)*view.Second + 2*view.Overrun)
 }
 
 // reclaimTerms returns the minimum run time and the grace time, in seconds, of a job whose resources

@@ -15,7 +15,7 @@ import (
 
 // A job that is too long for the hole before a backfill reservation may start there all the same if
 // the holder of the reservation can preempt it in time. Later cycles keep the holder's planned start
-// by earmarking the job (preemptlater.go).
+// by earmarking the job (eviction.go).
 
 const (
 	// minHole is the shortest run for which a job is started in a hole. Slurm tests the jobs of a
@@ -42,14 +42,16 @@ type fillerKind struct {
 	qos       string
 	partition int16
 	account   string // only if the cluster has guarantees
+	share     uint64 // likewise; see quota.Ledger.Share
 	priority  uint32 // only if preemption compares priorities
 }
 
 func (c *cycle) fillerKindOf(j *candidate) fillerKind {
 	subject := j.pending.Info.Subject
 	kind := fillerKind{qos: subject.QOS, partition: j.entry.Partition}
-	if c.guarantees.ledger != nil {
+	if c.isSubjectToGuarantees(j) {
 		kind.account = subject.Account
+		kind.share = c.guarantees.ledger.Share(c.minimumUse(j))
 	}
 	if c.holes.comparesPriorities {
 		kind.priority = j.pending.Summary.Priority
@@ -98,7 +100,8 @@ func (c *cycle) fillHole(j *candidate) bool {
 	if h.failed[key] {
 		return false
 	}
-	if _, ok := c.finder.AtWithLimit(q, c.now, minHole); !ok {
+	brief, ok := c.finder.AtWithLimit(q, c.now, minHole)
+	if !ok {
 		h.tooLarge.Add(q)
 		return false
 	}
@@ -106,7 +109,7 @@ func (c *cycle) fillHole(j *candidate) bool {
 	if !c.acceptsPreemption(j, filler) {
 		return false
 	}
-	holders := c.preemptingHolders(j, filler, c.timetable.all[checked:])
+	holders := c.preemptingHolders(j, filler, brief, c.timetable.all[checked:])
 	if holders == nil {
 		h.unpreemptible[kind] = len(c.timetable.all)
 		return false
@@ -117,6 +120,7 @@ func (c *cycle) fillHole(j *candidate) bool {
 	restore()
 	// A job that can start for good before it would be preempted loses nothing by waiting.
 	ok = ok && !c.mayStartBefore(j, firstConflict(holders, &s)) && !c.endangersOthers(holders, &s)
+	ok = ok && len(c.preemptingHolders(j, filler, s, holders)) == len(holders) // its charge depends on its nodes
 	if ok {
 		restore := c.releaseBookings(holders)
 		ok = !c.start(j, j.queries, []fit.Slot{s}).Reason.IsSet()
@@ -124,8 +128,14 @@ func (c *cycle) fillHole(j *candidate) bool {
 	}
 	if !ok {
 		h.failed[key] = true
+		return false
 	}
-	return ok
+	for _, b := range holders {
+		if b.claim.exists() && firstConflict([]*booking{b}, &s) < s.End && !slices.Contains(c.guarantees.reclaiming, b) {
+			c.guarantees.reclaiming = append(c.guarantees.reclaiming, b)
+		}
+	}
+	return true
 }
 
 // acceptsPreemption reports whether a job may be started only to be preempted. It must return to the
@@ -136,20 +146,18 @@ func (c *cycle) acceptsPreemption(j *candidate, filler *victim) bool {
 }
 
 // preemptingHolders returns the reservations among bookings whose jobs could preempt filler, which
-// stands for j, without starting late.
-func (c *cycle) preemptingHolders(j *candidate, filler *victim, bookings []*booking) []*booking {
-	// A job that its guarantee comes to cover could no longer be preempted by other accounts.
-	mayBeProtected := false
-	borrows := false
+// stands for j on the nodes of s, without starting late.
+func (c *cycle) preemptingHolders(j *candidate, filler *victim, s fit.Slot, bookings []*booking) []*booking {
+	var charge *quota.Job
 	if c.isSubjectToGuarantees(j) {
-		wanted := c.expectedQuotaJob(j)
-		mayBeProtected = c.guarantees.ledger.MayGetClaim(wanted)
-		borrows = !mayBeProtected && filler.twin != nil && c.guarantees.ledger.Share(&wanted.Use) > 0
+		charge = c.chargeOf(j, j.queries, []fit.Slot{s})
 	}
+	// The job may be a borrower now, but covered once other jobs of its account have ended.
+	borrowsAt := func(b *booking, cl quota.Claim) bool { return c.guarantees.ledger.MayTake(cl, b.slot.Start, charge) }
 	var holders []*booking
 	for _, b := range bookings {
 		isReservation := b.kind == bookedPlanned || b.kind == bookedOpenEnded
-		if !isReservation || !b.mayPreemptLater() || mayBeProtected && b.job.Job.Account != j.pending.Job.Account {
+		if !isReservation || !b.mayPreemptLater() {
 			continue
 		}
 		// A padded reservation changes its size with the jobs beside it, so it has no definite hole.
@@ -159,8 +167,9 @@ func (c *cycle) preemptingHolders(j *candidate, filler *victim, bookings []*book
 		key := c.preemptor.keyOf(b.job.Job, b.query)
 		key.priority = c.preemptor.priorityFor(b.job.Job)
 		v := filler
-		if filler.suspends || !c.preemptor.mayPreempt(key, filler) {
-			if !borrows || b.claim == quota.NoClaim {
+		isOwn := key.account == j.account()
+		if filler.suspends || !c.preemptor.mayPreempt(&key, filler) || charge != nil && !isOwn && !borrowsAt(b, quota.Claim{}) {
+			if charge == nil || filler.twin == nil || isOwn || !b.claim.exists() || !borrowsAt(b, b.claim.Claim) {
 				continue
 			}
 			v = filler.twin

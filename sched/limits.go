@@ -285,7 +285,7 @@ func (c *cycle) runningJobs() []limits.JobGroup {
 		return func(yield func(*job.Job, job.Time) bool) {
 			for _, x := range group {
 				j := x.alloc.Record
-				if j.State.IsActive() && firstHeldNode(j.Alloc) == x.node && !yield(j, view.AllocEnd(x.alloc.Until, c.now)) {
+				if j.State.IsActive() && j.Alloc.FirstHeldNode() == x.node && !yield(j, view.AllocEnd(x.alloc.Until, c.now)) {
 					return
 				}
 			}
@@ -296,12 +296,6 @@ func (c *cycle) runningJobs() []limits.JobGroup {
 		list[i] = limits.JobGroup{Example: group[0].alloc.Record, Ends: endsOf(group)}
 	}
 	return list
-}
-
-// firstHeldNode returns the first node that an allocation has not released.
-func firstHeldNode(a *job.Allocation) job.NodeID {
-	i := slices.IndexFunc(a.Nodes, func(s job.Share) bool { return !s.Released })
-	return a.Nodes[max(0, i)].Node
 }
 
 // waitCause tells limitGuard why a pending job cannot start.

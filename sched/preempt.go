@@ -2,17 +2,20 @@ package sched
 
 import (
 	"cmp"
+	"slices"
 
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched/fit"
-	"muster/sched/limits"
 	"muster/sched/quota"
 	"muster/sched/view"
 )
 
-// This file decides when a pending job preempts. The preemptor (victims.go, victimsearch.go)
-// decides whom.
+// This file decides when and by which right a pending job preempts. An evictionSearch finds the time,
+// and the preemptor (victims.go, victimsearch.go) the victims.
+
+// maxFailedResorts is the number of an account's jobs for which a cycle tries the last resorts in vain.
+const maxFailedResorts = 4
 
 // preemptTiming limits the starts that preempt considers.
 type preemptTiming uint8
@@ -25,7 +28,7 @@ const (
 
 // preempt returns slots that begin sooner than planned because running jobs make way, or nil.
 // planned may be nil, and must not be reserved. The victims are added to the plan, unless they have
-// time left; see preemptLater.
+// time left.
 func (c *cycle) preempt(j *candidate, planned []fit.Slot, timing preemptTiming) []fit.Slot {
 	if !c.mayGainByPreemption(j) {
 		return nil
@@ -41,31 +44,81 @@ func (c *cycle) preempt(j *candidate, planned []fit.Slot, timing preemptTiming) 
 		c.needsFull = true
 		return nil
 	}
-	if j.isHeterogeneous() {
-		return c.preemptForComponents(j, before)
+	if slices.ContainsFunc(j.queries, func(q *fit.Query) bool { return c.finder.Infeasible(q) != nil }) {
+		return nil
+	}
+	mayPlan := planned != nil || c.mayReserve(j, 0)
+	if j.claim.exists() {
+		t := c.guarantees.teamOf(j)
+		t.leader = cmp.Or(t.leader, j.id())
+		mayPlan = mayPlan || t.leader == j.id()
+	}
+	mayDisplace := j.claim.displaces && timing != onlyNow
+	if !mayPlan {
+		timing = onlyNow
+	}
+	e := c.findEviction(j, timing, before)
+	if e == nil && mayDisplace {
+		e = c.displace(j, before)
+	}
+	if e == nil {
+		return nil
+	}
+	c.evict(j, e)
+	return e.slots
+}
+
+// findEviction tries a job's rights from the mildest on, until one starts it as soon as a guarantee
+// promises. It returns the eviction with the first start before the given time, or nil.
+func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time) (best *eviction) {
+	try := func(s *evictionSearch) bool {
+		e := s.find()
+		if e != nil {
+			best, before = e, e.start()
+		}
+		return e != nil
+	}
+	reclaims := j.claim.exists() && !j.claim.displaces
+	if reclaims && try(c.newEvictionSearch(j, j.claim, timing, before)) && before <= c.reclaimDeadline() {
+		return best
+	}
+	try(c.newEvictionSearch(j, claim{}, timing, before))
+	// A job in several partitions first tries to preempt now in each of them.
+	if before <= c.reclaimDeadline() || !c.hasLastResort(j) || timing == onlyNow && j.hasSeveralPartitions() {
+		return best
 	}
 
-	q := j.queries[0]
-	granted := j.claim
-	if granted.displaces { // that is the last resort
-		j.claim = claim{}
+	moves := reclaims && before-j.claim.from > c.reclaimDeadline()-c.now
+	if moves {
+		s := c.newEvictionSearch(j, j.claim, timing, before)
+		s.allowMoves()
+		moves = try(s)
 	}
-	s, ok := c.preemptNow(j, q, before)
-	if !ok && timing == onlyNow {
-		j.claim = granted
-		return nil
+	if !moves && !(c.mayRebalance(j) && try(c.newRebalanceSearch(j, before))) {
+		c.guarantees.teamOf(j).failedResorts++
 	}
-	if !ok && c.finder.Infeasible(q) == nil && (planned != nil || c.mayReserve(j, 0)) {
-		s, ok = c.preemptLater(j, q, before, timing == searchLater)
+	return best
+}
+
+// hasLastResort reports whether a job may try to move jobs or to rebalance. j.claim must be set.
+func (c *cycle) hasLastResort(j *candidate) bool {
+	return (j.claim.exists() || c.mayRebalance(j)) && c.guarantees.teamOf(j).failedResorts < maxFailedResorts
+}
+
+// mayRebalance reports whether a job would borrow, and may take from accounts that have borrowed more.
+func (c *cycle) mayRebalance(j *candidate) bool {
+	if c.view.Policy.Preempt.RebalanceMinRunTime == 0 || j.claim.exists() && j.claim.from <= c.now {
+		return false
 	}
-	if granted.displaces && !ok {
-		j.claim = granted
-		s, ok = c.displace(j, before)
+	return c.isSubjectToGuarantees(j) && c.isReclaimable(j) && c.guarantees.ledger.Share(c.minimumUse(j)) > 0
+}
+
+func (c *cycle) newRebalanceSearch(j *candidate, before job.Time) *evictionSearch {
+	var cl claim
+	if charge := c.expectedCharge(j, max(c.now, c.preemptor.lastDeparture()), anyCharge); charge != nil {
+		cl.Claim = c.guarantees.ledger.ClaimToSurplus(charge)
 	}
-	if !ok {
-		return nil
-	}
-	return []fit.Slot{s}
+	return c.newEvictionSearch(j, cl, onlyNow, before)
 }
 
 // mayGainByPreemption is a cheap test that rules out most jobs of a long queue. It sets j.claim.
@@ -79,7 +132,10 @@ func (c *cycle) mayGainByPreemption(j *candidate) bool {
 		}
 	}
 	j.claim = c.claimOf(j)
-	set := c.preemptor.victimsOfSubject(j.pending, j.claim.strength, j.queries[0])
+	if c.hasLastResort(j) {
+		return true
+	}
+	set := c.preemptor.victimsOfSubject(j.pending, j.claim.Claim, j.queries[0])
 	mayPlanLater := j.promise != nil || j.claim.displaces || c.preemptor.laterSearches < maxLaterSearches
 	return !set.isFutile(j.queries[0]) || mayPlanLater && !set.isEmpty()
 }
@@ -91,32 +147,20 @@ func canUsePreemption(q *fit.Query) bool {
 	return !q.LacksRequiredNodes() && (r == nil || len(r.Cores) == 0)
 }
 
-// preemptNow preempts the cheapest jobs without which a job starts before the given time.
-func (c *cycle) preemptNow(j *candidate, q *fit.Query, before job.Time) (fit.Slot, bool) {
+// evict takes the resources of an eviction's victims for a job. It preempts those whose grace time must
+// begin now, and sets the alarm for the others.
+func (c *cycle) evict(j *candidate, e *eviction) {
 	pr := c.preemptor
-	record := j.pending.Job
-	victims, s, ok := pr.findVictimsKeepingOrder(q, pr.victimsOf(record, j.claim.strength, q, false), before)
-	if !ok || c.view.MissesDeadline(record, q.Target.Partition, s.Start) || !c.claimCovers(j, q, &s, victims) {
-		return fit.Slot{}, false
-	}
-	if !c.limitsAllowSlot(j, q, &s) {
-		if narrow := c.narrowToLimits(j.pending, q, &s); narrow != nil {
-			return c.preemptNow(j, narrow, before)
-		}
-		return fit.Slot{}, false
-	}
-
-	c.evict(j, victims, &s)
-	return s, true
-}
-
-// evict preempts victims now, and takes their resources for a job's slot.
-func (c *cycle) evict(j *candidate, victims []*victim, s *fit.Slot) {
-	pr := c.preemptor
-	pr.yield(victims, s.End)
-	var suspended []*victim
-	for _, v := range victims {
+	s := &e.slots[0]
+	pr.yield(e.victims, s.End)
+	var suspended, gone []*victim
+	for _, v := range e.victims {
+		v.cause = e.causeOf(v, j)
+		due := max(s.Start-v.grace-view.Overrun, v.exemptUntil)
 		switch {
+		case e.isLater && (due > c.now || v.suspends):
+			c.alarm.set(due)
+			pr.reclaimers[j.id()] = pr.reclaimers[j.id()] || v.byGuarantee
 		case v.suspended:
 			suspended = append(suspended, v)
 		case v.suspends && v.endsBy(s.Start):
@@ -124,13 +168,30 @@ func (c *cycle) evict(j *candidate, victims []*victim, s *fit.Slot) {
 		default:
 			c.addPreemption(v, j)
 		}
+		if !v.signalled && !v.suspends && pr.ledger != nil && s.Start > c.reclaimDeadline() {
+			pr.shorten(v, j.id())
+		} else {
+			gone = append(gone, v)
+		}
 	}
 	pr.handOverCores(suspended)
-	pr.markGone(victims, j.id(), s)
+	pr.markGone(gone, j.id(), s)
+	for i := range e.restarts {
+		c.finder.Reserve(&e.restarts[i])
+	}
 }
 
-func (c *cycle) limitsAllowSlot(j *candidate, q *fit.Query, s *fit.Slot) bool {
-	return c.limits.tracker == nil || c.limitsAllowLater(j, []limits.Run{c.runOf(j.pending.Job, q, s)}, s.Start)
+// causeOf returns the rule by which a victim of the eviction goes for a job.
+func (e *eviction) causeOf(v *victim, j *candidate) job.PreemptCause {
+	switch {
+	case slices.Contains(e.moved, v):
+		return job.PreemptedToMove
+	case !v.byGuarantee || v.job.Account == j.pending.Job.Account:
+		return job.PreemptedByRank
+	case e.rebalances:
+		return job.PreemptedToRebalance
+	}
+	return job.PreemptedToReclaim
 }
 
 func (c *cycle) addPreemption(v *victim, j *candidate) {
@@ -138,97 +199,13 @@ func (c *cycle) addPreemption(v *victim, j *candidate) {
 		Victim:  v.job.ID,
 		Attempt: v.job.Attempt,
 		For:     j.id(),
-		Reclaim: v.byGuarantee && v.job.Account != j.pending.Job.Account,
+		Cause:   v.cause,
 		Suspend: v.suspends,
 		Requeue: !v.suspends && v.requeues(),
 		Grace:   uint32(v.grace / view.Second),
 	})
 	c.preemptor.preemptors[j.id()] = true
 	v.signalled = true
-}
-
-// preemptForComponents preempts for all components of a heterogeneous job, or for none. It never
-// suspends jobs.
-func (c *cycle) preemptForComponents(j *candidate, before job.Time) []fit.Slot {
-	queries := make([]*fit.Query, len(j.queries))
-	var longest job.Minutes
-	for i, q := range j.queries {
-		queries[i] = q.WithoutGrid()
-		longest = max(longest, q.Limit)
-	}
-	var victims []*victim
-	var start job.Time
-	fit.TryOrders(len(queries), func(order []int) (stuck int) {
-		victims, start, stuck = c.findVictimsInOrder(j, queries, order, before)
-		return stuck
-	})
-	if len(victims) == 0 || start >= before || c.view.MissesDeadline(j.pending.Job, queries[0].Target.Partition, start) {
-		return nil
-	}
-
-	pr := c.preemptor
-	end := view.EndOf(start, longest)
-	pr.yield(victims, end)
-	slots, _ := c.finder.AllAt(queries, start)
-	if slots == nil {
-		pr.unyield(victims, end)
-		return nil
-	}
-	for _, v := range victims {
-		c.addPreemption(v, j)
-	}
-	pr.markGone(victims, j.id(), &slots[0])
-	return slots
-}
-
-// findVictimsInOrder finds victims for one component after the other, and the time at which all can
-// start. It leaves the profile unchanged. order and stuck are as in fit.TryOrders.
-func (c *cycle) findVictimsInOrder(j *candidate, queries []*fit.Query, order []int, before job.Time) (all []*victim, start job.Time, stuck int) {
-	pr := c.preemptor
-	start = c.now
-	var used bitset.Set
-	var runs []limits.Run
-	for position, i := range order {
-		q := queries[i].Excluding(&used)
-		record := j.components[i].Job
-		var victims []*victim
-		s, ok := c.finder.At(q, start) // the victims so far may leave enough
-		if !ok {
-			set := pr.victimsOf(record, j.claim.strength, q, false).subset(func(v *victim) bool { return !v.suspends })
-			victims, s, ok = pr.findVictims(q, set, before)
-		}
-		if ok && c.limits.tracker != nil {
-			runs = append(runs, c.runOf(record, q, &s))
-			ok = c.limitsAllowLater(j, runs, max(start, s.Start))
-		}
-		if !ok {
-			return nil, view.Never, position
-		}
-
-		pr.yield(victims, s.End)
-		c.finder.Reserve(&s)
-		setGone(victims, true)
-		defer func() {
-			setGone(victims, false)
-			c.finder.Release(&s)
-			pr.unyield(victims, s.End)
-		}()
-		for k := range s.Nodes {
-			used.Add(s.Nodes[k].Candidate)
-		}
-		all = append(all, victims...)
-		start = max(start, s.Start)
-	}
-	return all, start, 0
-}
-
-func setGone(victims []*victim, gone bool) {
-	for _, v := range victims {
-		cmp.Or(v.original, v).gone = gone
-		if v.twin != nil {
-			v.twin.gone = gone
-		}
-	}
 }
 
 // promisedNodeSet returns the nodes of a job's promise, or nil if it has none.
@@ -329,7 +306,7 @@ func (c *cycle) startOverSuspended(j *candidate, q *fit.Query) (fit.Refusal, boo
 // findSuspendedVictims searches among the suspended jobs, first on the job's promised nodes.
 func (c *cycle) findSuspendedVictims(j *candidate, q *fit.Query) ([]*victim, fit.Slot, bool) {
 	pr := c.preemptor
-	set := pr.victimsOf(j.pending.Job, quota.NoClaim, q, true)
+	set := pr.victimsOf(j.pending.Job, quota.Claim{}, q, true)
 	if nodes := c.promisedNodeSet(j); nodes != nil && set.remaining > 0 {
 		search := pr.findVictimsKeepingOrder
 		if c.isPromisedSuspendedCores(j) { // the order was checked before they were suspended

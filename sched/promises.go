@@ -299,6 +299,12 @@ func (c *cycle) newPromise(bookings []*booking, state *promiseState) (view.Promi
 	first := bookings[0]
 	promise := tasks[0]
 	promise.Job = first.job.Summary.ID
+	switch {
+	case first.claim.exists() && first.claim.from <= c.now:
+		promise.Cover = view.CoveredNow
+	case first.claim.exists() && (first.entry.Guaranteed || slices.Contains(c.guarantees.reclaiming, first)):
+		promise.Cover = view.CoveredLater
+	}
 	promise.Partition = first.query.Partition.Name
 	promise.Fingerprint = first.query.Fingerprint()
 	promise.HasPreempted = slices.ContainsFunc(bookings, func(b *booking) bool { return b.preempted })

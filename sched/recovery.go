@@ -1,14 +1,13 @@
 package sched
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
-	"muster/accounting"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched/fit"
-	"muster/sched/quota"
 	"muster/sched/replace"
 	"muster/sched/view"
 )
@@ -97,14 +96,18 @@ func (s *roomSearch) noteDepartures(node int) {
 // claimIfPending returns the claim that a running job would have if it asked for its allocation anew.
 func (c *cycle) claimIfPending(j *job.Job) claim {
 	ledger := c.guarantees.ledger
-	if ledger == nil || j.Alloc.Reservation != "" {
+	running := ledger.Running(cmp.Or(j.Het.Leader, j.ID))
+	if running == nil {
 		return claim{}
 	}
-	wanted := newQuotaJob(c.view, j, c.view.PartitionIndex(j.Alloc.Partition), accounting.AllocationInUse(j.Alloc))
-	if strength := ledger.ClaimOf(&wanted, j.ID); strength != quota.NoClaim {
-		return claim{strength: strength}
+	wanted := running.Clone()
+	wanted.Start = c.now
+	defer ledger.Unbook(running)()
+	if cl := (claim{Claim: ledger.ClaimOf(wanted)}); cl.exists() {
+		return cl
 	}
-	return claim{strength: ledger.ClaimOf(&wanted, append(ledger.LessUrgent(&wanted), j.ID)...), displaces: true}
+	defer c.guarantees.unbook(ledger.LessUrgent(j.Account, wanted.Urgency))()
+	return claim{Claim: ledger.ClaimOf(wanted), displaces: true}
 }
 
 // find returns the room for a query that terminating jobs leave, or sooner room by preemption. It leaves the
@@ -149,13 +152,13 @@ func (s *roomSearch) findVictims(q *fit.Query, before job.Time) (room, bool) {
 	if !c.view.MayPreempt() || q.Partition.StateReason() != job.ReasonNone {
 		return room{}, false
 	}
-	set := pr.victimsOf(j, s.job.claim.strength, q, false)
+	set := pr.victimsOf(j, s.job.claim.Claim, q, false)
 	if victims, slot, ok := pr.findVictims(q, set.subset(s.mayPreempt), before); ok {
 		return room{slot: slot, victims: victims}, true
 	}
-	later := slices.DeleteFunc(set.available(), func(v *victim) bool { return !s.mayPreempt(v) || v.exemptUntil >= s.until })
+	later := set.subset(func(v *victim) bool { return s.mayPreempt(v) && v.exemptUntil < s.until })
 	start := c.now
-	for _, v := range later {
+	for _, v := range later.available() {
 		start = max(start, v.earliestEnd(c.now))
 	}
 	if len(set.exempt) == 0 || start >= before {
@@ -182,7 +185,7 @@ func (s *roomSearch) clear(r *room) {
 		c.preemptor.yield(r.victims, r.slot.End)
 		c.preemptor.markGone(r.victims, s.job.id(), &r.slot)
 	} else {
-		c.evict(s.job, r.victims, &r.slot)
+		c.evict(s.job, &eviction{slots: []fit.Slot{r.slot}, victims: r.victims})
 	}
 	var nodes []int
 	r.slot.AllNodes(func(node int) {
@@ -242,12 +245,7 @@ func (s *roomSearch) findAll(openings []*replace.Opening) map[*replace.Opening]*
 		o.Node = r.slot.Nodes[0].Candidate
 		s.avoid.Add(o.Node)
 		s.starts = append(s.starts, r.slot.Start) // its victims may leave other nodes too
-		pr.yield(r.victims, r.slot.End)
-		setGone(r.victims, true)
-		defer func() {
-			setGone(r.victims, false)
-			pr.unyield(r.victims, r.slot.End)
-		}()
+		defer pr.assume(r.victims, []fit.Slot{r.slot})()
 	}
 	return rooms
 }

@@ -86,7 +86,7 @@ type Preemption struct {
 	Victim, For job.ID
 	Attempt     uint32 // of the victim
 	Requeue     bool
-	Reclaim     bool   // the victim borrowed resources that are guaranteed to For
+	Cause       job.PreemptCause
 	Suspend     bool   // the victim continues when its cores are free again; see Plan.Resume
 	Grace       uint32 // seconds from the signal to the termination; 0 as for a canceled job
 }

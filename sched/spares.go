@@ -3,11 +3,11 @@ package sched
 import (
 	"slices"
 
-	"muster/accounting"
 	"muster/job"
 	"muster/sched/fit"
 	"muster/sched/limits"
 	"muster/sched/queue"
+	"muster/sched/quota"
 	"muster/sched/view"
 )
 
@@ -86,17 +86,35 @@ func (c *cycle) chargeSpare(j *job.Job, q *fit.Query, s *fit.Slot) job.PendingRe
 	if reason := c.checkSpareLimits(spare); reason.IsSet() {
 		return reason
 	}
-	if ledger := c.guarantees.ledger; ledger != nil && j.Alloc.Reservation == "" {
-		wanted := newQuotaJob(c.view, j, q.Target.Partition, accounting.AllocationInUse(spare.Alloc))
-		if ledger.CheckStart(&wanted) != nil || ledger.ClaimOf(&wanted) < ledger.ClaimOfRunning(j.ID) {
-			return job.ReasonAssocGuaranteeLimit.With("another spare would exceed its account's guarantee")
-		}
-		ledger.Book(&wanted)
+	if reason := c.bookSpare(j, q, s); reason.IsSet() {
+		return reason
 	}
 	if c.limits.isEnforced() {
 		c.limits.tracker.RecordStart(j, spare.Alloc, spare.Limit)
 	}
 	return job.PendingReason{}
+}
+
+// bookSpare counts a new spare against a job's guarantee, unless the job would lose its cover by it.
+func (c *cycle) bookSpare(j *job.Job, q *fit.Query, s *fit.Slot) job.PendingReason {
+	g := &c.guarantees
+	running := g.ledger.Running(j.ID)
+	if running == nil {
+		return job.PendingReason{}
+	}
+	spare := g.ledger.NewJob(j.ID, j.Account)
+	spare.Start, spare.End = c.now, running.End
+	spare.Urgency = running.Urgency
+	spare.Reclaimable = running.Reclaimable
+	c.addSlot(spare, q, s)
+	if !g.hasStrength(g.ledger.StandingOf(running).Strength)(spare) {
+		return job.ReasonAssocGuaranteeLimit.With("another spare would exceed its account's guarantee")
+	}
+	reason := g.checkClaimsAhead(spare)
+	if !reason.IsSet() {
+		g.ledger.Book(spare, quota.Running)
+	}
+	return reason
 }
 
 // checkSpareLimits returns a reason if a job with one more spare would exceed a limit, or delay a job that

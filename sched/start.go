@@ -67,6 +67,7 @@ func (c *cycle) startTask(j *candidate) (fit.Refusal, bool) {
 		return c.startOverSuspended(j, j.queries[0])
 	}
 
+	slots = c.preferGuaranteed(j, slots)
 	refusal := c.start(j, j.queries, slots)
 	if !refusal.Reason.IsSet() {
 		return refusal, true
@@ -116,7 +117,7 @@ func (c *cycle) start(j *candidate, queries []*fit.Query, slots []fit.Slot) fit.
 		}
 		runs[i] = limits.Run{Job: record, Alloc: &alloc, Limit: c.view.StartLimit(record, q.Partition, c.now, slots[i].Limit)}
 	}
-	if reason := c.chargeQuotas(j, queries[0], runs); reason.IsSet() {
+	if reason := c.chargeQuotas(j, queries, slots, runs); reason.IsSet() {
 		return fit.Refusal{Reason: reason}
 	}
 

@@ -138,7 +138,7 @@ func (pr *preemptor) closeSurplus(p *view.PendingJob, part int) {
 	}
 	s.checked = key
 	s.list = slices.DeleteFunc(s.list, func(o openVictim) bool {
-		if pr.mayPreempt(key, o.victim) {
+		if pr.mayPreempt(&key, o.victim) {
 			return false
 		}
 		for i := range o.victim.shares {

@@ -34,8 +34,9 @@ type booking struct {
 	commit    bool // the reservation becomes a promise
 	preempted bool // jobs were preempted for the reservation
 
-	claim  quota.Claim // of the job, for a reservation
-	unbook func()      // takes a planned start off the job's guarantee
+	// These are set for the first component of a reservation; see bookGuarantee.
+	claim  claim      // of the job in this slot
+	charge *quota.Job // may be nil
 
 	// barrier applies to open-ended reservations. Jobs behind it in the same partition and advance
 	// reservation must end by this time.

@@ -24,12 +24,16 @@ type preemptor struct {
 	ledger  *quota.Ledger // nil if no account has a guarantee
 	alarm   *alarm
 
-	running   []*victim // by ascending cost; nil until needed
+	running   []*victim  // by ascending cost; nil until needed
+	installed *installed // nil until needed
 	sets      map[victimKey]*victimSet
 	bySubject []subjectVictims // cache in front of sets, by subject number
 
-	preemptors map[job.ID]bool // jobs for which this cycle preempts
-	lastEnd    job.Time        // when all of this cycle's victims will have ended
+	preemptors map[job.ID]bool      // jobs for which this cycle preempts
+	reclaimers map[job.ID]bool      // jobs for which it has earmarked victims by right of a guarantee
+	chosen     map[job.ID][]*victim // the victims of each job, signalled or not
+	shortened  map[job.ID]job.Time  // see shorten
+	lastEnd    job.Time             // when all of this cycle's victims will have ended
 	surplus    surplus
 	departures []departure // see allDepartures
 
@@ -50,6 +54,9 @@ func newPreemptor(v *view.View, now job.Time, f *fit.Finder, ledger *quota.Ledge
 		ledger:         ledger,
 		alarm:          a,
 		sets:           map[victimKey]*victimSet{},
+		reclaimers:     map[job.ID]bool{},
+		chosen:         map[job.ID][]*victim{},
+		shortened:      map[job.ID]job.Time{},
 		preemptors:     map[job.ID]bool{},
 		undisplaceable: map[refusalKey]bool{},
 	}
@@ -69,7 +76,8 @@ type victim struct {
 	// preempts it, and as a guarantee does. Each is the other's twin.
 	byGuarantee bool
 	twin        *victim
-	claim       quota.Claim
+	charge      *quota.Job // nil if guarantees do not concern it
+	standing    quota.Standing
 
 	qos         []string // of each component
 	tier        int
@@ -77,7 +85,8 @@ type victim struct {
 	priority    uint32
 	exemptUntil job.Time // Never if its preemption mode is OFF
 
-	loss  uint64 // CPU milliseconds that preemption would waste, plus a minute of its CPUs
+	size  uint64 // see sizeOf
+	loss  uint64 // size times the milliseconds that preemption would waste, plus a minute
 	class int    // see classify
 
 	wantsRequeue bool // by the preemption mode of any component
@@ -92,9 +101,9 @@ type victim struct {
 	lenders []string // advance reservations whose nodes it has borrowed
 	notice  job.Time // the grace time that they give it
 
-	gone      bool         // this cycle preempts it, or has earmarked it
-	signalled bool         // this cycle preempts it
-	goneFor   job.ID       // the job for which it goes
+	gone      bool // this cycle preempts it, or has earmarked it
+	signalled bool // this cycle preempts it
+	cause     job.PreemptCause
 	original  *victim      // of a copy made by endingAt
 	sets      []*victimSet // that list it
 }
@@ -166,6 +175,7 @@ func (pr *preemptor) allVictims() []*victim {
 			if !seen[a.Job] {
 				seen[a.Job] = true
 				pr.addComponent(v, a)
+				pr.addFence(v, a)
 			}
 			pr.addLenders(v, a.Record, node)
 			v.shares = append(v.shares, victimShare{
@@ -183,8 +193,8 @@ func (pr *preemptor) allVictims() []*victim {
 		if v.job == nil { // without the leader, the other components are about to end
 			continue
 		}
-		if pr.ledger != nil {
-			v.claim = pr.ledger.ClaimOfRunning(v.job.ID)
+		if v.charge = pr.ledger.Running(v.job.ID); v.charge != nil {
+			v.standing = pr.ledger.StandingOf(v.charge)
 		}
 		if pr.isReclaimable(v.job.ID) {
 			pr.addTwin(v)
@@ -208,7 +218,15 @@ func (pr *preemptor) allVictims() []*victim {
 }
 
 func (pr *preemptor) isReclaimable(id job.ID) bool {
-	return pr.ledger != nil && pr.ledger.IsReclaimable(id)
+	charge := pr.ledger.Running(id)
+	return charge != nil && charge.Reclaimable
+}
+
+// addFence adds the nodes that a job with --exclusive=topo keeps empty to its shares.
+func (pr *preemptor) addFence(v *victim, a *view.NodeAlloc) {
+	for _, n := range pr.finder.FenceOf(a) {
+		v.shares = append(v.shares, victimShare{node: n.Candidate, until: view.AllocEnd(a.Until, pr.now), freed: n.Resources, held: &n.Resources, cores: &bitset.Set{}})
+	}
 }
 
 // addTwin gives a victim that is not yet complete a twin with the terms of reclaim.
@@ -219,7 +237,10 @@ func (pr *preemptor) addTwin(v *victim) {
 		shares:       slices.Clone(v.shares),
 		byGuarantee:  true,
 		twin:         v,
-		claim:        v.claim,
+		charge:       v.charge,
+		standing:     v.standing,
+		size:         v.size,
+		qos:          v.qos,
 		tier:         v.tier,
 		qosPriority:  v.qosPriority,
 		wantsRequeue: true,
@@ -229,7 +250,7 @@ func (pr *preemptor) addTwin(v *victim) {
 		minRunTime, grace := reclaimTerms(pr.view, j, pr.partitionNamed(j.Alloc.Partition))
 		twin.exemptUntil = max(twin.exemptUntil, j.Times.Start+job.Time(minRunTime)*view.Second)
 		twin.grace = max(twin.grace, job.Time(grace)*view.Second)
-		twin.loss += lossOf(j, pr.now-j.Times.Start)
+		twin.loss += lossOf(pr.sizeOf(j.Alloc), pr.now-j.Times.Start)
 	}
 	twin.complete(pr.now)
 	v.twin = twin
@@ -243,7 +264,7 @@ func (pr *preemptor) asVictim(pending *job.Job, part int) *victim {
 	j.Alloc = &job.Allocation{Partition: pr.view.Partitions[part].Name, Priority: j.Priority}
 	v := &victim{suspends: true}
 	pr.addComponent(v, &view.NodeAlloc{Job: j.ID, Record: &j, Partition: j.Alloc.Partition})
-	if pr.ledger != nil && isReclaimable(pr.view, &j, part) {
+	if pr.ledger != nil && quota.IsReclaimable(pr.view, &j, part) {
 		pr.addTwin(v)
 	}
 	v.complete(pr.now)
@@ -256,11 +277,6 @@ func (pr *preemptor) partitionNamed(name string) *partition.Partition {
 		return pr.view.Partitions[part].Partition
 	}
 	return nil
-}
-
-// lossOf returns victim.loss for one component that loses the given run time.
-func lossOf(j *job.Job, wasted job.Time) uint64 {
-	return uint64(j.Alloc.CPUs) * uint64(max(0, wasted)+view.Minute)
 }
 
 // safeAllocTest returns a cheap test for allocations that no job may preempt. In most clusters those
@@ -336,7 +352,9 @@ func (pr *preemptor) addComponent(v *victim, a *view.NodeAlloc) {
 	if mode == partition.PreemptSuspend {
 		wasted = 0
 	}
-	v.loss += lossOf(j, wasted)
+	size := pr.sizeOf(j.Alloc)
+	v.size += size
+	v.loss += lossOf(size, wasted)
 }
 
 // addLenders records the advance reservations from which a job has borrowed a node. Their jobs may
@@ -378,12 +396,12 @@ func (v *victim) complete(now job.Time) {
 	}
 }
 
-// classify numbers the distinct combinations of claim, QOS priority and tier from 1, the lowest first.
+// classify numbers the distinct combinations of standing, QOS priority and tier from 1, the lowest first.
 // Jobs that are already suspended are in class 0.
 func classify(victims []*victim) {
 	sorted := slices.DeleteFunc(slices.Clone(victims), func(v *victim) bool { return v.suspended })
 	compare := func(a, b *victim) int {
-		return cmp.Or(cmp.Compare(a.claim, b.claim), cmp.Compare(a.qosPriority, b.qosPriority), cmp.Compare(a.tier, b.tier))
+		return cmp.Or(a.standing.Compare(b.standing), cmp.Compare(a.qosPriority, b.qosPriority), cmp.Compare(a.tier, b.tier))
 	}
 	slices.SortFunc(sorted, compare)
 	class := 0
@@ -414,12 +432,16 @@ type victimKey struct {
 
 // victimSet holds the running jobs that jobs with one victimKey may preempt.
 type victimSet struct {
+	rule      victimRule
 	list      []*victim // by ascending cost
 	exempt    []*victim // would be listed but for their exempt time
 	remaining int       // in list and not gone
 	soonest   job.Time  // earliest end in list
-	from      job.Time  // earliest start to search for; 0 is now
-	futile    fit.Failures
+	latest    job.Time  // latest end in list
+	// waitsForExempt is set if this set, or the one that it is a subset of, has exempt victims.
+	waitsForExempt bool
+	from           job.Time // earliest start to search for; 0 is now
+	futile         fit.Failures
 
 	// Built by indexByNode.
 	byNode map[int][]nodeVictim // by ascending cost
@@ -448,7 +470,7 @@ func (pr *preemptor) keyOf(j *job.Job, q *fit.Query) victimKey {
 	}
 	if pr.ledger != nil {
 		key.account = j.Account
-		key.urgency = urgencyOf(pr.view, j)
+		key.urgency = quota.UrgencyOf(pr.view, j.QOS)
 	}
 	return key
 }
@@ -479,7 +501,7 @@ func (pr *preemptor) victimsOf(j *job.Job, claim quota.Claim, q *fit.Query, only
 // victimsOfSubject returns a superset of victimsOf, usually without reading the job's record.
 func (pr *preemptor) victimsOfSubject(p *view.PendingJob, claim quota.Claim, q *fit.Query) *victimSet {
 	subject := int(p.Summary.Subject)
-	if subject == 0 || claim != quota.NoClaim || q.Target.Reservation != nil || q.Target.Class.Request.Reboot {
+	if subject == 0 || claim.Strength != quota.NoClaim || q.Target.Reservation != nil || q.Target.Class.Request.Reboot {
 		key := pr.keyOf(p.Job, q)
 		key.claim = claim
 		return pr.setFor(key)
@@ -497,51 +519,57 @@ func (pr *preemptor) victimsOfSubject(p *view.PendingJob, claim quota.Claim, q *
 func (pr *preemptor) setFor(key victimKey) *victimSet {
 	set := pr.sets[key]
 	if set == nil {
-		set = pr.newVictimSet(key)
+		set = pr.listVictims(new(key))
 		pr.sets[key] = set
 	}
 	return set
 }
 
-func (pr *preemptor) newVictimSet(key victimKey) *victimSet {
-	set := &victimSet{soonest: view.Never}
+func newVictimSet(rule victimRule) *victimSet { return &victimSet{rule: rule, soonest: view.Never} }
+
+func (pr *preemptor) listVictims(key *victimKey) *victimSet {
+	set := newVictimSet(victimRule{key: key})
 	qos := pr.view.QOS(key.qos)
 	qosPreempts := qos != nil && (len(qos.Preempt) > 0 || qos.Within || pr.view.Policy.Preempt.Within)
 	policyPreempts := pr.view.Preempts() && (key.lender != "" || !pr.view.PreemptsByQOS() || qosPreempts)
-	if !policyPreempts && key.claim == quota.NoClaim {
+	if !policyPreempts && key.claim.Strength == quota.NoClaim {
 		return set
 	}
 	for _, v := range pr.allVictims() {
 		if v.gone || key.onlySuspended && !v.suspended || key.reboots && v.suspends {
 			continue
 		}
-		switch {
-		case slices.Contains(v.lenders, key.lender):
-		case !pr.isListed(key, v):
-			continue
-		case v.exemptUntil > pr.now:
-			set.exempt = append(set.exempt, v)
-			pr.alarm.set(v.exemptUntil)
-			continue
+		if (slices.Contains(v.lenders, key.lender) || pr.isListed(key, v)) && pr.addTo(set, v) {
+			v.sets = append(v.sets, set)
 		}
-		set.list = append(set.list, v)
-		set.soonest = min(set.soonest, v.end)
-		v.sets = append(v.sets, set)
 	}
-	set.remaining = len(set.list)
 	return set
 }
 
-// isListed reports whether a key's jobs may preempt a victim on its terms. Of two twins it lists at
-// most one: the cluster's policy comes first, unless it only suspends the job, which frees no GRES.
-func (pr *preemptor) isListed(key victimKey, v *victim) bool {
+// addTo adds a victim to a set, and reports whether it may be preempted now.
+func (pr *preemptor) addTo(set *victimSet, v *victim) bool {
+	if v.exemptUntil > pr.now && !slices.Contains(v.lenders, set.rule.key.lender) {
+		set.exempt = append(set.exempt, v)
+		set.waitsForExempt = true
+		pr.alarm.set(v.exemptUntil)
+		return false
+	}
+	set.list = append(set.list, v)
+	set.remaining++
+	set.soonest = min(set.soonest, v.end)
+	set.latest = max(set.latest, v.end)
+	return true
+}
+
+// isListed reports whether a key's jobs may preempt a victim by itself, on its terms. Of two twins it lists
+// at most one: the cluster's policy comes first, unless it only suspends the job, which frees no GRES.
+func (pr *preemptor) isListed(key *victimKey, v *victim) bool {
 	byPolicy := v
 	if v.byGuarantee {
 		byPolicy = v.twin
 	}
-	isProtected := v.claim != quota.NoClaim && v.job.Account != key.account
-	policyAllows := !isProtected && pr.mayPreempt(key, byPolicy)
-	if byPolicy.twin != nil && pr.mayReclaim(key, v) && (!policyAllows || byPolicy.suspends) {
+	policyAllows := pr.mayPreempt(key, byPolicy) && pr.ledgerSpares(key, byPolicy)
+	if byPolicy.twin != nil && (!policyAllows || byPolicy.suspends) && pr.mayReclaim(key, byPolicy.twin) {
 		return v.byGuarantee
 	}
 	return policyAllows && !v.byGuarantee
@@ -549,18 +577,32 @@ func (pr *preemptor) isListed(key victimKey, v *victim) bool {
 
 // mayReclaim reports whether a key's claim lets its jobs requeue a reclaimable victim: a borrower, or
 // a less urgent job of the same account.
-func (pr *preemptor) mayReclaim(key victimKey, v *victim) bool {
-	if key.claim == quota.NoClaim {
+func (pr *preemptor) mayReclaim(key *victimKey, v *victim) bool {
+	if key.claim.Strength != quota.SurplusClaim {
+		return key.claim.Strength != quota.NoClaim && pr.ledgerSpares(key, v)
+	}
+	if pr.outranks(v, key) || !pr.ledgerSpares(key, v) {
 		return false
 	}
-	if v.job.Account == key.account {
-		return v.qosPriority < key.urgency
-	}
-	return pr.ledger.MayReclaim(key.account, key.claim, v.job.ID)
+	due := v.job.Times.Start + job.Time(pr.view.Policy.Preempt.RebalanceMinRunTime)*view.Second
+	pr.alarm.set(due)
+	return due <= pr.now
+}
+
+// outranks reports whether the site ranks a victim above a key's jobs, so that it would come back first.
+func (pr *preemptor) outranks(v *victim, key *victimKey) bool {
+	qos := pr.view.QOS(v.job.QOS)
+	return v.tier > key.tier || v.qosPriority > key.urgency || qos != nil && slices.Contains(qos.Preempt, key.qos)
+}
+
+// ledgerSpares reports whether guarantees let a key's jobs take a victim, if they take no other.
+func (pr *preemptor) ledgerSpares(key *victimKey, v *victim) bool {
+	cl, applies := key.claimAgainst(v)
+	return !applies || pr.ledger.MayTake(cl, pr.now, v.charge)
 }
 
 // mayPreempt applies the cluster's policy, which must allow preempting every component.
-func (pr *preemptor) mayPreempt(key victimKey, v *victim) bool {
+func (pr *preemptor) mayPreempt(key *victimKey, v *victim) bool {
 	if !pr.view.Preempts() || v.exemptUntil == view.Never {
 		return false
 	}
@@ -584,7 +626,8 @@ func (pr *preemptor) mayPreempt(key victimKey, v *victim) bool {
 
 // subset returns a temporary set of the remaining victims that pass keep.
 func (s *victimSet) subset(keep func(*victim) bool) *victimSet {
-	sub := &victimSet{soonest: s.soonest}
+	sub := &victimSet{rule: s.rule, soonest: s.soonest, latest: s.latest, waitsForExempt: s.waitsForExempt}
+	sub.exempt = slices.DeleteFunc(slices.Clone(s.exempt), func(v *victim) bool { return v.gone || !keep(v) })
 	for _, v := range s.list {
 		if !v.gone && keep(v) {
 			sub.list = append(sub.list, v)
@@ -595,9 +638,10 @@ func (s *victimSet) subset(keep func(*victim) bool) *victimSet {
 }
 
 // available returns the victims that a job may earmark, including exempt ones, by ascending cost.
+// Suspension takes no time, so it is planned ahead only to wait for exempt times.
 func (s *victimSet) available() []*victim {
 	all := slices.DeleteFunc(slices.Concat(s.list, s.exempt), func(v *victim) bool {
-		return v.gone || v.suspended || v.exemptUntil == view.Never
+		return v.gone || v.suspended || v.exemptUntil == view.Never || v.suspends && !s.waitsForExempt
 	})
 	if len(s.exempt) > 0 {
 		slices.SortFunc(all, compareCost)
@@ -635,18 +679,82 @@ func (pr *preemptor) markGone(victims []*victim, preemptor job.ID, s *fit.Slot) 
 			pr.surplus.open(chosen, s)
 		}
 		v := cmp.Or(chosen.original, chosen)
-		v.goneFor = preemptor
 		v.withdraw()
 		if v.twin != nil {
 			v.twin.withdraw()
 		}
 		pr.lastEnd = max(pr.lastEnd, v.end)
-		if !v.suspends {
-			pr.addDeparture(chosen)
+		switch {
+		case v.suspends:
+			pr.rebook(v, quota.Suspended, view.Never)
+		case chosen.cause == job.PreemptedToMove:
+			pr.rebook(v, quota.Planned, view.Never)
+		case chosen.signalled:
+			pr.rebook(v, quota.Planned, pr.now)
+		default:
+			pr.rebook(v, quota.Planned, chosen.end)
 		}
-		for i := range v.shares {
-			pr.profile.Reindex(v.shares[i].node)
+		pr.noteChosen(chosen, preemptor)
+	}
+}
+
+// shorten earmarks a victim for a distant start. It stays available as a job that ends then, or the wait
+// of one account would keep another from reclaiming.
+func (pr *preemptor) shorten(chosen *victim, preemptor job.ID) {
+	for _, v := range []*victim{chosen, chosen.twin} {
+		for i := 0; v != nil && i < len(v.shares); i++ { // copies of a victim have the same shares
+			v.shares[i].until = min(v.shares[i].until, chosen.end)
 		}
+	}
+	pr.shortened[chosen.job.ID] = chosen.end
+	if chosen.cause != job.PreemptedToMove {
+		pr.rebook(chosen, quota.Running, chosen.end)
+	}
+	pr.noteChosen(chosen, preemptor)
+}
+
+func (pr *preemptor) noteChosen(v *victim, preemptor job.ID) {
+	pr.chosen[preemptor] = append(pr.chosen[preemptor], v)
+	if !v.suspends && v.cause != job.PreemptedToMove {
+		pr.addDeparture(v)
+	}
+	for i := range v.shares {
+		pr.profile.Reindex(v.shares[i].node)
+	}
+}
+
+// rebook changes how a victim counts against its guarantee, and ends that no later than the given time.
+func (pr *preemptor) rebook(v *victim, status quota.Status, end job.Time) {
+	if v.charge != nil {
+		pr.ledger.Unbook(v.charge)
+		v.charge.End = min(v.charge.End, end)
+		pr.ledger.Book(v.charge, status)
+	}
+}
+
+// assume tentatively gives the resources of victims to a job, so that further searches see what is left.
+func (pr *preemptor) assume(victims []*victim, slots []fit.Slot) (undo func()) {
+	var log undoLog
+	pr.yield(victims, slots[0].End)
+	log.add(func() { pr.unyield(victims, slots[0].End) })
+	for i := range slots {
+		pr.finder.Reserve(&slots[i])
+		log.add(func() { pr.finder.Release(&slots[i]) })
+	}
+	for _, v := range victims {
+		v.setGone(true)
+		log.add(func() { v.setGone(false) })
+		if v.charge != nil {
+			log.add(pr.ledger.Unbook(v.charge))
+		}
+	}
+	return log.undo
+}
+
+func (v *victim) setGone(gone bool) {
+	cmp.Or(v.original, v).gone = gone
+	if v.twin != nil {
+		v.twin.gone = gone
 	}
 }
 
@@ -675,7 +783,7 @@ func (pr *preemptor) allDepartures() []departure {
 		n := &pr.view.Nodes[i]
 		for k := range n.Allocs {
 			a := &n.Allocs[k]
-			if a.IsPreempted() && a.Record.State.IsActive() && firstHeldNode(a.Record.Alloc) == n.Host.Node.ID {
+			if a.IsPreempted() && a.Record.State.IsActive() && a.Record.Alloc.FirstHeldNode() == n.Host.Node.ID {
 				pr.departures = append(pr.departures, departure{job: a.Record, end: view.AllocEnd(a.Until, pr.now), signalled: true})
 			}
 		}
@@ -683,21 +791,32 @@ func (pr *preemptor) allDepartures() []departure {
 	return pr.departures
 }
 
-// addDeparture takes a victim that terminates off its limits and its guarantee.
+// addDeparture takes a victim that terminates off its limits.
 func (pr *preemptor) addDeparture(v *victim) {
+	if pr.shortened[v.job.ID] != 0 {
+		pr.departures = slices.DeleteFunc(pr.allDepartures(), func(d departure) bool { return slices.Contains(v.components, d.job) })
+	}
 	for _, j := range v.components {
 		pr.departures = append(pr.allDepartures(), departure{job: j, end: v.end, signalled: v.signalled})
 	}
-	if pr.ledger != nil {
-		pr.ledger.Release(v.job.ID)
+}
+
+// lastDeparture returns when all jobs that have been signalled will be gone, or 0.
+func (pr *preemptor) lastDeparture() (last job.Time) {
+	for _, d := range pr.allDepartures() {
+		if d.signalled {
+			last = max(last, d.end)
+		}
 	}
+	return last
 }
 
 // release frees the resources of victims in the profile from their early ends on, and returns a
 // function that undoes that.
 func (pr *preemptor) release(victims []*victim) (undo func()) {
 	for _, v := range victims {
-		pr.finder.AssumeEnded(v.job.ID, v.end, v.suspends)
+		pr.finder.AssumeEnded(v.job.ID, min(v.end, view.OrNever(pr.shortened[v.job.ID])), v.suspends)
+		v.adjustLicenses(pr.profile.AddLicenses)
 	}
 	pr.applyRelease(victims, pr.profile.Add)
 	return func() { pr.unrelease(victims) }
@@ -705,9 +824,22 @@ func (pr *preemptor) release(victims []*victim) (undo func()) {
 
 func (pr *preemptor) unrelease(victims []*victim) {
 	for _, v := range victims {
-		pr.finder.AssumeRunning(v.job.ID)
+		if end := pr.shortened[v.job.ID]; end != 0 {
+			pr.finder.AssumeEnded(v.job.ID, end, false)
+		} else {
+			pr.finder.AssumeRunning(v.job.ID)
+		}
+		v.adjustLicenses(pr.profile.SubtractLicenses)
 	}
 	pr.applyRelease(victims, pr.profile.Subtract)
+}
+
+// adjustLicenses frees the licenses of a reclaimed job, or takes them again. As in Slurm, the cluster's
+// policy does not preempt for licenses.
+func (v *victim) adjustLicenses(adjust func(from, to job.Time, list []job.License)) {
+	if v.byGuarantee && len(v.job.Alloc.Licenses) > 0 && v.end < v.shares[0].until {
+		adjust(v.end, v.shares[0].until, v.job.Alloc.Licenses)
+	}
 }
 
 // adjustFunc is Profile.Add or Profile.Subtract.
@@ -747,7 +879,7 @@ func (pr *preemptor) releaseOverlappingCores(node int, ends map[job.ID]job.Time,
 	after := make([]job.Time, n.Host.Cores)
 	for i := range n.Allocs {
 		a := &n.Allocs[i]
-		until := view.AllocEnd(a.Until, pr.now)
+		until := min(view.AllocEnd(a.Until, pr.now), view.OrNever(pr.shortened[a.Leader()]))
 		early := until
 		if end, isVictim := ends[a.Leader()]; isVictim {
 			early = min(until, end)

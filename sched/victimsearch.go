@@ -20,6 +20,8 @@ const (
 	maxNodeProbes = 500_000
 	// maxPruned is the most victims on one node of which each is tested for being unnecessary.
 	maxPruned = 16
+	// maxExhausted is the most victims whose subsets are all searched if no allowed one is known.
+	maxExhausted = 10
 	// setTrialsPerJob and maxSetTrials limit the search for cheaper sets of victims once a
 	// sufficient set is known, in nodes examined per job and per cycle.
 	setTrialsPerJob = 20_000
@@ -44,7 +46,7 @@ func costOf(victims []*victim) cost {
 
 func (c cost) compare(o cost) int { return cmp.Or(cmp.Compare(len(c), len(o)), slices.Compare(c, o)) }
 
-// compareCost orders victims from the cheapest: by class (see classify), then by lost CPU time, then
+// compareCost orders victims from the cheapest: by class (see classify), then by lost work, then
 // the youngest.
 func compareCost(a, b *victim) int {
 	return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.loss, b.loss), cmp.Compare(b.job.ID, a.job.ID))
@@ -57,13 +59,13 @@ func (pr *preemptor) findVictims(q *fit.Query, set *victimSet, before job.Time) 
 	return pr.searchVictims(q, set, before, trials)
 }
 
-// findVictimsAt finds victims without which a job starts at a later time, among those of all that can
+// findVictimsAt finds victims without which a job starts at a later time, among those of a set that can
 // be gone by then. It returns copies that end at that time. It searches less for a cheaper set, and
 // leaves the cycle's budget to the jobs that can preempt now.
-func (pr *preemptor) findVictimsAt(start job.Time, q *fit.Query, all []*victim) ([]*victim, fit.Slot, bool) {
-	set := &victimSet{from: start, soonest: start}
-	for _, v := range all {
-		if v.earliestEnd(pr.now) <= start {
+func (pr *preemptor) findVictimsAt(start job.Time, q *fit.Query, all *victimSet) ([]*victim, fit.Slot, bool) {
+	set := &victimSet{rule: all.rule, from: start, soonest: start}
+	for _, v := range all.available() {
+		if v.earliestEnd(pr.now) <= start && !v.endsBy(start) {
 			set.list = append(set.list, v.endingAt(start))
 		}
 	}
@@ -99,14 +101,27 @@ func (pr *preemptor) searchVictims(q *fit.Query, set *victimSet, before job.Time
 		}
 		defer pr.release(victims)()
 		s, ok := pr.finder.At(restricted, start)
-		if !ok && len(victims) == len(all) {
+		if !ok && slices.Equal(victims, all) {
 			set.futile.AddExactly(q)
 		}
 		return s, ok
 	}
 	pr.setTrials += trials
-	victims := cheapestSet(all, likely, trials/max(1, len(restricted.Nodes.List)), fits)
+	search := setSearch{fits: fits, trials: trials / max(1, len(restricted.Nodes.List))}
+	search.allows = func(victims []*victim) bool { return len(pr.forbidden(set, victims)) == 0 }
+	victims := search.prune(sufficientSet(all, likely, fits))
 	if len(victims) == 0 {
+		return nil, fit.Slot{}, false
+	}
+	if !search.allows(victims) {
+		gathered := pr.gatherAllowed(q, set, options, &nodes)
+		restricted = q.OnNodes(nodes.Has)
+		if gathered = sufficientSet(gathered, 0, fits); gathered == nil {
+			gathered = pr.repair(set, all, victims, fits)
+		}
+		victims = search.prune(gathered)
+	}
+	if victims = search.cheapest(all, victims); len(victims) == 0 {
 		return nil, fit.Slot{}, false
 	}
 	s, ok := fits(victims)
@@ -175,11 +190,11 @@ func (pr *preemptor) nodeOptions(q *fit.Query, set *victimSet) []nodeOption {
 	return options
 }
 
-// optionOn finds the cheapest victims on a node without which a job has room there.
-func (pr *preemptor) optionOn(q *fit.Query, node int, set *victimSet) (nodeOption, bool) {
-	here := slices.DeleteFunc(slices.Clone(set.byNode[node]), func(x nodeVictim) bool { return x.victim.gone })
+// optionAmong finds the cheapest of some victims on a node without which a job has room there, not
+// before from.
+func (pr *preemptor) optionAmong(q *fit.Query, node int, from job.Time, here []nodeVictim) (nodeOption, bool) {
 	minTasks := q.Need.MinTasksPerNode()
-	o := nodeOption{node: node, tasks: pr.capacityWithout(q, node, set.from, here, max(minTasks, q.Need.Tasks))}
+	o := nodeOption{node: node, tasks: pr.capacityWithout(q, node, from, here, max(minTasks, q.Need.Tasks))}
 	if o.tasks < minTasks {
 		return o, false
 	}
@@ -189,7 +204,7 @@ func (pr *preemptor) optionOn(q *fit.Query, node int, set *victimSet) (nodeOptio
 		if q.Need.MaxNodes == 1 || q.Need.Tasks == 0 {
 			tasks = minTasks
 		}
-		suffices := func(some []nodeVictim) bool { return pr.capacityWithout(q, node, set.from, some, tasks) >= tasks }
+		suffices := func(some []nodeVictim) bool { return pr.capacityWithout(q, node, from, some, tasks) >= tasks }
 		here = here[:sort.Search(len(here), func(n int) bool { return suffices(here[:n]) })]
 		for i := len(here) - 2; i >= 0 && len(here) <= maxPruned; i-- { // the last is known to be necessary
 			if fewer := slices.Delete(slices.Clone(here), i, i+1); suffices(fewer) {
@@ -270,10 +285,9 @@ func (f fitFunc) suffices(victims []*victim) bool {
 	return ok
 }
 
-// cheapestSet returns a subset of all without which a job fits, or nil. It starts from the first
-// likely victims and drops the unnecessary ones. It then searches for a cheaper set, and finds the
-// cheapest if trials calls of fits are enough.
-func cheapestSet(all []*victim, likely, trials int, fits fitFunc) []*victim {
+// sufficientSet returns a subset of all without which a job fits, or nil. It prefers those at the front,
+// of which the first likely are expected to suffice.
+func sufficientSet(all []*victim, likely int, fits fitFunc) []*victim {
 	n := likely
 	if n == 0 || !fits.suffices(all[:n]) {
 		if len(all) == 0 || !fits.suffices(all) {
@@ -281,34 +295,15 @@ func cheapestSet(all []*victim, likely, trials int, fits fitFunc) []*victim {
 		}
 		n = 1 + sort.Search(len(all)-1, func(i int) bool { return fits.suffices(all[:i+1]) })
 	}
-	chosen := onChosenNodes(all[:n], fits)
-	for i := len(chosen) - 1; i >= 0 && trials > 0; i-- {
-		trials--
-		if fewer := slices.Delete(slices.Clone(chosen), i, i+1); fits.suffices(fewer) {
-			chosen = fewer
-		}
-	}
-
-	search := setSearch{fits: fits, trials: trials, best: chosen, bestCost: costOf(chosen)}
-	for _, v := range all {
-		if costOf([]*victim{v}).compare(search.bestCost) < 0 {
-			search.victims = append(search.victims, v)
-		}
-	}
-	slices.SortFunc(search.victims, func(a, b *victim) int { return compareCost(b, a) })
-	if search.canSucceed(nil, 0) {
-		search.branch(nil, 0)
-	}
-	return search.best
+	return onChosenNodes(all[:n], fits)
 }
 
 // onChosenNodes reduces a sufficient set to the victims on the nodes that the job then gets. For a
 // job that needs neighboring nodes, the cheapest sufficient victims are all over the cluster.
 func onChosenNodes(victims []*victim, fits fitFunc) []*victim {
 	s, _ := fits(victims)
-	var nodes bitset.Set
-	s.AllNodes(nodes.Add)
-	there := slices.DeleteFunc(slices.Clone(victims), func(v *victim) bool { return !v.isOn(&nodes) })
+	nodes := s.NodeSet()
+	there := slices.DeleteFunc(slices.Clone(victims), func(v *victim) bool { return !v.isOn(nodes) })
 	if len(there) < len(victims) && !fits.suffices(there) {
 		return slices.Clone(victims)
 	}
@@ -319,10 +314,44 @@ func onChosenNodes(victims []*victim, fits fitFunc) []*victim {
 type setSearch struct {
 	victims  []*victim // by descending cost
 	fits     fitFunc
-	trials   int // remaining
+	allows   func([]*victim) bool // fewer victims must never make it fail
+	trials   int                  // remaining
 	best     []*victim
 	bestCost cost
 }
+
+// prune drops the unnecessary victims of a sufficient set.
+func (s *setSearch) prune(chosen []*victim) []*victim {
+	for i := len(chosen) - 1; i >= 0 && s.trials > 0; i-- {
+		s.trials--
+		if fewer := slices.Delete(slices.Clone(chosen), i, i+1); s.fits.suffices(fewer) {
+			chosen = fewer
+		}
+	}
+	return chosen
+}
+
+// cheapest returns the cheapest sufficient and allowed subset of all that the trials let it find. known is
+// such a set, or nil.
+func (s *setSearch) cheapest(all, known []*victim) []*victim {
+	if known == nil && len(all) > maxExhausted {
+		return nil
+	}
+	s.best = known
+	s.bestCost = costOf(known)
+	for _, v := range all {
+		if s.improves(costOf([]*victim{v})) {
+			s.victims = append(s.victims, v)
+		}
+	}
+	slices.SortFunc(s.victims, func(a, b *victim) int { return compareCost(b, a) })
+	if s.canSucceed(nil, 0) {
+		s.branch(nil, 0)
+	}
+	return s.best
+}
+
+func (s *setSearch) improves(c cost) bool { return s.best == nil || c.compare(s.bestCost) < 0 }
 
 // canSucceed reports whether chosen suffices together with all victims from index next on.
 func (s *setSearch) canSucceed(chosen []*victim, next int) bool {
@@ -333,7 +362,7 @@ func (s *setSearch) canSucceed(chosen []*victim, next int) bool {
 // branch decides on the victims from index next on. canSucceed must hold for its arguments.
 func (s *setSearch) branch(chosen []*victim, next int) {
 	c := costOf(chosen)
-	if c.compare(s.bestCost) >= 0 {
+	if !s.improves(c) {
 		return
 	}
 	if next == len(s.victims) {
@@ -344,5 +373,7 @@ func (s *setSearch) branch(chosen []*victim, next int) {
 	if s.canSucceed(chosen, next+1) {
 		s.branch(chosen, next+1)
 	}
-	s.branch(append(slices.Clip(chosen), s.victims[next]), next+1)
+	if more := append(slices.Clip(chosen), s.victims[next]); s.allows(more) {
+		s.branch(more, next+1)
+	}
 }

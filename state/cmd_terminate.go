@@ -21,10 +21,10 @@ type Terminate struct {
 	// EvenInGrace also ends a job that is in its grace time, immediately. Otherwise the earlier
 	// termination request stands.
 	EvenInGrace bool `wire:"8"`
-	// Preemptor is the job for which the targets are preempted, or 0, and Reclaim is set if it takes
-	// back guaranteed resources. Both are recorded in job.Job.Preemption.
-	Preemptor job.ID `wire:"75"`
-	Reclaim   bool   `wire:"76"`
+	// Preemptor is the job for which the targets are preempted, or 0, and Cause is the rule that
+	// allows it. Both are recorded in job.Job.Preemption.
+	Preemptor job.ID           `wire:"75"`
+	Cause     job.PreemptCause `wire:"76"`
 }
 
 // Kind implements Command.
@@ -96,7 +96,7 @@ func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 	r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, FinalState: c.FinalState, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
 	m.grantTimeToSave(r)
 	if c.Preemptor != 0 {
-		r.Preemption = &job.Preemption{By: c.Preemptor, At: m.work.now, Attempt: r.Attempt, Reclaim: c.Reclaim}
+		r.Preemption = &job.Preemption{By: c.Preemptor, At: m.work.now, Attempt: r.Attempt, Cause: c.Cause}
 	}
 	if c.Detail != "" {
 		r.Detail = c.Detail

@@ -21,10 +21,10 @@ type PromisedStart struct {
 	Licenses  []job.License   `wire:"6"`
 	// Fingerprint identifies the request and rules that Nodes was computed from. The scheduler
 	// discards a promise whose fingerprint no longer matches.
-	Fingerprint uint64      `wire:"7"`
-	Limit       job.Minutes `wire:"8"` // reduced time limit of a --time-min job, or 0
-	// Field 9 is reserved.
-	HasPreempted bool `wire:"11"` // jobs were preempted for this start
+	Fingerprint  uint64      `wire:"7"`
+	Limit        job.Minutes `wire:"8"`  // reduced time limit of a --time-min job, or 0
+	Cover        uint8       `wire:"9"`  // a view.Cover
+	HasPreempted bool        `wire:"11"` // jobs were preempted for this start
 	// NextTasks holds the planned starts of the following tasks of an array.
 	NextTasks []PromisedTask `wire:"10"`
 }

@@ -426,6 +426,7 @@ func (p *PromisedStart) Code(coder *wire.Coder) {
 	wire.Slice(coder, 6, &p.Licenses)
 	coder.Uint64(7, &p.Fingerprint)
 	wire.Uint(coder, 8, &p.Limit)
+	wire.Uint(coder, 9, &p.Cover)
 	wire.Slice(coder, 10, &p.NextTasks)
 	coder.Bool(11, &p.HasPreempted)
 }
@@ -716,7 +717,7 @@ func (t *Terminate) Code(coder *wire.Coder) {
 	wire.Uint(coder, 7, &t.Grace)
 	coder.Bool(8, &t.EvenInGrace)
 	wire.Uint(coder, 75, &t.Preemptor)
-	coder.Bool(76, &t.Reclaim)
+	wire.Uint(coder, 76, &t.Cause)
 }
 
 // Code implements wire.Message.

@@ -112,9 +112,7 @@ func (p *printer) printPreemption(preemption *job.Preemption) {
 	if preemption.By != 0 {
 		by = fmt.Sprint("job ", preemption.By)
 	}
-	if preemption.Reclaim {
-		by += ", whose account reclaimed the resources that it had borrowed"
-	}
+	by += preemption.Cause.Clause()
 	p.line("It was preempted at %s for %s.", p.date(preemption.At), by)
 }
 

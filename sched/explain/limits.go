@@ -87,10 +87,9 @@ func checkGuarantee(c *Cycle, demands []*demand) limitStatus {
 	// Nodes that return to service add to the capacity that is guaranteed to no account.
 	allInService := !slices.ContainsFunc(c.View.Nodes, func(n view.Node) bool { return !n.Host.Node.Available() })
 	if allInService && len(d.job.Request.Partitions) == 1 {
-		alone := &quota.Job{ID: d.job.ID, Account: d.job.Account, Use: c.Job.Info.MinUsage}
-		status.exceedsAlone = quota.NewLedger(c.View.Registry, c.View.Capacity, nil).CheckStart(alone) != nil
+		_ = d
 	}
-	guaranteed := quota.New(c.View.Registry, nil).TRES()
+	guaranteed := quota.New(c.View.Registry, nil, 0).TRES()
 	if k := slices.IndexFunc(guaranteed, func(tres string) bool { return d.usage.Get(tres) > 0 }); k >= 0 {
 		share := func(j *job.Job) uint64 {
 			if j.Account != d.job.Account {

@@ -27,7 +27,7 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 			continue
 		}
 		attempt := v.Attempt
-		end := &state.Terminate{Targets: []state.Target{recordTarget(snap, v.Victim)}, FinalState: job.Preempted, Attempt: &attempt, Grace: v.Grace, Preemptor: v.For, Reclaim: v.Reclaim}
+		end := &state.Terminate{Targets: []state.Target{recordTarget(snap, v.Victim)}, FinalState: job.Preempted, Attempt: &attempt, Grace: v.Grace, Preemptor: v.For, Cause: v.Cause}
 		if v.Requeue {
 			end.Flags = job.Requeued
 		}
@@ -213,7 +213,7 @@ func (f *Feed) sharesNodeList(old *state.PromisedStart, p *view.Promise) bool {
 // promiseUnchanged reports whether toState(p) would equal old. If sameNodes is set, the nodes are
 // already known to be equal.
 func promiseUnchanged(old *state.PromisedStart, p *view.Promise, sameNodes bool) bool {
-	sameStart := old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition
+	sameStart := old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition && view.Cover(old.Cover) == p.Cover
 	sameRequest := old.Fingerprint == p.Fingerprint && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
 	if !sameStart || !sameRequest || old.HasPreempted != p.HasPreempted {
 		return false
@@ -237,7 +237,7 @@ func shareUnchanged(a state.PromisedShare, b view.PromisedNode) bool {
 
 // toState converts a scheduler promise to its stored form.
 func toState(p *view.Promise) state.PromisedStart {
-	out := state.PromisedStart{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Fingerprint: p.Fingerprint, Limit: p.Limit,
+	out := state.PromisedStart{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Cover: uint8(p.Cover), Licenses: p.Licenses, Fingerprint: p.Fingerprint, Limit: p.Limit,
 		HasPreempted: p.HasPreempted, Nodes: slices.Grow([]state.PromisedShare(nil), len(p.Nodes))}
 	for i := range p.NextTasks {
 		x := toState(&p.NextTasks[i])

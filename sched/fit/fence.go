@@ -45,14 +45,21 @@ func (f *Finder) isIdle(q *Query, node int, from, to job.Time) bool {
 
 // fence adds the fence to a slot, if the job has one.
 func (q *Query) fence(v *view.View, s *Slot) {
+	if nodes := q.FenceOf(v, s); nodes != nil {
+		s.extra = append(s.extra, profile.Claim{Start: s.Start, End: s.End, Nodes: nodes})
+	}
+}
+
+// FenceOf returns the fence of a job in a slot, or nil if it has none.
+func (q *Query) FenceOf(v *view.View, s *Slot) []placement.Assignment {
 	if !q.exclusiveTopo() || q.network == nil {
-		return
+		return nil
 	}
 	var own bitset.Set
 	for i := range s.Nodes {
 		own.Add(s.Nodes[i].Candidate)
 	}
-	s.extra = append(s.extra, profile.Claim{Start: s.Start, End: s.End, Nodes: q.network.neighbors(v, &own)})
+	return q.network.neighbors(v, &own)
 }
 
 // neighbors returns all cores of the other nodes in the leaves of the given nodes.
@@ -97,20 +104,26 @@ func (f *Finder) fenceRunningJobs() {
 		for k := range f.view.Nodes[i].Allocs {
 			if a := &f.view.Nodes[i].Allocs[k]; a.ExclusiveTopo && !done[a.Job] {
 				done[a.Job] = true
-				f.fenceRunningJob(a)
+				for _, other := range f.FenceOf(a) {
+					f.profile.Subtract(other.Candidate, f.now, view.AllocEnd(a.Until, f.now), &other.Resources)
+				}
 			}
 		}
 	}
 }
 
-func (f *Finder) fenceRunningJob(a *view.NodeAlloc) {
+// FenceOf returns the fence of a running job, or nil if it has none.
+func (f *Finder) FenceOf(a *view.NodeAlloc) []placement.Assignment {
+	if !a.ExclusiveTopo {
+		return nil
+	}
 	part := f.view.PartitionIndex(a.Partition)
 	if part < 0 {
-		return
+		return nil
 	}
 	n := f.cluster.networkOf(&f.view.Partitions[part])
 	if n == nil {
-		return
+		return nil
 	}
 	var own bitset.Set
 	for i := range a.Record.Alloc.Nodes {
@@ -118,7 +131,5 @@ func (f *Finder) fenceRunningJob(a *view.NodeAlloc) {
 			own.Add(node)
 		}
 	}
-	for _, other := range n.neighbors(f.view, &own) {
-		f.profile.Subtract(other.Candidate, f.now, view.AllocEnd(a.Until, f.now), &other.Resources)
-	}
+	return n.neighbors(f.view, &own)
 }

@@ -7,6 +7,7 @@
 package fit
 
 import (
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -120,6 +121,13 @@ func (s *Slot) AllNodes(f func(node int)) {
 			f(c.Nodes[i].Candidate)
 		}
 	}
+}
+
+// NodeSet returns the nodes of AllNodes.
+func (s *Slot) NodeSet() *bitset.Set {
+	nodes := &bitset.Set{}
+	s.AllNodes(nodes.Add)
+	return nodes
 }
 
 func (s *Slot) claim() profile.Claim {

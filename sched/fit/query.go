@@ -325,6 +325,26 @@ func (f *Finder) WithMaxNodes(q *Query, nodes int) *Query {
 	return f.NewQuery(t)
 }
 
+// WithGRESType returns a query for the same request on the same nodes, in which a GRES that has no
+// type has the given one. It returns nil if the request has no such GRES.
+func (f *Finder) WithGRESType(q *Query, name, typ string) *Query {
+	r := *q.request()
+	changed := false
+	for _, spec := range []*gres.Spec{&r.GRES.PerNode, &r.GRES.PerJob, &r.GRES.PerSocket, &r.GRES.PerTask} {
+		if i := slices.IndexFunc(*spec, func(item gres.Item) bool { return item.Name == name && item.Type == "" }); i >= 0 {
+			*spec = slices.Clone(*spec)
+			(*spec)[i].Type = typ
+			changed = true
+		}
+	}
+	if !changed {
+		return nil
+	}
+	t := q.Target
+	t.Class = view.NewClass(&r)
+	return f.NewQuery(t).OnNodes(q.Nodes.Mask.Has).Excluding(q.excluded)
+}
+
 func countsUpTo(counts []uint32, limit int) []uint32 {
 	return slices.DeleteFunc(slices.Clone(counts), func(n uint32) bool { return int(n) > limit })
 }

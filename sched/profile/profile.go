@@ -238,6 +238,12 @@ func (p *Profile) equivalent(a, b int) bool {
 	return p.groups[a] == p.groups[b] && p.calendar.sameOn(a, b)
 }
 
+// AddLicenses frees licenses during [from, to).
+func (p *Profile) AddLicenses(from, to job.Time, list []job.License) {
+	r := p.licenseResources(list)
+	p.licenses.add(from, to, &r, 1)
+}
+
 // SubtractLicenses takes licenses during [from, to).
 func (p *Profile) SubtractLicenses(from, to job.Time, list []job.License) {
 	r := p.licenseResources(list)

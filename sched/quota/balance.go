@@ -2,7 +2,8 @@ package quota
 
 import (
 	"math/bits"
-	"slices"
+
+	"muster/accounting"
 )
 
 // Balance is the state of one TRES for an account, including its sub-accounts.
@@ -11,7 +12,8 @@ type Balance struct {
 	// Guaranteed is the account's guarantee or, if it has none for the TRES, the sum of those of
 	// its sub-accounts.
 	Guaranteed uint64
-	Used       uint64
+	// Used is what running jobs hold or make unusable, and Blocked the part that they do not hold.
+	Used, Blocked uint64
 	// Borrowed is the use above the guarantee. An account without one borrows only while the pool
 	// from which it draws is overdrawn.
 	Borrowed uint64
@@ -19,20 +21,40 @@ type Balance struct {
 	Lent uint64
 }
 
-// Balance returns an account's balance of one of the TRES that t.TRES lists, without Lent.
-func (t *Tree) Balance(accountName, tres string) Balance {
-	i, ok := slices.BinarySearch(t.tres, tres)
-	if !ok {
+// Balance returns an account's current balance of a TRES, without Lent.
+func (l *Ledger) Balance(accountName, tres string) Balance {
+	r, typeIndex := l.parse(tres)
+	if r == nil {
 		return Balance{TRES: tres}
 	}
-	a := t.lookup(accountName)
-	b := Balance{TRES: tres, Used: a.used[i]}
-	b.Guaranteed, _ = a.guarantee.Total.Get(tres)
-	b.Borrowed = excess(b.Used, b.Guaranteed)
-	if p := a.poolFor(tres); p != nil && a.pools[tres] == nil {
-		b.Borrowed = min(b.Borrowed, excess(p.used, p.size))
+	a := l.lookup(accountName)
+	sel := selection{at: l.now, upTo: Suspended}
+	s := a.subtree[r.index]
+	used := ofType(s.used(sel), nil, typeIndex)
+	b := Balance{TRES: tres, Guaranteed: uint64(s.size.ofType(typeIndex) / unit), Used: used.count()}
+	b.Blocked = b.Used - amount{held: used.held}.count()
+	b.Borrowed = s.size.overdraft(s.used(sel), nil).count()
+	if typeIndex > 0 {
+		b.Borrowed = min(b.Borrowed, excess(b.Used, b.Guaranteed))
+	}
+	if covers := a.covers[r.index]; len(covers) > 0 && covers[0].owner != a {
+		b.Borrowed = min(b.Borrowed, covers[0].size.overdraft(covers[0].used(sel), nil).count())
+	} else if len(covers) == 0 && a == l.root {
+		b.Borrowed = 0 // the cluster has no one to borrow from
 	}
 	return b
+}
+
+// parse is the inverse of resource.tres. It returns nil if guarantees do not count the TRES.
+func (l *Ledger) parse(tres string) (r *resource, typeIndex int) {
+	for _, r := range l.resources {
+		for i := range r.types {
+			if r.tres(i) == tres {
+				return r, i
+			}
+		}
+	}
+	return nil, 0
 }
 
 // Balances returns every account's balance of a TRES, keyed by account name. capacity is the
@@ -42,26 +64,23 @@ func (t *Tree) Balance(accountName, tres string) Balance {
 // sub-account is guaranteed, then their siblings' unused guarantees, and then the same one level
 // up. At the top, the cluster's capacity takes the place of the parent's guarantee. Siblings lend
 // in proportion to their unused guarantees.
-func (t *Tree) Balances(tres string, capacity uint64) map[string]Balance {
-	all := make(map[string]Balance, len(t.accounts))
-	root := t.Balance(t.root.name, tres)
-	if t.root.pools[tres] == nil {
-		root.Borrowed = 0 // the cluster has no one to borrow from
-	}
-	all[t.root.name] = root
-	t.addChildBalances(all, t.root, max(capacity, root.Guaranteed))
+func (l *Ledger) Balances(tres string, capacity uint64) map[string]Balance {
+	all := make(map[string]Balance, len(l.accounts))
+	root := l.Balance(l.root.name, tres)
+	all[l.root.name] = root
+	l.addChildBalances(all, l.root, max(capacity, root.Guaranteed))
 	return all
 }
 
 // addChildBalances adds the balances of the descendants of parent to all, which has the parent's.
 // size is the capacity that the parent divides among them.
-func (t *Tree) addChildBalances(all map[string]Balance, parent *account, size uint64) {
+func (l *Ledger) addChildBalances(all map[string]Balance, parent *account, size uint64) {
 	own := all[parent.name]
 	occupied := min(own.Used, size) + own.Lent
 	balances := make([]Balance, len(parent.children))
 	var idle uint64
 	for i, child := range parent.children {
-		balances[i] = t.Balance(child.name, own.TRES)
+		balances[i] = l.Balance(child.name, own.TRES)
 		idle += excess(balances[i].Guaranteed, balances[i].Used)
 	}
 	// Whatever is still free counts toward the children's guarantees first.
@@ -74,7 +93,7 @@ func (t *Tree) addChildBalances(all map[string]Balance, parent *account, size ui
 			idle -= unused
 		}
 		all[child.name] = b
-		t.addChildBalances(all, child, b.Guaranteed)
+		l.addChildBalances(all, child, b.Guaranteed)
 	}
 }
 
@@ -83,4 +102,23 @@ func proportion(n, part, whole uint64) uint64 {
 	hi, lo := bits.Mul64(n, part)
 	quotient, _ := bits.Div64(hi, lo, whole)
 	return quotient
+}
+
+// FromTotals returns a ledger with the total use of each account, or nil if none has a guarantee.
+func FromTotals(registry *accounting.Registry, inUse accounting.InUseSource) *Ledger {
+	l := New(registry, nil, 0)
+	if l == nil {
+		return nil
+	}
+	add := func(name string) {
+		j := l.NewJob(0, name)
+		j.End = 1
+		l.AddUse(j, new(inUse.InUse(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: name})))
+		l.Book(j, Running)
+	}
+	add("") // jobs without an account
+	for _, a := range registry.Accounts {
+		add(a.Name)
+	}
+	return l
 }

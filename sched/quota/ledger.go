@@ -2,317 +2,276 @@ package quota
 
 import (
 	"cmp"
-	"fmt"
-	"math"
 	"slices"
 
 	"muster/accounting"
 	"muster/job"
+	"muster/sched/limits"
 )
 
-// Job is a running or pending job. A heterogeneous job is one Job.
-type Job struct {
-	ID      job.ID
-	Account string
-	Use     accounting.InUse
-	Start   job.Time // 0 for a pending job
-	// Urgency ranks the jobs of one account. The guarantee covers the more urgent ones first.
-	Urgency uint32
-	// Reclaimable is set if the job can be requeued to return what it borrows.
-	Reclaimable bool
-}
-
-// Claim is the strength of a job's right to its resources. A job may reclaim them from a running
-// job only if its claim is stronger.
-//
-// Between NoClaim and FullClaim lie the claims of jobs that exceed their own pools but fit into the
-// guarantee of an account above, whose sub-accounts come before outsiders. Such a claim is stronger
-// the deeper that account is in the tree.
-type Claim int
-
-const (
-	// NoClaim is the claim of a job that no guarantee covers.
-	NoClaim Claim = 0
-	// FullClaim is the claim of a job that fits into its pools. It is never reclaimed.
-	FullClaim Claim = math.MaxInt
-)
-
-// Ledger applies the guarantees during one scheduling cycle. It is not safe for concurrent use.
+// Ledger books the use of guarantees over time. It is not safe for concurrent use, not even for
+// reading.
 type Ledger struct {
-	tree      *Tree // running jobs, and pending jobs that were booked
-	capacity  accounting.TRESList
-	running   map[job.ID]*runningJob // running jobs that use a guaranteed TRES
-	byAccount map[*account][]*runningJob
-	// openUsed is the usage of non-reclaimable jobs beyond their pools, indexed like tree.tres.
-	openUsed []uint64
+	now       job.Time
+	tres      []string // sorted names that occur in some GuaranteedTRES
+	resources []*resource
+	width     int // of Job.use
+	root      *account
+	accounts  map[string]*account
+
+	running     map[job.ID]*Job
+	trackMemory bool
+	slackUsed   map[job.NodeID]int64 // see nodeSlack
 }
 
-// runningJob is a running job with the guarantee that covers it.
-type runningJob struct {
-	*Job
+// Job is a running or pending job. A heterogeneous job is one Job. Create it with Ledger.NewJob, and
+// do not change it while it is booked.
+type Job struct {
+	ID         job.ID
+	Start, End job.Time
+	// Urgency ranks the jobs of one account.
+	Urgency uint32
+	// Reclaimable is set if the job can be made to return what it borrows.
+	Reclaimable bool
+
 	account *account
-	draws   []draw
-	claim   Claim
-	sponsor *account // the account whose guarantee gives a claim below FullClaim
+	use     []amount // the vectors of all resources
+	slack   []slackUse
+	status  Status
+	listed  bool // its scopes know it
 }
 
-// NewLedger returns the ledger of the running jobs, or nil if no account has a guarantee. capacity
-// holds the TRES of the nodes in service. NewLedger reorders running and keeps pointers into it.
-func NewLedger(registry *accounting.Registry, capacity accounting.TRESList, running []Job) *Ledger {
-	tree := New(registry, nil)
-	if tree == nil {
+// Status says how a job is booked. Every status counts against the claims of its account's pending
+// jobs, but only jobs that run can cost other running jobs their cover.
+type Status uint8
+
+// The statuses of a job.
+const (
+	unbooked  Status = iota
+	Running          // or starting now
+	Suspended        // by preemption
+	Planned          // it has a backfill reservation, or is about to be preempted
+)
+
+// New returns an empty ledger, or nil if no account has a guarantee. capacity holds the TRES of the
+// nodes in service.
+func New(registry *accounting.Registry, capacity accounting.TRESList, now job.Time) *Ledger {
+	if registry == nil || !registry.HasGuarantees() {
 		return nil
 	}
 	l := &Ledger{
-		tree:      tree,
-		capacity:  capacity,
-		running:   make(map[job.ID]*runningJob, len(running)),
-		byAccount: map[*account][]*runningJob{},
-		openUsed:  make([]uint64, len(tree.tres)),
+		now:       now,
+		accounts:  make(map[string]*account, len(registry.Accounts)),
+		running:   map[job.ID]*Job{},
+		slackUsed: map[job.NodeID]int64{},
 	}
-	// In the order of their starts, so that a job that started within its pools stays within them.
-	slices.SortFunc(running, func(a, b Job) int { return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.ID, b.ID)) })
-	covered := newCoverage(tree)
-	var reclaimable []*runningJob
-	for i := range running {
-		r := &runningJob{Job: &running[i], account: tree.lookup(running[i].Account)}
-		r.draws = tree.draws(r.account, &r.Use)
-		if len(r.draws) == 0 {
-			continue
-		}
-		l.running[r.ID] = r
-		if r.Reclaimable {
-			reclaimable = append(reclaimable, r)
-			l.byAccount[r.account] = append(l.byAccount[r.account], r)
-		} else {
-			covered.addUnreclaimable(r)
-		}
-		l.Book(r.Job)
-	}
-	slices.SortStableFunc(reclaimable, func(a, b *runningJob) int { return cmp.Compare(b.Urgency, a.Urgency) })
-	covered.assignClaims(reclaimable)
+	l.addResources(registry, capacity)
+	l.root = l.addAccount(registry, registry.Guarantees(), registry.Assoc(accounting.RootAccount, "", ""), nil)
 	return l
 }
 
-// Book adds the use of a job that starts, or for which resources are reserved. It returns a function
-// that undoes that.
-func (l *Ledger) Book(j *Job) (undo func()) {
-	var open []uint64
-	if !j.Reclaimable {
-		open = l.overdraft(j)
-	}
-	for i, n := range open {
-		l.openUsed[i] += n
-	}
-	l.tree.Add(j.Account, &j.Use)
-	return func() {
-		for i, n := range open {
-			l.openUsed[i] -= n
-		}
-		l.tree.Remove(j.Account, &j.Use)
-	}
-}
-
-// Release removes a reclaimable running job that is being preempted.
-func (l *Ledger) Release(id job.ID) {
-	if r := l.running[id]; r != nil && r.Reclaimable {
-		l.tree.Remove(r.Account, &r.Use)
-		delete(l.running, id)
-	}
-}
+// TRES returns the sorted names of the TRES that some account is guaranteed. The caller must not
+// modify the result.
+func (l *Ledger) TRES() []string { return l.tres }
 
 // HasTypes reports whether any guarantee is of one type of a GRES.
-func (l *Ledger) HasTypes() bool {
-	return slices.ContainsFunc(l.tree.tres, func(name string) bool {
-		_, isTyped := accounting.UntypedTRES(name)
-		return isTyped
-	})
+func (l *Ledger) HasTypes() bool { return l.width > len(l.resources) }
+
+// lookup returns the named account, or the root if there is none.
+func (l *Ledger) lookup(name string) *account { return cmp.Or(l.accounts[name], l.root) }
+
+// NewJob returns a job of an account that uses nothing yet. An unknown account counts as the root.
+func (l *Ledger) NewJob(id job.ID, account string) *Job {
+	return &Job{ID: id, account: l.lookup(account), use: make([]amount, l.width)}
 }
 
-// overdraft returns how much of each guaranteed TRES a pending job needs beyond its pools.
-func (l *Ledger) overdraft(j *Job) []uint64 {
-	amounts := make([]uint64, len(l.tree.tres))
-	for _, d := range l.tree.draws(l.tree.lookup(j.Account), &j.Use) {
-		for i, name := range l.tree.tres {
-			if d.countsAs(name) {
-				amounts[i] += d.overdraft()
-			}
-		}
-	}
-	return amounts
+// Clone returns an unbooked copy of the job.
+func (j *Job) Clone() *Job {
+	c := *j
+	c.use = slices.Clone(j.use)
+	c.slack = slices.Clip(j.slack)
+	c.status = unbooked
+	c.listed = false
+	return &c
 }
 
-// CheckStart returns an error if a job that cannot be reclaimed would occupy resources that are
-// guaranteed to others. Beyond its pools, such a job can use only what is guaranteed to nobody.
-func (l *Ledger) CheckStart(j *Job) error {
-	if j.Reclaimable {
-		return nil
-	}
-	for i, needed := range l.overdraft(j) {
-		name := l.tree.tres[i]
-		capacity, _ := l.capacity.Get(name)
-		guaranteed, _ := l.tree.root.guarantee.Total.Get(name)
-		open := excess(capacity, guaranteed)
-		left := excess(open, l.openUsed[i])
-		beyond := accounting.TRESCount{Name: name, Count: needed}
-		switch {
-		case needed <= left:
-		case open == 0:
-			return fmt.Errorf("it needs %s beyond its account's guarantee, and the rest of the cluster is guaranteed to others", beyond)
-		default:
-			return fmt.Errorf("it needs %s beyond its account's guarantee, but only %d of the %d that are guaranteed to no account are left", beyond, left, open)
-		}
-	}
-	return nil
+// IsBooked reports whether the job counts against its guarantee.
+func (j *Job) IsBooked() bool { return j.status != unbooked }
+
+// Book counts a job that is not booked against its guarantees, from its Start to its End.
+func (l *Ledger) Book(j *Job, status Status) {
+	j.status = status
+	l.post(j, 1)
+	j.listed = true
 }
 
-// MayGetClaim reports whether a guarantee could cover a job once other jobs have ended.
-func (l *Ledger) MayGetClaim(j *Job) bool {
-	own := l.tree.lookup(j.Account)
-	draws := l.tree.draws(own, &j.Use)
-	unused := make([]uint64, len(l.tree.tres))
-	fitsPools := !slices.ContainsFunc(draws, func(d draw) bool { return d.pool == nil || d.count > d.pool.size })
-	for a := own; !fitsPools && a.parent != nil; a = a.parent {
-		if l.tree.admits(a, unused, draws) {
-			return true
-		}
+// Unbook takes a job off its guarantees if it is booked, and returns a function that undoes that.
+func (l *Ledger) Unbook(j *Job) (undo func()) {
+	status := j.status
+	if status == unbooked {
+		return func() {}
 	}
-	return fitsPools && len(draws) > 0
+	l.post(j, -1)
+	j.status = unbooked
+	return func() { l.Book(j, status) }
 }
 
-// ClaimOf returns the claim that a pending job would have if the running jobs in without had ended.
-func (l *Ledger) ClaimOf(j *Job, without ...job.ID) Claim {
-	for _, id := range without {
-		if r := l.running[id]; r != nil {
-			l.tree.Remove(r.Account, &r.Use)
-			defer l.tree.Add(r.Account, &r.Use)
-		}
-	}
-	own := l.tree.lookup(j.Account)
-	draws := l.tree.draws(own, &j.Use)
-	if len(draws) == 0 {
-		return NoClaim
-	}
-	if !slices.ContainsFunc(draws, func(d draw) bool { return d.overdraft() > 0 }) {
-		return FullClaim
-	}
-	if !j.Reclaimable {
-		return NoClaim // it could not give a sibling's guarantee back
-	}
-	for a := own; a.parent != nil; a = a.parent {
-		if l.tree.admits(a, a.used, draws) {
-			return Claim(a.depth)
-		}
-	}
-	return NoClaim
-}
-
-// LessUrgent returns the reclaimable running jobs of j's account that are less urgent than j.
-func (l *Ledger) LessUrgent(j *Job) []job.ID {
-	var ids []job.ID
-	for _, r := range l.byAccount[l.tree.lookup(j.Account)] {
-		if r.Urgency < j.Urgency {
-			ids = append(ids, r.ID)
-		}
-	}
-	return ids
-}
-
-// ClaimOfRunning returns the claim of a running job.
-func (l *Ledger) ClaimOfRunning(id job.ID) Claim {
-	if r := l.running[id]; r != nil {
-		return r.claim
-	}
-	return NoClaim
-}
-
-// IsReclaimable reports whether a running job uses a guaranteed TRES and can be requeued.
-func (l *Ledger) IsReclaimable(id job.ID) bool {
-	r := l.running[id]
-	return r != nil && r.Reclaimable
-}
-
-// MayReclaim reports whether a pending job of an account that has the given claim may take the
-// resources of a running job. It may take any set of such jobs: what remains of each account's jobs
-// is still all that its guarantee covers.
-func (l *Ledger) MayReclaim(accountName string, claim Claim, running job.ID) bool {
-	r := l.running[running]
-	if r == nil || !r.Reclaimable || r.claim >= claim {
-		return false
-	}
-	return r.sponsor == nil || l.tree.lookup(accountName).isWithin(r.sponsor)
-}
-
-// coverage divides the guarantees among the running jobs.
-type coverage struct {
-	tree     *Tree
-	pools    map[*pool]uint64
-	subtrees map[*account][]uint64 // indexed like tree.tres
-}
-
-func newCoverage(tree *Tree) *coverage {
-	return &coverage{tree: tree, pools: map[*pool]uint64{}, subtrees: map[*account][]uint64{}}
-}
-
-// addUnreclaimable covers the part of a job that fits into its pools after the jobs that started
-// before it. The tree must hold exactly those jobs.
-func (c *coverage) addUnreclaimable(r *runningJob) {
-	r.claim = FullClaim
-	var within []draw
-	for _, d := range r.draws {
-		if d.overdraft() > 0 {
-			r.claim = NoClaim
-			d.count -= d.overdraft()
-		}
-		within = append(within, d)
-		c.pools[d.pool] += d.count
-	}
-	c.addToSubtrees(r.account, within)
-}
-
-// assignClaims covers as many of the jobs as fit, in the given order: first from their own pools,
-// then from the guarantees of the accounts above them, from the bottom up.
-func (c *coverage) assignClaims(jobs []*runningJob) {
-	overdraws := func(d draw) bool { return d.pool == nil || c.pools[d.pool]+d.offset+d.count > d.pool.size }
-	var uncovered []*runningJob
-	depth := 0
-	for _, r := range jobs {
-		if slices.ContainsFunc(r.draws, overdraws) {
-			uncovered = append(uncovered, r)
-			depth = max(depth, r.account.depth)
+// post adds a job to the sums of its scopes, or subtracts it if sign is -1.
+func (l *Ledger) post(j *Job, sign int64) {
+	for _, r := range l.resources {
+		if r.of(j).total() == (amount{}) {
 			continue
 		}
-		r.claim = FullClaim
-		for _, d := range r.draws {
-			c.pools[d.pool] += d.count
+		if covers := j.account.covers[r.index]; len(covers) > 0 {
+			covers[0].post(j, sign, l.now)
 		}
-		c.addToSubtrees(r.account, r.draws)
+		for a := j.account; a != nil; a = a.parent {
+			a.subtree[r.index].post(j, sign, l.now)
+		}
 	}
-	for ; depth > 0; depth-- {
-		for _, r := range uncovered {
-			a := r.account.ancestorAt(depth)
-			if r.claim == NoClaim && a != nil && c.tree.admits(a, c.subtree(a), r.draws) {
-				r.claim = Claim(depth)
-				r.sponsor = a
-				c.addToSubtrees(a, r.draws)
+	if j.status == Running {
+		for _, s := range j.slack {
+			l.slackUsed[s.node] += sign * s.share
+		}
+	}
+}
+
+// scope is a guarantee of one resource with the jobs that count against it.
+type scope struct {
+	resource *resource
+	owner    *account
+	size     size
+	strength Strength // of the claim that it gives
+
+	jobs   []*Job // including those that are no longer booked
+	future []*Job // those that start after now
+
+	// The results of used so far, which post keeps current.
+	sums     map[selection]vector
+	selected []selection
+}
+
+// selection describes the jobs to sum up.
+type selection struct {
+	at      job.Time
+	upTo    Status
+	minRank rank
+}
+
+// rank orders the jobs of a scope by their right to its guarantee.
+type rank struct {
+	class   class
+	urgency uint32
+	size    int64
+}
+
+type class uint32
+
+const (
+	blockers      class = iota // they block accelerators without holding any
+	holders                    // they hold some of the resource
+	unreclaimable              // they cannot give it back
+)
+
+func (r *resource) rankOf(j *Job) rank {
+	use := r.of(j).total()
+	k := rank{class: holders, urgency: j.Urgency, size: max(use.held, use.charged)}
+	switch {
+	case !j.Reclaimable:
+		k.class = unreclaimable
+	case use.held == 0:
+		k.class = blockers
+	}
+	return k
+}
+
+func (k rank) compare(o rank) int {
+	return cmp.Or(cmp.Compare(k.class, o.class), cmp.Compare(k.urgency, o.urgency), cmp.Compare(k.size, o.size))
+}
+
+// end returns when the job is gone. As on nodes, a job without a time limit makes way in the far
+// future for the jobs that are planned for then.
+func (j *Job) end() job.Time {
+	if j.Start < limits.FarFuture {
+		return min(j.End, limits.FarFuture)
+	}
+	return j.End
+}
+
+func (sel *selection) includes(j *Job, r *resource) bool {
+	return j.status != unbooked && j.status <= sel.upTo && j.Start <= sel.at && sel.at < j.end() && r.rankOf(j).compare(sel.minRank) >= 0
+}
+
+func (v vector) add(o vector, sign int64) {
+	for i, a := range o {
+		v[i] = v[i].plus(amount{sign * a.held, sign * a.charged})
+	}
+}
+
+func (s *scope) post(j *Job, sign int64, now job.Time) {
+	if !j.listed {
+		s.jobs = append(s.jobs, j)
+		if j.Start > now {
+			s.future = append(s.future, j)
+		}
+	}
+	for i := range s.selected {
+		if sel := &s.selected[i]; sel.includes(j, s.resource) {
+			s.sums[*sel].add(s.resource.of(j), sign)
+		}
+	}
+}
+
+// used returns the use of the selected jobs. The result changes with later bookings.
+func (s *scope) used(sel selection) vector {
+	if sum, known := s.sums[sel]; known || len(s.jobs) == 0 {
+		return sum
+	}
+	sum := make(vector, len(s.resource.types))
+	for _, j := range s.jobs {
+		if sel.includes(j, s.resource) {
+			sum.add(s.resource.of(j), 1)
+		}
+	}
+	if s.sums == nil {
+		s.sums = map[selection]vector{}
+	}
+	s.sums[sel] = sum
+	s.selected = append(s.selected, sel)
+	return sum
+}
+
+// throughout reports whether the bookings of at least a class pass a test at all times in
+// [from, to). Use rises only when a job starts, so only those times are tested.
+func (s *scope) throughout(from, to job.Time, least class, test func(selection) bool) bool {
+	sel := selection{at: from, upTo: Planned, minRank: rank{class: least}}
+	if !test(sel) {
+		return false
+	}
+	for _, j := range s.future {
+		sel.at = j.Start
+		if from < j.Start && j.Start < to && sel.includes(j, s.resource) && !test(sel) {
+			return false
+		}
+	}
+	return true
+}
+
+// Ends returns the times at which the jobs that compete with an account for its guarantees end, in
+// ascending order. Without a guarantee, those are all jobs that cannot be reclaimed.
+func (l *Ledger) Ends(account string) []job.Time {
+	var ends []job.Time
+	for i, covers := range l.lookup(account).covers {
+		s := l.root.subtree[i]
+		if len(covers) > 0 {
+			s = covers[len(covers)-1]
+		}
+		for _, j := range s.jobs {
+			if j.IsBooked() && j.end() <= limits.FarFuture && (len(covers) > 0 || !j.Reclaimable) {
+				ends = append(ends, j.end())
 			}
 		}
 	}
-}
-
-// addToSubtrees counts draws against the guarantees of an account and its ancestors.
-func (c *coverage) addToSubtrees(from *account, draws []draw) {
-	for a := from; a != nil; a = a.parent {
-		used := c.subtree(a)
-		for i, name := range c.tree.tres {
-			used[i] += sumAs(draws, name)
-		}
-	}
-}
-
-func (c *coverage) subtree(a *account) []uint64 {
-	if c.subtrees[a] == nil {
-		c.subtrees[a] = make([]uint64, len(c.tree.tres))
-	}
-	return c.subtrees[a]
+	slices.Sort(ends)
+	return slices.Compact(ends)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"muster/accounting"
+	"muster/job"
 )
 
 // WholeCluster is the Share of a job that needs all of some guaranteed TRES.
@@ -21,18 +22,18 @@ type Loan struct {
 // WholeCluster.
 func (l *Ledger) Share(use *accounting.InUse) uint64 {
 	var share uint64
-	for _, name := range l.tree.tres {
-		share = max(share, l.shareOf(name, use.Get(name)))
+	for _, r := range l.resources {
+		share = max(share, r.shareOf(toUnits(use.Get(r.name))))
 	}
 	return share
 }
 
-func (l *Ledger) shareOf(tres string, n uint64) uint64 {
-	capacity, _ := l.capacity.Get(tres)
-	if capacity == 0 {
+// shareOf returns the Share of some units of the resource.
+func (r *resource) shareOf(units int64) uint64 {
+	if r.capacity.total == 0 {
 		return 0
 	}
-	return proportion(WholeCluster, min(n, capacity), capacity)
+	return proportion(WholeCluster, uint64(min(units, r.capacity.total)), uint64(r.capacity.total))
 }
 
 // LendingOrder returns the indexes of loans in the order in which to grant them. At each level of
@@ -41,10 +42,10 @@ func (l *Ledger) shareOf(tres string, n uint64) uint64 {
 func (l *Ledger) LendingOrder(loans []Loan) []int {
 	own := map[*account][]int{}
 	for i, loan := range loans {
-		a := l.tree.lookup(loan.Account)
+		a := l.lookup(loan.Account)
 		own[a] = append(own[a], i)
 	}
-	return l.orderWithin(l.tree.root, loans, own)
+	return l.orderWithin(l.root, loans, own)
 }
 
 // orderWithin orders the loans of an account's subtree. Those of its own users count like the loans
@@ -69,7 +70,7 @@ func (l *Ledger) orderWithin(a *account, loans []Loan, own map[*account][]int) [
 	}
 	add(own[a], 0, 1)
 	for _, child := range a.children {
-		add(l.orderWithin(child, loans, own), l.borrowedShare(child), child.shares)
+		add(l.orderWithin(child, loans, own), l.borrowedShare(child, selection{at: l.now, upTo: Planned}, nil), child.shares)
 	}
 	slices.SortStableFunc(ranked, func(x, y rankedLoan) int { return cmp.Or(cmp.Compare(x.rank, y.rank), cmp.Compare(x.tie, y.tie)) })
 	order := make([]int, len(ranked))
@@ -91,12 +92,50 @@ func lendingRank(borrowed uint64, shares uint32) uint64 {
 	return borrowed << 32 / uint64(shares)
 }
 
-// borrowedShare returns the Share of an account's use beyond its guarantee.
-func (l *Ledger) borrowedShare(a *account) uint64 {
+// borrowedShare returns the Share that an account's selected jobs and added, which may be nil, use
+// beyond its guarantee.
+func (l *Ledger) borrowedShare(a *account, sel selection, added *Job) uint64 {
 	var share uint64
-	for i, name := range l.tree.tres {
-		guaranteed, _ := a.guarantee.Total.Get(name)
-		share = max(share, l.shareOf(name, excess(a.used[i], guaranteed)))
+	for i, r := range l.resources {
+		s := a.subtree[i]
+		share = max(share, r.shareOf(s.size.overdraft(s.used(sel), r.of(added)).charged))
 	}
 	return share
+}
+
+// isFairToTake reports whether the side of a victim has still borrowed as much for its Fairshare as the
+// side of a borrower that takes its place, so that the exchange is never reversed. The sides are the
+// branches in which their accounts part. Neither job may be booked. Kueue calls this rule
+// LessThanOrEqualToFinalShare.
+func (l *Ledger) isFairToTake(borrower, victim *Job, at job.Time) bool {
+	fork, other := borrower.account, victim.account
+	for fork != other {
+		if fork.depth < other.depth {
+			fork, other = other, fork
+		}
+		fork = fork.parent
+	}
+	// The borrower's side also answers for the jobs that will have started when it does.
+	gainer := l.branchRank(fork, borrower.account, selection{at: borrower.Start, upTo: Planned}, borrower)
+	loser := l.branchRank(fork, victim.account, selection{at: at, upTo: Suspended}, nil)
+	return borrower.account != victim.account && gainer < math.MaxUint64 && max(1, gainer) <= loser
+}
+
+// branchRank returns the lendingRank of the branch of fork that leads to an account. The jobs of fork
+// itself are a branch with one share and no guarantee.
+func (l *Ledger) branchRank(fork, a *account, sel selection, added *Job) uint64 {
+	for ; a != fork; a = a.parent {
+		if a.parent == fork {
+			return lendingRank(l.borrowedShare(a, sel, added), a.shares)
+		}
+	}
+	var share uint64
+	for i, r := range l.resources {
+		own := ofType(fork.subtree[i].used(sel), r.of(added), 0)
+		for _, child := range fork.children {
+			own = own.minus(child.subtree[i].used(sel).total())
+		}
+		share = max(share, r.shareOf(own.charged))
+	}
+	return lendingRank(share, 1)
 }

@@ -1,302 +1,266 @@
-// Package quota tracks the use of team guarantees (the GuaranteedTRES of accounts).
+// Package quota holds the rules of team guarantees (the GuaranteedTRES of accounts).
 //
-// Guarantees divide capacity into disjoint pools. An account has one pool for each TRES that its
-// guarantee names, which holds the part that it has not passed on to sub-accounts. A job draws each
-// TRES from the nearest pool on the path from its account to the root:
+// Guarantees divide each resource into disjoint pools. An account's pool is the part of its guarantee
+// that it has not passed on to sub-accounts. A job draws from the nearest pool on the path from its
+// account to the root:
 //
 //	research   gres/gpu=32   pool of 16, for its own jobs and those of interns
 //	  vision   gres/gpu=16   pool of 16
 //	  interns  none
 //
-// A GRES with a type draws from the account's pool for that type, else from its pool for all types.
-// Use beyond a pool is borrowed.
+// A [Ledger] books each job for an interval of time, with the devices that it holds and the
+// accelerators that it makes unusable (charge.go). It answers three questions:
 //
-// A [Tree] holds the totals that sshare and muster quota show. A [Ledger] adds the decisions of the
-// scheduler: which running jobs are borrowers, and which pending jobs may reclaim from them.
+//   - May a job take resources back? See [Ledger.ClaimOf].
+//   - From which running jobs? See [Ledger.Take]. No job is marked as covered in advance.
+//   - May a job start that could not give anything back? See [Ledger.CheckStart].
 //
 // The package is deterministic and does no I/O.
 package quota
 
 import (
-	"iter"
 	"slices"
 	"strings"
 
 	"muster/accounting"
 )
 
-// Tree is the account tree with its guarantees and current use. It is not safe for concurrent use.
-type Tree struct {
-	root     *account
-	accounts map[string]*account
-	tres     []string // sorted names of the TRES that some GuaranteedTRES names
+// unit is one device, CPU or MB in fixed point. A job can block a fraction of an accelerator.
+const unit = 1 << 16
+
+// toUnits converts a count. It caps counts far beyond any cluster, so that sums cannot overflow.
+func toUnits(n uint64) int64 { return int64(min(n, 1<<36)) * unit }
+
+// amount is a quantity of a resource, in units.
+type amount struct {
+	held    int64 // allocated
+	charged int64 // allocated or made unusable
 }
 
-// account is a node of a Tree.
-type account struct {
-	name      string
-	parent    *account   // nil for the root
-	children  []*account // sorted by name
-	depth     int        // 0 for the root
-	shares    uint32     // Fairshare
-	guarantee accounting.Guarantee
-	pools     map[string]*pool // by TRES name
-	used      []uint64         // by the whole subtree, indexed like Tree.tres
+func (a amount) plus(b amount) amount  { return amount{a.held + b.held, a.charged + b.charged} }
+func (a amount) minus(b amount) amount { return amount{a.held - b.held, a.charged - b.charged} }
+
+// beyond returns the part of a above a limit.
+func (a amount) beyond(limit int64) amount {
+	return amount{max(0, a.held-limit), max(0, a.charged-limit)}
 }
 
-// pool is the part of an account's guarantee of one TRES that no sub-account is guaranteed.
-type pool struct {
-	size uint64
-	used uint64 // above size while its jobs borrow
+// exceeds reports whether a is above a limit. Blocked accelerators count only once they add up to a
+// whole one, so that slightly more memory than a GPU's share does not cost a job its cover.
+func (a amount) exceeds(limit int64) bool { return a.held > limit || a.charged >= limit+unit }
+
+// count returns the smallest whole limit that a does not exceed.
+func (a amount) count() uint64 { return uint64(max(0, (a.held+unit-1)/unit, a.charged/unit)) }
+
+// vector is the use of one resource, indexed like resource.types. A nil vector is no use.
+type vector []amount
+
+func (v vector) at(i int) amount {
+	if v == nil {
+		return amount{}
+	}
+	return v[i]
 }
 
-// New returns the tree of a registry. inUse supplies the use of running jobs; if it is nil, the
-// tree starts empty. New returns nil if no account has a guarantee.
-func New(registry *accounting.Registry, inUse accounting.InUseSource) *Tree {
-	if registry == nil || !registry.HasGuarantees() {
-		return nil
-	}
-	t := &Tree{accounts: make(map[string]*account, len(registry.Accounts))}
-	for _, assoc := range registry.Assocs {
-		for _, g := range assoc.GuaranteedTRES {
-			t.tres = append(t.tres, g.Name)
-		}
-	}
-	slices.Sort(t.tres)
-	t.tres = slices.Compact(t.tres)
-	t.root = t.addAccount(registry, registry.Guarantees(), registry.Assoc(accounting.RootAccount, "", ""), 0)
-	if inUse == nil {
-		return t
-	}
-	addUse := func(name string) {
-		use := inUse.InUse(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: name})
-		t.Add(name, &use)
-	}
-	addUse("") // jobs without an account
-	for _, a := range registry.Accounts {
-		addUse(a.Name)
-	}
-	return t
-}
-
-// addAccount adds the account of an association and its descendants to the tree.
-func (t *Tree) addAccount(registry *accounting.Registry, guarantees map[string]accounting.Guarantee, assoc *accounting.Association, depth int) *account {
-	a := &account{
-		name:      assoc.Account,
-		depth:     depth,
-		shares:    assoc.Shares,
-		guarantee: guarantees[assoc.Account],
-		pools:     newPools(assoc.GuaranteedTRES, guarantees[assoc.Account]),
-		used:      make([]uint64, len(t.tres)),
-	}
-	t.accounts[a.name] = a
-	for _, below := range registry.Children(a.name) {
-		if below.User == "" {
-			child := t.addAccount(registry, guarantees, below, depth+1)
-			child.parent = a
-			a.children = append(a.children, child)
-		}
-	}
-	return a
-}
-
-// newPools returns the pools of an account with the given GuaranteedTRES.
-func newPools(own accounting.TRESList, sums accounting.Guarantee) map[string]*pool {
-	if len(own) == 0 {
-		return nil
-	}
-	unassigned := map[string]uint64{}
-	for _, total := range sums.Total {
-		below, _ := sums.Below.Get(total.Name)
-		unassigned[total.Name] = excess(total.Count, below)
-	}
-	pools := map[string]*pool{}
-	// Backwards, so that the types of a GRES take their part before gres/NAME gets the rest.
-	for _, g := range slices.Backward(own) {
-		size := unassigned[g.Name]
-		if untyped, isTyped := accounting.UntypedTRES(g.Name); isTyped {
-			size = min(size, unassigned[untyped])
-			unassigned[untyped] -= size
-		}
-		pools[g.Name] = &pool{size: size}
-	}
-	return pools
-}
-
-// TRES returns the sorted names of the TRES that some account is guaranteed. The caller must not
-// modify the result.
-func (t *Tree) TRES() []string { return t.tres }
-
-// Add records that jobs of an account hold use. An unknown account counts as the root account.
-func (t *Tree) Add(accountName string, use *accounting.InUse) {
-	t.update(accountName, use, func(total *uint64, n uint64) { *total += n })
-}
-
-// Remove undoes Add.
-func (t *Tree) Remove(accountName string, use *accounting.InUse) {
-	t.update(accountName, use, func(total *uint64, n uint64) { *total -= n })
-}
-
-func (t *Tree) update(accountName string, use *accounting.InUse, apply func(total *uint64, n uint64)) {
-	a := t.lookup(accountName)
-	for i, name := range t.tres {
-		n := use.Get(name)
-		for above := a; above != nil; above = above.parent {
-			apply(&above.used[i], n)
-		}
-	}
-	for name, n := range distinctTRES(use) {
-		if p := a.poolFor(name); p != nil {
-			apply(&p.used, n)
-		}
-	}
-}
-
-// draw is a job's use of one TRES that some account is guaranteed.
-type draw struct {
-	tres  string
-	count uint64
-	pool  *pool // nil if the TRES is guaranteed only to others
-	// offset is the amount that the job already draws from this pool for other types of the GRES.
-	offset uint64
-}
-
-// draws returns what a job of an account takes of the guaranteed TRES. If the job has any pool,
-// the CPUs, memory, nodes and billing for which it has none come with it, so that a guarantee of
-// GPUs alone is enough to run on.
-func (t *Tree) draws(a *account, use *accounting.InUse) []draw {
-	var draws []draw
-	hasPool := false
-	for name, n := range distinctTRES(use) {
-		if !t.isGuaranteed(name) {
-			continue
-		}
-		d := draw{tres: name, count: n, pool: a.poolFor(name)}
-		for _, earlier := range draws {
-			if earlier.pool == d.pool {
-				d.offset += earlier.count
-			}
-		}
-		hasPool = hasPool || d.pool != nil
-		draws = append(draws, d)
-	}
-	return slices.DeleteFunc(draws, func(d draw) bool {
-		isGRESOrLicense := strings.Contains(d.tres, "/")
-		return hasPool && d.pool == nil && !isGRESOrLicense
-	})
-}
-
-// overdraft returns the part of the draw for which its pool has no room left.
-func (d draw) overdraft() uint64 {
-	if d.pool == nil {
-		return d.count
-	}
-	return excess(d.count, excess(d.pool.size, d.pool.used+d.offset))
-}
-
-// countsAs reports whether the draw is of the named TRES or of one of its types.
-func (d draw) countsAs(name string) bool {
-	untyped, _ := accounting.UntypedTRES(d.tres)
-	return name == d.tres || name == untyped
-}
-
-// sumAs returns the total of the draws that count as the named TRES.
-func sumAs(draws []draw, name string) uint64 {
-	var sum uint64
-	for _, d := range draws {
-		if d.countsAs(name) {
-			sum += d.count
-		}
+func (v vector) total() (sum amount) {
+	for _, a := range v {
+		sum = sum.plus(a)
 	}
 	return sum
 }
 
-// admits reports whether an account's own GuaranteedTRES names each of the draws, and has room for
-// them on top of used, which is indexed like t.tres.
-func (t *Tree) admits(a *account, used []uint64, draws []draw) bool {
-	for _, d := range draws {
-		if a.ownPool(d.tres) == nil {
-			return false
+// resource is a TRES that some account is guaranteed, with all its types.
+type resource struct {
+	name string // such as cpu or gres/gpu
+	gres string // the name without gres/; empty for other TRES
+	// types lists the types that some guarantee names, after "", which stands for all others.
+	types    []string
+	index    int // in Ledger.resources
+	offset   int // of its vector in Job.use
+	capacity size
+
+	// pools and outermost are two ways to divide the guaranteed part of the resource: into all pools,
+	// and into the guarantees that are not part of another.
+	pools, outermost []*scope
+}
+
+// of returns a job's use of the resource. j may be nil.
+func (r *resource) of(j *Job) vector {
+	if j == nil {
+		return nil
+	}
+	return j.use[r.offset : r.offset+len(r.types)]
+}
+
+func (r *resource) typeIndex(name string) int { return max(0, slices.Index(r.types, name)) }
+
+// tres returns the TRES name of the type with the given index, or of the whole resource for 0.
+func (r *resource) tres(typeIndex int) string {
+	if typeIndex == 0 {
+		return r.name
+	}
+	return r.name + ":" + r.types[typeIndex]
+}
+
+// isImplicit reports whether every job has some of the resource: cpu, mem, node or billing.
+func (r *resource) isImplicit() bool { return !strings.Contains(r.name, "/") }
+
+// isNamedIn reports whether a list has an entry for the resource or one of its types.
+func (r *resource) isNamedIn(list accounting.TRESList) bool {
+	return slices.ContainsFunc(list, func(t accounting.TRESCount) bool {
+		untyped, _ := accounting.UntypedTRES(t.Name)
+		return untyped == r.name
+	})
+}
+
+// size is a guarantee or capacity of one resource, in units.
+type size struct {
+	total   int64
+	typed   []int64 // the parts that are of one type, indexed like resource.types
+	untyped int64   // the rest of total, which any type may use
+}
+
+// sizeOf returns what list has of the resource beyond what less has.
+func (r *resource) sizeOf(list, less accounting.TRESList) size {
+	count := func(typeIndex int) int64 {
+		n, _ := list.Get(r.tres(typeIndex))
+		taken, _ := less.Get(r.tres(typeIndex))
+		return toUnits(excess(n, taken))
+	}
+	s := size{total: count(0), typed: make([]int64, len(r.types)), untyped: count(0)}
+	for i := 1; i < len(r.types); i++ {
+		s.typed[i] = min(count(i), s.untyped)
+		s.untyped -= s.typed[i]
+	}
+	return s
+}
+
+// untypedUse returns the part of used and added that the typed parts of s leave uncovered.
+func (s *size) untypedUse(used, added vector) (sum amount) {
+	for i, typed := range s.typed {
+		sum = sum.plus(used.at(i).plus(added.at(i)).beyond(typed))
+	}
+	return sum
+}
+
+// overdraft returns the part of used and added that s leaves uncovered.
+func (s *size) overdraft(used, added vector) amount {
+	return s.untypedUse(used, added).beyond(s.untyped)
+}
+
+// admits reports whether s has room for added on top of used.
+func (s *size) admits(used, added vector) bool {
+	after := s.overdraft(used, added)
+	return !after.exceeds(0) || after == s.overdraft(used, nil)
+}
+
+// account is a node of the account tree. Its slices are indexed like Ledger.resources.
+type account struct {
+	name     string
+	parent   *account   // nil for the root
+	children []*account // sorted by name
+	depth    int        // 0 for the root
+	shares   uint32     // Fairshare
+
+	subtree []*scope // the jobs of the account and its descendants
+	// covers lists the guarantees that can cover the account's jobs: their pool, and then the subtrees
+	// of the accounts that have divided a guarantee, from the bottom up. It may be empty.
+	covers [][]*scope
+
+	reclaimable []*Job // its running jobs that can be reclaimed, by ascending urgency
+}
+
+// addResources lists the TRES that some account is guaranteed.
+func (l *Ledger) addResources(registry *accounting.Registry, capacity accounting.TRESList) {
+	for _, assoc := range registry.Assocs {
+		for _, g := range assoc.GuaranteedTRES {
+			l.tres = append(l.tres, g.Name)
 		}
 	}
-	for i, name := range t.tres {
-		guaranteed, _ := a.guarantee.Total.Get(name)
-		if n := sumAs(draws, name); n > 0 && a.pools[name] != nil && used[i]+n > guaranteed {
-			return false
+	slices.Sort(l.tres)
+	l.tres = slices.Compact(l.tres)
+	for _, name := range l.tres {
+		untyped, isTyped := accounting.UntypedTRES(name)
+		r := l.resourceNamed(untyped)
+		if r == nil {
+			r = &resource{name: untyped, types: []string{""}, index: len(l.resources)}
+			if gres, isGRES := strings.CutPrefix(untyped, "gres/"); isGRES {
+				r.gres = gres
+			}
+			l.resources = append(l.resources, r)
+		}
+		if isTyped {
+			r.types = append(r.types, strings.TrimPrefix(name, untyped+":"))
 		}
 	}
-	return true
-}
-
-// lookup returns the named account, or the root if there is none.
-func (t *Tree) lookup(name string) *account {
-	if a := t.accounts[name]; a != nil {
-		return a
+	for _, r := range l.resources {
+		r.capacity = r.sizeOf(capacity, nil)
+		r.offset = l.width
+		l.width += len(r.types)
 	}
-	return t.root
 }
 
-// isGuaranteed reports whether some account has a pool that serves a TRES.
-func (t *Tree) isGuaranteed(name string) bool {
-	untyped, _ := accounting.UntypedTRES(name)
-	return slices.Contains(t.tres, name) || slices.Contains(t.tres, untyped)
-}
-
-// poolFor returns the pool from which the account's jobs draw a TRES, or nil.
-func (a *account) poolFor(name string) *pool {
-	for above := a; above != nil; above = above.parent {
-		if p := above.ownPool(name); p != nil {
-			return p
+// resourceNamed returns the resource with an untyped TRES name, or nil.
+func (l *Ledger) resourceNamed(name string) *resource {
+	for _, r := range l.resources {
+		if r.name == name {
+			return r
 		}
 	}
 	return nil
 }
 
-// ownPool returns the account's pool for a TRES, else that for all types of it, or nil.
-func (a *account) ownPool(name string) *pool {
-	if p := a.pools[name]; p != nil {
-		return p
+// addAccount adds the account of an association, and its descendants, below parent.
+func (l *Ledger) addAccount(registry *accounting.Registry, guarantees map[string]accounting.Guarantee, assoc *accounting.Association, parent *account) *account {
+	a := &account{name: assoc.Account, parent: parent, shares: assoc.Shares}
+	if parent != nil {
+		a.depth = parent.depth + 1
 	}
-	untyped, _ := accounting.UntypedTRES(name)
-	return a.pools[untyped]
-}
-
-// ancestorAt returns the account at a depth on the path from the root to a, or nil if a is above
-// that depth.
-func (a *account) ancestorAt(depth int) *account {
-	if a.depth < depth {
-		return nil
+	for _, r := range l.resources {
+		a.addScopes(r, r.isNamedIn(assoc.GuaranteedTRES), guarantees[a.name])
 	}
-	for a.depth > depth {
-		a = a.parent
+	l.accounts[a.name] = a
+	for _, below := range registry.Children(a.name) {
+		if below.User == "" {
+			a.children = append(a.children, l.addAccount(registry, guarantees, below, a))
+		}
 	}
 	return a
 }
 
-// isWithin reports whether a is other or one of its descendants.
-func (a *account) isWithin(other *account) bool { return a.ancestorAt(other.depth) == other }
-
-// distinctTRES yields the non-zero counts of use, with each device counted once: gres/NAME stands
-// only for the devices that have no type.
-func distinctTRES(use *accounting.InUse) iter.Seq2[string, uint64] {
-	return func(yield func(string, uint64) bool) {
-		for _, name := range [...]string{"cpu", "mem", "node", "billing"} {
-			if n := use.Get(name); n > 0 && !yield(name, n) {
-				return
-			}
-		}
-		for _, t := range use.Others {
-			n := t.Count
-			for _, other := range use.Others {
-				if untyped, isTyped := accounting.UntypedTRES(other.Name); isTyped && untyped == t.Name {
-					n = excess(n, other.Count)
-				}
-			}
-			if n > 0 && !yield(t.Name, n) {
-				return
-			}
-		}
+// addScopes appends the account's scopes of a resource.
+func (a *account) addScopes(r *resource, hasGuarantee bool, g accounting.Guarantee) {
+	subtree := &scope{resource: r, owner: a, size: r.sizeOf(g.Total, nil), strength: SurplusClaim + Strength(a.depth)}
+	a.subtree = append(a.subtree, subtree)
+	var inherited []*scope
+	if a.parent != nil {
+		inherited = a.parent.covers[r.index]
 	}
+	if !hasGuarantee {
+		a.covers = append(a.covers, inherited)
+		return
+	}
+
+	pool := &scope{resource: r, owner: a, size: r.sizeOf(g.Total, g.Below), strength: FullClaim}
+	r.pools = append(r.pools, pool)
+	covers := []*scope{pool}
+	if a.parent != nil && r.isNamedIn(g.Below) { // the root has no outsiders to hold it against
+		covers = append(covers, subtree)
+	}
+	if len(inherited) > 1 {
+		covers = append(covers, inherited[1:]...)
+	} else {
+		r.outermost = append(r.outermost, covers[len(covers)-1])
+	}
+	a.covers = append(a.covers, covers)
+}
+
+// isCoveredBy reports whether a guarantee can cover the account's jobs.
+func (a *account) isCoveredBy(s *scope) bool { return slices.Contains(a.covers[s.resource.index], s) }
+
+// sharesGuarantee reports whether any guarantee can cover the jobs of both accounts.
+func (a *account) sharesGuarantee(other *account) bool {
+	return slices.ContainsFunc(a.covers, func(covers []*scope) bool { return slices.ContainsFunc(covers, other.isCoveredBy) })
 }
 
 // excess returns by how much n exceeds limit, or 0.

@@ -47,6 +47,7 @@ type JobSummary struct {
 	QueuedSince     job.Time // see job.Times.QueuedSince
 	ID              job.ID
 	PreemptedFrom   job.ID // the array of a task that keeps its place after preemption; otherwise 0
+	MovedFor        job.ID // see job.Job.MovedFor
 	Subject         uint32 // limits.Subject.Number
 	Priority        uint32
 	FairSharePoints uint32 // see job.Job.FairSharePoints
@@ -71,6 +72,7 @@ func NewJobInfo(j *job.Job, subject *limits.Subject) JobInfo {
 		ReadyAt:         readyAt(j),
 		QueuedSince:     j.Times.QueuedSince(),
 		ID:              j.ID,
+		MovedFor:        j.MovedFor(),
 		Subject:         uint32(subject.Number),
 		Priority:        j.Priority,
 		FairSharePoints: j.FairSharePoints,

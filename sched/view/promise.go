@@ -15,6 +15,7 @@ type Promise struct {
 	Task         uint32 // array index, or job.NoTask
 	Start        job.Time
 	Partition    string
+	Cover        Cover
 	Nodes        []PromisedNode
 	Licenses     []job.License
 	Fingerprint  uint64      // of the request and partition rules for which it was made
@@ -25,6 +26,16 @@ type Promise struct {
 	// Start, Nodes, Licenses and Limit are set.
 	NextTasks []Promise
 }
+
+// Cover says whether a guarantee had room for a job when its promise was made.
+type Cover uint8
+
+// The values of Cover.
+const (
+	NotCovered   Cover = iota
+	CoveredNow         // so only nodes delay it
+	CoveredLater       // once other jobs of its account have ended
+)
 
 // PromisedNode is the share of one node in a promise.
 type PromisedNode struct {

@@ -41,7 +41,7 @@ func (t *registryLister) quotaRecords() (list []api.QuotaRecord) {
 // quotaBalances returns the balances of each account, sorted by TRES. It omits a TRES that the
 // account neither uses nor has a guarantee for.
 func (t *registryLister) quotaBalances() map[string][]quota.Balance {
-	tree := quota.New(t.registry, t.snap)
+	tree := quota.FromTotals(t.registry, t.snap)
 	if tree == nil {
 		return nil
 	}

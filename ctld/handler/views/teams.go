@@ -79,7 +79,7 @@ func teamTRESChoices(snap *state.Snapshot) []string {
 		}
 	}
 	choices = append(choices, "cpu")
-	if tree := quota.New(snap.Registry(), snap); tree != nil {
+	if tree := quota.FromTotals(snap.Registry(), snap); tree != nil {
 		for _, tres := range tree.TRES() {
 			if !slices.Contains(choices, tres) {
 				choices = append(choices, tres)
@@ -160,7 +160,7 @@ func newTeamTable(snap *state.Snapshot, tres string, days []usageDay, usageErr e
 		table.usageError = usageErr.Error()
 	}
 	var balances map[string]quota.Balance
-	if tree := quota.New(registry, snap); tree != nil && slices.Contains(tree.TRES(), tres) {
+	if tree := quota.FromTotals(registry, snap); tree != nil && slices.Contains(tree.TRES(), tres) {
 		balances = tree.Balances(tres, table.capacity)
 	}
 

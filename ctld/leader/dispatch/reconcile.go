@@ -312,7 +312,7 @@ func newTermination(j *job.Job) *pb.Termination {
 	e.State = uint32(c.FinalState)
 	if j.InGraceTime() {
 		e.GraceS = c.Grace
-		e.Reclaim = j.WasPreempted() && j.Preemption.Reclaim
+		e.Reclaim = j.WasPreempted() && j.Preemption.Cause != job.PreemptedByRank
 	} else {
 		e.Immediate = c.SkipKillWait
 	}

@@ -1,0 +1,124 @@
+package sched
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/gres"
+	"muster/job"
+	"muster/sched/explain"
+	"muster/sched/fit"
+)
+
+// Covered jobs can be scattered so that no node or rack is free, even without borrowers. As a last
+// resort, a job with a claim has smaller jobs requeued that can restart elsewhere at once. They keep
+// their guarantee, and follow it in the queue (guaranteeorder.go).
+
+// maxStuckJobs is the number of jobs without another place after which one search gives up.
+const maxStuckJobs = 16
+
+// allowMoves adds the jobs that may be moved to the victims of the search.
+func (s *evictionSearch) allowMoves() {
+	c := s.cycle
+	size := c.sizeOf(s.job.queries, c.idleSlots(s.job.queries, c.now))
+	mayMove := func(v *victim) bool { return v.byGuarantee && c.moveObstacle(s.job, size, v) == explain.NoObstacle }
+	s.borrowers = s.sets[0].subset(func(v *victim) bool { return !v.suspends && v.job.Account != s.job.account() })
+	for i, base := range s.sets {
+		set := newVictimSet(victimRule{key: base.rule.key, mayMove: mayMove})
+		for _, v := range c.preemptor.allVictims() {
+			isMovableTwin := v.twin != nil && mayMove(v.twin)
+			if !v.gone && !v.suspends && !isMovableTwin && (mayMove(v) || c.preemptor.isListed(base.rule.key, v)) {
+				c.preemptor.addTo(set, v)
+			}
+		}
+		s.sets[i] = set
+	}
+}
+
+// moveObstacle returns what forbids moving a reclaimable job for a pending one of the given size.
+func (c *cycle) moveObstacle(j *candidate, size uint64, v *victim) explain.Obstacle {
+	record := v.job
+	wanted := &j.pending.Job.Request.Placement
+	switch {
+	case v.noRequeue || record.State != job.Running || record.Hold.IsHeld() || record.Het.Leader != 0:
+		return explain.WouldNotRestart
+	case v.size >= size:
+		return explain.NotSmaller
+	case len(record.Request.Placement.Nodes) >= len(record.Alloc.Nodes):
+		return explain.NamesItsNodes
+	case record.MovedFor() != 0 && len(wanted.Nodes)+len(wanted.Exclude) > 0: // it could be chased for ever
+		return explain.MovedBefore
+	}
+	return explain.NoObstacle
+}
+
+// withRestarts finds new places for the victims of e that their guarantees cannot spare. If one has
+// none, it chooses other victims. It returns nil if that fails too, or if e is nil.
+func (s *evictionSearch) withRestarts(e *eviction, start job.Time, queries []*fit.Query) *eviction {
+	retry := *s
+	retry.sets = slices.Clone(s.sets)
+	for tries := 0; e != nil && tries < maxStuckJobs; tries++ {
+		stuck := retry.placeMoved(e)
+		if stuck == nil {
+			return e
+		}
+		for i, set := range retry.sets {
+			mayMove := set.rule.mayMove
+			retry.sets[i] = set.subset(func(*victim) bool { return true })
+			retry.sets[i].rule.mayMove = func(v *victim) bool { return v.job != stuck.job && mayMove(v) }
+		}
+		e = retry.chooseVictims(start, queries)
+	}
+	return nil
+}
+
+// placeMoved sets e.moved and e.restarts, and adds the borrowers that must go for those. It returns a
+// victim that cannot restart when the job starts, or nil.
+func (s *evictionSearch) placeMoved(e *eviction) (stuck *victim) {
+	c := s.cycle
+	pr := c.preemptor
+	at := c.now
+	if e.isLater {
+		at = e.start()
+	}
+	var undo func()
+	e.moved, undo = pr.take(&s.sets[0].rule, at, e.victims)
+	undo()
+	slices.SortFunc(e.moved, func(a, b *victim) int { return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.job.ID, b.job.ID)) })
+
+	defer pr.assume(e.victims, e.slots)()
+	for _, v := range e.moved {
+		q := c.restartQuery(v)
+		if q == nil || !s.sets[0].rule.mayMove(v) || c.view.MissesDeadline(v.job, q.Target.Partition, e.start()) {
+			return v
+		}
+		var more []*victim
+		slot, ok := c.finder.At(q, e.start())
+		if !ok {
+			borrowers := s.borrowers.subset(func(b *victim) bool { return e.isLater || b.exemptUntil <= c.now })
+			more, slot, ok = pr.findVictimsAt(e.start(), q, borrowers)
+		}
+		if !ok || slot.Ready > slot.Start || c.checkLimitsInstead(c.runOf(v.job, q, &slot)).IsSet() {
+			return v
+		}
+		defer pr.assume(more, []fit.Slot{slot})()
+		e.victims = append(slices.Clip(e.victims), more...)
+		e.restarts = append(e.restarts, slot)
+	}
+	return nil
+}
+
+// restartQuery returns the query of a moved job's next attempt, or nil if that could not start. If
+// guarantees name types, the job stays on its type, where it is known to be covered.
+func (c *cycle) restartQuery(v *victim) *fit.Query {
+	q, reason := c.requeueQuery(v.job)
+	if reason.IsSet() {
+		return nil
+	}
+	held := v.job.Alloc.Nodes[0].GRES
+	at := slices.IndexFunc(held, func(d job.GRESShare) bool { return gres.IsAccelerator(d.Name) })
+	if at < 0 || !c.guarantees.ledger.HasTypes() {
+		return q.WithoutGrid()
+	}
+	return cmp.Or(c.finder.WithGRESType(q, held[at].Name, held[at].Type), q.WithoutGrid())
+}

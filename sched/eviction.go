@@ -1,0 +1,335 @@
+package sched
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/sched/fit"
+	"muster/sched/limits"
+	"muster/sched/profile"
+	"muster/sched/quota"
+	"muster/sched/view"
+)
+
+// A job that cannot preempt its way in now may be able to later: when exempt times are over, when jobs
+// that it may not preempt have ended, or when its guarantee has room. It is planned for that time. Its
+// victims are earmarked in every cycle, and signalled one grace time before its start.
+
+// maxLaterSearches is the number of jobs per cycle for which that time is searched. Each search
+// reads the timelines of all nodes.
+const maxLaterSearches = 16
+
+// immediately stands for the start that follows from signalling the victims in this cycle.
+const immediately job.Time = 0
+
+// eviction is a way to make room for a job. Finding one changes nothing.
+type eviction struct {
+	slots      []fit.Slot // by component
+	victims    []*victim
+	isLater    bool // the victims are signalled in time for the slots, rather than at once
+	rebalances bool // the job is itself a borrower
+
+	moved    []*victim  // those of the victims that restart elsewhere
+	restarts []fit.Slot // of moved
+}
+
+func (e *eviction) start() job.Time { return e.slots[0].Start }
+
+// evictionSearch searches for an eviction by one right of a job.
+type evictionSearch struct {
+	cycle  *cycle
+	job    *candidate
+	claim  claim
+	timing preemptTiming
+	before job.Time // the job must start before this time
+
+	sets []*victimSet // by component
+	// borrowers is set if jobs may be moved. It holds the victims that may go to make room for those.
+	borrowers *victimSet
+}
+
+func (c *cycle) newEvictionSearch(j *candidate, cl claim, timing preemptTiming, before job.Time) *evictionSearch {
+	s := &evictionSearch{cycle: c, job: j, claim: cl, timing: timing, before: before}
+	for i, q := range j.queries {
+		set := c.preemptor.victimsOf(j.components[i].Job, cl.Claim, q, false)
+		if j.isHeterogeneous() {
+			set = set.subset(func(v *victim) bool { return !v.suspends })
+		}
+		s.sets = append(s.sets, set)
+	}
+	return s
+}
+
+// find returns an eviction in whose slots the job has its claim, or nil.
+func (s *evictionSearch) find() *eviction {
+	c := s.cycle
+	if s.claim.from >= min(s.before, c.profile.Horizon()) || !slices.ContainsFunc(s.sets, func(set *victimSet) bool { return !set.isEmpty() }) {
+		return nil
+	}
+	strength := s.claim.Strength
+	if strength == quota.SurplusClaim {
+		strength = quota.NoClaim
+	}
+	var e *eviction
+	slots := c.steer(s.job, s.job.queries, c.guarantees.hasStrength(strength), func(queries []*fit.Query) []fit.Slot {
+		if e = s.soonest(queries); e == nil {
+			return nil
+		}
+		return e.slots
+	})
+	if slots == nil || c.checkGuarantees(s.job, s.job.queries, slots).IsSet() {
+		return nil
+	}
+	e.rebalances = s.claim.Strength == quota.SurplusClaim
+	return e
+}
+
+func (s *evictionSearch) soonest(queries []*fit.Query) *eviction {
+	var e *eviction
+	if s.claim.from <= max(s.cycle.now, s.sets[0].latest) {
+		e = s.at(immediately, queries)
+	}
+	switch {
+	case s.timing == onlyNow:
+		return e
+	case e == nil:
+		return s.later(queries)
+	}
+	return cmp.Or(s.worthWaitingFor(e, queries), e)
+}
+
+// worthWaitingFor returns an eviction that loses much less than e, and is possible once more borrowers
+// have had their minimum run time. The guarantee allows for that wait. It returns nil if there is none.
+func (s *evictionSearch) worthWaitingFor(e *eviction, queries []*fit.Query) *eviction {
+	c := s.cycle
+	if !s.claim.exists() || len(e.victims) == 0 {
+		return nil
+	}
+	deadline := c.reclaimDeadline()
+	if p := s.job.promisedTask(0); p != nil {
+		deadline = min(deadline, p.Start) // or new borrowers would put it off for ever
+	}
+	start := s.lastExemptEnd(deadline)
+	if start <= e.start() {
+		return nil
+	}
+	later := s.at(start, queries)
+	if later == nil || len(later.victims) == 0 {
+		return nil
+	}
+	// The job's wait is a loss too.
+	loss := costOf(later.victims)
+	loss[0] += c.sizeOf(queries, e.slots) * uint64(start-e.start())
+	if loss.compare(costOf(e.victims)) >= 0 {
+		return nil
+	}
+	return later
+}
+
+// sizeOf returns victim.size for a job in some slots.
+func (c *cycle) sizeOf(queries []*fit.Query, slots []fit.Slot) (size uint64) {
+	for i := range slots {
+		size += c.preemptor.sizeOf(new(c.finder.Amounts(queries[i], &slots[i])))
+	}
+	return size
+}
+
+// lastExemptEnd returns the last time up to a deadline at which an exempt victim can be gone, or 0.
+func (s *evictionSearch) lastExemptEnd(deadline job.Time) (last job.Time) {
+	for _, v := range s.sets[0].exempt {
+		if end := v.earliestEnd(s.cycle.now); !v.gone && end <= deadline {
+			last = max(last, end)
+		}
+	}
+	return last
+}
+
+// later returns the eviction with the first later start, or nil.
+func (s *evictionSearch) later(queries []*fit.Query) *eviction {
+	c := s.cycle
+	promised := s.asPromised(queries)
+	isLeader := s.claim.exists() && c.guarantees.teamOf(s.job).leader == s.job.id()
+	if s.timing != searchLater || c.preemptor.laterSearches >= maxLaterSearches && !isLeader {
+		return promised
+	}
+	c.preemptor.laterSearches++
+	before := s.before
+	if promised != nil {
+		before = promised.start()
+	}
+
+	start := s.claim.from
+	if len(queries) == 1 {
+		start = c.earliestWithout(s.sets[0], queries[0], start, before)
+	}
+	// Guarantees may not spare all the victims that the first start needs.
+	starts := []job.Time{start, max(start, s.lastExemptEnd(c.reclaimDeadline())), max(start, s.lastExemptEnd(before-1))}
+	for _, start := range slices.Compact(starts) {
+		if c.now < start && start < before {
+			if e := s.at(start, queries); e != nil {
+				return e
+			}
+		}
+	}
+	return promised
+}
+
+// asPromised returns an eviction for the promised start and nodes, or nil. Other nodes may be cheaper only
+// because they were freed for another job.
+func (s *evictionSearch) asPromised(queries []*fit.Query) *eviction {
+	c := s.cycle
+	narrow := *s
+	narrow.sets = slices.Clone(s.sets)
+	queries = slices.Clone(queries)
+	for i, q := range queries {
+		p := s.job.promisedTask(i)
+		if p == nil || p.Start <= c.now || p.Start >= s.before {
+			return nil
+		}
+		nodes := c.nodeSetOf(p)
+		queries[i] = q.OnNodes(nodes.Has)
+		narrow.sets[i] = s.sets[i].subset(func(v *victim) bool { return v.isOn(nodes) })
+	}
+	return narrow.at(s.job.promisedTask(0).Start, queries)
+}
+
+// at returns the cheapest eviction for a start that the job's deadline and limits allow, or nil.
+func (s *evictionSearch) at(start job.Time, queries []*fit.Query) *eviction {
+	c := s.cycle
+	j := s.job
+	e := s.chooseVictims(start, queries)
+	if s.borrowers != nil {
+		e = s.withRestarts(e, start, queries)
+	}
+	if e == nil || e.start() < s.claim.from || e.start() >= s.before || c.view.MissesDeadline(j.pending.Job, queries[0].Target.Partition, e.start()) {
+		return nil
+	}
+	if c.limitsAllowSlots(j, queries, e.slots) {
+		return e
+	}
+	if narrow := c.narrowToLimits(j.pending, queries[0], &e.slots[0]); narrow != nil && len(queries) == 1 {
+		return s.at(start, []*fit.Query{narrow})
+	}
+	return nil
+}
+
+func (c *cycle) limitsAllowSlots(j *candidate, queries []*fit.Query, slots []fit.Slot) bool {
+	if c.limits.tracker == nil {
+		return true
+	}
+	runs := make([]limits.Run, len(queries))
+	for i, q := range queries {
+		runs[i] = c.runOf(j.components[i].Job, q, &slots[i])
+	}
+	return c.limitsAllowLater(j, runs, slots[0].Start)
+}
+
+// chooseVictims makes room for all components of the job, or returns nil.
+func (s *evictionSearch) chooseVictims(start job.Time, queries []*fit.Query) *eviction {
+	if len(queries) == 1 {
+		victims, slot, ok := s.victimsFor(start, queries[0], s.sets[0])
+		if !ok {
+			return nil
+		}
+		return &eviction{slots: []fit.Slot{slot}, victims: victims, isLater: start != immediately}
+	}
+
+	queries = slices.Clone(queries)
+	for i, q := range queries {
+		queries[i] = q.WithoutGrid()
+	}
+	e := &eviction{isLater: start != immediately}
+	var common job.Time
+	fit.TryOrders(len(queries), func(order []int) (stuck int) {
+		e.victims, common, stuck = s.victimsInOrder(start, queries, order)
+		return stuck
+	})
+	if len(e.victims) == 0 {
+		return nil
+	}
+	defer s.cycle.preemptor.release(e.victims)()
+	if e.slots, _ = s.cycle.finder.AllAt(queries, common); e.slots == nil {
+		return nil
+	}
+	return e
+}
+
+func (s *evictionSearch) victimsFor(start job.Time, q *fit.Query, set *victimSet) ([]*victim, fit.Slot, bool) {
+	if start == immediately {
+		return s.cycle.preemptor.findVictimsKeepingOrder(q, set, s.before)
+	}
+	return s.cycle.preemptor.findVictimsAt(start, q, set)
+}
+
+// victimsInOrder finds victims for one component after the other, and the time at which all can start.
+// order and stuck are as in fit.TryOrders.
+func (s *evictionSearch) victimsInOrder(start job.Time, queries []*fit.Query, order []int) (all []*victim, common job.Time, stuck int) {
+	c := s.cycle
+	common = max(c.now, start)
+	var used bitset.Set
+	for position, i := range order {
+		q := queries[i].OnNodes(func(node int) bool { return !used.Has(node) }).Excluding(&used)
+		var victims []*victim
+		slot, ok := c.finder.At(q, common) // the victims so far may leave enough
+		if !ok {
+			victims, slot, ok = s.victimsFor(start, q, s.sets[i])
+		}
+		if !ok {
+			return nil, view.Never, position
+		}
+		defer c.preemptor.assume(victims, []fit.Slot{slot})()
+		for k := range slot.Nodes {
+			used.Add(slot.Nodes[k].Candidate)
+		}
+		all = append(all, victims...)
+		common = max(common, slot.Start)
+	}
+	return all, common, 0
+}
+
+// earliestWithout returns the first time in [from, before) at which a job fits if all victims of a set are
+// preempted as soon as they may be, or Never.
+func (c *cycle) earliestWithout(set *victimSet, q *fit.Query, from, before job.Time) job.Time {
+	pr := c.preemptor
+	var leaving []*victim
+	soonest := view.Never
+	for _, v := range set.available() {
+		if end := v.earliestEnd(c.now); end < before {
+			leaving = append(leaving, v.endingAt(end))
+			soonest = min(soonest, end)
+		}
+	}
+	if leaving == nil {
+		return view.Never
+	}
+	defer pr.release(leaving)()
+	// These searches share one budget of their own.
+	defer func(steps int) { c.profile.Steps = steps }(c.profile.Steps)
+	w := profile.Window{From: max(from, soonest), Before: min(before, c.profile.Horizon())}
+	if c.budget.Steps > 0 {
+		w.MaxSteps = c.profile.Steps + max(1, c.budget.Steps/maxLaterSearches)
+	}
+	s, ok := c.finder.Earliest(c.finder.Reconsider(q), w)
+	if !ok {
+		return view.Never
+	}
+	return s.Start
+}
+
+// earliestEnd returns when the victim's resources are free if it is preempted as soon as it may be.
+func (v *victim) earliestEnd(now job.Time) job.Time {
+	if v.exemptUntil <= now {
+		return v.end
+	}
+	return v.endIfPreemptedAt(v.exemptUntil + view.Overrun) // no cycle runs at that very moment
+}
+
+// endingAt returns a copy of the victim that is gone at the given time.
+func (v *victim) endingAt(end job.Time) *victim {
+	later := *v
+	later.original = v
+	later.end = end
+	return &later
+}

@@ -1,0 +1,178 @@
+package quota
+
+import (
+	"cmp"
+
+	"muster/job"
+)
+
+// exposure is how one guarantee regards the loss of a running job.
+type exposure uint8
+
+const (
+	// surplus: the other jobs still use all of the guarantee.
+	surplus exposure = iota
+	// straddling: they use less, but the job exceeds the guarantee even without those of a lower rank.
+	// Jobs are indivisible, so what it borrows cannot be returned in any other way.
+	straddling
+	protected
+)
+
+// exposureOf judges a job that is not booked against the selected jobs of at least its class.
+func (s *scope) exposureOf(j *Job, sel selection) exposure {
+	own := s.resource.of(j)
+	k := s.resource.rankOf(j)
+	fits := func(used vector) bool {
+		if k.class == blockers { // it may block a whole node with a fraction of an accelerator
+			return s.size.overdraft(used, own) == s.size.overdraft(used, nil)
+		}
+		return s.size.admits(used, own)
+	}
+	sel.minRank = rank{class: k.class}
+	others := s.used(sel)
+	if fits(others) {
+		return protected
+	}
+	if s.size.overdraft(others, own).charged-s.size.overdraft(others, nil).charged == own.total().charged {
+		return surplus
+	}
+	sel.minRank = k
+	if fits(s.used(sel)) {
+		return protected
+	}
+	return straddling
+}
+
+// Take unbooks a running job if a job with the given claim may have its resources at a time, and
+// returns a function that undoes that. Each call sees the earlier ones, so a sequence of calls decides
+// whether a set of victims is allowed. Without a claim, it tells whether guarantees let the cluster's
+// policy preempt the job for another account.
+//
+// Every guarantee that covers the job but not the claimant must be able to spare it.
+func (l *Ledger) Take(c Claim, at job.Time, j *Job) (undo func(), ok bool) {
+	sel := selection{at: at, upTo: j.status}
+	undo = l.Unbook(j)
+	if sel.upTo == unbooked || l.yields(c, sel, j) && (c.borrower == nil || l.isFairToTake(c.borrower, j, at)) {
+		return undo, true
+	}
+	undo()
+	return nil, false
+}
+
+// MayTake reports whether Take would succeed. If j is not booked, it stands for a job that starts now.
+func (l *Ledger) MayTake(c Claim, at job.Time, j *Job) bool {
+	if !j.IsBooked() {
+		return l.yields(c, selection{at: at, upTo: Running}, j)
+	}
+	undo, ok := l.Take(c, at, j)
+	if ok {
+		undo()
+	}
+	return ok
+}
+
+// yields reports whether a job that is not booked borrows anything from a claimant's point of view.
+func (l *Ledger) yields(c Claim, sel selection, j *Job) bool {
+	holdsAny := false
+	for _, r := range l.resources {
+		holds := r.of(j).total().held > 0
+		holdsAny = holdsAny || holds
+		// Blocked accelerators concern only the jobs that want devices.
+		if l.draws(j, r) && (holds || c.holdsDevices) && r.yields(c, sel, j) {
+			return true
+		}
+	}
+	return !holdsAny && c.Strength == NoClaim
+}
+
+func (r *resource) yields(c Claim, sel selection, j *Job) bool {
+	isOwner := c.Strength > SurplusClaim
+	for _, s := range j.account.covers[r.index] {
+		isShared := c.account != nil && c.account.isCoveredBy(s)
+		switch {
+		case isShared && isOwner && s.strength >= c.Strength:
+			return r.rankOf(j).class == blockers // the claim already counts all others
+		case isShared && s.strength != FullClaim:
+			return true
+		case s.exposureOf(j, sel) == protected:
+			return isOwner && r.isOnOwnedType(j, sel)
+		}
+	}
+	return true
+}
+
+// isOnOwnedType reports whether a job that is not booked is covered by a guarantee without a type,
+// on devices that others are guaranteed by type.
+func (r *resource) isOnOwnedType(j *Job, sel selection) bool {
+	sel.minRank = rank{class: r.rankOf(j).class}
+	return r.mayOverbookType() && r.overbooksType(j, sel)
+}
+
+// mayOverbookType reports whether the guarantees allow for overbooksType at all.
+func (r *resource) mayOverbookType() bool {
+	for i := 1; i < len(r.types); i++ {
+		var typed, untyped int64
+		for _, s := range r.pools {
+			typed += s.size.typed[i]
+			untyped += s.size.untyped
+		}
+		if untyped > 0 && typed+untyped > r.capacity.typed[i] {
+			return true
+		}
+	}
+	return false
+}
+
+// Standing says how well a running job is protected. It is not fixed: once enough other jobs of its
+// account have gone, a borrower is covered.
+type Standing struct {
+	// Strength is FullClaim if no other account can reclaim the job, and NoClaim if any can. In between,
+	// only the sub-accounts of Account can.
+	Strength Strength
+	// Account has the guarantee that covers the job. It is empty for NoClaim.
+	Account string
+	// Straddles is set if the job's account would be left with less than its guarantee.
+	Straddles bool
+}
+
+// Compare orders standings from the least protected.
+func (s Standing) Compare(o Standing) int {
+	switch {
+	case s.Strength != o.Strength || s.Straddles == o.Straddles:
+		return cmp.Compare(s.Strength, o.Strength)
+	case s.Straddles:
+		return 1
+	}
+	return -1
+}
+
+// StandingOf returns the standing of a booked job now, whether or not it is reclaimable.
+func (l *Ledger) StandingOf(j *Job) Standing {
+	sel := selection{at: l.now, upTo: j.status}
+	defer l.Unbook(j)()
+	weakest := Standing{Strength: FullClaim}
+	for _, r := range l.resources {
+		if !l.draws(j, r) {
+			continue
+		}
+		if s := r.standingOf(j, sel); s.Strength <= weakest.Strength {
+			weakest = s
+		}
+	}
+	return weakest
+}
+
+func (r *resource) standingOf(j *Job, sel selection) Standing {
+	straddles := false
+	for _, s := range j.account.covers[r.index] {
+		switch e := s.exposureOf(j, sel); {
+		case e != protected:
+			straddles = straddles || e == straddling
+		case r.isOnOwnedType(j, sel):
+			return Standing{Straddles: true}
+		default:
+			return Standing{Strength: s.strength, Account: s.owner.name, Straddles: straddles}
+		}
+	}
+	return Standing{Straddles: straddles}
+}

@@ -1,0 +1,183 @@
+package quota
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"muster/job"
+	"muster/partition"
+	"muster/partition/placement"
+	"muster/sched/view"
+)
+
+// FenceFunc returns the nodes that a job with --exclusive=topo keeps empty, besides its own.
+type FenceFunc func(*view.NodeAlloc) []placement.Assignment
+
+// FromView returns the ledger of a view's running jobs, or nil if no account has a guarantee. Jobs in
+// advance reservations have their own resources, and terminating jobs have given theirs up.
+func FromView(v *view.View, now job.Time, fenceOf FenceFunc) *Ledger {
+	if !v.HasGuarantees() {
+		return nil
+	}
+	l := New(v.Registry, v.Capacity, now)
+	l.trackMemory = v.Policy.TrackMemory
+	jobs := l.listRunning(v, fenceOf)
+	var tenants []tenant
+	for i := range v.Nodes {
+		tenants = l.chargeNode(&v.Nodes[i], tenants[:0])
+	}
+	for _, j := range jobs {
+		l.addRunning(j)
+	}
+	return l
+}
+
+func isCharged(j *job.Job) bool {
+	return j != nil && j.State.IsActive() && j.Cancel == nil && j.Alloc.Reservation == ""
+}
+
+// listRunning fills l.running with the jobs and their allocations, and returns them by urgency.
+func (l *Ledger) listRunning(v *view.View, fenceOf FenceFunc) []*Job {
+	var jobs []*Job
+	add := func(record *job.Job, until job.Time) *Job {
+		leader := cmp.Or(record.Het.Leader, record.ID)
+		j := l.running[leader]
+		if j == nil {
+			j = l.NewJob(leader, record.Account)
+			j.Reclaimable = true
+			j.status = Running
+			l.running[leader] = j
+			jobs = append(jobs, j)
+		}
+		j.End = max(j.End, view.AllocEnd(until, l.now))
+		j.Urgency = max(j.Urgency, UrgencyOf(v, record.QOS))
+		j.Reclaimable = j.Reclaimable && IsReclaimable(v, record, v.PartitionIndex(record.Alloc.Partition))
+		l.AddShared(j, record.Alloc)
+		for i := range record.Alloc.Nodes {
+			l.addShare(j, &record.Alloc.Nodes[i])
+		}
+		return j
+	}
+	for i := range v.Nodes {
+		n := &v.Nodes[i]
+		for k := range n.Allocs {
+			a := &n.Allocs[k]
+			if !isCharged(a.Record) || a.Record.Alloc.FirstHeldNode() != n.Host.Node.ID {
+				continue
+			}
+			j := add(a.Record, a.Until)
+			if a.PreemptSuspended {
+				j.status = Suspended
+			}
+			l.AddFence(j, v, fenceOf(a))
+		}
+	}
+	for _, record := range v.Recovering {
+		if isCharged(record) && record.Alloc.UnreleasedCount() == 0 { // all its nodes have failed
+			add(record, record.Times.LimitEnd)
+		}
+	}
+	slices.SortFunc(jobs, func(a, b *Job) int { return cmp.Or(cmp.Compare(a.Urgency, b.Urgency), cmp.Compare(a.ID, b.ID)) })
+	return jobs
+}
+
+// AddFence charges a job for nodes that it keeps empty.
+func (l *Ledger) AddFence(j *Job, v *view.View, nodes []placement.Assignment) {
+	for i := range nodes {
+		l.addBlocked(j, Holding{Host: v.Nodes[nodes[i].Candidate].Host, Share: &job.Share{}, Cores: nodes[i].Cores}, &tenancy{})
+	}
+}
+
+// tenant is a running job on one node.
+type tenant struct {
+	job     *Job
+	holding Holding
+	class   class
+	start   job.Time
+}
+
+// chargeNode charges the jobs of a node for the accelerators that they block. Within an account, the
+// jobs that are most likely to stay are charged first. It returns the buffer tenants.
+func (l *Ledger) chargeNode(n *view.Node, tenants []tenant) []tenant {
+	for k := 0; len(n.Host.Kinds) > 0 && k < len(n.Allocs); k++ {
+		a := &n.Allocs[k]
+		j := l.running[a.Leader()]
+		if j == nil || !isCharged(a.Record) {
+			continue
+		}
+		t := tenant{job: j, holding: Holding{Host: n.Host, Share: a.Share, Cores: n.Host.CountCores(a.Share)}, start: a.Record.Times.Start}
+		if !j.Reclaimable {
+			t.class = unreclaimable
+		} else if t.holding.hasAccelerators() {
+			t.class = holders
+		}
+		tenants = append(tenants, t)
+	}
+	slices.SortFunc(tenants, func(a, b tenant) int {
+		return cmp.Or(cmp.Compare(b.class, a.class), cmp.Compare(a.start, b.start), cmp.Compare(a.job.ID, b.job.ID))
+	})
+	tenancies := map[*account]tenancy{}
+	for _, t := range tenants {
+		if share, ok := l.fitsSlack(t.job, t.holding); ok {
+			l.slackUsed[n.Host.Node.ID] += share
+			continue
+		}
+		sum := tenancies[t.job.account]
+		l.addBlocked(t.job, t.holding, &sum)
+		tenancies[t.job.account] = sum
+	}
+	return tenants
+}
+
+// addRunning books a job of l.running with the status that it has, or drops it if guarantees do not
+// concern it. Jobs must arrive by ascending urgency.
+func (l *Ledger) addRunning(j *Job) {
+	if vector(j.use).total() == (amount{}) {
+		delete(l.running, j.ID)
+		return
+	}
+	l.Book(j, j.status)
+	if j.Reclaimable {
+		j.account.reclaimable = append(j.account.reclaimable, j)
+	}
+}
+
+// Running returns a job that was running when the ledger was made, by the ID of its leader. It
+// returns nil if the job is charged for nothing, or if l is nil.
+func (l *Ledger) Running(id job.ID) *Job {
+	if l == nil {
+		return nil
+	}
+	return l.running[id]
+}
+
+// LessUrgent returns the reclaimable running jobs of an account with less than the given urgency.
+// The caller must not modify the result.
+func (l *Ledger) LessUrgent(account string, urgency uint32) []*Job {
+	jobs := l.lookup(account).reclaimable
+	return slices.Clip(jobs[:sort.Search(len(jobs), func(i int) bool { return jobs[i].Urgency >= urgency })])
+}
+
+// UrgencyOf returns Job.Urgency, which is the priority of the job's QOS. The job's own priority changes
+// with time, so jobs of one account would displace each other in turn.
+func UrgencyOf(v *view.View, qosName string) uint32 {
+	if qos := v.QOS(qosName); qos != nil {
+		return qos.Priority
+	}
+	return 0
+}
+
+// IsReclaimable returns Job.Reclaimable for a job in a partition. For a running job, the ability to be
+// requeued was settled when it started.
+func IsReclaimable(v *view.View, j *job.Job, part int) bool {
+	if part >= 0 && v.Partitions[part].PreemptMode != "" {
+		if mode, _ := partition.ParsePreemptMode(v.Partitions[part].PreemptMode); mode == partition.PreemptOff {
+			return false
+		}
+	}
+	if j.State.IsActive() {
+		return j.Alloc.Requeueable
+	}
+	return j.Request.IsRequeueable()
+}
