@@ -27,13 +27,13 @@ type WhyReply struct {
 	Unplanned    string   `wire:"12"` // why the job has no planned start, if the reasons do not say
 	Never        bool     `wire:"13"` // it cannot start unless its request or the configuration changes
 	MoreBlockers uint32   `wire:"14"` // blockers that are not listed: too many, or private
-	// Preemption is set if the previous attempt was preempted. By is 0 if that job is private.
-	Preemption *job.Preemption `wire:"15"`
-	Postponed  string          `wire:"16"` // cause of the last postponement of the planned start
+	// Preemption is set if the previous attempt was preempted.
+	Preemption *WhyPreemption `wire:"15"`
+	Postponed  string         `wire:"16"` // cause of the last postponement of the planned start
 	// Booting is the hostlist of the nodes that an allocated job waits for until they have powered up.
 	Booting string `wire:"230"`
-	// Likely is the start predicted from past run times. It is never after Planned.
-	Likely job.Time `wire:"90"`
+	// Likely is the wait from Now that is predicted from past run times. It ends by the latest start.
+	Likely job.WaitRange `wire:"90"`
 	// Recovery is set for a running job with a recovery in progress.
 	Recovery *JobRecovery `wire:"113"`
 	// Degraded is the hostlist of the nodes that a running job should leave. MoveDeadline is set once it has
@@ -43,6 +43,13 @@ type WhyReply struct {
 	MissingSpares uint32   `wire:"72"`
 	// Waits is set for a job with an allocation that waits for some of its nodes.
 	Waits *NodeWaits `wire:"75"`
+}
+
+// WhyPreemption describes the preemption of a job's previous attempt.
+type WhyPreemption struct {
+	At      job.Time `wire:"1"`
+	By      string   `wire:"2"` // such as "job 12_3", or "another job" if it is private
+	Reclaim bool     `wire:"3"` // see job.Preemption
 }
 
 // NodeWaits lists the nodes of a job that hold it up, as hostlists.

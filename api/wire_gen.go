@@ -2202,6 +2202,13 @@ func (w *WhyBlocker) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (w *WhyPreemption) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &w.At)
+	coder.String(2, &w.By)
+	coder.Bool(3, &w.Reclaim)
+}
+
+// Code implements wire.Message.
 func (w *WhyReason) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &w.Reason)
 	coder.String(2, &w.Detail)
@@ -2229,7 +2236,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Int(coder, 71, &w.MoveDeadline)
 	wire.Uint(coder, 72, &w.MissingSpares)
 	wire.Pointer(coder, 75, &w.Waits)
-	wire.Int(coder, 90, &w.Likely)
+	wire.Struct(coder, 90, &w.Likely)
 	wire.Pointer(coder, 113, &w.Recovery)
 	coder.String(230, &w.Booting)
 }

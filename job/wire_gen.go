@@ -747,6 +747,12 @@ func (u *UsageRange) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (w *WaitRange) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &w.Min)
+	wire.Int(coder, 2, &w.Max)
+}
+
+// Code implements wire.Message.
 func (w *WaitTimes) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &w.Priority)
 	wire.Uint(coder, 2, &w.Resources)

@@ -106,7 +106,7 @@ type JobWhy struct {
 	Reasons      []JobWhyReason     `json:"reasons" doc:"The decisive reason comes first."`
 	JobsAhead    uint32             `json:"jobs_ahead"`
 	Never        bool               `json:"never" doc:"The job cannot start unless its request or the configuration changes."`
-	LikelyStart  int64              `json:"likely_start,omitempty" doc:"Predicted from past run times."`
+	LikelyWait   *JobWhyWait        `json:"likely_wait,omitempty" doc:"How much longer the job is likely to wait, predicted from past run times."`
 	LatestStart  int64              `json:"latest_start,omitempty" doc:"The start if all jobs use their full time limits and none overtakes this job."`
 	PlannedNodes string             `json:"planned_nodes,omitempty"`
 	Blockers     []JobWhyBlocker    `json:"blockers"`
@@ -114,6 +114,12 @@ type JobWhy struct {
 	Suggestions  []JobWhySuggestion `json:"suggestions" doc:"Each change would start the job sooner."`
 	Notes        []string           `json:"notes" doc:"The sentences of text that no other field covers."`
 	Text         string             `json:"text" doc:"The output of muster why."`
+}
+
+// JobWhyWait is a range of waits. Its ends are round numbers, unless it ends at the latest start.
+type JobWhyWait struct {
+	MinMS int64 `json:"min_ms"`
+	MaxMS int64 `json:"max_ms"`
 }
 
 // JobWhyReason is a constraint that keeps a job pending.

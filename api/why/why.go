@@ -34,6 +34,9 @@ func Format(r *api.WhyReply) string {
 	}
 	p.printBlockers(r.Blockers, r.MoreBlockers)
 	p.printStart(r)
+	if r.Likely.IsKnown() {
+		p.line("It is likely to start %s.", describeWait(r.Likely))
+	}
 	p.printSuggestions(r)
 	return p.text.String()
 }
@@ -95,23 +98,26 @@ func (p *printer) date(t job.Time) string {
 	return t.Std().In(p.zone).Format("2006-01-02T15:04:05")
 }
 
-// fromNow formats the distance to a time, rounded to a minute, or to an hour if it is days away.
-func (p *printer) fromNow(t job.Time) string {
-	left := t.Std().Sub(p.now.Std()).Round(time.Minute)
+// roundMinutes converts a wait to minutes, rounded to an hour if it takes days.
+func roundMinutes(wait job.Time) int64 {
+	left := (time.Duration(wait) * time.Millisecond).Round(time.Minute)
 	if left >= 24*time.Hour {
 		left = left.Round(time.Hour)
 	}
+	return int64(left / time.Minute)
+}
+
+// fromNow formats the distance to a time.
+func (p *printer) fromNow(t job.Time) string {
+	left := roundMinutes(t - p.now)
 	if left <= 0 {
 		return "in less than a minute"
 	}
-	return "in " + english.Minutes(left/time.Minute)
+	return "in " + english.Minutes(left)
 }
 
-func (p *printer) printPreemption(preemption *job.Preemption) {
-	by := "another job"
-	if preemption.By != 0 {
-		by = fmt.Sprint("job ", preemption.By)
-	}
+func (p *printer) printPreemption(preemption *api.WhyPreemption) {
+	by := preemption.By
 	if preemption.Reclaim {
 		by += ", whose account reclaimed the resources that it had borrowed"
 	}
@@ -168,9 +174,19 @@ func (p *printer) printStart(r *api.WhyReply) {
 	default:
 		p.line("It has no planned start.")
 	}
-	if r.Likely != 0 {
-		p.line("It is likely to start at %s (%s).", p.date(r.Likely), p.fromNow(r.Likely))
+}
+
+// describeWait formats a range as "in 10 minutes to 2 hours" or "within 5 minutes".
+func describeWait(w job.WaitRange) string {
+	from := english.Minutes(roundMinutes(w.Min))
+	to := english.Minutes(max(1, roundMinutes(w.Max)))
+	switch {
+	case w.Min == 0:
+		return "within " + to
+	case from == to:
+		return "in about " + to
 	}
+	return "in " + from + " to " + to
 }
 
 func (p *printer) printPostponement(r *api.WhyReply) {

@@ -73,7 +73,7 @@ It could start with any of these changes:
 		},
 		{
 			name:  "preempted by a private job",
-			reply: api.WhyReply{Preemption: &job.Preemption{At: now}, MoreBlockers: 2},
+			reply: api.WhyReply{Preemption: &api.WhyPreemption{At: now, By: "another job"}, MoreBlockers: 2},
 			want:  "It was preempted at 2023-11-14T22:13:20 for another job.\nIt is waiting for 2 other jobs.\nIt has no planned start.\n",
 		},
 	} {
@@ -92,5 +92,18 @@ func TestFormat_NotPending(t *testing.T) {
 	const want = "Job 7 is not pending; its state is RUNNING.\n"
 	if got := Format(&api.WhyReply{Job: "7", State: job.Running}); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestDescribeWait(t *testing.T) {
+	const minute = 60_000
+	for want, wait := range map[string]job.WaitRange{
+		"within 1 minute":          {Max: 1},
+		"in 10 minutes to 2 hours": {Min: 10 * minute, Max: 120 * minute},
+		"in about 1 hour":          {Min: 60 * minute, Max: 60 * minute},
+	} {
+		if got := describeWait(wait); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

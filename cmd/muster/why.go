@@ -19,7 +19,7 @@ func whyCommand() *cli.Command {
 		UsageText: "muster why JOB",
 		Description: "Lists what the job lacks, the running and pending jobs that it is waiting for, and changes to its\n" +
 			"request that would help. The planned start assumes that all jobs use their full time limits, so it\n" +
-			"is the latest; the likely start is a prediction from past run times. For a job that is recovering\n" +
+			"is the latest; the likely start is a range predicted from past run times. For a job that is recovering\n" +
 			"from a node failure, it shows the failed nodes and what the job is waiting for. For a\n" +
 			"CONFIGURING job, it shows the nodes that are still powering up.",
 		Action: explainJob,

@@ -13,17 +13,17 @@ import (
 // started or were interrupted.
 const maxRecordsPerUser = 16
 
-// likelyStart predicts the start of an explained job from past run times. It returns 0 if there is
+// likelyWait predicts the wait of an explained job from past run times. It is unknown if there is
 // no prediction or the job history is unavailable.
-func (f *Forecaster) likelyStart(ctx context.Context, v *view.View, now job.Time, id job.ID, x *explain.Explanation) job.Time {
+func (f *Forecaster) likelyWait(ctx context.Context, v *view.View, now job.Time, id job.ID, x *explain.Explanation) job.WaitRange {
 	if x.Never || x.Ahead > predict.MaxAhead {
-		return 0
+		return job.WaitRange{}
 	}
 	history, err := f.readHistory(ctx, v)
 	if err != nil {
-		return 0 // the ledger reports its own damage, and the explanation is useful without a prediction
+		return job.WaitRange{} // the ledger reports its own damage, and the explanation is useful without a prediction
 	}
-	return predict.LikelyStart(v, history, now, id, x.Planned)
+	return predict.LikelyWait(v, history, now, id)
 }
 
 // readHistory reads the last run times of the users who have running or pending jobs in v.

@@ -21,8 +21,8 @@ func TestRedactDetail(t *testing.T) {
 	}
 	c.MustApply(t, &state.SetReservation{Create: true, Value: partition.Reservation{Name: "secret", Users: []string{"alice"}, Start: c.Now(), End: c.Now() + 60_000}})
 	bob := &service.Request{Caller: api.Caller{UID: 1001, User: "bob"}}
-	got := Redact(c.Snapshot(), bob, "job 1, job 2 and reservation secret are in the way")
-	if want := "another job, job 2 and a reservation are in the way"; got != want {
+	got := Redact(c.Snapshot(), bob, "job 1, job 1_7, job 2 and reservation secret are in the way")
+	if want := "another job, another job, job 2 and a reservation are in the way"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

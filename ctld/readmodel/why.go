@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -41,7 +40,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		x, ok, err := core.Explain(ctx, j.ID)
 		if ok && x.IsRunning {
 			for _, w := range x.Reasons {
-				reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: Redact(snap, r, w.Detail)})
+				reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: RedactReason(snap, r, w)})
 			}
 		}
 		return &reply, err
@@ -56,7 +55,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	reply.Ahead = uint32(x.Ahead)
 	v.fillWhyStart(&reply, j, x)
 	for _, w := range x.Reasons {
-		w.Detail = Redact(snap, r, w.Detail)
+		w.Detail = RedactReason(snap, r, w)
 		if w.Reason == job.ReasonJobLaunchFailure {
 			if cause := cmp.Or(j.Result.SystemComment, j.FaultSummary()); cause != "" {
 				w.Detail += ": " + cause
@@ -81,18 +80,11 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	}
 	reply.Now = core.Now()
 	if p := j.Preemption; p != nil && p.Attempt+1 == j.Attempt {
-		preemption := *p
-		if !vis.SeesAll() && vis.Job(snap, p.By) == nil {
-			preemption.By = 0
-		}
-		reply.Preemption = &preemption
+		reply.Preemption = &api.WhyPreemption{At: p.At, By: RedactStored(snap, r, fmt.Sprint("job ", p.By)), Reclaim: p.Reclaim}
 	}
-	reply.Likely = x.Likely
-	if reply.Planned != 0 { // it comes from the last cycle, and may be earlier than x.Planned
-		reply.Likely = min(reply.Likely, reply.Planned)
-	}
+	reply.Likely = x.Likely.Before(reply.Planned, reply.Now)
 	if len(j.Delays) > 0 {
-		reply.Postponed = Redact(snap, r, j.Delays[len(j.Delays)-1].Cause)
+		reply.Postponed = RedactStored(snap, r, j.Delays[len(j.Delays)-1].Cause)
 	}
 	return &reply, nil
 }
@@ -132,18 +124,6 @@ func (v *Jobs) fillWhyStart(reply *api.WhyReply, j *job.Job, x *explain.Explanat
 		reply.Planned = 0
 		reply.Nodes = ""
 	}
-}
-
-// displayID formats a job ID for muster why. An array's pending remainder is shown with its
-// indices.
-func displayID(j *job.Job) string {
-	switch {
-	case j.Array.JobID != 0 && !j.IsArrayMeta():
-		return fmt.Sprintf("%d_%d", j.Array.JobID, j.Array.Task)
-	case j.Array.JobID != 0:
-		return fmt.Sprintf("%d_[%s]", j.Array.JobID, slurm.AbbreviateIndices(j.Array.Pending))
-	}
-	return fmt.Sprint(j.ID)
 }
 
 // nodeWaits returns the nodes that hold up a running or completing job, or nil if there are none.

@@ -80,8 +80,8 @@ type Explanation struct {
 	Ahead   int                 // number of jobs ahead of it in the queue
 	Reasons []job.PendingReason // the decisive one first
 	Planned job.Time
-	Nodes   []job.NodeID // planned nodes
-	Likely  job.Time     // left 0 for a caller that has the job history; see package predict
+	Nodes   []job.NodeID  // planned nodes
+	Likely  job.WaitRange // left empty for a caller that has the job history; see package predict
 
 	Never     bool   // it cannot start unless its request or the configuration changes
 	Unplanned string // why it has no planned start, if Reasons do not say

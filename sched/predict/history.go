@@ -8,6 +8,9 @@ const Depth = 2
 const (
 	second job.Time = 1000
 	minute          = 60 * second
+	hour            = 60 * minute
+	day             = 24 * hour
+	week            = 7 * day
 )
 
 // History holds the run times of each user's most recent jobs, by UID and in milliseconds.

@@ -15,6 +15,7 @@ package predict
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"muster/job"
 	"muster/sched"
@@ -22,17 +23,47 @@ import (
 	"muster/sched/view"
 )
 
-// maxSteps bounds the scheduler's work for one likely start to that of a normal cycle.
+// maxSteps bounds the scheduler's work for one forecast to that of a normal cycle.
 const maxSteps = 2_000_000
 
 // MaxAhead is the most jobs that may be ahead of a job in the queue for it to have a likely start.
 // All of them have to be planned, and their errors add up.
 const MaxAhead = 1000
 
-// LikelyStart returns when the pending job id is likely to start, or 0 if that cannot be predicted,
-// for example because the job is held. latest is the job's planned start, or 0 if it has none; the
-// result is never later. The view is not modified.
-func LikelyStart(v *view.View, history History, now job.Time, id job.ID, latest job.Time) job.Time {
+// LikelyWait returns how much longer the pending job id is likely to wait, in round numbers. The range
+// is unknown if that cannot be predicted, for example because the job is held. It may end after the
+// job's planned start. The view is not modified.
+func LikelyWait(v *view.View, history History, now job.Time, id job.ID) job.WaitRange {
+	byHistory := startByHistory(v, history, now, id)
+	if byHistory == 0 {
+		return job.WaitRange{}
+	}
+	byLimits := cmp.Or(forecastStart(v, now, id), byHistory) // a job ahead may have no time limit
+	return waitRange(max(0, notBefore(v, id)-now), byHistory-now, byLimits-now)
+}
+
+// notBefore returns the begin time of a pending job or the start of its advance reservation, or 0.
+func notBefore(v *view.View, id job.ID) job.Time {
+	j := v.Pending[slices.IndexFunc(v.Pending, func(p view.PendingJob) bool { return includes(p, id) })].Job
+	var starts []job.Time
+	for _, r := range v.Reservations {
+		if r.ConfinesJobs() && slices.Contains(strings.Split(j.Request.Reservation, ","), r.Name) {
+			starts = append(starts, r.Start)
+		}
+	}
+	if len(starts) == 0 {
+		return j.NotBefore()
+	}
+	return max(j.NotBefore(), slices.Min(starts))
+}
+
+// includes reports whether id is a pending job or one of its components.
+func includes(p view.PendingJob, id job.ID) bool {
+	return p.Summary.ID == id || slices.ContainsFunc(p.Components, func(c view.PendingJob) bool { return c.Summary.ID == id })
+}
+
+// startByHistory returns when a job starts if all jobs ahead run as long as predicted, or 0.
+func startByHistory(v *view.View, history History, now job.Time, id job.ID) job.Time {
 	ahead, found := jobsAhead(v, now, id)
 	if !found {
 		return 0
@@ -41,24 +72,24 @@ func LikelyStart(v *view.View, history History, now job.Time, id job.ID, latest 
 	predicted.Promises = nil // they were planned with time limits
 	shortenRunning(&predicted, history, now)
 	shortenPending(&predicted, history, ahead)
-	forecast := sched.ForecastStart(&predicted, now, sched.Budget{Steps: maxSteps}, id)
+	return forecastStart(&predicted, now, id)
+}
+
+func forecastStart(v *view.View, now job.Time, id job.ID) job.Time {
+	forecast := sched.ForecastStart(v, now, sched.Budget{Steps: maxSteps}, id)
 	if forecast == nil || len(forecast.Holds) > 0 {
 		return 0
 	}
-	if latest == 0 {
-		return forecast.Start
-	}
-	return min(forecast.Start, latest)
+	return forecast.Start
 }
 
 // jobsAhead returns the indexes in v.Pending of the jobs that precede job id in the queue. It returns
 // false if the job is not in the queue or has more than MaxAhead jobs ahead of it.
 func jobsAhead(v *view.View, now job.Time, id job.ID) ([]int32, bool) {
-	isTarget := func(p view.PendingJob) bool { return p.Summary.ID == id }
 	var ahead []int32
 	for _, e := range queue.NewBuilder(v).Build(v, now) {
 		p := v.Pending[e.Index]
-		if isTarget(p) || slices.ContainsFunc(p.Components, isTarget) {
+		if includes(p, id) {
 			return ahead, true
 		}
 		if e.Repeated && slices.Contains(ahead, e.Index) {

@@ -63,7 +63,7 @@ func startFirst(t *testing.T, order string, jobs []testJob) *state.Snapshot {
 	return m.Snapshot()
 }
 
-func TestLikelyStart(t *testing.T) {
+func TestStartByHistory(t *testing.T) {
 	history := History{}
 	for _, minutes := range []job.Time{500, 8, 12} { // only the last two count
 		history.Add(ann, minutes*minute)
@@ -72,21 +72,20 @@ func TestLikelyStart(t *testing.T) {
 
 	// The start of the last job is predicted, unless id says otherwise. Times are in minutes after the first job started.
 	for _, tt := range []struct {
-		name              string
-		order             string
-		jobs              []testJob
-		id                job.ID
-		now, latest, want job.Time
+		name      string
+		order     string
+		jobs      []testJob
+		id        job.ID
+		now, want job.Time
 	}{
-		{name: "mean of the last two", jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}}, latest: 60, want: 10},
+		{name: "mean of the last two", jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}}, want: 10},
 		{name: "capped by the limit", jobs: []testJob{{uid: bob, limit: 20}, {uid: ann, limit: 60}}, want: 20},
-		{name: "outlived its prediction", jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}}, now: 15, latest: 60, want: 30},
+		{name: "outlived its prediction", jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}}, now: 15, want: 30},
 		{name: "outlived and near its limit", jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}}, now: 45, want: 60},
-		{name: "no history", jobs: []testJob{{uid: newcomer, limit: 60}, {uid: ann, limit: 60}}, latest: 60, want: 60},
+		{name: "no history", jobs: []testJob{{uid: newcomer, limit: 60}, {uid: ann, limit: 60}}, want: 60},
 		{name: "no limit", jobs: []testJob{{uid: ann}, {uid: bob}, {uid: ann}}, want: 40},
 		{name: "neither limit nor history", jobs: []testJob{{uid: newcomer}, {uid: ann, limit: 60}}, want: none},
-		{name: "pending jobs ahead", jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}, {uid: bob, limit: 5}, {uid: ann, limit: 60}}, latest: 125, want: 45},
-		{name: "never after the latest start", jobs: []testJob{{uid: bob, limit: 60}, {uid: ann, limit: 60}}, latest: 7, want: 7},
+		{name: "pending jobs ahead", jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}, {uid: bob, limit: 5}, {uid: ann, limit: 60}}, want: 45},
 		{name: "a job behind stays behind", order: partition.OrderBalanced, jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}, {uid: ann, limit: 600}}, id: 2, want: 10},
 		{name: "too far back", jobs: slices.Repeat([]testJob{{uid: ann, limit: 60}}, MaxAhead+3), want: none},
 		{name: "last to be predicted", jobs: slices.Repeat([]testJob{{uid: ann, limit: 60}}, MaxAhead+2), want: 10 * (MaxAhead + 1)},
@@ -94,14 +93,11 @@ func TestLikelyStart(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			v := feed.New().Update(startFirst(t, tt.order, tt.jobs))
-			var latest, want job.Time
-			if tt.latest != 0 {
-				latest = origin + tt.latest*minute
-			}
+			var want job.Time
 			if tt.want != none {
 				want = origin + tt.want*minute
 			}
-			if got := LikelyStart(v, history, origin+tt.now*minute, cmp.Or(tt.id, job.ID(len(tt.jobs))), latest); got != want {
+			if got := startByHistory(v, history, origin+tt.now*minute, cmp.Or(tt.id, job.ID(len(tt.jobs)))); got != want {
 				t.Errorf("likely start is %d, want %d; the first job started at %d", got, want, origin)
 			}
 		})

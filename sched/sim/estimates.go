@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+
 	"muster/job"
 	"muster/sched"
 	"muster/sched/predict"
@@ -12,16 +14,15 @@ import (
 type Estimates struct {
 	// Latest is the job's first planned start.
 	Latest job.Time
-	// Likely is the likely start at the moment when Latest was planned or, if Latest is 0, at
-	// submission. It is computed only for the jobs in Setup.LikelySample.
-	Likely job.Time
+	// LikelyFrom and LikelyTo are the range of the likely start at submission. It is computed only for
+	// the jobs in Setup.LikelySample.
+	LikelyFrom, LikelyTo job.Time
 }
 
 // estimator collects the start times that users of the simulated cluster would be told.
 type estimator struct {
 	stride  int             // every stride-th submission gets a likely start; 0: none does
 	history predict.History // run times of the finished jobs
-	sampled map[job.ID]bool // pending jobs that get a likely start
 	fresh   []job.ID        // sampled jobs submitted since the last cycle
 	// pending and starting are keyed by the pending record, which for an array stands for its next
 	// task. Estimates move on to running when the state has accepted the start.
@@ -31,7 +32,6 @@ type estimator struct {
 func newEstimator(submissions, sample int) *estimator {
 	e := &estimator{
 		history:  predict.History{},
-		sampled:  map[job.ID]bool{},
 		pending:  map[job.ID]Estimates{},
 		starting: map[job.ID]Estimates{},
 		running:  map[job.ID]Estimates{},
@@ -45,7 +45,6 @@ func newEstimator(submissions, sample int) *estimator {
 // onSubmit records that the submission with the given index in Setup.Tasks created a job.
 func (e *estimator) onSubmit(id job.ID, index int) {
 	if e.stride > 0 && index%e.stride == 0 {
-		e.sampled[id] = true
 		e.fresh = append(e.fresh, id)
 	}
 }
@@ -59,28 +58,24 @@ func (e *estimator) onPlan(v *view.View, now job.Time, plan *sched.Plan) {
 			e.starting[id] = estimates
 			delete(e.pending, id)
 		}
-		delete(e.sampled, id)
+		e.fresh = slices.DeleteFunc(e.fresh, func(fresh job.ID) bool { return fresh == id })
 	}
 	for i := range plan.Diagnoses {
 		d := &plan.Diagnoses[i]
-		if d.Planned != 0 && e.pending[d.Job].Latest == 0 {
-			e.estimate(v, now, d.Job, d.Planned)
+		if estimates := e.pending[d.Job]; d.Planned != 0 && estimates.Latest == 0 {
+			estimates.Latest = d.Planned
+			e.pending[d.Job] = estimates
 		}
 	}
 	for _, id := range e.fresh {
-		if e.sampled[id] && e.pending[id].Latest == 0 {
-			e.estimate(v, now, id, 0)
+		estimates := e.pending[id]
+		if wait := predict.LikelyWait(v, e.history, now, id).Before(estimates.Latest, now); wait.IsKnown() {
+			estimates.LikelyFrom = now + wait.Min
+			estimates.LikelyTo = now + wait.Max
+			e.pending[id] = estimates
 		}
 	}
 	e.fresh = e.fresh[:0]
-}
-
-func (e *estimator) estimate(v *view.View, now job.Time, id job.ID, latest job.Time) {
-	estimates := Estimates{Latest: latest}
-	if e.sampled[id] {
-		estimates.Likely = predict.LikelyStart(v, e.history, now, id, latest)
-	}
-	e.pending[id] = estimates
 }
 
 // onStart hands the estimates of a pending record to the job that was started from it.
@@ -103,16 +98,21 @@ func (e *estimator) onEnd(j *job.Job, span *Span) Estimates {
 
 // Accuracy compares the latest and the likely starts with the actual ones, each over the attempts
 // that were given one.
-func (r *Result) Accuracy() (latest, likely measure.Accuracy) {
-	var latestErrors, likelyErrors []int64
+func (r *Result) Accuracy() (latest measure.Accuracy, likely measure.Coverage) {
+	var latestErrors []int64
+	var ranges []measure.PredictedWait
 	for i := range r.Spans {
 		s := &r.Spans[i]
 		if s.Told.Latest != 0 {
 			latestErrors = append(latestErrors, int64(s.Start-s.Told.Latest)/1000)
 		}
-		if s.Told.Likely != 0 {
-			likelyErrors = append(likelyErrors, int64(s.Start-s.Told.Likely)/1000)
+		if s.Told.LikelyTo != 0 {
+			ranges = append(ranges, measure.PredictedWait{
+				Min:    int64(s.Told.LikelyFrom-s.Submit) / 1000,
+				Max:    int64(s.Told.LikelyTo-s.Submit) / 1000,
+				Actual: int64(s.Start-s.Submit) / 1000,
+			})
 		}
 	}
-	return measure.SummarizeErrors(latestErrors), measure.SummarizeErrors(likelyErrors)
+	return measure.SummarizeErrors(latestErrors), measure.SummarizeRanges(ranges)
 }

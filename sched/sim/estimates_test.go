@@ -23,8 +23,7 @@ func runWithLikely(t rapid.TB, c settings.Cluster, jobs []trace.Job, sample int)
 	return r
 }
 
-// Computing likely starts changes no decision, and a likely start lies between the submission and
-// the latest start.
+// Computing likely starts changes no decision, and a likely start is a range after the submission.
 func TestEstimates_Invariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := Machine(4)
@@ -43,8 +42,7 @@ func TestEstimates_Invariants(t *testing.T) {
 			t.Fatal("likely starts changed the schedule")
 		}
 		for _, s := range r.Spans {
-			afterLatest := s.Told.Latest != 0 && s.Told.Likely > s.Told.Latest
-			if s.Told.Likely != 0 && (s.Told.Likely < s.Submit || afterLatest) {
+			if s.Told.LikelyTo != 0 && (s.Told.LikelyFrom < s.Submit || s.Told.LikelyTo < s.Told.LikelyFrom) {
 				t.Fatalf("job %d was submitted at %d and told %+v", s.Job, s.Submit, s.Told)
 			}
 		}

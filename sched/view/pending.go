@@ -151,7 +151,7 @@ func holds(j *job.Job, now job.Time) []job.PendingReason {
 // checkDependencies summarizes the dependency states that the state machine has recorded.
 func checkDependencies(j *job.Job) job.PendingReason {
 	var open, failed, met int
-	var firstOpen job.ID
+	var firstOpen job.Dependency
 	for _, d := range j.Deps {
 		switch d.State {
 		case job.DependFailed:
@@ -160,8 +160,8 @@ func checkDependencies(j *job.Job) job.PendingReason {
 			met++
 		default:
 			open++
-			if firstOpen == 0 {
-				firstOpen = d.On
+			if firstOpen.On == 0 {
+				firstOpen = d
 			}
 		}
 	}
@@ -170,10 +170,12 @@ func checkDependencies(j *job.Job) job.PendingReason {
 		return job.PendingReason{}
 	case failed > 0 && !j.AnyDep, failed == len(j.Deps):
 		return job.ReasonDependencyNeverSatisfied.With("a job that it depends on did not end in the required state")
-	case firstOpen == 0:
+	case firstOpen.On == 0:
 		return job.ReasonDependency.With("another job with the same name and user must finish first")
+	case firstOpen.Task != job.NoTask:
+		return job.ReasonDependency.Withf("waiting for %d of %d dependencies, the first on job %d_%d", open, len(j.Deps), firstOpen.On, firstOpen.Task)
 	}
-	return job.ReasonDependency.Withf("waiting for %d of %d dependencies, the first on job %d", open, len(j.Deps), firstOpen)
+	return job.ReasonDependency.Withf("waiting for %d of %d dependencies, the first on job %d", open, len(j.Deps), firstOpen.On)
 }
 
 func readyAt(j *job.Job) job.Time {

@@ -25,7 +25,7 @@ type simReport struct {
 	ToLastStart    float64          `json:"utilization_to_last_start"` // of the CPUs
 	GPUPercent     float64          `json:"gpu_allocated_pct"`
 	LatestStart    measure.Accuracy `json:"latest_start"`
-	LikelyStart    measure.Accuracy `json:"likely_start"`
+	LikelyStart    measure.Coverage `json:"likely_start"`
 	Unstarted      int              `json:"unstarted"`
 	LeftOut        int              `json:"left_out"`
 	Cycles         int              `json:"cycles"`
@@ -106,7 +106,9 @@ func writeRunTable(w io.Writer, r *sim.Result, a *simReport) error {
 		{},
 		{"predicted start", "jobs", "started later", "median error", "p90 error"},
 		accuracyRow("latest", a.LatestStart),
-		accuracyRow("likely", a.LikelyStart),
+		{},
+		{"predicted range", "jobs", "started later", "in range", "median ratio"},
+		coverageRow("likely", a.LikelyStart),
 	}...)
 	return writeColumns(w, lines, false)
 }
@@ -118,10 +120,17 @@ func accuracyRow(name string, a measure.Accuracy) []string {
 	return []string{name, strconv.Itoa(a.Jobs), formatShare(a.Later), formatSeconds(float64(a.MedianError)), formatSeconds(float64(a.P90Error))}
 }
 
+func coverageRow(name string, c measure.Coverage) []string {
+	if c.Jobs == 0 {
+		return []string{name, "0", "-", "-", "-"}
+	}
+	return []string{name, strconv.Itoa(c.Jobs), formatShare(c.Later), formatShare(c.Within), fmt.Sprintf("%.1f", c.MedianRatio)}
+}
+
 // writeSpans prints one CSV line per attempt. Times are in seconds since the first submission.
 func writeSpans(w io.Writer, r *sim.Result) error {
 	lines := [][]string{{"job", "task", "submit", "start", "end", "cpus", "gpus", "nodes", "partition", "state", "index", "suspended",
-		"latest_start", "likely_start", "user", "account"}}
+		"latest_start", "likely_from", "likely_to", "user", "account"}}
 	seconds := func(t job.Time) string { return strconv.FormatFloat(float64(t)/1000, 'f', -1, 64) }
 	origin := r.FirstSubmit()
 	at := func(t job.Time) string {
@@ -140,7 +149,7 @@ func writeSpans(w io.Writer, r *sim.Result) error {
 			fmt.Sprint(s.Job), strconv.Itoa(s.Task), at(s.Submit), at(s.Start), at(s.End),
 			fmt.Sprint(s.CPUs), fmt.Sprint(s.GPUs), strconv.Itoa(len(s.Nodes)),
 			s.Partition, s.State.String(), index, seconds(s.Suspended()),
-			at(s.Told.Latest), at(s.Told.Likely), s.User, s.Account,
+			at(s.Told.Latest), at(s.Told.LikelyFrom), at(s.Told.LikelyTo), s.User, s.Account,
 		})
 	}
 	return writeColumns(w, lines, true)

@@ -26,7 +26,8 @@ at=11m run=10m user=bob -- --gres=gpu:2 -t 60
 	for column, want := range map[string][]string{
 		"start":        {"0", "600", "1200"},
 		"latest_start": {"", "", "4200"},
-		"likely_start": {"", "", "1200"},
+		"likely_from":  {"", "", "780"},
+		"likely_to":    {"", "", "4200"},
 		"user":         {"ann", "ann", "bob"},
 	} {
 		var got []string
@@ -49,7 +50,7 @@ at=11m run=10m user=bob -- --gres=gpu:2 -t 60
 		t.Fatal(err)
 	}
 	words := strings.Join(strings.Fields(text), " ")
-	for _, want := range []string{"GPU utilization 100.0%", "CPU utilization 25.0%", "mean wait 3m ", "latest 1 0.0% 50m 50m", "likely 1 0.0% 0s 0s"} {
+	for _, want := range []string{"GPU utilization 100.0%", "CPU utilization 25.0%", "mean wait 3m ", "latest 1 0.0% 50m 50m", "likely 1 0.0% 100.0% 29.5"} {
 		if !strings.Contains(words, want) {
 			t.Errorf("the table lacks %q:\n%s", want, text)
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"muster/api"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -37,7 +38,7 @@ func (s *submission) estimateStart(ctx context.Context, n *state.NewJob) (api.Te
 		return api.TestResult{}, err
 	case f != nil:
 		for _, hold := range f.Holds {
-			s.warnIgnored("that the job would be pending with reason " + hold.Reason.String() + ": " + hold.Detail)
+			s.warnIgnored("that the job would be pending with reason " + hold.Reason.String() + ": " + readmodel.RedactReason(s.snap, s.r, hold))
 		}
 		var names []string
 		for _, id := range f.Nodes {

@@ -65,7 +65,7 @@ func fillTimeline(page *v1.JobPage, found *foundJob, incidents []job.Incident) {
 
 		t.addWait(j, record, &attempt)
 		if j.WasPreempted() {
-			t.add(j.Preemption.At, "preempted", "Preempted", readmodel.Redact(found.snap, found.request, j.Preemption.String()))
+			t.add(j.Preemption.At, "preempted", "Preempted", readmodel.RedactStored(found.snap, found.request, j.Preemption.String()))
 		}
 		restartsInPlace := i+1 < len(attempts) && attempts[i+1].Times.Restarted != 0 && attempts[i+1].Times.Start == j.Times.Start
 		switch {
@@ -78,7 +78,7 @@ func fillTimeline(page *v1.JobPage, found *foundJob, incidents []job.Incident) {
 			t.add(j.Times.LimitEnd, "time_limit", "Time limit", "")
 		case len(j.Delays) > 0:
 			delay := j.Delays[len(j.Delays)-1]
-			t.add(delay.At, "postponed", "Planned start postponed", readmodel.Redact(found.snap, found.request, delay.Cause))
+			t.add(delay.At, "postponed", "Planned start postponed", readmodel.RedactStored(found.snap, found.request, delay.Cause))
 		}
 	}
 	for _, i := range incidents {

@@ -111,9 +111,12 @@ func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *servic
 	}
 	document := &v1.JobWhy{
 		Time: int64(core.Now()), Pending: reply.State == job.Pending, JobsAhead: reply.Ahead, Never: reply.Never,
-		LikelyStart: int64(reply.Likely), LatestStart: int64(reply.Planned), PlannedNodes: reply.Nodes,
+		LatestStart: int64(reply.Planned), PlannedNodes: reply.Nodes,
 		Reasons: []v1.JobWhyReason{}, Blockers: []v1.JobWhyBlocker{}, MoreBlockers: reply.MoreBlockers,
 		Suggestions: []v1.JobWhySuggestion{}, Notes: why.Notes(reply), Text: why.Format(reply),
+	}
+	if reply.Likely.IsKnown() {
+		document.LikelyWait = &v1.JobWhyWait{MinMS: int64(reply.Likely.Min), MaxMS: int64(reply.Likely.Max)}
 	}
 	for _, w := range reply.Reasons {
 		document.Reasons = append(document.Reasons, v1.JobWhyReason{Reason: w.Reason.String(), Title: describeReason(w.Reason), Detail: w.Detail})

@@ -57,7 +57,7 @@ function Explanation({ why }: { why: Why }) {
             <p>{sentence(decisive.detail)}</p>
           </div>
         )}
-        {why.latest_start ? <Forecast why={why} /> : null}
+        {why.latest_start || why.likely_wait ? <Forecast why={why} /> : null}
         {why.notes.length > 0 && (
           <Notice tone={why.never ? "bad" : "neutral"}>
             {why.notes.map((note) => (
@@ -96,6 +96,12 @@ function untilStart(start: number, now: number): string {
   return start <= now ? "now" : minutes < 1 ? "within a minute" : `in ${formatDuration(minutes * 60_000)}`;
 }
 
+function describeWait({ min_ms, max_ms }: Schemas["JobWhyWait"]): string {
+  const from = formatDuration(min_ms);
+  const to = formatDuration(Math.max(1, Math.round(max_ms / 60_000)) * 60_000);
+  return min_ms === 0 ? `within ${to}` : from === to ? `in about ${to}` : `in ${from} to ${to}`;
+}
+
 function Forecast({ why }: { why: Why }) {
   const figure = (label: string, value: string, detail: string) => (
     <div>
@@ -106,8 +112,8 @@ function Forecast({ why }: { why: Why }) {
   );
   return (
     <div class="why-forecast">
-      {why.likely_start ? figure("Likely start", untilStart(why.likely_start, why.time), `${formatTime(why.likely_start)}, from past run times`) : null}
-      {figure("Latest start", untilStart(why.latest_start!, why.time), formatTime(why.latest_start) + (why.planned_nodes ? `, on ${why.planned_nodes}` : ""))}
+      {why.likely_wait ? figure("Likely start", describeWait(why.likely_wait), "From past run times") : null}
+      {why.latest_start ? figure("Latest start", untilStart(why.latest_start, why.time), formatTime(why.latest_start) + (why.planned_nodes ? `, on ${why.planned_nodes}` : "")) : null}
       {figure("Jobs ahead", formatCount(why.jobs_ahead), why.jobs_ahead === 0 ? "It is first in the queue" : "in the queue")}
     </div>
   );
