@@ -75,6 +75,9 @@ func (c *cluster) endTime(j *job.Job) job.Time {
 			end = min(end, j.Times.Start+run+j.Times.TotalSuspended())
 		}
 	}
+	if j.Alloc.SuspendedByUser { // its time limit keeps running
+		end = cmp.Or(j.Times.LimitEnd, never)
+	}
 	if j.Cancel != nil {
 		end = min(end, j.Cancel.At+job.Time(j.Cancel.Grace)*1000)
 	}
