@@ -191,6 +191,8 @@ type PriorityRecord struct {
 	PartitionFactor PriorityFactor `wire:"13"`
 	QOSFactor       PriorityFactor `wire:"14"`
 	TRESFactors     []TRESFactor   `wire:"15"`
+	// ShortnessFactor is not part of Priority; the scheduler adds it when it orders the queue.
+	ShortnessFactor PriorityFactor `wire:"16"`
 }
 
 // PriorityFactor is one term of a priority.

@@ -30,6 +30,11 @@ type WhyReply struct {
 	// Preemption is set if the previous attempt was preempted. By is 0 if that job is private.
 	Preemption *job.Preemption `wire:"15"`
 	Postponed  string          `wire:"16"` // cause of the last postponement of the planned start
+	// Tentative is set if Planned is only a forecast, because the job is beyond the reservation depth.
+	Tentative bool `wire:"151"`
+	// Shortness is the job's points for shortness, out of MaxShortness. That is 0 if the factor does not apply.
+	Shortness    uint32 `wire:"152"`
+	MaxShortness uint32 `wire:"153"`
 	// Booting is the hostlist of the nodes that an allocated job waits for until they have powered up.
 	Booting string `wire:"230"`
 	// Likely is the start predicted from past run times. It is never after Planned.

@@ -1297,6 +1297,7 @@ func (p *PriorityRecord) Code(coder *wire.Coder) {
 	wire.Struct(coder, 13, &p.PartitionFactor)
 	wire.Struct(coder, 14, &p.QOSFactor)
 	wire.Slice(coder, 15, &p.TRESFactors)
+	wire.Struct(coder, 16, &p.ShortnessFactor)
 }
 
 // Code implements wire.Message.
@@ -2231,6 +2232,9 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 75, &w.Waits)
 	wire.Int(coder, 90, &w.Likely)
 	wire.Pointer(coder, 113, &w.Recovery)
+	coder.Bool(151, &w.Tentative)
+	wire.Uint(coder, 152, &w.Shortness)
+	wire.Uint(coder, 153, &w.MaxShortness)
 	coder.String(230, &w.Booting)
 }
 

@@ -44,6 +44,7 @@ func (b *builder) buildPolicy() {
 			"accounts", "events", "jobs", "nodes", "partitions", "reservations", "usage", "users"),
 		Priority:          b.priority(),
 		Order:             b.oneOf("policy", "order", p.Order, partition.OrderSlurm, partition.OrderBalanced),
+		ReservationDepth:  p.ReservationDepth,
 		Preempt:           b.preemption(),
 		SignalChildren:    b.schema.Policy.SignalChildren,
 		DefMemory:         b.memoryLimit("policy", "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
@@ -175,6 +176,10 @@ func (b *builder) priority() partition.Priority {
 	}
 	out.Classic = b.oneOf("priority", "fair_share_rule", p.Rule, "fair_tree", "classic") == "classic"
 	out.DampeningFactor = max(1, p.Damping)
+	out.Shortness = p.Shortness
+	if p.Shortness > 0 && !strings.EqualFold(b.schema.Policy.Order, partition.OrderBalanced) {
+		b.fail("priority.shortness", `shortness requires order = "balanced" in [policy]`)
+	}
 	out.Lookahead = uint32(p.Lookahead)
 	usesFairTree := out.Multifactor && out.FairShare > 0 && !out.Classic
 	if out.Lookahead > 0 && !usesFairTree {

@@ -304,7 +304,8 @@ type policyTable struct {
 	Currency          string    `toml:"currency" doc:"Currency of the prices, as shown in reports."`
 	MailProg          string    `toml:"mail_prog" default:"/bin/mail" doc:"Program that the leader uses to send mail, run as PROGRAM -s SUBJECT USER with empty standard input (MailProg). Mail is disabled if empty."`
 	MailDomain        string    `toml:"mail_domain" doc:"Domain appended to the user name, as NAME@DOMAIN, when a job has no --mail-user (MailDomain)."`
-	Order             string    `toml:"order" default:"slurm" doc:"Order of jobs with equal priority: slurm (by submit time) or balanced (by time waited, with a head start for jobs whose time limit is an hour or less; the shorter and smaller the job, the larger its head start). See docs/admin/simulator.md for the rule and measurements."`
+	Order             string    `toml:"order" default:"slurm" doc:"Queue order: slurm (by priority, then by submit time) or balanced (by priority plus points for a short time limit, which every job earns in full within two days of waiting). muster conf init writes balanced. See docs/admin/queue-order.md."`
+	ReservationDepth  uint32    `toml:"reservation_depth" default:"0" doc:"Number of waiting jobs that get a backfill reservation, among the jobs of equal rank that compete for the same resources of a partition (SchedulerParameters=bf_job_part_count_reserve). Backfill never delays a job of a higher QOS, tier or explicit priority. 0 means 1 in the balanced order, and all jobs in the slurm order."`
 	ConfigOverrides   bool      `toml:"config_overrides" default:"false" doc:"Let nodes run jobs even if they have fewer CPUs or GPUs, or over 2% less memory, than configured (SlurmdParameters=config_overrides). Otherwise such nodes stay in state INVAL."`
 }
 
@@ -316,6 +317,7 @@ type priorityTable struct {
 	Partition   uint32   `toml:"partition" default:"0" doc:"Weight of the partition's priority_job_factor (PriorityWeightPartition)."`
 	QOS         uint32   `toml:"qos" default:"0" doc:"Weight of the QOS priority (PriorityWeightQOS)."`
 	Assoc       uint32   `toml:"association" default:"0" doc:"Weight of the association priority (PriorityWeightAssoc)."`
+	Shortness   uint32   `toml:"shortness" default:"0" doc:"Weight of the shortness factor of the balanced order. 0 means the sum of age, fair_share and job_size, or 10000 if those are 0."`
 	MaxAge      seconds  `toml:"max_age" default:"7d" doc:"Pending time at which the age factor reaches its maximum (PriorityMaxAge)."`
 	FavorSmall  bool     `toml:"favor_small" default:"false" doc:"Give small jobs the higher size factor (PriorityFavorSmall)."`
 	QOSTier     bool     `toml:"qos_tier" default:"false" doc:"Within a priority_tier, schedule jobs with a higher QOS priority first, regardless of job priority. Jobs with a lower QOS priority can still be backfilled."`

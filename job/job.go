@@ -62,6 +62,8 @@ type Job struct {
 	Revision uint32 `wire:"31"`
 	// FixedPriority is set if the priority was set explicitly and must not be recomputed.
 	FixedPriority bool `wire:"25"`
+	// LoweredPriority is set if it was the owner who fixed the priority, and not an operator.
+	LoweredPriority bool `wire:"151"`
 	// PriorityOffsets holds, for each of Request.Partitions, how far the job's priority in that
 	// partition is below Priority. It is nil if the priority is the same in all of them.
 	PriorityOffsets []uint32 `wire:"30"`

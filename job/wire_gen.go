@@ -361,6 +361,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Struct(coder, 110, &j.Restarts)
 	wire.Pointer(coder, 140, &j.Incidents)
 	wire.Slice(coder, 150, &j.ImagePins)
+	coder.Bool(151, &j.LoweredPriority)
 	wire.Uint(coder, 210, &j.BootFailures)
 }
 

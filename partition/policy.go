@@ -1,11 +1,16 @@
 package partition
 
-import "muster/job"
+import (
+	"cmp"
+	"math"
+
+	"muster/job"
+)
 
 // Values of Policy.Order.
 const (
 	OrderSlurm    = "slurm"    // by priority, then by submit time
-	OrderBalanced = "balanced" // by priority, then shorter jobs first; see package sched/queue
+	OrderBalanced = "balanced" // by priority plus points for shortness; see package sched/queue
 )
 
 // Policy holds the cluster-wide scheduling and admission settings.
@@ -25,7 +30,8 @@ type Policy struct {
 	Priority          Priority   `wire:"8"`
 	GRES              GRESPolicy `wire:"14"`
 	Preempt           Preemption `wire:"16"`
-	Order             string     `wire:"15"` // OrderSlurm or OrderBalanced; empty means OrderSlurm
+	Order             string     `wire:"15"`  // OrderSlurm or OrderBalanced; empty means OrderSlurm
+	ReservationDepth  uint32     `wire:"151"` // 0 means the default of Order; see BackfillDepth
 	DefMemory         job.Memory `wire:"10"`
 	MaxMemory         job.Memory `wire:"11"`
 	// SignalChildren sends the signals for a task or batch shell to its descendants as well
@@ -58,6 +64,29 @@ type Policy struct {
 	NoHoldOnPrologFail bool `wire:"247"`
 	// KillInvalidDepend is the default for --kill-on-invalid-dep.
 	KillInvalidDepend bool `wire:"248"`
+}
+
+// BackfillDepth returns how many jobs get a backfill reservation among those of equal rank that compete
+// for the same resources. 0 means all of them.
+func (pol *Policy) BackfillDepth() int {
+	if pol.ReservationDepth == 0 && pol.Order == OrderBalanced {
+		return 1
+	}
+	return int(pol.ReservationDepth)
+}
+
+// loneShortnessWeight is the default weight of shortness where no factor competes with it.
+const loneShortnessWeight = 10_000
+
+// ShortnessWeight returns the weight of the shortness factor, which is 0 unless the order is balanced.
+// The default follows the scale of the site's other weights.
+func (pol *Policy) ShortnessWeight() uint32 {
+	if pol.Order != OrderBalanced {
+		return 0
+	}
+	p := &pol.Priority
+	competing := min(uint64(p.Age)+uint64(p.FairShare)+uint64(p.JobSize), math.MaxUint32)
+	return cmp.Or(p.Shortness, uint32(competing), loneShortnessWeight)
 }
 
 // KillsStepOnOOM reports whether an out-of-memory kill ends a whole step of the job that request
@@ -98,7 +127,8 @@ type Priority struct {
 	Partition   uint32 `wire:"5"`
 	QOS         uint32 `wire:"6"`
 	Assoc       uint32 `wire:"7"`
-	MaxAge      uint32 `wire:"8"` // seconds of waiting at which the age factor reaches its maximum
+	Shortness   uint32 `wire:"151"` // 0 means a default; see Policy.ShortnessWeight
+	MaxAge      uint32 `wire:"8"`   // seconds of waiting at which the age factor reaches its maximum
 	FavorSmall  bool   `wire:"9"`
 	QOSTier     bool   `wire:"17"` // order jobs by QOS priority before job priority
 	UserTop     bool   `wire:"18"` // users may reorder their own jobs (scontrol top)

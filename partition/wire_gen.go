@@ -223,6 +223,7 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.Bool(85, &p.KillOnBadExit)
 	coder.Bool(86, &p.OOMKillStep)
 	wire.Struct(coder, 105, &p.GPUDefaults)
+	wire.Uint(coder, 151, &p.ReservationDepth)
 	coder.Bool(245, &p.UnconstrainedMemory)
 	coder.Bool(246, &p.UnconstrainedCores)
 	coder.Bool(247, &p.NoHoldOnPrologFail)
@@ -275,6 +276,7 @@ func (p *Priority) Code(coder *wire.Coder) {
 	coder.Bool(17, &p.QOSTier)
 	coder.Bool(18, &p.UserTop)
 	wire.Uint(coder, 70, &p.Lookahead)
+	wire.Uint(coder, 151, &p.Shortness)
 }
 
 // Code implements wire.Message.

@@ -21,11 +21,15 @@ const (
 )
 
 // backfill reserves resources for a job that cannot start now, or for the next tasks of an array,
-// so that no job behind it can delay it.
-func (c *cycle) backfill(j *candidate) {
-	for n := 0; ; n++ {
+// so that no job behind it can delay it. It reports whether it has left the job to planDeferred instead.
+func (c *cycle) backfill(j *candidate) (deferred bool) {
+	for ; ; j.plannedTasks++ {
+		n := j.plannedTasks
 		var slots []fit.Slot
 		entitled := c.mayReserve(j, n)
+		if entitled && c.deferBeyondDepth(j) {
+			return true
+		}
 		if entitled && c.limits.isPlannedFull(j) && !c.awaitsVictims(j) {
 			j.markLimitFull()
 		} else if entitled {
@@ -45,11 +49,11 @@ func (c *cycle) backfill(j *candidate) {
 			if entitled && n == 0 && !j.limitFull && !j.hasSeveralPartitions() {
 				c.reserveAtHorizon(j)
 			}
-			return
+			return false
 		}
 		c.reserve(j, slots)
 		if !c.advanceAfterReservation(j) {
-			return
+			return false
 		}
 	}
 }
@@ -82,6 +86,10 @@ func (c *cycle) policyAllowsReservation(p *view.PendingJob, partition string) bo
 		return false
 	}
 	return c.limits.tracker == nil || c.limits.tracker.MayReserve(p.Info.Subject, p.Summary.Priority, partition)
+}
+
+func (c *cycle) isBeyondBudget() bool {
+	return c.timetable.planned >= c.budget.Planned || c.isOutOfSteps()
 }
 
 func (c *cycle) isOutOfSteps() bool {
@@ -157,8 +165,7 @@ func (c *cycle) reserve(j *candidate, slots []fit.Slot) {
 	// A promise that slips because its victims are late remains theirs.
 	preempted := c.preemptor.hasPreemptedFor(j.id()) || j.hasPreemptedFor(slots[0].Start) || j.hasPreempted() && c.followsVictims(slots)
 	// A new reservation beyond the budget is not committed: jobs ahead without one may need its place.
-	beyondBudget := c.timetable.planned >= c.budget.Planned || c.isOutOfSteps()
-	commit := preempted || j.promise != nil || !beyondBudget || !c.groups.hasLeader(int(j.classes[0].index))
+	commit := preempted || j.promise != nil || !c.isBeyondBudget() || !c.groups.hasLeader(int(j.classes[0].index))
 	strength := c.claimOf(j).strength
 	bookings := make([]*booking, len(slots))
 	for i, q := range j.queries {
@@ -172,6 +179,7 @@ func (c *cycle) reserve(j *candidate, slots []fit.Slot) {
 			kept:      j.isPromised(i, c.view, &slots[i]),
 			commit:    commit && !j.pending.Summary.Terminating,
 			preempted: preempted,
+			tentative: j.tentative,
 			claim:     strength,
 		}
 		c.finder.Reserve(&b.slot)
@@ -184,6 +192,7 @@ func (c *cycle) reserve(j *candidate, slots []fit.Slot) {
 		j.reserved = bookings
 	}
 	c.throttles.add(j.pending, 1)
+	c.countTowardDepth(j, bookings[0])
 	c.groups.add(j.classes[0], j.queries[0])
 	c.limits.noteWaiting(j.entry, waitsForNodes, nil)
 }
@@ -331,6 +340,14 @@ type jobProgress struct {
 	bestSince int                 // number of bookings in the timetable when best got its reservation
 }
 
+// tasksDone returns how many tasks have started or have a reservation. p may be nil.
+func (p *jobProgress) tasksDone() int {
+	if p == nil {
+		return 0
+	}
+	return p.startedTasks + p.reservedTasks
+}
+
 func (c *cycle) progressOf(j *candidate) *jobProgress {
 	p := c.progress[j.entry.Index]
 	if p == nil {
@@ -354,21 +371,29 @@ func (c *cycle) mergePartition(j *candidate, reasons []job.PendingReason) {
 	p := j.progress
 	p.evaluated++
 	previous := p.withdrawn
-	p.withdrawn = nil
 	improves := j.reserved != nil && (previous == nil || j.reserved[0].slot.Start < previous[0].Start)
 	if improves && previous != nil && c.hasDisplacedInto(p, &previous[0], j.reserved[0]) {
 		improves = false
 	}
 	if improves {
+		p.withdrawn = nil
 		p.best = j
 		p.bestSince = len(c.timetable.all)
 		p.reasons = concat(reasons, p.reasons)
 		return
 	}
 	p.reasons = concat(p.reasons, reasons)
-	if previous == nil {
+	c.restoreOtherPartition(j)
+}
+
+// restoreOtherPartition undoes withdrawOtherPartition, at the cost of any reservation in this partition.
+func (c *cycle) restoreOtherPartition(j *candidate) {
+	p := j.progress
+	if p == nil || p.withdrawn == nil {
 		return
 	}
+	previous := p.withdrawn
+	p.withdrawn = nil
 	c.cancelReservation(j)
 	// Tasks that started in this partition may have used up the throttle or taken the resources.
 	if j.tasks > 0 && c.finder.FirstBlocked(p.best.queries, previous) < 0 {

@@ -32,6 +32,9 @@ type candidate struct {
 	reserved  []*booking // the backfill reservation of its first pending task, by component
 	stuck     int        // the component that did not fit now
 	limitFull bool       // reservations ahead exhaust one of its limits
+
+	plannedTasks int  // for which backfill has reserved resources
+	tentative    bool // it is beyond the reservation depth
 }
 
 // newCandidate prepares an entry for evaluation. Unless the job has more entries, the result is
@@ -86,7 +89,7 @@ func firstTask(j *job.Job, progress *jobProgress) uint32 {
 	if !j.IsArrayMeta() {
 		return j.Array.Task
 	}
-	if progress != nil && progress.startedTasks+progress.reservedTasks > 0 {
+	if progress.tasksDone() > 0 {
 		return nextTask(j, progress.lastTask)
 	}
 	return nextTask(j, job.NoTask)

@@ -66,7 +66,7 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 		limits:      newLimitGuard(v, now),
 		guarantees:  newGuarantees(v),
 		holes:       newHoleSearch(v),
-		groups:      newContentionGroups(len(v.Partitions), cache.cycles),
+		groups:      newContentionGroups(v, cache.cycles),
 		alarm:       alarm{now: now},
 		progress:    map[int32]*jobProgress{},
 		cache:       cache,
@@ -96,6 +96,7 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 // run evaluates entries in order until the budget is exhausted, and returns the remaining entries.
 func (c *cycle) run(entries []queue.Entry) (unreached []queue.Entry) {
 	for i := range entries {
+		c.closePeers(&entries[i])
 		if c.mustStop() {
 			return entries[i:]
 		}
@@ -105,9 +106,9 @@ func (c *cycle) run(entries []queue.Entry) (unreached []queue.Entry) {
 	return nil
 }
 
-// evaluate is one step of conservative backfill: start the job if it fits now, and otherwise
-// reserve the earliest interval in which it does. Every job ahead has already taken its resources
-// from the profile, so neither can delay it.
+// evaluate is one step of backfill: start the job if it fits now, and otherwise reserve the earliest
+// interval in which it does. Every job ahead has already taken its resources from the profile, so neither
+// can delay it, unless that job is beyond the reservation depth.
 func (c *cycle) evaluate(e *queue.Entry) {
 	c.replenishSpares()
 	j := c.newCandidate(e)
@@ -140,8 +141,9 @@ func (c *cycle) evaluate(e *queue.Entry) {
 	case c.fillHoles(j):
 	default:
 		c.noteShortages(j)
-		c.backfill(j)
-		c.leavePending(j, c.resourceReasons(j))
+		if deferred := c.backfill(j); !deferred {
+			c.leavePending(j, c.resourceReasons(j))
+		}
 	}
 }
 
@@ -161,7 +163,7 @@ const quickDepth = 100
 
 // isQuickCycleOver reports whether a quick cycle can start nothing more at a low cost.
 func (c *cycle) isQuickCycleOver() bool {
-	return c.needsFull || c.idleCores <= 0 || c.timetable.planned >= quickDepth || !c.mayImprove()
+	return c.needsFull || c.idleCores <= 0 || c.timetable.planned+len(c.groups.depth.deferred) >= quickDepth || !c.mayImprove()
 }
 
 func (c *cycle) countIdleCores() int {
@@ -176,6 +178,9 @@ func (c *cycle) countIdleCores() int {
 
 // finish completes the plan.
 func (c *cycle) finish(unreached []queue.Entry) *Plan {
+	if !c.budget.Quick {
+		c.planDeferred()
+	}
 	c.plan.Steps = c.profile.Steps
 	if c.budget.Quick {
 		return c.plan
@@ -190,6 +195,7 @@ func (c *cycle) finish(unreached []queue.Entry) *Plan {
 		c.alarm.set(r.Start)
 		c.alarm.set(r.End)
 	}
+	c.alarm.set(c.cache.queue.NextChange(c.now))
 	c.plan.Wake = c.alarm.at
 	return c.plan
 }

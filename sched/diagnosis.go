@@ -78,6 +78,7 @@ func (c *cycle) leavePending(j *candidate, reasons []job.PendingReason) {
 	if best != nil && best.reserved != nil {
 		first := c.firstReservation(best)
 		d.Planned = first[0].slot.Start
+		d.Tentative = first[0].tentative
 		for i := 0; !c.budget.SkipReasons && i < len(first); i++ {
 			d.Nodes = append(d.Nodes, c.view.NodeIDs(first[i].slot.Nodes)...)
 		}
@@ -113,7 +114,7 @@ func (c *cycle) firstReservation(j *candidate) []*booking {
 
 // Equal reports whether two diagnoses say the same.
 func (d *Diagnosis) Equal(o *Diagnosis) bool {
-	return d.Job == o.Job && d.Planned == o.Planned && slices.Equal(d.Reasons, o.Reasons) && slices.Equal(d.Nodes, o.Nodes)
+	return d.Job == o.Job && d.Planned == o.Planned && d.Tentative == o.Tentative && slices.Equal(d.Reasons, o.Reasons) && slices.Equal(d.Nodes, o.Nodes)
 }
 
 // Differences returns the diagnoses in current that old does not have, and the jobs that only old

@@ -63,9 +63,7 @@ func (c *cycle) setTaskAllowance(j *candidate) bool {
 		pending = j.pending.Job.Array.Pending.Len()
 	}
 	j.tasks = min(pending, c.throttles.allowance(j.pending))
-	if j.progress != nil {
-		j.tasks -= j.progress.startedTasks + j.progress.reservedTasks
-	}
+	j.tasks -= j.progress.tasksDone()
 	if j.hasLaterTasks() {
 		j.tasks = min(j.tasks, int(j.entry.Tasks))
 	}

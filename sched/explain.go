@@ -32,12 +32,19 @@ func (cache *Cache) Explain(v *view.View, now job.Time, b Budget, id job.ID) (*e
 	}
 	p := &c.view.Pending[c.queue[first].Index]
 	c.run(c.queue[:first])
-	beyondPlan := c.timetable.planned >= c.budget.Planned || c.isOutOfSteps()
+	c.closePeers(&c.queue[first])
+	beyondPlan := c.isBeyondBudget()
 	c.run(c.queue[first : last+1])
+	if ahead := c.groups.depth.position(c.queue[first].Index); ahead >= 0 {
+		c.planFirstDeferred(ahead)
+		beyondPlan = c.isBeyondBudget()
+		c.planDeferred()
+	}
 
 	stopped := &explain.Cycle{View: c.view, Now: now, Job: p, Ahead: countJobs(c.queue[:first]), Victims: c.victimsOf(p), Replacements: c.plan.Held}
 	if d := c.plan.diagnosisOf(p.Summary.ID); d != nil {
 		stopped.Reasons = d.Reasons
+		stopped.Tentative = d.Tentative
 	}
 	for _, booked := range c.timetable.all {
 		switch {

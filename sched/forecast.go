@@ -31,21 +31,33 @@ func ForecastStart(v *view.View, now job.Time, b Budget, id job.ID) *Forecast {
 		return nil
 	}
 	c.run(c.queue[:first])
-	if b.Steps > 0 {
-		c.budget.Steps = c.profile.Steps + b.Steps
-	}
+	c.closePeers(&c.queue[first])
+	c.renewSteps(b.Steps)
 	c.run(c.queue[first : last+1])
+	if ahead := c.groups.depth.position(c.queue[first].Index); ahead >= 0 {
+		c.planFirstDeferred(ahead)
+		c.renewSteps(b.Steps)
+		c.planDeferred()
+	}
 
 	for _, booked := range c.timetable.all {
 		if booked.job.Summary.ID == id && (booked.kind == bookedStart || booked.kind == bookedPlanned) {
 			return c.newForecast(booked.query, &booked.slot)
 		}
 	}
+	c.planDeferred()
 	f := c.forecastIgnoringHolds(&c.view.Pending[c.queue[last].Index])
 	if d := c.plan.diagnosisOf(id); f != nil && d != nil {
 		f.Holds = holdsOtherThanResources(d.Reasons)
 	}
 	return f
+}
+
+// renewSteps allows for that many more steps. 0 stands for a cycle without a limit.
+func (c *cycle) renewSteps(steps int) {
+	if steps > 0 {
+		c.budget.Steps = c.profile.Steps + steps
+	}
 }
 
 // entriesOf returns the positions of the first and last queue entry of a job, or of the

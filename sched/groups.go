@@ -1,6 +1,9 @@
 package sched
 
-import "muster/sched/fit"
+import (
+	"muster/sched/fit"
+	"muster/sched/view"
+)
 
 // maxGroups is the number of contention groups that a cycle tells apart in one partition.
 const maxGroups = 64
@@ -14,6 +17,7 @@ const maxGroups = 64
 type contentionGroups struct {
 	cycle      uint32
 	partitions []partitionGroups
+	depth      reservationDepth
 	extraSteps int // used by the leaders beyond the budget
 }
 
@@ -22,8 +26,8 @@ type partitionGroups struct {
 	complete bool // every further job counts as covered
 }
 
-func newContentionGroups(partitions int, cycle uint32) contentionGroups {
-	return contentionGroups{cycle: cycle, partitions: make([]partitionGroups, partitions)}
+func newContentionGroups(v *view.View, cycle uint32) contentionGroups {
+	return contentionGroups{cycle: cycle, partitions: make([]partitionGroups, len(v.Partitions)), depth: reservationDepth{limit: v.Policy.BackfillDepth()}}
 }
 
 // covers reports whether the jobs of a class belong to a group that already has a leader.

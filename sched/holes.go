@@ -58,11 +58,7 @@ func (c *cycle) fillerKindOf(j *candidate) fillerKind {
 }
 
 func newHoleSearch(v *view.View) holeSearch {
-	compares := v.Policy.Preempt.ByPriority || v.Policy.Preempt.Within
-	if v.Registry != nil && !compares {
-		compares = slices.ContainsFunc(v.Registry.QOS, func(q *accounting.QOS) bool { return q.ByPriority || q.Within })
-	}
-	return holeSearch{failed: map[refusalKey]bool{}, unpreemptible: map[fillerKind]int{}, comparesPriorities: compares}
+	return holeSearch{failed: map[refusalKey]bool{}, unpreemptible: map[fillerKind]int{}, comparesPriorities: v.ComparesPriorities()}
 }
 
 // fillHoles starts a job, or tasks of an array, in holes. It reports whether the entry is done.

@@ -152,8 +152,12 @@ func (c *cycle) newLimitPlace(w *limitWaiter) *limitPlace {
 	// see reserveUnderLimit.
 	promise := c.promises.byJob[p.Summary.ID]
 	reserved := c.timetable.reservationOf(p.Summary.ID)
-	if promise != nil && reserved != nil && !w.entry.Repeated && len(wants) == 1 {
+	switch {
+	case promise == nil || w.entry.Repeated || len(wants) > 1:
+	case reserved != nil:
 		place.notBefore = max(c.now, min(promise.old.Start, reserved.slot.Start))
+	case c.groups.depth.position(w.entry.Index) >= 0:
+		place.notBefore = max(c.now, promise.old.Start)
 	}
 	return place
 }

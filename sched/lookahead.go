@@ -6,6 +6,7 @@ import "muster/sched/queue"
 // order of the remaining entries.
 func (c *cycle) runReranked(order *queue.Reranker) (unreached []queue.Entry) {
 	for e := order.First(); e != nil; e = order.First() {
+		c.closePeers(e)
 		if c.mustStop() {
 			break
 		}

@@ -268,12 +268,13 @@ func (c *cycle) settlePromise(p *view.PendingJob, leader job.ID, skipped bool) {
 	old := state.old
 	taskStarted := p.Job.IsArrayMeta() && !p.Job.Array.Pending.Has(int(old.Task))
 	switch {
+	case skipped && !ok:
+		c.plan.Promises = append(c.plan.Promises, *old)
+	case old.Tentative: // a forecast may move
 	case ok:
 		if next.Task == old.Task && next.Start > old.Start {
 			c.plan.Delays = append(c.plan.Delays, Delay{Job: id, From: old.Start, To: next.Start, Cause: c.delayCause(leader)})
 		}
-	case skipped:
-		c.plan.Promises = append(c.plan.Promises, *old)
 	case !taskStarted && c.timetable.planned < c.budget.Planned: // otherwise the budget displaced it
 		c.plan.Delays = append(c.plan.Delays, Delay{Job: id, From: old.Start, Cause: c.delayCause(leader)})
 	}
@@ -301,6 +302,7 @@ func (c *cycle) newPromise(bookings []*booking, state *promiseState) (view.Promi
 	promise.Job = first.job.Summary.ID
 	promise.Partition = first.query.Partition.Name
 	promise.Fingerprint = first.query.Fingerprint()
+	promise.Tentative = first.tentative
 	promise.HasPreempted = slices.ContainsFunc(bookings, func(b *booking) bool { return b.preempted })
 	if len(tasks) > 1 {
 		promise.NextTasks = tasks[1:]

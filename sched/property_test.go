@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/accounting"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -138,6 +139,48 @@ func TestBackfill_JobsBehindDoNotMovePlannedStarts(t *testing.T) {
 		}
 
 		after := c.runCycle()
+		for _, want := range before.Diagnoses {
+			if got := after.diagnosisOf(want.Job); got == nil || got.Planned != want.Planned {
+				t.Fatalf("job %d was planned at %d; its diagnosis is now %+v", want.Job, want.Planned, got)
+			}
+		}
+	})
+}
+
+// Whatever the order and the reservation depth, jobs of a lower tier, QOS or explicit priority change
+// neither the starts nor the planned starts of the others.
+func TestBackfill_LowerRanksDelayNoJob(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c := drawCluster(t)
+		c.Policy.Order = rapid.SampledFrom([]string{partition.OrderSlurm, partition.OrderBalanced}).Draw(t, "order")
+		c.Policy.ReservationDepth = rapid.Uint32Range(1, 3).Draw(t, "depth")
+		c.Policy.Priority.Multifactor = true
+		c.Registry = &accounting.Registry{QOS: []*accounting.QOS{{Name: "high", Priority: 2}, {Name: "low", Priority: 1}}}
+		type change = func(*job.Job)
+		same := func(*job.Job) {}
+		fixed := func(j *job.Job) { j.FixedPriority = true }
+		ranks := map[string][2]change{
+			"tier":     {withPartitions(c.Partitions[1].Name), same},
+			"QOS":      {func(j *job.Job) { j.QOS = "high" }, func(j *job.Job) { j.QOS = "low" }},
+			"promoted": {fixed, same},
+			"demoted":  {same, fixed},
+			"nice":     {same, func(j *job.Job) { j.Request.Nice = 1 }},
+		}
+		rank := ranks[rapid.SampledFrom(slices.Sorted(maps.Keys(ranks))).Draw(t, "rank")]
+		for range rapid.IntRange(4, 12).Draw(t, "jobs") {
+			c.submit(schedtest.DrawJob(t), withPartitions("debug"), rank[0])
+		}
+		before := c.runCycle()
+		for range rapid.IntRange(1, 8).Draw(t, "lower") {
+			c.submit(schedtest.DrawJob(t), withPartitions("debug"), rank[1])
+		}
+
+		after := c.runCycle()
+		for i, want := range before.Starts {
+			if i >= len(after.Starts) || after.Starts[i].Job != want.Job {
+				t.Fatalf("job %d no longer starts first: %+v", want.Job, after.Starts)
+			}
+		}
 		for _, want := range before.Diagnoses {
 			if got := after.diagnosisOf(want.Job); got == nil || got.Planned != want.Planned {
 				t.Fatalf("job %d was planned at %d; its diagnosis is now %+v", want.Job, want.Planned, got)

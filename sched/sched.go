@@ -1,5 +1,5 @@
-// Package sched decides which pending jobs start, and when the others may, by conservative
-// backfill with preemption.
+// Package sched decides which pending jobs start, and when the others may, by backfill with
+// preemption.
 //
 // A scheduling cycle is a pure function from a [view.View], the time and a [Budget] to a [Plan]. It
 // uses no clock, randomness or I/O, so a recorded cycle replays exactly. DESIGN.md describes one
@@ -61,8 +61,8 @@ type Plan struct {
 	Quick      bool // see Budget.Quick
 
 	// Wake is when the next cycle is due even if nothing changes, because an exempt time or a wait
-	// for switches ends, or an advance reservation begins or ends. It is 0 if there is no such
-	// time, and in quick cycles.
+	// for switches ends, jobs age, or an advance reservation begins or ends. It is 0 if there is no
+	// such time, and in quick cycles.
 	Wake job.Time
 }
 
@@ -97,6 +97,8 @@ type Diagnosis struct {
 	Reasons []job.PendingReason // the decisive one first; shared, and must not be modified
 	Planned job.Time            // 0 if the job has no planned start
 	Nodes   []job.NodeID        // planned nodes
+
+	Tentative bool // Planned is a forecast; see view.Promise.Tentative
 }
 
 // Delay reports a promise that a cycle could not keep.

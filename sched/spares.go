@@ -54,6 +54,7 @@ func (c *cycle) replenishSpares() {
 	due := c.sparesDue[c.evaluated]
 	delete(c.sparesDue, c.evaluated)
 	for _, j := range due {
+		c.planDeferred()
 		if c.isVictim(j.ID) {
 			continue
 		}

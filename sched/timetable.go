@@ -33,6 +33,7 @@ type booking struct {
 	kept      bool // the slot is the promised one
 	commit    bool // the reservation becomes a promise
 	preempted bool // jobs were preempted for the reservation
+	tentative bool // see view.Promise.Tentative
 
 	claim  quota.Claim // of the job, for a reservation
 	unbook func()      // takes a planned start off the job's guarantee

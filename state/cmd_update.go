@@ -249,6 +249,7 @@ func (m *Machine) updateHold(r *jobRow, c *Update) {
 		r.Flags &^= job.SpecialExit
 		r.Priority = 0
 		r.FixedPriority = false
+		r.LoweredPriority = false
 	}
 	if c.Hold != nil && r.State != job.Pending && !r.IsRequeuing() {
 		r.Reason = holdReason(r.Hold)
@@ -256,6 +257,7 @@ func (m *Machine) updateHold(r *jobRow, c *Update) {
 	if c.Priority != nil && !r.Hold.IsHeld() {
 		r.Priority = *c.Priority
 		r.FixedPriority = true
+		r.LoweredPriority = !c.ByOperator
 	}
 	if c.Priority != nil && r.State.IsActive() {
 		alloc := *r.Alloc

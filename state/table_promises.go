@@ -25,6 +25,7 @@ type PromisedStart struct {
 	Limit       job.Minutes `wire:"8"` // reduced time limit of a --time-min job, or 0
 	// Field 9 is reserved.
 	HasPreempted bool `wire:"11"` // jobs were preempted for this start
+	Tentative    bool `wire:"12"` // the job is beyond the reservation depth, so Start is only a forecast
 	// NextTasks holds the planned starts of the following tasks of an array.
 	NextTasks []PromisedTask `wire:"10"`
 }

@@ -428,6 +428,7 @@ func (p *PromisedStart) Code(coder *wire.Coder) {
 	wire.Uint(coder, 8, &p.Limit)
 	wire.Slice(coder, 10, &p.NextTasks)
 	coder.Bool(11, &p.HasPreempted)
+	coder.Bool(12, &p.Tentative)
 }
 
 // Code implements wire.Message.

@@ -105,6 +105,9 @@ type JobWhy struct {
 	Pending      bool               `json:"pending"`
 	Reasons      []JobWhyReason     `json:"reasons" doc:"The decisive reason comes first."`
 	JobsAhead    uint32             `json:"jobs_ahead"`
+	Shortness    uint32             `json:"shortness,omitempty" doc:"Priority points for a short time limit and for waiting, in the balanced order."`
+	MaxShortness uint32             `json:"max_shortness,omitempty" doc:"The weight of shortness. Until a job has that many points, shorter jobs may overtake it."`
+	Tentative    bool               `json:"tentative,omitempty" doc:"The job is beyond the reservation depth, so latest_start is only a forecast."`
 	Never        bool               `json:"never" doc:"The job cannot start unless its request or the configuration changes."`
 	LikelyStart  int64              `json:"likely_start,omitempty" doc:"Predicted from past run times."`
 	LatestStart  int64              `json:"latest_start,omitempty" doc:"The start if all jobs use their full time limits and none overtakes this job."`

@@ -63,6 +63,7 @@ func Notes(r *api.WhyReply) []string {
 	case r.State != job.Pending:
 	case r.Planned != 0 && !r.Never:
 		p.printPostponement(r)
+		p.printCaveats(r)
 	default:
 		p.printStart(r)
 	}
@@ -159,8 +160,16 @@ func (p *printer) printStart(r *api.WhyReply) {
 		if r.Nodes != "" {
 			where = ", on " + r.Nodes
 		}
-		p.line("It is planned to start at %s at the latest (%s)%s.", p.date(r.Planned), p.fromNow(r.Planned), where)
+		switch {
+		case r.Tentative:
+			p.line("It is forecast to start at %s (%s)%s.", p.date(r.Planned), p.fromNow(r.Planned), where)
+		case r.Shortness < r.MaxShortness:
+			p.line("It is planned to start at %s (%s)%s.", p.date(r.Planned), p.fromNow(r.Planned), where)
+		default:
+			p.line("It is planned to start at %s at the latest (%s)%s.", p.date(r.Planned), p.fromNow(r.Planned), where)
+		}
 		p.printPostponement(r)
+		p.printCaveats(r)
 	case r.NotBefore != 0:
 		p.line("It cannot start before %s (%s), and has no planned start until then.", p.date(r.NotBefore), p.fromNow(r.NotBefore))
 	case r.Unplanned != "":
@@ -170,6 +179,16 @@ func (p *printer) printStart(r *api.WhyReply) {
 	}
 	if r.Likely != 0 {
 		p.line("It is likely to start at %s (%s).", p.date(r.Likely), p.fromNow(r.Likely))
+	}
+}
+
+// printCaveats says what can still move a planned start.
+func (p *printer) printCaveats(r *api.WhyReply) {
+	if r.Tentative {
+		p.line("It has no backfill reservation yet, so jobs that fit sooner may delay it.")
+	}
+	if r.Shortness < r.MaxShortness {
+		p.line("It has %d of %d priority points for shortness, and gains the rest as it waits. Jobs with more may go first.", r.Shortness, r.MaxShortness)
 	}
 }
 

@@ -34,7 +34,8 @@ func schedulerRules() []rule {
 		{"ignore_constraint_validation ignore_prefer_validation", changed("a job that requests an unknown feature is rejected; list the feature on a node in cluster.toml")},
 		{"extra_constraints", changed("--extra is only recorded and does not select nodes; use features and --constraint")},
 		{"pack_serial_at_end bf_busy_nodes bf_topopt_*", changed("Muster selects nodes by its own rules; use the weight of nodes to steer jobs (docs/internals/scheduler.md)")},
-		{"bf_min_age_reserve bf_min_prio_reserve bf_job_part_count_reserve", changed("jobs get a backfill reservation regardless of age and priority; use the QOS flag NoReserve or MinPrioThreshold")},
+		{"bf_job_part_count_reserve", convertReservationDepth},
+		{"bf_min_age_reserve bf_min_prio_reserve", changed("jobs get a backfill reservation regardless of age and priority; use the QOS flag NoReserve or MinPrioThreshold")},
 		{"preempt_youngest_first preempt_strict_order preempt_reorder_count", changed(reasonVictims)},
 		{"salloc_wait_nodes sbatch_wait_nodes", unneeded("a job starts only after all its nodes have booted")},
 		{"requeue_on_resume_failure", unneeded("a job whose node fails to power up always starts on other nodes")},
@@ -50,6 +51,15 @@ func schedulerRules() []rule {
 			"bb_array_stage_cnt assoc_limit_continue disable_user_top no_env_cache max_job_bf interval yield_rpc_cnt",
 			unneeded("Muster's scheduler needs no tuning: it runs whenever the state changes, and backfills the whole queue")},
 	}
+}
+
+func convertReservationDepth(m *migration, p slurmconf.Param) {
+	n, err := strconv.ParseUint(itemValue(p), 10, 32)
+	if err != nil {
+		m.noteLost(p, "not imported: invalid number")
+		return
+	}
+	m.trySet(p, "policy", "reservation_depth", strconv.FormatUint(n, 10))
 }
 
 // convertMaxScriptSize converts max_script_size from bytes to MB, rounding up.
@@ -174,7 +184,7 @@ func priorityFlagRules() []rule {
 			}
 		}},
 		{"NO_NORMAL_*", changed("every factor is normalized to the range from 0 to 1; multiply its weight in [priority] by its highest value")},
-		{"SMALL_RELATIVE_TO_TIME", changed("the size factor ignores the time limit; order = \"balanced\" in [policy] favors short jobs among those of equal priority")},
+		{"SMALL_RELATIVE_TO_TIME", changed("the size factor ignores the time limit; order = \"balanced\" in [policy] favors short jobs")},
 		{"ACCRUE_ALWAYS", changed("a job does not accrue age while it is held or waits for a dependency or its begin time")},
 		{"INCR_ONLY", changed("the priority of a pending job can decrease")},
 		{"CALCULATE_RUNNING", changed("the priority of a running job is not recalculated")},

@@ -20,6 +20,7 @@ func (d *wireDiagnosis) Code(c *wire.Coder) {
 	codeReasons(c, 2, &d.Reasons)
 	wire.Int(c, 3, &d.Planned)
 	wire.Ints(c, 4, &d.Nodes)
+	c.Bool(5, &d.Tentative)
 }
 
 // codeReasons encodes or decodes reasons as the given field, by way of wireReason.

@@ -11,6 +11,8 @@ import (
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/sched/explain"
+	"muster/sched/feed"
+	"muster/sched/priority"
 	"muster/state"
 )
 
@@ -55,6 +57,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	}
 	reply.Ahead = uint32(x.Ahead)
 	v.fillWhyStart(&reply, j, x)
+	v.fillWhyShortness(&reply, j)
 	for _, w := range x.Reasons {
 		w.Detail = Redact(snap, r, w.Detail)
 		if w.Reason == job.ReasonJobLaunchFailure {
@@ -122,7 +125,10 @@ func (v *Jobs) fillWhyStart(reply *api.WhyReply, j *job.Job, x *explain.Explanat
 	v.fillReason(&record, j)
 	reply.Planned = record.Times.Planned
 	reply.Nodes = record.SchedNodes
-	if _, diagnosed := v.core.Diagnosis(cmp.Or(j.Het.Leader, j.ID)); !diagnosed {
+	if d, diagnosed := v.core.Diagnosis(cmp.Or(j.Het.Leader, j.ID)); diagnosed {
+		reply.Tentative = d.Tentative
+	} else {
+		reply.Tentative = x.Tentative
 		reply.Planned = x.Planned
 		reply.Nodes = v.nodeNames(x.Nodes)
 	}
@@ -131,6 +137,17 @@ func (v *Jobs) fillWhyStart(reply *api.WhyReply, j *job.Job, x *explain.Explanat
 		reply.NotBefore = record.Times.Planned
 		reply.Planned = 0
 		reply.Nodes = ""
+	}
+}
+
+// fillWhyShortness fills in the most points for shortness that a job has in any of its partitions.
+func (v *Jobs) fillWhyShortness(reply *api.WhyReply, j *job.Job) {
+	shortness := feed.NewShortness(v.snap)
+	for _, part := range j.Request.Partitions {
+		if factor, ok := shortness.Factor(j, part, v.core.Now()); ok {
+			reply.MaxShortness = v.cluster.Policy.ShortnessWeight()
+			reply.Shortness = max(reply.Shortness, uint32(priority.Points(factor, reply.MaxShortness)))
+		}
 	}
 }
 

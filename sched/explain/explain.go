@@ -34,6 +34,8 @@ type Cycle struct {
 	// BeyondPlan reports that the job has no backfill reservation because the jobs ahead have used
 	// up the cycle's budget.
 	BeyondPlan bool
+	// Tentative reports that Own is a forecast, because the job is beyond the reservation depth.
+	Tentative bool
 
 	Prober Prober
 }
@@ -84,6 +86,7 @@ type Explanation struct {
 	Likely  job.Time     // left 0 for a caller that has the job history; see package predict
 
 	Never     bool   // it cannot start unless its request or the configuration changes
+	Tentative bool   // Planned is a forecast; see Cycle.Tentative
 	Unplanned string // why it has no planned start, if Reasons do not say
 
 	Blockers     []Blocker // by end time
@@ -96,7 +99,7 @@ const maxListed = 5
 
 // Explain returns the explanation of c.Job.
 func Explain(c *Cycle) *Explanation {
-	x := &Explanation{Ahead: c.Ahead}
+	x := &Explanation{Ahead: c.Ahead, Tentative: c.Tentative}
 	if len(c.Reasons) == 0 {
 		x.Planned = c.Now
 		x.Reasons = []job.PendingReason{job.ReasonNone.With("it will start in the next scheduling cycle")}

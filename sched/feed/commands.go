@@ -215,7 +215,7 @@ func (f *Feed) sharesNodeList(old *state.PromisedStart, p *view.Promise) bool {
 func promiseUnchanged(old *state.PromisedStart, p *view.Promise, sameNodes bool) bool {
 	sameStart := old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition
 	sameRequest := old.Fingerprint == p.Fingerprint && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
-	if !sameStart || !sameRequest || old.HasPreempted != p.HasPreempted {
+	if !sameStart || !sameRequest || old.HasPreempted != p.HasPreempted || old.Tentative != p.Tentative {
 		return false
 	}
 	sameTask := func(a state.PromisedTask, b view.Promise) bool { return promiseUnchanged(taskPromise(&a), &b, false) }
@@ -238,7 +238,7 @@ func shareUnchanged(a state.PromisedShare, b view.PromisedNode) bool {
 // toState converts a scheduler promise to its stored form.
 func toState(p *view.Promise) state.PromisedStart {
 	out := state.PromisedStart{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Fingerprint: p.Fingerprint, Limit: p.Limit,
-		HasPreempted: p.HasPreempted, Nodes: slices.Grow([]state.PromisedShare(nil), len(p.Nodes))}
+		HasPreempted: p.HasPreempted, Tentative: p.Tentative, Nodes: slices.Grow([]state.PromisedShare(nil), len(p.Nodes))}
 	for i := range p.NextTasks {
 		x := toState(&p.NextTasks[i])
 		out.NextTasks = append(out.NextTasks, state.PromisedTask{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit})

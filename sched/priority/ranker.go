@@ -96,6 +96,13 @@ func (r *Ranker) rankIn(j *job.Job, part string, m Inputs) Rank {
 	return rank
 }
 
+// SitePoints returns the priority points that a job gets in a partition for its QOS, its association's
+// priority and the partition.
+func (r *Ranker) SitePoints(j *job.Job, part string) int64 {
+	f := r.rankIn(j, part, r.inputs(j, 0)).Factors
+	return wholePoints(weigh(f.QOS, r.Weights.QOS) + weigh(f.Assoc, r.Weights.Assoc) + weigh(f.Partition, r.Weights.Partition))
+}
+
 func firstPartition(j *job.Job) string {
 	if len(j.Request.Partitions) == 0 {
 		return ""

@@ -1,123 +1,176 @@
 package queue
 
 import (
+	"slices"
+	"sort"
+
 	"muster/job"
-	"muster/partition/placement"
+	"muster/partition"
 	"muster/sched/priority"
 	"muster/sched/view"
 )
 
-const (
-	// shortLimit is the longest time limit that earns a head start. A job that overtakes another
-	// can delay it by its whole limit, so longer jobs never overtake.
-	shortLimit job.Minutes = 60
-	// widePenalty is how many times longer a job counts if it takes a whole partition, whose nodes
-	// must drain before it can start.
-	widePenalty = 10
-)
+// balancer implements the balanced order, which adds points for shortness to the priorities.
+type balancer struct {
+	classes []classShape      // by Class.Number
+	sizers  []*priority.Sizer // by partition; nil until needed
+	isAging bool              // the points of some job of the last queue will still rise
 
-// headStart returns the waiting time that a job is credited with, in milliseconds. It is inversely
-// proportional to the job's limit: the smallest jobs get one hour for a limit of one hour, and 60
-// hours for one minute. size ranges from 0 to wholePartition.
-func headStart(limit job.Minutes, size int64) job.Time {
-	if limit > shortLimit {
-		return 0
-	}
-	credit := int64(shortLimit) * int64(shortLimit) * 60_000 / int64(max(1, limit))
-	return job.Time(credit * wholePartition / (wholePartition + (widePenalty-1)*size))
+	// Buffers.
+	scored    []scoredEntry
+	positions []int32
+	sorter    sorter[int32]
 }
 
-// balancedPolicy orders jobs of equal priority by the time they have waited plus their headStart.
-// All jobs age alike, so two jobs never change places while they wait. No job starves, because only
-// jobs that arrive within the largest head start can overtake it.
-type balancedPolicy struct {
-	classes []classHeadStarts // by Class.Number
-	sizers  []*sizer          // by partition; nil until needed
-	sorter  sorter
-}
-
-// classHeadStarts caches the head starts of a class, because measuring a job's size is costly.
-type classHeadStarts struct {
-	class      *view.Class
-	partitions []partitionHeadStart
-}
-
-type partitionHeadStart struct {
+// classShape caches the shape of a class in one partition, and links to those in its others.
+type classShape struct {
+	class     *view.Class
 	partition int16
-	headStart job.Time
+	shape     priority.Shape
+	next      *classShape
 }
 
-func (b *balancedPolicy) Sort(v *view.View, now job.Time, entries []Entry) {
-	b.sorter.sort(entries, func(e *Entry) uint64 {
-		p := &v.Pending[e.Index]
-		since := p.Summary.QueuedSince
-		if since == 0 { // not eligible, so it has not waited
-			since = now
-		}
-		return sortableTime(since - b.jobHeadStart(v, p, e.Partition))
-	})
+type scoredEntry struct {
+	entry    Entry
+	isReady  bool
+	standing standing
+	score    uint64 // priority plus points for shortness
+	capped   uint64 // see capScores
+}
+
+// sort reorders the entries of each tier. They arrive in Slurm's order.
+func (b *balancer) sort(v *view.View, now job.Time, entries []Entry, standings *standings) {
+	scored := b.score(v, now, entries, standings)
+	for len(entries) > 0 {
+		tier := v.Tier(int(entries[0].Partition))
+		end := sort.Search(len(entries), func(i int) bool { return v.Tier(int(entries[i].Partition)) != tier })
+		b.sortTier(scored[:end], entries[:end])
+		scored = scored[end:]
+		entries = entries[end:]
+	}
+}
+
+func (b *balancer) score(v *view.View, now job.Time, entries []Entry, standings *standings) []scoredEntry {
+	weight := v.Policy.ShortnessWeight()
 	common := commonPriority(v)
-	b.sorter.sort(entries, func(e *Entry) uint64 {
-		rank := priorityOf(v, e)
-		if common != 0 && rank != 0 && !v.Pending[e.Index].Summary.FixedPriority {
-			rank = common
+	hasPreempted := map[job.ID]bool{}
+	for i := range v.Promises {
+		if v.Promises[i].HasPreempted {
+			hasPreempted[v.Promises[i].Job] = true
 		}
-		return ^(uint64(v.Tier(int(e.Partition)))<<32 | uint64(rank))
-	})
+	}
+
+	b.isAging = false
+	b.scored = slices.Grow(b.scored[:0], len(entries))
+	for _, e := range entries {
+		p := &v.Pending[e.Index]
+		isReady := p.Summary.ReadyAt <= now
+		base := priorityOf(v, &e)
+		if base != 0 && !p.Summary.FixedPriority {
+			base = max(base, common)
+			factor := b.jobShape(v, p, e.Partition).Shortness(p.Summary.QueuedSince, now)
+			if hasPreempted[p.Summary.ID] { // or a shorter job would take what its victims leave
+				factor = priority.One
+			}
+			e.shortness = uint32(priority.Points(factor, weight))
+			b.isAging = b.isAging || isReady && factor < priority.One
+		}
+		b.scored = append(b.scored, scoredEntry{entry: e, isReady: isReady, standing: standings.of(&e), score: uint64(base) + uint64(e.shortness)})
+	}
+	return b.scored
 }
 
-// sortableTime maps times, which may be negative, to sort keys in the same order.
-func sortableTime(t job.Time) uint64 { return uint64(t) ^ 1<<63 }
+// sortTier writes the entries of one tier to sorted, by descending score as far as their standings allow.
+func (b *balancer) sortTier(scored []scoredEntry, sorted []Entry) {
+	b.positions = b.positions[:0]
+	isMixed := false
+	for i := range scored {
+		b.positions = append(b.positions, int32(i))
+		isMixed = isMixed || scored[i].standing != scored[0].standing
+	}
+	b.sorter.sort(b.positions, func(i *int32) uint64 { return ^scored[*i].score })
+	if isMixed {
+		capScores(scored)
+		b.sorter.sort(b.positions, func(i *int32) uint64 { return ^uint64(scored[*i].standing) })
+		b.sorter.sort(b.positions, func(i *int32) uint64 { return ^scored[*i].capped })
+	}
+	for i, position := range b.positions {
+		sorted[i] = scored[position].entry
+		if isMixed { // the caps do not hold for the priorities of a Reranker
+			sorted[i].shortness = 0
+		}
+	}
+}
 
-// jobHeadStart returns a job's head start in a partition. A heterogeneous job gets the smallest
-// one among its components.
-func (b *balancedPolicy) jobHeadStart(v *view.View, p *view.PendingJob, partition int16) job.Time {
-	result := b.classHeadStart(v, p, partition)
+// capScores limits each entry's score to the lowest among the ready entries that are ahead of it and
+// have a higher standing.
+func capScores(scored []scoredEntry) {
+	var caps []*scoredEntry // by strictly descending standing and capped score
+	for i := range scored {
+		e := &scored[i]
+		at := sort.Search(len(caps), func(k int) bool { return caps[k].standing <= e.standing })
+		if at > 0 && caps[at-1].capped <= e.score {
+			e.capped = caps[at-1].capped
+			continue
+		}
+		e.capped = e.score
+		if !e.isReady || at < len(caps) && caps[at].standing == e.standing && caps[at].capped <= e.capped {
+			continue
+		}
+		end := at
+		for end < len(caps) && caps[end].capped >= e.capped {
+			end++
+		}
+		caps = slices.Replace(caps, at, end, e)
+	}
+}
+
+func (b *balancer) jobShape(v *view.View, p *view.PendingJob, part int16) priority.Shape {
+	shape := b.classShape(v, p, part)
 	for i := range p.Components {
 		component := &p.Components[i]
-		first := partitionsOf(v, component.Class.Request)[0]
-		result = min(result, b.classHeadStart(v, component, first))
+		shape = shape.With(b.classShape(v, component, partitionsOf(v, component.Class.Request)[0]))
 	}
-	return result
+	return shape
 }
 
-func (b *balancedPolicy) classHeadStart(v *view.View, p *view.PendingJob, partition int16) job.Time {
-	if partition < 0 {
-		return 0
+func (b *balancer) classShape(v *view.View, p *view.PendingJob, part int16) priority.Shape {
+	if part < 0 {
+		return priority.Shape{}
 	}
 	number := int(p.ClassNumber) // all unnumbered classes take turns in element 0
 	for number >= len(b.classes) {
-		b.classes = append(b.classes, classHeadStarts{})
+		b.classes = append(b.classes, classShape{})
 	}
 	cached := &b.classes[number]
-	if cached.class != p.Class {
-		*cached = classHeadStarts{class: p.Class}
-	}
-	for _, c := range cached.partitions {
-		if c.partition == partition {
-			return c.headStart
+	for cached.class == p.Class {
+		if cached.partition == part {
+			return cached.shape
 		}
+		if cached.next == nil {
+			cached.next = &classShape{}
+		}
+		cached = cached.next
 	}
-	result := b.computeHeadStart(v, p.Class.Request, partition)
-	cached.partitions = append(cached.partitions, partitionHeadStart{partition: partition, headStart: result})
-	return result
+	*cached = classShape{class: p.Class, partition: part, shape: b.sizer(v, part).Shape(p.Class.Request)}
+	return cached.shape
 }
 
-func (b *balancedPolicy) computeHeadStart(v *view.View, r *job.Request, partition int16) job.Time {
-	p := &v.Partitions[partition]
-	limit := p.TimeLimitFor(r)
-	if limit > shortLimit { // the size makes no difference
-		return 0
+func (b *balancer) sizer(v *view.View, part int16) *priority.Sizer {
+	if b.sizers[part] == nil {
+		p := &v.Partitions[part]
+		nodes := make([]*partition.Node, len(p.Nodes))
+		for i, node := range p.Nodes {
+			nodes[i] = v.Nodes[node].Host.Node
+		}
+		b.sizers[part] = priority.NewSizer(v.Policy, p.Partition, nodes)
 	}
-	if b.sizers[partition] == nil {
-		b.sizers[partition] = newSizer(v, p)
-	}
-	return headStart(limit, b.sizers[partition].size(*placement.NewRequirements(r, p.Partition, v.Policy)))
+	return b.sizers[part]
 }
 
 // commonPriority returns the priority that stands for all default priorities in a cluster without
-// multifactor priority, where they only number the jobs. It is the highest of them, so a job with
-// an explicit priority comes before or after all the others. With multifactor priority it is 0.
+// multifactor priority, where they only number the jobs. It is the highest of them. With multifactor
+// priority it is 0.
 func commonPriority(v *view.View) uint32 {
 	if v.Policy.Priority.Multifactor {
 		return 0

@@ -11,26 +11,6 @@ import (
 	"muster/sched/priority"
 )
 
-func TestHeadStart(t *testing.T) {
-	for _, c := range []struct {
-		limit job.Minutes
-		size  int64
-		want  job.Time
-	}{
-		{1, 0, 60 * hour},
-		{1, wholePartition, 6 * hour},
-		{10, 0, 6 * hour},
-		{60, 0, hour},
-		{60, wholePartition, 6 * minute},
-		{61, 0, 0},
-		{job.Unlimited, 0, 0},
-	} {
-		if got := headStart(c.limit, c.size); got != c.want {
-			t.Errorf("headStart(%d, %d) = %d, want %d", c.limit, c.size, got, c.want)
-		}
-	}
-}
-
 func TestBalanced_Order(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -38,16 +18,15 @@ func TestBalanced_Order(t *testing.T) {
 		want []job.ID
 	}{
 		{"shorter first", []testJob{{limit: 600, waited: minute}, {limit: 60}, {limit: 1}}, []job.ID{3, 2, 1}},
-		{"smaller first", []testJob{{limit: 10, gpusPerNode: 8}, {limit: 10, gpusPerNode: 1}}, []job.ID{2, 1}},
-		{"equal jobs by ID", []testJob{{limit: 10}, {limit: 10}}, []job.ID{1, 2}},
-		{"waiting outweighs a head start", []testJob{{limit: 600, waited: 6 * hour}, {limit: 10}}, []job.ID{1, 2}},
-		{"no limit is long", []testJob{{}, {limit: 600}, {limit: 60}}, []job.ID{3, 1, 2}},
-		{
-			"long jobs by time waited",
-			[]testJob{{limit: 1440, nodes: 4, gpusPerNode: 8, waited: second}, {limit: 120, gpusPerNode: 1}, {limit: 7200, waited: minute}},
-			[]job.ID{3, 1, 2},
-		},
-		{"a job that is not eligible has not waited", []testJob{{limit: 600, waited: testNow}, {limit: 600, waited: second}}, []job.ID{2, 1}},
+		{"similar limits by ID", []testJob{{limit: 1440}, {limit: 1200}}, []job.ID{1, 2}},
+		{"hours before days", []testJob{{limit: 1440, waited: 6 * hour}, {limit: 240}}, []job.ID{2, 1}},
+		{"two days of waiting outweigh any limit", []testJob{{waited: 48 * hour}, {limit: 1}}, []job.ID{1, 2}},
+		{"a wide job ages faster", []testJob{{limit: 600, waited: 12 * hour}, {limit: 600, nodes: 4, gpusPerNode: 8, waited: 12 * hour}, {limit: 1}}, []job.ID{2, 3, 1}},
+		{"no limit is long", []testJob{{}, {limit: 600}, {limit: 60}}, []job.ID{3, 2, 1}},
+		{"a job that is not eligible has not waited", []testJob{{limit: 600, waited: testNow}, {limit: 60}}, []job.ID{2, 1}},
+		{"shortness adds to the priority", []testJob{{limit: 600, priority: 9000}, {limit: 600, priority: 100}, {limit: 60}}, []job.ID{1, 3, 2}},
+		{"by limit behind an explicit priority", []testJob{{limit: 600, priority: 2, fixed: true}, {limit: 600}, {limit: 1}}, []job.ID{1, 3, 2}},
+		{"a nice job passes no other", []testJob{{limit: 600}, {limit: 1, nice: 1}, {limit: 60}}, []job.ID{3, 1, 2}},
 		{
 			"a heterogeneous job is as long as its longest component",
 			[]testJob{{limit: 600}, {limit: 1, components: []testJob{{limit: 600}}}, {limit: 1, components: []testJob{{limit: 5}}}},
@@ -89,6 +68,7 @@ var (
 			nodes:       rapid.Uint32Range(1, 4).Draw(t, "nodes"),
 			gpusPerNode: rapid.Uint64Range(0, 8).Draw(t, "GPUs"),
 			priority:    rapid.Uint32Range(1, 2).Draw(t, "priority"),
+			nice:        rapid.Int32Range(-2, 2).Draw(t, "nice"),
 		}
 	}), 2, 20)
 )
@@ -106,35 +86,34 @@ func TestBalanced_LongerLimitNeverMovesAhead(t *testing.T) {
 	})
 }
 
-// Only a short job of the same priority overtakes, and only if it arrives within 60 hours. This
-// bounds the work that can get ahead of a job.
+// A job that has waited for two days, or has a lower nice value, stays ahead of all the jobs with its nice
+// value or a higher one that are behind it in Slurm's order.
 func TestBalanced_OvertakingIsBounded(t *testing.T) {
-	v := newTestView(partition.OrderBalanced, 4)
 	rapid.Check(t, func(t *rapid.T) {
 		jobs := anyQueue.Draw(t, "jobs")
-		order := orderOf(v, jobs)
-		for position, id := range order {
+		slurm := orderOf(newTestView(partition.OrderSlurm, 4), jobs)
+		balanced := orderOf(newTestView(partition.OrderBalanced, 4), jobs)
+		for position, id := range slurm {
 			ahead := jobs[id-1]
-			for _, other := range order[position+1:] {
+			for _, other := range slurm[position+1:] {
 				behind := jobs[other-1]
-				later := behind.waited - ahead.waited
-				mayOvertake := ahead.limit <= 60 && later <= 60*hour
-				if ahead.priority < behind.priority || ahead.priority == behind.priority && later > 0 && !mayOvertake {
-					t.Fatalf("%+v is ahead of %+v", ahead, behind)
+				isProtected := ahead.nice < behind.nice || ahead.nice == behind.nice && ahead.waited >= 48*hour
+				if isProtected && slices.Index(balanced, other) < slices.Index(balanced, id) {
+					t.Fatalf("%+v has passed %+v", behind, ahead)
 				}
 			}
 		}
 	})
 }
 
-// The order depends neither on the time nor on the queues that the Builder has seen, although
-// their classes had the same numbers.
+// The order depends neither on the time within an hour nor on the queues that the Builder has seen,
+// although their classes had the same numbers.
 func TestBalanced_OrderIsStable(t *testing.T) {
 	v := newTestView(partition.OrderBalanced, 4)
 	reused := NewBuilder(v)
 	rapid.Check(t, func(t *rapid.T) {
 		want := orderOf(v, anyQueue.Draw(t, "jobs"))
-		for _, now := range []job.Time{testNow, testNow + 100*hour} {
+		for _, now := range []job.Time{testNow, testNow + hour - 1} {
 			if got := buildOrder(reused, v, now); !slices.Equal(got, want) {
 				t.Fatalf("at %d: got order %v, want %v", now, got, want)
 			}

@@ -7,12 +7,10 @@
 //  3. jobs in advance reservations;
 //  4. the partition's tier;
 //  5. jobs that were requeued with --requeue=expedite after a node failure;
-//  6. the job's priority;
-//  7. the [Policy] that the cluster file selects.
+//  6. the job's priority, to which the balanced order adds points for shortness;
+//  7. the order of submission.
 //
 // With a fair-share lookahead, a [Reranker] keeps the priorities current as jobs start.
-//
-// To add a policy, implement Policy and return it from newPolicy.
 package queue
 
 import (
@@ -22,6 +20,7 @@ import (
 
 	"muster/job"
 	"muster/partition"
+	"muster/sched/priority"
 	"muster/sched/view"
 )
 
@@ -43,34 +42,17 @@ type Entry struct {
 
 	inReservation bool
 	expedited     bool
+	shortness     uint32 // points that a Reranker adds to the priority
 }
-
-// Policy orders jobs that have the same tier and priority.
-type Policy interface {
-	// Sort reorders entries in place. They arrive by descending tier, descending priority and
-	// ascending job ID.
-	Sort(v *view.View, now job.Time, entries []Entry)
-}
-
-func newPolicy(v *view.View) Policy {
-	if v.Policy.Order == partition.OrderBalanced {
-		return &balancedPolicy{sizers: make([]*sizer, len(v.Partitions))}
-	}
-	return slurmPolicy{}
-}
-
-// slurmPolicy keeps jobs of equal priority in the order of submission.
-type slurmPolicy struct{}
-
-func (slurmPolicy) Sort(*view.View, job.Time, []Entry) {}
 
 // Builder builds the queues of successive views that have the same policy, partitions and nodes.
 // It is not safe for concurrent use.
 type Builder struct {
-	policy  Policy
-	classes []classInfo // by Class.Number
-	entries []Entry
-	sorter  sorter
+	balancer  balancer
+	standings standings
+	classes   []classInfo // by Class.Number
+	entries   []Entry
+	sorter    sorter[Entry]
 }
 
 // classInfo caches the parts of a request that Build reads for every job.
@@ -82,7 +64,7 @@ type classInfo struct {
 
 // NewBuilder returns a Builder for views like v.
 func NewBuilder(v *view.View) *Builder {
-	return &Builder{policy: newPolicy(v)}
+	return &Builder{balancer: balancer{sizers: make([]*priority.Sizer, len(v.Partitions))}}
 }
 
 // Build returns the entries of all pending jobs in order. The result is valid until the next call.
@@ -90,7 +72,10 @@ func (b *Builder) Build(v *view.View, now job.Time) []Entry {
 	entries := b.listEntries(v)
 	sortByPartitionPriority(v, entries)
 	b.sorter.sort(entries, func(e *Entry) uint64 { return ^uint64(v.Tier(int(e.Partition))) })
-	b.policy.Sort(v, now, entries)
+	b.standings.reset(v)
+	if v.Policy.Order == partition.OrderBalanced {
+		b.balancer.sort(v, now, entries, &b.standings)
+	}
 	b.moveExpeditedFirst(v, entries)
 
 	entries = addMagneticEntries(v, now, entries)
@@ -103,6 +88,14 @@ func (b *Builder) Build(v *view.View, now job.Time) []Entry {
 	}
 	b.entries = entries
 	return entries
+}
+
+// NextChange returns when time alone may change the order of the last queue, or 0 if it cannot.
+func (b *Builder) NextChange(now job.Time) job.Time {
+	if !b.balancer.isAging {
+		return 0
+	}
+	return priority.NextAging(now)
 }
 
 // listEntries returns one entry for each partition of each job, in the order of the view.

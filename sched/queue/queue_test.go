@@ -56,6 +56,7 @@ type testJob struct {
 	gpusPerNode uint64
 	priority    uint32 // 0 means 1
 	fixed       bool   // the priority was set explicitly
+	nice        int32
 	partitions  []string
 	reservation string
 	qos         string
@@ -68,6 +69,7 @@ func (d testJob) pending(id job.ID) view.PendingJob {
 	r := &job.Request{
 		Partitions:  d.partitions,
 		Reservation: d.reservation,
+		Nice:        d.nice,
 		Size:        job.Size{MinNodes: d.nodes},
 		Timing:      job.Timing{Limit: d.limit},
 	}
@@ -122,7 +124,7 @@ func orderOf(v *view.View, jobs []testJob) []job.ID {
 	return buildOrder(NewBuilder(v), v, testNow)
 }
 
-// The criteria above the policy decide in both orders, even against a short job that has waited.
+// These criteria decide in both orders, even against a short job that has waited.
 func TestBuild_Criteria(t *testing.T) {
 	short := testJob{limit: 1, waited: hour, priority: 5, qos: "normal"}
 	for _, c := range []struct {
@@ -132,7 +134,9 @@ func TestBuild_Criteria(t *testing.T) {
 		want      []job.ID
 	}{
 		{name: "equal priority", other: testJob{priority: 5}, want: []job.ID{1, 2}},
-		{name: "higher priority", other: testJob{priority: 6}, want: []job.ID{2, 1}},
+		{name: "much higher priority", other: testJob{priority: 10_006}, want: []job.ID{2, 1}},
+		{name: "higher explicit priority", other: testJob{priority: 6, fixed: true}, want: []job.ID{2, 1}},
+		{name: "higher priority by QOS", other: testJob{priority: 6, qos: "high"}, want: []job.ID{2, 1}},
 		{name: "higher tier", other: testJob{partitions: []string{"urgent"}}, want: []job.ID{2, 1}},
 		{name: "two partitions", other: testJob{partitions: []string{"main", "urgent"}}, want: []job.ID{2, 1, 2}},
 		{name: "unknown partition", other: testJob{partitions: []string{"gone"}, priority: 6}, want: []job.ID{1, 2}},

@@ -69,8 +69,7 @@ func bandLength(v *view.View, entries []Entry, cache qosCache) int {
 	var present []*accounting.QOS
 	for i := range entries {
 		e := &entries[i]
-		sameTier := v.Tier(int(e.Partition)) == v.Tier(int(first.Partition))
-		if !sameTier || e.inReservation != first.inReservation || e.expedited != first.expedited {
+		if !inSameBand(v, first, e) {
 			return i
 		}
 		if !v.Policy.Priority.QOSTier && !v.PreemptsByQOS() {
@@ -203,10 +202,10 @@ func (r *Reranker) rank(queues []assocQueue) {
 }
 
 // firstPriority returns the stored priority of a queue's first entry, with its points for fair share
-// replaced by the current ones.
+// replaced by the current ones, plus those for shortness.
 func (r *Reranker) firstPriority(q *assocQueue) int64 {
 	e := &r.entries[q.positions[0]]
-	stored := int64(priorityOf(r.view, e))
+	stored := int64(priorityOf(r.view, e)) + int64(e.shortness)
 	if q.assoc == nil {
 		return stored
 	}

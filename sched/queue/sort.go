@@ -7,17 +7,17 @@ import (
 
 // sorter is a stable radix sort with reusable buffers. Every cycle sorts the whole queue, and most
 // keys differ in only a few bits.
-type sorter struct {
-	items, spare []keyedEntry
+type sorter[T any] struct {
+	items, spare []keyedEntry[T]
 }
 
-type keyedEntry struct {
+type keyedEntry[T any] struct {
 	key   uint64
-	entry Entry
+	entry T
 }
 
 // sort orders entries by ascending key. Entries with equal keys keep their order.
-func (s *sorter) sort(entries []Entry, key func(*Entry) uint64) {
+func (s *sorter[T]) sort(entries []T, key func(*T) uint64) {
 	from := slices.Grow(s.items[:0], len(entries))[:len(entries)]
 	to := slices.Grow(s.spare[:0], len(entries))[:len(entries)]
 	s.items = from
@@ -25,7 +25,7 @@ func (s *sorter) sort(entries []Entry, key func(*Entry) uint64) {
 
 	var differing uint64
 	for i := range entries {
-		from[i] = keyedEntry{key: key(&entries[i]), entry: entries[i]}
+		from[i] = keyedEntry[T]{key: key(&entries[i]), entry: entries[i]}
 		differing |= from[i].key ^ from[0].key
 	}
 	if differing == 0 {
@@ -43,7 +43,7 @@ func (s *sorter) sort(entries []Entry, key func(*Entry) uint64) {
 }
 
 // sortByByte is one counting sort pass over the eight key bits from shift upward.
-func sortByByte(from, to []keyedEntry, shift int) {
+func sortByByte[T any](from, to []keyedEntry[T], shift int) {
 	var next [257]int32
 	for i := range from {
 		next[from[i].key>>shift&0xff+1]++

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"math"
 	"slices"
 
 	"muster/accounting"
@@ -50,11 +51,13 @@ type JobSummary struct {
 	Subject         uint32 // limits.Subject.Number
 	Priority        uint32
 	FairSharePoints uint32 // see job.Job.FairSharePoints
+	Adjustment      int32  // the site factor minus the nice value
 	Throttle        uint32 // maximum number of running tasks of the array; 0 is unlimited
 	MinUsage        limits.MinUsage
 	InArray         bool
 	HasDeadline     bool
 	FixedPriority   bool // the priority was set explicitly
+	LoweredPriority bool // see job.Job.LoweredPriority
 	Expedited       bool // see job.Job.Expedited
 	Terminating     bool // the job is not pending yet; see View.WithRequeuingJobs
 }
@@ -79,6 +82,8 @@ func NewJobInfo(j *job.Job, subject *limits.Subject) JobInfo {
 		InArray:         j.Array.JobID != 0,
 		HasDeadline:     j.Request.Timing.Deadline != 0,
 		FixedPriority:   j.FixedPriority,
+		LoweredPriority: j.LoweredPriority,
+		Adjustment:      int32(min(max(int64(j.Request.SitePriority)-int64(j.Request.Nice), math.MinInt32), math.MaxInt32)),
 		Expedited:       j.Expedited,
 	}
 	if j.Times.Queued != 0 {

@@ -28,6 +28,14 @@ func (v *View) PreemptsByQOS() bool {
 	return v.Policy.Preempt.Type == partition.PreemptByQOS
 }
 
+// ComparesPriorities reports whether any rule of preemption depends on the priorities of jobs.
+func (v *View) ComparesPriorities() bool {
+	if v.Policy.Preempt.ByPriority || v.Policy.Preempt.Within {
+		return true
+	}
+	return v.Registry != nil && slices.ContainsFunc(v.Registry.QOS, func(q *accounting.QOS) bool { return q.ByPriority || q.Within })
+}
+
 // QOS returns the named QOS, or nil.
 func (v *View) QOS(name string) *accounting.QOS {
 	if v.Registry == nil || name == "" {

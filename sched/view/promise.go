@@ -20,6 +20,7 @@ type Promise struct {
 	Fingerprint  uint64      // of the request and partition rules for which it was made
 	Limit        job.Minutes // reduced time limit of a job with --time-min; otherwise 0
 	HasPreempted bool        // jobs were preempted for this start
+	Tentative    bool        // the job is beyond the reservation depth, so jobs of its own rank may delay it
 
 	// NextTasks holds the promises of an array's later tasks, by ascending index. Only their Task,
 	// Start, Nodes, Licenses and Limit are set.

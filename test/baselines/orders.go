@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand"
 	"slices"
+	"time"
 
 	"muster/conf/settings"
 	"muster/partition"
@@ -28,10 +29,22 @@ var swfFiles = map[string]string{
 	"NASA-iPSC":  "NASA-iPSC-1993-3.1-cln.swf",
 }
 
+// phillyWindows maps the names of workloads to the first days of two weeks of the Philly trace. Every
+// third job of those weeks runs on one pool of windowGPUs.
+var phillyWindows = map[string]time.Time{
+	"Philly-Nov": time.Date(2017, 11, 6, 0, 0, 0, 0, time.UTC),
+	"Philly-Dec": time.Date(2017, 12, 4, 0, 0, 0, 0, time.UTC),
+}
+
+const windowGPUs = 160
+
+// usualWeights is the priority of the "weights" variant.
+var usualWeights = partition.Priority{Multifactor: true, Age: 10_000, FairShare: 10_000, MaxAge: week, HalfLife: week, CalcPeriod: 300, DampeningFactor: 1}
+
 // The "orders" table has a row for each combination of these workloads, variants and orders.
 var (
-	orderWorkloads = []string{"KTH-SP2", "Lublin-1", "Lublin-2", "CEA-Curie", "LLNL-Atlas", "NASA-iPSC", "Philly"}
-	orderVariants  = []string{"original", "load-80", "load-120", "shuffled", "7-day-limits"}
+	orderWorkloads = []string{"KTH-SP2", "Lublin-1", "Lublin-2", "CEA-Curie", "LLNL-Atlas", "NASA-iPSC", "Philly", "Philly-Nov", "Philly-Dec"}
+	orderVariants  = []string{"original", "load-80", "load-120", "shuffled", "7-day-limits", "loose-limits", "weights"}
 	orders         = []string{partition.OrderSlurm, partition.OrderBalanced}
 )
 
@@ -58,6 +71,10 @@ func ordersTable(o Options) ([]Row, error) {
 		}
 		for _, variant := range variants {
 			varied := applyVariant(jobs, variant)
+			cluster := cluster
+			if variant == "weights" {
+				cluster.Policy.Priority = usualWeights
+			}
 			for _, order := range policies {
 				row, err := simulateOrder(varied, cluster, order)
 				if err != nil {
@@ -76,10 +93,13 @@ func ordersTable(o Options) ([]Row, error) {
 // papers, an SWF machine is one pool of processors, and a job without a time limit gets its run
 // time as the limit.
 func loadOrderWorkload(dir, name string) ([]trace.Job, settings.Cluster, error) {
-	if name == "Philly" {
+	if from, isWindow := phillyWindows[name]; isWindow || name == "Philly" {
 		w, err := loadPhilly(dir)
 		if err != nil {
 			return nil, settings.Cluster{}, err
+		}
+		if isWindow {
+			return sampleWindow(w.Jobs, from.Unix()), sim.Machine(windowGPUs), nil
 		}
 		return w.Jobs, phillyCluster(phillyNodes), nil
 	}
@@ -93,6 +113,17 @@ func loadOrderWorkload(dir, name string) ([]trace.Job, settings.Cluster, error) 
 	return w.Jobs, sim.Machine(w.Procs), nil
 }
 
+// sampleWindow returns every third job of two weeks, with one processor for each of its GPUs.
+func sampleWindow(jobs []trace.Job, from int64) []trace.Job {
+	jobs = slices.DeleteFunc(jobs, func(j trace.Job) bool { return j.Submit < from || j.Submit >= from+2*week })
+	var sample []trace.Job
+	for i := 0; i < len(jobs); i += 3 {
+		jobs[i].Request = nil
+		sample = append(sample, jobs[i])
+	}
+	return sample
+}
+
 // applyVariant returns a copy of jobs, changed as one of orderVariants describes. The copy is
 // sorted by submit time, which counts from the first submission.
 func applyVariant(jobs []trace.Job, variant string) []trace.Job {
@@ -104,6 +135,7 @@ func applyVariant(jobs []trace.Job, variant string) []trace.Job {
 	first := jobs[0].Submit
 	weeks := (jobs[len(jobs)-1].Submit-first)/week + 1
 	shuffledWeeks := derangement(int(weeks))
+	rng := rand.New(rand.NewSource(1))
 
 	for i := range jobs {
 		j := &jobs[i]
@@ -118,6 +150,9 @@ func applyVariant(jobs []trace.Job, variant string) []trace.Job {
 		case "7-day-limits":
 			j.Run = min(j.Run, j.Limit)
 			j.Limit = week
+		case "loose-limits":
+			j.Run = min(j.Run, j.Limit)
+			j.Limit = j.Run * (100 + rng.Int63n(301)) / 100
 		}
 	}
 	slices.SortStableFunc(jobs, bySubmit)
@@ -151,12 +186,32 @@ func simulateOrder(jobs []trace.Job, cluster settings.Cluster, order string) (Ro
 		return Row{}, fmt.Errorf("%d jobs never started", result.Unstarted)
 	}
 	s := result.Summary()
+	wideMean, wideMax := widestWaits(result.Spans)
 	return Row{
 		Policy:       order,
 		Jobs:         s.Jobs,
 		MeanSlowdown: s.MeanSlowdown,
 		MeanWait:     s.MeanWait,
 		MaxWait:      float64(s.MaxWait),
+		WideMeanWait: wideMean,
+		WideMaxWait:  wideMax,
 		Utilization:  s.Utilization(int(result.CPUs)),
 	}, nil
+}
+
+// widestWaits returns the mean and the longest wait, in seconds, of the widest 1% of the jobs and of
+// all that are as wide as one of those.
+func widestWaits(spans []sim.Span) (mean, longest float64) {
+	spans = slices.SortedFunc(slices.Values(spans), func(a, b sim.Span) int { return cmp.Compare(b.CPUs, a.CPUs) })
+	var sum, count float64
+	for _, s := range spans {
+		if s.CPUs < spans[len(spans)/100].CPUs {
+			break
+		}
+		wait := float64(s.Start-s.Submit) / 1000
+		sum += wait
+		count++
+		longest = max(longest, wait)
+	}
+	return sum / max(1, count), longest
 }

@@ -55,7 +55,7 @@ func columnNames(table string) []string {
 	case "rlscheduler":
 		return []string{"workload", "policy", "backfill", "bsld", "utilization", "max wait"}
 	case "orders":
-		return []string{"workload", "variant", "policy", "jobs", "bsld", "utilization", "mean wait", "max wait"}
+		return []string{"workload", "variant", "policy", "jobs", "bsld", "utilization", "mean wait", "max wait", "wide mean", "wide max"}
 	default:
 		return []string{"workload", "policy", "jobs", "bsld", "rms", "max bsld", "turnaround", "max turnaround", "utilization"}
 	}
@@ -92,6 +92,7 @@ func formatRow(table string, r *Row) []string {
 		return []string{
 			r.Workload, r.Variant, r.Policy, strconv.Itoa(r.Jobs),
 			fixed(r.MeanSlowdown, 2), fixed(r.Utilization, 3), fixed(r.MeanWait, 0), fixed(r.MaxWait, 0),
+			fixed(r.WideMeanWait, 0), fixed(r.WideMaxWait, 0),
 		}
 	default:
 		return []string{

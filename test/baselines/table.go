@@ -53,7 +53,9 @@ type Row struct {
 	RMSSlowdown    float64            `json:"rms_bounded_slowdown,omitempty"`
 	MaxSlowdown    float64            `json:"max_bounded_slowdown,omitempty"`
 	MeanWait       float64            `json:"mean_wait_s,omitempty"`
-	MaxWait        float64            `json:"max_wait_s,omitempty"` // mean over the windows, if any
+	MaxWait        float64            `json:"max_wait_s,omitempty"`       // mean over the windows, if any
+	WideMeanWait   float64            `json:"wide_mean_wait_s,omitempty"` // see widestWaits
+	WideMaxWait    float64            `json:"wide_max_wait_s,omitempty"`
 	MeanTurnaround float64            `json:"mean_turnaround_s,omitempty"`
 	MaxTurnaround  int64              `json:"max_turnaround_s,omitempty"`
 	Utilization    float64            `json:"utilization,omitempty"`

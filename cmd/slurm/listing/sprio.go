@@ -29,7 +29,7 @@ func PriorityColumns() []PriorityColumn {
 		{'A', "AGE"}, {'B', "ASSOC"}, {'F', "FAIRSHARE"}, {'J', "JOBSIZE"}, {'P', "PARTITION"}, {'n', "QOSNAME"},
 		{'Q', "QOS"}, {'N', "NICE"}, {'a', "AGE"}, {'b', "ASSOC"}, {'f', "FAIRSHARE"}, {'j', "JOBSIZE"},
 		{'p', "PARTITION"}, {'q', "QOS"}, {'T', "TRES"}, {'t', "TRES"}, {'c', "CLUSTER"}, {'s', "SLUID"},
-		{'y', "PRIORITY"},
+		{'y', "PRIORITY"}, {'H', "SHORTNESS"}, {'h', "SHORTNESS"},
 	}
 }
 
@@ -49,6 +49,8 @@ func priorityFactor(r *api.PriorityRecord, letter byte) *api.PriorityFactor {
 		return &r.PartitionFactor
 	case 'Q', 'q':
 		return &r.QOSFactor
+	case 'H', 'h':
+		return &r.ShortnessFactor
 	}
 	return nil
 }
@@ -108,7 +110,7 @@ func priorityText(r *api.PriorityRecord, cluster string, letter byte) string {
 
 // factorWeights returns the weights by the format letter of their factor.
 func factorWeights(w *partition.Priority) map[byte]uint32 {
-	return map[byte]uint32{'S': 1, 'A': w.Age, 'B': w.Assoc, 'F': w.FairShare, 'J': w.JobSize, 'P': w.Partition, 'Q': w.QOS}
+	return map[byte]uint32{'S': 1, 'A': w.Age, 'B': w.Assoc, 'F': w.FairShare, 'J': w.JobSize, 'P': w.Partition, 'Q': w.QOS, 'H': w.Shortness}
 }
 
 // weightText returns the text of a column for --weights.
@@ -144,7 +146,7 @@ func SprioFlags() []opt.Flag {
 		{Name: "helpformat", Help: "list the letters for --format"},
 		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs, by job ID or SLUID"},
 		{Name: "local", Note: cli.NoteSingleCluster},
-		{Name: "long", Short: 'l', Help: "show all priority factors, the user and the account"},
+		{Name: "long", Short: 'l', Help: "show all of Slurm's priority factors, the user and the account"},
 		{Name: "noheader", Short: 'h', Help: cli.HelpNoHeader},
 		{Name: "norm", Short: 'n', Help: "show normalized factors instead of weighted ones"},
 		{Name: "partition", Short: 'p', Arg: required, ArgName: "LIST", Help: "show only jobs in these partitions"},
@@ -234,7 +236,7 @@ func Sprio(in *cli.Invocation) int {
 	case "help", "usage":
 		return cli.PrintHelpOrUsage(in, o.help, cli.Help{
 			Usage:   "[OPTIONS...]",
-			Summary: "Show the factors that make up the priority of pending jobs.",
+			Summary: "Show the factors that make up the priority of pending jobs. In the balanced order, the queue is sorted by PRIORITY plus SHORTNESS (%H, or normalized %h).",
 			Flags:   SprioFlags(),
 		})
 	case "helpformat":
@@ -335,6 +337,9 @@ func weightedFactorFormat(w *partition.Priority, norm bool) string {
 	}
 	if len(w.TRES) > 0 {
 		b.WriteString(map[bool]string{false: " %.20T", true: " %20t"}[norm])
+	}
+	if w.Shortness != 0 { // last, so that Slurm's columns keep their positions
+		b.WriteString(map[bool]string{false: " %.10H", true: " %10h"}[norm])
 	}
 	return b.String()
 }

@@ -91,6 +91,9 @@ func (c *controlCall) buildTop() (*state.Reprioritize, *api.Error) {
 		if !ok {
 			return nil, api.Errorf(api.ErrState, textLowestPriority)
 		}
+		if snap.Cluster().Policy.ShortnessWeight() > 0 {
+			keepBehind(list, positions)
+		}
 		cmd.List = append(cmd.List, list...)
 	}
 	if len(cmd.List) > maxTopJobs {
@@ -218,4 +221,21 @@ func swapPriorities(group []rankedJob, positions map[job.ID]int, mayBoost bool) 
 		out[i] = state.JobPriority{Job: j.id, Priority: uint32(priority), FairSharePoints: j.fairSharePoints, SetNice: true, Nice: j.nice}
 	}
 	return out, true
+}
+
+// keepBehind gives each job of a reordered group a higher nice value than the named jobs ahead of it.
+// Otherwise it could pass them again by a shorter time limit.
+func keepBehind(list []state.JobPriority, positions map[job.ID]int) {
+	least := int64(math.MinInt32)
+	ceiling := int64(math.MaxUint32) // keeps the order of the priorities
+	for i := range list {
+		j := &list[i]
+		raise := max(0, least-int64(j.Nice), int64(j.Priority)-ceiling)
+		j.Nice = int32(min(int64(j.Nice)+raise, math.MaxInt32))
+		j.Priority = uint32(max(1, int64(j.Priority)-raise))
+		if positions[j.Job] != 0 {
+			least = int64(j.Nice) + 1
+			ceiling = int64(j.Priority) - 1
+		}
+	}
 }

@@ -17,6 +17,7 @@ import (
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/feed"
 	"muster/sched/priority"
 	"muster/state"
 )
@@ -345,27 +346,29 @@ func (t *registryLister) priorities() {
 	}
 	now := max(t.core.Now(), t.snap.Now())
 	visibility := t.request.Visibility(t.snap, "jobs")
+	shortness := feed.NewShortness(t.snap)
 	for j := range t.snap.PendingJobs() {
 		eligible := j.Times.Eligible != 0 && j.Times.Eligible <= now
 		if !visibility.CanSeeJob(j) || j.Hold.IsHeld() || !eligible {
 			continue
 		}
 		for _, name := range j.Request.Partitions {
-			t.out.Priorities = append(t.out.Priorities, priorityRecord(j, name, ranker.Breakdown(j, name, t.snap.UsageAt()), ranker.Weights))
+			record := priorityRecord(j, name, ranker.Breakdown(j, name, t.snap.UsageAt()), ranker.Weights)
+			if factor, ok := shortness.Factor(j, name, now); ok {
+				record.ShortnessFactor = priorityTerm(factor, t.snap.Cluster().Policy.ShortnessWeight())
+			}
+			t.out.Priorities = append(t.out.Priorities, record)
 		}
 	}
 }
 
 func priorityRecord(j *job.Job, partitionName string, rank priority.Rank, w *partition.Priority) api.PriorityRecord {
 	f := rank.Factors
-	term := func(factor uint64, weight uint32) api.PriorityFactor {
-		return api.PriorityFactor{Points: priority.Points(factor, weight), Normalized: api.NewRatio(float64(factor) / float64(priority.One))}
-	}
 	record := api.PriorityRecord{
 		Job: api.JobRef{ID: j.ID, SLUID: j.SLUID}, Partition: partitionName, User: j.Owner.User, Account: j.Account, QOS: j.QOS,
 		Priority: rank.Priority, Site: j.Request.SitePriority, Nice: j.Request.Nice,
-		AgeFactor: term(f.Age, w.Age), AssocFactor: term(f.Assoc, w.Assoc), FairShareFactor: term(f.FairShare, w.FairShare),
-		JobSizeFactor: term(f.JobSize, w.JobSize), PartitionFactor: term(f.Partition, w.Partition), QOSFactor: term(f.QOS, w.QOS),
+		AgeFactor: priorityTerm(f.Age, w.Age), AssocFactor: priorityTerm(f.Assoc, w.Assoc), FairShareFactor: priorityTerm(f.FairShare, w.FairShare),
+		JobSizeFactor: priorityTerm(f.JobSize, w.JobSize), PartitionFactor: priorityTerm(f.Partition, w.Partition), QOSFactor: priorityTerm(f.QOS, w.QOS),
 	}
 	if j.Array.JobID != 0 && j.Array.Task != job.NoTask {
 		record.Job = api.JobRef{ID: j.Array.JobID, HasTask: true, Task: j.Array.Task, SLUID: j.SLUID}
@@ -376,4 +379,12 @@ func priorityRecord(j *job.Job, partitionName string, rank priority.Rank, w *par
 	return record
 }
 
-func (t *registryLister) weights() { t.out.Weights = t.snap.Cluster().Policy.Priority }
+func priorityTerm(factor uint64, weight uint32) api.PriorityFactor {
+	return api.PriorityFactor{Points: priority.Points(factor, weight), Normalized: api.NewRatio(float64(factor) / float64(priority.One))}
+}
+
+func (t *registryLister) weights() {
+	policy := &t.snap.Cluster().Policy
+	t.out.Weights = policy.Priority
+	t.out.Weights.Shortness = policy.ShortnessWeight()
+}

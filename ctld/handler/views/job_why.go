@@ -114,6 +114,7 @@ func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *servic
 		LikelyStart: int64(reply.Likely), LatestStart: int64(reply.Planned), PlannedNodes: reply.Nodes,
 		Reasons: []v1.JobWhyReason{}, Blockers: []v1.JobWhyBlocker{}, MoreBlockers: reply.MoreBlockers,
 		Suggestions: []v1.JobWhySuggestion{}, Notes: why.Notes(reply), Text: why.Format(reply),
+		Shortness: reply.Shortness, MaxShortness: reply.MaxShortness, Tentative: reply.Tentative,
 	}
 	for _, w := range reply.Reasons {
 		document.Reasons = append(document.Reasons, v1.JobWhyReason{Reason: w.Reason.String(), Title: describeReason(w.Reason), Detail: w.Detail})

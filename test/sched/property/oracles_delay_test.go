@@ -72,6 +72,11 @@ func (tc *testCluster) advancedJobs(p *sched.Plan) map[job.ID]bool {
 			advanced[cmp.Or(tc.Snapshot().Job(id.job).Het.Leader, id.job)] = true
 		}
 	}
+	for _, x := range p.Promises {
+		if before := tc.Snapshot().PromiseFor(x.Job); before != nil && before.Tentative && !x.Tentative {
+			advanced[x.Job] = true // it has come within the reservation depth
+		}
+	}
 	return advanced
 }
 
@@ -126,12 +131,13 @@ func (tc *testCluster) unjustifiedDelays(p *sched.Plan, queue []*job.Job) []sche
 	return delays
 }
 
-// checkDelaysAreRecorded checks that p names a cause for each promise that it postpones.
+// checkDelaysAreRecorded checks that p names a cause for each promise that it postpones. The forecasts of
+// jobs beyond the reservation depth are left to checkEarliestStarts.
 func (tc *testCluster) checkDelaysAreRecorded(p *sched.Plan) {
 	for _, x := range p.Promises {
 		before := tc.Snapshot().PromiseFor(x.Job)
 		isComponent := tc.Snapshot().Job(x.Job).Het.Offset != 0
-		if before == nil || before.Task != x.Task || x.Start <= before.Start || isComponent {
+		if before == nil || before.Tentative || before.Task != x.Task || x.Start <= before.Start || isComponent {
 			continue
 		}
 		if !slices.ContainsFunc(p.Delays, func(d sched.Delay) bool { return d.Job == x.Job && d.Cause != "" }) {

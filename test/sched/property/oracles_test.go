@@ -284,7 +284,8 @@ func (s *simulation) hasRequeueInProgress(p *sched.Plan) bool {
 
 // checkEarliestStarts checks that each job starts, or is promised a start, as early as the running
 // jobs and the jobs ahead of it allow. No job behind it can therefore have delayed it, and resources
-// that become free early go to the first job that can use them.
+// that become free early go to the first job that can use them. Beyond the reservation depth, jobs behind
+// may delay it unless their QOS is lower.
 func (s *simulation) checkEarliestStarts(p *sched.Plan, queue []*job.Job, b bookings) {
 	if s.hasRequeueInProgress(p) {
 		return
@@ -299,6 +300,11 @@ func (s *simulation) checkEarliestStarts(p *sched.Plan, queue []*job.Job, b book
 		if !s.isReady(j, p) || blockedReservations[j.Request.Reservation] {
 			continue
 		}
+		at := slices.IndexFunc(p.Promises, func(x view.Promise) bool { return x.Job == j.ID })
+		isTentative := at >= 0 && p.Promises[at].Tentative
+		if isTentative && (j == queue[0] || s.policy().BackfillDepth() == 0) {
+			s.failf("unprotected", j, "has only a forecast although it is within the reservation depth")
+		}
 		counts := func(x *job.Job) bool {
 			isAttracted := hasMagnet && j.Request.Reservation != "" // x is also queued among the reservation's jobs
 			return x.State != job.Pending || ahead[x] || isAttracted && x.ID < j.ID
@@ -306,15 +312,27 @@ func (s *simulation) checkEarliestStarts(p *sched.Plan, queue []*job.Job, b book
 		if s.fits(window{s.Time, s.Time + s.rounding()}, j, s.withoutClearedNodes(b, j), counts) {
 			s.failf("priority", j, "is pending although only jobs behind it are in its way")
 		}
-		at := slices.IndexFunc(p.Promises, func(x view.Promise) bool { return x.Job == j.ID })
+		if at >= 0 && s.choosesPartitionLate(p) {
+			continue
+		}
 		if at >= 0 {
-			s.checkEarliestPromise(&p.Promises[at], b, counts)
+			s.checkEarliestPromise(&p.Promises[at], b, func(x *job.Job) bool { return counts(x) || isTentative && qosRank(x) >= qosRank(j) })
 		} else if j.Request.Reservation != "" {
 			blockedReservations[j.Request.Reservation] = true
 		} else if len(s.scenario.reservations) == 0 && j.Request.Timing.Deadline == 0 {
 			s.failf("unprotected", j, "has no promise, so the jobs behind it can starve it")
 		}
 	}
+}
+
+// choosesPartitionLate reports whether p moves a job to a partition in which it is beyond the reservation
+// depth. That happens after its peers were planned, so they get the slot that it leaves in the next cycle.
+func (s *simulation) choosesPartitionLate(p *sched.Plan) bool {
+	return slices.ContainsFunc(p.Promises, func(x view.Promise) bool {
+		before := s.Snapshot().PromiseFor(x.Job)
+		isNew := before == nil || before.Partition != x.Partition || before.Start != x.Start
+		return x.Tentative && isNew && len(s.Snapshot().Job(x.Job).Request.Partitions) > 1
+	})
 }
 
 // checkEarliestPromise checks that a job fits no earlier than promised among the bookings that count.

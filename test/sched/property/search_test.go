@@ -391,11 +391,10 @@ func (tc *testCluster) queue() []*job.Job {
 		if x, y := a.Request.Reservation, b.Request.Reservation; (x == "") != (y == "") {
 			return len(y) - len(x)
 		}
-		byPriority := cmp.Compare(b.Priority, a.Priority)
-		if balanced && (byPriority == 0 || !tc.policy().Priority.Multifactor) {
+		if balanced {
 			return cmp.Or(cmp.Compare(positions[a.ID], positions[b.ID]), byID)
 		}
-		return cmp.Or(byPriority, byID)
+		return cmp.Or(cmp.Compare(b.Priority, a.Priority), byID)
 	})
 }
 
@@ -409,7 +408,7 @@ func submissionOrder(j *job.Job) uint64 {
 }
 
 // queuePositions returns each job's first position in the scheduler's queue. The oracles take the
-// balanced order of equal priorities from it; package queue tests that order.
+// balanced order from it; package queue tests that order.
 func (tc *testCluster) queuePositions() map[job.ID]int {
 	v := tc.feed.Update(tc.Snapshot())
 	positions := map[job.ID]int{}

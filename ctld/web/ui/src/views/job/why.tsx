@@ -96,6 +96,11 @@ function untilStart(start: number, now: number): string {
   return start <= now ? "now" : minutes < 1 ? "within a minute" : `in ${formatDuration(minutes * 60_000)}`;
 }
 
+function startLabel(why: Why) {
+  if (why.tentative) return "Forecast start";
+  return (why.shortness ?? 0) < (why.max_shortness ?? 0) ? "Planned start" : "Latest start";
+}
+
 function Forecast({ why }: { why: Why }) {
   const figure = (label: string, value: string, detail: string) => (
     <div>
@@ -107,7 +112,7 @@ function Forecast({ why }: { why: Why }) {
   return (
     <div class="why-forecast">
       {why.likely_start ? figure("Likely start", untilStart(why.likely_start, why.time), `${formatTime(why.likely_start)}, from past run times`) : null}
-      {figure("Latest start", untilStart(why.latest_start!, why.time), formatTime(why.latest_start) + (why.planned_nodes ? `, on ${why.planned_nodes}` : ""))}
+      {figure(startLabel(why), untilStart(why.latest_start!, why.time), formatTime(why.latest_start) + (why.planned_nodes ? `, on ${why.planned_nodes}` : ""))}
       {figure("Jobs ahead", formatCount(why.jobs_ahead), why.jobs_ahead === 0 ? "It is first in the queue" : "in the queue")}
     </div>
   );
