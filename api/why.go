@@ -30,9 +30,14 @@ type WhyReply struct {
 	// Preemption is set if the previous attempt was preempted.
 	Preemption *WhyPreemption `wire:"15"`
 	Postponed  string         `wire:"16"` // cause of the last postponement of the planned start
+	// Tentative is set if Planned is only a forecast, because the job is beyond the reservation depth.
+	Tentative bool `wire:"151"`
+	// Shortness is the job's points for shortness, out of MaxShortness. That is 0 if the factor does not apply.
+	Shortness    uint32 `wire:"152"`
+	MaxShortness uint32 `wire:"153"`
 	// Booting is the hostlist of the nodes that an allocated job waits for until they have powered up.
 	Booting string `wire:"230"`
-	// Likely is the wait from Now that is predicted from past run times. It ends by the latest start.
+	// Likely is the wait from Now that is predicted from past run times. It ends by Latest.
 	Likely job.WaitRange `wire:"90"`
 	// Recovery is set for a running job with a recovery in progress.
 	Recovery *JobRecovery `wire:"113"`
@@ -59,6 +64,14 @@ type NodeWaits struct {
 	Staging string `wire:"3"` // copying the job's input
 	Lease   uint32 `wire:"4"` // the job's lease in seconds; 0 if it has none
 	InPlace bool   `wire:"5"` // the job replaces failed nodes
+}
+
+// Latest returns Planned if it is the job's latest start, and 0 if it is a forecast or shorter jobs may go first.
+func (r *WhyReply) Latest() job.Time {
+	if r.Tentative || r.Shortness < r.MaxShortness {
+		return 0
+	}
+	return r.Planned
 }
 
 // NeedsNodes reports whether the job has started and needs other or further nodes. Reasons then says why it

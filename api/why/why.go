@@ -66,6 +66,7 @@ func Notes(r *api.WhyReply) []string {
 	case r.State != job.Pending:
 	case r.Planned != 0 && !r.Never:
 		p.printPostponement(r)
+		p.printCaveats(r)
 	default:
 		p.printStart(r)
 	}
@@ -165,8 +166,16 @@ func (p *printer) printStart(r *api.WhyReply) {
 		if r.Nodes != "" {
 			where = ", on " + r.Nodes
 		}
-		p.line("It is planned to start at %s at the latest (%s)%s.", p.date(r.Planned), p.fromNow(r.Planned), where)
+		switch {
+		case r.Tentative:
+			p.line("It is forecast to start at %s (%s)%s.", p.date(r.Planned), p.fromNow(r.Planned), where)
+		case r.Latest() == 0:
+			p.line("It is planned to start at %s (%s)%s.", p.date(r.Planned), p.fromNow(r.Planned), where)
+		default:
+			p.line("It is planned to start at %s at the latest (%s)%s.", p.date(r.Planned), p.fromNow(r.Planned), where)
+		}
 		p.printPostponement(r)
+		p.printCaveats(r)
 	case r.NotBefore != 0:
 		p.line("It cannot start before %s (%s), and has no planned start until then.", p.date(r.NotBefore), p.fromNow(r.NotBefore))
 	case r.Unplanned != "":
@@ -187,6 +196,16 @@ func describeWait(w job.WaitRange) string {
 		return "in about " + to
 	}
 	return "in " + from + " to " + to
+}
+
+// printCaveats says what can still move a planned start.
+func (p *printer) printCaveats(r *api.WhyReply) {
+	if r.Tentative {
+		p.line("It has no backfill reservation yet, so jobs that fit sooner may delay it.")
+	}
+	if r.Shortness < r.MaxShortness {
+		p.line("It has %d of %d priority points for shortness, and gains the rest as it waits. Jobs with more may go first.", r.Shortness, r.MaxShortness)
+	}
 }
 
 func (p *printer) printPostponement(r *api.WhyReply) {

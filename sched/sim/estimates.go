@@ -5,9 +5,12 @@ import (
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/feed"
 	"muster/sched/predict"
+	"muster/sched/priority"
 	"muster/sched/sim/measure"
 	"muster/sched/view"
+	"muster/state"
 )
 
 // Estimates are the start times that a pending job was given. A time is 0 if it was given none.
@@ -51,7 +54,7 @@ func (e *estimator) onSubmit(id job.ID, index int) {
 
 // onPlan records the estimates of the jobs for which plan is the first to have a planned start, and
 // of the sampled jobs that it is the first to see.
-func (e *estimator) onPlan(v *view.View, now job.Time, plan *sched.Plan) {
+func (e *estimator) onPlan(snap *state.Snapshot, v *view.View, now job.Time, plan *sched.Plan) {
 	for i := range plan.Starts {
 		id := plan.Starts[i].Job
 		if estimates, ok := e.pending[id]; ok {
@@ -69,13 +72,29 @@ func (e *estimator) onPlan(v *view.View, now job.Time, plan *sched.Plan) {
 	}
 	for _, id := range e.fresh {
 		estimates := e.pending[id]
-		if wait := predict.LikelyWait(v, e.history, now, id).Before(estimates.Latest, now); wait.IsKnown() {
+		if wait := predict.LikelyWait(v, e.history, now, id).Before(upperBound(snap, now, plan, id), now); wait.IsKnown() {
 			estimates.LikelyFrom = now + wait.Min
 			estimates.LikelyTo = now + wait.Max
 			e.pending[id] = estimates
 		}
 	}
 	e.fresh = e.fresh[:0]
+}
+
+// upperBound returns a job's planned start if muster why calls it the latest, or else 0.
+func upperBound(snap *state.Snapshot, now job.Time, plan *sched.Plan, id job.ID) job.Time {
+	i := slices.IndexFunc(plan.Diagnoses, func(d sched.Diagnosis) bool { return d.Job == id })
+	if i < 0 || plan.Diagnoses[i].Tentative {
+		return 0
+	}
+	j := snap.Job(id)
+	shortness := feed.NewShortness(snap)
+	for _, part := range j.Request.Partitions {
+		if factor, applies := shortness.Factor(j, part, now); !applies || factor == priority.One {
+			return plan.Diagnoses[i].Planned
+		}
+	}
+	return 0
 }
 
 // onStart hands the estimates of a pending record to the job that was started from it.

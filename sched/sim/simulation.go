@@ -284,7 +284,7 @@ func (s *simulation) cycle() (bool, error) {
 			return false, err
 		}
 	}
-	s.estimator.onPlan(view, s.now, plan)
+	s.estimator.onPlan(snap, view, s.now, plan)
 	s.wake = s.nextWake(view, plan)
 	list := feed.Commands(plan, snap)
 	if change := s.feed.Promises(plan, snap); change != nil {

@@ -27,6 +27,9 @@ func TestJobPage(t *testing.T) {
 	if len(why.Blockers) != 1 || why.Blockers[0].ID != running || !strings.Contains(why.Text, why.Reasons[0].Detail) {
 		t.Errorf("got explanation %+v, want job %s as the blocker", why, running)
 	}
+	if wait := why.LikelyWait; wait == nil || wait.MinMS < 20*60_000 || wait.MaxMS < 50*60_000 {
+		t.Errorf("got the likely wait %+v, want a range around the blocker's hour", wait)
+	}
 
 	var telemetry v1.JobTelemetry
 	poll.UntilWithin(t, eventTimeout, "GPU readings", func() bool {
