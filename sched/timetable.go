@@ -33,6 +33,7 @@ type booking struct {
 	kept      bool // the slot is the promised one
 	commit    bool // the reservation becomes a promise
 	preempted bool // jobs were preempted for the reservation
+	tentative bool // see view.Promise.Tentative
 
 	// These are set for the first component of a reservation; see bookGuarantee.
 	claim  claim      // of the job in this slot

@@ -114,6 +114,7 @@ func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *servic
 		LatestStart: int64(reply.Planned), PlannedNodes: reply.Nodes,
 		Reasons: []v1.JobWhyReason{}, Blockers: []v1.JobWhyBlocker{}, MoreBlockers: reply.MoreBlockers,
 		Suggestions: []v1.JobWhySuggestion{}, Notes: why.Notes(reply), Text: why.Format(reply),
+		Shortness: reply.Shortness, MaxShortness: reply.MaxShortness, Tentative: reply.Tentative,
 	}
 	if reply.Likely.IsKnown() {
 		document.LikelyWait = &v1.JobWhyWait{MinMS: int64(reply.Likely.Min), MaxMS: int64(reply.Likely.Max)}

@@ -102,6 +102,11 @@ function describeWait({ min_ms, max_ms }: Schemas["JobWhyWait"]): string {
   return min_ms === 0 ? `within ${to}` : from === to ? `in about ${to}` : `in ${from} to ${to}`;
 }
 
+function startLabel(why: Why) {
+  if (why.tentative) return "Forecast start";
+  return (why.shortness ?? 0) < (why.max_shortness ?? 0) ? "Planned start" : "Latest start";
+}
+
 function Forecast({ why }: { why: Why }) {
   const figure = (label: string, value: string, detail: string) => (
     <div>
@@ -113,7 +118,7 @@ function Forecast({ why }: { why: Why }) {
   return (
     <div class="why-forecast">
       {why.likely_wait ? figure("Likely start", describeWait(why.likely_wait), "From past run times") : null}
-      {why.latest_start ? figure("Latest start", untilStart(why.latest_start, why.time), formatTime(why.latest_start) + (why.planned_nodes ? `, on ${why.planned_nodes}` : "")) : null}
+      {why.latest_start ? figure(startLabel(why), untilStart(why.latest_start, why.time), formatTime(why.latest_start) + (why.planned_nodes ? `, on ${why.planned_nodes}` : "")) : null}
       {figure("Jobs ahead", formatCount(why.jobs_ahead), why.jobs_ahead === 0 ? "It is first in the queue" : "in the queue")}
     </div>
   );
