@@ -106,6 +106,7 @@ func TestOrder(t *testing.T) {
 		{"", "slurm", ""},
 		{`order = "balanced"`, "balanced", ""},
 		{`order = "fair"`, "", "order"},
+		{"[priority]\nshortness = 5", "", "shortness requires order"},
 	} {
 		f, err := Parse("cluster.toml", []byte(minimalConfig+"[policy]\n"+c.text+"\n"))
 		switch {
@@ -115,6 +116,29 @@ func TestOrder(t *testing.T) {
 			}
 		case err != nil || f.Cluster.Policy.Order != c.order:
 			t.Errorf("%q: %v, %+v", c.text, err, f)
+		}
+	}
+}
+
+func TestOrder_DepthAndShortness(t *testing.T) {
+	const balanced = "order = \"balanced\"\n"
+	for _, c := range []struct {
+		text   string
+		depth  int
+		weight uint32
+	}{
+		{"", 0, 0},
+		{"reservation_depth = 5", 5, 0},
+		{balanced, 1, 10_000},
+		{balanced + "[priority]\nage = 10\nfair_share = 20\nqos = 1000", 1, 30},
+		{balanced + "reservation_depth = 5\n[priority]\nage = 10\nshortness = 7", 5, 7},
+	} {
+		f, err := Parse("cluster.toml", []byte(minimalConfig+"[policy]\n"+c.text+"\n"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p := &f.Cluster.Policy; p.BackfillDepth() != c.depth || p.ShortnessWeight() != c.weight {
+			t.Errorf("%q: got depth %d and weight %d, want %d and %d", c.text, p.BackfillDepth(), p.ShortnessWeight(), c.depth, c.weight)
 		}
 	}
 }

@@ -176,8 +176,8 @@ propagate_except = ["MEMLOCK"]
 		writeList(b, "administrators", admins)
 	}
 	if order != "" {
-		b.WriteString("# Among jobs of equal priority, start short ones first without starving long\n" +
-			"# ones. Use \"slurm\" to order them by submit time.\n")
+		b.WriteString("# Start short jobs first, without starving long ones. Use \"slurm\" to order\n" +
+			"# jobs only by priority and submit time.\n")
 		writeString(b, "order", order)
 	}
 }

@@ -228,6 +228,7 @@ func TestListItems(t *testing.T) {
 				Unneeded: {"SchedulerParameters=bf_window=2880,bf_continue:"},
 			}},
 		{conf: "SchedulerParameters=max_script_size=8388608", keys: []string{"limits.max_script = 8"}, quiet: []string{"max_script"}},
+		{conf: "SchedulerParameters=bf_job_part_count_reserve=20", keys: []string{"policy.reservation_depth = 20"}, quiet: []string{"bf_job"}},
 		{conf: "DependencyParameters=kill_invalid_depend", keys: []string{"policy.kill_invalid_depend = true"}},
 		{conf: "SlurmctldParameters=cloud_dns,enable_expedited_requeue,enable_configless", keys: []string{"policy.expedited_requeue = true"}, quiet: []string{"SlurmctldParameters"}},
 		{conf: "SlurmdParameters=l3cache_as_socket,config_overrides", keys: []string{"policy.config_overrides = true"}, notes: map[Kind][]string{Changed: {"=l3cache_as_socket:"}}},

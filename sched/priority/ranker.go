@@ -96,11 +96,15 @@ func (r *Ranker) rankIn(j *job.Job, part string, m Inputs) Rank {
 	return rank
 }
 
-// SitePoints returns the priority points that a job gets in a partition for its QOS, its association's
-// priority and the partition.
-func (r *Ranker) SitePoints(j *job.Job, part string) int64 {
-	f := r.rankIn(j, part, r.inputs(j, 0)).Factors
-	return wholePoints(weigh(f.QOS, r.Weights.QOS) + weigh(f.Assoc, r.Weights.Assoc) + weigh(f.Partition, r.Weights.Partition))
+// SubjectPoints returns the priority points that a job gets for the priorities of its QOS and association.
+func (r *Ranker) SubjectPoints(j *job.Job) int64 {
+	f := ComputeFactors(new(r.inputs(j, 0)), r.Weights)
+	return wholePoints(weigh(f.QOS, r.Weights.QOS) + weigh(f.Assoc, r.Weights.Assoc))
+}
+
+// PartitionPoints returns the priority points that jobs get for a partition.
+func (r *Ranker) PartitionPoints(part string) int64 {
+	return wholePoints(weigh(ratio(r.factor[part], r.maxPart), r.Weights.Partition))
 }
 
 func firstPartition(j *job.Job) string {

@@ -38,15 +38,23 @@ type scoredEntry struct {
 	capped   uint64 // see capScores
 }
 
-// sort reorders the entries of each tier. They arrive in Slurm's order.
+// sort orders entries by tier, and then by score as far as their standings allow. They arrive by
+// descending priority.
 func (b *balancer) sort(v *view.View, now job.Time, entries []Entry, standings *standings) {
 	scored := b.score(v, now, entries, standings)
-	for len(entries) > 0 {
-		tier := v.Tier(int(entries[0].Partition))
-		end := sort.Search(len(entries), func(i int) bool { return v.Tier(int(entries[i].Partition)) != tier })
-		b.sortTier(scored[:end], entries[:end])
-		scored = scored[end:]
-		entries = entries[end:]
+	b.positions = b.positions[:0]
+	for i := range scored {
+		b.positions = append(b.positions, int32(i))
+	}
+	tierOf := func(position int32) int { return v.Tier(int(scored[position].entry.Partition)) }
+	b.sorter.sort(b.positions, func(i *int32) uint64 { return ^uint64(tierOf(*i)) })
+	for rest := b.positions; len(rest) > 0; {
+		end := sort.Search(len(rest), func(i int) bool { return tierOf(rest[i]) != tierOf(rest[0]) })
+		b.sortTier(scored, rest[:end])
+		rest = rest[end:]
+	}
+	for i, position := range b.positions {
+		entries[i] = scored[position].entry
 	}
 }
 
@@ -80,34 +88,26 @@ func (b *balancer) score(v *view.View, now job.Time, entries []Entry, standings 
 	return b.scored
 }
 
-// sortTier writes the entries of one tier to sorted, by descending score as far as their standings allow.
-func (b *balancer) sortTier(scored []scoredEntry, sorted []Entry) {
-	b.positions = b.positions[:0]
-	isMixed := false
-	for i := range scored {
-		b.positions = append(b.positions, int32(i))
-		isMixed = isMixed || scored[i].standing != scored[0].standing
+// sortTier sorts the positions in scored of one tier's entries.
+func (b *balancer) sortTier(scored []scoredEntry, positions []int32) {
+	byScore := func(i *int32) uint64 { return ^scored[*i].score }
+	if !slices.ContainsFunc(positions, func(i int32) bool { return scored[i].standing != scored[positions[0]].standing }) {
+		b.sorter.sort(positions, byScore)
+		return
 	}
-	b.sorter.sort(b.positions, func(i *int32) uint64 { return ^scored[*i].score })
-	if isMixed {
-		capScores(scored)
-		b.sorter.sort(b.positions, func(i *int32) uint64 { return ^uint64(scored[*i].standing) })
-		b.sorter.sort(b.positions, func(i *int32) uint64 { return ^scored[*i].capped })
-	}
-	for i, position := range b.positions {
-		sorted[i] = scored[position].entry
-		if isMixed { // the caps do not hold for the priorities of a Reranker
-			sorted[i].shortness = 0
-		}
-	}
+	capScores(scored, positions)
+	b.sorter.sort(positions, byScore)
+	b.sorter.sort(positions, func(i *int32) uint64 { return ^uint64(scored[*i].standing) })
+	b.sorter.sort(positions, func(i *int32) uint64 { return ^scored[*i].capped })
 }
 
 // capScores limits each entry's score to the lowest among the ready entries that are ahead of it and
 // have a higher standing.
-func capScores(scored []scoredEntry) {
+func capScores(scored []scoredEntry, positions []int32) {
 	var caps []*scoredEntry // by strictly descending standing and capped score
-	for i := range scored {
+	for _, i := range positions {
 		e := &scored[i]
+		e.entry.shortness = 0 // the caps would not hold for the priorities of a Reranker
 		at := sort.Search(len(caps), func(k int) bool { return caps[k].standing <= e.standing })
 		if at > 0 && caps[at-1].capped <= e.score {
 			e.capped = caps[at-1].capped

@@ -71,10 +71,11 @@ func NewBuilder(v *view.View) *Builder {
 func (b *Builder) Build(v *view.View, now job.Time) []Entry {
 	entries := b.listEntries(v)
 	sortByPartitionPriority(v, entries)
-	b.sorter.sort(entries, func(e *Entry) uint64 { return ^uint64(v.Tier(int(e.Partition))) })
 	b.standings.reset(v)
 	if v.Policy.Order == partition.OrderBalanced {
 		b.balancer.sort(v, now, entries, &b.standings)
+	} else {
+		b.sorter.sort(entries, func(e *Entry) uint64 { return ^uint64(v.Tier(int(e.Partition))) })
 	}
 	b.moveExpeditedFirst(v, entries)
 

@@ -18,21 +18,24 @@ type standing uint64
 
 // standings computes the standings of the jobs of one view.
 type standings struct {
-	view       *view.View
-	byPriority bool                       // preemption compares priorities
-	ranker     *priority.Ranker           // nil if no weight applies
-	subjects   map[uint64]subjectStanding // by subject and partition
+	view            *view.View
+	byPriority      bool              // preemption compares priorities
+	ranker          *priority.Ranker  // nil if no weight applies
+	subjects        []subjectStanding // by limits.Subject.Number
+	partitionPoints []int64           // set with ranker
 }
 
-// subjectStanding is what all jobs of a limits.Subject have in common in one partition.
+// subjectStanding is what all jobs of a limits.Subject have in common.
 type subjectStanding struct {
-	points int64
-	qos    *accounting.QOS // may be nil
+	points      int64
+	qos         *accounting.QOS // may be nil
+	qosPriority uint32
+	isKnown     bool
 }
 
 // reset prepares s for a view.
 func (s *standings) reset(v *view.View) {
-	*s = standings{view: v, byPriority: v.Preempts() && v.ComparesPriorities(), subjects: map[uint64]subjectStanding{}}
+	*s = standings{view: v, byPriority: v.Preempts() && v.ComparesPriorities(), subjects: s.subjects[:0]}
 	w := &v.Policy.Priority
 	if w.Multifactor && v.Registry != nil && max(w.QOS, w.Partition, w.Assoc) > 0 {
 		partitions := make([]*partition.Partition, len(v.Partitions))
@@ -41,6 +44,9 @@ func (s *standings) reset(v *view.View) {
 		}
 		siteWeights := &partition.Priority{QOS: w.QOS, Partition: w.Partition, Assoc: w.Assoc}
 		s.ranker = priority.New(siteWeights, partitions, 0, v.Registry, nil)
+		for _, p := range partitions {
+			s.partitionPoints = append(s.partitionPoints, s.ranker.PartitionPoints(p.Name))
+		}
 	}
 }
 
@@ -56,27 +62,31 @@ func (s *standings) of(e *Entry) standing {
 		return math.MaxUint64
 	}
 	subject := s.subjectOf(e)
-	points := min(max(subject.points+int64(summary.Adjustment)-math.MinInt32, 0), math.MaxUint32)
-	result := standing(points) << 32
-	if subject.qos != nil {
-		result |= standing(subject.qos.Priority)
+	points := subject.points + int64(summary.Adjustment)
+	if s.ranker != nil && e.Partition >= 0 {
+		points += s.partitionPoints[e.Partition]
 	}
-	return result
+	return standing(min(points-math.MinInt32, math.MaxUint32))<<32 | standing(subject.qosPriority)
 }
 
 func (s *standings) subjectOf(e *Entry) subjectStanding {
 	p := &s.view.Pending[e.Index]
-	key := uint64(p.Summary.Subject)<<16 | uint64(uint16(e.Partition))
-	subject, cached := s.subjects[key]
-	if cached && p.Summary.Subject != 0 {
-		return subject
+	number := int(p.Summary.Subject) // all unnumbered subjects take turns in element 0
+	for number >= len(s.subjects) {
+		s.subjects = append(s.subjects, subjectStanding{})
 	}
-	subject = subjectStanding{qos: s.view.QOS(p.Job.QOS)}
-	if s.ranker != nil && e.Partition >= 0 {
-		subject.points = s.ranker.SitePoints(p.Job, s.view.Partitions[e.Partition].Name)
+	subject := &s.subjects[number]
+	if subject.isKnown {
+		return *subject
 	}
-	s.subjects[key] = subject
-	return subject
+	*subject = subjectStanding{qos: s.view.QOS(p.Job.QOS), isKnown: number != 0}
+	if subject.qos != nil {
+		subject.qosPriority = subject.qos.Priority
+	}
+	if s.ranker != nil {
+		subject.points = s.ranker.SubjectPoints(p.Job)
+	}
+	return *subject
 }
 
 // Outranks reports whether the site ranks an entry of the last queue above one that is behind it: by
@@ -87,9 +97,9 @@ func (b *Builder) Outranks(ahead, behind *Entry) bool {
 	if !inSameBand(v, ahead, behind) || v.Pending[behind.Index].Summary.FixedPriority || s.of(ahead) > s.of(behind) {
 		return true
 	}
-	x := s.subjectOf(ahead).qos
-	y := s.subjectOf(behind).qos
-	return x != y && (outranks(v, x, y) || x != nil && y != nil && x.Priority > y.Priority)
+	x := s.subjectOf(ahead)
+	y := s.subjectOf(behind)
+	return x.qosPriority > y.qosPriority || x.qos != y.qos && outranks(v, x.qos, y.qos)
 }
 
 // inSameBand reports whether two entries are ordered by nothing stronger than their QOS and priorities.
