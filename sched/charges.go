@@ -188,6 +188,33 @@ func (c *cycle) withoutNodesLike(q *fit.Query, h quota.Holding, keep *bitset.Set
 	return c.finder.Reconsider(narrow)
 }
 
+// limitRangeToClaim lowers the upper end of a job's range of nodes to what its claim covers, if other
+// owners are waiting. It must not use its place among them to borrow their nodes.
+func (c *cycle) limitRangeToClaim(j *candidate) {
+	q := j.queries[0]
+	if c.guarantees.frontEntries < 2 || j.isHeterogeneous() || !c.isSubjectToGuarantees(j) || int(j.pending.Class.Request.Size.MaxNodes) <= q.MinNodes {
+		return
+	}
+	cl := c.claimOf(j)
+	if !cl.exists() {
+		return
+	}
+	accepts := c.guarantees.hasStrength(cl.Strength)
+	most := q.MinNodes
+	if slots := c.steer(j, j.queries, accepts, func(queries []*fit.Query) []fit.Slot { return c.idleSlots(queries, cl.from) }); slots != nil {
+		charge := c.chargeOf(j, j.queries, slots)
+		node := c.holdingOf(q, &slots[0], new(c.finder.Amounts(q, &slots[0])), 0)
+		for most = len(slots[0].Nodes); most < min(q.Need.MaxNodes, len(q.Nodes.List)); most++ {
+			if c.guarantees.ledger.AddNode(charge, node); !accepts(charge) {
+				break
+			}
+		}
+	}
+	if most < q.Need.MaxNodes {
+		j.queries[0] = c.finder.WithMaxNodes(q, most-int(j.pending.Class.Request.Recovery.SpareNodes))
+	}
+}
+
 // preferGuaranteed returns the slots in which a job should start now. Those are the given ones, unless
 // the job would be refused there, or would borrow although as many nodes of its own kind are free.
 func (c *cycle) preferGuaranteed(j *candidate, slots []fit.Slot) []fit.Slot {

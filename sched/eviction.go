@@ -51,6 +51,10 @@ type evictionSearch struct {
 }
 
 func (c *cycle) newEvictionSearch(j *candidate, cl claim, timing preemptTiming, before job.Time) *evictionSearch {
+	if cl.from > c.now && cl.Strength < quota.FullClaim {
+		// A sibling account may yet take this claim away, so nobody is signalled before it holds.
+		cl.from += job.Time(c.view.Policy.Preempt.ReclaimGraceTime)*view.Second + view.Overrun
+	}
 	s := &evictionSearch{cycle: c, job: j, claim: cl, timing: timing, before: before}
 	for i, q := range j.queries {
 		set := c.preemptor.victimsOf(j.components[i].Job, cl.Claim, q, false)
@@ -131,7 +135,13 @@ func (s *evictionSearch) worthWaitingFor(e *eviction, queries []*fit.Query) *evi
 // sizeOf returns victim.size for a job in some slots.
 func (c *cycle) sizeOf(queries []*fit.Query, slots []fit.Slot) (size uint64) {
 	for i := range slots {
-		size += c.preemptor.sizeOf(new(c.finder.Amounts(queries[i], &slots[i])))
+		alloc := c.finder.Amounts(queries[i], &slots[i])
+		alloc.CPUs = 0 // count those that it keeps from other users too
+		for k := range alloc.Nodes {
+			h := c.holdingOf(queries[i], &slots[i], &alloc, k)
+			alloc.CPUs += uint32(h.Cores * h.Host.Threads)
+		}
+		size += c.preemptor.sizeOf(&alloc)
 	}
 	return size
 }
@@ -150,8 +160,7 @@ func (s *evictionSearch) lastExemptEnd(deadline job.Time) (last job.Time) {
 func (s *evictionSearch) later(queries []*fit.Query) *eviction {
 	c := s.cycle
 	promised := s.asPromised(queries)
-	isLeader := s.claim.exists() && c.guarantees.teamOf(s.job).leader == s.job.id()
-	if s.timing != searchLater || c.preemptor.laterSearches >= maxLaterSearches && !isLeader {
+	if s.timing != searchLater || c.preemptor.laterSearches >= maxLaterSearches && !c.guarantees.isLeader(s.job) {
 		return promised
 	}
 	c.preemptor.laterSearches++

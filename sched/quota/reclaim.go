@@ -29,6 +29,9 @@ func (s *scope) exposureOf(j *Job, sel selection) exposure {
 		return s.size.admits(used, own)
 	}
 	sel.minRank = rank{class: k.class}
+	if k.class == blockers { // its account's claims disregard it
+		sel.upTo = Planned
+	}
 	others := s.used(sel)
 	if fits(others) {
 		return protected
@@ -36,8 +39,9 @@ func (s *scope) exposureOf(j *Job, sel selection) exposure {
 	if s.size.overdraft(others, own).charged-s.size.overdraft(others, nil).charged == own.total().charged {
 		return surplus
 	}
+	// Above a pool, the jobs of a lower rank may be protected by pools of their own.
 	sel.minRank = k
-	if fits(s.used(sel)) {
+	if s.strength == FullClaim && fits(s.used(sel)) {
 		return protected
 	}
 	return straddling
@@ -73,16 +77,14 @@ func (l *Ledger) MayTake(c Claim, at job.Time, j *Job) bool {
 
 // yields reports whether a job that is not booked borrows anything from a claimant's point of view.
 func (l *Ledger) yields(c Claim, sel selection, j *Job) bool {
-	holdsAny := false
 	for _, r := range l.resources {
 		holds := r.of(j).total().held > 0
-		holdsAny = holdsAny || holds
 		// Blocked accelerators concern only the jobs that want devices.
 		if l.draws(j, r) && (holds || c.holdsDevices) && r.yields(c, sel, j) {
 			return true
 		}
 	}
-	return !holdsAny && c.Strength == NoClaim
+	return j.OnlyBlocks() && c.Strength == NoClaim
 }
 
 func (r *resource) yields(c Claim, sel selection, j *Job) bool {

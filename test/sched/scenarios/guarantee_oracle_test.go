@@ -45,6 +45,7 @@ type tenant struct {
 	*job.Job
 	team    *team
 	holds   map[int]holding // by node number
+	hasGPUs bool            // or shards
 	isFixed bool            // it could not be requeued when it started
 }
 
@@ -71,6 +72,7 @@ func (c *contest) tenants(snap *state.Snapshot) []*tenant {
 }
 
 func (t *tenant) addShare(snap *state.Snapshot, component *job.Job, share job.Share) {
+	t.hasGPUs = t.hasGPUs || len(share.GRES) > 0
 	node := int(share.Name[1] - '0')
 	all := holding{wholeNode(), 1<<nodeGPUs - 1}
 	switch sharing := component.Request.Placement.Sharing; {
@@ -145,6 +147,36 @@ func (c *contest) borrowsFromOwner(account *team, tenants []*tenant) bool {
 	return true
 }
 
+// mayReclaim reports whether a job is certainly not covered: its team keeps its guarantee without it, or
+// exceeds it even without its smaller jobs. Jobs without GPUs cost no job with GPUs its cover.
+func (c *contest) mayReclaim(victim *tenant, tenants []*tenant) bool {
+	isFirm := func(t *tenant) bool { return t.isFixed || t.hasGPUs }
+	tenants = filter(tenants, func(t *tenant) bool { return isFirm(t) || !victim.hasGPUs })
+	others := filter(tenants, func(t *tenant) bool { return t.team == victim.team && t != victim })
+	larger := filter(others, func(t *tenant) bool {
+		isAlike := t.Array.JobID != 0 && t.Array.JobID == victim.Array.JobID
+		return t.isFixed || t.hasGPUs && !victim.hasGPUs || isAlike || c.leastCharge([]*tenant{t}) >= c.mostCharge("", victim)
+	})
+	for node := range victim.holds {
+		kind := c.nodeTypes[node]
+		if typed := victim.team.typed[kind]; typed > 0 && c.mostCharge(kind, larger...) < typed && c.mostCharge(kind, victim) <= typed {
+			return false
+		}
+	}
+	isSpare := c.leastCharge(others) >= victim.team.total || c.leastCharge(append(larger, victim)) > victim.team.total
+	return isSpare && c.borrowsFromOwner(victim.team, tenants)
+}
+
+// isMoreThanShell is false for a job that takes no GPU and at most an eighth of each node, which is free.
+func (t *tenant) isMoreThanShell() bool {
+	for _, h := range t.holds {
+		if h.gpus > 0 || h.ceil() > 1 {
+			return true
+		}
+	}
+	return false
+}
+
 // sites returns the sets of nodes on which the probe is within its guarantee.
 func (c *contest) sites() [][]int {
 	var sites [][]int
@@ -172,7 +204,7 @@ func (c *contest) probeFits(site []int, tenants []*tenant) bool {
 // excuse returns the exception that lets the probe wait beside the tenants, or "" if there is none.
 func (c *contest) excuse(tenants []*tenant) outcome {
 	fixed := filter(tenants, func(t *tenant) bool { return t.isFixed })
-	fixedOccupyGuarantee := c.leastCharge(fixed) > len(c.nodeTypes)*nodeGPUs-c.team("owner").total
+	fixedOccupyGuarantee := c.leastCharge(filter(fixed, (*tenant).isMoreThanShell)) > len(c.nodeTypes)*nodeGPUs-c.team("owner").total
 	if c.probe.nodes*c.probe.perNode.gpus == 1 || fixedOccupyGuarantee {
 		return ""
 	}
@@ -221,7 +253,7 @@ func (s *clearing) succeeds(candidates, staying, charged []*tenant) bool {
 	}
 	t, rest := candidates[0], candidates[1:]
 	others := filter(charged, func(other *tenant) bool { return other != t })
-	if c.borrowsFromOwner(t.team, charged) && s.succeeds(rest, staying, others) {
+	if c.mayReclaim(t, charged) && s.succeeds(rest, staying, others) {
 		return true
 	}
 	for from, h := range t.holds {
