@@ -1,9 +1,12 @@
 package sched
 
 import (
+	"slices"
+
 	"muster/accounting"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched/fit"
 	"muster/sched/queue"
 	"muster/sched/view"
@@ -19,6 +22,7 @@ type Cache struct {
 	finder  *fit.Finder
 	queue   *queue.Builder
 	classes []classState // by view.Class.Number
+	kinds   []int        // see nodeKinds
 }
 
 // classState caches data about a class in each of its partitions.
@@ -39,6 +43,8 @@ type classPartition struct {
 	admitsSome bool
 	// special is set if the request names advance reservations or has a switch limit.
 	special bool
+	// underGuarantees is set if guarantees, where they exist, apply to such jobs.
+	underGuarantees bool
 	// coveredIn is the last cycle in which the class belonged to a known contention group.
 	coveredIn uint32
 
@@ -69,6 +75,20 @@ func (cache *Cache) begin(v *view.View, now job.Time, useGrid bool) {
 	cache.finder.Begin(v, now)
 }
 
+// nodeKinds returns a number for each node, which is the same for nodes with the same resources.
+func (cache *Cache) nodeKinds(v *view.View) []int {
+	var examples []*placement.Host
+	for node := len(cache.kinds); node < len(v.Nodes); node++ {
+		kind := slices.IndexFunc(examples, v.Nodes[node].Host.HasSameResources)
+		if kind < 0 {
+			kind = len(examples)
+			examples = append(examples, v.Nodes[node].Host)
+		}
+		cache.kinds = append(cache.kinds, kind)
+	}
+	return cache.kinds
+}
+
 // trim releases the classes of a long queue that has drained.
 func (cache *Cache) trim() {
 	if len(cache.classes) > maxIdleClasses {
@@ -85,6 +105,7 @@ func newClassState(v *view.View, class *view.Class) classState {
 			p := v.Partitions[cp.index].Partition
 			accepted := acceptsRequest(p, class)
 			cp.limit = p.TimeLimitFor(r)
+			cp.underGuarantees = class.Invalid == "" && r.Reservation == "" && r.HealthTest == nil
 			cp.admitsAll = accepted && !p.RestrictsAccess()
 			cp.admitsSome = accepted && p.RestrictsAccess()
 		}

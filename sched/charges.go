@@ -27,6 +27,14 @@ type chargeTest func(*quota.Job) bool
 
 func anyCharge(*quota.Job) bool { return true }
 
+// displacing returns the same test with quota.Job.Displaces set as given.
+func (test chargeTest) displacing(displaces bool) chargeTest {
+	return func(charge *quota.Job) bool {
+		charge.Displaces = displaces
+		return test(charge)
+	}
+}
+
 // chargeOf returns what a job, or one task of an array, would count against guarantees in some slots.
 func (c *cycle) chargeOf(j *candidate, queries []*fit.Query, slots []fit.Slot) *quota.Job {
 	charge := c.emptyCharge(j, slots)
@@ -83,6 +91,7 @@ func (c *cycle) expectedCharge(j *candidate, start job.Time, accepts chargeTest)
 
 // idleSlots places each component on an idle cluster, or returns nil.
 func (c *cycle) idleSlots(queries []*fit.Query, start job.Time) []fit.Slot {
+	defer func(steps int) { c.profile.Steps = steps }(c.profile.Steps) // the budget is for reservations
 	slots := make([]fit.Slot, len(queries))
 	for i, q := range queries {
 		s, ok := c.finder.OnIdleNodes(q)
@@ -178,9 +187,10 @@ func (c *cycle) withOtherType(q *fit.Query, h quota.Holding, accepts func(quota.
 func (c *cycle) withoutNodesLike(q *fit.Query, h quota.Holding, keep *bitset.Set) *fit.Query {
 	ledger := c.guarantees.ledger
 	lacksSlack := ledger.HasSlackInUse(h.Host.Node.ID)
+	kinds := c.cache.nodeKinds(c.view)
+	refused, _ := c.finder.NodeIndex(h.Host.Node.ID)
 	narrow := q.OnNodes(func(node int) bool {
-		other := c.view.Nodes[node].Host
-		return !other.HasSameResources(h.Host) || keep.Has(node) || lacksSlack && !ledger.HasSlackInUse(other.Node.ID)
+		return kinds[node] != kinds[refused] || keep.Has(node) || lacksSlack && !ledger.HasSlackInUse(c.view.Nodes[node].Host.Node.ID)
 	})
 	if left := len(narrow.Nodes.List); left == len(q.Nodes.List) || left < q.MinNodes {
 		return nil
@@ -199,7 +209,7 @@ func (c *cycle) limitRangeToClaim(j *candidate) {
 	if !cl.exists() {
 		return
 	}
-	accepts := c.guarantees.hasStrength(cl.Strength)
+	accepts := c.guarantees.hasStrength(cl.Strength).displacing(cl.displaces)
 	most := q.MinNodes
 	if slots := c.steer(j, j.queries, accepts, func(queries []*fit.Query) []fit.Slot { return c.idleSlots(queries, cl.from) }); slots != nil {
 		charge := c.chargeOf(j, j.queries, slots)

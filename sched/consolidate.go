@@ -20,6 +20,7 @@ const maxStuckJobs = 16
 // withMoves adds the jobs that may be moved to the victims of the search, and returns it.
 func (s *evictionSearch) withMoves() *evictionSearch {
 	c := s.cycle
+	c.guarantees.resortWork += len(c.preemptor.allVictims())
 	size := c.sizeOf(s.job.queries, c.idleSlots(s.job.queries, c.now))
 	mayMove := func(v *victim) bool { return v.byGuarantee && c.moveObstacle(s.job, size, v) == explain.NoObstacle }
 	s.borrowers = s.sets[0].subset(func(v *victim) bool { return !v.suspends && v.job.Account != s.job.account() })
@@ -63,9 +64,13 @@ func (s *evictionSearch) withRestarts(e *eviction, start job.Time, queries []*fi
 		if stuck == nil {
 			return e
 		}
+		if s.cycle.guarantees.resortWork += len(retry.sets[0].list); tries > 0 && s.cycle.guarantees.resortWork >= maxResortWork {
+			break
+		}
 		for i, set := range retry.sets {
 			mayMove := set.rule.mayMove
 			retry.sets[i] = set.clone()
+			retry.sets[i].takesAny = true
 			retry.sets[i].rule.mayMove = func(v *victim) bool { return v.job != stuck.job && mayMove(v) }
 		}
 		e = retry.chooseVictims(start, queries)

@@ -213,8 +213,7 @@ func (c *cycle) hasClaimWithout(j *candidate, s *fit.Slot, victims []*victim) bo
 func (c *cycle) onOwnedNodes(j *candidate) *fit.Query {
 	q := j.queries[0]
 	if g := &c.guarantees; j.claim.displaces && g.ledger.HasTypes() {
-		defer g.unbook(g.ledger.LessUrgent(j.account(), quota.UrgencyOf(c.view, j.pending.Job.QOS)))()
-		c.steer(j, j.queries, g.hasStrength(j.claim.Strength), func(queries []*fit.Query) []fit.Slot {
+		c.steer(j, j.queries, g.hasStrength(j.claim.Strength).displacing(true), func(queries []*fit.Query) []fit.Slot {
 			q = queries[0]
 			return c.idleSlots(queries, c.now)
 		})

@@ -204,7 +204,7 @@ func (s *claimSorter) bookCovered(j *candidate, first claim, charge *quota.Job, 
 		case booked == tasks || first.from > c.now:
 			return booked
 		case start > c.now:
-			cl, charge = c.claimAt(j, start)
+			cl, charge = c.claimAt(j, start, 0)
 		default:
 			cl, charge = c.claimNow(j)
 		}

@@ -21,6 +21,7 @@ type guarantees struct {
 	ledger *quota.Ledger // nil if no account has a guarantee
 	teams  map[string]*team
 
+	resortWork   int                                   // see maxResortWork
 	frontEntries int                                   // queue entries that have a place by their guarantee
 	wholeNodeUse map[*classPartition]*accounting.InUse // see cycle.minimumUse
 	// reclaiming lists the reservations whose jobs will have to reclaim, and so depend on their claims.
@@ -39,7 +40,7 @@ type team struct {
 	refused   map[*classPartition]*quota.OverdraftError
 
 	// Searches in vain so far.
-	failedSteers, failedResorts, failedWaits int
+	failedClaims, failedSteers, failedResorts, failedWaits int
 }
 
 // claimKey identifies the jobs of an account that have the same claim.
@@ -79,7 +80,9 @@ func (g *guarantees) teamOf(j *candidate) *team {
 	return t
 }
 
-func (g *guarantees) isLeader(j *candidate) bool { return j.claim.exists() && g.teamOf(j).leader == j.id() }
+func (g *guarantees) isLeader(j *candidate) bool {
+	return j.claim.exists() && g.teamOf(j).leader == j.id()
+}
 
 func (j *candidate) account() string { return j.pending.Info.Subject.Account }
 
@@ -92,15 +95,7 @@ func (c *cycle) isSubjectToGuarantees(j *candidate) bool {
 	if c.guarantees.ledger == nil {
 		return false
 	}
-	if req := j.pending.Class.Request; req.Reservation != "" || req.HealthTest != nil {
-		return false
-	}
-	for _, cp := range j.classes {
-		if cp.index < 0 || cp.class.Invalid != "" {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(j.classes, func(cp *classPartition) bool { return !cp.underGuarantees })
 }
 
 func (c *cycle) isReclaimable(j *candidate) bool {
@@ -141,21 +136,31 @@ func (c *cycle) minimumUseOf(cp *classPartition) *accounting.InUse {
 	return &use
 }
 
+// maxFailedClaims bounds how often an account's borrowers are tested for a claim again. They have one only
+// if a job ahead was planned later than orderByGuarantees assumed, which the next cycle knows.
+const maxFailedClaims = 128
+
 // claimOf returns the claim of a job's next task, after all that the cycle has booked so far.
 func (c *cycle) claimOf(j *candidate) claim {
 	if !c.isSubjectToGuarantees(j) {
 		return claim{}
 	}
+	t := c.guarantees.teamOf(j)
+	if t.failedClaims >= maxFailedClaims && !j.entry.Guaranteed && t.next != j.id() {
+		return claim{}
+	}
 	cl, _ := c.claimNow(j)
-	if !cl.exists() && c.guarantees.teamOf(j).next == j.id() {
+	if !cl.exists() && t.next == j.id() {
 		cl, _ = c.claimLater(j)
+	}
+	if !cl.exists() {
+		t.failedClaims++
 	}
 	return cl
 }
 
 // claimNow returns the claim of a job that starts now and, if there is one, the charge that it covers.
 func (c *cycle) claimNow(j *candidate) (claim, *quota.Job) {
-	ledger := c.guarantees.ledger
 	qos := j.pending.Info.Subject.QOS
 	urgency := quota.UrgencyOf(c.view, qos)
 	if !c.hasRoom(j, c.now, urgency) {
@@ -166,14 +171,12 @@ func (c *cycle) claimNow(j *candidate) (claim, *quota.Job) {
 	if t.unclaimed[key] {
 		return claim{}, nil
 	}
-	cl, charge := c.claimAt(j, c.now)
+	cl, charge := c.claimAt(j, c.now, 0)
 	if cl.exists() || j.isHeterogeneous() {
 		return cl, charge
 	}
-	if lessUrgent := ledger.LessUrgent(j.account(), urgency); len(lessUrgent) > 0 {
-		defer c.guarantees.unbook(lessUrgent)()
-		cl, charge = c.claimAt(j, c.now)
-		cl.displaces = cl.exists()
+	if urgency > 0 {
+		cl, charge = c.claimAt(j, c.now, urgency)
 	}
 	t.unclaimed[key] = !cl.exists()
 	return cl, charge
@@ -182,7 +185,7 @@ func (c *cycle) claimNow(j *candidate) (claim, *quota.Job) {
 // claimLater is like claimNow for the first time at which the end of other jobs gives the job a claim.
 func (c *cycle) claimLater(j *candidate) (cl claim, charge *quota.Job) {
 	c.firstEndThat(j, func(t job.Time) bool {
-		then, use := c.claimAt(j, t)
+		then, use := c.claimAt(j, t, 0)
 		if then.exists() {
 			cl, charge = then, use
 		}
@@ -204,25 +207,27 @@ func (c *cycle) firstEndThat(j *candidate, test func(job.Time) bool) job.Time {
 	return append(ends, view.Never)[first]
 }
 
-// claimAt returns the strongest claim that a job can have on any nodes, from a time on.
-func (c *cycle) claimAt(j *candidate, start job.Time) (claim, *quota.Job) {
-	if !c.hasRoom(j, start, 0) {
+// claimAt returns the strongest claim that a job can have on any nodes, from a time on. urgency is the
+// job's if it is to displace less urgent jobs, and otherwise 0.
+func (c *cycle) claimAt(j *candidate, start job.Time, urgency uint32) (claim, *quota.Job) {
+	if !c.hasRoom(j, start, urgency) {
 		return claim{}, nil
 	}
 	var best quota.Claim
 	var bestCharge *quota.Job
 	for best.Strength < quota.FullClaim {
-		charge := c.expectedCharge(j, start, c.guarantees.hasStrength(best.Strength+1))
+		charge := c.expectedCharge(j, start, c.guarantees.hasStrength(best.Strength+1).displacing(urgency > 0))
 		if charge == nil {
 			break
 		}
+		charge.Displaces = urgency > 0
 		stronger := c.guarantees.ledger.ClaimOf(charge)
 		if stronger.Strength == quota.NoClaim {
 			break
 		}
 		best, bestCharge = stronger, charge
 	}
-	return claim{Claim: best, from: start}, bestCharge
+	return claim{Claim: best, from: start, displaces: urgency > 0 && bestCharge != nil}, bestCharge
 }
 
 func (c *cycle) hasRoom(j *candidate, start job.Time, urgency uint32) bool {

@@ -153,28 +153,35 @@ func (c *cycle) preemptingHolders(j *candidate, filler *victim, s fit.Slot, book
 	var holders []*booking
 	for _, b := range bookings {
 		isReservation := b.kind == bookedPlanned || b.kind == bookedOpenEnded
-		if !isReservation || !b.mayPreemptLater() {
+		if !isReservation || !b.claim.exists() && !c.view.Preempts() || !b.mayPreemptLater() {
 			continue
+		}
+		isInTime := func(v *victim) bool {
+			return v != nil && max(v.earliestEnd(c.now), v.endIfPreemptedAt(view.EndOf(c.now, minHole))) <= b.slot.Start
+		}
+		isOwn := b.job.Info.Subject.Account == j.account()
+		var preempts bool
+		if c.policyPreempts(b, filler) && (charge == nil || isOwn || borrowsAt(b, quota.Claim{})) {
+			preempts = isInTime(filler)
+		} else {
+			preempts = charge != nil && !isOwn && b.claim.exists() && isInTime(filler.twin) && borrowsAt(b, b.claim.Claim)
 		}
 		// A padded reservation changes its size with the jobs beside it, so it has no definite hole.
-		if c.finder.IsPadded(b.query, &b.slot) {
-			continue
-		}
-		key := c.preemptor.keyOf(b.job.Job, b.query)
-		key.priority = c.preemptor.priorityFor(b.job.Job)
-		v := filler
-		isOwn := key.account == j.account()
-		if filler.suspends || !c.preemptor.mayPreempt(&key, filler) || charge != nil && !isOwn && !borrowsAt(b, quota.Claim{}) {
-			if charge == nil || filler.twin == nil || isOwn || !b.claim.exists() || !borrowsAt(b, b.claim.Claim) {
-				continue
-			}
-			v = filler.twin
-		}
-		if max(v.earliestEnd(c.now), v.endIfPreemptedAt(view.EndOf(c.now, minHole))) <= b.slot.Start {
+		if preempts && !c.finder.IsPadded(b.query, &b.slot) {
 			holders = append(holders, b)
 		}
 	}
 	return holders
+}
+
+// policyPreempts reports whether the cluster's policy lets the job of a reservation terminate filler.
+func (c *cycle) policyPreempts(b *booking, filler *victim) bool {
+	if !c.view.Preempts() || filler.suspends {
+		return false
+	}
+	key := c.preemptor.keyOf(b.job.Job, b.query)
+	key.priority = c.preemptor.priorityFor(b.job.Job)
+	return c.preemptor.mayPreempt(&key, filler)
 }
 
 // mayPreemptLater reports whether later cycles keep a reservation by preemption.

@@ -7,7 +7,6 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched/fit"
-	"muster/sched/profile"
 	"muster/sched/quota"
 	"muster/sched/view"
 )
@@ -15,8 +14,13 @@ import (
 // This file decides when and by which right a pending job preempts. An evictionSearch finds the time,
 // and the preemptor (victims.go, victimsearch.go) the victims.
 
-// maxFailedResorts is the number of an account's jobs for which a cycle tries the last resorts in vain.
-const maxFailedResorts = 4
+const (
+	// maxFailedResorts is the number of an account's jobs for which a cycle tries the last resorts in vain.
+	maxFailedResorts = 4
+	// maxResortWork limits the last resorts of a cycle, in running jobs examined. Beyond it, each account may
+	// still fail once, for an urgent job.
+	maxResortWork = 20_000
+)
 
 // preemptTiming limits the starts that preempt considers.
 type preemptTiming uint8
@@ -93,6 +97,7 @@ func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time
 	}
 	if isLate && j.claim.from <= c.now && before > c.reclaimDeadline() {
 		if e := c.overtakeBlockedOwners(j, timing); e != nil {
+			c.alarm.set(c.now + view.Second)
 			return e
 		}
 	}
@@ -125,12 +130,15 @@ func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *evict
 	slots := c.steer(j, j.queries, c.guarantees.hasStrength(j.claim.Strength), func(queries []*fit.Query) []fit.Slot {
 		queries = slices.Clone(queries)
 		for i, q := range queries {
-			queries[i] = c.finder.Reconsider(q)
+			queries[i] = q.WithoutGrid()
 		}
-		return c.earliest(j, queries, profile.Window{From: view.CeilSecond(c.now + 1), Before: deadline + 1})
+		slots, _ := c.finder.AllAt(queries, view.CeilSecond(c.now+1))
+		if slots == nil {
+			slots, _ = c.finder.AllAt(queries, deadline)
+		}
+		return slots
 	})
 	if slots != nil {
-		c.alarm.set(slots[0].Start)
 		return &eviction{slots: slots}
 	}
 	s := c.newEvictionSearch(j, j.claim, timing, deadline+1)
@@ -145,7 +153,23 @@ func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *evict
 
 // hasLastResort reports whether a job may try to move jobs or to rebalance. j.claim must be set.
 func (c *cycle) hasLastResort(j *candidate) bool {
-	return (j.claim.exists() || c.mayRebalance(j)) && c.guarantees.teamOf(j).failedResorts < maxFailedResorts
+	if (!j.claim.exists() || j.claim.displaces) && !c.mayRebalance(j) {
+		return false
+	}
+	failed := c.guarantees.teamOf(j).failedResorts
+	return failed < maxFailedResorts && c.guarantees.resortWork < maxResortWork || failed == 0 && c.isUrgent(j)
+}
+
+// isUrgent reports whether a job has a claim now, and is not known to be blocked in spite of it.
+func (c *cycle) isUrgent(j *candidate) bool {
+	deadline := c.reclaimDeadline()
+	if !j.claim.exists() || j.claim.from > c.now {
+		return false
+	}
+	if j.promise == nil {
+		return c.now-j.pending.Summary.ReadyAt <= deadline-c.now
+	}
+	return j.promise.old.Start <= deadline || j.promise.old.Cover != view.CoveredNow
 }
 
 // mayRebalance reports whether a job would borrow, and may take from accounts that have borrowed more.
@@ -157,6 +181,7 @@ func (c *cycle) mayRebalance(j *candidate) bool {
 }
 
 func (c *cycle) newRebalanceSearch(j *candidate, before job.Time) *evictionSearch {
+	c.guarantees.resortWork += len(c.preemptor.allVictims())
 	var cl claim
 	if charge := c.expectedCharge(j, max(c.now, c.preemptor.lastDeparture()), anyCharge); charge != nil {
 		cl.Claim = c.guarantees.ledger.ClaimToSurplus(charge)

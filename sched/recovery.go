@@ -106,7 +106,7 @@ func (c *cycle) claimIfPending(j *job.Job) claim {
 	if cl := (claim{Claim: ledger.ClaimOf(wanted)}); cl.exists() {
 		return cl
 	}
-	defer c.guarantees.unbook(ledger.LessUrgent(j.Account, wanted.Urgency))()
+	wanted.Displaces = true
 	return claim{Claim: ledger.ClaimOf(wanted), displaces: true}
 }
 

@@ -440,6 +440,7 @@ type victimSet struct {
 	latest    job.Time  // latest end in list
 	// waitsForExempt is set if this set, or the one that it is a subset of, has exempt victims.
 	waitsForExempt bool
+	takesAny       bool     // searches drop unnecessary victims, but do not look for a cheaper set
 	from           job.Time // earliest start to search for; 0 is now
 	futile         fit.Failures
 
@@ -598,7 +599,11 @@ func (pr *preemptor) outranks(v *victim, key *victimKey) bool {
 // ledgerSpares reports whether guarantees let a key's jobs take a victim, if they take no other.
 func (pr *preemptor) ledgerSpares(key *victimKey, v *victim) bool {
 	cl, applies := key.claimAgainst(v)
-	return !applies || pr.ledger.MayTake(cl, pr.now, v.charge)
+	if !applies {
+		return true
+	}
+	isCovered := v.standing.Strength == quota.FullClaim && !v.charge.OnlyBlocks() // most jobs are
+	return !isCovered && pr.ledger.MayTake(cl, pr.now, v.charge)
 }
 
 // mayPreempt applies the cluster's policy, which must allow preempting every component.

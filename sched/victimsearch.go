@@ -63,7 +63,7 @@ func (pr *preemptor) findVictims(q *fit.Query, set *victimSet, before job.Time) 
 // be gone by then. It returns copies that end at that time. It searches less for a cheaper set, and
 // leaves the cycle's budget to the jobs that can preempt now.
 func (pr *preemptor) findVictimsAt(start job.Time, q *fit.Query, all *victimSet) ([]*victim, fit.Slot, bool) {
-	set := &victimSet{rule: all.rule, from: start, soonest: start}
+	set := &victimSet{rule: all.rule, takesAny: all.takesAny, from: start, soonest: start}
 	for _, v := range all.available() {
 		if v.earliestEnd(pr.now) <= start && !v.endsBy(start) {
 			set.list = append(set.list, v.endingAt(start))
@@ -121,7 +121,10 @@ func (pr *preemptor) searchVictims(q *fit.Query, set *victimSet, before job.Time
 		}
 		victims = search.prune(gathered)
 	}
-	if victims = search.cheapest(all, victims); len(victims) == 0 {
+	if !set.takesAny {
+		victims = search.cheapest(all, victims)
+	}
+	if len(victims) == 0 {
 		return nil, fit.Slot{}, false
 	}
 	s, ok := fits(victims)

@@ -77,10 +77,12 @@ func (h *Host) complete() {
 // by name. It covers hardware, GRES and their links, features, availability and spare pools.
 func (h *Host) EquivalenceKey() string { return h.key }
 
-// HasSameResources reports whether two nodes offer the same cores, memory and devices.
+// HasSameResources reports whether two nodes offer the same cores and devices, and the same memory to
+// within a percent, by which the reports of identical machines differ.
 func (h *Host) HasSameResources(o *Host) bool {
+	gap := max(h.total.MemoryMB-o.total.MemoryMB, o.total.MemoryMB-h.total.MemoryMB)
 	sameKind := func(a, b gres.Kind) bool { return a.Name == b.Name && a.Type == b.Type && a.Total == b.Total }
-	return h.Cores == o.Cores && h.total.MemoryMB == o.total.MemoryMB && slices.EqualFunc(h.Kinds, o.Kinds, sameKind)
+	return h.Cores == o.Cores && 100*gap <= h.total.MemoryMB && slices.EqualFunc(h.Kinds, o.Kinds, sameKind)
 }
 
 // HardwareKey is like EquivalenceKey but ignores whether the node is available or in a spare pool.

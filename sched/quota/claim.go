@@ -6,6 +6,7 @@ import (
 
 	"muster/accounting"
 	"muster/job"
+	"muster/sched/view"
 )
 
 // Strength ranks claims. Between SurplusClaim and FullClaim lie the claims of jobs that exceed their
@@ -92,8 +93,14 @@ func (l *Ledger) StrengthOf(j *Job) Strength {
 }
 
 func (r *resource) strengthOf(j *Job) Strength {
+	var urgency uint32
+	if j.Displaces {
+		urgency = j.Urgency
+	}
 	for _, s := range j.account.covers[r.index] {
-		hasRoom := func(sel selection) bool { return s.size.admits(s.used(sel), r.of(j)) && !r.overbooksType(j, sel) }
+		hasRoom := func(sel selection) bool {
+			return s.size.admits(s.usedWithout(sel, j.account, urgency), r.of(j)) && !r.overbooksType(j, sel)
+		}
 		if s.throughout(j.Start, j.End, holders, hasRoom) {
 			return s.strength
 		}
@@ -104,17 +111,30 @@ func (r *resource) strengthOf(j *Job) Strength {
 	return NoClaim
 }
 
+// usedWithout is like used, without an account's reclaimable running jobs of less than some urgency.
+func (s *scope) usedWithout(sel selection, a *account, urgency uint32) vector {
+	used := s.used(sel)
+	if urgency == 0 {
+		return used
+	}
+	own := a.own[s.resource.index]
+	all := own.used(selection{at: sel.at, upTo: Suspended, minRank: rank{class: holders}})
+	staying := own.used(selection{at: sel.at, upTo: Suspended, minRank: rank{class: holders, urgency: urgency}})
+	rest := make(vector, len(s.resource.types))
+	for i := range rest {
+		rest[i] = used.at(i).minus(all.at(i)).plus(staying.at(i))
+	}
+	return rest
+}
+
 // HasRoom is a cheap test that fails for most jobs without a claim. use is a lower bound on the job's
-// use, whose types it ignores. It disregards reclaimable jobs of less than the given urgency.
+// use, whose types it ignores. urgency is that of a job that displaces, and otherwise 0.
 func (l *Ledger) HasRoom(account string, use *accounting.InUse, from, to job.Time, urgency uint32) bool {
-	for _, covers := range l.lookup(account).covers {
+	a := l.lookup(account)
+	for _, covers := range a.covers {
 		for _, s := range covers {
 			wanted := toUnits(use.Get(s.resource.name))
-			hasRoom := func(sel selection) bool {
-				sel.minRank.urgency = urgency
-				return s.covered(sel).charged+wanted < s.size.total+unit
-			}
-			if wanted > 0 && wanted <= s.size.total && s.throughout(from, to, holders, hasRoom) {
+			if wanted > 0 && wanted <= s.size.total && to <= s.roomUntil(demand{account: a, urgency: urgency, units: wanted, from: from}) {
 				return true
 			}
 		}
@@ -122,17 +142,44 @@ func (l *Ledger) HasRoom(account string, use *accounting.InUse, from, to job.Tim
 	return false
 }
 
-// covered returns how much of the scope's guarantee the selected jobs use.
-func (s *scope) covered(sel selection) amount {
-	used := s.used(sel)
-	return used.total().minus(s.size.overdraft(used, nil))
+// demand is a question of HasRoom to one scope.
+type demand struct {
+	account *account
+	urgency uint32
+	units   int64
+	from    job.Time
+}
+
+// roomUntil returns the first time at which the scope has no room for a demand, or view.Never.
+func (s *scope) roomUntil(d demand) job.Time {
+	until, known := s.room[d]
+	if known {
+		return until
+	}
+	until = view.Never
+	s.throughout(d.from, view.Never, holders, func(sel selection) bool {
+		if sel.at < until && s.size.covered(s.usedWithout(sel, d.account, d.urgency))+d.units >= s.size.total+unit {
+			until = sel.at
+		}
+		return until > d.from
+	})
+	if s.room == nil {
+		s.room = map[demand]job.Time{}
+	}
+	s.room[d] = until
+	return until
+}
+
+// covered returns how many units of s some use takes.
+func (s *size) covered(used vector) int64 {
+	return used.total().charged - s.overdraft(used, nil).charged
 }
 
 // HasIdleGuarantee reports whether a part of the pools from which a job draws is unused now.
 func (l *Ledger) HasIdleGuarantee(j *Job) bool {
 	sel := selection{at: l.now, upTo: Planned, minRank: rank{class: holders}}
 	for _, r := range l.resources {
-		if covers := j.account.covers[r.index]; len(covers) > 0 && l.draws(j, r) && covers[0].covered(sel).charged >= covers[0].size.total {
+		if covers := j.account.covers[r.index]; len(covers) > 0 && l.draws(j, r) && covers[0].size.covered(covers[0].used(sel)) >= covers[0].size.total {
 			return false
 		}
 	}

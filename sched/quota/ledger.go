@@ -33,6 +33,8 @@ type Job struct {
 	Urgency uint32
 	// Reclaimable is set if the job can be made to return what it borrows.
 	Reclaimable bool
+	// Displaces makes its claim disregard the less urgent, reclaimable running jobs of its account.
+	Displaces bool
 
 	account *account
 	use     []amount // the vectors of all resources
@@ -120,7 +122,7 @@ func (l *Ledger) Unbook(j *Job) (undo func()) {
 }
 
 // post adds a job to the sums of its scopes, or subtracts it if sign is -1.
-func (l *Ledger) post(j *Job, sign int64) {
+func (l *Ledger) post(j *Job, sign int8) {
 	for _, r := range l.resources {
 		if r.of(j).total() == (amount{}) {
 			continue
@@ -128,13 +130,14 @@ func (l *Ledger) post(j *Job, sign int64) {
 		if covers := j.account.covers[r.index]; len(covers) > 0 {
 			covers[0].post(j, sign, l.now)
 		}
+		j.account.own[r.index].post(j, sign, l.now)
 		for a := j.account; a != nil; a = a.parent {
 			a.subtree[r.index].post(j, sign, l.now)
 		}
 	}
 	if j.status == Running {
 		for _, s := range j.slack {
-			l.slackUsed[s.node] += sign * s.share
+			l.slackUsed[s.node] += int64(sign) * s.share
 		}
 	}
 }
@@ -149,9 +152,30 @@ type scope struct {
 	jobs   []*Job // including those that are no longer booked
 	future []*Job // those that start after now
 
-	// The results of used so far, which post keeps current.
-	sums     map[selection]vector
-	selected []selection
+	// sums caches the results of used. Each catches up on the journal of later changes when it is read,
+	// because a search for victims makes many changes and reads few sums.
+	sums    map[selection]*sum
+	journal []entry
+	buffer  vector
+	room    map[demand]job.Time // cache of roomUntil
+}
+
+type sum struct {
+	use    vector
+	posted int // entries of the journal that it includes
+}
+
+// entry is a booking in one scope, or with a sign of -1 its removal.
+type entry struct {
+	use        vector
+	start, end job.Time
+	rank       rank
+	status     Status
+	sign       int8
+}
+
+func (r *resource) entryOf(j *Job, sign int8) entry {
+	return entry{use: r.of(j), start: j.Start, end: j.end(), rank: r.rankOf(j), status: j.status, sign: sign}
 }
 
 // selection describes the jobs to sum up.
@@ -188,8 +212,8 @@ func (r *resource) rankOf(j *Job) rank {
 	return k
 }
 
-func (k rank) compare(o rank) int {
-	return cmp.Or(cmp.Compare(k.class, o.class), cmp.Compare(k.urgency, o.urgency), cmp.Compare(k.size, o.size))
+func (k rank) isBelow(o rank) bool {
+	return k.class < o.class || k.class == o.class && (k.urgency < o.urgency || k.urgency == o.urgency && k.size < o.size)
 }
 
 // end returns when the job is gone. As on nodes, a job without a time limit makes way in the far
@@ -201,47 +225,64 @@ func (j *Job) end() job.Time {
 	return j.End
 }
 
-func (sel *selection) includes(j *Job, r *resource) bool {
-	return j.status != unbooked && j.status <= sel.upTo && j.Start <= sel.at && sel.at < j.end() && r.rankOf(j).compare(sel.minRank) >= 0
-}
-
-func (v vector) add(o vector, sign int64) {
-	for i, a := range o {
-		v[i] = v[i].plus(amount{sign * a.held, sign * a.charged})
+// add adds an entry to v if it is selected.
+func (v vector) add(e *entry, sel *selection) {
+	if e.status == unbooked || e.status > sel.upTo || sel.at < e.start || sel.at >= e.end || e.rank.isBelow(sel.minRank) {
+		return
+	}
+	for i, a := range e.use {
+		v[i] = v[i].plus(amount{int64(e.sign) * a.held, int64(e.sign) * a.charged})
 	}
 }
 
-func (s *scope) post(j *Job, sign int64, now job.Time) {
+func (s *scope) post(j *Job, sign int8, now job.Time) {
 	if !j.listed {
 		s.jobs = append(s.jobs, j)
 		if j.Start > now {
 			s.future = append(s.future, j)
 		}
 	}
-	for i := range s.selected {
-		if sel := &s.selected[i]; sel.includes(j, s.resource) {
-			s.sums[*sel].add(s.resource.of(j), sign)
-		}
+	s.room = nil
+	if len(s.journal) > 2*len(s.jobs) { // summing anew is now faster
+		clear(s.sums)
+		s.journal = s.journal[:0]
+	}
+	if len(s.sums) > 0 {
+		s.journal = append(s.journal, s.resource.entryOf(j, sign))
 	}
 }
 
-// used returns the use of the selected jobs. The result changes with later bookings.
+// used returns the use of the selected jobs. The result is valid until the next booking.
 func (s *scope) used(sel selection) vector {
-	if sum, known := s.sums[sel]; known || len(s.jobs) == 0 {
-		return sum
+	if len(s.jobs) == 0 {
+		return nil
 	}
-	sum := make(vector, len(s.resource.types))
-	for _, j := range s.jobs {
-		if sel.includes(j, s.resource) {
-			sum.add(s.resource.of(j), 1)
+	cached := s.sums[sel]
+	if cached == nil {
+		cached = &sum{use: make(vector, len(s.resource.types)), posted: len(s.journal)}
+		for _, j := range s.jobs {
+			cached.use.add(new(s.resource.entryOf(j, 1)), &sel)
 		}
+		if s.sums == nil {
+			s.sums = map[selection]*sum{}
+		}
+		s.sums[sel] = cached
 	}
-	if s.sums == nil {
-		s.sums = map[selection]vector{}
+	for ; cached.posted < len(s.journal); cached.posted++ {
+		cached.use.add(&s.journal[cached.posted], &sel)
 	}
-	s.sums[sel] = sum
-	s.selected = append(s.selected, sel)
-	return sum
+	return cached.use
+}
+
+// usedByOthers is like used, without a job of the scope. The result is valid until the next call.
+func (s *scope) usedByOthers(sel selection, j *Job) vector {
+	used := s.used(sel)
+	if !j.IsBooked() {
+		return used
+	}
+	s.buffer = append(s.buffer[:0], used...)
+	s.buffer.add(new(s.resource.entryOf(j, -1)), &sel)
+	return s.buffer
 }
 
 // throughout reports whether the bookings of at least a class pass a test at all times in
@@ -253,7 +294,7 @@ func (s *scope) throughout(from, to job.Time, least class, test func(selection) 
 	}
 	for _, j := range s.future {
 		sel.at = j.Start
-		if from < j.Start && j.Start < to && sel.includes(j, s.resource) && !test(sel) {
+		if from < j.Start && j.Start < to && j.IsBooked() && s.resource.rankOf(j).class >= least && !test(sel) {
 			return false
 		}
 	}

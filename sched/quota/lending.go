@@ -105,9 +105,10 @@ func (l *Ledger) borrowedShare(a *account, sel selection, added *Job) uint64 {
 
 // isFairToTake reports whether the side of a victim has still borrowed as much for its Fairshare as the
 // side of a borrower that takes its place, so that the exchange is never reversed. The sides are the
-// branches in which their accounts part. Neither job may be booked. Kueue calls this rule
+// branches in which their accounts part. The borrower is not booked. Kueue calls this rule
 // LessThanOrEqualToFinalShare.
 func (l *Ledger) isFairToTake(borrower, victim *Job, at job.Time) bool {
+	defer l.Unbook(victim)()
 	fork, other := borrower.account, victim.account
 	for fork != other {
 		if fork.depth < other.depth {
@@ -131,10 +132,7 @@ func (l *Ledger) branchRank(fork, a *account, sel selection, added *Job) uint64 
 	}
 	var share uint64
 	for i, r := range l.resources {
-		own := ofType(fork.subtree[i].used(sel), r.of(added), 0)
-		for _, child := range fork.children {
-			own = own.minus(child.subtree[i].used(sel).total())
-		}
+		own := ofType(fork.own[i].used(sel), r.of(added), 0)
 		share = max(share, r.shareOf(own.charged))
 	}
 	return lendingRank(share, 1)

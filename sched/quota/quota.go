@@ -162,12 +162,11 @@ type account struct {
 	depth    int        // 0 for the root
 	shares   uint32     // Fairshare
 
+	own     []*scope // the jobs of the account itself
 	subtree []*scope // the jobs of the account and its descendants
 	// covers lists the guarantees that can cover the account's jobs: their pool, and then the subtrees
 	// of the accounts that have divided a guarantee, from the bottom up. It may be empty.
 	covers [][]*scope
-
-	reclaimable []*Job // its running jobs that can be reclaimed, by ascending urgency
 }
 
 // addResources lists the TRES that some account is guaranteed.
@@ -231,6 +230,7 @@ func (l *Ledger) addAccount(registry *accounting.Registry, guarantees map[string
 // addScopes appends the account's scopes of a resource.
 func (a *account) addScopes(r *resource, hasGuarantee bool, g accounting.Guarantee) {
 	subtree := &scope{resource: r, owner: a, size: r.sizeOf(g.Total, nil), strength: SurplusClaim + Strength(a.depth)}
+	a.own = append(a.own, &scope{resource: r, owner: a})
 	a.subtree = append(a.subtree, subtree)
 	var inherited []*scope
 	if a.parent != nil {

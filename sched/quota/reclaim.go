@@ -18,7 +18,7 @@ const (
 	protected
 )
 
-// exposureOf judges a job that is not booked against the selected jobs of at least its class.
+// exposureOf judges a job against the selected jobs of at least its class.
 func (s *scope) exposureOf(j *Job, sel selection) exposure {
 	own := s.resource.of(j)
 	k := s.resource.rankOf(j)
@@ -32,7 +32,7 @@ func (s *scope) exposureOf(j *Job, sel selection) exposure {
 	if k.class == blockers { // its account's claims disregard it
 		sel.upTo = Planned
 	}
-	others := s.used(sel)
+	others := s.usedByOthers(sel, j)
 	if fits(others) {
 		return protected
 	}
@@ -41,7 +41,7 @@ func (s *scope) exposureOf(j *Job, sel selection) exposure {
 	}
 	// Above a pool, the jobs of a lower rank may be protected by pools of their own.
 	sel.minRank = k
-	if s.strength == FullClaim && fits(s.used(sel)) {
+	if s.strength == FullClaim && fits(s.usedByOthers(sel, j)) {
 		return protected
 	}
 	return straddling
@@ -54,40 +54,30 @@ func (s *scope) exposureOf(j *Job, sel selection) exposure {
 //
 // Every guarantee that covers the job but not the claimant must be able to spare it.
 func (l *Ledger) Take(c Claim, at job.Time, j *Job) (undo func(), ok bool) {
-	sel := selection{at: at, upTo: j.status}
-	undo = l.Unbook(j)
-	if sel.upTo == unbooked || l.yields(c, sel, j) && (c.borrower == nil || l.isFairToTake(c.borrower, j, at)) {
-		return undo, true
+	if j.IsBooked() && !l.MayTake(c, at, j) {
+		return nil, false
 	}
-	undo()
-	return nil, false
+	return l.Unbook(j), true
 }
 
 // MayTake reports whether Take would succeed. If j is not booked, it stands for a job that starts now.
 func (l *Ledger) MayTake(c Claim, at job.Time, j *Job) bool {
-	if !j.IsBooked() {
-		return l.yields(c, selection{at: at, upTo: Running}, j)
-	}
-	undo, ok := l.Take(c, at, j)
-	if ok {
-		undo()
-	}
-	return ok
+	return l.yields(c, selection{at: at, upTo: max(j.status, Running)}, j) && (c.borrower == nil || l.isFairToTake(c.borrower, j, at))
 }
 
-// yields reports whether a job that is not booked borrows anything from a claimant's point of view.
+// yields reports whether a job borrows anything from a claimant's point of view.
 func (l *Ledger) yields(c Claim, sel selection, j *Job) bool {
 	for _, r := range l.resources {
 		holds := r.of(j).total().held > 0
 		// Blocked accelerators concern only the jobs that want devices.
-		if l.draws(j, r) && (holds || c.holdsDevices) && r.yields(c, sel, j) {
+		if l.draws(j, r) && (holds || c.holdsDevices) && l.yieldsResource(r, c, sel, j) {
 			return true
 		}
 	}
 	return j.OnlyBlocks() && c.Strength == NoClaim
 }
 
-func (r *resource) yields(c Claim, sel selection, j *Job) bool {
+func (l *Ledger) yieldsResource(r *resource, c Claim, sel selection, j *Job) bool {
 	isOwner := c.Strength > SurplusClaim
 	for _, s := range j.account.covers[r.index] {
 		isShared := c.account != nil && c.account.isCoveredBy(s)
@@ -97,17 +87,21 @@ func (r *resource) yields(c Claim, sel selection, j *Job) bool {
 		case isShared && s.strength != FullClaim:
 			return true
 		case s.exposureOf(j, sel) == protected:
-			return isOwner && r.isOnOwnedType(j, sel)
+			return isOwner && l.isOnOwnedType(r, j, sel)
 		}
 	}
 	return true
 }
 
-// isOnOwnedType reports whether a job that is not booked is covered by a guarantee without a type,
+// isOnOwnedType reports whether a job is covered by a guarantee without a type,
 // on devices that others are guaranteed by type.
-func (r *resource) isOnOwnedType(j *Job, sel selection) bool {
+func (l *Ledger) isOnOwnedType(r *resource, j *Job, sel selection) bool {
 	sel.minRank = rank{class: r.rankOf(j).class}
-	return r.mayOverbookType() && r.overbooksType(j, sel)
+	if !r.mayOverbookType() {
+		return false
+	}
+	defer l.Unbook(j)()
+	return r.overbooksType(j, sel)
 }
 
 // mayOverbookType reports whether the guarantees allow for overbooksType at all.
@@ -151,26 +145,25 @@ func (s Standing) Compare(o Standing) int {
 // StandingOf returns the standing of a booked job now, whether or not it is reclaimable.
 func (l *Ledger) StandingOf(j *Job) Standing {
 	sel := selection{at: l.now, upTo: j.status}
-	defer l.Unbook(j)()
 	weakest := Standing{Strength: FullClaim}
 	for _, r := range l.resources {
 		if !l.draws(j, r) {
 			continue
 		}
-		if s := r.standingOf(j, sel); s.Strength <= weakest.Strength {
+		if s := l.standingIn(r, j, sel); s.Strength <= weakest.Strength {
 			weakest = s
 		}
 	}
 	return weakest
 }
 
-func (r *resource) standingOf(j *Job, sel selection) Standing {
+func (l *Ledger) standingIn(r *resource, j *Job, sel selection) Standing {
 	straddles := false
 	for _, s := range j.account.covers[r.index] {
 		switch e := s.exposureOf(j, sel); {
 		case e != protected:
 			straddles = straddles || e == straddling
-		case r.isOnOwnedType(j, sel):
+		case l.isOnOwnedType(r, j, sel):
 			return Standing{Straddles: true}
 		default:
 			return Standing{Strength: s.strength, Account: s.owner.name, Straddles: straddles}

@@ -3,7 +3,6 @@ package quota
 import (
 	"cmp"
 	"slices"
-	"sort"
 
 	"muster/job"
 	"muster/partition"
@@ -37,7 +36,7 @@ func isCharged(j *job.Job) bool {
 	return j != nil && j.State.IsActive() && j.Cancel == nil && j.Alloc.Reservation == ""
 }
 
-// listRunning fills l.running with the jobs and their allocations, and returns them by urgency.
+// listRunning fills l.running with the jobs and their allocations, and returns them.
 func (l *Ledger) listRunning(v *view.View, fenceOf FenceFunc) []*Job {
 	var jobs []*Job
 	add := func(record *job.Job, until job.Time) *Job {
@@ -78,7 +77,6 @@ func (l *Ledger) listRunning(v *view.View, fenceOf FenceFunc) []*Job {
 			add(record, record.Times.LimitEnd)
 		}
 	}
-	slices.SortFunc(jobs, func(a, b *Job) int { return cmp.Or(cmp.Compare(a.Urgency, b.Urgency), cmp.Compare(a.ID, b.ID)) })
 	return jobs
 }
 
@@ -131,16 +129,13 @@ func (l *Ledger) chargeNode(n *view.Node, tenants []tenant) []tenant {
 }
 
 // addRunning books a job of l.running with the status that it has, or drops it if guarantees do not
-// concern it. Jobs must arrive by ascending urgency.
+// concern it.
 func (l *Ledger) addRunning(j *Job) {
 	if vector(j.use).total() == (amount{}) {
 		delete(l.running, j.ID)
 		return
 	}
 	l.Book(j, j.status)
-	if j.Reclaimable {
-		j.account.reclaimable = append(j.account.reclaimable, j)
-	}
 }
 
 // Running returns a job that was running when the ledger was made, by the ID of its leader. It
@@ -150,13 +145,6 @@ func (l *Ledger) Running(id job.ID) *Job {
 		return nil
 	}
 	return l.running[id]
-}
-
-// LessUrgent returns the reclaimable running jobs of an account with less than the given urgency.
-// The caller must not modify the result.
-func (l *Ledger) LessUrgent(account string, urgency uint32) []*Job {
-	jobs := l.lookup(account).reclaimable
-	return slices.Clip(jobs[:sort.Search(len(jobs), func(i int) bool { return jobs[i].Urgency >= urgency })])
 }
 
 // UrgencyOf returns Job.Urgency, which is the priority of the job's QOS. The job's own priority changes
