@@ -60,8 +60,8 @@ func parseJob(t *testing.T, entry string) (account string, use *accounting.InUse
 }
 
 func TestNew_NoGuarantees(t *testing.T) {
-	if tree := New(accounting.NewRegistry(), nil); tree != nil {
-		t.Errorf("New = %v, want nil", tree)
+	if l := New(accounting.NewRegistry(), nil, 0); l != nil {
+		t.Errorf("New = %v, want nil", l)
 	}
 }
 
@@ -93,11 +93,7 @@ func TestBalances(t *testing.T) {
 			map[string]figures{"a": {32, 32, 0, 0}, "b": {32, 0, 0, 0}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			tree := New(newRegistry(t, tc.accounts), nil)
-			for _, entry := range tc.running {
-				tree.Add(parseJob(t, entry))
-			}
-			all := tree.Balances("gres/gpu", 32)
+			all := newLedger(t, tc.accounts, tc.running).Balances("gres/gpu", 32)
 			for account, want := range tc.want {
 				b := all[account]
 				if got := (figures{b.Guaranteed, b.Used, b.Borrowed, b.Lent}); got != want {

@@ -222,3 +222,33 @@ memory = 1000
 		t.Errorf("the task received %q, want one USR1", got)
 	}
 }
+
+// A covered job that is moved to free a node is warned, and restarts on the other node while the owner runs.
+func TestCheckpoint_MovedForOwner(t *testing.T) {
+	t.Parallel()
+	s := &session{t: t, dir: t.TempDir()}
+	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", withAdmin(t, `
+[policy]
+def_mem_per_cpu = "100M"
+reclaim_min_run_time = "0s"
+reclaim_grace_time = "2s"
+[[node]]
+names = "n[1-2]"
+cpus = 2
+memory = 1000
+`)))
+	me, err := user.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.MustRun(s.dir, "sacctmgr", "-i", "add", "account", "owner,other", "GuaranteedTRES=cpu=2")
+	s.MustRun(s.dir, "sacctmgr", "-i", "add", "user", me.Username, "Account=owner,other")
+	id := s.startSavingJob("75", "-A", "other", "--checkpoint-signal=USR1")
+	node := strings.TrimSpace(s.MustRun(s.dir, "squeue", "-h", "-j", id, "-o", "%N"))
+	owner := s.submit("-A", "owner", "-c", "2", "-w", node, "--wrap", "sleep 600")
+	s.wantWarning("quota_reclaim", 2*time.Second)
+	s.wantAttempts(id, "PREEMPTED COMPLETED")
+	if got := strings.TrimSpace(s.MustRun(s.dir, "squeue", "-h", "-j", owner, "-o", "%T")); got != "RUNNING" {
+		t.Errorf("the owner's job is %q, want RUNNING", got)
+	}
+}
