@@ -80,6 +80,7 @@ var disturbances = []*disturbance{
 
 	{name: "reclaim", class: otherUser, apply: reclaim(false)},
 	{name: "selfish-update", class: otherUser, apply: reclaim(true)},
+	{name: "blocked-gpus", class: otherUser, apply: blockGPUs},
 	{name: "queue-flood", class: otherUser, everywhere: true, apply: asUser(`
 flood() { sbatch -A other -J flood --begin=now+1hour "$@" --wrap true; }
 flood --array=1-50000
@@ -372,15 +373,41 @@ func reclaim(selfish bool) action {
 		if claim == 0 {
 			return d.release(guest)
 		}
-		owner := d.newServant(claim, ordinary(), "--nodelist="+e.Node)
-		owner.team = "lab"
-		if err := d.submit(owner); err != nil {
-			return err
-		}
-		owner.plan.Deadline = owner.plan.Submitted.Add(reclaimTime)
-		d.awaitStarts(reclaimTime, owner)
-		return errors.Join(d.release(owner), d.release(guest))
+		return errors.Join(d.claim(claim, e.Node), d.release(guest))
 	}
+}
+
+// claim has an owner ask for GPUs of a node, which it must get in time.
+func (d *driver) claim(gpus int, node string) error {
+	owner := d.newServant(gpus, ordinary(), "--nodelist="+node)
+	owner.team = "lab"
+	if err := d.submit(owner); err != nil {
+		return err
+	}
+	owner.plan.Deadline = owner.plan.Submitted.Add(reclaimTime)
+	d.awaitStarts(reclaimTime, owner)
+	return d.release(owner)
+}
+
+// blockGPUs has a guest take all memory of a node but none of its GPUs, and an owner then ask for one.
+func blockGPUs(d *driver, e *check.Event, _ check.Process) error {
+	guest := d.newServant(1, ordinary("borrowing", "cpus"), "--mem=0")
+	if err := d.submit(guest); err != nil {
+		return err
+	}
+	d.awaitStarts(blip, guest)
+	processes, err := d.running(0)
+	if err != nil {
+		return err
+	}
+	if processes, err = d.withoutVictims(processes); err != nil {
+		return err
+	}
+	if at := slices.IndexFunc(processes, func(p check.Process) bool { return p.Job == guest.plan.Name }); at >= 0 {
+		e.Node = processes[at].Node
+		err = d.claim(1, e.Node)
+	}
+	return errors.Join(err, d.release(guest))
 }
 
 // withoutVictims drops the processes of jobs that are already being preempted, or have just been. Their GPUs go to

@@ -154,12 +154,17 @@ func intersects(a, b []string) bool {
 	return slices.ContainsFunc(a, func(s string) bool { return slices.Contains(b, s) })
 }
 
-// wasEvicted reports whether a launch gave way to another job: its job may be evicted, Muster says that
-// it was, and another job did start soon afterwards.
+// wasEvicted reports whether a launch gave way to another job: Muster says so, and another job did start
+// soon afterwards. A job that may not be evicted must have been moved: it ran again at once, and a job with a
+// guarantee took its node.
 func (c *judge) wasEvicted(t *task, l *launch) bool {
+	isSoonAfter := func(at time.Time) bool { return at.After(l.last.Add(-beatSlack)) && at.Before(l.last.Add(launchSlack)) }
 	preempted := slices.ContainsFunc(t.recordsDuring(l), func(r Record) bool { return r.State == "PREEMPTED" })
-	return t.job.Evictable && preempted && slices.ContainsFunc(c.run.Records, func(r Record) bool {
-		return r.Job != t.job.Name && r.Start.After(l.last.Add(-beatSlack)) && r.Start.Before(l.last.Add(launchSlack))
+	ranAgain := slices.ContainsFunc(t.launches, func(next *launch) bool { return next != l && isSoonAfter(next.first) })
+	return preempted && slices.ContainsFunc(c.run.Records, func(r Record) bool {
+		tookNode := slices.ContainsFunc(l.processes, func(p Process) bool { return slices.Contains(r.Nodes, p.Node) })
+		isEvictable := slices.ContainsFunc(c.run.Jobs, func(j Job) bool { return j.Name == r.Job && j.Evictable })
+		return r.Job != t.job.Name && isSoonAfter(r.Start) && (t.job.Evictable || ranAgain && tookNode && !isEvictable)
 	})
 }
 

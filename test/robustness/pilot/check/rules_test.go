@@ -49,6 +49,13 @@ func evict(r *Run) {
 	r.Records = append(r.Records, Record{Job: "b", Start: at(102)})
 }
 
+// move is like evict for a job within its guarantee, whose node job "b" takes.
+func move(r *Run) {
+	evict(r)
+	r.Jobs[0].Evictable = false
+	r.Records[2].Nodes = []string{"n1"}
+}
+
 func TestViolations(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -74,6 +81,14 @@ func TestViolations(t *testing.T) {
 		{"fault at a later time", func(r *Run) { r.Events[0].From = at(110) }, []Symptom{NeedlessKill}},
 		{"fault at an earlier time", func(r *Run) { r.Events[0].From = at(50); r.Events[0].To = at(60) }, []Symptom{NeedlessKill}},
 		{"borrower evicted", evict, nil},
+		{"owner moved", move, nil},
+		{"owner moved, but restarted late", func(r *Run) {
+			move(r)
+			r.Proof[1].First = at(140)
+			r.Records[1].Start = at(139)
+			r.Records[1].CPUSeconds = 61
+			r.Usage = nil
+		}, []Symptom{NeedlessKill}},
 		{"owner evicted", func(r *Run) { evict(r); r.Jobs[0].Evictable = false }, []Symptom{NeedlessKill}},
 		{"evicted for nobody", func(r *Run) { evict(r); r.Records = r.Records[:2] }, []Symptom{NeedlessKill}},
 
