@@ -11,7 +11,7 @@ import (
 )
 
 // Covered jobs can be scattered so that no node or rack is free, even without borrowers. As a last
-// resort, a job with a claim has smaller jobs requeued that can restart elsewhere at once. They keep
+// resort, a job with a full claim has smaller jobs requeued that can restart elsewhere at once. They keep
 // their guarantee, and follow it in the queue (guaranteeorder.go).
 
 // maxStuckJobs is the number of jobs without another place after which one search gives up.

@@ -3,6 +3,7 @@ package sched
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"muster/job"
 	"muster/sched/limits"
@@ -131,10 +132,9 @@ func (s *claimSorter) add(e *queue.Entry, isUnderWay bool) bool {
 		found.strength, found.due = quota.NoClaim, view.Never
 	}
 	tasks := c.schedulableTasks(j)
-	if cl.exists() {
-		found.tasks = s.bookCovered(j, cl, charge, tasks)
-	} else {
-		found.tasks = s.bookPromised(j, tasks)
+	found.tasks = s.bookCovered(j, cl, charge, tasks)
+	for isUnderWay && found.tasks < min(tasks, c.tasksUnderWay(j)) && s.bookAnyway(j, cl) {
+		found.tasks++
 	}
 	if !goesAhead {
 		found.tasks = 0
@@ -167,19 +167,30 @@ func (s *claimSorter) usableClaim(j *candidate) (claim, *quota.Job) {
 	return cl, charge
 }
 
-// bookPromised books up to the given number of a job's tasks, as far as its promise reaches, and returns
-// how many.
-func (s *claimSorter) bookPromised(j *candidate, tasks int) int {
+// tasksUnderWay returns the number of tasks for which a job that is under way may have preempted.
+func (c *cycle) tasksUnderWay(j *candidate) int {
+	promise := c.promises.byJob[j.id()]
+	if promise == nil {
+		return 1
+	}
+	due, next := c.dueStart(j), promise.old.NextTasks
+	return 1 + sort.Search(len(next), func(i int) bool { return next[i].Start > due })
+}
+
+// bookAnyway books a task that lacks the claim of the job's first, and reports whether it did. Only tasks
+// with some claim may follow the first among the owners.
+func (s *claimSorter) bookAnyway(j *candidate, first claim) bool {
 	c := s.cycle
-	if promise := c.promises.byJob[j.id()]; promise != nil {
-		tasks = min(tasks, 1+len(promise.old.NextTasks))
+	var charge *quota.Job
+	if first.exists() {
+		_, charge = c.claimNow(j)
+	} else if c.isSubjectToGuarantees(j) {
+		charge = c.expectedCharge(j, c.now, anyCharge)
 	}
-	for i := 0; i < tasks && c.isSubjectToGuarantees(j); i++ {
-		if charge := c.expectedCharge(j, c.now, anyCharge); charge != nil {
-			s.book(charge)
-		}
+	if charge != nil {
+		s.book(charge)
 	}
-	return tasks
+	return charge != nil || !first.exists()
 }
 
 func (s *claimSorter) book(charge *quota.Job) {

@@ -346,10 +346,12 @@ func (c *cycle) bookGuarantee(j *candidate, b *booking, slots []fit.Slot) {
 	if cl.exists() {
 		b.claim = claim{Claim: g.ledger.ClaimOf(b.charge), from: cl.from}
 	}
-	if b.claim.exists() && cl.from <= c.now && b.charge.Start <= c.reclaimDeadline() {
-		b.charge.Start = c.now // it starts as soon as its victims are gone, which may be at once
+	status := quota.Planned
+	if b.claim.Strength == quota.FullClaim && cl.from <= c.now && !cl.displaces && b.charge.Start <= c.reclaimDeadline() {
+		// It takes the place of its victims in the ledger too, or the next owner would wait for its start.
+		b.charge.Start, status = c.now, quota.Running
 	}
-	g.ledger.Book(b.charge, quota.Planned)
+	g.ledger.Book(b.charge, status)
 	if b.claim.exists() && (c.preemptor.reclaimers[j.id()] || b.kind == bookedOpenEnded && c.hasBorrowersIn(j, b)) {
 		g.reclaiming = append(g.reclaiming, b)
 	}

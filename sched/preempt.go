@@ -91,7 +91,7 @@ func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time
 		return best
 	}
 
-	isLate := reclaims && before-j.claim.from > c.reclaimDeadline()-c.now
+	isLate := reclaims && j.claim.Strength == quota.FullClaim && before-j.claim.from > c.reclaimDeadline()-c.now
 	if isLate {
 		try(c.newEvictionSearch(j, j.claim, timing, before).withMoves())
 	}
@@ -153,7 +153,7 @@ func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *evict
 
 // hasLastResort reports whether a job may try to move jobs or to rebalance. j.claim must be set.
 func (c *cycle) hasLastResort(j *candidate) bool {
-	if (!j.claim.exists() || j.claim.displaces) && !c.mayRebalance(j) {
+	if (j.claim.Strength < quota.FullClaim || j.claim.displaces) && !c.mayRebalance(j) {
 		return false
 	}
 	failed := c.guarantees.teamOf(j).failedResorts

@@ -697,7 +697,7 @@ func (pr *preemptor) markGone(victims []*victim, preemptor job.ID, s *fit.Slot) 
 			pr.rebook(v, quota.Suspended, view.Never)
 		case chosen.cause == job.PreemptedToMove:
 			pr.rebook(v, quota.Planned, view.Never)
-		case chosen.signalled || v.charge != nil && v.charge.OnlyBlocks():
+		case chosen.signalled:
 			pr.rebook(v, quota.Planned, pr.now)
 		default:
 			pr.rebook(v, quota.Planned, chosen.end)

@@ -50,7 +50,7 @@ type Status uint8
 // The statuses of a job.
 const (
 	unbooked  Status = iota
-	Running          // or starting now
+	Running          // or about to start
 	Suspended        // by preemption
 	Planned          // it has a backfill reservation, or is about to be preempted
 )

@@ -29,9 +29,6 @@ func (s *scope) exposureOf(j *Job, sel selection) exposure {
 		return s.size.admits(used, own)
 	}
 	sel.minRank = rank{class: k.class}
-	if k.class == blockers { // its account's claims disregard it
-		sel.upTo = Planned
-	}
 	others := s.usedByOthers(sel, j)
 	if fits(others) {
 		return protected

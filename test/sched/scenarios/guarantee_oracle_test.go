@@ -96,6 +96,15 @@ func (t *tenant) addShare(snap *state.Snapshot, component *job.Job, share job.Sh
 	}
 }
 
+func (t *tenant) sharesNodeWith(other *tenant) bool {
+	for node := range t.holds {
+		if _, shared := other.holds[node]; shared {
+			return true
+		}
+	}
+	return false
+}
+
 func filter(tenants []*tenant, keep func(*tenant) bool) []*tenant {
 	return slices.DeleteFunc(slices.Clone(tenants), func(t *tenant) bool { return !keep(t) })
 }

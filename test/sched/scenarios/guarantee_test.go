@@ -270,8 +270,10 @@ func (m *match) evictionFault(now moment, v *tenant, victims []*tenant) outcome 
 	deadline := now.at + c.notice()
 	starts := m.anyTenant(now.at, deadline, func(t *tenant) bool { return t.Times.Start >= now.at && submission(t.Job) == submission(preemptor) })
 	if !starts && c.team(preemptor.Account).parent != nil {
-		// A job that is only within its parent's guarantee may lose the room to a new one with a full claim.
-		starts = m.anyTenant(now.at, deadline+c.notice(), func(t *tenant) bool { return t.team.total > 0 && now.snap.Job(submission(t.Job)) == nil })
+		// A job that is only within its parent's guarantee may lose the room to one with a full claim.
+		starts = m.anyTenant(now.at, deadline+c.notice(), func(t *tenant) bool {
+			return t.team.total > 0 && t.Times.Start >= now.at && t.ID != v.ID && t.sharesNodeWith(v)
+		})
 	}
 	if !starts && !m.wasChanged(preemptor, now.at, deadline) {
 		return uselessEviction
@@ -287,6 +289,13 @@ func (m *match) evictionFault(now moment, v *tenant, victims []*tenant) outcome 
 	}
 	kept := filter(now.tenants, func(t *tenant) bool {
 		return t.team == v.team && !slices.Contains(lost, t) && (t.Cancel == nil || slices.Contains(victims, t))
+	})
+	m.anyTenant(now.at, deadline, func(t *tenant) bool { // the jobs that were about to start count too
+		isNew := !slices.ContainsFunc(slices.Concat(kept, lost), func(other *tenant) bool { return other.ID == t.ID })
+		if isNew && t.team == v.team && t.Times.Start > now.at && t.Times.Submit <= now.at && t.hasGPUs && !v.hasGPUs {
+			kept = append(kept, t)
+		}
+		return false
 	})
 	if !c.mayLose(v.team, kept, lost) {
 		return coveredVictim
