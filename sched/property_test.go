@@ -156,10 +156,11 @@ func TestBackfill_LowerRanksDelayNoJob(t *testing.T) {
 		c.Policy.ReservationDepth = rapid.Uint32Range(1, 3).Draw(t, "depth")
 		c.Policy.Priority.Multifactor = true
 		c.Registry = &accounting.Registry{QOS: []*accounting.QOS{{Name: "high", Priority: 2}, {Name: "low", Priority: 1}}}
-		type change = func(*job.Job)
+		// The placement of GPU jobs depends on the demand of the whole queue.
+		withoutGPUs := func(j *job.Job) { j.Request.GRES = job.GRESRequest{} }
 		same := func(*job.Job) {}
 		fixed := func(j *job.Job) { j.FixedPriority = true }
-		ranks := map[string][2]change{
+		ranks := map[string][2]jobOption{
 			"tier":     {withPartitions(c.Partitions[1].Name), same},
 			"QOS":      {func(j *job.Job) { j.QOS = "high" }, func(j *job.Job) { j.QOS = "low" }},
 			"promoted": {fixed, same},
@@ -168,11 +169,11 @@ func TestBackfill_LowerRanksDelayNoJob(t *testing.T) {
 		}
 		rank := ranks[rapid.SampledFrom(slices.Sorted(maps.Keys(ranks))).Draw(t, "rank")]
 		for range rapid.IntRange(4, 12).Draw(t, "jobs") {
-			c.submit(schedtest.DrawJob(t), withPartitions("debug"), rank[0])
+			c.submit(schedtest.DrawJob(t), withoutGPUs, withPartitions("debug"), rank[0])
 		}
 		before := c.runCycle()
 		for range rapid.IntRange(1, 8).Draw(t, "lower") {
-			c.submit(schedtest.DrawJob(t), withPartitions("debug"), rank[1])
+			c.submit(schedtest.DrawJob(t), withoutGPUs, withPartitions("debug"), rank[1])
 		}
 
 		after := c.runCycle()
