@@ -20,6 +20,7 @@ const (
 	JobPlanned                         // SchedNodes and the planned start
 	JobEnding                          // End
 	JobRanked                          // Ranks; not included in JobAll
+	JobStanding                        // Standing; not included in JobAll
 	JobAll       = JobRequest | JobAllocated | JobSteps | JobResources | JobPlanned | JobEnding
 )
 

@@ -31,6 +31,7 @@ const (
 	ListTransactions
 	ListEvents
 	ListReservations
+	ListQuotaJobs
 )
 
 // AccountingListQuery requests an AccountingList.
@@ -58,6 +59,7 @@ type AccountingList struct {
 	Dump          string              `wire:"10"` // the file that sacctmgr load reads
 	Shares        []ShareRecord       `wire:"11"` // in tree order
 	Quotas        []QuotaRecord       `wire:"12"` // in tree order, then by TRES
+	QuotaJobs     []QuotaJobRecord    `wire:"30"` // in tree order, then by ID
 	Priorities    []PriorityRecord    `wire:"13"`
 	Weights       partition.Priority  `wire:"14"`
 	Manager       AssocManager        `wire:"15"`
@@ -171,6 +173,16 @@ type QuotaRecord struct {
 	Lent       uint64           `wire:"8"`
 	Limit      accounting.Bound `wire:"9"`  // the account's GrpTRES
 	Capacity   uint64           `wire:"10"` // of the nodes in service
+	Blocked    uint64           `wire:"11"` // the part of Used that jobs make unusable without holding it
+}
+
+// QuotaJobRecord is a running job that counts against guarantees. The first component stands for a
+// heterogeneous job.
+type QuotaJobRecord struct {
+	Job      string       `wire:"1"` // job ID as squeue prints it
+	User     string       `wire:"2"`
+	Account  string       `wire:"3"`
+	Standing job.Standing `wire:"4"`
 }
 
 // PriorityRecord holds the figures of sprio(1) for one pending job in one partition.

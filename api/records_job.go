@@ -53,6 +53,7 @@ type JobRecord struct {
 	Recovery          *JobRecovery    `wire:"113"` // nil without --on-node-fail, --on-straggler or --max-restarts
 	HasETTR           bool            `wire:"140"` // the job has incidents or recovery options
 	ImagePins         []job.ImagePin  `wire:"152"` // with JobRequest
+	Standing          *job.Standing   `wire:"35"`  // nil unless the job runs and guarantees concern it
 }
 
 // RecordSLUID returns the SLUID of the job's accounting record, which changes with each resize.

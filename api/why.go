@@ -46,6 +46,11 @@ type WhyReply struct {
 	Degraded      string   `wire:"70"`
 	MoveDeadline  job.Time `wire:"71"`
 	MissingSpares uint32   `wire:"72"`
+	// Claim is set for a pending job, and Standing for a running one, if guarantees concern it.
+	Claim       *job.Claim    `wire:"17"`
+	Standing    *job.Standing `wire:"18"`
+	Victims     []WhyVictim   `wire:"19"`
+	MoreVictims uint32        `wire:"20"` // victims that are not listed: too many, or private
 	// Waits is set for a job with an allocation that waits for some of its nodes.
 	Waits *NodeWaits `wire:"75"`
 }
@@ -95,10 +100,20 @@ type WhyBlocker struct {
 	Nodes   string   `wire:"6"` // hostlist
 	End     job.Time `wire:"7"` // when it reaches its time limit
 	Holds   string   `wire:"8"` // its share of a limit or of licenses, such as "8 GPUs of the limit"
+	// Obstacles says why it is neither reclaimed nor moved for a job within its guarantee.
+	Obstacles []job.Obstacle `wire:"9"`
 }
 
 // WhySuggestion is a change to a job's request and the start time that it would give.
 type WhySuggestion struct {
-	Change string   `wire:"1"`
-	Start  job.Time `wire:"2"`
+	Change   string   `wire:"1"`
+	Start    job.Time `wire:"2"`
+	Reclaims bool     `wire:"3"` // running jobs would make way for it
+}
+
+// WhyVictim is a running job that will be preempted for the explained job.
+type WhyVictim struct {
+	Job   string   `wire:"1"` // job ID as squeue prints it
+	At    job.Time `wire:"2"` // when it will be signaled; 0 if that is imminent
+	Moved bool     `wire:"3"` // it will restart on other nodes at once
 }

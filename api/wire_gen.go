@@ -55,6 +55,7 @@ func (a *AccountingList) Code(coder *wire.Coder) {
 	wire.Slice(coder, 16, &a.Transactions)
 	wire.Slice(coder, 17, &a.Events)
 	wire.Slice(coder, 18, &a.Reservations)
+	wire.Slice(coder, 30, &a.QuotaJobs)
 }
 
 // Code implements wire.Message.
@@ -868,6 +869,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Int(coder, 32, &j.Preemptable)
 	wire.Int(coder, 33, &j.Preempted)
 	wire.Slice(coder, 34, &j.Ranks)
+	wire.Pointer(coder, 35, &j.Standing)
 	coder.String(42, &j.Faults)
 	wire.Pointer(coder, 75, &j.Preemption)
 	coder.Uint64(100, &j.ResizedSLUID)
@@ -1329,6 +1331,14 @@ func (q *QOSUse) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (q *QuotaJobRecord) Code(coder *wire.Coder) {
+	coder.String(1, &q.Job)
+	coder.String(2, &q.User)
+	coder.String(3, &q.Account)
+	wire.Struct(coder, 4, &q.Standing)
+}
+
+// Code implements wire.Message.
 func (q *QuotaRecord) Code(coder *wire.Coder) {
 	coder.String(1, &q.Account)
 	coder.String(2, &q.Parent)
@@ -1340,6 +1350,7 @@ func (q *QuotaRecord) Code(coder *wire.Coder) {
 	coder.Uint64(8, &q.Lent)
 	wire.Uint(coder, 9, &q.Limit)
 	coder.Uint64(10, &q.Capacity)
+	coder.Uint64(11, &q.Blocked)
 }
 
 // Code implements wire.Message.
@@ -2200,6 +2211,7 @@ func (w *WhyBlocker) Code(coder *wire.Coder) {
 	coder.String(6, &w.Nodes)
 	wire.Int(coder, 7, &w.End)
 	coder.String(8, &w.Holds)
+	wire.Ints(coder, 9, &w.Obstacles)
 }
 
 // Code implements wire.Message.
@@ -2233,6 +2245,10 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 14, &w.MoreBlockers)
 	wire.Pointer(coder, 15, &w.Preemption)
 	coder.String(16, &w.Postponed)
+	wire.Pointer(coder, 17, &w.Claim)
+	wire.Pointer(coder, 18, &w.Standing)
+	wire.Slice(coder, 19, &w.Victims)
+	wire.Uint(coder, 20, &w.MoreVictims)
 	coder.String(70, &w.Degraded)
 	wire.Int(coder, 71, &w.MoveDeadline)
 	wire.Uint(coder, 72, &w.MissingSpares)
@@ -2254,6 +2270,14 @@ func (w *WhyRequest) Code(coder *wire.Coder) {
 func (w *WhySuggestion) Code(coder *wire.Coder) {
 	coder.String(1, &w.Change)
 	wire.Int(coder, 2, &w.Start)
+	coder.Bool(3, &w.Reclaims)
+}
+
+// Code implements wire.Message.
+func (w *WhyVictim) Code(coder *wire.Coder) {
+	coder.String(1, &w.Job)
+	wire.Int(coder, 2, &w.At)
+	coder.Bool(3, &w.Moved)
 }
 
 // Code implements wire.Message.

@@ -13,6 +13,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
+	"muster/sched/quota"
 	"muster/state"
 )
 
@@ -69,6 +70,9 @@ func (c *Controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) { return c.dia
 func (c *Controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	return c.forecaster.Explain(ctx, id)
 }
+
+// Guarantees implements service.Core.
+func (c *Controller) Guarantees() *quota.Report { return c.forecaster.Guarantees() }
 
 // Forecast implements service.Core.
 func (c *Controller) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*sched.Forecast, error) {

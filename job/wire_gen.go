@@ -123,6 +123,23 @@ func (c *Cancel) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *Charge) Code(coder *wire.Coder) {
+	coder.String(1, &c.TRES)
+	coder.Uint64(2, &c.Count)
+	coder.Uint64(3, &c.Blocked)
+}
+
+// Code implements wire.Message.
+func (c *Claim) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &c.Cover)
+	wire.Int(coder, 2, &c.From)
+	coder.Bool(3, &c.AfterUnlimited)
+	coder.Bool(4, &c.Displaces)
+	wire.Slice(coder, 5, &c.Needs)
+	wire.Ints(coder, 6, &c.Exceptions)
+}
+
+// Code implements wire.Message.
 func (c *Container) Code(coder *wire.Coder) {
 	coder.String(1, &c.Image)
 	wire.Slice(coder, 2, &c.Mounts)
@@ -403,6 +420,16 @@ func (m *Memory) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (n *Need) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &n.Charge)
+	coder.String(2, &n.Account)
+	coder.Uint64(3, &n.Guaranteed)
+	coder.Uint64(4, &n.Used)
+	coder.Uint64(5, &n.Booked)
+	coder.Uint64(6, &n.Excess)
+}
+
+// Code implements wire.Message.
 func (n *Notice) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &n.Number)
 	coder.String(2, &n.Text)
@@ -626,6 +653,13 @@ func (s *Staging) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &s.In)
 	wire.Slice(coder, 2, &s.Out)
 	wire.Slice(coder, 3, &s.Datasets)
+}
+
+// Code implements wire.Message.
+func (s *Standing) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.Cover)
+	wire.Slice(coder, 2, &s.Charges)
+	wire.Int(coder, 3, &s.ExemptUntil)
 }
 
 // Code implements wire.Message.

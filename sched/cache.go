@@ -19,6 +19,8 @@ type Cache struct {
 	finder  *fit.Finder
 	queue   *queue.Builder
 	classes []classState // by view.Class.Number
+
+	forClaims *Cache // of the second cycle of an explanation; see claimProber
 }
 
 // classState caches data about a class in each of its partitions.

@@ -6,7 +6,6 @@ import (
 
 	"muster/gres"
 	"muster/job"
-	"muster/sched/explain"
 	"muster/sched/fit"
 )
 
@@ -21,7 +20,7 @@ const maxStuckJobs = 16
 func (s *evictionSearch) allowMoves() {
 	c := s.cycle
 	size := c.sizeOf(s.job.queries, c.idleSlots(s.job.queries, c.now))
-	mayMove := func(v *victim) bool { return v.byGuarantee && c.moveObstacle(s.job, size, v) == explain.NoObstacle }
+	mayMove := func(v *victim) bool { return v.byGuarantee && c.moveObstacle(s.job, size, v) == job.NoObstacle }
 	s.borrowers = s.sets[0].subset(func(v *victim) bool { return !v.suspends && v.job.Account != s.job.account() })
 	for i, base := range s.sets {
 		set := newVictimSet(victimRule{key: base.rule.key, mayMove: mayMove})
@@ -36,20 +35,20 @@ func (s *evictionSearch) allowMoves() {
 }
 
 // moveObstacle returns what forbids moving a reclaimable job for a pending one of the given size.
-func (c *cycle) moveObstacle(j *candidate, size uint64, v *victim) explain.Obstacle {
+func (c *cycle) moveObstacle(j *candidate, size uint64, v *victim) job.Obstacle {
 	record := v.job
 	wanted := &j.pending.Job.Request.Placement
 	switch {
 	case v.noRequeue || record.State != job.Running || record.Hold.IsHeld() || record.Het.Leader != 0:
-		return explain.WouldNotRestart
+		return job.ObstacleWouldNotRestart
 	case v.size >= size:
-		return explain.NotSmaller
+		return job.ObstacleNotSmaller
 	case len(record.Request.Placement.Nodes) >= len(record.Alloc.Nodes):
-		return explain.NamesItsNodes
+		return job.ObstacleNamesItsNodes
 	case record.MovedFor() != 0 && len(wanted.Nodes)+len(wanted.Exclude) > 0: // it could be chased for ever
-		return explain.MovedBefore
+		return job.ObstacleMovedBefore
 	}
-	return explain.NoObstacle
+	return job.NoObstacle
 }
 
 // withRestarts finds new places for the victims of e that their guarantees cannot spare. If one has

@@ -54,12 +54,15 @@ func (cache *Cache) Explain(v *view.View, now job.Time, b Budget, id job.ID) (*e
 		default:
 			stopped.Own = appendFirstTask(stopped.Own, booked.describe())
 			c.finder.Release(&booked.slot) // variations of the request replace the job
+			if booked.charge != nil {
+				c.guarantees.ledger.Unbook(booked.charge)
+			}
 		}
 	}
 	stopped.BeyondPlan = beyondPlan && len(stopped.Own) == 0
-	probe := &prober{cycle: c, pending: p}
-	if b.Steps > 0 {
-		probe.maxSteps = c.profile.Steps + b.Steps
+	probe := &prober{cycle: c, pending: p, maxSteps: c.probeStepLimit(), claims: cache.newClaimProber(v, now, b, id, stopped.Own)}
+	if probe.claims != nil {
+		stopped.Guarantee = probe.claims.describe()
 	}
 	stopped.Prober = probe
 	return explain.Explain(stopped), true
@@ -111,9 +114,18 @@ func appendFirstTask(slots []explain.Slot, s explain.Slot) []explain.Slot {
 func (c *cycle) victimsOf(p *view.PendingJob) []explain.Victim {
 	var victims []explain.Victim
 	for _, v := range c.preemptor.chosen[p.Summary.ID] {
-		if !v.suspended {
-			victims = append(victims, explain.Victim{Job: v.job.ID, Exempt: v.exemptUntil > c.now && v.lenders == nil})
+		if v.suspended || !v.signalled && v.endsBy(v.end) {
+			continue
 		}
+		described := explain.Victim{Job: v.job.ID, Moved: v.cause == job.PreemptedToMove}
+		switch {
+		case v.signalled:
+		case v.suspends:
+			described.At = v.end
+		default:
+			described.At = max(v.end-v.grace-view.Overrun, v.exemptUntil)
+		}
+		victims = append(victims, described)
 	}
 	return victims
 }
@@ -122,7 +134,16 @@ func (c *cycle) victimsOf(p *view.PendingJob) []explain.Victim {
 type prober struct {
 	cycle    *cycle
 	pending  *view.PendingJob
-	maxSteps int // shared by all searches; 0 means no limit
+	maxSteps int          // shared by all searches; 0 means no limit
+	claims   *claimProber // nil if guarantees do not apply to the job
+}
+
+// probeStepLimit returns the Window.MaxSteps that gives further searches the budget of one cycle.
+func (c *cycle) probeStepLimit() int {
+	if c.budget.Steps == 0 {
+		return 0
+	}
+	return c.profile.Steps + c.budget.Steps
 }
 
 // Resolve implements explain.Prober.
@@ -140,26 +161,36 @@ func (p *prober) Resolve(component *view.PendingJob, partition int) explain.Reso
 }
 
 // Earliest implements explain.Prober.
-func (p *prober) Earliest(r *job.Request, before job.Time) job.Time {
+func (p *prober) Earliest(r *job.Request, before job.Time) explain.Start {
 	c := p.cycle
 	changed := *p.pending.Job
 	changed.Request = r
 	variant := view.NewPendingJob(&changed, view.NewClass(r), new(view.NewJobInfo(&changed, p.pending.Info.Subject)))
-	start := view.Never
+	before = min(before, c.profile.Horizon())
+	best := explain.Start{At: view.Never}
 	for _, name := range r.Partitions {
-		cp := c.classIn(&variant, int16(c.view.PartitionIndex(name)))
-		start = min(start, p.earliestIn(&variant, cp, min(before, c.profile.Horizon())))
+		partition := int16(c.view.PartitionIndex(name))
+		if at := c.earliestFree(c.candidateFor(&variant, partition), before, p.maxSteps); at < best.At {
+			best = explain.Start{At: at}
+		}
+		if p.claims == nil || best.At <= c.now {
+			continue
+		}
+		if claimed := p.claims.earliest(&variant, partition, min(before, best.At)); claimed.At < best.At {
+			best = claimed
+		}
 	}
-	return start
+	return best
 }
 
-func (p *prober) earliestIn(variant *view.PendingJob, cp *classPartition, before job.Time) job.Time {
-	c := p.cycle
+// earliestFree returns when a plain job could start without preempting, or Never unless that is before the
+// given time.
+func (c *cycle) earliestFree(j *candidate, before job.Time, maxSteps int) job.Time {
+	variant, cp := j.pending, j.classes[0]
 	if len(c.checkRules(variant, cp)) > 0 || c.limits.checkMinimum(variant, cp).IsSet() {
 		return view.Never
 	}
 	r, unavailable := c.findReservation(variant.Job, int(cp.index))
-	j := &candidate{entry: &queue.Entry{Partition: cp.index}, pending: variant, components: []view.PendingJob{*variant}, classes: []*classPartition{cp}}
 	if unavailable.IsSet() || c.checkBorrowing(j).IsSet() {
 		return view.Never
 	}
@@ -169,9 +200,12 @@ func (p *prober) earliestIn(variant *view.PendingJob, cp *classPartition, before
 	}
 	s, ok := c.finder.At(q, c.now)
 	if !ok && before > c.now+1 {
-		s, ok = c.finder.Earliest(q, profile.Window{Before: before, MaxSteps: p.maxSteps})
+		s, ok = c.finder.Earliest(q, profile.Window{Before: before, MaxSteps: maxSteps})
 	}
 	if !ok || s.Start >= before || c.timetable.checkOpenEnded(q, &s).IsSet() {
+		return view.Never
+	}
+	if c.checkGuarantees(j, []*fit.Query{q}, []fit.Slot{s}).IsSet() {
 		return view.Never
 	}
 	if t := c.limits.tracker; t != nil && t.CheckStarts([]limits.Run{c.runOf(variant.Job, q, &s)}).Refused() {

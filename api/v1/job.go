@@ -21,6 +21,9 @@ type JobPage struct {
 	StepCount  int             `json:"step_count"`
 	Recovering bool            `json:"recovering" doc:"The job keeps its allocation while it recovers from a failure."`
 
+	Standing      *JobStanding `json:"standing,omitempty" doc:"Set for a running job that counts against guarantees."`
+	StandingNotes []string     `json:"standing_notes,omitempty" doc:"The standing in the words of muster why."`
+
 	CanReadOutput bool `json:"can_read_output" doc:"The caller owns the job or is an operator. The file's permissions still apply."`
 }
 
@@ -115,7 +118,10 @@ type JobWhy struct {
 	Blockers     []JobWhyBlocker    `json:"blockers"`
 	MoreBlockers uint32             `json:"more_blockers" doc:"Blocking jobs that are not listed, because there are too many or they are private."`
 	Suggestions  []JobWhySuggestion `json:"suggestions" doc:"Each change would start the job sooner."`
-	Notes        []string           `json:"notes" doc:"The sentences of text that no other field covers."`
+	Claim        *JobClaim          `json:"claim,omitempty" doc:"Set for a pending job that counts against guarantees."`
+	Standing     *JobStanding       `json:"standing,omitempty" doc:"Set for a running job that counts against guarantees."`
+	Victims      []JobWhyVictim     `json:"victims,omitempty" doc:"The first jobs that will be preempted for it, without private ones."`
+	Notes        []string           `json:"notes" doc:"The sentences of text about the claim, the victims, and what no other field covers."`
 	Text         string             `json:"text" doc:"The output of muster why."`
 }
 
@@ -140,11 +146,15 @@ type JobWhyBlocker struct {
 	Holds     string `json:"holds,omitempty" example:"8 GPUs of the limit"`
 	StartTime int64  `json:"start_time,omitempty"`
 	EndTime   int64  `json:"end_time,omitempty" doc:"When it reaches its time limit."`
+
+	Obstacles []string `json:"obstacles,omitempty" doc:"Why it is neither reclaimed nor moved for a job within its guarantee, such as Covered and NotSmaller."`
+	Note      string   `json:"note,omitempty" doc:"The obstacles in words."`
 }
 
 // JobWhySuggestion is a change to a job's request, and the start that it would give.
 type JobWhySuggestion struct {
 	Change    string `json:"change"`
+	Reclaims  bool   `json:"reclaims" doc:"Running jobs would make way for the job."`
 	StartTime int64  `json:"start_time"`
 }
 

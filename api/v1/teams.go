@@ -28,6 +28,7 @@ type Team struct {
 	Depth       int     `json:"depth" doc:"0 for the root account."`
 	Description string  `json:"description"`
 	Guaranteed  uint64  `json:"guaranteed" doc:"Its GuaranteedTRES, or else the sum of its sub-accounts'."`
+	Blocked     uint64  `json:"blocked" doc:"The part of used that jobs make unusable without holding it."`
 	Borrowed    uint64  `json:"borrowed" doc:"The part of used beyond the guarantee."`
 	Lent        uint64  `json:"lent" doc:"The unused part of the guarantee that other accounts occupy."`
 	Limit       *uint64 `json:"limit,omitempty" doc:"Its GrpTRES."`
@@ -42,7 +43,7 @@ type TeamUser struct {
 
 // TeamUsage holds the figures that accounts and users have in common.
 type TeamUsage struct {
-	Used       uint64         `json:"used" doc:"Allocated to running jobs."`
+	Used       uint64         `json:"used" doc:"Allocated to running jobs. For an account and a TRES with guarantees, what counts against those."`
 	Jobs       *TeamJobs      `json:"jobs,omitempty" doc:"Omitted if the jobs are private."`
 	FairShare  *TeamFairShare `json:"fair_share,omitempty" doc:"Omitted for root and with Fairshare=parent."`
 	HoursByDay []float64      `json:"hours_by_day" doc:"The allocated TRES-hours on each of the days. Empty if they are private."`
@@ -69,6 +70,7 @@ type Quota struct {
 	TRES       string  `json:"tres"`
 	Guaranteed uint64  `json:"guaranteed"`
 	Used       uint64  `json:"used"`
+	Blocked    uint64  `json:"blocked" doc:"The part of used that jobs make unusable without holding it."`
 	Borrowed   uint64  `json:"borrowed"`
 	Lent       uint64  `json:"lent"`
 	Limit      *uint64 `json:"limit" doc:"null if the account has no GrpTRES for the TRES."`
@@ -83,7 +85,7 @@ func NewQuotas(records []api.QuotaRecord) []Quota {
 	for i, r := range records {
 		quotas[i] = Quota{
 			Account: r.Account, Parent: r.Parent, TRES: r.TRES, Depth: int(r.Depth),
-			Guaranteed: r.Guaranteed, Used: r.Used, Borrowed: r.Borrowed, Lent: r.Lent, Capacity: r.Capacity,
+			Guaranteed: r.Guaranteed, Used: r.Used, Blocked: r.Blocked, Borrowed: r.Borrowed, Lent: r.Lent, Capacity: r.Capacity,
 		}
 		if n, ok := r.Limit.Get(); ok {
 			quotas[i].Limit = &n

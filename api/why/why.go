@@ -25,6 +25,7 @@ func Format(r *api.WhyReply) string {
 		p.printRunning(r)
 		p.printReasons(r.Reasons)
 		p.printNodeWaits(r.Waits)
+		p.printStanding(r.Standing)
 		return p.text.String()
 	}
 	p.line("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)
@@ -32,7 +33,9 @@ func Format(r *api.WhyReply) string {
 	if r.Preemption != nil {
 		p.printPreemption(r.Preemption)
 	}
+	p.printClaim(r.Claim)
 	p.printBlockers(r.Blockers, r.MoreBlockers)
+	p.printVictims(r.Victims, r.MoreVictims)
 	p.printStart(r)
 	if r.Likely.IsKnown() {
 		p.line("It is likely to start %s.", describeWait(r.Likely))
@@ -51,13 +54,15 @@ func describeBoot(r *api.WhyReply) string {
 	return fmt.Sprintf("Job %s has its nodes and is waiting for %s to power up. Its time limit counts from then.", r.Job, r.Booting)
 }
 
-// Notes returns the sentences of Format other than the reasons, blockers, planned and likely starts, and
-// suggestions, for a display that presents these in its own way.
+// Notes returns the sentences of Format other than the reasons, blockers, planned and likely starts,
+// suggestions and standing, for a display that presents these in its own way.
 func Notes(r *api.WhyReply) []string {
 	p := newPrinter(r)
 	if r.Preemption != nil {
 		p.printPreemption(r.Preemption)
 	}
+	p.printClaim(r.Claim)
+	p.printVictims(r.Victims, r.MoreVictims)
 	switch {
 	case r.Booting != "":
 		p.line("%s", describeBoot(r))
@@ -71,6 +76,11 @@ func Notes(r *api.WhyReply) []string {
 		p.printStart(r)
 	}
 	p.printNodeWaits(r.Waits)
+	return p.lines()
+}
+
+// lines returns the lines so far, without indentation.
+func (p *printer) lines() []string {
 	notes := []string{}
 	for line := range strings.Lines(p.text.String()) {
 		notes = append(notes, strings.TrimSpace(line))
@@ -132,6 +142,9 @@ func (p *printer) printBlockers(blockers []api.WhyBlocker, more uint32) {
 	p.line("It is waiting for:")
 	for i := range blockers {
 		p.line("  job %s, %s", blockers[i].Job, p.describeBlocker(&blockers[i]))
+		if obstacles := blockers[i].Obstacles; len(obstacles) > 0 {
+			p.line("    %s", DescribeObstacles(obstacles))
+		}
 	}
 	if more > 0 {
 		p.line("  and %s", english.Count(more, "other job"))
@@ -144,6 +157,8 @@ func (p *printer) describeBlocker(b *api.WhyBlocker) string {
 		until = "until " + p.date(b.End)
 	}
 	switch {
+	case b.Holds != "" && !b.Running:
+		return fmt.Sprintf("ahead in the queue, which has booked %s %s", b.Holds, until)
 	case b.Holds != "":
 		return fmt.Sprintf("which holds %s %s", b.Holds, until)
 	case b.Running:
@@ -224,6 +239,9 @@ func (p *printer) printSuggestions(r *api.WhyReply) {
 		when := "now"
 		if s.Start > p.now {
 			when = p.fromNow(s.Start)
+		}
+		if s.Reclaims {
+			when += ", by reclaim"
 		}
 		p.line("  %s: %s", s.Change, when)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -19,27 +20,38 @@ func quotaCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "quota",
 		Usage:     "show what each account is guaranteed, uses, borrows and lends",
-		UsageText: "muster quota [--json] [ACCOUNT...]",
+		UsageText: "muster quota [--jobs] [--json] [ACCOUNT...]",
 		Description: `Prints the account tree, or the given accounts and their sub-accounts, for each
 TRES that some account is guaranteed. An account's figures include its sub-accounts.
 
 GUARANTEED  its GuaranteedTRES, or else the sum of its sub-accounts'
-USED        held by its running jobs
+USED        held or made unusable by its running jobs
+BLOCKED     the part of USED that their CPUs or memory make unusable
 BORROWED    used beyond the guarantee
 LENT        unused guarantee that other accounts occupy
 LIMIT       its GrpTRES, which borrowing never exceeds
 
+With --jobs, it lists the running jobs instead: what each counts as (CHARGE), whether
+a guarantee covers it (STANDING), and from when it can be reclaimed. While an account
+is over its guarantee, every job that it can spare is Borrowing, but only as many are
+reclaimed as it takes to return the excess.
+
 Set a guarantee with: sacctmgr modify account NAME set GuaranteedTRES=gres/gpu=16`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "json", Usage: "print a JSON array with one object per account and TRES; memory is in MB"},
+			&cli.BoolFlag{Name: "jobs", Usage: "list the running jobs with their charge and standing"},
+			&cli.BoolFlag{Name: "json", Usage: "print a JSON array with one object per account and TRES, or per job; memory is in MB"},
 		},
 		Action: showQuota,
 	}
 }
 
 func showQuota(c *cli.Context) error {
+	query := &api.AccountingListQuery{Kinds: api.ListQuotas}
+	if c.Bool("jobs") {
+		query.Kinds |= api.ListQuotaJobs
+	}
 	var list api.AccountingList
-	if err := invoke(api.MethodAccountingList, &api.AccountingListQuery{Kinds: api.ListQuotas}, &list); err != nil {
+	if err := invoke(api.MethodAccountingList, query, &list); err != nil {
 		return err
 	}
 	rows := v1.NewQuotas(list.Quotas)
@@ -49,12 +61,21 @@ func showQuota(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
+		isSelected := map[string]bool{}
+		for _, r := range rows {
+			isSelected[r.Account] = true
+		}
+		list.QuotaJobs = slices.DeleteFunc(list.QuotaJobs, func(j api.QuotaJobRecord) bool { return !isSelected[j.Account] })
 	}
+	encoder := json.NewEncoder(c.App.Writer)
+	encoder.SetIndent("", "  ")
 	switch {
+	case c.Bool("json") && c.Bool("jobs"):
+		return encoder.Encode(v1.NewQuotaJobs(list.QuotaJobs))
 	case c.Bool("json"):
-		encoder := json.NewEncoder(c.App.Writer)
-		encoder.SetIndent("", "  ")
 		return encoder.Encode(rows)
+	case c.Bool("jobs"):
+		return writeQuotaJobs(c.App.Writer, list.QuotaJobs, time.Now())
 	case len(rows) == 0:
 		fmt.Fprintln(c.App.ErrWriter, "muster quota: no guarantees to show; set one with sacctmgr modify account NAME set GuaranteedTRES=gres/gpu=16")
 		return nil
@@ -94,14 +115,41 @@ func writeQuotaTables(out io.Writer, rows []v1.Quota) error {
 				fmt.Fprintln(table)
 			}
 			fmt.Fprintf(table, "%s: %s in service\n", r.TRES, format(r.Capacity))
-			fmt.Fprintln(table, "ACCOUNT\tGUARANTEED\tUSED\tBORROWED\tLENT\tLIMIT")
+			fmt.Fprintln(table, "ACCOUNT\tGUARANTEED\tUSED\tBLOCKED\tBORROWED\tLENT\tLIMIT")
 		}
 		limit := "-"
 		if r.Limit != nil {
 			limit = format(*r.Limit)
 		}
-		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\n", strings.Repeat("  ", r.Depth), printable(r.Account),
-			format(r.Guaranteed), format(r.Used), format(r.Borrowed), format(r.Lent), limit)
+		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", strings.Repeat("  ", r.Depth), printable(r.Account),
+			format(r.Guaranteed), format(r.Used), format(r.Blocked), format(r.Borrowed), format(r.Lent), limit)
+	}
+	return table.Flush()
+}
+
+// writeQuotaJobs prints one line for each job.
+func writeQuotaJobs(out io.Writer, jobs []api.QuotaJobRecord, now time.Time) error {
+	table := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "JOBID\tACCOUNT\tUSER\tCHARGE\tBLOCKED\tSTANDING\tRECLAIMABLE")
+	for _, j := range jobs {
+		var charges []string
+		var blocked uint64
+		for _, c := range j.Standing.Charges {
+			count := "=" + slurm.FormatTRESCount(c.TRES, c.Count)
+			if c.Count == 0 {
+				count = "<1"
+			}
+			charges = append(charges, c.TRES+count)
+			blocked += c.Blocked
+		}
+		reclaimable := "now"
+		if at := j.Standing.ReclaimableAt(); at == 0 {
+			reclaimable = "no"
+		} else if left := at.Std().Sub(now).Round(time.Second); left > 0 {
+			reclaimable = "in " + left.String()
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", j.Job, printable(j.Account), printable(j.User),
+			strings.Join(charges, ","), blocked, j.Standing.Cover, reclaimable)
 	}
 	return table.Flush()
 }

@@ -21,7 +21,9 @@ func whyCommand() *cli.Command {
 			"request that would help. The planned start assumes that all jobs use their full time limits, so it\n" +
 			"is the latest; the likely start is a range predicted from past run times. For a job that is recovering\n" +
 			"from a node failure, it shows the failed nodes and what the job is waiting for. For a\n" +
-			"CONFIGURING job, it shows the nodes that are still powering up.",
+			"CONFIGURING job, it shows the nodes that are still powering up.\n\n" +
+			"Where accounts have guarantees, it says whether a pending or running job is covered or borrowing,\n" +
+			"and why the jobs in its way are not reclaimed.",
 		Action: explainJob,
 	}
 }

@@ -19,6 +19,8 @@ const workspaceTTL = time.Minute
 // workspace keeps a view and a scheduler cache between requests. With 100,000 pending jobs,
 // building the view alone takes about half of the time of an explanation.
 type workspace struct {
+	exclude func(*job.Job) bool // see feed.NewExcluding; may be nil
+
 	mu     sync.Mutex
 	feed   *feed.Feed // nil while unused
 	cache  *sched.Cache
@@ -36,7 +38,7 @@ func (w *workspace) use(ctx context.Context, snapshot func() *state.Snapshot, wo
 	f := w.feed
 	cache := w.cache
 	if f == nil {
-		f = feed.New()
+		f = feed.NewExcluding(w.exclude)
 		cache = &sched.Cache{}
 	}
 	w.feed = nil // a panic must not leave them half updated

@@ -40,12 +40,15 @@ type Forecaster struct {
 	slot      chan struct{} // semaphore held during a forecast; guards paidUntil
 	paidUntil time.Time     // when the work done so far is back within the duty cycle
 
-	workspace workspace // of Explain
+	workspace  workspace // of Explain
+	guarantees reportCache
 }
 
 // New returns a forecaster that reads s and measures its own work with c.
 func New(s State, c clock.Clock) *Forecaster {
-	return &Forecaster{state: s, clock: c, slot: make(chan struct{}, 1)}
+	f := &Forecaster{state: s, clock: c, slot: make(chan struct{}, 1)}
+	f.guarantees.workspace.exclude = func(*job.Job) bool { return true }
+	return f
 }
 
 // Forecast predicts when and where j would start if it were submitted to snap. It

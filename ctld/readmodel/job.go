@@ -13,18 +13,20 @@ import (
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/quota"
 	"muster/state"
 )
 
 // Jobs converts the jobs of one snapshot to API records.
 type Jobs struct {
-	core     service.Core
-	snap     *state.Snapshot
-	cluster  *settings.Cluster
-	fields   api.JobFields
-	now      job.Time
-	maxSizes map[string]nodeSize // by partition name; computed on first use
-	sluids   state.SLUIDFinder
+	core       service.Core
+	snap       *state.Snapshot
+	cluster    *settings.Cluster
+	fields     api.JobFields
+	now        job.Time
+	maxSizes   map[string]nodeSize // by partition name; computed on first use
+	sluids     state.SLUIDFinder
+	guarantees *quota.Report // fetched on first use
 	// EndedSteps includes the steps that have ended, which only sacct shows.
 	EndedSteps bool
 }
@@ -121,6 +123,9 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 		if j.State != job.Pending && j.Alloc != nil {
 			r.Used = allocatedTRES(withoutLeavingNodes(j.Alloc))
 		}
+	}
+	if v.wants(api.JobStanding) {
+		r.Standing = v.Standing(j)
 	}
 	if v.wants(api.JobRanked) {
 		r.Ranks = v.ranks(r, j)

@@ -36,6 +36,10 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)
+		reply.Standing = v.Standing(j)
+		if reply.Standing != nil {
+			reply.Now = core.Now()
+		}
 		if !v.fillWhyRunning(&reply, j) {
 			return &reply, nil
 		}
@@ -69,17 +73,10 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	}
 	reply.Never = x.Never
 	reply.Unplanned = Redact(snap, r, x.Unplanned)
-	reply.MoreBlockers = uint32(x.MoreBlockers)
-	for _, b := range x.Blockers {
-		other := vis.Job(snap, b.Job)
-		if other == nil {
-			reply.MoreBlockers++
-			continue
-		}
-		reply.Blockers = append(reply.Blockers, api.WhyBlocker{Job: displayID(other), Running: b.Running, Nodes: b.Nodes, Start: b.Start, End: b.End, Holds: b.Holds})
-	}
+	reply.Claim = redactClaim(snap, r, x.Claim)
+	v.fillWhyOthers(&reply, x, vis)
 	for _, s := range x.Suggestions {
-		reply.Suggestions = append(reply.Suggestions, api.WhySuggestion{Change: s.Change, Start: s.Start})
+		reply.Suggestions = append(reply.Suggestions, api.WhySuggestion{Change: s.Change, Start: s.Start, Reclaims: s.Reclaims})
 	}
 	reply.Now = core.Now()
 	if p := j.Preemption; p != nil && p.Attempt+1 == j.Attempt {
@@ -90,6 +87,24 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		reply.Postponed = RedactStored(snap, r, j.Delays[len(j.Delays)-1].Cause)
 	}
 	return &reply, nil
+}
+
+// fillWhyOthers lists the visible blockers and victims of a pending job, and counts the rest.
+func (v *Jobs) fillWhyOthers(reply *api.WhyReply, x *explain.Explanation, vis service.Visibility) {
+	for _, b := range x.Blockers {
+		if other := vis.Job(v.snap, b.Job); other != nil {
+			reply.Blockers = append(reply.Blockers, api.WhyBlocker{
+				Job: displayID(other), Running: b.Running, Nodes: b.Nodes, Start: b.Start, End: b.End, Holds: b.Holds, Obstacles: b.Obstacles,
+			})
+		}
+	}
+	for _, victim := range x.Victims {
+		if other := vis.Job(v.snap, victim.Job); other != nil {
+			reply.Victims = append(reply.Victims, api.WhyVictim{Job: displayID(other), At: victim.At, Moved: victim.Moved})
+		}
+	}
+	reply.MoreBlockers = uint32(x.MoreBlockers + len(x.Blockers) - len(reply.Blockers))
+	reply.MoreVictims = uint32(x.MoreVictims + len(x.Victims) - len(reply.Victims))
 }
 
 // fillWhyRunning describes the nodes that a job needs after its start, and reports whether there are any.

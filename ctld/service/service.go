@@ -26,6 +26,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
+	"muster/sched/quota"
 	"muster/state"
 )
 
@@ -88,6 +89,9 @@ type Scheduler interface {
 	// Explain reports why a job is pending and what would let it start, or false if the job is not
 	// pending. Each call costs a full scheduling cycle, and calls are serialized.
 	Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error)
+	// Guarantees returns the balances of accounts and the standing of running jobs. The result is shared, and
+	// on a large cluster may be a few seconds old.
+	Guarantees() *quota.Report
 	// Forecast estimates when and where a job would start if it were submitted now. It returns nil
 	// if no start can be predicted, and ErrBusy if too many forecasts are in progress.
 	Forecast(ctx context.Context, snap *state.Snapshot, n *state.NewJob) (*sched.Forecast, error)

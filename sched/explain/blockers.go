@@ -20,6 +20,8 @@ type Blocker struct {
 	Start   job.Time // planned start of a pending job; 0 if not known
 	End     job.Time // when it reaches its time limit; 0 if not known
 	Holds   string   // its share of a limit or of licenses; "" if it blocks nodes
+	// Obstacles says why it does not make way for a job within its guarantee; see Guarantee.Obstacles.
+	Obstacles []job.Obstacle
 }
 
 // occupant is a running job or a booking on one node.
@@ -71,11 +73,7 @@ func findBlockers(c *Cycle, demands []*demand) []Blocker {
 	bookings := indexBookings(c.Booked)
 	var occupants []occupant
 	for _, d := range demands {
-		slot := d.slot
-		if slot == nil {
-			slot = tentativeSlot(c, d)
-		}
-		occupants = append(occupants, occupantsInTheWay(c, bookings, slot, d.needsIdleNodes())...)
+		occupants = append(occupants, occupantsInTheWay(c, bookings, awaitedSlot(c, d), d.needsIdleNodes())...)
 	}
 	// If the last to end is itself pending, the wait really depends on the running job at the start
 	// of that chain, which may be on other nodes.
@@ -107,6 +105,23 @@ func runningDependencies(c *Cycle) []Blocker {
 	return toBlockers(c, occupants)
 }
 
+// withHolders returns the holders of a limit or guarantee, and the blockers that say more than those.
+func withHolders(blockers, holders []Blocker) []Blocker {
+	isHolder := map[job.ID]bool{}
+	for _, h := range holders {
+		isHolder[h.Job] = true
+	}
+	return slices.Concat(holders, slices.DeleteFunc(blockers, func(b Blocker) bool { return isHolder[b.Job] && b.Holds == "" && b.Obstacles == nil }))
+}
+
+// awaitedSlot returns the backfill reservation of a demand, or else its tentative slot.
+func awaitedSlot(c *Cycle, d *demand) *Slot {
+	if d.slot != nil {
+		return d.slot
+	}
+	return tentativeSlot(c, d)
+}
+
 // tentativeSlot returns nodes that a job without a backfill reservation could get after all jobs on
 // them have ended. It prefers nodes that have room now, then nodes that become idle soonest.
 func tentativeSlot(c *Cycle, d *demand) *Slot {
@@ -127,6 +142,10 @@ func tentativeSlot(c *Cycle, d *demand) *Slot {
 // occupantsInTheWay returns the jobs on a slot's nodes that end before it starts and could not
 // stay. It lets the jobs that end last stay where it can, so it names no job needlessly.
 func occupantsInTheWay(c *Cycle, bookings map[int][]occupant, s *Slot, needsIdleNodes bool) []occupant {
+	isVictim := map[job.ID]bool{}
+	for _, v := range c.Victims {
+		isVictim[v.Job] = true
+	}
 	var found []occupant
 	for k := range s.Nodes {
 		share := &s.Nodes[k]
@@ -137,7 +156,7 @@ func occupantsInTheWay(c *Cycle, bookings map[int][]occupant, s *Slot, needsIdle
 		subtract(&spare, &share.Resources)
 		for _, o := range all {
 			switch {
-			case o.slot == s || o.start > s.Start:
+			case o.slot == s || o.start > s.Start || isVictim[o.job]:
 			case o.end > s.Start || !needsIdleNodes && fitsIn(o.resources, &spare, c.View.Policy.TrackMemory):
 				subtract(&spare, o.resources)
 			default:

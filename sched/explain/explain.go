@@ -37,7 +37,8 @@ type Cycle struct {
 	// Tentative reports that Own is a forecast, because the job is beyond the reservation depth.
 	Tentative bool
 
-	Prober Prober
+	Guarantee *Guarantee // nil if guarantees do not concern the job
+	Prober    Prober
 }
 
 // Prober answers questions about requests from the state of a Cycle, without changing its plan.
@@ -46,7 +47,13 @@ type Prober interface {
 	Resolve(component *view.PendingJob, partition int) Resolved
 	// Earliest returns when the job could start around the jobs ahead if it had the given request.
 	// It returns view.Never unless that is before the given time and no rule or limit prevents it.
-	Earliest(r *job.Request, before job.Time) job.Time
+	Earliest(r *job.Request, before job.Time) Start
+}
+
+// Start is when and how a request would start.
+type Start struct {
+	At       job.Time
+	Reclaims bool // running jobs would make way for it
 }
 
 // Resolved is a request with the defaults and nodes of one partition.
@@ -69,8 +76,9 @@ type Slot struct {
 
 // Victim is a running job that is to be preempted.
 type Victim struct {
-	Job    job.ID
-	Exempt bool // it may not be preempted yet
+	Job   job.ID
+	At    job.Time // when it will be signaled; 0 if in this cycle
+	Moved bool     // it restarts elsewhere
 }
 
 // Explanation describes one pending job. Times that are not known are 0. Texts refer to other jobs
@@ -89,6 +97,10 @@ type Explanation struct {
 	Tentative bool   // Planned is a forecast; see Cycle.Tentative
 	Unplanned string // why it has no planned start, if Reasons do not say
 
+	Claim       *job.Claim // nil if guarantees do not concern it
+	Victims     []Victim   // by time
+	MoreVictims int        // victims beyond maxListed
+
 	Blockers     []Blocker // by end time
 	MoreBlockers int       // blockers beyond maxListed
 	Suggestions  []Suggestion
@@ -99,7 +111,7 @@ const maxListed = 5
 
 // Explain returns the explanation of c.Job.
 func Explain(c *Cycle) *Explanation {
-	x := &Explanation{Ahead: c.Ahead, Tentative: c.Tentative}
+	x := &Explanation{Ahead: c.Ahead, Tentative: c.Tentative, Claim: describeClaim(c)}
 	if len(c.Reasons) == 0 {
 		x.Planned = c.Now
 		x.Reasons = []job.PendingReason{job.ReasonNone.With("it will start in the next scheduling cycle")}
@@ -115,12 +127,17 @@ func Explain(c *Cycle) *Explanation {
 	demands := newDemands(c)
 	limit := checkLimits(c, demands)
 	if !limit.reason.IsSet() {
-		limit = checkGuarantee(c, demands)
+		limit = checkGuarantee(c)
 	}
 	x.Reasons = describeReasons(c, demands, limit)
+	x.Victims, x.MoreVictims = summarizeVictims(c.Victims)
 	x.Never = len(c.Own) == 0 && (limit.exceedsAlone || isPermanent(c))
 	if !x.Never {
-		blockers := slices.Concat(limit.holders, findBlockers(c, demands))
+		blockers := findBlockers(c, demands)
+		if isOverdue(c) {
+			x.Claim.Exceptions = findExceptions(c, demands, x.Reasons, limit, blockers)
+		}
+		blockers = withHolders(blockers, limit.holders)
 		x.Blockers, x.MoreBlockers = summarizeBlockers(blockers)
 		if x.Planned == 0 {
 			x.Unplanned = whyUnplanned(c, limit, blockers)

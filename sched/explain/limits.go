@@ -11,7 +11,6 @@ import (
 	"muster/internal/english"
 	"muster/job"
 	"muster/sched/limits"
-	"muster/sched/quota"
 	"muster/sched/view"
 )
 
@@ -52,7 +51,7 @@ func checkLimits(c *Cycle, demands []*demand) limitStatus {
 	status := limitStatus{reason: refusal.Reason.With(refusal.Detail)}
 	if exhausted, ok := tracker.FirstExhausted(&subject, &req.Want, d.partition.Name); ok {
 		share := func(j *job.Job) uint64 { return tracker.Share(exhausted, j) }
-		status.holders, status.freedBy = findHolders(c, exhausted.TRES, "of the limit", share, exhausted.Missing)
+		status.holders, status.freedBy = findHolders(c, exhausted.TRES, share, exhausted.Missing)
 		if exhausted.TRES != "" {
 			status.reason.Detail += fmt.Sprintf(", and the job requests %d", req.Want.Get(exhausted.TRES))
 		}
@@ -75,37 +74,9 @@ func checkAlone(c *Cycle, req accounting.LimitRequest) accounting.Refusal {
 	return accounting.Refusal{}
 }
 
-// checkGuarantee explains the wait of a plain job that exceeds its account's guarantee and may not
-// borrow.
-func checkGuarantee(c *Cycle, demands []*demand) limitStatus {
-	i := slices.IndexFunc(c.Reasons, func(r job.PendingReason) bool { return r.Reason == job.ReasonAssocGuaranteeLimit })
-	if i < 0 || len(demands) != 1 {
-		return limitStatus{}
-	}
-	d := demands[0]
-	status := limitStatus{reason: c.Reasons[i]}
-	// Nodes that return to service add to the capacity that is guaranteed to no account.
-	allInService := !slices.ContainsFunc(c.View.Nodes, func(n view.Node) bool { return !n.Host.Node.Available() })
-	if allInService && len(d.job.Request.Partitions) == 1 {
-		_ = d
-	}
-	guaranteed := quota.New(c.View.Registry, nil, 0).TRES()
-	if k := slices.IndexFunc(guaranteed, func(tres string) bool { return d.usage.Get(tres) > 0 }); k >= 0 {
-		share := func(j *job.Job) uint64 {
-			if j.Account != d.job.Account {
-				return 0
-			}
-			use := accounting.AllocationInUse(j.Alloc)
-			return use.Get(guaranteed[k])
-		}
-		status.holders, _ = findHolders(c, guaranteed[k], "for the same account", share, 0)
-	}
-	return status
-}
-
 // findHolders returns the running jobs that have a share of a TRES, by end time, and the one at
-// whose end the missing amount is free. scope completes the description of each share.
-func findHolders(c *Cycle, tres, scope string, share func(*job.Job) uint64, missing uint64) (holders []Blocker, freedBy job.ID) {
+// whose end the missing amount is free.
+func findHolders(c *Cycle, tres string, share func(*job.Job) uint64, missing uint64) (holders []Blocker, freedBy job.ID) {
 	amounts := map[job.ID]uint64{}
 	for i := range c.View.Nodes {
 		for k := range c.View.Nodes[i].Allocs {
@@ -115,7 +86,7 @@ func findHolders(c *Cycle, tres, scope string, share func(*job.Job) uint64, miss
 			}
 			if amount := share(a.Record); amount > 0 {
 				amounts[a.Job] = amount
-				holders = append(holders, Blocker{Job: a.Job, Running: true, End: knownOrZero(view.AllocEnd(a.Until, c.Now)), Holds: formatShare(tres, amount) + " " + scope})
+				holders = append(holders, Blocker{Job: a.Job, Running: true, End: knownOrZero(view.AllocEnd(a.Until, c.Now)), Holds: formatShare(tres, amount) + " of the limit"})
 			}
 		}
 	}

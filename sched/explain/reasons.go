@@ -195,7 +195,7 @@ func leastFree(n *view.Node, bookings []occupant, now, end job.Time) (placement.
 
 // describeVictims names the jobs that are being preempted to make room for the job.
 func describeVictims(c *Cycle) []job.PendingReason {
-	var terminating, next, exempt []job.ID
+	var terminating []job.ID
 	for _, s := range c.Own {
 		for _, share := range s.Nodes {
 			for _, a := range c.View.Nodes[share.Candidate].Allocs {
@@ -205,23 +205,10 @@ func describeVictims(c *Cycle) []job.PendingReason {
 			}
 		}
 	}
-	for _, v := range c.Victims {
-		if v.Exempt {
-			exempt = append(exempt, v.Job)
-		} else {
-			next = append(next, v.Job)
-		}
+	if len(terminating) == 0 {
+		return nil
 	}
-	var reasons []job.PendingReason
-	add := func(state string, jobs []job.ID) {
-		if len(jobs) > 0 {
-			reasons = append(reasons, job.ReasonResources.Withf("on its nodes, %s: %s", state, formatJobs(jobs)))
-		}
-	}
-	add("preempted and still terminating", terminating)
-	add("about to be preempted", next)
-	add("to be preempted once their minimum run time or exempt time has passed", exempt)
-	return reasons
+	return []job.PendingReason{job.ReasonResources.With("on its nodes, preempted and still terminating: " + formatJobs(terminating))}
 }
 
 // describeSpares names the nodes that the job could use if they were not kept for recoveries.

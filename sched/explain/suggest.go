@@ -13,8 +13,9 @@ import (
 
 // Suggestion is a change to a job's request and the start that it would give.
 type Suggestion struct {
-	Change string // such as "2 nodes instead of 3 (--nodes)"
-	Start  job.Time
+	Change   string // such as "2 nodes instead of 3 (--nodes)"
+	Start    job.Time
+	Reclaims bool // running jobs would make way for it
 }
 
 // longestLimit bounds the search for a time limit. If this one helps, any does.
@@ -40,10 +41,12 @@ func suggest(c *Cycle, d *demand) []Suggestion {
 	switch {
 	case d.slot != nil:
 		s.before = min(d.slot.Start-minGain, limits.FarFuture)
+	case c.BeyondPlan && c.Guarantee != nil:
+		s.before = c.Guarantee.dueFrom(c.Now)
 	case c.BeyondPlan:
 		s.before = c.Now + 1 // later starts would ignore the unplanned jobs ahead
 	default:
-		s.before = min(c.Prober.Earliest(d.job.Request, limits.FarFuture)-minGain, limits.FarFuture)
+		s.before = min(c.Prober.Earliest(d.job.Request, limits.FarFuture).At-minGain, limits.FarFuture)
 	}
 	if s.before <= c.Now {
 		return nil
@@ -60,47 +63,64 @@ func suggest(c *Cycle, d *demand) []Suggestion {
 	return s.found
 }
 
-// startWith returns when the job would start with a changed request.
-func (s *suggester) startWith(change func(*job.Request)) job.Time {
+// startWith returns when the job would start with a changed request, if that is before a time.
+func (s *suggester) startWith(change func(*job.Request), before job.Time) (Start, bool) {
 	r := *s.demand.job.Request
 	change(&r)
 	if r.Recovery.SpareNodes > 0 && r.ValidateRecovery() != nil {
-		return s.before // the request would be refused
+		return Start{}, false // the request would be refused
 	}
-	return s.cycle.Prober.Earliest(&r, s.before)
+	start := s.cycle.Prober.Earliest(&r, before)
+	ignoresJobsAhead := s.cycle.BeyondPlan && start.At > s.cycle.Now && !start.Reclaims
+	return start, start.At < before && !ignoresJobsAhead
+}
+
+func (s *suggester) add(text string, start Start) {
+	s.found = append(s.found, Suggestion{Change: text, Start: start.At, Reclaims: start.Reclaims})
 }
 
 // try records a change if it helps, and reports whether it does.
 func (s *suggester) try(text string, change func(*job.Request)) bool {
-	start := s.startWith(change)
-	if start < s.before {
-		s.found = append(s.found, Suggestion{Change: text, Start: start})
+	start, helps := s.startWith(change, s.before)
+	if helps {
+		s.add(text, start)
 	}
-	return start < s.before
+	return helps
 }
 
-// tryLargest records the largest value from 1 to high that helps. It assumes that a smaller value
-// never starts later.
+// tryLargest records the largest value from 1 to high that helps. With guarantees, it also records the
+// largest that starts in the time of a reclaim, and the largest that starts now.
 func (s *suggester) tryLargest(high int, set func(*job.Request, int), describe func(int) string) {
-	startAt := func(n int) job.Time { return s.startWith(func(r *job.Request) { set(r, n) }) }
-	if high < 1 {
-		return
+	goals := []job.Time{s.before}
+	if g := s.cycle.Guarantee; g != nil {
+		goals = append(goals, g.dueFrom(s.cycle.Now), s.cycle.Now+1)
 	}
-	best := 1
-	start := startAt(best)
-	if start >= s.before {
-		return
+	reached := view.Never
+	for _, before := range goals {
+		if reached < before {
+			continue
+		}
+		best, start := s.largestBefore(before, high, set)
+		if best == 0 {
+			return
+		}
+		s.add(describe(best), start)
+		reached = start.At
+		high = best - 1
 	}
-	for best < high {
-		middle := best + (high-best+1)/2
-		if at := startAt(middle); at < s.before {
-			best = middle
-			start = at
+}
+
+// largestBefore returns the largest value from 1 to high that starts the job before a time, or 0. It assumes
+// that a smaller value never starts later.
+func (s *suggester) largestBefore(before job.Time, high int, set func(*job.Request, int)) (best int, start Start) {
+	for n := 1; best < high; n = best + (high-best+1)/2 {
+		if at, helps := s.startWith(func(r *job.Request) { set(r, n) }, before); helps {
+			best, start = n, at
 		} else {
-			high = middle - 1
+			high = n - 1
 		}
 	}
-	s.found = append(s.found, Suggestion{Change: describe(best), Start: start})
+	return best, start
 }
 
 // trySegments tries to split a job across blocks, in segments as large as possible.

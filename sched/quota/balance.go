@@ -1,10 +1,6 @@
 package quota
 
-import (
-	"math/bits"
-
-	"muster/accounting"
-)
+import "math/bits"
 
 // Balance is the state of one TRES for an account, including its sub-accounts.
 type Balance struct {
@@ -14,6 +10,8 @@ type Balance struct {
 	Guaranteed uint64
 	// Used is what running jobs hold or make unusable, and Blocked the part that they do not hold.
 	Used, Blocked uint64
+	// IsUsed is set even if the use is a fraction that Used rounds to 0.
+	IsUsed bool
 	// Borrowed is the use above the guarantee. An account without one borrows only while the pool
 	// from which it draws is overdrawn.
 	Borrowed uint64
@@ -31,7 +29,7 @@ func (l *Ledger) Balance(accountName, tres string) Balance {
 	sel := selection{at: l.now, upTo: Suspended}
 	s := a.subtree[r.index]
 	used := ofType(s.used(sel), nil, typeIndex)
-	b := Balance{TRES: tres, Guaranteed: uint64(s.size.ofType(typeIndex) / unit), Used: used.count()}
+	b := Balance{TRES: tres, Guaranteed: uint64(s.size.ofType(typeIndex) / unit), Used: used.count(), IsUsed: used != amount{}}
 	b.Blocked = b.Used - amount{held: used.held}.count()
 	b.Borrowed = s.size.overdraft(s.used(sel), nil).count()
 	if typeIndex > 0 {
@@ -102,23 +100,4 @@ func proportion(n, part, whole uint64) uint64 {
 	hi, lo := bits.Mul64(n, part)
 	quotient, _ := bits.Div64(hi, lo, whole)
 	return quotient
-}
-
-// FromTotals returns a ledger with the total use of each account, or nil if none has a guarantee.
-func FromTotals(registry *accounting.Registry, inUse accounting.InUseSource) *Ledger {
-	l := New(registry, nil, 0)
-	if l == nil {
-		return nil
-	}
-	add := func(name string) {
-		j := l.NewJob(0, name)
-		j.End = 1
-		l.AddUse(j, new(inUse.InUse(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: name})))
-		l.Book(j, Running)
-	}
-	add("") // jobs without an account
-	for _, a := range registry.Accounts {
-		add(a.Name)
-	}
-	return l
 }

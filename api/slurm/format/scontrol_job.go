@@ -91,6 +91,9 @@ func writeJobTimes(w *recordWriter, x *Context, r *api.JobRecord, q *job.Request
 	if p := r.Preemption; p != nil {
 		w.newLine("PreemptedBy", decimal(uint32(p.By))).add("LastPreemptTime", formatTime(x, p.At, "None"))
 	}
+	if s := r.Standing; s != nil {
+		w.newLine("Guarantee", s.Cover.String()).add("ReclaimableAt", formatTime(x, s.ReclaimableAt(), "None"))
+	}
 	lastEval := t.Start
 	if r.State == job.Pending {
 		lastEval = max(t.Submit, t.Eligible)

@@ -47,7 +47,7 @@ func shareColumns() []column {
 func quotaColumns() []column {
 	return []column{
 		{"GuaranteedTRES", 20, "guaranteedtres", ""}, {"UsedTRES", 20, "usedtres", ""},
-		{"BorrowedTRES", 20, "borrowedtres", ""}, {"LentTRES", 20, "lenttres", ""},
+		{"BorrowedTRES", 20, "borrowedtres", ""}, {"LentTRES", 20, "lenttres", ""}, {"BlockedTRES", 20, "blockedtres", ""},
 	}
 }
 
@@ -76,7 +76,7 @@ func Sshare(in *cli.Invocation) int {
 	o, _, code := parseTableOptions(in, cli.Help{
 		Usage: "[OPTIONS...]",
 		Summary: "Show the shares, usage and fair-share factors of accounts and users.\n" +
-			"Team guarantees are in the fields GuaranteedTRES, UsedTRES, BorrowedTRES and LentTRES.",
+			"Team guarantees are in the fields GuaranteedTRES, UsedTRES, BorrowedTRES, LentTRES and BlockedTRES.",
 		Flags: slices.Concat(SshareFlags(), TableFlags('h', 'o')),
 	})
 	if code != 0 || o.stop {
@@ -219,6 +219,8 @@ func shareText(list *api.AccountingList, s *api.ShareRecord, field string) strin
 		return balance(func(q *api.QuotaRecord) uint64 { return q.Used })
 	case "borrowedtres":
 		return balance(func(q *api.QuotaRecord) uint64 { return q.Borrowed })
+	case "blockedtres":
+		return balance(func(q *api.QuotaRecord) uint64 { return q.Blocked })
 	case "lenttres":
 		return balance(func(q *api.QuotaRecord) uint64 { return q.Lent })
 	}

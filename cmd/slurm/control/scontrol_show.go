@@ -124,7 +124,7 @@ func show(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 
 // showJobs implements "scontrol show job".
 func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
-	q := &api.JobQuery{Fields: api.JobAll &^ api.JobSteps, AnyState: true}
+	q := &api.JobQuery{Fields: api.JobAll&^api.JobSteps | api.JobStanding, AnyState: true}
 	for _, w := range cli.SplitJobIDs(id) {
 		refs, err := slurm.ParseJobRefs(w)
 		if err != nil {

@@ -1,10 +1,12 @@
 package query
 
 import (
+	"maps"
 	"slices"
 
 	"muster/accounting"
 	"muster/api"
+	"muster/ctld/readmodel"
 	"muster/partition"
 	"muster/sched/quota"
 )
@@ -13,6 +15,16 @@ import (
 func (t *registryLister) quotas() {
 	isVisible := t.visible("usage", "accounts")
 	t.out.Quotas = slices.DeleteFunc(t.quotaRecords(), func(q api.QuotaRecord) bool { return !isVisible(q.Account, "") })
+}
+
+// quotaJobs lists the running jobs that count against guarantees.
+func (t *registryLister) quotaJobs() {
+	byAccount := readmodel.QuotaJobs(t.core, t.snap, t.request.Visibility(t.snap, "jobs"))
+	t.walk(func(a *accounting.Association, _ int) {
+		if a.User == "" {
+			t.out.QuotaJobs = append(t.out.QuotaJobs, byAccount[a.Account]...)
+		}
+	})
 }
 
 // quotaRecords returns the balances of all accounts in tree order.
@@ -26,7 +38,7 @@ func (t *registryLister) quotaRecords() (list []api.QuotaRecord) {
 		for _, b := range balances[a.Account] {
 			record := api.QuotaRecord{
 				Account: a.Account, Parent: a.Parent, Depth: uint32(depth), TRES: b.TRES,
-				Guaranteed: b.Guaranteed, Used: b.Used, Borrowed: b.Borrowed, Lent: b.Lent,
+				Guaranteed: b.Guaranteed, Used: b.Used, Blocked: b.Blocked, Borrowed: b.Borrowed, Lent: b.Lent,
 			}
 			if n, ok := a.Limits.GrpTRES.Get(b.TRES); ok {
 				record.Limit = accounting.AtMost(n)
@@ -41,17 +53,15 @@ func (t *registryLister) quotaRecords() (list []api.QuotaRecord) {
 // quotaBalances returns the balances of each account, sorted by TRES. It omits a TRES that the
 // account neither uses nor has a guarantee for.
 func (t *registryLister) quotaBalances() map[string][]quota.Balance {
-	tree := quota.FromTotals(t.registry, t.snap)
-	if tree == nil {
+	report := readmodel.Guarantees(t.core, t.snap)
+	if len(report.Balances) == 0 {
 		return nil
 	}
-	capacity := t.snap.Capacity((*partition.Node).Available)
 	guarantees := t.registry.Guarantees()
 	byAccount := map[string][]quota.Balance{}
-	for _, tres := range tree.TRES() {
-		inService, _ := capacity.Get(tres)
-		for account, b := range tree.Balances(tres, inService) {
-			if _, hasGuarantee := guarantees[account].Total.Get(tres); hasGuarantee || b.Used > 0 {
+	for _, tres := range slices.Sorted(maps.Keys(report.Balances)) {
+		for account, b := range report.Balances[tres] {
+			if _, hasGuarantee := guarantees[account].Total.Get(tres); hasGuarantee || b.IsUsed {
 				byAccount[account] = append(byAccount[account], b)
 			}
 		}

@@ -40,7 +40,7 @@ func listAccountingRecords(ctx context.Context, core service.Core, r *service.Re
 		api.ListAccounts: t.accounts, api.ListUsers: t.users, api.ListAssociations: t.associations, api.ListQOS: t.qos,
 		api.ListClusters: t.clusters, api.ListTRES: t.tres, api.ListWCKeys: t.wckeys, api.ListEmptyAccounts: t.emptyAccounts,
 		api.ListDump: t.dump, api.ListShares: t.shares, api.ListQuotas: t.quotas, api.ListPriorities: t.priorities,
-		api.ListWeights: t.weights, api.ListManager: t.assocManager,
+		api.ListWeights: t.weights, api.ListManager: t.assocManager, api.ListQuotaJobs: t.quotaJobs,
 	} {
 		if q.Kinds&kind != 0 {
 			fill()
@@ -49,10 +49,15 @@ func listAccountingRecords(ctx context.Context, core service.Core, r *service.Re
 	if err := t.history(ctx); err != nil {
 		return err
 	}
-	transactions := t.out.Transactions
-	t.out.Transactions = nil
+	transactions, jobs := t.out.Transactions, t.out.QuotaJobs
+	t.out.Transactions, t.out.QuotaJobs = nil, nil
 	if err := send(&t.out); err != nil {
 		return err
+	}
+	for part := range slices.Chunk(jobs, api.RecordsPerChunk(api.JobStanding)) {
+		if err := send(&api.AccountingList{QuotaJobs: part}); err != nil {
+			return err
+		}
 	}
 	for part := range slices.Chunk(transactions, transactionChunk) {
 		if err := send(&api.AccountingList{Transactions: part}); err != nil {

@@ -11,6 +11,7 @@ import (
 	"muster/api/slurm"
 	"muster/api/slurm/format"
 	v1 "muster/api/v1"
+	"muster/api/why"
 	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
@@ -125,6 +126,10 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 	page.Summary = summarizer.summarize(j)
 	page.Request = describeRequest(record, record.BatchHost != "")
 	page.Recovering = j.IsRecovering()
+	if s := found.reader.Standing(j); s != nil {
+		page.Standing = v1.NewJobStanding(s)
+		page.StandingNotes = why.DescribeStanding(s, core.Now(), found.snap.Cluster().TimeZone)
+	}
 	page.CanReadOutput = !j.Request.Interactive && mayReadOutput(r, found.snap, j)
 	page.StepCount = len(record.Steps)
 	for _, step := range lastItems(record.Steps, maxPageSteps) {

@@ -114,6 +114,7 @@ func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *servic
 		LatestStart: int64(reply.Planned), PlannedNodes: reply.Nodes,
 		Reasons: []v1.JobWhyReason{}, Blockers: []v1.JobWhyBlocker{}, MoreBlockers: reply.MoreBlockers,
 		Suggestions: []v1.JobWhySuggestion{}, Notes: why.Notes(reply), Text: why.Format(reply),
+		Claim: describeClaim(reply.Claim), Standing: v1.NewJobStanding(reply.Standing),
 		Shortness: reply.Shortness, MaxShortness: reply.MaxShortness, Tentative: reply.Tentative,
 	}
 	if reply.Likely.IsKnown() {
@@ -125,10 +126,27 @@ func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *servic
 	for _, b := range reply.Blockers {
 		document.Blockers = append(document.Blockers, v1.JobWhyBlocker{
 			ID: b.Job, Running: b.Running, Nodes: b.Nodes, Holds: b.Holds, StartTime: int64(b.Start), EndTime: int64(b.End),
+			Obstacles: why.ObstacleNames(b.Obstacles), Note: why.DescribeObstacles(b.Obstacles),
 		})
 	}
 	for _, s := range reply.Suggestions {
-		document.Suggestions = append(document.Suggestions, v1.JobWhySuggestion{Change: s.Change, StartTime: int64(s.Start)})
+		document.Suggestions = append(document.Suggestions, v1.JobWhySuggestion{Change: s.Change, StartTime: int64(s.Start), Reclaims: s.Reclaims})
+	}
+	for _, v := range reply.Victims {
+		document.Victims = append(document.Victims, v1.JobWhyVictim{ID: v.Job, Time: int64(v.At), Moved: v.Moved})
 	}
 	return document, nil
+}
+
+func describeClaim(c *job.Claim) *v1.JobClaim {
+	if c == nil {
+		return nil
+	}
+	claim := &v1.JobClaim{Cover: c.Cover.String(), IsLater: c.IsLater(), From: int64(c.From), Displaces: c.Displaces, Exceptions: why.ObstacleNames(c.Exceptions)}
+	for _, n := range c.Needs {
+		claim.Needs = append(claim.Needs, v1.JobNeed{
+			JobCharge: v1.JobCharge(n.Charge), Account: n.Account, Guaranteed: n.Guaranteed, Used: n.Used, Booked: n.Booked, Excess: n.Excess,
+		})
+	}
+	return claim
 }

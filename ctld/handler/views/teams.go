@@ -10,6 +10,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/job"
@@ -41,7 +42,7 @@ func (h *teamsHandler) listTeams(ctx context.Context, core service.Core, r *serv
 	}
 	table, err := h.tables.get(snap, tres, func() (*teamTable, error) {
 		days, usageErr := h.usage.read(ctx, core)
-		return newTeamTable(snap, tres, days, usageErr), ctx.Err()
+		return newTeamTable(snap, tres, readmodel.Guarantees(core, snap).Balances[tres], days, usageErr), ctx.Err()
 	})
 	if err != nil {
 		return nil, err
@@ -79,7 +80,7 @@ func teamTRESChoices(snap *state.Snapshot) []string {
 		}
 	}
 	choices = append(choices, "cpu")
-	if tree := quota.FromTotals(snap.Registry(), snap); tree != nil {
+	if tree := quota.New(snap.Registry(), nil, 0); tree != nil {
 		for _, tres := range tree.TRES() {
 			if !slices.Contains(choices, tres) {
 				choices = append(choices, tres)
@@ -149,7 +150,7 @@ type teamTable struct {
 // member identifies a user in an account, or the whole account if user is "".
 type member struct{ account, user string }
 
-func newTeamTable(snap *state.Snapshot, tres string, days []usageDay, usageErr error) *teamTable {
+func newTeamTable(snap *state.Snapshot, tres string, balances map[string]quota.Balance, days []usageDay, usageErr error) *teamTable {
 	registry := snap.Registry()
 	table := &teamTable{days: []string{}, users: map[string][]v1.TeamUser{}}
 	table.capacity, _ = snap.Capacity((*partition.Node).Available).Get(tres)
@@ -158,10 +159,6 @@ func newTeamTable(snap *state.Snapshot, tres string, days []usageDay, usageErr e
 	}
 	if usageErr != nil {
 		table.usageError = usageErr.Error()
-	}
-	var balances map[string]quota.Balance
-	if tree := quota.FromTotals(registry, snap); tree != nil && slices.Contains(tree.TRES(), tres) {
-		balances = tree.Balances(tres, table.capacity)
 	}
 
 	sums := sumTeamUsage(snap, tres, days)
@@ -179,10 +176,13 @@ func newTeamTable(snap *state.Snapshot, tres string, days []usageDay, usageErr e
 			table.users[a.Account] = append(table.users[a.Account], v1.TeamUser{User: a.User, TeamUsage: usage})
 			continue
 		}
-		balance := balances[a.Account]
+		balance, isCounted := balances[a.Account]
+		if isCounted {
+			usage.Used = balance.Used
+		}
 		team := v1.Team{
 			Account: a.Account, Parent: a.Parent, Depth: share.Depth, Description: registry.Account(a.Account).Description,
-			Guaranteed: balance.Guaranteed, Borrowed: balance.Borrowed, Lent: balance.Lent, TeamUsage: usage,
+			Guaranteed: balance.Guaranteed, Blocked: balance.Blocked, Borrowed: balance.Borrowed, Lent: balance.Lent, TeamUsage: usage,
 		}
 		if limit, ok := a.Limits.GrpTRES.Get(tres); ok {
 			team.Limit = &limit

@@ -29,6 +29,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
+	"muster/sched/quota"
 	"muster/state"
 	"muster/test/framework/handlertest"
 )
@@ -180,6 +181,9 @@ func (c callCore) Changed(snap *state.Snapshot) <-chan struct{} {
 func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	return c.forecaster.Explain(ctx, id)
 }
+
+// Guarantees implements service.Core.
+func (c *controller) Guarantees() *quota.Report { return c.forecaster.Guarantees() }
 
 func (c *controller) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*sched.Forecast, error) {
 	return c.forecaster.Forecast(ctx, snap, j)

@@ -26,6 +26,7 @@ import (
 	"muster/sched"
 	"muster/sched/explain"
 	"muster/sched/feed"
+	"muster/sched/quota"
 	"muster/sched/replace"
 	"muster/sched/sim"
 	"muster/sched/wake"
@@ -115,6 +116,9 @@ func (c *controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) {
 func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	return c.forecaster.Explain(ctx, id)
 }
+
+// Guarantees implements service.Core.
+func (c *controller) Guarantees() *quota.Report { return c.forecaster.Guarantees() }
 
 // Usage implements service.Core. Simulated jobs report no usage.
 func (c *controller) Usage(job.ID) (job.Usage, bool) { return job.Usage{}, false }

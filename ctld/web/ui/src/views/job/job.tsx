@@ -40,6 +40,11 @@ export function JobView({ id }: { id: string }) {
         <div class="stack">
           {page.array && <ArrayCard array={page.array} />}
           {isWaiting && <WhyCard path={path} job={job} isArray={!!page.array} />}
+          {page.standing_notes && (
+            <Card title="Guarantee">
+              <p>{page.standing_notes.join(" ")}</p>
+            </Card>
+          )}
           {hasRun && page.can_read_output && <OutputCard path={path} page={page} />}
           {hasRun && job.state !== "PENDING" && <Usage key={job.state} path={path} job={job} />}
           {page.components.length > 0 && (

@@ -129,10 +129,10 @@ function Suggestions({ why }: { why: Why }) {
     <section>
       <h3>{why.never ? "It could start with any of these changes" : "It would start sooner with any of these changes"}</h3>
       <ul class="why-list">
-        {why.suggestions.map(({ change, start_time }) => (
+        {why.suggestions.map(({ change, start_time, reclaims }) => (
           <li>
             <span>{sentence(change)}</span>
-            <Badge tone="ok">{start_time > why.time ? `Latest start ${untilStart(start_time, why.time)}` : "Starts now"}</Badge>
+            <Badge tone="ok">{start_time > why.time ? `${reclaims ? "Starts by reclaim" : "Latest start"} ${untilStart(start_time, why.time)}` : "Starts now"}</Badge>
           </li>
         ))}
       </ul>
@@ -158,6 +158,7 @@ function Blockers({ why }: { why: Why }) {
           ]}
         />
       )}
+      {why.blockers.map((b) => b.note && <p class="small">Job {b.id}: {b.note}.</p>)}
       {why.more_blockers > 0 && <p class="small muted">Private or further jobs that are not listed: {formatCount(why.more_blockers)}</p>}
     </section>
   );

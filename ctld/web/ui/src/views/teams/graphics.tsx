@@ -14,6 +14,9 @@ function percentOf(value: number, total: number): string {
 /** Describes an account's use of its guarantee in words. */
 export function describeBalance(team: Team, { format }: Unit): string {
   const parts = [team.guaranteed > 0 ? `${format(team.used)} of ${format(team.guaranteed)} guaranteed` : `${format(team.used)} in use`];
+  if (team.blocked > 0) {
+    parts.push(`${format(team.blocked)} blocked by CPUs or memory`);
+  }
   if (team.borrowed > 0) {
     parts.push(`borrows ${format(team.borrowed)}`);
   }
