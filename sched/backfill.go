@@ -165,7 +165,7 @@ func (c *cycle) reserve(j *candidate, slots []fit.Slot) {
 	// A promise that slips because its victims are late remains theirs.
 	preempted := c.preemptor.hasPreemptedFor(j.id()) || j.hasPreemptedFor(slots[0].Start) || j.hasPreempted() && c.followsVictims(slots)
 	// A new reservation beyond the budget is not committed: jobs ahead without one may need its place.
-	commit := preempted || j.promise != nil || !c.isBeyondBudget() || !c.groups.hasLeader(int(j.classes[0].index))
+	commit := preempted || j.promise != nil || c.guarantees.isLeader(j) || !c.isBeyondBudget() || !c.groups.hasLeader(int(j.classes[0].index))
 	bookings := make([]*booking, len(slots))
 	for i, q := range j.queries {
 		b := &booking{

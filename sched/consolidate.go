@@ -16,8 +16,8 @@ import (
 // maxStuckJobs is the number of jobs without another place after which one search gives up.
 const maxStuckJobs = 16
 
-// allowMoves adds the jobs that may be moved to the victims of the search.
-func (s *evictionSearch) allowMoves() {
+// withMoves adds the jobs that may be moved to the victims of the search, and returns it.
+func (s *evictionSearch) withMoves() *evictionSearch {
 	c := s.cycle
 	size := c.sizeOf(s.job.queries, c.idleSlots(s.job.queries, c.now))
 	mayMove := func(v *victim) bool { return v.byGuarantee && c.moveObstacle(s.job, size, v) == job.NoObstacle }
@@ -32,6 +32,7 @@ func (s *evictionSearch) allowMoves() {
 		}
 		s.sets[i] = set
 	}
+	return s
 }
 
 // moveObstacle returns what forbids moving a reclaimable job for a pending one of the given size.
@@ -63,7 +64,7 @@ func (s *evictionSearch) withRestarts(e *eviction, start job.Time, queries []*fi
 		}
 		for i, set := range retry.sets {
 			mayMove := set.rule.mayMove
-			retry.sets[i] = set.subset(func(*victim) bool { return true })
+			retry.sets[i] = set.clone()
 			retry.sets[i].rule.mayMove = func(v *victim) bool { return v.job != stuck.job && mayMove(v) }
 		}
 		e = retry.chooseVictims(start, queries)
@@ -85,7 +86,7 @@ func (s *evictionSearch) placeMoved(e *eviction) (stuck *victim) {
 	undo()
 	slices.SortFunc(e.moved, func(a, b *victim) int { return cmp.Or(cmp.Compare(b.size, a.size), cmp.Compare(a.job.ID, b.job.ID)) })
 
-	defer pr.assume(e.victims, e.slots)()
+	defer pr.assume(e.victims, e.slots, e.moved...)()
 	for _, v := range e.moved {
 		q := c.restartQuery(v)
 		if q == nil || !s.sets[0].rule.mayMove(v) || c.view.MissesDeadline(v.job, q.Target.Partition, e.start()) {

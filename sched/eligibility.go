@@ -92,6 +92,9 @@ func (c *cycle) prepareQueries(j *candidate) []job.PendingReason {
 		}
 		j.queries = append(j.queries, q)
 	}
+	if j.entry.Guaranteed && reasons == nil {
+		c.limitRangeToClaim(j)
+	}
 	return reasons
 }
 

@@ -32,6 +32,7 @@ func (c *cycle) orderByGuarantees(entries []queue.Entry) []queue.Entry {
 		clear(t.unclaimed)
 		t.failedSteers, t.failedWaits = 0, 0
 	}
+	c.guarantees.frontEntries = len(front)
 	return append(front, rest...)
 }
 
@@ -100,16 +101,12 @@ func (s *claimSorter) addIncumbentsBefore(e *queue.Entry) {
 	}
 	s.incumbents[account] = slices.DeleteFunc(s.incumbents[account], func(incumbent *queue.Entry) bool {
 		// View.Pending is in the order of priority without shortness.
-		staysAhead := incumbent == e || incumbent.Index < e.Index && !s.cycle.outranks(e, incumbent)
+		staysAhead := incumbent == e || incumbent.Index < e.Index && !s.cycle.cache.queue.Outranks(e, incumbent)
 		if staysAhead {
 			s.add(incumbent, false)
 		}
 		return staysAhead
 	})
-}
-
-func (c *cycle) outranks(a, b *queue.Entry) bool {
-	return c.view.Pending[a.Index].Job.QOS != c.view.Pending[b.Index].Job.QOS || a.Partition != b.Partition
 }
 
 // add books the tasks of an entry's job for as long as they have the claim of the first, and reports
@@ -217,12 +214,21 @@ func (s *claimSorter) bookCovered(j *candidate, first claim, charge *quota.Job, 
 
 // dueStart returns a job's promised start if the job has preempted for it, or if reclaiming could take
 // as long; otherwise Never. Among equal claims, such a start goes first. A job that lost it would have
-// to wait for a minimum run time and a grace time all over again.
+// to wait for a minimum run time and a grace time all over again. An array counts by its last such
+// task, because its tasks take each other's places.
 func (c *cycle) dueStart(j *candidate) job.Time {
-	if promise := c.promises.byJob[j.id()]; promise != nil && (promise.old.HasPreempted || promise.old.Start <= c.reclaimDeadline()) {
-		return promise.old.Start
+	promise := c.promises.byJob[j.id()]
+	deadline := c.reclaimDeadline()
+	if promise == nil || !promise.old.HasPreempted && promise.old.Start > deadline {
+		return view.Never
 	}
-	return view.Never
+	due := promise.old.Start
+	for _, task := range promise.old.NextTasks {
+		if task.Start <= deadline {
+			due = max(due, task.Start)
+		}
+	}
+	return due
 }
 
 // mayUseClaim reports whether a job waits for nothing that its claim cannot get it. Other jobs must

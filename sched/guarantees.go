@@ -21,6 +21,7 @@ type guarantees struct {
 	ledger *quota.Ledger // nil if no account has a guarantee
 	teams  map[string]*team
 
+	frontEntries int                                   // queue entries that have a place by their guarantee
 	wholeNodeUse map[*classPartition]*accounting.InUse // see cycle.minimumUse
 	// reclaiming lists the reservations whose jobs will have to reclaim, and so depend on their claims.
 	reclaiming []*booking
@@ -77,6 +78,8 @@ func (g *guarantees) teamOf(j *candidate) *team {
 	}
 	return t
 }
+
+func (g *guarantees) isLeader(j *candidate) bool { return j.claim.exists() && g.teamOf(j).leader == j.id() }
 
 func (j *candidate) account() string { return j.pending.Info.Subject.Account }
 
@@ -337,6 +340,9 @@ func (c *cycle) bookGuarantee(j *candidate, b *booking, slots []fit.Slot) {
 	}
 	if cl.exists() {
 		b.claim = claim{Claim: g.ledger.ClaimOf(b.charge), from: cl.from}
+	}
+	if b.claim.exists() && cl.from <= c.now && b.charge.Start <= c.reclaimDeadline() {
+		b.charge.Start = c.now // it starts as soon as its victims are gone, which may be at once
 	}
 	g.ledger.Book(b.charge, quota.Planned)
 	if b.claim.exists() && (c.preemptor.reclaimers[j.id()] || b.kind == bookedOpenEnded && c.hasBorrowersIn(j, b)) {

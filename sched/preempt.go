@@ -7,6 +7,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched/fit"
+	"muster/sched/profile"
 	"muster/sched/quota"
 	"muster/sched/view"
 )
@@ -47,14 +48,12 @@ func (c *cycle) preempt(j *candidate, planned []fit.Slot, timing preemptTiming) 
 	if slices.ContainsFunc(j.queries, func(q *fit.Query) bool { return c.finder.Infeasible(q) != nil }) {
 		return nil
 	}
-	mayPlan := planned != nil || c.mayReserve(j, 0)
 	if j.claim.exists() {
 		t := c.guarantees.teamOf(j)
 		t.leader = cmp.Or(t.leader, j.id())
-		mayPlan = mayPlan || t.leader == j.id()
 	}
 	mayDisplace := j.claim.displaces && timing != onlyNow
-	if !mayPlan {
+	if planned == nil && !c.mayReserve(j, 0) && !c.guarantees.isLeader(j) {
 		timing = onlyNow
 	}
 	e := c.findEviction(j, timing, before)
@@ -88,16 +87,60 @@ func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time
 		return best
 	}
 
-	moves := reclaims && before-j.claim.from > c.reclaimDeadline()-c.now
-	if moves {
-		s := c.newEvictionSearch(j, j.claim, timing, before)
-		s.allowMoves()
-		moves = try(s)
+	isLate := reclaims && before-j.claim.from > c.reclaimDeadline()-c.now
+	if isLate {
+		try(c.newEvictionSearch(j, j.claim, timing, before).withMoves())
 	}
-	if !moves && !(c.mayRebalance(j) && try(c.newRebalanceSearch(j, before))) {
+	if isLate && j.claim.from <= c.now && before > c.reclaimDeadline() {
+		if e := c.overtakeBlockedOwners(j, timing); e != nil {
+			return e
+		}
+	}
+	if c.mayRebalance(j) {
+		try(c.newRebalanceSearch(j, before))
+	}
+	if before > c.reclaimDeadline() {
 		c.guarantees.teamOf(j).failedResorts++
 	}
 	return best
+}
+
+// maxOvertakenWait is the wait after which a job within its guarantee keeps its reservation against other
+// owners too, so that it cannot starve.
+const maxOvertakenWait = 24 * 60 * view.Minute
+
+// overtakeBlockedOwners searches again without the reservations of other accounts' jobs that cannot start in
+// time although they have a claim. Otherwise one pending job that wants a GPU of every node would void all
+// guarantees. The overtaken jobs are planned anew in the next cycle, in which this one is due and goes first.
+func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *eviction {
+	deadline := c.reclaimDeadline()
+	blocked := slices.DeleteFunc(slices.Clone(c.timetable.all), func(b *booking) bool {
+		isBlocked := b.kind != bookedCanceled && b.entry.Guaranteed && !b.preempted && b.slot.Start > deadline
+		return !isBlocked || b.job.Job.Account == j.account() || c.now-b.job.Summary.QueuedSince >= maxOvertakenWait
+	})
+	if len(blocked) == 0 || !j.entry.Guaranteed {
+		return nil
+	}
+	defer c.releaseBookings(blocked)()
+	slots := c.steer(j, j.queries, c.guarantees.hasStrength(j.claim.Strength), func(queries []*fit.Query) []fit.Slot {
+		queries = slices.Clone(queries)
+		for i, q := range queries {
+			queries[i] = c.finder.Reconsider(q)
+		}
+		return c.earliest(j, queries, profile.Window{From: view.CeilSecond(c.now + 1), Before: deadline + 1})
+	})
+	if slots != nil {
+		c.alarm.set(slots[0].Start)
+		return &eviction{slots: slots}
+	}
+	s := c.newEvictionSearch(j, j.claim, timing, deadline+1)
+	for i, set := range s.sets {
+		s.sets[i] = set.clone() // its failures no longer hold
+	}
+	if e := s.find(); e != nil {
+		return e
+	}
+	return s.withMoves().find()
 }
 
 // hasLastResort reports whether a job may try to move jobs or to rebalance. j.claim must be set.

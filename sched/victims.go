@@ -312,10 +312,10 @@ func safeAllocTest(v *view.View) func(*view.NodeAlloc) bool {
 }
 
 // hasOverlappingCores reports whether jobs on a node may hold the same cores, because they
-// oversubscribe them or are suspended for others.
+// oversubscribe them, have the node for their user, or are suspended for others.
 func hasOverlappingCores(n *view.Node) bool {
 	for i := range n.Allocs {
-		if a := &n.Allocs[i]; a.PreemptSuspended || a.Share != nil && a.Share.Shared {
+		if a := &n.Allocs[i]; a.PreemptSuspended || a.Share != nil && (a.Share.Shared || a.Share.WholeNode && len(n.Allocs) > 1) {
 			return true
 		}
 	}
@@ -637,6 +637,9 @@ func (s *victimSet) subset(keep func(*victim) bool) *victimSet {
 	return sub
 }
 
+// clone returns a temporary set of all remaining victims.
+func (s *victimSet) clone() *victimSet { return s.subset(func(*victim) bool { return true }) }
+
 // available returns the victims that a job may earmark, including exempt ones, by ascending cost.
 // Suspension takes no time, so it is planned ahead only to wait for exempt times.
 func (s *victimSet) available() []*victim {
@@ -689,7 +692,7 @@ func (pr *preemptor) markGone(victims []*victim, preemptor job.ID, s *fit.Slot) 
 			pr.rebook(v, quota.Suspended, view.Never)
 		case chosen.cause == job.PreemptedToMove:
 			pr.rebook(v, quota.Planned, view.Never)
-		case chosen.signalled:
+		case chosen.signalled || v.charge != nil && v.charge.OnlyBlocks():
 			pr.rebook(v, quota.Planned, pr.now)
 		default:
 			pr.rebook(v, quota.Planned, chosen.end)
@@ -733,7 +736,8 @@ func (pr *preemptor) rebook(v *victim, status quota.Status, end job.Time) {
 }
 
 // assume tentatively gives the resources of victims to a job, so that further searches see what is left.
-func (pr *preemptor) assume(victims []*victim, slots []fit.Slot) (undo func()) {
+// Those that are moved keep their guarantee.
+func (pr *preemptor) assume(victims []*victim, slots []fit.Slot, moved ...*victim) (undo func()) {
 	var log undoLog
 	pr.yield(victims, slots[0].End)
 	log.add(func() { pr.unyield(victims, slots[0].End) })
@@ -744,7 +748,7 @@ func (pr *preemptor) assume(victims []*victim, slots []fit.Slot) (undo func()) {
 	for _, v := range victims {
 		v.setGone(true)
 		log.add(func() { v.setGone(false) })
-		if v.charge != nil {
+		if v.charge != nil && !slices.Contains(moved, v) {
 			log.add(pr.ledger.Unbook(v.charge))
 		}
 	}

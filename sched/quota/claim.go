@@ -281,14 +281,14 @@ func (s *size) ofType(typeIndex int) int64 {
 // Weakens reports whether a job that is not booked would weaken the claim of a planned job, without
 // having as strong a claim itself.
 func (l *Ledger) Weakens(j, planned *Job) bool {
-	if !planned.IsBooked() || j.End <= planned.Start || j.Start > planned.Start || !j.account.sharesGuarantee(planned.account) {
+	if !planned.IsBooked() || j.End <= planned.Start || j.Start >= planned.End || !j.account.sharesGuarantee(planned.account) {
 		return false
 	}
 	own := l.StrengthOf(j)
 	defer l.Unbook(planned)()
 	before := l.StrengthOf(planned)
 	added := j.Clone()
-	added.Start = planned.Start // a job without a time limit would not be gone by any start
+	added.Start = max(j.Start, planned.Start) // or a job without a time limit would end in the far future
 	l.Book(added, Planned)
 	defer l.Unbook(added)
 	return own < before && l.StrengthOf(planned) < before

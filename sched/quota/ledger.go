@@ -98,6 +98,9 @@ func (j *Job) Clone() *Job {
 // IsBooked reports whether the job counts against its guarantee.
 func (j *Job) IsBooked() bool { return j.status != unbooked }
 
+// OnlyBlocks reports whether the job holds nothing that any account is guaranteed.
+func (j *Job) OnlyBlocks() bool { return vector(j.use).total().held == 0 }
+
 // Book counts a job that is not booked against its guarantees, from its Start to its End.
 func (l *Ledger) Book(j *Job, status Status) {
 	j.status = status
