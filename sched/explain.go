@@ -114,7 +114,7 @@ func appendFirstTask(slots []explain.Slot, s explain.Slot) []explain.Slot {
 func (c *cycle) victimsOf(p *view.PendingJob) []explain.Victim {
 	var victims []explain.Victim
 	for _, v := range c.preemptor.chosen[p.Summary.ID] {
-		if v.suspended || !v.signalled && v.endsBy(v.end) {
+		if v.suspended || v.suspends && !v.signalled && v.endsBy(v.end) {
 			continue
 		}
 		described := explain.Victim{Job: v.job.ID, Moved: v.cause == job.PreemptedToMove}

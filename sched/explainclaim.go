@@ -49,6 +49,7 @@ func (cache *Cache) newClaimProber(v *view.View, now job.Time, b Budget, id job.
 		place--
 	}
 	c.run(c.queue[:place])
+	c.closePeers(&entry)
 	c.prepareQueries(j)
 	pr := c.preemptor
 	return &claimProber{cycle: c, job: j, maxSteps: c.probeStepLimit(), spent: searchWork{pr.nodeProbes, pr.setTrials, pr.laterSearches}}

@@ -1,7 +1,6 @@
 package quota
 
 import (
-	"muster/accounting"
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
@@ -29,19 +28,6 @@ type Holding struct {
 	Host  *placement.Host
 	Share *job.Share // only its CPUs, MemoryMB and GRES are read
 	Cores int        // that other users cannot have
-}
-
-// AddUse adds plain counts to a job.
-func (l *Ledger) AddUse(j *Job, use *accounting.InUse) {
-	for _, r := range l.resources {
-		others := use.Get(r.name)
-		for i := 1; i < len(r.types); i++ {
-			n := use.Get(r.tres(i))
-			r.hold(j, i, n)
-			others = excess(others, n)
-		}
-		r.hold(j, 0, others)
-	}
 }
 
 func (r *resource) hold(j *Job, typeIndex int, count uint64) {

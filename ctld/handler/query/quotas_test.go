@@ -6,8 +6,15 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/sched"
+	"muster/sched/feed"
+	"muster/sched/quota"
 	"muster/state"
 )
+
+func (c *fakeCore) Guarantees() *quota.Report {
+	return sched.ReportGuarantees(feed.New().Update(c.Snapshot()), c.Now())
+}
 
 func TestQuotas_PrivateData(t *testing.T) {
 	const all = "root|3 bio|1 phys|2"

@@ -5,10 +5,12 @@ import (
 	"slices"
 	"testing"
 
+	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
 	"muster/sched/limits"
 	"muster/sched/sim"
+	"muster/sched/view"
 )
 
 // TestExplanationsMatchPlan checks, for jobs throughout a mixed queue, that an explanation has the
@@ -84,4 +86,36 @@ func BenchmarkExplain(b *testing.B) {
 			})
 		}
 	}
+}
+
+// BenchmarkGuarantees measures the report behind muster quota and scontrol show job, without and with the view
+// of an earlier call, and the explanation of a GPU job.
+func BenchmarkGuarantees(b *testing.B) {
+	size := sizeFromEnv()
+	size.Guarantee = uint64(size.Nodes) / 25
+	w, err := New(size)
+	if err != nil {
+		b.Fatal(err)
+	}
+	newFeed := func() *feed.Feed { return feed.NewExcluding(func(*job.Job) bool { return true }) }
+	measure := func(name string, work func(i int)) {
+		b.Run(name, func(b *testing.B) {
+			start := cpuTime()
+			for i := 0; b.Loop(); i++ {
+				work(i)
+			}
+			b.ReportMetric(float64((cpuTime()-start).Milliseconds())/float64(b.N), "cpu-ms/op")
+		})
+	}
+	warm := newFeed()
+	report := sched.ReportGuarantees(warm.Update(w.Snapshot()), w.Now())
+	b.Logf("%d nodes, %d running jobs, %d charged", size.Nodes, len(slices.Collect(w.Snapshot().AllocatedJobs())), len(report.Jobs))
+	measure("report/cold", func(int) { sched.ReportGuarantees(newFeed().Update(w.Snapshot()), w.Now()) })
+	measure("report/warm", func(int) { sched.ReportGuarantees(warm.Update(w.Snapshot()), w.Now()) })
+
+	v := feed.New().Update(w.Snapshot())
+	gpuJobs := slices.DeleteFunc(slices.Clone(v.Pending), func(p view.PendingJob) bool { return p.Info.MinUsage.Get("gres/gpu") == 0 })
+	cache := &sched.Cache{}
+	measure("cycle", func(int) { cache.Schedule(v, w.Now(), sim.Budget()) })
+	measure("explain", func(i int) { cache.Explain(v, w.Now(), sim.Budget(), gpuJobs[i%len(gpuJobs)].Summary.ID) })
 }

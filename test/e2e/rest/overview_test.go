@@ -47,6 +47,13 @@ func TestOverviewTeamsAndEvents(t *testing.T) {
 	if !slices.Equal(balances, want) || len(teams.Users) != 1 || teams.UsageError != "" {
 		t.Errorf("got %q, users %+v and usage error %q; want %q", balances, teams.Users, teams.UsageError, want)
 	}
+	page := get[v1.JobPage](admin, "/api/v1/jobs/"+running)
+	if s := page.Standing; s == nil || s.Cover != "Borrowing" || s.ReclaimableAt == 0 || len(page.StandingNotes) == 0 {
+		t.Errorf("got standing %+v and notes %q, want a borrower's", s, page.StandingNotes)
+	}
+	if c := get[v1.JobWhy](admin, "/api/v1/jobs/"+held+"/why").Claim; c == nil || c.Cover != "Borrowing" || c.Needs[0].Excess == 0 {
+		t.Errorf("got claim %+v, want one beyond the guarantee", c)
+	}
 	var printed []v1.Quota
 	if err := json.Unmarshal([]byte(admin.run("muster", "quota", "--json")), &printed); err != nil {
 		t.Fatal(err)

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"muster/job"
+	"muster/sched"
+	"muster/sched/feed"
 	"muster/state"
 )
 
@@ -38,6 +40,7 @@ const (
 	coveredVictim   outcome = "a covered job was preempted and did not restart at once"
 	uselessEviction outcome = "a preemption started nothing"
 	preemptionLoop  outcome = "preemption loop"
+	unexplainedWait outcome = "muster why names no exception"
 	brokenRun       outcome = "the scenario could not run"
 )
 
@@ -214,11 +217,21 @@ func (m *match) checkProbe() (outcome, error) {
 		}
 		earlier := filter(now.tenants, func(t *tenant) bool { return t.Cancel == nil && submission(t.Job) < probe.ID })
 		if excuse := m.contest.excuse(earlier); excuse != "" {
-			return excuse, nil
+			return checkExplained(now, probe.ID, to, excuse)
 		}
 	}
 	m.transcript = append(m.transcript, fmt.Sprintf("expect probe start=%s..%s", formatTime(from), formatTime(to)))
 	return lateStart, fmt.Errorf("it has not started by %s, and no exception applies", formatTime(to))
+}
+
+// checkExplained returns the excuse, unless a probe is planned well after it is due and is not told why.
+func checkExplained(now moment, probe job.ID, due job.Time, excuse outcome) (outcome, error) {
+	x, isPending := sched.Explain(feed.New().Update(now.snap), now.at, sched.Budget{}, probe)
+	isLate := isPending && (x.Planned == 0 || x.Planned > due+aftermath)
+	if isLate && (x.Claim == nil || len(x.Claim.Exceptions) == 0) {
+		return unexplainedWait, fmt.Errorf("at %s, its claim is %+v", formatTime(now.at), x.Claim)
+	}
+	return excuse, nil
 }
 
 // checkEvictions checks each preemption whose consequences fall within the contest.
