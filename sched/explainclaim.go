@@ -24,7 +24,7 @@ type claimProber struct {
 }
 
 // searchWork is the part of a cycle's budgets for preemption that has been used.
-type searchWork struct{ nodeProbes, setTrials, laterSearches int }
+type searchWork struct{ nodeProbes, setTrials, laterSearches, resorts int }
 
 // newClaimProber returns a prober for a pending job in the partition of its slots, or in its first if it
 // has none. It returns nil if guarantees do not apply to the job.
@@ -52,15 +52,16 @@ func (cache *Cache) newClaimProber(v *view.View, now job.Time, b Budget, id job.
 	c.closePeers(&entry)
 	c.prepareQueries(j)
 	pr := c.preemptor
-	return &claimProber{cycle: c, job: j, maxSteps: c.probeStepLimit(), spent: searchWork{pr.nodeProbes, pr.setTrials, pr.laterSearches}}
+	return &claimProber{cycle: c, job: j, maxSteps: c.probeStepLimit(), spent: searchWork{pr.nodeProbes, pr.setTrials, pr.laterSearches, c.guarantees.resortWork}}
 }
 
 // begin returns the cycle, with budgets that earlier questions have not used up.
 func (p *claimProber) begin() *cycle {
 	pr := p.cycle.preemptor
 	pr.nodeProbes, pr.setTrials, pr.laterSearches = p.spent.nodeProbes, p.spent.setTrials, p.spent.laterSearches
+	p.cycle.guarantees.resortWork = p.spent.resorts
 	t := p.cycle.guarantees.teamOf(p.job)
-	t.failedSteers, t.failedResorts = 0, 0
+	t.failedClaims, t.failedSteers, t.failedResorts = 0, 0, 0
 	t.leader = cmp.Or(t.leader, p.job.id())
 	return p.cycle
 }
@@ -100,7 +101,7 @@ func (p *claimProber) describe() *explain.Guarantee {
 // returns nil if the job fits on no nodes.
 func (p *claimProber) chargeNow() *quota.Job {
 	for _, start := range []job.Time{max(p.cycle.now, p.job.claim.from), limits.FarFuture} {
-		if _, charge := p.begin().claimAt(p.job, start); charge != nil {
+		if _, charge := p.begin().claimAt(p.job, start, 0); charge != nil {
 			charge.Start, charge.End = p.cycle.now, view.EndOf(p.cycle.now, p.job.classes[0].limit)
 			return charge
 		}
@@ -128,6 +129,7 @@ func (p *claimProber) earliest(variant *view.PendingJob, partition int16, before
 	if cl, _ := c.claimNow(j); !cl.exists() || cl.displaces || !c.mayUseClaim(j, cl) {
 		return explain.Start{At: view.Never}
 	}
+	j.entry.Guaranteed = true
 	start := c.earliestFree(j, before, p.maxSteps)
 	if start > c.now && c.prepareQueries(j) == nil && c.mayGainByPreemption(j) {
 		if e := c.findEviction(j, searchLater, min(start, before)); e != nil {
@@ -172,17 +174,22 @@ func (p *claimProber) obstacles(inTheWay []*view.NodeAlloc, nodes *bitset.Set, d
 	var restarts undoLog
 	defer restarts.undo()
 	for _, v := range victims {
+		cover := job.ObstacleCovered
+		if pr.mayReclaim(rule.key, v) {
+			cover = job.ObstacleCoveredTogether
+		}
+		isRefused := slices.Contains(refused, v)
 		var stays job.Obstacle
-		if slices.Contains(refused, v) {
+		if isRefused {
 			if stays = c.moveObstacle(p.job, size, v); stays == job.NoObstacle {
 				stays = c.reserveRestart(v, nodes, due, &restarts)
 			}
 		}
 		switch {
-		case stays != job.NoObstacle && pr.mayReclaim(rule.key, v):
-			found[v.job.ID] = []job.Obstacle{job.ObstacleCoveredTogether, stays}
 		case stays != job.NoObstacle:
-			found[v.job.ID] = []job.Obstacle{job.ObstacleCovered, stays}
+			found[v.job.ID] = []job.Obstacle{cover, stays}
+		case isRefused && !c.hasLastResort(p.job): // its claim is too weak to move jobs
+			found[v.job.ID] = []job.Obstacle{cover}
 		case v.earliestEnd(c.now) > due:
 			found[v.job.ID] = []job.Obstacle{job.ObstacleLongerTerms}
 		}

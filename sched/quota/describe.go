@@ -115,7 +115,7 @@ type Holder struct {
 func (l *Ledger) HoldersAgainstClaim(j *Job) (list []Holder) {
 	for _, r := range l.resources {
 		if covers := j.account.covers[r.index]; len(covers) > 0 && l.draws(j, r) && r.strengthOf(j) < FullClaim {
-			list = append(list, covers[0].holdersDuring(j, holders)...)
+			list = append(list, l.holdersDuring(covers[0], j, holders)...)
 		}
 	}
 	return list
@@ -128,7 +128,7 @@ func (l *Ledger) HoldersAgainstStart(j *Job) (list []Holder) {
 		return nil
 	}
 	r, _ := l.parse(err.TRES)
-	for _, h := range l.root.subtree[r.index].holdersDuring(j, unreclaimable) {
+	for _, h := range l.holdersDuring(l.root.subtree[r.index], j, unreclaimable) {
 		covers := h.Job.account.covers[r.index]
 		h.IsOutside = len(covers) == 0 || !j.account.isCoveredBy(covers[0])
 		sel := selection{at: max(j.Start, h.Job.Start), upTo: Planned, minRank: rank{class: unreclaimable}}
@@ -141,12 +141,12 @@ func (l *Ledger) HoldersAgainstStart(j *Job) (list []Holder) {
 }
 
 // holdersDuring returns the bookings of at least a class that overlap with a job.
-func (s *scope) holdersDuring(j *Job, least class) (list []Holder) {
+func (l *Ledger) holdersDuring(s *scope, j *Job, least class) (list []Holder) {
 	r := s.resource
 	for _, other := range s.jobs {
-		sel := selection{at: max(j.Start, other.Start), upTo: Planned, minRank: rank{class: least}}
-		if sel.at < j.End && sel.includes(other, r) {
-			list = append(list, Holder{Job: other, Charge: r.of(other).total().asCharge(r.name), IsPlanned: other.status == Planned})
+		overlaps := max(j.Start, other.Start) < min(j.End, other.end())
+		if overlaps && other.IsBooked() && r.rankOf(other).class >= least {
+			list = append(list, Holder{Job: other, Charge: r.of(other).total().asCharge(r.name), IsPlanned: l.Running(other.ID) != other})
 		}
 	}
 	return list
