@@ -23,6 +23,8 @@ type Cache struct {
 	queue   *queue.Builder
 	classes []classState // by view.Class.Number
 	kinds   []int        // see nodeKinds
+
+	forClaims *Cache // of the second cycle of an explanation; see claimProber
 }
 
 // classState caches data about a class in each of its partitions.
