@@ -214,7 +214,7 @@ func BenchmarkOverview(b *testing.B) {
 	})
 	b.Run("teams-uncached", func(b *testing.B) {
 		for b.Loop() {
-			newTeamTable(core.Snapshot(), gres.GPUTRES, nil, nil)
+			newTeamTable(core.Snapshot(), gres.GPUTRES, nil, nil, nil)
 		}
 	})
 }
