@@ -13,6 +13,7 @@ const (
 	Covered                      // that from which its account draws
 )
 
+// String returns the name that scontrol, muster quota and the REST API show.
 func (c Cover) String() string {
 	switch c {
 	case Covered:

@@ -235,6 +235,7 @@ type OverdraftError struct {
 	Blocks bool   // Needed includes accelerators that the job makes unusable
 }
 
+// Error implements error.
 func (e *OverdraftError) Error() string {
 	needs := fmt.Sprintf("it needs %s beyond its account's guarantee", accounting.TRESCount{Name: e.TRES, Count: e.Needed})
 	if e.Blocks {
