@@ -78,7 +78,11 @@ func (s *evictionSearch) find() *eviction {
 	}
 	var e *eviction
 	slots := c.steer(s.job, s.job.queries, c.guarantees.hasStrength(strength), func(queries []*fit.Query) []fit.Slot {
-		if e = s.soonest(queries); e == nil {
+		e = s.soonest(queries)
+		if q := queries[0]; e == nil && s.claim.exists() && len(queries) == 1 && q.MinLimit != 0 && q.MinLimit < q.Limit {
+			e = s.soonest([]*fit.Query{q.WithMinLimit()})
+		}
+		if e == nil || s.gainsTooLittle(e) {
 			return nil
 		}
 		return e.slots
@@ -104,6 +108,27 @@ func (s *evictionSearch) soonest(queries []*fit.Query) *eviction {
 	return cmp.Or(s.worthWaitingFor(e, queries), e)
 }
 
+// gainsTooLittle reports whether a job starts within the time of a reclaim anyway, and loses less by waiting
+// for that than the victims of e would.
+func (s *evictionSearch) gainsTooLittle(e *eviction) bool {
+	if !s.claim.exists() || s.before > s.deadline() {
+		return false
+	}
+	var loss uint64
+	for _, v := range e.victims {
+		loss += v.loss
+	}
+	return loss > s.cycle.sizeOf(s.job.queries, e.slots)*uint64(s.before-e.start())
+}
+
+// deadline returns how long a job with a claim may wait to spare its victims.
+func (s *evictionSearch) deadline() job.Time {
+	if p := s.job.promisedTask(0); p != nil {
+		return min(s.cycle.reclaimDeadline(), p.Start) // or new borrowers would put it off for ever
+	}
+	return s.cycle.reclaimDeadline()
+}
+
 // worthWaitingFor returns an eviction that loses much less than e, and is possible once more borrowers
 // have had their minimum run time. The guarantee allows for that wait. It returns nil if there is none.
 func (s *evictionSearch) worthWaitingFor(e *eviction, queries []*fit.Query) *eviction {
@@ -111,11 +136,7 @@ func (s *evictionSearch) worthWaitingFor(e *eviction, queries []*fit.Query) *evi
 	if !s.claim.exists() || len(e.victims) == 0 {
 		return nil
 	}
-	deadline := c.reclaimDeadline()
-	if p := s.job.promisedTask(0); p != nil {
-		deadline = min(deadline, p.Start) // or new borrowers would put it off for ever
-	}
-	start := s.lastExemptEnd(deadline)
+	start := s.lastExemptEnd(s.deadline())
 	if start <= e.start() {
 		return nil
 	}

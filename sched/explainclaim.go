@@ -61,7 +61,7 @@ func (p *claimProber) begin() *cycle {
 	pr.nodeProbes, pr.setTrials, pr.laterSearches = p.spent.nodeProbes, p.spent.setTrials, p.spent.laterSearches
 	p.cycle.guarantees.resortWork = p.spent.resorts
 	t := p.cycle.guarantees.teamOf(p.job)
-	t.failedClaims, t.failedSteers, t.failedResorts = 0, 0, 0
+	t.failedClaims, t.failedSteers, t.failedResorts, t.hasFailedUrgently = 0, 0, nil, false
 	t.leader = cmp.Or(t.leader, p.job.id())
 	return p.cycle
 }
@@ -204,7 +204,7 @@ func (c *cycle) fixedObstacle(a *view.NodeAlloc) job.Obstacle {
 		return job.ObstacleLongerTerms
 	case c.preemptor.isReclaimable(a.Leader()) || !j.State.IsActive() || j.Cancel != nil:
 		return job.NoObstacle
-	case j.Alloc.Reservation != "":
+	case j.Alloc.Reservation != "" && c.guarantees.ledger.Running(a.Leader()) == nil:
 		return job.ObstacleReservation
 	case c.guarantees.ledger.Running(a.Leader()) == nil:
 		return job.ObstacleNotCharged

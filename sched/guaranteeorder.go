@@ -2,9 +2,11 @@ package sched
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sort"
 
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched/limits"
 	"muster/sched/queue"
@@ -19,7 +21,7 @@ func (c *cycle) orderByGuarantees(entries []queue.Entry) []queue.Entry {
 	if c.guarantees.ledger == nil {
 		return entries
 	}
-	s := claimSorter{cycle: c, claims: map[int32]jobClaim{}, incumbents: map[string][]*queue.Entry{}}
+	s := claimSorter{cycle: c, claims: map[int32]jobClaim{}, incumbents: map[string][]*queue.Entry{}, preemptors: map[string]*victimKey{}, isLimited: map[string]bool{}}
 	s.addUnderWay(entries)
 	for i := range entries {
 		s.addIncumbentsBefore(&entries[i])
@@ -41,8 +43,12 @@ func (c *cycle) orderByGuarantees(entries []queue.Entry) []queue.Entry {
 type claimSorter struct {
 	cycle  *cycle
 	claims map[int32]jobClaim // by index in View.Pending
-	// incumbents holds each account's jobs for which its guarantee was booked in the last cycle.
+	// incumbents holds each account's jobs for which its guarantee was booked in the last cycle, and its
+	// first job if that cycle could not plan it.
 	incumbents map[string][]*queue.Entry
+	// preemptors describes each account's first job without a full claim, if the cluster has a preemption policy.
+	preemptors map[string]*victimKey
+	isLimited  map[string]bool // by account; see keepPlaceUnderLimit
 	booked     []*quota.Job
 	job        candidate // buffer
 }
@@ -50,8 +56,8 @@ type claimSorter struct {
 // jobClaim is the place of a job, or of the first tasks of an array, at the front of the queue.
 type jobClaim struct {
 	strength   quota.Strength // NoClaim leads only the borrowers
-	due        job.Time       // see dueStart
-	turn       int            // in which it was booked
+	turn       uint64         // see turnOf
+	sequence   int            // in which it was booked
 	tasks      int            // that have the place
 	otherTasks int
 }
@@ -62,6 +68,7 @@ func (s *claimSorter) addUnderWay(entries []queue.Entry) {
 	c := s.cycle
 	var moved []*queue.Entry
 	preemptors := map[job.ID]jobClaim{}
+	firsts := c.firstOfEachAccount()
 	for i := range entries {
 		e := &entries[i]
 		p := &c.view.Pending[e.Index]
@@ -72,7 +79,7 @@ func (s *claimSorter) addUnderWay(entries []queue.Entry) {
 			}
 		case p.Summary.MovedFor != 0 && (p.Summary.Terminating || c.now-p.Job.Times.Eligible <= c.reclaimDeadline()-c.now):
 			moved = append(moved, e)
-		case promise != nil && promise.old.Cover != view.NotCovered:
+		case promise != nil && promise.old.Cover != view.NotCovered, promise == nil && firsts.Has(int(e.Index)):
 			s.incumbents[p.Info.Subject.Account] = append(s.incumbents[p.Info.Subject.Account], e)
 		}
 	}
@@ -85,10 +92,27 @@ func (s *claimSorter) addUnderWay(entries []queue.Entry) {
 		}
 		place, waits := preemptors[c.view.Pending[e.Index].Summary.MovedFor]
 		if !waits {
-			place = jobClaim{strength: quota.FullClaim, due: c.reclaimDeadline()}
+			place = jobClaim{strength: quota.FullClaim, turn: c.guarantees.lastTurn}
 		}
-		s.claims[e.Index] = jobClaim{strength: place.strength, due: place.due, turn: len(s.claims), tasks: 1}
+		s.claims[e.Index] = jobClaim{strength: place.strength, turn: place.turn, sequence: len(s.claims), tasks: 1}
 	}
+}
+
+// firstOfEachAccount returns the index in View.Pending of each account's first job that has waited for a minute.
+func (c *cycle) firstOfEachAccount() *bitset.Set {
+	var firsts, subjects bitset.Set
+	accounts := map[string]bool{}
+	for i := range c.view.Pending {
+		p := &c.view.Pending[i]
+		if subject := int(p.Summary.Subject); p.Summary.ReadyAt <= c.now-view.Minute && (subject == 0 || !subjects.Has(subject)) {
+			subjects.Add(subject)
+			if !accounts[p.Info.Subject.Account] {
+				firsts.Add(i)
+			}
+			accounts[p.Info.Subject.Account] = true
+		}
+	}
+	return &firsts
 }
 
 // addIncumbentsBefore lets the incumbents of an entry's account keep their bookings against a job that is
@@ -121,15 +145,19 @@ func (s *claimSorter) add(e *queue.Entry, isUnderWay bool) bool {
 	}
 	c.initCandidate(j, e)
 	cl, charge := s.usableClaim(j)
-	if !cl.exists() && !isUnderWay {
+	if s.followsOwnPreemptor(j, cl) && !isUnderWay {
 		return false
 	}
-	found := jobClaim{strength: cl.Strength, due: c.dueStart(j), turn: len(s.claims)}
+	if !cl.exists() && !isUnderWay {
+		return s.keepPlaceUnderLimit(j)
+	}
+	found := jobClaim{strength: cl.Strength, turn: c.turnOf(j), sequence: len(s.claims)}
 	isLater := cl.from > c.now
-	// Such a job may start sooner by borrowing, so it goes ahead only while the guarantee lies idle.
-	goesAhead := !isLater || isUnderWay || c.guarantees.ledger.HasIdleGuarantee(charge)
+	// Such a job may start sooner by borrowing, so it goes ahead only while the guarantee lies idle, or when it
+	// would otherwise signal victims although it can have nodes that are reserved for borrowers.
+	goesAhead := cl.from <= c.reclaimDeadline() || isUnderWay || c.guarantees.ledger.HasIdleGuarantee(charge)
 	if isLater && !isUnderWay {
-		found.strength, found.due = quota.NoClaim, view.Never
+		found.strength, found.turn = quota.NoClaim, noTurn
 	}
 	tasks := c.schedulableTasks(j)
 	found.tasks = s.bookCovered(j, cl, charge, tasks)
@@ -141,6 +169,41 @@ func (s *claimSorter) add(e *queue.Entry, isUnderWay bool) bool {
 	}
 	found.otherTasks = tasks - found.tasks
 	s.claims[e.Index] = found
+	return true
+}
+
+// followsOwnPreemptor reports whether a job with a claim must stay behind a job of its account that has
+// none, and would preempt it as soon as it had started. It also takes note of such jobs.
+func (s *claimSorter) followsOwnPreemptor(j *candidate, cl claim) bool {
+	c := s.cycle
+	if !c.view.Preempts() || !c.isSubjectToGuarantees(j) {
+		return false
+	}
+	pr := c.preemptor
+	if key := s.preemptors[j.account()]; key != nil {
+		return cl.exists() && pr.mayPreempt(key, pr.asVictim(j.pending.Job, int(j.entry.Partition)))
+	}
+	if (cl.Strength < quota.FullClaim || cl.from > c.now) && c.mayUseClaim(j, cl) {
+		key := pr.keyOf(j.pending.Job, c.queryFor(j.classes[0], nil, false))
+		key.priority = pr.priorityFor(j.pending.Job)
+		s.preemptors[j.account()] = &key
+	}
+	return false
+}
+
+// keepPlaceUnderLimit gives a place among the owners to the first job of each account that fits into its
+// guarantee but waits for a limit, and reports whether j is that job. It cannot start there, but the account's
+// smaller jobs would otherwise pass it and keep the limit exhausted.
+func (s *claimSorter) keepPlaceUnderLimit(j *candidate) bool {
+	c := s.cycle
+	if !c.limits.isEnforced() || !c.isSubjectToGuarantees(j) || s.isLimited[j.account()] || !c.limits.checkMinimum(j.pending, j.classes[0]).IsSet() {
+		return false
+	}
+	if !c.hasRoom(j, limits.FarFuture, 0) || c.expectedRuns(j.entry, nil) == nil {
+		return false
+	}
+	s.isLimited[j.account()] = true
+	s.claims[j.entry.Index] = jobClaim{strength: quota.FullClaim, turn: noTurn, sequence: len(s.claims), tasks: 1, otherTasks: c.schedulableTasks(j) - 1}
 	return true
 }
 
@@ -173,7 +236,7 @@ func (c *cycle) tasksUnderWay(j *candidate) int {
 	if promise == nil {
 		return 1
 	}
-	due, next := c.dueStart(j), promise.old.NextTasks
+	due, next := max(promise.old.Start, c.reclaimDeadline()), promise.old.NextTasks
 	return 1 + sort.Search(len(next), func(i int) bool { return next[i].Start > due })
 }
 
@@ -223,23 +286,21 @@ func (s *claimSorter) bookCovered(j *candidate, first claim, charge *quota.Job, 
 	return booked
 }
 
-// dueStart returns a job's promised start if the job has preempted for it, or if reclaiming could take
-// as long; otherwise Never. Among equal claims, such a start goes first. A job that lost it would have
-// to wait for a minimum run time and a grace time all over again. An array counts by its last such
-// task, because its tasks take each other's places.
-func (c *cycle) dueStart(j *candidate) job.Time {
-	promise := c.promises.byJob[j.id()]
-	deadline := c.reclaimDeadline()
-	if promise == nil || !promise.old.HasPreempted && promise.old.Start > deadline {
-		return view.Never
+// noTurn is the turn of a job whose start is not imminent.
+const noTurn = math.MaxUint64
+
+// turnOf returns a job's turn among the imminent starts: those for which jobs were preempted, or that are no
+// further away than a reclaim takes. Among equal claims they go first, in the order in which they were planned.
+// A job that lost such a start would have to wait for a minimum run time and a grace time all over again.
+func (c *cycle) turnOf(j *candidate) uint64 {
+	switch promise := c.promises.byJob[j.id()]; {
+	case promise == nil:
+	case promise.old.Turn != 0:
+		return promise.old.Turn
+	case promise.old.Cover != view.NotCovered && promise.old.Start <= c.reclaimDeadline():
+		return c.guarantees.lastTurn + 1
 	}
-	due := promise.old.Start
-	for _, task := range promise.old.NextTasks {
-		if task.Start <= deadline {
-			due = max(due, task.Start)
-		}
-	}
-	return due
+	return noTurn
 }
 
 // mayUseClaim reports whether a job waits for nothing that its claim cannot get it. Other jobs must
@@ -290,7 +351,7 @@ func (s *claimSorter) split(entries []queue.Entry) (front, rest []queue.Entry) {
 	slices.SortStableFunc(front, func(a, b queue.Entry) int {
 		x := s.claims[a.Index]
 		y := s.claims[b.Index]
-		return cmp.Or(cmp.Compare(y.strength, x.strength), cmp.Compare(x.due, y.due), cmp.Compare(x.turn, y.turn))
+		return cmp.Or(cmp.Compare(y.strength, x.strength), cmp.Compare(x.turn, y.turn), cmp.Compare(x.sequence, y.sequence))
 	})
 	return front, rest
 }

@@ -22,6 +22,7 @@ type guarantees struct {
 	teams  map[string]*team
 
 	resortWork   int                                   // see maxResortWork
+	lastTurn     uint64                                // see view.Promise.Turn
 	frontEntries int                                   // queue entries that have a place by their guarantee
 	wholeNodeUse map[*classPartition]*accounting.InUse // see cycle.minimumUse
 	// reclaiming lists the reservations whose jobs will have to reclaim, and so depend on their claims.
@@ -40,7 +41,9 @@ type team struct {
 	refused   map[*classPartition]*quota.OverdraftError
 
 	// Searches in vain so far.
-	failedClaims, failedSteers, failedResorts, failedWaits int
+	failedClaims, failedSteers, failedWaits int
+	failedResorts                           []*classPartition
+	hasFailedUrgently                       bool // for a job for which cycle.isUrgent holds
 }
 
 // claimKey identifies the jobs of an account that have the same claim.
@@ -64,7 +67,12 @@ func newGuarantees(v *view.View, now job.Time, f *fit.Finder) guarantees {
 	if !v.HasGuarantees() {
 		return guarantees{}
 	}
+	var lastTurn uint64
+	for i := range v.Promises {
+		lastTurn = max(lastTurn, v.Promises[i].Turn)
+	}
 	return guarantees{
+		lastTurn:     lastTurn,
 		ledger:       quota.FromView(v, now, f.FenceOf),
 		teams:        map[string]*team{},
 		wholeNodeUse: map[*classPartition]*accounting.InUse{},
@@ -292,9 +300,17 @@ func overdraftReason(j *candidate, err *quota.OverdraftError) job.PendingReason 
 	return job.ReasonAssocGuaranteeLimit.Withf("%v; %s", err, remedy)
 }
 
+// isCharged reports whether a job counts against guarantees in a slot.
+func (c *cycle) isCharged(j *candidate, q *fit.Query, s *fit.Slot) bool {
+	if r := q.Target.Reservation; r != nil && c.guarantees.ledger != nil && j.pending.Class.Request.HealthTest == nil {
+		return !quota.IsReserved(r, new(c.finder.Amounts(q, s)), s.Start)
+	}
+	return c.isSubjectToGuarantees(j)
+}
+
 // checkGuarantees returns a reason if guarantees do not allow a job the given slots.
 func (c *cycle) checkGuarantees(j *candidate, queries []*fit.Query, slots []fit.Slot) job.PendingReason {
-	if !c.isSubjectToGuarantees(j) || queries[0].Target.Reservation != nil {
+	if !c.isCharged(j, queries[0], &slots[0]) {
 		return job.PendingReason{}
 	}
 	charge := c.chargeOf(j, queries, slots)
@@ -322,7 +338,7 @@ func (c *cycle) chargeQuotas(j *candidate, queries []*fit.Query, slots []fit.Slo
 		return reason
 	}
 	reason := c.chargeLimits(j, queries[0], runs)
-	if !reason.IsSet() && c.isSubjectToGuarantees(j) && queries[0].Target.Reservation == nil {
+	if !reason.IsSet() && c.isCharged(j, queries[0], &slots[0]) {
 		c.guarantees.ledger.Book(c.chargeOf(j, queries, slots), quota.Running)
 	}
 	return reason
@@ -352,9 +368,21 @@ func (c *cycle) bookGuarantee(j *candidate, b *booking, slots []fit.Slot) {
 		b.charge.Start, status = c.now, quota.Running
 	}
 	g.ledger.Book(b.charge, status)
+	if b.preempted || b.claim.exists() && b.slot.Start <= c.reclaimDeadline() {
+		b.turn = c.nextTurn(j)
+	}
 	if b.claim.exists() && (c.preemptor.reclaimers[j.id()] || b.kind == bookedOpenEnded && c.hasBorrowersIn(j, b)) {
 		g.reclaiming = append(g.reclaiming, b)
 	}
+}
+
+// nextTurn returns view.Promise.Turn for the imminent start of a job's next task.
+func (c *cycle) nextTurn(j *candidate) uint64 {
+	if p := j.promisedTask(0); p != nil && j.promise.old.Turn != 0 && p.Start <= max(j.promise.old.Start, c.reclaimDeadline()) {
+		return j.promise.old.Turn
+	}
+	c.guarantees.lastTurn++
+	return c.guarantees.lastTurn
 }
 
 // hasBorrowersIn reports whether a job could reclaim any of the nodes that are reserved for it.

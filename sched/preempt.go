@@ -15,8 +15,8 @@ import (
 // and the preemptor (victims.go, victimsearch.go) the victims.
 
 const (
-	// maxFailedResorts is the number of an account's jobs for which a cycle tries the last resorts in vain.
-	maxFailedResorts = 4
+	// maxFailedResorts is the number of an account's classes for which a cycle tries the last resorts in vain.
+	maxFailedResorts = 16
 	// maxResortWork limits the last resorts of a cycle, in running jobs examined. Beyond it, each account may
 	// still fail once, for an urgent job.
 	maxResortWork = 20_000
@@ -101,18 +101,23 @@ func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time
 			return e
 		}
 	}
-	if c.mayRebalance(j) {
+	if c.mayRebalance(j) && !c.fitsBriefly(j) {
 		try(c.newRebalanceSearch(j, before))
 	}
 	if before > c.reclaimDeadline() {
-		c.guarantees.teamOf(j).failedResorts++
+		t := c.guarantees.teamOf(j)
+		t.failedResorts = append(t.failedResorts, j.classes[0])
+		t.hasFailedUrgently = t.hasFailedUrgently || c.isUrgent(j)
 	}
 	return best
 }
 
-// maxOvertakenWait is the wait after which a job within its guarantee keeps its reservation against other
-// owners too, so that it cannot starve.
-const maxOvertakenWait = 24 * 60 * view.Minute
+// A job within its guarantee keeps its reservation against other owners too once it has waited this long and
+// its planned start, if it has one, has been postponed this often.
+const (
+	starvingWait   = 24 * 60 * view.Minute
+	starvingDelays = 3
+)
 
 // overtakeBlockedOwners searches again without the reservations of other accounts' jobs that cannot start in
 // time although they have a claim. Otherwise one pending job that wants a GPU of every node would void all
@@ -121,7 +126,8 @@ func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *evict
 	deadline := c.reclaimDeadline()
 	blocked := slices.DeleteFunc(slices.Clone(c.timetable.all), func(b *booking) bool {
 		isBlocked := b.kind != bookedCanceled && b.entry.Guaranteed && !b.preempted && b.slot.Start > deadline
-		return !isBlocked || b.job.Job.Account == j.account() || c.now-b.job.Summary.QueuedSince >= maxOvertakenWait
+		isStarving := c.now-b.job.Summary.QueuedSince >= starvingWait && (len(b.job.Job.Delays) >= starvingDelays || b.kind == bookedOpenEnded)
+		return !isBlocked || b.job.Job.Account == j.account() || isStarving
 	})
 	if len(blocked) == 0 || !j.entry.Guaranteed {
 		return nil
@@ -156,8 +162,9 @@ func (c *cycle) hasLastResort(j *candidate) bool {
 	if (j.claim.Strength < quota.FullClaim || j.claim.displaces) && !c.mayRebalance(j) {
 		return false
 	}
-	failed := c.guarantees.teamOf(j).failedResorts
-	return failed < maxFailedResorts && c.guarantees.resortWork < maxResortWork || failed == 0 && c.isUrgent(j)
+	t := c.guarantees.teamOf(j)
+	hasBudget := len(t.failedResorts) < maxFailedResorts && c.guarantees.resortWork < maxResortWork
+	return hasBudget && !slices.Contains(t.failedResorts, j.classes[0]) || !t.hasFailedUrgently && c.isUrgent(j)
 }
 
 // isUrgent reports whether a job has a claim now, and is not known to be blocked in spite of it.
@@ -180,10 +187,19 @@ func (c *cycle) mayRebalance(j *candidate) bool {
 	return c.isSubjectToGuarantees(j) && c.isReclaimable(j) && c.guarantees.ledger.Share(c.minimumUse(j)) > 0
 }
 
+// fitsBriefly reports whether a job lacks no resources now, but only its turn.
+func (c *cycle) fitsBriefly(j *candidate) bool {
+	return !slices.ContainsFunc(j.queries, func(q *fit.Query) bool {
+		_, fits := c.finder.AtWithLimit(q, c.now, minHole)
+		return !fits
+	})
+}
+
 func (c *cycle) newRebalanceSearch(j *candidate, before job.Time) *evictionSearch {
 	c.guarantees.resortWork += len(c.preemptor.allVictims())
 	var cl claim
-	if charge := c.expectedCharge(j, max(c.now, c.preemptor.lastDeparture()), anyCharge); charge != nil {
+	settled := max(c.now, c.preemptor.lastDeparture()+view.Overrun) // when all that have preempted are to run
+	if charge := c.expectedCharge(j, settled, anyCharge); charge != nil {
 		cl.Claim = c.guarantees.ledger.ClaimToSurplus(charge)
 	}
 	return c.newEvictionSearch(j, cl, onlyNow, before)

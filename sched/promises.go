@@ -306,6 +306,7 @@ func (c *cycle) newPromise(bookings []*booking, state *promiseState) (view.Promi
 	case first.claim.exists() && (first.entry.Guaranteed || slices.Contains(c.guarantees.reclaiming, first)):
 		promise.Cover = view.CoveredLater
 	}
+	promise.Turn = byStart[0].turn
 	promise.Partition = first.query.Partition.Name
 	promise.Fingerprint = first.query.Fingerprint()
 	promise.Tentative = first.tentative

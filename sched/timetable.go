@@ -37,6 +37,7 @@ type booking struct {
 
 	// These are set for the first component of a reservation; see bookGuarantee.
 	claim  claim      // of the job in this slot
+	turn   uint64     // see view.Promise.Turn
 	charge *quota.Job // may be nil
 
 	// barrier applies to open-ended reservations. Jobs behind it in the same partition and advance

@@ -50,6 +50,13 @@ func (pr *preemptor) takeInOrder(rule *victimRule, at job.Time, victims []*victi
 			refused = append(refused, v)
 		}
 	}
+	// Without a full claim, a job would lose its nodes again to a victim that the others' end leaves covered.
+	for _, v := range victims[:max(0, len(victims)-1)] {
+		cl, applies := rule.key.claimAgainst(v)
+		if applies && cl.Strength < quota.FullClaim && !v.charge.IsBooked() && !pr.ledger.MayTake(cl, at, v.charge) {
+			refused = append(refused, v)
+		}
+	}
 	return refused, log.undo
 }
 

@@ -175,6 +175,9 @@ func (pr *preemptor) isListed(key *victimKey, v *victim) bool {
 // mayReclaim reports whether a key's claim lets its jobs requeue a reclaimable victim: a borrower, or
 // a less urgent job of the same account.
 func (pr *preemptor) mayReclaim(key *victimKey, v *victim) bool {
+	if v.job.Account == key.account && pr.view.Preempts() && pr.outranks(v, key) {
+		return false // it would preempt its way back in
+	}
 	if key.claim.Strength != quota.SurplusClaim {
 		return key.claim.Strength != quota.NoClaim && pr.ledgerSpares(key, v)
 	}

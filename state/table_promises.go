@@ -26,6 +26,7 @@ type PromisedStart struct {
 	Cover        uint8       `wire:"9"`  // a view.Cover
 	HasPreempted bool        `wire:"11"` // jobs were preempted for this start
 	Tentative    bool        `wire:"12"` // the job is beyond the reservation depth, so Start is only a forecast
+	Turn         uint64      `wire:"13"` // see view.Promise.Turn
 	// NextTasks holds the planned starts of the following tasks of an array.
 	NextTasks []PromisedTask `wire:"10"`
 }

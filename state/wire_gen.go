@@ -430,6 +430,7 @@ func (p *PromisedStart) Code(coder *wire.Coder) {
 	wire.Slice(coder, 10, &p.NextTasks)
 	coder.Bool(11, &p.HasPreempted)
 	coder.Bool(12, &p.Tentative)
+	coder.Uint64(13, &p.Turn)
 }
 
 // Code implements wire.Message.

@@ -113,6 +113,9 @@ func findExceptions(c *Cycle, demands []*demand, reasons []job.PendingReason, li
 	if slices.ContainsFunc(c.Reasons, func(r job.PendingReason) bool { return r.Unavailable > 0 }) {
 		exceptions = append(exceptions, job.ObstacleNodesUnavailable)
 	}
+	if len(exceptions) == 0 {
+		exceptions = obstaclesAnywhere(c, demands)
+	}
 	slices.Sort(exceptions)
 	return slices.Compact(exceptions)
 }
@@ -150,6 +153,32 @@ func markObstacles(c *Cycle, demands []*demand, blockers []Blocker) (exceptions 
 		b.Obstacles = found[b.Job]
 		if !b.Running && view.OrNever(b.End) > due {
 			exceptions = append(exceptions, job.ObstacleJobAhead)
+		}
+	}
+	return exceptions
+}
+
+// obstaclesAnywhere returns the first obstacle of each job on the nodes that the job could use. It serves a job
+// that is planned on nodes where it would borrow, because those of its own type are blocked.
+func obstaclesAnywhere(c *Cycle, demands []*demand) (exceptions []job.Obstacle) {
+	const maxJobs = 256
+	due := c.Guarantee.dueFrom(c.Guarantee.From)
+	var nodes bitset.Set
+	var running []*view.NodeAlloc
+	for _, d := range demands {
+		for _, i := range d.nodes {
+			nodes.Add(i)
+			for k := range c.View.Nodes[i].Allocs {
+				if a := &c.View.Nodes[i].Allocs[k]; len(running) < maxJobs && a.Record != nil && view.AllocEnd(a.Until, c.Now) > due {
+					running = append(running, a)
+				}
+			}
+		}
+	}
+	found := c.Guarantee.Obstacles(running, &nodes, due)
+	for _, a := range running {
+		if obstacles := found[a.Leader()]; obstacles != nil {
+			exceptions = append(exceptions, obstacles[0])
 		}
 	}
 	return exceptions

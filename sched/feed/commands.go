@@ -213,7 +213,7 @@ func (f *Feed) sharesNodeList(old *state.PromisedStart, p *view.Promise) bool {
 // promiseUnchanged reports whether toState(p) would equal old. If sameNodes is set, the nodes are
 // already known to be equal.
 func promiseUnchanged(old *state.PromisedStart, p *view.Promise, sameNodes bool) bool {
-	sameStart := old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition && view.Cover(old.Cover) == p.Cover
+	sameStart := old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition && view.Cover(old.Cover) == p.Cover && old.Turn == p.Turn
 	sameRequest := old.Fingerprint == p.Fingerprint && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
 	if !sameStart || !sameRequest || old.HasPreempted != p.HasPreempted || old.Tentative != p.Tentative {
 		return false
@@ -237,7 +237,7 @@ func shareUnchanged(a state.PromisedShare, b view.PromisedNode) bool {
 
 // toState converts a scheduler promise to its stored form.
 func toState(p *view.Promise) state.PromisedStart {
-	out := state.PromisedStart{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Cover: uint8(p.Cover), Licenses: p.Licenses, Fingerprint: p.Fingerprint, Limit: p.Limit,
+	out := state.PromisedStart{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Cover: uint8(p.Cover), Turn: p.Turn, Licenses: p.Licenses, Fingerprint: p.Fingerprint, Limit: p.Limit,
 		HasPreempted: p.HasPreempted, Tentative: p.Tentative, Nodes: slices.Grow([]state.PromisedShare(nil), len(p.Nodes))}
 	for i := range p.NextTasks {
 		x := toState(&p.NextTasks[i])

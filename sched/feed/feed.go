@@ -143,7 +143,7 @@ func (f *Feed) updatePromises(snap *state.Snapshot) {
 
 // fromState converts a stored promise to the scheduler's form.
 func fromState(p *state.PromisedStart) view.Promise {
-	out := view.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Cover: view.Cover(p.Cover), Licenses: p.Licenses, Fingerprint: p.Fingerprint, Limit: p.Limit,
+	out := view.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Cover: view.Cover(p.Cover), Turn: p.Turn, Licenses: p.Licenses, Fingerprint: p.Fingerprint, Limit: p.Limit,
 		HasPreempted: p.HasPreempted, Tentative: p.Tentative, Nodes: make([]view.PromisedNode, 0, len(p.Nodes))}
 	for k := range p.Nodes {
 		out.Nodes = append(out.Nodes, shareFromState(&p.Nodes[k]))

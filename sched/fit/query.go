@@ -315,6 +315,13 @@ func (q *Query) Excluding(nodes *bitset.Set) *Query {
 	return c
 }
 
+// WithMinLimit is like WithoutGrid, and gives the copy the job's --time-min as its time limit.
+func (q *Query) WithMinLimit() *Query {
+	c := q.WithoutGrid()
+	c.Limit = q.MinLimit
+	return c
+}
+
 // WithMaxNodes returns a query for the same request on at most the given number of nodes.
 func (f *Finder) WithMaxNodes(q *Query, nodes int) *Query {
 	r := *q.request()

@@ -338,6 +338,7 @@ func (l *Ledger) Weakens(j, planned *Job) bool {
 	added := j.Clone()
 	added.Start = max(j.Start, planned.Start) // or a job without a time limit would end in the far future
 	l.Book(added, Planned)
-	defer l.Unbook(added)
-	return own < before && l.StrengthOf(planned) < before
+	after := l.StrengthOf(planned)
+	l.Unbook(added)
+	return own < before && after < before
 }

@@ -10,7 +10,7 @@ import (
 type exposure uint8
 
 const (
-	// surplus: the other jobs still use all of the guarantee.
+	// surplus: the other jobs still use all of the guarantee, or it could never cover this one.
 	surplus exposure = iota
 	// straddling: they use less, but the job exceeds the guarantee even without those of a lower rank.
 	// Jobs are indivisible, so what it borrows cannot be returned in any other way.
@@ -33,7 +33,7 @@ func (s *scope) exposureOf(j *Job, sel selection) exposure {
 	if fits(others) {
 		return protected
 	}
-	if s.size.overdraft(others, own).charged-s.size.overdraft(others, nil).charged == own.total().charged {
+	if s.size.overdraft(others, own).charged-s.size.overdraft(others, nil).charged == own.total().charged || !fits(nil) {
 		return surplus
 	}
 	// Above a pool, the jobs of a lower rank may be protected by pools of their own.

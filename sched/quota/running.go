@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -13,7 +14,7 @@ import (
 // FenceFunc returns the nodes that a job with --exclusive=topo keeps empty, besides its own.
 type FenceFunc func(*view.NodeAlloc) []placement.Assignment
 
-// FromView returns the ledger of a view's running jobs, or nil if no account has a guarantee. Jobs in
+// FromView returns the ledger of a view's running jobs, or nil if no account has a guarantee. Jobs within
 // advance reservations have their own resources, and terminating jobs have given theirs up.
 func FromView(v *view.View, now job.Time, fenceOf FenceFunc) *Ledger {
 	if !v.HasGuarantees() {
@@ -33,7 +34,29 @@ func FromView(v *view.View, now job.Time, fenceOf FenceFunc) *Ledger {
 }
 
 func isCharged(j *job.Job) bool {
-	return j != nil && j.State.IsActive() && j.Cancel == nil && j.Alloc.Reservation == ""
+	return j != nil && j.State.IsActive() && j.Cancel == nil
+}
+
+// IsReserved reports whether an allocation lies within an active advance reservation, which may be nil. A job in
+// a FLEX reservation can run outside of it, and beyond its end.
+func IsReserved(r *partition.Reservation, a *job.Allocation, now job.Time) bool {
+	if r == nil || !r.Active(now) {
+		return false
+	}
+	if r.ConfinesToNodes() {
+		return true
+	}
+	var nodes bitset.Set
+	for _, id := range r.Nodes {
+		nodes.Add(int(id))
+	}
+	return !slices.ContainsFunc(a.Nodes, func(s job.Share) bool { return !nodes.Has(int(s.Node)) })
+}
+
+func (l *Ledger) runsInReservation(v *view.View, j *job.Job) bool {
+	return j.Alloc.Reservation != "" && slices.ContainsFunc(v.Reservations, func(r *partition.Reservation) bool {
+		return r.Name == j.Alloc.Reservation && IsReserved(r, j.Alloc, l.now)
+	})
 }
 
 // listRunning fills l.running with the jobs and their allocations, and returns them.
@@ -62,7 +85,7 @@ func (l *Ledger) listRunning(v *view.View, fenceOf FenceFunc) []*Job {
 		n := &v.Nodes[i]
 		for k := range n.Allocs {
 			a := &n.Allocs[k]
-			if !isCharged(a.Record) || a.Record.Alloc.FirstHeldNode() != n.Host.Node.ID {
+			if !isCharged(a.Record) || a.Record.Alloc.FirstHeldNode() != n.Host.Node.ID || l.runsInReservation(v, a.Record) {
 				continue
 			}
 			j := add(a.Record, a.Until)
@@ -73,7 +96,7 @@ func (l *Ledger) listRunning(v *view.View, fenceOf FenceFunc) []*Job {
 		}
 	}
 	for _, record := range v.Recovering {
-		if isCharged(record) && record.Alloc.UnreleasedCount() == 0 { // all its nodes have failed
+		if isCharged(record) && record.Alloc.UnreleasedCount() == 0 && !l.runsInReservation(v, record) { // all its nodes have failed
 			add(record, record.Times.LimitEnd)
 		}
 	}
@@ -105,6 +128,10 @@ func (l *Ledger) chargeNode(n *view.Node, tenants []tenant) []tenant {
 			continue
 		}
 		t := tenant{job: j, holding: Holding{Host: n.Host, Share: a.Share, Cores: n.Host.CountCores(a.Share)}, start: a.Record.Times.Start}
+		if a.PreemptSuspended { // the jobs that have its cores answer for them in full
+			l.addBlocked(j, Holding{Host: n.Host, Share: a.Share}, &tenancy{})
+			continue
+		}
 		if !j.Reclaimable {
 			t.class = unreclaimable
 		} else if t.holding.hasAccelerators() {

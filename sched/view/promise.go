@@ -16,6 +16,7 @@ type Promise struct {
 	Start        job.Time
 	Partition    string
 	Cover        Cover
+	Turn         uint64 // orders the imminent starts by when they became so; 0 for others, and without guarantees
 	Nodes        []PromisedNode
 	Licenses     []job.License
 	Fingerprint  uint64      // of the request and partition rules for which it was made
