@@ -51,8 +51,9 @@ type evictionSearch struct {
 }
 
 func (c *cycle) newEvictionSearch(j *candidate, cl claim, timing preemptTiming, before job.Time) *evictionSearch {
-	if cl.from > c.now && cl.Strength < quota.FullClaim {
-		// A sibling account may yet take this claim away, so nobody is signalled before it holds.
+	if cl.from > c.now && (cl.Strength < quota.FullClaim || c.view.Preempts()) {
+		// Nobody is signalled before the claim holds. A sibling account may yet take it away, and a job that
+		// starts early, as a borrower, may be preempted by its own victims.
 		cl.from += job.Time(c.view.Policy.Preempt.ReclaimGraceTime)*view.Second + view.Overrun
 	}
 	s := &evictionSearch{cycle: c, job: j, claim: cl, timing: timing, before: before}

@@ -62,6 +62,9 @@ func (c *cycle) preempt(j *candidate, planned []fit.Slot, timing preemptTiming) 
 	}
 	e := c.findEviction(j, timing, before)
 	if e == nil && mayDisplace {
+		e = c.newOwnAccountSearch(j, timing, before).find()
+	}
+	if e == nil && mayDisplace {
 		e = c.displace(j, before)
 	}
 	if e == nil {
@@ -69,6 +72,15 @@ func (c *cycle) preempt(j *candidate, planned []fit.Slot, timing preemptTiming) 
 	}
 	c.evict(j, e)
 	return e.slots
+}
+
+// newOwnAccountSearch returns a search among the less urgent jobs of a job's account. If their nodes are
+// enough, no more of them need to go to make room in the guarantee.
+func (c *cycle) newOwnAccountSearch(j *candidate, timing preemptTiming, before job.Time) *evictionSearch {
+	s := c.newEvictionSearch(j, j.claim, timing, before)
+	s.sets[0] = s.sets[0].subset(func(v *victim) bool { return v.job.Account == j.account() })
+	s.claim = claim{}
+	return s
 }
 
 // findEviction tries a job's rights from the mildest on, until one starts it as soon as a guarantee

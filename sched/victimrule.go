@@ -41,6 +41,10 @@ func (pr *preemptor) takeInOrder(rule *victimRule, at job.Time, victims []*victi
 	var log undoLog
 	for _, v := range victims {
 		cl, applies := rule.key.claimAgainst(v)
+		if rule.key != nil && pr.wouldPreemptBack(v, rule.key) {
+			refused = append(refused, v)
+			continue
+		}
 		if !applies {
 			continue
 		}

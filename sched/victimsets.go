@@ -175,8 +175,8 @@ func (pr *preemptor) isListed(key *victimKey, v *victim) bool {
 // mayReclaim reports whether a key's claim lets its jobs requeue a reclaimable victim: a borrower, or
 // a less urgent job of the same account.
 func (pr *preemptor) mayReclaim(key *victimKey, v *victim) bool {
-	if v.job.Account == key.account && pr.view.Preempts() && pr.outranks(v, key) {
-		return false // it would preempt its way back in
+	if pr.wouldPreemptBack(v, key) {
+		return false
 	}
 	if key.claim.Strength != quota.SurplusClaim {
 		return key.claim.Strength != quota.NoClaim && pr.ledgerSpares(key, v)
@@ -187,6 +187,16 @@ func (pr *preemptor) mayReclaim(key *victimKey, v *victim) bool {
 	due := v.job.Times.Start + job.Time(pr.view.Policy.Preempt.RebalanceMinRunTime)*view.Second
 	pr.alarm.set(due)
 	return due <= pr.now
+}
+
+// wouldPreemptBack reports whether a victim that a key's job reclaimed could preempt that job in turn. Only
+// its own account can.
+func (pr *preemptor) wouldPreemptBack(v *victim, key *victimKey) bool {
+	if !v.byGuarantee || v.job.Account != key.account || !pr.view.Preempts() {
+		return false
+	}
+	hasHigherTier := func(name string) bool { return pr.view.Tier(pr.view.PartitionIndex(name)) > key.tier }
+	return pr.outranks(v, key) || slices.ContainsFunc(v.job.Request.Partitions, hasHigherTier)
 }
 
 // outranks reports whether the site ranks a victim above a key's jobs, so that it would come back first.
