@@ -26,8 +26,9 @@ type candidate struct {
 	promise  *promiseState // nil if the view has no promise for the job
 	progress *jobProgress  // nil if the job has only this entry
 
-	claim      claim // of its next task; set before it preempts or gets a reservation
-	lacksQuota bool  // only a limit or its guarantee keeps it from starting
+	claim       claim // of its next task; set before it preempts or gets a reservation
+	hasEviction bool  // cycle.evict has made room for it
+	lacksQuota  bool  // only a limit or its guarantee keeps it from starting
 
 	reserved  []*booking // the backfill reservation of its first pending task, by component
 	stuck     int        // the component that did not fit now

@@ -21,7 +21,14 @@ func (c *cycle) orderByGuarantees(entries []queue.Entry) []queue.Entry {
 	if c.guarantees.ledger == nil {
 		return entries
 	}
-	s := claimSorter{cycle: c, claims: map[int32]jobClaim{}, incumbents: map[string][]*queue.Entry{}, preemptors: map[string]*victimKey{}, isLimited: map[string]bool{}}
+	s := claimSorter{
+		cycle:      c,
+		claims:     map[int32]jobClaim{},
+		underWay:   map[job.ID]jobClaim{},
+		incumbents: map[string][]*queue.Entry{},
+		preemptors: map[string]*victimKey{},
+		isLimited:  map[string]bool{},
+	}
 	s.addUnderWay(entries)
 	for i := range entries {
 		s.addIncumbentsBefore(&entries[i])
@@ -41,8 +48,9 @@ func (c *cycle) orderByGuarantees(entries []queue.Entry) []queue.Entry {
 
 // claimSorter finds the jobs that have a claim if each is booked in the order of the queue.
 type claimSorter struct {
-	cycle  *cycle
-	claims map[int32]jobClaim // by index in View.Pending
+	cycle    *cycle
+	claims   map[int32]jobClaim  // by index in View.Pending
+	underWay map[job.ID]jobClaim // of the jobs that have preempted
 	// incumbents holds each account's jobs for which its guarantee was booked in the last cycle, and its
 	// first job if that cycle could not plan it.
 	incumbents map[string][]*queue.Entry
@@ -63,11 +71,10 @@ type jobClaim struct {
 }
 
 // addUnderWay adds the jobs that have preempted, or their victims would take their claims and nodes back,
-// and directly behind each the jobs that it has moved. It also lists the incumbents.
+// and directly behind each the jobs that it has moved. The jobs that are due now follow. It also lists the incumbents.
 func (s *claimSorter) addUnderWay(entries []queue.Entry) {
 	c := s.cycle
-	var moved []*queue.Entry
-	preemptors := map[job.ID]jobClaim{}
+	var moved, due []*queue.Entry
 	firsts := c.firstOfEachAccount()
 	for i := range entries {
 		e := &entries[i]
@@ -75,8 +82,10 @@ func (s *claimSorter) addUnderWay(entries []queue.Entry) {
 		switch promise := c.promises.byJob[p.Summary.ID]; {
 		case promise != nil && promise.old.HasPreempted:
 			if s.add(e, true) {
-				preemptors[p.Summary.ID] = s.claims[e.Index]
+				s.underWay[p.Summary.ID] = s.claims[e.Index]
 			}
+		case promise != nil && promise.old.Turn != 0 && promise.old.Start <= view.CeilSecond(c.now+1) && p.Summary.MovedFor == 0:
+			due = append(due, e)
 		case p.Summary.MovedFor != 0 && (p.Summary.Terminating || c.now-p.Job.Times.Eligible <= c.reclaimDeadline()-c.now):
 			moved = append(moved, e)
 		case promise != nil && promise.old.Cover != view.NotCovered, promise == nil && firsts.Has(int(e.Index)):
@@ -90,11 +99,14 @@ func (s *claimSorter) addUnderWay(entries []queue.Entry) {
 		if !s.add(e, true) {
 			continue
 		}
-		place, waits := preemptors[c.view.Pending[e.Index].Summary.MovedFor]
+		place, waits := s.underWay[c.view.Pending[e.Index].Summary.MovedFor]
 		if !waits {
 			place = jobClaim{strength: quota.FullClaim, turn: c.guarantees.lastTurn}
 		}
 		s.claims[e.Index] = jobClaim{strength: place.strength, turn: place.turn, sequence: len(s.claims), tasks: 1}
+	}
+	for _, e := range due {
+		s.add(e, false)
 	}
 }
 
@@ -158,6 +170,11 @@ func (s *claimSorter) add(e *queue.Entry, isUnderWay bool) bool {
 	goesAhead := cl.from <= c.reclaimDeadline() || isUnderWay || c.guarantees.ledger.HasIdleGuarantee(charge)
 	if isLater && !isUnderWay {
 		found.strength, found.turn = quota.NoClaim, noTurn
+	}
+	if p := j.pending.Job.Preemption; p != nil && !isUnderWay { // a victim never passes the job that it went for
+		if place, waits := s.underWay[p.By]; waits && place.strength < found.strength {
+			found.strength, found.turn = place.strength, noTurn
+		}
 	}
 	tasks := c.schedulableTasks(j)
 	found.tasks = s.bookCovered(j, cl, charge, tasks)

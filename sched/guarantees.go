@@ -368,7 +368,7 @@ func (c *cycle) bookGuarantee(j *candidate, b *booking, slots []fit.Slot) {
 		b.charge.Start, status = c.now, quota.Running
 	}
 	g.ledger.Book(b.charge, status)
-	if b.preempted || b.claim.exists() && b.slot.Start <= c.reclaimDeadline() {
+	if b.preempted || b.claim.exists() && b.slot.Start <= c.reclaimDeadline() && (j.entry.Guaranteed || j.hasEviction) {
 		b.turn = c.nextTurn(j)
 	}
 	if b.claim.exists() && (c.preemptor.reclaimers[j.id()] || b.kind == bookedOpenEnded && c.hasBorrowersIn(j, b)) {

@@ -14,14 +14,6 @@ import (
 // This file decides when and by which right a pending job preempts. An evictionSearch finds the time,
 // and the preemptor (victims.go, victimsearch.go) the victims.
 
-const (
-	// maxFailedResorts is the number of an account's classes for which a cycle tries the last resorts in vain.
-	maxFailedResorts = 16
-	// maxResortWork limits the last resorts of a cycle, in running jobs examined. Beyond it, each account may
-	// still fail once, for an urgent job.
-	maxResortWork = 20_000
-)
-
 // preemptTiming limits the starts that preempt considers.
 type preemptTiming uint8
 
@@ -95,7 +87,7 @@ func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time
 	}
 	reclaims := j.claim.exists() && !j.claim.displaces
 	if reclaims && try(c.newEvictionSearch(j, j.claim, timing, before)) && before <= c.reclaimDeadline() {
-		return best
+		return cmp.Or(c.withoutVictims(j, best), best)
 	}
 	try(c.newEvictionSearch(j, claim{}, timing, before))
 	// A job in several partitions first tries to preempt now in each of them.
@@ -122,99 +114,6 @@ func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time
 		t.hasFailedUrgently = t.hasFailedUrgently || c.isUrgent(j)
 	}
 	return best
-}
-
-// A job within its guarantee keeps its reservation against other owners too once it has waited this long and
-// its planned start, if it has one, has been postponed this often.
-const (
-	starvingWait   = 24 * 60 * view.Minute
-	starvingDelays = 3
-)
-
-// overtakeBlockedOwners searches again without the reservations of other accounts' jobs that cannot start in
-// time although they have a claim. Otherwise one pending job that wants a GPU of every node would void all
-// guarantees. The overtaken jobs are planned anew in the next cycle, in which this one is due and goes first.
-func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *eviction {
-	deadline := c.reclaimDeadline()
-	blocked := slices.DeleteFunc(slices.Clone(c.timetable.all), func(b *booking) bool {
-		isBlocked := b.kind != bookedCanceled && b.entry.Guaranteed && !b.preempted && b.slot.Start > deadline
-		isStarving := c.now-b.job.Summary.QueuedSince >= starvingWait && (len(b.job.Job.Delays) >= starvingDelays || b.kind == bookedOpenEnded)
-		return !isBlocked || b.job.Job.Account == j.account() || isStarving
-	})
-	if len(blocked) == 0 || !j.entry.Guaranteed {
-		return nil
-	}
-	defer c.releaseBookings(blocked)()
-	slots := c.steer(j, j.queries, c.guarantees.hasStrength(j.claim.Strength), func(queries []*fit.Query) []fit.Slot {
-		queries = slices.Clone(queries)
-		for i, q := range queries {
-			queries[i] = q.WithoutGrid()
-		}
-		slots, _ := c.finder.AllAt(queries, view.CeilSecond(c.now+1))
-		if slots == nil {
-			slots, _ = c.finder.AllAt(queries, deadline)
-		}
-		return slots
-	})
-	if slots != nil {
-		return &eviction{slots: slots}
-	}
-	s := c.newEvictionSearch(j, j.claim, timing, deadline+1)
-	for i, set := range s.sets {
-		s.sets[i] = set.clone() // its failures no longer hold
-	}
-	if e := s.find(); e != nil {
-		return e
-	}
-	return s.withMoves().find()
-}
-
-// hasLastResort reports whether a job may try to move jobs or to rebalance. j.claim must be set.
-func (c *cycle) hasLastResort(j *candidate) bool {
-	if (j.claim.Strength < quota.FullClaim || j.claim.displaces) && !c.mayRebalance(j) {
-		return false
-	}
-	t := c.guarantees.teamOf(j)
-	hasBudget := len(t.failedResorts) < maxFailedResorts && c.guarantees.resortWork < maxResortWork
-	return hasBudget && !slices.Contains(t.failedResorts, j.classes[0]) || !t.hasFailedUrgently && c.isUrgent(j)
-}
-
-// isUrgent reports whether a job has a claim now, and is not known to be blocked in spite of it.
-func (c *cycle) isUrgent(j *candidate) bool {
-	deadline := c.reclaimDeadline()
-	if !j.claim.exists() || j.claim.from > c.now {
-		return false
-	}
-	if j.promise == nil {
-		return c.now-j.pending.Summary.ReadyAt <= deadline-c.now
-	}
-	return j.promise.old.Start <= deadline || j.promise.old.Cover != view.CoveredNow
-}
-
-// mayRebalance reports whether a job would borrow, and may take from accounts that have borrowed more.
-func (c *cycle) mayRebalance(j *candidate) bool {
-	if c.view.Policy.Preempt.RebalanceMinRunTime == 0 || j.claim.exists() && j.claim.from <= c.now {
-		return false
-	}
-	return c.isSubjectToGuarantees(j) && c.isReclaimable(j) && c.guarantees.ledger.Share(c.minimumUse(j)) > 0
-}
-
-// fitsBriefly reports whether a job lacks no resources now, but only its turn.
-func (c *cycle) fitsBriefly(j *candidate) bool {
-	return !slices.ContainsFunc(j.queries, func(q *fit.Query) bool {
-		_, fits := c.finder.AtWithLimit(q, c.now, minHole)
-		return !fits
-	})
-}
-
-func (c *cycle) newRebalanceSearch(j *candidate, before job.Time) *evictionSearch {
-	c.guarantees.resortWork += len(c.preemptor.allVictims())
-	var cl claim
-	settled := max(c.now, c.preemptor.lastDeparture()+view.Overrun) // when all that have preempted are to run
-	if charge := c.expectedCharge(j, settled, anyCharge); charge != nil {
-		cl.Claim = c.guarantees.ledger.ClaimToSurplus(charge)
-	}
-	return c.newEvictionSearch(j, cl, onlyNow, before)
 }
 
 // mayGainByPreemption is a cheap test that rules out most jobs of a long queue. It sets j.claim.
@@ -248,6 +147,7 @@ func canUsePreemption(q *fit.Query) bool {
 func (c *cycle) evict(j *candidate, e *eviction) {
 	pr := c.preemptor
 	s := &e.slots[0]
+	j.hasEviction = true
 	pr.yield(e.victims, s.End)
 	var suspended, gone []*victim
 	for _, v := range e.victims {

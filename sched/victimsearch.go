@@ -116,7 +116,7 @@ func (pr *preemptor) searchVictims(q *fit.Query, set *victimSet, before job.Time
 	if !search.allows(victims) {
 		gathered := pr.gatherAllowed(q, set, options, &nodes)
 		restricted = q.OnNodes(nodes.Has)
-		if gathered = sufficientSet(gathered, 0, fits); gathered == nil {
+		if gathered = sufficientSet(gathered, 0, fits); gathered == nil || !search.allows(gathered) {
 			gathered = pr.repair(set, all, victims, fits)
 		}
 		victims = search.prune(gathered)

@@ -171,6 +171,7 @@ func TestTake(t *testing.T) {
 		{"any job, but only the surplus", flat, []string{"b gres/gpu=8", "b gres/gpu=8", "b gres/gpu=8"}, owner, "123", "1"},
 		{"one above forfeits one", flat, []string{"b gres/gpu=16", "b gres/gpu=1"}, owner, "2", "2"},
 		{"the smaller job straddles", flat, []string{"b gres/gpu=12", "b gres/gpu=8"}, owner, "2", "2"},
+		{"but not for a job without a claim", flat, []string{"b gres/gpu=12", "b gres/gpu=8"}, "c gres/gpu=8", "", ""},
 		{"the less urgent job straddles", flat, []string{"b gres/gpu=12", "+b gres/gpu=8"}, owner, "1", "1"},
 		{"a job larger than the guarantee", flat, []string{"b gres/gpu=24", "b gres/gpu=8"}, owner, "12", "1"},
 		{"an unreclaimable job comes first", flat, []string{"!b gres/gpu=16", "+b gres/gpu=16"}, owner, "2", "2"},

@@ -49,7 +49,8 @@ func (s *scope) exposureOf(j *Job, sel selection) exposure {
 // whether a set of victims is allowed. Without a claim, it tells whether guarantees let the cluster's
 // policy preempt the job for another account.
 //
-// Every guarantee that covers the job but not the claimant must be able to spare it.
+// Every guarantee that covers the job but not the claimant must be able to spare it. Only an owner may take
+// an account below its guarantee.
 func (l *Ledger) Take(c Claim, at job.Time, j *Job) (undo func(), ok bool) {
 	if j.IsBooked() && !l.MayTake(c, at, j) {
 		return nil, false
@@ -76,6 +77,10 @@ func (l *Ledger) yields(c Claim, sel selection, j *Job) bool {
 
 func (l *Ledger) yieldsResource(r *resource, c Claim, sel selection, j *Job) bool {
 	isOwner := c.Strength > SurplusClaim
+	tolerated := surplus
+	if isOwner {
+		tolerated = straddling
+	}
 	for _, s := range j.account.covers[r.index] {
 		isShared := c.account != nil && c.account.isCoveredBy(s)
 		switch {
@@ -83,7 +88,7 @@ func (l *Ledger) yieldsResource(r *resource, c Claim, sel selection, j *Job) boo
 			return r.rankOf(j).class == blockers // the claim already counts all others
 		case isShared && s.strength != FullClaim:
 			return true
-		case s.exposureOf(j, sel) == protected:
+		case s.exposureOf(j, sel) > tolerated:
 			return isOwner && l.isOnOwnedType(r, j, sel)
 		}
 	}

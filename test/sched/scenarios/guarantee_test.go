@@ -285,7 +285,7 @@ func (m *match) evictionFault(now moment, v *tenant, victims []*tenant) outcome 
 	if !starts && c.team(preemptor.Account).parent != nil {
 		// A job that is only within its parent's guarantee may lose the room to one with a full claim.
 		starts = m.anyTenant(now.at, deadline+c.notice(), func(t *tenant) bool {
-			return t.team.total > 0 && t.Times.Start >= now.at && t.ID != v.ID && t.sharesNodeWith(v)
+			return t.team.total > 0 && t.Times.Start >= now.at && t.ID != v.ID && slices.ContainsFunc(victims, t.sharesNodeWith)
 		})
 	}
 	if !starts && !m.wasChanged(preemptor, now.at, deadline) {

@@ -1,0 +1,142 @@
+package sched
+
+import (
+	"slices"
+
+	"muster/job"
+	"muster/sched/fit"
+	"muster/sched/quota"
+	"muster/sched/view"
+)
+
+// This file has what cycle.findEviction tries besides plain preemption and reclaim. Moving jobs is in
+// consolidate.go.
+
+const (
+	// maxFailedResorts is the number of an account's classes for which a cycle tries the last resorts in vain.
+	maxFailedResorts = 16
+	// maxResortWork limits the last resorts of a cycle, in running jobs examined. Beyond it, each account may
+	// still fail once, for an urgent job.
+	maxResortWork = 20_000
+)
+
+// A job within its guarantee keeps its reservation against other owners too once it has waited this long and
+// its planned start, if it has one, has been postponed this often.
+const (
+	starvingWait   = 24 * 60 * view.Minute
+	starvingDelays = 3
+)
+
+// overtakeBlockedOwners searches again without the reservations of other accounts' jobs that cannot start in
+// time although they have a claim. Otherwise one pending job that wants a GPU of every node would void all
+// guarantees. The overtaken jobs are planned anew in the next cycle, in which this one is due and goes first.
+func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *eviction {
+	deadline := c.reclaimDeadline()
+	blocked := slices.DeleteFunc(slices.Clone(c.timetable.all), func(b *booking) bool {
+		isStarving := c.now-b.job.Summary.QueuedSince >= starvingWait && (len(b.job.Job.Delays) >= starvingDelays || b.kind == bookedOpenEnded)
+		return !b.isDistant(deadline) || !b.entry.Guaranteed || b.job.Job.Account == j.account() || isStarving
+	})
+	if len(blocked) == 0 || !j.entry.Guaranteed {
+		return nil
+	}
+	defer c.releaseBookings(blocked)()
+	slots := c.steer(j, j.queries, c.guarantees.hasStrength(j.claim.Strength), func(queries []*fit.Query) []fit.Slot {
+		queries = slices.Clone(queries)
+		for i, q := range queries {
+			queries[i] = q.WithoutGrid()
+		}
+		slots, _ := c.finder.AllAt(queries, view.CeilSecond(c.now+1))
+		if slots == nil {
+			slots, _ = c.finder.AllAt(queries, deadline)
+		}
+		return slots
+	})
+	if slots != nil {
+		return &eviction{slots: slots}
+	}
+	s := c.newEvictionSearch(j, j.claim, timing, deadline+1)
+	for i, set := range s.sets {
+		s.sets[i] = set.clone() // its failures no longer hold
+	}
+	if e := s.find(); e != nil {
+		return e
+	}
+	return s.withMoves().find()
+}
+
+// withoutVictims returns an eviction without victims if those of e would go only to keep room for distant
+// reservations, and otherwise nil. An imminent start goes ahead of those in the next cycle, so the victims would
+// restart at once. The jobs with the reservations can reclaim from them when their own time comes.
+func (c *cycle) withoutVictims(j *candidate, e *eviction) *eviction {
+	if j.claim.Strength < quota.FullClaim || j.claim.from > c.now || len(e.victims) == 0 || len(e.slots) > 1 {
+		return nil
+	}
+	deadline := c.reclaimDeadline()
+	nodes := e.slots[0].NodeSet()
+	distant := slices.DeleteFunc(slices.Clone(c.timetable.all), func(b *booking) bool {
+		return b.entry.Index == j.entry.Index || !b.isDistant(deadline) || !b.slot.NodeSet().Overlaps(nodes)
+	})
+	if len(distant) == 0 {
+		return nil
+	}
+	defer c.releaseBookings(distant)()
+	s, ok := c.finder.At(j.queries[0].OnNodes(nodes.Has), view.CeilSecond(c.now+1))
+	if !ok || !c.guarantees.hasStrength(quota.FullClaim)(c.chargeOf(j, j.queries, []fit.Slot{s})) {
+		return nil
+	}
+	c.alarm.set(s.Start)
+	return &eviction{slots: []fit.Slot{s}}
+}
+
+// isDistant reports whether a booking is a reservation that imminent starts go ahead of.
+func (b *booking) isDistant(deadline job.Time) bool {
+	return b.kind != bookedCanceled && !b.preempted && b.slot.Start > deadline
+}
+
+// hasLastResort reports whether a job may try to move jobs or to rebalance. j.claim must be set.
+func (c *cycle) hasLastResort(j *candidate) bool {
+	if (j.claim.Strength < quota.FullClaim || j.claim.displaces) && !c.mayRebalance(j) {
+		return false
+	}
+	t := c.guarantees.teamOf(j)
+	hasBudget := len(t.failedResorts) < maxFailedResorts && c.guarantees.resortWork < maxResortWork
+	return hasBudget && !slices.Contains(t.failedResorts, j.classes[0]) || !t.hasFailedUrgently && c.isUrgent(j)
+}
+
+// isUrgent reports whether a job has a claim now, and is not known to be blocked in spite of it.
+func (c *cycle) isUrgent(j *candidate) bool {
+	deadline := c.reclaimDeadline()
+	if !j.claim.exists() || j.claim.from > c.now {
+		return false
+	}
+	if j.promise == nil {
+		return c.now-j.pending.Summary.ReadyAt <= deadline-c.now
+	}
+	return j.promise.old.Start <= deadline || j.promise.old.Cover != view.CoveredNow
+}
+
+// mayRebalance reports whether a job would borrow, and may take from accounts that have borrowed more.
+func (c *cycle) mayRebalance(j *candidate) bool {
+	if c.view.Policy.Preempt.RebalanceMinRunTime == 0 || j.claim.exists() && j.claim.from <= c.now {
+		return false
+	}
+	return c.isSubjectToGuarantees(j) && c.isReclaimable(j) && c.guarantees.ledger.Share(c.minimumUse(j)) > 0
+}
+
+// fitsBriefly reports whether a job lacks no resources now, but only its turn.
+func (c *cycle) fitsBriefly(j *candidate) bool {
+	return !slices.ContainsFunc(j.queries, func(q *fit.Query) bool {
+		_, fits := c.finder.AtWithLimit(q, c.now, minHole)
+		return !fits
+	})
+}
+
+func (c *cycle) newRebalanceSearch(j *candidate, before job.Time) *evictionSearch {
+	c.guarantees.resortWork += len(c.preemptor.allVictims())
+	var cl claim
+	settled := max(c.now, c.preemptor.lastDeparture()+view.Overrun) // when all that have preempted are to run
+	if charge := c.expectedCharge(j, settled, anyCharge); charge != nil {
+		cl.Claim = c.guarantees.ledger.ClaimToSurplus(charge)
+	}
+	return c.newEvictionSearch(j, cl, onlyNow, before)
+}
