@@ -305,7 +305,7 @@ type policyTable struct {
 	Currency          string    `toml:"currency" doc:"Currency of the prices, as shown in reports."`
 	MailProg          string    `toml:"mail_prog" default:"/bin/mail" doc:"Program that the leader uses to send mail, run as PROGRAM -s SUBJECT USER with empty standard input (MailProg). Mail is disabled if empty."`
 	MailDomain        string    `toml:"mail_domain" doc:"Domain appended to the user name, as NAME@DOMAIN, when a job has no --mail-user (MailDomain)."`
-	Order             string    `toml:"order" default:"slurm" doc:"Queue order: slurm (by priority, then by submit time) or balanced (by priority plus points for a short time limit, which every job earns in full within two days of waiting). muster conf init writes balanced. See docs/admin/queue-order.md."`
+	Order             string    `toml:"order" default:"slurm" doc:"Queue order: slurm (by priority, then by submit time) or balanced (by priority plus points for a short time limit, which every job earns in full within 36 hours of waiting). muster conf init writes balanced. See docs/admin/queue-order.md."`
 	ReservationDepth  uint32    `toml:"reservation_depth" default:"0" doc:"Number of waiting jobs that get a backfill reservation, among the jobs of equal rank that compete for the same resources of a partition (SchedulerParameters=bf_job_part_count_reserve). Backfill never delays a job of a higher QOS, tier or explicit priority. 0 means 1 in the balanced order, and all jobs in the slurm order."`
 	ConfigOverrides   bool      `toml:"config_overrides" default:"false" doc:"Let nodes run jobs even if they have fewer CPUs or GPUs, or over 2% less memory, than configured (SlurmdParameters=config_overrides). Otherwise such nodes stay in state INVAL."`
 }

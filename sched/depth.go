@@ -60,10 +60,11 @@ func (c *cycle) notePeer(j *candidate) {
 }
 
 // deferBeyondDepth defers the remaining tasks of a job if they are beyond the depth, and reports whether
-// it did. A job that can preempt is never deferred, because its victims would go in vain.
+// it did. A job that can preempt is never deferred, because its victims would go in vain. Nor is an overdue
+// job, which backfill could otherwise delay for as long as any job ahead of it waits.
 func (c *cycle) deferBeyondDepth(j *candidate) bool {
 	d := &c.groups.depth
-	if !c.isSubjectToDepth(j) || c.isBeyondBudget() || !d.isReached(j.queries[0]) {
+	if !c.isSubjectToDepth(j) || j.entry.Overdue || c.isBeyondBudget() || !d.isReached(j.queries[0]) {
 		return false
 	}
 	if j.hasPreempted() || c.holdsPromise(j) || c.mayGainByPreemption(j) {
@@ -91,15 +92,16 @@ func (c *cycle) holdsPromise(j *candidate) bool {
 }
 
 // closePeers plans the deferred jobs before an entry that one of them outranks, and starts counting
-// anew. It also does so when they would use up the cycle's budget, which the rest of a long queue
-// would otherwise spend.
+// anew. It also does so before an entry that could push them into the place of a higher rank further
+// back, and when they would use up the cycle's budget, which the rest of a long queue would otherwise spend.
 func (c *cycle) closePeers(next *queue.Entry) {
 	d := &c.groups.depth
 	if len(d.peers) == 0 || c.view.Pending[next.Index].Summary.ReadyAt > c.now {
 		return
 	}
 	outranks := func(peer *queue.Entry) bool { return c.cache.queue.Outranks(peer, next) }
-	if c.timetable.planned+len(d.deferred) >= c.budget.Planned || c.isOutOfSteps() || slices.ContainsFunc(d.peers, outranks) {
+	usesUpBudget := c.timetable.planned+len(d.deferred) >= c.budget.Planned || c.isOutOfSteps()
+	if usesUpBudget || next.PrecedesHigher || slices.ContainsFunc(d.peers, outranks) {
 		c.planDeferred()
 		d.peers = d.peers[:0]
 		d.reserved = d.reserved[:0]

@@ -20,7 +20,7 @@ const (
 	// agingStep is the interval at which waiting jobs age, all at once. In between, their order is stable.
 	agingStep job.Time = 60 * 60 * 1000
 	// fullAge is the wait after which the smallest jobs have a factor of 1.
-	fullAge = 48 * agingStep
+	fullAge = 36 * agingStep
 	// wideAging is how many times faster a job ages if it takes a whole partition. Such a job is never
 	// backfilled, and still has to wait for its nodes to drain once it leads the queue.
 	wideAging = 4
@@ -44,12 +44,22 @@ func (s Shape) With(component Shape) Shape {
 // limit decides among the jobs of the last hours.
 func (s Shape) Shortness(queued, now job.Time) uint64 {
 	level := uint64(s.initial)
-	if waited := NextAging(now) - agingStep - queued; queued != 0 && waited > 0 {
-		speed := unit + (wideAging-1)*uint64(s.size)
-		age := min(unit, uint64(min(waited, fullAge))*speed/uint64(fullAge))
-		level += (levels - level) * age * age / (unit * unit)
-	}
+	age := s.age(queued, now)
+	level += (levels - level) * age * age / (unit * unit)
 	return level * (One / levels)
+}
+
+// IsOverdue reports whether a job has waited so long that its time limit no longer counts.
+func (s Shape) IsOverdue(queued, now job.Time) bool { return s.age(queued, now) == unit }
+
+// age ranges from 0 to unit.
+func (s Shape) age(queued, now job.Time) uint64 {
+	waited := NextAging(now) - agingStep - queued
+	if queued == 0 || waited <= 0 {
+		return 0
+	}
+	speed := unit + (wideAging-1)*uint64(s.size)
+	return min(unit, uint64(min(waited, fullAge))*speed/uint64(fullAge))
 }
 
 // NextAging returns the first time after now at which shortness factors change.

@@ -22,10 +22,11 @@ func TestShortness(t *testing.T) {
 		{60, unit, 0, 11},
 		{1440, 0, 0, 6},
 		{job.Unlimited, 0, 0, 0},
-		{1440, 0, 24 * hour, 8},
-		{1440, unit, 6 * hour, 8},
-		{job.Unlimited, 0, 48 * hour, 16},
-		{job.Unlimited, unit, 12 * hour, 16},
+		{1440, 0, 24 * hour, 10},
+		{1440, unit, 6 * hour, 10},
+		{job.Unlimited, 0, 35 * hour, 15},
+		{job.Unlimited, 0, 36 * hour, 16},
+		{job.Unlimited, unit, 9 * hour, 16},
 		{1440, unit, 999 * hour, 16},
 	} {
 		shape := Shape{initial: initialLevel(c.limit), size: c.size}

@@ -12,9 +12,10 @@ import (
 
 // balancer implements the balanced order, which adds points for shortness to the priorities.
 type balancer struct {
-	classes []classShape      // by Class.Number
-	sizers  []*priority.Sizer // by partition; nil until needed
-	isAging bool              // the points of some job of the last queue will still rise
+	classes   []classShape      // by Class.Number
+	sizers    []*priority.Sizer // by partition; nil until needed
+	isAging   bool              // some ready job of the last queue is not overdue yet
+	isUniform bool              // within each tier of the last queue, all standings are equal
 
 	// Buffers.
 	scored    []scoredEntry
@@ -48,6 +49,7 @@ func (b *balancer) sort(v *view.View, now job.Time, entries []Entry, standings *
 	}
 	tierOf := func(position int32) int { return v.Tier(int(scored[position].entry.Partition)) }
 	b.sorter.sort(b.positions, func(i *int32) uint64 { return ^uint64(tierOf(*i)) })
+	b.isUniform = true
 	for rest := b.positions; len(rest) > 0; {
 		end := sort.Search(len(rest), func(i int) bool { return tierOf(rest[i]) != tierOf(rest[0]) })
 		b.sortTier(scored, rest[:end])
@@ -74,14 +76,16 @@ func (b *balancer) score(v *view.View, now job.Time, entries []Entry, standings 
 		p := &v.Pending[e.Index]
 		isReady := p.Summary.ReadyAt <= now
 		base := priorityOf(v, &e)
+		shape := b.jobShape(v, p, e.Partition)
+		e.Overdue = shape.IsOverdue(p.Summary.QueuedSince, now)
+		b.isAging = b.isAging || isReady && !e.Overdue
 		if base != 0 && !p.Summary.FixedPriority {
 			base = max(base, common)
-			factor := b.jobShape(v, p, e.Partition).Shortness(p.Summary.QueuedSince, now)
+			factor := shape.Shortness(p.Summary.QueuedSince, now)
 			if hasPreempted[p.Summary.ID] { // or a shorter job would take what its victims leave
 				factor = priority.One
 			}
 			e.shortness = uint32(priority.Points(factor, weight))
-			b.isAging = b.isAging || isReady && factor < priority.One
 		}
 		b.scored = append(b.scored, scoredEntry{entry: e, isReady: isReady, standing: standings.of(&e), score: uint64(base) + uint64(e.shortness)})
 	}
@@ -95,6 +99,7 @@ func (b *balancer) sortTier(scored []scoredEntry, positions []int32) {
 		b.sorter.sort(positions, byScore)
 		return
 	}
+	b.isUniform = false
 	capScores(scored, positions)
 	b.sorter.sort(positions, byScore)
 	b.sorter.sort(positions, func(i *int32) uint64 { return ^uint64(scored[*i].standing) })

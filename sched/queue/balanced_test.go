@@ -20,7 +20,7 @@ func TestBalanced_Order(t *testing.T) {
 		{"shorter first", []testJob{{limit: 600, waited: minute}, {limit: 60}, {limit: 1}}, []job.ID{3, 2, 1}},
 		{"similar limits by ID", []testJob{{limit: 1440}, {limit: 1200}}, []job.ID{1, 2}},
 		{"hours before days", []testJob{{limit: 1440, waited: 6 * hour}, {limit: 240}}, []job.ID{2, 1}},
-		{"two days of waiting outweigh any limit", []testJob{{waited: 48 * hour}, {limit: 1}}, []job.ID{1, 2}},
+		{"36 hours of waiting outweigh any limit", []testJob{{waited: 36 * hour}, {limit: 1}}, []job.ID{1, 2}},
 		{"a wide job ages faster", []testJob{{limit: 600, waited: 12 * hour}, {limit: 600, nodes: 4, gpusPerNode: 8, waited: 12 * hour}, {limit: 1}}, []job.ID{2, 3, 1}},
 		{"no limit is long", []testJob{{}, {limit: 600}, {limit: 60}}, []job.ID{3, 2, 1}},
 		{"a job that is not eligible has not waited", []testJob{{limit: 600, waited: testNow}, {limit: 60}}, []job.ID{2, 1}},
@@ -86,7 +86,7 @@ func TestBalanced_LongerLimitNeverMovesAhead(t *testing.T) {
 	})
 }
 
-// A job that has waited for two days, or has a lower nice value, stays ahead of all the jobs with its nice
+// A job that has waited for 36 hours, or has a lower nice value, stays ahead of all the jobs with its nice
 // value or a higher one that are behind it in Slurm's order.
 func TestBalanced_OvertakingIsBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -97,7 +97,7 @@ func TestBalanced_OvertakingIsBounded(t *testing.T) {
 			ahead := jobs[id-1]
 			for _, other := range slurm[position+1:] {
 				behind := jobs[other-1]
-				isProtected := ahead.nice < behind.nice || ahead.nice == behind.nice && ahead.waited >= 48*hour
+				isProtected := ahead.nice < behind.nice || ahead.nice == behind.nice && ahead.waited >= 36*hour
 				if isProtected && slices.Index(balanced, other) < slices.Index(balanced, id) {
 					t.Fatalf("%+v has passed %+v", behind, ahead)
 				}

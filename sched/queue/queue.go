@@ -36,6 +36,11 @@ type Entry struct {
 	Repeated bool
 	// Guaranteed is set if the scheduler has moved the entry ahead for its account's guarantee.
 	Guaranteed bool
+	// Overdue is set in the balanced order if the job has aged fully. See priority.Shape.IsOverdue.
+	Overdue bool
+	// PrecedesHigher is set, if there is a reservation depth, on an entry that is ahead of a ready job with
+	// a higher standing, for example by its age.
+	PrecedesHigher bool
 	// Tasks, if positive, limits the entry to that many tasks of an array. The job's last entry has
 	// no limit.
 	Tasks int32
@@ -87,11 +92,14 @@ func (b *Builder) Build(v *view.View, now job.Time) []Entry {
 	if v.Policy.Priority.QOSTier {
 		b.sortByQOSTier(v, entries)
 	}
+	if v.Policy.BackfillDepth() > 0 && !b.balancer.isUniform {
+		b.standings.markInversions(entries, now)
+	}
 	b.entries = entries
 	return entries
 }
 
-// NextChange returns when time alone may change the order of the last queue, or 0 if it cannot.
+// NextChange returns when time alone may change the last queue, or 0 if it cannot.
 func (b *Builder) NextChange(now job.Time) job.Time {
 	if !b.balancer.isAging {
 		return 0

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"muster/accounting"
+	"muster/job"
 	"muster/partition"
 	"muster/sched/priority"
 	"muster/sched/view"
@@ -87,6 +88,22 @@ func (s *standings) subjectOf(e *Entry) subjectStanding {
 		subject.points = s.ranker.SubjectPoints(p.Job)
 	}
 	return *subject
+}
+
+// markInversions sets Entry.PrecedesHigher. An explicit priority ranks a job only above those behind it.
+func (s *standings) markInversions(entries []Entry, now job.Time) {
+	var highest standing // behind the entry, in its band
+	for i := len(entries) - 1; i >= 0; i-- {
+		e := &entries[i]
+		if i+1 < len(entries) && !inSameBand(s.view, e, &entries[i+1]) {
+			highest = 0
+		}
+		if summary := &s.view.Pending[e.Index].Summary; summary.ReadyAt <= now && !summary.FixedPriority {
+			own := s.of(e)
+			e.PrecedesHigher = own < highest
+			highest = max(highest, own)
+		}
+	}
 }
 
 // Outranks reports whether the site ranks an entry of the last queue above one that is behind it: by

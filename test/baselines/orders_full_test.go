@@ -31,9 +31,6 @@ func TestBalancedOrderAgainstSlurm(t *testing.T) {
 				if balanced.MeanWait >= slurm.MeanWait {
 					t.Errorf("mean wait is %.0f s, want less than %.0f s", balanced.MeanWait, slurm.MeanWait)
 				}
-				if workload == "LLNL-Atlas" && variant == "load-120" {
-					t.Skip("known to miss the other targets; see Queue orders in docs/internals/benchmarks.md")
-				}
 				if balanced.MeanSlowdown > slurm.MeanSlowdown {
 					t.Errorf("mean bounded slowdown is %.2f, want at most %.2f", balanced.MeanSlowdown, slurm.MeanSlowdown)
 				}
