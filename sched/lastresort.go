@@ -64,28 +64,42 @@ func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *evict
 	return s.withMoves().find()
 }
 
-// withoutVictims returns an eviction without victims if those of e would go only to keep room for distant
-// reservations, and otherwise nil. An imminent start goes ahead of those in the next cycle, so the victims would
-// restart at once. The jobs with the reservations can reclaim from them when their own time comes.
-func (c *cycle) withoutVictims(j *candidate, e *eviction) *eviction {
+// spareVictims returns e without the victims that would go only to keep room for distant reservations. An
+// imminent start goes ahead of those in the next cycle, so such victims would restart at once. The jobs with the
+// reservations can reclaim from them when their own time comes.
+func (c *cycle) spareVictims(j *candidate, e *eviction) *eviction {
 	if j.claim.Strength < quota.FullClaim || j.claim.from > c.now || len(e.victims) == 0 || len(e.slots) > 1 {
-		return nil
+		return e
 	}
 	deadline := c.reclaimDeadline()
 	nodes := e.slots[0].NodeSet()
+	if idle, ok := c.finder.AtWithLimit(j.queries[0], c.now, minHole); ok {
+		idle.AllNodes(nodes.Add)
+	}
 	distant := slices.DeleteFunc(slices.Clone(c.timetable.all), func(b *booking) bool {
 		return b.entry.Index == j.entry.Index || !b.isDistant(deadline) || !b.slot.NodeSet().Overlaps(nodes)
 	})
 	if len(distant) == 0 {
-		return nil
+		return e
 	}
 	defer c.releaseBookings(distant)()
-	s, ok := c.finder.At(j.queries[0].OnNodes(nodes.Has), view.CeilSecond(c.now+1))
-	if !ok || !c.guarantees.hasStrength(quota.FullClaim)(c.chargeOf(j, j.queries, []fit.Slot{s})) {
-		return nil
+	q := j.queries[0].OnNodes(nodes.Has)
+	fits := func(victims []*victim) (fit.Slot, bool) {
+		defer c.preemptor.release(victims)()
+		return c.finder.At(q, e.start())
 	}
-	c.alarm.set(s.Start)
-	return &eviction{slots: []fit.Slot{s}}
+	needed := (&setSearch{fits: fits, trials: maxPruned}).prune(e.victims)
+	s, ok := fits(needed)
+	if !ok || len(needed) == len(e.victims) || !c.guarantees.hasStrength(quota.FullClaim)(c.chargeOf(j, j.queries, []fit.Slot{s})) {
+		return e
+	}
+	c.alarm.set(c.now + view.Second)
+	if len(needed) == 0 {
+		if sooner, ok := c.finder.At(q, view.CeilSecond(c.now+1)); ok && len(sooner.Nodes) == len(s.Nodes) {
+			s = sooner
+		}
+	}
+	return &eviction{slots: []fit.Slot{s}, victims: needed, isLater: e.isLater}
 }
 
 // isDistant reports whether a booking is a reservation that imminent starts go ahead of.

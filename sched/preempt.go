@@ -87,7 +87,7 @@ func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time
 	}
 	reclaims := j.claim.exists() && !j.claim.displaces
 	if reclaims && try(c.newEvictionSearch(j, j.claim, timing, before)) && before <= c.reclaimDeadline() {
-		return cmp.Or(c.withoutVictims(j, best), best)
+		return c.spareVictims(j, best)
 	}
 	try(c.newEvictionSearch(j, claim{}, timing, before))
 	// A job in several partitions first tries to preempt now in each of them.

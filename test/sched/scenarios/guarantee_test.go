@@ -305,7 +305,7 @@ func (m *match) evictionFault(now moment, v *tenant, victims []*tenant) outcome 
 	})
 	m.anyTenant(now.at, deadline, func(t *tenant) bool { // the jobs that were about to start count too
 		isNew := !slices.ContainsFunc(slices.Concat(kept, lost), func(other *tenant) bool { return other.ID == t.ID })
-		if isNew && t.team == v.team && t.Times.Start > now.at && t.Times.Submit <= now.at && t.hasGPUs && !v.hasGPUs {
+		if isNew && t.team == v.team && t.Times.Start >= now.at && t.Times.Submit <= now.at && t.hasGPUs && !v.hasGPUs {
 			kept = append(kept, t)
 		}
 		return false
