@@ -1,6 +1,7 @@
 package slurmdiff
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -68,9 +69,9 @@ func (s *scenario) format() string {
 }
 
 // runScenario runs s and returns a copy that holds this cluster's answers.
-func (c *Cluster) runScenario(s scenario) (scenario, error) {
+func (c *Cluster) runScenario(s scenario) (_ scenario, err error) {
 	c.jobIDs = nil
-	defer c.cancelScenarioJobs()
+	defer func() { err = errors.Join(err, c.clearCluster()) }()
 	s.lines = slices.Clone(s.lines)
 	for i := range s.lines {
 		l := &s.lines[i]
@@ -95,18 +96,22 @@ func (c *Cluster) runScenario(s scenario) (scenario, error) {
 	return s, nil
 }
 
-// cancelScenarioJobs cancels the jobs of a scenario and waits up to jobTimeout for their nodes.
+// clearCluster cancels the jobs of a scenario and waits up to jobTimeout until no job holds a node.
 // Placement prefers nodes that are in use, so a leftover job would move those of the next scenario.
-func (c *Cluster) cancelScenarioJobs() {
-	if len(c.jobIDs) == 0 {
-		return
+// That includes jobs whose IDs were never printed: srun and sbatch --wait return while their jobs
+// are still completing.
+func (c *Cluster) clearCluster() error {
+	if len(c.jobIDs) > 0 {
+		c.AsRoot("scancel", append([]string{"-Q"}, c.jobIDs...)...)
 	}
-	c.AsRoot("scancel", append([]string{"-Q"}, c.jobIDs...)...)
+	var left Answer
 	for end := time.Now().Add(jobTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if c.AsRoot("squeue", "-h", "-t", "COMPLETING", "-o", "%i").Stdout == "" {
-			return
+		left = c.AsRoot("squeue", "-h", "-a", "-t", "RUNNING,SUSPENDED,COMPLETING", "-o", "%i %T")
+		if left.Code == 0 && left.Stdout == "" {
+			return nil
 		}
 	}
+	return fmt.Errorf("jobs still hold nodes after the scenario: %s%s", left.Stdout, left.Stderr)
 }
 
 // runScenarioCommand runs line directly or, if it begins with "% ", in a shell that has the
