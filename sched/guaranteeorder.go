@@ -23,6 +23,7 @@ func (c *cycle) orderByGuarantees(entries []queue.Entry) []queue.Entry {
 	}
 	s := claimSorter{
 		cycle:      c,
+		entries:    entries,
 		claims:     map[int32]jobClaim{},
 		underWay:   map[job.ID]jobClaim{},
 		incumbents: map[string][]*queue.Entry{},
@@ -49,6 +50,7 @@ func (c *cycle) orderByGuarantees(entries []queue.Entry) []queue.Entry {
 // claimSorter finds the jobs that have a claim if each is booked in the order of the queue.
 type claimSorter struct {
 	cycle    *cycle
+	entries  []queue.Entry
 	claims   map[int32]jobClaim  // by index in View.Pending
 	underWay map[job.ID]jobClaim // of the jobs that have preempted
 	// incumbents holds each account's jobs for which its guarantee was booked in the last cycle, and its
@@ -165,9 +167,9 @@ func (s *claimSorter) add(e *queue.Entry, isUnderWay bool) bool {
 	}
 	found := jobClaim{strength: cl.Strength, turn: c.turnOf(j), sequence: len(s.claims)}
 	isLater := cl.from > c.now
-	// Such a job may start sooner by borrowing, so it goes ahead only while the guarantee lies idle, or when it
+	// Such a job may start sooner by borrowing, so it passes its peers only while the guarantee lies idle, or when it
 	// would otherwise signal victims although it can have nodes that are reserved for borrowers.
-	goesAhead := cl.from <= c.reclaimDeadline() || isUnderWay || c.guarantees.ledger.HasIdleGuarantee(charge)
+	goesAhead := cl.from <= c.reclaimDeadline() || isUnderWay || c.guarantees.ledger.HasIdleGuarantee(charge) && !s.isOutranked(e)
 	if isLater && !isUnderWay {
 		found.strength, found.turn = quota.NoClaim, noTurn
 	}
@@ -187,6 +189,23 @@ func (s *claimSorter) add(e *queue.Entry, isUnderWay bool) bool {
 	found.otherTasks = tasks - found.tasks
 	s.claims[e.Index] = found
 	return true
+}
+
+// isOutranked reports whether the site ranks a waiting borrower above an entry. It looks only at as many
+// jobs as a cycle can plan.
+func (s *claimSorter) isOutranked(e *queue.Entry) bool {
+	c := s.cycle
+	for i := range s.entries[:min(len(s.entries), c.budget.Planned)] {
+		ahead := &s.entries[i]
+		if ahead == e {
+			break
+		}
+		isWaiting := c.view.Pending[ahead.Index].Summary.ReadyAt <= c.now
+		if isWaiting && s.claims[ahead.Index].strength == quota.NoClaim && c.cache.queue.Outranks(ahead, e) {
+			return true
+		}
+	}
+	return false
 }
 
 // followsOwnPreemptor reports whether a job with a claim must stay behind a job of its account that has
