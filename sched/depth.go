@@ -81,14 +81,11 @@ func (c *cycle) deferBeyondDepth(j *candidate) bool {
 	return true
 }
 
-// holdsPromise reports whether a job was promised a start that the jobs ahead of it still leave free. It
-// keeps that reservation even if they have pushed it beyond the depth.
+// holdsPromise reports whether a job was promised a start. It stays within the depth even if jobs have
+// overtaken it since, or any user could void its reservation by submitting a short job and canceling it.
 func (c *cycle) holdsPromise(j *candidate) bool {
 	p := j.promisedTask(0)
-	if p == nil || j.promise.old.Tentative || p.Task != j.promise.old.Task {
-		return false
-	}
-	return p.Partition == j.queries[0].Partition.Name && c.keepPromise(j) != nil
+	return p != nil && !j.promise.old.Tentative && p.Task == j.promise.old.Task && p.Partition == j.queries[0].Partition.Name
 }
 
 // closePeers plans the deferred jobs before an entry that one of them outranks, and starts counting
