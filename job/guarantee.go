@@ -103,4 +103,5 @@ const (
 	ObstacleOvercommitted // guarantees exceed the capacity in service
 	ObstacleNodesUnavailable
 	ObstacleOwnLimits
+	ObstacleDeadline
 )

@@ -41,6 +41,7 @@ var obstacleTexts = map[job.Obstacle]obstacleText{
 	job.ObstacleOvercommitted:    {"Overcommitted", "", "the guarantees exceed the capacity in service"},
 	job.ObstacleNodesUnavailable: {"NodesUnavailable", "", "nodes that it needs are out of service"},
 	job.ObstacleOwnLimits:        {"OwnLimits", "", "a limit of its association, QOS or array holds it"},
+	job.ObstacleDeadline:         {"Deadline", "", "a reclaim would end too late for its deadline"},
 }
 
 // ObstacleNames returns the identifiers of obstacles in the REST API.

@@ -16,7 +16,9 @@ const maxRecordsPerUser = 16
 // likelyWait predicts the wait of an explained job from past run times. It is unknown if there is
 // no prediction or the job history is unavailable.
 func (f *Forecaster) likelyWait(ctx context.Context, v *view.View, now job.Time, id job.ID, x *explain.Explanation) job.WaitRange {
-	if x.Never || x.Ahead > predict.MaxAhead {
+	// The prediction knows of a reclaim only once that is planned.
+	willReclaim := x.Claim != nil && x.Claim.Cover != job.Borrowing && x.Planned == 0
+	if x.Never || x.Ahead > predict.MaxAhead || willReclaim {
 		return job.WaitRange{}
 	}
 	history, err := f.readHistory(ctx, v)

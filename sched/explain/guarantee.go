@@ -113,6 +113,9 @@ func findExceptions(c *Cycle, demands []*demand, reasons []job.PendingReason, li
 	if slices.ContainsFunc(c.Reasons, func(r job.PendingReason) bool { return r.Unavailable > 0 }) {
 		exceptions = append(exceptions, job.ObstacleNodesUnavailable)
 	}
+	if len(exceptions) == 0 && hasReason(reasons, job.ReasonDeadLine) {
+		return []job.Obstacle{job.ObstacleDeadline}
+	}
 	if len(exceptions) == 0 {
 		exceptions = obstaclesAnywhere(c, demands)
 	}
