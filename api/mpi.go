@@ -33,6 +33,15 @@ type Fence struct {
 	// after a lost connection.
 	Seq uint64 `wire:"7"`
 	Ack uint64 `wire:"8"`
+
+	Client *PMIClient `wire:"9"` // if set, this is only a report about a process
+}
+
+// PMIClient reports that a process has initialized or finalized PMI. Reports are repeated, in order, after a
+// restart of noded.
+type PMIClient struct {
+	Rank      uint32 `wire:"1"` // in the World
+	Finalized bool   `wire:"2"`
 }
 
 // PMIxStart is the first message from noded to the muster-pmix helper. It is followed by Fence

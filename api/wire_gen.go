@@ -531,6 +531,7 @@ func (f *Fence) Code(coder *wire.Coder) {
 	wire.Ints(coder, 6, &f.Participants)
 	coder.Uint64(7, &f.Seq)
 	coder.Uint64(8, &f.Ack)
+	wire.Pointer(coder, 9, &f.Client)
 }
 
 // Code implements wire.Message.
@@ -1160,6 +1161,12 @@ func (o *OverrideHealthRequest) Code(coder *wire.Coder) {
 	coder.String(2, &o.Check)
 	coder.String(3, &o.Device)
 	coder.Bool(4, &o.Cancel)
+}
+
+// Code implements wire.Message.
+func (p *PMIClient) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Rank)
+	coder.Bool(2, &p.Finalized)
 }
 
 // Code implements wire.Message.

@@ -142,18 +142,22 @@ func isValidText(text string) bool {
 // ParseContainerMount parses and validates one entry of --container-mounts: SRC[:DST[:FLAGS]], with the
 // flags joined by "+". As in pyxis, a relative path starts with a dot. A relative source is below dir,
 // and is an error if dir is ""; a relative target is below the container's root. DST defaults to the
-// absolute source.
+// source as it is written, or to its absolute path if that would not be below the root, as for "." and "../data".
 func ParseContainerMount(entry, dir string) (ContainerMount, error) {
 	source, rest, hasTarget := strings.Cut(entry, ":")
 	target, flags, _ := strings.Cut(rest, ":")
 	if source == "" || hasTarget && target == "" {
 		return ContainerMount{}, fmt.Errorf("%.80q: %s", entry, mountSyntaxExample)
 	}
-	if strings.HasPrefix(source, ".") && dir != "" {
-		source = path.Join(dir, source)
-	}
 	if !hasTarget {
 		target = source
+	}
+	if strings.HasPrefix(source, ".") && dir != "" {
+		first, _, _ := strings.Cut(path.Clean(source), "/")
+		source = path.Join(dir, source)
+		if !hasTarget && (first == "." || first == "..") {
+			target = source
+		}
 	}
 	if strings.IndexAny(target, "./") == 0 {
 		belowRoot := path.Clean("./" + target)
@@ -182,12 +186,16 @@ func (m ContainerMount) Validate() error {
 		return fmt.Errorf("%s: more than %d flags", m.Target, maxMountFlags)
 	}
 	for _, flag := range m.Flags {
-		isTmpfsOption := m.Source == MountTmpfs && isMountOption(flag)
-		if !isTmpfsOption && !slices.Contains(mountFlags, flag) {
+		if !IsMountFlag(m.Source, flag) {
 			return fmt.Errorf("%s: unknown flag %.80q: join flags such as ro and rprivate with +", m.Target, flag)
 		}
 	}
 	return nil
+}
+
+// IsMountFlag reports whether a mount of source, as in ContainerMount.Source, accepts flag.
+func IsMountFlag(source, flag string) bool {
+	return slices.Contains(mountFlags, flag) || source == MountTmpfs && isMountOption(flag)
 }
 
 // isMountOption reports whether flag is one file system option of the form NAME=value.

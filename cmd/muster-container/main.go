@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
@@ -98,10 +99,15 @@ func enter(dir string, args []string) int {
 	if err != nil {
 		return exitCode(err)
 	}
+	prologs, args := shepherd.CutTaskPrologs(filepath.Join(spec.BinDir, "muster-shepherd"), args)
 	if spec.Options.Bundle == "" {
-		return sandbox.Enter(dir, spec, args)
+		return sandbox.Enter(dir, spec, prologs, args)
 	}
-	return bundleExitCode(bundle.Run(dir, spec, args))
+	env, status := shepherd.RunTaskPrologs(prologs, os.Environ())
+	if status != 0 {
+		return status
+	}
+	return bundleExitCode(bundle.Run(dir, spec, args, env))
 }
 
 // bundleExitCode returns the exit code of a task in a bundle, or prints why it could not run.

@@ -35,9 +35,26 @@ static pmix_status_t spawn(const pmix_proc_t *proc, const pmix_info_t info[], si
 	return PMIX_ERR_NOT_SUPPORTED;
 }
 
+static pmix_status_t connected(const pmix_proc_t *proc, void *client, pmix_op_cbfunc_t done, void *object)
+{
+	(void)client, (void)done, (void)object;
+	musterReportClient((pmix_proc_t *)proc, false);
+	return PMIX_OPERATION_SUCCEEDED;
+}
+
+static pmix_status_t finalized(const pmix_proc_t *proc, void *client, pmix_op_cbfunc_t done, void *object)
+{
+	(void)client, (void)done, (void)object;
+	musterReportClient((pmix_proc_t *)proc, true);
+	return PMIX_OPERATION_SUCCEEDED;
+}
+
 // musterHost holds the host callbacks; musterAddNameService adds the rest. The library rejects
-// other operations (PMIX_ERR_NOT_SUPPORTED) or, like client connect and finalize, handles them itself.
-pmix_server_module_t musterHost = {.fence_nb = fence, .direct_modex = get, .abort = abort_program, .spawn = spawn};
+// other operations (PMIX_ERR_NOT_SUPPORTED) or handles them itself.
+pmix_server_module_t musterHost = {
+	.client_connected = connected, .client_finalized = finalized,
+	.fence_nb = fence, .direct_modex = get, .abort = abort_program, .spawn = spawn,
+};
 
 void musterReplyModex(pmix_modex_cbfunc_t done, pmix_status_t status, void *data, size_t size, void *object)
 {

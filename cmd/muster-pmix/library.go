@@ -159,6 +159,12 @@ func musterGet(proc *C.pmix_proc_t, done C.pmix_modex_cbfunc_t, object unsafe.Po
 	return C.PMIX_SUCCESS
 }
 
+//export musterReportClient
+func musterReportClient(proc *C.pmix_proc_t, finalized C.bool) {
+	// This may block the library's thread, but srun should have the report before the process can exit.
+	activeServer.send(api.Fence{Client: &api.PMIClient{Rank: uint32(proc.rank), Finalized: bool(finalized)}})
+}
+
 //export musterAbort
 func musterAbort(proc *C.pmix_proc_t, status C.int, done C.pmix_op_cbfunc_t, object unsafe.Pointer) C.pmix_status_t {
 	reason := fmt.Sprintf("rank %d: process aborted the MPI program with exit code %d", uint32(proc.rank), int(status))

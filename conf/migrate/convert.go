@@ -138,9 +138,7 @@ func convertHealthCheckNodeState(m *migration, p slurmconf.Param) {
 
 func convertMPIDefault(m *migration, p slurmconf.Param) {
 	kind, _, _ := strings.Cut(pluginName(p.Value), "_")
-	if m.trySet(p, "programs", "mpi", stringLiteral(kind)) && isNone(m.slurm.Get("KillOnBadExit").Value) {
-		m.noteLost(p, "with this default, a step is terminated as soon as any of its tasks fails, as with srun --kill-on-bad-exit")
-	}
+	m.trySet(p, "programs", "mpi", stringLiteral(kind))
 }
 
 func convertMailProg(m *migration, p slurmconf.Param) {

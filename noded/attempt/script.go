@@ -66,13 +66,10 @@ func (a *runner) launchScript(p *launch.Prepared) {
 // startScript sets up the hooks of a batch script and sends the script to the shepherd.
 func (a *runner) startScript(p *launch.Prepared) {
 	cfg := &a.set.cfg
-	send := func() {
-		steps.AddTaskPrologs(p.Spec, cfg.Steps.Shepherd, a.hooks.Settings.Programs.TaskProlog, "")
-		cfg.Shepherd.Launch(p.Spec)
-	}
 	a.bindScript(p)
+	steps.AddTaskPrologs(p.Spec, cfg.Steps.Shepherd, a.hooks.Settings.Programs.TaskProlog, "")
 	if a.script == nil || !a.script.hooks.HasHooks() {
-		send()
+		cfg.Shepherd.Launch(p.Spec)
 		return
 	}
 	hooks := a.script.hooks
@@ -94,7 +91,7 @@ func (a *runner) startScript(p *launch.Prepared) {
 				cfg.Shepherd.Launch(failureSpec(p.Spec, err))
 			default:
 				hooks.Wrap(p.Spec)
-				send()
+				cfg.Shepherd.Launch(p.Spec)
 			}
 		})
 	})

@@ -48,7 +48,7 @@ func (t *Tree) CreateJob(name string, l Limits, batch bool) (*Job, error) {
 		err = write(filepath.Join(g.v2, "cgroup.subtree_control"), "+memory")
 	}
 	if err == nil && batch {
-		_, err = j.CreateStepGroup(BatchStep, 0, nil)
+		_, err = j.CreateStepGroup(BatchStep, l.MemoryMB, nil) // a script in a container sees only this cgroup's limit
 	}
 	if err != nil {
 		return nil, errors.Join(err, g.Remove())

@@ -27,7 +27,8 @@ const (
 	// StartCommand begins to build the container in a background process, the monitor, and exits. Each task
 	// waits for the result, and the first task of the node prints any error.
 	StartCommand = "start"
-	// EnterCommand waits for the container and replaces itself with a program inside it.
+	// EnterCommand waits for the container and replaces itself with a program inside it. If the program has been given
+	// task prologs by shepherd.TaskPrologArgs, it runs them on the host.
 	EnterCommand = "enter"
 	// StopCommand performs --container-save and ends the monitor. If it fails, it writes the
 	// reason to descriptor 3.
@@ -89,7 +90,8 @@ type User struct {
 	GID   uint32
 	Name  string
 	Group string
-	Home  string // "" if the name service did not answer
+	// These are "" if the name service did not answer.
+	FullName, Home, Shell string
 }
 
 // Devices describes the node's devices from the job's point of view.

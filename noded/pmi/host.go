@@ -74,6 +74,14 @@ type HostMessage struct {
 	Fence *Fence `wire:"1"`
 	Abort string `wire:"2"` // if set, the reason to terminate the program
 	Acked uint64 `wire:"3"` // Fence.Number of the last result received
+	// Client reports that a process has initialized or finalized PMI.
+	Client *Client `wire:"4"`
+}
+
+// Client is the state of a process that has initialized PMI.
+type Client struct {
+	Rank      uint32 `wire:"1"`
+	Finalized bool   `wire:"2"`
 }
 
 // host is the state of the process that runs Host.
@@ -121,6 +129,7 @@ func (h *host) startServer(p *Program) {
 	}
 	h.server.Preload(append(p.InitialPairs, Pair{Key: MappingKey, Value: p.Mapping})...)
 	h.server.Warn = func(text string) { fmt.Fprintln(os.Stderr, "slurmstepd: error:", text) }
+	h.server.ReportClient = func(c Client) { h.conn.Send("", encodeMessage(HostMessage{Client: &c})) }
 	h.server.SendFence = func(m Fence) { h.conn.Send(m.Name, encodeMessage(HostMessage{Fence: &m})) }
 }
 

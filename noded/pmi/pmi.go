@@ -47,6 +47,8 @@ type Server struct {
 	SendFence func(Fence)
 	// Warn shows a message to the user. It may be nil.
 	Warn func(string)
+	// ReportClient is called before a process gets the answer to its init or finalize request. It may be nil.
+	ReportClient func(Client)
 
 	mu               sync.Mutex
 	kvs              map[string]string
@@ -201,6 +203,7 @@ func (s *Server) Serve(rw io.ReadWriter, rank int, closed <-chan struct{}) error
 	if err != nil {
 		return fmt.Errorf("rank %d: %w", rank, err)
 	}
+	p.report(false)
 	if f["pmi_version"] == "2" {
 		err = p.serveV2()
 	} else {
@@ -210,6 +213,12 @@ func (s *Server) Serve(rw io.ReadWriter, rank int, closed <-chan struct{}) error
 		return fmt.Errorf("rank %d: %w", rank, err)
 	}
 	return nil
+}
+
+func (p *process) report(finalized bool) {
+	if p.server.ReportClient != nil {
+		p.server.ReportClient(Client{Rank: uint32(p.rank), Finalized: finalized})
+	}
 }
 
 // chargeQuota charges pair to the process's quota. It returns false if the pair is too long or the

@@ -108,6 +108,7 @@ func (p *process) handleLocal(f map[string]string) string {
 		}
 		return "cmd=get_result rc=0 msg=success value=" + *value
 	case "finalize":
+		p.report(true)
 		return "cmd=finalize_ack"
 	}
 	return ""

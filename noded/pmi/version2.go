@@ -118,6 +118,7 @@ func (sess *session2) handle(c command) error {
 	case "fullinit":
 		return sess.handleFullInit(c)
 	case "finalize":
+		sess.report(true)
 		return sess.respond(c, "0")
 	case "abort":
 		if c.value("isworld") == "TRUE" {

@@ -7,6 +7,12 @@ import (
 )
 
 // Code implements wire.Message.
+func (c *Client) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &c.Rank)
+	coder.Bool(2, &c.Finalized)
+}
+
+// Code implements wire.Message.
 func (f *Fence) Code(coder *wire.Coder) {
 	coder.String(1, &f.Name)
 	coder.Bool(2, &f.Broadcast)
@@ -20,6 +26,7 @@ func (h *HostMessage) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 1, &h.Fence)
 	coder.String(2, &h.Abort)
 	coder.Uint64(3, &h.Acked)
+	wire.Pointer(coder, 4, &h.Client)
 }
 
 // Code implements wire.Message.

@@ -43,20 +43,50 @@ type Prolog struct{ Name, Path string }
 // environment left by the previous ones, and then execs the task. It returns only on failure, with
 // an exit code.
 func TaskPrologMain(args []string) (code int) {
-	sep := slices.Index(args, "--")
-	if sep < 0 || sep+1 == len(args) {
+	prologs, command := parseTaskPrologs(args)
+	if len(command) == 0 {
 		fmt.Fprintln(os.Stderr, "muster-shepherd: usage: become NAME=PROLOG... -- PROGRAM [ARGUMENT...] (internal to the node daemon)")
 		return 2
 	}
-	env := setEnv(os.Environ(), PIDVariable, strconv.Itoa(os.Getpid())) // the inherited value may be a supervisor's PID
-	for _, p := range args[:sep] {
-		name, path, _ := strings.Cut(p, "=")
-		if status := runProlog(path, &env); status != 0 {
-			fmt.Fprintf(os.Stderr, "slurmstepd: error: %s failed status=%d\n", name, status)
-			return status
+	env, status := RunTaskPrologs(prologs, os.Environ())
+	if status != 0 {
+		return status
+	}
+	return Exec(command, env)
+}
+
+// CutTaskPrologs reverses TaskPrologArgs. It returns any other command line as it is, without prologs.
+func CutTaskPrologs(program string, args []string) (prologs []Prolog, command []string) {
+	if len(args) > 2 && args[0] == program && args[1] == TaskPrologCommand {
+		if prologs, command = parseTaskPrologs(args[2:]); len(command) > 0 {
+			return prologs, command
 		}
 	}
-	return Exec(args[sep+1:], env)
+	return nil, args
+}
+
+func parseTaskPrologs(args []string) (prologs []Prolog, command []string) {
+	for i, arg := range args {
+		if arg == "--" {
+			return prologs, args[i+1:]
+		}
+		name, path, _ := strings.Cut(arg, "=")
+		prologs = append(prologs, Prolog{Name: name, Path: path})
+	}
+	return nil, nil
+}
+
+// RunTaskPrologs runs the prologs for a task that this process is about to become, and returns the environment that they
+// leave. If one fails, it prints Slurm's message and returns the prolog's exit status.
+func RunTaskPrologs(prologs []Prolog, env []string) (updated []string, status int) {
+	env = setEnv(env, PIDVariable, strconv.Itoa(os.Getpid())) // the inherited value may be a supervisor's PID
+	for _, p := range prologs {
+		if status := runProlog(p.Path, &env); status != 0 {
+			fmt.Fprintf(os.Stderr, "slurmstepd: error: %s failed status=%d\n", p.Name, status)
+			return nil, status
+		}
+	}
+	return env, 0
 }
 
 // Exec replaces this process with command, which it looks up in the PATH of env. If that fails, it prints

@@ -26,8 +26,12 @@ func (st *step) createCgroup() error {
 	}
 	memory := st.nodeGrant.MemoryMB
 	allocation := st.job.Launch.GetResources()
-	if memory >= allocation.GetMemoryMb() || allocation.GetUnconstrainedMemory() {
+	usesAll := memory == 0 || memory >= allocation.GetMemoryMb()
+	switch {
+	case allocation.GetUnconstrainedMemory(), usesAll && st.start.Container == nil:
 		memory = 0
+	case usesAll: // a container sees only the step's cgroup, and programs size themselves from its limit
+		memory = allocation.GetMemoryMb()
 	}
 	var err error
 	withheld := st.runner.cfg.Inventory().DeniedToStep(allocation.GetDevices(), st.devices())

@@ -159,15 +159,16 @@ func (t *task) buildSpec() error {
 	return nil
 }
 
-// wrapCommand surrounds the task's command with, from the inside out, the wrappers of the step's hooks,
-// the task prologs and the supervisor of --wait-for-children. Hidden steps have only the first.
+// wrapCommand surrounds the task's command with, from the inside out, the task prologs, the wrappers of
+// the step's hooks and the supervisor of --wait-for-children. Hidden steps have only the wrappers.
 func (t *task) wrapCommand() {
 	st := t.step
-	st.hooks.Wrap(t.spec)
 	if st.grant.Hidden {
+		st.hooks.Wrap(t.spec)
 		return
 	}
 	AddTaskPrologs(t.spec, st.runner.cfg.Shepherd, st.job.Hooks.Settings.Programs.TaskProlog, st.start.TaskProlog)
+	st.hooks.Wrap(t.spec)
 	if st.start.WaitForChildren {
 		t.spec.Supervise(st.runner.cfg.Shepherd, st.start.KillOnBadExit)
 	}

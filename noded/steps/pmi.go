@@ -71,6 +71,9 @@ func (p *pmiServer) forwardFence(c net.Conn) error {
 		return err
 	}
 	out := &api.Fence{Abort: w.Abort, Ack: w.Acked}
+	if c := w.Client; c != nil {
+		out.Client = &api.PMIClient{Rank: c.Rank, Finalized: c.Finalized}
+	}
 	if m := w.Fence; m != nil {
 		out.Name = m.Name
 		if m.Broadcast {

@@ -149,7 +149,7 @@ func (o *Options) InheritContainer(inherited *job.Container) error {
 		return &Error{Text: err.Error(), Code: 1}
 	}
 	if c != nil && o.Step.Bcast {
-		return &Error{Text: "--bcast copies the program to the host, not into the container: use sbcast and --container-mounts", Code: 1}
+		o.warnOnce("warning: --bcast copies the program to the host; its directory must be mounted in the container")
 	}
 	o.Job.Container = c
 	return nil
@@ -176,24 +176,42 @@ func (o *Options) resolveContainer(inherited *job.Container) (*job.Container, er
 			c.Name = ""
 			c.NameMode = job.NameAuto
 		}
-		if err := o.container.applyVariables(c, inherited, dir); err != nil {
+		if err := o.applyContainerVariables(c, inherited, dir); err != nil {
 			return nil, err
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(given)) {
-		if err := setContainerField(c, key, given[key], dir); err != nil {
+		if err := o.setContainerField(c, key, given[key], dir); err != nil {
 			return nil, fmt.Errorf("--%s: %w", key, err)
 		}
 	}
-	if len(given) == 0 && c.Image == "" && c.Name == "" {
-		return nil, nil
+	if c.Source() != "" || c.Name != "" {
+		return c, nil
 	}
-	return c, nil
+	for _, key := range slices.Sorted(maps.Keys(given)) { // as with pyxis, the tasks run on the host
+		name := key
+		if given[key] == switchOff && !takesContainerValue(key) {
+			name = oppositeOf(key)
+		}
+		o.warnOnce("warning: ignoring --" + name + " because neither --container-image nor --container-name is set")
+	}
+	return nil, nil
 }
 
-// applyVariables sets the fields of c for which there is a PYXIS_* variable, unless the option was
+// oppositeOf returns the option that turns off the given one.
+func oppositeOf(key string) string {
+	for negative, positive := range containerOpposites { // order does not matter: each option has one opposite
+		if positive == key {
+			return negative
+		}
+	}
+	return key
+}
+
+// applyContainerVariables sets the fields of c for which there is a PYXIS_* variable, unless the option was
 // given or inherited.
-func (opts *containerOptions) applyVariables(c, inherited *job.Container, dir string) error {
+func (o *Options) applyContainerVariables(c, inherited *job.Container, dir string) error {
+	opts := &o.container
 	isSet := inheritedOptions(inherited)
 	for key := range opts.given {
 		isSet[key] = true
@@ -214,7 +232,7 @@ func (opts *containerOptions) applyVariables(c, inherited *job.Container, dir st
 			}
 			_, value = containerSwitch(name, on)
 		}
-		if err := setContainerField(c, key, value, dir); err != nil {
+		if err := o.setContainerField(c, key, value, dir); err != nil {
 			return fmt.Errorf("%s: %w", variable, err)
 		}
 		isSet[key] = true
@@ -245,7 +263,7 @@ func inheritedOptions(c *job.Container) map[string]bool {
 
 // setContainerField parses the value of one option into c, replacing any earlier value. Relative host
 // paths are below dir.
-func setContainerField(c *job.Container, key, value, dir string) error {
+func (o *Options) setContainerField(c *job.Container, key, value, dir string) error {
 	if value == "" && key != "container-mounts" {
 		return errors.New("the value is empty")
 	}
@@ -262,7 +280,7 @@ func setContainerField(c *job.Container, key, value, dir string) error {
 			c.Image = absolutePath(dir, value)
 		}
 	case "container-mounts":
-		return setContainerMounts(c, value, dir)
+		return o.setContainerMounts(c, value, dir)
 	case "container-workdir":
 		c.WorkDir = value
 	case "container-name":
@@ -314,7 +332,7 @@ func absolutePath(dir, name string) string {
 
 // setContainerMounts parses a list of mounts. Scripts build the list from variables, so empty and
 // duplicate entries are skipped.
-func setContainerMounts(c *job.Container, list, dir string) error {
+func (o *Options) setContainerMounts(c *job.Container, list, dir string) error {
 	c.Mounts = nil
 	seen := map[string]bool{"": true}
 	for entry := range strings.SplitSeq(list, ",") {
@@ -322,13 +340,31 @@ func setContainerMounts(c *job.Container, list, dir string) error {
 			continue
 		}
 		seen[entry] = true
-		m, err := job.ParseContainerMount(entry, dir)
+		m, err := job.ParseContainerMount(o.dropUnknownMountFlags(entry), dir)
 		if err != nil {
 			return err
 		}
 		c.Mounts = append(c.Mounts, m)
 	}
 	return nil
+}
+
+// dropUnknownMountFlags removes, with a warning, the flags of an entry of --container-mounts that have no effect with
+// pyxis, such as Docker's "z".
+func (o *Options) dropUnknownMountFlags(entry string) string {
+	fields := strings.SplitN(entry, ":", 3)
+	if len(fields) < 3 || fields[0] == job.MountTmpfs {
+		return entry
+	}
+	var known []string
+	for flag := range strings.SplitSeq(fields[2], "+") {
+		if job.IsMountFlag(fields[0], flag) {
+			known = append(known, flag)
+		} else if flag != "" {
+			o.warnOnce(fmt.Sprintf("warning: --container-mounts: ignoring the unknown flag %.80q of %.80s", flag, fields[1]))
+		}
+	}
+	return fields[0] + ":" + fields[1] + ":" + strings.Join(known, "+")
 }
 
 func setContainerName(c *job.Container, value string) error {

@@ -77,9 +77,9 @@ func TestContainerOptions(t *testing.T) {
 		"--container-name=n:no_exec":             {Name: "n", NameMode: job.NameNoExec},
 		"--container-name=n --container-name=n":  {Name: "n"},
 		"--container-name=n --container-mounts=": {Name: "n"},
-		"--container-name=n --container-mounts=/a,./b,/c:./d/:ro+rprivate, --container-mounts=/a,tmpfs:/t:size=1g,umount:/u": {
+		"--container-name=n --container-mounts=/a,./b,.,../up,/c:./d/:ro+rprivate, --container-mounts=/a,tmpfs:/t:size=1g,umount:/u": {
 			Name: "n", Mounts: []job.ContainerMount{
-				{Source: "/a", Target: "/a"}, {Source: "/w/b", Target: "/w/b"},
+				{Source: "/a", Target: "/a"}, {Source: "/w/b", Target: "/b"}, {Source: "/w", Target: "/w"}, {Source: "/up", Target: "/up"},
 				{Source: "/c", Target: "/d", Flags: []string{"ro", "rprivate"}},
 				{Source: "tmpfs", Target: "/t", Flags: []string{"size=1g"}}, {Source: "umount", Target: "/u"},
 			}},
@@ -144,8 +144,6 @@ func TestContainerOptions_Errors(t *testing.T) {
 		{"PYXIS_CONTAINER_IMAGE=", "", "PYXIS_CONTAINER_IMAGE: the value is empty"},
 		{"PYXIS_CONTAINER_WRITABLE=maybe", image, "want 1 or 0"},
 		{"MUSTER_JOB_CONTAINER=!", "", "is damaged"},
-		{"", "--container-mounts=/a", "need --container-image or --container-name"},
-		{"", "--no-container-mount-home", "need --container-image or --container-name"},
 		{"", image + "--container-image=b", "given twice"},
 		{"", image + "--container=/b", "--container excludes"},
 		{"", image + "--container-writable --container-readonly", "--container-writable and --container-readonly are mutually exclusive"},
@@ -158,15 +156,34 @@ func TestContainerOptions_Errors(t *testing.T) {
 		{"", image + "--container-mounts=data:/data", "invalid source"},
 		{"", image + "--container-mounts=/a:data", "invalid target"},
 		{"", image + "--container-mounts=/a:/b/../../c", "outside the container"},
-		{"", image + "--container-mounts=/a:/b:size=1g", "unknown flag"},
+		{"", image + "--container-mounts=tmpfs:/b:big", "unknown flag"},
 		{"", image + "--container-save=./", "is a directory"},
 		{"", image + "--container-env=A,", "not a variable name"},
 		{"", image + "--container-unshare=pid", "unknown namespace"},
-		{"", image + "--bcast", "--bcast copies the program to the host"},
 	} {
 		_, err := containerCase{program: Srun, env: tc.env, line: tc.line}.parse()
 		if err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s %s: got error %v, want %q", tc.env, tc.line, err, tc.want)
+		}
+	}
+}
+
+// pyxis runs these commands.
+func TestContainerOptions_Warnings(t *testing.T) {
+	for _, tc := range []struct {
+		line, warning string
+		want          *job.Container
+	}{
+		{"--container-mounts=/a", "ignoring --container-mounts because", nil},
+		{"--no-container-mount-home", "ignoring --no-container-mount-home because", nil},
+		{"--container-image=a --bcast", "--bcast copies the program to the host", &job.Container{Image: "a"}},
+		{"--container-image=a --container-mounts=/a:/b:ro+z", `unknown flag "z"`,
+			&job.Container{Image: "a", Mounts: []job.ContainerMount{{Source: "/a", Target: "/b", Flags: []string{"ro"}}}}},
+	} {
+		c := containerCase{program: Srun, line: tc.line}
+		c.check(t, tc.want)
+		if o, err := c.parse(); err != nil || len(o.Warnings) != 1 || !strings.Contains(o.Warnings[0], tc.warning) {
+			t.Errorf("%s: got error %v and warnings %q, want %q", tc.line, err, o.Warnings, tc.warning)
 		}
 	}
 }

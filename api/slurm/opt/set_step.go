@@ -83,9 +83,6 @@ func setMPI(o *Options, v string) error {
 		}
 	}
 	o.Step.MPI = v
-	if (v == "pmi2" || v == "pmix") && o.Step.KillOnBadExit == "" {
-		o.Step.KillOnBadExit = "1" // otherwise the surviving tasks would wait forever
-	}
 	return nil
 }
 

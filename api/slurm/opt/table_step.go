@@ -75,7 +75,7 @@ var stepTable = sync.OnceValue(func() []Option {
 			func(s *StepOptions) { s.Label = true }, "SLURM_LABELIO"),
 		withValue("mpi", 0, "TYPE", "MPI launch interface: pmi2 (MPICH), pmix (Open MPI) or none; list prints the types",
 			setMPI, "SLURM_MPI_TYPE").only(Srun).
-			differs("pmi2 and pmix imply --kill-on-bad-exit; pmix does not support MPI_Comm_spawn, for which use mpirun in an allocation; pmix_vN means pmix"),
+			differs("with pmi2 too, a task that fails inside an MPI program terminates the step; pmix does not support MPI_Comm_spawn, for which use mpirun in an allocation; pmix_vN means pmix"),
 		srunFlag("multi-prog", 0, "treat the argument as a file that assigns a program to each task",
 			func(s *StepOptions) { s.MultiProg = true }, "SLURM_MULTI_PROG"),
 		unsupported("no-allocate", 'Z', NoArg, "every step must run in a job allocation").only(Srun),

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"muster/api"
 )
@@ -40,7 +41,7 @@ type application struct {
 	results       []*api.StepInput         // results not yet acknowledged by all nodes, for resending
 	lastSeq       uint64                   // sequence number of the last result
 	acked         map[uint32]uint64        // last result acknowledged, by node
-	isMPI         bool                     // a fence was seen, so this is an MPI program
+	clients       pmiClients
 	aborted       bool
 	spawns        map[string]bool // names of the spawn requests seen
 	children      []*exec.Cmd     // srun processes of spawned programs
@@ -48,8 +49,9 @@ type application struct {
 	childExitCode int             // highest exit code of the children
 	childrenDone  sync.WaitGroup  // waits for the children
 
-	maxStatus int       // highest exit status of a task, ignoring signals
-	waitTimer sync.Once // starts the --wait timer
+	maxStatus int         // highest exit status of a task, ignoring signals
+	waitTimer sync.Once   // starts the --wait timer
+	initTimer *time.Timer // runs during mpiInitGrace; guarded by mu
 }
 
 // pendingFence collects the contributions to one PMI fence.
@@ -120,12 +122,14 @@ func (app *application) handleFence(node uint32, m *api.Fence) {
 	switch {
 	case m.Abort != "":
 		app.abort(m.Abort)
+	case m.Client != nil:
+		app.clients.update(m.Client)
+		app.terminateIfMPIFailed()
 	case m.Name == "", app.hasPendingResult(m.Name), app.spawns[m.Name]:
 	case strings.HasPrefix(m.Name, spawnPrefix):
 		app.spawns[m.Name] = true
 		go app.spawn(m)
 	default:
-		app.isMPI = true
 		f := app.fences[m.Name]
 		switch {
 		case f == nil:
@@ -225,11 +229,10 @@ func (s *stepRunner) mpiType() string {
 // shareMPI applies the MPI type of the last component that has one to all components, and reports
 // whether there is one.
 func shareMPI(steps []*stepRunner) bool {
-	mpi, kill := "", ""
+	mpi := ""
 	for _, s := range steps {
 		if stepMPI := s.mpiType(); stepMPI != "" {
 			mpi = stepMPI
-			kill = s.cmd.opts.Step.KillOnBadExit
 		}
 	}
 	if mpi == "" {
@@ -238,7 +241,6 @@ func shareMPI(steps []*stepRunner) bool {
 	for _, s := range steps {
 		o := *s.cmd.opts
 		o.Step.MPI = mpi
-		o.Step.KillOnBadExit = cmp.Or(o.Step.KillOnBadExit, kill)
 		s.cmd.opts = &o
 	}
 	return true

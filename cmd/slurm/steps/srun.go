@@ -41,7 +41,7 @@ func Srun(in *cli.Invocation) int {
 	if c.opts.Client.TestOnly && c.opts.Step.JobID != "" {
 		return c.testPendingJob()
 	}
-	if len(c.args) == 0 {
+	if slices.ContainsFunc(c.components(), func(c *StepCommand) bool { return len(c.args) == 0 }) {
 		return fatalf(in, "No command given to execute.")
 	}
 	if _, test := in.Getenv("SLURM_TEST_EXEC"); test && !c.opts.Step.MultiProg {
@@ -121,8 +121,10 @@ type StepCommand struct {
 	messages  []string // controller messages about the allocation
 	// allocated is set if this command requested the allocation that the step runs in.
 	allocated bool
-	app       *application // nil until a step exists
-	restarts  restartState
+	// declinedGRES is set if that allocation was requested with --gres=none or the like.
+	declinedGRES bool
+	app          *application // nil until a step exists
+	restarts     restartState
 
 	terminalTaken  bool     // an earlier component has srun's terminal (--pty)
 	multiProgLines []string // lines of the --multi-prog file
@@ -276,7 +278,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	onlyCPUsPerTask := !c.opts.HasTaskCount && c.opts.SetFrom("cpus-per-task") != opt.Unset
 	r.FillCPUs = onlyCPUsPerTask && !stepOpts.ExternalLauncher && (!c.allocated || exclusive)
 	r.GPUsFromEnv = c.opts.SetFrom("gpus") == opt.FromEnvironment
-	r.NoGRES = !c.allocated && c.requestsNoGRES()
+	r.NoGRES = c.declinedGRES || !c.allocated && c.requestsNoGRES()
 	if !c.allocated {
 		r.Constraint = q.Placement.Constraint
 	}
@@ -404,6 +406,7 @@ func (c *StepCommand) allocateAndRun() int {
 // clearJobOptions removes from the step's options those that only shaped the allocation.
 func (c *StepCommand) clearJobOptions() {
 	q := &c.opts.Job
+	c.declinedGRES = c.requestsNoGRES() && !q.GRES.HasCounts()
 	q.Memory = job.Memory{}
 	q.GRES = job.GRESRequest{PerTask: q.GRES.PerTask, Bind: q.GRES.Bind, Flags: q.GRES.Flags}
 	q.Placement.Exclude = nil

@@ -94,12 +94,11 @@ func (app *application) taskExited(s *stepRunner, x *api.TaskExit) {
 	defer app.mu.Unlock()
 	app.maxStatus = max(app.maxStatus, int(x.Status))
 	stepOpts := &s.cmd.opts.Step
-	// MPI programs are killed by default: their other processes would wait for the failed one.
-	kill := stepOpts.KillOnBadExit != "0" && (stepOpts.KillOnBadExit != "" || app.isMPI)
+	failed := (x.Status != 0 || x.Signal != 0) && !s.hasSavedCheckpoint(x)
 	switch {
 	case s.start.OOMKillStep && x.Signal == job.OOMSignal:
 		app.terminate((*stepRunner).abort)
-	case kill && (x.Status != 0 || x.Signal != 0) && !s.hasSavedCheckpoint(x):
+	case failed && stepOpts.KillOnBadExit != "" && stepOpts.KillOnBadExit != "0":
 		app.terminate((*stepRunner).terminateAfterFailure)
 	case stepOpts.Wait > 0:
 		app.waitTimer.Do(func() {
@@ -109,6 +108,10 @@ func (app *application) taskExited(s *stepRunner, x *api.TaskExit) {
 				app.terminate((*stepRunner).terminateAfterWait)
 			})
 		})
+	}
+	if s.mpiType() != "" {
+		app.clients.exit(s.start.TaskOffset+x.Task, failed && stepOpts.KillOnBadExit == "")
+		app.terminateIfMPIFailed()
 	}
 }
 

@@ -67,6 +67,28 @@ func (l *stepLayout) assignGRES(n *stepNode) error {
 	return nil
 }
 
+// usableGRES returns the GRES that the step may use on a node: those that it holds and, if neither it nor its job
+// says how many GPUs it wants, the GPUs that came with an exclusive node. It does not hold those, so that steps
+// which divide a node's CPUs still run at the same time.
+func (l *stepLayout) usableGRES(j *job.Job, n *stepNode) []job.GRESShare {
+	namesGPUs := func(g *job.GRESRequest) bool {
+		return slices.ContainsFunc(slices.Concat(g.PerNode, g.PerJob, g.PerSocket, g.PerTask), func(it gres.Item) bool { return isGPU(it.Name) })
+	}
+	holdsGPUs := slices.ContainsFunc(n.part.GRES, func(d job.GRESShare) bool { return isGPU(d.Name) })
+	if l.req.NoGRES || l.req.Hidden || holdsGPUs || namesGPUs(&l.req.GRES) || namesGPUs(&j.Request.GRES) {
+		return n.part.GRES
+	}
+	usable := slices.Clone(n.part.GRES)
+	for _, d := range n.share.GRES {
+		if d.Name == gres.GPU {
+			usable = append(usable, d)
+		}
+	}
+	return usable
+}
+
+func isGPU(name string) bool { return name == gres.GPU || name == gres.Shard }
+
 // countWhole returns how many devices of a GRES name in list are not MIG slices.
 func countWhole(list []job.GRESShare, name string) (count uint64) {
 	for _, d := range list {

@@ -311,3 +311,34 @@ func TestLayout_BroadcastSkipsSpares(t *testing.T) {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
+
+// The job of newRunningJob has requested no GPUs, like one that got them through --exclusive.
+func TestLayout_StepUsesGPUsOfExclusiveNodeWithoutHoldingThem(t *testing.T) {
+	c := newCore(t)
+	oneGPU := job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 1}}}
+	for _, tt := range []struct {
+		name         string
+		job          job.GRESRequest
+		req          api.StepRequest
+		usable, held uint64
+	}{
+		{name: "default", usable: 2},
+		{name: "exact", req: api.StepRequest{Exact: true}, usable: 2},
+		{name: "--gres=none", req: api.StepRequest{NoGRES: true}},
+		{name: "the step asks", req: api.StepRequest{GRES: oneGPU}, usable: 1, held: 1},
+		{name: "the job asks", job: oneGPU, usable: 1, held: 1},
+		{name: "external launcher", req: api.StepRequest{AllGRES: true}, usable: 2, held: 2},
+	} {
+		j := newRunningJob(c)
+		j.Request.GRES = tt.job
+		tt.req.Relative = -1
+		l, _, err := layoutStep(c.Snapshot(), j, &tt.req)
+		if err != nil {
+			t.Fatalf("%s: %v", tt.name, err)
+		}
+		n := &l.nodes[0]
+		if usable := countWhole(l.usableGRES(j, n), gres.GPU); usable != tt.usable || n.gpus() != tt.held {
+			t.Errorf("%s: the step can use %d GPUs and holds %d, want %d and %d", tt.name, usable, n.gpus(), tt.usable, tt.held)
+		}
+	}
+}

@@ -158,7 +158,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		}
 		out := api.GrantNode{Name: n.share.Name, Address: address, Preferred: preferredAddresses(snap.Node(n.share.Node)),
 			CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
-			Devices: placement.WithShardedGPUs(snap.Node(n.share.Node), n.part.GRES), PerTask: l.perTaskGRES(), Tasks: n.ranks, Cores: n.part.Cores}
+			Devices: placement.WithShardedGPUs(snap.Node(n.share.Node), l.usableGRES(j, n)), PerTask: l.perTaskGRES(), Tasks: n.ranks, Cores: n.part.Cores}
 		out.X11 = !g.Hidden && !g.Attach && j.Request.X11.Selects(n.index, len(j.Alloc.Workers()))
 		g.Tasks += uint32(len(n.ranks))
 		g.Nodes = append(g.Nodes, out)

@@ -61,15 +61,15 @@ func Main(args []string) (int, error) {
 	return 2, errors.New("the bundle command is internal; use srun --container=BUNDLE")
 }
 
-// Run runs args in the bundle spec.Options.Bundle, with the environment and descriptors of this
+// Run runs args in the bundle spec.Options.Bundle, with the environment env and the descriptors of this
 // process, and returns the task's exit code. If a signal kills the task, Run kills this process with the
 // same signal. dir is the container's directory, which all tasks of the step share.
-func Run(dir string, spec *container.Spec, args []string) (int, error) {
+func Run(dir string, spec *container.Spec, args, env []string) (int, error) {
 	taskDir, err := os.MkdirTemp(dir, "task-")
 	if err != nil {
 		return 0, fmt.Errorf("prepare OCI bundle %s: %w", spec.Options.Bundle, err)
 	}
-	status, err := runTask(taskDir, spec, args)
+	status, err := runTask(taskDir, spec, args, env)
 	os.RemoveAll(taskDir) // noded removes dir, and anything left here, when the step ends
 	if err != nil {
 		return 0, fmt.Errorf("--container=%s: %w", spec.Options.Bundle, err)
@@ -81,7 +81,7 @@ func Run(dir string, spec *container.Spec, args []string) (int, error) {
 	return status.ExitStatus(), nil
 }
 
-func runTask(taskDir string, spec *container.Spec, args []string) (unix.WaitStatus, error) {
+func runTask(taskDir string, spec *container.Spec, args, env []string) (unix.WaitStatus, error) {
 	config, err := readConfig(spec.Options.Bundle)
 	if err != nil {
 		return 0, err
@@ -98,7 +98,7 @@ func runTask(taskDir string, spec *container.Spec, args []string) (unix.WaitStat
 	if err != nil {
 		return 0, err
 	}
-	t, err := newTask(args, edits.ApplyEnv(mergeEnv(config.Process.Env, os.Environ())))
+	t, err := newTask(args, edits.ApplyEnv(mergeEnv(config.Process.Env, env)))
 	if err != nil {
 		return 0, err
 	}
@@ -109,6 +109,10 @@ func runTask(taskDir string, spec *container.Spec, args []string) (unix.WaitStat
 	adaptConfig(config, rootless)
 	addJobMounts(config, spec, self)
 	addDevices(config, spec.Devices, edits)
+	// A CDI specification has its own hook for the loader's cache.
+	if hook, ok := cdi.LdconfigHook(filepath.Join(taskDir, rootDir), edits.LibraryPath); ok && edits.LibraryPath != "" {
+		config.Hooks.CreateContainer = append(config.Hooks.CreateContainer, hook)
+	}
 	if t.Terminal {
 		addConsole(config)
 	}

@@ -182,16 +182,16 @@ func TestResolve_NVIDIAWithoutSpecification(t *testing.T) {
 		got = append(got, filepath.Base(mount.Source)+" "+mount.Target)
 	}
 	want := []string{
+		"nvidia-smi /usr/bin/nvidia-smi",
 		"libcuda.so.570.1 /usr/local/nvidia/lib64/libA.so.1",
 		"libcuda.so.570.1 /usr/local/nvidia/lib64/libcuda.so",
 		"libnvidia-ml.so.570.1 /usr/local/nvidia/lib64/libB.so.1",
-		"nvidia-smi /usr/local/nvidia/bin/nvidia-smi",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("mounts %q, want %q", got, want)
 	}
 	got = edits.ApplyEnv([]string{"PATH=/bin"})
-	want = []string{"LD_LIBRARY_PATH=/usr/local/nvidia/lib64", "PATH=/bin:/usr/local/nvidia/bin"}
+	want = []string{"PATH=/bin", "LD_LIBRARY_PATH=/usr/local/nvidia/lib64"}
 	if !slices.Equal(got, want) {
 		t.Errorf("environment %q, want %q", got, want)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -17,35 +16,27 @@ import (
 	cdispec "tags.cncf.io/container-device-interface/specs-go"
 
 	"muster/job"
-	"muster/noded/container"
 )
 
 // Edits are the changes that a container needs for its devices.
 type Edits struct {
 	Env []string // NAME=value
-	// AppendPath maps variables such as PATH to a directory that is added at the end of their value.
-	AppendPath map[string]string
+	// LibraryPath, if not "", is added at the end of LD_LIBRARY_PATH. A caller that updates the loader's cache clears it.
+	LibraryPath string
 	// Mounts are the driver files and device files, in order.
 	Mounts []job.ContainerMount
 	Hooks  oci.Hooks
 }
 
-// ApplyEnv returns a copy of env, a list of NAME=value entries, with Env and AppendPath applied.
+// ApplyEnv returns a copy of env, a list of NAME=value entries, with Env and LibraryPath applied.
 func (e *Edits) ApplyEnv(env []string) []string {
 	env = slices.Clone(env)
 	for _, entry := range e.Env {
 		env = setVariable(env, entry)
 	}
-	for _, name := range slices.Sorted(maps.Keys(e.AppendPath)) {
-		value := lookupVariable(env, name)
-		if name == "PATH" {
-			value = cmp.Or(value, container.DefaultPath)
-		}
-		dirs := filepath.SplitList(value)
-		if !slices.Contains(dirs, e.AppendPath[name]) {
-			dirs = append(dirs, e.AppendPath[name])
-		}
-		env = setVariable(env, name+"="+strings.Join(dirs, ":"))
+	dirs := filepath.SplitList(lookupVariable(env, "LD_LIBRARY_PATH"))
+	if e.LibraryPath != "" && !slices.Contains(dirs, e.LibraryPath) {
+		env = setVariable(env, "LD_LIBRARY_PATH="+strings.Join(append(dirs, e.LibraryPath), ":"))
 	}
 	return env
 }

@@ -28,13 +28,17 @@ const (
 	maxHookOutput = 2048
 )
 
+// HasCreateHooks reports whether RunCreateHooks has anything to run.
+func (e *Edits) HasCreateHooks() bool {
+	return len(e.Hooks.CreateRuntime)+len(e.Hooks.CreateContainer) > 0
+}
+
 // RunCreateHooks runs the hooks that precede pivot_root(2). The calling thread must be in the
-// container's mount namespace, with all mounts in place below root, including /proc. The root must
+// container's mount namespace, with /proc, /dev and e.Mounts in place below root. The root must
 // still be writable, because NVIDIA's hooks create symbolic links and update the loader's cache. workDir
 // is an empty directory that the hooks may use.
 func (e *Edits) RunCreateHooks(ctx context.Context, root, workDir string) error {
-	hooks := slices.Concat(e.Hooks.CreateRuntime, e.Hooks.CreateContainer)
-	if len(hooks) == 0 {
+	if !e.HasCreateHooks() {
 		return nil
 	}
 	// Hooks find the container's root in the configuration of its bundle.
@@ -45,7 +49,7 @@ func (e *Edits) RunCreateHooks(ctx context.Context, root, workDir string) error 
 	if err := os.WriteFile(filepath.Join(workDir, "config.json"), config, 0o600); err != nil {
 		return fmt.Errorf("prepare CDI hooks: %w", err)
 	}
-	return runHooks(ctx, hooks, oci.StateCreating, workDir)
+	return runHooks(ctx, slices.Concat(e.Hooks.CreateRuntime, e.Hooks.CreateContainer), oci.StateCreating, workDir)
 }
 
 // RunStartHooks runs the hooks that follow pivot_root(2), on a thread inside the container.

@@ -14,10 +14,16 @@ import (
 	"muster/noded/container"
 )
 
-// Directories at which the host's driver appears in a container. NVIDIA's CUDA images search both.
+// Directories at which the host's driver appears in a container.
 const (
 	driverLibDir = "/usr/local/nvidia/lib64"
-	driverBinDir = "/usr/local/nvidia/bin"
+	driverBinDir = "/usr/bin"
+)
+
+// The other parts of the driver that nvidia-container-cli gives a container for computing.
+var (
+	driverPrograms = []string{"nvidia-smi", "nvidia-debugdump", "nvidia-persistenced", "nvidia-cuda-mps-control", "nvidia-cuda-mps-server"}
+	driverSockets  = []string{"/var/run/nvidia-persistenced/socket", "/var/run/nvidia-fabricmanager/socket"}
 )
 
 func isNVIDIA(device container.Device) bool {
@@ -55,13 +61,19 @@ func (e *Edits) addNVIDIADriver(hostRoot string) error {
 			e.addMount(job.ContainerMount{Source: library, Target: filepath.Join(driverLibDir, "libcuda.so"), Flags: flags})
 		}
 	}
-	e.AppendPath = map[string]string{"LD_LIBRARY_PATH": driverLibDir}
-	for _, dir := range filepath.SplitList(container.DefaultPath + ":" + driverBinDir) {
-		program := filepath.Join(hostRoot, dir, "nvidia-smi")
-		if _, err := os.Stat(program); err == nil {
-			e.addMount(job.ContainerMount{Source: program, Target: filepath.Join(driverBinDir, "nvidia-smi"), Flags: flags})
-			e.AppendPath["PATH"] = driverBinDir
-			break
+	e.LibraryPath = driverLibDir
+	for _, name := range driverPrograms {
+		for _, dir := range filepath.SplitList(container.DefaultPath + ":/usr/local/nvidia/bin") {
+			program := filepath.Join(hostRoot, dir, name)
+			if _, err := os.Stat(program); err == nil {
+				e.addMount(job.ContainerMount{Source: program, Target: filepath.Join(driverBinDir, name), Flags: flags})
+				break
+			}
+		}
+	}
+	for _, path := range driverSockets {
+		if _, err := os.Stat(filepath.Join(hostRoot, path)); err == nil {
+			e.addMount(job.ContainerMount{Source: filepath.Join(hostRoot, path), Target: path, Flags: []string{"bind", "nosuid", "nodev"}})
 		}
 	}
 	return nil

@@ -18,6 +18,7 @@ import (
 const (
 	environmentFile = "etc/environment"
 	rcFile          = "etc/rc"
+	volumesFile     = "etc/fstab"
 )
 
 // exactPrefix begins a comment in environmentFile with a quoted NAME=value that enroot's format cannot
@@ -29,6 +30,7 @@ var (
 	variablePattern   = regexp.MustCompile(`\$\{[A-Za-z_]\w*\}`)
 	// workDirPattern matches the lines by which enroot's rcFile is recognized.
 	workDirPattern = regexp.MustCompile(`(?m)^(?:mkdir -p .*\n)?cd "(.*)" && unset OLDPWD \|\| exit 1$`)
+	volumePattern  = regexp.MustCompile(`(?m)^\$\{ENROOT_ROOTFS\}(/\S+) `)
 	escapePattern  = regexp.MustCompile("\\\\([\"$`\\\\])")
 	specialPattern = regexp.MustCompile("[\"$`\\\\]")
 )
@@ -47,7 +49,24 @@ func readEnrootConfig(dir string) (Config, error) {
 		config.WorkDir = escapePattern.ReplaceAllString(match[1], "$1")
 		config.Entrypoint = slices.Clone(rcEntrypoint)
 	}
-	return config, nil
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return Config{}, err
+	}
+	defer root.Close()
+	volumes, err := readConfigFile(root, volumesFile)
+	for _, match := range volumePattern.FindAllStringSubmatch(volumes, -1) {
+		config.Volumes = append(config.Volumes, match[1])
+	}
+	return config, err
+}
+
+// formatVolumes returns the contents of volumesFile.
+func formatVolumes(volumes []string) (text string) {
+	for _, dir := range volumes {
+		text += fmt.Sprintf("${ENROOT_ROOTFS}%s %[1]s none x-create=dir,bind,rw,nosuid,nodev\n", dir)
+	}
+	return text
 }
 
 func readEnrootFiles(dir string) (environment, rc string, err error) {

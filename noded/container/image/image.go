@@ -70,6 +70,7 @@ type Config struct {
 	Env        []string // NAME=value
 	WorkDir    string   // "" means "/"
 	Entrypoint []string // empty if the image has none
+	Volumes    []string // directories that are writable even in a read-only container
 }
 
 // Open fetches, unpacks or mounts the image that source names; see job.Container.Image. An OCI layout

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -54,6 +55,7 @@ func (l *loader) fetchContents(ctx context.Context, digest v1.Hash) (*contents, 
 			Env        []string
 			WorkingDir string
 			Entrypoint []string
+			Volumes    map[string]struct{}
 		}
 	}
 	err = l.fetchMetadata(ctx, &file, func() (io.ReadCloser, error) { return l.source.openBlob(ctx, m.Config) })
@@ -65,6 +67,7 @@ func (l *loader) fetchContents(ctx context.Context, digest v1.Hash) (*contents, 
 		return nil, platformError([]string{platform.String()})
 	}
 	c := &contents{Config: Config{Env: file.Config.Env, WorkDir: file.Config.WorkingDir, Entrypoint: file.Config.Entrypoint}}
+	c.Config.Volumes = slices.Sorted(maps.Keys(file.Config.Volumes))
 	for _, layer := range slices.Backward(m.Layers) {
 		// overlayfs rejects duplicate directories. A repeated layer hides all of its lower occurrence.
 		if !slices.ContainsFunc(c.Layers, func(d v1.Descriptor) bool { return d.Digest == layer.Digest }) {

@@ -82,6 +82,7 @@ func splitRegistry(s string) (host, rest string) {
 			return name.DefaultRegistry, s
 		}
 	}
+	rest = strings.TrimLeft(rest, "/") // scripts join a registry that ends in "#" and a path
 	if slices.Contains(dockerHubHosts, host) {
 		return name.DefaultRegistry, rest
 	}

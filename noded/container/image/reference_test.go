@@ -22,6 +22,7 @@ func TestParseReference(t *testing.T) {
 		{source: "ubuntu:24.04@" + digest, want: hub + "/library/ubuntu@" + digest},
 		{source: "registry.example.com#a/b:24.01-py3", want: "registry.example.com/a/b:24.01-py3"},
 		{source: "registry.example.com:5000/a", want: "registry.example.com:5000/a:latest"},
+		{source: "registry.example.com#/a/b:1", want: "registry.example.com/a/b:1"},
 		{source: "mirror#a.b/c", want: "mirror/a.b/c:latest"},
 		{source: "$oauthtoken@registry.example.com#a", want: "registry.example.com/a:latest", user: "$oauthtoken"},
 		{source: "u@example.com@registry.example.com/a@" + digest, want: "registry.example.com/a@" + digest, user: "u@example.com"},

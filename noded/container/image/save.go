@@ -30,15 +30,24 @@ func CheckSave(path string) error {
 	return os.Remove(file.Name())
 }
 
-// Save atomically writes the directory root, with config, to a squashfs file that Open and enroot can
+// LoaderCacheFile is the path of ldconfig's cache, relative to a root file system.
+const LoaderCacheFile = "etc/ld.so.cache"
+
+// Changes are the differences between a root file system and its saved image.
+type Changes struct {
+	Omit        []string // paths relative to the root
+	LoaderCache []byte   // replaces LoaderCacheFile unless it is nil
+}
+
+// Save atomically writes the directory root, with config and changes, to a squashfs file that Open and enroot can
 // run. It does not modify root, and containers that use an earlier file at path are not affected.
-func Save(ctx context.Context, root string, config Config, path string) error {
+func Save(ctx context.Context, root string, config Config, changes Changes, path string) error {
 	file, err := createBeside(path)
 	if err != nil {
 		return saveError(path, err)
 	}
 	defer file.Close()
-	err = writeSquashfs(ctx, root, config, file)
+	err = writeSquashfs(ctx, root, config, changes, file)
 	if err == nil {
 		err = file.Sync()
 	}
@@ -81,7 +90,10 @@ func createBeside(path string) (*os.File, error) {
 	return file, nil
 }
 
-func writeSquashfs(ctx context.Context, root string, config Config, output *os.File) error {
+// wildcardEscaper quotes the characters that are special in an exclusion of mksquashfs.
+var wildcardEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `(`, `\(`, `...`, `\...`)
+
+func writeSquashfs(ctx context.Context, root string, config Config, changes Changes, output *os.File) error {
 	mksquashfs, err := findMksquashfs()
 	if err != nil {
 		return err
@@ -90,16 +102,13 @@ func writeSquashfs(ctx context.Context, root string, config Config, output *os.F
 	if err != nil {
 		return err
 	}
-	newEnvironment, err := memoryFile(formatEnvironment(config.Env, environment))
-	if err != nil {
-		return err
+	replaced := map[string]string{environmentFile: formatEnvironment(config.Env, environment), rcFile: formatRC(config, rc)}
+	if len(config.Volumes) > 0 {
+		replaced[volumesFile] = formatVolumes(config.Volumes)
 	}
-	defer newEnvironment.Close()
-	newRC, err := memoryFile(formatRC(config, rc))
-	if err != nil {
-		return err
+	if changes.LoaderCache != nil {
+		replaced[LoaderCacheFile] = string(changes.LoaderCache)
 	}
-	defer newRC.Close()
 
 	// Without -exit-on-error, an unreadable file would be saved as an empty file.
 	args := []string{"-noappend", "-all-root", "-no-xattrs", "-no-progress", "-exit-on-error", "-mem", "128M", "-processors", toolThreads()}
@@ -111,14 +120,26 @@ func writeSquashfs(ctx context.Context, root string, config Config, output *os.F
 		return errors.New("/etc in the container is not a directory")
 	}
 	// Pseudo files replace the excluded files. -e must be the last option.
-	args = append(args,
-		"-p", environmentFile+" f 644 0 0 cat /proc/self/fd/3",
-		"-p", rcFile+" f 644 0 0 cat /proc/self/fd/4",
-		"-wildcards", "-e", environmentFile, rcFile)
+	excluded := slices.Clone(changes.Omit)
+	var contents []*os.File
+	for name, text := range replaced {
+		file, err := memoryFile(text)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		args = append(args, "-p", fmt.Sprintf("%s f 644 0 0 cat /proc/self/fd/%d", name, 3+len(contents)))
+		contents = append(contents, file)
+		excluded = append(excluded, name)
+	}
+	args = append(args, "-wildcards", "-e")
+	for _, name := range excluded {
+		args = append(args, wildcardEscaper.Replace(name))
+	}
 
 	run := func(compression ...string) (messages string, err error) {
 		var stderr strings.Builder
-		cmd := toolCommand(ctx, mksquashfs, slices.Concat([]string{root, output.Name()}, compression, args), newEnvironment, newRC)
+		cmd := toolCommand(ctx, mksquashfs, slices.Concat([]string{root, output.Name()}, compression, args), contents...)
 		cmd.Stderr = &stderr
 		err = runTool(cmd)
 		return stderr.String(), err

@@ -28,7 +28,7 @@ func save(t *testing.T, path, name string) {
 	t.Helper()
 	root := t.TempDir()
 	images.WriteFiles(t, root, images.Files{"name": {Data: name}})
-	must(t, Save(t.Context(), root, Config{}, path))
+	must(t, Save(t.Context(), root, Config{}, Changes{}, path))
 }
 
 // hostileSquashfs returns an image with devices, a setuid file, foreign owners and files without
@@ -62,7 +62,7 @@ func TestSave(t *testing.T) {
 	config := Config{Env: []string{"A=new", "B=two\nlines"}, WorkDir: "/work $dir", Entrypoint: []string{"/init"}}
 	must(t, CheckSave(path))
 	wantEmptyDir(t, filepath.Dir(path))
-	must(t, Save(t.Context(), root, config, path))
+	must(t, Save(t.Context(), root, config, Changes{}, path))
 	if after := listTree(t, root); after != before {
 		t.Errorf("Save changed the root from %q to %q", before, after)
 	}
@@ -96,7 +96,7 @@ func TestSave_Errors(t *testing.T) {
 	}
 	root := t.TempDir()
 	images.WriteFiles(t, root, images.Files{"etc": {}})
-	wantContains(t, fmt.Sprint(Save(t.Context(), root, Config{}, dir+"/a.sqsh")), "not a directory")
+	wantContains(t, fmt.Sprint(Save(t.Context(), root, Config{}, Changes{}, dir+"/a.sqsh")), "not a directory")
 	wantEmptyDir(t, dir)
 }
 

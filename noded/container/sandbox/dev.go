@@ -47,7 +47,7 @@ func (m mounter) mountDevices(devices *container.Devices, laterMounts []job.Cont
 	if err != nil {
 		return err
 	}
-	return errors.Join(m.tmpfs("/dev/shm", "1777"), mountFileSystem("mqueue", queues, ""))
+	return errors.Join(m.tmpfs("/dev/shm", "1777"), m.mountFileSystem("mqueue", queues, ""))
 }
 
 // copyDeviceDir reproduces the entries of a directory of the host's /dev.

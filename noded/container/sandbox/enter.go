@@ -36,17 +36,27 @@ type task struct {
 
 // Enter waits for the container in dir and replaces this process with args, running inside it. It returns
 // only on failure, with an exit code.
-func Enter(dir string, spec *container.Spec, args []string) int {
+//
+// The prologs run on the host, where their files are. As with pyxis, they see and change the container's variables.
+func Enter(dir string, spec *container.Spec, prologs []shepherd.Prolog, args []string) int {
 	conn, err := dial(filepath.Join(dir, socketName))
 	if err == nil {
 		defer conn.Close() // only after the error has been printed; see reportTimeout
-		err = enter(conn, spec, args)
+		err = enter(conn, spec, prologs, args)
+	}
+	if code, ok := errors.AsType[prologExit](err); ok {
+		return int(code)
 	}
 	if !errors.Is(err, errReported) {
 		PrintError(err)
 	}
 	return 1
 }
+
+// prologExit is the exit code of a task prolog whose failure has been printed.
+type prologExit int
+
+func (code prologExit) Error() string { return fmt.Sprintf("a task prolog exited with %d", int(code)) }
 
 // PrintError writes an error to the task's standard error, with the node's name if it is known.
 func PrintError(err error) {
@@ -57,16 +67,20 @@ func PrintError(err error) {
 	fmt.Fprintf(os.Stderr, "%s: error%s: %v\n", container.Program, where, err)
 }
 
-func enter(conn *net.UnixConn, spec *container.Spec, args []string) error {
+func enter(conn *net.UnixConn, spec *container.Spec, prologs []shepherd.Prolog, args []string) error {
 	inst, _, err := call(conn, requestEnter, func(line string) { fmt.Fprintf(os.Stderr, "%s: %s\n", container.Program, line) })
 	if err != nil {
 		return err
 	}
+	env, code := shepherd.RunTaskPrologs(prologs, inst.Edits.ApplyEnv(taskEnv(spec, inst.Env, os.Environ())))
+	if code != 0 {
+		return prologExit(code)
+	}
 	t := &task{
 		Args:     args,
-		Env:      inst.Edits.ApplyEnv(taskEnv(spec, inst.Env, os.Environ())),
+		Env:      env,
 		WorkDir:  cmp.Or(spec.Options.WorkDir, inst.WorkDir),
-		FakeRoot: needsFakeRoot(spec, &inst.Settings),
+		FakeRoot: needsFakeRoot(spec),
 	}
 	t.HostDir, _ = os.Getwd() // only a fallback
 	nsenter := []string{"nsenter", "--preserve-credentials"}

@@ -34,7 +34,7 @@ func (inst *instance) runEntrypoint(ctx context.Context, spec *container.Spec, e
 	if err := unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
 	}
-	if needsFakeRoot(spec, &inst.Settings) {
+	if needsFakeRoot(spec) {
 		if err := fakeRoot(); err != nil {
 			return err
 		}

@@ -1,6 +1,8 @@
 package sandbox
 
 import (
+	"cmp"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,10 +14,10 @@ import (
 // localeVariables are not passed to a container, which rarely has the host's locales.
 var localeVariables = []string{"LANG", "LANGUAGE", "LC_ALL"}
 
-// jobVariablePrefixes match the variables that describe a task's place in its job. An image cannot
-// override them.
+// jobVariablePrefixes match the variables that describe a task's place in its job, and its terminal. An
+// image cannot override them.
 var jobVariablePrefixes = []string{
-	"SLURM_", "SLURMD_", "PMI_", "PMIX_", "MUSTER_", "NOTIFY_SOCKET=", "CUDA_VISIBLE_DEVICES=", "ROCR_VISIBLE_DEVICES=",
+	"SLURM_", "SLURMD_", "PMI_", "PMIX_", "MUSTER_", "NOTIFY_SOCKET=", "TERM=", "CUDA_VISIBLE_DEVICES=", "ROCR_VISIBLE_DEVICES=",
 }
 
 // isJobEntry reports whether a NAME=value entry matches jobVariablePrefixes.
@@ -105,9 +107,14 @@ func taskEnv(spec *container.Spec, containerEnv, jobEnv []string) environment {
 			env.set(name, value)
 		}
 	}
-	if spec.Batch {
-		env.set("PATH", env.get("PATH")+":"+container.BinDir) // the script is likely to call srun
-	} else if env.has("PYTORCH_VERSION") {
+	if path := env.get("PATH"); !slices.Contains(filepath.SplitList(path), container.BinDir) {
+		env.set("PATH", cmp.Or(path, container.DefaultPath)+":"+container.BinDir)
+	}
+	// As in enroot's 50-slurm-pmi hook, the image's PMIx library must choose the same plugins as the node's.
+	env.setDefault("PMIX_MCA_ptl", env.get("PMIX_PTL_MODULE"))
+	env.setDefault("PMIX_MCA_psec", env.get("PMIX_SECURITY_MODE"))
+	env.setDefault("PMIX_MCA_gds", env.get("PMIX_GDS_MODULE"))
+	if !spec.Batch && env.has("PYTORCH_VERSION") {
 		addPyTorchVariables(&env)
 	}
 	return env

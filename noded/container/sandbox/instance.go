@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"runtime"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
+	"muster/job"
 	"muster/noded/container"
 	"muster/noded/container/cdi"
 )
@@ -24,7 +25,7 @@ type namespaceKind struct {
 }
 
 func namespaceKinds(s *settings) []namespaceKind {
-	kinds := []namespaceKind{{"user", "user", 0}, {"mount", "mnt", unix.CLONE_NEWNS}}
+	kinds := []namespaceKind{{"user", "user", 0}, {"mount", "mnt", unix.CLONE_NEWNS}, {"cgroup", "cgroup", unix.CLONE_NEWCGROUP}}
 	if s.UnshareNet {
 		kinds = append(kinds, namespaceKind{"net", "net", unix.CLONE_NEWNET})
 	}
@@ -48,9 +49,10 @@ func createInstance(ctx context.Context, spec *container.Spec, root *rootFS, edi
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that the thread exits with the goroutine
+		cgroups := ownCgroupMounts()
 		err := inst.unshare()
 		if err == nil {
-			err = inst.enterRoot(ctx, spec, root)
+			err = inst.enterRoot(ctx, spec, root, cgroups)
 		}
 		if err == nil && inst.Settings.Entrypoint {
 			err = inst.runEntrypoint(ctx, spec, root.image.Config.Entrypoint, notify)
@@ -99,25 +101,31 @@ func enableLoopback() error {
 
 // enterRoot completes the container's file system and makes it the root of the calling thread's mount
 // namespace.
-func (inst *instance) enterRoot(ctx context.Context, spec *container.Spec, root *rootFS) error {
-	m := mounter{root: root.path}
-	// This precedes all mounts, so that the changes cannot reach the host through a mount of /etc.
-	if err := m.addUser(spec, &inst.Settings); err != nil {
+//
+// Later mounts cover earlier ones, so the order is: system directories, drivers, and then those of mountUserFiles.
+func (inst *instance) enterRoot(ctx context.Context, spec *container.Spec, root *rootFS, cgroups []job.ContainerMount) error {
+	s := &inst.Settings
+	m := mounter{root: root.path, onCreate: func(path string) error { return root.markTransient(transientMountPoint, path) }}
+	// These precede all mounts, so that the changes cannot reach the host through a mount of /etc.
+	if err := m.addUser(spec, s); err != nil {
 		return err
 	}
-	if err := m.mountAll(spec, &inst.Settings, inst.Edits.Mounts); err != nil {
+	m.copyTimeZone("/")
+	if err := m.mountSystem(cgroups); err != nil {
 		return err
 	}
-	m.createDir(containerHome(spec, &inst.Settings))
+	if err := m.mountDevices(&spec.Devices, slices.Concat(inst.Edits.Mounts, s.Mounts), s.UnshareIPC); err != nil {
+		return err
+	}
+	if err := m.addDriver(ctx, root, inst.Edits); err != nil {
+		return fmt.Errorf("add device driver: %w", err)
+	}
+	m.createVolumes(root.image.Config.Volumes, s)
+	if err := m.mountUserFiles(spec, s); err != nil {
+		return err
+	}
+	m.createHome(containerHome(spec, s))
 	m.createDir(inst.WorkDir)
-
-	hookDir := filepath.Join(root.temp.Dir, "hooks")
-	if err := os.Mkdir(hookDir, 0o700); err != nil {
-		return err
-	}
-	if err := inst.Edits.RunCreateHooks(ctx, root.path, hookDir); err != nil {
-		return err
-	}
 	if err := pivotRoot(root.path); err != nil {
 		return fmt.Errorf("change the root directory: %w", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"muster/internal/atomicfile"
 	"muster/job"
 	"muster/noded/container"
 	"muster/noded/container/cdi"
@@ -22,20 +23,8 @@ const (
 	commandsProgram = "muster-cmds" // the target of the symbolic links that provide Slurm's commands
 )
 
-// mountAll gives a container all of its mounts. Later mounts cover earlier ones, so the order is: system
-// directories, drivers, the home directory, the site's and the user's mounts, and the job's own files.
-func (m mounter) mountAll(spec *container.Spec, s *settings, driverMounts []job.ContainerMount) error {
-	if err := m.mountSystem(); err != nil {
-		return err
-	}
-	if err := m.mountDevices(&spec.Devices, slices.Concat(driverMounts, s.Mounts), s.UnshareIPC); err != nil {
-		return err
-	}
-	for _, entry := range driverMounts {
-		if err := m.mount(entry); err != nil {
-			return fmt.Errorf("add device driver: %w", err)
-		}
-	}
+// mountUserFiles mounts, in this order, the home directory, the site's and the user's mounts, and the job's own files.
+func (m mounter) mountUserFiles(spec *container.Spec, s *settings) error {
 	if s.MountHome {
 		if err := m.mountHome(spec, s); err != nil {
 			return err
@@ -51,14 +40,19 @@ func (m mounter) mountAll(spec *container.Spec, s *settings, driverMounts []job.
 			return err
 		}
 	}
+	if dir := os.Getenv("PMIX_SERVER_TMPDIR"); filepath.IsAbs(dir) { // scripts test for the mount of enroot's hook
+		if err := m.bind(dir, dir, "nofail"); err != nil {
+			return err
+		}
+	}
 	return errors.Join(m.mountPrograms(spec.BinDir), m.mountTerminalMultiplexer(spec.Devices.Denied))
 }
 
 // pathsToCreate returns the files and mount points that a container may need to add to its image.
 func pathsToCreate(spec *container.Spec, edits *cdi.Edits) []string {
-	paths := append([]string{passwdFile, homeDir(spec)}, spec.SharedPaths...)
+	paths := append([]string{passwdFile, homeDir(spec), "/var/run"}, spec.SharedPaths...)
 	if len(edits.Mounts) > 0 {
-		paths = append(paths, "/etc/ld.so.conf.d/driver.conf") // NVIDIA's hook adds a file there
+		paths = append(paths, driverConfig)
 	}
 	for _, entry := range slices.Concat(edits.Mounts, spec.Site.Mounts, spec.Options.Mounts) {
 		paths = append(paths, entry.Target)
@@ -67,17 +61,65 @@ func pathsToCreate(spec *container.Spec, edits *cdi.Edits) []string {
 }
 
 // mountSystem mounts the same system directories as enroot, except /dev.
-func (m mounter) mountSystem() error {
+func (m mounter) mountSystem(cgroups []job.ContainerMount) error {
 	err := errors.Join(
 		m.bind("/proc", "/proc"),
 		m.bind("/sys", "/sys", "ro"),
 		m.tmpfs("/tmp", "1777"),
 		m.tmpfs("/run", "755"),
 	)
+	for _, dir := range []string{"/var/run", "/var/lock"} { // most images link them into /run
+		if path, _ := m.resolve(dir); path != filepath.Join(m.root, "run") {
+			err = errors.Join(err, m.mount(job.ContainerMount{Source: job.MountTmpfs, Target: dir, Flags: []string{"nosuid", "mode=755", "nofail"}}))
+		}
+	}
 	for _, path := range hostFiles {
 		err = errors.Join(err, m.bind(path, path, "ro", "nofail"))
 	}
+	for _, entry := range cgroups {
+		err = errors.Join(err, m.mount(entry))
+	}
 	return err
+}
+
+// createVolumes creates the image's volumes. In a read-only container, a mount of each on itself keeps it writable.
+// Programs can often run without them, so errors are left for them to report.
+func (m mounter) createVolumes(volumes []string, s *settings) {
+	for _, dir := range volumes {
+		m.createDir(dir)
+		if path, err := m.resolve(dir); err == nil && !s.Writable {
+			m.bind(path, dir)
+		}
+	}
+}
+
+const localTime = "/etc/localtime"
+
+// copyTimeZone gives the container the time zone of the host, whose root directory is hostRoot. A mount would
+// keep packages from replacing the file. The container can run without it, so errors are ignored.
+func (m mounter) copyTimeZone(hostRoot string) {
+	zone, err := os.Readlink(filepath.Join(hostRoot, localTime))
+	if err != nil {
+		return // as with enroot, only a link is copied
+	}
+	if !filepath.IsAbs(zone) {
+		zone = filepath.Join("/etc", zone)
+	}
+	etc, etcErr := m.resolve("/etc")
+	path, pathErr := m.resolve(zone)
+	if etcErr != nil || pathErr != nil {
+		return
+	}
+	if _, err := os.Stat(path); err != nil {
+		data, err := os.ReadFile(filepath.Join(hostRoot, zone))
+		if err != nil || os.MkdirAll(filepath.Dir(path), 0o755) != nil || atomicfile.Write(path, data, 0o644) != nil {
+			return
+		}
+	}
+	link := filepath.Join(etc, filepath.Base(localTime))
+	if old, _ := os.Readlink(link); old != zone && os.Symlink(zone, link+".new") == nil {
+		os.Rename(link+".new", link)
+	}
 }
 
 // homeDir returns the user's home directory on the host.

@@ -124,7 +124,7 @@ func (m *monitor) build(ctx context.Context) error {
 		return err
 	}
 	defer named.unlock()
-	m.root, m.instance, err = named.attach(m.spec, newPaths)
+	m.root, m.instance, err = named.attach(ctx, m.spec, newPaths)
 	if err != nil {
 		return err
 	}

@@ -82,7 +82,11 @@ func parseMountFlags(flags []string) (mountOptions, error) {
 
 // mounter mounts file systems below the root directory of a container, in the calling thread's mount
 // namespace. It resolves targets as they will resolve inside the container.
-type mounter struct{ root string }
+type mounter struct {
+	root string
+	// onCreate, if not nil, is called before a mount point or one of its parents is created in the root file system.
+	onCreate func(path string) error
+}
 
 // resolve returns the current path of a path inside the container.
 func (m mounter) resolve(target string) (string, error) { return securejoin.SecureJoin(m.root, target) }
@@ -128,9 +132,9 @@ func (m mounter) mountWith(entry job.ContainerMount, options mountOptions) error
 	case job.MountDetach:
 		return nil
 	case job.MountTmpfs:
-		err = mountFileSystem("tmpfs", target, strings.Join(options.data, ","))
+		err = m.mountFileSystem("tmpfs", target, strings.Join(options.data, ","))
 	default:
-		err = bindMount(entry.Source, target)
+		err = m.bindMount(entry.Source, target)
 	}
 	if err != nil {
 		return err
@@ -146,14 +150,14 @@ func (m mounter) mountWith(entry job.ContainerMount, options mountOptions) error
 	return nil
 }
 
-func mountFileSystem(kind, target, data string) error {
-	if err := createMountPoint(target, true); err != nil {
+func (m mounter) mountFileSystem(kind, target, data string) error {
+	if err := m.createMountPoint(target, true); err != nil {
 		return err
 	}
 	return unix.Mount(kind, target, kind, 0, data)
 }
 
-func bindMount(source, target string) error {
+func (m mounter) bindMount(source, target string) error {
 	tree, err := cloneTree(source, true)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
 		return fmt.Errorf("source path does not exist on this node: %s; create it, or correct --container-mounts", source)
@@ -169,14 +173,14 @@ func bindMount(source, target string) error {
 	if err != nil {
 		return err
 	}
-	if err := createMountPoint(target, info.IsDir()); err != nil {
+	if err := m.createMountPoint(target, info.IsDir()); err != nil {
 		return err
 	}
 	return attachTree(tree, target)
 }
 
 // createMountPoint creates a directory or an empty file, unless one exists.
-func createMountPoint(path string, isDir bool) error {
+func (m mounter) createMountPoint(path string, isDir bool) error {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && isDir && !info.IsDir():
@@ -185,6 +189,10 @@ func createMountPoint(path string, isDir bool) error {
 		return errors.New("the source is a file, but the target is a directory")
 	case err == nil:
 		return nil
+	}
+	err = m.announceCreation(path)
+	switch {
+	case err != nil:
 	case isDir:
 		err = os.MkdirAll(path, 0o755)
 	default:
@@ -197,6 +205,27 @@ func createMountPoint(path string, isDir bool) error {
 		return fmt.Errorf("create mount point: %w", pathErr.Err)
 	}
 	return err
+}
+
+// announceCreation calls m.onCreate for path and its missing parents, unless they are below another mount.
+func (m mounter) announceCreation(path string) error {
+	var root, parent unix.Stat_t
+	if m.onCreate == nil || unix.Stat(m.root, &root) != nil {
+		return nil
+	}
+	var missing []string
+	for ; path != m.root && unix.Lstat(path, &parent) != nil; path = filepath.Dir(path) {
+		missing = append(missing, path)
+	}
+	if path != m.root && parent.Dev != root.Dev {
+		return nil
+	}
+	for _, path := range missing {
+		if err := m.onCreate(path); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // cloneTree returns a detached bind mount of path.

@@ -1,6 +1,8 @@
 package sandbox
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -70,7 +72,7 @@ func TestCreateMountPoint(t *testing.T) {
 		path      string
 		isDir, ok bool
 	}{{"/a/b/dir", true, true}, {"/c/d/file", false, true}, {"/file", false, true}, {"/file", true, false}, {"/a", false, false}, {"/file/x", true, false}} {
-		err := createMountPoint(root+tt.path, tt.isDir)
+		err := mounter{root: root}.createMountPoint(root+tt.path, tt.isDir)
 		if info, statErr := os.Stat(root + tt.path); (err == nil) != tt.ok || tt.ok && (statErr != nil || info.IsDir() != tt.isDir) {
 			t.Errorf("%+v: got errors %v and %v", tt, err, statErr)
 		}
@@ -85,12 +87,13 @@ func TestCreateMountPoint(t *testing.T) {
 
 func TestShadowDirs_FollowsLinksOfImage(t *testing.T) {
 	image, host := t.TempDir(), t.TempDir()
+	must(t, errors.Join(os.MkdirAll(image+"/usr/lib", 0o755), os.Mkdir(image+"/etc", 0o755), os.MkdirAll(image+host, 0o755)))
 	must(t, os.Symlink("usr/lib", image+"/lib"))
 	must(t, os.Symlink(host, image+"/home"))
 	for _, tt := range []struct{ lower, path, want string }{
-		{image, "/lib/driver/libcuda.so", "/usr/lib/driver"},
+		{image, "/lib/driver/libcuda.so", "/usr/lib"},
 		{image + "/", "/etc/passwd", "/etc"},
-		{image, "/home/alice/file", host + "/alice"},
+		{image, "/home/alice/file", host},
 		{"/", "/etc/passwd", "/etc"},
 	} {
 		upper := t.TempDir()
@@ -133,5 +136,59 @@ func TestMountHome_MissingDirectoryFailsOnlyOnRequest(t *testing.T) {
 		if err := (mounter{root: t.TempDir()}).mountHome(spec, &settings{MountHome: true}); (err != nil) != fails {
 			t.Errorf("option %v: got error %v", option, err)
 		}
+	}
+}
+
+func TestCgroupMounts(t *testing.T) {
+	for _, tt := range []struct{ name, cgroups, mountInfo, want string }{
+		{"v2", "0::/muster/job_1/step_0\n", "35 24 0:30 / /sys/fs/cgroup rw shared:9 - cgroup2 cgroup2 rw,nsdelegate\n",
+			"/sys/fs/cgroup/muster/job_1/step_0 /sys/fs/cgroup"},
+		{"v2 below the root of a host that is a container", "0::/host/job_1\n", "35 24 0:30 /host /sys/fs/cgroup rw - cgroup2 none rw\n",
+			"/sys/fs/cgroup/job_1 /sys/fs/cgroup"},
+		{"v1", "3:cpu,cpuacct:/a\n2:memory:/b\n1:name=systemd:/\n0::/c\n", `30 24 0:27 / /sys/fs/cgroup ro - tmpfs tmpfs ro
+31 30 0:28 / /sys/fs/cgroup/cpu,cpuacct rw - cgroup cgroup rw,cpu,cpuacct
+32 30 0:29 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory
+33 30 0:30 / /sys/fs/cgroup/systemd rw - cgroup cgroup rw,name=systemd
+`, "/sys/fs/cgroup/cpu,cpuacct/a /sys/fs/cgroup/cpu,cpuacct /sys/fs/cgroup/memory/b /sys/fs/cgroup/memory"},
+		{"outside the mount", "0::/other\n", "35 24 0:30 /host /sys/fs/cgroup rw - cgroup2 none rw\n", ""},
+	} {
+		var got []string
+		for _, mount := range cgroupMounts(tt.cgroups, tt.mountInfo) {
+			got = append(got, mount.Source, mount.Target)
+		}
+		if got := strings.Join(got, " "); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestCopyTimeZone(t *testing.T) {
+	host, m := t.TempDir(), mounter{root: t.TempDir()}
+	must(t, errors.Join(os.Mkdir(host+"/etc", 0o755), os.Mkdir(host+"/zones", 0o755), os.Mkdir(m.root+"/etc", 0o755)))
+	must(t, errors.Join(os.WriteFile(host+"/zones/Tokyo", []byte("JST"), 0o644), os.Symlink("../zones/Tokyo", host+localTime)))
+	must(t, os.WriteFile(m.root+localTime, []byte("UTC"), 0o644))
+	m.copyTimeZone(host)
+	link, _ := os.Readlink(m.root + localTime)
+	if zone, err := os.ReadFile(m.root + link); link != "/zones/Tokyo" || string(zone) != "JST" {
+		t.Errorf("%s links to %q with %q (error: %v), want the host's zone", localTime, link, zone, err)
+	}
+}
+
+func TestRemoveTransient_KeepsWhatTheUserFilled(t *testing.T) {
+	root := &rootFS{path: t.TempDir(), changesDir: t.TempDir()}
+	m := mounter{root: root.path, onCreate: func(path string) error { return root.markTransient(transientMountPoint, path) }}
+	must(t, os.Mkdir(root.path+"/of-image", 0o755))
+	for path, isDir := range map[string]bool{"/of-image": true, "/a/b/file": false, "/a/dir": true, "/used/dir": true, "/used/file": false, "/written": false} {
+		must(t, m.createMountPoint(root.path+path, isDir))
+	}
+	must(t, errors.Join(os.WriteFile(root.path+"/used/dir/result", nil, 0o644), os.WriteFile(root.path+"/written", []byte("x"), 0o644)))
+	must(t, root.removeTransient(t.Context()))
+	var left []string
+	must(t, fs.WalkDir(os.DirFS(root.path), ".", func(path string, _ fs.DirEntry, err error) error {
+		left = append(left, path)
+		return err
+	}))
+	if want := []string{".", "of-image", "used", "used/dir", "used/dir/result", "written"}; !slices.Equal(left, want) {
+		t.Errorf("got %q, want %q", left, want)
 	}
 }

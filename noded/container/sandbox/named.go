@@ -136,7 +136,7 @@ func (c *namedContainer) reopenImage(ctx context.Context, source *imageSource, r
 
 // attach mounts the container's root file system. It also returns a running instance if the step should
 // join one, and nil if the step needs its own.
-func (c *namedContainer) attach(spec *container.Spec, newPaths []string) (*rootFS, *instance, error) {
+func (c *namedContainer) attach(ctx context.Context, spec *container.Spec, newPaths []string) (*rootFS, *instance, error) {
 	root, err := newRootFS(c.store, c.image)
 	if err != nil {
 		return nil, nil, err
@@ -151,7 +151,10 @@ func (c *namedContainer) attach(spec *container.Spec, newPaths []string) (*rootF
 		return nil, nil, err
 	}
 	if mount == nil {
-		return root, nil, root.mountOverlay(newPaths)
+		if err := root.mountOverlay(newPaths); err != nil {
+			return nil, nil, err
+		}
+		return root, nil, root.removeTransient(ctx)
 	}
 	defer mount.Close()
 	return root, joined, root.attach(mount)

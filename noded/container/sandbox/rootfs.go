@@ -115,8 +115,8 @@ func (r *rootFS) mountOverlay(newPaths []string) error {
 	}
 }
 
-// shadowDirs creates the parents of the given paths in upper. An image directory may belong to another
-// user, whose directories the overlay could not copy up. Errors surface when the paths are created.
+// shadowDirs creates in upper the parents that the given paths have in lower. An image directory may belong
+// to another user, whose directories the overlay could not copy up. Errors surface when the paths are created.
 func shadowDirs(upper, lower string, paths []string) {
 	root, err := os.OpenRoot(upper)
 	if err != nil {
@@ -125,9 +125,20 @@ func shadowDirs(upper, lower string, paths []string) {
 	defer root.Close()
 	for _, path := range paths {
 		if resolved, err := securejoin.SecureJoin(lower, filepath.Dir(path)); err == nil {
-			root.MkdirAll("./"+strings.TrimPrefix(resolved, filepath.Clean(lower)), 0o755)
+			root.MkdirAll("./"+strings.TrimPrefix(existingParent(resolved), filepath.Clean(lower)), 0o755)
 		}
 	}
+}
+
+// existingParent returns the nearest directory that exists, starting with the absolute path dir.
+func existingParent(dir string) string {
+	for dir != "/" {
+		if info, err := os.Stat(dir); err == nil && info.IsDir() {
+			break
+		}
+		dir = filepath.Dir(dir)
+	}
+	return dir
 }
 
 // clone returns a detached copy of the mount, which another monitor can pass to attach.

@@ -26,20 +26,21 @@ func TestTaskEnv(t *testing.T) {
 		{name: "--container-env", spec: container.Spec{Options: job.Container{Env: []string{"A", "B", "LANG"}}}, image: "A=image B=image", job: "A=job LANG=C", added: "B=image"},
 		{name: "locale", job: "LANG=C LC_ALL=C LC_TIME=C", removed: "LANG=C LC_ALL=C"},
 		{name: "job variables win", image: "SLURM_PROCID=9 PMIX_MCA_gds=hash", job: "SLURM_PROCID=0", added: "PMIX_MCA_gds=hash"},
+		{name: "terminal", image: "TERM=xterm", job: "TERM=dumb"},
+		{name: "PMIx plugins", job: "PMIX_SECURITY_MODE=native PMIX_GDS_MODULE=hash", added: "PMIX_MCA_psec=native PMIX_MCA_gds=hash"},
 		{name: "no PyTorch", job: step},
 		{name: "PyTorch", image: "PYTORCH_VERSION=2", job: step,
 			added: "PYTORCH_VERSION=2 RANK=3 LOCAL_RANK=1 WORLD_SIZE=4 MASTER_ADDR=gpu07 MASTER_PORT=61001 OMP_NUM_THREADS=1"},
 		{name: "PyTorch with exported values", image: "PYTORCH_VERSION=2", job: step + " RANK=0 WORLD_SIZE=16 MASTER_ADDR=head MASTER_PORT=1 OMP_NUM_THREADS=8",
 			added: "PYTORCH_VERSION=2 RANK=3 LOCAL_RANK=1", removed: "RANK=0"},
-		{name: "batch script", spec: container.Spec{Batch: true}, image: "PYTORCH_VERSION=2 PATH=/bin", job: step,
-			added: "PYTORCH_VERSION=2 PATH=/bin:" + container.BinDir},
+		{name: "batch script", spec: container.Spec{Batch: true}, image: "PYTORCH_VERSION=2", job: step, added: "PYTORCH_VERSION=2"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			want := slices.DeleteFunc(strings.Fields(tt.job+" "+tt.added), func(entry string) bool {
+			want := slices.DeleteFunc(strings.Fields(tt.job+" "+tt.added+" PATH=/bin:"+container.BinDir), func(entry string) bool {
 				return slices.Contains(strings.Fields(tt.removed), entry)
 			})
-			got := []string(taskEnv(&tt.spec, strings.Fields(tt.image), strings.Fields(tt.job)))
+			got := []string(taskEnv(&tt.spec, strings.Fields(tt.image+" PATH=/bin"), strings.Fields(tt.job)))
 			slices.Sort(got)
 			slices.Sort(want)
 			if !slices.Equal(got, want) {
@@ -55,7 +56,7 @@ func TestWithAccount(t *testing.T) {
 		{"empty file", "", entry + "\n"},
 		{"ID has another name", "ubuntu:x:1000:1000:::\n", entry + "\nubuntu:x:1000:1000:::\n"},
 		{"name has another ID", "root:x:0:0:::\nuser:x:5:5:::\n", entry + "\nroot:x:0:0:::\n"},
-		{"already present", "user:x:1000:1000:::/bin/zsh\n", "user:x:1000:1000:::/bin/zsh\n"},
+		{"another home", "user:x:1000:1000::/old:/bin/sh\n", entry + "\n"},
 	}
 	for _, tt := range tests {
 		if got := withAccount(tt.text, entry); got != tt.want {
@@ -82,7 +83,7 @@ func TestAddUser_StaysInsideRoot(t *testing.T) {
 	if _, err := os.Lstat(victim); err == nil {
 		t.Error("a file outside the root was written")
 	}
-	if group, err := os.ReadFile(root + groupFile); string(group) != "root:x:0:\n" {
+	if group, err := os.ReadFile(root + groupFile); !strings.HasPrefix(string(group), "root:x:0:\n") {
 		t.Errorf("got group file %q (error: %v), want an entry for root", group, err)
 	}
 }

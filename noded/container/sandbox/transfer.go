@@ -43,7 +43,11 @@ func Transfer(cacheDir string, maxBytes int64, program, name string) error {
 		_, err := fmt.Println(os.Getenv("SLURMD_NODENAME"))
 		return err
 	}
-	err = runTar(entry.Dir, "--create", "--sparse", originFile, upperDir)
+	args := []string{"--create", "--sparse", originFile, upperDir}
+	if _, err := os.Stat(filepath.Join(entry.Dir, transientFile)); err == nil {
+		args = append(args, transientFile)
+	}
+	err = runTar(entry.Dir, args...)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 1 {
 		return nil // a running step has changed a file, which tar has reported
 	}

@@ -23,7 +23,9 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 	}
 	user := container.User{UID: l.Uid, GID: l.Gid, Name: l.User, Group: l.Group}
 	if entry, err := p.Names.User(ctx, l.Uid); err == nil {
+		user.FullName = entry.FullName
 		user.Home = entry.Home
+		user.Shell = entry.Shell
 	}
 	return &container.Spec{
 		Options:     *h.group.Options.Container,

@@ -204,6 +204,8 @@ func stepDifferences() []knownDifference {
 			reason: "A step with `--gres=none` never gets GPUs. Slurm gives it some if the job has `--ntasks-per-gpu`."},
 		{where: `record:\[-n2 --external-launcher\] (SLURMD_TRES_BIND|` + gpuVariables + ")", key: ".*--gpus-per-task.*",
 			reason: "A step with `--external-launcher` gets the variables for all of the job's GPUs. Slurm omits them if the job has `--gpus-per-task`."},
+		{where: `record:.* ` + gpuVariables, key: `step: (sbatch|salloc) .*--exclusive( --mem=\d+| --hint=\w+)*`, want: `\(unset\)|\(not there\)`,
+			reason: "If a job holds GPUs only because of `--exclusive`, its steps can use them. In Slurm they must request them."},
 		{where: `record:.* TMPDIR`, want: `/tmp \| .*\(unset\).*`, got: "/tmp",
 			reason: "Muster sets `TMPDIR` for every task; Slurm sets it only for the first task on each node."},
 		{where: `record:.* SLURM_STEP_GPUS`, want: "0", got: `0( \| \d)+`,

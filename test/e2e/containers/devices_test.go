@@ -33,10 +33,17 @@ func TestDevices(t *testing.T) {
 			head -c1 /dev/accel$SLURM_STEP_GPUS > /dev/null
 			cat /usr/lib/libdriver.so; echo $DRIVER'`, "driver\nloaded")
 		sh.expect(`srun -Q --container-image=$IMAGE sh -c 'test ! -e /dev/accel0 && test ! -e /usr/lib/libdriver.so && echo "[$DRIVER]"'`, "[]")
+		sh.expect(`salloc -Q -N1 --exclusive sh -c 'srun --container-image=$IMAGE sh -c "echo \$SLURM_STEP_GPUS"
+			srun --gres=none sh -c "echo [\$SLURM_STEP_GPUS]"'`, "0,1\n[]")
 
 		if os.Getuid() != 0 {
 			return // only root can create device files and cgroups
 		}
+		sh.export("LIMIT", "cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null || true")
+		sh.expect(`srun -Q --mem=300M --container-image=$IMAGE sh -c "$LIMIT"
+			salloc -Q --mem=300M srun --mem=200M --container-image=$IMAGE sh -c "$LIMIT"
+			sbatch -Q --wait -o out --mem=100M --container-image=$IMAGE --wrap "$LIMIT" >/dev/null; grep -x '[0-9]*' out`, "314572800\n209715200\n104857600")
+
 		// Mounting another job's device does not help. The fake devices have no driver, so an open that
 		// the cgroup allows fails with ENXIO.
 		sh.export("DEVICES", filepath.Join(s.Dir, "dev", "n1"))

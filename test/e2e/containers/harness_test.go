@@ -59,6 +59,7 @@ var baseImageConfig = images.Config{
 	Env:        []string{"PATH=/opt/bin:/usr/bin:/bin", "FROM_IMAGE=image"},
 	WorkingDir: "/workspace",
 	Entrypoint: []string{"/opt/bin/entrypoint"},
+	Volumes:    map[string]struct{}{"/volume": {}},
 }
 
 var baseImageFiles = images.Files{

@@ -28,6 +28,7 @@ var optionCases = []struct{ name, script, want string }{
 	{"mounts", `mkdir data; echo a > data/a; echo b > b
 		in_image --container-mounts=./data:/data,$PWD/b:/etc/b --container-mounts=$PWD/data sh -c "cat /data/a /etc/b $PWD/data/a; echo c > /data/c"
 		cat data/c`, "a\nb\na\nc"},
+	{"relative mount", `mkdir input; touch input/x; in_image --container-mounts=./input --container-workdir=./input sh -c 'pwd; ls'`, "/input\nx"},
 	{"read-only mount", `in_image --container-mounts=.:/project:ro+rprivate touch /project/x 2>&1 | grep -c 'Read-only'`, "1"},
 	{"tmpfs mount", `in_image --container-mounts=tmpfs:/fast:size=1m grep -c ' /fast tmpfs .*size=1024k' /proc/mounts`, "1"},
 	{"unmount", `touch home/file; in_image --container-mounts=umount:$HOME ls $HOME`, ""},
@@ -47,6 +48,8 @@ var optionCases = []struct{ name, script, want string }{
 
 	{"remap-root", `in_image --container-remap-root sh -c 'id -u; id -un; touch /x; chown 5:5 /x'`, "0\nroot"},
 	{"no-remap-root", `test "$(in_image --no-container-remap-root id -un)" = "$(id -un)"; in_image id -u`, "UID"},
+	{"owner changes succeed without remap-root", `in_image sh -c 'touch /x; chown 5:5 /x'`, ""},
+	{"shadow entry", `in_image sh -c 'grep -c "^$(id -un):" /etc/shadow'`, "1"},
 
 	{"entrypoint is skipped by default", `in_image sh -c 'echo "[$FROM_ENTRYPOINT]"'`, "[]"},
 	{"no-entrypoint", `PYXIS_CONTAINER_ENTRYPOINT=1 in_image --no-container-entrypoint sh -c 'echo "[$FROM_ENTRYPOINT]"'`, "[]"},
@@ -56,10 +59,12 @@ var optionCases = []struct{ name, script, want string }{
 
 	{"writable", `in_image --container-writable touch /new; in_image sh -c 'test ! -e /new'`, ""},
 	{"readonly", `in_image --container-readonly sh -c 'touch /tmp/x; touch /new' 2>&1 | grep -c 'Read-only'`, "1"},
+	{"volume of a read-only image", `in_image --container-readonly touch /volume/x /var/lock/x /var/run/x`, ""},
 
-	{"environment", `FROM_IMAGE=job FROM_JOB=job LANG=xx in_image sh -c 'echo $FROM_IMAGE $FROM_JOB $PATH "[$LANG]"'`, "image job /opt/bin:/usr/bin:/bin []"},
+	{"environment", `FROM_IMAGE=job FROM_JOB=job LANG=xx in_image sh -c 'echo $FROM_IMAGE $FROM_JOB $PATH "[$LANG]"'`, "image job /opt/bin:/usr/bin:/bin:/.muster/bin []"},
 	{"container-env", `FROM_IMAGE=job LANG=C in_image --container-env=FROM_IMAGE,LANG sh -c 'echo $FROM_IMAGE $LANG'`, "job C"},
 	{"container-env of an unset variable", `in_image --container-env=FROM_IMAGE sh -c 'echo $FROM_IMAGE'`, "image"},
+	{"Slurm's commands", `in_image sh -c 'scontrol show hostnames a[1-2]'`, "a1\na2"},
 	{"job variables", `in_image -N2 -n2 sh -c 'test $SLURM_TASK_PID = $$ && touch $MUSTER_SCRATCH/x && echo $SLURM_PROCID $SLURM_NTASKS' | sort`, "0 2\n1 2"},
 
 	{"host namespaces by default", `ns='cd /proc/self/ns; readlink net ipc uts pid'
@@ -111,7 +116,9 @@ END
 	{"wait-for-children", `in_image --wait-for-children sh -c '(sleep 0.2; echo child) & echo parent'`, "parent\nchild"},
 	{"task prolog runs on the host", `printf '#!/bin/sh\ntest -e ` + images.Marker + ` || echo export WHERE=host\n' > prolog; chmod +x prolog
 		in_image --task-prolog=./prolog sh -c 'echo $WHERE; only-in-image'`, "host\nfound"},
-	{"cgroup", `salloc -Q -N1 sh -c 'srun -Q cat /proc/self/cgroup > host; srun -Q --container-image=$IMAGE cat /proc/self/cgroup | sed s/step_1/step_0/ | cmp - host'`, ""},
+	{"task prolog overrides the image", `printf '#!/bin/sh\necho export FROM_IMAGE=site+$FROM_IMAGE; echo export PATH=/site:$PATH\n' > prolog; chmod +x prolog
+		in_image --task-prolog=./prolog sh -c 'echo $FROM_IMAGE ${PATH%%/bin*}'`, "site+image /site:/opt"},
+	{"cgroup", `on_n1 --container-image=$IMAGE sh -c '! grep -v ":/$" /proc/self/cgroup'`, ""},
 }
 
 // failureCases are scripts that must fail without running their program, and part of the message.
@@ -126,7 +133,7 @@ var failureCases = []struct{ name, script, want string }{
 	{"unknown name", `on_n1 --container-name=unknown echo ran`, `name "unknown" does not exist`},
 	{"create an existing name", `on_n1 --container-image=$IMAGE --container-name=once:create true && on_n1 --container-image=$IMAGE --container-name=once:create echo ran`, "already exists"},
 	{"exec a stopped container", `on_n1 --container-image=$IMAGE --container-name=stopped true && on_n1 --container-name=stopped:exec echo ran`, "is not running"},
-	{"option without an image", `srun -Q --container-mounts=/tmp:/tmp echo ran`, "--container-image"},
+	{"failed task prolog", `printf '#!/bin/sh\nexit 3\n' > prolog; chmod +x prolog; in_image --task-prolog=./prolog echo ran`, "--task-prolog failed status=3"},
 	{"batch script", `sbatch -Q --wait -o out --container-image=./missing.sqsh --wrap 'echo ran' >/dev/null || { grep -v ran out >&2; grep -x ran out; exit 1; }`, "missing.sqsh"},
 }
 

@@ -159,6 +159,7 @@ srun --resv-ports printenv SLURM_STEP_RESV_PORTS; srun --resv-ports=4 true; echo
 			if stdout, stderr, code := s.shell(run + "-n2 " + program + " spawn"); code == 0 || stdout != "" || !strings.Contains(stderr, l.spawnError) {
 				t.Errorf("MPI_Comm_spawn: srun exited with %d, want a failure with the spawn error:\n%s%s", code, stdout, stderr)
 			}
+			checkTaskFailure(t, s, l, program)
 			checkMpirunInBatchJob(t, s, l, program)
 			checkGracefulCancel(t, s, l)
 			checkNameLookup(t, s, l)
@@ -199,6 +200,20 @@ func shareMounts(t *testing.T) {
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SHARED, ""); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// checkTaskFailure checks that a failed task terminates the others only if it was inside the MPI program.
+func checkTaskFailure(t *testing.T, s *session, l library, program string) {
+	run := "timeout 60 srun -N2 -n2 " + l.option + " "
+	for _, first := range []string{"true", program + " >/dev/null"} {
+		script := first + `; [ $SLURM_PROCID = 0 ] && exit 7; sleep 1; echo saved`
+		if stdout, stderr, code := s.shell(run + "sh -c '" + script + "'"); stdout != "saved\n" || code != 7 {
+			t.Errorf("%s: srun exited with %d, want 7 after the other task has saved:\n%s%s", script, code, stdout, stderr)
+		}
+	}
+	if stdout, stderr, code := s.shell(run + program + " crash"); code != 143 {
+		t.Errorf("crash of a rank: srun exited with %d, want 143:\n%s%s", code, stdout, stderr)
 	}
 }
 

@@ -50,6 +50,7 @@ type Config struct {
 	Env        []string // NAME=value
 	WorkingDir string
 	Entrypoint []string
+	Volumes    map[string]struct{}
 }
 
 // New returns an image that consists of the Base layer and then layers.
@@ -70,7 +71,7 @@ func FromLayers(t testing.TB, config Config, layers ...v1.Layer) v1.Image {
 		OS:           "linux",
 		Architecture: runtime.GOARCH,
 		RootFS:       v1.RootFS{Type: "layers"},
-		Config:       v1.Config{Env: env, WorkingDir: config.WorkingDir, Entrypoint: config.Entrypoint},
+		Config:       v1.Config{Env: env, WorkingDir: config.WorkingDir, Entrypoint: config.Entrypoint, Volumes: config.Volumes},
 	})
 	check(t, err)
 	img, err = mutate.AppendLayers(img, layers...)

@@ -1,5 +1,6 @@
 #include <mpi.h>
 #include <stdio.h>
+#include <unistd.h>
 int main(int argc, char **argv) {
 	int rank, size, token = 0, all[64], to[64], from[64];
 	MPI_Init(&argc, &argv);
@@ -10,6 +11,10 @@ int main(int argc, char **argv) {
 		MPI_Comm_spawn(argv[0], MPI_ARGV_NULL, 1, MPI_INFO_NULL, 0, MPI_COMM_WORLD, &others, MPI_ERRCODES_IGNORE);
 	}
 	if (argc > 1) MPI_Barrier(MPI_COMM_WORLD); /* libraries print errors if a rank exits during connection setup */
+	if (argc > 1 && argv[1][0] == 'c') { /* one rank crashes, and the others do not notice */
+		if (rank == 0) _exit(7);
+		sleep(600);
+	}
 	if (argc > 1 && rank == size - 1) MPI_Abort(MPI_COMM_WORLD, 3); /* the other ranks are waiting for this one */
 	if (rank == 0) {
 		token = 1;
