@@ -199,13 +199,15 @@ try layout -N3 -w n[1-3] --ntasks-per-node=2 srun -N1 -n1 -w n1 true : -N1 -n1 -
 // stepDifferences returns the known differences of stepSuite.
 func stepDifferences() []knownDifference {
 	const gpuVariables = `(\w+_VISIBLE_DEVICES|GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|SLURM_GPUS_ON_NODE|SLURM_STEP_GPUS)`
+	const exclusiveReason = "If a job holds GPUs only because of `--exclusive`, its steps can use them. In Slurm they must request them."
 	return []knownDifference{
 		{where: `record:\[--gres:none\] ` + gpuVariables, key: ".*--ntasks-per-gpu.*", got: `\(unset\)|\(not there\)`,
 			reason: "A step with `--gres=none` never gets GPUs. Slurm gives it some if the job has `--ntasks-per-gpu`."},
 		{where: `record:\[-n2 --external-launcher\] (SLURMD_TRES_BIND|` + gpuVariables + ")", key: ".*--gpus-per-task.*",
 			reason: "A step with `--external-launcher` gets the variables for all of the job's GPUs. Slurm omits them if the job has `--gpus-per-task`."},
 		{where: `record:.* ` + gpuVariables, key: `step: (sbatch|salloc) .*--exclusive( --mem=\d+| --hint=\w+)*`, want: `\(unset\)|\(not there\)`,
-			reason: "If a job holds GPUs only because of `--exclusive`, its steps can use them. In Slurm they must request them."},
+			reason: exclusiveReason},
+		{where: `record:\[.*--exclusive\] ` + gpuVariables, key: "step: srun", want: `\(not there\)`, reason: exclusiveReason},
 		{where: `record:.* TMPDIR`, want: `/tmp \| .*\(unset\).*`, got: "/tmp",
 			reason: "Muster sets `TMPDIR` for every task; Slurm sets it only for the first task on each node."},
 		{where: `record:.* SLURM_STEP_GPUS`, want: "0", got: `0( \| \d)+`,
