@@ -109,6 +109,7 @@ build: build-cgo
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd ./cmd/muster-container
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/muster-cmds ./cmd/slurm
 	@for c in $(COMMANDS); do ln -sfn muster-cmds $(BIN)/$$c; done
+	@ln -sfn muster-container $(BIN)/enroot
 
 # The programs that are linked against the C library.
 build-cgo:
@@ -127,7 +128,10 @@ install:
 	@test -x $(BIN)/musterd || { echo "$(BIN) is empty: run make build first, as an ordinary user" >&2; exit 1; }
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system
 	@for f in $(BIN)/*; do \
-		if [ -L $$f ]; then ln -sfn muster-cmds $(DESTDIR)$(PREFIX)/bin/$${f##*/}; \
+		to=$(DESTDIR)$(PREFIX)/bin/$${f##*/}; \
+		if [ $${f##*/} = enroot ] && [ -e $$to ] && [ "$$(readlink $$to)" != muster-container ]; then \
+			echo "keeping NVIDIA's $$to, which cannot reach Muster's containers; choose another PREFIX to have both" >&2; \
+		elif [ -L $$f ]; then ln -sfn $$(readlink $$f) $$to; \
 		else install $$f $(DESTDIR)$(PREFIX)/bin/ || exit 1; fi; \
 	done
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/muster/monitoring docs/monitoring/*

@@ -13,3 +13,12 @@ type PinImageRequest struct {
 type PinImageReply struct {
 	Digest string `wire:"1"`
 }
+
+// ContainerStore tells the enroot command where a node keeps the caller's images and containers.
+type ContainerStore struct {
+	Dir                string   `wire:"1"` // the caller's directory in the cache; "" on a host that runs no jobs
+	MaxBytes           int64    `wire:"2"` // size of the node's cache
+	SharedDir          string   `wire:"3"` // the cluster's shared cache directory, or ""
+	SharedMaxBytes     int64    `wire:"4"` // for each user
+	InsecureRegistries []string `wire:"5"`
+}

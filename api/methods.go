@@ -73,6 +73,9 @@ var (
 	// MethodAdopt moves a login session into a job on the agent's node.
 	MethodAdopt = Method[*AdoptRequest, *AdoptReply]{
 		Name: "login.adopt", ServedByAgent: true}
+	// MethodContainerStore locates the caller's containers on the agent's node.
+	MethodContainerStore = Method[*Empty, *ContainerStore]{
+		Name: "container.store", ServedByAgent: true}
 )
 
 // Nodes, partitions, reservations and licenses.
@@ -246,7 +249,7 @@ var methods = []AnyMethod{
 	MethodSubmit, MethodCancel, MethodUpdateJob, MethodControlJob, MethodWaitJob, MethodJobs,
 	MethodScript, MethodWhy, MethodPinImage, MethodCrontab, MethodSetCrontab,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
-	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt,
+	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,
 	MethodUpdateReservation, MethodLicenses, MethodTop, MethodCacheList, MethodCachePrune,
 	MethodHealth, MethodClearHealth, MethodOverrideHealth, MethodResetBreaker, MethodTestPlan, MethodTestSubmit, MethodTestStatus,

@@ -402,6 +402,15 @@ func (c *ConfigureRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *ContainerStore) Code(coder *wire.Coder) {
+	coder.String(1, &c.Dir)
+	coder.Int64(2, &c.MaxBytes)
+	coder.String(3, &c.SharedDir)
+	coder.Int64(4, &c.SharedMaxBytes)
+	wire.Texts(coder, 5, &c.InsecureRegistries)
+}
+
+// Code implements wire.Message.
 func (c *ControlRequest) Code(coder *wire.Coder) {
 	coder.String(1, &c.Verb)
 	wire.Texts(coder, 2, &c.Jobs)

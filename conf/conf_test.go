@@ -163,6 +163,7 @@ func TestContainersAndCache(t *testing.T) {
 [containers]
 mount_home = false
 remap_root = true
+scope = "job"
 writable = false
 mounts = ["/data:/mnt:ro+nofail"]
 cdi_dirs = ["/opt/cdi"]
@@ -174,7 +175,7 @@ shared_dir = "/shared/cache"
 shared_size = "1G"
 `).Cluster
 	want := settings.Containers{
-		NoMountHome: true, RemapRoot: true, ReadOnly: true,
+		NoMountHome: true, RemapRoot: true, ReadOnly: true, JobScope: true,
 		Mounts:  []job.ContainerMount{{Source: "/data", Target: "/mnt", Flags: []string{"ro", "nofail"}}},
 		CDIDirs: []string{"/opt/cdi"}, InsecureRegistries: []string{"registry.example.com:5000"},
 	}

@@ -13,6 +13,7 @@ func (b *builder) buildContainers() {
 	c := settings.Containers{
 		NoMountHome: !s.MountHome, RemapRoot: s.RemapRoot, ReadOnly: !s.Writable,
 		CDIDirs: s.CDIDirs, InsecureRegistries: s.InsecureRegistries,
+		JobScope: b.oneOf("containers", "scope", s.Scope, "global", "job") == "job",
 	}
 	if len(s.Mounts) > job.MaxContainerMounts {
 		b.fail("containers.mounts", "mounts: want at most %d mounts", job.MaxContainerMounts)

@@ -237,6 +237,7 @@ type containersTable struct {
 	MountHome          bool     `toml:"mount_home" default:"true" doc:"Whether containers have the user's home directory, unless the job says otherwise with --container-mount-home or --no-container-mount-home (ENROOT_MOUNT_HOME)."`
 	RemapRoot          bool     `toml:"remap_root" doc:"Whether the user appears as root inside containers, unless the job says otherwise with --container-remap-root or --no-container-remap-root (ENROOT_REMAP_ROOT)."`
 	Writable           bool     `toml:"writable" default:"true" doc:"Whether a container's root file system is writable, unless the job says otherwise with --container-writable or --container-readonly (ENROOT_ROOTFS_WRITABLE)."`
+	Scope              string   `toml:"scope" default:"global" doc:"How long a container of --container-name lasts: \"global\" keeps it on the node for later jobs, and \"job\" gives each job its own, which is removed when the job ends (container_scope of pyxis)."`
 	Mounts             []string `toml:"mounts" doc:"Mounts for every container, each in the syntax of one entry of --container-mounts, such as \"/data:/data:ro\". They precede the job's own mounts."`
 	CDIDirs            []string `toml:"cdi_dirs" doc:"Directories on the nodes with Container Device Interface specifications, which list the driver files of GPUs. Defaults to /etc/cdi and /var/run/cdi."`
 	InsecureRegistries []string `toml:"insecure_registries" doc:"Registries, as HOST or HOST:PORT, that may be reached over plain HTTP."`

@@ -62,6 +62,7 @@ func (n *Node) wireHooks() {
 			Cache:       n.cache,
 		},
 		// These follow staging, so that they are torn down even if it keeps the scratch directory.
+		&containerize.ScopeProvider{Cache: n.cache},
 		&checkpoint.Provider{Spool: n.spool, Log: cfg.Log},
 		n.hangs,
 		&nodelist.Provider{Spool: n.spool, Log: cfg.Log},

@@ -135,6 +135,9 @@ func (n *Node) applyConfig(w *pb.NodeConfig) {
 		n.setScratchBase(s.ScratchDir)
 	}
 	n.cache.Configure(s.Cache)
+	if n.cfg.Containers != nil {
+		n.cfg.Containers.Configure(n.cache, s)
+	}
 	n.link.SetAddrs(w.ControllerAddresses)
 	if w.Serial != n.applied.configSerial {
 		n.applied.configSerial = w.Serial

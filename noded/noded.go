@@ -35,6 +35,7 @@ import (
 	"muster/noded/hardware"
 	"muster/noded/healthcheck"
 	"muster/noded/hook"
+	"muster/noded/hook/containerize"
 	"muster/noded/hook/hang"
 	"muster/noded/hook/lease"
 	"muster/noded/inventory"
@@ -106,6 +107,8 @@ type Config struct {
 	Names *nss.Resolver
 	// Logins delivers login adoption requests. It may be nil.
 	Logins login.Requests
+	// Containers receives the settings with which the agent answers the enroot command. It may be nil.
+	Containers *containerize.Locator
 	// Verify checks that a message was signed by a controller.
 	Verify func(message, signature, certificate []byte) error
 	Log    *slog.Logger

@@ -54,7 +54,9 @@ add_service() {
 }
 
 stage_common() {
-	add_programs muster musterd muster-cmds
+	add_programs muster musterd muster-cmds muster-container
+	add_manuals muster-container
+	ln -s muster-container root/usr/lib/muster/bin/enroot
 	add_commands muster musterd
 	for command in $COMMANDS; do
 		ln -s muster-cmds "root/usr/lib/muster/bin/$command"
@@ -66,10 +68,11 @@ stage_common() {
 
 stage_client() {
 	add_commands $COMMANDS
+	install -D -t scripts "$repo/packaging/scripts/link-enroot" "$repo/packaging/scripts/unlink-enroot"
 }
 
 stage_node() {
-	add_programs muster-shepherd muster-container
+	add_programs muster-shepherd
 	install "$CGO_PROGRAMS/muster-nvml" root/usr/lib/muster/bin/
 	if [ -x "$CGO_PROGRAMS/muster-pmix" ]; then
 		install "$CGO_PROGRAMS/muster-pmix" root/usr/lib/muster/bin/

@@ -1,16 +1,18 @@
 // Command muster-container builds containers and fills the node's cache. noded runs it as the job's
-// user; see package noded/container.
+// user; see package noded/container. Under the name enroot, it is the command of package noded/container/enroot.
 package main
 
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
 
 	"muster/noded/container"
 	"muster/noded/container/bundle"
+	"muster/noded/container/enroot"
 	"muster/noded/container/sandbox"
 	"muster/noded/shepherd"
 )
@@ -18,7 +20,12 @@ import (
 // Keep the main thread out of the container's namespaces: it represents the whole process in /proc/self.
 func init() { runtime.LockOSThread() }
 
-func main() { os.Exit(run(os.Args[1:])) }
+func main() {
+	if filepath.Base(os.Args[0]) == enroot.Program {
+		os.Exit(enroot.Main(os.Args[1:]))
+	}
+	os.Exit(run(os.Args[1:]))
+}
 
 // run executes a subcommand and returns the exit code.
 func run(args []string) int {
@@ -29,11 +36,11 @@ func run(args []string) int {
 	}
 	switch {
 	case command == container.StartCommand && len(args) == 1:
-		return reportToNoded(start(args[0]))
+		return reportToParent(start(args[0]))
 	case command == container.EnterCommand && len(args) >= 2:
 		return enter(args[0], args[1:])
 	case command == container.StopCommand && len(args) == 1:
-		return reportToNoded(stop(args[0]))
+		return reportToParent(stop(args[0]))
 	case command == sandbox.MonitorCommand && len(args) >= 1:
 		return exitCode(monitor(args[0], strings.Join(args[1:], " ")))
 	case command == sandbox.ExecCommand && len(args) == 1:
@@ -52,6 +59,8 @@ func run(args []string) int {
 		return exitCode(sandbox.Transfer(args[0], maxBytes, args[2], args[3]))
 	case command == bundle.Command:
 		return bundleExitCode(bundle.Main(args))
+	case command == sandbox.SaveCommand && len(args) == 1:
+		return reportToParent(sandbox.Save(args[0]))
 	case command == sandbox.ReportEnvCommand:
 		return exitCode(sandbox.ReportEnv())
 	}
@@ -68,8 +77,8 @@ func exitCode(err error) int {
 	return 0
 }
 
-// reportToNoded is like exitCode for the subcommands whose errors noded passes on to the user.
-func reportToNoded(err error) int {
+// reportToParent is like exitCode for the subcommands whose errors the parent process passes on to the user.
+func reportToParent(err error) int {
 	if err != nil {
 		fmt.Fprint(os.NewFile(shepherd.ControlFD, "control"), err)
 		return 1

@@ -27,6 +27,7 @@ import (
 	"muster/internal/panics"
 	"muster/noded"
 	"muster/noded/agent"
+	"muster/noded/hook/containerize"
 	"muster/noded/login"
 )
 
@@ -201,6 +202,8 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 	if !opts.login {
 		opts.node.Logins = make(login.Requests)
 		cfg.Adopt = opts.node.Logins.Adopt
+		opts.node.Containers = new(containerize.Locator)
+		cfg.ContainerStore = opts.node.Containers.Locate
 	}
 	a, err := agent.Listen(cfg)
 	if err != nil {

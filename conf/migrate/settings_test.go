@@ -335,10 +335,10 @@ func TestCompanionFiles(t *testing.T) {
 		{name: "pyxis with enroot.conf",
 			files: map[string]string{
 				"plugstack.conf":              "include /etc/slurm-elsewhere/plugstack.conf.d/*.conf\ninclude plugstack.conf\noptional auto_tmpdir.so mount=/tmp",
-				"plugstack.conf.d/pyxis.conf": "required /usr/lib/spank_pyxis.so remap_root=1 execute_entrypoint=1",
+				"plugstack.conf.d/pyxis.conf": "required /usr/lib/spank_pyxis.so remap_root=1 execute_entrypoint=1 container_scope=job",
 				"enroot.conf":                 "ENROOT_MOUNT_HOME   y\nENROOT_REMAP_ROOT=no\n#ENROOT_ROOTFS_WRITABLE yes",
 			},
-			keys:  []string{"containers.mount_home = true", "containers.writable = false", "containers.remap_root = true"},
+			keys:  []string{"containers.mount_home = true", "containers.writable = false", "containers.remap_root = true", `containers.scope = "job"`},
 			notes: map[Kind][]string{Changed: {"execute_entrypoint=1", "plugstack.conf:3: auto_tmpdir.so"}, Carried: {"pyxis.conf:1: spank_pyxis.so"}}},
 		{name: "missing include directory", files: map[string]string{"plugstack.conf": "include /etc/slurm-elsewhere/plugstack.conf.d/*.conf"},
 			notes: map[Kind][]string{Changed: {"the directory does not exist"}}, quiet: []string{"syntax error"}},

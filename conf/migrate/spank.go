@@ -120,7 +120,7 @@ func (m *migration) importPyxis(plugin slurmconf.Param, arguments []string) erro
 		case name == "execute_entrypoint" && isEnrootTrue(value):
 			m.noteLost(p, "an image's entry point runs only with --container-entrypoint; set PYXIS_CONTAINER_ENTRYPOINT=1 in the users' environment")
 		case name == "container_scope" && value == "job", name == "epilog" && isEnrootTrue(value):
-			m.noteLost(p, "named containers outlive their job; put $SLURM_JOB_ID in --container-name to get a fresh container")
+			m.section("containers").setString("scope", "job")
 		case name == "sbatch_support" && !isEnrootTrue(value):
 			m.noteLost(p, "sbatch and salloc always accept the --container options")
 		case name == "importer":
@@ -170,7 +170,7 @@ func (m *migration) convertEnrootConf(path, text string) {
 		case name == "ENROOT_ALLOW_HTTP" && isOn:
 			m.noteLost(p, "plain HTTP is used only for the registries in insecure_registries in [containers]")
 		case strings.HasPrefix(name, "ENROOT_UNSHARE_") && isOn:
-			m.noteLost(p, "jobs must request namespaces with --container-unshare")
+			m.noteLost(p, "set the variable in the users' environment, or have jobs request namespaces with --container-unshare")
 		case name == "ENROOT_RESTRICT_DEV" && isOn:
 			m.noteLost(p, "a container has the devices that its job can open on the node")
 		case name == "ENROOT_CACHE_PATH" || name == "ENROOT_DATA_PATH":

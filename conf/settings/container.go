@@ -13,6 +13,8 @@ type Containers struct {
 	CDIDirs []string `wire:"5"`
 	// InsecureRegistries lists the registries, as HOST[:PORT], that may be reached over plain HTTP.
 	InsecureRegistries []string `wire:"6"`
+	// JobScope makes named containers private to their job, and removes them when it ends.
+	JobScope bool `wire:"7"`
 }
 
 // Cache configures the nodes' cache of images, named containers and datasets. The zero value is the

@@ -21,6 +21,8 @@ type Node struct {
 	SignalChildren bool `wire:"7"` // SignalChildrenProcesses
 	SendUserSignal bool `wire:"8"` // PreemptParameters=send_user_signal
 	PrivateJobs    bool `wire:"9"` // private_data includes jobs
+	// Containers serve the enroot command. A job uses those of its Launch.
+	Containers Containers `wire:"18"`
 
 	// The remaining fields differ between nodes.
 
@@ -45,6 +47,7 @@ func (c *Cluster) ForNode(n *partition.Node, declared []gres.Device) *Node {
 		SignalChildren: c.Policy.SignalChildren,
 		SendUserSignal: c.Policy.Preempt.SendUserSignal,
 		PrivateJobs:    slices.Contains(c.Policy.PrivateData, "jobs"),
+		Containers:     c.Containers,
 
 		ScratchDir: n.Scratch, GPUMonitor: n.GPUMonitor, Devices: declared, NICRoles: n.GRES.Roles,
 		DeclaresGRES: !inventory.Detected && len(inventory.Devices)+len(inventory.Counts) > 0,

@@ -61,6 +61,7 @@ func (c *Containers) Code(coder *wire.Coder) {
 	wire.Slice(coder, 4, &c.Mounts)
 	wire.Texts(coder, 5, &c.CDIDirs)
 	wire.Texts(coder, 6, &c.InsecureRegistries)
+	coder.Bool(7, &c.JobScope)
 }
 
 // Code implements wire.Message.
@@ -147,6 +148,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Ints(coder, 15, &n.HugePageSizes)
 	coder.String(16, &n.TopologyAddress)
 	coder.String(17, &n.TopologyPattern)
+	wire.Struct(coder, 18, &n.Containers)
 }
 
 // Code implements wire.Message.

@@ -46,6 +46,8 @@ type Config struct {
 	// Adopt returns the job that a login belongs to and, if a process is named, moves it into that
 	// job. It is nil on hosts that run no jobs.
 	Adopt func(context.Context, *api.AdoptRequest) (job.ID, error)
+	// ContainerStore locates a user's containers. It is nil on hosts that run no jobs.
+	ContainerStore func(uid, gid uint32) (*api.ContainerStore, *api.Error)
 }
 
 // maxConnections bounds the open client connections of all users together.

@@ -162,14 +162,16 @@ type callHeader struct {
 	minIndex uint64        `wire:"6"`
 }
 
-// handleRequest forwards a request to a controller and streams the response back. Step runs and
-// login adoption are handled locally.
+// handleRequest forwards a request to a controller and streams the response back. The RPCs that are
+// ServedByAgent are handled locally.
 func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byte) error {
 	switch call.method {
 	case api.MethodRun.Name:
 		return c.runStep(ctx, payload)
 	case api.MethodAdopt.Name:
 		return c.adopt(ctx, payload)
+	case api.MethodContainerStore.Name:
+		return c.locateContainers()
 	}
 	method := api.LookUpMethod(call.method)
 	isRead := method.ReadOnly

@@ -29,7 +29,7 @@ func (d *dataState) init() {
 // mayPark reports whether a finishing attempt has data that a restart in place could use. Only attempts with a lease
 // restart in place.
 func (a *runner) mayPark(o *outcome) bool {
-	hasData := a.hooks.Dir != "" && (a.data.hasStarted || a.hooks.InheritsData())
+	hasData := a.hooks.OwnsData() && (a.data.hasStarted || a.hooks.InheritsData())
 	hasFailed := o.failed || o.nodeFault || o.inconclusive
 	return hasData && !hasFailed && a.launch.LeaseS != 0
 }
@@ -87,7 +87,8 @@ func (a *runner) releaseParked() {
 	}
 	var hasHeir, hasStarted bool
 	for _, next := range a.set.runners {
-		if next.hooks.Dir == a.hooks.Dir && next.key.Attempt > a.key.Attempt {
+		isLater := next.key.Job == a.key.Job && next.key.Attempt > a.key.Attempt
+		if isLater && next.hooks.InheritsData() && next.hooks.Dir == a.hooks.Dir {
 			hasHeir = true
 			hasStarted = hasStarted || next.data.hasStarted
 		}

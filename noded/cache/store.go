@@ -102,8 +102,10 @@ func Open(dir string, maxBytes int64) (*Store, error) {
 func (s *Store) MaxBytes() int64 { return s.maxBytes }
 
 // Lookup returns an existing entry, or ErrNotFound.
-func (s *Store) Lookup(id ID) (*Entry, error) {
-	path := filepath.Join(s.dir, id.name())
+func (s *Store) Lookup(id ID) (*Entry, error) { return hold(filepath.Join(s.dir, id.name())) }
+
+// hold locks the entry at path for use, or returns ErrNotFound.
+func hold(path string) (*Entry, error) {
 	for {
 		// An entry is locked exclusively only for an instant, so this may block.
 		lock, err := lockDir(path, unix.LOCK_SH)

@@ -190,7 +190,7 @@ func (s *sweeper) scan(ctx context.Context) error {
 		if err != nil {
 			continue
 		}
-		userDir, err := s.openUserDir(uint32(uid))
+		userDir, err := s.location.openUserDir(uint32(uid))
 		if err != nil {
 			s.log.Debug("skipping cache directory", "uid", uid, "err", err)
 			continue
@@ -213,8 +213,8 @@ func (s *sweeper) scan(ctx context.Context) error {
 	return nil
 }
 
-func (s *sweeper) openUserDir(uid uint32) (*os.File, error) {
-	root, err := os.Open(s.location.root)
+func (l *location) openUserDir(uid uint32) (*os.File, error) {
+	root, err := os.Open(l.root)
 	if err != nil {
 		return nil, err
 	}
@@ -346,7 +346,7 @@ func (s *sweeper) evict(ctx context.Context, r *record) (evicted bool, err error
 	if r.InUse {
 		return false, nil
 	}
-	userDir, err := s.openUserDir(r.UID)
+	userDir, err := s.location.openUserDir(r.UID)
 	if err != nil {
 		return false, err
 	}

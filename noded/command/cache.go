@@ -14,6 +14,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/cache"
+	"muster/noded/container"
 )
 
 // cacheCommandTimeout bounds a command of muster cache. The leader has stopped waiting by then.
@@ -54,13 +55,15 @@ func displayedKind(entry cache.Info) string {
 }
 
 func matchesCacheFilter(f *api.CacheFilter, entry cache.Info, now time.Time) bool {
-	unversioned := entry.Label
-	if at := strings.LastIndexByte(entry.Label, '@'); at >= 0 && entry.Kind != cache.Container {
-		unversioned = entry.Label[:at]
+	shortLabel := entry.Label
+	if entry.Kind == cache.Container {
+		shortLabel = strings.TrimPrefix(entry.Label, container.NamePrefix)
+	} else if at := strings.LastIndexByte(entry.Label, '@'); at >= 0 {
+		shortLabel = entry.Label[:at]
 	}
 	userMatches := f.AllUsers || entry.UID == f.UID
 	kindMatches := len(f.Kinds) == 0 || slices.Contains(f.Kinds, displayedKind(entry))
-	labelMatches := len(f.Labels) == 0 || slices.Contains(f.Labels, entry.Label) || slices.Contains(f.Labels, unversioned)
+	labelMatches := len(f.Labels) == 0 || slices.Contains(f.Labels, entry.Label) || slices.Contains(f.Labels, shortLabel)
 	ageMatches := f.MinIdleSec == 0 || now.Sub(entry.LastUse) >= time.Duration(f.MinIdleSec)*time.Second
 	return userMatches && kindMatches && labelMatches && ageMatches
 }

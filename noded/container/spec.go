@@ -36,9 +36,15 @@ const (
 	// CACHE_DIR MAX_BYTES PIN SOURCE VERSION COPY_PROGRAM...; see package noded/cache/dataset.
 	DatasetCommand = "dataset"
 	// TransferCommand copies a named container between nodes. Its arguments are CACHE_DIR MAX_BYTES PROGRAM NAME, with
-	// a program such as api.ExportContainerProgram.
+	// a program such as api.ExportContainerProgram and a Spec.Name.
 	TransferCommand = "transfer"
 )
+
+// NamePrefix begins the name under which enroot knows a container of pyxis.
+const NamePrefix = "pyxis_"
+
+// JobNamePrefix replaces NamePrefix at a site that scopes containers to their job.
+func JobNamePrefix(id job.ID) string { return fmt.Sprintf("%s%d_", NamePrefix, id) }
 
 // BinDir is the directory at which Spec.BinDir appears inside a container.
 const BinDir = "/.muster/bin"
@@ -54,6 +60,12 @@ type Spec struct {
 	// Options are the job's options. A job.Default leaves the choice to Site.
 	Options job.Container
 	Site    Site
+
+	// Name is enroot's name for the container: a prefix, and Options.Name or else JOB.STEP.
+	Name string
+	// UserEnv holds NAME=value entries from the user's enroot configuration, which override the image's. The monitor
+	// sets it.
+	UserEnv []string `json:"-"`
 
 	Job       job.ID // the job that stores image pins; the leader of a heterogeneous job
 	Attempt   string // identifies the attempt on this node, such as "41.0"

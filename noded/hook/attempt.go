@@ -118,7 +118,10 @@ func (a *Attempt) Park(ctx context.Context) error {
 	}).Teardown(ctx)
 }
 
-// InheritsData reports whether Dir comes from the job's previous attempt.
+// OwnsData reports whether any hook has resources that outlast a restart in place.
+func (a *Attempt) OwnsData() bool { return len(implementing[DataOwner](a.hooks)) > 0 }
+
+// InheritsData reports whether the data of the DataOwners, such as Dir, comes from the job's previous attempt.
 func (a *Attempt) InheritsData() bool { return a.Launch.GetScratch().GetRestarts() > 0 }
 
 // InputPending reports whether TransferIn must run before the attempt starts.

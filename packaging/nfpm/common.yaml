@@ -3,8 +3,8 @@ description: |-
   Slurm-compatible workload manager - common files
   Muster schedules batch and interactive jobs on CPU and GPU clusters.
   This package contains the daemon, the administration tool, the login agent's
-  service and, in /usr/lib/muster/bin, the Slurm commands. It can be installed
-  beside Slurm.
+  service and, in /usr/lib/muster/bin, the Slurm commands and enroot. It can be
+  installed beside Slurm.
 scripts:
   postinstall: scripts/postinstall
   preremove: scripts/preremove

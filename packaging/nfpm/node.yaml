@@ -3,7 +3,7 @@ description: |-
   Slurm-compatible workload manager - compute node
   Muster schedules batch and interactive jobs on CPU and GPU clusters.
   This package contains the node daemon's service and the programs that
-  supervise jobs, run containers and monitor NVIDIA GPUs.
+  supervise jobs and monitor NVIDIA GPUs.
 scripts:
   postinstall: scripts/postinstall
   preremove: scripts/preremove

@@ -31,9 +31,10 @@ func appendContainerOptions(table []Option) []Option {
 	)
 }
 
-// pyxisValue defines an option of pyxis that requires a value.
+// pyxisValue defines an option of pyxis that requires a value. Launchers such as SkyPilot detect container support
+// by the tag in the help.
 func pyxisValue(name, argName, help string) Option {
-	return withValue(name, 0, argName, help, containerSetter(name)).extension().differs(notePyxis)
+	return withValue(name, 0, argName, "[pyxis] "+help, containerSetter(name)).extension().differs(notePyxis)
 }
 
 // pyxisFlag defines an option of pyxis that takes no value.

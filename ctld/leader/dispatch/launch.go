@@ -82,7 +82,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	if j.Request.WantsCheckpointWarnings() {
 		l.CheckpointSignal = toWarningSignal(j.Request.Recovery.CheckpointSignal)
 	}
-	if stage := &j.Request.Staging; n.Scratch != "" || stage.HasFiles() {
+	if stage := &j.Request.Staging; n.Scratch != "" || stage.HasFiles() || share.DataRestarts > 0 {
 		c := snap.Cluster().Scratch
 		l.Scratch = &pb.Scratch{Base: n.Scratch, Private: c.Private, Restarts: share.DataRestarts}
 		if stage.HasFiles() {

@@ -20,11 +20,14 @@ import (
 // passwordCommandTimeout bounds a command in the credentials file.
 const passwordCommandTimeout = time.Minute
 
-// credentialsPath returns the path of enroot's credentials file.
-func credentialsPath() string {
+// EnrootConfigDir returns the directory of the user's enroot configuration.
+func EnrootConfigDir() string {
 	configHome := cmp.Or(os.Getenv("XDG_CONFIG_HOME"), filepath.Join(cmp.Or(os.Getenv("HOME"), "~"), ".config"))
-	return filepath.Join(cmp.Or(os.Getenv("ENROOT_CONFIG_PATH"), filepath.Join(configHome, "enroot")), ".credentials")
+	return cmp.Or(os.Getenv("ENROOT_CONFIG_PATH"), filepath.Join(configHome, "enroot"))
 }
+
+// credentialsPath returns the path of enroot's credentials file.
+func credentialsPath() string { return filepath.Join(EnrootConfigDir(), ".credentials") }
 
 // findCredentials returns the user's credentials for a repository from enroot's file, or else from the
 // files of Docker and Podman. It returns authn.Anonymous if there are none. Unusable credentials only

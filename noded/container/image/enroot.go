@@ -42,7 +42,7 @@ func readEnrootConfig(dir string) (Config, error) {
 	if err != nil {
 		return Config{}, err
 	}
-	config := Config{Env: parseEnvironment(environment)}
+	config := Config{Env: ParseEnvironment(environment)}
 	if match := workDirPattern.FindStringSubmatch(rc); match != nil {
 		config.WorkDir = escapePattern.ReplaceAllString(match[1], "$1")
 		config.Entrypoint = slices.Clone(rcEntrypoint)
@@ -81,9 +81,9 @@ func readConfigFile(root *os.Root, name string) (string, error) {
 	return string(data), err
 }
 
-// parseEnvironment follows enroot: it replaces ${NAME} with the job's variable, removes quotes around a
+// ParseEnvironment follows enroot: it replaces ${NAME} with the job's variable, removes quotes around a
 // value and skips other lines. The last assignment to a name wins.
-func parseEnvironment(text string) []string {
+func ParseEnvironment(text string) []string {
 	var env []string
 	positions := make(map[string]int)
 	for line := range strings.Lines(text) {
@@ -112,10 +112,28 @@ func parseAssignment(line string) (variable string, ok bool) {
 	if match == nil {
 		return "", false
 	}
-	value := variablePattern.ReplaceAllStringFunc(match[2]+match[3], func(reference string) string {
+	return match[1] + "=" + ExpandVariables(match[2]+match[3]), true
+}
+
+// ExpandVariables replaces each ${NAME} with the job's variable, as enroot does in its configuration files.
+func ExpandVariables(text string) string {
+	return variablePattern.ReplaceAllStringFunc(text, func(reference string) string {
 		return os.Getenv(strings.Trim(reference, "${}"))
 	})
-	return match[1] + "=" + value, true
+}
+
+// ImportName returns the registry of a reference, and the name of the file to which enroot imports it by default.
+func ImportName(source string) (registry, file string, err error) {
+	ref, err := parseReference(source, nil)
+	if err != nil {
+		return "", "", fmt.Errorf("image %s: %w", redactPassword(source), err)
+	}
+	registry = ref.repository.RegistryStr()
+	repository := ref.repository.RepositoryStr()
+	if slices.Contains(dockerHubHosts, registry) {
+		repository = strings.TrimPrefix(repository, "library/")
+	}
+	return registry, strings.ReplaceAll(repository, "/", "+") + "+" + cmp.Or(ref.digest, ref.tag) + ".sqsh", nil
 }
 
 func variableName(variable string) string {

@@ -51,7 +51,7 @@ func TestFormatEnvironment(t *testing.T) {
 	text := "A=old\nKEPT=1"
 	for range 2 {
 		text = formatEnvironment(env, text)
-		if got := parseEnvironment(text); !reflect.DeepEqual(got, want) {
+		if got := ParseEnvironment(text); !reflect.DeepEqual(got, want) {
 			t.Errorf("%q parses as %q, want %q", text, got, want)
 		}
 	}
@@ -66,6 +66,19 @@ func TestFormatRC(t *testing.T) {
 		out, err := exec.Command("sh", "-c", rc, "rc", "argument").CombinedOutput()
 		if want := dir + " it's argument\n"; err != nil || string(out) != want {
 			t.Errorf("script %q printed %q (%v), want %q", rc, out, err, want)
+		}
+	}
+}
+
+func TestImportName(t *testing.T) {
+	for source, want := range map[string]string{
+		"docker://ubuntu":                             "ubuntu+latest.sqsh",
+		"docker://library/ubuntu:24.04":               "ubuntu+24.04.sqsh",
+		"docker://user@registry.example.com#team/a:1": "team+a+1.sqsh",
+		"docker://registry.example.com/library/a":     "library+a+latest.sqsh",
+	} {
+		if _, got, err := ImportName(source); got != want || err != nil {
+			t.Errorf("%s: got %q (error: %v), want %q", source, got, err, want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -39,6 +40,9 @@ type Options struct {
 	// Version is an earlier Image.Version, or "". If an unpacked copy of that version is cached, Open uses
 	// it even if the file has changed or is gone.
 	Version string
+
+	// Arch selects the architecture of an image in a registry, as in GOARCH. "" selects this host's.
+	Arch string
 
 	// Tests shorten these intervals. Zero selects the defaults.
 	retryDelay   time.Duration
@@ -84,6 +88,9 @@ func Open(ctx context.Context, source string, opts Options) (*Image, error) {
 	}
 	if opts.stallTimeout == 0 {
 		opts.stallTimeout = defaultStallTimeout
+	}
+	if opts.Arch == "" {
+		opts.Arch = runtime.GOARCH
 	}
 	open := openRegistry
 	if filepath.IsAbs(source) || strings.HasPrefix(source, ".") {

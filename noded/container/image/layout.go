@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -44,7 +45,7 @@ func openLayout(ctx context.Context, l layout, selector string, opts Options) (*
 		return nil, err
 	}
 	source := l.path + "@" + digest.String()
-	loader := &loader{source: l, store: opts.Store, retryDelay: opts.retryDelay}
+	loader := &loader{source: l, store: opts.Store, arch: runtime.GOARCH, retryDelay: opts.retryDelay}
 	img, err := loader.load(ctx, cache.ID{Kind: cache.Image, Key: source, Label: l.path + selector}, digest)
 	if err != nil {
 		return nil, err
@@ -78,7 +79,7 @@ func selectImage(manifests []v1.Descriptor, selector string) (v1.Hash, error) {
 		slices.Sort(tags)
 		return v1.Hash{}, fmt.Errorf("the layout has no tag %q; use PATH:TAG with one of %q", tag, tags)
 	}
-	return selectPlatform(byTag[tag])
+	return selectPlatform(byTag[tag], runtime.GOARCH)
 }
 
 func (l layout) openManifest(ctx context.Context, digest v1.Hash) (io.ReadCloser, error) {

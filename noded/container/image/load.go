@@ -30,6 +30,7 @@ const (
 type loader struct {
 	source     blobSource
 	store      *cache.Store
+	arch       string // as in GOARCH
 	retryDelay time.Duration
 }
 

@@ -61,8 +61,8 @@ func (l *loader) fetchContents(ctx context.Context, digest v1.Hash) (*contents, 
 		return nil, err
 	}
 	platform := v1.Platform{OS: file.OS, Architecture: file.Architecture}
-	if !runsHere(platform) {
-		return nil, platformError([]string{platform.String()})
+	if !runsOn(platform, l.arch) {
+		return nil, platformError([]string{platform.String()}, l.arch)
 	}
 	c := &contents{Config: Config{Env: file.Config.Env, WorkDir: file.Config.WorkingDir, Entrypoint: file.Config.Entrypoint}}
 	for _, layer := range slices.Backward(m.Layers) {
@@ -82,7 +82,7 @@ func (l *loader) fetchManifest(ctx context.Context, digest v1.Hash) (*manifest, 
 		if err != nil || len(m.Manifests) == 0 {
 			return m, err
 		}
-		digest, err = selectPlatform(m.Manifests)
+		digest, err = selectPlatform(m.Manifests, l.arch)
 		if err != nil {
 			return nil, err
 		}
@@ -101,9 +101,9 @@ func (l *loader) fetchMetadata(ctx context.Context, value any, open func() (io.R
 	})
 }
 
-// selectPlatform returns the first manifest for this node. It prefers an explicit platform and then the
+// selectPlatform returns the first manifest for an architecture. It prefers an explicit platform and then the
 // lowest variant of the architecture, which runs on every processor.
-func selectPlatform(manifests []v1.Descriptor) (v1.Hash, error) {
+func selectPlatform(manifests []v1.Descriptor, arch string) (v1.Hash, error) {
 	var best *v1.Descriptor
 	var others []string
 	for _, desc := range manifests {
@@ -112,7 +112,7 @@ func selectPlatform(manifests []v1.Descriptor) (v1.Hash, error) {
 		}
 		switch {
 		case desc.Platform.OS == "unknown": // an attestation
-		case !runsHere(*desc.Platform):
+		case !runsOn(*desc.Platform, arch):
 			others = append(others, desc.Platform.String())
 		case best == nil:
 			best = &desc
@@ -122,17 +122,20 @@ func selectPlatform(manifests []v1.Descriptor) (v1.Hash, error) {
 		}
 	}
 	if best == nil {
-		return v1.Hash{}, platformError(others)
+		return v1.Hash{}, platformError(others, arch)
 	}
 	return best.Digest, nil
 }
 
-// runsHere reports whether a platform is this node's or unspecified.
-func runsHere(p v1.Platform) bool {
-	return (p.OS == "" || p.OS == runtime.GOOS) && (p.Architecture == "" || p.Architecture == runtime.GOARCH)
+// runsOn reports whether a platform has the given architecture or is unspecified.
+func runsOn(p v1.Platform, arch string) bool {
+	return (p.OS == "" || p.OS == runtime.GOOS) && (p.Architecture == "" || p.Architecture == arch)
 }
 
-func platformError(available []string) error {
+func platformError(available []string, arch string) error {
+	if arch != runtime.GOARCH {
+		return fmt.Errorf("it is built for %q, and not for %s", strings.Join(available, ", "), arch)
+	}
 	return fmt.Errorf("it is built for %q, but this node is %s/%s; use an image for the node's architecture",
 		strings.Join(available, ", "), runtime.GOOS, runtime.GOARCH)
 }

@@ -50,7 +50,7 @@ func openRegistry(ctx context.Context, source string, opts Options) (*Image, err
 	}
 
 	downloads := &progress{source: p.client, image: ref.String(), notify: opts.Notify}
-	loader := &loader{source: downloads, store: opts.Store, retryDelay: opts.retryDelay}
+	loader := &loader{source: downloads, store: opts.Store, arch: opts.Arch, retryDelay: opts.retryDelay}
 	if opts.SharedDir != "" {
 		shared := newSharedCache(downloads, opts)
 		defer shared.close()
@@ -111,7 +111,7 @@ func (p *registryPull) check(ctx context.Context, target name.Reference, fallbac
 }
 
 func (p *registryPull) imageID(digest string) cache.ID {
-	return cache.ID{Kind: cache.Image, Key: p.ref.repository.Name() + "@" + digest, Label: p.ref.String()}
+	return cache.ID{Kind: cache.Image, Key: p.ref.repository.Name() + "@" + digest + " " + p.opts.Arch, Label: p.ref.String()}
 }
 
 // tagID identifies the entry that records the digest with which the user last ran the tag.

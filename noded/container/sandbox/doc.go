@@ -20,6 +20,7 @@ const (
 	MonitorCommand   = "monitor"    // runs Monitor
 	ExecCommand      = "exec"       // runs Exec
 	ReportEnvCommand = "report-env" // runs ReportEnv
+	SaveCommand      = "save"       // runs Save
 )
 
 // runtimeDir holds Muster's own files inside a container. It is the parent of container.BinDir.

@@ -69,9 +69,14 @@ func enter(conn *net.UnixConn, spec *container.Spec, args []string) error {
 		FakeRoot: needsFakeRoot(spec, &inst.Settings),
 	}
 	t.HostDir, _ = os.Getwd() // only a fallback
+	return t.runIn(inst)
+}
+
+// runIn replaces this process with the task, in the namespaces of inst. It returns only on failure.
+func (t *task) runIn(inst *instance) error {
 	nsenter := []string{"nsenter", "--preserve-credentials"}
 	for i, name := range inst.Namespaces {
-		if name == "user" && isCurrentUserNamespace(inst.namespaceFiles[i]) {
+		if name == "user" && isCurrentNamespace("user", inst.namespaceFiles[i]) {
 			continue // the kernel refuses to join it again
 		}
 		fd, err := unix.Dup(int(inst.namespaceFiles[i].Fd())) // the duplicate survives exec
@@ -95,8 +100,8 @@ func enter(conn *net.UnixConn, spec *container.Spec, args []string) error {
 	return fmt.Errorf("run nsenter: %w; an administrator should install util-linux", err)
 }
 
-func isCurrentUserNamespace(namespace *os.File) bool {
-	current, err := os.Stat("/proc/self/ns/user")
+func isCurrentNamespace(kind string, namespace *os.File) bool {
+	current, err := os.Stat("/proc/self/ns/" + kind)
 	if err != nil {
 		return false
 	}

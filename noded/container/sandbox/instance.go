@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -42,7 +43,7 @@ func createInstance(ctx context.Context, spec *container.Spec, root *rootFS, edi
 	// Unlike ignored signals, caught signals are not inherited by hooks and the entrypoint.
 	signal.Notify(make(chan os.Signal, 1), jobSignals...)
 	inst := &instance{Attempt: spec.Attempt, Settings: resolveSettings(spec), Edits: edits, WorkDir: cmp.Or(root.image.Config.WorkDir, "/")}
-	inst.Env = containerEnv(spec, &inst.Settings, root.image.Config.Env)
+	inst.Env = containerEnv(spec, &inst.Settings, slices.Concat(root.image.Config.Env, spec.UserEnv))
 
 	// One thread moves into the container, while the others keep their view of the host.
 	done := make(chan error)

@@ -44,6 +44,7 @@ type monitor struct {
 	err      error
 	root     *rootFS
 	instance *instance
+	entry    *cache.Entry // of a named container; the garbage collector would release it
 }
 
 // Monitor builds the container in dir and serves it until Stop is called or the step's processes are
@@ -88,13 +89,26 @@ func (m *monitor) notify(line string) {
 	}
 }
 
-// build sets m.root and m.instance.
-func (m *monitor) build(ctx context.Context) error {
-	// Later mounts on the host, such as automounts, reach the container, but not the other way.
+// isolateMounts lets later mounts on the host, such as automounts, reach this mount namespace, but not the other way.
+func isolateMounts() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("set mount propagation: %w: %s", err, userNamespaceHint)
 	}
+	return nil
+}
+
+// build sets m.root and m.instance.
+func (m *monitor) build(ctx context.Context) error {
+	if err := isolateMounts(); err != nil {
+		return err
+	}
 	os.Setenv("HOME", homeDir(m.spec)) // registry credentials are looked up there
+	applyEnrootVariables(&m.spec.Options, os.Getenv)
+	for _, warning := range loadEnrootConfig(m.spec) {
+		if m.spec.FirstNode {
+			m.notify("warning: " + warning)
+		}
+	}
 	options := &m.spec.Options
 	if shouldSave(m.spec) {
 		if err := image.CheckSave(options.Save); err != nil {
@@ -116,7 +130,14 @@ func (m *monitor) build(ctx context.Context) error {
 			return err
 		}
 		m.instance, err = createInstance(ctx, m.spec, m.root, edits, m.notify)
-		return err
+		if err != nil {
+			return err
+		}
+		from := origin{Requested: options.Image, Source: m.root.image.Source, Version: m.root.image.Version, Unnamed: m.spec.Name}
+		if err := describe(m.root.temp.Dir, from); err != nil {
+			return err
+		}
+		return m.share(ctx, m.root.temp.Dir)
 	}
 
 	named, err := openNamed(ctx, source, m.spec, m.notify)
@@ -124,7 +145,7 @@ func (m *monitor) build(ctx context.Context) error {
 		return err
 	}
 	defer named.unlock()
-	m.root, m.instance, err = named.attach(m.spec, newPaths)
+	m.root, m.instance, err = named.attach(m.spec, newPaths, m.notify)
 	if err != nil {
 		return err
 	}
@@ -134,7 +155,13 @@ func (m *monitor) build(ctx context.Context) error {
 			return err
 		}
 	}
-	listener, err := named.register()
+	m.entry = named.entry
+	return m.share(ctx, named.entry.Dir)
+}
+
+// share lets other steps join the container in dir.
+func (m *monitor) share(ctx context.Context, dir string) error {
+	listener, err := register(dir, m.instance)
 	if err != nil {
 		return err
 	}

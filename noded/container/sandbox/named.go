@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -33,28 +34,60 @@ type origin struct {
 	Requested string // the argument of --container-image
 	Source    string // image.Image.Source
 	Version   string // image.Image.Version
+	Unnamed   string `json:",omitempty"` // container.Spec.Name of a container without --container-name
 }
 
-// namedContainer is a container of --container-name that this monitor has locked.
+func containerID(name string) cache.ID {
+	return cache.ID{Kind: cache.Container, Key: name, Label: name}
+}
+
+// describe adds the files through which other processes find and use a container to its directory.
+func describe(dir string, from origin) error {
+	data, err := json.Marshal(from)
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		os.Mkdir(filepath.Join(dir, monitorsDir), 0o700),
+		os.MkdirAll(filepath.Join(dir, upperDir), 0o755),
+		os.WriteFile(filepath.Join(dir, originFile), data, 0o600),
+	)
+}
+
+func readOrigin(dir string) (from origin, err error) {
+	data, err := os.ReadFile(filepath.Join(dir, originFile))
+	if err == nil {
+		err = json.Unmarshal(data, &from)
+	}
+	return from, err
+}
+
+// namedContainer is a container of --container-name that this monitor has locked. It may be the unnamed
+// container of another step.
 //
 // An overlay's upper directory must not be mounted twice. A monitor therefore first asks the monitors of
 // other steps for their mount, and creates the mount only if there are none. The lock serializes that.
 type namedContainer struct {
-	name  string
-	store *cache.Store
-	entry *cache.Entry
-	image *image.Image
-	lock  *os.File
+	name      string // the argument of --container-name
+	fullName  string // container.Spec.Name
+	isUnnamed bool
+	store     *cache.Store
+	entry     *cache.Entry
+	image     *image.Image
+	lock      *os.File
 }
 
 // openNamed finds or creates the step's named container, opens its image and locks it.
 func openNamed(ctx context.Context, source *imageSource, spec *container.Spec, notify func(string)) (*namedContainer, error) {
 	options := &spec.Options
-	c := &namedContainer{name: options.Name, store: source.options.Store}
+	c := &namedContainer{name: options.Name, fullName: spec.Name, store: source.options.Store}
 	var err error
-	c.entry, err = c.store.Get(ctx, cache.ID{Kind: cache.Container, Key: c.name, Label: c.name}, func(dir string) error {
-		return c.create(ctx, source, options, dir)
-	})
+	c.entry, c.isUnnamed, err = lookUp(c.store, spec.Name)
+	if errors.Is(err, cache.ErrNotFound) {
+		c.entry, err = c.store.Get(ctx, containerID(spec.Name), func(dir string) error {
+			return c.create(ctx, source, options, dir)
+		})
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +117,7 @@ func openNamed(ctx context.Context, source *imageSource, spec *container.Spec, n
 func (c *namedContainer) unlock() { c.lock.Close() }
 
 func (c *namedContainer) removalHint() string {
-	return "use another name, or remove it with: muster cache prune --kind=container " + c.name
+	return "use another name, or remove it with: muster cache prune --kind=container " + c.fullName
 }
 
 // create fills the cache entry of a new container.
@@ -100,11 +133,7 @@ func (c *namedContainer) create(ctx context.Context, source *imageSource, option
 		return err
 	}
 	c.image = img
-	data, err := json.Marshal(origin{Requested: options.Image, Source: img.Source, Version: img.Version})
-	if err != nil {
-		return err
-	}
-	return errors.Join(os.WriteFile(filepath.Join(dir, originFile), data, 0o600), os.Mkdir(filepath.Join(dir, monitorsDir), 0o700))
+	return describe(dir, origin{Requested: options.Image, Source: img.Source, Version: img.Version})
 }
 
 func (c *namedContainer) notRunningError() error {
@@ -114,11 +143,7 @@ func (c *namedContainer) notRunningError() error {
 // reopenImage opens the image of an existing container. As with pyxis, that image takes precedence over
 // the requested image.
 func (c *namedContainer) reopenImage(ctx context.Context, source *imageSource, requested string, notify func(string)) error {
-	var from origin
-	data, err := os.ReadFile(filepath.Join(c.entry.Dir, originFile))
-	if err == nil {
-		err = json.Unmarshal(data, &from)
-	}
+	from, err := readOrigin(c.entry.Dir)
 	if err == nil {
 		c.image, err = source.reopen(ctx, from.Source, from.Version)
 	}
@@ -136,7 +161,7 @@ func (c *namedContainer) reopenImage(ctx context.Context, source *imageSource, r
 
 // attach mounts the container's root file system. It also returns a running instance if the step should
 // join one, and nil if the step needs its own.
-func (c *namedContainer) attach(spec *container.Spec, newPaths []string) (*rootFS, *instance, error) {
+func (c *namedContainer) attach(spec *container.Spec, newPaths []string, notify func(string)) (*rootFS, *instance, error) {
 	root, err := newRootFS(c.store, c.image)
 	if err != nil {
 		return nil, nil, err
@@ -149,6 +174,14 @@ func (c *namedContainer) attach(spec *container.Spec, newPaths []string) (*rootF
 	joined, err := c.selectInstance(running, spec)
 	if err != nil {
 		return nil, nil, err
+	}
+	if joined != nil {
+		for _, option := range joined.Settings.conflicts(&spec.Options) {
+			notify("warning: ignoring " + option + " when attaching to a running container; append :no_exec to --container-name to apply it")
+		}
+	}
+	if mount == nil && c.isUnnamed {
+		return nil, nil, fmt.Errorf("the step of container %q has ended", c.name)
 	}
 	if mount == nil {
 		return root, nil, root.mountOverlay(newPaths)
@@ -192,32 +225,32 @@ func requestInstance(socket string) (*instance, *os.File, error) {
 	return call(conn, requestShare, func(string) {})
 }
 
-// selectInstance returns the running instance that a step joins, or nil. pyxis always joins, and then
-// ignores the step's mounts. Here a step with other options, or of another job, gets its own namespaces
-// on the same root file system, unless it specifies :exec.
+// selectInstance returns the running instance that a step joins, or nil. As with pyxis, the step's options do not
+// prevent that. Unless it specifies :exec, however, it joins only its own job, because the container of another job
+// lacks this job's devices and files.
 func (c *namedContainer) selectInstance(running []*instance, spec *container.Spec) (*instance, error) {
 	mode := spec.Options.NameMode
-	if mode == job.NameNoExec {
-		return nil, nil
-	}
-	conflict := ""
-	for _, inst := range running {
-		conflict = inst.Settings.conflict(&spec.Options)
-		if conflict == "" && (inst.Attempt == spec.Attempt || mode == job.NameExec) {
-			return inst, nil
+	candidates := slices.DeleteFunc(slices.Clone(running), func(inst *instance) bool { return inst.Attempt != spec.Attempt })
+	if len(candidates) == 0 && mode == job.NameExec {
+		if len(running) == 0 {
+			return nil, c.notRunningError()
 		}
+		candidates = running
 	}
-	switch {
-	case mode != job.NameExec:
+	if len(candidates) == 0 || mode == job.NameNoExec {
 		return nil, nil
-	case len(running) == 0:
-		return nil, c.notRunningError()
-	default:
-		return nil, fmt.Errorf("container %q is running with a different %s; omit that option, or omit :exec from --container-name", c.name, conflict)
 	}
+	return slices.MinFunc(candidates, func(a, b *instance) int {
+		return len(a.Settings.conflicts(&spec.Options)) - len(b.Settings.conflicts(&spec.Options))
+	}), nil
 }
 
-// register creates the socket through which later steps find this monitor.
-func (c *namedContainer) register() (*net.UnixListener, error) {
-	return listen(filepath.Join(c.entry.Dir, monitorsDir, rand.Text()))
+// register creates the socket through which other processes find the monitor of inst, in a container's directory. Its
+// name begins with the inode number of the mount namespace, so that List need not wait for a suspended monitor.
+func register(dir string, inst *instance) (*net.UnixListener, error) {
+	var namespace unix.Stat_t
+	if err := unix.Fstat(int(inst.namespaceFiles[slices.Index(inst.Namespaces, "mount")].Fd()), &namespace); err != nil {
+		return nil, os.NewSyscallError("fstat", err)
+	}
+	return listen(filepath.Join(dir, monitorsDir, fmt.Sprintf("%d-%s", namespace.Ino, rand.Text())))
 }

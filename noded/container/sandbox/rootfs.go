@@ -47,7 +47,12 @@ func mountTemporaryRoot(ctx context.Context, source *imageSource, newPaths []str
 	if err != nil {
 		return nil, err
 	}
-	root, err := newRootFS(source.options.Store, img)
+	return mountImage(source.options.Store, img, newPaths)
+}
+
+// mountImage mounts an image, with a temporary directory for changes.
+func mountImage(store *cache.Store, img *image.Image, newPaths []string) (*rootFS, error) {
+	root, err := newRootFS(store, img)
 	if err != nil {
 		return nil, err
 	}

@@ -40,28 +40,36 @@ func valueOr(option job.TriState, fallback bool) bool {
 	return option == job.Yes
 }
 
-// conflict returns the first option that a running container with these settings does not satisfy, or
-// "" if a step with the given options can join it.
-func (s *settings) conflict(options *job.Container) string {
-	for _, wanted := range options.Mounts {
-		isPresent := slices.ContainsFunc(s.Mounts, func(m job.ContainerMount) bool {
+// conflicts returns the options that a running container with these settings does not satisfy.
+func (s *settings) conflicts(options *job.Container) []string {
+	isMissing := func(wanted job.ContainerMount) bool {
+		return !slices.ContainsFunc(s.Mounts, func(m job.ContainerMount) bool {
 			return m.Source == wanted.Source && m.Target == wanted.Target && slices.Equal(m.Flags, wanted.Flags)
 		})
-		if !isPresent {
-			return "--container-mounts"
+	}
+	var names []string
+	if slices.ContainsFunc(options.Mounts, isMissing) {
+		names = append(names, "--container-mounts")
+	}
+	for _, choice := range []struct {
+		wanted  job.TriState
+		actual  bool
+		yes, no string
+	}{
+		{options.MountHome, s.MountHome, "--container-mount-home", "--no-container-mount-home"},
+		{options.RemapRoot, s.RemapRoot, "--container-remap-root", "--no-container-remap-root"},
+		{options.Writable, s.Writable, "--container-writable", "--container-readonly"},
+		{options.Entrypoint, s.Entrypoint, "--container-entrypoint", "--no-container-entrypoint"},
+	} {
+		switch {
+		case choice.wanted == job.Yes && !choice.actual:
+			names = append(names, choice.yes)
+		case choice.wanted == job.No && choice.actual:
+			names = append(names, choice.no)
 		}
 	}
-	switch {
-	case valueOr(options.MountHome, s.MountHome) != s.MountHome:
-		return "--container-mount-home"
-	case valueOr(options.RemapRoot, s.RemapRoot) != s.RemapRoot:
-		return "--container-remap-root"
-	case valueOr(options.Writable, s.Writable) != s.Writable:
-		return "--container-writable"
-	case valueOr(options.Entrypoint, s.Entrypoint) != s.Entrypoint:
-		return "--container-entrypoint"
-	case options.UnshareNet && !s.UnshareNet, options.UnshareIPC && !s.UnshareIPC, options.UnshareUTS && !s.UnshareUTS:
-		return "--container-unshare"
+	if options.UnshareNet && !s.UnshareNet || options.UnshareIPC && !s.UnshareIPC || options.UnshareUTS && !s.UnshareUTS {
+		names = append(names, "--container-unshare")
 	}
-	return ""
+	return names
 }

@@ -46,19 +46,24 @@ func Start(dir string, spec *container.Spec) error {
 	if os.Getuid() == 0 && spawnMonitor(socket, &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNS}, dir) == nil {
 		return nil
 	}
-	remapRoot := resolveSettings(spec).RemapRoot
-	err = spawnMonitor(socket, &syscall.SysProcAttr{
-		Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNS,
-		UidMappings: singleMapping(os.Getuid(), remapRoot),
-		GidMappings: singleMapping(os.Getgid(), remapRoot),
-		AmbientCaps: monitorCapabilities,
-	}, dir)
+	applyEnrootVariables(&spec.Options, os.Getenv)
+	err = spawnMonitor(socket, inUserNamespace(resolveSettings(spec).RemapRoot), dir)
 	if err == nil {
 		return nil
 	}
 	// The tasks report failures, because only their output reaches the user.
 	reason := fmt.Sprintf("create user namespace: %v: %s", err, userNamespaceHint)
 	return spawnMonitor(socket, &syscall.SysProcAttr{}, dir, reason)
+}
+
+// inUserNamespace returns the attributes of a process that can mount file systems without privileges.
+func inUserNamespace(remapRoot bool) *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{
+		Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNS,
+		UidMappings: singleMapping(os.Getuid(), remapRoot),
+		GidMappings: singleMapping(os.Getgid(), remapRoot),
+		AmbientCaps: monitorCapabilities,
+	}
 }
 
 func spawnMonitor(socket *os.File, attr *syscall.SysProcAttr, args ...string) error {

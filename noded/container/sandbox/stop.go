@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/noded/container"
-	"muster/noded/container/image"
 )
 
 // saveResultFile holds the error of --container-save, or nothing if it succeeded. A restarted noded may
@@ -88,5 +87,5 @@ func (m *monitor) save(ctx context.Context) error {
 	if m.err != nil || !shouldSave(m.spec) {
 		return nil
 	}
-	return image.Save(ctx, m.root.path, m.root.image.Config, m.spec.Options.Save)
+	return m.root.save(ctx, m.spec.Options.Save)
 }

@@ -10,21 +10,17 @@ import (
 	"path/filepath"
 
 	"muster/api"
-	"muster/job"
 	"muster/noded/cache"
 )
 
 // Transfer implements container.TransferCommand. Only the container's changes and the name of its image travel; the
 // receiving node opens the image itself.
 func Transfer(cacheDir string, maxBytes int64, program, name string) error {
-	if err := (&job.Container{Name: name}).Validate(); err != nil {
-		return err
-	}
 	store, err := cache.Open(cacheDir, maxBytes)
 	if err != nil {
 		return err
 	}
-	id := cache.ID{Kind: cache.Container, Key: name, Label: name}
+	id := containerID(name)
 	if program == api.ImportContainerProgram {
 		if _, err := store.Get(context.Background(), id, importContainer); err != nil {
 			return err

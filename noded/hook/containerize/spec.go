@@ -3,13 +3,16 @@ package containerize
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/job"
+	"muster/noded/cache"
 	"muster/noded/container"
 	"muster/noded/inventory"
+	"muster/noded/shepherd"
 )
 
 // newSpec returns the specification of the group's container.
@@ -17,7 +20,7 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 	p := h.provider
 	a := h.parent.attempt
 	l := a.Launch
-	cacheDir, maxBytes, err := p.Cache.UserDir(a.Settings.Cache, l.Uid, l.Gid)
+	caches, err := userCache(p.Cache, a.Settings.Cache, l.Uid, l.Gid)
 	if err != nil {
 		return nil, err
 	}
@@ -29,6 +32,7 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 		Options:     *h.group.Options.Container,
 		Site:        siteSettings(&a.Settings.Containers),
 		Job:         job.ID(cmp.Or(l.GetInfo().GetHetLeader(), a.Key().Job)),
+		Name:        namePrefix(a) + cmp.Or(h.group.Options.Container.Name, stepName(h.group.Template.Key)),
 		Attempt:     a.Key().String(),
 		Batch:       h.group.IsScript(),
 		FirstNode:   h.group.FirstNode,
@@ -38,13 +42,30 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 		BinDir:      p.BinDir,
 		SharedPaths: slices.Concat(p.SharedPaths, a.SharedPaths),
 		Devices:     jobDevices(p.Inventory(), l.Resources),
-		Cache: container.Cache{
-			Dir:            cacheDir,
-			MaxBytes:       maxBytes,
-			SharedDir:      a.Settings.Cache.SharedDir,
-			SharedMaxBytes: cmp.Or(int64(a.Settings.Cache.SharedSizeMB)<<20, maxBytes),
-		},
+		Cache:       caches,
 	}, nil
+}
+
+// batchStepID is Slurm's number for the step of a batch script (SLURM_BATCH_SCRIPT).
+const batchStepID = 0xfffffffb
+
+// stepName returns JOB.STEP, under which pyxis knows an unnamed container.
+func stepName(k shepherd.Key) string {
+	if k.Step == 0 {
+		return fmt.Sprintf("%d.%d", k.Job, uint32(batchStepID))
+	}
+	return fmt.Sprintf("%d.%d", k.Job, k.Step-1)
+}
+
+// userCache creates a user's directory in the node's cache, and locates the user's part of the caches.
+func userCache(m *cache.Manager, config settings.Cache, uid, gid uint32) (container.Cache, error) {
+	dir, maxBytes, err := m.UserDir(config, uid, gid)
+	return container.Cache{
+		Dir:            dir,
+		MaxBytes:       maxBytes,
+		SharedDir:      config.SharedDir,
+		SharedMaxBytes: cmp.Or(int64(config.SharedSizeMB)<<20, maxBytes),
+	}, err
 }
 
 func siteSettings(c *settings.Containers) container.Site {

@@ -30,7 +30,8 @@ func (h *transferHook) Setup(context.Context) (err error) {
 // Wrap implements hook.Wrapper.
 func (h *transferHook) Wrap(s *shepherd.Spec) {
 	program := filepath.Join(h.parent.provider.BinDir, container.Program)
-	s.Args = append([]string{program, container.TransferCommand, h.cacheDir, strconv.FormatInt(h.maxBytes, 10), s.Path}, s.Args[1:]...)
+	name := namePrefix(h.parent.attempt) + s.Args[1]
+	s.Args = []string{program, container.TransferCommand, h.cacheDir, strconv.FormatInt(h.maxBytes, 10), s.Path, name}
 	s.Path = program
 	s.SearchPath = false
 	s.OptionalDir = true

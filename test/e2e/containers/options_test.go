@@ -81,8 +81,8 @@ cat ready > /dev/null
 step --container-name=running ls /on-root /tmp/in-tmp
 step --container-name=running:exec ls /tmp/in-tmp
 step --container-name=running:no_exec sh -c 'test ! -e /tmp/in-tmp && touch /from-second'
-step --container-name=running --container-mounts=.:/other ls /from-second /other/job
-step --container-name=running:exec --container-mounts=.:/other true 2>&1 | grep -c 'running with a different --container-mounts'
+step --container-name=running:no_exec --container-mounts=.:/other ls /from-second /other/job
+step --container-name=running:exec --container-mounts=.:/other true 2>&1 | grep -c 'ignoring --container-mounts'
 : > end
 wait
 END

@@ -31,7 +31,7 @@ func TestDeb_Lintian(t *testing.T) {
 
 // checkManuals prints the complaints of man about the pages of all programs.
 const checkManuals = `
-for page in $(ls /usr/lib/muster/bin | grep -vx muster-cmds) cluster.toml; do
+for page in $(ls /usr/lib/muster/bin | grep -vx -e muster-cmds -e enroot) cluster.toml; do
 	LC_ALL=C.UTF-8 man --warnings $page >/tmp/page && grep -q 'Muster Manual' /tmp/page || echo "no page for $page"
 done`
 
@@ -56,6 +56,11 @@ zpty -r shell >/dev/null
 cat ~/line
 END`
 
+// installOtherEnroot installs a package that has the program of NVIDIA's enroot package.
+const installOtherEnroot = `cd /tmp && mkdir -p other/DEBIAN other/usr/bin &&
+printf 'Package: enroot\nVersion: 1\nArchitecture: all\nMaintainer: none\nDescription: stand-in\n' >other/DEBIAN/control &&
+printf '#!/bin/sh\necho other "$@"\n' >other/usr/bin/enroot && chmod -R 755 other && dpkg-deb -b other && dpkg -i other.deb`
+
 func TestDeb_Contents(t *testing.T) {
 	t.Parallel()
 	h := hosts.Start(t, "h1").Host("h1")
@@ -67,6 +72,9 @@ func TestDeb_Contents(t *testing.T) {
 
 	h.MustRun(t, "root", hosts.InstallCommand("client"))
 	expect(t, h, hosts.User, "muster --version; musterd --version", "muster version "+version.Number+"\nmusterd "+version.Number)
+	expect(t, h, hosts.User, "enroot version; dpkg -S '*/bin/enroot'", "4.1.2+muster\nmuster-common: /usr/lib/muster/bin/enroot")
+	h.MustRun(t, "root", installOtherEnroot)
+	expect(t, h, hosts.User, "enroot version; enroot start x", "4.1.2+muster\nother start x")
 	expect(t, h, "root", "systemd-analyze verify /lib/systemd/system/muster-*.service", "")
 	expect(t, h, hosts.User, checkManuals, "")
 	for line, want := range map[string]string{"muster conf che": "check", "scontrol show hostn": "hostnames", "squeue --nohe": "--noheader"} {
@@ -89,7 +97,7 @@ func TestMakeInstall(t *testing.T) {
 		t.Fatalf("make install: %v\n%s", err, out)
 	}
 	for _, file := range []string{
-		"bin/musterd", "bin/muster-shepherd", "bin/sbatch", "lib/systemd/system/muster-jobs.service", "lib/sysusers.d/muster.conf",
+		"bin/musterd", "bin/muster-shepherd", "bin/sbatch", "bin/enroot", "lib/systemd/system/muster-jobs.service", "lib/sysusers.d/muster.conf",
 		"share/man/man1/sbatch.1", "share/man/man5/cluster.toml.5", "share/man/man8/musterd.8",
 		"share/bash-completion/completions/muster", "share/zsh/site-functions/_squeue",
 	} {

@@ -1,0 +1,158 @@
+package sandbox
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api"
+	"muster/noded/cache"
+	"muster/noded/container"
+	"muster/noded/container/image"
+)
+
+// SaveRequest asks for an image or a container to be written to a squashfs file, outside any step.
+type SaveRequest struct {
+	Store     api.ContainerStore
+	Image     string // a reference; "" if Container is set
+	Arch      string // see image.Options
+	Container string // see container.Spec.Name
+	Output    string // absolute path
+}
+
+// Run carries out the request in a child process, which has the namespaces for mounting the image. The child reports
+// progress on standard error.
+func (r *SaveRequest) Run(ctx context.Context) error {
+	if err := image.CheckSave(r.Output); err != nil {
+		return err
+	}
+	encoded, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	reasons, w, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer reasons.Close()
+	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
+	defer runtime.UnlockOSThread()
+	var cmd *exec.Cmd
+	start := func(attr *syscall.SysProcAttr) error {
+		cmd = exec.CommandContext(ctx, "/proc/self/exe")
+		cmd.Args = []string{container.Program, SaveCommand, string(encoded)}
+		cmd.Stderr = os.Stderr
+		cmd.ExtraFiles = []*os.File{w}
+		cmd.SysProcAttr = attr
+		cmd.SysProcAttr.Pdeathsig = syscall.SIGTERM
+		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // it removes the partial file
+		return cmd.Start()
+	}
+	// As in Start, root keeps its access to the files of other users if it can.
+	if os.Getuid() != 0 || start(&syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNS}) != nil {
+		err = start(inUserNamespace(false))
+	}
+	w.Close()
+	if err != nil {
+		return fmt.Errorf("create user namespace: %w: %s", err, userNamespaceHint)
+	}
+	reason, _ := io.ReadAll(reasons) // the exit status remains
+	err = cmd.Wait()
+	if len(reason) > 0 {
+		return errors.New(string(reason))
+	}
+	return err
+}
+
+// Save is the child process of SaveRequest.Run.
+func Save(encoded string) error {
+	const reasonFD = 3
+	unix.CloseOnExec(reasonFD)
+	var r SaveRequest
+	if err := json.Unmarshal([]byte(encoded), &r); err != nil {
+		return err
+	}
+	if err := isolateMounts(); err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
+	defer stop()
+	store, err := cache.Open(r.Store.Dir, r.Store.MaxBytes)
+	if err != nil {
+		return err
+	}
+	source := &imageSource{options: image.Options{
+		Store:              store,
+		SharedDir:          r.Store.SharedDir,
+		SharedMaxBytes:     r.Store.SharedMaxBytes,
+		UID:                uint32(os.Getuid()),
+		InsecureRegistries: r.Store.InsecureRegistries,
+		Unpack:             true,
+		Arch:               r.Arch,
+		Notify:             func(line string) { fmt.Fprintln(os.Stderr, line) },
+	}}
+	if r.Container != "" {
+		return saveContainer(ctx, source, r.Container, r.Output)
+	}
+	img, err := image.Open(ctx, r.Image, source.options)
+	if err != nil {
+		return err
+	}
+	defer img.Close()
+	root, err := mountImage(store, img, nil)
+	if err != nil {
+		return err
+	}
+	return root.save(ctx, r.Output)
+}
+
+// saveContainer saves a container without delaying the steps that start in it meanwhile.
+func saveContainer(ctx context.Context, source *imageSource, name, output string) error {
+	c := &namedContainer{name: name, fullName: name, store: source.options.Store}
+	var err error
+	c.entry, _, err = lookUp(c.store, name)
+	if err != nil {
+		return fmt.Errorf("container %s: %w", name, err)
+	}
+	defer c.entry.Release()
+	if err := c.reopenImage(ctx, source, "", source.options.Notify); err != nil {
+		return err
+	}
+	defer c.image.Close()
+	_, mount, err := c.findRunning()
+	if err != nil {
+		return err
+	}
+	var root *rootFS
+	if mount != nil {
+		defer mount.Close()
+		root, err = newRootFS(c.store, c.image)
+		if err == nil {
+			err = root.attach(mount)
+		}
+	} else { // as a lower layer, the directory of changes remains available to steps
+		c.image.Layers = slices.Insert(c.image.Layers, 0, filepath.Join(c.entry.Dir, upperDir))
+		root, err = mountImage(c.store, c.image, nil)
+	}
+	if err != nil {
+		return err
+	}
+	return root.save(ctx, output)
+}
+
+// save writes the root file system to a squashfs file.
+func (r *rootFS) save(ctx context.Context, output string) error {
+	defer runtime.KeepAlive(r.temp)
+	return image.Save(ctx, r.path, r.image.Config, output)
+}
