@@ -114,6 +114,7 @@ func Save(encoded string) error {
 	if err != nil {
 		return err
 	}
+	defer root.temp.Release()
 	return root.save(ctx, r.Output)
 }
 
@@ -148,11 +149,7 @@ func saveContainer(ctx context.Context, source *imageSource, name, output string
 	if err != nil {
 		return err
 	}
+	defer root.temp.Release()
+	root.changesDir = c.entry.Dir // it lists the transient files
 	return root.save(ctx, output)
-}
-
-// save writes the root file system to a squashfs file.
-func (r *rootFS) save(ctx context.Context, output string) error {
-	defer runtime.KeepAlive(r.temp)
-	return image.Save(ctx, r.path, r.image.Config, output)
 }

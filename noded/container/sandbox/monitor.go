@@ -145,7 +145,7 @@ func (m *monitor) build(ctx context.Context) error {
 		return err
 	}
 	defer named.unlock()
-	m.root, m.instance, err = named.attach(m.spec, newPaths, m.notify)
+	m.root, m.instance, err = named.attach(ctx, m.spec, newPaths, m.notify)
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ var enrootCases = []enrootCase{
 		keep --container-name=x
 		step --container-name=x sh -c 'echo running >/file'
 		ENROOT_FORCE_OVERRIDE=y enroot export pyxis_x
-		step --container-image=./pyxis_x.sqsh sh -c 'cat /file; ls /tmp/mine 2>/dev/null || true'
+		step --container-image=./pyxis_x.sqsh sh -c 'cat /file; test ! -e /tmp/mine -a ! -e /project'
 		enroot create -f -n pyxis_x fresh.sqsh
 		step --container-name=x sh -c 'test ! -e /file'
 		fails enroot create -f -n pyxis_x job | grep -c 'not a squashfs'; enroot list | grep x`,
@@ -98,7 +98,7 @@ var enrootCases = []enrootCase{
 
 	{name: "a step joins despite other options", script: `
 		keep --container-name=j --container-remap-root
-		step -n2 --container-name=j --container-mounts=/var:/b --no-container-remap-root sh -c '
+		step -O -n2 --container-name=j --container-mounts=/var:/b --no-container-remap-root sh -c '
 			[ $SLURM_PROCID = 1 ] || { cat /tmp/mine; id -u; ls /project/ready; test ! -e /b; }' 2>err
 		grep -o 'ignoring [a-z-]*' err
 		step --container-name=j --container-mounts=.:/project --container-remap-root true`,
@@ -119,7 +119,7 @@ var enrootCases = []enrootCase{
 		ENROOT_REMAP_ROOT=yes in_image --no-container-remap-root id -u
 		ENROOT_MOUNT_HOME=n ENROOT_ROOTFS_WRITABLE=no in_image sh -c 'test ! -e ~/file && ! touch /new 2>/dev/null'
 		[ $(ENROOT_UNSHARE_IPC=y in_image readlink /proc/self/ns/ipc) != $(readlink /proc/self/ns/ipc) ]
-		ENROOT_DATA_PATH=/x ENROOT_RESTRICT_DEV=y in_image -n2 true 2>&1 | grep -o 'ignoring.*:'`,
+		ENROOT_DATA_PATH=/x ENROOT_RESTRICT_DEV=y in_image -O -n2 true 2>&1 | grep -o 'ignoring.*:'`,
 		want: "0\nUID\nignoring ENROOT_DATA_PATH, ENROOT_RESTRICT_DEV:"},
 	{name: "the user's configuration directories", script: `
 		export ENROOT_CONFIG_PATH=$PWD/config GIVEN=job FOO=job
@@ -155,7 +155,7 @@ func TestEnroot(t *testing.T) {
 				sh := s.newShell(t, uid)
 				sh.run(removeAll)
 				want := strings.ReplaceAll(c.want, "UID", strconv.Itoa(uid))
-				if got := sh.runJob("-w n1 -c2", "export SLURM_CPUS_PER_TASK=1"+c.script); got != want {
+				if got := sh.runJob("-w n1", c.script); got != want {
 					t.Errorf("got:\n%s\nwant:\n%s", got, want)
 				}
 			})
@@ -165,7 +165,7 @@ func TestEnroot(t *testing.T) {
 	t.Run("launchers", func(t *testing.T) { testLaunchers(t, s) })
 
 	// A restart in place must keep containers even if there is no scratch directory to keep.
-	s.newShell(t, os.Getuid()).run(`sed -e 's/^\[containers\]/&\nscope = "job"/; /^\[scratch\]/d; /^base = /d' $MUSTER_CONF >new.toml; muster conf apply --yes new.toml`)
+	s.newShell(t, os.Getuid()).run(`sed -e 's/^\[containers\]/&\nscope = "job"/; /^\[scratch\]/d; /^base = /d' $MUSTER_CONF >new.toml; muster conf apply new.toml`)
 	t.Run("launchers with job scope", func(t *testing.T) { testLaunchers(t, s) })
 	t.Run("job scope", func(t *testing.T) { testJobScope(t, s) })
 }
