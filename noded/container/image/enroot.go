@@ -69,6 +69,15 @@ func formatVolumes(volumes []string) (text string) {
 	return text
 }
 
+// ReadEnvironment returns the variables in /etc/environment of a root directory.
+func ReadEnvironment(dir string) ([]string, error) {
+	environment, _, err := readEnrootFiles(dir)
+	return ParseEnvironment(environment), err
+}
+
+// FormatEnvironment returns the contents of an /etc/environment that sets env.
+func FormatEnvironment(env []string) string { return formatEnvironment(env, "") }
+
 func readEnrootFiles(dir string) (environment, rc string, err error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

@@ -43,7 +43,11 @@ func createInstance(ctx context.Context, spec *container.Spec, root *rootFS, edi
 	// Unlike ignored signals, caught signals are not inherited by hooks and the entrypoint.
 	signal.Notify(make(chan os.Signal, 1), jobSignals...)
 	inst := &instance{Attempt: spec.Attempt, Settings: resolveSettings(spec), Edits: edits, WorkDir: cmp.Or(root.image.Config.WorkDir, "/")}
-	inst.Env = containerEnv(spec, &inst.Settings, slices.Concat(root.image.Config.Env, spec.UserEnv))
+	imageEnv, err := root.environment()
+	if err != nil {
+		return nil, err
+	}
+	inst.Env = containerEnv(spec, &inst.Settings, slices.Concat(imageEnv, spec.UserEnv))
 
 	// One thread moves into the container, while the others keep their view of the host.
 	done := make(chan error)

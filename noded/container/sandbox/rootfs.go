@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
 
+	"muster/internal/atomicfile"
 	"muster/noded/cache"
 	"muster/noded/container/image"
 )
@@ -144,6 +146,26 @@ func existingParent(dir string) string {
 		dir = filepath.Dir(dir)
 	}
 	return dir
+}
+
+// environment returns the variables of the container. As with enroot they are kept in its /etc/environment, where
+// sshd and su find them, and where a step can change them for later steps and for a saved image.
+func (r *rootFS) environment() ([]string, error) {
+	env, err := image.ReadEnvironment(r.path)
+	if err != nil || r.hasOwnEnvironment() || slices.Equal(env, r.image.Config.Env) {
+		return env, err
+	}
+	if etc, err := securejoin.SecureJoin(r.path, "/etc"); err == nil && os.MkdirAll(etc, 0o755) == nil {
+		// The tasks get the variables even if this fails.
+		atomicfile.Write(filepath.Join(etc, "environment"), []byte(image.FormatEnvironment(r.image.Config.Env)), 0o644)
+	}
+	return r.image.Config.Env, nil
+}
+
+// hasOwnEnvironment reports whether /etc/environment is among the container's changes.
+func (r *rootFS) hasOwnEnvironment() bool {
+	info, err := os.Lstat(filepath.Join(r.changesDir, upperDir, "etc/environment"))
+	return err == nil && info.Mode().IsRegular()
 }
 
 // clone returns a detached copy of the mount, which another monitor can pass to attach.

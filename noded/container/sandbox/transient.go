@@ -117,5 +117,9 @@ func (r *rootFS) save(ctx context.Context, file string) error {
 			return err
 		}
 	}
-	return image.Save(ctx, r.path, r.image.Config, changes, file)
+	config := r.image.Config
+	if r.hasOwnEnvironment() {
+		config.Env = nil // keeps the file as it is
+	}
+	return image.Save(ctx, r.path, config, changes, file)
 }

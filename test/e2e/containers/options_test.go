@@ -77,6 +77,8 @@ var optionCases = []struct{ name, script, want string }{
 		on_n1 --container-name=kept cat /file
 		on_n1 --container-image=$IMAGE --container-name=kept cat /file
 		on_n1 --container-image=$IMAGE --container-name=other sh -c 'test ! -e /file'`, "state\nstate"},
+	{"/etc/environment", `on_n1 --container-image=$IMAGE --container-name=edited sh -c 'grep FROM_IMAGE /etc/environment; echo FROM_IMAGE=edited >> /etc/environment'
+		on_n1 --container-name=edited sh -c 'echo $FROM_IMAGE; only-in-image'`, "FROM_IMAGE=image\nedited\nfound"},
 	{"name with another image", `on_n1 --container-image=$IMAGE --container-name=first true
 		on_n1 --container-image=/missing.sqsh --container-name=first only-in-image 2>err; grep -c 'warning: reusing' err`, "found\n1"},
 	{"running named container", `mkfifo ready end; cat > job <<'END'
