@@ -51,12 +51,12 @@ func run(args []string) int {
 		return sandbox.Exec(fd)
 	case command == container.DatasetCommand:
 		return stageDataset(args)
-	case command == container.TransferCommand && len(args) == 4:
+	case command == container.TransferCommand && len(args) == 5:
 		maxBytes, err := strconv.ParseInt(args[1], 10, 64)
 		if err != nil {
 			return exitCode(err)
 		}
-		return exitCode(sandbox.Transfer(args[0], maxBytes, args[2], args[3]))
+		return exitCode(sandbox.Transfer(args[0], maxBytes, args[3], args[2]+args[4]))
 	case command == bundle.Command:
 		return bundleExitCode(bundle.Main(args))
 	case command == sandbox.SaveCommand && len(args) == 1:

@@ -36,8 +36,8 @@ const (
 	// DatasetCommand links a cached copy of a stage-in source into the working directory. Its arguments are
 	// CACHE_DIR MAX_BYTES PIN SOURCE VERSION COPY_PROGRAM...; see package noded/cache/dataset.
 	DatasetCommand = "dataset"
-	// TransferCommand copies a named container between nodes. Its arguments are CACHE_DIR MAX_BYTES PROGRAM NAME, with
-	// a program such as api.ExportContainerProgram and a Spec.Name.
+	// TransferCommand copies a named container between nodes. Its arguments are CACHE_DIR MAX_BYTES PREFIX PROGRAM NAME,
+	// with a program such as api.ExportContainerProgram. PREFIX and NAME form a Spec.Name.
 	TransferCommand = "transfer"
 )
 

@@ -30,8 +30,8 @@ func (h *transferHook) Setup(context.Context) (err error) {
 // Wrap implements hook.Wrapper.
 func (h *transferHook) Wrap(s *shepherd.Spec) {
 	program := filepath.Join(h.parent.provider.BinDir, container.Program)
-	name := namePrefix(h.parent.attempt) + s.Args[1]
-	s.Args = []string{program, container.TransferCommand, h.cacheDir, strconv.FormatInt(h.maxBytes, 10), s.Path, name}
+	command := []string{program, container.TransferCommand, h.cacheDir, strconv.FormatInt(h.maxBytes, 10), namePrefix(h.parent.attempt), s.Path}
+	s.Args = append(command, s.Args[1:]...)
 	s.Path = program
 	s.SearchPath = false
 	s.OptionalDir = true

@@ -165,7 +165,8 @@ func TestEnroot(t *testing.T) {
 	t.Run("launchers", func(t *testing.T) { testLaunchers(t, s) })
 
 	// A restart in place must keep containers even if there is no scratch directory to keep.
-	s.newShell(t, os.Getuid()).run(`sed -e 's/^\[containers\]/&\nscope = "job"/; /^\[scratch\]/d; /^base = /d' $MUSTER_CONF >new.toml; muster conf apply new.toml`)
+	s.newShell(t, os.Getuid()).run(`muster conf show |
+		sed -e 's/^\[containers\]/&\nscope = "job"/; /^\[scratch\]/d; /^base = /d' >new.toml; muster conf apply new.toml`)
 	t.Run("launchers with job scope", func(t *testing.T) { testLaunchers(t, s) })
 	t.Run("job scope", func(t *testing.T) { testJobScope(t, s) })
 }
@@ -241,7 +242,7 @@ func testJobScope(t *testing.T, s *site) {
 	sh := s.newShell(t, ordinaryUID())
 	sh.run(removeAll)
 	for _, tag := range []string{"1", "2"} {
-		sh.export("IMAGE", s.registry.Push(t, "scoped:"+tag, images.New(t, images.Config{}, versionLayer(t, tag+"\n"))))
+		sh.export("IMAGE", s.registry.Push(t, "scoped:"+tag, images.New(t, images.Config{}, versionLayer(t, tag))))
 		got := sh.runJob("-w n1", `
 			step --container-image=$IMAGE --container-name=head cat /version
 			keep
