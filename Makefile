@@ -133,6 +133,9 @@ install:
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/muster/monitoring docs/monitoring/*
 	install -D -m 644 packaging/systemd/muster.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/muster.conf
 	install -D -m 644 packaging/systemd/logind.conf $(DESTDIR)$(PREFIX)/lib/systemd/logind.conf.d/50-muster.conf
+	install -D -t $(DESTDIR)$(PREFIX)/share/muster/apparmor packaging/apparmor/load-profile
+	sed 's,/usr/lib/muster/bin,$(PREFIX)/bin,' packaging/apparmor/muster-container > $(DESTDIR)$(PREFIX)/share/muster/apparmor/muster-container
+	@if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" = 0 ]; then $(PREFIX)/share/muster/apparmor/load-profile; fi
 	@packaging/generate.sh $(BIN) $(DESTDIR)$(PREFIX)/share zsh/site-functions $(notdir $(wildcard $(BIN)/muster*)) $(COMMANDS)
 	@for f in packaging/systemd/*.service; do \
 		sed 's,/usr/local/bin,$(PREFIX)/bin,' $$f > $(DESTDIR)$(PREFIX)/lib/systemd/system/$${f##*/} || exit 1; \

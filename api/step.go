@@ -358,6 +358,8 @@ type StepStart struct {
 
 	// Container is nil if the tasks run on the host.
 	Container *job.Container `wire:"150"`
+	// StderrIsTerminal is set if srun shows the tasks' standard error on a terminal that may have a progress bar.
+	StderrIsTerminal bool `wire:"155"`
 }
 
 // Special values of StepStart.StdinRank.

@@ -1752,6 +1752,7 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	coder.Bool(86, &s.OOMKillStep)
 	wire.Ints(coder, 90, &s.X11Nodes)
 	wire.Pointer(coder, 150, &s.Container)
+	coder.Bool(155, &s.StderrIsTerminal)
 }
 
 // Code implements wire.Message.

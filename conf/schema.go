@@ -226,8 +226,9 @@ type programsTable struct {
 }
 
 type scratchTable struct {
-	Base    string   `toml:"base" doc:"Existing directory on a local disk of the nodes (BasePath). Each node creates a subdirectory with its own name, and in it one directory per job, which the job finds in $MUSTER_SCRATCH. If empty, jobs have no scratch directory."`
-	Private []string `toml:"private" doc:"Directories that each job sees as its own private, initially empty copy, such as [\"/tmp\", \"/dev/shm\"] (Dirs). /dev/shm stays in memory. Input and output files named to sbatch and srun still refer to the node's directories. File systems that the node mounts later are visible to jobs, as with Shared=true."`
+	Size    megabytes `toml:"size" default:"0" doc:"Space that a job may use in its scratch and private directories on each node, unless it requests more with --tmp. A job that uses more is terminated. With 0, a job is terminated only if the disk is nearly full, other jobs run on the node, and it uses more than its share."`
+	Base    string    `toml:"base" doc:"Existing directory on a local disk of the nodes (BasePath). Each node creates a subdirectory with its own name, and in it one directory per job, which the job finds in $MUSTER_SCRATCH. If empty, jobs have no scratch directory."`
+	Private []string  `toml:"private" doc:"Directories that each job sees as its own private, initially empty copy, such as [\"/tmp\", \"/dev/shm\"] (Dirs). /dev/shm stays in memory. Input and output files named to sbatch and srun still refer to the node's directories. File systems that the node mounts later are visible to jobs, as with Shared=true."`
 
 	Copy        []string `toml:"copy" doc:"Copy command and leading arguments for sbatch --stage-in, --stage-in-cached and --stage-out, such as [\"/usr/bin/cp\", \"-a\"]. It runs on each node of the job as the job's user, with source and destination appended. If empty, those options are rejected."`
 	CopyTimeout seconds  `toml:"copy_timeout" default:"1h" doc:"Maximum run time of one copy command."`

@@ -27,6 +27,7 @@ func (b *builder) buildScratch() {
 		b.fail("scratch.copy_timeout", "copy_timeout: want at least 1s")
 	}
 	b.file.Cluster.Scratch = settings.Scratch{Base: s.Base, Private: s.Private, Copy: s.Copy, CopyTimeout: uint32(s.CopyTimeout)}
+	b.file.Cluster.Scratch.SizeMB = uint64(s.Size)
 	if s.Base != "" {
 		b.checkScratchBase("scratch", "base", s.Base)
 	}

@@ -61,7 +61,14 @@ const (
 
 // Blocks reports whether the condition keeps new jobs off its devices or, if it names none, off the node. A breaker
 // lifts that only for a failed test, because a broken test program would otherwise stop the cluster for good.
-func (c *Condition) Blocks() bool {
+func (c *Condition) Blocks() bool { return c.isEnforced() && c.Finding.Check != CheckContainer }
+
+// BlocksContainers reports whether the condition keeps only the jobs that use containers off the node.
+func (c *Condition) BlocksContainers() bool {
+	return c.isEnforced() && c.Finding.Check == CheckContainer
+}
+
+func (c *Condition) isEnforced() bool {
 	return c.Action >= ActionDrain && (c.Withheld == 0 || c.Withheld == WithheldBreaker && c.Owner != OwnerTest)
 }
 
@@ -192,6 +199,14 @@ func (s *Status) BlocksDevice(gres string, index int) bool {
 		}
 	}
 	return false
+}
+
+// ContainerFault returns the condition that keeps jobs with containers off the node, or nil. s may be nil.
+func (s *Status) ContainerFault() *Condition {
+	if c := s.Find(Key{Check: CheckContainer}, OwnerProbe); c != nil && c.BlocksContainers() {
+		return c
+	}
+	return nil
 }
 
 // Find returns the condition with the given key and owner, or nil. s may be nil.

@@ -19,7 +19,7 @@ const (
 func (s *Status) Remember(c Condition, now job.Time) {
 	c.Finding.Evidence = ""
 	c.Last = c.lastHarm()
-	if c.Owner == OwnerProbe && c.Blocks() {
+	if c.Owner == OwnerProbe && c.isEnforced() {
 		c.Last = now
 	}
 	isForgotten := func(c *Condition) bool { return now.Sub(c.Last) >= clearedMemory }
@@ -100,7 +100,7 @@ func (c *Condition) Blame(crash Crash, cleared bool) Blame {
 		return BlameNone
 	case cleared:
 		ended = c.Last
-	case c.IsLasting():
+	case c.IsLasting(), c.BlocksContainers():
 		return BlameLasting
 	case c.Blocks():
 		return BlamePresent

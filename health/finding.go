@@ -38,6 +38,7 @@ const (
 	CheckDiskSpace   Check = "disk-space"   // a local file system is nearly full
 	CheckClockOffset Check = "clock-offset" // the node's clock differs from the leader's
 	CheckLeftover    Check = "leftover"     // a process outside any job holds a GPU
+	CheckContainer   Check = "container"    // containers cannot start; only jobs that use them are affected
 	CheckProbeHang   Check = "probe-hang"   // a probe missed its deadline; Device names the probe
 )
 

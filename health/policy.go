@@ -40,6 +40,13 @@ func (f *Finding) isMild() bool {
 // ActionFor returns the action of the first rule that matches f, or else the default action. A rule for a whole
 // check does not cover its mild findings.
 func (c *Config) ActionFor(f *Finding) Action {
+	if f.Check == CheckContainer { // a repair or an eviction would harm the jobs that need no container
+		return min(c.ruleAction(f), ActionDrain)
+	}
+	return c.ruleAction(f)
+}
+
+func (c *Config) ruleAction(f *Finding) Action {
 	for i := range c.Rules {
 		if c.Rules[i].matches(f) && (!f.isMild() || c.Rules[i].isSpecific()) {
 			return c.Rules[i].Action

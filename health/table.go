@@ -145,7 +145,8 @@ var responses = []Response{
 	{CheckDisk, codes{4, 7}, info, ActionRecord, Transient, afterIO, 0, "An NVMe controller is being reset, or another I/O error."},
 	{CheckReadOnly, nil, degraded, ActionDrain, Certain, afterIO, 0, "ext4, XFS or Btrfs stopped writing after an error."},
 	// A job that has filled one disk would fill another with each retry.
-	{CheckDiskSpace, nil, degraded, ActionDrain, Heuristic, 0, 0, "A local file system has less than 5% free, and less than `min_free_space` or 1,000 inodes."},
+	{CheckDiskSpace, nil, degraded, ActionDrain, Heuristic, 0, 0, "A local file system or the scratch disk has less than 5% free, and less than `min_free_space` or 1,000 inodes."},
+	{CheckContainer, nil, degraded, ActionDrain, Heuristic, afterIO, 0, "A test container does not start. Only jobs that use containers are affected."},
 
 	{CheckHungTask, nil, info, ActionRecord, Timeout, 0, 0, "A process was blocked in the kernel."},
 	{CheckSoftLockup, nil, info, ActionRecord, Timeout, afterIO, 0, "A CPU was stuck in the kernel."},

@@ -53,6 +53,9 @@ func referenceRow(r Response) string {
 	default:
 		leaves = "No (a heuristic)"
 	}
+	if r.Check == CheckContainer {
+		starts = "Only without containers"
+	}
 	if r.Lookback > 0 {
 		explains = fmt.Sprintf("Up to %.0f min later", r.Lookback.Minutes())
 	}

@@ -226,7 +226,12 @@ type Placement struct {
 	TmpDiskMB   uint64   `wire:"12"`
 	Dist        string   `wire:"13"` // --distribution, as given
 	Hint        string   `wire:"14"`
+	// StartsContainers is set once a node has failed to start a container for a step of the job, or of its array.
+	StartsContainers bool `wire:"45"`
 }
+
+// UsesContainers reports whether the job is known to need nodes that can start containers.
+func (q *Request) UsesContainers() bool { return q.Container != nil || q.Placement.StartsContainers }
 
 // Timing specifies when and for how long a job may run.
 type Timing struct {

@@ -468,6 +468,7 @@ func (p *Placement) Code(coder *wire.Coder) {
 	coder.String(13, &p.Dist)
 	coder.String(14, &p.Hint)
 	wire.Texts(coder, 40, &p.Avoid)
+	coder.Bool(45, &p.StartsContainers)
 }
 
 // Code implements wire.Message.

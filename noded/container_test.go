@@ -26,6 +26,7 @@ const fakeContainerProgram = `#!/bin/sh
 PATH=/usr/bin:/bin
 work=%s command=$1 dir=$2
 shift 2
+[ $command != probe ] || exit 0
 echo $command >> $work/calls
 while [ -e $work/hold-$command ]; do sleep 0.01; done
 case $command in

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 
 	"muster/api/pb"
+	"muster/health"
 	"muster/noded/hook"
 	"muster/noded/hook/checkpoint"
 	"muster/noded/hook/containerize"
@@ -33,8 +34,14 @@ func (n *Node) wireHooks() {
 		OnStepTime: n.usage.RecordStep,
 		Log:        cfg.Log,
 	}
+	n.containers = &containerize.Check{
+		DataDir: cfg.DataDir, Shepherd: cfg.Shepherd, Socket: cfg.Socket, Cache: n.cache, Inventory: n.machine.Inventory, Log: cfg.Log,
+		Report: func(f []health.Finding) { n.checks.Reporter.Set(string(health.CheckContainer), f) },
+	}
+	n.checks.Containers = n.containers
+	n.scratch = &scratch.Provider{Node: cfg.Name, Loop: n.loop}
 	n.hooks = []hook.Provider{
-		&scratch.Provider{Node: cfg.Name},
+		n.scratch,
 		&privatedirs.Provider{
 			Node:     cfg.Name,
 			Keep:     []string{n.spool.Path, socketDir, binDir},
@@ -60,6 +67,7 @@ func (n *Node) wireHooks() {
 			Names:       cfg.Names,
 			Inventory:   n.machine.Inventory,
 			Cache:       n.cache,
+			Check:       n.containers,
 		},
 		// These follow staging, so that they are torn down even if it keeps the scratch directory.
 		&checkpoint.Provider{Spool: n.spool, Log: cfg.Log},

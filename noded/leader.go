@@ -135,6 +135,7 @@ func (n *Node) applyConfig(w *pb.NodeConfig) {
 		n.setScratchBase(s.ScratchDir)
 	}
 	n.cache.Configure(s.Cache)
+	n.containers.Configure(s)
 	n.link.SetAddrs(w.ControllerAddresses)
 	if w.Serial != n.applied.configSerial {
 		n.applied.configSerial = w.Serial

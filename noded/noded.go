@@ -35,8 +35,10 @@ import (
 	"muster/noded/hardware"
 	"muster/noded/healthcheck"
 	"muster/noded/hook"
+	"muster/noded/hook/containerize"
 	"muster/noded/hook/hang"
 	"muster/noded/hook/lease"
+	"muster/noded/hook/scratch"
 	"muster/noded/inventory"
 	"muster/noded/joboutput"
 	"muster/noded/jobusage"
@@ -172,10 +174,13 @@ type Node struct {
 	prober   *nodehealth.Prober
 	exporter *exporter.Exporter // nil if no metrics are served
 
+	containers *containerize.Check
+
 	preparer *launch.Preparer
 	hooks    []hook.Provider
-	leases   *lease.Provider // one of hooks
-	hangs    *hang.Provider  // one of hooks
+	leases   *lease.Provider   // one of hooks
+	hangs    *hang.Provider    // one of hooks
+	scratch  *scratch.Provider // one of hooks
 	attempts *attempt.Set
 	commands *command.Executor
 	logins   *login.Adopter
@@ -436,6 +441,8 @@ func (n *Node) serve(stopCtx context.Context) error {
 	start(n.machine.WatchInventory)
 	start(n.prober.Run)
 	start(n.cache.Run)
+	start(n.containers.Run)
+	start(n.scratch.EnforceLimits)
 	loops.Go(func() { n.logins.Serve(ctx, n.cfg.Logins) })
 	if n.exporter != nil {
 		start(n.exporter.Run)

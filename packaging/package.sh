@@ -81,6 +81,8 @@ stage_node() {
 	add_unit muster-jobs.service
 	add_unit muster-join.service
 	install -D -m 644 "$repo/packaging/systemd/logind.conf" root/usr/lib/systemd/logind.conf.d/50-muster.conf
+	install -D -m 644 -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/muster-container"
+	install -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/load-profile"
 	# The newest symbol version that the dynamically linked programs use.
 	GLIBC=$(readelf --version-info root/usr/lib/muster/bin/* | sed -n 's/.*Name: GLIBC_\([0-9.]*\) .*/\1/p' | sort -V | tail -n 1)
 	export GLIBC

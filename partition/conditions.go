@@ -56,8 +56,8 @@ func (n *Node) WithHealth() *Node {
 	return &shown
 }
 
-// healthReason returns the worst blocking condition, or else the node's repair or its pending tests,
-// or "" if there is none of these.
+// healthReason returns the worst blocking condition, or else the node's repair, its pending tests or its
+// container fault, or "" if there is none of these.
 func (n *Node) healthReason() (reason string, since job.Time) {
 	if worst := n.Health.Worst(); worst != nil && worst.Blocks() {
 		return worst.Finding.String(), worst.First
@@ -67,6 +67,9 @@ func (n *Node) healthReason() (reason string, since job.Time) {
 	}
 	if n.Health != nil && len(n.Health.PendingTests) > 0 {
 		return "testing after repair: " + strings.Join(n.Health.PendingTests, ", "), n.Health.RepairedAt
+	}
+	if fault := n.Health.ContainerFault(); fault != nil {
+		return fault.Finding.String(), fault.First
 	}
 	return "", 0
 }

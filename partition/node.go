@@ -221,9 +221,14 @@ func (n *Node) Available() bool {
 // test that an operator requested may use a drained node.
 func (n *Node) AvailableFor(r *job.Request) bool {
 	if r.HealthTest == nil {
-		return n.Available()
+		return n.Available() && !n.RefusesContainersOf(r)
 	}
 	return n.AvailableForTest(r.HealthTest.Trigger)
+}
+
+// RefusesContainersOf reports whether a job with the given request uses containers, which the node cannot start.
+func (n *Node) RefusesContainersOf(r *job.Request) bool {
+	return r.UsesContainers() && n.Health.ContainerFault() != nil
 }
 
 // AvailableForTest reports whether a health test with the given trigger may start on the node.

@@ -54,6 +54,8 @@ type AttemptReport struct {
 	// NodeFault is set if the node, not the job, caused the attempt to end, with the cause in
 	// Detail. It takes precedence over Ended and Failed.
 	NodeFault bool `wire:"20"`
+	// OverLimit is set if the node is terminating the attempt for exceeding the limit that Detail names.
+	OverLimit bool `wire:"150"`
 	// Rejected qualifies NodeFault: the node rejected the attempt before anything ran.
 	Rejected bool `wire:"43"`
 	// Inconclusive qualifies Ended or Failed: the batch script could not be started, for a reason that may lie with
@@ -187,6 +189,8 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 		m.endLaunchFailed(r, c, at)
 	case c.Ended && batch:
 		m.endExited(r, c, at)
+	case c.OverLimit:
+		m.endOverLimit(r, c.Detail, at)
 	case c.TimedOut && !c.Ended && !c.Released:
 		m.endTimedOut(r, at)
 	case c.Released && (batch || r.Alloc.UnreleasedCount() == 1):
@@ -213,6 +217,16 @@ func (m *Machine) endTimedOut(r *jobRow, at job.Time) {
 		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Timeout, Reason: job.ReasonTimeLimit}
 	}
 	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, at)
+}
+
+// endOverLimit ends an attempt as FAILED, unless its termination has been requested already. The job is not
+// restarted, because it would exceed the limit again.
+func (m *Machine) endOverLimit(r *jobRow, detail string, at job.Time) {
+	if r.Cancel == nil {
+		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Failed}
+	}
+	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, at)
+	r.Result.SystemComment = detail
 }
 
 // endExited ends an attempt with the state implied by the batch script's exit status. A committed

@@ -151,11 +151,51 @@ func (s *Snapshot) explainShare(q inquiry, share *job.Share) explanation {
 	for c, cleared := range n.Health.Recent() {
 		isOwnDoing := c.Holder != nil && c.Holder.Blamed && c.Holder.Job == q.job.ID
 		blame := c.Blame(q.crash, cleared)
+		if c.Finding.Check == health.CheckContainer && !s.hasFailedInContainer(q, share.Node) {
+			continue
+		}
 		if blame >= q.least && blame > best.blame && !isOwnDoing && affectsShare(n, &c.Finding, share) {
 			best = explanation{node: n, condition: c, blame: blame, crash: q.crash}
 		}
 	}
 	return best
+}
+
+// hasFailedInContainer reports whether a container on the given node can have taken part in a failure.
+func (s *Snapshot) hasFailedInContainer(q inquiry, node job.NodeID) bool {
+	return q.job.Request.Container != nil || slices.ContainsFunc(s.WithSteps(q.job).Steps, func(step job.Step) bool {
+		// The inquiry for a step precedes the step's end.
+		isSuspect := isFailedStep(&step) && !isStoppedStep(&step) || !step.State.HasEnded() && step.Start == q.crash.Started
+		return step.Container != "" && isSuspect && slices.Contains(step.Nodes, node)
+	})
+}
+
+// noteContainerUse keeps a job, and the pending tasks of its array, off the nodes that cannot start containers. The
+// request of a script does not show that its steps use them. The caller stores r.
+func (m *Machine) noteContainerUse(r *jobRow) {
+	if r.Request.UsesContainers() {
+		return
+	}
+	marked := map[*job.Request]*job.Request{} // tasks go on sharing their requests
+	mark := func(row *jobRow) {
+		if marked[row.Request] == nil {
+			request := *row.Request
+			request.Placement.StartsContainers = true
+			marked[row.Request] = &request
+		}
+		row.Request = marked[row.Request]
+	}
+	mark(r)
+	if r.Array.JobID == 0 {
+		return
+	}
+	for _, task := range slices.Collect(m.work.ArrayJobs(r.Array.JobID)) {
+		if task.ID != r.ID && task.State == job.Pending && !task.Request.UsesContainers() {
+			row := m.edit(task.ID)
+			mark(row)
+			m.put(row)
+		}
+	}
 }
 
 // explainFailure returns the strongest explanation on any node of the job.
@@ -214,6 +254,9 @@ func (s *Snapshot) MayBeStalled(j *job.Job, now job.Time) bool {
 func (m *Machine) acceptExplanation(r *jobRow, e explanation) {
 	if faults := m.work.withFault(&r.Job, e.node, e.condition); faults != nil {
 		r.Faults = faults
+	}
+	if e.condition.Finding.Check == health.CheckContainer {
+		m.noteContainerUse(r)
 	}
 	r.Restarts.Suspected = suspectedFaults(&r.Job, m.work.now)
 	isCounted := e.crash.Started < r.Restarts.Last // another step has crashed from the same fault

@@ -63,7 +63,10 @@ func TestCrash_RecoversExactlyIfTheTableSaysSo(t *testing.T) {
 					continue // the job does not live that long
 				}
 				h := newRecoveryHarness(t)
-				id := h.submit(func(j *NewJob) { j.Request.Recovery.OnNodeFail = action })
+				id := h.submit(func(j *NewJob) {
+					j.Request.Recovery.OnNodeFail = action
+					j.Request.Container = &job.Container{Image: "image"}
+				})
 				h.startOnGPU(id, "n1", "n2")
 				for event := range strings.FieldsSeq(timeline.events + " stops:n2") {
 					switch event {
@@ -85,9 +88,29 @@ func TestCrash_RecoversExactlyIfTheTableSaysSo(t *testing.T) {
 	}
 }
 
+func TestContainerFault_SparesOtherJobs(t *testing.T) {
+	h := newRecoveryHarness(t)
+	h.configureHealth(health.Config{GraceSeconds: 1, Rules: []health.Rule{{Severity: health.SeverityDegraded, Action: health.ActionFail}}})
+	id := h.submit(nil)
+	h.startOnGPU(id, "n1")
+	h.sendActive("n1", health.Finding{Check: health.CheckContainer, Severity: health.SeverityDegraded})
+	h.advanceHealth(time.Minute)
+	if j := h.job(id); j.State != job.Running || len(j.Faults) > 0 {
+		t.Errorf("the job is %s, and was told of %v", j.State, j.Faults)
+	}
+	n := h.node("n1")
+	if !n.AvailableFor(&job.Request{}) || n.AvailableFor(&job.Request{Container: &job.Container{Image: "image"}}) {
+		t.Error("the node does not refuse exactly the jobs with containers")
+	}
+	h.applyRecoveryEvent(id, "script-fails:n1")
+	if j := h.job(id); j.State != job.Failed {
+		t.Errorf("a job without containers that fails is %s", j.State)
+	}
+}
+
 func TestNoise_TouchesNoJobAndLeavesNoMark(t *testing.T) {
 	for _, row := range health.Responses() {
-		if row.Basis == health.Certain {
+		if row.Basis == health.Certain || row.Check == health.CheckContainer { // which blocks no device
 			continue
 		}
 		t.Run(fmt.Sprint(row.Check, row.Codes), func(t *testing.T) {

@@ -26,11 +26,17 @@ func (s *Snapshot) affectedJobs(n *partition.Node, c *health.Condition) []*job.J
 	for j := range s.JobsOnNode(n.ID) {
 		share := &j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)]
 		startedLater := isTransient && j.Times.Start > c.Last+eventClockSlack
-		if !startedLater && affectsShare(n, &c.Finding, share) {
+		isSpared := c.Finding.Check == health.CheckContainer && !s.hasUsedContainers(j)
+		if !startedLater && !isSpared && affectsShare(n, &c.Finding, share) {
 			jobs = append(jobs, j)
 		}
 	}
 	return jobs
+}
+
+// hasUsedContainers reports whether the script or a step of the current attempt has asked for a container.
+func (s *Snapshot) hasUsedContainers(j *job.Job) bool {
+	return j.Request.UsesContainers() || slices.ContainsFunc(s.WithSteps(j).Steps, func(step job.Step) bool { return step.Container != "" })
 }
 
 // affectsShare reports whether a job still uses its share of node n, and holdsDevice is true for it.

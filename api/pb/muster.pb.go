@@ -2137,6 +2137,7 @@ type Report struct {
 	GpuUsage          []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
 	Parked            bool                   `protobuf:"varint,75,opt,name=parked" json:"parked,omitempty"`                                                     // like released, but the node keeps the job's data; see Termination.keep_data
 	LeaseHeld         bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredState.leases
+	OverLimit         bool                   `protobuf:"varint,150,opt,name=over_limit,json=overLimit" json:"over_limit,omitempty"`                             // the node is terminating the attempt for exceeding a limit; see detail
 	Rejected          bool                   `protobuf:"varint,43,opt,name=rejected" json:"rejected,omitempty"`                                                 // with node_fault: the node could not launch the attempt, and nothing has run there
 	Inconclusive      bool                   `protobuf:"varint,44,opt,name=inconclusive" json:"inconclusive,omitempty"`                                         // the batch script could not be started, and another node may do better
 	Unkillable        bool                   `protobuf:"varint,110,opt,name=unkillable" json:"unkillable,omitempty"`                                            // with drain_reason: all processes were sent SIGKILL, and some have not exited
@@ -2312,6 +2313,13 @@ func (x *Report) GetParked() bool {
 func (x *Report) GetLeaseHeld() bool {
 	if x != nil {
 		return x.LeaseHeld
+	}
+	return false
+}
+
+func (x *Report) GetOverLimit() bool {
+	if x != nil {
+		return x.OverLimit
 	}
 	return false
 }
@@ -5575,7 +5583,9 @@ type Scratch struct {
 	Base          string                 `protobuf:"bytes,1,opt,name=base" json:"base,omitempty"`       // parent directory, on a local disk
 	Private       []string               `protobuf:"bytes,2,rep,name=private" json:"private,omitempty"` // directories that the job sees replaced by private ones
 	Staging       *Staging               `protobuf:"bytes,3,opt,name=staging" json:"staging,omitempty"`
-	Restarts      uint32                 `protobuf:"varint,4,opt,name=restarts" json:"restarts,omitempty"` // job.Share.DataRestarts
+	Restarts      uint32                 `protobuf:"varint,4,opt,name=restarts" json:"restarts,omitempty"`                           // job.Share.DataRestarts
+	SizeMb        uint64                 `protobuf:"varint,20,opt,name=size_mb,json=sizeMb" json:"size_mb,omitempty"`                // [scratch] size; 0 selects a share of the disk
+	RequestedMb   uint64                 `protobuf:"varint,21,opt,name=requested_mb,json=requestedMb" json:"requested_mb,omitempty"` // --tmp
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5634,6 +5644,20 @@ func (x *Scratch) GetStaging() *Staging {
 func (x *Scratch) GetRestarts() uint32 {
 	if x != nil {
 		return x.Restarts
+	}
+	return 0
+}
+
+func (x *Scratch) GetSizeMb() uint64 {
+	if x != nil {
+		return x.SizeMb
+	}
+	return 0
+}
+
+func (x *Scratch) GetRequestedMb() uint64 {
+	if x != nil {
+		return x.RequestedMb
 	}
 	return 0
 }
@@ -6965,7 +6989,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xf5\x05\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\x95\x06\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -6991,7 +7015,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x16\n" +
 	"\x06parked\x18K \x01(\bR\x06parked\x12\x1d\n" +
 	"\n" +
-	"lease_held\x18x \x01(\bR\tleaseHeld\x12\x1a\n" +
+	"lease_held\x18x \x01(\bR\tleaseHeld\x12\x1e\n" +
+	"\n" +
+	"over_limit\x18\x96\x01 \x01(\bR\toverLimit\x12\x1a\n" +
 	"\brejected\x18+ \x01(\bR\brejected\x12\"\n" +
 	"\finconclusive\x18, \x01(\bR\finconclusive\x12\x1e\n" +
 	"\n" +
@@ -7276,12 +7302,14 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vreport_file\x18\a \x01(\tR\n" +
 	"reportFile\"%\n" +
 	"\tPreflight\x12\x18\n" +
-	"\arequest\x18\x01 \x01(\fR\arequest\"~\n" +
+	"\arequest\x18\x01 \x01(\fR\arequest\"\xba\x01\n" +
 	"\aScratch\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\tR\x04base\x12\x18\n" +
 	"\aprivate\x18\x02 \x03(\tR\aprivate\x12)\n" +
 	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\x12\x1a\n" +
-	"\brestarts\x18\x04 \x01(\rR\brestarts\"\xd4\x01\n" +
+	"\brestarts\x18\x04 \x01(\rR\brestarts\x12\x17\n" +
+	"\asize_mb\x18\x14 \x01(\x04R\x06sizeMb\x12!\n" +
+	"\frequested_mb\x18\x15 \x01(\x04R\vrequestedMb\"\xd4\x01\n" +
 	"\aStaging\x12\x18\n" +
 	"\aprogram\x18\x01 \x03(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12\x0e\n" +

@@ -197,7 +197,7 @@ func newHealthTestResult(r *health.TestResult, zone *time.Location) HealthTestRe
 const (
 	HealthOK       = "healthy"
 	HealthWithheld = "withheld" // a fault calls for an action that is not carried out
-	HealthPartial  = "partial"  // some devices take no jobs
+	HealthPartial  = "partial"  // some devices take no jobs, or containers cannot start
 	HealthBlocked  = "blocked"  // the node takes no jobs
 )
 
@@ -206,7 +206,7 @@ func HealthOf(n *api.NodeHealth) string {
 	switch {
 	case n.Blocked:
 		return HealthBlocked
-	case n.Status.Any((*health.Condition).Blocks):
+	case n.Status.Any((*health.Condition).Blocks), n.Status.ContainerFault() != nil:
 		return HealthPartial
 	case n.Status.Any(func(c *health.Condition) bool { return c.Withheld != 0 }):
 		return HealthWithheld

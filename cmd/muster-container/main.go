@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"time"
 
 	"muster/noded/container"
 	"muster/noded/container/bundle"
@@ -50,6 +51,10 @@ func run(args []string) int {
 			return exitCode(err)
 		}
 		return exitCode(sandbox.Transfer(args[0], maxBytes, args[2], args[3]))
+	case command == container.ProbeCommand && len(args) == 1:
+		return probe(args[0])
+	case command == container.NoopCommand:
+		return 0
 	case command == bundle.Command:
 		return bundleExitCode(bundle.Main(args))
 	case command == sandbox.ReportEnvCommand:
@@ -89,6 +94,9 @@ func monitor(dir, failure string) error {
 	spec, err := container.ReadSpec(dir)
 	if err != nil {
 		return err
+	}
+	if spec.Probe != nil { // no job's end would kill it
+		time.AfterFunc(container.ProbeTimeout, func() { os.Exit(1) })
 	}
 	return sandbox.Monitor(dir, spec, failure)
 }

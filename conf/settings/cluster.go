@@ -113,6 +113,7 @@ type Programs struct {
 // Node.Scratch.
 type Scratch struct {
 	Base    string   `wire:"200"` // Node.Scratch of dynamic nodes
+	SizeMB  uint64   `wire:"20"`  // limit for each job and node; 0 selects a share of the disk
 	Private []string `wire:"1"`   // paths, such as /tmp, that each job sees as a private directory
 	// Copy is the command and leading arguments that copy data for --stage-in and --stage-out. Nil
 	// disables staging.

@@ -22,6 +22,8 @@ type Node struct {
 	SendUserSignal bool `wire:"8"` // PreemptParameters=send_user_signal
 	PrivateJobs    bool `wire:"9"` // private_data includes jobs
 
+	CDIDirs []string `wire:"25"` // Containers.CDIDirs
+
 	// The remaining fields differ between nodes.
 
 	ScratchDir   string        `wire:"10"` // parent of the per-job directories; "" if there are none
@@ -45,6 +47,7 @@ func (c *Cluster) ForNode(n *partition.Node, declared []gres.Device) *Node {
 		SignalChildren: c.Policy.SignalChildren,
 		SendUserSignal: c.Policy.Preempt.SendUserSignal,
 		PrivateJobs:    slices.Contains(c.Policy.PrivateData, "jobs"),
+		CDIDirs:        c.Containers.CDIDirs,
 
 		ScratchDir: n.Scratch, GPUMonitor: n.GPUMonitor, Devices: declared, NICRoles: n.GRES.Roles,
 		DeclaresGRES: !inventory.Detected && len(inventory.Devices)+len(inventory.Counts) > 0,

@@ -147,6 +147,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Ints(coder, 15, &n.HugePageSizes)
 	coder.String(16, &n.TopologyAddress)
 	coder.String(17, &n.TopologyPattern)
+	wire.Texts(coder, 25, &n.CDIDirs)
 }
 
 // Code implements wire.Message.
@@ -227,6 +228,7 @@ func (s *Scratch) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &s.Private)
 	wire.Texts(coder, 2, &s.Copy)
 	wire.Uint(coder, 3, &s.CopyTimeout)
+	coder.Uint64(20, &s.SizeMB)
 	coder.String(200, &s.Base)
 }
 

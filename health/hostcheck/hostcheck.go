@@ -23,6 +23,7 @@ const (
 	CheckCgroups      = "cgroups"
 	CheckGPUs         = "gpus"
 	CheckNamespaces   = "namespaces"
+	CheckContainers   = "containers"
 	CheckUsers        = "users"
 	CheckKernel       = "kernel"
 	CheckFstab        = "mounts"

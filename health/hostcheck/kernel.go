@@ -51,13 +51,37 @@ func (p *problems) checkUserNamespaces(root string) {
 	for _, sysctl := range []struct{ name, bad, good string }{
 		{"user.max_user_namespaces", "0", "65536"},
 		{"kernel.unprivileged_userns_clone", "0", "1"},
-		{"kernel.apparmor_restrict_unprivileged_userns", "1", "0"},
 	} {
 		if readValue(root, "proc/sys/"+strings.ReplaceAll(sysctl.name, ".", "/")) == sysctl.bad {
 			fix := fmt.Sprintf("Add %s=%s to a file in /etc/sysctl.d, and run sysctl --system.", sysctl.name, sysctl.good)
 			p.addWarning(CheckNamespaces, fix, "container jobs cannot start, because %s is %s", sysctl.name, sysctl.bad)
 		}
 	}
+	if readValue(root, "proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1" && !hasAppArmorProfile(root) {
+		p.addWarning(CheckNamespaces, "Run /usr/share/muster/apparmor/load-profile as root. After make install, it is below /usr/local.",
+			"container jobs cannot start, because AppArmor restricts user namespaces and the profile muster-container is not loaded")
+	}
+}
+
+// hasAppArmorProfile reports whether the profile of muster-container is loaded or, since only root can tell that, installed.
+func hasAppArmorProfile(root string) bool {
+	loaded, err := os.ReadFile(filepath.Join(root, "sys/kernel/security/apparmor/profiles"))
+	if err != nil {
+		return exists(filepath.Join(root, "etc/apparmor.d/muster-container"))
+	}
+	return strings.Contains("\n"+string(loaded), "\nmuster-container (")
+}
+
+// ContainerProblems describes the result of a node's test container. failure is nil if it started.
+func ContainerProblems(failure error, warnings []string) []api.HostProblem {
+	var found problems
+	if failure != nil {
+		found.addWarning(CheckContainers, "Remove the cause; the node then takes container jobs again by itself.", "containers cannot start: %v", failure)
+	}
+	for _, warning := range warnings {
+		found.addWarning(CheckContainers, "See the requirements in docs/admin/containers.md.", "%s", warning)
+	}
+	return found
 }
 
 // checkSystemCalls reports what a node cannot do because of an old kernel or a seccomp filter.

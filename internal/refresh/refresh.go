@@ -51,7 +51,16 @@ func (l *Loop) Run(ctx context.Context, interval func() time.Duration, read func
 
 // Refresh waits for a reading that begins after the call, or until ctx ends. Concurrent callers share one.
 func (l *Loop) Refresh(ctx context.Context) {
+	select {
+	case <-l.Request():
+	case <-ctx.Done():
+	}
+}
+
+// Request is like Refresh, but returns a channel that is closed after the reading instead of waiting.
+func (l *Loop) Request() <-chan struct{} {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.next == nil {
 		l.next = make(chan struct{})
 		select {
@@ -59,10 +68,5 @@ func (l *Loop) Refresh(ctx context.Context) {
 		default:
 		}
 	}
-	done := l.next
-	l.mu.Unlock()
-	select {
-	case <-done:
-	case <-ctx.Done():
-	}
+	return l.next
 }

@@ -9,9 +9,11 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/wire"
+	"muster/job"
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/hook"
 	"muster/noded/journal"
+	"muster/noded/steps"
 )
 
 // hookRunner implements hook.Runner.
@@ -32,6 +34,18 @@ func (h hookRunner) WriteOutput(text string) {
 	if h.a.phase == lifecycle.Running {
 		h.a.writeOutput(text)
 	}
+}
+
+func (h hookRunner) EndOverLimit(reason error) {
+	a := h.a
+	a.set.cfg.Log.Warn("job exceeded a limit", "job", a.key.Job, "attempt", a.key.Attempt, "err", reason)
+	if a.phase == lifecycle.Running {
+		a.writeOutput(steps.ErrorLine(reason))
+	} else {
+		a.set.Steps.WriteError(a.key, reason)
+	}
+	a.report(&pb.Report{AtMs: a.clock.now(), OverLimit: true, Detail: reason.Error()})
+	a.terminate(&pb.Termination{Attempt: a.launch.Attempt, State: uint32(job.Failed)})
 }
 
 func (h hookRunner) Unfence() { h.a.do(h.a.deadlines.Unfence(h.a.facts())) }

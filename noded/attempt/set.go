@@ -64,6 +64,7 @@ type Shepherd interface {
 type Checks interface {
 	Preflight(context.Context, *pb.Launch) error
 	Recheck(ctx context.Context, failedAt time.Time, holdsGPUs bool)
+	NoteTaskFailure()
 	SendUnsent()
 }
 
@@ -172,7 +173,7 @@ func (s *Set) Present() []*pb.Attempt {
 		seen[k] = a.launch.Attempt
 	}
 	for _, r := range s.unacked {
-		if r.Ended || r.Failed || r.NodeFault || r.TimedOut || r.Released {
+		if r.Ended || r.Failed || r.NodeFault || r.TimedOut || r.OverLimit || r.Released {
 			seen[hook.KeyOf(r.Attempt)] = r.Attempt
 		}
 	}

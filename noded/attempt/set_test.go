@@ -61,8 +61,10 @@ func (n *node) Signal(s *shepherd.Signal) {
 type healthy struct{}
 
 func (healthy) Preflight(context.Context, *pb.Launch) error { return nil }
-func (healthy) Recheck(context.Context, time.Time, bool)    {}
-func (healthy) NoteLaunch(*pb.Launch, error)                {}
+func (healthy) NoteTaskFailure()                            {}
+
+func (healthy) Recheck(context.Context, time.Time, bool) {}
+func (healthy) NoteLaunch(*pb.Launch, error)             {}
 func (healthy) Admit(context.Context, *pb.Launch, time.Duration) (nss.Account, error) {
 	return nss.Account{}, nil
 }

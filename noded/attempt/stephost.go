@@ -81,6 +81,7 @@ func (h stepHost) TaskExited(e *shepherd.Exit) {
 		u.WrittenKb += e.WrittenKB
 		if e.Status != 0 || e.Signal != 0 {
 			a.end.taskFailedAt = time.Now()
+			h.s.cfg.Checks.NoteTaskFailure()
 		}
 	}
 }

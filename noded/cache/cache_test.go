@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/conf/settings"
+	"muster/test/framework/poll"
 )
 
 // childVariable makes the test binary act as a user of the cache in the directory that it names.
@@ -284,6 +285,32 @@ func TestSweep_CountsGrowingContainer(t *testing.T) {
 	named.Release()
 	f.sweep()
 	f.wantLabels("named")
+}
+
+func TestSweep_MeasuresEveryKindAfterUse(t *testing.T) {
+	for _, kind := range []Kind{Image, Layer, Container, Dataset} {
+		f := newFixture(t, memoryDir(t), 4)
+		entry := f.add(f.store, kind, "grown")
+		f.sweep()
+		f.must(writeMB(5)(entry.Dir))
+		f.sweep()
+		f.wantLabels("grown")
+		entry.Release()
+		poll.Until(t, "the eviction of the "+string(kind), func() bool {
+			f.sweep()
+			return f.labels() == ""
+		})
+	}
+}
+
+func TestRecord_IsMeasuredAgainWithoutUse(t *testing.T) {
+	start := time.Now()
+	for took, after := range map[time.Duration]time.Duration{time.Millisecond: minAuditInterval, time.Second: auditBackoff * time.Second} {
+		r := record{Info: Info{Kind: Dataset}, measuredAt: start, took: took}
+		if r.needsMeasuring(start.Add(after-time.Second)) || !r.needsMeasuring(start.Add(after)) {
+			t.Errorf("a measurement of %s is not repeated after exactly %s", took, after)
+		}
+	}
 }
 
 func TestRun_MakesRoomDuringFill(t *testing.T) {

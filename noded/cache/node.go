@@ -22,6 +22,7 @@ import (
 const (
 	pinsName  = "pins"
 	trashName = "trash"
+	probeName = "probe"
 )
 
 // Intervals between sweeps. The Manager is active while an entry is being filled, and for activePeriod
@@ -100,6 +101,20 @@ func (m *Manager) UserDir(config settings.Cache, uid, gid uint32) (dir string, m
 	m.location.CompareAndSwap(nil, loc)
 	m.RequestSweep()
 	return dir, space.maxBytes, nil
+}
+
+// CreateProbeDir creates an empty directory in the cache that belongs to the daemon, for a test of the node. It
+// replaces the directory of an earlier call, and the caller removes it.
+func (m *Manager) CreateProbeDir(config settings.Cache) (string, error) {
+	loc := m.locate(config)
+	dir := filepath.Join(loc.root, probeName)
+	if err := loc.create(); err != nil {
+		return "", err
+	}
+	if err := owneddir.Remove(dir); err != nil {
+		return "", err
+	}
+	return dir, os.Mkdir(dir, 0o700)
 }
 
 // AddPin creates a pin that lasts until the directory lifetimeDir is removed, even if noded restarts. A
@@ -194,15 +209,20 @@ func (m *Manager) Stats() Stats {
 	return Stats{Bytes: m.stats.bytes.Load(), MaxBytes: m.stats.maxBytes.Load(), Evictions: m.stats.evictions.Load()}
 }
 
-func (l *location) createUserDir(dir string, uid, gid uint32) error {
+// create creates the root unless it exists.
+func (l *location) create() error {
 	if strings.ContainsAny(l.root, ":,") {
 		return fmt.Errorf("%s contains a colon or a comma, which overlay mounts do not allow", l.root)
 	}
 	err := l.validate()
 	if errors.Is(err, os.ErrNotExist) {
-		err = owneddir.EnsureAll(l.root)
+		return owneddir.EnsureAll(l.root)
 	}
-	if err != nil {
+	return err
+}
+
+func (l *location) createUserDir(dir string, uid, gid uint32) error {
+	if err := l.create(); err != nil {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {

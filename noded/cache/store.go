@@ -13,6 +13,7 @@
 //	UID/fill-KIND-HASH/       an entry that is being filled
 //	UID/temp-RANDOM/          see Store.Temp
 //	pins/NAME                 see Manager.AddPin
+//	probe/                    see Manager.CreateProbeDir
 //	trash/                    evicted entries that are being removed
 //
 // A process holds a shared flock(2) on the directory of each entry that it uses. Filling, renaming or
@@ -34,6 +35,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/dirtree"
 	"muster/internal/rmtree"
 )
 
@@ -312,11 +314,11 @@ func lockAt(dir *os.File, path string, operation int) error {
 	if err != nil {
 		return err
 	}
-	locked, err := statAt(int(dir.Fd()), "")
+	locked, err := dirtree.StatAt(int(dir.Fd()), "")
 	if err != nil {
 		return err
 	}
-	current, err := statAt(unix.AT_FDCWD, path)
+	current, err := dirtree.StatAt(unix.AT_FDCWD, path)
 	if err != nil || current.Ino != locked.Ino {
 		return errMoved
 	}

@@ -17,12 +17,20 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/dirtree"
 	"muster/internal/rmtree"
 )
 
 // measureBackoff limits the time spent on measuring a directory that is still changing: the next
 // measurement waits for this multiple of the duration of the last.
 const measureBackoff = 20
+
+// A user can change an entry without using it. Each entry is therefore measured again after auditBackoff times
+// the duration of its last measurement, but no sooner than after minAuditInterval.
+const (
+	auditBackoff     = 5000
+	minAuditInterval = time.Minute
+)
 
 // maxUserEntries bounds the entries of each user. Empty entries never reach the size bound, but each
 // costs memory in noded and time in every sweep.
@@ -42,10 +50,26 @@ type Info struct {
 // directory is a complete entry.
 type record struct {
 	Info
-	path        string
-	inode       uint64
-	stale       bool // Bytes may be out of date
-	nextMeasure time.Time
+	path       string
+	inode      uint64
+	stale      bool // Bytes may be out of date
+	measuredAt time.Time
+	took       time.Duration // of the last measurement
+}
+
+// needsMeasuring reports whether the directory should be measured at now.
+func (r *record) needsMeasuring(now time.Time) bool {
+	age := now.Sub(r.measuredAt)
+	hasRested := age >= measureBackoff*r.took
+	isWritable := r.Kind == "" || r.Kind == Container
+	switch {
+	case r.measuredAt.IsZero(), age >= max(minAuditInterval, auditBackoff*r.took):
+		return true
+	case isWritable:
+		return r.stale && (!r.InUse || hasRested)
+	}
+	// The other kinds rarely change, and can be large, so running jobs are spared the cost.
+	return r.stale && !r.InUse && hasRested
 }
 
 // sweeper measures and evicts entries. It is not safe for concurrent use.
@@ -196,7 +220,7 @@ func (s *sweeper) scan(ctx context.Context) error {
 			continue
 		}
 		count := 0
-		forEachName(ctx, userDir, func(name string) {
+		dirtree.ForEachName(ctx, userDir, func(name string) {
 			// A user who creates entries faster than they are evicted must not exhaust noded's memory.
 			flooded := count >= 2*s.maxUserEntries
 			if r := s.inspect(ctx, userDir, uint32(uid), name, flooded); r != nil {
@@ -219,14 +243,14 @@ func (s *sweeper) openUserDir(uid uint32) (*os.File, error) {
 		return nil, err
 	}
 	defer root.Close()
-	return openSubdir(root, strconv.FormatUint(uint64(uid), 10))
+	return dirtree.OpenSubdir(root, strconv.FormatUint(uint64(uid), 10))
 }
 
 // inspect returns the record of a name in a user's directory, or nil if the name is garbage or has
 // vanished. With discard, an unused entry is garbage too.
 func (s *sweeper) inspect(ctx context.Context, userDir *os.File, uid uint32, name string, discard bool) *record {
 	path := filepath.Join(s.location.root, userDir.Name(), name)
-	dir, err := openSubdir(userDir, name)
+	dir, err := dirtree.OpenSubdir(userDir, name)
 	if err == unix.ENOTDIR {
 		unix.Unlinkat(int(userDir.Fd()), name, 0)
 	}
@@ -247,7 +271,7 @@ func (s *sweeper) inspect(ctx context.Context, userDir *os.File, uid uint32, nam
 	if !unused {
 		touch(dir) // a killed process cannot record the end of its use
 	}
-	stat, err := statAt(int(dir.Fd()), "")
+	stat, err := dirtree.StatAt(int(dir.Fd()), "")
 	if err != nil {
 		return nil
 	}
@@ -259,20 +283,17 @@ func (s *sweeper) inspect(ctx context.Context, userDir *os.File, uid uint32, nam
 
 	r := s.records[path]
 	if r == nil || r.inode != stat.Ino {
-		r = &record{Info: Info{UID: uid, Kind: kind}, path: path, inode: stat.Ino, stale: true}
+		r = &record{Info: Info{UID: uid, Kind: kind}, path: path, inode: stat.Ino}
 	}
-	mutable := kind == "" || kind == Container
-	if mutable && (r.InUse || !lastUse.Equal(r.LastUse)) {
-		r.stale = true
-	}
+	r.stale = r.stale || r.InUse || !lastUse.Equal(r.LastUse)
 	r.Label = readLabel(dir)
 	r.InUse = !unused
 	r.LastUse = lastUse
-	start := time.Now()
-	if r.stale && (unused || !start.Before(r.nextMeasure)) {
-		r.Bytes = diskUsage(ctx, dir, maxDepth)
+	if start := time.Now(); r.needsMeasuring(start) {
+		r.Bytes = dirtree.Measure(ctx, dir).Bytes
 		r.stale = ctx.Err() != nil
-		r.nextMeasure = start.Add(measureBackoff * time.Since(start))
+		r.measuredAt = start
+		r.took = time.Since(start)
 	}
 	return r
 }
@@ -316,7 +337,7 @@ func (s *sweeper) claim(ctx context.Context, dir *os.File, path string) (unused 
 		return true, nil
 	}
 	pinned := false
-	forEachName(ctx, dir, func(name string) {
+	dirtree.ForEachName(ctx, dir, func(name string) {
 		pin, isPin := strings.CutPrefix(name, pinPrefix)
 		if !isPin {
 			return
@@ -351,7 +372,7 @@ func (s *sweeper) evict(ctx context.Context, r *record) (evicted bool, err error
 		return false, err
 	}
 	defer userDir.Close()
-	dir, err := openSubdir(userDir, filepath.Base(r.path))
+	dir, err := dirtree.OpenSubdir(userDir, filepath.Base(r.path))
 	if err != nil {
 		return false, err
 	}

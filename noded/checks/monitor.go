@@ -49,6 +49,7 @@ type Monitor struct {
 	ready      chan struct{}
 	probes     []*periodicProbe
 	fabricNICs atomic.Pointer[[]string] // nil until SetFabricNICs is called
+	scratch    atomic.Pointer[string]   // nil until SetScratch is called
 
 	// Owned by HandleSnapshot.
 	monitorSource source
@@ -75,6 +76,9 @@ func NewMonitor(cfg Config) *Monitor {
 
 // SetFabricNICs names the NICs that carry the traffic of jobs. Each must have an active port.
 func (m *Monitor) SetFabricNICs(names []string) { m.fabricNICs.Store(&names) }
+
+// SetScratch names the parent of the scratch directories, whose disk is checked for space. "" means none.
+func (m *Monitor) SetScratch(base string) { m.scratch.Store(&base) }
 
 // HandleSnapshot checks the new readings in a snapshot. Calls must not overlap.
 func (m *Monitor) HandleSnapshot(s *telemetry.Snapshot) {
@@ -127,6 +131,7 @@ func (m *Monitor) periodicProbes() []*periodicProbe {
 	mounts := &mountProbe{hostRoot: cfg.HostRoot, log: cfg.Log, pending: map[string]*mountQuery{}}
 	return []*periodicProbe{
 		{name: "mounts", interval: mountInterval, explainsCrashes: true, run: mounts.run},
+		{name: "scratch", interval: every(time.Second), run: func(_ context.Context, p *poll) { probeScratch(p, m.scratch.Load()) }},
 		{name: "leftovers", interval: every(5 * time.Second), run: func(ctx context.Context, p *poll) { probeLeftovers(ctx, p, cfg) }},
 		{name: "edac", interval: every(2 * time.Second), explainsCrashes: true,
 			run: func(_ context.Context, p *poll) { probeEDAC(p, cfg.HostRoot) }},

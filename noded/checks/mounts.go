@@ -255,6 +255,18 @@ func evaluateMount(p *poll, t mountTarget, q *mountQuery, timeout time.Duration)
 	}
 }
 
+// probeScratch checks the free space below base, which need not be a mount point and is nil while it is unknown.
+// Other failures of that disk are left to nodehealth.Readiness.
+func probeScratch(p *poll, base *string) {
+	var stat unix.Statfs_t
+	switch {
+	case base == nil:
+		p.keepAll()
+	case *base != "" && unix.Statfs(*base, &stat) == nil:
+		checkFreeSpace(p, *base, &stat)
+	}
+}
+
 func checkFreeSpace(p *poll, path string, stat *unix.Statfs_t) {
 	if stat.Flags&unix.ST_RDONLY != 0 { // an image is always full
 		return

@@ -278,6 +278,7 @@ func (x *Executor) checkHost(ctx context.Context, encoded []byte) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
+	report.Problems = append(report.Problems, x.Checks.Containers.Diagnose(ctx)...)
 	if x.CgroupErr != nil {
 		report.Problems = append(report.Problems, hostcheck.CgroupProblem(x.CgroupErr))
 	}

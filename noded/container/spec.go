@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"muster/job"
 )
@@ -32,6 +33,11 @@ const (
 	// StopCommand performs --container-save and ends the monitor. If it fails, it writes the
 	// reason to descriptor 3.
 	StopCommand = "stop"
+	// ProbeCommand starts an empty container in DIR, which has only a Spec, and runs NoopCommand in it. If that
+	// fails, it prints the reason. Otherwise it prints a line for each warning.
+	ProbeCommand = "probe"
+	// NoopCommand does nothing.
+	NoopCommand = "noop"
 	// DatasetCommand links a cached copy of a stage-in source into the working directory. Its arguments are
 	// CACHE_DIR MAX_BYTES PIN SOURCE VERSION COPY_PROGRAM...; see package noded/cache/dataset.
 	DatasetCommand = "dataset"
@@ -39,6 +45,9 @@ const (
 	// a program such as api.ExportContainerProgram.
 	TransferCommand = "transfer"
 )
+
+// ProbeTimeout is how long ProbeCommand may take.
+const ProbeTimeout = 30 * time.Second
 
 // BinDir is the directory at which Spec.BinDir appears inside a container.
 const BinDir = "/.muster/bin"
@@ -71,6 +80,17 @@ type Spec struct {
 	SharedPaths []string
 	Devices     Devices
 	Cache       Cache
+	Display     Display
+	// Probe is set only for ProbeCommand, and lists all devices of the node.
+	Probe *Devices
+}
+
+// Display describes where the step's output appears; see image.Display.
+type Display struct {
+	Terminal bool
+	Nodes    int
+	Index    int
+	Node     string
 }
 
 // Site holds the site's settings; see partition.Containers.

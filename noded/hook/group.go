@@ -50,11 +50,20 @@ type Group struct {
 	// Dir is a root-owned directory that is removed after a step. It is "" for the batch script.
 	Dir       string
 	FirstNode bool // this is the group's first node
+	Viewer    Viewer
 	// Template is the group's first process, before any wrapper and in the cgroup of the whole group.
 	Template shepherd.Spec
 	Runner   ProcessRunner
 
 	hooks chain
+}
+
+// Viewer describes where the standard error of a group's processes appears. The zero value is a file that only
+// this node writes.
+type Viewer struct {
+	Terminal bool
+	Nodes    int // that write to it
+	Index    int // of this node among them
 }
 
 // BindGroup adds the hooks that apply to g, and returns g.

@@ -76,6 +76,8 @@ type Runner interface {
 	Signal(r lifecycle.Route, sig unix.Signal)
 	// WriteOutput appends text to the standard error of the batch script, if that is running here.
 	WriteOutput(text string)
+	// EndOverLimit terminates the job as FAILED for exceeding a limit, and tells its user the reason.
+	EndOverLimit(reason error)
 	// Unfence carries out the requests that were deferred while the attempt was fenced.
 	Unfence()
 	// Report sends a report about the attempt to the leader, through the journal.

@@ -244,6 +244,15 @@ func (inv *Inventory) HeldDevices(held []*pb.AllocatedGres) []Device {
 	return out
 }
 
+// HostDevices is like HeldDevices for a job that holds all devices.
+func (inv *Inventory) HostDevices() []Device {
+	out := slices.Clone(inv.Devices)
+	for i := range out {
+		out[i].Index = inv.hostDevice(i).Index
+	}
+	return out
+}
+
 // DeniedToJob returns the device files that a job with the given allocation may not open: the files of
 // other GRES devices, and of the fabric NICs of other GPUs.
 func (inv *Inventory) DeniedToJob(allocation *pb.NodeResources) []string {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"muster/api"
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/gres"
@@ -51,11 +52,22 @@ type ChecksConfig struct {
 	Panics *panics.Guard
 }
 
+// ContainerCheck is the check of package containerize.
+type ContainerCheck interface {
+	// Request asks for a new result, and Recheck also waits for it.
+	Request()
+	Recheck(ctx context.Context)
+	// Diagnose returns the problems for muster doctor.
+	Diagnose(ctx context.Context) []api.HostProblem
+}
+
 // Checks produces the node's health report. It is safe for concurrent use.
 type Checks struct {
 	Reporter *report.Reporter
 	Monitor  *checks.Monitor
 	Program  *healthcheck.Runner // runs the HealthCheckProgram
+	// Containers must be set before jobs run.
+	Containers ContainerCheck
 
 	cfg       ChecksConfig
 	preflight *preflight.Checker
@@ -104,6 +116,7 @@ func (c *Checks) Configure(w *settings.Node) {
 		}
 	}
 	c.Monitor.SetFabricNICs(fabricNICs)
+	c.Monitor.SetScratch(w.ScratchDir)
 	c.Reporter.Configure(w.Health)
 }
 
@@ -123,12 +136,16 @@ func (c *Checks) Recheck(ctx context.Context, failedAt time.Time, holdsGPUs bool
 	defer cancel()
 	var readings sync.WaitGroup
 	readings.Go(func() { c.Monitor.Recheck(ctx) })
+	readings.Go(func() { c.Containers.Recheck(ctx) })
 	readings.Go(func() { c.cfg.Sampler.RefreshPorts(ctx) })
 	if holdsGPUs {
 		c.cfg.Sampler.AwaitGPUSample(ctx, failedAt.Add(gpuSampleLatency))
 	}
 	readings.Wait()
 }
+
+// NoteTaskFailure starts the checks that run too rarely to explain the failure of a step whose job goes on.
+func (c *Checks) NoteTaskFailure() { c.Containers.Request() }
 
 // FlushFindings blocks until the leader has committed the node's findings, or findingsTimeout.
 func (c *Checks) FlushFindings(ctx context.Context) {

@@ -30,8 +30,8 @@ const scratchTimeout = 5 * time.Second
 
 type scratchDisk struct {
 	base string
-	// hadSpace is set once the disk has had free space. If it fills up after that, a job has filled it, and a
-	// user must not be able to take the node out.
+	// hadSpace is set once the disk has had free space. If it fills up after that, the disk-space check
+	// reports it, which an operator can override.
 	hadSpace atomic.Bool
 	checks   singleflight.Group // a disk that hangs costs one thread
 }

@@ -16,6 +16,7 @@ func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) {
 		Options:   hook.Options{Container: st.start.Container},
 		Dir:       st.dir,
 		FirstNode: st.nodeIndex == 0,
+		Viewer:    st.viewer(),
 		Template:  *first,
 		Runner:    st.runner,
 	}
@@ -31,6 +32,17 @@ func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) {
 	if !st.resumed {
 		st.hookErr = st.hooks.Setup(ctx)
 	}
+}
+
+func (st *step) viewer() hook.Viewer {
+	s := st.start
+	switch {
+	case s.Terminal: // srun shows only the first task
+		return hook.Viewer{Terminal: st.nodeIndex == 0}
+	case s.Stderr != "", s.Stdout != "" && !s.RelayStderr: // each node or task has its own file
+		return hook.Viewer{}
+	}
+	return hook.Viewer{Terminal: s.StderrIsTerminal, Nodes: len(st.grant.Nodes), Index: int(st.nodeIndex)}
 }
 
 // failTasks ends the tasks with exit code 1 instead of launching them, after their hooks could not be set

@@ -62,6 +62,17 @@ func (st *step) writeStderr(text string) {
 	}
 }
 
+// WriteError writes an error to the output of each step that the attempt has on this node.
+func (r *Runner) WriteError(attempt shepherd.Key, err error) {
+	written := map[*step]bool{}
+	for k, t := range r.tasks {
+		if k.AttemptKey() == attempt && !written[t.step] {
+			written[t.step] = true
+			go t.step.writeStderr(ErrorLine(err)) // srun may be slow to accept it
+		}
+	}
+}
+
 // AnnounceStepEnd tells the srun of one step that the step is being terminated. reason is one of
 // the Reason constants.
 func (r *Runner) AnnounceStepEnd(attempt shepherd.Key, id uint32, reason string) {

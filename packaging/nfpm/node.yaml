@@ -13,9 +13,11 @@ overrides:
     depends:
       - muster-common (= ${VERSION}-${RELEASE})
       - libc6 (>= ${GLIBC})
-    suggests: [libpmix2, squashfs-tools]
+    recommends: [squashfs-tools]
+    suggests: [libpmix2]
   rpm:
     depends:
       - muster-common = ${VERSION}-${RELEASE}
       - glibc >= ${GLIBC}
-    suggests: [pmix, squashfs-tools]
+    recommends: [squashfs-tools]
+    suggests: [pmix]

@@ -31,6 +31,7 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 		}
 	}
 	isSimple := len(demands) == 1 && len(c.Job.Job.Request.Partitions) == 1
+	containerFaults := describeContainerFaults(c, demands)
 	for _, r := range c.Reasons {
 		switch {
 		case r.Reason == limit.reason.Reason:
@@ -41,6 +42,8 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 			add(describeResources(c, demands)...)
 		case r.Reason == job.ReasonPartitionConfig && isSimple:
 			add(describeMisfit(c.View, demands[0], r))
+		case r.Unavailable > 0 && len(containerFaults) > 0:
+			add(r.Reason.Withf("it needs nodes that are down, drained or unable to start containers: %s; sinfo -R says why", r.Detail))
 		case r.Unavailable > 0:
 			add(r.Reason.Withf("it needs nodes that are down or drained: %s; sinfo -R says why", r.Detail))
 		default:
@@ -53,11 +56,34 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 	if len(c.Own) > 0 && isKnown(c.Own[0].Start) && c.View.MissesDeadline(c.Job.Job, c.Own[0].Partition, c.Own[0].Start) {
 		add(job.ReasonDeadLine.With("its planned start is too late for its deadline; it will be canceled unless resources free up sooner"))
 	}
+	add(containerFaults...)
 	add(describeVictims(c)...)
 	for _, d := range demands {
 		add(describeReservations(c, d)...)
 		add(describeSpares(c, d)...)
 		add(describePower(c, d)...)
+	}
+	return reasons
+}
+
+// describeContainerFaults names the nodes that a waiting job avoids because they cannot start containers.
+func describeContainerFaults(c *Cycle, demands []*demand) []job.PendingReason {
+	if !hasReason(c.Reasons, job.ReasonResources, job.ReasonPriority, job.ReasonReqNodeNotAvail) {
+		return nil
+	}
+	var reasons []job.PendingReason
+	for _, d := range demands {
+		var unfit []int
+		for _, i := range d.partition.Nodes {
+			if c.View.Nodes[i].Host.Node.RefusesContainersOf(d.job.Request) {
+				unfit = append(unfit, i)
+			}
+		}
+		if len(unfit) > 0 {
+			first := c.View.Nodes[unfit[0]].Host.Node
+			reasons = append(reasons, job.ReasonReqNodeNotAvail.Withf("it uses containers, and so avoids %s (%s: %s)",
+				c.View.FormatNodes(unfit), first.Name, first.Health.ContainerFault().Finding.String()))
+		}
 	}
 	return reasons
 }

@@ -53,6 +53,7 @@ type candidateKey struct {
 	choosesFromList         bool // the job needs only some of the listed nodes
 	onlyListed              bool // the job can have no other nodes than the listed ones
 	stagesData              bool
+	usesContainers          bool
 	usesSparePools          bool
 	testTrigger             job.TestTrigger // 0 unless the job is a health test
 }
@@ -79,6 +80,7 @@ func (c *cluster) candidatesFor(t Target, maxNodes int) *candidateSet {
 		sharing:         p.Sharing,
 		choosesFromList: placement.ChoosesFromNodelist(req),
 		stagesData:      req.Staging.HasFiles(),
+		usesContainers:  req.UsesContainers(),
 		// A pool releases the nodes of an advance reservation when the reservation begins.
 		usesSparePools: t.UsesSparePools || req.HealthTest != nil || r.ConfinesToNodes(),
 	}

@@ -144,7 +144,14 @@ func (s *stepRunner) openOutputs(stdout, stderr string) error {
 			s.stderr = f
 		}
 	}
+	s.start.StderrIsTerminal = s.allowsProgressBar()
 	return s.createLabeledFiles()
+}
+
+// allowsProgressBar reports whether the standard error of all tasks goes to a terminal that can redraw a line.
+func (s *stepRunner) allowsProgressBar() bool {
+	isShown := s.stderr == io.Writer(os.Stderr) && s.labeled[1] == "" && s.taskFilter[1] < 0
+	return isShown && !s.cmd.opts.Client.Quiet && s.cmd.In.Env("TERM") != "dumb" && cli.IsTerminal(os.Stderr)
 }
 
 // createLabeledFiles creates the per-task or per-node files that srun writes itself, even for

@@ -199,6 +199,7 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 	req.QOSByAdmin = false
 	req.HealthTest = nil
 	req.Placement.Avoid = nil
+	req.Placement.StartsContainers = false
 	s.applyDefaults(j, out)
 	if err := s.applyRules(req); err != nil {
 		return err

@@ -84,7 +84,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	}
 	if stage := &j.Request.Staging; n.Scratch != "" || stage.HasFiles() {
 		c := snap.Cluster().Scratch
-		l.Scratch = &pb.Scratch{Base: n.Scratch, Private: c.Private, Restarts: share.DataRestarts}
+		l.Scratch = &pb.Scratch{Base: n.Scratch, Private: c.Private, Restarts: share.DataRestarts, SizeMb: c.SizeMB, RequestedMb: j.Request.Placement.TmpDiskMB}
 		if stage.HasFiles() {
 			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, OthersDone: j.Flags&job.Configuring == 0, Spare: share.Spare}
 			for _, d := range stage.Datasets {

@@ -193,6 +193,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	}
 	out.GPUUsage = decodeGPUUsage(r.GpuUsage)
 	out.Unkillable = r.Unkillable && out.DrainReason != ""
+	out.OverLimit = r.OverLimit
 	out.Rejected = r.Rejected
 	out.Inconclusive = r.Inconclusive
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit

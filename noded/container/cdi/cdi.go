@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -24,7 +25,7 @@ import (
 // directories.
 //
 // A device that no specification describes needs no edits, unless it is an NVIDIA GPU: then the edits
-// mount the host's driver libraries. Invalid specifications are skipped.
+// mount the host's driver libraries. So they do if the specification is stale. Invalid specifications are skipped.
 func Resolve(specDirs []string, devices container.Devices) (*Edits, error) {
 	return resolve(specDirs, devices, "/")
 }
@@ -56,8 +57,14 @@ func resolve(specDirs []string, devices container.Devices, hostRoot string) (*Ed
 			selected = append(selected, device)
 		}
 	}
-	if err := edits.addDevices(selected, denied); err != nil {
+	err = edits.addDevices(selected, denied)
+	if err == nil {
+		err = edits.checkDriverVersion(hostRoot)
+	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
+	}
+	if err != nil {
+		return replaceStale(err, devices, hostRoot)
 	}
 	if needsDriver {
 		if err := edits.addNVIDIADriver(hostRoot); err != nil {

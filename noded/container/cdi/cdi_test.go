@@ -196,3 +196,31 @@ func TestResolve_NVIDIAWithoutSpecification(t *testing.T) {
 		t.Errorf("environment %q, want %q", got, want)
 	}
 }
+
+func TestResolve_StaleSpecificationFallsBackToLoadedDriver(t *testing.T) {
+	const spec = `{"cdiVersion": "0.6.0", "kind": "nvidia.com/gpu", "devices": [{"name": "0", "containerEdits":
+		{"mounts": [{"hostPath": "HOST/old/libcuda.so.535.1", "containerPath": "/usr/lib/libcuda.so.535.1"}]}}]}`
+	devices := container.Devices{Granted: []container.Device{{Name: "gpu", Files: []string{"/dev/nvidia0"}}}}
+	program, err := os.ReadFile("/proc/self/exe") // any 64-bit ELF file
+	if err != nil {
+		t.Fatal(err)
+	}
+	host := newHost(t, spec)
+	writeFile(t, filepath.Join(host, "sys/module/nvidia/version"), "550.1\n")
+	_, err = resolve([]string{host}, devices, host)
+	wantError(t, err, "libcuda.so.535.1", "update "+host+"/gpu.yaml")
+
+	loaded := filepath.Join(host, "usr/lib64/libcuda.so.550.1")
+	writeFile(t, loaded, string(program))
+	for _, want := range []string{"no such file", "names driver 535.1, but 550.1 is loaded"} {
+		edits, err := resolve([]string{host}, devices, host)
+		if err != nil || !strings.Contains(edits.Stale, want) || edits.Mounts[0].Source != loaded {
+			t.Errorf("got %+v and error %v, want the loaded driver and %q", edits, err, want)
+		}
+		writeFile(t, filepath.Join(host, "old/libcuda.so.535.1"), "")
+	}
+	writeFile(t, filepath.Join(host, "sys/module/nvidia/version"), "535.1\n")
+	if edits, err := resolve([]string{host}, devices, host); err != nil || edits.Stale != "" {
+		t.Errorf("with the right driver: got %+v and error %v", edits, err)
+	}
+}

@@ -28,6 +28,8 @@ type Edits struct {
 	// Mounts are the driver files and device files, in order.
 	Mounts []job.ContainerMount
 	Hooks  oci.Hooks
+	// Stale says why a specification was ignored in favor of the loaded driver, or is "".
+	Stale string
 }
 
 // ApplyEnv returns a copy of env, a list of NAME=value entries, with Env and AppendPath applied.

@@ -10,6 +10,8 @@ import (
 	"io"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
+
+	"muster/internal/progress"
 )
 
 // maxMetadataBytes bounds a manifest or a configuration. The OCI distribution specification recommends
@@ -17,7 +19,7 @@ import (
 const maxMetadataBytes = 4 << 20
 
 var (
-	errMetadataTooLarge = fmt.Errorf("its manifest or configuration exceeds %s; rebuild the image", formatBytes(maxMetadataBytes))
+	errMetadataTooLarge = fmt.Errorf("its manifest or configuration exceeds %s; rebuild the image", progress.Bytes(maxMetadataBytes))
 	errDigestMismatch   = errors.New("the contents do not match the digest")
 	errSizeMismatch     = errors.New("the contents are larger than declared")
 )

@@ -25,14 +25,13 @@ type Options struct {
 	SharedMaxBytes     int64  // bounds the user's part of SharedDir
 	UID                uint32 // the user's ID on the host, which may differ from the ID in the user namespace
 	InsecureRegistries []string
-	// Unpack copies a squashfs file to the cache, so that the root file system does not depend on a
-	// squashfuse process.
-	Unpack bool
 	// Pin returns the job's digest for a fully qualified tag. It calls resolve only if the job has none
 	// yet. If Pin is nil, every Open resolves the tag.
 	Pin func(reference string, resolve func() (digest string, err error)) (digest string, err error)
 	// Notify reports progress or a warning to the user, as one line without a newline.
 	Notify func(message string)
+	// Display selects the form of the progress messages. The zero value gives occasional lines for a log.
+	Display Display
 	// Verified reports that the user is already known to have access to the image, so that a cached copy
 	// needs no request to the registry.
 	Verified bool
@@ -72,7 +71,7 @@ type Config struct {
 	Entrypoint []string // empty if the image has none
 }
 
-// Open fetches, unpacks or mounts the image that source names; see job.Container.Image. An OCI layout
+// Open fetches and unpacks the image that source names; see job.Container.Image. An OCI layout
 // may be a directory or a tar archive, and its path may be followed by :TAG or @DIGEST. Credentials,
 // proxies and certificate authorities come from the environment of the process.
 func Open(ctx context.Context, source string, opts Options) (*Image, error) {
@@ -96,7 +95,7 @@ func Open(ctx context.Context, source string, opts Options) (*Image, error) {
 	return img, nil
 }
 
-// Close releases the image's cache entries and mounts.
+// Close releases the image's cache entries.
 func (img *Image) Close() {
 	for _, release := range slices.Backward(img.releases) {
 		release()

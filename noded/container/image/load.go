@@ -31,6 +31,8 @@ type loader struct {
 	source     blobSource
 	store      *cache.Store
 	retryDelay time.Duration
+	meter      *meter
+	received   layerCounts
 }
 
 // load opens the image with the given manifest or index, and fetches the parts that are not cached.
@@ -70,6 +72,9 @@ func (l *loader) load(ctx context.Context, id cache.ID, digest v1.Hash) (*Image,
 }
 
 func (l *loader) loadLayers(ctx context.Context, c *contents, label string) (*Image, error) {
+	if missing := missingBytes(l.store, c, label); missing > 0 {
+		l.meter.start(missing, l.received.sum)
+	}
 	space := &quota{limit: l.store.MaxBytes()}
 	entries := make([]*cache.Entry, len(c.Layers))
 	infos := make([]layerInfo, len(c.Layers))
@@ -88,6 +93,7 @@ func (l *loader) loadLayers(ctx context.Context, c *contents, label string) (*Im
 		})
 	}
 	err := group.Wait()
+	l.meter.stop(err)
 	img := &Image{Config: c.Config}
 	for _, entry := range entries {
 		if entry != nil {
@@ -140,6 +146,7 @@ func (l *loader) fetchLayer(ctx context.Context, desc v1.Descriptor, dir string,
 		return layerInfo{}, err
 	}
 	defer blob.Close()
+	blob = l.received.count(desc.Digest, blob)
 	info, err := unpackLayer(ctx, blob, dir, space)
 	if errors.Is(err, errTooLarge) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, context.Canceled) {
 		return info, err
@@ -164,17 +171,23 @@ func isCached(store *cache.Store, id cache.ID) bool {
 	}
 	defer entry.Release()
 	var c contents
-	if readMetadata(entry.Dir, &c) != nil {
-		return false
-	}
+	return readMetadata(entry.Dir, &c) == nil && missingBytes(store, &c, id.Label) == 0
+}
+
+// missingBytes returns the compressed size of the layers that are not in the cache.
+func missingBytes(store *cache.Store, c *contents, label string) int64 {
+	var total int64
+	seen := map[v1.Hash]bool{}
 	for _, desc := range c.Layers {
-		layer, err := store.Lookup(layerID(desc, id.Label))
-		if err != nil {
-			return false
+		layer, err := store.Lookup(layerID(desc, label))
+		if err == nil {
+			layer.Release()
+		} else if !seen[desc.Digest] {
+			total += max(desc.Size, 1)
 		}
-		layer.Release()
+		seen[desc.Digest] = true
 	}
-	return true
+	return total
 }
 
 func writeMetadata(dir string, value any) error {

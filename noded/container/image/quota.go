@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"muster/internal/progress"
 )
 
 // inodeBytes is charged for every file in addition to its size, so that the quota also bounds the number
@@ -37,5 +39,5 @@ func (q *quota) refund(bytes int64) {
 }
 
 func (q *quota) exceeded() error {
-	return fmt.Errorf("%w (%s); use a smaller image, or ask the administrator for a larger cache", errTooLarge, formatBytes(q.limit))
+	return fmt.Errorf("%w (%s); use a smaller image, or ask the administrator for a larger cache", errTooLarge, progress.Bytes(q.limit))
 }

@@ -6,8 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -49,10 +47,10 @@ func openRegistry(ctx context.Context, source string, opts Options) (*Image, err
 		}
 	}
 
-	downloads := &progress{source: p.client, image: ref.String(), notify: opts.Notify}
-	loader := &loader{source: downloads, store: opts.Store, retryDelay: opts.retryDelay}
+	loader := &loader{store: opts.Store, retryDelay: opts.retryDelay, meter: newMeter(pulling, ref.String(), opts)}
+	loader.source = &downloads{blobSource: p.client, loader: loader}
 	if opts.SharedDir != "" {
-		shared := newSharedCache(downloads, opts)
+		shared := newSharedCache(loader.source, opts)
 		defer shared.close()
 		loader.source = shared
 	}
@@ -60,7 +58,6 @@ func openRegistry(ctx context.Context, source string, opts Options) (*Image, err
 	if err != nil {
 		return nil, err
 	}
-	downloads.finish()
 	img.Source = ref.source(digest)
 	if ref.digest == "" {
 		p.recordDigest(ctx, digest)
@@ -143,47 +140,18 @@ func (p *registryPull) recordDigest(ctx context.Context, digest string) {
 	_ = os.WriteFile(filepath.Join(entry.Dir, "digest"), []byte(digest), 0o600)
 }
 
-// progress is a blobSource that reports the beginning and the end of the layer downloads, if any.
-type progress struct {
-	source blobSource
-	image  string
-	notify func(string)
-
-	once  sync.Once
-	start time.Time
-	seen  sync.Map // digests, so that retries do not count
-	bytes atomic.Int64
+// downloads is a blobSource that tells a loader about the layers that come from the registry. With a shared cache,
+// the loader itself reads a layer only after its download.
+type downloads struct {
+	blobSource
+	loader *loader
 }
 
-func (p *progress) openManifest(ctx context.Context, digest v1.Hash) (io.ReadCloser, error) {
-	return p.source.openManifest(ctx, digest)
-}
-
-func (p *progress) openBlob(ctx context.Context, desc v1.Descriptor) (io.ReadCloser, error) {
-	if !desc.MediaType.IsConfig() {
-		p.once.Do(func() {
-			p.start = time.Now()
-			p.notify("pulling image " + p.image)
-		})
-		if _, retried := p.seen.LoadOrStore(desc.Digest, true); !retried {
-			p.bytes.Add(desc.Size)
-		}
+func (d *downloads) openBlob(ctx context.Context, desc v1.Descriptor) (io.ReadCloser, error) {
+	blob, err := d.blobSource.openBlob(ctx, desc)
+	if err != nil || desc.MediaType.IsConfig() {
+		return blob, err
 	}
-	return p.source.openBlob(ctx, desc)
-}
-
-func (p *progress) finish() {
-	if !p.start.IsZero() {
-		p.notify(fmt.Sprintf("pulled image %s: %s in %.1f s", p.image, formatBytes(p.bytes.Load()), time.Since(p.start).Seconds()))
-	}
-}
-
-func formatBytes(n int64) string {
-	if n >= 1<<30 {
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	}
-	if n >= 1<<20 {
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	}
-	return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
+	d.loader.meter.announce()
+	return d.loader.received.count(desc.Digest, blob), nil
 }

@@ -76,7 +76,7 @@ func TestOpen_Registry(t *testing.T) {
 	if len(n.messages) != 2 {
 		t.Errorf("messages = %q, want two", n.messages)
 	}
-	wantContains(t, n.output(), "pulling image "+source, "pulled image "+source+": 0.")
+	wantContains(t, n.output(), "pulling image "+source, "pulled image "+source+": ", "B/s)")
 
 	img := n.open(t, strings.Replace(source, "/", "#", 1))
 	wantFile(t, img.Layers[0], "name", "upper")

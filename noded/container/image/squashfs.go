@@ -18,15 +18,11 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"muster/noded/cache"
 )
 
 const (
 	superblockBytes = 96
-	// mountTimeout bounds the start of squashfuse.
-	mountTimeout = time.Minute
 	// maxToolThreads bounds the threads of mksquashfs and unsquashfs.
 	maxToolThreads = 8
 	// inheritedFile is the path of a child's first extra file. Passing the open image guarantees that a
@@ -34,17 +30,24 @@ const (
 	inheritedFile = "/proc/self/fd/3"
 )
 
-// openSquashfs uses a cached copy of a squashfs file, or else mounts or unpacks the file.
+// openSquashfs unpacks a squashfs file into the cache, unless that holds the file's current version. Containers
+// therefore never depend on the file, which its owner may overwrite.
 func openSquashfs(ctx context.Context, file *os.File, opts Options) (*Image, error) {
 	version, err := squashfsVersion(file)
 	if err != nil {
 		return nil, err
 	}
-	dir, release, err := squashfsRoot(ctx, file, squashfsID(file.Name(), version), opts)
+	entry, err := opts.Store.Get(ctx, squashfsID(file.Name(), version), func(dir string) error {
+		err := unpackSquashfs(ctx, file, filepath.Join(dir, rootName), opts)
+		if current, _ := squashfsVersion(file); current != version { // a truncated file has none
+			return errors.New("the file changed while it was being unpacked; try again once it is complete")
+		}
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
-	return newSquashfsImage(file.Name(), version, dir, release)
+	return newSquashfsImage(file.Name(), version, filepath.Join(entry.Dir, rootName), entry.Release)
 }
 
 func squashfsID(path, version string) cache.ID {
@@ -70,39 +73,9 @@ func squashfsVersion(file *os.File) (string, error) {
 	if _, err := file.ReadAt(superblock, 0); err != nil {
 		return "", fmt.Errorf("read the squashfs superblock: %w; copy the file again", err)
 	}
-	inode := info.Sys().(*syscall.Stat_t).Ino
-	return fmt.Sprintf("%d-%d-%d-%08x", inode, info.Size(), info.ModTime().UnixNano(), crc32.ChecksumIEEE(superblock)), nil
-}
-
-func squashfsRoot(ctx context.Context, file *os.File, id cache.ID, opts Options) (dir string, release func(), err error) {
-	if entry, err := opts.Store.Lookup(id); err == nil {
-		return filepath.Join(entry.Dir, rootName), entry.Release, nil
-	}
-	var mountErr error
-	if !opts.Unpack {
-		dir, release, mountErr = mountSquashfs(ctx, file, opts.Store)
-		if mountErr == nil {
-			return dir, release, nil
-		}
-	}
-	unsquashfs, err := findTool("unsquashfs")
-	if err != nil && mountErr != nil {
-		return "", nil, fmt.Errorf("cannot mount it (%v) or unpack it (%v); ask the administrator to install the package "+
-			"squashfs-tools, or squashfuse with access to /dev/fuse", mountErr, err)
-	}
-	if err != nil {
-		return "", nil, fmt.Errorf("%w; ask the administrator to install the package squashfs-tools", err)
-	}
-	entry, err := opts.Store.Get(ctx, id, func(dir string) error {
-		if err := checkUnpackedSize(ctx, unsquashfs, file, opts.Store.MaxBytes()); err != nil {
-			return err
-		}
-		return unpackSquashfs(ctx, unsquashfs, file, filepath.Join(dir, rootName))
-	})
-	if err != nil {
-		return "", nil, err
-	}
-	return filepath.Join(entry.Dir, rootName), entry.Release, nil
+	// Unlike the modification time, the change time survives neither cp -p nor a reproducible build.
+	stat := info.Sys().(*syscall.Stat_t)
+	return fmt.Sprintf("%d-%d-%d-%08x", stat.Ino, stat.Size, stat.Ctim.Nano(), crc32.ChecksumIEEE(superblock)), nil
 }
 
 // toolDirs are searched after PATH, which the job controls and may have emptied.
@@ -120,6 +93,14 @@ func findTool(name string) (string, error) {
 	return "", fmt.Errorf("%s is not installed on the node", name)
 }
 
+// CheckTools returns an error if the node lacks the program for squashfs images.
+func CheckTools() error {
+	if _, err := findTool("unsquashfs"); err != nil {
+		return fmt.Errorf("squashfs images cannot be used, because %w; install the package squashfs-tools", err)
+	}
+	return nil
+}
+
 // toolCommand returns a command that inherits files and prints untranslated messages.
 func toolCommand(ctx context.Context, path string, args []string, files ...*os.File) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, path, args...)
@@ -132,12 +113,14 @@ func toolCommand(ctx context.Context, path string, args []string, files ...*os.F
 
 // runTool runs a command, and kills it if this process dies.
 func runTool(cmd *exec.Cmd) error {
-	return <-startTool(cmd)
+	_, result := startTool(cmd)
+	return <-result
 }
 
 // startTool is runTool in the background. The caller may close the inherited files as soon as it
-// returns. The channel receives the error of starting the command or of waiting for it.
-func startTool(cmd *exec.Cmd) <-chan error {
+// returns. The channel receives the error of starting the command or of waiting for it. The
+// process ID is 0 if it did not start.
+func startTool(cmd *exec.Cmd) (pid int, done <-chan error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	started := make(chan struct{})
 	result := make(chan error, 1)
@@ -146,6 +129,9 @@ func startTool(cmd *exec.Cmd) <-chan error {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
+		if err == nil {
+			pid = cmd.Process.Pid
+		}
 		close(started)
 		if err == nil {
 			err = cmd.Wait()
@@ -156,85 +142,24 @@ func startTool(cmd *exec.Cmd) <-chan error {
 		result <- err
 	}()
 	<-started
-	return result
+	return pid, result
 }
 
 func toolThreads() string { return strconv.Itoa(min(runtime.NumCPU(), maxToolThreads)) }
 
-// mountSquashfs mounts a file with squashfuse. The release function unmounts it.
-func mountSquashfs(ctx context.Context, file *os.File, store *cache.Store) (dir string, release func(), err error) {
-	squashfuse, err := findTool("squashfuse")
-	if err != nil {
-		return "", nil, err
-	}
-	device, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
-	if err != nil {
-		return "", nil, err
-	}
-	device.Close()
-	entry, err := store.Temp()
-	if err != nil {
-		return "", nil, err
-	}
-	// The image never changes, so the kernel may cache all of it.
-	options := fmt.Sprintf("ro,uid=%d,gid=%d,kernel_cache,entry_timeout=86400,attr_timeout=86400,negative_timeout=86400",
-		os.Geteuid(), os.Getegid())
-	// The tasks need their files while they handle a signal that was sent to the whole job.
-	const script = `trap '' HUP INT QUIT TERM USR1 USR2 ALRM; exec "$@"`
-	serveCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	cmd := toolCommand(serveCtx, "/bin/sh", []string{"-c", script, "sh", squashfuse, "-f", "-o", options, inheritedFile, entry.Dir}, file)
-	var output strings.Builder
-	cmd.Stderr = &output
-	result := startTool(cmd)
-	exited := make(chan struct{})
-	var runErr error
-	go func() {
-		defer close(exited)
-		runErr = <-result
-	}()
-	release = func() {
-		stop()
-		<-exited
-		_ = unix.Unmount(entry.Dir, unix.MNT_DETACH) // fails if nothing was mounted
-		entry.Release()
-	}
-	if err := awaitMount(ctx, entry.Dir, exited); err != nil {
-		release()
-		return "", nil, fmt.Errorf("%w: %v: %s", err, runErr, strings.Join(strings.Fields(output.String()), " "))
-	}
-	return entry.Dir, release, nil
-}
-
-func awaitMount(ctx context.Context, dir string, exited <-chan struct{}) error {
-	ctx, cancel := context.WithTimeout(ctx, mountTimeout)
-	defer cancel()
-	var parent unix.Stat_t
-	if err := unix.Stat(filepath.Dir(dir), &parent); err != nil {
-		return err
-	}
-	for {
-		var stat unix.Stat_t
-		if unix.Stat(dir, &stat) == nil && stat.Dev != parent.Dev {
-			return nil
-		}
-		select {
-		case <-exited:
-			return errors.New("squashfuse failed")
-		case <-ctx.Done():
-			return fmt.Errorf("wait for squashfuse: %w", ctx.Err())
-		case <-time.After(time.Millisecond):
-		}
-	}
-}
-
-// scanTool runs a command and calls visit for each line of its output, until visit returns an error.
-func scanTool(cmd *exec.Cmd, visit func(line string) error) error {
+// scanTool runs a command and calls visit for each line of its output, until visit returns an error. started, if
+// not nil, is first called with the command's process ID.
+func scanTool(cmd *exec.Cmd, started func(pid int), visit func(line string) error) error {
 	r, w := io.Pipe()
 	cmd.Stdout = w
 	cmd.Stderr = w
+	pid, result := startTool(cmd)
+	if started != nil && pid != 0 {
+		started(pid)
+	}
 	done := make(chan error, 1)
 	go func() {
-		done <- runTool(cmd)
+		done <- <-result
 		w.Close()
 	}()
 	var err error
@@ -253,11 +178,11 @@ func scanTool(cmd *exec.Cmd, visit func(line string) error) error {
 // listingPattern matches a line of "unsquashfs -lls" and captures the size.
 var listingPattern = regexp.MustCompile(`^[-a-z][-a-zA-Z]{9} [^/]+/\S+ +(\d+)`)
 
-// checkUnpackedSize fails if the files of an image would not fit in maxBytes.
-func checkUnpackedSize(ctx context.Context, unsquashfs string, file *os.File, maxBytes int64) error {
+// unpackedSize returns the total size of the files of an image, and fails if they would not fit in maxBytes.
+func unpackedSize(ctx context.Context, unsquashfs string, file *os.File, maxBytes int64) (total int64, err error) {
 	space := &quota{limit: maxBytes}
 	var message string
-	err := scanTool(toolCommand(ctx, unsquashfs, []string{"-lls", inheritedFile}, file), func(line string) error {
+	err = scanTool(toolCommand(ctx, unsquashfs, []string{"-lls", inheritedFile}, file), nil, func(line string) error {
 		match := listingPattern.FindStringSubmatch(line)
 		if match == nil {
 			message = strings.TrimSpace(message[:min(len(message), 200)] + " " + line)
@@ -267,23 +192,36 @@ func checkUnpackedSize(ctx context.Context, unsquashfs string, file *os.File, ma
 		if err != nil {
 			return space.exceeded()
 		}
+		total += size
 		return space.charge(size + inodeBytes)
 	})
 	if err != nil && !errors.Is(err, errTooLarge) {
-		return unsquashfsError(err, message)
+		return 0, unsquashfsError(err, message)
 	}
-	return err
+	return total, err
 }
 
 // harmlessPattern matches the complaints of unsquashfs about devices and owners, which are dropped anyway.
 var harmlessPattern = regexp.MustCompile(`^\s*$|^create_inode: (could not|failed to) create (character|block) device|` +
 	`failed to change uid and gids|^Parallel unsquashfs|^\d+ inodes|^created \d+`)
 
-func unpackSquashfs(ctx context.Context, unsquashfs string, file *os.File, dir string) error {
+func unpackSquashfs(ctx context.Context, file *os.File, dir string, opts Options) (err error) {
+	unsquashfs, err := findTool("unsquashfs")
+	if err != nil {
+		return fmt.Errorf("%w; ask the administrator to install the package squashfs-tools", err)
+	}
+	total, err := unpackedSize(ctx, unsquashfs, file, opts.Store.MaxBytes())
+	if err != nil {
+		return err
+	}
+	meter := newMeter(unpacking, file.Name(), opts)
+	defer func() { meter.stop(err) }()
+	started := func(pid int) { meter.start(total, func() int64 { return writtenBytes(pid) }) }
+
 	// The queues are in megabytes, and are charged to the job's memory.
 	args := []string{"-no-progress", "-no-xattrs", "-processors", toolThreads(), "-da", "16", "-fr", "16", "-d", dir, inheritedFile}
 	var message string
-	err := scanTool(toolCommand(ctx, unsquashfs, args, file), func(line string) error {
+	err = scanTool(toolCommand(ctx, unsquashfs, args, file), started, func(line string) error {
 		if message == "" && !harmlessPattern.MatchString(line) {
 			message = line
 		}
@@ -296,6 +234,14 @@ func unpackSquashfs(ctx context.Context, unsquashfs string, file *os.File, dir s
 		return unsquashfsError(err, message)
 	}
 	return filepath.WalkDir(dir, sanitizeFile)
+}
+
+// writtenBytes returns how much a process has written, or 0 if it has exited or the kernel does not count that.
+func writtenBytes(pid int) int64 {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	var read, written int64
+	fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
+	return written
 }
 
 func unsquashfsError(err error, message string) error {

@@ -8,8 +8,7 @@ import (
 	"reflect"
 	"syscall"
 	"testing"
-
-	"golang.org/x/sys/unix"
+	"time"
 
 	"muster/test/framework/images"
 )
@@ -35,7 +34,7 @@ func save(t *testing.T, path, name string) {
 // permissions.
 func hostileSquashfs(t *testing.T, extra ...string) string {
 	path := filepath.Join(t.TempDir(), "image.sqsh")
-	args := []string{t.TempDir(), path, "-mem", "64M"}
+	args := []string{t.TempDir(), path, "-mem", "64M", "-mkfs-time", "0", "-all-time", "0", "-noD", "-noF", "-noI"}
 	for _, file := range append(extra, "disk b 666 0 0 8 0", "null c 666 0 0 1 3", "closed d 0 7 7", "closed/file f 0 7 7 echo",
 		"su f 6755 0 0 echo") {
 		args = append(args, "-p", file)
@@ -68,7 +67,6 @@ func TestSave(t *testing.T) {
 	}
 
 	n := newNode(t)
-	n.opts.Unpack = true
 	first := n.open(t, path)
 	wantFile(t, first.Layers[0], "etc/other", "other")
 	wantFile(t, first.Layers[0], "opt/"+rcFile, "nested")
@@ -109,7 +107,6 @@ func TestOpen_UnpackedSquashfs(t *testing.T) {
 				return
 			}
 			n := newNode(t)
-			n.opts.Unpack = true
 			root := n.open(t, hostileSquashfs(t)).Layers[0]
 			if got, want := listTree(t, root), "drwx------ closed, -r-------- closed/file, -rwxr-xr-x su"; got != want {
 				t.Errorf("unpacked %q, want %q", got, want)
@@ -119,7 +116,6 @@ func TestOpen_UnpackedSquashfs(t *testing.T) {
 	}
 
 	n := newNode(t)
-	n.opts.Unpack = true
 	path := hostileSquashfs(t, fmt.Sprintf("zeros f 644 0 0 head -c %d /dev/zero", testCacheBytes))
 	n.fail(t, path, "larger than the node's cache")
 	must(t, os.Truncate(path, 2*superblockBytes))
@@ -136,35 +132,41 @@ func wantOwned(t *testing.T, path string) {
 	}
 }
 
-func TestOpen_MountedSquashfs(t *testing.T) {
-	requireTools(t, "mksquashfs", "squashfuse")
-	if err := unix.Access("/dev/fuse", unix.R_OK|unix.W_OK); err != nil {
-		t.Skipf("/dev/fuse: %v", err)
+func TestOpen_OverwrittenSquashfs(t *testing.T) {
+	requireTools(t, "mksquashfs", "unsquashfs")
+	// The two files differ in neither size, times nor superblock.
+	build := func(text string) []byte {
+		data, err := os.ReadFile(hostileSquashfs(t, "name f 644 0 0 printf "+text))
+		must(t, err)
+		return data
 	}
-	if !inNamespace(t, 1000) {
-		return
+	path := filepath.Join(t.TempDir(), "a.sqsh")
+	n := newNode(t)
+	var roots []string
+	for _, text := range []string{"old", "new"} {
+		must(t, os.WriteFile(path, build(text), 0o644))
+		must(t, os.Chtimes(path, time.Unix(1, 0), time.Unix(1, 0)))
+		roots = append(roots, n.open(t, path).Layers[0])
 	}
-	path := hostileSquashfs(t, "name f 644 7 7 printf first")
-	img := newNode(t).open(t, path)
-	dir := img.Layers[0]
-	var stat unix.Statfs_t
-	must(t, unix.Statfs(dir, &stat))
-	if want := int64(unix.ST_NODEV | unix.ST_NOSUID); stat.Type != unix.FUSE_SUPER_MAGIC || stat.Flags&want != want {
-		t.Errorf("file system type %#x with flags %#x, want FUSE with nodev and nosuid", stat.Type, stat.Flags)
+	wantFile(t, roots[0], "name", "old")
+	wantFile(t, roots[1], "name", "new")
+}
+
+func TestWrittenBytes(t *testing.T) {
+	if _, err := os.Stat("/proc/self/io"); err != nil {
+		t.Skip(err)
 	}
-	save(t, path, "second")
-	root := mount(t, "overlay", "userxattr,lowerdir="+dir+":"+t.TempDir())
-	wantFile(t, root, "name", "first")
-	wantOwned(t, root+"/name")
-	wantFile(t, newNode(t).open(t, path).Layers[0], "name", "second")
-	img.Close()
-	wantEmptyDir(t, dir)
+	before := writtenBytes(os.Getpid())
+	must(t, os.WriteFile(os.DevNull, make([]byte, 1<<20), 0))
+	if got := writtenBytes(os.Getpid()) - before; got < 1<<20 {
+		t.Errorf("counted %d bytes, want at least 1 MiB", got)
+	}
 }
 
 func TestScanTool_ToolLeavesChild(t *testing.T) {
 	t.Parallel()
 	var got string
-	err := scanTool(toolCommand(t.Context(), "/bin/sh", []string{"-c", "echo done; sleep 3 &"}), func(line string) error {
+	err := scanTool(toolCommand(t.Context(), "/bin/sh", []string{"-c", "echo done; sleep 3 &"}), nil, func(line string) error {
 		got += line
 		return nil
 	})

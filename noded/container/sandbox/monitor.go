@@ -49,7 +49,7 @@ type monitor struct {
 // Monitor builds the container in dir and serves it until Stop is called or the step's processes are
 // killed. If failure is not "", it only reports that failure to the tasks.
 func Monitor(dir string, spec *container.Spec, failure string) error {
-	signal.Ignore(jobSignals...) // squashfuse inherits this
+	signal.Ignore(jobSignals...) // unsquashfs inherits this
 	inherited := os.NewFile(listenerFD, filepath.Join(dir, socketName))
 	listener, err := net.FileListener(inherited)
 	inherited.Close()

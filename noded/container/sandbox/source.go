@@ -32,9 +32,9 @@ func newImageSource(spec *container.Spec, notify func(string)) (*imageSource, er
 		SharedMaxBytes:     spec.Cache.SharedMaxBytes,
 		UID:                spec.User.UID,
 		InsecureRegistries: spec.Site.InsecureRegistries,
-		Unpack:             spec.Options.Name != "", // a named container outlives this step's processes
 		Pin:                s.pin,
 		Notify:             notify,
+		Display:            image.Display(spec.Display),
 	}
 	return s, nil
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"muster/internal/nss"
 	"muster/internal/owneddir"
@@ -30,6 +31,7 @@ type Provider struct {
 	Names       *nss.Resolver
 	Inventory   func() *inventory.Inventory
 	Cache       *cache.Manager
+	Check       *Check
 }
 
 // Bind implements hook.Provider. Every attempt gets a hook, because any step may ask for a container.
@@ -54,6 +56,8 @@ type attemptHook struct {
 
 	mu    sync.Mutex // serializes the creation and removal of the directory
 	ended bool
+
+	isCounted atomic.Bool // in Check.users
 }
 
 var _ hook.GroupProvider = (*attemptHook)(nil)
@@ -98,6 +102,9 @@ func (h *attemptHook) Teardown(context.Context) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ended = true
+	if h.isCounted.Swap(false) {
+		h.provider.Check.users.Add(-1)
+	}
 	dir := h.dir()
 	if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -113,6 +120,9 @@ func (h *attemptHook) BindGroup(g *hook.Group) hook.Hook {
 	}
 	if g.Options.Container == nil {
 		return nil
+	}
+	if !h.isCounted.Swap(true) {
+		h.provider.Check.users.Add(1)
 	}
 	parent := g.Dir
 	if g.IsScript() {

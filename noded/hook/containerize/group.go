@@ -22,6 +22,8 @@ import (
 const (
 	// startTimeout bounds container.StartCommand, which does not wait for the image.
 	startTimeout = 30 * time.Second
+	// recheckTimeout bounds the wait for the Check after a container has failed to start.
+	recheckTimeout = 5 * time.Second
 	// noTimeout leaves container.StopCommand the rest of the job's time, to save a large container.
 	noTimeout = math.MaxInt64
 
@@ -42,9 +44,12 @@ var _ hook.Wrapper = (*groupHook)(nil)
 func (h *groupHook) program() string { return filepath.Join(h.provider.BinDir, container.Program) }
 
 // Setup implements hook.Hook. No error is a *hook.NodeError, because users can provoke most of them
-// and the node can still run jobs without containers.
+// and the node can still run jobs without containers. Only the Check blames the node.
 func (h *groupHook) Setup(ctx context.Context) error {
 	if err := h.start(ctx); err != nil {
+		ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
+		defer cancel()
+		h.provider.Check.Recheck(ctx) // the finding must be in time to explain the failure
 		return fmt.Errorf("start container on node %s: %w", h.provider.Node, err)
 	}
 	return nil
@@ -58,6 +63,7 @@ func (h *groupHook) start(ctx context.Context) error {
 	if err := h.group.Options.Container.Validate(); err != nil {
 		return err
 	}
+	h.provider.Check.noteUse(h.parent.attempt.Launch.Uid)
 	if _, err := os.Stat(h.program()); err != nil {
 		return fmt.Errorf("%w; ask an administrator to install %s next to muster-shepherd", err, container.Program)
 	}
@@ -71,26 +77,31 @@ func (h *groupHook) start(ctx context.Context) error {
 	return h.run(ctx, hook.ContainerStart, container.StartCommand, startTimeout)
 }
 
-// createDirs creates the container's directory and gives it to the user once spec is in place.
+// createDirs creates the container's directory.
 func (h *groupHook) createDirs(spec *container.Spec) error {
-	data, err := json.Marshal(spec)
-	if err != nil {
-		return err
-	}
 	if err := h.parent.createDirs(); err != nil {
 		return err
 	}
 	if err := os.Mkdir(h.dir, 0o700); err != nil {
 		return err
 	}
-	file := filepath.Join(h.dir, container.SpecFile)
+	return handOver(h.dir, spec)
+}
+
+// handOver writes spec to an empty directory, and then gives that to the user.
+func handOver(dir string, spec *container.Spec) error {
+	data, err := json.Marshal(spec)
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(dir, container.SpecFile)
 	if err := os.WriteFile(file, data, 0o600); err != nil {
 		return err
 	}
 	if err := owneddir.Chown(file, spec.User.UID, spec.User.GID); err != nil {
 		return err
 	}
-	return owneddir.Chown(h.dir, spec.User.UID, spec.User.GID)
+	return owneddir.Chown(dir, spec.User.UID, spec.User.GID)
 }
 
 // Wrap implements hook.Wrapper.

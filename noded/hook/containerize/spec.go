@@ -25,6 +25,7 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 	if entry, err := p.Names.User(ctx, l.Uid); err == nil {
 		user.Home = entry.Home
 	}
+	viewer := h.group.Viewer
 	return &container.Spec{
 		Options:     *h.group.Options.Container,
 		Site:        siteSettings(&a.Settings.Containers),
@@ -38,6 +39,7 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 		BinDir:      p.BinDir,
 		SharedPaths: slices.Concat(p.SharedPaths, a.SharedPaths),
 		Devices:     jobDevices(p.Inventory(), l.Resources),
+		Display:     container.Display{Terminal: viewer.Terminal, Nodes: viewer.Nodes, Index: viewer.Index, Node: p.Node},
 		Cache: container.Cache{
 			Dir:            cacheDir,
 			MaxBytes:       maxBytes,
@@ -61,10 +63,14 @@ func siteSettings(c *settings.Containers) container.Site {
 // jobDevices describes the node's devices to a job that has the given allocation. A container gets all of
 // the job's devices, because other steps may join it; cgroups narrow them for each step and task.
 func jobDevices(inv *inventory.Inventory, allocation *pb.NodeResources) container.Devices {
-	devices := container.Devices{Denied: inv.DeniedToJob(allocation)}
-	for _, d := range inv.HeldDevices(allocation.GetDevices()) {
+	return container.Devices{Granted: describeDevices(inv.HeldDevices(allocation.GetDevices())), Denied: inv.DeniedToJob(allocation)}
+}
+
+func describeDevices(devices []inventory.Device) []container.Device {
+	var described []container.Device
+	for _, d := range devices {
 		files := slices.DeleteFunc([]string{d.File, d.Parent}, func(file string) bool { return file == "" })
-		devices.Granted = append(devices.Granted, container.Device{Name: d.Name, Index: int(d.Index), UUID: d.UUID, Files: files})
+		described = append(described, container.Device{Name: d.Name, Index: int(d.Index), UUID: d.UUID, Files: files})
 	}
-	return devices
+	return described
 }

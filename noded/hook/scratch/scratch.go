@@ -11,17 +11,23 @@ import (
 	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
+
 	"muster/api/pb"
 	"muster/internal/owneddir"
 	"muster/noded/hook"
+	"muster/noded/loop"
 )
 
 // Variable is the environment variable that holds the job's scratch directory on the node.
 const Variable = "MUSTER_SCRATCH"
 
-// Provider provides scratch directories.
+// Provider provides scratch directories, and bounds their size.
 type Provider struct {
 	Node string // node name
+	Loop *loop.Loop
+
+	attached hook.Table[*directory] // owned by the event loop
 }
 
 // Bind implements hook.Provider.
@@ -34,7 +40,7 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 	a.ScratchDir = filepath.Join(a.Dir, "scratch")
 	a.Env = append(a.Env, Variable+"="+a.ScratchDir)
 	a.SharedPaths = append(a.SharedPaths, a.ScratchDir)
-	return &directory{node: p.Node, attempt: a}
+	return &directory{provider: p, attempt: a}
 }
 
 // Name returns the name of an attempt's directory.
@@ -66,8 +72,29 @@ func List(base, node string) ([]string, error) {
 
 // directory is the hook for one attempt.
 type directory struct {
-	node    string
-	attempt *hook.Attempt
+	provider *Provider
+	attempt  *hook.Attempt
+	runner   hook.Runner // nil until Attach
+}
+
+// Attach implements hook.Observer.
+func (d *directory) Attach(r hook.Runner) error {
+	d.runner = r
+	d.provider.attached.Add(d.attempt, d)
+	return nil
+}
+
+// Observe implements hook.Observer.
+func (d *directory) Observe(e hook.Event) {
+	if e == hook.Removed {
+		delete(d.provider.attached, d.attempt.Key())
+	}
+}
+
+// isEnding reports whether the attempt has ended or is being terminated. It runs on the event loop.
+func (d *directory) isEnding() bool {
+	status := d.runner.Status()
+	return status.Phase.HasEnded() || status.Deadlines.Ending != nil
 }
 
 // OwnsData implements hook.DataOwner.
@@ -76,7 +103,7 @@ func (d *directory) OwnsData() {}
 // Setup implements hook.Hook.
 func (d *directory) Setup(context.Context) error {
 	if err := d.create(); err != nil {
-		return &hook.NodeError{Err: fmt.Errorf("create job scratch directory on node %s: %w", d.node, err)}
+		return &hook.NodeError{Err: fmt.Errorf("create job scratch directory on node %s: %w", d.provider.Node, err)}
 	}
 	return nil
 }
@@ -91,6 +118,10 @@ func (d *directory) create() error {
 	}
 	if err := owneddir.Remove(a.Dir); err != nil {
 		return err
+	}
+	// The job that has filled the disk may have ended a moment ago, before the disk-space check could notice.
+	if disk, err := statDisk(filepath.Dir(a.Dir)); err == nil && disk.isFull() {
+		return fmt.Errorf("%s: %w", a.Launch.Scratch.Base, unix.ENOSPC)
 	}
 	if err := owneddir.Ensure(a.Dir); err != nil {
 		return err

@@ -111,6 +111,9 @@ func (r *Runner) Signal(_ lifecycle.Route, sig syscall.Signal) { r.Logf("%s", si
 // WriteOutput implements hook.Runner.
 func (r *Runner) WriteOutput(text string) { r.Logf("%s", text) }
 
+// EndOverLimit implements hook.Runner.
+func (r *Runner) EndOverLimit(reason error) { r.Logf("end: %v", reason) }
+
 // Unfence implements hook.Runner.
 func (r *Runner) Unfence() { r.Logf("unfence") }
 

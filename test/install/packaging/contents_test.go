@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"muster/internal/version"
@@ -88,10 +89,14 @@ func TestMakeInstall(t *testing.T) {
 	if out, err := exec.Command("make", "-C", "../../..", "install", "BIN="+cluster.BinDir(t), "DESTDIR="+root).CombinedOutput(); err != nil {
 		t.Fatalf("make install: %v\n%s", err, out)
 	}
+	profile, err := os.ReadFile(filepath.Join(root, "usr/local/share/muster/apparmor/muster-container"))
+	if !strings.Contains(string(profile), "profile muster-container /usr/local/bin/muster-container ") {
+		t.Errorf("the AppArmor profile is not for the installed program (error: %v):\n%s", err, profile)
+	}
 	for _, file := range []string{
 		"bin/musterd", "bin/muster-shepherd", "bin/sbatch", "lib/systemd/system/muster-jobs.service", "lib/sysusers.d/muster.conf",
 		"share/man/man1/sbatch.1", "share/man/man5/cluster.toml.5", "share/man/man8/musterd.8",
-		"share/bash-completion/completions/muster", "share/zsh/site-functions/_squeue",
+		"share/bash-completion/completions/muster", "share/zsh/site-functions/_squeue", "share/muster/apparmor/load-profile",
 	} {
 		if info, err := os.Stat(filepath.Join(root, "usr/local", file)); err != nil || info.Size() == 0 {
 			t.Errorf("%s is missing or empty (error: %v)", file, err)

@@ -1,4 +1,6 @@
-package cache
+// Package dirtree reads and measures directory trees. Its functions are safe for root to use on trees that a user
+// controls.
+package dirtree
 
 import (
 	"context"
@@ -7,37 +9,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The functions in this file are safe for root to use on trees that a user controls.
-
 const (
-	// maxDepth bounds the descriptors that diskUsage holds. Deeper directories are not counted.
+	// maxDepth bounds the descriptors that Measure holds. Deeper directories are not counted.
 	maxDepth  = 256
 	blockSize = 512 // the unit of Statx_t.Blocks
 	readBatch = 1024
 )
 
-// statAt describes the file name in the directory dirFD, or dirFD itself if name is "". It does not follow
+// StatAt describes the file name in the directory dirFD, or dirFD itself if name is "". It does not follow
 // a symbolic link, and does not wait for the server of a FUSE mount.
-func statAt(dirFD int, name string) (unix.Statx_t, error) {
+func StatAt(dirFD int, name string) (unix.Statx_t, error) {
 	const flags = unix.AT_EMPTY_PATH | unix.AT_SYMLINK_NOFOLLOW | unix.AT_NO_AUTOMOUNT | unix.AT_STATX_DONT_SYNC
 	var stat unix.Statx_t
 	err := unix.Statx(dirFD, name, flags, unix.STATX_BASIC_STATS, &stat)
 	return stat, err
 }
 
-// openSubdir opens a directory in parent. It fails with ENOTDIR for a symbolic link or any other file,
+// OpenSubdir opens a directory in parent. It fails with ENOTDIR for a symbolic link or any other file,
 // and with EXDEV for a mount point.
-func openSubdir(parent *os.File, name string) (*os.File, error) {
+func OpenSubdir(parent *os.File, name string) (*os.File, error) {
 	handle, err := unix.Openat(int(parent.Fd()), name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(handle)
-	outer, err := statAt(int(parent.Fd()), "")
+	outer, err := StatAt(int(parent.Fd()), "")
 	if err != nil {
 		return nil, err
 	}
-	inner, err := statAt(handle, "")
+	inner, err := StatAt(handle, "")
 	if err != nil {
 		return nil, err
 	}
@@ -52,8 +52,8 @@ func openSubdir(parent *os.File, name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// forEachName calls visit for the names in dir, until ctx is canceled or dir cannot be read.
-func forEachName(ctx context.Context, dir *os.File, visit func(name string)) {
+// ForEachName calls visit for the names in dir, until ctx is canceled or dir cannot be read.
+func ForEachName(ctx context.Context, dir *os.File, visit func(name string)) {
 	if _, err := dir.Seek(0, 0); err != nil {
 		return
 	}
@@ -68,30 +68,40 @@ func forEachName(ctx context.Context, dir *os.File, visit func(name string)) {
 	}
 }
 
-// diskUsage returns the bytes that the files below dir occupy, down to the given depth. It skips files
-// that vanish or cannot be read.
-func diskUsage(ctx context.Context, dir *os.File, depth int) int64 {
-	var total int64
-	forEachName(ctx, dir, func(name string) {
-		stat, err := statAt(int(dir.Fd()), name)
+// Usage is the room that files take on their file system.
+type Usage struct {
+	Bytes  int64
+	Inodes int64
+}
+
+// Measure returns the usage of the files below dir. It skips mounts, and files that vanish or cannot be read.
+func Measure(ctx context.Context, dir *os.File) Usage {
+	var u Usage
+	u.add(ctx, dir, maxDepth)
+	return u
+}
+
+func (u *Usage) add(ctx context.Context, dir *os.File, depth int) {
+	ForEachName(ctx, dir, func(name string) {
+		stat, err := StatAt(int(dir.Fd()), name)
 		if err != nil || stat.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
 			return
 		}
+		u.Inodes++
 		bytes := int64(stat.Blocks) * blockSize
 		if stat.Mode&unix.S_IFMT != unix.S_IFDIR {
-			total += bytes / int64(max(stat.Nlink, 1)) // hard links share their blocks
+			u.Bytes += bytes / int64(max(stat.Nlink, 1)) // hard links share their blocks
 			return
 		}
-		total += bytes
+		u.Bytes += bytes
 		if depth == 0 {
 			return
 		}
-		subdir, err := openSubdir(dir, name)
+		subdir, err := OpenSubdir(dir, name)
 		if err != nil {
 			return
 		}
 		defer subdir.Close()
-		total += diskUsage(ctx, subdir, depth-1)
+		u.add(ctx, subdir, depth-1)
 	})
-	return total
 }
