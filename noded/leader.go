@@ -135,6 +135,7 @@ func (n *Node) applyConfig(w *pb.NodeConfig) {
 		n.setScratchBase(s.ScratchDir)
 	}
 	n.cache.Configure(s.Cache)
+	n.containers.Configure(s)
 	if n.cfg.Containers != nil {
 		n.cfg.Containers.Configure(n.cache, s)
 	}

@@ -21,7 +21,7 @@ type Node struct {
 	SignalChildren bool `wire:"7"` // SignalChildrenProcesses
 	SendUserSignal bool `wire:"8"` // PreemptParameters=send_user_signal
 	PrivateJobs    bool `wire:"9"` // private_data includes jobs
-	// Containers serve the enroot command. A job uses those of its Launch.
+	// Containers serve the enroot command and the node's checks. A job uses those of its Launch.
 	Containers Containers `wire:"18"`
 
 	// The remaining fields differ between nodes.

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/conf/settings"
+	"muster/internal/dirtree"
 )
 
 // Containers returns the Entry.Dir of each Container entry by its label. It neither locks the entries nor counts as
@@ -92,7 +93,7 @@ func (m *Manager) RemoveContainers(ctx context.Context, config settings.Cache, u
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	count := 0
-	forEachName(ctx, userDir, func(name string) {
+	dirtree.ForEachName(ctx, userDir, func(name string) {
 		count++
 		if count > 2*maxUserEntries {
 			stop()
@@ -107,7 +108,7 @@ func (m *Manager) RemoveContainers(ctx context.Context, config settings.Cache, u
 
 // labelOf returns the label of an entry in a user's directory, or "" if the entry has vanished.
 func labelOf(userDir *os.File, name string) string {
-	dir, err := openSubdir(userDir, name)
+	dir, err := dirtree.OpenSubdir(userDir, name)
 	if err != nil {
 		return ""
 	}

@@ -44,7 +44,8 @@ func create(ctx context.Context, in *invocation) error {
 		return err
 	}
 	warnOfVariables()
-	err = sandbox.Create(ctx, name, file, image.Options{Store: store}, in.isForced())
+	notify := func(line string) { fmt.Fprintln(os.Stderr, line) }
+	err = sandbox.Create(ctx, name, file, image.Options{Store: store, Notify: notify}, in.isForced())
 	if errors.Is(err, os.ErrExist) {
 		return fmt.Errorf("File already exists: container %s; use --force to replace it", name)
 	}

@@ -92,7 +92,6 @@ func lookUp(store *cache.Store, name string) (entry *cache.Entry, isUnnamed bool
 // Create creates a named container from the image file at an absolute path. An existing container is replaced if replace
 // is set, but only once the image is known to be usable, and is otherwise an os.ErrExist.
 func Create(ctx context.Context, name, file string, options image.Options, replace bool) error {
-	options.Unpack = true
 	img, err := image.Open(ctx, file, options)
 	if err != nil {
 		return err

@@ -92,13 +92,14 @@ func Save(encoded string) error {
 	if err != nil {
 		return err
 	}
+	_, notTerminal := unix.IoctlGetTermios(unix.Stderr, unix.TCGETS)
 	source := &imageSource{options: image.Options{
 		Store:              store,
 		SharedDir:          r.Store.SharedDir,
 		SharedMaxBytes:     r.Store.SharedMaxBytes,
 		UID:                uint32(os.Getuid()),
 		InsecureRegistries: r.Store.InsecureRegistries,
-		Unpack:             true,
+		Display:            image.Display{Terminal: notTerminal == nil},
 		Arch:               r.Arch,
 		Notify:             func(line string) { fmt.Fprintln(os.Stderr, line) },
 	}}
