@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"time"
 
 	"muster/noded/container"
 	"muster/noded/container/bundle"
@@ -51,12 +52,16 @@ func run(args []string) int {
 		return sandbox.Exec(fd)
 	case command == container.DatasetCommand:
 		return stageDataset(args)
-	case command == container.TransferCommand && len(args) == 4:
+	case command == container.TransferCommand && len(args) == 5:
 		maxBytes, err := strconv.ParseInt(args[1], 10, 64)
 		if err != nil {
 			return exitCode(err)
 		}
-		return exitCode(sandbox.Transfer(args[0], maxBytes, args[2], args[3]))
+		return exitCode(sandbox.Transfer(args[0], maxBytes, args[3], args[2]+args[4]))
+	case command == container.ProbeCommand && len(args) == 1:
+		return probe(args[0])
+	case command == container.NoopCommand:
+		return 0
 	case command == bundle.Command:
 		return bundleExitCode(bundle.Main(args))
 	case command == sandbox.SaveCommand && len(args) == 1:
@@ -98,6 +103,9 @@ func monitor(dir, failure string) error {
 	spec, err := container.ReadSpec(dir)
 	if err != nil {
 		return err
+	}
+	if spec.Probe != nil { // no job's end would kill it
+		time.AfterFunc(container.ProbeTimeout, func() { os.Exit(1) })
 	}
 	return sandbox.Monitor(dir, spec, failure)
 }

@@ -229,6 +229,7 @@ func (s *Scratch) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &s.Private)
 	wire.Texts(coder, 2, &s.Copy)
 	wire.Uint(coder, 3, &s.CopyTimeout)
+	coder.Uint64(20, &s.SizeMB)
 	coder.String(200, &s.Base)
 }
 

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"muster/job"
 )
@@ -33,13 +34,21 @@ const (
 	// StopCommand performs --container-save and ends the monitor. If it fails, it writes the
 	// reason to descriptor 3.
 	StopCommand = "stop"
+	// ProbeCommand starts an empty container in DIR, which has only a Spec, and runs NoopCommand in it. If that
+	// fails, it prints the reason. Otherwise it prints a line for each warning.
+	ProbeCommand = "probe"
+	// NoopCommand does nothing.
+	NoopCommand = "noop"
 	// DatasetCommand links a cached copy of a stage-in source into the working directory. Its arguments are
 	// CACHE_DIR MAX_BYTES PIN SOURCE VERSION COPY_PROGRAM...; see package noded/cache/dataset.
 	DatasetCommand = "dataset"
-	// TransferCommand copies a named container between nodes. Its arguments are CACHE_DIR MAX_BYTES PROGRAM NAME, with
-	// a program such as api.ExportContainerProgram and a Spec.Name.
+	// TransferCommand copies a named container between nodes. Its arguments are CACHE_DIR MAX_BYTES PREFIX PROGRAM NAME,
+	// with a program such as api.ExportContainerProgram. PREFIX and NAME form a Spec.Name.
 	TransferCommand = "transfer"
 )
+
+// ProbeTimeout is how long ProbeCommand may take.
+const ProbeTimeout = 30 * time.Second
 
 // NamePrefix begins the name under which enroot knows a container of pyxis.
 const NamePrefix = "pyxis_"
@@ -84,6 +93,17 @@ type Spec struct {
 	SharedPaths []string
 	Devices     Devices
 	Cache       Cache
+	Display     Display
+	// Probe is set only for ProbeCommand, and lists all devices of the node.
+	Probe *Devices
+}
+
+// Display describes where the step's output appears; see image.Display.
+type Display struct {
+	Terminal bool
+	Nodes    int
+	Index    int
+	Node     string
 }
 
 // Site holds the site's settings; see partition.Containers.

@@ -30,6 +30,7 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 		user.Home = entry.Home
 		user.Shell = entry.Shell
 	}
+	viewer := h.group.Viewer
 	return &container.Spec{
 		Options:     *h.group.Options.Container,
 		Site:        siteSettings(&a.Settings.Containers),
@@ -44,17 +45,15 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 		BinDir:      p.BinDir,
 		SharedPaths: slices.Concat(p.SharedPaths, a.SharedPaths),
 		Devices:     jobDevices(p.Inventory(), l.Resources),
+		Display:     container.Display{Terminal: viewer.Terminal, Nodes: viewer.Nodes, Index: viewer.Index, Node: p.Node},
 		Cache:       caches,
 	}, nil
 }
 
-// batchStepID is Slurm's number for the step of a batch script (SLURM_BATCH_SCRIPT).
-const batchStepID = 0xfffffffb
-
 // stepName returns JOB.STEP, under which pyxis knows an unnamed container.
 func stepName(k shepherd.Key) string {
 	if k.Step == 0 {
-		return fmt.Sprintf("%d.%d", k.Job, uint32(batchStepID))
+		return fmt.Sprintf("%d.%d", k.Job, uint32(job.BatchStep))
 	}
 	return fmt.Sprintf("%d.%d", k.Job, k.Step-1)
 }
@@ -84,10 +83,14 @@ func siteSettings(c *settings.Containers) container.Site {
 // jobDevices describes the node's devices to a job that has the given allocation. A container gets all of
 // the job's devices, because other steps may join it; cgroups narrow them for each step and task.
 func jobDevices(inv *inventory.Inventory, allocation *pb.NodeResources) container.Devices {
-	devices := container.Devices{Denied: inv.DeniedToJob(allocation)}
-	for _, d := range inv.HeldDevices(allocation.GetDevices()) {
+	return container.Devices{Granted: describeDevices(inv.HeldDevices(allocation.GetDevices())), Denied: inv.DeniedToJob(allocation)}
+}
+
+func describeDevices(devices []inventory.Device) []container.Device {
+	var described []container.Device
+	for _, d := range devices {
 		files := slices.DeleteFunc([]string{d.File, d.Parent}, func(file string) bool { return file == "" })
-		devices.Granted = append(devices.Granted, container.Device{Name: d.Name, Index: int(d.Index), UUID: d.UUID, Files: files})
+		described = append(described, container.Device{Name: d.Name, Index: int(d.Index), UUID: d.UUID, Files: files})
 	}
-	return devices
+	return described
 }
