@@ -118,7 +118,7 @@ func (m *Machine) checkReplacement(r *jobRow, s *job.Share) (share job.Share, re
 	if at := r.Alloc.ShareIndex(n.ID); at >= 0 && r.Alloc.Nodes[at].Spare {
 		share = r.Alloc.Nodes[at]
 		share.Spare = false
-		if share.Leaving || !n.IsFitFor(&share) || share.Dormant && !r.Alloc.Recovery.StopsAllNodes() {
+		if share.Leaving || !n.IsFitFor(&share) || n.RefusesContainersOf(r.Request) || share.Dormant && !r.Alloc.Recovery.StopsAllNodes() {
 			return share, "spare node " + n.Name + " is out of service"
 		}
 		return share, ""

@@ -101,6 +101,9 @@ func (h *Host) buildKey() string {
 	case h.Node.AvailableForTest(job.TriggerRequest):
 		b[0] = 'r'
 	}
+	if h.Node.Health.ContainerFault() != nil {
+		b[0] |= 0x80
+	}
 	for _, n := range [...]uint64{
 		uint64(s.Sockets), uint64(s.CoresPerSocket), uint64(s.ThreadsPerCore), uint64(s.CPUs), uint64(s.CoreSpec),
 		s.MemoryMB, s.MemSpecMB, s.TmpDiskMB,

@@ -78,7 +78,7 @@ func (s *submission) estimateInPartition(req *job.Request, p *partition.Partitio
 	all, _ := s.candidates(req, p)
 	requiredDown := false // a required node is unavailable
 	hosts := slices.DeleteFunc(all, func(c placement.Candidate) bool {
-		unavailable := !c.Host.Node.Available()
+		unavailable := !c.Host.Node.AvailableFor(req)
 		requiredDown = requiredDown || unavailable && c.Required
 		return unavailable
 	})

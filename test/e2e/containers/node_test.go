@@ -73,6 +73,23 @@ func TestNode_ThatCannotStartContainers(t *testing.T) {
 	sh.awaitOutput(`sacct -nXDP -o state,nodelist -j `+wide+` | tail -n 1`, "COMPLETED|n[1,3]")
 }
 
+func TestNode_WithStaleCDISpecification(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	spec := filepath.Join(s.dir, "cdi", "gpu.json")
+	writeFile(t, spec, `{"cdiVersion": "0.6.0", "kind": "example.com/gpu", "devices": [{"name": "0", "containerEdits":
+		{"mounts": [{"hostPath": "/missing/libgpu.so.1", "containerPath": "/libgpu.so.1"}]}}]}`)
+	admin := s.newShell(t, os.Getuid())
+	sh := s.newShell(t, ordinaryUID())
+	sh.expectFailure(`srun -w n1 --gres=gpu:2 --container-image=$IMAGE true`, "/missing/libgpu.so.1")
+	admin.awaitOutput("muster doctor", "/missing/libgpu.so.1")
+	sh.awaitOutput(`sacct -nXP -o state`, "NODE_FAIL")
+	if err := os.Remove(spec); err != nil {
+		t.Fatal(err)
+	}
+	sh.run(`srun -w n1 --gres=gpu:2 --container-image=$IMAGE true`)
+}
+
 func TestNode_ShowsPullProgress(t *testing.T) {
 	t.Parallel()
 	requirePrograms(t, "script")
