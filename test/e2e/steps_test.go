@@ -297,6 +297,8 @@ func TestSrun_LaunchModes(t *testing.T) {
 		{"async", `srun --async --parsable sh -c "sleep 1; ./tell"; swait --timeout=0; sort slurm-5.0.out`, "5.0\n./tell n1\n./tell n2\n", ""},
 		{"nested async", `srun --async -N1 -n1 sh -c "srun --async --overlap -N1 -n1 echo within; sleep 1"; swait --timeout=0; cat slurm-6.0.out slurm-6.1.out`,
 			"Submitted step 6.0\nSubmitted step 6.1\nwithin\n", ""},
+		{"oversubscribed step does not wait", "mkfifo up end; srun -n1 -N1 -r0 sh -c ': >up; cat end' & cat up; srun -n1 -N1 -r0 --oversubscribe sh -c 'echo next >end'; wait",
+			"next\n", ""},
 		{"step waits for resources", "srun sh -c 'echo begun; until [ -e go ]; do sleep 0.05; done' & until squeue -h -s | grep -q sh; do sleep 0.05; done; (sleep 0.3; touch go) & srun echo next; wait",
 			"begun\nbegun\nnext\nnext\n", "srun: Step created for StepId=J.S\n"},
 	} {

@@ -258,6 +258,8 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	}
 	r.Container = q.Container.Source()
 	r.Interactive = stepOpts.Interactive
+	// pyxis' tests start concurrent steps this way. A step that counts its GRES still gets its own.
+	r.Overlap = r.Overlap || !c.allocated && c.opts.SetFrom("oversubscribe") == opt.FromCommandLine && !r.GRES.HasCounts()
 	r.AutoResume = stepOpts.AutoResume
 	r.TasksFromEnv = c.opts.SetFrom("ntasks") == opt.FromEnvironment
 	if host, err := os.Hostname(); err == nil {
