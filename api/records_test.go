@@ -20,7 +20,7 @@ func TestRecordCodecs(t *testing.T) {
 		new(TopQuery), new(TopReply), new(NodeLoad), new(GPUReadings), new(CacheRequest), new(CacheReply),
 		new(EventQuery), new(EventList), new(ReliabilityQuery), new(ReliabilityReply), new(IncidentQuery), new(IncidentList),
 		new(AccountingListQuery), new(AccountingList),
-		new(PinImageRequest), new(PinImageReply),
+		new(PinImageRequest), new(PinImageReply), new(ContainerStore),
 		new(LicenseList), new(LicenseRecord), new(StatsReply), new(StatsJobs), new(StatsCycles), new(StatsCall),
 	} {
 		wiretest.RoundTrip(t, m)

@@ -57,6 +57,8 @@ stage_common() {
 	add_programs muster musterd muster-cmds muster-container
 	add_manuals muster-container
 	ln -s muster-container root/usr/lib/muster/bin/enroot
+	install -D -m 644 -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/muster-container"
+	install -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/load-profile"
 	add_commands muster musterd
 	for command in $COMMANDS; do
 		ln -s muster-cmds "root/usr/lib/muster/bin/$command"
@@ -84,8 +86,6 @@ stage_node() {
 	add_unit muster-jobs.service
 	add_unit muster-join.service
 	install -D -m 644 "$repo/packaging/systemd/logind.conf" root/usr/lib/systemd/logind.conf.d/50-muster.conf
-	install -D -m 644 -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/muster-container"
-	install -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/load-profile"
 	# The newest symbol version that the dynamically linked programs use.
 	GLIBC=$(readelf --version-info root/usr/lib/muster/bin/* | sed -n 's/.*Name: GLIBC_\([0-9.]*\) .*/\1/p' | sort -V | tail -n 1)
 	export GLIBC

@@ -12,10 +12,10 @@ overrides:
   deb:
     depends:
       - muster-common (= ${VERSION}-${RELEASE})
-    suggests: [squashfs-tools]
+    recommends: [squashfs-tools]
     conflicts: [slurm-client, slurm-smd-client, slurm-wlm-torque]
   rpm:
     depends:
       - muster-common = ${VERSION}-${RELEASE}
-    suggests: [squashfs-tools]
+    recommends: [squashfs-tools]
     conflicts: [slurm, slurm-contribs]

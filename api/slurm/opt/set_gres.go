@@ -37,6 +37,11 @@ func setGRES(o *Options, v string) error {
 	if err != nil {
 		return errGRES()
 	}
+	// Slurm 26.05 rejects --gres=gpu:8 in a job with --gpus-per-node=8, but earlier releases do not, and NeMo-Run
+	// writes that.
+	if !o.isExplicit("gpus-per-node") && slices.Equal(gpusOf(o.Job.GRES.PerNode), gpusOf(spec)) && len(gpusOf(spec)) > 0 {
+		delete(o.set, "gpus-per-node")
+	}
 	replaceGRES(&o.Job.GRES.PerNode, spec, "")
 	o.Job.GRES.NodeText = ""
 	if v != "" && !strings.EqualFold(v, "none") {
@@ -47,6 +52,10 @@ func setGRES(o *Options, v string) error {
 		o.gresGPU = o.gresGPU || item.Name == gres.GPU
 	}
 	return nil
+}
+
+func gpusOf(spec gres.Spec) gres.Spec {
+	return slices.DeleteFunc(slices.Clone(spec), func(item gres.Item) bool { return item.Name != gres.GPU })
 }
 
 // withGRESPrefix formats a --gres list as Slurm displays it, with "gres/" before each item.

@@ -40,6 +40,7 @@ var enrootCases = []enrootCase{
 		step --container-image=$IMAGE --container-name=stopped true
 		keep --container-name=running
 		keep
+		until [ "$(enroot list -f | grep -c 'sleep 600$')" = 2 ]; do sleep 0.05; done
 		enroot list -f | awk '{ print $1, ($2 + 0 > 1), $3, $9 }'
 		scancel $SLURM_JOB_ID.2; wait $! || true
 		until [ "$(enroot list | xargs)" = "pyxis_running pyxis_stopped" ]; do sleep 0.05; done`,
@@ -137,7 +138,7 @@ func (sh *shell) runJob(options, script string) string {
 	sh.t.Helper()
 	writeFile(sh.t, filepath.Join(sh.dir, "job"), jobPrelude+script+"\n")
 	return sh.run(`id=$(sbatch --parsable --wait -o out ` + options + ` job) || { cat out; exit 1; }
-		sed -e '/^muster-container: pull/d' -e "s/pyxis_${id}_/pyxis_JOB_/; s/_$id\./_JOB./; s/ *$//" out`)
+		sed -e '/^muster-container: \(pull\|unpack\)/d' -e "s/pyxis_${id}_/pyxis_JOB_/; s/_$id\./_JOB./; s/ *$//" out`)
 }
 
 // removeAll is a command that removes the user's containers from n1 and n2.
@@ -182,6 +183,16 @@ func testImportOutsideJob(t *testing.T, s *site) {
 		! enroot import docker://$LAYERED-missing
 		ls -A . temp | xargs; enroot list`, ".: alone.sqsh home team+layered+2.sqsh temp temp:")
 	sh.expectFailure("enroot create alone.sqsh", "through srun")
+
+	t.Run("an interrupted import leaves nothing", func(t *testing.T) {
+		sh := s.newShell(t, ordinaryUID())
+		layer := noiseLayer(t, 1<<20)
+		sh.export("IMAGE", s.registry.Push(t, "stalled:1", images.New(t, images.Config{}, layer)))
+		s.registry.Stall(t, layer)
+		sh.expect(`ENROOT_TEMP_PATH=$HOME enroot import docker://$IMAGE &
+			until ls home/*/fill-layer-* >/dev/null 2>&1; do sleep 0.05; done
+			kill $!; wait $! || echo $?; ls -A . home | xargs`, "1\n.: home home:")
+	})
 
 	// A login on a node has none of a job's variables.
 	sh.expect(`socket=$(srun -Q -w n3 printenv MUSTER_SOCKET)
@@ -228,12 +239,13 @@ func testLaunchers(t *testing.T, s *site) {
 	}
 
 	// The job takes the first PID in the list for the head's container, and enters that from the script and from a step.
-	got := sh.runJob("-w n1,n2", `
-		keep -N1 -w n1 --container-name=head
+	got := sh.runJob("-w n1,n2 --gpus-per-node=2", `
+		fails step --gres=gpu:1 true | grep -c 'mutually exclusive'
+		keep -N1 -w n1 --gres=gpu:2 --container-name=head
 		pid=$(step -N1 -w n1 enroot list -f | awk 'NR > 1 && $2 ~ /^[0-9]+$/ { print $2 }')
 		enroot exec $pid only-in-image
 		step -N1 -w n1 enroot exec $pid bash -c 'cd /project && cat /tmp/mine'`)
-	if want := "found\ntmp"; got != want {
+	if want := "1\nfound\ntmp"; got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }
