@@ -4,9 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"muster/job"
-	"muster/noded/container"
 )
 
 func TestParseFstabEntry(t *testing.T) {
@@ -29,31 +26,6 @@ func TestParseFstabEntry(t *testing.T) {
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", line, got, want)
-		}
-	}
-}
-
-func TestSelectInstance(t *testing.T) {
-	plain := &instance{Attempt: "1.0"}
-	remapped := &instance{Attempt: "1.0", Settings: settings{RemapRoot: true}}
-	foreign := &instance{Attempt: "2.0"}
-	tests := []struct {
-		name    string
-		options job.Container
-		running []*instance
-		want    *instance
-	}{
-		{"other options", job.Container{RemapRoot: job.Yes}, []*instance{plain}, plain},
-		{"best match", job.Container{RemapRoot: job.Yes}, []*instance{plain, remapped}, remapped},
-		{"no_exec", job.Container{NameMode: job.NameNoExec}, []*instance{plain}, nil},
-		{"another job", job.Container{}, []*instance{foreign}, nil},
-		{"exec in another job", job.Container{NameMode: job.NameExec}, []*instance{foreign}, foreign},
-		{"exec prefers this job", job.Container{NameMode: job.NameExec}, []*instance{foreign, plain}, plain},
-	}
-	for _, tt := range tests {
-		got, err := new(namedContainer).selectInstance(tt.running, &container.Spec{Attempt: "1.0", Options: tt.options})
-		if got != tt.want || err != nil {
-			t.Errorf("%s: got %+v (error: %v), want %+v", tt.name, got, err, tt.want)
 		}
 	}
 }

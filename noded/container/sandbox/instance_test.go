@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -46,18 +47,18 @@ func TestSelectInstance(t *testing.T) {
 	for _, tt := range []struct {
 		attempt string
 		options job.Container
-		want    string // or a part of the error
+		want    string // or the options that it ignores when it joins
 	}{
 		{"1.0", job.Container{}, joins},
 		{"1.0", job.Container{Mounts: data("ro"), Writable: job.Yes, RemapRoot: job.No, UnshareNet: true}, joins},
-		{"1.0", job.Container{Mounts: data()}, separate},
+		{"1.0", job.Container{Mounts: data()}, "ignores [--container-mounts]"},
 		{"1.0", job.Container{NameMode: job.NameNoExec}, separate},
 		{"2.0", job.Container{}, separate}, // it has the other job's devices
 		{"2.0", job.Container{NameMode: job.NameExec}, joins},
 		{"1.0", job.Container{NameMode: job.NameExec, Mounts: data()}, "--container-mounts"},
 		{"1.0", job.Container{NameMode: job.NameExec, MountHome: job.Yes}, "--container-mount-home"},
 		{"1.0", job.Container{NameMode: job.NameExec, RemapRoot: job.Yes}, "--container-remap-root"},
-		{"1.0", job.Container{NameMode: job.NameExec, Writable: job.No}, "--container-writable"},
+		{"1.0", job.Container{NameMode: job.NameExec, Writable: job.No}, "--container-readonly"},
 		{"1.0", job.Container{NameMode: job.NameExec, Entrypoint: job.Yes}, "--container-entrypoint"},
 		{"1.0", job.Container{NameMode: job.NameExec, UnshareIPC: true}, "--container-unshare"},
 	} {
@@ -66,10 +67,18 @@ func TestSelectInstance(t *testing.T) {
 			got = err.Error()
 		} else if inst != nil {
 			got = joins
+			if ignored := inst.Settings.conflicts(&tt.options); len(ignored) > 0 {
+				got = fmt.Sprint("ignores ", ignored)
+			}
 		}
 		if !strings.Contains(got, tt.want) {
 			t.Errorf("attempt %s with %+v: got %q, want %q", tt.attempt, tt.options, got, tt.want)
 		}
+	}
+	remapped := &instance{Attempt: "1.0", Settings: settings{RemapRoot: true}}
+	spec := &container.Spec{Attempt: "1.0", Options: job.Container{RemapRoot: job.Yes}}
+	if got, err := new(namedContainer).selectInstance(append(running, remapped), spec); got != remapped {
+		t.Errorf("got %+v (error: %v), want the instance that has the step's options", got, err)
 	}
 	if _, err := new(namedContainer).selectInstance(nil, &container.Spec{Options: job.Container{NameMode: job.NameExec}}); err == nil {
 		t.Error(":exec started a container that was not running")
