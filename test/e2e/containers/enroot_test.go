@@ -267,6 +267,16 @@ func testJobScope(t *testing.T, s *site) {
 	const awaitEmptyQueue = `until [ -z "$(squeue -h)" ]; do sleep 0.05; done; `
 	sh.expect(awaitEmptyQueue+"srun -Q -w n1 enroot list", "")
 
+	// Neither the end of another job nor a restart of the node daemon removes a job's container.
+	writeFile(t, filepath.Join(sh.dir, "idle"), jobPrelude+"step --container-image=$IMAGE --container-name=idle true; touch created; sleep 600")
+	id := sh.run("sbatch --parsable -w n1 idle")
+	sh.awaitFile("created")
+	sh.run("srun -Q -w n1 --container-image=$IMAGE --container-name=idle true")
+	s.Kill("n1")
+	s.Start("n1")
+	sh.run(`until [ "$(srun -Q -w n1 enroot list)" = pyxis_` + id + `_idle ]; do sleep 0.05; done`)
+	sh.expect("scancel "+id+"; "+awaitEmptyQueue+"srun -Q -w n1 enroot list", "")
+
 	admin := s.newShell(t, os.Getuid())
 	for action, want := range map[string]string{"restart-step": "n1 x\nn3 x", "restart-job": "n1 xx\nn3 x"} {
 		sh := s.newShell(t, ordinaryUID())
