@@ -28,6 +28,9 @@ var (
 	// MethodWhy explains why a job is pending.
 	MethodWhy = Method[*WhyRequest, *WhyReply]{
 		Name: "job.why", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
+	// MethodTransfers returns the progress of a job's staging.
+	MethodTransfers = Method[*WhyRequest, *TransfersReply]{
+		Name: "job.transfers", ReadOnly: true, Read: ReadLive, LeaderOnly: true, AllowsTokens: true}
 	// MethodPinImage makes all nodes of a job agree on the digest of an image. The first digest that is
 	// proposed for a reference is stored in the job, and is the answer to every later request.
 	MethodPinImage = Method[*PinImageRequest, *PinImageReply]{
@@ -244,7 +247,7 @@ var (
 // methods lists the declarations above.
 var methods = []AnyMethod{
 	MethodSubmit, MethodCancel, MethodUpdateJob, MethodControlJob, MethodWaitJob, MethodJobs,
-	MethodScript, MethodWhy, MethodPinImage, MethodCrontab, MethodSetCrontab,
+	MethodScript, MethodWhy, MethodTransfers, MethodPinImage, MethodCrontab, MethodSetCrontab,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
 	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,

@@ -1,6 +1,9 @@
 package api
 
-import "muster/job"
+import (
+	"muster/internal/progress"
+	"muster/job"
+)
 
 // WhyRequest asks why a job is pending (muster why).
 type WhyRequest struct {
@@ -53,6 +56,39 @@ type WhyReply struct {
 	MoreVictims uint32        `wire:"20"` // victims that are not listed: too many, or private
 	// Waits is set for a job with an allocation that waits for some of its nodes.
 	Waits *NodeWaits `wire:"75"`
+	// Staging is set for a job that is staging, or whose results were not saved.
+	Staging *WhyStaging `wire:"160"`
+}
+
+// WhyStaging describes a job's staging.
+type WhyStaging struct {
+	Nodes    string   `wire:"1"` // hostlist of the nodes that are still copying; "" if none is
+	IsOut    bool     `wire:"2"` // they copy results
+	Deadline job.Time `wire:"3"` // of the stage-out
+	// Unsaved describes the first of UnsavedNodes, which is a hostlist.
+	Unsaved      *job.UnsavedResults `wire:"4"`
+	UnsavedNodes string              `wire:"5"`
+}
+
+// Transfer is the progress of a job's staging on one node.
+type Transfer struct {
+	Node   string          `wire:"1"`
+	IsOut  bool            `wire:"2"`
+	Path   string          `wire:"3"` // the source of a stage-in, or the destination of a stage-out
+	Status progress.Status `wire:"4"`
+}
+
+// Label names the transfer for a display.
+func (t *Transfer) Label() string {
+	if t.IsOut {
+		return "stage-out from " + t.Node + " to " + t.Path
+	}
+	return "stage-in of " + t.Path + " on " + t.Node
+}
+
+// TransfersReply lists the transfers of a job on some of the nodes that are staging.
+type TransfersReply struct {
+	Transfers []Transfer `wire:"1"`
 }
 
 // WhyPreemption describes the preemption of a job's previous attempt.
@@ -66,7 +102,6 @@ type WhyPreemption struct {
 type NodeWaits struct {
 	Silent  string `wire:"1"` // not responding
 	Absent  string `wire:"2"` // the daemon is stopped or starting
-	Staging string `wire:"3"` // copying the job's input
 	Lease   uint32 `wire:"4"` // the job's lease in seconds; 0 if it has none
 	InPlace bool   `wire:"5"` // the job replaces failed nodes
 }

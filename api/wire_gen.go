@@ -1135,7 +1135,6 @@ func (n *NodeTaskCount) Code(coder *wire.Coder) {
 func (n *NodeWaits) Code(coder *wire.Coder) {
 	coder.String(1, &n.Silent)
 	coder.String(2, &n.Absent)
-	coder.String(3, &n.Staging)
 	wire.Uint(coder, 4, &n.Lease)
 	coder.Bool(5, &n.InPlace)
 }
@@ -1987,6 +1986,19 @@ func (t *TransactionRecord) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (t *Transfer) Code(coder *wire.Coder) {
+	coder.String(1, &t.Node)
+	coder.Bool(2, &t.IsOut)
+	coder.String(3, &t.Path)
+	wire.Struct(coder, 4, &t.Status)
+}
+
+// Code implements wire.Message.
+func (t *TransfersReply) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &t.Transfers)
+}
+
+// Code implements wire.Message.
 func (u *UntestedNode) Code(coder *wire.Coder) {
 	coder.String(1, &u.Name)
 	coder.String(2, &u.Reason)
@@ -2258,12 +2270,22 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	coder.Bool(151, &w.Tentative)
 	wire.Uint(coder, 152, &w.Shortness)
 	wire.Uint(coder, 153, &w.MaxShortness)
+	wire.Pointer(coder, 160, &w.Staging)
 	coder.String(230, &w.Booting)
 }
 
 // Code implements wire.Message.
 func (w *WhyRequest) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &w.Job)
+}
+
+// Code implements wire.Message.
+func (w *WhyStaging) Code(coder *wire.Coder) {
+	coder.String(1, &w.Nodes)
+	coder.Bool(2, &w.IsOut)
+	wire.Int(coder, 3, &w.Deadline)
+	wire.Pointer(coder, 4, &w.Unsaved)
+	coder.String(5, &w.UnsavedNodes)
 }
 
 // Code implements wire.Message.

@@ -51,7 +51,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 		b.file.Cluster.Nodes = append(b.file.Cluster.Nodes, partition.Node{
 			Name: name, Declared: shape, GRES: inventory, Features: n.Features, Active: n.Features,
 			Weight: n.Weight, Address: addresses[i], Port: portAt(n.Port, i), HostName: name,
-			Scratch: scratch, GPUMonitor: monitor,
+			Scratch: scratch, NoStaging: n.Scratch == "none" || scratch == "" && b.hasScratchNodes(), GPUMonitor: monitor,
 			State: initial.State, Flags: initial.Flags, Reason: initial.Reason, SuspendTime: initial.SuspendTime,
 		})
 		b.file.Nodes = append(b.file.Nodes, Daemon{

@@ -226,11 +226,13 @@ type programsTable struct {
 }
 
 type scratchTable struct {
-	Base    string   `toml:"base" doc:"Existing directory on a local disk of the nodes (BasePath). Each node creates a subdirectory with its own name, and in it one directory per job, which the job finds in $MUSTER_SCRATCH. If empty, jobs have no scratch directory."`
+	Base    string   `toml:"base" doc:"Existing directory on a local disk of the nodes (BasePath). Each node creates a subdirectory with its own name, and in it one directory per job, which the job finds in $MUSTER_SCRATCH. If empty, only jobs that stage data have one, in the node daemon's data directory."`
 	Private []string `toml:"private" doc:"Directories that each job sees as its own private, initially empty copy, such as [\"/tmp\", \"/dev/shm\"] (Dirs). /dev/shm stays in memory. Input and output files named to sbatch and srun still refer to the node's directories. File systems that the node mounts later are visible to jobs, as with Shared=true."`
 
-	Copy        []string `toml:"copy" doc:"Copy command and leading arguments for sbatch --stage-in, --stage-in-cached and --stage-out, such as [\"/usr/bin/cp\", \"-a\"]. It runs on each node of the job as the job's user, with source and destination appended. If empty, those options are rejected."`
-	CopyTimeout seconds  `toml:"copy_timeout" default:"1h" doc:"Maximum run time of one copy command."`
+	Copy            []string `toml:"copy" doc:"Command and leading arguments that replace the built-in copy of sbatch --stage-in, --stage-in-cached and --stage-out, such as [\"/usr/bin/rsync\", \"-a\"]. It runs on each node of the job as the job's user, with source and destination appended. Buckets and rclone remotes always use rclone."`
+	CopyTimeout     seconds  `toml:"copy_timeout" default:"1h" doc:"Maximum time for all of a job's stage-in, and for all of its stage-out. The job's time limit applies as well."`
+	StageOutOverrun seconds  `toml:"stage_out_overrun" default:"2m" doc:"Time that a job may still stage out after its time limit, a cancellation or a node failure. The next job may start that much later than planned."`
+	KeepUnsaved     seconds  `toml:"keep_unsaved" default:"24h" doc:"How long a node keeps results that it could not stage out."`
 }
 
 type containersTable struct {

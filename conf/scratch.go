@@ -2,6 +2,7 @@ package conf
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"muster/conf/settings"
@@ -23,10 +24,13 @@ func (b *builder) buildScratch() {
 	if len(s.Copy) > 0 && !filepath.IsAbs(s.Copy[0]) {
 		b.fail("scratch.copy", "copy: %s: want the absolute path of a program", describe(s.Copy[0]))
 	}
-	if len(s.Copy) > 0 && s.CopyTimeout == 0 {
+	if s.CopyTimeout == 0 {
 		b.fail("scratch.copy_timeout", "copy_timeout: want at least 1s")
 	}
-	b.file.Cluster.Scratch = settings.Scratch{Base: s.Base, Private: s.Private, Copy: s.Copy, CopyTimeout: uint32(s.CopyTimeout)}
+	b.file.Cluster.Scratch = settings.Scratch{
+		Base: s.Base, Private: s.Private, Copy: s.Copy,
+		CopyTimeout: uint32(s.CopyTimeout), StageOutOverrun: uint32(s.StageOutOverrun), KeepUnsaved: uint32(s.KeepUnsaved),
+	}
 	if s.Base != "" {
 		b.checkScratchBase("scratch", "base", s.Base)
 	}
@@ -51,3 +55,8 @@ func isCleanSubdir(dir string) bool {
 
 // isWithin reports whether dir is other or one of its descendants.
 func isWithin(dir, other string) bool { return strings.HasPrefix(dir+"/", other+"/") }
+
+// hasScratchNodes reports whether any [[node]] table has a scratch directory of its own.
+func (b *builder) hasScratchNodes() bool {
+	return slices.ContainsFunc(b.schema.Nodes, func(n nodeTable) bool { return n.Scratch != "" && n.Scratch != "none" })
+}

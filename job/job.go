@@ -328,6 +328,9 @@ type Allocation struct {
 	// SavedFor is the reason for the checkpoint warning if the attempt is requeued because it has ended in
 	// response, and 0 otherwise.
 	SavedFor CheckpointReason `wire:"136"`
+	// StageOut is set once an attempt with --stage-out has ended, and Unsaved once a node has failed to stage out.
+	StageOut *StageOutPhase  `wire:"160"`
+	Unsaved  *UnsavedResults `wire:"161"`
 }
 
 // HasActiveSteps reports whether any step of the job's current attempt has not ended.
@@ -354,7 +357,7 @@ func (j *Job) IsSingleNodeBatch() bool {
 
 // AwaitsEpilog reports whether the job's attempt has ended and waits for its EpilogSlurmctld.
 func (j *Job) AwaitsEpilog() bool {
-	return j.State.HasEnded() && j.Alloc != nil && j.Alloc.EpilogPending
+	return j.HasOutcome() && j.Alloc != nil && j.Alloc.EpilogPending
 }
 
 // IsUnconfirmed reports whether it is unknown what happened to the job's running attempt during an
@@ -394,7 +397,8 @@ type Share struct {
 	// Leaving is set if the job continues without this node and the node has not yet reported that
 	// it has cleaned up.
 	Leaving bool `wire:"10"`
-	Staging bool `wire:"12"` // the node is still staging in the job's data
+	Staging bool `wire:"12"`  // the node is still staging in the job's data
+	Unsaved bool `wire:"160"` // the node has failed to stage out
 	// Spare is set if the node is held as a replacement and runs no tasks. Spares follow all other
 	// shares.
 	Spare bool `wire:"14"`

@@ -228,6 +228,7 @@ const (
 	ReasonMaxPoweredUpNodes
 	ReasonMpiPortsBusy
 	ReasonAssocGuaranteeLimit // not in Slurm: the job would have to borrow, but cannot be requeued
+	ReasonStageOutFailed      // not in Slurm: its results were not saved
 )
 
 // reasonNames maps each Reason to its Slurm name.
@@ -449,6 +450,7 @@ var reasonNames = [...]string{
 	ReasonMaxPoweredUpNodes:               "MaxPoweredUpNodes",
 	ReasonMpiPortsBusy:                    "MpiPortsBusy",
 	ReasonAssocGuaranteeLimit:             "AssocGuaranteeLimit",
+	ReasonStageOutFailed:                  "StageOutFailed",
 }
 
 // IsReason reports whether name is the name of a reason, ignoring case.

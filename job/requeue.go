@@ -22,7 +22,7 @@ func (j *Job) IsRequeuing() bool { return j.State.HasEnded() && j.Flags&RequeueF
 func (j *Job) WillBeExpedited() bool {
 	lostNode := j.State == NodeFail && j.Result.FailedNode != ""
 	isRequested := j.Request.Expedite || j.NodeFailAction().IsInPlace()
-	hasMoved := j.Alloc != nil && j.Alloc.SavedFor == CheckpointDrain && j.IsMoving(j.Times.End)
+	hasMoved := j.Alloc != nil && j.Alloc.SavedFor == CheckpointDrain && j.IsMoving(j.RunEnd())
 	return (lostNode && isRequested || hasMoved) && j.Flags&RequeueFlags == Requeued && !j.Hold.IsHeld() && j.EndedAttempt == nil
 }
 
@@ -35,7 +35,7 @@ func (j *Job) AsPending() *Job {
 	}
 	pending := *j
 	pending.State = Pending
-	pending.Flags &= Completing | SpecialExit
+	pending.Flags &= Completing | StageOut | SpecialExit
 	if j.Flags&(RequeueHold|SpecialExit) != 0 {
 		pending.Hold = max(j.Hold, HeldByUser)
 		pending.Priority = 0

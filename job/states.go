@@ -34,7 +34,7 @@ const (
 	Resizing
 	Stopped // sent SIGSTOP by scontrol or scancel; keeps its CPUs
 	Signaling
-	StageOut
+	StageOut // completing, and the nodes are saving its results; see StageOutPhase
 	Revoked
 	Reconfiguring
 	LaunchFailed
@@ -68,12 +68,13 @@ var stateNames = [...][2]string{
 	BootFail: {"BOOT_FAIL", "BF"}, Deadline: {"DEADLINE", "DL"}, OutOfMemory: {"OUT_OF_MEMORY", "OOM"},
 }
 
-// flagNames lists the displayed flags in Slurm's order of precedence.
+// flagNames lists the displayed flags in Slurm's order of precedence. There, a job is never both staging out and
+// completing.
 var flagNames = []struct {
 	flag          Flag
 	long, compact string
 }{
-	{Completing, "COMPLETING", "CG"}, {StageOut, "STAGE_OUT", "SO"},
+	{StageOut, "STAGE_OUT", "SO"}, {Completing, "COMPLETING", "CG"},
 	{Configuring, "CONFIGURING", "CF"}, {Resizing, "RESIZING", "RS"},
 	{Requeued, "REQUEUED", "RQ"}, {RequeueHold, "REQUEUE_HOLD", "RH"},
 	{SpecialExit, "SPECIAL_EXIT", "SE"}, {Stopped, "STOPPED", "ST"},

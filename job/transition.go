@@ -73,8 +73,12 @@ func restartsInPlace(old, next *Job) bool {
 }
 
 // mayReviseOutcome reports whether the end state of an attempt may change to next: if the job is
-// canceled while it is requeuing, or one of its nodes turns out to have failed while it is completing.
+// canceled while it is requeuing, one of its nodes turns out to have failed while it is completing, or its
+// results are not saved.
 func mayReviseOutcome(j *Job, next State) bool {
+	if j.IsStagingOut() && j.State == Completed {
+		return next.HasEnded()
+	}
 	if next == NodeFail {
 		return j.Flags&Completing != 0 && (j.State == Completed || j.State == Failed)
 	}

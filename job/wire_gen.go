@@ -47,6 +47,8 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Ints(coder, 130, &a.Stragglers)
 	wire.Ints(coder, 135, &a.DrainWarnings)
 	wire.Uint(coder, 136, &a.SavedFor)
+	wire.Pointer(coder, 160, &a.StageOut)
+	wire.Pointer(coder, 161, &a.Unsaved)
 	coder.Bool(210, &a.AwaitsPower)
 }
 
@@ -615,6 +617,7 @@ func (s *Share) Code(coder *wire.Coder) {
 	coder.Uint64(77, &s.MissedBroadcasts)
 	coder.Bool(120, &s.LeasePending)
 	wire.Texts(coder, 121, &s.Replaces)
+	coder.Bool(160, &s.Unsaved)
 }
 
 // Code implements wire.Message.
@@ -646,6 +649,15 @@ func (s *Size) Code(coder *wire.Coder) {
 	wire.Uint(coder, 17, &s.MinCPUs)
 	wire.Uint(coder, 18, &s.LikelyNodes)
 	coder.Bool(19, &s.ByAdmin)
+}
+
+// Code implements wire.Message.
+func (s *StageOutPhase) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &s.RunEnd)
+	wire.Int(coder, 2, &s.Began)
+	wire.Int(coder, 3, &s.Deadline)
+	wire.Int(coder, 4, &s.Took)
+	wire.Pointer(coder, 5, &s.Cancel)
 }
 
 // Code implements wire.Message.
@@ -755,6 +767,15 @@ func (t *Timing) Code(coder *wire.Coder) {
 	coder.Bool(6, &t.ByPolicy)
 	coder.Bool(7, &t.ByAdmin)
 	coder.Bool(8, &t.ZeroLimit)
+}
+
+// Code implements wire.Message.
+func (u *UnsavedResults) Code(coder *wire.Coder) {
+	coder.String(1, &u.Node)
+	coder.String(2, &u.Dir)
+	coder.String(3, &u.Cause)
+	wire.Int(coder, 4, &u.KeptUntil)
+	coder.Bool(5, &u.IsSuperseded)
 }
 
 // Code implements wire.Message.

@@ -26,6 +26,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/shepherd"
+	"muster/noded/transfer"
 )
 
 // TestMain lets the test binary act as the shepherd when it is executed under that name.
@@ -38,6 +39,13 @@ func TestMain(m *testing.M) {
 			os.Exit(shepherd.AsUserMain(os.Args[2:]))
 		}
 		if err := shepherd.Main(os.Args[1:]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
+	if len(os.Args) == 2 && os.Args[1] == transfer.Command {
+		if err := transfer.Main(context.Background(), os.Stdin, os.Stdout); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}

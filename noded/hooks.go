@@ -34,7 +34,7 @@ func (n *Node) wireHooks() {
 		Log:        cfg.Log,
 	}
 	n.hooks = []hook.Provider{
-		&scratch.Provider{Node: cfg.Name},
+		&scratch.Provider{Node: cfg.Name, DefaultBase: n.defaultScratchBase()},
 		&privatedirs.Provider{
 			Node:     cfg.Name,
 			Keep:     []string{n.spool.Path, socketDir, binDir},
@@ -49,6 +49,7 @@ func (n *Node) wireHooks() {
 			Log:           cfg.Log,
 			Limits:        n.preparer.CopyLimits,
 			ProgramEnv:    n.preparer.SiteProgramEnv,
+			User:          n.preparer.StagingUser,
 			ExpandPattern: func(l *pb.Launch, pattern string) string { return launch.ExpandPattern(cfg.Name, l, pattern) },
 		},
 		&containerize.Provider{
@@ -68,3 +69,5 @@ func (n *Node) wireHooks() {
 		n.leases,
 	}
 }
+
+func (n *Node) defaultScratchBase() string { return filepath.Join(n.cfg.DataDir, "scratch") }

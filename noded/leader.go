@@ -2,6 +2,7 @@ package noded
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/conf/settings"
+	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/noded/hook/sweep"
 	"muster/noded/inventory"
@@ -130,7 +132,7 @@ func (n *Node) applyConfig(w *pb.NodeConfig) {
 	n.machine.Configure(s)
 	n.problems.Record(nodehealth.Devices, n.machine.CheckDevices())
 	n.checks.Configure(s)
-	if s.ScratchDir != previous.ScratchDir {
+	if s.ScratchDir != previous.ScratchDir || n.scratchBase.Load() == nil {
 		n.prober.Readiness.SetScratch(s.ScratchDir)
 		n.setScratchBase(s.ScratchDir)
 	}
@@ -147,22 +149,33 @@ func (n *Node) applyConfig(w *pb.NodeConfig) {
 // the orphaned directories in it.
 func (n *Node) setScratchBase(base string) {
 	log := n.cfg.Log
+	swept := cmp.Or(base, n.defaultScratchBase())
+	n.scratchBase.Store(&swept)
 	if err := n.machine.SetTmpDisk(base); err != nil {
 		log.Error("failed to get size of scratch disk", "err", err)
 		return
 	}
-	if base == "" {
-		return
-	}
-	orphans, err := sweep.Orphans(base, n.cfg.Name, n.attempts.Launches())
+	orphans, err := sweep.Orphans(swept, n.cfg.Name, n.attempts.Launches())
 	if err != nil {
 		log.Error("failed to sweep orphaned scratch directories", "err", err)
 	}
-	n.loop.Go(func() { // not on a worker: this may take hours
+	n.loop.Go(func() { // not on a worker: this may take minutes
 		for _, dir := range orphans {
-			if err := n.cfg.Panics.Run("scratch sweep", func() error { return sweep.Remove(n.loop.Context(), dir, n.hooks, log) }); err != nil {
+			if err := n.cfg.Panics.Run("scratch sweep", func() error { return sweep.Remove(dir, time.Now(), log) }); err != nil {
 				log.Error("failed to remove orphaned scratch directory", "dir", dir, "err", err)
 			}
 		}
 	})
+}
+
+// expiryInterval is the time between searches for unsaved results that have expired.
+const expiryInterval = 10 * time.Second
+
+// removeExpiredResults runs until ctx is canceled.
+func (n *Node) removeExpiredResults(ctx context.Context) {
+	for retry.Wait(ctx, expiryInterval) {
+		if base := n.scratchBase.Load(); base != nil {
+			sweep.RemoveExpired(*base, n.cfg.Name, time.Now(), n.cfg.Log)
+		}
+	}
 }

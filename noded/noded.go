@@ -179,6 +179,8 @@ type Node struct {
 	attempts *attempt.Set
 	commands *command.Executor
 	logins   *login.Adopter
+
+	scratchBase atomic.Pointer[string] // the parent of the scratch directories; nil until it is known
 }
 
 // Run runs a node daemon until ctx is canceled. Running jobs are not affected when it returns.
@@ -436,6 +438,7 @@ func (n *Node) serve(stopCtx context.Context) error {
 	start(n.machine.WatchInventory)
 	start(n.prober.Run)
 	start(n.cache.Run)
+	start(n.removeExpiredResults)
 	loops.Go(func() { n.logins.Serve(ctx, n.cfg.Logins) })
 	if n.exporter != nil {
 		start(n.exporter.Run)

@@ -218,7 +218,7 @@ func TestStageOut_FollowsNoLinkAfterCleanup(t *testing.T) {
 	for _, m := range markers {
 		s.must(os.Symlink(victim, filepath.Join(dir, m.Name())))
 	}
-	s.must(os.Symlink(victim, filepath.Join(dir, "stage-out")))
+	s.must(os.Symlink(victim, filepath.Join(dir, "staging.kept")))
 	s.endIdle(1)
 	checkVictim()
 }

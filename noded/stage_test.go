@@ -6,19 +6,19 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"google.golang.org/protobuf/proto"
+	"time"
 
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/job"
-	"muster/noded/journal"
+	"muster/noded/hook/staging"
+	"muster/noded/hook/sweep"
 )
 
 // withStaging makes a job stage in one file and stage out another to the working directory.
 func (s *testNode) withStaging(base, program string) launchOption {
 	return func(l *pb.Launch, _ *job.Request) {
-		l.Scratch = &pb.Scratch{Base: base, Staging: &pb.Staging{Program: []string{program}, TimeoutS: 20,
+		l.Scratch = &pb.Scratch{Base: base, Staging: &pb.Staging{Program: []string{program}, TimeoutS: 20, OverrunS: 20, KeepS: 3600,
 			In: []string{filepath.Join(s.work, "data")}, Out: []*pb.Copy{{From: "result", To: filepath.Join(s.work, "result-%j-%N")}}}}
 	}
 }
@@ -83,38 +83,79 @@ cd %s; echo $MUSTER_STAGE >> log; while [ ! -e $MUSTER_STAGE.now ]; do sleep 0.0
 	waitRemoved(t, filepath.Join(base, "n1", "7.0"))
 }
 
-// A job does not start if stage-in fails. A pending stage-out is completed by a later noded
-// process, even without a launch record.
-func TestStaging_Failure(t *testing.T) {
+func TestStaging_MissingInputFailsLaunch(t *testing.T) {
 	s := newTestNode(t)
-	base := scratchBase(t, "")
-	s.launch(1, "echo ran", stdout("o"), s.withStaging(base, "/bin/cp"))
+	s.launch(1, "echo ran", stdout("o"), s.withStaging(scratchBase(t, ""), "/bin/cp"))
 	if r := s.waitReleased(1); !r.Failed || !strings.Contains(r.Detail, "stage-in on node n1") || !strings.Contains(r.Detail, "data") {
 		t.Errorf("job with missing input: %v", r)
 	}
-	if _, err := os.Stat(filepath.Join(s.work, "o")); err == nil {
-		t.Error("job started although stage-in failed")
+	if got := s.output("o"); strings.Contains(got, "ran\n") || !strings.Contains(got, "error: stage-in on node n1") {
+		t.Errorf("output is %q, want only the error", got)
 	}
-	l := s.newLaunch(2, "", s.withStaging(base, "/bin/cp"))
-	dir := filepath.Join(base, "n1", "2.0")
-	if err := os.MkdirAll(filepath.Join(dir, "scratch"), 0o755); err != nil {
-		t.Fatal(err)
+}
+
+// launchStuckStageOut launches a job whose copy program hangs, and returns its scratch directory once that runs.
+func (s *testNode) launchStuckStageOut(base string, edit func(*pb.Launch)) string {
+	s.launch(1, "echo kept >$MUSTER_SCRATCH/result", stdout("o"), func(l *pb.Launch, _ *job.Request) {
+		program := []string{"/bin/sh", "-c", "echo out >>" + filepath.Join(s.work, "log") + "; exec sleep 1000"}
+		l.Scratch = &pb.Scratch{Base: base, Staging: &pb.Staging{Program: program, TimeoutS: 1000, OverrunS: 1000, KeepS: 3600,
+			Out: []*pb.Copy{{From: "result", To: "/nowhere"}}}}
+		edit(l)
+	})
+	s.waitForOutput("log", "out\n")
+	return filepath.Join(base, "n1", "1.0", "scratch")
+}
+
+func TestStageOut_EndsAtDeadlineAndKeepsResults(t *testing.T) {
+	terminate := func(e *pb.Termination) func(*testNode) {
+		e.Attempt = &pb.Attempt{Job: 1}
+		return func(s *testNode) { s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{e}}}) }
 	}
-	if err := os.WriteFile(filepath.Join(dir, "scratch", "result"), []byte("kept\n"), 0o644); err != nil {
-		t.Fatal(err)
+	for name, c := range map[string]struct {
+		timeoutS uint32
+		then     func(*testNode)
+	}{
+		"site's timeout":     {3, func(*testNode) {}},
+		"leader's deadline":  {1000, terminate(&pb.Termination{StageOutEndMs: 1})},
+		"node is given away": {1000, terminate(&pb.Termination{Immediate: true})},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newTestNode(t)
+			dir := s.launchStuckStageOut(scratchBase(t, ""), func(l *pb.Launch) { l.Scratch.Staging.TimeoutS = c.timeoutS })
+			c.then(s)
+			unsaved := s.waitReleased(1).Unsaved
+			if kept := time.Until(time.UnixMilli(unsaved.GetKeptUntilMs())); unsaved.GetDir() != dir || kept < 50*time.Minute || kept > time.Hour {
+				t.Errorf("reported %v, want the results in %s for an hour", unsaved, dir)
+			}
+			if got := s.output("o"); !strings.Contains(got, "results were not saved on node n1; they are kept there in "+dir) {
+				t.Errorf("the job's output is %q", got)
+			}
+			if _, err := os.Stat(filepath.Join(dir, "result")); err != nil {
+				t.Error(err)
+			}
+		})
 	}
-	record, err := proto.Marshal(journal.StripLaunch(l))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "stage-out"), record, 0o600); err != nil {
-		t.Fatal(err)
-	}
+}
+
+// After a power loss, the results stay, and the user's copy does not run among other jobs.
+func TestStageOut_ResultsSurviveReboot(t *testing.T) {
+	s := newTestNode(t)
+	base := scratchBase(t, "")
+	dir := s.launchStuckStageOut(base, func(*pb.Launch) {})
+	s.stop()
+	s.cfg.BootID = "another boot"
+	s.start()
 	s.send(&pb.ToNode{Config: newConfig(0, settings.Node{ScratchDir: base})})
-	waitRemoved(t, dir)
-	if got := s.output("result-2-n1"); got != "kept\n" {
-		t.Errorf("the result is %q", got)
+	s.eventually("the results to be kept", func() bool {
+		_, isKept := staging.KeptUntil(filepath.Dir(dir))
+		return isKept
+	})
+	sweep.RemoveExpired(base, "n1", time.Now().Add(59*time.Minute), s.cfg.Log)
+	if data, err := os.ReadFile(filepath.Join(dir, "result")); string(data) != "kept\n" || s.output("log") != "out\n" {
+		t.Errorf("the result is %q (%v) after the copies %q", data, err, s.output("log"))
 	}
+	sweep.RemoveExpired(base, "n1", time.Now().Add(61*time.Minute), s.cfg.Log)
+	waitRemoved(t, filepath.Dir(dir))
 }
 
 // The copy program runs as the user, who can make it start other processes. They cannot escape the

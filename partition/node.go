@@ -39,8 +39,10 @@ type Node struct {
 	LastSeen job.Time       `wire:"26"` // when the node last registered or became unresponsive
 	LastBusy job.Time       `wire:"27"`
 	Since    job.Time       `wire:"40"` // when its current state and size took effect
-	Scratch  string         `wire:"41"` // parent of per-job directories; empty disables them
-	Reboot   Reboot         `wire:"42"`
+	Scratch  string         `wire:"41"` // parent of per-job directories; if empty, only jobs that stage data get one
+	// NoStaging keeps jobs that stage data off a node without Scratch. Otherwise they use its daemon's data directory.
+	NoStaging bool   `wire:"160"`
+	Reboot    Reboot `wire:"42"`
 	// ReasonCause is the cause of Reason.
 	ReasonCause ReasonCause `wire:"28"`
 	// MetricsPort is the port of the node's HTTP metrics; 0 if it serves none.

@@ -127,6 +127,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(116, &n.SparePool)
 	wire.Uint(coder, 117, &n.SpareState)
 	wire.Int(coder, 140, &n.LastHeartbeat)
+	coder.Bool(160, &n.NoStaging)
 	wire.Pointer(coder, 200, &n.Dynamic)
 	wire.OptUint(coder, 210, &n.SuspendTime)
 	wire.Struct(coder, 211, &n.Power)

@@ -126,7 +126,7 @@ func (pr *preemptor) allDepartures() []departure {
 		n := &pr.view.Nodes[i]
 		for k := range n.Allocs {
 			a := &n.Allocs[k]
-			if a.IsPreempted() && a.Record.State.IsActive() && a.Record.Alloc.FirstHeldNode() == n.Host.Node.ID {
+			if a.IsPreempted() && a.Record.UsesAllocation() && a.Record.Alloc.FirstHeldNode() == n.Host.Node.ID {
 				pr.departures = append(pr.departures, departure{job: a.Record, end: view.AllocEnd(a.Until, pr.now), signalled: true})
 			}
 		}

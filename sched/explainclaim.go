@@ -202,7 +202,7 @@ func (c *cycle) fixedObstacle(a *view.NodeAlloc) job.Obstacle {
 	switch j := a.Record; {
 	case a.IsPreempted():
 		return job.ObstacleLongerTerms
-	case c.preemptor.isReclaimable(a.Leader()) || !j.State.IsActive() || j.Cancel != nil:
+	case c.preemptor.isReclaimable(a.Leader()) || !j.IsPreemptible():
 		return job.NoObstacle
 	case j.Alloc.Reservation != "" && c.guarantees.ledger.Running(a.Leader()) == nil:
 		return job.ObstacleReservation

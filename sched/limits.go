@@ -285,7 +285,7 @@ func (c *cycle) runningJobs() []limits.JobGroup {
 		return func(yield func(*job.Job, job.Time) bool) {
 			for _, x := range group {
 				j := x.alloc.Record
-				if j.State.IsActive() && j.Alloc.FirstHeldNode() == x.node && !yield(j, view.AllocEnd(x.alloc.Until, c.now)) {
+				if j.UsesAllocation() && j.Alloc.FirstHeldNode() == x.node && !yield(j, view.AllocEnd(x.alloc.Until, c.now)) {
 					return
 				}
 			}

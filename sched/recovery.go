@@ -75,7 +75,7 @@ func (s *roomSearch) noteDepartures(node int) {
 	allocs := c.view.Nodes[node].Allocs
 	for i := range allocs {
 		a := &allocs[i]
-		if a.Record.State.IsActive() && a.Record.Cancel == nil {
+		if a.Record.IsPreemptible() {
 			continue
 		}
 		end := view.AllocEnd(a.Until, c.now)

@@ -159,7 +159,7 @@ func (pr *preemptor) allVictims() []*victim {
 			if isSafe(a) && !pr.isReclaimable(a.Leader()) && !borrowers[a.Job] {
 				continue
 			}
-			if !a.Record.State.IsActive() || a.Record.Cancel != nil { // it is terminating
+			if !a.Record.IsPreemptible() {
 				continue
 			}
 			if !checked {
@@ -329,6 +329,9 @@ func (pr *preemptor) addComponent(v *victim, a *view.NodeAlloc) {
 		v.job = j
 	}
 	mode, exempt, grace := view.PreemptionOf(pr.view.Policy, pr.view.Registry, j, pr.partitionNamed(a.Partition))
+	if mode == partition.PreemptSuspend && j.IsStagingOut() { // it cannot be suspended, and must not be ended
+		mode = partition.PreemptOff
+	}
 
 	v.components = append(v.components, j)
 	v.qos = append(v.qos, j.QOS)

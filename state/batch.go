@@ -67,7 +67,7 @@ func (m *Machine) tryBatchLease(j *job.Job, n *partition.Node) bool {
 // other workers of the job are still stopping.
 func (m *Machine) tryBatchStop(j *job.Job, n *partition.Node, c *AttemptReport) bool {
 	isPlainRelease := (c.Released || c.Parked) && !c.Ended && !c.Failed && !c.NodeFault && c.DrainReason == ""
-	if !isPlainRelease || c.Confirms != 0 || c.Joules > 0 && m.roundsUsage(j) {
+	if !isPlainRelease || c.Unsaved != nil || c.Confirms != 0 || c.Joules > 0 && m.roundsUsage(j) {
 		return false
 	}
 	b := m.batchFor(j)
@@ -105,6 +105,9 @@ func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptRepor
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)
 	}
+	if c.Released && len(j.Request.Staging.Out) > 0 {
+		m.noteStageOut(j, b.alloc, b.alloc.ShareIndex(n.ID), c)
+	}
 	if c.Released || c.Failed {
 		s.Released = true
 		b.unreleased--
@@ -134,7 +137,7 @@ func (m *Machine) tryBatchStaged(j *job.Job, n *partition.Node, c *AttemptReport
 // tryBatchLoss is the batched form of loseShare for any but the last node of a completing job. If
 // it returns false, the caller must call flushBatched and then loseShare.
 func (m *Machine) tryBatchLoss(j *job.Job, n *partition.Node, cleanedUp bool) bool {
-	if !isCompleting(j) || j.Alloc.Booting || len(j.Alloc.Nodes) <= maxUnbatchedShares {
+	if !isCompleting(j) || j.IsStagingOut() || j.Alloc.Booting || len(j.Alloc.Nodes) <= maxUnbatchedShares {
 		return false
 	}
 	b := m.batchFor(j)

@@ -81,7 +81,7 @@ func (s *Snapshot) loadNodeCache() *nodeCache {
 // sameKind reports whether two versions of a node agree in every attribute that nodeCache depends
 // on.
 func sameKind(a, b *partition.Node) bool {
-	sameHardware := a.Declared == b.Declared && a.Reported == b.Reported && a.Scratch == b.Scratch
+	sameHardware := a.Declared == b.Declared && a.Reported == b.Reported && a.Scratch == b.Scratch && a.NoStaging == b.NoStaging
 	sameFeatures := slices.Equal(a.Features, b.Features) && slices.Equal(a.ActiveFeatures(), b.ActiveFeatures())
 	return sameHardware && sameFeatures && sameDevices(&a.GRES, &b.GRES)
 }

@@ -218,9 +218,14 @@ func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.
 		return false
 	}
 	if r.InGraceTime() && !c.TimedOut && finalStatus(r, c) == 0 {
+		cancel := r.Cancel
 		r.Cancel = nil
-		r.Preemption = nil
 		m.endExited(r, c, m.reportedEnd(r, c))
+		if r.IsStagingOut() { // the preemptor still waits
+			m.cancelStageOut(r, cancel)
+		} else {
+			r.Preemption = nil
+		}
 		return false
 	}
 	reason := m.answeredWarning(r, c)

@@ -281,6 +281,7 @@ func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 	n.Features = def.Features
 	n.Active = def.Active
 	n.Scratch = def.Scratch
+	n.NoStaging = def.NoStaging
 	n.GPUMonitor = def.GPUMonitor
 	n.SuspendTime = def.SuspendTime
 	n.ConfigureCloud(def)

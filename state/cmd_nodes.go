@@ -135,11 +135,15 @@ func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, why job
 			m.put(r)
 			continue
 		}
-		if lostState || r.State.HasEnded() {
-			if lostState && isFurtherFailure(&r.Job, n) {
+		switch {
+		case lostState:
+			if isFurtherFailure(&r.Job, n) {
 				m.openIncident(r, why)
 			}
 			m.loseShare(r, n, why, true)
+		case r.State.HasEnded(): // the node never got the attempt
+			r.Alloc = releaseShare(r.Alloc, r.Alloc.ShareIndex(n.ID))
+			m.finish(r)
 		}
 	}
 }
@@ -175,6 +179,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, 
 		m.failOnNode(r, why)
 	}
 	if cleanedUp {
+		m.loseResults(r, at, why)
 		r.Alloc = releaseShare(r.Alloc, at)
 	}
 	m.finish(r)
@@ -301,6 +306,9 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 // released at once, except those of fenced jobs, which stay allocated until the node is known to
 // have ended them. Some changes are batched and become visible only after flushBatched.
 func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
+	if !unresponsive {
+		m.stopStageOuts(n)
+	}
 	why := m.work.downInterruption(n, unresponsive)
 	for _, id := range m.jobsOn(n.ID) {
 		m.recordFurtherFailure(id, n, why)

@@ -71,6 +71,8 @@ type AttemptReport struct {
 	// FrozenSince is set if an expired lease has frozen the attempt from this time, on the attempt clock,
 	// until At. Without Ended, the report says nothing else.
 	FrozenSince job.Time `wire:"80"`
+	// Unsaved qualifies Released: the node could not stage out. Its Node and IsSuperseded are not set.
+	Unsaved *job.UnsavedResults `wire:"160"`
 }
 
 // Kind implements Command.
@@ -114,6 +116,9 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if c.Parked {
 		m.applyParked(r, c, at)
 		return Result{Jobs: []job.ID{c.Job}}
+	}
+	if c.Released && len(r.Request.Staging.Out) > 0 {
+		m.noteStageOut(&r.Job, r.editAlloc(), at, c)
 	}
 	c = m.forgiveInconclusive(r, c)
 	isRejection := isCleanRejection(&r.Job, c, at)

@@ -133,7 +133,7 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 		r.Times.LimitEnd = m.work.now
 	}
 	r.capAtReservationEnd()
-	m.beginStageIn(r, alloc)
+	r.beginStageIn(alloc)
 	if p := r.Request.Partitions; len(p) != 1 || p[0] != alloc.Partition {
 		req := *r.Request
 		req.Partitions = []string{alloc.Partition}

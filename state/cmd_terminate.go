@@ -68,7 +68,19 @@ func (m *Machine) terminateJob(r *jobRow, c *Terminate) *Skip {
 		m.endPending(r, c.FinalState, c.Reason, true)
 	case r.State.IsActive():
 		m.requestCancel(r, c)
+	case r.IsStagingOut() && c.FinalState == job.Preempted:
+		m.cancelStageOut(r, m.newCancel(c))
+		m.recordPreemption(r, c)
+		m.put(r)
+	case r.IsStagingOut() && c.FinalState != job.Cancelled: // decided when the job was still running
+		return newSkip(r, AlreadyDone, "is already staging out")
+	case r.IsStagingOut() && !r.IsRequeuing():
+		m.cancelStageOut(r, m.newCancel(c))
+		m.put(r)
 	case r.Flags&requeueFlags != 0 && c.Flags&requeueFlags == 0:
+		if r.IsStagingOut() {
+			m.cancelStageOut(r, m.newCancel(c))
+		}
 		r.Flags &^= requeueFlags | job.LaunchFailed // cancel the pending requeue
 		if c.FinalState == job.Cancelled {
 			r.State = job.Cancelled
@@ -93,15 +105,24 @@ func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 			return
 		}
 	}
-	r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, FinalState: c.FinalState, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
+	r.Cancel = m.newCancel(c)
 	m.grantTimeToSave(r)
-	if c.Preemptor != 0 {
-		r.Preemption = &job.Preemption{By: c.Preemptor, At: m.work.now, Attempt: r.Attempt, Cause: c.Cause}
-	}
+	m.recordPreemption(r, c)
 	if c.Detail != "" {
 		r.Detail = c.Detail
 	}
 	m.putCancelled(r)
+}
+
+func (m *Machine) newCancel(c *Terminate) *job.Cancel {
+	return &job.Cancel{By: m.actor.UID, At: m.work.now, FinalState: c.FinalState, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
+}
+
+// recordPreemption records for which job, if any, c terminates r.
+func (m *Machine) recordPreemption(r *jobRow, c *Terminate) {
+	if c.Preemptor != 0 {
+		r.Preemption = &job.Preemption{By: c.Preemptor, At: m.work.now, Attempt: r.Attempt, Cause: c.Cause}
+	}
 }
 
 // putCancelled stores a row whose Cancel field was just set. The attempt ends immediately unless

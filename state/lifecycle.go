@@ -23,6 +23,7 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 		r.Times.Start = at
 	}
 	missedWarning := m.work.missedLimitWarning(r)
+	hasRun := r.Flags&job.Configuring == 0
 	r.abandonRecovery()
 	r.Result = job.Result{}
 	r.Flags &^= job.Configuring | job.Stopped
@@ -44,6 +45,9 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	closeSteps(r, at)
 	deriveExitCode(r)
 	m.attributeOutcome(r)
+	if hasRun {
+		m.beginStageOut(r)
+	}
 	if state == job.Timeout && missedWarning && !r.IsRequeuing() {
 		m.requeueSaved(r, job.CheckpointTimeLimit)
 	}
@@ -170,6 +174,9 @@ func (m *Machine) finish(r *jobRow) {
 	r.clampEnd()
 	r.releaseUnlaunched()
 	m.endComponents(r)
+	if r.IsStagingOut() && !r.Alloc.HoldsNodes() {
+		r.concludeStageOut()
+	}
 	if r.Alloc.HoldsNodes() || r.AwaitsEpilog() && m.runsControllerPrograms() {
 		r.Flags |= job.Completing
 		m.put(r)
@@ -244,6 +251,7 @@ func (m *Machine) returnToQueue(r *jobRow) {
 		times.Queued = r.Times.QueuedSince()
 		times.Accrue = r.Times.Accrue
 	}
+	hasUnsaved := r.Alloc != nil && r.Alloc.Unsaved != nil
 	held := r.Flags&(job.RequeueHold|job.SpecialExit) != 0
 	special := r.Flags&job.SpecialExit != 0
 	byExitCode := special && r.Flags&job.Requeued != 0
@@ -266,7 +274,7 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	r.StepSeq = 0
 	r.WaitTimes = nil
 	comment := ""
-	if r.LaunchFailures > 0 || r.NodeFaults > 0 || wasRejected {
+	if r.LaunchFailures > 0 || r.NodeFaults > 0 || wasRejected || hasUnsaved {
 		comment = r.Result.SystemComment
 	}
 	r.Result = job.Result{SystemComment: comment}

@@ -7,9 +7,9 @@ import (
 	"muster/partition"
 )
 
-// finishConfiguring clears the CONFIGURING flag and starts the attempt's clock once its
-// PrologSlurmctld has exited and all its nodes have booted, passed their preflight checks and
-// staged in their data. Nodes that the job has lost are not waited for. The caller stores the row.
+// finishConfiguring starts the attempt's clock once its PrologSlurmctld has exited and all its
+// nodes have booted and passed their preflight checks, and clears the CONFIGURING flag once they have
+// also staged in their data. Nodes that the job has lost are not waited for. The caller stores the row.
 func (m *Machine) finishConfiguring(r *jobRow) {
 	if r.Flags&job.Configuring == 0 || !r.State.IsActive() || r.Alloc.PrologPending || r.Alloc.PreflightPending {
 		return
@@ -24,7 +24,6 @@ func (m *Machine) finishConfiguring(r *jobRow) {
 		return
 	}
 	r.Flags &^= job.Configuring
-	r.restartClock(m.work.now)
 }
 
 // stopWaitingForBoot lets the jobs on a node proceed after the node's reboot was abandoned.
@@ -63,7 +62,7 @@ func (m *Machine) finishBoot(r *jobRow) {
 	next.Lease = m.leaseFor(r, next.Partition)
 	r.Alloc = &next
 	r.restartClock(m.work.now)
-	m.beginStageIn(r, &next)
+	r.beginStageIn(&next)
 }
 
 // restartClock makes now the start time of the attempt and discards any earlier suspended time.
@@ -80,18 +79,13 @@ func (r *jobRow) restartClock(now job.Time) {
 }
 
 // beginStageIn puts a starting attempt into CONFIGURING if it requested stage-in, until its nodes
-// have copied the data. The time limit counts from the end of staging, so until then LimitEnd is
-// an estimate.
-func (m *Machine) beginStageIn(r *jobRow, alloc *job.Allocation) {
+// have copied the data. That time is charged and counts toward the time limit.
+func (r *jobRow) beginStageIn(alloc *job.Allocation) {
 	if !r.Request.Staging.HasInput() {
 		return
 	}
 	r.Flags |= job.Configuring
 	for i := range alloc.Nodes {
 		alloc.Nodes[i].Staging = true
-	}
-	if r.Times.LimitEnd != 0 {
-		r.Times.LimitEnd += job.Time(m.work.cluster.Scratch.CopyTimeout) * 1000
-		r.capAtReservationEnd()
 	}
 }

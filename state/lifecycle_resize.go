@@ -49,7 +49,7 @@ func (m *Machine) removeNodes(r *jobRow, split bool, leaves func(job.NodeID) boo
 		return false
 	}
 	m.updateTotals(&next)
-	if r.Flags&job.Configuring == 0 { // a configuring job has no usage yet
+	if !r.Alloc.Booting { // a booting job has no usage yet
 		m.chargeResize(r, &next, split)
 	}
 	if next.Booting { // nothing runs on the nodes yet
@@ -133,7 +133,7 @@ func (m *Machine) setLicenses(r *jobRow, list []job.License) {
 	if p := m.work.Partition(next.Partition); p != nil {
 		accounting.SetBilling(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
 	}
-	if r.Flags&job.Configuring == 0 { // a configuring job has no usage yet
+	if !r.Alloc.Booting { // a booting job has no usage yet
 		m.chargeResize(r, &next, true)
 	}
 	r.Alloc = &next

@@ -126,6 +126,9 @@ func (g *generator) submitCmd() Command {
 	if g.pick("stage", 6) == 0 {
 		n.Request.Staging.In = []string{"/data"}
 	}
+	if g.pick("stage out", 3) == 0 {
+		n.Request.Staging.Out = []job.FileCopy{{From: "result", To: "/data"}}
+	}
 	if g.pick("array", 3) == 0 {
 		n.Tasks, n.Throttle = g.tasks(), uint32(g.pick("throttle", 3))
 	}
@@ -203,6 +206,9 @@ func (g *generator) reportCmd() Command {
 		OOM: g.pick("oom", 6) == 0, Failed: g.pick("failed", 6) == 0, NodeFault: g.pick("node fault", 6) == 0, At: g.h.now}
 	c.Rejected = c.Failed && c.NodeFault
 	c.Inconclusive = c.Ended && g.pick("inconclusive", 4) == 0
+	if g.pick("unsaved", 4) == 0 {
+		c.Unsaved = &job.UnsavedResults{Cause: "disk full"}
+	}
 	if g.pick("staged", 3) == 0 {
 		c.Rejected = false
 		c.Inconclusive = false

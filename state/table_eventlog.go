@@ -119,8 +119,9 @@ func (t *tables) emitJobEvent(before *job.Job, r *jobRow) {
 	var eventType event.Type
 	isSplitOff := r.Array.JobID != 0 && r.Array.JobID != r.ID
 	switch {
+	case r.IsStagingOut():
 	case before != nil:
-		eventType = jobEventType(before.State, before.Hold, &r.Job)
+		eventType = jobEventType(before.AsAccounted().State, before.Hold, &r.Job)
 	case isSplitOff:
 		eventType = jobEventType(job.Pending, r.holdAtSplit, &r.Job)
 	default:

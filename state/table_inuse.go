@@ -79,13 +79,13 @@ type jobLoad struct {
 
 // newJobLoad returns the load of a job row. It is zero for a job that has ended for good.
 func newJobLoad(r *jobRow) jobLoad {
-	active := r.State.IsActive()
+	active := r.UsesAllocation()
 	if r.State != job.Pending && !active && !r.IsRequeuing() {
 		return jobLoad{}
 	}
 	load := jobLoad{limitScope: limitScope{account: r.Account, user: r.Owner.User, qos: r.QOS, partitions: strings.Join(r.Job.Request.Partitions, ",")},
 		submitted: uint64(max(1, r.tasks))}
-	if r.IsRequeuing() {
+	if r.IsRequeuing() && !active {
 		return load
 	}
 	if !active {
@@ -94,7 +94,7 @@ func newJobLoad(r *jobRow) jobLoad {
 	}
 	load.alloc = r.Alloc
 	load.limitEnd = r.Times.LimitEnd
-	load.timedOut = r.Cancel != nil && r.Cancel.FinalState == job.Timeout
+	load.timedOut = r.State.IsActive() && r.Cancel != nil && r.Cancel.FinalState == job.Timeout
 	load.suspended = r.IsLimitPaused()
 	if load.suspended && load.limitEnd != 0 {
 		load.secondsLeft = uint64(max(0, (load.limitEnd - r.Times.Suspend).Unix()))

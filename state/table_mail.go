@@ -39,7 +39,7 @@ func (t *tables) queueTransitionMail(before *job.Job, r *jobRow) {
 		t.queueJobMail(r, job.MailInvalidDepend)
 	}
 	requeued := r.Flags&requeueFlags != 0
-	if !before.State.HasEnded() && r.State.HasEnded() {
+	if !before.HasOutcome() && r.HasOutcome() {
 		isPlanned := r.State == job.Preempted || r.Alloc != nil && r.Alloc.SavedFor != 0
 		switch {
 		case types&job.MailFail != 0 && r.State.IsFailure() && !(requeued && isPlanned):

@@ -86,20 +86,24 @@ func (t *tables) deleteUsage(match func(*usageRow) bool) {
 	}
 }
 
-// chargeEnd charges an attempt's final usage when it ends, and its energy when a node is released.
+// chargeEnd charges an attempt's final usage when it ends and when it has staged out, and its energy when a node is released.
 // If the end was reported late, usage already charged beyond the end time is refunded.
 func (t *tables) chargeEnd(old, updated *jobRow) {
 	if old == nil || old.Alloc == nil || old.Alloc.AwaitsPower {
 		return
 	}
 	ended := old.State.IsActive() && !updated.State.IsActive()
+	stagedOut := old.IsStagingOut() && !updated.IsStagingOut()
 	consumed := updated.Alloc != nil && updated.Alloc.Joules > old.Alloc.Joules
-	if !ended && !consumed || !t.isCharged(&old.Job, old.Alloc.Partition) {
+	if !ended && !stagedOut && !consumed || !t.isCharged(&old.Job, old.Alloc.Partition) {
 		return
 	}
 	batch := &usageBatch{tables: t, halfLife: t.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
 	if ended && !(faults.Enabled(faults.SkipCharge) && old.ID%2 == 0) {
 		batch.charge(&old.Job, old.Alloc, t.chargedUntil(&old.Job), max(updated.Times.End, old.Times.Start))
+	}
+	if stagedOut {
+		batch.charge(old.AsRun(), old.Alloc, old.Times.End, updated.Times.End)
 	}
 	if consumed { // a node was released, with or after the end of the attempt
 		batch.accumulate(old.AsRun(), old.Alloc.Partition, accounting.EnergyUsage(updated.Alloc.Joules-old.Alloc.Joules), 0, (*accounting.Usage).Add)

@@ -85,6 +85,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(110, &a.Unkillable)
 	coder.Bool(120, &a.LeaseHeld)
 	coder.Bool(135, &a.WarnedOfTimeLimit)
+	wire.Pointer(coder, 160, &a.Unsaved)
 }
 
 // Code implements wire.Message.

@@ -55,7 +55,7 @@ func importRules() []importRule {
 
 		{"cmd/slurm/...", "cmd/slurm/... api api/slurm/... accounting partition " + base, "the commands must start in milliseconds and so link no daemon code"},
 		{"cmd/muster/...", control + " cmd/muster/... gres/... health/hostcheck ctld/restore ctld/handler/accounts", "the admin tool runs the daemons as separate programs"},
-		{"cmd/muster-container cmd/muster-nvml cmd/muster-pmix", "api gres/gpumon noded/cache/... noded/container/... noded/shepherd", "helper programs link no daemon code"},
+		{"cmd/muster-container cmd/muster-nvml cmd/muster-pmix", "api gres/gpumon noded/cache/... noded/container/... noded/shepherd noded/transfer", "helper programs link no daemon code"},
 		{"test/robustness/pilot/...", "test/robustness/pilot/... cmd/muster/dev/hardware", "the pilot uses and judges the product from outside"},
 		{"cmd/musterd test/...", "...", ""},
 	}
@@ -85,7 +85,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/NVIDIA/go-nvml":               "cmd/muster-nvml",
 		"golang.org/x/sys":                        "noded/... internal/... health/hostcheck cmd/muster/... cmd/musterd ctld/flowcontrol ctld/leader/schedule test/robustness/vm/init test/robustness/requestfuzz/flood",
 		"golang.org/x/net":                        "test/robustness/requestfuzz/flood",
-		"golang.org/x/sync":                       "api/rpc noded/agent noded/nodehealth noded/container/image test/framework/hosts test/framework/site test/install/packaging",
+		"golang.org/x/sync":                       "api/rpc noded/agent noded/nodehealth noded/transfer noded/container/image test/framework/hosts test/framework/site test/install/packaging",
 		"github.com/prometheus/client_golang":     "ctld/... noded/exporter",
 		"github.com/prometheus/procfs":            "noded/... test/bench/livebench test/robustness/requestfuzz/flood",
 		"github.com/prometheus/client_model":      "ctld/metrics noded/exporter",

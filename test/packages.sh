@@ -24,6 +24,14 @@ if [ -z "${MUSTER_APPTAINER:-}" ] && ! command -v apptainer >/dev/null && [ ! -x
 		echo "could not install Apptainer (installing needs micromamba); tests that need it are skipped"
 fi
 
+# So do rclone and an S3 server. test/e2e/staging looks for them in the same directory.
+s3=${MUSTER_S3:-${XDG_CACHE_HOME:-$HOME/.cache}/muster/s3}
+if [ ! -x "$s3/bin/weed" ]; then
+	echo "installing rclone and SeaweedFS in $s3"
+	micromamba create --yes --quiet --prefix "$s3" --override-channels --channel conda-forge rclone seaweedfs ||
+		echo "could not install rclone and SeaweedFS (installing needs micromamba); tests that need them are skipped"
+fi
+
 missing=
 for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config \
 	chromium libnss-extrausers qemu-system-x86 cpio iproute2 nftables python3 tzdata xvfb xauth x11-utils \

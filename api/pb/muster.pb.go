@@ -79,7 +79,7 @@ func (x OutputChunk_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OutputChunk_Status.Descriptor instead.
 func (OutputChunk_Status) EnumDescriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39, 0}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40, 0}
 }
 
 // RevocationsRequest subscribes to certificate revocations.
@@ -2142,6 +2142,7 @@ type Report struct {
 	Unkillable        bool                   `protobuf:"varint,110,opt,name=unkillable" json:"unkillable,omitempty"`                                            // with drain_reason: all processes were sent SIGKILL, and some have not exited
 	WarnedOfTimeLimit bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
 	FrozenSinceMs     int64                  `protobuf:"varint,80,opt,name=frozen_since_ms,json=frozenSinceMs" json:"frozen_since_ms,omitempty"`                // alone or with ended: an expired lease froze the attempt from this time until at_ms
+	Unsaved           *UnsavedResults        `protobuf:"bytes,160,opt,name=unsaved" json:"unsaved,omitempty"`                                                   // with released: stage-out has failed
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -2351,6 +2352,74 @@ func (x *Report) GetFrozenSinceMs() int64 {
 	return 0
 }
 
+func (x *Report) GetUnsaved() *UnsavedResults {
+	if x != nil {
+		return x.Unsaved
+	}
+	return nil
+}
+
+// UnsavedResults says why a node could not stage out, and where it keeps the files.
+type UnsavedResults struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cause         string                 `protobuf:"bytes,1,opt,name=cause" json:"cause,omitempty"`
+	Dir           string                 `protobuf:"bytes,2,opt,name=dir" json:"dir,omitempty"`
+	KeptUntilMs   int64                  `protobuf:"varint,3,opt,name=kept_until_ms,json=keptUntilMs" json:"kept_until_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnsavedResults) Reset() {
+	*x = UnsavedResults{}
+	mi := &file_api_pb_muster_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnsavedResults) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnsavedResults) ProtoMessage() {}
+
+func (x *UnsavedResults) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnsavedResults.ProtoReflect.Descriptor instead.
+func (*UnsavedResults) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *UnsavedResults) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *UnsavedResults) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *UnsavedResults) GetKeptUntilMs() int64 {
+	if x != nil {
+		return x.KeptUntilMs
+	}
+	return 0
+}
+
 // SignalResult is a node's response to the Signal with the same ID.
 type SignalResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2362,7 +2431,7 @@ type SignalResult struct {
 
 func (x *SignalResult) Reset() {
 	*x = SignalResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[31]
+	mi := &file_api_pb_muster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +2443,7 @@ func (x *SignalResult) String() string {
 func (*SignalResult) ProtoMessage() {}
 
 func (x *SignalResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[31]
+	mi := &file_api_pb_muster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +2456,7 @@ func (x *SignalResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResult.ProtoReflect.Descriptor instead.
 func (*SignalResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{31}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SignalResult) GetId() uint64 {
@@ -2429,7 +2498,7 @@ type ToNode struct {
 
 func (x *ToNode) Reset() {
 	*x = ToNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[32]
+	mi := &file_api_pb_muster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2510,7 @@ func (x *ToNode) String() string {
 func (*ToNode) ProtoMessage() {}
 
 func (x *ToNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[32]
+	mi := &file_api_pb_muster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2523,7 @@ func (x *ToNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToNode.ProtoReflect.Descriptor instead.
 func (*ToNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{32}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ToNode) GetTerm() uint64 {
@@ -2558,7 +2627,7 @@ type Absence struct {
 
 func (x *Absence) Reset() {
 	*x = Absence{}
-	mi := &file_api_pb_muster_proto_msgTypes[33]
+	mi := &file_api_pb_muster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2570,7 +2639,7 @@ func (x *Absence) String() string {
 func (*Absence) ProtoMessage() {}
 
 func (x *Absence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[33]
+	mi := &file_api_pb_muster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2583,7 +2652,7 @@ func (x *Absence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Absence.ProtoReflect.Descriptor instead.
 func (*Absence) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{33}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Absence) GetGrantedNs() int64 {
@@ -2605,7 +2674,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_api_pb_muster_proto_msgTypes[34]
+	mi := &file_api_pb_muster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2617,7 +2686,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[34]
+	mi := &file_api_pb_muster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2630,7 +2699,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{34}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Revocation) GetRole() string {
@@ -2678,6 +2747,7 @@ type NodeCommand struct {
 	//	*NodeCommand_ReadOutput
 	//	*NodeCommand_UsageHistory
 	//	*NodeCommand_HostCheck
+	//	*NodeCommand_Transfer
 	Command       isNodeCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2685,7 +2755,7 @@ type NodeCommand struct {
 
 func (x *NodeCommand) Reset() {
 	*x = NodeCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2697,7 +2767,7 @@ func (x *NodeCommand) String() string {
 func (*NodeCommand) ProtoMessage() {}
 
 func (x *NodeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2710,7 +2780,7 @@ func (x *NodeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommand.ProtoReflect.Descriptor instead.
 func (*NodeCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *NodeCommand) GetId() uint64 {
@@ -2871,6 +2941,15 @@ func (x *NodeCommand) GetHostCheck() []byte {
 	return nil
 }
 
+func (x *NodeCommand) GetTransfer() *Attempt {
+	if x != nil {
+		if x, ok := x.Command.(*NodeCommand_Transfer); ok {
+			return x.Transfer
+		}
+	}
+	return nil
+}
+
 type isNodeCommand_Command interface {
 	isNodeCommand_Command()
 }
@@ -2939,6 +3018,10 @@ type NodeCommand_HostCheck struct {
 	HostCheck []byte `protobuf:"bytes,17,opt,name=host_check,json=hostCheck,oneof"` // check the host for muster doctor; wire-encoded api.HostCheck
 }
 
+type NodeCommand_Transfer struct {
+	Transfer *Attempt `protobuf:"bytes,160,opt,name=transfer,oneof"` // return the progress of this attempt's staging
+}
+
 func (*NodeCommand_Ping) isNodeCommand_Command() {}
 
 func (*NodeCommand_ListSteps) isNodeCommand_Command() {}
@@ -2971,6 +3054,8 @@ func (*NodeCommand_UsageHistory) isNodeCommand_Command() {}
 
 func (*NodeCommand_HostCheck) isNodeCommand_Command() {}
 
+func (*NodeCommand_Transfer) isNodeCommand_Command() {}
+
 // Empty is the argument of a command that needs none.
 type Empty struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2980,7 +3065,7 @@ type Empty struct {
 
 func (x *Empty) Reset() {
 	*x = Empty{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2992,7 +3077,7 @@ func (x *Empty) String() string {
 func (*Empty) ProtoMessage() {}
 
 func (x *Empty) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3005,7 +3090,7 @@ func (x *Empty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Empty.ProtoReflect.Descriptor instead.
 func (*Empty) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
 }
 
 // GPUReset asks a node to reset a GPU, which no job may be using.
@@ -3020,7 +3105,7 @@ type GPUReset struct {
 
 func (x *GPUReset) Reset() {
 	*x = GPUReset{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3032,7 +3117,7 @@ func (x *GPUReset) String() string {
 func (*GPUReset) ProtoMessage() {}
 
 func (x *GPUReset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +3130,7 @@ func (x *GPUReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GPUReset.ProtoReflect.Descriptor instead.
 func (*GPUReset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GPUReset) GetDevice() string {
@@ -3083,7 +3168,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3095,7 +3180,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3108,7 +3193,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *OutputRequest) GetPath() []byte {
@@ -3159,7 +3244,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3256,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3269,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *OutputChunk) GetStatus() OutputChunk_Status {
@@ -3226,7 +3311,7 @@ type UsageHistory struct {
 
 func (x *UsageHistory) Reset() {
 	*x = UsageHistory{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3238,7 +3323,7 @@ func (x *UsageHistory) String() string {
 func (*UsageHistory) ProtoMessage() {}
 
 func (x *UsageHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3251,7 +3336,7 @@ func (x *UsageHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageHistory.ProtoReflect.Descriptor instead.
 func (*UsageHistory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UsageHistory) GetPoints() []*UsagePoint {
@@ -3283,7 +3368,7 @@ type UsagePoint struct {
 
 func (x *UsagePoint) Reset() {
 	*x = UsagePoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3380,7 @@ func (x *UsagePoint) String() string {
 func (*UsagePoint) ProtoMessage() {}
 
 func (x *UsagePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3393,7 @@ func (x *UsagePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsagePoint.ProtoReflect.Descriptor instead.
 func (*UsagePoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UsagePoint) GetAgeMs() int64 {
@@ -3367,7 +3452,7 @@ type DeviceUsage struct {
 
 func (x *DeviceUsage) Reset() {
 	*x = DeviceUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3464,7 @@ func (x *DeviceUsage) String() string {
 func (*DeviceUsage) ProtoMessage() {}
 
 func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3477,7 @@ func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceUsage.ProtoReflect.Descriptor instead.
 func (*DeviceUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DeviceUsage) GetGres() string {
@@ -3441,7 +3526,7 @@ type CacheCommand struct {
 
 func (x *CacheCommand) Reset() {
 	*x = CacheCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3453,7 +3538,7 @@ func (x *CacheCommand) String() string {
 func (*CacheCommand) ProtoMessage() {}
 
 func (x *CacheCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3466,7 +3551,7 @@ func (x *CacheCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
 func (*CacheCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CacheCommand) GetFilter() []byte {
@@ -3495,7 +3580,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3592,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3605,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -3557,6 +3642,7 @@ type NodeCommandResult struct {
 	//	*NodeCommandResult_Output
 	//	*NodeCommandResult_UsageHistory
 	//	*NodeCommandResult_HostReport
+	//	*NodeCommandResult_Transfer
 	Result        isNodeCommandResult_Result `protobuf_oneof:"result"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3564,7 +3650,7 @@ type NodeCommandResult struct {
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3576,7 +3662,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3589,7 +3675,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -3712,6 +3798,15 @@ func (x *NodeCommandResult) GetHostReport() []byte {
 	return nil
 }
 
+func (x *NodeCommandResult) GetTransfer() []byte {
+	if x != nil {
+		if x, ok := x.Result.(*NodeCommandResult_Transfer); ok {
+			return x.Transfer
+		}
+	}
+	return nil
+}
+
 type isNodeCommandResult_Result interface {
 	isNodeCommandResult_Result()
 }
@@ -3760,6 +3855,10 @@ type NodeCommandResult_HostReport struct {
 	HostReport []byte `protobuf:"bytes,13,opt,name=host_report,json=hostReport,oneof"` // wire-encoded api.HostReport
 }
 
+type NodeCommandResult_Transfer struct {
+	Transfer []byte `protobuf:"bytes,160,opt,name=transfer,oneof"` // wire-encoded api.Transfer
+}
+
 func (*NodeCommandResult_Steps) isNodeCommandResult_Result() {}
 
 func (*NodeCommandResult_Log) isNodeCommandResult_Result() {}
@@ -3782,6 +3881,8 @@ func (*NodeCommandResult_UsageHistory) isNodeCommandResult_Result() {}
 
 func (*NodeCommandResult_HostReport) isNodeCommandResult_Result() {}
 
+func (*NodeCommandResult_Transfer) isNodeCommandResult_Result() {}
+
 // NodeSteps lists the steps on a node.
 type NodeSteps struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3792,7 +3893,7 @@ type NodeSteps struct {
 
 func (x *NodeSteps) Reset() {
 	*x = NodeSteps{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3804,7 +3905,7 @@ func (x *NodeSteps) String() string {
 func (*NodeSteps) ProtoMessage() {}
 
 func (x *NodeSteps) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3817,7 +3918,7 @@ func (x *NodeSteps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSteps.ProtoReflect.Descriptor instead.
 func (*NodeSteps) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeSteps) GetSteps() []*NodeStep {
@@ -3837,7 +3938,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3849,7 +3950,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3862,7 +3963,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *LogLines) GetLines() []*LogLine {
@@ -3883,7 +3984,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3895,7 +3996,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3908,7 +4009,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -3938,7 +4039,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3950,7 +4051,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3963,7 +4064,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -4007,7 +4108,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4019,7 +4120,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4032,7 +4133,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -4074,7 +4175,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4086,7 +4187,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4099,7 +4200,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Inspection) GetText() []byte {
@@ -4129,7 +4230,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4141,7 +4242,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4154,7 +4255,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -4197,7 +4298,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4209,7 +4310,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4222,7 +4323,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -4257,7 +4358,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4370,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4383,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -4312,7 +4413,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4324,7 +4425,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4337,7 +4438,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -4381,7 +4482,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4393,7 +4494,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4406,7 +4507,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -4451,7 +4552,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4463,7 +4564,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4476,7 +4577,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *NodeConfig) GetSerial() uint64 {
@@ -4528,7 +4629,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4540,7 +4641,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4553,7 +4654,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -4673,7 +4774,7 @@ type DrainWarning struct {
 
 func (x *DrainWarning) Reset() {
 	*x = DrainWarning{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4685,7 +4786,7 @@ func (x *DrainWarning) String() string {
 func (*DrainWarning) ProtoMessage() {}
 
 func (x *DrainWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4698,7 +4799,7 @@ func (x *DrainWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
 func (*DrainWarning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DrainWarning) GetAttempt() *Attempt {
@@ -4734,7 +4835,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4746,7 +4847,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4759,7 +4860,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Lease) GetAttempt() *Attempt {
@@ -4791,7 +4892,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4803,7 +4904,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4816,7 +4917,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *NodeList) GetAttempt() *Attempt {
@@ -4865,7 +4966,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4877,7 +4978,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4890,7 +4991,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -4918,7 +5019,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4930,7 +5031,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4943,7 +5044,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -4972,7 +5073,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4984,7 +5085,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4997,7 +5098,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -5034,7 +5135,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5046,7 +5147,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5059,7 +5160,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -5093,15 +5194,18 @@ type Termination struct {
 	GraceS    uint32                 `protobuf:"varint,5,opt,name=grace_s,json=graceS" json:"grace_s,omitempty"` // seconds that a preempted attempt keeps running before it is terminated
 	// The job may restart on this node. A node that has a scratch directory for it keeps that, and reports parked.
 	// It releases the attempt after a termination without this field.
-	KeepData      bool `protobuf:"varint,75,opt,name=keep_data,json=keepData" json:"keep_data,omitempty"`
-	Reclaim       bool `protobuf:"varint,135,opt,name=reclaim" json:"reclaim,omitempty"` // with grace_s: the preemptor takes back guaranteed resources
+	KeepData bool `protobuf:"varint,75,opt,name=keep_data,json=keepData" json:"keep_data,omitempty"`
+	Reclaim  bool `protobuf:"varint,135,opt,name=reclaim" json:"reclaim,omitempty"` // with grace_s: the preemptor takes back guaranteed resources
+	// The latest end of the stage-out, on the attempt clock. Without it, an immediate termination that does not keep
+	// data allows none, because the resources may already belong to another job.
+	StageOutEndMs int64 `protobuf:"varint,160,opt,name=stage_out_end_ms,json=stageOutEndMs" json:"stage_out_end_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5113,7 +5217,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5126,7 +5230,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -5178,6 +5282,13 @@ func (x *Termination) GetReclaim() bool {
 	return false
 }
 
+func (x *Termination) GetStageOutEndMs() int64 {
+	if x != nil {
+		return x.StageOutEndMs
+	}
+	return 0
+}
+
 // Launch holds everything that a node needs to run its part of an attempt.
 type Launch struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -5220,7 +5331,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5232,7 +5343,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5245,7 +5356,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -5447,7 +5558,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5459,7 +5570,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5472,7 +5583,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -5534,7 +5645,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5546,7 +5657,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5559,7 +5670,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -5582,7 +5693,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5594,7 +5705,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5607,7 +5718,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Scratch) GetBase() string {
@@ -5641,21 +5752,24 @@ func (x *Scratch) GetRestarts() uint32 {
 // Staging describes the data copied into a job's directory and out of it.
 type Staging struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
-	Program    []string               `protobuf:"bytes,1,rep,name=program" json:"program,omitempty"`                    // copy command and its leading arguments
-	TimeoutS   uint32                 `protobuf:"varint,2,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"` // for each copy
+	Program    []string               `protobuf:"bytes,1,rep,name=program" json:"program,omitempty"`                    // the site's copy command and its leading arguments, if any
+	TimeoutS   uint32                 `protobuf:"varint,2,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"` // for each direction
 	In         []string               `protobuf:"bytes,3,rep,name=in" json:"in,omitempty"`
 	Out        []*Copy                `protobuf:"bytes,4,rep,name=out" json:"out,omitempty"`
 	OthersDone bool                   `protobuf:"varint,5,opt,name=others_done,json=othersDone" json:"others_done,omitempty"` // no other node is still staging in, so start once this one has the data
 	Datasets   []*Dataset             `protobuf:"bytes,6,rep,name=datasets" json:"datasets,omitempty"`
 	// The node is a spare, and stages out only if the job comes to use it.
-	Spare         bool `protobuf:"varint,7,opt,name=spare" json:"spare,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Spare           bool   `protobuf:"varint,7,opt,name=spare" json:"spare,omitempty"`
+	OverrunS        uint32 `protobuf:"varint,8,opt,name=overrun_s,json=overrunS" json:"overrun_s,omitempty"`                      // settings.Scratch.StageOutOverrun
+	KeepS           uint32 `protobuf:"varint,9,opt,name=keep_s,json=keepS" json:"keep_s,omitempty"`                               // settings.Scratch.KeepUnsaved
+	EnvironmentHash []byte `protobuf:"bytes,10,opt,name=environment_hash,json=environmentHash" json:"environment_hash,omitempty"` // of the job's environment, for rclone
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5667,7 +5781,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5680,7 +5794,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -5732,6 +5846,27 @@ func (x *Staging) GetSpare() bool {
 	return false
 }
 
+func (x *Staging) GetOverrunS() uint32 {
+	if x != nil {
+		return x.OverrunS
+	}
+	return 0
+}
+
+func (x *Staging) GetKeepS() uint32 {
+	if x != nil {
+		return x.KeepS
+	}
+	return 0
+}
+
+func (x *Staging) GetEnvironmentHash() []byte {
+	if x != nil {
+		return x.EnvironmentHash
+	}
+	return nil
+}
+
 // Dataset is a stage-in source that the node keeps in its cache; see job.Dataset.
 type Dataset struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5743,7 +5878,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5755,7 +5890,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5768,7 +5903,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Dataset) GetSource() string {
@@ -5796,7 +5931,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5808,7 +5943,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5821,7 +5956,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Copy) GetFrom() string {
@@ -5871,7 +6006,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5883,7 +6018,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5896,7 +6031,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -6076,7 +6211,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6088,7 +6223,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6101,7 +6236,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -6167,7 +6302,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6179,7 +6314,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6192,7 +6327,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -6236,7 +6371,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6248,7 +6383,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6261,7 +6396,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -6308,7 +6443,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6320,7 +6455,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6333,7 +6468,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -6398,7 +6533,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6410,7 +6545,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6423,7 +6558,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -6466,7 +6601,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6478,7 +6613,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6491,7 +6626,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -6532,7 +6667,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6544,7 +6679,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6557,7 +6692,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -6632,7 +6767,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6644,7 +6779,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6657,7 +6792,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -6706,7 +6841,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6718,7 +6853,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6731,7 +6866,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -6759,7 +6894,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6771,7 +6906,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6784,7 +6919,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -6965,7 +7100,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xf5\x05\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xa8\x06\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -6998,7 +7133,12 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"unkillable\x18n \x01(\bR\n" +
 	"unkillable\x120\n" +
 	"\x14warned_of_time_limit\x18\x87\x01 \x01(\bR\x11warnedOfTimeLimit\x12&\n" +
-	"\x0ffrozen_since_ms\x18P \x01(\x03R\rfrozenSinceMs\"4\n" +
+	"\x0ffrozen_since_ms\x18P \x01(\x03R\rfrozenSinceMs\x121\n" +
+	"\aunsaved\x18\xa0\x01 \x01(\v2\x16.muster.UnsavedResultsR\aunsaved\"\\\n" +
+	"\x0eUnsavedResults\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x10\n" +
+	"\x03dir\x18\x02 \x01(\tR\x03dir\x12\"\n" +
+	"\rkept_until_ms\x18\x03 \x01(\x03R\vkeptUntilMs\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\"\xda\x03\n" +
@@ -7027,7 +7167,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\x9b\x06\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xcb\x06\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\x04ping\x18\x02 \x01(\v2\r.muster.EmptyH\x00R\x04ping\x12.\n" +
@@ -7050,7 +7190,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"readOutput\x126\n" +
 	"\rusage_history\x18\x10 \x01(\v2\x0f.muster.AttemptH\x00R\fusageHistory\x12\x1f\n" +
 	"\n" +
-	"host_check\x18\x11 \x01(\fH\x00R\thostCheckB\t\n" +
+	"host_check\x18\x11 \x01(\fH\x00R\thostCheck\x12.\n" +
+	"\btransfer\x18\xa0\x01 \x01(\v2\x0f.muster.AttemptH\x00R\btransferB\t\n" +
 	"\acommand\"\a\n" +
 	"\x05Empty\"]\n" +
 	"\bGPUReset\x12\x16\n" +
@@ -7098,7 +7239,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\"P\n" +
 	"\fFailureCheck\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\x8f\x04\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xae\x04\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12)\n" +
@@ -7117,7 +7258,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06output\x18\v \x01(\v2\x13.muster.OutputChunkH\x00R\x06output\x12;\n" +
 	"\rusage_history\x18\f \x01(\v2\x14.muster.UsageHistoryH\x00R\fusageHistory\x12!\n" +
 	"\vhost_report\x18\r \x01(\fH\x00R\n" +
-	"hostReportB\b\n" +
+	"hostReport\x12\x1d\n" +
+	"\btransfer\x18\xa0\x01 \x01(\fH\x00R\btransferB\b\n" +
 	"\x06result\"3\n" +
 	"\tNodeSteps\x12&\n" +
 	"\x05steps\x18\x01 \x03(\v2\x10.muster.NodeStepR\x05steps\"1\n" +
@@ -7222,7 +7364,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
 	"\x06end_ms\x18\x02 \x01(\x03R\x05endMs\x12\x1d\n" +
 	"\n" +
-	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\xd2\x01\n" +
+	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\xfc\x01\n" +
 	"\vTermination\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\rR\x05state\x12\x13\n" +
@@ -7230,7 +7372,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
 	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x1b\n" +
 	"\tkeep_data\x18K \x01(\bR\bkeepData\x12\x19\n" +
-	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\x96\a\n" +
+	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\x12(\n" +
+	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\"\x96\a\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -7281,7 +7424,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04base\x18\x01 \x01(\tR\x04base\x12\x18\n" +
 	"\aprivate\x18\x02 \x03(\tR\aprivate\x12)\n" +
 	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\x12\x1a\n" +
-	"\brestarts\x18\x04 \x01(\rR\brestarts\"\xd4\x01\n" +
+	"\brestarts\x18\x04 \x01(\rR\brestarts\"\xb3\x02\n" +
 	"\aStaging\x12\x18\n" +
 	"\aprogram\x18\x01 \x03(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12\x0e\n" +
@@ -7290,7 +7433,11 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vothers_done\x18\x05 \x01(\bR\n" +
 	"othersDone\x12+\n" +
 	"\bdatasets\x18\x06 \x03(\v2\x0f.muster.DatasetR\bdatasets\x12\x14\n" +
-	"\x05spare\x18\a \x01(\bR\x05spare\";\n" +
+	"\x05spare\x18\a \x01(\bR\x05spare\x12\x1b\n" +
+	"\toverrun_s\x18\b \x01(\rR\boverrunS\x12\x15\n" +
+	"\x06keep_s\x18\t \x01(\rR\x05keepS\x12)\n" +
+	"\x10environment_hash\x18\n" +
+	" \x01(\fR\x0fenvironmentHash\";\n" +
 	"\aDataset\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\"*\n" +
@@ -7420,7 +7567,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -7454,63 +7601,64 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*AttemptUsage)(nil),       // 29: muster.AttemptUsage
 	(*Usage)(nil),              // 30: muster.Usage
 	(*Report)(nil),             // 31: muster.Report
-	(*SignalResult)(nil),       // 32: muster.SignalResult
-	(*ToNode)(nil),             // 33: muster.ToNode
-	(*Absence)(nil),            // 34: muster.Absence
-	(*Revocation)(nil),         // 35: muster.Revocation
-	(*NodeCommand)(nil),        // 36: muster.NodeCommand
-	(*Empty)(nil),              // 37: muster.Empty
-	(*GPUReset)(nil),           // 38: muster.GPUReset
-	(*OutputRequest)(nil),      // 39: muster.OutputRequest
-	(*OutputChunk)(nil),        // 40: muster.OutputChunk
-	(*UsageHistory)(nil),       // 41: muster.UsageHistory
-	(*UsagePoint)(nil),         // 42: muster.UsagePoint
-	(*DeviceUsage)(nil),        // 43: muster.DeviceUsage
-	(*CacheCommand)(nil),       // 44: muster.CacheCommand
-	(*FailureCheck)(nil),       // 45: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 46: muster.NodeCommandResult
-	(*NodeSteps)(nil),          // 47: muster.NodeSteps
-	(*LogLines)(nil),           // 48: muster.LogLines
-	(*ProgressQuery)(nil),      // 49: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 50: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 51: muster.InspectionRequest
-	(*Inspection)(nil),         // 52: muster.Inspection
-	(*SuspectProcess)(nil),     // 53: muster.SuspectProcess
-	(*HangReport)(nil),         // 54: muster.HangReport
-	(*LogLine)(nil),            // 55: muster.LogLine
-	(*NodeStep)(nil),           // 56: muster.NodeStep
-	(*Process)(nil),            // 57: muster.Process
-	(*NodeConfig)(nil),         // 58: muster.NodeConfig
-	(*DesiredState)(nil),       // 59: muster.DesiredState
-	(*DrainWarning)(nil),       // 60: muster.DrainWarning
-	(*Lease)(nil),              // 61: muster.Lease
-	(*NodeList)(nil),           // 62: muster.NodeList
-	(*EpilogEnv)(nil),          // 63: muster.EpilogEnv
-	(*Reboot)(nil),             // 64: muster.Reboot
-	(*Notice)(nil),             // 65: muster.Notice
-	(*TimeLimit)(nil),          // 66: muster.TimeLimit
-	(*Termination)(nil),        // 67: muster.Termination
-	(*Launch)(nil),             // 68: muster.Launch
-	(*ProgressWatch)(nil),      // 69: muster.ProgressWatch
-	(*Preflight)(nil),          // 70: muster.Preflight
-	(*Scratch)(nil),            // 71: muster.Scratch
-	(*Staging)(nil),            // 72: muster.Staging
-	(*Dataset)(nil),            // 73: muster.Dataset
-	(*Copy)(nil),               // 74: muster.Copy
-	(*JobInfo)(nil),            // 75: muster.JobInfo
-	(*HetComponent)(nil),       // 76: muster.HetComponent
-	(*BatchScript)(nil),        // 77: muster.BatchScript
-	(*AllocatedNode)(nil),      // 78: muster.AllocatedNode
-	(*NodeResources)(nil),      // 79: muster.NodeResources
-	(*AllocatedGres)(nil),      // 80: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 81: muster.WarningSignal
-	(*Signal)(nil),             // 82: muster.Signal
-	(*RelayRequest)(nil),       // 83: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 84: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 85: muster.RelayReply
+	(*UnsavedResults)(nil),     // 32: muster.UnsavedResults
+	(*SignalResult)(nil),       // 33: muster.SignalResult
+	(*ToNode)(nil),             // 34: muster.ToNode
+	(*Absence)(nil),            // 35: muster.Absence
+	(*Revocation)(nil),         // 36: muster.Revocation
+	(*NodeCommand)(nil),        // 37: muster.NodeCommand
+	(*Empty)(nil),              // 38: muster.Empty
+	(*GPUReset)(nil),           // 39: muster.GPUReset
+	(*OutputRequest)(nil),      // 40: muster.OutputRequest
+	(*OutputChunk)(nil),        // 41: muster.OutputChunk
+	(*UsageHistory)(nil),       // 42: muster.UsageHistory
+	(*UsagePoint)(nil),         // 43: muster.UsagePoint
+	(*DeviceUsage)(nil),        // 44: muster.DeviceUsage
+	(*CacheCommand)(nil),       // 45: muster.CacheCommand
+	(*FailureCheck)(nil),       // 46: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 47: muster.NodeCommandResult
+	(*NodeSteps)(nil),          // 48: muster.NodeSteps
+	(*LogLines)(nil),           // 49: muster.LogLines
+	(*ProgressQuery)(nil),      // 50: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 51: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 52: muster.InspectionRequest
+	(*Inspection)(nil),         // 53: muster.Inspection
+	(*SuspectProcess)(nil),     // 54: muster.SuspectProcess
+	(*HangReport)(nil),         // 55: muster.HangReport
+	(*LogLine)(nil),            // 56: muster.LogLine
+	(*NodeStep)(nil),           // 57: muster.NodeStep
+	(*Process)(nil),            // 58: muster.Process
+	(*NodeConfig)(nil),         // 59: muster.NodeConfig
+	(*DesiredState)(nil),       // 60: muster.DesiredState
+	(*DrainWarning)(nil),       // 61: muster.DrainWarning
+	(*Lease)(nil),              // 62: muster.Lease
+	(*NodeList)(nil),           // 63: muster.NodeList
+	(*EpilogEnv)(nil),          // 64: muster.EpilogEnv
+	(*Reboot)(nil),             // 65: muster.Reboot
+	(*Notice)(nil),             // 66: muster.Notice
+	(*TimeLimit)(nil),          // 67: muster.TimeLimit
+	(*Termination)(nil),        // 68: muster.Termination
+	(*Launch)(nil),             // 69: muster.Launch
+	(*ProgressWatch)(nil),      // 70: muster.ProgressWatch
+	(*Preflight)(nil),          // 71: muster.Preflight
+	(*Scratch)(nil),            // 72: muster.Scratch
+	(*Staging)(nil),            // 73: muster.Staging
+	(*Dataset)(nil),            // 74: muster.Dataset
+	(*Copy)(nil),               // 75: muster.Copy
+	(*JobInfo)(nil),            // 76: muster.JobInfo
+	(*HetComponent)(nil),       // 77: muster.HetComponent
+	(*BatchScript)(nil),        // 78: muster.BatchScript
+	(*AllocatedNode)(nil),      // 79: muster.AllocatedNode
+	(*NodeResources)(nil),      // 80: muster.NodeResources
+	(*AllocatedGres)(nil),      // 81: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 82: muster.WarningSignal
+	(*Signal)(nil),             // 83: muster.Signal
+	(*RelayRequest)(nil),       // 84: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 85: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 86: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
-	35,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
+	36,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
 	8,   // 1: muster.CallBatch.calls:type_name -> muster.BatchedCall
 	5,   // 2: muster.BatchedCall.request:type_name -> muster.CallRequest
 	10,  // 3: muster.CallResultBatch.results:type_name -> muster.CallResult
@@ -7519,8 +7667,8 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	23,  // 6: muster.FromNode.hello:type_name -> muster.Hello
 	28,  // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
 	31,  // 8: muster.FromNode.report:type_name -> muster.Report
-	32,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	46,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	33,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
+	47,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
 	24,  // 11: muster.Hello.inventory:type_name -> muster.Inventory
 	27,  // 12: muster.Hello.running:type_name -> muster.Attempt
 	26,  // 13: muster.Inventory.devices:type_name -> muster.Device
@@ -7531,112 +7679,114 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	30,  // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
 	27,  // 19: muster.Report.attempt:type_name -> muster.Attempt
 	30,  // 20: muster.Report.usage:type_name -> muster.Usage
-	58,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
-	59,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	82,  // 23: muster.ToNode.signal:type_name -> muster.Signal
-	36,  // 24: muster.ToNode.command:type_name -> muster.NodeCommand
-	35,  // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	34,  // 26: muster.ToNode.absence:type_name -> muster.Absence
-	37,  // 27: muster.NodeCommand.ping:type_name -> muster.Empty
-	37,  // 28: muster.NodeCommand.list_steps:type_name -> muster.Empty
-	37,  // 29: muster.NodeCommand.list_gpus:type_name -> muster.Empty
-	37,  // 30: muster.NodeCommand.health_check:type_name -> muster.Empty
-	45,  // 31: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	68,  // 32: muster.NodeCommand.preflight:type_name -> muster.Launch
-	38,  // 33: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
-	49,  // 34: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	51,  // 35: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	54,  // 36: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	44,  // 37: muster.NodeCommand.cache:type_name -> muster.CacheCommand
-	39,  // 38: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
-	27,  // 39: muster.NodeCommand.usage_history:type_name -> muster.Attempt
-	0,   // 40: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	42,  // 41: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	43,  // 42: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	27,  // 43: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	47,  // 44: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
-	48,  // 45: muster.NodeCommandResult.log:type_name -> muster.LogLines
-	50,  // 46: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	52,  // 47: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	40,  // 48: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	41,  // 49: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	56,  // 50: muster.NodeSteps.steps:type_name -> muster.NodeStep
-	55,  // 51: muster.LogLines.lines:type_name -> muster.LogLine
-	27,  // 52: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	27,  // 53: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	53,  // 54: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	27,  // 55: muster.HangReport.attempt:type_name -> muster.Attempt
-	27,  // 56: muster.NodeStep.attempt:type_name -> muster.Attempt
-	57,  // 57: muster.NodeStep.processes:type_name -> muster.Process
-	68,  // 58: muster.DesiredState.launch:type_name -> muster.Launch
-	67,  // 59: muster.DesiredState.terminate:type_name -> muster.Termination
-	27,  // 60: muster.DesiredState.keep:type_name -> muster.Attempt
-	66,  // 61: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	27,  // 62: muster.DesiredState.suspend:type_name -> muster.Attempt
-	27,  // 63: muster.DesiredState.resume:type_name -> muster.Attempt
-	65,  // 64: muster.DesiredState.notices:type_name -> muster.Notice
-	27,  // 65: muster.DesiredState.begin:type_name -> muster.Attempt
-	64,  // 66: muster.DesiredState.reboot:type_name -> muster.Reboot
-	61,  // 67: muster.DesiredState.leases:type_name -> muster.Lease
-	62,  // 68: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	63,  // 69: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	60,  // 70: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	27,  // 71: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	27,  // 72: muster.Lease.attempt:type_name -> muster.Attempt
-	27,  // 73: muster.NodeList.attempt:type_name -> muster.Attempt
-	27,  // 74: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	27,  // 75: muster.Notice.attempt:type_name -> muster.Attempt
-	27,  // 76: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	27,  // 77: muster.Termination.attempt:type_name -> muster.Attempt
-	27,  // 78: muster.Launch.attempt:type_name -> muster.Attempt
-	75,  // 79: muster.Launch.info:type_name -> muster.JobInfo
-	77,  // 80: muster.Launch.script:type_name -> muster.BatchScript
-	78,  // 81: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	79,  // 82: muster.Launch.resources:type_name -> muster.NodeResources
-	81,  // 83: muster.Launch.signal:type_name -> muster.WarningSignal
-	71,  // 84: muster.Launch.scratch:type_name -> muster.Scratch
-	62,  // 85: muster.Launch.node_list:type_name -> muster.NodeList
-	70,  // 86: muster.Launch.preflight:type_name -> muster.Preflight
-	69,  // 87: muster.Launch.progress:type_name -> muster.ProgressWatch
-	81,  // 88: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	72,  // 89: muster.Scratch.staging:type_name -> muster.Staging
-	74,  // 90: muster.Staging.out:type_name -> muster.Copy
-	73,  // 91: muster.Staging.datasets:type_name -> muster.Dataset
-	76,  // 92: muster.JobInfo.het:type_name -> muster.HetComponent
-	78,  // 93: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	80,  // 94: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	27,  // 95: muster.Signal.attempt:type_name -> muster.Attempt
-	22,  // 96: muster.RelayRequest.message:type_name -> muster.FromNode
-	84,  // 97: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	28,  // 98: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	33,  // 99: muster.RelayReply.message:type_name -> muster.ToNode
-	5,   // 100: muster.Controller.Call:input_type -> muster.CallRequest
-	7,   // 101: muster.Controller.Calls:input_type -> muster.CallBatch
-	22,  // 102: muster.Controller.Sync:input_type -> muster.FromNode
-	11,  // 103: muster.Controller.Blob:input_type -> muster.BlobRequest
-	13,  // 104: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	15,  // 105: muster.Controller.Plans:input_type -> muster.PlansRequest
-	83,  // 106: muster.Controller.Relay:input_type -> muster.RelayRequest
-	17,  // 107: muster.Controller.Index:input_type -> muster.IndexRequest
-	19,  // 108: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 109: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	3,   // 110: muster.Node.Step:input_type -> muster.StepStreamRequest
-	6,   // 111: muster.Controller.Call:output_type -> muster.CallReply
-	9,   // 112: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	33,  // 113: muster.Controller.Sync:output_type -> muster.ToNode
-	12,  // 114: muster.Controller.Blob:output_type -> muster.BlobChunk
-	14,  // 115: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	16,  // 116: muster.Controller.Plans:output_type -> muster.PlansReply
-	85,  // 117: muster.Controller.Relay:output_type -> muster.RelayReply
-	18,  // 118: muster.Controller.Index:output_type -> muster.IndexReply
-	20,  // 119: muster.Controller.Hashes:output_type -> muster.HashesReply
-	2,   // 120: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	4,   // 121: muster.Node.Step:output_type -> muster.StepStreamReply
-	111, // [111:122] is the sub-list for method output_type
-	100, // [100:111] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	32,  // 21: muster.Report.unsaved:type_name -> muster.UnsavedResults
+	59,  // 22: muster.ToNode.config:type_name -> muster.NodeConfig
+	60,  // 23: muster.ToNode.desired:type_name -> muster.DesiredState
+	83,  // 24: muster.ToNode.signal:type_name -> muster.Signal
+	37,  // 25: muster.ToNode.command:type_name -> muster.NodeCommand
+	36,  // 26: muster.ToNode.revoked:type_name -> muster.Revocation
+	35,  // 27: muster.ToNode.absence:type_name -> muster.Absence
+	38,  // 28: muster.NodeCommand.ping:type_name -> muster.Empty
+	38,  // 29: muster.NodeCommand.list_steps:type_name -> muster.Empty
+	38,  // 30: muster.NodeCommand.list_gpus:type_name -> muster.Empty
+	38,  // 31: muster.NodeCommand.health_check:type_name -> muster.Empty
+	46,  // 32: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	69,  // 33: muster.NodeCommand.preflight:type_name -> muster.Launch
+	39,  // 34: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
+	50,  // 35: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	52,  // 36: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	55,  // 37: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	45,  // 38: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	40,  // 39: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
+	27,  // 40: muster.NodeCommand.usage_history:type_name -> muster.Attempt
+	27,  // 41: muster.NodeCommand.transfer:type_name -> muster.Attempt
+	0,   // 42: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	43,  // 43: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	44,  // 44: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	27,  // 45: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	48,  // 46: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
+	49,  // 47: muster.NodeCommandResult.log:type_name -> muster.LogLines
+	51,  // 48: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	53,  // 49: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	41,  // 50: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	42,  // 51: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	57,  // 52: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	56,  // 53: muster.LogLines.lines:type_name -> muster.LogLine
+	27,  // 54: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	27,  // 55: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	54,  // 56: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	27,  // 57: muster.HangReport.attempt:type_name -> muster.Attempt
+	27,  // 58: muster.NodeStep.attempt:type_name -> muster.Attempt
+	58,  // 59: muster.NodeStep.processes:type_name -> muster.Process
+	69,  // 60: muster.DesiredState.launch:type_name -> muster.Launch
+	68,  // 61: muster.DesiredState.terminate:type_name -> muster.Termination
+	27,  // 62: muster.DesiredState.keep:type_name -> muster.Attempt
+	67,  // 63: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	27,  // 64: muster.DesiredState.suspend:type_name -> muster.Attempt
+	27,  // 65: muster.DesiredState.resume:type_name -> muster.Attempt
+	66,  // 66: muster.DesiredState.notices:type_name -> muster.Notice
+	27,  // 67: muster.DesiredState.begin:type_name -> muster.Attempt
+	65,  // 68: muster.DesiredState.reboot:type_name -> muster.Reboot
+	62,  // 69: muster.DesiredState.leases:type_name -> muster.Lease
+	63,  // 70: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	64,  // 71: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	61,  // 72: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	27,  // 73: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	27,  // 74: muster.Lease.attempt:type_name -> muster.Attempt
+	27,  // 75: muster.NodeList.attempt:type_name -> muster.Attempt
+	27,  // 76: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	27,  // 77: muster.Notice.attempt:type_name -> muster.Attempt
+	27,  // 78: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	27,  // 79: muster.Termination.attempt:type_name -> muster.Attempt
+	27,  // 80: muster.Launch.attempt:type_name -> muster.Attempt
+	76,  // 81: muster.Launch.info:type_name -> muster.JobInfo
+	78,  // 82: muster.Launch.script:type_name -> muster.BatchScript
+	79,  // 83: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	80,  // 84: muster.Launch.resources:type_name -> muster.NodeResources
+	82,  // 85: muster.Launch.signal:type_name -> muster.WarningSignal
+	72,  // 86: muster.Launch.scratch:type_name -> muster.Scratch
+	63,  // 87: muster.Launch.node_list:type_name -> muster.NodeList
+	71,  // 88: muster.Launch.preflight:type_name -> muster.Preflight
+	70,  // 89: muster.Launch.progress:type_name -> muster.ProgressWatch
+	82,  // 90: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	73,  // 91: muster.Scratch.staging:type_name -> muster.Staging
+	75,  // 92: muster.Staging.out:type_name -> muster.Copy
+	74,  // 93: muster.Staging.datasets:type_name -> muster.Dataset
+	77,  // 94: muster.JobInfo.het:type_name -> muster.HetComponent
+	79,  // 95: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	81,  // 96: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	27,  // 97: muster.Signal.attempt:type_name -> muster.Attempt
+	22,  // 98: muster.RelayRequest.message:type_name -> muster.FromNode
+	85,  // 99: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	28,  // 100: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	34,  // 101: muster.RelayReply.message:type_name -> muster.ToNode
+	5,   // 102: muster.Controller.Call:input_type -> muster.CallRequest
+	7,   // 103: muster.Controller.Calls:input_type -> muster.CallBatch
+	22,  // 104: muster.Controller.Sync:input_type -> muster.FromNode
+	11,  // 105: muster.Controller.Blob:input_type -> muster.BlobRequest
+	13,  // 106: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	15,  // 107: muster.Controller.Plans:input_type -> muster.PlansRequest
+	84,  // 108: muster.Controller.Relay:input_type -> muster.RelayRequest
+	17,  // 109: muster.Controller.Index:input_type -> muster.IndexRequest
+	19,  // 110: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 111: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	3,   // 112: muster.Node.Step:input_type -> muster.StepStreamRequest
+	6,   // 113: muster.Controller.Call:output_type -> muster.CallReply
+	9,   // 114: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	34,  // 115: muster.Controller.Sync:output_type -> muster.ToNode
+	12,  // 116: muster.Controller.Blob:output_type -> muster.BlobChunk
+	14,  // 117: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	16,  // 118: muster.Controller.Plans:output_type -> muster.PlansReply
+	86,  // 119: muster.Controller.Relay:output_type -> muster.RelayReply
+	18,  // 120: muster.Controller.Index:output_type -> muster.IndexReply
+	20,  // 121: muster.Controller.Hashes:output_type -> muster.HashesReply
+	2,   // 122: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	4,   // 123: muster.Node.Step:output_type -> muster.StepStreamReply
+	113, // [113:124] is the sub-list for method output_type
+	102, // [102:113] is the sub-list for method input_type
+	102, // [102:102] is the sub-list for extension type_name
+	102, // [102:102] is the sub-list for extension extendee
+	0,   // [0:102] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -7644,7 +7794,7 @@ func file_api_pb_muster_proto_init() {
 	if File_api_pb_muster_proto != nil {
 		return
 	}
-	file_api_pb_muster_proto_msgTypes[35].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[36].OneofWrappers = []any{
 		(*NodeCommand_Ping)(nil),
 		(*NodeCommand_ListSteps)(nil),
 		(*NodeCommand_LogLevel)(nil),
@@ -7661,8 +7811,9 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommand_ReadOutput)(nil),
 		(*NodeCommand_UsageHistory)(nil),
 		(*NodeCommand_HostCheck)(nil),
+		(*NodeCommand_Transfer)(nil),
 	}
-	file_api_pb_muster_proto_msgTypes[45].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[46].OneofWrappers = []any{
 		(*NodeCommandResult_Steps)(nil),
 		(*NodeCommandResult_Log)(nil),
 		(*NodeCommandResult_Gpus)(nil),
@@ -7674,6 +7825,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommandResult_Output)(nil),
 		(*NodeCommandResult_UsageHistory)(nil),
 		(*NodeCommandResult_HostReport)(nil),
+		(*NodeCommandResult_Transfer)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -7681,7 +7833,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   85,
+			NumMessages:   86,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

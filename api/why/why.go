@@ -19,9 +19,13 @@ func Format(r *api.WhyReply) string {
 	}
 	p := newPrinter(r)
 	if r.State != job.Pending {
-		if !r.NeedsNodes() {
+		switch {
+		case r.Staging != nil && r.Staging.IsOut:
+			p.line("Job %s has stopped running; its state is STAGE_OUT.", r.Job)
+		case !r.NeedsNodes():
 			p.line("Job %s is not pending; its state is %s.", r.Job, r.State)
 		}
+		p.printStaging(r.Job, r.Staging)
 		p.printRunning(r)
 		p.printReasons(r.Reasons)
 		p.printNodeWaits(r.Waits)
@@ -75,6 +79,7 @@ func Notes(r *api.WhyReply) []string {
 	default:
 		p.printStart(r)
 	}
+	p.printStaging(r.Job, r.Staging)
 	p.printNodeWaits(r.Waits)
 	return p.lines()
 }

@@ -1,8 +1,9 @@
-// Command muster-container builds containers and fills the node's cache. noded runs it as the job's
+// Command muster-container builds containers, stages data and fills the node's cache. noded runs it as the job's
 // user; see package noded/container.
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"runtime"
@@ -13,6 +14,7 @@ import (
 	"muster/noded/container/bundle"
 	"muster/noded/container/sandbox"
 	"muster/noded/shepherd"
+	"muster/noded/transfer"
 )
 
 // Keep the main thread out of the container's namespaces: it represents the whole process in /proc/self.
@@ -42,8 +44,8 @@ func run(args []string) int {
 			return exitCode(err)
 		}
 		return sandbox.Exec(fd)
-	case command == container.DatasetCommand:
-		return stageDataset(args)
+	case command == transfer.Command && len(args) == 0:
+		return stage()
 	case command == container.TransferCommand && len(args) == 4:
 		maxBytes, err := strconv.ParseInt(args[1], 10, 64)
 		if err != nil {
@@ -72,6 +74,15 @@ func exitCode(err error) int {
 func reportToNoded(err error) int {
 	if err != nil {
 		fmt.Fprint(os.NewFile(shepherd.ControlFD, "control"), err)
+		return 1
+	}
+	return 0
+}
+
+// stage implements transfer.Command. noded adds the context to the error message.
+func stage() int {
+	if err := transfer.Main(context.Background(), os.Stdin, os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return 0

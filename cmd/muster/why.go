@@ -21,7 +21,8 @@ func whyCommand() *cli.Command {
 			"request that would help. The planned start assumes that all jobs use their full time limits, so it\n" +
 			"is the latest; the likely start is a range predicted from past run times. For a job that is recovering\n" +
 			"from a node failure, it shows the failed nodes and what the job is waiting for. For a\n" +
-			"CONFIGURING job, it shows the nodes that are still powering up.\n\n" +
+			"CONFIGURING job, it shows the nodes that are still powering up. For a job that is staging, it shows\n" +
+			"the progress, and afterwards where any unsaved results are.\n\n" +
 			"Where accounts have guarantees, it says whether a pending or running job is covered or borrowing,\n" +
 			"and why the jobs in its way are not reclaimed.",
 		Action: explainJob,
@@ -40,8 +41,18 @@ func explainJob(c *cli.Context) error {
 	if err := invoke(api.MethodWhy, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
 		return err
 	}
-	_, err = io.WriteString(c.App.Writer, why.Format(&reply))
-	return err
+	if _, err = io.WriteString(c.App.Writer, why.Format(&reply)); err != nil || reply.Staging == nil || reply.Staging.Nodes == "" {
+		return err
+	}
+	var progress api.TransfersReply
+	if err := invoke(api.MethodTransfers, &api.WhyRequest{Job: refs[0]}, &progress); err != nil {
+		return fmt.Errorf("get the progress of staging: %w", err)
+	}
+	p := &linePrinter{out: c.App.Writer}
+	for _, t := range progress.Transfers {
+		p.printf("  %s: %s", t.Label(), t.Status)
+	}
+	return p.err
 }
 
 // linePrinter prints formatted lines and remembers the first write error, after which it prints

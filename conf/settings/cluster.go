@@ -114,10 +114,13 @@ type Programs struct {
 type Scratch struct {
 	Base    string   `wire:"200"` // Node.Scratch of dynamic nodes
 	Private []string `wire:"1"`   // paths, such as /tmp, that each job sees as a private directory
-	// Copy is the command and leading arguments that copy data for --stage-in and --stage-out. Nil
-	// disables staging.
-	Copy        []string `wire:"2"`
-	CopyTimeout uint32   `wire:"3"` // seconds allowed for one copy
+	// Copy is the command and leading arguments that copy files for --stage-in and --stage-out. Nil
+	// selects the built-in copy.
+	Copy []string `wire:"2"`
+	// Times in seconds.
+	CopyTimeout     uint32 `wire:"3"` // the longest stage-in, and the longest stage-out
+	StageOutOverrun uint32 `wire:"4"` // allowed for a stage-out after the job's time is up
+	KeepUnsaved     uint32 `wire:"5"` // how long nodes keep results that were not saved
 }
 
 // JobSubmitScript is the site's Starlark script that inspects submitted and updated jobs.

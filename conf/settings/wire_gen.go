@@ -227,6 +227,8 @@ func (s *Scratch) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &s.Private)
 	wire.Texts(coder, 2, &s.Copy)
 	wire.Uint(coder, 3, &s.CopyTimeout)
+	wire.Uint(coder, 4, &s.StageOutOverrun)
+	wire.Uint(coder, 5, &s.KeepUnsaved)
 	coder.String(200, &s.Base)
 }
 

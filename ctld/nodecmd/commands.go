@@ -7,6 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/internal/english"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -225,4 +226,26 @@ func decodeBounded(encoded []byte, maxBytes int, into wire.Message) bool {
 
 func invalid(node, what string) error {
 	return api.Errorf(api.ErrState, "node %s sent invalid %s", node, what)
+}
+
+// Transfer returns the progress of an attempt's staging, or nil if the node is copying nothing for it.
+func Transfer(id job.ID, attempt uint32) Command[*api.Transfer] {
+	const maxBytes = 8 << 10
+	return Command[*api.Transfer]{
+		Message: &pb.NodeCommand{Command: &pb.NodeCommand_Transfer{Transfer: &pb.Attempt{Job: uint32(id), Attempt: attempt}}},
+		timeout: displayTimeout,
+		decode: func(node string, result *pb.NodeCommandResult) (*api.Transfer, error) {
+			data := result.GetTransfer()
+			if len(data) == 0 {
+				return nil, nil
+			}
+			transfer := new(api.Transfer)
+			if len(data) > maxBytes || wire.Decode(data, transfer) != nil {
+				return nil, invalid(node, "transfer")
+			}
+			transfer.Node = node
+			transfer.Path = english.Printable(transfer.Path)
+			return transfer, nil
+		},
+	}
 }

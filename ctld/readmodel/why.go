@@ -36,6 +36,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)
+		reply.Staging = v.staging(j)
 		reply.Standing = v.Standing(j)
 		if reply.Standing != nil {
 			reply.Now = core.Now()
@@ -158,12 +159,32 @@ func (v *Jobs) fillWhyShortness(reply *api.WhyReply, j *job.Job) {
 	}
 }
 
+// staging describes the staging of a job that has started, or returns nil if there is nothing to say.
+func (v *Jobs) staging(j *job.Job) *api.WhyStaging {
+	nodes := j.StagingNodes()
+	if len(nodes) == 0 && (j.Alloc == nil || j.Alloc.Unsaved == nil) {
+		return nil
+	}
+	s := &api.WhyStaging{Nodes: hostlist.Compress(nodes), IsOut: j.IsStagingOut(), Unsaved: j.Alloc.Unsaved}
+	if s.IsOut {
+		s.Deadline = j.Alloc.StageOut.Deadline
+	}
+	var unsaved []string
+	for i := range j.Alloc.Nodes {
+		if share := &j.Alloc.Nodes[i]; share.Unsaved {
+			unsaved = append(unsaved, share.Name)
+		}
+	}
+	s.UnsavedNodes = hostlist.Compress(unsaved)
+	return s
+}
+
 // nodeWaits returns the nodes that hold up a running or completing job, or nil if there are none.
 func nodeWaits(snap *state.Snapshot, j *job.Job) *api.NodeWaits {
 	if !j.Alloc.HoldsNodes() || j.Alloc.Booting {
 		return nil
 	}
-	var silent, absent, staging []string
+	var silent, absent []string
 	for _, share := range j.Alloc.Nodes {
 		switch n := snap.Node(share.Node); {
 		case share.Released || n == nil:
@@ -171,15 +192,13 @@ func nodeWaits(snap *state.Snapshot, j *job.Job) *api.NodeWaits {
 			absent = append(absent, n.Name)
 		case n.UnresponsiveSince != 0:
 			silent = append(silent, n.Name)
-		case share.Staging && !share.Dormant && j.State.IsActive():
-			staging = append(staging, n.Name)
 		}
 	}
-	if len(silent)+len(absent)+len(staging) == 0 {
+	if len(silent)+len(absent) == 0 {
 		return nil
 	}
 	return &api.NodeWaits{
-		Silent: hostlist.Compress(silent), Absent: hostlist.Compress(absent), Staging: hostlist.Compress(staging),
+		Silent: hostlist.Compress(silent), Absent: hostlist.Compress(absent),
 		Lease: j.Alloc.Lease, InPlace: j.State.IsActive() && j.NodeFailAction().IsInPlace(),
 	}
 }

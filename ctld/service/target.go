@@ -386,10 +386,10 @@ func ResolveWholeJob(snap *state.Snapshot, id job.ID) ([]*job.Job, state.Target)
 	return []*job.Job{j}, state.Target{Job: id}
 }
 
-// AllFinished reports whether all records have ended and none is to be requeued.
+// AllFinished reports whether all records have ended and staged out, and none is to be requeued.
 func AllFinished(records []*job.Job) bool {
 	for _, j := range records {
-		if !j.State.HasEnded() || j.IsRequeuing() {
+		if !j.HasOutcome() || j.IsRequeuing() {
 			return false
 		}
 	}

@@ -9,9 +9,9 @@ import (
 
 // Status is the state of a transfer at one moment. It can be sent to the process that displays it.
 type Status struct {
-	Done      int64 // bytes
-	Total     int64 // bytes; 0 if unknown
-	ElapsedMS int64
+	Done      int64 `wire:"1"` // bytes
+	Total     int64 `wire:"2"` // bytes; 0 if unknown
+	ElapsedMS int64 `wire:"3"`
 }
 
 // rate returns the mean rate in bytes per second, or 0 before any time has passed.

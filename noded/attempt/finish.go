@@ -359,12 +359,12 @@ func (a *runner) transferOut(o *outcome, r *pb.Report) {
 		return
 	}
 	r = a.reportEndFirst(r)
-	a.runBackground(func() { // not on a worker: this may take hours
-		a.hooks.TransferOut(a.set.ctx)
-		if a.set.ctx.Err() == nil {
+	a.post(func() {
+		a.runStageOut(func(unsaved *pb.UnsavedResults) {
 			r.AtMs = a.clock.now()
+			r.Unsaved = unsaved
 			a.cleanUp(o, r)
-		}
+		})
 	})
 }
 

@@ -96,13 +96,14 @@ func (a *runner) releaseParked() {
 		return
 	}
 	a.data.isReleasing = true
-	a.runBackground(func() {
-		if !hasHeir {
-			a.hooks.TransferOut(a.set.ctx)
-			a.set.tearDownHooks(a.hooks)
-		}
+	if hasHeir {
+		a.report(&pb.Report{Released: true, AtMs: a.clock.now()})
+		return
+	}
+	a.runStageOut(func(unsaved *pb.UnsavedResults) {
+		a.set.tearDownHooks(a.hooks)
 		if a.set.ctx.Err() == nil {
-			a.postReport(&pb.Report{Released: true, AtMs: a.clock.now()})
+			a.postReport(&pb.Report{Released: true, AtMs: a.clock.now(), Unsaved: unsaved})
 		}
 	})
 }

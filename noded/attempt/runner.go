@@ -42,12 +42,13 @@ type runner struct {
 	pid     int          // PID of the batch script; 0 if it is not running
 	script  *scriptState // nil unless a batch script with hooks or a TaskEpilog runs here
 
-	start  startState
-	end    endState
-	data   dataState
-	output outputState
-	usage  usageState
-	kills  killLog
+	start    startState
+	end      endState
+	data     dataState
+	stageOut stageOutState
+	output   outputState
+	usage    usageState
+	kills    killLog
 }
 
 // outputState tracks the messages to the output of a batch script.
@@ -214,6 +215,7 @@ func (a *runner) expire(reason job.State) {
 }
 
 func (a *runner) terminate(e *pb.Termination) {
+	a.applyStageOutEnd(e)
 	a.decideData(e)
 	if a.data.isParked {
 		return

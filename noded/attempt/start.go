@@ -152,7 +152,10 @@ func (a *runner) transferIn(p *launch.Prepared) {
 	a.start.cancel = cancel
 	a.runBackground(func() {
 		defer cancel()
-		err := a.hooks.TransferIn(ctx)
+		logged, err := a.hooks.TransferIn(ctx)
+		if p.Spec != nil && !p.Spec.Append { // opening the output truncates it
+			p.Spec.Banner = logged
+		}
 		if err == nil {
 			a.postReport(&pb.Report{Staged: true, AtMs: a.clock.now()})
 		}

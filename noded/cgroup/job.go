@@ -67,6 +67,15 @@ func (t *Tree) createUnique(name string, l Limits) (*Group, error) {
 	return t.Create(unique, l)
 }
 
+// stagingSuffix follows the name of a job in that of the cgroup of its staging.
+const stagingSuffix = ".stage"
+
+// StagingName returns the name of the cgroup in which a job's data is copied.
+func StagingName(id uint32) string { return JobName(id) + stagingSuffix }
+
+// IsStagingName reports whether CreateJob has made a name from StagingName.
+func IsStagingName(name string) bool { return strings.Contains(name, stagingSuffix) }
+
 // Name returns the name that FindJob takes.
 func (j *Job) Name() string { return j.name }
 

@@ -176,6 +176,12 @@ func (x *Executor) runQuickCommand(cmd *pb.NodeCommand, resp *pb.NodeCommandResu
 		if history := x.Usage.History(a.Key, x.Machine.Sampler.Latest(), a.Launch.GetResources().GetDevices(), time.Now()); history != nil {
 			resp.Result = &pb.NodeCommandResult_UsageHistory{UsageHistory: history}
 		}
+	case *pb.NodeCommand_Transfer:
+		if a, ok := x.Attempts.Find(c.Transfer); ok {
+			if transfer := a.Hooks.Progress(); transfer != nil {
+				resp.Result = &pb.NodeCommandResult_Transfer{Transfer: wire.Encode(nil, transfer)}
+			}
+		}
 	case *pb.NodeCommand_Progress:
 		resp.Result = &pb.NodeCommandResult_Progress{Progress: x.Progress(c.Progress)}
 	case *pb.NodeCommand_ListSteps:

@@ -32,9 +32,6 @@ const (
 	// StopCommand performs --container-save and ends the monitor. If it fails, it writes the
 	// reason to descriptor 3.
 	StopCommand = "stop"
-	// DatasetCommand links a cached copy of a stage-in source into the working directory. Its arguments are
-	// CACHE_DIR MAX_BYTES PIN SOURCE VERSION COPY_PROGRAM...; see package noded/cache/dataset.
-	DatasetCommand = "dataset"
 	// TransferCommand copies a named container between nodes. Its arguments are CACHE_DIR MAX_BYTES PROGRAM NAME, with
 	// a program such as api.ExportContainerProgram.
 	TransferCommand = "transfer"

@@ -1,10 +1,12 @@
 package hook
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
+	"muster/api"
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/internal/wire"
@@ -24,8 +26,9 @@ type Transferer interface {
 	// InputPending reports whether the attempt needs TransferIn and has not started. If that is the case
 	// after a restart of noded, the attempt is torn down and launched again.
 	InputPending() bool
-	// TransferIn fetches the attempt's input. An error fails the job.
-	TransferIn(ctx context.Context) error
+	// TransferIn fetches the attempt's input. An error fails the job. It returns the last lines that it has
+	// written to the output of the batch script.
+	TransferIn(ctx context.Context) (logged string, err error)
 	// MarkStarted records that the attempt starts. It runs on the event loop.
 	MarkStarted()
 	// MarkUsed records that a step or a login runs on this node, so that it may have results. It
@@ -33,8 +36,10 @@ type Transferer interface {
 	MarkUsed()
 	// OutputPending reports whether an attempt that has ended needs TransferOut.
 	OutputPending() bool
-	// TransferOut saves the attempt's results. The job has already ended, so the hook handles errors.
-	TransferOut(ctx context.Context)
+	// TransferOut saves the attempt's results, until ctx is done. It returns nil if it has succeeded.
+	TransferOut(ctx context.Context) *pb.UnsavedResults
+	// Progress returns the state of the running transfer, or nil. It is safe for concurrent use.
+	Progress() *api.Transfer
 }
 
 // DataOwner is implemented by an attempt's Hook whose resources outlast a restart in place.
@@ -127,16 +132,18 @@ func (a *Attempt) InputPending() bool {
 }
 
 // TransferIn runs the pending input transfers in order and stops at the first error.
-func (a *Attempt) TransferIn(ctx context.Context) error {
+func (a *Attempt) TransferIn(ctx context.Context) (logged string, err error) {
 	for _, t := range implementing[Transferer](a.hooks) {
 		if !t.InputPending() {
 			continue
 		}
-		if err := t.TransferIn(ctx); err != nil {
-			return err
+		lines, err := t.TransferIn(ctx)
+		if err != nil {
+			return "", err
 		}
+		logged += lines
 	}
-	return nil
+	return logged, nil
 }
 
 // MarkStarted records that the attempt starts.
@@ -158,11 +165,22 @@ func (a *Attempt) OutputPending() bool {
 	return slices.ContainsFunc(implementing[Transferer](a.hooks), Transferer.OutputPending)
 }
 
-// TransferOut runs the pending output transfers in reverse order.
-func (a *Attempt) TransferOut(ctx context.Context) {
+// TransferOut runs the pending output transfers in reverse order, and returns the first failure, or nil.
+func (a *Attempt) TransferOut(ctx context.Context) (unsaved *pb.UnsavedResults) {
 	for _, t := range slices.Backward(implementing[Transferer](a.hooks)) {
 		if t.OutputPending() {
-			t.TransferOut(ctx)
+			unsaved = cmp.Or(unsaved, t.TransferOut(ctx))
 		}
 	}
+	return unsaved
+}
+
+// Progress returns the state of the running transfer, or nil if there is none.
+func (a *Attempt) Progress() *api.Transfer {
+	for _, t := range implementing[Transferer](a.hooks) {
+		if transfer := t.Progress(); transfer != nil {
+			return transfer
+		}
+	}
+	return nil
 }

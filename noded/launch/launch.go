@@ -4,6 +4,7 @@
 package launch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ import (
 	"muster/noded/procs"
 	"muster/noded/shepherd"
 	"muster/noded/spool"
+	"muster/noded/transfer"
 )
 
 // Config describes the node to a Preparer.
@@ -122,6 +124,26 @@ func (p *Preparer) Prepare(ctx context.Context, a *hook.Attempt, record journal.
 		}
 	}
 	return prepared, nil
+}
+
+// StagingUser returns the settings of a job that its staging needs.
+func (p *Preparer) StagingUser(ctx context.Context, l *pb.Launch) (transfer.User, error) {
+	env, err := p.resolveBlob(ctx, l.GetScratch().GetStaging().GetEnvironmentHash(), nil)
+	if err != nil {
+		return transfer.User{}, fmt.Errorf("get job environment: %w", err)
+	}
+	user := transfer.User{Env: slurm.SplitEnvironment(env)}
+	if !l.Batch {
+		return user, nil
+	}
+	req := new(job.Request)
+	if err := wire.Decode(l.GetInfo().GetRequest(), req); err != nil {
+		return user, fmt.Errorf("decode job request: %w", err)
+	}
+	stdout, stderr := OutputPaths(p.cfg.Node, l, &req.Batch)
+	user.Log = cmp.Or(stderr, stdout)
+	user.Umask = uint32(req.Batch.Umask)
+	return user, nil
 }
 
 // Restore returns what Prepare returned for a batch script that a previous noded process launched, without

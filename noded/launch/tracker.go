@@ -2,9 +2,11 @@ package launch
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"strconv"
 	"strings"
+	"time"
 
 	"muster/api/pb"
 	"muster/noded/cgroup"
@@ -88,6 +90,14 @@ func (p *Preparer) SweepCgroups(records []journal.Record) {
 		used = append(used, r.TrackerID)
 	}
 	for _, name := range p.cfg.Tree.Sweep(used) {
+		if group := p.cfg.Tree.FindJob(name); group != nil && cgroup.IsStagingName(name) { // its copy has died with noded
+			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+			err := errors.Join(group.Kill(ctx), group.Remove())
+			cancel()
+			if err == nil {
+				continue
+			}
+		}
 		p.cfg.Log.Error("cgroup contains processes of an unknown job", "group", name)
 	}
 }
@@ -119,7 +129,7 @@ func (p *Preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
 }
 
 // CopyLimits returns the limits for the programs that stage an attempt's data. They get none of its
-// GRES devices, because a stage-out may be repeated after these have gone to another job.
+// GRES devices.
 func (p *Preparer) CopyLimits(l *pb.Launch) cgroup.Limits {
 	lim := p.cgroupLimits(l)
 	lim.DeniedDevices = append(lim.DeniedDevices, p.cfg.Inventory().DeniedToStep(l.GetResources().GetDevices(), nil)...)

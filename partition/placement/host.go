@@ -107,7 +107,7 @@ func (h *Host) buildKey() string {
 	} {
 		b = binary.AppendUvarint(b, n)
 	}
-	if h.Node.Scratch != "" {
+	if h.Node.NoStaging {
 		b = append(b, '/')
 	}
 	for _, k := range h.Kinds {

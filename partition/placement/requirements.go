@@ -502,7 +502,7 @@ func (req *Requirements) MinFree(h *Host, tasks int, share *NodeShare) (cores in
 // --cores-per-socket, --threads-per-core, --tmp) and has a scratch directory if the job stages
 // data.
 func Suits(r *job.Request, h *Host) bool {
-	if r.Staging.HasFiles() && h.Node.Scratch == "" {
+	if r.Staging.HasFiles() && h.Node.NoStaging {
 		return false
 	}
 	if r.Placement.Sharing == job.ExclusiveMCS {

@@ -15,7 +15,7 @@ func gpus(n uint64) gres.Spec { return gres.Spec{{Name: "gpu", Count: n}} }
 // Jobs that stage data run only on nodes with a scratch directory, and such nodes are not
 // equivalent to others.
 func TestSuits_StagingNeedsScratch(t *testing.T) {
-	without := NewHost(&partition.Node{})
+	without := NewHost(&partition.Node{NoStaging: true})
 	with := NewHost(&partition.Node{Scratch: "/local"})
 	plain := &job.Request{}
 	copies := &job.Request{Staging: job.Staging{In: []string{"/data"}}}

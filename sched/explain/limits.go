@@ -81,7 +81,7 @@ func findHolders(c *Cycle, tres string, share func(*job.Job) uint64, missing uin
 	for i := range c.View.Nodes {
 		for k := range c.View.Nodes[i].Allocs {
 			a := &c.View.Nodes[i].Allocs[k]
-			if a.Record == nil || !a.Record.State.IsActive() || amounts[a.Job] > 0 {
+			if a.Record == nil || !a.Record.UsesAllocation() || amounts[a.Job] > 0 {
 				continue
 			}
 			if amount := share(a.Record); amount > 0 {

@@ -58,6 +58,9 @@ func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) view.
 			until = j.Cancel.At + job.Time(j.Cancel.Grace)*1000
 		}
 	}
+	if j.IsStagingOut() {
+		until = j.Alloc.StageOut.Deadline
+	}
 	return view.NodeAlloc{Job: j.ID, Subject: subject, Record: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.ResourcesOf(s), PreemptSuspended: s.PreemptSuspended,
 		Expedited: j.WillBeExpedited(), ExclusiveTopo: j.Request.Placement.Sharing == job.ExclusiveTopo}
 }

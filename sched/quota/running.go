@@ -34,7 +34,7 @@ func FromView(v *view.View, now job.Time, fenceOf FenceFunc) *Ledger {
 }
 
 func isCharged(j *job.Job) bool {
-	return j != nil && j.State.IsActive() && j.Cancel == nil
+	return j != nil && j.IsPreemptible()
 }
 
 // IsReserved reports whether an allocation lies within an active advance reservation, which may be nil. A job in
@@ -191,7 +191,7 @@ func IsReclaimable(v *view.View, j *job.Job, part int) bool {
 			return false
 		}
 	}
-	if j.State.IsActive() {
+	if j.UsesAllocation() {
 		return j.Alloc.Requeueable
 	}
 	return j.Request.IsRequeueable()

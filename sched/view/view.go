@@ -119,7 +119,7 @@ func (a *NodeAlloc) Leader() job.ID {
 
 // IsPreempted reports whether the job was preempted and is still terminating.
 func (a *NodeAlloc) IsPreempted() bool {
-	return a.Record != nil && a.Record.Cancel != nil && a.Record.Cancel.FinalState == job.Preempted
+	return a.Record != nil && a.Record.IsBeingPreempted()
 }
 
 // LicenseAlloc lists the licenses allocated to a job.

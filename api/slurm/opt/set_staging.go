@@ -11,8 +11,8 @@ import (
 // Staging is a Muster extension. It copies files between a job's scratch directory on its nodes
 // and permanent storage.
 
-// setStageIn parses the sources to copy into the scratch directory: files, directories, or
-// anything else that the site's copy program understands.
+// setStageIn parses the sources to copy into the scratch directory: files, directories, prefixes
+// of buckets and rclone remotes, or anything else that the site's copy program understands.
 func setStageIn(o *Options, v string) error {
 	list, err := splitStagingList("stage-in", v)
 	o.Job.Staging.In = list
@@ -41,6 +41,9 @@ func setStageOut(o *Options, v string) error {
 	o.Job.Staging.Out = nil
 	for _, item := range list {
 		name, to, _ := strings.Cut(item, ":")
+		if strings.HasPrefix(to, "//") {
+			return &Error{Text: "--stage-out: " + name + "://...: want NAME:DEST, as in results:s3://bucket/prefix", Code: 1}
+		}
 		if !filepath.IsLocal(name) {
 			return &Error{Text: "--stage-out: " + name + ": want a path inside the job's scratch directory ($MUSTER_SCRATCH)", Code: 1}
 		}
@@ -64,7 +67,7 @@ func splitStagingList(option, v string) ([]string, error) {
 }
 
 // ResolveStaging makes the staging sources and destinations of r absolute. Those with a colon in
-// their first path element, such as host:path, are left for the copy program to interpret.
+// their first path element, such as remote:path, are left for the nodes to interpret.
 func ResolveStaging(r *job.Request) {
 	absolute := func(p string) string {
 		if first, _, _ := strings.Cut(p, "/"); path.IsAbs(p) || strings.Contains(first, ":") {
@@ -79,6 +82,10 @@ func ResolveStaging(r *job.Request) {
 		r.Staging.Datasets[i].Source = absolute(r.Staging.Datasets[i].Source)
 	}
 	for i := range r.Staging.Out {
-		r.Staging.Out[i].To = absolute(r.Staging.Out[i].To)
+		to := &r.Staging.Out[i].To
+		isDir := strings.HasSuffix(*to, "/")
+		if *to = absolute(*to); isDir && !strings.HasSuffix(*to, "/") {
+			*to += "/"
+		}
 	}
 }

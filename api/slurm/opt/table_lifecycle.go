@@ -81,13 +81,13 @@ func appendLifecycleOptions(table []Option) []Option {
 			setSpareNodes, "SBATCH_SPARE_NODES").extension(),
 		withValue("spare-wait", 0, "TIME", "how long to look for a replacement node before shrinking or requeueing, such as 90s or 10m",
 			setSpareWait, "SBATCH_SPARE_WAIT").extension(),
-		withValue("stage-in", 0, "LIST", "copy SOURCE,... into the job's scratch directory before the job starts",
+		withValue("stage-in", 0, "LIST", "copy SOURCE,... (paths, s3://BUCKET/PREFIX or rclone remotes) into the job's scratch directory before its script starts",
 			setStageIn).only(Sbatch).extension().
 			differs(noteStaging),
 		withValue("stage-in-cached", 0, "LIST", "like --stage-in, but keep a read-only copy of SOURCE[@VERSION],... on the nodes for later jobs",
 			setStageInCached).only(Sbatch).extension().
 			differs(noteStaging),
-		withValue("stage-out", 0, "LIST", "copy NAME[:DEST],... out of the job's scratch directory after the job ends",
+		withValue("stage-out", 0, "LIST", "copy NAME[:DEST],... out of the job's scratch directory after its script ends; DEST may be s3://BUCKET/PREFIX or an rclone remote",
 			setStageOut).only(Sbatch).extension().
 			differs(noteStaging),
 		withValue("startup-timeout", 0, "TIME", "time after each start in which the job never counts as hung (default: until the first progress, up to 5 times --hang-timeout or 1m)",

@@ -312,6 +312,9 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 	s.printJobID(&reply, quiet)
 	if clientOpts.Wait {
 		in.Stdout.Flush()
+		if request.Jobs[0].Request.Staging.HasFiles() && !quiet && cli.IsTerminal(os.Stderr) {
+			defer showStaging(client.Socket(), reply.Jobs[0], os.Stderr)()
+		}
 		return waitForJob(in, client, reply.Jobs[0])
 	}
 	return 0

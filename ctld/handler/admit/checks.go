@@ -321,23 +321,15 @@ func (s *submission) defaultTimeMin(req *job.Request) {
 // maxDatasetVersion is the maximum length of the version in --stage-in-cached.
 const maxDatasetVersion = 128
 
-// checkStaging validates the staging options. A copy program must be configured, local
-// paths must stay inside the job's scratch directory, and no path may look like an option to that
-// program.
+// checkStaging validates the staging options. Results must be inside the job's scratch directory, and no
+// path may look like an option to a copy program or contain credentials.
 func (s *submission) checkStaging(stage *job.Staging) error {
 	if !stage.HasFiles() {
 		return nil
 	}
-	if len(s.cluster.Scratch.Copy) == 0 {
-		return &api.Error{Kind: api.ErrInvalid, Text: "--stage-in and --stage-out are not available on this cluster",
-			Hint: "an administrator can enable them by setting copy in the [scratch] section of cluster.toml"}
-	}
 	paths := slices.Clone(stage.In)
 	size := 0
 	for _, d := range stage.Datasets {
-		if d.Version == "" && !filepath.IsAbs(d.Source) {
-			return api.Invalid(fmt.Sprintf("--stage-in-cached: the remote source %.80q needs a version: append @VERSION", d.Source))
-		}
 		if len(d.Version) > maxDatasetVersion || strings.ContainsRune(d.Version, 0) {
 			return api.Invalid(fmt.Sprintf("--stage-in-cached: %.40q is not a valid version: use at most %d characters", d.Version, maxDatasetVersion))
 		}
@@ -352,12 +344,27 @@ func (s *submission) checkStaging(stage *job.Staging) error {
 	}
 	for _, p := range paths {
 		size += len(p)
-		malformed := p == "" || p[0] == '-' || strings.ContainsRune(p, 0)
+		if mayHoldCredentials(p) {
+			return api.Invalid("a staging source or destination has rclone parameters or a password, which other users could read: " +
+				"name a remote of your rclone configuration, or use s3://BUCKET/PREFIX with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+		}
+		malformed := p == "" || p[0] == '-' || strings.ContainsRune(p, 0) || strings.HasPrefix(p+"/", job.S3Scheme+"/")
 		if malformed || size > maxArgs {
 			return api.Invalid(fmt.Sprintf("%.40q is not a valid staging source or destination", p))
 		}
 	}
 	return nil
+}
+
+// mayHoldCredentials reports whether a staging path is an rclone connection string or a URL with user information.
+func mayHoldCredentials(p string) bool {
+	if filepath.IsAbs(p) {
+		return false
+	}
+	remote, rest, _ := strings.Cut(p, ":")
+	authority, isURL := strings.CutPrefix(rest, "//")
+	authority, _, _ = strings.Cut(authority, "/")
+	return p != "" && remote == "" || strings.ContainsAny(remote, ",=") || isURL && strings.ContainsAny(authority, "@:")
 }
 
 // checkReboot checks that the caller may use --reboot and makes the job exclusive, as that option

@@ -73,7 +73,7 @@ func (c *canceller) selectTargets() error {
 	if len(c.req.Jobs) == 0 {
 		for j := range c.snap.Jobs() {
 			j = j.AsPending()
-			if !j.State.HasEnded() && f.Visibility.CanSeeJob(j) && c.filter.matches(j) {
+			if !j.HasOutcome() && f.Visibility.CanSeeJob(j) && c.filter.matches(j) {
 				c.add(service.JobTarget{Name: service.JobDisplayID(j), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}, nil)
 			}
 		}
@@ -145,7 +145,7 @@ func (f *cancelFilter) matches(j *job.Job) bool {
 	case len(f.nodes) == 0:
 		return true
 	}
-	return j.Alloc != nil && !j.State.HasEnded() && slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return f.nodes[n.Name] })
+	return j.Alloc != nil && !j.HasOutcome() && slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return f.nodes[n.Name] })
 }
 
 // jobPartitions returns the partition of a started job, or the requested partitions of a pending

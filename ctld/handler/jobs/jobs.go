@@ -15,6 +15,7 @@ func Methods() []service.Method {
 		service.Unary(api.MethodComplete, complete),
 		service.Unary(api.MethodPinImage, new(imagePinner).handle),
 		service.Stream(api.MethodWaitJob, waitJob),
+		service.Unary(api.MethodTransfers, listTransfers),
 		service.Unary(api.MethodReady, waitReady),
 	}
 }

@@ -162,11 +162,11 @@ func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Reque
 // that one.
 func recordsToWatch(snap *state.Snapshot, req *api.WaitRequest) []*job.Job {
 	if use := snap.ArrayCounts(req.Job); !req.Start && use.Pending+use.Active > 0 {
-		if own := snap.Job(req.Job); own != nil && !own.State.HasEnded() {
+		if own := snap.Job(req.Job); own != nil && !own.HasOutcome() {
 			return []*job.Job{own}
 		}
 		for j := range snap.AllocatedJobs() {
-			if j.Array.JobID == req.Job && !j.State.HasEnded() {
+			if j.Array.JobID == req.Job && !j.HasOutcome() {
 				return []*job.Job{j}
 			}
 		}

@@ -132,7 +132,7 @@ func sortHits(hits []hit) {
 // addLive adds a job from the snapshot, unless the ledger has already supplied the end of that
 // attempt.
 func (a *sacctQuery) addLive(j *job.Job) {
-	j = j.AsRun()
+	j = j.AsRun().AsAccounted()
 	if i, ok := a.last[j.ID]; ok && j.State != job.Pending {
 		if h := &a.found[i]; !h.imported && !h.resizing && h.attempt >= j.Attempt {
 			return

@@ -85,8 +85,12 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	if stage := &j.Request.Staging; n.Scratch != "" || stage.HasFiles() {
 		c := snap.Cluster().Scratch
 		l.Scratch = &pb.Scratch{Base: n.Scratch, Private: c.Private, Restarts: share.DataRestarts}
+		if n.Scratch == "" {
+			l.Scratch.Private = nil // as for the node's other jobs
+		}
 		if stage.HasFiles() {
-			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, OthersDone: j.Flags&job.Configuring == 0, Spare: share.Spare}
+			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, OthersDone: j.Flags&job.Configuring == 0, Spare: share.Spare,
+				OverrunS: c.StageOutOverrun, KeepS: c.KeepUnsaved, EnvironmentHash: hashBytes(j.Request.Batch.Environment)}
 			for _, d := range stage.Datasets {
 				l.Scratch.Staging.Datasets = append(l.Scratch.Staging.Datasets, &pb.Dataset{Source: d.Source, Version: d.Version})
 			}

@@ -46,14 +46,29 @@ func shouldKeepData(j *job.Job, i int) bool {
 	return j.Alloc.Recovery.StopsAllNodes() && j.Alloc.Nodes[i].IsInUse()
 }
 
-// terminate returns the termination of j for the node at index i of the allocation, and records it as sent.
-func (t *sentAttempt) terminate(j *job.Job, i int) *pb.Termination {
+// terminate returns the termination of j for the node at index i of the allocation, and records it in t as sent.
+func (s *Session) terminate(snap *state.Snapshot, j *job.Job, i int, t *sentAttempt) *pb.Termination {
 	t.terminating = true
 	t.mayEscalate = mayEscalate(j)
 	t.keepsData = shouldKeepData(j, i)
+	t.stageOutDeadline = stageOutDeadline(j)
 	e := newTermination(j)
 	e.KeepData = t.keepsData
+	switch {
+	case j.IsStagingOut():
+		e.StageOutEndMs = int64(t.stageOutDeadline - j.Alloc.ClockLag)
+	case len(j.Request.Staging.Out) > 0 && e.Immediate && !e.KeepData && j.State.IsActive(): // the node leaves the job
+		e.StageOutEndMs = int64(s.d.cfg.Core.Now()-j.Alloc.ClockLag) + 1000*int64(snap.Cluster().Scratch.StageOutOverrun)
+	}
 	return e
+}
+
+// stageOutDeadline returns the deadline of j's stage-out, or 0 if it is not staging out.
+func stageOutDeadline(j *job.Job) job.Time {
+	if !j.IsStagingOut() {
+		return 0
+	}
+	return j.Alloc.StageOut.Deadline
 }
 
 // mayEscalate reports whether a job's termination may be followed by a second termination with an
@@ -104,14 +119,14 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 		s.requestConfirmation(snap, j, i, t)
 	case t == nil:
 		s.attempts[id] = &sentAttempt{attempt: j.Attempt}
-		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, s.attempts[id].terminate(j, i))
-	case !t.terminating, t.mayEscalate && !mayEscalate(j), t.keepsData && !shouldKeepData(j, i):
+		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, s.terminate(snap, j, i, s.attempts[id]))
+	case !t.terminating, t.mayEscalate && !mayEscalate(j), t.keepsData && !shouldKeepData(j, i), t.stageOutDeadline != stageOutDeadline(j):
 		if !t.terminating && j.WasPreempted() {
 			notice := &pb.Notice{Attempt: toAttempt(j), Text: fmt.Sprintf("job %d is being %s", j.ID, j.Preemption)}
 			s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, notice)
 		}
-		e := t.terminate(j, i)
-		if t.ended && j.Alloc.Lease == 0 {
+		e := s.terminate(snap, j, i, t)
+		if t.ended && j.Alloc.Lease == 0 && !j.IsStagingOut() {
 			return // the node cleans up on its own; with a lease, it waits to learn whether to keep the data
 		}
 		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, e)

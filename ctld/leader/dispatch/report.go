@@ -199,6 +199,9 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.Parked = r.Parked
 	out.LeaseHeld = r.LeaseHeld
 	out.FrozenSince = job.Time(r.FrozenSinceMs)
+	if u := r.Unsaved; u != nil {
+		out.Unsaved = &job.UnsavedResults{Cause: sanitize(u.Cause), Dir: sanitize(u.Dir), KeptUntil: job.Time(u.KeptUntilMs)}
+	}
 	if r.Usage != nil {
 		out.Result.Usage = toUsage(r.Usage)
 	}

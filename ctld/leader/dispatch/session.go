@@ -52,18 +52,19 @@ type sentAttempt struct {
 	terminating bool
 	// mayEscalate means that the termination has a delay, such as a grace time, which a second
 	// termination can shorten.
-	mayEscalate   bool
-	keepsData     bool // the termination had KeepData
-	suspended     bool
-	ended         bool // the node reported that the script has exited
-	sentEpilogEnv bool
-	released      bool // the node reported that cleanup is complete
-	endMS         int64
-	askedAt       job.Time // when the node was last asked to confirm the attempt
-	notice        uint32   // number of the last notice
-	fault         uint32   // number of the last fault
-	staging       bool     // the job was still staging in
-	drainWarnings int      // number of draining nodes in the last warning
+	mayEscalate      bool
+	keepsData        bool // the termination had KeepData
+	suspended        bool
+	ended            bool // the node reported that the script has exited
+	sentEpilogEnv    bool
+	released         bool // the node reported that cleanup is complete
+	endMS            int64
+	askedAt          job.Time // when the node was last asked to confirm the attempt
+	notice           uint32   // number of the last notice
+	fault            uint32   // number of the last fault
+	staging          bool     // the job was still staging in
+	stageOutDeadline job.Time // see the function of that name
+	drainWarnings    int      // number of draining nodes in the last warning
 
 	recoveryNotice  uint32 // number of the last notice about a recovery
 	sentLease       bool
@@ -321,7 +322,7 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		full.Notices = append(full.Notices, recentFaultNotices(j, s.d.cfg.Core.Now())...)
 		switch {
 		case !shouldRunOn(j, i):
-			full.Terminate = append(full.Terminate, t.terminate(j, i))
+			full.Terminate = append(full.Terminate, s.terminate(snap, j, i, t))
 			if e := s.newEpilogEnv(snap, j, t); e != nil {
 				full.EpilogEnvs = append(full.EpilogEnvs, e)
 			}

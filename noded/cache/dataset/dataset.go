@@ -21,7 +21,7 @@ import (
 // Names in a dataset's cache entry.
 const (
 	filesName  = "files"  // the destination of the copy
-	digestName = "digest" // summary.digest of the files
+	digestName = "digest" // Summary.Digest of the files
 )
 
 // labelDigits is the length of a derived version in a label.
@@ -30,17 +30,19 @@ const labelDigits = 12
 // Request describes one dataset of a job.
 type Request struct {
 	Source  string // an absolute path, or a remote source that Copy understands
-	Version string // "" derives the version from a local source
+	Version string // "" derives the version from the source's contents
 	// Scratch is the job's scratch directory, which receives symbolic links to the copy.
 	Scratch string
 	Pin     string // see cache.Entry.Pin
 	// Copy copies a source into an existing directory.
 	Copy func(source, dir string) error
+	// List describes a remote source. If it is nil, such a source needs a version.
+	List func() (*Summary, error)
 }
 
 // Stage makes a dataset appear in the scratch directory, and first copies it to the cache if necessary.
 func Stage(ctx context.Context, store *cache.Store, req Request) error {
-	src, err := openSource(req.Source, req.Version)
+	src, err := openSource(req.Source, req.Version, req.List)
 	if err != nil {
 		return err
 	}
@@ -59,7 +61,7 @@ func Stage(ctx context.Context, store *cache.Store, req Request) error {
 	}
 	for _, c := range copies {
 		name := c.Name()
-		if len(copies) == 1 && name == filepath.Base(src.path) {
+		if len(copies) == 1 && filepath.IsAbs(src.path) && name == filepath.Base(src.path) {
 			name = filepath.Base(req.Source) // differs if the source is a symbolic link
 		}
 		if err := os.Symlink(filepath.Join(files, c.Name()), filepath.Join(req.Scratch, name)); err != nil {
@@ -74,39 +76,44 @@ type source struct {
 	path    string // as passed to the copy program
 	version string
 	label   string
-	// contents is nil for a remote source, and until the copy starts if the user has given a version.
-	contents *summary
+	list    func() (*Summary, error) // nil if the source cannot be listed
+	// contents is nil until the copy starts if the user has given a version.
+	contents *Summary
 }
 
-// openSource checks that a local source is readable, and derives its version if there is none.
-func openSource(path, version string) (*source, error) {
-	src := &source{path: path, version: version, label: path + "@" + version}
-	if !filepath.IsAbs(path) {
-		if version == "" {
-			return nil, fmt.Errorf("remote source %s needs a version", path)
+// openSource checks that a local source is readable, and derives the version of any source if there is none.
+func openSource(path, version string, listRemote func() (*Summary, error)) (src *source, err error) {
+	src = &source{path: path, version: version, label: path + "@" + version, list: listRemote}
+	if filepath.IsAbs(path) {
+		if src.path, err = resolveLocal(path); err != nil {
+			return nil, err
 		}
-		return src, nil
-	}
-	info, err := os.Lstat(path)
-	if err == nil && info.Mode()&fs.ModeSymlink != 0 { // a copy of the link itself would cache nothing
-		src.path, err = filepath.EvalSymlinks(path)
-	}
-	if err == nil {
-		err = checkReadable(src.path)
-	}
-	if err != nil {
-		return nil, err
+		src.list = func() (*Summary, error) { return summarizeSource(src.path) }
 	}
 	if version != "" {
 		return src, nil
 	}
-	src.contents, err = summarizeSource(src.path)
-	if err != nil {
+	if src.list == nil {
+		return nil, fmt.Errorf("remote source %s needs a version: append @VERSION", path)
+	}
+	if src.contents, err = src.list(); err != nil {
 		return nil, err
 	}
-	src.version = src.contents.digest
+	src.version = src.contents.Digest
 	src.label += src.version[:labelDigits]
 	return src, nil
+}
+
+// resolveLocal returns the path to copy for a local source, if the user may read it.
+func resolveLocal(path string) (string, error) {
+	info, err := os.Lstat(path)
+	if err == nil && info.Mode()&fs.ModeSymlink != 0 { // a copy of the link itself would cache nothing
+		path, err = filepath.EvalSymlinks(path)
+	}
+	if err != nil {
+		return "", err
+	}
+	return path, checkReadable(path)
 }
 
 // getIntact returns an entry with an unmodified copy of src. Permission bits do not stop root or a user's
@@ -130,14 +137,14 @@ func getIntact(ctx context.Context, store *cache.Store, src *source, copyTo func
 func (s *source) fill(dir string, maxBytes int64, copyTo func(source, dir string) error) error {
 	var err error
 	before := s.contents
-	if before == nil && filepath.IsAbs(s.path) {
-		before, err = summarizeSource(s.path)
+	if before == nil && s.list != nil {
+		before, err = s.list()
 		if err != nil {
 			return err
 		}
 	}
-	if before != nil && before.bytes > maxBytes {
-		return tooLargeError(before.bytes, maxBytes)
+	if before != nil && before.Bytes > maxBytes {
+		return tooLargeError(before.Bytes, maxBytes)
 	}
 	files := filepath.Join(dir, filesName)
 	if err := os.Mkdir(files, 0o755); err != nil {
@@ -147,11 +154,11 @@ func (s *source) fill(dir string, maxBytes int64, copyTo func(source, dir string
 		return blameFullDisk(dir, err)
 	}
 	if before != nil {
-		after, err := summarizeSource(s.path)
+		after, err := s.list()
 		if err != nil {
 			return err
 		}
-		if after.digest != before.digest {
+		if after.Digest != before.Digest {
 			return fmt.Errorf("%s changed while it was being copied; run the job when the source is complete", s.path)
 		}
 	}
@@ -162,10 +169,10 @@ func (s *source) fill(dir string, maxBytes int64, copyTo func(source, dir string
 	if err != nil {
 		return err
 	}
-	if copied.bytes > maxBytes {
-		return tooLargeError(copied.bytes, maxBytes)
+	if copied.Bytes > maxBytes {
+		return tooLargeError(copied.Bytes, maxBytes)
 	}
-	return os.WriteFile(filepath.Join(dir, digestName), []byte(copied.digest), 0o400)
+	return os.WriteFile(filepath.Join(dir, digestName), []byte(copied.Digest), 0o400)
 }
 
 func tooLargeError(bytes, maxBytes int64) error {
@@ -207,17 +214,17 @@ func isIntact(dir string) bool {
 		return false
 	}
 	got, err := summarizeCopy(filepath.Join(dir, filesName))
-	return err == nil && got.digest == string(want)
+	return err == nil && got.Digest == string(want)
 }
 
-// summary describes a tree without reading the contents of its files.
-type summary struct {
-	digest string // of the names, sizes and times
-	bytes  int64
+// Summary describes a tree without reading the contents of its files.
+type Summary struct {
+	Digest string // of the names, sizes and times, in hexadecimal
+	Bytes  int64
 }
 
 // summarizeSource also checks that the user may read every file.
-func summarizeSource(root string) (*summary, error) {
+func summarizeSource(root string) (*Summary, error) {
 	return summarize(root, func(path string, info fs.FileInfo) (string, error) {
 		if info.Mode()&fs.ModeSymlink != 0 { // the copy program may follow links
 			target, err := os.Stat(path)
@@ -233,12 +240,12 @@ func summarizeSource(root string) (*summary, error) {
 	})
 }
 
-func summarizeCopy(root string) (*summary, error) {
+func summarizeCopy(root string) (*Summary, error) {
 	return summarize(root, func(string, fs.FileInfo) (string, error) { return "", nil })
 }
 
 // summarize walks a tree. detail returns further text for the digest of a file.
-func summarize(root string, detail func(path string, info fs.FileInfo) (string, error)) (*summary, error) {
+func summarize(root string, detail func(path string, info fs.FileInfo) (string, error)) (*Summary, error) {
 	hash := sha256.New()
 	var bytes int64
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -265,7 +272,7 @@ func summarize(root string, detail func(path string, info fs.FileInfo) (string, 
 	if err != nil {
 		return nil, err
 	}
-	return &summary{digest: hex.EncodeToString(hash.Sum(nil)), bytes: bytes}, nil
+	return &Summary{Digest: hex.EncodeToString(hash.Sum(nil)), Bytes: bytes}, nil
 }
 
 // checkReadable checks that the user may read a file, or list and search a directory.

@@ -13,6 +13,7 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/owneddir"
+	"muster/job"
 	"muster/noded/hook"
 )
 
@@ -22,26 +23,32 @@ const Variable = "MUSTER_SCRATCH"
 // Provider provides scratch directories.
 type Provider struct {
 	Node string // node name
+	// DefaultBase serves the jobs that stage data if cluster.toml sets no base. It is created on demand.
+	DefaultBase string
 }
 
 // Bind implements hook.Provider.
 func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 	base := a.Launch.GetScratch().GetBase()
+	usesDefault := base == "" && a.Launch.GetScratch().GetStaging() != nil
+	if usesDefault {
+		base = p.DefaultBase
+	}
 	if base == "" {
 		return nil
 	}
-	a.Dir = filepath.Join(base, p.Node, Name(a.Launch))
-	a.ScratchDir = filepath.Join(a.Dir, "scratch")
+	a.ScratchDir = userDir(base, p.Node, a.Launch)
+	a.Dir = filepath.Dir(a.ScratchDir)
 	a.Env = append(a.Env, Variable+"="+a.ScratchDir)
 	a.SharedPaths = append(a.SharedPaths, a.ScratchDir)
-	return &directory{node: p.Node, attempt: a}
+	return &directory{node: p.Node, attempt: a, createsBase: usesDefault}
 }
 
 // Name returns the name of an attempt's directory.
-func Name(l *pb.Launch) string {
-	creator := hook.KeyOf(l.Attempt)
-	creator.Attempt -= l.GetScratch().GetRestarts()
-	return creator.String()
+func Name(l *pb.Launch) string { return filepath.Dir(userDir("", "", l)) }
+
+func userDir(base, node string, l *pb.Launch) string {
+	return job.ScratchDir(base, node, job.ID(l.Attempt.GetJob()), l.Attempt.GetAttempt()-l.GetScratch().GetRestarts())
 }
 
 // List returns the directories of a node's attempts below base, including any that lost their launch record
@@ -66,8 +73,9 @@ func List(base, node string) ([]string, error) {
 
 // directory is the hook for one attempt.
 type directory struct {
-	node    string
-	attempt *hook.Attempt
+	node        string
+	attempt     *hook.Attempt
+	createsBase bool
 }
 
 // OwnsData implements hook.DataOwner.
@@ -83,7 +91,11 @@ func (d *directory) Setup(context.Context) error {
 
 func (d *directory) create() error {
 	a := d.attempt
-	if err := owneddir.Ensure(filepath.Dir(a.Dir)); err != nil {
+	ensure := owneddir.Ensure
+	if d.createsBase {
+		ensure = owneddir.EnsureAll
+	}
+	if err := ensure(filepath.Dir(a.Dir)); err != nil {
 		return err
 	}
 	if _, err := os.Lstat(a.ScratchDir); err == nil && a.InheritsData() {

@@ -1,48 +1,129 @@
 package staging
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"muster/api"
+	"muster/internal/capture"
+	"muster/internal/english"
 	"muster/internal/siteprogram"
 	"muster/noded/cgroup"
+	"muster/noded/container"
 	"muster/noded/shepherd"
+	"muster/noded/transfer"
 )
 
-// runCopyProgram runs the site's copy program; direction is "in" or "out".
-func (s *stager) runCopyProgram(ctx context.Context, direction, from, to string) error {
-	args := append(slices.Clone(s.settings.Program), from, to)
-	if err := s.runAsUser(ctx, direction, args); err != nil {
-		return fmt.Errorf("stage-%s on node %s: %s: %w", direction, s.provider.Node, strings.Join(args, " "), err)
-	}
-	return nil
+const (
+	// killTimeout is how long a copy may take to die. One that is stuck on a stalled file system is then left behind:
+	// it will never run again, and has no devices.
+	killTimeout = 5 * time.Second
+
+	maxErrorBytes  = 700
+	maxLoggedLines = 20
+)
+
+// copyOutput collects what a copy reports, none of which is trusted. It is safe for concurrent use.
+type copyOutput struct {
+	mu       sync.Mutex
+	progress *api.Transfer // nil unless a copy is running
+	logged   []string
+	warning  string
+	failure  capture.Tail
 }
 
-// runAsUser runs a program as the job's user. The program is killed if noded exits. Copy programs can
-// run commands of the user's choosing (ssh's ProxyCommand), so it gets the job's cgroup limits and any
-// leftover processes are killed.
-func (s *stager) runAsUser(ctx context.Context, direction string, args []string) error {
+func (o *copyOutput) handleLine(line []byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch e, ok := transfer.ParseEvent(line); {
+	case !ok:
+		o.failure.Max = maxErrorBytes
+		o.failure.Write(append(line, '\n'))
+	case e.Progress != nil:
+		e.Progress.Path = english.Truncate(e.Progress.Path, maxErrorBytes)
+		o.progress = e.Progress
+	case e.Logged != "":
+		o.logged = append(o.logged[max(0, len(o.logged)+1-maxLoggedLines):], e.Logged)
+	default:
+		o.warning = e.Warning
+	}
+}
+
+// end prepares for another copy. It returns the last lines that this one has logged, and its error or last warning.
+func (o *copyOutput) end() (logged, problem string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	logged = strings.Join(o.logged, "")
+	problem = cmp.Or(strings.TrimSpace(string(o.failure.Bytes)), o.warning)
+	o.progress, o.logged, o.warning, o.failure.Bytes = nil, nil, "", nil
+	return logged, english.Printable(english.Truncate(strings.ReplaceAll(problem, "\n", "; "), maxErrorBytes))
+}
+
+// Progress implements hook.Transferer.
+func (s *stager) Progress() *api.Transfer {
+	s.output.mu.Lock()
+	defer s.output.mu.Unlock()
+	return s.output.progress
+}
+
+// copy completes a request and carries it out, until ctx is done or the site's timeout has passed. It returns the last
+// lines that were written to the job's output.
+func (s *stager) copy(ctx context.Context, direction string, req *transfer.Request) (logged string, err error) {
+	req.Node = s.provider.Node
+	req.Attempt = s.attempt.Key().String()
+	req.Scratch = s.attempt.ScratchDir
+	req.Program = s.settings.Program
+	if req.User, err = s.dir.readUser(); err != nil {
+		return "", err
+	}
+	var input bytes.Buffer
+	if err := req.Encode(&input); err != nil {
+		return "", err
+	}
+	timeout := time.Duration(s.settings.TimeoutS) * time.Second
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("stopped after the cluster's copy_timeout of %s", timeout))
+	defer cancel()
+	err = s.runAsUser(ctx, direction, &input)
+	logged, problem := s.output.end()
+	switch {
+	case err == nil:
+		return logged, nil
+	case ctx.Err() != nil && problem != "":
+		return logged, fmt.Errorf("%w; last error: %s", context.Cause(ctx), problem)
+	case ctx.Err() != nil:
+		return logged, context.Cause(ctx)
+	case problem != "":
+		return logged, errors.New(problem)
+	}
+	return logged, fmt.Errorf("%s %s: %w", container.Program, transfer.Command, err)
+}
+
+// runAsUser runs transfer.Main as the job's user, and is killed if noded exits. A copy can run commands of the user's
+// choosing (ssh's ProxyCommand), so it gets the job's cgroup limits and any leftover processes are killed.
+func (s *stager) runAsUser(ctx context.Context, direction string, input *bytes.Buffer) error {
 	p := s.provider
 	l := s.attempt.Launch
-	home := ""
-	if u, err := p.Names.User(ctx, l.Uid); err == nil {
-		home = u.Home
+	account, err := p.Names.User(ctx, l.Uid)
+	if err != nil { // credentials are in the home directory, but results must not depend on the name service
+		s.log.Warn("staging without the user's home directory", "err", err)
 	}
-	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
-	defer runtime.UnlockOSThread()
 	var enter func(pid int) error
 	if p.Cgroups != nil {
-		group, err := p.Cgroups.CreateJob(cgroup.JobName(l.Attempt.Job)+".stage", p.Limits(l), false)
+		group, err := p.Cgroups.CreateJob(cgroup.StagingName(l.Attempt.Job), p.Limits(l), false)
 		if err != nil {
 			return err
 		}
@@ -51,22 +132,41 @@ func (s *stager) runAsUser(ctx context.Context, direction string, args []string)
 			return errors.Join(shepherd.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
 		}
 	}
+	args := []string{filepath.Join(filepath.Dir(p.Shepherd), container.Program), transfer.Command}
 	if os.Geteuid() == 0 {
 		args = shepherd.AsUserArgs(p.Shepherd, l.Uid, l.Gid, l.Groups, args)
 	}
-	return siteprogram.Run(ctx, time.Duration(s.settings.TimeoutS)*time.Second, args, func(cmd *exec.Cmd) {
-		cmd.Dir = s.attempt.ScratchDir
-		cmd.Env = slices.Concat(p.ProgramEnv(l), s.attempt.Env, []string{"MUSTER_STAGE=" + direction, "HOME=" + home, "USER=" + l.User})
-		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-		cmd.SysProcAttr.Ptrace = enter != nil // keep it stopped until it is in its cgroup
-	}, enter)
+	exited := make(chan error, 1)
+	go func() {
+		runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
+		defer runtime.UnlockOSThread()
+		exited <- siteprogram.Run(ctx, time.Duration(s.settings.TimeoutS)*time.Second, args, func(cmd *exec.Cmd) {
+			cmd.Dir = s.attempt.ScratchDir
+			cmd.Env = slices.Concat(p.ProgramEnv(l), s.attempt.Env, []string{"MUSTER_STAGE=" + direction, "HOME=" + account.Home, "USER=" + l.User})
+			cmd.Stdin = input
+			cmd.Stdout = &transfer.LineWriter{Handle: s.output.handleLine}
+			cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+			cmd.SysProcAttr.Ptrace = enter != nil // keep it stopped until it is in its cgroup
+		}, enter)
+	}()
+	select {
+	case err := <-exited:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-exited:
+		return err
+	case <-time.After(killTimeout):
+		return ctx.Err()
+	}
 }
 
-// removeCgroup kills any processes that a copy program left behind and removes its cgroup.
+// removeCgroup kills any processes that a copy left behind and removes its cgroup.
 func (s *stager) removeCgroup(group *cgroup.Job) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // must also run during shutdown
+	ctx, cancel := context.WithTimeout(context.Background(), killTimeout) // must also run during shutdown
 	defer cancel()
 	if err := errors.Join(group.Kill(ctx), group.Remove()); err != nil {
-		s.log.Error("failed to remove cgroup of copy program", "err", err)
+		s.log.Error("failed to remove the cgroup of a copy", "err", err)
 	}
 }

@@ -1,6 +1,6 @@
 // Package staging is the attempt hook that copies a job's input to the scratch directory on each of its
-// nodes before the job starts, and its results away after it ends. Both directions use the site's copy
-// program, run as the job's user. The hook must follow the scratch hook.
+// nodes before the job starts, and its results away after it ends. Package transfer does the copying, as the
+// job's user. Results that could not be saved stay on the node for a while. The hook must follow the scratch hook.
 package staging
 
 import (
@@ -10,31 +10,19 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"muster/api/pb"
-	"muster/internal/atomicfile"
 	"muster/internal/nss"
-	"muster/internal/owneddir"
+	"muster/internal/rmtree"
+	"muster/job"
 	"muster/noded/cache"
 	"muster/noded/cgroup"
 	"muster/noded/hook"
-	"muster/noded/journal"
-)
-
-// Root-owned marker files in hook.Attempt.Dir.
-const (
-	startedMarker  = "begun"     // stage-in completed and the attempt started
-	unusedMarker   = "unused"    // a spare on which the job has run nothing
-	stageOutMarker = "stage-out" // holds the launch while stage-out is pending
-)
-
-// Retry limits for stage-out. Once they are exhausted, the next noded process tries again.
-const (
-	maxStageOutAttempts   = 3
-	stageOutRetryInterval = 10 * time.Second
+	"muster/noded/transfer"
 )
 
 // Provider provides data staging.
@@ -45,10 +33,12 @@ type Provider struct {
 	Names    *nss.Resolver
 	Cache    *cache.Manager
 	Log      *slog.Logger
-	// Limits returns the cgroup limits of a job's copy programs.
+	// Limits returns the cgroup limits of a job's copies.
 	Limits func(l *pb.Launch) cgroup.Limits
 	// ProgramEnv returns the environment that describes a job to a site program.
 	ProgramEnv func(l *pb.Launch) []string
+	// User returns the settings with which a job was submitted. l is a complete launch.
+	User func(ctx context.Context, l *pb.Launch) (transfer.User, error)
 	// ExpandPattern expands a filename pattern (sbatch(1), FILENAME PATTERN) for a job.
 	ExpandPattern func(l *pb.Launch, pattern string) string
 }
@@ -62,29 +52,7 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 	if len(settings.Datasets) > 0 { // the scratch directory holds links into the cache
 		a.SharedPaths = append(a.SharedPaths, p.Cache.UserPath(a.Settings.Cache, a.Launch.Uid))
 	}
-	return &stager{provider: p, attempt: a, settings: settings, log: p.Log.With("job", a.Key().Job)}
-}
-
-// PendingLaunch returns the launch whose stage-out an earlier noded process began in dir, or nil if
-// there is none.
-func PendingLaunch(dir string) (*pb.Launch, error) {
-	var data []byte
-	root, err := owneddir.Open(dir) // the launch names the user that the copy runs as
-	if err == nil {
-		defer root.Close()
-		data, err = root.ReadFile(stageOutMarker)
-	}
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	l := new(pb.Launch)
-	if err := proto.Unmarshal(data, l); err != nil {
-		return nil, fmt.Errorf("decode pending stage-out: %w", err)
-	}
-	return l, nil
+	return &stager{provider: p, attempt: a, settings: settings, dir: attemptDir(a.Dir), log: p.Log.With("job", a.Key().Job)}
 }
 
 // stager is the hook for one attempt.
@@ -92,138 +60,164 @@ type stager struct {
 	provider *Provider
 	attempt  *hook.Attempt
 	settings *pb.Staging
+	dir      attemptDir
 	log      *slog.Logger
-	// stageOutFailed protects the results even if the stage-out marker could not be written.
-	stageOutFailed bool
+
+	output    copyOutput
+	keptUntil time.Time // as announced after a failed stage-out
+	// isUnrecorded is set if the state could not be changed, as on a failed disk. The attempt may then have results.
+	isUnrecorded atomic.Bool
 }
 
 var _ hook.Transferer = (*stager)(nil)
 
-// Setup implements hook.Hook.
-func (s *stager) Setup(context.Context) error {
-	if s.attempt.ScratchDir == "" {
-		return fmt.Errorf("cannot stage data: node %s has no job scratch directory configured", s.provider.Node)
+// OwnsData implements hook.DataOwner.
+func (s *stager) OwnsData() {}
+
+func (s *stager) keepTime() time.Duration { return time.Duration(s.settings.KeepS) * time.Second }
+
+// Setup implements hook.Hook. It stores what the copies need, so that they work while no controller does.
+func (s *stager) Setup(ctx context.Context) error {
+	user, err := s.provider.User(ctx, s.attempt.Launch)
+	if err == nil {
+		err = s.dir.create(user, s.keepTime())
+	}
+	if err != nil {
+		return fmt.Errorf("prepare staging on node %s: %w", s.provider.Node, err)
 	}
 	return nil
 }
 
-// Teardown implements hook.Hook. It keeps the scratch directory while stage-out is incomplete.
+// Teardown implements hook.Hook. It keeps the scratch directory if that has unsaved results.
 func (s *stager) Teardown(context.Context) error {
-	if s.stageOutFailed || s.hasMarker(stageOutMarker) {
+	if !s.OutputPending() || len(s.results()) == 0 {
+		return nil
+	}
+	if s.dir.state() == stateKept {
 		return hook.ErrKeep
 	}
-	return nil
+	if s.keptUntil.IsZero() {
+		s.keptUntil = time.Now().Add(s.keepTime())
+	}
+	s.log.Warn("keeping results that were not staged out", "dir", s.attempt.ScratchDir, "until", s.keptUntil)
+	if err := s.dir.keep(s.keptUntil); err != nil {
+		s.log.Error("failed to mark results as kept; they stay until after noded restarts", "err", err)
+		return hook.ErrKeep
+	}
+	s.removeInput()
+	return hook.ErrKeep
+}
+
+// removeInput frees the space of the input that is not also a result.
+func (s *stager) removeInput() {
+	for _, source := range s.settings.In {
+		name := transfer.Name(source)
+		isResult := slices.ContainsFunc(s.settings.Out, func(c *pb.Copy) bool {
+			first, _, _ := strings.Cut(filepath.Clean(c.From), "/")
+			return first == name || first == "."
+		})
+		if isResult || name == "." || !filepath.IsLocal(name) {
+			continue
+		}
+		if path := filepath.Join(s.attempt.ScratchDir, name); os.Remove(path) != nil {
+			if err := rmtree.Remove(path); err != nil {
+				s.log.Warn("failed to remove staged input", "err", err)
+			}
+		}
+	}
 }
 
 // InputPending implements hook.Transferer.
 func (s *stager) InputPending() bool {
-	return len(s.settings.In)+len(s.settings.Datasets) > 0 && !s.hasMarker(startedMarker)
+	if len(s.settings.In)+len(s.settings.Datasets) == 0 {
+		return false
+	}
+	state := s.dir.state()
+	return state == "" || state == stateNew
 }
 
 // TransferIn implements hook.Transferer.
-func (s *stager) TransferIn(ctx context.Context) error {
-	for _, from := range s.settings.In {
-		if err := s.runCopyProgram(ctx, "in", from, s.attempt.ScratchDir+"/"); err != nil {
-			return err
+func (s *stager) TransferIn(ctx context.Context) (logged string, err error) {
+	req := &transfer.Request{Staging: job.Staging{In: s.settings.In}}
+	if len(s.settings.Datasets) > 0 {
+		defer s.provider.Cache.RequestSweep()
+		err = s.addDatasets(req)
+	}
+	if err == nil {
+		logged, err = s.copy(ctx, "in", req)
+	}
+	if err != nil {
+		return "", fmt.Errorf("stage-in on node %s: %w", s.provider.Node, err)
+	}
+	return logged, nil
+}
+
+// addDatasets adds the job's datasets to a request, with a pin that lasts as long as the attempt.
+func (s *stager) addDatasets(req *transfer.Request) (err error) {
+	for _, d := range s.settings.Datasets {
+		req.Staging.Datasets = append(req.Staging.Datasets, job.Dataset{Source: d.Source, Version: d.Version})
+	}
+	a := s.attempt
+	if req.CacheDir, req.CacheBytes, err = s.provider.Cache.UserDir(a.Settings.Cache, a.Launch.Uid, a.Launch.Gid); err != nil {
+		return err
+	}
+	return s.provider.Cache.AddPin(a.Settings.Cache, a.Key().String(), s.dir.path(userFile))
+}
+
+// MarkStarted implements hook.Transferer. An unused spare has only the input, which must not overwrite the results of
+// other nodes.
+func (s *stager) MarkStarted() {
+	s.advance(stateNew, stateIdle)
+	if !s.settings.Spare {
+		s.MarkUsed()
+	}
+}
+
+// MarkUsed implements hook.Transferer.
+func (s *stager) MarkUsed() {
+	if len(s.settings.Out) > 0 {
+		s.advance(stateIdle, stateUnsaved)
+	}
+}
+
+func (s *stager) advance(from, next state) {
+	if err := s.dir.advance(from, next); err != nil {
+		s.log.Error("failed to record the state of staging", "state", next, "err", err)
+		s.isUnrecorded.Store(true)
+	}
+}
+
+// OutputPending implements hook.Transferer.
+func (s *stager) OutputPending() bool {
+	if len(s.settings.Out) == 0 {
+		return false
+	}
+	state := s.dir.state()
+	return state == stateUnsaved || state == stateKept || s.isUnrecorded.Load()
+}
+
+// TransferOut implements hook.Transferer.
+func (s *stager) TransferOut(ctx context.Context) *pb.UnsavedResults {
+	s.advance(stateKept, stateUnsaved) // noded has restarted before it could report that
+	if results := s.results(); len(results) > 0 {
+		if _, err := s.copy(ctx, "out", &transfer.Request{Staging: job.Staging{Out: results}}); err != nil {
+			s.keptUntil = time.Now().Add(s.keepTime())
+			return &pb.UnsavedResults{Cause: err.Error(), Dir: s.attempt.ScratchDir, KeptUntilMs: s.keptUntil.UnixMilli()}
 		}
 	}
-	// Datasets come last, so that no copy can write through their links.
-	for _, dataset := range s.settings.Datasets {
-		if err := s.stageDataset(ctx, dataset); err != nil {
-			return err
-		}
-	}
+	s.advance(stateUnsaved, stateSaved)
+	s.isUnrecorded.Store(false)
 	return nil
 }
 
-// MarkStarted implements hook.Transferer.
-func (s *stager) MarkStarted() {
-	if s.hasMarker(startedMarker) { // by an earlier attempt, whose results stay
-		if !s.settings.Spare {
-			s.MarkUsed()
-		}
-		return
-	}
-	dir, err := owneddir.Open(s.attempt.Dir)
-	if err == nil {
-		defer dir.Close()
-		if s.settings.Spare {
-			err = dir.WriteFile(unusedMarker, nil, 0o600)
-		}
-		err = errors.Join(err, dir.WriteFile(startedMarker, nil, 0o600))
-	}
-	if err != nil {
-		s.log.Error("failed to write start marker; stage-out will be skipped", "err", err)
-	}
-}
-
-// MarkUsed implements hook.Transferer. It removes a marker, which also works on a full disk.
-func (s *stager) MarkUsed() {
-	dir, err := owneddir.Open(s.attempt.Dir)
-	if err == nil {
-		defer dir.Close()
-		err = dir.Remove(unusedMarker)
-	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		s.log.Error("failed to mark scratch directory as used; stage-out will be skipped", "err", err)
-	}
-}
-
-// OutputPending implements hook.Transferer. An unused spare has only the input, which must not overwrite the results of
-// other nodes.
-func (s *stager) OutputPending() bool {
-	return len(s.settings.Out) > 0 && (s.hasMarker(startedMarker) && !s.hasMarker(unusedMarker) || s.hasMarker(stageOutMarker))
-}
-
-// TransferOut implements hook.Transferer. On failure the results stay, and the next noded process
-// retries.
-func (s *stager) TransferOut(ctx context.Context) {
-	err := s.stageOut(ctx)
-	s.stageOutFailed = err != nil
-	if err != nil && ctx.Err() == nil {
-		s.log.Error("stage-out failed; keeping the results and retrying when noded restarts", "dir", s.attempt.Dir, "err", err)
-	}
-}
-
-// stageOut copies the results, with retries. The stage-out marker exists until it has succeeded.
-func (s *stager) stageOut(ctx context.Context) error {
-	dir, err := owneddir.Open(s.attempt.Dir)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	if err := s.saveLaunch(dir); err != nil {
-		return err
-	}
-	for try := 1; ; try++ {
-		err := s.copyResults(ctx)
-		if err == nil {
-			return dir.Remove(stageOutMarker)
-		}
-		if try == maxStageOutAttempts {
-			return err
-		}
-		select {
-		case <-time.After(stageOutRetryInterval):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// copyResults tries each stage-out once.
-func (s *stager) copyResults(ctx context.Context) error {
-	var errs []error
+// results returns the stage-outs whose source may exist on this node.
+func (s *stager) results() (results []job.FileCopy) {
 	for _, c := range s.settings.Out {
-		from := filepath.Join(s.attempt.ScratchDir, c.From)
-		if s.isMissing(c.From) {
-			s.log.Info("stage-out source does not exist on this node", "name", c.From)
-			continue
+		if !s.isMissing(c.From) {
+			results = append(results, job.FileCopy{From: c.From, To: s.provider.ExpandPattern(s.attempt.Launch, c.To)})
 		}
-		to := s.provider.ExpandPattern(s.attempt.Launch, c.To)
-		errs = append(errs, s.runCopyProgram(ctx, "out", from, to))
 	}
-	return errors.Join(errs...)
+	return results
 }
 
 // isMissing reports whether a name certainly does not exist in the scratch directory. It follows no link
@@ -235,26 +229,4 @@ func (s *stager) isMissing(name string) bool {
 		_, err = scratch.Lstat(filepath.Clean(name))
 	}
 	return errors.Is(err, os.ErrNotExist)
-}
-
-// saveLaunch durably writes the launch to the stage-out marker, for PendingLaunch.
-func (s *stager) saveLaunch(dir *os.Root) error {
-	data, err := proto.Marshal(journal.StripLaunch(s.attempt.Launch))
-	if err != nil {
-		return err
-	}
-	f, err := dir.OpenFile(stageOutMarker, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	return errors.Join(err, f.Sync(), f.Close(), atomicfile.SyncDir(s.attempt.Dir))
-}
-
-func (s *stager) hasMarker(name string) bool {
-	if s.attempt.Dir == "" {
-		return false
-	}
-	_, err := os.Lstat(filepath.Join(s.attempt.Dir, name))
-	return err == nil
 }

@@ -3,16 +3,13 @@
 package sweep
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"muster/api/pb"
 	"muster/internal/owneddir"
-	"muster/noded/hook"
 	"muster/noded/hook/scratch"
 	"muster/noded/hook/staging"
 )
@@ -28,23 +25,29 @@ func Orphans(base, node string, launches []*pb.Launch) ([]string, error) {
 	return slices.DeleteFunc(dirs, func(dir string) bool { return known[filepath.Base(dir)] }), err
 }
 
-// Remove removes an orphaned directory after completing any pending stage-out, which may take hours.
-func Remove(ctx context.Context, dir string, providers []hook.Provider, log *slog.Logger) error {
-	l, err := staging.PendingLaunch(dir)
-	if err != nil {
-		return fmt.Errorf("resume stage-out: %w", err)
+// Remove removes an orphaned directory, unless it has unsaved results. RemoveExpired removes those.
+func Remove(dir string, now time.Time, log *slog.Logger) error {
+	if err := staging.KeepOrphan(dir, now); err != nil {
+		return err
 	}
-	if l == nil {
-		log.Info("removing orphaned scratch directory", "dir", dir)
-		return owneddir.Remove(dir)
+	if until, ok := staging.KeptUntil(dir); ok {
+		log.Info("keeping results that were not staged out", "dir", dir, "until", until)
+		return nil
 	}
-	hooks, err := hook.Bind(providers, l)
-	if err != nil {
-		return fmt.Errorf("resume stage-out: %w", err)
+	log.Info("removing orphaned scratch directory", "dir", dir)
+	return owneddir.Remove(dir)
+}
+
+// RemoveExpired removes the directories of a node below base whose unsaved results have been kept long enough.
+func RemoveExpired(base, node string, now time.Time, log *slog.Logger) {
+	dirs, _ := scratch.List(base, node) // the node's readiness check reports a bad directory
+	for _, dir := range dirs {
+		if until, ok := staging.KeptUntil(dir); !ok || now.Before(until) {
+			continue
+		}
+		log.Warn("removing results that were never staged out", "dir", dir)
+		if err := owneddir.Remove(dir); err != nil {
+			log.Error("failed to remove scratch directory", "dir", dir, "err", err)
+		}
 	}
-	if hooks.Dir != dir || !hooks.OutputPending() {
-		return errors.New("resume stage-out: invalid launch record")
-	}
-	hooks.TransferOut(ctx)
-	return hooks.Teardown(ctx)
 }

@@ -111,6 +111,6 @@ max_backoff = "5s"
 
 [scratch]
 base = %q
-copy = ["/usr/bin/cp", "-a"]
+keep_unsaved = "1s"
 `, scratch)
 }
