@@ -86,6 +86,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(120, &a.LeaseHeld)
 	coder.Bool(135, &a.WarnedOfTimeLimit)
 	coder.Bool(150, &a.OverLimit)
+	wire.Pointer(coder, 160, &a.Unsaved)
 }
 
 // Code implements wire.Message.
