@@ -39,7 +39,7 @@ func (n *Node) wireHooks() {
 		Report: func(f []health.Finding) { n.checks.Reporter.Set(string(health.CheckContainer), f) },
 	}
 	n.checks.Containers = n.containers
-	n.scratch = &scratch.Provider{Node: cfg.Name, Loop: n.loop}
+	n.scratch = &scratch.Provider{Node: cfg.Name, DefaultBase: n.defaultScratchBase(), Loop: n.loop}
 	n.hooks = []hook.Provider{
 		n.scratch,
 		&privatedirs.Provider{
@@ -56,6 +56,7 @@ func (n *Node) wireHooks() {
 			Log:           cfg.Log,
 			Limits:        n.preparer.CopyLimits,
 			ProgramEnv:    n.preparer.SiteProgramEnv,
+			User:          n.preparer.StagingUser,
 			ExpandPattern: func(l *pb.Launch, pattern string) string { return launch.ExpandPattern(cfg.Name, l, pattern) },
 		},
 		&containerize.Provider{
@@ -77,3 +78,5 @@ func (n *Node) wireHooks() {
 		n.leases,
 	}
 }
+
+func (n *Node) defaultScratchBase() string { return filepath.Join(n.cfg.DataDir, "scratch") }
