@@ -68,12 +68,13 @@ func TestDevices_UnallocatedAreDenied(t *testing.T) {
 		t.Errorf("visible devices and host name are %q", lines[2:])
 	}
 
+	s.enableStaging()
 	log := filepath.Join(dir, "copy.log")
 	s.must(errors.Join(os.WriteFile(log, nil, 0o666), os.Chmod(log, 0o666)))
 	s.launch(2, "touch $MUSTER_SCRATCH/x", withScratch(scratchBase(t, "")), func(l *pb.Launch, _ *job.Request) {
 		l.Resources.Devices = []*pb.AllocatedGres{{Name: "gpu", Type: "a100", Count: 1, Index: []uint32{1}}}
 		program := []string{"/bin/sh", "-c", "cat " + files[1] + " 2>" + log + "; true"}
-		l.Scratch.Staging = &pb.Staging{Program: program, TimeoutS: 20, Out: []*pb.Copy{{From: "x", To: "/x"}}}
+		l.Scratch.Staging = &pb.Staging{Program: program, TimeoutS: 20, OverrunS: 20, Out: []*pb.Copy{{From: "x", To: "/x"}}}
 	})
 	s.waitReleased(2)
 	if text, err := os.ReadFile(log); !strings.Contains(string(text), "Operation not permitted") {

@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,8 +16,17 @@ import (
 	"muster/noded/hook/sweep"
 )
 
+// enableStaging makes the test binary act as the program that stages data; see TestMain. The job's user cannot
+// reach it by its path.
+func (s *testNode) enableStaging() {
+	if err := os.Symlink("/proc/self/exe", s.containerProgram()); !errors.Is(err, os.ErrExist) {
+		s.must(err)
+	}
+}
+
 // withStaging makes a job stage in one file and stage out another to the working directory.
 func (s *testNode) withStaging(base, program string) launchOption {
+	s.enableStaging()
 	return func(l *pb.Launch, _ *job.Request) {
 		l.Scratch = &pb.Scratch{Base: base, Staging: &pb.Staging{Program: []string{program}, TimeoutS: 20, OverrunS: 20, KeepS: 3600,
 			In: []string{filepath.Join(s.work, "data")}, Out: []*pb.Copy{{From: "result", To: filepath.Join(s.work, "result-%j-%N")}}}}
@@ -96,6 +106,7 @@ func TestStaging_MissingInputFailsLaunch(t *testing.T) {
 
 // launchStuckStageOut launches a job whose copy program hangs, and returns its scratch directory once that runs.
 func (s *testNode) launchStuckStageOut(base string, edit func(*pb.Launch)) string {
+	s.enableStaging()
 	s.launch(1, "echo kept >$MUSTER_SCRATCH/result", stdout("o"), func(l *pb.Launch, _ *job.Request) {
 		program := []string{"/bin/sh", "-c", "echo out >>" + filepath.Join(s.work, "log") + "; exec sleep 1000"}
 		l.Scratch = &pb.Scratch{Base: base, Staging: &pb.Staging{Program: program, TimeoutS: 1000, OverrunS: 1000, KeepS: 3600,
@@ -123,7 +134,11 @@ func TestStageOut_EndsAtDeadlineAndKeepsResults(t *testing.T) {
 			s := newTestNode(t)
 			dir := s.launchStuckStageOut(scratchBase(t, ""), func(l *pb.Launch) { l.Scratch.Staging.TimeoutS = c.timeoutS })
 			c.then(s)
-			unsaved := s.waitReleased(1).Unsaved
+			var unsaved *pb.UnsavedResults
+			s.waitForReport(1, "the release", func(r *pb.Report) bool {
+				unsaved = r.Unsaved
+				return r.Released
+			})
 			if kept := time.Until(time.UnixMilli(unsaved.GetKeptUntilMs())); unsaved.GetDir() != dir || kept < 50*time.Minute || kept > time.Hour {
 				t.Errorf("reported %v, want the results in %s for an hour", unsaved, dir)
 			}

@@ -83,13 +83,13 @@ func TestStageOut_Deadline(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		events []func(*harness, job.ID)
-		want   job.Time // from now
+		want   job.Time // from the last event; each takes a second
 	}{
-		"completed":                   {[]func(*harness, job.ID){exit}, 720_000},
+		"completed":                   {[]func(*harness, job.ID){exit}, 719_000},
 		"canceled while running":      {[]func(*harness, job.ID){cancel}, 120_000},
 		"canceled while staging out":  {[]func(*harness, job.ID){exit, cancel}, 0},
 		"canceled twice":              {[]func(*harness, job.ID){cancel, cancel}, 0},
-		"preempted while running":     {[]func(*harness, job.ID){preempt, exit}, 90_000},
+		"preempted while running":     {[]func(*harness, job.ID){preempt, exit}, 89_000},
 		"preempted while staging out": {[]func(*harness, job.ID){exit, preempt}, 90_000},
 		"node set down":               {[]func(*harness, job.ID){exit, func(h *harness, _ job.ID) { h.setNodeState("n2", "DOWN") }}, 0},
 	} {
@@ -100,8 +100,7 @@ func TestStageOut_Deadline(t *testing.T) {
 				event(h, id)
 			}
 			j := h.job(id)
-			const slack = 100 // each command takes a moment
-			if left := j.Alloc.StageOut.Deadline - h.now; job.StateName(j.State, j.Flags, true) != "SO" || left > c.want || left < c.want-slack {
+			if left := j.Alloc.StageOut.Deadline - h.now; job.StateName(j.State, j.Flags, true) != "SO" || left != c.want {
 				t.Errorf("the job is %s with %d ms left, want SO with %d", job.StateName(j.State, j.Flags, true), left, c.want)
 			}
 		})

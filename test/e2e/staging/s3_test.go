@@ -44,7 +44,9 @@ func TestTrainingResumesFromBucket(t *testing.T) {
 	poll.UntilWithin(t, 2*time.Minute, "the third epoch", func() bool { return strings.Contains(s.output(id), "hanging") })
 	first := strings.TrimSpace(s.MustRun(s.dir, "squeue", "-hj", id, "-o", "%N"))
 	other := map[string]string{"n1": "n2", "n2": "n1"}[first]
-	s.Fault(first, "power-off")
+	s.Kill("node/" + first)
+	s.MustRun(s.dir, "scontrol", "update", "NodeName="+first, "State=DRAIN", "Reason=test")
+	s.Start("node/" + first)
 	s.complete(id)
 	want := fmt.Sprintf("1 %[1]s words\n2 %[1]s words\n3 %[2]s words\n4 %[2]s words\n", first, other)
 	if got := s.store.rclone("cat", "store:runs/"+id+"/model/state"); got != want {

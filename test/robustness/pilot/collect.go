@@ -19,7 +19,7 @@ func (d *driver) collect() error {
 	for _, j := range d.jobs {
 		r.Jobs = append(r.Jobs, j.plan)
 	}
-	var errs [9]error
+	var errs [10]error
 	r.Queue, errs[0] = d.queue()
 	d.await(cleanUpPatience, func() bool {
 		r.OutOfService, errs[1] = d.outOfService()
@@ -33,7 +33,25 @@ func (d *driver) collect() error {
 	r.Usage["sshare"], errs[6] = d.usage("sshare -a -n -P -o Account,User,RawUsage")
 	r.Usage["sreport"], errs[7] = d.usage("sreport -n -P -t seconds cluster AccountUtilizationByUser start=now-1days end=now+1hours format=Account,Login,Used")
 	r.Usage["REST"], errs[8] = d.usageFromREST()
+	r.LostResults, errs[9] = d.lostResults()
 	return errors.Join(errs[:]...)
+}
+
+// lostResults returns the IDs of the jobs that are COMPLETED although their results were not staged out.
+func (d *driver) lostResults() ([]string, error) {
+	out, err := d.output(nodes[0], d.layout.Users[0], `ls $dir/marks`)
+	if err != nil {
+		return nil, err
+	}
+	marks := strings.Fields(out)
+	rows, err := d.rows(1, "sacct -a -X -n -P -S now-1days -E now -s COMPLETED -o JobIDRaw")
+	var lost []string
+	for _, row := range rows {
+		if id := row[0]; slices.Contains(marks, id+".staged") && !slices.Contains(marks, id+".result") {
+			lost = append(lost, id)
+		}
+	}
+	return lost, err
 }
 
 // rows runs a command as the administrator, and splits its lines at "|" into n fields.

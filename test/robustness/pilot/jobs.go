@@ -94,6 +94,17 @@ const (
 	restartTraits    = inPlace | needsScript | needsOneJob
 )
 
+const (
+	containerOptions = "--container-image=$dir/image --container-mounts=$dir"
+	containerScript  = `groups=- # a user namespace hides them
+in_container() { [ -e /etc/test-image ]; }
+`
+	// See driver.lostResults.
+	stagingOptions = "--stage-in=$dir/dataset --stage-out=result:$dir/marks/%j.result"
+	stagingScript  = `has_data() { cp "$MUSTER_SCRATCH/dataset" "$MUSTER_SCRATCH/result" && : >"$dir/marks/$SLURM_JOB_ID.staged"; }
+`
+)
+
 var options = []*entry{
 	{name: "plain"},
 	{name: "requeue", options: "--on-node-fail=requeue", has: requeues | needsSbatch, refuses: inPlace},
@@ -105,11 +116,10 @@ var options = []*entry{
 	{name: "restart-on-failure", options: restartOption, has: restartTraits},
 	{name: "checkpoint", options: checkpointOption, has: checkpointTraits},
 	{name: "hang-timeout", options: hangOption, has: hangTraits},
-	{name: "container", options: "--container-image=$dir/image --container-mounts=$dir",
-		script: `groups=- # a user namespace hides them
-verify() { [ -e /etc/test-image ]; }`},
-	{name: "staging", options: "--stage-in=$dir/dataset", has: needsSbatch,
-		script: `verify() { [ -s "$MUSTER_SCRATCH/dataset" ]; }`},
+	{name: "container", options: containerOptions, script: containerScript + `verify() { in_container; }`},
+	{name: "staging", options: stagingOptions, has: needsSbatch, script: stagingScript + `verify() { has_data; }`},
+	{name: "container-staging", options: containerOptions + " " + stagingOptions, has: needsSbatch,
+		script: containerScript + stagingScript + `verify() { in_container && has_data; }`},
 	{name: "export-none", options: "--export=NONE", has: needsScript,
 		script: `verify() { [ -z "$SUBMITTER" ] && { [ ! -e /etc/profile.d/lmod.sh ] || [ -n "$MODULEPATH" ]; }; }`},
 }

@@ -51,6 +51,7 @@ var (
 	Stuck            = Symptom{7, "stuck job"}
 	NodeOut          = Symptom{7, "node out of service"}
 	Leftover         = Symptom{7, "leftover"}
+	LostResults      = Symptom{7, "lost results"}
 	Outage           = Symptom{8, "outage"}
 )
 
@@ -358,6 +359,9 @@ func (c *judge) checkCleanEnd() {
 	}
 	for _, node := range c.run.OutOfService {
 		c.report(NodeOut, "", time.Time{}, "%s", node)
+	}
+	for _, id := range c.run.LostResults {
+		c.report(LostResults, "", time.Time{}, "job %s is COMPLETED, but was not staged out", id)
 	}
 	for _, thing := range c.run.Leftovers {
 		c.report(Leftover, "", time.Time{}, "%s", thing)

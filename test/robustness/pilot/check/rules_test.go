@@ -117,6 +117,7 @@ func TestViolations(t *testing.T) {
 
 		{"held job", func(r *Run) { r.Queue = map[string]string{"a": "PENDING JobHeldAdmin"} }, []Symptom{Stuck}},
 		{"drained node", func(r *Run) { r.OutOfService = []string{"n1 drained"} }, []Symptom{NodeOut}},
+		{"missing result", func(r *Run) { r.LostResults = []string{"1"} }, []Symptom{LostResults}},
 		{"stray cgroup", func(r *Run) { r.Leftovers = []string{"n1: job_1"} }, []Symptom{Leftover}},
 
 		{"failed command", func(r *Run) { r.Probes[0].Error = "timeout" }, []Symptom{Outage}},

@@ -12,9 +12,10 @@ type Run struct {
 	Memberships []Membership // oldest first
 
 	// What really happened.
-	Proof     []Process
-	Leftovers []string // processes, mounts, cgroups and files that outlived the jobs
-	Probes    []Probe
+	Proof       []Process
+	Leftovers   []string // processes, mounts, cgroups and files that outlived the jobs
+	LostResults []string // IDs of completed jobs whose results are missing
+	Probes      []Probe
 
 	// What Muster reports.
 	Refusals     map[string]string             // error messages of submissions, by job name
