@@ -1,8 +1,9 @@
-// Command muster-container builds containers and fills the node's cache. noded runs it as the job's
+// Command muster-container builds containers, stages data and fills the node's cache. noded runs it as the job's
 // user; see package noded/container. Under the name enroot, it is the command of package noded/container/enroot.
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"muster/noded/container/enroot"
 	"muster/noded/container/sandbox"
 	"muster/noded/shepherd"
+	"muster/noded/transfer"
 )
 
 // Keep the main thread out of the container's namespaces: it represents the whole process in /proc/self.
@@ -50,8 +52,8 @@ func run(args []string) int {
 			return exitCode(err)
 		}
 		return sandbox.Exec(fd)
-	case command == container.DatasetCommand:
-		return stageDataset(args)
+	case command == transfer.Command && len(args) == 0:
+		return stage()
 	case command == container.TransferCommand && len(args) == 5:
 		maxBytes, err := strconv.ParseInt(args[1], 10, 64)
 		if err != nil {
@@ -86,6 +88,15 @@ func exitCode(err error) int {
 func reportToParent(err error) int {
 	if err != nil {
 		fmt.Fprint(os.NewFile(shepherd.ControlFD, "control"), err)
+		return 1
+	}
+	return 0
+}
+
+// stage implements transfer.Command. noded adds the context to the error message.
+func stage() int {
+	if err := transfer.Main(context.Background(), os.Stdin, os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return 0

@@ -15,6 +15,7 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/owneddir"
+	"muster/job"
 	"muster/noded/hook"
 	"muster/noded/loop"
 )
@@ -25,7 +26,9 @@ const Variable = "MUSTER_SCRATCH"
 // Provider provides scratch directories, and bounds their size.
 type Provider struct {
 	Node string // node name
-	Loop *loop.Loop
+	// DefaultBase serves the jobs that stage data if cluster.toml sets no base. It is created on demand.
+	DefaultBase string
+	Loop        *loop.Loop
 
 	attached hook.Table[*directory] // owned by the event loop
 }
@@ -33,21 +36,25 @@ type Provider struct {
 // Bind implements hook.Provider.
 func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 	base := a.Launch.GetScratch().GetBase()
+	usesDefault := base == "" && a.Launch.GetScratch().GetStaging() != nil
+	if usesDefault {
+		base = p.DefaultBase
+	}
 	if base == "" {
 		return nil
 	}
-	a.Dir = filepath.Join(base, p.Node, Name(a.Launch))
-	a.ScratchDir = filepath.Join(a.Dir, "scratch")
+	a.ScratchDir = userDir(base, p.Node, a.Launch)
+	a.Dir = filepath.Dir(a.ScratchDir)
 	a.Env = append(a.Env, Variable+"="+a.ScratchDir)
 	a.SharedPaths = append(a.SharedPaths, a.ScratchDir)
-	return &directory{provider: p, attempt: a}
+	return &directory{provider: p, attempt: a, createsBase: usesDefault}
 }
 
 // Name returns the name of an attempt's directory.
-func Name(l *pb.Launch) string {
-	creator := hook.KeyOf(l.Attempt)
-	creator.Attempt -= l.GetScratch().GetRestarts()
-	return creator.String()
+func Name(l *pb.Launch) string { return filepath.Dir(userDir("", "", l)) }
+
+func userDir(base, node string, l *pb.Launch) string {
+	return job.ScratchDir(base, node, job.ID(l.Attempt.GetJob()), l.Attempt.GetAttempt()-l.GetScratch().GetRestarts())
 }
 
 // List returns the directories of a node's attempts below base, including any that lost their launch record
@@ -72,9 +79,10 @@ func List(base, node string) ([]string, error) {
 
 // directory is the hook for one attempt.
 type directory struct {
-	provider *Provider
-	attempt  *hook.Attempt
-	runner   hook.Runner // nil until Attach
+	provider    *Provider
+	attempt     *hook.Attempt
+	runner      hook.Runner // nil until Attach
+	createsBase bool
 }
 
 // Attach implements hook.Observer.
@@ -110,7 +118,11 @@ func (d *directory) Setup(context.Context) error {
 
 func (d *directory) create() error {
 	a := d.attempt
-	if err := owneddir.Ensure(filepath.Dir(a.Dir)); err != nil {
+	ensure := owneddir.Ensure
+	if d.createsBase {
+		ensure = owneddir.EnsureAll
+	}
+	if err := ensure(filepath.Dir(a.Dir)); err != nil {
 		return err
 	}
 	if _, err := os.Lstat(a.ScratchDir); err == nil && a.InheritsData() {
@@ -121,7 +133,7 @@ func (d *directory) create() error {
 	}
 	// The job that has filled the disk may have ended a moment ago, before the disk-space check could notice.
 	if disk, err := statDisk(filepath.Dir(a.Dir)); err == nil && disk.isFull() {
-		return fmt.Errorf("%s: %w", a.Launch.Scratch.Base, unix.ENOSPC)
+		return fmt.Errorf("%s: %w", filepath.Dir(a.Dir), unix.ENOSPC)
 	}
 	if err := owneddir.Ensure(a.Dir); err != nil {
 		return err
