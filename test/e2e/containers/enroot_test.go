@@ -272,8 +272,8 @@ func testJobScope(t *testing.T, s *site) {
 	id := sh.run("sbatch --parsable -w n1 idle")
 	sh.awaitFile("created")
 	sh.run("srun -Q -w n1 --container-image=$IMAGE --container-name=idle true")
-	s.Kill("n1")
-	s.Start("n1")
+	s.Kill("noded/n1")
+	s.Start("noded/n1")
 	sh.run(`until [ "$(srun -Q -w n1 enroot list)" = pyxis_` + id + `_idle ]; do sleep 0.05; done`)
 	sh.expect("scancel "+id+"; "+awaitEmptyQueue+"srun -Q -w n1 enroot list", "")
 
