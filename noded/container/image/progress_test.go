@@ -21,7 +21,6 @@ func pull(d Display, duration time.Duration, err error) []string {
 	m.start(duration.Milliseconds()<<20/1000, func() int64 { return time.Since(start).Milliseconds() << 20 / 1000 })
 	m.announce()
 	time.Sleep(duration)
-	time.Sleep(time.Millisecond) // the last tick
 	m.stop(err)
 	return messages
 }
