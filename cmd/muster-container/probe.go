@@ -7,8 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 
 	"muster/noded/container"
 	"muster/noded/container/cdi"
@@ -45,7 +44,7 @@ func runProbe(dir string) error {
 	if err := sandbox.Stop(dir, spec); err != nil {
 		return err
 	}
-	unix.Wait4(-1, nil, unix.WNOHANG, nil) // the monitor, which the host's init might not reap
+	syscall.Wait4(-1, nil, syscall.WNOHANG, nil) // the monitor, which the host's init might not reap
 	if reason := bytes.TrimSpace(output); taskErr != nil && len(reason) > 0 {
 		return errors.New(string(bytes.TrimPrefix(reason, []byte(container.Program+": error: "))))
 	}
