@@ -60,7 +60,7 @@ func TestSelectInstance(t *testing.T) {
 		{"1.0", job.Container{NameMode: job.NameExec, RemapRoot: job.Yes}, "--container-remap-root"},
 		{"1.0", job.Container{NameMode: job.NameExec, Writable: job.No}, "--container-readonly"},
 		{"1.0", job.Container{NameMode: job.NameExec, Entrypoint: job.Yes}, "--container-entrypoint"},
-		{"1.0", job.Container{NameMode: job.NameExec, UnshareIPC: true}, "--container-unshare"},
+		{"1.0", job.Container{NameMode: job.NameExec, UnshareIPC: true}, "not in a separate IPC namespace"},
 	} {
 		got := separate
 		if inst, err := new(namedContainer).selectInstance(running, &container.Spec{Attempt: tt.attempt, Options: tt.options}); err != nil {

@@ -229,8 +229,8 @@ func requestInstance(socket string) (*instance, *os.File, error) {
 }
 
 // selectInstance returns the running instance that a step joins, or nil. As with pyxis, the step's options do not
-// prevent that. Unless it specifies :exec, however, it joins only its own job, because the container of another job
-// lacks this job's devices and files.
+// prevent that, but a lack of isolation is an error. Unless it specifies :exec, it joins only its own job, because the
+// container of another job lacks this job's devices and files.
 func (c *namedContainer) selectInstance(running []*instance, spec *container.Spec) (*instance, error) {
 	mode := spec.Options.NameMode
 	candidates := slices.DeleteFunc(slices.Clone(running), func(inst *instance) bool { return inst.Attempt != spec.Attempt })
@@ -242,6 +242,11 @@ func (c *namedContainer) selectInstance(running []*instance, spec *container.Spe
 	}
 	if len(candidates) == 0 || mode == job.NameNoExec {
 		return nil, nil
+	}
+	missing := candidates[0].Settings.missingNamespace(&spec.Options)
+	candidates = slices.DeleteFunc(slices.Clone(candidates), func(inst *instance) bool { return inst.Settings.missingNamespace(&spec.Options) != "" })
+	if len(candidates) == 0 {
+		return nil, fmt.Errorf("--container-unshare: container %q is running, but not in a separate %s namespace; append :no_exec to --container-name", c.name, missing)
 	}
 	return slices.MinFunc(candidates, func(a, b *instance) int {
 		return len(a.Settings.conflicts(&spec.Options)) - len(b.Settings.conflicts(&spec.Options))

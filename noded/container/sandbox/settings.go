@@ -68,8 +68,19 @@ func (s *settings) conflicts(options *job.Container) []string {
 			names = append(names, choice.no)
 		}
 	}
-	if options.UnshareNet && !s.UnshareNet || options.UnshareIPC && !s.UnshareIPC || options.UnshareUTS && !s.UnshareUTS {
-		names = append(names, "--container-unshare")
-	}
 	return names
+}
+
+// missingNamespace returns the name of a namespace that options ask for and a container with these settings shares with
+// the host, or "".
+func (s *settings) missingNamespace(options *job.Container) string {
+	switch {
+	case options.UnshareNet && !s.UnshareNet:
+		return "network"
+	case options.UnshareIPC && !s.UnshareIPC:
+		return "IPC"
+	case options.UnshareUTS && !s.UnshareUTS:
+		return "UTS"
+	}
+	return ""
 }
