@@ -3,11 +3,30 @@ package job
 import (
 	"fmt"
 	"path"
+	"strings"
 	"time"
 )
 
 // S3Scheme begins a staging source or destination in an S3 bucket.
 const S3Scheme = "s3://"
+
+// SplitRemote splits a staging source or destination of the form REMOTE:PATH. It returns false for a local path.
+func SplitRemote(p string) (remote, rest string, ok bool) {
+	remote, rest, ok = strings.Cut(p, ":")
+	return remote, rest, ok && !strings.Contains(remote, "/")
+}
+
+// StagedName returns the name that a stage-in source has in the scratch directory.
+func StagedName(source string) string {
+	remote, rest, isRemote := SplitRemote(source)
+	if !isRemote {
+		return path.Base(source)
+	}
+	if name := path.Base(rest); name != "." && name != ".." && name != "/" {
+		return name
+	}
+	return remote
+}
 
 // StageOutPhase is the time from the end of an attempt with --stage-out until its nodes have been released. The job
 // has the flag StageOut meanwhile. It is charged, and its outcome is not final.

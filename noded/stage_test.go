@@ -104,6 +104,18 @@ func TestStaging_MissingInputFailsLaunch(t *testing.T) {
 	}
 }
 
+func TestStageIn_EndsAtTimeLimit(t *testing.T) {
+	s := newTestNode(t)
+	s.launch(1, "true", s.withStaging(scratchBase(t, ""), ""), func(l *pb.Launch, _ *job.Request) {
+		l.Scratch.Staging.Program = []string{"/bin/sh", "-c", "exec sleep 1000"}
+		l.Scratch.Staging.TimeoutS = 1000
+		l.EndMs = time.Now().Add(time.Second).UnixMilli()
+	})
+	if r := s.waitReleased(1); !r.TimedOut {
+		t.Errorf("reported %v, want a timeout", r)
+	}
+}
+
 // launchStuckStageOut launches a job whose copy program hangs, and returns its scratch directory once that runs.
 func (s *testNode) launchStuckStageOut(base string, edit func(*pb.Launch)) string {
 	s.enableStaging()

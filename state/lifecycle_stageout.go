@@ -101,7 +101,7 @@ func (m *Machine) loseResults(r *jobRow, at int, why job.Interruption) {
 	if share := &r.Alloc.Nodes[at]; !r.IsStagingOut() || share.Released || share.Spare || share.Leaving {
 		return
 	}
-	m.markUnsaved(&r.Job, r.editAlloc(), at, job.UnsavedResults{Cause: "the node was lost"})
+	m.noteStageOut(&r.Job, r.editAlloc(), at, &AttemptReport{Unsaved: &job.UnsavedResults{Cause: "the node was lost"}})
 	if r.State == job.Completed && hasOwnOutcome(&r.Job) && r.Alloc.StageOut.Cancel == nil {
 		m.blameNode(r, why)
 	}

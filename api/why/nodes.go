@@ -47,5 +47,6 @@ func (p *printer) printStaging(id string, s *api.WhyStaging) {
 		p.line("If its disk is intact when it returns, they are kept in %s.", u.Dir)
 	} else {
 		p.line("They are kept until %s. To fetch them: srun -w %s cp -a %s DEST", p.date(u.KeptUntil), u.Node, u.Dir)
+		p.line("If the node is out of service, ask an administrator for them.")
 	}
 }

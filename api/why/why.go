@@ -22,6 +22,8 @@ func Format(r *api.WhyReply) string {
 		switch {
 		case r.Staging != nil && r.Staging.IsOut:
 			p.line("Job %s has stopped running; its state is STAGE_OUT.", r.Job)
+		case r.Staging != nil && r.Staging.Nodes != "":
+			p.line("Job %s has its nodes.", r.Job)
 		case !r.NeedsNodes():
 			p.line("Job %s is not pending; its state is %s.", r.Job, r.State)
 		}

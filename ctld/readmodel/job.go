@@ -82,6 +82,9 @@ func (v *Jobs) Fill(r *api.JobRecord, j *job.Job) {
 	r.ResizedSLUID = j.ResizedSLUID
 	r.Held = j.Hold
 	r.Times = j.Times
+	if j.IsStagingOut() {
+		r.Times.End = v.now // its run time still grows
+	}
 	r.Reservation = jobReservation(j)
 	v.fillPlacement(r, j)
 	v.fillArrayAndHet(r, j)

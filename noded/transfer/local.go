@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -15,6 +16,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
+
+	"muster/job"
 )
 
 const (
@@ -35,10 +38,11 @@ func (c *localCopy) fetch(ctx context.Context, source, dir string, m *meter) err
 	if err != nil {
 		return err
 	}
-	return (&treeCopy{meter: m}).run(ctx, from, filepath.Join(dir, Name(source)))
+	return (&treeCopy{meter: m}).run(ctx, from, filepath.Join(dir, job.StagedName(source)))
 }
 
-// save copies a result into the destination if that is a directory or ends with a slash, and otherwise to that name.
+// save copies a result into the destination if that ends with a slash, and otherwise to that name. A file also goes into
+// an existing directory.
 func (c *localCopy) save(ctx context.Context, result, destination string, m *meter) error {
 	from, err := filepath.EvalSymlinks(result)
 	if err != nil {
@@ -49,7 +53,7 @@ func (c *localCopy) save(ctx context.Context, result, destination string, m *met
 			return err
 		}
 	}
-	if isDir(destination) {
+	if strings.HasSuffix(destination, "/") || isDir(destination) && !isDir(from) {
 		destination = filepath.Join(destination, filepath.Base(result))
 	}
 	if _, err := os.Stat(filepath.Dir(destination)); err != nil {
@@ -58,13 +62,14 @@ func (c *localCopy) save(ctx context.Context, result, destination string, m *met
 	tree := &treeCopy{meter: m, partialName: c.partialName}
 	if _, err := os.Lstat(destination); err != nil && isDir(from) {
 		partial := c.partialName(destination)
+		defer os.RemoveAll(partial)
 		if err := tree.run(ctx, from, partial); err != nil {
 			return err
 		}
 		if err := os.Rename(partial, destination); err == nil {
 			return syncDir(filepath.Dir(destination))
 		}
-		defer os.RemoveAll(partial) // another node of the job has created the directory
+		// Another node of the job has created the directory.
 	}
 	if err := tree.run(ctx, from, destination); err != nil {
 		return err
@@ -159,10 +164,29 @@ func listTree(from, to string) (entries []treeEntry, err error) {
 			return nil
 		}
 		info, err := d.Info()
+		if target := outsideFile(from, name, d); target != nil {
+			info = target
+		}
 		entries = append(entries, treeEntry{from: name, to: filepath.Join(to, strings.TrimPrefix(name, from)), info: info})
 		return err
 	})
 	return entries, err
+}
+
+// outsideFile returns the file to which a relative link leads if that is outside the tree at root, and otherwise nil. A
+// copy of such a link would dangle. Hugging Face's snapshots consist of them.
+func outsideFile(root, name string, d fs.DirEntry) fs.FileInfo {
+	if d.Type() != fs.ModeSymlink {
+		return nil
+	}
+	link, err := os.Readlink(name)
+	if err != nil || filepath.IsAbs(link) || strings.HasPrefix(filepath.Join(filepath.Dir(name), link), root+"/") {
+		return nil
+	}
+	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
+		return info
+	}
+	return nil
 }
 
 func totalBytes(entries []treeEntry) (total int64) {
@@ -245,14 +269,7 @@ func (t *treeCopy) writeFile(e *treeEntry, name string) error {
 	if err != nil {
 		return err
 	}
-	for err == nil {
-		var n int64
-		n, err = io.CopyN(out, in, chunkBytes)
-		t.meter.done.Add(n)
-	}
-	if err == io.EOF {
-		err = nil
-	}
+	err = t.copyData(out, in)
 	if err == nil && t.partialName != nil {
 		err = out.Sync()
 	}
@@ -260,4 +277,34 @@ func (t *treeCopy) writeFile(e *treeEntry, name string) error {
 		return err
 	}
 	return setAttributes(name, e.info)
+}
+
+// copyData copies the contents of a file, and keeps its holes; see lseek(2).
+func (t *treeCopy) copyData(out, in *os.File) error {
+	for offset := int64(0); ; {
+		data, err := in.Seek(offset, unix.SEEK_DATA)
+		if errors.Is(err, unix.ENXIO) { // only a hole is left
+			size, err := in.Seek(0, io.SeekEnd)
+			t.meter.done.Add(size - offset)
+			return cmp.Or(err, out.Truncate(size))
+		}
+		if err != nil {
+			return err
+		}
+		hole, holeErr := in.Seek(data, unix.SEEK_HOLE)
+		_, inErr := in.Seek(data, io.SeekStart)
+		_, outErr := out.Seek(data, io.SeekStart)
+		if err := cmp.Or(holeErr, inErr, outErr); err != nil {
+			return err
+		}
+		n, err := io.CopyN(out, in, min(max(hole-data, 1), chunkBytes))
+		if err == io.EOF {
+			return fmt.Errorf("%s shrank while it was being copied", in.Name())
+		}
+		if err != nil {
+			return err
+		}
+		t.meter.done.Add(data + n - offset)
+		offset = data + n
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"muster/internal/english"
 	"muster/job"
@@ -36,8 +39,9 @@ type rclone struct {
 	warn func(text string)
 }
 
-// unsafeSettings match the variables that would make rclone skip a copy, log secrets or change its output.
-var unsafeSettings = regexp.MustCompile(`^RCLONE_(DRY_RUN|INTERACTIVE|DUMP.*|LOG.*|SYSLOG|VERBOSE|QUIET|PROGRESS|STATS.*|RC|RC_.*)$`)
+// unsafeSettings match the variables that would make rclone skip files, follow links, log secrets or change its output.
+var unsafeSettings = regexp.MustCompile(`^RCLONE_(DRY_RUN|INTERACTIVE|M(AX|IN)_(AGE|SIZE|DEPTH)|(METADATA_)?(EXCLUDE|INCLUDE|FILTER).*|FILES_FROM.*|` +
+	`HASH_FILTER|IGNORE_EXISTING|UPDATE|SIZE_ONLY|COMPARE_DEST|(LOCAL_|SKIP_)?LINKS|DUMP.*|LOG.*|SYSLOG|VERBOSE|QUIET|PROGRESS|STATS.*|RC|RC_.*)$`)
 
 // findRclone looks for rclone in the job's PATH, and then in that of this process.
 func findRclone(jobEnv []string, warn func(string)) (*rclone, error) {
@@ -60,7 +64,6 @@ func findRclone(jobEnv []string, warn func(string)) (*rclone, error) {
 func (r *rclone) command(ctx context.Context, remote string, args ...string) *exec.Cmd {
 	defaults := map[string]string{
 		"RCLONE_ASK_PASSWORD":       "false",
-		"RCLONE_LOCAL_LINKS":        "true", // store symbolic links instead of skipping them
 		"RCLONE_S3_NO_CHECK_BUCKET": "true", // a mistyped bucket is an error, not a new bucket
 	}
 	if strings.HasPrefix(remote, job.S3Scheme) { // see AWS SDKs and Tools Reference Guide, Environment variables
@@ -112,7 +115,7 @@ func (r *rclone) run(cmd *exec.Cmd, m *meter) error {
 			other = string(line)
 		case record.Stats != nil && m != nil:
 			m.done.Store(record.Stats.Bytes)
-			m.total.Store(record.Stats.TotalBytes)
+			m.total.Store(max(m.total.Load(), record.Stats.TotalBytes)) // it leaves out files that have failed
 		case record.Level != "error":
 			other = record.Msg
 		case first == "":
@@ -165,19 +168,44 @@ func (r *rclone) checkRemote(ctx context.Context, name string) error {
 	return cmp.Or(err, fmt.Errorf("%w as %q; see rclone listremotes", errNoRemote, name))
 }
 
-func (r *rclone) copy(ctx context.Context, verb, remote, from, to string, m *meter) error {
-	return r.run(r.command(ctx, remote, verb, "--stats=500ms", "--stats-log-level=NOTICE", "--", from, to), m)
+func (r *rclone) copyCommand(ctx context.Context, verb, remote, from, to string) *exec.Cmd {
+	return r.command(ctx, remote, verb, "--stats=500ms", "--stats-log-level=NOTICE", "--", from, to)
 }
 
 func (r *rclone) fetch(ctx context.Context, source, dir string, m *meter) error {
-	to := filepath.Join(dir, Name(source))
-	if err := r.copy(ctx, "copyto", source, rclonePath(source), to, m); err != nil {
+	to := filepath.Join(dir, job.StagedName(source))
+	if err := r.run(r.copyCommand(ctx, "copyto", source, rclonePath(source), to), m); err != nil {
 		return err
 	}
 	if _, err := os.Lstat(to); err != nil { // in a bucket, a mistyped prefix is just empty
 		return errNoObject
 	}
-	return nil
+	return restoreLinks(to)
+}
+
+// linkSuffix ends the name of an object that holds the target of a symbolic link.
+const linkSuffix = ".rclonelink"
+
+// restoreLinks turns the downloaded link objects below dir into links. rclone could do that itself, but it would then
+// write later objects through the links, so that a bucket could overwrite any of the user's files.
+func restoreLinks(dir string) error {
+	return filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
+		link, isLink := strings.CutSuffix(name, linkSuffix)
+		if err != nil || !isLink || !d.Type().IsRegular() || name == dir {
+			return err
+		}
+		if info, err := d.Info(); err != nil || info.Size() >= unix.PathMax {
+			return err
+		}
+		target, err := os.ReadFile(name)
+		if err == nil {
+			err = os.Symlink(string(target), link)
+		}
+		if err != nil {
+			return err
+		}
+		return os.Remove(name)
+	})
 }
 
 // save copies a file, or the contents of a directory, below a prefix.
@@ -188,12 +216,14 @@ func (r *rclone) save(ctx context.Context, result, destination string, m *meter)
 	}
 	to := rclonePath(destination)
 	if isDir(from) {
-		return r.copy(ctx, "copy", destination, from, to, m)
+		cmd := r.copyCommand(ctx, "copy", destination, from, to)
+		cmd.Env = append(cmd.Env, "RCLONE_LOCAL_LINKS=true") // or they are skipped
+		return r.run(cmd, m)
 	}
 	if !strings.HasSuffix(to, ":") && !strings.HasSuffix(to, "/") {
 		to += "/"
 	}
-	return r.copy(ctx, "copyto", destination, from, to+filepath.Base(result), m)
+	return r.run(r.copyCommand(ctx, "copyto", destination, from, to+filepath.Base(result)), m)
 }
 
 // summarize lists a source. The summary covers the names, sizes and times of its objects, and their hashes where the
@@ -220,7 +250,7 @@ func (r *rclone) storesHashes(ctx context.Context, source string) (bool, error) 
 	if strings.HasPrefix(source, job.S3Scheme) {
 		return true, nil
 	}
-	remote, _, _ := splitRemote(source)
+	remote, _, _ := job.SplitRemote(source)
 	text, err := r.output(r.command(ctx, source, "backend", "features", "--", remote+":"))
 	if err != nil {
 		return false, err

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -35,6 +34,7 @@ type Request struct {
 	Staging job.Staging // either input or results, whose destinations have no patterns
 	Program []string    // the site's copy program; nil if there is none
 	User    User
+	Missing []string // results that do not exist, of which the user is warned
 
 	// The user's part of the node's cache, for Staging.Datasets; see cache.Open.
 	CacheDir   string
@@ -59,6 +59,9 @@ func Main(ctx context.Context, in io.Reader, out io.Writer) error {
 		return fmt.Errorf("decode the staging request: %w", err)
 	}
 	s := &stager{req: &req, reporter: newReporter(&req, out), backoff: retry.Backoff{Min: 2 * time.Second, Max: 10 * time.Second}}
+	for _, name := range req.Missing {
+		s.reporter.log(fmt.Sprintf("warning: --stage-out: %s does not exist in $MUSTER_SCRATCH on node %s", name, req.Node))
+	}
 	if len(req.Staging.Out) > 0 {
 		return s.stageOut(ctx)
 	}
@@ -67,24 +70,6 @@ func Main(ctx context.Context, in io.Reader, out io.Writer) error {
 		s.reporter.log(fmt.Sprintf("error: stage-in on node %s: %v", req.Node, err))
 	}
 	return err
-}
-
-// Name returns the name that a source has in the scratch directory.
-func Name(source string) string {
-	remote, rest, isRemote := splitRemote(source)
-	if !isRemote {
-		return filepath.Base(source)
-	}
-	if name := path.Base(rest); filepath.IsLocal(name) && name != "." {
-		return name
-	}
-	return remote
-}
-
-// splitRemote splits a path of the form REMOTE:PATH.
-func splitRemote(p string) (remote, rest string, ok bool) {
-	remote, rest, ok = strings.Cut(p, ":")
-	return remote, rest, ok && !strings.Contains(remote, "/")
 }
 
 // engine copies files and directories, and counts the bytes in a meter.
@@ -109,7 +94,7 @@ func (s *stager) engineFor(ctx context.Context, p string) (engine, error) {
 	if s.req.Program != nil {
 		local = siteCopy(s.req.Program)
 	}
-	remote, _, isRemote := splitRemote(p)
+	remote, _, isRemote := job.SplitRemote(p)
 	if !isRemote {
 		return local, nil
 	}

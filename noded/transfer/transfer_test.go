@@ -56,18 +56,8 @@ func newStager(req *Request) *stager {
 	return &stager{req: req, reporter: newReporter(req, &bytes.Buffer{}), backoff: retry.Backoff{Min: time.Millisecond, Max: time.Millisecond}}
 }
 
-func TestName(t *testing.T) {
-	for source, want := range map[string]string{
-		"/data/a:b": "a:b", "s3://bucket/x/set/": "set", "s3://bucket": "bucket", "store:": "store", "store:a/..": "store", "host:set": "set",
-	} {
-		if got := Name(source); got != want {
-			t.Errorf("Name(%q) = %q, want %q", source, got, want)
-		}
-	}
-}
-
 func TestStageIn_CopiesTreeBehindLink(t *testing.T) {
-	data := writeTree(t, t.TempDir(), map[string]string{"v1/sub/a": "a", "v1/latest": "-> sub/a", "current": "-> v1"})
+	data := writeTree(t, t.TempDir(), map[string]string{"v1/sub/a": "a", "v1/latest": "-> sub/a", "v1/b": "-> ../blob", "blob": "b", "current": "-> v1"})
 	modified := time.Unix(1_000_000, 0)
 	if err := os.Chtimes(data+"/v1/sub/a", modified, modified); err != nil {
 		t.Fatal(err)
@@ -76,7 +66,7 @@ func TestStageIn_CopiesTreeBehindLink(t *testing.T) {
 	if err := newStager(req).stageIn(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	wantTree(t, req.Scratch, map[string]string{"current/sub/a": "a", "current/latest": "-> sub/a"})
+	wantTree(t, req.Scratch, map[string]string{"current/sub/a": "a", "current/latest": "-> sub/a", "current/b": "b"})
 	if info, err := os.Stat(req.Scratch + "/current/sub/a"); err != nil || !info.ModTime().Equal(modified) || info.Mode()&0o100 == 0 {
 		t.Errorf("the copy has lost its time or its mode: %+v, %v", info, err)
 	}
@@ -88,10 +78,11 @@ func TestStageOut_Destinations(t *testing.T) {
 		want     map[string]string
 	}{
 		{"logs", "/new", map[string]string{"new/a": "new", "old/logs/a": "old"}},
-		{"logs", "/old", map[string]string{"old/logs/a": "new"}},
+		{"logs", "/old/", map[string]string{"old/logs/a": "new"}},
+		{"logs", "/old/logs", map[string]string{"old/logs/a": "new"}},
 		{"logs", "/x/y/", map[string]string{"x/y/logs/a": "new", "old/logs/a": "old"}},
 		{"logs/a", "/renamed", map[string]string{"renamed": "new", "old/logs/a": "old"}},
-		{"link", "/old", map[string]string{"old/link/a": "new", "old/logs/a": "old"}},
+		{"link", "/old/", map[string]string{"old/link/a": "new", "old/logs/a": "old"}},
 	} {
 		results := writeTree(t, t.TempDir(), map[string]string{"old/logs/a": "old"})
 		scratch := writeTree(t, t.TempDir(), map[string]string{"logs/a": "new", "link": "-> logs"})
@@ -173,4 +164,41 @@ func TestLineWriter_BoundsLines(t *testing.T) {
 	if diff := cmp.Diff([]int{3, 0, maxLineBytes}, lengths); diff != "" {
 		t.Error(diff)
 	}
+}
+
+func TestCopy_KeepsHoles(t *testing.T) {
+	const size = 64 << 20
+	source := filepath.Join(writeTree(t, t.TempDir(), map[string]string{"sparse": "head"}), "sparse")
+	f, err := os.OpenFile(source, os.O_WRONLY, 0)
+	if err == nil {
+		_, err = f.WriteAt([]byte("middle"), size/2)
+		err = errors.Join(err, f.Truncate(size), f.Close())
+	}
+	var m meter
+	dir := t.TempDir()
+	if err := errors.Join(err, new(localCopy).fetch(t.Context(), source, dir, &m)); err != nil {
+		t.Fatal(err)
+	}
+	want, _ := os.ReadFile(source)
+	got, err := os.ReadFile(dir + "/sparse")
+	var original, copied unix.Stat_t
+	err = errors.Join(err, unix.Stat(source, &original), unix.Stat(dir+"/sparse", &copied))
+	if err != nil || !bytes.Equal(got, want) || copied.Blocks > 2*original.Blocks || m.done.Load() != size {
+		t.Errorf("the copy has %d bytes in %d blocks, and %d were counted (%v)", len(got), copied.Blocks, m.done.Load(), err)
+	}
+}
+
+func TestRestoreLinks_WritesThroughNone(t *testing.T) {
+	dir := writeTree(t, t.TempDir(), map[string]string{"sub/latest.rclonelink": "a", "sub/a": "a"})
+	if err := restoreLinks(dir); err != nil {
+		t.Fatal(err)
+	}
+	wantTree(t, dir, map[string]string{"sub/latest": "-> a", "sub/a": "a"})
+
+	victim := t.TempDir()
+	hostile := writeTree(t, t.TempDir(), map[string]string{"a.rclonelink": victim, "a/x.rclonelink": "x"})
+	if err := restoreLinks(hostile); !errors.Is(err, fs.ErrExist) {
+		t.Errorf("a link with the name of a directory: %v", err)
+	}
+	wantTree(t, victim, map[string]string{})
 }

@@ -44,6 +44,9 @@ func setStageOut(o *Options, v string) error {
 		if strings.HasPrefix(to, "//") {
 			return &Error{Text: "--stage-out: " + name + "://...: want NAME:DEST, as in results:s3://bucket/prefix", Code: 1}
 		}
+		if strings.ContainsAny(name, "*?") {
+			return &Error{Text: "--stage-out: " + name + ": wildcards are not expanded: put the files in a directory, and name that", Code: 1}
+		}
 		if !filepath.IsLocal(name) {
 			return &Error{Text: "--stage-out: " + name + ": want a path inside the job's scratch directory ($MUSTER_SCRATCH)", Code: 1}
 		}
@@ -69,22 +72,23 @@ func splitStagingList(option, v string) ([]string, error) {
 // ResolveStaging makes the staging sources and destinations of r absolute. Those with a colon in
 // their first path element, such as remote:path, are left for the nodes to interpret.
 func ResolveStaging(r *job.Request) {
-	absolute := func(p string) string {
-		if first, _, _ := strings.Cut(p, "/"); path.IsAbs(p) || strings.Contains(first, ":") {
+	absolute := func(dir, p string) string {
+		if _, _, isRemote := job.SplitRemote(p); isRemote || path.IsAbs(p) {
 			return p
 		}
-		return path.Join(r.Batch.WorkDir, p)
+		return path.Join(dir, p)
 	}
 	for i, p := range r.Staging.In {
-		r.Staging.In[i] = absolute(p)
+		r.Staging.In[i] = absolute(r.Batch.WorkDir, p)
 	}
 	for i := range r.Staging.Datasets {
-		r.Staging.Datasets[i].Source = absolute(r.Staging.Datasets[i].Source)
+		r.Staging.Datasets[i].Source = absolute(r.Batch.WorkDir, r.Staging.Datasets[i].Source)
 	}
 	for i := range r.Staging.Out {
 		to := &r.Staging.Out[i].To
-		isDir := strings.HasSuffix(*to, "/")
-		if *to = absolute(*to); isDir && !strings.HasSuffix(*to, "/") {
+		isDir := *to == "" || strings.HasSuffix(*to, "/")
+		*to = absolute(strings.ReplaceAll(r.Batch.WorkDir, "%", "%%"), *to) // a destination is a filename pattern
+		if isDir && !strings.HasSuffix(*to, "/") {
 			*to += "/"
 		}
 	}

@@ -21,3 +21,12 @@ func TestSetStageInCached(t *testing.T) {
 		}
 	}
 }
+
+func TestResolveStaging_Destinations(t *testing.T) {
+	for to, want := range map[string]string{"": "/p%%20x/", "out-%j": "/p%%20x/out-%j", "out/": "/p%%20x/out/", "/abs": "/abs", "s3://b/%j": "s3://b/%j"} {
+		r := job.Request{Batch: job.Batch{WorkDir: "/p%20x"}, Staging: job.Staging{Out: []job.FileCopy{{From: "r", To: to}}}}
+		if ResolveStaging(&r); r.Staging.Out[0].To != want {
+			t.Errorf("%q became %q, want %q", to, r.Staging.Out[0].To, want)
+		}
+	}
+}

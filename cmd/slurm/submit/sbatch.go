@@ -284,6 +284,9 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 	if err := in.SwitchUserByName(clientOpts.User, clientOpts.Group); err != nil {
 		return s.Fail(err)
 	}
+	for i := range request.Jobs {
+		markDirectories(request.Jobs[i].Request.Staging.Out)
+	}
 	client, err := in.Connect() // not closed: leaving that to process exit is cheaper and prints the job ID sooner
 	if err != nil {
 		in.Errorf("Batch job submission failed: %v", err)

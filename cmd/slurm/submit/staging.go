@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -11,6 +14,19 @@ import (
 	"muster/internal/retry"
 	"muster/job"
 )
+
+// markDirectories appends a slash to the destinations that are existing directories. If each node decided that, the
+// layout of the results would depend on which node or which try came first.
+func markDirectories(results []job.FileCopy) {
+	for i, c := range results {
+		if !filepath.IsAbs(c.To) || strings.HasSuffix(c.To, "/") {
+			continue
+		}
+		if info, err := os.Stat(strings.ReplaceAll(c.To, "%%", "%")); err == nil && info.IsDir() {
+			results[i].To += "/"
+		}
+	}
+}
 
 // progressInterval is the time between updates of the progress bar.
 const progressInterval = time.Second

@@ -336,6 +336,15 @@ func (s *submission) checkStaging(stage *job.Staging) error {
 		paths = append(paths, d.Source)
 		size += len(d.Version)
 	}
+	names := map[string]bool{}
+	for _, p := range paths {
+		isMerged := len(s.cluster.Scratch.Copy) > 0 && strings.HasSuffix(p, "/") // as rsync does
+		name := job.StagedName(p)
+		if names[name] && !isMerged {
+			return api.Invalid(fmt.Sprintf("two stage-in sources are named %.40q, so one would overwrite the other: stage in their common parent", name))
+		}
+		names[name] = true
+	}
 	for _, c := range stage.Out {
 		if !filepath.IsLocal(c.From) {
 			return api.Invalid(fmt.Sprintf("--stage-out: %q is not a relative path inside the job's scratch directory", c.From))

@@ -133,7 +133,7 @@ func (d *Deadlines) Expire(f Facts) []Action {
 	return []Action{KillJob}
 }
 
-// Enter handles the change to f.Phase. The time limit applies once the attempt is launched, and a
+// Enter handles the change to f.Phase. The time limit applies from the input transfers on, and a
 // termination that was requested while its script was starting takes effect once it runs.
 func (d *Deadlines) Enter(f Facts, from Phase) []Action {
 	if f.Phase.HasEnded() {
@@ -166,6 +166,9 @@ func (d *Deadlines) armLimit(f Facts) []Action {
 	d.due[limitTimer] = 0
 	d.due[warnTimer] = 0
 	switch {
+	case f.Phase == Transferring && d.Ending == nil && f.EnforcesLimit: // there is no process to warn yet
+		d.due[limitTimer] = d.EndMS
+		return nil
 	case !f.Phase.IsLaunched() || d.Ending != nil:
 		return nil
 	case d.GraceEndMS != 0:

@@ -118,10 +118,10 @@ func TestDeadlines(t *testing.T) {
 			s.limit(100)
 			s.run()
 		}, []string{"40: send warning, save", "100: report limit", "100: announce end, write message", "101: term job, save", "131: kill job"}},
-		{"limit does not apply during transfers", func(s *sim) {
+		{"limit applies during transfers", func(s *sim) {
 			s.limit(100)
 			s.enter(Transferring)
-		}, nil},
+		}, []string{"100: report limit", "100: cancel launch"}},
 		{"another node enforces the limit", func(s *sim) {
 			s.f.Warning = warning
 			s.f.EnforcesLimit = false

@@ -90,7 +90,7 @@ func (s *stager) Setup(ctx context.Context) error {
 
 // Teardown implements hook.Hook. It keeps the scratch directory if that has unsaved results.
 func (s *stager) Teardown(context.Context) error {
-	if !s.OutputPending() || len(s.results()) == 0 {
+	if results, _ := s.results(); len(results) == 0 || !s.OutputPending() {
 		return nil
 	}
 	if s.dir.state() == stateKept {
@@ -111,7 +111,7 @@ func (s *stager) Teardown(context.Context) error {
 // removeInput frees the space of the input that is not also a result.
 func (s *stager) removeInput() {
 	for _, source := range s.settings.In {
-		name := transfer.Name(source)
+		name := job.StagedName(source)
 		isResult := slices.ContainsFunc(s.settings.Out, func(c *pb.Copy) bool {
 			first, _, _ := strings.Cut(filepath.Clean(c.From), "/")
 			return first == name || first == "."
@@ -199,8 +199,8 @@ func (s *stager) OutputPending() bool {
 // TransferOut implements hook.Transferer.
 func (s *stager) TransferOut(ctx context.Context) *pb.UnsavedResults {
 	s.advance(stateKept, stateUnsaved) // noded has restarted before it could report that
-	if results := s.results(); len(results) > 0 {
-		if _, err := s.copy(ctx, "out", &transfer.Request{Staging: job.Staging{Out: results}}); err != nil {
+	if results, missing := s.results(); len(results) > 0 || s.attempt.Launch.Batch {
+		if _, err := s.copy(ctx, "out", &transfer.Request{Staging: job.Staging{Out: results}, Missing: missing}); err != nil && len(results) > 0 {
 			s.keptUntil = time.Now().Add(s.keepTime())
 			return &pb.UnsavedResults{Cause: err.Error(), Dir: s.attempt.ScratchDir, KeptUntilMs: s.keptUntil.UnixMilli()}
 		}
@@ -210,14 +210,16 @@ func (s *stager) TransferOut(ctx context.Context) *pb.UnsavedResults {
 	return nil
 }
 
-// results returns the stage-outs whose source may exist on this node.
-func (s *stager) results() (results []job.FileCopy) {
+// results returns the stage-outs whose source may exist on this node, and the names of the others.
+func (s *stager) results() (results []job.FileCopy, missing []string) {
 	for _, c := range s.settings.Out {
-		if !s.isMissing(c.From) {
+		if s.isMissing(c.From) {
+			missing = append(missing, c.From)
+		} else {
 			results = append(results, job.FileCopy{From: c.From, To: s.provider.ExpandPattern(s.attempt.Launch, c.To)})
 		}
 	}
-	return results
+	return results, missing
 }
 
 // isMissing reports whether a name certainly does not exist in the scratch directory. It follows no link

@@ -100,6 +100,25 @@ func TestBadInputNamesObjectAndCause(t *testing.T) {
 	}
 }
 
+func TestLinksSurviveButCannotEscape(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "data")
+	s.Cluster = s.WithEnv("RCLONE_TRANSFERS=1", "RCLONE_EXCLUDE=*")
+	s.complete(s.submit("--stage-out=r:s3://data/r", "--wrap", "cd $MUSTER_SCRATCH; mkdir r; echo text >r/file; ln -s file r/link"))
+	if got := s.complete(s.submit("--stage-in=s3://data/r", "--wrap", "cd $MUSTER_SCRATCH/r; readlink link; cat link")); got != "file\ntext\n" {
+		t.Errorf("the job printed %q, want the link and its file", got)
+	}
+
+	victim := t.TempDir()
+	s.store.put("data/evil/a.rclonelink", victim)
+	s.store.put("data/evil/0", randomData(3<<20))
+	s.store.put("data/evil/a/x", "x")
+	state, _ := s.await(s.submit("--no-requeue", "--stage-in=s3://data/evil", "--wrap=true"))
+	if written, err := os.ReadDir(victim); state != "FAILED" || len(written) > 0 || err != nil {
+		t.Errorf("the job is %s, and has written %v (%v)", state, written, err)
+	}
+}
+
 func TestServerDiesDuringTransfer(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "runs")
