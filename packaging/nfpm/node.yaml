@@ -14,10 +14,10 @@ overrides:
       - muster-common (= ${VERSION}-${RELEASE})
       - libc6 (>= ${GLIBC})
     recommends: [squashfs-tools]
-    suggests: [libpmix2]
+    suggests: [libpmix2, rclone]
   rpm:
     depends:
       - muster-common = ${VERSION}-${RELEASE}
       - glibc >= ${GLIBC}
     recommends: [squashfs-tools]
-    suggests: [pmix]
+    suggests: [pmix, rclone]
