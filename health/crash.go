@@ -100,9 +100,9 @@ func (c *Condition) Blame(crash Crash, cleared bool) Blame {
 		return BlameNone
 	case cleared:
 		ended = c.Last
-	case c.IsLasting(), c.BlocksContainers():
+	case c.IsLasting():
 		return BlameLasting
-	case c.Blocks():
+	case c.Blocks(), c.BlocksContainers(): // the latter never counts as lasting, because a job can fill the cache's disk
 		return BlamePresent
 	}
 	if ended <= crash.Started || crash.At.Sub(ended) > lookback {

@@ -176,6 +176,20 @@ func TestCrash_RetriesAreBounded(t *testing.T) {
 	}
 }
 
+func TestContainerFault_ExcusesFewFailures(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(func(j *NewJob) { j.Request.Container = &job.Container{Image: "image"} })
+	for range maxSuspectedFaults + 1 {
+		h.startOnGPU(id, "n1")
+		h.sendActive("n1", health.Finding{Check: health.CheckContainer, Severity: health.SeverityDegraded})
+		h.exit(id, 1)
+		h.sendActive("n1")
+	}
+	if want := append(slices.Repeat([]string{"NODE_FAIL"}, maxSuspectedFaults), "FAILED"); !slices.Equal(h.ends(id), want) {
+		t.Errorf("got %v, want %v", h.ends(id), want)
+	}
+}
+
 func TestCrash_RespectsMaxRestarts(t *testing.T) {
 	h := newRecoveryHarness(t)
 	id := h.submit(func(j *NewJob) {

@@ -104,7 +104,8 @@ func (m *Manager) UserDir(config settings.Cache, uid, gid uint32) (dir string, m
 }
 
 // CreateProbeDir creates an empty directory in the cache that belongs to the daemon, for a test of the node. It
-// replaces the directory of an earlier call, and the caller removes it.
+// replaces the directory of an earlier call, and the caller removes it. It fails if less than half of the file
+// system's reserve is free, since few images would fit.
 func (m *Manager) CreateProbeDir(config settings.Cache) (string, error) {
 	loc := m.locate(config)
 	dir := filepath.Join(loc.root, probeName)
@@ -113,6 +114,13 @@ func (m *Manager) CreateProbeDir(config settings.Cache) (string, error) {
 	}
 	if err := owneddir.Remove(dir); err != nil {
 		return "", err
+	}
+	space, err := loc.space()
+	if err != nil {
+		return "", err
+	}
+	if space.isExhausted {
+		return "", fmt.Errorf("the file system of %s is nearly full; free some space on it", loc.root)
 	}
 	return dir, os.Mkdir(dir, 0o700)
 }
@@ -245,7 +253,8 @@ type space struct {
 	maxBytes int64
 	// shortfall is the number of bytes that must be freed to restore the file system's reserve. It is
 	// negative if there is room.
-	shortfall int64
+	shortfall   int64
+	isExhausted bool // less than half of the reserve is free
 }
 
 func (l *location) space() (space, error) {
@@ -255,8 +264,10 @@ func (l *location) space() (space, error) {
 	}
 	total := int64(fs.Blocks) * int64(fs.Bsize)
 	available := int64(fs.Bavail) * int64(fs.Bsize)
+	reserve := min(total/reserveDivisor, maxReserveBytes)
 	return space{
-		maxBytes:  cmp.Or(int64(l.sizeMB)<<20, total/2),
-		shortfall: min(total/reserveDivisor, maxReserveBytes) - available,
+		maxBytes:    cmp.Or(int64(l.sizeMB)<<20, total/2),
+		shortfall:   reserve - available,
+		isExhausted: available < reserve/2,
 	}, nil
 }

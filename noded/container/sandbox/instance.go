@@ -121,8 +121,12 @@ func (inst *instance) enterRoot(ctx context.Context, spec *container.Spec, root 
 	if err := m.mountDevices(&spec.Devices, slices.Concat(inst.Edits.Mounts, s.Mounts), s.UnshareIPC); err != nil {
 		return err
 	}
+	libraryPath := inst.Edits.LibraryPath
 	if err := m.addDriver(ctx, root, inst.Edits); err != nil {
 		return fmt.Errorf("add device driver: %w", err)
+	}
+	if spec.Options.Name != "" { // a job without GPUs may share the container, and rebuild the loader's cache
+		inst.Edits.LibraryPath = libraryPath
 	}
 	m.createVolumes(root.image.Config.Volumes, s)
 	if err := m.mountUserFiles(spec, s); err != nil {

@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"muster/api"
 	"muster/conf/settings"
 	"muster/health"
@@ -215,7 +217,7 @@ func (c *Check) probe(ctx context.Context, s *settings.Node) (warnings []string,
 	// Root needs no user namespace and can read everything, so it cannot stand in for other users, nor they for it.
 	if user.UID == 0 && c.isMarked(usedByOthers) {
 		user.UID, user.GID = probeID, probeID
-		args = shepherd.AsUserArgs(c.Shepherd, probeID, probeID, nil, args)
+		args = shepherd.AsUserArgs(c.Shepherd, probeID, probeID, pathGroups(dir, binDir), args)
 	}
 	err = handOver(dir, &container.Spec{
 		Options:    job.Container{Image: filepath.Join(dir, "image")},
@@ -244,4 +246,19 @@ func (c *Check) probe(ctx context.Context, s *settings.Node) (warnings []string,
 		return nil, errors.New(strings.Join(lines, "; "))
 	}
 	return nil, fmt.Errorf("%s %s: %w", container.Program, container.ProbeCommand, err)
+}
+
+// pathGroups returns the groups, other than root's, that own the given directories or their parents. A site may open
+// these to its users' group only.
+func pathGroups(dirs ...string) []uint32 {
+	var groups []uint32
+	for _, dir := range dirs {
+		for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+			var stat unix.Stat_t
+			if unix.Stat(dir, &stat) == nil && stat.Gid != 0 && !slices.Contains(groups, stat.Gid) {
+				groups = append(groups, stat.Gid)
+			}
+		}
+	}
+	return groups
 }

@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -71,6 +72,30 @@ func TestNode_ThatCannotStartContainers(t *testing.T) {
 	remount(syscall.MS_RDONLY)
 	wide := sh.run(`sbatch --parsable --wait -N2 -x n4 -o /dev/null --wrap 'srun --container-image=$IMAGE true'`)
 	sh.awaitOutput(`sacct -nXDP -o state,nodelist -j `+wide+` | tail -n 1`, "COMPLETED|n[1,3]")
+}
+
+func TestNode_WithNearlyFullCacheDisk(t *testing.T) {
+	t.Parallel()
+	cache := sharedTempDir(t)
+	mountDisk(t, cache+"/n2", "20m")
+	writeFile(t, cache+"/n2/other", strings.Repeat("x", 20<<20-256<<10))
+	s := newSite(t, fmt.Sprintf("[cache]\ndir = %q\n", cache))
+	sh := s.newShell(t, ordinaryUID())
+	sh.expectFailure(`srun -w n2 --container-image=$IMAGE true`, "is full")
+	sh.awaitOutput("sinfo -R -o %E", "is nearly full")
+	sh.awaitOutput(`sacct -nXP -o state`, "NODE_FAIL")
+}
+
+func TestNode_WhoseCacheIsOpenToOneGroup(t *testing.T) {
+	t.Parallel()
+	const user = 1 // must exist, and differ from the user of the probe
+	cache := sharedTempDir(t)
+	if err := errors.Join(os.Chown(cache, 0, user), os.Chmod(cache, 0o750)); err != nil {
+		t.Skipf("needs root: %v", err)
+	}
+	s := newSite(t, fmt.Sprintf("[cache]\ndir = %q\n", cache))
+	s.newShell(t, user).expect(`srun -Q -w n1 --container-image=$IMAGE echo runs`, "runs")
+	s.newShell(t, 0).expect(`muster doctor | grep -c 'containers cannot' || true`, "0")
 }
 
 func TestNode_WithStaleCDISpecification(t *testing.T) {
