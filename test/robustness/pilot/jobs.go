@@ -101,7 +101,7 @@ in_container() { [ -e /etc/test-image ]; }
 `
 	// See driver.lostResults.
 	stagingOptions = "--stage-in=$dir/dataset --stage-out=result:$dir/marks/%j.result"
-	stagingScript  = `has_data() { cp "$MUSTER_SCRATCH/dataset" "$MUSTER_SCRATCH/result" && : >"$dir/marks/$SLURM_JOB_ID.staged"; }
+	stagingScript  = `has_data() { cat "$MUSTER_SCRATCH/dataset" >"$MUSTER_SCRATCH/result" && : >"$dir/marks/$SLURM_JOB_ID.staged"; }
 `
 )
 
