@@ -38,7 +38,8 @@ func TestCrashesAreRecovered(t *testing.T) {
 	t.Parallel()
 	var checks []health.Check
 	for _, r := range health.Responses() {
-		if r.Lookback > 0 && !slices.Contains(checks, r.Check) {
+		// A container fault cannot crash this job, which uses none. See TestNode_ThatCannotStartContainers.
+		if r.Lookback > 0 && r.Check != health.CheckContainer && !slices.Contains(checks, r.Check) {
 			checks = append(checks, r.Check)
 		}
 	}
