@@ -74,7 +74,8 @@ func discard(userDir *os.File, name string) error {
 	return nil
 }
 
-// RemoveContainers is like Store.Remove for each of a user's Container entries whose label begins with prefix.
+// RemoveContainers removes a user's named containers whose label begins with prefix. Processes that still use one keep
+// its files until they exit. It is not an error if the user has no cache directory.
 func (m *Manager) RemoveContainers(ctx context.Context, config settings.Cache, uid uint32, prefix string) error {
 	loc := m.locate(config)
 	var userDir *os.File

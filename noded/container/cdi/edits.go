@@ -26,7 +26,8 @@ type Edits struct {
 	// Mounts are the driver files and device files, in order.
 	Mounts []job.ContainerMount
 	Hooks  oci.Hooks
-	// Stale says why a specification was ignored in favor of the loaded driver, or is "".
+	// Stale is a warning for administrators if the CDI specification is out of date, and the edits describe the loaded
+	// driver instead. Otherwise it is "".
 	Stale string
 }
 

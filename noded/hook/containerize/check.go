@@ -179,7 +179,8 @@ func (c *Check) update(ctx context.Context) {
 	c.Report([]health.Finding{{Check: health.CheckContainer, Severity: health.SeverityDegraded, Summary: summary}})
 }
 
-// probeWithTimeout starts no probe while the last one hangs, so that a dead disk costs one thread.
+// probeWithTimeout runs the probe, and fails if it takes longer than container.ProbeTimeout. If an earlier probe is still
+// blocked, it waits for that one instead, so that a dead disk does not accumulate blocked threads.
 func (c *Check) probeWithTimeout(ctx context.Context, s *settings.Node) probeResult {
 	if c.running == nil {
 		done := make(chan probeResult, 1)

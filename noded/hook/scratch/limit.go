@@ -27,7 +27,7 @@ const (
 	reserveDivisor   = 40
 	maxReserveBytes  = 2 << 30
 	maxReserveInodes = 10000
-	// A job that uses less than 1/culpritDivisor of a disk is not the reason why it is full.
+	// Only a job that uses at least 1/culpritDivisor of a nearly full disk is terminated to free space on it.
 	culpritDivisor = 10
 )
 

@@ -147,7 +147,7 @@ func TestSquashfs_OverwritingSparesRunningStep(t *testing.T) {
 	requirePrograms(t, "mksquashfs", "unsquashfs")
 	sh := newSite(t, "").newShell(t, ordinaryUID())
 	sh.run(`for name in a b; do srun -Q -w n1 --container-image=$IMAGE --container-save=$name.sqsh sh -c "echo $name > /file"; done`)
-	wait := sh.start(`srun -Q -w n1 --container-image=./a.sqsh --container-mounts=.:/work bash -c 'echo > /work/ready; until [ -e /work/done ]; do sleep 0.1; done; cat /file'`)
+	wait := sh.start(`srun -Q -w n1 --container-image=./a.sqsh --container-mounts=.:/host bash -c 'echo > /host/ready; until [ -e /host/done ]; do sleep 0.1; done; cat /file'`)
 	sh.awaitFile("ready")
 	sh.expect(`cp b.sqsh a.sqsh; srun -Q -w n1 --container-image=./a.sqsh cat /file; touch done`, "b")
 	if out := wait(); out.Stdout != "a\n" {
