@@ -25,6 +25,9 @@ var (
 	// MethodScript returns a job's script or environment.
 	MethodScript = Method[*ScriptRequest, *ScriptReply]{
 		Name: "job.script", ReadOnly: true, Read: ReadLinearizable, OwnerOnly: true, AllowsTokens: true}
+	// MethodOriginal returns what is needed to submit a job again.
+	MethodOriginal = Method[*OriginalRequest, *Original]{
+		Name: "job.original", ReadOnly: true, Read: ReadLinearizable, OwnerOnly: true, AllowsTokens: true}
 	// MethodWhy explains why a job is pending.
 	MethodWhy = Method[*WhyRequest, *WhyReply]{
 		Name: "job.why", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
@@ -250,7 +253,7 @@ var (
 // methods lists the declarations above.
 var methods = []AnyMethod{
 	MethodSubmit, MethodCancel, MethodUpdateJob, MethodControlJob, MethodWaitJob, MethodJobs,
-	MethodScript, MethodWhy, MethodTransfers, MethodPinImage, MethodCrontab, MethodSetCrontab,
+	MethodScript, MethodOriginal, MethodWhy, MethodTransfers, MethodPinImage, MethodCrontab, MethodSetCrontab,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
 	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,

@@ -1,6 +1,9 @@
 package api
 
-import "muster/job"
+import (
+	"muster/internal/taskset"
+	"muster/job"
+)
 
 // SubmitRequest submits a batch job, a job array, or the components of a heterogeneous job. Script
 // and Environment are shared by all components.
@@ -23,6 +26,35 @@ type SubmitJob struct {
 	HasPriority bool         `wire:"5"`
 	Priority    uint32       `wire:"6"`
 	Requeue     job.TriState `wire:"7"` // --requeue, --no-requeue or the cluster's default
+	// Bounds, if set, replaces the bounds that follow from Array. Tasks that run again must see those of
+	// their original array, because scripts divide their work by them.
+	Bounds *job.ArrayBounds `wire:"170"`
+}
+
+// OriginalRequest asks how a job was submitted.
+type OriginalRequest struct {
+	Job JobRef `wire:"1"`
+	// ForRerun also asks for the environment and the outcome of an array's tasks, which only the owner gets.
+	ForRerun bool `wire:"2"`
+}
+
+// Original describes the submission of a job, an array or a whole heterogeneous job.
+type Original struct {
+	Job     string       `wire:"1"` // 12 or 12_3
+	Request *job.Request `wire:"2"` // of the first component, with any later updates
+	IsOwn   bool         `wire:"3"` // the caller owns the job
+	// WasUpdated is set if the job was changed after its submission.
+	WasUpdated bool `wire:"4"`
+
+	Script      []byte `wire:"5"` // empty if the job had none, or it is no longer stored
+	Environment []byte `wire:"6"`
+	// LacksEnvironment is set if the environment is no longer stored.
+	LacksEnvironment bool `wire:"7"`
+
+	Array job.Array `wire:"8"` // Task is job.NoTask for a whole array, and Pending is nil
+	// Failed holds the array's tasks that have failed, and Unfinished counts those that may yet fail.
+	Failed     *taskset.Set `wire:"9"`
+	Unfinished uint32       `wire:"10"`
 }
 
 // SubmitReply is the response to a SubmitRequest. Messages are lines for the user's stderr.

@@ -131,6 +131,9 @@ type ArrayBounds struct {
 	Min   uint32 `wire:"2"`
 	Max   uint32 `wire:"3"`
 	Step  uint32 `wire:"4"`
+	// Submitted is the number of tasks of an array that repeats a part of another, whose bounds it has.
+	// It is 0 for other arrays.
+	Submitted uint32 `wire:"170"`
 }
 
 // Het describes a job's membership in a heterogeneous job.
@@ -480,6 +483,11 @@ type Step struct {
 	QueueKey uint64 `wire:"86"`
 	// AutoResume is set if srun launches the step again after a node failure.
 	AutoResume bool `wire:"120"`
+	// TaskNodes holds the index in Nodes of each task's node. It is set only if the step has several nodes
+	// and each task has an output file of its own.
+	TaskNodes []uint32 `wire:"170"`
+	// JobName is the value of %x in Stdout and Stderr, which srun takes from its options or environment.
+	JobName string `wire:"171"`
 }
 
 // IsTerminal reports whether the job is completely finished: it has ended, all its nodes have
@@ -514,6 +522,17 @@ func (j *Job) Tasks() *taskset.Set {
 	}
 	return taskset.Of(int(j.Array.Task))
 }
+
+// TaskCount returns the number of array tasks that the record stands for, or 1 for another job.
+func (j *Job) TaskCount() int {
+	if j.IsArrayMeta() {
+		return j.Array.Pending.Len()
+	}
+	return 1
+}
+
+// HasFailed reports whether the job has ended in a failure and will not be requeued.
+func (j *Job) HasFailed() bool { return j.State.IsFailure() && !j.IsRequeuing() }
 
 // IsUnlistedTask reports whether the record holds array tasks that a user cancelled before they
 // started, while the rest of the array stayed pending. Slurm keeps no job record for such tasks,

@@ -72,6 +72,19 @@ type Request struct {
 	Recovery RecoveryOptions `wire:"110"`
 
 	Container *Container `wire:"150"` // nil unless a container option was given
+
+	Invocation *Invocation `wire:"170"` // nil except in the first component of a job of sbatch or the REST API
+}
+
+// Invocation holds the sources of a batch job's options other than its script, so that the job can be
+// submitted again. Unlike Request.SubmitLine, it is exact.
+type Invocation struct {
+	// Options holds sbatch's options, one in each element, with ":" between heterogeneous job components.
+	Options []string `wire:"1"`
+	// Variables holds the input variables that were set, such as SBATCH_ACCOUNT, as NAME=value.
+	Variables        []string `wire:"2"`
+	Independent      bool     `wire:"3"` // components inherit no options
+	IgnoreDirectives bool     `wire:"4"` // the script's #SBATCH lines have no effect
 }
 
 // Staging lists the files to copy between a job's scratch directory on its nodes ($MUSTER_SCRATCH)

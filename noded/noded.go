@@ -117,7 +117,7 @@ type Config struct {
 	Panics *panics.Guard
 	// Level, if set, is the level of Log, which the leader can change (scontrol setdebug).
 	Level *slog.LevelVar
-	// LogBuffer, if set, holds the recent output of Log for `muster logs`.
+	// LogBuffer, if set, holds the recent output of Log for `muster logs --daemons`.
 	LogBuffer *logbuf.Log
 }
 

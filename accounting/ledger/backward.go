@@ -24,7 +24,11 @@ type BackwardScan struct {
 	From, To job.Time // the jobs ended in [From, To); a bound of 0 is open
 	User     string   // a name or UID; if set, other users' jobs may be skipped
 	After    Position
-	Limit    int // the number of records to read at most
+	Limit    int // the number of records to read at most, apart from MoreTasks
+	// MoreTasks is the number of records that do not count toward Limit if the scan has already met their
+	// array.
+	MoreTasks int
+	Array job.ID // if set, only this array's records are read, in the reverse order of their numbers
 }
 
 // JobsBackward calls f with the number and job of the selected records, month by month from the newest,
@@ -38,7 +42,13 @@ func (l *Ledger) JobsBackward(ctx context.Context, scan BackwardScan, f func(uin
 		return Position{}, err
 	}
 	scan.From = max(scan.From, l.retention.Load().Jobs)
+	arrays := map[job.ID]bool{}
 	visit := l.jobVisitor(func(n uint64, j *job.Job) bool {
+		if arrays[j.Array.JobID] && scan.MoreTasks > 0 {
+			scan.MoreTasks--
+			scan.Limit++
+		}
+		arrays[j.Array.JobID] = j.Array.JobID != 0
 		f(n, j)
 		return true
 	})
@@ -46,14 +56,14 @@ func (l *Ledger) JobsBackward(ctx context.Context, scan BackwardScan, f func(uin
 	for _, s := range slices.Backward(segments) {
 		meta := s.currentMeta()
 		isDone := scan.After.Number != 0 && scan.After.Number <= meta.Before
-		if isDone || meta.Last == meta.Before || s.canSkip(scan.From, scan.To) {
+		if isDone || meta.Last == meta.Before || s.canSkip(scan.From, scan.To) || scan.Array != 0 && !s.mayContain([]job.ID{scan.Array}) {
 			continue
 		}
 		position := Position{End: s.monthEnd(), Number: meta.Last}
 		if scan.After.Number != 0 && scan.After.Number <= meta.Last {
 			position = scan.After
 		}
-		if s.isPacked() && !isFirst {
+		if s.isPacked() && !isFirst && scan.Array == 0 {
 			return position, nil
 		}
 		isFirst = false
@@ -92,6 +102,9 @@ func (s *segment) monthEnd() job.Time {
 
 // readBackward returns the next chunk of the selected records that follow position.
 func (s *segment) readBackward(scan *BackwardScan, position Position) (entries []entry, hasMore bool, err error) {
+	if scan.Array != 0 {
+		return s.readArrayBackward(scan.Array, position)
+	}
 	bucket := bucketEnd
 	var prefix []byte
 	if scan.User != "" {
@@ -126,6 +139,33 @@ func (s *segment) readBackward(scan *BackwardScan, position Position) (entries [
 				tx.fail("an index refers to missing record %d", binary.BigEndian.Uint64(key[8:]))
 			}
 			entries = append(entries, entry{bytes.Clone(key), bytes.Clone(record)})
+			size += len(record)
+		}
+		return nil
+	})
+	return entries, hasMore, err
+}
+
+// readArrayBackward is like readBackward for the records of an array. Their index lacks the end time, so
+// the positions of records have the End 0.
+func (s *segment) readArrayBackward(array job.ID, position Position) (entries []entry, hasMore bool, err error) {
+	if position.End != 0 {
+		position.Number++ // the position precedes the segment's records
+	}
+	err = s.view(func(tx *transaction) error {
+		prefix := idKey(array)
+		size := 0
+		for indexKey := range tx.table(bucketArray).before(slices.Concat(prefix, uint64Key(position.Number))) {
+			number, ok := bytes.CutPrefix(indexKey, prefix)
+			hasMore = ok && (len(entries) == readChunk || size >= readChunkBytes)
+			if !ok || hasMore {
+				break
+			}
+			record := tx.table(bucketRecord).get(number)
+			if record == nil {
+				tx.fail("an index refers to missing record %d", binary.BigEndian.Uint64(number))
+			}
+			entries = append(entries, entry{slices.Concat(uint64Key(0), number), bytes.Clone(record)})
 			size += len(record)
 		}
 		return nil

@@ -46,3 +46,13 @@ func StepName(s job.StepID) string {
 	}
 	return fmt.Sprint(uint32(s))
 }
+
+// ParseOneJobRef parses the ID of one job, array, task or component. The error is an api.ErrInvalid.
+func ParseOneJobRef(id string) (api.JobRef, error) {
+	if !strings.ContainsAny(id, "[.") { // a list of tasks could be long
+		if refs, err := ParseJobRefs(id); err == nil && len(refs) == 1 && refs[0].ID != 0 {
+			return refs[0], nil
+		}
+	}
+	return api.JobRef{}, api.Errorf(api.ErrInvalid, "invalid job ID %.64q: use the form 12, 12_3 or 12+1", id)
+}

@@ -25,6 +25,7 @@ type JobPage struct {
 	StandingNotes []string     `json:"standing_notes,omitempty" doc:"The standing in the words of muster why."`
 
 	CanReadOutput bool `json:"can_read_output" doc:"The caller owns the job or is an operator. The file's permissions still apply."`
+	CanReadScript bool `json:"can_read_script" doc:"The job is a batch job, and the caller owns it or is an operator."`
 }
 
 // JobDetails holds the options of a job that its JobSummary lacks.
@@ -50,6 +51,25 @@ type JobDetails struct {
 type JobArray struct {
 	States []JobArrayState `json:"states"`
 	Tasks  []JobSummary    `json:"tasks" doc:"At most 50: failed tasks, then running, pending and other tasks."`
+	Failures []JobArrayFailure `json:"failures" doc:"The failed tasks by cause, the largest group first. Canceled tasks have not failed."`
+}
+
+// JobArrayFailure is a group of array tasks that failed for the same cause.
+type JobArrayFailure struct {
+	Cause string `json:"cause"`
+	Title string `json:"title" doc:"The cause in plain words."`
+	Count int `json:"count"`
+	Indexes string `json:"indexes" doc:"As in sbatch --array."`
+	Example string `json:"example" doc:"The ID of the task with the lowest index."`
+	Nodes []JobArrayNodeFailure `json:"nodes" doc:"The 10 nodes with the most of these failures."`
+	MoreNodes int `json:"more_nodes"`
+}
+
+// JobArrayNodeFailure is the part of a JobArrayFailure that happened on one node.
+type JobArrayNodeFailure struct {
+	Node string `json:"node" doc:"The node that failed, or else the task's first node."`
+	Count int `json:"count"`
+	Indexes string `json:"indexes" doc:"As in sbatch --array."`
 }
 
 // JobArrayState is the number of an array's tasks in one state.
@@ -217,27 +237,4 @@ type JobGPU struct {
 	Percent       *uint32 `json:"percent,omitempty"`
 	MemoryMB      uint32  `json:"memory_mb,omitempty"`
 	TotalMemoryMB uint32  `json:"total_memory_mb,omitempty"`
-}
-
-// MaxJobOutputBytes bounds JobOutputQuery.Limit.
-const MaxJobOutputBytes = 256 << 10
-
-// JobOutputQuery selects a part of the output of a job's batch script.
-type JobOutputQuery struct {
-	JobPageQuery
-	Stream string `json:"stream" query:"stream" enum:"stdout,stderr" default:"stdout"`
-	Offset int64  `json:"offset" query:"offset" minimum:"-1" default:"-1" doc:"In bytes. -1 selects the end of the file."`
-	Limit  uint32 `json:"limit" query:"limit" minimum:"4" maximum:"262144" default:"65536" doc:"In bytes."`
-}
-
-// JobOutput is a part of an output file.
-type JobOutput struct {
-	Path       string `json:"path"`
-	Exists     bool   `json:"exists"`
-	Size       int64  `json:"size" doc:"Of the file, in bytes."`
-	Offset     int64  `json:"offset" doc:"Of text, in bytes."`
-	NextOffset int64  `json:"next_offset" doc:"The offset at which to continue."`
-	Text       string `json:"text" doc:"Untrusted. Invalid UTF-8 is replaced with U+FFFD, and control characters are kept."`
-	Truncated  bool   `json:"truncated" doc:"The file has become shorter than the requested offset, so text is its end."`
-	Complete   bool   `json:"complete" doc:"The job has finished, and text reaches the end of the file."`
 }

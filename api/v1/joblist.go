@@ -1,6 +1,7 @@
 package v1
 
-// JobSummary describes a job in a list. The tasks of an array that have not started share one summary.
+// JobSummary describes a job in a list. The tasks of an array that have not started share one summary, and in
+// a JobList all of its tasks do.
 type JobSummary struct {
 	ID               string `json:"id" doc:"The ID for use in paths: 12, 12_3 or 12+1. For the pending tasks of an array, it is the array's ID."`
 	JobID            uint32 `json:"job_id" doc:"The number of the job's own record, like SLURM_JOB_ID."`
@@ -34,6 +35,8 @@ type JobSummary struct {
 	ExitCode              *uint32  `json:"exit_code,omitempty" doc:"Set once a job that started has ended."`
 	Signal                uint8    `json:"signal,omitempty" doc:"The signal that killed the batch script."`
 
+	Tasks *JobStateCounts `json:"tasks,omitempty" doc:"Set if the summary stands for an array in a JobList. It counts the searched tasks that match all filters except state. The other fields describe one of the matching tasks: a running, pending, failed, canceled or completed one, in that order."`
+
 	CanModify  bool `json:"can_modify" doc:"The caller may cancel, hold, release or requeue the job."`
 	CanRequeue bool `json:"can_requeue" doc:"The job is a batch job that allows requeuing, has started, and is still in the controller's memory."`
 }
@@ -47,6 +50,7 @@ type JobSearch struct {
 	Account   string `json:"account" query:"account" doc:"Includes its sub-accounts."`
 	Partition string `json:"partition" query:"partition"`
 	Node      string `json:"node" query:"node" doc:"Only jobs that run or ran on this node."`
+	Array uint32 `json:"array" query:"array" doc:"List the tasks of the array with this ID."`
 	Reason    string `json:"reason" query:"reason" doc:"Only jobs that are pending for this reason, such as Resources."`
 	Since     int64  `json:"since" query:"since" minimum:"0" doc:"Omit jobs that ended before this time."`
 	Until     int64  `json:"until" query:"until" minimum:"0" doc:"Only jobs that ended before this time."`
@@ -72,7 +76,8 @@ type JobList struct {
 	HistoryError   string         `json:"history_error,omitempty" doc:"Why the history could not be read. Only the jobs in the controller's memory were searched."`
 }
 
-// JobStateCounts counts jobs by the state groups of JobSearch. The pending tasks of an array count as one.
+// JobStateCounts counts jobs by the state groups of JobSearch. In the counts of a JobList, an
+// array counts once in each group in which it has tasks.
 type JobStateCounts struct {
 	Running   int `json:"running"`
 	Pending   int `json:"pending"`

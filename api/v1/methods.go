@@ -35,6 +35,10 @@ var (
 	MethodJobTelemetry = View[JobTelemetryQuery, JobTelemetry]{Name: "view.job.telemetry", Read: api.ReadLive}
 	// MethodJobOutput returns a part of a job's output.
 	MethodJobOutput = View[JobOutputQuery, JobOutput]{Name: "view.job.output", Read: api.ReadLive, OwnerOnly: true}
+	// MethodJobOutputFiles lists a job's output files.
+	MethodJobOutputFiles = View[JobOutputFilesQuery, JobOutputFiles]{Name: "view.job.output.files", Read: api.ReadLive, OwnerOnly: true}
+	// MethodJobOutputSearch searches one of a job's output files.
+	MethodJobOutputSearch = View[JobOutputSearch, JobOutputMatches]{Name: "view.job.output.search", Read: api.ReadLive, OwnerOnly: true}
 	// MethodSubmitChoices returns what the caller can choose when submitting a job.
 	MethodSubmitChoices = View[struct{}, SubmitChoices]{Name: "view.submit_choices", Read: api.ReadLocal}
 	// MethodNodeList lists nodes.

@@ -1,27 +1,55 @@
 package main
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
-	"maps"
-	"slices"
+	"io"
+	"math"
+	"math/rand/v2"
+	"text/tabwriter"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
-	"muster/internal/hostlist"
-	"muster/internal/timezone"
-	"muster/job"
+	"muster/internal/english"
+	"muster/internal/retry"
+	"muster/internal/termfilter"
+)
+
+const (
+	followInterval = time.Second
+	// followPatience is how long --follow waits for a cluster or a node that does not respond.
+	followPatience = 15 * time.Minute
+	// firstReadBytes makes the first screen appear sooner than a full read would.
+	firstReadBytes = 64 << 10
+	// maxTailBytes bounds the search for the last lines of a file.
+	maxTailBytes = 16 << 20
 )
 
 func logsCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "logs",
-		Usage:     "show recent controller and node log lines about a job (operators only)",
-		UsageText: "muster logs JOB",
-		Description: "Each daemon keeps its last few megabytes of log lines in memory, including those below its log\n" +
-			"level. Timestamps come from each host's clock and are shown in the cluster's time zone.",
+		Usage:     "show or follow the output of a job",
+		UsageText: "muster logs [-f] [--tail LINES] [--file NAME] JOB\nmuster logs --list JOB\nmuster logs --daemons JOB",
+		Description: "Prints the output files of a job of any age: the batch script's output and errors, and the files of\n" +
+			"srun --output and --error. If there are several, each has a header. JOB is 12, 12_3 or 12+1. The files\n" +
+			"are read on the job's nodes with your rights, and only for the job's owner and operators.\n\n" +
+			"Colors and progress bars are kept. Other control sequences are removed, unless --raw is given.\n\n" +
+			"--daemons shows operators what the controllers and nodes have logged about the job instead. Each daemon\n" +
+			"keeps its last few megabytes of log lines in memory, including those below its log level.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "wait for more output until the job has finished"},
+			&cli.UintFlag{Name: "tail", Aliases: []string{"n"}, Usage: "begin with the last `LINES` of each file, within its last 16 MiB", DefaultText: "all"},
+			&cli.StringFlag{Name: "file", Usage: "show only the file `NAME` of --list, such as stderr or 0.stdout.3, or all files of a step, such as 0"},
+			&cli.BoolFlag{Name: "list", Aliases: []string{"l"}, Usage: "list the files with their names and sizes"},
+			&cli.BoolFlag{Name: "raw", Usage: "print the exact bytes, which can control your terminal"},
+			&cli.BoolFlag{Name: "json", Usage: "print a JSON object for each file of --list, or for each part of the output"},
+			&cli.BoolFlag{Name: "daemons", Usage: "show the daemons' recent log lines about the job (operators only)"},
+		},
 		Action: showLogs,
 	}
 }
@@ -30,54 +58,322 @@ func showLogs(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 1, 1, "a job ID"); err != nil {
 		return err
 	}
-	refs, err := slurm.ParseJobRefs(c.Args().First())
+	for _, pair := range [][2]string{
+		{"daemons", "follow"}, {"daemons", "tail"}, {"daemons", "file"}, {"daemons", "list"}, {"daemons", "raw"},
+		{"list", "follow"}, {"list", "tail"}, {"list", "raw"},
+	} {
+		if c.IsSet(pair[0]) && c.IsSet(pair[1]) {
+			return fmt.Errorf("--%s cannot be combined with --%s", pair[0], pair[1])
+		}
+	}
+	if c.Bool("daemons") {
+		return showDaemonLogs(c)
+	}
+	client, err := api.Connect()
 	if err != nil {
 		return err
 	}
-	// Include requeued attempts, which may have run on other nodes.
-	query := &api.AcctQuery{Filter: api.JobQuery{Jobs: refs}, Duplicates: true}
-	list := new(api.JobList)
-	if err := invoke(api.MethodAccounting, query, list); err != nil {
+	defer client.Close()
+	reader := &logReader{c: c, client: client, job: v1.JobPageQuery{ID: c.Args().First()}, positions: map[string]*logPosition{}, reported: map[string]bool{}}
+	if c.Bool("list") {
+		return reader.printList()
+	}
+	err = reader.run()
+	return errors.Join(err, reader.endFile())
+}
+
+// logReader prints the output files of one job.
+type logReader struct {
+	c      *cli.Context
+	client *api.Client
+	job    v1.JobPageQuery
+
+	positions map[string]*logPosition // by path, because names change with each attempt
+	reported  map[string]bool         // the warnings so far
+	hasListed bool                    // the files that existed at the start have been printed
+	hasFailed bool                    // a file could not be shown
+
+	filter    termfilter.Filter
+	current   string // path of the file that was printed last
+	isMidLine bool
+}
+
+// logPosition says how far a file has been printed.
+type logPosition struct {
+	query   v1.JobOutputQuery
+	attempt uint32
+}
+
+// run prints the files once or, with --follow, until the job has finished or the user interrupts.
+func (r *logReader) run() error {
+	lastSuccess := time.Now()
+	for {
+		list, err := r.printNew()
+		switch {
+		case r.c.Err() != nil && r.c.Bool("follow"):
+			return nil
+		case err == nil && (list.Complete || !r.c.Bool("follow")):
+			return r.conclude(list)
+		case err == nil:
+			lastSuccess = time.Now()
+			r.hasListed = true
+		case !r.c.Bool("follow") || !isTransient(err) || time.Since(lastSuccess) > followPatience:
+			return err
+		default:
+			r.warn("%v; retrying", err)
+		}
+		retry.Wait(r.c.Context, followInterval/2+rand.N(followInterval))
+	}
+}
+
+// isTransient reports whether an RPC may succeed later.
+func isTransient(err error) bool {
+	if rejection, ok := errors.AsType[*api.Error](err); ok {
+		return rejection.IsRetryable()
+	}
+	_, isOutputError := errors.AsType[outputError](err)
+	return !isOutputError
+}
+
+// outputError is a failure to write to standard output.
+type outputError struct{ error }
+
+// conclude explains why nothing or not everything was printed.
+func (r *logReader) conclude(list *v1.JobOutputFiles) error {
+	switch {
+	case r.hasFailed:
+		return fmt.Errorf("some output of job %s could not be shown", r.job.ID)
+	case list.Total == 0 && list.Complete:
+		return fmt.Errorf("job %s has no output files: it never started, or wrote only to the terminal of srun or salloc", r.job.ID)
+	case list.Total == 0 && r.c.IsSet("file"):
+		return fmt.Errorf("job %s has no output file named %q yet; see muster logs --list %[1]s", r.job.ID, r.c.String("file"))
+	case list.Total == 0:
+		r.warn("job %s has no output files yet; wait for them with --follow", r.job.ID)
+	}
+	return nil
+}
+
+// eachFile calls visit for all selected files, and returns the first page of their list.
+func (r *logReader) eachFile(visit func(*v1.JobOutputFiles, v1.JobOutputFile) error) (*v1.JobOutputFiles, error) {
+	query := &v1.JobOutputFilesQuery{JobPageQuery: r.job, File: r.c.String("file")}
+	var first *v1.JobOutputFiles
+	for {
+		list, err := readView(r.client, v1.MethodJobOutputFiles, query)
+		if err != nil {
+			return nil, err
+		}
+		if first == nil {
+			first = list
+		}
+		for _, file := range list.Files {
+			if err := errors.Join(visit(list, file), r.c.Err()); err != nil {
+				return nil, err
+			}
+		}
+		query.Skip += len(list.Files)
+		if query.Skip >= list.Total || len(list.Files) == 0 {
+			return first, nil
+		}
+	}
+}
+
+var fileProblems = map[string]string{
+	v1.FileMissing:    "does not exist",
+	v1.FileDenied:     "permission denied",
+	v1.FileNotRegular: "not a regular file",
+	v1.FileUnknown:    "unknown",
+}
+
+func (r *logReader) printList() error {
+	table := tabwriter.NewWriter(r.c.App.Writer, 0, 0, 2, ' ', 0)
+	if !r.c.Bool("json") {
+		fmt.Fprintln(table, "NAME\tBYTES\tNODE\tPATH")
+	}
+	_, err := r.eachFile(func(_ *v1.JobOutputFiles, file v1.JobOutputFile) error {
+		if r.c.Bool("json") {
+			return printJSONLine(r.c.App.Writer, file)
+		}
+		size := fileProblems[file.Status]
+		if file.Status == v1.FileOK {
+			size = fmt.Sprint(file.Size)
+		}
+		_, err := fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", file.Name, size, file.Node, printable(file.Path))
+		return err
+	})
+	if err != nil {
 		return err
 	}
-	requested := map[job.ID]*api.LogsRequest{}
-	for i := range list.Jobs {
-		r := &list.Jobs[i]
-		if requested[r.ID] == nil {
-			requested[r.ID] = &api.LogsRequest{Job: r.ID}
-		}
-		nodes, err := hostlist.Expand(r.Nodes)
-		if err != nil {
-			return fmt.Errorf("nodes of job %d: %w", r.ID, err)
-		}
-		requested[r.ID].Nodes = append(requested[r.ID].Nodes, nodes...)
-	}
-	if len(requested) == 0 {
-		return fmt.Errorf("job %s not found", c.Args().First())
-	}
-	for _, id := range slices.Sorted(maps.Keys(requested)) {
-		if err := showJobLogs(c, requested[id]); err != nil {
+	return table.Flush()
+}
+
+// printNew prints what has been added to the files since the last call. A file that cannot be read does not
+// hold up the others.
+func (r *logReader) printNew() (*v1.JobOutputFiles, error) {
+	var postponed error
+	list, err := r.eachFile(func(list *v1.JobOutputFiles, file v1.JobOutputFile) error {
+		err := r.printFile(list, file)
+		rejection, ok := errors.AsType[*api.Error](err)
+		switch {
+		case !ok || rejection.Kind == api.ErrUnavailable:
 			return err
+		case rejection.IsRetryable() && r.c.Bool("follow"):
+			postponed = err
+		case rejection.Hint != "":
+			r.fail("%v: %s", err, rejection.Hint)
+		default:
+			r.fail("%v", err)
+		}
+		return nil
+	})
+	return list, errors.Join(err, postponed)
+}
+
+func (r *logReader) printFile(list *v1.JobOutputFiles, file v1.JobOutputFile) error {
+	position := r.positions[file.Path]
+	isUnchanged := position != nil && file.Status == v1.FileOK && file.Size == position.query.Offset && position.attempt == list.Attempt
+	switch {
+	case isUnchanged:
+		return nil
+	case file.Status == v1.FileNotRegular:
+		r.warn("%s went to %s, which is not a regular file", file.Name, printable(file.Path))
+		return nil
+	case file.Status == v1.FileMissing:
+		r.reportMissing(list, file)
+		return nil
+	case position == nil:
+		position = &logPosition{query: v1.JobOutputQuery{Limit: firstReadBytes, Raw: !r.c.Bool("json") || r.c.Bool("raw")}}
+		position.query.JobOutputFileQuery = v1.JobOutputFileQuery{JobPageQuery: r.job, File: file.Name}
+		if r.c.IsSet("tail") && !r.hasListed {
+			offset, err := r.findTail(position.query, r.c.Uint("tail"))
+			if err != nil {
+				return err
+			}
+			position.query.Offset = offset
+		}
+		r.positions[file.Path] = position
+	}
+	position.attempt = list.Attempt
+	position.query.File = file.Name
+	for end := int64(-1); r.c.Err() == nil; {
+		part, err := readView(r.client, v1.MethodJobOutput, &position.query)
+		switch {
+		case err != nil, part.Path != file.Path: // a new attempt has taken over the name
+			return err
+		case !part.Exists:
+			r.reportMissing(list, file)
+			return nil
+		case part.Truncated:
+			fmt.Fprintf(r.c.App.ErrWriter, "muster: %s was truncated or replaced; showing it from the beginning\n", printable(file.Path))
+		}
+		if err := r.printPart(file, part, list.Total > 1); err != nil {
+			return outputError{err}
+		}
+		position.query.Continue(part)
+		position.query.Limit = v1.MaxJobOutputBytes
+		if end < 0 {
+			end = part.Size // a file that grows quickly must not keep the command forever
+		}
+		if part.NextOffset >= end || part.NextOffset == part.Offset {
+			break
 		}
 	}
 	return nil
 }
 
-// showJobLogs prints the log lines of one job and warns about daemons that did not respond.
-func showJobLogs(c *cli.Context, q *api.LogsRequest) error {
-	slices.Sort(q.Nodes)
-	q.Nodes = slices.Compact(q.Nodes)
-	reply := new(api.LogsReply)
-	if err := invoke(api.MethodLogs, q, reply); err != nil {
-		return err
+// reportMissing reports a file that does not exist, unless the job may yet create it.
+func (r *logReader) reportMissing(list *v1.JobOutputFiles, file v1.JobOutputFile) {
+	switch {
+	case r.positions[file.Path] != nil && r.positions[file.Path].query.Offset > 0:
+		r.warn("%s has been deleted", printable(file.Path))
+	case list.Complete:
+		r.fail("%s does not exist on node %s", printable(file.Path), file.Node)
+	case !r.c.Bool("follow"):
+		r.warn("%s does not exist on node %s", printable(file.Path), file.Node)
 	}
-	zone := timezone.LoadOrUTC(reply.Zone)
-	out := &linePrinter{out: c.App.Writer}
-	for _, l := range reply.Lines {
-		out.printf("%s %s %s", l.At.Std().In(zone).Format("2006-01-02T15:04:05.000"), printable(l.From), printable(l.Text))
+}
+
+// findTail returns the offset of the last lines of a file.
+func (r *logReader) findTail(query v1.JobOutputQuery, lines uint) (int64, error) {
+	query.Offset = -1
+	query.Raw = true
+	for end := int64(math.MaxInt64); ; {
+		part, err := readView(r.client, v1.MethodJobOutput, &query)
+		if err != nil {
+			return 0, err
+		}
+		if lines == 0 {
+			return part.Size, nil
+		}
+		for i := len(part.Data) - 1; i >= 0; i-- {
+			if next := part.Offset + int64(i) + 1; part.Data[i] == '\n' && next < part.Size && next <= end {
+				if lines--; lines == 0 {
+					return next, nil
+				}
+			}
+		}
+		if part.Offset == 0 || !part.Exists || part.Size-part.Offset >= maxTailBytes {
+			return part.Offset, nil
+		}
+		end = part.Offset
+		query.Offset = max(end-v1.MaxJobOutputBytes, 0)
+		query.Limit = v1.MaxJobOutputBytes
 	}
-	for _, name := range reply.Unresponsive {
-		fmt.Fprintf(c.App.ErrWriter, "muster: %s did not respond; its log lines for job %d are missing\n", name, q.Job)
+}
+
+func (r *logReader) printPart(file v1.JobOutputFile, part *v1.JobOutput, hasHeader bool) error {
+	switch {
+	case part.NextOffset == part.Offset:
+		return nil
+	case r.c.Bool("json"):
+		return printJSONLine(r.c.App.Writer, part)
 	}
-	return out.err
+	out := r.c.App.Writer
+	if file.Path != r.current && (hasHeader || r.current != "") {
+		if err := r.endFile(); err != nil {
+			return err
+		}
+		if r.isMidLine {
+			io.WriteString(out, "\n") // an error repeats itself below
+		}
+		fmt.Fprintf(out, "==> %s: %s <==\n", file.Name, printable(file.Path))
+	}
+	r.current = file.Path
+	r.isMidLine = part.Data[len(part.Data)-1] != '\n'
+	data := part.Data
+	if !r.c.Bool("raw") {
+		data = r.filter.Append(nil, data)
+	}
+	_, err := out.Write(data)
+	return err
+}
+
+// endFile undoes what the last file has done to the terminal.
+func (r *logReader) endFile() (err error) {
+	if reset := r.filter.Finish(nil); len(reset) > 0 {
+		_, err = r.c.App.Writer.Write(reset)
+	}
+	return err
+}
+
+// printJSONLine prints a value on one line, without the C1 control characters, which JSON does not escape.
+func printJSONLine(out io.Writer, value any) error {
+	line, err := json.Marshal(value)
+	if err == nil {
+		_, err = fmt.Fprintln(out, termfilter.Plain(line))
+	}
+	return err
+}
+
+// warn prints a message once.
+func (r *logReader) warn(format string, args ...any) {
+	if text := english.Printable(fmt.Sprintf(format, args...)); !r.reported[text] {
+		r.reported[text] = true
+		fmt.Fprintln(r.c.App.ErrWriter, "muster:", text)
+	}
+}
+
+// fail is like warn, but also makes the command fail in the end.
+func (r *logReader) fail(format string, args ...any) {
+	r.hasFailed = true
+	r.warn(format, args...)
 }

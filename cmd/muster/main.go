@@ -74,6 +74,7 @@ func newApp() *cli.App {
 			policyCommand(),
 			quotaCommand(),
 			reportCommand(),
+			rerunCommand(),
 			restoreCommand(),
 			sim.Command(),
 			tokenCommand(),

@@ -294,7 +294,8 @@ func (l *Ledger) JobsBackward(ctx context.Context, scan service.HistoryScan, f f
 	}
 	var next ledger.Position
 	readDisk := func(yield func(uint64, *job.Job) bool) (err error) {
-		onDisk := ledger.BackwardScan{From: scan.From, To: scan.To, User: scan.User, After: ledger.Position(scan.After), Limit: scan.Limit}
+		onDisk := ledger.BackwardScan{From: scan.From, To: scan.To, User: scan.User, After: ledger.Position(scan.After), Limit: scan.Limit,
+			MoreTasks: scan.MoreTasks, Array: scan.Array}
 		next, err = l.file.JobsBackward(ctx, onDisk, func(n uint64, j *job.Job) { yield(n, j) })
 		return err
 	}

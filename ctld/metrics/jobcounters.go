@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -92,7 +93,7 @@ func (c *jobCounters) observeChange(old, j *job.Job) {
 		case 0:
 			c.submitted.Inc()
 		case j.ID: // other records of the array were split off from this one
-			c.submitted.Add(float64(j.Array.Bounds.Count))
+			c.submitted.Add(float64(cmp.Or(j.Array.Bounds.Submitted, j.Array.Bounds.Count)))
 		}
 	}
 	hasStarted := j.State != job.Pending && j.Alloc != nil && j.Times.Start >= c.since

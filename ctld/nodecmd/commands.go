@@ -3,6 +3,7 @@ package nodecmd
 import (
 	"log/slog"
 	"math"
+	"slices"
 	"time"
 
 	"muster/api"
@@ -124,7 +125,13 @@ func UsageHistory(id job.ID, attempt uint32) Command[*pb.UsageHistory] {
 	}
 }
 
-// ReadOutput returns a part of a job's output file.
+// Bounds on the result of a search in a job's output.
+const (
+	maxOutputMatches    = 100
+	maxOutputMatchBytes = 1 << 10
+)
+
+// ReadOutput returns a part of a job's output file, the matches of a search in it, or the sizes of files.
 func ReadOutput(request *pb.OutputRequest) Command[*pb.OutputChunk] {
 	return Command[*pb.OutputChunk]{
 		Message: &pb.NodeCommand{Command: &pb.NodeCommand_ReadOutput{ReadOutput: request}},
@@ -133,6 +140,9 @@ func ReadOutput(request *pb.OutputRequest) Command[*pb.OutputChunk] {
 			chunk := result.GetOutput()
 			isValid := chunk != nil && len(chunk.Data) <= int(request.Limit) && chunk.Offset >= 0 &&
 				chunk.Offset <= chunk.Size && int64(len(chunk.Data)) <= chunk.Size-chunk.Offset
+			isValid = isValid && len(chunk.Matches) <= maxOutputMatches &&
+				!slices.ContainsFunc(chunk.Matches, func(m *pb.OutputMatch) bool { return len(m.Line) > maxOutputMatchBytes }) &&
+				(len(chunk.Files) == len(request.Stat) || chunk.Status != pb.OutputChunk_STATUS_OK)
 			if !isValid {
 				return nil, invalid(node, "job output")
 			}

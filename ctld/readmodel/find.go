@@ -106,6 +106,17 @@ func (v *Jobs) Attempts(ctx context.Context, ref api.JobRef, visibility service.
 	return slices.CompactFunc(records, func(a, b *job.Job) bool { return compare(a, b) == 0 }), nil
 }
 
+// LatestAttempts returns the last record of each job in the result of Attempts.
+func LatestAttempts(records []*job.Job) []*job.Job {
+	var latest []*job.Job
+	for i, j := range records {
+		if i == len(records)-1 || records[i+1].ID != j.ID {
+			latest = append(latest, j)
+		}
+	}
+	return latest
+}
+
 // isCancelledTask reports whether ref names one of several array tasks that ended together without
 // having started, and so share the record j.
 func isCancelledTask(j *job.Job, ref api.JobRef) bool {

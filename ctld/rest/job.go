@@ -2,12 +2,17 @@ package rest
 
 import (
 	"context"
+	"math/rand/v2"
+	"mime"
 	"net/http"
+	"path"
 	"strconv"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/gateway"
 )
@@ -41,6 +46,68 @@ func registerJob(spec huma.API) {
 		Responses: streamResponses(spec, `Each "output" event is a JobOutput, and its ID is the offset at which to resume. `+
 			`The stream ends after an event with "complete", or after a "problem" event with an error. Otherwise "ping" events keep it open.`),
 	}, followOutput)
+	registerView(spec, v1.MethodJobOutputFiles, huma.Operation{
+		OperationID: "listJobOutputFiles", Path: "/jobs/{id}/output/files", Summary: "List the output files of a job and its steps",
+	})
+	registerView(spec, v1.MethodJobOutputSearch, huma.Operation{
+		OperationID: "searchJobOutput", Path: "/jobs/{id}/output/search", Summary: "Find the lines of an output file that contain a text",
+		Description: "A request ends after 100 matches or about two seconds. Repeat it from next_offset until that equals size.",
+	})
+	file := &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}
+	register(spec, huma.Operation{
+		OperationID: "downloadJobOutput", Method: http.MethodGet, Path: "/jobs/{id}/output/download", Summary: "Download an output file",
+		Responses: map[string]*huma.Response{
+			"200":     {Description: "The file, up to the size that it had at first.", Content: map[string]*huma.MediaType{DownloadType: file}},
+			"default": problemResponse(spec),
+		},
+	}, downloadOutput)
+}
+
+// DownloadType is the media type of a file that the API passes on.
+const DownloadType = "application/octet-stream"
+
+// maxDownloadRetries bounds the consecutive reads of a download that may find the node busy.
+const maxDownloadRetries = 10
+
+// downloadOutput streams a file. After a failure, the response is shorter than its Content-Length.
+func downloadOutput(ctx context.Context, in *v1.JobOutputFileQuery) (*huma.StreamResponse, error) {
+	client := gateway.FromContext(ctx)
+	query := v1.JobOutputQuery{JobOutputFileQuery: *in, Limit: v1.MaxJobOutputBytes, Raw: true}
+	part, err := gateway.View(ctx, client, v1.MethodJobOutput, &query)
+	if err != nil {
+		return nil, err
+	}
+	if !part.Exists {
+		return nil, api.Errorf(api.ErrNotFound, "%s does not exist", part.Path)
+	}
+	return &huma.StreamResponse{Body: func(hc huma.Context) {
+		_, w := humago.Unwrap(hc)
+		size := part.Size
+		w.Header().Set("Content-Type", DownloadType)
+		w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
+		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": path.Base(part.Path)}))
+		control := http.NewResponseController(w)
+		control.SetReadDeadline(time.Time{})
+		for err == nil && len(part.Data) > 0 && !part.Truncated {
+			control.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
+			if _, err := w.Write(part.Data[:min(int64(len(part.Data)), size-part.Offset)]); err != nil || part.NextOffset >= size {
+				return
+			}
+			client.Memory.ReleaseResponse()
+			query.Continue(part)
+			part, err = readPatiently(hc.Context(), client, &query)
+		}
+	}}, nil
+}
+
+// readPatiently repeats a read while the node is busy.
+func readPatiently(ctx context.Context, client *gateway.Client, query *v1.JobOutputQuery) (*v1.JobOutput, error) {
+	for try := 0; ; try++ {
+		part, err := gateway.View(ctx, client, v1.MethodJobOutput, query)
+		if gateway.HTTPStatus(err) != http.StatusTooManyRequests || try == maxDownloadRetries || pause(ctx, outputPollDelay+rand.N(outputPollDelay)) != nil {
+			return part, err
+		}
+	}
 }
 
 type followOutputInput struct {
@@ -52,6 +119,7 @@ func followOutput(ctx context.Context, in *followOutputInput) (*huma.StreamRespo
 	query := in.JobOutputQuery
 	if in.LastEventID >= 0 {
 		query.Offset = in.LastEventID
+		query.Check = ""
 	}
 	client := gateway.FromContext(ctx)
 	first, err := gateway.View(ctx, client, v1.MethodJobOutput, &query) // before the stream begins, so that errors get their status
@@ -72,7 +140,7 @@ func streamOutput(ctx context.Context, stream eventStream, client *gateway.Clien
 	var changedAt time.Time
 	for {
 		var err error
-		hasChanged := previous == nil || output.Text != "" || output.Truncated || output.Complete ||
+		hasChanged := previous == nil || output.NextOffset > output.Offset || output.Truncated || output.Complete ||
 			output.Exists != previous.Exists || output.Path != previous.Path
 		if hasChanged {
 			changedAt = time.Now()
@@ -86,7 +154,7 @@ func streamOutput(ctx context.Context, stream eventStream, client *gateway.Clien
 
 		delay := outputPollDelay
 		switch {
-		case output.Text != "" && output.NextOffset < output.Size:
+		case output.NextOffset > output.Offset && output.NextOffset < output.Size:
 			delay = outputCatchUpDelay
 		case time.Since(changedAt) > outputIdleAfter:
 			delay = outputIdleDelay
@@ -96,12 +164,9 @@ func streamOutput(ctx context.Context, stream eventStream, client *gateway.Clien
 		}
 
 		previous = output
-		query.Offset = previous.NextOffset
+		stream.idle()
+		query.Continue(previous)
 		output, err = gateway.View(ctx, client, v1.MethodJobOutput, &query)
-		if err == nil && output.Path != previous.Path && query.Offset != 0 { // a new attempt writes to its own file
-			query.Offset = 0
-			output, err = gateway.View(ctx, client, v1.MethodJobOutput, &query)
-		}
 		if err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"muster/api"
+	"muster/api/slurm"
 	"muster/api/slurm/sbatch"
 	v1 "muster/api/v1"
 	"muster/ctld/gateway"
@@ -37,6 +38,76 @@ func registerJobSubmission(spec huma.API) {
 	register(spec, huma.Operation{
 		OperationID: "estimateJob", Method: http.MethodPost, Path: "/jobs/estimate", Summary: "Validate a batch job and estimate its start, without submitting it",
 	}, estimateJob)
+	register(spec, huma.Operation{
+		OperationID: "getJobScript", Method: http.MethodGet, Path: "/jobs/{id}/script", Summary: "Show a job's script and submit line to its owner or an operator",
+	}, getJobScript)
+	register(spec, huma.Operation{
+		OperationID: "rerunJob", Method: http.MethodPost, Path: "/jobs/{id}/rerun", Summary: "Submit one of the caller's jobs again, or some tasks of an array",
+		DefaultStatus: http.StatusCreated,
+	}, rerunJob)
+}
+
+type scriptOutput struct{ Body v1.JobScript }
+
+type rerunInput struct {
+	v1.JobPageQuery
+	Body v1.JobRerun
+}
+
+func fetchOriginal(ctx context.Context, id string, forRerun bool) (*api.Original, error) {
+	ref, err := slurm.ParseOneJobRef(id)
+	if err != nil {
+		return nil, err
+	}
+	original := new(api.Original)
+	err = gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodOriginal, &api.OriginalRequest{Job: ref, ForRerun: forRerun}, original)
+	return original, err
+}
+
+func getJobScript(ctx context.Context, in *v1.JobPageQuery) (*scriptOutput, error) {
+	original, err := fetchOriginal(ctx, in.ID, false)
+	if err != nil {
+		return nil, err
+	}
+	q := original.Request
+	script := v1.JobScript{Script: string(original.Script), SubmitLine: q.SubmitLine, Options: []string{}, WorkDir: q.Batch.WorkDir}
+	if q.Invocation != nil {
+		script.Options = append(script.Options, q.Invocation.Options...)
+	}
+	if err := sbatch.CheckRerun(original); err != nil {
+		script.Notes = []string{err.Error()}
+	} else {
+		script.CanRerun = true
+		script.Notes = append([]string{}, sbatch.RerunNotes(original)...)
+	}
+	return &scriptOutput{Body: script}, nil
+}
+
+func rerunJob(ctx context.Context, in *rerunInput) (*submittedOutput, error) {
+	client := gateway.FromContext(ctx)
+	original, err := fetchOriginal(ctx, in.ID, true)
+	if err != nil {
+		return nil, err
+	}
+	rerun := &sbatch.Rerun{
+		Script: []byte(in.Body.Script), Options: in.Body.Options, Failed: in.Body.Failed, Tasks: in.Body.Tasks,
+		SubmitLine: "POST " + Prefix + "/jobs/" + in.ID + "/rerun", UID: client.Caller.UID, Now: time.Now(),
+		SiteOptions: func() []api.SiteOption { return fetchSiteOptions(ctx, client) },
+	}
+	request, warnings, err := rerun.Request(original)
+	if err != nil {
+		return nil, api.Invalid(err.Error())
+	}
+	reply, err := sendRequest(ctx, request, warnings, false)
+	if err != nil {
+		return nil, err
+	}
+	return newSubmittedOutput(reply), nil
+}
+
+func newSubmittedOutput(reply *api.SubmitReply) *submittedOutput {
+	id := reply.Jobs[0].String()
+	return &submittedOutput{Location: Prefix + "/jobs/" + id, Body: v1.SubmittedJob{ID: id, Warnings: reply.Messages}}
 }
 
 func submitJob(ctx context.Context, in *submissionInput) (*submittedOutput, error) {
@@ -44,8 +115,7 @@ func submitJob(ctx context.Context, in *submissionInput) (*submittedOutput, erro
 	if err != nil {
 		return nil, err
 	}
-	id := reply.Jobs[0].String()
-	return &submittedOutput{Location: Prefix + "/jobs/" + id, Body: v1.SubmittedJob{ID: id, Warnings: reply.Messages}}, nil
+	return newSubmittedOutput(reply), nil
 }
 
 func estimateJob(ctx context.Context, in *submissionInput) (*estimateOutput, error) {
@@ -81,12 +151,16 @@ func sendSubmission(ctx context.Context, submission *v1.JobSubmission, isTest bo
 	if err != nil {
 		return nil, api.Invalid(err.Error())
 	}
+	return sendRequest(ctx, request, warnings, isTest)
+}
+
+func sendRequest(ctx context.Context, request *api.SubmitRequest, warnings []string, isTest bool) (*api.SubmitReply, error) {
 	if request.TestOnly && !isTest {
 		return nil, &api.Error{Kind: api.ErrInvalid, Text: "--test-only submits no job", Hint: "remove it, or use " + Prefix + "/jobs/estimate"}
 	}
 	request.TestOnly = isTest
 	var reply api.SubmitReply
-	if err := gateway.Invoke(ctx, client, api.MethodSubmit, request, &reply); err != nil {
+	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodSubmit, request, &reply); err != nil {
 		return nil, err
 	}
 	reply.Messages = append([]string{}, slices.Concat(warnings, reply.Messages)...)

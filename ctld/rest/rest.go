@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -68,7 +69,8 @@ func New(index func() (applied uint64, isCurrent bool)) *API {
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	a.mux.ServeHTTP(w, r)
-	if r.Method == http.MethodGet && w.Header().Get("Content-Type") != eventStreamType {
+	waitsForNode := strings.Contains(r.Pattern, "/output") // and is not repeated after a change
+	if r.Method == http.MethodGet && w.Header().Get("Content-Type") != eventStreamType && !waitsForNode {
 		a.changes.charge(time.Since(start))
 	}
 }

@@ -25,6 +25,11 @@ func (r *Request) IsOperator(snap *state.Snapshot) bool {
 	return r.AdminLevel(snap) >= accounting.Operator
 }
 
+// IsOwnerOrOperator reports whether the caller may read a job's script, environment and output.
+func (r *Request) IsOwnerOrOperator(snap *state.Snapshot, j *job.Job) bool {
+	return r.Caller.UID == j.Owner.UID || r.IsOperator(snap)
+}
+
 // IsAdministrator reports whether the caller is an administrator and so may change nodes and
 // partitions.
 func (r *Request) IsAdministrator(snap *state.Snapshot) bool {

@@ -192,7 +192,11 @@ type HistoryScan struct {
 	From, To job.Time // the jobs ended in [From, To); a bound of 0 is open
 	User     string   // a name or UID; if set, other users' jobs may be skipped
 	After    HistoryPosition
-	Limit    int // the number of records to read from disk at most
+	Limit    int // the number of records to read from disk at most, apart from MoreTasks
+	// MoreTasks is the number of records that do not count toward Limit if the scan has already met their
+	// array.
+	MoreTasks int
+	Array job.ID // if set, other jobs than this array's may be skipped
 }
 
 // HistoryPosition is a place in the order of Ledger.JobsBackward. The zero value is the beginning.

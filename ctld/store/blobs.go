@@ -24,6 +24,8 @@ import (
 // snapshot. flush syncs them before a snapshot lets Raft truncate the log.
 type blobStore struct {
 	dir string
+	// keepBytes bounds the unreferenced blobs that a sweep keeps.
+	keepBytes int64
 
 	mu           sync.Mutex
 	packs        map[uint64]*pack
@@ -50,7 +52,7 @@ func hashBlob(data []byte) (h job.Hash) {
 }
 
 func openBlobs(dir string) (*blobStore, error) {
-	b := &blobStore{dir: dir, packs: map[uint64]*pack{}, index: map[job.Hash]location{},
+	b := &blobStore{dir: dir, keepBytes: keptBlobBytes, packs: map[uint64]*pack{}, index: map[job.Hash]location{},
 		recent: map[job.Hash]bool{}, unreferenced: map[job.Hash]uint64{}}
 	list, err := openPacks(dir)
 	if err != nil {
@@ -263,11 +265,49 @@ const scanBatch = 256
 // that may be hours, on a partitioned replica or while nothing can be committed.
 const gcGraceEntries = 64
 
-// sweep deletes unreferenced blobs and compacts packs that are mostly garbage. refs returns a
+// The most recently unreferenced blobs are kept, so that finished jobs can be shown and submitted again.
+const (
+	keptBlobBytes = 1 << 30
+	// minKeptBlobBytes is the least that a blob counts. It bounds the memory of the index.
+	minKeptBlobBytes = 8 << 10
+)
+
+// expiredLocked returns the unreferenced blobs that exceed keepBytes, which are the oldest. After a
+// restart, their order in the packs stands in for their age. The caller must hold b.mu, which is released
+// while they are sorted.
+func (b *blobStore) expiredLocked() map[job.Hash]bool {
+	type candidate struct {
+		hash  job.Hash
+		since uint64
+		loc   location
+	}
+	var list []candidate
+	for h, since := range b.unreferenced {
+		if loc, ok := b.index[h]; ok {
+			list = append(list, candidate{h, since, loc})
+		}
+	}
+	b.mu.Unlock()
+	defer b.mu.Lock()
+	slices.SortFunc(list, func(x, y candidate) int {
+		return cmp.Or(cmp.Compare(y.since, x.since), cmp.Compare(y.loc.pack.number, x.loc.pack.number), cmp.Compare(y.loc.offset, x.loc.offset))
+	})
+	expired := map[job.Hash]bool{}
+	var total int64
+	for _, c := range list {
+		if total += max(c.loc.liveBytes(), minKeptBlobBytes); total > b.keepBytes {
+			expired[c.hash] = true
+		}
+	}
+	return expired
+}
+
+// sweep deletes expired blobs and compacts packs that are mostly garbage. refs returns a
 // blob's reference count as of the Raft index that applied returns. A blob is deleted only if two
 // sweeps at least gcGraceEntries apart find it unreferenced. Sweeps must not run concurrently.
 func (b *blobStore) sweep(applied func() uint64, refs func(job.Hash) int) (removed int, err error) {
 	b.mu.Lock()
+	expired := b.expiredLocked()
 	recent := b.recent
 	wasFree := b.unreferenced
 	free := map[job.Hash]uint64{}
@@ -279,7 +319,7 @@ func (b *blobStore) sweep(applied func() uint64, refs func(job.Hash) int) (remov
 		case recent[h] || b.recent[h] || refs(h) > 0: // b.recent: written during this sweep
 		case !known:
 			free[h] = applied() // refs may have seen a later index than now
-		case now < since+gcGraceEntries:
+		case now < since+gcGraceEntries || !expired[h]:
 			free[h] = since
 		default:
 			b.drop(h)

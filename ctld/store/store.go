@@ -293,7 +293,11 @@ func (s *Store) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
 	if err == nil || s.cfg.FetchBlob == nil {
 		return data, err
 	}
-	return s.fetch(ctx, h)
+	data, fetchErr := s.fetch(ctx, h)
+	if fetchErr != nil {
+		return nil, fmt.Errorf("%w; %w", err, fetchErr)
+	}
+	return data, nil
 }
 
 // LocalBlob returns a blob from this controller's own files.

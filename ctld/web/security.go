@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/httpauth"
+	"muster/ctld/rest"
 )
 
 // contentSecurityPolicy allows only the embedded assets. It ends with connect-src, which pages extend.
@@ -62,9 +63,9 @@ func protectPages(next http.Handler, cfg Config) http.Handler {
 // compressorCost estimates the memory that compress holds for a response, in bytes.
 const compressorCost = 1 << 20
 
-// compress applies gzip to large responses other than event streams.
+// compress applies gzip to large responses other than event streams, and downloads, which must keep their length.
 func compress(next http.Handler) http.Handler {
-	wrap, err := gzhttp.NewWrapper(gzhttp.CompressionLevel(1), gzhttp.EnableZstd(false), gzhttp.ExceptContentTypes([]string{"text/event-stream"}))
+	wrap, err := gzhttp.NewWrapper(gzhttp.CompressionLevel(1), gzhttp.EnableZstd(false), gzhttp.ExceptContentTypes([]string{"text/event-stream", rest.DownloadType}))
 	if err != nil {
 		panic(err) // the options are constant
 	}

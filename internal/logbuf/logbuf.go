@@ -1,5 +1,5 @@
 // Package logbuf is the slog backend of the daemons. It bounds the size and rate of lines, and keeps the
-// most recent lines of all levels in memory so that `muster logs` can show what happened to a job.
+// most recent lines of all levels in memory so that `muster logs --daemons` can show what happened to a job.
 package logbuf
 
 import (
@@ -105,7 +105,7 @@ func (l *Log) add(at time.Time, m message, text string, write bool) error {
 		used.omitted++
 		l.messages[m] = used
 		if strings.Contains(text, " job=") {
-			l.buffer(at, text) // muster logs must tell the whole story of a job
+			l.buffer(at, text) // muster logs --daemons must tell the whole story of a job
 		}
 		return nil
 	}

@@ -1,4 +1,4 @@
-// Package joboutput reads parts of jobs' output files for the REST API. Each read runs in a helper
+// Package joboutput reads parts of jobs' output files for muster logs and the REST API. Each read runs in a helper
 // process with the rights of a user; see package fileread.
 package joboutput
 
@@ -109,7 +109,7 @@ var statuses = map[fileread.Status]pb.OutputChunk_Status{
 }
 
 func (r *Reader) runHelper(ctx context.Context, request *pb.OutputRequest) (*pb.OutputChunk, error) {
-	input, err := json.Marshal(fileread.Request{Path: request.Path, Offset: request.Offset, Limit: int64(request.Limit)})
+	input, err := json.Marshal(fileread.Request{Path: request.Path, Offset: request.Offset, Limit: int64(request.Limit), Search: request.Search, Stat: request.Stat})
 	if err != nil {
 		return nil, err
 	}
@@ -132,5 +132,16 @@ func (r *Reader) runHelper(ctx context.Context, request *pb.OutputRequest) (*pb.
 	if err := json.Unmarshal(output.Bytes, &response); err != nil {
 		return nil, fmt.Errorf("read job output: %w", err)
 	}
-	return &pb.OutputChunk{Status: statuses[response.Status], Offset: response.Offset, Size: response.Size, Data: response.Data}, nil
+	return toChunk(&response), nil
+}
+
+func toChunk(response *fileread.Response) *pb.OutputChunk {
+	chunk := &pb.OutputChunk{Status: statuses[response.Status], Offset: response.Offset, Size: response.Size, Data: response.Data}
+	for _, match := range response.Matches {
+		chunk.Matches = append(chunk.Matches, &pb.OutputMatch{Offset: match.Offset, Line: match.Line})
+	}
+	for i := range response.Files {
+		chunk.Files = append(chunk.Files, toChunk(&response.Files[i]))
+	}
+	return chunk
 }

@@ -40,12 +40,12 @@ func TestScontrol_Diagnostics(t *testing.T) {
 		t.Errorf("scontrol show config does not show the new log level:\n%s", c)
 	}
 	id := s.MustRun(s.dir, "sbatch", "--wait", "--parsable", "--wrap", "true")
-	logs := s.MustRun(s.dir, "muster", "logs", strings.TrimSpace(id))
+	logs := s.MustRun(s.dir, "muster", "logs", "--daemons", strings.TrimSpace(id))
 	if !regexp.MustCompile(`(?s) c\d .*submitted.* n1 .*job started`).MatchString(logs) {
-		t.Errorf("muster logs lacks the controller and node entries for job %s:\n%s", id, logs)
+		t.Errorf("muster logs --daemons lacks the controller and node entries for job %s:\n%s", id, logs)
 	}
-	if o := s.Run(t.Context(), s.dir, "", "muster", "logs", "999"); o.Code == 0 || !strings.Contains(o.Stderr, "job 999 not found") {
-		t.Errorf("muster logs of an unknown job: got %+v, want an error", o)
+	if o := s.Run(t.Context(), s.dir, "", "muster", "logs", "--daemons", "999"); o.Code == 0 || !strings.Contains(o.Stderr, "job 999 not found") {
+		t.Errorf("muster logs --daemons of an unknown job: got %+v, want an error", o)
 	}
 	for _, daemon := range []string{"c1", "c2", "c3", "n1"} {
 		log, err := os.ReadFile(filepath.Join(s.Dir, "log", daemon+".log"))

@@ -250,8 +250,8 @@ func appendPriority(dst []byte, p uint32) []byte {
 	return strconv.AppendFloat(dst, float64(p)/float64(1<<32-1), 'f', 14, 64)
 }
 
-// patternValues returns the values for expanding the file name patterns of a job's batch script.
-func patternValues(r *api.JobRecord) *env.PatternValues {
+// PatternValues returns the values for expanding the file name patterns of a job's batch script.
+func PatternValues(r *api.JobRecord) *env.PatternValues {
 	n := &env.PatternValues{
 		Job: r.ID, ArrayTask: job.NoTask, Name: r.Name, User: r.Owner.User, Node: r.BatchHost,
 		Restarts: r.Attempt, SLUID: string(AppendSLUID(nil, r.SLUID)), Step: "batch",
@@ -308,7 +308,7 @@ func StderrPath(r *api.JobRecord, expand bool) string {
 
 func resolvePath(r *api.JobRecord, name string, expand bool) string {
 	if expand {
-		name = env.ExpandPattern(name, patternValues(r))
+		name = env.ExpandPattern(name, PatternValues(r))
 	}
 	if !strings.HasPrefix(name, "/") {
 		name = strings.TrimSuffix(request(r).Batch.WorkDir, "/") + "/" + name

@@ -58,7 +58,7 @@ func StepFile(r *api.JobRecord, s *job.Step, pattern string, expand bool) string
 	if !expand || pattern == "" {
 		return pattern
 	}
-	n := patternValues(r)
+	n := PatternValues(r)
 	n.Step = slurm.StepName(s.ID)
 	return env.ExpandPattern(pattern, n)
 }

@@ -101,7 +101,10 @@ func setWrap(o *Options, v string) error {
 
 // IsPerTaskPattern reports whether a file name pattern expands to a different file for each task
 // or node. Such files are opened by the nodes rather than by srun.
-func IsPerTaskPattern(pattern string) bool {
+func IsPerTaskPattern(pattern string) bool { return UsesPatternLetter(pattern, "tnN") }
+
+// UsesPatternLetter reports whether a file name pattern has a % sequence with one of the letters.
+func UsesPatternLetter(pattern, letters string) bool {
 	if strings.IndexByte(pattern, '\\') >= 0 {
 		return false
 	}
@@ -113,7 +116,7 @@ func IsPerTaskPattern(pattern string) bool {
 		for i < len(pattern) && pattern[i] >= '0' && pattern[i] <= '9' {
 			i++
 		}
-		if i < len(pattern) && strings.IndexByte("tnN", pattern[i]) >= 0 {
+		if i < len(pattern) && strings.IndexByte(letters, pattern[i]) >= 0 {
 			return true
 		}
 	}

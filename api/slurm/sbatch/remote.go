@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/slurm"
 	"muster/api/slurm/opt"
+	"muster/job"
 )
 
 // Bounds on the work that a remote submission can cause in a server.
@@ -54,6 +56,8 @@ type Remote struct {
 	// SiteOptions returns the site-defined options. It is called only for an unknown option, and may
 	// be nil.
 	SiteOptions func() []api.SiteOption
+
+	original *job.Request // of the job that is submitted again, or nil
 }
 
 // Request validates the submission as sbatch does and returns its request, with warnings for the
@@ -74,7 +78,7 @@ func (r *Remote) Request() (*api.SubmitRequest, []string, error) {
 		return nil, nil, withHint(err)
 	}
 	for _, o := range jobs {
-		more, err := checkClientOptions(o)
+		more, err := r.checkClientOptions(o)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -93,6 +97,10 @@ func (r *Remote) Request() (*api.SubmitRequest, []string, error) {
 		Environ:        r.Environment,
 		Getenv:         r.getenv,
 		ReadExportFile: refuseFile,
+	}
+	if r.original != nil {
+		origin.Umask = r.original.Batch.Umask
+		origin.ReadExportFile = func(string) ([]byte, error) { return slurm.JoinEnvironment(nil, r.Environment...), nil }
 	}
 	request, err := origin.NewRequest(r.Script, jobs)
 	for i, w := range warnings {
@@ -182,7 +190,7 @@ func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
 		ScriptName:       "script",
 		IgnoreDirectives: r.IgnoreDirectives,
 		Independent:      r.Independent,
-		Getenv:           func(string) (string, bool) { return "", false },
+		Getenv:           r.inputVariable,
 		Check:            newNodeListCheck(),
 	}
 	flags := input.Flags()
@@ -219,22 +227,37 @@ func newNodeListCheck() func(*opt.Options) error {
 
 // checkClientOptions handles the options that need the sbatch process. It rejects an option if the job
 // would differ without it, and otherwise returns a warning.
-func checkClientOptions(o *opt.Options) (warnings []string, err error) {
+func (r *Remote) checkClientOptions(o *opt.Options) (warnings []string, err error) {
 	for _, name := range []string{"uid", "gid", "export-file", "wrap", "help", "usage", "version"} {
-		if o.SetFrom(name) != opt.Unset {
+		if o.SetFrom(name) != opt.Unset && !r.inherits(o, name) {
 			return nil, fmt.Errorf("--%s works only with the sbatch command; remove it", name)
 		}
 	}
 	for _, name := range []string{"wait", "propagate"} {
-		if o.SetFrom(name) != opt.Unset {
+		if o.SetFrom(name) != opt.Unset && !r.inherits(o, name) {
 			warnings = append(warnings, "--"+name+" has no effect: it works only with the sbatch command")
 		}
 	}
 	return warnings, nil
 }
 
-func (r *Remote) getenv(name string) (string, bool) {
-	for _, entry := range slices.Backward(r.Environment) {
+// inherits reports whether the effect of a directive comes from the job that is submitted again.
+func (r *Remote) inherits(o *opt.Options, name string) bool {
+	return r.original != nil && o.SetFrom(name) == opt.FromDirective && (name == "export-file" || name == "propagate")
+}
+
+// inputVariable looks up the input variables of the job that is submitted again. Other jobs have none.
+func (r *Remote) inputVariable(name string) (string, bool) {
+	if r.original == nil {
+		return "", false
+	}
+	return lookUpVariable(r.original.Invocation.Variables, name)
+}
+
+func (r *Remote) getenv(name string) (string, bool) { return lookUpVariable(r.Environment, name) }
+
+func lookUpVariable(entries []string, name string) (string, bool) {
+	for _, entry := range slices.Backward(entries) {
 		if value, ok := strings.CutPrefix(entry, name+"="); ok {
 			return value, true
 		}

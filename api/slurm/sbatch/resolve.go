@@ -5,8 +5,10 @@ package sbatch
 
 import (
 	"errors"
+	"slices"
 
 	"muster/api/slurm/opt"
+	"muster/job"
 )
 
 // Sources holds the sources of a job's options. Their precedence increases from #SBATCH directives over
@@ -21,6 +23,8 @@ type Sources struct {
 	CommandLine      [][]opt.ParsedFlag               // by heterogeneous job component
 	// Independent keeps the options in CommandLine from carrying over to other components.
 	Independent bool
+	// IsWrapped marks a script from --wrap, whose directives are ignored only until the user edits it.
+	IsWrapped bool
 	// Check, if not nil, can reject a component before the next component is resolved.
 	Check func(*opt.Options) error
 }
@@ -29,16 +33,24 @@ type Sources struct {
 // per-component carry over to later components. The warnings are valid even if there is an error.
 func (s *Sources) Resolve() (jobs []*opt.Options, warnings []string, err error) {
 	directives := &opt.Directives{Components: [][]opt.ParsedFlag{nil}}
-	if !s.IgnoreDirectives {
+	if !s.IgnoreDirectives && !s.IsWrapped {
 		directives, err = opt.ReadDirectives(s.Script, s.ScriptName, s.IgnorePBS, s.Input.Site...)
 		if err != nil {
 			return nil, nil, err
 		}
 	}
 	warnings = directives.Warnings
+	invocation := &job.Invocation{Options: formatOptions(s.CommandLine), Independent: s.Independent, IgnoreDirectives: s.IgnoreDirectives}
+	getenv := func(name string) (string, bool) {
+		value, ok := s.Getenv(name)
+		if entry := name + "=" + value; ok && !slices.Contains(invocation.Variables, entry) {
+			invocation.Variables = append(invocation.Variables, entry)
+		}
+		return value, ok
+	}
 	for i := range max(len(directives.Components), len(s.CommandLine)) {
 		o := opt.NewOptions(s.Input)
-		err := s.resolveComponent(o, directives.Components, i)
+		err := s.resolveComponent(o, directives.Components, i, getenv)
 		if err == nil && s.Check != nil {
 			err = s.Check(o)
 		}
@@ -48,11 +60,41 @@ func (s *Sources) Resolve() (jobs []*opt.Options, warnings []string, err error) 
 		}
 		jobs = append(jobs, o)
 	}
+	jobs[0].Job.Invocation = invocation
 	return jobs, warnings, nil
 }
 
+// componentSeparator separates the options of heterogeneous job components, as on the command line.
+const componentSeparator = ":"
+
+// commandOptions act on the sbatch command, or have their effect in the stored script, environment, owner
+// or resource limits.
+var commandOptions = []string{"wrap", "wait", "parsable", "quiet", "verbose", "export-file", "propagate", "uid", "gid"}
+
+// formatOptions returns the job.Invocation.Options for a command line.
+func formatOptions(components [][]opt.ParsedFlag) []string {
+	var options []string
+	for i, given := range components {
+		if i > 0 {
+			options = append(options, componentSeparator)
+		}
+		for _, g := range given {
+			switch {
+			case slices.Contains(commandOptions, g.Flag.Name):
+			case g.Flag.Name == "":
+				options = append(options, "-"+string(g.Flag.Short)+g.Value)
+			case g.HasValue:
+				options = append(options, "--"+g.Flag.Name+"="+g.Value)
+			default:
+				options = append(options, "--"+g.Flag.Name)
+			}
+		}
+	}
+	return options
+}
+
 // resolveComponent applies and validates the options of component n.
-func (s *Sources) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag, n int) error {
+func (s *Sources) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag, n int, getenv func(string) (string, bool)) error {
 	// Slurm parses the command line twice, so an option that is not per-component starts out with
 	// its last value.
 	if len(s.CommandLine) > 1 && !s.Independent {
@@ -63,7 +105,7 @@ func (s *Sources) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag
 	if err := applyWithInherited(o, directives, n, opt.FromDirective); err != nil {
 		return err
 	}
-	if err := o.ApplyEnvironment(s.Getenv); err != nil {
+	if err := o.ApplyEnvironment(getenv); err != nil {
 		return err
 	}
 	// If the script has more components than the command line, the options of the command line's

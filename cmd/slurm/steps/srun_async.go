@@ -19,6 +19,9 @@ import (
 // descriptor 3 for the step ID.
 const asyncVariable = "MUSTER_SRUN_ASYNC"
 
+// asyncOutput is the default --output of an asynchronous step.
+const asyncOutput = "slurm-%J.out"
+
 // runAsync implements --async of srun(1). It starts a detached background srun that stays with the
 // step, and returns once the step has been created or queued.
 func (c *StepCommand) runAsync(id job.ID) int {
@@ -106,7 +109,7 @@ func (s *stepRunner) detach(grant *api.Grant) error {
 		b.Stdin = os.DevNull
 	}
 	if b.Stdout == "" {
-		b.Stdout = "slurm-%J.out"
+		b.Stdout = asyncOutput
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {

@@ -208,7 +208,7 @@ func (s *Submission) resolveComponents() error {
 		Input:            s.input,
 		Script:           s.script,
 		ScriptName:       s.scriptName,
-		IgnoreDirectives: s.early.Client.Wrapped,
+		IsWrapped: s.early.Client.Wrapped,
 		IgnorePBS:        s.early.Client.IgnorePBS,
 		Getenv:           s.In.Getenv,
 		CommandLine:      s.cmdline,

@@ -403,5 +403,12 @@ func (s *submission) setArray(j *api.SubmitJob, out *state.NewJob) error {
 	out.Tasks = a.Tasks
 	out.Throttle = a.Limit
 	out.Bounds = a.Bounds
+	if b := j.Bounds; b != nil {
+		if b.Min > a.Bounds.Min || b.Max < a.Bounds.Max || b.Max > slurm.MaxArrayIndex || b.Count < a.Bounds.Count || b.Count > b.Max-b.Min+1 {
+			return api.Errorf(api.ErrInvalid, "the tasks are not part of the original array, which has %d tasks from %d to %d", b.Count, b.Min, b.Max)
+		}
+		out.Bounds = *b
+		out.Bounds.Submitted = a.Bounds.Count
+	}
 	return nil
 }

@@ -173,7 +173,7 @@ func getScript(ctx context.Context, core service.Core, r *service.Request, q *ap
 	if !r.Visibility(snap, "jobs").CanSeeJob(j) {
 		return nil, readmodel.ErrNoJob()
 	}
-	if r.Caller.UID != j.Owner.UID && !r.IsOperator(snap) {
+	if !r.IsOwnerOrOperator(snap, j) {
 		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
 	}
 	hash := j.Request.Batch.Script

@@ -18,6 +18,7 @@ func Methods() []service.Method {
 		service.Unary(api.MethodPing, ping),
 		service.Stream(api.MethodJobs, listJobs),
 		service.Unary(api.MethodScript, getScript),
+		service.Unary(api.MethodOriginal, getOriginal),
 		service.Stream(api.MethodNodes, listNodes),
 		service.Unary(api.MethodPartitions, listPartitions),
 		service.Unary(api.MethodReservations, listReservations),

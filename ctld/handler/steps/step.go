@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"muster/api"
+	"muster/api/slurm/opt"
 	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/job"
@@ -273,13 +274,30 @@ func usageRanges(j *job.Job, req *api.StepEndRequest) []job.UsageRange {
 	return req.Ranges
 }
 
+// taskNodes returns the index of each task's node, by rank.
+func (l *stepLayout) taskNodes() []uint32 {
+	var nodes []uint32
+	for i := range l.nodes {
+		for _, rank := range l.nodes[i].ranks {
+			for len(nodes) <= int(rank) {
+				nodes = append(nodes, 0)
+			}
+			nodes[rank] = uint32(i)
+		}
+	}
+	return nodes
+}
+
 // toStep converts the layout into a step record.
 func (l *stepLayout) toStep() job.Step {
 	s := job.Step{Name: l.req.Name, Overlap: l.req.Overlap, Limit: l.req.Limit, Host: l.req.Host, PID: l.req.PID, Ports: l.ports,
 		CommandLine: shortenCommandLine(l.req.CommandLine), Stdin: l.req.Stdin, Stdout: l.req.Stdout, Stderr: l.req.Stderr,
-		Container: l.req.Container}
+		Container: l.req.Container, JobName: l.req.JobName}
 	if l.stride() > 0 {
 		s.Dist = l.req.Dist
+	}
+	if len(l.nodes) > 1 && (opt.UsesPatternLetter(s.Stdout, "t") || opt.UsesPatternLetter(s.Stderr, "t")) {
+		s.TaskNodes = l.taskNodes()
 	}
 	for i := range l.nodes {
 		n := &l.nodes[i]

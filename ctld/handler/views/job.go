@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"muster/api"
 	"muster/api/slurm"
@@ -33,6 +32,8 @@ func jobMethods() []service.Method {
 		service.View(v1.MethodJobWhy, newJobExplainer().explain),
 		service.View(v1.MethodJobTelemetry, newTelemetryReader().read),
 		service.View(v1.MethodJobOutput, readJobOutput),
+		service.View(v1.MethodJobOutputFiles, listJobOutput),
+		service.View(v1.MethodJobOutputSearch, searchJobOutput),
 	}
 }
 
@@ -49,20 +50,10 @@ type foundJob struct {
 
 func (f *foundJob) latest() *job.Job { return f.attempts[len(f.attempts)-1] }
 
-// parsePageID parses the ID of a job, an array, a task or a component.
-func parsePageID(id string) (api.JobRef, error) {
-	if !strings.ContainsAny(id, "[.") { // a list of tasks could be long
-		if refs, err := slurm.ParseJobRefs(id); err == nil && len(refs) == 1 && refs[0].ID != 0 {
-			return refs[0], nil
-		}
-	}
-	return api.JobRef{}, api.Errorf(api.ErrInvalid, "invalid job ID %.64q: use the form 12, 12_3 or 12+1", id)
-}
-
 // findJob looks up an ID in the snapshot and the ledger. The ID of a heterogeneous job names its first
 // component.
 func findJob(ctx context.Context, core service.Core, r *service.Request, id string) (*foundJob, error) {
-	ref, err := parsePageID(id)
+	ref, err := slurm.ParseOneJobRef(id)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +67,7 @@ func findJob(ctx context.Context, core service.Core, r *service.Request, id stri
 	}
 	first := records[0]
 	if first.Array.JobID == ref.ID && !ref.HasTask {
-		found.members = latestAttempts(records)
+		found.members = readmodel.LatestAttempts(records)
 		return found, nil
 	}
 	found.attempts = slices.DeleteFunc(records, func(j *job.Job) bool { return j.ID != first.ID })
@@ -90,17 +81,6 @@ func findSingleJob(ctx context.Context, core service.Core, r *service.Request, i
 		return nil, api.Errorf(api.ErrInvalid, "job %s is an array: name one of its tasks, as in %[1]s_1", id)
 	}
 	return found, err
-}
-
-// latestAttempts returns the last of each job's records, which are sorted by job ID and attempt.
-func latestAttempts(records []*job.Job) []*job.Job {
-	var latest []*job.Job
-	for i, j := range records {
-		if i == len(records)-1 || records[i+1].ID != j.ID {
-			latest = append(latest, j)
-		}
-	}
-	return latest
 }
 
 func describeJobPage(ctx context.Context, core service.Core, r *service.Request, q *v1.JobPageQuery) (*v1.JobPage, error) {
@@ -118,6 +98,7 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 		page.Summary = summarizer.summarize(j)
 		page.Request = describeRequest(found.reader.Record(j), false)
 		page.Array = describeArray(found.members, summarizer)
+		page.CanReadScript = mayReadScript(r, found.snap, j)
 		return page, nil
 	}
 
@@ -130,7 +111,8 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 		page.Standing = v1.NewJobStanding(s)
 		page.StandingNotes = why.DescribeStanding(s, core.Now(), found.snap.Cluster().TimeZone)
 	}
-	page.CanReadOutput = !j.Request.Interactive && mayReadOutput(r, found.snap, j)
+	page.CanReadOutput = r.IsOwnerOrOperator(found.snap, j) && (!j.Request.Interactive || slices.ContainsFunc(record.Steps, writesFiles))
+	page.CanReadScript = mayReadScript(r, found.snap, j)
 	page.StepCount = len(record.Steps)
 	for _, step := range lastItems(record.Steps, maxPageSteps) {
 		page.Steps = append(page.Steps, describeStep(&step))
@@ -143,7 +125,7 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 		if err != nil {
 			return nil, err
 		}
-		for _, component := range latestAttempts(records) {
+		for _, component := range readmodel.LatestAttempts(records) {
 			page.Components = append(page.Components, summarizer.summarize(component))
 		}
 	}
@@ -156,6 +138,10 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 	}
 	fillTimeline(page, found, incidents)
 	return page, nil
+}
+
+func mayReadScript(r *service.Request, snap *state.Snapshot, j *job.Job) bool {
+	return !j.Request.Interactive && r.IsOwnerOrOperator(snap, j)
 }
 
 func lastItems[T any](list []T, n int) []T { return list[max(len(list)-n, 0):] }
@@ -204,13 +190,19 @@ func representativeTask(tasks []*job.Job) *job.Job {
 func describeArray(tasks []*job.Job, summarizer *jobSummarizer) *v1.JobArray {
 	counts := map[job.State]int{}
 	for _, j := range tasks {
-		if j.IsArrayMeta() {
-			counts[j.State] += j.Array.Pending.Len()
-		} else {
-			counts[j.State]++
-		}
+		counts[j.State] += j.TaskCount()
 	}
-	array := &v1.JobArray{}
+	array := &v1.JobArray{Failures: []v1.JobArrayFailure{}}
+	for _, group := range why.GroupFailures(tasks) {
+		failure := v1.JobArrayFailure{
+			Cause: group.Cause, Title: group.Title, Count: int(group.Count), Indexes: group.Indexes, Example: group.Example,
+			Nodes: []v1.JobArrayNodeFailure{}, MoreNodes: int(group.MoreNodes),
+		}
+		for _, n := range group.Nodes {
+			failure.Nodes = append(failure.Nodes, v1.JobArrayNodeFailure{Node: n.Node, Count: int(n.Count), Indexes: n.Indexes})
+		}
+		array.Failures = append(array.Failures, failure)
+	}
 	for _, s := range slices.Sorted(maps.Keys(counts)) {
 		array.States = append(array.States, v1.JobArrayState{State: s.String(), Count: counts[s]})
 	}

@@ -4,16 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/api/slurm/format"
 	v1 "muster/api/v1"
 	"muster/ctld/nodecmd"
 	"muster/ctld/service"
+	"muster/internal/english"
+	"muster/internal/termfilter"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -24,10 +26,6 @@ const maxOutputNodes = 3
 
 // nobodyID is the UID and GID of the user "nobody".
 const nobodyID = 65534
-
-func mayReadOutput(r *service.Request, snap *state.Snapshot, j *job.Job) bool {
-	return r.Caller.UID == j.Owner.UID || r.IsOperator(snap)
-}
 
 // outputPath returns the path of an output file as the job's node computes it.
 func outputPath(record *api.JobRecord, path func(*api.JobRecord, bool) string, expand bool) string {
@@ -49,77 +47,121 @@ func outputIdentity(caller *api.Caller, owner *job.Owner) *pb.OutputRequest {
 	return &pb.OutputRequest{Uid: nobodyID, Gid: nobodyID}
 }
 
+// checkedBytes is the number of bytes before an offset that JobOutput.Check covers.
+const checkedBytes = 256
+
 func readJobOutput(ctx context.Context, core service.Core, r *service.Request, q *v1.JobOutputQuery) (*v1.JobOutput, error) {
-	if q.Limit < utf8.UTFMax || q.Limit > v1.MaxJobOutputBytes || q.Stream != "stdout" && q.Stream != "stderr" {
-		return nil, api.Errorf(api.ErrInvalid, "the stream must be stdout or stderr, and the limit from %d to %d bytes", utf8.UTFMax, v1.MaxJobOutputBytes)
+	if q.Limit < utf8.UTFMax || q.Limit > v1.MaxJobOutputBytes {
+		return nil, api.Errorf(api.ErrInvalid, "the limit must be from %d to %d bytes", utf8.UTFMax, v1.MaxJobOutputBytes)
 	}
-	found, err := findSingleJob(ctx, core, r, q.ID)
+	outputs, file, err := findOutputFile(ctx, core, r, &q.JobOutputFileQuery)
 	if err != nil {
 		return nil, err
 	}
-	latest := found.latest()
-	switch {
-	case !mayReadOutput(r, found.snap, latest):
-		return nil, api.Errorf(api.ErrDenied, "only the owner of job %s and operators may read its output", q.ID)
-	case latest.Request.Interactive:
-		return nil, api.Errorf(api.ErrState, "job %s has no output file, because it has no batch script", q.ID)
-	}
-	j := lastStartedAttempt(found.attempts)
-	record := found.reader.Record(j)
-	hasStarted := record.BatchHost != ""
-	output := &v1.JobOutput{Path: outputPath(record, format.StdoutPath, hasStarted), Complete: latest.IsTerminal()}
-	if stderr := outputPath(record, format.StderrPath, hasStarted); q.Stream == "stderr" && stderr != "" {
-		output.Path = stderr
-	}
-	if !hasStarted {
+	output := &v1.JobOutput{Path: file.path, Complete: outputs.latest().IsTerminal(), Check: q.Check}
+	output.Offset = max(q.Offset, 0) // a file that is missing for a moment must not be repeated
+	output.NextOffset = output.Offset
+	if file.node == "" {
 		return output, nil
 	}
-
-	request := outputIdentity(&r.Caller, j.Owner)
-	request.Path = []byte(output.Path)
-	request.Offset = q.Offset
-	request.Limit = q.Limit
-	chunk, err := readOnAnyNode(ctx, core, found.snap, record, request)
+	read := func(offset int64) (*pb.OutputChunk, error) {
+		request := &pb.OutputRequest{Offset: offset, Limit: q.Limit + checkedBytes}
+		if offset > 0 {
+			request.Offset = max(offset-checkedBytes, 0)
+		}
+		return outputs.send(ctx, file, request)
+	}
+	start := q.Offset
+	chunk, err := read(start)
+	if err == nil && chunk.Status == pb.OutputChunk_STATUS_OK && start > 0 && !continuesAt(chunk, file.path, start, q.Check) {
+		output.Truncated = true
+		start = 0
+		chunk, err = read(start)
+	}
 	if err != nil {
 		return nil, err
 	}
-	switch chunk.Status {
-	case pb.OutputChunk_STATUS_OK:
-		fillOutput(output, chunk, q.Offset)
-	case pb.OutputChunk_STATUS_MISSING:
-	case pb.OutputChunk_STATUS_DENIED:
-		hint := fmt.Sprintf("the file is read with the rights of UID %d", request.Uid)
-		return nil, &api.Error{Kind: api.ErrDenied, Text: "permission denied for " + output.Path, Hint: hint}
-	case pb.OutputChunk_STATUS_NOT_REGULAR:
-		return nil, api.Errorf(api.ErrState, "%s is not a regular file", output.Path)
-	default:
-		return nil, &api.Error{Kind: api.ErrBusy, Text: "cannot read " + output.Path + " now", Hint: "the file system is slow, or too many reads are in progress; retry later"}
+	if chunk.Status == pb.OutputChunk_STATUS_OK {
+		fillOutput(output, chunk, start, q)
 	}
 	return output, nil
 }
 
-// lastStartedAttempt returns the last attempt that had nodes, or else the last attempt.
-func lastStartedAttempt(attempts []*job.Job) *job.Job {
-	for _, j := range slices.Backward(attempts) {
-		if len(workingShares(j)) > 0 {
-			return j
-		}
+// continuesAt reports whether a file reaches offset and, unless check is "", is unchanged just before it.
+func continuesAt(chunk *pb.OutputChunk, path string, offset int64, check string) bool {
+	if offset < chunk.Offset || offset > chunk.Offset+int64(len(chunk.Data)) {
+		return false
 	}
-	return attempts[len(attempts)-1]
+	return check == "" || check == checkAt(chunk, path, offset)
 }
 
-// readOnAnyNode reads a file on the node that ran the batch script. If that fails, it tries other nodes,
+// checkAt returns the JobOutput.Check for an offset within a chunk.
+func checkAt(chunk *pb.OutputChunk, path string, offset int64) string {
+	before := lastItems(chunk.Data[:offset-chunk.Offset], checkedBytes)
+	return fmt.Sprintf("%08x", crc32.Update(crc32.ChecksumIEEE([]byte(path)), crc32.IEEETable, before))
+}
+
+func searchJobOutput(ctx context.Context, core service.Core, r *service.Request, q *v1.JobOutputSearch) (*v1.JobOutputMatches, error) {
+	if q.Text == "" || len(q.Text) > v1.MaxJobOutputSearchBytes || q.Offset < 0 {
+		return nil, api.Errorf(api.ErrInvalid, "a search needs a text of 1 to %d bytes, and an offset that is not negative", v1.MaxJobOutputSearchBytes)
+	}
+	outputs, file, err := findOutputFile(ctx, core, r, &q.JobOutputFileQuery)
+	if err != nil {
+		return nil, err
+	}
+	chunk := &pb.OutputChunk{Status: pb.OutputChunk_STATUS_MISSING}
+	if file.node != "" {
+		if chunk, err = outputs.send(ctx, file, &pb.OutputRequest{Offset: q.Offset, Search: []byte(q.Text)}); err != nil {
+			return nil, err
+		}
+	}
+	if chunk.Status == pb.OutputChunk_STATUS_MISSING {
+		return nil, api.Errorf(api.ErrNotFound, "%s does not exist", english.Printable(file.path))
+	}
+	result := &v1.JobOutputMatches{Matches: []v1.JobOutputMatch{}, NextOffset: chunk.Offset, Size: chunk.Size}
+	for _, match := range chunk.Matches {
+		result.Matches = append(result.Matches, v1.JobOutputMatch{Offset: match.Offset, Text: termfilter.Plain(match.Line)})
+	}
+	return result, nil
+}
+
+// send completes a request for a file and sends it. The status of the result is OK or MISSING.
+func (o *jobOutputs) send(ctx context.Context, file outputFile, request *pb.OutputRequest) (*pb.OutputChunk, error) {
+	identity := outputIdentity(&o.request.Caller, o.latest().Owner)
+	request.Uid = identity.Uid
+	request.Gid = identity.Gid
+	request.Path = []byte(file.path)
+	chunk, err := readOnAnyNode(ctx, o.core, o.snap, file.record, file.node, request)
+	if err != nil {
+		return nil, err
+	}
+	path := english.Printable(file.path)
+	switch chunk.Status {
+	case pb.OutputChunk_STATUS_OK, pb.OutputChunk_STATUS_MISSING:
+		return chunk, nil
+	case pb.OutputChunk_STATUS_DENIED:
+		hint := fmt.Sprintf("the file is read with the rights of UID %d", request.Uid)
+		return nil, &api.Error{Kind: api.ErrDenied, Text: "permission denied for " + path, Hint: hint}
+	case pb.OutputChunk_STATUS_NOT_REGULAR:
+		return nil, api.Errorf(api.ErrState, "%s is not a regular file", path)
+	}
+	return nil, &api.Error{Kind: api.ErrBusy, Text: "cannot read " + path + " now", Hint: slowReadHint}
+}
+
+const slowReadHint = "the file system is slow, or too many reads are in progress; retry later"
+
+// readOnAnyNode reads a file on the node of a job that wrote it. If that fails, it tries other nodes,
 // which may share the file system.
-func readOnAnyNode(ctx context.Context, core service.Core, snap *state.Snapshot, record *api.JobRecord, request *pb.OutputRequest) (*pb.OutputChunk, error) {
+func readOnAnyNode(ctx context.Context, core service.Core, snap *state.Snapshot, record *api.JobRecord, writer string, request *pb.OutputRequest) (*pb.OutputChunk, error) {
 	var cause error
-	if isResponsive(snap.NodeByName(record.BatchHost)) {
-		chunk, err := nodecmd.ReadOutput(request).Send(ctx, core, record.BatchHost)
+	if isResponsive(snap.NodeByName(writer)) {
+		chunk, err := nodecmd.ReadOutput(request).Send(ctx, core, writer)
 		if err == nil {
 			return chunk, nil
 		}
 		cause = err
 	}
-	for _, node := range fallbackNodes(snap, record) {
+	for _, node := range fallbackNodes(snap, record, writer) {
 		chunk, err := nodecmd.ReadOutput(request).Send(ctx, core, node)
 		if err == nil && chunk.Status != pb.OutputChunk_STATUS_MISSING {
 			return chunk, nil
@@ -128,7 +170,7 @@ func readOnAnyNode(ctx context.Context, core service.Core, snap *state.Snapshot,
 	if rejection, ok := errors.AsType[*api.Error](cause); ok && rejection.Kind == api.ErrUnavailable {
 		return nil, cause // the gateway retries, in case the leader has changed
 	}
-	failure := &api.Error{Kind: api.ErrBusy, Text: fmt.Sprintf("cannot read %s on node %s or on another node", request.Path, record.BatchHost)}
+	failure := &api.Error{Kind: api.ErrBusy, Text: fmt.Sprintf("cannot read %s on node %s or on another node", english.Printable(string(request.Path)), writer)}
 	failure.Hint = "the node is not responding; retry later"
 	if cause != nil {
 		failure.Hint = cause.Error()
@@ -141,7 +183,7 @@ func isResponsive(n *partition.Node) bool {
 }
 
 // fallbackNodes returns a few other nodes of the job or, after these, of its partition.
-func fallbackNodes(snap *state.Snapshot, record *api.JobRecord) []string {
+func fallbackNodes(snap *state.Snapshot, record *api.JobRecord, writer string) []string {
 	var candidates []job.NodeID
 	for i := range record.Alloc.Nodes {
 		candidates = append(candidates, record.Alloc.Nodes[i].Node)
@@ -152,7 +194,7 @@ func fallbackNodes(snap *state.Snapshot, record *api.JobRecord) []string {
 	var names []string
 	for _, id := range candidates {
 		n := snap.Node(id)
-		if n != nil && n.IsReady() && n.Name != record.BatchHost && !slices.Contains(names, n.Name) {
+		if n != nil && n.IsReady() && n.Name != writer && !slices.Contains(names, n.Name) {
 			names = append(names, n.Name)
 		}
 		if len(names) == maxOutputNodes-1 {
@@ -162,25 +204,33 @@ func fallbackNodes(snap *state.Snapshot, record *api.JobRecord) []string {
 	return names
 }
 
-// fillOutput copies a chunk to output. It leaves out the characters that the chunk's ends cut through.
-func fillOutput(output *v1.JobOutput, chunk *pb.OutputChunk, requested int64) {
-	data := chunk.Data
+// fillOutput copies the part of a chunk from start, or its end if start is negative, to output. A text
+// leaves out the characters that its ends cut through.
+func fillOutput(output *v1.JobOutput, chunk *pb.OutputChunk, start int64, q *v1.JobOutputQuery) {
+	data := lastItems(chunk.Data, int(q.Limit))
+	output.Offset = chunk.Offset + int64(len(chunk.Data)-len(data))
+	if start >= chunk.Offset {
+		data = chunk.Data[start-chunk.Offset:]
+		data = data[:min(len(data), int(q.Limit))]
+		output.Offset = start
+	}
 	output.Exists = true
 	output.Size = chunk.Size
-	output.Offset = chunk.Offset
-	output.Truncated = requested > chunk.Size
-	output.Complete = output.Complete && chunk.Offset+int64(len(data)) == chunk.Size
-	if chunk.Offset != requested && chunk.Offset > 0 {
-		for n := 1; n < utf8.UTFMax && len(data) > 0 && !utf8.RuneStart(data[0]); n++ {
+	output.Complete = output.Complete && output.Offset+int64(len(data)) == chunk.Size
+	if q.Raw {
+		output.Data = data
+	} else {
+		for n := 1; start < 0 && output.Offset > 0 && n < utf8.UTFMax && len(data) > 0 && !utf8.RuneStart(data[0]); n++ {
 			data = data[1:]
 			output.Offset++
 		}
-	}
-	if !output.Complete {
-		data = withoutPartialRune(data)
+		if !output.Complete {
+			data = withoutPartialRune(data)
+		}
+		output.Text = strings.ToValidUTF8(string(data), string(utf8.RuneError))
 	}
 	output.NextOffset = output.Offset + int64(len(data))
-	output.Text = strings.ToValidUTF8(string(data), string(utf8.RuneError))
+	output.Check = checkAt(chunk, output.Path, output.NextOffset)
 }
 
 func withoutPartialRune(data []byte) []byte {

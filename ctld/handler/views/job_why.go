@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/slurm"
 	v1 "muster/api/v1"
 	"muster/api/why"
 	"muster/ctld/flowcontrol"
@@ -101,7 +102,7 @@ func (e *jobExplainer) awaitTurn(ctx context.Context) error {
 }
 
 func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *service.Request, q *v1.JobPageQuery) (*v1.JobWhy, error) {
-	ref, err := parsePageID(q.ID)
+	ref, err := slurm.ParseOneJobRef(q.ID)
 	if err != nil {
 		return nil, err
 	}

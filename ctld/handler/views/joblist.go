@@ -81,10 +81,15 @@ func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Re
 	list := selection.list
 	list.Jobs = make([]v1.JobSummary, 0, len(jobs))
 	summarizer := newJobSummarizer(core, r, snap)
-	for _, j := range jobs {
-		if filter.visibility.CanSeeJob(j) { // its account may have changed since the selection
-			list.Jobs = append(list.Jobs, summarizer.summarize(j))
+	for i, j := range jobs {
+		if j == nil || !filter.visibility.CanSeeJob(j) { // its account may have changed since the selection
+			continue
 		}
+		summary := summarizer.summarize(j)
+		if summary.Tasks = selection.page[i].ref.tasks; summary.Tasks != nil {
+			summary.ID = j.Array.JobID.String()
+		}
+		list.Jobs = append(list.Jobs, summary)
 	}
 	return &list, nil
 }
@@ -101,8 +106,13 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 		return nil, err
 	}
 	list := v1.JobList{Older: pager.cursor.Window.Number != 0}
+	arrays := arrayRows{}
 	add := func(row *jobRow) {
-		countJob(&list.Counts, row.group)
+		if row.array != 0 && filter.listedArray() == 0 && (filter.id.ID != row.ref.id || row.ref.id == row.array) {
+			arrays.add(row, filter.groups)
+			return
+		}
+		countJobs(&list.Counts, row.group, 1)
 		if filter.groups&row.group != 0 {
 			pager.add(row)
 		}
@@ -124,9 +134,18 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 		list.HistoryError = err.Error()
 	}
 	for i := range history.rows {
-		row := &history.rows[i]
-		if filter.matches(row) && !isListedLive(snap, row) {
-			add(row)
+		if row := history.rows[i]; filter.matches(&row) && withoutLive(snap, &row) {
+			add(&row)
+		}
+	}
+	for _, array := range arrays {
+		for group := runningGroup; group <= cancelledGroup; group <<= 1 {
+			if array.groups&group != 0 {
+				countJobs(&list.Counts, group, 1)
+			}
+		}
+		if array.groups&filter.groups != 0 {
+			pager.add(&array.row)
 		}
 	}
 	var older service.HistoryPosition
@@ -144,34 +163,49 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 
 // liveCandidates yields the jobs of the state that may match, using an index if possible.
 func liveCandidates(snap *state.Snapshot, filter *jobFilter) iter.Seq[*job.Job] {
+	if array := filter.listedArray(); array != 0 {
+		return snap.ArrayJobs(array)
+	}
 	if filter.isOwnOnly {
 		return snap.JobsByUser(filter.callerUID)
 	}
 	return snap.Jobs()
 }
 
-// isListedLive reports whether the state has a record that supersedes a row of the history.
-func isListedLive(snap *state.Snapshot, row *jobRow) bool {
-	live := snap.Job(row.ref.id)
-	return live != nil && !row.ref.isImported && !live.IsUnlistedTask()
+// withoutLive takes the tasks that a record of the state supersedes out of a row of the history. It reports
+// whether anything is left.
+func withoutLive(snap *state.Snapshot, row *jobRow) bool {
+	isLive := func(id job.ID) bool {
+		live := snap.Job(id)
+		return live != nil && !row.ref.isImported && !live.IsUnlistedTask()
+	}
+	if isLive(row.ref.id) {
+		row.tasks = len(row.merged)
+	}
+	for _, id := range row.merged {
+		if isLive(id) {
+			row.tasks--
+		}
+	}
+	return row.tasks > 0
 }
 
-func countJob(counts *v1.JobStateCounts, group stateGroups) {
+func countJobs(counts *v1.JobStateCounts, group stateGroups, n int) {
 	switch group {
 	case runningGroup:
-		counts.Running++
+		counts.Running += n
 	case pendingGroup:
-		counts.Pending++
+		counts.Pending += n
 	case completedGroup:
-		counts.Completed++
+		counts.Completed += n
 	case failedGroup:
-		counts.Failed++
+		counts.Failed += n
 	case cancelledGroup:
-		counts.Cancelled++
+		counts.Cancelled += n
 	}
 }
 
-// loadJobs returns the latest records of a page's jobs, except for any that the ledger has since purged.
+// loadJobs returns the latest records of a page's jobs, with nil for any that the ledger has since purged.
 func loadJobs(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, page []rankedJob) ([]*job.Job, error) {
 	stored := map[uint64]*job.Job{}
 	for _, entry := range page {
@@ -194,9 +228,7 @@ func loadJobs(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, 
 		if !entry.ref.isImported {
 			j = cmp.Or(snap.Job(entry.ref.id), j)
 		}
-		if j != nil {
-			jobs = append(jobs, j)
-		}
+		jobs = append(jobs, j)
 	}
 	return jobs, nil
 }

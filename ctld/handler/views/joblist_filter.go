@@ -58,6 +58,8 @@ type jobRef struct {
 	isImported bool     // imported jobs have their own IDs
 	number     uint64   // of the ledger record; used if job is nil
 	job        *job.Job // may be nil
+	// tasks is set if the record stands for its array.
+	tasks *v1.JobStateCounts
 }
 
 // jobRow holds the values by which a job is filtered and sorted. It is much smaller than a decoded record.
@@ -72,6 +74,11 @@ type jobRow struct {
 
 	array, hetLeader job.ID
 	task, hetOffset  uint32
+
+	// tasks is the number of array tasks that the row stands for. merged lists the further records, each with
+	// one of those tasks, that a row of the history includes.
+	tasks int
+	merged []job.ID
 }
 
 func newJobRow(j *job.Job) jobRow {
@@ -88,6 +95,7 @@ func newJobRow(j *job.Job) jobRow {
 		task:      j.Array.Task,
 		hetLeader: j.Het.Leader,
 		hetOffset: j.Het.Offset,
+		tasks: j.TaskCount(),
 	}
 	if row.group == pendingGroup || j.Alloc == nil {
 		row.requested = j.Request.Partitions
@@ -156,6 +164,14 @@ func accountsWithin(registry *accounting.Registry, top string) map[string]bool {
 	return within
 }
 
+// listedArray returns the array whose tasks have rows of their own, because the search names it or them.
+func (f *jobFilter) listedArray() job.ID {
+	if f.search.Array == 0 && f.id.Tasks != nil {
+		return f.id.ID
+	}
+	return job.ID(f.search.Array)
+}
+
 // historyUser returns the name or UID of the only user whose jobs can match, or "".
 func (f *jobFilter) historyUser() string {
 	if f.isOwnOnly {
@@ -171,6 +187,7 @@ func (f *jobFilter) matches(row *jobRow) bool {
 	switch {
 	case !f.visibility.CanSeeJobOf(row.uid, row.account),
 		f.isOwnOnly && row.uid != f.callerUID,
+		search.Array != 0 && row.array != job.ID(search.Array),
 		search.User != "" && row.user != search.User,
 		f.accounts != nil && !f.accounts[row.account],
 		search.Partition != "" && row.partition != search.Partition && !slices.Contains(row.requested, search.Partition),

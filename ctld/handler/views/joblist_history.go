@@ -2,6 +2,7 @@ package views
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,11 +11,10 @@ import (
 )
 
 const (
-	// historyWindow is the number of ledger records that one request searches.
+	// historyWindow is the number of jobs and arrays of the ledger that one request searches.
 	historyWindow = 10_000
-	// maxIDRecords is the number of records that a search for an ID reads in addition. A larger array is
-	// found window by window.
-	maxIDRecords = 500
+	// tasksPerWindow bounds the further array tasks in a window, as a multiple of its size.
+	tasksPerWindow = 10
 	// historyLifetime is how long a window is reused. The jobs that finish meanwhile are still in the state.
 	historyLifetime = 30 * time.Second
 	// maxCachedWindows bounds the cached rows, in multiples of a full window.
@@ -32,6 +32,7 @@ type jobHistory struct {
 type historyKey struct {
 	scan service.HistoryScan
 	node string
+	mergesTasks bool
 }
 
 // historyRows holds the latest record of each job in a window, without regard to private_data.
@@ -50,46 +51,69 @@ func (h *jobHistory) read(ctx context.Context, core service.Core, filter *jobFil
 	if search.Reason != "" {
 		return historyRows{}, nil
 	}
-	scan := service.HistoryScan{From: job.Time(search.Since), To: job.Time(search.Until), User: filter.historyUser(), After: position, Limit: h.window}
+	key := historyKey{node: search.Node, mergesTasks: filter.listedArray() == 0}
+	key.scan = service.HistoryScan{From: job.Time(search.Since), To: job.Time(search.Until), User: filter.historyUser(), After: position, Limit: h.window}
+	if key.mergesTasks {
+		key.scan.MoreTasks = tasksPerWindow * h.window
+	}
+	key.scan.Array = job.ID(search.Array)
+	window, err := h.scan(ctx, core, filter, key)
+	if err != nil || filter.id.ID == 0 || search.Array != 0 {
+		return window, err
+	}
+	return h.addJobsByID(ctx, core, filter, key, window)
+}
+
+func (h *jobHistory) scan(ctx context.Context, core service.Core, filter *jobFilter, key historyKey) (historyRows, error) {
 	minJobAge := time.Duration(core.Snapshot().Cluster().Timers.MinJobAge) * time.Second
-	lifetime := min(historyLifetime, minJobAge/2)
-	window, err := h.cache.get(historyKey{scan, search.Node}, core.Now(), lifetime, func() (historyRows, int, error) {
+	return h.cache.get(key, core.Now(), min(historyLifetime, minJobAge/2), func() (historyRows, int, error) {
 		var rows finalRows
-		next, err := core.Ledger().JobsBackward(ctx, scan, func(number uint64, j *job.Job) {
-			if filter.matchesNode(j) {
+		next, err := core.Ledger().JobsBackward(ctx, key.scan, func(number uint64, j *job.Job) {
+			if filter.matchesNode(j) && j.Times.End >= key.scan.From && (key.scan.To == 0 || j.Times.End < key.scan.To) {
 				rows.add(number, j)
 			}
 		})
+		list := rows.list
+		if key.mergesTasks {
+			list = mergeTasks(list)
+		}
 		const overhead = 100 // in rows; it bounds the number of empty windows
-		return historyRows{rows: rows.list, next: next}, overhead + len(rows.list), err
+		const idsPerRow = 50 // in memory
+		return historyRows{rows: list, next: next}, overhead + len(list) + len(rows.list)/idsPerRow, err
 	})
-	if err != nil || filter.id.ID == 0 {
-		return window, err
-	}
-	return addJobsByID(ctx, core.Ledger(), filter, window, position.Number == 0)
 }
 
-// addJobsByID moves the jobs with the searched ID to the first window, however old they are.
-func addJobsByID(ctx context.Context, ledger service.Ledger, filter *jobFilter, window historyRows, isFirst bool) (historyRows, error) {
+// addJobsByID moves the job or array with the searched ID to the first window, however old it is.
+func (h *jobHistory) addJobsByID(ctx context.Context, core service.Core, filter *jobFilter, key historyKey, window historyRows) (historyRows, error) {
+	id := filter.id.ID
+	result := historyRows{next: window.next}
 	var found finalRows
-	count := 0
-	err := ledger.Jobs(ctx, []job.ID{filter.id.ID}, func(j *job.Job) bool {
-		if filter.matchesNode(j) {
+	isArray := false
+	err := core.Ledger().Jobs(ctx, []job.ID{id}, func(j *job.Job) bool {
+		isArray = isArray || j.Array.JobID == id
+		isWanted := !isArray || filter.id.Tasks.Overlaps(j.Tasks())
+		if isWanted && filter.matchesNode(j) {
 			found.add(0, j)
 		}
-		count++
-		return count <= maxIDRecords
+		return len(found.list) < h.window && (!isArray || filter.id.Tasks != nil)
 	})
-	if err != nil || count > maxIDRecords {
+	if err == nil && isArray && filter.id.Tasks == nil {
+		var array historyRows
+		key := key
+		key.scan.Array = id
+		key.scan.After = service.HistoryPosition{}
+		array, err = h.scan(ctx, core, filter, key)
+		found.list = slices.DeleteFunc(slices.Clone(array.rows), func(row jobRow) bool { return row.array != id })
+	}
+	if err != nil {
 		return window, err
 	}
-	result := historyRows{next: window.next}
-	if isFirst {
+	if key.scan.After.Number == 0 {
 		result.rows = found.list
 	}
 	for i := range window.rows {
 		row := &window.rows[i]
-		if _, isFound := found.index[row.identity()]; !isFound && filter.matches(row) {
+		if row.ref.id != id && row.array != id && filter.matches(row) {
 			result.rows = append(result.rows, *row)
 		}
 	}

@@ -40,6 +40,9 @@ const maxRankText = 256
 // rankJob returns a job's rank in the ascending order of one of jobSortKeys, or in the default order.
 func rankJob(row *jobRow, sortKey string) jobRank {
 	rank := jobRank{id: int64(row.ref.id)}
+	if row.ref.tasks != nil {
+		rank.id = int64(row.array)
+	}
 	switch sortKey {
 	case "id":
 		rank.number = rank.id

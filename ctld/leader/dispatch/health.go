@@ -260,7 +260,7 @@ func (d *Dispatcher) logTransitions(snap *state.Snapshot) {
 	}
 }
 
-// logTransition logs t, and a line for each affected job so that `muster logs` finds it.
+// logTransition logs t, and a line for each affected job so that `muster logs --daemons` finds it.
 func logTransition(log *slog.Logger, t *health.Transition) {
 	level := slog.LevelInfo
 	if t.Kind == health.BreakerOpened {

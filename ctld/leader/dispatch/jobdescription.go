@@ -35,6 +35,7 @@ func (d *Dispatcher) describeJob(snap *state.Snapshot, j *job.Job) *jobDescripti
 func (d *jobDescription) addFull(l *pb.Launch) {
 	if d.full == nil {
 		request := *d.job.Request
+		request.Invocation = nil
 		if d.snap.Cluster().Policy.KillsStepOnOOM(&request) { // the node does not know the cluster's default
 			request.OOMKillStep = job.Yes
 		}
@@ -63,6 +64,7 @@ func (d *jobDescription) addBrief(l *pb.Launch) {
 		request.Placement.Nodes = nil
 		request.Placement.Exclude = nil
 		request.SubmitLine = ""
+		request.Invocation = nil
 		d.brief = newJobInfo(d.snap, d.job, &request)
 	}
 	l.Info = d.brief

@@ -1,4 +1,4 @@
-// Package fileread reads a part of a file. It runs in a helper process with the identity of a user, so
+// Package fileread reads or searches a part of a file. It runs in a helper process with the identity of a user, so
 // that root never resolves the user's path and a stalled file server blocks only the helper.
 //
 // The helper reads one JSON Request from its standard input and writes one JSON Response.
@@ -11,13 +11,14 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+	"time"
 )
 
 // Command is the muster-shepherd subcommand that runs Serve.
 const Command = "read-file"
 
 // MaxBytes bounds the data in a Response.
-const MaxBytes = 256 << 10
+const MaxBytes = 1<<20 + 4<<10
 
 // Request selects at most Limit bytes from Offset. If Offset is negative or beyond the end of the file,
 // it selects the last Limit bytes.
@@ -25,6 +26,10 @@ type Request struct {
 	Path   []byte // not a string, which JSON would force into UTF-8
 	Offset int64
 	Limit  int64
+	// Search, if set, asks for the lines from Offset on that contain it, ignoring the case of ASCII letters.
+	Search []byte
+	// Stat, if set, asks for the status and size of these files instead.
+	Stat [][]byte
 }
 
 // Status is the outcome of a Request.
@@ -41,9 +46,12 @@ const (
 // Response is the answer to a Request.
 type Response struct {
 	Status Status
-	Offset int64 // of Data
+	Offset int64 // of Data, or at which a search continues
 	Size   int64 // of the file
 	Data   []byte
+
+	Matches []Match
+	Files   []Response // for Request.Stat
 }
 
 var errNotRegular = errors.New("not a regular file")
@@ -54,18 +62,33 @@ func Serve(in io.Reader, out io.Writer) error {
 	if err := json.NewDecoder(in).Decode(&request); err != nil {
 		return err
 	}
-	response, err := read(request)
-	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
-		response.Status = Missing
-	case errors.Is(err, fs.ErrPermission):
-		response.Status = Denied
-	case errors.Is(err, errNotRegular):
-		response.Status = NotRegular
-	case err != nil:
+	var response Response
+	var err error
+	if len(request.Stat) == 0 {
+		response, err = withStatus(read(request))
+	}
+	for _, path := range request.Stat {
+		file, statErr := withStatus(read(Request{Path: path}))
+		err = errors.Join(err, statErr)
+		response.Files = append(response.Files, file)
+	}
+	if err != nil {
 		return err
 	}
 	return json.NewEncoder(out).Encode(response)
+}
+
+// withStatus turns the errors that describe the file into a status.
+func withStatus(response Response, err error) (Response, error) {
+	switch {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.ENAMETOOLONG), errors.Is(err, syscall.ESTALE):
+		return Response{Status: Missing}, nil
+	case errors.Is(err, fs.ErrPermission):
+		return Response{Status: Denied}, nil
+	case errors.Is(err, errNotRegular), errors.Is(err, syscall.ELOOP):
+		return Response{Status: NotRegular}, nil
+	}
+	return response, err
 }
 
 func read(request Request) (Response, error) {
@@ -82,6 +105,9 @@ func read(request Request) (Response, error) {
 	size, err := regularSize(f.Stat()) // the path may have been replaced
 	if err != nil {
 		return Response{}, err
+	}
+	if len(request.Search) > 0 {
+		return search(f, size, request, time.Now().Add(searchTime))
 	}
 	limit := min(max(request.Limit, 0), MaxBytes)
 	offset := request.Offset

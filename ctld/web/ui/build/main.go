@@ -17,7 +17,7 @@ import (
 const hashFile = "sources.sha256"
 
 // libraries are the npm packages that the bundle contains.
-var libraries = []string{"lucide-preact", "preact", "preact-iso", "uplot"}
+var libraries = []string{"@xterm/addon-fit", "@xterm/xterm", "lucide-preact", "preact", "preact-iso", "uplot"}
 
 func main() {
 	if err := build(".", "dist"); err != nil {
@@ -37,6 +37,8 @@ func build(dir, outDir string) error {
 		Loader:            map[string]esbuild.Loader{".html": esbuild.LoaderCopy, ".svg": esbuild.LoaderCopy},
 		Outdir:            outDir,
 		Bundle:            true,
+		Splitting: true, // only a job's page loads xterm.js
+		ChunkNames: "[name]",
 		Format:            esbuild.FormatESModule,
 		Target:            esbuild.ES2022,
 		MinifyWhitespace:  true,

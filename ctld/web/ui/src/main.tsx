@@ -13,6 +13,7 @@ import { initTheme } from "./theme";
 import { IncidentView } from "./views/incidents/incident";
 import { IncidentsView } from "./views/incidents/list";
 import { JobView } from "./views/job/job";
+import { RerunView } from "./views/job/script";
 import { JobsView } from "./views/jobs/list";
 import { SubmitView } from "./views/jobs/submit";
 import { NodesView } from "./views/nodes/map";
@@ -42,6 +43,7 @@ function App() {
             <Route path="/jobs" component={JobsView} />
             <Route path="/jobs/new" component={SubmitView} />
             <Route path="/jobs/:id" component={JobView} />
+            <Route path="/jobs/:id/rerun" component={RerunView} />
             <Route path="/schedule" component={ScheduleView} />
             <Route path="/nodes" component={NodesView} />
             <Route path="/nodes/:name" component={NodeView} />

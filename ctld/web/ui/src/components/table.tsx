@@ -1,5 +1,5 @@
 import { ArrowDown, ArrowUp } from "lucide-preact";
-import type { ComponentChildren } from "preact";
+import { Fragment, type ComponentChildren } from "preact";
 
 export interface Column<Row> {
   header: string;
@@ -18,10 +18,12 @@ interface TableProps<Row> {
   /** A sortKey, with a leading "-" for descending order. The caller sorts the rows. */
   sort?: string;
   onSort?(sort: string): void;
+  /** Returns what to show below a row, if anything. */
+  below?(row: Row): ComponentChildren;
 }
 
 /** A table that scrolls sideways on a narrow screen. */
-export function Table<Row>({ label, columns, rows, rowKey, sort, onSort }: TableProps<Row>) {
+export function Table<Row>({ label, columns, rows, rowKey, sort, onSort, below }: TableProps<Row>) {
   return (
     <div class="table-scroll" role="region" aria-label={label} tabIndex={0}>
       <table class="table">
@@ -33,13 +35,23 @@ export function Table<Row>({ label, columns, rows, rowKey, sort, onSort }: Table
           </tr>
         </thead>
         <tbody>
-          {rows.map((row) => (
-            <tr key={rowKey(row)}>
-              {columns.map((column) => (
-                <td class={column.layout}>{column.cell(row)}</td>
-              ))}
-            </tr>
-          ))}
+          {rows.map((row) => {
+            const details = below?.(row);
+            return (
+              <Fragment key={rowKey(row)}>
+                <tr>
+                  {columns.map((column) => (
+                    <td class={column.layout}>{column.cell(row)}</td>
+                  ))}
+                </tr>
+                {details && (
+                  <tr>
+                    <td colSpan={columns.length} style={{ gridColumn: "1 / -1" }}>{details}</td>
+                  </tr>
+                )}
+              </Fragment>
+            );
+          })}
         </tbody>
       </table>
     </div>

@@ -6,6 +6,7 @@ import { JobLink, JobState, Meter, NodeLink } from "../../components/status";
 import { formatCount, formatDuration, formatMegabytes, formatPercent, formatTime, humanize, missing, pluralize } from "../../format";
 import { JobActions } from "../jobs/actions";
 import { OutputCard } from "./output";
+import { FailuresCard, ScriptCard } from "./script";
 import { ArrayCard, IncidentsCard, MembersTable, StepsCard } from "./tables";
 import { TimelineCard } from "./timeline";
 import { Usage } from "./usage";
@@ -20,6 +21,7 @@ export function JobView({ id }: { id: string }) {
   const path = `/jobs/${encodeURIComponent(id)}`;
   const resource = useResource<JobPage>(path);
   const page = resource.data;
+  const script = useResource<Schemas["JobScript"]>(page?.can_read_script ? `${path}/script` : null, { live: false });
   if (!page) {
     return (
       <Page title={`Job ${id}`} parent={parent}>
@@ -38,7 +40,8 @@ export function JobView({ id }: { id: string }) {
       {!page.array && job.start_time && job.state !== "PENDING" ? <Headline page={page} /> : null}
       <div class="split">
         <div class="stack">
-          {page.array && <ArrayCard array={page.array} />}
+          {page.array && page.array.failures.length > 0 && <FailuresCard id={id} failures={page.array.failures} canRerun={!!script.data?.can_rerun} />}
+          {page.array && <ArrayCard id={id} array={page.array} />}
           {isWaiting && <WhyCard path={path} job={job} isArray={!!page.array} />}
           {page.standing_notes && (
             <Card title="Guarantee">
@@ -47,6 +50,7 @@ export function JobView({ id }: { id: string }) {
           )}
           {hasRun && page.can_read_output && <OutputCard path={path} page={page} />}
           {hasRun && job.state !== "PENDING" && <Usage key={job.state} path={path} job={job} />}
+          {page.can_read_script && <ScriptCard id={id} script={script} />}
           {page.components.length > 0 && (
             <Card title="Components" flush>
               <MembersTable label="Components" jobs={page.components} />

@@ -1,178 +1,226 @@
-// The output of a job's batch script, followed through server-sent events.
-import { ArrowDown, FileClock, FileX } from "lucide-preact";
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { request, withParams, type ApiError, type Schemas } from "../../api";
+// The output files of a job, shown as a terminal would show them.
+import "@xterm/xterm/css/xterm.css";
+
+import { Download, FileClock, FileX, Maximize2, Minimize2 } from "lucide-preact";
+import type { ComponentChildren } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { ApiError, request, useResource, withParams, type Schemas } from "../../api";
 import { Card, Segmented } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
 import { Badge } from "../../components/status";
+import { formatCount, formatMegabytes, formatPercent, humanize } from "../../format";
 import { useQuery } from "../../query";
-import { emptyScreen, screenText, write, type Screen } from "./terminal";
+import { Pager, scrollback, type PagerState } from "./pager";
 
-type Chunk = Schemas["JobOutput"];
+type Files = Schemas["JobOutputFiles"];
 
-const retryMs = 3000;
-/** The server sends an event every few seconds. A longer silence means that its host is gone. */
-const silenceMs = 30_000;
-/** A viewer that is further behind skips to the end of the file. */
-const maxLagBytes = 2 << 20;
+const filesPerPage = 100;
+/** With more files, the choice is a drop-down list. */
+const maxFileButtons = 4;
+const listRefreshMs = 10_000;
 
-interface Output {
-  screen: Screen;
-  /** The latest chunk. */
-  file?: Chunk;
-  error?: ApiError;
-}
-
-function append({ screen, file }: Output, chunk: Chunk): Output {
-  if (file && chunk.path === file.path && chunk.offset === file.next_offset) {
-    return { screen: write(screen, chunk.text), file: chunk };
-  }
-  const isPartial = chunk.offset > 0;
-  const firstLineEnd = chunk.text.slice(0, -1).indexOf("\n");
-  return { screen: write({ ...emptyScreen, isPartial }, isPartial ? chunk.text.slice(firstLineEnd + 1) : chunk.text), file: chunk };
-}
-
-/** Follows an output file while the tab is visible, and resumes after any interruption. */
-function useOutput(path: string, stream: string) {
-  const [output, setOutput] = useState<Output>({ screen: emptyScreen });
-  const reload = useRef(() => {});
-  useEffect(() => {
-    let source: EventSource | undefined;
-    let timer: number | undefined;
-    let offset: number | undefined;
-    let abort = new AbortController();
-
-    const close = () => {
-      source?.close();
-      abort.abort();
-      clearTimeout(timer);
-    };
-    const openAfter = (ms: number) => {
-      clearTimeout(timer);
-      timer = setTimeout(open, ms);
-    };
-    // An EventSource does not say why it failed, but a plain request does.
-    const diagnose = async () => {
-      close();
-      const { signal } = (abort = new AbortController());
-      const error = await request("GET", withParams(path + "/output", { stream, limit: 4 }), undefined, signal).then(
-        () => undefined,
-        (thrown) => thrown as ApiError,
-      );
-      if (signal.aborted) {
-        return;
-      }
-      setOutput((old) => ({ ...old, error }));
-      if (!error || error.status === 0 || error.status === 429 || error.status >= 500) {
-        openAfter(retryMs * (0.5 + Math.random()));
-      }
-    };
-    const receive = (event: MessageEvent<string>) => {
-      const chunk: Chunk = JSON.parse(event.data);
-      setOutput((old) => append(old, chunk));
-      offset = chunk.next_offset;
-      openAfter(silenceMs);
-      if (chunk.complete) {
-        close();
-      } else if (chunk.size - offset > maxLagBytes) {
-        offset = undefined;
-        open();
-      }
-    };
-    const open = () => {
-      close();
-      if (document.hidden) {
-        return; // browsers allow few connections to one host
-      }
-      source = new EventSource("/api/v1" + withParams(path + "/output/follow", { stream, offset }));
-      source.addEventListener("output", receive);
-      source.addEventListener("ping", () => openAfter(silenceMs));
-      source.addEventListener("renew", open);
-      source.onerror = diagnose;
-      openAfter(silenceMs);
-    };
-    reload.current = open;
-    open();
-    document.addEventListener("visibilitychange", open);
-    return () => {
-      document.removeEventListener("visibilitychange", open);
-      close();
-    };
-  }, [path, stream]);
-  return { ...output, reload: () => reload.current() };
+function formatSize(bytes: number): string {
+  return bytes < 1024 ? `${bytes} B` : bytes < 1 << 20 ? `${Math.round(bytes / 1024)} KiB` : formatMegabytes(Math.round(bytes / (1 << 20)));
 }
 
 export function OutputCard({ path, page }: { path: string; page: Schemas["JobPage"] }) {
   const [query, setQuery] = useQuery();
-  const { stdout, stderr } = page.request;
-  const hasErrorFile = !!stderr && stderr !== stdout;
-  const stream = hasErrorFile && query.stream === "stderr" ? "stderr" : "stdout";
-  const actions = hasErrorFile && (
-    <Segmented label="Stream" value={stream} options={[["stdout", "stdout"], ["stderr", "stderr"]]} onChange={(value) => setQuery({ stream: value === "stderr" ? value : undefined })} />
-  );
-  // A new attempt may have truncated the file, so the viewer starts over.
-  const key = `${stream} ${page.summary.restarts} ${page.summary.start_time}`;
+  const [skip, setSkip] = useState(0);
+  const files = useResource<Files>(withParams(path + "/output/files", { skip: skip || undefined }), { live: false });
+  const { state, restarts, end_time } = page.summary;
+  const isComplete = files.data?.complete;
+  // Each list costs a process on a node, so it is not fetched again after every change in the cluster.
+  useEffect(() => {
+    if (isComplete) {
+      return;
+    }
+    const timer = setInterval(() => document.hidden || files.reload(), listRefreshMs);
+    return () => clearInterval(timer);
+  }, [isComplete]);
+  useEffect(() => void (files.data && files.reload()), [state, restarts, page.step_count]);
+
+  // The viewer stays on a file with content, even if the default changes.
+  const settled = useRef<string>();
+  const list = files.data;
+  if (list?.files.some((file) => file.name === list.default && file.size > 0)) {
+    settled.current ??= list.default;
+  }
+  const name = query.file ?? settled.current ?? list?.default;
+  const chooser = list && name && list.total > 1 && <FileChooser list={list} name={name} skip={skip} onSkip={setSkip} onChoose={(file) => setQuery({ file })} />;
   return (
-    <Card title="Output" actions={actions} flush>
-      <Viewer key={key} path={path} stream={stream} hasEnded={!!page.summary.end_time} />
+    <Card title="Output" flush>
+      <Load resource={files}>
+        {() => (name ? <Viewer key={`${name} ${restarts}`} path={path} name={name} hasEnded={!!end_time} chooser={chooser} /> : <Empty icon={FileClock} title="No output yet" />)}
+      </Load>
     </Card>
   );
 }
 
-function Viewer({ path, stream, hasEnded }: { path: string; stream: string; hasEnded: boolean }) {
-  const { screen, file, error, reload } = useOutput(path, stream);
+function FileChooser({ list, name, skip, onSkip, onChoose }: { list: Files; name: string; skip: number; onSkip(skip: number): void; onChoose(name: string): void }) {
+  const describe = (file: Schemas["JobOutputFile"]) => {
+    const size = file.status === "ok" ? formatSize(file.size) : humanize(file.status).toLowerCase();
+    return `${file.name}: ${file.path.slice(file.path.lastIndexOf("/") + 1)} (${size})`;
+  };
+  if (list.total <= maxFileButtons) {
+    return <Segmented label="File" value={name} options={list.files.map((file) => [file.name, describe(file)])} onChange={onChoose} />;
+  }
+  return (
+    <>
+      <select aria-label="File" value={name} onChange={(event) => onChoose(event.currentTarget.value)}>
+        {!list.files.some((file) => file.name === name) && <option>{name}</option>}
+        {list.files.map((file) => (
+          <option value={file.name}>{describe(file)}</option>
+        ))}
+      </select>
+      <span class="small muted">{list.total > filesPerPage && `${formatCount(skip + 1)}–${formatCount(skip + list.files.length)} of `}{formatCount(list.total)} files</span>
+      {skip > 0 && <button onClick={() => onSkip(skip - filesPerPage)}>Previous files</button>}
+      {skip + filesPerPage < list.total && <button onClick={() => onSkip(skip + filesPerPage)}>More files</button>}
+    </>
+  );
+}
+
+/** Loads xterm.js, and shows the end of a file in the element of the returned ref. */
+function usePager(path: string, name: string) {
+  const element = useRef<HTMLDivElement>(null);
+  const pager = useRef<Pager>();
+  const [state, setState] = useState<PagerState>({ start: 0, end: 0, isFollowing: false, isLoading: true });
+  useEffect(() => {
+    const closed = new AbortController();
+    import("./xterm").then(
+      ({ Screen }) => {
+        if (closed.signal.aborted) {
+          return;
+        }
+        const screen = new Screen(element.current!, scrollback);
+        const theme = new MutationObserver(() => screen.applyTheme());
+        theme.observe(document.documentElement, { attributes: true });
+        pager.current = new Pager(screen, path, name, setState);
+        pager.current.showEnd();
+        closed.signal.onabort = () => {
+          theme.disconnect();
+          pager.current!.close();
+          screen.dispose();
+        };
+      },
+      () => setState({ ...state, isLoading: false, error: new ApiError(0, "The viewer could not be loaded.", "Reload the page.") }),
+    );
+    return () => closed.abort();
+  }, []);
+  return { element, pager: pager.current, ...state };
+}
+
+function Viewer({ path, name, hasEnded, chooser }: { path: string; name: string; hasEnded: boolean; chooser: ComponentChildren }) {
+  const { element, pager, file, start, end, isFollowing, isLoading, error } = usePager(path, name);
+  const [isExpanded, setExpanded] = useState(false);
+  const isBlank = !file || (end === 0 && file.size === 0);
+  const hasLater = !!file && end < file.size && !isFollowing;
+  const isPartial = start > 0 || hasLater;
+  const Icon = isExpanded ? Minimize2 : Maximize2;
+  return (
+    <div class={isExpanded && !isBlank ? "output expanded" : "output"} aria-busy={isLoading} onKeyDown={(event) => event.key === "Escape" && setExpanded(false)}>
+      {chooser && <div class="output-bar row">{chooser}</div>}
+      {isBlank ? (
+        <Placeholder file={file} error={error} hasEnded={hasEnded} onRetry={() => pager?.showEnd()} />
+      ) : (
+        <Search path={path} name={name} onChoose={(offset) => pager!.showAround(offset)}>
+          <a class="button" href={"/api/v1" + withParams(path + "/output/download", { file: name })} download>
+            <Download size={15} /> Download
+          </a>
+          <button type="button" onClick={() => setExpanded(!isExpanded)}>
+            <Icon size={15} /> {isExpanded ? "Restore" : "Full height"}
+          </button>
+        </Search>
+      )}
+      {/* xterm.js can measure only what is laid out, so a blank screen is flattened rather than hidden. */}
+      <div key="screen" class="output-screen" style={isBlank ? { height: 0, padding: "0 0 0 16px", visibility: "hidden" } : undefined}>
+        <div ref={element} />
+      </div>
+      {!isBlank && (
+        <footer class="row small">
+          <span class="muted mono output-path">{error?.message ?? (file.exists ? file.path : `${file.path} has been deleted`)}</span>
+          <span class="spacer" />
+          {isPartial && <span class="muted">Bytes {formatCount(start)}–{formatCount(end)} of {formatSize(file.size)}</span>}
+          {isPartial && <button class="quiet" disabled={start === 0} onClick={() => pager!.showFrom(0)}>Start</button>}
+          {isPartial && <button class="quiet" disabled={start === 0} onClick={() => pager!.showBefore(start)}>Earlier</button>}
+          {isPartial && <button class="quiet" disabled={!hasLater} onClick={() => pager!.showFrom(end)}>Later</button>}
+          {(isPartial || !(isFollowing || hasEnded)) && <button class="quiet" onClick={() => pager!.showEnd()}>End</button>}
+          {(isFollowing || !hasEnded) && <Badge tone={error ? "bad" : isFollowing ? "ok" : "warn"}>{error ? "Interrupted" : isFollowing ? "Following" : "Paused"}</Badge>}
+        </footer>
+      )}
+    </div>
+  );
+}
+
+function Placeholder({ file, error, hasEnded, onRetry }: { file?: Schemas["JobOutput"]; error?: ApiError; hasEnded: boolean; onRetry(): void }) {
   if (!file && error?.status === 409) {
     return <Empty icon={FileX} title={error.message} />;
   }
   return (
-    <Load resource={{ data: file, error, reload, stale: false }}>
-      {({ exists, size, complete, path }) => {
-        if (size === 0) {
-          const title = hasEnded ? (exists ? "The job wrote no output" : "The output file does not exist") : "No output yet";
-          return (
-            <Empty icon={hasEnded ? FileX : FileClock} title={title}>
-              <span class="mono output-path">{path}</span>
-            </Empty>
-          );
-        }
-        return <Log screen={screen} path={path} isLive={!complete} error={error} />;
-      }}
+    <Load resource={{ data: file, error, reload: onRetry, stale: false }}>
+      {({ exists, path }) => (
+        <Empty icon={hasEnded ? FileX : FileClock} title={hasEnded ? (exists ? "The job wrote nothing to this file" : "The output file does not exist") : "No output yet"}>
+          <span class="mono output-path">{path}</span>
+        </Empty>
+      )}
     </Load>
   );
 }
 
-/** Keeps the end of the output in view. While the user has scrolled up, the text does not change. */
-function Log({ screen, path, isLive, error }: { screen: Screen; path: string; isLive: boolean; error?: ApiError }) {
-  const log = useRef<HTMLPreElement>(null);
-  const [frozen, setFrozen] = useState<Screen>();
-  useLayoutEffect(() => {
-    if (!frozen) {
-      log.current!.scrollTop = log.current!.scrollHeight;
+/** A search pauses after this many matches or requests, until the user asks for more. */
+const matchesPerSearch = 100;
+const requestsPerSearch = 30;
+
+type Found = Schemas["JobOutputMatches"] & { text: string; isRunning: boolean; error?: ApiError };
+
+/** Searches the whole file on its node. The children follow the search field. */
+function Search({ path, name, onChoose, children }: { path: string; name: string; onChoose(offset: number): void; children: ComponentChildren }) {
+  const [found, setFound] = useState<Found>();
+  const abort = useRef<AbortController>();
+  useEffect(() => () => abort.current?.abort(), []);
+  const search = async (text: string, offset: number) => {
+    abort.current?.abort();
+    const { signal } = (abort.current = new AbortController());
+    let result: Found = { text, matches: [], next_offset: offset, size: Infinity, isRunning: true };
+    setFound(text ? result : undefined);
+    for (let requests = 1; text && result.isRunning; requests++) {
+      try {
+        const part = await request<Schemas["JobOutputMatches"]>("GET", withParams(path + "/output/search", { file: name, q: text, offset: result.next_offset }), undefined, signal);
+        const matches = [...result.matches, ...part.matches];
+        result = { ...part, text, matches, isRunning: part.next_offset < part.size && matches.length < matchesPerSearch && requests < requestsPerSearch };
+      } catch (thrown) {
+        result = { ...result, isRunning: false, error: thrown as ApiError };
+      }
+      if (signal.aborted) {
+        return;
+      }
+      setFound(result);
     }
-  }, [screen, frozen]);
-  const onScroll = () => {
-    const { scrollTop, scrollHeight, clientHeight } = log.current!;
-    const isAtEnd = scrollHeight - scrollTop - clientHeight < 12;
-    setFrozen((old) => (isAtEnd ? undefined : (old ?? screen)));
   };
-  const shown = frozen ?? screen;
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    search(new FormData(event.target as HTMLFormElement).get("search") as string, 0);
+  };
+  const isDone = found && found.next_offset >= found.size;
   return (
-    <div class="output">
-      <pre ref={log} tabIndex={0} role="log" aria-live="off" aria-label="Job output" onScroll={onScroll}>
-        {shown.isPartial && <span class="muted">{"Earlier output is not shown.\n"}</span>}
-        {screenText(shown)}
-      </pre>
-      <footer class="row small">
-        <span class="muted mono output-path">{error?.message ?? path}</span>
+    <div>
+      <form class="output-bar row" onSubmit={submit}>
+        <input type="search" name="search" maxLength={128} placeholder="Search the whole file" aria-label="Search the whole file" onInput={(event) => event.currentTarget.value || search("", 0)} />
+        <span class="small muted" role="status">
+          {found && (found.error?.message ?? `${formatCount(found.matches.length)} found${isDone ? "" : `, ${formatPercent((100 * found.next_offset) / found.size)} searched`}`)}
+        </span>
+        {found && !isDone && !found.isRunning && <button type="button" onClick={() => search(found.text, found.next_offset)}>Search further</button>}
         <span class="spacer" />
-        {frozen && (
-          <button class="quiet" onClick={() => setFrozen(undefined)}>
-            <ArrowDown size={14} />
-            Jump to the end
-          </button>
-        )}
-        {isLive && <Badge tone={error ? "bad" : frozen ? "warn" : "ok"}>{error ? "Interrupted" : frozen ? "Paused" : "Following"}</Badge>}
-      </footer>
+        {children}
+      </form>
+      {found && found.matches.length > 0 && (
+        <ul class="output-matches" aria-label="Matches">
+          {found.matches.map((match) => (
+            <li key={match.offset}>
+              <button class="mono" title={match.text} onClick={() => onChoose(match.offset)}>{match.text}</button>
+            </li>
+          ))}
+        </ul>
+      )}
     </div>
   );
 }

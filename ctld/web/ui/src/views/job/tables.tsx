@@ -30,12 +30,12 @@ export function MembersTable({ label, jobs }: { label: string; jobs: Schemas["Jo
 
 const taskTones: Record<string, Tone> = { PENDING: "warn", SUSPENDED: "warn", RUNNING: "accent", COMPLETED: "ok", CANCELLED: "neutral" };
 
-export function ArrayCard({ array }: { array: Schemas["JobArray"] }) {
+export function ArrayCard({ id, array }: { id: string; array: Schemas["JobArray"] }) {
   const states = array.states.map((s) => ({ ...s, tone: taskTones[s.state] ?? "bad" })).reverse();
   const total = states.reduce((sum, s) => sum + s.count, 0);
   const listed = array.tasks.reduce((sum, task) => sum + (task.pending_task_count ?? 1), 0);
   return (
-    <Card title={pluralize(total, "task")} actions={listed < total && <span class="small muted">{formatCount(listed)} are listed, failed tasks first</span>} flush>
+    <Card title={pluralize(total, "task")} actions={listed < total && <a class="small" href={`/jobs?array=${id}`}>List all tasks</a>} flush>
       <div class="array-progress">
         <Meter label="Tasks by state" total={total} parts={states.map((s) => [s.count, s.tone])} />
         <Legend items={states.map((s) => ({ label: humanize(s.state), color: `--${s.tone}-fill`, value: formatCount(s.count) }))} />

@@ -28,6 +28,14 @@ export function SubmitView() {
   );
 }
 
+/** Submits a job, reports its warnings and opens its page. It returns a message for the user. */
+export async function submitJob(path: string, body: unknown, route: (url: string) => void): Promise<string> {
+  const job = await send<Schemas["SubmittedJob"]>("POST", path, body);
+  job.warnings.forEach((warning) => toast("warn", warning));
+  route(`/jobs/${job.id}`);
+  return `Job ${job.id} was submitted.`;
+}
+
 /** Returns the submission in a form. Empty fields are left out, so that the script and the defaults apply. */
 function readSubmission(form: HTMLFormElement): Record<string, string | number> {
   const fields = [...form.querySelectorAll<HTMLInputElement>("[name]")];
@@ -62,10 +70,7 @@ function SubmitForm({ choices }: { choices: Choices }) {
   };
   const estimate = async (submission: unknown) => setOutcome({ estimate: await request<Estimate>("POST", "/jobs/estimate", submission) });
   const submit = async (submission: unknown) => {
-    const job = await send<Schemas["SubmittedJob"]>("POST", "/jobs", submission);
-    toast("ok", `Job ${job.id} was submitted.`);
-    job.warnings.forEach((warning) => toast("warn", warning));
-    route(`/jobs/${job.id}`);
+    toast("ok", await submitJob("/jobs", submission, route));
   };
   const onSubmit = (event: SubmitEvent) => {
     event.preventDefault();

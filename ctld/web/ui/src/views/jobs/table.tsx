@@ -1,14 +1,18 @@
 // The table of the Jobs view. Most cells have a main line and a line of detail.
 import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
 import type { Schemas } from "../../api";
 import { Badge, JobLink, JobState, Meter, Time } from "../../components/status";
 import { Table, type Column } from "../../components/table";
 import { formatDuration, formatMegabytes, formatPercent, formatTime, missing, pluralize } from "../../format";
+import { ArrayTasks, ArrayToggle, countTasks, TaskCounts } from "./array";
 import type { ChangeQuery } from "./filters";
 
 type Job = Schemas["JobSummary"];
 
 export function JobTable({ jobs, sort, onChange }: { jobs: Job[]; sort?: string; onChange: ChangeQuery }) {
+  const [expanded, setExpanded] = useState<string>();
+  const toggle = (job: Job) => setExpanded(expanded === job.id ? undefined : job.id);
   const filterBy = (name: string, value: string) =>
     value && (
       <button class="job-filter-by" title={`Show only the ${name} ${value}`} onClick={() => onChange({ [name]: value })}>
@@ -16,7 +20,7 @@ export function JobTable({ jobs, sort, onChange }: { jobs: Job[]; sort?: string;
       </button>
     );
   const columns: Column<Job>[] = [
-    { header: "ID", sortKey: "id", cell: (job) => <ID job={job} /> },
+    { header: "ID", sortKey: "id", cell: (job) => <ID job={job} isExpanded={expanded === job.id} onToggle={() => toggle(job)} /> },
     { header: "Name", sortKey: "name", cell: (job) => <Lines main={<Name job={job} />} detail={filterBy("partition", job.partition.split(",")[0])} /> },
     { header: "State", cell: (job) => (job.held && job.state === "PENDING" ? <Badge tone="neutral">Held</Badge> : <JobState state={job.state} />) },
     { header: "Details", cell: (job) => <Details job={job} /> },
@@ -30,7 +34,8 @@ export function JobTable({ jobs, sort, onChange }: { jobs: Job[]; sort?: string;
   const changeSort = (next: string) => onChange({ sort: next === `-${sort}` ? undefined : next });
   return (
     <div class="job-table">
-      <Table label="Jobs" columns={columns} rows={jobs} rowKey={(job) => `${job.job_id}@${job.submit_time}`} sort={sort} onSort={changeSort} />
+      <Table label="Jobs" columns={columns} rows={jobs} rowKey={(job) => `${job.tasks ? job.id : job.job_id}@${job.submit_time}`} sort={sort} onSort={changeSort}
+        below={(job) => job.tasks && job.id === expanded && <ArrayTasks id={job.id} />} />
     </div>
   );
 }
@@ -44,7 +49,10 @@ function Lines({ main, detail }: { main: ComponentChildren; detail?: ComponentCh
   );
 }
 
-function ID({ job }: { job: Job }) {
+function ID({ job, isExpanded, onToggle }: { job: Job; isExpanded: boolean; onToggle(): void }) {
+  if (job.tasks) {
+    return <Lines main={<JobLink id={job.id} />} detail={<ArrayToggle counts={job.tasks} isExpanded={isExpanded} onToggle={onToggle} />} />;
+  }
   const tasks = job.pending_task_count && <span title={`Array indexes ${job.pending_tasks}`}>{pluralize(job.pending_task_count, "task")}</span>;
   return <Lines main={<JobLink id={job.id} />} detail={tasks} />;
 }
@@ -59,6 +67,9 @@ function Name({ job }: { job: Job }) {
 
 /** Says why a job waits, where it runs, or how it ended. */
 function Details({ job }: { job: Job }) {
+  if (job.tasks && job.tasks.pending < countTasks(job.tasks)) {
+    return <Lines main={<TaskCounts counts={job.tasks} />} detail={job.state === "PENDING" && job.reason_text} />;
+  }
   if (job.state === "PENDING") {
     const reason = job.reason_text ?? "Waiting for the scheduler";
     const start = job.planned_start && <span title={formatTime(job.planned_start)}>Planned to start {describeWait(job.planned_start)}</span>;

@@ -1,0 +1,74 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/internal/hostlist"
+	"muster/internal/timezone"
+	"muster/job"
+)
+
+// showDaemonLogs prints what the controllers and nodes have logged about a job.
+func showDaemonLogs(c *cli.Context) error {
+	refs, err := slurm.ParseJobRefs(c.Args().First())
+	if err != nil {
+		return err
+	}
+	// Include requeued attempts, which may have run on other nodes.
+	query := &api.AcctQuery{Filter: api.JobQuery{Jobs: refs}, Duplicates: true}
+	list := new(api.JobList)
+	if err := invoke(api.MethodAccounting, query, list); err != nil {
+		return err
+	}
+	requested := map[job.ID]*api.LogsRequest{}
+	for i := range list.Jobs {
+		r := &list.Jobs[i]
+		if requested[r.ID] == nil {
+			requested[r.ID] = &api.LogsRequest{Job: r.ID}
+		}
+		nodes, err := hostlist.Expand(r.Nodes)
+		if err != nil {
+			return fmt.Errorf("nodes of job %d: %w", r.ID, err)
+		}
+		requested[r.ID].Nodes = append(requested[r.ID].Nodes, nodes...)
+	}
+	if len(requested) == 0 {
+		return fmt.Errorf("job %s not found", c.Args().First())
+	}
+	for _, id := range slices.Sorted(maps.Keys(requested)) {
+		if err := showJobLogs(c, requested[id]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// showJobLogs prints the log lines of one job and warns about daemons that did not respond.
+func showJobLogs(c *cli.Context, q *api.LogsRequest) error {
+	slices.Sort(q.Nodes)
+	q.Nodes = slices.Compact(q.Nodes)
+	reply := new(api.LogsReply)
+	if err := invoke(api.MethodLogs, q, reply); err != nil {
+		return err
+	}
+	zone := timezone.LoadOrUTC(reply.Zone)
+	out := &linePrinter{out: c.App.Writer}
+	for _, l := range reply.Lines {
+		if c.Bool("json") {
+			out.err = cmp.Or(out.err, printJSONLine(out.out, map[string]any{"time": l.At.Std().In(zone), "job": q.Job, "from": l.From, "text": l.Text}))
+			continue
+		}
+		out.printf("%s %s %s", l.At.Std().In(zone).Format("2006-01-02T15:04:05.000"), printable(l.From), printable(l.Text))
+	}
+	for _, name := range reply.Unresponsive {
+		fmt.Fprintf(c.App.ErrWriter, "muster: %s did not respond; its log lines for job %d are missing\n", name, q.Job)
+	}
+	return out.err
+}

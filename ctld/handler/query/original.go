@@ -1,0 +1,85 @@
+package query
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"muster/api"
+	"muster/ctld/readmodel"
+	"muster/ctld/service"
+	"muster/internal/taskset"
+	"muster/job"
+)
+
+// getOriginal describes the submission of a job of any age to its owner or an operator.
+func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *api.OriginalRequest) (*api.Original, error) {
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	reader := readmodel.NewJobs(core, snap, 0)
+	visibility := r.Visibility(snap, "jobs")
+	records, err := reader.Attempts(ctx, q.Job, visibility)
+	if err == nil && records[0].Het.Offset > 0 {
+		records, err = reader.Attempts(ctx, api.JobRef{ID: records[0].Het.Leader}, visibility)
+	}
+	if err != nil {
+		return nil, err
+	}
+	records = readmodel.LatestAttempts(records)
+	j := records[0]
+	original := &api.Original{Job: j.ID.String(), Request: j.Request, IsOwn: r.Caller.UID == j.Owner.UID, Array: j.Array}
+	if !r.IsOwnerOrOperator(snap, j) {
+		return nil, api.Errorf(api.ErrDenied, "only the owner of job %d and operators may read its script", q.Job.ID)
+	}
+	original.WasUpdated = slices.ContainsFunc(records, func(j *job.Job) bool { return j.Revision > 0 })
+	original.Array.Pending = nil
+	switch {
+	case q.Job.HasTask:
+		original.Array.Task = q.Job.Task
+	case j.Array.JobID == q.Job.ID:
+		original.Array.Task = job.NoTask
+		original.Job = q.Job.ID.String()
+	}
+	if j.Array.JobID != 0 && original.Array.Task != job.NoTask {
+		original.Job = fmt.Sprintf("%d_%d", j.Array.JobID, original.Array.Task)
+	}
+
+	if original.Script, _, err = readStoredBlob(ctx, core, j.Request.Batch.Script); err != nil {
+		return nil, err
+	}
+	environment, isLost, err := readStoredBlob(ctx, core, j.Request.Batch.Environment)
+	if err != nil {
+		return nil, err
+	}
+	original.LacksEnvironment = isLost
+	if !q.ForRerun || !original.IsOwn {
+		return original, nil
+	}
+	original.Environment = environment
+	var failed []int
+	for _, task := range records {
+		switch {
+		case task.Array.JobID == 0:
+		case task.HasFailed():
+			failed = append(failed, task.Tasks().Slice()...)
+		case !task.State.HasEnded() || task.IsRequeuing():
+			original.Unfinished += uint32(task.TaskCount())
+		}
+	}
+	original.Failed = taskset.Of(failed...)
+	return original, nil
+}
+
+// readStoredBlob returns a script or an environment. isLost is set if no controller that answers has it.
+func readStoredBlob(ctx context.Context, core service.Core, h job.Hash) (data []byte, isLost bool, err error) {
+	if h == (job.Hash{}) {
+		return nil, false, nil
+	}
+	data, err = core.Blob(ctx, h)
+	if errors.Is(err, fs.ErrNotExist) && ctx.Err() == nil {
+		return nil, true, nil
+	}
+	return data, false, err
+}
