@@ -13,7 +13,7 @@ func TestRecordCodecs(t *testing.T) {
 		new(JobRef), new(JobQuery), new(JobList), new(AcctQuery), new(JobRecord), new(JobArray), new(JobHet), new(JobOwner),
 		new(JobCount), new(JobMemory), new(Resources), new(NodeQuery), new(NodeList), new(NodeRecord), new(partition.Hardware),
 		new(PartitionQuery), new(PartitionList), new(PartitionRecord), new(PingReply), new(ControllerRecord), new(ConfigReply),
-		new(ConfigPair), new(ScriptRequest), new(ScriptReply), new(NameQuery), new(ReservationList), new(ReservationRecord),
+		new(ConfigPair), new(ScriptRequest), new(ScriptReply), new(OriginalRequest), new(Original), new(NameQuery), new(ReservationList), new(ReservationRecord),
 		new(HealthQuery), new(HealthList), new(ClearHealthRequest), new(ClearHealthReply), new(BreakerRequest), new(BreakerReply),
 		new(OverrideHealthRequest), new(OverrideHealthReply),
 		new(WhyRequest), new(WhyReply), new(WhyReason), new(WhyBlocker), new(WhySuggestion),

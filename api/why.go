@@ -122,19 +122,19 @@ func (r *WhyReply) NeedsNodes() bool {
 
 // FailureGroup is the tasks of an array that failed for one cause.
 type FailureGroup struct {
-	Cause string `wire:"1"`
-	Title string `wire:"2"`
-	Count uint32 `wire:"3"`
-	Indexes string `wire:"4"` // as in --array
-	Example string `wire:"5"` // the task with the lowest index, such as 12_3
-	Nodes []NodeFailures `wire:"6"` // those with the most failures
-	MoreNodes uint32 `wire:"7"`
+	Cause     string         `wire:"1"`
+	Title     string         `wire:"2"`
+	Count     uint32         `wire:"3"`
+	Indexes   string         `wire:"4"` // as in --array
+	Example   string         `wire:"5"` // the task with the lowest index, such as 12_3
+	Nodes     []NodeFailures `wire:"6"` // those with the most failures
+	MoreNodes uint32         `wire:"7"`
 }
 
 // NodeFailures is the part of a FailureGroup that failed on one node.
 type NodeFailures struct {
-	Node string `wire:"1"`
-	Count uint32 `wire:"2"`
+	Node    string `wire:"1"`
+	Count   uint32 `wire:"2"`
 	Indexes string `wire:"3"`
 }
 

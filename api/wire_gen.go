@@ -523,6 +523,17 @@ func (f *Failure) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (f *FailureGroup) Code(coder *wire.Coder) {
+	coder.String(1, &f.Cause)
+	coder.String(2, &f.Title)
+	wire.Uint(coder, 3, &f.Count)
+	coder.String(4, &f.Indexes)
+	coder.String(5, &f.Example)
+	wire.Slice(coder, 6, &f.Nodes)
+	wire.Uint(coder, 7, &f.MoreNodes)
+}
+
+// Code implements wire.Message.
 func (f *FailureWatch) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &f.Attempt)
 	wire.Uint(coder, 2, &f.Step)
@@ -1014,6 +1025,13 @@ func (n *NodeEvent) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (n *NodeFailures) Code(coder *wire.Coder) {
+	coder.String(1, &n.Node)
+	wire.Uint(coder, 2, &n.Count)
+	coder.String(3, &n.Indexes)
+}
+
+// Code implements wire.Message.
 func (n *NodeHealth) Code(coder *wire.Coder) {
 	coder.String(1, &n.Name)
 	coder.Bool(2, &n.Blocked)
@@ -1147,6 +1165,26 @@ func (n *NodeWaits) Code(coder *wire.Coder) {
 	coder.String(2, &n.Absent)
 	wire.Uint(coder, 4, &n.Lease)
 	coder.Bool(5, &n.InPlace)
+}
+
+// Code implements wire.Message.
+func (o *Original) Code(coder *wire.Coder) {
+	coder.String(1, &o.Job)
+	wire.Pointer(coder, 2, &o.Request)
+	coder.Bool(3, &o.IsOwn)
+	coder.Bool(4, &o.WasUpdated)
+	coder.Bytes(5, &o.Script)
+	coder.Bytes(6, &o.Environment)
+	coder.Bool(7, &o.LacksEnvironment)
+	wire.Struct(coder, 8, &o.Array)
+	wire.Pointer(coder, 9, &o.Failed)
+	wire.Uint(coder, 10, &o.Unfinished)
+}
+
+// Code implements wire.Message.
+func (o *OriginalRequest) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &o.Job)
+	coder.Bool(2, &o.ForRerun)
 }
 
 // Code implements wire.Message.
@@ -1708,6 +1746,7 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Slice(coder, 121, &s.Previous)
 	coder.Bool(122, &s.TasksFromEnv)
 	coder.String(152, &s.Container)
+	coder.String(170, &s.JobName)
 }
 
 // Code implements wire.Message.
@@ -1779,6 +1818,7 @@ func (s *SubmitJob) Code(coder *wire.Coder) {
 	coder.Bool(5, &s.HasPriority)
 	wire.Uint(coder, 6, &s.Priority)
 	wire.Uint(coder, 7, &s.Requeue)
+	wire.Pointer(coder, 170, &s.Bounds)
 }
 
 // Code implements wire.Message.

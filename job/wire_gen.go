@@ -68,6 +68,7 @@ func (a *ArrayBounds) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &a.Min)
 	wire.Uint(coder, 3, &a.Max)
 	wire.Uint(coder, 4, &a.Step)
+	wire.Uint(coder, 170, &a.Submitted)
 }
 
 // Code implements wire.Message.
@@ -335,6 +336,14 @@ func (i *Interruption) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (i *Invocation) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &i.Options)
+	wire.Texts(coder, 2, &i.Variables)
+	coder.Bool(3, &i.Independent)
+	coder.Bool(4, &i.IgnoreDirectives)
+}
+
+// Code implements wire.Message.
 func (j *Job) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &j.ID)
 	wire.Struct(coder, 2, &j.Array)
@@ -564,6 +573,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Uint(coder, 90, &r.X11)
 	wire.Struct(coder, 110, &r.Recovery)
 	wire.Pointer(coder, 150, &r.Container)
+	wire.Pointer(coder, 170, &r.Invocation)
 }
 
 // Code implements wire.Message.
@@ -711,6 +721,8 @@ func (s *Step) Code(coder *wire.Coder) {
 	coder.Uint64(86, &s.QueueKey)
 	coder.Bool(120, &s.AutoResume)
 	coder.String(152, &s.Container)
+	wire.Ints(coder, 170, &s.TaskNodes)
+	coder.String(171, &s.JobName)
 }
 
 // Code implements wire.Message.

@@ -28,7 +28,7 @@ type BackwardScan struct {
 	// MoreTasks is the number of records that do not count toward Limit if the scan has already met their
 	// array.
 	MoreTasks int
-	Array job.ID // if set, only this array's records are read, in the reverse order of their numbers
+	Array     job.ID // if set, only this array's records are read, in the reverse order of their numbers
 }
 
 // JobsBackward calls f with the number and job of the selected records, month by month from the newest,

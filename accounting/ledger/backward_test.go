@@ -87,3 +87,28 @@ func BenchmarkJobsBackward_10000Records(b *testing.B) {
 		}
 	}
 }
+
+func TestJobsBackward_Arrays(t *testing.T) {
+	l := openLedger(t, t.TempDir())
+	const array = 9000
+	records := testRecords(1, 3*readChunk)
+	var tasks []int
+	for _, r := range slices.Backward(records[2:]) {
+		r.Job.Array.JobID = array
+		tasks = append(tasks, int(r.Number))
+	}
+	records[0].Job.Array.JobID = 0
+	records[1].Job.Array.JobID = 0
+	if err := l.Append(uint64(len(records)), records); err != nil {
+		t.Fatal(err)
+	}
+	if got := scanBackward(t, l, BackwardScan{Limit: 3, MoreTasks: len(records)}); len(got) != 1 || len(got[0]) != len(records) {
+		t.Errorf("an array and two jobs took %d parts with a limit of 3, want 1", len(got))
+	}
+	if got := scanBackward(t, l, BackwardScan{Limit: 3, MoreTasks: 10}); len(got[0]) != 13 {
+		t.Errorf("the first part has %d records, want 13", len(got[0]))
+	}
+	if got := slices.Concat(scanBackward(t, l, BackwardScan{Array: array, Limit: readChunk + 10})...); !slices.Equal(got, tasks) {
+		t.Errorf("got the array's records %v, want %v", got, tasks)
+	}
+}

@@ -3166,10 +3166,12 @@ func (x *GPUReset) GetServices() []string {
 type OutputRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          []byte                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
-	Offset        int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"` // negative to read the end of the file
-	Limit         uint32                 `protobuf:"varint,3,opt,name=limit" json:"limit,omitempty"`   // bytes
-	Uid           uint32                 `protobuf:"varint,4,opt,name=uid" json:"uid,omitempty"`       // never 0
-	Gid           uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`       // the node adds the user's other groups
+	Offset        int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"`  // negative to read the end of the file
+	Limit         uint32                 `protobuf:"varint,3,opt,name=limit" json:"limit,omitempty"`    // bytes
+	Uid           uint32                 `protobuf:"varint,4,opt,name=uid" json:"uid,omitempty"`        // never 0
+	Gid           uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`        // the node adds the user's other groups
+	Search        []byte                 `protobuf:"bytes,170,opt,name=search" json:"search,omitempty"` // if set, the lines from offset on that contain this text are returned instead of data
+	Stat          [][]byte               `protobuf:"bytes,171,rep,name=stat" json:"stat,omitempty"`     // if set, these files are described instead of reading path
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3239,6 +3241,20 @@ func (x *OutputRequest) GetGid() uint32 {
 	return 0
 }
 
+func (x *OutputRequest) GetSearch() []byte {
+	if x != nil {
+		return x.Search
+	}
+	return nil
+}
+
+func (x *OutputRequest) GetStat() [][]byte {
+	if x != nil {
+		return x.Stat
+	}
+	return nil
+}
+
 // OutputChunk is a part of a job's output file.
 type OutputChunk struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3246,6 +3262,8 @@ type OutputChunk struct {
 	Offset        int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"` // of data; the end of the file is returned if the requested offset is beyond it
 	Size          int64                  `protobuf:"varint,3,opt,name=size" json:"size,omitempty"`     // of the file
 	Data          []byte                 `protobuf:"bytes,4,opt,name=data" json:"data,omitempty"`
+	Matches       []*OutputMatch         `protobuf:"bytes,170,rep,name=matches" json:"matches,omitempty"` // of a search, which continues at offset
+	Files         []*OutputChunk         `protobuf:"bytes,171,rep,name=files" json:"files,omitempty"`     // the status and size of each file in OutputRequest.stat
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3308,6 +3326,73 @@ func (x *OutputChunk) GetData() []byte {
 	return nil
 }
 
+func (x *OutputChunk) GetMatches() []*OutputMatch {
+	if x != nil {
+		return x.Matches
+	}
+	return nil
+}
+
+func (x *OutputChunk) GetFiles() []*OutputChunk {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+// OutputMatch is a line that a search has found, or a part of a long line.
+type OutputMatch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Offset        int64                  `protobuf:"varint,1,opt,name=offset" json:"offset,omitempty"`
+	Line          []byte                 `protobuf:"bytes,2,opt,name=line" json:"line,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutputMatch) Reset() {
+	*x = OutputMatch{}
+	mi := &file_api_pb_muster_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutputMatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutputMatch) ProtoMessage() {}
+
+func (x *OutputMatch) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutputMatch.ProtoReflect.Descriptor instead.
+func (*OutputMatch) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *OutputMatch) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *OutputMatch) GetLine() []byte {
+	if x != nil {
+		return x.Line
+	}
+	return nil
+}
+
 // UsageHistory is the usage of an attempt on one node since it started, or since noded did.
 type UsageHistory struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3319,7 +3404,7 @@ type UsageHistory struct {
 
 func (x *UsageHistory) Reset() {
 	*x = UsageHistory{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3416,7 @@ func (x *UsageHistory) String() string {
 func (*UsageHistory) ProtoMessage() {}
 
 func (x *UsageHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3429,7 @@ func (x *UsageHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageHistory.ProtoReflect.Descriptor instead.
 func (*UsageHistory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UsageHistory) GetPoints() []*UsagePoint {
@@ -3376,7 +3461,7 @@ type UsagePoint struct {
 
 func (x *UsagePoint) Reset() {
 	*x = UsagePoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3473,7 @@ func (x *UsagePoint) String() string {
 func (*UsagePoint) ProtoMessage() {}
 
 func (x *UsagePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3486,7 @@ func (x *UsagePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsagePoint.ProtoReflect.Descriptor instead.
 func (*UsagePoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *UsagePoint) GetAgeMs() int64 {
@@ -3460,7 +3545,7 @@ type DeviceUsage struct {
 
 func (x *DeviceUsage) Reset() {
 	*x = DeviceUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3472,7 +3557,7 @@ func (x *DeviceUsage) String() string {
 func (*DeviceUsage) ProtoMessage() {}
 
 func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3485,7 +3570,7 @@ func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceUsage.ProtoReflect.Descriptor instead.
 func (*DeviceUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeviceUsage) GetGres() string {
@@ -3534,7 +3619,7 @@ type CacheCommand struct {
 
 func (x *CacheCommand) Reset() {
 	*x = CacheCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3546,7 +3631,7 @@ func (x *CacheCommand) String() string {
 func (*CacheCommand) ProtoMessage() {}
 
 func (x *CacheCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3559,7 +3644,7 @@ func (x *CacheCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
 func (*CacheCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CacheCommand) GetFilter() []byte {
@@ -3588,7 +3673,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3600,7 +3685,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3613,7 +3698,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -3658,7 +3743,7 @@ type NodeCommandResult struct {
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3670,7 +3755,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3683,7 +3768,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -3901,7 +3986,7 @@ type NodeSteps struct {
 
 func (x *NodeSteps) Reset() {
 	*x = NodeSteps{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +3998,7 @@ func (x *NodeSteps) String() string {
 func (*NodeSteps) ProtoMessage() {}
 
 func (x *NodeSteps) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +4011,7 @@ func (x *NodeSteps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSteps.ProtoReflect.Descriptor instead.
 func (*NodeSteps) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NodeSteps) GetSteps() []*NodeStep {
@@ -3946,7 +4031,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3958,7 +4043,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3971,7 +4056,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LogLines) GetLines() []*LogLine {
@@ -3992,7 +4077,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4004,7 +4089,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4017,7 +4102,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -4047,7 +4132,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4059,7 +4144,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4072,7 +4157,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -4116,7 +4201,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4128,7 +4213,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4141,7 +4226,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -4183,7 +4268,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4195,7 +4280,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4208,7 +4293,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Inspection) GetText() []byte {
@@ -4238,7 +4323,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4335,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4348,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -4306,7 +4391,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4318,7 +4403,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4331,7 +4416,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -4366,7 +4451,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4378,7 +4463,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4391,7 +4476,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -4421,7 +4506,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4433,7 +4518,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4446,7 +4531,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -4490,7 +4575,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4587,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4600,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -4560,7 +4645,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4572,7 +4657,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4585,7 +4670,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *NodeConfig) GetSerial() uint64 {
@@ -4637,7 +4722,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4649,7 +4734,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4662,7 +4747,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -4782,7 +4867,7 @@ type DrainWarning struct {
 
 func (x *DrainWarning) Reset() {
 	*x = DrainWarning{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4794,7 +4879,7 @@ func (x *DrainWarning) String() string {
 func (*DrainWarning) ProtoMessage() {}
 
 func (x *DrainWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4807,7 +4892,7 @@ func (x *DrainWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
 func (*DrainWarning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DrainWarning) GetAttempt() *Attempt {
@@ -4843,7 +4928,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +4940,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,7 +4953,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Lease) GetAttempt() *Attempt {
@@ -4900,7 +4985,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4912,7 +4997,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4925,7 +5010,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *NodeList) GetAttempt() *Attempt {
@@ -4974,7 +5059,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4986,7 +5071,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4999,7 +5084,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -5027,7 +5112,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5039,7 +5124,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5052,7 +5137,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -5081,7 +5166,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5093,7 +5178,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5106,7 +5191,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -5143,7 +5228,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5155,7 +5240,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5168,7 +5253,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -5213,7 +5298,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5225,7 +5310,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5238,7 +5323,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -5339,7 +5424,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5351,7 +5436,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5364,7 +5449,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -5566,7 +5651,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5578,7 +5663,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5591,7 +5676,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -5653,7 +5738,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5665,7 +5750,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5678,7 +5763,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -5703,7 +5788,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5715,7 +5800,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5728,7 +5813,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Scratch) GetBase() string {
@@ -5793,7 +5878,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5805,7 +5890,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5818,7 +5903,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -5902,7 +5987,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5914,7 +5999,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5927,7 +6012,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Dataset) GetSource() string {
@@ -5955,7 +6040,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5967,7 +6052,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5980,7 +6065,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Copy) GetFrom() string {
@@ -6030,7 +6115,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6042,7 +6127,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6055,7 +6140,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -6235,7 +6320,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6332,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6345,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -6326,7 +6411,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6338,7 +6423,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6351,7 +6436,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -6395,7 +6480,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6407,7 +6492,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6420,7 +6505,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -6467,7 +6552,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6479,7 +6564,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6492,7 +6577,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -6557,7 +6642,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6569,7 +6654,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6582,7 +6667,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -6625,7 +6710,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6637,7 +6722,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6650,7 +6735,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -6691,7 +6776,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6703,7 +6788,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6716,7 +6801,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -6791,7 +6876,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6803,7 +6888,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6816,7 +6901,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -6865,7 +6950,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6877,7 +6962,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6890,7 +6975,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -6918,7 +7003,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6930,7 +7015,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6943,7 +7028,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -7224,24 +7309,31 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x02 \x01(\x03R\ttimeoutMs\x12\x1a\n" +
-	"\bservices\x18\x03 \x03(\tR\bservices\"u\n" +
+	"\bservices\x18\x03 \x03(\tR\bservices\"\xa3\x01\n" +
 	"\rOutputRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x10\n" +
 	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
-	"\x03gid\x18\x05 \x01(\rR\x03gid\"\xea\x01\n" +
+	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x17\n" +
+	"\x06search\x18\xaa\x01 \x01(\fR\x06search\x12\x13\n" +
+	"\x04stat\x18\xab\x01 \x03(\fR\x04stat\"\xc6\x02\n" +
 	"\vOutputChunk\x122\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1a.muster.OutputChunk.StatusR\x06status\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"g\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x12.\n" +
+	"\amatches\x18\xaa\x01 \x03(\v2\x13.muster.OutputMatchR\amatches\x12*\n" +
+	"\x05files\x18\xab\x01 \x03(\v2\x13.muster.OutputChunkR\x05files\"g\n" +
 	"\x06Status\x12\r\n" +
 	"\tSTATUS_OK\x10\x00\x12\x12\n" +
 	"\x0eSTATUS_MISSING\x10\x01\x12\x11\n" +
 	"\rSTATUS_DENIED\x10\x02\x12\x16\n" +
 	"\x12STATUS_NOT_REGULAR\x10\x03\x12\x0f\n" +
-	"\vSTATUS_BUSY\x10\x04\"c\n" +
+	"\vSTATUS_BUSY\x10\x04\"9\n" +
+	"\vOutputMatch\x12\x16\n" +
+	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x12\n" +
+	"\x04line\x18\x02 \x01(\fR\x04line\"c\n" +
 	"\fUsageHistory\x12*\n" +
 	"\x06points\x18\x01 \x03(\v2\x12.muster.UsagePointR\x06points\x12'\n" +
 	"\x04gpus\x18\x02 \x03(\v2\x13.muster.DeviceUsageR\x04gpus\"\xb4\x01\n" +
@@ -7595,7 +7687,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -7639,51 +7731,52 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*GPUReset)(nil),           // 39: muster.GPUReset
 	(*OutputRequest)(nil),      // 40: muster.OutputRequest
 	(*OutputChunk)(nil),        // 41: muster.OutputChunk
-	(*UsageHistory)(nil),       // 42: muster.UsageHistory
-	(*UsagePoint)(nil),         // 43: muster.UsagePoint
-	(*DeviceUsage)(nil),        // 44: muster.DeviceUsage
-	(*CacheCommand)(nil),       // 45: muster.CacheCommand
-	(*FailureCheck)(nil),       // 46: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 47: muster.NodeCommandResult
-	(*NodeSteps)(nil),          // 48: muster.NodeSteps
-	(*LogLines)(nil),           // 49: muster.LogLines
-	(*ProgressQuery)(nil),      // 50: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 51: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 52: muster.InspectionRequest
-	(*Inspection)(nil),         // 53: muster.Inspection
-	(*SuspectProcess)(nil),     // 54: muster.SuspectProcess
-	(*HangReport)(nil),         // 55: muster.HangReport
-	(*LogLine)(nil),            // 56: muster.LogLine
-	(*NodeStep)(nil),           // 57: muster.NodeStep
-	(*Process)(nil),            // 58: muster.Process
-	(*NodeConfig)(nil),         // 59: muster.NodeConfig
-	(*DesiredState)(nil),       // 60: muster.DesiredState
-	(*DrainWarning)(nil),       // 61: muster.DrainWarning
-	(*Lease)(nil),              // 62: muster.Lease
-	(*NodeList)(nil),           // 63: muster.NodeList
-	(*EpilogEnv)(nil),          // 64: muster.EpilogEnv
-	(*Reboot)(nil),             // 65: muster.Reboot
-	(*Notice)(nil),             // 66: muster.Notice
-	(*TimeLimit)(nil),          // 67: muster.TimeLimit
-	(*Termination)(nil),        // 68: muster.Termination
-	(*Launch)(nil),             // 69: muster.Launch
-	(*ProgressWatch)(nil),      // 70: muster.ProgressWatch
-	(*Preflight)(nil),          // 71: muster.Preflight
-	(*Scratch)(nil),            // 72: muster.Scratch
-	(*Staging)(nil),            // 73: muster.Staging
-	(*Dataset)(nil),            // 74: muster.Dataset
-	(*Copy)(nil),               // 75: muster.Copy
-	(*JobInfo)(nil),            // 76: muster.JobInfo
-	(*HetComponent)(nil),       // 77: muster.HetComponent
-	(*BatchScript)(nil),        // 78: muster.BatchScript
-	(*AllocatedNode)(nil),      // 79: muster.AllocatedNode
-	(*NodeResources)(nil),      // 80: muster.NodeResources
-	(*AllocatedGres)(nil),      // 81: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 82: muster.WarningSignal
-	(*Signal)(nil),             // 83: muster.Signal
-	(*RelayRequest)(nil),       // 84: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 85: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 86: muster.RelayReply
+	(*OutputMatch)(nil),        // 42: muster.OutputMatch
+	(*UsageHistory)(nil),       // 43: muster.UsageHistory
+	(*UsagePoint)(nil),         // 44: muster.UsagePoint
+	(*DeviceUsage)(nil),        // 45: muster.DeviceUsage
+	(*CacheCommand)(nil),       // 46: muster.CacheCommand
+	(*FailureCheck)(nil),       // 47: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 48: muster.NodeCommandResult
+	(*NodeSteps)(nil),          // 49: muster.NodeSteps
+	(*LogLines)(nil),           // 50: muster.LogLines
+	(*ProgressQuery)(nil),      // 51: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 52: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 53: muster.InspectionRequest
+	(*Inspection)(nil),         // 54: muster.Inspection
+	(*SuspectProcess)(nil),     // 55: muster.SuspectProcess
+	(*HangReport)(nil),         // 56: muster.HangReport
+	(*LogLine)(nil),            // 57: muster.LogLine
+	(*NodeStep)(nil),           // 58: muster.NodeStep
+	(*Process)(nil),            // 59: muster.Process
+	(*NodeConfig)(nil),         // 60: muster.NodeConfig
+	(*DesiredState)(nil),       // 61: muster.DesiredState
+	(*DrainWarning)(nil),       // 62: muster.DrainWarning
+	(*Lease)(nil),              // 63: muster.Lease
+	(*NodeList)(nil),           // 64: muster.NodeList
+	(*EpilogEnv)(nil),          // 65: muster.EpilogEnv
+	(*Reboot)(nil),             // 66: muster.Reboot
+	(*Notice)(nil),             // 67: muster.Notice
+	(*TimeLimit)(nil),          // 68: muster.TimeLimit
+	(*Termination)(nil),        // 69: muster.Termination
+	(*Launch)(nil),             // 70: muster.Launch
+	(*ProgressWatch)(nil),      // 71: muster.ProgressWatch
+	(*Preflight)(nil),          // 72: muster.Preflight
+	(*Scratch)(nil),            // 73: muster.Scratch
+	(*Staging)(nil),            // 74: muster.Staging
+	(*Dataset)(nil),            // 75: muster.Dataset
+	(*Copy)(nil),               // 76: muster.Copy
+	(*JobInfo)(nil),            // 77: muster.JobInfo
+	(*HetComponent)(nil),       // 78: muster.HetComponent
+	(*BatchScript)(nil),        // 79: muster.BatchScript
+	(*AllocatedNode)(nil),      // 80: muster.AllocatedNode
+	(*NodeResources)(nil),      // 81: muster.NodeResources
+	(*AllocatedGres)(nil),      // 82: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 83: muster.WarningSignal
+	(*Signal)(nil),             // 84: muster.Signal
+	(*RelayRequest)(nil),       // 85: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 86: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 87: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	36,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
@@ -7696,7 +7789,7 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	28,  // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
 	31,  // 8: muster.FromNode.report:type_name -> muster.Report
 	33,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	47,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	48,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
 	24,  // 11: muster.Hello.inventory:type_name -> muster.Inventory
 	27,  // 12: muster.Hello.running:type_name -> muster.Attempt
 	26,  // 13: muster.Inventory.devices:type_name -> muster.Device
@@ -7708,9 +7801,9 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	27,  // 19: muster.Report.attempt:type_name -> muster.Attempt
 	30,  // 20: muster.Report.usage:type_name -> muster.Usage
 	32,  // 21: muster.Report.unsaved:type_name -> muster.UnsavedResults
-	59,  // 22: muster.ToNode.config:type_name -> muster.NodeConfig
-	60,  // 23: muster.ToNode.desired:type_name -> muster.DesiredState
-	83,  // 24: muster.ToNode.signal:type_name -> muster.Signal
+	60,  // 22: muster.ToNode.config:type_name -> muster.NodeConfig
+	61,  // 23: muster.ToNode.desired:type_name -> muster.DesiredState
+	84,  // 24: muster.ToNode.signal:type_name -> muster.Signal
 	37,  // 25: muster.ToNode.command:type_name -> muster.NodeCommand
 	36,  // 26: muster.ToNode.revoked:type_name -> muster.Revocation
 	35,  // 27: muster.ToNode.absence:type_name -> muster.Absence
@@ -7718,103 +7811,105 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	38,  // 29: muster.NodeCommand.list_steps:type_name -> muster.Empty
 	38,  // 30: muster.NodeCommand.list_gpus:type_name -> muster.Empty
 	38,  // 31: muster.NodeCommand.health_check:type_name -> muster.Empty
-	46,  // 32: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	69,  // 33: muster.NodeCommand.preflight:type_name -> muster.Launch
+	47,  // 32: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	70,  // 33: muster.NodeCommand.preflight:type_name -> muster.Launch
 	39,  // 34: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
-	50,  // 35: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	52,  // 36: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	55,  // 37: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	45,  // 38: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	51,  // 35: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	53,  // 36: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	56,  // 37: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	46,  // 38: muster.NodeCommand.cache:type_name -> muster.CacheCommand
 	40,  // 39: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
 	27,  // 40: muster.NodeCommand.usage_history:type_name -> muster.Attempt
 	27,  // 41: muster.NodeCommand.transfer:type_name -> muster.Attempt
 	0,   // 42: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	43,  // 43: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	44,  // 44: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	27,  // 45: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	48,  // 46: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
-	49,  // 47: muster.NodeCommandResult.log:type_name -> muster.LogLines
-	51,  // 48: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	53,  // 49: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	41,  // 50: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	42,  // 51: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	57,  // 52: muster.NodeSteps.steps:type_name -> muster.NodeStep
-	56,  // 53: muster.LogLines.lines:type_name -> muster.LogLine
-	27,  // 54: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	27,  // 55: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	54,  // 56: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	27,  // 57: muster.HangReport.attempt:type_name -> muster.Attempt
-	27,  // 58: muster.NodeStep.attempt:type_name -> muster.Attempt
-	58,  // 59: muster.NodeStep.processes:type_name -> muster.Process
-	69,  // 60: muster.DesiredState.launch:type_name -> muster.Launch
-	68,  // 61: muster.DesiredState.terminate:type_name -> muster.Termination
-	27,  // 62: muster.DesiredState.keep:type_name -> muster.Attempt
-	67,  // 63: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	27,  // 64: muster.DesiredState.suspend:type_name -> muster.Attempt
-	27,  // 65: muster.DesiredState.resume:type_name -> muster.Attempt
-	66,  // 66: muster.DesiredState.notices:type_name -> muster.Notice
-	27,  // 67: muster.DesiredState.begin:type_name -> muster.Attempt
-	65,  // 68: muster.DesiredState.reboot:type_name -> muster.Reboot
-	62,  // 69: muster.DesiredState.leases:type_name -> muster.Lease
-	63,  // 70: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	64,  // 71: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	61,  // 72: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	27,  // 73: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	27,  // 74: muster.Lease.attempt:type_name -> muster.Attempt
-	27,  // 75: muster.NodeList.attempt:type_name -> muster.Attempt
-	27,  // 76: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	27,  // 77: muster.Notice.attempt:type_name -> muster.Attempt
-	27,  // 78: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	27,  // 79: muster.Termination.attempt:type_name -> muster.Attempt
-	27,  // 80: muster.Launch.attempt:type_name -> muster.Attempt
-	76,  // 81: muster.Launch.info:type_name -> muster.JobInfo
-	78,  // 82: muster.Launch.script:type_name -> muster.BatchScript
-	79,  // 83: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	80,  // 84: muster.Launch.resources:type_name -> muster.NodeResources
-	82,  // 85: muster.Launch.signal:type_name -> muster.WarningSignal
-	72,  // 86: muster.Launch.scratch:type_name -> muster.Scratch
-	63,  // 87: muster.Launch.node_list:type_name -> muster.NodeList
-	71,  // 88: muster.Launch.preflight:type_name -> muster.Preflight
-	70,  // 89: muster.Launch.progress:type_name -> muster.ProgressWatch
-	82,  // 90: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	73,  // 91: muster.Scratch.staging:type_name -> muster.Staging
-	75,  // 92: muster.Staging.out:type_name -> muster.Copy
-	74,  // 93: muster.Staging.datasets:type_name -> muster.Dataset
-	77,  // 94: muster.JobInfo.het:type_name -> muster.HetComponent
-	79,  // 95: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	81,  // 96: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	27,  // 97: muster.Signal.attempt:type_name -> muster.Attempt
-	22,  // 98: muster.RelayRequest.message:type_name -> muster.FromNode
-	85,  // 99: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	28,  // 100: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	34,  // 101: muster.RelayReply.message:type_name -> muster.ToNode
-	5,   // 102: muster.Controller.Call:input_type -> muster.CallRequest
-	7,   // 103: muster.Controller.Calls:input_type -> muster.CallBatch
-	22,  // 104: muster.Controller.Sync:input_type -> muster.FromNode
-	11,  // 105: muster.Controller.Blob:input_type -> muster.BlobRequest
-	13,  // 106: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	15,  // 107: muster.Controller.Plans:input_type -> muster.PlansRequest
-	84,  // 108: muster.Controller.Relay:input_type -> muster.RelayRequest
-	17,  // 109: muster.Controller.Index:input_type -> muster.IndexRequest
-	19,  // 110: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 111: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	3,   // 112: muster.Node.Step:input_type -> muster.StepStreamRequest
-	6,   // 113: muster.Controller.Call:output_type -> muster.CallReply
-	9,   // 114: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	34,  // 115: muster.Controller.Sync:output_type -> muster.ToNode
-	12,  // 116: muster.Controller.Blob:output_type -> muster.BlobChunk
-	14,  // 117: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	16,  // 118: muster.Controller.Plans:output_type -> muster.PlansReply
-	86,  // 119: muster.Controller.Relay:output_type -> muster.RelayReply
-	18,  // 120: muster.Controller.Index:output_type -> muster.IndexReply
-	20,  // 121: muster.Controller.Hashes:output_type -> muster.HashesReply
-	2,   // 122: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	4,   // 123: muster.Node.Step:output_type -> muster.StepStreamReply
-	113, // [113:124] is the sub-list for method output_type
-	102, // [102:113] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	42,  // 43: muster.OutputChunk.matches:type_name -> muster.OutputMatch
+	41,  // 44: muster.OutputChunk.files:type_name -> muster.OutputChunk
+	44,  // 45: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	45,  // 46: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	27,  // 47: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	49,  // 48: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
+	50,  // 49: muster.NodeCommandResult.log:type_name -> muster.LogLines
+	52,  // 50: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	54,  // 51: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	41,  // 52: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	43,  // 53: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	58,  // 54: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	57,  // 55: muster.LogLines.lines:type_name -> muster.LogLine
+	27,  // 56: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	27,  // 57: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	55,  // 58: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	27,  // 59: muster.HangReport.attempt:type_name -> muster.Attempt
+	27,  // 60: muster.NodeStep.attempt:type_name -> muster.Attempt
+	59,  // 61: muster.NodeStep.processes:type_name -> muster.Process
+	70,  // 62: muster.DesiredState.launch:type_name -> muster.Launch
+	69,  // 63: muster.DesiredState.terminate:type_name -> muster.Termination
+	27,  // 64: muster.DesiredState.keep:type_name -> muster.Attempt
+	68,  // 65: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	27,  // 66: muster.DesiredState.suspend:type_name -> muster.Attempt
+	27,  // 67: muster.DesiredState.resume:type_name -> muster.Attempt
+	67,  // 68: muster.DesiredState.notices:type_name -> muster.Notice
+	27,  // 69: muster.DesiredState.begin:type_name -> muster.Attempt
+	66,  // 70: muster.DesiredState.reboot:type_name -> muster.Reboot
+	63,  // 71: muster.DesiredState.leases:type_name -> muster.Lease
+	64,  // 72: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	65,  // 73: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	62,  // 74: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	27,  // 75: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	27,  // 76: muster.Lease.attempt:type_name -> muster.Attempt
+	27,  // 77: muster.NodeList.attempt:type_name -> muster.Attempt
+	27,  // 78: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	27,  // 79: muster.Notice.attempt:type_name -> muster.Attempt
+	27,  // 80: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	27,  // 81: muster.Termination.attempt:type_name -> muster.Attempt
+	27,  // 82: muster.Launch.attempt:type_name -> muster.Attempt
+	77,  // 83: muster.Launch.info:type_name -> muster.JobInfo
+	79,  // 84: muster.Launch.script:type_name -> muster.BatchScript
+	80,  // 85: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	81,  // 86: muster.Launch.resources:type_name -> muster.NodeResources
+	83,  // 87: muster.Launch.signal:type_name -> muster.WarningSignal
+	73,  // 88: muster.Launch.scratch:type_name -> muster.Scratch
+	64,  // 89: muster.Launch.node_list:type_name -> muster.NodeList
+	72,  // 90: muster.Launch.preflight:type_name -> muster.Preflight
+	71,  // 91: muster.Launch.progress:type_name -> muster.ProgressWatch
+	83,  // 92: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	74,  // 93: muster.Scratch.staging:type_name -> muster.Staging
+	76,  // 94: muster.Staging.out:type_name -> muster.Copy
+	75,  // 95: muster.Staging.datasets:type_name -> muster.Dataset
+	78,  // 96: muster.JobInfo.het:type_name -> muster.HetComponent
+	80,  // 97: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	82,  // 98: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	27,  // 99: muster.Signal.attempt:type_name -> muster.Attempt
+	22,  // 100: muster.RelayRequest.message:type_name -> muster.FromNode
+	86,  // 101: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	28,  // 102: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	34,  // 103: muster.RelayReply.message:type_name -> muster.ToNode
+	5,   // 104: muster.Controller.Call:input_type -> muster.CallRequest
+	7,   // 105: muster.Controller.Calls:input_type -> muster.CallBatch
+	22,  // 106: muster.Controller.Sync:input_type -> muster.FromNode
+	11,  // 107: muster.Controller.Blob:input_type -> muster.BlobRequest
+	13,  // 108: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	15,  // 109: muster.Controller.Plans:input_type -> muster.PlansRequest
+	85,  // 110: muster.Controller.Relay:input_type -> muster.RelayRequest
+	17,  // 111: muster.Controller.Index:input_type -> muster.IndexRequest
+	19,  // 112: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 113: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	3,   // 114: muster.Node.Step:input_type -> muster.StepStreamRequest
+	6,   // 115: muster.Controller.Call:output_type -> muster.CallReply
+	9,   // 116: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	34,  // 117: muster.Controller.Sync:output_type -> muster.ToNode
+	12,  // 118: muster.Controller.Blob:output_type -> muster.BlobChunk
+	14,  // 119: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	16,  // 120: muster.Controller.Plans:output_type -> muster.PlansReply
+	87,  // 121: muster.Controller.Relay:output_type -> muster.RelayReply
+	18,  // 122: muster.Controller.Index:output_type -> muster.IndexReply
+	20,  // 123: muster.Controller.Hashes:output_type -> muster.HashesReply
+	2,   // 124: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	4,   // 125: muster.Node.Step:output_type -> muster.StepStreamReply
+	115, // [115:126] is the sub-list for method output_type
+	104, // [104:115] is the sub-list for method input_type
+	104, // [104:104] is the sub-list for extension type_name
+	104, // [104:104] is the sub-list for extension extendee
+	0,   // [0:104] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -7841,7 +7936,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommand_HostCheck)(nil),
 		(*NodeCommand_Transfer)(nil),
 	}
-	file_api_pb_muster_proto_msgTypes[46].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[47].OneofWrappers = []any{
 		(*NodeCommandResult_Steps)(nil),
 		(*NodeCommandResult_Log)(nil),
 		(*NodeCommandResult_Gpus)(nil),
@@ -7861,7 +7956,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   86,
+			NumMessages:   87,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

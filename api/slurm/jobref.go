@@ -2,6 +2,7 @@ package slurm
 
 import (
 	"fmt"
+	"strings"
 
 	"muster/api"
 	"muster/job"

@@ -49,26 +49,26 @@ type JobDetails struct {
 
 // JobArray describes the tasks of an array.
 type JobArray struct {
-	States []JobArrayState `json:"states"`
-	Tasks  []JobSummary    `json:"tasks" doc:"At most 50: failed tasks, then running, pending and other tasks."`
+	States   []JobArrayState   `json:"states"`
+	Tasks    []JobSummary      `json:"tasks" doc:"At most 50: failed tasks, then running, pending and other tasks."`
 	Failures []JobArrayFailure `json:"failures" doc:"The failed tasks by cause, the largest group first. Canceled tasks have not failed."`
 }
 
 // JobArrayFailure is a group of array tasks that failed for the same cause.
 type JobArrayFailure struct {
-	Cause string `json:"cause"`
-	Title string `json:"title" doc:"The cause in plain words."`
-	Count int `json:"count"`
-	Indexes string `json:"indexes" doc:"As in sbatch --array."`
-	Example string `json:"example" doc:"The ID of the task with the lowest index."`
-	Nodes []JobArrayNodeFailure `json:"nodes" doc:"The 10 nodes with the most of these failures."`
-	MoreNodes int `json:"more_nodes"`
+	Cause     string                `json:"cause"`
+	Title     string                `json:"title" doc:"The cause in plain words."`
+	Count     int                   `json:"count"`
+	Indexes   string                `json:"indexes" doc:"As in sbatch --array."`
+	Example   string                `json:"example" doc:"The ID of the task with the lowest index."`
+	Nodes     []JobArrayNodeFailure `json:"nodes" doc:"The 10 nodes with the most of these failures."`
+	MoreNodes int                   `json:"more_nodes"`
 }
 
 // JobArrayNodeFailure is the part of a JobArrayFailure that happened on one node.
 type JobArrayNodeFailure struct {
-	Node string `json:"node" doc:"The node that failed, or else the task's first node."`
-	Count int `json:"count"`
+	Node    string `json:"node" doc:"The node that failed, or else the task's first node."`
+	Count   int    `json:"count"`
 	Indexes string `json:"indexes" doc:"As in sbatch --array."`
 }
 

@@ -50,7 +50,7 @@ type JobSearch struct {
 	Account   string `json:"account" query:"account" doc:"Includes its sub-accounts."`
 	Partition string `json:"partition" query:"partition"`
 	Node      string `json:"node" query:"node" doc:"Only jobs that run or ran on this node."`
-	Array uint32 `json:"array" query:"array" doc:"List the tasks of the array with this ID."`
+	Array     uint32 `json:"array" query:"array" doc:"List the tasks of the array with this ID."`
 	Reason    string `json:"reason" query:"reason" doc:"Only jobs that are pending for this reason, such as Resources."`
 	Since     int64  `json:"since" query:"since" minimum:"0" doc:"Omit jobs that ended before this time."`
 	Until     int64  `json:"until" query:"until" minimum:"0" doc:"Only jobs that ended before this time."`

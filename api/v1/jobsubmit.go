@@ -20,21 +20,21 @@ type JobSubmission struct {
 
 // JobScript describes how a batch job was submitted.
 type JobScript struct {
-	Script string `json:"script" doc:"Untrusted. Empty if it is no longer stored."`
-	SubmitLine string `json:"submit_line"`
-	Options []string `json:"options" doc:"The options from outside the script, one in each element, with : between heterogeneous job components."`
-	WorkDir string `json:"work_dir"`
-	CanRerun bool `json:"can_rerun"`
-	Notes []string `json:"notes" doc:"Why the caller cannot submit the job again, or what the new job would not inherit."`
+	Script     string   `json:"script" doc:"Untrusted. Empty if it is no longer stored."`
+	SubmitLine string   `json:"submit_line"`
+	Options    []string `json:"options" doc:"The options from outside the script, one in each element, with : between heterogeneous job components."`
+	WorkDir    string   `json:"work_dir"`
+	CanRerun   bool     `json:"can_rerun"`
+	Notes      []string `json:"notes" doc:"Why the caller cannot submit the job again, or what the new job would not inherit."`
 }
 
 // JobRerun submits a job again, with its script, options, directory, environment, umask and resource limits.
 // The fields hold the changes.
 type JobRerun struct {
-	Script string `json:"script,omitempty" doc:"Replaces the script."`
+	Script  string   `json:"script,omitempty" doc:"Replaces the script."`
 	Options []string `json:"options,omitzero" required:"false" maxItems:"1000" doc:"Replaces the options of JobScript."`
-	Failed bool `json:"failed,omitempty" doc:"Run only the array's failed tasks."`
-	Tasks string `json:"tasks,omitempty" doc:"Run only these tasks of the array, as in sbatch --array."`
+	Failed  bool     `json:"failed,omitempty" doc:"Run only the array's failed tasks."`
+	Tasks   string   `json:"tasks,omitempty" doc:"Run only these tasks of the array, as in sbatch --array."`
 }
 
 // SubmittedJob is the result of a JobSubmission or a JobRerun.

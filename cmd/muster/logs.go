@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	followInterval = time.Second
+	outputPollInterval = time.Second
 	// followPatience is how long --follow waits for a cluster or a node that does not respond.
 	followPatience = 15 * time.Minute
 	// firstReadBytes makes the first screen appear sooner than a full read would.
@@ -122,7 +122,7 @@ func (r *logReader) run() error {
 		default:
 			r.warn("%v; retrying", err)
 		}
-		retry.Wait(r.c.Context, followInterval/2+rand.N(followInterval))
+		retry.Wait(r.c.Context, outputPollInterval/2+rand.N(outputPollInterval))
 	}
 }
 

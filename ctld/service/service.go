@@ -196,7 +196,7 @@ type HistoryScan struct {
 	// MoreTasks is the number of records that do not count toward Limit if the scan has already met their
 	// array.
 	MoreTasks int
-	Array job.ID // if set, other jobs than this array's may be skipped
+	Array     job.ID // if set, other jobs than this array's may be skipped
 }
 
 // HistoryPosition is a place in the order of Ledger.JobsBackward. The zero value is the beginning.

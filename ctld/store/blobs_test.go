@@ -27,6 +27,7 @@ func openTestBlobs(t *testing.T, dir string) *blobStore {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { b.close() })
+	b.keepBytes = 0
 	return b
 }
 
@@ -288,5 +289,26 @@ func TestBlobCache_BoundsEntries(t *testing.T) {
 	}
 	if len(c.order) > limit || len(c.data) == 0 {
 		t.Errorf("the cache has %d entries and %d blobs, want at most %d and some", len(c.order), len(c.data), limit)
+	}
+}
+
+// Finished jobs can be submitted again, as long as their scripts are among the latest.
+func TestSweep_KeepsLatestUnreferencedBlobs(t *testing.T) {
+	dir := t.TempDir()
+	b := openTestBlobs(t, dir)
+	putAll(t, b, 0, 5, 100)
+	for _, kept := range []int{3, 2} {
+		b.keepBytes = int64(kept) * minKeptBlobBytes
+		for i := range uint64(5) {
+			if _, err := b.sweep(appliedAt(i*gcGraceEntries), func(job.Hash) int { return 0 }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		wantAll(t, uncached(b), 5-kept, 5, 100)
+		if len(b.index) != kept {
+			t.Errorf("%d blobs are left, want %d", len(b.index), kept)
+		}
+		b.close()
+		b = openTestBlobs(t, dir)
 	}
 }

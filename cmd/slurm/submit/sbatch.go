@@ -205,13 +205,13 @@ func isReadableFile(path string) bool {
 // resolveComponents computes the options of every heterogeneous job component.
 func (s *Submission) resolveComponents() error {
 	sources := sbatch.Sources{
-		Input:            s.input,
-		Script:           s.script,
-		ScriptName:       s.scriptName,
-		IsWrapped: s.early.Client.Wrapped,
-		IgnorePBS:        s.early.Client.IgnorePBS,
-		Getenv:           s.In.Getenv,
-		CommandLine:      s.cmdline,
+		Input:       s.input,
+		Script:      s.script,
+		ScriptName:  s.scriptName,
+		IsWrapped:   s.early.Client.Wrapped,
+		IgnorePBS:   s.early.Client.IgnorePBS,
+		Getenv:      s.In.Getenv,
+		CommandLine: s.cmdline,
 	}
 	jobs, warnings, err := sources.Resolve()
 	s.jobs = jobs

@@ -150,6 +150,16 @@ func (o *jobOutputs) send(ctx context.Context, file outputFile, request *pb.Outp
 
 const slowReadHint = "the file system is slow, or too many reads are in progress; retry later"
 
+// lastStartedAttempt returns the last attempt that had nodes, or else the last attempt.
+func lastStartedAttempt(attempts []*job.Job) *job.Job {
+	for _, j := range slices.Backward(attempts) {
+		if len(workingShares(j)) > 0 {
+			return j
+		}
+	}
+	return attempts[len(attempts)-1]
+}
+
 // readOnAnyNode reads a file on the node of a job that wrote it. If that fails, it tries other nodes,
 // which may share the file system.
 func readOnAnyNode(ctx context.Context, core service.Core, snap *state.Snapshot, record *api.JobRecord, writer string, request *pb.OutputRequest) (*pb.OutputChunk, error) {

@@ -68,11 +68,13 @@ func TestJobPage_HiddenJobLooksMissing(t *testing.T) {
 	id := c.RunJob(t, "n1").String()
 	callAll := func(uid uint32, id string) []error {
 		q := v1.JobPageQuery{ID: id}
-		errs := make([]error, 4)
+		errs := make([]error, 6)
 		_, errs[0] = describeJobPage(t.Context(), c, jobPageRequest(uid), &q)
 		_, errs[1] = newJobExplainer().explain(t.Context(), c, jobPageRequest(uid), &q)
 		_, errs[2] = newTelemetryReader().read(t.Context(), c, jobPageRequest(uid), &v1.JobTelemetryQuery{JobPageQuery: q})
-		_, errs[3] = readJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputQuery{JobPageQuery: q, Stream: "stdout", Limit: 100})
+		_, errs[3] = readJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputQuery{JobOutputFileQuery: v1.JobOutputFileQuery{JobPageQuery: q, File: "stdout"}, Limit: 100})
+		_, errs[4] = listJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputFilesQuery{JobPageQuery: q})
+		_, errs[5] = searchJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputSearch{JobOutputFileQuery: v1.JobOutputFileQuery{JobPageQuery: q, File: "stdout"}, Text: "x"})
 		return errs
 	}
 	if err := errors.Join(callAll(1000, id)...); err != nil {
@@ -123,7 +125,7 @@ func TestJobOutput_Identity(t *testing.T) {
 			if test.bobIsOperator {
 				c.SetAdminLevel(t, "bob", accounting.Operator)
 			}
-			q := &v1.JobOutputQuery{JobPageQuery: v1.JobPageQuery{ID: id.String()}, Stream: "stderr", Limit: 100}
+			q := &v1.JobOutputQuery{JobOutputFileQuery: v1.JobOutputFileQuery{JobPageQuery: v1.JobPageQuery{ID: id.String()}, File: "stderr"}, Limit: 100}
 			_, err = readJobOutput(t.Context(), c, jobPageRequest(test.caller), q)
 			if !reflect.DeepEqual(c.reads, test.want) || (err == nil) != (test.want != nil) {
 				t.Errorf("got reads %q and error %v, want %q", c.reads, err, test.want)
@@ -144,13 +146,14 @@ func TestFillOutput(t *testing.T) {
 		{"incomplete character", 10, "ok\xe2\x82", false, v1.JobOutput{Offset: 10, NextOffset: 12, Text: "ok"}},
 		{"never completed", 10, "ok\xe2\x82", true, v1.JobOutput{Offset: 10, NextOffset: 14, Text: "ok\ufffd", Complete: true}},
 		{"invalid", 10, "a\xffb\xff", false, v1.JobOutput{Offset: 10, NextOffset: 14, Text: "a\ufffdb\ufffd"}},
-		{"truncated", 99, "text", false, v1.JobOutput{Offset: 10, NextOffset: 14, Text: "text", Truncated: true}},
+		{"after the checked bytes", 12, "text", false, v1.JobOutput{Offset: 12, NextOffset: 14, Text: "xt"}},
 	} {
 		got := v1.JobOutput{Complete: test.isFinished}
-		fillOutput(&got, &pb.OutputChunk{Offset: 10, Size: 14, Data: []byte(test.data)}, test.requested)
+		fillOutput(&got, &pb.OutputChunk{Offset: 10, Size: 14, Data: []byte(test.data)}, test.requested, &v1.JobOutputQuery{Limit: 100})
+		got.Check = ""
 		test.want.Exists = true
 		test.want.Size = 14
-		if got != test.want {
+		if !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: got %+v, want %+v", test.name, got, test.want)
 		}
 	}

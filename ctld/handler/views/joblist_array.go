@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	v1 "muster/api/v1"
-	"muster/job"
 )
 
 // arrayRows combines the rows of each array's tasks. Imported arrays have IDs of their own.

@@ -77,7 +77,7 @@ type jobRow struct {
 
 	// tasks is the number of array tasks that the row stands for. merged lists the further records, each with
 	// one of those tasks, that a row of the history includes.
-	tasks int
+	tasks  int
 	merged []job.ID
 }
 
@@ -95,7 +95,7 @@ func newJobRow(j *job.Job) jobRow {
 		task:      j.Array.Task,
 		hetLeader: j.Het.Leader,
 		hetOffset: j.Het.Offset,
-		tasks: j.TaskCount(),
+		tasks:     j.TaskCount(),
 	}
 	if row.group == pendingGroup || j.Alloc == nil {
 		row.requested = j.Request.Partitions

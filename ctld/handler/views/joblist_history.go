@@ -30,8 +30,8 @@ type jobHistory struct {
 // historyKey holds the filters that are applied while reading. Searches that differ in other filters share
 // the rows.
 type historyKey struct {
-	scan service.HistoryScan
-	node string
+	scan        service.HistoryScan
+	node        string
 	mergesTasks bool
 }
 

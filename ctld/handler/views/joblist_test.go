@@ -70,7 +70,7 @@ func (l *searchLedger) JobsByNumber(_ context.Context, numbers []uint64, f func(
 
 func (l *searchLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
 	for _, j := range l.records {
-		if slices.Contains(ids, j.ID) && !f(j) {
+		if (slices.Contains(ids, j.ID) || slices.Contains(ids, j.Array.JobID)) && !f(j) {
 			break
 		}
 	}
@@ -182,6 +182,37 @@ func TestJobSearch(t *testing.T) {
 	}
 	if array := list.Jobs[1]; !array.CanModify || array.PendingTasks != "0-9%2" || array.PendingTaskCount != 10 {
 		t.Errorf("array: got %+v", array)
+	}
+}
+
+func TestJobSearch_ArrayIsOneRow(t *testing.T) {
+	c := newSearchFixture(t, historyWindow)
+	addTasks := func(array, firstID job.ID, states ...job.State) {
+		for i, end := range states {
+			c.ledger.record(firstID+job.ID(i), "alice", "sweep", end).Array = job.Array{JobID: array, Task: uint32(100 + i)}
+		}
+	}
+	addTasks(3, 200, job.Completed, job.Failed, job.Timeout) // of the array whose other tasks are pending
+	addTasks(300, 300, job.Completed, job.Failed, job.Completed)
+	for _, tt := range []struct {
+		search v1.JobSearch
+		want   string
+	}{
+		{v1.JobSearch{}, "1 2 3 4 300 103 102 101"},
+		{v1.JobSearch{State: "failed"}, "300 3 102"},
+		{v1.JobSearch{Text: "300"}, "300"},
+		{v1.JobSearch{Text: "300_101"}, "300_101"},
+		{v1.JobSearch{Text: "302"}, "300_102"},
+		{v1.JobSearch{Array: 3}, "3 3_102 3_101 3_100"},
+		{v1.JobSearch{Array: 3, State: "failed"}, "3_102 3_101"},
+	} {
+		if got := listedIDs(c.search(t, "alice", tt.search)); got != tt.want {
+			t.Errorf("%+v: got jobs %q, want %q", tt.search, got, tt.want)
+		}
+	}
+	list := c.search(t, "alice", v1.JobSearch{State: "failed"})
+	if got, want := list.Jobs[1].Tasks, (v1.JobStateCounts{Pending: 10, Completed: 1, Failed: 2}); *got != want || list.Counts.Failed != 3 {
+		t.Errorf("got the tasks %+v and the counts %+v, want %+v and 3 failed rows", got, list.Counts, want)
 	}
 }
 

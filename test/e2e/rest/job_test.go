@@ -91,9 +91,45 @@ func TestJobOutput(t *testing.T) {
 	if text != "two\n" {
 		t.Errorf("the resumed stream gave %q, want the second line", text)
 	}
-	if got := get[v1.JobOutput](user, path+"?stream=stderr&offset=1"); got.Text != "ops\n" {
+	if got := get[v1.JobOutput](user, path+"?file=stderr&offset=1"); got.Text != "ops\n" {
 		t.Errorf("got errors %+v", got)
 	}
+
+	if got := get[v1.JobOutputFiles](user, path+"/files"); got.Total != 2 || got.Files[1].Size != 5 || got.Default != "stdout" {
+		t.Errorf("got files %+v, want stdout and stderr", got)
+	}
+	if got := get[v1.JobOutputMatches](user, path+"/search?q=TW"); fmt.Sprint(got) != "{[{4 two}] 8 8}" {
+		t.Errorf("got matches %+v, want the second line", got)
+	}
+	if got := user.expect(http.StatusOK, http.MethodGet, path+"/download", nil); string(got) != "one\ntwo\n" {
+		t.Errorf("downloaded %q", got)
+	}
+
+	jobPath := "/api/v1/jobs/" + id
+	if got := get[v1.JobScript](user, jobPath+"/script"); !got.CanRerun || !strings.Contains(got.Script, "echo one") || !strings.HasPrefix(got.SubmitLine, "sbatch ") {
+		t.Errorf("got the script %+v", got)
+	}
+	var again v1.SubmittedJob
+	if err := json.Unmarshal(user.expect(http.StatusCreated, http.MethodPost, jobPath+"/rerun", v1.JobRerun{Script: "#!/bin/sh\necho $SLURM_JOB_NAME $PWD"}), &again); err != nil {
+		t.Fatal(err)
+	}
+	poll.UntilWithin(t, eventTimeout, "the output of the new job", func() bool {
+		return get[v1.JobOutput](user, "/api/v1/jobs/"+again.ID+"/output").Text == "train "+s.dir+"\n"
+	})
+
+	t.Run("another user", func(t *testing.T) {
+		stranger := s.stranger(t)
+		for _, suffix := range []string{"/output/files", "/output/search?q=one", "/output/download", "/script"} {
+			stranger.expect(http.StatusForbidden, http.MethodGet, jobPath+suffix, nil)
+		}
+		stranger.expect(http.StatusForbidden, http.MethodPost, jobPath+"/rerun", v1.JobRerun{})
+		// An operator may read a script, but must not run it with an operator's rights.
+		theirs := "/api/v1/jobs/" + stranger.sbatch("--hold", "--wrap=true")
+		if got := get[v1.JobScript](user, theirs+"/script"); got.CanRerun || got.Script == "" {
+			t.Errorf("an operator got the script %+v, want to read it only", got)
+		}
+		user.expect(http.StatusBadRequest, http.MethodPost, theirs+"/rerun", v1.JobRerun{})
+	})
 
 	t.Run("link to a file of root", func(t *testing.T) {
 		s.stranger(t).expect(http.StatusForbidden, http.MethodGet, path, nil)
@@ -102,6 +138,6 @@ func TestJobOutput(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		user.expect(http.StatusForbidden, http.MethodGet, path+"?stream=stderr", nil)
+		user.expect(http.StatusForbidden, http.MethodGet, path+"?file=stderr", nil)
 	})
 }

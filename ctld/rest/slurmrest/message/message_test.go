@@ -66,6 +66,9 @@ func TestSubmitEqualsSbatch(t *testing.T) {
 		}
 		remote := sbatch.Remote{Script: got.Script, Options: [][]string{strings.Fields(options)}, Environment: []string{"A=1"}, Dir: "/work", Now: testNow}
 		want, _, err := remote.Request()
+		if err == nil {
+			want.Jobs[0].Request.Invocation = got.Jobs[0].Request.Invocation // the options are spelled differently
+		}
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: error %v\n got %+v\nwant %+v", fields, err, got, want)
 		}

@@ -37,8 +37,8 @@ func build(dir, outDir string) error {
 		Loader:            map[string]esbuild.Loader{".html": esbuild.LoaderCopy, ".svg": esbuild.LoaderCopy},
 		Outdir:            outDir,
 		Bundle:            true,
-		Splitting: true, // only a job's page loads xterm.js
-		ChunkNames: "[name]",
+		Splitting:         true, // only a job's page loads xterm.js
+		ChunkNames:        "[name]",
 		Format:            esbuild.FormatESModule,
 		Target:            esbuild.ES2022,
 		MinifyWhitespace:  true,

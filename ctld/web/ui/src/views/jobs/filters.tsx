@@ -11,7 +11,7 @@ interface FilterProps {
   onChange: ChangeQuery;
 }
 
-const chipNames = ["user", "account", "partition", "node", "reason", "since", "until"];
+const chipNames = ["user", "account", "partition", "node", "reason", "array", "since", "until"];
 
 /** The change that removes every filter except the state. */
 export const clearedFilters = Object.fromEntries([...chipNames, "q", "mine", "period"].map((name) => [name, undefined]));
