@@ -5,12 +5,12 @@ import (
 	"muster/job"
 )
 
-// WhyRequest asks why a job is pending (muster why).
+// WhyRequest asks for the explanation of a job (muster why).
 type WhyRequest struct {
 	Job JobRef `wire:"1"`
 }
 
-// WhyReply is the scheduler's explanation for a pending job. Unknown times are 0.
+// WhyReply explains a job in any state. Unknown times are 0.
 type WhyReply struct {
 	Job     string      `wire:"1"` // job ID as squeue prints it
 	State   job.State   `wire:"2"`
@@ -58,6 +58,34 @@ type WhyReply struct {
 	Waits *NodeWaits `wire:"75"`
 	// Staging is set for a job that is staging, or whose results were not saved.
 	Staging *WhyStaging `wire:"160"`
+	// Ended explains a job that has ended. It is nil for any other.
+	Ended *WhySummary `wire:"185"`
+}
+
+// WhySummary is the core of the explanation of a job in any state. All text is printable, without line breaks.
+type WhySummary struct {
+	Cause    string `wire:"1"` // stable identifier, such as "out_of_memory" or "unknown"
+	Title    string `wire:"2"` // the cause in a few words
+	Sentence string `wire:"3"` // the cause in one sentence
+	// IsLikely is set if the evidence suggests the cause without proving it. Sentence then says so.
+	IsLikely  bool     `wire:"4"`
+	Evidence  []string `wire:"5"` // sentences
+	NextSteps []string `wire:"6"` // sentences
+	// FirstFailure is the process at fault, or nil if there is none. Output holds the relevant lines of its output, if
+	// the caller may read them.
+	FirstFailure *WhyFailure `wire:"7"`
+	Output       []string    `wire:"8"`
+}
+
+// WhyFailure identifies the first process of a job to fail.
+type WhyFailure struct {
+	Step     string   `wire:"1"` // as sacct prints it; "" for the script and its children
+	Launcher string   `wire:"2"` // such as "torchrun", if Rank is one of its ranks and not a task
+	Rank     *uint32  `wire:"3"` // nil for the script itself
+	Node     string   `wire:"4"` // "" if it is not known
+	At       job.Time `wire:"5"`
+	ExitCode uint32   `wire:"6"`
+	Signal   uint8    `wire:"7"`
 }
 
 // WhyStaging describes a job's staging.

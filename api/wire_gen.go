@@ -2244,6 +2244,17 @@ func (w *WhyBlocker) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (w *WhyFailure) Code(coder *wire.Coder) {
+	coder.String(1, &w.Step)
+	coder.String(2, &w.Launcher)
+	wire.OptUint(coder, 3, &w.Rank)
+	coder.String(4, &w.Node)
+	wire.Int(coder, 5, &w.At)
+	wire.Uint(coder, 6, &w.ExitCode)
+	wire.Uint(coder, 7, &w.Signal)
+}
+
+// Code implements wire.Message.
 func (w *WhyPreemption) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &w.At)
 	coder.String(2, &w.By)
@@ -2288,6 +2299,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 152, &w.Shortness)
 	wire.Uint(coder, 153, &w.MaxShortness)
 	wire.Pointer(coder, 160, &w.Staging)
+	wire.Pointer(coder, 185, &w.Ended)
 	coder.String(230, &w.Booting)
 }
 
@@ -2310,6 +2322,18 @@ func (w *WhySuggestion) Code(coder *wire.Coder) {
 	coder.String(1, &w.Change)
 	wire.Int(coder, 2, &w.Start)
 	coder.Bool(3, &w.Reclaims)
+}
+
+// Code implements wire.Message.
+func (w *WhySummary) Code(coder *wire.Coder) {
+	coder.String(1, &w.Cause)
+	coder.String(2, &w.Title)
+	coder.String(3, &w.Sentence)
+	coder.Bool(4, &w.IsLikely)
+	wire.Texts(coder, 5, &w.Evidence)
+	wire.Texts(coder, 6, &w.NextSteps)
+	wire.Pointer(coder, 7, &w.FirstFailure)
+	wire.Texts(coder, 8, &w.Output)
 }
 
 // Code implements wire.Message.

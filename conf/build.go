@@ -101,6 +101,7 @@ func (b *builder) build() *File {
 	b.buildPower()
 	b.buildLicenses()
 	b.buildOptions()
+	b.buildFailureSignatures()
 	b.buildRules()
 	b.buildSubmitScript()
 	b.buildHealth()

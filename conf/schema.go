@@ -23,6 +23,8 @@ type schema struct {
 	Options     []optionTable     `toml:"option" doc:"A site-defined option for sbatch, salloc and srun, like those added by SPANK plugins. Its value is exported to the job, its steps, and the prolog and epilog: --image sets MUSTER_OPTION_IMAGE. The job's own programs and those in [programs] can act on it."`
 	Rules       []ruleTable       `toml:"rule" doc:"A rule applied when a job is submitted or its owner updates it while pending. A job matches if it meets every condition; a list condition needs one matching entry, and a rule without conditions matches all jobs. Rules run in file order, and each sees the changes made by earlier rules. A rule either rejects the job or sets fields."`
 
+	FailureSignatures []failureSignatureTable `toml:"failure_signature" doc:"An error message by which muster why recognizes the cause of a job's failure, in addition to the built-in ones. See [Find out why a job failed](../user/failed-jobs.md#add-the-errors-of-your-site)."`
+
 	Submit submitTable `toml:"submit" doc:"The job submit script, for policies that rules cannot express. It runs after the rules when a job is submitted or its owner updates it while pending. See docs/admin/job-submit-policy.md for the language and examples; muster policy test runs a script against past jobs."`
 
 	Timers   timersTable   `toml:"timers" doc:"Timeouts and intervals used by the daemons."`

@@ -95,6 +95,8 @@ type Job struct {
 	Incidents *IncidentLog `wire:"140"`
 
 	ImagePins []ImagePin `wire:"150"` // in the order of first use
+	// Postmortem is nil unless something has failed in the current attempt.
+	Postmortem *Postmortem `wire:"185"`
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -202,6 +204,8 @@ type Result struct {
 	Usage           Usage  `wire:"8"` // resources used by the batch script and its descendants
 
 	SystemComment string `wire:"9"` // note added to the record afterwards
+	// CancelledByUser is the name that CancelledBy had, or "" if it is not known.
+	CancelledByUser string `wire:"185"`
 }
 
 // Usage is the resource usage of a set of processes. Values that could not be measured are 0.
@@ -237,6 +241,8 @@ type Cancel struct {
 	Grace      uint32 `wire:"6"` // seconds that a preempted job keeps running before it is terminated
 	// SkipKillWait is set if Grace takes the place of KillWait, so that SIGKILL follows it at once.
 	SkipKillWait bool `wire:"135"`
+	// ByUser is the name of By, or "" if it is not known.
+	ByUser string `wire:"185"`
 }
 
 // Allocation lists the resources that an attempt holds on each node, in rank order.
@@ -480,6 +486,8 @@ type Step struct {
 	QueueKey uint64 `wire:"86"`
 	// AutoResume is set if srun launches the step again after a node failure.
 	AutoResume bool `wire:"120"`
+	// CancelledByUser is the name that CancelledBy had.
+	CancelledByUser string `wire:"185"`
 }
 
 // IsTerminal reports whether the job is completely finished: it has ended, all its nodes have

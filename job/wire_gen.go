@@ -122,6 +122,7 @@ func (c *Cancel) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &c.Reason)
 	wire.Uint(coder, 6, &c.Grace)
 	coder.Bool(135, &c.SkipKillWait)
+	coder.String(185, &c.ByUser)
 }
 
 // Code implements wire.Message.
@@ -213,6 +214,31 @@ func (d *Dependency) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (f *FailedStep) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &f.ID)
+	wire.Uint(coder, 2, &f.State)
+	wire.Int(coder, 3, &f.End)
+	wire.Uint(coder, 4, &f.Status)
+	wire.Uint(coder, 5, &f.Limit)
+	coder.String(6, &f.CancelledBy)
+	coder.Bool(8, &f.IsFollowed)
+	wire.Pointer(coder, 9, &f.First)
+}
+
+// Code implements wire.Message.
+func (f *Failure) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &f.Task)
+	coder.String(2, &f.Node)
+	wire.Int(coder, 3, &f.At)
+	wire.Uint(coder, 4, &f.ExitCode)
+	wire.Uint(coder, 5, &f.Signal)
+	coder.Bool(6, &f.IsStopped)
+	coder.Uint64(7, &f.MemoryMB)
+	wire.Struct(coder, 8, &f.Finding)
+	wire.Struct(coder, 9, &f.Tally)
+}
+
+// Code implements wire.Message.
 func (f *Fault) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &f.Number)
 	wire.Uint(coder, 2, &f.Attempt)
@@ -225,6 +251,18 @@ func (f *Fault) Code(coder *wire.Coder) {
 func (f *FileCopy) Code(coder *wire.Coder) {
 	coder.String(1, &f.From)
 	coder.String(2, &f.To)
+}
+
+// Code implements wire.Message.
+func (f *Finding) Code(coder *wire.Coder) {
+	coder.String(1, &f.Signature)
+	coder.Bool(2, &f.IsLikely)
+	coder.Bool(3, &f.IsSecondary)
+	coder.String(4, &f.Earlier)
+	wire.Pointer(coder, 5, &f.Worker)
+	coder.Bool(6, &f.IsUnread)
+	coder.String(7, &f.Line)
+	wire.Texts(coder, 8, &f.Excerpt)
 }
 
 // Code implements wire.Message.
@@ -381,6 +419,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 140, &j.Incidents)
 	wire.Slice(coder, 150, &j.ImagePins)
 	coder.Bool(151, &j.LoweredPriority)
+	wire.Pointer(coder, 185, &j.Postmortem)
 	wire.Uint(coder, 210, &j.BootFailures)
 }
 
@@ -477,6 +516,14 @@ func (p *Placement) Code(coder *wire.Coder) {
 func (p *Ports) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.First)
 	wire.Uint(coder, 2, &p.Count)
+}
+
+// Code implements wire.Message.
+func (p *Postmortem) Code(coder *wire.Coder) {
+	wire.Pointer(coder, 1, &p.Step)
+	wire.Pointer(coder, 2, &p.Script)
+	wire.Pointer(coder, 3, &p.Interruption)
+	wire.Uint(coder, 4, &p.Verdict)
 }
 
 // Code implements wire.Message.
@@ -586,6 +633,7 @@ func (r *Result) Code(coder *wire.Coder) {
 	coder.String(7, &r.FailedNode)
 	wire.Struct(coder, 8, &r.Usage)
 	coder.String(9, &r.SystemComment)
+	coder.String(185, &r.CancelledByUser)
 }
 
 // Code implements wire.Message.
@@ -711,6 +759,7 @@ func (s *Step) Code(coder *wire.Coder) {
 	coder.Uint64(86, &s.QueueKey)
 	coder.Bool(120, &s.AutoResume)
 	coder.String(152, &s.Container)
+	coder.String(185, &s.CancelledByUser)
 }
 
 // Code implements wire.Message.
@@ -731,6 +780,15 @@ func (s *StepTRES) Code(coder *wire.Coder) {
 	coder.String(5, &s.PerNode)
 	coder.String(6, &s.PerSocket)
 	coder.String(7, &s.PerTask)
+}
+
+// Code implements wire.Message.
+func (t *Tally) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &t.Tasks)
+	wire.Uint(coder, 2, &t.Failed)
+	wire.Uint(coder, 3, &t.Victims)
+	coder.Bool(4, &t.IsMixed)
+	coder.Uint64(5, &t.RankSum)
 }
 
 // Code implements wire.Message.
@@ -816,4 +874,13 @@ func (w *WaitTimes) Code(coder *wire.Coder) {
 	wire.Uint(coder, 3, &w.Unavailable)
 	wire.Uint(coder, 4, &w.Limits)
 	wire.Uint(coder, 5, &w.LastReason)
+}
+
+// Code implements wire.Message.
+func (w *Worker) Code(coder *wire.Coder) {
+	coder.String(1, &w.Launcher)
+	wire.Uint(coder, 2, &w.Rank)
+	coder.String(3, &w.Host)
+	wire.Uint(coder, 4, &w.ExitCode)
+	wire.Uint(coder, 5, &w.Signal)
 }

@@ -155,7 +155,7 @@ func finalStatus(r *jobRow, c *AttemptReport) uint32 {
 			signal = last.Signal
 		}
 	}
-	return shellStatus(code, signal)
+	return job.ShellStatus(code, signal)
 }
 
 // answeredWarning returns the reason for the warning in response to which a job has exited with job.ExitSaved
@@ -188,9 +188,9 @@ func (m *Machine) diedFromWarning(r *jobRow, c *AttemptReport, warnedAt job.Time
 	}
 	exit := newScriptExit(&c.Result, m.reportedEnd(r, c))
 	if signal := r.Request.Recovery.CheckpointSignal.Number; signal != 0 {
-		killed := shellStatus(0, signal)
+		killed := job.ShellStatus(0, signal)
 		wasKilled := func(s job.Step) bool {
-			return s.End >= warnedAt-eventClockSlack && shellStatus(s.ExitCode, s.Signal) == killed
+			return s.End >= warnedAt-eventClockSlack && job.ShellStatus(s.ExitCode, s.Signal) == killed
 		}
 		if exit.status == killed || slices.ContainsFunc(r.allSteps(), wasKilled) {
 			return true

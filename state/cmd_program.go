@@ -64,6 +64,7 @@ func (m *Machine) failProlog(failed *jobRow, cause string) {
 		r.Detail = cause
 		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.work.now)
 		r.Result.SystemComment = cause
+		r.editPostmortem().Verdict = job.VerdictControllerProlog
 		m.finish(r)
 	}
 }

@@ -190,6 +190,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 		next.Joules = 0
 		next.GPUUsage = nil
 		r.MoveDeadline = 0
+		r.Postmortem = nil
 		r.Attempt++
 	}
 	r.Alloc = next

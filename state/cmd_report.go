@@ -75,6 +75,8 @@ type AttemptReport struct {
 	FrozenSince job.Time `wire:"80"`
 	// Unsaved qualifies Released: the node could not stage out. Its Node and IsSuperseded are not set.
 	Unsaved *job.UnsavedResults `wire:"160"`
+	// Failure qualifies Ended: the batch script ran and failed. Its Node is not set.
+	Failure *job.Failure `wire:"185"`
 }
 
 // Kind implements Command.
@@ -114,6 +116,9 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	}
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)
+	}
+	if c.Ended && isBatchShare(r.Alloc, at) {
+		r.noteScriptEnd(c)
 	}
 	if c.Parked {
 		m.applyParked(r, c, at)
@@ -229,6 +234,7 @@ func (m *Machine) endTimedOut(r *jobRow, at job.Time) {
 func (m *Machine) endOverLimit(r *jobRow, detail string, at job.Time) {
 	if r.Cancel == nil {
 		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Failed}
+		r.editPostmortem().Verdict = job.VerdictOverLimit
 	}
 	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, at)
 	r.Result.SystemComment = detail
@@ -281,6 +287,7 @@ func (m *Machine) hasComponentTimedOut(leader *job.Job, at job.Time) bool {
 // keeping the other fields of its result.
 func (r *jobRow) setScriptResult(res job.Result) {
 	res.CancelledBy = r.Result.CancelledBy
+	res.CancelledByUser = r.Result.CancelledByUser
 	res.UserCancelled = r.Result.UserCancelled
 	res.FailedNode = r.Result.FailedNode
 	res.SystemComment = r.Result.SystemComment

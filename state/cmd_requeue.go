@@ -67,7 +67,7 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 		if r.Cancel != nil && r.Cancel.Flags&requeueFlags == 0 {
 			return newSkip(r, WrongState, "is being terminated")
 		}
-		r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, FinalState: job.Cancelled, Flags: flags}
+		r.Cancel = &job.Cancel{By: m.actor.UID, ByUser: m.actor.User, At: m.work.now, FinalState: job.Cancelled, Flags: flags}
 		deferBegin(r, c.Begin)
 		m.putCancelled(r)
 	case !r.IsTerminal():

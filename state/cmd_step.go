@@ -221,6 +221,8 @@ type StepEnd struct {
 	FirstSent job.Time `wire:"20"`
 	// SucceededNodes is the number of nodes on which all tasks exited with status 0.
 	SucceededNodes uint32 `wire:"9"`
+	// Failure is the step's first failure, or nil.
+	Failure *job.Failure `wire:"185"`
 }
 
 // Kind implements Command.
@@ -279,6 +281,8 @@ func (c *StepEnd) apply(m *Machine) Result {
 		r.Steps = slices.Clone(r.Steps)
 		r.Steps[at] = step
 	}
+	r.noteStepEnd(s, c.Failure)
+	m.shareStepEnd(&r.Job, s, c.Failure)
 	if !m.failWithStep(r, s) {
 		m.put(r)
 	}
@@ -331,6 +335,7 @@ func (c *StepCancel) apply(m *Machine) Result {
 		r.Steps[at].TimedOut = true
 	} else {
 		r.Steps[at].CancelledBy, r.Steps[at].UserCancelled = m.actor.UID, true
+		r.Steps[at].CancelledByUser = m.actor.User
 	}
 	m.put(r)
 	if r.Steps[at].State == job.Pending { // it has no tasks whose end srun would report

@@ -85,6 +85,7 @@ func (m *Machine) terminateJob(r *jobRow, c *Terminate) *Skip {
 		if c.FinalState == job.Cancelled {
 			r.State = job.Cancelled
 			r.Result.CancelledBy = m.actor.UID
+			r.Result.CancelledByUser = m.actor.User
 			r.Result.UserCancelled = true
 		}
 		m.finish(r)
@@ -115,7 +116,7 @@ func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 }
 
 func (m *Machine) newCancel(c *Terminate) *job.Cancel {
-	return &job.Cancel{By: m.actor.UID, At: m.work.now, FinalState: c.FinalState, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
+	return &job.Cancel{By: m.actor.UID, ByUser: m.actor.User, At: m.work.now, FinalState: c.FinalState, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
 }
 
 // recordPreemption records for which job, if any, c terminates r.

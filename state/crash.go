@@ -23,22 +23,14 @@ const (
 
 // scriptExit is the end of a batch script.
 type scriptExit struct {
-	status uint32 // see shellStatus
+	status uint32 // see job.ShellStatus
 	at     job.Time
 	// wasStopped means that the script itself died from SIGKILL or SIGTERM, which come from a person or from --signal.
 	wasStopped bool
 }
 
 func newScriptExit(res *job.Result, at job.Time) scriptExit {
-	return scriptExit{shellStatus(res.ExitCode, res.Signal), at, res.Signal == signalKill || res.Signal == signalTerm}
-}
-
-// shellStatus returns an exit status as a shell does: a signal counts as 128 plus its number.
-func shellStatus(code uint32, signal uint8) uint32 {
-	if signal != 0 {
-		return 128 + uint32(signal)
-	}
-	return code
+	return scriptExit{job.ShellStatus(res.ExitCode, res.Signal), at, res.Signal == signalKill || res.Signal == signalTerm}
 }
 
 // failedDuring reports whether the script, or the last step to end, failed during a disturbance or within

@@ -252,6 +252,9 @@ func (m *Machine) concludeIncidents(r *jobRow) {
 	if wasRejected {
 		m.revertRejectedStart(r)
 	}
+	if interruption := r.FinalInterruption(); interruption != nil {
+		r.editPostmortem().Interruption = interruption
+	}
 	m.markIncidentsFenced(r)
 	outcome := job.OutcomeCancelled
 	switch {

@@ -33,6 +33,7 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 		r.Flags |= c.Flags & requeueFlags
 		if state == job.Cancelled {
 			r.Result.CancelledBy = c.By
+			r.Result.CancelledByUser = c.ByUser
 			r.Result.UserCancelled = true
 		}
 	}
@@ -162,6 +163,7 @@ func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser 
 	r.Result = job.Result{}
 	if byUser && to == job.Cancelled {
 		r.Result.CancelledBy = m.actor.UID
+		r.Result.CancelledByUser = m.actor.User
 		r.Result.UserCancelled = true
 	}
 	m.finish(r)
@@ -273,6 +275,7 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	r.StepBytes = 0
 	r.StepSeq = 0
 	r.WaitTimes = nil
+	r.Postmortem = nil
 	comment := ""
 	if r.LaunchFailures > 0 || r.NodeFaults > 0 || wasRejected || hasUnsaved {
 		comment = r.Result.SystemComment

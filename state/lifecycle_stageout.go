@@ -149,6 +149,7 @@ func (r *jobRow) concludeStageOut() {
 		r.Flags |= c.Flags
 		if c.FinalState == job.Cancelled {
 			r.Result.CancelledBy = c.By
+			r.Result.CancelledByUser = c.ByUser
 			r.Result.UserCancelled = true
 		}
 	}

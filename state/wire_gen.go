@@ -87,6 +87,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(135, &a.WarnedOfTimeLimit)
 	coder.Bool(150, &a.OverLimit)
 	wire.Pointer(coder, 160, &a.Unsaved)
+	wire.Pointer(coder, 185, &a.Failure)
 }
 
 // Code implements wire.Message.
@@ -680,6 +681,7 @@ func (s *StepEnd) Code(coder *wire.Coder) {
 	wire.Slice(coder, 8, &s.Ranges)
 	wire.Uint(coder, 9, &s.SucceededNodes)
 	wire.Int(coder, 20, &s.FirstSent)
+	wire.Pointer(coder, 185, &s.Failure)
 }
 
 // Code implements wire.Message.

@@ -22,7 +22,7 @@ type importRule struct {
 // at least one rule must cover it.
 func importRules() []importRule {
 	const (
-		base     = "job gres health event"
+		base     = "job/... gres health event"
 		model    = base + " partition/... accounting conf/settings"
 		protocol = model + " api/..."
 		control  = protocol + " accounting/... conf/... state sched/..."
@@ -30,7 +30,7 @@ func importRules() []importRule {
 	return []importRule{
 		{"internal/...", "", "internal packages know nothing of the domain"},
 		{"gres/...", "gres/...", "devices do not depend on jobs"},
-		{"job health event", base, "the job model does not depend on the cluster, storage or RPCs"},
+		{"job/... health event", base, "the job model does not depend on the cluster, storage or RPCs"},
 		{"partition/... conf/settings accounting/...", model + " accounting/...", "the cluster model does not depend on the state or daemons"},
 		{"state", model + " accounting/auditfields", "the state machine does not depend on daemons, the network or storage"},
 		{"api/... health/hostcheck", protocol, "the protocol does not depend on its handlers"},

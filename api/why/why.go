@@ -1,4 +1,4 @@
-// Package why puts the explanation of a pending job into words, for muster why and the REST API.
+// Package why puts the explanation of a job into words, for muster why, the REST API and mail.
 package why
 
 import (
@@ -14,27 +14,24 @@ import (
 
 // Format returns the explanation for a job, with times in the cluster's time zone.
 func Format(r *api.WhyReply) string {
-	if r.Booting != "" {
-		return describeBoot(r) + "\n"
-	}
 	p := newPrinter(r)
-	if r.State != job.Pending {
-		switch {
-		case r.Staging != nil && r.Staging.IsOut:
-			p.line("Job %s has stopped running; its state is STAGE_OUT.", r.Job)
-		case r.Staging != nil && r.Staging.Nodes != "":
-			p.line("Job %s has its nodes.", r.Job)
-		case !r.NeedsNodes():
-			p.line("Job %s is not pending; its state is %s.", r.Job, r.State)
-		}
+	summary := Summarize(r)
+	p.printFindings(&summary)
+	switch {
+	case r.State == job.Pending:
+		p.printPending(r)
+	case r.Booting == "":
 		p.printStaging(r.Job, r.Staging)
 		p.printRunning(r)
 		p.printReasons(r.Reasons)
 		p.printNodeWaits(r.Waits)
 		p.printStanding(r.Standing)
-		return p.text.String()
 	}
-	p.line("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)
+	p.printNextSteps(&summary)
+	return p.text.String()
+}
+
+func (p *printer) printPending(r *api.WhyReply) {
 	p.printReasons(r.Reasons)
 	if r.Preemption != nil {
 		p.printPreemption(r.Preemption)
@@ -47,7 +44,6 @@ func Format(r *api.WhyReply) string {
 		p.line("It is likely to start %s.", describeWait(r.Likely))
 	}
 	p.printSuggestions(r)
-	return p.text.String()
 }
 
 func (p *printer) printReasons(reasons []api.WhyReason) {

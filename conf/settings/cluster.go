@@ -4,6 +4,7 @@ import (
 	"muster/event"
 	"muster/health"
 	"muster/job"
+	"muster/job/failure"
 	"muster/partition"
 )
 
@@ -37,6 +38,8 @@ type Cluster struct {
 	Containers Containers `wire:"150"`
 	Cache      Cache      `wire:"151"`
 	Access     Access     `wire:"212"`
+
+	FailureSignatures []failure.SiteSignature `wire:"185"`
 }
 
 // MainTopology returns the topology to use outside any partition: the one named "default", or else

@@ -5,6 +5,7 @@ import (
 
 	"muster/gres"
 	"muster/health"
+	"muster/job/failure"
 	"muster/partition"
 )
 
@@ -23,6 +24,8 @@ type Node struct {
 	PrivateJobs    bool `wire:"9"` // private_data includes jobs
 	// Containers serve the enroot command and the node's checks. A job uses those of its Launch.
 	Containers Containers `wire:"18"`
+
+	FailureSignatures []failure.SiteSignature `wire:"185"`
 
 	// The remaining fields differ between nodes.
 
@@ -48,6 +51,8 @@ func (c *Cluster) ForNode(n *partition.Node, declared []gres.Device) *Node {
 		SendUserSignal: c.Policy.Preempt.SendUserSignal,
 		PrivateJobs:    slices.Contains(c.Policy.PrivateData, "jobs"),
 		Containers:     c.Containers,
+
+		FailureSignatures: c.FailureSignatures,
 
 		ScratchDir: n.Scratch, GPUMonitor: n.GPUMonitor, Devices: declared, NICRoles: n.GRES.Roles,
 		DeclaresGRES: !inventory.Detected && len(inventory.Devices)+len(inventory.Counts) > 0,

@@ -47,6 +47,7 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 110, &c.Recovery)
 	wire.Struct(coder, 150, &c.Containers)
 	wire.Struct(coder, 151, &c.Cache)
+	wire.Slice(coder, 185, &c.FailureSignatures)
 	wire.Slice(coder, 200, &c.NodeSets)
 	wire.Struct(coder, 210, &c.Power)
 	coder.String(211, &c.User)
@@ -149,6 +150,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(16, &n.TopologyAddress)
 	coder.String(17, &n.TopologyPattern)
 	wire.Struct(coder, 18, &n.Containers)
+	wire.Slice(coder, 185, &n.FailureSignatures)
 }
 
 // Code implements wire.Message.

@@ -15,24 +15,22 @@ import (
 	"muster/state"
 )
 
-// Why explains why a job is pending, or waits for nodes while it runs, within what the caller may see. For
-// such a job, it calls core.Explain.
+// Why explains a job in any state and of any age, within what the caller may see. For a job that is pending, or waits
+// for nodes while it runs, it calls core.Explain.
 func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.JobRef) (*api.WhyReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	v := NewJobs(core, snap, api.JobPlanned)
-	found := v.Find(ref)
 	vis := r.Visibility(snap, "jobs")
-	if len(found) == 0 || !vis.CanSeeJobs(found) {
-		return nil, ErrNoJob()
+	found, err := v.latestRecords(ctx, ref, vis)
+	if err != nil {
+		return nil, err
 	}
-	j := found[0]
-	for _, other := range found { // for an array, pick the pending part
-		if other.State == job.Pending {
-			j = other
-		}
-	}
+	j := recordToExplain(found)
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
+	if j.HasOutcome() {
+		reply.Ended = explainEnd(snap, r, j)
+	}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)

@@ -76,7 +76,7 @@ func findJob(ctx context.Context, core service.Core, r *service.Request, id stri
 	}
 	first := records[0]
 	if first.Array.JobID == ref.ID && !ref.HasTask {
-		found.members = latestAttempts(records)
+		found.members = readmodel.LatestAttempts(records)
 		return found, nil
 	}
 	found.attempts = slices.DeleteFunc(records, func(j *job.Job) bool { return j.ID != first.ID })
@@ -90,17 +90,6 @@ func findSingleJob(ctx context.Context, core service.Core, r *service.Request, i
 		return nil, api.Errorf(api.ErrInvalid, "job %s is an array: name one of its tasks, as in %[1]s_1", id)
 	}
 	return found, err
-}
-
-// latestAttempts returns the last of each job's records, which are sorted by job ID and attempt.
-func latestAttempts(records []*job.Job) []*job.Job {
-	var latest []*job.Job
-	for i, j := range records {
-		if i == len(records)-1 || records[i+1].ID != j.ID {
-			latest = append(latest, j)
-		}
-	}
-	return latest
 }
 
 func describeJobPage(ctx context.Context, core service.Core, r *service.Request, q *v1.JobPageQuery) (*v1.JobPage, error) {
@@ -143,7 +132,7 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 		if err != nil {
 			return nil, err
 		}
-		for _, component := range latestAttempts(records) {
+		for _, component := range readmodel.LatestAttempts(records) {
 			page.Components = append(page.Components, summarizer.summarize(component))
 		}
 	}

@@ -1,0 +1,296 @@
+package why
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"muster/api"
+	"muster/internal/english"
+	"muster/internal/hostlist"
+	"muster/job"
+	"muster/job/failure"
+)
+
+// CauseUnknown is the cause of a failure that Muster cannot explain.
+const CauseUnknown = "unknown"
+
+// Reader holds what the explanation of an ended job needs besides the job's record.
+type Reader struct {
+	JobID string // as squeue prints it
+	Zone  string // IANA name
+	// MayReadOutput is set if the explanation may quote the job's output.
+	MayReadOutput bool
+	Signatures    []failure.SiteSignature
+	// Preemptor names the job for which this one was preempted, such as "job 12". It is "" if that is private.
+	Preemptor string
+}
+
+// CauseOf returns the Cause and the Title of the summary of a job that has ended.
+func CauseOf(j *job.Job) (cause, title string) {
+	e := newEnding(j, &Reader{})
+	e.decide()
+	return e.Cause, e.Title
+}
+
+// Decisive returns the record that says most about the end of a heterogeneous job, given its components in order, or
+// about that of an array. A cause that Muster has observed on one component also makes the script fail.
+func Decisive(records []*job.Job) *job.Job {
+	first := records[0]
+	for _, j := range records {
+		isObserved := j.State != job.Failed || j.Reason == job.ReasonStageOutFailed
+		if j.State.IsFailure() && (first.State == job.Completed || first.State == job.Failed && isObserved && j.Het.Leader != 0) {
+			return j
+		}
+	}
+	return first
+}
+
+// Ended explains an attempt that has ended. Muster's own facts come first, then what the job's output says.
+func Ended(j *job.Job, reader *Reader) *Summary {
+	e := newEnding(j, reader)
+	e.decide()
+	e.Sentence = "Job " + reader.JobID + " " + e.Sentence
+	if !strings.HasSuffix(e.Sentence, ".") {
+		e.Sentence += "."
+	}
+	e.addRecord()
+	return &e.Summary
+}
+
+// ending builds the summary of an attempt that has ended.
+type ending struct {
+	Summary
+	job          *job.Job
+	postmortem   job.Postmortem
+	reader       *Reader
+	format       *printer
+	quotedSystem bool // Result.SystemComment is part of the sentence
+}
+
+func newEnding(j *job.Job, reader *Reader) *ending {
+	e := &ending{job: j, reader: reader}
+	if j.Postmortem != nil {
+		e.postmortem = *j.Postmortem
+	}
+	e.format = newPrinter(&api.WhyReply{Zone: reader.Zone})
+	return e
+}
+
+// conclude sets the cause. The sentence continues "Job 12".
+func (e *ending) conclude(cause, title, format string, args ...any) {
+	e.Cause = cause
+	e.Title = title
+	e.Sentence = fmt.Sprintf(format, args...)
+}
+
+func (e *ending) note(format string, args ...any) {
+	e.Evidence = append(e.Evidence, fmt.Sprintf(format, args...))
+}
+
+func (e *ending) advise(format string, args ...any) {
+	e.NextSteps = append(e.NextSteps, fmt.Sprintf(format, args...))
+}
+
+// systemComment returns the note of the node or controller that ended the job, for the sentence.
+func (e *ending) systemComment() string {
+	e.quotedSystem = true
+	return english.Printable(cmp.Or(e.job.Result.SystemComment, "no details were recorded"))
+}
+
+func (e *ending) decide() {
+	j := e.job
+	interruption := j.FinalInterruption()
+	isInterrupted := interruption != nil && interruption.Cause != job.CauseCrash
+	switch {
+	case e.postmortem.Verdict == job.VerdictControllerProlog:
+		e.conclude("prolog_failed", "Controller prolog failed", "could not start: %s", e.systemComment())
+		e.advise("Ask an administrator to check PrologSlurmctld.")
+	case isInterrupted && interruption.Cause == job.CauseHang && !j.Result.UserCancelled:
+		e.explainHang(interruption)
+	case j.State == job.Completed:
+		e.explainCompletion()
+	case j.State == job.Cancelled:
+		e.explainCancellation()
+	case j.State == job.Timeout:
+		e.explainTimeout()
+	case j.State == job.Preempted:
+		e.explainPreemption()
+	case j.State == job.NodeFail:
+		e.explainNodeFailure(interruption)
+	case j.State == job.BootFail:
+		e.conclude("boot_failure", "Nodes failed to boot", "could not start, because its nodes did not boot in time")
+		e.advise("Submit it again. The job is not at fault.")
+	case j.State == job.Deadline:
+		e.conclude("deadline", "Missed its deadline", "could not finish by its deadline of %s", e.format.date(j.Request.Timing.Deadline))
+		e.advise("Submit it again with a later --deadline or a shorter --time.")
+	case j.State == job.OutOfMemory:
+		e.explainOutOfMemory()
+	case j.Reason == job.ReasonStageOutFailed:
+		e.conclude("stage_out_failed", "Results not saved", "ran to its end, but its results could not be saved")
+	case j.Reason == job.ReasonJobLaunchFailure:
+		e.conclude("launch_failed", "Failed to launch", "could not be launched: %s", e.systemComment())
+		e.advise("Correct what the message names, or ask an administrator.")
+	case e.postmortem.Verdict == job.VerdictOverLimit:
+		e.conclude("over_limit", "Exceeded a limit", "was stopped at a limit: %s", e.systemComment())
+		e.advise("Request more, or use less.")
+	case e.postmortem.Verdict == job.VerdictScriptSetup:
+		e.conclude("setup_failed", "Setup failed", "failed outside its script: %s", e.systemComment())
+		e.advise("Correct what the message names, or ask an administrator.")
+	case isInterrupted && interruption.Cause == job.CauseHealthCheck:
+		e.conclude("program_gpu_error", "Program caused a GPU error", "was stopped after a GPU error: %s", e.systemComment())
+		e.advise("Look for an invalid memory access in its kernels, for example with compute-sanitizer.")
+	case isInterrupted:
+		e.conclude(interruption.Cause.String(), "Interrupted", "was interrupted: %s", interruption.Evidence)
+		e.quoteEarlierFailure()
+		e.advise("Submit it again. muster incidents --job %s shows what happened.", e.reader.JobID)
+	case j.Alloc == nil:
+		e.conclude("not_started", "Could not start", "could not start: %s", cmp.Or(english.Printable(j.Detail), j.Reason.String()))
+	default:
+		e.explainProgramFailure()
+	}
+}
+
+func (e *ending) explainHang(hang *job.Interruption) {
+	e.conclude("hang", "Hung", "hung: %s", hang.Evidence)
+	e.note("Its last sign of progress was at %s.", e.format.date(hang.FaultAt))
+	e.quoteEarlierFailure()
+	e.advise("Read the hang report, whose path is at the end of its output: muster logs %s", e.reader.JobID)
+	e.advise("If it was only slow, raise --hang-timeout or --startup-timeout.")
+}
+
+func (e *ending) explainCompletion() {
+	e.conclude("completed", "Completed", "completed")
+	if step := e.postmortem.Step; step != nil && step.First != nil && e.job.Incidents == nil {
+		c := e.describeStep(step)
+		e.conclude("completed", "Completed, but a step failed", "completed, but its script ignored a failed step: %s", c.clause())
+		e.show(c)
+		e.advise("To end a script at its first failure, begin it with set -e.")
+	}
+}
+
+func (e *ending) explainCancellation() {
+	j := e.job
+	switch {
+	case j.Result.UserCancelled && j.IsRequeuing():
+		e.conclude("requeued", "Requeued", "was requeued")
+	case j.Result.UserCancelled:
+		user := userName(j.Result.CancelledByUser, j.Result.CancelledBy)
+		e.conclude("canceled", "Canceled by its owner", "was canceled by %s", user)
+		if j.Result.CancelledBy != j.Owner.UID {
+			e.Title = "Canceled by " + user
+			e.advise("Ask %s why.", user)
+		}
+		e.quoteEarlierFailure()
+	case j.Reason == job.ReasonDependencyNeverSatisfied:
+		e.conclude("dependency", "Dependency failed", "was canceled, because its dependency can never be satisfied")
+		for _, d := range j.Deps {
+			if d.State == job.DependFailed {
+				e.advise("See why job %d did not end as required: muster why %[1]d", d.On)
+				break
+			}
+		}
+	default:
+		e.conclude("canceled", "Canceled", "was canceled by the controller")
+		if j.Reason != job.ReasonNone {
+			e.note("Its reason is %s.", j.Reason)
+		}
+	}
+}
+
+// userName names a user whose name may not have been recorded.
+func userName(name string, uid uint32) string { return cmp.Or(name, fmt.Sprint("UID ", uid)) }
+
+func (e *ending) explainTimeout() {
+	j := e.job
+	if j.Alloc != nil && j.Alloc.ReservationEnd != 0 && j.Alloc.ReservationEnd <= j.Times.LimitEnd {
+		e.conclude("reservation_ended", "Reservation ended", "was stopped at the end of reservation %s", j.Alloc.Reservation)
+		e.advise("Start it earlier, or ask an administrator to extend the reservation.")
+		return
+	}
+	e.conclude("time_limit", "Reached its time limit", "reached its time limit of %s", english.Minutes(uint32(j.Times.Limit)))
+	if c := e.quoteEarlierFailure(); c != nil {
+		e.Sentence += ", but before that " + c.clause()
+		if c.step != nil {
+			e.advise("To end a step when one of its tasks fails, use srun --kill-on-bad-exit.")
+		}
+		return
+	}
+	if !j.IsRequeuing() {
+		e.advise("Raise --time, or save checkpoints and resume with --checkpoint-signal.")
+	}
+}
+
+func (e *ending) explainPreemption() {
+	clause := ""
+	if e.job.WasPreempted() {
+		clause = e.job.Preemption.Cause.Clause()
+	}
+	e.conclude("preempted", "Preempted", "was preempted for %s%s", cmp.Or(e.reader.Preemptor, "another job"), clause)
+	if !e.job.IsRequeuing() {
+		e.advise("Submit it again. To keep its work next time, save checkpoints with --checkpoint-signal.")
+	}
+}
+
+func (e *ending) explainNodeFailure(i *job.Interruption) {
+	node := cmp.Or(e.job.Result.FailedNode, "one of its nodes")
+	if i == nil {
+		e.conclude("node_failure", "Node failure", "was ended by the failure of %s", node)
+	} else {
+		e.conclude("node_failure", "Node failure", "was ended by the failure of %s", cmp.Or(i.Node, node))
+		if i.Evidence != "" {
+			e.Sentence += ": " + english.Printable(i.Evidence)
+		}
+		e.note("The fault occurred at %s.", e.format.date(i.FaultAt))
+	}
+	if !e.job.IsRequeuing() {
+		e.advise("Submit it again; the job is not at fault. With --requeue or --on-node-fail, it recovers by itself.")
+	}
+}
+
+func (e *ending) explainOutOfMemory() {
+	c := e.describeFailure(&job.Failure{Node: e.batchNode(), At: e.job.RunEnd(), Signal: job.OOMSignal}, nil)
+	if step := e.postmortem.Step; step != nil && step.State == job.OutOfMemory {
+		c = e.describeStep(step)
+	}
+	e.conclude(c.cause, c.title, "ran out of memory: %s", c.clause())
+	e.show(c)
+}
+
+// batchNode returns the node of the batch script, or "" if there is none.
+func (e *ending) batchNode() string {
+	if e.job.Alloc == nil || e.job.Request.Interactive {
+		return ""
+	}
+	return e.job.Alloc.NodeName(e.job.Alloc.BatchNode)
+}
+
+// addRecord adds the facts that every explanation has.
+func (e *ending) addRecord() {
+	j := e.job
+	if comment := j.Result.SystemComment; comment != "" && !e.quotedSystem && j.Reason != job.ReasonStageOutFailed {
+		e.note("System comment: %s", english.Printable(comment))
+	}
+	for _, f := range j.FaultsAfter(0) {
+		e.note("At %s: %s", e.format.date(f.At), english.Printable(f.Message()))
+	}
+	if j.Alloc == nil || j.Times.Start == 0 {
+		e.note("It ended as %s at %s, without having started.", j.State, e.format.date(j.Times.End))
+		return
+	}
+	var nodes []string
+	for _, share := range j.Alloc.Workers() {
+		nodes = append(nodes, share.Name)
+	}
+	elapsed := j.Times.End.Sub(j.Times.AttemptStart()).Round(time.Second)
+	e.note("It ended as %s at %s, after %s on %s.", j.State, e.format.date(j.Times.End), elapsed, english.Truncate(hostlist.Compress(nodes), 200))
+	if j.Attempt > 0 {
+		e.note("This was attempt %d. sacct -D -j %s lists the others.", j.Attempt+1, e.reader.JobID)
+	}
+	if j.IsRequeuing() {
+		e.note("It returns to the queue.")
+	}
+	e.NextSteps = slices.Compact(e.NextSteps)
+}

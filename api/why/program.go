@@ -1,0 +1,332 @@
+package why
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/internal/english"
+	"muster/job"
+	"muster/job/failure"
+)
+
+// This file explains the failures of a job's own programs.
+
+// culprit is a process or step that has failed, with the words for its failure.
+type culprit struct {
+	step    *job.FailedStep // nil for the script
+	failure *job.Failure    // nil for a step without a first failure
+
+	cause, title string
+	subject      string // such as "task 3 of step 0 on n1"
+	phrase       string // such as "ran out of GPU memory"
+	isLikely     bool
+	advice       string
+}
+
+func (c *culprit) clause() string {
+	if c.isLikely && c.cause != CauseUnknown {
+		return c.subject + " probably " + c.phrase
+	}
+	return c.subject + " " + c.phrase
+}
+
+func (c *culprit) set(cause, title, phrase, advice string) {
+	c.cause = cause
+	c.title = title
+	c.phrase = phrase
+	c.advice = advice
+}
+
+// link says how surely a script failed because one of its steps did.
+type link int
+
+const (
+	unrelated link = iota
+	plausible
+	direct
+)
+
+const (
+	// promptExit is the time within which a script that passes on the status of its last step exits.
+	promptExit = 2 * time.Second
+	// cleanupTime is how long a script may take to react to a failed step with another status.
+	cleanupTime = 10 * time.Second
+)
+
+// linkOf relates the end of a script, or of the command of an interactive job, to a failed step.
+func linkOf(script *job.Failure, step *job.FailedStep) link {
+	if step == nil {
+		return unrelated
+	}
+	own := &script.Finding
+	// srun relays the output of the tasks, so the script's output may end with theirs.
+	isRelayed := own.IsSecondary || step.First != nil && own.Line == step.First.Finding.Line
+	hasOwnError := own.Line != "" && !isRelayed
+	_, hasCrashed := failure.OfSignal(script.Signal)
+	gap := script.At.Sub(step.End)
+	isSameStatus := script.Status() == step.Status
+	switch {
+	case own.Worker != nil && (step.First == nil || step.First.Finding.Worker == nil): // mpirun's daemons are a step
+		return unrelated
+	case hasOwnError && own.Signature != "", hasCrashed && !isSameStatus:
+		return unrelated
+	case isSameStatus && gap <= promptExit && !step.IsFollowed && !hasOwnError:
+		return direct
+	case !step.IsFollowed && (isSameStatus || gap <= cleanupTime && step.First != nil):
+		return plausible
+	}
+	return unrelated
+}
+
+// explainProgramFailure explains a job whose script or command has failed on healthy nodes.
+func (e *ending) explainProgramFailure() {
+	j := e.job
+	script := e.postmortem.Script
+	if script == nil {
+		script = &job.Failure{Node: e.batchNode(), At: j.RunEnd(), ExitCode: j.Result.ExitCode, Signal: j.Result.Signal}
+	}
+	step := e.postmortem.Step
+	link := linkOf(script, step)
+	c := e.describeFailure(script, nil)
+	if link != unrelated {
+		c = e.describeStep(step)
+	}
+	switch {
+	case c.cause == CauseUnknown:
+		e.conclude(c.cause, c.title, "failed for an unknown reason: %s", c.clause())
+	case link == plausible:
+		c.isLikely = false
+		e.conclude(c.cause, c.title, "failed, probably because %s", c.clause())
+		e.IsLikely = true
+	default:
+		e.conclude(c.cause, c.title, "failed: %s", c.clause())
+		e.IsLikely = c.isLikely
+	}
+	e.show(c)
+	switch {
+	case link == plausible:
+		e.note("The script went on, and %s at %s.", describeExit(script.ExitCode, script.Signal), e.format.date(script.At))
+	case link == unrelated && step != nil && script.Finding.Worker == nil:
+		e.note("Earlier, at %s, %s.", e.format.date(step.End), e.describeStep(step).clause())
+	}
+}
+
+// quoteEarlierFailure shows a failure that the job's processes had not dealt with when something else ended the job.
+// It returns nil if there is none.
+func (e *ending) quoteEarlierFailure() *culprit {
+	var c *culprit
+	step, script := e.postmortem.Step, e.postmortem.Script
+	switch {
+	case step != nil && step.First != nil && step.End >= e.job.RunEnd() && step.First.At < e.job.RunEnd():
+		c = e.describeStep(step)
+	case script != nil && script.IsStopped && script.Finding.Signature != "":
+		c = e.describeFailure(script, nil)
+	default:
+		return nil
+	}
+	e.show(c)
+	return c
+}
+
+func (e *ending) describeStep(step *job.FailedStep) *culprit {
+	c := &culprit{step: step, subject: "step " + slurm.StepName(step.ID)}
+	switch {
+	case step.State == job.Timeout && step.First == nil:
+		c.set("step_time_limit", "Step reached its time limit", "reached its time limit of "+english.Minutes(uint32(step.Limit)), "Raise the --time of srun.")
+	case step.CancelledBy != "" && step.First == nil:
+		c.set("step_canceled", "Step canceled", "was canceled by "+step.CancelledBy, "")
+	case step.State == job.OutOfMemory && step.First == nil:
+		c.set("out_of_memory", "Out of memory", "exceeded its memory limit", "Raise --mem.")
+	case step.First == nil:
+		c.set(CauseUnknown, "Step stopped, cause unknown", fmt.Sprintf("was stopped, and its srun exited with code %d", step.Status), "")
+	default:
+		return e.describeFailure(step.First, step)
+	}
+	return c
+}
+
+// describeFailure describes the first failure of a step, or that of the script if step is nil.
+func (e *ending) describeFailure(f *job.Failure, step *job.FailedStep) *culprit {
+	c := &culprit{step: step, failure: f, subject: e.nameProcess(f, step)}
+	code, signal := exitOf(f)
+	crash, isCrash := failure.OfSignal(signal)
+	switch finding := &f.Finding; {
+	case f.Signal == job.OOMSignal:
+		c.set("out_of_memory", "Out of memory", "exceeded "+e.describeMemoryLimit(f), "Raise --mem, or use less memory. seff "+e.reader.JobID+" shows the usage.")
+	case finding.Signature != "":
+		s := failure.Lookup(finding.Signature, e.reader.Signatures)
+		c.set(s.Name, s.Title, s.Phrase, s.Advice)
+		c.isLikely = finding.IsLikely
+	case isCrash:
+		c.set(crash.Name, crash.Title, crash.Phrase, crash.Advice)
+	case signal != 0 && e.isRequestedSignal(signal):
+		c.set("unhandled_signal", "Killed by its own --signal", "did not handle the "+signalName(signal)+" that the job had requested",
+			"Install a handler for the signal in every process that receives it.")
+	case signal != 0:
+		c.set("signal", "Killed by "+signalName(signal), "was killed by "+signalName(signal),
+			"No limit of the job was reached. Look for scancel --signal, or for a program that sends the signal.")
+	default:
+		c.set(CauseUnknown, fmt.Sprintf("Exit code %d, cause unknown", code), describeExit(code, 0), "")
+	}
+	return c
+}
+
+// exitOf returns the exit status of the process at fault.
+func exitOf(f *job.Failure) (code uint32, signal uint8) {
+	if w := f.Finding.Worker; w != nil && (w.ExitCode != 0 || w.Signal != 0) {
+		return w.ExitCode, w.Signal
+	}
+	return f.ExitCode, f.Signal
+}
+
+func (e *ending) isRequestedSignal(signal uint8) bool {
+	return e.job.Request.Signal.Number == signal
+}
+
+// fatalSignals names the signals that Slurm's commands know only by number.
+var fatalSignals = map[uint8]string{4: "SIGILL", 5: "SIGTRAP", 7: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV", 13: "SIGPIPE", 25: "SIGXFSZ", 31: "SIGSYS"}
+
+func signalName(signal uint8) string {
+	if name, ok := fatalSignals[signal]; ok {
+		return name
+	}
+	if name := slurm.SignalName(signal); name != fmt.Sprint(signal) {
+		return "SIG" + name
+	}
+	return fmt.Sprint("signal ", signal)
+}
+
+func describeExit(code uint32, signal uint8) string {
+	switch {
+	case signal == job.OOMSignal:
+		return "was killed for lack of memory"
+	case signal != 0:
+		return "was killed by " + signalName(signal)
+	}
+	return fmt.Sprintf("exited with code %d", code)
+}
+
+// nameProcess returns a phrase such as "rank 5 of torchrun on n2".
+func (e *ending) nameProcess(f *job.Failure, step *job.FailedStep) string {
+	name := "its script"
+	switch w := f.Finding.Worker; {
+	case w != nil:
+		name = fmt.Sprintf("rank %d of %s", w.Rank, w.Launcher)
+	case step != nil:
+		name = fmt.Sprintf("task %d of step %s", f.Task, slurm.StepName(step.ID))
+	case e.job.Request.Interactive:
+		name = "its command"
+	}
+	if node := e.nodeOf(f); node != "" {
+		name += " on " + node
+	}
+	return name
+}
+
+// nodeOf returns the node of the process at fault, or "" if a launcher has not revealed it.
+func (e *ending) nodeOf(f *job.Failure) string {
+	w := f.Finding.Worker
+	if w == nil || w.Launcher == failure.Torchrun || len(e.job.Alloc.Nodes) == 1 { // torchrun reports only local workers
+		return f.Node
+	}
+	host, _, _ := strings.Cut(w.Host, ".")
+	if slices.ContainsFunc(e.job.Alloc.Nodes, func(s job.Share) bool { return s.Name == host }) {
+		return host
+	}
+	return ""
+}
+
+func (e *ending) describeMemoryLimit(f *job.Failure) string {
+	limit := f.MemoryMB
+	if a := e.job.Alloc; a != nil && limit == 0 {
+		if i := slices.IndexFunc(a.Nodes, func(s job.Share) bool { return s.Name == f.Node }); i >= 0 {
+			limit = a.Nodes[i].MemoryMB
+		}
+	}
+	if limit == 0 {
+		return "its memory limit"
+	}
+	return fmt.Sprintf("the memory limit of %d MiB for that node", limit)
+}
+
+// show adds the evidence and the advice for a culprit.
+func (e *ending) show(c *culprit) {
+	if c.advice != "" {
+		e.advise("%s", c.advice)
+	}
+	f := c.failure
+	if f == nil {
+		return
+	}
+	code, signal := exitOf(f)
+	e.FirstFailure = &api.WhyFailure{Node: e.nodeOf(f), At: f.At, ExitCode: code, Signal: signal}
+	if c.step != nil {
+		e.FirstFailure.Step = slurm.StepName(c.step.ID)
+		e.FirstFailure.Rank = new(f.Task)
+	}
+	if w := f.Finding.Worker; w != nil {
+		e.FirstFailure.Launcher = w.Launcher
+		e.FirstFailure.Rank = new(w.Rank)
+	}
+	if f.IsStopped {
+		e.note("%s was still running after that error.", capitalize(c.subject))
+	} else {
+		e.note("%s %s at %s.", capitalize(c.subject), describeExit(code, signal), e.format.date(f.At))
+	}
+	e.showOtherTasks(f)
+	e.showOutput(c)
+}
+
+func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
+
+// showOtherTasks tells the tasks that failed because of f from those that failed by themselves.
+func (e *ending) showOtherTasks(f *job.Failure) {
+	t := &f.Tally
+	others := t.Failed
+	if !f.IsStopped && others > 0 {
+		others--
+	}
+	survivor, isAlone := t.Survivor()
+	switch {
+	case f.Finding.IsSecondary && isAlone && t.Victims == t.Failed:
+		e.note("Only task %d did not report such an error, so it is the one that stalled or left early.", survivor)
+	case f.Finding.IsSecondary:
+		e.note("This is an effect, not a cause. No task reported an error of its own.")
+	case others == 0:
+	case !t.IsMixed && t.Failed == t.Tasks:
+		e.note("All %d tasks failed in the same way.", t.Tasks)
+	case !t.IsMixed:
+		e.note("%s failed in the same way.", english.Count(others, "other task"))
+	case t.Victims >= others:
+		e.note("It was the first to fail. %s then failed because of it.", english.Count(others, "other task"))
+	default:
+		e.note("It was the first to fail. %s failed afterwards.", english.Count(others, "other task"))
+	}
+}
+
+func (e *ending) showOutput(c *culprit) {
+	finding := &c.failure.Finding
+	if finding.Earlier != "" {
+		e.note("Its output has an earlier error, after which it went on: %s.", failure.Lookup(finding.Earlier, nil).Title)
+	}
+	switch {
+	case finding.IsUnread:
+		e.note("Its output could not be read when it failed.")
+	case len(finding.Excerpt) == 0:
+	case e.reader.MayReadOutput:
+		e.Output = finding.Excerpt
+		if finding.Line != "" {
+			e.note("Its last error was: %s", strings.TrimSpace(finding.Line))
+		}
+	default:
+		e.note("Only %s can see its output here.", cmp.Or(e.job.User(), "its owner"))
+	}
+	if !e.job.Request.Interactive {
+		e.advise("Read its output: muster logs %s", e.reader.JobID)
+	}
+}

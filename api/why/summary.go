@@ -1,0 +1,63 @@
+package why
+
+import (
+	"fmt"
+
+	"muster/api"
+	"muster/job"
+)
+
+// Summary is the core of an explanation, which every display of it shows.
+type Summary = api.WhySummary
+
+// Summarize returns the cause of a job's state in one sentence, with the evidence and the next steps.
+func Summarize(r *api.WhyReply) Summary {
+	switch {
+	case r.Ended != nil:
+		return *r.Ended
+	case r.State == job.Pending:
+		return summarizePending(r)
+	}
+	return summarizeRunning(r)
+}
+
+func summarizePending(r *api.WhyReply) Summary {
+	return Summary{Cause: "pending", Title: "Pending", Sentence: fmt.Sprintf("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)}
+}
+
+func summarizeRunning(r *api.WhyReply) Summary {
+	s := Summary{Cause: "running", Title: "Running", Sentence: fmt.Sprintf("Job %s is not pending; its state is %s.", r.Job, r.State)}
+	switch {
+	case r.Booting != "":
+		s.Sentence = describeBoot(r)
+	case r.Staging != nil && r.Staging.IsOut:
+		s.Sentence = fmt.Sprintf("Job %s has stopped running; its state is STAGE_OUT.", r.Job)
+	case r.Staging != nil && r.Staging.Nodes != "":
+		s.Sentence = fmt.Sprintf("Job %s has its nodes.", r.Job)
+	}
+	return s
+}
+
+// printFindings prints the sentence and the evidence of a summary. Every line of quoted output is indented, so that
+// it cannot pass for one of ours, or for a command of a mail program.
+func (p *printer) printFindings(s *Summary) {
+	p.line("%s", s.Sentence)
+	for _, line := range s.Evidence {
+		p.line("  %s", line)
+	}
+	if len(s.Output) > 0 {
+		p.line("From its output:")
+	}
+	for _, line := range s.Output {
+		p.line("  | %s", line)
+	}
+}
+
+func (p *printer) printNextSteps(s *Summary) {
+	if len(s.NextSteps) > 0 {
+		p.line("What to do:")
+	}
+	for _, line := range s.NextSteps {
+		p.line("  %s", line)
+	}
+}

@@ -1,0 +1,269 @@
+package job
+
+import (
+	"slices"
+	"time"
+
+	"muster/internal/english"
+)
+
+// Postmortem holds what is known about the failure of an attempt, besides its state and exit status. Its size does
+// not depend on the job. It is immutable, and quotes the job's output, so it is not part of any listing.
+type Postmortem struct {
+	Step   *FailedStep `wire:"1"` // see WithStep; nil if no step has failed
+	Script *Failure    `wire:"2"` // nil unless the batch script ran and failed, or was still running at the time limit
+	// Interruption is set once the attempt has been cleaned up; use Job.FinalInterruption.
+	Interruption *Interruption `wire:"3"`
+	Verdict      Verdict       `wire:"4"`
+}
+
+// Verdict is a cause of an attempt's end that no other field of its record implies. Result.SystemComment has the
+// details.
+type Verdict uint8
+
+// Verdicts. The values are persisted; never reorder them.
+const (
+	NoVerdict               Verdict = iota
+	VerdictOverLimit                // a node terminated it for exceeding a limit, such as that on scratch space
+	VerdictControllerProlog         // PrologSlurmctld failed
+	VerdictScriptSetup              // the script could not be started, or its container could not be set up or saved
+)
+
+// FailedStep describes a step that did not complete.
+type FailedStep struct {
+	ID    StepID `wire:"1"`
+	State State  `wire:"2"`
+	End   Time   `wire:"3"`
+	// Status is the exit status of its srun.
+	Status uint32  `wire:"4"`
+	Limit  Minutes `wire:"5"`
+	// CancelledBy names the user who canceled only this step, or is "".
+	CancelledBy string `wire:"6"`
+	// IsFollowed is set once a later step has completed.
+	IsFollowed bool `wire:"8"`
+	// First is the failure that began it. It is nil if all tasks were stopped from outside.
+	First *Failure `wire:"9"`
+}
+
+// Failure describes the task that failed first among several, or a batch script.
+type Failure struct {
+	Task     uint32 `wire:"1"` // rank among all components of the step
+	Node     string `wire:"2"`
+	At       Time   `wire:"3"`
+	ExitCode uint32 `wire:"4"`
+	Signal   uint8  `wire:"5"` // may be OOMSignal
+	// IsStopped is set if Muster or a launcher ended the process, whose output nevertheless shows an error.
+	IsStopped bool    `wire:"6"`
+	MemoryMB  uint64  `wire:"7"` // the step's limit on Node; 0 if it has only the job's
+	Finding   Finding `wire:"8"`
+	Tally     Tally   `wire:"9"`
+}
+
+// Tally counts the tasks of a step.
+type Tally struct {
+	Tasks uint32 `wire:"1"` // in the whole step
+	// Failed counts the tasks that failed without being stopped, and Victims those among them that only reported
+	// the loss of another task.
+	Failed  uint32 `wire:"2"`
+	Victims uint32 `wire:"3"`
+	// IsMixed is set unless all failed tasks have the same exit status and signature.
+	IsMixed bool `wire:"4"`
+	// RankSum is the sum of the ranks of the failed tasks.
+	RankSum uint64 `wire:"5"`
+}
+
+// Survivor returns the only task that did not fail, if there is exactly one.
+func (t *Tally) Survivor() (rank uint32, ok bool) {
+	all := uint64(t.Tasks) * uint64(max(t.Tasks, 1)-1) / 2
+	return uint32(all - t.RankSum), t.Failed+1 == t.Tasks && all-t.RankSum < uint64(t.Tasks)
+}
+
+// Finding is what the end of a process's output says about its failure.
+type Finding struct {
+	// Signature names the recognized error; see package job/failure. It is "" if there is none.
+	Signature string `wire:"1"`
+	// IsLikely is set if the exit status or later output leaves doubt that this error ended the process.
+	IsLikely bool `wire:"2"`
+	// IsSecondary is set if the error only reports that another process has failed or stalled.
+	IsSecondary bool `wire:"3"`
+	// Earlier names a recognized error that the process seems to have survived.
+	Earlier string `wire:"4"`
+	// Worker is set if the process is a launcher, such as torchrun or mpirun, that has reported the failure of a
+	// process of its own. The other fields then describe that one.
+	Worker *Worker `wire:"5"`
+	// IsUnread is set if the output exists, but could not be read.
+	IsUnread bool `wire:"6"`
+
+	// Line is the error message, and Excerpt the lines around it, or else the last ones. Only those who may read the
+	// job's output may see them.
+	Line    string   `wire:"7"`
+	Excerpt []string `wire:"8"`
+}
+
+// Worker is a process that a launcher has started.
+type Worker struct {
+	Launcher string `wire:"1"` // such as "torchrun"
+	Rank     uint32 `wire:"2"`
+	Host     string `wire:"3"` // as the launcher printed it; may be ""
+	// ExitCode and Signal are both 0 if the launcher stopped the worker, or did not say.
+	ExitCode uint32 `wire:"4"`
+	Signal   uint8  `wire:"5"`
+}
+
+// Bounds on the text of a Finding.
+const (
+	MaxExcerptLines = 12
+	maxLineBytes    = 240
+	maxExcerptBytes = 1200
+	maxNameBytes    = 64
+)
+
+// Bounded returns a copy of a failure from an untrusted source with printable text of bounded size. f may be nil.
+func (f *Failure) Bounded() *Failure {
+	if f == nil {
+		return nil
+	}
+	bounded := *f
+	bounded.Node = boundedText(f.Node, maxNameBytes)
+	bounded.Finding = f.Finding.Bounded()
+	return &bounded
+}
+
+// Bounded is like Failure.Bounded. It keeps the end of the excerpt.
+func (f Finding) Bounded() Finding {
+	f.Signature = boundedText(f.Signature, maxNameBytes)
+	f.Earlier = boundedText(f.Earlier, maxNameBytes)
+	f.Line = boundedText(f.Line, maxLineBytes)
+	if f.Worker != nil {
+		w := *f.Worker
+		w.Launcher = boundedText(w.Launcher, maxNameBytes)
+		w.Host = boundedText(w.Host, maxNameBytes)
+		f.Worker = &w
+	}
+	var excerpt []string
+	size := 0
+	for _, line := range slices.Backward(f.Excerpt) {
+		line = boundedText(line, maxLineBytes)
+		size += len(line)
+		if size > maxExcerptBytes || len(excerpt) == MaxExcerptLines {
+			break
+		}
+		excerpt = append(excerpt, line)
+	}
+	slices.Reverse(excerpt)
+	f.Excerpt = excerpt
+	return f
+}
+
+func boundedText(s string, maxBytes int) string {
+	return english.Truncate(english.Printable(english.Truncate(s, 2*maxBytes)), maxBytes)
+}
+
+// Status returns the exit status as a shell reports it.
+func (f *Failure) Status() uint32 { return ShellStatus(f.ExitCode, f.Signal) }
+
+// ShellStatus returns an exit status as a shell does: a signal counts as 128 plus its number.
+func ShellStatus(code uint32, signal uint8) uint32 {
+	if signal != 0 {
+		return 128 + uint32(signal)
+	}
+	return code
+}
+
+// exitLag is how long a process may take to exit after its failure has become visible to its peers. An interpreter
+// closes its connections early in its teardown, so the victims often exit first.
+const exitLag = time.Minute
+
+// weight ranks failures by how surely they are a cause and not an effect.
+func (f *Failure) weight() int {
+	switch {
+	case f.Signal == OOMSignal:
+		return 3
+	case f.Finding.IsSecondary:
+		return 0
+	case f.IsStopped:
+		return 1
+	}
+	return 2
+}
+
+// Precedes reports whether f rather than other is the origin of both failures.
+func (f *Failure) Precedes(other *Failure) bool {
+	gap := f.At.Sub(other.At)
+	switch {
+	case f.weight() != other.weight() && gap.Abs() <= exitLag:
+		return f.weight() > other.weight()
+	case gap != 0:
+		return gap < 0
+	}
+	return f.Task < other.Task
+}
+
+// FirstFailure combines the failures of two disjoint sets of a step's tasks. Either may be nil.
+func FirstFailure(a, b *Failure) *Failure {
+	switch {
+	case a == nil:
+		return b
+	case b == nil:
+		return a
+	case b.Precedes(a):
+		a, b = b, a
+	}
+	first := *a
+	t := &first.Tally
+	t.Failed += b.Tally.Failed
+	t.Victims += b.Tally.Victims
+	t.RankSum += b.Tally.RankSum
+	isDifferent := a.Status() != b.Status() || a.Finding.Signature != b.Finding.Signature
+	t.IsMixed = t.IsMixed || b.Tally.IsMixed || isDifferent && b.Tally.Failed > 0
+	return &first
+}
+
+// WithStep returns the postmortem after the end of step s, whose first failure is given. p and first may be nil. It
+// keeps the step that failed last, unless that one only went down with a step that ran at the same time.
+func (p *Postmortem) WithStep(s *Step, first *Failure) *Postmortem {
+	var next Postmortem
+	if p != nil {
+		next = *p
+	}
+	old := next.Step
+	overlaps := old != nil && s.Start < old.End
+	if s.State == Completed {
+		if old == nil || overlaps || old.IsFollowed || old.ID == s.ID {
+			return p
+		}
+		followed := *old
+		followed.IsFollowed = true
+		next.Step = &followed
+		return &next
+	}
+	failed := &FailedStep{
+		ID: s.ID, State: s.State, End: s.End, Status: max(s.ExitCode, ShellStatus(0, s.Signal)),
+		Limit: s.Limit, CancelledBy: s.CancelledByUser, First: first,
+	}
+	if s.State == OutOfMemory {
+		failed.Status = 1
+	}
+	switch {
+	case old != nil && old.ID == s.ID: // another component of a heterogeneous step
+		failed.First = FirstFailure(old.First, first)
+		failed.Status = max(failed.Status, old.Status)
+	case overlaps && (first == nil || first.Finding.IsSecondary):
+		return p
+	}
+	next.Step = failed
+	return &next
+}
+
+// FinalInterruption returns the event from which an attempt that has ended did not recover, or nil if there is none.
+func (j *Job) FinalInterruption() *Interruption {
+	for _, i := range j.CurrentIncidents() {
+		if i.Outcome == OutcomeRecovering && i.Attempt == j.Attempt {
+			return &Interruption{Cause: i.Cause, Node: i.Node, Evidence: i.Evidence, FaultAt: i.FaultAt, DetectedAt: i.DetectedAt}
+		}
+	}
+	if j.Postmortem == nil {
+		return nil
+	}
+	return j.Postmortem.Interruption
+}

@@ -1,0 +1,50 @@
+package state
+
+import "muster/job"
+
+// editPostmortem gives the row a private copy of its postmortem, and returns it.
+func (r *jobRow) editPostmortem() *job.Postmortem {
+	p := &job.Postmortem{}
+	if r.Postmortem != nil {
+		*p = *r.Postmortem
+	}
+	r.Postmortem = p
+	return p
+}
+
+// noteScriptEnd records what the node of the batch script has found out about its end. The caller stores the row.
+func (r *jobRow) noteScriptEnd(c *AttemptReport) {
+	switch {
+	case c.Failure != nil:
+		failure := *c.Failure
+		failure.Node = c.Node
+		r.editPostmortem().Script = &failure
+	case c.Detail != "" && !c.NodeFault && r.Request.HealthTest == nil && r.Cancel == nil:
+		r.editPostmortem().Verdict = job.VerdictScriptSetup
+	}
+}
+
+// noteStepEnd records a step's end in the postmortem. Once the job is ending, the steps that it takes down say nothing
+// about the cause. The caller stores the row.
+func (r *jobRow) noteStepEnd(s *job.Step, first *job.Failure) {
+	isEnding := !r.State.IsActive() || r.Cancel != nil
+	if !isEnding || first != nil {
+		r.Postmortem = r.Postmortem.WithStep(s, first)
+	}
+}
+
+// shareStepEnd records the end of a step of a heterogeneous job's component with its leader, whose script depends on it.
+func (m *Machine) shareStepEnd(component *job.Job, s *job.Step, first *job.Failure) {
+	if component.Het.Offset == 0 {
+		return
+	}
+	leader := m.edit(component.Het.Leader)
+	if leader == nil || leader.Attempt != component.Attempt || leader.State == job.Pending || leader.IsTerminal() {
+		return
+	}
+	before := leader.Postmortem
+	leader.noteStepEnd(s, first)
+	if leader.Postmortem != before {
+		m.put(leader)
+	}
+}
