@@ -523,17 +523,6 @@ func (f *Failure) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (f *FailureGroup) Code(coder *wire.Coder) {
-	coder.String(1, &f.Cause)
-	coder.String(2, &f.Title)
-	wire.Uint(coder, 3, &f.Count)
-	coder.String(4, &f.Indexes)
-	coder.String(5, &f.Example)
-	wire.Slice(coder, 6, &f.Nodes)
-	wire.Uint(coder, 7, &f.MoreNodes)
-}
-
-// Code implements wire.Message.
 func (f *FailureWatch) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &f.Attempt)
 	wire.Uint(coder, 2, &f.Step)
@@ -1022,13 +1011,6 @@ func (n *NodeCores) Code(coder *wire.Coder) {
 func (n *NodeEvent) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &n.Event)
 	coder.Bool(2, &n.Open)
-}
-
-// Code implements wire.Message.
-func (n *NodeFailures) Code(coder *wire.Coder) {
-	coder.String(1, &n.Node)
-	wire.Uint(coder, 2, &n.Count)
-	coder.String(3, &n.Indexes)
 }
 
 // Code implements wire.Message.
@@ -2284,6 +2266,17 @@ func (w *WhyBlocker) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (w *WhyFailure) Code(coder *wire.Coder) {
+	coder.String(1, &w.Step)
+	coder.String(2, &w.Launcher)
+	wire.OptUint(coder, 3, &w.Rank)
+	coder.String(4, &w.Node)
+	wire.Int(coder, 5, &w.At)
+	wire.Uint(coder, 6, &w.ExitCode)
+	wire.Uint(coder, 7, &w.Signal)
+}
+
+// Code implements wire.Message.
 func (w *WhyPreemption) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &w.At)
 	coder.String(2, &w.By)
@@ -2328,6 +2321,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 152, &w.Shortness)
 	wire.Uint(coder, 153, &w.MaxShortness)
 	wire.Pointer(coder, 160, &w.Staging)
+	wire.Pointer(coder, 185, &w.Ended)
 	coder.String(230, &w.Booting)
 }
 
@@ -2350,6 +2344,18 @@ func (w *WhySuggestion) Code(coder *wire.Coder) {
 	coder.String(1, &w.Change)
 	wire.Int(coder, 2, &w.Start)
 	coder.Bool(3, &w.Reclaims)
+}
+
+// Code implements wire.Message.
+func (w *WhySummary) Code(coder *wire.Coder) {
+	coder.String(1, &w.Cause)
+	coder.String(2, &w.Title)
+	coder.String(3, &w.Sentence)
+	coder.Bool(4, &w.IsLikely)
+	wire.Texts(coder, 5, &w.Evidence)
+	wire.Texts(coder, 6, &w.NextSteps)
+	wire.Pointer(coder, 7, &w.FirstFailure)
+	wire.Texts(coder, 8, &w.Output)
 }
 
 // Code implements wire.Message.

@@ -95,6 +95,7 @@ func TestLogsAndRerun(t *testing.T) {
 	})
 	t.Run("rerun the failures of an array that has left the memory", func(t *testing.T) {
 		s.finish(t, array)
+		s.expect(t, array, "muster why $JOB | grep -o -e '^Array.*' -e '--array=.*' -e 'muster rerun.*--failed'", "Array $JOB has ended: 2 of 4 tasks failed.\n--array=1,3\nmuster rerun $JOB --failed")
 		again := s.run(t, "sh", "-c", "touch fixed; cd /; muster rerun --failed --parsable "+array+" -- --mem=60")
 		s.expect(t, s.finish(t, again), "cat slurm-${JOB}_*.out", "1/4 kept from-variable 60\n3/4 kept from-variable 60")
 		s.expect(t, again, "muster logs ${JOB}_3; muster rerun --failed $JOB; echo $?", "3/4 kept from-variable 60\nmuster: array $JOB has no failed tasks\n1")
