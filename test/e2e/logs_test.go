@@ -53,7 +53,7 @@ func (s *logsSite) sbatch(t *testing.T, args ...string) string {
 // expect runs a shell command in which $JOB is a job ID, and compares its output without the directory.
 func (s *logsSite) expect(t *testing.T, id, command, want string) {
 	t.Helper()
-	got := strings.ReplaceAll(s.run(t, "sh", "-c", "JOB="+id+"; exec 2>&1; "+command), s.dir+"/", "")
+	got := strings.ReplaceAll(s.run(t, "/bin/sh", "-c", "JOB="+id+"; exec 2>&1; "+command), s.dir+"/", "")
 	if want = strings.ReplaceAll(want, "$JOB", id); got != want {
 		t.Errorf("%s:\n got %q\nwant %q", command, got, want)
 	}
@@ -74,7 +74,7 @@ func TestLogsAndRerun(t *testing.T) {
 		srun -n2 -o node-%n printenv SLURMD_NODENAME`)
 	het := s.sbatch(t, "-n1", ":", "-n2", "--mem=50", "--wrap", "echo script; srun -o het-%t printenv SLURM_PROCID : -o het-%t printenv SLURM_PROCID")
 	hostile := s.sbatch(t, "--wrap", `printf '\033]52;c;eA==\007\033[6n\033[31mred\033[0m\377\n'`)
-	array := s.run(t, "env", "KEPT=kept", "SBATCH_JOB_NAME=from-variable", "sbatch", "--parsable", "--mem=50", "--array=0-3%2", "--wrap",
+	array := s.run(t, "/usr/bin/env", "KEPT=kept", "SBATCH_JOB_NAME=from-variable", "sbatch", "--parsable", "--mem=50", "--array=0-3%2", "--wrap",
 		"echo $SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT $KEPT $SLURM_JOB_NAME $SLURM_MEM_PER_NODE; [ -e fixed ] || exit $((SLURM_ARRAY_TASK_ID % 2))")
 
 	t.Run("all files of a job that has left the memory", func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestLogsAndRerun(t *testing.T) {
 	t.Run("rerun the failures of an array that has left the memory", func(t *testing.T) {
 		s.finish(t, array)
 		s.expect(t, array, "muster why $JOB | grep -o -e '^Array.*' -e '--array=.*' -e 'muster rerun.*--failed'", "Array $JOB has ended: 2 of 4 tasks failed.\n--array=1,3\nmuster rerun $JOB --failed")
-		again := s.run(t, "sh", "-c", "touch fixed; cd /; muster rerun --failed --parsable "+array+" -- --mem=60")
+		again := s.run(t, "/bin/sh", "-c", "touch fixed; cd /; muster rerun --failed --parsable "+array+" -- --mem=60")
 		s.expect(t, s.finish(t, again), "cat slurm-${JOB}_*.out", "1/4 kept from-variable 60\n3/4 kept from-variable 60")
 		s.expect(t, again, "muster logs ${JOB}_3; muster rerun --failed $JOB; echo $?", "3/4 kept from-variable 60\nmuster: array $JOB has no failed tasks\n1")
 	})
@@ -128,7 +128,7 @@ func testFollow(t *testing.T, s *logsSite) {
 	}
 	s.run(t, "scontrol", "release", id)
 	expect("attempt 0 ")
-	s.run(t, "sh", "-c", "echo short > follow.out")
+	s.run(t, "/bin/sh", "-c", "echo short > follow.out")
 	expect("short")
 	s.run(t, "scontrol", "requeue", id)
 	poll.UntilWithin(t, time.Minute, "the requeue", func() bool {
@@ -136,7 +136,7 @@ func testFollow(t *testing.T, s *logsSite) {
 	})
 	expect("attempt 1 ..........") // longer than what it replaces
 	s.Kill("ctld/leader")
-	s.run(t, "touch", "end")
+	s.run(t, "/bin/sh", "-c", "touch end")
 	expect("last")
 	expect("")
 	if err := cmd.Wait(); err != nil {

@@ -68,7 +68,7 @@ func TestOutput(t *testing.T) {
 			if epoch == 1 {
 				p.saveAs("output-nested-bars")
 			}
-			s.RunAs(t, s.admin, s.dir, "touch", fmt.Sprint("go", epoch))
+			s.RunAs(t, s.admin, s.dir, "/usr/bin/touch", fmt.Sprint("go", epoch))
 		}
 		p.waitForScreen(`^training\nepochs: 100%.*\ndone$`)
 		if !evaluate[bool](p, `getComputedStyle(document.querySelector(".xterm-rows span")).color !== getComputedStyle(document.querySelector(".xterm-rows")).color`) {
@@ -174,12 +174,12 @@ func TestArray_RerunFailures(t *testing.T) {
 	p.visit("/jobs/" + id)
 	p.waitForText("--array=7-4998:23")
 	p.saveAs("array-failures")
-	s.RunAs(t, s.admin, s.dir, "touch", "fixed")
+	s.RunAs(t, s.admin, s.dir, "/usr/bin/touch", "fixed")
 	p.click("Rerun failed tasks")
 	p.click("Submit 218 tasks")
 	p.check(p.WaitFor(`location.pathname !== "/jobs/` + id + `"`))
 	awaitEmptyQueue()
-	if got, want := s.RunAs(t, s.admin, s.dir, "sort", "-n", "fixed"), s.RunAs(t, s.admin, s.dir, "seq", "7", "23", "4999"); got != want {
+	if got, want := s.RunAs(t, s.admin, s.dir, "/usr/bin/sort", "-n", "fixed"), s.RunAs(t, s.admin, s.dir, "/usr/bin/seq", "7", "23", "4999"); got != want {
 		t.Errorf("these tasks ran again: %s", strings.Fields(got))
 	}
 }

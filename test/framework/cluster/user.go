@@ -36,8 +36,8 @@ func SecondUser(t testing.TB) string {
 	return "daemon"
 }
 
-// RunAs runs one of the cluster's commands as a user, in dir, and returns its output without surrounding
-// space. It fails the test unless the command succeeds.
+// RunAs runs one of the cluster's commands, or a program with an absolute path, as a user in dir, and returns
+// its output without surrounding space. It fails the test unless the command succeeds.
 func (c *Cluster) RunAs(t testing.TB, userName, dir, name string, args ...string) string {
 	t.Helper()
 	account, err := user.Lookup(userName)
@@ -46,7 +46,11 @@ func (c *Cluster) RunAs(t testing.TB, userName, dir, name string, args ...string
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, filepath.Join(c.Bin, name), args...)
+	program := name
+	if !filepath.IsAbs(name) {
+		program = filepath.Join(c.Bin, name)
+	}
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir = dir
 	cmd.Env = c.Env()
 	uid, _ := strconv.Atoi(account.Uid)
