@@ -88,8 +88,6 @@ type StepRequest struct {
 	Previous []NodeTaskCount `wire:"121"`
 	// TasksFromEnv is set if Tasks came from the environment, which may predate a node failure.
 	TasksFromEnv bool `wire:"122"`
-	// JobName is the value of %x, if Stdout or Stderr has it.
-	JobName string `wire:"170"`
 }
 
 // NodeTaskCount is the number of tasks that a step has on a node.

@@ -1728,7 +1728,6 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Slice(coder, 121, &s.Previous)
 	coder.Bool(122, &s.TasksFromEnv)
 	coder.String(152, &s.Container)
-	coder.String(170, &s.JobName)
 }
 
 // Code implements wire.Message.

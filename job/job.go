@@ -95,8 +95,24 @@ type Job struct {
 	Incidents *IncidentLog `wire:"140"`
 
 	ImagePins []ImagePin `wire:"150"` // in the order of first use
+	// FormerName is nil unless the job was renamed after a start.
+	FormerName *FormerName `wire:"170"`
 	// Postmortem is nil unless something has failed in the current attempt.
 	Postmortem *Postmortem `wire:"185"`
+}
+
+// FormerName is the name with which an attempt was launched, before the job was renamed.
+type FormerName struct {
+	Attempt uint32 `wire:"1"`
+	Name    string `wire:"2"`
+}
+
+// NameAtLaunch returns the value of %x in the names of the attempt's output files.
+func (j *Job) NameAtLaunch() string {
+	if j.FormerName != nil && j.FormerName.Attempt == j.Attempt {
+		return j.FormerName.Name
+	}
+	return j.Request.Name
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -492,8 +508,6 @@ type Step struct {
 	// TaskNodes holds the index in Nodes of each task's node. It is set only if the step has several nodes
 	// and each task has an output file of its own.
 	TaskNodes []uint32 `wire:"170"`
-	// JobName is the value of %x in Stdout and Stderr, which srun takes from its options or environment.
-	JobName string `wire:"171"`
 	// CancelledByUser is the name that CancelledBy had.
 	CancelledByUser string `wire:"185"`
 }

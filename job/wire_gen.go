@@ -267,6 +267,12 @@ func (f *Finding) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (f *FormerName) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &f.Attempt)
+	coder.String(2, &f.Name)
+}
+
+// Code implements wire.Message.
 func (g *GPUDefaults) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &g.CPUs)
 	coder.Uint64(2, &g.MemoryMB)
@@ -428,6 +434,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 140, &j.Incidents)
 	wire.Slice(coder, 150, &j.ImagePins)
 	coder.Bool(151, &j.LoweredPriority)
+	wire.Pointer(coder, 170, &j.FormerName)
 	wire.Pointer(coder, 185, &j.Postmortem)
 	wire.Uint(coder, 210, &j.BootFailures)
 }
@@ -770,7 +777,6 @@ func (s *Step) Code(coder *wire.Coder) {
 	coder.Bool(120, &s.AutoResume)
 	coder.String(152, &s.Container)
 	wire.Ints(coder, 170, &s.TaskNodes)
-	coder.String(171, &s.JobName)
 	coder.String(185, &s.CancelledByUser)
 }
 

@@ -99,6 +99,9 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 		m.setLicenses(r, c.Licenses)
 	}
 	if c.Request != nil {
+		if r.State != job.Pending && c.Request.Name != r.Request.Name {
+			r.FormerName = &job.FormerName{Attempt: r.Attempt, Name: r.NameAtLaunch()}
+		}
 		req := *c.Request
 		r.Request = &req
 	}

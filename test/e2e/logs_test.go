@@ -68,10 +68,10 @@ func TestLogsAndRerun(t *testing.T) {
 	}
 	s.Cluster = cluster.Up(t, "--controllers", "3", "--conf", config)
 
-	steps := s.sbatch(t, "-N2", "-n4", "-o", "out", "-e", "err", "--wrap", `echo 1; echo 2; echo oops >&2
-		srun -n1 -N1 -J boom -o %x.log echo boom
+	steps := s.sbatch(t, "-Jboom", "-N2", "--ntasks-per-node=2", "-o", "out", "-e", "err", "--wrap", `echo 1; echo 2; echo oops >&2
+		srun -n1 -N1 --ntasks-per-node=1 -o %x.log echo boom; scontrol update job=$SLURM_JOB_ID name=renamed
 		srun -m cyclic -o task-%t-%N printenv SLURM_PROCID
-		srun -n2 -o node-%n printenv SLURMD_NODENAME`)
+		srun -n2 --ntasks-per-node=1 -o node-%n printenv SLURMD_NODENAME`)
 	het := s.sbatch(t, "-n1", ":", "-n2", "--mem=50", "--wrap", "echo script; srun -o het-%t printenv SLURM_PROCID : -o het-%t printenv SLURM_PROCID")
 	hostile := s.sbatch(t, "--wrap", `printf '\033]52;c;eA==\007\033[6n\033[31mred\033[0m\377\n'`)
 	array := s.run(t, "/usr/bin/env", "KEPT=kept", "SBATCH_JOB_NAME=from-variable", "sbatch", "--parsable", "--mem=50", "--array=0-3%2", "--wrap",
@@ -99,6 +99,10 @@ func TestLogsAndRerun(t *testing.T) {
 		again := s.run(t, "/bin/sh", "-c", "touch fixed; cd /; muster rerun --failed --parsable "+array+" -- --mem=60")
 		s.expect(t, s.finish(t, again), "cat slurm-${JOB}_*.out", "1/4 kept from-variable 60\n3/4 kept from-variable 60")
 		s.expect(t, again, "muster logs ${JOB}_3; muster rerun --failed $JOB; echo $?", "3/4 kept from-variable 60\nmuster: array $JOB has no failed tasks\n1")
+	})
+	t.Run("tail of ten gigabytes", func(t *testing.T) {
+		id := s.sbatch(t, "-o", "huge", "--open-mode=append", "--wrap", "truncate -s 10G huge; seq 100000")
+		s.expect(t, s.finish(t, id), "muster logs --tail=99999 $JOB | sed -n '1p;$p'; muster logs --tail=999999 --raw $JOB | wc -c | cut -c1-3", "2\n100000\n168")
 	})
 	t.Run("follow", func(t *testing.T) { testFollow(t, s) })
 }

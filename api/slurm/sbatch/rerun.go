@@ -70,6 +70,9 @@ func (r *Rerun) Request(original *api.Original) (*api.SubmitRequest, []string, e
 	remote := r.remote(original)
 	if tasks != "" {
 		isArrayOption := func(option string) bool { return strings.HasPrefix(option, "--array=") }
+		if slices.ContainsFunc(r.More, func(arg string) bool { return strings.HasPrefix(arg, "--arr") || strings.HasPrefix(arg, "-a") }) {
+			return nil, nil, errors.New("--array conflicts with the selected tasks; remove one of them")
+		}
 		remote.Options[0] = append(slices.DeleteFunc(remote.Options[0], isArrayOption), "--array="+tasks)
 	}
 	request, warnings, err := remote.Request()

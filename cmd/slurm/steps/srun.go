@@ -259,9 +259,6 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	if stepOpts.Async && r.Stdout == "" {
 		r.Stdout = c.recordedPath(asyncOutput)
 	}
-	if opt.UsesPatternLetter(r.Stdout, "x") || opt.UsesPatternLetter(r.Stderr, "x") {
-		r.JobName = cmp.Or(q.Name, c.In.Env("SLURM_JOB_NAME"))
-	}
 	r.Container = q.Container.Source()
 	r.Interactive = stepOpts.Interactive
 	// pyxis' tests start concurrent steps this way. A step that counts its GRES still gets its own.

@@ -41,7 +41,6 @@ func queueKey(req *api.StepRequest) uint64 {
 	resources.PID = 0
 	resources.Stdin = ""
 	resources.Stdout = ""
-	resources.JobName = ""
 	resources.Stderr = ""
 	resources.Limit = 0
 	resources.Step = 0

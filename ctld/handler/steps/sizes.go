@@ -28,7 +28,6 @@ func checkTexts(req *api.StepRequest) error {
 		{"GPU binding", req.GRES.Bind, maxStepTextLen},
 		{"input file", req.Stdin, maxStepTextLen},
 		{"output file", req.Stdout, maxStepTextLen},
-		{"job name", req.JobName, maxStepTextLen},
 		{"error file", req.Stderr, maxStepTextLen},
 		{"container image", req.Container, maxStepTextLen},
 		{"host name", req.Host, maxHostLen},

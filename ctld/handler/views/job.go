@@ -105,6 +105,7 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 	j := found.latest()
 	record := found.reader.Record(j)
 	page.Summary = summarizer.summarize(j)
+	record.Name = j.NameAtLaunch() // for the paths of its output
 	page.Request = describeRequest(record, record.BatchHost != "")
 	page.Recovering = j.IsRecovering()
 	if s := found.reader.Standing(j); s != nil {

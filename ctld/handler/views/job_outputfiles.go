@@ -165,6 +165,7 @@ func (o *jobOutputs) attemptSets(leader *job.Job) iter.Seq[*outputSet] {
 				continue
 			}
 			record := o.reader.Record(attempts[i])
+			record.Name = attempts[i].NameAtLaunch()
 			if attempts[i] == leader && !leader.Request.Interactive && !(yield(scriptSet(record, "stdout")) && yield(scriptSet(record, "stderr"))) {
 				return
 			}
@@ -219,7 +220,6 @@ func (o *jobOutputs) stepSet(record *api.JobRecord, step *job.Step, offsets step
 	set.locate = func(index int) outputFile {
 		values := format.PatternValues(record)
 		values.Step = slurm.StepName(step.ID)
-		values.Name = cmp.Or(step.JobName, values.Name)
 		values.Restarts = 0 // only the batch script's patterns know it
 		nodeIndex := index
 		if isPerTask {

@@ -69,7 +69,7 @@ func TestSearch(t *testing.T) {
 	later := time.Now().Add(time.Hour)
 	first := run(0, later)
 	if len(first.Matches) != maxMatches || string(first.Matches[0].Line) != "an Error, an error" || string(first.Matches[1].Line) != filler[:contextBytes]+"ERROR across blocks" {
-		t.Errorf("got %d matches, beginning with %q", len(first.Matches), first.Matches[:2])
+		t.Errorf("got %d matches, beginning with %v", len(first.Matches), first.Matches[:2])
 	}
 	if rest := run(first.Offset, later); len(rest.Matches) != 2 || rest.Offset != rest.Size {
 		t.Errorf("the rest has %d matches up to %d, want 2 up to the end", len(rest.Matches), rest.Offset)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -54,11 +55,11 @@ func TestJob_FromSubmissionToCancellation(t *testing.T) {
 
 	s.RunAs(t, s.admin, s.dir, "scancel", blocker)
 	p.waitForStatus("Running")
-	p.waitForText("first line")
+	p.waitForScreen("first line")
 	if err := os.WriteFile(filepath.Join(s.dir, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	p.waitForText("second line")
+	p.waitForScreen("second line")
 
 	p.click("Cancel")
 	p.click("Cancel job")
@@ -127,7 +128,7 @@ func TestPrivateJob(t *testing.T) {
 	s := newSite(t, "1", `private_data = ["jobs"]`)
 	id := s.sbatch(t, "--job-name=secret-project", "--gpus=1", "--wrap=echo secret-output; sleep 600")
 	owner := s.signIn(t, s.admin, id)
-	owner.waitForText("secret-output")
+	owner.waitForScreen("secret-output")
 
 	p := s.signIn(t, stranger)
 	for _, path := range []string{"/", "/jobs", "/jobs?q=secret", "/jobs/" + id, "/schedule?view=table", "/nodes", "/nodes/n1", "/teams", "/incidents"} {
@@ -136,7 +137,7 @@ func TestPrivateJob(t *testing.T) {
 			t.Errorf("%s shows another user's job:\n%s", path, text)
 		}
 	}
-	for _, call := range []string{"POST /cancel", "POST /requeue", "GET /output", "GET /why", "GET /telemetry"} {
+	for _, call := range []string{"POST /cancel", "POST /requeue", "GET /output", "GET /output/files", "GET /script", "GET /why", "GET /telemetry"} {
 		method, action, _ := strings.Cut(call, " ")
 		status := evaluate[int](p, fmt.Sprintf(`fetch("/api/v1/jobs/%s%s", {method: %q, headers: {"X-Muster-Request": "1"}}).then((r) => r.status)`, id, action, method))
 		if status != 403 && status != 404 {
@@ -154,7 +155,7 @@ func TestHostileText(t *testing.T) {
 	id := s.sbatch(t, "--job-name="+attack, "--comment="+attack, "--gpus=1", "--wrap=echo 'output: "+attack+"'; sleep 600")
 	s.RunAs(t, s.admin, s.dir, "scontrol", "update", "node=n3", "state=drain", "reason="+attack)
 	p := s.signIn(t, s.admin, id)
-	p.waitForText("output: " + attack)
+	p.waitForScreen("output: " + regexp.QuoteMeta(attack))
 	for _, path := range []string{"/jobs/" + id, "/", "/jobs", "/nodes/n1", "/nodes/n3"} {
 		p.visit(path)
 		p.waitForText(attack)

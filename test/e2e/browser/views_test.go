@@ -28,6 +28,7 @@ var busyViews = []struct{ name, path string }{
 	{"job-running", "/jobs/5"},
 	{"job-pending", "/jobs/9"},
 	{"job-failed", "/jobs/2"},
+	{"job-rerun", "/jobs/2/rerun"},
 	{"job-recovered", "/jobs/4"},
 	{"schedule", "/schedule"},
 	{"nodes", "/nodes"},

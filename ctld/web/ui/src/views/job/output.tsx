@@ -28,6 +28,7 @@ export function OutputCard({ path, page }: { path: string; page: Schemas["JobPag
   const [skip, setSkip] = useState(0);
   const files = useResource<Files>(withParams(path + "/output/files", { skip: skip || undefined }), { live: false });
   const { state, restarts, end_time } = page.summary;
+  useEffect(() => void import("./xterm").catch(() => {}), []); // while the list loads; usePager reports a failure
   const isComplete = files.data?.complete;
   // Each list costs a process on a node, so it is not fetched again after every change in the cluster.
   useEffect(() => {
