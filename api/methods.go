@@ -25,7 +25,7 @@ var (
 	// MethodScript returns a job's script or environment.
 	MethodScript = Method[*ScriptRequest, *ScriptReply]{
 		Name: "job.script", ReadOnly: true, Read: ReadLinearizable, OwnerOnly: true, AllowsTokens: true}
-	// MethodWhy explains why a job is pending.
+	// MethodWhy explains a job in any state.
 	MethodWhy = Method[*WhyRequest, *WhyReply]{
 		Name: "job.why", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
 	// MethodTransfers returns the progress of a job's staging.

@@ -260,6 +260,8 @@ type StepEndRequest struct {
 	Ranges   []job.UsageRange `wire:"7"` // ranges of task usage; Node is an index into Grant.Nodes
 	// SucceededNodes is the number of nodes on which all tasks exited with status 0.
 	SucceededNodes uint32 `wire:"8"`
+	// Failure is the first failure among the tasks, or nil.
+	Failure *job.Failure `wire:"185"`
 }
 
 // StepEndReply names the nodes of the step that failed while it ran.
@@ -450,6 +452,8 @@ type StepEvent struct {
 	Widened       bool         `wire:"14"` // the node accepts WideInputWindow
 	X11           []byte       `wire:"90"` // frame of the node's X11 tunnel
 	NodeFailed    bool         `wire:"85"` // the controllers have declared the node failed
+	// Failure qualifies Done: it is the first failure among the node's tasks, or nil.
+	Failure *job.Failure `wire:"185"`
 }
 
 // TaskUsage is the current resource usage of a running task, summed over its processes.

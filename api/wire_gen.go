@@ -1608,6 +1608,7 @@ func (s *StepEndRequest) Code(coder *wire.Coder) {
 	wire.Struct(coder, 6, &s.Usage)
 	wire.Slice(coder, 7, &s.Ranges)
 	wire.Uint(coder, 8, &s.SucceededNodes)
+	wire.Pointer(coder, 185, &s.Failure)
 }
 
 // Code implements wire.Message.
@@ -1628,6 +1629,7 @@ func (s *StepEvent) Code(coder *wire.Coder) {
 	coder.Bool(14, &s.Widened)
 	coder.Bool(85, &s.NodeFailed)
 	coder.Bytes(90, &s.X11)
+	wire.Pointer(coder, 185, &s.Failure)
 }
 
 // Code implements wire.Message.

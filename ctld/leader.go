@@ -27,6 +27,7 @@ import (
 	"muster/ctld/leader/straggler"
 	"muster/ctld/leader/task"
 	"muster/ctld/nodeconn"
+	"muster/ctld/readmodel"
 	"muster/ctld/store"
 	"muster/event"
 	"muster/internal/panics"
@@ -129,7 +130,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"configuration monitor": monitor.WatchConfig,
 		"history tasks":         l.history.Run,
 		"group updates":         func(ctx context.Context) { groupUpdater.Run(ctx, markUpdated) },
-		"mail sender":           (&mail.Sender{Env: env}).Run,
+		"mail sender":           (&mail.Sender{Env: env, Explain: c.explainToOwner}).Run,
 		"prologs and epilogs":   (&prolog.Runner{Env: env}).Run,
 		"health tests":          (&healthtest.Runner{Env: env, Jobs: c, Envelope: c.internalEnvelope}).Run,
 		"health check program":  (&healthcheck.Runner{Env: env, Nodes: l.dispatcher}).Run,
@@ -218,4 +219,8 @@ func (d dispatchCore) Submit(e state.Envelope, done func(state.Result, uint64, e
 	return d.store.Submit(e, nil, func(o store.Outcome) {
 		d.guard.Do("node command result", func() { done(o.Result, o.Index, o.Err) }, "node", e.Actor.Host)
 	})
+}
+
+func (c *Controller) explainToOwner(ctx context.Context, e *job.MailEvent) (string, error) {
+	return readmodel.ExplainToOwner(ctx, c, e)
 }

@@ -39,4 +39,11 @@ type MailEvent struct {
 	Seconds    uint32 `wire:"14"` // queued time for MailBegin, otherwise run time
 	// Recovery describes a recovery in place, such as "restarted after a hang". Event is then MailRequeue.
 	Recovery string `wire:"80"`
+	Attempt  uint32 `wire:"185"`
+	UID      uint32 `wire:"186"` // of the job's owner
+}
+
+// ReportsFailure reports whether the mail announces an end other than success.
+func (e *MailEvent) ReportsFailure() bool {
+	return e.Event == MailFail || e.Event == MailEnd && (e.State != Completed || e.MaxStatus != 0)
 }

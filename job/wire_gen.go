@@ -452,6 +452,8 @@ func (m *MailEvent) Code(coder *wire.Coder) {
 	coder.Bool(13, &m.HasSeconds)
 	wire.Uint(coder, 14, &m.Seconds)
 	coder.String(80, &m.Recovery)
+	wire.Uint(coder, 185, &m.Attempt)
+	wire.Uint(coder, 186, &m.UID)
 }
 
 // Code implements wire.Message.

@@ -132,6 +132,7 @@ func (n *Node) applyConfig(w *pb.NodeConfig) {
 	n.machine.Configure(s)
 	n.problems.Record(nodehealth.Devices, n.machine.CheckDevices())
 	n.checks.Configure(s)
+	n.examiner.Configure(s.FailureSignatures)
 	if s.ScratchDir != previous.ScratchDir || n.scratchBase.Load() == nil {
 		n.prober.Readiness.SetScratch(s.ScratchDir)
 		n.setScratchBase(s.ScratchDir)

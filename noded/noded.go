@@ -30,6 +30,7 @@ import (
 	"muster/noded/cache"
 	"muster/noded/cgroup"
 	"muster/noded/command"
+	"muster/noded/container"
 	"muster/noded/energy"
 	"muster/noded/exporter"
 	"muster/noded/hardware"
@@ -48,6 +49,7 @@ import (
 	"muster/noded/login"
 	"muster/noded/loop"
 	"muster/noded/nodehealth"
+	"muster/noded/postmortem"
 	"muster/noded/shepherd"
 	"muster/noded/shepherdlink"
 	"muster/noded/spool"
@@ -183,6 +185,7 @@ type Node struct {
 	leases   *lease.Provider   // one of hooks
 	hangs    *hang.Provider    // one of hooks
 	scratch  *scratch.Provider // one of hooks
+	examiner *postmortem.Examiner
 	attempts *attempt.Set
 	commands *command.Executor
 	logins   *login.Adopter
@@ -353,6 +356,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 		Spool: n.spool, Records: n.records, Tree: n.tree, Names: cfg.Names, Inventory: n.machine.Inventory, Controller: n.link.Client, Log: cfg.Log,
 	})
 	n.wireHooks()
+	n.examiner = &postmortem.Examiner{Program: filepath.Join(filepath.Dir(cfg.Shepherd), container.Program), Log: cfg.Log}
 	var meter *energy.Meter
 	if inv.EnergyDir != "" {
 		meter = energy.NewMeter(os.DirFS(inv.EnergyDir))
@@ -364,6 +368,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 		Steps: steps.Config{
 			Node: cfg.Name, BootID: cfg.BootID, Socket: cfg.Socket, SpoolDir: n.spool.Path, Shepherd: cfg.Shepherd,
 			HasCgroups: n.tree != nil, RestrictsDevices: n.preparer.RestrictsDevices(), Verify: cfg.Verify, DialNode: cfg.DialNode,
+			Examiner:  n.examiner,
 			Inventory: n.machine.Inventory, LeaderNow: n.leaderClock.Now, Log: cfg.Log, Panics: cfg.Panics,
 			GPUUsage: func(task shepherd.Key, devices []*pb.AllocatedGres) (peak, current job.TaskGPUUsage) {
 				return n.usage.TaskUsage(n.machine.Sampler.Latest(), task, devices)

@@ -55,7 +55,7 @@ func importRules() []importRule {
 
 		{"cmd/slurm/...", "cmd/slurm/... api api/slurm/... accounting partition " + base, "the commands must start in milliseconds and so link no daemon code"},
 		{"cmd/muster/...", control + " cmd/muster/... gres/... health/hostcheck ctld/restore ctld/handler/accounts", "the admin tool runs the daemons as separate programs"},
-		{"cmd/muster-container cmd/muster-nvml cmd/muster-pmix", "api gres/gpumon noded/cache/... noded/container/... noded/shepherd noded/transfer", "helper programs link no daemon code"},
+		{"cmd/muster-container cmd/muster-nvml cmd/muster-pmix", "api gres/gpumon noded/cache/... noded/container/... noded/postmortem noded/shepherd noded/transfer", "helper programs link no daemon code"},
 		{"test/robustness/pilot/...", "test/robustness/pilot/... cmd/muster/dev/hardware", "the pilot uses and judges the product from outside"},
 		{"cmd/musterd test/...", "...", ""},
 	}

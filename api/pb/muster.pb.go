@@ -2144,6 +2144,7 @@ type Report struct {
 	WarnedOfTimeLimit bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
 	FrozenSinceMs     int64                  `protobuf:"varint,80,opt,name=frozen_since_ms,json=frozenSinceMs" json:"frozen_since_ms,omitempty"`                // alone or with ended: an expired lease froze the attempt from this time until at_ms
 	Unsaved           *UnsavedResults        `protobuf:"bytes,160,opt,name=unsaved" json:"unsaved,omitempty"`                                                   // with released: stage-out has failed
+	Failure           []byte                 `protobuf:"bytes,185,opt,name=failure" json:"failure,omitempty"`                                                   // with ended: wire-encoded job.Failure, if the script ran and failed
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -2363,6 +2364,13 @@ func (x *Report) GetFrozenSinceMs() int64 {
 func (x *Report) GetUnsaved() *UnsavedResults {
 	if x != nil {
 		return x.Unsaved
+	}
+	return nil
+}
+
+func (x *Report) GetFailure() []byte {
+	if x != nil {
+		return x.Failure
 	}
 	return nil
 }
@@ -7124,7 +7132,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xc8\x06\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xe3\x06\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -7160,7 +7168,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"unkillable\x120\n" +
 	"\x14warned_of_time_limit\x18\x87\x01 \x01(\bR\x11warnedOfTimeLimit\x12&\n" +
 	"\x0ffrozen_since_ms\x18P \x01(\x03R\rfrozenSinceMs\x121\n" +
-	"\aunsaved\x18\xa0\x01 \x01(\v2\x16.muster.UnsavedResultsR\aunsaved\"\\\n" +
+	"\aunsaved\x18\xa0\x01 \x01(\v2\x16.muster.UnsavedResultsR\aunsaved\x12\x19\n" +
+	"\afailure\x18\xb9\x01 \x01(\fR\afailure\"\\\n" +
 	"\x0eUnsavedResults\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\tR\x03dir\x12\"\n" +

@@ -102,8 +102,19 @@ type JobStepDetail struct {
 	Image     string `json:"image,omitempty"`
 }
 
-// JobWhy explains why a job is pending or recovering, like muster why.
+// JobWhy explains a job in any state, like muster why.
 type JobWhy struct {
+	Job          string           `json:"job" doc:"As squeue prints it."`
+	State        string           `json:"state"`
+	Cause        string           `json:"cause" example:"cuda_out_of_memory" doc:"A stable identifier. It is unknown for a failure that Muster cannot explain."`
+	Title        string           `json:"title" doc:"The cause in a few words."`
+	Sentence     string           `json:"sentence" doc:"The cause in one sentence."`
+	Likely       bool             `json:"likely" doc:"The evidence suggests the cause without proving it."`
+	Evidence     []string         `json:"evidence"`
+	NextSteps    []string         `json:"next_steps"`
+	FirstFailure *JobFirstFailure `json:"first_failure,omitempty"`
+	Output       []string         `json:"output,omitempty" doc:"The relevant lines of the failed process's output, without control characters. Only for the job's owner and root."`
+
 	Time         int64              `json:"time" doc:"When the explanation was requested. The analysis may be up to 10 seconds older."`
 	Pending      bool               `json:"pending"`
 	Reasons      []JobWhyReason     `json:"reasons" doc:"The decisive reason comes first."`
@@ -123,6 +134,17 @@ type JobWhy struct {
 	Victims      []JobWhyVictim     `json:"victims,omitempty" doc:"The first jobs that will be preempted for it, without private ones."`
 	Notes        []string           `json:"notes" doc:"The sentences of text about the claim, the victims, and what no other field covers."`
 	Text         string             `json:"text" doc:"The output of muster why."`
+}
+
+// JobFirstFailure identifies the first process of a job to fail.
+type JobFirstFailure struct {
+	Step     string  `json:"step,omitempty" doc:"Omitted for the batch script and its children."`
+	Launcher string  `json:"launcher,omitempty" enum:"torchrun,mpirun" doc:"Set if rank is one of a launcher, and not a task of the step."`
+	Rank     *uint32 `json:"rank,omitempty" doc:"Omitted for the batch script itself."`
+	Node     string  `json:"node,omitempty"`
+	Time     int64   `json:"time"`
+	ExitCode uint32  `json:"exit_code"`
+	Signal   uint8   `json:"signal,omitempty" doc:"125 stands for the memory limit, as in sacct."`
 }
 
 // JobWhyWait is a range of waits. Its ends are round numbers, unless it ends at the latest start.

@@ -12,7 +12,8 @@ type JobSummary struct {
 	Partition        string `json:"partition" doc:"May be a comma-separated list while the job is pending."`
 	State            string `json:"state" doc:"As squeue prints it, such as PENDING or NODE_FAIL."`
 	Reason           string `json:"reason,omitempty" doc:"Slurm's code for why the job is pending or why it ended, such as Resources."`
-	ReasonText       string `json:"reason_text,omitempty" doc:"The reason in plain words."`
+	ReasonText       string `json:"reason_text,omitempty" doc:"The reason in plain words or, for a job that has ended, the title of its explanation."`
+	Cause            string `json:"cause,omitempty" doc:"For a job that has ended, the cause in its explanation."`
 	Held             bool   `json:"held"`
 	Priority         uint32 `json:"priority"`
 	Restarts         uint32 `json:"restarts" doc:"The number of requeues and restarts in place."`

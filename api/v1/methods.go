@@ -29,7 +29,7 @@ var (
 	MethodJobs = View[JobSearch, JobList]{Name: "view.jobs", Read: api.ReadLive}
 	// MethodJob describes one job.
 	MethodJob = View[JobPageQuery, JobPage]{Name: "view.job", Read: api.ReadLive}
-	// MethodJobWhy explains why a job is pending.
+	// MethodJobWhy explains a job in any state.
 	MethodJobWhy = View[JobPageQuery, JobWhy]{Name: "view.job.why", Read: api.ReadLinearizable}
 	// MethodJobTelemetry returns a job's usage over time.
 	MethodJobTelemetry = View[JobTelemetryQuery, JobTelemetry]{Name: "view.job.telemetry", Read: api.ReadLive}

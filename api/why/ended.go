@@ -145,7 +145,7 @@ func (e *ending) decide() {
 	case isInterrupted:
 		e.conclude(interruption.Cause.String(), "Interrupted", "was interrupted: %s", interruption.Evidence)
 		e.quoteEarlierFailure()
-		e.advise("Submit it again. muster incidents --job %s shows what happened.", e.reader.JobID)
+		e.advise("Submit it again. muster incidents %s shows what happened.", e.reader.JobID)
 	case j.Alloc == nil:
 		e.conclude("not_started", "Could not start", "could not start: %s", cmp.Or(english.Printable(j.Detail), j.Reason.String()))
 	default:
@@ -165,7 +165,7 @@ func (e *ending) explainCompletion() {
 	e.conclude("completed", "Completed", "completed")
 	if step := e.postmortem.Step; step != nil && step.First != nil && e.job.Incidents == nil {
 		c := e.describeStep(step)
-		e.conclude("completed", "Completed, but a step failed", "completed, but its script ignored a failed step: %s", c.clause())
+		e.conclude("completed_with_failed_step", "Completed, but a step failed", "completed, but its script ignored a failed step: %s", c.clause())
 		e.show(c)
 		e.advise("To end a script at its first failure, begin it with set -e.")
 	}
@@ -213,10 +213,10 @@ func (e *ending) explainTimeout() {
 	e.conclude("time_limit", "Reached its time limit", "reached its time limit of %s", english.Minutes(uint32(j.Times.Limit)))
 	if c := e.quoteEarlierFailure(); c != nil {
 		e.Sentence += ", but before that " + c.clause()
-		if c.step != nil {
+		if !c.failure.IsStopped {
 			e.advise("To end a step when one of its tasks fails, use srun --kill-on-bad-exit.")
+			return
 		}
-		return
 	}
 	if !j.IsRequeuing() {
 		e.advise("Raise --time, or save checkpoints and resume with --checkpoint-signal.")

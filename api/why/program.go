@@ -65,13 +65,13 @@ func linkOf(script *job.Failure, step *job.FailedStep) link {
 	}
 	own := &script.Finding
 	// srun relays the output of the tasks, so the script's output may end with theirs.
-	isRelayed := own.IsSecondary || step.First != nil && own.Line == step.First.Finding.Line
+	isRelayed := own.IsSecondary || step.First != nil && own.Line != "" && own.Line == step.First.Finding.Line
 	hasOwnError := own.Line != "" && !isRelayed
 	_, hasCrashed := failure.OfSignal(script.Signal)
 	gap := script.At.Sub(step.End)
 	isSameStatus := script.Status() == step.Status
 	switch {
-	case own.Worker != nil && (step.First == nil || step.First.Finding.Worker == nil): // mpirun's daemons are a step
+	case own.Worker != nil && !isRelayed: // mpirun's daemons are a step, which fails with it
 		return unrelated
 	case hasOwnError && own.Signature != "", hasCrashed && !isSameStatus:
 		return unrelated
@@ -122,7 +122,7 @@ func (e *ending) quoteEarlierFailure() *culprit {
 	var c *culprit
 	step, script := e.postmortem.Step, e.postmortem.Script
 	switch {
-	case step != nil && step.First != nil && step.End >= e.job.RunEnd() && step.First.At < e.job.RunEnd():
+	case step != nil && step.First != nil && step.End >= e.job.RunEnd() && (step.First.IsStopped || step.First.At < e.job.RunEnd()):
 		c = e.describeStep(step)
 	case script != nil && script.IsStopped && script.Finding.Signature != "":
 		c = e.describeFailure(script, nil)
@@ -142,8 +142,10 @@ func (e *ending) describeStep(step *job.FailedStep) *culprit {
 		c.set("step_canceled", "Step canceled", "was canceled by "+step.CancelledBy, "")
 	case step.State == job.OutOfMemory && step.First == nil:
 		c.set("out_of_memory", "Out of memory", "exceeded its memory limit", "Raise --mem.")
+	case step.First == nil && step.Status > 128:
+		e.describeSignal(c, uint8(step.Status-128))
 	case step.First == nil:
-		c.set(CauseUnknown, "Step stopped, cause unknown", fmt.Sprintf("was stopped, and its srun exited with code %d", step.Status), "")
+		c.set(CauseUnknown, fmt.Sprintf("Exit code %d, cause unknown", step.Status), fmt.Sprintf("ended with exit code %d", step.Status), "")
 	default:
 		return e.describeFailure(step.First, step)
 	}
@@ -162,18 +164,23 @@ func (e *ending) describeFailure(f *job.Failure, step *job.FailedStep) *culprit 
 		s := failure.Lookup(finding.Signature, e.reader.Signatures)
 		c.set(s.Name, s.Title, s.Phrase, s.Advice)
 		c.isLikely = finding.IsLikely
+		if rank, ok := suspectOf(f); ok {
+			c.phrase += fmt.Sprintf("; task %d is the only one that reported no such error", rank)
+		}
 	case isCrash:
 		c.set(crash.Name, crash.Title, crash.Phrase, crash.Advice)
-	case signal != 0 && e.isRequestedSignal(signal):
-		c.set("unhandled_signal", "Killed by its own --signal", "did not handle the "+signalName(signal)+" that the job had requested",
-			"Install a handler for the signal in every process that receives it.")
 	case signal != 0:
-		c.set("signal", "Killed by "+signalName(signal), "was killed by "+signalName(signal),
-			"No limit of the job was reached. Look for scancel --signal, or for a program that sends the signal.")
+		e.describeSignal(c, signal)
 	default:
 		c.set(CauseUnknown, fmt.Sprintf("Exit code %d, cause unknown", code), describeExit(code, 0), "")
 	}
 	return c
+}
+
+// suspectOf returns the task that has stalled or left early, if all others have failed for want of it.
+func suspectOf(f *job.Failure) (rank uint32, ok bool) {
+	rank, ok = f.Tally.Survivor()
+	return rank, ok && f.Finding.IsSecondary && f.Finding.Worker == nil && f.Tally.Victims == f.Tally.Failed
 }
 
 // exitOf returns the exit status of the process at fault.
@@ -184,8 +191,15 @@ func exitOf(f *job.Failure) (code uint32, signal uint8) {
 	return f.ExitCode, f.Signal
 }
 
-func (e *ending) isRequestedSignal(signal uint8) bool {
-	return e.job.Request.Signal.Number == signal
+// describeSignal describes a death from a signal that came from outside the process.
+func (e *ending) describeSignal(c *culprit, signal uint8) {
+	name := signalName(signal)
+	if signal == e.job.Request.Signal.Number {
+		c.set("unhandled_signal", "Killed by its own --signal", "did not handle the "+name+" that --signal requests",
+			"Install a handler for the signal in every process that receives it.")
+		return
+	}
+	c.set("signal", "Killed by "+name, "was killed by "+name, "No limit of the job was reached. Look for scancel --signal, or for a program that sends the signal.")
 }
 
 // fatalSignals names the signals that Slurm's commands know only by number.
@@ -278,6 +292,10 @@ func (e *ending) show(c *culprit) {
 	} else {
 		e.note("%s %s at %s.", capitalize(c.subject), describeExit(code, signal), e.format.date(f.At))
 	}
+	const maxShellStatus = 128 + 31
+	if c.cause == CauseUnknown && code > 128 && code <= maxShellStatus {
+		e.note("A shell gives that code for a command that was killed by %s.", signalName(uint8(code-128)))
+	}
 	e.showOtherTasks(f)
 	e.showOutput(c)
 }
@@ -291,12 +309,12 @@ func (e *ending) showOtherTasks(f *job.Failure) {
 	if !f.IsStopped && others > 0 {
 		others--
 	}
-	survivor, isAlone := t.Survivor()
+	suspect, hasSuspect := suspectOf(f)
 	switch {
-	case f.Finding.IsSecondary && isAlone && t.Victims == t.Failed:
-		e.note("Only task %d did not report such an error, so it is the one that stalled or left early.", survivor)
+	case hasSuspect:
+		e.note("This is an effect, not a cause. Look at why task %d stalled or left early.", suspect)
 	case f.Finding.IsSecondary:
-		e.note("This is an effect, not a cause. No task reported an error of its own.")
+		e.note("This is an effect, not a cause. No process reported an error of its own.")
 	case others == 0:
 	case !t.IsMixed && t.Failed == t.Tasks:
 		e.note("All %d tasks failed in the same way.", t.Tasks)

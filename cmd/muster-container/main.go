@@ -1,5 +1,5 @@
-// Command muster-container builds containers, stages data and fills the node's cache. noded runs it as the job's
-// user; see package noded/container. Under the name enroot, it is the command of package noded/container/enroot.
+// Command muster-container builds containers, stages data, fills the node's cache and examines the output of failed jobs.
+// noded runs it as the job's user; see package noded/container. Under the name enroot, it is the command of package noded/container/enroot.
 package main
 
 import (
@@ -16,6 +16,7 @@ import (
 	"muster/noded/container/bundle"
 	"muster/noded/container/enroot"
 	"muster/noded/container/sandbox"
+	"muster/noded/postmortem"
 	"muster/noded/shepherd"
 	"muster/noded/transfer"
 )
@@ -62,6 +63,8 @@ func run(args []string) int {
 		return exitCode(sandbox.Transfer(args[0], maxBytes, args[3], args[2]+args[4]))
 	case command == container.ProbeCommand && len(args) == 1:
 		return probe(args[0])
+	case command == postmortem.Command:
+		return exitCode(shepherd.RunHelper(args, postmortem.Serve))
 	case command == container.NoopCommand:
 		return 0
 	case command == bundle.Command:

@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	v1 "muster/api/v1"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
 )
@@ -15,9 +16,13 @@ import (
 func whyCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "why",
-		Usage:     "explain why a job is pending, when it should start, and what would start it sooner",
-		UsageText: "muster why JOB",
-		Description: "Lists what the job lacks, the running and pending jobs that it is waiting for, and changes to its\n" +
+		Usage:     "explain why a job waits, is slow, or has failed",
+		UsageText: "muster why [options] JOB",
+		Flags:     []cli.Flag{cmdline.JSONFlag()},
+		Description: "Gives the cause in one sentence, the evidence, and what to do, for a job in any state and of any age.\n\n" +
+			"For a job that has failed, it names the first task or rank to fail, with its node and, for the job's\n" +
+			"owner, its error message. A cause that Muster does not recognize is called unknown.\n\n" +
+			"For a pending job, it lists what the job lacks, the jobs that it is waiting for, and changes to its\n" +
 			"request that would help. The planned start assumes that all jobs use their full time limits, so it\n" +
 			"is the latest; the likely start is a range predicted from past run times. For a job that is recovering\n" +
 			"from a node failure, it shows the failed nodes and what the job is waiting for. For a\n" +
@@ -32,6 +37,9 @@ func whyCommand() *cli.Command {
 func explainJob(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 1, 1, "a job ID"); err != nil {
 		return err
+	}
+	if c.Bool("json") {
+		return printExplanationJSON(c)
 	}
 	refs, err := slurm.ParseJobRefs(c.Args().First())
 	if err != nil {
@@ -53,6 +61,20 @@ func explainJob(c *cli.Context) error {
 		p.printf("  %s: %s", t.Label(), t.Status)
 	}
 	return p.err
+}
+
+// printExplanationJSON prints the document of the REST API.
+func printExplanationJSON(c *cli.Context) error {
+	client, err := api.Connect()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	document, err := readView(client, v1.MethodJobWhy, &v1.JobPageQuery{ID: c.Args().First()})
+	if err != nil {
+		return err
+	}
+	return cmdline.PrintJSON(c, document)
 }
 
 // linePrinter prints formatted lines and remembers the first write error, after which it prints

@@ -26,11 +26,11 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	if err != nil {
 		return nil, err
 	}
-	j := recordToExplain(found)
-	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
-	if j.HasOutcome() {
-		reply.Ended = explainEnd(snap, r, j)
+	j := unfinishedRecord(found)
+	if j == nil {
+		return v.explainEnded(r, found), nil
 	}
+	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)

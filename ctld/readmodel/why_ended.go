@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"muster/api"
 	"muster/api/why"
@@ -37,8 +38,9 @@ func LatestAttempts(records []*job.Job) []*job.Job {
 	return latest
 }
 
-// recordToExplain chooses among the tasks of an array or the components of a heterogeneous job.
-func recordToExplain(found []*job.Job) *job.Job {
+// unfinishedRecord chooses among the tasks of an array or the components of a heterogeneous job, preferring a pending
+// one. It returns nil if all have ended.
+func unfinishedRecord(found []*job.Job) *job.Job {
 	for _, j := range slices.Backward(found) {
 		if j.State == job.Pending {
 			return j
@@ -47,7 +49,7 @@ func recordToExplain(found []*job.Job) *job.Job {
 	if i := slices.IndexFunc(found, func(j *job.Job) bool { return !j.HasOutcome() }); i >= 0 {
 		return found[i]
 	}
-	return why.Decisive(found)
+	return nil
 }
 
 // explainEnd explains an attempt that has ended. Only the owner and root see its output, because a controller cannot
@@ -55,10 +57,62 @@ func recordToExplain(found []*job.Job) *job.Job {
 func explainEnd(snap *state.Snapshot, r *service.Request, j *job.Job) *why.Summary {
 	reader := &why.Reader{
 		JobID: displayID(j), Zone: snap.Cluster().TimeZone, Signatures: snap.Cluster().FailureSignatures,
-		MayReadOutput: r.Caller.UID == j.Owner.UID || r.Caller.UID == 0 && !r.Caller.Unprivileged,
+		MayReadOutput: r.Caller.UID == j.Owner.UID || r.Caller.UID == 0 && r.IsOperator(snap),
 	}
 	if j.WasPreempted() {
 		reader.Preemptor = RedactStored(snap, r, fmt.Sprint("job ", j.Preemption.By))
 	}
 	return why.Ended(j, reader)
+}
+
+// lateStepWait is how long after a job's end its steps may take to report how they ended.
+const lateStepWait = 10 * time.Second
+
+// ExplainToOwner returns the text of muster why for the attempt or array that a mail announces as ended. It first waits
+// briefly for the job's cleanup. It fails with api.ErrNotFound if the job's history is not kept.
+func ExplainToOwner(ctx context.Context, core service.Core, e *job.MailEvent) (string, error) {
+	for snap := core.Snapshot(); ; snap = core.Snapshot() {
+		j := snap.Job(e.Job)
+		if j == nil || j.Attempt != e.Attempt || j.Flags&job.Completing == 0 {
+			break
+		}
+		left := j.Times.End.Add(lateStepWait).Sub(core.Now())
+		if left <= 0 {
+			break
+		}
+		select {
+		case <-core.Changed(snap):
+		case <-time.After(left):
+		case <-ctx.Done():
+			return "", ctx.Err()
+		}
+	}
+	r := &service.Request{Caller: api.Caller{UID: e.UID, User: e.Owner, Unprivileged: true}}
+	snap := core.Snapshot()
+	v := NewJobs(core, snap, 0)
+	ref := api.JobRef{ID: e.Job}
+	if e.Array != 0 && !e.Summary {
+		ref = api.JobRef{ID: e.Array, Task: e.Task, HasTask: true}
+	}
+	records, err := v.Attempts(ctx, ref, r.Visibility(snap, "jobs"))
+	if err != nil {
+		return "", err
+	}
+	if !e.Summary {
+		records = slices.DeleteFunc(records, func(j *job.Job) bool { return j.Attempt > e.Attempt })
+	}
+	records = slices.DeleteFunc(LatestAttempts(records), func(j *job.Job) bool { return !j.HasOutcome() })
+	if len(records) == 0 {
+		return "", ErrNoJob()
+	}
+	return why.Format(v.explainEnded(r, records)), nil
+}
+
+// explainEnded explains a job whose records, one for each task or component, have all ended.
+func (v *Jobs) explainEnded(r *service.Request, records []*job.Job) *api.WhyReply {
+	j := why.Decisive(records)
+	return &api.WhyReply{
+		Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone, Ended: explainEnd(v.snap, r, j),
+		Staging: v.staging(j), Waits: nodeWaits(v.snap, j),
+	}
 }

@@ -7,6 +7,8 @@ package failure
 import (
 	"slices"
 	"strings"
+
+	"muster/job"
 )
 
 // Signature describes a kind of error.
@@ -253,6 +255,11 @@ var builtin = []Signature{
 		Name: LaunchFailed, Title: "Task could not start", Phrase: "could not be started",
 		Advice: "Correct what the message names, or ask an administrator.",
 	},
+	{
+		Name: "killed", Title: "Killed by SIGKILL", Phrase: "had a command killed by SIGKILL",
+		Advice:  "No limit of the job was reached. Look for a program that sends the signal, such as timeout or a launcher.",
+		pattern: `(^|: +\d+ )Killed\b`, statuses: []uint32{128 + sigKill}, needsStatus: true,
+	},
 	crash(sigSegv, "segmentation_fault", "Segmentation fault", "crashed with a segmentation fault", "Segmentation fault",
 		"Run it in a debugger or, for Python, with PYTHONFAULTHANDLER=1. Deep recursion may need a larger ulimit -s."),
 	crash(sigBus, "bus_error", "Bus error", "crashed with a bus error", "Bus error",
@@ -300,9 +307,16 @@ func Lookup(name string, site []SiteSignature) Signature {
 	return s
 }
 
-// IsKnown reports whether name is "" or that of a signature.
-func IsKnown(name string, site []SiteSignature) bool {
-	return name == "" || slices.Contains(Builtin(), name) || slices.ContainsFunc(site, func(s SiteSignature) bool { return s.Name == name })
+// DropUnknown removes the names that belong to no signature or launcher from an untrusted finding.
+func DropUnknown(f *job.Finding, site []SiteSignature) {
+	for _, name := range []*string{&f.Signature, &f.Earlier} {
+		if !slices.Contains(Builtin(), *name) && !slices.ContainsFunc(site, func(s SiteSignature) bool { return s.Name == *name }) {
+			*name = ""
+		}
+	}
+	if f.Worker != nil && f.Worker.Launcher != Torchrun && f.Worker.Launcher != MPIRun {
+		f.Worker = nil
+	}
 }
 
 // OfSignal returns the signature of a signal that a program can only have brought on itself.

@@ -164,6 +164,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 		r.resumed = true
 		copy(r.nodes, resume.Nodes)
 		r.end = resume.End
+		r.end.Failure = r.end.Failure.Bounded()
 		r.end.Ranges = slices.Clone(r.end.Ranges[:min(len(r.end.Ranges), job.NumMetrics)]) // one per metric
 		for _, rank := range resume.ExitedTasks {
 			if rank < r.grant.Tasks {
@@ -429,6 +430,9 @@ func (r *stepRun) recordEvent(i int, e *api.StepEvent) (duplicate bool) {
 	n := &r.nodes[i]
 	n.Ack = max(n.Ack, e.Seq)
 	n.InputConsumed = max(n.InputConsumed, e.InputConsumed)
+	if !n.Done {
+		r.end.Failure = job.FirstFailure(r.end.Failure, e.Failure)
+	}
 	n.Done = n.Done || e.Done || e.Lost != ""
 	switch {
 	case e.Lost != "":

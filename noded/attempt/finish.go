@@ -18,6 +18,7 @@ import (
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/cgroup"
 	"muster/noded/hook"
+	"muster/noded/shepherd"
 )
 
 // endState holds what the cleanup of an attempt needs.
@@ -41,8 +42,10 @@ type outcome struct {
 	mayPark      bool // see runner.mayPark
 	releaseOnly  bool // no script ran here; report only that the node is released
 	detail       string
-	drain        string // if set, the reason to drain the node
-	endMS        int64  // end time on the attempt clock; 0 means now
+	drain        string         // if set, the reason to drain the node
+	endMS        int64          // end time on the attempt clock; 0 means now
+	exit         *shepherd.Exit // of the batch script; nil unless it ran
+	failure      []byte         // see pb.Report
 	usage        pb.Usage
 	steps        pb.Usage // usage of step tasks, which is accounted separately
 }
@@ -86,13 +89,20 @@ func (a *runner) conclude(o *outcome) {
 	}
 	endedOnItsOwn := a.deadlines.Ending == nil && !o.nodeFault
 	failedAt, failed := a.failureTime(o)
-	if !failed {
+	isExamined := a.needsExamination(o)
+	if !failed && !isExamined {
 		a.tearDown(o, endedOnItsOwn)
 		return
 	}
 	holdsGPUs := a.set.cfg.Devices.HoldsGPUs(a.launch)
+	timedOut := a.deadlines.TimedOut
 	a.runBackground(func() {
-		a.set.cfg.Checks.Recheck(a.set.ctx, failedAt, holdsGPUs)
+		if failed {
+			a.set.cfg.Checks.Recheck(a.set.ctx, failedAt, holdsGPUs)
+		}
+		if isExamined {
+			o.failure = a.examineScript(o.exit, timedOut)
+		}
 		if a.set.ctx.Err() == nil {
 			a.post(func() { a.tearDown(o, endedOnItsOwn) })
 		}
@@ -134,6 +144,7 @@ func (a *runner) tearDown(o *outcome, endedOnItsOwn bool) {
 		r.ExitCode = o.code
 		r.ExitSignal = o.signal
 		r.Detail = o.detail
+		r.Failure = o.failure
 		a.hooks.DescribeEnd(r)
 	}
 	a.runAfterGrace(func() {

@@ -114,6 +114,9 @@ func (a *runner) handleExit(e *shepherd.Exit) {
 	o := &outcome{code: e.Status, signal: e.Signal, endMS: a.clock.at(e.EndMS),
 		usage: pb.Usage{UserUs: e.UserUS, SystemUs: e.SystemUS, MaxRssKb: e.MaxRSSKB, ReadKb: e.ReadKB, WrittenKb: e.WrittenKB}}
 	s := a.script
+	if s == nil || s.setupErr == nil {
+		o.exit = e
+	}
 	switch {
 	case a.phase.HasEnded():
 	case s == nil:

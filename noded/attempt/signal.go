@@ -38,6 +38,7 @@ func (a *runner) deliver(to lifecycle.Recipients, sig unix.Signal, step *uint32)
 		a.set.Steps.Kill(a.key, step)
 		return
 	}
+	a.set.Steps.NoteSignal(a.key, step, sig)
 	for _, s := range a.set.Steps.RunningSteps(a.key, step) {
 		withChildren := a.reachesChildren(sig, s.TaskPIDs)
 		if withChildren && s.ListPIDs != nil {

@@ -19,6 +19,7 @@ type child struct {
 	pidfd    int
 	messages *messageFile
 	pipes    *heldPipes
+	from     Offsets
 	// inheritedKB is the peak RSS that the process inherited from the shepherd (see
 	// spawner.spawn).
 	inheritedKB uint64
@@ -65,6 +66,7 @@ func (t *thread) start(s *Spec, h *handle, proceed func() bool) (*child, *Failur
 		return nil, fail
 	}
 	c.pipes = files.held
+	c.from = files.from
 	c.messages = newMessageFile(s, files.err)
 	return c, nil
 }
@@ -82,6 +84,9 @@ func (t *thread) prepare(s *Spec, nsFD int) (*streams, *Failure) {
 	}
 	if err != nil {
 		return nil, streamFailure(s, err)
+	}
+	if s.Append {
+		files.from = Offsets{Stdout: fileSize(files.out), Stderr: fileSize(files.err)}
 	}
 	if files.held, err = holdPipes(s); err == nil && s.Terminal {
 		files.held.terminal, err = openTerminal(files, s.Rows, s.Columns)

@@ -15,6 +15,13 @@ import (
 type streams struct {
 	in, out, err int
 	held         *heldPipes
+	from         Offsets
+}
+
+// fileSize returns the size of an open file, or 0 if it has none.
+func fileSize(fd int) int64 {
+	size, _ := unix.Seek(fd, 0, unix.SEEK_END)
+	return max(size, 0)
 }
 
 func (f *streams) close() {

@@ -1,6 +1,11 @@
 package shepherd
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+
+	"muster/internal/clock"
+)
 
 // Key identifies one process managed by the shepherd: the batch script of an attempt, a task of
 // one of its steps, or an epilog of either.
@@ -124,6 +129,19 @@ type Exit struct {
 	// ReadKB and WrittenKB count the I/O of the process and its reaped children.
 	ReadKB    uint64 `wire:"9"`
 	WrittenKB uint64 `wire:"10"`
+
+	OutputFrom Offsets `wire:"185"`
+}
+
+// Time returns when the process exited.
+func (e *Exit) Time() time.Time {
+	return time.Now().Add(time.Duration(e.EndMS-clock.MonotonicMS()) * time.Millisecond)
+}
+
+// Offsets holds the sizes that a process's output files had when it started. They are 0 without Spec.Append.
+type Offsets struct {
+	Stdout int64 `wire:"1"`
+	Stderr int64 `wire:"2"`
 }
 
 // Process identifies a process that is starting or running.

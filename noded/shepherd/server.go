@@ -45,6 +45,7 @@ type proc struct {
 	killed bool   // SIGKILL was requested between fork and start
 	handle handle // valid until it has started
 	launch *work  // nil once it has started
+	from   Offsets
 }
 
 // NewServer returns a server with no processes.
@@ -290,6 +291,7 @@ func (s *Server) recordStart(k Key, p *proc, c *child) {
 	s.mu.Lock()
 	p.pid = c.pid
 	p.pidfd = c.pidfd
+	p.from = c.from
 	p.launch = nil // frees the specification
 	if c.messages != nil {
 		s.messageFiles[k] = c.messages
@@ -334,6 +336,7 @@ func (s *Server) recordExit(e Exit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.procs[e.Key]; p != nil {
+		e.OutputFrom = p.from
 		if p.pidfd >= 0 {
 			unix.Close(p.pidfd)
 		}

@@ -36,6 +36,7 @@ func (e *Exit) Code(coder *wire.Coder) {
 	coder.Int64(8, &e.EndMS)
 	coder.Uint64(9, &e.ReadKB)
 	coder.Uint64(10, &e.WrittenKB)
+	wire.Struct(coder, 185, &e.OutputFrom)
 }
 
 // Code implements wire.Message.
@@ -112,6 +113,12 @@ func (m *Mount) Code(coder *wire.Coder) {
 func (m *MountNamespace) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &m.Mounts)
 	wire.Texts(coder, 2, &m.Keep)
+}
+
+// Code implements wire.Message.
+func (o *Offsets) Code(coder *wire.Coder) {
+	coder.Int64(1, &o.Stdout)
+	coder.Int64(2, &o.Stderr)
 }
 
 // Code implements wire.Message.

@@ -48,6 +48,7 @@ func (r *Runner) handleTaskEvent(ctx context.Context, e *shepherd.Event) bool {
 		}
 		if ended {
 			delete(r.tasks, k)
+			t.noteEnd(e)
 		}
 		t.events <- e
 	}

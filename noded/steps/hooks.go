@@ -82,6 +82,7 @@ func (st *step) tearDownHooks(ctx context.Context, last *api.TaskExit) {
 // runs on the event loop.
 func (st *step) markKilled() {
 	st.killed = true
+	st.markStopped()
 	if st.abortTeardown != nil {
 		st.abortTeardown()
 	}

@@ -278,10 +278,12 @@ func (o *output) abandonSpool(cause error) error {
 	return os.Rename(o.path+spoolSuffix, o.path+directSuffix)
 }
 
-// ack frees the part of the spool file before offset end, which srun has acknowledged.
+// ack frees the part of the spool file before offset end, which srun has acknowledged, except for the tail that
+// would be examined if the task failed.
 func (o *output) ack(end uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	end -= min(end, uint64(o.task.step.tailBytes()))
 	const page = 4096 // file systems free whole pages only
 	end -= end % page
 	if o.spoolFD < 0 || end < o.trimmed+minTrimBytes {

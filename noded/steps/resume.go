@@ -139,7 +139,7 @@ func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error
 		defer s.runner.steps.remove(st)
 		st.guard(s.ctx, func() {
 			st.ended.Store(true)
-			st.send(&api.StepEvent{Done: true})
+			st.send(&api.StepEvent{Done: true, Failure: st.failure})
 			st.viewers.end()
 			st.cleanUp(s.ctx)
 		})
@@ -217,6 +217,8 @@ func (st *step) adoptOrphans() {
 			r.tasks[t.key] = t
 			t.startDelivered = true
 			t.loopPID = o.last.Started.PID
+		} else {
+			t.noteEnd(o.last)
 		}
 		t.events <- o.last
 	}

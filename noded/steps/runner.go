@@ -22,6 +22,7 @@ import (
 	"muster/job"
 	"muster/noded/hook"
 	"muster/noded/inventory"
+	"muster/noded/postmortem"
 	"muster/noded/shepherd"
 )
 
@@ -45,6 +46,7 @@ type Config struct {
 	// GPUUsage returns the peak and the current GPU usage of a task or batch script that may use the
 	// given devices. It is safe for concurrent use.
 	GPUUsage  func(task shepherd.Key, devices []*pb.AllocatedGres) (peak, current job.TaskGPUUsage)
+	Examiner  *postmortem.Examiner
 	LeaderNow func() time.Time // current time on the leader's clock
 	Log       *slog.Logger
 	Panics    *panics.Guard

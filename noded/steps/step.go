@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/internal/owneddir"
+	"muster/job"
 	"muster/noded/cgroup"
 	"muster/noded/hook"
 	"muster/noded/shepherd"
@@ -42,6 +43,8 @@ type step struct {
 	x11               *x11Relay          // nil unless the tasks get a display
 	peer              string             // address of srun's host
 	killed            bool               // also kill tasks that are still starting; owned by the event loop
+	stoppedAt         time.Time          // when the tasks were first told to end; owned by the event loop
+	failure           *job.Failure       // the first among the tasks, once they have ended
 	hooks             *hook.Group        // nil until the first task has been prepared
 	hookErr           error              // why the hooks could not be set up
 	abortTeardown     context.CancelFunc // set while the hooks are torn down; owned by the event loop
@@ -134,6 +137,7 @@ func (st *step) run(daemonCtx context.Context) {
 	st.x11.stop()
 	st.killLeftovers(daemonCtx)
 	st.drain()
+	st.failure = st.findFirstFailure(daemonCtx)
 	r.host.Post(daemonCtx, func() { r.host.TasksEnded(daemonCtx, st.attemptKey()) })
 }
 

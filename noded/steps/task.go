@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -38,6 +39,7 @@ type task struct {
 	relays         sync.WaitGroup
 	peakMu         sync.Mutex // guards peak
 	peak           job.Usage  // peak memory samples
+	end            taskEnd
 }
 
 // chunkBytes is the maximum size of a chunk of input or output.
@@ -199,6 +201,12 @@ func (t *task) handleFailure(ctx context.Context, f *shepherd.Failure) {
 		exit.Status = 1
 		exit.Failure = f.Text
 	}
+	t.end.exit = exit
+	t.end.finding = launchFinding(f)
+	if t.end.at.IsZero() { // the event did not come from the shepherd
+		t.end.at = time.Now()
+		t.end.isStopped = f.Fault == shepherd.FaultAborted
+	}
 	t.step.reportExit(ctx, exit)
 }
 
@@ -218,6 +226,8 @@ func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
 	exit.Usage.ReadKB = e.ReadKB
 	exit.Usage.WrittenKB = e.WrittenKB
 	exit.Usage.MaxRSSKB = max(exit.Usage.MaxRSSKB, e.MaxRSSKB)
+	t.end.exit = exit
+	t.end.outputFrom = e.OutputFrom
 	t.step.reportExit(ctx, exit)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/job"
 )
 
 // reconnectTimeout is how long srun tries to reconnect to its step after losing the connection.
@@ -64,6 +65,9 @@ func (s *stepRunner) recordEvent(e *api.StepEvent) {
 	n := &s.resume.nodes[e.Node]
 	n.Ack = max(n.Ack, e.Seq)
 	n.InputConsumed = max(n.InputConsumed, e.InputConsumed)
+	if !n.Done {
+		s.resume.end.Failure = job.FirstFailure(s.resume.end.Failure, e.Failure)
+	}
 	n.Done = n.Done || e.Done || e.Lost != ""
 	got := n.Ack
 	s.resume.widened[e.Node] = s.resume.widened[e.Node] || e.Widened || n.Done

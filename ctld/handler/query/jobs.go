@@ -124,7 +124,7 @@ func markListed(seen map[job.ID]*taskset.Set, j *job.Job) bool {
 	return false
 }
 
-// explainJob serves muster why, which explains why a job is pending or recovering.
+// explainJob serves muster why.
 func explainJob(ctx context.Context, core service.Core, r *service.Request, q *api.WhyRequest) (*api.WhyReply, error) {
 	reply, err := readmodel.Why(ctx, core, r, &q.Job)
 	if err != nil {

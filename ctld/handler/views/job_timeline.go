@@ -166,7 +166,7 @@ func (t *timeline) addEnd(j *job.Job) {
 	case j.State == job.Cancelled && j.Result.UserCancelled && j.Result.CancelledBy == j.Owner.UID:
 		t.add(j.Times.End, "cancelled", "Cancelled", "by "+j.User())
 	case j.State == job.Cancelled && j.Result.UserCancelled:
-		t.add(j.Times.End, "cancelled", "Cancelled", fmt.Sprintf("by another user (UID %d)", j.Result.CancelledBy))
+		t.add(j.Times.End, "cancelled", "Cancelled", "by "+cmp.Or(j.Result.CancelledByUser, fmt.Sprintf("another user (UID %d)", j.Result.CancelledBy)))
 	case j.State == job.Cancelled:
 		t.add(j.Times.End, "cancelled", "Cancelled", "")
 	default:

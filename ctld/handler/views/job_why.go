@@ -117,6 +117,7 @@ func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *servic
 		Claim: describeClaim(reply.Claim), Standing: v1.NewJobStanding(reply.Standing),
 		Shortness: reply.Shortness, MaxShortness: reply.MaxShortness, Tentative: reply.Tentative,
 	}
+	fillSummary(document, reply)
 	if reply.Likely.IsKnown() {
 		document.LikelyWait = &v1.JobWhyWait{MinMS: int64(reply.Likely.Min), MaxMS: int64(reply.Likely.Max)}
 	}
@@ -136,6 +137,24 @@ func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *servic
 		document.Victims = append(document.Victims, v1.JobWhyVictim{ID: v.Job, Time: int64(v.At), Moved: v.Moved})
 	}
 	return document, nil
+}
+
+func fillSummary(document *v1.JobWhy, reply *api.WhyReply) {
+	s := why.Summarize(reply)
+	document.Job = reply.Job
+	document.State = reply.State.String()
+	document.Cause = s.Cause
+	document.Title = s.Title
+	document.Sentence = s.Sentence
+	document.Likely = s.IsLikely
+	document.Evidence = append([]string{}, s.Evidence...)
+	document.NextSteps = append([]string{}, s.NextSteps...)
+	document.Output = s.Output
+	if f := s.FirstFailure; f != nil {
+		document.FirstFailure = &v1.JobFirstFailure{
+			Step: f.Step, Launcher: f.Launcher, Rank: f.Rank, Node: f.Node, Time: int64(f.At), ExitCode: f.ExitCode, Signal: f.Signal,
+		}
+	}
 }
 
 func describeClaim(c *job.Claim) *v1.JobClaim {

@@ -1,15 +1,18 @@
 package views
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
 	"muster/api"
 	"muster/api/slurm/format"
 	v1 "muster/api/v1"
+	"muster/api/why"
 	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
+	"muster/internal/english"
 	"muster/job"
 	"muster/state"
 )
@@ -61,6 +64,14 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 	if record.Reason != job.ReasonNone {
 		summary.Reason = record.Reason.String()
 		summary.ReasonText = describeReason(record.Reason)
+	}
+	switch {
+	case j.HasOutcome():
+		summary.Cause, summary.ReasonText = why.CauseOf(j)
+	case j.State == job.Pending && j.Reason == job.ReasonJobLaunchFailure: // squeue calls it a hold by the user
+		summary.ReasonText = "Held after a failed launch: " + english.Truncate(cmp.Or(j.Result.SystemComment, j.FaultSummary()), 200)
+	case j.State == job.Pending && j.Flags&job.SpecialExit != 0:
+		summary.ReasonText = "Held after a special exit"
 	}
 	if limit := record.Times.Limit; limit != job.Unlimited {
 		summary.TimeLimitMS = int64(limit) * time.Minute.Milliseconds()

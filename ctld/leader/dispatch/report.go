@@ -203,6 +203,9 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	if u := r.Unsaved; u != nil {
 		out.Unsaved = &job.UnsavedResults{Cause: sanitize(u.Cause), Dir: sanitize(u.Dir), KeptUntil: job.Time(u.KeptUntilMs)}
 	}
+	if failure := new(job.Failure); len(r.Failure) > 0 && wire.DecodeUntrusted(r.Failure, failure) == nil {
+		out.Failure = failure.Bounded()
+	}
 	if r.Usage != nil {
 		out.Result.Usage = toUsage(r.Usage)
 	}

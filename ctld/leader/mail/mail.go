@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/ctld/leader/task"
+	"muster/job"
 	"muster/state"
 )
 
@@ -27,6 +28,8 @@ type Sender struct {
 	Env *task.Env
 	// Deliver sends one mail. If nil, the configured mail program is run.
 	Deliver func(ctx context.Context, m *Message) error
+	// Explain returns the body of a mail that reports a failure. If it is nil, no mail has a body.
+	Explain func(ctx context.Context, e *job.MailEvent) (string, error)
 
 	dropped uint64   // count of dropped mails when it was last logged
 	sent    []uint64 // mails that were sent but are not yet removed from the state
@@ -36,6 +39,7 @@ type Sender struct {
 type Message struct {
 	Program, Subject, To string
 	Env                  []string
+	Body                 string // for its standard input
 }
 
 // Run sends mails until ctx is canceled. It then kills the running mail programs and waits for
@@ -70,6 +74,7 @@ func (s *Sender) Run(ctx context.Context) {
 // queuedMail is a mail together with its number in the state's queue.
 type queuedMail struct {
 	number  uint64
+	event   *job.MailEvent
 	message Message
 }
 
@@ -122,7 +127,7 @@ func (s *Sender) nextMail(snap *state.Snapshot, inProgress map[uint64]bool) queu
 		if inProgress[n] {
 			continue
 		}
-		next := queuedMail{number: n}
+		next := queuedMail{number: n, event: e}
 		if s.Env.Guard.Do("mail composition", func() { next.message = *compose(snap.Cluster(), e) }) {
 			return next
 		}
@@ -154,6 +159,12 @@ func (s *Sender) commitSent(ctx context.Context, done <-chan uint64, inProgress 
 
 // send delivers one mail. A failure is logged and not retried.
 func (s *Sender) send(ctx context.Context, m *queuedMail) {
+	if s.Explain != nil && m.event.ReportsFailure() {
+		var err error
+		if m.message.Body, err = s.Explain(ctx, m.event); err != nil && ctx.Err() == nil {
+			s.Env.Log.Warn("failed to explain a job for its mail", "job", m.event.Job, "err", err)
+		}
+	}
 	runCtx, cancel := context.WithTimeout(ctx, programTimeout)
 	defer cancel()
 	if err := s.Deliver(runCtx, &m.message); err != nil && ctx.Err() == nil {

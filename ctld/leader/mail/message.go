@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"strconv"
+	"strings"
 
 	"muster/api/slurm"
 	"muster/conf/settings"
@@ -65,6 +66,9 @@ func runProgram(ctx context.Context, m *Message) error {
 	err := siteprogram.Run(ctx, programTimeout, []string{m.Program, "-s", m.Subject, m.To}, func(cmd *exec.Cmd) {
 		cmd.Env = m.Env
 		cmd.Dir = "/"
+		if m.Body != "" {
+			cmd.Stdin = strings.NewReader(m.Body)
+		}
 	}, nil)
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("%w: %w", ctx.Err(), err)

@@ -39,7 +39,7 @@ export function JobView({ id }: { id: string }) {
       <div class="split">
         <div class="stack">
           {page.array && <ArrayCard array={page.array} />}
-          {isWaiting && <WhyCard path={path} job={job} isArray={!!page.array} />}
+          {job.cause !== "completed" && <WhyCard path={path} job={job} isArray={!!page.array} />}
           {page.standing_notes && (
             <Card title="Guarantee">
               <p>{page.standing_notes.join(" ")}</p>
@@ -101,11 +101,10 @@ function Headline({ page }: { page: JobPage }) {
 }
 
 function Result({ page }: { page: JobPage }) {
-  const { state, exit_code, signal, end_time } = page.summary;
-  const end = page.timeline.filter((m) => ["completed", "cancelled", "failed", "requeued"].includes(m.kind)).pop();
-  const hasExited = state === "COMPLETED" || state === "FAILED";
-  const value = !hasExited ? humanize(state) : signal ? `Signal ${signal}` : `Exit code ${exit_code ?? missing}`;
-  const detail = [`At ${formatTime(end_time)}`, !hasExited && end?.detail].filter(Boolean).join(", ");
+  const { state, cause, reason_text, exit_code, signal, end_time } = page.summary;
+  const status = signal ? `Signal ${signal}` : `Exit code ${exit_code ?? missing}`;
+  const value = cause === "completed" || cause === "unknown" ? status : (reason_text ?? humanize(state));
+  const detail = `At ${formatTime(end_time)}`;
   return <Stat label="Result" value={value} detail={detail} tone={state === "COMPLETED" ? "ok" : state === "CANCELLED" ? undefined : "bad"} />;
 }
 

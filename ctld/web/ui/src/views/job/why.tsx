@@ -1,4 +1,4 @@
-// Why a job waits. An explanation costs a scheduling cycle, so it does not follow the live refresh.
+// Why a job waits, is slow or has failed. An explanation may cost a scheduling cycle, so it does not follow the live refresh.
 import { RefreshCw } from "lucide-preact";
 import { useEffect } from "preact/hooks";
 import { useResource, type Schemas } from "../../api";
@@ -16,7 +16,7 @@ const retryMs = 5_000;
 export function WhyCard({ path, job, isArray }: { path: string; job: Schemas["JobSummary"]; isArray: boolean }) {
   const resource = useResource<Why>(path + "/why", { live: false });
   const { data, error, reload } = resource;
-  const trigger = JSON.stringify([job.state, job.reason, job.held, job.time_limit_ms, job.partition, job.node_count]);
+  const trigger = JSON.stringify([job.state, job.reason, job.cause, job.held, job.time_limit_ms, job.partition, job.node_count]);
   useEffect(() => {
     if (data || error) {
       reload();
@@ -27,7 +27,7 @@ export function WhyCard({ path, job, isArray }: { path: string; job: Schemas["Jo
     return () => clearInterval(timer);
   }, [data, error]);
 
-  const title = job.state !== "PENDING" ? "Recovery in progress" : isArray ? "Why its pending tasks are waiting" : "Why it is waiting";
+  const title = job.cause ? "Why it ended" : job.state !== "PENDING" ? "What it is doing" : isArray ? "Why its pending tasks are waiting" : "Why it is waiting";
   const actions = data && (
     <>
       <span class="small muted">As of {formatTime(data.time)}</span>
@@ -44,19 +44,11 @@ export function WhyCard({ path, job, isArray }: { path: string; job: Schemas["Jo
 }
 
 function Explanation({ why }: { why: Why }) {
-  const [decisive, ...others] = why.reasons;
+  const others = why.reasons.slice(why.pending ? 1 : 0);
   return (
     <div class="why">
       <section class="stack">
-        {decisive && (
-          <div class={`why-reason tone-${why.never ? "bad" : "warn"}`}>
-            <div class="row">
-              <strong>{decisive.title || decisive.reason}</strong>
-              <code>{decisive.reason}</code>
-            </div>
-            <p>{sentence(decisive.detail)}</p>
-          </div>
-        )}
+        <Summary why={why} />
         {why.latest_start || why.likely_wait ? <Forecast why={why} /> : null}
         {why.notes.length > 0 && (
           <Notice tone={why.never ? "bad" : "neutral"}>
@@ -65,8 +57,13 @@ function Explanation({ why }: { why: Why }) {
             ))}
           </Notice>
         )}
-        {!why.pending && why.notes.length === 0 && <p class="muted">{why.text}</p>}
       </section>
+      {why.next_steps.length > 0 && (
+        <section>
+          <h3>What to do</h3>
+          <Sentences items={why.next_steps} />
+        </section>
+      )}
       {why.suggestions.length > 0 && <Suggestions why={why} />}
       {others.length > 0 && (
         <section>
@@ -83,6 +80,35 @@ function Explanation({ why }: { why: Why }) {
       )}
       {why.blockers.length + why.more_blockers > 0 && <Blockers why={why} />}
     </div>
+  );
+}
+
+function Summary({ why }: { why: Why }) {
+  const [decisive] = why.pending ? why.reasons : [];
+  const isCalm = ["RUNNING", "COMPLETED", "CANCELLED"].includes(why.state);
+  return (
+    <>
+      <div class={`why-reason tone-${isCalm ? "neutral" : why.pending && !why.never ? "warn" : "bad"}`}>
+        <div class="row">
+          <strong>{why.title}</strong>
+          {why.likely && <Badge tone="warn">Likely</Badge>}
+          {decisive && <code>{decisive.reason}</code>}
+        </div>
+        <p>{why.sentence}</p>
+      </div>
+      {why.evidence.length > 0 && <Sentences items={why.evidence} />}
+      {why.output && <pre class="why-output" aria-label="From its output">{why.output.join("\n")}</pre>}
+    </>
+  );
+}
+
+function Sentences({ items }: { items: string[] }) {
+  return (
+    <ul class="why-list">
+      {items.map((item) => (
+        <li>{item}</li>
+      ))}
+    </ul>
   );
 }
 

@@ -82,16 +82,7 @@ function describeWait(start: number): string {
 }
 
 function describeEnd(job: Job): string | undefined {
-  if (!job.start_time) {
-    return "Never started";
-  }
-  if (job.state === "FAILED" && job.signal) {
-    return `Killed by signal ${job.signal}`;
-  }
-  if (job.reason === "NonZeroExitCode") {
-    return `Exit code ${job.exit_code}`;
-  }
-  return job.state === "COMPLETED" || job.state === "CANCELLED" ? undefined : job.reason_text;
+  return job.cause === "completed" ? undefined : job.reason_text;
 }
 
 function Resources({ job }: { job: Job }) {

@@ -1,0 +1,194 @@
+package failure
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/job"
+)
+
+// launcherReport is a launcher's account of the failure of its workers.
+type launcherReport struct {
+	// workers have failed, in the order in which the launcher noticed it. There is at least one.
+	workers   []job.Worker
+	signature string // what the report itself says about the first worker; may be ""
+	output    window // what the workers wrote before the report
+	end       int    // index of the first line after the report
+	isLikely  bool   // the script went on afterwards
+}
+
+// findReport returns the report at the end of a stream, or nil. stepExit is the index of srun's last report of a
+// failed task, or -1.
+func findReport(w window, stepExit int, isScript bool) *launcherReport {
+	r := findTorchrunReport(w.lines[stepExit+1:])
+	switch {
+	case r != nil:
+		r.end += stepExit + 1
+	case isScript: // srun may have the last word, because mpirun starts its daemons with it
+		r = findMPIRunReport(w.lines)
+	}
+	if r == nil {
+		return nil
+	}
+	following := w.following
+	for _, l := range w.lines[r.end:] {
+		if l.role == ordinary && !grammar().aftermath.MatchString(l.body) && !grammar().warning.MatchString(l.body) {
+			following++
+		}
+	}
+	if following > maxAfterTraceback || following > 0 && stepExit >= r.end {
+		return nil
+	}
+	r.isLikely = following > maxAfterError
+	return r
+}
+
+// findTorchrunReport reads the summary of a ChildFailedError (torch/distributed/elastic/multiprocessing/errors).
+func findTorchrunReport(lines []line) *launcherReport {
+	header := lastIndex(lines, func(body string) bool { return strings.HasSuffix(body, ".ChildFailedError:") })
+	if header < 0 {
+		return nil
+	}
+	r := &launcherReport{end: len(lines)}
+	field := regexp.MustCompile(`^  (host|rank|exitcode) +: (\S+)`)
+	worker := job.Worker{Launcher: Torchrun}
+	isRootCause := false
+	for i := header + 1; i < len(lines); i++ {
+		body := lines[i].body
+		isRootCause = isRootCause || strings.HasPrefix(body, "Root Cause")
+		if isRootCause && strings.HasPrefix(body, "=====") {
+			r.end = i + 1
+			break
+		}
+		switch m := field.FindStringSubmatch(body); {
+		case m == nil:
+		case m[1] == "host":
+			worker.Host = m[2]
+		case m[1] == "rank":
+			worker.Rank = parseNumber(m[2])
+		default:
+			worker.ExitCode, worker.Signal = parseExitCode(m[2])
+			r.workers = append(r.workers, worker)
+		}
+	}
+	if !isRootCause || len(r.workers) == 0 {
+		return nil
+	}
+	last := len(r.workers) - 1 // the root cause is printed last
+	r.workers = append(r.workers[last:], r.workers[:last]...)
+
+	// With --max-restarts, each round ends with such a line.
+	isRoundEnd := func(body string) bool { return strings.Contains(body, "failed (exitcode: ") }
+	end := lastIndex(lines[:header], isRoundEnd)
+	if end < 0 {
+		end = max(lastIndex(lines[:header], func(body string) bool { return strings.Contains(body, tracebackHeader) }), 0)
+	}
+	r.output.lines = lines[lastIndex(lines[:end], isRoundEnd)+1 : end]
+	return r
+}
+
+// parseExitCode parses Python's exit code of a child, which is negative for a signal.
+func parseExitCode(text string) (code uint32, signal uint8) {
+	if number, isSignal := strings.CutPrefix(text, "-"); isSignal {
+		return 0, uint8(min(parseNumber(number), 64))
+	}
+	return parseNumber(text), 0
+}
+
+// parseNumber parses digits that a launcher has printed. It returns 0 for anything else, which only a program that
+// imitates the launcher can cause.
+func parseNumber(text string) uint32 {
+	n, _ := strconv.ParseUint(text, 10, 32)
+	return uint32(n)
+}
+
+// mpirunMessages are the messages with which Open MPI 4 and 5 name a rank, the most specific first.
+var mpirunMessages = []struct{ pattern, signature string }{
+	{`MPI_ABORT was invoked on rank (?P<rank>\d+) .*?[Ee]rrorcode:? (?P<code>\d+)`, mpiAbort},
+	{`An error occurred in MPI_.*? reported by process \[\d+,(?P<rank>\d+)\]`, mpiError},
+	{`noticed that process rank (?P<rank>\d+) with PID \d+ on node (?P<host>\S+) exited on signal (?P<signal>\d+)`, ""},
+	{`has exited due to process rank (?P<rank>\d+) with PID \d+ on node (?P<host>\S+) exiting improperly`, mpiEarlyExit},
+	{`Process name: \[\S*,(?P<rank>\d+)\] Exit code: (?P<code>\d+)`, ""},
+}
+
+// findMPIRunReport reads the last run of Open MPI's messages.
+func findMPIRunReport(lines []line) *launcherReport {
+	isMessage := func(l line) bool { return l.role == boxed || strings.Contains(l.body, "] *** ") }
+	end := len(lines)
+	for end > 0 && !isMessage(lines[end-1]) {
+		end--
+	}
+	start := end
+	var words []string
+	for start > 0 && isMessage(lines[start-1]) {
+		start--
+	}
+	for _, l := range lines[max(start, end-maxScannedLines):end] {
+		words = append(words, strings.Fields(l.body)...)
+	}
+	if len(words) == 0 {
+		return nil
+	}
+	text := strings.Join(words, " ")
+	for _, message := range mpirunMessages {
+		pattern := regexp.MustCompile(message.pattern)
+		m := pattern.FindStringSubmatch(text)
+		if m == nil {
+			continue
+		}
+		group := func(name string) string {
+			if i := pattern.SubexpIndex(name); i >= 0 {
+				return m[i]
+			}
+			return ""
+		}
+		worker := job.Worker{
+			Launcher: MPIRun, Rank: parseNumber(group("rank")), Host: group("host"),
+			ExitCode: parseNumber(group("code")), Signal: uint8(min(parseNumber(group("signal")), 64)),
+		}
+		return &launcherReport{workers: []job.Worker{worker}, signature: message.signature, output: window{lines: lines[:end]}, end: end}
+	}
+	return nil
+}
+
+// explainReport finds the worker at fault. A launcher names the first that it saw exit, which may be a victim.
+// others are the remaining streams of the launcher.
+func (a *Analyzer) explainReport(r *launcherReport, others []window) job.Finding {
+	byRank := map[int][]line{}
+	for _, l := range r.output.lines {
+		byRank[l.rank] = append(byRank[l.rank], l)
+	}
+	workers := r.workers
+	for _, rank := range slices.Sorted(maps.Keys(byRank)) {
+		isListed := slices.ContainsFunc(r.workers, func(w job.Worker) bool { return int(w.Rank) == rank })
+		if rank != noRank && !isListed {
+			workers = append(workers, job.Worker{Launcher: workers[0].Launcher, Rank: uint32(rank), Signal: sigTerm})
+		}
+	}
+	var first *job.Failure
+	for i, w := range workers {
+		f := &job.Failure{At: job.Time(i), ExitCode: w.ExitCode, Signal: w.Signal, IsStopped: i > 0 && (w.Signal == sigTerm || w.Signal == sigKill)}
+		f.Finding = a.scan(window{lines: byRank[int(w.Rank)]}, Exit{Code: w.ExitCode, Signal: w.Signal, IsStopped: f.IsStopped})
+		if f.IsStopped {
+			w.Signal = 0
+		}
+		f.Finding.Worker = &w
+		if isInnocent := f.IsStopped && f.Finding.Signature == ""; !isInnocent && (first == nil || f.Precedes(first)) {
+			first = f
+		}
+	}
+	finding := first.Finding
+	if finding.Line == "" { // only torch.distributed labels what it prints
+		unlabeled := append([]window{{lines: byRank[noRank]}}, others...)
+		finding = a.scanAll(unlabeled, Exit{Code: first.ExitCode, Signal: first.Signal})
+		finding.Worker = first.Finding.Worker
+	}
+	if r.signature != "" && finding.Signature == "" {
+		finding.Signature = r.signature
+	}
+	finding.IsLikely = finding.IsLikely || r.isLikely
+	return finding
+}

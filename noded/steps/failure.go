@@ -1,0 +1,177 @@
+package steps
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api"
+	"muster/job"
+	"muster/job/failure"
+	"muster/noded/postmortem"
+	"muster/noded/shepherd"
+)
+
+// taskEnd is what the examination of a failed task needs.
+type taskEnd struct {
+	// at is when it exited or, if isStopped, when the step was told to end. The event loop sets both.
+	at        time.Time
+	isStopped bool
+
+	exit       *api.TaskExit
+	outputFrom shepherd.Offsets
+	finding    job.Finding // set if it could not be launched
+}
+
+// noteEnd records when and why a task has ended. It runs on the event loop.
+func (t *task) noteEnd(e *shepherd.Event) {
+	t.end.at = time.Now()
+	if e.Exited != nil {
+		t.end.at = e.Exited.Time()
+	}
+	if stopped := t.step.stoppedAt; !stopped.IsZero() && stopped.Before(t.end.at) {
+		t.end.at = stopped
+		t.end.isStopped = true
+	}
+}
+
+// NoteSignal is called before a signal is sent to one step or, if only is nil, to all steps of an attempt. Tasks that
+// end after they were asked to have not failed.
+func (r *Runner) NoteSignal(attempt shepherd.Key, only *uint32, sig unix.Signal) {
+	if sig != unix.SIGTERM && sig != unix.SIGINT && sig != unix.SIGHUP {
+		return
+	}
+	for _, st := range r.steps.byAttempt(attempt) {
+		if matchesStep(st.taskKey(0), attempt, only) {
+			st.markStopped()
+		}
+	}
+}
+
+func (st *step) markStopped() {
+	if st.stoppedAt.IsZero() {
+		st.stoppedAt = time.Now()
+	}
+}
+
+// launchFinding describes why a task could not be launched.
+func launchFinding(f *shepherd.Failure) job.Finding {
+	finding := job.Finding{Signature: failure.LaunchFailed, Line: f.Text, Excerpt: []string{f.Text}}
+	switch errno := syscall.Errno(f.Errno); {
+	case f.Fault == shepherd.FaultAborted:
+		return job.Finding{}
+	case f.Fault != shepherd.FaultExec:
+	case errno == unix.ENOENT:
+		finding.Signature = failure.MissingCommand
+	case errno == unix.EACCES:
+		finding.Signature = failure.PermissionDenied
+	default:
+		finding.Signature = failure.NotExecutable
+	}
+	return finding.Bounded()
+}
+
+// tailBytes returns how much of each output stream is kept for the examination.
+func (st *step) tailBytes() int64 {
+	const perStep, atLeast = 2 << 20, 4 << 10
+	return min(max(perStep/int64(max(len(st.nodeGrant.Tasks), 1)), atLeast), postmortem.MaxTailBytes)
+}
+
+// findFirstFailure examines the tasks of a step that has ended on this node. It returns nil if none has failed.
+func (st *step) findFirstFailure(ctx context.Context) *job.Failure {
+	failed := slices.DeleteFunc(slices.Clone(st.tasks), func(t *task) bool {
+		return t.end.exit == nil || t.end.exit.Status == 0 && t.end.exit.Signal == 0
+	})
+	if len(failed) == 0 || st.grant.Hidden {
+		return nil
+	}
+	slices.SortStableFunc(failed, func(a, b *task) int { return a.end.at.Compare(b.end.at) })
+	processes := make([]postmortem.Process, len(failed))
+	for i, t := range failed {
+		processes[i] = t.describeEnd()
+	}
+	l := st.job.Launch
+	findings := st.runner.cfg.Examiner.Examine(ctx, st.grant.Job, postmortem.User{UID: l.Uid, GID: l.Gid, Groups: l.Groups}, processes)
+	var first *job.Failure
+	for i, t := range failed {
+		first = job.FirstFailure(first, t.newFailure(findings[i]))
+	}
+	return first
+}
+
+// describeEnd gathers the output of a task that has run.
+func (t *task) describeEnd() postmortem.Process {
+	p := postmortem.Process{EndedAt: t.end.at}
+	p.Exit = failure.Exit{Code: t.end.exit.Status, Signal: t.end.exit.Signal, IsStopped: t.end.isStopped}
+	if t.pid == 0 {
+		return p
+	}
+	maxBytes := t.step.tailBytes()
+	for _, o := range []*output{t.err, t.out} {
+		if stream, ok := o.readTail(maxBytes, t.end.at); ok {
+			p.Streams = append(p.Streams, stream)
+		}
+	}
+	if t.out == nil {
+		p.AddFile(t.spec.Stdout, t.end.outputFrom.Stdout, maxBytes, false)
+	}
+	if t.err == nil {
+		p.AddFile(t.spec.Stderr, t.end.outputFrom.Stderr, maxBytes, true)
+	}
+	errorFile := func(t *task) string { return cmp.Or(t.spec.Stderr, t.spec.Stdout) }
+	p.IsShared = slices.ContainsFunc(t.step.tasks, func(other *task) bool { return other != t && errorFile(other) == errorFile(t) })
+	return p
+}
+
+// newFailure returns nil for a task that was only stopped.
+func (t *task) newFailure(finding job.Finding) *job.Failure {
+	st := t.step
+	if t.end.finding.Signature != "" {
+		finding = t.end.finding
+	}
+	exit := t.end.exit
+	isStopped := t.end.isStopped && exit.Signal != job.OOMSignal
+	if isStopped && (finding.Signature == "" || finding.IsSecondary) {
+		return nil
+	}
+	f := &job.Failure{
+		Task: st.start.TaskOffset + t.rank, Node: st.runner.cfg.Node, ExitCode: exit.Status, Signal: exit.Signal, IsStopped: isStopped,
+		At:       job.Time(st.runner.cfg.LeaderNow().Add(-time.Since(t.end.at)).UnixMilli()),
+		MemoryMB: st.nodeGrant.MemoryMB, Finding: finding,
+		Tally: job.Tally{Tasks: cmp.Or(st.start.TotalTasks, st.grant.Tasks)},
+	}
+	if !isStopped {
+		f.Tally.Failed = 1
+		f.Tally.RankSum = uint64(f.Task)
+	}
+	if finding.IsSecondary {
+		f.Tally.Victims = 1
+	}
+	return f
+}
+
+// readTail returns the end of the stream from its spool file, or false if there is none. o may be nil.
+func (o *output) readTail(maxBytes int64, endedAt time.Time) (failure.Stream, bool) {
+	if o == nil || o.direct || o.end == 0 {
+		return failure.Stream{}, false
+	}
+	f, err := os.Open(o.path + spoolSuffix)
+	var info os.FileInfo
+	if err == nil {
+		defer f.Close()
+		info, err = f.Stat()
+	}
+	var stream failure.Stream
+	if err == nil {
+		stream, err = postmortem.ReadTail(f, 0, int64(o.end), maxBytes, endedAt.Sub(info.ModTime()))
+	}
+	if err != nil {
+		o.task.step.runner.cfg.Log.Warn("failed to read the output of a failed task", "task", o.task.key.String(), "err", err)
+	}
+	return stream, err == nil
+}
