@@ -3,7 +3,6 @@ package why
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -251,7 +250,9 @@ func (e *ending) explainNodeFailure(i *job.Interruption) {
 }
 
 func (e *ending) explainOutOfMemory() {
-	c := e.describeFailure(&job.Failure{Node: e.batchNode(), At: e.job.RunEnd(), Signal: job.OOMSignal}, nil)
+	script := *e.script()
+	script.Signal = job.OOMSignal
+	c := e.describeFailure(&script, nil)
 	if step := e.postmortem.Step; step != nil && step.State == job.OutOfMemory {
 		c = e.describeStep(step)
 	}
@@ -259,12 +260,17 @@ func (e *ending) explainOutOfMemory() {
 	e.show(c)
 }
 
-// batchNode returns the node of the batch script, or "" if there is none.
-func (e *ending) batchNode() string {
-	if e.job.Alloc == nil || e.job.Request.Interactive {
-		return ""
+// script returns the end of the batch script, or of the command of an interactive job.
+func (e *ending) script() *job.Failure {
+	j := e.job
+	if e.postmortem.Script != nil {
+		return e.postmortem.Script
 	}
-	return e.job.Alloc.NodeName(e.job.Alloc.BatchNode)
+	f := &job.Failure{At: j.RunEnd(), ExitCode: j.Result.ExitCode, Signal: j.Result.Signal}
+	if j.Alloc != nil && !j.Request.Interactive {
+		f.Node = j.Alloc.NodeName(j.Alloc.BatchNode)
+	}
+	return f
 }
 
 // addRecord adds the facts that every explanation has.
@@ -292,5 +298,4 @@ func (e *ending) addRecord() {
 	if j.IsRequeuing() {
 		e.note("It returns to the queue.")
 	}
-	e.NextSteps = slices.Compact(e.NextSteps)
 }

@@ -65,7 +65,7 @@ func linkOf(script *job.Failure, step *job.FailedStep) link {
 	}
 	own := &script.Finding
 	// srun relays the output of the tasks, so the script's output may end with theirs.
-	isRelayed := own.IsSecondary || step.First != nil && own.Line != "" && own.Line == step.First.Finding.Line
+	isRelayed := own.IsSecondary || step.First != nil && isSameError(own, &step.First.Finding)
 	hasOwnError := own.Line != "" && !isRelayed
 	_, hasCrashed := failure.OfSignal(script.Signal)
 	gap := script.At.Sub(step.End)
@@ -83,13 +83,15 @@ func linkOf(script *job.Failure, step *job.FailedStep) link {
 	return unrelated
 }
 
+// isSameError reports whether a script's finding repeats that of a step. Each task prints its own message of MPI.
+func isSameError(script, step *job.Finding) bool {
+	isFromMPI := script.Worker != nil && script.Worker.Launcher == failure.MPIRun
+	return script.Line != "" && script.Line == step.Line || isFromMPI && script.Signature != "" && script.Signature == step.Signature
+}
+
 // explainProgramFailure explains a job whose script or command has failed on healthy nodes.
 func (e *ending) explainProgramFailure() {
-	j := e.job
-	script := e.postmortem.Script
-	if script == nil {
-		script = &job.Failure{Node: e.batchNode(), At: j.RunEnd(), ExitCode: j.Result.ExitCode, Signal: j.Result.Signal}
-	}
+	script := e.script()
 	step := e.postmortem.Step
 	link := linkOf(script, step)
 	c := e.describeFailure(script, nil)
@@ -288,7 +290,7 @@ func (e *ending) show(c *culprit) {
 		e.FirstFailure.Rank = new(w.Rank)
 	}
 	if f.IsStopped {
-		e.note("%s was still running after that error.", capitalize(c.subject))
+		e.note("%s had reported that error before it was stopped.", capitalize(c.subject))
 	} else {
 		e.note("%s %s at %s.", capitalize(c.subject), describeExit(code, signal), e.format.date(f.At))
 	}
@@ -330,7 +332,7 @@ func (e *ending) showOtherTasks(f *job.Failure) {
 func (e *ending) showOutput(c *culprit) {
 	finding := &c.failure.Finding
 	if finding.Earlier != "" {
-		e.note("Its output has an earlier error, after which it went on: %s.", failure.Lookup(finding.Earlier, nil).Title)
+		e.note("Its output has an earlier error, which may be unrelated: %s.", failure.Lookup(finding.Earlier, nil).Title)
 	}
 	switch {
 	case finding.IsUnread:
@@ -338,8 +340,8 @@ func (e *ending) showOutput(c *culprit) {
 	case len(finding.Excerpt) == 0:
 	case e.reader.MayReadOutput:
 		e.Output = finding.Excerpt
-		if finding.Line != "" {
-			e.note("Its last error was: %s", strings.TrimSpace(finding.Line))
+		if !strings.HasSuffix(e.Output[len(e.Output)-1], finding.Line) {
+			e.note("The error is: %s", strings.TrimSpace(finding.Line))
 		}
 	default:
 		e.note("Only %s can see its output here.", cmp.Or(e.job.User(), "its owner"))

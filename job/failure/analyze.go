@@ -282,6 +282,8 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 	switch {
 	case exit.IsStopped:
 		return isLast && (!w.isReaction || s.Name == mpiAbort), true
+	case w.lines[m.at].role == boxed: // mpirun has statuses of its own
+		return isLast, true
 	case exit.Signal != 0 && exit.Signal != sigAbrt: // no program ends itself with these
 		return false, false
 	case slices.Contains(statuses, status), statuses == nil && status == 1:

@@ -17,6 +17,7 @@ type launcherReport struct {
 	signature string // what the report itself says about the first worker; may be ""
 	output    window // what the workers wrote before the report
 	end       int    // index of the first line after the report
+	hasKilled bool   // it has sent SIGKILL to workers that ignored its SIGTERM
 	isLikely  bool   // the script went on afterwards
 }
 
@@ -87,6 +88,7 @@ func findTorchrunReport(lines []line) *launcherReport {
 		end = max(lastIndex(lines[:header], func(body string) bool { return strings.Contains(body, tracebackHeader) }), 0)
 	}
 	r.output.lines = lines[lastIndex(lines[:end], isRoundEnd)+1 : end]
+	r.hasKilled = lastIndex(r.output.lines, func(body string) bool { return strings.Contains(body, "Unable to shutdown process") }) >= 0
 	return r
 }
 
@@ -170,7 +172,7 @@ func (a *Analyzer) explainReport(r *launcherReport, others []window) job.Finding
 	}
 	var first *job.Failure
 	for i, w := range workers {
-		f := &job.Failure{At: job.Time(i), ExitCode: w.ExitCode, Signal: w.Signal, IsStopped: i > 0 && (w.Signal == sigTerm || w.Signal == sigKill)}
+		f := &job.Failure{At: job.Time(i), ExitCode: w.ExitCode, Signal: w.Signal, IsStopped: i > 0 && (w.Signal == sigTerm || w.Signal == sigKill && r.hasKilled)}
 		f.Finding = a.scan(window{lines: byRank[int(w.Rank)]}, Exit{Code: w.ExitCode, Signal: w.Signal, IsStopped: f.IsStopped})
 		if f.IsStopped {
 			w.Signal = 0

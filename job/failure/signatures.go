@@ -67,7 +67,7 @@ var errnoStatuses = []uint32{1, 2, 128 + sigAbrt}
 func crash(signal uint8, name, title, phrase, shellWords, advice string) Signature {
 	return Signature{
 		Name: name, Title: title, Phrase: phrase, Advice: advice, signal: signal,
-		pattern: `(^|: +\d+ )` + shellWords + `\b`, statuses: []uint32{128 + uint32(signal)}, needsStatus: true,
+		pattern: `(^|: +\d+ )` + shellWords, statuses: []uint32{128 + uint32(signal)}, needsStatus: true,
 	}
 }
 

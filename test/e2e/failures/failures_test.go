@@ -24,9 +24,9 @@ for i in $(seq 40); do echo "frame #$i: c10d::ProcessGroupNCCL::watchdogHandler(
 ulimit -c 0; kill -ABRT $$'`
 
 var shellKinds = []kind{
-	{name: "one rank among victims", options: "-N2 -n16", script: cascade,
+	{name: "one rank among victims", options: "-N2 --ntasks-per-node=8", script: cascade,
 		cause: "cuda_out_of_memory", culprit: "task 11 of step 0 on n2", text: "15 other tasks then failed because of it"},
-	{name: "tasks write their own files", options: "-N2 -n16", script: strings.Replace(cascade, "srun", "srun -o task-%j-%t.out", 1),
+	{name: "tasks write their own files", options: "-N2 --ntasks-per-node=8", script: strings.Replace(cascade, "srun", "srun -o task-%j-%t.out", 1),
 		cause: "cuda_out_of_memory", culprit: "task 11 of step 0 on n2", text: "Tried to allocate"},
 	{name: "kill on bad exit", options: "-N2 -n4", script: `srun -K bash -c '[ $SLURM_PROCID = 2 ] && exit 7; exec sleep 60'`,
 		cause: "unknown", culprit: "task 2 of step 0", text: "exited with code 7"},
@@ -134,7 +134,7 @@ func TestFailedJobs(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.write(t, "purge.toml", s.MustRun(dir, "muster", "conf", "show")+"\n[timers]\nmin_job_age = \"2s\"\n")
-		s.MustRun(dir, "muster", "conf", "apply", "--yes", "purge.toml")
+		s.MustRun(dir, "muster", "conf", "apply", "--force", "purge.toml")
 		if !poll.Happens(2*time.Minute, func() bool { return s.Run(t.Context(), dir, "", "scontrol", "show", "job", id).Code != 0 }) {
 			t.Fatal("the job was not purged")
 		}

@@ -17,10 +17,7 @@ type expectedFailure struct {
 	reason  string
 }
 
-var expectedFailures = []expectedFailure{
-	{53, check.UnexplainedEnd, "bug,exceeds-memory,hangs", "",
-		"muster why gives only the state of a job that has ended."},
-}
+var expectedFailures = []expectedFailure{}
 
 // matches reports whether the fault explains a violation by a job with the given entries.
 func (f *expectedFailure) matches(v check.Violation, entries []string) bool {

@@ -126,18 +126,21 @@ var options = []*entry{
 
 var programs = []*entry{
 	{name: "succeeds"},
-	{name: "bug", cause: `(?i)(status|code) 3\b`,
+	{name: "bug", cause: `^Job \S+ failed for an unknown reason: .* exited with code 3\.`,
 		state:  func(combination) string { return "FAILED" },
 		script: `finish() { note finished; exit 3; }`},
-	{name: "exceeds-memory", options: "--mem=100M", refuses: allMemory, cause: `(?i)memory`,
+	{name: "exceeds-gpu-memory", cause: `^Job \S+ failed[:,] .* ran out of GPU memory`,
+		state:  func(combination) string { return "FAILED" },
+		script: `finish() { note finished; echo 'torch.OutOfMemoryError: CUDA out of memory.' >&2; exit 1; }`},
+	{name: "exceeds-memory", options: "--mem=100M", refuses: allMemory, cause: `^Job \S+ .* exceeded (the|its) memory limit`,
 		state:  func(c combination) string { return either(c.has(hasSteps), "FAILED", "OUT_OF_MEMORY") }, // a script outlives its step
 		script: `finish() { note finished; printf -v waste %400000000s ''; exit 0; }`},
-	{name: "exceeds-time", options: "--time=1", has: endsLate, cause: `(?i)time.?(out|limit)`,
+	{name: "exceeds-time", options: "--time=1", has: endsLate, cause: `^Job \S+ reached its time limit of 1 minute\.`,
 		state: func(c combination) string { return either(c.has(checkpoints), "COMPLETED", "TIMEOUT") },
 		script: `work() { echo working; [ -z "$late" ] && ((SLURM_JOB_END_TIME - EPOCHSECONDS < 15)) && late=1 && note finished; }
 on_warning() { note warned; [ -n "$late" ] && : >"$mark.saved"; exit 75; }
 [ -e "$mark.saved" ] || finish() { :; }`},
-	{name: "hangs", options: hangOption, has: hangTraits | endsLate, cause: `(?i)hung|hang`,
+	{name: "hangs", options: hangOption, has: hangTraits | endsLate, cause: `^Job \S+ hung: `,
 		state: func(c combination) string { return either(c.has(final) && !c.has(inPlace), "FAILED", "COMPLETED") },
 		script: `# If the job may recover, it hangs only once. Otherwise a preemption must not cure it.
 [ $state = COMPLETED -a -e "$mark.hung" ] || finish() { note finished; : >"$mark.hung"; while sleep 0.5; do note beat; done; }`},

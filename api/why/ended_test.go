@@ -1,0 +1,103 @@
+package why
+
+import (
+	"strings"
+	"testing"
+
+	"muster/api"
+	"muster/job"
+)
+
+const endTime = job.Time(1_700_000_000_000)
+
+func endedJob(state job.State, change func(*job.Job)) *job.Job {
+	j := &job.Job{
+		ID: 7, State: state, Owner: &job.Owner{UID: 1000, User: "anna"}, Request: &job.Request{}, Postmortem: &job.Postmortem{},
+		Alloc: &job.Allocation{BatchNode: 1, Nodes: []job.Share{{Node: 1, Name: "n1", MemoryMB: 100}}},
+		Times: job.Times{Start: endTime - 60_000, End: endTime, LimitEnd: endTime, Limit: 1},
+	}
+	if change != nil {
+		change(j)
+	}
+	return j
+}
+
+// afterStep makes the script exit with a code, the given number of seconds after a step has failed with code 1.
+func afterStep(code uint32, seconds job.Time, isFollowed bool) func(*job.Job) {
+	return func(j *job.Job) {
+		end := endTime - seconds*1000
+		first := &job.Failure{Task: 3, Node: "n1", At: end, ExitCode: 1, Finding: job.Finding{Signature: "disk_full", Line: "secret", Excerpt: []string{"secret"}}}
+		j.Result.ExitCode = code
+		j.Postmortem.Step = &job.FailedStep{State: job.Failed, End: end, Status: 1, IsFollowed: isFollowed, First: first}
+	}
+}
+
+func TestEnded(t *testing.T) {
+	const fullDisk = "task 3 of step 0 on n1 wrote to a full disk."
+	for _, c := range []struct {
+		state       job.State
+		change      func(*job.Job)
+		cause, want string
+	}{
+		{job.Completed, nil, "completed", "completed."},
+		{job.Failed, afterStep(1, 0, false), "disk_full", "failed: " + fullDisk},
+		{job.Failed, afterStep(1, 600, false), "disk_full", "failed, probably because " + fullDisk},
+		{job.Failed, afterStep(9, 1, false), "disk_full", "failed, probably because " + fullDisk},
+		{job.Failed, afterStep(9, 600, false), "unknown", "failed for an unknown reason: its script on n1 exited with code 9."},
+		{job.Failed, afterStep(1, 1, true), "unknown", "failed for an unknown reason: its script on n1 exited with code 1."},
+		{job.OutOfMemory, nil, "out_of_memory", "ran out of memory: its script on n1 exceeded the memory limit of 100 MiB for that node."},
+		{job.Timeout, nil, "time_limit", "reached its time limit of 1 minute."},
+		{job.Timeout, afterStep(0, 30, false), "time_limit", "reached its time limit of 1 minute."},
+		{job.Timeout, func(j *job.Job) {
+			j.Alloc.Reservation = "class"
+			j.Alloc.ReservationEnd = endTime
+		}, "reservation_ended", "was stopped at the end of reservation class."},
+		{job.Cancelled, func(j *job.Job) {
+			j.Result = job.Result{UserCancelled: true, CancelledByUser: "root"}
+		}, "canceled", "was canceled by root."},
+		{job.Cancelled, func(j *job.Job) {
+			j.Result = job.Result{UserCancelled: true, SystemComment: "PrologSlurmctld failed"}
+			j.Postmortem.Verdict = job.VerdictControllerProlog
+		}, "prolog_failed", "could not start: PrologSlurmctld failed."},
+		{job.Cancelled, func(j *job.Job) {
+			j.Alloc = nil
+			j.Reason = job.ReasonDependencyNeverSatisfied
+		}, "dependency", "was canceled, because its dependency can never be satisfied."},
+		{job.Preempted, func(j *job.Job) {
+			j.Preemption = &job.Preemption{Cause: job.PreemptedToReclaim}
+		}, "preempted", "was preempted for another job, which reclaimed borrowed resources."},
+		{job.NodeFail, func(j *job.Job) { // what the program printed is then an effect
+			afterStep(1, 0, false)(j)
+			j.Postmortem.Interruption = &job.Interruption{Cause: job.CauseHealthCheck, Node: "n1", Evidence: "gpu0: Xid 79"}
+		}, "node_failure", "was ended by the failure of n1: gpu0: Xid 79."},
+		{job.Failed, func(j *job.Job) {
+			j.Request.Signal.Number = 10
+			j.Result.Signal = 10
+		}, "unhandled_signal", "failed: its script on n1 did not handle the SIGUSR1 that --signal requests."},
+	} {
+		j := endedJob(c.state, c.change)
+		s := Ended(j, &Reader{JobID: "7"})
+		if cause, title := CauseOf(j); s.Cause != c.cause || s.Sentence != "Job 7 "+c.want || cause != s.Cause || title != s.Title {
+			t.Errorf("got %s (%s in a list): %s\nwant %s: Job 7 %s", s.Cause, cause, s.Sentence, c.cause, c.want)
+		}
+	}
+}
+
+func TestEnded_QuotesOutputOnlyToItsReaders(t *testing.T) {
+	for _, mayRead := range []bool{true, false} {
+		s := Ended(endedJob(job.Failed, afterStep(1, 0, false)), &Reader{MayReadOutput: mayRead})
+		if text := Format(&api.WhyReply{Ended: s}); strings.Contains(text, "secret") != mayRead {
+			t.Errorf("may read: %t, got\n%s", mayRead, text)
+		}
+	}
+}
+
+func TestDecisive_PrefersObservedCauseOfComponent(t *testing.T) {
+	component := func(j *job.Job) { j.Het.Leader = 7 }
+	for _, leader := range []job.State{job.Completed, job.Failed} {
+		records := []*job.Job{endedJob(leader, component), endedJob(job.OutOfMemory, component)}
+		if got := Decisive(records); got != records[1] {
+			t.Errorf("with a %s leader: got the %s record", leader, got.State)
+		}
+	}
+}
