@@ -28,7 +28,7 @@ var (
 	// MethodOriginal returns what is needed to submit a job again.
 	MethodOriginal = Method[*OriginalRequest, *Original]{
 		Name: "job.original", ReadOnly: true, Read: ReadLinearizable, OwnerOnly: true, AllowsTokens: true}
-	// MethodWhy explains why a job is pending.
+	// MethodWhy explains a job in any state.
 	MethodWhy = Method[*WhyRequest, *WhyReply]{
 		Name: "job.why", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
 	// MethodTransfers returns the progress of a job's staging.

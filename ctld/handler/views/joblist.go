@@ -112,6 +112,7 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 			arrays.add(row, filter.groups)
 			return
 		}
+		list.All++
 		countJobs(&list.Counts, row.group, 1)
 		if filter.groups&row.group != 0 {
 			pager.add(row)
@@ -138,6 +139,7 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 			add(&row)
 		}
 	}
+	list.All += len(arrays)
 	for _, array := range arrays {
 		for group := runningGroup; group <= cancelledGroup; group <<= 1 {
 			if array.groups&group != 0 {

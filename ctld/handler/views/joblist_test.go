@@ -211,7 +211,7 @@ func TestJobSearch_ArrayIsOneRow(t *testing.T) {
 		}
 	}
 	list := c.search(t, "alice", v1.JobSearch{State: "failed"})
-	if got, want := list.Jobs[1].Tasks, (v1.JobStateCounts{Pending: 10, Completed: 1, Failed: 2}); *got != want || list.Counts.Failed != 3 {
+	if got, want := list.Jobs[1].Tasks, (v1.JobStateCounts{Pending: 10, Completed: 1, Failed: 2}); *got != want || list.Counts.Failed != 3 || list.All != 8 {
 		t.Errorf("got the tasks %+v and the counts %+v, want %+v and 3 failed rows", got, list.Counts, want)
 	}
 }

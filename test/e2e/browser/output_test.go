@@ -133,6 +133,9 @@ func TestOutput(t *testing.T) {
 		p.visit("/jobs/" + id)
 		p.waitForScreen("100000$")
 		t.Logf("the page took %v", time.Since(start))
+		p.fill("search", "77777\n")
+		p.click("77777")
+		p.waitForScreen("77776\n77777\n77778")
 	})
 
 	t.Run("edit and resubmit", func(t *testing.T) {
