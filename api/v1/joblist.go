@@ -31,6 +31,7 @@ type JobSummary struct {
 	TimeLimitMS  int64 `json:"time_limit_ms,omitempty" doc:"Omitted if there is no limit."`
 
 	GPUUtilizationPercent *float64 `json:"gpu_utilization_percent,omitempty" doc:"The mean over the job's GPUs: now if it runs, and over its run time if it has ended. Omitted if it was not measured or is private."`
+	IdleGPUs              uint32   `json:"idle_gpus,omitempty" doc:"The GPUs that a running job has not used for a minute, as in muster top. Omitted if there are none or that is private."`
 	ExitCode              *uint32  `json:"exit_code,omitempty" doc:"Set once a job that started has ended."`
 	Signal                uint8    `json:"signal,omitempty" doc:"The signal that killed the batch script."`
 
@@ -48,9 +49,10 @@ type JobSearch struct {
 	Partition string `json:"partition" query:"partition"`
 	Node      string `json:"node" query:"node" doc:"Only jobs that run or ran on this node."`
 	Reason    string `json:"reason" query:"reason" doc:"Only jobs that are pending for this reason, such as Resources."`
+	Idle      bool   `json:"idle" query:"idle" doc:"Only jobs with idle GPUs."`
 	Since     int64  `json:"since" query:"since" minimum:"0" doc:"Omit jobs that ended before this time."`
 	Until     int64  `json:"until" query:"until" minimum:"0" doc:"Only jobs that ended before this time."`
-	Sort      string `json:"sort" query:"sort" enum:"id,-id,name,-name,user,-user,priority,-priority,submit,-submit,start,-start,end,-end" doc:"A minus sign means descending. By default, running jobs come first (latest start first), then pending jobs (by priority), then finished jobs (latest end first)."`
+	Sort      string `json:"sort" query:"sort" enum:"id,-id,name,-name,user,-user,priority,-priority,submit,-submit,start,-start,end,-end,idle,-idle" doc:"A minus sign means descending. By default, running jobs come first (latest start first), then pending jobs (by priority), then finished jobs (latest end first)."`
 	Limit     int    `json:"limit" query:"limit" minimum:"1" maximum:"500" default:"50"`
 	Cursor    string `json:"cursor" query:"cursor" doc:"The next_cursor of the previous page. The other parameters must be unchanged."`
 }

@@ -124,3 +124,11 @@ func (v *Loads) Job(j *job.Job) api.TopJob {
 	}
 	return row
 }
+
+// IdleGPUs returns the number of GPUs that a job holds but has not used for job.GPUIdleTime.
+func (v *Loads) IdleGPUs(j *job.Job) uint32 {
+	if !j.State.IsActive() || j.Alloc.GPUs() == 0 {
+		return 0
+	}
+	return v.Job(j).Load.GPUs.Idle
+}

@@ -59,7 +59,7 @@ func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Re
 	if err != nil {
 		return nil, err
 	}
-	key := selectionKey{search: *search, isPrivate: !filter.visibility.SeesAll()}
+	key := selectionKey{search: *search, isPrivate: !filter.visibility.SeesAll() || filter.needsIdle() && !filter.usage.SeesAll()}
 	if key.isPrivate || search.Mine {
 		key.caller = api.JobOwner{User: r.Caller.User, UID: r.Caller.UID}
 	}
@@ -109,8 +109,13 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 	}
 	if !list.Older {
 		records := readmodel.NewJobs(core, snap, api.JobResources)
+		loads := readmodel.NewLoads(core, snap)
 		for j := range liveCandidates(snap, filter) {
 			row := newJobRow(j)
+			if filter.needsIdle() && j.State.IsActive() && filter.usage.CanSeeJob(j) {
+				row.idleGPUs = loads.IdleGPUs(j)
+				row.heldGPUs = uint32(j.Alloc.GPUs())
+			}
 			if !j.IsUnlistedTask() && filter.matches(&row) && filter.matchesNode(j) && filter.matchesReason(records, j) {
 				add(&row)
 			}

@@ -69,6 +69,7 @@ type jobRow struct {
 	partition           string   // of the allocation
 	requested           []string // the partitions of a job without an allocation
 	submit, start, end  job.Time // end is 0 until the job has finished
+	idleGPUs, heldGPUs  uint32   // of a running job; set only if jobFilter.needsIdle
 
 	array, hetLeader job.ID
 	task, hetOffset  uint32
@@ -109,6 +110,7 @@ type jobFilter struct {
 	id         slurm.JobSpec   // ID is 0 unless the text is a job ID
 	accounts   map[string]bool // nil matches any account
 	visibility service.Visibility
+	usage      service.Visibility
 	callerUID  uint32
 	isOwnOnly  bool // only the caller's jobs can match
 }
@@ -132,6 +134,7 @@ func newJobFilter(r *service.Request, snap *state.Snapshot, search *v1.JobSearch
 		groups:     groups,
 		text:       strings.ToLower(strings.TrimSpace(search.Text)),
 		visibility: r.Visibility(snap, "jobs"),
+		usage:      r.Visibility(snap, "usage"),
 		callerUID:  r.Caller.UID,
 	}
 	seesOnlyOwn := !f.visibility.SeesAll() && len(snap.Registry().CoordinatedAccounts(r.Caller.User)) == 0
@@ -174,11 +177,17 @@ func (f *jobFilter) matches(row *jobRow) bool {
 		search.User != "" && row.user != search.User,
 		f.accounts != nil && !f.accounts[row.account],
 		search.Partition != "" && row.partition != search.Partition && !slices.Contains(row.requested, search.Partition),
+		search.Idle && row.idleGPUs == 0,
 		isFinished && row.end < job.Time(search.Since),
 		search.Until != 0 && (!isFinished || row.end >= job.Time(search.Until)):
 		return false
 	}
 	return f.text == "" || f.matchesID(row) || strings.Contains(strings.ToLower(row.name), f.text) || strings.Contains(strings.ToLower(row.user), f.text)
+}
+
+// needsIdle reports whether the search filters or sorts by idle GPUs.
+func (f *jobFilter) needsIdle() bool {
+	return f.search.Idle || strings.TrimPrefix(f.search.Sort, "-") == "idle"
 }
 
 // matchesID reports whether the search's text is the ID of the job, or of its array or heterogeneous job.

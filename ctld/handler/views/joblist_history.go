@@ -47,7 +47,7 @@ func newJobHistory(window int) *jobHistory {
 // read returns the rows of the window that begins at a position. The rows must not be modified.
 func (h *jobHistory) read(ctx context.Context, core service.Core, filter *jobFilter, position service.HistoryPosition) (historyRows, error) {
 	search := filter.search
-	if search.Reason != "" {
+	if search.Reason != "" || search.Idle {
 		return historyRows{}, nil
 	}
 	scan := service.HistoryScan{From: job.Time(search.Since), To: job.Time(search.Until), User: filter.historyUser(), After: position, Limit: h.window}

@@ -79,6 +79,9 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 	summary.StartTime = int64(j.Times.Start)
 	summary.ElapsedMS = int64(elapsedTime(j, s.now))
 	summary.GPUUtilizationPercent = s.gpuUtilization(j)
+	if s.usage.CanSeeJob(j) {
+		summary.IdleGPUs = s.loads.IdleGPUs(j)
+	}
 	summary.CanRequeue = j.Request.Requeue && !j.Request.Interactive && !j.Imported && s.snap.Job(j.ID) != nil
 	if j.State.HasEnded() {
 		summary.ExitCode = new(j.Result.ExitCode)

@@ -14,7 +14,7 @@ interface FilterProps {
 const chipNames = ["user", "account", "partition", "node", "reason", "since", "until"];
 
 /** The change that removes every filter except the state. */
-export const clearedFilters = Object.fromEntries([...chipNames, "q", "mine", "period"].map((name) => [name, undefined]));
+export const clearedFilters = Object.fromEntries([...chipNames, "q", "mine", "idle", "period"].map((name) => [name, undefined]));
 
 const minuteMs = 60_000;
 const periods = [
@@ -37,6 +37,9 @@ export function FilterBar({ query, onChange }: FilterProps) {
       <SearchBox text={query.q ?? ""} onSearch={(q) => onChange({ q })} />
       <button class="job-toggle" aria-pressed={isMine} onClick={() => onChange({ mine: isMine ? undefined : "true", user: undefined })}>
         <UserRound size={15} /> Mine
+      </button>
+      <button class="job-toggle" aria-pressed={query.idle === "true"} onClick={() => onChange(query.idle ? { idle: undefined, sort: undefined } : { idle: "true", sort: "-idle" })}>
+        Idle GPUs
       </button>
       <select aria-label="Period" value={query.period ?? ""} onChange={(event) => onChange({ period: event.currentTarget.value, since: undefined, until: undefined })}>
         <option value="">Any time</option>

@@ -15,10 +15,10 @@ type JobList = Schemas["JobList"];
 
 export function JobsView() {
   const [query, setQuery] = useQuery();
-  const { q, state, mine, user, account, partition, node, reason, period, until, sort, cursor } = query;
+  const { q, state, mine, user, account, partition, node, reason, idle, period, until, sort, cursor } = query;
   // The period's start stays fixed, so that a refresh repeats the same request.
   const since = useMemo(() => periodStart(period), [period]) ?? query.since;
-  const resource = useResource<JobList>(withParams("/jobs", { q, state, mine, user, account, partition, node, reason, since, until, sort, cursor }));
+  const resource = useResource<JobList>(withParams("/jobs", { q, state, mine, user, account, partition, node, reason, idle, since, until, sort, cursor }));
   const change: ChangeQuery = (changes) => setQuery({ ...changes, cursor: undefined });
   const isFiltered = Object.keys(clearedFilters).some((name) => query[name]);
 

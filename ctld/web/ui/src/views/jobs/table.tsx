@@ -23,7 +23,7 @@ export function JobTable({ jobs, sort, onChange }: { jobs: Job[]; sort?: string;
     { header: "User", sortKey: "user", cell: (job) => <Lines main={filterBy("user", job.user)} detail={filterBy("account", job.account)} /> },
     { header: "Resources", cell: (job) => <Resources job={job} /> },
     { header: "Run time", sortKey: "start", cell: (job) => <RunTime job={job} /> },
-    { header: "GPU use", layout: "numeric", cell: (job) => <GPUUse job={job} /> },
+    { header: "GPU use", sortKey: "idle", layout: "numeric", cell: (job) => <GPUUse job={job} /> },
     { header: "Submitted", sortKey: "submit", layout: "numeric", cell: (job) => <Time at={job.submit_time} relative /> },
   ];
   // A column cycles through descending, ascending and the default order.
@@ -124,13 +124,10 @@ function RunTime({ job }: { job: Job }) {
   );
 }
 
-/** The utilization in percent below which a running job's GPUs are marked as wasted. */
-const lowUtilization = 10;
-
 function GPUUse({ job }: { job: Job }) {
   const percent = job.gpu_utilization_percent;
   if (percent === undefined) {
     return <span class="muted">{missing}</span>;
   }
-  return percent < lowUtilization && !job.end_time ? <Badge tone="warn">{formatPercent(percent)}</Badge> : <>{formatPercent(percent)}</>;
+  return <Lines main={formatPercent(percent)} detail={job.idle_gpus && <Badge tone="warn">{job.idle_gpus} idle</Badge>} />;
 }
