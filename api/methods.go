@@ -211,6 +211,9 @@ var (
 	// MethodLiveMetrics returns the values that only the leader has, for the metrics of a follower.
 	MethodLiveMetrics = Method[*Empty, *LiveMetrics]{
 		Name: "metrics.live", ReadOnly: true, Read: ReadLive, ControllersOnly: true}
+	// MethodLocalLoadHistory returns the called controller's samples for the chart of the overview.
+	MethodLocalLoadHistory = Method[*Empty, *LoadHistoryReply]{
+		Name: "load.history.of", ReadOnly: true, Read: ReadLocal, ControllersOnly: true}
 	// MethodLogLevel sets the log level of the controllers or of nodes.
 	MethodLogLevel = Method[*LogLevelRequest, *ChangeReply]{
 		Name: "log.level", LeaderOnly: true, ClusterWide: true, AllowsTokens: true}
@@ -261,6 +264,6 @@ var methods = []AnyMethod{
 	MethodAudit, MethodEvents, MethodImport,
 	MethodPing, MethodConfig, MethodConfigure, MethodConfigHistory, MethodControllers, MethodBackup,
 	MethodStats, MethodResetStats, MethodLiveMetrics, MethodLogLevel, MethodLocalLogLevel, MethodLogs,
-	MethodLocalLogs,
+	MethodLocalLogs, MethodLocalLoadHistory,
 	MethodTokens, MethodJoin, MethodRevoke, MethodUserToken, MethodWebLink, MethodWebSession,
 }

@@ -14,3 +14,8 @@ type NodeMemory struct {
 	Node   job.NodeID `wire:"1"`
 	FreeMB uint64     `wire:"2"`
 }
+
+// LoadHistoryReply holds a controller's samples of the cluster's load.
+type LoadHistoryReply struct {
+	Samples []byte `wire:"1"` // encoded by package ctld/loadhistory
+}

@@ -45,6 +45,8 @@ type JobLoad struct {
 	CPUMicroseconds uint64 `wire:"6"`
 	ReadKB          uint64 `wire:"7"`
 	WrittenKB       uint64 `wire:"8"`
+	// GPUUsage is nil if no GPU was measured. It is set only in the load of a single node.
+	GPUUsage *job.GPUUsage `wire:"175"`
 
 	Pace Pace `wire:"130"` // set only in the load of a single node
 }

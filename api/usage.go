@@ -10,6 +10,9 @@ type UsageQuery struct {
 	Sizes    bool        `wire:"3"` // also break usage down by the jobs' CPU count
 	Filter   UsageFilter `wire:"5"`
 	Reserved bool        `wire:"4"` // include the usage and planned end of each reservation
+	// RunningGPUs includes the GPU use of running jobs, which only the leader knows. It needs ReadLive.
+	RunningGPUs bool `wire:"175"`
+	OmitEvents  bool `wire:"176"`
 }
 
 // UsageFilter restricts the jobs counted in UsageReply.Sizes. An empty list matches all jobs.
@@ -37,6 +40,9 @@ type UsageReply struct {
 	Currency    string           `wire:"11"`
 	Sizes       []UsageBySize    `wire:"12"`
 	Partitioned []UsagePartition `wire:"13"`
+	IsPartial   bool             `wire:"175"` // PrivateData hides the usage of other users
+	// SilentJobs counts the running jobs whose GPU use is incomplete because a node is not reporting.
+	SilentJobs uint32 `wire:"176"`
 }
 
 // UsagePartition identifies a user association that is specific to one partition.
@@ -74,6 +80,14 @@ type UsageRow struct {
 	Reservation string        `wire:"6"`
 	Allocated   []UsageAmount `wire:"7"` // resource-seconds; memory in MB-seconds
 	Totals      UsageTotals   `wire:"8"`
+	GPUs        UsageGPUs     `wire:"175"`
+}
+
+// UsageGPUs holds the GPU-seconds within the period that were sampled, used and idle (see job.GPUUsage).
+type UsageGPUs struct {
+	Measured uint64 `wire:"1"`
+	Used     uint64 `wire:"2"`
+	Idle     uint64 `wire:"3"`
 }
 
 // Get returns the allocated resource-seconds of the named resource, or 0.
@@ -108,17 +122,11 @@ type UsageTotals struct {
 	ForResources   uint64 `wire:"10"`
 	ForUnavailable uint64 `wire:"11"`
 	ForLimits      uint64 `wire:"12"`
-
-	// GPU-seconds that were allocated, sampled, used and idle (see job.GPUUsage).
-	GPUHeld     uint64 `wire:"61"`
-	GPUMeasured uint64 `wire:"62"`
-	GPUUsed     uint64 `wire:"63"`
-	GPUIdle     uint64 `wire:"64"`
 }
 
 func (d *UsageTotals) fields() []*uint64 {
 	return []*uint64{&d.Jobs, &d.Failed, &d.Waited, &d.Wall, &d.CPUHeld, &d.CPUUsed, &d.MemHeld, &d.MemUsed,
-		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits, &d.GPUHeld, &d.GPUMeasured, &d.GPUUsed, &d.GPUIdle}
+		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits}
 }
 
 // Add adds the counters of o to d.

@@ -801,6 +801,7 @@ func (j *JobLoad) Code(coder *wire.Coder) {
 	coder.Uint64(7, &j.ReadKB)
 	coder.Uint64(8, &j.WrittenKB)
 	wire.Struct(coder, 130, &j.Pace)
+	wire.Pointer(coder, 175, &j.GPUUsage)
 }
 
 // Code implements wire.Message.
@@ -960,6 +961,11 @@ func (l *LiveMetrics) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &l.Stats)
 	wire.Struct(coder, 2, &l.GPUs)
 	wire.Slice(coder, 3, &l.Nodes)
+}
+
+// Code implements wire.Message.
+func (l *LoadHistoryReply) Code(coder *wire.Coder) {
+	coder.Bytes(1, &l.Samples)
 }
 
 // Code implements wire.Message.
@@ -2082,6 +2088,13 @@ func (u *UsageFilter) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (u *UsageGPUs) Code(coder *wire.Coder) {
+	coder.Uint64(1, &u.Measured)
+	coder.Uint64(2, &u.Used)
+	coder.Uint64(3, &u.Idle)
+}
+
+// Code implements wire.Message.
 func (u *UsagePartition) Code(coder *wire.Coder) {
 	coder.String(1, &u.Account)
 	coder.String(2, &u.User)
@@ -2101,6 +2114,8 @@ func (u *UsageQuery) Code(coder *wire.Coder) {
 	coder.Bool(3, &u.Sizes)
 	coder.Bool(4, &u.Reserved)
 	wire.Struct(coder, 5, &u.Filter)
+	coder.Bool(175, &u.RunningGPUs)
+	coder.Bool(176, &u.OmitEvents)
 }
 
 // Code implements wire.Message.
@@ -2118,6 +2133,8 @@ func (u *UsageReply) Code(coder *wire.Coder) {
 	coder.String(11, &u.Currency)
 	wire.Slice(coder, 12, &u.Sizes)
 	wire.Slice(coder, 13, &u.Partitioned)
+	coder.Bool(175, &u.IsPartial)
+	wire.Uint(coder, 176, &u.SilentJobs)
 }
 
 // Code implements wire.Message.
@@ -2130,6 +2147,7 @@ func (u *UsageRow) Code(coder *wire.Coder) {
 	coder.String(6, &u.Reservation)
 	wire.Slice(coder, 7, &u.Allocated)
 	wire.Struct(coder, 8, &u.Totals)
+	wire.Struct(coder, 175, &u.GPUs)
 }
 
 // Code implements wire.Message.
@@ -2146,10 +2164,6 @@ func (u *UsageTotals) Code(coder *wire.Coder) {
 	coder.Uint64(10, &u.ForResources)
 	coder.Uint64(11, &u.ForUnavailable)
 	coder.Uint64(12, &u.ForLimits)
-	coder.Uint64(61, &u.GPUHeld)
-	coder.Uint64(62, &u.GPUMeasured)
-	coder.Uint64(63, &u.GPUUsed)
-	coder.Uint64(64, &u.GPUIdle)
 }
 
 // Code implements wire.Message.

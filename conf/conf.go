@@ -143,3 +143,12 @@ func syntaxError(name string, err error) error {
 	}
 	return &Error{Name: name, Problems: []Problem{{0, err.Error()}}}
 }
+
+// Values returns the keys and values of a cluster file as nested maps, without validating them or adding defaults.
+func Values(text string) (map[string]any, error) {
+	values := map[string]any{}
+	if _, err := toml.Decode(text, &values); err != nil {
+		return nil, fmt.Errorf("decode cluster file: %w", err)
+	}
+	return values, nil
+}

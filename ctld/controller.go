@@ -276,6 +276,7 @@ func (c *Controller) run(ctx context.Context, listener *rpc.Listener) error {
 	tasks.Go(func() { c.runFollower(ctx) })
 	tasks.Go(func() { checker.Run(ctx) })
 	tasks.Go(func() { c.revocations.Run(ctx, c.store.Snapshot, c.members.Addresses) })
+	tasks.Go(func() { c.guard.Restart(ctx, "load history", c.recordLoad) }) // even without HTTP, because the leader serves the overview
 	start("maintain ledger", func() error { return c.ledger.Run(ctx) })
 	start("serve gRPC", func() error { return c.serveGRPC(ctx, listener) })
 	start("serve join requests", func() error { return joins.Serve(ctx, listener.Join()) })

@@ -26,7 +26,6 @@ func (c *Controller) serveHTTP(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { c.guard.Restart(ctx, "job counters", c.exporter().Run) })
-	tasks.Go(func() { c.guard.Restart(ctx, "load history", c.recordLoad) })
 	cfg := c.webConfig()
 	web.Run(ctx, cfg, web.NewHandler(cfg), c.log)
 }

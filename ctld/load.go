@@ -2,11 +2,15 @@ package ctld
 
 import (
 	"context"
+	"path/filepath"
+	"slices"
+	"sync"
 	"time"
 
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/gateway"
+	"muster/ctld/loadhistory"
 )
 
 // LoadHistory implements service.Core.
@@ -14,15 +18,41 @@ func (c *Controller) LoadHistory(resource string, span time.Duration) v1.LoadHis
 	return c.loadHistory.Read(resource, span)
 }
 
+// ExportLoadHistory implements service.Core.
+func (c *Controller) ExportLoadHistory() []byte { return c.loadHistory.Export() }
+
+// loadHistoryFile is the file in the data directory that holds the load samples.
+const loadHistoryFile = "load-history.json"
+
 // recordLoad samples the cluster's load until ctx is canceled. Followers fetch it from the leader, so that
 // the history survives a failover.
 func (c *Controller) recordLoad(ctx context.Context) {
 	client := &gateway.Client{Caller: api.Caller{User: "root"}, Transport: c.callAuthorized}
-	c.loadHistory.Record(ctx, func(ctx context.Context) (*v1.ClusterLoad, error) {
-		load, err := gateway.View(ctx, client, v1.MethodLoad, &struct{}{})
-		if err != nil {
-			c.log.Debug("failed to sample the cluster's load", "err", err)
-		}
-		return load, err
-	})
+	c.loadHistory.Record(ctx, loadhistory.Sources{
+		Measure: func(ctx context.Context) (*v1.ClusterLoad, error) {
+			return gateway.View(ctx, client, v1.MethodLoad, &struct{}{})
+		},
+		Peers: c.fetchLoadHistories,
+		File:  filepath.Join(c.cfg.Data, loadHistoryFile),
+	}, c.log)
+}
+
+// fetchLoadHistories asks the other controllers at once, so that one that hangs does not use up the time.
+func (c *Controller) fetchLoadHistories(ctx context.Context) (exports [][]byte, isComplete bool) {
+	names := slices.DeleteFunc(slices.Clone(c.peers.Names()), func(name string) bool { return name == c.cfg.Name })
+	exports = make([][]byte, len(names))
+	var calls sync.WaitGroup
+	for i, name := range names {
+		calls.Go(func() {
+			var reply api.LoadHistoryReply
+			if err := callPeer(ctx, c, name, api.MethodLocalLoadHistory, nil, &reply); err != nil {
+				c.log.Debug("failed to fetch the history of the cluster's load", "peer", name, "err", err)
+				return
+			}
+			exports[i] = reply.Samples
+		})
+	}
+	calls.Wait()
+	exports = slices.DeleteFunc(exports, func(data []byte) bool { return data == nil })
+	return exports, len(exports) == len(names)
 }

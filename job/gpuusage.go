@@ -39,6 +39,10 @@ type GPUUsage struct {
 	// MemoryMB is 0 if memory was not measured.
 	PeakMemoryMB uint32 `wire:"7"`
 	MemoryMB     uint32 `wire:"8"`
+	// StillIdleGPUs counts the GPUs that were idle at their last sample, and StillIdleMS is the part of
+	// IdleMS since their last use.
+	StillIdleGPUs uint32 `wire:"175"`
+	StillIdleMS   uint64 `wire:"176"`
 }
 
 // GPUIdleTime is how long, in milliseconds, an allocated GPU must go unused to count as idle.
@@ -60,6 +64,8 @@ func (u *GPUUsage) Plus(other *GPUUsage) *GPUUsage {
 	sum.MeasuredMS += u.MeasuredMS
 	sum.UsedMS += u.UsedMS
 	sum.IdleMS += u.IdleMS
+	sum.StillIdleGPUs += u.StillIdleGPUs
+	sum.StillIdleMS += u.StillIdleMS
 	sum.PeakUtilization = max(sum.PeakUtilization, u.PeakUtilization)
 	if u.PeakMemoryMB > sum.PeakMemoryMB || u.PeakMemoryMB == sum.PeakMemoryMB && u.MemoryMB > sum.MemoryMB {
 		sum.PeakMemoryMB = u.PeakMemoryMB
@@ -73,8 +79,8 @@ func (u *GPUUsage) Plus(other *GPUUsage) *GPUUsage {
 func (u *GPUUsage) IsValid() bool {
 	const maxGPUs = 4096
 	const maxMS = math.MaxUint32 * 1000 // 136 years
-	hasValidCounts := u.GPUs <= maxGPUs && u.UnusedGPUs <= u.GPUs
-	hasValidTimes := u.MeasuredMS <= maxMS && max(u.UsedMS, u.IdleMS) <= u.MeasuredMS
+	hasValidCounts := u.GPUs <= maxGPUs && max(u.UnusedGPUs, u.StillIdleGPUs) <= u.GPUs
+	hasValidTimes := u.MeasuredMS <= maxMS && max(u.UsedMS, u.IdleMS) <= u.MeasuredMS && u.StillIdleMS <= u.IdleMS
 	return hasValidCounts && hasValidTimes && u.PeakUtilization <= 100
 }
 

@@ -243,6 +243,8 @@ func (g *GPUUsage) Code(coder *wire.Coder) {
 	wire.Uint(coder, 6, &g.PeakUtilization)
 	wire.Uint(coder, 7, &g.PeakMemoryMB)
 	wire.Uint(coder, 8, &g.MemoryMB)
+	wire.Uint(coder, 175, &g.StillIdleGPUs)
+	coder.Uint64(176, &g.StillIdleMS)
 }
 
 // Code implements wire.Message.

@@ -7,10 +7,10 @@ import (
 	"os"
 	"time"
 
-	"muster/api"
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/internal/retry"
+	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/noded/hook/sweep"
 	"muster/noded/inventory"
@@ -39,7 +39,7 @@ func (n *Node) hello() (*pb.Hello, []*pb.Report) {
 	h := &pb.Hello{
 		Name: n.cfg.Name, BootId: n.cfg.BootID, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
 		BootTimeMs: inv.BootTime.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
-		Os: system, Arch: arch, Version: cmp.Or(n.cfg.Version, api.SlurmVersion), Inventory: inv.Message(),
+		Os: system, Arch: arch, Version: version.Number, Inventory: inv.Message(),
 		Problem: n.problems.Summary(), Starting: n.prober.IsStarting(), ConfigSerial: n.applied.configSerial, RestoreId: n.attempts.RestoreID(), RunsPreflight: true,
 		Dynamic: n.cfg.Dynamic, NodeParameters: n.cfg.NodeParameters, SentNs: shepherd.SinceBoot(),
 		Running: n.attempts.Present(), Health: wire.Encode(nil, n.checks.Reporter.Report()),

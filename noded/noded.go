@@ -94,8 +94,8 @@ type Config struct {
 	HostRoot  string
 	Addresses []string
 	Port      uint32
-	Version   string // version shown by scontrol show node; "" uses api.SlurmVersion
-	MaxPIDs   uint64 // process limit per job; 0 uses launch.DefaultMaxPIDs
+
+	MaxPIDs uint64 // process limit per job; 0 uses launch.DefaultMaxPIDs
 	// Steps accepts step connections from agents. If it is nil, no steps are served.
 	Steps net.Listener
 	// DialNode connects to another node of a step and returns a function that releases the

@@ -31,7 +31,7 @@ type Node struct {
 	HostName string         `wire:"18"`
 	OS       string         `wire:"19"`
 	Arch     string         `wire:"20"`
-	Version  string         `wire:"21"`
+	Version  string         `wire:"21"` // Muster's, of the node daemon
 	BootID   string         `wire:"22"`
 	Journal  string         `wire:"23"` // ID of noded's on-disk journal
 	BootTime job.Time       `wire:"24"`

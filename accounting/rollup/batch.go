@@ -45,6 +45,7 @@ func (b *Batch) Add(r *accounting.Record) {
 	held := AllocatedTRES(j.Alloc)
 	key := KeyFor(j)
 	consumed := newEnergy(j, from, to)
+	phases := gpuPhases(j, j.Alloc.GPUUsage, 0)
 	for _, g := range Grains() {
 		b.eachPeriod(g, from, to, func(start int64, seconds uint64) {
 			sum := b.totalsFor(Slot{g, start, key})
@@ -54,6 +55,11 @@ func (b *Batch) Add(r *accounting.Record) {
 		b.eachPeriod(g, consumed.from, consumed.to, func(start int64, seconds uint64) {
 			consumed.add(&b.totalsFor(Slot{g, start, key}).Allocated, start, seconds)
 		})
+		for _, p := range phases {
+			b.eachPeriod(g, p.from, p.to, func(start int64, seconds uint64) {
+				b.totalsFor(Slot{g, start, key}).GPUs.add(p.during(max(start, p.from), seconds))
+			})
+		}
 		done := &Totals{Finished: StatsFor(j)}
 		b.totalsFor(Slot{g, b.Calendar.Start(g, j.Times.End.Unix()), key}).Add(done)
 	}

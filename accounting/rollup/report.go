@@ -126,6 +126,9 @@ func (r *Report) addJob(j *job.Job, now int64) {
 		consumed.add(&r.hours.hourTotals(start).Allocated, max(start, first), seconds)
 	})
 	r.AddJobTotals(j, now)
+	if !j.Alloc.HoldsNodes() {
+		r.AddGPUUsage(j, j.Alloc.GPUUsage, now)
+	}
 }
 
 // AddJobTotals adds a job that has or had an allocation to Totals only, leaving the cluster totals
@@ -146,6 +149,16 @@ func (r *Report) AddJobTotals(j *job.Job, now int64) {
 	}
 	if len(sum.Allocated) > 0 || sum.Finished.Jobs > 0 {
 		r.TotalsFor(KeyFor(j)).Add(sum)
+	}
+}
+
+// AddGPUUsage adds the part of a GPU summary, which may be nil, that falls in the range. Add does so for
+// attempts that have released their nodes; the summaries of the others are not in their records yet.
+func (r *Report) AddGPUUsage(j *job.Job, usage *job.GPUUsage, now int64) {
+	for _, p := range gpuPhases(j, usage, now) {
+		if from, to := r.clip(p.from, p.to); from < to {
+			r.TotalsFor(KeyFor(j)).GPUs.add(p.during(from, uint64(to-from)))
+		}
 	}
 }
 

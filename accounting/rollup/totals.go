@@ -36,8 +36,22 @@ type Totals struct {
 	Finished  JobStats            `wire:"2"` // attempts that ended in the period
 	// Started and AlreadyRunning count the attempts that ran for at least a second in the period:
 	// those that started in it and those that started earlier. A resize starts a new attempt.
-	Started        uint64 `wire:"3"`
-	AlreadyRunning uint64 `wire:"4"`
+	Started        uint64  `wire:"3"`
+	AlreadyRunning uint64  `wire:"4"`
+	GPUs           GPUTime `wire:"175"`
+}
+
+// GPUTime holds the GPU-seconds of a period that were sampled, used and idle (see job.GPUUsage).
+type GPUTime struct {
+	Measured uint64 `wire:"1"`
+	Used     uint64 `wire:"2"`
+	Idle     uint64 `wire:"3"`
+}
+
+func (t *GPUTime) add(o GPUTime) {
+	t.Measured += o.Measured
+	t.Used += o.Used
+	t.Idle += o.Idle
 }
 
 // JobStats summarizes finished attempts over their whole lifetime.
@@ -59,17 +73,11 @@ type JobStats struct {
 	ForResources   uint64 `wire:"10"`
 	ForUnavailable uint64 `wire:"11"`
 	ForLimits      uint64 `wire:"12"`
-
-	// GPU-seconds that were allocated, sampled, used and idle (see job.GPUUsage).
-	GPUHeld     uint64 `wire:"61"`
-	GPUMeasured uint64 `wire:"62"`
-	GPUUsed     uint64 `wire:"63"`
-	GPUIdle     uint64 `wire:"64"`
 }
 
 func (d *JobStats) fields() []*uint64 {
 	return []*uint64{&d.Jobs, &d.Failed, &d.Waited, &d.Wall, &d.CPUHeld, &d.CPUUsed, &d.MemHeld, &d.MemUsed,
-		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits, &d.GPUHeld, &d.GPUMeasured, &d.GPUUsed, &d.GPUIdle}
+		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits}
 }
 
 // Add adds o to s.
@@ -80,6 +88,7 @@ func (s *Totals) Add(o *Totals) {
 	for i := range dst {
 		*dst[i] += *src[i]
 	}
+	s.GPUs.add(o.GPUs)
 	s.Started += o.Started
 	s.AlreadyRunning += o.AlreadyRunning
 }
@@ -96,6 +105,7 @@ func (s *Totals) countAttempt(started bool) {
 // negated returns totals that cancel s when added.
 func (s *Totals) negated() *Totals {
 	out := &Totals{Allocated: negateTRES(s.Allocated), Finished: s.Finished, Started: -s.Started, AlreadyRunning: -s.AlreadyRunning}
+	out.GPUs = GPUTime{Measured: -s.GPUs.Measured, Used: -s.GPUs.Used, Idle: -s.GPUs.Idle}
 	for _, v := range out.Finished.fields() {
 		*v = -*v
 	}
@@ -112,7 +122,7 @@ func negateTRES(l accounting.TRESList) accounting.TRESList {
 
 // IsZero reports whether all counters are zero.
 func (s *Totals) IsZero() bool {
-	if s.Finished != (JobStats{}) || s.Started != 0 || s.AlreadyRunning != 0 {
+	if s.Finished != (JobStats{}) || s.GPUs != (GPUTime{}) || s.Started != 0 || s.AlreadyRunning != 0 {
 		return false
 	}
 	return !slices.ContainsFunc(s.Allocated, func(a accounting.TRESCount) bool { return a.Count != 0 })
@@ -188,12 +198,6 @@ func StatsFor(j *job.Job) JobStats {
 	cpu, mem := MeasuredUsage(j)
 	d.CPUUsed = cpu / 1_000_000
 	d.MemUsed = d.Wall * mem
-	d.GPUHeld = d.Wall * j.Alloc.GPUs()
-	if u := j.Alloc.GPUUsage; u != nil && j.Flags&job.Resizing == 0 { // the last record covers all sizes
-		d.GPUMeasured = (u.MeasuredMS + 500) / 1000
-		d.GPUUsed = (u.UsedMS + 500) / 1000
-		d.GPUIdle = (u.IdleMS + 500) / 1000
-	}
 	return d
 }
 

@@ -18,6 +18,13 @@ func (c *ClusterTotals) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (g *GPUTime) Code(coder *wire.Coder) {
+	coder.Uint64(1, &g.Measured)
+	coder.Uint64(2, &g.Used)
+	coder.Uint64(3, &g.Idle)
+}
+
+// Code implements wire.Message.
 func (j *JobStats) Code(coder *wire.Coder) {
 	coder.Uint64(1, &j.Jobs)
 	coder.Uint64(2, &j.Failed)
@@ -31,10 +38,6 @@ func (j *JobStats) Code(coder *wire.Coder) {
 	coder.Uint64(10, &j.ForResources)
 	coder.Uint64(11, &j.ForUnavailable)
 	coder.Uint64(12, &j.ForLimits)
-	coder.Uint64(61, &j.GPUHeld)
-	coder.Uint64(62, &j.GPUMeasured)
-	coder.Uint64(63, &j.GPUUsed)
-	coder.Uint64(64, &j.GPUIdle)
 }
 
 // Code implements wire.Message.
@@ -55,4 +58,5 @@ func (t *Totals) Code(coder *wire.Coder) {
 	wire.Struct(coder, 2, &t.Finished)
 	coder.Uint64(3, &t.Started)
 	coder.Uint64(4, &t.AlreadyRunning)
+	wire.Struct(coder, 175, &t.GPUs)
 }

@@ -1,6 +1,7 @@
 package v1
 
 import (
+	"fmt"
 	"time"
 
 	"muster/job"
@@ -40,6 +41,17 @@ type Incident struct {
 	Job    string `json:"job" doc:"The job as squeue names it, such as 12 or 12_3."`
 	LostMS int64  `json:"lost_ms" doc:"From the fault until the job made progress, resumed or ended, or until now."`
 	IncidentRecord
+}
+
+// IncidentID returns the ID of an Incident.
+func IncidentID(i *job.Incident) string { return fmt.Sprintf("%d-%d", i.Job, i.Number) }
+
+// IncidentJobName returns the Job of an Incident.
+func IncidentJobName(i *job.Incident) string {
+	if i.ArrayID != 0 {
+		return fmt.Sprintf("%d_%d", i.ArrayID, i.Task)
+	}
+	return fmt.Sprintf("%d", i.Job)
 }
 
 // IncidentJob identifies an interrupted job.

@@ -44,7 +44,7 @@ var (
 	// MethodPlan returns the scheduler's plan.
 	MethodPlan = View[PlanQuery, Plan]{Name: "view.plan", Read: api.ReadLinearizable}
 	// MethodTeams returns the teams' quotas and usage.
-	MethodTeams = View[TeamsQuery, Teams]{Name: "view.teams", Read: api.ReadLocal}
+	MethodTeams = View[TeamsQuery, Teams]{Name: "view.teams", Read: api.ReadLive}
 	// MethodIncidents lists incidents.
 	MethodIncidents = View[IncidentFilter, IncidentPage]{Name: "view.incidents", Read: api.ReadLinearizable}
 	// MethodIncident describes one incident.

@@ -139,7 +139,7 @@ type NodeSystem struct {
 	Address        string   `json:"address,omitempty"`
 	OS             string   `json:"os,omitempty"`
 	Arch           string   `json:"arch,omitempty"`
-	Version        string   `json:"version,omitempty" doc:"Of the node's daemon."`
+	Version        string   `json:"version,omitempty" doc:"The version of Muster that the node's daemon runs."`
 	BootTime       int64    `json:"boot_time,omitempty"`
 	Comment        string   `json:"comment,omitempty"`
 }

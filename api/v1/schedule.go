@@ -7,10 +7,12 @@ type PlanQuery struct {
 	Partition      string `json:"partition" query:"partition"`
 	Nodes          string `json:"nodes" query:"nodes" doc:"Such as n[1-4]."`
 	HorizonMinutes int    `json:"horizon_minutes" query:"horizon_minutes" minimum:"0" maximum:"525600" doc:"How far to look ahead. 0 chooses a range that fits most jobs."`
+	From           int64  `json:"from" query:"from" minimum:"0" doc:"The start of the range. Together with to, it replaces horizon_minutes."`
+	To             int64  `json:"to" query:"to" minimum:"0" doc:"The end of the range, at most a year after from."`
 }
 
-// Plan is a Gantt chart of running jobs, planned starts and reservations. Its size is bounded regardless of
-// the size of the cluster.
+// Plan is a Gantt chart of finished and running jobs, planned starts, incidents and reservations. Its size is
+// bounded regardless of the size of the cluster.
 type Plan struct {
 	Now            job.Time          `json:"now"`
 	From           job.Time          `json:"from"`
@@ -24,6 +26,31 @@ type Plan struct {
 	Running        int               `json:"running" doc:"Running and suspended jobs on the selected nodes."`
 	Planned        int               `json:"planned" doc:"Jobs and array tasks with a planned start on the selected nodes."`
 	Unplanned      int               `json:"unplanned" doc:"Pending jobs and array tasks of the partition without a planned start."`
+	Past           PlanPast          `json:"past"`
+}
+
+// PlanPast describes the part of a Plan's range that has passed.
+type PlanPast struct {
+	Finished      int         `json:"finished" doc:"The attempts that ran in the range on the selected nodes, and have ended."`
+	Failed        int         `json:"failed" doc:"Those of them that neither completed nor were canceled."`
+	LatestFailed  []PlanJob   `json:"latest_failed" doc:"The last to end first."`
+	Events        []PlanEvent `json:"events" doc:"The latest to begin first."`
+	OmittedEvents int         `json:"omitted_events" doc:"The number of earlier events that are not listed."`
+	ReadThrough   job.Time    `json:"read_through,omitempty" doc:"Set if the range has too many jobs. Attempts that ended after about this time are missing."`
+	Error         string      `json:"error,omitempty" doc:"Why the history could not be read."`
+}
+
+// PlanEvent is an interruption of a job, a time for which a node was out of service, or a reservation that
+// has ended.
+type PlanEvent struct {
+	Kind     string     `json:"kind" enum:"incident,down,drain,not_responding,maintenance,reservation"`
+	Name     string     `json:"name" doc:"The job of an incident, or the reservation. Otherwise empty."`
+	Incident string     `json:"incident,omitempty" doc:"The ID of an incident."`
+	Nodes    string     `json:"nodes" doc:"Empty if no node is to blame for an incident."`
+	Detail   string     `json:"detail"`
+	Start    job.Time   `json:"start"`
+	End      job.Time   `json:"end" doc:"About now if it has not ended."`
+	Spans    []PlanSpan `json:"spans"`
 }
 
 // PlanRow is a node, or a group of nodes if there are too many for a row each.
@@ -36,7 +63,7 @@ type PlanRow struct {
 	State       string `json:"state,omitempty" enum:"down,drain,unavailable" doc:"Why a single node is unavailable."`
 	Reason      string `json:"reason,omitempty"`
 	// The loads are empty if every job in the row has its own bar.
-	RunningLoad []int `json:"running_load_percent" doc:"The share of the row that running jobs without a bar use, in equal steps over the range, rounded up."`
+	RunningLoad []int `json:"running_load_percent" doc:"The share of the row that running and finished jobs without a bar use, in equal steps over the range, rounded up."`
 	PlannedLoad []int `json:"planned_load_percent" doc:"The same for planned jobs."`
 }
 
@@ -47,16 +74,18 @@ type PlanSpan struct {
 	Bottom float64 `json:"bottom"`
 }
 
-// PlanJob is a running job or a planned start. If private_data hides the job, only its state, times and
-// spans are set.
+// PlanJob is a finished attempt, a running job or a planned start. If private_data hides the job, only its
+// state, times and spans are set.
 type PlanJob struct {
 	ID        string     `json:"id,omitempty" doc:"As squeue names the job, such as 12 or 12_3."`
 	Name      string     `json:"name,omitempty"`
 	User      string     `json:"user,omitempty"`
 	Account   string     `json:"account,omitempty"`
-	State     string     `json:"state" enum:"running,suspended,planned"`
-	Start     job.Time   `json:"start"`
-	End       job.Time   `json:"end,omitempty" doc:"When the time limit expires. Absent if that is unknown or there is no limit."`
+	State     string     `json:"state" enum:"running,suspended,planned,finished"`
+	Outcome   string     `json:"outcome,omitempty" doc:"The state of a finished attempt, as sacct prints it."`
+	Failed    bool       `json:"failed,omitempty" doc:"The attempt has finished, but neither completed nor was canceled."`
+	Start     job.Time   `json:"start" doc:"After a resize or a restart in place, the time of that."`
+	End       job.Time   `json:"end,omitempty" doc:"When the attempt ended, or when the time limit expires. Absent if that is unknown or there is no limit."`
 	NodeCount int        `json:"node_count,omitempty"`
 	Nodes     string     `json:"nodes,omitempty" doc:"Absent for a job with more than 32 nodes."`
 	CPUs      uint64     `json:"cpus,omitempty"`

@@ -44,6 +44,7 @@ type TeamUser struct {
 // TeamUsage holds the figures that accounts and users have in common.
 type TeamUsage struct {
 	Used       uint64         `json:"used" doc:"Allocated to running jobs. For an account and a TRES with guarantees, what counts against those."`
+	IdleGPUs   *uint32        `json:"idle_gpus,omitempty" doc:"The GPUs that running jobs have not used for a minute, as in muster top. Omitted if jobs or usage are private."`
 	Jobs       *TeamJobs      `json:"jobs,omitempty" doc:"Omitted if the jobs are private."`
 	FairShare  *TeamFairShare `json:"fair_share,omitempty" doc:"Omitted for root and with Fairshare=parent."`
 	HoursByDay []float64      `json:"hours_by_day" doc:"The allocated TRES-hours on each of the days. Empty if they are private."`

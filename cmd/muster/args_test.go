@@ -77,3 +77,48 @@ func TestCommandsAndFlagsHaveDescriptions(t *testing.T) {
 	}
 	check("muster", newApp().Commands)
 }
+
+// notQueries lists the commands that need no --json, because they change something or print a file for
+// another program.
+var notQueries = []string{
+	"adopt", "backup", "cache warm", "certs init", "certs issue", "certs revoke", "completion",
+	"conf apply", "conf import", "conf init", "conf undo",
+	"controllers add", "controllers demote", "controllers recover", "controllers remove", "controllers replace",
+	"controllers skip-entry", "controllers transfer", "dev",
+	"health breaker apply", "health breaker close", "health clear", "health override",
+	"import", "init", "join", "manual", "restore", "token create", "token drop", "web",
+}
+
+func TestEveryQueryHasJSON(t *testing.T) {
+	var check func(parent string, commands []*cli.Command)
+	check = func(parent string, commands []*cli.Command) {
+		for _, command := range commands {
+			name := parent + command.Name
+			if slices.Contains(notQueries, name) {
+				continue
+			}
+			hasJSON := slices.ContainsFunc(command.Flags, func(f cli.Flag) bool { return slices.Contains(f.Names(), "json") })
+			if command.Action != nil && !hasJSON {
+				t.Errorf("muster %s has no --json; add it, or list the command in notQueries", name)
+			}
+			check(name+" ", command.Subcommands)
+		}
+	}
+	check("", newApp().Commands)
+}
+
+func TestHelp_BeginsWithUsers(t *testing.T) {
+	help := appHelp(newApp(), commandGroups(), 80)
+	rest := help
+	for _, want := range []string{"sbatch", "For users", "  why ", "For operators", "For administrators", "  adopt "} {
+		var found bool
+		if _, rest, found = strings.Cut(rest, want); !found {
+			t.Fatalf("%q is missing or out of order:\n%s", want, help)
+		}
+	}
+	for line := range strings.SplitSeq(help, "\n") {
+		if len(line) > 80 {
+			t.Errorf("%q does not fit 80 columns", line)
+		}
+	}
+}

@@ -15,7 +15,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"text/tabwriter"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -24,6 +23,7 @@ import (
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/nss"
+	"muster/internal/table"
 )
 
 // Kinds of cache entries; see api.CacheEntry.
@@ -233,17 +233,17 @@ func showCacheEntries(c *cli.Context, method api.Method[*api.CacheRequest, *api.
 
 // writeCacheTable prints entries. unusedState is the state of the entries that are not in use.
 func writeCacheTable(w io.Writer, rows []cacheRow, unusedState string) error {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NODE\tUSER\tKIND\tSIZE\tLAST USE\tSTATE\tLABEL")
+	t := table.NewWriter(w, 1)
+	fmt.Fprintln(t, "NODE\tUSER\tKIND\tSIZE\tLAST USE\tSTATE\tLABEL")
 	for _, r := range rows {
 		state := unusedState
 		if r.InUse {
 			state = "in-use"
 		}
 		lastUse := r.LastUse.Local().Format("2006-01-02T15:04:05")
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Node, r.User, r.Kind, formatBytes(r.Bytes), lastUse, state, r.Label)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Node, r.User, r.Kind, formatBytes(r.Bytes), lastUse, state, r.Label)
 	}
-	return table.Flush()
+	return t.Flush()
 }
 
 // formatBytes formats a size with a binary unit, such as 1.5G.

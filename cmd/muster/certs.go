@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/cmd/muster/cmdline"
+	"muster/internal/table"
 	"muster/internal/timezone"
 	"muster/job"
 )
@@ -64,7 +65,8 @@ func certsCommand() *cli.Command {
 			{
 				Name:        "revoked",
 				Usage:       "list the hosts and users whose certificates or tokens were revoked",
-				UsageText:   "muster certs revoked",
+				UsageText:   "muster certs revoked [--json]",
+				Flags:       []cli.Flag{cmdline.JSONFlag()},
 				Description: "Certificates and tokens issued after the listed time are valid. muster audit shows which hosts have joined.",
 				Action:      listRevoked,
 			},
@@ -170,10 +172,12 @@ func printRevocation(p *linePrinter, req *api.RevokeRequest, reply *api.RevokeRe
 	} else {
 		p.printf("These jobs were submitted through %s and can still run. To hold them, repeat the command with --hold.", req.Name)
 	}
-	p.printf("%-10s %-12s %-10s %-16s %s", "JOBID", "USER", "STATE", "CRONTAB", "NAME")
+	t := table.NewWriter(p.out, 1)
+	t.Row("JOBID", "USER", "STATE", "CRONTAB", "NAME")
 	for _, j := range reply.Jobs {
-		p.printf("%-10d %-12s %-10s %-16s %s", j.ID, printable(j.User), j.State, printable(cmp.Or(j.Cron, "-")), printable(j.Name))
+		t.Row(fmt.Sprint(j.ID), printable(j.User), fmt.Sprint(j.State), printable(cmp.Or(j.Cron, "-")), printable(j.Name))
 	}
+	p.err = cmp.Or(p.err, t.Flush())
 	if reply.MoreJobs > 0 {
 		p.printf("and %d more", reply.MoreJobs)
 	}
@@ -188,10 +192,22 @@ func listRevoked(c *cli.Context) error {
 		return err
 	}
 	zone := timezone.LoadOrUTC(reply.Zone)
-	p := &linePrinter{out: c.App.Writer}
-	p.printf("%-10s %-16s %s", "ROLE", "NAME", "REVOKED")
-	for _, r := range reply.Revocations {
-		p.printf("%-10s %-16s %s", r.Role, printable(r.Name), r.Through.Std().In(zone).Format("2006-01-02T15:04:05"))
+	if c.Bool("json") {
+		type revocation struct {
+			Role    string    `json:"role"`
+			Name    string    `json:"name"`
+			Revoked time.Time `json:"revoked"`
+		}
+		list := []revocation{}
+		for _, r := range reply.Revocations {
+			list = append(list, revocation{r.Role, r.Name, r.Through.Std().In(zone)})
+		}
+		return cmdline.PrintJSON(c, list)
 	}
-	return p.err
+	t := table.NewWriter(c.App.Writer, 2)
+	t.Row("ROLE", "NAME", "REVOKED")
+	for _, r := range reply.Revocations {
+		t.Row(r.Role, printable(r.Name), r.Through.Std().In(zone).Format("2006-01-02T15:04:05"))
+	}
+	return t.Flush()
 }

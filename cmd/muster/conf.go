@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
@@ -41,14 +42,15 @@ func confCommand() *cli.Command {
 			{
 				Name:      "check",
 				Usage:     "validate a cluster file and report all its problems",
-				UsageText: "muster conf check FILE",
+				UsageText: "muster conf check FILE [--json]",
+				Flags:     []cli.Flag{cmdline.JSONFlag()},
 				Action:    confCheck,
 			},
 			{
 				Name:      "show",
 				Usage:     "print the cluster file that is in effect, or the default value of every key",
-				UsageText: "muster conf show [--defaults]",
-				Flags:     []cli.Flag{&cli.BoolFlag{Name: "defaults", Usage: "print the defaults instead; needs no cluster"}},
+				UsageText: "muster conf show [--defaults] [--json]",
+				Flags:     []cli.Flag{&cli.BoolFlag{Name: "defaults", Usage: "print the defaults instead; needs no cluster"}, cmdline.JSONFlag()},
 				Action:    confShow,
 			},
 			confImportCommand(),
@@ -119,6 +121,9 @@ func confCheck(c *cli.Context) error {
 		return err
 	}
 	file, err := conf.Load(c.Args().First())
+	if c.Bool("json") {
+		return errors.Join(err, cmdline.PrintJSON(c, describeCheck(c.Args().First(), file, err)))
+	}
 	if err != nil {
 		return err
 	}
@@ -127,13 +132,36 @@ func confCheck(c *cli.Context) error {
 	return nil
 }
 
+// describeCheck returns the output of muster conf check --json for the results of conf.Load.
+func describeCheck(path string, file *conf.File, err error) map[string]any {
+	if err != nil {
+		return map[string]any{"file": path, "valid": false, "problems": strings.Split(err.Error(), "\n")}
+	}
+	return map[string]any{
+		"file": path, "valid": true, "problems": []string{}, "cluster": file.Cluster.Name,
+		"controllers": len(file.Controllers), "nodes": len(file.Cluster.Nodes), "partitions": len(file.Cluster.Partitions),
+	}
+}
+
+// printClusterFile prints the text of a cluster file or, with --json, its keys and values.
+func printClusterFile(c *cli.Context, text string) error {
+	if !c.Bool("json") {
+		_, err := io.WriteString(c.App.Writer, text)
+		return err
+	}
+	values, err := conf.Values(text)
+	if err != nil {
+		return err
+	}
+	return cmdline.PrintJSON(c, values)
+}
+
 func confShow(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	if c.Bool("defaults") {
-		fmt.Print(conf.Defaults())
-		return nil
+		return printClusterFile(c, conf.Defaults())
 	}
 	var history, current api.ConfigHistoryReply
 	if err := invoke(api.MethodConfigHistory, &api.ConfigHistoryRequest{}, &history); err != nil {
@@ -146,6 +174,5 @@ func confShow(c *cli.Context) error {
 	if err := invoke(api.MethodConfigHistory, request, &current); err != nil {
 		return err
 	}
-	_, err := io.WriteString(c.App.Writer, current.Source)
-	return err
+	return printClusterFile(c, current.Source)
 }

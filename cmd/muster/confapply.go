@@ -5,11 +5,13 @@ import (
 	"io"
 	"os"
 	"strconv"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
 	"muster/cmd/muster/cmdline"
+	"muster/internal/table"
 	"muster/internal/timezone"
 )
 
@@ -20,7 +22,8 @@ func liveConfCommands() []*cli.Command {
 		{
 			Name:      "diff",
 			Usage:     "preview the changes that a cluster file would make to the running cluster, and their effects",
-			UsageText: "muster conf diff FILE",
+			UsageText: "muster conf diff FILE [--json]",
+			Flags:     []cli.Flag{cmdline.JSONFlag()},
 			Action:    confDiff,
 		},
 		{
@@ -40,7 +43,8 @@ func liveConfCommands() []*cli.Command {
 		{
 			Name:      "history",
 			Usage:     "list past configurations and nodes with a stale one, or print one configuration",
-			UsageText: "muster conf history [NUMBER]",
+			UsageText: "muster conf history [NUMBER] [--json]",
+			Flags:     []cli.Flag{cmdline.JSONFlag()},
 			Action:    confHistory,
 		},
 	}
@@ -54,6 +58,12 @@ func confDiff(c *cli.Context) error {
 	var reply api.ConfigureReply
 	if err := invoke(api.MethodConfigure, request, &reply); err != nil {
 		return err
+	}
+	if c.Bool("json") {
+		return cmdline.PrintJSON(c, map[string]any{
+			"current": reply.Serial, "unchanged": reply.Unchanged, "changes": cmdline.List(reply.Changes), "effects": cmdline.List(reply.Effects),
+			"requires_force": cmdline.List(reply.Displaced), "warnings": cmdline.List(reply.Warnings),
+		})
 	}
 	return writePreview(c.App.Writer, &reply)
 }
@@ -157,17 +167,38 @@ func confHistory(c *cli.Context) error {
 		return err
 	}
 	if request.Serial != 0 {
-		_, err := io.WriteString(c.App.Writer, reply.Source)
-		return err
+		return printClusterFile(c, reply.Source)
+	}
+	if c.Bool("json") {
+		return cmdline.PrintJSON(c, describeHistory(&reply))
 	}
 	return writeHistory(c.App.Writer, &reply)
+}
+
+// describeHistory returns the output of muster conf history --json.
+func describeHistory(r *api.ConfigHistoryReply) map[string]any {
+	type configuration struct {
+		Number     uint64    `json:"number"`
+		Since      time.Time `json:"since"`
+		By         string    `json:"by"`
+		Host       string    `json:"host"`
+		RollbackTo uint64    `json:"rollback_to,omitempty"`
+		Forced     bool      `json:"forced"`
+		Current    bool      `json:"current"`
+	}
+	zone := timezone.LoadOrUTC(r.Zone)
+	list := []configuration{}
+	for i, c := range r.Configs {
+		list = append(list, configuration{c.Serial, c.At.Std().In(zone), c.By, c.Host, c.RollbackTo, c.Forced, i == len(r.Configs)-1})
+	}
+	return map[string]any{"configurations": list, "stale_nodes": r.StaleNodes}
 }
 
 // writeHistory prints the list of configurations, with times in the cluster's time zone.
 func writeHistory(out io.Writer, r *api.ConfigHistoryReply) error {
 	zone := timezone.LoadOrUTC(r.Zone)
-	p := &linePrinter{out: out}
-	p.printf("%6s  %-19s  %-16s %s", "NUMBER", "SINCE", "BY", "SOURCE")
+	t := table.NewWriter(out, 1)
+	t.Row("NUMBER", "SINCE", "BY", "SOURCE")
 	for i, c := range r.Configs {
 		source := "file"
 		if c.RollbackTo != 0 {
@@ -183,10 +214,10 @@ func writeHistory(out io.Writer, r *api.ConfigHistoryReply) error {
 		if c.Host != "" && c.Host != c.By {
 			by += "@" + c.Host
 		}
-		p.printf("%6d  %s  %-16s %s", c.Serial, c.At.Std().In(zone).Format("2006-01-02T15:04:05"), by, source)
+		t.Row(fmt.Sprint(c.Serial), c.At.Std().In(zone).Format("2006-01-02T15:04:05"), by, source)
 	}
 	if r.StaleNodes != "" {
-		p.printf("Nodes with a stale configuration (no new jobs until updated): %s", r.StaleNodes)
+		fmt.Fprintln(t, "Nodes with a stale configuration (no new jobs until updated):", r.StaleNodes)
 	}
-	return p.err
+	return t.Flush()
 }

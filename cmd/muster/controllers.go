@@ -12,6 +12,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/muster/cmdline"
+	"muster/internal/table"
 )
 
 func controllersCommand() *cli.Command {
@@ -24,7 +25,8 @@ func controllersCommand() *cli.Command {
 			{
 				Name:      "list",
 				Usage:     "list the controllers with their role, health and Raft index",
-				UsageText: "muster controllers list",
+				UsageText: "muster controllers list [--json]",
+				Flags:     []cli.Flag{cmdline.JSONFlag()},
 				Action:    membershipAction(0, 0, "none", (*membership).runList),
 			},
 			{
@@ -112,25 +114,40 @@ func (m *membership) runList() error {
 	if err := api.MethodPing.Invoke(m.client, nil, &status); err != nil {
 		return err
 	}
-	p := &linePrinter{out: m.out}
-	p.printf("%-16s %-24s %-9s %-7s %s", "NAME", "ADDRESS", "ROLE", "UP", "INDEX")
+	if status.Leader() == "" {
+		defer fmt.Fprintln(m.c.App.ErrWriter, status.Summary())
+	}
+	type controller struct {
+		Name    string `json:"name"`
+		Address string `json:"address"`
+		Role    string `json:"role"`
+		Up      bool   `json:"up"`
+		Index   uint64 `json:"index"`
+	}
+	list := []controller{}
 	for _, r := range status.Controllers {
-		role, up := "follower", "no"
+		role := "follower"
 		switch {
 		case r.Leader:
 			role = "leader"
 		case !r.Voter:
 			role = "non-voter"
 		}
+		list = append(list, controller{r.Name, r.Address, role, r.Up, r.Index})
+	}
+	if m.c.Bool("json") {
+		return cmdline.PrintJSON(m.c, list)
+	}
+	t := table.NewWriter(m.out, 1)
+	t.Row("NAME", "ADDRESS", "ROLE", "UP", "INDEX")
+	for _, r := range list {
+		up := "no"
 		if r.Up {
 			up = "yes"
 		}
-		p.printf("%-16s %-24s %-9s %-7s %d", cmp.Or(r.Name, "?"), r.Address, role, up, r.Index)
+		t.Row(cmp.Or(r.Name, "?"), r.Address, r.Role, up, fmt.Sprint(r.Index))
 	}
-	if status.Leader() == "" {
-		fmt.Fprintln(m.c.App.ErrWriter, status.Summary())
-	}
-	return p.err
+	return t.Flush()
 }
 
 func (m *membership) change(verb, name, address string) error {

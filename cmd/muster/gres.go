@@ -7,12 +7,16 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"muster/cmd/muster/cmdline"
+	"muster/gres"
 	"muster/gres/gpumon"
 	"muster/gres/topo"
+	"muster/internal/table"
 )
 
 func gresCommand() *cli.Command {
@@ -22,9 +26,10 @@ func gresCommand() *cli.Command {
 		Subcommands: []*cli.Command{{
 			Name:      "show",
 			Usage:     "show GPUs, NICs and their interconnect, like nvidia-smi topo -m",
-			UsageText: "muster gres show [--from FILE]",
+			UsageText: "muster gres show [--from FILE] [--json]",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "from", Usage: "read the topology from `FILE` (- for standard input): nvidia-smi topo -m output, an NCCL or RCCL topology file, or hwloc XML"},
+				cmdline.JSONFlag(),
 			},
 			Action: gresShow,
 		}},
@@ -42,7 +47,38 @@ func gresShow(c *cli.Context) error {
 	if m == nil {
 		return errors.New("no GPUs or NICs found on this machine's PCI buses")
 	}
-	return m.Write(c.App.Writer)
+	if c.Bool("json") {
+		return cmdline.PrintJSON(c, describeMachine(m))
+	}
+	if !table.IsTerminal(c.App.Writer) {
+		return m.Write(c.App.Writer) // --from and other programs read the tabs
+	}
+	t := table.NewWriter(c.App.Writer, 1)
+	return errors.Join(m.Write(t), t.Flush())
+}
+
+// describeMachine returns the output of muster gres show --json. The rows and columns of links are the GPUs,
+// followed by the NICs.
+func describeMachine(m *topo.Machine) map[string]any {
+	gpus, nics, links := []map[string]any{}, []map[string]any{}, [][]string{}
+	for i, d := range m.Devices {
+		gpu := map[string]any{"index": d.Index, "type": d.Type, "cores": gres.FormatIndex(d.Cores), "numa": nil}
+		if i < len(m.NUMA) && m.NUMA[i] >= 0 {
+			gpu["numa"] = m.NUMA[i]
+		}
+		gpus = append(gpus, gpu)
+	}
+	for _, nic := range m.NICs {
+		nics = append(nics, map[string]any{"name": nic.Name, "role": nic.Role.String(), "rdma": nic.RDMA})
+	}
+	for row := range slices.Chunk(m.Links, max(1, len(gpus)+len(nics))) {
+		var names []string
+		for _, link := range row {
+			names = append(names, strings.TrimSpace(link.String()))
+		}
+		links = append(links, names)
+	}
+	return map[string]any{"gpus": gpus, "nics": nics, "links": links}
 }
 
 // loadMachine reads a topology from file, or detects this machine's if file is empty.

@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/healthview"
 	"muster/job"
@@ -142,7 +143,8 @@ func breakerCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "breaker",
 		Usage:     "show or override the circuit breakers, which withhold evictions and repairs when a check fails on many nodes",
-		UsageText: "muster health breaker [close | apply [NODES]]",
+		UsageText: "muster health breaker [--json | close | apply [NODES]]",
+		Flags:     []cli.Flag{cmdline.JSONFlag()},
 		Action:    showBreaker,
 		Subcommands: []*cli.Command{
 			{
@@ -168,6 +170,9 @@ func showBreaker(c *cli.Context) error {
 	list, err := queryHealth(&api.HealthQuery{})
 	if err != nil {
 		return err
+	}
+	if c.Bool("json") {
+		return cmdline.PrintJSON(c, v1.NewHealthReport(list).Breaker)
 	}
 	return healthview.WriteBreaker(c.App.Writer, &list.Summary)
 }

@@ -18,6 +18,7 @@ import (
 	"muster/cmd/muster/nodetest"
 	"muster/health"
 	"muster/internal/english"
+	"muster/internal/table"
 	"muster/job"
 )
 
@@ -185,7 +186,7 @@ func (r *testRunner) cancel(ids []job.ID) {
 
 func writeTestReports(w io.Writer, reports []nodetest.Report, asJSON bool) error {
 	if !asJSON {
-		_, err := io.WriteString(w, nodetest.Format(reports))
+		_, err := io.WriteString(w, nodetest.Format(reports, table.Width(w)))
 		return err
 	}
 	encoder := json.NewEncoder(w)

@@ -11,6 +11,7 @@ import (
 	"muster/api/slurm"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/incidentview"
+	"muster/internal/table"
 	"muster/job"
 )
 
@@ -50,7 +51,7 @@ func listIncidents(c *cli.Context) error {
 	case q.Job.ID != 0:
 		_, err = io.WriteString(c.App.Writer, incidentview.Details(&list))
 	default:
-		_, err = io.WriteString(c.App.Writer, incidentview.Table(&list))
+		_, err = io.WriteString(c.App.Writer, incidentview.Table(&list, table.Width(c.App.Writer)))
 	}
 	return err
 }

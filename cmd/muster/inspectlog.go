@@ -27,7 +27,7 @@ func inspectLogCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "inspect-log",
 		Usage: "list the Raft log of a stopped controller, or find the entry that crashes it",
-		UsageText: "muster controllers inspect-log --data DIR [--from INDEX] [--to INDEX] [--replay]\n\n" +
+		UsageText: "muster controllers inspect-log --data DIR [--from INDEX] [--to INDEX] [--replay] [--json]\n\n" +
 			"Prints one line for each command. N is its position in the entry, and TIME is in UTC. With --replay,\n" +
 			"the commands after the newest snapshot are also applied in memory, one at a time, until one panics,\n" +
 			"fails or exceeds a limit. Remove that command with muster controllers skip-entry.",
@@ -38,6 +38,7 @@ func inspectLogCommand() *cli.Command {
 			&cli.BoolFlag{Name: "replay", Usage: "apply the commands in memory and stop at the first that cannot be applied"},
 			&cli.UintFlag{Name: "max-memory", Value: 512, Usage: "with --replay, stop at a command that takes more than `MIB` of memory"},
 			&cli.DurationFlag{Name: "timeout", Value: time.Minute, Usage: "with --replay, stop at a command that takes longer than `TIME`"},
+			&cli.BoolFlag{Name: "json", Usage: "print one JSON object per command"},
 		},
 		Action: func(c *cli.Context) error {
 			if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
@@ -48,6 +49,7 @@ func inspectLogCommand() *cli.Command {
 				To:        c.Uint64("to"),
 				Replay:    c.Bool("replay"),
 				MaxMemory: uint64(c.Uint("max-memory")) << 20,
+				JSON:      c.Bool("json"),
 				Timeout:   c.Duration("timeout"),
 			}
 			if !opts.Replay && (c.IsSet("max-memory") || c.IsSet("timeout")) {

@@ -1,7 +1,6 @@
-// Command muster is the administration tool of a Muster cluster. Its subcommands manage the
-// configuration, controllers, certificates and backups, produce reports, explain pending jobs, and
-// run development clusters and simulations. Each subcommand is defined in the file of the same
-// name.
+// Command muster does what Slurm's commands do not. Its subcommands explain jobs, show usage and health,
+// manage the configuration, controllers, certificates and backups, and run development clusters and
+// simulations. Each subcommand is defined in the file of the same name.
 package main
 
 import (
@@ -10,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
@@ -17,6 +17,7 @@ import (
 	"muster/api"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/sim"
+	"muster/internal/table"
 	"muster/internal/version"
 )
 
@@ -43,43 +44,86 @@ func run(ctx context.Context, app *cli.App, args []string) error {
 	return app.RunContext(ctx, cmdline.HoistFlags(app.Commands, args))
 }
 
+// commandGroup holds the commands for one audience.
+type commandGroup struct {
+	title    string
+	commands []*cli.Command
+}
+
+func commandGroups() []commandGroup {
+	return []commandGroup{
+		{"For users", []*cli.Command{
+			whyCommand(),
+			logsCommand(),
+			topCommand(),
+			webCommand(),
+			quotaCommand(),
+			reportCommand(),
+			incidentsCommand(),
+			eventsCommand(),
+			cacheCommand(),
+			completionCommand(),
+		}},
+		{"For operators", []*cli.Command{
+			healthCommand(),
+			doctorCommand(),
+			auditCommand(),
+			gresCommand(),
+		}},
+		{"For administrators", []*cli.Command{
+			initCommand(),
+			joinCommand(),
+			tokenCommand(),
+			confCommand(),
+			policyCommand(),
+			controllersCommand(),
+			certsCommand(),
+			backupCommand(),
+			restoreCommand(),
+			importCommand(),
+			adoptCommand(),
+			manualCommand(),
+		}},
+		{"For trying things out", []*cli.Command{
+			devCommand(),
+			sim.Command(),
+		}},
+	}
+}
+
+const appDescription = `Submit and manage jobs with Slurm's commands, which work as they do with Slurm:
+sbatch, srun, salloc, squeue, scancel, sinfo, sacct and scontrol.`
+
 func newApp() *cli.App {
-	return &cli.App{
+	app := &cli.App{
 		Name:                 "muster",
-		Usage:                "administer a Muster cluster",
+		Usage:                "explain jobs, and observe and administer a Muster cluster",
+		Description:          appDescription,
 		EnableBashCompletion: true,
 		Suggest:              true,
 		Version:              version.Number,
 		ExitErrHandler:       func(*cli.Context, error) {}, // main prints the error
-		Commands: []*cli.Command{
-			adoptCommand(),
-			auditCommand(),
-			backupCommand(),
-			cacheCommand(),
-			certsCommand(),
-			completionCommand(),
-			confCommand(),
-			controllersCommand(),
-			devCommand(),
-			doctorCommand(),
-			eventsCommand(),
-			gresCommand(),
-			healthCommand(),
-			importCommand(),
-			incidentsCommand(),
-			initCommand(),
-			joinCommand(),
-			logsCommand(),
-			manualCommand(),
-			policyCommand(),
-			quotaCommand(),
-			reportCommand(),
-			restoreCommand(),
-			sim.Command(),
-			tokenCommand(),
-			topCommand(),
-			webCommand(),
-			whyCommand(),
-		},
 	}
+	groups := commandGroups()
+	for _, group := range groups {
+		app.Commands = append(app.Commands, group.commands...)
+	}
+	app.CustomAppHelpTemplate = appHelp(app, groups, table.Width(os.Stdout))
+	return app
+}
+
+// appHelp returns the text of muster --help. The categories of urfave/cli would be in alphabetical order.
+func appHelp(app *cli.App, groups []commandGroup, width int) string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "muster - %s\n\nUsage: muster COMMAND [OPTIONS...]\n\n%s\n", app.Usage, app.Description)
+	for _, group := range groups {
+		fmt.Fprintf(&text, "\n%s:\n", group.title)
+		for _, command := range group.commands {
+			if !command.Hidden {
+				fmt.Fprintf(&text, "  %-11s\t%s\n", command.Name, command.Usage)
+			}
+		}
+	}
+	text.WriteString("\nRun muster COMMAND --help for its options. Every query accepts --json.\nmuster --version prints the version.\n")
+	return table.Format(text.String(), width, 1)
 }

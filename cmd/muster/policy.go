@@ -26,13 +26,14 @@ func policyCommand() *cli.Command {
 		Subcommands: []*cli.Command{{
 			Name:      "test",
 			Usage:     "run a job submit script against past jobs and report what it would have done",
-			UsageText: "muster policy test [--since TIME] [--max-steps N] FILE",
+			UsageText: "muster policy test [--since TIME] [--max-steps N] [--json] FILE",
 			Description: "FILE contains only the Starlark script. Jobs are used as recorded: after the policy in effect at the\n" +
 				"time, with only their primary group and without their batch script. The exit code is 1 if the script\n" +
 				"fails for any job.",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "since", Value: "now-1days", Usage: "use jobs from `TIME` on, in sacct -S format"},
 				&cli.Uint64Flag{Name: "max-steps", Value: 100_000, Usage: "allow `N` Starlark execution steps per job"},
+				cmdline.JSONFlag(),
 			},
 			Action: testPolicy,
 		}},
@@ -59,15 +60,49 @@ func testPolicy(c *cli.Context) error {
 	if err := invoke(api.MethodAccounting, &api.AcctQuery{From: job.NewTime(since), Filter: api.JobQuery{Fields: api.JobRequest}}, list); err != nil {
 		return err
 	}
-	return tryPolicy(c.App.Writer, p, list.Jobs)
+	trial := tryPolicy(p, list.Jobs)
+	if c.Bool("json") {
+		err = cmdline.PrintJSON(c, trial)
+	} else {
+		err = trial.write(c.App.Writer)
+	}
+	if err == nil && trial.Failed > 0 {
+		return errors.New("the script failed for some jobs; with on_failure = \"refuse\" they would have been rejected")
+	}
+	return err
 }
 
-// tryPolicy runs a script against recorded jobs and prints the outcome. Each array is evaluated
-// once, using its first record.
-func tryPolicy(out io.Writer, p *jobsubmit.Program, jobs []api.JobRecord) error {
-	seen := map[job.ID]bool{}
-	var unchanged, changed, refusals, failed int
+// policyTrial is the result of muster policy test.
+type policyTrial struct {
+	Jobs      int            `json:"jobs"`
+	Unchanged int            `json:"unchanged"`
+	Changed   int            `json:"changed"`
+	Refused   int            `json:"refused"`
+	Failed    int            `json:"failed"`
+	Affected  []policyEffect `json:"affected"`
+}
+
+// policyEffect is what a script has done to a job.
+type policyEffect struct {
+	Job     job.ID `json:"job_id"`
+	User    string `json:"user"`
+	Outcome string `json:"outcome"` // changed, refused or failed
+	Detail  string `json:"detail"`
+}
+
+func (t *policyTrial) write(out io.Writer) error {
 	w := &linePrinter{out: out}
+	for _, e := range t.Affected {
+		w.printf("%d  %s  %s: %s", e.Job, e.User, e.Outcome, e.Detail)
+	}
+	w.printf("%d jobs: %d unchanged, %d changed, %d refused, %d failed", t.Jobs, t.Unchanged, t.Changed, t.Refused, t.Failed)
+	return w.err
+}
+
+// tryPolicy runs a script against recorded jobs. Each array is evaluated once, using its first record.
+func tryPolicy(p *jobsubmit.Program, jobs []api.JobRecord) *policyTrial {
+	seen := map[job.ID]bool{}
+	t := &policyTrial{Affected: []policyEffect{}}
 	for i := range jobs {
 		r := &jobs[i]
 		id := r.ID
@@ -83,23 +118,20 @@ func tryPolicy(out io.Writer, p *jobsubmit.Program, jobs []api.JobRecord) error 
 		v, err := p.Run(&after)
 		switch {
 		case err != nil:
-			failed++
-			w.printf("%d  %s  failed: %v", id, before.User, err)
+			t.Failed++
+			t.Affected = append(t.Affected, policyEffect{id, before.User, "failed", err.Error()})
 		case v.Refusal != "":
-			refusals++
-			w.printf("%d  %s  refused: %s", id, before.User, v.Refusal)
+			t.Refused++
+			t.Affected = append(t.Affected, policyEffect{id, before.User, "refused", v.Refusal})
 		case !reflect.DeepEqual(*before, after):
-			changed++
-			w.printf("%d  %s  changed: %s", id, before.User, strings.Join(changedFields(before, &after), ", "))
+			t.Changed++
+			t.Affected = append(t.Affected, policyEffect{id, before.User, "changed", strings.Join(changedFields(before, &after), ", ")})
 		default:
-			unchanged++
+			t.Unchanged++
 		}
 	}
-	w.printf("%d jobs: %d unchanged, %d changed, %d refused, %d failed", len(seen), unchanged, changed, refusals, failed)
-	if w.err == nil && failed > 0 {
-		return errors.New("the script failed for some jobs; with on_failure = \"refuse\" they would have been rejected")
-	}
-	return w.err
+	t.Jobs = len(seen)
+	return t
 }
 
 // recordedJob reconstructs the script's view of a job from its accounting record, as far as

@@ -38,13 +38,13 @@ def job(j):
 		record(5, 0, "odd", nothing),
 	}
 	var out strings.Builder
-	err = tryPolicy(&out, p, jobs)
+	err = tryPolicy(p, jobs).write(&out)
 	want := `2  alice  refused: no GPUs for phys
 3  alice  changed: qos normal -> large
 5  alice  failed: line 8: floored division by zero
 4 jobs: 1 unchanged, 1 changed, 1 refused, 1 failed
 `
-	if out.String() != want || err == nil {
+	if out.String() != want || err != nil {
 		t.Errorf("%v\n%swant\n%s", err, &out, want)
 	}
 }

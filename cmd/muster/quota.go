@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -14,6 +13,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	v1 "muster/api/v1"
+	"muster/internal/table"
 )
 
 func quotaCommand() *cli.Command {
@@ -107,30 +107,30 @@ func selectSubtrees(rows []v1.Quota, accounts []string) ([]v1.Quota, error) {
 // writeQuotaTables prints one table for each TRES, with accounts indented by their depth.
 func writeQuotaTables(out io.Writer, rows []v1.Quota) error {
 	slices.SortStableFunc(rows, func(a, b v1.Quota) int { return strings.Compare(a.TRES, b.TRES) })
-	table := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	t := table.NewWriter(out, 1)
 	for i, r := range rows {
 		format := func(n uint64) string { return slurm.FormatTRESCount(r.TRES, n) }
 		if i == 0 || r.TRES != rows[i-1].TRES {
 			if i > 0 {
-				fmt.Fprintln(table)
+				fmt.Fprintln(t)
 			}
-			fmt.Fprintf(table, "%s: %s in service\n", r.TRES, format(r.Capacity))
-			fmt.Fprintln(table, "ACCOUNT\tGUARANTEED\tUSED\tBLOCKED\tBORROWED\tLENT\tLIMIT")
+			fmt.Fprintf(t, "%s: %s in service\n", r.TRES, format(r.Capacity))
+			fmt.Fprintln(t, "ACCOUNT\tGUARANTEED\tUSED\tBLOCKED\tBORROWED\tLENT\tLIMIT")
 		}
 		limit := "-"
 		if r.Limit != nil {
 			limit = format(*r.Limit)
 		}
-		fmt.Fprintf(table, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", strings.Repeat("  ", r.Depth), printable(r.Account),
+		fmt.Fprintf(t, "%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", strings.Repeat("  ", r.Depth), printable(r.Account),
 			format(r.Guaranteed), format(r.Used), format(r.Blocked), format(r.Borrowed), format(r.Lent), limit)
 	}
-	return table.Flush()
+	return t.Flush()
 }
 
 // writeQuotaJobs prints one line for each job.
 func writeQuotaJobs(out io.Writer, jobs []api.QuotaJobRecord, now time.Time) error {
-	table := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "JOBID\tACCOUNT\tUSER\tCHARGE\tBLOCKED\tSTANDING\tRECLAIMABLE")
+	t := table.NewWriter(out, 1)
+	fmt.Fprintln(t, "JOBID\tACCOUNT\tUSER\tCHARGE\tBLOCKED\tSTANDING\tRECLAIMABLE")
 	for _, j := range jobs {
 		var charges []string
 		var blocked uint64
@@ -148,8 +148,8 @@ func writeQuotaJobs(out io.Writer, jobs []api.QuotaJobRecord, now time.Time) err
 		} else if left := at.Std().Sub(now).Round(time.Second); left > 0 {
 			reclaimable = "in " + left.String()
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", j.Job, printable(j.Account), printable(j.User),
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", j.Job, printable(j.Account), printable(j.User),
 			strings.Join(charges, ","), blocked, j.Standing.Cover, reclaimable)
 	}
-	return table.Flush()
+	return t.Flush()
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -12,20 +11,21 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/report"
 	"muster/cmd/muster/cmdline"
-	"muster/cmd/muster/report"
 	"muster/internal/atomicfile"
-	"muster/job"
+	"muster/internal/table"
 )
 
 func reportCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "report",
 		Usage:     "print, save or mail an accounting or reliability report for a period",
-		UsageText: "muster report [--period P] [--format F] [-o FILE] [--mail ADDRESSES] " + strings.Join(report.Names(), "|"),
+		UsageText: "muster report [--period P] [--format F | --json] [-o FILE] [--mail ADDRESSES] " + strings.Join(report.Names(), "|"),
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "period", Value: "yesterday", Usage: "`PERIOD` in the cluster's time zone: today, yesterday, this-week, last-week, this-month, last-month, a day (2026-10-31), a month (2026-10) or a year (2026)"},
+			&cli.StringFlag{Name: "period", Value: "yesterday", Usage: "`PERIOD` in the cluster's time zone: " + report.PeriodSyntax},
 			cmdline.FormatFlag(report.Formats()...),
+			cmdline.JSONFlag(),
 			&cli.StringFlag{Name: "o", Usage: "write the report to `FILE`, replacing it atomically"},
 			&cli.StringFlag{Name: "mail", Usage: "mail the report to these comma-separated `ADDRESSES` using " + sendmailPath},
 		},
@@ -38,47 +38,31 @@ func runReport(c *cli.Context) error {
 		return err
 	}
 	name := c.Args().First()
-	format := c.String("format")
+	format, err := cmdline.Format(c)
+	if err != nil {
+		return err
+	}
 	if err := report.Validate(name, format); err != nil {
 		return err
 	}
 	m := &reportMail{format: format, file: name + "." + format}
 	if list := c.String("mail"); list != "" {
-		var err error
 		m.to, err = parseRecipients(list)
 		if err != nil {
 			return err
 		}
 	}
-	// The period depends on the cluster's time zone, so fetch that first with a small query.
-	zoned, err := queryUsage(time.Now().Add(-time.Hour), time.Now())
+	source := report.Source{Usage: invoke[*api.UsageQuery, *api.UsageReply], Reliability: invoke[*api.ReliabilityQuery, *api.ReliabilityReply]}
+	r, err := report.Fetch(source, name, c.String("period"), time.Now())
 	if err != nil {
 		return err
 	}
-	zone, err := time.LoadLocation(zoned.Zone)
-	if err != nil {
-		return fmt.Errorf("load the cluster's time zone: %w", err)
-	}
-	p, err := report.ParsePeriod(c.String("period"), zoned.Now.Std().In(zone))
-	if err != nil {
-		return err
-	}
-	if name == report.Reliability {
-		var figures api.ReliabilityReply
-		q := &api.ReliabilityQuery{From: job.NewTime(p.From), To: job.NewTime(p.To)}
-		if err := invoke(api.MethodReliability, q, &figures); err != nil {
-			return err
+	if format == "csv" && table.IsTerminal(c.App.ErrWriter) { // CSV has no place for them, and cron would mail them
+		for _, note := range r.Notes {
+			fmt.Fprintln(c.App.ErrWriter, "muster report:", note)
 		}
-		return deliver(c, report.NewReliability(p, &figures), m)
 	}
-	use, err := queryUsage(p.From, p.To)
-	if err != nil {
-		return err
-	}
-	if name == "chargeback" && len(use.Prices) == 0 {
-		return errors.New("report: chargeback needs prices; set [policy] prices in cluster.toml")
-	}
-	return deliver(c, report.New(name, p, use), m)
+	return deliver(c, r, m)
 }
 
 // deliver writes the report to a file and mails it, as requested. If neither is requested, it
@@ -106,12 +90,6 @@ func deliver(c *cli.Context, r *report.Report, m *reportMail) error {
 		return nil
 	}
 	return write(c.App.Writer)
-}
-
-func queryUsage(from, to time.Time) (*api.UsageReply, error) {
-	q := &api.UsageQuery{From: job.NewTime(from), To: job.NewTime(to)}
-	reply := &api.UsageReply{}
-	return reply, invoke(api.MethodUsage, q, reply)
 }
 
 // replaceFile atomically replaces a report file with the output of write. On any error, including a

@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/setup"
+	"muster/internal/table"
 	"muster/internal/timezone"
 )
 
@@ -43,7 +44,7 @@ func tokenCommand() *cli.Command {
 				},
 				Action: createToken,
 			},
-			{Name: "list", Usage: "list valid tokens, without their secrets", UsageText: "muster token list", Action: listTokens},
+			{Name: "list", Usage: "list valid tokens, without their secrets", UsageText: "muster token list [--json]", Flags: []cli.Flag{cmdline.JSONFlag()}, Action: listTokens},
 			{Name: "drop", Usage: "revoke a token", UsageText: "muster token drop ID", Action: dropToken},
 		},
 	}
@@ -104,8 +105,11 @@ func listTokens(c *cli.Context) error {
 		return err
 	}
 	zone := timezone.LoadOrUTC(reply.Zone)
-	p := &linePrinter{out: c.App.Writer}
-	p.printf("%-16s %-10s %-10s %-19s %-10s %-20s %-18s %s", "ID", "ROLE", "USED", "EXPIRES", "BY", "NAMES", "SUBNETS", "ORIGIN")
+	if c.Bool("json") {
+		return cmdline.PrintJSON(c, describeTokens(reply.Tokens, zone))
+	}
+	w := table.NewWriter(c.App.Writer, 1)
+	w.Row("ID", "ROLE", "USED", "EXPIRES", "BY", "NAMES", "SUBNETS", "ORIGIN")
 	for _, t := range reply.Tokens {
 		used := fmt.Sprintf("%d of %d", t.Used, t.Uses)
 		if t.Uses == 0 {
@@ -122,10 +126,45 @@ func listTokens(c *cli.Context) error {
 			used = "-"
 			names = describePortal(&t)
 		}
-		p.printf("%016x %-10s %-10s %-19s %-10s %-20s %-18s %s", t.ID, t.Role, used, t.Expires.Std().In(zone).Format("2006-01-02T15:04:05"), t.By,
+		w.Row(fmt.Sprintf("%016x", t.ID), t.Role, used, t.Expires.Std().In(zone).Format("2006-01-02T15:04:05"), t.By,
 			names, orAny(strings.Join(t.Subnets, ",")), printable(t.Origin.String()))
 	}
-	return p.err
+	return w.Flush()
+}
+
+// tokenJSON is an element of the output of muster token list --json. An absent limit allows anything.
+type tokenJSON struct {
+	ID         string    `json:"id"`
+	Role       string    `json:"role"`
+	Used       uint32    `json:"used"`
+	Uses       uint32    `json:"uses,omitempty"`
+	Created    time.Time `json:"created"`
+	Expires    time.Time `json:"expires"`
+	By         string    `json:"by"`
+	Origin     string    `json:"origin"`
+	Names      string    `json:"names,omitempty"`
+	Subnets    []string  `json:"subnets,omitempty"`
+	Dynamic    bool      `json:"dynamic,omitempty"`
+	Features   []string  `json:"features,omitzero"`
+	Portal     string    `json:"portal,omitempty"`
+	Users      []string  `json:"users,omitempty"`
+	Privileged bool      `json:"privileged,omitempty"`
+}
+
+func describeTokens(tokens []api.TokenRecord, zone *time.Location) []tokenJSON {
+	list := []tokenJSON{}
+	for _, t := range tokens {
+		token := tokenJSON{
+			ID: fmt.Sprintf("%016x", t.ID), Role: t.Role, Used: t.Used, Uses: t.Uses,
+			Created: t.Created.Std().In(zone), Expires: t.Expires.Std().In(zone), By: t.By, Origin: t.Origin.String(),
+			Names: t.Names, Subnets: t.Subnets, Dynamic: t.Dynamic, Portal: t.Portal, Users: t.Users, Privileged: t.Privileged,
+		}
+		if t.LimitsFeatures {
+			token.Features = cmdline.List(t.Features)
+		}
+		list = append(list, token)
+	}
+	return list
 }
 
 // describePortal returns a portal's name and users, such as slurm-web(alice,bob).

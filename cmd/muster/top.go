@@ -4,20 +4,18 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
-	"golang.org/x/sys/unix"
 
 	"muster/api"
 	"muster/api/slurm"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/top"
 	"muster/internal/hostlist"
+	"muster/internal/table"
 )
 
 const (
@@ -138,8 +136,8 @@ func runTop(c *cli.Context) error {
 	switch {
 	case c.Bool("json"):
 		return view.WriteJSON(out)
-	case c.Bool("once") || terminalSize(out) == nil:
-		return view.WriteText(out, 0)
+	case c.Bool("once") || !table.IsTerminal(out):
+		return view.WriteText(out, table.Width(out), 0)
 	}
 	return r.refresh(c, view)
 }
@@ -160,9 +158,10 @@ func (r *topRequest) refresh(c *cli.Context, view *top.View) error {
 	latest := result{view: view}
 	for {
 		screen := bytes.NewBufferString(clearScreen + disableWrap)
+		width, height := table.Size(c.App.Writer)
 		if latest.err != nil {
 			fmt.Fprintf(screen, "muster top: %v; retrying\n", latest.err)
-		} else if err := latest.view.WriteText(screen, terminalLines(c.App.Writer)); err != nil {
+		} else if err := latest.view.WriteText(screen, width, height-1); err != nil { // the cursor takes a line
 			return err
 		}
 		screen.WriteString(enableWrap)
@@ -184,25 +183,4 @@ func (r *topRequest) refresh(c *cli.Context, view *top.View) error {
 			return nil
 		}
 	}
-}
-
-// terminalSize returns the size of the terminal that w writes to, or nil if it is not a terminal.
-func terminalSize(w io.Writer) *unix.Winsize {
-	f, ok := w.(*os.File)
-	if !ok {
-		return nil
-	}
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
-	if err != nil {
-		return nil
-	}
-	return size
-}
-
-// terminalLines returns how many lines fit above the cursor's line, or 0 if that is not known.
-func terminalLines(w io.Writer) int {
-	if size := terminalSize(w); size != nil {
-		return max(0, int(size.Row)-1)
-	}
-	return 0
 }

@@ -17,6 +17,9 @@ import (
 // the token's user, whatever the host claims. Followers forward the token, so the
 // leader validates it again.
 func (a *Authorizer) authorizeToken(ctx context.Context, peer identity.Peer, r *service.Request, m service.Method) *api.Error {
+	if m.Interactive && peer.Role != identity.Remote {
+		return denied("srun and salloc do not accept a token; unset SLURM_JWT")
+	}
 	if err := AuthorizeRemote(m); err != nil {
 		return err
 	}
@@ -28,7 +31,7 @@ func (a *Authorizer) authorizeToken(ctx context.Context, peer identity.Peer, r *
 		return unavailable
 	}
 	if err != nil {
-		return denied("SLURM_JWT: %v", err)
+		return denied("SLURM_JWT: %v; unset it on a cluster host, where scontrol token prints a new one", err)
 	}
 	caller.Origin = caller.Origin.With(r.Caller.Origin...)
 	if r.Caller.ByToken { // the forwarding controller has combined the two
@@ -51,10 +54,10 @@ func AuthorizeRemote(m service.Method) *api.Error {
 	case m.AllowsTokens:
 		return nil
 	case m.Interactive:
-		return denied("srun and salloc must run on a cluster host; log in to one, or submit a script with sbatch")
+		return denied("srun and salloc must run on a cluster host, without SLURM_JWT; from elsewhere, submit a script with sbatch")
 	}
 	return denied("a token cannot be used to manage credentials or controllers, or to import or back up data; " +
-		"log in to a cluster host and unset SLURM_JWT")
+		"unset SLURM_JWT and run the command on a cluster host")
 }
 
 // VerifyToken returns the user of a token from scontrol token, unless it is invalid, expired or revoked.

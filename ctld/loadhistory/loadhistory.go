@@ -1,15 +1,23 @@
-// Package loadhistory keeps a day of cluster-wide load samples in a controller's memory, for the chart of
-// the overview. The samples are not replicated, and a restart discards them.
+// Package loadhistory keeps a day of cluster-wide load samples for the chart of the overview. The samples
+// are telemetry, and so stay out of Raft. Each controller takes its own, saves them in a file, and fills its
+// gaps from the other controllers.
 package loadhistory
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
 	"math"
+	"os"
 	"slices"
 	"sync"
 	"time"
 
 	v1 "muster/api/v1"
+	"muster/internal/atomicfile"
 	"muster/internal/clock"
 )
 
@@ -35,9 +43,39 @@ func New(c clock.Clock) *History {
 	return &History{clock: c, fine: series{step: fineStep, span: fineSpan}, coarse: series{step: coarseStep, span: coarseSpan}}
 }
 
-// Record calls measure at the start of each fine step until ctx is canceled. An error leaves a gap.
-func (h *History) Record(ctx context.Context, measure func(context.Context) (*v1.ClusterLoad, error)) {
+// Sources supplies the samples of a History.
+type Sources struct {
+	// Measure returns the current load. An error leaves a gap.
+	Measure func(context.Context) (*v1.ClusterLoad, error)
+	// Peers returns the result of Export on the other controllers, and whether all of them have answered.
+	Peers func(context.Context) (exports [][]byte, isComplete bool)
+	File  string // keeps the samples across a restart
+}
+
+// maxFillTries is how often the other controllers are asked for one gap while some of them do not answer.
+const maxFillTries = 6
+
+// Record takes a sample at the start of each fine step until ctx is canceled. It saves the samples in each
+// coarse step and before it returns.
+func (h *History) Record(ctx context.Context, from Sources, log *slog.Logger) {
+	if err := h.load(from.File); err != nil {
+		log.Warn("failed to read the history of the cluster's load", "err", err)
+	}
+	save := func() {
+		if err := atomicfile.Write(from.File, h.Export(), 0o600); err != nil {
+			log.Warn("failed to save the history of the cluster's load", "err", err)
+		}
+	}
+	defer save()
+	fillTries := maxFillTries
+	var sampled time.Time
 	for {
+		if fillTries > 0 {
+			fillTries--
+			if h.fill(ctx, from, log) && !sampled.IsZero() { // before the first sample, the gap is still growing
+				fillTries = 0
+			}
+		}
 		now := h.clock.Now()
 		next := now.Truncate(fineStep).Add(fineStep)
 		select {
@@ -46,12 +84,69 @@ func (h *History) Record(ctx context.Context, measure func(context.Context) (*v1
 		case <-h.clock.After(next.Sub(now)):
 		}
 		measureCtx, cancel := context.WithTimeout(ctx, fineStep/2)
-		load, err := measure(measureCtx)
+		load, err := from.Measure(measureCtx)
 		cancel()
-		if err == nil {
-			h.add(next, load)
+		if err != nil {
+			log.Debug("failed to sample the cluster's load", "err", err)
+			continue
+		}
+		h.add(next, load)
+		if next.Sub(sampled) > fineStep {
+			fillTries = maxFillTries
+		}
+		sampled = next
+		if next.Truncate(coarseStep).Equal(next) {
+			save()
 		}
 	}
+}
+
+func (h *History) load(file string) error {
+	data, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return h.merge(data)
+}
+
+// fill merges the samples of the other controllers, and reports whether all of them have answered.
+func (h *History) fill(ctx context.Context, from Sources, log *slog.Logger) bool {
+	ctx, cancel := context.WithTimeout(ctx, fineStep/4)
+	defer cancel()
+	exports, isComplete := from.Peers(ctx)
+	for _, data := range exports {
+		if err := h.merge(data); err != nil {
+			log.Warn("failed to read another controller's history of the cluster's load", "err", err)
+		}
+	}
+	return isComplete
+}
+
+// export is the encoded form of a History.
+type export struct{ Fine, Coarse []bucket }
+
+// Export encodes all samples.
+func (h *History) Export() []byte {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	data, _ := json.Marshal(export{Fine: h.fine.buckets, Coarse: h.coarse.buckets}) // the numbers are finite
+	return data
+}
+
+// merge adds the samples of an Export that h lacks.
+func (h *History) merge(data []byte) error {
+	var other export
+	if err := json.Unmarshal(data, &other); err != nil {
+		return fmt.Errorf("decode samples: %w", err)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.fine.merge(other.Fine, h.clock.Now())
+	h.coarse.merge(other.Coarse, h.clock.Now())
+	return nil
 }
 
 func (h *History) add(at time.Time, load *v1.ClusterLoad) {
@@ -68,20 +163,20 @@ func (h *History) Read(resource string, span time.Duration) v1.LoadHistory {
 	defer h.mu.Unlock()
 	now := h.clock.Now()
 	source := &h.fine
-	isOld := len(h.coarse.buckets) > 0 && now.Sub(h.coarse.buckets[0].start) > fineSpan
+	isOld := len(h.coarse.buckets) > 0 && now.Sub(h.coarse.buckets[0].Start) > fineSpan
 	if span > fineSpan && isOld {
 		source = &h.coarse
 	}
 	history := v1.LoadHistory{Resource: resource, StepMS: source.step.Milliseconds(), Samples: []v1.LoadSample{}}
 	for _, b := range source.buckets {
-		if now.Sub(b.start) > span {
+		if now.Sub(b.Start) > span {
 			continue
 		}
-		sum := b.gpus
+		sum := b.GPUs
 		if resource == "cpu" {
-			sum = b.cpus
+			sum = b.CPUs
 		}
-		history.Samples = append(history.Samples, sum.mean(b.start))
+		history.Samples = append(history.Samples, sum.mean(b.Start))
 	}
 	return history
 }
@@ -93,42 +188,58 @@ type series struct {
 }
 
 type bucket struct {
-	start      time.Time
-	gpus, cpus loadSum
+	Start      time.Time
+	GPUs, CPUs loadSum
 }
 
 func (s *series) add(at time.Time, load *v1.ClusterLoad) {
 	start := at.Truncate(s.step)
 	// Buckets lie in the future after the wall clock has been set back.
-	s.buckets = slices.DeleteFunc(s.buckets, func(b bucket) bool { return b.start.After(start) || start.Sub(b.start) > s.span })
-	if len(s.buckets) == 0 || s.buckets[len(s.buckets)-1].start.Before(start) {
-		s.buckets = append(s.buckets, bucket{start: start})
+	s.buckets = slices.DeleteFunc(s.buckets, func(b bucket) bool { return b.Start.After(start) || start.Sub(b.Start) > s.span })
+	if len(s.buckets) == 0 || s.buckets[len(s.buckets)-1].Start.Before(start) {
+		s.buckets = append(s.buckets, bucket{Start: start})
 	}
 	last := &s.buckets[len(s.buckets)-1]
-	last.gpus.add(&load.GPUs)
-	last.cpus.add(&load.CPUs)
+	last.GPUs.add(&load.GPUs)
+	last.CPUs.add(&load.CPUs)
+}
+
+// merge adds the buckets that lie within the span before now. Of two buckets for the same time, it keeps the
+// one with more samples.
+func (s *series) merge(buckets []bucket, now time.Time) {
+	for _, b := range buckets {
+		if b.GPUs.Samples <= 0 || b.CPUs.Samples <= 0 || b.Start.After(now) || now.Sub(b.Start) > s.span {
+			continue
+		}
+		at, found := slices.BinarySearchFunc(s.buckets, b.Start, func(own bucket, t time.Time) int { return own.Start.Compare(t) })
+		if !found {
+			s.buckets = slices.Insert(s.buckets, at, b)
+		} else if b.GPUs.Samples > s.buckets[at].GPUs.Samples {
+			s.buckets[at] = b
+		}
+	}
 }
 
 // loadSum adds up the samples of one resource in a bucket.
 type loadSum struct {
-	samples, busySamples       int
-	inService, allocated, busy float64
+	Samples, BusySamples       int
+	InService, Allocated, Busy float64
 }
 
 func (s *loadSum) add(load *v1.ResourceLoad) {
-	s.samples++
-	s.inService += load.Total - load.Unavailable
-	s.allocated += load.Allocated
+	s.Samples++
+	s.InService += load.Total - load.Unavailable
+	s.Allocated += load.Allocated
 	if load.Busy != nil {
-		s.busySamples++
-		s.busy += *load.Busy
+		s.BusySamples++
+		s.Busy += *load.Busy
 	}
 }
 
 func (s loadSum) mean(at time.Time) v1.LoadSample {
-	sample := v1.LoadSample{Time: at.UnixMilli(), InService: divide(s.inService, s.samples), Allocated: divide(s.allocated, s.samples)}
-	if s.busySamples > 0 {
-		sample.Busy = new(divide(s.busy, s.busySamples))
+	sample := v1.LoadSample{Time: at.UnixMilli(), InService: divide(s.InService, s.Samples), Allocated: divide(s.Allocated, s.Samples)}
+	if s.BusySamples > 0 {
+		sample.Busy = new(divide(s.Busy, s.BusySamples))
 	}
 	return sample
 }

@@ -3,6 +3,9 @@ package loadhistory
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"reflect"
 	"testing"
 	"testing/synctest"
@@ -16,7 +19,7 @@ func TestRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		h := New(clock.System{})
-		go h.Record(t.Context(), func(context.Context) (*v1.ClusterLoad, error) {
+		defer record(t, h, filepath.Join(t.TempDir(), "load"), nil, func(context.Context) (*v1.ClusterLoad, error) {
 			elapsed := time.Since(start)
 			if elapsed == 2*fineStep {
 				return nil, errors.New("no leader")
@@ -27,7 +30,7 @@ func TestRecord(t *testing.T) {
 				load.GPUs.Busy = new(3.0)
 			}
 			return load, nil
-		})
+		})()
 
 		time.Sleep(4*fineStep + time.Second)
 		at := func(steps time.Duration) int64 { return start.Add(steps * fineStep).UnixMilli() }
@@ -57,7 +60,60 @@ func TestClockSetBack(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	s.add(now.Add(time.Hour), &v1.ClusterLoad{})
 	s.add(now, &v1.ClusterLoad{})
-	if len(s.buckets) != 1 || !s.buckets[0].start.Equal(now) {
+	if len(s.buckets) != 1 || !s.buckets[0].Start.Equal(now) {
 		t.Errorf("got buckets %+v, want only the new sample", s.buckets)
 	}
+}
+
+// record runs h.Record, with peer as the other controller unless it is nil, until stop is called.
+func record(t *testing.T, h *History, file string, peer *History, measure func(context.Context) (*v1.ClusterLoad, error)) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	peers := func(context.Context) ([][]byte, bool) {
+		if peer == nil {
+			return nil, true
+		}
+		return [][]byte{peer.Export()}, true
+	}
+	go func() {
+		defer close(done)
+		h.Record(ctx, Sources{Measure: measure, Peers: peers, File: file}, slog.New(slog.DiscardHandler))
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+func TestRecord_SurvivesRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		measure := func(context.Context) (*v1.ClusterLoad, error) {
+			return &v1.ClusterLoad{GPUs: v1.ResourceLoad{Total: 8}}, nil
+		}
+		file := filepath.Join(t.TempDir(), "load")
+		peer := New(clock.System{})
+		defer record(t, peer, file+".peer", nil, measure)()
+		// run starts a controller, lets it take three samples, and returns how many it has.
+		run := func(peer *History) int {
+			h := New(clock.System{})
+			defer record(t, h, file, peer, measure)()
+			time.Sleep(3 * fineStep)
+			return len(h.Read("gpu", fineSpan).Samples)
+		}
+		time.Sleep(time.Second)
+		run(nil)
+		time.Sleep(10 * fineStep)
+		if got := run(nil); got != 6 {
+			t.Errorf("alone: got %d samples, want those of both runs", got)
+		}
+		if got := run(peer); got != 19 {
+			t.Errorf("with a peer: got %d samples, want 19, without the gap", got)
+		}
+		if err := os.WriteFile(file, []byte("{damaged"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := run(peer); got != 22 {
+			t.Errorf("with a damaged file: got %d samples, want the peer's 22", got)
+		}
+	})
 }

@@ -132,3 +132,25 @@ func (v *Loads) IdleGPUs(j *job.Job) uint32 {
 	}
 	return v.Job(j).Load.GPUs.Idle
 }
+
+// GPUUsage returns the GPU summary of an attempt that holds nodes: the part that is already in its record, and
+// the part that its nodes have measured so far. The summary is nil if there is neither. isComplete is false
+// if a node with GPUs of the attempt has sent no recent heartbeat.
+func (v *Loads) GPUUsage(j *job.Job) (usage *job.GPUUsage, isComplete bool) {
+	usage = j.Alloc.GPUUsage
+	isComplete = true
+	for i := range j.Alloc.Nodes {
+		share := &j.Alloc.Nodes[i]
+		isInRecord := share.Released || share.KeepsData
+		if isInRecord || share.GPUs() == 0 {
+			continue
+		}
+		load := v.nodeLoad(share.Name)
+		if load == nil {
+			isComplete = false
+		} else if jobLoad := load.Find(j.ID, j.Attempt); jobLoad != nil {
+			usage = usage.Plus(jobLoad.GPUUsage)
+		}
+	}
+	return usage, isComplete
+}

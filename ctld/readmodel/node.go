@@ -74,7 +74,7 @@ func (n *Nodes) Record(node *partition.Node) api.NodeRecord {
 		Features: node.Features, Active: node.Active, Partitions: n.partitions[node.ID],
 		Weight: node.Weight, Comment: node.Comment, Extra: node.Extra,
 		Reason: node.Reason, ReasonBy: node.ReasonBy, ReasonAt: node.ReasonAt,
-		Port: node.Port, HostName: node.HostName, OS: node.OS, Arch: node.Arch, Version: node.Version,
+		Port: node.Port, HostName: node.HostName, OS: node.OS, Arch: node.Arch, Version: slurmVersion(node),
 		BootTime: node.BootTime, Started: node.Started, LastSeen: node.LastSeen,
 		NoConsume: node.GRES.NoConsume, CPUBind: node.CPUBind, InstanceID: node.InstanceID, InstanceType: node.InstanceType,
 	}
@@ -235,4 +235,13 @@ func RedactCondition(c *health.Condition, hideJobs bool) {
 	if hideJobs {
 		c.Finding.Evidence = ""
 	}
+}
+
+// slurmVersion returns the version that Slurm's commands show for a node, or "" if it has never registered.
+// Programs parse it as a release of Slurm.
+func slurmVersion(n *partition.Node) string {
+	if n.Version == "" {
+		return ""
+	}
+	return api.SlurmVersion
 }

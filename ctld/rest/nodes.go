@@ -30,17 +30,21 @@ func registerNodes(spec huma.API) {
 		OperationID: "getNode", Path: "/nodes/{name}", Summary: "Describe a node with its devices, jobs, health and history",
 	})
 	register(spec, huma.Operation{
-		OperationID: "drainNode", Method: http.MethodPost, Path: "/nodes/{name}/drain", Summary: "Keep new jobs off a node",
-		Description: "Requires operator rights.",
+		OperationID: "drainNode", Method: http.MethodPost, Path: "/nodes/{name}/drain", Summary: "Keep new jobs off nodes",
+		Description: "The name may be a hostlist, such as n[1-4]. Requires operator rights.",
 	}, drainNode)
 	register(spec, huma.Operation{
-		OperationID: "resumeNode", Method: http.MethodPost, Path: "/nodes/{name}/resume", Summary: "Return a drained or down node to service",
-		Description: "Requires operator rights. Health conditions stay open.",
+		OperationID: "resumeNode", Method: http.MethodPost, Path: "/nodes/{name}/resume", Summary: "Return drained or down nodes to service",
+		Description: "The name may be a hostlist. Requires operator rights. Health conditions stay open.",
 	}, resumeNode)
 	register(spec, huma.Operation{
 		OperationID: "getHealth", Method: http.MethodGet, Path: "/health", Summary: "List health conditions and their history",
 		Description: "Returns the document of muster health --json, whose times are in RFC 3339.",
 	}, getHealth)
+	register(spec, huma.Operation{
+		OperationID: "clearHealth", Method: http.MethodPost, Path: "/health/clear", Summary: "Clear health conditions after a repair",
+		Description: "Like muster health clear. Requires operator rights.",
+	}, clearHealth)
 	register(spec, huma.Operation{
 		OperationID: "getTelemetry", Method: http.MethodGet, Path: "/telemetry", Summary: "Report the live use of nodes, jobs and GPUs",
 		Description: "Returns the document of muster top --json, in which null is a value that was not measured.",
@@ -90,6 +94,28 @@ func getHealth(ctx context.Context, in *healthInput) (*healthOutput, error) {
 		return nil, err
 	}
 	return &healthOutput{Body: v1.NewHealthReport(&list)}, nil
+}
+
+// HealthClearRequest selects the conditions to clear.
+type HealthClearRequest struct {
+	Nodes  string `json:"nodes" minLength:"1" doc:"A hostlist."`
+	Check  string `json:"check,omitempty" doc:"Only the conditions of this check, such as xid."`
+	Device string `json:"device,omitempty" doc:"Only the conditions of this device, such as gpu3."`
+}
+
+// HealthClearResult says which nodes had matching conditions.
+type HealthClearResult struct {
+	Cleared    string `json:"cleared" doc:"The hostlist of the nodes on which conditions were cleared."`
+	StillFound string `json:"still_found" doc:"The hostlist of the nodes whose checks still find the fault. Such a condition clears by itself."`
+}
+
+func clearHealth(ctx context.Context, in *struct{ Body HealthClearRequest }) (*struct{ Body HealthClearResult }, error) {
+	var reply api.ClearHealthReply
+	request := &api.ClearHealthRequest{Nodes: in.Body.Nodes, Check: in.Body.Check, Device: in.Body.Device}
+	if err := gateway.Invoke(ctx, gateway.FromContext(ctx), api.MethodClearHealth, request, &reply); err != nil {
+		return nil, err
+	}
+	return &struct{ Body HealthClearResult }{HealthClearResult{Cleared: reply.Cleared, StillFound: reply.Polled}}, nil
 }
 
 type telemetryInput struct {

@@ -57,6 +57,7 @@ func New(index func() (applied uint64, isCurrent bool)) *API {
 	registerOverview(a.spec)
 	registerSchedule(a.spec)
 	registerTeams(a.spec)
+	registerReports(a.spec)
 	registerIncidents(a.spec)
 	a.mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
 		WriteError(w, r, http.StatusNotFound, &api.Error{Text: "no such operation", Hint: "see " + Prefix + "/openapi.json"})

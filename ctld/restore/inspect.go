@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,7 @@ type InspectOptions struct {
 	Replay    bool
 	MaxMemory uint64        // bytes by which one command may grow the heap
 	Timeout   time.Duration // time that one command may take
+	JSON      bool          // print one JSON object per command, and nothing else
 }
 
 func openLog(data string, log *slog.Logger) (*store.OfflineLog, error) {
@@ -45,9 +47,11 @@ func InspectLog(ctx context.Context, w io.Writer, data string, opts InspectOptio
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "The log has entries %d to %d. The newest snapshot covers entries up to %d.\n", l.First, l.Last, l.SnapshotIndex)
-	printHeader(w)
-	in := &inspection{log: l, out: w, opts: opts}
+	if !opts.JSON {
+		fmt.Fprintf(w, "The log has entries %d to %d. The newest snapshot covers entries up to %d.\n", l.First, l.Last, l.SnapshotIndex)
+		printHeader(w)
+	}
+	in := &inspection{log: l, out: w, opts: opts, printer: logPrinter{asJSON: opts.JSON}}
 	done := make(chan error, 1)
 	go func() { done <- errors.Join(in.run(ctx), l.Close()) }()
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -69,6 +73,7 @@ type inspection struct {
 	log     *store.OfflineLog
 	out     io.Writer
 	opts    InspectOptions
+	printer logPrinter
 	current atomic.Pointer[replayStep] // nil between commands
 }
 
@@ -131,12 +136,12 @@ func (in *inspection) run(ctx context.Context) error {
 			out = io.Discard
 		}
 		if !in.opts.Replay {
-			printEntry(out, e)
+			in.printer.printEntry(out, e)
 		} else if err := in.replay(out, e); err != nil {
 			return err
 		}
 	}
-	if in.opts.Replay && ctx.Err() == nil {
+	if in.opts.Replay && !in.opts.JSON && ctx.Err() == nil {
 		fmt.Fprintf(in.out, "All entries up to %d can be applied.\n", last)
 	}
 	return ctx.Err()
@@ -146,7 +151,7 @@ func (in *inspection) run(ctx context.Context) error {
 func (in *inspection) replay(out io.Writer, e *store.LogEntry) error {
 	index := e.Raft.Index
 	if e.Entry == nil {
-		printEntry(out, e)
+		in.printer.printEntry(out, e)
 		if e.Err != nil {
 			return (&replayStep{index: index, command: 1}).failure(e.Err)
 		}
@@ -157,7 +162,7 @@ func (in *inspection) replay(out io.Writer, e *store.LogEntry) error {
 	for n := 0; n <= len(e.Entry.Commands); n++ {
 		step := &replayStep{index: index, command: n, start: time.Now(), heap: heapInUse()}
 		if n > 0 {
-			printCommand(out, e, n-1)
+			in.printer.printCommand(out, e, n-1)
 			part.Commands = e.Entry.Commands[n-1 : n]
 			step.start = time.Now() // printing may have blocked on a pager
 		}
@@ -177,24 +182,52 @@ func printHeader(w io.Writer) {
 	fmt.Fprintf(w, lineFormat, "INDEX", "TERM", "TIME", "N", "USER", "COMMAND", "BYTES", "SUMMARY")
 }
 
-func printEntry(w io.Writer, e *store.LogEntry) {
+// logPrinter prints the entries of a log.
+type logPrinter struct{ asJSON bool }
+
+func (p logPrinter) printEntry(w io.Writer, e *store.LogEntry) {
 	switch {
 	case e.Err != nil:
-		fmt.Fprintf(w, lineFormat, e.Raft.Index, e.Raft.Term, "-", 1, "-", "(undecodable)", len(e.Raft.Data), e.Err)
+		p.print(w, e, logLine{N: 1, Command: "(undecodable)", Bytes: len(e.Raft.Data), Summary: e.Err.Error()})
 	case e.Entry == nil:
-		fmt.Fprintf(w, lineFormat, e.Raft.Index, e.Raft.Term, "-", "-", "-", "(raft)", len(e.Raft.Data), e.Raft.Type)
+		p.print(w, e, logLine{Command: "(raft)", Bytes: len(e.Raft.Data), Summary: e.Raft.Type.String()})
 	default:
 		for i := range e.Entry.Commands {
-			printCommand(w, e, i)
+			p.printCommand(w, e, i)
 		}
 	}
 }
 
-func printCommand(w io.Writer, e *store.LogEntry, i int) {
+func (p logPrinter) printCommand(w io.Writer, e *store.LogEntry, i int) {
 	c := &e.Entry.Commands[i]
 	at := e.Entry.Now.Std().UTC().Format(time.RFC3339)
-	user := escape(cmp.Or(c.Actor.User, "-"))
-	fmt.Fprintf(w, lineFormat, e.Raft.Index, e.Raft.Term, at, i+1, user, store.CommandName(c.Kind), len(c.Body), escape(summarize(c)))
+	p.print(w, e, logLine{Time: at, N: i + 1, User: c.Actor.User, Command: store.CommandName(c.Kind), Bytes: len(c.Body), Summary: summarize(c)})
+}
+
+// logLine describes a command, or an entry without commands.
+type logLine struct {
+	Index   uint64 `json:"index"`
+	Term    uint64 `json:"term"`
+	Time    string `json:"time,omitempty"`
+	N       int    `json:"n,omitempty"` // the position in the entry, from 1
+	User    string `json:"user,omitempty"`
+	Command string `json:"command"`
+	Bytes   int    `json:"bytes"`
+	Summary string `json:"summary"`
+}
+
+func (p logPrinter) print(w io.Writer, e *store.LogEntry, l logLine) {
+	l.Index = e.Raft.Index
+	l.Term = e.Raft.Term
+	if p.asJSON {
+		json.NewEncoder(w).Encode(l)
+		return
+	}
+	position := "-"
+	if l.N != 0 {
+		position = strconv.Itoa(l.N)
+	}
+	fmt.Fprintf(w, lineFormat, l.Index, l.Term, cmp.Or(l.Time, "-"), position, escape(cmp.Or(l.User, "-")), l.Command, l.Bytes, escape(l.Summary))
 }
 
 // escape makes text that a user chose safe for a terminal.

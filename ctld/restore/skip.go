@@ -54,7 +54,7 @@ func SkipEntry(w io.Writer, data string, opts SkipOptions, log *slog.Logger) (er
 		return err
 	}
 	printHeader(w)
-	printEntry(w, e)
+	logPrinter{}.printEntry(w, e)
 	fmt.Fprintf(w, "The original entry is saved in %s. Run the same command on every other controller before you start any.\n", saved)
 	return nil
 }

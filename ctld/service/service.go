@@ -80,6 +80,8 @@ type Nodes interface {
 	Usage(id job.ID) (job.Usage, bool)
 	// LoadHistory returns this controller's samples of the load of "gpu" or "cpu" during the last span.
 	LoadHistory(resource string, span time.Duration) v1.LoadHistory
+	// ExportLoadHistory encodes all of those samples for another controller.
+	ExportLoadHistory() []byte
 }
 
 // Scheduler explains and predicts the scheduler's decisions.

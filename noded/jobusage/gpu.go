@@ -244,6 +244,10 @@ func (r *Recorder) Summary(attempt shepherd.Key) *job.GPUUsage {
 		if d.Measured > 0 && d.PeakUtilization == 0 {
 			u.UnusedGPUs = 1
 		}
+		if d.isIdle() {
+			u.StillIdleGPUs = 1
+			u.StillIdleMS = uint64(d.Unused.Milliseconds())
+		}
 		sum = sum.Plus(&u)
 	}
 	return sum

@@ -18,6 +18,10 @@ import (
 func (r *Recorder) Load(s *telemetry.Snapshot, jobs []Job) *api.NodeLoad {
 	load := &api.NodeLoad{Jobs: r.Jobs()}
 	load.Jobs = load.Jobs[:min(len(load.Jobs), api.MaxLoadJobs)]
+	for i := range load.Jobs {
+		l := &load.Jobs[i]
+		l.GPUUsage = r.Summary(shepherd.Key{Job: uint32(l.Job), Attempt: l.Attempt})
+	}
 	if s == nil || s.MonitorError != "" {
 		return load
 	}

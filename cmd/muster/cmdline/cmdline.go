@@ -2,6 +2,7 @@
 package cmdline
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -91,3 +92,29 @@ func CheckArgs(c *cli.Context, minArgs, maxArgs int, want string) error {
 func FormatFlag(formats ...string) cli.Flag {
 	return &cli.StringFlag{Name: "format", Value: formats[0], Usage: "output `FORMAT`: " + strings.Join(formats, ", ")}
 }
+
+// JSONFlag returns the --json flag that every query has.
+func JSONFlag() cli.Flag { return &cli.BoolFlag{Name: "json", Usage: "print JSON"} }
+
+// Format returns the output format of a command that has both FormatFlag and JSONFlag.
+func Format(c *cli.Context) (string, error) {
+	format := c.String("format")
+	if !c.Bool("json") {
+		return format, nil
+	}
+	if c.IsSet("format") && format != "json" {
+		return "", fmt.Errorf("--json conflicts with --format %s; give only one", format)
+	}
+	return "json", nil
+}
+
+// PrintJSON prints the output of --json.
+func PrintJSON(c *cli.Context, document any) error {
+	encoder := json.NewEncoder(c.App.Writer)
+	encoder.SetIndent("", "  ")
+	encoder.SetEscapeHTML(false)
+	return encoder.Encode(document)
+}
+
+// List returns items, but an empty list in place of nil, which JSON would show as null.
+func List[T any](items []T) []T { return append([]T{}, items...) }

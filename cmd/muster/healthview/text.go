@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"muster/api"
@@ -15,6 +14,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/health"
 	"muster/internal/english"
+	"muster/internal/table"
 	"muster/job"
 )
 
@@ -42,7 +42,7 @@ func (p *printer) row(cells ...string) {
 func (p *printer) date(t job.Time) string { return t.Std().In(p.zone).Format("2006-01-02T15:04:05") }
 
 func (p *printer) flush(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := table.NewWriter(out, 1)
 	if _, err := p.text.WriteTo(w); err != nil {
 		return err
 	}

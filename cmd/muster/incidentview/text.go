@@ -6,24 +6,23 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"muster/api"
 	"muster/api/slurm"
 	"muster/internal/english"
 	"muster/internal/hostlist"
+	"muster/internal/table"
 	"muster/internal/timezone"
 	"muster/job"
 )
 
 const timeLayout = "2006-01-02T15:04:05"
 
-// Table returns one line per incident, under a header.
-func Table(list *api.IncidentList) string {
+// Table returns one line per incident, under a header. width is as for table.Format.
+func Table(list *api.IncidentList, width int) string {
 	zone := zoneOf(list)
-	var out strings.Builder
-	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
+	w := &strings.Builder{}
 	fmt.Fprintln(w, "DETECTED\tJOB\tUSER\tCAUSE\tNODE\tOUTCOME\tREPLACEMENT\tDETECT\tFENCE\tREPLACE\tPROGRESS\tEVIDENCE")
 	for _, i := range list.Incidents {
 		cells := []string{
@@ -34,8 +33,7 @@ func Table(list *api.IncidentList) string {
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
-	w.Flush()
-	return out.String()
+	return table.Format(w.String(), width, 2)
 }
 
 // Details returns the timeline of each incident, followed by the ETTR of the jobs.

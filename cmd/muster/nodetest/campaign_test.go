@@ -129,7 +129,7 @@ func TestCampaign(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			report, _ := fabric{speeds: tc.speeds, minimum: tc.minimum}.run(t, tc.plan)
 			if got := summarize(report); got != tc.want || len(report.Jobs) != tc.jobs {
-				t.Errorf("got %q after %d jobs, want %q after %d:\n%s", got, len(report.Jobs), tc.want, tc.jobs, Format([]Report{report}))
+				t.Errorf("got %q after %d jobs, want %q after %d:\n%s", got, len(report.Jobs), tc.want, tc.jobs, Format([]Report{report}, 0))
 			}
 		})
 	}
@@ -177,7 +177,7 @@ net   n4    passed  100 GB/s  n3       2
 
 net: median 100 GB/s, MAD 0 GB/s, slow below 90 GB/s
 `
-	if got := Format([]Report{report}); got != want {
+	if got := Format([]Report{report}, 0); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

@@ -6,15 +6,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"muster/internal/hostlist"
+	"muster/internal/table"
 )
 
-// Format returns a table with a row for each test and node, followed by each test's baseline.
-func Format(reports []Report) string {
-	var table strings.Builder
-	w := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
+// Format returns a table with a row for each test and node, followed by each test's baseline. width is as for
+// table.Format.
+func Format(reports []Report, width int) string {
+	w := &strings.Builder{}
 	fmt.Fprintln(w, "TEST\tNODE\tSTATUS\tRESULT\tPARTNER\tJOB\tDETAIL")
 	for _, r := range reports {
 		for _, n := range r.Nodes {
@@ -29,12 +29,9 @@ func Format(reports []Report) string {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Test, n.Node, n.Status, value, cmp.Or(n.Partner, "-"), id, n.Detail)
 		}
 	}
-	w.Flush()
 
 	var out strings.Builder
-	for line := range strings.Lines(table.String()) {
-		out.WriteString(strings.TrimRight(line, " \n") + "\n")
-	}
+	out.WriteString(table.Format(w.String(), width, 2))
 	separator := "\n"
 	for _, r := range reports {
 		if b := r.Baseline; b != nil {

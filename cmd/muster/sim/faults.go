@@ -32,6 +32,7 @@ func simFaultsCommand() *cli.Command {
 			&cli.IntFlag{Name: "job-days", Value: 7, Usage: "the job is rescheduled every `N` days"},
 			&cli.IntFlag{Name: "runs", Value: 20, Usage: "average over `N` random placements"},
 			cmdline.FormatFlag("table", "csv", "json"),
+			cmdline.JSONFlag(),
 			&cli.IntSliceFlag{Name: "spares", Usage: "show the effective training time ratio (ETTR) for each number of spare nodes in `LIST`"},
 		}, trainingFlags()...),
 		Action: simFaults,
@@ -66,6 +67,10 @@ type placementStats struct {
 }
 
 func simFaults(c *cli.Context) error {
+	format, err := cmdline.Format(c)
+	if err != nil {
+		return err
+	}
 	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
@@ -105,7 +110,7 @@ func simFaults(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		return report.write(os.Stdout, c.String("format"))
+		return report.write(os.Stdout, format)
 	}
 	report := &faultReport{faultSummary: summary, Forecast: history.Forecast(setup.Nodes)}
 	for _, placement := range []string{"random", "score"} {
@@ -119,7 +124,7 @@ func simFaults(c *cli.Context) error {
 		mean := float64(sum) / float64(len(counts))
 		report.Placements = append(report.Placements, placementStats{placement, mean, slices.Min(counts), slices.Max(counts)})
 	}
-	return report.write(os.Stdout, c.String("format"))
+	return report.write(os.Stdout, format)
 }
 
 func (r *faultReport) write(w io.Writer, format string) error {

@@ -41,6 +41,7 @@ func simLiveCommand() *cli.Command {
 			&cli.GenericFlag{Name: "submit", Value: &scenarioLines{}, Usage: "simulate submitting the jobs of a scenario `LINE` (see docs/admin/simulator.md); repeatable"},
 			&cli.IntFlag{Name: "runtime-percent", Value: 100, Usage: "assume that jobs run for this `PERCENT` of their time limit"},
 			cmdline.FormatFlag("table", "csv", "json"),
+			cmdline.JSONFlag(),
 		},
 		Action: simLive,
 	}
@@ -59,6 +60,10 @@ func (s *scenarioLines) Set(line string) error {
 func (s *scenarioLines) String() string { return strings.Join(*s, "\n") }
 
 func simLive(c *cli.Context) error {
+	format, err := cmdline.Format(c)
+	if err != nil {
+		return err
+	}
 	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
@@ -95,7 +100,7 @@ func simLive(c *cli.Context) error {
 		a.Changed = &summary
 	}
 	a.Jobs = liveJobs(live, before, after)
-	return writeLive(os.Stdout, c.String("format"), &a)
+	return writeLive(os.Stdout, format, &a)
 }
 
 // fetchState returns the serialized state from the backup at path, or from the running cluster if

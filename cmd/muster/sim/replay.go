@@ -6,6 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/cmd/muster/cmdline"
 	"muster/sched/cyclelog"
 )
 
@@ -14,9 +15,18 @@ func simReplayCommand() *cli.Command {
 		Name:      "replay",
 		Usage:     "rerun recorded scheduling cycles and verify that they produce identical plans",
 		UsageText: "muster sim replay DIR|FILE...",
-		Flags:     []cli.Flag{&cli.BoolFlag{Name: "verbose", Usage: "print a line for every cycle"}},
+		Flags:     []cli.Flag{&cli.BoolFlag{Name: "verbose", Usage: "print a line for every cycle"}, cmdline.JSONFlag()},
 		Action:    simReplay,
 	}
+}
+
+// replayedCycle is an element of the output of --json.
+type replayedCycle struct {
+	File       string `json:"file"`
+	Same       bool   `json:"same_plan"`
+	Difference string `json:"difference,omitempty"`
+	Pending    int    `json:"pending"`
+	Starts     int    `json:"starts"`
 }
 
 func simReplay(c *cli.Context) error {
@@ -40,6 +50,7 @@ func simReplay(c *cli.Context) error {
 		files = append(files, list...)
 	}
 	different := 0
+	cycles := []replayedCycle{}
 	for _, f := range files {
 		r, err := cyclelog.Replay(f)
 		if err != nil {
@@ -47,12 +58,21 @@ func simReplay(c *cli.Context) error {
 		}
 		if !r.Same {
 			different++
+		}
+		switch {
+		case c.Bool("json"):
+			cycles = append(cycles, replayedCycle{File: f, Same: r.Same, Difference: r.Difference, Pending: r.Pending, Starts: r.Starts})
+		case !r.Same:
 			fmt.Printf("%s: plan differs: %s\n", f, r.Difference)
-		} else if c.Bool("verbose") {
+		case c.Bool("verbose"):
 			fmt.Printf("%s: identical plan, %d pending, %d starts\n", f, r.Pending, r.Starts)
 		}
 	}
-	fmt.Printf("%d cycles replayed, %d plans differ\n", len(files), different)
+	if !c.Bool("json") {
+		fmt.Printf("%d cycles replayed, %d plans differ\n", len(files), different)
+	} else if err := cmdline.PrintJSON(c, cycles); err != nil {
+		return err
+	}
 	if different > 0 {
 		return fmt.Errorf("%d of %d plans differ", different, len(files))
 	}

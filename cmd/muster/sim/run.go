@@ -39,12 +39,17 @@ func simRunCommand() *cli.Command {
 			&cli.StringFlag{Name: "record", Usage: "record the last scheduling cycles in `DIR` for muster sim replay"},
 			&cli.IntFlag{Name: "keep", Value: 1000, Usage: "keep the last `N` recorded cycles"},
 			cmdline.FormatFlag("table", "csv", "json", "svg"),
+			cmdline.JSONFlag(),
 		},
 		Action: simRun,
 	}
 }
 
 func simRun(c *cli.Context) error {
+	format, err := cmdline.Format(c)
+	if err != nil {
+		return err
+	}
 	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
@@ -80,7 +85,7 @@ func simRun(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return writeRun(os.Stdout, c.String("format"), r, newSimReport(r, &cluster, skipped, time.Since(start)))
+	return writeRun(os.Stdout, format, r, newSimReport(r, &cluster, skipped, time.Since(start)))
 }
 
 // simCluster loads the cluster at path or, if path is empty, builds a single machine of the size

@@ -2,17 +2,14 @@
 package sim
 
 import (
-	"encoding/csv"
-	"fmt"
 	"io"
 	"os/signal"
-	"strings"
 	"syscall"
-	"text/tabwriter"
 
 	"github.com/urfave/cli/v2"
 
 	"muster/internal/gctune"
+	"muster/internal/table"
 )
 
 // Command returns the sim command.
@@ -36,11 +33,11 @@ const simGCPercent = 400
 // writeColumns prints rows as aligned columns, or comma-separated if asCSV is set.
 func writeColumns(w io.Writer, lines [][]string, asCSV bool) error {
 	if asCSV {
-		return csv.NewWriter(w).WriteAll(lines)
+		return table.WriteCSV(w, lines)
 	}
-	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	t := table.NewWriter(w, 1)
 	for _, line := range lines {
-		fmt.Fprintln(t, strings.Join(line, "\t"))
+		t.Row(line...)
 	}
 	return t.Flush()
 }

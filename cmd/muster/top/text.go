@@ -1,66 +1,80 @@
 package top
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"io"
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	v1 "muster/api/v1"
 	"muster/internal/english"
 	"muster/internal/hostlist"
+	"muster/internal/table"
 )
 
 // notMeasured stands for a value that was not measured.
 const notMeasured = "-"
 
-// table is a header and its rows.
-type table struct {
+// section is a header and its rows.
+type section struct {
 	noun   string // the subject of a row, such as "node"
+	keys   int    // the columns that identify a row
 	header []string
 	rows   [][]string
 }
 
-// WriteText writes the summary and the tables that have rows. If maxLines is positive, it shortens
-// the tables to fit that many lines, and notes how many rows are omitted.
-func (v *View) WriteText(w io.Writer, maxLines int) error {
-	var out bytes.Buffer
-	v.writeSummary(&out)
-	tables := slices.DeleteFunc([]*table{v.nodeTable(), v.jobTable(), v.gpuTable()}, func(t *table) bool { return len(t.rows) == 0 })
-	if maxLines > 0 {
-		shorten(tables, maxLines-bytes.Count(out.Bytes(), []byte("\n")))
+// WriteText writes the summary and the tables that have rows. width is as for table.Format. If maxLines is
+// positive, it shortens the tables to fit that many lines, and notes how many rows are omitted.
+func (v *View) WriteText(w io.Writer, width, maxLines int) error {
+	var summary strings.Builder
+	v.writeSummary(&summary)
+	tables := slices.DeleteFunc([]*section{v.nodeTable(), v.jobTable(), v.gpuTable()}, func(t *section) bool { return len(t.rows) == 0 })
+	if maxLines <= 0 {
+		_, err := io.WriteString(w, summary.String()+formatTables(tables, width))
+		return err
 	}
-	for _, t := range tables {
-		out.WriteByte('\n')
-		columns := tabwriter.NewWriter(&out, 0, 8, 2, ' ', 0)
-		for _, row := range slices.Concat([][]string{t.header}, t.rows) {
-			fmt.Fprintln(columns, strings.Join(row, "\t"))
-		}
-		if err := columns.Flush(); err != nil {
-			return err
-		}
+	// On a narrow terminal, a row takes more than one line.
+	room := maxLines - strings.Count(summary.String(), "\n")
+	text := formatTables(shorten(tables, room), width)
+	for lines := room - 1; lines > 0 && strings.Count(text, "\n") > room; lines-- {
+		text = formatTables(shorten(tables, lines), width)
 	}
-	_, err := out.WriteTo(w)
+	_, err := io.WriteString(w, summary.String()+text)
 	return err
 }
 
+func formatTables(tables []*section, width int) string {
+	var out strings.Builder
+	for _, t := range tables {
+		var text strings.Builder
+		for _, row := range slices.Concat([][]string{t.header}, t.rows) {
+			fmt.Fprintln(&text, strings.Join(row, "\t"))
+		}
+		out.WriteString("\n" + table.Format(text.String(), width, t.keys))
+	}
+	return out.String()
+}
+
 // shorten divides lines equally among the tables; a short table leaves its remainder to the others.
-func shorten(tables []*table, lines int) {
+func shorten(whole []*section, lines int) []*section {
 	const overhead = 2 // a blank line and the header
-	bySize := slices.SortedFunc(slices.Values(tables), func(a, b *table) int { return cmp.Compare(len(a.rows), len(b.rows)) })
+	var tables []*section
+	for _, t := range whole {
+		tables = append(tables, new(*t))
+	}
+	bySize := slices.SortedFunc(slices.Values(tables), func(a, b *section) int { return cmp.Compare(len(a.rows), len(b.rows)) })
 	for i, t := range bySize {
 		room := max(1, lines/(len(bySize)-i)-overhead)
 		if len(t.rows) > room {
 			omitted := len(t.rows) - room + 1
-			t.rows = append(t.rows[:room-1], []string{fmt.Sprintf("(%d more %ss; use --once to list all)", omitted, t.noun)})
+			t.rows = append(slices.Clip(t.rows[:room-1]), []string{fmt.Sprintf("(%d more %ss; use --once to list all)", omitted, t.noun)})
 		}
 		lines -= len(t.rows) + overhead
 	}
+	return tables
 }
 
 func (v *View) writeSummary(w io.Writer) {
@@ -103,9 +117,9 @@ func gpuCells(s *v1.TelemetryGPUSet) []string {
 	}
 }
 
-func (v *View) nodeTable() *table {
+func (v *View) nodeTable() *section {
 	hasGPUs := slices.ContainsFunc(v.Nodes, func(n v1.TelemetryNode) bool { return n.TotalGPUs > 0 })
-	t := &table{noun: "node", header: []string{"NODE", "JOBS", "CPUS", "MEM"}}
+	t := &section{noun: "node", keys: 1, header: []string{"NODE", "JOBS", "CPUS", "MEM"}}
 	if hasGPUs {
 		t.header = slices.Concat(t.header, []string{"GPUS"}, gpuColumns())
 	}
@@ -121,10 +135,10 @@ func (v *View) nodeTable() *table {
 	return t
 }
 
-func (v *View) jobTable() *table {
+func (v *View) jobTable() *section {
 	const maxNameLength = 16
 	hasGPUs := slices.ContainsFunc(v.Jobs, func(j v1.TelemetryJob) bool { return j.GPUs.Allocated > 0 })
-	t := &table{noun: "job", header: []string{"JOBID", "USER", "NAME", "NODES", "CPUS", "MEM"}}
+	t := &section{noun: "job", keys: 1, header: []string{"JOBID", "USER", "NAME", "NODES", "CPUS", "MEM"}}
 	if hasGPUs {
 		t.header = slices.Concat(t.header, []string{"GPUS"}, gpuColumns())
 	}
@@ -151,8 +165,8 @@ func (v *View) jobTable() *table {
 	return t
 }
 
-func (v *View) gpuTable() *table {
-	t := &table{noun: "GPU", header: []string{"NODE", "GPU", "JOBS", "UTIL", "GPU_MEM", "TEMP", "POWER", "STATUS"}}
+func (v *View) gpuTable() *section {
+	t := &section{noun: "GPU", keys: 2, header: []string{"NODE", "GPU", "JOBS", "UTIL", "GPU_MEM", "TEMP", "POWER", "STATUS"}}
 	for i := range v.GPUs {
 		g := &v.GPUs[i]
 		var jobs []string

@@ -36,7 +36,7 @@ func sampleReply() *api.TopReply {
 // between the columns.
 func render(t *testing.T, v *View, maxLines int) string {
 	var out strings.Builder
-	if err := v.WriteText(&out, maxLines); err != nil {
+	if err := v.WriteText(&out, 0, maxLines); err != nil {
 		t.Fatal(err)
 	}
 	var lines []string

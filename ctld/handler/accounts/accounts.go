@@ -102,7 +102,7 @@ func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error 
 		}
 	}
 	if r.Caller.ByToken && tx.grantsRole() {
-		return api.Reject(api.ErrDenied, api.CodeDenied).WithPrefix("sacctmgr: error: a token cannot grant a role; log in to a cluster host and unset SLURM_JWT\n Error with request: ")
+		return api.Reject(api.ErrDenied, api.CodeDenied).WithPrefix("sacctmgr: error: a token cannot grant a role; unset SLURM_JWT and run the command on a cluster host\n Error with request: ")
 	}
 	if !r.IsAdministrator(snap) && tx.changesAdminLevel() {
 		return api.Reject(api.ErrDenied, api.CodeDenied).WithPrefix("sacctmgr: error: only administrators may change admin levels; operators may add new operators\n Error with request: ")

@@ -42,7 +42,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
 	}
 	if req.Commit && r.Caller.ByToken { // the configuration names administrators, and programs that run as root
-		return nil, api.Denied("a token can preview a configuration but not apply it; log in to a cluster host and unset SLURM_JWT")
+		return nil, api.Denied("a token can preview a configuration but not apply it; unset SLURM_JWT and run the command on a cluster host")
 	}
 	reply := api.ConfigureReply{Serial: snap.Configuration().Serial}
 	if err := resolveUndo(snap, req, &reply); err != nil {

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 
 	v1 "muster/api/v1"
 	"muster/gres"
@@ -26,9 +27,10 @@ const (
 // forever stands in for the end of a job without a time limit.
 const forever = job.Time(math.MaxInt64)
 
-// booking is the use of nodes by a running job, or by one planned job or array task.
+// booking is the use of nodes by a finished attempt, a running job, or one planned job or array task.
 type booking struct {
-	job        *job.Job
+	job        *job.Job // nil for a finished attempt
+	finished   *finishedAttempt
 	task       uint32
 	start, end job.Time              // end is 0 if it is unknown
 	promised   []state.PromisedShare // nil for a running job
@@ -47,6 +49,12 @@ type nodeUse struct {
 
 // uses calls yield for the booking's parts, including any on nodes that are not selected.
 func (b *booking) uses(snap *state.Snapshot, yield func(nodeUse)) {
+	if b.finished != nil {
+		for _, use := range b.finished.uses {
+			yield(use)
+		}
+		return
+	}
 	for i := range b.promised {
 		s := &b.promised[i]
 		yield(nodeUse{node: s.Node, cpus: uint64(s.CPUs), gpus: promisedGPUs(snap.Node(s.Node), s)})
@@ -83,7 +91,7 @@ func listBookings(snap *state.Snapshot, a *axis, now job.Time) []booking {
 		if !j.State.IsActive() || !isSelected {
 			continue
 		}
-		b := booking{job: j, task: j.Array.Task, start: j.Times.Start}
+		b := booking{job: j, task: j.Array.Task, start: cmp.Or(j.Times.Resized, j.Times.Start)}
 		if j.State == job.Running && j.Times.LimitEnd != 0 {
 			b.end = max(j.Times.LimitEnd, now) // a job may overrun its limit
 		}
@@ -132,20 +140,35 @@ func timeLimit(j *job.Job, p *partition.Partition) job.Minutes {
 	return cmp.Or(limit, job.Unlimited)
 }
 
+// identify returns the fields that name a job, or one task of an array.
+func identify(j *job.Job, task uint32) v1.PlanJob {
+	out := v1.PlanJob{ID: fmt.Sprintf("%d", j.ID), Name: strings.Clone(english.Truncate(j.Request.Name, maxNameBytes)), User: j.User(), Account: j.Account}
+	if j.Array.JobID != 0 && task != job.NoTask {
+		out.ID = fmt.Sprintf("%d_%d", j.Array.JobID, task)
+	}
+	return out
+}
+
 func (b *booking) describe(snap *state.Snapshot, spans []v1.PlanSpan) ownedJob {
-	j := b.job
-	out := v1.PlanJob{
-		ID: fmt.Sprintf("%d", j.ID), Name: english.Truncate(j.Request.Name, maxNameBytes), User: j.User(), Account: j.Account,
-		State: "running", Start: b.start, End: b.end, Spans: spans,
+	var owned ownedJob
+	if b.finished != nil {
+		owned = b.finished.ownedJob
+	} else {
+		owned = ownedJob{owner: ownerOf(b.job), job: identify(b.job, b.task)}
 	}
-	if j.Array.JobID != 0 && b.task != job.NoTask {
-		out.ID = fmt.Sprintf("%d_%d", j.Array.JobID, b.task)
-	}
+	out := &owned.job
+	out.Start = b.start
+	out.End = b.end
+	out.Spans = spans
 	switch {
+	case b.finished != nil:
+		out.State = "finished"
 	case b.isPlanned():
 		out.State = "planned"
-	case j.State == job.Suspended:
+	case b.job.State == job.Suspended:
 		out.State = "suspended"
+	default:
+		out.State = "running"
 	}
 	var names []string
 	b.uses(snap, func(use nodeUse) {
@@ -159,5 +182,5 @@ func (b *booking) describe(snap *state.Snapshot, spans []v1.PlanSpan) ownedJob {
 	if out.NodeCount <= maxListedNodes {
 		out.Nodes = hostlist.Compress(names)
 	}
-	return ownedJob{owner: ownerOf(j), job: out}
+	return owned
 }

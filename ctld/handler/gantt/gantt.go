@@ -4,10 +4,12 @@
 // row in proportion to its share of the row's resources. Shares that are too small to see are added to
 // the row's load instead, which bounds the size of the chart.
 //
-// Planned starts are the scheduler's committed promises, so building a chart runs no scheduling cycle.
+// Planned starts are the scheduler's committed promises, so building a chart runs no scheduling cycle. The
+// past comes from a bounded read of the ledger.
 package gantt
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -34,7 +36,11 @@ var automaticHorizons = []int{15, 60, 6 * 60, 12 * 60, 24 * 60, 3 * 24 * 60, 7 *
 // Chart is a layout of the jobs and reservations of all users. It is immutable.
 type Chart struct {
 	frame        v1.Plan // the range and the rows
+	axis         *axis
+	hasAllNodes  bool
 	bars         []ownedJob
+	failed       []booking // the last to end first
+	events       []nodeEvent
 	planned      []ownedJob // by start time
 	reservations []v1.PlanReservation
 	counts       map[owner]*jobCounts
@@ -53,28 +59,21 @@ type ownedJob struct {
 	job   v1.PlanJob
 }
 
-type jobCounts struct{ running, planned int }
+type jobCounts struct{ running, planned, finished, failed int }
 
 // New lays out a chart whose rows follow topology, which may be nil. It returns an *api.Error if the query
 // is invalid.
-func New(snap *state.Snapshot, topology *partition.Topology, q *v1.PlanQuery, now job.Time) (*Chart, error) {
-	if q.HorizonMinutes < 0 || q.HorizonMinutes > maxHorizonMinutes {
-		return nil, api.Errorf(api.ErrInvalid, "the horizon must be from 0 to %d minutes", maxHorizonMinutes)
+func New(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, topology *partition.Topology, q *v1.PlanQuery, now job.Time) (*Chart, error) {
+	if err := checkRange(q); err != nil {
+		return nil, err
 	}
 	axis, err := newAxis(snap, topology, q)
 	if err != nil {
 		return nil, err
 	}
 	bookings := listBookings(snap, axis, now)
-	horizon := q.HorizonMinutes
-	if horizon == 0 {
-		horizon = fitHorizon(bookings, now)
-	}
-	ahead := time.Duration(horizon) * time.Minute
-	c := &Chart{
-		frame:  v1.Plan{Now: now, From: now.Add(-ahead / pastDivisor), To: now.Add(ahead), HorizonMinutes: horizon},
-		counts: map[owner]*jobCounts{},
-	}
+	c := &Chart{frame: newFrame(q, bookings, now), axis: axis, hasAllNodes: q.Nodes == "" && q.Partition == "", counts: map[owner]*jobCounts{}}
+	bookings = append(bookings, c.readPast(ctx, ledger, snap)...)
 	layout := newLayout(axis, c.frame.From, c.frame.To)
 	spans := layout.place(snap, bookings)
 	for i := range bookings {
@@ -82,16 +81,61 @@ func New(snap *state.Snapshot, topology *partition.Topology, q *v1.PlanQuery, no
 		if len(spans[i]) > 0 {
 			c.bars = append(c.bars, b.describe(snap, spans[i]))
 		}
-		if b.isPlanned() {
+		switch {
+		case b.finished != nil:
+			c.addFinished(b)
+		case b.isPlanned():
 			c.planned = append(c.planned, b.describe(snap, []v1.PlanSpan{}))
-			c.countsOf(b.job).planned++
-		} else {
-			c.countsOf(b.job).running++
+			c.countsOf(ownerOf(b.job)).planned++
+		default:
+			c.countsOf(ownerOf(b.job)).running++
 		}
 	}
 	c.frame.Rows = layout.describeRows()
 	c.reservations = listReservations(snap, axis, now, c.frame.To)
-	return c, nil
+	return c, ctx.Err()
+}
+
+func checkRange(q *v1.PlanQuery) error {
+	if q.HorizonMinutes < 0 || q.HorizonMinutes > maxHorizonMinutes {
+		return api.Errorf(api.ErrInvalid, "the horizon must be from 0 to %d minutes", maxHorizonMinutes)
+	}
+	const (
+		minLength = int64(time.Second / time.Millisecond)
+		maxLength = (maxHorizonMinutes + 24*60) * 60 * minLength // of a leap year
+		maxTime   = 1 << 46                                      // keeps the arithmetic on times from overflowing
+	)
+	isValid := q.From > 0 && q.To > q.From && q.To < maxTime && q.To-q.From >= minLength && q.To-q.From <= maxLength
+	if (q.From != 0 || q.To != 0) && !isValid {
+		return api.Errorf(api.ErrInvalid, "the range needs a start and an end, which must be from a second to a year apart")
+	}
+	return nil
+}
+
+// newFrame returns a plan with only its range.
+func newFrame(q *v1.PlanQuery, bookings []booking, now job.Time) v1.Plan {
+	if q.To != 0 {
+		return v1.Plan{Now: now, From: job.Time(q.From), To: job.Time(q.To)}
+	}
+	horizon := q.HorizonMinutes
+	if horizon == 0 {
+		horizon = fitHorizon(bookings, now)
+	}
+	ahead := time.Duration(horizon) * time.Minute
+	return v1.Plan{Now: now, From: now.Add(-ahead / pastDivisor), To: now.Add(ahead), HorizonMinutes: horizon}
+}
+
+// addFinished counts a finished attempt. It keeps enough of each owner's failures for any caller's list.
+func (c *Chart) addFinished(b *booking) {
+	counts := c.countsOf(b.finished.owner)
+	counts.finished++
+	if !b.finished.job.Failed {
+		return
+	}
+	counts.failed++
+	if counts.failed <= maxLatestFailed {
+		c.failed = append(c.failed, *b)
+	}
 }
 
 // fitHorizon returns the shortest automatic horizon that covers most ends and most planned starts.
@@ -127,8 +171,7 @@ func upperQuartile(times []job.Time) job.Time {
 	return times[len(times)*3/4]
 }
 
-func (c *Chart) countsOf(j *job.Job) *jobCounts {
-	key := ownerOf(j)
+func (c *Chart) countsOf(key owner) *jobCounts {
 	counts := c.counts[key]
 	if counts == nil {
 		counts = &jobCounts{}
@@ -137,12 +180,20 @@ func (c *Chart) countsOf(j *job.Job) *jobCounts {
 	return counts
 }
 
+// Viewer says what a caller may see.
+type Viewer struct {
+	Jobs             service.Visibility
+	HidesReservation func(name string) bool
+	HidesNodeHistory bool
+	Incidents        []*job.Incident // the visible incidents of any time
+}
+
 // Plan returns the chart as a caller may see it, without Unplanned and Partitions.
 //
 // Hidden jobs and reservations keep their place, so that
 // their nodes do not look free, but are neither identified, listed nor counted.
-func (c *Chart) Plan(jobs service.Visibility, hidesReservation func(name string) bool) *v1.Plan {
-	isVisible := func(o owner) bool { return jobs.CanSeeJobOf(o.uid, o.account) }
+func (c *Chart) Plan(snap *state.Snapshot, viewer *Viewer) *v1.Plan {
+	isVisible := func(o owner) bool { return viewer.Jobs.CanSeeJobOf(o.uid, o.account) }
 	plan := c.frame
 	plan.Partitions = []string{}
 	plan.Jobs = make([]v1.PlanJob, len(c.bars))
@@ -162,12 +213,21 @@ func (c *Chart) Plan(jobs service.Visibility, hidesReservation func(name string)
 		if isVisible(o) {
 			plan.Running += counts.running
 			plan.Planned += counts.planned
+			plan.Past.Finished += counts.finished
+			plan.Past.Failed += counts.failed
 		}
 	}
+	plan.Past.LatestFailed = []v1.PlanJob{}
+	for i := range c.failed {
+		if b := &c.failed[i]; len(plan.Past.LatestFailed) < maxLatestFailed && isVisible(b.finished.owner) {
+			plan.Past.LatestFailed = append(plan.Past.LatestFailed, b.describe(snap, []v1.PlanSpan{}).job)
+		}
+	}
+	plan.Past.Events, plan.Past.OmittedEvents = c.listEvents(snap, viewer)
 	plan.Reservations = []v1.PlanReservation{}
 	for _, r := range c.reservations {
 		switch {
-		case !hidesReservation(r.Name):
+		case !viewer.HidesReservation(r.Name):
 			plan.Reservations = append(plan.Reservations, r)
 		case r.Periods[0].Start < plan.To:
 			plan.Reservations = append(plan.Reservations, v1.PlanReservation{Periods: r.Periods, Spans: r.Spans})

@@ -76,12 +76,14 @@ func (s *site) promise(uid uint32, first, last, cores int, delay, limit job.Minu
 }
 
 func (s *site) plan(q v1.PlanQuery) *v1.Plan {
-	chart, err := New(s.Snapshot(), s.Snapshot().Cluster().MainTopology(), &q, s.Time)
+	chart, err := New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().Cluster().MainTopology(), &q, s.Time)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return chart.Plan(service.Visibility{}, func(string) bool { return false })
+	return chart.Plan(s.Snapshot(), seesAll())
 }
+
+func seesAll() *Viewer { return &Viewer{HidesReservation: func(string) bool { return false }} }
 
 // describeBars returns the ID, minutes and spans of each bar.
 func describeBars(plan *v1.Plan) string {
@@ -170,13 +172,13 @@ func TestPlanHidesPrivateData(t *testing.T) {
 	if _, err := s.Reserve(t, "create", "secret", handlertest.Tomorrow, "Duration=60", "Nodes=n4", "Users=bob"); err != nil {
 		t.Fatal(err)
 	}
-	chart, err := New(s.Snapshot(), s.Snapshot().Cluster().MainTopology(), &v1.PlanQuery{HorizonMinutes: 48 * 60}, s.Time)
+	chart, err := New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().Cluster().MainTopology(), &v1.PlanQuery{HorizonMinutes: 48 * 60}, s.Time)
 	if err != nil {
 		t.Fatal(err)
 	}
 	alice := &service.Request{Caller: api.Caller{UID: 1000, User: "alice"}}
 	jobs := alice.Visibility(s.Snapshot(), "jobs")
-	plan := chart.Plan(jobs, func(string) bool { return true })
+	plan := chart.Plan(s.Snapshot(), &Viewer{Jobs: jobs, HidesReservation: func(string) bool { return true }})
 	want := "1 running until 30 [{0 1}];  running until 30 [{1 2}]; 2 planned until 61 [{0 1}];  planned until 61 [{1 2}]"
 	if got := describeBars(plan); got != want {
 		t.Errorf("got bars %q, want %q", got, want)
@@ -221,18 +223,18 @@ func newLargeSite(t testing.TB) *site {
 
 func BenchmarkChart_10000Nodes100000Jobs(b *testing.B) {
 	s := newLargeSite(b)
-	chart, err := New(s.Snapshot(), s.Snapshot().Cluster().MainTopology(), &v1.PlanQuery{}, s.Time)
+	chart, err := New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().Cluster().MainTopology(), &v1.PlanQuery{}, s.Time)
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Run("build", func(b *testing.B) {
 		for b.Loop() {
-			New(s.Snapshot(), s.Snapshot().Cluster().MainTopology(), &v1.PlanQuery{}, s.Time)
+			New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().Cluster().MainTopology(), &v1.PlanQuery{}, s.Time)
 		}
 	})
 	b.Run("zoom", func(b *testing.B) {
 		for b.Loop() {
-			New(s.Snapshot(), s.Snapshot().Cluster().MainTopology(), &v1.PlanQuery{Nodes: "n[513-800]"}, s.Time)
+			New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().Cluster().MainTopology(), &v1.PlanQuery{Nodes: "n[513-800]"}, s.Time)
 		}
 	})
 	b.Run("backlog", func(b *testing.B) {
@@ -243,7 +245,7 @@ func BenchmarkChart_10000Nodes100000Jobs(b *testing.B) {
 	b.Run("serve", func(b *testing.B) {
 		var text []byte
 		for b.Loop() {
-			text, _ = json.Marshal(chart.Plan(service.Visibility{}, func(string) bool { return false }))
+			text, _ = json.Marshal(chart.Plan(s.Snapshot(), seesAll()))
 		}
 		b.ReportMetric(float64(len(text)), "bytes")
 	})

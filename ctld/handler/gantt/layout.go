@@ -17,7 +17,10 @@ const (
 	// loadSteps is the horizontal resolution of a row's load.
 	loadSteps = 112
 	// maxPieces bounds the pieces that are drawn as bars.
+	// Finished attempts have as many again.
 	maxPieces = 1000
+	// minBarWidth is the share of the range that a finished attempt must last to become a bar.
+	minBarWidth = 1.0 / 500
 	// A piece becomes a bar if it takes at least minBarShare of its row. Charts with up to fewRows rows
 	// have taller rows, and use minTallBarShare.
 	minBarShare     = 1.0 / 8
@@ -62,18 +65,39 @@ func (l *layout) place(snap *state.Snapshot, bookings []booking) [][]v1.PlanSpan
 		pieces := l.rows[i].pieces
 		// With the longest running jobs on top, the free space is in one piece for the planned jobs.
 		slices.SortStableFunc(pieces, func(x, y piece) int { return compareBookings(&bookings[x.booking], &bookings[y.booking]) })
-		lanes := newLanes(pieces, bookings)
+		future := newLanes(pieces, bookings)
+		// Finished attempts are placed backward from the present, in lanes whose times are negated.
+		past := slices.Repeat(lanes{-forever}, len(future))
 		for _, p := range pieces {
-			for _, lane := range lanes.take(laneCount(p.share), &bookings[p.booking]) {
-				top := float64(i) + float64(lane)/float64(len(lanes))
-				spans[p.booking] = appendSpan(spans[p.booking], top, top+1/float64(len(lanes)))
+			for _, lane := range takeLanes(future, past, laneCount(p.share), &bookings[p.booking]) {
+				top := float64(i) + float64(lane)/float64(len(future))
+				spans[p.booking] = appendSpan(spans[p.booking], top, top+1/float64(len(future)))
 			}
 		}
 	}
 	return spans
 }
 
-// compareBookings orders running jobs by descending end, followed by planned jobs by start.
+// takeLanes assigns count lanes of a row to a booking.
+func takeLanes(future, past lanes, count int, b *booking) []int {
+	if count == lanesPerRow && (b.isPlanned() || b.finished != nil) {
+		count = len(future)
+	}
+	switch {
+	case b.finished != nil:
+		return past.take(count, (-b.end).Add(startTolerance), -b.start)
+	case b.isPlanned():
+		return future.take(count, b.start.Add(startTolerance), b.until())
+	}
+	taken := future.take(count, 0, b.until())
+	for _, lane := range taken {
+		past[lane] = -b.start
+	}
+	return taken
+}
+
+// compareBookings orders running jobs and then finished attempts by descending end, followed by planned jobs
+// by start.
 func compareBookings(x, y *booking) int {
 	switch {
 	case x.isPlanned() && y.isPlanned():
@@ -81,6 +105,10 @@ func compareBookings(x, y *booking) int {
 	case x.isPlanned():
 		return 1
 	case y.isPlanned():
+		return -1
+	case x.finished != nil && y.finished == nil:
+		return 1
+	case x.finished == nil && y.finished != nil:
 		return -1
 	}
 	return cmp.Compare(y.until(), x.until())
@@ -92,7 +120,8 @@ func (l *layout) divide(snap *state.Snapshot, bookings []booking) {
 	if len(l.rows) <= fewRows {
 		minShare = minTallBarShare
 	}
-	pieces := 0
+	pieces := map[bool]int{} // by whether they have finished
+	minLength := l.shortestFinishedBar(bookings)
 	nodesInRow := make([]float64, len(l.rows))
 	var rows []int
 	for i := range bookings {
@@ -114,13 +143,53 @@ func (l *layout) divide(snap *state.Snapshot, bookings []booking) {
 		for _, r := range rows {
 			share := nodesInRow[r] / float64(len(l.axis.rows[r].nodes))
 			nodesInRow[r] = 0
-			if share >= minShare-epsilon && pieces < maxPieces {
+			hasFinished := b.finished != nil
+			isLargeEnough := share >= minShare-epsilon && (!hasFinished || b.end-b.start >= minLength)
+			switch {
+			case isLargeEnough && pieces[hasFinished] < maxPieces:
 				l.rows[r].pieces = append(l.rows[r].pieces, piece{booking: i, share: share})
-				pieces++
-			} else {
+				pieces[hasFinished]++
+			case hasFinished:
+				l.addFinishedLoad(&l.rows[r], b, share)
+			default:
 				l.addLoad(&l.rows[r], b, share)
 			}
 		}
+	}
+}
+
+// shortestFinishedBar returns how long a finished attempt must have run to become a bar. If there are too many,
+// the longest get one.
+func (l *layout) shortestFinishedBar(bookings []booking) job.Time {
+	var lengths []job.Time
+	for i := range bookings {
+		if b := &bookings[i]; b.finished != nil {
+			lengths = append(lengths, b.end-b.start)
+		}
+	}
+	shortest := job.Time(float64(l.to-l.from) * minBarWidth)
+	if len(lengths) <= maxPieces {
+		return shortest
+	}
+	slices.Sort(lengths)
+	return max(shortest, lengths[len(lengths)-maxPieces])
+}
+
+// addFinishedLoad adds a share to each step in proportion to the booking's time in it. Many short jobs that ran
+// one after another would otherwise fill the row.
+func (l *layout) addFinishedLoad(r *rowLayout, b *booking, share float64) {
+	const minWeight = 1e-4 // keeps the shortest job from being taken for a rounding error
+	if r.runningLoad == nil {
+		r.runningLoad = make([]float64, loadSteps+1)
+	}
+	position := func(t job.Time) float64 {
+		return float64(min(max(t, l.from), l.to)-l.from) * loadSteps / float64(l.to-l.from)
+	}
+	start, end := position(b.start), position(b.end)
+	for step := int(start); float64(step) < end; step++ {
+		weight := max(minWeight, min(end, float64(step+1))-max(start, float64(step)))
+		r.runningLoad[step] += share * weight
+		r.runningLoad[step+1] -= share * weight
 	}
 }
 
@@ -180,23 +249,16 @@ type lanes []job.Time
 func newLanes(pieces []piece, bookings []booking) lanes {
 	running := 0
 	for _, p := range pieces {
-		if !bookings[p.booking].isPlanned() {
+		if b := &bookings[p.booking]; !b.isPlanned() && b.finished == nil {
 			running += laneCount(p.share)
 		}
 	}
 	return make(lanes, max(lanesPerRow, running))
 }
 
-// take assigns count lanes to a booking, and returns them in ascending order. It prefers adjacent lanes.
-// If too few are free, as for a job that will preempt others, it takes the lanes that are free first.
-func (l lanes) take(count int, b *booking) []int {
-	if b.isPlanned() && count == lanesPerRow {
-		count = len(l)
-	}
-	freeBy := job.Time(0)
-	if b.isPlanned() {
-		freeBy = b.start.Add(startTolerance)
-	}
+// take occupies count lanes until the given time, and returns them in ascending order. It prefers adjacent lanes.
+// If too few are free by freeBy, as for a job that will preempt others, it takes the lanes that are free first.
+func (l lanes) take(count int, freeBy, until job.Time) []int {
 	taken := l.findAdjacent(count, freeBy)
 	if taken == nil {
 		all := make([]int, len(l))
@@ -208,7 +270,7 @@ func (l lanes) take(count int, b *booking) []int {
 		slices.Sort(taken)
 	}
 	for _, i := range taken {
-		l[i] = b.until()
+		l[i] = until
 	}
 	return taken
 }

@@ -7,12 +7,13 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/hostlist"
 	"muster/partition"
 	"muster/state"
 )
 
-// drainOrResume handles the actions "drain" and "resume" of the REST API. Each takes the NodeName of a
-// single node, and "drain" also a Reason. Unlike scontrol update, which follows Slurm in requiring an
+// drainOrResume handles the actions "drain" and "resume" of the REST API. Each takes a hostlist as
+// NodeName, and "drain" also a Reason. Unlike scontrol update, which follows Slurm in requiring an
 // administrator, they are open to operators, who can already reserve any node for maintenance.
 func drainOrResume(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	snap := core.Snapshot()
@@ -20,19 +21,27 @@ func drainOrResume(ctx context.Context, core service.Core, r *service.Request, r
 		return nil, api.Errorf(api.ErrDenied, "only operators and administrators may %s a node", req.Action)
 	}
 	name := pairValue(req.Pairs, "NodeName")
-	node := snap.NodeByName(name)
-	if node == nil {
-		return nil, api.Errorf(api.ErrNotFound, "node %.64q does not exist in this cluster", name)
+	names, err := hostlist.Expand(name)
+	if err != nil || len(names) == 0 {
+		return nil, api.Errorf(api.ErrInvalid, "invalid node list %.64q; want names such as n[1-4],n7", name)
 	}
-	cmd := &state.UpdateNodes{Names: []string{name}, State: strings.ToUpper(req.Action)}
+	for _, name := range names {
+		node := snap.NodeByName(name)
+		if node == nil {
+			return nil, api.Errorf(api.ErrNotFound, "node %.64q does not exist in this cluster", name)
+		}
+		if req.Action == "resume" && node.State == partition.NodeFuture {
+			return nil, api.Errorf(api.ErrState, "node %s is FUTURE; an administrator can add it to the cluster with scontrol update", name)
+		}
+	}
+	slices.Sort(names)
+	cmd := &state.UpdateNodes{Names: slices.Compact(names), State: strings.ToUpper(req.Action)}
 	if req.Action == "drain" {
 		reason := strings.TrimSpace(pairValue(req.Pairs, "Reason"))
 		if reason == "" || len(reason) > service.MaxTextLen {
 			return nil, api.Errorf(api.ErrInvalid, "draining node %s requires a reason of 1 to %d bytes", name, service.MaxTextLen)
 		}
 		cmd.Reason = &reason
-	} else if node.State == partition.NodeFuture {
-		return nil, api.Errorf(api.ErrState, "node %s is FUTURE; an administrator can add it to the cluster with scontrol update", name)
 	}
 	request := new(service.CommandLine).Add(req.Action).Pairs(req.Pairs).String()
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, request))

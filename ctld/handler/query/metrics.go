@@ -25,3 +25,8 @@ func LiveMetrics(core service.Core) *api.LiveMetrics {
 func getLiveMetrics(_ context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.LiveMetrics, error) {
 	return LiveMetrics(core), nil
 }
+
+// getLocalLoadHistory lets another controller fill the gaps in its samples.
+func getLocalLoadHistory(_ context.Context, core service.Core, _ *service.Request, _ *api.Empty) (*api.LoadHistoryReply, error) {
+	return &api.LoadHistoryReply{Samples: core.ExportLoadHistory()}, nil
+}

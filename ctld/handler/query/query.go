@@ -37,6 +37,7 @@ func Methods() []service.Method {
 		service.Unary(api.MethodLogs, getLogs),
 		service.Unary(api.MethodLiveMetrics, getLiveMetrics),
 		service.Unary(api.MethodLocalLogs, getLocalLogs),
+		service.Unary(api.MethodLocalLoadHistory, getLocalLoadHistory),
 	}
 }
 

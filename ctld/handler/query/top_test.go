@@ -170,3 +170,36 @@ func BenchmarkTop(b *testing.B) {
 		}
 	}
 }
+
+func TestUsage_IncludesTheGPUsOfRunningJobs(t *testing.T) {
+	const halfHour = 1800
+	for _, tt := range []struct{ private, want string }{
+		{"", "alice 3600 idle; bob 1800 idle; 1 silent"}, // alice's third node is not reporting
+		{"usage", "bob 1800 idle; 0 silent"},
+	} {
+		c := newLoadedCore(t, strings.Fields(tt.private)...)
+		start := c.now
+		c.now += halfHour * 1000
+		for name, live := range c.live {
+			live.UsageAt += halfHour * 1000
+			for i := range live.Usage.Jobs {
+				live.Usage.Jobs[i].GPUUsage = &job.GPUUsage{GPUs: 1, MeasuredMS: halfHour * 1000, IdleMS: halfHour * 1000}
+			}
+			c.live[name] = live
+		}
+		var reply api.UsageReply
+		q := &api.UsageQuery{From: start, To: c.now, RunningGPUs: true}
+		r := &service.Request{Call: api.Call{Body: wire.Encode(nil, q)}, Caller: api.Caller{UID: 1002, User: "bob"}}
+		r.Send = func(b []byte) error { return wire.Decode(b, &reply) }
+		if err := serve(t.Context(), c, api.MethodUsage, r); err != nil {
+			t.Fatal(err)
+		}
+		var got string
+		for _, row := range reply.Rows {
+			got += fmt.Sprintf("%s %d idle; ", row.User, row.GPUs.Idle)
+		}
+		if got += fmt.Sprintf("%d silent", reply.SilentJobs); got != tt.want || reply.IsPartial != (tt.private != "") {
+			t.Errorf("private %q: got %q (partial: %t), want %q", tt.private, got, reply.IsPartial, tt.want)
+		}
+	}
+}

@@ -9,8 +9,10 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/job"
+	"muster/state"
 )
 
 // maxReportLookahead is how far in the future a report period may end. Later end times are
@@ -41,6 +43,10 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request, q *
 	}
 	vis := r.Visibility(snap, "usage")
 	private := r.IsPrivate(snap, "reservations")
+	reply.IsPartial = !vis.SeesAll()
+	if q.RunningGPUs {
+		reply.SilentJobs = addRunningGPUs(core, snap, u, vis)
+	}
 	reply.Rows = usageRows(u, vis)
 	for _, a := range snap.Registry().Assocs {
 		if a.Partition != "" && vis.CanSeeUsage(a.Account, a.User) {
@@ -57,6 +63,9 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request, q *
 		p := u.Utilization(name)
 		reply.Utilization = append(reply.Utilization, api.Utilization{Resource: name, Allocated: p.Allocated, Down: p.Down, PlannedDown: p.PlannedDown,
 			Idle: p.Idle, Planned: p.Planned, Reported: p.Reported, Overcommitted: p.Overcommitted, Spare: p.Spare})
+	}
+	if q.OmitEvents {
+		return &reply, nil
 	}
 	reserved := &reservationUsage{core: core, snap: snap, now: reply.Now.Unix(), wholeHours: u.WholeHours, visibility: vis}
 	for i := range u.Events {
@@ -79,6 +88,23 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request, q *
 	return &reply, nil
 }
 
+// addRunningGPUs adds the GPU use of the visible jobs that hold nodes, and returns for how many of them it is
+// incomplete.
+func addRunningGPUs(core service.Core, snap *state.Snapshot, u *rollup.Report, vis service.Visibility) (silent uint32) {
+	loads := readmodel.NewLoads(core, snap)
+	for j := range snap.AllocatedJobs() {
+		if j.Times.Start.Unix() >= u.To || !vis.CanSeeUsage(j.Account, j.Owner.User) {
+			continue
+		}
+		usage, isComplete := loads.GPUUsage(j)
+		u.AddGPUUsage(j, usage, j.ConfirmedUntil(core.Now()).Unix())
+		if !isComplete {
+			silent++
+		}
+	}
+	return silent
+}
+
 // usageRows returns the visible usage, merging the sums that differ only in group ID or job size.
 func usageRows(u *rollup.Report, vis service.Visibility) []api.UsageRow {
 	sums := map[rollup.Key]*rollup.Totals{}
@@ -97,7 +123,7 @@ func usageRows(u *rollup.Report, vis service.Visibility) []api.UsageRow {
 	for _, k := range slices.SortedFunc(maps.Keys(sums), rollup.Key.Compare) {
 		s := sums[k]
 		rows = append(rows, api.UsageRow{Account: k.Account, User: k.User, Partition: k.Partition, QOS: k.QOS, WCKey: k.WCKey, Reservation: k.Reservation,
-			Allocated: toUseAmounts(s.Allocated), Totals: api.UsageTotals(s.Finished)})
+			Allocated: toUseAmounts(s.Allocated), Totals: api.UsageTotals(s.Finished), GPUs: api.UsageGPUs(s.GPUs)})
 	}
 	return rows
 }

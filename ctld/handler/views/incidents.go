@@ -87,7 +87,7 @@ func (v *incidentViews) describe(ctx context.Context, core service.Core, r *serv
 	}
 	// The query also matches the other tasks of an array with this ID.
 	ofJob = slices.DeleteFunc(ofJob, func(i *job.Incident) bool { return i.Job != job.ID(id) })
-	at := slices.IndexFunc(ofJob, func(i *job.Incident) bool { return incidentID(i) == ref.ID })
+	at := slices.IndexFunc(ofJob, func(i *job.Incident) bool { return v1.IncidentID(i) == ref.ID })
 	if at < 0 {
 		return nil, notFound
 	}
@@ -199,15 +199,9 @@ func summarizeIncidents(incidents []*job.Incident, now job.Time) v1.IncidentSumm
 	return summary
 }
 
-func incidentID(i *job.Incident) string { return fmt.Sprintf("%d-%d", i.Job, i.Number) }
-
 func newIncident(i *job.Incident, now job.Time) v1.Incident {
-	name := fmt.Sprintf("%d", i.Job)
-	if i.ArrayID != 0 {
-		name = fmt.Sprintf("%d_%d", i.ArrayID, i.Task)
-	}
 	lost := max(0, i.LostUntil(now)-i.FaultAt)
-	return v1.Incident{ID: incidentID(i), Job: name, LostMS: int64(lost), IncidentRecord: v1.NewIncidentRecord(i, time.UTC)}
+	return v1.Incident{ID: v1.IncidentID(i), Job: v1.IncidentJobName(i), LostMS: int64(lost), IncidentRecord: v1.NewIncidentRecord(i, time.UTC)}
 }
 
 // loadIncidentCondition returns the health condition that caused an incident, or nil if the ledger does

@@ -18,8 +18,11 @@ func scheduleMethods() []service.Method {
 
 // planView serves the plan. Its charts are shared between all users, and redacted for each request.
 type planView struct {
-	charts   pacedCache[chartKey, *gantt.Chart]
-	backlogs pacedCache[string, *gantt.Backlog] // by partition
+	charts pacedCache[chartKey, *gantt.Chart]
+	// ranges holds the charts of chosen ranges, which may be slow to build and must not delay the others.
+	ranges    pacedCache[chartKey, *gantt.Chart]
+	incidents incidentViews
+	backlogs  pacedCache[string, *gantt.Backlog] // by partition
 }
 
 type chartKey struct {
@@ -27,7 +30,7 @@ type chartKey struct {
 	topology *partition.Topology // nil if there is none or it is hidden
 }
 
-func (v *planView) plan(_ context.Context, core service.Core, r *service.Request, q *v1.PlanQuery) (*v1.Plan, error) {
+func (v *planView) plan(ctx context.Context, core service.Core, r *service.Request, q *v1.PlanQuery) (*v1.Plan, error) {
 	snap := core.Snapshot()
 	hidesPartitions := r.IsPrivate(snap, "partitions")
 	if r.IsPrivate(snap, "nodes") {
@@ -40,8 +43,12 @@ func (v *planView) plan(_ context.Context, core service.Core, r *service.Request
 	if !hidesPartitions { // hidden partitions hide the topology too, as in scontrol
 		key.topology = snap.Cluster().MainTopology()
 	}
-	chart, err := v.charts.get(snap, key, func() (*gantt.Chart, error) {
-		return gantt.New(snap, key.topology, q, max(core.Now(), snap.Now()))
+	charts := &v.charts
+	if q.To != 0 {
+		charts = &v.ranges
+	}
+	chart, err := charts.get(snap, key, func() (*gantt.Chart, error) {
+		return gantt.New(ctx, core.Ledger(), snap, key.topology, q, max(core.Now(), snap.Now()))
 	})
 	if err != nil {
 		return nil, err
@@ -53,7 +60,16 @@ func (v *planView) plan(_ context.Context, core service.Core, r *service.Request
 		return nil, err
 	}
 	jobs := r.Visibility(snap, "jobs")
-	plan := chart.Plan(jobs, func(name string) bool { return r.HidesReservation(snap, name) })
+	incidents, incidentErr := v.incidents.find(ctx, core, r, snap, &api.IncidentQuery{})
+	plan := chart.Plan(snap, &gantt.Viewer{
+		Jobs:             jobs,
+		HidesReservation: func(name string) bool { return r.HidesReservation(snap, name) },
+		HidesNodeHistory: r.HidesNodeHistory(snap),
+		Incidents:        incidents,
+	})
+	if incidentErr != nil {
+		plan.Past.Error = incidentErr.Error()
+	}
 	plan.Unplanned = backlog.Count(jobs)
 	for p := range snap.Partitions() {
 		if !hidesPartitions && (!p.Hidden || r.IsOperator(snap)) {

@@ -1,6 +1,7 @@
 package views
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -42,7 +43,7 @@ func (h *teamsHandler) listTeams(ctx context.Context, core service.Core, r *serv
 	}
 	table, err := h.tables.get(snap, tres, func() (*teamTable, error) {
 		days, usageErr := h.usage.read(ctx, core)
-		return newTeamTable(snap, tres, readmodel.Guarantees(core, snap).Balances[tres], days, usageErr), ctx.Err()
+		return newTeamTable(snap, readmodel.NewLoads(core, snap), tres, readmodel.Guarantees(core, snap).Balances[tres], days, usageErr), ctx.Err()
 	})
 	if err != nil {
 		return nil, err
@@ -121,9 +122,11 @@ func (a *teamAccess) redact(u *v1.TeamUsage, account, user string) {
 	}
 	if !canSee(a.jobs) {
 		u.Jobs = nil
+		u.IdleGPUs = nil
 	}
 	if !canSee(a.usage) {
 		u.HoursByDay = []float64{}
+		u.IdleGPUs = nil
 	}
 }
 
@@ -150,7 +153,7 @@ type teamTable struct {
 // member identifies a user in an account, or the whole account if user is "".
 type member struct{ account, user string }
 
-func newTeamTable(snap *state.Snapshot, tres string, balances map[string]quota.Balance, days []usageDay, usageErr error) *teamTable {
+func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, balances map[string]quota.Balance, days []usageDay, usageErr error) *teamTable {
 	registry := snap.Registry()
 	table := &teamTable{days: []string{}, users: map[string][]v1.TeamUser{}}
 	table.capacity, _ = snap.Capacity((*partition.Node).Available).Get(tres)
@@ -161,7 +164,7 @@ func newTeamTable(snap *state.Snapshot, tres string, balances map[string]quota.B
 		table.usageError = usageErr.Error()
 	}
 
-	sums := sumTeamUsage(snap, tres, days)
+	sums := sumTeamUsage(snap, loads, tres, days)
 	listed := map[member]bool{}
 	for _, share := range accounting.ComputeShares(registry, snap, snap, &snap.Cluster().Policy.Priority) {
 		a := share.Assoc
@@ -209,19 +212,20 @@ type teamSums struct {
 
 func (s *teamSums) of(key member) *v1.TeamUsage {
 	if s.byMember[key] == nil {
-		s.byMember[key] = &v1.TeamUsage{Jobs: &v1.TeamJobs{}, HoursByDay: make([]float64, s.days)}
+		s.byMember[key] = &v1.TeamUsage{IdleGPUs: new(uint32), Jobs: &v1.TeamJobs{}, HoursByDay: make([]float64, s.days)}
 	}
 	return s.byMember[key]
 }
 
 // sumTeamUsage returns the figures of each user, and of each account with its sub-accounts.
-func sumTeamUsage(snap *state.Snapshot, tres string, days []usageDay) *teamSums {
+func sumTeamUsage(snap *state.Snapshot, loads *readmodel.Loads, tres string, days []usageDay) *teamSums {
 	users := &teamSums{days: len(days), byMember: map[member]*v1.TeamUsage{}}
 	for j := range snap.AllocatedJobs() {
 		if j.State.IsActive() {
 			inUse := accounting.AllocationInUse(j.Alloc)
 			sum := users.of(member{j.Account, j.Owner.User})
 			sum.Used += inUse.Get(tres)
+			*sum.IdleGPUs += loads.IdleGPUs(j)
 			sum.Jobs.Running++
 		}
 	}
@@ -240,7 +244,9 @@ func sumTeamUsage(snap *state.Snapshot, tres string, days []usageDay) *teamSums 
 	registry := snap.Registry()
 	all := &teamSums{days: len(days), byMember: maps.Clone(users.byMember)}
 	for key, sum := range users.byMember {
-		for a := registry.Assoc(key.account, "", ""); a != nil && key.user != ""; a = registry.ParentAssoc(a) {
+		// As in the reports, the root includes deleted accounts and jobs without an account.
+		own := cmp.Or(registry.Assoc(key.account, "", ""), registry.Assoc(accounting.RootAccount, "", ""))
+		for a := own; a != nil && key.user != ""; a = registry.ParentAssoc(a) {
 			addTeamUsage(all.of(member{account: a.Account}), sum)
 		}
 	}
@@ -254,6 +260,7 @@ func sumTeamUsage(snap *state.Snapshot, tres string, days []usageDay) *teamSums 
 
 func addTeamUsage(sum, part *v1.TeamUsage) {
 	sum.Used += part.Used
+	*sum.IdleGPUs += *part.IdleGPUs
 	sum.Jobs.Running += part.Jobs.Running
 	sum.Jobs.Pending += part.Jobs.Pending
 	sum.Jobs.Requested += part.Jobs.Requested

@@ -21,7 +21,9 @@ func decodeLoad(encoded []byte) *api.NodeLoad {
 		return nil
 	}
 	isSorted := slices.IsSortedFunc(load.Jobs, func(a, b api.JobLoad) int { return cmp.Compare(a.Job, b.Job) })
-	hasInvalidJob := slices.ContainsFunc(load.Jobs, func(j api.JobLoad) bool { return !isValidLoad(&j.GPUs) })
+	hasInvalidJob := slices.ContainsFunc(load.Jobs, func(j api.JobLoad) bool {
+		return !isValidLoad(&j.GPUs) || j.GPUUsage != nil && !j.GPUUsage.IsValid()
+	})
 	if len(load.Jobs) > api.MaxLoadJobs || !isSorted || hasInvalidJob || !isValidLoad(&load.GPUs) {
 		return nil
 	}

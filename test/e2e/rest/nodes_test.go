@@ -3,9 +3,14 @@ package rest
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
+	"muster/api"
 	v1 "muster/api/v1"
+	"muster/internal/version"
+	"muster/test/framework/poll"
 )
 
 func TestNodes(t *testing.T) {
@@ -46,10 +51,47 @@ func TestNodes(t *testing.T) {
 		t.Errorf("got the telemetry %+v, want one node, job and allocated GPU", telemetry)
 	}
 
+	if node.System.Version != version.Number || s.admin.run("sinfo", "-h", "-n", "n1", "-o", "%v") != api.SlurmVersion {
+		t.Errorf("the node has the version %q, want Muster's here and Slurm's in sinfo", node.System.Version)
+	}
+	out := s.WithEnv("SLURM_JWT="+s.admin.token).Run(t.Context(), s.dir, "", "srun", "true")
+	if !strings.Contains(out.Stderr, "unset SLURM_JWT") {
+		t.Errorf("srun with a token printed %q, want the remedy", out.Stderr)
+	}
+	testMaintenance(t, s)
+
 	s.admin.expect(http.StatusNotFound, http.MethodGet, "/api/v1/nodes/n9", nil)
 	s.admin.expect(http.StatusBadRequest, http.MethodGet, "/api/v1/telemetry?by=rack", nil)
 	s.admin.expect(http.StatusBadRequest, http.MethodPost, "/api/v1/nodes/n1/drain", map[string]string{"reason": " "})
 	s.admin.expect(http.StatusNotFound, http.MethodPost, "/api/v1/nodes/ALL/drain", map[string]string{"reason": "fan"})
+}
+
+// testMaintenance takes the idle nodes n3 and n4 through a maintenance.
+func testMaintenance(t *testing.T, s *site) {
+	reason := map[string]string{"reason": "firmware"}
+	s.admin.expect(http.StatusNotFound, http.MethodPost, "/api/v1/nodes/n[3-9]/drain", reason)
+	if got := s.admin.run("sinfo", "-hR"); got != "" {
+		t.Errorf("a list with an unknown node drained %q", got)
+	}
+	s.admin.expect(http.StatusNoContent, http.MethodPost, "/api/v1/nodes/n[3-4]/drain", reason)
+	if got := s.admin.run("sinfo", "-hR", "-o", "%N %E"); got != "n[3-4] firmware" {
+		t.Errorf("sinfo -R shows %q", got)
+	}
+	s.admin.expect(http.StatusNoContent, http.MethodPost, "/api/v1/nodes/n[3-4]/resume", nil)
+
+	start := time.Now().Add(time.Hour).Truncate(time.Second).UnixMilli()
+	s.admin.expect(http.StatusNoContent, http.MethodPost, "/api/v1/reservations", map[string]any{"name": "firmware", "nodes": "n[3-4]", "start": start, "duration_minutes": 90})
+	got := get[v1.Plan](s.admin, "/api/v1/plan").Reservations
+	if len(got) != 1 || !got[0].Maintenance || got[0].NodeCount != 2 || int64(got[0].Periods[0].Start) != start || int64(got[0].Periods[0].End) != start+90*60_000 {
+		t.Errorf("got the reservations %+v, want 90 minutes of maintenance from %d", got, start)
+	}
+	s.admin.expect(http.StatusNoContent, http.MethodDelete, "/api/v1/reservations/firmware", nil)
+
+	s.Fault("n3", "xid", "--gpu", "0", "--code", "79")
+	poll.Until(t, "the condition is cleared", func() bool {
+		body := s.admin.expect(http.StatusOK, http.MethodPost, "/api/v1/health/clear", map[string]string{"nodes": "n3", "check": "xid"})
+		return strings.Contains(string(body), `"cleared":"n3"`)
+	})
 }
 
 func TestNodes_Privileges(t *testing.T) {
@@ -65,6 +107,8 @@ func TestNodes_Privileges(t *testing.T) {
 	reason := map[string]string{"reason": "fan"}
 	user.expect(http.StatusForbidden, http.MethodPost, "/api/v1/nodes/n1/drain", reason)
 	user.expect(http.StatusForbidden, http.MethodPost, "/api/v1/nodes/n1/resume", nil)
+	user.expect(http.StatusForbidden, http.MethodPost, "/api/v1/health/clear", map[string]string{"nodes": "n1"})
+	user.expect(http.StatusForbidden, http.MethodPost, "/api/v1/reservations", map[string]any{"name": "x", "nodes": "n1", "start": 1, "duration_minutes": 1})
 
 	s.admin.run("sacctmgr", "-i", "add", "account", "staff")
 	s.admin.run("sacctmgr", "-i", "add", "user", user.user, "account=staff", "adminlevel=operator")

@@ -354,3 +354,8 @@ func (c *Core) AuditLog() string {
 	}
 	return out.String()
 }
+
+// JobsDuring implements service.Ledger.
+func (emptyLedger) JobsDuring(context.Context, job.Time, job.Time, []string, func(uint64, *job.Job) bool) error {
+	return nil
+}

@@ -21,6 +21,7 @@ import { OverviewView } from "./views/overview/overview";
 import { ScheduleView } from "./views/schedule/schedule";
 import { RequireSession } from "./views/signin/signin";
 import { TeamsView } from "./views/teams/teams";
+import { UsageView } from "./views/usage/usage";
 
 function NotFoundView() {
   return (
@@ -46,6 +47,7 @@ function App() {
             <Route path="/nodes" component={NodesView} />
             <Route path="/nodes/:name" component={NodeView} />
             <Route path="/teams" component={TeamsView} />
+            <Route path="/usage" component={UsageView} />
             <Route path="/incidents" component={IncidentsView} />
             <Route path="/incidents/:id" component={IncidentView} />
             <Route default component={NotFoundView} />

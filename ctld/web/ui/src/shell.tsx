@@ -1,5 +1,5 @@
 // The frame around every view: navigation, connection state and account.
-import { ChartGantt, LayoutDashboard, ListTodo, LogOut, Moon, Server, Siren, Sun, Users } from "lucide-preact";
+import { ChartColumn, ChartGantt, LayoutDashboard, ListTodo, LogOut, Moon, Server, Siren, Sun, Users } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useLocation } from "preact-iso/router";
 import { useEffect, useRef } from "preact/hooks";
@@ -18,6 +18,7 @@ const sections = [
   { href: "/schedule", label: "Schedule", Icon: ChartGantt },
   { href: "/nodes", label: "Nodes", Icon: Server },
   { href: "/teams", label: "Teams", Icon: Users },
+  { href: "/usage", label: "Usage", Icon: ChartColumn },
   { href: "/incidents", label: "Incidents", Icon: Siren },
 ];
 

@@ -5,6 +5,8 @@ import { Card } from "../../components/layout";
 import { Empty } from "../../components/states";
 import { Badge, JobLink, Time, type Tone } from "../../components/status";
 import { humanize, pluralize } from "../../format";
+import { useSession } from "../../session";
+import { ClearCondition } from "./actions";
 
 type Node = Schemas["NodeDetail"];
 type Condition = Schemas["HealthCondition"];
@@ -31,7 +33,7 @@ function describeEffect({ action, withheld, device, indexes }: Condition): strin
 
 const clearingRules: Record<string, string> = {
   probe: "The condition clears when the check no longer finds the fault.",
-  event: "The condition clears after a reset or reboot, or with muster health clear.",
+  event: "The condition clears after a reset or reboot, or when an operator clears it.",
   test: "The condition clears when the same test passes.",
 };
 
@@ -46,7 +48,8 @@ function describeRepair({ device = "the node", phase, last_step, next_step }: Sc
   return descriptions[phase] ?? "No automatic repair is left. An administrator needs to look at this node.";
 }
 
-export function Conditions({ health }: { health: Node["health"] }) {
+export function Conditions({ name, health }: { name: string; health: Node["health"] }) {
+  const { operator } = useSession();
   // An exhausted repair of a device continues as a repair of the node.
   const repairs = (health.repairs ?? []).filter((r) => r.phase !== "done" && !(r.device && r.phase === "exhausted"));
   if (health.conditions.length === 0 && repairs.length === 0) {
@@ -65,6 +68,7 @@ export function Conditions({ health }: { health: Node["health"] }) {
                 Since <Time at={Date.parse(c.first)} />
                 {c.count > 1 && `, seen ${pluralize(c.count, "time")}`}
               </span>
+              {operator && c.owner !== "probe" && <ClearCondition node={name} condition={c} />}
             </div>
             <p class="muted">
               {describeEffect(c)} {clearingRules[c.owner]}

@@ -7,6 +7,8 @@ import { Meter, NodeLink } from "../../components/status";
 import { Table, type Column } from "../../components/table";
 import { formatCount, formatPercent, missing, pluralize } from "../../format";
 import { useQuery } from "../../query";
+import { useSession } from "../../session";
+import { NodeSetActions } from "./actions";
 import { NodeCards } from "./cards";
 import { NodeGrid } from "./grid";
 import "./nodes.css";
@@ -22,6 +24,7 @@ const noFilters = { name: "", partition: "", state: "", group: "", offset: "" };
 
 export function NodesView() {
   const [query, setQuery] = useQuery();
+  const { operator } = useSession();
   const isTable = query.view === "table";
   const coloring: Coloring = query.color === "utilization" || query.color === "temperature" ? query.color : "state";
   const filters = { name: query.name, partition: query.partition, state: query.state, group: query.group };
@@ -37,8 +40,14 @@ export function NodesView() {
   }
   const list = resource.data;
   const views = <Segmented label="View" value={isTable ? "table" : ""} options={[["", "Map"], ["table", "Table"]]} onChange={(view) => setQuery({ view })} />;
+  const actions = (
+    <>
+      {operator && <NodeSetActions nodes={query.name} />}
+      {views}
+    </>
+  );
   return (
-    <Page title="Nodes" subtitle={list && summarize(list, Object.values(filters).some(Boolean))} actions={views}>
+    <Page title="Nodes" subtitle={list && summarize(list, Object.values(filters).some(Boolean))} actions={actions}>
       <div class="row">
         <Filters list={list} />
         <span class="spacer" />

@@ -29,7 +29,7 @@ function Sections({ node }: { node: Node }) {
   return (
     <>
       <Reason node={node} />
-      <Conditions health={node.health} />
+      <Conditions name={node.summary.name} health={node.health} />
       <Usage node={node} />
       <div class="split">
         <div class="stack">
@@ -119,7 +119,7 @@ function deviceStatus({ reading, allocated, blocked, condition }: Device): [text
     return ["Warning", "warn"];
   }
   if (reading.idle) {
-    return ["Unused", "warn"];
+    return ["Idle", "warn"];
   }
   return allocated ? ["Allocated", "accent"] : ["Free", "neutral"];
 }
@@ -129,7 +129,7 @@ function DeviceStatus({ device }: { device: Device }) {
   const { error, unused_seconds } = device.reading;
   return (
     <span title={device.condition || error || undefined}>
-      <Badge tone={tone}>{text === "Unused" ? `Unused for ${formatDuration(1000 * unused_seconds)}` : text}</Badge>
+      <Badge tone={tone}>{text === "Idle" ? `Idle for ${formatDuration(1000 * unused_seconds)}` : text}</Badge>
     </span>
   );
 }
@@ -232,7 +232,7 @@ function Details({ node }: { node: Node }) {
           ["Features", system.features.join(", ")],
           ["Address", system.address],
           ["System", [system.os?.split(" #")[0], system.arch].filter(Boolean).join(", ")],
-          ["Version", system.version],
+          ["Muster version", system.version],
           ["Booted", system.boot_time ? <Time at={system.boot_time} relative /> : undefined],
           ["Comment", system.comment],
         ]}

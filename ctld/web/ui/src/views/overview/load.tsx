@@ -43,6 +43,9 @@ function LoadHeadlines({ load }: { load: Schemas["ClusterLoad"] }) {
   const share = `${formatPercent((100 * allocated) / total)} of ${formatCount(total)}`;
   const unavailableText = unavailable > 0 ? ` · ${formatAmount(unavailable)} unavailable` : "";
   const busyShare = Math.min(busy ?? 0, allocated);
+  // A GPU without readings, or with a short pause, is neither busy nor idle.
+  const wasted = hasGPUs ? load.idle_gpus : allocated - busyShare;
+  const busyText = hasGPUs && busy !== undefined && allocated > 0 ? `${formatCount(wasted)} allocated but idle` : describeBusy(busy, allocated);
   return (
     <div class="overview-stats">
       <Stat
@@ -59,11 +62,12 @@ function LoadHeadlines({ load }: { load: Schemas["ClusterLoad"] }) {
       <Stat
         label={`${unit} busy`}
         value={busy === undefined ? missing : formatAmount(busy)}
+        href={hasGPUs ? "/jobs?idle=true&sort=-idle" : undefined}
         detail={
           <>
-            {describeBusy(busy, allocated)}
+            {busyText}
             {hasGPUs && load.gpu_utilization_percent !== undefined && ` · ${formatPercent(load.gpu_utilization_percent)} utilization`}
-            <Meter label={describeBusy(busy, allocated)} total={total} parts={busy === undefined ? [] : [[busyShare, "ok"], [allocated - busyShare, "warn"]]} />
+            <Meter label={busyText} total={total} parts={busy === undefined ? [] : [[busyShare, "ok"], [wasted, "warn"]]} />
           </>
         }
       />

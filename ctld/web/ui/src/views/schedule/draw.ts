@@ -1,7 +1,7 @@
 // Draws the Gantt chart on a canvas. Coordinates are CSS pixels.
 import { formatTick } from "../../components/chart";
 import { token } from "../../theme";
-import { reservationTitle, type Coloring, type Plan, type PlanJob, type Reservation } from "./plan";
+import { reservationTitle, type Coloring, type Plan, type PlanEvent, type PlanJob, type Reservation } from "./plan";
 
 export const axisHeight = 28;
 
@@ -41,14 +41,29 @@ function boxesOf(scale: Scale, { start, end }: { start: number; end?: number }, 
   return spans.map(({ top, bottom }) => ({ x, width, y: scale.y(top), height: (bottom - top) * scale.rowHeight }));
 }
 
-export type Target = { job: PlanJob } | { reservation: Reservation; period: Reservation["periods"][number] } | { row: number; step: number };
+const markerWidth = 12;
+
+/** Returns the boxes that mark the beginning of an incident. */
+function markersOf(scale: Scale, event: PlanEvent): Box[] {
+  return boxesOf(scale, event, event.spans).map((box) => ({ ...box, x: box.x - markerWidth / 2, width: markerWidth }));
+}
+
+export type Target = { job: PlanJob } | { event: PlanEvent } | { reservation: Reservation; period: Reservation["periods"][number] } | { row: number; step: number };
 
 /** Returns the topmost object at a point. */
 export function findTarget(plan: Plan, scale: Scale, x: number, y: number): Target | undefined {
   const contains = (box: Box) => x >= box.x && x <= box.x + box.width && y >= box.y && y <= box.y + box.height;
+  const incident = plan.past.events.find((e) => e.incident && markersOf(scale, e).some(contains));
+  if (incident) {
+    return { event: incident };
+  }
   const job = plan.jobs.filter((j) => boxesOf(scale, j, j.spans).some(contains)).pop();
   if (job) {
     return { job };
+  }
+  const event = plan.past.events.find((e) => !e.incident && boxesOf(scale, e, e.spans).some(contains));
+  if (event) {
+    return { event };
   }
   for (const reservation of plan.reservations) {
     const period = reservation.periods.find((p) => p.start < plan.to && boxesOf(scale, p, reservation.spans).some(contains));
@@ -191,6 +206,26 @@ class Painter {
     }
   }
 
+  drawOutage(event: PlanEvent) {
+    const tone = event.name ? "warn" : "bad";
+    for (const box of boxesOf(this.scale, event, event.spans)) {
+      this.fill(box, `--${tone}-soft`, 0.5);
+      this.hatch(box, `--${tone}-fill`, 0.3);
+    }
+  }
+
+  drawIncident(event: PlanEvent) {
+    const { ctx } = this;
+    for (const { x, y, width, height } of markersOf(this.scale, event)) {
+      this.fill({ x: x + width / 2 - 1, y, width: 2, height }, "--bad-fill");
+      ctx.beginPath();
+      ctx.moveTo(x, y);
+      ctx.lineTo(x + width, y);
+      ctx.lineTo(x + width / 2, y + width);
+      ctx.fill();
+    }
+  }
+
   drawJob(job: PlanJob, color: string, isOwn: boolean) {
     const { ctx } = this;
     for (const outer of boxesOf(this.scale, job, job.spans)) {
@@ -209,6 +244,9 @@ class Painter {
         this.fill(box, color, isThin ? 0.55 : 0.4);
         this.fill({ ...box, width: Math.max(0, this.nowX - box.x) }, color, job.state === "running" ? 1 : 0);
       }
+      if (job.failed && job.end! <= this.plan.to) {
+        this.fill({ ...box, x: box.x + box.width - 4, width: 4 }, "--bad-fill");
+      }
       ctx.restore();
       const isEmphasized = isOwn && !isThin;
       if (job.state === "planned" || isEmphasized) {
@@ -225,7 +263,7 @@ class Painter {
 
   /** Labels the light part of a bar, where text has enough contrast for every color. */
   private labelJob(job: PlanJob, box: Box, isOwn: boolean) {
-    const x = Math.max(box.x, this.nowX) + 6;
+    const x = (job.state === "finished" ? box.x : Math.max(box.x, this.nowX)) + 6;
     const width = box.x + box.width - x - 4;
     if (!job.id || width < minLabelWidth || box.height < lineHeight - 4) {
       return;
@@ -264,9 +302,13 @@ export function drawPlan(canvas: HTMLCanvasElement, plan: Plan, scale: Scale, co
   const painter = new Painter(ctx, plan, scale);
   painter.drawGrid();
   painter.drawLoads();
+  plan.past.events.filter((e) => !e.incident).forEach((event) => painter.drawOutage(event));
   plan.reservations.forEach((reservation) => painter.drawReservation(reservation));
   // Emphasis means nothing if all jobs are the user's.
   const hasOthers = plan.jobs.some((job) => job.user !== user);
   plan.jobs.forEach((job) => painter.drawJob(job, coloring.colorOf(job), hasOthers && job.user === user));
-  painter.drawNow();
+  plan.past.events.filter((e) => e.incident).forEach((event) => painter.drawIncident(event));
+  if (plan.from <= plan.now && plan.now <= plan.to) {
+    painter.drawNow();
+  }
 }

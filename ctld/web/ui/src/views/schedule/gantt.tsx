@@ -7,7 +7,7 @@ import { formatCount, formatRelative, formatTime, humanize, pluralize } from "..
 import { useSession } from "../../session";
 import { useTheme } from "../../theme";
 import { axisHeight, drawPlan, findTarget, newScale, type Target } from "./draw";
-import { describeSize, hasLoad, reservationTitle, stateLabels, type Coloring, type Plan, type PlanJob, type PlanRow } from "./plan";
+import { describeSize, eventLabels, hasLoad, reservationTitle, stateLabels, type Coloring, type Plan, type PlanJob, type PlanRow } from "./plan";
 
 interface GanttProps {
   plan: Plan;
@@ -38,6 +38,9 @@ export function Gantt({ plan, coloring, zoomHref }: GanttProps) {
     if (target && "job" in target && target.job.id) {
       return `/jobs/${target.job.id}`;
     }
+    if (target && "event" in target && target.event.incident) {
+      return `/incidents/${target.event.incident}`;
+    }
     const row = target && "row" in target ? plan.rows[target.row] : undefined;
     return row && row.node_count > 1 ? zoomHref(row.nodes) : undefined;
   };
@@ -56,7 +59,7 @@ export function Gantt({ plan, coloring, zoomHref }: GanttProps) {
         {plan.rows.map((row, i) => (
           <li key={row.nodes} style={{ height: `${scale.rowHeight}px` }}>
             {row.node_count === 1 ? <NodeLink name={row.label} /> : <a href={zoomHref(row.nodes)}>{row.label}</a>}
-            <RowNote row={row} startsGroup={row.group !== plan.rows[i - 1]?.group} />
+            <RowNote row={row} isCurrent={plan.to >= plan.now} startsGroup={row.group !== plan.rows[i - 1]?.group} />
           </li>
         ))}
       </ul>
@@ -64,7 +67,7 @@ export function Gantt({ plan, coloring, zoomHref }: GanttProps) {
         <canvas
           ref={canvas}
           role="img"
-          aria-label="Gantt chart of running jobs, planned starts and reservations. The tables below list them."
+          aria-label="Gantt chart of finished, running and planned jobs, incidents and reservations. The tables below list the most important."
           style={{ height: `${scale.y(plan.rows.length)}px`, cursor: hrefOf(target) ? "pointer" : "default" }}
           onPointerMove={setPointer}
           onPointerLeave={() => setPointer(undefined)}
@@ -81,8 +84,8 @@ export function Gantt({ plan, coloring, zoomHref }: GanttProps) {
   );
 }
 
-function RowNote({ row, startsGroup }: { row: PlanRow; startsGroup: boolean }) {
-  if (row.unavailable > 0) {
+function RowNote({ row, isCurrent, startsGroup }: { row: PlanRow; isCurrent: boolean; startsGroup: boolean }) {
+  if (isCurrent && row.unavailable > 0) {
     return <span class="gantt-unavailable">{row.state ?? `${formatCount(row.unavailable)} out`}</span>;
   }
   return startsGroup && row.group ? <span class="gantt-group">{row.group}</span> : null;
@@ -92,6 +95,10 @@ function RowNote({ row, startsGroup }: { row: PlanRow; startsGroup: boolean }) {
 function describeTarget(plan: Plan, target: Target): (string | undefined)[] | undefined {
   if ("job" in target) {
     return describeJob(target.job, plan.now);
+  }
+  if ("event" in target) {
+    const { kind, name, nodes, detail, start, end } = target.event;
+    return [[eventLabels[kind], name].filter(Boolean).join(": "), nodes, detail, `From ${formatTime(start)} to ${formatTime(end)}`];
   }
   if ("reservation" in target) {
     const { reservation, period } = target;
@@ -104,15 +111,15 @@ function describeTarget(plan: Plan, target: Target): (string | undefined)[] | un
     const out = row.unavailable > 0 ? `, ${formatCount(row.unavailable)} out of service` : "";
     return [row.label, pluralize(row.node_count, "node") + out, load, "Click to zoom in"];
   }
-  const state = row.state && [humanize(row.state), row.reason].filter(Boolean).join(": ");
+  const state = row.state && [`${humanize(row.state)} now`, row.reason].filter(Boolean).join(": ");
   return state || load ? [row.label, state, load] : undefined;
 }
 
 function describeJob(job: PlanJob, now: number): (string | undefined)[] {
   const at = (time: number) => `${formatTime(time)} (${formatRelative(time, now)})`;
-  const start = job.state === "planned" ? `Planned to start ${at(job.start)}` : `${stateLabels[job.state]}, started ${at(job.start)}`;
+  const start = job.state === "planned" ? `Planned to start ${at(job.start)}` : `${job.outcome ? humanize(job.outcome) : stateLabels[job.state]}, on these nodes from ${at(job.start)}`;
   const noEnd = job.state === "suspended" ? undefined : "No time limit";
-  const end = job.end ? `Ends by ${at(job.end)}` : noEnd;
+  const end = job.end ? `${job.state === "finished" ? "Ended" : "Ends by"} ${at(job.end)}` : noEnd;
   if (!job.id) {
     return ["Another user's job", start, end];
   }

@@ -6,15 +6,18 @@ import { pluralize } from "../../format";
 export type Plan = Schemas["Plan"];
 export type PlanRow = Schemas["PlanRow"];
 export type PlanJob = Schemas["PlanJob"];
+export type PlanEvent = Schemas["PlanEvent"];
 export type Reservation = Schemas["PlanReservation"];
 
 export type ColorBy = "team" | "user" | "state";
 
-export const stateLabels = { running: "Running", suspended: "Suspended", planned: "Planned" };
+export const stateLabels = { running: "Running", suspended: "Suspended", planned: "Planned", finished: "Finished" };
+
+export const eventLabels = { incident: "Incident", down: "Down", drain: "Drained", not_responding: "Not responding", maintenance: "Maintenance", reservation: "Reserved" };
 
 /** The color of private jobs, and of categories beyond the palette. */
 export const otherColor = "--neutral-fill";
-const stateColors = { running: "--series-1", suspended: "--series-4", planned: "--series-2" };
+const stateColors = { running: "--series-1", suspended: "--series-4", planned: "--series-2", finished: "--series-3" };
 const paletteSize = 8;
 
 export interface Coloring {

@@ -3,10 +3,12 @@ import { useMemo } from "preact/hooks";
 import { useResource, withParams } from "../../api";
 import { Card, Legend, Page, Segmented } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
-import { formatCount, pluralize } from "../../format";
+import { formatCount, formatTime, pluralize } from "../../format";
 import { useQuery } from "../../query";
 import { useSession } from "../../session";
+import { PlanMaintenance } from "./actions";
 import { Gantt } from "./gantt";
+import { PastNotices, PastTables, RangeChooser } from "./past";
 import { hasLoad, newColoring, type ColorBy, type Plan } from "./plan";
 import { PlanTables } from "./tables";
 import "./schedule.css";
@@ -29,7 +31,12 @@ const colorings: [ColorBy, string][] = [
 export function ScheduleView() {
   const [query, setQuery] = useQuery();
   const { partition, nodes, range } = query;
-  const resource = useResource<Plan>(withParams("/plan", { partition, nodes, horizon_minutes: range }));
+  const { operator } = useSession();
+  const [from, to] = [Number(query.from), Number(query.to)];
+  const isValidTime = (time: number) => time > 0 && !Number.isNaN(new Date(time).getTime());
+  const chosen = isValidTime(from) && isValidTime(to) ? { from, to } : undefined;
+  const isOver = chosen !== undefined && to < Date.now();
+  const resource = useResource<Plan>(withParams("/plan", { partition, nodes, ...(chosen ?? { horizon_minutes: range }) }), { live: !isOver });
   const plan = resource.data;
   const partitions = [...new Set([...(plan?.partitions ?? []), ...(partition ? [partition] : [])])];
   const actions = (
@@ -42,16 +49,20 @@ export function ScheduleView() {
           ))}
         </select>
       )}
-      <Segmented label="Time ahead" options={ranges} value={range ?? String(plan?.horizon_minutes)} onChange={(value) => setQuery({ range: value })} />
+      <Segmented label="Time ahead" options={ranges} value={range ?? String(plan?.horizon_minutes)} onChange={(value) => setQuery({ range: value, from: undefined, to: undefined })} />
+      {operator && <PlanMaintenance nodes={nodes} />}
     </>
   );
   return (
     <Page title="Schedule" subtitle={plan && summarize(plan)} actions={actions}>
+      <RangeChooser chosen={chosen} onChange={(next) => setQuery({ ...next, range: undefined })} />
       <Load resource={resource}>
         {(data) => (
           <>
+            <PastNotices plan={data} />
             <ChartCard plan={data} />
-            <PlanTables plan={data} />
+            {(!chosen || data.to > data.now + 60_000) && <PlanTables plan={data} />}
+            <PastTables plan={data} />
           </>
         )}
       </Load>
@@ -59,7 +70,10 @@ export function ScheduleView() {
   );
 }
 
-function summarize({ running, planned, unplanned }: Plan): string {
+function summarize({ from, to, horizon_minutes, running, planned, unplanned, past }: Plan): string {
+  if (horizon_minutes === 0) {
+    return `${formatTime(from)} to ${formatTime(to)} · ${pluralize(past.finished, "finished job")}, ${formatCount(past.failed)} failed`;
+  }
   const parts = [`${pluralize(running, "job")} running`, `${formatCount(planned)} planned`];
   if (unplanned > 0) {
     parts.push(`${formatCount(unplanned)} pending without a planned start`);
@@ -109,12 +123,15 @@ function ChartCard({ plan }: { plan: Plan }) {
 function Key({ plan }: { plan: Plan }) {
   const { user } = useSession();
   const shapes: [shape: string, label: string, occurs: boolean][] = [
-    ["running", "Running, until its limit", true],
-    ["planned", "Planned", true],
+    ["running", "Running, until its limit", plan.jobs.some((job) => job.state === "running")],
+    ["planned", "Planned", plan.to > plan.now],
+    ["finished", "Finished", plan.jobs.some((job) => job.state === "finished")],
+    ["failed", "Failed", plan.jobs.some((job) => job.failed)],
+    ["incident", "Incident", plan.past.events.some((e) => e.kind === "incident")],
     ["own", "Yours", plan.jobs.some((job) => job.user === user) && plan.jobs.some((job) => job.user !== user)],
     ["load", "Small jobs, combined", plan.rows.some(hasLoad)],
     ["reserved", "Reservation", plan.reservations.some((r) => r.periods[0].start < plan.to)],
-    ["out", "Out of service", plan.rows.some((row) => row.unavailable === row.node_count)],
+    ["out", "Out of service", plan.rows.some((row) => row.unavailable === row.node_count) || plan.past.events.some((e) => !e.name)],
   ];
   return (
     <ul class="legend gantt-key">

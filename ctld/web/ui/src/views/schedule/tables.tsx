@@ -7,6 +7,8 @@ import { Badge, JobLink, Time } from "../../components/status";
 import { Table, type Column } from "../../components/table";
 import { formatCount, formatDuration, formatRelative, missing } from "../../format";
 import { useQuery } from "../../query";
+import { useSession } from "../../session";
+import { DeleteReservation } from "./actions";
 import { describeSize, type Plan, type PlanJob, type Reservation } from "./plan";
 
 type Tab = "next" | "running" | "reservations";
@@ -37,7 +39,7 @@ function When({ at, now }: { at: number; now: number }) {
   );
 }
 
-const jobColumns: Column<PlanJob>[] = [
+export const jobColumns: Column<PlanJob>[] = [
   { header: "Job", cell: (job) => <JobLink id={job.id!} /> },
   { header: "Name", layout: "truncate", cell: (job) => job.name },
   { header: "User", cell: (job) => job.user },
@@ -67,7 +69,7 @@ function NextToStart({ plan }: { plan: Plan }) {
 
 function NextToEnd({ plan }: { plan: Plan }) {
   const endOf = (job: PlanJob) => job.end ?? Number.MAX_VALUE;
-  const running = plan.jobs.filter((job) => job.id && job.state !== "planned");
+  const running = plan.jobs.filter((job) => job.id && job.state !== "planned" && job.state !== "finished");
   const jobs = running.sort((a, b) => endOf(a) - endOf(b)).slice(0, maxRunningRows);
   if (plan.running === 0) {
     return <Empty title="No job is running on these nodes" />;
@@ -76,7 +78,7 @@ function NextToEnd({ plan }: { plan: Plan }) {
   const columns: Column<PlanJob>[] = [
     { header: "Ends by", cell: (job) => (job.end ? <When at={job.end} now={plan.now} /> : noEnd(job)) },
     ...jobColumns,
-    { header: "Elapsed", layout: "numeric", cell: (job) => formatDuration(plan.now - job.start) },
+    { header: "On these nodes since", layout: "numeric", cell: (job) => <Time at={job.start} /> },
   ];
   return (
     <>
@@ -98,6 +100,7 @@ function Remainder({ shown, total, state }: { shown: number; total: number; stat
 }
 
 function Reservations({ plan }: { plan: Plan }) {
+  const { operator } = useSession();
   const visible = plan.reservations.filter((r) => r.name);
   if (visible.length === 0) {
     return <Empty icon={CalendarClock} title="No reservations to show" />;
@@ -114,5 +117,8 @@ function Reservations({ plan }: { plan: Plan }) {
     { header: "For", layout: "truncate", cell: (r) => [...(r.accounts ?? []), ...(r.users ?? [])].join(", ") || missing },
     { header: "Nodes", layout: "numeric", cell: (r) => formatCount(r.node_count ?? 0) },
   ];
+  if (operator) {
+    columns.push({ header: "Action", cell: (r) => <DeleteReservation name={r.name!} /> });
+  }
   return <Table label="Reservations" columns={columns} rows={visible} rowKey={(r) => r.name!} />;
 }

@@ -28,6 +28,7 @@ export function TeamsView() {
       {teams && choices.length > 1 && (
         <Segmented label="Resource" options={choices.map((tres) => [tres, unitOf(tres).name])} value={teams.tres} onChange={(tres) => setQuery({ tres })} />
       )}
+      <a class="button" href="/usage">Other periods and cost</a>
       {selected && <a class="button" href={withParams("/jobs", { account })}>View jobs</a>}
     </>
   );
@@ -183,7 +184,12 @@ function usageColumns<Row extends Team | TeamUser>(teams: Teams, jobFilter: (row
       </>
     );
   };
+  const idle = (row: Row) =>
+    row.idle_gpus ? <a href={withParams("/jobs", { ...jobFilter(row), idle: true, sort: "-idle" })}>{formatCount(row.idle_gpus)}</a> : <span class="muted">{row.idle_gpus ?? missing}</span>;
+  const hasGPUs = teams.tres_choices[0] !== "cpu";
+  const idleColumns: Column<Row>[] = hasGPUs ? [{ header: "Idle GPUs", sortKey: "idle", layout: "numeric", cell: idle }] : [];
   return [
+    ...idleColumns,
     { header: "Pending demand", layout: "numeric", cell: demand },
     { header: "Fair share", cell: (row) => <FairShare share={row.fair_share} affectsPriority={teams.fair_share_enabled} isContested={isContested(row)} /> },
     { header: `${unit.hoursName}, 7 days`, layout: "numeric", cell: (row) => (row.hours_by_day.length > 0 ? unit.formatHours(sum(row.hours_by_day)) : missing) },
@@ -195,12 +201,17 @@ function Accounts({ title, teams, accounts }: { title: string; teams: Teams; acc
   const unit = unitOf(teams.tres);
   const search = query.search?.toLowerCase() ?? "";
   const matches = accounts.filter((team) => team.account.includes(search));
+  if (query.sort) {
+    const direction = query.sort === "idle" ? 1 : -1;
+    matches.sort((a, b) => direction * ((a.idle_gpus ?? 0) - (b.idle_gpus ?? 0)));
+  }
+  const changeSort = (next: string) => setQuery({ sort: next === `-${query.sort}` ? undefined : next });
   const limit = Number(query.rows) || pageSize;
   const rows = matches.slice(0, limit);
   const scale = Math.max(...rows.map((team) => Math.max(team.used, team.guaranteed)));
   const topDepth = Math.min(...accounts.map((team) => team.depth));
   const name = (team: Team) => (
-    <a class="teams-name" style={{ marginLeft: `${search ? 0 : 18 * (team.depth - topDepth)}px` }} href={withParams("/teams", { account: team.account, tres: query.tres })}>
+    <a class="teams-name" style={{ marginLeft: `${search || query.sort ? 0 : 18 * (team.depth - topDepth)}px` }} href={withParams("/teams", { account: team.account, tres: query.tres })}>
       {team.account}
     </a>
   );
@@ -219,7 +230,7 @@ function Accounts({ title, teams, accounts }: { title: string; teams: Teams; acc
   );
   return (
     <Card title={title} flush actions={actions}>
-      {rows.length > 0 ? <Table label={title} columns={columns} rows={rows} rowKey={(team) => team.account} /> : <Empty icon={SearchX} title="No account matches" />}
+      {rows.length > 0 ? <Table label={title} columns={columns} rows={rows} rowKey={(team) => team.account} sort={query.sort} onSort={changeSort} /> : <Empty icon={SearchX} title="No account matches" />}
       <div class="row teams-footer">
         <span class="small muted">
           {teams.fair_share_enabled ? "Fair share compares recent usage with the target share among competing accounts." : "Fair share has no weight in job priority on this cluster."}

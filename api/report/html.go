@@ -34,10 +34,13 @@ func (r *Report) Chart() Chart {
 		n, _ := strconv.ParseFloat(row[column], 64)
 		return n
 	}
-	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(row []string) bool {
-		isTotal := row[0] == totalLabel || r.Name == Reliability && row[0] == scopeCluster
-		return value(row, r.Bars) <= 0 || isTotal
-	})
+	var rows [][]string
+	for i, row := range r.Rows {
+		isTotal := r.outlineOf(i).IsTotal || r.Name == Reliability && row[0] == scopeCluster
+		if value(row, r.Bars) > 0 && !isTotal {
+			rows = append(rows, row)
+		}
+	}
 	sameUnit := r.Name != "utilization"
 	if sameUnit {
 		slices.SortStableFunc(rows, func(a, b []string) int { return cmp.Compare(value(b, r.Bars), value(a, r.Bars)) })
@@ -103,7 +106,7 @@ func pageTemplate() *template.Template {
 body{font:15px/1.4 sans-serif;color:#222;margin:2em auto;padding:0 1em;max-width:72em}
 h1{font-size:1.6em;margin:0;text-transform:capitalize}h2{font-size:1.1em;margin:2em 0 .6em}h2,th{color:#555;font-weight:600}
 p{margin:.2em 0;color:#555}
-table{border-collapse:collapse}td,th{padding:.25em .8em;text-align:left;vertical-align:bottom}td{white-space:nowrap;vertical-align:middle}
+table{border-collapse:collapse}td,th{padding:.25em .8em;text-align:left;vertical-align:bottom}td{white-space:pre;vertical-align:middle}
 .rows{margin-top:2.5em}.rows td,.rows th{border-bottom:1px solid #ddd}.rows tr:nth-child(even) td{background:#f7f7f7}
 .number{text-align:right;font-variant-numeric:tabular-nums}
 .chart{width:100%}.chart td{padding:.15em .8em .15em 0}.chart .line{width:75%}
@@ -113,13 +116,14 @@ i.p1{background:#e29b2d}i.p2{background:#a9b8cc}i.p3{background:#b08bc4}i.p4{bac
 </style></head><body>
 <h1>{{.Name}}</h1>
 <p>Cluster {{.Cluster}}, {{.Period}}: {{.From}} to {{.To}}{{if .Open}} (in progress){{end}}</p>
-{{with .Chart}}{{if .Bars}}<h2>{{.Heading}}</h2>
+{{range .Notes}}<p>{{.}}</p>
+{{end}}{{with .Chart}}{{if .Bars}}<h2>{{.Heading}}</h2>
 {{if .Legend}}<p class="legend">{{range $i, $name := .Legend}}<span><i class="p{{$i}}"></i>{{$name}}</span>{{end}}</p>
 {{end}}<table class="chart">{{range .Bars}}
 <tr><td>{{.Label}}</td><td class="line"><div class="bar" style="width:{{.Length}}%">{{range $i, $part := .Parts}}<i class="p{{$i}}" style="width:{{$part}}%"></i>{{else}}<i style="width:100%"></i>{{end}}</div></td><td class="number">{{.Value}}</td></tr>{{end}}
 </table>{{if .Left}}
 <p>and {{.Left}} more in the table</p>{{end}}{{else}}<p>Nothing was recorded.</p>{{end}}{{end}}
-<table class="rows"><tr>{{range $i, $name := .Headings}}<th class="{{$.Kind $i}}">{{$name}}</th>{{end}}</tr>{{range .Rows}}
+<table class="rows"><tr>{{range $i, $name := .Headings}}<th class="{{$.Kind $i}}">{{$name}}</th>{{end}}</tr>{{range .IndentedRows}}
 <tr>{{range $i, $value := .}}<td class="{{$.Kind $i}}">{{$value}}</td>{{end}}</tr>{{end}}
 </table></body></html>
 `))

@@ -34,6 +34,10 @@ func TestParsePeriod(t *testing.T) {
 		{"this-month", monday, "2026-10-01T00:00:00+02:00", "2026-11-01T00:00:00+01:00"},
 		{"2026-10", newYear, "2026-10-01T00:00:00+02:00", "2026-11-01T00:00:00+01:00"},
 		{"2026-03-29", newYear, "2026-03-29T00:00:00+01:00", "2026-03-30T00:00:00+02:00"},
+		{"last-year", newYear, "2025-01-01T00:00:00+01:00", "2026-01-01T00:00:00+01:00"},
+		{"2026-07..2026-09", newYear, "2026-07-01T00:00:00+02:00", "2026-10-01T00:00:00+02:00"},
+		{"2026-10-20..today", monday, "2026-10-20T00:00:00+02:00", "2026-10-27T00:00:00+01:00"},
+		{"2026-10-24T18:00..2026-10-25T06:00", monday, "2026-10-24T18:00:00+02:00", "2026-10-25T06:00:00+01:00"},
 		{"2024", newYear, "2024-01-01T00:00:00+01:00", "2025-01-01T00:00:00+01:00"},
 	} {
 		p, err := ParsePeriod(c.name, c.now)
@@ -41,7 +45,7 @@ func TestParsePeriod(t *testing.T) {
 			t.Errorf("%s as of %s: %s to %s (%v), want %s to %s", c.name, c.now, p.From, p.To, err, c.from, c.to)
 		}
 	}
-	for _, name := range []string{"", "soon", "2026-13", "2026-02-30", "last week"} {
+	for _, name := range []string{"", "soon", "2026-13", "2026-02-30", "last week", "2026..", "2026-10..2026-08", "2026-10-24T18:00", "2026-10-24T18:30..today"} {
 		if p, err := ParsePeriod(name, monday); err == nil {
 			t.Errorf("invalid period %q parsed as %v", name, p)
 		}
@@ -73,11 +77,11 @@ func sample() (Period, *api.UsageReply) {
 
 func TestNew(t *testing.T) {
 	for name, want := range map[string][]string{
-		"usage":       {`lab|<b>,"x"|1.00|1.00|0.00|0.00|2.00|2.00`, "lab|ann|2.50|0.00|0.00|0.00|0.00|0.00", "(all)||3.50|1.00|0.00|0.00|2.00|2.00"},
-		"efficiency":  {`lab|<b>,"x"|2|1|1.00|0.25|25.0|1.00|0.50|50.0`, "lab|ann|1|0|2.00|2.50|125.0|0.00|0.00|0.0", "(all)||3|1|3.00|2.75|91.7|1.00|0.50|50.0"},
-		"waste":       {`lab|<b>,"x"|2|0.75|0.50`, "lab|ann|1|0.00|0.00", "(all)||3|0.25|0.50"},
+		"usage":       {"lab|(all)|3.50|1.00|0.00|0.00|2.00|2.00|", `lab|<b>,"x"|1.00|1.00|0.00|0.00|2.00|2.00|`, "lab|ann|2.50|0.00|0.00|0.00|0.00|0.00|0.00", "(all)||3.50|1.00|0.00|0.00|2.00|2.00|"},
+		"efficiency":  {"lab|(all)|3|1|3.00|2.75|91.7|1.00|0.50|50.0|2.00||||0.00", `lab|<b>,"x"|2|1|1.00|0.25|25.0|1.00|0.50|50.0|2.00||||0.00`, "lab|ann|1|0|2.00|2.50|125.0|0.00|0.00|0.0|0.00|0.00||0.00|0.00", "(all)||3|1|3.00|2.75|91.7|1.00|0.50|50.0|2.00||||0.00"},
+		"waste":       {"lab|(all)|3|0.25|0.50||", `lab|<b>,"x"|2|0.75|0.50||`, "lab|ann|1|0.00|0.00|0.00|0.00", "(all)||3|0.25|0.50||"},
 		"waits":       {"main|normal|3|1.3|0.5|0.0|0.0|0.3|0.5"},
-		"chargeback":  {`lab|<b>,"x"|0.01|1.00|0.00|4.01|5.02`, "lab|ann|0.03|0.00|0.00|0.00|0.03", "(all)||0.04|1.00|0.00|4.01|5.05"},
+		"chargeback":  {"lab|(all)|0.04|1.00|0.00|4.01|5.05", `lab|<b>,"x"|0.01|1.00|0.00|4.01|5.02`, "lab|ann|0.03|0.00|0.00|0.00|0.03", "(all)||0.04|1.00|0.00|4.01|5.05"},
 		"utilization": {"cpu|3.50|1.00|0.00|0.50|0.00|5.00|70.0|80.0"},
 	} {
 		p, use := sample()
@@ -171,15 +175,16 @@ func TestNew_GPUs(t *testing.T) {
 	p, use := sample()
 	use.Rows = []api.UsageRow{
 		{Account: "a", User: "cpu", Totals: api.UsageTotals{Jobs: 1, CPUHeld: 3600}},
-		{Account: "a", User: "mig", Totals: api.UsageTotals{Jobs: 1, GPUHeld: 36000}},
-		{Account: "a", User: "whole", Totals: api.UsageTotals{Jobs: 1, GPUHeld: 18000, GPUMeasured: 14400, GPUUsed: 3600, GPUIdle: 7200}},
+		{Account: "a", User: "mig", Allocated: []api.UsageAmount{{Name: "gres/gpu", Seconds: 36000}}, Totals: api.UsageTotals{Jobs: 1}},
+		// None of this user's jobs has ended.
+		{Account: "a", User: "whole", Allocated: []api.UsageAmount{{Name: "gres/gpu", Seconds: 18000}}, GPUs: api.UsageGPUs{Measured: 14400, Used: 3600, Idle: 7200}},
 	}
 	for _, tt := range []struct {
 		name, bars string
 		want       []string // user and GPU columns
 	}{
-		{"efficiency", "GPU hours held", []string{"cpu 0.00|0.00||0.00|0.00", "mig 10.00||||0.00", "whole 5.00|1.00|25.0|2.00|4.00", " 15.00|1.00|25.0|2.00|4.00"}},
-		{"waste", "GPU hours unused", []string{"whole 3.00|2.00", "cpu 0.00|0.00", "mig |", " 3.00|2.00"}},
+		{"efficiency", "GPU hours held", []string{"(all) 15.00|1.00|25.0|2.00|4.00", "cpu 0.00|0.00||0.00|0.00", "mig 10.00||||0.00", "whole 5.00|1.00|25.0|2.00|4.00", " 15.00|1.00|25.0|2.00|4.00"}},
+		{"waste", "GPU hours unused", []string{"(all) 3.00|2.00", "whole 3.00|2.00", "cpu 0.00|0.00", "mig |", " 3.00|2.00"}},
 	} {
 		r := New(tt.name, p, use)
 		var got []string
@@ -193,5 +198,38 @@ func TestNew_GPUs(t *testing.T) {
 		if err := r.Write(&out, "json"); err != nil || !strings.Contains(out.String(), `"gpu_hours_idle": null`) {
 			t.Errorf("%s as json has no null for the missing readings: %s (%v)", tt.name, &out, err)
 		}
+	}
+}
+
+func TestNew_SubtotalsFollowTheAccountTree(t *testing.T) {
+	p, use := sample()
+	use.Prices = use.Prices[:1]
+	use.Prices[0].Millionths = 1_000_000
+	use.IsPartial = true
+	use.Accounts = []api.UsageAccount{{Name: "root"}, {Name: "research", Parent: "root"}, {Name: "vision", Parent: "research"}, {Name: "unused", Parent: "research"}, {Name: "product", Parent: "root"}}
+	use.Rows = nil
+	for i, m := range [][2]string{{"vision", "ann"}, {"vision", "bob"}, {"research", "zoe"}, {"product", "=cmd|x"}, {"root", "root"}, {"", "old"}} {
+		use.Rows = append(use.Rows, api.UsageRow{Account: m[0], User: m[1], Allocated: []api.UsageAmount{{Name: "cpu", Seconds: 3600 << i}}})
+	}
+	r := New("chargeback", p, use)
+	want := `account     user    cpu    total_EUR
+            old     32.00  32.00
+root        root    16.00  16.00
+product     (all)   8.00   8.00
+  product   =cmd|x  8.00   8.00
+research    (all)   7.00   7.00
+  research  zoe     4.00   4.00
+  vision    (all)   3.00   3.00
+    vision  ann     1.00   1.00
+    vision  bob     2.00   2.00
+(all)               63.00  63.00
+
+Usage is private`
+	if got := r.text(0); !strings.Contains(got, want) {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+	var out bytes.Buffer
+	if err := r.Write(&out, "csv"); err != nil || !strings.Contains(out.String(), "\nproduct,'=cmd|x,8.00,8.00\n") {
+		t.Errorf("the CSV has a formula: %s (%v)", &out, err)
 	}
 }

@@ -11,34 +11,25 @@ import (
 // rounded to hundredths before they are summed, so that an invoice adds up.
 func (r *Report) chargeback(use *api.UsageReply) {
 	r.Columns = []string{"account", "user"}
-	r.Labels = 2
 	for _, p := range use.Prices {
 		r.Columns = append(r.Columns, strings.TrimPrefix(p.Resource, "gres/"))
 	}
 	r.Bars = len(r.Columns)
 	r.Columns = append(r.Columns, strings.TrimSuffix("total_"+use.Currency, "_"))
-	sums := make([]uint64, len(use.Prices)+1)
-	forEachUser(use, func(account, user string, rows []*api.UsageRow) {
-		line := []string{account, user}
-		total := uint64(0)
+	r.addTree(use.Accounts, membersOf(use), func(g group) []string {
+		var cells []string
+		var total uint64
 		for i := range use.Prices {
-			n := cost(use.Prices, i, rows)
-			line = append(line, formatMoney(n))
-			total += n
-			sums[i] += n
+			var amount uint64
+			for _, m := range g {
+				amount += cost(use.Prices, i, m.rows)
+			}
+			cells = append(cells, formatMoney(amount))
+			total += amount
 		}
-		sums[len(sums)-1] += total
-		r.Rows = append(r.Rows, append(line, formatMoney(total)))
-	})
-	line := []string{totalLabel, ""}
-	for _, n := range sums {
-		line = append(line, formatMoney(n))
-	}
-	r.Rows = append(r.Rows, line)
+		return append(cells, formatMoney(total))
+	}, nil)
 }
-
-// totalLabel replaces the account name in the row of totals.
-const totalLabel = "(all)"
 
 // cost returns the cost of rows at prices[index], in hundredths of the currency.
 func cost(prices []api.UsagePrice, index int, rows []*api.UsageRow) uint64 {

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/gres"
+	"muster/internal/english"
 )
 
 // Names returns the names of the available reports.
@@ -38,8 +38,16 @@ type Report struct {
 	Columns                         []string
 	Labels                          int // number of leading label columns; the rest are numeric
 	Rows                            [][]string
-	Bars                            int   // index of the column shown in the chart
-	Parts                           []int // indexes of the columns shown as bar segments
+	Outline                         []Outline // for each row; nil unless the report is by account
+	Notes                           []string  // sentences about what the figures cover
+	Bars                            int       // index of the column shown in the chart
+	Parts                           []int     // indexes of the columns shown as bar segments
+}
+
+// Outline is the place of a row in the account tree.
+type Outline struct {
+	Depth   int  // the number of subtotals that include the row
+	IsTotal bool // the row sums up other rows
 }
 
 func newReport(name, cluster string, p Period, open bool) *Report {
@@ -63,6 +71,15 @@ func New(name string, p Period, use *api.UsageReply) *Report {
 	case "chargeback":
 		r.chargeback(use)
 	}
+	if purged := use.From.Std().In(p.From.Location()); purged.After(p.From) && p.From.Unix() >= 0 {
+		r.Notes = append(r.Notes, "Usage before "+purged.Format(time.RFC3339)+" has been purged (keep_usage).")
+	}
+	if use.IsPartial && name != "utilization" {
+		r.Notes = append(r.Notes, "Usage is private on this cluster. The rows and totals cover only you and the accounts that you coordinate.")
+	}
+	if use.SilentJobs > 0 {
+		r.Notes = append(r.Notes, "GPU readings are incomplete for "+english.Count(use.SilentJobs, "running job")+", whose nodes are not reporting.")
+	}
 	return r
 }
 
@@ -79,7 +96,6 @@ func (r *Report) usage(use *api.UsageReply) {
 	}
 	slices.Sort(accelerators)
 	r.Columns = []string{"account", "user", "cpu_hours", "gib_hours", "node_hours", "billing_hours"}
-	r.Labels = 2
 	r.Bars = 2
 	if len(accelerators) > 0 {
 		r.Bars = len(r.Columns) + max(0, slices.Index(accelerators, gres.GPUTRES)) // a name sorts before its types
@@ -87,25 +103,20 @@ func (r *Report) usage(use *api.UsageReply) {
 	for _, name := range accelerators {
 		r.Columns = append(r.Columns, strings.TrimPrefix(name, "gres/")+"_hours")
 	}
-	newRow := func(account, user string, rows []*api.UsageRow) []string {
-		get := func(name string) (n uint64) {
-			for _, row := range rows {
-				n += row.Get(name)
-			}
-			return n
-		}
-		line := []string{account, user, hours(get("cpu")), gibHours(get("mem")), hours(get("node")), hours(get("billing"))}
-		for _, g := range accelerators {
-			line = append(line, hours(get(g)))
-		}
-		return line
+	if len(accelerators) > 0 {
+		r.Columns = append(r.Columns, "gpu_hours_idle")
 	}
-	var all []*api.UsageRow
-	forEachUser(use, func(account, user string, rows []*api.UsageRow) {
-		r.Rows = append(r.Rows, newRow(account, user, rows))
-		all = append(all, rows...)
-	})
-	r.addTotal(newRow(totalLabel, "", all))
+	r.addTree(use.Accounts, membersOf(use), func(g group) []string {
+		cells := []string{hours(g.allocated("cpu")), gibHours(g.allocated("mem")), hours(g.allocated("node")), hours(g.allocated("billing"))}
+		for _, name := range accelerators {
+			cells = append(cells, hours(g.allocated(name)))
+		}
+		if len(accelerators) == 0 {
+			return cells
+		}
+		gpus := g.gpus()
+		return append(cells, gpus.hours(gpus.idle))
+	}, nil)
 }
 
 // waits lists the mean time from eligibility to start of the jobs that ended in the period, by
@@ -115,6 +126,7 @@ func (r *Report) waits(use *api.UsageReply) {
 	r.Labels = 2
 	r.Bars = 3
 	r.Parts = []int{4, 5, 6, 7, 8}
+	r.Notes = append(r.Notes, "The figures cover the jobs that ended in the period.")
 	sums := map[[2]string]*api.UsageTotals{}
 	var order [][2]string
 	for i := range use.Rows {
@@ -167,25 +179,6 @@ func (r *Report) utilization(use *api.UsageReply) {
 			line = append(line, format(p.Spare))
 		}
 		r.Rows = append(r.Rows, line)
-	}
-}
-
-// forEachUser calls f with the rows of each account and user, in sorted order.
-func forEachUser(use *api.UsageReply, f func(account, user string, rows []*api.UsageRow)) {
-	var rows []*api.UsageRow
-	for i := range use.Rows {
-		rows = append(rows, &use.Rows[i])
-	}
-	slices.SortStableFunc(rows, func(a, b *api.UsageRow) int {
-		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.User, b.User))
-	})
-	for len(rows) > 0 {
-		n := 1
-		for n < len(rows) && rows[n].Account == rows[0].Account && rows[n].User == rows[0].User {
-			n++
-		}
-		f(rows[0].Account, rows[0].User, rows[:n])
-		rows = rows[n:]
 	}
 }
 

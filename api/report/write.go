@@ -1,0 +1,116 @@
+package report
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	v1 "muster/api/v1"
+	"muster/internal/english"
+	"muster/internal/table"
+)
+
+// Write renders the report in the given format and writes it to w in a single call.
+func (r *Report) Write(w io.Writer, format string) error {
+	var b bytes.Buffer
+	var err error
+	switch format {
+	case "csv":
+		err = table.WriteCSV(&b, slices.Concat([][]string{r.Columns}, r.Rows))
+	case "json":
+		e := json.NewEncoder(&b)
+		e.SetIndent("", "  ")
+		err = e.Encode(r.Document())
+	case "html":
+		err = pageTemplate().Execute(&b, r)
+	default:
+		b.WriteString(r.text(table.Width(w)))
+	}
+	if err == nil {
+		_, err = w.Write(b.Bytes())
+	}
+	if err != nil {
+		return fmt.Errorf("write %s report: %w", r.Name, err)
+	}
+	return nil
+}
+
+// Title returns the report's heading line.
+func (r *Report) Title() string {
+	s := fmt.Sprintf("%s of cluster %s, %s: %s to %s", r.Name, r.Cluster, r.Period, r.From, r.To)
+	if r.Open {
+		s += " (in progress)"
+	}
+	return s
+}
+
+// IndentedRows returns a copy of the rows in which accounts are indented by their depth.
+func (r *Report) IndentedRows() [][]string {
+	rows := make([][]string, len(r.Rows))
+	for i, row := range r.Rows {
+		rows[i] = slices.Clone(row)
+		rows[i][0] = strings.Repeat("  ", r.outlineOf(i).Depth) + row[0]
+	}
+	return rows
+}
+
+// text returns the report for a terminal of the given width; see table.Format.
+func (r *Report) text(width int) string {
+	lines := []string{r.Title(), "", strings.Join(r.Columns, "\t")}
+	for _, cells := range r.IndentedRows() {
+		for i := range cells {
+			cells[i] = english.Printable(cells[i])
+			if i >= r.Labels {
+				cells[i] = cmp.Or(cells[i], "-")
+			}
+		}
+		lines = append(lines, strings.Join(cells, "\t"))
+	}
+	if len(r.Notes) > 0 {
+		lines = slices.Concat(lines, []string{""}, r.Notes)
+	}
+	return table.Format(strings.Join(lines, "\n")+"\n", width, r.Labels)
+}
+
+// Document returns the report as muster report --json prints it.
+func (r *Report) Document() *v1.Report {
+	doc := &v1.Report{
+		Report: r.Name, Cluster: r.Cluster, Period: r.Period, From: r.From, To: r.To, Open: r.Open,
+		Notes: append([]string{}, r.Notes...), Rows: []map[string]any{},
+	}
+	for i, name := range r.Columns {
+		doc.Columns = append(doc.Columns, v1.ReportColumn{Name: name, Heading: heading(name), IsLabel: i < r.Labels})
+	}
+	for n, row := range r.Rows {
+		o := map[string]any{}
+		if r.Outline != nil {
+			o["depth"] = r.Outline[n].Depth
+			o["is_total"] = r.Outline[n].IsTotal
+		}
+		for i, v := range row {
+			switch {
+			case i < r.Labels:
+				o[r.Columns[i]] = v
+			case v == notMeasured:
+				o[r.Columns[i]] = nil
+			default:
+				o[r.Columns[i]] = json.Number(v)
+				_, fraction, _ := strings.Cut(v, ".")
+				doc.Columns[i].Decimals = len(fraction)
+			}
+		}
+		doc.Rows = append(doc.Rows, o)
+	}
+	return doc
+}
+
+func compareNumbers(a, b string) int {
+	x, _ := strconv.ParseFloat(a, 64)
+	y, _ := strconv.ParseFloat(b, 64)
+	return cmp.Compare(x, y)
+}

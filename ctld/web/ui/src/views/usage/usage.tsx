@@ -1,0 +1,147 @@
+// The Usage view: the tables of muster report. The server computes every figure.
+import { ChartColumn, Download } from "lucide-preact";
+import { useResource, withParams, type Schemas } from "../../api";
+import { Card, Page, Segmented } from "../../components/layout";
+import { Empty, Load } from "../../components/states";
+import { Table, type Column } from "../../components/table";
+import { humanize, missing } from "../../format";
+import { useQuery } from "../../query";
+
+type Report = Schemas["Report"];
+type Row = Report["rows"][number];
+
+const reports: [string, string][] = [
+  ["usage", "Usage"],
+  ["waste", "Waste"],
+  ["chargeback", "Cost"],
+  ["efficiency", "Efficiency"],
+  ["waits", "Waits"],
+  ["utilization", "Utilization"],
+  ["reliability", "Reliability"],
+];
+const periods = ["today", "yesterday", "this-week", "last-week", "this-month", "last-month", "this-year", "last-year"];
+const pageSize = 500;
+
+export function UsageView() {
+  const [query, setQuery] = useQuery();
+  const name = reports.find(([report]) => report === query.report)?.[0] ?? "usage";
+  const period = query.period ?? "this-month";
+  // A report can cover years, so it is not fetched again with every change of the cluster.
+  const resource = useResource<Report>(withParams(`/reports/${name}`, { period }), { live: false });
+  const actions = (
+    <>
+      <button onClick={resource.reload}>Refresh</button>
+      {resource.data && (
+        <a class="button" download href={withParams(`/api/v1/reports/${name}`, { period, format: "csv" })}>
+          <Download size={15} /> Download CSV
+        </a>
+      )}
+    </>
+  );
+  return (
+    <Page title="Usage" subtitle={resource.data && describePeriod(resource.data)} actions={actions}>
+      <div class="row">
+        <select aria-label="Report" value={name} onChange={(event) => setQuery({ report: event.currentTarget.value, sort: undefined })}>
+          {reports.map(([value, text]) => (
+            <option value={value}>{text}</option>
+          ))}
+        </select>
+        <PeriodChooser period={period} report={resource.data} onChange={(period) => setQuery({ period })} />
+      </div>
+      <Load resource={resource}>{(report) => <ReportTable report={report} isStale={resource.stale} />}</Load>
+    </Page>
+  );
+}
+
+function describePeriod({ from, to, open }: Report): string {
+  const local = (time: string) => time.slice(0, 16).replace("T", " ");
+  return `${local(from)} to ${local(to)} in the cluster's time zone${open ? ", in progress" : ""}`;
+}
+
+/** Returns the date of the last second of a report, in the cluster's time zone. */
+function lastDay({ to }: Report): string {
+  return new Date(Date.parse(to.slice(0, 19) + "Z") - 1000).toISOString().slice(0, 10);
+}
+
+function PeriodChooser({ period, report, onChange }: { period: string; report?: Report; onChange(period: string): void }) {
+  const choose = (event: SubmitEvent) => {
+    event.preventDefault();
+    const form = new FormData(event.currentTarget as HTMLFormElement);
+    onChange(`${form.get("first")}..${form.get("last")}`);
+  };
+  return (
+    <>
+      <select aria-label="Period" value={period} onChange={(event) => onChange(event.currentTarget.value)}>
+        {[...new Set([...periods, period])].map((name) => (
+          <option value={name}>{periods.includes(name) ? humanize(name) : name}</option>
+        ))}
+      </select>
+      <form class="row" key={report && report.from + report.to} onSubmit={choose}>
+        <input type="date" name="first" aria-label="First day" required defaultValue={report?.from.slice(0, 10)} />
+        <input type="date" name="last" aria-label="Last day" required defaultValue={report && lastDay(report)} />
+        <button>Show days</button>
+      </form>
+    </>
+  );
+}
+
+/** Returns the rows to show. Sorting flattens the account tree, and so compares either teams or users. */
+function arrange(report: Report, level: string, sort?: string): Row[] {
+  const isTree = report.rows.some((row) => "depth" in row);
+  const total = isTree ? report.rows.slice(-1) : [];
+  let rows = report.rows.slice(0, report.rows.length - total.length);
+  if (isTree && level === "teams") {
+    rows = rows.filter((row) => row.is_total);
+  } else if (sort) {
+    rows = rows.filter((row) => !row.is_total);
+  }
+  if (sort) {
+    const column = sort.replace(/^-/, "");
+    const direction = sort === column ? 1 : -1;
+    rows.sort((a, b) => direction * (Number(a[column] ?? -1) - Number(b[column] ?? -1)));
+  }
+  return [...rows, ...total];
+}
+
+function ReportTable({ report, isStale }: { report: Report; isStale: boolean }) {
+  const [query, setQuery] = useQuery();
+  const { sort } = query;
+  const hasTeams = report.rows.slice(0, -1).some((row) => row.is_total);
+  const level = hasTeams && query.level === "teams" ? "teams" : "";
+  const rows = arrange(report, level, sort);
+  const limit = Number(query.rows) || pageSize;
+  const columns = report.columns.map(({ name, heading, is_label, decimals }, i): Column<Row> => {
+    const numbers = new Intl.NumberFormat("en-US", { minimumFractionDigits: decimals, maximumFractionDigits: decimals });
+    const cell = (row: Row) => {
+      const value = row[name];
+      const indent = i === 0 && !sort ? 18 * Number(row.depth ?? 0) : 0;
+      const text = typeof value === "number" ? numbers.format(value) : String(value ?? missing);
+      return <span style={{ marginLeft: `${indent}px`, fontWeight: row.is_total ? 600 : undefined }}>{text}</span>;
+    };
+    return { header: heading.charAt(0).toUpperCase() + heading.slice(1), cell, ...(is_label ? {} : { layout: "numeric", sortKey: name }) };
+  });
+  const levels = hasTeams && <Segmented label="Rows" options={[["", "Teams and users"], ["teams", "Teams only"]]} value={level} onChange={(level) => setQuery({ level })} />;
+  const title = reports.find(([name]) => name === report.report)![1];
+  return (
+    <div class="stack" aria-busy={isStale}>
+      <Card flush title={title} actions={levels}>
+        {rows.length === 0 ? (
+          <Empty icon={ChartColumn} title="Nothing was recorded in this period" />
+        ) : (
+          <Table
+            label={title}
+            columns={columns}
+            rows={rows.slice(0, limit)}
+            rowKey={(row) => JSON.stringify(report.columns.filter((c) => c.is_label).map((c) => row[c.name]))}
+            sort={sort}
+            onSort={(next) => setQuery({ sort: next === `-${sort}` ? undefined : next })}
+          />
+        )}
+      </Card>
+      {rows.length > limit && <button onClick={() => setQuery({ rows: 4 * limit })}>Show more rows</button>}
+      {report.notes.map((note) => (
+        <p class="small muted">{note}</p>
+      ))}
+    </div>
+  );
+}
