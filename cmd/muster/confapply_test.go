@@ -33,10 +33,10 @@ func TestWriteHistory(t *testing.T) {
 		{Serial: 2, At: at, By: "alice", Host: "login", Forced: true},
 		{Serial: 3, At: at, By: "root", Host: "c1", RollbackTo: 1},
 	}}
-	want := `NUMBER  SINCE                BY               SOURCE
-     1  2023-11-14T22:13:20  c1               file
-     2  2023-11-14T22:13:20  alice@login      file, forced
-     3  2023-11-14T22:13:20  root@c1          rollback to 1, current
+	want := `NUMBER  SINCE                BY           SOURCE
+1       2023-11-14T22:13:20  c1           file
+2       2023-11-14T22:13:20  alice@login  file, forced
+3       2023-11-14T22:13:20  root@c1      rollback to 1, current
 Nodes with a stale configuration (no new jobs until updated): n[2-3]
 `
 	var got strings.Builder

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"syscall"
 	"testing"
 	"time"
@@ -88,7 +89,7 @@ func (f *fixture) peaks(tasks []Task) string {
 }
 
 func TestSummary(t *testing.T) {
-	const tenAt80 = "{GPUs:1 UnusedGPUs:0 MeasuredMS:10000 UsedMS:8000 IdleMS:0 PeakUtilization:80 PeakMemoryMB:800 MemoryMB:1000}"
+	const tenAt80 = "{GPUs:1 UnusedGPUs:0 MeasuredMS:10000 UsedMS:8000 IdleMS:0 PeakUtilization:80 PeakMemoryMB:800 MemoryMB:1000 StillIdleGPUs:0 StillIdleMS:0}"
 	for _, tt := range []struct {
 		name string
 		run  func(f *fixture) // for a job on GPU 0
@@ -119,18 +120,18 @@ func TestSummary(t *testing.T) {
 			f.run(59, 0)
 			f.run(1, 100)
 			f.run(70, 0)
-		}, "{GPUs:1 UnusedGPUs:0 MeasuredMS:130000 UsedMS:1000 IdleMS:70000 PeakUtilization:100 PeakMemoryMB:1000 MemoryMB:1000}"},
+		}, "{GPUs:1 UnusedGPUs:0 MeasuredMS:130000 UsedMS:1000 IdleMS:70000 PeakUtilization:100 PeakMemoryMB:1000 MemoryMB:1000 StillIdleGPUs:1 StillIdleMS:70000}"},
 		{"previous job's last reading", func(f *fixture) {
 			f.record(f.snapshot(100))
 			f.now = f.now.Add(500 * time.Millisecond)
 			f.record(f.snapshot(50))
 			f.run(1, 0)
-		}, "{GPUs:1 UnusedGPUs:1 MeasuredMS:1500 UsedMS:0 IdleMS:0 PeakUtilization:0 PeakMemoryMB:0 MemoryMB:1000}"},
+		}, "{GPUs:1 UnusedGPUs:1 MeasuredMS:1500 UsedMS:0 IdleMS:0 PeakUtilization:0 PeakMemoryMB:0 MemoryMB:1000 StillIdleGPUs:0 StillIdleMS:0}"},
 		{"shorter than a second", func(f *fixture) {
 			f.record(f.snapshot(100))
 			f.now = f.now.Add(200 * time.Millisecond)
 			f.record(f.snapshot(50))
-		}, "{GPUs:1 UnusedGPUs:0 MeasuredMS:200 UsedMS:100 IdleMS:0 PeakUtilization:50 PeakMemoryMB:500 MemoryMB:1000}"},
+		}, "{GPUs:1 UnusedGPUs:0 MeasuredMS:200 UsedMS:100 IdleMS:0 PeakUtilization:50 PeakMemoryMB:500 MemoryMB:1000 StillIdleGPUs:0 StillIdleMS:0}"},
 		{"shard", func(f *fixture) {
 			f.job.Devices[0].Count = 0
 			f.run(3, 80)
@@ -231,7 +232,8 @@ func TestLoad(t *testing.T) {
 		Job: 7, CPUHundredths: 150, RSSKB: 2048, CPUMicroseconds: 3690e6, ReadKB: 5, WrittenKB: 6,
 		GPUs: api.GPULoad{Measured: 2, Busy: 1, Idle: 1, UtilizationSum: 80, MemoryUsedMB: 800, MemoryTotalMB: 2000},
 	}
-	if load := f.Load(f.latest, []Job{f.job}); load.GPUs.Measured != 3 || len(load.Jobs) != 1 || load.Jobs[0] != want {
+	want.GPUUsage = f.Summary(f.job.Key)
+	if load := f.Load(f.latest, []Job{f.job}); load.GPUs.Measured != 3 || !reflect.DeepEqual(load.Jobs, []api.JobLoad{want}) || want.GPUUsage.IdleMS != 60_000 {
 		t.Errorf("got %+v, want 3 GPUs and %+v", load, want)
 	}
 	if r := f.Readings(f.latest, []Job{f.job}); r[1].UnusedSeconds != 60 || len(r[1].Jobs) != 1 || len(r[2].Jobs) != 0 {

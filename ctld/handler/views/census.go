@@ -130,7 +130,7 @@ type ownerJobs struct {
 func newJobCensus(core service.Core, snap *state.Snapshot) *jobCensus {
 	c := &jobCensus{groups: map[jobGroupKey]*jobGroup{}, byOwner: map[uint32]*ownerJobs{}}
 	for j := range snap.AllocatedJobs() {
-		if j.State != job.Running {
+		if !j.State.IsActive() { // suspended jobs count as running, as in the list of jobs
 			continue
 		}
 		group, owner := c.lookup(j, j.Alloc.Partition, job.ReasonNone)

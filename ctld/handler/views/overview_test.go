@@ -16,6 +16,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
+	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/job"
@@ -214,7 +215,7 @@ func BenchmarkOverview(b *testing.B) {
 	})
 	b.Run("teams-uncached", func(b *testing.B) {
 		for b.Loop() {
-			newTeamTable(core.Snapshot(), gres.GPUTRES, nil, nil, nil)
+			newTeamTable(core.Snapshot(), readmodel.NewLoads(core, core.Snapshot()), gres.GPUTRES, nil, nil, nil)
 		}
 	})
 }

@@ -130,7 +130,7 @@ func TestPrivateJob(t *testing.T) {
 	owner.waitForText("secret-output")
 
 	p := s.signIn(t, stranger)
-	for _, path := range []string{"/", "/jobs", "/jobs?q=secret", "/jobs/" + id, "/schedule?view=table", "/nodes", "/nodes/n1", "/teams", "/incidents"} {
+	for _, path := range []string{"/", "/jobs", "/jobs?q=secret", "/jobs/" + id, "/schedule?view=table", "/nodes", "/nodes/n1", "/teams", "/usage", "/incidents"} {
 		p.visit(path)
 		if text := p.text(); strings.Contains(text, "secret-") {
 			t.Errorf("%s shows another user's job:\n%s", path, text)

@@ -33,6 +33,7 @@ var busyViews = []struct{ name, path string }{
 	{"nodes", "/nodes"},
 	{"node", "/nodes/gpu03"},
 	{"teams", "/teams"},
+	{"usage", "/usage"},
 	{"incidents", "/incidents"},
 	{"incident", "/incidents/4-1"},
 }

@@ -107,7 +107,7 @@ func (emptyLedger) JobsBackward(context.Context, service.HistoryScan, func(uint6
 }
 
 func (emptyLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
-	return nil, nil
+	return &rollup.Report{}, nil
 }
 
 func (emptyLedger) Incidents(context.Context, job.Time, func(*job.Incident) bool) error {

@@ -46,14 +46,16 @@ export function formatMegabytes(mb: number): string {
 
 const clockFormat = new Intl.DateTimeFormat("en-US", { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 const dateFormat = new Intl.DateTimeFormat("en-US", { month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+const yearFormat = new Intl.DateTimeFormat("en-US", { year: "numeric", month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
 
-/** Formats a time of today as "14:05:09", and any other as "Mar 3, 14:05". */
+/** Formats a time of today as "14:05:09", and any other as "Mar 3, 14:05", with the year unless it is this one. */
 export function formatTime(ms: number | undefined): string {
   if (!ms) {
     return missing;
   }
   const isToday = new Date(ms).toDateString() === new Date().toDateString();
-  return (isToday ? clockFormat : dateFormat).format(ms);
+  const isThisYear = new Date(ms).getFullYear() === new Date().getFullYear();
+  return (isToday ? clockFormat : isThisYear ? dateFormat : yearFormat).format(ms);
 }
 
 /** Formats a time as "5m ago" or "in 2h 10m". */
