@@ -1156,6 +1156,26 @@ func (n *NodeWaits) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (o *Original) Code(coder *wire.Coder) {
+	coder.String(1, &o.Job)
+	wire.Pointer(coder, 2, &o.Request)
+	coder.Bool(3, &o.IsOwn)
+	coder.Bool(4, &o.WasUpdated)
+	coder.Bytes(5, &o.Script)
+	coder.Bytes(6, &o.Environment)
+	coder.Bool(7, &o.LacksEnvironment)
+	wire.Struct(coder, 8, &o.Array)
+	wire.Pointer(coder, 9, &o.Failed)
+	wire.Uint(coder, 10, &o.Unfinished)
+}
+
+// Code implements wire.Message.
+func (o *OriginalRequest) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &o.Job)
+	coder.Bool(2, &o.ForRerun)
+}
+
+// Code implements wire.Message.
 func (o *Output) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &o.Task)
 	coder.Bool(2, &o.Stderr)
@@ -1714,6 +1734,7 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Slice(coder, 121, &s.Previous)
 	coder.Bool(122, &s.TasksFromEnv)
 	coder.String(152, &s.Container)
+	coder.String(170, &s.JobName)
 }
 
 // Code implements wire.Message.
@@ -1785,6 +1806,7 @@ func (s *SubmitJob) Code(coder *wire.Coder) {
 	coder.Bool(5, &s.HasPriority)
 	wire.Uint(coder, 6, &s.Priority)
 	wire.Uint(coder, 7, &s.Requeue)
+	wire.Pointer(coder, 170, &s.Bounds)
 }
 
 // Code implements wire.Message.
@@ -2258,6 +2280,17 @@ func (w *WhyBlocker) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (w *WhyFailure) Code(coder *wire.Coder) {
+	coder.String(1, &w.Step)
+	coder.String(2, &w.Launcher)
+	wire.OptUint(coder, 3, &w.Rank)
+	coder.String(4, &w.Node)
+	wire.Int(coder, 5, &w.At)
+	wire.Uint(coder, 6, &w.ExitCode)
+	wire.Uint(coder, 7, &w.Signal)
+}
+
+// Code implements wire.Message.
 func (w *WhyPreemption) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &w.At)
 	coder.String(2, &w.By)
@@ -2302,6 +2335,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 152, &w.Shortness)
 	wire.Uint(coder, 153, &w.MaxShortness)
 	wire.Pointer(coder, 160, &w.Staging)
+	wire.Pointer(coder, 185, &w.Ended)
 	coder.String(230, &w.Booting)
 }
 
@@ -2324,6 +2358,18 @@ func (w *WhySuggestion) Code(coder *wire.Coder) {
 	coder.String(1, &w.Change)
 	wire.Int(coder, 2, &w.Start)
 	coder.Bool(3, &w.Reclaims)
+}
+
+// Code implements wire.Message.
+func (w *WhySummary) Code(coder *wire.Coder) {
+	coder.String(1, &w.Cause)
+	coder.String(2, &w.Title)
+	coder.String(3, &w.Sentence)
+	coder.Bool(4, &w.IsLikely)
+	wire.Texts(coder, 5, &w.Evidence)
+	wire.Texts(coder, 6, &w.NextSteps)
+	wire.Pointer(coder, 7, &w.FirstFailure)
+	wire.Texts(coder, 8, &w.Output)
 }
 
 // Code implements wire.Message.

@@ -95,6 +95,8 @@ type Job struct {
 	Incidents *IncidentLog `wire:"140"`
 
 	ImagePins []ImagePin `wire:"150"` // in the order of first use
+	// Postmortem is nil unless something has failed in the current attempt.
+	Postmortem *Postmortem `wire:"185"`
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -131,6 +133,9 @@ type ArrayBounds struct {
 	Min   uint32 `wire:"2"`
 	Max   uint32 `wire:"3"`
 	Step  uint32 `wire:"4"`
+	// Submitted is the number of tasks of an array that repeats a part of another, whose bounds it has.
+	// It is 0 for other arrays.
+	Submitted uint32 `wire:"170"`
 }
 
 // Het describes a job's membership in a heterogeneous job.
@@ -202,6 +207,8 @@ type Result struct {
 	Usage           Usage  `wire:"8"` // resources used by the batch script and its descendants
 
 	SystemComment string `wire:"9"` // note added to the record afterwards
+	// CancelledByUser is the name that CancelledBy had, or "" if it is not known.
+	CancelledByUser string `wire:"185"`
 }
 
 // Usage is the resource usage of a set of processes. Values that could not be measured are 0.
@@ -237,6 +244,8 @@ type Cancel struct {
 	Grace      uint32 `wire:"6"` // seconds that a preempted job keeps running before it is terminated
 	// SkipKillWait is set if Grace takes the place of KillWait, so that SIGKILL follows it at once.
 	SkipKillWait bool `wire:"135"`
+	// ByUser is the name of By, or "" if it is not known.
+	ByUser string `wire:"185"`
 }
 
 // Allocation lists the resources that an attempt holds on each node, in rank order.
@@ -480,6 +489,13 @@ type Step struct {
 	QueueKey uint64 `wire:"86"`
 	// AutoResume is set if srun launches the step again after a node failure.
 	AutoResume bool `wire:"120"`
+	// TaskNodes holds the index in Nodes of each task's node. It is set only if the step has several nodes
+	// and each task has an output file of its own.
+	TaskNodes []uint32 `wire:"170"`
+	// JobName is the value of %x in Stdout and Stderr, which srun takes from its options or environment.
+	JobName string `wire:"171"`
+	// CancelledByUser is the name that CancelledBy had.
+	CancelledByUser string `wire:"185"`
 }
 
 // IsTerminal reports whether the job is completely finished: it has ended, all its nodes have
@@ -514,6 +530,17 @@ func (j *Job) Tasks() *taskset.Set {
 	}
 	return taskset.Of(int(j.Array.Task))
 }
+
+// TaskCount returns the number of array tasks that the record stands for, or 1 for another job.
+func (j *Job) TaskCount() int {
+	if j.IsArrayMeta() {
+		return j.Array.Pending.Len()
+	}
+	return 1
+}
+
+// HasFailed reports whether the job has ended in a failure and will not be requeued.
+func (j *Job) HasFailed() bool { return j.State.IsFailure() && !j.IsRequeuing() }
 
 // IsUnlistedTask reports whether the record holds array tasks that a user cancelled before they
 // started, while the rest of the array stayed pending. Slurm keeps no job record for such tasks,

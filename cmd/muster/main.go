@@ -55,6 +55,7 @@ func commandGroups() []commandGroup {
 		{"For users", []*cli.Command{
 			whyCommand(),
 			logsCommand(),
+			rerunCommand(),
 			topCommand(),
 			webCommand(),
 			quotaCommand(),

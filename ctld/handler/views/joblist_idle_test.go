@@ -64,3 +64,14 @@ func TestJobList_RanksByIdleGPUsUnlessPrivate(t *testing.T) {
 	check(v1.JobSearch{Sort: "-idle"}, "1:1 3:0 2:0 ")
 	check(v1.JobSearch{Idle: true}, "1:1 ")
 }
+
+func TestArrayRow_SumsIdleGPUs(t *testing.T) {
+	arrays := arrayRows{}
+	for _, row := range []jobRow{{group: pendingGroup}, {group: runningGroup, idleGPUs: 2}, {group: runningGroup}, {group: runningGroup, idleGPUs: 3}} {
+		row.array = 7
+		arrays.add(&row, runningGroup|pendingGroup)
+	}
+	if row := arrays[jobRef{id: 7}].row; rankJob(&row, "idle").group != 5 || row.ref.arrayIdleGPUs != 5 {
+		t.Errorf("got %+v, want 5 idle GPUs", row)
+	}
+}

@@ -1,0 +1,149 @@
+package why
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"muster/api/slurm"
+	"muster/internal/english"
+	"muster/internal/taskset"
+	"muster/job"
+)
+
+// FailureGroup is the tasks of an array that failed for one cause.
+type FailureGroup struct {
+	Cause     string
+	Title     string
+	Count     uint32
+	Indexes   string         // as in --array
+	Example   string         // the task with the lowest index, such as 12_3
+	Nodes     []NodeFailures // those with the most failures
+	MoreNodes uint32
+}
+
+// NodeFailures is the part of a FailureGroup that failed on one node.
+type NodeFailures struct {
+	Node    string
+	Count   uint32
+	Indexes string
+}
+
+// maxGroupNodes bounds FailureGroup.Nodes.
+const maxGroupNodes = 10
+
+// GroupFailures groups the failed tasks of an array by cause and node, the largest group first. tasks holds
+// the latest record of each task.
+func GroupFailures(tasks []*job.Job) []FailureGroup {
+	type cause struct{ name, title string }
+	failures := map[cause]map[string][]int{} // indexes by node
+	for _, j := range tasks {
+		if !j.HasFailed() {
+			continue
+		}
+		var c cause
+		c.name, c.title = CauseOf(j)
+		if failures[c] == nil {
+			failures[c] = map[string][]int{}
+		}
+		node := j.Result.FailedNode
+		if node == "" && j.Alloc != nil && len(j.Alloc.Nodes) > 0 {
+			node = j.Alloc.Nodes[0].Name
+		}
+		failures[c][node] = append(failures[c][node], j.Tasks().Slice()...)
+	}
+	var groups []FailureGroup
+	for c, byNode := range failures {
+		group := FailureGroup{Cause: c.name, Title: c.title}
+		var all []int
+		for node, indexes := range byNode {
+			all = append(all, indexes...)
+			if node != "" {
+				group.Nodes = append(group.Nodes, NodeFailures{Node: node, Count: uint32(len(indexes)), Indexes: slurm.FormatTasks(taskset.Of(indexes...))})
+			}
+		}
+		slices.SortFunc(group.Nodes, func(a, b NodeFailures) int {
+			return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Node, b.Node))
+		})
+		if len(group.Nodes) > maxGroupNodes {
+			group.MoreNodes = uint32(len(group.Nodes) - maxGroupNodes)
+			group.Nodes = group.Nodes[:maxGroupNodes]
+		}
+		group.Count = uint32(len(all))
+		group.Indexes = slurm.FormatTasks(taskset.Of(all...))
+		group.Example = taskID(tasks[0], slices.Min(all))
+		groups = append(groups, group)
+	}
+	slices.SortFunc(groups, func(a, b FailureGroup) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Title, b.Title), cmp.Compare(a.Cause, b.Cause))
+	})
+	return groups
+}
+
+// maxIndexesText bounds a list of indexes in a sentence.
+const maxIndexesText = 2000
+
+// EndedArray explains an array whose tasks have all ended. example explains one of them, which should be a
+// task of the largest group of failures if there is any.
+func EndedArray(tasks []*job.Job, example *Summary, isOwn bool) *Summary {
+	id := tasks[0].Array.JobID
+	var total, cancelled, failed int
+	for _, j := range tasks {
+		total += j.TaskCount()
+		switch {
+		case j.HasFailed():
+			failed += j.TaskCount()
+		case j.State == job.Cancelled:
+			cancelled += j.TaskCount()
+		}
+	}
+	s := *example
+	s.Sentence = fmt.Sprintf("Array %d has ended: %d of %s failed", id, failed, english.Count(total, "task"))
+	if cancelled > 0 {
+		s.Sentence += fmt.Sprintf(", and %d %s canceled", cancelled, english.Choose(cancelled, "was", "were"))
+	}
+	s.Sentence += "."
+	s.Evidence = nil
+	for _, group := range GroupFailures(tasks) {
+		s.Evidence = append(s.Evidence, describeFailures(&group))
+	}
+	if failed+cancelled > 0 {
+		s.Evidence = append(append(s.Evidence, "For example: "+example.Sentence), example.Evidence...)
+	}
+	if failed > 0 && isOwn {
+		s.NextSteps = append(slices.Clip(s.NextSteps), fmt.Sprintf("Run the failed tasks again with muster rerun %d --failed.", id))
+	}
+	return &s
+}
+
+func describeFailures(group *FailureGroup) string {
+	text := fmt.Sprintf("%s: %s", group.Title, english.Count(group.Count, "task"))
+	var nodes []string
+	for _, n := range group.Nodes {
+		nodes = append(nodes, fmt.Sprintf("%s (%d)", n.Node, n.Count))
+	}
+	if group.MoreNodes > 0 {
+		nodes = append(nodes, english.Count(group.MoreNodes, "more node"))
+	}
+	if len(nodes) > 0 {
+		text += " on " + english.List(nodes)
+	}
+	if len(group.Indexes) > maxIndexesText {
+		return text + "; --array=" + group.Indexes[:strings.LastIndexByte(group.Indexes[:maxIndexesText], ',')+1] + "... (the array's page lists all)"
+	}
+	return text + "; --array=" + group.Indexes
+}
+
+// TypicalFailure returns the task with the lowest index in the largest group of failures, or nil.
+func TypicalFailure(tasks []*job.Job) *job.Job {
+	groups := GroupFailures(tasks)
+	for _, j := range tasks {
+		if len(groups) > 0 && j.HasFailed() && taskID(j, j.Tasks().Next(0)) == groups[0].Example {
+			return j
+		}
+	}
+	return nil
+}
+
+func taskID(j *job.Job, index int) string { return fmt.Sprintf("%d_%d", j.Array.JobID, index) }
