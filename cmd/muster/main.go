@@ -92,8 +92,8 @@ func commandGroups() []commandGroup {
 	}
 }
 
-const appDescription = `Submit and manage jobs with Slurm's commands, which work as they do with Slurm:
-sbatch, srun, salloc, squeue, scancel, sinfo, sacct and scontrol.`
+const appDescription = `Submit and manage jobs with Slurm's commands: sbatch, srun, salloc, squeue,
+scancel, sinfo, sacct and scontrol.`
 
 func newApp() *cli.App {
 	app := &cli.App{

@@ -42,7 +42,7 @@ func (p *printer) row(cells ...string) {
 func (p *printer) date(t job.Time) string { return t.Std().In(p.zone).Format("2006-01-02T15:04:05") }
 
 func (p *printer) flush(out io.Writer) error {
-	w := table.NewWriter(out, 1)
+	w := table.NewWriter(out, 2)
 	if _, err := p.text.WriteTo(w); err != nil {
 		return err
 	}
