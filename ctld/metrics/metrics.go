@@ -18,6 +18,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/ctld/service"
 	"muster/internal/panics"
 	"muster/job"
@@ -160,6 +161,9 @@ func (r *Recorder) ObserveCall(method string, caller *api.Caller, elapsed time.D
 	byMethod.SumUS += us
 	r.counters.Calls[method] = byMethod
 
+	if method == v1.MethodLoad.Name || method == api.MethodLocalLoadHistory.Name {
+		return // the controllers make these calls for themselves
+	}
 	byUser := r.counters.Users[caller.UID]
 	byUser.User = caller.User
 	byUser.Count++

@@ -54,7 +54,7 @@ func TestHealthTest_IsolatesSlowNode(t *testing.T) {
 	want := func(report nodetest.Report, status nodetest.Status, nodes, outOfService string) {
 		t.Helper()
 		if got := nodetest.NodesWith([]nodetest.Report{report}, status); got != nodes {
-			t.Fatalf("got %s nodes %q, want %q:\n%s", status, got, nodes, nodetest.Format([]nodetest.Report{report}))
+			t.Fatalf("got %s nodes %q, want %q:\n%s", status, got, nodes, nodetest.Format([]nodetest.Report{report}, 0))
 		}
 		if got := strings.TrimSpace(s.MustRun(s.dir, "sinfo", "-R", "-h", "-o", "%N %E")); got != outOfService {
 			t.Fatalf("sinfo -R shows %q, want %q", got, outOfService)

@@ -26,7 +26,7 @@ function describeEffect({ action, withheld, device, indexes }: Condition): strin
     record: "It is only recorded; jobs still start here.",
     drain: `New jobs stay off ${subject}.`,
     repair: `New jobs stay off ${subject} until it is repaired.`,
-    fail: `Jobs on ${subject} were stopped, and new jobs stay off it.`,
+    fail: `Any jobs on ${subject} were stopped, and new jobs stay off it.`,
   };
   return effects[action];
 }

@@ -86,7 +86,7 @@ export function PastTables({ plan }: { plan: Plan }) {
         </Card>
       )}
       {failed > 0 && (
-        <Card flush title="Failed jobs">
+        <Card flush title="Failed jobs and attempts">
           <Table label="Failed jobs" columns={failureColumns} rows={latest_failed} rowKey={(job) => `${job.id}@${job.start}`} />
           {failed > latest_failed.length && (
             <p class="gantt-footer small muted">
