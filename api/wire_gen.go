@@ -1634,6 +1634,7 @@ func (s *StepEndRequest) Code(coder *wire.Coder) {
 	wire.Struct(coder, 6, &s.Usage)
 	wire.Slice(coder, 7, &s.Ranges)
 	wire.Uint(coder, 8, &s.SucceededNodes)
+	wire.Pointer(coder, 185, &s.Failure)
 }
 
 // Code implements wire.Message.
@@ -1654,6 +1655,7 @@ func (s *StepEvent) Code(coder *wire.Coder) {
 	coder.Bool(14, &s.Widened)
 	coder.Bool(85, &s.NodeFailed)
 	coder.Bytes(90, &s.X11)
+	wire.Pointer(coder, 185, &s.Failure)
 }
 
 // Code implements wire.Message.
@@ -1734,7 +1736,6 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Slice(coder, 121, &s.Previous)
 	coder.Bool(122, &s.TasksFromEnv)
 	coder.String(152, &s.Container)
-	coder.String(170, &s.JobName)
 }
 
 // Code implements wire.Message.

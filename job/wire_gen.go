@@ -267,6 +267,12 @@ func (f *Finding) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (f *FormerName) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &f.Attempt)
+	coder.String(2, &f.Name)
+}
+
+// Code implements wire.Message.
 func (g *GPUDefaults) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &g.CPUs)
 	coder.Uint64(2, &g.MemoryMB)
@@ -430,6 +436,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 140, &j.Incidents)
 	wire.Slice(coder, 150, &j.ImagePins)
 	coder.Bool(151, &j.LoweredPriority)
+	wire.Pointer(coder, 170, &j.FormerName)
 	wire.Pointer(coder, 185, &j.Postmortem)
 	wire.Uint(coder, 210, &j.BootFailures)
 }
@@ -463,6 +470,8 @@ func (m *MailEvent) Code(coder *wire.Coder) {
 	coder.Bool(13, &m.HasSeconds)
 	wire.Uint(coder, 14, &m.Seconds)
 	coder.String(80, &m.Recovery)
+	wire.Uint(coder, 185, &m.Attempt)
+	wire.Uint(coder, 186, &m.UID)
 }
 
 // Code implements wire.Message.
@@ -772,7 +781,6 @@ func (s *Step) Code(coder *wire.Coder) {
 	coder.Bool(120, &s.AutoResume)
 	coder.String(152, &s.Container)
 	wire.Ints(coder, 170, &s.TaskNodes)
-	coder.String(171, &s.JobName)
 	coder.String(185, &s.CancelledByUser)
 }
 

@@ -3,7 +3,6 @@ package why
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -145,7 +144,7 @@ func (e *ending) decide() {
 	case isInterrupted:
 		e.conclude(interruption.Cause.String(), "Interrupted", "was interrupted: %s", interruption.Evidence)
 		e.quoteEarlierFailure()
-		e.advise("Submit it again. muster incidents --job %s shows what happened.", e.reader.JobID)
+		e.advise("Submit it again. muster incidents %s shows what happened.", e.reader.JobID)
 	case j.Alloc == nil:
 		e.conclude("not_started", "Could not start", "could not start: %s", cmp.Or(english.Printable(j.Detail), j.Reason.String()))
 	default:
@@ -165,7 +164,7 @@ func (e *ending) explainCompletion() {
 	e.conclude("completed", "Completed", "completed")
 	if step := e.postmortem.Step; step != nil && step.First != nil && e.job.Incidents == nil {
 		c := e.describeStep(step)
-		e.conclude("completed", "Completed, but a step failed", "completed, but its script ignored a failed step: %s", c.clause())
+		e.conclude("completed_with_failed_step", "Completed, but a step failed", "completed, but its script ignored a failed step: %s", c.clause())
 		e.show(c)
 		e.advise("To end a script at its first failure, begin it with set -e.")
 	}
@@ -213,10 +212,10 @@ func (e *ending) explainTimeout() {
 	e.conclude("time_limit", "Reached its time limit", "reached its time limit of %s", english.Minutes(uint32(j.Times.Limit)))
 	if c := e.quoteEarlierFailure(); c != nil {
 		e.Sentence += ", but before that " + c.clause()
-		if c.step != nil {
+		if !c.failure.IsStopped {
 			e.advise("To end a step when one of its tasks fails, use srun --kill-on-bad-exit.")
+			return
 		}
-		return
 	}
 	if !j.IsRequeuing() {
 		e.advise("Raise --time, or save checkpoints and resume with --checkpoint-signal.")
@@ -251,7 +250,9 @@ func (e *ending) explainNodeFailure(i *job.Interruption) {
 }
 
 func (e *ending) explainOutOfMemory() {
-	c := e.describeFailure(&job.Failure{Node: e.batchNode(), At: e.job.RunEnd(), Signal: job.OOMSignal}, nil)
+	script := *e.script()
+	script.Signal = job.OOMSignal
+	c := e.describeFailure(&script, nil)
 	if step := e.postmortem.Step; step != nil && step.State == job.OutOfMemory {
 		c = e.describeStep(step)
 	}
@@ -259,12 +260,17 @@ func (e *ending) explainOutOfMemory() {
 	e.show(c)
 }
 
-// batchNode returns the node of the batch script, or "" if there is none.
-func (e *ending) batchNode() string {
-	if e.job.Alloc == nil || e.job.Request.Interactive {
-		return ""
+// script returns the end of the batch script, or of the command of an interactive job.
+func (e *ending) script() *job.Failure {
+	j := e.job
+	if e.postmortem.Script != nil {
+		return e.postmortem.Script
 	}
-	return e.job.Alloc.NodeName(e.job.Alloc.BatchNode)
+	f := &job.Failure{At: j.RunEnd(), ExitCode: j.Result.ExitCode, Signal: j.Result.Signal}
+	if j.Alloc != nil && !j.Request.Interactive {
+		f.Node = j.Alloc.NodeName(j.Alloc.BatchNode)
+	}
+	return f
 }
 
 // addRecord adds the facts that every explanation has.
@@ -292,5 +298,4 @@ func (e *ending) addRecord() {
 	if j.IsRequeuing() {
 		e.note("It returns to the queue.")
 	}
-	e.NextSteps = slices.Compact(e.NextSteps)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"muster/api"
-	"muster/api/why"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -27,15 +26,11 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	if err != nil {
 		return nil, err
 	}
-	j := recordToExplain(found)
-	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
-	if j.HasOutcome() {
-		reply.Ended = explainEnd(snap, r, j)
-		if j.Array.JobID == ref.ID && !ref.HasTask {
-			reply.Job = ref.ID.String()
-			reply.Ended = why.EndedArray(found, reply.Ended, r.Caller.UID == j.Owner.UID)
-		}
+	j := unfinishedRecord(found)
+	if j == nil {
+		return v.explainEnded(r, found), nil
 	}
+	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)

@@ -132,9 +132,9 @@ export function StateTabs({ query, list, onChange }: FilterProps & { list?: Sche
   };
   return (
     <div class="job-tabs" role="group" aria-label="State">
-      {tab("", counts && tabStates.reduce((sum, name) => sum + counts[name], 0))}
+      {tab("", counts && list?.all)}
       {tabStates.map((name) => tab(name, counts?.[name]))}
-      {state === "finished" && tab(state, counts && counts.completed + counts.failed + counts.cancelled)}
+      {state === "finished" && tab(state, counts && list?.total)}
     </div>
   );
 }
