@@ -26,7 +26,7 @@ Use this page to find the package that owns a feature. ` + "`go doc ./PACKAGE`" 
 
 // packageSections are the headings of the page, in order. A package appears under the last one that matches.
 var packageSections = []struct{ title, patterns string }{
-	{"Data model and state", "job gres/... health/... partition/... event state"},
+	{"Data model and state", "job/... gres/... health/... partition/... event state"},
 	{"Scheduler", "sched/..."},
 	{"Accounting", "accounting/..."},
 	{"Controller", "ctld/..."},

@@ -26,6 +26,7 @@ import (
 	"muster/noded/journal"
 	"muster/noded/launch"
 	"muster/noded/loop"
+	"muster/noded/postmortem"
 	"muster/noded/shepherd"
 	"muster/noded/spool"
 	"muster/noded/steps"
@@ -104,7 +105,7 @@ func (n *node) start(w *shepherd.Welcome) {
 			Socket: n.dir, Spool: spoolDir, Records: records, Names: names, Log: log,
 			Inventory: func() *inventory.Inventory { return new(inventory.Inventory) },
 		}),
-		Steps: steps.Config{LeaderNow: time.Now, Log: log, Panics: guard,
+		Steps: steps.Config{LeaderNow: time.Now, Log: log, Panics: guard, Examiner: &postmortem.Examiner{Log: log},
 			GPUUsage: func(shepherd.Key, []*pb.AllocatedGres) (peak, current job.TaskGPUUsage) { return peak, current }},
 	})
 	if err != nil {

@@ -39,7 +39,7 @@ func TestHandleEvent_DuplicateExitCountsOnce(t *testing.T) {
 	node := &countingHost{client: client}
 	r := New(Config{}, node)
 	k := shepherd.Key{Job: 7, Attempt: 1, Step: 1}
-	r.tasks[k] = &task{events: make(chan *shepherd.Event, 1)}
+	r.tasks[k] = &task{step: &step{}, events: make(chan *shepherd.Event, 1)}
 	for range 2 {
 		if !r.HandleEvent(t.Context(), &shepherd.Event{Exited: &shepherd.Exit{Key: k, UserUS: 5}}) {
 			t.Fatal("exit event was not handled")
