@@ -7,7 +7,6 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
-	"text/tabwriter"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -17,6 +16,7 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/retry"
+	"muster/internal/table"
 	"muster/internal/termfilter"
 )
 
@@ -185,9 +185,9 @@ var fileProblems = map[string]string{
 }
 
 func (r *logReader) printList() error {
-	table := tabwriter.NewWriter(r.c.App.Writer, 0, 0, 2, ' ', 0)
+	t := table.NewWriter(r.c.App.Writer, 1)
 	if !r.c.Bool("json") {
-		fmt.Fprintln(table, "NAME\tBYTES\tNODE\tPATH")
+		fmt.Fprintln(t, "NAME\tBYTES\tNODE\tPATH")
 	}
 	_, err := r.eachFile(func(_ *v1.JobOutputFiles, file v1.JobOutputFile) error {
 		if r.c.Bool("json") {
@@ -197,13 +197,13 @@ func (r *logReader) printList() error {
 		if file.Status == v1.FileOK {
 			size = fmt.Sprint(file.Size)
 		}
-		_, err := fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", file.Name, size, file.Node, printable(file.Path))
+		_, err := fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", file.Name, size, file.Node, printable(file.Path))
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return table.Flush()
+	return t.Flush()
 }
 
 // printNew prints what has been added to the files since the last call. A file that cannot be read does not

@@ -38,6 +38,9 @@ func (a arrayRows) add(row *jobRow, wanted stateGroups) {
 		array.row = *row
 		array.row.ref.tasks = &array.counts
 	}
+	array.row.idleGPUs = old.idleGPUs + row.idleGPUs
+	array.row.heldGPUs = old.heldGPUs + row.heldGPUs
+	array.row.ref.arrayIdleGPUs = array.row.idleGPUs
 	if array.row.group&finishedGroups != 0 {
 		array.row.end = max(old.end, row.end)
 	}

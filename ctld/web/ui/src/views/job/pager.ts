@@ -8,6 +8,8 @@ const chunkBytes = 1 << 20;
 /** Bounds on a part. Progress bars need many bytes for few rows. */
 const partBytes = 4 * chunkBytes;
 const partRows = 5000;
+/** The end of a file is shown first, and fewer rows appear sooner. */
+const firstRows = 1000;
 /** Leaves room for followed output, and for errors in the estimate of rows. */
 export const scrollback = 5 * partRows;
 const minColumns = 100;
@@ -187,7 +189,7 @@ export class Pager {
   }
 
   showEnd() {
-    return this.show((signal) => this.readBefore(-1, partRows, signal), true);
+    return this.show((signal) => this.readBefore(-1, firstRows, signal), true);
   }
 
   showBefore(offset: number) {
