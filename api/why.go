@@ -20,7 +20,7 @@ type WhyReply struct {
 	// so it is the latest start unless the job is overtaken in the queue.
 	Planned     job.Time        `wire:"5"`
 	Nodes       string          `wire:"6"` // hostlist of the planned nodes
-	Blockers    []WhyBlocker    `wire:"7"` // jobs whose end it waits for, by end time
+	Blockers    []WhyBlocker    `wire:"7"` // jobs without which it would start earlier, by end time
 	Suggestions []WhySuggestion `wire:"8"` // changes that would each let the job start sooner
 	Zone        string          `wire:"9"` // the cluster's IANA time zone
 	Now         job.Time        `wire:"10"`
@@ -58,6 +58,19 @@ type WhyReply struct {
 	Waits *NodeWaits `wire:"75"`
 	// Staging is set for a job that is staging, or whose results were not saved.
 	Staging *WhyStaging `wire:"160"`
+	// Reservations lists the advance reservations without which a pending job would start earlier, unless they
+	// are private. AwaitsReservations is set if they are the decisive reason.
+	Reservations       []WhyReservation `wire:"180"`
+	AwaitsReservations bool             `wire:"181"`
+}
+
+// WhyReservation is an occurrence of an advance reservation.
+type WhyReservation struct {
+	Name          string   `wire:"1"`
+	Start         job.Time `wire:"2"`
+	End           job.Time `wire:"3"` // 0 if it has none
+	IsMaintenance bool     `wire:"4"`
+	Recurs        bool     `wire:"5"`
 }
 
 // WhyStaging describes a job's staging.

@@ -2288,12 +2288,23 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 152, &w.Shortness)
 	wire.Uint(coder, 153, &w.MaxShortness)
 	wire.Pointer(coder, 160, &w.Staging)
+	wire.Slice(coder, 180, &w.Reservations)
+	coder.Bool(181, &w.AwaitsReservations)
 	coder.String(230, &w.Booting)
 }
 
 // Code implements wire.Message.
 func (w *WhyRequest) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &w.Job)
+}
+
+// Code implements wire.Message.
+func (w *WhyReservation) Code(coder *wire.Coder) {
+	coder.String(1, &w.Name)
+	wire.Int(coder, 2, &w.Start)
+	wire.Int(coder, 3, &w.End)
+	coder.Bool(4, &w.IsMaintenance)
+	coder.Bool(5, &w.Recurs)
 }
 
 // Code implements wire.Message.

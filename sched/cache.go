@@ -25,6 +25,7 @@ type Cache struct {
 	kinds   []int        // see nodeKinds
 
 	forClaims *Cache // of the second cycle of an explanation; see claimProber
+	forTrials *Cache // of its further cycles; see trials
 }
 
 // classState caches data about a class in each of its partitions.

@@ -43,6 +43,11 @@ func (c *cycle) resourceReasons(j *candidate) []job.PendingReason {
 			reasons = behindOthers
 		}
 		c.contended.Add(q.Target.Partition)
+		if j.reserved != nil {
+			if awaited := c.finder.AwaitedReservation(j.reserved[0].query, &j.reserved[0].slot); awaited.IsSet() {
+				reasons = append([]job.PendingReason{awaited}, reasons...)
+			}
+		}
 	}
 	if j.limitFull && j.reserved == nil {
 		reasons = append(slices.Clip(reasons), plannedLimit)

@@ -31,17 +31,16 @@ func (cache *Cache) Explain(v *view.View, now job.Time, b Budget, id job.ID) (*e
 		return c.explainRunning(id)
 	}
 	p := &c.view.Pending[c.queue[first].Index]
-	c.run(c.queue[:first])
-	c.closePeers(&c.queue[first])
-	beyondPlan := c.isBeyondBudget()
-	c.run(c.queue[first : last+1])
-	if ahead := c.groups.depth.position(c.queue[first].Index); ahead >= 0 {
-		c.planFirstDeferred(ahead)
+	var beyondPlan, mayImprove bool
+	c.runThrough(first, last, func() {
 		beyondPlan = c.isBeyondBudget()
-		c.planDeferred()
-	}
+		mayImprove = c.mayImprove()
+	})
 
-	stopped := &explain.Cycle{View: c.view, Now: now, Job: p, Ahead: countJobs(c.queue[:first]), Victims: c.victimsOf(p), Replacements: c.plan.Held}
+	stopped := &explain.Cycle{
+		View: c.view, Now: now, Job: p, Ahead: countJobs(c.queue[:first]), Victims: c.victimsOf(p), Replacements: c.plan.Held,
+		MayStartSooner: !mayImprove && c.promises.byJob[p.Summary.ID] != nil, Trials: cache.newTrials(v, now, b, id),
+	}
 	if d := c.plan.diagnosisOf(p.Summary.ID); d != nil {
 		stopped.Reasons = d.Reasons
 		stopped.Tentative = d.Tentative
@@ -66,6 +65,20 @@ func (cache *Cache) Explain(v *view.View, now job.Time, b Budget, id job.ID) (*e
 	}
 	stopped.Prober = probe
 	return explain.Explain(stopped), true
+}
+
+// runThrough evaluates the queue up to a job, whose entries are from first to last, and the job itself. It calls
+// atTurn when the jobs ahead are planned, and again if the job is beyond the reservation depth.
+func (c *cycle) runThrough(first, last int, atTurn func()) {
+	c.run(c.queue[:first])
+	c.closePeers(&c.queue[first])
+	atTurn()
+	c.run(c.queue[first : last+1])
+	if ahead := c.groups.depth.position(c.queue[first].Index); ahead >= 0 {
+		c.planFirstDeferred(ahead)
+		atTurn()
+		c.planDeferred()
+	}
 }
 
 // explainRunning returns why a running job does not get the nodes that it needs.

@@ -30,15 +30,7 @@ func ForecastStart(v *view.View, now job.Time, b Budget, id job.ID) *Forecast {
 	if first < 0 {
 		return nil
 	}
-	c.run(c.queue[:first])
-	c.closePeers(&c.queue[first])
-	c.renewSteps(b.Steps)
-	c.run(c.queue[first : last+1])
-	if ahead := c.groups.depth.position(c.queue[first].Index); ahead >= 0 {
-		c.planFirstDeferred(ahead)
-		c.renewSteps(b.Steps)
-		c.planDeferred()
-	}
+	c.runThrough(first, last, func() { c.renewSteps(b.Steps) })
 
 	for _, booked := range c.timetable.all {
 		if booked.job.Summary.ID == id && (booked.kind == bookedStart || booked.kind == bookedPlanned) {

@@ -36,6 +36,7 @@ func Format(r *api.WhyReply) string {
 	}
 	p.line("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)
 	p.printReasons(r.Reasons)
+	p.printReservations(r.Reservations)
 	if r.Preemption != nil {
 		p.printPreemption(r.Preemption)
 	}
@@ -64,6 +65,7 @@ func describeBoot(r *api.WhyReply) string {
 // suggestions and standing, for a display that presents these in its own way.
 func Notes(r *api.WhyReply) []string {
 	p := newPrinter(r)
+	p.printReservations(r.Reservations)
 	if r.Preemption != nil {
 		p.printPreemption(r.Preemption)
 	}
@@ -134,6 +136,31 @@ func (p *printer) fromNow(t job.Time) string {
 	return "in " + english.Minutes(left)
 }
 
+func (p *printer) printReservations(reservations []api.WhyReservation) {
+	for i := range reservations {
+		r := &reservations[i]
+		p.line("Reservation %s%s.", r.Name, p.describePeriod(r, " lasts"))
+	}
+}
+
+// describePeriod returns what follows the name of a reservation, such as " (maintenance) lasts from ... until ...".
+func (p *printer) describePeriod(r *api.WhyReservation, verb string) string {
+	var kinds []string
+	if r.Recurs {
+		kinds = append(kinds, "recurring")
+	}
+	if r.IsMaintenance {
+		kinds = append(kinds, "maintenance")
+	}
+	if len(kinds) > 0 {
+		verb = " (" + strings.Join(kinds, " ") + ")" + verb
+	}
+	if r.End == 0 {
+		return fmt.Sprintf("%s from %s with no end", verb, p.date(r.Start))
+	}
+	return fmt.Sprintf("%s from %s until %s", verb, p.date(r.Start), p.date(r.End))
+}
+
 func (p *printer) printPreemption(preemption *api.WhyPreemption) {
 	by := preemption.By + preemption.Cause.Clause()
 	p.line("It was preempted at %s for %s.", p.date(preemption.At), by)
@@ -170,6 +197,8 @@ func (p *printer) describeBlocker(b *api.WhyBlocker) string {
 		return fmt.Sprintf("which holds %s %s", b.Holds, until)
 	case b.Running:
 		return fmt.Sprintf("running on %s %s", b.Nodes, until)
+	case b.Nodes == "":
+		return "which is pending and would take its place"
 	case b.Start == 0:
 		return fmt.Sprintf("ahead in the queue, for which %s will be kept free", b.Nodes)
 	}

@@ -73,6 +73,12 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: w.Detail})
 	}
 	reply.Never = x.Never
+	reply.AwaitsReservations = x.AwaitsReservations
+	for _, resv := range x.Reservations {
+		if !r.HidesReservation(snap, resv.Name) {
+			reply.Reservations = append(reply.Reservations, api.WhyReservation(resv))
+		}
+	}
 	reply.Unplanned = Redact(snap, r, x.Unplanned)
 	reply.Claim = redactClaim(snap, r, x.Claim)
 	v.fillWhyOthers(&reply, x, vis)

@@ -56,9 +56,9 @@ func indexBookings(slots []Slot) map[int][]occupant {
 	return byNode
 }
 
-// findBlockers returns the jobs that must end before the job can start: its running
-// dependencies, or otherwise the jobs that hold the nodes and licenses it needs.
-func findBlockers(c *Cycle, demands []*demand) []Blocker {
+// findSuspects returns the jobs that must end before the job can start as planned: its running
+// dependencies, or otherwise the jobs that hold the nodes and licenses it needs. findCause tests them.
+func findSuspects(c *Cycle, demands []*demand) []Blocker {
 	if hasReason(c.Reasons, job.ReasonDependency) {
 		return runningDependencies(c)
 	}
@@ -107,11 +107,8 @@ func runningDependencies(c *Cycle) []Blocker {
 
 // withHolders returns the holders of a limit or guarantee, and the blockers that say more than those.
 func withHolders(blockers, holders []Blocker) []Blocker {
-	isHolder := map[job.ID]bool{}
-	for _, h := range holders {
-		isHolder[h.Job] = true
-	}
-	return slices.Concat(holders, slices.DeleteFunc(blockers, func(b Blocker) bool { return isHolder[b.Job] && b.Holds == "" && b.Obstacles == nil }))
+	holds := jobsOf(holders)
+	return slices.Concat(holders, slices.DeleteFunc(blockers, func(b Blocker) bool { return holds[b.Job] && b.Holds == "" && b.Obstacles == nil }))
 }
 
 // awaitedSlot returns the backfill reservation of a demand, or else its tentative slot.

@@ -22,6 +22,8 @@ type demand struct {
 	pooled    []int // see Resolved.Pooled
 	usage     accounting.InUse
 	slot      *Slot // its backfill reservation; nil if it has none
+
+	usable map[job.NodeID]bool // see mayUse
 }
 
 // newDemands returns a demand for each component of the job. Of several partitions it takes the one

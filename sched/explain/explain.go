@@ -36,9 +36,12 @@ type Cycle struct {
 	BeyondPlan bool
 	// Tentative reports that Own is a forecast, because the job is beyond the reservation depth.
 	Tentative bool
+	// MayStartSooner reports that the job has kept an earlier cycle's start without a search for a better one.
+	MayStartSooner bool
 
 	Guarantee *Guarantee // nil if guarantees do not concern the job
 	Prober    Prober
+	Trials    Trials
 }
 
 // Prober answers questions about requests from the state of a Cycle, without changing its plan.
@@ -101,9 +104,12 @@ type Explanation struct {
 	Victims     []Victim   // by time
 	MoreVictims int        // victims beyond maxListed
 
-	Blockers     []Blocker // by end time
-	MoreBlockers int       // blockers beyond maxListed
-	Suggestions  []Suggestion
+	// Without all of its blockers the job would start earlier, and likewise without its Reservations; see findCause.
+	Blockers           []Blocker // by end time
+	MoreBlockers       int       // blockers that are not listed
+	Reservations       []Reservation
+	AwaitsReservations bool // they are the decisive reason
+	Suggestions        []Suggestion
 }
 
 // maxListed is the number of jobs, nodes or reservations that an explanation lists of each kind.
@@ -133,14 +139,18 @@ func Explain(c *Cycle) *Explanation {
 	x.Victims, x.MoreVictims = summarizeVictims(c.Victims)
 	x.Never = len(c.Own) == 0 && (limit.exceedsAlone || isPermanent(c))
 	if !x.Never {
-		blockers := findBlockers(c, demands)
+		blockers := findSuspects(c, demands)
 		if isOverdue(c) {
 			x.Claim.Exceptions = findExceptions(c, demands, x.Reasons, limit, blockers)
 		}
-		blockers = withHolders(blockers, limit.holders)
-		x.Blockers, x.MoreBlockers = summarizeBlockers(blockers)
-		if x.Planned == 0 {
-			x.Unplanned = whyUnplanned(c, limit, blockers)
+		found := findCause(c, demands, withHolders(blockers, limit.holders))
+		x.Reasons = found.lead(c, x.Reasons)
+		x.Reservations = found.reservations
+		x.AwaitsReservations = slices.Contains(found.decisive, job.ReasonReservation)
+		x.Blockers, x.MoreBlockers = summarizeBlockers(found.blockers)
+		x.MoreBlockers += found.unnamed
+		if x.Planned == 0 && !x.AwaitsReservations {
+			x.Unplanned = whyUnplanned(c, limit, found.blockers)
 		}
 	}
 	if len(c.Job.Components) == 0 && len(demands) == 1 {

@@ -187,7 +187,7 @@ func obstaclesAnywhere(c *Cycle, demands []*demand) (exceptions []job.Obstacle) 
 	return exceptions
 }
 
-// awaitedNodes returns the nodes on which findBlockers looks.
+// awaitedNodes returns the nodes on which findSuspects looks.
 func awaitedNodes(c *Cycle, demands []*demand) *bitset.Set {
 	nodes := &bitset.Set{}
 	for _, d := range demands {

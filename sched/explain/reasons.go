@@ -266,37 +266,62 @@ func describeReservations(c *Cycle, d *demand) []job.PendingReason {
 	if slices.Contains(c.View.Policy.PrivateData, "reservations") {
 		return nil
 	}
-	r := d.job.Request
-	isUsable := map[job.NodeID]bool{}
-	for _, i := range d.nodes {
-		n := c.View.Nodes[i].Host.Node
-		isUsable[n.ID] = d.need.MaxUsableNodes() > len(r.Placement.Nodes) || slices.Contains(r.Placement.Nodes, n.Name)
-	}
-	var own *partition.Reservation
-	if i := slices.IndexFunc(c.View.Reservations, func(resv *partition.Reservation) bool { return resv.Name == r.Reservation }); i >= 0 {
-		own = c.View.Reservations[i]
-	}
 	lacksNodes := hasReason(c.Reasons, job.ReasonResources, job.ReasonReqNodeNotAvail)
 	lacksLicenses := hasReason(c.Reasons, job.ReasonLicenses)
 
 	end := d.latestEnd(c)
 	var reasons []job.PendingReason
 	for _, resv := range c.View.Reservations {
-		if _, _, overlaps := resv.At(c.Now).Occurrence(c.Now, end); !overlaps || resv == own {
+		if _, _, overlaps := resv.At(c.Now).Occurrence(c.Now, end); !overlaps || resv.Name == d.job.Request.Reservation {
 			continue
 		}
-		var held []string
-		if lacksNodes && resv.Excludes(own) && slices.ContainsFunc(resv.Nodes, func(id job.NodeID) bool { return isUsable[id] }) {
-			held = append(held, "resources on nodes that it could use")
-		}
-		if lacksLicenses {
-			held = append(held, wantedLicenses(r, resv.Licenses)...)
-		}
-		if len(held) > 0 {
+		if held := d.heldBy(c.View, resv, lacksNodes, lacksLicenses); len(held) > 0 {
 			reasons = append(reasons, job.ReasonReservation.Withf("reservation %s holds %s before its time limit would end", resv.Name, english.List(held)))
 		}
 	}
 	return reasons[:min(len(reasons), maxListed)]
+}
+
+// heldBy describes the nodes and the licenses, each if selected, that a reservation keeps from the job.
+func (d *demand) heldBy(v *view.View, resv *partition.Reservation, nodes, licenses bool) (held []string) {
+	r := d.job.Request
+	var own *partition.Reservation
+	if i := slices.IndexFunc(v.Reservations, func(resv *partition.Reservation) bool { return resv.Name == r.Reservation }); i >= 0 {
+		own = v.Reservations[i]
+	}
+	if nodes && resv.Excludes(own) && slices.ContainsFunc(resv.Nodes, func(id job.NodeID) bool { return d.mayUse(v, id) }) {
+		held = append(held, "resources on nodes that it could use")
+	}
+	if licenses {
+		held = append(held, wantedLicenses(r, resv.Licenses)...)
+	}
+	return held
+}
+
+// mayUse reports whether the job could run on a node.
+func (d *demand) mayUse(v *view.View, id job.NodeID) bool {
+	if d.usable == nil {
+		d.usable = map[job.NodeID]bool{}
+		named := d.job.Request.Placement.Nodes
+		for _, i := range d.nodes {
+			n := v.Nodes[i].Host.Node
+			d.usable[n.ID] = d.need.MaxUsableNodes() > len(named) || slices.Contains(named, n.Name)
+		}
+	}
+	return d.usable[id]
+}
+
+// describeWaitFor returns the reason of a job whose start the reservations decide. It names none if reservations
+// are private.
+func describeWaitFor(v *view.View, reservations []Reservation) job.PendingReason {
+	names := []string{"a reservation"}
+	if !slices.Contains(v.Policy.PrivateData, "reservations") {
+		names = nil
+		for _, r := range reservations {
+			names = append(names, "reservation "+r.Name)
+		}
+	}
+	return job.ReasonReservation.Withf("%s %s resources that it needs before its time limit would end", english.List(names), english.Choose(len(names), "holds", "hold"))
 }
 
 // wantedLicenses formats those of the licenses that a request names, as in "2 matlab licenses".

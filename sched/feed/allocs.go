@@ -1,10 +1,8 @@
 package feed
 
 import (
-	"cmp"
 	"slices"
 
-	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -123,9 +121,7 @@ func isSimple(s *job.Share) bool {
 
 // recount recomputes a node's allocated resources and reports whether all its shares are simple.
 func recount(d *view.Node) bool {
-	attributeSharedCores(d)
-	attributeShardedGPUs(d)
-	recomputeBusy(d)
+	d.Recount()
 	return !slices.ContainsFunc(d.Allocs, func(h view.NodeAlloc) bool { return !isSimple(h.Share) })
 }
 
@@ -143,35 +139,8 @@ func removeAlloc(d *view.Node, id job.ID) {
 // insertAlloc adds an allocation to a node, keeping the list sorted.
 func insertAlloc(d *view.Node, h view.NodeAlloc) {
 	at := len(d.Allocs) // search from the back: new jobs usually end last
-	for at > 0 && compareByEnd(&d.Allocs[at-1], &h) > 0 {
+	for at > 0 && view.CompareByEnd(&d.Allocs[at-1], &h) > 0 {
 		at--
 	}
 	d.Allocs = slices.Insert(d.Allocs, at, h)
-}
-
-// compareByEnd orders a node's allocations by end time, then by job ID.
-func compareByEnd(a, b *view.NodeAlloc) int {
-	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Job, b.Job))
-}
-
-func sortAllocs(d *view.Node) {
-	slices.SortFunc(d.Allocs, func(a, b view.NodeAlloc) int { return compareByEnd(&a, &b) })
-}
-
-// recomputeBusy rebuilds a node's sets of allocated cores and devices.
-func recomputeBusy(d *view.Node) {
-	d.BusyCores.Clear()
-	for k := range d.BusyDevices {
-		if d.BusyDevices[k] == nil {
-			d.BusyDevices[k] = &bitset.Set{}
-		}
-		d.BusyDevices[k].Clear()
-	}
-	for i := range d.Allocs {
-		s := d.Allocs[i].Share
-		d.BusyCores.Union(s.Cores)
-		for k := range s.GRES {
-			d.Host.MarkHeld(d.BusyDevices, &s.GRES[k])
-		}
-	}
 }

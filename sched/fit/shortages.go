@@ -2,12 +2,20 @@ package fit
 
 import (
 	"muster/job"
+	"muster/partition"
 	"muster/sched/profile"
+	"muster/sched/view"
 )
 
 // LacksResources is the reason of every job that simply does not fit. Package explain computes the
 // particulars on demand.
 var LacksResources = job.ReasonResources.With("the resources that it needs are not free")
+
+// The reasons of a job that advance reservations keep off its nodes, in Slurm's words.
+var (
+	ReservedForMaintenance = job.ReasonReqNodeNotAvail.With("Reserved for maintenance")
+	ReservedForOthers      = job.ReasonReqNodeNotAvail.With("May be reserved for other job")
+)
 
 var lacksOnlyResources = []job.PendingReason{LacksResources}
 
@@ -55,14 +63,32 @@ func (f *Finder) checkReservations(q *Query, end job.Time) job.PendingReason {
 		return job.PendingReason{}
 	}
 	for _, node := range q.Nodes.List {
-		r := f.profile.Conflict(node, f.now, end, q.access())
-		if r == nil {
-			continue
+		if r := f.profile.Conflict(node, f.now, end, q.access()); r != nil {
+			return reservedBy(r)
 		}
-		if r.IsMaintenance() {
-			return job.ReasonReqNodeNotAvail.With("Reserved for maintenance")
+	}
+	return job.PendingReason{}
+}
+
+func reservedBy(r *partition.Reservation) job.PendingReason {
+	if r.IsMaintenance() {
+		return ReservedForMaintenance
+	}
+	return ReservedForOthers
+}
+
+// AwaitedReservation returns a reason if a job is planned for the end of an advance reservation on one of its nodes,
+// and could not finish before that reservation even if it started now. The jobs there then make no difference.
+func (f *Finder) AwaitedReservation(q *Query, planned *Slot) job.PendingReason {
+	if !f.profile.HasReservations() {
+		return job.PendingReason{}
+	}
+	shortlyBefore := planned.Start - view.Minute - 1 // the grid rounds starts up to a minute
+	for i := range planned.Nodes {
+		r := f.profile.Conflict(planned.Nodes[i].Candidate, shortlyBefore, planned.Start, q.access())
+		if r != nil && r.Overlaps(f.now, view.EndOf(f.now, planned.Limit)) {
+			return reservedBy(r)
 		}
-		return job.ReasonReqNodeNotAvail.With("May be reserved for other job")
 	}
 	return job.PendingReason{}
 }

@@ -22,6 +22,7 @@ type Accounts struct {
 	Rules *accounting.Rules
 	Uses  accounting.InUseSource // usage at the start of the cycle
 	Cache *Cache                 // if nil, limits are compiled in every cycle
+	Ended []*job.Job             // running jobs to take out of Uses, for a hypothetical cycle
 }
 
 // Begin returns a Tracker for one scheduling cycle.
@@ -33,6 +34,14 @@ func (a *Accounts) Begin(now job.Time) *Tracker {
 	}
 	if l.cache.registry != a.Rules.Registry {
 		l.cache.reset(a.Rules.Registry)
+	}
+	for _, j := range a.Ended {
+		use := (&jobEnd{Run: Run{Job: j, Alloc: j.Alloc}}).usage(now)
+		for _, bucketID := range l.bucketsCharged(j, j.Alloc.Partition) {
+			held := l.usageAt(bucketID)
+			*held = held.Clone()
+			held.Remove(use)
+		}
 	}
 	return l
 }

@@ -13,6 +13,7 @@ import (
 	"muster/api/slurm/opt"
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
+	"muster/ctld/handler/jobs"
 	"muster/ctld/handler/reservations"
 	"muster/job"
 	"muster/sched"
@@ -105,7 +106,7 @@ type testCluster struct {
 }
 
 func newMixedCluster(t *testing.T, threads uint64, topology, extraConfig string) *testCluster {
-	core := handlertest.NewFromConfig(t, fmt.Sprintf(mixedConfig, threads, topology, extraConfig), admit.Methods(), reservations.Methods(), accounts.Methods())
+	core := handlertest.NewFromConfig(t, fmt.Sprintf(mixedConfig, threads, topology, extraConfig), admit.Methods(), reservations.Methods(), accounts.Methods(), jobs.Methods())
 	return &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}}
 }
 

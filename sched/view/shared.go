@@ -1,4 +1,4 @@
-package feed
+package view
 
 import (
 	"cmp"
@@ -7,13 +7,37 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/sched/view"
 )
+
+// Recount divides shared resources among Allocs, and rebuilds BusyCores and BusyDevices, in place.
+func (n *Node) Recount() {
+	attributeSharedCores(n)
+	attributeShardedGPUs(n)
+	n.BusyCores.Clear()
+	for k := range n.BusyDevices {
+		if n.BusyDevices[k] == nil {
+			n.BusyDevices[k] = &bitset.Set{}
+		}
+		n.BusyDevices[k].Clear()
+	}
+	for i := range n.Allocs {
+		s := n.Allocs[i].Share
+		n.BusyCores.Union(s.Cores)
+		for k := range s.GRES {
+			n.Host.MarkHeld(n.BusyDevices, &s.GRES[k])
+		}
+	}
+}
+
+// CompareByEnd orders a node's allocations by end time, then by job ID.
+func CompareByEnd(a, b *NodeAlloc) int {
+	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Job, b.Job))
+}
 
 // attributeSharedCores counts each core that several jobs hold only for the job that holds it
 // longest, so that the allocations add up correctly at any time. Jobs hold the same core through
 // OverSubscribe, or because one is suspended by preemption.
-func attributeSharedCores(d *view.Node) {
+func attributeSharedCores(d *Node) {
 	several := false
 	for i := range d.Allocs {
 		a := &d.Allocs[i]
@@ -38,12 +62,12 @@ func attributeSharedCores(d *view.Node) {
 		counted.Union(own)
 		d.Allocs[i].Resources.Cores = own.Len()
 	}
-	sortAllocs(d)
+	slices.SortFunc(d.Allocs, func(a, b NodeAlloc) int { return CompareByEnd(&a, &b) })
 }
 
 // attributeShardedGPUs counts each GPU with allocated shards for the job that holds shards of it
 // longest.
-func attributeShardedGPUs(d *view.Node) {
+func attributeShardedGPUs(d *Node) {
 	if d.Host.ShardKind() < 0 {
 		return
 	}
@@ -65,7 +89,7 @@ func attributeShardedGPUs(d *view.Node) {
 }
 
 // longestFirst returns the indices of a node's allocations, latest end first.
-func longestFirst(d *view.Node) []int {
+func longestFirst(d *Node) []int {
 	order := make([]int, len(d.Allocs))
 	for i := range order {
 		order[i] = i
@@ -79,7 +103,7 @@ func longestFirst(d *view.Node) []int {
 
 // suspendedEnd estimates when a job suspended by preemption will end: its remaining time limit
 // after the last job on its cores has ended. It returns 0 for never.
-func suspendedEnd(d *view.Node, i int) job.Time {
+func suspendedEnd(d *Node, i int) job.Time {
 	t := &d.Allocs[i].Record.Times
 	if t.LimitEnd == 0 {
 		return 0

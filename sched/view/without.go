@@ -1,0 +1,88 @@
+package view
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+)
+
+// Removal selects the jobs and advance reservations that View.Without leaves out.
+type Removal struct {
+	Jobs         func(job.ID) bool // nil selects none
+	Reservations []string
+}
+
+// Without returns the view that would follow if some jobs were canceled and had released their resources, and
+// some advance reservations were deleted. Dependencies and priorities stay as they are. v is not modified.
+func (v *View) Without(r Removal) *View {
+	w := *v
+	w.Reservations = slices.DeleteFunc(slices.Clone(v.Reservations), func(resv *partition.Reservation) bool {
+		return slices.Contains(r.Reservations, resv.Name)
+	})
+	if r.Jobs == nil {
+		return &w
+	}
+	ended := w.removeAllocs(r.Jobs)
+	w.removePending(r.Jobs, ended)
+	isRemoved := func(j *job.Job) bool { return r.Jobs(j.ID) }
+	w.LicenseAllocs = slices.DeleteFunc(slices.Clone(v.LicenseAllocs), func(a LicenseAlloc) bool { return r.Jobs(a.Job) })
+	w.Recovering = slices.DeleteFunc(slices.Clone(v.Recovering), isRemoved)
+	w.ShortOfSpares = slices.DeleteFunc(slices.Clone(v.ShortOfSpares), isRemoved)
+	w.Moves = slices.DeleteFunc(slices.Clone(v.Moves), func(m Move) bool { return isRemoved(m.Job) })
+	w.Promises = slices.DeleteFunc(slices.Clone(v.Promises), func(p Promise) bool { return r.Jobs(p.Job) })
+	if v.Limits != nil {
+		accounts := *v.Limits
+		accounts.Ended = ended
+		w.Limits = &accounts
+	}
+	return &w
+}
+
+// removeAllocs replaces v.Nodes, and returns the removed jobs that counted toward limits.
+func (v *View) removeAllocs(isRemoved func(job.ID) bool) (ended []*job.Job) {
+	seen := map[job.ID]bool{}
+	v.Nodes = slices.Clone(v.Nodes)
+	for i := range v.Nodes {
+		n := &v.Nodes[i]
+		var kept []NodeAlloc
+		for _, a := range n.Allocs {
+			switch {
+			case !isRemoved(a.Job):
+				kept = append(kept, a)
+			case !seen[a.Job] && a.Record != nil && a.Record.UsesAllocation():
+				seen[a.Job] = true
+				ended = append(ended, a.Record)
+			}
+		}
+		if len(kept) < len(n.Allocs) {
+			n.Allocs = kept
+			n.Version = 0
+			n.BusyCores = &bitset.Set{}
+			n.BusyDevices = make([]*bitset.Set, len(n.Host.Kinds))
+			n.Recount()
+		}
+	}
+	return ended
+}
+
+// removePending replaces v.Pending. A heterogeneous job goes with any of its components.
+func (v *View) removePending(isRemoved func(job.ID) bool, ended []*job.Job) {
+	endedTasks := map[job.ID]uint32{}
+	for _, j := range ended {
+		endedTasks[j.Array.JobID]++
+	}
+	kept := make([]PendingJob, 0, len(v.Pending))
+	for _, p := range v.Pending {
+		if isRemoved(p.Summary.ID) || slices.ContainsFunc(p.Components, func(c PendingJob) bool { return isRemoved(c.Summary.ID) }) {
+			continue
+		}
+		if p.ActiveTasks > 0 {
+			p.ActiveTasks -= min(p.ActiveTasks, endedTasks[cmp.Or(p.Job.Array.JobID, p.Job.ID)])
+		}
+		kept = append(kept, p)
+	}
+	v.Pending = kept
+}
