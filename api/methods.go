@@ -31,6 +31,9 @@ var (
 	// MethodTransfers returns the progress of a job's staging.
 	MethodTransfers = Method[*WhyRequest, *TransfersReply]{
 		Name: "job.transfers", ReadOnly: true, Read: ReadLive, LeaderOnly: true, AllowsTokens: true}
+	// MethodStacks collects the state of a running job's processes from its nodes.
+	MethodStacks = Method[*WhyRequest, *StacksReply]{
+		Name: "job.stacks", ReadOnly: true, Read: ReadLive, OwnerOnly: true, AllowsTokens: true}
 	// MethodPinImage makes all nodes of a job agree on the digest of an image. The first digest that is
 	// proposed for a reference is stored in the job, and is the answer to every later request.
 	MethodPinImage = Method[*PinImageRequest, *PinImageReply]{
@@ -250,7 +253,7 @@ var (
 // methods lists the declarations above.
 var methods = []AnyMethod{
 	MethodSubmit, MethodCancel, MethodUpdateJob, MethodControlJob, MethodWaitJob, MethodJobs,
-	MethodScript, MethodWhy, MethodTransfers, MethodPinImage, MethodCrontab, MethodSetCrontab,
+	MethodScript, MethodWhy, MethodTransfers, MethodStacks, MethodPinImage, MethodCrontab, MethodSetCrontab,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
 	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,

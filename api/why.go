@@ -62,6 +62,8 @@ type WhyReply struct {
 	// are private. AwaitsReservations is set if they are the decisive reason.
 	Reservations       []WhyReservation `wire:"180"`
 	AwaitsReservations bool             `wire:"181"`
+	// Activity is set for a job that holds nodes.
+	Activity *WhyActivity `wire:"182"`
 }
 
 // WhyReservation is an occurrence of an advance reservation.
@@ -81,6 +83,7 @@ type WhyStaging struct {
 	// Unsaved describes the first of UnsavedNodes, which is a hostlist.
 	Unsaved      *job.UnsavedResults `wire:"4"`
 	UnsavedNodes string              `wire:"5"`
+	Transfers    []Transfer          `wire:"180"` // of some of Nodes
 }
 
 // Transfer is the progress of a job's staging on one node.

@@ -994,6 +994,17 @@ func (n *NameQuery) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (n *NodeActivity) Code(coder *wire.Coder) {
+	coder.String(1, &n.Node)
+	wire.Uint(coder, 2, &n.Activity)
+	wire.Pointer(coder, 3, &n.Transfer)
+	wire.Struct(coder, 4, &n.Usage)
+	wire.Uint(coder, 5, &n.Blocked)
+	wire.Uint(coder, 6, &n.CPUs)
+	coder.Uint64(7, &n.MemoryMB)
+}
+
+// Code implements wire.Message.
 func (n *NodeCache) Code(coder *wire.Coder) {
 	coder.String(1, &n.Node)
 	wire.Slice(coder, 2, &n.Entries)
@@ -1383,6 +1394,21 @@ func (r *ReadyRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *RecentUsage) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Seconds)
+	wire.Uint(coder, 2, &r.CPUHundredths)
+	wire.Uint(coder, 3, &r.MemoryMB)
+	wire.Uint(coder, 4, &r.IOStall)
+	wire.Uint(coder, 5, &r.MemoryStall)
+	wire.Uint(coder, 6, &r.ReadKB)
+	wire.Uint(coder, 7, &r.WrittenKB)
+	wire.Uint(coder, 8, &r.NetworkKB)
+	wire.Uint(coder, 9, &r.GPUSeconds)
+	wire.Uint(coder, 10, &r.GPUPercent)
+	wire.Uint(coder, 11, &r.Throttled)
+}
+
+// Code implements wire.Message.
 func (r *RecordBroadcastRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Job)
 	wire.Pointer(coder, 2, &r.Sent)
@@ -1541,6 +1567,11 @@ func (s *SiteProgram) Code(coder *wire.Coder) {
 	coder.String(1, &s.Key)
 	coder.String(2, &s.Path)
 	coder.String(3, &s.Loss)
+}
+
+// Code implements wire.Message.
+func (s *StacksReply) Code(coder *wire.Coder) {
+	coder.Bytes(1, &s.Text)
 }
 
 // Code implements wire.Message.
@@ -2233,6 +2264,20 @@ func (w *WebSessionRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (w *WhyActivity) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &w.Activity)
+	wire.Int(coder, 2, &w.Since)
+	coder.String(3, &w.Nodes)
+	coder.Bool(4, &w.IsSample)
+	coder.String(5, &w.Image)
+	coder.Bool(6, &w.IsPreempted)
+	wire.Slice(coder, 7, &w.Steps)
+	wire.Uint(coder, 8, &w.MoreSteps)
+	coder.String(9, &w.Unreachable)
+	wire.Pointer(coder, 10, &w.Usage)
+}
+
+// Code implements wire.Message.
 func (w *WhyBlocker) Code(coder *wire.Coder) {
 	wire.Int(coder, 2, &w.Start)
 	coder.String(4, &w.Job)
@@ -2290,6 +2335,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 160, &w.Staging)
 	wire.Slice(coder, 180, &w.Reservations)
 	coder.Bool(181, &w.AwaitsReservations)
+	wire.Pointer(coder, 182, &w.Activity)
 	coder.String(230, &w.Booting)
 }
 
@@ -2314,6 +2360,15 @@ func (w *WhyStaging) Code(coder *wire.Coder) {
 	wire.Int(coder, 3, &w.Deadline)
 	wire.Pointer(coder, 4, &w.Unsaved)
 	coder.String(5, &w.UnsavedNodes)
+	wire.Slice(coder, 180, &w.Transfers)
+}
+
+// Code implements wire.Message.
+func (w *WhyStep) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &w.ID)
+	coder.String(2, &w.Name)
+	wire.Uint(coder, 3, &w.Tasks)
+	wire.Int(coder, 4, &w.Start)
 }
 
 // Code implements wire.Message.
@@ -2321,6 +2376,16 @@ func (w *WhySuggestion) Code(coder *wire.Coder) {
 	coder.String(1, &w.Change)
 	wire.Int(coder, 2, &w.Start)
 	coder.Bool(3, &w.Reclaims)
+}
+
+// Code implements wire.Message.
+func (w *WhyUsage) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &w.NodeCount)
+	coder.Uint64(2, &w.GPUs)
+	wire.Struct(coder, 3, &w.Load)
+	coder.String(4, &w.IdleNodes)
+	coder.String(5, &w.Stragglers)
+	wire.Slice(coder, 6, &w.Nodes)
 }
 
 // Code implements wire.Message.

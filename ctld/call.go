@@ -95,7 +95,9 @@ func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.R
 		defer turn.Release()
 	}
 	if local {
-		return c.runHandler(ctx, r, m, stream)
+		if err := c.runHandler(ctx, r, m, stream); !errors.Is(err, service.ErrNeedsLeader) {
+			return err
+		}
 	}
 	if err := chargeRead(r, m); err != nil {
 		return sendError(stream, toAPIError(err))
@@ -170,6 +172,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		stream = keepalive
 	}
 	r.Storage = c.storage
+	r.OnFollower = !c.isLeader()
 	if !m.Public {
 		c.authorizer.AddGroups(ctx, &r.Caller)
 	}
@@ -217,6 +220,9 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		}
 		return m.Handle(ctx, c, r)
 	}()
+	if errors.Is(err, service.ErrNeedsLeader) {
+		return err
+	}
 	if err != nil && status.Code(err) != codes.Unknown { // the stream itself failed
 		return err
 	}

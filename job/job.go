@@ -295,6 +295,9 @@ type Allocation struct {
 	// GPUUsage summarizes the use of the attempt's GPUs. Each node's part is added when the node is
 	// released. It is nil if nothing has been measured.
 	GPUUsage *GPUUsage `wire:"61"`
+	// Profile is the attempt's usage over time. Each node's part is added when the node is released. It is nil
+	// for a short attempt.
+	Profile *Profile `wire:"180"`
 	// Recovery is the recovery in place that is in progress, or nil.
 	Recovery *Recovery `wire:"110"`
 	// Generation is the number of recoveries in place that have completed in this allocation.

@@ -49,6 +49,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Uint(coder, 136, &a.SavedFor)
 	wire.Pointer(coder, 160, &a.StageOut)
 	wire.Pointer(coder, 161, &a.Unsaved)
+	wire.Pointer(coder, 180, &a.Profile)
 	coder.Bool(210, &a.AwaitsPower)
 }
 
@@ -488,6 +489,13 @@ func (p *Preemption) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *Profile) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Scale)
+	coder.Uint64(2, &p.First)
+	coder.Bytes(3, &p.Data)
+}
+
+// Code implements wire.Message.
 func (r *Recovery) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Phase)
 	wire.Uint(coder, 2, &r.Cause)
@@ -564,6 +572,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Uint(coder, 90, &r.X11)
 	wire.Struct(coder, 110, &r.Recovery)
 	wire.Pointer(coder, 150, &r.Container)
+	wire.Uint(coder, 180, &r.Profile)
 }
 
 // Code implements wire.Message.

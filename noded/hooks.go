@@ -12,6 +12,7 @@ import (
 	"muster/noded/hook/lease"
 	"muster/noded/hook/nodelist"
 	"muster/noded/hook/privatedirs"
+	"muster/noded/hook/profile"
 	"muster/noded/hook/scratch"
 	"muster/noded/hook/staging"
 	"muster/noded/launch"
@@ -40,6 +41,8 @@ func (n *Node) wireHooks() {
 	}
 	n.checks.Containers = n.containers
 	n.scratch = &scratch.Provider{Node: cfg.Name, DefaultBase: n.defaultScratchBase(), Loop: n.loop}
+	profiles := &profile.Provider{Context: n.loop.Context(), Node: cfg.Name, Helper: cfg.Shepherd, Names: cfg.Names, Log: cfg.Log}
+	n.usage.OnSample = profiles.Record
 	n.hooks = []hook.Provider{
 		n.scratch,
 		&privatedirs.Provider{
@@ -74,6 +77,7 @@ func (n *Node) wireHooks() {
 		&containerize.ScopeProvider{Cache: n.cache},
 		&checkpoint.Provider{Spool: n.spool, Log: cfg.Log},
 		n.hangs,
+		profiles,
 		&nodelist.Provider{Spool: n.spool, Log: cfg.Log},
 		n.leases,
 	}

@@ -348,6 +348,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 	cfg := &n.cfg
 	n.cache = cache.NewManager(cfg.Name, cfg.DataDir, cfg.Log)
 	n.usage = jobusage.NewRecorder(filepath.Join(n.spool.Path, gpuUsageFile), cfg.Log)
+	n.usage.Telemetry = n.machine.Sampler.Latest
 	n.preparer = launch.NewPreparer(launch.Config{
 		Node: cfg.Name, BootID: cfg.BootID, DataDir: cfg.DataDir, Socket: cfg.Socket, Shepherd: cfg.Shepherd, MaxPIDs: cfg.MaxPIDs,
 		Spool: n.spool, Records: n.records, Tree: n.tree, Names: cfg.Names, Inventory: n.machine.Inventory, Controller: n.link.Client, Log: cfg.Log,
@@ -442,6 +443,7 @@ func (n *Node) serve(stopCtx context.Context) error {
 	})
 	start(n.attempts.MonitorUsage)
 	start(n.recordGPUUsage)
+	start(n.usage.KeepHistories)
 	start(n.machine.WatchInventory)
 	start(n.prober.Run)
 	start(n.cache.Run)

@@ -79,8 +79,7 @@ func (m *Machine) tryBatchStop(j *job.Job, n *partition.Node, c *AttemptReport) 
 	}
 	markStopped(s)
 	s.KeepsData = c.Parked
-	b.alloc.Joules += c.Joules
-	b.alloc.GPUUsage = b.alloc.GPUUsage.Plus(c.GPUUsage)
+	c.addUsageTo(b.alloc)
 	return true
 }
 
@@ -111,8 +110,7 @@ func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptRepor
 	if c.Released || c.Failed {
 		s.Released = true
 		b.unreleased--
-		b.alloc.Joules += c.Joules
-		b.alloc.GPUUsage = b.alloc.GPUUsage.Plus(c.GPUUsage)
+		c.addUsageTo(b.alloc)
 	}
 	return true
 }

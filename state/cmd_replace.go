@@ -189,6 +189,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 		}
 		next.Joules = 0
 		next.GPUUsage = nil
+		next.Profile = nil
 		r.MoveDeadline = 0
 		r.Attempt++
 	}

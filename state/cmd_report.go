@@ -51,6 +51,8 @@ type AttemptReport struct {
 	Joules uint64 `wire:"16"`
 	// GPUUsage summarizes the use of the attempt's GPUs on the node. It is sent with Released.
 	GPUUsage *job.GPUUsage `wire:"61"`
+	// Profile is the attempt's usage over time on the node. It is sent with Released.
+	Profile *job.Profile `wire:"180"`
 	// NodeFault is set if the node, not the job, caused the attempt to end, with the cause in
 	// Detail. It takes precedence over Ended and Failed.
 	NodeFault bool `wire:"20"`
@@ -154,8 +156,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	switch {
 	case c.Released || c.Failed:
 		r.Alloc = releaseShare(r.Alloc, at)
-		r.Alloc.Joules += c.Joules
-		r.Alloc.GPUUsage = r.Alloc.GPUUsage.Plus(c.GPUUsage)
+		c.addUsageTo(r.Alloc)
 	case c.Staged:
 		m.applyStaged(r, at)
 	}
@@ -336,4 +337,11 @@ func (r *jobRow) countNodeFault() {
 	if r.NodeFaults == maxNodeFaults {
 		r.LaunchFailures = maxLaunchFailures
 	}
+}
+
+// addUsageTo adds what the node has measured to an allocation that may be modified.
+func (c *AttemptReport) addUsageTo(a *job.Allocation) {
+	a.Joules += c.Joules
+	a.GPUUsage = a.GPUUsage.Plus(c.GPUUsage)
+	a.Profile = a.Profile.Plus(c.Profile)
 }

@@ -309,8 +309,7 @@ func (m *Machine) applyStopReport(r *jobRow, c *AttemptReport, n *partition.Node
 	alloc := r.editAlloc()
 	isCleanedUp := c.Released || c.Failed
 	if isCleanedUp {
-		alloc.Joules += c.Joules
-		alloc.GPUUsage = alloc.GPUUsage.Plus(c.GPUUsage)
+		c.addUsageTo(alloc)
 	}
 	if c.NodeFault {
 		m.loseShare(r, n, c.interruption(), isCleanedUp)

@@ -13,8 +13,7 @@ func (m *Machine) applyParked(r *jobRow, c *AttemptReport, at int) {
 		return
 	}
 	alloc := r.editAlloc()
-	alloc.Joules += c.Joules
-	alloc.GPUUsage = alloc.GPUUsage.Plus(c.GPUUsage)
+	c.addUsageTo(alloc)
 	share := &alloc.Nodes[at]
 	share.KeepsData = true
 	if !r.State.IsActive() || !share.IsInUse() {

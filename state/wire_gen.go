@@ -87,6 +87,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(135, &a.WarnedOfTimeLimit)
 	coder.Bool(150, &a.OverLimit)
 	wire.Pointer(coder, 160, &a.Unsaved)
+	wire.Pointer(coder, 180, &a.Profile)
 }
 
 // Code implements wire.Message.

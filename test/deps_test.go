@@ -43,7 +43,7 @@ func importRules() []importRule {
 		{"ctld/store/...", protocol + " state ctld/store/...", "the store replicates commands without interpreting requests"},
 		{"ctld/handler/... ctld/readmodel/...", control + " ctld/handler/... ctld/readmodel/... ctld/service ctld/nodecmd ctld/flowcontrol ctld/reservation ctld/testjob health/hostcheck",
 			"handlers use the controller only through ctld/service"},
-		{"ctld/readmodel ctld/metrics", control + " ctld/readmodel ctld/service ctld/history ctld/store", "records and metrics do not depend on the handlers"},
+		{"ctld/readmodel ctld/metrics", control + " ctld/readmodel ctld/service ctld/nodecmd ctld/history ctld/store", "records and metrics do not depend on the handlers"},
 		{"ctld/leader/...", control + " ctld/leader/... ctld/service ctld/nodecmd ctld/nodeconn ctld/reservation ctld/testjob", "the leader's tasks do not depend on the handlers or on Raft"},
 		{"ctld/gateway ctld/rest/...", protocol + " ctld/flowcontrol ctld/gateway ctld/rest/...", "HTTP handlers reach the cluster only through RPCs"},
 

@@ -2143,6 +2143,7 @@ type Report struct {
 	Unkillable        bool                   `protobuf:"varint,110,opt,name=unkillable" json:"unkillable,omitempty"`                                            // with drain_reason: all processes were sent SIGKILL, and some have not exited
 	WarnedOfTimeLimit bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
 	FrozenSinceMs     int64                  `protobuf:"varint,80,opt,name=frozen_since_ms,json=frozenSinceMs" json:"frozen_since_ms,omitempty"`                // alone or with ended: an expired lease froze the attempt from this time until at_ms
+	Profile           []byte                 `protobuf:"bytes,180,opt,name=profile" json:"profile,omitempty"`                                                   // with released: wire-encoded job.Profile; empty for a short attempt
 	Unsaved           *UnsavedResults        `protobuf:"bytes,160,opt,name=unsaved" json:"unsaved,omitempty"`                                                   // with released: stage-out has failed
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -2358,6 +2359,13 @@ func (x *Report) GetFrozenSinceMs() int64 {
 		return x.FrozenSinceMs
 	}
 	return 0
+}
+
+func (x *Report) GetProfile() []byte {
+	if x != nil {
+		return x.Profile
+	}
+	return nil
 }
 
 func (x *Report) GetUnsaved() *UnsavedResults {
@@ -2756,6 +2764,7 @@ type NodeCommand struct {
 	//	*NodeCommand_UsageHistory
 	//	*NodeCommand_HostCheck
 	//	*NodeCommand_Transfer
+	//	*NodeCommand_Activity
 	Command       isNodeCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2958,6 +2967,15 @@ func (x *NodeCommand) GetTransfer() *Attempt {
 	return nil
 }
 
+func (x *NodeCommand) GetActivity() *Attempt {
+	if x != nil {
+		if x, ok := x.Command.(*NodeCommand_Activity); ok {
+			return x.Activity
+		}
+	}
+	return nil
+}
+
 type isNodeCommand_Command interface {
 	isNodeCommand_Command()
 }
@@ -3030,6 +3048,10 @@ type NodeCommand_Transfer struct {
 	Transfer *Attempt `protobuf:"bytes,160,opt,name=transfer,oneof"` // return the progress of this attempt's staging
 }
 
+type NodeCommand_Activity struct {
+	Activity *Attempt `protobuf:"bytes,180,opt,name=activity,oneof"` // return what this attempt is doing
+}
+
 func (*NodeCommand_Ping) isNodeCommand_Command() {}
 
 func (*NodeCommand_ListSteps) isNodeCommand_Command() {}
@@ -3063,6 +3085,8 @@ func (*NodeCommand_UsageHistory) isNodeCommand_Command() {}
 func (*NodeCommand_HostCheck) isNodeCommand_Command() {}
 
 func (*NodeCommand_Transfer) isNodeCommand_Command() {}
+
+func (*NodeCommand_Activity) isNodeCommand_Command() {}
 
 // Empty is the argument of a command that needs none.
 type Empty struct {
@@ -3308,7 +3332,7 @@ func (x *OutputChunk) GetData() []byte {
 	return nil
 }
 
-// UsageHistory is the usage of an attempt on one node since it started, or since noded did.
+// UsageHistory is the usage of an attempt on one node since it started.
 type UsageHistory struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Points        []*UsagePoint          `protobuf:"bytes,1,rep,name=points" json:"points,omitempty"` // oldest first
@@ -3370,6 +3394,9 @@ type UsagePoint struct {
 	HasGpus       bool                   `protobuf:"varint,4,opt,name=has_gpus,json=hasGpus" json:"has_gpus,omitempty"`
 	GpuPercent    float32                `protobuf:"fixed32,5,opt,name=gpu_percent,json=gpuPercent" json:"gpu_percent,omitempty"`      // mean of the GPUs
 	GpuMemoryMb   float32                `protobuf:"fixed32,6,opt,name=gpu_memory_mb,json=gpuMemoryMb" json:"gpu_memory_mb,omitempty"` // mean of the GPUs
+	ReadKbPerS    float32                `protobuf:"fixed32,180,opt,name=read_kb_per_s,json=readKbPerS" json:"read_kb_per_s,omitempty"`
+	WrittenKbPerS float32                `protobuf:"fixed32,181,opt,name=written_kb_per_s,json=writtenKbPerS" json:"written_kb_per_s,omitempty"`
+	NetworkKbPerS float32                `protobuf:"fixed32,182,opt,name=network_kb_per_s,json=networkKbPerS" json:"network_kb_per_s,omitempty"` // received and sent by the whole node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3442,6 +3469,27 @@ func (x *UsagePoint) GetGpuPercent() float32 {
 func (x *UsagePoint) GetGpuMemoryMb() float32 {
 	if x != nil {
 		return x.GpuMemoryMb
+	}
+	return 0
+}
+
+func (x *UsagePoint) GetReadKbPerS() float32 {
+	if x != nil {
+		return x.ReadKbPerS
+	}
+	return 0
+}
+
+func (x *UsagePoint) GetWrittenKbPerS() float32 {
+	if x != nil {
+		return x.WrittenKbPerS
+	}
+	return 0
+}
+
+func (x *UsagePoint) GetNetworkKbPerS() float32 {
+	if x != nil {
+		return x.NetworkKbPerS
 	}
 	return 0
 }
@@ -3651,6 +3699,7 @@ type NodeCommandResult struct {
 	//	*NodeCommandResult_UsageHistory
 	//	*NodeCommandResult_HostReport
 	//	*NodeCommandResult_Transfer
+	//	*NodeCommandResult_Activity
 	Result        isNodeCommandResult_Result `protobuf_oneof:"result"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3815,6 +3864,15 @@ func (x *NodeCommandResult) GetTransfer() []byte {
 	return nil
 }
 
+func (x *NodeCommandResult) GetActivity() []byte {
+	if x != nil {
+		if x, ok := x.Result.(*NodeCommandResult_Activity); ok {
+			return x.Activity
+		}
+	}
+	return nil
+}
+
 type isNodeCommandResult_Result interface {
 	isNodeCommandResult_Result()
 }
@@ -3867,6 +3925,10 @@ type NodeCommandResult_Transfer struct {
 	Transfer []byte `protobuf:"bytes,160,opt,name=transfer,oneof"` // wire-encoded api.Transfer
 }
 
+type NodeCommandResult_Activity struct {
+	Activity []byte `protobuf:"bytes,180,opt,name=activity,oneof"` // wire-encoded api.NodeActivity; absent if the node does not have the attempt
+}
+
 func (*NodeCommandResult_Steps) isNodeCommandResult_Result() {}
 
 func (*NodeCommandResult_Log) isNodeCommandResult_Result() {}
@@ -3890,6 +3952,8 @@ func (*NodeCommandResult_UsageHistory) isNodeCommandResult_Result() {}
 func (*NodeCommandResult_HostReport) isNodeCommandResult_Result() {}
 
 func (*NodeCommandResult_Transfer) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_Activity) isNodeCommandResult_Result() {}
 
 // NodeSteps lists the steps on a node.
 type NodeSteps struct {
@@ -4109,7 +4173,9 @@ type InspectionRequest struct {
 	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
 	Program       string                 `protobuf:"bytes,2,opt,name=program" json:"program,omitempty"` // the stack dump program; empty if there is none
 	TimeoutS      uint32                 `protobuf:"varint,3,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"`
-	Privileged    bool                   `protobuf:"varint,4,opt,name=privileged" json:"privileged,omitempty"` // run the program as noded's user instead of the job's
+	Privileged    bool                   `protobuf:"varint,4,opt,name=privileged" json:"privileged,omitempty"`                  // run the program as noded's user instead of the job's
+	IsHealthy     bool                   `protobuf:"varint,180,opt,name=is_healthy,json=isHealthy" json:"is_healthy,omitempty"` // the job is not known to be hung, so the program must not endanger it
+	MaxBytes      uint32                 `protobuf:"varint,181,opt,name=max_bytes,json=maxBytes" json:"max_bytes,omitempty"`    // bounds Inspection.text further, unless it is 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4170,6 +4236,20 @@ func (x *InspectionRequest) GetPrivileged() bool {
 		return x.Privileged
 	}
 	return false
+}
+
+func (x *InspectionRequest) GetIsHealthy() bool {
+	if x != nil {
+		return x.IsHealthy
+	}
+	return false
+}
+
+func (x *InspectionRequest) GetMaxBytes() uint32 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
 }
 
 // Inspection describes the processes of a hung attempt on one node.
@@ -5332,6 +5412,7 @@ type Launch struct {
 	NodeList         *NodeList      `protobuf:"bytes,120,opt,name=node_list,json=nodeList" json:"node_list,omitempty"`                         // absent unless the job has --on-node-fail=continue
 	Preflight        *Preflight     `protobuf:"bytes,43,opt,name=preflight" json:"preflight,omitempty"`                                        // if set, the node checks itself before it prepares anything
 	Progress         *ProgressWatch `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`                                         // absent if the node need not watch the job
+	Profile          *ProfileFile   `protobuf:"bytes,180,opt,name=profile" json:"profile,omitempty"`                                           // absent without --profile
 	CheckpointSignal *WarningSignal `protobuf:"bytes,135,opt,name=checkpoint_signal,json=checkpointSignal" json:"checkpoint_signal,omitempty"` // --checkpoint-signal; its number is 0 for "none"
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -5542,9 +5623,61 @@ func (x *Launch) GetProgress() *ProgressWatch {
 	return nil
 }
 
+func (x *Launch) GetProfile() *ProfileFile {
+	if x != nil {
+		return x.Profile
+	}
+	return nil
+}
+
 func (x *Launch) GetCheckpointSignal() *WarningSignal {
 	if x != nil {
 		return x.CheckpointSignal
+	}
+	return nil
+}
+
+// ProfileFile asks a node to write the samples of an attempt to a file.
+type ProfileFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          []byte                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"` // set by the node
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProfileFile) Reset() {
+	*x = ProfileFile{}
+	mi := &file_api_pb_muster_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProfileFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProfileFile) ProtoMessage() {}
+
+func (x *ProfileFile) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProfileFile.ProtoReflect.Descriptor instead.
+func (*ProfileFile) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *ProfileFile) GetPath() []byte {
+	if x != nil {
+		return x.Path
 	}
 	return nil
 }
@@ -5566,7 +5699,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5578,7 +5711,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5591,7 +5724,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -5653,7 +5786,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5665,7 +5798,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5678,7 +5811,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -5703,7 +5836,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5715,7 +5848,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5728,7 +5861,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Scratch) GetBase() string {
@@ -5793,7 +5926,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5805,7 +5938,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5818,7 +5951,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -5902,7 +6035,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5914,7 +6047,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5927,7 +6060,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Dataset) GetSource() string {
@@ -5955,7 +6088,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5967,7 +6100,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5980,7 +6113,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Copy) GetFrom() string {
@@ -6030,7 +6163,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6042,7 +6175,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6055,7 +6188,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -6235,7 +6368,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6380,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6393,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -6326,7 +6459,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6338,7 +6471,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6351,7 +6484,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -6395,7 +6528,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6407,7 +6540,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6420,7 +6553,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -6467,7 +6600,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6479,7 +6612,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6492,7 +6625,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -6557,7 +6690,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6569,7 +6702,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6582,7 +6715,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -6625,7 +6758,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6637,7 +6770,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6650,7 +6783,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -6691,7 +6824,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6703,7 +6836,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6716,7 +6849,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -6791,7 +6924,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6803,7 +6936,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6816,7 +6949,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -6865,7 +6998,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6877,7 +7010,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6890,7 +7023,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -6918,7 +7051,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6930,7 +7063,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6943,7 +7076,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -7124,7 +7257,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xc8\x06\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xe3\x06\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -7159,7 +7292,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"unkillable\x18n \x01(\bR\n" +
 	"unkillable\x120\n" +
 	"\x14warned_of_time_limit\x18\x87\x01 \x01(\bR\x11warnedOfTimeLimit\x12&\n" +
-	"\x0ffrozen_since_ms\x18P \x01(\x03R\rfrozenSinceMs\x121\n" +
+	"\x0ffrozen_since_ms\x18P \x01(\x03R\rfrozenSinceMs\x12\x19\n" +
+	"\aprofile\x18\xb4\x01 \x01(\fR\aprofile\x121\n" +
 	"\aunsaved\x18\xa0\x01 \x01(\v2\x16.muster.UnsavedResultsR\aunsaved\"\\\n" +
 	"\x0eUnsavedResults\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x10\n" +
@@ -7193,7 +7327,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xcb\x06\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xfb\x06\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\x04ping\x18\x02 \x01(\v2\r.muster.EmptyH\x00R\x04ping\x12.\n" +
@@ -7217,7 +7351,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\rusage_history\x18\x10 \x01(\v2\x0f.muster.AttemptH\x00R\fusageHistory\x12\x1f\n" +
 	"\n" +
 	"host_check\x18\x11 \x01(\fH\x00R\thostCheck\x12.\n" +
-	"\btransfer\x18\xa0\x01 \x01(\v2\x0f.muster.AttemptH\x00R\btransferB\t\n" +
+	"\btransfer\x18\xa0\x01 \x01(\v2\x0f.muster.AttemptH\x00R\btransfer\x12.\n" +
+	"\bactivity\x18\xb4\x01 \x01(\v2\x0f.muster.AttemptH\x00R\bactivityB\t\n" +
 	"\acommand\"\a\n" +
 	"\x05Empty\"]\n" +
 	"\bGPUReset\x12\x16\n" +
@@ -7244,7 +7379,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vSTATUS_BUSY\x10\x04\"c\n" +
 	"\fUsageHistory\x12*\n" +
 	"\x06points\x18\x01 \x03(\v2\x12.muster.UsagePointR\x06points\x12'\n" +
-	"\x04gpus\x18\x02 \x03(\v2\x13.muster.DeviceUsageR\x04gpus\"\xb4\x01\n" +
+	"\x04gpus\x18\x02 \x03(\v2\x13.muster.DeviceUsageR\x04gpus\"\xac\x02\n" +
 	"\n" +
 	"UsagePoint\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12\x12\n" +
@@ -7253,7 +7388,11 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\bhas_gpus\x18\x04 \x01(\bR\ahasGpus\x12\x1f\n" +
 	"\vgpu_percent\x18\x05 \x01(\x02R\n" +
 	"gpuPercent\x12\"\n" +
-	"\rgpu_memory_mb\x18\x06 \x01(\x02R\vgpuMemoryMb\"\x96\x01\n" +
+	"\rgpu_memory_mb\x18\x06 \x01(\x02R\vgpuMemoryMb\x12\"\n" +
+	"\rread_kb_per_s\x18\xb4\x01 \x01(\x02R\n" +
+	"readKbPerS\x12(\n" +
+	"\x10written_kb_per_s\x18\xb5\x01 \x01(\x02R\rwrittenKbPerS\x12(\n" +
+	"\x10network_kb_per_s\x18\xb6\x01 \x01(\x02R\rnetworkKbPerS\"\x96\x01\n" +
 	"\vDeviceUsage\x12\x12\n" +
 	"\x04gres\x18\x01 \x01(\tR\x04gres\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x18\n" +
@@ -7265,7 +7404,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\"P\n" +
 	"\fFailureCheck\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xae\x04\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xcd\x04\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12)\n" +
@@ -7285,7 +7424,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\rusage_history\x18\f \x01(\v2\x14.muster.UsageHistoryH\x00R\fusageHistory\x12!\n" +
 	"\vhost_report\x18\r \x01(\fH\x00R\n" +
 	"hostReport\x12\x1d\n" +
-	"\btransfer\x18\xa0\x01 \x01(\fH\x00R\btransferB\b\n" +
+	"\btransfer\x18\xa0\x01 \x01(\fH\x00R\btransfer\x12\x1d\n" +
+	"\bactivity\x18\xb4\x01 \x01(\fH\x00R\bactivityB\b\n" +
 	"\x06result\"3\n" +
 	"\tNodeSteps\x12&\n" +
 	"\x05steps\x18\x01 \x03(\v2\x10.muster.NodeStepR\x05steps\"1\n" +
@@ -7302,14 +7442,17 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\ffirst_age_ms\x18\x03 \x01(\x03R\n" +
 	"firstAgeMs\x12\x1d\n" +
 	"\n" +
-	"running_ms\x18P \x01(\x03R\trunningMs\"\x95\x01\n" +
+	"running_ms\x18P \x01(\x03R\trunningMs\"\xd3\x01\n" +
 	"\x11InspectionRequest\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x18\n" +
 	"\aprogram\x18\x02 \x01(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x03 \x01(\rR\btimeoutS\x12\x1e\n" +
 	"\n" +
 	"privileged\x18\x04 \x01(\bR\n" +
-	"privileged\"T\n" +
+	"privileged\x12\x1e\n" +
+	"\n" +
+	"is_healthy\x18\xb4\x01 \x01(\bR\tisHealthy\x12\x1c\n" +
+	"\tmax_bytes\x18\xb5\x01 \x01(\rR\bmaxBytes\"T\n" +
 	"\n" +
 	"Inspection\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\fR\x04text\x122\n" +
@@ -7399,7 +7542,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x1b\n" +
 	"\tkeep_data\x18K \x01(\bR\bkeepData\x12\x19\n" +
 	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\x12(\n" +
-	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\"\x96\a\n" +
+	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\"\xc6\a\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -7430,8 +7573,11 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"programEnv\x12-\n" +
 	"\tnode_list\x18x \x01(\v2\x10.muster.NodeListR\bnodeList\x12/\n" +
 	"\tpreflight\x18+ \x01(\v2\x11.muster.PreflightR\tpreflight\x121\n" +
-	"\bprogress\x18} \x01(\v2\x15.muster.ProgressWatchR\bprogress\x12C\n" +
-	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\"\xd4\x01\n" +
+	"\bprogress\x18} \x01(\v2\x15.muster.ProgressWatchR\bprogress\x12.\n" +
+	"\aprofile\x18\xb4\x01 \x01(\v2\x13.muster.ProfileFileR\aprofile\x12C\n" +
+	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\"!\n" +
+	"\vProfileFile\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\"\xd4\x01\n" +
 	"\rProgressWatch\x12\x1b\n" +
 	"\ttimeout_s\x18\x01 \x01(\rR\btimeoutS\x12\x12\n" +
 	"\x04sign\x18\x02 \x01(\rR\x04sign\x12\x1d\n" +
@@ -7595,7 +7741,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -7667,23 +7813,24 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*TimeLimit)(nil),          // 67: muster.TimeLimit
 	(*Termination)(nil),        // 68: muster.Termination
 	(*Launch)(nil),             // 69: muster.Launch
-	(*ProgressWatch)(nil),      // 70: muster.ProgressWatch
-	(*Preflight)(nil),          // 71: muster.Preflight
-	(*Scratch)(nil),            // 72: muster.Scratch
-	(*Staging)(nil),            // 73: muster.Staging
-	(*Dataset)(nil),            // 74: muster.Dataset
-	(*Copy)(nil),               // 75: muster.Copy
-	(*JobInfo)(nil),            // 76: muster.JobInfo
-	(*HetComponent)(nil),       // 77: muster.HetComponent
-	(*BatchScript)(nil),        // 78: muster.BatchScript
-	(*AllocatedNode)(nil),      // 79: muster.AllocatedNode
-	(*NodeResources)(nil),      // 80: muster.NodeResources
-	(*AllocatedGres)(nil),      // 81: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 82: muster.WarningSignal
-	(*Signal)(nil),             // 83: muster.Signal
-	(*RelayRequest)(nil),       // 84: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 85: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 86: muster.RelayReply
+	(*ProfileFile)(nil),        // 70: muster.ProfileFile
+	(*ProgressWatch)(nil),      // 71: muster.ProgressWatch
+	(*Preflight)(nil),          // 72: muster.Preflight
+	(*Scratch)(nil),            // 73: muster.Scratch
+	(*Staging)(nil),            // 74: muster.Staging
+	(*Dataset)(nil),            // 75: muster.Dataset
+	(*Copy)(nil),               // 76: muster.Copy
+	(*JobInfo)(nil),            // 77: muster.JobInfo
+	(*HetComponent)(nil),       // 78: muster.HetComponent
+	(*BatchScript)(nil),        // 79: muster.BatchScript
+	(*AllocatedNode)(nil),      // 80: muster.AllocatedNode
+	(*NodeResources)(nil),      // 81: muster.NodeResources
+	(*AllocatedGres)(nil),      // 82: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 83: muster.WarningSignal
+	(*Signal)(nil),             // 84: muster.Signal
+	(*RelayRequest)(nil),       // 85: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 86: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 87: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	36,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
@@ -7710,7 +7857,7 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	32,  // 21: muster.Report.unsaved:type_name -> muster.UnsavedResults
 	59,  // 22: muster.ToNode.config:type_name -> muster.NodeConfig
 	60,  // 23: muster.ToNode.desired:type_name -> muster.DesiredState
-	83,  // 24: muster.ToNode.signal:type_name -> muster.Signal
+	84,  // 24: muster.ToNode.signal:type_name -> muster.Signal
 	37,  // 25: muster.ToNode.command:type_name -> muster.NodeCommand
 	36,  // 26: muster.ToNode.revoked:type_name -> muster.Revocation
 	35,  // 27: muster.ToNode.absence:type_name -> muster.Absence
@@ -7728,93 +7875,95 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	40,  // 39: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
 	27,  // 40: muster.NodeCommand.usage_history:type_name -> muster.Attempt
 	27,  // 41: muster.NodeCommand.transfer:type_name -> muster.Attempt
-	0,   // 42: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	43,  // 43: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	44,  // 44: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	27,  // 45: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	48,  // 46: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
-	49,  // 47: muster.NodeCommandResult.log:type_name -> muster.LogLines
-	51,  // 48: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	53,  // 49: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	41,  // 50: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	42,  // 51: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	57,  // 52: muster.NodeSteps.steps:type_name -> muster.NodeStep
-	56,  // 53: muster.LogLines.lines:type_name -> muster.LogLine
-	27,  // 54: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	27,  // 55: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	54,  // 56: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	27,  // 57: muster.HangReport.attempt:type_name -> muster.Attempt
-	27,  // 58: muster.NodeStep.attempt:type_name -> muster.Attempt
-	58,  // 59: muster.NodeStep.processes:type_name -> muster.Process
-	69,  // 60: muster.DesiredState.launch:type_name -> muster.Launch
-	68,  // 61: muster.DesiredState.terminate:type_name -> muster.Termination
-	27,  // 62: muster.DesiredState.keep:type_name -> muster.Attempt
-	67,  // 63: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	27,  // 64: muster.DesiredState.suspend:type_name -> muster.Attempt
-	27,  // 65: muster.DesiredState.resume:type_name -> muster.Attempt
-	66,  // 66: muster.DesiredState.notices:type_name -> muster.Notice
-	27,  // 67: muster.DesiredState.begin:type_name -> muster.Attempt
-	65,  // 68: muster.DesiredState.reboot:type_name -> muster.Reboot
-	62,  // 69: muster.DesiredState.leases:type_name -> muster.Lease
-	63,  // 70: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	64,  // 71: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	61,  // 72: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	27,  // 73: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	27,  // 74: muster.Lease.attempt:type_name -> muster.Attempt
-	27,  // 75: muster.NodeList.attempt:type_name -> muster.Attempt
-	27,  // 76: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	27,  // 77: muster.Notice.attempt:type_name -> muster.Attempt
-	27,  // 78: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	27,  // 79: muster.Termination.attempt:type_name -> muster.Attempt
-	27,  // 80: muster.Launch.attempt:type_name -> muster.Attempt
-	76,  // 81: muster.Launch.info:type_name -> muster.JobInfo
-	78,  // 82: muster.Launch.script:type_name -> muster.BatchScript
-	79,  // 83: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	80,  // 84: muster.Launch.resources:type_name -> muster.NodeResources
-	82,  // 85: muster.Launch.signal:type_name -> muster.WarningSignal
-	72,  // 86: muster.Launch.scratch:type_name -> muster.Scratch
-	63,  // 87: muster.Launch.node_list:type_name -> muster.NodeList
-	71,  // 88: muster.Launch.preflight:type_name -> muster.Preflight
-	70,  // 89: muster.Launch.progress:type_name -> muster.ProgressWatch
-	82,  // 90: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	73,  // 91: muster.Scratch.staging:type_name -> muster.Staging
-	75,  // 92: muster.Staging.out:type_name -> muster.Copy
-	74,  // 93: muster.Staging.datasets:type_name -> muster.Dataset
-	77,  // 94: muster.JobInfo.het:type_name -> muster.HetComponent
-	79,  // 95: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	81,  // 96: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	27,  // 97: muster.Signal.attempt:type_name -> muster.Attempt
-	22,  // 98: muster.RelayRequest.message:type_name -> muster.FromNode
-	85,  // 99: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	28,  // 100: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	34,  // 101: muster.RelayReply.message:type_name -> muster.ToNode
-	5,   // 102: muster.Controller.Call:input_type -> muster.CallRequest
-	7,   // 103: muster.Controller.Calls:input_type -> muster.CallBatch
-	22,  // 104: muster.Controller.Sync:input_type -> muster.FromNode
-	11,  // 105: muster.Controller.Blob:input_type -> muster.BlobRequest
-	13,  // 106: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	15,  // 107: muster.Controller.Plans:input_type -> muster.PlansRequest
-	84,  // 108: muster.Controller.Relay:input_type -> muster.RelayRequest
-	17,  // 109: muster.Controller.Index:input_type -> muster.IndexRequest
-	19,  // 110: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 111: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	3,   // 112: muster.Node.Step:input_type -> muster.StepStreamRequest
-	6,   // 113: muster.Controller.Call:output_type -> muster.CallReply
-	9,   // 114: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	34,  // 115: muster.Controller.Sync:output_type -> muster.ToNode
-	12,  // 116: muster.Controller.Blob:output_type -> muster.BlobChunk
-	14,  // 117: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	16,  // 118: muster.Controller.Plans:output_type -> muster.PlansReply
-	86,  // 119: muster.Controller.Relay:output_type -> muster.RelayReply
-	18,  // 120: muster.Controller.Index:output_type -> muster.IndexReply
-	20,  // 121: muster.Controller.Hashes:output_type -> muster.HashesReply
-	2,   // 122: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	4,   // 123: muster.Node.Step:output_type -> muster.StepStreamReply
-	113, // [113:124] is the sub-list for method output_type
-	102, // [102:113] is the sub-list for method input_type
-	102, // [102:102] is the sub-list for extension type_name
-	102, // [102:102] is the sub-list for extension extendee
-	0,   // [0:102] is the sub-list for field type_name
+	27,  // 42: muster.NodeCommand.activity:type_name -> muster.Attempt
+	0,   // 43: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	43,  // 44: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	44,  // 45: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	27,  // 46: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	48,  // 47: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
+	49,  // 48: muster.NodeCommandResult.log:type_name -> muster.LogLines
+	51,  // 49: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	53,  // 50: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	41,  // 51: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	42,  // 52: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	57,  // 53: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	56,  // 54: muster.LogLines.lines:type_name -> muster.LogLine
+	27,  // 55: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	27,  // 56: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	54,  // 57: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	27,  // 58: muster.HangReport.attempt:type_name -> muster.Attempt
+	27,  // 59: muster.NodeStep.attempt:type_name -> muster.Attempt
+	58,  // 60: muster.NodeStep.processes:type_name -> muster.Process
+	69,  // 61: muster.DesiredState.launch:type_name -> muster.Launch
+	68,  // 62: muster.DesiredState.terminate:type_name -> muster.Termination
+	27,  // 63: muster.DesiredState.keep:type_name -> muster.Attempt
+	67,  // 64: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	27,  // 65: muster.DesiredState.suspend:type_name -> muster.Attempt
+	27,  // 66: muster.DesiredState.resume:type_name -> muster.Attempt
+	66,  // 67: muster.DesiredState.notices:type_name -> muster.Notice
+	27,  // 68: muster.DesiredState.begin:type_name -> muster.Attempt
+	65,  // 69: muster.DesiredState.reboot:type_name -> muster.Reboot
+	62,  // 70: muster.DesiredState.leases:type_name -> muster.Lease
+	63,  // 71: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	64,  // 72: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	61,  // 73: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	27,  // 74: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	27,  // 75: muster.Lease.attempt:type_name -> muster.Attempt
+	27,  // 76: muster.NodeList.attempt:type_name -> muster.Attempt
+	27,  // 77: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	27,  // 78: muster.Notice.attempt:type_name -> muster.Attempt
+	27,  // 79: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	27,  // 80: muster.Termination.attempt:type_name -> muster.Attempt
+	27,  // 81: muster.Launch.attempt:type_name -> muster.Attempt
+	77,  // 82: muster.Launch.info:type_name -> muster.JobInfo
+	79,  // 83: muster.Launch.script:type_name -> muster.BatchScript
+	80,  // 84: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	81,  // 85: muster.Launch.resources:type_name -> muster.NodeResources
+	83,  // 86: muster.Launch.signal:type_name -> muster.WarningSignal
+	73,  // 87: muster.Launch.scratch:type_name -> muster.Scratch
+	63,  // 88: muster.Launch.node_list:type_name -> muster.NodeList
+	72,  // 89: muster.Launch.preflight:type_name -> muster.Preflight
+	71,  // 90: muster.Launch.progress:type_name -> muster.ProgressWatch
+	70,  // 91: muster.Launch.profile:type_name -> muster.ProfileFile
+	83,  // 92: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	74,  // 93: muster.Scratch.staging:type_name -> muster.Staging
+	76,  // 94: muster.Staging.out:type_name -> muster.Copy
+	75,  // 95: muster.Staging.datasets:type_name -> muster.Dataset
+	78,  // 96: muster.JobInfo.het:type_name -> muster.HetComponent
+	80,  // 97: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	82,  // 98: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	27,  // 99: muster.Signal.attempt:type_name -> muster.Attempt
+	22,  // 100: muster.RelayRequest.message:type_name -> muster.FromNode
+	86,  // 101: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	28,  // 102: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	34,  // 103: muster.RelayReply.message:type_name -> muster.ToNode
+	5,   // 104: muster.Controller.Call:input_type -> muster.CallRequest
+	7,   // 105: muster.Controller.Calls:input_type -> muster.CallBatch
+	22,  // 106: muster.Controller.Sync:input_type -> muster.FromNode
+	11,  // 107: muster.Controller.Blob:input_type -> muster.BlobRequest
+	13,  // 108: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	15,  // 109: muster.Controller.Plans:input_type -> muster.PlansRequest
+	85,  // 110: muster.Controller.Relay:input_type -> muster.RelayRequest
+	17,  // 111: muster.Controller.Index:input_type -> muster.IndexRequest
+	19,  // 112: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 113: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	3,   // 114: muster.Node.Step:input_type -> muster.StepStreamRequest
+	6,   // 115: muster.Controller.Call:output_type -> muster.CallReply
+	9,   // 116: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	34,  // 117: muster.Controller.Sync:output_type -> muster.ToNode
+	12,  // 118: muster.Controller.Blob:output_type -> muster.BlobChunk
+	14,  // 119: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	16,  // 120: muster.Controller.Plans:output_type -> muster.PlansReply
+	87,  // 121: muster.Controller.Relay:output_type -> muster.RelayReply
+	18,  // 122: muster.Controller.Index:output_type -> muster.IndexReply
+	20,  // 123: muster.Controller.Hashes:output_type -> muster.HashesReply
+	2,   // 124: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	4,   // 125: muster.Node.Step:output_type -> muster.StepStreamReply
+	115, // [115:126] is the sub-list for method output_type
+	104, // [104:115] is the sub-list for method input_type
+	104, // [104:104] is the sub-list for extension type_name
+	104, // [104:104] is the sub-list for extension extendee
+	0,   // [0:104] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -7840,6 +7989,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommand_UsageHistory)(nil),
 		(*NodeCommand_HostCheck)(nil),
 		(*NodeCommand_Transfer)(nil),
+		(*NodeCommand_Activity)(nil),
 	}
 	file_api_pb_muster_proto_msgTypes[46].OneofWrappers = []any{
 		(*NodeCommandResult_Steps)(nil),
@@ -7854,6 +8004,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommandResult_UsageHistory)(nil),
 		(*NodeCommandResult_HostReport)(nil),
 		(*NodeCommandResult_Transfer)(nil),
+		(*NodeCommandResult_Activity)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -7861,7 +8012,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   86,
+			NumMessages:   87,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

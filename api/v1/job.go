@@ -171,7 +171,7 @@ type JobTelemetry struct {
 	SampledNodes int      `json:"sampled_nodes" doc:"The number of nodes that the points cover. At most 16 are asked."`
 	Unreachable  []string `json:"unreachable" doc:"Nodes that were asked and did not respond."`
 
-	Points []JobUsagePoint `json:"points" doc:"For a running job, at most 240 points since it started or its node daemons restarted."`
+	Points []JobUsagePoint `json:"points" doc:"At most 240 points since the job started. After its end, at most 48 that cover all of its nodes, and none if it ran for less than three minutes."`
 	Totals *JobUsageTotals `json:"totals,omitempty" doc:"For a job that has ended, from its accounting record."`
 	Node   *JobNodeUsage   `json:"node,omitempty" doc:"The selected node, or else the first. Omitted if the job has not started."`
 }
@@ -184,6 +184,9 @@ type JobUsagePoint struct {
 	GPUPercent       *float64 `json:"gpu_percent,omitempty"`
 	LowestGPUPercent *float64 `json:"lowest_gpu_percent,omitempty" doc:"The mean of the node with the least busy GPUs."`
 	GPUMemoryMB      *float64 `json:"gpu_memory_mb,omitempty" doc:"Per GPU."`
+	ReadKBPerS       float64  `json:"read_kb_per_s" doc:"Per node."`
+	WrittenKBPerS    float64  `json:"written_kb_per_s" doc:"Per node."`
+	NetworkKBPerS    float64  `json:"network_kb_per_s" doc:"Received and sent by each node, including its other jobs."`
 }
 
 // JobUsageTotals summarizes an attempt that has ended.

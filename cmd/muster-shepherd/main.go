@@ -48,6 +48,9 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == shepherd.WriteFileCommand {
 		runHelper(shepherd.WriteFile)
 	}
+	if len(os.Args) > 1 && os.Args[1] == shepherd.AppendFileCommand {
+		runHelper(shepherd.AppendFile)
+	}
 	if len(os.Args) > 1 && os.Args[1] == pmi.HostCommand {
 		if err := pmi.Host(); err != nil {
 			fmt.Fprintln(os.Stderr, "muster-shepherd: PMI server failed:", err)

@@ -113,7 +113,7 @@ func UsageHistory(id job.ID, attempt uint32) Command[*pb.UsageHistory] {
 			history := result.GetUsageHistory()
 			isValid := len(history.GetPoints()) <= maxUsagePoints && len(history.GetGpus()) <= MaxDevices
 			for _, p := range history.GetPoints() {
-				sum := float64(p.Cpus + p.MemoryMb + p.GpuPercent + p.GpuMemoryMb)
+				sum := float64(p.Cpus + p.MemoryMb + p.GpuPercent + p.GpuMemoryMb + p.ReadKbPerS + p.WrittenKbPerS + p.NetworkKbPerS)
 				isValid = isValid && p.AgeMs >= 0 && !math.IsNaN(sum) && !math.IsInf(sum, 0)
 			}
 			if !isValid {
@@ -201,7 +201,7 @@ func Progress(query *pb.ProgressQuery) Command[*pb.ProgressStatus] {
 	}
 }
 
-// Inspect describes the processes of a hung attempt.
+// Inspect describes the processes of an attempt.
 func Inspect(request *pb.InspectionRequest) Command[*pb.Inspection] {
 	return Command[*pb.Inspection]{
 		Message: &pb.NodeCommand{Command: &pb.NodeCommand_Inspect{Inspect: request}},
@@ -246,6 +246,30 @@ func Transfer(id job.ID, attempt uint32) Command[*api.Transfer] {
 			transfer.Node = node
 			transfer.Path = english.Printable(transfer.Path)
 			return transfer, nil
+		},
+	}
+}
+
+// Activity returns what an attempt is doing on the node. A node that does not have it yet is launching it.
+func Activity(id job.ID, attempt uint32) Command[api.NodeActivity] {
+	const maxBytes = 8 << 10
+	return Command[api.NodeActivity]{
+		Message: &pb.NodeCommand{Command: &pb.NodeCommand_Activity{Activity: &pb.Attempt{Job: uint32(id), Attempt: attempt}}},
+		timeout: displayTimeout,
+		decode: func(node string, result *pb.NodeCommandResult) (activity api.NodeActivity, err error) {
+			if !decodeBounded(result.GetActivity(), maxBytes, &activity) {
+				return activity, invalid(node, "activity")
+			}
+			activity.Node = node
+			activity.Activity = max(activity.Activity, api.ActivityProlog)
+			if len(result.GetActivity()) == 0 {
+				activity.Activity = api.ActivityLaunching
+			}
+			if t := activity.Transfer; t != nil {
+				t.Node = node
+				t.Path = english.Printable(t.Path)
+			}
+			return activity, nil
 		},
 	}
 }

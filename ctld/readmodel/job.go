@@ -117,6 +117,10 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 	}
 	if v.wants(api.JobAllocated) && j.State != job.Pending {
 		r.Alloc = withoutLeavingNodes(j.Alloc)
+		if r.Alloc != nil && r.Alloc.Profile != nil { // no command prints it, and private_data may hide usage
+			r.Alloc = new(*r.Alloc)
+			r.Alloc.Profile = nil
+		}
 	}
 	if v.wants(api.JobSteps) {
 		r.Steps = v.steps(j)

@@ -37,6 +37,9 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)
 		reply.Staging = v.staging(j)
+		if err := v.fillActivity(ctx, r, &reply, j); err != nil {
+			return nil, err
+		}
 		reply.Standing = v.Standing(j)
 		if reply.Standing != nil {
 			reply.Now = core.Now()

@@ -280,4 +280,10 @@ type Request struct {
 	Index uint64
 
 	digest uint64 // cached result of retryDigest; 0 until it is computed
+	// OnFollower is set if this controller is not the leader, and so cannot reach the nodes.
+	OnFollower bool
 }
+
+// ErrNeedsLeader, from a read that is OnFollower and has sent nothing, has the request forwarded to the leader. It
+// serves reads that need live data for only some of their objects.
+var ErrNeedsLeader = errors.New("the request needs the leader")

@@ -390,6 +390,9 @@ func (a *runner) cleanUp(o *outcome, r *pb.Report) {
 	if summary := cfg.Usage.Summary(a.key); summary != nil {
 		r.GpuUsage = wire.Encode(nil, summary)
 	}
+	if profile := cfg.Usage.Profile(a.key, time.Now(), job.Time(a.clock.now())); profile != nil {
+		r.Profile = wire.Encode(nil, profile)
+	}
 	if r.Parked {
 		a.set.parkHooks(a.hooks)
 		a.post(func() { a.park(r) })

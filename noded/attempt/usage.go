@@ -100,9 +100,16 @@ func (m monitoredAttempt) sampleLoad(ctx context.Context) {
 		return
 	}
 	stats := m.tracker.Stats()
+	var ioStall, memoryStall uint64
+	if group, ok := m.tracker.(*cgroup.Job); ok {
+		ioStall, memoryStall = group.Stalls()
+	}
 	cfg.Loop.Post(ctx, func() {
 		if m.a.phase.IsActive() {
-			cfg.Usage.RecordProcesses(m.a.key, now, time.Duration(stats.UserUS+stats.SystemUS)*time.Microsecond, stats.RSSKB)
+			cfg.Usage.RecordProcesses(m.a.key, now, jobusage.Counters{
+				CPU: time.Duration(stats.UserUS+stats.SystemUS) * time.Microsecond, RSSKB: stats.RSSKB,
+				IOStall: time.Duration(ioStall) * time.Microsecond, MemoryStall: time.Duration(memoryStall) * time.Microsecond,
+			})
 		}
 	})
 }

@@ -22,6 +22,21 @@ func (g *Group) Stats() Stats {
 	return s
 }
 
+// Stalls returns for how many microseconds some of the group's processes have waited for I/O and for memory. Both are
+// 0 without cgroup v2 or pressure stall information (https://docs.kernel.org/accounting/psi.html).
+func (g *Group) Stalls() (ioUS, memoryUS uint64) {
+	if g.v2 == "" {
+		return 0, 0
+	}
+	read := func(name string) uint64 {
+		some, _, _ := bytes.Cut(readControlFile(filepath.Join(g.v2, name)), []byte("\n"))
+		_, total, _ := bytes.Cut(some, []byte("total="))
+		n, _ := strconv.ParseUint(string(total), 10, 64)
+		return n
+	}
+	return read("io.pressure"), read("memory.pressure")
+}
+
 // rssKB returns the current resident memory of the group's processes.
 func (g *Group) rssKB() uint64 {
 	var size uint64

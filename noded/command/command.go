@@ -138,6 +138,8 @@ func (x *Executor) prepareSlowCommand(ctx context.Context, cmd *pb.NodeCommand) 
 			resp.Result = &pb.NodeCommandResult_Output{Output: chunk}
 			return err
 		}
+	case *pb.NodeCommand_Activity:
+		return x.prepareActivity(ctx, c.Activity)
 	case *pb.NodeCommand_Inspect:
 		return x.prepareInspection(ctx, c.Inspect)
 	case *pb.NodeCommand_HangReport:

@@ -17,6 +17,7 @@ import (
 	"muster/api/pb"
 	"muster/internal/capture"
 	"muster/internal/siteprogram"
+	"muster/noded/attempt"
 	"muster/noded/cgroup"
 	"muster/noded/diagnostics"
 	"muster/noded/launch"
@@ -26,7 +27,7 @@ import (
 // maxInspectionPartBytes bounds the process states of one node and, separately, its stack dump.
 const maxInspectionPartBytes = 96 << 10
 
-// prepareInspection returns a function that collects the inspection of a hung attempt outside the event
+// prepareInspection returns a function that collects the inspection of an attempt outside the event
 // loop.
 func (x *Executor) prepareInspection(ctx context.Context, req *pb.InspectionRequest) commandFunc {
 	a, ok := x.Attempts.Find(req.Attempt)
@@ -45,10 +46,16 @@ func (x *Executor) prepareInspection(ctx context.Context, req *pb.InspectionRequ
 		}
 		list := diagnostics.List(pids, tasks)
 		text := diagnostics.Describe(ctx, list)
-		text = text[:min(len(text), maxInspectionPartBytes)]
-		if req.Program != "" && len(list) > 0 {
+		maxBytes := maxInspectionPartBytes
+		if req.MaxBytes != 0 {
+			maxBytes = min(maxBytes, int(req.MaxBytes/2))
+		}
+		text = text[:min(len(text), maxBytes)]
+		if risk := dumpRisk(req, &a); risk != "" {
+			text = fmt.Appendf(text, "\n[%s was not run, because %s]\n", req.Program, risk)
+		} else if req.Program != "" && len(list) > 0 {
 			limit := time.Duration(req.TimeoutS)*time.Second + killTimeout
-			stacks, ok := abandonAfter(ctx, limit, func() []byte { return x.dumpStacks(ctx, a.Launch, tracker, req, list) })
+			stacks, ok := abandonAfter(ctx, limit, func() []byte { return x.dumpStacks(ctx, a.Launch, tracker, req, list, maxBytes) })
 			if !ok {
 				stacks = fmt.Appendf(nil, "\n[%s has timed out and cannot be killed]\n", req.Program)
 			}
@@ -57,6 +64,26 @@ func (x *Executor) prepareInspection(ctx context.Context, req *pb.InspectionRequ
 		resp.Result = &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: text, Suspects: diagnostics.Suspects(list)}}
 		return nil
 	}
+}
+
+// dumpMemoryMB is the memory that a stack dump program is expected to need at most.
+const dumpMemoryMB = 256
+
+// dumpRisk returns why the stack dump program could harm a job that is not known to be hung, or "".
+func dumpRisk(req *pb.InspectionRequest, a *attempt.Info) string {
+	if !req.IsHealthy || req.Program == "" {
+		return ""
+	}
+	if a.Status.Deadlines.Suspended || a.Status.Fenced {
+		return "the job is suspended"
+	}
+	resources := a.Launch.GetResources()
+	_, sharesLimit := a.Tracker.(*cgroup.Job)
+	sharesLimit = sharesLimit && !req.Privileged && resources.GetMemoryMb() > 0 && !resources.GetUnconstrainedMemory()
+	if sharesLimit && a.Tracker.Stats().RSSKB>>10+dumpMemoryMB > resources.GetMemoryMb() {
+		return fmt.Sprintf("it would count toward the job's memory limit, of which less than %d MiB are left", dumpMemoryMB)
+	}
+	return ""
 }
 
 func failNotRunning(*pb.NodeCommandResult) error {
@@ -82,7 +109,7 @@ func abandonAfter[T any](ctx context.Context, limit time.Duration, f func() T) (
 }
 
 // dumpStacks runs the site's stack dump program and returns its section of the report.
-func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.Tracker, req *pb.InspectionRequest, list []diagnostics.Process) []byte {
+func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.Tracker, req *pb.InspectionRequest, list []diagnostics.Process, maxBytes int) []byte {
 	args := []string{req.Program}
 	for _, process := range list {
 		args = append(args, strconv.Itoa(process.PID))
@@ -100,7 +127,7 @@ func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.
 			}
 		}
 	}
-	output := capture.Head{Max: maxInspectionPartBytes}
+	output := capture.Head{Max: maxBytes}
 	err := siteprogram.Run(ctx, time.Duration(req.TimeoutS)*time.Second, args, func(cmd *exec.Cmd) {
 		cmd.Dir = "/"
 		cmd.Env = []string{siteprogram.PathEnv, "SLURMD_NODENAME=" + x.Node, "SLURM_JOB_USER=" + l.User,

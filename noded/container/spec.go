@@ -39,6 +39,8 @@ const (
 	ProbeCommand = "probe"
 	// NoopCommand does nothing.
 	NoopCommand = "noop"
+	// PullingName is the name (proc_pid_comm(5)) of the program while it opens an image, by which noded recognizes that.
+	PullingName = "muster-pull"
 	// TransferCommand copies a named container between nodes. Its arguments are CACHE_DIR MAX_BYTES PREFIX PROGRAM NAME,
 	// with a program such as api.ExportContainerProgram. PREFIX and NAME form a Spec.Name.
 	TransferCommand = "transfer"

@@ -1,4 +1,4 @@
-// Package diagnostics collects the state of a hung job's processes on one node.
+// Package diagnostics collects the state of a job's processes on one node.
 package diagnostics
 
 import (
@@ -102,6 +102,16 @@ func readProcFile(pid int, name string) string {
 	buf := make([]byte, 4096)
 	n, _ := f.Read(buf)
 	return string(buf[:n])
+}
+
+// HasName reports whether a process of list has the given name (proc_pid_comm(5)).
+func HasName(list []Process, name string) bool {
+	return slices.ContainsFunc(list, func(p Process) bool { return p.name == name })
+}
+
+// HasBlocked reports whether a process of list is in uninterruptible sleep.
+func HasBlocked(list []Process) bool {
+	return slices.ContainsFunc(list, func(p Process) bool { return p.state == "D" })
 }
 
 // Suspects returns the processes of list that are stopped or in uninterruptible sleep.

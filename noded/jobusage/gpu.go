@@ -51,7 +51,9 @@ type deviceRecord struct {
 	PeakMemoryMB    uint32
 	MemoryMB        uint32
 
-	usedMemoryMB uint32 // at the latest sample
+	usedMemoryMB uint32 // at the latest sample, like the next two
+	watts        float64
+	isThrottled  bool
 	sampledAt    time.Time
 	hadTasks     bool // at the previous sample, a task had this GPU
 }
@@ -180,6 +182,8 @@ func (d *deviceRecord) add(g *telemetry.GPU, at, start time.Time) {
 		d.MemoryMB = megabytes(g.Sample.MemoryTotal)
 		d.usedMemoryMB = megabytes(g.Sample.MemoryUsed)
 	}
+	d.watts = float64(gpuLoad(g).Watts)
+	d.isThrottled = isThrottled(g)
 	if g.Sample.Utilization == nil {
 		return
 	}

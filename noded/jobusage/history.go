@@ -1,86 +1,65 @@
 package jobusage
 
 import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"errors"
+	"io/fs"
+	"math"
+	"os"
 	"time"
 
-	"muster/api"
 	"muster/api/pb"
+	"muster/internal/atomicfile"
+	"muster/job"
 	"muster/noded/shepherd"
 	"muster/noded/telemetry"
 )
 
-// maxPeriods bounds the length of a history. It must be even.
-const maxPeriods = 240
+const (
+	// maxPeriods bounds the length of a history. It must be even.
+	maxPeriods = 240
+	// historySaveInterval is how much of a history a crash of noded can lose. Younger histories are not saved
+	// until noded stops, so short jobs cost no I/O.
+	historySaveInterval = time.Minute
+	// maxHistoryAge is how long a history outlasts its last sample. It drops those of attempts that a new process never adopted.
+	maxHistoryAge = 48 * time.Hour
+)
 
 // history holds an attempt's usage over its whole run time in constant memory: when it is full, it merges
-// neighboring periods. It is not saved.
+// neighboring periods. Its exported fields are saved.
 type history struct {
-	periods []period
-	merges  int // a complete period has 2^merges samples
-
-	// The totals of the attempt's GPUs at the previous sample.
-	gpuMeasured time.Duration
-	gpuUsed     time.Duration
+	Periods []Sample
+	Merges  int // a complete period has 2^Merges samples
+	Latest  int // number of samples in the last period
 }
 
-// period sums consecutive samples.
-type period struct {
-	end      time.Time
-	samples  int
-	cpus     float64
-	memoryMB float64
-
-	gpuSamples  int
-	gpuPercent  float64
-	gpuMemoryMB float64
-}
-
-func (p *period) merge(later period) {
-	p.end = later.end
-	p.samples += later.samples
-	p.cpus += later.cpus
-	p.memoryMB += later.memoryMB
-	p.gpuSamples += later.gpuSamples
-	p.gpuPercent += later.gpuPercent
-	p.gpuMemoryMB += later.gpuMemoryMB
-}
-
-// add records a sample of the processes, and the use of the GPUs since the previous sample. gpus may be nil.
-func (h *history) add(now time.Time, load *api.JobLoad, gpus *gpuRecord) {
-	sample := period{end: now, samples: 1, cpus: float64(load.CPUHundredths) / 100, memoryMB: float64(load.RSSKB) / 1024}
-	if gpus != nil {
-		h.sampleGPUs(&sample, gpus)
-	}
-	if last := len(h.periods) - 1; last >= 0 && h.periods[last].samples < 1<<h.merges {
-		h.periods[last].merge(sample)
+func (h *history) add(sample Sample) {
+	if last := len(h.Periods) - 1; last >= 0 && h.Latest < 1<<h.Merges {
+		h.Periods[last].merge(&sample)
+		h.Latest++
 		return
 	}
-	if len(h.periods) == maxPeriods {
+	if len(h.Periods) == maxPeriods {
 		for i := range maxPeriods / 2 {
-			h.periods[i] = h.periods[2*i]
-			h.periods[i].merge(h.periods[2*i+1])
+			h.Periods[i] = h.Periods[2*i]
+			h.Periods[i].merge(&h.Periods[2*i+1])
 		}
-		h.periods = h.periods[:maxPeriods/2]
-		h.merges++
+		h.Periods = h.Periods[:maxPeriods/2]
+		h.Merges++
 	}
-	h.periods = append(h.periods, sample)
+	h.Periods = append(h.Periods, sample)
+	h.Latest = 1
 }
 
-func (h *history) sampleGPUs(sample *period, gpus *gpuRecord) {
-	var measured, used time.Duration
-	var memoryMB float64
-	for _, d := range gpus.Devices {
-		measured += d.Measured
-		used += d.Used
-		memoryMB += float64(d.usedMemoryMB)
+// measured returns the time that the history covers. h may be nil.
+func (h *history) measured() time.Duration {
+	var seconds float64
+	for i := 0; h != nil && i < len(h.Periods); i++ {
+		seconds += h.Periods[i].Seconds
 	}
-	if measured > h.gpuMeasured && used >= h.gpuUsed {
-		sample.gpuSamples = 1
-		sample.gpuPercent = min(100*float64(used-h.gpuUsed)/float64(measured-h.gpuMeasured), 100)
-		sample.gpuMemoryMB = memoryMB / float64(len(gpus.Devices))
-	}
-	h.gpuMeasured = measured
-	h.gpuUsed = used
+	return time.Duration(seconds * float64(time.Second))
 }
 
 // History returns an attempt's usage over time, and the latest sample of its GPUs. s may be nil.
@@ -96,22 +75,97 @@ func (r *Recorder) History(attempt shepherd.Key, s *telemetry.Snapshot, devices 
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	record := r.processes[attempt]
-	if record == nil {
+	h := r.histories[attempt]
+	if h == nil {
 		return result
 	}
-	for _, p := range record.history.periods {
-		point := &pb.UsagePoint{
-			AgeMs:    now.Sub(p.end).Milliseconds(),
-			Cpus:     float32(p.cpus / float64(p.samples)),
-			MemoryMb: float32(p.memoryMB / float64(p.samples)),
-			HasGpus:  p.gpuSamples > 0,
-		}
-		if point.HasGpus {
-			point.GpuPercent = float32(p.gpuPercent / float64(p.gpuSamples))
-			point.GpuMemoryMb = float32(p.gpuMemoryMB / float64(p.gpuSamples))
-		}
-		result.Points = append(result.Points, point)
+	for _, p := range h.Periods {
+		result.Points = append(result.Points, &pb.UsagePoint{
+			AgeMs: max(now.Sub(p.End).Milliseconds(), 0), Cpus: float32(p.CPUs), MemoryMb: float32(p.MemoryMB),
+			HasGpus: p.GPUSeconds > 0, GpuPercent: float32(p.GPUPercent), GpuMemoryMb: float32(p.GPUMemoryMB),
+			ReadKbPerS: float32(p.ReadKB), WrittenKbPerS: float32(p.WrittenKB), NetworkKbPerS: float32(p.ReceivedKB + p.SentKB),
+		})
 	}
 	return result
+}
+
+// Profile returns the summary of an attempt's history for its record, or nil if the attempt was short. at is now on
+// the attempt clock, on which the profiles of all nodes agree.
+func (r *Recorder) Profile(attempt shepherd.Key, now time.Time, at job.Time) (profile *job.Profile) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := r.histories[attempt]
+	if h.measured().Milliseconds() < int64(job.MinProfileTime) {
+		return nil
+	}
+	for _, p := range h.Periods {
+		seconds := math.Ceil(p.Seconds)
+		gpuSeconds := math.Ceil(p.GPUSeconds)
+		integral := func(mean, seconds float64) uint64 { return uint64(math.Round(mean * seconds)) }
+		age := now.Sub(p.End).Milliseconds() + int64(p.Seconds*1000/2)
+		profile = profile.Plus(job.NewProfile(at-job.Time(age), job.ProfilePoint{
+			Seconds: uint64(seconds), CPUHundredths: integral(100*p.CPUs, seconds), MemoryMB: integral(p.MemoryMB, seconds),
+			ReadKB: integral(p.ReadKB, seconds), WrittenKB: integral(p.WrittenKB, seconds), NetworkKB: integral(p.ReceivedKB+p.SentKB, seconds),
+			GPUSeconds: uint64(gpuSeconds), GPUPercent: integral(p.GPUPercent, gpuSeconds), GPUMemoryMB: integral(p.GPUMemoryMB, gpuSeconds),
+		}))
+	}
+	return profile
+}
+
+func (r *Recorder) historyFile() string { return r.file + ".history" }
+
+// restoreHistories continues the histories that an earlier process has saved.
+func (r *Recorder) restoreHistories() {
+	saved, err := os.ReadFile(r.historyFile())
+	if err == nil {
+		err = gob.NewDecoder(bytes.NewReader(saved)).Decode(&r.histories)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		r.log.Warn("failed to restore the usage curves of running jobs; they start over", "file", r.historyFile(), "err", err)
+		clear(r.histories)
+	}
+}
+
+// KeepHistories saves the histories periodically, and a last time when ctx is canceled.
+func (r *Recorder) KeepHistories(ctx context.Context) {
+	ticker := time.NewTicker(historySaveInterval)
+	defer ticker.Stop()
+	for hasFailed := false; ctx.Err() == nil; {
+		minLength := historySaveInterval
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			minLength = 0
+		}
+		err := r.saveHistories(time.Now(), minLength)
+		if err != nil && !hasFailed {
+			r.log.Warn("failed to save the usage curves of running jobs; after a restart they would start over", "err", err)
+		}
+		hasFailed = err != nil
+	}
+}
+
+// saveHistories writes the histories that cover at least minLength, or removes the file if there are none.
+func (r *Recorder) saveHistories(now time.Time, minLength time.Duration) error {
+	selected := map[shepherd.Key]history{}
+	r.mu.Lock()
+	for attempt, h := range r.histories {
+		if len(h.Periods) == 0 || r.processes[attempt] == nil && now.Sub(h.Periods[len(h.Periods)-1].End) > maxHistoryAge {
+			delete(r.histories, attempt)
+		} else if h.measured() >= minLength {
+			selected[attempt] = history{Periods: append([]Sample(nil), h.Periods...), Merges: h.Merges, Latest: h.Latest}
+		}
+	}
+	r.mu.Unlock()
+	if len(selected) == 0 {
+		if err := os.Remove(r.historyFile()); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
+	}
+	var encoded bytes.Buffer
+	if err := gob.NewEncoder(&encoded).Encode(selected); err != nil {
+		return err
+	}
+	return atomicfile.Write(r.historyFile(), encoded.Bytes(), 0o600)
 }

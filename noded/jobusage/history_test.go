@@ -20,7 +20,7 @@ func TestHistory(t *testing.T) {
 	for elapsed := time.Duration(0); elapsed <= day; elapsed += processInterval {
 		gpu.Measured = elapsed
 		gpu.Used = min(elapsed, day/2) // idle in the second half
-		r.RecordProcesses(key, start.Add(elapsed), 2*elapsed, 3<<10)
+		r.RecordProcesses(key, start.Add(elapsed), Counters{CPU: 2 * elapsed, RSSKB: 3 << 10})
 	}
 	points := r.History(key, nil, nil, start.Add(day)).Points
 	if len(points) < maxPeriods/2 || len(points) > maxPeriods {

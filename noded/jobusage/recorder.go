@@ -1,5 +1,5 @@
 // Package jobusage turns a node's samples into the usage of its jobs: the current load for heartbeats
-// and metrics, the GPU peaks of each task, and the GPU summary of each attempt for accounting.
+// and metrics, the GPU peaks of each task, and the GPU summary and the profile of each attempt for accounting.
 //
 // GPUs are measured as a whole. A GPU therefore counts toward a job only if the job has it to
 // itself; jobs with shards or MIG slices are not measured.
@@ -25,14 +25,20 @@ import (
 )
 
 // Recorder accumulates the usage of a node's attempts. It is safe for concurrent use, and only
-// RecordGPUs and Save wait for I/O.
+// RecordGPUs, Save and KeepHistories wait for I/O.
 type Recorder struct {
+	// Telemetry returns the node's latest snapshot, and OnSample receives each sample of an attempt on the
+	// goroutine of RecordProcesses. Both are optional, and must be set before the first use.
+	Telemetry func() *telemetry.Snapshot
+	OnSample  func(shepherd.Key, *Sample)
+
 	file string
 	log  *slog.Logger
 
 	mu        sync.Mutex
 	processes map[shepherd.Key]*processRecord
 	gpus      map[shepherd.Key]*gpuRecord
+	histories map[shepherd.Key]*history
 	previous  *telemetry.Snapshot // the last one passed to RecordGPUs
 
 	saveMu     sync.Mutex // serializes Save
@@ -40,7 +46,7 @@ type Recorder struct {
 	saveFailed bool // the last save failed, and the error has been logged
 }
 
-// NewRecorder returns a Recorder that keeps its GPU records in file, and that continues those which
+// NewRecorder returns a Recorder that keeps its records in file and beside it, and that continues those which
 // an earlier process left there.
 func NewRecorder(file string, log *slog.Logger) *Recorder {
 	r := &Recorder{
@@ -48,7 +54,9 @@ func NewRecorder(file string, log *slog.Logger) *Recorder {
 		log:       log,
 		processes: map[shepherd.Key]*processRecord{},
 		gpus:      map[shepherd.Key]*gpuRecord{},
+		histories: map[shepherd.Key]*history{},
 	}
+	r.restoreHistories()
 	saved, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return r
@@ -103,6 +111,7 @@ func (r *Recorder) Forget(attempt shepherd.Key) {
 	defer r.mu.Unlock()
 	delete(r.processes, attempt)
 	delete(r.gpus, attempt)
+	delete(r.histories, attempt)
 }
 
 // processRecord holds the latest sample of an attempt's processes.
@@ -110,7 +119,13 @@ type processRecord struct {
 	load    api.JobLoad
 	at      time.Time
 	samples int
-	history history
+	totals  totals // at that time
+	recent  []Sample
+
+	// The I/O in kB per second between the last two calls of RecordIO. ioAt is zero if there is no earlier total.
+	readRate, writeRate   float64
+	ioAt                  time.Time
+	ioReadKB, ioWrittenKB uint64 // the totals at ioAt
 }
 
 // processInterval is the time between two samples of an attempt's CPU time and memory.
@@ -125,26 +140,46 @@ func (r *Recorder) IsDue(attempt shepherd.Key, now time.Time) bool {
 	return p == nil || p.samples < 2 || now.Sub(p.at) >= processInterval
 }
 
-// RecordProcesses records an attempt's total CPU time and its current memory.
-func (r *Recorder) RecordProcesses(attempt shepherd.Key, now time.Time, cpu time.Duration, rssKB uint64) {
+// RecordProcesses records a reading of an attempt's processes.
+func (r *Recorder) RecordProcesses(attempt shepherd.Key, now time.Time, c Counters) {
+	var snapshot *telemetry.Snapshot
+	if r.Telemetry != nil {
+		snapshot = r.Telemetry()
+	}
+	if sample := r.recordProcesses(attempt, now, c, snapshot); sample != nil && r.OnSample != nil {
+		r.OnSample(attempt, sample)
+	}
+}
+
+// recordProcesses returns the usage since the previous reading, or nil if this is the first.
+func (r *Recorder) recordProcesses(attempt shepherd.Key, now time.Time, c Counters, s *telemetry.Snapshot) (sample *Sample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.processes[attempt]
 	if p == nil {
 		p = &processRecord{load: api.JobLoad{Job: job.ID(attempt.Job), Attempt: attempt.Attempt}}
+		if r.histories[attempt] == nil { // otherwise it did I/O before a restart
+			p.ioAt = now
+		}
 		r.processes[attempt] = p
 	}
-	total := max(uint64(cpu.Microseconds()), p.load.CPUMicroseconds)
+	cpu := max(uint64(c.CPU.Microseconds()), p.load.CPUMicroseconds)
+	current := readTotals(c, s, r.gpus[attempt])
 	if elapsed := now.Sub(p.at).Microseconds(); p.samples > 0 && elapsed > 0 {
-		p.load.CPUHundredths = 100 * (total - p.load.CPUMicroseconds) / uint64(elapsed)
+		p.load.CPUHundredths = 100 * (cpu - p.load.CPUMicroseconds) / uint64(elapsed)
+		sample = new(p.newSample(now, &current, r.gpus[attempt]))
+		if r.histories[attempt] == nil {
+			r.histories[attempt] = &history{}
+		}
+		r.histories[attempt].add(*sample)
+		p.addRecent(*sample)
 	}
-	p.load.CPUMicroseconds = total
-	p.load.RSSKB = rssKB
-	if p.samples > 0 {
-		p.history.add(now, &p.load, r.gpus[attempt])
-	}
+	p.load.CPUMicroseconds = cpu
+	p.load.RSSKB = c.RSSKB
+	p.totals = current
 	p.at = now
 	p.samples++
+	return sample
 }
 
 // RecordIO records how much an attempt has read and written, after a call of RecordProcesses. The
@@ -152,10 +187,20 @@ func (r *Recorder) RecordProcesses(attempt shepherd.Key, now time.Time, cpu time
 func (r *Recorder) RecordIO(attempt shepherd.Key, readKB, writtenKB uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p := r.processes[attempt]; p != nil {
-		p.load.ReadKB = max(p.load.ReadKB, readKB)
-		p.load.WrittenKB = max(p.load.WrittenKB, writtenKB)
+	p := r.processes[attempt]
+	if p == nil {
+		return
 	}
+	p.load.ReadKB = max(p.load.ReadKB, readKB)
+	p.load.WrittenKB = max(p.load.WrittenKB, writtenKB)
+	if p.at.Equal(p.ioAt) {
+		return // the next rate includes it
+	}
+	if seconds := p.at.Sub(p.ioAt).Seconds(); !p.ioAt.IsZero() {
+		p.readRate = float64(p.load.ReadKB-p.ioReadKB) / seconds
+		p.writeRate = float64(p.load.WrittenKB-p.ioWrittenKB) / seconds
+	}
+	p.ioAt, p.ioReadKB, p.ioWrittenKB = p.at, p.load.ReadKB, p.load.WrittenKB
 }
 
 // RecordStep records the duration of a training step that a job has reported, after a call of

@@ -222,9 +222,9 @@ func TestTaskUsage_TellsZeroFromNotMeasured(t *testing.T) {
 
 func TestLoad(t *testing.T) {
 	f := newFixture(t, 0, 1)
-	f.RecordProcesses(f.job.Key, f.now, time.Hour, 1)
+	f.RecordProcesses(f.job.Key, f.now, Counters{CPU: time.Hour, RSSKB: 1})
 	f.run(60, 80, 0, 0)
-	f.RecordProcesses(f.job.Key, f.now, time.Hour+90*time.Second, 2048)
+	f.RecordProcesses(f.job.Key, f.now, Counters{CPU: time.Hour + 90*time.Second, RSSKB: 2048})
 	f.RecordIO(f.job.Key, 5, 6)
 	f.RecordIO(f.job.Key, 1, 1)
 	want := api.JobLoad{

@@ -111,6 +111,15 @@ func OutputPaths(node string, l *pb.Launch, batch *job.Batch) (stdout, stderr st
 	return ExpandPath(node, l, batch, cmp.Or(batch.Stdout, fallback)), ExpandPath(node, l, batch, batch.Stderr)
 }
 
+// ReportDir returns the directory for the files that accompany a job's output.
+func ReportDir(node string, l *pb.Launch, batch *job.Batch) string {
+	stdout, _ := OutputPaths(node, l, batch)
+	if dir := filepath.Dir(stdout); dir != "/dev" {
+		return dir
+	}
+	return batch.WorkDir
+}
+
 // ExpandPath expands a filename pattern and makes it absolute. An empty pattern stays empty.
 func ExpandPath(node string, l *pb.Launch, batch *job.Batch, pattern string) string {
 	if pattern == "" {

@@ -13,6 +13,9 @@ import (
 // WriteFileCommand is the muster-shepherd subcommand that runs WriteFile.
 const WriteFileCommand = "write-file"
 
+// AppendFileCommand is the muster-shepherd subcommand that runs AppendFile.
+const AppendFileCommand = "append-file"
+
 // HelperArgs returns the command line of a muster-shepherd subcommand that calls RunHelper. program is
 // the path of muster-shepherd.
 func HelperArgs(program, command string, uid, gid uint32, groups []uint32) []string {
@@ -46,5 +49,31 @@ func WriteFile(in io.Reader, _ io.Writer) error {
 		return err
 	}
 	_, err = io.Copy(f, r)
+	return errors.Join(err, f.Close())
+}
+
+// AppendFile reads a path, a header and some content, separated by NUL bytes, and appends the content to the file. An
+// empty file gets the header first. Only its owner can read a new file, and a link is not followed.
+func AppendFile(in io.Reader, _ io.Writer) error {
+	input, err := io.ReadAll(in)
+	if err != nil {
+		return err
+	}
+	path, rest, _ := strings.Cut(string(input), "\x00")
+	header, content, _ := strings.Cut(rest, "\x00")
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0o600)
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	switch {
+	case err != nil:
+	case !info.Mode().IsRegular():
+		err = errors.New("not a regular file")
+	case info.Size() == 0:
+		_, err = f.WriteString(header + content)
+	default:
+		_, err = f.WriteString(content)
+	}
 	return errors.Join(err, f.Close())
 }

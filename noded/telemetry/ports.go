@@ -76,6 +76,7 @@ func (r *portReader) readInterfaces() []Port {
 			traffic = r.readTraffic()
 		}
 		counters := traffic[p.Name]
+		p.IsBond = isBond(dir)
 		p.Up = p.State == "up" || p.State == "unknown" // drivers without carrier detection report unknown
 		p.BitsPerSecond = sum(readNumber(dir, "speed")) * 1_000_000
 		p.LinkDowns = sum(readNumber(dir, "carrier_down_count"))
@@ -89,11 +90,12 @@ func (r *portReader) readInterfaces() []Port {
 
 func isVirtualInterface(dir string) bool {
 	target, _ := os.Readlink(dir)
-	if !strings.Contains(target, "/virtual/") {
-		return false
-	}
+	return strings.Contains(target, "/virtual/") && !isBond(dir)
+}
+
+func isBond(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, "bonding"))
-	return err != nil
+	return err == nil
 }
 
 // readTraffic returns the counters of all interfaces, which are empty if they cannot be read.

@@ -36,7 +36,9 @@ type GPU struct {
 type Port struct {
 	Name string // such as "eth0" or "mlx5_0/1"
 	RDMA bool
-	Up   bool
+	// IsBond is set for an interface whose traffic other ports count too.
+	IsBond bool
+	Up     bool
 	// State is the kernel's name for the state, such as "up" or "ACTIVE".
 	State         string
 	BitsPerSecond uint64 // 0 if unknown

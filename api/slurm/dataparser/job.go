@@ -234,7 +234,11 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.Bool("hold", r.Held != job.NotHeld)
 	w.SetNumber("priority", int64(r.Priority))
 	w.List("priority_by_partition", func() {})
-	w.Strings("profile", []string{"NOT_SET"})
+	profile := []string{"NOT_SET"}
+	if q.Profile != 0 {
+		profile = strings.Split(strings.ToUpper(q.Profile.String()), ",")
+	}
+	w.Strings("profile", profile)
 	w.String("qos", r.QOS)
 	w.Bool("reboot", q.Reboot)
 	w.String("required_nodes", format.NodeNames(q.Placement.Nodes))

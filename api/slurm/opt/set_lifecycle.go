@@ -123,31 +123,19 @@ func setPriority(o *Options, v string) error {
 	return nil
 }
 
-// profileKinds parses --profile like Slurm, by searching the value for keywords. It returns them
-// as spelled in SLURM_PROFILE, and false if there is none.
-func profileKinds(v string) (string, bool) {
-	has := func(word string) bool { return strings.Contains(strings.ToLower(v), word) }
-	if has("none") {
-		return "None", true
-	}
-	var kinds []string
-	for _, kind := range []string{"Energy", "Lustre", "Network", "Task"} {
-		if has("all") || has(strings.ToLower(kind)) {
-			kinds = append(kinds, kind)
-		}
-	}
-	return strings.Join(kinds, ","), kinds != nil
-}
-
 func setProfile(o *Options, v string) error {
-	kinds, ok := profileKinds(v)
-	if !ok {
+	types := job.ParseProfileTypes(v)
+	if types == 0 {
 		return &Error{Text: "invalid --profile=" + v + " option", Code: 255}
 	}
-	if kinds != "None" {
-		o.warnIgnored("profile", "Muster does not collect profiling data")
+	o.Job.Profile = types
+	if types.WritesSamples() && o.in.Program == Srun && o.in.InJob {
+		inherited, _ := o.in.Getenv("SLURM_PROFILE")
+		if !job.ParseProfileTypes(inherited).WritesSamples() {
+			o.warnIgnored("profile", "whole jobs are profiled, so give it to sbatch or salloc")
+		}
 	}
-	o.ExtraEnv = append(o.ExtraEnv, "SLURM_PROFILE="+kinds)
+	o.ExtraEnv = append(o.ExtraEnv, "SLURM_PROFILE="+types.String())
 	return nil
 }
 

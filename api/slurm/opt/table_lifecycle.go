@@ -62,9 +62,9 @@ func appendLifecycleOptions(table []Option) []Option {
 			setPriority),
 		withValue("on-straggler", 0, "ACTION", "response to a persistently slow node: report (default), replace or ignore",
 			setStragglerAction).only(Sbatch).extension(),
-		withValue("profile", 0, "TYPE", "profiling data to collect; only none is implemented",
+		withValue("profile", 0, "TYPE", "write the usage samples to slurm-JOB.profile-NODE.csv: all, energy, lustre, network, task or none",
 			setProfile, "SBATCH_PROFILE").
-			differs("no profiling data is collected; values other than none are ignored with a warning"),
+			differs("writes a CSV file for each node instead of HDF5, with the same columns for every type; for whole jobs only"),
 		withValue("progress", 0, "SIGN", "sign of progress for --hang-timeout: output (default), file:PATH or notify",
 			setProgress).only(Sbatch).extension(),
 		withValue("qos", 'q', "NAME", "run the job with this quality of service (QOS)",

@@ -85,8 +85,7 @@ func (o *Options) displayValue(name string) string {
 	case "signal":
 		return strings.TrimSuffix(slurm.FormatSignal(r.Signal), "@60")
 	case "profile":
-		kinds, _ := profileKinds(value)
-		return kinds
+		return job.ParseProfileTypes(value).String()
 	case "exclusive":
 		return cmp.Or(strings.ToLower(value), name)
 	case "requeue":

@@ -70,6 +70,9 @@ func (s *submission) checkStrings(req *job.Request) error {
 	if err := req.Container.Validate(); err != nil {
 		return api.Invalid(err.Error())
 	}
+	if req.Profile != job.ProfileNone && req.Profile&^job.ProfileAll != 0 {
+		return api.Invalid("invalid --profile: use all, energy, lustre, network, task or none")
+	}
 	if err := req.ValidateHangDetection(); err != nil {
 		return api.Invalid(err.Error())
 	}

@@ -16,6 +16,7 @@ func Methods() []service.Method {
 		service.Unary(api.MethodPinImage, new(imagePinner).handle),
 		service.Stream(api.MethodWaitJob, waitJob),
 		service.Unary(api.MethodTransfers, listTransfers),
+		service.Unary(api.MethodStacks, new(stackCollector).handle),
 		service.Unary(api.MethodReady, waitReady),
 	}
 }

@@ -83,6 +83,7 @@ func (t *telemetryReader) read(ctx context.Context, core service.Core, r *servic
 		readings = sample.gpus
 	default:
 		document.Totals = usageTotals(found.reader.Record(j))
+		document.Points = profilePoints(j.Alloc.Profile)
 	}
 	document.Node = describeShare(shares[0], readings)
 	if n := found.snap.NodeByName(shares[0].Name); n != nil && !r.IsPrivate(found.snap, "nodes") {
@@ -159,7 +160,7 @@ func mergeHistories(histories []*pb.UsageHistory, now job.Time) []v1.JobUsagePoi
 				points = points[1:]
 			}
 			series[i] = points
-			// The history of a restarted node daemon begins late, and says nothing about earlier times.
+			// The history of a replacement node begins late, and says nothing about earlier times.
 			hasBegun := begins[i] >= reference.AgeMs-historyStartTolerance.Milliseconds()
 			if hasBegun {
 				current = append(current, points[0])
@@ -171,12 +172,15 @@ func mergeHistories(histories []*pb.UsageHistory, now job.Time) []v1.JobUsagePoi
 }
 
 func averagePoints(at int64, points []*pb.UsagePoint) v1.JobUsagePoint {
-	var cpus, memoryMB, gpuPercent, gpuMemoryMB float64
+	var cpus, memoryMB, gpuPercent, gpuMemoryMB, read, written, network float64
 	lowest := math.Inf(1)
 	gpuNodes := 0
 	for _, p := range points {
 		cpus += float64(p.Cpus)
 		memoryMB += float64(p.MemoryMb)
+		read += float64(p.ReadKbPerS)
+		written += float64(p.WrittenKbPerS)
+		network += float64(p.NetworkKbPerS)
 		if p.HasGpus {
 			gpuNodes++
 			gpuPercent += float64(p.GpuPercent)
@@ -184,15 +188,45 @@ func averagePoints(at int64, points []*pb.UsagePoint) v1.JobUsagePoint {
 			lowest = min(lowest, float64(p.GpuPercent))
 		}
 	}
-	// Two decimals keep the document small.
-	mean := func(sum float64, n int) float64 { return math.Round(100*sum/float64(max(n, 1))) / 100 }
-	point := v1.JobUsagePoint{Time: at, CPUs: mean(cpus, len(points)), MemoryMB: mean(memoryMB, len(points))}
+	n := len(points)
+	point := v1.JobUsagePoint{
+		Time: at, CPUs: roundedMean(cpus, n), MemoryMB: roundedMean(memoryMB, n),
+		ReadKBPerS: roundedMean(read, n), WrittenKBPerS: roundedMean(written, n), NetworkKBPerS: roundedMean(network, n),
+	}
 	if gpuNodes > 0 {
-		point.GPUPercent = new(mean(gpuPercent, gpuNodes))
-		point.LowestGPUPercent = new(mean(lowest, 1))
-		point.GPUMemoryMB = new(mean(gpuMemoryMB, gpuNodes))
+		point.GPUPercent = new(roundedMean(gpuPercent, gpuNodes))
+		point.LowestGPUPercent = new(roundedMean(lowest, 1))
+		point.GPUMemoryMB = new(roundedMean(gpuMemoryMB, gpuNodes))
 	}
 	return point
+}
+
+// roundedMean returns a mean with two decimals, which keep the document small.
+func roundedMean[S float64 | uint64, N int | uint64](sum S, n N) float64 {
+	return math.Round(100*float64(sum)/float64(max(n, 1))) / 100
+}
+
+// profilePoints returns the curves that were stored at the end of an attempt. profile may be nil.
+func profilePoints(profile *job.Profile) []v1.JobUsagePoint {
+	points := []v1.JobUsagePoint{}
+	if profile == nil {
+		return points
+	}
+	for i, p := range profile.Points() {
+		if p.Seconds == 0 {
+			continue
+		}
+		point := v1.JobUsagePoint{
+			Time: int64(profile.Middle(i)), CPUs: roundedMean(p.CPUHundredths, 100*p.Seconds), MemoryMB: roundedMean(p.MemoryMB, p.Seconds),
+			ReadKBPerS: roundedMean(p.ReadKB, p.Seconds), WrittenKBPerS: roundedMean(p.WrittenKB, p.Seconds), NetworkKBPerS: roundedMean(p.NetworkKB, p.Seconds),
+		}
+		if p.GPUSeconds > 0 {
+			point.GPUPercent = new(min(roundedMean(p.GPUPercent, p.GPUSeconds), 100))
+			point.GPUMemoryMB = new(roundedMean(p.GPUMemoryMB, p.GPUSeconds))
+		}
+		points = append(points, point)
+	}
+	return points
 }
 
 func describeShare(share *job.Share, readings []*pb.DeviceUsage) *v1.JobNodeUsage {

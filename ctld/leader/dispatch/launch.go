@@ -70,6 +70,9 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
 		Settings: s.d.launchSettings.get(snap.Cluster()),
 	}
+	if j.Request.Profile.WritesSamples() {
+		l.Profile = &pb.ProfileFile{}
+	}
 	// A recovery does not wait for the checks of all nodes: a rejection starts another recovery. A spare
 	// is not checked again until it runs tasks, or a transient condition would cost the job its spare.
 	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0 && !share.Spare

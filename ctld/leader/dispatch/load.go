@@ -40,3 +40,12 @@ func decodeGPUUsage(encoded []byte) *job.GPUUsage {
 	}
 	return usage
 }
+
+// decodeProfile returns the profile in a report, or nil if it is missing or implausible.
+func decodeProfile(encoded []byte) *job.Profile {
+	profile := &job.Profile{}
+	if len(encoded) == 0 || wire.DecodeUntrusted(encoded, profile) != nil || !profile.IsValid() {
+		return nil
+	}
+	return profile
+}

@@ -192,6 +192,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 		Result: job.Result{ExitCode: r.ExitCode, Signal: uint8(min(r.ExitSignal, 255))},
 	}
 	out.GPUUsage = decodeGPUUsage(r.GpuUsage)
+	out.Profile = decodeProfile(r.Profile)
 	out.Unkillable = r.Unkillable && out.DrainReason != ""
 	out.OverLimit = r.OverLimit
 	out.Rejected = r.Rejected

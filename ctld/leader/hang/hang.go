@@ -7,7 +7,6 @@ package hang
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"muster/api/pb"
@@ -104,10 +103,10 @@ func (d *Detector) watch(ctx context.Context, run state.Run) {
 // the next check. The job is not hung while grace is positive.
 func (d *Detector) check(ctx context.Context, j *job.Job, grace time.Duration) time.Duration {
 	run := state.RunOf(j)
-	nodes := workerNames(j)
+	nodes := nodecmd.WorkerNames(j)
 	query := nodecmd.Progress(&pb.ProgressQuery{Attempt: toAttempt(j), Generation: run.Generation})
 	now := d.Env.Core.Now()
-	replies := askAll(ctx, d.Nodes, nodes, responseTimeout, query)
+	replies := query.AskAll(ctx, d.Nodes, nodes, responseTimeout)
 	snap := d.Env.Core.Snapshot()
 	views := make([]nodeProgress, len(nodes))
 	for i, name := range nodes {
@@ -203,31 +202,6 @@ const maxDuration = 10 * job.MaxHangTimeout * time.Second
 
 func toDuration(ms int64) time.Duration {
 	return time.Duration(min(max(ms, 0), maxDuration.Milliseconds())) * time.Millisecond
-}
-
-// askAll sends a command to all nodes, and returns their replies in the same order. Unlike
-// nodecmd.Command.SendAll it asks them all at once, because each inspection may take the whole timeout.
-func askAll[R any](ctx context.Context, sender nodecmd.Sender, nodes []string, timeout time.Duration, command nodecmd.Command[R]) []nodecmd.Reply[R] {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	replies := make([]nodecmd.Reply[R], len(nodes))
-	var requests sync.WaitGroup
-	for i, node := range nodes {
-		requests.Go(func() { replies[i].Result, replies[i].Err = command.Exchange(ctx, sender, node) })
-	}
-	requests.Wait()
-	return replies
-}
-
-// workerNames returns the nodes on which a job may have processes, in rank order.
-func workerNames(j *job.Job) []string {
-	var names []string
-	for _, share := range j.Alloc.Workers() {
-		if !share.Released && !share.Leaving && !share.Dormant {
-			names = append(names, share.Name)
-		}
-	}
-	return names
 }
 
 func toAttempt(j *job.Job) *pb.Attempt { return &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt} }

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -42,6 +43,7 @@ func newImageSource(spec *container.Spec, notify func(string)) (*imageSource, er
 // open opens the image of --container-image. Only the attempt's first use of an image on this node
 // contacts the registry and the controllers; later steps find the result in the attempt's directory.
 func (s *imageSource) open(ctx context.Context) (*image.Image, error) {
+	defer announcePull()()
 	requested := s.spec.Options.Image
 	link := filepath.Join(s.spec.AttemptDir, fmt.Sprintf("image-%x", sha256.Sum256([]byte(requested))))
 	if resolved, err := os.Readlink(link); err == nil {
@@ -54,6 +56,14 @@ func (s *imageSource) open(ctx context.Context) (*image.Image, error) {
 	// A symbolic link is an atomic one-line file. Without it, the next step only takes longer.
 	os.Symlink(img.Source, link)
 	return img, nil
+}
+
+// announcePull renames the process until restore is called. The name serves only muster why, so errors are ignored.
+func announcePull() (restore func()) {
+	const file = "/proc/self/comm"
+	name, _ := os.ReadFile(file)
+	os.WriteFile(file, []byte(container.PullingName), 0)
+	return func() { os.WriteFile(file, bytes.TrimSuffix(name, []byte("\n")), 0) }
 }
 
 // reopen opens an image that the user has opened before, given its Source and, optionally, its Version.

@@ -159,10 +159,7 @@ func (w *watcher) resolvePaths() error {
 		}
 		watch.Truncates = req.Batch.Append != job.Yes
 	}
-	dir := filepath.Dir(stdout)
-	if dir == "/dev" {
-		dir = req.Batch.WorkDir
-	}
+	dir := launch.ReportDir(w.provider.Node, l, &req.Batch)
 	watch.ReportFile = filepath.Join(dir, fmt.Sprintf("slurm-%d.hang-%d.txt", l.Attempt.Job, l.Attempt.Attempt))
 	return nil
 }

@@ -1,4 +1,4 @@
-// How a job uses its allocation: curves while it runs, totals afterwards, and its GPUs on the node.
+// How a job uses its allocation: curves, totals once it has ended, and its GPUs on the node.
 import { Activity, Lock } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useResource, withParams, type Schemas } from "../../api";
@@ -60,7 +60,12 @@ function Utilization({ telemetry, job }: { telemetry: Telemetry; job: Job }) {
     return <Empty icon={Lock} title="The usage of this job is private" />;
   }
   if (totals) {
-    return <Totals totals={totals} job={job} />;
+    return (
+      <div class="stack">
+        <Totals totals={totals} job={job} />
+        {node && points.length > 1 && <Curves telemetry={telemetry} node={node} />}
+      </div>
+    );
   }
   return (
     <div class="stack">
@@ -92,10 +97,12 @@ function Curves({ telemetry, node }: { telemetry: Telemetry; node: NodeUsage }) 
   if (sampled_nodes > 1) {
     utilization.push(curve("Least busy node", "--series-3", (p) => p.lowest_gpu_percent, "dashed"));
   }
-  const gpuMemory = node.gpus[0]?.total_memory_mb;
+  const gpuMemory = node.gpus[0]?.total_memory_mb || telemetry.totals?.gpu?.total_memory_mb || undefined;
   const hasGPUs = points.some((p) => p.gpu_percent !== undefined);
   // Whole GiB give the axis round ticks.
   const gibibytes = (gib: number) => (gib === 0 ? "0" : formatMegabytes(gib * 1024));
+  const rates = (title: string, series: Series[]) =>
+    chart(title, series, Math.max(1, ...series.flatMap((s) => s.values.map((mib) => mib ?? 0))), (mib) => String(Number(mib.toFixed(mib < 10 ? 2 : 0))));
   return (
     <>
       <div class="job-charts">
@@ -103,6 +110,8 @@ function Curves({ telemetry, node }: { telemetry: Telemetry; node: NodeUsage }) 
         {hasGPUs && gpuMemory && chart(`GPU memory, of ${formatMegabytes(gpuMemory)}`, [curve("Per GPU", "--series-4", (p) => p.gpu_memory_mb && p.gpu_memory_mb / 1024)], gpuMemory / 1024, gibibytes)}
         {chart(`Busy CPUs, of ${node.cpus}`, [curve("Per node", "--series-2", (p) => p.cpus)], node.cpus, (n) => String(Number(n.toFixed(1))))}
         {chart(`Memory, of ${formatMegabytes(node.memory_mb)}`, [curve("Per node", "--series-5", (p) => p.memory_mb / 1024)], node.memory_mb / 1024, gibibytes)}
+        {rates("I/O per node, MiB/s", [curve("Read", "--series-1", (p) => p.read_kb_per_s / 1024), curve("Written", "--series-3", (p) => p.written_kb_per_s / 1024, "dashed")])}
+        {rates("Network of each node, MiB/s", [curve("Received and sent", "--series-4", (p) => p.network_kb_per_s / 1024)])}
       </div>
       {sampled_nodes > 1 && sampled_nodes < nodes.length && <p class="small muted">The curves are means over {sampled_nodes} of the job's nodes.</p>}
     </>

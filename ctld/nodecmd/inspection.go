@@ -1,0 +1,100 @@
+package nodecmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"muster/api/pb"
+	"muster/job"
+)
+
+const (
+	// MaxReportBytes bounds the sections of all nodes in FormatInspections together.
+	MaxReportBytes = 8 << 20
+	// maxSectionBytes bounds the section of one node.
+	maxSectionBytes = 256 << 10
+	// maxNamedSuspects bounds the processes that DescribeSuspects names.
+	maxNamedSuspects = 3
+)
+
+// AskAll sends the command to all nodes, and returns their replies in the same order. Unlike
+// SendAll it asks them all at once, because each inspection may take the whole timeout.
+func (c Command[R]) AskAll(ctx context.Context, sender Sender, nodes []string, timeout time.Duration) []Reply[R] {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	replies := make([]Reply[R], len(nodes))
+	var requests sync.WaitGroup
+	for i, node := range nodes {
+		requests.Go(func() { replies[i].Result, replies[i].Err = c.Exchange(ctx, sender, node) })
+	}
+	requests.Wait()
+	return replies
+}
+
+// WorkerNames returns the nodes on which a job may have processes, in rank order.
+func WorkerNames(j *job.Job) []string {
+	var names []string
+	for _, share := range j.Alloc.Workers() {
+		if !share.Released && !share.Leaving && !share.Dormant {
+			names = append(names, share.Name)
+		}
+	}
+	return names
+}
+
+// DescribeSuspects names the first processes that are stopped or, failing that, in uninterruptible
+// sleep. Each is preceded by a semicolon.
+func DescribeSuspects(nodes []string, replies []Reply[*pb.Inspection]) string {
+	var stopped, sleeping []string
+	for i, node := range nodes {
+		suspects := replies[i].Result.GetSuspects()
+		const maxPerNode = 256
+		for _, s := range suspects[:min(len(suspects), maxPerNode)] {
+			subject := fmt.Sprintf("process %d", s.Pid)
+			if s.HasRank {
+				subject = fmt.Sprintf("rank %d", s.Rank)
+			}
+			if s.Stopped {
+				stopped = append(stopped, fmt.Sprintf("; %s on %s is stopped (T)", subject, node))
+			} else {
+				sleeping = append(sleeping, fmt.Sprintf("; %s on %s is in uninterruptible sleep (D)", subject, node))
+			}
+		}
+	}
+	all := append(slices.Compact(stopped), slices.Compact(sleeping)...) // a task may have several processes
+	if more := len(all) - maxNamedSuspects; more > 0 {
+		all = append(all[:maxNamedSuspects], fmt.Sprintf(" (and %d more)", more))
+	}
+	return strings.Join(all, "")
+}
+
+// FormatInspections joins the nodes' inspections. Nodes with suspects come first, so that the size limit does
+// not cut them off.
+func FormatInspections(summary string, nodes []string, replies []Reply[*pb.Inspection]) []byte {
+	text := []byte(summary + "\n")
+	for _, wantsSuspects := range []bool{true, false} {
+		for i, node := range nodes {
+			inspection := replies[i].Result
+			hasSuspects := len(inspection.GetSuspects()) > 0
+			if hasSuspects != wantsSuspects {
+				continue
+			}
+			section := inspection.GetText()
+			section = section[:min(len(section), maxSectionBytes)]
+			text = fmt.Appendf(text, "\n=== Node %s ===\n", node)
+			switch {
+			case replies[i].Err != nil:
+				text = fmt.Appendf(text, "[no process states: %.200s]\n", replies[i].Err)
+			case len(text)+len(section) > MaxReportBytes:
+				text = append(text, "[omitted: the report is too large]\n"...)
+			default:
+				text = append(text, section...)
+			}
+		}
+	}
+	return text
+}
