@@ -191,6 +191,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 		next.GPUUsage = nil
 		next.Profile = nil
 		r.MoveDeadline = 0
+		r.Postmortem = nil
 		r.Attempt++
 	}
 	r.Alloc = next

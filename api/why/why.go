@@ -1,4 +1,4 @@
-// Package why puts the explanation of a pending job into words, for muster why and the REST API.
+// Package why puts the explanation of a job into words, for muster why, the REST API and mail.
 package why
 
 import (
@@ -14,29 +14,26 @@ import (
 
 // Format returns the explanation for a job, with times in the cluster's time zone.
 func Format(r *api.WhyReply) string {
-	if r.Booting != "" {
-		return describeBoot(r) + "\n"
-	}
 	p := newPrinter(r)
-	if r.State != job.Pending {
-		switch {
-		case r.Staging != nil && r.Staging.IsOut:
-			p.line("Job %s has stopped running; its state is STAGE_OUT.", r.Job)
-		case r.Staging != nil && r.Staging.Nodes != "":
-			p.line("Job %s has its nodes.", r.Job)
-		case !r.NeedsNodes():
-			p.line("Job %s is not pending; its state is %s.", r.Job, r.State)
-		}
+	summary := Summarize(r)
+	p.printFindings(&summary)
+	switch {
+	case r.State == job.Pending:
+		p.printPending(r)
+	case r.Booting == "":
 		p.printStaging(r.Job, r.Staging)
+		p.printCleanup(r.Activity)
 		p.printRunning(r)
 		p.printReasons(r.Reasons)
 		p.printNodeWaits(r.Waits)
 		p.printStanding(r.Standing)
-		return p.text.String()
 	}
-	p.line("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)
+	p.printNextSteps(&summary)
+	return p.text.String()
+}
+
+func (p *printer) printPending(r *api.WhyReply) {
 	p.printReasons(r.Reasons)
-	p.printReservations(r.Reservations)
 	if r.Preemption != nil {
 		p.printPreemption(r.Preemption)
 	}
@@ -48,7 +45,6 @@ func Format(r *api.WhyReply) string {
 		p.line("It is likely to start %s.", describeWait(r.Likely))
 	}
 	p.printSuggestions(r)
-	return p.text.String()
 }
 
 func (p *printer) printReasons(reasons []api.WhyReason) {
@@ -65,7 +61,6 @@ func describeBoot(r *api.WhyReply) string {
 // suggestions and standing, for a display that presents these in its own way.
 func Notes(r *api.WhyReply) []string {
 	p := newPrinter(r)
-	p.printReservations(r.Reservations)
 	if r.Preemption != nil {
 		p.printPreemption(r.Preemption)
 	}
@@ -84,6 +79,7 @@ func Notes(r *api.WhyReply) []string {
 		p.printStart(r)
 	}
 	p.printStaging(r.Job, r.Staging)
+	p.printCleanup(r.Activity)
 	p.printNodeWaits(r.Waits)
 	return p.lines()
 }
@@ -134,31 +130,6 @@ func (p *printer) fromNow(t job.Time) string {
 		return "in less than a minute"
 	}
 	return "in " + english.Minutes(left)
-}
-
-func (p *printer) printReservations(reservations []api.WhyReservation) {
-	for i := range reservations {
-		r := &reservations[i]
-		p.line("Reservation %s%s.", r.Name, p.describePeriod(r, " lasts"))
-	}
-}
-
-// describePeriod returns what follows the name of a reservation, such as " (maintenance) lasts from ... until ...".
-func (p *printer) describePeriod(r *api.WhyReservation, verb string) string {
-	var kinds []string
-	if r.Recurs {
-		kinds = append(kinds, "recurring")
-	}
-	if r.IsMaintenance {
-		kinds = append(kinds, "maintenance")
-	}
-	if len(kinds) > 0 {
-		verb = " (" + strings.Join(kinds, " ") + ")" + verb
-	}
-	if r.End == 0 {
-		return fmt.Sprintf("%s from %s with no end", verb, p.date(r.Start))
-	}
-	return fmt.Sprintf("%s from %s until %s", verb, p.date(r.Start), p.date(r.End))
 }
 
 func (p *printer) printPreemption(preemption *api.WhyPreemption) {

@@ -1,6 +1,7 @@
 package why
 
 import (
+	"strings"
 	"testing"
 
 	"muster/api"
@@ -12,12 +13,11 @@ func TestFormat(t *testing.T) {
 		now    = job.Time(1_700_000_000_000) // 2023-11-14T22:13:20 UTC
 		minute = 60_000
 		hour   = 60 * minute
-		header = "Job 8 is pending. Jobs ahead of it in the queue: 0.\n"
 	)
 	for _, c := range []struct {
 		name  string
 		reply api.WhyReply
-		want  string // after the header
+		want  string // between the summary and the next steps
 	}{
 		{
 			name: "planned",
@@ -81,8 +81,9 @@ It could start with any of these changes:
 			c.reply.Job = "8"
 			c.reply.State = job.Pending
 			c.reply.Now = now
-			if got := Format(&c.reply); got != header+c.want {
-				t.Errorf("got\n%s\nwant\n%s", got, header+c.want)
+			_, got, _ := strings.Cut(Format(&c.reply), "  Jobs ahead of it in the queue: 0.\n")
+			if got, _, _ = strings.Cut(got, "What to do:\n"); got != c.want {
+				t.Errorf("got\n%s\nwant\n%s", got, c.want)
 			}
 		})
 	}

@@ -128,13 +128,11 @@ func setProfile(o *Options, v string) error {
 	if types == 0 {
 		return &Error{Text: "invalid --profile=" + v + " option", Code: 255}
 	}
-	o.Job.Profile = types
-	if types.WritesSamples() && o.in.Program == Srun && o.in.InJob {
-		inherited, _ := o.in.Getenv("SLURM_PROFILE")
-		if !job.ParseProfileTypes(inherited).WritesSamples() {
-			o.warnIgnored("profile", "whole jobs are profiled, so give it to sbatch or salloc")
-		}
+	// A step has already inherited its job's value from SLURM_PROFILE.
+	if types.WritesSamples() && o.in.InJob && !o.Job.Profile.WritesSamples() {
+		o.warnIgnored("profile", "whole jobs are profiled, so give it to sbatch or salloc")
 	}
+	o.Job.Profile = types
 	o.ExtraEnv = append(o.ExtraEnv, "SLURM_PROFILE="+types.String())
 	return nil
 }
