@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/slurm"
 	"muster/internal/english"
 	"muster/internal/progress"
 	"muster/job"
@@ -35,7 +36,7 @@ func summarizeRunning(r *api.WhyReply) Summary {
 		s.Evidence = append(s.Evidence, describeUsage(a.Usage)...)
 	}
 	for _, step := range a.Steps {
-		s.Evidence = append(s.Evidence, fmt.Sprintf("Step %s (%s) has run %s %s.", step.ID, step.Name, english.Count(step.Tasks, "task"), p.since(step.Start)))
+		s.Evidence = append(s.Evidence, fmt.Sprintf("Step %s (%s) has run %s %s.", slurm.StepName(step.ID), step.Name, english.Count(step.Tasks, "task"), p.since(step.Start)))
 	}
 	if a.MoreSteps > 0 {
 		s.Evidence = append(s.Evidence, fmt.Sprintf("It also runs %s.", english.Count(a.MoreSteps, "older step")))
@@ -108,7 +109,7 @@ func (p *printer) describeActivity(r *api.WhyReply) Summary {
 		return summary("completing", "Completing", "has stopped running, and is completing", askAdministrator)
 	}
 	if len(a.Steps) > 0 {
-		return summary("running", "Running", fmt.Sprintf("is running step %s, and has had %s %s", a.Steps[0].ID, a.Nodes, since))
+		return summary("running", "Running", fmt.Sprintf("is running step %s, and has had %s %s", slurm.StepName(a.Steps[0].ID), a.Nodes, since))
 	}
 	return summary("running", "Running", fmt.Sprintf("has been running on %s %s", a.Nodes, since))
 }

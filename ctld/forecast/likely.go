@@ -25,7 +25,11 @@ func (f *Forecaster) likelyWait(ctx context.Context, v *view.View, now job.Time,
 	if err != nil {
 		return job.WaitRange{} // the ledger reports its own damage, and the explanation is useful without a prediction
 	}
-	return predict.LikelyWait(v, history, now, id)
+	wait := predict.LikelyWait(v, history, now, id)
+	if least := x.Alone - now; wait.IsKnown() && least > wait.Min { // no early end of another job shortens that
+		wait = job.WaitRange{Min: least, Max: max(wait.Max, least)}
+	}
+	return wait
 }
 
 // readHistory reads the last run times of the users who have running or pending jobs in v.

@@ -115,7 +115,7 @@ func (v *Jobs) activityInState(j *job.Job) *api.WhyActivity {
 	a.Nodes = hostlist.Compress(nodes)
 	for i := len(j.Steps) - 1; i >= 0; i-- {
 		switch s := &j.Steps[i]; {
-		case s.State != job.Running || s.ID == job.BatchStep:
+		case s.State != job.Running || s.ID == job.BatchStep || s.ID == job.ExternStep:
 		case len(a.Steps) == maxListedSteps:
 			a.MoreSteps++
 		default:

@@ -130,8 +130,8 @@ func (r *Recorder) restoreHistories() {
 func (r *Recorder) KeepHistories(ctx context.Context) {
 	ticker := time.NewTicker(historySaveInterval)
 	defer ticker.Stop()
-	for hasFailed := false; ctx.Err() == nil; {
-		minLength := historySaveInterval
+	hasFailed := false
+	for minLength := historySaveInterval; minLength > 0; {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():

@@ -1,11 +1,13 @@
 package jobusage
 
 import (
+	"context"
 	"log/slog"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"muster/job"
 	"muster/noded/shepherd"
 )
 
@@ -32,5 +34,46 @@ func TestHistory(t *testing.T) {
 	}
 	if last := points[len(points)-1]; last.AgeMs != 0 || !last.HasGpus || last.GpuPercent != 0 {
 		t.Errorf("last point: %v", last)
+	}
+}
+
+func TestProfile_SurvivesRestartAndSkipsShortJobs(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "usage")
+	key := shepherd.Key{Job: 1}
+	start := time.Now()
+	now := start
+	run := func(r *Recorder) {
+		for range 24 { // two minutes with two busy CPUs, reading 100 kB/s
+			now = now.Add(processInterval)
+			r.RecordProcesses(key, now, Counters{CPU: 2 * now.Sub(start), IOStall: now.Sub(start) / 4})
+			r.RecordIO(key, 100*uint64(now.Sub(start).Seconds()), 0)
+		}
+	}
+	before := NewRecorder(file, slog.Default())
+	run(before)
+	if before.Profile(key, now, job.Time(now.UnixMilli())) != nil {
+		t.Error("a job of two minutes has a profile")
+	}
+	if got := before.Recent(key); got.Seconds != 60 || got.CPUHundredths != 200 || got.IOStall != 25 || got.ReadKB != 100 {
+		t.Errorf("recent usage: %+v", got)
+	}
+	stopped, cancel := context.WithCancel(t.Context())
+	cancel()
+	before.KeepHistories(stopped)
+
+	after := NewRecorder(file, slog.Default())
+	run(after)
+	profile := after.Profile(key, now, job.Time(now.UnixMilli()))
+	if profile == nil || !profile.IsValid() {
+		t.Fatalf("got profile %v", profile)
+	}
+	var total job.ProfilePoint
+	for _, p := range profile.Points() {
+		total.Seconds += p.Seconds
+		total.CPUHundredths += p.CPUHundredths
+		total.ReadKB += p.ReadKB
+	}
+	if total.Seconds != 230 || total.CPUHundredths != 200*230 || total.ReadKB < 100*210 || total.ReadKB > 100*240 {
+		t.Errorf("the profile sums to %+v, want 230 seconds of the same usage", total)
 	}
 }

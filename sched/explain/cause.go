@@ -30,6 +30,7 @@ type cause struct {
 	blockers []Blocker
 	unnamed  int // jobs that delay it together, if the budget did not suffice to single out a few
 
+	alone        job.Time // see Explanation.Alone
 	reservations []Reservation
 	decisive     []job.Reason // the first reason with one of these codes leads; nil keeps the cycle's order
 }
@@ -62,6 +63,7 @@ func findCause(c *Cycle, demands []*demand, suspects []Blocker) cause {
 	if q.alone < q.start {
 		found = q.blameJobs(suspects)
 	}
+	found.alone = knownOrZero(q.alone)
 	found.reservations = q.blameReservations()
 	blamesJobs := len(found.blockers)+found.unnamed > 0
 	if len(found.reservations) > 0 && (!blamesJobs || q.startsAfter(found.reservations) || isReserved(c.Reasons[0])) {

@@ -93,6 +93,7 @@ type Explanation struct {
 	Ahead   int                 // number of jobs ahead of it in the queue
 	Reasons []job.PendingReason // the decisive one first
 	Planned job.Time
+	Alone   job.Time      // its start if there were no other jobs
 	Nodes   []job.NodeID  // planned nodes
 	Likely  job.WaitRange // left empty for a caller that has the job history; see package predict
 
@@ -145,6 +146,7 @@ func Explain(c *Cycle) *Explanation {
 		}
 		found := findCause(c, demands, withHolders(blockers, limit.holders))
 		x.Reasons = found.lead(c, x.Reasons)
+		x.Alone = found.alone
 		x.Reservations = found.reservations
 		x.AwaitsReservations = slices.Contains(found.decisive, job.ReasonReservation)
 		x.Blockers, x.MoreBlockers = summarizeBlockers(found.blockers)

@@ -2,6 +2,7 @@ package dataparser
 
 import (
 	"cmp"
+	"strings"
 
 	"muster/api"
 	"muster/api/slurm"

@@ -13,6 +13,7 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
+	"muster/api/pb"
 	"muster/api/slurm/format"
 	"muster/conf/settings"
 	"muster/ctld/readmodel"
@@ -42,6 +43,10 @@ type fakeCore struct {
 func (c *fakeCore) Snapshot() *state.Snapshot      { return c.m.Snapshot() }
 func (c *fakeCore) Now() job.Time                  { return c.now }
 func (c *fakeCore) Usage(job.ID) (job.Usage, bool) { return job.Usage{}, false }
+func (*fakeCore) SendCommand(_ context.Context, node string, _ *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	return nil, api.Errorf(api.ErrState, "node %s is not connected", node)
+}
+
 func (c *fakeCore) Live(string) (api.NodeLive, bool) {
 	return api.NodeLive{Load: 62}, true
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/ctld/handler/admit"
 	"muster/ctld/service"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
@@ -39,6 +41,10 @@ func (c *jobPageCore) Explain(context.Context, job.ID) (*explain.Explanation, bo
 }
 
 func (c *jobPageCore) SendCommand(_ context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	if cmd.GetActivity() != nil {
+		activity := &api.NodeActivity{Activity: api.ActivityRunning, Usage: api.RecentUsage{Seconds: 60, CPUHundredths: 150}}
+		return &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Activity{Activity: wire.Encode(nil, activity)}}, nil
+	}
 	request := cmd.GetReadOutput()
 	if request == nil {
 		history := &pb.UsageHistory{Points: []*pb.UsagePoint{{Cpus: 1}}}
@@ -80,6 +86,25 @@ func TestJobPage_HiddenJobLooksMissing(t *testing.T) {
 	}
 	if hidden, missing := callAll(1001, id), callAll(1001, "999"); missing[0] == nil || !reflect.DeepEqual(hidden, missing) {
 		t.Errorf("a hidden job gives %v, and a missing job %v", hidden, missing)
+	}
+}
+
+func TestJobWhy_HidesPrivateUsageAndNeedsTheLeader(t *testing.T) {
+	c := newJobPageCore(t, "usage")
+	q := &v1.JobPageQuery{ID: c.RunJob(t, "n1").String()}
+	for uid, seesUsage := range map[uint32]bool{0: true, 1000: true, 1001: false} {
+		got, err := newJobExplainer().explain(t.Context(), c, jobPageRequest(uid), q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(got.Text, "1.5 of 1 CPU busy") != seesUsage {
+			t.Errorf("uid %d sees:\n%s", uid, got.Text)
+		}
+	}
+	r := jobPageRequest(1000)
+	r.OnFollower = true
+	if _, err := newJobExplainer().explain(t.Context(), c, r, q); !errors.Is(err, service.ErrNeedsLeader) {
+		t.Errorf("on a follower: got %v", err)
 	}
 }
 

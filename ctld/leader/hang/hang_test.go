@@ -1,8 +1,6 @@
 package hang
 
 import (
-	"errors"
-	"strings"
 	"testing"
 	"time"
 

@@ -133,6 +133,7 @@ func TestNode_ShowsPullProgress(t *testing.T) {
 		wait := sh.start(c.line)
 		sh.awaitOutput("cat out", c.want)
 		sh.awaitOutput("cat out", "s left")
+		sh.awaitOutput("muster why $(squeue -h -t running -o %i)", "has been pulling image ")
 		stall.Resume()
 		code := wait().Code
 		out := sh.run("cat out")

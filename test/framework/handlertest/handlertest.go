@@ -13,6 +13,7 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
+	"muster/api/pb"
 	"muster/conf"
 	"muster/conf/jobsubmit"
 	"muster/conf/settings"
@@ -65,6 +66,11 @@ func (c *Core) Ledger() service.Ledger { return emptyLedger{} }
 
 // Controllers implements service.Core.
 func (c *Core) Controllers() []service.Controller { return c.Members }
+
+// SendCommand implements service.Core. No node is connected.
+func (c *Core) SendCommand(_ context.Context, node string, _ *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	return nil, api.Errorf(api.ErrState, "node %s is not connected", node)
+}
 
 // Forecast implements service.Core.
 func (c *Core) Forecast(_ context.Context, snap *state.Snapshot, n *state.NewJob) (*sched.Forecast, error) {

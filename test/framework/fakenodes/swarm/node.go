@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
@@ -202,6 +203,12 @@ func (n *node) handleMessage(m *pb.ToNode, send func(*pb.FromNode) error) error 
 	if a := m.Command.GetUsageHistory(); a != nil {
 		result := &pb.NodeCommandResult{Id: m.Command.Id, Result: &pb.NodeCommandResult_UsageHistory{UsageHistory: n.usageHistory(a.Job)}}
 		if err := send(&pb.FromNode{CommandResult: result}); err != nil {
+			return err
+		}
+	}
+	if m.Command.GetActivity() != nil {
+		activity := &pb.NodeCommandResult_Activity{Activity: wire.Encode(nil, &api.NodeActivity{Activity: api.ActivityRunning})}
+		if err := send(&pb.FromNode{CommandResult: &pb.NodeCommandResult{Id: m.Command.Id, Result: activity}}); err != nil {
 			return err
 		}
 	}
