@@ -108,10 +108,11 @@ func (p *printer) describeActivity(r *api.WhyReply) Summary {
 	case api.ActivityCompleting, api.ActivityControllerEpilog:
 		return summary("completing", "Completing", "has stopped running, and is completing", askAdministrator)
 	}
+	doing := fmt.Sprintf("has been running on %s %s", a.Nodes, since)
 	if len(a.Steps) > 0 {
-		return summary("running", "Running", fmt.Sprintf("is running step %s, and has had %s %s", slurm.StepName(a.Steps[0].ID), a.Nodes, since))
+		doing += ", and is now in step " + slurm.StepName(a.Steps[0].ID)
 	}
-	return summary("running", "Running", fmt.Sprintf("has been running on %s %s", a.Nodes, since))
+	return summary("running", "Running", doing+"; its state is RUNNING")
 }
 
 // printCleanup says what a job that has ended still waits for. a may be nil.

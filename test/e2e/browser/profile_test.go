@@ -3,6 +3,7 @@
 package browser
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -21,17 +22,23 @@ func TestJob_BottleneckAndCurvesAfterItsEnd(t *testing.T) {
 	if text := muster("why", healthy); strings.Contains(text, "What to do") || !strings.Contains(text, "GPU utilization was") {
 		t.Errorf("a healthy job is explained as:\n%s", text)
 	}
-	t.Log(muster("why", wasteful), muster("why", healthy))
 
 	muster("dev", "stop", "--dir", s.Dir, "noded/n1")
 	muster("dev", "start", "--dir", s.Dir)
 	poll.UntilWithin(t, 3*time.Minute, "the end of the jobs", func() bool { return s.MustRun(s.dir, "squeue", "-h") == "" })
 
+	file := "slurm-" + wasteful + ".profile-n1.csv"
+	if got := s.RunAs(t, s.admin, s.dir, "srun", "sh", "-c", "stat -c %U "+file+"; [ $(wc -l <"+file+") -gt 25 ] && echo complete"); got != s.admin+"\ncomplete" {
+		t.Errorf("the owner and length of %s: got %q", file, got)
+	}
+
 	p := s.signIn(t, s.admin, wasteful)
 	for _, title := range []string{"Mean GPU utilization", "Busy CPUs", "I/O per node", "Network of each node"} {
 		p.waitForText(title)
 	}
-	p.check(p.Screenshot("/tmp/w/run53/profile.png"))
+	if *screenshotDir != "" {
+		p.check(p.Screenshot(filepath.Join(*screenshotDir, "job-profile.png")))
+	}
 	p.visit("/jobs/" + healthy)
 	p.waitForText("Mean GPU utilization")
 	if strings.Contains(p.text(), "Busy CPUs") {
