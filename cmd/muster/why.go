@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	v1 "muster/api/v1"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
@@ -17,9 +18,12 @@ import (
 func whyCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "why",
-		Usage:     "explain why a job is pending, when it should start, and what would start it sooner",
-		UsageText: "muster why [--stacks] JOB",
-		Description: "Lists what the job lacks, the running and pending jobs that it is waiting for, and changes to its\n" +
+		Usage:     "explain why a job waits, is slow, or has failed",
+		UsageText: "muster why [options] JOB",
+		Description: "Gives the cause in one sentence, the evidence, and what to do, for a job in any state and of any age.\n\n" +
+			"For a job that has failed, it names the first task or rank to fail, with its node and, for the job's\n" +
+			"owner, its error message. A cause that Muster does not recognize is called unknown.\n\n" +
+			"For a pending job, it lists what the job lacks, the jobs that it is waiting for, and changes to its\n" +
 			"request that would help. The planned start assumes that all jobs use their full time limits, so it\n" +
 			"is the latest; the likely start is a range predicted from past run times. For a job that is recovering\n" +
 			"from a node failure, it shows the failed nodes and what the job is waiting for.\n\n" +
@@ -28,6 +32,7 @@ func whyCommand() *cli.Command {
 			"Where accounts have guarantees, it says whether a pending or running job is covered or borrowing,\n" +
 			"and why the jobs in its way are not reclaimed.",
 		Flags: []cli.Flag{
+			cmdline.JSONFlag(),
 			&cli.BoolFlag{Name: "stacks", Usage: "also show the processes of a running job and their stacks (owner and operators; once in 30 seconds)"},
 		},
 		Action: explainJob,
@@ -38,19 +43,21 @@ func explainJob(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 1, 1, "a job ID"); err != nil {
 		return err
 	}
+	if c.Bool("json") {
+		return printExplanationJSON(c)
+	}
 	refs, err := slurm.ParseJobRefs(c.Args().First())
 	if err != nil {
 		return err
 	}
-	request := &api.WhyRequest{Job: refs[0]}
 	var reply api.WhyReply
-	if err := invoke(api.MethodWhy, request, &reply); err != nil {
+	if err := invoke(api.MethodWhy, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
 		return err
 	}
 	if _, err = io.WriteString(c.App.Writer, why.Format(&reply)); err != nil || !c.Bool("stacks") {
 		return err
 	}
-	lines, err := collectStacks(request)
+	lines, err := collectStacks(c)
 	if err != nil {
 		return err
 	}
@@ -60,15 +67,42 @@ func explainJob(c *cli.Context) error {
 
 // collectStacks returns the lines of the report on a running job's processes. The job controls parts of them, so
 // they are made printable.
-func collectStacks(request *api.WhyRequest) (lines []string, err error) {
+func collectStacks(c *cli.Context) (lines []string, err error) {
+	refs, err := slurm.ParseJobRefs(c.Args().First())
+	if err != nil {
+		return nil, err
+	}
 	var reply api.StacksReply
-	if err := invoke(api.MethodStacks, request, &reply); err != nil {
+	if err := invoke(api.MethodStacks, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
 		return nil, err
 	}
 	for line := range strings.Lines(string(reply.Text)) {
 		lines = append(lines, english.Printable(strings.TrimSuffix(line, "\n")))
 	}
 	return lines, nil
+}
+
+// printExplanationJSON prints the document of the REST API.
+func printExplanationJSON(c *cli.Context) error {
+	client, err := api.Connect()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	document, err := readView(client, v1.MethodJobWhy, &v1.JobPageQuery{ID: c.Args().First()})
+	if err != nil {
+		return err
+	}
+	output := struct {
+		*v1.JobWhy
+		Stacks []string `json:"stacks,omitempty"`
+	}{JobWhy: document}
+	if c.Bool("stacks") {
+		if output.Stacks, err = collectStacks(c); err != nil {
+			return err
+		}
+	}
+	return cmdline.PrintJSON(c, output)
 }
 
 // linePrinter prints formatted lines and remembers the first write error, after which it prints

@@ -38,6 +38,7 @@ type monitoredAttempt struct {
 	pid     int // of the batch script; 0 if it runs elsewhere
 
 	exitedReadKB, exitedWrittenKB uint64 // I/O of the tasks that have exited
+	isProfiled                    bool   // its I/O is read with every sample
 }
 
 // MonitorUsage samples the resource usage of running jobs, and looks for processes that survive SIGKILL,
@@ -67,7 +68,7 @@ func (s *Set) MonitorUsage(ctx context.Context) {
 			s.checkKilledSteps()
 			for _, a := range s.runners {
 				if a.phase.IsActive() && a.tracker != nil {
-					list = append(list, monitoredAttempt{a, a.tracker, a.pid, a.usage.exitedTasks.ReadKb, a.usage.exitedTasks.WrittenKb})
+					list = append(list, monitoredAttempt{a, a.tracker, a.pid, a.usage.exitedTasks.ReadKb, a.usage.exitedTasks.WrittenKb, a.launch.Profile != nil})
 				}
 			}
 		})
@@ -83,21 +84,19 @@ func (s *Set) MonitorUsage(ctx context.Context) {
 		}
 		for _, m := range list {
 			s.cfg.Loop.Guard("usage sample", func() {
-				if checksLoad {
-					m.sampleLoad(ctx)
-				}
-				m.checkUsage(ctx, sample)
+				hasSampled := checksLoad && m.sampleLoad(ctx)
+				m.checkUsage(ctx, sample || hasSampled && m.isProfiled)
 			}, "job", m.a.key.Job)
 		}
 	}
 }
 
-// sampleLoad records the attempt's CPU time and memory for muster top and the metrics, if it is due.
-func (m monitoredAttempt) sampleLoad(ctx context.Context) {
+// sampleLoad records the attempt's CPU time and memory for muster top and the metrics, and reports whether that was due.
+func (m monitoredAttempt) sampleLoad(ctx context.Context) bool {
 	cfg := &m.a.set.cfg
 	now := time.Now()
 	if !cfg.Usage.IsDue(m.a.key, now) {
-		return
+		return false
 	}
 	stats := m.tracker.Stats()
 	var ioStall, memoryStall uint64
@@ -112,6 +111,7 @@ func (m monitoredAttempt) sampleLoad(ctx context.Context) {
 			})
 		}
 	})
+	return true
 }
 
 // checkUsage enforces the memory limit of an attempt whose script runs here and, if sample is set,

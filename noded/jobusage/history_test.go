@@ -73,7 +73,7 @@ func TestProfile_SurvivesRestartAndSkipsShortJobs(t *testing.T) {
 		total.CPUHundredths += p.CPUHundredths
 		total.ReadKB += p.ReadKB
 	}
-	if total.Seconds != 230 || total.CPUHundredths != 200*230 || total.ReadKB < 100*210 || total.ReadKB > 100*240 {
+	if total.Seconds != 230 || total.CPUHundredths != 200*230 || total.ReadKB < 100*230 || total.ReadKB > 100*235 {
 		t.Errorf("the profile sums to %+v, want 230 seconds of the same usage", total)
 	}
 }

@@ -197,10 +197,26 @@ func (r *Recorder) RecordIO(attempt shepherd.Key, readKB, writtenKB uint64) {
 		return // the next rate includes it
 	}
 	if seconds := p.at.Sub(p.ioAt).Seconds(); !p.ioAt.IsZero() {
-		p.readRate = float64(p.load.ReadKB-p.ioReadKB) / seconds
-		p.writeRate = float64(p.load.WrittenKB-p.ioWrittenKB) / seconds
+		read := float64(p.load.ReadKB-p.ioReadKB) / seconds
+		written := float64(p.load.WrittenKB-p.ioWrittenKB) / seconds
+		// The samples since ioAt have assumed the previous rate.
+		p.correctIO(p.recent, read, written)
+		if h := r.histories[attempt]; h != nil {
+			p.correctIO(h.Periods, read, written)
+		}
+		p.readRate, p.writeRate = read, written
 	}
 	p.ioAt, p.ioReadKB, p.ioWrittenKB = p.at, p.load.ReadKB, p.load.WrittenKB
+}
+
+// correctIO gives the measured I/O rates to the part of the periods that lies after ioAt.
+func (p *processRecord) correctIO(periods []Sample, read, written float64) {
+	for i := len(periods) - 1; i >= 0 && periods[i].End.After(p.ioAt); i-- {
+		s := &periods[i]
+		part := min(s.End.Sub(p.ioAt).Seconds()/s.Seconds, 1)
+		s.ReadKB = max(s.ReadKB+part*(read-p.readRate), 0)
+		s.WrittenKB = max(s.WrittenKB+part*(written-p.writeRate), 0)
+	}
 }
 
 // RecordStep records the duration of a training step that a job has reported, after a call of

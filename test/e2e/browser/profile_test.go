@@ -23,6 +23,12 @@ func TestJob_BottleneckAndCurvesAfterItsEnd(t *testing.T) {
 		t.Errorf("a healthy job is explained as:\n%s", text)
 	}
 
+	p := s.signIn(t, s.admin, wasteful)
+	p.waitForText("has not used 1 of its 2 GPUs")
+	if *screenshotDir != "" {
+		p.check(p.Screenshot(filepath.Join(*screenshotDir, "job-bottleneck.png")))
+	}
+
 	muster("dev", "stop", "--dir", s.Dir, "noded/n1")
 	muster("dev", "start", "--dir", s.Dir)
 	poll.UntilWithin(t, 3*time.Minute, "the end of the jobs", func() bool { return s.MustRun(s.dir, "squeue", "-h") == "" })
@@ -32,7 +38,7 @@ func TestJob_BottleneckAndCurvesAfterItsEnd(t *testing.T) {
 		t.Errorf("the owner and length of %s: got %q", file, got)
 	}
 
-	p := s.signIn(t, s.admin, wasteful)
+	p.visit("/jobs/" + wasteful)
 	for _, title := range []string{"Mean GPU utilization", "Busy CPUs", "I/O per node", "Network of each node"} {
 		p.waitForText(title)
 	}
