@@ -102,9 +102,13 @@ func findStraggler(u *api.WhyUsage) *bottleneck {
 }
 
 func unusedGPUs(u *api.WhyUsage) *bottleneck {
+	which := fmt.Sprintf("%d of its %d GPUs", u.Load.Idle, u.GPUs)
+	if u.GPUs == 1 {
+		which = "its GPU"
+	}
 	return &bottleneck{
 		cause: "gpus_unused", title: "Unused GPUs",
-		clause:   fmt.Sprintf("it has not used %d of its %s for at least %s", u.Load.Idle, english.Count(u.GPUs, "GPU"), english.Minutes(job.GPUIdleTime/60_000)),
+		clause:   fmt.Sprintf("it has not used %s for at least %s", which, english.Minutes(job.GPUIdleTime/60_000)),
 		evidence: []string{"The unused GPUs are on " + u.IdleNodes + "; muster top --job lists them."},
 		nextSteps: []string{
 			"Check that the program uses all GPUs in CUDA_VISIBLE_DEVICES, for example with one process for each.",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"muster/api"
+	"muster/api/why"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -28,7 +29,10 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	}
 	j := unfinishedRecord(found)
 	if j == nil {
-		return v.explainEnded(r, found), nil
+		reply := v.explainEnded(r, found)
+		reply.Activity = v.activityInState(why.Decisive(found)) // it may still be completing
+		reply.Now = core.Now()
+		return reply, nil
 	}
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
 	if j.State != job.Pending {

@@ -25,6 +25,7 @@ func (v *View) Without(r Removal) *View {
 	if r.Jobs == nil {
 		return &w
 	}
+	r.Jobs = v.withComponents(r.Jobs)
 	ended := w.removeAllocs(r.Jobs)
 	w.removePending(r.Jobs, ended)
 	isRemoved := func(j *job.Job) bool { return r.Jobs(j.ID) }
@@ -39,6 +40,19 @@ func (v *View) Without(r Removal) *View {
 		w.Limits = &accounts
 	}
 	return &w
+}
+
+// withComponents extends a selection of jobs by the running components that would end with their leaders.
+func (v *View) withComponents(isRemoved func(job.ID) bool) func(job.ID) bool {
+	follows := map[job.ID]bool{}
+	for i := range v.Nodes {
+		for k := range v.Nodes[i].Allocs {
+			if a := &v.Nodes[i].Allocs[k]; a.Leader() != a.Job && isRemoved(a.Leader()) {
+				follows[a.Job] = true
+			}
+		}
+	}
+	return func(id job.ID) bool { return isRemoved(id) || follows[id] }
 }
 
 // removeAllocs replaces v.Nodes, and returns the removed jobs that counted toward limits.

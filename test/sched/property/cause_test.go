@@ -26,6 +26,8 @@ func (tc *testCluster) cancelAndRelease(id job.ID) {
 	request := &api.CancelRequest{Jobs: []string{id.String()}}
 	if j := tc.Snapshot().Job(id); j.IsArrayMeta() {
 		request.States = []job.State{job.Pending}
+	} else if j.State == job.Pending && j.Het.Leader != 0 {
+		request.Jobs[0] = j.Het.Leader.String()
 	} else if j.Array.JobID != 0 {
 		request.Jobs[0] = fmt.Sprint(j.Array.JobID, "_", j.Array.Task)
 	}
