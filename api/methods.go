@@ -25,6 +25,9 @@ var (
 	// MethodScript returns a job's script or environment.
 	MethodScript = Method[*ScriptRequest, *ScriptReply]{
 		Name: "job.script", ReadOnly: true, Read: ReadLinearizable, OwnerOnly: true, AllowsTokens: true}
+	// MethodOriginal returns what is needed to submit a job again.
+	MethodOriginal = Method[*OriginalRequest, *Original]{
+		Name: "job.original", ReadOnly: true, Read: ReadLinearizable, OwnerOnly: true, AllowsTokens: true}
 	// MethodWhy explains a job in any state.
 	MethodWhy = Method[*WhyRequest, *WhyReply]{
 		Name: "job.why", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
@@ -214,6 +217,9 @@ var (
 	// MethodLiveMetrics returns the values that only the leader has, for the metrics of a follower.
 	MethodLiveMetrics = Method[*Empty, *LiveMetrics]{
 		Name: "metrics.live", ReadOnly: true, Read: ReadLive, ControllersOnly: true}
+	// MethodLocalLoadHistory returns the called controller's samples for the chart of the overview.
+	MethodLocalLoadHistory = Method[*Empty, *LoadHistoryReply]{
+		Name: "load.history.of", ReadOnly: true, Read: ReadLocal, ControllersOnly: true}
 	// MethodLogLevel sets the log level of the controllers or of nodes.
 	MethodLogLevel = Method[*LogLevelRequest, *ChangeReply]{
 		Name: "log.level", LeaderOnly: true, ClusterWide: true, AllowsTokens: true}
@@ -253,7 +259,7 @@ var (
 // methods lists the declarations above.
 var methods = []AnyMethod{
 	MethodSubmit, MethodCancel, MethodUpdateJob, MethodControlJob, MethodWaitJob, MethodJobs,
-	MethodScript, MethodWhy, MethodTransfers, MethodStacks, MethodPinImage, MethodCrontab, MethodSetCrontab,
+	MethodScript, MethodOriginal, MethodWhy, MethodTransfers, MethodStacks, MethodPinImage, MethodCrontab, MethodSetCrontab,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
 	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,
@@ -264,6 +270,6 @@ var methods = []AnyMethod{
 	MethodAudit, MethodEvents, MethodImport,
 	MethodPing, MethodConfig, MethodConfigure, MethodConfigHistory, MethodControllers, MethodBackup,
 	MethodStats, MethodResetStats, MethodLiveMetrics, MethodLogLevel, MethodLocalLogLevel, MethodLogs,
-	MethodLocalLogs,
+	MethodLocalLogs, MethodLocalLoadHistory,
 	MethodTokens, MethodJoin, MethodRevoke, MethodUserToken, MethodWebLink, MethodWebSession,
 }

@@ -801,6 +801,7 @@ func (j *JobLoad) Code(coder *wire.Coder) {
 	coder.Uint64(7, &j.ReadKB)
 	coder.Uint64(8, &j.WrittenKB)
 	wire.Struct(coder, 130, &j.Pace)
+	wire.Pointer(coder, 175, &j.GPUUsage)
 }
 
 // Code implements wire.Message.
@@ -960,6 +961,11 @@ func (l *LiveMetrics) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &l.Stats)
 	wire.Struct(coder, 2, &l.GPUs)
 	wire.Slice(coder, 3, &l.Nodes)
+}
+
+// Code implements wire.Message.
+func (l *LoadHistoryReply) Code(coder *wire.Coder) {
+	coder.Bytes(1, &l.Samples)
 }
 
 // Code implements wire.Message.
@@ -1158,6 +1164,26 @@ func (n *NodeWaits) Code(coder *wire.Coder) {
 	coder.String(2, &n.Absent)
 	wire.Uint(coder, 4, &n.Lease)
 	coder.Bool(5, &n.InPlace)
+}
+
+// Code implements wire.Message.
+func (o *Original) Code(coder *wire.Coder) {
+	coder.String(1, &o.Job)
+	wire.Pointer(coder, 2, &o.Request)
+	coder.Bool(3, &o.IsOwn)
+	coder.Bool(4, &o.WasUpdated)
+	coder.Bytes(5, &o.Script)
+	coder.Bytes(6, &o.Environment)
+	coder.Bool(7, &o.LacksEnvironment)
+	wire.Struct(coder, 8, &o.Array)
+	wire.Pointer(coder, 9, &o.Failed)
+	wire.Uint(coder, 10, &o.Unfinished)
+}
+
+// Code implements wire.Message.
+func (o *OriginalRequest) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &o.Job)
+	coder.Bool(2, &o.ForRerun)
 }
 
 // Code implements wire.Message.
@@ -1812,6 +1838,7 @@ func (s *SubmitJob) Code(coder *wire.Coder) {
 	coder.Bool(5, &s.HasPriority)
 	wire.Uint(coder, 6, &s.Priority)
 	wire.Uint(coder, 7, &s.Requeue)
+	wire.Pointer(coder, 170, &s.Bounds)
 }
 
 // Code implements wire.Message.
@@ -2115,6 +2142,13 @@ func (u *UsageFilter) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (u *UsageGPUs) Code(coder *wire.Coder) {
+	coder.Uint64(1, &u.Measured)
+	coder.Uint64(2, &u.Used)
+	coder.Uint64(3, &u.Idle)
+}
+
+// Code implements wire.Message.
 func (u *UsagePartition) Code(coder *wire.Coder) {
 	coder.String(1, &u.Account)
 	coder.String(2, &u.User)
@@ -2134,6 +2168,8 @@ func (u *UsageQuery) Code(coder *wire.Coder) {
 	coder.Bool(3, &u.Sizes)
 	coder.Bool(4, &u.Reserved)
 	wire.Struct(coder, 5, &u.Filter)
+	coder.Bool(175, &u.RunningGPUs)
+	coder.Bool(176, &u.OmitEvents)
 }
 
 // Code implements wire.Message.
@@ -2151,6 +2187,8 @@ func (u *UsageReply) Code(coder *wire.Coder) {
 	coder.String(11, &u.Currency)
 	wire.Slice(coder, 12, &u.Sizes)
 	wire.Slice(coder, 13, &u.Partitioned)
+	coder.Bool(175, &u.IsPartial)
+	wire.Uint(coder, 176, &u.SilentJobs)
 }
 
 // Code implements wire.Message.
@@ -2163,6 +2201,7 @@ func (u *UsageRow) Code(coder *wire.Coder) {
 	coder.String(6, &u.Reservation)
 	wire.Slice(coder, 7, &u.Allocated)
 	wire.Struct(coder, 8, &u.Totals)
+	wire.Struct(coder, 175, &u.GPUs)
 }
 
 // Code implements wire.Message.
@@ -2179,10 +2218,6 @@ func (u *UsageTotals) Code(coder *wire.Coder) {
 	coder.Uint64(10, &u.ForResources)
 	coder.Uint64(11, &u.ForUnavailable)
 	coder.Uint64(12, &u.ForLimits)
-	coder.Uint64(61, &u.GPUHeld)
-	coder.Uint64(62, &u.GPUMeasured)
-	coder.Uint64(63, &u.GPUUsed)
-	coder.Uint64(64, &u.GPUIdle)
 }
 
 // Code implements wire.Message.

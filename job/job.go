@@ -95,8 +95,24 @@ type Job struct {
 	Incidents *IncidentLog `wire:"140"`
 
 	ImagePins []ImagePin `wire:"150"` // in the order of first use
+	// FormerName is nil unless the job was renamed after a start.
+	FormerName *FormerName `wire:"170"`
 	// Postmortem is nil unless something has failed in the current attempt.
 	Postmortem *Postmortem `wire:"185"`
+}
+
+// FormerName is the name with which an attempt was launched, before the job was renamed.
+type FormerName struct {
+	Attempt uint32 `wire:"1"`
+	Name    string `wire:"2"`
+}
+
+// NameAtLaunch returns the value of %x in the names of the attempt's output files.
+func (j *Job) NameAtLaunch() string {
+	if j.FormerName != nil && j.FormerName.Attempt == j.Attempt {
+		return j.FormerName.Name
+	}
+	return j.Request.Name
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -133,6 +149,9 @@ type ArrayBounds struct {
 	Min   uint32 `wire:"2"`
 	Max   uint32 `wire:"3"`
 	Step  uint32 `wire:"4"`
+	// Submitted is the number of tasks of an array that repeats a part of another, whose bounds it has.
+	// It is 0 for other arrays.
+	Submitted uint32 `wire:"170"`
 }
 
 // Het describes a job's membership in a heterogeneous job.
@@ -489,6 +508,9 @@ type Step struct {
 	QueueKey uint64 `wire:"86"`
 	// AutoResume is set if srun launches the step again after a node failure.
 	AutoResume bool `wire:"120"`
+	// TaskNodes holds the index in Nodes of each task's node. It is set only if the step has several nodes
+	// and each task has an output file of its own.
+	TaskNodes []uint32 `wire:"170"`
 	// CancelledByUser is the name that CancelledBy had.
 	CancelledByUser string `wire:"185"`
 }
@@ -525,6 +547,17 @@ func (j *Job) Tasks() *taskset.Set {
 	}
 	return taskset.Of(int(j.Array.Task))
 }
+
+// TaskCount returns the number of array tasks that the record stands for, or 1 for another job.
+func (j *Job) TaskCount() int {
+	if j.IsArrayMeta() {
+		return j.Array.Pending.Len()
+	}
+	return 1
+}
+
+// HasFailed reports whether the job has ended in a failure and will not be requeued.
+func (j *Job) HasFailed() bool { return j.State.IsFailure() && !j.IsRequeuing() }
 
 // IsUnlistedTask reports whether the record holds array tasks that a user cancelled before they
 // started, while the rest of the array stayed pending. Slurm keeps no job record for such tasks,

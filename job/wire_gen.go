@@ -69,6 +69,7 @@ func (a *ArrayBounds) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &a.Min)
 	wire.Uint(coder, 3, &a.Max)
 	wire.Uint(coder, 4, &a.Step)
+	wire.Uint(coder, 170, &a.Submitted)
 }
 
 // Code implements wire.Message.
@@ -267,6 +268,12 @@ func (f *Finding) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (f *FormerName) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &f.Attempt)
+	coder.String(2, &f.Name)
+}
+
+// Code implements wire.Message.
 func (g *GPUDefaults) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &g.CPUs)
 	coder.Uint64(2, &g.MemoryMB)
@@ -282,6 +289,8 @@ func (g *GPUUsage) Code(coder *wire.Coder) {
 	wire.Uint(coder, 6, &g.PeakUtilization)
 	wire.Uint(coder, 7, &g.PeakMemoryMB)
 	wire.Uint(coder, 8, &g.MemoryMB)
+	wire.Uint(coder, 175, &g.StillIdleGPUs)
+	coder.Uint64(176, &g.StillIdleMS)
 }
 
 // Code implements wire.Message.
@@ -374,6 +383,14 @@ func (i *Interruption) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (i *Invocation) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &i.Options)
+	wire.Texts(coder, 2, &i.Variables)
+	coder.Bool(3, &i.Independent)
+	coder.Bool(4, &i.IgnoreDirectives)
+}
+
+// Code implements wire.Message.
 func (j *Job) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &j.ID)
 	wire.Struct(coder, 2, &j.Array)
@@ -420,6 +437,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 140, &j.Incidents)
 	wire.Slice(coder, 150, &j.ImagePins)
 	coder.Bool(151, &j.LoweredPriority)
+	wire.Pointer(coder, 170, &j.FormerName)
 	wire.Pointer(coder, 185, &j.Postmortem)
 	wire.Uint(coder, 210, &j.BootFailures)
 }
@@ -621,6 +639,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Uint(coder, 90, &r.X11)
 	wire.Struct(coder, 110, &r.Recovery)
 	wire.Pointer(coder, 150, &r.Container)
+	wire.Pointer(coder, 170, &r.Invocation)
 	wire.Uint(coder, 180, &r.Profile)
 }
 
@@ -770,6 +789,7 @@ func (s *Step) Code(coder *wire.Coder) {
 	coder.Uint64(86, &s.QueueKey)
 	coder.Bool(120, &s.AutoResume)
 	coder.String(152, &s.Container)
+	wire.Ints(coder, 170, &s.TaskNodes)
 	coder.String(185, &s.CancelledByUser)
 }
 

@@ -96,8 +96,8 @@ type Config struct {
 	HostRoot  string
 	Addresses []string
 	Port      uint32
-	Version   string // version shown by scontrol show node; "" uses api.SlurmVersion
-	MaxPIDs   uint64 // process limit per job; 0 uses launch.DefaultMaxPIDs
+
+	MaxPIDs uint64 // process limit per job; 0 uses launch.DefaultMaxPIDs
 	// Steps accepts step connections from agents. If it is nil, no steps are served.
 	Steps net.Listener
 	// DialNode connects to another node of a step and returns a function that releases the
@@ -119,7 +119,7 @@ type Config struct {
 	Panics *panics.Guard
 	// Level, if set, is the level of Log, which the leader can change (scontrol setdebug).
 	Level *slog.LevelVar
-	// LogBuffer, if set, holds the recent output of Log for `muster logs`.
+	// LogBuffer, if set, holds the recent output of Log for `muster logs --daemons`.
 	LogBuffer *logbuf.Log
 }
 

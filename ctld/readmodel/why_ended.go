@@ -1,6 +1,7 @@
 package readmodel
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -111,8 +112,17 @@ func ExplainToOwner(ctx context.Context, core service.Core, e *job.MailEvent) (s
 // explainEnded explains a job whose records, one for each task or component, have all ended.
 func (v *Jobs) explainEnded(r *service.Request, records []*job.Job) *api.WhyReply {
 	j := why.Decisive(records)
-	return &api.WhyReply{
+	isArray := j.Array.JobID != 0 && len(records) > 1
+	if isArray {
+		j = cmp.Or(why.TypicalFailure(records), j)
+	}
+	reply := &api.WhyReply{
 		Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone, Ended: explainEnd(v.snap, r, j),
 		Staging: v.staging(j), Waits: nodeWaits(v.snap, j),
 	}
+	if isArray {
+		reply.Job = j.Array.JobID.String()
+		reply.Ended = why.EndedArray(records, reply.Ended, r.Caller.UID == j.Owner.UID)
+	}
+	return reply
 }

@@ -256,6 +256,9 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		CommandLine: submit.SubmitLine(c.In.Name, c.In.Args),
 		Stdin:       c.recordedPath(q.Batch.Stdin), Stdout: c.recordedPath(q.Batch.Stdout), Stderr: c.recordedPath(q.Batch.Stderr),
 	}
+	if stepOpts.Async && r.Stdout == "" {
+		r.Stdout = c.recordedPath(asyncOutput)
+	}
 	r.Container = q.Container.Source()
 	r.Interactive = stepOpts.Interactive
 	// pyxis' tests start concurrent steps this way. A step that counts its GRES still gets its own.

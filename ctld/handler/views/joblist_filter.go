@@ -58,6 +58,9 @@ type jobRef struct {
 	isImported bool     // imported jobs have their own IDs
 	number     uint64   // of the ledger record; used if job is nil
 	job        *job.Job // may be nil
+	// tasks is set if the record stands for its array.
+	tasks         *v1.JobStateCounts
+	arrayIdleGPUs uint32 // of all the tasks that the row stands for
 }
 
 // jobRow holds the values by which a job is filtered and sorted. It is much smaller than a decoded record.
@@ -69,9 +72,15 @@ type jobRow struct {
 	partition           string   // of the allocation
 	requested           []string // the partitions of a job without an allocation
 	submit, start, end  job.Time // end is 0 until the job has finished
+	idleGPUs, heldGPUs  uint32   // of a running job; set only for arrays, or if jobFilter.needsIdle
 
 	array, hetLeader job.ID
 	task, hetOffset  uint32
+
+	// tasks is the number of array tasks that the row stands for. merged lists the further records, each with
+	// one of those tasks, that a row of the history includes.
+	tasks  int
+	merged []job.ID
 }
 
 func newJobRow(j *job.Job) jobRow {
@@ -88,6 +97,7 @@ func newJobRow(j *job.Job) jobRow {
 		task:      j.Array.Task,
 		hetLeader: j.Het.Leader,
 		hetOffset: j.Het.Offset,
+		tasks:     j.TaskCount(),
 	}
 	if row.group == pendingGroup || j.Alloc == nil {
 		row.requested = j.Request.Partitions
@@ -109,6 +119,7 @@ type jobFilter struct {
 	id         slurm.JobSpec   // ID is 0 unless the text is a job ID
 	accounts   map[string]bool // nil matches any account
 	visibility service.Visibility
+	usage      service.Visibility
 	callerUID  uint32
 	isOwnOnly  bool // only the caller's jobs can match
 }
@@ -132,6 +143,7 @@ func newJobFilter(r *service.Request, snap *state.Snapshot, search *v1.JobSearch
 		groups:     groups,
 		text:       strings.ToLower(strings.TrimSpace(search.Text)),
 		visibility: r.Visibility(snap, "jobs"),
+		usage:      r.Visibility(snap, "usage"),
 		callerUID:  r.Caller.UID,
 	}
 	seesOnlyOwn := !f.visibility.SeesAll() && len(snap.Registry().CoordinatedAccounts(r.Caller.User)) == 0
@@ -156,6 +168,14 @@ func accountsWithin(registry *accounting.Registry, top string) map[string]bool {
 	return within
 }
 
+// listedArray returns the array whose tasks have rows of their own, because the search names it or them.
+func (f *jobFilter) listedArray() job.ID {
+	if f.search.Array == 0 && f.id.Tasks != nil {
+		return f.id.ID
+	}
+	return job.ID(f.search.Array)
+}
+
 // historyUser returns the name or UID of the only user whose jobs can match, or "".
 func (f *jobFilter) historyUser() string {
 	if f.isOwnOnly {
@@ -171,14 +191,21 @@ func (f *jobFilter) matches(row *jobRow) bool {
 	switch {
 	case !f.visibility.CanSeeJobOf(row.uid, row.account),
 		f.isOwnOnly && row.uid != f.callerUID,
+		search.Array != 0 && row.array != job.ID(search.Array),
 		search.User != "" && row.user != search.User,
 		f.accounts != nil && !f.accounts[row.account],
 		search.Partition != "" && row.partition != search.Partition && !slices.Contains(row.requested, search.Partition),
+		search.Idle && row.idleGPUs == 0,
 		isFinished && row.end < job.Time(search.Since),
 		search.Until != 0 && (!isFinished || row.end >= job.Time(search.Until)):
 		return false
 	}
 	return f.text == "" || f.matchesID(row) || strings.Contains(strings.ToLower(row.name), f.text) || strings.Contains(strings.ToLower(row.user), f.text)
+}
+
+// needsIdle reports whether the search filters or sorts by idle GPUs.
+func (f *jobFilter) needsIdle() bool {
+	return f.search.Idle || strings.TrimPrefix(f.search.Sort, "-") == "idle"
 }
 
 // matchesID reports whether the search's text is the ID of the job, or of its array or heterogeneous job.

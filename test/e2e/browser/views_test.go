@@ -28,11 +28,13 @@ var busyViews = []struct{ name, path string }{
 	{"job-running", "/jobs/5"},
 	{"job-pending", "/jobs/9"},
 	{"job-failed", "/jobs/2"},
+	{"job-rerun", "/jobs/2/rerun"},
 	{"job-recovered", "/jobs/4"},
 	{"schedule", "/schedule"},
 	{"nodes", "/nodes"},
 	{"node", "/nodes/gpu03"},
 	{"teams", "/teams"},
+	{"usage", "/usage"},
 	{"incidents", "/incidents"},
 	{"incident", "/incidents/4-1"},
 }

@@ -113,7 +113,7 @@ func (emptyLedger) JobsBackward(context.Context, service.HistoryScan, func(uint6
 }
 
 func (emptyLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
-	return nil, nil
+	return &rollup.Report{}, nil
 }
 
 func (emptyLedger) Incidents(context.Context, job.Time, func(*job.Incident) bool) error {
@@ -359,4 +359,9 @@ func (c *Core) AuditLog() string {
 		}
 	}
 	return out.String()
+}
+
+// JobsDuring implements service.Ledger.
+func (emptyLedger) JobsDuring(context.Context, job.Time, job.Time, []string, func(uint64, *job.Job) bool) error {
+	return nil
 }
