@@ -20,7 +20,7 @@ type WhyReply struct {
 	// so it is the latest start unless the job is overtaken in the queue.
 	Planned     job.Time        `wire:"5"`
 	Nodes       string          `wire:"6"` // hostlist of the planned nodes
-	Blockers    []WhyBlocker    `wire:"7"` // jobs whose end it waits for, by end time
+	Blockers    []WhyBlocker    `wire:"7"` // jobs without which it would start earlier, by end time
 	Suggestions []WhySuggestion `wire:"8"` // changes that would each let the job start sooner
 	Zone        string          `wire:"9"` // the cluster's IANA time zone
 	Now         job.Time        `wire:"10"`
@@ -58,6 +58,12 @@ type WhyReply struct {
 	Waits *NodeWaits `wire:"75"`
 	// Staging is set for a job that is staging, or whose results were not saved.
 	Staging *WhyStaging `wire:"160"`
+	// Reservations lists the advance reservations without which a pending job would start earlier, unless they
+	// are private. AwaitsReservations is set if they are the decisive reason.
+	Reservations       []WhyReservation `wire:"180"`
+	AwaitsReservations bool             `wire:"181"`
+	// Activity is set for a job that holds nodes.
+	Activity *WhyActivity `wire:"182"`
 	// Ended explains a job that has ended. It is nil for any other.
 	Ended *WhySummary `wire:"185"`
 }
@@ -88,6 +94,15 @@ type WhyFailure struct {
 	Signal   uint8    `wire:"7"`
 }
 
+// WhyReservation is an occurrence of an advance reservation.
+type WhyReservation struct {
+	Name          string   `wire:"1"`
+	Start         job.Time `wire:"2"`
+	End           job.Time `wire:"3"` // 0 if it has none
+	IsMaintenance bool     `wire:"4"`
+	Recurs        bool     `wire:"5"`
+}
+
 // WhyStaging describes a job's staging.
 type WhyStaging struct {
 	Nodes    string   `wire:"1"` // hostlist of the nodes that are still copying; "" if none is
@@ -96,6 +111,7 @@ type WhyStaging struct {
 	// Unsaved describes the first of UnsavedNodes, which is a hostlist.
 	Unsaved      *job.UnsavedResults `wire:"4"`
 	UnsavedNodes string              `wire:"5"`
+	Transfers    []Transfer          `wire:"180"` // of some of Nodes
 }
 
 // Transfer is the progress of a job's staging on one node.

@@ -1,8 +1,6 @@
 package why
 
 import (
-	"fmt"
-
 	"muster/api"
 	"muster/job"
 )
@@ -19,23 +17,6 @@ func Summarize(r *api.WhyReply) Summary {
 		return summarizePending(r)
 	}
 	return summarizeRunning(r)
-}
-
-func summarizePending(r *api.WhyReply) Summary {
-	return Summary{Cause: "pending", Title: "Pending", Sentence: fmt.Sprintf("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)}
-}
-
-func summarizeRunning(r *api.WhyReply) Summary {
-	s := Summary{Cause: "running", Title: "Running", Sentence: fmt.Sprintf("Job %s is not pending; its state is %s.", r.Job, r.State)}
-	switch {
-	case r.Booting != "":
-		s.Sentence = describeBoot(r)
-	case r.Staging != nil && r.Staging.IsOut:
-		s.Sentence = fmt.Sprintf("Job %s has stopped running; its state is STAGE_OUT.", r.Job)
-	case r.Staging != nil && r.Staging.Nodes != "":
-		s.Sentence = fmt.Sprintf("Job %s has its nodes.", r.Job)
-	}
-	return s
 }
 
 // printFindings prints the sentence and the evidence of a summary. Every line of quoted output is indented, so that

@@ -22,6 +22,7 @@ func Format(r *api.WhyReply) string {
 		p.printPending(r)
 	case r.Booting == "":
 		p.printStaging(r.Job, r.Staging)
+		p.printCleanup(r.Activity)
 		p.printRunning(r)
 		p.printReasons(r.Reasons)
 		p.printNodeWaits(r.Waits)
@@ -78,6 +79,7 @@ func Notes(r *api.WhyReply) []string {
 		p.printStart(r)
 	}
 	p.printStaging(r.Job, r.Staging)
+	p.printCleanup(r.Activity)
 	p.printNodeWaits(r.Waits)
 	return p.lines()
 }
@@ -166,6 +168,8 @@ func (p *printer) describeBlocker(b *api.WhyBlocker) string {
 		return fmt.Sprintf("which holds %s %s", b.Holds, until)
 	case b.Running:
 		return fmt.Sprintf("running on %s %s", b.Nodes, until)
+	case b.Nodes == "":
+		return "which is pending and would take its place"
 	case b.Start == 0:
 		return fmt.Sprintf("ahead in the queue, for which %s will be kept free", b.Nodes)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -11,6 +12,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
+	"muster/internal/english"
 )
 
 func whyCommand() *cli.Command {
@@ -18,18 +20,21 @@ func whyCommand() *cli.Command {
 		Name:      "why",
 		Usage:     "explain why a job waits, is slow, or has failed",
 		UsageText: "muster why [options] JOB",
-		Flags:     []cli.Flag{cmdline.JSONFlag()},
 		Description: "Gives the cause in one sentence, the evidence, and what to do, for a job in any state and of any age.\n\n" +
 			"For a job that has failed, it names the first task or rank to fail, with its node and, for the job's\n" +
 			"owner, its error message. A cause that Muster does not recognize is called unknown.\n\n" +
 			"For a pending job, it lists what the job lacks, the jobs that it is waiting for, and changes to its\n" +
 			"request that would help. The planned start assumes that all jobs use their full time limits, so it\n" +
 			"is the latest; the likely start is a range predicted from past run times. For a job that is recovering\n" +
-			"from a node failure, it shows the failed nodes and what the job is waiting for. For a\n" +
-			"CONFIGURING job, it shows the nodes that are still powering up. For a job that is staging, it shows\n" +
-			"the progress, and afterwards where any unsaved results are.\n\n" +
+			"from a node failure, it shows the failed nodes and what the job is waiting for.\n\n" +
+			"For a job that has its nodes, it shows the phase, such as staging with its progress. If a running job\n" +
+			"underuses its GPUs, it names the likely bottleneck; Muster never acts on that.\n\n" +
 			"Where accounts have guarantees, it says whether a pending or running job is covered or borrowing,\n" +
 			"and why the jobs in its way are not reclaimed.",
+		Flags: []cli.Flag{
+			cmdline.JSONFlag(),
+			&cli.BoolFlag{Name: "stacks", Usage: "also show the processes of a running job and their stacks (owner and operators; once in 30 seconds)"},
+		},
 		Action: explainJob,
 	}
 }
@@ -49,18 +54,32 @@ func explainJob(c *cli.Context) error {
 	if err := invoke(api.MethodWhy, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
 		return err
 	}
-	if _, err = io.WriteString(c.App.Writer, why.Format(&reply)); err != nil || reply.Staging == nil || reply.Staging.Nodes == "" {
+	if _, err = io.WriteString(c.App.Writer, why.Format(&reply)); err != nil || !c.Bool("stacks") {
 		return err
 	}
-	var progress api.TransfersReply
-	if err := invoke(api.MethodTransfers, &api.WhyRequest{Job: refs[0]}, &progress); err != nil {
-		return fmt.Errorf("get the progress of staging: %w", err)
+	lines, err := collectStacks(c)
+	if err != nil {
+		return err
 	}
-	p := &linePrinter{out: c.App.Writer}
-	for _, t := range progress.Transfers {
-		p.printf("  %s: %s", t.Label(), t.Status)
+	_, err = fmt.Fprintf(c.App.Writer, "\n%s\n", strings.Join(lines, "\n"))
+	return err
+}
+
+// collectStacks returns the lines of the report on a running job's processes. The job controls parts of them, so
+// they are made printable.
+func collectStacks(c *cli.Context) (lines []string, err error) {
+	refs, err := slurm.ParseJobRefs(c.Args().First())
+	if err != nil {
+		return nil, err
 	}
-	return p.err
+	var reply api.StacksReply
+	if err := invoke(api.MethodStacks, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(string(reply.Text)) {
+		lines = append(lines, english.Printable(strings.TrimSuffix(line, "\n")))
+	}
+	return lines, nil
 }
 
 // printExplanationJSON prints the document of the REST API.
@@ -74,7 +93,16 @@ func printExplanationJSON(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return cmdline.PrintJSON(c, document)
+	output := struct {
+		*v1.JobWhy
+		Stacks []string `json:"stacks,omitempty"`
+	}{JobWhy: document}
+	if c.Bool("stacks") {
+		if output.Stacks, err = collectStacks(c); err != nil {
+			return err
+		}
+	}
+	return cmdline.PrintJSON(c, output)
 }
 
 // linePrinter prints formatted lines and remembers the first write error, after which it prints

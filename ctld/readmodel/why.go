@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"muster/api"
+	"muster/api/why"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -28,13 +29,19 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	}
 	j := unfinishedRecord(found)
 	if j == nil {
-		return v.explainEnded(r, found), nil
+		reply := v.explainEnded(r, found)
+		reply.Activity = v.activityInState(why.Decisive(found)) // it may still be completing
+		reply.Now = core.Now()
+		return reply, nil
 	}
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)
 		reply.Staging = v.staging(j)
+		if err := v.fillActivity(ctx, r, &reply, j); err != nil {
+			return nil, err
+		}
 		reply.Standing = v.Standing(j)
 		if reply.Standing != nil {
 			reply.Now = core.Now()
@@ -71,6 +78,12 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: w.Detail})
 	}
 	reply.Never = x.Never
+	reply.AwaitsReservations = x.AwaitsReservations
+	for _, resv := range x.Reservations {
+		if !r.HidesReservation(snap, resv.Name) {
+			reply.Reservations = append(reply.Reservations, api.WhyReservation(resv))
+		}
+	}
 	reply.Unplanned = Redact(snap, r, x.Unplanned)
 	reply.Claim = redactClaim(snap, r, x.Claim)
 	v.fillWhyOthers(&reply, x, vis)
