@@ -3198,12 +3198,13 @@ func (x *GPUReset) GetServices() []string {
 type OutputRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          []byte                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
-	Offset        int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"`  // negative to read the end of the file
-	Limit         uint32                 `protobuf:"varint,3,opt,name=limit" json:"limit,omitempty"`    // bytes
-	Uid           uint32                 `protobuf:"varint,4,opt,name=uid" json:"uid,omitempty"`        // never 0
-	Gid           uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`        // the node adds the user's other groups
-	Search        []byte                 `protobuf:"bytes,170,opt,name=search" json:"search,omitempty"` // if set, the lines from offset on that contain this text are returned instead of data
-	Stat          [][]byte               `protobuf:"bytes,171,rep,name=stat" json:"stat,omitempty"`     // if set, these files are described instead of reading path
+	Offset        int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"`                               // negative to read the end of the file
+	Limit         uint32                 `protobuf:"varint,3,opt,name=limit" json:"limit,omitempty"`                                 // bytes
+	Uid           uint32                 `protobuf:"varint,4,opt,name=uid" json:"uid,omitempty"`                                     // 0 only with is_roots_own
+	Gid           uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`                                     // the node adds the user's other groups
+	Search        []byte                 `protobuf:"bytes,170,opt,name=search" json:"search,omitempty"`                              // if set, the lines from offset on that contain this text are returned instead of data
+	Stat          [][]byte               `protobuf:"bytes,171,rep,name=stat" json:"stat,omitempty"`                                  // if set, these files are described instead of reading path
+	IsRootsOwn    bool                   `protobuf:"varint,185,opt,name=is_roots_own,json=isRootsOwn" json:"is_roots_own,omitempty"` // root asks for the output of a job of its own
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3285,6 +3286,13 @@ func (x *OutputRequest) GetStat() [][]byte {
 		return x.Stat
 	}
 	return nil
+}
+
+func (x *OutputRequest) GetIsRootsOwn() bool {
+	if x != nil {
+		return x.IsRootsOwn
+	}
+	return false
 }
 
 // OutputChunk is a part of a job's output file.
@@ -7453,7 +7461,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x02 \x01(\x03R\ttimeoutMs\x12\x1a\n" +
-	"\bservices\x18\x03 \x03(\tR\bservices\"\xa3\x01\n" +
+	"\bservices\x18\x03 \x03(\tR\bservices\"\xc6\x01\n" +
 	"\rOutputRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
@@ -7461,7 +7469,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x17\n" +
 	"\x06search\x18\xaa\x01 \x01(\fR\x06search\x12\x13\n" +
-	"\x04stat\x18\xab\x01 \x03(\fR\x04stat\"\xc6\x02\n" +
+	"\x04stat\x18\xab\x01 \x03(\fR\x04stat\x12!\n" +
+	"\fis_roots_own\x18\xb9\x01 \x01(\bR\n" +
+	"isRootsOwn\"\xc6\x02\n" +
 	"\vOutputChunk\x122\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1a.muster.OutputChunk.StatusR\x06status\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +

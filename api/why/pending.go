@@ -8,6 +8,9 @@ import (
 	"muster/job"
 )
 
+// HeldAfterFailure is the title for a job that is held because it could not be launched.
+const HeldAfterFailure = "Held because its launch or staging failed"
+
 // summarizePending names the decisive reason of a pending job. The reasons, blockers and planned start are further
 // evidence, which each display presents in its own way.
 func summarizePending(r *api.WhyReply) Summary {
@@ -59,7 +62,9 @@ func (p *printer) pendingCause(r *api.WhyReply) (s Summary, because string) {
 		return s, " because its time limit overlaps " + p.describeReservation(first)
 	case reason == job.ReasonNone:
 		return summary("starting", "About to start", wait), detail
-	case reason == job.ReasonJobHeldUser, reason == job.ReasonJobLaunchFailure:
+	case reason == job.ReasonJobLaunchFailure:
+		return summary("launch_failed", HeldAfterFailure, "Correct what the message names, and release it with scontrol release "+r.Job+"."), detail
+	case reason == job.ReasonJobHeldUser:
 		return summary("held", "Held", "Release it with scontrol release "+r.Job+"."), detail
 	case reason == job.ReasonJobHeldAdmin:
 		return summary("held", "Held by an administrator", "Ask an administrator to release it."), detail

@@ -57,6 +57,9 @@ func (v *Jobs) Record(j *job.Job) *api.JobRecord {
 
 // Reason returns the Reason of j's record without building the record.
 func (v *Jobs) Reason(j *job.Job) job.Reason {
+	if j.State == job.Pending && j.Reason == job.ReasonJobLaunchFailure && j.Hold == job.HeldByUser {
+		return j.Reason // squeue follows Slurm in calling this a hold by the user
+	}
 	var r api.JobRecord
 	v.fillReason(&r, j)
 	return r.Reason

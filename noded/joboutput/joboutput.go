@@ -51,8 +51,8 @@ func NewReader(program string, names *nss.Resolver) *Reader {
 
 // Read reads a part of a file. It returns within a few seconds, even if the helper is stuck.
 func (r *Reader) Read(ctx context.Context, request *pb.OutputRequest) (*pb.OutputChunk, error) {
-	if request.Uid == 0 {
-		return nil, errors.New("job output is never read as root")
+	if request.Uid == 0 && !request.IsRootsOwn {
+		return nil, errors.New("only the output of root's own jobs is read as root")
 	}
 	if self := os.Geteuid(); self != 0 && self != int(request.Uid) {
 		return &pb.OutputChunk{Status: pb.OutputChunk_STATUS_DENIED}, nil // the helper could not switch users

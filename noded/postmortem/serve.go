@@ -4,13 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"muster/job"
 	"muster/job/failure"
+	"muster/noded/joboutput/fileread"
 )
 
 // Command is the muster-container subcommand that runs Serve.
@@ -57,20 +56,14 @@ func Serve(in io.Reader, out io.Writer) error {
 }
 
 func readFile(file *File, endedAt time.Time) (failure.Stream, error) {
-	path := string(file.Path)
-	// Merely opening a FIFO or a device has effects, such as unblocking a writer.
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return failure.Stream{}, err
+	f, info, err := fileread.Open(string(file.Path))
+	if errors.Is(err, fileread.ErrNotRegular) {
+		return failure.Stream{}, nil
 	}
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
 	if err != nil {
 		return failure.Stream{}, err
 	}
 	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return failure.Stream{}, err
-	}
 	from := file.From
 	if from > info.Size() { // it has been truncated
 		from = 0

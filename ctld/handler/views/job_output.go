@@ -24,9 +24,6 @@ import (
 // maxOutputNodes bounds the nodes that one request tries to read a file on.
 const maxOutputNodes = 3
 
-// nobodyID is the UID and GID of the user "nobody".
-const nobodyID = 65534
-
 // outputPath returns the path of an output file as the job's node computes it.
 func outputPath(record *api.JobRecord, path func(*api.JobRecord, bool) string, expand bool) string {
 	onNode := *record
@@ -34,17 +31,13 @@ func outputPath(record *api.JobRecord, path func(*api.JobRecord, bool) string, e
 	return path(&onNode, expand)
 }
 
-// outputIdentity returns a request with the identity that a caller reads a job's output with. The job's
-// owner chooses the path, so it is never opened as root: root gets the rights of the owner, or of nobody
-// for its own jobs.
+// outputIdentity returns a request with the identity that a caller reads a job's output with. The job's owner chooses
+// the path, so root gets only the owner's rights.
 func outputIdentity(caller *api.Caller, owner *job.Owner) *pb.OutputRequest {
-	switch {
-	case caller.UID != 0:
+	if caller.UID != 0 {
 		return &pb.OutputRequest{Uid: caller.UID, Gid: caller.GID}
-	case owner.UID != 0:
-		return &pb.OutputRequest{Uid: owner.UID, Gid: owner.GID}
 	}
-	return &pb.OutputRequest{Uid: nobodyID, Gid: nobodyID}
+	return &pb.OutputRequest{Uid: owner.UID, Gid: owner.GID, IsRootsOwn: owner.UID == 0}
 }
 
 // checkedBytes is the number of bytes before an offset that JobOutput.Check covers.
@@ -130,6 +123,7 @@ func (o *jobOutputs) send(ctx context.Context, file outputFile, request *pb.Outp
 	identity := outputIdentity(&o.request.Caller, o.latest().Owner)
 	request.Uid = identity.Uid
 	request.Gid = identity.Gid
+	request.IsRootsOwn = identity.IsRootsOwn
 	request.Path = []byte(file.path)
 	chunk, err := readOnAnyNode(ctx, o.core, o.snap, file.record, file.node, request)
 	if err != nil {

@@ -136,7 +136,7 @@ func TestJobOutput_Identity(t *testing.T) {
 		{name: "other user", owner: 1000, caller: 1001},
 		{name: "operator", owner: 1000, caller: 1001, bobIsOperator: true, want: []string{"n1 1001 /tmp/slurm-1.out"}},
 		{name: "root", owner: 1000, caller: 0, want: []string{"n1 1000 /tmp/slurm-1.out"}},
-		{name: "job of root", owner: 0, caller: 0, want: []string{"n1 65534 /tmp/slurm-1.out"}},
+		{name: "job of root", owner: 0, caller: 0, want: []string{"n1 0 /tmp/slurm-1.out"}},
 		{name: "node is down", owner: 1000, caller: 1000, downNode: "n1", want: []string{"n2 1000 /tmp/slurm-1.out"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {

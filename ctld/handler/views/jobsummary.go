@@ -68,10 +68,14 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 	switch {
 	case j.HasOutcome():
 		summary.Cause, summary.ReasonText = why.CauseOf(j)
-	case j.State == job.Pending && j.Reason == job.ReasonJobLaunchFailure: // squeue calls it a hold by the user
-		summary.ReasonText = "Held after a failed launch: " + english.Truncate(cmp.Or(j.Result.SystemComment, j.FaultSummary()), 200)
-	case j.State == job.Pending && j.Flags&job.SpecialExit != 0:
+	case j.State != job.Pending:
+	case s.records.Reason(j) == job.ReasonJobLaunchFailure:
+		summary.Reason = job.ReasonJobLaunchFailure.String()
+		summary.ReasonText = why.HeldAfterFailure + ": " + english.Truncate(cmp.Or(j.Result.SystemComment, j.FaultSummary()), 200)
+	case j.Flags&job.SpecialExit != 0:
 		summary.ReasonText = "Held after a special exit"
+	case record.Reason == job.ReasonReqNodeNotAvail && record.Detail != "": // such as "Reserved for maintenance"
+		summary.ReasonText += ": " + english.Truncate(strings.TrimPrefix(record.Detail, record.Reason.String()+", "), 200)
 	}
 	if limit := record.Times.Limit; limit != job.Unlimited {
 		summary.TimeLimitMS = int64(limit) * time.Minute.Milliseconds()
@@ -188,7 +192,7 @@ var reasonTexts = map[job.Reason]string{
 	job.ReasonQOSNotAllowed:            "The partition does not allow its QOS",
 	job.ReasonAccountingPolicy:         "Blocked by an accounting policy",
 	job.ReasonAssocGuaranteeLimit:      "Exceeds the account's guarantee",
-	job.ReasonJobLaunchFailure:         "Failed to launch",
+	job.ReasonJobLaunchFailure:         why.HeldAfterFailure,
 	job.ReasonSystemFailure:            "System failure",
 	job.ReasonNonZeroExitCode:          "Exited with an error",
 	job.ReasonRaisedSignal:             "Killed by a signal",

@@ -54,7 +54,8 @@ type Response struct {
 	Files   []Response // for Request.Stat
 }
 
-var errNotRegular = errors.New("not a regular file")
+// ErrNotRegular means that a path names something other than a regular file.
+var ErrNotRegular = errors.New("not a regular file")
 
 // Serve answers one request.
 func Serve(in io.Reader, out io.Writer) error {
@@ -85,27 +86,37 @@ func withStatus(response Response, err error) (Response, error) {
 		return Response{Status: Missing}, nil
 	case errors.Is(err, fs.ErrPermission):
 		return Response{Status: Denied}, nil
-	case errors.Is(err, errNotRegular), errors.Is(err, syscall.ELOOP):
+	case errors.Is(err, ErrNotRegular), errors.Is(err, syscall.ELOOP):
 		return Response{Status: NotRegular}, nil
 	}
 	return response, err
 }
 
-func read(request Request) (Response, error) {
-	path := string(request.Path)
+// Open opens a regular file for reading, and returns it with its status.
+func Open(path string) (*os.File, fs.FileInfo, error) {
 	// Merely opening a FIFO or a device has effects, such as unblocking a writer.
-	if _, err := regularSize(os.Stat(path)); err != nil {
-		return Response{}, err
+	if err := checkRegular(os.Stat(path)); err != nil {
+		return nil, nil, err
 	}
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	info, err := f.Stat()
+	if err := checkRegular(info, err); err != nil { // the path may have been replaced
+		f.Close()
+		return nil, nil, err
+	}
+	return f, info, nil
+}
+
+func read(request Request) (Response, error) {
+	f, info, err := Open(string(request.Path))
 	if err != nil {
 		return Response{}, err
 	}
 	defer f.Close()
-	size, err := regularSize(f.Stat()) // the path may have been replaced
-	if err != nil {
-		return Response{}, err
-	}
+	size := info.Size()
 	if len(request.Search) > 0 {
 		return search(f, size, request, time.Now().Add(searchTime))
 	}
@@ -118,12 +129,9 @@ func read(request Request) (Response, error) {
 	return Response{Offset: offset, Size: size, Data: data}, err
 }
 
-func regularSize(info fs.FileInfo, err error) (int64, error) {
-	if err != nil {
-		return 0, err
+func checkRegular(info fs.FileInfo, err error) error {
+	if err == nil && !info.Mode().IsRegular() {
+		return ErrNotRegular
 	}
-	if !info.Mode().IsRegular() {
-		return 0, errNotRegular
-	}
-	return info.Size(), nil
+	return err
 }

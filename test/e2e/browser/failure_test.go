@@ -19,6 +19,7 @@ echo "Watchdog caught collective operation timeout" >&2; seq -f "frame #%g: watc
 	p.waitForText("7 other tasks then failed because of it")
 	p.waitForText("Reduce the batch size")
 	p.check(p.WaitFor(`document.querySelector(".why-output").innerText.includes("CUDA out of memory. <img")`))
+	p.saveAs("failure")
 	if evaluate[bool](p, `"attacked" in window`) {
 		t.Error("the excerpt was interpreted as HTML")
 	}
