@@ -55,7 +55,8 @@ func (v *Jobs) Record(j *job.Job) *api.JobRecord {
 	return &r
 }
 
-// Reason returns the Reason of j's record without building the record.
+// Reason returns the Reason of j's record without building the record, except that it tells a hold after failed launches
+// from one by the user.
 func (v *Jobs) Reason(j *job.Job) job.Reason {
 	if j.State == job.Pending && j.Reason == job.ReasonJobLaunchFailure && j.Hold == job.HeldByUser {
 		return j.Reason // squeue follows Slurm in calling this a hold by the user

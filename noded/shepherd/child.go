@@ -86,7 +86,7 @@ func (t *thread) prepare(s *Spec, nsFD int) (*streams, *Failure) {
 		return nil, streamFailure(s, err)
 	}
 	if s.Append {
-		files.from = Offsets{Stdout: fileSize(files.out), Stderr: fileSize(files.err)}
+		files.from = Offsets{Stdout: endOffset(files.out), Stderr: endOffset(files.err)}
 	}
 	if files.held, err = holdPipes(s); err == nil && s.Terminal {
 		files.held.terminal, err = openTerminal(files, s.Rows, s.Columns)

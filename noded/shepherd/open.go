@@ -18,8 +18,8 @@ type streams struct {
 	from         Offsets
 }
 
-// fileSize returns the size of an open file, or 0 if it has none.
-func fileSize(fd int) int64 {
+// endOffset returns the size of an open file, or 0 if it has none.
+func endOffset(fd int) int64 {
 	size, _ := unix.Seek(fd, 0, unix.SEEK_END)
 	return max(size, 0)
 }
