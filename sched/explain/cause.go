@@ -146,7 +146,7 @@ func (q *inquiry) blameJobs(suspects []Blocker) cause {
 	}
 	// In Slurm's terms a job waits for Priority as soon as any job ahead waits, even for other nodes.
 	onlyRunning := len(found.blockers) > 0 && !slices.ContainsFunc(found.blockers, func(b Blocker) bool { return !b.Running })
-	if onlyRunning && (found.decisive != nil || c.Reasons[0] == BehindOthers) {
+	if onlyRunning && (found.decisive != nil || c.Reasons[0] == BehindOthers && !q.helpsToRemove(q.pendingJobs())) {
 		found.decisive = []job.Reason{job.ReasonResources}
 	}
 	return found
@@ -162,17 +162,24 @@ func (q *inquiry) searchBlockers(suspects []Blocker) cause {
 		}
 		// Jobs without a backfill reservation would take the place. Without them too, the job is alone.
 		isListed := jobsOf(all)
-		for i := range q.cycle.View.Pending {
-			if id := q.cycle.View.Pending[i].Summary.ID; !isListed[id] && q.isOtherJob(id) {
-				all = append(all, Blocker{Job: id})
-			}
-		}
+		all = append(all, filter(q.pendingJobs(), func(b Blocker) bool { return !isListed[b.Job] })...)
 	}
 	needed := shrink(q, all, q.helpsToRemove)
 	if q.isSpent && len(needed) > maxListed {
 		return cause{unnamed: min(len(needed), ahead)}
 	}
 	return cause{blockers: needed}
+}
+
+// pendingJobs returns all other pending jobs, with only their IDs.
+func (q *inquiry) pendingJobs() []Blocker {
+	var pending []Blocker
+	for i := range q.cycle.View.Pending {
+		if id := q.cycle.View.Pending[i].Summary.ID; q.isOtherJob(id) {
+			pending = append(pending, Blocker{Job: id})
+		}
+	}
+	return pending
 }
 
 // otherOccupants returns the jobs ahead and the running jobs that are not among the suspects, the likeliest

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
@@ -158,11 +159,14 @@ func holds(j *job.Job, now job.Time) []job.PendingReason {
 // checkDependencies summarizes the dependency states that the state machine has recorded.
 func checkDependencies(j *job.Job) job.PendingReason {
 	var open, failed, met int
-	var firstOpen job.Dependency
+	var firstOpen, firstFailed job.Dependency
 	for _, d := range j.Deps {
 		switch d.State {
 		case job.DependFailed:
 			failed++
+			if firstFailed.On == 0 {
+				firstFailed = d
+			}
 		case job.DependFulfilled:
 			met++
 		default:
@@ -176,13 +180,19 @@ func checkDependencies(j *job.Job) job.PendingReason {
 	case met == len(j.Deps), j.AnyDep && met > 0:
 		return job.PendingReason{}
 	case failed > 0 && !j.AnyDep, failed == len(j.Deps):
-		return job.ReasonDependencyNeverSatisfied.With("a job that it depends on did not end in the required state")
+		return job.ReasonDependencyNeverSatisfied.Withf("job %s did not end in the required state", dependencyTarget(firstFailed))
 	case firstOpen.On == 0:
 		return job.ReasonDependency.With("another job with the same name and user must finish first")
-	case firstOpen.Task != job.NoTask:
-		return job.ReasonDependency.Withf("waiting for %d of %d dependencies, the first on job %d_%d", open, len(j.Deps), firstOpen.On, firstOpen.Task)
 	}
-	return job.ReasonDependency.Withf("waiting for %d of %d dependencies, the first on job %d", open, len(j.Deps), firstOpen.On)
+	return job.ReasonDependency.Withf("waiting for %d of %d dependencies, the first on job %s", open, len(j.Deps), dependencyTarget(firstOpen))
+}
+
+// dependencyTarget returns the ID of the job or array task that d waits for.
+func dependencyTarget(d job.Dependency) string {
+	if d.Task == job.NoTask {
+		return d.On.String()
+	}
+	return fmt.Sprintf("%d_%d", d.On, d.Task)
 }
 
 func readyAt(j *job.Job) job.Time {

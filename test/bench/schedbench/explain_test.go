@@ -7,6 +7,7 @@ import (
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/sched/feed"
 	"muster/sched/limits"
 	"muster/sched/sim"
@@ -14,7 +15,8 @@ import (
 )
 
 // TestExplanationsMatchPlan checks, for jobs throughout a mixed queue, that an explanation has the
-// planned start and first reason of the real cycle, and that no blocker ends after that start.
+// planned start and first reason of the real cycle, and that it starts earlier without its blockers. It may put
+// Resources before Priority only if the job would start no earlier with the queue to itself.
 func TestExplanationsMatchPlan(t *testing.T) {
 	w, err := New(Size{Nodes: 200, Pending: 200, Shapes: 100, Reservations: 4, FillPercent: 97, IdlePercent: 3})
 	if err != nil {
@@ -25,22 +27,30 @@ func TestExplanationsMatchPlan(t *testing.T) {
 	plan := sched.Schedule(v, w.Now(), budget)
 	cache := &sched.Cache{} // earlier explanations must leave no trace in it
 	badText := regexp.MustCompile(`\b1 (nodes|CPUs|GPUs)\b|\d{10}| -\d|%!`)
+	isPending := func(id job.ID) bool {
+		return slices.ContainsFunc(v.Pending, func(p view.PendingJob) bool { return p.Summary.ID == id })
+	}
 	for i := 0; i < len(plan.Diagnoses); i += 5 {
 		d := plan.Diagnoses[i]
 		x, ok := cache.Explain(v, w.Now(), budget, d.Job)
 		if !ok {
 			t.Fatalf("job %d has no explanation", d.Job)
 		}
-		if x.Planned != d.Planned || !slices.Equal(x.Nodes, d.Nodes) || x.Reasons[0].Reason != d.Reasons[0].Reason {
+		want := d.Reasons[0].Reason
+		if want == job.ReasonPriority && x.Reasons[0].Reason == job.ReasonResources && startWithout(v, w.Now(), budget, d.Job, isPending) >= d.Planned {
+			want = job.ReasonResources
+		}
+		if x.Planned != d.Planned || !slices.Equal(x.Nodes, d.Nodes) || x.Reasons[0].Reason != want {
 			t.Errorf("job %d: explained as %+v, but diagnosed as %+v", d.Job, x, d)
 		}
 		if d.Planned != 0 && x.Never {
 			t.Errorf("job %d has a planned start, but can never start", d.Job)
 		}
-		for _, b := range x.Blockers {
-			if d.Planned != 0 && b.Holds == "" && (b.End == 0 || b.End > d.Planned) {
-				t.Errorf("job %d is planned at %d, but waits for %+v", d.Job, d.Planned, b)
-			}
+		isBlocker := func(id job.ID) bool {
+			return slices.ContainsFunc(x.Blockers, func(b explain.Blocker) bool { return b.Job == id })
+		}
+		if d.Planned != 0 && len(x.Blockers) > 0 && x.MoreBlockers == 0 && startWithout(v, w.Now(), budget, d.Job, isBlocker) >= d.Planned {
+			t.Errorf("job %d starts no earlier than %d without %+v", d.Job, d.Planned, x.Blockers)
 		}
 		for _, s := range x.Suggestions {
 			if s.Start >= limits.FarFuture || d.Planned != 0 && s.Start >= d.Planned {
@@ -53,6 +63,17 @@ func TestExplanationsMatchPlan(t *testing.T) {
 			}
 		}
 	}
+}
+
+// startWithout returns the start of a job once some others are gone.
+func startWithout(v *view.View, now job.Time, budget sched.Budget, id job.ID, isGone func(job.ID) bool) job.Time {
+	plan := sched.Schedule(v.Without(view.Removal{Jobs: func(other job.ID) bool { return other != id && isGone(other) }}), now, budget)
+	for _, d := range plan.Diagnoses {
+		if d.Job == id {
+			return view.OrNever(d.Planned)
+		}
+	}
+	return now
 }
 
 // BenchmarkExplain measures the view and the explanation that muster why needs, for a job at the
