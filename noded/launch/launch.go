@@ -159,13 +159,14 @@ func (p *Preparer) Restore(a *hook.Attempt, tracker Tracker, endMS int64) *Prepa
 // ScriptOptions returns the options of a request that the hooks of its batch script act on.
 func ScriptOptions(req *job.Request) hook.Options { return hook.Options{Container: req.Container} }
 
-// retainedRequest returns the encoded part of a request that ScriptOptions needs after a restart, or nil
-// if that part is empty.
+// retainedRequest returns the encoded part of a batch job's request that is needed after a restart: by ScriptOptions,
+// and to find the job's output when it ends.
 func retainedRequest(req *job.Request) []byte {
-	if ScriptOptions(req) == (hook.Options{}) {
-		return nil
-	}
-	return wire.Encode(nil, &job.Request{Container: req.Container})
+	b := &req.Batch
+	return wire.Encode(nil, &job.Request{
+		Container: req.Container, HealthTest: req.HealthTest,
+		Batch: job.Batch{WorkDir: b.WorkDir, Stdout: b.Stdout, Stderr: b.Stderr, Append: b.Append, Umask: b.Umask},
+	})
 }
 
 // allocateAndRecord creates an attempt's process tracker, writes the launch record that refers to it, and
