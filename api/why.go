@@ -66,6 +66,8 @@ type WhyReply struct {
 	Activity *WhyActivity `wire:"182"`
 	// Ended explains a job that has ended. It is nil for any other.
 	Ended *WhySummary `wire:"185"`
+	// FailedTasks has a line for each cause for which tasks of an unfinished array have failed.
+	FailedTasks []string `wire:"186"`
 }
 
 // WhySummary is the core of the explanation of a job in any state. All text is printable, without line breaks.

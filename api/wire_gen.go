@@ -2385,6 +2385,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	coder.Bool(181, &w.AwaitsReservations)
 	wire.Pointer(coder, 182, &w.Activity)
 	wire.Pointer(coder, 185, &w.Ended)
+	wire.Texts(coder, 186, &w.FailedTasks)
 	coder.String(230, &w.Booting)
 }
 

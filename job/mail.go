@@ -41,6 +41,8 @@ type MailEvent struct {
 	Recovery string `wire:"80"`
 	Attempt  uint32 `wire:"185"`
 	UID      uint32 `wire:"186"` // of the job's owner
+	// IsRedirected is Mail.IsRedirected.
+	IsRedirected bool `wire:"187"`
 }
 
 // ReportsFailure reports whether the mail announces an end other than success.

@@ -1,7 +1,9 @@
 package job
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"muster/internal/english"
@@ -15,6 +17,8 @@ type Postmortem struct {
 	// Interruption is set once the attempt has been cleaned up; use Job.FinalInterruption.
 	Interruption *Interruption `wire:"3"`
 	Verdict      Verdict       `wire:"4"`
+	// Origin is the first of the steps that failed in a row up to Step. It is nil if that is Step itself.
+	Origin *FailedStep `wire:"5"`
 }
 
 // Verdict is a cause of an attempt's end that no other field of its record implies. Result.SystemComment has the
@@ -39,6 +43,8 @@ type FailedStep struct {
 	Limit  Minutes `wire:"5"`
 	// CancelledBy names the user who canceled only this step, or is "".
 	CancelledBy string `wire:"6"`
+	// LostNode is the first of its nodes that failed while it ran, or "".
+	LostNode string `wire:"7"`
 	// IsFollowed is set once a later step has completed.
 	IsFollowed bool `wire:"8"`
 	// First is the failure that began it. It is nil if all tasks were stopped from outside.
@@ -66,7 +72,7 @@ type Tally struct {
 	// the loss of another task.
 	Failed  uint32 `wire:"2"`
 	Victims uint32 `wire:"3"`
-	// IsMixed is set unless all failed tasks have the same exit status and signature.
+	// IsMixed is set unless all failed tasks have the same exit status, signature and class of exception.
 	IsMixed bool `wire:"4"`
 	// RankSum is the sum of the ranks of the failed tasks.
 	RankSum uint64 `wire:"5"`
@@ -93,11 +99,24 @@ type Finding struct {
 	Worker *Worker `wire:"5"`
 	// IsUnread is set if the output exists, but could not be read.
 	IsUnread bool `wire:"6"`
+	// IsShared is set if other tasks or jobs write to the same file, so that the error may be theirs.
+	IsShared bool `wire:"9"`
+	// IsDisconnect is set if the error is a lost connection, whose other end may or may not be another task.
+	IsDisconnect bool `wire:"10"`
 
 	// Line is the error message, and Excerpt the lines around it, or else the last ones. Only those who may read the
 	// job's output may see them.
 	Line    string   `wire:"7"`
 	Excerpt []string `wire:"8"`
+}
+
+// exception returns the class of the exception that Line reports, or "".
+func (f *Finding) exception() string {
+	name, _, _ := strings.Cut(f.Line, ":")
+	if strings.HasSuffix(name, "Error") || strings.HasSuffix(name, "Exception") {
+		return name
+	}
+	return ""
 }
 
 // Worker is a process that a launcher has started.
@@ -181,7 +200,7 @@ func (f *Failure) weight() int {
 		return 3
 	case f.Finding.IsSecondary:
 		return 0
-	case f.IsStopped:
+	case f.IsStopped, f.Finding.IsDisconnect:
 		return 1
 	}
 	return 2
@@ -214,14 +233,15 @@ func FirstFailure(a, b *Failure) *Failure {
 	t.Failed += b.Tally.Failed
 	t.Victims += b.Tally.Victims
 	t.RankSum += b.Tally.RankSum
-	isDifferent := a.Status() != b.Status() || a.Finding.Signature != b.Finding.Signature
+	isDifferent := a.Status() != b.Status() || a.Finding.Signature != b.Finding.Signature || a.Finding.exception() != b.Finding.exception()
 	t.IsMixed = t.IsMixed || b.Tally.IsMixed || isDifferent && b.Tally.Failed > 0
 	return &first
 }
 
-// WithStep returns the postmortem after the end of step s, whose first failure is given. p and first may be nil. It
-// keeps the step that failed last, unless that one only went down with a step that ran at the same time.
-func (p *Postmortem) WithStep(s *Step, first *Failure) *Postmortem {
+// WithStep returns the postmortem after the end of step s, which ran on nodes of alloc and whose first failure is
+// given. p and first may be nil. It keeps the step that failed last, unless that one only went down with a step that
+// ran at the same time.
+func (p *Postmortem) WithStep(s *Step, alloc *Allocation, first *Failure) *Postmortem {
 	var next Postmortem
 	if p != nil {
 		next = *p
@@ -244,12 +264,21 @@ func (p *Postmortem) WithStep(s *Step, first *Failure) *Postmortem {
 	if s.State == OutOfMemory {
 		failed.Status = 1
 	}
+	if len(s.FailedNodes) > 0 {
+		failed.LostNode = alloc.NodeName(s.FailedNodes[0])
+	}
 	switch {
-	case old != nil && old.ID == s.ID: // another component of a heterogeneous step
+	case old == nil:
+	case old.ID == s.ID: // another component of a heterogeneous step
+		failed.LostNode = cmp.Or(old.LostNode, failed.LostNode)
 		failed.First = FirstFailure(old.First, first)
 		failed.Status = max(failed.Status, old.Status)
-	case overlaps && (first == nil || first.Finding.IsSecondary):
+	case overlaps && failed.LostNode == "" && (first == nil || first.Finding.IsSecondary):
 		return p
+	case old.IsFollowed:
+		next.Origin = nil
+	case next.Origin == nil && old.CancelledBy == "":
+		next.Origin = old
 	}
 	next.Step = failed
 	return &next

@@ -29,7 +29,7 @@ func TestFirstFailure_PrefersCauseInAnyOrder(t *testing.T) {
 }
 
 func TestPostmortem_WithStep(t *testing.T) {
-	failed := (*Postmortem)(nil).WithStep(&Step{ID: 1, State: Failed, Start: 10, End: 20, ExitCode: 1}, failureOf(0, 19, false))
+	failed := (*Postmortem)(nil).WithStep(&Step{ID: 1, State: Failed, Start: 10, End: 20, ExitCode: 1}, nil, failureOf(0, 19, false))
 	for _, c := range []struct {
 		name       string
 		step       Step
@@ -44,11 +44,45 @@ func TestPostmortem_WithStep(t *testing.T) {
 		{"a concurrent step loses its peer", Step{ID: 0, State: Failed, Start: 5}, failureOf(0, 30, true), 1, false},
 		{"a concurrent step fails by itself", Step{ID: 0, State: Failed, Start: 5}, failureOf(0, 30, false), 0, false},
 	} {
-		if got := failed.WithStep(&c.step, c.first).Step; got.ID != c.want || got.IsFollowed != c.isFollowed {
+		if got := failed.WithStep(&c.step, nil, c.first).Step; got.ID != c.want || got.IsFollowed != c.isFollowed {
 			t.Errorf("%s: got %+v", c.name, got)
 		}
 	}
-	if p := (*Postmortem)(nil).WithStep(&Step{State: Completed}, nil); p != nil {
+	if p := (*Postmortem)(nil).WithStep(&Step{State: Completed}, nil, nil); p != nil {
 		t.Errorf("a job without failures has the postmortem %+v", p)
+	}
+}
+
+func TestPostmortem_KeepsFirstOfConsecutiveFailures(t *testing.T) {
+	var p *Postmortem
+	for i, c := range []struct {
+		state  State
+		origin int // -1 for none
+	}{{Failed, -1}, {Failed, 0}, {Failed, 0}, {Completed, 0}, {Failed, -1}, {Failed, 4}} {
+		at := Time(10 * i)
+		p = p.WithStep(&Step{ID: StepID(i), State: c.state, Start: at, End: at + 5}, nil, nil)
+		origin := -1
+		if p.Origin != nil {
+			origin = int(p.Origin.ID)
+		}
+		if origin != c.origin {
+			t.Errorf("after step %d: the origin is %d, want %d", i, origin, c.origin)
+		}
+	}
+}
+
+func TestPostmortem_NamesLostNode(t *testing.T) {
+	alloc := &Allocation{Nodes: []Share{{Node: 1, Name: "n1"}, {Node: 2, Name: "n2"}}}
+	if p := (*Postmortem)(nil).WithStep(&Step{State: Cancelled, FailedNodes: []NodeID{2}}, alloc, nil); p.Step.LostNode != "n2" {
+		t.Errorf("got %+v", p.Step)
+	}
+}
+
+func TestFirstFailure_TellsExceptionsApart(t *testing.T) {
+	disconnected, origin := failureOf(0, 10, false), failureOf(1, 20, false)
+	disconnected.Finding = Finding{Signature: "python_exception", Line: "EOFError", IsDisconnect: true}
+	origin.Finding = Finding{Signature: "python_exception", Line: "KeyError: 'lr'"}
+	if first := FirstFailure(disconnected, origin); first.Task != 1 || !first.Tally.IsMixed {
+		t.Errorf("got %+v", first)
 	}
 }

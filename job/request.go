@@ -314,6 +314,8 @@ type Cron struct {
 type Mail struct {
 	Types uint32 `wire:"1"` // bit set of MailBegin, MailEnd and so on
 	User  string `wire:"2"`
+	// IsRedirected is set if someone other than the job's owner has chosen User. Mail then quotes none of its output.
+	IsRedirected bool `wire:"185"`
 }
 
 // Option is the value of a site-defined option ([[option]] in cluster.toml).

@@ -223,6 +223,7 @@ func (f *FailedStep) Code(coder *wire.Coder) {
 	wire.Uint(coder, 4, &f.Status)
 	wire.Uint(coder, 5, &f.Limit)
 	coder.String(6, &f.CancelledBy)
+	coder.String(7, &f.LostNode)
 	coder.Bool(8, &f.IsFollowed)
 	wire.Pointer(coder, 9, &f.First)
 }
@@ -265,6 +266,8 @@ func (f *Finding) Code(coder *wire.Coder) {
 	coder.Bool(6, &f.IsUnread)
 	coder.String(7, &f.Line)
 	wire.Texts(coder, 8, &f.Excerpt)
+	coder.Bool(9, &f.IsShared)
+	coder.Bool(10, &f.IsDisconnect)
 }
 
 // Code implements wire.Message.
@@ -452,6 +455,7 @@ func (l *License) Code(coder *wire.Coder) {
 func (m *Mail) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &m.Types)
 	coder.String(2, &m.User)
+	coder.Bool(185, &m.IsRedirected)
 }
 
 // Code implements wire.Message.
@@ -473,6 +477,7 @@ func (m *MailEvent) Code(coder *wire.Coder) {
 	coder.String(80, &m.Recovery)
 	wire.Uint(coder, 185, &m.Attempt)
 	wire.Uint(coder, 186, &m.UID)
+	coder.Bool(187, &m.IsRedirected)
 }
 
 // Code implements wire.Message.
@@ -545,6 +550,7 @@ func (p *Postmortem) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 2, &p.Script)
 	wire.Pointer(coder, 3, &p.Interruption)
 	wire.Uint(coder, 4, &p.Verdict)
+	wire.Pointer(coder, 5, &p.Origin)
 }
 
 // Code implements wire.Message.

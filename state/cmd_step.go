@@ -281,7 +281,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 		r.Steps = slices.Clone(r.Steps)
 		r.Steps[at] = step
 	}
-	r.noteStepEnd(s, c.Failure)
+	r.noteStepEnd(s, r.Alloc, c.Failure)
 	m.shareStepEnd(&r.Job, s, c.Failure)
 	if !m.failWithStep(r, s) {
 		m.put(r)

@@ -26,10 +26,10 @@ func (r *jobRow) noteScriptEnd(c *AttemptReport) {
 
 // noteStepEnd records a step's end in the postmortem. Once the job is ending, the steps that it takes down say nothing
 // about the cause. The caller stores the row.
-func (r *jobRow) noteStepEnd(s *job.Step, first *job.Failure) {
+func (r *jobRow) noteStepEnd(s *job.Step, alloc *job.Allocation, first *job.Failure) {
 	isEnding := !r.State.IsActive() || r.Cancel != nil
 	if !isEnding || first != nil {
-		r.Postmortem = r.Postmortem.WithStep(s, first)
+		r.Postmortem = r.Postmortem.WithStep(s, alloc, first)
 	}
 }
 
@@ -43,7 +43,7 @@ func (m *Machine) shareStepEnd(component *job.Job, s *job.Step, first *job.Failu
 		return
 	}
 	before := leader.Postmortem
-	leader.noteStepEnd(s, first)
+	leader.noteStepEnd(s, component.Alloc, first)
 	if leader.Postmortem != before {
 		m.put(leader)
 	}

@@ -115,7 +115,7 @@ func newMailEvent(r *jobRow, eventType uint32) job.MailEvent {
 	e := job.MailEvent{
 		Event: eventType, Job: r.ID, Array: r.Array.JobID, Task: r.Array.Task,
 		Name: r.Request.Name, Owner: r.Owner.User, Recipient: r.Request.Mail.User, State: r.State,
-		Attempt: r.Attempt, UID: r.Owner.UID,
+		Attempt: r.Attempt, UID: r.Owner.UID, IsRedirected: r.Request.Mail.IsRedirected,
 		Summary: r.Array.JobID != 0 && r.Request.Mail.Types&job.MailArrayTasks == 0,
 	}
 	if e.Summary {

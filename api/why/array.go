@@ -104,10 +104,7 @@ func EndedArray(tasks []*job.Job, example *Summary, isOwn bool) *Summary {
 		s.Sentence += fmt.Sprintf(", and %d %s canceled", cancelled, english.Choose(cancelled, "was", "were"))
 	}
 	s.Sentence += "."
-	s.Evidence = nil
-	for _, group := range GroupFailures(tasks) {
-		s.Evidence = append(s.Evidence, describeFailures(&group))
-	}
+	s.Evidence = DescribeFailures(tasks)
 	if failed+cancelled > 0 {
 		s.Evidence = append(append(s.Evidence, "For example: "+example.Sentence), example.Evidence...)
 	}
@@ -117,7 +114,16 @@ func EndedArray(tasks []*job.Job, example *Summary, isOwn bool) *Summary {
 	return &s
 }
 
-func describeFailures(group *FailureGroup) string {
+// DescribeFailures returns a line for each group of GroupFailures.
+func DescribeFailures(tasks []*job.Job) []string {
+	var lines []string
+	for _, group := range GroupFailures(tasks) {
+		lines = append(lines, describeGroup(&group))
+	}
+	return lines
+}
+
+func describeGroup(group *FailureGroup) string {
 	text := fmt.Sprintf("%s: %s", group.Title, english.Count(group.Count, "task"))
 	var nodes []string
 	for _, n := range group.Nodes {

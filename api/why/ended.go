@@ -162,7 +162,7 @@ func (e *ending) explainHang(hang *job.Interruption) {
 
 func (e *ending) explainCompletion() {
 	e.conclude("completed", "Completed", "completed")
-	if step := e.postmortem.Step; step != nil && step.First != nil && e.job.Incidents == nil {
+	if step := cmp.Or(e.postmortem.Origin, e.postmortem.Step); step != nil && step.First != nil && e.job.Incidents == nil {
 		c := e.describeStep(step)
 		e.conclude("completed_with_failed_step", "Completed, but a step failed", "completed, but its script ignored a failed step: %s", c.clause())
 		e.show(c)
@@ -253,8 +253,11 @@ func (e *ending) explainOutOfMemory() {
 	script := *e.script()
 	script.Signal = job.OOMSignal
 	c := e.describeFailure(&script, nil)
-	if step := e.postmortem.Step; step != nil && step.State == job.OutOfMemory {
-		c = e.describeStep(step)
+	for _, step := range []*job.FailedStep{e.postmortem.Origin, e.postmortem.Step} {
+		if step != nil && step.State == job.OutOfMemory {
+			c = e.describeStep(step)
+			break
+		}
 	}
 	e.conclude(c.cause, c.title, "ran out of memory: %s", c.clause())
 	e.show(c)

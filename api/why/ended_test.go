@@ -32,6 +32,16 @@ func afterStep(code uint32, seconds job.Time, isFollowed bool) func(*job.Job) {
 	}
 }
 
+// afterTwoSteps makes the script exit at once when a second step has failed, the given number of seconds after the first.
+func afterTwoSteps(seconds job.Time, signature string) func(*job.Job) {
+	return func(j *job.Job) {
+		afterStep(1, seconds, false)(j)
+		first := &job.Failure{Node: "n1", At: endTime, ExitCode: 1, Finding: job.Finding{Signature: signature}}
+		j.Postmortem.Origin = j.Postmortem.Step
+		j.Postmortem.Step = &job.FailedStep{ID: 1, State: job.Failed, End: endTime, Status: 1, First: first}
+	}
+}
+
 func TestEnded(t *testing.T) {
 	const fullDisk = "task 3 of step 0 on n1 wrote to a full disk."
 	for _, c := range []struct {
@@ -44,7 +54,20 @@ func TestEnded(t *testing.T) {
 		{job.Failed, afterStep(1, 600, false), "disk_full", "failed, probably because " + fullDisk},
 		{job.Failed, afterStep(9, 1, false), "disk_full", "failed, probably because " + fullDisk},
 		{job.Failed, afterStep(9, 600, false), "unknown", "failed for an unknown reason: its script on n1 exited with code 9."},
-		{job.Failed, afterStep(1, 1, true), "unknown", "failed for an unknown reason: its script on n1 exited with code 1."},
+		{job.Failed, afterStep(1, 1, true), "disk_full", "failed, probably because " + fullDisk},
+		{job.Failed, afterStep(1, 600, true), "unknown", "failed for an unknown reason: its script on n1 exited with code 1."},
+		{job.Failed, afterTwoSteps(5, "python_exception"), "disk_full", "failed, probably because " + fullDisk},
+		{job.Failed, afterTwoSteps(600, "missing_file"), "disk_full", "failed, probably because " + fullDisk},
+		{job.Failed, afterTwoSteps(600, "python_exception"), "python_exception", "failed: task 0 of step 1 on n1 raised a Python exception."},
+		{job.Failed, func(j *job.Job) {
+			afterStep(1, 0, false)(j)
+			j.Postmortem.Step.LostNode = "n2"
+		}, "node_failure", "failed: step 0 was ended by the failure of n2."},
+		{job.Failed, func(j *job.Job) {
+			j.Request.Signal = job.Signal{Number: 15, Before: 30}
+			j.Times.LimitEnd = endTime + 29_000
+			j.Result.ExitCode = 1
+		}, "time_limit_signal", "failed, probably because --signal sent it SIGTERM before its time limit: its script on n1 exited with code 1."},
 		{job.OutOfMemory, nil, "out_of_memory", "ran out of memory: its script on n1 exceeded the memory limit of 100 MiB for that node."},
 		{job.Timeout, nil, "time_limit", "reached its time limit of 1 minute."},
 		{job.Timeout, afterStep(0, 30, false), "time_limit", "reached its time limit of 1 minute."},

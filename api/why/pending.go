@@ -2,6 +2,7 @@ package why
 
 import (
 	"fmt"
+	"strings"
 
 	"muster/api"
 	"muster/internal/english"
@@ -72,6 +73,9 @@ func (p *printer) pendingCause(r *api.WhyReply) (s Summary, because string) {
 		return summary("dependency", "Waiting for another job", "Wait, or remove the dependency with scontrol update job "+r.Job+" Dependency=."), detail
 	case reason == job.ReasonBeginTime:
 		return summary("begin_time", "Waiting for its begin time", "Wait, or run scontrol update job "+r.Job+" StartTime=now."), detail
+	case reason == job.ReasonJobArrayTaskLimit:
+		array, _, _ := strings.Cut(r.Job, "_")
+		return summary("array_limit", "At the array's limit on running tasks", "Wait. To raise the array's own limit, run scontrol update job "+array+" ArrayTaskThrottle=N."), detail
 	case reason == job.ReasonLicenses:
 		return summary("licenses", "Waiting for licenses", wait), detail
 	case reason == job.ReasonReqNodeNotAvail:

@@ -56,6 +56,8 @@ const (
 	promptExit = 2 * time.Second
 	// cleanupTime is how long a script may take to react to a failed step with another status.
 	cleanupTime = 10 * time.Second
+	// aftermathTime is how long a step may run that only cleans up after a failed one, or misses its results.
+	aftermathTime = time.Minute
 )
 
 // linkOf relates the end of a script, or of the command of an interactive job, to a failed step.
@@ -77,10 +79,23 @@ func linkOf(script *job.Failure, step *job.FailedStep) link {
 		return unrelated
 	case isSameStatus && gap <= promptExit && !step.IsFollowed && !hasOwnError:
 		return direct
-	case !step.IsFollowed && (isSameStatus || gap <= cleanupTime && step.First != nil):
+	case !step.IsFollowed && (isSameStatus || gap <= cleanupTime && (step.First != nil || step.LostNode != "")):
+		return plausible
+	case isSameStatus && !hasOwnError && (step.Status != 1 || gap <= aftermathTime): // anything may exit with 1
 		return plausible
 	}
 	return unrelated
+}
+
+// isAftermath reports whether the last failed step probably failed only because origin, which may be nil, had failed.
+func isAftermath(last, origin *job.FailedStep, script *job.Failure) bool {
+	switch {
+	case origin == nil:
+		return false
+	case last.End.Sub(origin.End) <= aftermathTime, last.First != nil && last.First.Finding.Signature == failure.MissingFile:
+		return true
+	}
+	return script.Status() == origin.Status && script.Status() != last.Status
 }
 
 // isSameError reports whether a script's finding repeats that of a step. Each task prints its own message of MPI.
@@ -92,13 +107,23 @@ func isSameError(script, step *job.Finding) bool {
 // explainProgramFailure explains a job whose script or command has failed on healthy nodes.
 func (e *ending) explainProgramFailure() {
 	script := e.script()
-	step := e.postmortem.Step
+	step, other := e.postmortem.Step, e.postmortem.Origin
 	link := linkOf(script, step)
+	if link != unrelated && isAftermath(step, other, script) {
+		step, other = other, step
+		link = plausible
+	}
 	c := e.describeFailure(script, nil)
 	if link != unrelated {
 		c = e.describeStep(step)
 	}
 	switch {
+	case c.cause == CauseUnknown && e.followsOwnSignal():
+		signal := &e.job.Request.Signal
+		e.conclude("time_limit_signal", "Exited after its --signal", "failed, probably because --signal sent it %s before its time limit: %s",
+			signalName(signal.Number), c.clause())
+		e.IsLikely = true
+		e.advise("Raise --time, or make the handler of the signal save its work and exit with 0.")
 	case c.cause == CauseUnknown:
 		e.conclude(c.cause, c.title, "failed for an unknown reason: %s", c.clause())
 	case link == plausible:
@@ -114,8 +139,26 @@ func (e *ending) explainProgramFailure() {
 	case link == plausible:
 		e.note("The script went on, and %s at %s.", describeExit(script.ExitCode, script.Signal), e.format.date(script.At))
 	case link == unrelated && step != nil && script.Finding.Worker == nil:
-		e.note("Earlier, at %s, %s.", e.format.date(step.End), e.describeStep(step).clause())
+		e.noteStep("Earlier", step)
 	}
+	switch {
+	case other == nil:
+	case other == e.postmortem.Origin:
+		e.noteStep("Earlier", other)
+	default:
+		e.noteStep("Afterwards", other)
+	}
+}
+
+func (e *ending) noteStep(when string, step *job.FailedStep) {
+	e.note("%s, at %s, %s.", when, e.format.date(step.End), e.describeStep(step).clause())
+}
+
+// followsOwnSignal reports whether the job ended after its --signal was due.
+func (e *ending) followsOwnSignal() bool {
+	j := e.job
+	lead := time.Duration(j.Request.Signal.Before)*time.Second + time.Second // the node's clock may be ahead
+	return j.Request.Signal.Number != 0 && j.Times.LimitEnd != 0 && j.Times.LimitEnd.Sub(j.RunEnd()) <= lead
 }
 
 // quoteEarlierFailure shows a failure that the job's processes had not dealt with when something else ended the job.
@@ -138,6 +181,9 @@ func (e *ending) quoteEarlierFailure() *culprit {
 func (e *ending) describeStep(step *job.FailedStep) *culprit {
 	c := &culprit{step: step, subject: "step " + slurm.StepName(step.ID)}
 	switch {
+	case step.LostNode != "":
+		c.set("node_failure", "Node failure", "was ended by the failure of "+step.LostNode,
+			"Submit it again; the job is not at fault. With --on-node-fail, it recovers by itself.")
 	case step.State == job.Timeout && step.First == nil:
 		c.set("step_time_limit", "Step reached its time limit", "reached its time limit of "+english.Minutes(uint32(step.Limit)), "Raise the --time of srun.")
 	case step.CancelledBy != "" && step.First == nil:
@@ -201,7 +247,7 @@ func (e *ending) describeSignal(c *culprit, signal uint8) {
 			"Install a handler for the signal in every process that receives it.")
 		return
 	}
-	c.set("signal", "Killed by "+name, "was killed by "+name, "No limit of the job was reached. Look for scancel --signal, or for a program that sends the signal.")
+	c.set("signal", "Killed by "+name, "was killed by "+name, "No limit of the job was reached. Look for scancel --signal, srun --wait, or a program that sends the signal.")
 }
 
 // fatalSignals names the signals that Slurm's commands know only by number.
@@ -294,8 +340,12 @@ func (e *ending) show(c *culprit) {
 	} else {
 		e.note("%s %s at %s.", capitalize(c.subject), describeExit(code, signal), e.format.date(f.At))
 	}
-	const maxShellStatus = 128 + 31
-	if c.cause == CauseUnknown && code > 128 && code <= maxShellStatus {
+	const timeoutStatus, maxShellStatus = 124, 128 + 31
+	switch {
+	case c.cause != CauseUnknown:
+	case code == timeoutStatus:
+		e.note("The timeout command gives that code when the time is up.")
+	case code > 128 && code <= maxShellStatus:
 		e.note("A shell gives that code for a command that was killed by %s.", signalName(uint8(code-128)))
 	}
 	e.showOtherTasks(f)
@@ -331,6 +381,9 @@ func (e *ending) showOtherTasks(f *job.Failure) {
 
 func (e *ending) showOutput(c *culprit) {
 	finding := &c.failure.Finding
+	if finding.IsShared {
+		e.note("Other tasks or jobs write to the same file, so the error may be theirs.")
+	}
 	if finding.Earlier != "" {
 		e.note("Its output has an earlier error, which may be unrelated: %s.", failure.Lookup(finding.Earlier, nil).Title)
 	}

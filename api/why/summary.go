@@ -10,13 +10,19 @@ type Summary = api.WhySummary
 
 // Summarize returns the cause of a job's state in one sentence, with the evidence and the next steps.
 func Summarize(r *api.WhyReply) Summary {
+	var s Summary
 	switch {
 	case r.Ended != nil:
 		return *r.Ended
 	case r.State == job.Pending:
-		return summarizePending(r)
+		s = summarizePending(r)
+	default:
+		s = summarizeRunning(r)
 	}
-	return summarizeRunning(r)
+	for _, line := range r.FailedTasks {
+		s.Evidence = append(s.Evidence, "Failed so far: "+line)
+	}
+	return s
 }
 
 // printFindings prints the sentence and the evidence of a summary. Every line of quoted output is indented, so that

@@ -35,6 +35,9 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		return reply, nil
 	}
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
+	if reply.FailedTasks, err = v.failedTasks(ctx, ref, j, vis); err != nil {
+		return nil, err
+	}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)

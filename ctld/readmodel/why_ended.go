@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -66,6 +67,15 @@ func explainEnd(snap *state.Snapshot, r *service.Request, j *job.Job) *why.Summa
 	return why.Ended(j, reader)
 }
 
+// failedTasks describes the failures so far of the unfinished array that ref names, if it names one.
+func (v *Jobs) failedTasks(ctx context.Context, ref *api.JobRef, j *job.Job, vis service.Visibility) ([]string, error) {
+	if ref.HasTask || j.Array.JobID != ref.ID {
+		return nil, nil
+	}
+	attempts, err := v.Attempts(ctx, *ref, vis)
+	return why.DescribeFailures(LatestAttempts(attempts)), err
+}
+
 // lateStepWait is how long after a job's end its steps may take to report how they ended.
 const lateStepWait = 10 * time.Second
 
@@ -105,6 +115,9 @@ func ExplainToOwner(ctx context.Context, core service.Core, e *job.MailEvent) (s
 	records = slices.DeleteFunc(LatestAttempts(records), func(j *job.Job) bool { return !j.HasOutcome() })
 	if len(records) == 0 {
 		return "", ErrNoJob()
+	}
+	if e.IsRedirected {
+		r.Caller = api.Caller{UID: math.MaxUint32, Unprivileged: true} // no user has this ID
 	}
 	return why.Format(v.explainEnded(r, records)), nil
 }

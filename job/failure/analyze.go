@@ -68,8 +68,10 @@ const (
 	// by staleStream by so much that its errors are past.
 	laggedStream = 100 * time.Millisecond
 	staleStream  = 5 * time.Second
-	// longSilence is the time after an error from which it is doubtful that the exit is its result.
-	longSilence = time.Minute
+	// longSilence is the time after an error from which it is doubtful that the exit is its result. A shell, which has
+	// nothing to clean up, exits within shellExit of an error of its own.
+	longSilence = 3 * time.Second
+	shellExit   = 200 * time.Millisecond
 	// stopSlack allows for the coarse clock of file times.
 	stopSlack = 10 * time.Millisecond
 
@@ -101,7 +103,8 @@ func (a *Analyzer) Analyze(p *Process) job.Finding {
 		return a.explainReport(report, streams).Bounded()
 	}
 	finding := a.scanAll(streams, p.Exit)
-	finding.IsLikely = finding.IsLikely || p.IsShared && finding.Signature != ""
+	finding.IsShared = p.IsShared && finding.Signature != ""
+	finding.IsLikely = finding.IsLikely || finding.IsShared
 	return finding.Bounded()
 }
 
@@ -114,14 +117,17 @@ type window struct {
 	lines []line
 	// following is the number of lines that count as having come after the last one.
 	following int
-	isOld     bool // see longSilence
+	silence   time.Duration // from the last write to the exit; 0 if the process was stopped
 	// isReaction is set if the end of the stream may be the process's reaction to being stopped.
 	isReaction bool
 	isShared   bool
 }
 
 func newWindow(p *Process, s *Stream) window {
-	w := window{lines: splitLines(s), isShared: p.IsShared, isOld: s.Idle > longSilence && !p.IsStopped}
+	w := window{lines: splitLines(s), isShared: p.IsShared}
+	if !p.IsStopped {
+		w.silence = s.Idle
+	}
 	if p.IsStopped && p.IsScript { // Muster has written to the stream, so its time says nothing
 		isCancellation := func(l line) bool {
 			return strings.Contains(l.body, "***") && grammar().cancellation.MatchString(l.body)
@@ -197,9 +203,11 @@ func (a *Analyzer) scan(w window, exit Exit) job.Finding {
 	if w.lines[m.at].role == exception {
 		before = job.MaxExcerptLines
 	}
+	message := w.lines[m.at].body
+	isOld := w.silence > longSilence || w.silence > shellExit && status == 1 && grammar().shellError.MatchString(message)
 	return job.Finding{
-		Signature: m.signature.Name, IsSecondary: m.signature.isSecondary, IsLikely: !isCertain || w.isOld,
-		Line: w.lines[m.at].body, Excerpt: excerpt(w.lines, m.at, before),
+		Signature: m.signature.Name, IsSecondary: m.signature.isSecondary, IsLikely: !isCertain || isOld,
+		IsDisconnect: grammar().disconnect.MatchString(message), Line: message, Excerpt: excerpt(w.lines, m.at, before),
 	}
 }
 

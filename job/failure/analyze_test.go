@@ -59,6 +59,9 @@ func TestAnalyze(t *testing.T) {
 		{"libraries clean up", Exit{Code: 1}, traceback + gpuMemory + strings.Repeat("wandb: syncing\n", 30) +
 			"[rank0]:[W1229 15:52:29.1 ProcessGroupNCCL.cpp:1496] Warning: destroy_process_group() was not called\n" +
 			"Exception ignored in: <function Loader.__del__>\n" + traceback + "AttributeError: 'NoneType'\n", "cuda_out_of_memory"},
+		{"exception group", Exit{Code: 1}, "  + Exception Group Traceback (most recent call last):\n  |   File \"a.py\", line 1, in <module>\n" +
+			"  | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)\n  +-+---------------- 1 ----------------\n" +
+			"    | Traceback (most recent call last):\n    |   File \"a.py\", line 5, in step\n    | " + gpuMemory + "    +------------------------------------\n", "cuda_out_of_memory"},
 		{"the script says goodbye", Exit{Code: 1}, traceback + gpuMemory + "finished at 12:00\n", "cuda_out_of_memory?"},
 		{"the script replaces the status", Exit{Code: 1}, "slurm_script: line 3: x: command not found\n", "missing_command?"},
 
@@ -91,7 +94,7 @@ func TestAnalyze_WeighsTheTimeOfAnError(t *testing.T) {
 		{"at the exit", false, 0, time.Hour, "cuda_out_of_memory"},
 		{"shortly before further output", false, time.Second, 0, "cuda_out_of_memory?"},
 		{"long before further output", false, time.Minute, 0, ""},
-		{"long before the exit", false, time.Hour, time.Hour, "cuda_out_of_memory?"},
+		{"long before the exit", false, 5 * time.Second, time.Hour, "cuda_out_of_memory?"},
 		{"before it was stopped", true, time.Hour, time.Hour, "cuda_out_of_memory"},
 		{"after it was stopped", true, -time.Second, time.Hour, ""},
 	} {
@@ -169,4 +172,13 @@ func FuzzAnalyze(f *testing.F) {
 			t.Errorf("got %q", text)
 		}
 	})
+}
+
+func TestAnalyze_DoubtsErrorThatShellOutlived(t *testing.T) {
+	for idle, want := range map[time.Duration]string{0: "missing_file", time.Second: "missing_file?"} {
+		stream := Stream{Tail: []byte("slurm_script: line 2: env.sh: No such file or directory\n"), Idle: idle}
+		if got := summarize(newAnalyzer(t).Analyze(&Process{Exit: Exit{Code: 1}, IsScript: true, Streams: []Stream{stream}})); got != want {
+			t.Errorf("after %s: got %q, want %q", idle, got, want)
+		}
+	}
 }

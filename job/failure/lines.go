@@ -39,12 +39,16 @@ const maxLineBytes = 1024
 // grammar holds the expressions for the structure of output. They are compiled on first use, because most programs
 // that link this package never analyze any.
 var grammar = sync.OnceValue(func() (g struct {
-	escape, label, exception, syntaxError, warning, aftermath, errorLike, failedCommand, stepExit, cancellation *regexp.Regexp
+	escape, label, exception, groupMember, syntaxError, disconnect, warning *regexp.Regexp
+	aftermath, errorLike, shellError, failedCommand, stepExit, cancellation *regexp.Regexp
 }) {
 	g.escape = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b]*(\a|\x1b\\)?|.)`)
 	// The labels of torchrun --tee, mpirun --tag-output, and torch.distributed.
 	g.label = regexp.MustCompile(`^(?:\[default\d+\]:)?(?:\[\d+,(\d+)\]<std(?:out|err)>: ?)?(?:\[rank(\d+)\]: ?)?`)
 	g.exception = regexp.MustCompile(`^((\w+\.)*_?[A-Z]\w*(:.*)?$|\w+(\.\w+)+:)`)
+	g.groupMember = regexp.MustCompile(`^ +\| ((\w+\.)*_?[A-Z]\w*(:.*)?)$`) // of an ExceptionGroup
+	g.disconnect = regexp.MustCompile(`^(Connection(Reset|Aborted)|BrokenPipe|EOF)Error\b`)
+	g.shellError = regexp.MustCompile(`^\S+: (line )?\d+: `)
 	g.syntaxError = regexp.MustCompile(`^(Syntax|Indentation|Tab)Error: `)
 	g.warning = regexp.MustCompile(`(?i:\bwarn(ing)?\b)|[a-z]Warning: |^\[?W\d* ?\d{2}`)
 	// What libraries, launchers and Muster print after an error.
@@ -141,6 +145,10 @@ func (s *structure) next(l *line) role {
 		t.open++
 		s.isBoxed = false // in case the rule was the program's own
 		return frame
+	case t.open > 0 && isIndented && grammar().groupMember.MatchString(l.body):
+		t.open--
+		l.body = strings.TrimLeft(l.body, " |")
+		return exception
 	case t.open > 0 && isIndented:
 		return frame
 	case t.open > 0 && grammar().exception.MatchString(l.body):

@@ -29,10 +29,11 @@ type Signature struct {
 	signal      uint8 // the signal that means this error
 }
 
-// Names of the signatures that are recognized by more than a pattern.
+// Names of the signatures that are recognized by more than a pattern, or that decide between failures.
 const (
 	PythonException  = "python_exception"
 	MissingCommand   = "missing_command"
+	MissingFile      = "missing_file"
 	NotExecutable    = "not_executable"
 	PermissionDenied = "permission_denied"
 	LaunchFailed     = "launch_failed"
@@ -194,7 +195,7 @@ var builtin = []Signature{
 		pattern: `Permission denied|Read-only file system`, statuses: []uint32{1, 2, 126},
 	},
 	{
-		Name: "missing_file", Title: "File not found", Phrase: "could not find a file",
+		Name: MissingFile, Title: "File not found", Phrase: "could not find a file",
 		Advice:  "Check the path. A relative one starts at the job's working directory, and must exist on the compute nodes.",
 		pattern: `No such file or directory|^FileNotFoundError|: can't cd to |: cannot (open|create) .*: (No such file|Directory nonexistent)`, statuses: errnoStatuses,
 	},

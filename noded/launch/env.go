@@ -134,12 +134,29 @@ func ExpandPath(node string, l *pb.Launch, batch *job.Batch, pattern string) str
 
 // ExpandPattern expands a filename pattern (sbatch(1), FILENAME PATTERN) for the batch script of l on a node.
 func ExpandPattern(node string, l *pb.Launch, pattern string) string {
+	return env.ExpandPattern(pattern, patternValues(node, l))
+}
+
+// SharesOutput reports whether other jobs are likely to write to the file with the errors of the batch script of l. Its
+// name is then the same for all tasks of an array, or for all jobs that append to it.
+func SharesOutput(node string, l *pb.Launch, batch *job.Batch) bool {
+	pattern := cmp.Or(batch.Stderr, batch.Stdout)
+	own := patternValues(node, l)
+	other := *own
+	other.Job++
+	other.ArrayTask++
+	other.SLUID = ""
+	hasPeers := own.ArrayJob != 0 || batch.Append == job.Yes
+	return hasPeers && pattern != "" && env.ExpandPattern(pattern, own) == env.ExpandPattern(pattern, &other)
+}
+
+func patternValues(node string, l *pb.Launch) *env.PatternValues {
 	info := l.GetInfo()
 	short, _, _ := strings.Cut(node, ".")
-	return env.ExpandPattern(pattern, &env.PatternValues{
+	return &env.PatternValues{
 		Job: job.ID(l.Attempt.Job), ArrayJob: job.ID(info.GetArrayJob()), ArrayTask: info.GetArrayTask(), Name: info.GetName(),
 		User: l.User, Node: short, NodeIndex: l.NodeIndex, Restarts: info.GetRestarts(), SLUID: SLUID(info), Step: "batch",
-	})
+	}
 }
 
 // SLUID returns the text of the job's SLUID.

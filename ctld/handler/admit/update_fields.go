@@ -42,7 +42,7 @@ var jobFields = []field{
 	{name: "Extra", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Extra })},
 	{name: "JobName", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Name })},
 	{name: "WCKey", set: stringSetter(func(req *job.Request) *string { return &req.WCKey })},
-	{name: "MailUser", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Mail.User })},
+	{name: "MailUser", running: true, set: setMailUser},
 	{name: "MailType", running: true, set: setMailType},
 	{name: "Requeue", running: true, set: setRequeue},
 	{name: "TimeLimit", running: true, relative: true, placement: true, set: setTimeLimit},
@@ -224,6 +224,11 @@ func setTRESFreq(u *jobUpdate, p api.Pair) error {
 	u.request.GRES.Freq = p.Value
 	u.changed = true
 	return nil
+}
+
+func setMailUser(u *jobUpdate, p api.Pair) error {
+	u.request.Mail.IsRedirected = u.r.Caller.UID != u.job.Owner.UID
+	return stringSetter(func(req *job.Request) *string { return &req.Mail.User })(u, p)
 }
 
 func setMailType(u *jobUpdate, p api.Pair) error {

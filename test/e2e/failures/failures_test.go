@@ -61,6 +61,11 @@ srun -n1 --overlap cp /etc/passwd /dev/full; status=$?; scancel $SLURM_JOB_ID.0;
 	{name: "survived missing command", script: "nosuchcommand; exit 3", cause: "unknown"},
 	{name: "tolerated step", script: "srun nosuchcommand; cat /nonexistent", cause: "missing_file", culprit: "its script"},
 	{name: "other status than the step", script: "srun nosuchcommand; exit 9", cause: "missing_command", isDoubtful: true},
+	{name: "cleanup step fails too", script: `trap 'srun cp /nonexistent .' EXIT; srun cp /etc/passwd /dev/full`,
+		cause: "disk_full", culprit: "step 0", text: "Afterwards", isDoubtful: true},
+	{name: "cleanup step succeeds", script: "srun nosuchcommand; status=$?; srun true; exit $status", cause: "missing_command", isDoubtful: true},
+	{name: "file of several jobs", options: "-o shared.out --open-mode=append", script: "nosuchcommand",
+		cause: "missing_command", text: "may be theirs", isDoubtful: true},
 	{name: "error of an earlier run", options: "-o appended.out --open-mode=append", script: "exit 1", cause: "unknown"},
 	{name: "binary output", script: "head -c 3M /dev/urandom; exit 1", cause: "unknown"},
 	{name: "huge output", script: "truncate -s 10G slurm-$SLURM_JOB_ID.out; echo; nosuchcommand", cause: "missing_command"},
@@ -98,13 +103,40 @@ func TestFailedJobs(t *testing.T) {
 		if got := s.get(t, "/api/v1/jobs/"+id); !strings.Contains(got, `"reason_text":"`+why.Title+`"`) {
 			t.Errorf("the job's summary lacks %q:\n%s", why.Title, got)
 		}
-		var mail []byte
-		poll.Happens(time.Minute, func() bool {
-			mail, _ = os.ReadFile(filepath.Join(dir, "mail."+id))
-			return mail != nil
-		})
-		if string(mail) != why.Text {
+		if mail := s.awaitMail(id); mail != why.Text {
 			t.Errorf("the mail says\n%s\nwant\n%s", mail, why.Text)
+		}
+	})
+	t.Run("an operator cannot mail the output elsewhere", func(t *testing.T) {
+		stranger := cluster.SecondUser(t)
+		id := s.submit(t, "--hold", "cat "+secret)
+		s.MustRun(dir, "scontrol", "update", "job", id, "MailType=FAIL", "MailUser="+stranger)
+		s.MustRun(dir, "scontrol", "release", id)
+		if mail := s.awaitMail(id); !strings.Contains(mail, "could not find a file") || strings.Contains(mail, secret) {
+			t.Errorf("the mail says\n%s", mail)
+		}
+	})
+	t.Run("failures of an unfinished array are listed", func(t *testing.T) {
+		id := s.submit(t, "--array=0-3%1", `[ $SLURM_ARRAY_TASK_ID = 1 ] && exec sleep 600; nosuchcommand`)
+		defer s.run(t, "scancel", id)
+		var got string
+		if !poll.Happens(time.Minute, func() bool {
+			got = s.run(t, "muster", "why", id)
+			return strings.Contains(got, "Failed so far: Command not found: 1 task") && strings.Contains(got, "ArrayTaskThrottle")
+		}) {
+			t.Errorf("got\n%s", got)
+		}
+	})
+	t.Run("output is examined after a restart of the node daemon", func(t *testing.T) {
+		id := s.submit(t, "-wn1 -o restart-%j.log", "touch started.$SLURM_JOB_ID; until [ -e restarted ]; do sleep 0.1; done; nosuchcommand")
+		if !poll.Happens(time.Minute, func() bool { _, err := os.Stat(filepath.Join(dir, "started."+id)); return err == nil }) {
+			t.Fatal("the job did not start")
+		}
+		s.Kill("noded/n1")
+		s.Start("noded/n1")
+		s.write(t, "restarted", "")
+		if got := s.explainEnd(t, id); got.Cause != "missing_command" {
+			t.Errorf("got\n%s", got.Text)
 		}
 	})
 	t.Run("other users get the cause without the output", func(t *testing.T) {
@@ -142,6 +174,16 @@ func TestFailedJobs(t *testing.T) {
 			t.Errorf("got\n%s\nwant\n%s", got, why.Text)
 		}
 	})
+}
+
+// awaitMail returns the body of the mail about a job, or "" if none arrives.
+func (s *site) awaitMail(id string) string {
+	var mail []byte
+	poll.Happens(time.Minute, func() bool {
+		mail, _ = os.ReadFile(filepath.Join(s.dir, "mail."+id))
+		return mail != nil
+	})
+	return string(mail)
 }
 
 func (s *site) get(t *testing.T, path string) string {
