@@ -37,9 +37,13 @@ type Minutes uint32
 // Unlimited is the time limit that never expires (Slurm's INFINITE).
 const Unlimited Minutes = 1<<32 - 1
 
-// Duration converts m to a time.Duration. Unlimited becomes the maximum duration.
+// MaxMinutes is the most that a time.Duration holds, about 292 years.
+const MaxMinutes = Minutes((1<<63 - 1) / time.Minute)
+
+// Duration converts m to a time.Duration. Unlimited, and anything else above MaxMinutes, becomes the maximum
+// duration.
 func (m Minutes) Duration() time.Duration {
-	if m == Unlimited {
+	if m > MaxMinutes {
 		return 1<<63 - 1
 	}
 	return time.Duration(m) * time.Minute

@@ -185,7 +185,7 @@ func parseOffset(text string, p int) (int64, int, bool) {
 	for _, u := range durationUnits {
 		if _, ok := CutPrefixFold(text[p:], u.word); ok {
 			p += len(u.word)
-			if n > 1e9/u.seconds*10 { // limit to about three centuries
+			if n > 9e9/u.seconds { // a time.Duration holds little more
 				return 0, start, false
 			}
 			return n * u.seconds, p, true

@@ -242,7 +242,7 @@ func (u *reservationUpdate) setMaxStartDelay(text string) error {
 // duration.
 func (u *reservationUpdate) setDuration(f api.Pair) error {
 	m, err := slurm.ParseTimeLimit(f.Value)
-	if err != nil {
+	if err != nil || m > job.MaxMinutes && m != job.Unlimited {
 		return api.Invalid(textDuration + f.Value + u.errorSuffix())
 	}
 	if f.Op != "" && m != job.Unlimited {
@@ -355,6 +355,9 @@ func (u *reservationUpdate) resolve() error {
 	}
 	if err := u.validate(); err != nil {
 		return err
+	}
+	if v.End > v.Start.Add(job.MaxMinutes.Duration()) {
+		return api.Invalid("scontrol: error: A reservation can last at most 292 years" + u.errorSuffix())
 	}
 	if v.Name == "" {
 		v.Name = u.generateName()

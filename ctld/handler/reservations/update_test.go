@@ -24,6 +24,8 @@ func TestReservation_RejectsInvalid(t *testing.T) {
 	}{
 		{name: "no start", action: "create", fields: []string{"Users=alice", "Nodes=n1", "Duration=5"}, err: "A start time must be given."},
 		{name: "no end", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow}, err: "An end time or duration must be given."},
+		{name: "duration of centuries", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow, "Duration=307445735"}, err: "Invalid duration"},
+		{name: "end in centuries", action: "create", fields: []string{"Users=alice", "Nodes=n1", handlertest.Tomorrow, "EndTime=20000000000"}, err: "at most 292 years"},
 		{name: "no access list", action: "create", fields: []string{"Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Accounts must be specified."},
 		{name: "no resources", action: "create", fields: []string{"Users=alice", handlertest.Tomorrow, "Duration=5"}, err: "must be specified."},
 		{name: "account", action: "create", fields: []string{"Accounts=nosuch", "Nodes=n1", handlertest.Tomorrow, "Duration=5"}, err: "Error creating the reservation: Invalid account"},
