@@ -144,6 +144,17 @@ func TestWrite_Formats(t *testing.T) {
 }
 
 // The chart shows the top twenty rows with their segments, and omits the totals row.
+func TestText_FitsTheTerminal(t *testing.T) {
+	p, use := sample()
+	r := New(Names()[0], p, use)
+	r.Notes = append(r.Notes, strings.Repeat("word ", 20))
+	for line := range strings.SplitSeq(r.text(60), "\n") {
+		if len(line) > 60 {
+			t.Errorf("%q does not fit 60 columns", line)
+		}
+	}
+}
+
 func TestChart(t *testing.T) {
 	p, use := sample()
 	for i := range 25 {

@@ -61,7 +61,7 @@ func (r *Report) IndentedRows() [][]string {
 
 // text returns the report for a terminal of the given width; see table.Format.
 func (r *Report) text(width int) string {
-	lines := []string{r.Title(), "", strings.Join(r.Columns, "\t")}
+	lines := append(table.Wrap(r.Title(), width), "", strings.Join(r.Columns, "\t"))
 	for _, cells := range r.IndentedRows() {
 		for i := range cells {
 			cells[i] = english.Printable(cells[i])
@@ -72,7 +72,10 @@ func (r *Report) text(width int) string {
 		lines = append(lines, strings.Join(cells, "\t"))
 	}
 	if len(r.Notes) > 0 {
-		lines = slices.Concat(lines, []string{""}, r.Notes)
+		lines = append(lines, "")
+	}
+	for _, note := range r.Notes {
+		lines = append(lines, table.Wrap(note, width)...)
 	}
 	return table.Format(strings.Join(lines, "\n")+"\n", width, r.Labels)
 }

@@ -198,7 +198,7 @@ func wrapColumns(columns []column, width int) string {
 	for r := range columns[0] {
 		first := len(rows)
 		for i, c := range columns {
-			for n, part := range wrap(c[r], widths[i]) {
+			for n, part := range Wrap(c[r], widths[i]) {
 				if first+n == len(rows) {
 					rows = append(rows, make([]string, len(columns)))
 				}
@@ -209,11 +209,11 @@ func wrapColumns(columns []column, width int) string {
 	return align(rows)
 }
 
-// wrap divides text into lines of at most the given width.
-func wrap(text string, width int) []string {
+// Wrap divides text into lines of at most the given width, unless that is 0.
+func Wrap(text string, width int) []string {
 	var lines []string
 	rest := []rune(text)
-	for len(rest) > width {
+	for width > 0 && len(rest) > width {
 		end := width
 		for i := width; i > 0 && rest[width] != ' '; i-- {
 			if strings.ContainsRune(breakAfter, rest[i-1]) && strings.TrimSpace(string(rest[:i])) != "" {
