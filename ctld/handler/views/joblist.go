@@ -128,7 +128,7 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 				row.idleGPUs = loads.IdleGPUs(j)
 				row.heldGPUs = uint32(j.Alloc.GPUs())
 			}
-			if !j.IsUnlistedTask() && filter.matches(&row) && filter.matchesNode(j) && filter.matchesReason(records, j) {
+			if filter.matches(&row) && filter.matchesNode(j) && filter.matchesReason(records, j) {
 				add(&row)
 			}
 		}
@@ -183,10 +183,7 @@ func liveCandidates(snap *state.Snapshot, filter *jobFilter) iter.Seq[*job.Job] 
 // withoutLive takes the tasks that a record of the state supersedes out of a row of the history. It reports
 // whether anything is left.
 func withoutLive(snap *state.Snapshot, row *jobRow) bool {
-	isLive := func(id job.ID) bool {
-		live := snap.Job(id)
-		return live != nil && !row.ref.isImported && !live.IsUnlistedTask()
-	}
+	isLive := func(id job.ID) bool { return snap.Job(id) != nil && !row.ref.isImported }
 	if isLive(row.ref.id) {
 		row.tasks = len(row.merged)
 	}

@@ -12,6 +12,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
+	"muster/ctld/handler/jobs"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/sched"
@@ -27,7 +28,7 @@ type searchCore struct {
 }
 
 func newSearchCore(t testing.TB, window int) *searchCore {
-	return &searchCore{Core: handlertest.New(t, admit.Methods(), accounts.Methods()), searcher: newJobSearcher(window)}
+	return &searchCore{Core: handlertest.New(t, admit.Methods(), accounts.Methods(), jobs.Methods()), searcher: newJobSearcher(window)}
 }
 
 func (c *searchCore) Ledger() service.Ledger           { return &c.ledger }
@@ -214,6 +215,29 @@ func TestJobSearch_ArrayIsOneRow(t *testing.T) {
 	if got, want := list.Jobs[1].Tasks, (v1.JobStateCounts{Pending: 10, Completed: 1, Failed: 2}); *got != want || list.Counts.Failed != 3 || list.All != 8 {
 		t.Errorf("got the tasks %+v and the counts %+v, want %+v and 3 failed rows", got, list.Counts, want)
 	}
+}
+
+func TestJobSearch_CountsCanceledTasksAtOnce(t *testing.T) {
+	c := newSearchCore(t, historyWindow)
+	id, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Array = "0-9" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Call(t, 1000, api.MethodCancel, &api.CancelRequest{Jobs: []string{id.String() + "_[0-4]"}}, &api.CancelReply{}); err != nil {
+		t.Fatal(err)
+	}
+	check := func(when string) {
+		got := c.search(t, "alice", v1.JobSearch{}).Jobs[0].Tasks
+		if want := (v1.JobStateCounts{Pending: 5, Cancelled: 5}); *got != want {
+			t.Errorf("%s: got %+v, want %+v", when, got, want)
+		}
+	}
+	check("before the history has the tasks")
+	for _, j := range c.Snapshot().OutboxJobs(0) {
+		c.ledger.records = append(c.ledger.records, j)
+	}
+	c.Time = c.Time.Add(historyLifetime)
+	check("afterward")
 }
 
 func TestJobSearch_Paging(t *testing.T) {
