@@ -1,10 +1,12 @@
 package ctld
 
 import (
+	"fmt"
 	"testing"
 
 	"muster/api"
 	"muster/api/identity"
+	v1 "muster/api/v1"
 	"muster/ctld/authz"
 	"muster/ctld/service"
 	"muster/internal/wire"
@@ -41,6 +43,7 @@ func TestAuthz_NodeKeyCannotImpersonate(t *testing.T) {
 	}
 	other := api.JobRef{ID: reply.Jobs[0]}
 	part := &api.UpdateRequest{Action: "update", Pairs: []api.Pair{{Name: "PartitionName", Value: leader.Snapshot().Job(other.ID).Request.Partitions[0]}, {Name: "State", Value: "UP"}}}
+	output := fmt.Appendf(nil, `{"id":"%d","file":"stdout","limit":100}`, other.ID)
 	n := byte(0)
 	for _, via := range []string{leader.cfg.Name, followers[0].cfg.Name} {
 		for _, c := range []struct {
@@ -65,6 +68,9 @@ func TestAuthz_NodeKeyCannotImpersonate(t *testing.T) {
 			{"membership change from a compute node", identity.Compute, "n1", alice, api.MethodControllers.Name, nil, false},
 			{"administrator reads another user's script from a login host", identity.Login, "login", alice, api.MethodScript.Name, &api.ScriptRequest{Job: other}, true},
 			{"administrator reads another user's script from a compute node", identity.Compute, "n1", alice, api.MethodScript.Name, &api.ScriptRequest{Job: other}, false},
+			{"administrator reads another user's output from a login host", identity.Login, "login", alice, v1.MethodJobOutput.Name, nil, true},
+			{"administrator reads another user's output from a compute node", identity.Compute, "n1", alice, v1.MethodJobOutput.Name, nil, false},
+			{"user's output, as root of the node", identity.Compute, "n1", root, v1.MethodJobOutput.Name, nil, false},
 			{"administrator updates a partition from a login host", identity.Login, "login", alice, api.MethodUpdatePartition.Name, part, true},
 			{"administrator updates a partition from a compute node", identity.Compute, "n1", alice, api.MethodUpdatePartition.Name, part, false},
 			{"configuration source from a compute node", identity.Compute, "n1", alice, api.MethodConfigHistory.Name, &api.ConfigHistoryRequest{Serial: 1}, false},
@@ -76,6 +82,9 @@ func TestAuthz_NodeKeyCannotImpersonate(t *testing.T) {
 			var m wire.Message = body
 			if c.call != api.MethodSubmit.Name {
 				m = c.body
+			}
+			if c.call == v1.MethodJobOutput.Name { // a view takes JSON
+				r.Body = output
 			}
 			_, end := call(t, tc.client(c.role, c.host, via), c.caller, r, m)
 			if c.ok && end.Err != nil || !c.ok && (end.Err == nil || end.Err.Kind != api.ErrDenied) {
