@@ -64,13 +64,14 @@ type StepRequest struct {
 	Container    string          `wire:"152"` // image or bundle, for display
 	Constraint   string          `wire:"28"`  // required node features
 	// --ntasks-per-gpu: minimum tasks for each of the step's GPUs.
-	TasksPerGPU uint16 `wire:"32"`
-	Stdin       string `wire:"29"` // file name patterns for the tasks' I/O; "" uses srun's
-	Stdout      string `wire:"30"`
-	Stderr      string `wire:"31"`
-	GPUsFromEnv bool   `wire:"33"` // Gres.PerJob came from the environment, not the command line
-	Ports       int32  `wire:"34"` // number of ports to reserve, or PortsByTasks
-	Interactive bool   `wire:"90"` // create job.InteractiveStep, which holds no resources
+	TasksPerGPU uint16        `wire:"32"`
+	Stdin       string        `wire:"29"` // file name patterns for the tasks' I/O; "" uses srun's
+	Stdout      string        `wire:"30"`
+	Stderr      string        `wire:"31"`
+	Files       job.StepFiles `wire:"171"`
+	GPUsFromEnv bool          `wire:"33"` // Gres.PerJob came from the environment, not the command line
+	Ports       int32         `wire:"34"` // number of ports to reserve, or PortsByTasks
+	Interactive bool          `wire:"90"` // create job.InteractiveStep, which holds no resources
 	// Queue stores a step that has to wait as pending, and returns a grant without nodes.
 	Queue bool `wire:"85"`
 	// Dequeue starts the pending step Step instead of creating one.

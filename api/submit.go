@@ -55,6 +55,7 @@ type Original struct {
 	// Failed holds the array's tasks that have failed, and Unfinished counts those that may yet fail.
 	Failed     *taskset.Set `wire:"9"`
 	Unfinished uint32       `wire:"10"`
+	Tasks      *taskset.Set `wire:"11"` // all tasks of the array
 }
 
 // SubmitReply is the response to a SubmitRequest. Messages are lines for the user's stderr.

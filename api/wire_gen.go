@@ -1178,6 +1178,7 @@ func (o *Original) Code(coder *wire.Coder) {
 	wire.Struct(coder, 8, &o.Array)
 	wire.Pointer(coder, 9, &o.Failed)
 	wire.Uint(coder, 10, &o.Unfinished)
+	wire.Pointer(coder, 11, &o.Tasks)
 }
 
 // Code implements wire.Message.
@@ -1767,6 +1768,7 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Slice(coder, 121, &s.Previous)
 	coder.Bool(122, &s.TasksFromEnv)
 	coder.String(152, &s.Container)
+	wire.Struct(coder, 171, &s.Files)
 }
 
 // Code implements wire.Message.

@@ -513,6 +513,17 @@ type Step struct {
 	TaskNodes []uint32 `wire:"170"`
 	// CancelledByUser is the name that CancelledBy had.
 	CancelledByUser string `wire:"185"`
+	// Files completes the patterns in Stdin, Stdout and Stderr. It is zero if none of them names a file.
+	Files StepFiles `wire:"171"`
+}
+
+// StepFiles holds the values for a step's file names that srun takes from its own process. They can differ
+// from the job's.
+type StepFiles struct {
+	Dir       string `wire:"1"` // base of relative names; it is not a pattern
+	JobName   string `wire:"2"` // %x
+	ArrayJob  ID     `wire:"3"` // %A; 0 outside an array
+	ArrayTask uint32 `wire:"4"` // %a; 0 outside an array
 }
 
 // IsTerminal reports whether the job is completely finished: it has ended, all its nodes have

@@ -86,6 +86,9 @@ type Invocation struct {
 	Variables        []string `wire:"2"`
 	Independent      bool     `wire:"3"` // components inherit no options
 	IgnoreDirectives bool     `wire:"4"` // the script's #SBATCH lines have no effect
+	// Exported is the number of variables at the start of the job's environment that are the submitter's own.
+	// The rest follow from the options.
+	Exported uint32 `wire:"5"`
 }
 
 // Staging lists the files to copy between a job's scratch directory on its nodes ($MUSTER_SCRATCH)

@@ -388,6 +388,7 @@ func (i *Invocation) Code(coder *wire.Coder) {
 	wire.Texts(coder, 2, &i.Variables)
 	coder.Bool(3, &i.Independent)
 	coder.Bool(4, &i.IgnoreDirectives)
+	wire.Uint(coder, 5, &i.Exported)
 }
 
 // Code implements wire.Message.
@@ -790,7 +791,16 @@ func (s *Step) Code(coder *wire.Coder) {
 	coder.Bool(120, &s.AutoResume)
 	coder.String(152, &s.Container)
 	wire.Ints(coder, 170, &s.TaskNodes)
+	wire.Struct(coder, 171, &s.Files)
 	coder.String(185, &s.CancelledByUser)
+}
+
+// Code implements wire.Message.
+func (s *StepFiles) Code(coder *wire.Coder) {
+	coder.String(1, &s.Dir)
+	coder.String(2, &s.JobName)
+	wire.Uint(coder, 3, &s.ArrayJob)
+	wire.Uint(coder, 4, &s.ArrayTask)
 }
 
 // Code implements wire.Message.

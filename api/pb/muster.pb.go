@@ -3302,8 +3302,9 @@ type OutputChunk struct {
 	Offset        int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"` // of data; the end of the file is returned if the requested offset is beyond it
 	Size          int64                  `protobuf:"varint,3,opt,name=size" json:"size,omitempty"`     // of the file
 	Data          []byte                 `protobuf:"bytes,4,opt,name=data" json:"data,omitempty"`
-	Matches       []*OutputMatch         `protobuf:"bytes,170,rep,name=matches" json:"matches,omitempty"` // of a search, which continues at offset
-	Files         []*OutputChunk         `protobuf:"bytes,171,rep,name=files" json:"files,omitempty"`     // the status and size of each file in OutputRequest.stat
+	Matches       []*OutputMatch         `protobuf:"bytes,170,rep,name=matches" json:"matches,omitempty"`                          // of a search, which continues at offset
+	Files         []*OutputChunk         `protobuf:"bytes,171,rep,name=files" json:"files,omitempty"`                              // the status and size of each file in OutputRequest.stat
+	ModifiedMs    int64                  `protobuf:"varint,172,opt,name=modified_ms,json=modifiedMs" json:"modified_ms,omitempty"` // when the file was last modified, in Unix milliseconds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3378,6 +3379,13 @@ func (x *OutputChunk) GetFiles() []*OutputChunk {
 		return x.Files
 	}
 	return nil
+}
+
+func (x *OutputChunk) GetModifiedMs() int64 {
+	if x != nil {
+		return x.ModifiedMs
+	}
+	return 0
 }
 
 // OutputMatch is a line that a search has found, or a part of a long line.
@@ -7471,14 +7479,16 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06search\x18\xaa\x01 \x01(\fR\x06search\x12\x13\n" +
 	"\x04stat\x18\xab\x01 \x03(\fR\x04stat\x12!\n" +
 	"\fis_roots_own\x18\xb9\x01 \x01(\bR\n" +
-	"isRootsOwn\"\xc6\x02\n" +
+	"isRootsOwn\"\xe8\x02\n" +
 	"\vOutputChunk\x122\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1a.muster.OutputChunk.StatusR\x06status\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x12\n" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12.\n" +
 	"\amatches\x18\xaa\x01 \x03(\v2\x13.muster.OutputMatchR\amatches\x12*\n" +
-	"\x05files\x18\xab\x01 \x03(\v2\x13.muster.OutputChunkR\x05files\"g\n" +
+	"\x05files\x18\xab\x01 \x03(\v2\x13.muster.OutputChunkR\x05files\x12 \n" +
+	"\vmodified_ms\x18\xac\x01 \x01(\x03R\n" +
+	"modifiedMs\"g\n" +
 	"\x06Status\x12\r\n" +
 	"\tSTATUS_OK\x10\x00\x12\x12\n" +
 	"\x0eSTATUS_MISSING\x10\x01\x12\x11\n" +

@@ -3,6 +3,7 @@ package slurm
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -98,12 +99,12 @@ func (e Export) Environment(environ []string) []byte {
 			b = appendVariable(b, entry)
 		}
 	}
-	for _, n := range e.Named {
-		if strings.Contains(n, "=") {
-			b = appendVariable(b, n)
-		}
-	}
-	return b
+	return JoinEnvironment(b, e.Assignments()...)
+}
+
+// Assignments returns the NAME=value entries of the option, with which Environment ends.
+func (e Export) Assignments() []string {
+	return slices.DeleteFunc(slices.Clone(e.Named), func(item string) bool { return !strings.Contains(item, "=") })
 }
 
 func appendVariable(b []byte, entry string) []byte {

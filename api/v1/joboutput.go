@@ -25,11 +25,13 @@ type JobOutputFiles struct {
 
 // JobOutputFile describes an output file.
 type JobOutputFile struct {
-	Name   string `json:"name" doc:"stdout or stderr for the batch script. A step's file is 0.stdout, 0+1.stdout in a later component, and 0.stdout.5 for one task or node. A file of an earlier attempt ends in @ and its number."`
-	Path   string `json:"path"`
-	Node   string `json:"node" doc:"Where the file is read."`
-	Status string `json:"status" enum:"ok,missing,denied,not_regular,unknown" doc:"unknown means that the node did not answer in time, or was not asked."`
-	Size   int64  `json:"size" doc:"In bytes, if the status is ok."`
+	Name             string `json:"name" doc:"stdout or stderr for the batch script. A step's file is 0.stdout, 0+1.stdout in a later component, and 0.stdout.5 for one task or node. A file of an earlier attempt ends in @ and its number."`
+	Path             string `json:"path"`
+	Node             string `json:"node" doc:"Where the file is read."`
+	Status           string `json:"status" enum:"ok,missing,denied,not_regular,unknown" doc:"unknown means that the node did not answer in time, or was not asked."`
+	Size             int64  `json:"size" doc:"In bytes, if the status is ok."`
+	Modified         int64  `json:"modified,omitempty" doc:"In Unix milliseconds. Omitted if it is unknown."`
+	ModifiedAfterEnd bool   `json:"modified_after_end,omitempty" doc:"The file was modified well after the job ended, so it may hold another job's output."`
 }
 
 // Values of JobOutputFile.Status.

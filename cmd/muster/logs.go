@@ -93,15 +93,23 @@ type logReader struct {
 	hasListed bool                    // the files that existed at the start have been printed
 	hasFailed bool                    // a file could not be shown
 
-	filter    termfilter.Filter
-	current   string // path of the file that was printed last
+	current   *logPosition // of the file that was printed last, or nil
 	isMidLine bool
 }
 
 // logPosition says how far a file has been printed.
 type logPosition struct {
-	query   v1.JobOutputQuery
-	attempt uint32
+	query    v1.JobOutputQuery
+	attempt  uint32
+	modified int64 // v1.JobOutputFile.Modified before the file was last read to its end
+	filter   termfilter.Filter
+}
+
+// isCurrent reports whether a file holds nothing that has not been printed. Its size alone does not tell, because
+// it may have been rewritten.
+func (p *logPosition) isCurrent(file v1.JobOutputFile, attempt uint32) bool {
+	isUnmodified := file.Modified != 0 && file.Modified == p.modified
+	return isUnmodified && file.Status == v1.FileOK && file.Size == p.query.Offset && p.attempt == attempt
 }
 
 // run prints the files once or, with --follow, until the job has finished or the user interrupts.
@@ -230,9 +238,11 @@ func (r *logReader) printNew() (*v1.JobOutputFiles, error) {
 
 func (r *logReader) printFile(list *v1.JobOutputFiles, file v1.JobOutputFile) error {
 	position := r.positions[file.Path]
-	isUnchanged := position != nil && file.Status == v1.FileOK && file.Size == position.query.Offset && position.attempt == list.Attempt
+	if file.ModifiedAfterEnd {
+		r.warn("%s was modified after job %s ended, so it may hold another job's output", printable(file.Path), r.job.ID)
+	}
 	switch {
-	case isUnchanged:
+	case position != nil && position.isCurrent(file, list.Attempt):
 		return nil
 	case file.Status == v1.FileNotRegular:
 		r.warn("%s went to %s, which is not a regular file", file.Name, printable(file.Path))
@@ -264,8 +274,9 @@ func (r *logReader) printFile(list *v1.JobOutputFiles, file v1.JobOutputFile) er
 			return nil
 		case part.Truncated:
 			fmt.Fprintf(r.c.App.ErrWriter, "muster: %s was truncated or replaced; showing it from the beginning\n", printable(file.Path))
+			position.filter.Discard()
 		}
-		if err := r.printPart(file, part, list.Total > 1); err != nil {
+		if err := r.printPart(position, file, part, list.Total > 1); err != nil {
 			return outputError{err}
 		}
 		position.query.Continue(part)
@@ -274,6 +285,7 @@ func (r *logReader) printFile(list *v1.JobOutputFiles, file v1.JobOutputFile) er
 			end = part.Size // a file that grows quickly must not keep the command forever
 		}
 		if part.NextOffset >= end || part.NextOffset == part.Offset {
+			position.modified = file.Modified
 			break
 		}
 	}
@@ -320,7 +332,7 @@ func (r *logReader) findTail(query v1.JobOutputQuery, lines uint) (int64, error)
 	}
 }
 
-func (r *logReader) printPart(file v1.JobOutputFile, part *v1.JobOutput, hasHeader bool) error {
+func (r *logReader) printPart(position *logPosition, file v1.JobOutputFile, part *v1.JobOutput, hasHeader bool) error {
 	switch {
 	case part.NextOffset == part.Offset:
 		return nil
@@ -328,7 +340,7 @@ func (r *logReader) printPart(file v1.JobOutputFile, part *v1.JobOutput, hasHead
 		return printJSONLine(r.c.App.Writer, part)
 	}
 	out := r.c.App.Writer
-	if file.Path != r.current && (hasHeader || r.current != "") {
+	if position != r.current && (hasHeader || r.current != nil) {
 		if err := r.endFile(); err != nil {
 			return err
 		}
@@ -337,11 +349,11 @@ func (r *logReader) printPart(file v1.JobOutputFile, part *v1.JobOutput, hasHead
 		}
 		fmt.Fprintf(out, "==> %s: %s <==\n", file.Name, printable(file.Path))
 	}
-	r.current = file.Path
+	r.current = position
 	r.isMidLine = part.Data[len(part.Data)-1] != '\n'
 	data := part.Data
 	if !r.c.Bool("raw") {
-		data = r.filter.Append(nil, data)
+		data = position.filter.Append(nil, data)
 	}
 	_, err := out.Write(data)
 	return err
@@ -349,7 +361,10 @@ func (r *logReader) printPart(file v1.JobOutputFile, part *v1.JobOutput, hasHead
 
 // endFile undoes what the last file has done to the terminal.
 func (r *logReader) endFile() (err error) {
-	if reset := r.filter.Finish(nil); len(reset) > 0 {
+	if r.current == nil {
+		return nil
+	}
+	if reset := r.current.filter.Finish(nil); len(reset) > 0 {
 		_, err = r.c.App.Writer.Write(reset)
 	}
 	return err

@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/sbatch"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 )
@@ -31,6 +32,7 @@ func rerunCommand() *cli.Command {
 			&cli.StringFlag{Name: "tasks", Usage: "run only the array's tasks with these `INDEXES`, such as 3,7-9"},
 			&cli.PathFlag{Name: "script", Usage: "run the script in `FILE` instead of the stored one"},
 			&cli.BoolFlag{Name: "parsable", Usage: "print only the ID of the new job"},
+			cmdline.JSONFlag(),
 		},
 		Action: rerunJob,
 	}
@@ -39,6 +41,9 @@ func rerunCommand() *cli.Command {
 func rerunJob(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 1, math.MaxInt, "a job ID"); err != nil {
 		return err
+	}
+	if c.Bool("json") && c.Bool("parsable") {
+		return fmt.Errorf("--json cannot be combined with --parsable")
 	}
 	ref, err := slurm.ParseOneJobRef(c.Args().First())
 	if err != nil {
@@ -77,7 +82,14 @@ func rerunJob(c *cli.Context) error {
 	if err := invoke(api.MethodSubmit, request, &reply); err != nil {
 		return err
 	}
-	for _, warning := range append(warnings, reply.Messages...) {
+	warnings = cmdline.List(append(warnings, reply.Messages...))
+	switch test := reply.Test; {
+	case c.Bool("json") && request.TestOnly:
+		return cmdline.PrintJSON(c, v1.JobEstimate{StartTime: int64(test.Start), Partition: test.Partition, Nodes: test.Nodes, Warnings: warnings})
+	case c.Bool("json"):
+		return cmdline.PrintJSON(c, v1.SubmittedJob{ID: reply.Jobs[0].String(), Warnings: warnings})
+	}
+	for _, warning := range warnings {
 		fmt.Fprintln(c.App.ErrWriter, "muster:", english.Printable(warning))
 	}
 	out := &linePrinter{out: c.App.Writer}

@@ -57,16 +57,19 @@ func (f *Filter) Append(dst, data []byte) []byte {
 	return dst
 }
 
-// Finish ends the stream. It appends what restores the terminal's colors and moves the cursor to the last
-// row of the stream, and resets f.
+// Finish ends or interrupts the stream. It appends what restores the terminal's colors and moves the cursor to
+// the last row of the stream. f keeps only an incomplete character or sequence, which Append may yet complete.
 func (f *Filter) Finish(dst []byte) []byte {
 	if f.isStyled {
 		dst = append(dst, "\x1b[0m"...)
 	}
 	dst = append(dst, strings.Repeat("\n", min(f.lastRow-f.row, maxRows))...)
-	*f = Filter{}
+	*f = Filter{pending: f.pending}
 	return dst
 }
+
+// Discard drops an incomplete character or sequence whose rest will never come.
+func (f *Filter) Discard() { f.pending = nil }
 
 // maxRows exceeds the height of a terminal.
 const maxRows = 500

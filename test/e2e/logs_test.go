@@ -73,6 +73,8 @@ func TestLogsAndRerun(t *testing.T) {
 		srun -m cyclic -o task-%t-%N printenv SLURM_PROCID
 		srun -n2 --ntasks-per-node=1 -o node-%n printenv SLURMD_NODENAME`)
 	het := s.sbatch(t, "-n1", ":", "-n2", "--mem=50", "--wrap", "echo script; srun -o het-%t printenv SLURM_PROCID : -o het-%t printenv SLURM_PROCID")
+	named := s.sbatch(t, "-n1", "--wrap", `mkdir p%tq 'p\q'; srun -o a-%a-%b echo 0; SLURM_JOB_NAME=other srun -o x-%x-%t echo 1
+		(cd p%tq; srun -o s echo 2); cd 'p\q'; srun -o s%j echo 3`)
 	hostile := s.sbatch(t, "--wrap", `printf '\033]52;c;eA==\007\033[6n\033[31mred\033[0m\377\n'`)
 	array := s.run(t, "/usr/bin/env", "KEPT=kept", "SBATCH_JOB_NAME=from-variable", "sbatch", "--parsable", "--mem=50", "--array=0-3%2", "--wrap",
 		"echo $SLURM_ARRAY_TASK_ID/$SLURM_ARRAY_TASK_COUNT $KEPT $SLURM_JOB_NAME $SLURM_MEM_PER_NODE; [ -e fixed ] || exit $((SLURM_ARRAY_TASK_ID % 2))")
@@ -85,6 +87,10 @@ func TestLogsAndRerun(t *testing.T) {
 		s.expect(t, steps, "muster logs $JOB --file stdout --tail 1; muster logs $JOB --file 1.stdout.3", "2\n3")
 		s.expect(t, steps, "muster logs $JOB --list --file 2 | cut -c1-24", "NAME        BYTES  NODE \n2.stdout.0  3      n1   \n2.stdout.1  3      n2")
 		s.expect(t, steps, "rm err; muster logs $JOB --file stderr; echo $?", "muster: err does not exist on node n1\nmuster: some output of job $JOB could not be shown\n1")
+	})
+	t.Run("file names with srun's own values and directory", func(t *testing.T) {
+		s.expect(t, s.finish(t, named), "muster logs $JOB", "==> 0.stdout: a-0-0 <==\n0\n==> 1.stdout.0: x-other-0 <==\n1\n"+
+			"==> 2.stdout: p%tq/s <==\n2\n==> 3.stdout: p\\q/s$JOB <==\n3")
 	})
 	t.Run("heterogeneous job", func(t *testing.T) {
 		s.expect(t, s.finish(t, het), "muster logs $JOB+1", "==> stdout: slurm-$JOB.out <==\nscript\n==> 0.stdout.0: het-0 <==\n0\n"+
@@ -99,6 +105,8 @@ func TestLogsAndRerun(t *testing.T) {
 		again := s.run(t, "/bin/sh", "-c", "touch fixed; cd /; muster rerun --failed --parsable "+array+" -- --mem=60")
 		s.expect(t, s.finish(t, again), "cat slurm-${JOB}_*.out", "1/4 kept from-variable 60\n3/4 kept from-variable 60")
 		s.expect(t, again, "muster logs ${JOB}_3; muster rerun --failed $JOB; echo $?", "3/4 kept from-variable 60\nmuster: array $JOB has no failed tasks\n1")
+		s.expect(t, again, "muster rerun --tasks=2 $JOB; muster rerun --tasks=3 --json $JOB -- --hold --mem-per-cpu=50 | tr -d '0-9 \n'",
+			"muster: array $JOB has no task 2; its tasks are 1,3\n"+`{"id":"","warnings":[]}`)
 	})
 	t.Run("tail of ten gigabytes", func(t *testing.T) {
 		id := s.sbatch(t, "-o", "huge", "--open-mode=append", "--wrap", "truncate -s 10G huge; seq 100000")
@@ -134,6 +142,8 @@ func testFollow(t *testing.T, s *logsSite) {
 	expect("attempt 0 ")
 	s.run(t, "/bin/sh", "-c", "echo short > follow.out")
 	expect("short")
+	s.run(t, "/bin/sh", "-c", "echo equal 1<> follow.out") // the size never changes
+	expect("equal")
 	s.run(t, "scontrol", "requeue", id)
 	poll.UntilWithin(t, time.Minute, "the requeue", func() bool {
 		return s.Run(t.Context(), s.dir, "", "scontrol", "update", "job="+id, "StartTime=now").Code == 0 && s.run(t, "squeue", "-hj", id, "-o%T") != "COMPLETING"

@@ -90,7 +90,7 @@ func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 // writeStepFiles writes a step's I/O file names, both as given and with patterns expanded.
 func writeStepFiles(w *Writer, r *api.JobRecord, s *job.Step) {
 	for _, f := range [][2]string{{"stderr", s.Stderr}, {"stdin", s.Stdin}, {"stdout", s.Stdout}} {
-		w.String(f[0], f[1])
+		w.String(f[0], format.StepFile(r, s, f[1], false))
 		w.String(f[0]+"_expanded", format.StepFile(r, s, f[1], true))
 	}
 }

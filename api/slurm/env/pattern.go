@@ -1,6 +1,7 @@
 package env
 
 import (
+	"path"
 	"strconv"
 	"strings"
 
@@ -64,6 +65,20 @@ func ExpandPattern(pattern string, values *PatternValues) string {
 		i = end + 1
 	}
 	return string(b)
+}
+
+// ExpandStepPath returns the absolute path of a step's file. files replaces the job's name and array IDs in values.
+func ExpandStepPath(pattern string, files job.StepFiles, values PatternValues) string {
+	values.Name = files.JobName
+	values.ArrayJob = files.ArrayJob
+	values.ArrayTask = files.ArrayTask
+	values.Restarts = 0 // only the batch script's patterns know it
+	values.Node, _, _ = strings.Cut(values.Node, ".")
+	name := ExpandPattern(pattern, &values)
+	if path.IsAbs(name) {
+		return name
+	}
+	return path.Join(files.Dir, name)
 }
 
 // expand appends the value for one pattern letter. It returns false if the letter is unknown.

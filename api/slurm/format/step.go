@@ -1,11 +1,13 @@
 package format
 
 import (
+	"path"
 	"strings"
 
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/env"
+	"muster/api/slurm/opt"
 	"muster/job"
 )
 
@@ -53,14 +55,17 @@ func (a *AcctRow) stdin(expand bool) string  { return StepFile(a.Job, a.Step, a.
 func (a *AcctRow) stdout(expand bool) string { return StepFile(a.Job, a.Step, a.Step.Stdout, expand) }
 func (a *AcctRow) stderr(expand bool) string { return StepFile(a.Job, a.Step, a.Step.Stderr, expand) }
 
-// StepFile returns the file name pattern of a step, expanded if expand is set.
+// StepFile returns a step's file name pattern with its directory, expanded if expand is set.
 func StepFile(r *api.JobRecord, s *job.Step, pattern string, expand bool) string {
-	if !expand || pattern == "" {
+	switch {
+	case !opt.IsFilePattern(pattern), !expand && path.IsAbs(pattern):
 		return pattern
+	case !expand:
+		return path.Join(s.Files.Dir, pattern)
 	}
 	n := PatternValues(r)
 	n.Step = slurm.StepName(s.ID)
-	return env.ExpandPattern(pattern, n)
+	return env.ExpandStepPath(pattern, s.Files, *n)
 }
 
 // StepDist returns the name of the distribution of a step's tasks over its nodes.

@@ -69,6 +69,7 @@ type Options struct {
 	arbitraryNodes     string                // each task's node, in a job with --distribution=arbitrary
 	taskCPUs, taskGPUs bool                  // --tres-per-task includes cpu and gres/gpu, respectively
 	container          containerOptions
+	preferred          []ParsedFlag // see Prefer
 }
 
 // ClientOptions holds the options that affect only the submitting command.
@@ -130,6 +131,9 @@ func (o *Options) Apply(given []ParsedFlag, from Source) error {
 func (o *Options) apply(opt *Option, value string, from Source) error {
 	if err := opt.checkAllowed(value, o.in.UID); err != nil {
 		return err
+	}
+	if from < FromCommandLine && len(o.preferred) > 0 && isExcluded(opt.Name, value, o.preferred) {
+		return nil
 	}
 	o.from = from
 	if err := opt.Set(o, value); err != nil {

@@ -129,3 +129,14 @@ func ParseTaskNumber(value string) (uint32, bool) {
 	n, err := strconv.ParseUint(value, 10, 31)
 	return uint32(n), err == nil && value[0] != '+'
 }
+
+// IsAllTasks reports whether a value of -i, -o or -e connects all tasks to srun's own stream.
+func IsAllTasks(value string) bool {
+	return value == "" || value == "-" || strings.EqualFold(value, "all")
+}
+
+// IsFilePattern reports whether a value of srun's -i, -o or -e names files instead of tasks.
+func IsFilePattern(value string) bool {
+	_, isTask := ParseTaskNumber(value)
+	return !isTask && !IsAllTasks(value)
+}

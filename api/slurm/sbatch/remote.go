@@ -57,7 +57,8 @@ type Remote struct {
 	// be nil.
 	SiteOptions func() []api.SiteOption
 
-	original *job.Request // of the job that is submitted again, or nil
+	original  *job.Request // of the job that is submitted again, or nil
+	overrides []string     // arguments that take precedence over the Options of every component
 }
 
 // Request validates the submission as sbatch does and returns its request, with warnings for the
@@ -185,29 +186,40 @@ func measureDirectives(script []byte) directiveSize {
 
 func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
 	sources := Sources{
-		Input:            input,
-		Script:           r.Script,
-		ScriptName:       "script",
-		IgnoreDirectives: r.IgnoreDirectives,
-		Independent:      r.Independent,
-		Getenv:           r.inputVariable,
-		Check:            newNodeListCheck(),
+		Input:             input,
+		Script:            r.Script,
+		ScriptName:        "script",
+		IgnoreDirectives:  r.IgnoreDirectives,
+		Independent:       r.Independent,
+		Getenv:            r.inputVariable,
+		Check:             newNodeListCheck(),
+		PreferCommandLine: r.original != nil,
 	}
 	flags := input.Flags()
+	overrides, err := parseOptions(r.overrides, flags)
+	if err != nil {
+		return nil, nil, err
+	}
 	for _, args := range r.Options {
-		given, rest, err := opt.Getopt(args, flags, true)
+		given, err := parseOptions(args, flags)
 		if err != nil {
 			return nil, nil, err
 		}
-		if len(rest) > 0 {
-			return nil, nil, fmt.Errorf("%.80q is not an option; options start with a dash", rest[0])
-		}
+		given = opt.Override(given, overrides)
 		for _, g := range given {
 			sources.IgnorePBS = sources.IgnorePBS || g.Flag.Name == "ignore-pbs"
 		}
 		sources.CommandLine = append(sources.CommandLine, given)
 	}
 	return sources.Resolve()
+}
+
+func parseOptions(args []string, flags []opt.Flag) ([]opt.ParsedFlag, error) {
+	given, rest, err := opt.Getopt(args, flags, true)
+	if err == nil && len(rest) > 0 {
+		return nil, fmt.Errorf("%.80q is not an option; options start with a dash", rest[0])
+	}
+	return given, err
 }
 
 // newNodeListCheck returns a Sources.Check that enforces maxNodeListBytes.

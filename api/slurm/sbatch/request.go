@@ -78,17 +78,22 @@ func (origin *Origin) complete(o *opt.Options, isLeader bool) error {
 }
 
 // jobEnvironment returns the job's environment according to --export and --export-file. userEnv
-// reports whether the user's login environment must be loaded as well.
+// reports whether the user's login environment must be loaded as well. It sets job.Invocation.Exported.
 func (origin *Origin) jobEnvironment(jobs []*opt.Options) (vars []byte, userEnv bool, err error) {
 	o := jobs[0]
 	export, err := slurm.ParseExport(o.Job.Batch.Export)
 	if err != nil {
 		return nil, false, err
 	}
+	var assigned []string // by --export=NAME=value
 	if o.SetFrom("export-file") == opt.Unset {
 		vars = export.Environment(origin.Environ)
+		assigned = export.Assignments()
 	} else if vars, err = origin.ReadExportFile(o.Client.ExportFile); err != nil {
 		return nil, false, err
+	}
+	if invocation := o.Job.Invocation; invocation != nil {
+		invocation.Exported = uint32(len(slurm.SplitEnvironment(vars)) - len(assigned))
 	}
 	if o.Dependency != "" {
 		vars = slurm.JoinEnvironment(vars, "SLURM_JOB_DEPENDENCY="+o.Dependency)

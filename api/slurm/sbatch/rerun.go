@@ -83,6 +83,10 @@ func (r *Rerun) Request(original *api.Original) (*api.SubmitRequest, []string, e
 	if original.LacksEnvironment && !first.Request.Batch.GetUserEnv {
 		return nil, nil, fmt.Errorf("the environment of job %s is no longer stored; add the option --get-user-env to use your login environment", original.Job)
 	}
+	exportWarnings, err := checkExport(original, &first.Request.Batch)
+	if err != nil {
+		return nil, nil, err
+	}
 	for i := range request.Jobs {
 		request.Jobs[i].Request.Batch.Rlimits = original.Request.Batch.Rlimits
 	}
@@ -90,11 +94,29 @@ func (r *Rerun) Request(original *api.Original) (*api.SubmitRequest, []string, e
 	if tasks != "" || wasPartial && slices.Contains(original.Request.Invocation.Options, "--array="+first.Array) {
 		first.Bounds = original.Array.Bounds
 	}
-	warnings = append(warnings, RerunNotes(original)...)
+	warnings = slices.Concat(warnings, exportWarnings, RerunNotes(original))
 	if r.Failed && original.Unfinished > 0 {
 		warnings = append(warnings, fmt.Sprintf("array %s has %s, which the new array does not include", original.Job, english.Count(original.Unfinished, "unfinished task")))
 	}
 	return request, warnings, nil
+}
+
+// checkExport reports a new --export that asks for variables which the original's --export left out.
+func checkExport(original *api.Original, batch *job.Batch) (warnings []string, err error) {
+	before, errBefore := slurm.ParseExport(original.Request.Batch.Export)
+	after, errAfter := slurm.ParseExport(batch.Export)
+	if err := errors.Join(errBefore, errAfter); err != nil || before.All {
+		return nil, err
+	}
+	cause := fmt.Sprintf("job %s was submitted with --export=%.80s, so your other variables were not stored", original.Job, original.Request.Batch.Export)
+	isNew := func(item string) bool { return !strings.Contains(item, "=") && !slices.Contains(before.Named, item) }
+	switch {
+	case after.All && !batch.GetUserEnv:
+		return nil, errors.New(cause + "; add the option --get-user-env to use your login environment")
+	case after.All, slices.ContainsFunc(after.Named, isNew):
+		return []string{cause + "; the new job gets them only from your login environment"}, nil
+	}
+	return nil, nil
 }
 
 // selectTasks returns the --array for a part of an array, or "" to repeat the whole job.
@@ -117,6 +139,9 @@ func (r *Rerun) selectTasks(original *api.Original) (string, error) {
 			return "", fmt.Errorf("invalid tasks %.80q: use the form of --array, such as 3,7-9", r.Tasks)
 		}
 		tasks = parsed.Tasks
+		if unknown := tasks.Without(original.Tasks); !unknown.Empty() {
+			return "", fmt.Errorf("array %s has no task %d; its tasks are %s", original.Job, unknown.Next(0), english.Clip(slurm.FormatTasks(original.Tasks), 80))
+		}
 		if strings.Contains(r.Tasks, "%") {
 			throttle = parsed.Limit
 		}
@@ -133,10 +158,11 @@ func (r *Rerun) selectTasks(original *api.Original) (string, error) {
 
 func (r *Rerun) remote(original *api.Original) *Remote {
 	q := original.Request
+	environment := slurm.SplitEnvironment(original.Environment)
 	remote := &Remote{
 		Script: r.Script, Options: [][]string{nil}, Independent: q.Invocation.Independent, IgnoreDirectives: q.Invocation.IgnoreDirectives,
-		Environment: slurm.SplitEnvironment(original.Environment), Dir: q.Batch.SubmitDir, DefaultName: q.Name,
-		SubmitLine: r.SubmitLine, UID: r.UID, Now: r.Now, SiteOptions: r.SiteOptions, original: q,
+		Environment: environment[:min(int(q.Invocation.Exported), len(environment))], Dir: q.Batch.SubmitDir, DefaultName: q.Name,
+		SubmitLine: r.SubmitLine, UID: r.UID, Now: r.Now, SiteOptions: r.SiteOptions, original: q, overrides: r.More,
 	}
 	if len(r.Script) == 0 {
 		remote.Script = original.Script
@@ -154,9 +180,6 @@ func (r *Rerun) remote(original *api.Original) *Remote {
 		} else {
 			remote.Options[len(remote.Options)-1] = append(remote.Options[len(remote.Options)-1], option)
 		}
-	}
-	for i := range remote.Options {
-		remote.Options[i] = append(remote.Options[i], r.More...)
 	}
 	return remote
 }

@@ -83,3 +83,92 @@ func TestRerun_SaysWhatItCannotKeep(t *testing.T) {
 		}
 	}
 }
+
+func TestRerun_DerivesVariablesFromOptionsAgain(t *testing.T) {
+	for _, export := range []string{"--export=ALL", "--export=NONE", "--export=A,B=2", "--export=ALL,B=2"} {
+		want, original := submitted(t, "#!/bin/sh\n", []string{export, "--mem-bind=local"})
+		got, _, err := new(Rerun).Request(original)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if string(got.Environment) != string(want.Environment) {
+			t.Errorf("%s:\n got %q\nwant %q", export, got.Environment, want.Environment)
+		}
+	}
+	_, original := submitted(t, "#!/bin/sh\n", []string{"--export=ALL,B=2", "--mem-bind=local"})
+	want, _ := submitted(t, "#!/bin/sh\n")
+	got, _, err := (&Rerun{Options: []string{}}).Request(original)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(got.Environment) != string(want.Environment) {
+		t.Errorf("without options:\n got %q\nwant %q", got.Environment, want.Environment)
+	}
+}
+
+func TestRerun_CannotExportWhatWasNotStored(t *testing.T) {
+	_, original := submitted(t, "#!/bin/sh\n", []string{"--export=NONE"})
+	if _, _, err := (&Rerun{More: []string{"--export=ALL"}}).Request(original); err == nil || !strings.Contains(err.Error(), "--get-user-env") {
+		t.Errorf("--export=ALL: got the error %v", err)
+	}
+	for _, more := range [][]string{{"--export=ALL", "--get-user-env"}, {"--export=A"}} {
+		if _, warnings, err := (&Rerun{More: more}).Request(original); err != nil || len(warnings) != 1 {
+			t.Errorf("%q: got the error %v and the warnings %q, want one warning", more, err, warnings)
+		}
+	}
+}
+
+func TestRerun_OverridesMutuallyExclusiveOptions(t *testing.T) {
+	for _, pair := range [][2]string{
+		{"--mem=1G", "--mem-per-cpu=50"},
+		{"--exclusive", "--oversubscribe"},
+		{"--core-spec=1", "--thread-spec=1"},
+		{"--gres=gpu:1", "--gpus-per-node=2"},
+		{"--cpus-per-task=2", "--tres-per-task=cpu=3"},
+		{"--on-node-fail=requeue", "--no-requeue"},
+		{"--container-image=/a.sqsh", "--container-image=/b.sqsh"},
+	} {
+		for i, before := range pair {
+			after := pair[1-i]
+			want, _ := submitted(t, "#!/bin/sh\n", []string{after})
+			want.Jobs[0].Request.Invocation = nil
+			_, byOption := submitted(t, "#!/bin/sh\n", []string{before})
+			_, byDirective := submitted(t, "#!/bin/sh\n#SBATCH "+before+"\n")
+			for _, original := range []*api.Original{byOption, byDirective} {
+				got, _, err := (&Rerun{More: []string{after}}).Request(original)
+				if err == nil { // the override lasts
+					original.Request = &got.Jobs[0].Request
+					got, _, err = new(Rerun).Request(original)
+				}
+				if err != nil {
+					t.Fatalf("%s, then %s: %v", before, after, err)
+				}
+				got.Jobs[0].Request.Invocation = nil
+				if !reflect.DeepEqual(got.Jobs, want.Jobs) {
+					t.Errorf("%s, then %s:\n got %+v\nwant %+v", before, after, got.Jobs, want.Jobs)
+				}
+			}
+		}
+	}
+}
+
+func TestRerun_KeepsConflictsThatItCannotResolve(t *testing.T) {
+	_, original := submitted(t, "#!/bin/sh\n", []string{"--gres=gpu:1,nvme:1"})
+	for _, more := range [][]string{{"--gpus-per-node=2"}, {"--mem=1G", "--mem-per-cpu=50"}} {
+		if _, _, err := (&Rerun{More: more}).Request(original); err == nil || !strings.Contains(err.Error(), "mutually exclusive") {
+			t.Errorf("%q: got the error %v", more, err)
+		}
+	}
+}
+
+func TestRerun_SelectsOnlyTasksOfTheArray(t *testing.T) {
+	_, original := submitted(t, "#!/bin/sh\n", []string{"--array=0-20:2"})
+	original.Array = job.Array{JobID: 7, Task: job.NoTask}
+	original.Tasks = taskset.Stride(0, 21, 2)
+	if _, _, err := (&Rerun{Tasks: "4,6"}).Request(original); err != nil {
+		t.Error(err)
+	}
+	if _, _, err := (&Rerun{Tasks: "4-6"}).Request(original); err == nil || !strings.Contains(err.Error(), "has no task 5") {
+		t.Errorf("got the error %v", err)
+	}
+}

@@ -25,6 +25,8 @@ type Sources struct {
 	Independent bool
 	// IsWrapped marks a script from --wrap, whose directives are ignored only until the user edits it.
 	IsWrapped bool
+	// PreferCommandLine drops the directives and variables that CommandLine excludes; see opt.Options.Prefer.
+	PreferCommandLine bool
 	// Check, if not nil, can reject a component before the next component is resolved.
 	Check func(*opt.Options) error
 }
@@ -95,6 +97,15 @@ func formatOptions(components [][]opt.ParsedFlag) []string {
 
 // resolveComponent applies and validates the options of component n.
 func (s *Sources) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag, n int, getenv func(string) (string, bool)) error {
+	// If the script has more components than the command line, the options of the command line's
+	// last component apply to the rest.
+	var commandLine []opt.ParsedFlag
+	if len(s.CommandLine) > 0 {
+		commandLine = s.CommandLine[min(n, len(s.CommandLine)-1)]
+	}
+	if s.PreferCommandLine {
+		o.Prefer(commandLine)
+	}
 	// Slurm parses the command line twice, so an option that is not per-component starts out with
 	// its last value.
 	if len(s.CommandLine) > 1 && !s.Independent {
@@ -108,13 +119,8 @@ func (s *Sources) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag
 	if err := o.ApplyEnvironment(getenv); err != nil {
 		return err
 	}
-	// If the script has more components than the command line, the options of the command line's
-	// last component apply to the rest.
-	n = min(n, len(s.CommandLine)-1)
-	if n >= 0 {
-		if err := o.Apply(s.CommandLine[n], opt.FromCommandLine); err != nil {
-			return err
-		}
+	if err := o.Apply(commandLine, opt.FromCommandLine); err != nil {
+		return err
 	}
 	return o.Finish()
 }

@@ -1,7 +1,6 @@
 package steps
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -254,10 +253,10 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		Overlap: stepOpts.Overlap, Overcommit: q.Size.Overcommit, Immediate: stepOpts.Immediate >= 0,
 		Step: c.stepID, HasStepID: c.hasStepID, PID: uint32(os.Getpid()), Ports: stepOpts.Ports,
 		CommandLine: submit.SubmitLine(c.In.Name, c.In.Args),
-		Stdin:       c.recordedPath(q.Batch.Stdin), Stdout: c.recordedPath(q.Batch.Stdout), Stderr: c.recordedPath(q.Batch.Stderr),
+		Stdin:       q.Batch.Stdin, Stdout: q.Batch.Stdout, Stderr: q.Batch.Stderr,
 	}
 	if stepOpts.Async && r.Stdout == "" {
-		r.Stdout = c.recordedPath(asyncOutput)
+		r.Stdout = asyncOutput
 	}
 	r.Container = q.Container.Source()
 	r.Interactive = stepOpts.Interactive
@@ -319,17 +318,6 @@ func (c *StepCommand) hasCPUsPerTask() bool {
 		return c.opts.SetFrom("cpus-per-task") != opt.Unset || c.opts.Job.Size.CPUsPerTask > 1
 	}
 	return c.opts.Job.Size.CPUsPerTask > 0
-}
-
-// recordedPath returns an I/O file pattern as the step record shows it: as an absolute path,
-// unless it is a keyword such as "none" or a task number.
-func (c *StepCommand) recordedPath(pattern string) string {
-	_, task := opt.ParseTaskNumber(pattern)
-	isKeyword := isAllTasks(pattern) || pattern == "none"
-	if isKeyword || task || filepath.IsAbs(pattern) {
-		return pattern
-	}
-	return filepath.Join(cmp.Or(c.opts.Job.Batch.WorkDir, c.In.Dir), pattern)
 }
 
 // requestsNoGRES reports whether the command line asks for a step without GRES, as with
@@ -438,7 +426,7 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 		return c.In.ErrorExitCode()
 	}
 	for {
-		s := c.createStep(id)
+		s := c.createStep(id, environ)
 		if s == nil {
 			return 1
 		}
@@ -520,13 +508,13 @@ func (c *StepCommand) checkNodeCount(environ []string) bool {
 
 // createStep obtains a step from the controller, or prints the error and returns nil. The step
 // belongs to the connection c.Client, which the caller must close.
-func (c *StepCommand) createStep(id job.ID) *stepRunner {
+func (c *StepCommand) createStep(id job.ID, environ []string) *stepRunner {
 	if err := c.connect(); err != nil {
 		c.In.Errorf("%v", err)
 		return nil
 	}
 	s := &stepRunner{cmd: c, start: &api.StepStart{}, grant: &api.Grant{}}
-	if err := s.obtainGrant(id); err != nil {
+	if err := s.obtainGrant(id, environ); err != nil {
 		c.reportStepError(id, err)
 		c.Client.Close()
 		return nil
@@ -535,8 +523,11 @@ func (c *StepCommand) createStep(id job.ID) *stepRunner {
 }
 
 // obtainGrant requests the step and decodes the controller's grant.
-func (s *stepRunner) obtainGrant(id job.ID) error {
+func (s *stepRunner) obtainGrant(id job.ID, environ []string) error {
 	request := s.cmd.stepRequest(id)
+	if slices.ContainsFunc([]string{request.Stdin, request.Stdout, request.Stderr}, opt.IsFilePattern) {
+		request.Files = s.cmd.stepFiles(environ)
+	}
 	s.request = *request
 	if err := s.assignPrograms(request.Tasks); err != nil {
 		return multiProgError{err}

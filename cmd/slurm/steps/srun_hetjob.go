@@ -38,7 +38,7 @@ func parseHetGroups(text string) ([]uint32, error) {
 // ranks numbered across the components. Each step belongs to its component's job. It returns the
 // highest exit code.
 func (c *StepCommand) runHetGroups(leader job.ID, environ []string) int {
-	steps, err := c.createGroupSteps(leader)
+	steps, err := c.createGroupSteps(leader, environ)
 	defer func() {
 		for _, s := range steps {
 			s.cmd.Client.Close()
@@ -122,7 +122,7 @@ var errReported = errors.New("error already reported")
 
 // createGroupSteps creates one step per group; in a heterogeneous job they share a step ID. On
 // error it also returns the steps created so far.
-func (c *StepCommand) createGroupSteps(leader job.ID) (steps []*stepRunner, err error) {
+func (c *StepCommand) createGroupSteps(leader job.ID, environ []string) (steps []*stepRunner, err error) {
 	groups, err := c.assignGroups()
 	if err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func (c *StepCommand) createGroupSteps(leader job.ID) (steps []*stepRunner, err 
 			component.stepID = steps[0].grant.Step
 			component.hasStepID = true
 		}
-		s := component.createStep(id)
+		s := component.createStep(id, environ)
 		if s == nil {
 			return steps, errReported
 		}

@@ -88,13 +88,13 @@ func (s *stepRunner) prepare(environ []string) error {
 	s.nodeExitCodes = make([]int, len(s.grant.Nodes))
 	s.labelWidth = len(strconv.FormatUint(uint64(max(1, s.grant.Tasks, s.start.TotalTasks)-1), 10))
 	st := s.start
-	st.Dir = in.Dir
-	if b.WorkDir != "" {
-		st.Dir = b.WorkDir
-	}
+	files := s.cmd.stepFiles(environ)
+	st.Dir = files.Dir
+	st.JobName = files.JobName
+	st.ArrayJob = files.ArrayJob
+	st.ArrayTask = files.ArrayTask
 	st.Umask = submit.Umask(in)
 	st.Append = b.Append == job.Yes || s.cmd.restarts.count > 0
-	st.JobName = getenv(environ, "SLURM_JOB_NAME")
 	st.Terminal = o.Step.Terminal && !s.cmd.terminalTaken && checkTerminal(in)
 	st.Unbuffered = o.Step.Unbuffered
 	st.WaitForChildren = o.Step.WaitChildren
@@ -123,11 +123,6 @@ func (s *stepRunner) prepare(environ []string) error {
 		st.MPI = ""
 	}
 	s.prepareX11()
-	if id, err := strconv.ParseUint(in.Env("SLURM_ARRAY_JOB_ID"), 10, 32); err == nil {
-		task, _ := strconv.ParseUint(in.Env("SLURM_ARRAY_TASK_ID"), 10, 32)
-		st.ArrayJob = job.ID(id)
-		st.ArrayTask = uint32(task)
-	}
 	names, err := slurm.PropagatedLimits(o.Client.Propagate)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"muster/api"
@@ -18,6 +18,7 @@ import (
 	"muster/api/slurm/format"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/job"
 )
 
 // openInput sets up the tasks' standard input from the value of -i: srun's own input, a file that
@@ -37,7 +38,7 @@ func (s *stepRunner) openInput(value string) error {
 		value = ""
 	}
 	switch {
-	case isAllTasks(value):
+	case opt.IsAllTasks(value):
 		f, ok := s.cmd.In.Stdin.(*os.File)
 		if ok && !s.start.Terminal && isDevNull(f) {
 			s.start.Stdin = os.DevNull // common in scripts; spares the nodes waiting for EOF
@@ -62,9 +63,15 @@ func (s *stepRunner) openInput(value string) error {
 	return nil
 }
 
-// isAllTasks reports whether a value of -i, -o or -e connects all tasks to srun's own stream.
-func isAllTasks(value string) bool {
-	return value == "" || value == "-" || strings.EqualFold(value, "all")
+// stepFiles returns the values for the file names of a step whose tasks get environ.
+func (c *StepCommand) stepFiles(environ []string) job.StepFiles {
+	files := job.StepFiles{Dir: cmp.Or(c.opts.Job.Batch.WorkDir, c.In.Dir), JobName: getenv(environ, "SLURM_JOB_NAME")}
+	if id, err := strconv.ParseUint(c.In.Env("SLURM_ARRAY_JOB_ID"), 10, 32); err == nil {
+		task, _ := strconv.ParseUint(c.In.Env("SLURM_ARRAY_TASK_ID"), 10, 32)
+		files.ArrayJob = job.ID(id)
+		files.ArrayTask = uint32(task)
+	}
+	return files
 }
 
 // otherComponent stands for a task of another heterogeneous job component. It matches no task of
@@ -113,7 +120,7 @@ func (s *stepRunner) openOutputs(stdout, stderr string) error {
 			s.taskFilter[i] = task
 			continue
 		}
-		if isAllTasks(value) {
+		if opt.IsAllTasks(value) {
 			if i == 1 && stderr == "" && s.stdout != io.Writer(os.Stdout) {
 				s.stderr = s.stdout
 			}
@@ -210,8 +217,8 @@ func (s *stepRunner) expandPath(pattern string) string { return s.expandTaskPath
 
 // expandTaskPath expands a file name pattern for one task and makes it absolute.
 func (s *stepRunner) expandTaskPath(pattern string, task uint32) string {
-	names := &env.PatternValues{
-		Job: s.grant.Job, ArrayJob: s.start.ArrayJob, ArrayTask: s.start.ArrayTask, Name: s.start.JobName, Rank: s.start.TaskOffset + task,
+	names := env.PatternValues{
+		Job: s.grant.Job, Rank: s.start.TaskOffset + task,
 		User: s.grant.JobInfo.User, Step: strconv.FormatUint(uint64(s.grant.Step), 10),
 		SLUID: string(format.AppendSLUID(nil, s.grant.JobInfo.SLUID)),
 	}
@@ -221,9 +228,5 @@ func (s *stepRunner) expandTaskPath(pattern string, task uint32) string {
 			names.NodeIndex = s.start.NodeOffset + uint32(i)
 		}
 	}
-	name := env.ExpandPattern(pattern, names)
-	if !filepath.IsAbs(name) {
-		name = filepath.Join(s.start.Dir, name)
-	}
-	return name
+	return env.ExpandStepPath(pattern, s.cmd.stepFiles(s.environ), names)
 }

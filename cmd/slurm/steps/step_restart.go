@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/env"
+	"muster/api/slurm/opt"
 	"muster/internal/hostlist"
 	"muster/job"
 )
@@ -48,7 +49,7 @@ func (s *stepRunner) enableRestart() (finish func()) {
 func isStdin(s *stepRunner) bool {
 	value := s.cmd.opts.Job.Batch.Stdin
 	_, isTask := s.parseTaskRank(value)
-	return isTask || isAllTasks(value)
+	return isTask || opt.IsAllTasks(value)
 }
 
 // shouldRestart reports whether a step that has ended with the given exit code must be launched again.

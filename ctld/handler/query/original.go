@@ -58,17 +58,21 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 		return original, nil
 	}
 	original.Environment = environment
-	var failed []int
+	var all, failed []*taskset.Set
 	for _, task := range records {
+		if task.Array.JobID == 0 {
+			continue
+		}
+		all = append(all, task.Tasks())
 		switch {
-		case task.Array.JobID == 0:
 		case task.HasFailed():
-			failed = append(failed, task.Tasks().Slice()...)
+			failed = append(failed, task.Tasks())
 		case !task.State.HasEnded() || task.IsRequeuing():
 			original.Unfinished += uint32(task.TaskCount())
 		}
 	}
-	original.Failed = taskset.Of(failed...)
+	original.Tasks = taskset.Union(all...)
+	original.Failed = taskset.Union(failed...)
 	return original, nil
 }
 

@@ -42,6 +42,7 @@ func queueKey(req *api.StepRequest) uint64 {
 	resources.Stdin = ""
 	resources.Stdout = ""
 	resources.Stderr = ""
+	resources.Files = job.StepFiles{}
 	resources.Limit = 0
 	resources.Step = 0
 	resources.Immediate = false

@@ -29,6 +29,8 @@ func checkTexts(req *api.StepRequest) error {
 		{"input file", req.Stdin, maxStepTextLen},
 		{"output file", req.Stdout, maxStepTextLen},
 		{"error file", req.Stderr, maxStepTextLen},
+		{"working directory", req.Files.Dir, maxStepTextLen},
+		{"job name", req.Files.JobName, maxStepTextLen},
 		{"container image", req.Container, maxStepTextLen},
 		{"host name", req.Host, maxHostLen},
 	} {

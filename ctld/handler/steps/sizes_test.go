@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/job"
 	"muster/state"
 )
 
@@ -19,7 +20,8 @@ func TestCreateStep_LimitsTexts(t *testing.T) {
 		req.Overlap = true
 		return c.Call(t, 1000, api.MethodStep, &req, &api.StepReply{})
 	}
-	for i, req := range []api.StepRequest{{Name: long}, {Dist: "cyclic:" + long}, {Stdin: long}, {Stdout: long}, {Stderr: long}, {Host: long}} {
+	for i, req := range []api.StepRequest{{Name: long}, {Dist: "cyclic:" + long}, {Stdin: long}, {Stdout: long}, {Stderr: long}, {Host: long},
+		{Files: job.StepFiles{Dir: long}}, {Files: job.StepFiles{JobName: long}}} {
 		if err := create(req); err == nil || !strings.Contains(err.Error(), "exceeds the limit of") {
 			t.Errorf("request %d: got %v, want an error that names the limit", i, err)
 		}

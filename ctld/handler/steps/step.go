@@ -308,7 +308,7 @@ func (l *stepLayout) taskNodes() []uint32 {
 func (l *stepLayout) toStep() job.Step {
 	s := job.Step{Name: l.req.Name, Overlap: l.req.Overlap, Limit: l.req.Limit, Host: l.req.Host, PID: l.req.PID, Ports: l.ports,
 		CommandLine: shortenCommandLine(l.req.CommandLine), Stdin: l.req.Stdin, Stdout: l.req.Stdout, Stderr: l.req.Stderr,
-		Container: l.req.Container}
+		Files: l.req.Files, Container: l.req.Container}
 	if l.stride() > 0 {
 		s.Dist = l.req.Dist
 	}

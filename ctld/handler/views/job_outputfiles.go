@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"muster/api"
 	"muster/api/pb"
@@ -187,8 +187,8 @@ func (o *jobOutputs) attemptSets(leader *job.Job) iter.Seq[*outputSet] {
 	}
 }
 
-// isFilePattern reports whether a step's recorded --output or --error names files. srun makes those absolute.
-func isFilePattern(pattern string) bool { return path.IsAbs(pattern) && pattern != "/dev/null" }
+// isFilePattern reports whether a step's recorded --output or --error names files that can be read.
+func isFilePattern(pattern string) bool { return opt.IsFilePattern(pattern) && pattern != "/dev/null" }
 
 func writesFiles(s job.Step) bool {
 	return s.ID != job.BatchStep && len(s.Nodes) > 0 && (isFilePattern(s.Stdout) || isFilePattern(s.Stderr))
@@ -220,7 +220,6 @@ func (o *jobOutputs) stepSet(record *api.JobRecord, step *job.Step, offsets step
 	set.locate = func(index int) outputFile {
 		values := format.PatternValues(record)
 		values.Step = slurm.StepName(step.ID)
-		values.Restarts = 0 // only the batch script's patterns know it
 		nodeIndex := index
 		if isPerTask {
 			values.Rank = offsets.tasks + uint32(index)
@@ -231,11 +230,11 @@ func (o *jobOutputs) stepSet(record *api.JobRecord, step *job.Step, offsets step
 		}
 		values.NodeIndex = offsets.nodes + uint32(nodeIndex)
 		node := o.nodeName(record, step.Nodes[nodeIndex])
-		values.Node, _, _ = strings.Cut(node, ".")
+		values.Node = node
 		if !set.isIndexed { // srun writes the file, usually from the batch script
 			node = cmp.Or(record.BatchHost, node)
 		}
-		return outputFile{path: env.ExpandPattern(pattern, values), node: node, record: record}
+		return outputFile{path: env.ExpandStepPath(pattern, step.Files, *values), node: node, record: record}
 	}
 	return set
 }
@@ -322,6 +321,8 @@ func (o *jobOutputs) stat(ctx context.Context, record *api.JobRecord, files []v1
 			case i < len(chunk.GetFiles()) && (chunk.Files[i].Status == pb.OutputChunk_STATUS_OK || file.Node == node):
 				file.Status = cmp.Or(fileStatuses[chunk.Files[i].Status], v1.FileUnknown)
 				file.Size = chunk.Files[i].Size
+				file.Modified = chunk.Files[i].ModifiedMs
+				file.ModifiedAfterEnd = isAfterEnd(o.latest(), job.Time(file.Modified), o.snap.Cluster().Timers.KillWait)
 			}
 		}
 	}
@@ -351,6 +352,18 @@ func (o *jobOutputs) stat(ctx context.Context, record *api.JobRecord, files []v1
 	for i, node := range nodes {
 		fill(byNode[node], replies[i].Result, node)
 	}
+}
+
+// lateWriteTolerance allows for a file server's clock, and for output that is flushed as a job ends.
+const lateWriteTolerance = 10 * time.Second
+
+// isAfterEnd reports whether a job can no longer have written at time t. killWait is in seconds.
+func isAfterEnd(j *job.Job, t job.Time, killWait uint32) bool {
+	tolerance := lateWriteTolerance
+	if j.State != job.Completed && j.State != job.Failed { // its processes were terminated after its end time
+		tolerance += time.Duration(killWait) * time.Second
+	}
+	return j.IsTerminal() && t > j.Times.End.Add(tolerance)
 }
 
 // defaultOutputFile returns the name of the file that is most likely to interest the job's owner.

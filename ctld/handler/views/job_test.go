@@ -159,6 +159,22 @@ func TestJobOutput_Identity(t *testing.T) {
 	}
 }
 
+func TestIsAfterEnd(t *testing.T) {
+	const killWait = 30
+	for _, test := range []struct {
+		state   job.State
+		seconds job.Time // after the end
+		want    bool
+	}{
+		{job.Completed, 5, false}, {job.Completed, 20, true}, {job.Timeout, 20, false}, {job.Timeout, 50, true}, {job.Running, 50, false},
+	} {
+		j := &job.Job{State: test.state, Times: job.Times{End: 1000}}
+		if got := isAfterEnd(j, j.Times.End+test.seconds*1000, killWait); got != test.want {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
+
 func TestFillOutput(t *testing.T) {
 	for _, test := range []struct {
 		name       string
