@@ -290,6 +290,6 @@ type Request struct {
 	OnFollower bool
 }
 
-// ErrNeedsLeader, from a read that is OnFollower and has sent nothing, has the request forwarded to the leader. It
-// serves reads that need live data for only some of their objects.
+// ErrNeedsLeader has the request forwarded to the leader, if a read that is OnFollower returns it before sending
+// anything. It serves reads that need live data for only some of their objects.
 var ErrNeedsLeader = errors.New("the request needs the leader")

@@ -136,7 +136,7 @@ func (r *Reader) runHelper(ctx context.Context, request *pb.OutputRequest) (*pb.
 }
 
 func toChunk(response *fileread.Response) *pb.OutputChunk {
-	chunk := &pb.OutputChunk{Status: statuses[response.Status], Offset: response.Offset, Size: response.Size, Data: response.Data}
+	chunk := &pb.OutputChunk{Status: statuses[response.Status], Offset: response.Offset, Size: response.Size, Data: response.Data, ModifiedMs: response.ModifiedMS}
 	for _, match := range response.Matches {
 		chunk.Matches = append(chunk.Matches, &pb.OutputMatch{Offset: match.Offset, Line: match.Line})
 	}

@@ -3,7 +3,6 @@ package steps
 import (
 	"bytes"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"muster/api/slurm/env"
 	"muster/api/slurm/format"
 	"muster/internal/wire"
+	"muster/job"
 	"muster/noded/shepherd"
 )
 
@@ -207,16 +207,11 @@ func (t *task) expandPath(pattern string) string {
 		return ""
 	}
 	st := t.step
-	short, _, _ := strings.Cut(st.runner.cfg.Node, ".")
-	name := env.ExpandPattern(pattern, &env.PatternValues{
-		Job: st.grant.Job, ArrayJob: st.start.ArrayJob, ArrayTask: st.start.ArrayTask, Name: st.start.JobName,
-		User: st.job.Launch.User, Node: short, NodeIndex: st.start.NodeOffset + st.nodeIndex, Rank: st.start.TaskOffset + t.rank, Step: stepName(st.grant.Step),
-		SLUID: string(format.AppendSLUID(nil, st.job.Launch.GetInfo().GetSluid())),
+	files := job.StepFiles{Dir: st.start.Dir, JobName: st.start.JobName, ArrayJob: st.start.ArrayJob, ArrayTask: st.start.ArrayTask}
+	return env.ExpandStepPath(pattern, files, env.PatternValues{
+		Job: st.grant.Job, User: st.job.Launch.User, Node: st.runner.cfg.Node, NodeIndex: st.start.NodeOffset + st.nodeIndex,
+		Rank: st.start.TaskOffset + t.rank, Step: stepName(st.grant.Step), SLUID: string(format.AppendSLUID(nil, st.job.Launch.GetInfo().GetSluid())),
 	})
-	if !filepath.IsAbs(name) {
-		name = filepath.Join(st.start.Dir, name)
-	}
-	return name
 }
 
 // environment returns the per-node and per-task variables and extra as NUL-terminated entries, and

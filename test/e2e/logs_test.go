@@ -86,6 +86,7 @@ func TestLogsAndRerun(t *testing.T) {
 			"==> 2.stdout.0: node-0 <==\nn1\n==> 2.stdout.1: node-1 <==\nn2")
 		s.expect(t, steps, "muster logs $JOB --file stdout --tail 1; muster logs $JOB --file 1.stdout.3", "2\n3")
 		s.expect(t, steps, "muster logs $JOB --list --file 2 | cut -c1-24", "NAME        BYTES  NODE \n2.stdout.0  3      n1   \n2.stdout.1  3      n2")
+		s.expect(t, steps, "touch -d '1 hour' out; muster logs $JOB --file stdout", "muster: out was modified after job $JOB ended, so it may hold another job's output\n1\n2")
 		s.expect(t, steps, "rm err; muster logs $JOB --file stderr; echo $?", "muster: err does not exist on node n1\nmuster: some output of job $JOB could not be shown\n1")
 	})
 	t.Run("file names with srun's own values and directory", func(t *testing.T) {

@@ -49,6 +49,8 @@ type Response struct {
 	Offset int64 // of Data, or at which a search continues
 	Size   int64 // of the file
 	Data   []byte
+	// ModifiedMS is when the file was last modified, in Unix milliseconds.
+	ModifiedMS int64
 
 	Matches []Match
 	Files   []Response // for Request.Stat
@@ -126,7 +128,7 @@ func read(request Request) (Response, error) {
 		offset = max(size-limit, 0)
 	}
 	data, err := io.ReadAll(io.NewSectionReader(f, offset, min(limit, size-offset)))
-	return Response{Offset: offset, Size: size, Data: data}, err
+	return Response{Offset: offset, Size: size, Data: data, ModifiedMS: info.ModTime().UnixMilli()}, err
 }
 
 func checkRegular(info fs.FileInfo, err error) error {

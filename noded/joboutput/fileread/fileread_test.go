@@ -17,6 +17,7 @@ func TestServe(t *testing.T) {
 	dir := t.TempDir()
 	err := errors.Join(
 		os.WriteFile(filepath.Join(dir, "file"), []byte("0123456789"), 0o600),
+		os.Chtimes(filepath.Join(dir, "file"), time.Time{}, time.UnixMilli(5000)),
 		syscall.Mkfifo(filepath.Join(dir, "fifo"), 0o600),
 		os.Symlink("/dev/zero", filepath.Join(dir, "device")),
 	)
@@ -28,10 +29,10 @@ func TestServe(t *testing.T) {
 		offset     int64
 		want       Response
 	}{
-		{"middle", "file", 2, Response{Offset: 2, Size: 10, Data: []byte("2345")}},
-		{"tail", "file", -1, Response{Offset: 6, Size: 10, Data: []byte("6789")}},
-		{"end", "file", 10, Response{Offset: 10, Size: 10, Data: []byte{}}},
-		{"beyond the end", "file", 11, Response{Offset: 6, Size: 10, Data: []byte("6789")}},
+		{"middle", "file", 2, Response{Offset: 2, Size: 10, ModifiedMS: 5000, Data: []byte("2345")}},
+		{"tail", "file", -1, Response{Offset: 6, Size: 10, ModifiedMS: 5000, Data: []byte("6789")}},
+		{"end", "file", 10, Response{Offset: 10, Size: 10, ModifiedMS: 5000, Data: []byte{}}},
+		{"beyond the end", "file", 11, Response{Offset: 6, Size: 10, ModifiedMS: 5000, Data: []byte("6789")}},
 		{"missing", "missing", 0, Response{Status: Missing}},
 		{"FIFO", "fifo", 0, Response{Status: NotRegular}},
 		{"link to a device", "device", 0, Response{Status: NotRegular}},
