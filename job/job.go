@@ -317,6 +317,8 @@ type Allocation struct {
 	// the attempt's end and time limit on that clock. It falls behind when state time passes but
 	// the attempt does not run, for example while its machine is suspended.
 	ClockLag Time `wire:"21"`
+	// SettledUntil is the time up to which the attempt's earlier sizes have been charged, or 0 if it has had none.
+	SettledUntil Time `wire:"22"`
 	// GPUUsage summarizes the use of the attempt's GPUs. Each node's part is added when the node is
 	// released. It is nil if nothing has been measured.
 	GPUUsage *GPUUsage `wire:"61"`

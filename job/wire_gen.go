@@ -28,6 +28,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	coder.Bool(17, &a.SuspendedByUser)
 	wire.Int(coder, 20, &a.UnconfirmedSince)
 	wire.Int(coder, 21, &a.ClockLag)
+	wire.Int(coder, 22, &a.SettledUntil)
 	coder.Bool(43, &a.PreflightPending)
 	coder.Bool(44, &a.Rejected)
 	wire.Pointer(coder, 61, &a.GPUUsage)

@@ -64,10 +64,8 @@ func (m *Machine) removeNodes(r *jobRow, split bool, leaves func(job.NodeID) boo
 // it also writes an accounting record for the old size.
 func (m *Machine) chargeResize(r *jobRow, next *job.Allocation, split bool) {
 	batch := &usageBatch{tables: &m.tables, halfLife: m.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
-	from := m.chargedUntil(&r.Job)
-	to := r.ConfirmedUntil(m.work.now)
-	batch.charge(&r.Job, r.Alloc, from, to)
-	batch.charge(&r.Job, next, to, from) // subtract what the next periodic charge will add for this interval
+	next.SettledUntil = r.ConfirmedUntil(m.work.now)
+	batch.charge(&r.Job, r.Alloc, m.chargedUntil(&r.Job), next.SettledUntil)
 	batch.flush()
 	if split {
 		m.recordResize(r)

@@ -50,7 +50,7 @@ func (s *Snapshot) UsageAt() job.Time { return s.counters.UsageAt }
 
 // chargedUntil returns the time up to which a running attempt has been charged.
 func (t *tables) chargedUntil(j *job.Job) job.Time {
-	return max(j.Times.Start, j.ConfirmedUntil(t.work.counters.UsageAt))
+	return max(j.Times.Start, j.Alloc.SettledUntil, j.ConfirmedUntil(t.work.counters.UsageAt))
 }
 
 // resetUsage clears all usage.

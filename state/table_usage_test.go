@@ -401,3 +401,25 @@ func TestAttemptReport_SumsGPUUsage(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+// The account has no earlier usage from which a correction could be subtracted.
+func TestUsage_GrownJobIsChargedForEachSize(t *testing.T) {
+	h := newUsageHarness(t, 0, accounting.QOS{})
+	id := h.submit(func(j *NewJob) {
+		withQOS(j)
+		j.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRestartJob, SpareNodes: 1}
+	})
+	start := h.startCmd(id, job.NoTask, 0, "n1")
+	start.Alloc.Billing = 1
+	h.must(start)
+	h.wait(100_000)
+	h.must(&UpdateSpares{Job: id, Add: &h.startCmd(id, job.NoTask, 0, "n2").Alloc.Nodes[0]})
+	h.wait(10_000)
+	h.must(&DecayUsage{})
+	h.exitAfter(id, 10_000)
+	j := h.job(id)
+	spareSeconds := uint64(j.Times.End.Unix() - j.Times.Resized.Unix())
+	if got, want := h.assocUsage(), elapsed(j)+spareSeconds; got != want {
+		t.Errorf("usage = %d, want %d", got, want)
+	}
+}
