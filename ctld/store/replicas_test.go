@@ -364,6 +364,10 @@ func TestWipedReplica_WithholdsVoteUntilCaughtUp(t *testing.T) {
 	}
 	behind := rest[0]
 	wiped := rest[1]
+	// A quorum may have committed everything so far without it, and a replica with an empty log never asks for votes.
+	if _, err := r.up[behind].WaitIndex(testContext(t), r.leader().Snapshot().Index()); err != nil {
+		t.Fatal(err)
+	}
 	r.stop(behind)
 	var ids []job.ID
 	for n := range 20 {
