@@ -80,3 +80,11 @@ func TestLaunch_UndecodableSettingsAreNodeFault(t *testing.T) {
 		t.Errorf("reported %v, want a node fault that names the settings", r)
 	}
 }
+
+func TestWelcome_AppliesOlderConfigOfRestoredCluster(t *testing.T) {
+	s := newTestNode(t)
+	s.send(&pb.ToNode{Config: newConfig(5, settings.Node{})})
+	s.waitFor("heartbeat confirming configuration 5", func() bool { return s.heartbeat.GetConfigSerial() == 5 })
+	s.send(&pb.ToNode{Term: 1000, Config: newConfig(2, settings.Node{})})
+	s.waitFor("heartbeat confirming configuration 2", func() bool { return s.heartbeat.GetConfigSerial() == 2 })
+}

@@ -168,7 +168,7 @@ func (l *fakeLeader) Blob(r *pb.BlobRequest, s pb.Controller_BlobServer) error {
 
 // sendLocked sends a message to the node. The caller must hold l.mu.
 func (l *fakeLeader) sendLocked(m *pb.ToNode) {
-	m.Term = 1
+	m.Term = max(m.Term, 1)
 	m.LeaderTimeMs = time.Now().UnixMilli()
 	if m.Desired != nil {
 		l.index++

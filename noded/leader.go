@@ -22,6 +22,7 @@ import (
 // loop, on which the functions in this file run.
 type applied struct {
 	term, index  uint64 // Raft position of the desired state
+	configTerm   uint64 // of the leader that sent the last configuration
 	configSerial uint64 // 0 until the leader has sent a configuration
 }
 
@@ -103,7 +104,7 @@ func (n *Node) handleMessage(m *pb.ToNode) {
 		n.checks.Reporter.Acknowledge(m.HealthAck)
 	}
 	if m.Config != nil {
-		n.applyConfig(m.Config)
+		n.applyConfig(m.Config, m.Term)
 	}
 	if len(m.Revoked) > 0 && n.cfg.OnRevoked != nil {
 		n.cfg.OnRevoked(m.Revoked)
@@ -138,10 +139,12 @@ func (n *Node) applyDesired(d *pb.DesiredState, term, index uint64) {
 }
 
 // applyConfig applies the node configuration in w and, if its serial is new, confirms it with a heartbeat.
-func (n *Node) applyConfig(w *pb.NodeConfig) {
-	if w.Serial < n.applied.configSerial {
-		return // sent by a former leader
+func (n *Node) applyConfig(w *pb.NodeConfig, term uint64) {
+	// A later term can have a lower serial, if the cluster was restored from a backup.
+	if term < n.applied.configTerm || term == n.applied.configTerm && w.Serial < n.applied.configSerial {
+		return // sent by a former leader, or overtaken
 	}
+	n.applied.configTerm = term
 	n.records.AllowVersion(version.Cluster(w.ClusterVersion))
 	s := new(settings.Node)
 	if err := wire.DecodeStrict(w.Settings, s); err != nil {
