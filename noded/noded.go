@@ -220,7 +220,7 @@ func open(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	if n.spool, err = spool.Open(cfg.DataDir, cfg.BootID, cfg.Log); err == nil {
-		n.records, n.inherited, err = journal.OpenLaunches(cfg.DataDir, cfg.Log)
+		n.records, n.inherited, err = journal.OpenLaunches(cfg.DataDir, cfg.BootID, cfg.Log)
 	}
 	if err != nil {
 		n.journal.Close()

@@ -93,7 +93,7 @@ func (n *node) start(w *shepherd.Welcome) {
 	guard := panics.NewGuard(log)
 	events := loop.New(guard)
 	reports, err1 := journal.Open(n.dir)
-	records, inherited, err2 := journal.OpenLaunches(n.dir, log)
+	records, inherited, err2 := journal.OpenLaunches(n.dir, "boot", log)
 	spoolDir, err3 := spool.Open(n.dir, "boot", log)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		n.t.Fatal(err)

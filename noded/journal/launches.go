@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -67,6 +68,8 @@ type launchEntry struct {
 	Launch []byte     `wire:"3"` // encoded pb.Launch
 	// Version is the cluster version for which the entry was written.
 	Version version.Cluster `wire:"4"`
+
+	unsupported error `wire:"-"` // why this build cannot use all of the entry, if a newer release has written it
 }
 
 // attemptKey is a comparable form of pb.Attempt.
@@ -83,10 +86,11 @@ const (
 	launchesCompactSize = 4 << 20
 )
 
-// appendEntry appends a frame for e, without the fields that are newer than the cluster version.
+// appendEntry appends a frame for e, without the fields that are newer than the cluster version. The version of an
+// entry never falls.
 func (l *Launches) appendEntry(b []byte, e *launchEntry) []byte {
-	e.Version = l.version
-	return appendFrame(b, wire.EncodeFor(l.version, nil, e))
+	e.Version = min(max(e.Version, l.version), version.Newest)
+	return appendFrame(b, wire.EncodeFor(e.Version, nil, e))
 }
 
 func appendFrame(b, payload []byte) []byte {
@@ -111,14 +115,29 @@ func cutFrame(b []byte) (payload, rest []byte, ok bool) {
 	return payload, b[end:], binary.BigEndian.Uint32(b[4:]) == frameChecksum(b[:4], payload)
 }
 
+// isTornWrite reports whether b, which starts with an invalid frame, is only the first part of a frame.
+func isTornWrite(b []byte) bool {
+	if len(b) >= frameHeaderSize && int64(binary.BigEndian.Uint32(b)) <= int64(len(b)-frameHeaderSize) {
+		return false
+	}
+	for i := range b { // the length itself may be damaged
+		if _, _, ok := cutFrame(b[i:]); ok {
+			return false
+		}
+	}
+	return true
+}
+
 func decodeEntry(payload []byte) (*launchEntry, error) {
 	e := new(launchEntry)
-	if err := wire.DecodeStrict(payload, e); err != nil {
-		// The version follows any unknown field of the record.
-		if lenient := new(launchEntry); wire.Decode(payload, lenient) == nil && lenient.Version > version.Newest {
-			err = fmt.Errorf("%w: %w", err, lenient.Version.Check())
-		}
+	if err := wire.Decode(payload, e); err != nil {
 		return nil, err
+	}
+	// The version also covers the launch's settings and the hooks' states, which are decoded only when it is too late.
+	if e.Version > version.Newest {
+		e.unsupported = e.Version.Check()
+	} else {
+		e.unsupported = wire.DecodeStrict(payload, new(launchEntry))
 	}
 	if e.Record == nil {
 		return e, nil
@@ -133,32 +152,17 @@ func decodeEntry(payload []byte) (*launchEntry, error) {
 	return e, nil
 }
 
-// OpenLaunches opens the launch records in dir and returns those that have not been removed. It logs and
-// drops a damaged end of the file, which a machine crash or a full disk leaves. An intact record that cannot
-// be decoded is an error, and the file stays as it is, because a job without a record would be killed.
-func OpenLaunches(dir string, log *slog.Logger) (*Launches, []Record, error) {
+// OpenLaunches opens the launch records in dir and returns those that have not been removed. It logs and drops
+// the damage that a machine crash or a full disk leaves. If a record of the current boot is otherwise damaged or is from
+// a newer release, it fails and leaves the file as it is, because a job without a record would be killed.
+func OpenLaunches(dir, bootID string, log *slog.Logger) (*Launches, []Record, error) {
 	l := &Launches{name: filepath.Join(dir, "launches"), live: map[attemptKey]*launchEntry{}, version: version.Oldest}
 	file, err := os.ReadFile(l.name)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, fmt.Errorf("read launch records: %w", err)
 	}
-	for b := file; len(b) > 0; {
-		payload, rest, ok := cutFrame(b)
-		if !ok {
-			log.Warn("dropping the damaged end of the launch records", "file", l.name, "bytes", len(b))
-			break
-		}
-		e, err := decodeEntry(payload)
-		if err != nil {
-			return nil, nil, fmt.Errorf("decode the launch record at byte %d of %s: %w; run the version that wrote it, or remove the file, "+
-				"which kills the node's jobs", len(file)-len(b), l.name, err)
-		}
-		l.version = max(l.version, min(e.Version, version.Newest))
-		l.live[e.Key] = e
-		if e.Record == nil {
-			delete(l.live, e.Key)
-		}
-		b = rest
+	if err := l.load(file, bootID, log); err != nil {
+		return nil, nil, fmt.Errorf("%s: %w; the node's jobs keep running, but removing the file would kill them", l.name, err)
 	}
 	if err := l.compact(); err != nil {
 		return nil, nil, err
@@ -168,6 +172,40 @@ func OpenLaunches(dir string, log *slog.Logger) (*Launches, []Record, error) {
 		records = append(records, *e.Record)
 	}
 	return l, records, nil
+}
+
+// load fills l from the contents of its file.
+func (l *Launches) load(file []byte, bootID string, log *slog.Logger) error {
+	for b := file; len(b) > 0; {
+		payload, rest, ok := cutFrame(b)
+		if !ok {
+			// Every launch names its boot, and no crash can have damaged a file that was rewritten in this one.
+			if bytes.Contains(file, []byte(bootID)) && !isTornWrite(b) {
+				return fmt.Errorf("the launch record at byte %d is damaged", len(file)-len(b))
+			}
+			log.Warn("dropping the damaged end of the launch records", "file", l.name, "bytes", len(b))
+			break
+		}
+		e, err := decodeEntry(payload)
+		if err != nil {
+			return fmt.Errorf("decode the launch record at byte %d: %w", len(file)-len(b), err)
+		}
+		l.live[e.Key] = e
+		if e.Record == nil {
+			delete(l.live, e.Key)
+		}
+		b = rest
+	}
+	for _, e := range l.live {
+		if e.Record.Launch.BootId != bootID {
+			continue // only its files remain
+		}
+		if e.unsupported != nil {
+			return fmt.Errorf("read the launch record of job %d: %w", e.Key.Job, e.unsupported)
+		}
+		l.version = max(l.version, e.Version)
+	}
+	return nil
 }
 
 // StripLaunch returns a copy of l without the fields that can be large and that only the start of the batch
@@ -283,11 +321,11 @@ func (l *Launches) compact() error {
 }
 
 // AllowVersion lets the records have the fields of a cluster version. Until then they omit them, so that the previous
-// release can read them after a rollback.
+// release can read them after a rollback. The version falls if the cluster is restored from a backup.
 func (l *Launches) AllowVersion(v version.Cluster) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.version = max(l.version, min(v, version.Newest))
+	l.version = min(max(v, version.Oldest), version.Newest)
 }
 
 // EncodeHookState returns the value for HookState.Data, which likewise omits the fields that are not allowed yet.

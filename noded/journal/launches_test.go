@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,13 +21,17 @@ import (
 
 func noState() *State { return new(State) }
 
-func recordOf(id uint32) Record { return Record{Launch: &pb.Launch{Attempt: &pb.Attempt{Job: id}}} }
+const thisBoot = "this boot"
+
+func recordOf(id uint32) Record {
+	return Record{Launch: &pb.Launch{Attempt: &pb.Attempt{Job: id}, BootId: thisBoot}}
+}
 
 // openLaunches opens the records in dir, and also returns what that has logged.
 func openLaunches(t *testing.T, dir string) (*Launches, []Record, string) {
 	t.Helper()
 	var log strings.Builder
-	l, records, err := OpenLaunches(dir, slog.New(slog.NewTextHandler(&log, nil)))
+	l, records, err := OpenLaunches(dir, thisBoot, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,34 +67,65 @@ func TestLaunches_KeepLatestState(t *testing.T) {
 	}
 }
 
-func TestOpenLaunches_LogsDamagedEnd(t *testing.T) {
-	for _, tail := range [][]byte{{0, 0, 1}, make([]byte, 4096), appendFrame(nil, []byte("payload"))[:12]} {
+// entryOf returns the payload of an entry that adds a job.
+func entryOf(t *testing.T, id uint32, boot string, v version.Cluster) []byte {
+	launch, err := proto.Marshal(&pb.Launch{Attempt: &pb.Attempt{Job: id}, BootId: boot})
+	must(t, err)
+	return wire.Encode(nil, &launchEntry{Key: attemptKey{Job: id}, Record: &Record{Index: 1}, Launch: launch, Version: v})
+}
+
+func TestOpenLaunches_DropsOnlyWhatNoJobNeeds(t *testing.T) {
+	const newer = version.Newest + 1
+	current := appendFrame(nil, entryOf(t, 1, thisBoot, version.Newest))
+	earlier := appendFrame(nil, entryOf(t, 1, "earlier boot", version.Newest))
+	removal := appendFrame(nil, wire.Encode(nil, &launchEntry{Key: attemptKey{Job: 2}, Version: newer}))
+	for name, tt := range map[string]struct {
+		file []byte
+		log  string
+	}{
+		"torn header":                     {slices.Concat(current, current[:3]), "damaged"},
+		"torn record":                     {slices.Concat(current, current[:12]), "damaged"},
+		"hole after a crash":              {slices.Concat(earlier, make([]byte, 4096), earlier), "damaged"},
+		"newer record of an ended job":    {slices.Concat(current, appendFrame(nil, entryOf(t, 2, thisBoot, newer)), removal), ""},
+		"newer record of an earlier boot": {appendFrame(nil, entryOf(t, 1, "earlier boot", newer)), ""},
+	} {
 		dir := t.TempDir()
-		l, _, _ := openLaunches(t, dir)
-		must(t, l.Add(recordOf(1), noState))
-		l.file.Write(tail)
-		if _, records, log := openLaunches(t, dir); len(records) != 1 || !strings.Contains(log, "damaged") {
-			t.Errorf("after %d bytes of garbage: %d records and the log %q", len(tail), len(records), log)
+		must(t, os.WriteFile(filepath.Join(dir, "launches"), tt.file, 0o600))
+		if _, records, log := openLaunches(t, dir); len(records) != 1 || !strings.Contains(log, tt.log) {
+			t.Errorf("%s: %d records and the log %q", name, len(records), log)
 		}
 	}
 }
 
-func TestOpenLaunches_RefusesUndecodableRecord(t *testing.T) {
+func TestOpenLaunches_RefusesUnreadableRecordOfThisBoot(t *testing.T) {
 	const unknownField = 15 << 3
-	newer := append(wire.Encode(nil, &launchEntry{Version: version.Newest + 1}), unknownField, 1)
-	for want, payload := range map[string][]byte{
-		"malformed":                          {0xff},
-		"names no attempt":                   wire.Encode(nil, &launchEntry{Record: &Record{Index: 1}}),
-		(version.Newest + 1).Check().Error(): newer,
+	const newer = version.Newest + 1
+	intact := appendFrame(nil, entryOf(t, 1, thisBoot, version.Newest))
+	flipped := func(at int) []byte {
+		b := bytes.Clone(intact)
+		b[at] ^= 1
+		return b
+	}
+	for _, tt := range []struct {
+		file []byte
+		want string
+	}{
+		{appendFrame(nil, []byte{0xff}), "malformed"},
+		{appendFrame(nil, wire.Encode(nil, &launchEntry{Record: &Record{Index: 1}})), "names no attempt"},
+		{appendFrame(nil, append(entryOf(t, 1, thisBoot, version.Newest), unknownField, 1)), "field 15"},
+		{appendFrame(nil, append(entryOf(t, 1, thisBoot, newer), unknownField, 1)), newer.Check().Error()},
+		{appendFrame(nil, entryOf(t, 1, thisBoot, newer)), newer.Check().Error()},
+		{slices.Concat(flipped(frameHeaderSize), intact), "at byte 0 is damaged"},
+		{slices.Concat(flipped(0), intact), "at byte 0 is damaged"},
+		{slices.Concat(intact, flipped(frameHeaderSize)), "is damaged"},
 	} {
-		frame := appendFrame(nil, payload)
 		name := filepath.Join(t.TempDir(), "launches")
-		must(t, os.WriteFile(name, frame, 0o600))
-		_, _, err := OpenLaunches(filepath.Dir(name), slog.New(slog.DiscardHandler))
-		if err == nil || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want an error that names the file and says %q", err, want)
+		must(t, os.WriteFile(name, tt.file, 0o600))
+		_, _, err := OpenLaunches(filepath.Dir(name), thisBoot, slog.New(slog.DiscardHandler))
+		if err == nil || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("got %v, want an error that names the file and says %q", err, tt.want)
 		}
-		if kept, _ := os.ReadFile(name); !bytes.Equal(kept, frame) {
+		if kept, _ := os.ReadFile(name); !bytes.Equal(kept, tt.file) {
 			t.Error("the file was changed")
 		}
 	}

@@ -33,7 +33,7 @@ func newPreparer(t *testing.T) *Preparer {
 	dir := t.TempDir()
 	log := slog.New(slog.DiscardHandler)
 	spoolDir, err1 := spool.Open(dir, "boot", log)
-	records, _, err2 := journal.OpenLaunches(dir, log)
+	records, _, err2 := journal.OpenLaunches(dir, "boot", log)
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func newAttempt() *hook.Attempt {
 }
 
 func storedRecords(t *testing.T, p *Preparer) []journal.Record {
-	l, records, err := journal.OpenLaunches(p.cfg.DataDir, p.cfg.Log)
+	l, records, err := journal.OpenLaunches(p.cfg.DataDir, "boot", p.cfg.Log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -140,7 +140,7 @@ func listController(t *testing.T, dir string) []string {
 }
 
 func listNode(t *testing.T, dir string) (lines []string) {
-	launches, records, err := journal.OpenLaunches(dir, quiet)
+	launches, records, err := journal.OpenLaunches(dir, "another boot", quiet)
 	must(t, err)
 	defer launches.Close()
 	for _, r := range records {
