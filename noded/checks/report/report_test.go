@@ -327,6 +327,9 @@ func TestReporter_WorksWithoutItsFile(t *testing.T) {
 		if r := n.lastReport(); r.Stream == unsaved.Stream || n.Start() != FirstStart {
 			t.Errorf("a damaged file gave stream %q and start %d", r.Stream, n.Start())
 		}
+		if kept, err := os.ReadFile(n.path + ".unreadable"); string(kept) != "{garbage" {
+			t.Errorf("the damaged file was not kept: %q, %v", kept, err)
+		}
 	})
 }
 

@@ -123,7 +123,7 @@ type stateFile struct {
 	failing bool          // the last write failed; guarded by writing
 }
 
-// load returns the saved state, or the zero state if there is none.
+// load returns the saved state, or the zero state if there is none. It sets an unreadable file aside.
 func (f *stateFile) load() state {
 	var s state
 	data, err := os.ReadFile(f.path)
@@ -134,7 +134,8 @@ func (f *stateFile) load() state {
 		return s
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		f.log.Warn("failed to read saved health findings; starting without them", "file", f.path, "err", err)
+		kept := f.path + ".unreadable"
+		f.log.Warn("failed to read saved health findings; starting without them", "file", kept, "err", errors.Join(err, os.Rename(f.path, kept)))
 	}
 	return state{}
 }
