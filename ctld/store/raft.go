@@ -71,7 +71,7 @@ func (s *Store) openLog(log raftLogger) (raft.SnapshotStore, error) {
 	if s.log, err = wal.Open(s.cfg.Dir, s.bolt); err != nil {
 		return nil, errors.Join(err, s.bolt.Close())
 	}
-	snaps, err := openSnapshots(s.cfg.Dir, log, s.reportDamage)
+	snaps, err := openSnapshots(s.cfg.Dir, log, s.reportDamage, s.fail)
 	if err != nil {
 		return nil, errors.Join(err, s.log.Close(), s.bolt.Close())
 	}

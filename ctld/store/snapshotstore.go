@@ -24,11 +24,12 @@ type durableSnapshotStore struct {
 	reaper   *raft.FileSnapshotStore
 	guard    *panics.Guard
 	onDamage func(path string, err error)
+	fail     func(error) // stops the replica
 }
 
 // openSnapshots opens the snapshot store in a data directory.
-func openSnapshots(data string, log raftLogger, onDamage func(string, error)) (*durableSnapshotStore, error) {
-	s := &durableSnapshotStore{dir: filepath.Join(data, "snapshots"), guard: panics.NewGuard(log.log), onDamage: onDamage}
+func openSnapshots(data string, log raftLogger, onDamage func(string, error), fail func(error)) (*durableSnapshotStore, error) {
+	s := &durableSnapshotStore{dir: filepath.Join(data, "snapshots"), guard: panics.NewGuard(log.log), onDamage: onDamage, fail: fail}
 	var err error
 	s.FileSnapshotStore, err = raft.NewFileSnapshotStoreWithLogger(data, math.MaxInt, log)
 	if err == nil {

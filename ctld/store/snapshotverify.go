@@ -42,6 +42,9 @@ func (s *verifyingSink) commit() error {
 	if err := s.snapshots.verify(s.ID()); err != nil {
 		dir := filepath.Join(s.snapshots.dir, s.ID())
 		err = fmt.Errorf("new snapshot %s cannot be read back, so it is discarded and the log is kept: %w", dir, err)
+		if isFromNewerRelease(err) { // the leader would send it again and again
+			s.snapshots.fail(err)
+		}
 		return errors.Join(err, os.RemoveAll(dir))
 	}
 	return s.snapshots.reaper.ReapSnapshots()

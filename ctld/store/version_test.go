@@ -1,8 +1,14 @@
 package store
 
 import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
 	"strings"
 	"testing"
+
+	"github.com/hashicorp/raft"
 
 	"muster/internal/wire"
 	"muster/state"
@@ -24,5 +30,33 @@ func TestPropose_RefusesWhatTheClusterVersionLacks(t *testing.T) {
 	}
 	if got, err := readVersion(s.cfg.Dir); got != 1 || err != nil {
 		t.Errorf("the data directory has version %d, %v; want 1", got, err)
+	}
+}
+
+func TestSnapshotOfNewerRelease_StopsTheReplica(t *testing.T) {
+	var file bytes.Buffer
+	if err := state.New().Snapshot().WriteSnapshot(&file); err != nil {
+		t.Fatal(err)
+	}
+	// The first block follows the magic string. It starts with the header's table and length, and then its format.
+	block := file.Bytes()[8:]
+	length := binary.LittleEndian.Uint32(block)
+	block[8+3]++
+	binary.LittleEndian.PutUint32(block[4:], crc32.Update(length, crc32.MakeTable(crc32.Castagnoli), block[8:8+length]))
+
+	var failure error
+	snaps, err := openSnapshots(t.TempDir(), raftLogger{log: discardLogger()}, nil, func(err error) { failure = err })
+	if err != nil {
+		t.Fatal(err)
+	}
+	sink, err := snaps.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, nil)
+	if err == nil {
+		_, err = file.WriteTo(sink)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := sink.Close(); err == nil || !errors.Is(failure, state.ErrUnsupported) {
+		t.Errorf("Close: %v; the replica stops with: %v", err, failure)
 	}
 }
