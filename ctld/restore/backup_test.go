@@ -188,8 +188,21 @@ func TestVerify_FindsWhatRestoreWouldReject(t *testing.T) {
 	head := &api.BackupPart{Kind: api.BackupHead, Version: version.Newest, Data: []byte(file)}
 	newerHead := &api.BackupPart{Kind: api.BackupHead, Version: version.Newest + 1, Data: []byte("new_key = 1")}
 	whole := &api.BackupPart{Kind: api.BackupState, Data: snapshot.Bytes()}
+	certs := t.TempDir()
+	ca, err := identity.NewAuthority("test", time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	saveErr := ca.Save(certs)
+	certPEM, certErr := os.ReadFile(filepath.Join(certs, caCertFile))
+	keyPEM, keyErr := os.ReadFile(filepath.Join(certs, caKeyFile))
+	if err := errors.Join(saveErr, certErr, keyErr); err != nil {
+		t.Fatal(err)
+	}
+	cert := &api.BackupPart{Kind: api.BackupFile, Name: caCertFile, Data: certPEM}
 	for want, parts := range map[string][]*api.BackupPart{
-		"":                                {head, whole},
+		"ca-key.pem is damaged":           {head, whole, cert, {Kind: api.BackupFile, Name: caKeyFile, Data: keyPEM[:100]}},
+		"":                                {head, whole, cert, {Kind: api.BackupFile, Name: caKeyFile, Data: keyPEM}},
 		newerHead.Version.Check().Error(): {newerHead, whole},
 		"history record 7":                {head, {Kind: api.BackupLedger, First: 7, List: []api.BackupRecord{{Data: []byte{0xff}}}}, whole},
 		"snapshot is corrupt":             {head, {Kind: api.BackupState, Data: whole.Data[:len(whole.Data)-1]}},

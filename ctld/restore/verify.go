@@ -1,6 +1,8 @@
 package restore
 
 import (
+	"bytes"
+	"crypto/tls"
 	"fmt"
 	"io"
 
@@ -10,8 +12,8 @@ import (
 	"muster/state"
 )
 
-// Verify returns an error unless this build can decode all of a backup: its configuration, every history record and the
-// state. It writes nothing, and needs far less memory than the state.
+// Verify returns an error unless this build can decode all of a backup: its configuration, every history record, the
+// state and the certificate authority. It writes nothing, and needs far less memory than the state.
 func Verify(backup io.Reader) error {
 	snapshot, w := io.Pipe()
 	verified := make(chan error, 1)
@@ -20,12 +22,32 @@ func Verify(backup io.Reader) error {
 		snapshot.CloseWithError(err)
 		verified <- err
 	}()
-	readErr := Read(backup, func(p *api.BackupPart) error { return verifyPart(p, w) })
+	authority := map[string][]byte{}
+	readErr := Read(backup, func(p *api.BackupPart) error {
+		if p.Kind == api.BackupFile {
+			authority[p.Name] = bytes.Clone(p.Data)
+		}
+		return verifyPart(p, w)
+	})
 	w.Close()
+	if readErr == nil {
+		readErr = verifyAuthority(authority)
+	}
 	if stateErr := <-verified; readErr == nil {
 		return stateErr
 	}
 	return readErr
+}
+
+// verifyAuthority checks the files of the certificate authority, if the backup has them.
+func verifyAuthority(files map[string][]byte) error {
+	if len(files) == 0 {
+		return nil
+	}
+	if _, err := tls.X509KeyPair(files[caCertFile], files[caKeyFile]); err != nil {
+		return fmt.Errorf("%s or %s is damaged: %w", caCertFile, caKeyFile, err)
+	}
+	return nil
 }
 
 func verifyPart(p *api.BackupPart, snapshot io.Writer) (err error) {
