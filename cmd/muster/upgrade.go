@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/muster/cmdline"
+	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/table"
 	"muster/internal/version"
@@ -104,7 +105,7 @@ func (s *upgradeStatus) print(out io.Writer) error {
 		if g.Responding {
 			up = "yes"
 		}
-		t.Row(g.Kind, cmp.Or(g.Release, "?"), supports, up, hostlist.Compress(g.Names))
+		t.Row(g.Kind, cmp.Or(english.Printable(g.Release), "?"), supports, up, hostlist.Compress(g.Names))
 	}
 	if err := t.Flush(); err != nil {
 		return err
