@@ -315,7 +315,7 @@ freeze: build
 	@test -z "$$(git status --porcelain)" || { echo "commit your changes first: the release records its commit" >&2; exit 1; }
 	@test -z "$$(git tag --list 'v$(VERSION)')" || { echo "$(VERSION) is already released: raise version.Number" >&2; exit 1; }
 	$(GO) run ./internal/wire/wiregen -freeze
-	MUSTER_FREEZE=1 MUSTER_BIN="$(abspath $(BIN))" $(GO) test -count=1 -run '^(TestRecordedLogsGiveTheirHash|TestRecord)$$' ./state ./test/e2e/released
+	MUSTER_FREEZE=1 MUSTER_BIN="$(abspath $(BIN))" $(GO) test -count=1 -run '^(TestRecordedLogsGiveTheirHash|TestResponses_AreThoseOfTheRelease|TestRecord)$$' ./health ./state ./test/e2e/released
 	git rev-parse HEAD > test/testdata/released/version-$$(sed -n 's/^version //p' test/testdata/released/formats.txt)/commit
 
 clean:

@@ -59,3 +59,11 @@ func TestSanitize(t *testing.T) {
 		t.Errorf("most severe finding: %+v", f)
 	}
 }
+
+func TestSanitize_StoresNoCheckOfNewerRelease(t *testing.T) {
+	f := Finding{Check: "fan", Severity: SeverityBroken}
+	f.Sanitize()
+	if action := new(Config).ActionFor(&f); f.Check != "" || f.String() != "fan" || action != ActionDrain {
+		t.Errorf("got %+v with the action %v, want a finding without a check that drains the node", f, action)
+	}
+}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"unicode"
@@ -41,7 +42,11 @@ func (r *Report) Sanitize() {
 
 // Sanitize makes a finding from an untrusted node safe to store and to print.
 func (f *Finding) Sanitize() {
-	f.Check = Check(sanitizeText(string(f.Check), maxNameBytes))
+	if !slices.ContainsFunc(responses, func(r Response) bool { return r.Check == f.Check }) {
+		// A controller of a newer release may have a row for the check, and would then decide differently from this one.
+		f.Summary = cmp.Or(f.Summary, string(f.Check))
+		f.Check = ""
+	}
 	f.Device = sanitizeText(f.Device, MaxText)
 	f.GRES = sanitizeText(f.GRES, maxNameBytes)
 	f.Summary = sanitizeText(f.Summary, MaxText)

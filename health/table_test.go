@@ -82,3 +82,37 @@ func TestReference(t *testing.T) {
 		t.Errorf("%s is out of date (%v); run make generate", page, err)
 	}
 }
+
+// The state machine acts on the rows, and no recorded log has every error code.
+func TestResponses_AreThoseOfTheRelease(t *testing.T) {
+	const path = "../test/testdata/released/health-responses.txt"
+	rows := map[Check]string{}
+	for _, r := range responses {
+		rows[r.Check] += fmt.Sprintf("%s codes %v severity %d action %d basis %d lookback %v program %d\n",
+			r.Check, r.Codes, r.Severity, r.Action, r.Basis, r.Lookback, r.Program)
+	}
+	if os.Getenv("MUSTER_FREEZE") != "" {
+		var text []byte
+		for _, check := range Checks() {
+			text = append(text, rows[check]...)
+		}
+		if err := os.WriteFile(path, text, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	released := map[Check]string{}
+	for line := range strings.Lines(string(text)) {
+		check, _, _ := strings.Cut(line, " ")
+		released[Check(check)] += line
+	}
+	for check, want := range released {
+		if rows[check] != want {
+			t.Errorf("controllers of two releases would diverge, because these rows:\n%swere released as:\n%s"+
+				"Let the state machine use the new rows only from a new cluster version.", rows[check], want)
+		}
+	}
+}
