@@ -1,6 +1,7 @@
 package service
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -57,16 +58,35 @@ func Stream[T any, Req message[T], Reply wire.Message](m api.Method[Req, Reply],
 func (r *Request) decode(into wire.Message) error {
 	size, err := wire.DecodeRequest(r.Body, into)
 	if unknown, ok := errors.AsType[*wire.UnknownFieldError](err); ok && r.Version > version.Newest {
-		return &api.Error{
-			Kind: api.ErrInvalid,
-			Text: fmt.Sprintf("the command supports cluster version %d, and has used a feature that the controller lacks: %v", r.Version, unknown),
-			Hint: "leave out the new option until the controllers are upgraded",
-		}
+		return r.newFeatureError(unknown)
 	}
 	if err != nil {
 		return api.Errorf(api.ErrInvalid, "%s: %v", r.Method, err)
 	}
 	return r.Memory.Charge(size - len(r.Body))
+}
+
+func (r *Request) newFeatureError(cause error) error {
+	return &api.Error{
+		Kind: api.ErrInvalid,
+		Text: fmt.Sprintf("the command supports cluster version %d, and has used a feature that the controller lacks: %v", r.Version, cause),
+		Hint: "leave out the new option until the controllers are upgraded",
+	}
+}
+
+// decodeQuery decodes the request body as JSON. It refuses the new fields of a newer command.
+func (r *Request) decodeQuery(into any) error {
+	if err := json.Unmarshal(r.Body, into); err != nil {
+		return api.Errorf(api.ErrInvalid, "%s: %v", r.Method, err)
+	}
+	if r.Version > version.Newest {
+		strict := json.NewDecoder(bytes.NewReader(r.Body))
+		strict.DisallowUnknownFields()
+		if err := strict.Decode(into); err != nil {
+			return r.newFeatureError(fmt.Errorf("%.100v in Muster %s", err, version.String()))
+		}
+	}
+	return nil
 }
 
 // viewChunkBytes is the size of the chunks of a view's reply.
@@ -77,8 +97,8 @@ const viewChunkBytes = 256 << 10
 func View[Query, Reply any](view v1.View[Query, Reply], handle func(context.Context, Core, *Request, *Query) (*Reply, error)) Method {
 	return newMethod(view, func(ctx context.Context, core Core, r *Request) error {
 		query := new(Query)
-		if err := json.Unmarshal(r.Body, query); err != nil {
-			return api.Errorf(api.ErrInvalid, "%s: %v", view.Name, err)
+		if err := r.decodeQuery(query); err != nil {
+			return err
 		}
 		reply, err := handle(ctx, core, r, query)
 		if err != nil {
