@@ -83,7 +83,7 @@ func (m Method[Request, Reply]) At(level ReadLevel) Method[Request, Reply] {
 
 // NewCall returns a call of m.
 func (m Method[Request, Reply]) NewCall(request Request) *Call {
-	return &Call{Method: m.Name, Body: wire.Encode(nil, request), Read: m.Read, Version: version.Newest}
+	return &Call{Method: m.Name, Body: wire.EncodeInstruction(nil, request), Read: m.Read, Version: version.Newest}
 }
 
 // Invoke calls m through c and decodes the response into reply. Each chunk is a complete message; the

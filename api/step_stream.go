@@ -19,7 +19,7 @@ type StepStream struct {
 // Run launches the tasks of a step and dedicates the client's connection to it. Closing the
 // connection kills the tasks.
 func (c *Client) Run(start *StepStart) (*StepStream, error) {
-	call := &Call{Method: MethodRun.Name, Body: wire.Encode(nil, start)}
+	call := &Call{Method: MethodRun.Name, Body: wire.EncodeInstruction(nil, start)}
 	c.prepare(call)
 	out, err := AppendMessage(nil, FrameCall, call)
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 
 	"muster/conf/scriptfile"
 	"muster/conf/settings"
+	"muster/internal/wire"
 )
 
 // File is a parsed and validated cluster.toml.
@@ -28,7 +29,10 @@ type File struct {
 	User        string   // user that controllers switch to; "" means no switch
 	Controllers []Daemon // in file order; the number of voters is odd
 	Nodes       []Daemon // parallel to Cluster.Nodes
-	schema      *schema  // decoded values, for Diff
+	// Need is the oldest cluster version that knows all keys in the text. The text is stored, so a key counts even if it
+	// has its default.
+	Need   wire.Need
+	schema *schema // decoded values, for Diff
 }
 
 // Daemon holds the addresses and host-local settings of a controller or noded.
@@ -131,6 +135,7 @@ func parseText(name string, text []byte, strict bool) (*File, error) {
 		return nil, &Error{Name: name, Problems: d.problems}
 	}
 	file.Cluster.Source = string(text)
+	file.Need = d.need
 	file.schema = &s
 	return file, nil
 }

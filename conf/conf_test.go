@@ -569,3 +569,17 @@ func TestParse_DefaultsNeedNoNewClusterVersion(t *testing.T) {
 		t.Errorf("the default of %s is stored; store zero for it instead", need.Field)
 	}
 }
+
+func TestDecode_NewKeyCountsEvenWithItsDefault(t *testing.T) {
+	for key, want := range map[string]wire.Need{"old": {}, "new": {Version: 2, Field: "the key new in [timers]"}} {
+		var table struct {
+			Old bool `toml:"old"`
+			New bool `toml:"new" default:"false" since:"2"`
+		}
+		d := new(decoder)
+		d.decodeTable("timers", map[string]any{key: false}, &table)
+		if d.need != want || d.problems != nil {
+			t.Errorf("the key %s needs %+v, want %+v; problems: %v", key, d.need, want, d.problems)
+		}
+	}
+}

@@ -6,12 +6,16 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+
+	"muster/internal/version"
+	"muster/internal/wire"
 )
 
 // decoder stores parsed TOML values in the schema and collects problems with them.
 type decoder struct {
 	lines    lineIndex
 	problems []Problem
+	need     wire.Need // of the keys so far
 }
 
 // fail records a problem at a key path such as "node#0.names".
@@ -36,6 +40,10 @@ func (d *decoder) decodeTable(path string, raw map[string]any, into any) {
 		name := f.Tag.Get("toml")
 		known[name] = v.Field(i)
 		names = append(names, name)
+		since, _ := strconv.Atoi(f.Tag.Get("since")) // 0 if it is missing
+		if raw[name] != nil && version.Cluster(since) > d.need.Version {
+			d.need = wire.Need{Version: version.Cluster(since), Field: "the key " + name + inTableSuffix(path)}
+		}
 		if text, ok := f.Tag.Lookup("default"); ok {
 			if err := assign(v.Field(i), defaultValue(v.Field(i), text)); err != nil {
 				d.fail(path, "default of %s: %v", name, err)

@@ -7,8 +7,13 @@ import (
 	"muster/internal/wire"
 )
 
-// commandVersions holds the cluster version that added each command that version 1 lacks.
-var commandVersions = map[Kind]version.Cluster{}
+// kindNeeds holds the cluster version that added each command, as the mark of its Kind gives it.
+var kindNeeds = func() (needs [len(commandConstructors)]wire.Need) {
+	for kind := range needs {
+		needs[kind] = wire.NeedOf(&Envelope{Kind: Kind(kind)})
+	}
+	return needs
+}()
 
 // RaiseVersion raises the cluster version. The leader proposes it only if every controller supports the new one, and a
 // controller that does not stops instead of applying it.
@@ -35,8 +40,8 @@ func checkSupported(c Command) error {
 // encodeCommand returns the encoding of c, and the cluster version from which it may be proposed.
 func encodeCommand(c Command) ([]byte, wire.Need) {
 	body, need := wire.EncodeWithNeed(nil, c)
-	if v := commandVersions[c.Kind()]; v > need.Version {
-		need = wire.Need{Version: v, Field: fmt.Sprintf("%T", c)[1:]}
+	if ofKind := kindNeeds[c.Kind()]; ofKind.Version > need.Version {
+		need = ofKind
 	}
 	return body, need
 }
@@ -45,7 +50,7 @@ func encodeCommand(c Command) ([]byte, wire.Need) {
 // upgraded node can report before the upgrade is finalized.
 func (s *Snapshot) NewReportEnvelope(c Command, node string) Envelope {
 	e := NewEnvelope(c, Actor{Host: node}, RequestID{})
-	if e.Need.Version > s.Version() && commandVersions[c.Kind()] <= s.Version() {
+	if e.Need.Version > s.Version() && kindNeeds[c.Kind()].Version <= s.Version() {
 		e.Body = wire.EncodeFor(s.Version(), nil, c)
 		e.Need = wire.Need{}
 	}

@@ -3,34 +3,11 @@ package state
 import (
 	"bytes"
 	"errors"
-	"fmt"
-	"os"
-	"strings"
 	"testing"
 
 	"muster/internal/version"
 	"muster/internal/wire"
 )
-
-func TestCommands_AreReleasedOrHaveVersion(t *testing.T) {
-	formats, err := os.ReadFile("../test/testdata/released/formats.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	inFirstVersion := map[Kind]bool{}
-	for line := range strings.Lines(string(formats)) {
-		var name string
-		var kind Kind
-		if _, err := fmt.Sscanf(line, "state.Kind %s = %d\n", &name, &kind); err == nil {
-			inFirstVersion[kind] = true
-		}
-	}
-	for kind := range Kind(len(commandConstructors)) {
-		if c := newCommand(kind); c != nil && inFirstVersion[kind] != (commandVersions[kind] == 0) {
-			t.Errorf("%T: commandVersions must list exactly the commands that version 1 lacks", c)
-		}
-	}
-}
 
 func TestRestore_RefusesNewerClusterVersion(t *testing.T) {
 	snap := *newHarness(t).m.Snapshot()

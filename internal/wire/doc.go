@@ -30,7 +30,7 @@
 // A released field never changes or goes away. A new one names the cluster version that adds it, as in
 // `wire:"87,since=2"`, and must be zero unless its feature is in use. The encoder then reports what a
 // reader needs (see [Need]), and the leader proposes nothing newer than the cluster version. wiregen
-// enforces both rules.
+// enforces both rules. The same holds for a field while it has a constant that is marked "since version 2".
 //
 // A type with a special encoding implements [Message] by hand, visiting its fields in ascending
 // order of their numbers, and new ones through [Coder.Since].

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+
+	"muster/internal/version"
 )
 
 // firstRecord and secondRecord are one type in two releases.
@@ -57,5 +59,49 @@ func TestDecodeStrict_NamesUnknownField(t *testing.T) {
 		if got, ok := errors.AsType[*UnknownFieldError](err); !ok || *got != (UnknownFieldError{Type: "wire.firstRecord", Number: 2}) {
 			t.Errorf("got %v, want field 2 of wire.firstRecord", err)
 		}
+	}
+}
+
+// modeRecord has a field whose value 9 is new in the version since.
+type modeRecord struct {
+	Mode  uint8
+	since version.Cluster
+}
+
+func (r *modeRecord) Code(c *Coder) {
+	c.SinceValue(r.since, "ModeNine", r.Mode == 9, func() { Uint(c, 1, &r.Mode) })
+}
+
+func TestSinceValue_CountsOnlyTheNewValue(t *testing.T) {
+	older, newer := &modeRecord{8, 2}, &modeRecord{9, 2}
+	if got := NeedOf(older); got != (Need{}) {
+		t.Errorf("an old value needs %+v", got)
+	}
+	if got, want := NeedOf(newer), (Need{2, "ModeNine"}); got != want {
+		t.Errorf("the new value needs %+v, want %+v", got, want)
+	}
+	if got := EncodeFor(1, nil, newer); len(got) != 0 {
+		t.Errorf("the new value is written for version 1, as %x", got)
+	}
+	if got, want := EncodeInstruction(nil, older), Encode(nil, older); !bytes.Equal(got, want) {
+		t.Errorf("an instruction with an old value is %x, want %x", got, want)
+	}
+}
+
+func TestDecodeStrict_RefusesValueOfNewerVersion(t *testing.T) {
+	var got modeRecord
+	if err := DecodeStrict(EncodeInstruction(nil, &modeRecord{9, version.Newest}), &got); err != nil || got.Mode != 9 {
+		t.Errorf("a supported value: got %d, %v", got.Mode, err)
+	}
+	newer := EncodeInstruction(nil, &modeRecord{9, 99})
+	if want := "\x08\x09\xfa\xff\xff\xff\x0f\x0c\x08\x63\x12\x08ModeNine"; string(newer) != want {
+		t.Errorf("got %q, but the released encoding is %q", newer, want)
+	}
+	_, err := DecodeRequest(newer, new(modeRecord))
+	if unknown, ok := errors.AsType[*UnknownFieldError](err); !ok || unknown.Need != (Need{99, "ModeNine"}) {
+		t.Errorf("got %v, want a refusal of ModeNine", err)
+	}
+	if err := Decode(newer, new(modeRecord)); err != nil {
+		t.Errorf("Decode: %v", err)
 	}
 }

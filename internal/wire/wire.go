@@ -182,19 +182,24 @@ func (c *Coder) seek(n int, wireType uint64) bool {
 func (c *Coder) skipUnknown() {
 	t := c.tag
 	c.tag = 0
+	var value []byte
 	switch t & 7 {
 	case typeVarint:
 		c.varint()
 	case typeI64:
 		c.take(8)
 	case typeBytes:
-		c.take(c.varint())
+		value = c.take(c.varint())
 	case typeI32:
 		c.take(4)
 	default:
 		c.Fail("unknown wire type %d of field %d", t&7, t>>3)
 	}
-	if c.isStrict && c.err == nil {
+	switch {
+	case !c.isStrict || c.err != nil:
+	case t == needField<<3|typeBytes:
+		c.checkNeed(value)
+	default:
 		c.err = &UnknownFieldError{Number: t >> 3}
 	}
 }

@@ -175,7 +175,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 		}
 	}
 	start.Resume = nil
-	r.start = wire.Encode(nil, &start)
+	r.start = wire.EncodeInstruction(nil, &start)
 	r.failures.noKill = start.NoKill
 	r.fanout = cmp.Or(start.Fanout, defaultTreeWidth)
 	r.end.Job = r.grant.Job
@@ -196,7 +196,7 @@ func (r *stepRun) resumeMessage(i int) ([]byte, error) {
 		return nil, err
 	}
 	start.Resume = position
-	return wire.Encode(nil, &start), nil
+	return wire.EncodeInstruction(nil, &start), nil
 }
 
 // openStream opens a stream to node i and sends the start message. If resume is set, it asks the

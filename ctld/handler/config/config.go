@@ -97,7 +97,11 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 	}
 	cmd := &state.Configure{Cluster: after.Cluster, BaseSerial: req.Base, Force: req.Force, RollbackTo: req.RollbackTo}
 	cmd.RevokeThrough = core.Authority().WallClock()
-	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, describeRequest(req)))
+	envelope := r.NewAuditedEnvelope(core, cmd, describeRequest(req))
+	if after.Need.Version >= envelope.Need.Version {
+		envelope.Need = after.Need
+	}
+	result, err := r.Propose(ctx, core, envelope)
 	if err != nil {
 		return nil, err
 	}

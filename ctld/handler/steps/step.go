@@ -163,7 +163,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.Nodes = append(g.Nodes, out)
 	}
 	describeMissingData(g, j, l)
-	reply := &api.StepReply{Grant: wire.Encode(nil, g)}
+	reply := &api.StepReply{Grant: wire.EncodeInstruction(nil, g)}
 	var err error
 	if reply.Signature, reply.Certificate, err = core.Sign(reply.Grant); err != nil {
 		return nil, api.Errorf(api.ErrInternal, "sign the grant for step %d.%d: %v", j.ID, id, err)

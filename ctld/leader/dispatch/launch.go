@@ -54,7 +54,7 @@ type launchSettingsCache struct {
 
 func (c *launchSettingsCache) get(cluster *settings.Cluster) []byte {
 	if c.cluster != cluster {
-		*c = launchSettingsCache{cluster: cluster, encoded: wire.Encode(nil, cluster.ForLaunch())}
+		*c = launchSettingsCache{cluster: cluster, encoded: wire.EncodeInstruction(nil, cluster.ForLaunch())}
 	}
 	return c.encoded
 }
@@ -141,7 +141,7 @@ func hashBytes(h job.Hash) []byte {
 func newJobInfo(snap *state.Snapshot, j *job.Job, r *job.Request) *pb.JobInfo {
 	info := &pb.JobInfo{
 		Name: r.Name, Partition: j.Alloc.Partition, Account: j.Account, Qos: j.QOS, Reservation: j.Alloc.Reservation,
-		ArrayJob: uint32(j.Array.JobID), ArrayTask: job.NoTask, Restarts: j.Attempt, Request: wire.Encode(nil, r),
+		ArrayJob: uint32(j.Array.JobID), ArrayTask: job.NoTask, Restarts: j.Attempt, Request: wire.EncodeInstruction(nil, r),
 		Licenses: r.Licenses, Sluid: j.SLUID, HetLeader: uint32(j.Het.Leader),
 	}
 	if c := snap.Cluster(); c != nil {

@@ -371,7 +371,7 @@ func (s *Session) nodeConfig(snap *state.Snapshot) *pb.NodeConfig {
 	}
 	return &pb.NodeConfig{
 		Serial:              snap.Configuration().Serial,
-		Settings:            wire.Encode(nil, c.ForNode(n, declaredDevices(snap, n.Name), snap.TopologyOfNode(n))),
+		Settings:            wire.EncodeInstruction(nil, c.ForNode(n, declaredDevices(snap, n.Name), snap.TopologyOfNode(n))),
 		ControllerAddresses: s.d.cfg.Controllers,
 		ClusterVersion:      uint32(snap.Version()),
 	}

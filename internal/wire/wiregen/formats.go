@@ -3,8 +3,10 @@ package main
 import (
 	"fmt"
 	"go/ast"
+	"go/constant"
 	"go/token"
 	"go/types"
+	"math/bits"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -14,7 +16,8 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// element is one part of a format that is stored or sent: a field, a constant of a field's type, or an RPC.
+// element is one part of a format that is stored or sent: a field, a constant of a field's type, an RPC, or a key of
+// cluster.toml.
 type element struct {
 	owner      string // the type that it belongs to, such as "job.Request"
 	name       string // a field's number, or the name of a constant or an RPC
@@ -22,17 +25,34 @@ type element struct {
 	since      int // the cluster version that added it; 0 if it has no mark
 }
 
+// noFields is the definition of the element that stands for an empty message, so that its first field needs a mark too.
+const noFields = "no fields"
+
+// newValue is a constant that was added after the first release.
+type newValue struct {
+	name, value string // such as "job.Frozen" and "13"
+	since       int
+	isSingleBit bool
+}
+
+// formats describes the formats of a module.
+type formats struct {
+	elements  []element
+	newValues map[string][]newValue // by type
+	flagTypes map[string]bool       // the types with a constant of the form 1 << n
+}
+
 func (e element) key() string { return e.owner + " " + e.name }
 
 // formatLister collects the elements of a module's formats.
 type formatLister struct {
-	elements   []element
+	formats    formats
 	fieldTypes map[string]bool // the named types that fields have
 }
 
-// listFormats returns the elements of the given packages, apart from those under test/.
-func listFormats(pkgs []*packages.Package) ([]element, error) {
-	l := &formatLister{fieldTypes: map[string]bool{}}
+// listFormats returns the formats of the given packages, apart from those under test/.
+func listFormats(pkgs []*packages.Package) (*formats, error) {
+	l := &formatLister{fieldTypes: map[string]bool{}, formats: formats{newValues: map[string][]newValue{}, flagTypes: map[string]bool{}}}
 	var product []*packages.Package
 	for _, pkg := range pkgs {
 		if !strings.HasPrefix(pkg.PkgPath, "muster/test") && pkg.PkgPath != wirePackage {
@@ -51,7 +71,11 @@ func listFormats(pkgs []*packages.Package) ([]element, error) {
 			}
 		}
 	}
-	return l.elements, nil
+	return &l.formats, nil
+}
+
+func (l *formatLister) add(owner, name, definition string, since int) {
+	l.formats.elements = append(l.formats.elements, element{owner, name, definition, since})
 }
 
 func shortPath(pkg *types.Package) string { return strings.TrimPrefix(pkg.Path(), "muster/") }
@@ -59,7 +83,7 @@ func shortPath(pkg *types.Package) string { return strings.TrimPrefix(pkg.Path()
 func typeName(t types.Type) string { return types.TypeString(types.Unalias(t), shortPath) }
 
 func (l *formatLister) addTaggedFields(pkg *types.Package) error {
-	for name, st := range messages(pkg) {
+	for name, st := range structsWithTag(pkg, "wire") {
 		fields, err := collectFields(st, "")
 		if err != nil {
 			return fmt.Errorf("type %s.%s: %w", pkg.Path(), name, err)
@@ -69,8 +93,19 @@ func (l *formatLister) addTaggedFields(pkg *types.Package) error {
 			if _, isNamed := f.typ.(*types.Named); isNamed && !isStruct(f.typ) {
 				definition += " " + typeName(f.typ.Underlying())
 			}
-			l.elements = append(l.elements, element{shortPath(pkg) + "." + name, strconv.Itoa(f.number), definition, f.since})
+			l.add(shortPath(pkg)+"."+name, strconv.Itoa(f.number), definition, f.since)
 			l.noteFieldType(f.typ)
+		}
+	}
+	for name, st := range structsWithTag(pkg, "protobuf", "toml") {
+		for i := range st.NumFields() {
+			tag := reflect.StructTag(st.Tag(i))
+			if key := tag.Get("toml"); key != "" {
+				since, _ := strconv.Atoi(tag.Get("since")) // 0 if it is missing
+				l.add(shortPath(pkg)+"."+name, key, fmt.Sprintf("key with default %q", tag.Get("default")), since)
+			} else {
+				l.noteFieldType(st.Field(i).Type())
+			}
 		}
 	}
 	return nil
@@ -90,12 +125,16 @@ func (l *formatLister) addFile(pkg *types.Package, file *ast.File) {
 			if decl.Name.Name == "Code" && decl.Recv != nil && decl.Type.Params.NumFields() == 1 {
 				receiver := strings.TrimPrefix(types.ExprString(decl.Recv.List[0].Type), "*")
 				l.addCodedFields(shortPath(pkg)+"."+receiver, decl.Body, 0)
+				if len(decl.Body.List) == 0 {
+					l.add(shortPath(pkg)+"."+receiver, "0", noFields, 0)
+				}
 			}
 		case *ast.GenDecl:
 			for _, spec := range decl.Specs {
 				switch spec := spec.(type) {
 				case *ast.TypeSpec:
 					l.addProtobufFields(pkg, spec)
+					l.addProtobufRPCs(pkg, spec)
 				case *ast.ValueSpec:
 					l.addValues(pkg, spec, markOf(decl.Doc, spec.Doc, spec.Comment))
 				}
@@ -118,7 +157,7 @@ func (l *formatLister) addCodedFields(owner string, body ast.Node, since int) {
 		}
 		if receiver, codec, ok := strings.Cut(function, "."); ok && (receiver == "wire" || len(call.Args) == 2) {
 			if number := intValue(call.Args[len(call.Args)-2]); number != 0 {
-				l.elements = append(l.elements, element{owner, strconv.Itoa(number), codec, since})
+				l.add(owner, strconv.Itoa(number), codec, since)
 			}
 		}
 		return true
@@ -148,8 +187,19 @@ func (l *formatLister) addProtobufFields(pkg *types.Package, spec *ast.TypeSpec)
 		}
 		if parts := strings.Split(reflect.StructTag(strings.Trim(f.Tag.Value, "`")).Get("protobuf"), ","); len(parts) > 1 {
 			definition := f.Names[0].Name + " " + types.ExprString(f.Type)
-			l.elements = append(l.elements, element{shortPath(pkg) + "." + message, parts[1], definition, markOf(f.Doc, f.Comment)})
+			l.add(shortPath(pkg)+"."+message, parts[1], definition, markOf(f.Doc, f.Comment))
 		}
+	}
+}
+
+// addProtobufRPCs adds the methods of a generated gRPC client.
+func (l *formatLister) addProtobufRPCs(pkg *types.Package, spec *ast.TypeSpec) {
+	client, ok := spec.Type.(*ast.InterfaceType)
+	if !ok || pkg.Name() != "pb" || !strings.HasSuffix(spec.Name.Name, "Client") {
+		return
+	}
+	for _, m := range client.Methods.List {
+		l.add(shortPath(pkg)+"."+spec.Name.Name, m.Names[0].Name, types.ExprString(m.Type), markOf(m.Doc))
 	}
 }
 
@@ -160,13 +210,27 @@ func (l *formatLister) addValues(pkg *types.Package, spec *ast.ValueSpec, since 
 		case *types.Const:
 			named, isNamed := object.Type().(*types.Named)
 			if isNamed && named.Obj().Pkg() == pkg && object.Exported() && l.fieldTypes[typeName(named)] && shortPath(pkg) != "internal/version" {
-				l.elements = append(l.elements, element{typeName(named), name.Name, object.Val().ExactString(), since})
+				l.addConstant(object, spec, since)
 			}
 		case *types.Var:
 			if strings.HasPrefix(typeName(object.Type()), "api.Method[") && i < len(spec.Values) {
-				l.elements = append(l.elements, element{"api.Method", rpcName(spec.Values[i]), typeName(object.Type()), since})
+				l.add("api.Method", rpcName(spec.Values[i]), typeName(object.Type()), since)
 			}
 		}
+	}
+}
+
+func (l *formatLister) addConstant(c *types.Const, spec *ast.ValueSpec, since int) {
+	owner, value := typeName(c.Type()), c.Val().ExactString()
+	l.add(owner, c.Name(), value, since)
+	for _, e := range spec.Values {
+		if shift, ok := e.(*ast.BinaryExpr); ok && shift.Op == token.SHL && intValue(shift.X) == 1 {
+			l.formats.flagTypes[owner] = true
+		}
+	}
+	if since != 0 {
+		n, _ := constant.Uint64Val(constant.ToInt(c.Val())) // 0 for a string
+		l.formats.newValues[owner] = append(l.formats.newValues[owner], newValue{c.Pkg().Name() + "." + c.Name(), value, since, bits.OnesCount64(n) == 1})
 	}
 }
 

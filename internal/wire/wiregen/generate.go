@@ -30,16 +30,17 @@ type field struct {
 // generator collects the methods and imports of one package's generated file.
 type generator struct {
 	pkg     *types.Package
+	formats *formats
 	imports map[string]bool
 }
 
 // generate returns the formatted source of the generated file of pkg, or nil if pkg has no struct
 // with wire tags.
-func generate(pkg *types.Package) ([]byte, error) {
-	g := &generator{pkg: pkg, imports: map[string]bool{wirePackage: true}}
+func generate(pkg *types.Package, all *formats) ([]byte, error) {
+	g := &generator{pkg: pkg, formats: all, imports: map[string]bool{wirePackage: true}}
 
 	var methods bytes.Buffer
-	for name, st := range messages(pkg) {
+	for name, st := range structsWithTag(pkg, "wire") {
 		if err := g.writeMethod(&methods, name, st); err != nil {
 			return nil, fmt.Errorf("type %s: %w", name, err)
 		}
@@ -57,25 +58,27 @@ func generate(pkg *types.Package) ([]byte, error) {
 	return format.Source(out.Bytes())
 }
 
-// messages yields the structs of a package that have wire tags, sorted by name.
-func messages(pkg *types.Package) iter.Seq2[string, *types.Struct] {
+// structsWithTag yields the structs of a package that have a tag with one of the keys, sorted by name.
+func structsWithTag(pkg *types.Package, keys ...string) iter.Seq2[string, *types.Struct] {
 	return func(yield func(string, *types.Struct) bool) {
 		for _, name := range pkg.Scope().Names() {
 			typeName, ok := pkg.Scope().Lookup(name).(*types.TypeName)
 			if !ok || typeName.IsAlias() {
 				continue
 			}
-			if st, ok := typeName.Type().Underlying().(*types.Struct); ok && hasWireTags(st) && !yield(name, st) {
+			if st, ok := typeName.Type().Underlying().(*types.Struct); ok && hasTag(st, keys) && !yield(name, st) {
 				return
 			}
 		}
 	}
 }
 
-func hasWireTags(st *types.Struct) bool {
+func hasTag(st *types.Struct, keys []string) bool {
 	for i := range st.NumFields() {
-		if _, ok := reflect.StructTag(st.Tag(i)).Lookup("wire"); ok {
-			return true
+		for _, key := range keys {
+			if _, ok := reflect.StructTag(st.Tag(i)).Lookup(key); ok {
+				return true
+			}
 		}
 	}
 	return false
@@ -147,6 +150,7 @@ func (g *generator) writeMethod(out *bytes.Buffer, typeName string, st *types.St
 		if strings.HasPrefix(function, "wire.") {
 			call = fmt.Sprintf("%s(coder, %d, %s)", function, f.number, argument)
 		}
+		call = g.markValues(call, receiver+"."+f.path, f.typ)
 		if f.since != 0 {
 			call = fmt.Sprintf("coder.Since(%d, %q, func() { %s })", f.since, g.pkg.Name()+"."+typeName+"."+f.path, call)
 		}
@@ -154,6 +158,30 @@ func (g *generator) writeMethod(out *bytes.Buffer, typeName string, st *types.St
 	}
 	out.WriteString("}\n")
 	return nil
+}
+
+// markValues wraps the call that codes a field, once for each new constant that the field can hold.
+func (g *generator) markValues(call, selector string, t types.Type) string {
+	test := selector + "%s"
+	switch container := t.Underlying().(type) {
+	case *types.Pointer:
+		t = container.Elem()
+		test = selector + " != nil && *" + test
+	case *types.Slice:
+		t = container.Elem()
+		test = "func() bool { for _, value := range " + selector + " { if value%s { return true } }; return false }()"
+	}
+	for _, v := range g.formats.newValues[typeName(t)] {
+		comparison := " == " + v.value
+		if g.formats.flagTypes[typeName(t)] {
+			if !v.isSingleBit { // a combination of flags, which have their own marks
+				continue
+			}
+			comparison = "&" + v.value + " != 0"
+		}
+		call = fmt.Sprintf("coder.SinceValue(%d, %q, %s, func() { %s })", v.since, v.name, fmt.Sprintf(test, comparison), call)
+	}
+	return call
 }
 
 // argument returns the expression that passes a field to its codec function.

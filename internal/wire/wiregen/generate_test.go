@@ -3,10 +3,6 @@ package main
 import (
 	"bytes"
 	"errors"
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"go/types"
 	"io/fs"
 	"os"
 	"strings"
@@ -16,16 +12,11 @@ import (
 // generateFrom type-checks the declarations as a package and generates its codecs.
 func generateFrom(t *testing.T, declarations string) (string, error) {
 	t.Helper()
-	fset := token.NewFileSet()
-	file, err := parser.ParseFile(fset, "p.go", "package p\n"+strings.ReplaceAll(declarations, "'", "`"), 0)
+	pkg, all, err := formatsOf(t, "package p\n"+declarations)
 	if err != nil {
-		t.Fatal(err)
+		return "", err
 	}
-	pkg, err := new(types.Config).Check("p", fset, []*ast.File{file}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	source, err := generate(pkg)
+	source, err := generate(pkg, all)
 	return string(source), err
 }
 
@@ -85,6 +76,40 @@ func (t *Times) Code(coder *wire.Coder) {
 	}
 }
 
+func TestGenerate_MarksNewValues(t *testing.T) {
+	got, err := generateFrom(t, `
+		type State uint8
+		const (
+			Running State = iota + 1
+			Frozen // since version 2
+		)
+		type Flag uint8
+		const (
+			Held Flag = 1 << iota
+			Cold               // since version 3
+			Both = Held | Cold // since version 3
+		)
+		type Check string
+		const Fan Check = "fan" // since version 2
+		type Job struct {
+			State  State   'wire:"1"'
+			Flags  *Flag   'wire:"2"'
+			Checks []Check 'wire:"3"'
+		}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		`coder.SinceValue(2, "p.Frozen", j.State == 2, func() { wire.Uint(coder, 1, &j.State) })`,
+		`coder.SinceValue(3, "p.Cold", j.Flags != nil && *j.Flags&2 != 0, func() { wire.OptUint(coder, 2, &j.Flags) })`,
+		`if value == "fan" {`,
+	} {
+		if !strings.Contains(got, want) || strings.Count(got, "SinceValue") != 3 {
+			t.Errorf("want three marks, one with %s:\n%s", want, got)
+		}
+	}
+}
+
 func TestGenerate_RejectsInvalidTags(t *testing.T) {
 	for _, tt := range []struct{ name, fields, want string }{
 		{"missing tag", `A int 'wire:"1"'; B int`, "field B has no wire tag"},
@@ -113,10 +138,14 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := checkReleased(pkgs); err != nil {
+	all, err := listFormats(pkgs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := checkReleased(pkgs, all); err != nil {
 		t.Error(err)
 	}
-	files, err := generateAll(pkgs)
+	files, err := generateAll(pkgs, all)
 	if err != nil {
 		t.Fatal(err)
 	}

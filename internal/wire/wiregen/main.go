@@ -41,17 +41,17 @@ func run(freeze bool) error {
 	if err != nil {
 		return err
 	}
-	files, err := generateAll(pkgs)
+	all, err := listFormats(pkgs)
+	if err != nil {
+		return err
+	}
+	files, err := generateAll(pkgs, all)
 	if err != nil {
 		return err
 	}
 	if freeze {
-		elements, err := listFormats(pkgs)
-		if err != nil {
-			return err
-		}
-		files[releasedPath(pkgs)] = newRelease(int(version.Newest), elements).encode()
-	} else if err := checkReleased(pkgs); err != nil {
+		files[releasedPath(pkgs)] = newRelease(int(version.Newest), all.elements).encode()
+	} else if err := checkReleased(pkgs, all); err != nil {
 		return err
 	}
 	for path, source := range files {
@@ -91,13 +91,13 @@ func loadModule() ([]*packages.Package, error) {
 
 // generateAll returns the content of the generated file of each package, by path. The content is
 // nil for a package without tagged structs.
-func generateAll(pkgs []*packages.Package) (map[string][]byte, error) {
+func generateAll(pkgs []*packages.Package, all *formats) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	for _, pkg := range pkgs {
 		if len(pkg.GoFiles) == 0 {
 			continue
 		}
-		source, err := generate(pkg.Types)
+		source, err := generate(pkg.Types, all)
 		if err != nil {
 			return nil, fmt.Errorf("package %s: %w", pkg.PkgPath, err)
 		}
@@ -111,7 +111,7 @@ func releasedPath(pkgs []*packages.Package) string {
 }
 
 // checkReleased compares the formats of the module with those of the last release.
-func checkReleased(pkgs []*packages.Package) error {
+func checkReleased(pkgs []*packages.Package, all *formats) error {
 	text, err := os.ReadFile(releasedPath(pkgs))
 	if err != nil {
 		return err
@@ -120,9 +120,5 @@ func checkReleased(pkgs []*packages.Package) error {
 	if err != nil {
 		return err
 	}
-	elements, err := listFormats(pkgs)
-	if err != nil {
-		return err
-	}
-	return released.check(elements, int(version.Newest))
+	return released.check(all.elements, int(version.Newest))
 }

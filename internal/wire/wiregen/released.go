@@ -12,7 +12,7 @@ import (
 // releasedFile lists the elements of the last release's formats. The path is relative to the module.
 const releasedFile = "test/testdata/released/formats.txt"
 
-const releasedHeader = `# The fields, constants and RPCs of the last release. make freeze writes this file, and make generate checks it.
+const releasedHeader = `# The fields, constants, RPCs and settings of the last release. make freeze writes this file, and make generate checks it.
 # Edit a line only to follow a change of a Go name. See "Stored formats" in CONTRIBUTING.md.
 version %d
 `
@@ -84,13 +84,13 @@ func (r *release) check(elements []element, newest int) error {
 		case e.since > newest:
 			errs = append(errs, fmt.Errorf("%s (%s) is marked with version %d; raise version.Newest, which is %d", e.key(), e.definition, e.since, newest))
 		case !isReleased && owners[e.owner] && e.since <= r.version:
-			errs = append(errs, fmt.Errorf(`%[1]s (%[2]s) is added without a version; put ",since=%[3]d" in its wire tag or, if it has none, `+
-				`"since version %[3]d" in its comment`, e.key(), e.definition, r.version+1))
+			errs = append(errs, fmt.Errorf(`%[1]s (%[2]s) is added without a version; put ",since=%[3]d" in its wire tag, since:"%[3]d" `+
+				`beside its toml tag, or else "since version %[3]d" in its comment`, e.key(), e.definition, r.version+1))
 		}
 	}
 	current := newRelease(newest, elements).definitions
 	for _, key := range slices.Sorted(maps.Keys(r.definitions)) {
-		if now := cmp.Or(current[key], "missing"); now != r.definitions[key] {
+		if now := cmp.Or(current[key], "missing"); now != r.definitions[key] && r.definitions[key] != noFields {
 			errs = append(errs, fmt.Errorf("%s was released as %s, and is now %s; restore it or, if only a Go name has changed, edit %s",
 				key, r.definitions[key], now, releasedFile))
 		}

@@ -35,10 +35,22 @@ func (r *row) Code(c coder) {
 	c.String(1, &r.a)
 	// calls
 }
+type tick struct{ a string }
+func (t *tick) Code(c coder) {}
+type timers struct {
+	KillWait int 'toml:"kill_wait" default:"30"'
+	// keys
+}
+type Status int32
+const StatusOK Status = 0
+type Chunk struct {
+	Status Status 'protobuf:"varint,1,opt,name=status"'
+}
 // types
 `
 
-func elementsOf(t *testing.T, source string) []element {
+// formatsOf type-checks a package, in which ' stands for a backquote.
+func formatsOf(t *testing.T, source string) (*types.Package, *formats, error) {
 	t.Helper()
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, "p.go", strings.ReplaceAll(source, "'", "`"), parser.ParseComments)
@@ -49,11 +61,17 @@ func elementsOf(t *testing.T, source string) []element {
 	if err != nil {
 		t.Fatal(err)
 	}
-	elements, err := listFormats([]*packages.Package{{PkgPath: "p", Fset: fset, Types: pkg, Syntax: []*ast.File{file}}})
+	all, err := listFormats([]*packages.Package{{PkgPath: "p", Fset: fset, Types: pkg, Syntax: []*ast.File{file}}})
+	return pkg, all, err
+}
+
+func elementsOf(t *testing.T, source string) []element {
+	t.Helper()
+	_, all, err := formatsOf(t, source)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return elements
+	return all.elements
 }
 
 func TestRelease_AllowsOnlyMarkedAdditions(t *testing.T) {
@@ -75,6 +93,13 @@ func TestRelease_AllowsOnlyMarkedAdditions(t *testing.T) {
 		{"unmarked constant", "// constants", "Frozen", "p.State Frozen (2) is added without a version"},
 		{"unmarked protobuf field", "// types", nodeCommand + "}", "p.Command 3 (Trim bool) is added without a version"},
 		{"unmarked call", "// calls", "c.String(2, &r.b)", "p.row 2 (String) is added without a version"},
+		{"marked field of an empty message", "coder) {}", `coder) { c.Since(2, "a", func() { c.String(1, &t.a) }) }`, ""},
+		{"unmarked field of an empty message", "coder) {}", "coder) { c.String(1, &t.a) }", "p.tick 1 (String) is added without a version"},
+		{"unmarked protobuf constant", "// types", "const StatusBusy Status = 1", "p.Status StatusBusy (1) is added without a version"},
+		{"marked key", "// keys", `TTL int 'toml:"ttl" since:"2"'`, ""},
+		{"unmarked key", "// keys", `TTL int 'toml:"ttl"'`, "p.timers ttl (key"},
+		{"renamed key", "kill_wait", "kill_delay", "p.timers kill_wait was released as"},
+		{"changed default", `default:"30"`, `default:"60"`, `is now key with default "60"`},
 		{"removed field", `Name  string 'wire:"1"'`, "", "p.Job 1 was released as Name string, and is now missing"},
 		{"changed type", "Name  string", "Name []string", "is now Name []string"},
 		{"changed underlying type", "type State uint8", "type State int8", "p.Job 2 was released as"},

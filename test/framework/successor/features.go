@@ -14,8 +14,8 @@ import (
 	"muster/api/pb"
 )
 
-// In the following texts, SINCE_TAG and SINCE_COMMENT stand for the version marks, and NEXT_VERSION for Newest. New fields
-// have the number 999.
+// In the following texts, SINCE_TAG, SINCE_KEY and SINCE_COMMENT stand for the version marks, and NEXT_VERSION for Newest.
+// New fields have the number 999.
 
 // edits holds the changes to existing files. Each pattern must match once; $0 in the replacement is the match.
 var edits = []struct{ path, pattern, replacement string }{
@@ -27,13 +27,16 @@ var edits = []struct{ path, pattern, replacement string }{
 		`withValue("project", 0, "NAME", "project of the job", stringSetter(func(o *Options) *string { return &o.Job.Project })),` + "\n$0"},
 	{"api/slurm/format/scontrol_job.go", `if q.WCKey != "" {`, `if q.Project != "" { w.add("Project", q.Project) }` + "\n$0"},
 
+	{"job/straggler.go", `\tStragglerIgnore\n`, "$0 StragglerMark // SINCE_COMMENT\n"},
+	{"job/straggler.go", `StragglerIgnore: +"ignore",`, `$0 StragglerMark: "mark",`},
+	{"job/straggler.go", `action > StragglerIgnore`, "action > StragglerMark"},
+
 	{"conf/settings/cluster.go", `type Timers struct {`, "$0\nProjectTTL uint32 `wire:\"999SINCE_TAG\"`"},
-	{"conf/schema.go", `type timersTable struct {`, "$0\nProjectTTL seconds `toml:\"project_ttl\" default:\"0\" doc:\"Unused.\"`"},
+	{"conf/schema.go", `type timersTable struct {`, "$0\nProjectTTL seconds `toml:\"project_ttl\" default:\"0\" doc:\"Unused.\"SINCE_KEY`"},
 	{"conf/build.go", `Timers: settings.Timers{`, "$0\nProjectTTL: uint32(s.Timers.ProjectTTL),"},
 
 	{"state/table_rows.go", `type counters struct {`, "$0\nMarks uint64 `wire:\"999SINCE_TAG\"`"},
 	{"state/command.go", `var commandConstructors = .*{`, "$0\nKindMark: func() Command { return new(Mark) },"},
-	{"state/cmd_version.go", `var commandVersions = [^{]*{`, "$0 KindMark: NEXT_VERSION,"},
 	{"api/methods.go", `var methods = \[\]AnyMethod{`, "$0 MethodMark,"},
 	{"ctld/handler/admin/admin.go", `service.Unary\(api.MethodFinalize`, "service.Unary(api.MethodMark, mark),\n$0"},
 	{"cmd/muster/main.go", `upgradeCommand\(\),`, "$0 markCommand(),"},
@@ -134,11 +137,11 @@ func (files tree) addFeatures(isMarked bool) error {
 	if err != nil {
 		return err
 	}
-	var tag, comment string
+	var tag, key, comment string
 	if isMarked {
-		tag, comment = fmt.Sprint(",since=", Newest), fmt.Sprint("since version ", Newest)
+		tag, key, comment = fmt.Sprint(",since=", Newest), fmt.Sprintf(` since:"%d"`, Newest), fmt.Sprint("since version ", Newest)
 	}
-	fill := strings.NewReplacer("SINCE_TAG", tag, "SINCE_COMMENT", comment, "NEXT_VERSION", fmt.Sprint(Newest), "DESCRIPTOR", fmt.Sprintf("%q", descriptor))
+	fill := strings.NewReplacer("SINCE_TAG", tag, "SINCE_KEY", key, "SINCE_COMMENT", comment, "NEXT_VERSION", fmt.Sprint(Newest), "DESCRIPTOR", fmt.Sprintf("%q", descriptor))
 	for _, e := range edits {
 		pattern := regexp.MustCompile(e.pattern)
 		if n := len(pattern.FindAllString(files[e.path], -1)); n != 1 {

@@ -4,6 +4,7 @@
 // next cluster version, and one addition of each kind that a real release makes:
 //
 //   - sbatch --project=NAME sets a new field of the job, which scontrol show job prints as Project.
+//   - sbatch --on-straggler=mark stores a new value in an old field.
 //   - [timers] project_ttl is a new setting, which nodes receive too.
 //   - muster mark calls a new RPC, which proposes a new state command.
 //   - muster mark NODE sends a new node command instead.

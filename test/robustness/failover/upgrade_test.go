@@ -285,7 +285,9 @@ func TestRollingUpgrade(t *testing.T) {
 	const before, after = version.Newest, successor.Newest
 	b.writeConfig("old.toml", `kill_wait = "31s"`)
 	b.writeConfig("new.toml", `project_ttl = "30s"`)
+	b.writeConfig("default.toml", `project_ttl = "0s"`)
 	b.awaitStatus(before, before)
+	b.expectRefusal(b.newer, "sbatch --on-straggler=mark --wrap true", fmt.Sprint(`"job.StragglerMark" of cluster version `, after), version.String())
 	b.expectRefusal(b.newer, "sbatch --project=x --wrap true", fmt.Sprint("supports cluster version ", after), version.String())
 	b.expectRefusal(b.newer, "muster mark", fmt.Sprint("for version ", after), version.String())
 
@@ -331,18 +333,20 @@ func TestRollingUpgrade(t *testing.T) {
 
 func (b *upgradeBed) expectNewFeaturesRefused() {
 	b.t.Helper()
-	for _, command := range []string{"sbatch --project=x --wrap true", "muster conf apply new.toml", "muster mark"} {
+	for _, command := range []string{
+		"sbatch --project=x --wrap true", "sbatch --on-straggler=mark --wrap true", "muster conf apply new.toml", "muster conf apply default.toml", "muster mark",
+	} {
 		b.expectRefusal(b.newer, command, needsTexts...)
 	}
 }
 
-// checkPlacement checks that jobs with a project avoid n2, which has an old shepherd, and n3, which has an old daemon too.
+// checkPlacement checks that jobs with a new option avoid n2, which has an old shepherd, and n3, which has an old daemon too.
 // The job that requires n3 can start only during finish.
 func (b *upgradeBed) checkPlacement() {
 	b.t.Helper()
 	waiting := map[string]string{}
-	for _, node := range []string{"n2", "n3"} {
-		waiting[node] = b.submit("", "--project=x", "-w", node)
+	for node, option := range map[string]string{"n2": "--on-straggler=mark", "n3": "--project=x"} {
+		waiting[node] = b.submit("", option, "-w", node)
 		b.awaitState(b.submit("", "-w", node), "COMPLETED")
 	}
 	anywhere := b.submit("", "--project=x")
@@ -352,7 +356,7 @@ func (b *upgradeBed) checkPlacement() {
 	b.expectTexts("the older sacct", b.older.MustRun(b.dir, "sacct", "-j", anywhere), "COMPLETED")
 	for node, id := range waiting {
 		if state := b.jobState(id); state != "PENDING" {
-			b.t.Errorf("the job with a project for %s is %s", node, state)
+			b.t.Errorf("the job with a new option for %s is %s", node, state)
 		}
 	}
 	b.expectTexts("muster why", b.newer.MustRun(b.dir, "muster", "why", waiting["n3"]), needsTexts[0], "avoids n[1-3]")
