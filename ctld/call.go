@@ -147,7 +147,8 @@ func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m 
 		return isLeader || c.awaitLeader(ctx, ""), nil
 	case m.WithoutQuorum && !linearizable:
 		return true, nil
-	case linearizable && isLeader:
+	case isLeader && (linearizable || c.store.Snapshot().Index() < r.MinIndex):
+		// A confirmed leader has every acknowledged write. A higher index is from before a restore, and may never come.
 		if err := c.store.Verify(ctx); err != nil {
 			return false, unavailable(err)
 		}
@@ -155,10 +156,8 @@ func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m 
 	case r.Read == api.ReadLive:
 		return false, nil
 	case linearizable:
-		return true, c.catchUp(ctx, r.MinIndex)
-	case isLeader:
-		return true, c.waitApplied(ctx, r.MinIndex)
-	case c.isCaughtUp() && c.store.Snapshot().Index() >= r.MinIndex:
+		return true, c.catchUp(ctx)
+	case isLeader, c.isCaughtUp() && c.store.Snapshot().Index() >= r.MinIndex:
 		return true, nil
 	case c.hasRemoteLeader():
 		return false, nil // faster than waiting, and the leader has every job

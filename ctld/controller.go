@@ -253,7 +253,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		Store:         c.store,
 		Identity:      c.id,
 		Clock:         c.clock,
-		CatchUp:       func(ctx context.Context) error { return c.catchUp(ctx, 0) },
+		CatchUp:       c.catchUp,
 		TrustAllHosts: c.cfg.RootFromAnywhere,
 	}
 	c.metrics.CountSnapshotFailures(c.store.SnapshotFailures)

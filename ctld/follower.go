@@ -148,15 +148,15 @@ func (c *Controller) isCaughtUp() bool {
 	return !t.IsZero() && c.clock.Now().Sub(t) < maxStaleness
 }
 
-// catchUp blocks until this follower's state includes minIndex and every write
+// catchUp blocks until this follower's state includes every write
 // acknowledged before the call. Concurrent callers share one RPC, so linearizable
 // reads on followers cost the leader almost nothing.
-func (c *Controller) catchUp(ctx context.Context, minIndex uint64) error {
+func (c *Controller) catchUp(ctx context.Context) error {
 	index, err := c.readIndex.Do(ctx, c.fetchReadIndex)
 	if err != nil {
 		return unavailable(err)
 	}
-	return c.waitApplied(ctx, max(index, minIndex))
+	return c.waitApplied(ctx, index)
 }
 
 func (c *Controller) fetchReadIndex() (uint64, error) {

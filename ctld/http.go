@@ -56,7 +56,7 @@ func (c *Controller) newAuthenticator() *httpauth.Authenticator {
 			if c.isLeader() {
 				return nil
 			}
-			return c.catchUp(ctx, 0)
+			return c.catchUp(ctx)
 		},
 		VerifyToken:         c.authorizer.VerifyToken,
 		LookUpCaller:        c.authorizer.LookUpCaller,

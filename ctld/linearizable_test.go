@@ -79,3 +79,20 @@ func TestWrite_NotRejectedWithoutQuorum(t *testing.T) {
 		t.Errorf("without a quorum: got %+v and %d chunks, want ErrUnavailable and none", end.Err, len(chunks))
 	}
 }
+
+// An agent remembers the index of each user's last write, which a cluster that was restored from a backup has not reached.
+func TestRead_IgnoresIndexFromBeforeRestore(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.start(tc.names...)
+	tc.waitLeader()
+	for _, name := range tc.names {
+		client := tc.client(identity.Login, "login", name)
+		for _, level := range []api.ReadLevel{api.ReadLocal, api.ReadLinearizable} {
+			tc.waitFor(name+" answers", func() bool {
+				_, end := call(t, client, alice, api.Call{Method: api.MethodJobs.Name, Read: level, MinIndex: 1 << 40}, &api.JobQuery{})
+				return end.Err == nil
+			})
+		}
+	}
+}

@@ -38,11 +38,6 @@ func complete(ctx context.Context, core service.Core, r *service.Request, req *a
 // waitReady handles job.ready. It blocks until the job is no longer pending and its nodes have
 // booted, or the job is gone.
 func waitReady(ctx context.Context, core service.Core, r *service.Request, req *api.ReadyRequest) (*api.ReadyReply, error) {
-	if r.MinIndex > 0 {
-		if _, err := core.WaitIndex(ctx, r.MinIndex); err != nil {
-			return nil, api.Errorf(api.ErrUnavailable, "waiting for index %d: %v", r.MinIndex, err)
-		}
-	}
 	vis := r.Visibility(core.Snapshot(), "jobs")
 	for {
 		snap := core.Snapshot()
@@ -72,11 +67,6 @@ func isStarting(j *job.Job) bool {
 // waitJob handles job.wait. It blocks until all records of the job have finished or, if the
 // request says so, until one starts or no step is running.
 func waitJob(ctx context.Context, core service.Core, r *service.Request, req *api.WaitRequest, send func(*api.WaitReply) error) error {
-	if r.MinIndex > 0 {
-		if _, err := core.WaitIndex(ctx, r.MinIndex); err != nil {
-			return api.Errorf(api.ErrUnavailable, "waiting for index %d: %v", r.MinIndex, err)
-		}
-	}
 	if req.Failures != nil {
 		return waitForNodeFailure(ctx, core, r, req, send)
 	}
