@@ -34,10 +34,14 @@ type caller struct {
 }
 
 // budgetOwner returns whom to charge for a request. The keys of a service cannot use up the share of its owner, and an
-// owner gains little from having many services.
+// owner gains little from having many services. A service's pages control the browsers that visit them, and can obtain
+// a visitor's grant for that service, so such a grant spends nothing of the visitor's own share.
 func (c *caller) budgetOwner(route *api.Route) (client, group string) {
-	if c.isKey {
+	switch {
+	case c.isKey:
 		return "service " + route.Label, route.Owner
+	case c.grant != nil && c.user.UID != route.OwnerUID:
+		return "user " + c.user.User + " at service " + route.Label, route.Owner
 	}
 	return "user " + c.user.User, c.user.User
 }

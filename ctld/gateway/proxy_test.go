@@ -14,6 +14,7 @@ import (
 
 	"muster/api"
 	"muster/internal/budget"
+	"muster/job"
 	"muster/test/framework/poll"
 )
 
@@ -237,6 +238,20 @@ func TestProxy_OneCallerCannotTakeAllMemory(t *testing.T) {
 		got = append(got, f.open("GET", chatOrigin, "", withKey).StatusCode)
 	}
 	got = append(got, f.open("GET", chatOrigin, "", f.bearer("alice")).StatusCode)
+	if want := []int{200, 200, 200, 200, 429, 200}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestProxy_VisitorsBrowserCannotSpendTheirShare(t *testing.T) {
+	f := newFixture(t, hold)
+	f.server.memory = budget.NewPool(func() int64 { return 8 * requestCost })
+	asCarol := f.cookie(func(grant *api.GatewayGrant) { grant.User = job.Owner{UID: uids["carol"], User: "carol"} })
+	var got []int
+	for range 5 {
+		got = append(got, f.open("GET", chatOrigin, "", asCarol).StatusCode)
+	}
+	got = append(got, f.open("GET", chatOrigin, "", f.bearer("carol")).StatusCode)
 	if want := []int{200, 200, 200, 200, 429, 200}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
