@@ -4,5 +4,5 @@
 //
 // This package only wires the components in its subpackages together and runs their event loop. A separate
 // shepherd process is the parent of all job processes, so that noded can restart without affecting them.
-// See DESIGN.md for an overview.
+// See docs/internals/nodes.md for an overview.
 package noded

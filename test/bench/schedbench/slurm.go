@@ -20,8 +20,19 @@ import (
 //	running, pending                           arguments of sbatch, to be run as root
 //
 // Dependencies refer to running jobs by ID, so submit those first and in order. Users, accounts,
-// QOS and their limits are omitted because they need Slurm's database. See
-// docs/internals/measurements.md for the commands.
+// QOS and their limits are omitted because they need Slurm's database.
+//
+// To measure Slurm, run TestExportSlurm with SCHEDBENCH=10 and SCHEDBENCH_SLURM=DIR, and start a new
+// slurmctld with the .conf files and these settings. Do not restart it, because it then stops
+// planning on booting nodes.
+//
+//	SchedulerParameters=defer,sched_interval=10,bf_continue,bf_licenses,bf_window=2880,bf_resolution=600,bf_max_job_test=1000,bf_max_time=120
+//	SelectTypeParameters=CR_Core_Memory PriorityType=priority/basic MaxJobCount=300000
+//	SuspendProgram=/bin/true ResumeProgram=/bin/true SuspendTime=604800 ResumeTimeout=64000 ResumeRate=0
+//
+// Submit each list of jobs with --wrap=true while the partitions are down, and create the
+// reservations once the first list runs. sdiag then gives the depth of a backfill pass, and
+// /proc/PID/task/*/stat the CPU time of the thread bckfl.
 func (w *World) ExportSlurm() map[string][]string {
 	c := newCluster(w.size)
 	f := slurmFiles{}
