@@ -77,6 +77,8 @@ nav:
       - Operate:
           - Operations: docs/admin/operations.md
           - Upgrading: docs/admin/upgrading.md
+          - Managing and repairing controllers: docs/admin/controllers.md
+          - Replacing a compromised key: docs/admin/compromised-keys.md
           - Troubleshooting: docs/admin/troubleshooting.md
           - Monitoring: docs/admin/monitoring.md
           - Events and notifications: docs/admin/events.md
@@ -117,6 +119,7 @@ nav:
           - Health policy and repair: docs/reference/health.md
           - GPU monitors: docs/reference/gpu-monitor.md
           - Metrics: docs/reference/metrics.md
+          - Events and alerts: docs/reference/events.md
           - Report and export fields: docs/reference/reports.md
           - Security defenses: docs/reference/security.md
   - Contributors:
@@ -138,7 +141,6 @@ nav:
           - State machine: state/DESIGN.md
           - Raft store: ctld/store/DESIGN.md
           - Scheduler code: sched/DESIGN.md
-          - Node daemon: noded/DESIGN.md
       - Results:
           - Benchmarks: docs/internals/benchmarks.md
           - Reliability: docs/internals/reliability.md

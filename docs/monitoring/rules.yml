@@ -201,4 +201,4 @@ groups:
           severity: warning
         annotations:
           summary: 'The job history of controller {{ $labels.instance }} is incomplete.'
-          description: 'See "Repair a damaged ledger" in docs/admin/operations.md.'
+          description: 'See "Repair a damaged ledger" in docs/admin/controllers.md.'

@@ -17,10 +17,12 @@ const (
 	quickStartPage   = "docs/admin/quick-start.md"
 	installationPage = "docs/admin/installation.md"
 	operationsPage   = "docs/admin/operations.md"
+	controllersPage  = "docs/admin/controllers.md"
+	keysPage         = "docs/admin/compromised-keys.md"
 	migrationPage    = "docs/admin/migrating.md"
 )
 
-var completePages = []string{readmePage, quickStartPage, installationPage, operationsPage, migrationPage}
+var completePages = []string{readmePage, quickStartPage, installationPage, operationsPage, controllersPage, keysPage, migrationPage}
 
 // crontabPattern matches a crontab line and captures the text after the schedule.
 var crontabPattern = regexp.MustCompile(`(?m)^(?:(?:[\d*][\d*/,-]* +){4}[\w*/,-]+|@[a-z]+) +([a-z/].*)$`)

@@ -62,8 +62,8 @@ func TestMigration(t *testing.T) {
 	runPages(t, map[string]string{hosts.PackageDir: hosts.Packages(t)}, migrationPage)
 }
 
-// TestGuides installs a cluster and runs the other guides on it. The operations guide comes last,
-// because it replaces hosts.
+// TestGuides installs a cluster and runs the other guides on it. The guides that replace hosts
+// come last.
 func TestGuides(t *testing.T) {
 	hosts.SkipIfUnavailable(t)
 	t.Parallel()
@@ -77,7 +77,7 @@ func TestGuides(t *testing.T) {
 		hosts.PackageDir: hosts.Packages(t),
 		"/root/upgrade":  hosts.BuildPackages(t, "deb", "RELEASE=2"),
 	}
-	runPages(t, mounts, append(pages, operationsPage)...)
+	runPages(t, mounts, append(pages, operationsPage, controllersPage, keysPage)...)
 }
 
 // session runs steps on one group of hosts.
