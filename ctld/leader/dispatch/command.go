@@ -2,32 +2,55 @@ package dispatch
 
 import (
 	"context"
+	"time"
 
 	"muster/api"
 	"muster/api/pb"
 )
 
+// reconnectGrace is how long after the end of a node's stream commands wait for its next one. A node reconnects to
+// report a change in its status, which is also when people ask it questions.
+const reconnectGrace = 2 * time.Second
+
+// pendingCommand is a command that is waiting for its node's result. isSent is guarded by the dispatcher's mutex.
+type pendingCommand struct {
+	node    string
+	message *pb.NodeCommand
+	isSent  bool
+	done    chan *pb.NodeCommandResult
+}
+
 // SendCommand implements nodecmd.Sender.
 func (d *Dispatcher) SendCommand(ctx context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error) {
-	cmd = &pb.NodeCommand{Command: cmd.Command} // gets an ID of its own
-	done, err := d.startCommand(node, cmd)
-	if err != nil {
-		return nil, err
+	w := &pendingCommand{node: node, message: &pb.NodeCommand{Command: cmd.Command}, done: make(chan *pb.NodeCommandResult, 1)}
+	graceOver, ok := d.startCommand(w)
+	if !ok {
+		return nil, notConnectedError(node)
 	}
 	defer func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		delete(d.commands, cmd.Id)
+		delete(d.commands, w.message.Id)
 	}()
-	select {
-	case result := <-done:
-		if result.Error != "" {
-			return nil, api.Errorf(api.ErrState, "node %s: %s", node, result.Error)
+	for {
+		select {
+		case result := <-w.done:
+			if result.Error != "" {
+				return nil, api.Errorf(api.ErrState, "node %s: %s", node, result.Error)
+			}
+			return result, nil
+		case <-graceOver:
+			if d.withdrawUnsent(w) {
+				return nil, notConnectedError(node)
+			}
+		case <-ctx.Done():
+			return nil, api.Errorf(api.ErrUnavailable, "node %s did not respond: %v", node, ctx.Err())
 		}
-		return result, nil
-	case <-ctx.Done():
-		return nil, api.Errorf(api.ErrUnavailable, "node %s did not respond: %v", node, ctx.Err())
 	}
+}
+
+func notConnectedError(node string) error {
+	return api.Errorf(api.ErrState, "node %s is not connected", node)
 }
 
 // PostCommand sends cmd to a node without asking for a result. It does nothing if the node is not
@@ -36,39 +59,78 @@ func (d *Dispatcher) PostCommand(node string, cmd *pb.NodeCommand) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if s := d.sessions[node]; s != nil && s.synced {
-		m := d.newMessage(d.snap)
-		m.Command = cmd
-		s.out.Send(m)
+		s.sendCommand(cmd)
 	}
 }
 
-func (d *Dispatcher) startCommand(node string, cmd *pb.NodeCommand) (<-chan *pb.NodeCommandResult, error) {
+// startCommand gives w an ID and sends it. If the node is between two streams, w is kept for the next one, and graceOver
+// tells when to stop waiting for that. ok is false if the node is not connected.
+func (d *Dispatcher) startCommand(w *pendingCommand) (graceOver <-chan time.Time, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	s := d.sessions[node]
-	if s == nil || !s.synced {
-		return nil, api.Errorf(api.ErrState, "node %s is not connected", node)
+	s := d.sessions[w.node]
+	w.isSent = s != nil && s.synced
+	if !w.isSent {
+		grace := reconnectGrace
+		if s == nil {
+			grace = d.status[w.node].closedAt.Add(reconnectGrace).Sub(d.cfg.Clock.Now())
+		}
+		if grace <= 0 {
+			return nil, false
+		}
+		graceOver = d.cfg.Clock.After(grace)
 	}
 	d.lastRequestID++
-	cmd.Id = d.lastRequestID
-	done := make(chan *pb.NodeCommandResult, 1)
-	d.commands[cmd.Id] = pendingCommand{node, done}
-	m := d.newMessage(d.snap)
-	m.Command = cmd
-	s.out.Send(m)
-	return done, nil
+	w.message.Id = d.lastRequestID
+	d.commands[w.message.Id] = w
+	if w.isSent {
+		s.sendCommand(w.message)
+	}
+	return graceOver, true
 }
 
-// pendingCommand is a command that is waiting for its node's result.
-type pendingCommand struct {
-	node string
-	done chan *pb.NodeCommandResult
+// withdrawUnsent reports whether w has not been sent, in which case it never will be.
+func (d *Dispatcher) withdrawUnsent(w *pendingCommand) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !w.isSent {
+		delete(d.commands, w.message.Id)
+	}
+	return !w.isSent
+}
+
+// sendPendingCommands sends a new session the commands that have waited for it, and again the queries that its
+// predecessor may have lost. The caller must hold the dispatcher's mutex.
+func (s *Session) sendPendingCommands() {
+	for _, w := range s.d.commands {
+		if w.node == s.name && (!w.isSent || isQuery(w.message)) {
+			w.isSent = true
+			s.sendCommand(w.message)
+		}
+	}
+}
+
+// isQuery reports whether cmd is quick and changes nothing, so that a node may run it twice.
+func isQuery(cmd *pb.NodeCommand) bool {
+	switch cmd.Command.(type) {
+	case *pb.NodeCommand_Ping, *pb.NodeCommand_HostCheck, *pb.NodeCommand_LogJob, *pb.NodeCommand_ListSteps,
+		*pb.NodeCommand_ListGpus, *pb.NodeCommand_UsageHistory, *pb.NodeCommand_ReadOutput, *pb.NodeCommand_Progress,
+		*pb.NodeCommand_Transfer, *pb.NodeCommand_Activity:
+		return true
+	}
+	return false
+}
+
+func (s *Session) sendCommand(cmd *pb.NodeCommand) {
+	m := s.d.newMessage(s.d.snap)
+	m.Command = cmd
+	s.out.Send(m)
 }
 
 // handleCommandResult delivers a result to the waiting caller, provided that the command was sent
 // to this node. The caller must hold d.mu.
 func (d *Dispatcher) handleCommandResult(node string, result *pb.NodeCommandResult) {
-	if w, ok := d.commands[result.Id]; ok && w.node == node {
+	if w, ok := d.commands[result.Id]; ok && w.node == node && w.isSent {
 		delete(d.commands, result.Id)
 		w.done <- result
 	}

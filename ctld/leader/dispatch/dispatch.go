@@ -70,7 +70,7 @@ type Dispatcher struct {
 	configSerials map[string]uint64               // configuration serial reported by each node
 	usage         map[job.ID]map[string]job.Usage // latest sample of each running job, by node
 	signals       map[uint64]pendingSignal        // by request ID
-	commands      map[uint64]pendingCommand       // by request ID
+	commands      map[uint64]*pendingCommand      // by request ID
 	lastRequestID uint64                          // last ID used for a signal or command
 	health        map[string]*healthTracker       // by node name
 	leases        map[string]leaseState           // by node name
@@ -84,6 +84,7 @@ type Dispatcher struct {
 // nodeStatus is the unreplicated status of a node under this leader.
 type nodeStatus struct {
 	lastHeard time.Time // by the dispatcher's clock
+	closedAt  time.Time // when its last stream ended
 	live      api.NodeLive
 }
 
@@ -99,7 +100,7 @@ func New(cfg Config) *Dispatcher {
 		configSerials: map[string]uint64{},
 		usage:         map[job.ID]map[string]job.Usage{},
 		signals:       map[uint64]pendingSignal{},
-		commands:      map[uint64]pendingCommand{},
+		commands:      map[uint64]*pendingCommand{},
 		health:        map[string]*healthTracker{},
 		leases:        map[string]leaseState{},
 		renewalsReady: make(chan struct{}, 1),
@@ -195,6 +196,9 @@ func (d *Dispatcher) advance(snap *state.Snapshot) {
 			return false
 		}
 		s.syncFull(snap)
+		if s.synced {
+			s.sendPendingCommands()
+		}
 		return true
 	})
 	d.lastDescription = jobDescription{} // do not keep the snapshot alive

@@ -217,6 +217,10 @@ func (s *Session) Close() {
 	defer s.d.mu.Unlock()
 	if s.d.sessions[s.name] == s {
 		delete(s.d.sessions, s.name)
+		if status, ok := s.d.status[s.name]; ok {
+			status.closedAt = s.d.cfg.Clock.Now()
+			s.d.status[s.name] = status
+		}
 	}
 }
 
