@@ -72,7 +72,7 @@ func TestDeb_Contents(t *testing.T) {
 	expect(t, h, hosts.User, "/usr/lib/muster/bin/sbatch --version | cut -d- -f2-", "muster-"+version.Number)
 
 	h.MustRun(t, "root", hosts.InstallCommand("client"))
-	expect(t, h, hosts.User, "muster --version; musterd --version", "muster version "+version.Number+"\nmusterd "+version.Number)
+	expect(t, h, hosts.User, "muster --version; musterd --version", "muster version "+version.String()+"\nmusterd "+version.String())
 	expect(t, h, hosts.User, "enroot version; dpkg -S '*/bin/enroot'", "4.1.2+muster\nmuster-common: /usr/lib/muster/bin/enroot")
 	h.MustRun(t, "root", installOtherEnroot)
 	expect(t, h, hosts.User, "enroot version; enroot start x", "4.1.2+muster\nother start x")
