@@ -15,7 +15,7 @@ import (
 
 const (
 	// maxStaleness is how long a follower that has lost contact with the leader keeps
-	// serving local reads. The responses carry their age.
+	// serving local reads, and keeps its nodes. The responses carry their age.
 	maxStaleness = 10 * time.Second
 	// reconnectDelay is the minimum wait before redialing the same leader. Jitter
 	// adds up to as much again.
@@ -29,14 +29,25 @@ const (
 // runFollower keeps streams open to the current leader, whenever that is another
 // controller, until ctx is canceled.
 func (c *Controller) runFollower(ctx context.Context) {
+	keepNodesUntil := c.clock.Now().Add(maxStaleness)
 	for ctx.Err() == nil {
 		leaderName := c.store.Leader()
-		client, ok := c.peers.Client(leaderName)
-		if !ok { // there is no leader, or this controller is the leader
+		if leaderName == c.cfg.Name {
 			select {
 			case <-ctx.Done():
 			case <-c.store.LeaderChanged():
 			}
+			keepNodesUntil = c.clock.Now().Add(maxStaleness)
+			continue
+		}
+		// The others may still have a leader: this controller may be cut off, or have been removed.
+		if now := c.clock.Now(); !c.isCaughtUp() && now.After(keepNodesUntil) {
+			c.nodes.Disconnect()
+			keepNodesUntil = now.Add(maxStaleness)
+		}
+		client, ok := c.peers.Client(leaderName)
+		if !ok { // there is no leader, or it is not in the local cluster file and the members have yet to arrive
+			c.waitToReconnect(ctx)
 			continue
 		}
 		sessionCtx, cancel := context.WithCancel(ctx)

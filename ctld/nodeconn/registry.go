@@ -16,6 +16,7 @@ const maxUnackedReports = 16_384
 
 var (
 	errReplaced       = errors.New("the node has opened a newer stream")
+	errNoLeader       = errors.New("the controller has lost contact with the leader")
 	errClosedByLeader = errors.New("the leader closed the node's stream")
 )
 
@@ -51,6 +52,15 @@ func (r *Registry) SetLeader(attach AttachFunc) {
 	r.attach = attach
 	for _, c := range r.conns {
 		c.attachLocked()
+	}
+}
+
+// Disconnect closes the streams of all nodes, so that they try another controller.
+func (r *Registry) Disconnect() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, c := range r.conns {
+		c.mailbox.Close(errNoLeader)
 	}
 }
 
