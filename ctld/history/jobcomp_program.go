@@ -105,7 +105,7 @@ func (l *Leader) deliverBatch(ctx context.Context, program string, next uint64) 
 // runProgram runs program with lines on its standard input and waits for it.
 func runProgram(ctx context.Context, program string, lines []byte) error {
 	return siteprogram.Run(ctx, programTimeout, []string{program}, func(cmd *exec.Cmd) {
-		cmd.Env = []string{siteprogram.PathEnv}
+		cmd.Env = []string{siteprogram.PathEnv()}
 		cmd.Dir = "/"
 		cmd.Stdin = bytes.NewReader(lines)
 	}, nil)

@@ -16,21 +16,16 @@ import (
 	"muster/internal/capture"
 )
 
-// PathEnv is the PATH entry for site programs.
-const PathEnv = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// CommandPathEnv is like PathEnv, but includes the directory of this executable, in which the Slurm commands
-// are installed too. It comes first, because Slurm's own are in /usr/bin while a site migrates.
-func CommandPathEnv() string {
+// PathEnv returns the PATH entry for site programs. It includes the directory of this executable, in which the
+// Slurm commands are installed too. That comes first, because Slurm's own are in /usr/bin while a site migrates.
+func PathEnv() string {
 	self, err := os.Executable()
-	if err != nil {
-		return PathEnv
+	if dir := filepath.Dir(self); err == nil && !slices.Contains(filepath.SplitList(systemPath), dir) {
+		return "PATH=" + dir + ":" + systemPath
 	}
-	system := strings.TrimPrefix(PathEnv, "PATH=")
-	if dir := filepath.Dir(self); !slices.Contains(filepath.SplitList(system), dir) {
-		return "PATH=" + dir + ":" + system
-	}
-	return PathEnv
+	return "PATH=" + systemPath
 }
 
 // maxOutput is how many trailing bytes of a failed program's output its error includes.

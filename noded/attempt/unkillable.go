@@ -85,7 +85,7 @@ func (a *runner) reportUnkillable(step string) {
 	}
 	jobID := strconv.FormatUint(uint64(a.key.Job), 10)
 	stepID := numericStepID(step)
-	env := []string{siteprogram.PathEnv, "SLURM_JOB_SLUID=" + launch.SLUID(a.launch.GetInfo()),
+	env := []string{siteprogram.PathEnv(), "SLURM_JOB_SLUID=" + launch.SLUID(a.launch.GetInfo()),
 		"SLURM_JOB_ID=" + jobID, "SLURM_JOBID=" + jobID, "SLURM_STEP_ID=" + stepID, "SLURM_STEPID=" + stepID}
 	a.runBackground(func() {
 		err := siteprogram.Run(a.set.ctx, unkillableProgramTimeout, []string{path}, func(cmd *exec.Cmd) {

@@ -130,7 +130,7 @@ func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.
 	output := capture.Head{Max: maxBytes}
 	err := siteprogram.Run(ctx, time.Duration(req.TimeoutS)*time.Second, args, func(cmd *exec.Cmd) {
 		cmd.Dir = "/"
-		cmd.Env = []string{siteprogram.PathEnv, "SLURMD_NODENAME=" + x.Node, "SLURM_JOB_USER=" + l.User,
+		cmd.Env = []string{siteprogram.PathEnv(), "SLURMD_NODENAME=" + x.Node, "SLURM_JOB_USER=" + l.User,
 			fmt.Sprintf("SLURM_JOB_ID=%d", l.Attempt.Job), fmt.Sprintf("SLURM_JOB_UID=%d", l.Uid)}
 		cmd.Stdout = &output
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL

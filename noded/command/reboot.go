@@ -22,7 +22,7 @@ func (x *Executor) Reboot(r *pb.Reboot) {
 	args := strings.Fields(r.Program)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir = "/"
-	cmd.Env = []string{siteprogram.PathEnv, "SLURM_NODE_NAME=" + x.Node}
+	cmd.Env = []string{siteprogram.PathEnv(), "SLURM_NODE_NAME=" + x.Node}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	// Avoid a pipe, which would break when noded exits.
 	cmd.Stdout = os.Stderr

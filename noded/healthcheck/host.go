@@ -62,7 +62,7 @@ func (h Host) runOnThread(ctx context.Context, path string, timeout time.Duratio
 	}
 	return siteprogram.Run(ctx, timeout, []string{path}, func(cmd *exec.Cmd) {
 		cmd.Dir = "/"
-		cmd.Env = append([]string{siteprogram.CommandPathEnv(), "SLURMD_NODENAME=" + h.Node, "MUSTER_SOCKET=" + h.Socket}, env...)
+		cmd.Env = append([]string{siteprogram.PathEnv(), "SLURMD_NODENAME=" + h.Node, "MUSTER_SOCKET=" + h.Socket}, env...)
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL // the next daemon starts a run of its own
 	}, nil)
 }

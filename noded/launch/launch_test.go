@@ -161,6 +161,19 @@ func TestRunEpilog_Environment(t *testing.T) {
 	}
 }
 
+// An epilog that calls squeue must not get the answer of a Slurm that is still installed.
+func TestSiteProgramEnv_FindsOwnCommandsFirst(t *testing.T) {
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	env := newPreparer(t).SiteProgramEnv(&pb.Launch{Attempt: &pb.Attempt{}})
+	want := "PATH=" + filepath.Dir(self) + ":"
+	if !slices.ContainsFunc(env, func(entry string) bool { return strings.HasPrefix(entry, want) }) {
+		t.Errorf("got %q, want an entry that begins with %s", env, want)
+	}
+}
+
 func TestSiteProgramEnv_UsesNodeGPUIndexes(t *testing.T) {
 	env := newPreparer(t).SiteProgramEnv(&pb.Launch{Attempt: &pb.Attempt{}, Resources: &pb.NodeResources{Devices: []*pb.AllocatedGres{
 		{Name: "gpu", Type: "t4", Index: []uint32{1}}, {Name: "gpu", Type: "v100", Index: []uint32{2, 3}}}}})

@@ -112,7 +112,7 @@ func (p *Preparer) runSitePrograms(ctx context.Context, a *hook.Attempt, pattern
 
 // SiteProgramEnv returns the environment that describes a job and this node to a site program.
 func (p *Preparer) SiteProgramEnv(l *pb.Launch) []string {
-	env := []string{siteprogram.PathEnv, "SLURMD_NODENAME=" + p.cfg.Node, "MUSTER_SOCKET=" + p.cfg.Socket}
+	env := []string{siteprogram.PathEnv(), "SLURMD_NODENAME=" + p.cfg.Node, "MUSTER_SOCKET=" + p.cfg.Socket}
 	for _, variable := range l.ProgramEnv {
 		env = append(env, string(variable))
 	}

@@ -26,7 +26,7 @@ func compose(c *settings.Cluster, e *job.MailEvent) *Message {
 		}
 	}
 	set := func(name, value string) { m.Env = append(m.Env, name+"="+value) }
-	set("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
+	m.Env = []string{siteprogram.PathEnv()}
 	set("SLURM_CLUSTER_NAME", c.Name)
 	set("SLURM_JOB_ID", strconv.Itoa(int(e.Job)))
 	set("SLURM_JOB_NAME", e.Name)

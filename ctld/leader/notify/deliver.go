@@ -56,7 +56,7 @@ func postWebhook(ctx context.Context, config *event.NotifyConfig, body []byte) e
 // runProgram runs the configured program with body as one line on its standard input.
 func runProgram(ctx context.Context, config *event.NotifyConfig, body []byte) error {
 	configure := func(cmd *exec.Cmd) {
-		cmd.Env = []string{siteprogram.PathEnv}
+		cmd.Env = []string{siteprogram.PathEnv()}
 		cmd.Dir = "/"
 		cmd.Stdin = bytes.NewReader(append(body, '\n'))
 	}

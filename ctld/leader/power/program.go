@@ -96,7 +96,7 @@ func (p *program) run(parent string) error {
 // environment returns the controller's own environment, which may hold cloud credentials, with the
 // variables that every power program gets.
 func (p *program) environment() []string {
-	env := append(os.Environ(), siteprogram.CommandPathEnv(), "SLURM_CLUSTER_NAME="+p.cluster)
+	env := append(os.Environ(), siteprogram.PathEnv(), "SLURM_CLUSTER_NAME="+p.cluster)
 	// The controller may have been started as root.
 	if me, err := (nss.System{}).CurrentUser(context.Background()); err == nil {
 		env = append(env, "HOME="+me.Home, "USER="+me.Name, "LOGNAME="+me.Name)

@@ -53,7 +53,7 @@ func NodeEnv(snap *state.Snapshot, j *job.Job) []string {
 // attempt has ended.
 func controllerEnv(snap *state.Snapshot, j *job.Job) []string {
 	j = j.AsRun()
-	e := append(commonEnv(snap, j), siteprogram.PathEnv)
+	e := append(commonEnv(snap, j), siteprogram.PathEnv())
 	if j.State.HasEnded() {
 		e.set("SLURM_SCRIPT_CONTEXT", "epilog_slurmctld")
 	} else {

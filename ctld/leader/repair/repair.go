@@ -177,7 +177,7 @@ func runProgram(ctx context.Context, program string, n *partition.Node, repair *
 	return siteprogram.Run(ctx, timeout, []string{program, n.Name}, func(cmd *exec.Cmd) {
 		cmd.Dir = "/"
 		cmd.Env = []string{
-			siteprogram.CommandPathEnv(),
+			siteprogram.PathEnv(),
 			"SLURM_NODE_NAME=" + n.Name,
 			fmt.Sprintf("MUSTER_REPAIR_ATTEMPT=%d", repair.Attempts),
 			"MUSTER_CONDITIONS=" + strings.Join(conditions, "\n"),

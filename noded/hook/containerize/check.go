@@ -236,7 +236,7 @@ func (c *Check) probe(ctx context.Context, s *settings.Node) (warnings []string,
 	output := &capture.Tail{Max: maxReasonBytes}
 	err = siteprogram.Run(ctx, container.ProbeTimeout, args, func(cmd *exec.Cmd) {
 		cmd.Dir = "/"
-		cmd.Env = []string{siteprogram.PathEnv}
+		cmd.Env = []string{siteprogram.PathEnv()}
 		cmd.Stdout = output
 	}, nil)
 	lines := strings.FieldsFunc(string(output.Bytes), func(r rune) bool { return r == '\n' })
