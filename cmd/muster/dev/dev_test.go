@@ -265,6 +265,13 @@ func TestUp_KeepsUserFiles(t *testing.T) {
 	}
 }
 
+func TestUp_NamesMissingPackage(t *testing.T) {
+	_, err := Up(t.Context(), Options{Dir: t.TempDir(), Programs: t.TempDir()})
+	if err == nil || !strings.Contains(err.Error(), "muster-node") {
+		t.Errorf("got %v, want an error that names the package", err)
+	}
+}
+
 func TestOpen_RejectsCopy(t *testing.T) {
 	c := &Cluster{Dir: t.TempDir()}
 	other := t.TempDir()

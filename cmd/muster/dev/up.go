@@ -52,6 +52,9 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 			return nil, err
 		}
 	}
+	if _, err := os.Stat(filepath.Join(o.Programs, "muster-shepherd")); err != nil {
+		return nil, fmt.Errorf("%w; a development cluster needs the package muster-node", err)
+	}
 	if err := os.MkdirAll(filepath.Join(dir, "log"), 0o755); err != nil {
 		return nil, err
 	}

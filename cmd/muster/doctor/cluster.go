@@ -163,7 +163,7 @@ func judgeHosts(r *Report, local, leader *api.HostReport, hosts []api.HostReport
 		host := &hosts[i]
 		switch {
 		case host.Error != "" && host.IsController:
-			r.skip("controller %s, which does not respond to the leader", host.Name)
+			r.skip("controller %s, which the leader could not ask: %s", host.Name, host.Error)
 			continue
 		case host.Error != "":
 			r.add(Error, checkNodes, host.Name, "the node did not complete the check", "Run muster doctor on the node; its daemon may be down, or a file system may hang.")

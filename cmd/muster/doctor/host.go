@@ -38,6 +38,9 @@ func (d *Doctor) checkHost(ctx context.Context, r *Report) setup.Installation {
 		runLocalCheck(ctx, r, name, host, &api.HostCheck{})
 		if d.Host.Services != nil {
 			d.checkService(ctx, r, name, daemon.Unit)
+			if daemon.Unit == setup.NodeUnit && d.Host.Services.IsActive(ctx, setup.SlurmdUnit) {
+				r.add(Warning, checkServices, name, setup.SlurmdProblem, setup.SlurmdFix)
+			}
 		}
 	}
 	if len(installation.Daemons) > 0 && os.Geteuid() != 0 && d.Host.Layout.Certs == setup.SystemLayout().Certs {

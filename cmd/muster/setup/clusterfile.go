@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/api/identity"
 	"muster/conf"
 	"muster/conf/migrate"
 	"muster/conf/scriptfile"
@@ -47,6 +48,13 @@ func (h *Host) clusterFile(o *InitOptions) (*conf.File, error) {
 	if invalid == nil {
 		if err := o.checkAgainst(file, path); err != nil {
 			return nil, err
+		}
+	}
+	// The options cannot change the ports once the file is written.
+	if !exists && invalid == nil && !identity.HasCertificate(h.Layout.Certs) {
+		self, _ := o.findSelf(file)
+		if err := h.checkPortFree(self); err != nil {
+			return nil, fmt.Errorf("%w, or choose other ports, as in --port 7817 --node-port 7818", err)
 		}
 	}
 	// An invalid import is saved so that the administrator can repair it.

@@ -17,6 +17,23 @@ import (
 	"muster/internal/english"
 )
 
+// checkNoOtherCluster returns an error if the host has the data of a controller whose CA is not the
+// token's, as after muster init on a host that should have joined. --renew skips the check, because a member
+// that has missed the replacement of the CA looks the same.
+func (h *Host) checkNoOtherCluster(o *JoinOptions) error {
+	id, err := identity.Load(h.Layout.Certs)
+	if o.Renew || err != nil || id.Role != identity.Controller || o.Token.SharesAuthority(id) {
+		return nil // loadOwnIdentity reports a damaged certificate
+	}
+	file, _ := conf.Load(h.Layout.Config) // checkLocalConfig reports an invalid file
+	data := h.Layout.controllerData(file, id.Name)
+	if !hasData(data) {
+		return nil
+	}
+	return fmt.Errorf("this host is a controller of another cluster, named %s; to discard that cluster, stop %s, move %s away, "+
+		"and run this command again; the token was not used", id.Cluster, ControllerUnit.Name, english.List([]string{h.Layout.Certs, h.Layout.Config, data}))
+}
+
 // checkLocalConfig returns an error if the host has a cluster file with which the named controller
 // could not start.
 func (h *Host) checkLocalConfig(name string) error {

@@ -81,6 +81,8 @@ func (h *Host) Init(ctx context.Context, o InitOptions) error {
 		if err := h.joinOwnNode(ctx, self, o.NodePort); err != nil {
 			return err
 		}
+	} else if h.managesServices() {
+		h.printCommandsNote() // a join prints it too
 	}
 	if err := h.printInvitations(ctx, client, active, o.NodePort); err != nil {
 		return err
@@ -128,7 +130,7 @@ func (h *Host) createController(file *conf.File, self conf.Daemon) (settings, er
 			return s, fmt.Errorf("controller %s has votes = false; run muster init on a voting controller", self.Name)
 		}
 		if err := h.checkPortFree(self); err != nil {
-			return s, err
+			return s, fmt.Errorf("%w, or change the ports in %s", err, h.Layout.Config)
 		}
 		if err := errors.Join(os.MkdirAll(filepath.Dir(data), 0o755), os.MkdirAll(data, 0o700)); err != nil {
 			return s, err
@@ -156,7 +158,7 @@ func (h *Host) checkPortFree(self conf.Daemon) error {
 	}
 	listener, err := net.Listen("tcp", net.JoinHostPort(self.Bind, strconv.Itoa(int(self.Port))))
 	if err != nil {
-		return fmt.Errorf("%w; stop the program that uses the port, or delete %s and run muster init again with --port and --node-port", err, h.Layout.Config)
+		return fmt.Errorf("%w; stop the program that uses the port", err)
 	}
 	return listener.Close()
 }

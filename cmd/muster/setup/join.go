@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -79,6 +78,9 @@ func (h *Host) Join(ctx context.Context, o JoinOptions) error {
 	}
 	m := h.placeRole(role)
 	if role == identity.Controller {
+		if err := h.checkNoOtherCluster(&o); err != nil {
+			return err
+		}
 		if err := h.checkLocalConfig(o.Name); err != nil {
 			return err
 		}
@@ -114,10 +116,11 @@ func (h *Host) Join(ctx context.Context, o JoinOptions) error {
 	if err != nil || !h.managesServices() {
 		return err
 	}
-	if _, err := exec.LookPath("sbatch"); err != nil {
-		h.printf("sbatch and the other Slurm commands are not in PATH; install the package muster-client.")
-	}
+	h.printCommandsNote()
 	if role == identity.Compute {
+		if h.Services.IsActive(ctx, SlurmdUnit) {
+			h.printf("Warning: %s. %s", SlurmdProblem, SlurmdFix)
+		}
 		return h.awaitNode(ctx, m, nodeStart)
 	}
 	if err := awaitLeader(ctx, m); err != nil {
@@ -304,7 +307,7 @@ func (h *Host) requestCertificate(ctx context.Context, o *JoinOptions, request a
 				return err
 			}
 			if isResponse && apiErr.Kind == api.ErrDenied {
-				return permanentError{fmt.Errorf("the cluster refused %s: %w; for another token, run muster token create on a controller", o.Name, err)}
+				return permanentError{fmt.Errorf("the cluster refused %s: %w; for another token, run this on a controller: %s", o.Name, err, tokenCommand(o.Token.Role()))}
 			}
 			if isResponse && apiErr.Kind != api.ErrUnavailable && apiErr.Kind != api.ErrBusy {
 				return permanentError{fmt.Errorf("the cluster refused %s: %w", o.Name, err)}
@@ -318,6 +321,14 @@ func (h *Host) requestCertificate(ctx context.Context, o *JoinOptions, request a
 		return fmt.Errorf("no controller accepted the request; check the address, that muster-ctld runs, and that no firewall blocks its port:\n%w", errors.Join(failures...))
 	})
 	return reply, authority, err
+}
+
+// tokenCommand returns the command that creates a join token for a role.
+func tokenCommand(role identity.Role) string {
+	if role == identity.Compute {
+		return "muster token create --dynamic (without --dynamic for a node in cluster.toml)"
+	}
+	return "muster token create --role " + string(role)
 }
 
 // warnUnresolvable warns about controllers whose names this host cannot resolve. The host may have

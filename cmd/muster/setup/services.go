@@ -30,6 +30,15 @@ var (
 	NodeUnit       = Unit{Name: "muster-noded", Package: "muster-node", Command: "noded", Variable: "MUSTER_NODED_FLAGS"}
 )
 
+// SlurmdUnit is Slurm's node daemon. It has only a name.
+var SlurmdUnit = Unit{Name: "slurmd"}
+
+// The problem of a node on which SlurmdUnit is active, and its fix.
+const (
+	SlurmdProblem = "slurmd runs here too, so Slurm and Muster can give the same CPUs and GPUs to different jobs"
+	SlurmdFix     = "Drain the node in Slurm, wait for its jobs, and run systemctl disable --now slurmd."
+)
+
 // Daemon is a service with its flags.
 type Daemon struct {
 	Unit  Unit

@@ -80,7 +80,7 @@ func (h *Host) awaitNode(ctx context.Context, m member, after time.Time) error {
 	}
 	h.printf("Node %s has registered: %s.", node.Name, describeNode(&node))
 	if node.Reason != "" {
-		h.printf("It is out of service: %s. See sinfo -R.", node.Reason)
+		h.printf("It is out of service: %s. See muster health %s.", node.Reason, node.Name)
 	}
 	return nil
 }

@@ -26,6 +26,7 @@ type host struct {
 	name    string
 	dir     string
 	missing setup.Unit // a service that is not installed
+	foreign setup.Unit // a service of another program that is running
 	daemons map[setup.Unit]*exec.Cmd
 }
 
@@ -53,7 +54,9 @@ func newHost(t *testing.T, name string) *host {
 
 func (h *host) IsInstalled(_ context.Context, unit setup.Unit) bool { return unit != h.missing }
 
-func (h *host) IsActive(_ context.Context, unit setup.Unit) bool { return h.daemons[unit] != nil }
+func (h *host) IsActive(_ context.Context, unit setup.Unit) bool {
+	return h.daemons[unit] != nil || unit == h.foreign
+}
 
 func (h *host) Start(_ context.Context, d setup.Daemon) error {
 	h.stop(d.Unit)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"muster/cmd/muster/doctor"
 	"muster/cmd/muster/setup"
+	"muster/internal/english"
 	"muster/test/framework/poll"
 	"muster/test/framework/ports"
 )
@@ -48,7 +50,7 @@ func TestGrowAndFailOver(t *testing.T) {
 	loginJoin := invitation(t, printed, "Login host")
 	login.join(loginJoin)
 	_, err := newHost(t, "login2").tryJoin(loginJoin)
-	wantError(t, err, "use limit of 1; for another token")
+	wantError(t, err, "use limit of 1; for another token, run this on a controller: muster token create --role login")
 
 	// A revoked certificate is replaced without --renew, as when a cloud node boots from its old disk.
 	c1.run("muster", "certs", "revoke", "--role", "login", "login1")
@@ -197,7 +199,8 @@ func TestImport(t *testing.T) {
 	options := setup.InitOptions{Import: c1.path("slurm.conf"), Port: uint16(ports.Reserve(t)), HTTPPort: uint16(ports.Reserve(t)), NodePort: uint16(ports.Reserve(t))}
 	printed := c1.init(options)
 	wantContains(t, printed, "Cluster old is running", "SlurmUser no-such-user does not exist")
-	wantContains(t, n1.join(invitation(t, printed, "Compute nodes declared")), "Node n1 has registered", "partition batch")
+	n1.foreign = setup.SlurmdUnit
+	wantContains(t, n1.join(invitation(t, printed, "Compute nodes declared")), "Node n1 has registered", "partition batch", "slurmd runs here too")
 	wantContains(t, n1.read("environment"), fmt.Sprintf("--steps :%d ", options.NodePort))
 
 	_, err := newHost(t, "n9").tryJoin(invitation(t, printed, "Compute nodes declared"))
@@ -209,4 +212,41 @@ func TestImport(t *testing.T) {
 		t.Error("the node's key was not kept")
 	}
 	wantContains(t, n1.run("muster", "controllers", "list"), "non-voter")
+}
+
+// If another program has the port, muster init leaves nothing behind that keeps it from using another.
+func TestInit_RetriesWithAnotherPort(t *testing.T) {
+	t.Parallel()
+	slurmctld, err := net.Listen("tcp", ":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer slurmctld.Close()
+	c1 := newHost(t, "c1")
+	options := initOptions(t)
+	taken := options
+	taken.Port = uint16(slurmctld.Addr().(*net.TCPAddr).Port)
+	_, err = c1.tryInit(taken)
+	wantError(t, err, "choose other ports")
+	wantContains(t, c1.init(options), "Cluster lab is running")
+}
+
+// A host on which muster init ran by mistake is told how to join, and does not use up the token.
+func TestJoin_AfterMistakenInit(t *testing.T) {
+	t.Parallel()
+	c1 := newHost(t, "c1")
+	c2 := newHost(t, "c2")
+	c1.init(initOptions(t))
+	c2.init(initOptions(t))
+	join := asController(t, invitation(t, c1.run("muster", "token", "create", "--role", "controller", "--command"), ""))
+	paths := []string{c2.path("certs"), c2.path("cluster.toml"), c2.path("ctld")}
+	_, err := c2.tryJoin(join)
+	wantError(t, err, "move "+english.List(paths)+" away")
+	c2.stop(setup.ControllerUnit)
+	for _, path := range paths {
+		if err := os.Rename(path, path+".old"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantContains(t, c2.join(join), "does not vote yet")
 }
