@@ -63,7 +63,7 @@ func TestClientSideErrors(t *testing.T) {
 		text string
 	}{
 		"sbatch --mem=12Q ok.sh":             {255, "sbatch: error: Invalid --mem specification\n"},
-		"sbatch --time=abc ok.sh":            {255, "sbatch: error: Invalid --time specification\n"},
+		"sbatch --time=abc ok.sh":            {255, "sbatch: error: Invalid --time specification\nsbatch: give minutes, HOURS:MM:SS or DAYS-HH:MM:SS\n"},
 		"sbatch noshebang.sh":                {1, "sbatch: error: This does not look like a batch script.  The first\nsbatch: error: line must start with #! followed by the path to an interpreter.\nsbatch: error: For instance: #!/bin/sh\n"},
 		"sbatch empty.sh":                    {1, "sbatch: error: Batch script is empty!\n"},
 		"sbatch dos.sh":                      {1, "sbatch: error: Batch script contains DOS line breaks (\\r\\n)\nsbatch: error: instead of expected UNIX line breaks (\\n).\n"},

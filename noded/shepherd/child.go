@@ -125,7 +125,7 @@ func (t *thread) prepare(s *Spec, nsFD int) (*streams, *Failure) {
 		if !ok {
 			writeStderr(files.err, fmt.Sprintf("slurmstepd: error: execve(): %s: %s\n", s.Path, strerror.Text(unix.ENOENT)))
 			files.close()
-			return nil, &Failure{s.Key, FaultExec, uint32(unix.ENOENT), s.Path + " is not in PATH"}
+			return nil, &Failure{s.Key, FaultExec, uint32(unix.ENOENT), describeMissing(s.Path, s.stepEnv(), s.Env)}
 		}
 		s.Path = path
 		s.Args = append([]string{path}, s.Args[min(1, len(s.Args)):]...) // argv[0] is the resolved path, as in Slurm

@@ -59,6 +59,9 @@ func ReadDirectives(script []byte, name string, ignorePBS bool, site ...Flag) (*
 			return nil, err
 		}
 		if !more {
+			if late := findLateDirective(script, number); late != 0 {
+				r.warnings = append(r.warnings, fmt.Sprintf("warning: #SBATCH on line %d is ignored, because it follows the command on line %d", late, number))
+			}
 			break
 		}
 	}
@@ -85,6 +88,28 @@ func ReadDirectives(script []byte, name string, ignorePBS bool, site ...Flag) (*
 		d.Components = append(d.Components, given)
 	}
 	return d, nil
+}
+
+// findLateDirective returns the number of the first #SBATCH line after the script's first command, or 0.
+// It skips lines that may be in a here-document or a string, as in a script that writes other scripts.
+func findLateDirective(script []byte, firstCommand int) int {
+	var number, singleQuotes, doubleQuotes int
+	for line := range bytes.Lines(script) {
+		number++
+		isQuoted := singleQuotes%2 != 0 || doubleQuotes%2 != 0
+		switch {
+		case number < firstCommand:
+		case !isQuoted && bytes.HasPrefix(line, []byte("#SBATCH")):
+			return number
+		case !isQuoted && bytes.HasPrefix(line, []byte("#")):
+		case bytes.Contains(line, []byte("<<")):
+			return 0
+		default:
+			singleQuotes += bytes.Count(line, []byte("'"))
+			doubleQuotes += bytes.Count(line, []byte(`"`))
+		}
+	}
+	return 0
 }
 
 // directiveReader collects the arguments of the #SBATCH lines, by component.

@@ -265,3 +265,21 @@ func FuzzDirectives(f *testing.F) {
 		}
 	})
 }
+
+func TestReadDirectives_WarnsOfIgnoredLines(t *testing.T) {
+	for body, want := range map[string]string{
+		"#SBATCH -N1\nset -e\n# it's late\n#SBATCH --gpus=1\n#SBATCH -t1\n": "warning: #SBATCH on line 5 is ignored, because it follows the command on line 3",
+		"true\n##SBATCH -N1\n":                        "",
+		"sbatch <<EOF\n#!/bin/sh\n#SBATCH -N1\nEOF\n": "",
+		"echo '#!/bin/sh\n#SBATCH -N1\n' | sbatch\n":  "",
+		"text = \"\"\"\n#SBATCH -N1\n\"\"\"\n":        "",
+	} {
+		d, err := ReadDirectives([]byte("#!/bin/sh\n"+body), "s.sh", false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(d.Warnings, "\n"); got != want {
+			t.Errorf("%q: got %q, want %q", body, got, want)
+		}
+	}
+}

@@ -185,7 +185,7 @@ func setTimeMin(o *Options, v string) error {
 func setTimeLimit(field *job.Minutes, option, v string) error {
 	m, err := slurm.ParseTimeLimit(v)
 	if err != nil {
-		return invalidValue(option)
+		return &Error{Text: "Invalid --" + option + " specification", Hint: "give minutes, HOURS:MM:SS or DAYS-HH:MM:SS", Code: 255}
 	}
 	*field = m
 	return nil

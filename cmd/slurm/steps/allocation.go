@@ -269,7 +269,7 @@ func (c *StepCommand) waitForStart(id job.ID) (int, bool) {
 			return c.reportStart(id, result, announced)
 		case <-queued:
 			if r := c.fetchPendingJob(id); r != nil {
-				if text := pendingCode(r).Text(); text != "" && !slices.Contains(c.messages, text) {
+				if text := pendingNotice(r); text != "" && !slices.Contains(c.messages, text) {
 					c.infof("%s", text)
 				}
 			}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"muster/api"
+	"muster/api/slurm/format"
 	"muster/job"
 )
 
@@ -15,7 +16,7 @@ func (c *StepCommand) fetchPendingJob(id job.ID) *api.JobRecord {
 		return nil
 	}
 	defer client.Close()
-	q := &api.JobQuery{Jobs: []api.JobRef{{ID: id}}, AnyState: true}
+	q := &api.JobQuery{Fields: api.JobEnding, Jobs: []api.JobRef{{ID: id}}, AnyState: true}
 	var list api.JobList
 	if api.MethodJobs.Invoke(client, q, &list) != nil {
 		return nil
@@ -25,6 +26,15 @@ func (c *StepCommand) fetchPendingJob(id job.ID) *api.JobRecord {
 		return nil
 	}
 	return &list.Jobs[at]
+}
+
+// pendingNotice returns what to tell a user who waits for a job, or "". Without a notice, a job that
+// its nodes reject would seem to wait for resources.
+func pendingNotice(r *api.JobRecord) string {
+	if r.Reason == job.ReasonSystemFailure {
+		return format.SystemComment(r)
+	}
+	return pendingCode(r).Text()
 }
 
 // pendingCode returns Slurm's code for a job's pending reason, or 0 if Slurm only reports

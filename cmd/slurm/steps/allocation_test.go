@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/api"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
@@ -19,5 +20,14 @@ func TestReportStart_NamesMissedDeadline(t *testing.T) {
 	g.reply.State = job.Deadline
 	if _, ok := c.reportStart(7, g, true); ok || !strings.Contains(stderr.String(), "--deadline") {
 		t.Errorf("reportStart() = %v with stderr %q, want false and a mention of --deadline", ok, stderr.String())
+	}
+}
+
+func TestPendingNotice_ExplainsRejectedLaunch(t *testing.T) {
+	var r api.JobRecord
+	r.Reason = job.ReasonSystemFailure
+	r.End = &job.Result{SystemComment: "node n1 rejected the job"}
+	if got := pendingNotice(&r); got != r.End.SystemComment {
+		t.Errorf("got %q, want %q", got, r.End.SystemComment)
 	}
 }

@@ -14,6 +14,23 @@ import (
 	"muster/test/framework/handlertest"
 )
 
+func TestSubmit_ComparesOversizedJobWithNodes(t *testing.T) {
+	c := newCore(t)
+	for want, edit := range map[string]func(*api.SubmitJob){
+		"needs 5000M of memory on a node": func(j *api.SubmitJob) { j.Request.Memory = job.Memory{Per: job.MemoryPerNode, MB: 5000} },
+		"needs 6000M of memory (3000M per CPU) on a node": func(j *api.SubmitJob) {
+			j.Request.Memory = job.Memory{Per: job.MemoryPerCPU, MB: 3000}
+			j.Request.Size.CPUsPerTask = 2
+		},
+		"needs 9 CPUs on a node, but the nodes that it may use have at most 8": func(j *api.SubmitJob) { j.Request.Size.CPUsPerTask = 9 },
+	} {
+		_, err := c.Submit(t, 1000, edit)
+		if e, ok := errors.AsType[*api.Error](err); !ok || !strings.Contains(e.Hint, want) {
+			t.Errorf("got %#v, want a hint with %q", err, want)
+		}
+	}
+}
+
 // Each invalid request gets Slurm's error text and creates no job.
 func TestSubmit_RejectsInvalid(t *testing.T) {
 	tests := []struct {

@@ -7,6 +7,7 @@ import (
 
 	"muster/api"
 	"muster/gres"
+	"muster/internal/english"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -171,19 +172,25 @@ func (s *submission) nodeConfigError(need *placement.Requirements, hosts []place
 		cpus = max(cpus, h.Free.Cores*h.Host.Threads)
 		memory = max(memory, h.Free.MemoryMB)
 	}
-	prefix := ""
+	neededCPUs := max(need.CPUsPerTask*max(need.TasksPerNode, 1), need.MinCPUs)
+	const tooLarge = "the job needs %s on a node, but the nodes that it may use have at most %v"
+	var prefix, hint string
 	switch {
-	case s.testOnly: // Slurm names the resource only for real submissions
 	case len(hosts) == 0 && badShape:
 		prefix = "Socket, core and/or thread specification can not be satisfied\n"
 	case len(hosts) == 0:
 	case int64(minNodeMemory(need)) > memory:
 		prefix = "Memory specification can not be satisfied\n"
-	case max(need.CPUsPerTask*max(need.TasksPerNode, 1), need.MinCPUs) > cpus:
+		hint = fmt.Sprintf(tooLarge, describeNodeMemory(need), english.Megabytes(memory))
+	case neededCPUs > cpus:
 		prefix = "CPU count per node can not be satisfied\n"
+		hint = fmt.Sprintf(tooLarge, english.Count(neededCPUs, "CPU"), cpus)
+	}
+	if s.testOnly { // Slurm names the resource only for real submissions
+		prefix = ""
 	}
 	return api.Reject(api.ErrInvalid, api.CodeNodeConfig).WithPrefix(prefix).
-		WithHint(cmp.Or(sliceHint(need, hosts), oneTypeHint(need, hosts), gresHint(need, hosts), coreLimitHint(need, hosts)))
+		WithHint(cmp.Or(hint, sliceHint(need, hosts), oneTypeHint(need, hosts), gresHint(need, hosts), coreLimitHint(need, hosts)))
 }
 
 // sliceHint returns a hint if a job that names no GPU type would fit only on MIG slices, which
@@ -226,6 +233,15 @@ func minNodeMemory(need *placement.Requirements) uint64 {
 		return need.Memory.MB * uint64(max(need.CPUsPerTask, 1))
 	}
 	return 0
+}
+
+// describeNodeMemory describes minNodeMemory. It names the amount per CPU, which is often a default.
+func describeNodeMemory(need *placement.Requirements) string {
+	text := english.Megabytes(minNodeMemory(need)) + " of memory"
+	if need.Memory.Per == job.MemoryPerCPU {
+		text += " (" + english.Megabytes(need.Memory.MB) + " per CPU)"
+	}
+	return text
 }
 
 // shapeExcludesNodes reports whether the job's socket, core or thread request rules out a node of
