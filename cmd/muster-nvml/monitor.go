@@ -37,7 +37,7 @@ type monitor struct {
 // may be blocked in it; the process exits next.
 func (m *monitor) run(out io.Writer, once bool) error {
 	if r := m.lib.Init(); r != nvml.SUCCESS {
-		return fmt.Errorf("initialize NVML (libnvidia-ml.so.1, part of the NVIDIA driver): %v", r)
+		return fmt.Errorf("initialize the NVIDIA driver: %v", r)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

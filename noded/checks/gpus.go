@@ -7,6 +7,7 @@ import (
 	"muster/gres"
 	"muster/gres/gpumon"
 	"muster/health"
+	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/noded/checks/report"
 	"muster/noded/telemetry"
@@ -24,7 +25,7 @@ func probeMonitor(p *poll, snapshot *telemetry.Snapshot) {
 		// Without indexes, the jobs on these GPUs are not told.
 		p.add(health.Finding{
 			Check: health.CheckUnmonitored, Device: hostlist.Compress(names), Severity: info,
-			Summary: fmt.Sprintf("unmonitored: %.120s", reason), Evidence: reason,
+			Summary: "unmonitored: " + english.Truncate(reason, 120), Evidence: reason,
 		})
 	}
 	if snapshot.MonitorError != "" {
@@ -32,7 +33,7 @@ func probeMonitor(p *poll, snapshot *telemetry.Snapshot) {
 		p.add(health.Finding{
 			Check:    health.CheckGPUMonitor,
 			Severity: degraded,
-			Summary:  fmt.Sprintf("GPU monitor failed: %.100s", snapshot.MonitorError),
+			Summary:  "GPU monitor failed: " + english.Truncate(snapshot.MonitorError, 100),
 			Evidence: snapshot.MonitorError,
 		})
 	}
