@@ -48,7 +48,7 @@ type interpreter struct {
 func startInterpreter(config Config, script settings.JobSubmitScript, snap *state.Snapshot, deadline time.Time) (*interpreter, error) {
 	path, err := luaproc.Find(script.Interpreter)
 	if err != nil {
-		return nil, &ScriptError{err.Error()}
+		return nil, &ScriptError{"on the controller, " + err.Error()}
 	}
 	process, err := config.Launcher.Start(path, driver)
 	if err != nil {
