@@ -44,7 +44,7 @@ func backup(c *cli.Context) error {
 		return err
 	}
 	if c.IsSet("certs") && c.Bool("no-certs") {
-		return errors.New("muster backup: --certs and --no-certs cannot be used together")
+		return errors.New("--certs and --no-certs cannot be used together")
 	}
 	path := c.Args().First()
 	switch info, err := os.Lstat(path); {

@@ -16,6 +16,7 @@ import (
 	"muster/api"
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
+	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/partition"
 )
@@ -130,8 +131,8 @@ func confCheck(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%s: cluster %s, %d controllers, %d nodes, %d partitions: OK\n", c.Args().First(),
-		file.Cluster.Name, len(file.Controllers), len(file.Cluster.Nodes), len(file.Cluster.Partitions))
+	fmt.Printf("%s: cluster %s, %s, %s, %s: OK\n", c.Args().First(), file.Cluster.Name, english.Count(len(file.Controllers), "controller"),
+		english.Count(len(file.Cluster.Nodes), "node"), english.Count(len(file.Cluster.Partitions), "partition"))
 	return nil
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -88,7 +89,7 @@ func newSetupHost(c *cli.Context) (*setup.Host, error) {
 	certs := c.String("certs")
 	switch {
 	case c.String("dir") != "" && certs != "":
-		return nil, fmt.Errorf("%s: --dir and --certs cannot be used together", c.Command.HelpName)
+		return nil, errors.New("--dir and --certs cannot be used together")
 	case c.String("dir") != "":
 		dir, err := filepath.Abs(c.String("dir"))
 		if err != nil {

@@ -82,7 +82,7 @@ func TestMigrate_RepeatedImportConverges(t *testing.T) {
 	expect(1, `MaxJobs is "" in Slurm and "0" in Muster`, "muster", "migrate", "verify", later)
 	expect(1, "account sci: RawUsage is 25000 in Slurm", "muster", "migrate", "verify", later)
 	c.MustRun(dir, "sacctmgr", "-i", "add", "account", "extra")
-	expect(0, "1 events imported", "muster", "migrate", "import", "--clean", later)
+	expect(0, "1 event imported", "muster", "migrate", "import", "--clean", later)
 	expect(0, "No differences.", "muster", "migrate", "verify", later)
 	expectUsage(25_000)
 	hour := now.Add(-time.Hour).Truncate(time.Hour)

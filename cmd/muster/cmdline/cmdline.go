@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"muster/internal/english"
 )
 
 // CommandArgs in the ArgsUsage of a command stands for another program's command line that follows the first
@@ -90,7 +92,7 @@ func takesValue(command *cli.Command, name string) bool {
 // describes the expected arguments for the error message.
 func CheckArgs(c *cli.Context, minArgs, maxArgs int, want string) error {
 	if n := c.NArg(); n < minArgs || n > maxArgs {
-		return fmt.Errorf("%s: got %d arguments, want %s", c.Command.HelpName, n, want)
+		return fmt.Errorf("got %s, want %s; see %s --help", english.Count(n, "argument"), want, c.Command.HelpName)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/api/slurm/sacctfile"
+	"muster/internal/english"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -241,7 +242,7 @@ func (i *importer) importJobs() error {
 	if problems > maxListedJobs {
 		i.omit("%d more jobs with such problems", problems-maxListedJobs)
 	}
-	i.printCounts("jobs", &sum)
+	i.printCounts("job", &sum)
 	if len(sum.Collisions) > 0 {
 		fmt.Fprintln(i.out, "Warning:", describeCollisions(sum.Collisions))
 	}
@@ -270,13 +271,13 @@ func (i *importer) importEvents(events []api.UsageEvent) error {
 		sum.Duplicates += reply.Duplicates
 		sum.Expired += reply.Expired
 	}
-	i.printCounts("events", &sum)
+	i.printCounts("event", &sum)
 	return nil
 }
 
-func (i *importer) printCounts(kind string, sum *api.ImportReply) {
-	fmt.Fprintf(i.out, "%d %s imported, %d already present\n", sum.Imported, kind, sum.Duplicates)
+func (i *importer) printCounts(noun string, sum *api.ImportReply) {
+	fmt.Fprintf(i.out, "%s imported, %d already present\n", english.Count(sum.Imported, noun), sum.Duplicates)
 	if sum.Expired > 0 {
-		i.omit("%d %s that are older than the retention period in cluster.toml", sum.Expired, kind)
+		i.omit("%s older than the retention period in cluster.toml", english.Count(sum.Expired, noun))
 	}
 }

@@ -31,7 +31,7 @@ type replayedCycle struct {
 
 func simReplay(c *cli.Context) error {
 	if c.NArg() == 0 {
-		return fmt.Errorf("%s: no arguments, want a directory of recorded cycles or files from it", c.Command.HelpName)
+		return fmt.Errorf("got no arguments, want a directory of recorded cycles or files from it; see %s --help", c.Command.HelpName)
 	}
 	var files []string
 	for _, arg := range c.Args().Slice() {
