@@ -40,6 +40,14 @@ const Unlimited Minutes = 1<<32 - 1
 // MaxMinutes is the most that a time.Duration holds, about 292 years.
 const MaxMinutes = Minutes((1<<63 - 1) / time.Minute)
 
+// EndAfter returns when the limit m expires if it counts from start, or 0 if m is unspecified or Unlimited.
+func (m Minutes) EndAfter(start Time) Time {
+	if m == 0 || m == Unlimited {
+		return 0
+	}
+	return start + Time(m)*60_000
+}
+
 // Duration converts m to a time.Duration. Unlimited, and anything else above MaxMinutes, becomes the maximum
 // duration.
 func (m Minutes) Duration() time.Duration {

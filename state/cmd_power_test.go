@@ -62,7 +62,7 @@ func TestPower_JobWaitsForBootAndHealthCheck(t *testing.T) {
 		h.must(&HealthCheckExit{Node: h.node(name).ID})
 	}
 	h.wantConfiguring(id, false)
-	if times := h.job(id).Times; times.Start <= allocated || times.LimitEnd != limitEnd(times.Start, times.Limit, 0) {
+	if times := h.job(id).Times; times.Start <= allocated || times.LimitEnd != times.Limit.EndAfter(times.Start) {
 		t.Errorf("allocated at %d, but the clock runs from %d to %d", allocated, times.Start, times.LimitEnd)
 	}
 }

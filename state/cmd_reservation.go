@@ -93,7 +93,7 @@ func (m *Machine) updateReservationEnd(v *partition.Reservation) {
 	for _, id := range ids {
 		r := m.edit(id)
 		if r.Times.LimitEnd == r.Alloc.ReservationEnd { // otherwise the job's own limit expires first
-			r.Times.LimitEnd = limitEnd(r.Times.Start, r.Times.Limit, r.Times.TotalSuspended())
+			r.Times.LimitEnd = r.Times.Limit.EndAfter(r.Times.Start + r.Times.TotalSuspended())
 		}
 		alloc := *r.Alloc
 		alloc.ReservationEnd = until

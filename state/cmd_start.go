@@ -129,7 +129,7 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	r.Times.PreSuspend = 0
 	r.Times.End = 0
 	r.Times.Planned = 0
-	r.Times.LimitEnd = limitEnd(m.work.now, c.Limit, 0)
+	r.Times.LimitEnd = c.Limit.EndAfter(m.work.now)
 	if r.Request.Timing.ZeroLimit {
 		r.Times.Limit = 0
 		r.Times.LimitEnd = m.work.now
@@ -202,15 +202,6 @@ func (m *Machine) checkStarts(rows []*jobRow, list []*Start) string {
 		}()
 	}
 	return ""
-}
-
-// limitEnd returns when the time limit expires for a job that has been suspended for the given
-// milliseconds, or 0 if the job has no limit.
-func limitEnd(start job.Time, limit job.Minutes, suspended job.Time) job.Time {
-	if limit == 0 || limit == job.Unlimited {
-		return 0
-	}
-	return start + job.Time(limit)*60_000 + suspended
 }
 
 // checkStart returns why a start cannot be applied, or "" if it can.

@@ -212,7 +212,7 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 		r.Request = &req
 		return
 	}
-	r.Times.LimitEnd = limitEnd(r.Times.Start, *c.Limit, r.Times.TotalSuspended())
+	r.Times.LimitEnd = c.Limit.EndAfter(r.Times.Start + r.Times.TotalSuspended())
 	if *c.Limit == 0 {
 		r.Times.LimitEnd = m.work.now
 	}

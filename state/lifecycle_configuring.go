@@ -74,7 +74,7 @@ func (r *jobRow) restartClock(now job.Time) {
 	if r.State == job.Suspended {
 		t.Suspend = now
 	}
-	t.LimitEnd = limitEnd(now, t.Limit, 0)
+	t.LimitEnd = t.Limit.EndAfter(now)
 	r.capAtReservationEnd()
 }
 

@@ -49,7 +49,7 @@ func (e *jobEnd) usage(now job.Time) *accounting.InUse {
 	times := &e.Job.Times
 	switch {
 	case e.Job.State == job.Pending: // started by this cycle
-		use = use.EndingAt(limitEnd(now, e.Limit))
+		use = use.EndingAt(e.Limit.EndAfter(now))
 	case e.Job.IsLimitPaused() && times.LimitEnd != 0:
 		use = use.Suspended(uint64(max(0, (times.LimitEnd - times.Suspend).Unix())))
 	default:
@@ -114,7 +114,7 @@ func (l *Tracker) updateEndIndex(running RunningFunc) {
 	for i := &l.ends.runs; *i < len(l.runs); *i++ {
 		r := l.runs[*i]
 		g := l.newEndGroup(r.Job, r.Alloc.Partition)
-		g.list = []*jobEnd{{Run: r, At: cmp.Or(limitEnd(l.now, r.Limit), FarFuture), began: l.now, id: r.Job.ID, seq: *i + 1, buckets: g.buckets}}
+		g.list = []*jobEnd{{Run: r, At: cmp.Or(r.Limit.EndAfter(l.now), FarFuture), began: l.now, id: r.Job.ID, seq: *i + 1, buckets: g.buckets}}
 	}
 }
 

@@ -67,7 +67,7 @@ func (t *tally) SubtreeInUse(account string) accounting.InUse {
 // with returns a copy of the tally in which r has started at the given time.
 func (t *tally) with(r Run, start job.Time) *tally {
 	next := &tally{t.tracker, t.buckets, slices.Clone(t.held), t.afterDecay}
-	use := accounting.AllocationInUse(r.Alloc).EndingAt(limitEnd(start, r.Limit))
+	use := accounting.AllocationInUse(r.Alloc).EndingAt(r.Limit.EndAfter(start))
 	adds := t.tracker.bucketsCharged(r.Job, r.Alloc.Partition)
 	for i, bucketID := range t.buckets {
 		if slices.Contains(adds, bucketID) {
@@ -252,7 +252,7 @@ func (f *Forecast) DelayedBy(runs []Run) accounting.Refusal {
 func (f *Forecast) after(runs []Run) *tally {
 	t, now := f.usage, f.usage.tracker.now
 	for _, r := range runs {
-		if end := limitEnd(now, r.Limit); (end == 0 || end > f.Start) && t.affectedBy(r.Job, r.Alloc.Partition) {
+		if end := r.Limit.EndAfter(now); (end == 0 || end > f.Start) && t.affectedBy(r.Job, r.Alloc.Partition) {
 			t = t.with(r, now)
 		}
 	}

@@ -155,7 +155,7 @@ func (l *Tracker) MayReserve(p *Subject, priority uint32, partition string) bool
 
 // RecordStart adds a started job to the usage.
 func (l *Tracker) RecordStart(j *job.Job, a *job.Allocation, limit job.Minutes) {
-	use := accounting.AllocationInUse(a).EndingAt(limitEnd(l.now, limit))
+	use := accounting.AllocationInUse(a).EndingAt(limit.EndAfter(l.now))
 	use.Submitted = 0 // already counted at submission
 	l.total = l.total.Plus(&use)
 	l.starts++
@@ -217,12 +217,4 @@ func (l *Tracker) partitionQOS(partition string) string {
 		return ""
 	}
 	return l.Rules.Partitions.QOSFor(partition)
-}
-
-// limitEnd returns when a job that starts now reaches its time limit, or 0 if it has none.
-func limitEnd(now job.Time, limit job.Minutes) job.Time {
-	if limit == 0 || limit == job.Unlimited {
-		return 0
-	}
-	return now + job.Time(limit)*60_000
 }
