@@ -178,6 +178,7 @@ func (s *submission) nodeConfigError(need *placement.Requirements, hosts []place
 	switch {
 	case len(hosts) == 0 && badShape:
 		prefix = "Socket, core and/or thread specification can not be satisfied\n"
+		hint = "no node that the job may use has the requested sockets, cores per socket and threads per core"
 	case len(hosts) == 0:
 	case int64(minNodeMemory(need)) > memory:
 		prefix = "Memory specification can not be satisfied\n"

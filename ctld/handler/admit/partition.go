@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"muster/api"
 	"muster/job"
@@ -72,7 +73,8 @@ func (s *submission) checkPartitions(req *job.Request, account, qos string) erro
 	}
 	if len(rejections)+len(obstacles) == len(req.Partitions) {
 		s.notifyWaiting(obstacles[0].notice)
-		s.warnCannotStart(cmp.Or(obstacles[0].rejection.Hint, obstacles[0].rejection.Text))
+		cause, _, _ := strings.Cut(cmp.Or(obstacles[0].rejection.Hint, obstacles[0].rejection.Text), "\n")
+		s.warnCannotStart(cause)
 	}
 	// The scheduler repeats the other checks, but does not know where the job was submitted.
 	req.Partitions = slices.DeleteFunc(slices.Clone(req.Partitions), func(name string) bool {
