@@ -74,6 +74,8 @@ func TestAnalyze(t *testing.T) {
 		{"a shell's words with another status", Exit{Code: 1}, "Killed 3 stale workers\n", ""},
 		{"an exception of another thread", Exit{Code: 2}, "Exception in thread Thread-1 (log):\n" + traceback + "OSError: No space left on device\n", ""},
 		{"the output of an earlier step", Exit{Code: 1}, traceback + gpuMemory + "srun: error: n1: task 0: Exited with exit code 1\n", ""},
+		{"Open MPI's error after srun's notice of the abort", Exit{Code: 137}, "srun: error: rank 1: process aborted the MPI program with exit code 6\n" +
+			"[n1:18] *** An error occurred in MPI_Send\n[n1:18] *** reported by process [28,1]\nsrun: error: n1: task 1: Exited with exit code 6\n", ""},
 		{"no output", Exit{Code: 1}, "", ""},
 	} {
 		p := &Process{Exit: c.exit, IsScript: true, Streams: []Stream{{Tail: []byte(c.output)}}}

@@ -28,7 +28,7 @@ func findReport(w window, stepExit int, isScript bool) *launcherReport {
 	switch {
 	case r != nil:
 		r.end += stepExit + 1
-	case isScript: // srun may have the last word, because mpirun starts its daemons with it
+	case isScript && !isAbortOfStep(w.lines, stepExit): // srun may have the last word, because mpirun starts its daemons with it
 		r = findMPIRunReport(w.lines)
 	}
 	if r == nil {
@@ -46,6 +46,17 @@ func findReport(w window, stepExit int, isScript bool) *launcherReport {
 	r.isLikely = following > maxAfterError
 	return r
 }
+
+// isAbortOfStep reports whether a rank of srun's own has aborted the step whose last report is at stepExit, and nothing has
+// run since. Open MPI's messages, before or after srun's, are then not from mpirun.
+func isAbortOfStep(lines []line, stepExit int) bool {
+	abort := lastIndex(lines, func(body string) bool {
+		return strings.HasPrefix(body, "srun: error: ") && strings.Contains(body, "process aborted the MPI program")
+	})
+	return abort >= 0 && abort < stepExit && !slices.ContainsFunc(lines[stepExit:], isMPIMessage)
+}
+
+func isMPIMessage(l line) bool { return l.role == boxed || strings.Contains(l.body, "] *** ") }
 
 // findTorchrunReport reads the summary of a ChildFailedError (torch/distributed/elastic/multiprocessing/errors).
 func findTorchrunReport(lines []line) *launcherReport {
@@ -118,14 +129,13 @@ var mpirunMessages = []struct{ pattern, signature string }{
 
 // findMPIRunReport reads the last run of Open MPI's messages.
 func findMPIRunReport(lines []line) *launcherReport {
-	isMessage := func(l line) bool { return l.role == boxed || strings.Contains(l.body, "] *** ") }
 	end := len(lines)
-	for end > 0 && !isMessage(lines[end-1]) {
+	for end > 0 && !isMPIMessage(lines[end-1]) {
 		end--
 	}
 	start := end
 	var words []string
-	for start > 0 && isMessage(lines[start-1]) {
+	for start > 0 && isMPIMessage(lines[start-1]) {
 		start--
 	}
 	for _, l := range lines[max(start, end-maxScannedLines):end] {
