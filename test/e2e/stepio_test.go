@@ -56,6 +56,15 @@ func TestStep_Output(t *testing.T) {
 	})
 }
 
+// writeLinesSeparately writes each line once the previous one has left the pipe, so that srun sends a message for each.
+const writeLinesSeparately = `
+import fcntl, os, termios, time
+for _ in range(1500):
+    os.write(1, b"a\n")
+    while any(fcntl.ioctl(1, termios.FIONREAD, bytes(4))):
+        time.sleep(0.0001)
+`
+
 // A task that does not read its stdin blocks neither other tasks nor output.
 //
 // Verifies: srun option input
@@ -67,8 +76,7 @@ srun -N2 -n4 --ntasks-per-node=2 sh -c 'until [ $SLURM_PROCID = 0 -o -e read ]; 
 		{"terminal input to two components", `echo a | script -qec 'srun -l -o out head -n1 : head -n1' /dev/null >&2; sort out`, "0: a\n1: a\n"},
 		{"input to one task across components", `for n in 0 1; do echo a | srun -l -i$n cat : cat; done`, "0: a\n1: a\n"},
 		{"stdin reopened after EOF", `echo a | srun sh -c 'cat; cat /dev/stdin; echo b'`, "a\nb\n"},
-		// One process per line, so that srun sends the lines separately.
-		{"many short unread lines", `mkfifo begun sent; (cat begun; seq 1500 | xargs -n1 echo; : >sent) |
+		{"many short unread lines", `mkfifo begun sent; (cat begun; python3 -c '` + writeLinesSeparately + `'; : >sent) |
 srun sh -c ': >begun; cat sent; head -c 9000000 /dev/zero' | wc -c`, "9000000\n"},
 	})
 }
