@@ -112,6 +112,8 @@ GO_TEST = $(GO) tool gotestsum --format pkgname --format-icons text --format-hid
 FULL_TEST = MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 \
             $(GO_TEST) -tags '$(TAGS),full,$(PMIX)' -timeout 90m
 FULL_PARTS := core e2e compat robustness sched install race
+# make test-full starts these first, so that none of them runs alone at the end.
+SLOWEST_PACKAGES := ./test/robustness/chaos ./test/e2e/training ./test/e2e/browser ./test/robustness/failover ./test/robustness/vm ./test/install/...
 
 # The packages whose tests start controllers, node daemons or shepherds.
 DAEMON_PACKAGES := ./ctld ./noded ./noded/shepherd ./test/e2e/... ./test/compat/... ./test/robustness/... ./test/install/... ./test/bench/...
@@ -119,7 +121,7 @@ DAEMON_PACKAGES := ./ctld ./noded ./noded/shepherd ./test/e2e/... ./test/compat/
 UNIT_PACKAGES = $(filter-out muster/test muster/test/% $(shell $(GO) list $(DAEMON_PACKAGES)), \
                   $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 
-.PHONY: build build-static build-cgo install programs deb rpm tar release demo test test-unit test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-setup docs-test test-site fuzz lint cover conformance bench \
+.PHONY: build build-static build-cgo install programs deb rpm tar release demo test test-unit test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages test-full-vet test-full-setup docs-test test-site fuzz lint cover conformance bench \
         bench-slurm bench-compare bench-live bench-packages chaos-selftest pilot pilot-selftest ui generate freeze clean
 
 build: build-cgo build-static
@@ -205,18 +207,24 @@ test: build
 test-slowest:
 	@$(GO) tool gotestsum tool slowest --jsonfile $(TEST_LOG) --num 30
 
-# Every part runs even if an earlier one has failed.
+# The race detector runs even if another test has failed.
 test-full:
-	$(MAKE) --keep-going --jobs=1 $(FULL_PARTS:%=test-full-%)
+	$(MAKE) --keep-going --jobs=1 test-full-packages test-full-race
+
+# All other parts in one run, so that packages which mostly wait overlap with the rest.
+test-full-packages: test-full-vet
+	$(FULL_TEST) $(SLOWEST_PACKAGES) ./...
+
+test-full-vet: test-full-setup
+	$(GO) vet -tags '$(TAGS),full,record' ./...
+	$(VET_PMIX)
 
 test-full-setup:
 	@test/packages.sh
 	@if command -v npm >/dev/null; then $(MAKE) $(UI)/node_modules; else echo "npm is not installed: tests that need the web UI's packages are skipped"; fi
 	$(MAKE) build
 
-test-full-core: test-full-setup
-	$(GO) vet -tags '$(TAGS),full,record' ./...
-	$(VET_PMIX)
+test-full-core: test-full-vet
 	$(FULL_TEST) $$($(GO) list ./... | grep -v '^muster/test/') ./test ./test/framework/...
 
 test-full-e2e test-full-compat test-full-robustness test-full-install: test-full-%: test-full-setup
