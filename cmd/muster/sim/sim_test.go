@@ -230,7 +230,7 @@ func TestSim_InvalidArguments(t *testing.T) {
 		{[]string{"run", "--trace", trace, "--type", "csv"}, `--type: "csv"`},
 		{[]string{"run", "--trace", trace, "--format", "png"}, `--format: "png"`},
 		{[]string{"run", "--trace", trace, "--likely", "-1"}, "--likely: -1"},
-		{[]string{"run", "--trace", trace, "more"}, "1 arguments"},
+		{[]string{"run", "--trace", trace, "more"}, "got 1 argument,"},
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --array=4-1\n")}, "--array=4-1"},
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --dependency=afterok:prep\n")}, "no earlier line has id=prep"},
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 id=a\nrun=5 -- --dependency=soon:a\n")}, "--dependency=soon:a"},
