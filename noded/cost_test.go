@@ -6,12 +6,15 @@ import (
 )
 
 // A job that uses no optional feature must not pay for any. The limit is about a quarter above the
-// count as root, which includes the cgroups. Raise it only for work that every job needs.
+// current count. Raise it only for work that every job needs.
 //
 // The test is not parallel, because it counts the allocations of the whole process.
 func TestPlainJob_Cost(t *testing.T) {
 	const warmUp, jobs, maxAllocations = 10, 50, 700
 	s := newTestNode(t)
+	if !s.cfg.usesCgroups() {
+		t.Skip("needs cgroups: without them, the cost depends on the number of processes on the host")
+	}
 	run := func(from, to uint32) {
 		for id := from; id < to; id++ {
 			s.launch(id+1, "true", stdout("/dev/null"), likeSbatch)
