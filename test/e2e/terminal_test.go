@@ -152,7 +152,7 @@ func TestSrun_Terminal(t *testing.T) {
 	term.send("\x03")
 	term.expect("one more within 1 sec to abort\\)\r\nsrun: StepId=.* task 0: running")
 	term.send("\x03\x03")
-	term.expect("task 0: (Interrupt|Killed)\r\n> ")
+	term.expect("task 0: (Interrupt|Killed)\r\n(.* CANCELLED AT .*\n)?> ") // the kill may arrive after the task has ended
 
 	// A shell under --pty follows the window size, has job control and returns its exit code.
 	term.send("PS1='in''> ' srun --pty bash --norc --noediting -i\r")
