@@ -332,6 +332,7 @@ func TestStep_SurvivesNodedRestart(t *testing.T) {
 	s.stopNoded("n1")
 	s.Start("noded/n1")
 	s.awaitGrowth("out", before)
+	s.runCommand("touch", "finish")
 	s.runCommand("sh", "-c", "until [ -s code ]; do sleep 0.05; done")
 	s.runCommand("sh", "-c", "until [ -s shown.code ]; do sleep 0.05; done")
 	shown := strings.Fields(strings.ReplaceAll(s.read("shown"), "^@", "")) // The terminal may echo the EOF on script's own stdin as ^@.
@@ -412,6 +413,7 @@ func TestStep_TreeForwarding(t *testing.T) {
 	s.awaitCounterStart(4)
 	s.crashNoded("n2") // forwards to n3 and n4
 	s.crashNoded("n1") // forwards to all other nodes
+	s.runCommand("touch", "finish")
 	if text := <-ended; !strings.HasPrefix(text, "6 ") {
 		t.Errorf("srun exited with %s, want 6", text)
 	}
@@ -422,6 +424,7 @@ func TestStep_TreeForwarding(t *testing.T) {
 // lines with its rank and the first input line, then the MD5 sum of the remaining input, and exits
 // with its rank plus 3. The returned function checks that the file "out" has each task's lines
 // exactly once.
+// The tasks keep printing until the file finish exists.
 func (s *session) setUpCounter() (checkOutput func(tasks int)) {
 	s.t.Helper()
 	const lines = 4000
@@ -431,6 +434,7 @@ i=0
 while [ $i -lt %d ]; do
 	echo "$SLURM_PROCID $first $i"; i=$((i+1)); [ $((i %% 20)) = 0 ] && sleep 0.01
 done
+until [ -e finish ]; do echo waiting; sleep 0.02; done
 cat | md5sum
 exit $((SLURM_PROCID + 3))
 `, lines))
