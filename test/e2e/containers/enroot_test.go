@@ -141,8 +141,9 @@ func (sh *shell) runJob(options, script string) string {
 		sed -e '/^muster-container: \(pull\|unpack\)/d' -e "s/pyxis_${id}_/pyxis_JOB_/; s/_$id\./_JOB./; s/ *$//" out`)
 }
 
-// removeAll is a command that removes the user's containers from n1 and n2.
-const removeAll = `srun -Q -w n1,n2 sh -c 'for name in $(enroot list); do enroot remove -f $name; done'`
+// removeAll is a command that removes the user's containers from n1 and n2. Those of a job that is ending may
+// disappear meanwhile.
+const removeAll = `srun -Q -w n1,n2 sh -c 'for name in $(enroot list); do enroot remove -f $name || ! enroot list | grep -qx $name || exit; done'`
 
 func TestEnroot(t *testing.T) {
 	t.Parallel()

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/user"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -28,6 +29,7 @@ advice = "Wait for the license server."
 
 [policy]
 def_mem_per_cpu = 1000
+administrators = [%q]
 %s
 `
 
@@ -43,7 +45,11 @@ func newSite(t *testing.T, dir, policy string) *site {
 	if err := os.CopyFS(s.dir, os.DirFS("testdata")); err != nil {
 		t.Fatal(err)
 	}
-	s.write(t, "cluster.toml", fmt.Sprintf(clusterConfig, policy))
+	me, err := user.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.write(t, "cluster.toml", fmt.Sprintf(clusterConfig, me.Username, policy))
 	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", filepath.Join(s.dir, "cluster.toml"))
 	return s
 }

@@ -17,8 +17,12 @@ import (
 // TestRecord runs a cluster, crashes its daemons and archives their files. With MUSTER_FREEZE set, they become the
 // files of the newest cluster version.
 func TestRecord(t *testing.T) {
+	isFreezing := os.Getenv("MUSTER_FREEZE") != ""
+	if os.Geteuid() != 0 && !isFreezing { // make freeze must fail instead
+		t.Skip("needs root to take a backup")
+	}
 	release := t.TempDir()
-	if os.Getenv("MUSTER_FREEZE") != "" {
+	if isFreezing {
 		release, _ = filepath.Abs(releaseDir(version.Newest))
 		must(t, os.MkdirAll(release, 0o755))
 	}
