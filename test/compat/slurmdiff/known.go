@@ -72,7 +72,7 @@ func (c *Classifier) Reason(d *Difference, got *Answer) string {
 	if reason := unsupportedReason(d.Case, got); reason != "" {
 		return reason
 	}
-	if d.Where == "stderr" && d.Want != "" && addsOnlyHint(d.Want, d.Got) {
+	if d.isHint(d.Got) {
 		return "Muster prints Slurm's message, followed by a hint."
 	}
 	for i := range c.entries {
@@ -107,8 +107,10 @@ func (k knownDifference) matches(d *Difference) bool {
 	if k.anyOrder && sortedLines(d.Got) != sortedLines(d.Want) {
 		return false
 	}
-	if k.extraLines != "" && withoutLines(d.Got, regexp.MustCompile(k.extraLines)) != d.Want {
-		return false
+	if k.extraLines != "" {
+		if rest := withoutLines(d.Got, regexp.MustCompile(k.extraLines)); rest != d.Want && !d.isHint(rest) {
+			return false
+		}
 	}
 	if k.missingLines != "" && withoutLines(d.Want, regexp.MustCompile(k.missingLines)) != d.Got {
 		return false
@@ -160,6 +162,11 @@ func unsupportedReason(c *Case, got *Answer) string {
 		}
 	}
 	return ""
+}
+
+// isHint reports whether got is Slurm's error message, followed by a hint.
+func (d *Difference) isHint(got string) bool {
+	return d.Where == "stderr" && d.Want != "" && addsOnlyHint(d.Want, got)
 }
 
 // addsOnlyHint reports whether got is want followed by one line that is not an error message.
