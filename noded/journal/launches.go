@@ -179,7 +179,8 @@ func (l *Launches) load(file []byte, bootID string, log *slog.Logger) error {
 	for b := file; len(b) > 0; {
 		payload, rest, ok := cutFrame(b)
 		if !ok {
-			// Every launch names its boot, and no crash can have damaged a file that was rewritten in this one.
+			// A file that contains the current boot ID was written since the last boot, so a machine crash cannot
+			// explain the damage, and the jobs of its later records may still be running.
 			if bytes.Contains(file, []byte(bootID)) && !isTornWrite(b) {
 				return fmt.Errorf("the launch record at byte %d is damaged", len(file)-len(b))
 			}

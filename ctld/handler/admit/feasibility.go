@@ -236,7 +236,8 @@ func minNodeMemory(need *placement.Requirements) uint64 {
 	return 0
 }
 
-// describeNodeMemory describes minNodeMemory. It names the amount per CPU, which is often a default.
+// describeNodeMemory words the least memory that the job needs on one node, for an error message. It adds the
+// amount per CPU, because that is often a default which the user has not seen.
 func describeNodeMemory(need *placement.Requirements) string {
 	text := english.Megabytes(minNodeMemory(need)) + " of memory"
 	if need.Memory.Per == job.MemoryPerCPU {
