@@ -278,15 +278,20 @@ func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
 // hasComponentTimedOut reports whether another component of a heterogeneous job, with the same time limit, had run
 // out of time at the given moment. Each has its own clock, so the script may fail from that just before its own limit.
 func (m *Machine) hasComponentTimedOut(leader *job.Job, at job.Time) bool {
-	overTime := time.Duration(m.work.cluster.Timers.OverTimeLimit) * time.Minute
 	return slices.ContainsFunc(leader.Het.IDs, func(id job.ID) bool {
 		c := m.work.Job(id)
 		if c == nil || id == leader.ID || c.Times.Limit != leader.Times.Limit {
 			return false
 		}
-		isOverdue := c.State.IsActive() && c.Times.LimitEnd != 0 && !c.IsLimitPaused() && c.Times.LimitEnd.Add(overTime) <= at
-		return c.State == job.Timeout || isOverdue // its node's report may still be on its way
+		return c.State == job.Timeout || m.work.isOverdue(c, at)
 	})
+}
+
+// isOverdue reports whether an active job had run out of time at the given moment. Its node then terminates it, and
+// the consequences can reach the leader before the node's report does.
+func (s *Snapshot) isOverdue(j *job.Job, at job.Time) bool {
+	overTime := time.Duration(s.cluster.Timers.OverTimeLimit) * time.Minute
+	return j.State.IsActive() && j.Times.LimitEnd != 0 && !j.IsLimitPaused() && j.Times.LimitEnd.Add(overTime) <= at
 }
 
 // setScriptResult stores the exit status and usage of the batch script of an ended attempt,

@@ -424,9 +424,14 @@ func (c *CompleteAllocation) apply(m *Machine) Result {
 	if m.endedDuringOutage(c.FirstSent) {
 		at = max(c.FirstSent, r.Times.Start)
 	}
-	m.endAttempt(r, state, reason, at)
-	r.Result.ExitCode = c.ExitCode
-	r.Result.Signal = c.Signal
+	mayBeInTime := state == job.Completed && r.IsUnconfirmed() // a step of state time can make it look overdue
+	if r.Cancel == nil && m.work.isOverdue(&r.Job, at) && !mayBeInTime {
+		m.endTimedOut(r, at)
+	} else {
+		m.endAttempt(r, state, reason, at)
+		r.Result.ExitCode = c.ExitCode
+		r.Result.Signal = c.Signal
+	}
 	m.finish(r)
 	return Result{Jobs: []job.ID{c.Job}}
 }

@@ -169,6 +169,41 @@ func TestCompleteAllocation(t *testing.T) {
 	}
 }
 
+// The node kills the tasks at the time limit. srun's reports of that may overtake the node's.
+func TestAllocation_TimesOutWhicheverReportComesFirst(t *testing.T) {
+	const limit = 10 * 60_000
+	tests := []struct {
+		name     string
+		ran      job.Time
+		code     uint32
+		isSilent bool
+		want     job.State
+	}{
+		{"fails in time", limit - 3000, 143, false, job.Failed},
+		{"is killed", limit, 143, false, job.Timeout},
+		{"handles SIGTERM", limit, 0, false, job.Timeout},
+		{"is killed by a node that has not registered again", limit, 143, true, job.Timeout},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			h := newHarness(t)
+			id := h.submit(func(n *NewJob) { n.Request.Interactive = true })
+			h.start(id, "n1")
+			end := h.job(id).Times.Start + tt.ran
+			h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
+			if tt.isSilent {
+				h.must(&NodeUnresponsive{Nodes: h.ids("n1")})
+			}
+			h.now = end // each command takes a second
+			h.must(&StepEnd{Job: id, ExitCode: tt.code, At: end})
+			h.must(&CompleteAllocation{Job: id, ExitCode: tt.code})
+			if got := h.job(id).State; got != tt.want {
+				t.Errorf("job is %s, want %s", got, tt.want)
+			}
+		})
+	}
+}
+
 // A step that is still running when the script exits can report its result until the nodes are
 // released. After that it is closed as cancelled.
 func TestStep_OutlivesScript(t *testing.T) {
