@@ -24,6 +24,7 @@ import (
 // endState holds what the cleanup of an attempt needs.
 type endState struct {
 	needsEpilog atomic.Bool // the prolog has been started or skipped
+	isGraceOver atomic.Bool // the cleanup no longer waits for steps; see runAfterGrace
 	// epilogEnv has a buffer of one, and receives the environment that the leader sends for the epilog.
 	epilogEnv    chan *pb.EpilogEnv
 	failure      string    // reason the launch failed
@@ -150,6 +151,7 @@ func (a *runner) tearDown(o *outcome, endedOnItsOwn bool) {
 	// The helpers around a script, or a launch that has failed, may still be starting a process.
 	isSettled := !a.launch.Batch || o.exit != nil && a.script == nil
 	a.runAfterGrace(func() {
+		a.end.isGraceOver.Store(true)
 		if r.Ended && r.Detail == "" {
 			r.Detail = a.set.cfg.Preparer.CollectTestOutput(a.launch)
 		}
@@ -218,7 +220,8 @@ const srunFlushDelay = 100 * time.Millisecond
 
 // runAfterGrace runs f on a worker. If the attempt is being terminated, its steps first get the
 // rest of the time until SIGKILL. The processes left by its script live as long as the steps, so
-// that srun can relay their last output and report how they ended.
+// that srun can relay their last output and report how they ended. After a restart of noded, that
+// includes the time that srun needs to reconnect.
 func (a *runner) runAfterGrace(f func()) {
 	if a.tracker == nil || a.deadlines.Ending == nil {
 		a.runWorker(f)
@@ -229,7 +232,13 @@ func (a *runner) runAfterGrace(f func()) {
 	stepDeadline := time.Now().Add(stepExitTimeout)
 	hadSteps := false
 	var flushDeadline time.Time
+	acceptsResume, expectsSrun := a.inKillWait(), a.set.Steps.ExpectsSrun(a.key)
 	mustWait := func() bool {
+		if acceptsResume && expectsSrun() {
+			stepDeadline = time.Now().Add(stepExitTimeout)
+			hadSteps = true
+			return true
+		}
 		inKillWait := a.clock.now() < killMS
 		if !inKillWait && time.Now().After(stepDeadline) {
 			return false

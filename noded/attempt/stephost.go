@@ -40,10 +40,25 @@ func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 		return nil, steps.ErrJobNotStarted
 	case !a.phase.IsActive():
 		return nil, steps.ErrJobStarting
-	case a.tracker == nil || a.launch.User == "" || a.launch.Uid != uid:
+	case !a.runsStepsOf(uid):
 		return nil, fmt.Errorf("job %d on node %s does not accept steps", k.Job, s.cfg.Node)
 	}
-	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Hooks: a.hooks, Lease: launch.ShepherdLease(a.launch, a.tracker)}, nil
+	return a.stepJob(), nil
+}
+
+func (h stepHost) TerminatingJob(k shepherd.Key, uid uint32) *steps.Job {
+	if a := h.s.runners[k]; a != nil && a.inKillWait() && a.runsStepsOf(uid) && !a.end.isGraceOver.Load() {
+		return a.stepJob()
+	}
+	return nil
+}
+
+func (a *runner) runsStepsOf(uid uint32) bool {
+	return a.tracker != nil && a.launch.User != "" && a.launch.Uid == uid
+}
+
+func (a *runner) stepJob() *steps.Job {
+	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Hooks: a.hooks, Lease: launch.ShepherdLease(a.launch, a.tracker)}
 }
 
 func (h stepHost) Script(k shepherd.Key, uid uint32) (j *steps.Job, pid int) {
@@ -55,8 +70,10 @@ func (h stepHost) Script(k shepherd.Key, uid uint32) (j *steps.Job, pid int) {
 
 func (h stepHost) InKillWait(k shepherd.Key) bool {
 	a := h.s.runners[k]
-	return a != nil && a.deadlines.Ending != nil && !a.deadlines.Ending.Immediate
+	return a != nil && a.inKillWait()
 }
+
+func (a *runner) inKillWait() bool { return a.deadlines.Ending != nil && !a.deadlines.Ending.Immediate }
 
 // SignalStep ignores a SIGTERM once the job is being terminated. srun sends one only to end a step after a
 // task has failed. If the job's own SIGTERM caused that, another could interrupt tasks that are saving their work.

@@ -1,11 +1,14 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -24,14 +27,22 @@ const resumeTimeout = api.DaemonRestartTimeout
 // srun outside the job can still return, so there is no need to outlast a node daemon's absence.
 const collectTimeout = 2 * time.Minute
 
-// orphan is a task started by a previous noded process whose srun has not reconnected yet. last is
-// the shepherd's latest event about it.
-type orphan struct{ last *shepherd.Event }
+// reconnectTime is how long after a restart of noded a waiting srun may take to reconnect. srun, its agent and gRPC
+// each retry about once a second.
+const reconnectTime = 10 * time.Second
+
+// orphan is a task started by a previous noded process whose srun has not reconnected yet.
+type orphan struct {
+	last      *shepherd.Event // the shepherd's latest event about it
+	ending    *pb.Termination // the termination of its job, if srun is still to be told of it
+	adoptedAt time.Time
+	isClaimed atomic.Bool // its srun has reconnected
+}
 
 // Adopt keeps a task from a previous noded process until its srun reconnects, and kills it if that
 // takes longer than resumeTimeout. e is the shepherd's latest event about it.
 func (r *Runner) Adopt(ctx context.Context, k shepherd.Key, e *shepherd.Event) {
-	o := &orphan{e}
+	o := &orphan{last: e, adoptedAt: time.Now()}
 	r.orphans[k] = o
 	time.AfterFunc(resumeTimeout, func() {
 		r.host.Post(ctx, func() {
@@ -52,6 +63,20 @@ func (r *Runner) Adopt(ctx context.Context, k shepherd.Key, e *shepherd.Event) {
 			}
 		})
 	})
+}
+
+// ExpectsSrun returns a function that reports whether an srun may be about to reconnect to tasks of the attempt, which
+// hold their last output and their exit status for it. The function is safe for concurrent use.
+func (r *Runner) ExpectsSrun(attempt shepherd.Key) func() bool {
+	var orphans []*orphan
+	for k, o := range r.orphans {
+		if k.AttemptKey() == attempt {
+			orphans = append(orphans, o)
+		}
+	}
+	return func() bool {
+		return slices.ContainsFunc(orphans, func(o *orphan) bool { return !o.isClaimed.Load() && time.Since(o.adoptedAt) < reconnectTime })
+	}
 }
 
 // SweepDirs removes the directories of steps whose attempt is not among the known ones. A step without srun keeps
@@ -204,15 +229,35 @@ func (st *step) abandon(ctx context.Context) {
 	st.signal(ctx, unix.SIGKILL)
 }
 
-// adoptOrphans hands the tasks of a previous noded process to the step. It runs on the event loop.
-func (st *step) adoptOrphans() {
+// takeOver makes the step continue the tasks of a previous noded process. If their job has begun to end meanwhile, srun
+// learns why before it learns how the tasks exited.
+func (st *step) takeOver(daemonCtx context.Context) {
+	result := make(chan *pb.Termination, 1)
+	st.runner.host.Post(daemonCtx, func() {
+		defer close(result)
+		st.guard(daemonCtx, func() { result <- st.adoptOrphans() })
+	})
+	select {
+	case ending := <-result:
+		if ending != nil && st.nodeIndex == 0 {
+			st.announceJobEnd(ending)
+		}
+	case <-daemonCtx.Done():
+	}
+}
+
+// adoptOrphans hands the tasks of a previous noded process to the step, and returns the termination that srun has
+// missed, or nil. It runs on the event loop.
+func (st *step) adoptOrphans() (ending *pb.Termination) {
 	r := st.runner
 	for _, t := range st.tasks {
 		o := r.orphans[t.key]
 		if o == nil {
-			o = &orphan{&shepherd.Event{Failed: r.lostFailure(t.key)}}
+			o = &orphan{last: &shepherd.Event{Failed: r.lostFailure(t.key)}}
 		}
 		delete(r.orphans, t.key)
+		o.isClaimed.Store(true)
+		ending = cmp.Or(ending, o.ending)
 		if o.last.Started != nil {
 			r.tasks[t.key] = t
 			t.startDelivered = true
@@ -222,4 +267,5 @@ func (st *step) adoptOrphans() {
 		}
 		t.events <- o.last
 	}
+	return ending
 }

@@ -181,6 +181,11 @@ func (r *Runner) waitForJob(daemonCtx, ctx context.Context, st *step) error {
 // resolveJob sends to result once the step's attempt is running here or never will be. It runs on
 // the event loop.
 func (r *Runner) resolveJob(st *step, result chan error) {
+	if j := r.host.TerminatingJob(st.attemptKey(), st.grant.UID); j != nil && st.start.Resume != nil {
+		st.job = j
+		result <- nil
+		return
+	}
 	j, err := r.host.Job(st.attemptKey(), st.grant.UID)
 	switch {
 	case errors.Is(err, ErrJobNotStarted):

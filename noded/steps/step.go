@@ -111,7 +111,7 @@ func (st *step) run(daemonCtx context.Context) {
 	switch {
 	case st.resumed:
 		st.resumeMPI()
-		r.host.Post(daemonCtx, func() { st.guard(daemonCtx, st.adoptOrphans) })
+		st.takeOver(daemonCtx)
 	case st.hookErr != nil:
 		st.failTasks()
 	default:

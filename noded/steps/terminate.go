@@ -111,13 +111,21 @@ func (r *Runner) AnnounceJobEnd(attempt shepherd.Key, e *pb.Termination) {
 			continue
 		}
 		announced[st] = true
-		text := TerminationLine(st.job.Launch, fmt.Sprintf("STEP %d.%s", st.grant.Job, slurm.StepName(st.grant.Step)), r.cfg.Node, e, r.cfg.LeaderNow())
-		// srun may be slow to accept events, and the event loop must not wait.
-		go func() {
-			st.send(&api.StepEvent{Terminating: true})
-			if !st.cancelLineWritten.Swap(true) {
-				st.writeStderr(text)
-			}
-		}()
+		go st.announceJobEnd(e) // srun may be slow to accept events, and the event loop must not wait
+	}
+	for k, o := range r.orphans {
+		if k.AttemptKey() == attempt && o.last.Started != nil {
+			o.ending = e
+		}
+	}
+}
+
+// announceJobEnd tells srun why the step's job is being terminated. Only the step's first node does that.
+func (st *step) announceJobEnd(e *pb.Termination) {
+	cfg := &st.runner.cfg
+	text := TerminationLine(st.job.Launch, fmt.Sprintf("STEP %d.%s", st.grant.Job, slurm.StepName(st.grant.Step)), cfg.Node, e, cfg.LeaderNow())
+	st.send(&api.StepEvent{Terminating: true})
+	if !st.cancelLineWritten.Swap(true) {
+		st.writeStderr(text)
 	}
 }

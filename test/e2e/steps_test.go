@@ -348,6 +348,55 @@ func TestStep_SurvivesNodedRestart(t *testing.T) {
 	}
 }
 
+// A job can be terminated before its srun has reconnected to a restarted node daemon. It must end as it would
+// otherwise: srun prints the reason and the last output of the tasks, and does not blame the node.
+func TestStep_JobEndsBeforeSrunReconnects(t *testing.T) {
+	t.Parallel()
+	launchers := map[string][]string{
+		"salloc": {"salloc", "sh", "job.sh"},
+		"sbatch": {"sbatch", "--wait", "job.sh"},
+	}
+	for name, args := range launchers {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1"), t: t, dir: t.TempDir()}
+			s.script("task.sh", `trap 'echo saved; touch terminated; exit 3' TERM; echo ready; while :; do sleep 0.05; done`)
+			// With the socket of the node, srun itself has to reconnect, so the test can hold it up.
+			socket := strings.TrimSpace(s.MustRun(s.dir, "srun", "printenv", "MUSTER_SOCKET"))
+			s.script("job.sh", "#!/bin/sh\nMUSTER_SOCKET="+socket+" srun bash task.sh >out 2>&1 &\necho $! >pid; wait\n")
+			launcher := exec.CommandContext(t.Context(), filepath.Join(s.Bin, args[0]), args[1:]...)
+			launcher.Dir = s.dir
+			launcher.Env = s.Env()
+			if err := launcher.Start(); err != nil {
+				t.Fatal(err)
+			}
+			s.await("the task runs", func() bool { return s.fileSize("pid") > 0 && s.fileSize("out") > 0 })
+			signalSrun := func(signal string) {
+				if _, stderr, code := s.runCommand("sh", "-c", "kill -"+signal+" $(cat pid)"); code != 0 {
+					t.Fatalf("send SIG%s to srun: %s", signal, stderr)
+				}
+			}
+
+			signalSrun("STOP")
+			s.stopNoded("n1")
+			s.MustRun(s.dir, "scancel", "2")
+			s.Start("noded/n1")
+			s.await("the task is terminated", func() bool { return s.exists("terminated") })
+			signalSrun("CONT")
+
+			s.await("srun reports the end", func() bool { return strings.Contains(s.read("out"), "srun: error:") })
+			s.await("the job leaves the queue", func() bool { return s.MustRun(s.dir, "squeue", "-h") == "" })
+			launcher.Wait() // its exit status is that of a canceled job
+			out := s.read("out")
+			for _, want := range []string{"STEP 2.0 ON n1 CANCELLED AT", "saved", "task 0: Exited with exit code 3"} {
+				if !strings.Contains(out, want) {
+					t.Errorf("the output of srun lacks %q:\n%s", want, out)
+				}
+			}
+		})
+	}
+}
+
 // TestStep_NodedKilledUnderLoad kills noded repeatedly while tasks copy input to output at full
 // speed. Every task, and srun, must receive each line exactly once and in order.
 func TestStep_NodedKilledUnderLoad(t *testing.T) {
