@@ -22,7 +22,8 @@ func pyTorchTrainer(torchrun string) trainer {
 }
 
 // observedTorchrun returns a torchrun command that runs train.py under testdata/observe.py, and the path of
-// that file.
+// that file. All nodes have the same address, so the command says which torchrun serves the rendezvous. Otherwise it
+// could be that of a node that is later cut off, and whose frozen processes keep the port.
 func observedTorchrun(t *testing.T) (script, observer string) {
 	observer, err := filepath.Abs("testdata/observe.py")
 	if err != nil {
@@ -34,7 +35,7 @@ for word; do
 	[ "$word" = train.py ] && set -- "$@" '%s'
 	set -- "$@" "$word"
 done
-OMP_NUM_THREADS=1 exec '%s' "$@"
+OMP_NUM_THREADS=1 exec '%s' --rdzv-conf=is_host=$((SLURM_NODEID == 0)) "$@"
 `
 	return fmt.Sprintf(wrapper, observer, filepath.Join(filepath.Dir(cluster.FindPyTorch(t)), "torchrun")), observer
 }
