@@ -13,6 +13,7 @@ import (
 	"errors"
 	"iter"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -104,6 +105,7 @@ func New(cfg Config) *Dispatcher {
 		health:        map[string]*healthTracker{},
 		leases:        map[string]leaseState{},
 		renewalsReady: make(chan struct{}, 1),
+		lastRequestID: rand.Uint64() >> 1, // a node's late answer to an earlier leader must match no request
 	}
 }
 
