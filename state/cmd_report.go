@@ -294,6 +294,16 @@ func (s *Snapshot) isOverdue(j *job.Job, at job.Time) bool {
 	return j.State.IsActive() && j.Times.LimitEnd != 0 && !j.IsLimitPaused() && j.Times.LimitEnd.Add(overTime) <= at
 }
 
+// isKilledAtLimit reports whether the time limit is why srun has exited at the given moment with the given status (see
+// job.ShellStatus). A success counts even after the limit, because srun may have had to wait for a node daemon.
+func (s *Snapshot) isKilledAtLimit(r *jobRow, status uint32, at job.Time) bool {
+	if status == 0 || r.Cancel != nil || !s.isOverdue(&r.Job, at) {
+		return false
+	}
+	// A step of state time makes an unconfirmed job look overdue, so that alone is no evidence.
+	return !r.IsUnconfirmed() || status == job.ShellStatus(0, signalTerm) || status == job.ShellStatus(0, signalKill)
+}
+
 // setScriptResult stores the exit status and usage of the batch script of an ended attempt,
 // keeping the other fields of its result.
 func (r *jobRow) setScriptResult(res job.Result) {

@@ -424,8 +424,7 @@ func (c *CompleteAllocation) apply(m *Machine) Result {
 	if m.endedDuringOutage(c.FirstSent) {
 		at = max(c.FirstSent, r.Times.Start)
 	}
-	mayBeInTime := state == job.Completed && r.IsUnconfirmed() // a step of state time can make it look overdue
-	if r.Cancel == nil && m.work.isOverdue(&r.Job, at) && !mayBeInTime {
+	if m.work.isKilledAtLimit(r, job.ShellStatus(c.ExitCode, c.Signal), at) {
 		m.endTimedOut(r, at)
 	} else {
 		m.endAttempt(r, state, reason, at)

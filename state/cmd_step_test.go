@@ -181,7 +181,7 @@ func TestAllocation_TimesOutWhicheverReportComesFirst(t *testing.T) {
 	}{
 		{"fails in time", limit - 3000, 143, false, job.Failed},
 		{"is killed", limit, 143, false, job.Timeout},
-		{"handles SIGTERM", limit, 0, false, job.Timeout},
+		{"learns late of a success", limit, 0, false, job.Completed},
 		{"is killed by a node that has not registered again", limit, 143, true, job.Timeout},
 	}
 	for _, tt := range tests {

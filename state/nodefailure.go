@@ -134,7 +134,7 @@ func (m *Machine) reviseFailedJobs(n *partition.Node, effect *jobEffect) {
 // failWithStep ends a running job as NODE_FAIL if its step s has failed while one of the step's nodes
 // is not responding. It reports whether it did, in which case it has stored r.
 func (m *Machine) failWithStep(r *jobRow, s *job.Step) bool {
-	if !r.State.IsActive() || r.Cancel != nil || !isFailedStep(s) || m.work.isOverdue(&r.Job, s.End) {
+	if !r.State.IsActive() || r.Cancel != nil || !isFailedStep(s) || m.work.isKilledAtLimit(r, job.ShellStatus(s.ExitCode, s.Signal), s.End) {
 		return false
 	}
 	for _, id := range s.Nodes {
