@@ -370,7 +370,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 	n.attempts, err = attempt.NewSet(attempt.Config{
 		Node: cfg.Name, BootID: cfg.BootID, Loop: n.loop, Journal: n.journal, Records: n.records, Preparer: n.preparer, Hooks: n.hooks,
 		Shepherd: n.shepherd, Checks: n.checks, Prober: n.prober, Devices: n.machine, Usage: n.usage, Meter: meter,
-		Send: n.link.Send, RunsStep: cfg.RunsStep, Log: cfg.Log,
+		Send: n.link.Send, RunsStep: cfg.RunsStep, SavedSettings: *n.machine.SavedSettings(), Log: cfg.Log,
 		Steps: steps.Config{
 			Node: cfg.Name, BootID: cfg.BootID, Socket: cfg.Socket, SpoolDir: n.spool.Path, Shepherd: cfg.Shepherd,
 			HasCgroups: n.tree != nil, RestrictsDevices: n.preparer.RestrictsDevices(), Verify: cfg.Verify, DialNode: cfg.DialNode,

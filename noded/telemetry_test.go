@@ -83,10 +83,11 @@ func TestTelemetry_ConfiguredMonitor(t *testing.T) {
 }
 
 // The node must know its monitor before it reaches the leader, or its first health report would
-// clear the conditions of its GPUs.
+// clear the conditions of its GPUs. It may also have to terminate jobs by then.
 func TestTelemetry_RestartKeepsConfiguration(t *testing.T) {
 	s := newTestNode(t)
-	s.send(&pb.ToNode{Config: newConfig(2, settings.Node{Devices: []gres.Device{{Name: "npu"}}, GPUMonitor: []string{"/bin/false"}})})
+	s.send(&pb.ToNode{Config: newConfig(2, settings.Node{Devices: []gres.Device{{Name: "npu"}}, GPUMonitor: []string{"/bin/false"},
+		Timers: settings.Timers{HeartbeatInterval: 200, KillWait: 120, SampleInterval: 30}})})
 	s.waitFor("the configuration", func() bool { return s.hello.ConfigSerial == 2 })
 	s.stop()
 	s.cfg.Controllers = []string{"127.0.0.1:1"}
@@ -94,6 +95,9 @@ func TestTelemetry_RestartKeepsConfiguration(t *testing.T) {
 	n, err := open(s.cfg)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if got := n.attempts.Settings.Timers.KillWait; got != 120 {
+		t.Errorf("KillWait is %d, want 120", got)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)

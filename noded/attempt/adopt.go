@@ -82,7 +82,7 @@ func (s *Set) trackerIDs(records []journal.Record) []string {
 func (s *Set) adopt(r journal.Record, w *shepherd.Welcome) {
 	hooks, bindErr := hook.Bind(s.cfg.Hooks, r.Launch)
 	a := s.newRunner(hooks, r.Index, attemptClock(r.ClockOffsetMS))
-	a.isAdopted = true
+	a.adoptedMS = a.clock.now()
 	a.data.hasStarted = true
 	if r.State.IsParked {
 		a.data.isParked = true

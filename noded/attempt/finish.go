@@ -24,7 +24,7 @@ import (
 // endState holds what the cleanup of an attempt needs.
 type endState struct {
 	needsEpilog atomic.Bool // the prolog has been started or skipped
-	isGraceOver atomic.Bool // the cleanup no longer waits for steps; see runAfterGrace
+	isGraceOver atomic.Bool // the cleanup no longer waits for steps
 	// epilogEnv has a buffer of one, and receives the environment that the leader sends for the epilog.
 	epilogEnv    chan *pb.EpilogEnv
 	failure      string    // reason the launch failed
@@ -151,7 +151,6 @@ func (a *runner) tearDown(o *outcome, endedOnItsOwn bool) {
 	// The helpers around a script, or a launch that has failed, may still be starting a process.
 	isSettled := !a.launch.Batch || o.exit != nil && a.script == nil
 	a.runAfterGrace(func() {
-		a.end.isGraceOver.Store(true)
 		if r.Ended && r.Detail == "" {
 			r.Detail = a.set.cfg.Preparer.CollectTestOutput(a.launch)
 		}
@@ -232,7 +231,7 @@ func (a *runner) runAfterGrace(f func()) {
 	stepDeadline := time.Now().Add(stepExitTimeout)
 	hadSteps := false
 	var flushDeadline time.Time
-	acceptsResume, expectsSrun := a.inKillWait(), a.set.Steps.ExpectsSrun(a.key)
+	acceptsResume, expectsSrun := a.waitsForSteps(), a.set.Steps.ExpectsSrun(a.key)
 	mustWait := func() bool {
 		if acceptsResume && expectsSrun() {
 			stepDeadline = time.Now().Add(stepExitTimeout)
@@ -256,17 +255,22 @@ func (a *runner) runAfterGrace(f func()) {
 		a.runWorker(f)
 		return
 	}
-	a.runBackground(func() { // not on a worker: this may take all of KillWait
-		pollWhile(a.set.ctx, mustWait)
-		a.runWorker(f)
-	})
+	a.afterWaiting(mustWait, func() { a.runWorker(f) })
 }
 
-// pollWhile returns once condition is false or ctx is canceled.
-func pollWhile(ctx context.Context, condition func() bool) {
-	for interval := 5 * time.Millisecond; ctx.Err() == nil && condition(); interval = min(2*interval, 100*time.Millisecond) {
-		time.Sleep(interval)
-	}
+// afterWaiting runs f in the background once mustWait is false. It takes no worker, because that may take all of
+// KillWait. If noded stops first, f does not run: the processes keep the rest of their time, and the next noded
+// process continues the wait.
+func (a *runner) afterWaiting(mustWait func() bool, f func()) {
+	a.runBackground(func() {
+		for interval := 5 * time.Millisecond; a.set.ctx.Err() == nil; interval = min(2*interval, 100*time.Millisecond) {
+			if !mustWait() {
+				f()
+				return
+			}
+			time.Sleep(interval)
+		}
+	})
 }
 
 // terminateSteps terminates the steps that are still running after an attempt's script has exited.
@@ -275,8 +279,9 @@ func pollWhile(ctx context.Context, condition func() bool) {
 func (a *runner) terminateSteps(o *outcome) {
 	a.set.Steps.Sample(a.key) // last chance: exit records are useless for small tasks
 	a.post(func() {
-		tasks := a.taskPIDs()
-		if !a.hasRunningSteps(tasks) || a.hooks.IsFenced() {
+		tasks, expectsSrun := a.taskPIDs(), a.set.Steps.ExpectsSrun(a.key)
+		hasSteps := func() bool { return expectsSrun() || a.hasRunningSteps(tasks) }
+		if !hasSteps() || a.hooks.IsFenced() {
 			a.killAndRelease(o)
 			return
 		}
@@ -284,13 +289,12 @@ func (a *runner) terminateSteps(o *outcome) {
 		if o.code != 0 || o.signal != 0 {
 			e.State = uint32(job.Failed)
 		}
-		a.set.Steps.AnnounceJobEnd(a.key, e)
+		if a.deadlines.KillMS == 0 { // otherwise a previous noded process has announced it
+			a.set.Steps.AnnounceJobEnd(a.key, e)
+		}
 		a.do(a.deadlines.TerminateSteps(a.facts()))
 		killMS := a.deadlines.KillMS
-		a.runBackground(func() { // not on a worker: this may take all of KillWait
-			pollWhile(a.set.ctx, func() bool { return a.clock.now() < killMS && a.hasRunningSteps(tasks) })
-			a.killAndRelease(o)
-		})
+		a.afterWaiting(func() bool { return a.clock.now() < killMS && hasSteps() }, func() { a.killAndRelease(o) })
 	})
 }
 
@@ -320,6 +324,7 @@ func (a *runner) hasRunningSteps(tasks []int) bool {
 // and releases its resources once all have exited. It waits without a worker, because a process
 // that is stuck on a stalled file system cannot be killed.
 func (a *runner) killAndRelease(o *outcome) {
+	a.end.isGraceOver.Store(true)
 	a.runBackground(func() {
 		err := a.killLeftovers()
 		r := &pb.Report{AtMs: a.clock.now()}
@@ -369,6 +374,7 @@ func (a *runner) handleTrackerRemoved(o *outcome, r *pb.Report, err error) {
 
 // release completes an attempt that has no processes left. It runs outside the event loop.
 func (a *runner) release(o *outcome, r *pb.Report) {
+	a.end.isGraceOver.Store(true)
 	if o.mayPark {
 		a.parkOrRelease(o, r)
 	} else {

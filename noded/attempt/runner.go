@@ -29,7 +29,7 @@ type runner struct {
 	hooks     *hook.Attempt
 	index     uint64       // Raft index of the message that requested the launch
 	clock     attemptClock // dates reports and deadlines
-	isAdopted bool         // a previous noded process launched it
+	adoptedMS int64        // when this process took it over from a previous one, on its clock; 0 if it launched it
 
 	phase       lifecycle.Phase // changed only by enter
 	deadlines   lifecycle.Deadlines
@@ -69,6 +69,8 @@ func (s *Set) newRunner(hooks *hook.Attempt, index uint64, clock attemptClock) *
 	return a
 }
 
+func (a *runner) isAdopted() bool { return a.adoptedMS != 0 }
+
 func (a *runner) holdsDevices() bool { return len(a.launch.GetResources().GetDevices()) > 0 }
 
 // post runs f on the event loop. Like the three functions below, it ends the attempt if f panics.
@@ -93,7 +95,7 @@ func (a *runner) after(d time.Duration, f func()) *time.Timer {
 
 // facts returns the input for an event of the attempt's deadlines.
 func (a *runner) facts() lifecycle.Facts {
-	return lifecycle.Facts{
+	f := lifecycle.Facts{
 		NowMS:           a.clock.now(),
 		Phase:           a.phase,
 		Age:             time.Since(a.activeSince),
@@ -104,10 +106,14 @@ func (a *runner) facts() lifecycle.Facts {
 		EnforcesLimit:   a.launch.Batch || a.launch.NodeIndex == 0, // the batch host or, without a script, the first node
 		HookWarns:       a.hooks.WarnsOfPreemption(),
 	}
+	if a.isAdopted() {
+		f.EarliestLimitMS = a.adoptedMS + steps.ReconnectTime.Milliseconds()
+	}
+	return f
 }
 
 func (a *runner) status() hook.Status {
-	return hook.Status{Facts: a.facts(), Deadlines: a.deadlines, Adopted: a.isAdopted}
+	return hook.Status{Facts: a.facts(), Deadlines: a.deadlines, Adopted: a.isAdopted()}
 }
 
 // enter changes the phase. An illegal transition is a bug, and the panic ends the attempt as a node fault.

@@ -47,7 +47,9 @@ type Config struct {
 	Send func(*pb.FromNode)
 	// RunsStep, if set, reports whether a local process is running a step, as srun does.
 	RunsStep func(pid int) bool
-	Log      *slog.Logger
+	// SavedSettings apply until the leader sends a configuration.
+	SavedSettings settings.Node
+	Log           *slog.Logger
 }
 
 // Shepherd is the connection to the shepherd; see shepherdlink.Link.
@@ -104,8 +106,10 @@ type Set struct {
 
 // NewSet returns a set that holds the journal's unacknowledged reports. Adopt must follow.
 func NewSet(cfg Config) (*Set, error) {
+	initial := cfg.SavedSettings
+	initial.Timers = settings.Timers{KillWait: cmp.Or(initial.Timers.KillWait, 30), SampleInterval: 30}
 	s := &Set{
-		Settings: &settings.Node{Timers: settings.Timers{KillWait: 30, SampleInterval: 30}},
+		Settings: &initial,
 		cfg:      cfg,
 		ctx:      cfg.Loop.Context(),
 		runners:  map[shepherd.Key]*runner{},

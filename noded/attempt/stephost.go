@@ -28,9 +28,8 @@ func (h stepHost) Shepherd() *shepherd.Client { return h.s.cfg.Shepherd.Current(
 func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 	s := h.s
 	a := s.runners[k]
-	isEnding := a != nil && (a.deadlines.Ending != nil || a.phase.HasEnded())
 	switch {
-	case s.done.has(k), isEnding:
+	case s.done.has(k), a != nil && a.isEnding():
 		reason := s.done.ends[k].reason
 		if a != nil {
 			reason = a.end.failure
@@ -46,11 +45,18 @@ func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 	return a.stepJob(), nil
 }
 
-func (h stepHost) TerminatingJob(k shepherd.Key, uid uint32) *steps.Job {
-	if a := h.s.runners[k]; a != nil && a.inKillWait() && a.runsStepsOf(uid) && !a.end.isGraceOver.Load() {
+func (h stepHost) EndingJob(k shepherd.Key, uid uint32) *steps.Job {
+	if a := h.s.runners[k]; a != nil && a.isEnding() && a.waitsForSteps() && a.runsStepsOf(uid) {
 		return a.stepJob()
 	}
 	return nil
+}
+
+func (a *runner) isEnding() bool { return a.deadlines.Ending != nil || a.phase.HasEnded() }
+
+// waitsForSteps reports whether the end of the attempt still leaves its steps time to finish.
+func (a *runner) waitsForSteps() bool {
+	return !a.deadlines.Ending.GetImmediate() && !a.end.isGraceOver.Load()
 }
 
 func (a *runner) runsStepsOf(uid uint32) bool {
@@ -70,10 +76,8 @@ func (h stepHost) Script(k shepherd.Key, uid uint32) (j *steps.Job, pid int) {
 
 func (h stepHost) InKillWait(k shepherd.Key) bool {
 	a := h.s.runners[k]
-	return a != nil && a.inKillWait()
+	return a != nil && a.deadlines.Ending != nil && !a.deadlines.Ending.Immediate
 }
-
-func (a *runner) inKillWait() bool { return a.deadlines.Ending != nil && !a.deadlines.Ending.Immediate }
 
 // SignalStep ignores a SIGTERM once the job is being terminated. srun sends one only to end a step after a
 // task has failed. If the job's own SIGTERM caused that, another could interrupt tasks that are saving their work.

@@ -28,8 +28,8 @@ import (
 	"muster/noded/telemetry"
 )
 
-// gpuConfigFile, in the data directory, holds the GPU settings from the last configuration. With
-// it, a restarted daemon monitors the same GPUs under the same names before it reaches the leader.
+// gpuConfigFile, in the data directory, holds part of the last configuration. With it, a restarted daemon monitors
+// the same GPUs under the same names, and terminates jobs in the same way, before it reaches the leader.
 const gpuConfigFile = "gpu-config"
 
 // Config configures a Machine.
@@ -107,6 +107,10 @@ func (m *Machine) HidesJobs() bool { return m.saved.Load().PrivateJobs }
 // RefusesScrapes reports whether the node must serve no metrics. It is safe for concurrent use.
 func (m *Machine) RefusesScrapes() bool { return m.saved.Load().Access.NoMetrics }
 
+// SavedSettings returns the settings that a restarted node needs before it has reached the leader. All others are
+// zero. The result must not be modified.
+func (m *Machine) SavedSettings() *settings.Node { return m.saved.Load() }
+
 // Configure applies a configuration from the leader.
 func (m *Machine) Configure(w *settings.Node) {
 	if m.config != nil && !sameGRESDeclaration(m.config, w) {
@@ -117,6 +121,9 @@ func (m *Machine) Configure(w *settings.Node) {
 	m.applyConfig(m.Inventory())
 	subset := &settings.Node{Devices: w.Devices, GPUMonitor: w.GPUMonitor, PrivateJobs: w.PrivateJobs, Access: w.Access}
 	subset.Health.Checks.SampleIntervalMS = w.Health.Checks.SampleIntervalMS
+	subset.Timers.KillWait = w.Timers.KillWait
+	subset.SignalChildren = w.SignalChildren
+	subset.SendUserSignal = w.SendUserSignal
 	if reflect.DeepEqual(subset, m.saved.Load()) {
 		return
 	}

@@ -27,9 +27,9 @@ const resumeTimeout = api.DaemonRestartTimeout
 // srun outside the job can still return, so there is no need to outlast a node daemon's absence.
 const collectTimeout = 2 * time.Minute
 
-// reconnectTime is how long after a restart of noded a waiting srun may take to reconnect. srun, its agent and gRPC
-// each retry about once a second.
-const reconnectTime = 10 * time.Second
+// ReconnectTime is how long after a restart of noded its leader and a waiting srun may take to reach it. srun, its
+// agent and gRPC each retry about once a second.
+const ReconnectTime = 10 * time.Second
 
 // orphan is a task started by a previous noded process whose srun has not reconnected yet.
 type orphan struct {
@@ -75,7 +75,7 @@ func (r *Runner) ExpectsSrun(attempt shepherd.Key) func() bool {
 		}
 	}
 	return func() bool {
-		return slices.ContainsFunc(orphans, func(o *orphan) bool { return !o.isClaimed.Load() && time.Since(o.adoptedAt) < reconnectTime })
+		return slices.ContainsFunc(orphans, func(o *orphan) bool { return !o.isClaimed.Load() && time.Since(o.adoptedAt) < ReconnectTime })
 	}
 }
 

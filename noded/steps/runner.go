@@ -65,9 +65,9 @@ type Host interface {
 	// ErrJobNotStarted if the attempt may still start here; any other error tells the user why the
 	// step cannot run.
 	Job(attempt shepherd.Key, uid uint32) (*Job, error)
-	// TerminatingJob returns uid's attempt if it is being terminated and its cleanup still waits for its steps, and
-	// nil otherwise. Steps can be resumed in it, but not launched.
-	TerminatingJob(attempt shepherd.Key, uid uint32) *Job
+	// EndingJob returns uid's attempt if it is being terminated or its script has exited, as long as its cleanup
+	// waits for its steps, and nil otherwise. Steps can be resumed in it, but not launched.
+	EndingJob(attempt shepherd.Key, uid uint32) *Job
 	// Script returns the Launch and Tracker of uid's attempt and the PID of its batch script, or nil
 	// if no such script runs here.
 	Script(attempt shepherd.Key, uid uint32) (j *Job, pid int)

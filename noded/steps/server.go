@@ -181,7 +181,7 @@ func (r *Runner) waitForJob(daemonCtx, ctx context.Context, st *step) error {
 // resolveJob sends to result once the step's attempt is running here or never will be. It runs on
 // the event loop.
 func (r *Runner) resolveJob(st *step, result chan error) {
-	if j := r.host.TerminatingJob(st.attemptKey(), st.grant.UID); j != nil && st.start.Resume != nil {
+	if j := r.host.EndingJob(st.attemptKey(), st.grant.UID); j != nil && st.start.Resume != nil {
 		st.job = j
 		result <- nil
 		return

@@ -348,51 +348,96 @@ func TestStep_SurvivesNodedRestart(t *testing.T) {
 	}
 }
 
-// A job can be terminated before its srun has reconnected to a restarted node daemon. It must end as it would
-// otherwise: srun prints the reason and the last output of the tasks, and does not blame the node.
+// slowlyEndingTask runs until SIGTERM. It then saves its work, which takes as long as the file "busy" exists.
+const slowlyEndingTask = `trap 'touch terminated; while [ -e busy ]; do sleep 0.05; done; echo saved; exit 3' TERM
+echo ready; while :; do sleep 0.05; done`
+
+// jobEnds are the ways in which a job, started by launcher, ends while a step of it runs.
+var jobEnds = []struct {
+	name          string
+	launcher, end []string
+}{
+	{"allocation is canceled", []string{"salloc", "sh"}, []string{"scancel", "2"}},
+	{"batch job is canceled", []string{"sbatch", "--wait"}, []string{"scancel", "2"}},
+	{"script exits", []string{"sbatch", "--wait"}, []string{"sh", "-c", "touch exit; until [ -e exiting ]; do sleep 0.05; done"}},
+}
+
+// startSavingStep starts job 2 on a new cluster, with slowlyEndingTask as a step in the background. The file "pid" names its srun.
+func startSavingStep(t *testing.T, launcher []string) *session {
+	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1"), t: t, dir: t.TempDir()}
+	s.script("task.sh", slowlyEndingTask)
+	// With the socket of the node, srun itself has to reconnect, so a test can hold it up.
+	socket := strings.TrimSpace(s.MustRun(s.dir, "srun", "printenv", "MUSTER_SOCKET"))
+	script := s.script("job.sh", "#!/bin/sh\nMUSTER_SOCKET="+socket+` srun bash task.sh >out 2>&1 &
+echo $! >pid; until [ -e exit ]; do sleep 0.05; done; touch exiting`)
+	cmd := exec.CommandContext(t.Context(), filepath.Join(s.Bin, launcher[0]), launcher[1], script)
+	cmd.Dir = s.dir
+	cmd.Env = s.Env()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		s.script("exit", "") // the shell of salloc outlives a canceled job
+		cmd.Wait()           // it has been killed
+	})
+	s.await("the task runs", func() bool { return s.fileSize("pid") > 0 && s.fileSize("out") > 0 })
+	return s
+}
+
+// mustRunCommand runs one of the cluster's commands, or sh.
+func (s *session) mustRunCommand(args ...string) {
+	s.t.Helper()
+	if args[0] != "sh" {
+		s.MustRun(s.dir, args[0], args[1:]...)
+	} else if _, stderr, code := s.runCommand(args...); code != 0 {
+		s.t.Fatalf("%q exited with %d: %s", args, code, stderr)
+	}
+}
+
+// checkStepSaved checks that slowlyEndingTask got its time, and that srun has told why and how it ended.
+func (s *session) checkStepSaved() {
+	s.t.Helper()
+	s.await("the job leaves the queue", func() bool { return s.MustRun(s.dir, "squeue", "-h") == "" })
+	s.await("srun reports the end", func() bool { return strings.Contains(s.read("out"), "srun: error:") })
+	out := s.read("out")
+	for _, want := range []string{"STEP 2.0 ON n1 CANCELLED AT", "saved", "task 0: Exited with exit code 3"} {
+		if strings.Count(out, want) != 1 {
+			s.t.Errorf("the output of srun must contain %q once:\n%s", want, out)
+		}
+	}
+}
+
+// A job can end before its srun has reconnected to a restarted node daemon. That is no failure of the node.
 func TestStep_JobEndsBeforeSrunReconnects(t *testing.T) {
 	t.Parallel()
-	launchers := map[string][]string{
-		"salloc": {"salloc", "sh", "job.sh"},
-		"sbatch": {"sbatch", "--wait", "job.sh"},
-	}
-	for name, args := range launchers {
-		t.Run(name, func(t *testing.T) {
+	for _, tt := range jobEnds {
+		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1"), t: t, dir: t.TempDir()}
-			s.script("task.sh", `trap 'echo saved; touch terminated; exit 3' TERM; echo ready; while :; do sleep 0.05; done`)
-			// With the socket of the node, srun itself has to reconnect, so the test can hold it up.
-			socket := strings.TrimSpace(s.MustRun(s.dir, "srun", "printenv", "MUSTER_SOCKET"))
-			s.script("job.sh", "#!/bin/sh\nMUSTER_SOCKET="+socket+" srun bash task.sh >out 2>&1 &\necho $! >pid; wait\n")
-			launcher := exec.CommandContext(t.Context(), filepath.Join(s.Bin, args[0]), args[1:]...)
-			launcher.Dir = s.dir
-			launcher.Env = s.Env()
-			if err := launcher.Start(); err != nil {
-				t.Fatal(err)
-			}
-			s.await("the task runs", func() bool { return s.fileSize("pid") > 0 && s.fileSize("out") > 0 })
-			signalSrun := func(signal string) {
-				if _, stderr, code := s.runCommand("sh", "-c", "kill -"+signal+" $(cat pid)"); code != 0 {
-					t.Fatalf("send SIG%s to srun: %s", signal, stderr)
-				}
-			}
-
-			signalSrun("STOP")
+			s := startSavingStep(t, tt.launcher)
+			s.mustRunCommand("sh", "-c", "kill -STOP $(cat pid)")
 			s.stopNoded("n1")
-			s.MustRun(s.dir, "scancel", "2")
+			s.mustRunCommand(tt.end...)
 			s.Start("noded/n1")
 			s.await("the task is terminated", func() bool { return s.exists("terminated") })
-			signalSrun("CONT")
+			s.mustRunCommand("sh", "-c", "kill -CONT $(cat pid)")
+			s.checkStepSaved()
+		})
+	}
+}
 
-			s.await("srun reports the end", func() bool { return strings.Contains(s.read("out"), "srun: error:") })
-			s.await("the job leaves the queue", func() bool { return s.MustRun(s.dir, "squeue", "-h") == "" })
-			launcher.Wait() // its exit status is that of a canceled job
-			out := s.read("out")
-			for _, want := range []string{"STEP 2.0 ON n1 CANCELLED AT", "saved", "task 0: Exited with exit code 3"} {
-				if !strings.Contains(out, want) {
-					t.Errorf("the output of srun lacks %q:\n%s", want, out)
-				}
-			}
+func TestStep_KeepsKillWaitWhenNodedStops(t *testing.T) {
+	t.Parallel()
+	for _, tt := range jobEnds {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			s := startSavingStep(t, tt.launcher)
+			s.script("busy", "")
+			s.mustRunCommand(tt.end...)
+			s.await("the task is terminated", func() bool { return s.exists("terminated") && strings.Contains(s.read("out"), "CANCELLED") })
+			s.stopNoded("n1")
+			s.Start("noded/n1")
+			s.mustRunCommand("sh", "-c", "rm busy")
+			s.checkStepSaved()
 		})
 	}
 }

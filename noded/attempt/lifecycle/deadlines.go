@@ -29,6 +29,9 @@ type Facts struct {
 	Warning         *pb.WarningSignal // --signal; nil if there is none
 	EnforcesLimit   bool              // this node terminates the attempt at its time limit
 	HookWarns       bool              // a hook announces a grace time, in place of SIGTERM
+	// EarliestLimitMS postpones a time limit that ends before it. A restarted noded may have an outdated limit,
+	// and the job may only be waiting for it in order to finish.
+	EarliestLimitMS int64
 }
 
 // Until returns the time left until ms, which is in Unix milliseconds on the attempt clock.
@@ -165,20 +168,24 @@ func (d *Deadlines) SetLimit(f Facts, endMS int64) []Action {
 func (d *Deadlines) armLimit(f Facts) []Action {
 	d.due[limitTimer] = 0
 	d.due[warnTimer] = 0
+	endMS := d.EndMS
+	if endMS != 0 {
+		endMS = max(endMS, f.EarliestLimitMS)
+	}
 	switch {
 	case f.Phase == Transferring && d.Ending == nil && f.EnforcesLimit: // there is no process to warn yet
-		d.due[limitTimer] = d.EndMS
+		d.due[limitTimer] = endMS
 		return nil
 	case !f.Phase.IsLaunched() || d.Ending != nil:
 		return nil
 	case d.GraceEndMS != 0:
 		d.due[limitTimer] = d.GraceEndMS
-	case d.EndMS != 0:
+	case endMS != 0:
 		if f.EnforcesLimit {
-			d.due[limitTimer] = d.EndMS
+			d.due[limitTimer] = endMS
 		}
 		if before := time.Duration(f.Warning.GetBeforeS()) * time.Second; before > 0 { // with 0, Slurm sends it only on preemption
-			d.due[warnTimer] = f.NowMS + warnSignalDelay(f.Until(d.EndMS), before, f.Age).Milliseconds()
+			d.due[warnTimer] = f.NowMS + warnSignalDelay(f.Until(endMS), before, f.Age).Milliseconds()
 		}
 	}
 	return []Action{LimitSet}
@@ -230,7 +237,10 @@ func (d *Deadlines) Terminate(f Facts, e *pb.Termination, hasTasks bool) []Actio
 		if !hasTasks || d.mustKillAtOnce(f) {
 			return append(actions, KillSteps, FinishHolding) // finishing alone would wait for the steps
 		}
-		return append(append(actions, AnnounceEnd), d.termThenKill(f)...)
+		if d.KillMS == 0 { // otherwise a previous noded process has announced it
+			actions = append(actions, AnnounceEnd)
+		}
+		return append(actions, d.termThenKill(f)...)
 	case Running:
 		if !isFirst || d.KillMS != 0 { // a previous noded process may have written the message
 			return append(actions, d.signalScriptEnd(f)...)

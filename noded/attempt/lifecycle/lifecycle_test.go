@@ -118,6 +118,21 @@ func TestDeadlines(t *testing.T) {
 			s.limit(100)
 			s.run()
 		}, []string{"40: send warning, save", "100: report limit", "100: announce end, write message", "101: term job, save", "131: kill job"}},
+		{"limit passes while noded is stopped", func(s *sim) {
+			s.limit(100)
+			s.f.NowMS += 120_000
+			s.f.EarliestLimitMS = s.f.NowMS + 10_000
+			s.enter(Holding)
+		}, []string{"130: report limit", "130: kill steps, finish holding"}},
+		{"limit is raised while noded is stopped", func(s *sim) {
+			s.f.Warning = warning
+			s.limit(100)
+			s.f.NowMS += 120_000
+			s.f.EarliestLimitMS = s.f.NowMS + 10_000
+			s.enter(Holding)
+			s.until(121)
+			s.do(s.d.SetLimit(s.f, startMS+600_000))
+		}, []string{"121: save", "540: send warning, save", "600: report limit", "600: kill steps, finish holding"}},
 		{"limit applies during transfers", func(s *sim) {
 			s.limit(100)
 			s.enter(Transferring)
