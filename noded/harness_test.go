@@ -19,6 +19,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/proto"
 
 	"muster/api/pb"
 	"muster/conf/settings"
@@ -85,6 +86,7 @@ type fakeLeader struct {
 	blobRequests   int // number of Blob calls
 	ack            bool
 	full           *pb.DesiredState // sent on each new stream
+	launched       []*pb.Attempt    // since the daemon started; it may register again at any time, and keeps these
 	index          uint64
 }
 
@@ -126,7 +128,11 @@ func (l *fakeLeader) Sync(s pb.Controller_SyncServer) error {
 			l.hello = m.Hello
 			l.hellos++
 			l.health = m.Hello.Health
-			l.sendLocked(&pb.ToNode{Config: newConfig(0, settings.Node{}), Desired: l.full})
+			full := proto.CloneOf(l.full)
+			if full != nil {
+				full.Keep = append(full.Keep, l.launched...)
+			}
+			l.sendLocked(&pb.ToNode{Config: newConfig(0, settings.Node{}), Desired: full})
 		case m.Report != nil:
 			l.reports = append(l.reports, m.Report)
 			l.healthAtReport = l.health
@@ -182,6 +188,9 @@ func (l *fakeLeader) sendLocked(m *pb.ToNode) {
 func (l *fakeLeader) send(m *pb.ToNode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	for _, launch := range m.GetDesired().GetLaunch() {
+		l.launched = append(l.launched, launch.Attempt)
+	}
 	l.sendLocked(m)
 }
 
@@ -315,6 +324,7 @@ func (s *testNode) start() {
 	done := make(chan error, 1)
 	s.mu.Lock()
 	before := s.hellos
+	s.launched = nil
 	s.mu.Unlock()
 	n, err := open(s.cfg)
 	if err != nil {

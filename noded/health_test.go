@@ -253,7 +253,6 @@ func TestShepherdDeath_ReportedBeforeTasksFail(t *testing.T) {
 	s := newTestNode(t, func(c *Config) { c.Verify = func(_, _, _ []byte) error { return nil } })
 	s.mu.Lock()
 	s.ack = false
-	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
 	s.mu.Unlock()
 	s.launch(1, "", func(l *pb.Launch, _ *job.Request) { l.Batch = false })
 	stream, err := stepClient(t, s.node.attempts.Steps.Handler(t.Context())).Step(t.Context())

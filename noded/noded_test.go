@@ -344,10 +344,11 @@ func TestCancelAndTimeLimit(t *testing.T) {
 	}
 }
 
+// The limit is well above the size of this program, which is also the shepherd: a smaller peak cannot be measured.
 func TestOutOfMemory(t *testing.T) {
 	s := newTestNode(t)
-	s.launch(1, "{ head -c 400M /dev/zero; sleep 5; } | tail -n 1 >/dev/null; true", stdout("o"),
-		func(l *pb.Launch, _ *job.Request) { l.Resources.MemoryMb = 48 })
+	s.launch(1, "dd if=/dev/zero bs=400M count=1 | sleep 5; true", stdout("o"),
+		func(l *pb.Launch, _ *job.Request) { l.Resources.MemoryMb = 128 })
 	if r := s.waitReleased(1); !r.Oom || r.Usage.MaxRssKb < 16<<10 || !strings.Contains(s.output("o"), " in StepId=1.batch. ") {
 		t.Errorf("reported %v; output %q", r, s.output("o"))
 	}

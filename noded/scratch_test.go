@@ -91,9 +91,6 @@ func TestScratch_SweepsOrphans(t *testing.T) {
 	}
 	s.launch(1, "echo up; while [ ! -e $MUSTER_SCRATCH/go ]; do sleep 0.02; done", stdout("o"), withScratch(base))
 	s.waitForOutput("o", "up")
-	s.mu.Lock()
-	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}} // the node reconnects to report the size
-	s.mu.Unlock()
 	s.send(&pb.ToNode{Config: newConfig(0, settings.Node{ScratchDir: base})})
 	size, err := inventory.DiskMB(base)
 	if err != nil {

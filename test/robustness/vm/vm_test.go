@@ -18,7 +18,7 @@ import (
 const kernelEnvVar = "MUSTER_VM_KERNEL"
 
 // guestPrograms lists the host programs that the tests need inside the VM.
-const guestPrograms = "sh sleep cat grep id head tail touch uname setsid env getent"
+const guestPrograms = "sh sleep cat grep id dd head touch uname setsid env getent"
 
 // nodedTests lists the tests of package noded that run in the VM.
 var nodedTests = []string{
