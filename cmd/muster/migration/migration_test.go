@@ -150,3 +150,15 @@ func TestReservationDifferences(t *testing.T) {
 		}
 	}
 }
+
+func TestIsRankAmong(t *testing.T) {
+	for _, tt := range []struct {
+		factor float64
+		users  int
+		want   bool
+	}{{0.166667, 6, true}, {0.166667, 4, false}, {1, 4, true}, {0.000033, 30_001, true}} {
+		if got := isRankAmong(tt.factor, tt.users); got != tt.want {
+			t.Errorf("isRankAmong(%v, %d) = %v, want %v", tt.factor, tt.users, got, tt.want)
+		}
+	}
+}

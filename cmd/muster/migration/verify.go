@@ -257,6 +257,12 @@ const minRankedUsage = 10
 func (v *verifier) compareFairShare(usage usageTable, shares map[usageKey]*accounting.Share) {
 	associations := indexBy(v.tables["associations"], "id")
 	all := toFloat(usage.get(usageKey{account: accounting.RootAccount}).Raw)
+	users := 0
+	for _, a := range associations {
+		if associationKey(a).user != "" {
+			users++
+		}
+	}
 	var differences []string
 	compared := 0
 	for _, r := range v.tables["shares"] {
@@ -271,6 +277,9 @@ func (v *verifier) compareFairShare(usage usageTable, shares map[usageKey]*accou
 		factor, factorErr := strconv.ParseFloat(r["fairshare"], 64)
 		ownShares, _ := s.NormShares.Float64()
 		isStale := usageErr != nil || sharesErr != nil || factorErr != nil || all > 0 && math.Abs(normUsage-own/all) > 1e-4+0.01/all
+		if isFairTree := r["levelfs"] != ""; isFairTree && !isRankAmong(factor, users) {
+			isStale = true // users have been added or removed
+		}
 		if s.Assoc.Shares != accounting.SharesOfParent && (isStale || normShares == 0 && ownShares > 1e-6) {
 			v.Notes = append(v.Notes, "fair-share factors were not compared: Slurm had not recomputed them since the last change; export again after PriorityCalcPeriod")
 			return
@@ -285,4 +294,11 @@ func (v *verifier) compareFairShare(usage usageTable, shares map[usageKey]*accou
 	}
 	v.Differences = append(v.Differences, differences...)
 	v.Compared = append(v.Compared, fmt.Sprintf("fair-share factors of %d users with usage", compared))
+}
+
+// isRankAmong reports whether a factor, which has six decimal places, can come from Fair Tree with the given number of
+// user associations. That is the user's rank divided by their number (https://slurm.schedmd.com/fair_tree.html).
+func isRankAmong(factor float64, users int) bool {
+	rank := factor * float64(users)
+	return math.Abs(rank-math.Round(rank)) <= 1e-6*float64(users)
 }
