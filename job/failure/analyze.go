@@ -289,7 +289,9 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 	isLast := m.following <= s.trailer
 	switch {
 	case exit.IsStopped:
-		return isLast && (!w.isReaction || s.Name == mpiAbort), true
+		// An abort of the MPI program also kills the rank that has asked for it. Nothing reacts to SIGKILL.
+		isAbort := s.Name == mpiAbort || s.Name == mpiError && exit.Signal == sigKill
+		return isLast && (!w.isReaction || isAbort), true
 	case w.lines[m.at].role == boxed: // mpirun has statuses of its own
 		return isLast, true
 	case exit.Signal != 0 && exit.Signal != sigAbrt: // no program ends itself with these

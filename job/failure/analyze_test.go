@@ -109,6 +109,23 @@ func TestAnalyze_WeighsTheTimeOfAnError(t *testing.T) {
 	}
 }
 
+func TestAnalyze_RankIsKilledByItsOwnAbort(t *testing.T) {
+	const output = `[n1:18] *** An error occurred in MPI_Send
+[n1:18] *** reported by process [28,1]
+[n1:18] *** on communicator MPI_COMM_WORLD
+[n1:18] *** MPI_ERR_RANK: invalid rank
+[n1:18] *** MPI_ERRORS_ARE_FATAL (processes in this communicator will now abort,
+[n1:18] ***    and potentially your MPI job)
+`
+	analyzer := newAnalyzer(t)
+	for signal, want := range map[uint8]string{sigKill: mpiError, sigTerm: ""} {
+		p := &Process{Exit: Exit{Signal: signal, IsStopped: true}, Streams: []Stream{{Tail: []byte(output)}}}
+		if got := summarize(analyzer.Analyze(p)); got != want {
+			t.Errorf("after signal %d: got %q, want %q", signal, got, want)
+		}
+	}
+}
+
 // labeled returns text as torch.distributed prints it for a rank.
 func labeled(rank, text string) string {
 	return "[rank" + rank + "]: " + strings.ReplaceAll(strings.TrimSuffix(text, "\n"), "\n", "\n[rank"+rank+"]: ") + "\n"

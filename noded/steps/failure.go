@@ -35,7 +35,7 @@ func (t *task) noteEnd(e *shepherd.Event) {
 		t.end.at = e.Exited.Time()
 	}
 	// The exit time has a resolution of a millisecond, and a task can die of the signal sooner.
-	isTerminated := e.Exited != nil && e.Exited.Signal == uint32(unix.SIGTERM)
+	isTerminated := e.Exited != nil && (e.Exited.Signal == uint32(unix.SIGTERM) || e.Exited.Signal == uint32(unix.SIGKILL) && t.step.killed)
 	if stopped := t.step.stoppedAt; !stopped.IsZero() && (isTerminated || stopped.Before(t.end.at)) {
 		t.end.at = stopped
 		t.end.isStopped = true
