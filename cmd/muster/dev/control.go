@@ -171,6 +171,14 @@ func (c *Cluster) restart(ctx context.Context, d *Daemon, daemonOnly bool) error
 // every process on the nodes.
 func (c *Cluster) Kill(target string) error {
 	targets, err := expandTarget(target)
+	if len(targets) > 1 { // killing a node takes a while, and the nodes must fail together
+		for _, t := range targets {
+			if d, wholeNode, findErr := c.find(t); findErr == nil && wholeNode { // killOne reports the error
+				_, stopErr := c.stopProcesses(d)
+				err = errors.Join(err, stopErr)
+			}
+		}
+	}
 	for _, t := range targets {
 		err = errors.Join(err, c.killOne(t))
 	}
@@ -201,16 +209,25 @@ func (c *Cluster) killOne(target string) error {
 	})
 }
 
-// cutPower kills a node's daemon, shepherd and job processes, and assigns the node a new boot ID.
-func (c *Cluster) cutPower(d *Daemon) error {
+// stopProcesses sends SIGSTOP to all processes of a node, and returns them.
+func (c *Cluster) stopProcesses(d *Daemon) ([]process, error) {
 	all, err := c.nodeProcesses(d)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, p := range all { // stop them all first, so that none reacts to another's exit
+	for _, p := range all {
 		if err := p.signal(unix.SIGSTOP); err != nil {
-			return fmt.Errorf("stop process %d of node %s: %w", p.pid, d.Name, err)
+			return nil, fmt.Errorf("stop process %d of node %s: %w", p.pid, d.Name, err)
 		}
+	}
+	return all, nil
+}
+
+// cutPower kills a node's daemon, shepherd and job processes, and assigns the node a new boot ID.
+func (c *Cluster) cutPower(d *Daemon) error {
+	all, err := c.stopProcesses(d) // first, so that none reacts to another's exit
+	if err != nil {
+		return err
 	}
 	d.BootID = newBootID()
 	d.Silent = false
