@@ -113,7 +113,8 @@ FULL_TEST = MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES="$(abspat
             $(GO_TEST) -tags '$(TAGS),full,$(PMIX)' -timeout 90m
 FULL_PARTS := core e2e compat robustness sched install race
 # make test-full starts these first, so that none of them runs alone at the end.
-SLOWEST_PACKAGES := ./test/robustness/chaos ./test/e2e/training ./test/e2e/browser ./test/robustness/failover ./test/robustness/vm ./test/install/...
+SLOWEST_PACKAGES := ./test/robustness/chaos ./test/e2e/training ./test/e2e/browser ./test/robustness/failover ./test/robustness/vm \
+                    ./test/sched/property ./test/install/...
 
 # The packages whose tests start controllers, node daemons or shepherds.
 DAEMON_PACKAGES := ./ctld ./noded ./noded/shepherd ./test/e2e/... ./test/compat/... ./test/robustness/... ./test/install/... ./test/bench/...
