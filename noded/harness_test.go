@@ -297,6 +297,7 @@ func newTestNode(t testing.TB, change ...func(*Config)) *testNode {
 		s.stop()
 		s.killShepherd()
 		removeCgroups(s.cfg.DataDir)
+		killProcessesIn(s.work)
 		os.RemoveAll(dir)
 	})
 	return s
@@ -373,6 +374,18 @@ func removeCgroups(dataDir string) {
 			for end := time.Now().Add(5 * time.Second); syscall.Rmdir(group) == syscall.EBUSY && time.Now().Before(end); {
 				time.Sleep(2 * time.Millisecond) // a killed process takes a moment to exit
 			}
+		}
+	}
+}
+
+// killProcessesIn kills the processes whose working directory is dir. Without cgroups, nothing else ends the jobs that a
+// test leaves running.
+func killProcessesIn(dir string) {
+	links, _ := filepath.Glob("/proc/[0-9]*/cwd") // the pattern is valid
+	for _, link := range links {
+		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(link)))
+		if cwd, _ := os.Readlink(link); err == nil && cwd == dir {
+			syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
 }
