@@ -109,7 +109,8 @@ COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scronta
 TEST_LOG = .test-log.json
 GO_TEST = $(GO) tool gotestsum --format pkgname --format-icons text --format-hide-empty-pkg --jsonfile $(TEST_LOG) -- \
           -vet=off -p $(TEST_JOBS) -parallel $(TEST_PARALLEL)
-FULL_TEST = MUSTER_BIN="$(abspath $(BIN))" MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 \
+WITH_BIN = test/with-bin.sh "$(abspath $(BIN))"
+FULL_TEST = $(WITH_BIN) MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 \
             $(GO_TEST) -tags '$(TAGS),full,$(PMIX)' -timeout 90m
 FULL_PARTS := core e2e compat robustness sched install race
 # make test-full starts these first, so that none of them runs alone at the end.
@@ -203,7 +204,7 @@ test-race:
 test: build
 	$(GO) vet ./...
 	$(VET_PMIX)
-	MUSTER_BIN="$(abspath $(BIN))" $(GO_TEST) -tags '$(TAGS),$(PMIX)' -timeout 10m $(DAEMON_PACKAGES) ./...
+	$(WITH_BIN) $(GO_TEST) -tags '$(TAGS),$(PMIX)' -timeout 10m $(DAEMON_PACKAGES) ./...
 
 test-slowest:
 	@$(GO) tool gotestsum tool slowest --jsonfile $(TEST_LOG) --num 30
@@ -238,18 +239,18 @@ test-full-race: test-full-setup
 	$(GO_TEST) -race -short -timeout 60m ./ctld ./noded ./noded/shepherd $(UNIT_PACKAGES)
 
 docs-test: build
-	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -timeout 30m ./test/install/docs
+	$(WITH_BIN) $(GO) test -tags '$(TAGS),full' -v -count=1 -timeout 30m ./test/install/docs
 
 # The tests mostly wait, so more of them run at once.
 test-site: build
-	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -v -count=1 -parallel 6 -timeout 30m ./test/install/site
+	$(WITH_BIN) $(GO) test -tags '$(TAGS),full' -v -count=1 -parallel 6 -timeout 30m ./test/install/site
 
 PILOT = $(GO) test -C test/robustness/pilot -tags '$(TAGS),full' -v -count=1 -timeout 0
 
 # A pilot that is restricted to some entries skips the tests of the health policy.
 pilot: build
-	$(if $(PILOT_ONLY),,MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags '$(TAGS),full' -count=1 -parallel 6 -timeout 30m ./test/robustness/recovery)
-	MUSTER_BIN="$(abspath $(BIN))" $(PILOT) -run '^TestPilot$$' -on $(PILOT_ON) -seed $(PILOT_SEED) -duration $(PILOT_TIME) -only '$(PILOT_ONLY)'
+	$(if $(PILOT_ONLY),,$(WITH_BIN) $(GO) test -tags '$(TAGS),full' -count=1 -parallel 6 -timeout 30m ./test/robustness/recovery)
+	$(WITH_BIN) $(PILOT) -run '^TestPilot$$' -on $(PILOT_ON) -seed $(PILOT_SEED) -duration $(PILOT_TIME) -only '$(PILOT_ONLY)'
 
 pilot-selftest:
 	$(MAKE) build BIN=$(BIN)-faults TAGS=$(TAGS),faults
@@ -257,7 +258,7 @@ pilot-selftest:
 
 fuzz: build
 	$(GO) test -v -count=1 -timeout 0 -run '^TestFuzz$$' ./test/robustness/requestfuzz -duration $(FUZZ_TIME) -seed $(FUZZ_SEED) -keep-going
-	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -v -count=1 -timeout 0 ./test/robustness/requestfuzz/flood -duration $(FLOOD_TIME) -seed $(FUZZ_SEED)
+	$(WITH_BIN) $(GO) test -v -count=1 -timeout 0 ./test/robustness/requestfuzz/flood -duration $(FLOOD_TIME) -seed $(FUZZ_SEED)
 
 # staticcheck is pinned in go.mod and configured in staticcheck.conf. The tags include the slow
 # tests, so that helpers which only they call are not reported as unused.
@@ -287,7 +288,7 @@ bench-packages:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 chaos-selftest: build
-	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags $(TAGS),full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/robustness/chaos
+	$(WITH_BIN) $(GO) test -tags $(TAGS),full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/robustness/chaos
 
 # make test fails if the committed bundle is out of date.
 ui: $(UI)/node_modules
@@ -324,7 +325,7 @@ freeze: build
 	@test -z "$$(git status --porcelain)" || { echo "commit your changes first: the release records its commit" >&2; exit 1; }
 	@test -z "$$(git tag --list 'v$(VERSION)')" || { echo "$(VERSION) is already released: raise version.Number" >&2; exit 1; }
 	$(GO) run ./internal/wire/wiregen -freeze
-	MUSTER_FREEZE=1 MUSTER_BIN="$(abspath $(BIN))" $(GO) test -count=1 -run '^(TestRecordedLogsGiveTheirHash|TestResponses_AreThoseOfTheRelease|TestRecord)$$' ./health ./state ./test/e2e/released
+	MUSTER_FREEZE=1 $(WITH_BIN) $(GO) test -count=1 -run '^(TestRecordedLogsGiveTheirHash|TestResponses_AreThoseOfTheRelease|TestRecord)$$' ./health ./state ./test/e2e/released
 	git rev-parse HEAD > test/testdata/released/version-$$(sed -n 's/^version //p' test/testdata/released/formats.txt)/commit
 
 clean:
