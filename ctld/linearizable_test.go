@@ -24,7 +24,13 @@ func TestLinearizableRead_SeesAcknowledgedWrites(t *testing.T) {
 		for _, name := range tc.names {
 			r := api.Call{Method: api.MethodJobs.Name, Read: api.ReadLinearizable}
 			query := &api.JobQuery{AnyState: true, Jobs: []api.JobRef{{ID: id}}}
-			chunks, end := call(t, tc.client(identity.Login, "login", name), bobCaller, r, query)
+			client := tc.client(identity.Login, "login", name)
+			var chunks [][]byte
+			var end *api.End
+			tc.waitFor("the query is answered", func() bool { // a busy machine may cause an election
+				chunks, end = call(t, client, bobCaller, r, query)
+				return end.Err == nil || !end.Err.IsRetryable()
+			})
 			if end.Err != nil {
 				t.Fatalf("query for acknowledged job %d on %s: %+v", id, name, end.Err)
 			}

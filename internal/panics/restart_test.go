@@ -14,8 +14,8 @@ func TestRestart_BacksOffUntilCanceled(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		g.Restart(ctx, "loop", func(context.Context) { panic("always") })
-		if n := g.Count(); n < 10 || n > 20 {
-			t.Errorf("%d panics in a minute, want 10 to 20", n)
+		if n := g.Count(); n < 14 || n > 30 { // with the longest and the shortest waits that the jitter allows
+			t.Errorf("%d panics in a minute, want 14 to 30", n)
 		}
 	})
 }
