@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -104,6 +105,16 @@ type kind struct {
 	isDoubtful bool
 }
 
+// lostMPIMessage matches what the mpirun of Open MPI 4.1 occasionally prints instead of a rank's message. The
+// evidence for the cause is then missing.
+var lostMPIMessage = regexp.MustCompile(`ORTE_ERROR_LOG: .*show_help\.c`)
+
+// readOutput returns the output of a job, or nothing if it has no file.
+func (s *site) readOutput(id string) []byte {
+	output, _ := os.ReadFile(filepath.Join(s.dir, "slurm-"+id+".out"))
+	return output
+}
+
 // check runs a job of each kind, at most width at a time.
 func (s *site) check(t *testing.T, width int, kinds []kind) {
 	for start := 0; start < len(kinds); start += width {
@@ -115,9 +126,13 @@ func (s *site) check(t *testing.T, width int, kinds []kind) {
 		for i, k := range batch {
 			t.Run(k.name, func(t *testing.T) {
 				why := s.explainEnd(t, ids[i])
+				for try := 0; try < 3 && lostMPIMessage.Match(s.readOutput(ids[i])); try++ {
+					ids[i] = s.submit(t, k.options, k.script)
+					why = s.explainEnd(t, ids[i])
+				}
 				isRight := why.Cause == k.cause && strings.Contains(why.Sentence, k.culprit) && strings.Contains(why.Text, k.text)
 				if !isRight || k.isDoubtful && !why.Likely {
-					output, _ := os.ReadFile(filepath.Join(s.dir, "slurm-"+ids[i]+".out"))
+					output := s.readOutput(ids[i])
 					t.Fatalf("want cause %s (doubtful: %t) of %q, with %q; got %s:\n%s\noutput:\n%s",
 						k.cause, k.isDoubtful, k.culprit, k.text, why.Cause, why.Text, output[max(len(output)-6000, 0):])
 				}
