@@ -289,7 +289,8 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 	isLast := m.following <= s.trailer
 	switch {
 	case exit.IsStopped:
-		// An abort of the MPI program also kills the rank that has asked for it. Nothing reacts to SIGKILL.
+		// An MPI abort kills every rank, including the one that caused it. A process cannot react to SIGKILL,
+		// so its error message preceded the signal.
 		isAbort := s.Name == mpiAbort || s.Name == mpiError && exit.Signal == sigKill
 		return isLast && (!w.isReaction || isAbort), true
 	case w.lines[m.at].role == boxed: // mpirun has statuses of its own

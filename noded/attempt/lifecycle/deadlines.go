@@ -29,8 +29,8 @@ type Facts struct {
 	Warning         *pb.WarningSignal // --signal; nil if there is none
 	EnforcesLimit   bool              // this node terminates the attempt at its time limit
 	HookWarns       bool              // a hook announces a grace time, in place of SIGTERM
-	// EarliestLimitMS postpones a time limit that ends before it. A restarted noded may have an outdated limit,
-	// and the job may only be waiting for it in order to finish.
+	// EarliestLimitMS is the earliest time at which the time limit is enforced, or 0. It gives a restarted noded
+	// time to learn of a raised limit, and to report tasks that finished while it was stopped.
 	EarliestLimitMS int64
 }
 
