@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -8,8 +9,8 @@ import (
 	"muster/api/pb"
 )
 
-// reconnectGrace is how long after the end of a node's stream commands wait for its next one. A node reconnects to
-// report a change in its status, which is also when people ask it questions.
+// reconnectGrace is how long after the end of a node's stream, or after a change of leader, commands wait for the
+// node's next stream. A node reconnects to report a change in its status, which is also when people ask it questions.
 const reconnectGrace = 2 * time.Second
 
 // pendingCommand is a command that is waiting for its node's result. isSent is guarded by the dispatcher's mutex.
@@ -58,9 +59,15 @@ func notConnectedError(node string) error {
 func (d *Dispatcher) PostCommand(node string, cmd *pb.NodeCommand) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if s := d.sessions[node]; s != nil && s.synced {
-		s.sendCommand(cmd)
+	if d.isConnected(node) {
+		d.sessions[node].sendCommand(cmd)
 	}
+}
+
+// isConnected reports whether a node has a session that has been sent its desired state. The caller must hold d.mu.
+func (d *Dispatcher) isConnected(node string) bool {
+	s := d.sessions[node]
+	return s != nil && s.synced
 }
 
 // startCommand gives w an ID and sends it. If the node is between two streams, w is kept for the next one, and graceOver
@@ -69,11 +76,11 @@ func (d *Dispatcher) startCommand(w *pendingCommand) (graceOver <-chan time.Time
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := d.sessions[w.node]
-	w.isSent = s != nil && s.synced
+	w.isSent = d.isConnected(w.node)
 	if !w.isSent {
 		grace := reconnectGrace
 		if s == nil {
-			grace = d.status[w.node].closedAt.Add(reconnectGrace).Sub(d.cfg.Clock.Now())
+			grace = cmp.Or(d.status[w.node].closedAt, d.termStart).Add(reconnectGrace).Sub(d.cfg.Clock.Now())
 		}
 		if grace <= 0 {
 			return nil, false

@@ -12,6 +12,15 @@ import (
 // sendAsync sends cmd to n1, and returns once the dispatcher is waiting for its result.
 func sendAsync(t *testing.T, d *Dispatcher, cmd *pb.NodeCommand) <-chan error {
 	t.Helper()
+	return untilCommandPending(t, d, func() error {
+		_, err := d.SendCommand(t.Context(), "n1", cmd)
+		return err
+	})
+}
+
+// untilCommandPending runs call in the background, and returns once that waits for the result of a command.
+func untilCommandPending(t *testing.T, d *Dispatcher, call func() error) <-chan error {
+	t.Helper()
 	pending := func() int {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -19,10 +28,7 @@ func sendAsync(t *testing.T, d *Dispatcher, cmd *pb.NodeCommand) <-chan error {
 	}
 	before := pending()
 	result := make(chan error, 1)
-	go func() {
-		_, err := d.SendCommand(t.Context(), "n1", cmd)
-		result <- err
-	}()
+	go func() { result <- call() }()
 	poll.Until(t, "the command is pending", func() bool { return pending() > before })
 	return result
 }
@@ -42,6 +48,43 @@ func TestSendCommand_WaitsForNodeThatIsReconnecting(t *testing.T) {
 	n1.answerCommand()
 	if err := <-result; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestSendCommand_WaitsForNodeToFindNewLeader(t *testing.T) {
+	c := newFakeCluster(t)
+	d := c.startDispatcher(1)
+	result := sendAsync(t, d, nodecmd.ListSteps().Message)
+	n1, _ := c.connect(d, "n1", "b1")
+	n1.answerCommand()
+	if err := <-result; err != nil {
+		t.Error(err)
+	}
+}
+
+func TestSignal_WaitsForNodeThatIsReconnecting(t *testing.T) {
+	c := newFakeCluster(t)
+	d := c.startDispatcher(1)
+	n1, _ := c.connect(d, "n1", "b1")
+	id := c.startJob("n1")
+	n1.waitLaunch(id)
+	signal := func() error { return d.Signal(t.Context(), Signal{Job: id, Number: 10}) }
+
+	n1.session.Close()
+	result := untilCommandPending(t, d, signal)
+	n1, _ = c.connect(d, "n1", "b1")
+	n1.answerCommand()
+	m := n1.waitFor(func(m *pb.ToNode) bool { return m.Signal != nil })
+	n1.session.Receive(&pb.FromNode{SignalResult: &pb.SignalResult{Id: m.Signal.Id}})
+	if err := <-result; err != nil {
+		t.Error(err)
+	}
+
+	n1.session.Close()
+	result = untilCommandPending(t, d, signal)
+	c.clock.Advance(reconnectGrace)
+	if err := <-result; err == nil {
+		t.Error("a signal succeeded although its node did not reconnect")
 	}
 }
 

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/ctld/nodecmd"
 	"muster/job"
 )
 
@@ -21,8 +23,14 @@ type Signal struct {
 }
 
 // Signal sends a signal to the processes of a running job, and waits until each node has confirmed
-// it or ctx is canceled.
+// it or ctx is canceled. If one of the nodes is not connected and does not reconnect, none gets it.
 func (d *Dispatcher) Signal(ctx context.Context, sig Signal) error {
+	for _, node := range d.disconnectedTargets(sig) {
+		// A command waits for a node that is reconnecting.
+		if _, err := nodecmd.Ping().Exchange(ctx, d, node); err != nil {
+			break // sendSignals names the node
+		}
+	}
 	waits, err := d.sendSignals(sig)
 	if err != nil {
 		return err
@@ -58,9 +66,9 @@ func (d *Dispatcher) sendSignals(sig Signal) (map[uint64]pendingSignal, error) {
 	if j == nil || !j.State.IsActive() || j.Alloc == nil {
 		return nil, api.Errorf(api.ErrState, "job %d is not running", sig.Job)
 	}
-	targets := d.signalTargets(j, sig.Step == nil && (sig.Batch || sig.Full))
+	targets := sig.targets(j)
 	for _, name := range targets {
-		if s := d.sessions[name]; s == nil || !s.synced {
+		if !d.isConnected(name) {
 			return nil, api.Errorf(api.ErrUnavailable, "node %s of job %d is not connected", name, sig.Job)
 		}
 	}
@@ -81,8 +89,20 @@ func (d *Dispatcher) sendSignals(sig Signal) (map[uint64]pendingSignal, error) {
 	return waits, nil
 }
 
-// signalTargets returns the nodes that j still holds, or only its batch node if batchOnly is set.
-func (d *Dispatcher) signalTargets(j *job.Job, batchOnly bool) []string {
+// disconnectedTargets returns the nodes that sig is for but that cannot be sent it now.
+func (d *Dispatcher) disconnectedTargets(sig Signal) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	j := d.cfg.Core.Snapshot().Job(sig.Job)
+	if j == nil || j.Alloc == nil {
+		return nil
+	}
+	return slices.DeleteFunc(sig.targets(j), d.isConnected)
+}
+
+// targets returns the nodes that j still holds, or only its batch node if sig is for the batch shell.
+func (sig Signal) targets(j *job.Job) []string {
+	batchOnly := sig.Step == nil && (sig.Batch || sig.Full)
 	var names []string
 	for i := range j.Alloc.Nodes {
 		n := &j.Alloc.Nodes[i]
