@@ -141,9 +141,10 @@ func listeningAddresses(t *testing.T, process procfs.Proc) (addresses []string) 
 // probe fetches a URL on a new connection, as a load balancer does.
 func probe(url string) ([]byte, error) {
 	client := http.Client{Timeout: probeTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	start := time.Now()
 	response, err := client.Get(url)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("after %v: %w", time.Since(start), err) // tells an eviction from a timeout
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
