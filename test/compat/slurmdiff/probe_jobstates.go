@@ -35,7 +35,8 @@ func jobStateSetups() [][2]string {
 		{"requeuing", "launch; scontrol requeue $job"},
 		{"requeuing held", "launch; scontrol requeuehold $job"},
 		{"requeuing task", "launch -a 1; job=${job}_1; scontrol requeue $job"},
-		{"requeuing heterogeneous", "launch -n1 : -J $name -n1; scontrol requeue $job"},
+		// The second component has no processes, so it is soon pending again.
+		{"requeuing heterogeneous", "launch -n1 : -J $name -n1; scontrol requeue $job; await eval '[[ $(state) = *PENDING ]]'"},
 		{"pending", "queue --begin=now+1hour"},
 		{"held", "queue --hold --begin=now+1hour"},
 		{"running", "launch"},
@@ -92,7 +93,7 @@ func jobStatesSuite() probeSuite {
 			reason: "If a heterogeneous job is canceled while it is being requeued, only the components that were already pending show the restart and keep their reason."},
 		{where: `record:after\.Reason`, key: `.* requeuing held: scontrol hold \$job`, got: "JobHeldAdmin",
 			reason: "When an administrator holds a job after `requeuehold`, Muster shows JobHeldAdmin; Slurm keeps the earlier reason."},
-		{where: `record:(before|after)\.Reason`, key: `.* (requeuing heterogeneous: queries and updates|exit 99 -a 1)`, want: `None\nBeginTime|NonZeroExitCode`,
+		{where: `record:(before|after)\.Reason`, key: `.* (requeuing heterogeneous: queries and updates|exit 99 -a 1)`, want: `None\nNone|NonZeroExitCode`,
 			reason: "Muster shows BeginTime as soon as a requeued job is cleaned up; Slurm shows it when its scheduler next looks at the job."},
 		{where: `stdout|record:(command|after\.(Priority|Reason))`, key: `.* suspended: .*(scancel |as_user scontrol (hold|release)).*`, want: `0|None|.*permission denied.*\n?`,
 			reason: "Slurm gives a suspended job priority 0 and so treats it as held by an administrator. In Muster, its owner can hold and release it."},
