@@ -44,6 +44,9 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
+		if len(os.Args) > 1 && os.Args[1] == shepherd.ProbeCommand {
+			syscall.Exit(0) // probes run one at a time, and the race detector delays a normal exit by a second
+		}
 		return
 	}
 	if len(os.Args) == 2 && os.Args[1] == transfer.Command {
