@@ -14,7 +14,6 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/ctld/flowcontrol"
-	"muster/ctld/leader/dispatch"
 	"muster/ctld/nodecmd"
 	"muster/ctld/service"
 	"muster/health/hostcheck"
@@ -41,9 +40,7 @@ func (c *Controller) Signal(ctx context.Context, s service.Signal) error {
 	if l == nil {
 		return c.notLeaderError()
 	}
-	return l.dispatcher.Signal(ctx, dispatch.Signal{
-		Job: s.Job, Number: s.Number, Batch: s.Batch, Full: s.Full, Step: s.Step, TimedOut: s.TimedOut,
-	})
+	return l.dispatcher.Signal(ctx, s)
 }
 
 // LogLevel implements service.Core.

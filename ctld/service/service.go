@@ -217,11 +217,12 @@ type HistoryPosition struct {
 // Signal describes a signal to deliver to a running job.
 type Signal struct {
 	Job      job.ID
+	Attempt  uint32 // the signal fails if another attempt is running by the time it is sent
 	Number   uint8
 	Batch    bool        // signal only the batch shell
-	Full     bool        // signal the batch shell and all steps
-	Step     *job.StepID // if set, signal only this step
-	TimedOut bool        // the time limit expired; a notice goes to the output
+	Full     bool        // signal the batch shell and all steps; overrides Batch
+	Step     *job.StepID // if set, signal only this step; overrides Batch and Full
+	TimedOut bool        // the step reached its time limit; a notice goes to its output
 }
 
 // Counters holds one controller's statistics since it started or was last reset.

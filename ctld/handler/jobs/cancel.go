@@ -302,7 +302,7 @@ func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
 			result.Fail(err)
 			continue
 		}
-		if err := c.core.Signal(ctx, service.Signal{Job: j.ID, Number: sigkill, Step: target.step}); err != nil {
+		if err := c.core.Signal(ctx, service.Signal{Job: j.ID, Attempt: j.Attempt, Number: sigkill, Step: target.step}); err != nil {
 			result.Fail(err)
 		}
 	}
@@ -371,7 +371,7 @@ func (c *canceller) signal(ctx context.Context) error {
 				c.reply.Jobs[target.index].Fail(refuse(api.CodeNoScript))
 				continue
 			}
-			err := c.core.Signal(ctx, service.Signal{Job: j.ID, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: target.step})
+			err := c.core.Signal(ctx, service.Signal{Job: j.ID, Attempt: j.Attempt, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: target.step})
 			if err == nil && target.step == nil {
 				err = c.recordStopped(ctx, j, number)
 			}

@@ -6,6 +6,7 @@ import (
 
 	"muster/api"
 	"muster/job"
+	"muster/state"
 )
 
 // A job must match every filter to be canceled.
@@ -34,6 +35,27 @@ func TestSignal_AuditedForOtherUsers(t *testing.T) {
 	}
 	if want := fmt.Sprintf("0: scancel --signal=10 %d | job %d Signal=>10\n", id, id); c.AuditLog() != want || len(c.Signals) != 2 {
 		t.Errorf("got %q and %d signals, want %q", c.AuditLog(), len(c.Signals), want)
+	}
+}
+
+func TestSignal_NamesRunningAttempt(t *testing.T) {
+	c := newCore(t)
+	id := c.Snapshot().NextJobID()
+	c.MustApply(t, &state.Submit{Jobs: []state.NewJob{{Request: job.Request{Partitions: []string{"debug"}, Requeue: true}}}})
+	c.StartOn(t, id, "n1")
+	c.MustApply(t, &state.Requeue{Targets: []state.Target{{Job: id}}})
+	c.MustApply(t, &state.AttemptReport{Job: id, Node: "n1", BootID: "b", Ended: true, Released: true})
+	c.StartOn(t, id, "n1")
+	c.MustApply(t, &state.StepCreate{Job: id, Attempt: 1,
+		Step: job.Step{Overlap: true, Nodes: []job.NodeID{c.Snapshot().NodeByName("n1").ID}, Parts: []job.StepPart{{Tasks: 1}}}})
+	for _, req := range []*api.CancelRequest{{Jobs: []string{id.String()}, Signal: 10}, {Jobs: []string{id.String() + ".0"}}} {
+		c.Signals = nil
+		if err := c.Call(t, 0, api.MethodCancel, req, &api.CancelReply{}); err != nil {
+			t.Fatal(err)
+		}
+		if len(c.Signals) != 1 || c.Signals[0].Attempt != 1 {
+			t.Errorf("scancel %v: got signals %+v, want one for attempt 1", req.Jobs, c.Signals)
+		}
 	}
 }
 

@@ -9,22 +9,13 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/ctld/nodecmd"
+	"muster/ctld/service"
 	"muster/job"
 )
 
-// Signal describes a signal to send to a running job.
-type Signal struct {
-	Job      job.ID
-	Number   uint8
-	Batch    bool        // signal only the batch shell
-	Full     bool        // signal the batch shell's process group; overrides Batch
-	Step     *job.StepID // if set, signal only this step; overrides Batch and Full
-	TimedOut bool        // the step reached its time limit; note that in its output
-}
-
 // Signal sends a signal to the processes of a running job, and waits until each node has confirmed
 // it or ctx is canceled. If one of the nodes is not connected and does not reconnect, none gets it.
-func (d *Dispatcher) Signal(ctx context.Context, sig Signal) error {
+func (d *Dispatcher) Signal(ctx context.Context, sig service.Signal) error {
 	for _, node := range d.disconnectedTargets(sig) {
 		// A command waits for a node that is reconnecting.
 		if _, err := nodecmd.Ping().Exchange(ctx, d, node); err != nil {
@@ -58,7 +49,7 @@ type pendingSignal struct {
 	done chan string // receives the error text, or "" on success
 }
 
-func (d *Dispatcher) sendSignals(sig Signal) (map[uint64]pendingSignal, error) {
+func (d *Dispatcher) sendSignals(sig service.Signal) (map[uint64]pendingSignal, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	snap := d.cfg.Core.Snapshot()
@@ -66,7 +57,10 @@ func (d *Dispatcher) sendSignals(sig Signal) (map[uint64]pendingSignal, error) {
 	if j == nil || !j.State.IsActive() || j.Alloc == nil {
 		return nil, api.Errorf(api.ErrState, "job %d is not running", sig.Job)
 	}
-	targets := sig.targets(j)
+	if j.Attempt != sig.Attempt {
+		return nil, api.Errorf(api.ErrState, "job %d restarted before the signal reached it", sig.Job)
+	}
+	targets := signalTargets(sig, j)
 	for _, name := range targets {
 		if !d.isConnected(name) {
 			return nil, api.Errorf(api.ErrUnavailable, "node %s of job %d is not connected", name, sig.Job)
@@ -90,18 +84,18 @@ func (d *Dispatcher) sendSignals(sig Signal) (map[uint64]pendingSignal, error) {
 }
 
 // disconnectedTargets returns the nodes that sig is for but that cannot be sent it now.
-func (d *Dispatcher) disconnectedTargets(sig Signal) []string {
+func (d *Dispatcher) disconnectedTargets(sig service.Signal) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := d.cfg.Core.Snapshot().Job(sig.Job)
-	if j == nil || j.Alloc == nil {
+	if j == nil || j.Alloc == nil || j.Attempt != sig.Attempt {
 		return nil
 	}
-	return slices.DeleteFunc(sig.targets(j), d.isConnected)
+	return slices.DeleteFunc(signalTargets(sig, j), d.isConnected)
 }
 
-// targets returns the nodes that j still holds, or only its batch node if sig is for the batch shell.
-func (sig Signal) targets(j *job.Job) []string {
+// signalTargets returns the nodes that j still holds, or only its batch node if sig is for the batch shell.
+func signalTargets(sig service.Signal, j *job.Job) []string {
 	batchOnly := sig.Step == nil && (sig.Batch || sig.Full)
 	var names []string
 	for i := range j.Alloc.Nodes {

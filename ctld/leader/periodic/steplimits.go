@@ -3,9 +3,8 @@ package periodic
 import (
 	"context"
 	"slices"
-	"time"
-
 	"syscall"
+	"time"
 
 	"muster/ctld/leader/task"
 	"muster/ctld/service"
@@ -58,7 +57,7 @@ func hasLimit(s job.Step) bool { return s.IsActive() && s.Limit != 0 && s.Limit 
 // KillWait.
 func (r *Runner) terminateSteps(ctx context.Context, expired []expiredStep) {
 	for _, s := range expired {
-		sig := service.Signal{Job: s.job, Number: uint8(syscall.SIGKILL), Step: &s.step}
+		sig := service.Signal{Job: s.job, Attempt: s.attempt, Number: uint8(syscall.SIGKILL), Step: &s.step}
 		if !s.kill {
 			if r.Env.Propose(ctx, "step time limit", &state.StepCancel{Job: s.job, Attempt: s.attempt, Step: s.step, TimedOut: true}) != task.Applied {
 				continue // retried on the next tick

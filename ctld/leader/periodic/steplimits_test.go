@@ -1,11 +1,16 @@
 package periodic
 
 import (
+	"context"
+	"log/slog"
 	"testing"
 	"time"
 
 	"muster/conf/settings"
+	"muster/ctld/leader/task"
+	"muster/ctld/service"
 	"muster/internal/bitset"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -77,4 +82,16 @@ func TestStepLimits_Expired(t *testing.T) {
 	at(26*time.Minute, &state.Suspend{Targets: targets, Resume: true})
 	expect(27*time.Minute - time.Second)
 	expect(27*time.Minute, expiredStep{job: id, step: 3})
+}
+
+func TestTerminateSteps_SignalsAttemptThatExpired(t *testing.T) {
+	sent := make(chan service.Signal)
+	r := &Runner{
+		Env:    &task.Env{Guard: panics.NewGuard(slog.New(slog.DiscardHandler))},
+		Signal: func(_ context.Context, s service.Signal) error { sent <- s; return nil },
+	}
+	r.terminateSteps(t.Context(), []expiredStep{{job: 7, attempt: 2, step: 3, kill: true}})
+	if s := <-sent; s.Job != 7 || s.Attempt != 2 || *s.Step != 3 || s.Number != 9 {
+		t.Errorf("got %+v, want SIGKILL for step 3 of attempt 2 of job 7", s)
+	}
 }
