@@ -291,7 +291,7 @@ func (m *Machine) hasComponentTimedOut(leader *job.Job, at job.Time) bool {
 // the consequences can reach the leader before the node's report does.
 func (s *Snapshot) isOverdue(j *job.Job, at job.Time) bool {
 	overTime := time.Duration(s.cluster.Timers.OverTimeLimit) * time.Minute
-	return j.State.IsActive() && j.Times.LimitEnd != 0 && !j.IsLimitPaused() && j.Times.LimitEnd.Add(overTime) <= at
+	return j.State.IsActive() && !j.Alloc.Booting && j.Times.LimitEnd != 0 && !j.IsLimitPaused() && j.Times.LimitEnd.Add(overTime) <= at
 }
 
 // isKilledAtLimit reports whether the time limit is why srun has exited at the given moment with the given status (see

@@ -204,6 +204,20 @@ func TestAllocation_TimesOutWhicheverReportComesFirst(t *testing.T) {
 	}
 }
 
+func TestAllocation_DoesNotTimeOutWhileItsNodesBoot(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(func(n *NewJob) { n.Request.Interactive = true })
+	h.start(id, "n1")
+	j := *h.job(id)
+	alloc := *j.Alloc
+	j.Alloc = &alloc
+	for _, alloc.Booting = range []bool{false, true} {
+		if got := h.m.Snapshot().isOverdue(&j, j.Times.LimitEnd); got == alloc.Booting {
+			t.Errorf("Booting=%t: overdue is %t", alloc.Booting, got)
+		}
+	}
+}
+
 // A step that is still running when the script exits can report its result until the nodes are
 // released. After that it is closed as cancelled.
 func TestStep_OutlivesScript(t *testing.T) {
