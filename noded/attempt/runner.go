@@ -31,6 +31,8 @@ type runner struct {
 	clock     attemptClock // dates reports and deadlines
 	adoptedMS int64        // when this process took it over from a previous one, on its clock; 0 if it launched it
 
+	hasLeadersLimit bool // the leader has sent the time limit since the launch or adoption
+
 	phase       lifecycle.Phase // changed only by enter
 	deadlines   lifecycle.Deadlines
 	timer       *time.Timer // fires at deadlines.Next; nil if nothing is due
@@ -108,6 +110,9 @@ func (a *runner) facts() lifecycle.Facts {
 	}
 	if a.isAdopted() {
 		f.EarliestLimitMS = a.adoptedMS + steps.ReconnectTime.Milliseconds()
+	}
+	if a.isAdopted() && !a.hasLeadersLimit { // if the leader stays away, the job has the other half to react
+		f.EarliestWarningMS = a.adoptedMS + steps.ReconnectTime.Milliseconds()/2
 	}
 	return f
 }
@@ -208,6 +213,7 @@ func (a *runner) save(onSaved func()) {
 // setTimeLimit sets the time limit and, if the leader asks, confirms that the attempt is running.
 // A finishing attempt is not confirmed, because its final report follows.
 func (a *runner) setTimeLimit(l *pb.TimeLimit) {
+	a.hasLeadersLimit = true
 	a.do(a.deadlines.SetLimit(a.facts(), l.EndMs))
 	if l.ConfirmMs != 0 && !a.phase.HasEnded() {
 		a.report(&pb.Report{AtMs: a.clock.now(), ConfirmsMs: l.ConfirmMs})

@@ -107,7 +107,7 @@ type Set struct {
 // NewSet returns a set that holds the journal's unacknowledged reports. Adopt must follow.
 func NewSet(cfg Config) (*Set, error) {
 	initial := cfg.SavedSettings
-	initial.Timers = settings.Timers{KillWait: cmp.Or(initial.Timers.KillWait, 30), SampleInterval: 30}
+	initial.Timers = settings.Timers{KillWait: initial.Timers.KillWait, SampleInterval: 30}
 	s := &Set{
 		Settings: &initial,
 		cfg:      cfg,

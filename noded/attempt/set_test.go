@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/internal/nss"
 	"muster/internal/panics"
 	"muster/job"
@@ -102,7 +103,8 @@ func (n *node) start(w *shepherd.Welcome) {
 	set, err := NewSet(Config{
 		Node: "n1", BootID: "boot", Loop: events, Journal: reports, Records: records, Shepherd: n, Log: log,
 		Checks: healthy{}, Prober: healthy{}, Devices: healthy{}, Usage: jobusage.NewRecorder(filepath.Join(n.dir, "usage"), log),
-		Send: func(m *pb.FromNode) { n.reports = append(n.reports, m.Report) },
+		SavedSettings: settings.Node{Timers: settings.Timers{KillWait: 30}},
+		Send:          func(m *pb.FromNode) { n.reports = append(n.reports, m.Report) },
 		Preparer: launch.NewPreparer(launch.Config{
 			Socket: n.dir, Spool: spoolDir, Records: records, Tree: n.tree, Names: names, Log: log, Panics: guard,
 			Inventory: func() *inventory.Inventory { return new(inventory.Inventory) },
@@ -226,6 +228,48 @@ func TestSet_TerminatesOnceAcrossRestart(t *testing.T) {
 	n.restart(&shepherd.Welcome{Instance: n.Instance(), Running: []shepherd.Process{script}})
 	n.reconcile(cancel)
 	n.wantRequests()
+}
+
+// Without TimedOut in the report, a job that saves a checkpoint on SIGTERM would not be resumed.
+func TestSet_ReportsTimeoutAcrossRestart(t *testing.T) {
+	id := &pb.Attempt{Job: 1}
+	script := shepherd.Process{Key: shepherd.Key{Job: 1}, PID: noPID}
+	exit := shepherd.Exit{Key: script.Key, PID: noPID, Status: 75}
+	expire := func(n *node) {
+		n.reconcile(&pb.DesiredState{TimeLimits: []*pb.TimeLimit{{Attempt: id, EndMs: time.Now().UnixMilli()}}})
+	}
+	expireAndSave := func(n *node) {
+		expire(n)
+		isSaved := false
+		n.await("the time limit", func() bool { return n.set.find(id).deadlines.TimedOut })
+		n.onLoop(func() { n.set.find(id).save(func() { isSaved = true }) })
+		n.await("the launch record", func() bool { return isSaved })
+	}
+	restart := func(n *node) {
+		n.restart(&shepherd.Welcome{Instance: n.Instance(), Running: []shepherd.Process{script}})
+	}
+	terminate := func(n *node) {
+		n.reconcile(&pb.DesiredState{Terminate: []*pb.Termination{{Attempt: id, State: uint32(job.Timeout)}}})
+		n.event(&shepherd.Event{Exited: &exit})
+	}
+	exitWhileStopped := func(n *node) { n.restart(&shepherd.Welcome{Instance: n.Instance(), Exits: []shepherd.Exit{exit}}) }
+	for name, events := range map[string][]func(*node){
+		"restart during KillWait":     {expireAndSave, restart, terminate},
+		"exit while noded is stopped": {expireAndSave, exitWhileStopped},
+		"leader enforces the limit":   {restart, expire, terminate},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			n.launch(1, true)
+			n.event(&shepherd.Event{Started: &script})
+			for _, event := range events {
+				event(n)
+			}
+			if r := n.released(1); !r.TimedOut || r.ExitCode != 75 {
+				t.Errorf("reported %v", r)
+			}
+		})
+	}
 }
 
 func TestAdopt(t *testing.T) {

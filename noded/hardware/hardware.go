@@ -91,7 +91,9 @@ func New(cfg Config, inv *inventory.Inventory) *Machine {
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		cfg.Log.Warn("failed to read the saved GPU configuration", "err", err)
-		saved = new(settings.Node)
+	}
+	if err != nil {
+		saved = &settings.Node{Timers: settings.Timers{KillWait: 30}} // the default of kill_wait
 	}
 	m.saved.Store(saved)
 	m.configureSampler()

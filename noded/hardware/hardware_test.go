@@ -22,7 +22,13 @@ func TestConfigure(t *testing.T) {
 		OnChange: func() { registrations++ },
 	}
 	m := New(cfg, new(inventory.Inventory))
+	if got := m.SavedSettings().Timers.KillWait; got != 30 {
+		t.Errorf("KillWait is %d before the first configuration, want the default", got)
+	}
 	m.Configure(new(settings.Node))
+	if got := New(cfg, new(inventory.Inventory)).SavedSettings().Timers.KillWait; got != 0 {
+		t.Errorf("a restart changed KillWait from 0 to %d", got)
+	}
 	if m.HoldsGPUs(holder) {
 		t.Error("the job holds a GPU of a node without any")
 	}

@@ -32,6 +32,8 @@ type Facts struct {
 	// EarliestLimitMS is the earliest time at which the time limit is enforced, or 0. It gives a restarted noded
 	// time to learn of a raised limit, and to report tasks that finished while it was stopped.
 	EarliestLimitMS int64
+	// EarliestWarningMS is the same for warnings of the time limit. It is 0 once the leader has confirmed the limit.
+	EarliestWarningMS int64
 }
 
 // Until returns the time left until ms, which is in Unix milliseconds on the attempt clock.
@@ -89,9 +91,9 @@ type Deadlines struct {
 	KillMS      int64 `wire:"3"` // when SIGKILL follows the SIGTERM that was sent
 	WarningSent bool  `wire:"4"` // the --signal signal was sent
 	Suspended   bool  `wire:"5"`
+	TimedOut    bool  `wire:"6"` // this node enforces the time limit, and that has terminated the attempt
 
-	Ending   *pb.Termination `wire:"-"` // the request that terminates the attempt; nil if there is none
-	TimedOut bool            `wire:"-"` // this node has enforced the time limit
+	Ending *pb.Termination `wire:"-"` // the request that terminates the attempt; nil if there is none
 
 	resumePending bool             `wire:"-"` // a resume arrived while the attempt was fenced
 	due           [numTimers]int64 `wire:"-"`
@@ -123,7 +125,7 @@ func (d *Deadlines) Expire(f Facts) []Action {
 		return []Action{ReportGraceEnd}
 	case t == limitTimer:
 		d.TimedOut = true
-		return []Action{ReportLimit}
+		return []Action{Save, ReportLimit}
 	case t == messageTimer:
 		return d.signalScriptEnd(f)
 	case t == freezeTimer:
@@ -169,7 +171,7 @@ func (d *Deadlines) armLimit(f Facts) []Action {
 	d.due[limitTimer] = 0
 	d.due[warnTimer] = 0
 	endMS := d.EndMS
-	if endMS != 0 {
+	if endMS != 0 && !d.TimedOut {
 		endMS = max(endMS, f.EarliestLimitMS)
 	}
 	switch {
@@ -185,7 +187,7 @@ func (d *Deadlines) armLimit(f Facts) []Action {
 			d.due[limitTimer] = endMS
 		}
 		if before := time.Duration(f.Warning.GetBeforeS()) * time.Second; before > 0 { // with 0, Slurm sends it only on preemption
-			d.due[warnTimer] = f.NowMS + warnSignalDelay(f.Until(endMS), before, f.Age).Milliseconds()
+			d.due[warnTimer] = max(f.NowMS+warnSignalDelay(f.Until(endMS), before, f.Age).Milliseconds(), f.EarliestWarningMS)
 		}
 	}
 	return []Action{LimitSet}
@@ -219,6 +221,9 @@ func (d *Deadlines) Terminate(f Facts, e *pb.Termination, hasTasks bool) []Actio
 		return nil
 	}
 	d.Ending = e
+	if e.State == uint32(job.Timeout) && d.due[limitTimer] != 0 && d.GraceEndMS == 0 && d.EndMS <= f.NowMS {
+		d.TimedOut = true // the leader has only anticipated the timer, which a restart had postponed
+	}
 	d.due[limitTimer] = 0
 	d.due[warnTimer] = 0
 	var actions []Action

@@ -117,13 +117,13 @@ func TestDeadlines(t *testing.T) {
 			s.f.Warning = warning
 			s.limit(100)
 			s.run()
-		}, []string{"40: send warning, save", "100: report limit", "100: announce end, write message", "101: term job, save", "131: kill job"}},
+		}, []string{"40: send warning, save", "100: save, report limit", "100: announce end, write message", "101: term job, save", "131: kill job"}},
 		{"limit passes while noded is stopped", func(s *sim) {
 			s.limit(100)
 			s.f.NowMS += 120_000
 			s.f.EarliestLimitMS = s.f.NowMS + 10_000
 			s.enter(Holding)
-		}, []string{"130: report limit", "130: kill steps, finish holding"}},
+		}, []string{"130: save, report limit", "130: kill steps, finish holding"}},
 		{"limit is raised while noded is stopped", func(s *sim) {
 			s.f.Warning = warning
 			s.limit(100)
@@ -132,11 +132,18 @@ func TestDeadlines(t *testing.T) {
 			s.enter(Holding)
 			s.until(121)
 			s.do(s.d.SetLimit(s.f, startMS+600_000))
-		}, []string{"121: save", "540: send warning, save", "600: report limit", "600: kill steps, finish holding"}},
+		}, []string{"121: save", "540: send warning, save", "600: save, report limit", "600: kill steps, finish holding"}},
+		{"warning waits for the leader after a restart", func(s *sim) {
+			s.f.Warning = warning
+			s.limit(100)
+			s.f.NowMS += 50_000
+			s.f.EarliestWarningMS = s.f.NowMS + 5000
+			s.enter(Holding)
+		}, []string{"55: send warning, save", "100: save, report limit", "100: kill steps, finish holding"}},
 		{"limit applies during transfers", func(s *sim) {
 			s.limit(100)
 			s.enter(Transferring)
-		}, []string{"100: report limit", "100: cancel launch"}},
+		}, []string{"100: save, report limit", "100: cancel launch"}},
 		{"another node enforces the limit", func(s *sim) {
 			s.f.Warning = warning
 			s.f.EnforcesLimit = false
@@ -150,7 +157,7 @@ func TestDeadlines(t *testing.T) {
 			s.until(50)
 			s.do(s.d.SetLimit(s.f, startMS+200_000))
 			s.do(s.d.SetLimit(s.f, startMS+200_000))
-		}, []string{"40: send warning, save", "50: save", "200: report limit", "200: kill steps, finish holding"}},
+		}, []string{"40: send warning, save", "50: save", "200: save, report limit", "200: kill steps, finish holding"}},
 		{"removed limit", func(s *sim) {
 			s.limit(100)
 			s.run()
@@ -235,7 +242,7 @@ func TestDeadlines(t *testing.T) {
 			s.limit(100)
 			s.run()
 			s.suspend(false)
-		}, []string{"0: save, freeze", "100: report limit", "100: announce end, write message", "101: kill job"}},
+		}, []string{"0: save, freeze", "100: save, report limit", "100: announce end, write message", "101: kill job"}},
 		{"handler delays the freeze", func(s *sim) {
 			s.run()
 			s.suspend(true)

@@ -13,4 +13,5 @@ func (d *Deadlines) Code(coder *wire.Coder) {
 	coder.Int64(3, &d.KillMS)
 	coder.Bool(4, &d.WarningSent)
 	coder.Bool(5, &d.Suspended)
+	coder.Bool(6, &d.TimedOut)
 }

@@ -196,6 +196,9 @@ func (w *warner) warnOfTimeLimit(s hook.Status) time.Duration {
 	case wait > limitSlack:
 		w.given.NearLimit = false // the limit may have been raised
 	case wait <= 0 && !w.given.NearLimit:
+		if s.NowMS < s.EarliestWarningMS {
+			return s.Until(s.EarliestWarningMS)
+		}
 		w.given.NearLimit = true
 		w.given.WarnedOfLimit = true
 		w.warn(s, job.CheckpointTimeLimit, endMS)

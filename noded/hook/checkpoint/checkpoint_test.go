@@ -52,6 +52,29 @@ func TestTimeLimit_WarnsOnceAcrossRestart(t *testing.T) {
 	}
 }
 
+func TestTimeLimit_WarningWaitsForLeaderAfterRestart(t *testing.T) {
+	for _, isRaised := range []bool{false, true} {
+		p, r := start(t)
+		r.Restart(p, r.Hooks.Launch)
+		r.State.Deadlines.EndMS = hooktest.StartMS + 30_000
+		r.State.EarliestWarningMS = hooktest.StartMS + 5000
+		r.Hooks.Observe(hook.LimitSet)
+		r.Advance(4 * time.Second)
+		r.Want()
+		if isRaised {
+			r.State.Deadlines.EndMS += 3600_000
+			r.State.EarliestWarningMS = 0
+			r.Hooks.Observe(hook.LimitSet)
+		}
+		r.Advance(time.Second)
+		if isRaised {
+			r.Want()
+		} else {
+			r.Want(prefix+"time_limit in 25s\n", unix.SIGUSR1.String())
+		}
+	}
+}
+
 func TestDrain_WaitsWhileFrozen(t *testing.T) {
 	p, r := start(t)
 	r.State.Fenced = true
