@@ -34,13 +34,13 @@ func (c *Controller) SendCommand(ctx context.Context, node string, cmd *pb.NodeC
 }
 
 // Signal implements service.Core.
-func (c *Controller) Signal(ctx context.Context, s service.Signal) error {
+func (c *Controller) Signal(ctx context.Context, signals ...service.Signal) []error {
 	defer flowcontrol.Yield(ctx)()
 	l := c.leader.Load()
 	if l == nil {
-		return c.notLeaderError()
+		return slices.Repeat([]error{c.notLeaderError()}, len(signals))
 	}
-	return l.dispatcher.Signal(ctx, s)
+	return l.dispatcher.Signal(ctx, signals...)
 }
 
 // LogLevel implements service.Core.

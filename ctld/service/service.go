@@ -70,9 +70,10 @@ type State interface {
 type Nodes interface {
 	// Sender carries the commands that package nodecmd declares.
 	nodecmd.Sender
-	// Signal sends a signal to a job's processes and waits until its nodes acknowledge it. Leader
-	// only.
-	Signal(ctx context.Context, s Signal) error
+	// Signal sends signals to the processes of jobs, waits a few seconds at most for the nodes to confirm them, and
+	// returns an error or nil for each. If one of a signal's nodes is not connected and does not reconnect, the others
+	// get it only if it is SIGKILL or announces a time limit. Leader only.
+	Signal(ctx context.Context, signals ...Signal) []error
 	// Live returns the status that a node last reported, or false if it has reported none.
 	Live(name string) (api.NodeLive, bool)
 	// Usage returns the latest usage sample of a running job, summed over its nodes.

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"muster/api"
 	"muster/api/slurm"
@@ -51,6 +50,7 @@ type canceller struct {
 	snap    *state.Snapshot
 	filter  *cancelFilter
 	targets []cancelTarget
+	outbox  signalOutbox
 	reply   api.CancelReply
 }
 
@@ -219,6 +219,7 @@ func (c *canceller) terminate(ctx context.Context) error {
 		}
 		targets = append(targets, target.target.State)
 	}
+	c.sendSignals(ctx)
 	batches := batchTargets(mergeTargets(targets))
 	var skipped []state.Skip
 	for _, batch := range batches {
@@ -286,28 +287,6 @@ func batchTargets(targets []state.Target) [][]state.Target {
 	return batches
 }
 
-// killStep kills the tasks of one step. Its srun then reports the end of the step.
-func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
-	result := &c.reply.Jobs[target.index]
-	for _, j := range target.target.Records {
-		if j.State == job.Pending {
-			continue // it has no steps yet, and Slurm reports no error
-		}
-		if !j.State.IsActive() || j.FindStep(*target.step) == nil {
-			result.Fail(refuse(api.CodeFinished))
-			continue
-		}
-		envelope := state.NewEnvelope(&state.StepCancel{Job: j.ID, Attempt: j.Attempt, Step: *target.step}, c.r.Actor(), state.RequestID{})
-		if _, err := c.r.Propose(ctx, c.core, envelope); err != nil { // lets sacct show who canceled it
-			result.Fail(err)
-			continue
-		}
-		if err := c.core.Signal(ctx, service.Signal{Job: j.ID, Attempt: j.Attempt, Number: sigkill, Step: target.step}); err != nil {
-			result.Fail(err)
-		}
-	}
-}
-
 // reportSkipped adds the jobs that the state machine skipped to the reply.
 func (c *canceller) reportSkipped(skipped []state.Skip) {
 	finished := map[job.ID]bool{}
@@ -330,70 +309,4 @@ func (c *canceller) reportSkipped(skipped []state.Skip) {
 			result.Fail(err)
 		}
 	}
-}
-
-// signal sends the requested signal to the selected jobs that are running. As in Slurm, SIGKILL
-// cancels the job instead, whether pending or running. The exception is --batch, which
-// kills the script of a running job.
-func (c *canceller) signal(ctx context.Context) error {
-	number := c.req.Signal
-	if number == 0 {
-		number = sigkill
-	}
-	batchOnly := c.req.Batch && slices.ContainsFunc(c.targets, cancelTarget.isRunning)
-	if number == sigkill && !batchOnly {
-		return c.terminate(ctx)
-	}
-	const maxSignal = 64 // highest signal number on the nodes
-	if number > maxSignal {
-		return nil // nothing is delivered, and Slurm reports no error
-	}
-	if err := c.auditSignal(ctx, number); err != nil {
-		return err
-	}
-	for _, target := range c.targets {
-		if target.step != nil && *target.step != job.BatchStep && number == sigkill {
-			c.killStep(ctx, target)
-			continue
-		}
-		for _, j := range target.target.Records {
-			if !j.State.IsActive() {
-				if !j.State.HasEnded() && !c.req.Batch {
-					c.reply.Jobs[target.index].Fail(refuse(api.CodeNoSuchJob)) // no job that a signal could reach
-				}
-				continue
-			}
-			if j.State == job.Suspended {
-				c.reply.Jobs[target.index].Fail(refuse(api.CodeTransition)) // a suspended job cannot handle signals
-				continue
-			}
-			if c.req.Batch && target.step == nil && j.Request.Interactive {
-				c.reply.Jobs[target.index].Fail(refuse(api.CodeNoScript))
-				continue
-			}
-			err := c.core.Signal(ctx, service.Signal{Job: j.ID, Attempt: j.Attempt, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: target.step})
-			if err == nil && target.step == nil {
-				err = c.recordStopped(ctx, j, number)
-			}
-			if err != nil {
-				c.reply.Jobs[target.index].Fail(err)
-			}
-		}
-	}
-	return nil
-}
-
-// recordStopped updates the job's Stopped flag after SIGSTOP or SIGCONT.
-func (c *canceller) recordStopped(ctx context.Context, j *job.Job, number uint8) error {
-	cmd := &state.Update{Target: service.TargetOfRecord(j)}
-	switch {
-	case number == uint8(syscall.SIGSTOP):
-		cmd.Stopped = job.Yes
-	case number == uint8(syscall.SIGCONT) && j.Flags&job.Stopped != 0:
-		cmd.Stopped = job.No
-	default:
-		return nil
-	}
-	_, err := c.r.Propose(ctx, c.core, state.NewEnvelope(cmd, c.r.Actor(), state.RequestID{}))
-	return err
 }

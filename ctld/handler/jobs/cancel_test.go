@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"fmt"
+	"syscall"
 	"testing"
 
 	"muster/api"
@@ -55,6 +56,37 @@ func TestSignal_NamesRunningAttempt(t *testing.T) {
 		}
 		if len(c.Signals) != 1 || c.Signals[0].Attempt != 1 {
 			t.Errorf("scancel %v: got signals %+v, want one for attempt 1", req.Jobs, c.Signals)
+		}
+	}
+}
+
+func TestSignal_SentOnceDespiteRetriesAndRepeatedIDs(t *testing.T) {
+	c := newCore(t)
+	id := c.RunJob(t, "n1").String()
+	req := &api.CancelRequest{Jobs: []string{id, id}, Signal: 10}
+	if err := c.Retry(t, 1000, 1000, api.MethodCancel, req, &api.CancelReply{}); err != nil {
+		t.Fatalf("a retry of a request that never arrived: %v", err)
+	}
+	if err := c.Retry(t, 5000, 1000, api.MethodCancel, req, &api.CancelReply{}); err == nil {
+		t.Error("the second retry succeeded without knowing the outcome of the first")
+	}
+	if len(c.Signals) != 1 || c.AuditLog() != "" {
+		t.Errorf("got signals %+v and audit log %q, want one signal", c.Signals, c.AuditLog())
+	}
+}
+
+func TestSignal_StopAndContinueAreRecorded(t *testing.T) {
+	c := newCore(t)
+	ids := []job.ID{c.RunJob(t, "n1"), c.RunJob(t, "n2")}
+	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
+		req := &api.CancelRequest{Jobs: []string{ids[0].String(), ids[1].String()}, Signal: uint8(signal)}
+		if err := c.Call(t, 1000, api.MethodCancel, req, &api.CancelReply{}); err != nil {
+			t.Fatal(err)
+		}
+		for _, id := range ids {
+			if isStopped := c.Snapshot().Job(id).Flags&job.Stopped != 0; isStopped != (signal == syscall.SIGSTOP) {
+				t.Errorf("job %d after signal %d: stopped is %t", id, signal, isStopped)
+			}
 		}
 	}
 }

@@ -1,14 +1,11 @@
 package dispatch
 
 import (
-	"context"
 	"slices"
 	"testing"
 
 	"muster/api/pb"
 	"muster/ctld/nodecmd"
-	"muster/ctld/service"
-	"muster/state"
 	"muster/test/framework/poll"
 )
 
@@ -62,58 +59,6 @@ func TestSendCommand_WaitsForNodeToFindNewLeader(t *testing.T) {
 	n1.answerCommand()
 	if err := <-result; err != nil {
 		t.Error(err)
-	}
-}
-
-func TestSignal_WaitsForNodeThatIsReconnecting(t *testing.T) {
-	c := newFakeCluster(t)
-	d := c.startDispatcher(1)
-	n1, _ := c.connect(d, "n1", "b1")
-	id := c.startJob("n1")
-	n1.waitLaunch(id)
-	signal := func() error { return d.Signal(t.Context(), service.Signal{Job: id, Number: 10}) }
-
-	n1.session.Close()
-	result := untilCommandPending(t, d, signal)
-	n1, _ = c.connect(d, "n1", "b1")
-	n1.answerCommand()
-	m := n1.waitFor(func(m *pb.ToNode) bool { return m.Signal != nil })
-	n1.session.Receive(&pb.FromNode{SignalResult: &pb.SignalResult{Id: m.Signal.Id}})
-	if err := <-result; err != nil {
-		t.Error(err)
-	}
-
-	n1.session.Close()
-	result = untilCommandPending(t, d, signal)
-	c.clock.Advance(reconnectGrace)
-	if err := <-result; err == nil {
-		t.Error("a signal succeeded although its node did not reconnect")
-	}
-}
-
-func TestSignal_DoesNotReachLaterAttempt(t *testing.T) {
-	c := newFakeCluster(t)
-	d := c.startDispatcher(1)
-	n1, _ := c.connect(d, "n1", "b1")
-	n2, _ := c.connect(d, "n2", "b2")
-	id := c.startJob("n1")
-	n1.waitLaunch(id)
-	n1.session.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	result := untilCommandPending(t, d, func() error { return d.Signal(ctx, service.Signal{Job: id, Number: 9}) })
-
-	c.mustApply(&state.Requeue{Targets: []state.Target{{Job: id}}})
-	c.mustApply(&state.AttemptReport{Job: id, Node: "n1", BootID: "b1", Ended: true, Released: true})
-	c.allocate(id, "n2")
-	n2.waitLaunch(id)
-	cancel() // ends the wait for n1, and the wait for n2 if that is sent the signal
-	if err := <-result; err == nil {
-		t.Error("a signal succeeded although its attempt had ended")
-	}
-	rest, _ := n2.mailbox.Take()
-	if slices.ContainsFunc(append(n2.received, rest...), func(m *pb.ToNode) bool { return m.Signal != nil }) {
-		t.Error("the second attempt got the signal of the first")
 	}
 }
 

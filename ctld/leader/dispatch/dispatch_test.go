@@ -564,7 +564,7 @@ func TestDispatcher_Signal(t *testing.T) {
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
 	done := make(chan error, 1)
-	go func() { done <- d.Signal(context.Background(), service.Signal{Job: id, Number: 10, Batch: true}) }()
+	go func() { done <- d.Signal(context.Background(), service.Signal{Job: id, Number: 10, Batch: true})[0] }()
 	m := n1.waitFor(func(m *pb.ToNode) bool { return m.Signal != nil })
 	if s := m.Signal; s.Number != 10 || !s.BatchOnly || s.Attempt.Job != uint32(id) {
 		t.Errorf("unexpected signal message: %v", s)
@@ -573,12 +573,12 @@ func TestDispatcher_Signal(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if err := d.Signal(context.Background(), service.Signal{Job: 4242, Number: 10}); err == nil {
+	if err := d.Signal(context.Background(), service.Signal{Job: 4242, Number: 10})[0]; err == nil {
 		t.Error("signaling an unknown job succeeded")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := d.Signal(ctx, service.Signal{Job: id, Number: 10}); err == nil {
+	if err := d.Signal(ctx, service.Signal{Job: id, Number: 10})[0]; err == nil {
 		t.Error("Signal succeeded although no node confirmed it")
 	}
 }
@@ -593,7 +593,7 @@ func TestSession_CannotSpeakForOtherNodes(t *testing.T) {
 	n1.waitLaunch(id)
 	signalled := make(chan error, 1)
 	logs := make(chan string, 1)
-	go func() { signalled <- d.Signal(t.Context(), service.Signal{Job: id, Number: 10, Batch: true}) }()
+	go func() { signalled <- d.Signal(t.Context(), service.Signal{Job: id, Number: 10, Batch: true})[0] }()
 	signal := n1.waitFor(func(m *pb.ToNode) bool { return m.Signal != nil }).Signal.Id
 	go func() {
 		a, err := d.SendCommand(t.Context(), "n1", &pb.NodeCommand{Command: &pb.NodeCommand_LogJob{LogJob: uint32(id)}})

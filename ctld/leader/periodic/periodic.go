@@ -30,8 +30,8 @@ const (
 // Runner runs the periodic tasks during one term of leadership.
 type Runner struct {
 	Env *task.Env
-	// Signal delivers a signal to the nodes of a job.
-	Signal func(context.Context, service.Signal) error
+	// Signal is service.Core's.
+	Signal func(context.Context, ...service.Signal) []error
 }
 
 // Run performs the tasks that are due, once a second, until ctx is canceled.

@@ -15,10 +15,16 @@ import (
 // stepLimits finds steps that have exceeded their srun --time limit, excluding time spent
 // suspended. The leader enforces this limit rather than the nodes, because it can change while the
 // step runs (scontrol update StepId=).
-type stepLimits struct{ jobs task.JobWatchlist }
+type stepLimits struct {
+	jobs     task.JobWatchlist
+	nextKill map[expiredStep]job.Time // when SIGKILL may be repeated for a step that has not ended
+}
 
-// signalTimeout is how long a node may take to deliver a signal.
-const signalTimeout = 10 * time.Second
+// A step ends only when its srun says so, which a user can withhold. These bound the signals that such steps cause.
+const (
+	maxKillInterval   = time.Minute // the interval grows with the time that a step is overdue
+	maxSignalsPerTick = 1024        // messages to nodes for one job; the other steps wait
+)
 
 // expiredStep is a step that has exceeded its time limit.
 type expiredStep struct {
@@ -31,21 +37,34 @@ type expiredStep struct {
 // expired returns the steps that must be signaled now.
 func (s *stepLimits) expired(snap *state.Snapshot, now job.Time, killWait time.Duration) []expiredStep {
 	var out []expiredStep
+	nextKill := map[expiredStep]job.Time{}
 	for _, j := range s.jobs.Select(snap, hasLimitedStep) {
 		if j.State != job.Running || j.IsUnconfirmed() || j.Cancel != nil && !j.InGraceTime() {
 			continue
 		}
+		signals := 0
 		for i := range j.Steps {
 			step := &j.Steps[i]
 			deadline := step.Start.Add(step.Limit.Duration()) + j.Times.TotalSuspended() + step.Suspended
 			if step.TimedOut {
 				deadline = deadline.Add(killWait)
 			}
-			if hasLimit(*step) && now >= deadline {
-				out = append(out, expiredStep{j.ID, j.Attempt, step.ID, step.TimedOut})
+			if !hasLimit(*step) || now < deadline {
+				continue
+			}
+			e := expiredStep{j.ID, j.Attempt, step.ID, step.TimedOut}
+			next := s.nextKill[e]
+			if now >= next && signals < maxSignalsPerTick {
+				out = append(out, e)
+				signals += len(step.Nodes)
+				next = now.Add(min(now.Sub(deadline), maxKillInterval))
+			}
+			if e.kill {
+				nextKill[e] = next
 			}
 		}
 	}
+	s.nextKill = nextKill
 	return out
 }
 
@@ -56,21 +75,29 @@ func hasLimit(s job.Step) bool { return s.IsActive() && s.Limit != 0 && s.Limit 
 // terminateSteps ends expired steps the way jobs are ended: with SIGTERM first, and SIGKILL after
 // KillWait.
 func (r *Runner) terminateSteps(ctx context.Context, expired []expiredStep) {
+	if len(expired) == 0 {
+		return
+	}
+	var commands []state.Command
+	var signals []service.Signal
 	for _, s := range expired {
 		sig := service.Signal{Job: s.job, Attempt: s.attempt, Number: uint8(syscall.SIGKILL), Step: &s.step}
 		if !s.kill {
-			if r.Env.Propose(ctx, "step time limit", &state.StepCancel{Job: s.job, Attempt: s.attempt, Step: s.step, TimedOut: true}) != task.Applied {
-				continue // retried on the next tick
-			}
+			commands = append(commands, &state.StepCancel{Job: s.job, Attempt: s.attempt, Step: s.step, TimedOut: true})
 			sig.Number = uint8(syscall.SIGTERM)
 			sig.TimedOut = true
 		}
-		go r.Env.Guard.Do("step termination", func() { // a node may be slow to respond
-			ctx, cancel := context.WithTimeout(ctx, signalTimeout)
-			defer cancel()
-			if err := r.Signal(ctx, sig); err != nil {
-				r.Env.Log.Warn("failed to signal step after its time limit", "job", s.job, "step", s.step, "err", err)
-			}
-		}, "job", s.job)
+		signals = append(signals, sig)
 	}
+	// A command is rejected only if its step has ended, and then the signal reaches nothing.
+	if r.Env.Propose(ctx, "step time limit", commands...) == task.Uncommitted {
+		return // retried on a later tick
+	}
+	go r.Env.Guard.Do("step termination", func() { // a node may be slow to respond
+		for i, err := range r.Signal(ctx, signals...) {
+			if err != nil {
+				r.Env.Log.Warn("failed to signal step after its time limit", "job", expired[i].job, "step", expired[i].step, "err", err)
+			}
+		}
+	})
 }

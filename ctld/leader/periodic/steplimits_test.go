@@ -3,6 +3,7 @@ package periodic
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/state"
+	"muster/test/framework/handlertest"
 	"muster/test/framework/statetest"
 )
 
@@ -84,11 +86,39 @@ func TestStepLimits_Expired(t *testing.T) {
 	expect(27*time.Minute, expiredStep{job: id, step: 3})
 }
 
+func TestStepLimits_StepsThatNeverEndCauseFewSignals(t *testing.T) {
+	const count = maxSignalsPerTick + 10
+	c := handlertest.New(t)
+	id := c.Snapshot().NextJobID()
+	c.MustApply(t, &state.Submit{Jobs: []state.NewJob{{Request: job.Request{Partitions: []string{"debug"}}}}})
+	c.StartOn(t, id, "n1")
+	nodes := []job.NodeID{c.Snapshot().NodeByName("n1").ID}
+	for step := range job.StepID(count) {
+		c.MustApply(t, &state.StepCreate{Job: id, Step: job.Step{Limit: 1, Overlap: true, Nodes: nodes, Parts: []job.StepPart{{Tasks: 1}}}})
+		c.MustApply(t, &state.StepCancel{Job: id, Step: step, TimedOut: true})
+	}
+	var limits stepLimits
+	kills := make([]int, count)
+	start := c.Snapshot().Now().Add(time.Minute)
+	for now := start; now < start.Add(5*time.Minute); now = now.Add(tickInterval) {
+		expired := limits.expired(c.Snapshot(), now, 0)
+		if len(expired) > maxSignalsPerTick {
+			t.Fatalf("%d steps are signaled in one tick", len(expired))
+		}
+		for _, s := range expired {
+			kills[s.step]++
+		}
+	}
+	if least, most := slices.Min(kills), slices.Max(kills); least < 5 || most > 12 {
+		t.Errorf("each step is killed %d to %d times in five minutes, want 5 to 12", least, most)
+	}
+}
+
 func TestTerminateSteps_SignalsAttemptThatExpired(t *testing.T) {
 	sent := make(chan service.Signal)
 	r := &Runner{
 		Env:    &task.Env{Guard: panics.NewGuard(slog.New(slog.DiscardHandler))},
-		Signal: func(_ context.Context, s service.Signal) error { sent <- s; return nil },
+		Signal: func(_ context.Context, s ...service.Signal) []error { sent <- s[0]; return nil },
 	}
 	r.terminateSteps(t.Context(), []expiredStep{{job: 7, attempt: 2, step: 3, kill: true}})
 	if s := <-sent; s.Job != 7 || s.Attempt != 2 || *s.Step != 3 || s.Number != 9 {

@@ -94,9 +94,9 @@ func (c *Core) SubmitFilter() *submitfilter.Runner {
 }
 
 // Signal implements service.Core.
-func (c *Core) Signal(_ context.Context, s service.Signal) error {
-	c.Signals = append(c.Signals, s)
-	return nil
+func (c *Core) Signal(_ context.Context, signals ...service.Signal) []error {
+	c.Signals = append(c.Signals, signals...)
+	return make([]error, len(signals))
 }
 
 // Propose implements service.Core.

@@ -200,7 +200,10 @@ func (*controller) SendCommand(context.Context, string, *pb.NodeCommand) (*pb.No
 
 func (c *controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
 func (c *controller) Ledger() service.Ledger                      { return c.ledger }
-func (*controller) Signal(context.Context, service.Signal) error  { return nil }
+func (*controller) Signal(_ context.Context, signals ...service.Signal) []error {
+	return make([]error, len(signals))
+}
+
 func (*controller) Blob(context.Context, job.Hash) ([]byte, error) {
 	return nil, api.Errorf(api.ErrNotFound, "the fuzzer stores no blobs")
 }

@@ -1,0 +1,169 @@
+package jobs
+
+import (
+	"context"
+	"slices"
+	"syscall"
+
+	"muster/api"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+// signalOutbox collects the signals of a request, at most one for each job or step.
+type signalOutbox struct {
+	signals []service.Signal
+	results []int // for each signal, the index of its result in the reply
+	added   map[recipient]bool
+}
+
+type recipient struct {
+	job    job.ID
+	step   job.StepID
+	isStep bool
+}
+
+func (o *signalOutbox) add(sig service.Signal, result int) {
+	to := recipient{job: sig.Job}
+	if sig.Step != nil {
+		to = recipient{sig.Job, *sig.Step, true}
+	}
+	if o.added[to] {
+		return
+	}
+	if o.added == nil {
+		o.added = map[recipient]bool{}
+	}
+	o.added[to] = true
+	o.signals = append(o.signals, sig)
+	o.results = append(o.results, result)
+}
+
+// signal sends the requested signal to the selected jobs that are running. As in Slurm, SIGKILL
+// cancels the job instead, whether pending or running. The exception is --batch, which
+// kills the script of a running job.
+func (c *canceller) signal(ctx context.Context) error {
+	number := c.req.Signal
+	if number == 0 {
+		number = sigkill
+	}
+	batchOnly := c.req.Batch && slices.ContainsFunc(c.targets, cancelTarget.isRunning)
+	if number == sigkill && !batchOnly {
+		return c.terminate(ctx)
+	}
+	const maxSignal = 64 // highest signal number on the nodes
+	if number > maxSignal {
+		return nil // nothing is delivered, and Slurm reports no error
+	}
+	if err := c.auditSignal(ctx, number); err != nil {
+		return err
+	}
+	for _, target := range c.targets {
+		if target.step != nil && *target.step != job.BatchStep && number == sigkill {
+			c.killStep(ctx, target)
+			continue
+		}
+		for _, j := range target.target.Records {
+			if !j.State.IsActive() {
+				if !j.State.HasEnded() && !c.req.Batch {
+					c.reply.Jobs[target.index].Fail(refuse(api.CodeNoSuchJob)) // no job that a signal could reach
+				}
+				continue
+			}
+			if j.State == job.Suspended {
+				c.reply.Jobs[target.index].Fail(refuse(api.CodeTransition)) // a suspended job cannot handle signals
+				continue
+			}
+			if c.req.Batch && target.step == nil && j.Request.Interactive {
+				c.reply.Jobs[target.index].Fail(refuse(api.CodeNoScript))
+				continue
+			}
+			sig := service.Signal{Job: j.ID, Attempt: j.Attempt, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: target.step}
+			c.outbox.add(sig, target.index)
+		}
+	}
+	if len(c.outbox.signals) == 0 {
+		return nil
+	}
+	if err := c.markSent(ctx); err != nil {
+		return err
+	}
+	return c.recordStopped(ctx, number, c.sendSignals(ctx))
+}
+
+// killStep records who cancels a step, and adds SIGKILL for its tasks to the outbox. Its srun then reports its end.
+func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
+	result := &c.reply.Jobs[target.index]
+	for _, j := range target.target.Records {
+		if j.State == job.Pending {
+			continue // it has no steps yet, and Slurm reports no error
+		}
+		if !j.State.IsActive() || j.FindStep(*target.step) == nil {
+			result.Fail(refuse(api.CodeFinished))
+			continue
+		}
+		if !j.FindStep(*target.step).UserCancelled { // a retry goes on where the last try ran out of time
+			envelope := state.NewEnvelope(&state.StepCancel{Job: j.ID, Attempt: j.Attempt, Step: *target.step}, c.r.Actor(), state.RequestID{})
+			if _, err := c.r.Propose(ctx, c.core, envelope); err != nil { // lets sacct show who canceled it
+				result.Fail(err)
+				continue
+			}
+		}
+		c.outbox.add(service.Signal{Job: j.ID, Attempt: j.Attempt, Number: sigkill, Step: target.step}, target.index)
+	}
+}
+
+// markSent commits the request's ID before its signals are sent. It fails if an earlier try has done so: a signal that
+// arrives twice may interrupt what the first has started, such as a checkpoint.
+func (c *canceller) markSent(ctx context.Context) error {
+	id := c.r.CommandID(2)
+	if _, ok := c.r.PriorResult(c.core, id); ok {
+		return api.Errorf(api.ErrState, "the controller's response was lost, so the signal may not have been delivered; check before sending it again")
+	}
+	e := c.r.NewEnvelope(c.core, &state.AuditEvent{})
+	e.RequestID = id
+	result, err := c.r.Propose(ctx, c.core, e)
+	if err != nil {
+		return err
+	}
+	return service.ResultError(result)
+}
+
+// sendSignals sends the signals of the outbox. It adds failures to the reply, and returns the other signals.
+func (c *canceller) sendSignals(ctx context.Context) (delivered []service.Signal) {
+	if len(c.outbox.signals) == 0 {
+		return nil
+	}
+	for i, err := range c.core.Signal(ctx, c.outbox.signals...) {
+		if err != nil {
+			c.reply.Jobs[c.outbox.results[i]].Fail(err)
+			continue
+		}
+		delivered = append(delivered, c.outbox.signals[i])
+	}
+	return delivered
+}
+
+// recordStopped updates the Stopped flag of the jobs that were sent the signal, if that is SIGSTOP or SIGCONT.
+func (c *canceller) recordStopped(ctx context.Context, number uint8, delivered []service.Signal) error {
+	stopped, ok := map[syscall.Signal]job.TriState{syscall.SIGSTOP: job.Yes, syscall.SIGCONT: job.No}[syscall.Signal(number)]
+	if !ok {
+		return nil
+	}
+	snap := c.core.Snapshot()
+	var targets []state.Target
+	for _, sig := range delivered {
+		j := snap.Job(sig.Job)
+		if sig.Step == nil && j != nil && j.Attempt == sig.Attempt && (stopped == job.Yes || j.Flags&job.Stopped != 0) {
+			targets = append(targets, service.TargetOfRecord(j))
+		}
+	}
+	for _, batch := range batchTargets(targets) {
+		cmd := &state.Update{Target: batch[0], MoreTargets: batch[1:], Stopped: stopped}
+		if _, err := c.r.Propose(ctx, c.core, state.NewEnvelope(cmd, c.r.Actor(), state.RequestID{})); err != nil {
+			return err
+		}
+	}
+	return nil
+}
