@@ -20,6 +20,7 @@ import (
 	"muster/conf/settings"
 	"muster/gres"
 	"muster/gres/gpumon"
+	"muster/internal/atomicfile"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/cgroup"
@@ -130,7 +131,7 @@ func (m *Machine) Configure(w *settings.Node) {
 		return
 	}
 	m.saved.Store(subset)
-	if err := os.WriteFile(filepath.Join(m.cfg.DataDir, gpuConfigFile), wire.Encode(nil, subset), 0o600); err != nil {
+	if err := atomicfile.Write(filepath.Join(m.cfg.DataDir, gpuConfigFile), wire.Encode(nil, subset), 0o600); err != nil {
 		m.cfg.Log.Warn("failed to save the GPU configuration", "err", err)
 	}
 	m.configureSampler()
