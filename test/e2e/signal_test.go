@@ -106,3 +106,28 @@ priority_tier = 2
 	kill("task", syscall.SIGKILL)
 	s.await("the job ends before KillWait has passed", func() bool { return s.MustRun(s.dir, "squeue", "-h", "-j", id) == "" })
 }
+
+// scancel must not retry because of a node that hangs, and that node must not affect steps elsewhere.
+func TestSignals_ArriveOnceWhileOneNodeHangs(t *testing.T) {
+	t.Parallel()
+	s := &session{t: t, dir: t.TempDir()}
+	s.Cluster = cluster.Up(t, "--controllers", "1", "--nodes", "2")
+	observer := s.script("observer", signalObserver)
+	id := s.submit("-N2", "--wrap", "srun -N1 -w n1 "+observer+" task")
+	s.await("the observer runs", func() bool { return s.exists("task") })
+	noded := s.PID("n2")
+	if err := syscall.Kill(noded, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Kill(noded, syscall.SIGCONT)
+
+	o := s.Run(t.Context(), s.dir, "", "scancel", "-s", "USR1", id)
+	if o.Code == 0 || !strings.Contains(o.Stderr, "node n2 has not confirmed the signal") {
+		t.Errorf("scancel: exit code %d: %s", o.Code, o.Stderr)
+	}
+	s.MustRun(s.dir, "scancel", "-s", "USR2", id+".0")
+	s.await("the step is signaled", func() bool { return strings.Contains(s.read("task"), "USR2") })
+	if got := s.read("task"); got != "USR1\nUSR2\n" {
+		t.Errorf("the task has received %q, want each signal once", got)
+	}
+}

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"syscall"
 
@@ -14,8 +15,7 @@ import (
 // signalOutbox collects the signals of a request, at most one for each job or step.
 type signalOutbox struct {
 	signals []service.Signal
-	results []int // for each signal, the index of its result in the reply
-	added   map[recipient]bool
+	results map[recipient][]int // indexes of the results in the reply that depend on each signal
 }
 
 type recipient struct {
@@ -24,20 +24,22 @@ type recipient struct {
 	isStep bool
 }
 
+func recipientOf(sig service.Signal) recipient {
+	if sig.Step == nil {
+		return recipient{job: sig.Job}
+	}
+	return recipient{sig.Job, *sig.Step, true}
+}
+
 func (o *signalOutbox) add(sig service.Signal, result int) {
-	to := recipient{job: sig.Job}
-	if sig.Step != nil {
-		to = recipient{sig.Job, *sig.Step, true}
+	if o.results == nil {
+		o.results = map[recipient][]int{}
 	}
-	if o.added[to] {
-		return
+	to := recipientOf(sig)
+	if o.results[to] == nil {
+		o.signals = append(o.signals, sig)
 	}
-	if o.added == nil {
-		o.added = map[recipient]bool{}
-	}
-	o.added[to] = true
-	o.signals = append(o.signals, sig)
-	o.results = append(o.results, result)
+	o.results[to] = append(o.results[to], result)
 }
 
 // signal sends the requested signal to the selected jobs that are running. As in Slurm, SIGKILL
@@ -89,7 +91,13 @@ func (c *canceller) signal(ctx context.Context) error {
 	if err := c.markSent(ctx); err != nil {
 		return err
 	}
-	return c.recordStopped(ctx, number, c.sendSignals(ctx))
+	delivered := c.sendSignals(ctx)
+	if err := c.recordStopped(ctx, number, delivered); err != nil { // a retry of the request would not get this far
+		for _, sig := range delivered {
+			c.failSignal(sig, fmt.Errorf("the signal was delivered, but the job's state may not show it: %w", err))
+		}
+	}
+	return nil
 }
 
 // killStep records who cancels a step, and adds SIGKILL for its tasks to the outbox. Its srun then reports its end.
@@ -117,15 +125,14 @@ func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
 // markSent commits the request's ID before its signals are sent. It fails if an earlier try has done so: a signal that
 // arrives twice may interrupt what the first has started, such as a checkpoint.
 func (c *canceller) markSent(ctx context.Context) error {
-	id := c.r.CommandID(2)
-	if _, ok := c.r.PriorResult(c.core, id); ok {
-		return api.Errorf(api.ErrState, "the controller's response was lost, so the signal may not have been delivered; check before sending it again")
-	}
 	e := c.r.NewEnvelope(c.core, &state.AuditEvent{})
-	e.RequestID = id
+	e.RequestID = c.r.CommandID(2) // 0 and 1 are for the termination and the audit record
 	result, err := c.r.Propose(ctx, c.core, e)
 	if err != nil {
 		return err
+	}
+	if result.Duplicate {
+		return api.Errorf(api.ErrState, "the controller's response was lost, so the signal may not have been delivered; check before sending it again")
 	}
 	return service.ResultError(result)
 }
@@ -137,12 +144,18 @@ func (c *canceller) sendSignals(ctx context.Context) (delivered []service.Signal
 	}
 	for i, err := range c.core.Signal(ctx, c.outbox.signals...) {
 		if err != nil {
-			c.reply.Jobs[c.outbox.results[i]].Fail(err)
+			c.failSignal(c.outbox.signals[i], err)
 			continue
 		}
 		delivered = append(delivered, c.outbox.signals[i])
 	}
 	return delivered
+}
+
+func (c *canceller) failSignal(sig service.Signal, err error) {
+	for _, i := range c.outbox.results[recipientOf(sig)] {
+		c.reply.Jobs[i].Fail(err)
+	}
 }
 
 // recordStopped updates the Stopped flag of the jobs that were sent the signal, if that is SIGSTOP or SIGCONT.

@@ -75,9 +75,14 @@ func hasLimit(s job.Step) bool { return s.IsActive() && s.Limit != 0 && s.Limit 
 // terminateSteps ends expired steps the way jobs are ended: with SIGTERM first, and SIGKILL after
 // KillWait.
 func (r *Runner) terminateSteps(ctx context.Context, expired []expiredStep) {
-	if len(expired) == 0 {
-		return
+	// Each command copies its job's steps, so a large log entry would hold up all other commits.
+	const stepsPerEntry = 32
+	for batch := range slices.Chunk(expired, stepsPerEntry) {
+		r.terminateBatch(ctx, batch)
 	}
+}
+
+func (r *Runner) terminateBatch(ctx context.Context, expired []expiredStep) {
 	var commands []state.Command
 	var signals []service.Signal
 	for _, s := range expired {
