@@ -111,7 +111,7 @@ GO_TEST = $(GO) tool gotestsum --format pkgname --format-icons text --format-hid
           -vet=off -p $(TEST_JOBS) -parallel $(TEST_PARALLEL)
 WITH_BIN = test/with-bin.sh "$(abspath $(BIN))"
 FULL_TEST = $(WITH_BIN) MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 \
-            $(GO_TEST) -tags '$(TAGS),full,$(PMIX)' -timeout 90m
+            $(GO_TEST) -tags '$(TAGS),full,$(PMIX)' -timeout 3h
 FULL_PARTS := core e2e compat robustness sched install race
 # make test-full starts these first, so that none of them runs alone at the end.
 SLOWEST_PACKAGES := ./test/robustness/chaos ./test/e2e/training ./test/e2e/browser ./test/robustness/failover ./test/robustness/vm \

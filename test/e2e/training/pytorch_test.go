@@ -65,7 +65,8 @@ func TestPyTorch_SurvivesFaultsInContainer(t *testing.T) {
 		paths, _ := filepath.Glob("/usr/lib/*-linux-gnu/" + name) // the pattern is valid
 		glibc = append(glibc, paths...)
 	}
-	files := images.HostFiles(t, glibc...)
+	// Without getent, the script prints an error. That counts as progress, and ends the startup timeout before PyTorch has loaded.
+	files := images.HostFiles(t, append(glibc, "getent")...)
 	files["/usr/bin/torchrun"] = images.File{Data: torchrun}
 	image := images.NewRegistry(t).Push(t, "pytorch:1", images.New(t, images.Config{}, images.Layer(t, files)))
 

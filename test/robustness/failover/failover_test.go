@@ -44,18 +44,19 @@ func TestNoJobLostWhenDaemonsKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	proofFile := filepath.Join(dir, "proof")
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
-	defer cancel()
 
+	// Each phase has a limit of its own, because the duration of the whole depends on the host and its load.
 	acked := make(chan string, n)
 	var clients sync.WaitGroup
 	for k := range 8 {
 		clients.Go(func() {
 			for i := k; i < n; i += 8 {
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				o := c.WithEnv("PROOF="+proofFile).Run(ctx, dir, jobScript, "sbatch", "--parsable", "-o", "/dev/null", "--requeue", "--mem=10")
+				cancel()
 				if o.Code != 0 {
 					t.Errorf("sbatch: exit code %d: %s", o.Code, o.Stderr)
-					continue
+					return
 				}
 				acked <- strings.TrimSpace(o.Stdout)
 			}
@@ -69,6 +70,8 @@ func TestNoJobLostWhenDaemonsKilled(t *testing.T) {
 		ids = append(ids, id)
 	}
 	c.Start("") // restart anything that is still down
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
 	waitForEmptyQueue(t, ctx, c, dir)
 	verifyJobs(t, c, dir, proofFile, ids)
 	checkLedgersMatch(t, ctx, c, ids, "c1", "c2", "c3")
