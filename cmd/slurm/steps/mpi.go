@@ -83,13 +83,18 @@ func newApplication(steps ...*stepRunner) *application {
 // application.
 func (app *application) isSingleStep() bool { return app == nil || app.numSteps == 1 }
 
-// addStep registers a step that has been launched, and aborts it if the application was already
-// aborted.
-func (app *application) addStep(s *stepRunner) {
+// launch starts a step and registers it, and aborts it if the application was already aborted. Both happen under the
+// lock: a failure elsewhere in between would kill running tasks without the SIGTERM that they are due.
+func (app *application) launch(s *stepRunner) (err error) {
 	if app == nil {
-		return
+		s.stream, err = s.cmd.Client.Run(s.start)
+		return err
 	}
 	app.mu.Lock()
+	if s.stream, err = s.cmd.Client.Run(s.start); err != nil {
+		app.mu.Unlock()
+		return err
+	}
 	app.steps = append(app.steps, s)
 	aborted := app.aborted
 	app.mu.Unlock()
@@ -97,6 +102,7 @@ func (app *application) addStep(s *stepRunner) {
 	if aborted {
 		s.abort()
 	}
+	return nil
 }
 
 // resendResults sends the unacknowledged fence results to a step again. Nodes ignore duplicates.

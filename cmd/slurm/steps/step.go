@@ -148,12 +148,10 @@ func (s *stepRunner) run() int {
 		restore := s.makeTerminalRaw()
 		defer restore()
 	}
-	var err error
-	if s.stream, err = s.cmd.Client.Run(s.start); err != nil {
+	if err := s.app.launch(s); err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
-	s.app.addStep(s)
 	stop := s.watchSignals()
 	defer stop()
 	defer s.reportFinish()
