@@ -5,20 +5,19 @@
 package luaproc
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"runtime"
-	"strconv"
 	"strings"
 	"syscall"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"muster/internal/nss"
@@ -99,11 +98,11 @@ func supervise(path, program string, files childFiles) {
 	defer runtime.UnlockOSThread()
 	output, lifeline := files[2], files[3]
 	defer closeAll(files[:]...)
+	mark := newMark()
 	// Without the space, Lua would take a leading comment for an option.
-	cmd := exec.Command("/bin/sh", "-c", fmt.Sprintf(`ulimit -d %d; exec "$0" -e "$1"`, memoryKB), path, " "+program)
+	cmd := exec.Command("/bin/sh", "-c", fmt.Sprintf(`ulimit -d %d; ulimit -m %d; exec "$0" -e "$1"`, memoryKB, mark>>10), path, " "+program)
 	cmd.Dir = "/"
-	mark := "MUSTER_INTERPRETER=" + rand.Text()
-	cmd.Env = append(environment(), mark)
+	cmd.Env = environment()
 	cmd.Stdout = output
 	cmd.Stderr = output
 	cmd.ExtraFiles = files[:2]
@@ -132,20 +131,33 @@ func supervise(path, program string, files childFiles) {
 	_ = cmd.Wait() // the parent sees the end of Replies
 }
 
-// killMarked kills the processes that have mark in their environment. That finds the children that have left
-// the process group, as those of setsid and timeout do. They hold the pipes, and so would hide a crash.
-func killMarked(mark string) {
-	entries, _ := os.ReadDir("/proc") // without it, only the process group is killed
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil {
-			continue
+// newMark returns a random value of RLIMIT_RSS, in bytes, that identifies an interpreter and its descendants. Linux does
+// not enforce that limit (getrlimit(2)). Unlike the environment, it can be read while a process is inside execve(2).
+func newMark() uint64 { return (1<<50 + rand.Uint64N(1<<50)) << 10 }
+
+// killMarked kills the processes that have mark. That finds the children that have left the process group, as
+// those of setsid and timeout do. They hold the pipes, and so would hide a crash.
+func killMarked(mark uint64) {
+	// A process can fork after it has been listed, so later passes examine those that have appeared since.
+	const maxPasses = 20
+	seen := map[int]bool{}
+	for range maxPasses {
+		known := len(seen)
+		all, _ := procfs.AllProcs() // without /proc, only the process group is killed
+		for _, p := range all {
+			if seen[p.PID] {
+				continue
+			}
+			seen[p.PID] = true
+			process, _ := os.FindProcess(p.PID) // never fails, and pins the process against a reuse of its ID
+			if limits, err := p.Limits(); err == nil && limits.ResidentSet == mark {
+				_ = process.Kill() // it may have exited
+			}
+			_ = process.Release()
 		}
-		process, _ := os.FindProcess(pid) // never fails, and pins the process against a reuse of its ID
-		if variables, err := os.ReadFile("/proc/" + entry.Name() + "/environ"); err == nil && bytes.Contains(variables, []byte(mark)) {
-			_ = process.Kill() // it may have exited
+		if len(seen) == known {
+			return
 		}
-		_ = process.Release()
 	}
 }
 
