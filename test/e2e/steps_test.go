@@ -369,7 +369,7 @@ func startSavingStep(t *testing.T, launcher []string) *session {
 	// With the socket of the node, srun itself has to reconnect, so a test can hold it up.
 	socket := strings.TrimSpace(s.MustRun(s.dir, "srun", "printenv", "MUSTER_SOCKET"))
 	script := s.script("job.sh", "#!/bin/sh\nMUSTER_SOCKET="+socket+` srun bash task.sh >out 2>&1 &
-echo $! >pid; until [ -e exit ]; do sleep 0.05; done; touch exiting`)
+echo $! >pid; until [ -e exit ] || [ ! -e pid ]; do sleep 0.05; done; touch exiting`)
 	cmd := exec.CommandContext(t.Context(), filepath.Join(s.Bin, launcher[0]), launcher[1], script)
 	cmd.Dir = s.dir
 	cmd.Env = s.Env()
