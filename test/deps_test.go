@@ -91,7 +91,7 @@ func thirdPartyRules() map[string]string {
 		"golang.org/x/net":                        "test/robustness/requestfuzz/flood",
 		"golang.org/x/sync":                       "api/rpc noded/agent noded/nodehealth noded/transfer noded/container/image test/framework/hosts test/framework/site test/install/packaging",
 		"github.com/prometheus/client_golang":     "ctld/... noded/exporter",
-		"github.com/prometheus/procfs":            "noded/... test/bench/livebench test/robustness/requestfuzz/flood",
+		"github.com/prometheus/procfs":            "noded/... internal/luaproc test/bench/livebench test/robustness/requestfuzz/flood",
 		"github.com/prometheus/client_model":      "ctld/metrics noded/exporter",
 		"github.com/prometheus/common":            "ctld/metrics",
 		"github.com/cilium/ebpf":                  "noded/cgroup",
