@@ -19,9 +19,10 @@ import (
 
 // taskEnd is what the examination of a failed task needs.
 type taskEnd struct {
-	// at is when it exited or, if isStopped, when the step was told to end. The event loop sets both.
+	// at is when it exited or, if isStopped, when the step was told to end. The event loop sets these.
 	at        time.Time
 	isStopped bool
+	isKilled  bool // it was stopped with SIGKILL, even if it exited before the signal arrived
 
 	exit       *api.TaskExit
 	outputFrom shepherd.Offsets
@@ -39,6 +40,7 @@ func (t *task) noteEnd(e *shepherd.Event) {
 	if stopped := t.step.stoppedAt; !stopped.IsZero() && (isTerminated || stopped.Before(t.end.at)) {
 		t.end.at = stopped
 		t.end.isStopped = true
+		t.end.isKilled = t.step.killed
 	}
 }
 
@@ -110,6 +112,9 @@ func (st *step) findFirstFailure(ctx context.Context) *job.Failure {
 func (t *task) describeEnd() postmortem.Process {
 	p := postmortem.Process{EndedAt: t.end.at}
 	p.Exit = failure.Exit{Code: t.end.exit.Status, Signal: t.end.exit.Signal, IsStopped: t.end.isStopped}
+	if t.end.isKilled && p.Signal == 0 { // its last output is no reaction to the signal, as for a task that died of it
+		p.Exit = failure.Exit{Signal: uint8(unix.SIGKILL), IsStopped: true}
+	}
 	if t.pid == 0 {
 		return p
 	}
