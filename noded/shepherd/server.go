@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -48,6 +49,8 @@ type proc struct {
 	handle handle // valid until it has started
 	launch *work  // nil once it has started
 	from   Offsets
+	// early holds the signals that arrived between fork and start, each once. The program may have been running already.
+	early []Signal
 }
 
 // NewServer returns a server with no processes.
@@ -303,6 +306,10 @@ func (s *Server) recordStart(k Key, p *proc, c *child) {
 		s.held[k] = c.pipes
 	}
 	s.sendLocked(&Event{Started: &Process{k, c.pid}})
+	for _, req := range p.early {
+		s.deliverLocked(p, &req)
+	}
+	p.early = nil
 	s.mu.Unlock()
 	s.leases.setSession(k, c.pid)
 	w := watchedProc{k, c.pid, c.inheritedKB}
@@ -363,9 +370,16 @@ func (s *Server) signal(req *Signal) {
 	if p.pid == 0 {
 		if unix.Signal(req.Number) == unix.SIGKILL {
 			s.abortLocked(req.Key, p)
+		} else if p.forked {
+			p.early = append(slices.DeleteFunc(p.early, func(held Signal) bool { return held == *req }), *req)
 		}
 		return
 	}
+	s.deliverLocked(p, req)
+}
+
+// deliverLocked signals a process that has started. The caller must hold s.mu.
+func (s *Server) deliverLocked(p *proc, req *Signal) {
 	pid := p.pid
 	if req.Group {
 		pid = -pid // setsid made it a process group leader

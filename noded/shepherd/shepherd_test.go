@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -127,6 +128,25 @@ func TestSignalReachesTheProcess(t *testing.T) {
 		}
 	}
 	c.Signal(&Signal{Key: Key{Job: 1}, Number: uint32(unix.SIGUSR1)})
+	if e := waitExit(t, c, 1); e.Signal != uint32(unix.SIGUSR1) {
+		t.Errorf("exit record %+v", e)
+	}
+}
+
+// A program runs, and can tell others so, before the thread that has launched it records its PID.
+func TestSignal_WaitsForTheStartToBeRecorded(t *testing.T) {
+	var s *Server
+	key, p := Key{Job: 1}, &proc{pidfd: -1, forked: true}
+	c, _ := serve(t, func(server *Server) {
+		s = server
+		s.procs[key] = p
+	})
+	cmd := exec.Command("sleep", "30")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	s.signal(&Signal{Key: key, Number: uint32(unix.SIGUSR1)})
+	s.recordStart(key, p, &child{pid: cmd.Process.Pid, pidfd: -1})
 	if e := waitExit(t, c, 1); e.Signal != uint32(unix.SIGUSR1) {
 		t.Errorf("exit record %+v", e)
 	}

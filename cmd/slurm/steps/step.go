@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"slices"
 	"strconv"
 	"sync"
@@ -148,11 +149,13 @@ func (s *stepRunner) run() int {
 		restore := s.makeTerminalRaw()
 		defer restore()
 	}
+	signals := s.catchUserSignals()
 	if err := s.app.launch(s); err != nil {
+		signal.Stop(signals)
 		in.Errorf("%v", err)
 		return 1
 	}
-	stop := s.watchSignals()
+	stop := s.watchSignals(signals)
 	defer stop()
 	defer s.reportFinish()
 	s.printLaunch()

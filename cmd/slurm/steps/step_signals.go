@@ -12,16 +12,24 @@ import (
 	"muster/job"
 )
 
+// catchUserSignals returns the channel for watchSignals, with SIGUSR1 and SIGUSR2 already directed to it. A task can
+// run before its launch returns, and Go discards these two unless they are caught. The others still end a launch that blocks.
+func (s *stepRunner) catchUserSignals() chan os.Signal {
+	ch := make(chan os.Signal, 16)
+	if !s.grant.Attach {
+		signal.Notify(ch, syscall.SIGUSR1, syscall.SIGUSR2)
+	}
+	return ch
+}
+
 // watchSignals forwards signals to the tasks until stop is called; see SIGNALS AND ESCAPE
 // SEQUENCES in srun(1). The first SIGINT prints the tasks' state. A second one within a second is
 // sent to the tasks, which get a moment to exit.
-func (s *stepRunner) watchSignals() (stop func()) {
+func (s *stepRunner) watchSignals(ch chan os.Signal) (stop func()) {
 	if s.grant.Attach { // signals end sattach, not the step it is attached to
 		return func() {}
 	}
-	ch := make(chan os.Signal, 16)
-	signal.Notify(ch, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP,
-		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGCONT)
+	signal.Notify(ch, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGCONT)
 	if s.start.Terminal {
 		signal.Notify(ch, syscall.SIGWINCH)
 	}
