@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -138,8 +139,40 @@ func listeningAddresses(t *testing.T, process procfs.Proc) (addresses []string) 
 	return addresses
 }
 
-// probe fetches a URL on a new connection, as a load balancer does.
+// probeVariable names a URL that the test program prints instead of running the tests.
+const probeVariable = "FLOOD_PROBE_URL"
+
+func TestMain(m *testing.M) {
+	url := os.Getenv(probeVariable)
+	if url == "" {
+		os.Exit(m.Run())
+	}
+	body, err := fetch(url)
+	if err == nil {
+		_, err = os.Stdout.Write(body)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// probe fetches a URL from a process of its own. In this one, the attackers' goroutines can delay the request
+// until the daemon has closed the silent connection.
 func probe(url string) ([]byte, error) {
+	var stderr strings.Builder
+	cmd := exec.Command("/proc/self/exe")
+	cmd.Env = append(os.Environ(), probeVariable+"="+url)
+	cmd.Stderr = &stderr
+	body, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("probe: %w: %s", err, &stderr)
+	}
+	return body, nil
+}
+
+// fetch gets a URL on a new connection, as a load balancer does.
+func fetch(url string) ([]byte, error) {
 	client := http.Client{Timeout: probeTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	start := time.Now()
 	response, err := client.Get(url)
