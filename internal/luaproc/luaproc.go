@@ -127,17 +127,37 @@ func supervise(path, program string, files childFiles) {
 	}()
 	<-ended
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the group may be empty
-	killMarked(mark)
+	uid := uint32(os.Getuid())
+	if user != nil {
+		uid = user.Uid
+	}
+	killMarked(mark, uid)
 	_ = cmd.Wait() // the parent sees the end of Replies
 }
 
 // newMark returns a random value of RLIMIT_RSS, in bytes, that identifies an interpreter and its descendants. Linux does
 // not enforce that limit (getrlimit(2)). Unlike the environment, it can be read while a process is inside execve(2).
-func newMark() uint64 { return (1<<50 + rand.Uint64N(1<<50)) << 10 }
+func newMark() uint64 {
+	var limit unix.Rlimit
+	_ = unix.Getrlimit(unix.RLIMIT_RSS, &limit) // fails only for an invalid resource
+	// The interpreter cannot raise its hard limit. The lower bound keeps marks distinct.
+	ceilingKB := min(max(limit.Max>>10, 1<<20), 1<<51)
+	return (ceilingKB - 1 - rand.Uint64N(ceilingKB/2)) << 10
+}
 
-// killMarked kills the processes that have mark. That finds the children that have left the process group, as
-// those of setsid and timeout do. They hold the pipes, and so would hide a crash.
-func killMarked(mark uint64) {
+// hasMark reports whether a process has mark and runs as uid. Any user can read a mark, and give it to a process
+// that only root may kill.
+func hasMark(p procfs.Proc, mark uint64, uid uint32) bool {
+	if limits, err := p.Limits(); err != nil || limits.ResidentSet != mark {
+		return false
+	}
+	status, err := p.NewStatus()
+	return err == nil && status.UIDs[0] == uint64(uid)
+}
+
+// killMarked kills the processes of uid that have mark. That finds the children that have left the process group,
+// as those of setsid and timeout do. They hold the pipes, and so would hide a crash.
+func killMarked(mark uint64, uid uint32) {
 	// A process can fork after it has been listed, so later passes examine those that have appeared since.
 	const maxPasses = 20
 	seen := map[int]bool{}
@@ -150,7 +170,7 @@ func killMarked(mark uint64) {
 			}
 			seen[p.PID] = true
 			process, _ := os.FindProcess(p.PID) // never fails, and pins the process against a reuse of its ID
-			if limits, err := p.Limits(); err == nil && limits.ResidentSet == mark {
+			if hasMark(p, mark, uid) {
 				_ = process.Kill() // it may have exited
 			}
 			_ = process.Release()

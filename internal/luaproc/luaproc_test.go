@@ -2,8 +2,13 @@ package luaproc
 
 import (
 	"io"
+	"os"
+	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 )
 
 func TestKill_EndsChildrenThatHaveLeftTheProcessGroup(t *testing.T) {
@@ -35,5 +40,24 @@ func TestKill_EndsChildrenThatHaveLeftTheProcessGroup(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestHasMark_IgnoresOtherUsersWhoCopyIt(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "sleep", "100")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // it has been killed
+	mark, uid := newMark(), uint32(os.Getuid())
+	if err := unix.Prlimit(cmd.Process.Pid, unix.RLIMIT_RSS, &unix.Rlimit{Cur: mark, Max: mark}, nil); err != nil {
+		t.Fatal(err)
+	}
+	p, err := procfs.NewProc(cmd.Process.Pid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if own, other := hasMark(p, mark, uid), hasMark(p, mark, uid+1); !own || other {
+		t.Errorf("hasMark = %v for its user and %v for another, want true and false", own, other)
 	}
 }
