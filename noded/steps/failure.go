@@ -22,7 +22,7 @@ type taskEnd struct {
 	// at is when it exited or, if isStopped, when the step was told to end. The event loop sets these.
 	at        time.Time
 	isStopped bool
-	isKilled  bool // it was stopped with SIGKILL, even if it exited before the signal arrived
+	isKilled  bool // it was stopped with SIGKILL alone, even if it exited before the signal arrived
 
 	exit       *api.TaskExit
 	outputFrom shepherd.Offsets
@@ -40,7 +40,7 @@ func (t *task) noteEnd(e *shepherd.Event) {
 	if stopped := t.step.stoppedAt; !stopped.IsZero() && (isTerminated || stopped.Before(t.end.at)) {
 		t.end.at = stopped
 		t.end.isStopped = true
-		t.end.isKilled = t.step.killed
+		t.end.isKilled = t.step.killedAtOnce
 	}
 }
 

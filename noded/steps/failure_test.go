@@ -26,15 +26,20 @@ func TestNoteEnd_TaskThatDiesOfSignalAtOnceIsStopped(t *testing.T) {
 
 // A rank that aborts an MPI program exits while srun's SIGKILL is on its way, and either may come first.
 func TestDescribeEnd_TaskThatExitsAheadOfSIGKILLCountsAsKilled(t *testing.T) {
-	for killed, want := range map[bool]failure.Exit{
-		true:  {Signal: uint8(unix.SIGKILL), IsStopped: true},
-		false: {Code: 6, IsStopped: true},
+	for afterSIGTERM, want := range map[bool]failure.Exit{
+		false: {Signal: uint8(unix.SIGKILL), IsStopped: true},
+		true:  {Code: 6, IsStopped: true},
 	} {
-		task := &task{step: &step{stoppedAt: time.Now().Add(-time.Second), killed: killed}}
+		task := &task{step: &step{}}
+		if afterSIGTERM {
+			task.step.markStopped()
+		}
+		task.step.markKilled()
+		task.step.stoppedAt = task.step.stoppedAt.Add(-time.Second) // before the rounded exit time
 		task.noteEnd(&shepherd.Event{Exited: &shepherd.Exit{Status: 6, EndMS: clock.MonotonicMS()}})
 		task.end.exit = &api.TaskExit{Status: 6}
 		if got := task.describeEnd().Exit; got != want {
-			t.Errorf("killed = %v: got %+v, want %+v", killed, got, want)
+			t.Errorf("afterSIGTERM = %v: got %+v, want %+v", afterSIGTERM, got, want)
 		}
 	}
 }

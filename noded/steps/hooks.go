@@ -82,6 +82,9 @@ func (st *step) tearDownHooks(ctx context.Context, last *api.TaskExit) {
 // runs on the event loop.
 func (st *step) markKilled() {
 	st.killed = true
+	if st.stoppedAt.IsZero() {
+		st.killedAtOnce = true
+	}
 	st.markStopped()
 	if st.abortTeardown != nil {
 		st.abortTeardown()
