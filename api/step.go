@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"muster/internal/bitset"
 	"muster/job"
@@ -170,6 +171,9 @@ type StepReply struct {
 func (r *StepReply) Secret() string {
 	return fmt.Sprintf("%x", r.Signature[max(0, len(r.Signature)-16):])
 }
+
+// GrantLifetime is how long a grant remains valid for launching tasks. It is long enough to tolerate clock skew.
+const GrantLifetime = 10 * time.Minute
 
 // Grant is the credential for a step: it states which user may run how many tasks of which job on
 // which nodes. Nodes accept it because a controller has signed it.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"fmt"
 	"syscall"
 
@@ -17,7 +18,8 @@ type StepStream struct {
 }
 
 // Run launches the tasks of a step and dedicates the client's connection to it. Closing the
-// connection kills the tasks.
+// connection kills the tasks. A connection that is already broken is reported by the stream's Next, so that the caller
+// resumes the step as it would after any other loss.
 func (c *Client) Run(start *StepStart) (*StepStream, error) {
 	call := &Call{Method: MethodRun.Name, Body: wire.EncodeInstruction(nil, start)}
 	c.prepare(call)
@@ -30,7 +32,7 @@ func (c *Client) Run(start *StepStart) (*StepStream, error) {
 	}
 	c.conn.readTimeout = 0
 	c.conn.writeTimeout = 0
-	if _, err := c.conn.Write(out); err != nil {
+	if _, err := c.conn.Write(out); err != nil && !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) {
 		return nil, newConnLostError(err)
 	}
 	return &StepStream{client: c, conn: c.conn}, nil

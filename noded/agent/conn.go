@@ -105,7 +105,7 @@ func (c *conn) guard(f func()) {
 // serveRequest reads and answers one request. An error closes the connection.
 func (c *conn) serveRequest(ctx context.Context) error {
 	idle := time.Now().Add(idleTimeout)
-	if len(c.allocations) > 0 {
+	if len(c.allocations)+len(c.pendingSteps) > 0 { // closing the connection would end them
 		idle = time.Time{}
 	}
 	if err := c.sock.SetReadDeadline(idle); err != nil {

@@ -68,8 +68,7 @@ func (r *stepRun) splitBranch(below map[int]bool) {
 	clear(below)
 }
 
-// reconnectDirectly resumes a node whose relay path was lost. If the node never started its part,
-// it refuses and the step fails.
+// reconnectDirectly resumes a node whose relay path was lost.
 func (r *stepRun) reconnectDirectly(i int) {
 	if r.ctx.Err() == nil && r.c.agentCtx.Err() == nil {
 		r.startRelay(branch{head: i}, true, func() {})

@@ -177,6 +177,13 @@ func (r *stepRun) nodeIndexes(names []string) []int {
 	return indexes
 }
 
+// isKill reports whether an encoded api.StepInput kills the tasks.
+func isKill(input []byte) bool {
+	const maxBytes = 64 // spares decoding the standard input
+	var in api.StepInput
+	return len(input) <= maxBytes && wire.DecodeUntrusted(input, &in) == nil && in.Signal == uint8(syscall.SIGKILL)
+}
+
 // newKillRequest returns the message that kills a node's tasks.
 func newKillRequest() *pb.StepStreamRequest {
 	return &pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{Signal: uint8(syscall.SIGKILL)})}

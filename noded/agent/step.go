@@ -235,7 +235,8 @@ func (r *stepRun) startRelay(b branch, resume bool, linked func()) {
 	r.relays.Go(func() { r.c.guard(func() { r.relayBranch(b, resume, linked) }) })
 }
 
-// relayBranch relays a branch's events to the client, reconnecting to its head as often as needed.
+// relayBranch relays a branch's events to the client, reconnecting to its head as often as needed. Every stream but
+// the first resumes the step, because only the node knows whether the launch reached it.
 func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
 	i := b.head
 	defer linked()
@@ -253,17 +254,29 @@ func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
 			return
 		case responded:
 			deadline = time.Now().Add(nodeReconnectTimeout)
-			resume = true
 			backoff.Reset()
-		case !resume || time.Now().After(deadline):
+		case time.Now().After(deadline), !r.mayReconnect(i, resume, err):
 			r.c.agent.config.Log.Warn("agent: lost connection to step node", "peer", r.grant.Nodes[i].Name, "job", r.grant.Job, "err", err)
 			r.forwardEvent(i, &api.StepEvent{Lost: "connection lost: " + err.Error()})
 			return
 		}
+		resume = true
 		if !backoff.Wait(r.ctx) {
 			return
 		}
 	}
+}
+
+// mayReconnect reports whether to wait for node i, whose noded may be restarting, after a stream failed with err before
+// its first event. resumed is false if it was the first stream to the node.
+func (r *stepRun) mayReconnect(i int, resumed bool, err error) bool {
+	if r.grant.Attach { // no launch is at stake
+		return resumed
+	}
+	r.mu.Lock()
+	hasLaunched := r.nodes[i].Ack > 0
+	r.mu.Unlock()
+	return hasLaunched || !r.failures.killed.Load() && transportErrorKind(err) == api.ErrUnavailable
 }
 
 // relayStream relays a branch's events over one stream. It returns nil once all nodes are done, or
@@ -480,6 +493,9 @@ func (r *stepRun) forwardFrame() bool {
 	kind, payload, err := api.ReadFrame(r.c.in, nil)
 	if err != nil || kind != api.FrameInput {
 		return false
+	}
+	if isKill(payload) { // a node that is not connected gets it when it is
+		r.failures.killed.Store(true)
 	}
 	r.broadcast(&pb.StepStreamRequest{Input: payload})
 	if isLarge {

@@ -438,13 +438,26 @@ func stopTimerOnChunk(t *time.Timer, relay func([]byte) error) func([]byte) erro
 
 // transportFailure converts a gRPC error to the End of a response.
 func transportFailure(addr string, err error) *api.End {
-	switch s := status.Convert(err); s.Code() {
-	case codes.PermissionDenied, codes.Unauthenticated:
-		return &api.End{Err: api.Errorf(api.ErrDenied, "%s", s.Message())}
-	case codes.ResourceExhausted, codes.InvalidArgument, codes.OutOfRange:
-		return &api.End{Err: api.Errorf(api.ErrInvalid, "controller %s: %s", addr, s.Message())}
+	switch message := status.Convert(err).Message(); transportErrorKind(err) {
+	case api.ErrDenied:
+		return &api.End{Err: api.Errorf(api.ErrDenied, "%s", message)}
+	case api.ErrInvalid:
+		return &api.End{Err: api.Errorf(api.ErrInvalid, "controller %s: %s", addr, message)}
 	default:
-		return unavailable("controller %s: %s", addr, s.Message())
+		return unavailable("controller %s: %s", addr, message)
+	}
+}
+
+// transportErrorKind classifies a gRPC error as api.ErrDenied, api.ErrInvalid or, if another try may succeed,
+// api.ErrUnavailable.
+func transportErrorKind(err error) api.ErrorKind {
+	switch status.Code(err) {
+	case codes.PermissionDenied, codes.Unauthenticated:
+		return api.ErrDenied
+	case codes.ResourceExhausted, codes.InvalidArgument, codes.OutOfRange:
+		return api.ErrInvalid
+	default:
+		return api.ErrUnavailable
 	}
 }
 

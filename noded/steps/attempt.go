@@ -133,6 +133,7 @@ func (r *Runner) Notify(attempt shepherd.Key, text string) {
 // that still hang. Its steps wait for their srun for at most collectTimeout.
 func (r *Runner) Forget(attempt shepherd.Key) {
 	r.Kill(attempt, nil)
+	delete(r.killed, attempt)
 	for _, st := range r.steps.byAttempt(attempt) {
 		go st.unlessResumed(collectTimeout, st.events.close)
 	}

@@ -101,7 +101,7 @@ func (r *Runner) stepDir(k shepherd.Key) string {
 }
 
 // resume reconnects srun to a step that is running in this process or whose tasks were started by
-// a previous one.
+// a previous one. If the connection broke before the tasks were launched, it launches them.
 func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 	position := st.start.Resume
 	if running := s.runner.steps.find(stepKey{st.grant.Job, st.grant.Attempt, st.grant.Step}); running != nil {
@@ -115,25 +115,53 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 	if err := s.runner.waitForJob(s.ctx, ctx, st); err != nil {
 		return refuse(stream, err)
 	}
-	found := make(chan bool, 1)
-	s.runner.host.Post(ctx, func() {
-		hasOrphans := false
-		for _, rank := range st.nodeGrant.Tasks {
-			hasOrphans = hasOrphans || s.runner.orphans[st.taskKey(rank)] != nil
-		}
-		found <- hasOrphans
-	})
+	result := make(chan error, 1)
+	s.runner.host.Post(ctx, func() { result <- st.resolveResume() })
 	select {
-	case hasOrphans := <-found:
-		if !hasOrphans {
-			return refuse(stream, fmt.Errorf("step %d.%d is no longer known on node %s", st.grant.Job, st.grant.Step, s.runner.cfg.Node))
+	case err := <-result:
+		if err != nil {
+			return refuse(stream, err)
 		}
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	st.resumed = true
-	st.inputConsumed.Store(position.InputConsumed)
 	return s.launch(stream, st, position.Ack)
+}
+
+// resolveResume marks the step as resumed if a previous noded process launched its tasks. Otherwise it returns an error
+// unless they may be launched now. It runs on the event loop.
+func (st *step) resolveResume() error {
+	r := st.runner
+	if slices.ContainsFunc(st.nodeGrant.Tasks, func(rank uint32) bool { return r.orphans[st.taskKey(rank)] != nil }) {
+		st.resumed = true
+		st.inputConsumed.Store(st.start.Resume.InputConsumed)
+		return nil
+	}
+	if mayHaveRun(st.grant, st.start.Resume, r.cfg.LeaderNow()) {
+		return fmt.Errorf("step %d.%d is no longer known on node %s", st.grant.Job, st.grant.Step, r.cfg.Node)
+	}
+	_, err := r.host.Job(st.attemptKey(), st.grant.UID)
+	return err
+}
+
+// mayHaveRun reports whether a step of which the node holds no task may have run there nonetheless. The shepherd holds
+// a task until srun has acknowledged its end, or for resumeTimeout.
+func mayHaveRun(g *api.Grant, position *api.StepResume, now time.Time) bool {
+	issued := g.Expires.Add(-api.GrantLifetime).Std()
+	return position.Ack > 0 || now.Sub(issued) >= resumeTimeout
+}
+
+// discardPreparation removes what a previous noded process had set up for a step whose tasks it did not launch.
+func (st *step) discardPreparation(ctx context.Context) error {
+	if _, err := os.Lstat(st.dir); errors.Is(err, os.ErrNotExist) { // the directory is created first
+		return nil
+	}
+	if err := st.createCgroup(); err != nil {
+		return err
+	}
+	st.killLeftovers(ctx)
+	st.killsLeftovers.Store(false)
+	return owneddir.Remove(st.dir)
 }
 
 // launch starts running the step, independently of the stream, and then serves the stream. acked

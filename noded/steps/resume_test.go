@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/job"
 	"muster/noded/shepherd"
 )
 
@@ -46,4 +47,24 @@ func TestForget_StopsWaitingForDeadSrun(t *testing.T) {
 			t.Errorf("step waited for %v, want %v", waited, collectTimeout)
 		}
 	})
+}
+
+func TestMayHaveRun(t *testing.T) {
+	issued := time.Unix(1_800_000_000, 0)
+	grant := &api.Grant{Expires: job.NewTime(issued.Add(api.GrantLifetime))}
+	for _, tt := range []struct {
+		name string
+		ack  uint64
+		age  time.Duration
+		want bool
+	}{
+		{"srun has heard nothing", 0, resumeTimeout - time.Second, false},
+		{"srun has had an event", 1, time.Second, true},
+		{"the node may have given up on srun", 0, resumeTimeout, true},
+		{"the grant has expired", 0, api.GrantLifetime + time.Second, true},
+	} {
+		if got := mayHaveRun(grant, &api.StepResume{Ack: tt.ack}, issued.Add(tt.age)); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
+		}
+	}
 }

@@ -118,6 +118,7 @@ type Runner struct {
 	epilogs map[shepherd.Key]chan processResult // running epilogs and helpers
 	orphans map[shepherd.Key]*orphan            // inherited tasks whose srun has not reconnected
 	waiting map[*step]chan error                // steps that arrived before their job
+	killed  map[shepherd.Key]map[uint32]bool    // IDs of the steps that were killed singly, by attempt
 
 	// Safe for concurrent use.
 	steps        *stepTable // running steps
@@ -130,7 +131,7 @@ type Runner struct {
 // New returns a Runner for a node.
 func New(cfg Config, host Host) *Runner {
 	r := &Runner{cfg: cfg, host: host, tasks: map[shepherd.Key]*task{}, epilogs: map[shepherd.Key]chan processResult{},
-		orphans: map[shepherd.Key]*orphan{}, waiting: map[*step]chan error{}, steps: newStepTable(),
+		orphans: map[shepherd.Key]*orphan{}, waiting: map[*step]chan error{}, killed: map[shepherd.Key]map[uint32]bool{}, steps: newStepTable(),
 		taskQuota: newQuota("tasks", taskCapacity()), memoryQuota: newQuota("bytes of environments, arguments and sattach buffers", memoryCapacity)}
 	r.helperBudget.Store(helperBudgetBytes)
 	r.inputBudget.Store(inputBudget)

@@ -46,6 +46,12 @@ func (r *Runner) RunningSteps(attempt shepherd.Key, only *uint32) map[uint64]Run
 // Kill kills the tasks of one step or, if only is nil, of all steps of the attempt, and aborts
 // their launches. A step kills its remaining processes when its last task has exited.
 func (r *Runner) Kill(attempt shepherd.Key, only *uint32) {
+	if only != nil { // the signal comes from the leader, and can overtake the launch
+		if r.killed[attempt] == nil {
+			r.killed[attempt] = map[uint32]bool{}
+		}
+		r.killed[attempt][*only] = true
+	}
 	for _, st := range r.steps.byAttempt(attempt) {
 		if matchesStep(st.taskKey(0), attempt, only) {
 			st.markKilled()

@@ -91,7 +91,12 @@ func (st *step) run(daemonCtx context.Context) {
 	defer cancel()
 	defer st.input.close()
 	notices.Go(func() { st.guard(daemonCtx, func() { st.forwardNotices(ctx) }) })
-	if err := st.prepare(daemonCtx); err != nil {
+	err := st.prepare(daemonCtx)
+	if daemonCtx.Err() != nil { // srun will ask the next noded process
+		st.close()
+		return
+	}
+	if err != nil {
 		if st.mpi != nil {
 			st.mpi.stop()
 		}
@@ -146,6 +151,9 @@ func (st *step) run(daemonCtx context.Context) {
 func (st *step) launchTasks() {
 	r := st.runner
 	_, err := r.host.Job(st.attemptKey(), st.grant.UID)
+	if r.killed[st.attemptKey()][uint32(st.grant.Step)] {
+		st.markKilled()
+	}
 	for _, t := range st.tasks {
 		if err != nil || st.killed { // the job or step is ending, and nothing would abort a launch that hangs
 			t.events <- &shepherd.Event{Failed: &shepherd.Failure{Key: t.key, Fault: shepherd.FaultAborted}}
@@ -232,6 +240,11 @@ func (st *step) forwardNotices(ctx context.Context) {
 func (st *step) prepare(ctx context.Context) error {
 	k := st.taskKey(0)
 	st.dir = st.runner.stepDir(k)
+	if st.start.Resume != nil && !st.resumed {
+		if err := st.discardPreparation(ctx); err != nil {
+			return fmt.Errorf("clean up the interrupted launch of step %s: %w", k, err)
+		}
+	}
 	if err := st.createDir(); err != nil {
 		return fmt.Errorf("create directory for step %s: %w", k, err)
 	}

@@ -16,10 +16,6 @@ import (
 	"muster/state"
 )
 
-// grantLifetime is how long a grant remains valid for launching tasks, in milliseconds. It is long
-// enough to tolerate clock skew.
-const grantLifetime = 10 * 60_000
-
 // createStep handles step.create. It allocates part of a running job's resources to a step,
 // waiting for other steps to release them if necessary.
 func createStep(ctx context.Context, core service.Core, r *service.Request, req *api.StepRequest) (*api.StepReply, error) {
@@ -128,7 +124,7 @@ func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *
 // sendGrant replies with a signed grant that authorizes the step on its nodes.
 func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, l *stepLayout, id job.StepID) (*api.StepReply, error) {
 	g := &api.Grant{Cluster: snap.Cluster().Name, Job: j.ID, Attempt: j.Attempt, Step: id, UID: j.Owner.UID,
-		Expires: core.Now() + grantLifetime, KillWait: snap.Cluster().Timers.KillWait, Hidden: l.req.Hidden, Attach: l.req.Attach, GPUBind: l.req.GRES.Bind}
+		Expires: core.Now().Add(api.GrantLifetime), KillWait: snap.Cluster().Timers.KillWait, Hidden: l.req.Hidden, Attach: l.req.Attach, GPUBind: l.req.GRES.Bind}
 	if programs := snap.Cluster().Programs; !g.Hidden && !g.Attach {
 		g.Prolog = programs.SrunProlog
 		g.Epilog = programs.SrunEpilog
