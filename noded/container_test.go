@@ -332,3 +332,21 @@ func TestContainer_StepSaveFailure(t *testing.T) {
 		})
 	}
 }
+
+// The container that was starting when noded stopped is replaced, and the tasks run once.
+func TestContainer_StepSetupSurvivesRestart(t *testing.T) {
+	s := newContainerNode(t)
+	s.writeFile("hold-start", "")
+	step := s.startContainerStep(2, &api.StepStart{Container: &job.Container{Image: "base"}}, "echo $INSIDE")
+	s.waitForOutput("calls", "start")
+	s.restartKeepingJob()
+	step.start.Resume = new(api.StepResume)
+	step.connect()
+	s.waitForOutput("calls", "start\nstart")
+	s.removeFile("hold-start")
+	step.wait()
+	if step.output != "yes\nyes\n" || !slices.Equal(step.exits, []uint32{0, 0}) {
+		t.Errorf("the step printed %q, exited with %v and failed with %q", step.output, step.exits, step.lost)
+	}
+	s.waitForDaemonExit()
+}

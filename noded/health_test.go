@@ -173,7 +173,7 @@ func stepNode(t *testing.T) (*testNode, pb.NodeClient) {
 
 // stepRequest returns the request that runs start as a step of job 1.
 func (s *testNode) stepRequest(id job.StepID, tasks int, start *api.StepStart) *pb.StepStreamRequest {
-	g := &api.Grant{Job: 1, Step: id, UID: s.uid, Expires: job.NewTime(time.Now().Add(time.Minute)), Tasks: uint32(tasks), Nodes: []api.GrantNode{{Name: "n1"}}}
+	g := &api.Grant{Job: 1, Step: id, UID: s.uid, Expires: job.NewTime(time.Now().Add(api.GrantLifetime)), Tasks: uint32(tasks), Nodes: []api.GrantNode{{Name: "n1"}}}
 	for rank := range uint32(tasks) {
 		g.Nodes[0].Tasks = append(g.Nodes[0].Tasks, rank)
 	}

@@ -56,6 +56,8 @@ func (s *Set) Adopt(w *shepherd.Welcome, records []journal.Record) {
 		switch {
 		case isStepTask(r.Key):
 			s.Steps.Adopt(s.ctx, r.Key, &shepherd.Event{Started: &r})
+		case r.Key.Step > 0 && known[r.Key.AttemptKey()]:
+			s.Steps.AdoptProcess(r.Key)
 		case !known[r.Key] && r.Key.Epilog == 0: // an epilog has its own timeout
 			s.cfg.Log.Error("killing job that the shepherd runs without a launch record", "job", r.Key.Job, "attempt", r.Key.Attempt)
 			s.cfg.Shepherd.Signal(&shepherd.Signal{Key: r.Key, Number: uint32(unix.SIGKILL), Group: true})

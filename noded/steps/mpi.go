@@ -74,12 +74,12 @@ func (st *step) setUpMPITask(t *task, s *shepherd.Spec) ([]string, error) {
 }
 
 // resumeMPI reconnects to the MPI server after a restart of noded, and aborts the MPI program if
-// that fails.
+// that fails while tasks need the server.
 func (st *step) resumeMPI() {
 	if st.mpi == nil {
 		return
 	}
-	if err := st.mpi.reattach(); err != nil {
+	if err := st.mpi.reattach(); err != nil && st.resumedRunning {
 		st.abortMPI("failed to reconnect to the PMI server: " + err.Error())
 	}
 }

@@ -3,6 +3,7 @@ package steps
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strconv"
 	"time"
@@ -100,6 +101,43 @@ func (r *Runner) RunProcess(ctx context.Context, s *shepherd.Spec, limit time.Du
 
 // AwaitsProcess reports whether a call of RunProcess is waiting for the shepherd.
 func (r *Runner) AwaitsProcess() bool { return len(r.epilogs) > 0 }
+
+// AdoptProcess records a running epilog or helper of a step that a previous noded process started.
+func (r *Runner) AdoptProcess(k shepherd.Key) { r.epilogs[k] = make(chan processResult, 1) }
+
+// killProcesses kills the step's helpers and waits until the shepherd has forgotten them, so that their keys can be used
+// again.
+func (st *step) killProcesses(ctx context.Context) error {
+	r := st.runner
+	ctx, cancel := context.WithTimeout(ctx, killTimeout)
+	defer cancel()
+	done := make(chan struct{})
+	r.host.Post(ctx, func() {
+		var exits []chan processResult
+		for k, ended := range r.epilogs {
+			if k.AttemptKey() == st.attemptKey() && k.Step == st.taskKey(0).Step {
+				r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
+				exits = append(exits, ended)
+			}
+		}
+		go func() {
+			for _, ended := range exits {
+				select {
+				case <-ended:
+				case <-ctx.Done():
+					return
+				}
+			}
+			close(done)
+		}()
+	})
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("kill its helper processes: %w", ctx.Err())
+	}
+}
 
 // waitForEpilog waits for an epilog or MPI helper started by a previous noded process to exit.
 func (r *Runner) waitForEpilog(ctx context.Context, k shepherd.Key) {

@@ -132,8 +132,13 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 // unless they may be launched now. It runs on the event loop.
 func (st *step) resolveResume() error {
 	r := st.runner
-	if slices.ContainsFunc(st.nodeGrant.Tasks, func(rank uint32) bool { return r.orphans[st.taskKey(rank)] != nil }) {
-		st.resumed = true
+	for _, rank := range st.nodeGrant.Tasks {
+		if o := r.orphans[st.taskKey(rank)]; o != nil {
+			st.resumed = true
+			st.resumedRunning = st.resumedRunning || o.last.Started != nil
+		}
+	}
+	if st.resumed {
 		st.inputConsumed.Store(st.start.Resume.InputConsumed)
 		return nil
 	}
@@ -156,7 +161,7 @@ func (st *step) discardPreparation(ctx context.Context) error {
 	if _, err := os.Lstat(st.dir); errors.Is(err, os.ErrNotExist) { // the directory is created first
 		return nil
 	}
-	if err := st.createCgroup(); err != nil {
+	if err := errors.Join(st.killProcesses(ctx), st.createCgroup()); err != nil {
 		return err
 	}
 	st.killLeftovers(ctx)

@@ -58,6 +58,7 @@ type step struct {
 	ended             atomic.Bool   // finished, although srun may still lack the last events
 	done              chan struct{} // closed when the step has ended here or noded stops
 	resumed           bool          // the tasks were started by a previous noded process
+	resumedRunning    bool          // and not all had exited; otherwise their helpers may be gone too
 	input             *inputQueue
 	reservedTasks     int64         // acquired from Runner.taskQuota
 	reservedBytes     int64         // acquired from Runner.memoryQuota

@@ -51,7 +51,7 @@ func (x *x11Relay) setUpTask(t *task, s *shepherd.Spec) ([]string, error) {
 		return nil, errors.New("--x11: X11 forwarding not available on this cluster")
 	case t.local > 0:
 	case t.step.resumed:
-		if err := x.helper.reattach(); err != nil { // the tasks may not need the display any more
+		if err := x.helper.reattach(); err != nil && t.step.resumedRunning { // the tasks may not need the display any more
 			x.helper.fail(err.Error())
 		}
 	default:

@@ -84,3 +84,19 @@ func TestStepLaunch_StopsWaitingWhenAborted(t *testing.T) {
 	s.mustRunCommand("sh", "-c", "kill $(cat pid)")
 	s.checkLaunch("1", "0:in", "2:in") // an srun that timed out would exit with 137
 }
+
+// The PMI server of a node exits after the last task, which can be before srun has learned of that task's end.
+func TestStep_ResumesWithoutPMIServerAfterTasksExit(t *testing.T) {
+	t.Parallel()
+	s, _ := startGatedLaunch(t, "srun -N1 -n1 -wn2 --mpi=pmi2 sh -c 'echo $$ >task.pid; exec ./gate'")
+	s.script("go", "")
+	s.await("the task runs", func() bool { return s.exists("granted") })
+	s.Kill("noded/n2")
+	s.script("launch", "")
+	s.mustRunCommand("sh", "-c", `while [ -e /proc/$(cat task.pid) ]; do sleep 0.05; done; rm "$0"/noded/n2/data/spool/step*/pmi.wire`, s.Dir)
+	s.Start("noded/n2")
+	s.checkLaunch("0")
+	if out := s.read("out"); strings.Contains(out, "error") {
+		t.Errorf("srun printed:\n%s", out)
+	}
+}
