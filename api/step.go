@@ -390,7 +390,7 @@ const (
 const AckAll = math.MaxUint64
 
 // StepResume is the progress that srun reports when it reconnects to a step. An individual node
-// reads only Ack and InputConsumed.
+// reads only Ack, InputConsumed and NoLaunch.
 type StepResume struct {
 	Nodes       []NodeResume   `wire:"1"` // indexed like Grant.Nodes
 	ExitedTasks []uint32       `wire:"2"` // tasks whose exit srun has received
@@ -398,6 +398,7 @@ type StepResume struct {
 
 	Ack           uint64 `wire:"4"` // sequence number of the last event received from this node
 	InputConsumed uint64 `wire:"5"` // bytes of input that this node has consumed
+	NoLaunch      bool   `wire:"6"` // the step is ending, so tasks that were not launched must not be
 }
 
 // NodeResume is srun's progress with one node. The fields match those of StepResume and StepEvent.

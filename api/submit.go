@@ -188,7 +188,8 @@ type FailureWatch struct {
 	Attempt uint32     `wire:"1"`
 	Step    job.StepID `wire:"2"`
 	Known   uint32     `wire:"3"`
-	// Node, if set, asks for an immediate reply that says whether this node of the job is absent.
+	// Node, if set, asks for an immediate reply that says whether this node of the job is absent, and whether
+	// the step is ending.
 	Node string `wire:"75"`
 }
 
@@ -203,4 +204,6 @@ type WaitReply struct {
 	Notice      string   `wire:"5"`
 	FailedNodes []string `wire:"85"` // see FailureWatch
 	IsAbsent    bool     `wire:"75"` // see FailureWatch.Node and partition.Node.IsAbsent
+	// IsStepEnding means that the step was canceled or has reached its time limit; see FailureWatch.Node.
+	IsStepEnding bool `wire:"6"`
 }

@@ -2049,6 +2049,7 @@ func (s *StepResume) Code(coder *wire.Coder) {
 	wire.Struct(coder, 3, &s.End)
 	coder.Uint64(4, &s.Ack)
 	coder.Uint64(5, &s.InputConsumed)
+	coder.Bool(6, &s.NoLaunch)
 }
 
 // Code implements wire.Message.
@@ -2542,6 +2543,7 @@ func (w *WaitReply) Code(coder *wire.Coder) {
 	coder.Bool(3, &w.Known)
 	wire.Uint(coder, 4, &w.State)
 	coder.String(5, &w.Notice)
+	coder.Bool(6, &w.IsStepEnding)
 	coder.Bool(75, &w.IsAbsent)
 	wire.Texts(coder, 85, &w.FailedNodes)
 }

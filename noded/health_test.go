@@ -249,6 +249,24 @@ func TestStep_RejectsOversizedInput(t *testing.T) {
 
 // On a node without the script, the fault must reach the leader before the task's failure reaches
 // srun.
+// If the shepherd dies while noded is down, nothing shows whether a task of which srun has not heard has run.
+func TestShepherdDeath_LaunchIsNotRepeated(t *testing.T) {
+	s := newContainerNode(t)
+	step := s.startContainerStep(1, &api.StepStart{}, "echo once >> "+filepath.Join(s.work, "ran"))
+	step.wait()
+	s.stop()
+	pid := s.shepherdPID()
+	s.killShepherd()
+	s.eventually("the shepherd to exit", func() bool { return isZombie(pid) })
+	s.restartKeepingJob()
+	step.start.Resume = new(api.StepResume)
+	step.connect()
+	step.wait()
+	if ran := s.output("ran"); ran != "once\n" || !strings.Contains(step.lost, "no longer known") {
+		t.Errorf("the task wrote %q, and the node refused with %q", ran, step.lost)
+	}
+}
+
 func TestShepherdDeath_ReportedBeforeTasksFail(t *testing.T) {
 	s := newTestNode(t, func(c *Config) { c.Verify = func(_, _, _ []byte) error { return nil } })
 	s.mu.Lock()

@@ -126,9 +126,34 @@ func (r *stepRun) awaitFailure(ctx context.Context, watch *api.FailureWatch) *ap
 	return reply
 }
 
-// isAbsent reports whether the controllers expect the daemon of node i to return.
-func (r *stepRun) isAbsent(i int) bool {
-	return r.awaitFailure(r.ctx, &api.FailureWatch{Node: r.grant.Nodes[i].Name}).IsAbsent
+// queryNode asks the controllers whether they expect the daemon of node i to return, and whether the step is ending.
+func (r *stepRun) queryNode(ctx context.Context, i int) *api.WaitReply {
+	return r.awaitFailure(ctx, &api.FailureWatch{Attempt: r.grant.Attempt, Step: r.grant.Step, Node: r.grant.Nodes[i].Name})
+}
+
+// isEnding reports whether the step's tasks are known to be terminated or killed.
+func (r *stepRun) isEnding() bool {
+	return r.ending.Load() || r.failures.killed.Load() || r.clientGone.Load()
+}
+
+// endCheckTimeout is how long a repeated launch waits for the controllers. It goes ahead without them.
+const endCheckTimeout = 2 * time.Second
+
+// checkEnding is like isEnding, but also asks the controllers, because node i has missed their signals while its daemon
+// was down. Concurrent calls share a request.
+func (r *stepRun) checkEnding(i int) bool {
+	if r.isEnding() || r.grant.Hidden {
+		return r.isEnding()
+	}
+	isEnding, _ := r.endChecks.Do(r.ctx, func() (bool, error) { // fails only if the step's streams are closed
+		ctx, cancel := context.WithTimeout(r.ctx, endCheckTimeout)
+		defer cancel()
+		return r.queryNode(ctx, i).IsStepEnding, nil
+	})
+	if isEnding {
+		r.ending.Store(true)
+	}
+	return r.isEnding()
 }
 
 // handleFailures stops waiting for failed nodes and, as srun(1) describes for --no-kill, kills the
@@ -177,11 +202,18 @@ func (r *stepRun) nodeIndexes(names []string) []int {
 	return indexes
 }
 
-// isKill reports whether an encoded api.StepInput kills the tasks.
-func isKill(input []byte) bool {
+// noteTermination records if an encoded api.StepInput terminates or kills the tasks, for the nodes that are not
+// connected.
+func (r *stepRun) noteTermination(input []byte) {
 	const maxBytes = 64 // spares decoding the standard input
 	var in api.StepInput
-	return len(input) <= maxBytes && wire.DecodeUntrusted(input, &in) == nil && in.Signal == uint8(syscall.SIGKILL)
+	switch {
+	case len(input) > maxBytes || wire.DecodeUntrusted(input, &in) != nil:
+	case in.Signal == uint8(syscall.SIGKILL):
+		r.failures.killed.Store(true)
+	case in.EndReason != 0:
+		r.ending.Store(true)
+	}
 }
 
 // newKillRequest returns the message that kills a node's tasks.

@@ -13,10 +13,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/status"
+
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/coalesce"
 	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"
@@ -41,6 +44,9 @@ const nodeReconnectTimeout = 45 * time.Second
 // absence. If so, the timeout starts over.
 const absenceCheckTime = 25 * time.Second
 
+// waitNoticeDelay is how long a launch waits for a node before the user is told.
+const waitNoticeDelay = 5 * time.Second
+
 // leaveTimeout is how long the nodes may take to kill the tasks of a disconnected client.
 const leaveTimeout = 10 * time.Second
 
@@ -54,6 +60,7 @@ type stepRun struct {
 	ctx        context.Context
 	cancel     context.CancelFunc // cancels ctx
 	clientGone atomic.Bool        // the client has disconnected
+	ending     atomic.Bool        // the tasks are being terminated, so no more may be launched
 	ended      atomic.Bool        // the step's end has been reported to the controllers
 	leave      func()             // tells the nodes that the client is gone; runs once
 
@@ -71,7 +78,9 @@ type stepRun struct {
 	end        api.StepEndRequest
 	flushTimer *time.Timer // flushes buffered events; nil if there are none
 
-	failures nodeFailures
+	failures   nodeFailures
+	endChecks  coalesce.Group[bool] // see checkEnding
+	waitNotice sync.Once
 }
 
 // runStep handles step.run. It relays a step between the client and the nodes, and then reports
@@ -189,6 +198,7 @@ func (r *stepRun) resumeMessage(i int) ([]byte, error) {
 	r.mu.Lock()
 	position := &api.StepResume{Ack: r.nodes[i].Ack, InputConsumed: r.nodes[i].InputConsumed}
 	r.mu.Unlock()
+	position.NoLaunch = r.isLaunching(i) && r.checkEnding(i)
 	r.c.user.decodeMu.Lock()
 	defer r.c.user.decodeMu.Unlock()
 	var start api.StepStart
@@ -214,13 +224,13 @@ func (r *stepRun) openStream(ctx context.Context, i int, below []uint32, resume 
 	if err == nil {
 		err = stream.Send(&pb.StepStreamRequest{Start: start, Node: uint32(i), Descendants: below, Fanout: r.fanout})
 	}
-	if err != nil {
+	if err != nil && err != io.EOF { // after io.EOF, Recv returns the cause
 		done()
 		return nil, nil, err
 	}
 	r.linksMu.Lock()
+	defer r.linksMu.Unlock()
 	r.links[i] = stream
-	r.linksMu.Unlock()
 	if r.clientGone.Load() {
 		stream.Send(&pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{ClientGone: true})})
 	}
@@ -240,43 +250,43 @@ func (r *stepRun) startRelay(b branch, resume bool, linked func()) {
 func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
 	i := b.head
 	defer linked()
-	deadline := time.Now().Add(nodeReconnectTimeout)
-	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; {
+	began := time.Now()
+	deadline := began.Add(nodeReconnectTimeout)
+	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; resume = true {
 		responded, err := r.relayStream(&b, resume, linked)
-		if err != nil && !responded && time.Until(deadline) < absenceCheckTime && r.isAbsent(i) {
+		if err != nil && !responded && time.Until(deadline) < absenceCheckTime && r.queryNode(r.ctx, i).IsAbsent {
 			deadline = time.Now().Add(nodeReconnectTimeout)
 		}
+		isLaunching := r.isLaunching(i)
 		switch {
 		case err == nil || r.ctx.Err() != nil || r.c.agentCtx.Err() != nil:
 			return
-		case r.failures.isAbandoned(i):
+		case r.failures.isAbandoned(i), isLaunching && r.isEnding():
 			r.forwardEvent(i, &api.StepEvent{Done: true})
 			return
 		case responded:
 			deadline = time.Now().Add(nodeReconnectTimeout)
 			backoff.Reset()
-		case time.Now().After(deadline), !r.mayReconnect(i, resume, err):
+		case time.Now().After(deadline), r.grant.Attach && !resume, isLaunching && transportErrorKind(err) != api.ErrUnavailable:
 			r.c.agent.config.Log.Warn("agent: lost connection to step node", "peer", r.grant.Nodes[i].Name, "job", r.grant.Job, "err", err)
 			r.forwardEvent(i, &api.StepEvent{Lost: "connection lost: " + err.Error()})
 			return
+		case isLaunching && time.Since(began) > waitNoticeDelay:
+			r.waitNotice.Do(func() {
+				r.forwardEvent(i, &api.StepEvent{Notice: "waiting for node " + r.grant.Nodes[i].Name + ": " + status.Convert(err).Message()})
+			})
 		}
-		resume = true
 		if !backoff.Wait(r.ctx) {
 			return
 		}
 	}
 }
 
-// mayReconnect reports whether to wait for node i, whose noded may be restarting, after a stream failed with err before
-// its first event. resumed is false if it was the first stream to the node.
-func (r *stepRun) mayReconnect(i int, resumed bool, err error) bool {
-	if r.grant.Attach { // no launch is at stake
-		return resumed
-	}
+// isLaunching reports whether node i is to launch tasks and has sent no event yet, to this agent or to an earlier one.
+func (r *stepRun) isLaunching(i int) bool {
 	r.mu.Lock()
-	hasLaunched := r.nodes[i].Ack > 0
-	r.mu.Unlock()
-	return hasLaunched || !r.failures.killed.Load() && transportErrorKind(err) == api.ErrUnavailable
+	defer r.mu.Unlock()
+	return r.nodes[i].Ack == 0 && !r.grant.Attach
 }
 
 // relayStream relays a branch's events over one stream. It returns nil once all nodes are done, or
@@ -450,6 +460,8 @@ func (r *stepRun) recordEvent(i int, e *api.StepEvent) (duplicate bool) {
 	}
 	n.Done = n.Done || e.Done || e.Lost != ""
 	switch {
+	case e.Terminating:
+		r.ending.Store(true)
 	case e.Lost != "":
 		r.end.ExitCode = max(r.end.ExitCode, 1)
 	case e.Exit != nil:
@@ -494,9 +506,7 @@ func (r *stepRun) forwardFrame() bool {
 	if err != nil || kind != api.FrameInput {
 		return false
 	}
-	if isKill(payload) { // a node that is not connected gets it when it is
-		r.failures.killed.Store(true)
-	}
+	r.noteTermination(payload)
 	r.broadcast(&pb.StepStreamRequest{Input: payload})
 	if isLarge {
 		// Send returns once a message is queued, but blocks until the one before it has left.

@@ -32,6 +32,9 @@ func (s *Set) Adopt(w *shepherd.Welcome, records []journal.Record) {
 			s.cfg.Shepherd.Ack(k)
 			s.cfg.Shepherd.Release(k)
 		default:
+			if r.Instance != w.Instance {
+				s.Steps.NoteLostShepherd(k)
+			}
 			s.adopt(r, w)
 		}
 	}

@@ -39,7 +39,7 @@ type Launches struct {
 
 // Record is the stored state of one launch.
 type Record struct {
-	Instance      string     `wire:"1"` // ID of the shepherd that got the job; "" if none did
+	Instance      string     `wire:"1"` // ID of the shepherd when the job was launched
 	Index         uint64     `wire:"2"` // Raft index of the message that requested the launch
 	TrackerID     string     `wire:"3"` // identifies the attempt's cgroups (see cgroup.Job.Name)
 	ClockOffsetMS int64      `wire:"4"` // the attempt clock minus the machine's monotonic clock

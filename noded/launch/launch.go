@@ -82,7 +82,6 @@ func (p *Preparer) Prepare(ctx context.Context, a *hook.Attempt, record journal.
 		if err := owneddir.Ensure(p.cfg.Spool.Path); err != nil {
 			return nil, err
 		}
-		record.Instance = "" // no shepherd gets it
 		tracker, err := p.newTracker(a)
 		if err != nil {
 			return nil, err

@@ -16,6 +16,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/internal/owneddir"
+	"muster/internal/wire"
 	"muster/noded/shepherd"
 )
 
@@ -64,6 +65,9 @@ func (r *Runner) Adopt(ctx context.Context, k shepherd.Key, e *shepherd.Event) {
 		})
 	})
 }
+
+// NoteLostShepherd records that the shepherd has been replaced since an inherited attempt was launched.
+func (r *Runner) NoteLostShepherd(attempt shepherd.Key) { r.lostShepherd[attempt] = true }
 
 // ExpectsSrun returns a function that reports whether an srun may be about to reconnect to tasks of the attempt, which
 // hold their last output and their exit status for it. The function is safe for concurrent use.
@@ -125,6 +129,9 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	if !st.resumed && position.NoLaunch {
+		return stream.Send(&pb.StepStreamReply{Event: wire.Encode(nil, &api.StepEvent{Done: true})})
+	}
 	return s.launch(stream, st, position.Ack)
 }
 
@@ -142,25 +149,29 @@ func (st *step) resolveResume() error {
 		st.inputConsumed.Store(st.start.Resume.InputConsumed)
 		return nil
 	}
-	if mayHaveRun(st.grant, st.start.Resume, r.cfg.LeaderNow()) {
+	if mayHaveRun(st.grant, st.start.Resume, r.cfg.LeaderNow()) || r.lostShepherd[st.attemptKey()] && st.wasPrepared() {
 		return fmt.Errorf("step %d.%d is no longer known on node %s", st.grant.Job, st.grant.Step, r.cfg.Node)
 	}
 	_, err := r.host.Job(st.attemptKey(), st.grant.UID)
 	return err
 }
 
-// mayHaveRun reports whether a step of which the node holds no task may have run there nonetheless. The shepherd holds
-// a task until srun has acknowledged its end, or for resumeTimeout.
+// mayHaveRun reports whether a step of which the node holds no task may have run there nonetheless. While it lives, the
+// shepherd holds a task until srun has acknowledged its end, or for resumeTimeout.
 func mayHaveRun(g *api.Grant, position *api.StepResume, now time.Time) bool {
 	issued := g.Expires.Add(-api.GrantLifetime).Std()
 	return position.Ack > 0 || now.Sub(issued) >= resumeTimeout
 }
 
+// wasPrepared reports whether a previous noded process has begun to launch the step, which it does by creating its
+// directory.
+func (st *step) wasPrepared() bool {
+	_, err := os.Lstat(st.runner.stepDir(st.taskKey(0)))
+	return !errors.Is(err, os.ErrNotExist)
+}
+
 // discardPreparation removes what a previous noded process had set up for a step whose tasks it did not launch.
 func (st *step) discardPreparation(ctx context.Context) error {
-	if _, err := os.Lstat(st.dir); errors.Is(err, os.ErrNotExist) { // the directory is created first
-		return nil
-	}
 	if err := errors.Join(st.killProcesses(ctx), st.createCgroup()); err != nil {
 		return err
 	}
@@ -286,7 +297,8 @@ func (st *step) adoptOrphans() (ending *pb.Termination) {
 	for _, t := range st.tasks {
 		o := r.orphans[t.key]
 		if o == nil {
-			o = &orphan{last: &shepherd.Event{Failed: r.lostFailure(t.key)}}
+			text := "noded stopped on node " + r.cfg.Node + " while it launched the tasks"
+			o = &orphan{last: &shepherd.Event{Failed: &shepherd.Failure{Key: t.key, Fault: shepherd.FaultNode, Text: text}}}
 		}
 		delete(r.orphans, t.key)
 		o.isClaimed.Store(true)

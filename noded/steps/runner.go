@@ -118,7 +118,10 @@ type Runner struct {
 	epilogs map[shepherd.Key]chan processResult // running epilogs and helpers
 	orphans map[shepherd.Key]*orphan            // inherited tasks whose srun has not reconnected
 	waiting map[*step]chan error                // steps that arrived before their job
-	killed  map[shepherd.Key]map[uint32]bool    // IDs of the steps that were killed singly, by attempt
+
+	// By attempt, until Forget.
+	killed       map[shepherd.Key]map[uint32]bool // IDs of the steps that were killed singly
+	lostShepherd map[shepherd.Key]bool            // an earlier shepherd may have run tasks
 
 	// Safe for concurrent use.
 	steps        *stepTable // running steps
@@ -131,7 +134,8 @@ type Runner struct {
 // New returns a Runner for a node.
 func New(cfg Config, host Host) *Runner {
 	r := &Runner{cfg: cfg, host: host, tasks: map[shepherd.Key]*task{}, epilogs: map[shepherd.Key]chan processResult{},
-		orphans: map[shepherd.Key]*orphan{}, waiting: map[*step]chan error{}, killed: map[shepherd.Key]map[uint32]bool{}, steps: newStepTable(),
+		orphans: map[shepherd.Key]*orphan{}, waiting: map[*step]chan error{}, steps: newStepTable(),
+		killed: map[shepherd.Key]map[uint32]bool{}, lostShepherd: map[shepherd.Key]bool{},
 		taskQuota: newQuota("tasks", taskCapacity()), memoryQuota: newQuota("bytes of environments, arguments and sattach buffers", memoryCapacity)}
 	r.helperBudget.Store(helperBudgetBytes)
 	r.inputBudget.Store(inputBudget)

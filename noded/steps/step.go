@@ -241,7 +241,7 @@ func (st *step) forwardNotices(ctx context.Context) {
 func (st *step) prepare(ctx context.Context) error {
 	k := st.taskKey(0)
 	st.dir = st.runner.stepDir(k)
-	if st.start.Resume != nil && !st.resumed {
+	if st.start.Resume != nil && !st.resumed && st.wasPrepared() {
 		if err := st.discardPreparation(ctx); err != nil {
 			return fmt.Errorf("clean up the interrupted launch of step %s: %w", k, err)
 		}

@@ -75,14 +75,39 @@ func TestStepLaunch_DoesNotFollowScancel(t *testing.T) {
 	s.checkLaunch("137")
 }
 
-func TestStepLaunch_StopsWaitingWhenAborted(t *testing.T) {
+// A step that ends while it waits for a node does not start there, and no node is blamed.
+func TestStepLaunch_StopsWaitingWhenStepEnds(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ name, srun, end string }{
+		{"srun is terminated", "srun ./task", "kill $(cat pid)"},
+		{"a task fails", "srun -K sh -c './task; ./gate; exit 3'", "touch launch"},
+		{"scancel", "srun ./task", "scancel $0.1 2>&1 | grep 'node n2 of job .* is not connected'"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			s, id := startGatedLaunch(t, tt.srun)
+			s.Kill("noded/n2")
+			s.script("go", "")
+			s.await("the other nodes have run their tasks", func() bool { return s.exists("ran") && len(strings.Fields(s.read("ran"))) == 2 })
+			s.mustRunCommand("sh", "-c", tt.end, id)
+			if tt.name == "scancel" { // no task is left to tell srun, so the agent must ask the controller
+				s.Start("noded/n2")
+			}
+			s.await("srun has exited", func() bool { return s.exists("status") && s.read("status") != "" })
+			ran := slices.Sorted(strings.FieldsSeq(s.read("ran")))
+			if out := s.read("out"); s.read("status") == "0\n" || !slices.Equal(ran, []string{"0:in", "2:in"}) || strings.Contains(out, "Node failure") {
+				t.Errorf("srun exited with %s after running %q; output:\n%s", s.read("status"), ran, out)
+			}
+		})
+	}
+}
+
+func TestStepLaunch_SaysWhatItWaitsFor(t *testing.T) {
 	t.Parallel()
 	s, _ := startGatedLaunch(t, "srun ./task")
 	s.Kill("noded/n2")
 	s.script("go", "")
-	s.await("the other nodes have run their tasks", func() bool { return s.exists("ran") && len(strings.Fields(s.read("ran"))) == 2 })
-	s.mustRunCommand("sh", "-c", "kill $(cat pid)")
-	s.checkLaunch("1", "0:in", "2:in") // an srun that timed out would exit with 137
+	s.await("srun names the node", func() bool { return strings.Contains(s.read("out"), "srun: waiting for node n2: ") })
 }
 
 // The PMI server of a node exits after the last task, which can be before srun has learned of that task's end.

@@ -391,7 +391,10 @@ func reportCancelResults(in *cli.Invocation, o *scancelOptions, reply *api.Cance
 				name, _, _ = strings.Cut(name, ".")
 				code = exitNoStep
 			}
-			if !o.quiet {
+			switch {
+			case j.Failure != "" && j.Errno == 0: // the step exists, and may still be running
+				in.Errorf("Kill job error on job step id %s: %s", name, j.Failure)
+			case !o.quiet:
 				in.Errorf("Kill job error on job step id %s: %s", name, api.CodeNoSuchJob.Text())
 			}
 		case j.Failure != "":

@@ -221,6 +221,8 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		s.taskStarted(e.Node)
 	case e.Notice != "" && s.grant.Attach: // about sattach's input; the first stands for all tasks
 		s.inputBuf.warning.Do(func() { s.cmd.infof("warning: %s", e.Notice) })
+	case e.Notice != "" && e.Seq == 0: // from the agent, about this step
+		s.infof("%s", e.Notice)
 	case e.Notice != "":
 		if s.cmd.allocated { // otherwise the allocation's owner prints it
 			fmt.Fprintf(&cli.SanitizingWriter{To: s.cmd.In.Stderr}, "srun: %s\n", e.Notice)

@@ -134,7 +134,7 @@ func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Reque
 		if watch.Node != "" {
 			n := snap.NodeByName(watch.Node)
 			isOfJob := j != nil && j.Alloc != nil && n != nil && j.Alloc.ShareIndex(n.ID) >= 0
-			return send(&api.WaitReply{Known: j != nil, IsAbsent: isOfJob && n.IsAbsent()})
+			return send(&api.WaitReply{Known: j != nil, IsAbsent: isOfJob && n.IsAbsent(), IsStepEnding: isOfJob && isStepEnding(j, watch)})
 		}
 		if failed := snap.FailedStepNodes(j, watch.Attempt, watch.Step); uint32(len(failed)) > watch.Known {
 			return send(&api.WaitReply{Known: true, State: j.State, FailedNodes: failed})
@@ -143,6 +143,12 @@ func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Reque
 			return api.Errorf(api.ErrUnavailable, "watching step %d.%d: %v", req.Job, watch.Step, err)
 		}
 	}
+}
+
+// isStepEnding reports whether the watched step of j was canceled or has reached its time limit.
+func isStepEnding(j *job.Job, watch *api.FailureWatch) bool {
+	step := j.FindStep(watch.Step)
+	return j.Attempt == watch.Attempt && step != nil && (step.UserCancelled || step.TimedOut)
 }
 
 // recordsToWatch returns the records that decide whether a wait is over. It runs after every log
