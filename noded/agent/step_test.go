@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"net"
 	"runtime"
 	"strings"
 	"testing"
@@ -19,9 +20,14 @@ import (
 // The agent connects only to nodes named by a controller. A grant that differs from the one issued
 // on this connection is rejected unless it is signed.
 func TestRunStep_RejectsForgedGrant(t *testing.T) {
+	node, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
 	caller := make(chan uint32, 1)
 	grant := func(uid, step uint32) []byte {
-		return wire.Encode(nil, &api.Grant{Job: 7, UID: uid, Hidden: true, Tasks: 1, Nodes: []api.GrantNode{{Name: "n1", Address: "127.0.0.1:1", Tasks: []uint32{step}}}})
+		return wire.Encode(nil, &api.Grant{Job: 7, UID: uid, Hidden: true, Tasks: 1, Nodes: []api.GrantNode{{Name: "n1", Address: node.Addr().String(), Tasks: []uint32{step}}}})
 	}
 	s := newTestCluster(t)
 	c := s.startController("", func(call *api.Call, from *api.Caller, to grpc.ServerStreamingServer[pb.CallReply]) *api.End {
@@ -43,11 +49,19 @@ func TestRunStep_RejectsForgedGrant(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if !forged {
+			node.SetDeadline(time.Now().Add(time.Minute))
+			conn, err := node.Accept()
+			if err != nil {
+				t.Fatalf("the agent did not connect to the node of a valid grant: %v", err)
+			}
+			conn.Close()
+			continue
+		}
 		var e api.StepEvent
 		_, err = stream.Next(&e)
-		var refused *api.Error
-		if errors.As(err, &refused) != forged || !forged && e.Lost == "" {
-			t.Errorf("forged = %v: got event %+v, error %v", forged, e, err)
+		if _, refused := errors.AsType[*api.Error](err); !refused {
+			t.Errorf("a forged grant got event %+v, error %v", e, err)
 		}
 	}
 }
