@@ -31,7 +31,7 @@ func TestMPI(t *testing.T) {
 			config := images.Config{Env: []string{
 				// There are more ranks than CPUs, and only the loopback interface is sure to exist.
 				"MPIR_CVAR_POLLS_BEFORE_YIELD=1", "OMPI_MCA_mpi_yield_when_idle=1",
-				"OMPI_MCA_pml=ob1", "OMPI_MCA_btl=self,vader,tcp", "OMPI_MCA_btl_tcp_if_include=lo",
+				"OMPI_MCA_pml=ob1", "OMPI_MCA_btl=self,vader,tcp", "OMPI_MCA_btl_tcp_if_include=lo", "HWLOC_COMPONENTS=-gl",
 				// UCX takes the two nodes for one host, and would open files of the other node's container.
 				"UCX_POSIX_USE_PROC_LINK=n",
 			}}

@@ -88,7 +88,7 @@ func TestOpenMPI(t *testing.T) {
 	if out, err := exec.Command("mpicc.openmpi", "-o", filepath.Join(s.dir, "solver"), "testdata/solver.c").CombinedOutput(); err != nil {
 		t.Fatalf("mpicc: %v\n%s", err, out)
 	}
-	const setup = "ulimit -c 0; export HOME=$PWD OMPI_MCA_mpi_yield_when_idle=1 OMPI_MCA_pml=ob1 OMPI_MCA_btl=self,tcp OMPI_MCA_btl_tcp_if_include=lo\n"
+	const setup = "ulimit -c 0; export HOME=$PWD HWLOC_COMPONENTS=-gl OMPI_MCA_mpi_yield_when_idle=1 OMPI_MCA_pml=ob1 OMPI_MCA_btl=self,tcp OMPI_MCA_btl_tcp_if_include=lo\n"
 	const mpirun, srun = setup + "mpirun.openmpi --bind-to none ", setup + "srun --mpi=pmix "
 	s.check(t, 1, []kind{
 		{name: "mpirun/abort", options: "-n3", script: mpirun + "./solver 2 abort", cause: "mpi_abort", culprit: "rank 2 of mpirun", text: "negative density"},

@@ -53,6 +53,8 @@ func (s *session) shell(line string) (stdout, stderr string, code int) {
 		"MPIR_CVAR_POLLS_BEFORE_YIELD=1", "OMPI_MCA_mpi_yield_when_idle=1",
 		// All nodes share one machine, where only the loopback interface is sure to exist.
 		"OMPI_MCA_pml=ob1", "OMPI_MCA_btl=self,vader,tcp", "OMPI_MCA_btl_tcp_if_include=lo",
+		// hwloc probes the host's X displays, which may be another test's, and prints their refusals.
+		"HWLOC_COMPONENTS=-gl",
 		"OMPI_ALLOW_RUN_AS_ROOT=1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1")
 	var out, errs bytes.Buffer
 	cmd.Stdout = &out
