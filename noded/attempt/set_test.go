@@ -236,7 +236,8 @@ func TestSet_ReportsTimeoutAcrossRestart(t *testing.T) {
 	script := shepherd.Process{Key: shepherd.Key{Job: 1}, PID: noPID}
 	exit := shepherd.Exit{Key: script.Key, PID: noPID, Status: 75}
 	expire := func(n *node) {
-		n.reconcile(&pb.DesiredState{TimeLimits: []*pb.TimeLimit{{Attempt: id, EndMs: time.Now().UnixMilli()}}})
+		end := time.Now().Add(-time.Minute) // the leader steps in only after KillWait has passed too
+		n.reconcile(&pb.DesiredState{TimeLimits: []*pb.TimeLimit{{Attempt: id, EndMs: end.UnixMilli()}}})
 	}
 	expireAndSave := func(n *node) {
 		expire(n)
