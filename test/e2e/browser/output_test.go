@@ -47,6 +47,22 @@ print("done")
 // epochBars prints ten bars of 2,000 updates, each followed by a line.
 const epochBars = `for e in 0 1 2 3 4 5 6 7 8 9; do seq 2000 | sed "s/.*/\repoch $e: $(printf %%0%dd 0) &/" | tr -d '\n'; printf '\nloss %%s\n' $e; done`
 
+// holdScreen keeps xterm.js from drawing and from handling writes, which it does on a timer.
+// releaseScreen lets it continue, and returns the first error that follows.
+const holdScreen = `{
+	const original = { setTimeout, requestAnimationFrame };
+	window.heldWrites = [];
+	window.setTimeout = (run, delay) => String(run).includes("_innerWrite") ? heldWrites.push(run) : original.setTimeout.call(window, run, delay);
+	window.requestAnimationFrame = () => -1;
+	window.releaseScreen = () => new Promise((done) => {
+		Object.assign(window, original);
+		addEventListener("error", (event) => done(event.message));
+		heldWrites.forEach((run) => run());
+		setTimeout(() => requestAnimationFrame(() => done("")));
+	});
+	true
+}`
+
 func TestOutput(t *testing.T) {
 	s := newSite(t, "1", "")
 	p := s.signIn(t, s.admin)
@@ -56,6 +72,19 @@ func TestOutput(t *testing.T) {
 		sub.visit("/jobs/" + id)
 		return sub, id
 	}
+
+	t.Run("leave while the screen is cleared", func(t *testing.T) {
+		p := &page{Tab: p.Tab, t: t}
+		id := s.sbatch(t, "--wait", "--wrap=echo hello")
+		evaluate[bool](p, holdScreen)
+		evaluate[bool](p, `history.pushState(null, "", "/jobs/`+id+`"), dispatchEvent(new PopStateEvent("popstate"))`)
+		p.check(p.WaitFor(`heldWrites.length > 0 && document.querySelector(".xterm")`))
+		p.click("Services")
+		p.check(p.WaitFor(`!document.querySelector(".xterm")`))
+		if problem := evaluate[string](p, "releaseScreen()"); problem != "" {
+			t.Errorf("the closed viewer was used: %s", problem)
+		}
+	})
 
 	t.Run("follow nested tqdm bars", func(t *testing.T) {
 		if exec.Command("/usr/bin/python3", "-c", "import tqdm").Run() != nil {

@@ -71,6 +71,7 @@ export class Screen {
   private fitter = new FitAddon();
   private observer = new ResizeObserver(() => this.fit());
   private minColumns = 0;
+  private isDisposed = false;
 
   constructor(private element: HTMLElement, scrollback: number) {
     const style = getComputedStyle(element);
@@ -126,9 +127,9 @@ export class Screen {
     }
   }
 
-  /** Resolves once the data is on the screen. */
+  /** Resolves once the data is on the screen. If that is disposed first, it never does, so that no caller uses it again. */
   write(data: Uint8Array | string): Promise<void> {
-    return new Promise((done) => this.terminal.write(data, done));
+    return new Promise((done) => this.terminal.write(data, () => this.isDisposed || done()));
   }
 
   async clear() {
@@ -155,6 +156,7 @@ export class Screen {
   }
 
   dispose() {
+    this.isDisposed = true;
     this.observer.disconnect();
     this.element.querySelectorAll("template").forEach((standIn) => disposed.add(standIn));
     this.terminal.dispose();
