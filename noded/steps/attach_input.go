@@ -38,6 +38,7 @@ func newViewerInput(st *step, start *api.StepStart) *viewerInput {
 // signals. The caller must then cancel ctx and close the queue.
 func (v *viewerInput) receiveLoop(ctx context.Context, stream pb.Node_StepServer) {
 	startFeeding := sync.OnceFunc(func() { go v.step.guard(ctx, func() { v.feed(ctx) }) })
+	widened := false
 	for {
 		m, err := stream.Recv()
 		if err != nil || len(m.Input) > api.InputWindow {
@@ -47,7 +48,8 @@ func (v *viewerInput) receiveLoop(ctx context.Context, stream pb.Node_StepServer
 		if err := wire.DecodeUntrusted(m.Input, &in); err != nil || in.ClientGone {
 			return
 		}
-		if in.Widen && v.queue.widen() {
+		if in.Widen && !widened && v.queue.widen() {
+			widened = true
 			v.reply(ctx, &api.StepEvent{Widened: true})
 		}
 		// A viewer without any input must not cut short the input from srun.

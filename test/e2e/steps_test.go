@@ -3,7 +3,9 @@ package e2e
 import (
 	"bytes"
 	"crypto/md5"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -466,12 +468,15 @@ func TestStep_NodedKilledUnderLoad(t *testing.T) {
 		s.Kill("noded/n1")
 		s.Start("noded/n1")
 		kills++
-		for before := s.fileSize("out"); text == "" && s.fileSize("out") <= before+1<<20; { // Wait until the step makes progress or ends.
+		before := s.fileSize("out")
+		poll.Until(t, "the step to make progress or end", func() bool {
 			select {
 			case text = <-ended:
-			case <-time.After(10 * time.Millisecond):
+				return true
+			default:
+				return s.fileSize("out") > before+1<<20
 			}
-		}
+		})
 	}
 	if !strings.HasPrefix(text, "0 ") || kills < 2 {
 		t.Errorf("after %d kills (want at least 2) srun exited with %s", kills, text)
@@ -613,5 +618,54 @@ func (s *session) awaitGrowth(name string, size int64) {
 	s.t.Helper()
 	if !poll.Happens(poll.Timeout, func() bool { return s.fileSize(name) > size+1000 }) {
 		s.t.Fatalf("%s did not grow from %d bytes", name, size)
+	}
+}
+
+// An srun that is behind with its output learns late of a restart of noded. It meanwhile sends as much input as
+// the previous noded had agreed to buffer.
+func TestStep_WideInputWindowSurvivesRestart(t *testing.T) {
+	t.Parallel()
+	const script = `
+until [ -e read ]; do sleep 0.05; done
+head -c 4000000 >/dev/null
+yes | head -c 100000
+trap '' USR1
+exec 3<&0
+cat <&3 &
+trap 'echo >connected' USR1
+echo >>ready
+until wait; do :; done`
+	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "2", "--mem", "4000"), t: t, dir: t.TempDir()}
+	srun := exec.CommandContext(t.Context(), filepath.Join(s.Bin, "srun"), "-n2", "sh", "-c", script)
+	srun.Dir = s.dir
+	srun.Env = s.Env()
+	stdin, err1 := srun.StdinPipe()
+	stdout, err2 := srun.StdoutPipe()
+	if err := errors.Join(err1, err2, srun.Start()); err != nil {
+		t.Fatal(err)
+	}
+	defer time.AfterFunc(2*poll.Timeout, func() { srun.Process.Kill() }).Stop()
+	write := func(size int) {
+		t.Helper()
+		if _, err := stdin.Write(bytes.Repeat([]byte("123456789\n"), size/10)); err != nil {
+			t.Fatalf("srun stopped reading its input: %v", err)
+		}
+	}
+
+	write(4_000_000) // nobody reads, so this takes the wide window
+	if err := os.WriteFile(filepath.Join(s.dir, "read"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	poll.Until(t, "both tasks to be ready", func() bool { return s.fileSize("ready") == 2 })
+	s.Kill("noded/n1")
+	s.Start("noded/n1")
+	poll.Until(t, "a signal to reach the tasks", func() bool {
+		return srun.Process.Signal(syscall.SIGUSR1) == nil && s.fileSize("connected") > 0
+	})
+	write(20_000_000)
+	stdin.Close()
+	size, err := io.Copy(io.Discard, stdout)
+	if err := errors.Join(err, srun.Wait()); err != nil || size != 2*20_100_000 {
+		t.Errorf("srun wrote %d bytes, and ended with %v", size, err)
 	}
 }

@@ -58,6 +58,14 @@ func (b *inputBuffer) drop(end uint64) {
 	}
 }
 
+// message returns the message for data[from:to]. If that is empty and the input has ended, it announces the end.
+//
+// Every message repeats the request for the wide window, because any of them may be the first that a restarted
+// noded receives. With the narrow window it would stop reading, and miss the acknowledgments that its tasks wait for.
+func (b *inputBuffer) message(from, to int) *api.StepInput {
+	return &api.StepInput{Data: b.data[from:to], Offset: b.offset + uint64(from), EOF: b.eof && from == to, Widen: b.widen}
+}
+
 // recordEvent records a node's progress from e and sends an acknowledgment when one is due.
 func (s *stepRunner) recordEvent(e *api.StepEvent) {
 	s.resume.lostAt = time.Time{}
@@ -163,7 +171,7 @@ func (s *stepRunner) forwardInput() {
 		if n > 0 {
 			in.mu.Lock()
 			in.add(buf[:n])
-			s.send(&api.StepInput{Data: buf[:n], Offset: in.offset + uint64(len(in.data)-n)})
+			s.send(in.message(len(in.data)-n, len(in.data)))
 			in.mu.Unlock()
 		}
 		if err != nil && err != io.EOF && s.grant.Hidden { // a partial copy must not look complete
@@ -179,7 +187,7 @@ func (s *stepRunner) forwardInput() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.eof = true
-	s.send(&api.StepInput{EOF: true, Offset: in.offset + uint64(len(in.data))})
+	s.send(in.message(len(in.data), len(in.data)))
 }
 
 // How long input may stall before srun requests the wide window, and before it warns.
@@ -247,13 +255,12 @@ func (s *stepRunner) resendInput() {
 	in := &s.inputBuf
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	from := in.offset
-	for chunk := range slices.Chunk(in.data, maxInputChunk) {
-		s.send(&api.StepInput{Data: chunk, Offset: from, Widen: in.widen})
-		from += uint64(len(chunk))
+	end := len(in.data)
+	for from := 0; from < end; from += maxInputChunk {
+		s.send(in.message(from, min(from+maxInputChunk, end)))
 	}
 	if in.eof || in.widen {
-		s.send(&api.StepInput{Offset: from, EOF: in.eof, Widen: in.widen})
+		s.send(in.message(end, end))
 	}
 }
 
