@@ -72,7 +72,7 @@ func (r *Registry) register(hello *pb.Hello) *conn {
 		old.detachLocked()
 		old.mailbox.Close(errReplaced)
 	}
-	c := &conn{registry: r, mailbox: NewMailbox(), hello: hello}
+	c := &conn{name: hello.Name, registry: r, mailbox: NewMailbox(), hello: hello}
 	r.conns[hello.Name] = c
 	c.attachLocked()
 	return c
@@ -94,6 +94,7 @@ func (r *Registry) deliver(m *pb.RelayReply) {
 
 // conn is one node's stream.
 type conn struct {
+	name     string // of the node
 	registry *Registry
 	mailbox  *Mailbox // messages to the node
 	leader   Receiver // guarded by registry.mu; nil while there is no leader
@@ -109,8 +110,8 @@ func (c *conn) unregister() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.detachLocked()
-	if r.conns[c.hello.Name] == c {
-		delete(r.conns, c.hello.Name)
+	if r.conns[c.name] == c {
+		delete(r.conns, c.name)
 	}
 }
 

@@ -53,6 +53,22 @@ func TestRegistry_ReplaysUpdatedHello(t *testing.T) {
 }
 
 // A new leader registers the node from this copy, so a lost field would change the node's record.
+// A stream's last message may still be handled while it ends. This test needs the race detector to see most faults.
+func TestRegistry_UnregistersWhileReceiving(t *testing.T) {
+	r := NewRegistry()
+	c := r.register(&pb.Hello{Name: "n1"})
+	received := make(chan struct{})
+	go func() {
+		defer close(received)
+		c.receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{HasRunning: true}})
+	}()
+	c.unregister()
+	<-received
+	if len(r.conns) != 0 {
+		t.Errorf("the registry still has %v", r.conns)
+	}
+}
+
 func TestCopyHello(t *testing.T) {
 	old := &pb.Hello{Name: "n1", RunsPreflight: true, Running: []*pb.Attempt{{Job: 7}}, Inventory: &pb.Inventory{}, Health: []byte{1}}
 	got := copyHello(old)
