@@ -58,10 +58,12 @@ func (b *inputBuffer) drop(end uint64) {
 	}
 }
 
-// message returns the message for data[from:to]. If that is empty and the input has ended, it announces the end.
+// message returns the message that sends the buffered bytes b.data[from:to] to the nodes. Once standard input has
+// ended, an empty range gives the EOF message.
 //
-// Every message repeats the request for the wide window, because any of them may be the first that a restarted
-// noded receives. With the narrow window it would stop reading, and miss the acknowledgments that its tasks wait for.
+// After srun has requested api.WideInputWindow, every message repeats the request, because a restarted noded is back
+// at api.InputWindow. If srun overran that, noded would stop reading the stream, which also carries the
+// acknowledgments of output, and the tasks would block.
 func (b *inputBuffer) message(from, to int) *api.StepInput {
 	return &api.StepInput{Data: b.data[from:to], Offset: b.offset + uint64(from), EOF: b.eof && from == to, Widen: b.widen}
 }
