@@ -52,7 +52,6 @@ func TestRegistry_ReplaysUpdatedHello(t *testing.T) {
 	}
 }
 
-// A new leader registers the node from this copy, so a lost field would change the node's record.
 // A stream's last message may still be handled while it ends. This test needs the race detector to see most faults.
 func TestRegistry_UnregistersWhileReceiving(t *testing.T) {
 	r := NewRegistry()
@@ -69,6 +68,7 @@ func TestRegistry_UnregistersWhileReceiving(t *testing.T) {
 	}
 }
 
+// A new leader registers the node from this copy, so a lost field would change the node's record.
 func TestCopyHello(t *testing.T) {
 	old := &pb.Hello{Name: "n1", RunsPreflight: true, Running: []*pb.Attempt{{Job: 7}}, Inventory: &pb.Inventory{}, Health: []byte{1}}
 	got := copyHello(old)
