@@ -3,8 +3,6 @@ package steps
 import (
 	"context"
 
-	"golang.org/x/sys/unix"
-
 	"muster/noded/shepherd"
 )
 
@@ -38,7 +36,7 @@ func (r *Runner) handleTaskEvent(ctx context.Context, e *shepherd.Event) bool {
 			t.loopPID = e.Started.PID
 		}
 		if e.Started != nil && t.step.killed {
-			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
+			t.kill()
 		}
 		if e.Failed != nil && e.Failed.Fault == shepherd.FaultNode {
 			r.host.LaunchFailed(t.step.job.Launch)

@@ -101,6 +101,9 @@ func (t *task) feedInput(ctx context.Context) {
 
 // resize sets the terminal size of task 0, if it has a terminal.
 func (st *step) resize(ctx context.Context, rows, columns uint16) {
+	if !st.prepared.Load() {
+		return
+	}
 	for _, t := range st.tasks {
 		if t.terminal {
 			st.runner.host.Post(ctx, func() { st.runner.host.Shepherd().Resize(&shepherd.Resize{Key: t.key, Rows: rows, Columns: columns}) })

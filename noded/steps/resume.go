@@ -307,6 +307,9 @@ func (st *step) adoptOrphans() (ending *pb.Termination) {
 			r.tasks[t.key] = t
 			t.startDelivered = true
 			t.loopPID = o.last.Started.PID
+			if st.killed { // a kill that the previous process missed arrives right after the request to resume
+				t.kill()
+			}
 		} else {
 			t.noteEnd(o.last)
 		}

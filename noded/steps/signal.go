@@ -82,8 +82,13 @@ func (st *step) signal(ctx context.Context, sig unix.Signal) {
 		}
 		for _, t := range st.tasks {
 			if r.tasks[t.key] == t && !(sparesRunning && t.startDelivered) {
-				r.host.Shepherd().Signal(&shepherd.Signal{Key: t.key, Number: uint32(sig), Group: true})
+				t.kill()
 			}
 		}
 	})
+}
+
+// kill sends SIGKILL to the task's process group. It runs on the event loop.
+func (t *task) kill() {
+	t.step.runner.host.Shepherd().Signal(&shepherd.Signal{Key: t.key, Number: uint32(unix.SIGKILL), Group: true})
 }

@@ -370,7 +370,15 @@ func startSavingStep(t *testing.T, launcher []string) *session {
 	s.script("task.sh", slowlyEndingTask)
 	// With the socket of the node, srun itself has to reconnect, so a test can hold it up.
 	socket := strings.TrimSpace(s.MustRun(s.dir, "srun", "printenv", "MUSTER_SOCKET"))
-	script := s.script("job.sh", "#!/bin/sh\nMUSTER_SOCKET="+socket+` srun bash task.sh >out 2>&1 &
+	s.startBackgroundStep(launcher, "MUSTER_SOCKET="+socket+" srun bash task.sh")
+	return s
+}
+
+// startBackgroundStep starts a job that runs the command srun in the background, and waits for output in the file "out".
+// The file "pid" names srun. The job goes on until there is a file "exit".
+func (s *session) startBackgroundStep(launcher []string, srun string) {
+	t := s.t
+	script := s.script("job.sh", "#!/bin/sh\n"+srun+` >out 2>&1 &
 echo $! >pid; until [ -e exit ] || [ ! -e pid ]; do sleep 0.05; done; touch exiting`)
 	cmd := exec.CommandContext(t.Context(), filepath.Join(s.Bin, launcher[0]), launcher[1], script)
 	cmd.Dir = s.dir
@@ -383,7 +391,6 @@ echo $! >pid; until [ -e exit ] || [ ! -e pid ]; do sleep 0.05; done; touch exit
 		cmd.Wait()           // it has been killed
 	})
 	s.await("the task runs", func() bool { return s.fileSize("pid") > 0 && s.fileSize("out") > 0 })
-	return s
 }
 
 // mustRunCommand runs one of the cluster's commands, or sh.
@@ -441,6 +448,60 @@ func TestStep_KeepsKillWaitWhenNodedStops(t *testing.T) {
 			s.mustRunCommand("sh", "-c", "rm busy")
 			s.checkStepSaved()
 		})
+	}
+}
+
+// The kill is repeated as soon as the step is resumed, which is before the new daemon has taken over the tasks.
+func TestStep_AbortedWhileNodedIsDown(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, signal, want string
+		launcher           []string
+	}{
+		{"srun on the node is terminated", "TERM", "task 0: Killed", []string{"sbatch", "--wait"}},
+		{"srun on a login host is terminated", "TERM", "task 0: Killed", []string{"salloc", "sh"}},
+		{"srun on a login host is killed", "KILL", "", []string{"salloc", "sh"}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1"), t: t, dir: t.TempDir()}
+			s.startBackgroundStep(tt.launcher, `srun sh -c 'echo $$ >task; echo ready; exec sleep 1000'`)
+			s.stopNoded("n1")
+			// Nothing shows when srun has sent its kill, which follows SIGTERM by 0.2 s. A later one must work as well.
+			s.mustRunCommand("sh", "-c", "kill -"+tt.signal+" $(cat pid); sleep 1")
+			s.Start("noded/n1")
+			s.await("the task is killed, and a living srun has reported it", func() bool {
+				_, _, code := s.runCommand("sh", "-c", "kill -0 $(cat task)")
+				return code != 0 && strings.Contains(s.read("out"), tt.want)
+			})
+		})
+	}
+}
+
+// After a task has failed, --kill-on-bad-exit gives the others KillWait, even if srun has to reconnect in that time.
+func TestStep_KeepsKillWaitAfterFailureWhenNodedStops(t *testing.T) {
+	t.Parallel()
+	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "2"), t: t, dir: t.TempDir()}
+	s.script("task.sh", `
+if [ $SLURM_PROCID = 0 ]; then
+	until [ -e ready ]; do sleep 0.05; done
+	exit 3
+fi
+trap 'touch terminated' TERM
+trap 'echo saved; exit' USR1
+touch ready
+while :; do sleep 0.05; done`)
+	// A batch job's srun uses the agent of its node, so it has to reconnect. Only then does it forward SIGUSR1.
+	id := s.submit("-n2", "-o", "out", "--wrap", "srun --kill-on-bad-exit bash task.sh & echo $! >pid; wait $!")
+	s.await("the other task is terminated", func() bool { return s.exists("terminated") && s.fileSize("pid") > 0 })
+	s.stopNoded("n1")
+	s.Start("noded/n1")
+	s.await("the job ends", func() bool {
+		s.runCommand("sh", "-c", "kill -USR1 $(cat pid)") // fails once srun has exited
+		return s.MustRun(s.dir, "squeue", "-h", "-j", id) == ""
+	})
+	if out := s.read("out"); !strings.Contains(out, "saved") {
+		t.Errorf("the task was killed before KillWait had passed:\n%s", out)
 	}
 }
 

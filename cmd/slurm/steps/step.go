@@ -39,6 +39,7 @@ type stepRunner struct {
 	detached         bool                 // the parent srun of an asynchronous step has its ID
 	numExited        uint32               // number of tasks that have exited
 	terminating      atomic.Bool          // the step was told to terminate
+	killed           atomic.Bool          // the tasks were sent SIGKILL
 	abortReported    atomic.Bool          // the abort message was printed
 	started          []int                // started tasks per node, counted only with -v
 	exited           map[uint32]bool      // tasks that have exited
@@ -239,6 +240,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		s.signalInputProgress()
 	case e.Reconnected:
 		s.resendInput()
+		s.sendTerminalSize()
 		s.app.resendResults(s)
 	}
 }

@@ -187,8 +187,7 @@ func (d *diagnoser) recordFailure() {
 		go func() {
 			result := d.diagnose(0)
 			if len(result.failedNodes) > 0 && d.canceled.Err() == nil {
-				d.step.terminating.Store(true)
-				d.step.send(&api.StepInput{Signal: 9})
+				d.step.kill(0)
 			}
 			d.first <- result
 		}()

@@ -145,16 +145,17 @@ func (s *stepRunner) reconnect(err error) bool {
 		s.sendMu.Lock()
 		s.stream = stream
 		s.sendMu.Unlock()
-		if s.terminating.Load() {
-			s.send(&api.StepInput{Signal: 9})
+		if s.killed.Load() {
+			s.kill(0)
 		}
 		return true
 	}
 	return false
 }
 
-// send sends a message to the nodes. A message lost with the connection is not an error:
-// everything that matters is resent after reconnecting.
+// send sends a message to the nodes. A message lost with the connection is not an error: input, MPI results,
+// the terminal's size and SIGKILL are sent again after reconnecting. Other signals are not, because a task that gets one
+// twice may be interrupted while it handles the first.
 func (s *stepRunner) send(in *api.StepInput) {
 	s.sendMu.Lock()
 	defer s.sendMu.Unlock()
@@ -178,7 +179,7 @@ func (s *stepRunner) forwardInput() {
 		}
 		if err != nil && err != io.EOF && s.grant.Hidden { // a partial copy must not look complete
 			s.cmd.In.Errorf("read the file to copy: %v", err)
-			s.send(&api.StepInput{Signal: 9})
+			s.kill(0)
 			return
 		}
 		if err != nil {

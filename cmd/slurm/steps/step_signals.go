@@ -92,11 +92,16 @@ func (s *stepRunner) handleSignal(number syscall.Signal) {
 		}
 		s.forceTerminate()
 	case syscall.SIGWINCH:
-		if rows, columns, ok := terminalSize(0); ok && s.start.Terminal {
-			s.send(&api.StepInput{Rows: rows, Columns: columns})
-		}
+		s.sendTerminalSize()
 	default:
 		s.send(&api.StepInput{Signal: uint8(number)})
+	}
+}
+
+// sendTerminalSize gives the step's terminal, if it has one, the size of srun's.
+func (s *stepRunner) sendTerminalSize() {
+	if rows, columns, ok := terminalSize(0); ok && s.start.Terminal {
+		s.send(&api.StepInput{Rows: rows, Columns: columns})
 	}
 }
 

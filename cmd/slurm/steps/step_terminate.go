@@ -32,8 +32,14 @@ func (s *stepRunner) label() string {
 // abort kills all tasks immediately.
 func (s *stepRunner) abort() {
 	s.reportAbort()
+	s.kill(api.EndKilled)
+}
+
+// kill sends SIGKILL to all tasks, now and after every reconnection. reason is a value of api.StepInput.EndReason, or 0.
+func (s *stepRunner) kill(reason uint8) {
 	s.terminating.Store(true)
-	s.send(&api.StepInput{Signal: 9, EndReason: api.EndKilled})
+	s.killed.Store(true)
+	s.send(&api.StepInput{Signal: uint8(syscall.SIGKILL), EndReason: reason})
 }
 
 // reportAbort prints that the step is being aborted, at most once.
@@ -57,7 +63,7 @@ func (s *stepRunner) terminateAfterFailure() {
 	}
 	time.AfterFunc(time.Duration(s.grant.KillWait)*time.Second, func() {
 		if s.isActive() {
-			s.send(&api.StepInput{Signal: 9})
+			s.kill(0)
 		}
 	})
 }
