@@ -84,11 +84,11 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		tasks.Go(func() { env.Run(ctx, name, loop) })
 	}
 	c.leader.Store(l)
-	c.nodes.SetLeader(l.attachNode)
+	detachNodes := c.nodes.AddLeader(l.attachNode)
 
 	<-ctx.Done()
 	c.leader.Store(nil)
-	c.nodes.SetLeader(nil)
+	detachNodes()
 	tasks.Wait()
 	c.log.Info("no longer the leader", "term", term)
 }

@@ -36,20 +36,34 @@ type AttachFunc func(hello *pb.Hello, out Outbox) Receiver
 // none of their streams: the registry replays each node's hello and unacknowledged
 // reports to the new leader. It is safe for concurrent use.
 type Registry struct {
-	mu     sync.Mutex
-	attach AttachFunc       // nil while no leader is known
-	conns  map[string]*conn // by node name
+	mu      sync.Mutex
+	leaders []*AttachFunc    // the nodes are attached to the last
+	conns   map[string]*conn // by node name
 }
 
 // NewRegistry returns a registry with no nodes and no leader.
 func NewRegistry() *Registry { return &Registry{conns: map[string]*conn{}} }
 
-// SetLeader detaches all nodes from the current leader and attaches them with
-// attach. A nil attach means that there is no leader.
-func (r *Registry) SetLeader(attach AttachFunc) {
+// AddLeader detaches all nodes from the current leader and attaches them with attach, until remove is called. They
+// then return to the latest leader that has not been removed, if any. A controller's own term and its relay to another
+// leader end and begin concurrently, so the one that ends may add or remove itself after the one that begins.
+func (r *Registry) AddLeader(attach AttachFunc) (remove func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.attach = attach
+	r.leaders = append(r.leaders, &attach)
+	r.attachAllLocked()
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		i := slices.Index(r.leaders, &attach)
+		r.leaders = slices.Delete(r.leaders, i, i+1)
+		if i == len(r.leaders) {
+			r.attachAllLocked()
+		}
+	}
+}
+
+func (r *Registry) attachAllLocked() {
 	for _, c := range r.conns {
 		c.attachLocked()
 	}
@@ -119,14 +133,16 @@ func (c *conn) unregister() {
 // unacknowledged reports. The caller must hold registry.mu.
 func (c *conn) attachLocked() {
 	c.detachLocked()
-	if c.registry.attach == nil {
+	leaders := c.registry.leaders
+	if len(leaders) == 0 {
 		return
 	}
+	attach := *leaders[len(leaders)-1]
 	c.mu.Lock()
 	hello := c.hello
 	reports := slices.Clone(c.reports)
 	c.mu.Unlock()
-	c.leader = c.registry.attach(hello, c)
+	c.leader = attach(hello, c)
 	for _, r := range reports {
 		c.leader.Receive(&pb.FromNode{Report: r})
 	}

@@ -22,7 +22,7 @@ func TestRegistry_ResendsUnackedReports(t *testing.T) {
 	defer c.unregister()
 	elect := func() *fakeLeader {
 		l := &fakeLeader{}
-		registry.SetLeader(func(*pb.Hello, Outbox) Receiver { return l })
+		registry.AddLeader(func(*pb.Hello, Outbox) Receiver { return l })
 		return l
 	}
 	first := elect()
@@ -36,6 +36,26 @@ func TestRegistry_ResendsUnackedReports(t *testing.T) {
 	}
 }
 
+// A controller's term and its relay to another leader can overlap in either order.
+func TestRegistry_KeepsLiveLeaderWhenAnotherEnds(t *testing.T) {
+	for live := range 2 {
+		registry := NewRegistry()
+		c := registry.register(&pb.Hello{Name: "n1"})
+		var leaders [2]fakeLeader
+		var remove [2]func()
+		for i := range leaders {
+			remove[i] = registry.AddLeader(func(*pb.Hello, Outbox) Receiver { return &leaders[i] })
+		}
+		remove[1-live]()
+		c.receive(&pb.FromNode{Report: &pb.Report{Number: 1}})
+		remove[live]()
+		c.receive(&pb.FromNode{Report: &pb.Report{Number: 2}})
+		if !slices.Equal(leaders[live].reports, []uint64{1}) || len(leaders[1-live].reports) > 0 {
+			t.Errorf("the leaders got the reports %v, want only leader %d to get report 1", leaders, live)
+		}
+	}
+}
+
 func TestRegistry_ReplaysUpdatedHello(t *testing.T) {
 	registry := NewRegistry()
 	c := registry.register(&pb.Hello{Name: "n1", BootId: "v1"})
@@ -43,7 +63,7 @@ func TestRegistry_ReplaysUpdatedHello(t *testing.T) {
 	c.receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{ConfigSerial: 2}})
 	c.receive(&pb.FromNode{Health: []byte("latest")})
 	var hello *pb.Hello
-	registry.SetLeader(func(h *pb.Hello, _ Outbox) Receiver {
+	registry.AddLeader(func(h *pb.Hello, _ Outbox) Receiver {
 		hello = h
 		return &fakeLeader{}
 	})

@@ -22,11 +22,11 @@ func (r *Registry) RunRelay(ctx context.Context, leader pb.ControllerClient, led
 	}
 	out := queue.New[*pb.RelayRequest]()
 	heartbeats := newHeartbeatBatcher()
-	r.SetLeader(func(hello *pb.Hello, _ Outbox) Receiver {
+	detachNodes := r.AddLeader(func(hello *pb.Hello, _ Outbox) Receiver {
 		out.Put(&pb.RelayRequest{Node: hello.Name, Message: &pb.FromNode{Hello: hello}})
 		return relayReceiver{node: hello.Name, out: out, heartbeats: heartbeats}
 	})
-	defer r.SetLeader(nil)
+	defer detachNodes()
 
 	// Receive concurrently to avoid the deadlock described in ServeRelay.
 	recvErr := make(chan error, 1)

@@ -646,6 +646,38 @@ func TestAttach_IgnoresSupersededStream(t *testing.T) {
 	}
 }
 
+// After packet loss, the hello on a dead relay may arrive after that on the live one. A node whose stream
+// stayed open would never be heard again.
+func TestReceive_ClosesStreamReplacedByDeadOne(t *testing.T) {
+	for name, tt := range map[string]struct {
+		isOtherDaemon, hasEnded, wantClosed bool
+	}{
+		"same stream on a relay that has ended":    {hasEnded: true, wantClosed: true},
+		"same stream on a relay that hangs":        {wantClosed: true},
+		"previous daemon on a stream that ended":   {isOtherDaemon: true, hasEnded: true, wantClosed: true},
+		"second daemon that is still in its place": {isOtherDaemon: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newFakeCluster(t)
+			d := c.startDispatcher(1)
+			n1 := &fakeNode{c: c, name: "n1", boot: "b1", mailbox: nodeconn.NewMailbox()}
+			n1.session = d.Attach(c.hello("n1", "b1"), n1.mailbox)
+			n1.waitFor(func(m *pb.ToNode) bool { return m.Config != nil })
+			hello := c.hello("n1", "b1")
+			if tt.isOtherDaemon {
+				hello.StartedMs--
+			}
+			if delayed := d.Attach(hello, nodeconn.NewMailbox()); tt.hasEnded {
+				delayed.Close()
+			}
+			n1.session.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{}})
+			if _, err := n1.mailbox.Take(); (err != nil) != tt.wantClosed {
+				t.Errorf("the live stream was closed with %v, want closed: %t", err, tt.wantClosed)
+			}
+		})
+	}
+}
+
 func TestAttach_RejectsUnknownNode(t *testing.T) {
 	c := newFakeCluster(t)
 	d := c.startDispatcher(1)

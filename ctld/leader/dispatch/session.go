@@ -27,6 +27,7 @@ type Session struct {
 	node      job.NodeID
 	syncIndex uint64 // the initial sync waits for a snapshot at this index
 	synced    bool   // the node has been sent its full desired state
+	replaced  bool   // another session has taken its place, and its stream has not been closed for that
 
 	attempts   map[job.ID]*sentAttempt
 	blobs      sentBlobs
@@ -81,11 +82,25 @@ var errSuperseded = errors.New("the node has a newer stream to another controlle
 // After a network partition, a controller may not notice that a stream is dead. It then introduces
 // the node to the next leader, possibly after the node's new controller has done so.
 func (s *Session) isNewerThan(h *pb.Hello) bool {
-	if s == nil {
-		return false
+	return s != nil && s.hasSameDaemon(h) && s.hello.StreamSeq > h.StreamSeq
+}
+
+func (s *Session) hasSameDaemon(h *pb.Hello) bool {
+	return s.hello.BootId == h.BootId && s.hello.StartedMs == h.StartedMs
+}
+
+// errStaleHello closes a stream whose session was replaced by that of a dead one.
+var errStaleHello = errors.New("a delayed hello has replaced the node's session; reconnect to get a new one")
+
+// closeIfWronglyReplaced handles a message on a session that is not its node's current one. A delayed hello, from a
+// relay that its follower has given up or from the node's previous daemon, replaces the session of a live stream. The
+// node cannot notice that, so it is made to reconnect. It is not if a second daemon of that name is connected, because the
+// two would keep replacing each other. The caller must hold the dispatcher's mutex.
+func (s *Session) closeIfWronglyReplaced() {
+	if current := s.d.sessions[s.name]; s.replaced && (current == nil || current.hasSameDaemon(s.hello)) {
+		s.replaced = false
+		s.out.Close(errStaleHello)
 	}
-	sameDaemon := s.hello.BootId == h.BootId && s.hello.StartedMs == h.StartedMs
-	return sameDaemon && s.hello.StreamSeq > h.StreamSeq
 }
 
 // Attach creates a session for a node and registers the node if necessary. The session replaces
@@ -117,6 +132,9 @@ func (d *Dispatcher) install(s *Session) (superseded, known bool) {
 	defer d.mu.Unlock()
 	if d.sessions[s.name].isNewerThan(s.hello) {
 		return true, false
+	}
+	if old := d.sessions[s.name]; old != nil {
+		old.replaced = true
 	}
 	d.sessions[s.name] = s
 	d.markAlive(s.name, nil)
@@ -234,6 +252,7 @@ func (s *Session) Receive(m *pb.FromNode) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.sessions[s.name] != s {
+		s.closeIfWronglyReplaced()
 		return
 	}
 	d.markAlive(s.name, m.Heartbeat)
