@@ -50,6 +50,13 @@ func (s *Set) Reconcile(d *pb.DesiredState, index uint64) {
 	for _, id := range d.Resume {
 		s.with(id, (*runner).resume)
 	}
+	if d.Full {
+		s.isReconciled = true
+		for _, f := range s.onReconciled {
+			f()
+		}
+		s.onReconciled = nil
+	}
 }
 
 // start starts the attempt described by l, unless it is already present or ended recently. index is the Raft

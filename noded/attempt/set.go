@@ -102,6 +102,9 @@ type Set struct {
 	unacked map[uint64]*pb.Report // journaled but not yet acknowledged, by sequence number
 	samples []*pb.AttemptUsage    // usage samples for the next heartbeat
 	restore restoreState
+
+	isReconciled bool     // this process has applied a full desired state
+	onReconciled []func() // to run once it has
 }
 
 // NewSet returns a set that holds the journal's unacknowledged reports. Adopt must follow.

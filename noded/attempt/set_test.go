@@ -273,6 +273,46 @@ func TestSet_ReportsTimeoutAcrossRestart(t *testing.T) {
 	}
 }
 
+func TestStepHost_AfterReconcile(t *testing.T) {
+	k := shepherd.Key{Job: 1}
+	script := shepherd.Process{Key: k, PID: noPID}
+	termination := &pb.DesiredState{Full: true, Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, State: uint32(job.Cancelled)}}}
+	for name, c := range map[string]struct {
+		desired *pb.DesiredState // nil if the leader stays away
+		want    bool             // the attempt is known to be in KillWait
+	}{
+		"waits for the leader's termination": {termination, true},
+		"gives up on an absent leader":       {nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			n.launch(1, true)
+			n.event(&shepherd.Event{Started: &script})
+			n.restart(&shepherd.Welcome{Instance: n.Instance(), Running: []shepherd.Process{script}})
+			host := stepHost{n.set}
+			var got []bool
+			note := func() { got = append(got, host.InKillWait(k)) }
+			n.onLoop(func() {
+				if c.desired == nil {
+					n.set.runners[k].adoptedMS -= steps.ReconnectTime.Milliseconds()
+				}
+				host.AfterReconcile(k, note)
+				if c.desired != nil {
+					n.set.Reconcile(c.desired, 0)
+				}
+			})
+			n.await("the call", func() bool { return len(got) > 0 })
+			n.onLoop(func() {
+				n.set.Reconcile(termination, 0)
+				host.AfterReconcile(k, note)
+				if want := []bool{c.want, true}; !slices.Equal(got, want) {
+					t.Errorf("the calls saw KillWait as %v, want %v", got, want)
+				}
+			})
+		})
+	}
+}
+
 func TestAdopt(t *testing.T) {
 	k := shepherd.Key{Job: 1}
 	for name, c := range map[string]struct {

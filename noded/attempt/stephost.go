@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -77,6 +78,18 @@ func (h stepHost) Script(k shepherd.Key, uid uint32) (j *steps.Job, pid int) {
 func (h stepHost) InKillWait(k shepherd.Key) bool {
 	a := h.s.runners[k]
 	return a != nil && a.deadlines.Ending != nil && !a.deadlines.Ending.Immediate
+}
+
+func (h stepHost) AfterReconcile(k shepherd.Key, f func()) {
+	s := h.s
+	a := s.runners[k]
+	if a == nil || !a.isAdopted() || s.isReconciled {
+		f()
+		return
+	}
+	once := sync.OnceFunc(func() { s.guard(k, f) })
+	s.onReconciled = append(s.onReconciled, once)
+	a.after(a.facts().Until(a.adoptedMS)+steps.ReconnectTime, once)
 }
 
 // SignalStep ignores a SIGTERM once the job is being terminated. srun sends one only to end a step after a

@@ -73,6 +73,9 @@ type Host interface {
 	Script(attempt shepherd.Key, uid uint32) (j *Job, pid int)
 	// InKillWait reports whether an attempt is being terminated with a delay before SIGKILL.
 	InKillWait(attempt shepherd.Key) bool
+	// AfterReconcile calls f on the event loop once the leader has told whether an attempt of a previous noded process
+	// is being terminated, or at the latest ReconnectTime after the restart. For any other attempt it calls f at once.
+	AfterReconcile(attempt shepherd.Key, f func())
 	// SignalStep delivers a signal other than SIGKILL that the srun of a step has sent.
 	SignalStep(attempt shepherd.Key, step uint32, sig unix.Signal)
 	// LaunchFailed reports that a task of the job l could not be launched, possibly because of a

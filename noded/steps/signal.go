@@ -64,28 +64,41 @@ func (r *Runner) Kill(attempt shepherd.Key, only *uint32) {
 	}
 }
 
-// signal delivers a signal from srun. While the job is being terminated, SIGKILL only aborts
-// launches, so that running tasks get all of KillWait: their srun may have died with the script.
+// signal delivers a signal from srun.
 func (st *step) signal(ctx context.Context, sig unix.Signal) {
 	r := st.runner
 	r.host.Post(ctx, func() {
-		if sig != unix.SIGKILL {
+		switch {
+		case sig != unix.SIGKILL:
 			r.host.SignalStep(st.attemptKey(), uint32(st.grant.Step), sig)
-			return
-		}
-		sparesRunning := r.host.InKillWait(st.attemptKey())
-		if !sparesRunning {
-			st.markKilled()
-		}
-		if !st.prepared.Load() {
-			return
-		}
-		for _, t := range st.tasks {
-			if r.tasks[t.key] == t && !(sparesRunning && t.startDelivered) {
-				t.kill()
-			}
+		case !st.resumed:
+			st.killTasks()
+		case !st.isKillDeferred: // srun may be back before the leader, which knows whether the tasks are due KillWait
+			st.isKillDeferred = true
+			r.host.AfterReconcile(st.attemptKey(), func() {
+				st.isKillDeferred = false
+				st.killTasks()
+			})
 		}
 	})
+}
+
+// killTasks kills the tasks for srun. While the job is being terminated it only aborts launches, so that running
+// tasks get all of KillWait: their srun may have died with the script. It runs on the event loop.
+func (st *step) killTasks() {
+	r := st.runner
+	sparesRunning := r.host.InKillWait(st.attemptKey())
+	if !sparesRunning {
+		st.markKilled()
+	}
+	if !st.prepared.Load() {
+		return
+	}
+	for _, t := range st.tasks {
+		if r.tasks[t.key] == t && !(sparesRunning && t.startDelivered) {
+			t.kill()
+		}
+	}
 }
 
 // kill sends SIGKILL to the task's process group. It runs on the event loop.

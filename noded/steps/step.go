@@ -43,6 +43,7 @@ type step struct {
 	x11               *x11Relay          // nil unless the tasks get a display
 	peer              string             // address of srun's host
 	killed            bool               // also kill tasks that are still starting; owned by the event loop
+	isKillDeferred    bool               // a kill waits for Host.AfterReconcile; owned by the event loop
 	killedAtOnce      bool               // no gentler signal came first; owned by the event loop
 	stoppedAt         time.Time          // when the tasks were first told to end; owned by the event loop
 	failure           *job.Failure       // the first among the tasks, once they have ended

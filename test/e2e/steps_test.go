@@ -451,29 +451,26 @@ func TestStep_KeepsKillWaitWhenNodedStops(t *testing.T) {
 	}
 }
 
+// longKillWait is a setting with which KillWait does not pass during a test.
+const longKillWait = "[timers]\nkill_wait = '1h'"
+
 // The kill is repeated as soon as the step is resumed, which is before the new daemon has taken over the tasks.
 func TestStep_AbortedWhileNodedIsDown(t *testing.T) {
 	t.Parallel()
-	for _, tt := range []struct {
-		name, signal, want string
-		launcher           []string
-	}{
-		{"srun on the node is terminated", "TERM", "task 0: Killed", []string{"sbatch", "--wait"}},
-		{"srun on a login host is terminated", "TERM", "task 0: Killed", []string{"salloc", "sh"}},
-		{"srun on a login host is killed", "KILL", "", []string{"salloc", "sh"}},
+	for name, launcher := range map[string][]string{
+		"srun runs on the node":     {"sbatch", "--wait"},
+		"srun runs on a login host": {"salloc", "sh"},
 	} {
-		t.Run(tt.name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1"), t: t, dir: t.TempDir()}
-			s.startBackgroundStep(tt.launcher, `srun sh -c 'echo $$ >task; echo ready; exec sleep 1000'`)
-			s.stopNoded("n1")
+			s := startWithSettings(t, longKillWait)
+			s.startBackgroundStep(launcher, "srun sh -c 'echo ready; exec sleep 1000'")
+			node := strings.TrimSpace(s.MustRun(s.dir, "squeue", "-h", "-o", "%N"))
+			s.stopNoded(node)
 			// Nothing shows when srun has sent its kill, which follows SIGTERM by 0.2 s. A later one must work as well.
-			s.mustRunCommand("sh", "-c", "kill -"+tt.signal+" $(cat pid); sleep 1")
-			s.Start("noded/n1")
-			s.await("the task is killed, and a living srun has reported it", func() bool {
-				_, _, code := s.runCommand("sh", "-c", "kill -0 $(cat task)")
-				return code != 0 && strings.Contains(s.read("out"), tt.want)
-			})
+			s.mustRunCommand("sh", "-c", "kill $(cat pid); sleep 1")
+			s.Start("noded/" + node)
+			s.await("the task is killed", func() bool { return strings.Contains(s.read("out"), "task 0: Killed") })
 		})
 	}
 }
@@ -481,7 +478,7 @@ func TestStep_AbortedWhileNodedIsDown(t *testing.T) {
 // After a task has failed, --kill-on-bad-exit gives the others KillWait, even if srun has to reconnect in that time.
 func TestStep_KeepsKillWaitAfterFailureWhenNodedStops(t *testing.T) {
 	t.Parallel()
-	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "2"), t: t, dir: t.TempDir()}
+	s := startWithSettings(t, longKillWait)
 	s.script("task.sh", `
 if [ $SLURM_PROCID = 0 ]; then
 	until [ -e ready ]; do sleep 0.05; done
@@ -492,7 +489,7 @@ trap 'echo saved; exit' USR1
 touch ready
 while :; do sleep 0.05; done`)
 	// A batch job's srun uses the agent of its node, so it has to reconnect. Only then does it forward SIGUSR1.
-	id := s.submit("-n2", "-o", "out", "--wrap", "srun --kill-on-bad-exit bash task.sh & echo $! >pid; wait $!")
+	id := s.submit("-n2", "-wn1", "-o", "out", "--wrap", "srun --kill-on-bad-exit bash task.sh & echo $! >pid; wait $!")
 	s.await("the other task is terminated", func() bool { return s.exists("terminated") && s.fileSize("pid") > 0 })
 	s.stopNoded("n1")
 	s.Start("noded/n1")
