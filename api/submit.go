@@ -178,6 +178,8 @@ type WaitRequest struct {
 	Start   bool   `wire:"2"`
 	Steps   bool   `wire:"4"`
 	Notices bool   `wire:"3"` // also stream messages for the job's user as they arrive
+	// SeenNotice is the latest WaitReply.NoticeNumber that the caller has. A later notice is sent even if it precedes the call.
+	SeenNotice uint32 `wire:"5"`
 	// Failures, if set, makes the call wait for node failures in a step instead.
 	Failures *FailureWatch `wire:"85"`
 }
@@ -206,4 +208,6 @@ type WaitReply struct {
 	IsAbsent    bool     `wire:"75"` // see FailureWatch.Node and partition.Node.IsAbsent
 	// IsStepEnding means that the step was canceled or has reached its time limit; see FailureWatch.Node.
 	IsStepEnding bool `wire:"6"`
+	// NoticeNumber counts the job's messages from scontrol notify, up to Notice. It is 0 for any other reply.
+	NoticeNumber uint32 `wire:"7"`
 }

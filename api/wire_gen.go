@@ -2544,6 +2544,7 @@ func (w *WaitReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 4, &w.State)
 	coder.String(5, &w.Notice)
 	coder.Bool(6, &w.IsStepEnding)
+	wire.Uint(coder, 7, &w.NoticeNumber)
 	coder.Bool(75, &w.IsAbsent)
 	wire.Texts(coder, 85, &w.FailedNodes)
 }
@@ -2554,6 +2555,7 @@ func (w *WaitRequest) Code(coder *wire.Coder) {
 	coder.Bool(2, &w.Start)
 	coder.Bool(3, &w.Notices)
 	coder.Bool(4, &w.Steps)
+	wire.Uint(coder, 5, &w.SeenNotice)
 	wire.Pointer(coder, 85, &w.Failures)
 }
 

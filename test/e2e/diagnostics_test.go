@@ -28,9 +28,10 @@ func TestScontrol_Diagnostics(t *testing.T) {
 	if want := "JOBID    STEPID  \n1        batch   \nslurmstepd: error: look here\n"; string(out) != want {
 		t.Errorf("script printed\n%swant\n%s", out, want)
 	}
-	const notify = `scontrol notify $SLURM_JOB_ID look here; exec sleep 1`
+	s.script("notify", `scontrol notify $SLURM_JOB_ID look here; until grep -q 'look here' $1; do sleep 0.1; done`)
 	for _, c := range []string{"salloc", "srun"} {
-		if _, stderr, code := s.runCommand(filepath.Join(s.Bin, c), "sh", "-c", notify); code != 0 || !strings.Contains(stderr, c+": look here\n") {
+		_, _, code := s.runCommand("sh", "-c", "timeout 60 $0 sh notify $0.err 2>$0.err", c)
+		if stderr := s.read(c + ".err"); code != 0 || strings.Count(stderr, c+": look here\n") != 1 {
 			t.Errorf("%s: exit code %d, want 0 and the notification on stderr:\n%s", c, code, stderr)
 		}
 	}

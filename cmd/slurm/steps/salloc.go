@@ -163,14 +163,15 @@ func (c *StepCommand) runLocalCommand(a *Allocation) int {
 // time limit, scancel or node failure. The command keeps running unless --kill-command names a
 // signal for it.
 func (c *StepCommand) watchAllocation(id job.ID, p *os.Process, revoked, released *atomic.Bool) {
+	request := &api.WaitRequest{Job: id, Notices: true}
 	notices := func(chunk []byte) error {
 		var reply api.WaitReply
 		if err := wire.Decode(chunk, &reply); err == nil && reply.Notice != "" {
 			fmt.Fprintf(&cli.SanitizingWriter{To: c.In.Stderr}, "salloc: %s\n", reply.Notice) // the text may come from another user
+			request.SeenNotice = max(request.SeenNotice, reply.NoticeNumber)
 		}
 		return nil
 	}
-	request := &api.WaitRequest{Job: id, Notices: true}
 	_, err := c.Client.Do(api.MethodWaitJob.NewCall(request), notices)
 	for errors.Is(err, api.ErrInterrupted) { // the stream broke after a notice; the client has already backed off
 		_, err = c.Client.Do(api.MethodWaitJob.NewCall(request), notices)

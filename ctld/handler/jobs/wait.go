@@ -70,7 +70,7 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request, req *ap
 	if req.Failures != nil {
 		return waitForNodeFailure(ctx, core, r, req, send)
 	}
-	var seen uint32 // number of the last notice seen
+	seen := req.SeenNotice
 	watching := false
 	var seenFault uint32
 	vis := r.Visibility(core.Snapshot(), "jobs")
@@ -105,12 +105,10 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request, req *ap
 			r.Index = snap.Index()
 			return send(combinedOutcome(records))
 		}
-		if n := records[0].Notice; req.Notices && n != nil && n.Number != seen {
+		if n := records[0].Notice; req.Notices && n != nil && n.Number > seen {
 			seen = n.Number
-			if watching {
-				if err := send(&api.WaitReply{Notice: n.Text}); err != nil {
-					return err
-				}
+			if err := send(&api.WaitReply{Notice: n.Text, NoticeNumber: n.Number}); err != nil {
+				return err
 			}
 		}
 		watching = true

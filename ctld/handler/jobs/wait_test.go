@@ -1,6 +1,8 @@
 package jobs
 
 import (
+	"context"
+	"slices"
 	"testing"
 
 	"muster/api"
@@ -28,6 +30,32 @@ func TestReady_JobCanceledWhileBooting(t *testing.T) {
 	var reply api.ReadyReply
 	if err := c.Call(t, 0, api.MethodReady, &api.ReadyRequest{Job: id}, &reply); err != nil || reply.State != job.Cancelled {
 		t.Errorf("%+v, %v", reply, err)
+	}
+}
+
+// unchangingCore is a core whose state does not change while a handler waits.
+type unchangingCore struct{ service.Core }
+
+func (unchangingCore) Changed(*state.Snapshot) <-chan struct{} { return nil }
+
+// salloc's command may send a notice before salloc has begun to wait, and another user while salloc reconnects.
+func TestWait_SendsUnseenNoticeThatPrecedesCall(t *testing.T) {
+	c := newCore(t)
+	id := c.RunJob(t, "n1")
+	c.MustApply(t, &state.Update{Target: state.Target{Job: id}, Notice: new("look here")})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	request := &api.WaitRequest{Job: id, Notices: true}
+	var got []string
+	for range 2 {
+		err := waitJob(ctx, unchangingCore{c}, &service.Request{}, request, func(r *api.WaitReply) error {
+			got = append(got, r.Notice)
+			request.SeenNotice = r.NoticeNumber
+			return nil
+		})
+		if err == nil || !slices.Equal(got, []string{"look here"}) {
+			t.Fatalf("got the notices %q and error %v; want one notice, and the wait to be interrupted", got, err)
+		}
 	}
 }
 
