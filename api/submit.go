@@ -208,6 +208,6 @@ type WaitReply struct {
 	IsAbsent    bool     `wire:"75"` // see FailureWatch.Node and partition.Node.IsAbsent
 	// IsStepEnding means that the step was canceled or has reached its time limit; see FailureWatch.Node.
 	IsStepEnding bool `wire:"6"`
-	// NoticeNumber counts the job's messages from scontrol notify, up to Notice. It is 0 for any other reply.
+	// NoticeNumber is the sequence number, from 1, of a Notice that was sent with scontrol notify. It is 0 otherwise.
 	NoticeNumber uint32 `wire:"7"`
 }

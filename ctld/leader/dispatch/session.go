@@ -89,7 +89,7 @@ func (s *Session) hasSameDaemon(h *pb.Hello) bool {
 	return s.hello.BootId == h.BootId && s.hello.StartedMs == h.StartedMs
 }
 
-// errStaleHello closes a stream whose session was replaced by that of a dead one.
+// errStaleHello makes a node reconnect after a delayed hello from a dead connection has taken over its session.
 var errStaleHello = errors.New("a delayed hello has replaced the node's session; reconnect to get a new one")
 
 // closeIfWronglyReplaced handles a message on a session that is not its node's current one. A delayed hello, from a
