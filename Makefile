@@ -112,10 +112,12 @@ GO_TEST = $(GO) tool gotestsum --format pkgname --format-icons text --format-hid
 WITH_BIN = test/with-bin.sh "$(abspath $(BIN))"
 FULL_TEST = $(WITH_BIN) MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 \
             $(GO_TEST) -tags '$(TAGS),full,$(PMIX)' -timeout 3h
-FULL_PARTS := core e2e compat robustness sched install race
+FULL_PARTS := core e2e compat robustness vm sched install race
 # make test-full starts these first, so that none of them runs alone at the end.
-SLOWEST_PACKAGES := ./test/robustness/chaos ./test/e2e/training ./test/e2e/browser ./test/robustness/failover ./test/robustness/vm \
+SLOWEST_PACKAGES := ./test/robustness/chaos ./test/e2e/training ./test/e2e/browser ./test/robustness/failover \
                     ./test/sched/property ./test/install/...
+# The packages that match the pattern $(1), except the one that test-full-vm runs.
+without_vm = $$($(GO) list -tags '$(TAGS),full,$(PMIX)' $(1) | grep -v '/test/robustness/vm$$')
 
 # The packages whose tests start controllers, node daemons or shepherds.
 DAEMON_PACKAGES := ./ctld ./noded ./noded/shepherd ./test/e2e/... ./test/compat/... ./test/robustness/... ./test/install/... ./test/bench/...
@@ -211,11 +213,11 @@ test-slowest:
 
 # The race detector runs even if another test has failed.
 test-full:
-	$(MAKE) --keep-going --jobs=1 test-full-packages test-full-race
+	$(MAKE) --keep-going --jobs=1 test-full-vm test-full-packages test-full-race
 
 # All other parts in one run, so that packages which mostly wait overlap with the rest.
 test-full-packages: test-full-vet
-	$(FULL_TEST) $(SLOWEST_PACKAGES) ./...
+	$(FULL_TEST) $(SLOWEST_PACKAGES) $(call without_vm,./...)
 
 test-full-vet: test-full-setup
 	$(GO) vet -tags '$(TAGS),full,record' ./...
@@ -230,7 +232,12 @@ test-full-core: test-full-vet
 	$(FULL_TEST) $$($(GO) list ./... | grep -v '^muster/test/') ./test ./test/framework/...
 
 test-full-e2e test-full-compat test-full-robustness test-full-install: test-full-%: test-full-setup
-	$(FULL_TEST) ./test/$*/...
+	$(FULL_TEST) $(call without_vm,./test/$*/...)
+
+# The emulated machines run alone. Their clocks follow real time, so beside other tests they get so
+# little done that systemd gives up on starting its services.
+test-full-vm: test-full-setup
+	$(FULL_TEST) ./test/robustness/vm
 
 test-full-sched: test-full-setup
 	$(FULL_TEST) ./test/sched/... ./test/baselines/... ./test/bench/...

@@ -18,6 +18,7 @@ import (
 // The containers of test/framework/hosts have this machine's kernel, which may lack NFS and keep its
 // controllers in cgroup v1. One boot serves all scripts in testdata, because emulation is slow.
 func TestPackages_CgroupV2AndNFS(t *testing.T) {
+	t.Parallel()
 	hosts.SkipIfUnavailable(t)
 	for _, tool := range []string{"qemu-system-x86_64", "mke2fs"} {
 		if _, err := exec.LookPath(tool); err != nil {

@@ -47,6 +47,7 @@ func suites() map[string]string {
 }
 
 func TestNoded_PureCgroupV2(t *testing.T) {
+	t.Parallel()
 	for _, tool := range []string{"qemu-system-x86_64", "cpio", "gzip"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("needs %s (packages qemu-system-x86, cpio, gzip)", tool)
