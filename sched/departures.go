@@ -60,6 +60,9 @@ func (pr *preemptor) noteChosen(v *victim, preemptor job.ID) {
 	if !v.suspends && v.cause != job.PreemptedToMove {
 		pr.addDeparture(v)
 	}
+	if !v.suspends { // it may free more than its preemptor takes
+		pr.finder.NoteFreed(v.end)
+	}
 	for i := range v.shares {
 		pr.profile.Reindex(v.shares[i].node)
 	}

@@ -21,10 +21,11 @@ type guarantees struct {
 	ledger *quota.Ledger // nil if no account has a guarantee
 	teams  map[string]*team
 
-	resortWork   int                                   // see maxResortWork
-	lastTurn     uint64                                // see view.Promise.Turn
-	frontEntries int                                   // queue entries that have a place by their guarantee
-	wholeNodeUse map[*classPartition]*accounting.InUse // see cycle.minimumUse
+	resortWork     int                                   // see maxResortWork
+	lastTurn       uint64                                // see view.Promise.Turn
+	lastBookedTurn uint64                                // the highest that this cycle has booked so far
+	frontEntries   int                                   // queue entries that have a place by their guarantee
+	wholeNodeUse   map[*classPartition]*accounting.InUse // see cycle.minimumUse
 	// reclaiming lists the reservations whose jobs will have to reclaim, and so depend on their claims.
 	reclaiming []*booking
 }
@@ -369,16 +370,20 @@ func (c *cycle) bookGuarantee(j *candidate, b *booking, slots []fit.Slot) {
 	}
 	g.ledger.Book(b.charge, status)
 	if b.preempted || b.claim.exists() && b.slot.Start <= c.reclaimDeadline() && (j.entry.Guaranteed || j.hasEviction) {
-		b.turn = c.nextTurn(j)
+		b.turn = c.nextTurn(j, b)
+		g.lastBookedTurn = max(g.lastBookedTurn, b.turn)
 	}
 	if b.claim.exists() && (c.preemptor.reclaimers[j.id()] || b.kind == bookedOpenEnded && c.hasBorrowersIn(j, b)) {
 		g.reclaiming = append(g.reclaiming, b)
 	}
 }
 
-// nextTurn returns view.Promise.Turn for the imminent start of a job's next task.
-func (c *cycle) nextTurn(j *candidate) uint64 {
-	if p := j.promisedTask(0); p != nil && j.promise.old.Turn != 0 && p.Start <= max(j.promise.old.Start, c.reclaimDeadline()) {
+// nextTurn returns view.Promise.Turn for the imminent start of a job's next task, which is booked as b.
+// A job whose claim does not hold yet is planned behind the owners, and its turn moves behind theirs too. Otherwise
+// it would take their nodes as soon as its claim holds, when it is too late for them to reclaim others in time.
+func (c *cycle) nextTurn(j *candidate, b *booking) uint64 {
+	mayKeep := b.claim.exists() && b.claim.from <= c.now || j.promise != nil && j.promise.old.Turn >= c.guarantees.lastBookedTurn
+	if p := j.promisedTask(0); mayKeep && p != nil && j.promise.old.Turn != 0 && p.Start <= max(j.promise.old.Start, c.reclaimDeadline()) {
 		return j.promise.old.Turn
 	}
 	c.guarantees.lastTurn++

@@ -40,18 +40,7 @@ func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *evict
 		return nil
 	}
 	defer c.releaseBookings(blocked)()
-	slots := c.steer(j, j.queries, c.guarantees.hasStrength(j.claim.Strength), func(queries []*fit.Query) []fit.Slot {
-		queries = slices.Clone(queries)
-		for i, q := range queries {
-			queries[i] = q.WithoutGrid()
-		}
-		slots, _ := c.finder.AllAt(queries, view.CeilSecond(c.now+1))
-		if slots == nil {
-			slots, _ = c.finder.AllAt(queries, deadline)
-		}
-		return slots
-	})
-	if slots != nil {
+	if slots := c.freeSlotsInTime(j); slots != nil {
 		return &eviction{slots: slots}
 	}
 	s := c.newEvictionSearch(j, j.claim, timing, deadline+1)
@@ -62,6 +51,37 @@ func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *evict
 		return e
 	}
 	return s.withMoves().find()
+}
+
+// freeSlotsInTime returns slots in which a job has its claim and needs no victims of its own, either at once or at the
+// reclaim deadline, or nil. It does not use the grid.
+func (c *cycle) freeSlotsInTime(j *candidate) []fit.Slot {
+	return c.steer(j, j.queries, c.guarantees.hasStrength(j.claim.Strength), func(queries []*fit.Query) []fit.Slot {
+		queries = slices.Clone(queries)
+		for i, q := range queries {
+			queries[i] = q.WithoutGrid()
+		}
+		slots, _ := c.finder.AllAt(queries, view.CeilSecond(c.now+1))
+		if slots == nil {
+			slots, _ = c.finder.AllAt(queries, c.reclaimDeadline())
+		}
+		return slots
+	})
+}
+
+// unrounded returns an eviction without victims for an owner that is planned for the given time, and late only
+// because the grid has rounded that up to a minute, or nil. The job would otherwise be promised the later start, and
+// not reclaim in time if the victims of another job are spared.
+func (c *cycle) unrounded(j *candidate, planned job.Time) *eviction {
+	late := planned - c.reclaimDeadline()
+	if j.claim.from > c.now || late <= 0 || late >= view.Minute {
+		return nil
+	}
+	slots := c.freeSlotsInTime(j)
+	if slots == nil || !c.limitsAllowSlots(j, j.queries, slots) {
+		return nil
+	}
+	return &eviction{slots: slots}
 }
 
 // spareVictims returns e without the victims that would go only to keep room for distant reservations. An

@@ -89,6 +89,11 @@ func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time
 	if reclaims && try(c.newEvictionSearch(j, j.claim, timing, before)) && before <= c.reclaimDeadline() {
 		return c.spareVictims(j, best)
 	}
+	if reclaims && best == nil {
+		if e := c.unrounded(j, before); e != nil {
+			return e
+		}
+	}
 	try(c.newEvictionSearch(j, claim{}, timing, before))
 	// A job in several partitions first tries to preempt now in each of them.
 	if before <= c.reclaimDeadline() || !c.hasLastResort(j) || timing == onlyNow && j.hasSeveralPartitions() {

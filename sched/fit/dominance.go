@@ -9,9 +9,9 @@ import (
 	"muster/sched/view"
 )
 
-// A cycle only takes resources away. So if a job does not fit before some time, no job that needs
-// at least as much of everything fits before then on the same nodes. This file shares such results
-// among the classes of a candidate set.
+// Apart from preemption (see Finder.NoteFreed), a cycle only takes resources away. So if a job does not fit before
+// some time, no job that needs at least as much of everything fits before then on the same nodes. This file shares
+// such results among the classes of a candidate set.
 
 // maxBounds limits the results that one list keeps.
 const maxBounds = 96
@@ -126,6 +126,7 @@ func (l *bounds) run(q *Query, test func() bool) bool {
 type setMemo struct {
 	cycle      uint32
 	later      bounds // on planned starts
+	freedSeen  int    // entries of Finder.freed that later allows for
 	now        bounds // failed immediate starts
 	unreserved bounds // the same, ignoring advance reservations
 
@@ -138,6 +139,26 @@ type setMemo struct {
 
 func (m *setMemo) reset(cycle uint32) {
 	*m = setMemo{cycle: cycle, later: m.later[:0], now: m.now[:0], unreserved: m.unreserved[:0]}
+}
+
+// NoteFreed records that the profile has more free resources from a time on than earlier searches of the cycle
+// have seen. Later searches no longer rely on their failures beyond that time.
+func (f *Finder) NoteFreed(from job.Time) { f.freed = append(f.freed, from) }
+
+// lowerBounds corrects the bounds on a query's planned start for what has been freed since they were found.
+func (f *Finder) lowerBounds(q *Query) {
+	if news := f.freed[q.memo.freedSeen:]; len(news) > 0 {
+		q.memo.notBefore = min(q.memo.notBefore, max(slices.Min(news), f.earliestAllowed(q)))
+		q.memo.freedSeen = len(f.freed)
+	}
+	m := &q.set.memo
+	if news := f.freed[m.freedSeen:]; len(news) > 0 {
+		from := slices.Min(news)
+		for i := range m.later {
+			m.later[i].notBefore = min(m.later[i].notBefore, from)
+		}
+		m.freedSeen = len(f.freed)
+	}
 }
 
 // isKnownToFit reports whether a job at least as large fits now.

@@ -34,6 +34,7 @@ type Finder struct {
 	power     powerStates
 	sockets   map[int][]socketClaim // by node
 	channels  map[string]*fabric    // by partition.Domain.Fabric; nil until needed
+	freed     []job.Time            // see NoteFreed
 
 	// Buffers.
 	selector   selector
@@ -78,6 +79,7 @@ func (f *Finder) Begin(v *view.View, now job.Time) {
 	f.ranking.steps = 0
 	f.sockets = nil
 	f.channels = nil
+	f.freed = nil
 
 	f.profile.Reset(v, now, f.NodeIndex)
 	f.beginPower()

@@ -69,6 +69,7 @@ type Query struct {
 type queryMemo struct {
 	cycle     uint32
 	notBefore job.Time // no job of the class fits earlier with its full limit, on cores of its own
+	freedSeen int      // entries of Finder.freed that notBefore allows for
 	failedNow bool     // none fits now in any way
 	noHorizon bool     // AtHorizon has failed
 	fitsAt    int      // profile version at which one would have fit now

@@ -152,6 +152,7 @@ func (f *Finder) earliestWithFullLimit(q *Query, w profile.Window) (Slot, bool) 
 	}
 	size, comparable := q.size()
 	comparable = comparable && q.filter != nil
+	f.lowerBounds(q)
 	known := q.memo.notBefore
 	if comparable {
 		known = max(known, q.set.memo.later.notBefore(&size))

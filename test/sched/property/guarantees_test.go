@@ -26,6 +26,8 @@ type teamWorkload struct {
 	setup      sim.Setup
 	guarantees map[string]uint64 // GPUs by account
 	spans      []sim.Span
+	// inBursts makes jobs short and close together, so that many arrive while others are reclaiming.
+	inBursts bool
 }
 
 // drawTeams draws a cluster and its teams. Guarantees are multiples of unit GPUs. The account
@@ -56,11 +58,15 @@ func drawTeams(t *rapid.T, unit int) *teamWorkload {
 
 // drawJob appends a job of a team with the given GPUs, which must fill whole nodes or part of one.
 func (w *teamWorkload) drawJob(t *rapid.T, team string, gpus int) *state.NewJob {
+	gaps, runTimes := rapid.IntRange(0, 900), rapid.IntRange(1, 180) // seconds, minutes
+	if w.inBursts {
+		gaps, runTimes = rapid.SampledFrom([]int{0, 1, 10, 25, 100}), rapid.SampledFrom([]int{1, 2, 3, 5, 8, 12, 20, 30})
+	}
 	at := job.Time(1_000_000_000_000)
 	if n := len(w.setup.Tasks); n > 0 {
-		at = w.setup.Tasks[n-1].At + job.Time(rapid.IntRange(0, 900).Draw(t, "gap"))*view.Second
+		at = w.setup.Tasks[n-1].At + job.Time(gaps.Draw(t, "gap"))*view.Second
 	}
-	minutes := rapid.IntRange(1, 180).Draw(t, "run time")
+	minutes := runTimes.Draw(t, "run time")
 	nodes := uint32(max(1, gpus/gpusPerTeamNode))
 	n := state.NewJob{Owner: job.Owner{User: team, UID: 1000}, Account: team}
 	n.Request = job.Request{Partitions: []string{"main"}, Requeue: rapid.IntRange(0, 4).Draw(t, "requeue") > 0}
@@ -117,6 +123,7 @@ func (w *teamWorkload) checkStartsInTime(t *rapid.T, task int) {
 func TestGuarantee_WholeNodes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := drawTeams(t, gpusPerTeamNode)
+		w.inBursts = rapid.Bool().Draw(t, "bursts")
 		var gpus []uint64
 		for range rapid.IntRange(4, 20).Draw(t, "jobs") {
 			size := gpusPerTeamNode * rapid.IntRange(1, 2).Draw(t, "nodes")
