@@ -432,7 +432,12 @@ func mayUseNodesOf(q *fit.Query, s *fit.Slot) bool {
 // finishPartitions runs after a job's last partition. The job preempts in the first partition where
 // that helps, so no job is preempted for one that has room elsewhere.
 func (c *cycle) finishPartitions(p *jobProgress, task uint32) {
+	rebook := func() {}
+	if p.best != nil && p.best.reserved != nil && p.best.reserved[0].charge != nil {
+		rebook = c.guarantees.ledger.Unbook(p.best.reserved[0].charge) // or the job's own reservation would cost it its claim
+	}
 	p.eligible = slices.DeleteFunc(p.eligible, func(j *candidate) bool { return !c.mayGainByPreemption(j) && p.best != nil })
+	rebook()
 	if len(p.eligible) == 0 {
 		return
 	}

@@ -170,12 +170,8 @@ func (s *claimSorter) add(e *queue.Entry, isUnderWay bool) bool {
 	// Such a job may start sooner by borrowing, so it passes its peers only while the guarantee lies idle, or when it
 	// would otherwise signal victims although it can have nodes that are reserved for borrowers.
 	goesAhead := cl.from <= c.reclaimDeadline() || isUnderWay || c.guarantees.ledger.HasIdleGuarantee(charge) && !s.isOutranked(e)
-	switch {
-	case isLater && !isUnderWay:
+	if isLater && !isUnderWay {
 		found.strength, found.turn = quota.NoClaim, noTurn
-	case isLater && cl.from > c.dueOf(j):
-		// Another job of its account has taken the guarantee since it preempted, so it will start as a borrower.
-		found.strength = quota.NoClaim
 	}
 	if p := j.pending.Job.Preemption; p != nil && !isUnderWay { // a victim never passes the job that it went for
 		if place, waits := s.underWay[p.By]; waits && place.strength < found.strength {
@@ -270,21 +266,13 @@ func (s *claimSorter) usableClaim(j *candidate) (claim, *quota.Job) {
 	return cl, charge
 }
 
-// dueOf returns the latest time at which a job that is under way is expected to start.
-func (c *cycle) dueOf(j *candidate) job.Time {
-	if promise := c.promises.byJob[j.id()]; promise != nil {
-		return max(promise.old.Start, c.reclaimDeadline())
-	}
-	return c.reclaimDeadline()
-}
-
 // tasksUnderWay returns the number of tasks for which a job that is under way may have preempted.
 func (c *cycle) tasksUnderWay(j *candidate) int {
 	promise := c.promises.byJob[j.id()]
 	if promise == nil {
 		return 1
 	}
-	due, next := c.dueOf(j), promise.old.NextTasks
+	due, next := max(promise.old.Start, c.reclaimDeadline()), promise.old.NextTasks
 	return 1 + sort.Search(len(next), func(i int) bool { return next[i].Start > due })
 }
 

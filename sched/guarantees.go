@@ -23,7 +23,7 @@ type guarantees struct {
 
 	resortWork     int                                   // see maxResortWork
 	lastTurn       uint64                                // see view.Promise.Turn
-	lastBookedTurn uint64                                // the highest that this cycle has booked so far
+	lastBookedTurn uint64                                // the highest of this cycle's promises so far
 	frontEntries   int                                   // queue entries that have a place by their guarantee
 	wholeNodeUse   map[*classPartition]*accounting.InUse // see cycle.minimumUse
 	// reclaiming lists the reservations whose jobs will have to reclaim, and so depend on their claims.
@@ -371,7 +371,9 @@ func (c *cycle) bookGuarantee(j *candidate, b *booking, slots []fit.Slot) {
 	g.ledger.Book(b.charge, status)
 	if b.preempted || b.claim.exists() && b.slot.Start <= c.reclaimDeadline() && (j.entry.Guaranteed || j.hasEviction) {
 		b.turn = c.nextTurn(j, b)
-		g.lastBookedTurn = max(g.lastBookedTurn, b.turn)
+		if b.commit && c.timetable.reservationOf(j.id()) == b { // other turns are drawn anew in every cycle
+			g.lastBookedTurn = max(g.lastBookedTurn, b.turn)
+		}
 	}
 	if b.claim.exists() && (c.preemptor.reclaimers[j.id()] || b.kind == bookedOpenEnded && c.hasBorrowersIn(j, b)) {
 		g.reclaiming = append(g.reclaiming, b)

@@ -36,14 +36,56 @@ func (c *cycle) overtakeBlockedOwners(j *candidate, timing preemptTiming) *evict
 		isStarving := c.now-b.job.Summary.QueuedSince >= starvingWait && (len(b.job.Job.Delays) >= starvingDelays || b.kind == bookedOpenEnded)
 		return !b.isDistant(deadline) || !b.entry.Guaranteed || b.job.Job.Account == j.account() || isStarving
 	})
-	if len(blocked) == 0 || !j.entry.Guaranteed {
+	return c.overtake(j, timing, blocked)
+}
+
+// overtakeFormerOwners is like overtakeBlockedOwners for the jobs that have preempted by right of a guarantee which
+// other jobs of their account have used since. They will start as borrowers, and could be reclaimed only after their
+// minimum run time. Those that lose a node also lose their place among the owners. That may waste their victims,
+// so it is the last resort of all.
+func (c *cycle) overtakeFormerOwners(j *candidate, timing preemptTiming) *eviction {
+	deadline := c.reclaimDeadline()
+	var former []*booking
+	isFormer := map[int32]bool{} // by index in View.Pending; a job's first booking decides
+	for _, b := range c.timetable.preempting {
+		if b.kind == bookedCanceled {
+			continue
+		}
+		if _, known := isFormer[b.entry.Index]; !known {
+			isFormer[b.entry.Index] = b.claim.from > max(deadline, b.slot.Start) && b.job.Job.Account != j.account()
+		}
+		if isFormer[b.entry.Index] {
+			former = append(former, b)
+		}
+	}
+	e := c.overtake(j, timing, former)
+	if e == nil {
 		return nil
 	}
-	defer c.releaseBookings(blocked)()
+	isOvertaken := map[int32]bool{}
+	for _, b := range former {
+		if slices.ContainsFunc(e.slots, func(s fit.Slot) bool { return s.NodeSet().Overlaps(b.slot.NodeSet()) }) {
+			isOvertaken[b.entry.Index] = true
+		}
+	}
+	for _, b := range former {
+		if isOvertaken[b.entry.Index] {
+			b.preempted, b.turn = false, 0
+		}
+	}
+	return e
+}
+
+// overtake returns an eviction that starts a job by the reclaim deadline if some reservations are disregarded, or nil.
+func (c *cycle) overtake(j *candidate, timing preemptTiming, reservations []*booking) *eviction {
+	if len(reservations) == 0 || !j.entry.Guaranteed {
+		return nil
+	}
+	defer c.releaseBookings(reservations)()
 	if slots := c.freeSlotsInTime(j); slots != nil {
 		return &eviction{slots: slots}
 	}
-	s := c.newEvictionSearch(j, j.claim, timing, deadline+1)
+	s := c.newEvictionSearch(j, j.claim, timing, c.reclaimDeadline()+1)
 	for i, set := range s.sets {
 		s.sets[i] = set.clone() // its failures no longer hold
 	}

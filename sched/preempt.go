@@ -89,14 +89,15 @@ func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time
 	if reclaims && try(c.newEvictionSearch(j, j.claim, timing, before)) && before <= c.reclaimDeadline() {
 		return c.spareVictims(j, best)
 	}
-	if reclaims && best == nil {
+	// A job in several partitions first tries to preempt now in each of them.
+	isFirstRound := timing == onlyNow && j.hasSeveralPartitions()
+	if reclaims && best == nil && !isFirstRound {
 		if e := c.unrounded(j, before); e != nil {
 			return e
 		}
 	}
 	try(c.newEvictionSearch(j, claim{}, timing, before))
-	// A job in several partitions first tries to preempt now in each of them.
-	if before <= c.reclaimDeadline() || !c.hasLastResort(j) || timing == onlyNow && j.hasSeveralPartitions() {
+	if before <= c.reclaimDeadline() || !c.hasLastResort(j) || isFirstRound {
 		return best
 	}
 
@@ -105,7 +106,11 @@ func (c *cycle) findEviction(j *candidate, timing preemptTiming, before job.Time
 		try(c.newEvictionSearch(j, j.claim, timing, before).withMoves())
 	}
 	if isLate && j.claim.from <= c.now && before > c.reclaimDeadline() {
-		if e := c.overtakeBlockedOwners(j, timing); e != nil {
+		e := c.overtakeBlockedOwners(j, timing)
+		if e == nil {
+			e = c.overtakeFormerOwners(j, timing)
+		}
+		if e != nil {
 			c.alarm.set(c.now + view.Second)
 			return e
 		}
