@@ -23,6 +23,7 @@ const (
 // backfill reserves resources for a job that cannot start now, or for the next tasks of an array,
 // so that no job behind it can delay it. It reports whether it has left the job to planDeferred instead.
 func (c *cycle) backfill(j *candidate) (deferred bool) {
+	inTime := true // the previous task starts by the reclaim deadline
 	for ; ; j.plannedTasks++ {
 		n := j.plannedTasks
 		var slots []fit.Slot
@@ -38,7 +39,7 @@ func (c *cycle) backfill(j *candidate) (deferred bool) {
 		// A job in several partitions preempts only after all of them have been tried.
 		if n < maxPreemptingTasks && !j.hasSeveralPartitions() {
 			timing := keepLater
-			if n == 0 {
+			if n == 0 || inTime && c.needsOwnReclaim(j) {
 				timing = searchLater
 			}
 			if sooner := c.preempt(j, slots, timing); sooner != nil {
@@ -55,7 +56,18 @@ func (c *cycle) backfill(j *candidate) (deferred bool) {
 		if !c.advanceAfterReservation(j) {
 			return false
 		}
+		inTime = slots[0].Start <= c.reclaimDeadline()
 	}
+}
+
+// needsOwnReclaim reports whether a later task of an array is within its guarantee but not promised a start by the
+// reclaim deadline, and the cycle can afford a search for one. Each cycle thus finds starts for some more tasks.
+func (c *cycle) needsOwnReclaim(j *candidate) bool {
+	if !j.entry.Guaranteed || c.preemptor.laterSearches >= maxLaterSearches {
+		return false
+	}
+	p := j.promisedTask(0)
+	return p == nil || p.Start > c.reclaimDeadline()
 }
 
 // advanceAfterReservation moves on from a task that has got a reservation, and reports whether the
@@ -371,6 +383,15 @@ func (c *cycle) withdrawOtherPartition(j *candidate) {
 	}
 }
 
+// unbookOwnReservation takes a job's reservation in an earlier partition off its guarantee, where it would leave no
+// room for the job itself, and returns a function that undoes that. p may be nil.
+func (c *cycle) unbookOwnReservation(p *jobProgress) (undo func()) {
+	if p == nil || p.best == nil || p.best.reserved == nil || p.best.reserved[0].charge == nil {
+		return func() {}
+	}
+	return c.guarantees.ledger.Unbook(p.best.reserved[0].charge)
+}
+
 // mergePartition adds the outcome in one partition to a job's progress. Only the earliest
 // reservation remains.
 func (c *cycle) mergePartition(j *candidate, reasons []job.PendingReason) {
@@ -432,10 +453,7 @@ func mayUseNodesOf(q *fit.Query, s *fit.Slot) bool {
 // finishPartitions runs after a job's last partition. The job preempts in the first partition where
 // that helps, so no job is preempted for one that has room elsewhere.
 func (c *cycle) finishPartitions(p *jobProgress, task uint32) {
-	rebook := func() {}
-	if p.best != nil && p.best.reserved != nil && p.best.reserved[0].charge != nil {
-		rebook = c.guarantees.ledger.Unbook(p.best.reserved[0].charge) // or the job's own reservation would cost it its claim
-	}
+	rebook := c.unbookOwnReservation(p)
 	p.eligible = slices.DeleteFunc(p.eligible, func(j *candidate) bool { return !c.mayGainByPreemption(j) && p.best != nil })
 	rebook()
 	if len(p.eligible) == 0 {

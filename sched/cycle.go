@@ -135,7 +135,10 @@ func (c *cycle) evaluate(e *queue.Entry) {
 		return
 	}
 
-	if reasons := c.checkEligibility(j); reasons != nil {
+	rebook := c.unbookOwnReservation(j.progress)
+	reasons := c.checkEligibility(j)
+	rebook()
+	if reasons != nil {
 		c.reserveUnderQuota(j)
 		c.leavePending(j, reasons)
 		return
