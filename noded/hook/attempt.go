@@ -81,8 +81,8 @@ type Attempt struct {
 type OutputWatcher interface {
 	// AddOutputFile announces a file to which a task is about to write.
 	AddOutputFile(path string, truncated bool)
-	// RecordOutput announces that a task has written to srun.
-	RecordOutput()
+	// RecordOutput announces that a task has written text to srun. It does not retain text.
+	RecordOutput(text []byte)
 }
 
 // Bind returns the attempt that l launches, with the hooks of the providers that apply to it.

@@ -64,6 +64,13 @@ func (c *Clock) Record(now time.Time) {
 	}
 }
 
+// resetIdle starts the timeout over. Unlike Record, it does not end the attempt's startup.
+func (c *Clock) resetIdle(now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idleSince = now
+}
+
 // Extend allows the attempt to show no progress until the given time. It replaces an earlier
 // extension.
 func (c *Clock) Extend(until time.Time) {

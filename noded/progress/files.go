@@ -131,8 +131,8 @@ func (w *Watch) sample(in io.Writer, out io.Reader) error {
 	if _, err := io.ReadFull(out, answer[:]); err != nil {
 		return err
 	}
-	if answer[0] == filewatch.Changed && !predatesRecovery {
-		w.Clock.Record(time.Now())
+	if !predatesRecovery {
+		w.record(filewatch.Activity(answer[0]), time.Now())
 	}
 	w.markSampled()
 	return nil

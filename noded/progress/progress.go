@@ -88,10 +88,19 @@ func (w *Watch) AwaitBaseline(ctx context.Context) {
 	}
 }
 
-// RecordOutput records that a task has written output.
-func (w *Watch) RecordOutput() {
+// RecordOutput records that a task has written text.
+func (w *Watch) RecordOutput(text []byte) {
 	if w != nil && w.cfg.CountsOutput {
-		w.Clock.Record(time.Now())
+		w.record(filewatch.ClassifyOutput(text), time.Now())
+	}
+}
+
+func (w *Watch) record(activity filewatch.Activity, now time.Time) {
+	switch activity {
+	case filewatch.Preparing:
+		w.Clock.resetIdle(now)
+	case filewatch.Progressing:
+		w.Clock.Record(now)
 	}
 }
 

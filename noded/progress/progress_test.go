@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"muster/noded/container"
 )
 
 func TestParseMessage(t *testing.T) {
@@ -96,5 +98,23 @@ func TestWatch_ExtensionSurvivesRestart(t *testing.T) {
 	}
 	if got := next.Status(time.Now(), 0).Extension; got < 50*time.Minute {
 		t.Errorf("got an extension of %s after a restart, want almost an hour", got)
+	}
+}
+
+func TestWatch_ImagePullDelaysStartupWithoutEndingIt(t *testing.T) {
+	w := &Watch{cfg: Config{CountsOutput: true}}
+	w.Clock.Tick(time.Now().Add(-time.Hour), false)
+	for _, tt := range []struct {
+		output           string
+		isIdle, hasFirst bool
+	}{
+		{"slurmstepd: error: notice\n", true, false},
+		{container.Program + ": pulling image ubuntu\n", false, false},
+		{"step 1\n", false, true},
+	} {
+		w.RecordOutput([]byte(tt.output))
+		if s := w.Status(time.Now(), 0); (s.Idle >= time.Hour) != tt.isIdle || s.First.IsZero() == tt.hasFirst {
+			t.Errorf("after %q: got %+v, want idle %t, first progress %t", tt.output, s, tt.isIdle, tt.hasFirst)
+		}
 	}
 }

@@ -103,7 +103,7 @@ func (o *output) relay() {
 		o.task.step.events.waitForSpace()
 		n, err = o.read(buf)
 		if watcher := o.task.step.job.Hooks.Output; watcher != nil && n > 0 && o.task.step.isWorkload() {
-			watcher.RecordOutput()
+			watcher.RecordOutput(buf[:n])
 		}
 		o.send(buf[:n], o.end)
 		if o.overdue {

@@ -43,6 +43,7 @@ func TestHang(t *testing.T) {
 	silent := submit("while scontrol notify $SLURM_JOB_ID hello; do sleep 0.5; done", "--no-requeue", "--startup-timeout=2s")
 	healthy := []string{
 		submit("sleep 3; echo started"),
+		submit("srun --label --cpu-bind=verbose --mem-bind=verbose,local sh -c 'sleep 4; echo started'", "-N2"),
 		submit(fmt.Sprintf(steady, "echo output >&2"), "-N2", "-e", "err"),
 		submit("echo started; srun -o task-%t sh -c '"+fmt.Sprintf(steady, "echo output")+"'", "-N2"),
 		submit("echo started; srun sh -c '"+fmt.Sprintf(steady, "echo output")+"' > log", "-N2"),

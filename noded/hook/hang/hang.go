@@ -202,7 +202,7 @@ func (w *watcher) Observe(e hook.Event) {
 func (w *watcher) AddOutputFile(path string, truncated bool) { w.watch.AddOutputFile(path, truncated) }
 
 // RecordOutput implements hook.OutputWatcher.
-func (w *watcher) RecordOutput() { w.watch.RecordOutput() }
+func (w *watcher) RecordOutput(text []byte) { w.watch.RecordOutput(text) }
 
 // openRelay asks the shepherd for the notification socket, if the attempt has one.
 func (w *watcher) openRelay() {

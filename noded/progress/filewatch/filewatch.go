@@ -3,7 +3,7 @@
 // only the helper.
 //
 // The helper reads one JSON Request after another from its standard input, and answers each with
-// one byte, Changed or Unchanged.
+// one byte, an Activity.
 package filewatch
 
 import (
@@ -12,17 +12,20 @@ import (
 	"errors"
 	"io"
 	"os"
-	"slices"
 	"syscall"
 )
 
 // Command is the muster-shepherd subcommand that runs Serve.
 const Command = "watch-files"
 
+// Activity is what a job's files or output show. Of several observations, the greatest applies.
+type Activity byte
+
 // Answers to a Request.
 const (
-	Unchanged byte = '0'
-	Changed   byte = '1'
+	Idle        Activity = '0'
+	Preparing   Activity = '1' // Muster is preparing a container, so the job's program has yet to start
+	Progressing Activity = '2'
 )
 
 // MaxFiles bounds the files that are watched for one attempt on a node.
@@ -31,8 +34,8 @@ const MaxFiles = 1024
 // File is a file to watch. It need not exist.
 type File struct {
 	Path []byte // not a string, which JSON would force into UTF-8
-	// IsOutput means that only new lines count as a change, except for Muster's own messages.
-	// Otherwise any change of the size or the modification time does.
+	// IsOutput means that only new lines count; see ClassifyOutput. Otherwise any change of the size or
+	// the modification time is progress.
 	IsOutput bool
 	// Truncated is set if the job truncates the file when it opens it. The file's earlier contents
 	// are then ignored.
@@ -67,7 +70,7 @@ func Serve(in io.Reader, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		answer := Unchanged
+		answer := Idle
 		next := make(map[string]record, len(req.Files))
 		for _, f := range req.Files {
 			path := string(f.Path)
@@ -80,13 +83,13 @@ func Serve(in io.Reader, out io.Writer) error {
 				next[path] = old
 			default:
 				next[path] = record{version: now, offset: now.size}
-				if isKnown && now != (version{}) && (!f.IsOutput || hasNewOutput(path, old.offset, now.size)) {
-					answer = Changed
+				if isKnown && now != (version{}) {
+					answer = max(answer, classifyChange(f, old.offset, now.size))
 				}
 			}
 		}
 		known = next
-		if _, err := out.Write([]byte{answer}); err != nil {
+		if _, err := out.Write([]byte{byte(answer)}); err != nil {
 			return err
 		}
 	}
@@ -104,28 +107,68 @@ func stat(path string) version {
 // this always counts as progress.
 const maxMessageBytes = 64 << 10
 
-// hasNewOutput reports whether the job has written to an output file between two offsets.
-func hasNewOutput(path string, from, to int64) bool {
+// classifyChange returns the activity shown by a file that has changed. Its new output lies between two offsets.
+func classifyChange(f File, from, to int64) Activity {
 	if to < from { // truncated
 		from = 0
 	}
+	if !f.IsOutput || to-from > maxMessageBytes {
+		return Progressing
+	}
 	if to == from {
-		return false
+		return Idle
 	}
-	if to-from > maxMessageBytes {
-		return true
-	}
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	file, err := os.OpenFile(string(f.Path), os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return true
+		return Progressing
 	}
-	defer f.Close()
+	defer file.Close()
 	text := make([]byte, to-from)
-	n, _ := f.ReadAt(text, from) // the file may have shrunk again
-	return slices.ContainsFunc(slices.Collect(bytes.Lines(text[:n])), isJobOutput)
+	n, _ := file.ReadAt(text, from) // the file may have shrunk again
+	return ClassifyOutput(text[:n])
 }
 
-// isJobOutput reports whether a line comes from the job rather than from Muster.
-func isJobOutput(line []byte) bool {
-	return !bytes.HasPrefix(line, []byte("slurmstepd: ")) && !bytes.HasPrefix(line, []byte("srun: "))
+// ClassifyOutput returns the activity shown by a piece of a job's output. Muster writes its own messages to the same
+// files and pipes as the job. They are not progress, or they would end the startup timeout before the program has loaded.
+func ClassifyOutput(text []byte) Activity {
+	activity := Idle
+	for line := range bytes.Lines(text) {
+		activity = max(activity, classifyLine(line))
+		if activity == Progressing {
+			break
+		}
+	}
+	return activity
+}
+
+// ownMessages lists the beginnings of the lines that Muster adds to a job's output. The first match applies.
+var ownMessages = []struct {
+	prefix   string
+	activity Activity
+}{
+	{"muster-container: error", Idle},
+	{"muster-container: warning: ", Idle},
+	{"muster-container: ", Preparing},
+	{"muster-pmix: ", Idle},
+	{"muster-shepherd: ", Idle},
+	{"muster: ", Idle},
+	{"sbcast: ", Idle},
+	{"slurmstepd: ", Idle},
+	{"srun: ", Idle},
+	{"cpu-bind=", Idle},
+	{"gpu-bind: ", Idle},
+	{"mem-bind=", Idle},
+	{"mem-bind PREFER ", Idle},
+}
+
+func classifyLine(line []byte) Activity {
+	if unlabeled, ok := bytes.CutPrefix(bytes.TrimLeft(line, " 0123456789"), []byte(": ")); ok { // srun --label
+		line = unlabeled
+	}
+	for _, m := range ownMessages {
+		if bytes.HasPrefix(line, []byte(m.prefix)) {
+			return m.activity
+		}
+	}
+	return Progressing
 }

@@ -12,21 +12,22 @@ import (
 func TestServe(t *testing.T) {
 	const old = "from the previous attempt\n"
 	for _, tt := range []struct {
-		name    string
-		file    File
-		before  string // "" if the file is missing
-		after   string // "" to remove it
-		changed bool
+		name   string
+		file   File
+		before string // "" if the file is missing
+		after  string // "" to remove it
+		want   Activity
 	}{
-		{"created", File{}, "", "x", true},
-		{"touched", File{}, "x", "x", true},
-		{"removed", File{}, "x", "", false},
-		{"output grows", File{IsOutput: true}, old, old + "step 1", true},
-		{"output is touched", File{IsOutput: true}, old, old, false},
-		{"only messages", File{IsOutput: true}, old, old + "slurmstepd: error: notice\nsrun: retrying\n", false},
-		{"output before a message", File{IsOutput: true}, old, old + "step 1\nsrun: retrying\n", true},
-		{"same output after truncation", File{IsOutput: true, Truncated: true}, old, old, true},
-		{"message after truncation", File{IsOutput: true, Truncated: true}, old, "slurmstepd: error: " + old, false},
+		{"created", File{}, "", "x", Progressing},
+		{"touched", File{}, "x", "x", Progressing},
+		{"removed", File{}, "x", "", Idle},
+		{"output grows", File{IsOutput: true}, old, old + "step 1", Progressing},
+		{"output is touched", File{IsOutput: true}, old, old, Idle},
+		{"only messages", File{IsOutput: true}, old, old + "slurmstepd: error: notice\nsrun: retrying\n", Idle},
+		{"output before a message", File{IsOutput: true}, old, old + "step 1\nsrun: retrying\n", Progressing},
+		{"image pull", File{IsOutput: true}, old, old + "muster-container: pulling image ubuntu\n", Preparing},
+		{"same output after truncation", File{IsOutput: true, Truncated: true}, old, old, Progressing},
+		{"message after truncation", File{IsOutput: true, Truncated: true}, old, "slurmstepd: error: " + old, Idle},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "file\xff")
@@ -35,13 +36,13 @@ func TestServe(t *testing.T) {
 			answers, serverOut := io.Pipe()
 			defer requests.Close()
 			go Serve(serverIn, serverOut)
-			sample := func() bool {
+			sample := func() Activity {
 				go json.NewEncoder(requests).Encode(Request{Files: []File{tt.file}})
 				var answer [1]byte
 				if _, err := io.ReadFull(answers, answer[:]); err != nil {
 					t.Fatal(err)
 				}
-				return answer[0] == Changed
+				return Activity(answer[0])
 			}
 			write := func(text string, modified time.Time) {
 				os.Remove(path)
@@ -54,16 +55,41 @@ func TestServe(t *testing.T) {
 				os.Chtimes(path, modified, modified)
 			}
 			write(tt.before, time.Unix(1000, 0))
-			if sample() {
+			if sample() != Idle {
 				t.Error("the first sample reported a change")
 			}
 			write(tt.after, time.Unix(2000, 0))
-			if got := sample(); got != tt.changed {
-				t.Errorf("got changed = %t, want %t", got, tt.changed)
+			if got := sample(); got != tt.want {
+				t.Errorf("got activity %c, want %c", got, tt.want)
 			}
-			if sample() {
+			if sample() != Idle {
 				t.Error("the change was reported twice")
 			}
 		})
+	}
+}
+
+func TestClassifyOutput(t *testing.T) {
+	const pull = "muster-container: pulling image ubuntu\n"
+	for text, want := range map[string]Activity{
+		"":                                   Idle,
+		"\n":                                 Progressing,
+		"step 1":                             Progressing,
+		" 3: step 1\n":                       Progressing,
+		"3: \n":                              Progressing,
+		"using srun: yes\n":                  Progressing,
+		" 3: slurmstepd: error: notice\n":    Idle,
+		"muster: warning: --profile: EIO\n":  Idle,
+		"cpu-bind=MASK - n1, task  0  0\n":   Idle,
+		"muster-container: error on n1: x\n": Idle,
+		"sbcast: Bytes: 10\n":                Idle,
+		pull:                                 Preparing,
+		"12: " + pull:                        Preparing,
+		pull + "srun: retrying\n":            Preparing,
+		pull + "step 1\n" + pull:             Progressing,
+	} {
+		if got := ClassifyOutput([]byte(text)); got != want {
+			t.Errorf("ClassifyOutput(%q): got activity %c, want %c", text, got, want)
+		}
 	}
 }

@@ -115,6 +115,21 @@ func TestNode_WithStaleCDISpecification(t *testing.T) {
 	sh.run(`srun -w n1 --gres=gpu:2 --container-image=$IMAGE true`)
 }
 
+func TestNode_PullMessagesDoNotEndStartupTimeout(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	sh := s.newShell(t, ordinaryUID())
+	sh.export("LOAD", "sleep 5; echo loaded")
+	// Each job runs on another node, so that each pulls the image.
+	for _, job := range []string{
+		`-w n1 --container-image=$IMAGE --wrap "$LOAD"`,
+		`-w n2 --wrap 'srun --label --container-image=$IMAGE sh -c "$LOAD"'`,
+	} {
+		id := sh.run(`sbatch --parsable --wait --no-requeue --hang-timeout=2s -o out ` + job + ` || true`)
+		sh.expect(`sacct -nXP -o state -j `+id+`; grep -c -e 'pulled image' -e loaded out`, "COMPLETED\n2")
+	}
+}
+
 func TestNode_ShowsPullProgress(t *testing.T) {
 	t.Parallel()
 	requirePrograms(t, "script")
