@@ -212,7 +212,9 @@ func (c *judge) checkOutcome(t *task) {
 	}
 	final := t.records[len(t.records)-1]
 	if len(t.launches) == 0 {
-		c.report(WrongState, j.Name, final.End, "task %d is %s, but its program never ran", t.index, final.State)
+		if j.Recovers || !c.wasInterruptedBeforeLaunch(t, final) {
+			c.report(WrongState, j.Name, final.End, "task %d is %s, but its program never ran", t.index, final.State)
+		}
 		return
 	}
 	l := t.launches[len(t.launches)-1]
@@ -226,6 +228,23 @@ func (c *judge) checkOutcome(t *task) {
 	default:
 		c.report(WrongState, j.Name, l.last, "task %d is %s, want %s", t.index, final.State, j.State)
 	}
+}
+
+// wasInterruptedBeforeLaunch reports whether a task lost its nodes to another job or to a fault while its program was
+// still starting. There is no proof of that time, so the record stands in for the launch.
+func (c *judge) wasInterruptedBeforeLaunch(t *task, r Record) bool {
+	if r.End.Sub(r.Start) > launchSlack {
+		return false
+	}
+	l := &launch{first: r.Start, last: r.End}
+	switch r.State {
+	case "PREEMPTED":
+		return c.wasEvicted(t, l)
+	case "NODE_FAIL":
+		e := c.cause(t, l)
+		return e != nil && (!e.Fault || c.hasIncident(t, e.Node))
+	}
+	return false
 }
 
 // checkInterruptions is rule 2, that every interruption has a cause in the plan, and the part of rule 6

@@ -49,6 +49,21 @@ func evict(r *Run) {
 	r.Records = append(r.Records, Record{Job: "b", Start: at(102)})
 }
 
+// failEarly lets the fault of goodRun end the job, which forbids recovery, before its program runs.
+func failEarly(r *Run) {
+	dropRestart(r)
+	r.Proof = nil
+	r.Jobs[0].Recovers = false
+	r.Jobs[0].Deadline = time.Time{}
+	r.Records[0].Start = at(100)
+}
+
+// evictEarly is like failEarly for a preemption.
+func evictEarly(r *Run) {
+	failEarly(r)
+	evict(r)
+}
+
 // move is like evict for a job within its guarantee, whose node job "b" takes.
 func move(r *Run) {
 	evict(r)
@@ -90,6 +105,15 @@ func TestViolations(t *testing.T) {
 		{"lost array task", func(r *Run) { r.Jobs[0].Tasks = 2 }, []Symptom{WrongState, LateGuarantee}},
 		{"no recovery", dropRestart, []Symptom{WrongState}},
 		{"no recovery, as asked", func(r *Run) { dropRestart(r); r.Jobs[0].Recovers = false }, nil},
+		{"fault before the launch", failEarly, nil},
+		{"no recovery before the launch", func(r *Run) { failEarly(r); r.Jobs[0].Recovers = true }, []Symptom{WrongState}},
+		{"noise before the launch", func(r *Run) { failEarly(r); r.Events[0].Effect = Harmless }, []Symptom{WrongState}},
+		{"fault before the launch, without an incident", func(r *Run) { failEarly(r); r.Incidents = nil }, []Symptom{WrongState}},
+		{"completed without a launch", func(r *Run) { failEarly(r); r.Records[0].State = "COMPLETED" }, []Symptom{WrongState}},
+		{"borrower evicted before the launch", evictEarly, nil},
+		{"owner evicted before the launch", func(r *Run) { evictEarly(r); r.Jobs[0].Evictable = false }, []Symptom{WrongState}},
+		{"evicted for nobody before the launch", func(r *Run) { evictEarly(r); r.Records = r.Records[:1] }, []Symptom{WrongState}},
+		{"evicted long after the launch was due", func(r *Run) { evictEarly(r); r.Records[0].Start = at(0) }, []Symptom{WrongState, WrongCharge}},
 		{"option without effect", func(r *Run) { r.Proof[0].Notes = []string{Misplaced} }, []Symptom{WrongEnvironment}},
 
 		{"request lost to a fault", func(r *Run) { failRequest(r, r.Events[0].From, 502) }, nil},
