@@ -230,8 +230,8 @@ func (c *judge) checkOutcome(t *task) {
 	}
 }
 
-// wasInterruptedBeforeLaunch reports whether a task lost its nodes to another job or to a fault while its program was
-// still starting. There is no proof of that time, so the record stands in for the launch.
+// wasInterruptedBeforeLaunch reports whether a task lost its nodes to another job or to a fault before its program
+// started. Such a program has written nothing to the proof file, so the times come from the accounting record r.
 func (c *judge) wasInterruptedBeforeLaunch(t *task, r Record) bool {
 	if r.End.Sub(r.Start) > launchSlack {
 		return false
