@@ -19,7 +19,7 @@ import (
 const Marker = "/etc/test-image"
 
 const basePrograms = "sh bash env cat ls id grep touch mkdir rm sleep true false echo pwd readlink hostname tty " +
-	"chown head stat"
+	"chown head stat dd"
 
 var baseFiles = sync.OnceValues(func() (Files, error) {
 	files, err := hostFiles(strings.Fields(basePrograms))
