@@ -138,7 +138,7 @@ var programs = []*entry{
 	{name: "exceeds-memory", options: "--mem=100M", refuses: allMemory, cause: `^Job \S+ .* exceeded (the|its) memory limit`,
 		state:  func(c combination) string { return either(c.has(hasSteps), "FAILED", "OUT_OF_MEMORY") }, // a script outlives its step
 		script: `# The proof ends here, so the allocation must be fast. Bash needs seconds of CPU time to fill the limit.
-finish() { note finished; exec dd if=/dev/zero of=/dev/null bs=400M count=1 status=none; }`},
+finish() { trap '' USR1; note finished; exec dd if=/dev/zero of=/dev/null bs=400M count=1 iflag=fullblock status=none; }`},
 	{name: "exceeds-time", options: "--time=1", has: endsLate, cause: `^Job \S+ reached its time limit of 1 minute\.`,
 		state: func(c combination) string { return either(c.has(checkpoints), "COMPLETED", "TIMEOUT") },
 		script: `work() { echo working; [ -z "$late" ] && ((SLURM_JOB_END_TIME - EPOCHSECONDS < 15)) && late=1 && note finished; }

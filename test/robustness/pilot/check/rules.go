@@ -232,6 +232,7 @@ func (c *judge) checkOutcome(t *task) {
 
 // wasInterruptedBeforeLaunch reports whether a task lost its nodes to another job or to a fault before its program
 // started. Such a program has written nothing to the proof file, so the times come from the accounting record r.
+// A record does not name the job's GPUs, so a fault of any GPU of its nodes counts.
 func (c *judge) wasInterruptedBeforeLaunch(t *task, r Record) bool {
 	if r.End.Sub(r.Start) > launchSlack {
 		return false
@@ -239,10 +240,18 @@ func (c *judge) wasInterruptedBeforeLaunch(t *task, r Record) bool {
 	l := &launch{first: r.Start, last: r.End}
 	switch r.State {
 	case "PREEMPTED":
-		return c.wasEvicted(t, l)
+		tookNode := func(other Record) bool {
+			return other.Job != r.Job && l.endedJustBefore(other.Start) && intersects(other.Nodes, r.Nodes)
+		}
+		return c.wasEvicted(t, l) && slices.ContainsFunc(c.run.Records, tookNode)
 	case "NODE_FAIL":
 		e := c.cause(t, l)
-		return e != nil && (!e.Fault || c.hasIncident(t, e.Node))
+		if e == nil {
+			return false
+		}
+		// Rule 3 reads only the proof, so it cannot see this placement.
+		placedOnBroken := r.Start.After(e.Reported.Add(beatSlack)) && r.Start.Before(e.Repaired)
+		return !placedOnBroken && (!e.Fault || c.hasIncident(t, e.Node))
 	}
 	return false
 }

@@ -62,6 +62,7 @@ func failEarly(r *Run) {
 func evictEarly(r *Run) {
 	failEarly(r)
 	evict(r)
+	r.Records[1].Nodes = []string{"n1"}
 }
 
 // move is like evict for a job within its guarantee, whose node job "b" takes.
@@ -109,10 +110,15 @@ func TestViolations(t *testing.T) {
 		{"no recovery before the launch", func(r *Run) { failEarly(r); r.Jobs[0].Recovers = true }, []Symptom{WrongState}},
 		{"noise before the launch", func(r *Run) { failEarly(r); r.Events[0].Effect = Harmless }, []Symptom{WrongState}},
 		{"fault before the launch, without an incident", func(r *Run) { failEarly(r); r.Incidents = nil }, []Symptom{WrongState}},
+		{"placed on a broken node, and failed before the launch", func(r *Run) {
+			failEarly(r)
+			r.Events[0].Reported, r.Events[0].Repaired = at(90), at(200)
+		}, []Symptom{WrongState}},
 		{"completed without a launch", func(r *Run) { failEarly(r); r.Records[0].State = "COMPLETED" }, []Symptom{WrongState}},
 		{"borrower evicted before the launch", evictEarly, nil},
 		{"owner evicted before the launch", func(r *Run) { evictEarly(r); r.Jobs[0].Evictable = false }, []Symptom{WrongState}},
 		{"evicted for nobody before the launch", func(r *Run) { evictEarly(r); r.Records = r.Records[:1] }, []Symptom{WrongState}},
+		{"evicted before the launch for a job elsewhere", func(r *Run) { evictEarly(r); r.Records[1].Nodes = []string{"n3"} }, []Symptom{WrongState}},
 		{"evicted long after the launch was due", func(r *Run) { evictEarly(r); r.Records[0].Start = at(0) }, []Symptom{WrongState, WrongCharge}},
 		{"option without effect", func(r *Run) { r.Proof[0].Notes = []string{Misplaced} }, []Symptom{WrongEnvironment}},
 
