@@ -40,7 +40,7 @@ func TestStep_OutlivesBatchScript(t *testing.T) {
 		if got := s.MustRun(s.dir, "sacct", "-nPXj", id, "-o", "state,exitcode,derivedexitcode"); got != c.state {
 			t.Errorf("exit code %s: the job is %q, want %q", code, got, c.state)
 		}
-		if got := s.MustRun(s.dir, "sacct", "-nPj", id+".0", "-o", "state,exitcode,maxrss"); !regexp.MustCompile(`^FAILED\|3:0\|[1-9]\d*[KM]\n$`).MatchString(got) {
+		if got := s.MustRun(s.dir, "sacct", "--noconvert", "-nPj", id+".0", "-o", "state,exitcode,maxrss"); !regexp.MustCompile(`^FAILED\|3:0\|[1-9]\d{4,}\n$`).MatchString(got) {
 			t.Errorf("exit code %s: the step is %q, want FAILED|3:0 and its memory", code, got)
 		}
 	}
