@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // library describes an MPI implementation under test.
@@ -370,7 +371,7 @@ func TestPMI_StoppedServer(t *testing.T) {
 		}
 		lines := bufio.NewScanner(out)
 		lines.Scan()
-		if err := syscall.Kill(s.findProcess(t, server.program), syscall.SIGSTOP); err != nil {
+		if err := syscall.Kill(s.awaitProcess(t, server.program), syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
 		cmd.Process.Signal(syscall.SIGUSR1)
@@ -381,23 +382,27 @@ func TestPMI_StoppedServer(t *testing.T) {
 	}
 }
 
-// findProcess returns the PID of a process whose command line ends in program and whose
-// environment has OF set to s.dir.
-func (s *session) findProcess(t *testing.T, program string) int {
+// awaitProcess returns the PID of a process whose command line ends in program and whose
+// environment has OF set to s.dir. It waits, because a step's tasks may start before its PMI server.
+func (s *session) awaitProcess(t *testing.T, program string) int {
 	t.Helper()
-	all, err := filepath.Glob("/proc/[0-9]*")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, dir := range all {
-		line, _ := os.ReadFile(filepath.Join(dir, "cmdline"))
-		env, _ := os.ReadFile(filepath.Join(dir, "environ"))
-		if pid, err := strconv.Atoi(filepath.Base(dir)); err == nil && strings.HasSuffix(string(line), program) && strings.Contains(string(env), "OF="+s.dir) {
-			return pid
+	var found int
+	poll.Until(t, fmt.Sprintf("the process %q", program), func() bool {
+		all, err := filepath.Glob("/proc/[0-9]*")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	t.Fatalf("no process matches %q", program)
-	return 0
+		for _, dir := range all {
+			line, _ := os.ReadFile(filepath.Join(dir, "cmdline"))
+			env, _ := os.ReadFile(filepath.Join(dir, "environ"))
+			if pid, err := strconv.Atoi(filepath.Base(dir)); err == nil && strings.HasSuffix(string(line), program) && strings.Contains(string(env), "OF="+s.dir) {
+				found = pid
+				return true
+			}
+		}
+		return false
+	})
+	return found
 }
 
 // TestMPI_Mpirun checks that each library's own launcher finds the nodes of an allocation and
