@@ -136,7 +136,7 @@ var programs = []*entry{
 		state:  func(combination) string { return "FAILED" },
 		script: `finish() { note finished; echo 'torch.OutOfMemoryError: CUDA out of memory.' >&2; exit 1; }`},
 	{name: "exceeds-memory", options: "--mem=100M", refuses: allMemory, cause: `^Job \S+ .* exceeded (the|its) memory limit`,
-		state:  func(c combination) string { return either(c.has(hasSteps), "FAILED", "OUT_OF_MEMORY") }, // a script outlives its step
+		state: func(c combination) string { return either(c.has(hasSteps), "FAILED", "OUT_OF_MEMORY") }, // a script outlives its step
 		script: `# The proof ends here, so the allocation must be fast. Bash needs seconds of CPU time to fill the limit.
 finish() { trap '' USR1; note finished; exec dd if=/dev/zero of=/dev/null bs=400M count=1 iflag=fullblock status=none; }`},
 	{name: "exceeds-time", options: "--time=1", has: endsLate, cause: `^Job \S+ reached its time limit of 1 minute\.`,
