@@ -243,7 +243,13 @@ func TestHostile_WaitingRPCsAreChargedToTheirUser(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	const calls = 50
+	// A call stops waiting after api.MaxEventWait, and a slow host admits only a few in that time. So most of
+	// the budget is used beforehand. What remains is too little for the calls only if their filters are charged.
+	const calls = 4
+	earlier := leader.memory.Open(&alice)
+	if err := earlier.Charge(116 << 20); err != nil {
+		t.Fatal(err)
+	}
 	results := make(chan error, calls)
 	for range calls {
 		stream, err := client.Call(ctx, request)
@@ -252,13 +258,15 @@ func TestHostile_WaitingRPCsAreChargedToTheirUser(t *testing.T) {
 		}
 		go func() { results <- rpc.ReceiveReply(stream, nil) }()
 	}
-	refusal, ok := errors.AsType[*api.Error](<-results)
+	err := <-results
+	refusal, ok := errors.AsType[*api.Error](err)
 	if !ok || refusal.Kind != api.ErrBusy || !strings.Contains(refusal.Text, "limit of 128 MiB") {
-		t.Fatalf("got %v, want ErrBusy with the limit", refusal)
+		t.Fatalf("got %v, want ErrBusy with the limit", err)
 	}
-	if _, end := call(t, client, api.Caller{UID: 1001, GID: 1001, User: "bob"}, api.Call{Method: api.MethodEvents.Name}, &api.EventQuery{}); end.Err != nil {
+	if _, end := call(t, client, bobCaller, api.Call{Method: api.MethodEvents.Name}, &api.EventQuery{Filter: query.Filter}); end.Err != nil {
 		t.Errorf("another user: %v", end.Err)
 	}
+	earlier.Close()
 	cancel()
 	tc.waitFor("the abandoned RPCs are released", func() bool { return leader.memory.Used() == 0 })
 }
