@@ -155,6 +155,7 @@ func TestSuspend_FreezesJob(t *testing.T) {
 	s := newTestNode(t)
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo went", stdout("o"))
 	s.waitForOutput("o", "up")
+	s.waitUntilActive(1)
 	a := []*pb.Attempt{{Job: 1}}
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Suspend: a}})
 	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a[0], Number: 0}}) // answered only after the suspension
@@ -179,6 +180,7 @@ func TestResume_AfterDaemonRestart(t *testing.T) {
 	s := newTestNode(t)
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done", stdout("o"))
 	s.waitForOutput("o", "up")
+	s.waitUntilActive(1)
 	a := []*pb.Attempt{{Job: 1}}
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Suspend: a}})
 	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a[0], Number: 0}}) // answered only after the suspension
