@@ -232,7 +232,7 @@ func (c *judge) checkOutcome(t *task) {
 
 // wasInterruptedBeforeLaunch reports whether a task lost its nodes to another job or to a fault before its program
 // started. Such a program has written nothing to the proof file, so the times come from the accounting record r.
-// A record does not name the job's GPUs, so a fault of any GPU of its nodes counts.
+// Accounting records do not say which GPUs a job had, so a fault of any GPU on its nodes is accepted as the cause.
 func (c *judge) wasInterruptedBeforeLaunch(t *task, r Record) bool {
 	if r.End.Sub(r.Start) > launchSlack {
 		return false
@@ -249,7 +249,7 @@ func (c *judge) wasInterruptedBeforeLaunch(t *task, r Record) bool {
 		if e == nil {
 			return false
 		}
-		// Rule 3 reads only the proof, so it cannot see this placement.
+		// checkDevices finds jobs on broken hardware by their processes, and this job has none.
 		placedOnBroken := r.Start.After(e.Reported.Add(beatSlack)) && r.Start.Before(e.Repaired)
 		return !placedOnBroken && (!e.Fault || c.hasIncident(t, e.Node))
 	}
