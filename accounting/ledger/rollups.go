@@ -96,16 +96,16 @@ func (l *Ledger) replaceRollups() error {
 	return l.openRollups()
 }
 
-func (r *rollupDB) view(f func(*transaction) error) error   { return r.run(false, f) }
-func (r *rollupDB) update(f func(*transaction) error) error { return r.run(true, f) }
+func (r *rollupDB) view(f func(*transaction) error) error   { return r.run((*database).view, f) }
+func (r *rollupDB) update(f func(*transaction) error) error { return r.run((*database).update, f) }
 
-func (r *rollupDB) run(writable bool, f func(*transaction) error) error {
+func (r *rollupDB) run(transact func(*database, func(*transaction) error) error, f func(*transaction) error) error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	if err := r.health.err(); err != nil {
 		return err
 	}
-	return r.health.observe(r.path, r.db.run(writable, f))
+	return r.health.observe(r.path, transact(r.db, f))
 }
 
 func (r *rollupDB) close() error {
