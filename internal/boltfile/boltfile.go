@@ -217,34 +217,61 @@ type element struct {
 	isBucket   bool
 }
 
+// elementCount returns the number of elements of a page, and whether it is a branch or leaf page
+// that can have so many.
+func elementCount(page []byte) (count int, ok bool) {
+	flags := uint16At(page, 8)
+	count = int(uint16At(page, 10))
+	return count, (flags == leafPage || flags == branchPage && count > 0) && pageHeaderSize+count*elementSize <= len(page)
+}
+
+// parse sets e to element i of a page, and reports whether it lies within the page.
+func (e *element) parse(page []byte, i int) bool {
+	at := pageHeaderSize + i*elementSize
+	var start, keySize, valueSize uint64
+	if uint16At(page, 8) == branchPage {
+		start, keySize = uint64(at)+uint32At(page, at), uint32At(page, at+4)
+		e.child = uint64At(page, at+8)
+	} else {
+		start, keySize, valueSize = uint64(at)+uint32At(page, at+4), uint32At(page, at+8), uint32At(page, at+12)
+		e.isBucket = uint32At(page, at)&bucketLeaf != 0
+	}
+	e.offset = start + keySize
+	if keySize == 0 || e.offset+valueSize > uint64(len(page)) {
+		return false
+	}
+	e.key = page[start:e.offset]
+	e.value = page[e.offset : e.offset+valueSize]
+	return true
+}
+
 // parseElements returns the elements of a branch or leaf page that lie within it, and whether
 // those are all.
 func parseElements(page []byte) (list []element, ok bool) {
-	flags := uint16At(page, 8)
-	count := int(uint16At(page, 10))
-	if flags != branchPage && flags != leafPage || pageHeaderSize+count*elementSize > len(page) {
+	count, ok := elementCount(page)
+	if !ok {
 		return nil, false
 	}
 	for i := range count {
-		at := pageHeaderSize + i*elementSize
 		var e element
-		var start, keySize, valueSize uint64
-		if flags == branchPage {
-			start, keySize = uint64(at)+uint32At(page, at), uint32At(page, at+4)
-			e.child = uint64At(page, at+8)
-		} else {
-			start, keySize, valueSize = uint64(at)+uint32At(page, at+4), uint32At(page, at+8), uint32At(page, at+12)
-			e.isBucket = uint32At(page, at)&bucketLeaf != 0
+		if e.parse(page, i) {
+			list = append(list, e)
 		}
-		e.offset = start + keySize
-		if keySize == 0 || e.offset+valueSize > uint64(len(page)) {
-			continue
-		}
-		e.key = page[start:e.offset]
-		e.value = page[e.offset : e.offset+valueSize]
-		list = append(list, e)
 	}
-	return list, len(list) == count && (count > 0 || flags == leafPage)
+	return list, len(list) == count
+}
+
+// parseBucket returns the root page of a bucket or, if the bucket is inline, the leaf that its
+// value holds. It reports whether the value is either.
+func parseBucket(value []byte) (root uint64, inline []byte, ok bool) {
+	if len(value) < bucketHeaderSize {
+		return 0, nil, false
+	}
+	if root = uint64At(value, 0); root != 0 {
+		return root, nil, true
+	}
+	inline = value[bucketHeaderSize:]
+	return 0, inline, len(inline) >= pageHeaderSize && uint64At(inline, 0) == 0 && uint16At(inline, 8) == leafPage
 }
 
 // checkTree checks the subtree at a page. Its keys must be in [low, high); nil is unbounded.
@@ -286,14 +313,14 @@ func (c *checker) checkNode(id uint64, page, low, high []byte, depth int) error 
 
 // checkBucket checks a bucket whose header is stored in page id.
 func (c *checker) checkBucket(id uint64, value []byte, depth int) error {
-	if len(value) >= bucketHeaderSize && uint64At(value, 0) != 0 {
-		return c.checkTree(uint64At(value, 0), nil, nil, depth)
-	}
-	isInlineLeaf := len(value) >= bucketHeaderSize+pageHeaderSize && uint16At(value, bucketHeaderSize+8) == leafPage
-	if !isInlineLeaf || uint64At(value, bucketHeaderSize) != 0 {
+	root, inline, ok := parseBucket(value)
+	if !ok {
 		return Damagef("page %d holds an invalid bucket", id)
 	}
-	return c.checkNode(id, value[bucketHeaderSize:], nil, nil, depth)
+	if root != 0 {
+		return c.checkTree(root, nil, nil, depth)
+	}
+	return c.checkNode(id, inline, nil, nil, depth)
 }
 
 // checkFreelist verifies that no free page is in use.

@@ -13,17 +13,20 @@ import (
 // be inspected. The caller should begin another transaction.
 var ErrOvertaken = errors.New("the transaction was overtaken by later commits")
 
-// Pages checks the child pointers that one transaction follows. Checksums of entries cannot do
-// that: a changed pointer may lead to a freed, older copy of a page, whose entries are all intact,
-// or back to its own page, on which bbolt recurses until the process ends.
+// Pages checks the child pointers, element counts and offsets that one transaction follows.
+// Checksums of entries cannot do that: each of these may lead to a freed, older copy of a page,
+// whose entries are all intact. They can also end the process: bbolt recurses forever on a page
+// that points to itself, and the garbage collector aborts on an offset that leads out of an inline
+// bucket, which bbolt may have copied to the heap.
 //
 // Pages reads bbolt's memory map, so it must be used within Guard, and not after the transaction
 // has begun to commit.
 type Pages struct {
 	data     []byte // the memory map, up to the transaction's last page
 	pageSize uint64
-	free     []byte // IDs of the free pages, 8 bytes each, ascending
-	live     uint64 // the page that CheckEntry accepted last
+	free     []byte          // IDs of the free pages, 8 bytes each, ascending
+	live     uint64          // the page that CheckEntry accepted last
+	checked  map[uint64]bool // the pages that checkPage accepted
 }
 
 // Inspect returns the pages of a transaction that has just begun.
@@ -32,6 +35,7 @@ func Inspect(tx *bolt.Tx) (*Pages, error) {
 	p := &Pages{
 		data:     unsafe.Slice((*byte)(unsafe.Add(nil, info.Data)), tx.Size()),
 		pageSize: uint64(info.PageSize),
+		checked:  map[uint64]bool{},
 	}
 	txid := uint64(tx.ID())
 	if tx.Writable() {
@@ -62,15 +66,55 @@ func (p *Pages) checkLive(id uint64) error {
 	return nil
 }
 
-// CheckPath verifies that the search for key in b ends, and passes only pages that are in use. A
-// nil key stands for the end of the bucket. It must precede the search.
+// checkPage returns an error unless a page is in use and contains all its elements.
+func (p *Pages) checkPage(id uint64) error {
+	if p.checked[id] {
+		return nil
+	}
+	if err := p.checkLive(id); err != nil {
+		return err
+	}
+	page := p.data[id*p.pageSize:]
+	size := (1 + uint32At(page, 12)) * p.pageSize
+	if size > uint64(len(page)) || !containsElements(page[:size], 0) {
+		return Damagef("page %d has invalid elements", id)
+	}
+	p.checked[id] = true
+	return nil
+}
+
+// containsElements reports whether all elements of a page lie within it, and those of its inline
+// buckets within their values.
+func containsElements(page []byte, depth int) bool {
+	count, ok := elementCount(page)
+	if !ok || depth > maxDepth {
+		return false
+	}
+	for i := range count {
+		var e element
+		if !e.parse(page, i) {
+			return false
+		}
+		if !e.isBucket {
+			continue
+		}
+		if root, inline, ok := parseBucket(e.value); !ok || root == 0 && !containsElements(inline, depth+1) {
+			return false
+		}
+	}
+	return true
+}
+
+// CheckPath verifies that the search for key in b ends, and stays within pages that are in use. A
+// nil key stands for the end of the bucket. It must precede the search. An inline bucket is checked
+// with the path to it in its parent.
 func (p *Pages) CheckPath(b *bolt.Bucket, key []byte) error {
 	id := uint64(b.Root())
 	if id == 0 { // the bucket is stored within its parent
 		return nil
 	}
 	for range maxDepth {
-		if err := p.checkLive(id); err != nil {
+		if err := p.checkPage(id); err != nil {
 			return err
 		}
 		page := p.data[id*p.pageSize:]
