@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"sync"
 	"sync/atomic"
 
 	bolt "go.etcd.io/bbolt"
@@ -38,7 +39,7 @@ func createDatabase(path string, tables []string, init func(*transaction)) error
 		if err != nil {
 			return err
 		}
-		tx := &transaction{bolt: raw, pages: pages}
+		tx := &transaction{bolt: raw, pages: pages, checkFile: func() error { return nil }} // the file is new
 		tx.resetTables(tables...)
 		init(tx)
 		return tx.err
@@ -128,6 +129,9 @@ func (d *database) run(writable bool, f func(*transaction) error) error {
 			return err
 		}
 		tx := &transaction{bolt: raw, pages: pages}
+		if writable {
+			tx.checkFile = sync.OnceValue(func() error { return boltfile.Check(d.file, nil) })
+		}
 		err = f(tx)
 		switch {
 		case tx.err != nil:

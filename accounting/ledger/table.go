@@ -43,10 +43,13 @@ func verifyEntry(seed uint32, key, value []byte) ([]byte, bool) {
 // reads find nothing, writes do nothing, and the transaction fails with that error whatever its
 // function returns.
 type transaction struct {
-	bolt    *bolt.Tx
-	pages   *boltfile.Pages
-	deletes int // number of entries deleted so far
-	err     error
+	bolt  *bolt.Tx
+	pages *boltfile.Pages
+	// checkFile checks the structure of the whole file, once. It must precede a deletion, which makes
+	// bbolt merge or free pages that no search has passed.
+	checkFile func() error
+	deletes   int // number of entries deleted so far
+	err       error
 }
 
 func (tx *transaction) fail(format string, args ...any) {
@@ -84,7 +87,7 @@ func (tx *transaction) table(name string) *table {
 func (tx *transaction) resetTables(names ...string) {
 	for _, name := range names {
 		var err error
-		if tx.bucket(name) != nil {
+		if tx.bucket(name) != nil && tx.check(tx.checkFile()) {
 			err = tx.bolt.DeleteBucket([]byte(name))
 		}
 		if tx.err != nil {
@@ -197,7 +200,8 @@ func (t *table) from(start []byte) func(yield func(key, payload []byte) bool) {
 	}
 }
 
-// before returns an iterator over the keys before end, in descending order. end must sort after headKey.
+// before returns an iterator over the keys before end, in descending order. end must sort after
+// headKey, and the transaction must not have deleted from the table.
 func (t *table) before(end []byte) func(yield func(key []byte) bool) {
 	return func(yield func(key []byte) bool) {
 		c, current, _ := t.locate(end)
@@ -261,10 +265,10 @@ func (t *table) put(key, payload []byte) {
 	t.store(key, payload, before.link)
 }
 
-// delete removes an entry if it exists.
+// delete removes an entry if it exists. The first removal of a transaction reads the whole file.
 func (t *table) delete(key []byte) {
 	_, before, at := t.locate(key)
-	if !bytes.Equal(at.key, key) {
+	if !bytes.Equal(at.key, key) || !t.tx.check(t.tx.checkFile()) {
 		return
 	}
 	t.store(before.key, before.payload, at.link)

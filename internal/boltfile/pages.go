@@ -24,9 +24,9 @@ var ErrOvertaken = errors.New("the transaction was overtaken by later commits")
 type Pages struct {
 	data     []byte // the memory map, up to the transaction's last page
 	pageSize uint64
-	free     []byte          // IDs of the free pages, 8 bytes each, ascending
-	live     uint64          // the page that CheckEntry accepted last
-	checked  map[uint64]bool // the pages that checkPage accepted
+	free     []byte            // IDs of the free pages, 8 bytes each, ascending
+	live     uint64            // the page that CheckEntry accepted last
+	checked  map[uint64][]byte // the pages that treePage accepted
 }
 
 // Inspect returns the pages of a transaction that has just begun.
@@ -35,7 +35,7 @@ func Inspect(tx *bolt.Tx) (*Pages, error) {
 	p := &Pages{
 		data:     unsafe.Slice((*byte)(unsafe.Add(nil, info.Data)), tx.Size()),
 		pageSize: uint64(info.PageSize),
-		checked:  map[uint64]bool{},
+		checked:  map[uint64][]byte{},
 	}
 	txid := uint64(tx.ID())
 	if tx.Writable() {
@@ -47,13 +47,44 @@ func Inspect(tx *bolt.Tx) (*Pages, error) {
 		if !ok || m.txid != txid {
 			continue
 		}
-		var err error
-		if m.freelist != noFreelist {
-			p.free, err = parseFreelist(m.freelist, p.data[m.freelist*p.pageSize:])
+		if m.freelist == noFreelist {
+			return p, nil
 		}
-		return p, err
+		return p, p.loadFreelist(m.freelist)
 	}
 	return nil, ErrOvertaken
+}
+
+// page returns a page with its overflow pages. id must be within the file.
+func (p *Pages) page(id uint64) ([]byte, error) {
+	rest := p.data[id*p.pageSize:]
+	size := (1 + uint32At(rest, 12)) * p.pageSize
+	if uint64At(rest, 0) != id || size > uint64(len(rest)) {
+		return nil, Damagef("page %d has an invalid header", id)
+	}
+	return rest[:size], nil
+}
+
+// checkOverflow returns an error if a page has more overflow pages than bbolt allocates for used
+// bytes. A commit that rewrites the page would free them, although they belong to others.
+func (p *Pages) checkOverflow(id uint64, page []byte, used uint64) error {
+	if uint64(len(page)) > used+p.pageSize {
+		return Damagef("page %d has too many overflow pages", id)
+	}
+	return nil
+}
+
+func (p *Pages) loadFreelist(id uint64) error {
+	page, err := p.page(id)
+	if err != nil {
+		return err
+	}
+	if p.free, err = parseFreelist(id, page); err != nil {
+		return err
+	}
+	// bbolt reserves room for a count, and for the IDs of the pages that the list then takes itself.
+	reserved := 8 + 8*uint64(len(page))/p.pageSize
+	return p.checkOverflow(id, page, pageHeaderSize+uint64(len(p.free))+reserved)
 }
 
 // checkLive returns an error unless a page is in use.
@@ -66,43 +97,53 @@ func (p *Pages) checkLive(id uint64) error {
 	return nil
 }
 
-// checkPage returns an error unless a page is in use and contains all its elements.
-func (p *Pages) checkPage(id uint64) error {
-	if p.checked[id] {
-		return nil
+// treePage returns a branch or leaf page, provided that it is in use and contains all its elements.
+func (p *Pages) treePage(id uint64) ([]byte, error) {
+	if page, ok := p.checked[id]; ok {
+		return page, nil
 	}
 	if err := p.checkLive(id); err != nil {
-		return err
+		return nil, err
 	}
-	page := p.data[id*p.pageSize:]
-	size := (1 + uint32At(page, 12)) * p.pageSize
-	if size > uint64(len(page)) || !containsElements(page[:size], 0) {
-		return Damagef("page %d has invalid elements", id)
+	page, err := p.page(id)
+	if err != nil {
+		return nil, err
 	}
-	p.checked[id] = true
-	return nil
+	used, ok := usedBytes(page, 0)
+	if !ok {
+		return nil, Damagef("page %d has invalid elements", id)
+	}
+	if err := p.checkOverflow(id, page, used); err != nil {
+		return nil, err
+	}
+	p.checked[id] = page
+	return page, nil
 }
 
-// containsElements reports whether all elements of a page lie within it, and those of its inline
-// buckets within their values.
-func containsElements(page []byte, depth int) bool {
+// usedBytes returns the offset at which the contents of a page end. It reports whether all
+// elements lie within the page, and those of inline buckets within their values.
+func usedBytes(page []byte, depth int) (used uint64, ok bool) {
 	count, ok := elementCount(page)
 	if !ok || depth > maxDepth {
-		return false
+		return 0, false
 	}
+	used = pageHeaderSize
 	for i := range count {
 		var e element
-		if !e.parse(page, i) {
-			return false
+		if !e.parse(page, i) || e.isBucket && !isValidBucket(e.value, depth+1) {
+			return 0, false
 		}
-		if !e.isBucket {
-			continue
-		}
-		if root, inline, ok := parseBucket(e.value); !ok || root == 0 && !containsElements(inline, depth+1) {
-			return false
-		}
+		used = max(used, e.offset+uint64(len(e.value)))
 	}
-	return true
+	return used, true
+}
+
+func isValidBucket(value []byte, depth int) bool {
+	root, inline, ok := parseBucket(value)
+	if ok && root == 0 {
+		_, ok = usedBytes(inline, depth)
+	}
+	return ok
 }
 
 // CheckPath verifies that the search for key in b ends, and stays within pages that are in use. A
@@ -114,21 +155,42 @@ func (p *Pages) CheckPath(b *bolt.Bucket, key []byte) error {
 		return nil
 	}
 	for range maxDepth {
-		if err := p.checkPage(id); err != nil {
+		page, err := p.treePage(id)
+		if err != nil || uint16At(page, 8) != branchPage {
 			return err
 		}
-		page := p.data[id*p.pageSize:]
-		if uint16At(page, 8) != branchPage {
-			return nil
+		i := childIndex(page, key)
+		if b.Writable() {
+			if err := p.checkBounds(page, i); err != nil {
+				return err
+			}
 		}
-		id = childFor(page, key)
+		id = uint64At(page, pageHeaderSize+i*elementSize+8)
 	}
 	return Damagef("the pointers of page %d form a cycle", id)
 }
 
-// childFor returns the child of a branch page that bbolt's search for key enters. It compares the
-// same keys as bbolt does, so that both agree even if the keys are out of order.
-func childFor(page, key []byte) uint64 {
+// checkBounds verifies the two keys of a branch page that delimit child i. Each must be the first
+// key of its child. Otherwise a write could go to the wrong leaf and leave the old entry in place.
+func (p *Pages) checkBounds(branch []byte, i int) error {
+	count, _ := elementCount(branch)
+	for end := min(i+2, count); i < end; i++ {
+		var bound, first element
+		bound.parse(branch, i) // treePage has checked it
+		child, err := p.treePage(bound.child)
+		if err != nil {
+			return err
+		}
+		if !first.parse(child, 0) || !bytes.Equal(first.key, bound.key) {
+			return Damagef("page %d does not begin with the key that its parent gives", bound.child)
+		}
+	}
+	return nil
+}
+
+// childIndex returns the element of a branch page that bbolt's search for key follows. It compares
+// the same keys as bbolt does, so that both agree even if the keys are out of order.
+func childIndex(page, key []byte) int {
 	i := int(uint16At(page, 10))
 	isExact := false
 	if key != nil {
@@ -142,7 +204,7 @@ func childFor(page, key []byte) uint64 {
 	if !isExact && i > 0 {
 		i--
 	}
-	return uint64At(page, pageHeaderSize+i*elementSize+8)
+	return i
 }
 
 // CheckEntry verifies that a key, as a cursor returned it, is not from a freed page.
