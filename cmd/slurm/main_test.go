@@ -18,13 +18,16 @@ import (
 // errNoAgent is returned where a command under test would connect to the cluster.
 var errNoAgent = errors.New("no agent in this test")
 
+// nobodyUID is an unprivileged user that exists even on a host without personal accounts.
+const nobodyUID = 65534
+
 // runOffline runs a command in dir without a cluster.
 func runOffline(t *testing.T, dir, stdin string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	in := &cli.Invocation{
 		Name: args[0], Args: args[1:], Stdin: strings.NewReader(stdin), Stdout: bufio.NewWriter(&out), Stderr: &errs,
-		Environ: []string{"A=1"}, Getenv: func(string) (string, bool) { return "", false }, Dir: dir, UID: 1000,
+		Environ: []string{"A=1"}, Getenv: func(string) (string, bool) { return "", false }, Dir: dir, UID: nobodyUID,
 		Now: time.Now, Connect: func() (*api.Client, error) { return nil, errNoAgent },
 	}
 	code = lookupCommand(args[0])(in)
