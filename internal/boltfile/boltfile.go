@@ -217,8 +217,8 @@ type element struct {
 	isBucket   bool
 }
 
-// elementCount returns the number of elements of a page, and whether it is a branch or leaf page
-// that can have so many.
+// elementCount returns the element count in a page's header. ok is false unless the page is a leaf
+// or a non-empty branch, and has room for that many elements.
 func elementCount(page []byte) (count int, ok bool) {
 	flags := uint16At(page, 8)
 	count = int(uint16At(page, 10))
@@ -261,8 +261,8 @@ func parseElements(page []byte) (list []element, ok bool) {
 	return list, len(list) == count
 }
 
-// parseBucket returns the root page of a bucket or, if the bucket is inline, the leaf that its
-// value holds. It reports whether the value is either.
+// parseBucket decodes the value that describes a bucket. It returns the ID of the root page or, for
+// a small bucket stored inline, 0 and the embedded leaf page. ok is false if the value is malformed.
 func parseBucket(value []byte) (root uint64, inline []byte, ok bool) {
 	if len(value) < bucketHeaderSize {
 		return 0, nil, false

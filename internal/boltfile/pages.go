@@ -82,7 +82,8 @@ func (p *Pages) loadFreelist(id uint64) error {
 	if p.free, err = parseFreelist(id, page); err != nil {
 		return err
 	}
-	// bbolt reserves room for a count, and for the IDs of the pages that the list then takes itself.
+	// bbolt sizes the freelist before it takes the list's own pages from it, so there may be room for
+	// their IDs, and for the 8-byte count of a long list.
 	reserved := 8 + 8*uint64(len(page))/p.pageSize
 	return p.checkOverflow(id, page, pageHeaderSize+uint64(len(p.free))+reserved)
 }
@@ -147,8 +148,8 @@ func isValidBucket(value []byte, depth int) bool {
 }
 
 // CheckPath verifies that the search for key in b ends, and stays within pages that are in use. A
-// nil key stands for the end of the bucket. It must precede the search. An inline bucket is checked
-// with the path to it in its parent.
+// nil key stands for the end of the bucket. It must precede the search. An inline bucket has no
+// pages of its own; CheckPath on its parent verifies it.
 func (p *Pages) CheckPath(b *bolt.Bucket, key []byte) error {
 	id := uint64(b.Root())
 	if id == 0 { // the bucket is stored within its parent
