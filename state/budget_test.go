@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/internal/paged"
 	"muster/internal/taskset"
 	"muster/internal/wire"
 	"muster/job"
@@ -194,7 +195,7 @@ func TestCost_ArrayLimits(t *testing.T) {
 	h.wantTooLarge("16 MiB", submit(func(n *NewJob) { n.Tasks = irregular }))
 	h.wantTooLarge("16 MiB", &Terminate{Targets: []Target{{Job: a, Tasks: irregular}}, FinalState: job.Cancelled})
 
-	h.m.work.arrays.Set(h.m.epoch, uint64(a), &ArrayCounts{ID: a, Pending: 1_000_000, Groups: maxArrayGroups})
+	paged.Set(&h.m.work.arrays, h.m.epoch, uint64(a), &ArrayCounts{ID: a, Pending: 1_000_000, Groups: maxArrayGroups})
 	h.wantTooLarge("4096 groups", &Terminate{Targets: []Target{{Job: a, Tasks: taskset.Of(1, 2)}}, FinalState: job.Cancelled})
 }
 

@@ -3,8 +3,6 @@ package state
 import (
 	"sync"
 
-	"github.com/tidwall/btree"
-
 	"muster/accounting"
 	"muster/partition"
 )
@@ -14,8 +12,8 @@ import (
 // or the configuration changes.
 type fairShareCache struct {
 	registry *accounting.Registry
-	usage    *btree.BTreeG[*usageRow]
-	inUse    *btree.BTreeG[*inUseRow] // nil without a lookahead
+	usage    tree[*usageRow]
+	inUse    tree[*inUseRow] // nil without a lookahead
 	priority *partition.Priority
 
 	once    sync.Once
@@ -24,9 +22,9 @@ type fairShareCache struct {
 
 // invalidateFairShares replaces the cache with an empty one based on the current state.
 func (t *tables) invalidateFairShares() {
-	cache := &fairShareCache{registry: t.work.registry, usage: t.work.usage.Copy(), priority: &t.work.cluster.Policy.Priority}
+	cache := &fairShareCache{registry: t.work.registry, usage: copyTree(t.work.usage), priority: &t.work.cluster.Policy.Priority}
 	if cache.priority.Lookahead > 0 {
-		cache.inUse = t.work.inUse.Copy()
+		cache.inUse = copyTree(t.work.inUse)
 	}
 	t.work.fairShares = cache
 }

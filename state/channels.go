@@ -2,6 +2,7 @@ package state
 
 import (
 	"muster/internal/bitset"
+	"muster/internal/paged"
 	"muster/job"
 	"muster/partition"
 )
@@ -18,7 +19,7 @@ func (t *tables) countChannel(channel uint32, delta int) {
 	if *count == 0 {
 		count = nil
 	}
-	t.work.channels.Set(t.epoch, uint64(channel), count)
+	paged.Set(&t.work.channels, t.epoch, uint64(channel), count)
 }
 
 // assignFirstChannels gives channels to the allocation of list[i], which starts job r after the earlier

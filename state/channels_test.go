@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"muster/internal/bitset"
+	"muster/internal/paged"
 	"muster/job"
 	"muster/partition"
 )
@@ -70,7 +71,7 @@ func heldChannels(t tester, s *Snapshot) map[string]map[uint32]job.ID {
 			counts[uint64(share.Channel)]++
 		}
 	}
-	for channel, count := range s.channels.All() {
+	for channel, count := range paged.All(&s.channels) {
 		if *count != counts[channel] || s.channels.Len() != len(counts) {
 			t.Fatalf("the index counts %d shares with channel %d, want %v", *count, channel, counts)
 		}

@@ -10,6 +10,7 @@ import (
 	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/hostlist"
+	"muster/internal/paged"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -246,7 +247,7 @@ func (m *Machine) removeNode(id job.NodeID) {
 	m.recordNodeRemoval(&row.Node)
 	m.work.hash.sub(row.hash)
 	m.work.cpus -= uint64(row.Size().CPUs)
-	m.work.nodes.Set(m.epoch, uint64(id), nil)
+	paged.Set(&m.work.nodes, m.epoch, uint64(id), nil)
 }
 
 // setNodeOrder replaces the list of nodes and rebuilds the data derived from it.

@@ -8,6 +8,7 @@ import (
 	"muster/accounting"
 	"muster/internal/english"
 	"muster/internal/hostlist"
+	"muster/internal/paged"
 	"muster/job"
 )
 
@@ -29,7 +30,7 @@ func (c *AckOutbox) apply(m *Machine) Result {
 		if row.job != nil {
 			m.dropRefs(row.job)
 		}
-		m.work.outbox.Set(m.epoch, n, nil)
+		paged.Set(&m.work.outbox, m.epoch, n, nil)
 	}
 	// After a skipped command the ledgers may hold more records than the log now produces. Reusing
 	// their numbers would make the ledgers ignore new records.

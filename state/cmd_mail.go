@@ -1,6 +1,9 @@
 package state
 
-import "muster/job"
+import (
+	"muster/internal/paged"
+	"muster/job"
+)
 
 // QueueLimitMail queues mail for jobs that are approaching their time limit. As in Slurm, the
 // events are cleared from the job's request so that each is sent only once.
@@ -53,7 +56,7 @@ func (c *AckMail) apply(m *Machine) Result {
 	for _, n := range c.Numbers {
 		if row := m.work.mails.Get(n); row != nil {
 			m.work.hash.sub(row.hash)
-			m.work.mails.Set(m.epoch, n, nil)
+			paged.Set(&m.work.mails, m.epoch, n, nil)
 		}
 	}
 	return Result{}

@@ -164,10 +164,10 @@ func TestRegistry_SurvivesRestore(t *testing.T) {
 	if got := again.Snapshot(); got.Hash() != r.Hash() || !reflect.DeepEqual(got.Registry(), r.Registry()) {
 		t.Errorf("got hash %x, registry %+v; want %x, %+v", got.Hash(), got.Registry(), r.Hash(), r.Registry())
 	}
-	if r.inUse.Len() != again.Snapshot().inUse.Len() {
-		t.Errorf("got %d in-use rows, want %d", again.Snapshot().inUse.Len(), r.inUse.Len())
+	if btreeOf(r.inUse).Len() != btreeOf(again.Snapshot().inUse).Len() {
+		t.Errorf("got %d in-use rows, want %d", btreeOf(again.Snapshot().inUse).Len(), btreeOf(r.inUse).Len())
 	}
-	r.inUse.Scan(func(h *inUseRow) bool {
+	btreeOf(r.inUse).Scan(func(h *inUseRow) bool {
 		if got := again.Snapshot().InUse(h.key); !reflect.DeepEqual(got, h.use) {
 			t.Errorf("%+v: restored %+v, want %+v", h.key, got, h.use)
 		}

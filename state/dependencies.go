@@ -134,7 +134,7 @@ func (m *Machine) evalSingleton(r *jobRow) job.DependState {
 	name := nameHash(r.Request.Name, false)
 	from := indexKey{name, uint64(r.Owner.UID) << 32}
 	res := job.DependFulfilled
-	m.work.jobIndex(byName).Ascend(from, func(k indexKey) bool {
+	btreeOf(m.work.jobIndex(byName)).Ascend(from, func(k indexKey) bool {
 		if k.a != name || uint32(k.b>>32) != r.Owner.UID {
 			return false
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"muster/internal/bitset"
+	"muster/internal/paged"
 	"muster/job"
 	"muster/partition"
 )
@@ -27,15 +28,15 @@ func checkSameDerived(t tester, a, b *Snapshot) {
 	}
 	of := func(r *Snapshot) derived {
 		d := derived{Uses: map[uint64]NodeUse{}, Arrays: map[uint64]ArrayCounts{}, Licenses: r.licenses, Names: r.names, CPUs: r.cpus, SetBytes: r.taskSetBytes, Blobs: r.blobs.refs}
-		for n, u := range r.uses.All() {
+		for n, u := range paged.All(&r.uses) {
 			d.Uses[n] = normalizeUse(*u)
 		}
-		for n, u := range r.arrays.All() {
+		for n, u := range paged.All(&r.arrays) {
 			v := *u
 			v.LastEnd = 0
 			d.Arrays[n] = v
 		}
-		r.inUse.Scan(func(x *inUseRow) bool {
+		btreeOf(r.inUse).Scan(func(x *inUseRow) bool {
 			d.Held = append(d.Held, fmt.Sprint(x.key, x.use))
 			return true
 		})

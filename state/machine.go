@@ -5,8 +5,6 @@ import (
 	"hash/crc32"
 	"sync/atomic"
 
-	"github.com/tidwall/btree"
-
 	"muster/accounting"
 	"muster/conf/settings"
 	"muster/internal/wire"
@@ -50,7 +48,7 @@ func (m *Machine) reset() {
 		registry: &accounting.Registry{},
 		inUse:    newInUseTree(),
 		trust:    &Trust{},
-		usage:    btree.NewBTreeGOptions((*usageRow).less, btree.Options{NoLocks: true}),
+		usage:    newTree((*usageRow).less, 0),
 		blobs:    newBlobCounts(0),
 		scanned:  new(atomic.Uint64),
 		quotas:   newQuotaTable(),
@@ -80,8 +78,8 @@ func (m *Machine) Snapshot() *Snapshot { return m.published.Load() }
 func (m *Machine) publish() {
 	r := m.work
 	r.indices = m.work.indices.freeze()
-	r.inUse = m.work.inUse.Copy()
-	r.usage = m.work.usage.Copy()
+	r.inUse = copyTree(m.work.inUse)
+	r.usage = copyTree(m.work.usage)
 	m.epoch++
 	m.published.Store(&r)
 }

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/tidwall/btree"
-
 	"muster/accounting"
 	"muster/conf/settings"
 	"muster/event"
@@ -55,8 +53,8 @@ type Snapshot struct {
 	registry       *accounting.Registry
 	trust          *Trust
 	breakers       health.Breakers
-	inUse          *btree.BTreeG[*inUseRow]
-	usage          *btree.BTreeG[*usageRow]
+	inUse          tree[*inUseRow]
+	usage          tree[*usageRow]
 	fairShares     *fairShareCache
 	absoluteLimits *absoluteLimitsCache
 	nodeCache      *nodeCache
@@ -137,7 +135,7 @@ func (s *Snapshot) countScan(records int) { s.scanned.Add(uint64(records)) }
 func (s *Snapshot) Jobs() iter.Seq[*job.Job] {
 	s.countScan(s.JobCount())
 	return func(yield func(*job.Job) bool) {
-		for _, row := range s.jobs.All() {
+		for _, row := range paged.All(&s.jobs) {
 			if !yield(&row.Job) {
 				return
 			}
@@ -171,7 +169,7 @@ func (s *Snapshot) ArrayJobs(id job.ID) iter.Seq[*job.Job] {
 func (s *Snapshot) ArrayTask(id job.ID, task uint32) *job.Job {
 	from := indexKey{uint64(id), uint64(task) << 32}
 	var found *job.Job
-	s.jobIndex(byArray).Ascend(from, func(k indexKey) bool {
+	btreeOf(s.jobIndex(byArray)).Ascend(from, func(k indexKey) bool {
 		if k.a == from.a && uint32(k.b>>32) == task {
 			found = s.Job(k.jobID())
 		}
@@ -181,7 +179,7 @@ func (s *Snapshot) ArrayTask(id job.ID, task uint32) *job.Job {
 		return found
 	}
 	from.b = uint64(job.NoTask) << 32
-	s.jobIndex(byArray).Ascend(from, func(k indexKey) bool {
+	btreeOf(s.jobIndex(byArray)).Ascend(from, func(k indexKey) bool {
 		if k.a != from.a {
 			return false
 		}
@@ -203,7 +201,7 @@ func (s *Snapshot) TaskRecords(id job.ID, tasks *taskset.Set) iter.Seq[*job.Job]
 		// seek is the index at which to resume after a record that is not selected.
 		for seek := nextOrNoTask(tasks, 0); ; {
 			again := false
-			s.jobIndex(byArray).Ascend(indexKey{uint64(id), uint64(seek) << 32}, func(k indexKey) bool {
+			btreeOf(s.jobIndex(byArray)).Ascend(indexKey{uint64(id), uint64(seek) << 32}, func(k indexKey) bool {
 				task := uint32(k.b >> 32)
 				switch {
 				case k.a != uint64(id):
@@ -269,7 +267,7 @@ func (s *Snapshot) PendingJobs() iter.Seq[*job.Job] {
 }
 
 // PendingCount returns the number of pending records. An array meta record counts once.
-func (s *Snapshot) PendingCount() int { return s.jobIndex(byQueue).Len() }
+func (s *Snapshot) PendingCount() int { return btreeOf(s.jobIndex(byQueue)).Len() }
 
 // JobsOnNode yields the jobs that hold resources on a node, in ascending ID order.
 func (s *Snapshot) JobsOnNode(n job.NodeID) iter.Seq[*job.Job] {
@@ -277,13 +275,13 @@ func (s *Snapshot) JobsOnNode(n job.NodeID) iter.Seq[*job.Job] {
 }
 
 // AllocatedCount returns the number of jobs that hold resources.
-func (s *Snapshot) AllocatedCount() int { return s.jobIndex(byAllocated).Len() }
+func (s *Snapshot) AllocatedCount() int { return btreeOf(s.jobIndex(byAllocated)).Len() }
 
 // AllocatedJobs yields the jobs that hold resources on any node, in ascending ID order.
 func (s *Snapshot) AllocatedJobs() iter.Seq[*job.Job] {
 	s.countScan(s.AllocatedCount())
 	return func(yield func(*job.Job) bool) {
-		s.jobIndex(byAllocated).Scan(func(k indexKey) bool { return yield(s.Job(job.ID(k.a))) })
+		btreeOf(s.jobIndex(byAllocated)).Scan(func(k indexKey) bool { return yield(s.Job(job.ID(k.a))) })
 	}
 }
 
@@ -414,7 +412,7 @@ func (s *Snapshot) BlobRefs(h job.Hash) int { return s.blobs.get(h) }
 // accounting records until all voters have written them to their ledgers.
 func (s *Snapshot) Outbox(from uint64) iter.Seq2[uint64, accounting.Record] {
 	return func(yield func(uint64, accounting.Record) bool) {
-		for n, row := range s.outbox.From(from) {
+		for n, row := range paged.From(&s.outbox, from) {
 			rec := accounting.Record{Event: row.event, Audit: row.audit, Correction: row.correction, Health: row.transition, Incident: row.incident}
 			if row.job != nil {
 				rec.Job = &row.job.Job
@@ -440,7 +438,7 @@ func (s *Snapshot) OutboxJobs(from uint64) iter.Seq2[uint64, *job.Job] {
 // Corrections returns the history corrections in the outbox, starting at sequence number from.
 func (s *Snapshot) Corrections(from uint64) accounting.Corrections {
 	var all accounting.Corrections
-	for _, row := range s.outbox.From(from) {
+	for _, row := range paged.From(&s.outbox, from) {
 		if row.correction == nil {
 			continue
 		}
@@ -461,7 +459,7 @@ func (s *Snapshot) OutboxRange() (first, next uint64) {
 // Mails yields the queued mails with their sequence numbers, oldest first.
 func (s *Snapshot) Mails() iter.Seq2[uint64, *job.MailEvent] {
 	return func(yield func(uint64, *job.MailEvent) bool) {
-		for n, row := range s.mails.All() {
+		for n, row := range paged.All(&s.mails) {
 			if !yield(n, &row.event) {
 				return
 			}
@@ -480,7 +478,7 @@ func (s *Snapshot) DiffJobs(old *Snapshot) iter.Seq[job.ID] {
 		old = &Snapshot{}
 	}
 	return func(yield func(job.ID) bool) {
-		for n := range s.jobs.Diff(&old.jobs) {
+		for n := range paged.Diff(&s.jobs, &old.jobs) {
 			if !yield(job.ID(n)) {
 				return
 			}
@@ -495,7 +493,7 @@ func (s *Snapshot) DiffNodes(old *Snapshot) iter.Seq[job.NodeID] {
 		old = &Snapshot{}
 	}
 	return func(yield func(job.NodeID) bool) {
-		for n := range s.nodes.Diff(&old.nodes) {
+		for n := range paged.Diff(&s.nodes, &old.nodes) {
 			if !yield(job.NodeID(n)) {
 				return
 			}
@@ -509,7 +507,7 @@ func (s *Snapshot) DiffNodeUses(old *Snapshot) iter.Seq[job.NodeID] {
 		old = &Snapshot{}
 	}
 	return func(yield func(job.NodeID) bool) {
-		for n := range s.uses.Diff(&old.uses) {
+		for n := range paged.Diff(&s.uses, &old.uses) {
 			if !yield(job.NodeID(n)) {
 				return
 			}

@@ -10,6 +10,7 @@ import (
 
 	"muster/accounting"
 	"muster/conf/settings"
+	"muster/internal/paged"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -132,7 +133,7 @@ func (s *restorer) loadRecord(table byte, b []byte) error {
 		}
 		row.hash = s.addToHash(table, uint64(row.ID), b)
 		w.cpus += uint64(row.Size().CPUs)
-		w.nodes.Set(s.m.epoch, uint64(row.ID), row)
+		paged.Set(&w.nodes, s.m.epoch, uint64(row.ID), row)
 		return nil
 	case tablePartitions:
 		row := &partitionRow{}
@@ -172,7 +173,7 @@ func (s *restorer) loadRecord(table byte, b []byte) error {
 			return err
 		}
 		row.hash = s.addToHash(table, uint64(row.ID), b)
-		w.services.Set(s.m.epoch, uint64(row.ID), row)
+		paged.Set(&w.services, s.m.epoch, uint64(row.ID), row)
 		return nil
 	case tableConfigurations:
 		row := &configurationRow{}
@@ -203,7 +204,7 @@ func (s *restorer) loadRecord(table byte, b []byte) error {
 			return err
 		}
 		row.hash = s.addToHash(table, 0, b)
-		w.usage.Set(row)
+		btreeOf(w.usage).Set(row)
 		return nil
 	case tableEnd:
 		return s.loadEnd(b)
@@ -222,7 +223,7 @@ func (s *restorer) loadNumbered(table byte, b []byte) error {
 			return err
 		}
 		mail.hash = s.addToHash(table, n, b)
-		s.m.work.mails.Set(s.m.epoch, n, mail)
+		paged.Set(&s.m.work.mails, s.m.epoch, n, mail)
 		return nil
 	case tableEventLog:
 		return s.m.loadEvent(n, b)
@@ -234,7 +235,7 @@ func (s *restorer) loadNumbered(table byte, b []byte) error {
 			return err
 		}
 		w.hash = s.addToHash(table, n, b)
-		s.m.work.deferred.Set(s.m.epoch, n, w)
+		paged.Set(&s.m.work.deferred, s.m.epoch, n, w)
 		if w.isUnstarted() {
 			s.m.unstarted[w.keys] = true
 		}
@@ -245,7 +246,7 @@ func (s *restorer) loadNumbered(table byte, b []byte) error {
 			return err
 		}
 		a.hash = s.addToHash(table, n, b)
-		s.m.work.results.Set(s.m.epoch, n, a)
+		paged.Set(&s.m.work.results, s.m.epoch, n, a)
 		s.m.resultKeys[a.id] = n
 		return nil
 	}
@@ -338,7 +339,7 @@ func (s *restorer) loadJobs(next *section) {
 // addJob adds a job to the job table. The indices are built later, by finish.
 func (s *restorer) addJob(r *jobRow) {
 	m := s.m
-	m.work.jobs.Set(m.epoch, uint64(r.ID), r)
+	paged.Set(&m.work.jobs, m.epoch, uint64(r.ID), r)
 	m.work.quotas.addRow(r, 1)
 	m.updateAllocated(nil, &r.Job)
 	if r.Array.JobID == 0 {
@@ -347,13 +348,13 @@ func (s *restorer) addJob(r *jobRow) {
 	u := m.work.arrays.Get(uint64(r.Array.JobID))
 	if u == nil {
 		u = &ArrayCounts{ID: r.Array.JobID}
-		m.work.arrays.Set(m.epoch, uint64(u.ID), u)
+		paged.Set(&m.work.arrays, m.epoch, uint64(u.ID), u)
 	}
 	m.addToArray(u, r)
 }
 
 func (s *restorer) addOutbox(n uint64, row *outboxRow) {
-	s.m.work.outbox.Set(s.m.epoch, n, row)
+	paged.Set(&s.m.work.outbox, s.m.epoch, n, row)
 	if row.job != nil {
 		s.m.work.quotas.addRow(row.job, 1)
 	}
@@ -366,7 +367,7 @@ func (s *restorer) addOutbox(n uint64, row *outboxRow) {
 
 // finish builds the indices and all other data derived from the tables.
 func (s *restorer) finish() {
-	for _, u := range s.m.work.arrays.All() {
+	for _, u := range paged.All(&s.m.work.arrays) {
 		if u.isFinished() {
 			s.entries[byFinish] = append(s.entries[byFinish], u.finishKey())
 		}
@@ -376,7 +377,7 @@ func (s *restorer) finish() {
 		tasks = append(tasks, func() {
 			slices.SortFunc(list, indexKey.compare)
 			for _, e := range list {
-				s.m.work.indices[k].Load(e)
+				btreeOf(s.m.work.indices[k]).Load(e)
 			}
 		})
 	}

@@ -187,7 +187,7 @@ func checkSameSnapshots(t tester, a, b *Snapshot) {
 // end that was undone by a requeue is not stored and cannot be restored.
 func indexKeys(r *Snapshot, k indexKind) []indexKey {
 	var out []indexKey
-	r.indices[k].Scan(func(e indexKey) bool {
+	btreeOf(r.indices[k]).Scan(func(e indexKey) bool {
 		if j := r.Job(e.jobID()); k == byFinish && j != nil && j.Array.JobID != 0 {
 			e.a = 0
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"muster/accounting"
+	"muster/internal/paged"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -74,7 +75,7 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 	for _, v := range s.configs {
 		sw.put(tableConfigurations, &v.Configuration)
 	}
-	for _, n := range s.nodes.All() {
+	for _, n := range paged.All(&s.nodes) {
 		sw.put(tableNodes, &n.Node)
 	}
 	for _, p := range s.partitions {
@@ -97,12 +98,12 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 	}
 	sw.putLargeRows(s)
 	sw.flush()
-	for _, row := range s.jobs.All() {
+	for _, row := range paged.All(&s.jobs) {
 		sw.putJob(tableJobs, 0, row)
 	}
 	sw.putOutbox(s)
 	sw.flush()
-	for n, a := range s.results.All() {
+	for n, a := range paged.All(&s.results) {
 		sw.putNumbered(tableResults, n, a)
 	}
 	for _, row := range s.crontabs {
@@ -111,14 +112,14 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 	for v := range s.Services() {
 		sw.put(tableServices, v)
 	}
-	for n, row := range s.mails.All() {
+	for n, row := range paged.All(&s.mails) {
 		sw.putNumbered(tableMails, n, &row.event)
 	}
 	for i := range s.events {
-		s.events[i].write(sw, tableEventLog)
+		ringWrite(&s.events[i], sw, tableEventLog)
 	}
-	s.alerts.write(sw, tableAlerts)
-	for n, w := range s.deferred.All() {
+	ringWrite(&s.alerts, sw, tableAlerts)
+	for n, w := range paged.All(&s.deferred) {
 		sw.putNumbered(tableWakeups, n, w)
 	}
 	for _, p := range s.promises {
@@ -146,10 +147,10 @@ func (s *snapshotWriter) putLargeRows(r *Snapshot) {
 		putOnce(tableLargeOwners, row.owner.hash, row.owner.size, &row.owner.Owner)
 		putOnce(tableLargeRequests, row.request.hash, row.request.size, &row.request.Request)
 	}
-	for _, row := range r.jobs.All() {
+	for _, row := range paged.All(&r.jobs) {
 		visit(row)
 	}
-	for _, row := range r.outbox.All() {
+	for _, row := range paged.All(&r.outbox) {
 		if row.job != nil {
 			visit(row.job)
 		}
@@ -169,7 +170,7 @@ func (s *snapshotWriter) listInterned(table, hashTable byte, sum Hash, size int,
 }
 
 func (s *snapshotWriter) putOutbox(r *Snapshot) {
-	for n, row := range r.outbox.All() {
+	for n, row := range paged.All(&r.outbox) {
 		switch {
 		case row.event != nil:
 			s.putNumbered(tableEvents, n, row.event)

@@ -6,6 +6,7 @@ import (
 
 	"muster/event"
 	"muster/health"
+	"muster/internal/paged"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -43,7 +44,7 @@ func (c *counters) alertCursor(r event.Receiver) *uint64 {
 func (s *Snapshot) PendingAlerts(r event.Receiver) (alerts iter.Seq2[uint64, *event.Alert], dropped uint64) {
 	next := *s.counters.alertCursor(r) + 1
 	first := max(next, s.alerts.first())
-	return s.alerts.items.From(first), first - next
+	return paged.From(&s.alerts.items, first), first - next
 }
 
 // queueAlert queues a for the configured receivers if it is severe enough.
@@ -53,7 +54,7 @@ func (t *tables) queueAlert(a *event.Alert) {
 	if !hasReceiver || a.Severity < config.MinSeverity {
 		return
 	}
-	t.work.alerts.append(t.epoch, a, maxAlertBytes)
+	ringAppend(&t.work.alerts, t.epoch, a, maxAlertBytes)
 	for _, r := range event.Receivers() {
 		if !config.Has(r) { // if it is configured later, it starts with the alerts after that
 			*t.work.counters.alertCursor(r) = t.work.alerts.last
@@ -67,7 +68,7 @@ func (t *tables) loadAlert(n uint64, record []byte) error {
 	if err := wire.DecodeStrict(record, a); err != nil {
 		return fmt.Errorf("alert %d: %w", n, err)
 	}
-	t.work.alerts.put(t.epoch, n, a)
+	ringPut(&t.work.alerts, t.epoch, n, a)
 	return nil
 }
 

@@ -1,6 +1,9 @@
 package state
 
-import "muster/job"
+import (
+	"muster/internal/paged"
+	"muster/job"
+)
 
 // ArrayCounts counts the tasks of an array by progress, so that throttles and dependencies need
 // not visit every task. It is derived from the job table.
@@ -47,7 +50,7 @@ func (t *tables) updateArrayCounts(old, updated *jobRow) {
 	if u.total() == 0 {
 		next = nil
 	}
-	t.work.arrays.Set(t.epoch, uint64(u.ID), next)
+	paged.Set(&t.work.arrays, t.epoch, uint64(u.ID), next)
 }
 
 // addToArray adds a record to the counts of its array.

@@ -93,7 +93,7 @@ func (t *tables) emitAt(at job.Time, e *event.Event) {
 	e.Cursor = t.work.counters.Cursor
 	e.At = at
 	i := eventRingIndex(e.Category())
-	t.work.events[i].append(t.epoch, e, eventRetention[i].maxBytes)
+	ringAppend(&t.work.events[i], t.epoch, e, eventRetention[i].maxBytes)
 }
 
 // loadEvent restores item n of an event ring from a snapshot file.
@@ -106,7 +106,7 @@ func (t *tables) loadEvent(n uint64, record []byte) error {
 	if i < 0 {
 		return fmt.Errorf("%w: event type %q; upgrade this controller", ErrUnsupported, e.Type)
 	}
-	t.work.events[i].put(t.epoch, n, e)
+	ringPut(&t.work.events[i], t.epoch, n, e)
 	return nil
 }
 

@@ -4,8 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
-
+	"muster/internal/paged"
 	"muster/job"
 )
 
@@ -45,14 +44,14 @@ const (
 )
 
 // indices holds all job indices. A nil element is not maintained; see Snapshot.jobIndex.
-type indices [indexCount]*btree.BTreeG[indexKey]
+type indices [indexCount]tree[indexKey]
 
 // treeDegree makes B-tree nodes a quarter of the default size, because each log entry copies the
 // nodes on the path to every key that it changes.
 const treeDegree = 8
 
-func newIndex() *btree.BTreeG[indexKey] {
-	return btree.NewBTreeGOptions(indexKey.less, btree.Options{NoLocks: true, Degree: treeDegree})
+func newIndex() tree[indexKey] {
+	return newTree(indexKey.less, treeDegree)
 }
 
 func newIndices() indices {
@@ -68,7 +67,7 @@ func (x *indices) freeze() indices {
 	var out indices
 	for k := range x {
 		if x[k] != nil {
-			out[k] = x[k].Copy()
+			out[k] = copyTree(x[k])
 		}
 	}
 	return out
@@ -77,21 +76,21 @@ func (x *indices) freeze() indices {
 // set adds a key to an index, if that index is maintained.
 func (x *indices) set(k indexKind, e indexKey) {
 	if x[k] != nil {
-		x[k].Set(e)
+		btreeOf(x[k]).Set(e)
 	}
 }
 
 // delete removes a key from an index, if that index is maintained.
 func (x *indices) delete(k indexKind, e indexKey) {
 	if x[k] != nil {
-		x[k].Delete(e)
+		btreeOf(x[k]).Delete(e)
 	}
 }
 
 // jobIndex returns an index, building it on first use if necessary. A simulation maintains only
 // the indices that have been read, since most of them serve RPCs and daemons that a simulation
 // does not have.
-func (s *Snapshot) jobIndex(k indexKind) *btree.BTreeG[indexKey] {
+func (s *Snapshot) jobIndex(k indexKind) tree[indexKey] {
 	if s.indices[k] != nil {
 		return s.indices[k]
 	}
@@ -100,20 +99,20 @@ func (s *Snapshot) jobIndex(k indexKind) *btree.BTreeG[indexKey] {
 		return x // a read of an empty table is no reason to maintain the index
 	}
 	var entries []indexEntry
-	for _, row := range s.jobs.All() {
+	for _, row := range paged.All(&s.jobs) {
 		entries = appendEntries(entries[:0], &row.Job)
 		for _, e := range entries {
 			if e.kind == k {
-				x.Set(e.indexKey)
+				btreeOf(x).Set(e.indexKey)
 			}
 		}
 		if e, ok := finishKey(&row.Job); ok && k == byFinish {
-			x.Set(e)
+			btreeOf(x).Set(e)
 		}
 	}
-	for _, u := range s.arrays.All() {
+	for _, u := range paged.All(&s.arrays) {
 		if k == byFinish && u.isFinished() {
-			x.Set(u.finishKey())
+			btreeOf(x).Set(u.finishKey())
 		}
 	}
 	s.indices[k] = x
@@ -123,14 +122,14 @@ func (s *Snapshot) jobIndex(k indexKind) *btree.BTreeG[indexKey] {
 // keysEqual yields the keys of an index whose a equals the given value, in ascending order.
 func (s *Snapshot) keysEqual(k indexKind, a uint64) iter.Seq[indexKey] {
 	return func(yield func(indexKey) bool) {
-		s.jobIndex(k).Ascend(indexKey{a: a}, func(e indexKey) bool { return e.a == a && yield(e) })
+		btreeOf(s.jobIndex(k)).Ascend(indexKey{a: a}, func(e indexKey) bool { return e.a == a && yield(e) })
 	}
 }
 
 // keysBelow yields the keys of an index whose a is less than limit, in ascending order.
 func (s *Snapshot) keysBelow(k indexKind, limit uint64) iter.Seq[indexKey] {
 	return func(yield func(indexKey) bool) {
-		s.jobIndex(k).Scan(func(e indexKey) bool { return e.a < limit && yield(e) })
+		btreeOf(s.jobIndex(k)).Scan(func(e indexKey) bool { return e.a < limit && yield(e) })
 	}
 }
 

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"muster/accounting"
 	"muster/internal/paged"
 	"muster/job"
@@ -28,7 +26,7 @@ func (h *inUseRow) less(o *inUseRow) bool { return h.key.Compare(&o.key) < 0 }
 // InUse returns the jobs and resources that currently count against an association, account or QOS.
 // On the working snapshot, the result is valid only until the next change.
 func (s *Snapshot) InUse(key accounting.UsageKey) accounting.InUse {
-	if row, ok := s.inUse.Get(&inUseRow{key: key}); ok {
+	if row, ok := btreeOf(s.inUse).Get(&inUseRow{key: key}); ok {
 		return row.use
 	}
 	return accounting.InUse{}
@@ -41,7 +39,7 @@ func (s *Snapshot) SubtreeInUse(account string) accounting.InUse {
 		return s.InUse(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: account})
 	}
 	var sum accounting.InUse
-	s.inUse.Ascend(&inUseRow{key: accounting.UsageKey{Kind: accounting.HeldByAccount}}, func(row *inUseRow) bool {
+	btreeOf(s.inUse).Ascend(&inUseRow{key: accounting.UsageKey{Kind: accounting.HeldByAccount}}, func(row *inUseRow) bool {
 		if row.key.Kind != accounting.HeldByAccount {
 			return false
 		}
@@ -154,7 +152,7 @@ func (t *tables) adjustInUse(scope limitScope, removed, added *accounting.InUse)
 		row.use.Remove(removed)
 		row.use.Add(added)
 		if row.use.IsEmpty() {
-			t.work.inUse.Delete(row)
+			btreeOf(t.work.inUse).Delete(row)
 			t.lastScope.epoch = 0
 		}
 	}
@@ -177,7 +175,7 @@ func (t *tables) mutableInUseRows(scope limitScope) []*inUseRow {
 	*last = scopeRows{limitScope: scope, rows: last.rows[:0], epoch: t.epoch}
 	for key := range accounting.UsageKeys(scope.account, scope.user, scope.partition(), scope.qos, t.work.partitionQOS(scope.partitions)) {
 		row := &inUseRow{key: key, epoch: t.epoch}
-		if old, ok := t.work.inUse.Set(row); ok { // most rows must be replaced, so look up and insert in one search
+		if old, ok := btreeOf(t.work.inUse).Set(row); ok { // most rows must be replaced, so look up and insert in one search
 			row.use = old.use
 			if old.epoch != t.epoch {
 				row.use = old.use.Clone()
@@ -242,14 +240,14 @@ func (t *tables) rebuildInUse() {
 	t.work.inUse = newInUseTree()
 	t.lastScope = scopeRows{}
 	all := inUseTotals{}
-	for _, r := range t.work.jobs.All() {
+	for _, r := range paged.All(&t.work.jobs) {
 		all.addJob(r)
 	}
 	all.flush(t)
 }
 
-func newInUseTree() *btree.BTreeG[*inUseRow] {
-	return btree.NewBTreeGOptions((*inUseRow).less, btree.Options{NoLocks: true, Degree: treeDegree})
+func newInUseTree() tree[*inUseRow] {
+	return newTree((*inUseRow).less, treeDegree)
 }
 
 // inUseTotals accumulates the loads of many jobs by scope. Most jobs share a few scopes, so the

@@ -1,6 +1,9 @@
 package state
 
-import "muster/job"
+import (
+	"muster/internal/paged"
+	"muster/job"
+)
 
 // maxQueuedMails bounds the mail queue, so that a hanging mail program cannot exhaust the
 // controllers' memory. Further mails are dropped and counted.
@@ -179,5 +182,5 @@ func (t *tables) queueMail(types uint32, e job.MailEvent, eventType uint32) {
 	row := &mailRow{event: e}
 	row.hash = t.hasher.hashRecord(tableMails, n, &row.event)
 	t.work.hash.add(row.hash)
-	t.work.mails.Set(t.epoch, n, row)
+	paged.Set(&t.work.mails, t.epoch, n, row)
 }

@@ -33,7 +33,7 @@ func (t *tables) putNode(n partition.Node) {
 	row.hash = t.hasher.hashRecord(tableNodes, id, &row.Node)
 	t.work.hash.add(row.hash)
 	t.work.cpus += uint64(row.Size().CPUs)
-	t.work.nodes.Set(t.epoch, id, row)
+	paged.Set(&t.work.nodes, t.epoch, id, row)
 	t.changes.addNode(n.ID)
 }
 
@@ -158,7 +158,7 @@ func (t *tables) addShare(s *job.Share, part string) {
 			use.Index.Union(d.Index)
 		}
 	}
-	t.work.uses.Set(t.epoch, uint64(s.Node), u)
+	paged.Set(&t.work.uses, t.epoch, uint64(s.Node), u)
 }
 
 // removeShare reverses addShare.
@@ -188,7 +188,7 @@ func (t *tables) removeShare(s *job.Share, part string) {
 		t.freeUses = append(t.freeUses, u)
 		u = nil
 	}
-	t.work.uses.Set(t.epoch, uint64(s.Node), u)
+	paged.Set(&t.work.uses, t.epoch, uint64(s.Node), u)
 }
 
 // editUse returns a mutable NodeUse for a node. It copies the existing value unless that was

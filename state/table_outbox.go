@@ -1,12 +1,14 @@
 package state
 
+import "muster/internal/paged"
+
 // appendOutbox appends a row to the outbox. Its hash must have been computed for the next outbox
 // number.
 func (t *tables) appendOutbox(row *outboxRow) {
 	n := t.work.counters.Outbox
 	t.work.counters.Outbox++
 	t.work.hash.add(row.hash)
-	t.work.outbox.Set(t.epoch, n, row)
+	paged.Set(&t.work.outbox, t.epoch, n, row)
 }
 
 // recordAttempt appends the record of an ended attempt to the outbox.
@@ -18,6 +20,6 @@ func (t *tables) recordAttempt(r *jobRow) {
 	if t.changes == nil { // the rows of a simulation have no sizes
 		t.charge(max(r.owner.size+r.request.size-recordBytes, 0) / bytesPerWork)
 	}
-	t.work.outbox.Set(t.epoch, n, &outboxRow{job: r})
+	paged.Set(&t.work.outbox, t.epoch, n, &outboxRow{job: r})
 	t.dirty.records = append(t.dirty.records, n)
 }

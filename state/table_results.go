@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"muster/internal/paged"
 	"muster/job"
 )
 
@@ -46,7 +47,7 @@ func (m *Machine) storeResult(id RequestID, digest uint64, res Result) {
 	a := &resultRow{id: id, digest: digest, at: m.work.now, result: res}
 	a.hash = m.hasher.hashRecord(tableResults, n, a)
 	m.work.hash.add(a.hash)
-	m.work.results.Set(m.epoch, n, a)
+	paged.Set(&m.work.results, m.epoch, n, a)
 	m.resultKeys[id] = n
 }
 
@@ -76,7 +77,7 @@ func (m *Machine) expireResults() {
 		cutoff -= end - start
 	}
 	for {
-		n, ok := m.work.results.First()
+		n, ok := paged.First(&m.work.results)
 		if !ok {
 			return
 		}
@@ -88,6 +89,6 @@ func (m *Machine) expireResults() {
 		if m.resultKeys[a.id] == n {
 			delete(m.resultKeys, a.id)
 		}
-		m.work.results.Set(m.epoch, n, nil)
+		paged.Set(&m.work.results, m.epoch, n, nil)
 	}
 }

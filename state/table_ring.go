@@ -17,6 +17,8 @@ type ringItem[T any] interface {
 //
 // A ring is stored in snapshot files but is not part of the state hash: its items are computed from
 // hashed records, and no command depends on them.
+//
+// Its larger operations are functions, for the same reason as those of package paged.
 type ring[T any, P ringItem[T]] struct {
 	items paged.Table[T]
 	last  uint64 // number of the newest item; 0 if there is none
@@ -26,25 +28,25 @@ type ring[T any, P ringItem[T]] struct {
 // first returns the number of the oldest item. It exceeds 1 once items have been dropped.
 func (r *ring[T, P]) first() uint64 { return r.last + 1 - uint64(r.items.Len()) }
 
-// append adds an item, and drops older ones until the ring takes at most maxBytes.
-func (r *ring[T, P]) append(epoch paged.Epoch, item P, maxBytes int) {
-	r.put(epoch, r.last+1, item)
+// ringAppend adds an item, and drops older ones until the ring takes at most maxBytes.
+func ringAppend[T any, P ringItem[T]](r *ring[T, P], epoch paged.Epoch, item P, maxBytes int) {
+	ringPut(r, epoch, r.last+1, item)
 	for r.bytes > maxBytes && r.items.Len() > 1 {
 		first := r.first()
 		r.bytes -= P(r.items.Get(first)).Size()
-		r.items.Set(epoch, first, nil)
+		paged.Set(&r.items, epoch, first, nil)
 	}
 }
 
-func (r *ring[T, P]) put(epoch paged.Epoch, n uint64, item P) {
-	r.items.Set(epoch, n, item)
+func ringPut[T any, P ringItem[T]](r *ring[T, P], epoch paged.Epoch, n uint64, item P) {
+	paged.Set(&r.items, epoch, n, item)
 	r.last = n
 	r.bytes += item.Size()
 }
 
-// write writes the items to a snapshot file as records of table.
-func (r *ring[T, P]) write(w *snapshotWriter, table byte) {
-	for n, item := range r.items.All() {
+// ringWrite writes the items to a snapshot file as records of table.
+func ringWrite[T any, P ringItem[T]](r *ring[T, P], w *snapshotWriter, table byte) {
+	for n, item := range paged.All(&r.items) {
 		w.putNumbered(table, n, P(item))
 	}
 }

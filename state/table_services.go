@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"muster/internal/paged"
 	"muster/job"
 )
 
@@ -143,7 +144,7 @@ type serviceRow struct {
 // Services yields all services in the order of their IDs. A service that has not changed keeps its address.
 func (s *Snapshot) Services() iter.Seq[*Service] {
 	return func(yield func(*Service) bool) {
-		for _, row := range s.services.All() {
+		for _, row := range paged.All(&s.services) {
 			if !yield(&row.Service) {
 				return
 			}
@@ -206,14 +207,14 @@ func (t *tables) putService(v *Service) {
 	t.countTemplates(&row.Service, 1)
 	t.removeService(v.ID)
 	t.work.hash.add(row.hash)
-	t.work.services.Set(t.epoch, uint64(v.ID), row)
+	paged.Set(&t.work.services, t.epoch, uint64(v.ID), row)
 }
 
 func (t *tables) removeService(id job.ServiceID) {
 	if old := t.work.services.Get(uint64(id)); old != nil {
 		t.work.hash.sub(old.hash)
 		t.countTemplates(&old.Service, -1)
-		t.work.services.Set(t.epoch, uint64(id), nil)
+		paged.Set(&t.work.services, t.epoch, uint64(id), nil)
 	}
 }
 

@@ -40,7 +40,7 @@ func (s *Snapshot) Usage(account, user, partition, qos string) *accounting.Usage
 }
 
 func (s *Snapshot) usageOf(k usageKey) *accounting.Usage {
-	if row, ok := s.usage.Get(&usageRow{Usage: k.usage()}); ok {
+	if row, ok := btreeOf(s.usage).Get(&usageRow{Usage: k.usage()}); ok {
 		return &row.Usage
 	}
 	u := k.usage()
@@ -50,7 +50,7 @@ func (s *Snapshot) usageOf(k usageKey) *accounting.Usage {
 // Usages yields all usage records, in the order of accounting.Usage.Compare.
 func (s *Snapshot) Usages() iter.Seq[*accounting.Usage] {
 	return func(yield func(*accounting.Usage) bool) {
-		s.usage.Scan(func(row *usageRow) bool { return yield(&row.Usage) })
+		btreeOf(s.usage).Scan(func(row *usageRow) bool { return yield(&row.Usage) })
 	}
 }
 
@@ -88,7 +88,7 @@ func (t *tables) resetUsageFor(c *accounting.Change) {
 // deleteUsage deletes the usage rows for which match returns true.
 func (t *tables) deleteUsage(match func(*usageRow) bool) {
 	var matched []*usageRow
-	t.work.usage.Scan(func(row *usageRow) bool {
+	btreeOf(t.work.usage).Scan(func(row *usageRow) bool {
 		if match(row) {
 			matched = append(matched, row)
 		}
@@ -154,7 +154,7 @@ func (b *usageBatch) decay(f accounting.Fraction) {
 	if f == accounting.One {
 		return
 	}
-	b.tables.work.usage.Scan(func(row *usageRow) bool {
+	btreeOf(b.tables.work.usage).Scan(func(row *usageRow) bool {
 		if q := b.tables.work.registry.LookupQOS(row.QOS); q == nil || !q.Flags.Has(accounting.NoDecay) {
 			u := b.get(usageKeyOf(&row.Usage))
 			u.Transform(func(s accounting.TRESSeconds) accounting.TRESSeconds { return s.Scale(f) })
@@ -235,16 +235,16 @@ func (k usageKey) compare(o usageKey) int {
 func (t *tables) setUsage(u *accounting.Usage, drop bool) {
 	t.invalidateAccountUsage()
 	row := &usageRow{Usage: *u}
-	if old, ok := t.work.usage.Get(row); ok {
+	if old, ok := btreeOf(t.work.usage).Get(row); ok {
 		t.work.hash.sub(old.hash)
 	}
 	if drop || u.IsZero() {
-		t.work.usage.Delete(row)
+		btreeOf(t.work.usage).Delete(row)
 		return
 	}
 	row.hash = t.hasher.hashRecord(tableUsage, 0, u)
 	t.work.hash.add(row.hash)
-	t.work.usage.Set(row)
+	btreeOf(t.work.usage).Set(row)
 }
 
 // inheritUsage moves the usage that a renamed user had under oldUser to the association a.

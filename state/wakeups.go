@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"muster/internal/paged"
 	"muster/internal/taskset"
 	"muster/job"
 )
@@ -90,7 +91,7 @@ func (s *Snapshot) hasDependents(keys keyRange) bool {
 
 // nextDependent returns the first byDepend entry at or after from whose key is at most last.
 func (s *Snapshot) nextDependent(from indexKey, last uint64) (next indexKey, ok bool) {
-	s.jobIndex(byDepend).Ascend(from, func(k indexKey) bool {
+	btreeOf(s.jobIndex(byDepend)).Ascend(from, func(k indexKey) bool {
 		next, ok = k, k.a <= last
 		return false
 	})
@@ -99,7 +100,7 @@ func (s *Snapshot) nextDependent(from indexKey, last uint64) (next indexKey, ok 
 
 // NeedsTick reports whether a Tick at the given time would have work to do.
 func (s *Snapshot) NeedsTick(now job.Time) bool {
-	due, ok := s.jobIndex(byDue).Min()
+	due, ok := btreeOf(s.jobIndex(byDue)).Min()
 	return s.deferred.Len() > 0 || ok && due.a <= uint64(now)
 }
 
@@ -112,7 +113,7 @@ func (t *tables) queueWakeup(first, last uint64, tasks *taskset.Set) {
 
 // wakeDependents queues the wakeups for a job that has just started or ended.
 func (t *tables) wakeDependents(r *jobRow, wasPending bool) {
-	if t.work.jobIndex(byDepend).Len() == 0 {
+	if btreeOf(t.work.jobIndex(byDepend)).Len() == 0 {
 		return
 	}
 	wake := func(key uint64) { t.queueWakeup(key, key, nil) }
@@ -260,13 +261,13 @@ func (m *Machine) putDeferred(n uint64, w *deferredWakeup) {
 			m.unstarted[w.keys] = true
 		}
 	}
-	m.work.deferred.Set(m.epoch, n, w)
+	paged.Set(&m.work.deferred, m.epoch, n, w)
 }
 
 // processDeferred runs deferred wakeups, oldest first, until the budget runs out.
 func (m *Machine) processDeferred() {
 	for !m.isOverBudget() {
-		n, ok := m.work.deferred.First()
+		n, ok := paged.First(&m.work.deferred)
 		if !ok {
 			return
 		}

@@ -4,12 +4,12 @@ import "iter"
 
 // Diff yields, in ascending order, the keys whose items differ between two versions of a table. It
 // skips the pages that they share.
-func (t *Table[T]) Diff(old *Table[T]) iter.Seq[uint64] {
+func Diff[T any](t, old *Table[T]) iter.Seq[uint64] {
 	a := *t
 	b := *old
 	return func(yield func(uint64) bool) {
-		lo, hi := a.span()
-		if l, h := b.span(); l < h {
+		lo, hi := span(&a)
+		if l, h := span(&b); l < h {
 			if lo == hi {
 				lo = l
 				hi = h
@@ -18,8 +18,8 @@ func (t *Table[T]) Diff(old *Table[T]) iter.Seq[uint64] {
 			hi = max(hi, h)
 		}
 		for k := lo; k < hi; k++ {
-			x := a.dir(k)
-			y := b.dir(k)
+			x := dir(&a, k)
+			y := dir(&b, k)
 			if x != y && !diffDirs(x, y, k<<(pageBits+dirBits), yield) {
 				return
 			}
@@ -28,9 +28,9 @@ func (t *Table[T]) Diff(old *Table[T]) iter.Seq[uint64] {
 }
 
 // span returns the half-open range of directory numbers in use.
-func (t *Table[T]) span() (lo, hi uint64) { return t.base, t.base + uint64(len(t.dirs)) }
+func span[T any](t *Table[T]) (lo, hi uint64) { return t.base, t.base + uint64(len(t.dirs)) }
 
-func (t *Table[T]) dir(k uint64) *directory[T] {
+func dir[T any](t *Table[T], k uint64) *directory[T] {
 	if k-t.base >= uint64(len(t.dirs)) {
 		return nil
 	}

@@ -2,6 +2,9 @@
 //
 // Copying a Table value takes a snapshot, and later writes copy only the pages that they touch.
 // Besides its pages, a table uses 8 bytes per 16,384 keys between its lowest and highest key.
+//
+// Most operations are functions instead of methods, because Go compiles all methods of an instantiated type
+// again in every package that can reach the type, even through a private field.
 package paged
 
 import "iter"
@@ -57,13 +60,13 @@ func (t *Table[T]) Get(n uint64) *T {
 }
 
 // Set stores item under key n, or deletes the key if item is nil.
-func (t *Table[T]) Set(e Epoch, n uint64, item *T) {
+func Set[T any](t *Table[T], e Epoch, n uint64, item *T) {
 	if item == nil && t.Get(n) == nil {
 		return
 	}
-	d := t.writableDir(e, n>>(pageBits+dirBits))
+	d := writableDir(t, e, n>>(pageBits+dirBits))
 	at := n >> pageBits & (dirLen - 1)
-	p := d.writablePage(e, at)
+	p := writablePage(d, e, at)
 	old := p.items[n&(pageLen-1)]
 	p.items[n&(pageLen-1)] = item
 	switch {
@@ -77,12 +80,12 @@ func (t *Table[T]) Set(e Epoch, n uint64, item *T) {
 	if p.used == 0 {
 		d.pages[at] = nil
 		d.used--
-		t.dropEmpty(d, n>>(pageBits+dirBits))
+		dropEmpty(t, d, n>>(pageBits+dirBits))
 	}
 }
 
 // writableDir returns directory k, creating or copying it if necessary.
-func (t *Table[T]) writableDir(e Epoch, k uint64) *directory[T] {
+func writableDir[T any](t *Table[T], e Epoch, k uint64) *directory[T] {
 	if len(t.dirs) == 0 {
 		t.dirs = make([]*directory[T], 1)
 		t.base = k
@@ -112,7 +115,7 @@ func (t *Table[T]) writableDir(e Epoch, k uint64) *directory[T] {
 	return d
 }
 
-func (d *directory[T]) writablePage(e Epoch, at uint64) *page[T] {
+func writablePage[T any](d *directory[T], e Epoch, at uint64) *page[T] {
 	p := d.pages[at]
 	switch {
 	case p == nil:
@@ -129,7 +132,7 @@ func (d *directory[T]) writablePage(e Epoch, at uint64) *page[T] {
 
 // dropEmpty removes d if it is empty and trims nil directories from both ends, so that a table
 // with ever-increasing keys does not grow.
-func (t *Table[T]) dropEmpty(d *directory[T], k uint64) {
+func dropEmpty[T any](t *Table[T], d *directory[T], k uint64) {
 	if d.used > 0 {
 		return
 	}
@@ -144,7 +147,7 @@ func (t *Table[T]) dropEmpty(d *directory[T], k uint64) {
 }
 
 // From yields the keys and items in ascending order, starting at key n.
-func (t *Table[T]) From(n uint64) iter.Seq2[uint64, *T] {
+func From[T any](t *Table[T], n uint64) iter.Seq2[uint64, *T] {
 	v := *t
 	return func(yield func(uint64, *T) bool) {
 		for k, d := range v.dirs {
@@ -152,14 +155,14 @@ func (t *Table[T]) From(n uint64) iter.Seq2[uint64, *T] {
 			if d == nil || first+pageLen*dirLen <= n {
 				continue
 			}
-			if !d.from(first, n, yield) {
+			if !yieldFrom(d, first, n, yield) {
 				return
 			}
 		}
 	}
 }
 
-func (d *directory[T]) from(first, n uint64, yield func(uint64, *T) bool) bool {
+func yieldFrom[T any](d *directory[T], first, n uint64, yield func(uint64, *T) bool) bool {
 	for at, p := range d.pages {
 		start := first + uint64(at)<<pageBits
 		if p == nil || start+pageLen <= n {
@@ -175,11 +178,11 @@ func (d *directory[T]) from(first, n uint64, yield func(uint64, *T) bool) bool {
 }
 
 // All yields all keys and items in ascending order.
-func (t *Table[T]) All() iter.Seq2[uint64, *T] { return t.From(0) }
+func All[T any](t *Table[T]) iter.Seq2[uint64, *T] { return From(t, 0) }
 
 // First returns the lowest key, or false if the table is empty.
-func (t *Table[T]) First() (uint64, bool) {
-	for n := range t.All() {
+func First[T any](t *Table[T]) (uint64, bool) {
+	for n := range All(t) {
 		return n, true
 	}
 	return 0, false

@@ -27,11 +27,11 @@ func TestAgainstMap(t *testing.T) {
 				kept = append(kept, version{tab, maps.Clone(want)})
 				epoch++
 			case 1, 2:
-				tab.Set(epoch, n, nil)
+				Set(&tab, epoch, n, nil)
 				delete(want, n)
 			default:
 				v := new(int)
-				tab.Set(epoch, n, v)
+				Set(&tab, epoch, n, v)
 				want[n] = v
 			}
 		}
@@ -48,7 +48,7 @@ func TestAgainstMap(t *testing.T) {
 func checkSame(t *rapid.T, tab *Table[int], want map[uint64]*int) {
 	keys := slices.Sorted(maps.Keys(want))
 	var got []uint64
-	for n, v := range tab.All() {
+	for n, v := range All(tab) {
 		got = append(got, n)
 		if v != want[n] || tab.Get(n) != v {
 			t.Fatalf("number %d has another item", n)
@@ -59,7 +59,7 @@ func checkSame(t *rapid.T, tab *Table[int], want map[uint64]*int) {
 	}
 	if len(keys) > 0 {
 		mid := keys[len(keys)/2]
-		for n := range tab.From(mid) {
+		for n := range From(tab, mid) {
 			if n != mid {
 				t.Fatalf("From(%d) begins with %d", mid, n)
 			}
@@ -80,7 +80,7 @@ func checkDiff(t *rapid.T, tab, old *Table[int], now, before map[uint64]*int) {
 			want[n] = true
 		}
 	}
-	if got := slices.Collect(tab.Diff(old)); !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
+	if got := slices.Collect(Diff(tab, old)); !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
 		t.Fatalf("difference %v, want %v", got, slices.Sorted(maps.Keys(want)))
 	}
 }
@@ -89,9 +89,9 @@ func checkDiff(t *rapid.T, tab, old *Table[int], now, before map[uint64]*int) {
 func TestFrontIsDropped(t *testing.T) {
 	var tab Table[int]
 	for n := range uint64(200_000) {
-		tab.Set(1, n, new(int))
+		Set(&tab, 1, n, new(int))
 		if n >= 100 {
-			tab.Set(1, n-100, nil)
+			Set(&tab, 1, n-100, nil)
 		}
 	}
 	if len(tab.dirs) > 2 || tab.Len() != 100 {
@@ -103,7 +103,7 @@ func BenchmarkSetAfterVersion(b *testing.B) {
 	var tab Table[int]
 	const size = 1 << 20
 	for n := range uint64(size) {
-		tab.Set(1, n, new(int))
+		Set(&tab, 1, n, new(int))
 	}
 	v := new(int)
 	e := Epoch(2)
@@ -113,7 +113,7 @@ func BenchmarkSetAfterVersion(b *testing.B) {
 			kept = tab
 			e++
 		}
-		tab.Set(e, uint64(i)*7919%size, v)
+		Set(&tab, e, uint64(i)*7919%size, v)
 	}
 	_ = kept
 }
