@@ -1,92 +1,112 @@
 #!/bin/sh
-# Starts a cluster of three controllers and four nodes on this machine, runs every
-# example on it, shows the output of common commands, checks the results, breaks a GPU
-# under a running job and stops the cluster. Works as root or as an ordinary user.
-# Run it with `make demo`, which builds the binaries and sets BIN.
+# A tour of Muster on a temporary cluster on this machine. It prints each command with its output,
+# and checks the outcome. Run it with `make demo`, as root or as an ordinary user.
 set -eu
-here=$(cd "$(dirname "$0")" && pwd)
-: "${BIN:?BIN is not set; run make demo}"
 
-dir=$(mktemp -d "${TMPDIR:-/tmp}/muster-demo.XXXXXX")
-mkdir "$dir/work"
-finish() {
-	code=$?
-	trap - EXIT INT TERM
-	"$BIN/muster" dev down --dir "$dir/c" || code=1
-	if [ "$code" = 0 ]; then
-		rm -rf "$dir"
-		echo "To explore a cluster in your browser, start one with 'muster dev up' and run 'muster web'."
-		echo "The demo succeeded."
-	else
-		echo "The demo failed; files and logs are in $dir." >&2
-	fi
-	exit "$code"
+main() {
+	chapter "1. Start three controllers and four nodes with simulated GPUs."
+	show 'muster dev up --dir cluster --cpus 4 --mem 2000 --gres gpu:a100:2 > up.log'
+	settings=$(muster dev env --dir cluster)
+	eval "$settings"
+	await "four idle nodes" 'sinfo -h -o "%D %T"' '^4 idle$'
+
+	chapter "2. Submit a Slurm script."
+	show 'sbatch --wait hello.sh'
+	show 'cat slurm-1.out' '^Hello from n[1-4], with GPUs 0,1$'
+
+	chapter "3. Break a GPU under a training job. It continues on its spare node, n4."
+	show 'sbatch steps.sh'
+	await "training to start" 'cat recovery.txt' '^step 1 ran on n\[1-3\]'
+	show 'muster dev fault --dir cluster --node n2 xid --code 79'
+	await "training to continue on the spare" 'cat recovery.txt' 'ran on n\[1,4,3\]'
+	show "grep -E '^step|Xid|replaced' recovery.txt" 'failure of n2, replaced by n4'
+
+	chapter "4. Kill the leading controller during the training. Nothing is lost."
+	leader=$(scontrol ping | awk '/primary/ { print $3 }')
+	show 'muster dev kill --dir cluster ctld/leader'
+	await "$leader to lose the leadership" 'scontrol ping' "backup.* $leader is DOWN"
+	show 'squeue --noheader --states=all --format="%i %9j %10T %N"' '^2 recovery +(RUNNING|COMPLET)'
+	await "training to complete" 'sacct -X -n -j 2 -o State' COMPLETED
+	show 'tail -n 1 recovery.txt' '^step 8 '
+	check "grep ^step recovery.txt | cut -d ' ' -f 2 | xargs" '^1 2 3 4 5 6 7 8$'
+	# A RESIZING record appears if the job gets a new spare, such as the healthy GPU of n2.
+	check 'sacct -X -D -n -j 1,2 -o JobID,State | grep -v RESIZING | xargs' '^1 COMPLETED 2 NODE_FAIL 2 COMPLETED$'
+
+	chapter "5. Ask why a job failed."
+	show 'sbatch --mem=100M hungry.py'
+	await "job 3 to run out of memory" 'sacct -X -n -P -j 3 -o State' OUT_OF_MEMORY
+	show 'muster why 3' 'ran out of memory.* 100 MiB'
+
+	chapter "6. See who used what."
+	show 'muster report --period yesterday..today usage' '^\(all\) .*[1-9]'
 }
-trap finish EXIT INT TERM
 
-# until_true COMMAND... retries the command until it succeeds, for up to 30 seconds.
-until_true() {
-	tries=300
-	until "$@" || [ "$tries" = 0 ]; do
+chapter() { printf '\n%s\n' "$1"; }
+
+# show COMMAND [PATTERN] is like check, but prints the command and its output.
+show() {
+	printf '   $ %s\n' "$1"
+	check "$@"
+	[ -z "$output" ] || printf '%s\n' "$output" | sed 's/^./   &/'
+}
+
+# check COMMAND [PATTERN] fails unless the command succeeds and its output matches.
+check() {
+	run "$1" || fail "$1: exit status $?"
+	matches "${2-}" || fail "$1: the output does not match '$2'"
+}
+
+# await EVENT COMMAND PATTERN repeats the command until its output matches.
+await() {
+	deadline=$(($(date +%s) + timeout))
+	until run "$2" && matches "$3"; do
+		[ "$(date +%s)" -lt "$deadline" ] || fail "waited $timeout s for $1; $2 printed:"
 		sleep 0.1
-		tries=$((tries - 1))
 	done
 }
-queue_filled() { [ "$(squeue -h | wc -l)" -ge 3 ]; }
-hello_written() { [ -s hello.txt ]; }
-step_reached() { grep -qs "^step $1 " recovery.txt; }
-queue_empty() { [ -z "$(squeue -h)" ]; }
 
-heading() { printf '\n== %s\n' "$*"; }
-show() {
-	printf '\n$ %s\n' "$*"
-	"$@"
+run() { output=$(eval "timeout --foreground --verbose $timeout $1" 2>&1); }
+
+matches() { printf '%s\n' "$output" | grep -Eq "$1"; }
+
+fail() {
+	printf '\nerror: %s\n%s\n' "$1" "$output" >&2
+	exit 1
 }
 
-heading "starting three controllers and four nodes"
-"$BIN/muster" dev up --dir "$dir/c" --controllers 3 --nodes 4 --cpus 4 --mem 2000 --gres gpu:a100:2
-eval "$("$BIN/muster" dev env --dir "$dir/c")"
-cd "$dir/work"
-show sinfo
-show scontrol ping
+# finish stops the cluster, and removes its files unless they may explain a failure.
+finish() {
+	status=$?
+	trap '' HUP INT PIPE TERM
+	if [ -e "$work/cluster/dev.json" ]; then
+		muster dev down --dir "$work/cluster" || status=1
+	fi
+	case $status in
+	0)
+		rm -rf "$work"
+		chapter "All checks passed, and the cluster is gone. To start one and explore it, run:"
+		echo "   $(quote "$BIN/muster") dev up --dir \"\$(mktemp -d)\" --gres gpu:a100:2"
+		;;
+	130) rm -rf "$work" ;;
+	*) echo "The demo failed. Its files and logs are in $work." >&2 ;;
+	esac
+	exit "$status"
+}
 
-heading "open this one-time link to watch the demo in your browser"
-show muster web
+quote() { env printf %q "$1"; }
 
-heading "running eight examples (one runs until its one-minute time limit)"
-pids=
-for example in timelimit pi nodes python training mpi gpu memory; do
-	"$here/$example/check" > "$example.log" 2>&1 &
-	pids="$pids $example:$!"
+timeout=60 # seconds for each command or event
+examples=$(cd "$(dirname "$0")" && pwd)
+PATH=${BIN:?is not set; run make demo}:$PATH
+
+# Forget any cluster or job that this shell belongs to, and the user's default options.
+for name in $(env | grep -Eo '^(MUSTER|SLURM|SBATCH|SRUN|SACCT|SCONTROL|SINFO|SQUEUE)_[A-Za-z0-9_]*'); do
+	unset "$name"
 done
 
-until_true queue_filled
-show squeue
-
-heading "submitting another job while they run"
-show sbatch --job-name=hello --output=hello.txt --wrap 'echo "hello from job $SLURM_JOB_ID on $SLURMD_NODENAME"'
-until_true hello_written
-show cat hello.txt
-show scontrol show job "$(sacct -X -n -P -o JobID --name hello)"
-
-bad=0
-for pair in $pids; do
-	wait "${pair#*:}" || bad=1
-done
-heading "results"
-cat ./*.log
-show squeue
-show sacct -X
-[ "$bad" = 0 ]
-
-heading "breaking a GPU under a job that has a spare node"
-job=$(sbatch --parsable "$here/recovery/steps.sh")
-until_true step_reached 3
-show squeue
-show muster dev fault --dir "$dir/c" --node n2 xid --code 79
-until_true queue_empty
-show cat recovery.txt
-show sacct -X -D -j "$job" -o JobID,State,NodeList,FailedNode%10
-show muster incidents "$job"
-# A RESIZING record appears if the job gets a new spare, such as the healthy GPU of n2.
-[ "$(sacct -X -D -n -P -j "$job" -o State | grep -v RESIZING | xargs)" = "NODE_FAIL COMPLETED" ]
+work=$(mktemp -d -t muster-demo.XXXXXX)
+trap finish EXIT
+trap 'exit 130' HUP INT PIPE TERM
+cp "$examples"/demo/* "$examples/recovery/steps.sh" "$work"
+cd "$work"
+main
