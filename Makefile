@@ -93,8 +93,8 @@ export GOFLAGS += -trimpath -tags=$(TAGS)
 # NVIDIA's header marks some functions as deprecated that go-nvml still wraps.
 export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 
-# The build tag of muster-pmix, set only if a C compiler and libpmix-dev are installed.
-PMIX = $(shell command -v "$${CC:-cc}" >/dev/null && pkg-config --exists pmix 2>/dev/null && echo pmix)
+# The build tag of muster-pmix, set only if this host can build it.
+PMIX = $(shell GO=$(GO) packaging/can-build.sh pmix >/dev/null && echo pmix)
 
 # With -trimpath, vet looks for the C sources where the build cache first saw them, which may be a
 # checkout that no longer exists.
@@ -136,17 +136,17 @@ build-static:
 	@for c in $(COMMANDS); do ln -sfn muster-cmds $(BIN)/$$c; done
 	@ln -sfn muster-container $(BIN)/enroot
 
-# The programs that are linked against the C library.
+# The programs that are linked against the C library. They are optional here; packaging/package.sh checks for them.
 build-cgo:
 	@mkdir -p $(BIN)
-	@if command -v "$${CC:-cc}" >/dev/null; then \
-		echo CGO_ENABLED=1 $(GO) build -o $(BIN)/ ./cmd/muster-nvml; \
-		CGO_ENABLED=1 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-nvml; \
-	else echo "skipping muster-nvml (NVIDIA GPU detection): it needs a C compiler"; fi
-	@if [ -n "$(PMIX)" ]; then \
-		echo CGO_ENABLED=1 $(GO) build -tags pmix -o $(BIN)/ ./cmd/muster-pmix; \
-		CGO_ENABLED=1 $(GO) build -tags $(TAGS),pmix -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-pmix; \
-	else rm -f $(BIN)/muster-pmix; echo "skipping muster-pmix (srun --mpi=pmix): it needs a C compiler, pkg-config and libpmix-dev"; fi
+	@for part in nvml pmix; do \
+		if why=$$(GO=$(GO) packaging/can-build.sh $$part); then \
+			echo CGO_ENABLED=1 $(GO) build -tags pmix -o $(BIN)/ ./cmd/muster-$$part; \
+			CGO_ENABLED=1 $(GO) build -tags $(TAGS),pmix -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-$$part && continue; \
+			why="it failed to compile; see the errors above"; \
+		fi; \
+		rm -f $(BIN)/muster-$$part; echo "skipping muster-$$part: $$why"; \
+	done
 
 # install(1) replaces files instead of overwriting them, so running programs are not affected.
 install:

@@ -16,9 +16,9 @@ need() {
 	"$@" >/dev/null 2>&1 || missing="$missing
   $remedy"
 }
-need "gcc, for muster-nvml and muster-pmix" command -v "${CC:-cc}"
+need "gcc and libc6-dev, for muster-nvml and muster-pmix" packaging/can-build.sh nvml
 need "$compiler and libc6-dev-$other-cross, for the same on $other" command -v "${CROSS_CC:-$triplet-gcc}"
-need "pkg-config and libpmix-dev, for muster-pmix" pkg-config --exists pmix
+need "pkg-config and libpmix-dev 4.1 or later, for muster-pmix" packaging/can-build.sh pmix
 need "apt, to download libpmix for $other" command -v apt-get
 need "micromamba, to download an old C library (https://mamba.readthedocs.io)" command -v micromamba
 if [ -n "$missing" ]; then

@@ -126,6 +126,17 @@ func TestLibrary_OldDriver(t *testing.T) {
 	}
 }
 
+func TestLibrary_ReportsLoaderMessage(t *testing.T) {
+	program := installStandIn(t)
+	if err := os.Truncate(filepath.Join(filepath.Dir(program), "libnvidia-ml.so.1"), 0); err != nil {
+		t.Fatal(err)
+	}
+	const want = "libnvidia-ml.so.1: file too short"
+	if out, err := exec.Command(program, "--once").CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
+		t.Errorf("got %q and error %v, want a failure with %q", out, err, want)
+	}
+}
+
 func checkJSON(t *testing.T, value any, want string) {
 	t.Helper()
 	if got, err := json.Marshal(value); err != nil || string(got) != want {

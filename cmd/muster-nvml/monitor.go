@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/NVIDIA/go-nvml/pkg/dl"
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
 	"muster/gres/gpumon"
@@ -37,7 +38,7 @@ type monitor struct {
 // may be blocked in it; the process exits next.
 func (m *monitor) run(out io.Writer, once bool) error {
 	if r := m.lib.Init(); r != nvml.SUCCESS {
-		return fmt.Errorf("initialize the NVIDIA driver: %v", r)
+		return fmt.Errorf("initialize the NVIDIA driver: %w", explainInit(r))
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -218,4 +219,15 @@ func watchEvents(ctx context.Context, set nvml.EventSet, gpus []*gpu, events cha
 		}
 	}
 	return ctx.Err()
+}
+
+// explainInit returns the dynamic loader's message, which go-nvml discards, if NVML could not be
+// loaded, and otherwise r.
+func explainInit(r nvml.Return) error {
+	if r == nvml.ERROR_LIBRARY_NOT_FOUND {
+		if err := dl.New("libnvidia-ml.so.1", dl.RTLD_LAZY).Open(); err != nil {
+			return err
+		}
+	}
+	return r
 }

@@ -71,9 +71,7 @@ static void found(pmix_status_t status, char *data, size_t size, void *object)
 	musterModexReady(status, data, size, (uintptr_t)object);
 }
 
-pmix_status_t musterRequestModex(const char *nspace, pmix_rank_t rank, uintptr_t object)
+pmix_status_t musterRequestModex(const pmix_proc_t *proc, uintptr_t object)
 {
-	pmix_proc_t proc;
-	PMIX_LOAD_PROCID(&proc, nspace, rank);
-	return PMIx_server_dmodex_request(&proc, found, (void *)object);
+	return PMIx_server_dmodex_request(proc, found, (void *)object);
 }

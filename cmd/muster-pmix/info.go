@@ -16,74 +16,92 @@ import (
 	"unsafe"
 )
 
-// infoList builds a PMIx info list of keys and typed values, collecting errors.
+// infoList is an array of PMIx keys and typed values. It fills in the structures itself: their layout
+// is the same in all versions of the library, but the functions that build them were renamed in 4.2.
 type infoList struct {
-	list unsafe.Pointer
-	errs []error
+	items []C.pmix_info_t
+	owned []unsafe.Pointer // the C memory that the items refer to
 }
 
-func newInfoList() *infoList { return &infoList{list: C.PMIx_Info_list_start()} }
-
-func (l *infoList) add(key string, value unsafe.Pointer, kind C.pmix_data_type_t) {
-	name := C.CString(key)
-	defer C.free(unsafe.Pointer(name))
-	l.errs = append(l.errs, statusError("value of "+key, C.PMIx_Info_list_add(l.list, name, value, kind)))
+// addValue appends an item. T must be the member of the union in pmix_value_t that kind selects.
+func addValue[T any](l *infoList, key string, kind C.pmix_data_type_t, value T) {
+	var item C.pmix_info_t
+	copyString(item.key[:], key)
+	item.value._type = kind
+	*(*T)(unsafe.Pointer(&item.value.data)) = value
+	l.items = append(l.items, item)
 }
 
-func (l *infoList) addString(key, value string) {
-	text := C.CString(value)
-	defer C.free(unsafe.Pointer(text))
-	l.add(key, unsafe.Pointer(text), C.PMIX_STRING)
+// copyString copies as much of text to a zeroed C array as leaves it terminated.
+func copyString(to []C.char, text string) {
+	for i := range min(len(text), len(to)-1) {
+		to[i] = C.char(text[i])
+	}
+}
+
+func (l *infoList) addString(key, value string) { l.adoptString(key, C.CString(value)) }
+
+// adoptString adds a string that the list will free.
+func (l *infoList) adoptString(key string, value *C.char) {
+	l.owned = append(l.owned, unsafe.Pointer(value))
+	addValue(l, key, C.PMIX_STRING, value)
 }
 
 func (l *infoList) addUint32(key string, value int) {
-	v := C.uint32_t(value)
-	l.add(key, unsafe.Pointer(&v), C.PMIX_UINT32)
+	addValue(l, key, C.PMIX_UINT32, C.uint32_t(value))
 }
 
 func (l *infoList) addUint16(key string, value int) {
-	v := C.uint16_t(value)
-	l.add(key, unsafe.Pointer(&v), C.PMIX_UINT16)
+	addValue(l, key, C.PMIX_UINT16, C.uint16_t(value))
 }
 
 func (l *infoList) addRank(key string, value uint32) {
-	v := C.pmix_rank_t(value)
-	l.add(key, unsafe.Pointer(&v), C.PMIX_PROC_RANK)
+	addValue(l, key, C.PMIX_PROC_RANK, C.pmix_rank_t(value))
 }
 
-func (l *infoList) addBool(key string, value bool) {
-	v := C.bool(value)
-	l.add(key, unsafe.Pointer(&v), C.PMIX_BOOL)
-}
+func (l *infoList) addBool(key string, value bool) { addValue(l, key, C.PMIX_BOOL, C.bool(value)) }
 
 // addRegex adds a node list or a rank map, compressed by the library function pack.
-func (l *infoList) addRegex(key, input string, pack func(*C.char, **C.char) C.pmix_status_t) {
+func (l *infoList) addRegex(key, input string, pack func(*C.char, **C.char) C.pmix_status_t) error {
 	text := C.CString(input)
 	defer C.free(unsafe.Pointer(text))
 	var packed *C.char
 	if err := statusError("pack "+key, pack(text, &packed)); err != nil {
-		l.errs = append(l.errs, err)
-		return
+		return err
 	}
-	defer C.free(unsafe.Pointer(packed))
-	l.add(key, unsafe.Pointer(packed), C.PMIX_REGEX)
+	l.adoptString(key, packed) // it may contain zero bytes, so it cannot be copied as a string
+	return nil
 }
 
-// toArray releases the list and returns it as an array. The caller must call free.
-func (l *infoList) toArray() (a *C.pmix_data_array_t, free func(), err error) {
-	defer C.PMIx_Info_list_release(l.list)
-	a = (*C.pmix_data_array_t)(C.calloc(1, C.sizeof_pmix_data_array_t))
-	l.errs = append(l.errs, statusError("list of values", C.PMIx_Info_list_convert(l.list, a)))
-	free = func() {
-		C.PMIx_Data_array_destruct(a)
-		C.free(unsafe.Pointer(a))
+// addList adds a nested list and takes over its memory.
+func (l *infoList) addList(key string, nested *infoList) {
+	items, count := nested.toArray()
+	array := (*C.pmix_data_array_t)(C.calloc(1, C.sizeof_pmix_data_array_t))
+	*array = C.pmix_data_array_t{_type: C.PMIX_INFO, size: count, array: unsafe.Pointer(items)}
+	l.owned = append(l.owned, nested.owned...)
+	l.owned = append(l.owned, unsafe.Pointer(array))
+	addValue(l, key, C.PMIX_DATA_ARRAY, array)
+}
+
+// toArray returns the items as a C array, which is valid until free is called.
+func (l *infoList) toArray() (items *C.pmix_info_t, count C.size_t) {
+	count = C.size_t(len(l.items))
+	items = (*C.pmix_info_t)(C.calloc(count, C.sizeof_pmix_info_t))
+	copy(unsafe.Slice(items, count), l.items)
+	l.owned = append(l.owned, unsafe.Pointer(items))
+	return items, count
+}
+
+func (l *infoList) free() {
+	for _, p := range l.owned {
+		C.free(p)
 	}
-	return a, free, errors.Join(l.errs...)
 }
 
 // registerNamespace registers the program's size and process placement with the library.
 func (s *server) registerNamespace() error {
-	l := newInfoList()
+	var l infoList
+	defer l.free()
 	size := len(s.nodeOf)
 	here := s.ranks()
 	l.addString(C.PMIX_JOBID, s.World.Name)
@@ -106,27 +124,24 @@ func (s *server) registerNamespace() error {
 		names[i] = n.Name
 		ranks[i] = joinRanks(n.Ranks)
 	}
-	l.addRegex(C.PMIX_NODE_MAP, strings.Join(names, ","), func(in *C.char, out **C.char) C.pmix_status_t { return C.PMIx_generate_regex(in, out) })
-	l.addRegex(C.PMIX_PROC_MAP, strings.Join(ranks, ";"), func(in *C.char, out **C.char) C.pmix_status_t { return C.PMIx_generate_ppn(in, out) })
-	for i, n := range s.World.Nodes {
-		for local, rank := range n.Ranks {
-			if err := l.addProcess(i, local, rank, n.Name, int(n.Component)); err != nil {
-				return err
-			}
-		}
-	}
-	all, free, err := l.toArray()
-	if err != nil {
+	nodesErr := l.addRegex(C.PMIX_NODE_MAP, strings.Join(names, ","), func(in *C.char, out **C.char) C.pmix_status_t { return C.PMIx_generate_regex(in, out) })
+	ranksErr := l.addRegex(C.PMIX_PROC_MAP, strings.Join(ranks, ";"), func(in *C.char, out **C.char) C.pmix_status_t { return C.PMIx_generate_ppn(in, out) })
+	if err := errors.Join(nodesErr, ranksErr); err != nil {
 		return err
 	}
-	defer free()
+	for i, n := range s.World.Nodes {
+		for local, rank := range n.Ranks {
+			l.addProcess(i, local, rank, n.Name, int(n.Component))
+		}
+	}
+	items, count := l.toArray()
 	name := s.proc(0).nspace
-	return statusError("register namespace", C.PMIx_server_register_nspace(&name[0], C.int(len(here)), (*C.pmix_info_t)(all.array), all.size, nil, nil))
+	return statusError("register namespace", C.PMIx_server_register_nspace(&name[0], C.int(len(here)), items, count, nil, nil))
 }
 
 // addProcess adds the attributes of one process.
-func (l *infoList) addProcess(node, local int, rank uint32, host string, component int) error {
-	one := newInfoList()
+func (l *infoList) addProcess(node, local int, rank uint32, host string, component int) {
+	var one infoList
 	one.addRank(C.PMIX_RANK, rank)
 	one.addRank(C.PMIX_GLOBAL_RANK, rank)
 	one.addUint32(C.PMIX_APPNUM, component)
@@ -134,13 +149,7 @@ func (l *infoList) addProcess(node, local int, rank uint32, host string, compone
 	one.addUint16(C.PMIX_NODE_RANK, local)
 	one.addUint32(C.PMIX_NODEID, node)
 	one.addString(C.PMIX_HOSTNAME, host)
-	a, free, err := one.toArray()
-	if err != nil {
-		return err
-	}
-	defer free()
-	l.add(C.PMIX_PROC_INFO_ARRAY, unsafe.Pointer(a), C.PMIX_DATA_ARRAY)
-	return nil
+	l.addList(C.PMIX_PROC_INFO_ARRAY, &one)
 }
 
 // joinRanks formats ranks as a comma-separated list.

@@ -4,6 +4,8 @@ package main
 
 /*
 #cgo pkg-config: pmix
+// A missing symbol must stop the program when it starts, not in the middle of a job.
+#cgo LDFLAGS: -Wl,-z,now
 #include <stdint.h>
 #include <stdlib.h>
 #include <pmix.h>
@@ -13,7 +15,7 @@ extern pmix_server_module_t musterHost;
 void musterAddNameService(pmix_server_module_t *host);
 void musterReplyModex(pmix_modex_cbfunc_t done, pmix_status_t status, void *data, size_t size, void *object);
 void musterDone(pmix_op_cbfunc_t done, void *object);
-pmix_status_t musterRequestModex(const char *nspace, pmix_rank_t rank, uintptr_t object);
+pmix_status_t musterRequestModex(const pmix_proc_t *proc, uintptr_t object);
 */
 import "C"
 
@@ -39,6 +41,22 @@ func statusError(op string, status C.pmix_status_t) error {
 	return fmt.Errorf("PMIx: %s: %s", op, C.GoString(C.PMIx_Error_string(status)))
 }
 
+// libraryVersion describes the library that was loaded.
+func libraryVersion() string { return C.GoString(C.PMIx_Get_version()) }
+
+// checkVersion rejects a library before 4.1, which may have all symbols but behaves differently.
+// version is like "3.2.3" or "OpenPMIx 4.1.2 (PMIx Standard: ...)".
+func checkVersion(version string) error {
+	var major, minor int
+	if _, err := fmt.Sscanf(strings.TrimPrefix(version, "OpenPMIx "), "%d.%d", &major, &minor); err != nil {
+		return fmt.Errorf("parse libpmix version %q: %w", version, err)
+	}
+	if major < 4 || major == 4 && minor < 1 {
+		return fmt.Errorf("found libpmix %s; install 4.1 or later", version)
+	}
+	return nil
+}
+
 // open initializes the library and registers the program. It returns the environment that each
 // local process needs.
 func (s *server) open() (*api.PMIxReady, error) {
@@ -49,17 +67,14 @@ func (s *server) open() (*api.PMIxReady, error) {
 			os.Unsetenv(name)
 		}
 	}
-	self := newInfoList()
+	var self infoList
+	defer self.free()
 	self.addString(C.PMIX_SERVER_TMPDIR, s.Dir)
 	self.addString(C.PMIX_SYSTEM_TMPDIR, s.Dir)
 	self.addString(C.PMIX_HOSTNAME, s.World.Nodes[s.NodeIndex].Name)
-	list, free, err := self.toArray()
-	if err != nil {
-		return nil, err
-	}
-	defer free()
+	items, count := self.toArray()
 	C.musterAddNameService(&C.musterHost)
-	if err := statusError("initialize server", C.PMIx_server_init(&C.musterHost, (*C.pmix_info_t)(list.array), list.size)); err != nil {
+	if err := statusError("initialize server", C.PMIx_server_init(&C.musterHost, items, count)); err != nil {
 		return nil, err
 	}
 	if err := s.registerNamespace(); err != nil {
@@ -110,11 +125,7 @@ func takeStrings(list **C.char) []string {
 
 // proc returns the PMIx identifier of a rank.
 func (s *server) proc(rank uint32) (p C.pmix_proc_t) {
-	for i, c := range []byte(s.namespace()) {
-		if i < len(p.nspace)-1 {
-			p.nspace[i] = C.char(c)
-		}
-	}
+	copyString(p.nspace[:], s.namespace())
 	p.rank = C.pmix_rank_t(rank)
 	return p
 }
@@ -178,10 +189,9 @@ func musterAbort(proc *C.pmix_proc_t, status C.int, done C.pmix_op_cbfunc_t, obj
 // requestLocalData asks the library for the data of a local process, and calls then once it is
 // available.
 func (s *server) requestLocalData(rank uint32, then resultFunc) {
-	name := C.CString(s.namespace())
-	defer C.free(unsafe.Pointer(name))
+	proc := s.proc(rank)
 	h := cgo.NewHandle(then)
-	if status := C.musterRequestModex(name, C.pmix_rank_t(rank), C.uintptr_t(h)); status != C.PMIX_SUCCESS {
+	if status := C.musterRequestModex(&proc, C.uintptr_t(h)); status != C.PMIX_SUCCESS {
 		h.Delete()
 		then(nil, false)
 	}

@@ -7,6 +7,10 @@
 // over an inherited socket. Through noded it sends this node's share of each collective exchange
 // and receives those of the other nodes. It is a separate program because the PMIx library needs
 // cgo and parses untrusted user input.
+//
+// One binary works with every library from PMIx 4.1 on, whichever headers it was built with. It must
+// therefore avoid PMIx's function-like macros, which expand to different symbols in each version.
+// muster-pmix --version prints the version of the library that it loads.
 package main
 
 import (
@@ -27,7 +31,15 @@ import (
 const daemonFD = 3
 
 func main() {
-	if err := run(os.NewFile(daemonFD, "daemon")); err != nil {
+	err := checkVersion(libraryVersion())
+	switch {
+	case err != nil:
+	case len(os.Args) == 2 && os.Args[1] == "--version":
+		fmt.Println(libraryVersion())
+	default:
+		err = run(os.NewFile(daemonFD, "daemon"))
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "muster-pmix:", err)
 		os.Exit(1)
 	}

@@ -130,13 +130,40 @@ func (h *hub) startNode(start *api.PMIxStart) []api.PMIxTask {
 	return ready.Tasks
 }
 
+// compileClient builds a PMIx client and returns its path.
+func compileClient(t *testing.T, source string) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "client")
+	if out, err := exec.Command("sh", "-c", "cc -o "+program+" "+source+" $(pkg-config --cflags --libs pmix)").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return program
+}
+
+// The library compresses the maps of a large program into binary data.
+func TestClient_ReadsLayoutAndNames(t *testing.T) {
+	program := compileClient(t, "testdata/layout.c")
+	for _, size := range []uint32{2, 1200} {
+		world := api.World{Name: "7.0"}
+		for rank := range size {
+			world.Nodes = append(world.Nodes, api.WorldNode{Name: fmt.Sprint("n", rank+1), Ranks: []uint32{rank}})
+		}
+		h := &hub{t: t, fences: map[string]*api.Fence{}, arrived: map[string]int{}}
+		tasks := h.startNode(&api.PMIxStart{World: world, Dir: t.TempDir()})
+		client := exec.Command("timeout", "60", program)
+		client.Env = append(os.Environ(), tasks[0].Env...)
+		client.Stderr = os.Stderr
+		out, err := client.Output()
+		if want := fmt.Sprintf("%d ranks, the last on n%[1]d, service is here\n", size); err != nil || string(out) != want {
+			t.Errorf("got %q and error %v, want %q", out, err, want)
+		}
+	}
+}
+
 // Any user on a node can reach the server, and the library trusts the identity that clients claim.
 // Joining a program must therefore require its secret.
 func TestJoin_RequiresSecret(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "join")
-	if out, err := exec.Command("sh", "-c", "cc -o "+program+" testdata/join.c $(pkg-config --cflags --libs pmix)").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	program := compileClient(t, "testdata/join.c")
 	h := &hub{t: t, fences: map[string]*api.Fence{}, arrived: map[string]int{}}
 	world := api.World{Name: "7.0", Secret: "secret", Nodes: []api.WorldNode{{Name: "n1", Ranks: []uint32{0, 1}}}}
 	tasks := h.startNode(&api.PMIxStart{World: world, Dir: t.TempDir()})

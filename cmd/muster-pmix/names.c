@@ -18,7 +18,7 @@ static pmix_status_t publish(const pmix_proc_t *proc, const pmix_info_t info[], 
 
 	for (size_t i = 0; i < count && names; i++) {
 		const pmix_value_t *v = &info[i].value;
-		if (PMIX_CHECK_KEY(&info[i], PMIX_PERSISTENCE))
+		if (strcmp(info[i].key, PMIX_PERSISTENCE) == 0)
 			once = v->data.persist == PMIX_PERSIST_FIRST_READ;
 		else if (!is_directive(&info[i]) && v->type == PMIX_STRING)
 			names[n++] = (musterName){info[i].key, v->data.string, strlen(v->data.string), 1, 0};
@@ -61,7 +61,7 @@ static pmix_status_t lookup(const pmix_proc_t *proc, char **keys, const pmix_inf
 
 	(void)proc;
 	for (size_t i = 0; i < count; i++)
-		wait = wait || PMIX_CHECK_KEY(&info[i], PMIX_WAIT);
+		wait = wait || strcmp(info[i].key, PMIX_WAIT) == 0;
 	musterLookup(keys, length(keys), wait, done, object);
 	return PMIX_SUCCESS;
 }
@@ -85,26 +85,23 @@ void musterAddNameService(pmix_server_module_t *host)
 
 void musterReplyLookup(pmix_lookup_cbfunc_t done, const char *space, musterName *names, size_t count, void *object)
 {
-	pmix_pdata_t *data = NULL;
+	pmix_pdata_t *data = count ? calloc(count, sizeof *data) : NULL;
 
-	if (count == 0) {
-		done(PMIX_ERR_NOT_FOUND, NULL, 0, object);
+	if (!data) {
+		done(count ? PMIX_ERR_NOMEM : PMIX_ERR_NOT_FOUND, NULL, 0, object);
 		return;
 	}
-	PMIX_PDATA_CREATE(data, count);
 	for (size_t i = 0; i < count; i++) {
 		pmix_value_t *v = &data[i].value;
-		PMIX_LOAD_PROCID(&data[i].proc, space, names[i].rank);
-		PMIX_LOAD_KEY(data[i].key, names[i].key);
+		strncpy(data[i].proc.nspace, space, PMIX_MAX_NSLEN);
+		data[i].proc.rank = names[i].rank;
+		strncpy(data[i].key, names[i].key, PMIX_MAX_KEYLEN);
 		v->type = names[i].text ? PMIX_STRING : PMIX_BYTE_OBJECT;
-		if (names[i].text) {
-			v->data.string = strndup(names[i].data, names[i].size);
-		} else {
-			v->data.bo.size = names[i].size;
-			v->data.bo.bytes = malloc(names[i].size + 1);
-			memcpy(v->data.bo.bytes, names[i].data, names[i].size);
-		}
+		if (names[i].text)
+			v->data.string = (char *)names[i].data;
+		else
+			v->data.bo = (pmix_byte_object_t){.bytes = (char *)names[i].data, .size = names[i].size};
 	}
-	done(PMIX_SUCCESS, data, count, object);
-	PMIX_PDATA_FREE(data, count);
+	done(PMIX_SUCCESS, data, count, object); // copies the values
+	free(data);
 }

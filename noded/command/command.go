@@ -131,8 +131,9 @@ func (x *Executor) prepareSlowCommand(ctx context.Context, cmd *pb.NodeCommand) 
 			return nil
 		}
 	case *pb.NodeCommand_HostCheck:
+		pmixIsDefault := x.Attempts.Settings.Programs.MPI == "pmix"
 		return func(resp *pb.NodeCommandResult) error {
-			report, err := x.checkHost(ctx, c.HostCheck)
+			report, err := x.checkHost(ctx, c.HostCheck, pmixIsDefault)
 			resp.Result = &pb.NodeCommandResult_HostReport{HostReport: report}
 			return err
 		}
@@ -287,7 +288,7 @@ func (x *Executor) resetGPU(ctx context.Context, name string, services []string,
 
 // checkHost runs an encoded api.HostCheck for muster doctor, and returns the encoded report. It runs
 // outside the event loop.
-func (x *Executor) checkHost(ctx context.Context, encoded []byte) ([]byte, error) {
+func (x *Executor) checkHost(ctx context.Context, encoded []byte, pmixIsDefault bool) ([]byte, error) {
 	var request api.HostCheck
 	if err := wire.Decode(encoded, &request); err != nil {
 		return nil, err
@@ -297,6 +298,12 @@ func (x *Executor) checkHost(ctx context.Context, encoded []byte) ([]byte, error
 		return nil, err
 	}
 	report.Problems = append(report.Problems, x.Checks.Containers.Diagnose(ctx)...)
+	if err := x.Attempts.Steps.CheckPMIx(ctx, pmixIsDefault); err != nil {
+		report.Problems = append(report.Problems, api.HostProblem{
+			Check: hostcheck.CheckPrograms, IsError: pmixIsDefault, Text: "srun --mpi=pmix cannot start: " + err.Error(),
+			Fix: "Install PMIx 4.1 or later (deb: libpmix2, rpm: pmix). If muster-pmix is missing, build Muster with libpmix-dev.",
+		})
+	}
 	if x.CgroupErr != nil {
 		report.Problems = append(report.Problems, hostcheck.CgroupProblem(x.CgroupErr))
 	}

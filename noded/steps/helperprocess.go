@@ -2,15 +2,19 @@ package steps
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"muster/internal/fdpass"
 	"muster/noded/shepherd"
@@ -38,6 +42,9 @@ type helper struct {
 	kind string // "pmi", "pmix" or "x11"; names the helper's control socket
 	id   uint32 // mpiHelperID or x11HelperID
 	args []string
+	// stderr is the file for the helper's standard error. launch replaces it with the first task's
+	// pipe, if there is one.
+	stderr string
 	// readMessage reads and handles one message from the helper.
 	readMessage func(r net.Conn) error
 	// fail is called if the helper stops working. problem is a verb phrase, such as "exited".
@@ -50,7 +57,7 @@ type helper struct {
 }
 
 func newHelper(ctx context.Context, st *step, kind string, id uint32, args ...string) *helper {
-	return &helper{ctx: ctx, step: st, kind: kind, id: id, args: args, queue: backlog{wake: make(chan struct{}, 1), budget: &st.runner.helperBudget},
+	return &helper{ctx: ctx, step: st, kind: kind, id: id, args: args, stderr: os.DevNull, queue: backlog{wake: make(chan struct{}, 1), budget: &st.runner.helperBudget},
 		stopping: make(chan struct{}), exited: make(chan struct{})}
 }
 
@@ -76,9 +83,10 @@ func (h *helper) launch(template *shepherd.Spec, first []byte) error {
 	spec.CPUs = nil
 	spec.Limits = nil
 	spec.Dir = "/"
-	if !slices.Contains(template.HoldOut, template.Stderr) { // the task reports itself if its stderr file cannot be opened
-		spec.Stderr = os.DevNull
+	if slices.Contains(template.HoldOut, template.Stderr) { // the task reports itself if its stderr file cannot be opened
+		h.stderr = template.Stderr
 	}
+	spec.Stderr = h.stderr
 	spec.ControlSocket = h.socketPath()
 	l, err := shepherd.ListenControl(spec.ControlSocket)
 	if err != nil {
@@ -108,6 +116,28 @@ func (h *helper) launch(template *shepherd.Spec, first []byte) error {
 	}
 	h.conn = c
 	return nil
+}
+
+// explain returns what a helper that failed to start wrote before it exited, such as the dynamic
+// loader's message. If there is nothing, it returns err, the failure as noded saw it.
+func (h *helper) explain(err error) error {
+	select {
+	case <-h.exited:
+	case <-time.After(helperExitTimeout):
+		return err
+	}
+	// The user owns the file or pipe, and so could make a blocking call wait forever.
+	fd, openErr := unix.Open(h.stderr, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if openErr != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	text := make([]byte, 4<<10)
+	n, readErr := unix.Read(fd, text)
+	if readErr != nil || n == 0 {
+		return err
+	}
+	return errors.New(strings.TrimSpace(string(text[:n])))
 }
 
 // reattach reconnects to a helper started by a previous noded process.

@@ -10,7 +10,7 @@ import (
 )
 
 // setUpHooks binds the step's hooks and, unless a previous noded process did so, sets them up.
-// first is the specification of the step's first task on this node. A failure is left in st.hookErr.
+// first is the specification of the step's first task on this node. A failure is left in st.setupErr.
 func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) {
 	g := &hook.Group{
 		Options:   hook.Options{Container: st.start.Container},
@@ -29,8 +29,8 @@ func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) {
 		st.job.Hooks.MarkUsed()
 	}
 	st.hooks = st.job.Hooks.BindGroup(g)
-	if !st.resumed {
-		st.hookErr = st.hooks.Setup(ctx)
+	if !st.resumed && st.setupErr == nil {
+		st.setupErr = st.hooks.Setup(ctx)
 	}
 }
 
@@ -45,10 +45,10 @@ func (st *step) viewer() hook.Viewer {
 	return hook.Viewer{Terminal: s.StderrIsTerminal, Nodes: len(st.grant.Nodes), Index: int(st.nodeIndex)}
 }
 
-// failTasks ends the tasks with exit code 1 instead of launching them, after their hooks could not be set
-// up. Refusing the step would make srun report a node failure.
+// failTasks ends the tasks with exit code 1 instead of launching them, after their helpers or hooks could
+// not be set up. Refusing the step would make srun report a node failure.
 func (st *step) failTasks() {
-	st.writeStderr(ErrorLine(st.hookErr))
+	st.writeStderr(ErrorLine(st.setupErr))
 	for _, t := range st.tasks {
 		t.events <- &shepherd.Event{Failed: &shepherd.Failure{Key: t.key, Fault: shepherd.FaultExec, Errno: 1}}
 	}
@@ -57,7 +57,7 @@ func (st *step) failTasks() {
 // tearDownHooks tears down the step's hooks before the exit of its last task on this node is
 // reported. srun judges a step by its tasks, so a failure changes that exit.
 func (st *step) tearDownHooks(ctx context.Context, last *api.TaskExit) {
-	if !st.hooks.HasHooks() || st.hookErr != nil {
+	if !st.hooks.HasHooks() || st.setupErr != nil {
 		return
 	}
 	teardownCtx, abort := context.WithCancel(ctx)

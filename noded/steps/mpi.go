@@ -54,19 +54,19 @@ func (st *step) selectMPI(ctx context.Context) error {
 }
 
 // setUpMPITask connects a task to the MPI server and returns its MPI environment. The first task
-// also starts the server.
+// also starts the server. A failure to start is left in st.setupErr, and aborts the other nodes.
 func (st *step) setUpMPITask(t *task, s *shepherd.Spec) ([]string, error) {
-	if st.mpi == nil || st.resumed { // resumed tasks are already connected
+	if st.mpi == nil || st.setupErr != nil || st.resumed { // resumed tasks are already connected
 		return nil, nil
 	}
-	var env []string
-	var err error
 	if t.local == 0 {
-		err = st.mpi.start(s)
+		if err := st.mpi.start(s); err != nil {
+			st.setupErr = fmt.Errorf("--mpi=%s on node %s: %w", st.start.MPI, st.runner.cfg.Node, err)
+			st.abortMPI("the PMI server failed to start on node " + st.runner.cfg.Node)
+			return nil, nil
+		}
 	}
-	if err == nil {
-		env, err = st.mpi.setUpTask(t, s)
-	}
+	env, err := st.mpi.setUpTask(t, s)
 	if err != nil {
 		return nil, fmt.Errorf("--mpi=%s: %w", st.start.MPI, err)
 	}

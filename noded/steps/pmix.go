@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"muster/api"
+	"muster/internal/siteprogram"
 	"muster/internal/wire"
 	"muster/noded/shepherd"
 )
@@ -21,19 +24,35 @@ type pmixServer struct {
 	ready  api.PMIxReady
 }
 
-func (st *step) newPMIxServer(ctx context.Context, world *api.World) (*pmixServer, error) {
+// findPMIx returns the path of muster-pmix.
+func findPMIx() (string, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("locate muster-pmix: %w", err)
+		return "", fmt.Errorf("locate muster-pmix: %w", err)
 	}
-	program := filepath.Join(filepath.Dir(self), "muster-pmix")
-	if _, err := os.Stat(program); err != nil {
-		return nil, fmt.Errorf("muster-pmix is not installed on node %s (building it requires libpmix-dev); run the program with its own mpirun inside an allocation instead", st.runner.cfg.Node)
+	return filepath.Join(filepath.Dir(self), "muster-pmix"), nil
+}
+
+// CheckPMIx returns why muster-pmix cannot run, with the dynamic loader's message. PMIx is optional, so it
+// is checked only if it is the default or a step has asked for it. CheckPMIx blocks, and must not be
+// called on the event loop.
+func (r *Runner) CheckPMIx(ctx context.Context, isDefault bool) error {
+	if !isDefault && !r.pmixRequested.Load() {
+		return nil
 	}
-	for i, n := range world.Nodes {
-		if slices.ContainsFunc(world.Nodes[:i], func(o api.WorldNode) bool { return o.Name == n.Name }) {
-			return nil, fmt.Errorf("PMIx does not support several heterogeneous job components on the same node (%s)", n.Name)
-		}
+	program, err := findPMIx()
+	if err != nil {
+		return err
+	}
+	bindAllSymbols := func(cmd *exec.Cmd) { cmd.Env = append(os.Environ(), "LD_BIND_NOW=1") }
+	return siteprogram.Run(ctx, 3*time.Second, []string{program, "--version"}, bindAllSymbols, nil)
+}
+
+func (st *step) newPMIxServer(ctx context.Context, world *api.World) (*pmixServer, error) {
+	st.runner.pmixRequested.Store(true)
+	program, err := findPMIx()
+	if err != nil {
+		return nil, err
 	}
 	p := &pmixServer{helper: newMPIHelper(ctx, st, "pmix", program), config: api.PMIxStart{World: *world, NodeIndex: st.start.NodeOffset + st.nodeIndex}}
 	p.readMessage = func(c net.Conn) error {
@@ -49,6 +68,22 @@ func (st *step) newPMIxServer(ctx context.Context, world *api.World) (*pmixServe
 
 // start implements mpiServer. It waits until muster-pmix is ready.
 func (p *pmixServer) start(template *shepherd.Spec) error {
+	if _, err := os.Stat(p.args[0]); err != nil {
+		return errors.New("muster-pmix is not installed (building it requires libpmix-dev); run the program with its own mpirun inside an allocation instead")
+	}
+	nodes := p.config.World.Nodes
+	for i, n := range nodes {
+		if slices.ContainsFunc(nodes[:i], func(o api.WorldNode) bool { return o.Name == n.Name }) {
+			return fmt.Errorf("PMIx does not support several heterogeneous job components on the same node (%s)", n.Name)
+		}
+	}
+	p.stderr = filepath.Join(p.step.dir, "pmix.err") // outside config.Dir, in which the user could replace it
+	if err := os.WriteFile(p.stderr, nil, 0o600); err != nil {
+		return err
+	}
+	if err := p.step.chownToUser(p.stderr); err != nil {
+		return err
+	}
 	p.config.Dir = filepath.Join(p.step.dir, "pmix")
 	if err := p.step.createUserDir(p.config.Dir); err != nil {
 		return err
@@ -57,14 +92,15 @@ func (p *pmixServer) start(template *shepherd.Spec) error {
 	if err != nil {
 		return err
 	}
-	if err := p.launch(template, first); err != nil {
-		return fmt.Errorf("muster-pmix: %w", err)
+	err = p.launch(template, first)
+	if err == nil {
+		err = readPMIxMessage(p.conn, &p.ready)
 	}
-	if err := readPMIxMessage(p.conn, &p.ready); err != nil {
-		return fmt.Errorf("muster-pmix failed to start: %w", err)
+	if err == nil && p.ready.Error != "" {
+		err = errors.New(p.ready.Error)
 	}
-	if p.ready.Error != "" {
-		return errors.New("muster-pmix failed to start: " + p.ready.Error)
+	if err != nil {
+		return fmt.Errorf("muster-pmix failed to start: %w", p.explain(err))
 	}
 	p.startRelay()
 	return nil

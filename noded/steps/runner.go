@@ -132,6 +132,8 @@ type Runner struct {
 	memoryQuota  *quota
 	helperBudget atomic.Int64 // remainder of helperBudgetBytes
 	inputBudget  atomic.Int64 // remainder of inputBudget
+
+	pmixRequested atomic.Bool // a step has asked for PMIx since noded started
 }
 
 // New returns a Runner for a node.

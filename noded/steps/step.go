@@ -48,7 +48,7 @@ type step struct {
 	stoppedAt         time.Time          // when the tasks were first told to end; owned by the event loop
 	failure           *job.Failure       // the first among the tasks, once they have ended
 	hooks             *hook.Group        // nil until the first task has been prepared
-	hookErr           error              // why the hooks could not be set up
+	setupErr          error              // why the helpers or hooks could not be set up
 	abortTeardown     context.CancelFunc // set while the hooks are torn down; owned by the event loop
 	notices           chan string        // messages for srun to print
 	cancelLineWritten atomic.Bool        // the cancellation message has been written
@@ -120,7 +120,7 @@ func (st *step) run(daemonCtx context.Context) {
 	case st.resumed:
 		st.resumeMPI()
 		st.takeOver(daemonCtx)
-	case st.hookErr != nil:
+	case st.setupErr != nil:
 		st.failTasks()
 	default:
 		r.host.Post(daemonCtx, func() { st.guard(daemonCtx, st.launchTasks) })
@@ -210,6 +210,14 @@ func (st *step) createUserDir(name string) error {
 	return nil
 }
 
+// chownToUser makes the step's user the owner of a file in the step's directory.
+func (st *step) chownToUser(name string) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	return os.Chown(name, int(st.job.Launch.Uid), int(st.job.Launch.Gid))
+}
+
 // close closes noded's ends of the tasks' pipes.
 func (st *step) close() {
 	for _, t := range st.tasks {
@@ -265,6 +273,9 @@ func (st *step) prepare(ctx context.Context) error {
 			return err
 		}
 		if local == 0 {
+			if st.setupErr != nil { // a helper failed to start, possibly because of the node
+				st.runner.host.Post(ctx, func() { st.runner.host.LaunchFailed(st.job.Launch) })
+			}
 			st.setUpHooks(ctx, t.spec)
 		}
 		t.wrapCommand()

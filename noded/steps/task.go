@@ -3,7 +3,6 @@ package steps
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -77,10 +76,7 @@ func (t *task) createFIFO(name string) error {
 		}
 		return fmt.Errorf("create pipe %s: %w", name, err)
 	}
-	if os.Geteuid() != 0 {
-		return nil
-	}
-	return os.Chown(name, int(t.step.job.Launch.Uid), int(t.step.job.Launch.Gid))
+	return t.step.chownToUser(name)
 }
 
 // receivesStdin reports whether srun's stdin is directed to this task.
@@ -182,7 +178,7 @@ func (t *task) startRelays(ctx context.Context) {
 // handleFailure reports a task that never ran, after relaying any error message that the shepherd
 // wrote to its pipe.
 func (t *task) handleFailure(ctx context.Context, f *shepherd.Failure) {
-	reachedShepherd := t.step.hookErr == nil // otherwise the pipes have no writer and never reach EOF
+	reachedShepherd := t.step.setupErr == nil // otherwise the pipes have no writer and never reach EOF
 	if t.pid == 0 && reachedShepherd {
 		t.startRelays(ctx)
 	}
@@ -203,6 +199,9 @@ func (t *task) handleFailure(ctx context.Context, f *shepherd.Failure) {
 	}
 	t.end.exit = exit
 	t.end.finding = launchFinding(f)
+	if !reachedShepherd { // the task's program is not to blame
+		t.end.finding = launchFinding(&shepherd.Failure{Fault: shepherd.FaultNode, Text: t.step.setupErr.Error()})
+	}
 	if t.end.at.IsZero() { // the event did not come from the shepherd
 		t.end.at = time.Now()
 		t.end.isStopped = f.Fault == shepherd.FaultAborted

@@ -42,10 +42,10 @@ func (st *step) newX11Relay(ctx context.Context) *x11Relay {
 }
 
 // setUpTask returns the variables that a task needs to find the display. The first task starts the
-// proxy or, after a restart of noded, reconnects to it.
+// proxy or, after a restart of noded, reconnects to it. A failure to start is left in the step's setupErr.
 func (x *x11Relay) setUpTask(t *task, s *shepherd.Spec) ([]string, error) {
 	switch {
-	case x == nil:
+	case x == nil, t.step.setupErr != nil:
 		return nil, nil
 	case t.step.job.Hooks.Settings.Access.NoX11:
 		return nil, errors.New("--x11: X11 forwarding not available on this cluster")
@@ -56,7 +56,7 @@ func (x *x11Relay) setUpTask(t *task, s *shepherd.Spec) ([]string, error) {
 		}
 	default:
 		if err := x.start(*s); err != nil {
-			return nil, fmt.Errorf("--x11: %w", err)
+			t.step.setupErr = fmt.Errorf("--x11 on node %s: %w", t.step.runner.cfg.Node, err)
 		}
 	}
 	return x.env, nil

@@ -21,7 +21,11 @@ func judgeHealth(r *Report, list *api.HealthList) {
 				if c.Finding.Severity == health.SeverityBroken {
 					severity = Error
 				}
-				r.add(severity, checkHealth, n.Name, c.Finding.String(), "Run muster health with the node's name for the evidence and the state of its repair.")
+				problem := c.Finding.String()
+				if c.Finding.Check == health.CheckGPUMonitor && c.Finding.Evidence != "" { // the summary may end before the cause
+					problem = "GPU monitor failed: " + c.Finding.Evidence
+				}
+				r.add(severity, checkHealth, n.Name, problem, "Run muster health with the node's name for the evidence and the state of its repair.")
 			}
 		}
 	}
