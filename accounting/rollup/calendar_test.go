@@ -57,14 +57,15 @@ func TestCalendar_PeriodsAreContiguous(t *testing.T) {
 
 func show(c Calendar, t int64) string { return time.Unix(t, 0).In(c.Zone).Format(time.RFC3339) }
 
+// The days lie far enough in the past for all versions of the time zone database to agree on them.
 func TestCalendar_DSTDayLength(t *testing.T) {
 	for _, c := range []struct {
 		zone, day string
 		hours     int64
 	}{
-		{"Europe/Berlin", "2026-03-29", 23}, {"Europe/Berlin", "2026-10-25", 25}, {"Europe/Berlin", "2026-10-26", 24},
-		{"America/New_York", "2026-03-08", 23}, {"America/New_York", "2026-11-01", 25}, {"UTC", "2026-03-29", 24},
-		{"America/Havana", "2026-03-08", 23}, {"America/Havana", "2026-11-01", 25},
+		{"Europe/Berlin", "2021-03-28", 23}, {"Europe/Berlin", "2021-10-31", 25}, {"Europe/Berlin", "2021-11-01", 24},
+		{"America/New_York", "2021-03-14", 23}, {"America/New_York", "2021-11-07", 25}, {"UTC", "2021-03-28", 24},
+		{"America/Havana", "2021-03-14", 23}, {"America/Havana", "2021-11-07", 25},
 	} {
 		cal := Calendar{zone(t, c.zone)}
 		noon, err := time.ParseInLocation("2006-01-02 15", c.day+" 12", cal.Zone)
