@@ -12,6 +12,7 @@ import (
 // Reports and the time limit use the attempt clock, which is eight hours from the node's wall clock
 // here, and which survives a restart of the daemon.
 func TestAttemptClock_DatesReports(t *testing.T) {
+	t.Parallel()
 	const lagMS = 8 * 3_600_000
 	s := newTestNode(t)
 	start := time.Now().UnixMilli() - lagMS
@@ -47,6 +48,7 @@ func TestAttemptClock_DatesReports(t *testing.T) {
 
 // A restored cluster may launch an attempt that the node has run, or still runs, for the lost one.
 func TestRestore_NodeForgetsAttempts(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "true")
 	s.waitReleased(1)
@@ -62,6 +64,7 @@ func TestRestore_NodeForgetsAttempts(t *testing.T) {
 
 // More time limits expire while the event loop is busy than its queue holds.
 func TestTimeLimit_ManyExpireAtOnce(t *testing.T) {
+	t.Parallel()
 	const jobs = 300
 	s := newTestNode(t)
 	for id := uint32(1); id <= jobs; id++ {

@@ -20,6 +20,7 @@ func decodeHealth(t *testing.T, encoded []byte) *health.Report {
 }
 
 func TestChecks_DeliverKernelErrorsOnce(t *testing.T) {
+	t.Parallel()
 	root := t.TempDir()
 	if err := os.Mkdir(filepath.Join(root, "dev"), 0o755); err != nil {
 		t.Fatal(err)
@@ -60,6 +61,7 @@ func TestChecks_DeliverKernelErrorsOnce(t *testing.T) {
 }
 
 func TestFaultNotice_QueuedUntilStart(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	launch := s.newLaunch(1, "sleep 300", stdout("out"))
 	notice := &pb.Notice{Attempt: launch.Attempt, Text: "gpu0 is lost", Fault: 1}

@@ -28,6 +28,7 @@ func (s *testNode) command(cmd *pb.NodeCommand) *pb.NodeCommandResult {
 }
 
 func TestCommand_UnknownIsError(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	if result := s.command(&pb.NodeCommand{Command: &pb.NodeCommand_Ping{}}); result.Error != "" {
 		t.Errorf("ping failed: %s", result.Error)

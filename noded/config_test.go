@@ -16,6 +16,7 @@ import (
 // A node applies a new configuration and confirms it at once, ignores an older one from a former
 // leader, and reports the serial again on its next stream.
 func TestWelcome_AppliesNewestConfig(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	hour := newConfig(4, settings.Node{Timers: settings.Timers{HeartbeatInterval: 3_600_000, KillWait: 9}})
 	s.send(&pb.ToNode{Config: hour})
@@ -38,6 +39,7 @@ func TestWelcome_AppliesNewestConfig(t *testing.T) {
 
 // A node accepts no jobs until its device files exist, since a driver may be loaded late.
 func TestDevices_MissingFileSetsProblem(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	file := filepath.Join(t.TempDir(), "gpu0")
 	s.send(&pb.ToNode{Config: newConfig(4, settings.Node{Devices: []gres.Device{{Name: "gpu", File: file}, {Name: "gpu", Index: 1, File: os.DevNull}}})})
@@ -49,6 +51,7 @@ func TestDevices_MissingFileSetsProblem(t *testing.T) {
 }
 
 func TestWelcome_AllowsZeroTimers(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.send(&pb.ToNode{Config: newConfig(4, settings.Node{Timers: settings.Timers{HeartbeatInterval: 200}})})
 	s.waitFor("heartbeat confirming configuration 4", func() bool { return s.heartbeat.GetConfigSerial() == 4 })
@@ -63,6 +66,7 @@ func TestWelcome_AllowsZeroTimers(t *testing.T) {
 const truncated = "\x0a\x7f"
 
 func TestWelcome_UndecodableSettingsSetProblem(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.send(&pb.ToNode{Config: newConfig(3, settings.Node{})}) // makes the node ignore the harness's configuration
 	s.send(&pb.ToNode{Config: &pb.NodeConfig{Serial: 4, Settings: []byte(truncated)}})
@@ -74,6 +78,7 @@ func TestWelcome_UndecodableSettingsSetProblem(t *testing.T) {
 }
 
 func TestLaunch_UndecodableSettingsAreNodeFault(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "true", func(l *pb.Launch, _ *job.Request) { l.Settings = []byte(truncated) })
 	if r := s.waitReleased(1); !r.Failed || !r.NodeFault || !strings.Contains(r.Detail, "settings") {
@@ -82,6 +87,7 @@ func TestLaunch_UndecodableSettingsAreNodeFault(t *testing.T) {
 }
 
 func TestWelcome_AppliesOlderConfigOfRestoredCluster(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.send(&pb.ToNode{Config: newConfig(5, settings.Node{})})
 	s.waitFor("heartbeat confirming configuration 5", func() bool { return s.heartbeat.GetConfigSerial() == 5 })

@@ -94,6 +94,7 @@ func inContainer(c job.Container) launchOption {
 }
 
 func TestContainer_Script(t *testing.T) {
+	t.Parallel()
 	s := newContainerNode(t)
 	base := scratchBase(t, "")
 	s.launch(1, `echo $INSIDE $1 $(($$ == SLURM_TASK_PID))`, stdout("o"), withScratch(base), inContainer(job.Container{Image: "base"}),
@@ -135,6 +136,7 @@ func TestContainer_Script(t *testing.T) {
 // A container that cannot be set up fails its script or step, which must not run on the host, and the
 // node stays in service.
 func TestContainer_SetupFailure(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		options job.Container
@@ -173,6 +175,7 @@ func TestContainer_SetupFailure(t *testing.T) {
 
 // A failed save fails the job, wherever noded restarts.
 func TestContainer_ScriptSaveFailure(t *testing.T) {
+	t.Parallel()
 	for _, restartDuring := range []string{"nothing", "enter", "stop"} {
 		t.Run("restart during "+restartDuring, func(t *testing.T) {
 			s := newContainerNode(t)
@@ -197,6 +200,7 @@ func TestContainer_ScriptSaveFailure(t *testing.T) {
 // A save that never ends does not outlast the time limit, even if a restarted noded finds that the
 // script has exited.
 func TestContainer_SaveObeysTimeLimit(t *testing.T) {
+	t.Parallel()
 	s := newContainerNode(t)
 	s.writeFile("hold-stop", "")
 	s.launch(1, "true", stdout("o"), inContainer(job.Container{Image: "base", Save: "/saved.sqsh"}))
@@ -279,6 +283,7 @@ func (st *testStep) wait() {
 }
 
 func TestContainer_Step(t *testing.T) {
+	t.Parallel()
 	s := newContainerNode(t)
 	s.writeFile("epilog", "#!/bin/sh\necho epilog${INSIDE:+ inside} >> "+s.work+"/epilogs\n")
 	start := &api.StepStart{Container: &job.Container{Image: "base"}, TaskEpilog: filepath.Join(s.work, "epilog")}
@@ -294,6 +299,7 @@ func TestContainer_Step(t *testing.T) {
 }
 
 func TestContainer_StepSaveFailure(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name      string
 		interrupt func(s *testNode, step *testStep)
@@ -335,6 +341,7 @@ func TestContainer_StepSaveFailure(t *testing.T) {
 
 // The container that was starting when noded stopped is replaced, and the tasks run once.
 func TestContainer_StepSetupSurvivesRestart(t *testing.T) {
+	t.Parallel()
 	s := newContainerNode(t)
 	s.writeFile("hold-start", "")
 	step := s.startContainerStep(2, &api.StepStart{Container: &job.Container{Image: "base"}}, "echo $INSIDE")

@@ -10,6 +10,7 @@ import (
 //
 // The test is not parallel, because it counts the allocations of the whole process.
 func TestPlainJob_Cost(t *testing.T) {
+	// Not parallel: it counts the allocations of the whole process.
 	const warmUp, jobs, maxAllocations = 10, 50, 700
 	s := newTestNode(t)
 	if !s.cfg.usesCgroups() {

@@ -64,6 +64,7 @@ func needHugePages(t *testing.T, want int) int {
 }
 
 func TestHugePages_LimitedToAllocation(t *testing.T) {
+	// Not parallel: it counts the host's huge pages.
 	needRoot(t)
 	free := needHugePages(t, 4)
 	s := newTestNode(t)
@@ -89,6 +90,7 @@ func TestHugePages_LimitedToAllocation(t *testing.T) {
 }
 
 func TestMIG_VisibleByUUID(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	dir := t.TempDir()

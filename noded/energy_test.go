@@ -8,6 +8,7 @@ import (
 
 // The energy consumed while a job is on the node appears in its final report.
 func TestReport_IncludesEnergy(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	zone := filepath.Join(dir, "class/powercap/intel-rapl:0")
 	if err := os.MkdirAll(zone, 0o755); err != nil {

@@ -32,6 +32,7 @@ func newGPUTestNode(t *testing.T, script string) *testNode {
 }
 
 func TestGPUCheck_FindingPrecedesReport(t *testing.T) {
+	t.Parallel()
 	const monitor = `echo '{"samples":[{"index":0}]}'
 		until [ -e broken ]; do sleep 0.02; done
 		sleep 0.5

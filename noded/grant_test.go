@@ -21,6 +21,7 @@ import (
 // Access to a node's port is not enough to run a step: the grant must be signed by a controller,
 // unexpired, and valid for this node and for the job's user.
 func TestStep_RequiresValidGrant(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t, func(c *Config) {
 		c.Verify = func(message, signature, _ []byte) error {
 			if string(signature) != "signed "+string(message) {

@@ -73,6 +73,7 @@ func hangingDir(t *testing.T) (dir string, end func()) {
 // Jobs whose working directory, output, input or interpreter is on a hanging file system must not
 // delay another job.
 func TestLaunch_HangingDirectoryBlocksOnlyItsJob(t *testing.T) {
+	// Not parallel: a hung mount could block the other tests.
 	dir, end := hangingDir(t)
 	s := newTestNode(t)
 	in := func(name string) string { return filepath.Join(dir, name) }

@@ -321,6 +321,9 @@ func dialInsecure(addr string) (pb.ControllerClient, io.Closer, error) {
 	return pb.NewControllerClient(c), c, nil
 }
 
+// opening serializes the starts of daemons, each of which moves this process on a host with cgroup v2.
+var opening sync.Mutex
+
 // start starts the daemon and waits for its hello.
 func (s *testNode) start() {
 	s.t.Helper()
@@ -330,7 +333,9 @@ func (s *testNode) start() {
 	before := s.hellos
 	s.launched = nil
 	s.mu.Unlock()
+	opening.Lock()
 	n, err := open(s.cfg)
+	opening.Unlock()
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -45,6 +45,7 @@ func (s *testNode) waitForRecovery() {
 }
 
 func TestLaunchFailure_NodeFault(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	if err := os.Chmod(s.cfg.DataDir, 0o777); err != nil { // makes the spool unusable
 		t.Fatal(err)
@@ -67,6 +68,7 @@ func TestLaunchFailure_NodeFault(t *testing.T) {
 
 // The kernel's error for an argument with a NUL byte is also that for an unusable cgroup.
 func TestLaunchFailure_JobFault(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "true", func(_ *pb.Launch, r *job.Request) { r.Batch.Args = []string{"a\x00b"} })
 	if r := s.waitReleased(1); !r.Failed || r.NodeFault {
@@ -80,6 +82,7 @@ func TestLaunchFailure_JobFault(t *testing.T) {
 }
 
 func TestShepherd_CannotRestart(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "echo up; exec sleep 300", stdout("o"))
 	s.waitForOutput("o", "up")
@@ -99,6 +102,7 @@ func TestShepherd_CannotRestart(t *testing.T) {
 }
 
 func TestUnusableSpoolFileSystem(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	spool := s.node.spool.Path
@@ -127,6 +131,7 @@ func TestUnusableSpoolFileSystem(t *testing.T) {
 }
 
 func TestAttempt_FreedAfterRelease(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "echo up; exec sleep 300", stdout("o"))
 	s.waitForOutput("o", "up")
@@ -142,6 +147,7 @@ func TestAttempt_FreedAfterRelease(t *testing.T) {
 }
 
 func TestPanic_FailsOnlyItsJob(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t, func(c *Config) { c.Verify = func(_, _, _ []byte) error { panic("planted") } })
 	l := s.newLaunch(1, "true")
 	l.Info = nil // panics while the environment is built
@@ -184,6 +190,7 @@ func (s *testNode) stepRequest(id job.StepID, tasks int, start *api.StepStart) *
 }
 
 func TestStep_SharesEnvironmentAndArguments(t *testing.T) {
+	// Not parallel: it counts the allocations of the whole process.
 	s, client := stepNode(t)
 	const tasks = 40
 	big := strings.Repeat("x", 100_000)
@@ -208,6 +215,7 @@ func TestStep_SharesEnvironmentAndArguments(t *testing.T) {
 }
 
 func TestStep_Limits(t *testing.T) {
+	t.Parallel()
 	s, client := stepNode(t)
 	programs := []api.Program{{Args: []string{"/bin/true"}}}
 	for id, c := range []struct {
@@ -230,6 +238,7 @@ func TestStep_Limits(t *testing.T) {
 }
 
 func TestStep_RejectsOversizedInput(t *testing.T) {
+	t.Parallel()
 	s, client := stepNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -251,6 +260,7 @@ func TestStep_RejectsOversizedInput(t *testing.T) {
 // srun.
 // If the shepherd dies while noded is down, nothing shows whether a task of which srun has not heard has run.
 func TestShepherdDeath_LaunchIsNotRepeated(t *testing.T) {
+	t.Parallel()
 	s := newContainerNode(t)
 	step := s.startContainerStep(1, &api.StepStart{}, "echo once >> "+filepath.Join(s.work, "ran"))
 	step.wait()
@@ -268,6 +278,7 @@ func TestShepherdDeath_LaunchIsNotRepeated(t *testing.T) {
 }
 
 func TestShepherdDeath_ReportedBeforeTasksFail(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t, func(c *Config) { c.Verify = func(_, _, _ []byte) error { return nil } })
 	s.mu.Lock()
 	s.ack = false

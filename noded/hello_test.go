@@ -13,6 +13,7 @@ import (
 
 // The hello must agree with uname(1) and with later hellos.
 func TestHello_DescribesMachine(t *testing.T) {
+	t.Parallel()
 	uname := func(option string) string {
 		out, err := exec.Command("uname", option).Output()
 		if err != nil {
@@ -46,6 +47,7 @@ func TestHello_DescribesMachine(t *testing.T) {
 }
 
 func TestHello_DeclaredCPUsHaveNoCpuset(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "declare.json")
 	if err := os.WriteFile(file, []byte(`{"cores_per_socket": 999}`), 0o600); err != nil {
 		t.Fatal(err)

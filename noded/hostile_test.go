@@ -9,6 +9,7 @@ import (
 )
 
 func TestReport_TruncatesDetail(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "true", stdout(strings.Repeat("%x", 30)), func(l *pb.Launch, _ *job.Request) { l.Info.Name = strings.Repeat("x", 1000) })
 	if r := s.waitReleased(1); len(r.Detail) > 1<<10 || !strings.HasSuffix(r.Detail, "file name too long") {
@@ -17,6 +18,7 @@ func TestReport_TruncatesDetail(t *testing.T) {
 }
 
 func TestLaunch_RejectsUnknownUserWithoutScript(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	s.launch(1, "true", func(l *pb.Launch, _ *job.Request) {

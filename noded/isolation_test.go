@@ -26,6 +26,7 @@ func needRoot(t *testing.T) {
 // The test creates device nodes without a driver (real major numbers are below 512), so opening an
 // allowed one gives ENXIO and a denied one EPERM.
 func TestDevices_UnallocatedAreDenied(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	dir := t.TempDir()
 	if err := os.Chmod(dir, 0o755); err != nil {
@@ -83,6 +84,7 @@ func TestDevices_UnallocatedAreDenied(t *testing.T) {
 }
 
 func TestCPUs_LimitedToAllocation(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	if len(s.hello.Inventory.GetDevices()) != 0 || s.hello.Inventory.Cpus < 2 {
@@ -102,6 +104,7 @@ func TestCPUs_LimitedToAllocation(t *testing.T) {
 }
 
 func TestMaxPIDs_StopsForkBomb(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t, func(c *Config) { c.MaxPIDs = 40 })
 	if !s.cfg.usesCgroups() {
@@ -126,6 +129,7 @@ func (cfg *Config) usesCgroups() bool {
 }
 
 func TestRlimit_ClampedToHardLimit(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "ulimit -Sn; ulimit -Hn", stdout("o"), func(_ *pb.Launch, r *job.Request) {
 		r.Batch.Rlimits = []job.Rlimit{{Name: "NOFILE", Value: 1 << 40}}
@@ -137,6 +141,7 @@ func TestRlimit_ClampedToHardLimit(t *testing.T) {
 }
 
 func TestRlimit_Propagated(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "ulimit -Sn; ulimit -St; ulimit -Hn", stdout("o"), func(_ *pb.Launch, r *job.Request) {
 		r.Batch.Rlimits = []job.Rlimit{{Name: "NOFILE", Value: 333}, {Name: "CPU", Value: 4444}}
@@ -152,6 +157,7 @@ func TestRlimit_Propagated(t *testing.T) {
 }
 
 func TestSuspend_FreezesJob(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo went", stdout("o"))
 	s.waitForOutput("o", "up")
@@ -177,6 +183,7 @@ func TestSuspend_FreezesJob(t *testing.T) {
 // A job that is resumed while noded is down continues after the restart, although the new process
 // does not know that it is frozen.
 func TestResume_AfterDaemonRestart(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done", stdout("o"))
 	s.waitForOutput("o", "up")
@@ -199,6 +206,7 @@ func TestResume_AfterDaemonRestart(t *testing.T) {
 }
 
 func TestLaunch_RejectsUnknownUser(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	s.launch(1, "true", func(l *pb.Launch, _ *job.Request) { l.Uid = 3_999_999_111 })

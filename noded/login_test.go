@@ -17,6 +17,7 @@ import (
 // A root process, like that of an SSH login, is adopted into the user's newest job: it sees that
 // job's /tmp and is killed with the job.
 func TestLogins_AdoptsIntoJob(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t, func(c *Config) { c.Logins = make(login.Requests) })
 	if !s.cfg.usesCgroups() {

@@ -23,6 +23,7 @@ import (
 )
 
 func TestScriptRunsAndReports(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(7, `echo "$MYVAR|$SLURM_JOB_ID|$SLURM_TASK_PID|$$|$MUSTER_SOCKET|$(umask)|$(id -u)|$(pwd)"; exit 3`)
 	r := s.waitReleased(7)
@@ -48,6 +49,7 @@ func TestScriptRunsAndReports(t *testing.T) {
 }
 
 func TestExitStatus(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	for name, c := range map[string]struct {
 		id           uint32
@@ -98,6 +100,7 @@ func arguments(a ...string) launchOption {
 }
 
 func TestOutputFiles(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	if err := os.WriteFile(filepath.Join(s.work, "keep"), []byte("old\n"), 0o666); err != nil {
 		t.Fatal(err)
@@ -134,6 +137,7 @@ func TestOutputFiles(t *testing.T) {
 
 // A launch continues when the stream that delivered it breaks.
 func TestLaunch_SurvivesStreamLoss(t *testing.T) {
+	t.Parallel()
 	conns := make(chan io.Closer, 16)
 	s := newTestNode(t, func(c *Config) {
 		c.Dial = func(addr string) (pb.ControllerClient, io.Closer, error) {
@@ -165,6 +169,7 @@ func TestLaunch_SurvivesStreamLoss(t *testing.T) {
 }
 
 func TestRestart_KeepsExitStatus(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done; exit 5", stdout("o1"))
 	s.launch(2, "echo up; while [ ! -e go2 ]; do sleep 0.02; done; exit 6", stdout("o2"))
@@ -190,6 +195,7 @@ func TestRestart_KeepsExitStatus(t *testing.T) {
 }
 
 func TestReport_ResentUntilAcknowledged(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.mu.Lock()
 	s.ack = false
@@ -215,6 +221,7 @@ func TestReport_ResentUntilAcknowledged(t *testing.T) {
 }
 
 func TestShepherdDeath_IsNodeFault(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "echo $$; exec sleep 300", stdout("o"))
 	s.waitForOutput("o", "\n")
@@ -244,6 +251,7 @@ func isZombie(pid int) bool {
 }
 
 func TestOrphans_KilledWithJob(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "env -i setsid sh -c 'sleep 300 & echo $! > orphan; echo > ready' & while [ ! -e ready ]; do sleep 0.02; done", stdout("o"))
 	s.waitReleased(1)
@@ -259,6 +267,7 @@ func TestOrphans_KilledWithJob(t *testing.T) {
 // A process that leaves its session, clears its environment and loses its parent is still tracked
 // if it was seen before.
 func TestOrphans_TrackedAfterDetaching(t *testing.T) {
+	t.Parallel()
 	cmd := exec.Command("sh", "-c", `env -i setsid sh -c 'echo $$; read go; sleep 300 & echo $!; read more'; read end`)
 	cmd.Env = []string{"PATH=/usr/bin:/bin", "MUSTER_SOCKET=/test/" + t.Name(), "SLURM_JOB_ID=7"}
 	in, err := cmd.StdinPipe()
@@ -312,6 +321,7 @@ func TestOrphans_TrackedAfterDetaching(t *testing.T) {
 }
 
 func TestCancelAndTimeLimit(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	for _, c := range []struct {
 		name, script, line string
@@ -346,6 +356,7 @@ func TestCancelAndTimeLimit(t *testing.T) {
 
 // The limit is well above the size of this program, which is also the shepherd: a smaller peak cannot be measured.
 func TestOutOfMemory(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "dd if=/dev/zero bs=400M count=1 | sleep 5; true", stdout("o"),
 		func(l *pb.Launch, _ *job.Request) { l.Resources.MemoryMb = 128 })
@@ -355,6 +366,7 @@ func TestOutOfMemory(t *testing.T) {
 }
 
 func TestLaunch_HangingFileBlocksOnlyItsJob(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	fifo := filepath.Join(s.work, "fifo")
 	if err := syscall.Mkfifo(fifo, 0o666); err != nil {
@@ -381,6 +393,7 @@ func TestLaunch_HangingFileBlocksOnlyItsJob(t *testing.T) {
 }
 
 func TestBootID_StaleAttemptsRejectedAndRemoved(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "echo $$; sleep 300", stdout("o"))
 	s.waitForOutput("o", "\n")
@@ -403,6 +416,7 @@ func TestBootID_StaleAttemptsRejectedAndRemoved(t *testing.T) {
 }
 
 func TestBlobIsFetchedAndSignalsAnswered(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	l := s.newLaunch(1, "trap 'echo got' USR1; echo up; while :; do sleep 0.05; done", stdout("o"))
 	s.mu.Lock()
@@ -423,6 +437,7 @@ func TestBlobIsFetchedAndSignalsAnswered(t *testing.T) {
 }
 
 func TestTerminate_UnknownAttempt(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 8}, State: uint32(job.Cancelled)}}}})
 	if r := s.waitReleased(8); !r.Released || r.ExitSignal == 0 {
@@ -437,6 +452,7 @@ func TestTerminate_UnknownAttempt(t *testing.T) {
 
 // A signal that arrives before the job runs is not lost.
 func TestSignal_QueuedUntilStart(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	pipe := filepath.Join(s.work, "pipe")
 	if err := errors.Join(syscall.Mkfifo(pipe, 0o600), os.Chmod(pipe, 0o666)); err != nil {

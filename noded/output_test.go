@@ -55,6 +55,7 @@ func cancellation(id uint32) *pb.ToNode {
 }
 
 func TestOutput_LateStallBlocksOnlyItsJob(t *testing.T) {
+	// Not parallel: a hung mount could block the other tests.
 	s := newTestNode(t)
 	dir, server := mountStalling(t, s.work)
 	s.launch(1, "echo up; exec sleep 300", stdout(filepath.Join(dir, "o1")))
@@ -72,6 +73,7 @@ func TestOutput_LateStallBlocksOnlyItsJob(t *testing.T) {
 }
 
 func TestOutput_MessagesFollowRename(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "mv o moved; echo up; sleep 300", stdout("o"))
 	s.waitForOutput("moved", "up")
@@ -82,6 +84,7 @@ func TestOutput_MessagesFollowRename(t *testing.T) {
 
 // A daemon started with nohup ignores SIGHUP; its jobs must not.
 func TestLaunch_ResetsIgnoredSignals(t *testing.T) {
+	// Not parallel: it changes the signal handling of the process.
 	signal.Ignore(syscall.SIGHUP)
 	defer signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // signal.Reset would leave it ignored in children
 	s := newTestNode(t)

@@ -48,6 +48,7 @@ func fullDisk(t *testing.T, dir string) (restore func()) {
 
 // The journal fails while a job is running.
 func TestJournalFailure_SetsProblem(t *testing.T) {
+	// Not parallel: it replaces a file descriptor of the process.
 	s := newTestNode(t)
 	restore := fullDisk(t, s.cfg.DataDir)
 	s.launch(1, "true")
@@ -64,6 +65,7 @@ func TestJournalFailure_SetsProblem(t *testing.T) {
 
 // A report that could not be journaled before shutdown is reconstructed after the restart.
 func TestJournalFailure_ReportSurvivesRestart(t *testing.T) {
+	// Not parallel: it replaces a file descriptor of the process.
 	s := newTestNode(t)
 	restore := fullDisk(t, s.cfg.DataDir)
 	s.launch(1, "exit 3")

@@ -62,6 +62,7 @@ func (s *testNode) reportsFor(id uint32) (out []*pb.Report) {
 // exited. Neither sees the user's environment. The leader is silent, so the node supplies the exit
 // code.
 func TestPrologEpilog_Order(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	line := `echo "$SLURM_SCRIPT_CONTEXT:$SLURM_JOB_ID:$SLURM_JOB_USER:$SLURMD_NODENAME:$MYVAR:$SLURM_JOB_EXIT_CODE2" >> $LOG; chmod 666 $LOG`
 	p := &settings.JobPrograms{Prolog: []string{siteProgram(t, s, "prolog", "sleep 0.2; "+line)}, Epilog: []string{siteProgram(t, s, "epilog", line)}, Timeout: 20}
@@ -87,6 +88,7 @@ func TestPrologEpilog_Order(t *testing.T) {
 }
 
 func TestPrologFails(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	for id, text := range map[uint32]string{41: "echo no disk >&2; exit 3", 42: "sleep 60"} {
 		p := &settings.JobPrograms{Prolog: []string{siteProgram(t, s, "prolog", text)}, Timeout: 1}
@@ -106,6 +108,7 @@ func TestPrologFails(t *testing.T) {
 }
 
 func TestEpilogFails(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(51, `exit 0`, withPrograms(&settings.JobPrograms{Epilog: []string{siteProgram(t, s, "epilog", "exit 1")}, Timeout: 20}))
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{EpilogEnvs: epilogEnv(51)}})
@@ -119,6 +122,7 @@ func TestEpilogFails(t *testing.T) {
 
 // A restarted noded runs the epilog of a job that its predecessor launched.
 func TestEpilogAfterRestart(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	p := &settings.JobPrograms{Epilog: []string{siteProgram(t, s, "epilog", `echo "$SLURM_JOB_ID:$SLURM_JOB_PARTITION" >> $LOG`)}, Timeout: 20}
 	s.launch(61, `echo running > up; while [ ! -e go ]; do sleep 0.05; done`, withPrograms(p))
@@ -138,6 +142,7 @@ func TestEpilogAfterRestart(t *testing.T) {
 }
 
 func TestProlog_StopsAtFirstFailure(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	first := siteProgram(t, s, "first", "echo first >> $LOG")
 	bad := siteProgram(t, s, "bad", "echo bad >> $LOG; exit 1")

@@ -47,6 +47,7 @@ func waitRemoved(t *testing.T, name string) {
 // Two jobs each see their own /tmp and /dev/shm, although the node keeps its data and programs
 // there, and noded restarts in between.
 func TestPrivateDirectories(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	base := scratchBase(t, "")
@@ -83,6 +84,7 @@ func TestPrivateDirectories(t *testing.T) {
 
 // An orphaned scratch directory is removed, and the node reports the size of the scratch disk.
 func TestScratch_SweepsOrphans(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	base := scratchBase(t, "/dev/shm")
 	old := filepath.Join(base, "n1", "7.0", "scratch")
@@ -110,6 +112,7 @@ func TestScratch_SweepsOrphans(t *testing.T) {
 // If a user replaces the node's scratch directory with a symlink, nothing at the target is
 // removed.
 func TestScratch_IgnoresSymlink(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	base := scratchBase(t, "/dev/shm")
 	others := t.TempDir()
@@ -141,6 +144,7 @@ func TestScratch_IgnoresSymlink(t *testing.T) {
 
 // A node that cannot create a job's scratch directory is drained.
 func TestScratch_FailureDrainsNode(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	open := scratchBase(t, "")
 	if err := os.Chmod(open, 0o777); err != nil {

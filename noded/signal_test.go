@@ -31,6 +31,7 @@ func (s *testNode) signalLines(name string) string {
 }
 
 func TestTerminate_Recipients(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		config settings.Node
@@ -63,6 +64,7 @@ func TestTerminate_Recipients(t *testing.T) {
 
 // The leader repeats a termination request to a restarted noded, which must not repeat SIGTERM.
 func TestTerminate_SignalsOnceAcrossRestart(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, logsSignals, stdout("o"))
 	s.waitForOutput("o", "up")

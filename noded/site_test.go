@@ -66,6 +66,7 @@ func (s *testNode) waitUntilReady() {
 }
 
 func TestReadiness_NodeWaitsForItsMounts(t *testing.T) {
+	t.Parallel()
 	const root = "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n"
 	s := newTestNode(t, func(c *Config) {
 		writeFile(t, filepath.Join(c.HostRoot, "etc/fstab"), "server:/home /nethome nfs defaults\n")
@@ -91,6 +92,7 @@ func TestReadiness_NodeWaitsForItsMounts(t *testing.T) {
 }
 
 func TestReadiness_NodeWaitsForScratch(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.waitUntilReady()
 	base := filepath.Join(filepath.Dir(s.cfg.DataDir), "scratch")
@@ -104,6 +106,7 @@ func TestReadiness_NodeWaitsForScratch(t *testing.T) {
 }
 
 func TestLaunch_FailedLookupRejectsOnlyThatJob(t *testing.T) {
+	t.Parallel()
 	s, d := newSiteNode(t)
 	for i, failure := range []error{nss.ErrUnknown, nss.ErrUnavailable, nss.ErrUnknown, nss.ErrUnavailable} {
 		d.Fail(failure)
@@ -128,6 +131,7 @@ func TestLaunch_FailedLookupRejectsOnlyThatJob(t *testing.T) {
 }
 
 func TestLaunch_GivesTheCurrentGroups(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s, d := newSiteNode(t)
 	var groups []nss.Group
@@ -151,6 +155,7 @@ func TestLaunch_GivesTheCurrentGroups(t *testing.T) {
 }
 
 func TestLaunch_MissingDirectoryIsInconclusive(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	mountPoint := filepath.Join(s.work, "unmounted")
 	if err := os.Mkdir(mountPoint, 0o555); err != nil {
@@ -173,6 +178,7 @@ func withLoginEnv(l *pb.Launch, r *job.Request) {
 }
 
 func TestLoginEnv_ComesFromTheUsersShell(t *testing.T) {
+	t.Parallel()
 	s, d := newSiteNode(t)
 	d.SetUser(s.uid, "alice")
 	writeFile(t, filepath.Join(d.home, ".bash_profile"), `
@@ -190,6 +196,7 @@ lines' OWNER=$(id -u)`)
 }
 
 func TestLoginEnv_FailureIsTheJobs(t *testing.T) {
+	t.Parallel()
 	s, d := newSiteNode(t)
 	d.SetUser(s.uid, "alice")
 	for i, profile := range []string{"exit 0", "yes"} {
@@ -202,6 +209,7 @@ func TestLoginEnv_FailureIsTheJobs(t *testing.T) {
 }
 
 func TestLoginEnv_HangEndsWithTheJob(t *testing.T) {
+	t.Parallel()
 	s, d := newSiteNode(t)
 	d.SetUser(s.uid, "alice")
 	writeFile(t, filepath.Join(d.home, ".bash_profile"), "echo started >o; exec sleep 600")

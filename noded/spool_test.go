@@ -79,6 +79,7 @@ func newVictim(t *testing.T) (name string, check func()) {
 }
 
 func TestSpool_NotUsedOnceUserOwnsIt(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	spool := filepath.Dir(filepath.Dir(s.launchIdle(1, "$0")))
@@ -94,6 +95,7 @@ func TestSpool_NotUsedOnceUserOwnsIt(t *testing.T) {
 }
 
 func TestSpool_SurvivesCleanupOfSharedMemory(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t, acceptGrants)
 	script := s.launchIdle(1, "$0")
 	if !strings.HasPrefix(script, s.cfg.DataDir+"/") {
@@ -109,6 +111,7 @@ func TestSpool_SurvivesCleanupOfSharedMemory(t *testing.T) {
 }
 
 func TestSpool_EmptiedAfterBootOnly(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	left := filepath.Join(s.node.spool.Path, "left")
 	s.must(os.WriteFile(left, nil, 0o600))
@@ -123,6 +126,7 @@ func TestSpool_EmptiedAfterBootOnly(t *testing.T) {
 }
 
 func TestJobDir_UserCannotChangeIt(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	s.launch(1, `cd "$(dirname "$0")"; exec 2>/dev/null; stat -c '%a %u' "$0"
@@ -134,6 +138,7 @@ func TestJobDir_UserCannotChangeIt(t *testing.T) {
 }
 
 func TestDataDir_UnreadableByOthers(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launchIdle(1, "$0")
 	s.must(filepath.WalkDir(s.cfg.DataDir, func(name string, d fs.DirEntry, err error) error {
@@ -151,6 +156,7 @@ func TestDataDir_UnreadableByOthers(t *testing.T) {
 }
 
 func TestDataDir_RefusedBelowWritableDirectory(t *testing.T) {
+	t.Parallel()
 	parent := t.TempDir()
 	if err := os.Chmod(parent, 0o777); err != nil {
 		t.Fatal(err)
@@ -162,6 +168,7 @@ func TestDataDir_RefusedBelowWritableDirectory(t *testing.T) {
 }
 
 func TestDataDir_LongerThanSocketAddress(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t, acceptGrants, func(c *Config) { c.DataDir = filepath.Join(c.DataDir, strings.Repeat("d", 120)) })
 	conn, err := net.Dial("unixgram", s.launchIdle(1, "$NOTIFY_SOCKET", withNotifySocket))
 	s.must(err)
@@ -172,6 +179,7 @@ func TestDataDir_LongerThanSocketAddress(t *testing.T) {
 }
 
 func TestNotify_ExtensionFollowsNoLink(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	victim, checkVictim := newVictim(t)
@@ -204,6 +212,7 @@ func TestNotify_ExtensionFollowsNoLink(t *testing.T) {
 }
 
 func TestStageOut_FollowsNoLinkAfterCleanup(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	victim, checkVictim := newVictim(t)
@@ -225,6 +234,7 @@ func TestStageOut_FollowsNoLinkAfterCleanup(t *testing.T) {
 
 // On a node without the batch script, the first step mounts the private directories.
 func TestPrivateDirectories_FollowNoLinkAfterCleanup(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t, acceptGrants)
 	base := scratchBase(t, "")

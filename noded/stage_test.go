@@ -49,6 +49,7 @@ func (s *testNode) waitForReport(id uint32, what string, ok func(*pb.Report) boo
 // A job starts once all its nodes have staged in, finds its data, and has its result staged out
 // after it ends, although noded restarts during both copies.
 func TestStaging(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	if err := os.WriteFile(filepath.Join(s.work, "data"), []byte("data\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -94,6 +95,7 @@ cd %s; echo $MUSTER_STAGE >> log; while [ ! -e $MUSTER_STAGE.now ]; do sleep 0.0
 }
 
 func TestStaging_MissingInputFailsLaunch(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "echo ran", stdout("o"), s.withStaging(scratchBase(t, ""), "/bin/cp"))
 	if r := s.waitReleased(1); !r.Failed || !strings.Contains(r.Detail, "stage-in on node n1") || !strings.Contains(r.Detail, "data") {
@@ -105,6 +107,7 @@ func TestStaging_MissingInputFailsLaunch(t *testing.T) {
 }
 
 func TestStageIn_EndsAtTimeLimit(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.launch(1, "true", s.withStaging(scratchBase(t, ""), ""), func(l *pb.Launch, _ *job.Request) {
 		l.Scratch.Staging.Program = []string{"/bin/sh", "-c", "exec sleep 1000"}
@@ -130,6 +133,7 @@ func (s *testNode) launchStuckStageOut(base string, edit func(*pb.Launch)) strin
 }
 
 func TestStageOut_EndsAtDeadlineAndKeepsResults(t *testing.T) {
+	t.Parallel()
 	terminate := func(e *pb.Termination) func(*testNode) {
 		e.Attempt = &pb.Attempt{Job: 1}
 		return func(s *testNode) { s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{e}}}) }
@@ -166,6 +170,7 @@ func TestStageOut_EndsAtDeadlineAndKeepsResults(t *testing.T) {
 
 // After a power loss, the results stay, and the user's copy does not run among other jobs.
 func TestStageOut_ResultsSurviveReboot(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	base := scratchBase(t, "")
 	dir := s.launchStuckStageOut(base, func(*pb.Launch) {})
@@ -188,6 +193,7 @@ func TestStageOut_ResultsSurviveReboot(t *testing.T) {
 // The copy program runs as the user, who can make it start other processes. They cannot escape the
 // job's limits and are killed with it.
 func TestStaging_KillsLeftoverProcesses(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	if err := os.WriteFile(filepath.Join(s.work, "data"), []byte("data\n"), 0o644); err != nil {

@@ -19,6 +19,7 @@ import (
 
 // Job 1's launch has its input open on a stalled server and is waiting for a reader of its output.
 func TestLaunch_StalledFileBlocksOnlyItsJob(t *testing.T) {
+	// Not parallel: a hung mount could block the other tests.
 	s := newTestNode(t)
 	dir, server := mountStalling(t, s.work)
 	out := filepath.Join(s.work, "o1")
@@ -96,6 +97,7 @@ func countChildren(pid int) (n int) {
 }
 
 func TestUsage_PeakExcludesShepherd(t *testing.T) {
+	t.Parallel()
 	needRoot(t)
 	s := newTestNode(t)
 	s.launch(1, "#!/bin/sh\ntrue", stdout(os.DevNull))

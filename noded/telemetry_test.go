@@ -44,6 +44,7 @@ func (s *testNode) scrape() string {
 }
 
 func TestTelemetry_ConfiguredMonitor(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t, func(c *Config) { c.MetricsAddress = "127.0.0.1:0" })
 	config := settings.Node{
 		DeclaresGRES: true,
@@ -85,6 +86,7 @@ func TestTelemetry_ConfiguredMonitor(t *testing.T) {
 // The node must know its monitor before it reaches the leader, or its first health report would
 // clear the conditions of its GPUs. It may also have to terminate jobs by then.
 func TestTelemetry_RestartKeepsConfiguration(t *testing.T) {
+	t.Parallel()
 	s := newTestNode(t)
 	s.send(&pb.ToNode{Config: newConfig(2, settings.Node{Devices: []gres.Device{{Name: "npu"}}, GPUMonitor: []string{"/bin/false"},
 		Timers: settings.Timers{HeartbeatInterval: 200, KillWait: 120, SampleInterval: 30}})})

@@ -25,7 +25,7 @@ func findApptainer(t *testing.T) string {
 			return path
 		}
 	}
-	t.Skip("requires Apptainer; install micromamba and run make test-packages")
+	t.Skip("requires Apptainer; install micromamba and run test/packages.sh")
 	return ""
 }
 

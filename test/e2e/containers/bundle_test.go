@@ -90,6 +90,7 @@ func hasProcess(args ...string) bool {
 // Verifies: srun option container
 // Verifies: sbatch option container
 func TestBundle(t *testing.T) {
+	t.Parallel()
 	requirePrograms(t, "runc")
 	s := newSite(t, "")
 	writeFile(t, filepath.Join(s.dir, "cdi", "gpu.yaml"), bundleCDISpec)

@@ -13,6 +13,7 @@ import (
 )
 
 func TestCache(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, `copy = ["/bin/cp", "-a"]`)
 
 	t.Run("a warmed image is not fetched again", func(t *testing.T) {
@@ -47,6 +48,7 @@ func TestCache(t *testing.T) {
 }
 
 func TestCache_OnOverlay(t *testing.T) {
+	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("needs root to mount an overlay")
 	}

@@ -23,6 +23,7 @@ containerEdits:
 `
 
 func TestDevices(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, "")
 	writeFile(t, filepath.Join(s.dir, "libdriver.so"), "driver\n")
 	writeFile(t, filepath.Join(s.dir, "cdi", "gpu.yaml"), strings.ReplaceAll(gpuSpec, "DIR", s.dir))
@@ -55,6 +56,7 @@ func TestDevices(t *testing.T) {
 
 // A node whose driver is loaded late gives a container its job's IMEX channel, and no other.
 func TestIMEXChannel(t *testing.T) {
+	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("needs root: cgroups and device files")
 	}

@@ -37,6 +37,7 @@ step() { srun -Q -w n1 "$@"; }
 `
 
 func TestDriverLoadsAndIsNotKept(t *testing.T) {
+	t.Parallel()
 	requirePrograms(t, "mksquashfs", "/sbin/ldconfig")
 	matches, _ := filepath.Glob("/usr/lib/*-linux-gnu/libm.so.6")
 	library, err := os.ReadFile(append(matches, "/usr/lib64/libm.so.6")[0])

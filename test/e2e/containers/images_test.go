@@ -40,6 +40,7 @@ func (s *site) findInCaches(name string) []string {
 }
 
 func TestRegistry(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, "")
 
 	t.Run("each node fetches a layer once", func(t *testing.T) {
@@ -124,6 +125,7 @@ func TestRegistry(t *testing.T) {
 }
 
 func TestLocalImages(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, "")
 	root := filepath.Join(s.dir, "root")
 	images.WriteRoot(t, root, images.Files{"/etc/environment": {Data: "FROM_IMAGE=directory\n"}, "/opt/app/file": {Data: "x"}})
@@ -158,6 +160,7 @@ func TestLocalImages(t *testing.T) {
 }
 
 func TestSharedCache(t *testing.T) {
+	t.Parallel()
 	shared := sharedTempDir(t)
 	if err := os.Chmod(shared, 0o777|fs.ModeSticky); err != nil {
 		t.Fatal(err)

@@ -143,6 +143,7 @@ var failureCases = []struct{ name, script, want string }{
 // Verifies: srun option container-mount-home no-container-mount-home container-remap-root no-container-remap-root
 // Verifies: srun option container-entrypoint no-container-entrypoint container-entrypoint-log container-writable container-readonly
 func TestOptions(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, "")
 	forEachUser(t, func(t *testing.T, uid int) {
 		for _, c := range optionCases {

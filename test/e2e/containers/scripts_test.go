@@ -19,6 +19,7 @@ echo "rank $RANK of $WORLD_SIZE local $LOCAL_RANK master $MASTER_ADDR threads ${
 }
 
 func TestTrainingScripts(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, "")
 	if _, err := os.Stat(filepath.Join(s.Bin, "muster-pmix")); err != nil {
 		t.Skip("needs muster-pmix; make build needs a C compiler, pkg-config and libpmix-dev to build it")

@@ -111,6 +111,7 @@ default = true
 // TestMPI_Srun checks that ranks find each other on one node, on four nodes and across the
 // components of a heterogeneous step, and that MPI_Abort terminates them all.
 func TestMPI_Srun(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "cluster.toml")
 	if err := os.WriteFile(file, []byte(pmi2Config), 0o644); err != nil {
@@ -272,6 +273,7 @@ func checkGracefulCancel(t *testing.T, s *session, l library) {
 // TestPMI_SurvivesDaemonRestarts repeatedly kills and restarts the daemons between srun and the
 // ranks while the ranks run one fence after another. No fence may be lost.
 func TestPMI_SurvivesDaemonRestarts(t *testing.T) {
+	t.Parallel()
 	s := &session{cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t.TempDir()}
 	program := s.compile(t, "../../../noded/pmi/testdata/client.c", "gcc libpmi2-0-dev", "cc", "-lpmi2")
 	stopFile := filepath.Join(s.dir, "until")
@@ -316,6 +318,7 @@ func TestPMI_SurvivesDaemonRestarts(t *testing.T) {
 // TestMPI_SurvivesNodedRestart checks that a program finishes although the noded through which one
 // node communicates with the other is killed and restarted.
 func TestMPI_SurvivesNodedRestart(t *testing.T) {
+	t.Parallel()
 	s := &session{cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t.TempDir()}
 	for _, l := range libraries() {
 		t.Run(l.name, func(t *testing.T) {
@@ -352,6 +355,7 @@ func TestMPI_SurvivesNodedRestart(t *testing.T) {
 // TestPMI_StoppedServer checks that ranks still receive signals and exit after their user has
 // stopped the PMI server with SIGSTOP.
 func TestPMI_StoppedServer(t *testing.T) {
+	t.Parallel()
 	s := &session{cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t.TempDir()}
 	for _, server := range []struct{ option, program string }{{"--mpi=pmi2", "muster-shepherd\x00pmi\x00"}, {"--mpi=pmix", "muster-pmix\x00"}} {
 		if _, err := os.Stat(filepath.Join(s.Bin, "muster-pmix")); err != nil && server.option == "--mpi=pmix" {
@@ -408,6 +412,7 @@ func (s *session) awaitProcess(t *testing.T, program string) int {
 // TestMPI_Mpirun checks that each library's own launcher finds the nodes of an allocation and
 // starts its daemons there with srun.
 func TestMPI_Mpirun(t *testing.T) {
+	t.Parallel()
 	s := &session{cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t.TempDir()}
 	for _, l := range libraries() {
 		t.Run(l.name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 // kills it. The restored cluster must have everything from before the backup and must account for
 // the jobs that were running.
 func TestRestoreFromBackup(t *testing.T) {
+	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("requires root: a backup contains all users' scripts")
 	}
@@ -82,6 +83,7 @@ func TestRestoreFromBackup(t *testing.T) {
 // if it has seen later Raft terms than the backup contains, and runs a job again that it has run
 // since the backup.
 func TestRestoreFromBackup_NodeWithNewerTerm(t *testing.T) {
+	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("requires root: a backup contains all users' scripts")
 	}

@@ -18,6 +18,7 @@ import (
 // A reader that follows the events while the leader is killed, and then all controllers, sees every
 // event once and with the cursor that a later reader sees.
 func TestEvents_FollowAcrossFailover(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "1", "--cpus", "4")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

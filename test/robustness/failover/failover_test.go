@@ -37,6 +37,7 @@ func jobCount(t *testing.T) int {
 }
 
 func TestNoJobLostWhenDaemonsKilled(t *testing.T) {
+	// Not parallel: its load would starve other clusters.
 	n := jobCount(t)
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "4", "--cpus", "8")
 	dir := t.TempDir()

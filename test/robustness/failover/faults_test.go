@@ -71,6 +71,7 @@ func (b *testBed) drainAndVerify() {
 // TestPausedLeaderIsReplaced checks that a leader under SIGSTOP is replaced, and that after
 // resuming it neither dispatches jobs nor responds as the leader.
 func TestPausedLeaderIsReplaced(t *testing.T) {
+	t.Parallel()
 	b := newTestBed(t)
 	for round := range 3 {
 		for range 10 {
@@ -111,6 +112,7 @@ func checkFirstAttemptsOnly(t *testing.T, b *testBed) {
 // TestJobsFinishWhileNodedIsDown checks that jobs that finish while noded is down are accounted
 // with their true outcome once it restarts.
 func TestJobsFinishWhileNodedIsDown(t *testing.T) {
+	t.Parallel()
 	b := newTestBed(t)
 	for range 24 {
 		b.submit("gate")
@@ -132,6 +134,7 @@ func TestJobsFinishWhileNodedIsDown(t *testing.T) {
 // running. No job may be lost or restarted. FAILOVER_AWAY sets the outage in seconds, and can make
 // it longer than the heartbeat timeout.
 func TestAllControllersDown(t *testing.T) {
+	t.Parallel()
 	outage := 5 * time.Second
 	if text := os.Getenv("FAILOVER_AWAY"); text != "" {
 		seconds, err := strconv.Atoi(text)
@@ -165,6 +168,7 @@ func TestAllControllersDown(t *testing.T) {
 // TestShepherdKilled checks that when a shepherd dies, losing its jobs' exit statuses, those jobs
 // end as NODE_FAIL, none of their processes survives, and the node accepts jobs again.
 func TestShepherdKilled(t *testing.T) {
+	t.Parallel()
 	b := newTestBed(t)
 	for range 4 {
 		b.submit("never", "-w", "n1", "--no-requeue")
@@ -202,6 +206,7 @@ func TestShepherdKilled(t *testing.T) {
 // TestNodeReboot checks that when a node returns with a new boot ID, each of its jobs is ended
 // exactly once and the requeueable ones run again.
 func TestNodeReboot(t *testing.T) {
+	t.Parallel()
 	b := newTestBed(t)
 	noRequeue := []string{b.submit("gate", "-w", "n3", "--no-requeue"), b.submit("gate", "-w", "n3", "--no-requeue")}
 	b.ids = nil
@@ -234,6 +239,7 @@ func TestNodeReboot(t *testing.T) {
 // TestControllerDiskLoss checks that a controller that lost its disk catches up from its peers and
 // can then be part of a bare quorum.
 func TestControllerDiskLoss(t *testing.T) {
+	t.Parallel()
 	b := newTestBed(t, "--ctld=--snapshot-commands=200")
 	for round := range 2 {
 		for range 40 {
@@ -282,6 +288,7 @@ func waitCaughtUp(t *testing.T, b *testBed, name string) {
 // TestControllersKilledDuringSnapshots kills the controllers in turn while they write Raft
 // snapshots continuously.
 func TestControllersKilledDuringSnapshots(t *testing.T) {
+	// Not parallel: its load would starve other clusters.
 	b := newTestBed(t, "--ctld=--snapshot-commands=20")
 	for round := range 6 {
 		for range 20 {

@@ -68,6 +68,7 @@ func isAccounted(c *cluster.Cluster, id string) bool {
 // different three while submitting jobs. No step may lose a job, and five controllers must survive
 // the loss of two, including the leader.
 func TestMembership_AddLoseRemove(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "2", "--cpus", "8")
 	addresses := declareControllers(t, c, "c4", "c5")
 	ids := []string{submit(t, c)}
@@ -104,6 +105,7 @@ func TestMembership_AddLoseRemove(t *testing.T) {
 // TestMembership_NonVoter checks that leadership can be transferred to a named controller, and
 // that a non-voter keeps up with the log but does not count toward a quorum.
 func TestMembership_NonVoter(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "1", "--cpus", "8")
 	leader := c.Leader()
 	next := "c1"
@@ -140,6 +142,7 @@ func TestMembership_NonVoter(t *testing.T) {
 // logs how to recover, and rejoins that way. The victim is the leader, so its peers may not know
 // the new leader yet.
 func TestMembership_ReplaceAfterTornLog(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "1", "--cpus", "8")
 	ids := []string{submit(t, c)}
 	victim := c.Leader()
@@ -174,6 +177,7 @@ func TestMembership_ReplaceAfterTornLog(t *testing.T) {
 // the survivor the only member, but only while the others are unreachable; two new controllers
 // then join it.
 func TestMembership_RecoverFromQuorumLoss(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "1", "--cpus", "8")
 	id := submit(t, c)
 	poll.Until(t, "all controllers have the job", func() bool { return allAtSameIndex(t, c) })

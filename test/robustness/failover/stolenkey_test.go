@@ -63,6 +63,7 @@ func hasRevocation(c *cluster.Cluster, host, name string) bool {
 // reject the stolen key, including a node that was down at the time, and the controller must be
 // able to rejoin with a new certificate. The cluster accepts jobs throughout.
 func TestStolenControllerKey(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "2", "--cpus", "8")
 	runControllersCmd(t, c, "transfer", "c1")
 	certs := filepath.Join(c.Dir, "ctld", "c3", "certs")
@@ -99,6 +100,7 @@ func TestStolenControllerKey(t *testing.T) {
 // TestStolenCAKey moves all hosts to a new CA while their jobs keep running, following
 // docs/admin/operations.md.
 func TestStolenCAKey(t *testing.T) {
+	t.Parallel()
 	b := newTestBed(t)
 	for range 8 {
 		b.submit("gate")

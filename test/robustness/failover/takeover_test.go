@@ -52,6 +52,7 @@ func BenchmarkTakeover(b *testing.B) {
 // TestInteractiveJobsSurviveFailover checks that srun and salloc are unaffected by the leader's
 // death: no output is lost, new steps start in the allocation, and exit codes are preserved.
 func TestInteractiveJobsSurviveFailover(t *testing.T) {
+	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "2", "--cpus", "4")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
