@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"muster/test/framework/checkout"
 )
 
 const module = "muster/"
@@ -161,7 +163,17 @@ func checkImport(pkg, imported string) string {
 
 func load(t *testing.T, mode packages.LoadMode, patterns ...string) []*packages.Package {
 	t.Helper()
-	pkgs, err := packages.Load(&packages.Config{Mode: mode, Dir: ".."}, patterns...)
+	config := &packages.Config{Mode: mode}
+	if mode&packages.NeedTypes == 0 { // types would need esbuild and the browser driver to be compiled
+		config.BuildFlags = []string{"-tags=full"}
+	}
+	return loadWith(t, config, patterns...)
+}
+
+func loadWith(t *testing.T, config *packages.Config, patterns ...string) []*packages.Package {
+	t.Helper()
+	config.Dir = checkout.Root(t)
+	pkgs, err := packages.Load(config, patterns...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -267,10 +279,8 @@ func TestDependenciesAreDocumented(t *testing.T) {
 			t.Errorf("docs/internals/dependencies.md lacks %s, which test/deps_test.go allows", mod)
 		}
 	}
-	pkgs, err := packages.Load(&packages.Config{Mode: packages.NeedName | packages.NeedImports | packages.NeedModule, Dir: "..", Tests: true}, "./...")
-	if err != nil {
-		t.Fatal(err)
-	}
+	const mode = packages.NeedName | packages.NeedImports | packages.NeedModule
+	pkgs := loadWith(t, &packages.Config{Mode: mode, Tests: true, BuildFlags: []string{"-tags=full"}}, "./...")
 	seen := map[string]bool{}
 	for _, p := range pkgs {
 		for _, imported := range p.Imports {

@@ -8,16 +8,14 @@ import (
 	"testing"
 
 	"golang.org/x/tools/go/packages"
+
+	"muster/test/framework/checkout"
 )
 
 // runPackaging runs a script of packaging/ in dir, with additional environment variables.
 func runPackaging(t *testing.T, script, dir string, env ...string) (string, error) {
 	t.Helper()
-	path, err := filepath.Abs(filepath.Join("../packaging", script))
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(path)
+	cmd := exec.Command(filepath.Join(checkout.Root(t), "packaging", script))
 	cmd.Dir = dir
 	cmd.Env = append(cmd.Environ(), env...)
 	out, err := cmd.CombinedOutput()

@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"muster/test/framework/checkout"
 )
 
 // generateFrom type-checks the declarations as a package and generates its codecs.
@@ -134,6 +136,7 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 	if testing.Short() {
 		t.Skip("loads the whole module")
 	}
+	checkout.Root(t) // the go command reads the sources, which the test cache does not see
 	pkgs, err := loadModule()
 	if err != nil {
 		t.Fatal(err)

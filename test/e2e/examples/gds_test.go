@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"muster/test/framework/checkout"
 )
 
 // gdsReport has the format of gdscheck -p, with drivers as both old and new versions print them.
@@ -55,7 +57,7 @@ func TestGDSWrapper(t *testing.T) {
 		{"NFS", " bar:1 bar size (MiB):262144 supports GDS, IOMMU State: Disabled", ": Model Not Supported", 1, "GPU index 0"},
 		{"NFS", gdsReport, "", 1, "did not verify"},
 	} {
-		cmd := exec.Command("../../../examples/health/gds.sh", strings.Split(tc.drivers, ",")...)
+		cmd := exec.Command(filepath.Join(checkout.Root(t), "examples/health/gds.sh"), strings.Split(tc.drivers, ",")...)
 		cmd.Env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "SLURM_GPUS_ON_NODE=2", "OUTPUT=" + strings.Replace(gdsReport, tc.old, tc.new, 1)}
 		out, _ := cmd.CombinedOutput()
 		lines := strings.Split(strings.TrimSpace(string(out)), "\n")

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"muster/test/framework/checkout"
 )
 
 // Stand-ins for the output of dcgmi and nccl-tests, written by hand in their formats.
@@ -66,7 +68,7 @@ func TestGPUHealthWrappers(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			cmd := exec.Command(filepath.Join("../../../examples/health", tc.script), "1")
+			cmd := exec.Command(filepath.Join(checkout.Root(t), "examples/health", tc.script), "1")
 			cmd.Env = []string{
 				"PATH=" + bin + ":" + os.Getenv("PATH"),
 				"OUTPUT=" + tc.output,

@@ -34,7 +34,7 @@ func requirePrograms(t *testing.T, names ...string) {
 	t.Helper()
 	for _, name := range names {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("requires %s; run make test-packages", name)
+			t.Skipf("requires %s; run test/packages.sh", name)
 		}
 	}
 }

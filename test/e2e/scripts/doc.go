@@ -3,11 +3,10 @@
 //
 // # Running scripts
 //
-//	make build
-//	MUSTER_BIN=$PWD/bin go test ./test/e2e/scripts
-//	MUSTER_BIN=$PWD/bin go test ./test/e2e/scripts -v -run TestScripts/scrontab
+//	go test ./test/e2e/scripts
+//	go test ./test/e2e/scripts -v -run TestScripts/scrontab
 //
-// Without MUSTER_BIN the test builds the programs first. The -v flag prints every command and its
+// The test builds the programs first. The -v flag prints every command and its
 // output, and -testwork keeps the scripts' working directories. A script that fails keeps its
 // cluster's logs and prints where they are.
 //

@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,7 +14,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -30,46 +28,6 @@ type Cluster struct {
 	Dir string   // cluster directory, as passed to `muster dev --dir`
 	Bin string   // directory of the binaries under test
 	t   testing.TB
-}
-
-// BinDir returns the directory of the binaries under test: $MUSTER_BIN, which `make test` sets, or
-// else the repository's bin directory, which it brings up to date once.
-func BinDir(t testing.TB) string {
-	t.Helper()
-	if dir := os.Getenv("MUSTER_BIN"); dir != "" {
-		return dir
-	}
-	dir, err := build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
-// build runs make build. The lock keeps the tests of other packages from building at the same time.
-var build = sync.OnceValues(func() (string, error) {
-	root, err := repoRoot()
-	if err != nil {
-		return "", err
-	}
-	if out, err := exec.Command("flock", root, "make", "-s", "-C", root, "build").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("make build: %w\n%s", err, out)
-	}
-	return filepath.Join(root, "bin"), nil
-})
-
-// repoRoot returns the nearest directory at or above the working directory that contains go.mod.
-func repoRoot() (string, error) {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return dir, nil
-		}
-	}
-	return "", errors.New("no go.mod in the test's directory or its parents")
 }
 
 // Up starts a cluster, passing args to `muster dev up`, and stops it when the test ends. The
@@ -156,6 +114,13 @@ func (c *Cluster) WithEnv(entries ...string) *Cluster {
 	with := *c
 	with.env = slices.Concat(c.env, entries)
 	return &with
+}
+
+// For returns a copy of c whose methods fail t. Subtests that share a cluster need it.
+func (c *Cluster) For(t testing.TB) *Cluster {
+	shared := *c
+	shared.t = t
+	return &shared
 }
 
 // Socket returns the path of the login agent's socket.

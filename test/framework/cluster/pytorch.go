@@ -21,7 +21,7 @@ func FindPyTorch(t testing.TB) string {
 	}
 	python := filepath.Join(prefix, "bin", "python")
 	if err := exec.Command(python, "-c", "import torch").Run(); err != nil {
-		t.Skipf("requires PyTorch in %s; install micromamba and run make test-packages: %v", prefix, err)
+		t.Skipf("requires PyTorch in %s; install micromamba and run test/packages.sh: %v", prefix, err)
 	}
 	return python
 }

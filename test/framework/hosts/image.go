@@ -36,7 +36,7 @@ func CheckPrerequisites() error {
 	}
 	for _, program := range []string{"systemd-nspawn", "mmdebstrap", "apt-get", "ip", "nsenter", "unshare"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("booting hosts needs %s; run make test-packages on Debian", program)
+			return fmt.Errorf("booting hosts needs %s; run test/packages.sh on Debian", program)
 		}
 	}
 	if err := run("unshare", "--mount", "--net", "--pid", "--cgroup", "--fork", "true"); err != nil {

@@ -4,12 +4,11 @@ package hosts
 
 import (
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"muster/test/framework/checkout"
 	"muster/test/framework/cluster"
 )
 
@@ -72,11 +71,7 @@ func Packages(t testing.TB) string {
 func BuildPackages(t testing.TB, format string, variables ...string) string {
 	t.Helper()
 	dir := t.TempDir()
-	module, err := exec.Command("go", "env", "GOMOD").Output()
-	if err != nil {
-		t.Fatalf("go env GOMOD: %v", err)
-	}
-	args := []string{"-C", filepath.Dir(string(module)), "--assume-old=build", format, "BIN=" + cluster.BinDir(t), "DIST=" + dir}
+	args := []string{"-C", checkout.Root(t), "--assume-old=build", format, "BIN=" + cluster.BinDir(t), "DIST=" + dir}
 	if err := run("make", append(args, variables...)...); err != nil {
 		t.Fatal(err)
 	}

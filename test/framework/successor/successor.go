@@ -151,7 +151,7 @@ func (files tree) generate(dir string) error {
 			return err
 		}
 	}
-	return run(dir, "go", "run", "-trimpath", "./internal/wire/wiregen")
+	return run(dir, "go", "run", "./internal/wire/wiregen")
 }
 
 func run(dir, name string, args ...string) error {

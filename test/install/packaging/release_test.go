@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"muster/internal/version"
+	"muster/test/framework/checkout"
 	"muster/test/framework/cluster"
 	"muster/test/framework/hosts"
 )
@@ -64,7 +65,7 @@ func release(t *testing.T) string {
 		}
 	}
 	dir := t.TempDir()
-	shell(t, "../../..", `make release BIN="$1/bin" DIST="$1"`, dir)
+	shell(t, checkout.Root(t), `make release BIN="$1/bin" DIST="$1"`, dir)
 	return filepath.Join(dir, version.Number)
 }
 

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"muster/test/framework/checkout"
 )
 
 // buildFaultyBinaries returns a directory of binaries built with the "faults" tag:
@@ -18,7 +20,7 @@ func buildFaultyBinaries(t *testing.T) string {
 		return dir
 	}
 	dir := t.TempDir()
-	cmd := exec.Command("make", "-s", "-C", "../../..", "build", "GO=go", "BIN="+dir, "TAGS=netgo,osusergo,faults")
+	cmd := exec.Command("make", "-s", "-C", checkout.Root(t), "build", "GO=go", "BIN="+dir, "TAGS=faults")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("make build: %v\n%s", err, out)
 	}

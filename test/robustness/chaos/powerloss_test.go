@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"muster/test/framework/cluster"
 	"muster/test/framework/faultfs"
 )
 
@@ -116,10 +117,7 @@ func TestPowerLoss(t *testing.T) {
 // TestNormalBuildsContainNoFaults checks that fault injection is compiled out of binaries built
 // without the "faults" tag.
 func TestNormalBuildsContainNoFaults(t *testing.T) {
-	bin := os.Getenv("MUSTER_BIN")
-	if bin == "" {
-		t.Skip("requires MUSTER_BIN")
-	}
+	bin := cluster.BinDir(t)
 	for _, name := range []string{"musterd", "muster-shepherd"} {
 		text, err := os.ReadFile(filepath.Join(bin, name))
 		must(t, err)

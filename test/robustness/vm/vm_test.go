@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"muster/test/framework/checkout"
 )
 
 // kernelEnvVar is the environment variable with the path of the kernel image for
@@ -114,10 +116,7 @@ func buildRootFS(t *testing.T, root string) {
 			t.Fatal(err)
 		}
 	}
-	repoRoot, err := filepath.Abs("../../..")
-	if err != nil {
-		t.Fatal(err)
-	}
+	repoRoot := checkout.Root(t)
 	sh(t, repoRoot, "CGO_ENABLED=0 go build -o "+filepath.Join(root, "init")+" ./test/robustness/vm/init")
 	for pkg, run := range suites() {
 		file := filepath.Join(root, "tests", filepath.Base(pkg))

@@ -1,20 +1,19 @@
-// Command build bundles the web UI. Run it in ctld/web/ui, after npm ci, or use make ui.
+//go:build full
+
+// Command build bundles the web UI. Run it with make ui. Its build tag keeps esbuild out of the default tests.
 package main
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log"
 	"os"
 	"path/filepath"
 
 	esbuild "github.com/evanw/esbuild/pkg/api"
-)
 
-// hashFile holds the hash of the sources. It lets make test detect an outdated bundle without npm.
-const hashFile = "sources.sha256"
+	"muster/ctld/web/ui/sources"
+)
 
 // libraries are the npm packages that the bundle contains.
 var libraries = []string{"@xterm/addon-fit", "@xterm/xterm", "lucide-preact", "preact", "preact-iso", "uplot"}
@@ -55,13 +54,13 @@ func build(dir, outDir string) error {
 	if err != nil {
 		return err
 	}
-	hash, err := hashSources(os.DirFS(dir))
+	hash, err := sources.Hash(os.DirFS(dir))
 	if err != nil {
 		return err
 	}
 	return errors.Join(
 		os.WriteFile(filepath.Join(outDir, "licenses.txt"), licenses, 0o644),
-		os.WriteFile(filepath.Join(outDir, hashFile), []byte(hash+"\n"), 0o644),
+		os.WriteFile(filepath.Join(outDir, sources.HashFile), []byte(hash+"\n"), 0o644),
 	)
 }
 
@@ -75,23 +74,4 @@ func collectLicenses(dir string) ([]byte, error) {
 		all = fmt.Appendf(all, "== %s ==\n\n%s\n", name, text)
 	}
 	return all, nil
-}
-
-// hashSources returns a hash of all files that determine the bundle.
-func hashSources(files fs.FS) (string, error) {
-	hash := sha256.New()
-	for _, root := range []string{"build/main.go", "package-lock.json", "tsconfig.json", "src"} {
-		err := fs.WalkDir(files, root, func(path string, entry fs.DirEntry, err error) error {
-			if err != nil || entry.IsDir() || path == "src/schema.d.ts" { // the types are generated and not bundled
-				return err
-			}
-			data, err := fs.ReadFile(files, path)
-			fmt.Fprintf(hash, "%s %d\n%s", path, len(data), data)
-			return err
-		})
-		if err != nil {
-			return "", err
-		}
-	}
-	return fmt.Sprintf("%x", hash.Sum(nil)), nil
 }

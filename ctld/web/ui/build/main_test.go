@@ -1,25 +1,12 @@
+//go:build full
+
 package main
 
 import (
 	"os"
 	"os/exec"
-	"strings"
 	"testing"
 )
-
-func TestBundleIsCurrent(t *testing.T) {
-	want, err := hashSources(os.DirFS(".."))
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := os.ReadFile("../dist/" + hashFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if strings.TrimSpace(string(got)) != want {
-		t.Error("the sources of the web UI have changed since the bundle was built; run make ui")
-	}
-}
 
 func TestBundleIsReproducible(t *testing.T) {
 	if _, err := os.Stat("../node_modules"); err != nil {
