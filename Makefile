@@ -1,20 +1,25 @@
-# make build           build the programs and the Slurm command links in bin/
+# make build             build the programs in bin/
+# make demo              watch a local cluster survive a broken GPU and a killed controller
+# make test              run the unit tests, and the main tasks on a cluster of real daemons
+# make test-integration  run the other end-to-end tests, the simulations and the slow unit tests
+# make test-full         run all tests, including those that need large packages, which it installs
+# make lint              check formatting, and run go vet and staticcheck
+# make generate          regenerate the codecs, protobuf code and reference pages
+#
+# The top of the Makefile lists further targets, for packages, benchmarks and the web UI.
+
 # make install         copy them, with systemd units, manual pages, completions and monitoring files, to $(DESTDIR)$(PREFIX)
 # make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
 # make tar             the same for an archive of the files that make install copies
 # make release         build complete packages and archives for both architectures, with checksums, in dist/VERSION
-# make demo            start a local cluster, run the examples and a GPU failure on it, and stop it
-# make test-unit       run the unit tests, which start no daemon; make test-race runs them with the race detector
-# make test            run go vet and every test that needs only Go and a C compiler
-# make test-full       add the slow tests and the race detector; installs the packages that they need
-# make test-full-PART  run one part of that: core, e2e, compat, robustness, sched, install or race
+# make test-race       run the unit tests with the race detector
+# make test-full-PART  run one part of make test-full: core, e2e, compat, robustness, vm, sched, install or race
 # make test-slowest    list the slowest tests of the last run
 # make docs-test       run the commands in the documentation against the packages (needs root)
 # make test-site       test the packages at a site with LDAP, network mounts, logind and Lmod (needs root)
 # make pilot           run jobs that combine features on that site for 20 minutes, with noise, faults and administration (needs root)
 # make pilot-selftest  check that the pilot detects deliberately injected bugs (needs root)
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, then flood it for FLOOD_TIME
-# make lint            check formatting and run staticcheck
 # make cover           report statement coverage, including the end-to-end tests
 # make conformance     run the black-box Slurm conformance suite (needs root)
 # make bench           benchmark a cluster of three controllers and four nodes
@@ -24,8 +29,8 @@
 # make bench-packages  run the Go benchmarks
 # make chaos-selftest  check that test/robustness/chaos detects deliberately injected bugs
 # make ui              rebuild the web UI's bundle and check its types (needs Node.js and npm)
+# make ui-check        check its types, and that the committed bundle is reproducible
 # make docs            build the documentation site in dist/docs (needs micromamba, or set MKDOCS)
-# make generate        regenerate the codecs, protobuf code and reference pages
 # make freeze          record the stored formats, and files in them, as those of a release
 
 BIN     ?= bin
@@ -33,7 +38,7 @@ GO      ?= go
 PREFIX  ?= /usr/local
 VERSION := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' internal/version/version.go)
 LDFLAGS := -s -w
-# Packages that make test and make test-full run at once: one more than the cores, because cluster tests mostly wait.
+# Packages that are tested at once: one more than the cores, because cluster tests mostly wait.
 TEST_JOBS ?= $(shell expr "$$(nproc)" + 1)
 # Parallel tests that run at once in one package.
 TEST_PARALLEL ?= 4
@@ -85,21 +90,18 @@ MAINTAINER = Muster maintainers <maintainers@muster.invalid>
 NFPM_VERSION := v2.48.0
 NFPM = $(CACHE)/nfpm-$(NFPM_VERSION)/nfpm
 
-# Programs and tests use the same tags, so that the tests exercise the pure Go resolver of the
-# static programs and each package is compiled only once.
-TAGS := netgo,osusergo
-export GOFLAGS += -trimpath -tags=$(TAGS)
+# Further build tags of the programs.
+TAGS :=
+
+# Fewer garbage collections speed up the compiler and linker. Add no flag here that changes their output,
+# such as -trimpath or -gcflags: plain go commands would no longer share the build cache.
+export GOFLAGS += '-toolexec=env GOGC=400'
 
 # NVIDIA's header marks some functions as deprecated that go-nvml still wraps.
 export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 
 # The build tag of muster-pmix, set only if this host can build it.
 PMIX = $(shell GO=$(GO) packaging/can-build.sh pmix >/dev/null && echo pmix)
-
-# With -trimpath, vet looks for the C sources where the build cache first saw them, which may be a
-# checkout that no longer exists.
-VET_PMIX = $(if $(PMIX),$(GO) vet -trimpath=false -tags '$(TAGS)$(comma)pmix' ./cmd/muster-pmix)
-comma := ,
 
 # Slurm's commands. Each is a symbolic link to muster-cmds.
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
@@ -109,30 +111,40 @@ COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scronta
 TEST_LOG = .test-log.json
 GO_TEST = $(GO) tool gotestsum --format pkgname --format-icons text --format-hide-empty-pkg --jsonfile $(TEST_LOG) -- \
           -vet=off -p $(TEST_JOBS) -parallel $(TEST_PARALLEL)
-WITH_BIN = test/with-bin.sh "$(abspath $(BIN))"
+WITH_BIN = MUSTER_BIN="$(abspath $(BIN))"
 FULL_TEST = $(WITH_BIN) MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 \
-            $(GO_TEST) -tags '$(TAGS),full,$(PMIX)' -timeout 3h
+            $(GO_TEST) -tags 'full,$(PMIX)' -timeout 3h
 FULL_PARTS := core e2e compat robustness vm sched install race
 # make test-full starts these first, so that none of them runs alone at the end.
 SLOWEST_PACKAGES := ./test/robustness/chaos ./test/e2e/training ./test/e2e/browser ./test/robustness/failover \
                     ./test/sched/property ./test/install/...
 # The packages that match the pattern $(1), except the one that test-full-vm runs.
-without_vm = $$($(GO) list -tags '$(TAGS),full,$(PMIX)' $(1) | grep -v '/test/robustness/vm$$')
+without_vm = $$($(GO) list -tags 'full,$(PMIX)' $(1) | grep -v '/test/robustness/vm$$')
 
-# The packages whose tests start controllers, node daemons or shepherds.
-DAEMON_PACKAGES := ./ctld ./noded ./noded/shepherd ./test/e2e/... ./test/compat/... ./test/robustness/... ./test/install/... ./test/bench/...
-# The others outside test/, whose simulations and structural checks are slow. Those without tests need no build.
-UNIT_PACKAGES = $(filter-out muster/test muster/test/% $(shell $(GO) list $(DAEMON_PACKAGES)), \
-                  $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
+# The packages that match the patterns $(1) and have tests. The others need no build.
+with_tests = $(shell $(GO) list -e -tags '$(PMIX)' -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1))
+# The packages outside test/ whose tests start controllers, node daemons or shepherds.
+DAEMON_PACKAGES := muster/ctld muster/noded muster/noded/shepherd
+UNIT_PACKAGES = $(filter-out muster/test muster/test/% $(DAEMON_PACKAGES),$(call with_tests,./...))
+SMOKE_PACKAGE := muster/test/e2e/smoke
+# The packages that test less with -short, which also reduces the cases of rapid.
+SHORTENED_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' 'testing\.Short|pgregory.net/rapid' ./*/)))
+# The slowest start first, so that none of them runs alone at the end.
+INTEGRATION_PACKAGES = ./test/e2e ./test/robustness/failover ./test/robustness/chaos ./test/sched/property $(DAEMON_PACKAGES) \
+                       $(filter-out $(SMOKE_PACKAGE),$(call with_tests,./test/... $(SHORTENED_PACKAGES)))
 
-.PHONY: build build-static build-cgo install programs deb rpm tar release demo test test-unit test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages test-full-vet test-full-setup docs-test test-site fuzz lint cover conformance bench \
-        bench-slurm bench-compare bench-live bench-packages chaos-selftest pilot pilot-selftest ui generate freeze clean
+.PHONY: help build build-static build-cgo install programs deb rpm tar release demo test test-integration test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint cover conformance bench \
+        bench-slurm bench-compare bench-live bench-packages chaos-selftest pilot pilot-selftest ui ui-check generate freeze clean
 
 build: build-cgo build-static
 
+help:
+	@sed -E '/^$$/Q; s/^# ?//' Makefile
+
+# The commands also run inside containers, which may have any C library or none.
 build-static:
-	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd ./cmd/muster-container
-	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/muster-cmds ./cmd/slurm
+	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd ./cmd/muster-container
+	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/muster-cmds ./cmd/slurm
 	@for c in $(COMMANDS); do ln -sfn muster-cmds $(BIN)/$$c; done
 	@ln -sfn muster-container $(BIN)/enroot
 
@@ -142,7 +154,7 @@ build-cgo:
 	@for part in nvml pmix; do \
 		if why=$$(GO=$(GO) packaging/can-build.sh $$part); then \
 			echo CGO_ENABLED=1 $(GO) build -tags pmix -o $(BIN)/ ./cmd/muster-$$part; \
-			CGO_ENABLED=1 $(GO) build -tags $(TAGS),pmix -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-$$part && continue; \
+			CGO_ENABLED=1 $(GO) build -tags netgo,pmix,$(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-$$part && continue; \
 			why="it failed to compile; see the errors above"; \
 		fi; \
 		rm -f $(BIN)/muster-$$part; echo "skipping muster-$$part: $$why"; \
@@ -196,17 +208,14 @@ $(NFPM):
 demo: build
 	BIN="$(abspath $(BIN))" examples/demo.sh
 
-test-unit:
-	@$(GO_TEST) -short -timeout 5m $(UNIT_PACKAGES)
+test: build
+	@$(WITH_BIN) $(GO_TEST) -tags '$(PMIX)' -short -timeout 10m $(SMOKE_PACKAGE) $(UNIT_PACKAGES)
+
+test-integration: build
+	@$(WITH_BIN) $(GO_TEST) -tags '$(PMIX)' -count=1 -timeout 20m $(INTEGRATION_PACKAGES)
 
 test-race:
-	@$(GO_TEST) -race -short -timeout 20m $(UNIT_PACKAGES)
-
-# The slow cluster tests start first, so that none of them runs alone at the end.
-test: build
-	$(GO) vet ./...
-	$(VET_PMIX)
-	$(WITH_BIN) $(GO_TEST) -tags '$(TAGS),$(PMIX)' -timeout 10m $(DAEMON_PACKAGES) ./...
+	@$(GO_TEST) -tags '$(PMIX)' -race -short -timeout 20m $(UNIT_PACKAGES)
 
 test-slowest:
 	@$(GO) tool gotestsum tool slowest --jsonfile $(TEST_LOG) --num 30
@@ -216,19 +225,15 @@ test-full:
 	$(MAKE) --keep-going --jobs=1 test-full-vm test-full-packages test-full-race
 
 # All other parts in one run, so that packages which mostly wait overlap with the rest.
-test-full-packages: test-full-vet
+test-full-packages: test-full-setup vet
 	$(FULL_TEST) $(SLOWEST_PACKAGES) $(call without_vm,./...)
-
-test-full-vet: test-full-setup
-	$(GO) vet -tags '$(TAGS),full,record' ./...
-	$(VET_PMIX)
 
 test-full-setup:
 	@test/packages.sh
 	@if command -v npm >/dev/null; then $(MAKE) $(UI)/node_modules; else echo "npm is not installed: tests that need the web UI's packages are skipped"; fi
 	$(MAKE) build
 
-test-full-core: test-full-vet
+test-full-core: test-full-setup vet
 	$(FULL_TEST) $$($(GO) list ./... | grep -v '^muster/test/') ./test ./test/framework/...
 
 test-full-e2e test-full-compat test-full-robustness test-full-install: test-full-%: test-full-setup
@@ -243,24 +248,24 @@ test-full-sched: test-full-setup
 	$(FULL_TEST) ./test/sched/... ./test/baselines/... ./test/bench/...
 
 test-full-race: test-full-setup
-	$(GO_TEST) -race -short -timeout 60m ./ctld ./noded ./noded/shepherd $(UNIT_PACKAGES)
+	$(GO_TEST) -tags '$(PMIX)' -race -short -timeout 60m $(DAEMON_PACKAGES) $(UNIT_PACKAGES)
 
 docs-test: build
-	$(WITH_BIN) $(GO) test -tags '$(TAGS),full' -v -count=1 -timeout 30m ./test/install/docs
+	$(WITH_BIN) $(GO) test -tags full -v -count=1 -timeout 30m ./test/install/docs
 
 # The tests mostly wait, so more of them run at once.
 test-site: build
-	$(WITH_BIN) $(GO) test -tags '$(TAGS),full' -v -count=1 -parallel 6 -timeout 30m ./test/install/site
+	$(WITH_BIN) $(GO) test -tags full -v -count=1 -parallel 6 -timeout 30m ./test/install/site
 
-PILOT = $(GO) test -C test/robustness/pilot -tags '$(TAGS),full' -v -count=1 -timeout 0
+PILOT = $(GO) test -C test/robustness/pilot -tags full -v -count=1 -timeout 0
 
 # A pilot that is restricted to some entries skips the tests of the health policy.
 pilot: build
-	$(if $(PILOT_ONLY),,$(WITH_BIN) $(GO) test -tags '$(TAGS),full' -count=1 -parallel 6 -timeout 30m ./test/robustness/recovery)
+	$(if $(PILOT_ONLY),,$(WITH_BIN) $(GO) test -tags full -count=1 -parallel 6 -timeout 30m ./test/robustness/recovery)
 	$(WITH_BIN) $(PILOT) -run '^TestPilot$$' -on $(PILOT_ON) -seed $(PILOT_SEED) -duration $(PILOT_TIME) -only '$(PILOT_ONLY)'
 
 pilot-selftest:
-	$(MAKE) build BIN=$(BIN)-faults TAGS=$(TAGS),faults
+	$(MAKE) build BIN=$(BIN)-faults TAGS=faults
 	MUSTER_BIN="$(abspath $(BIN)-faults)" MUSTER_DIST= $(PILOT) -run Planted -planted
 
 fuzz: build
@@ -269,9 +274,12 @@ fuzz: build
 
 # staticcheck is pinned in go.mod and configured in staticcheck.conf. The tags include the slow
 # tests, so that helpers which only they call are not reported as unused.
-lint:
-	@out=$$(gofmt -l $$($(GO) list -f '{{.Dir}}/*.go' ./...)); if [ -n "$$out" ]; then echo "not formatted (run gofmt -w):"; echo "$$out"; exit 1; fi
-	$(GO) tool staticcheck -tags '$(TAGS),full,record' ./...
+lint: vet
+	@out=$$(gofmt -l $$($(GO) list -tags full,record -f '{{.Dir}}/*.go' ./...)); if [ -n "$$out" ]; then echo "not formatted (run gofmt -w):"; echo "$$out"; exit 1; fi
+	$(GO) tool staticcheck -tags full,record ./...
+
+vet:
+	$(GO) vet -tags 'full,record,$(PMIX)' ./...
 
 cover:
 	OUT="$(abspath $(COVER_DIR))" GO=$(GO) test/cover.sh
@@ -295,11 +303,15 @@ bench-packages:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 chaos-selftest: build
-	$(WITH_BIN) $(GO) test -tags $(TAGS),full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/robustness/chaos
+	$(WITH_BIN) $(GO) test -tags full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/robustness/chaos
 
 # make test fails if the committed bundle is out of date.
 ui: $(UI)/node_modules
-	cd $(UI) && $(GO) run ./build
+	cd $(UI) && $(GO) run -tags full ./build
+	$(MAKE) ui-check
+
+ui-check: $(UI)/node_modules
+	$(GO) test -tags full -vet=off -count=1 ./$(UI)/build
 	$(GO) run ./ctld/rest/openapi > $(UI)/openapi.json
 	cd $(UI) && npm run --silent check
 
@@ -318,7 +330,7 @@ $(MKDOCS_ENV)/bin/mkdocs:
 	micromamba create --yes --quiet --prefix $(MKDOCS_ENV) --override-channels --channel conda-forge \
 		mkdocs-material=$(MKDOCS_MATERIAL_VERSION) mdx_truly_sane_lists=1.3
 
-# make test fails if a codec or a reference page is out of date. The protobuf code needs protoc 27
+# The tests fail if a codec or a reference page is out of date. The protobuf code needs protoc 27
 # or later, protoc-gen-go and protoc-gen-go-grpc.
 generate:
 	$(GO) generate ./internal/wire

@@ -2,6 +2,9 @@ module muster
 
 go 1.26.0
 
+// Tests are built with cgo, but must resolve names as the static programs do.
+godebug netdns=go
+
 require (
 	github.com/BurntSushi/toml v1.6.0
 	github.com/NVIDIA/go-nvml v0.13.4-1

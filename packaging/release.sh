@@ -45,6 +45,9 @@ if [ ! -d "$pmix" ]; then
 	mv "$work/root" "$pmix"
 fi
 
+# Released programs hold no paths of this host.
+export GOFLAGS="${GOFLAGS:-} -trimpath"
+
 rm -rf "$DIST"
 for arch in "$HOST_ARCH" $other; do
 	$MAKE deb rpm tar ARCH="$arch" DIST="$DIST" CROSS_ROOT="$pmix" STRICT=1

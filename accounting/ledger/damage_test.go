@@ -233,6 +233,9 @@ func pointerOffsets(file []byte) (offsets []int) {
 // A changed pointer may lead to an older copy of its page, whose checksums are valid, or to the
 // page that holds it.
 func TestChangedPointerIsNeverServed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	peer := newSample(t)
 	want, _ := queryAll(peer)
 	for _, file := range []string{"2026-11.ledger", "2026-12.ledger", rollupFile} {
