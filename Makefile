@@ -297,7 +297,7 @@ bench-compare: build
 	BIN="$(abspath $(BIN))" GO=$(GO) test/bench/compare.sh "$(BASE)" $(BENCH_FLAGS)
 
 bench-live: build
-	$(GO) run ./test/bench/livebench -bin "$(abspath $(BIN))" $(BENCH_FLAGS)
+	$(GO) run -tags full ./test/bench/livebench -bin "$(abspath $(BIN))" $(BENCH_FLAGS)
 
 bench-packages:
 	$(GO) test -run '^$$' -bench . -benchmem ./...

@@ -68,7 +68,7 @@ func importRules() []importRule {
 func thirdPartyRules() map[string]string {
 	return map[string]string{
 		"google.golang.org/grpc":                  "api/pb api/rpc ctld/... noded/... cmd/musterd test/bench/livebench",
-		"google.golang.org/protobuf":              "api/pb api/rpc ctld/... noded/...",
+		"google.golang.org/protobuf":              "api/pb api/rpc ctld/... noded/... test/framework/successor",
 		"github.com/danielgtaylor/huma":           "ctld/rest ctld/rest/...",
 		"github.com/evanw/esbuild":                "ctld/web/ui/build",
 		"github.com/coreos/go-oidc":               "ctld/httpauth test/e2e/rest",

@@ -1,3 +1,5 @@
+//go:build full
+
 // Command livebench measures how quickly real controllers react on a large, full cluster with a
 // long queue. It starts a development cluster, adds the nodes of test/bench/schedbench as simulated
 // nodes, submits that package's job mix, and then ends random jobs while it replaces them in the
