@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"strings"
 	"time"
 
 	"muster/cmd/muster/dev/hardware"
+	"muster/test/robustness/pilot/check"
 )
 
 // Backend is a running cluster with the configuration of ClusterConfig and the controllers c1 to c3.
@@ -15,6 +17,8 @@ type Backend interface {
 	// write on all nodes. The host is a node, loginHost or adminHost. On a node, $noded is the daemon's
 	// PID and $data its data directory.
 	Command(ctx context.Context, host, user, script string) *exec.Cmd
+	// Log returns the log of Muster's daemons on a node or controller.
+	Log(host string) ([]byte, error)
 	// Machine returns the simulated hardware of a node.
 	Machine(node string) hardware.Machine
 
@@ -71,32 +75,44 @@ const (
 )
 
 const (
-	gpusPerNode  = 4
-	reservedNode = "n6" // it belongs to the reservation "course"
+	cpusPerNode   = 16
+	memoryPerNode = 4096 // MB
+	memoryPerCPU  = 100  // MB, by default
+	gpusPerNode   = 4
+	shardsPerNode = 8
+	reservedNode  = "n6" // it belongs to the reservation "course"
 )
+
+var controllers = []string{adminHost, "c2", "c3"}
 
 var nodes = []string{"n1", "n2", "n3", "n4", "n5", reservedNode}
 
-// reclaimTime is the longest that an owner may wait under ClusterConfig: the minimum run time, the grace
-// time and kill_wait, with an allowance for a busy machine.
-const reclaimTime = (5 + 3 + 5 + 20) * time.Second
+// inventory describes the nodes.
+func inventory() []check.Node {
+	var all []check.Node
+	for i, name := range nodes {
+		all = append(all, check.Node{
+			Name: name, GPUType: either(i < 4, "h100", "a100"), Reserved: name == reservedNode,
+			Resources: check.Resources{CPUs: cpusPerNode, MemoryMB: memoryPerNode, GPUs: gpusPerNode, Shards: shardsPerNode},
+		})
+	}
+	return all
+}
 
 // ClusterConfig returns the tables of cluster.toml other than the controllers. Timers are shortened, and
 // the policies for health and recovery are the defaults.
 func ClusterConfig(scratch string) string {
-	return fmt.Sprintf(`
+	var declared strings.Builder
+	for _, n := range inventory() {
+		fmt.Fprintf(&declared, `
 [[node]]
-names = "n[1-4]"
-cpus = 16
-memory = "4G"
-gres = ["gpu:h100:4", "shard:8"]
-
-[[node]]
-names = "n[5-6]"
-cpus = 16
-memory = "4G"
-gres = ["gpu:a100:4", "shard:8"]
-
+names = %q
+cpus = %d
+memory = "%dM"
+gres = ["gpu:%s:%d", "shard:%d"]
+`, n.Name, n.CPUs, n.MemoryMB, n.GPUType, n.GPUs, n.Shards)
+	}
+	return declared.String() + fmt.Sprintf(`
 [[partition]]
 name = "main"
 priority_tier = 2
@@ -105,24 +121,24 @@ priority_tier = 2
 name = "low"
 
 [policy]
-def_mem_per_cpu = "100M"
+def_mem_per_cpu = "%dM"
 enforce = ["associations", "limits"]
 preempt = "partition_prio"
-reclaim_min_run_time = "5s"
-reclaim_grace_time = "3s"
+reclaim_min_run_time = %q
+reclaim_grace_time = %q
 resize_interval = "5s"
 
 [timers]
-kill_wait = "5s"
-lease = "10s"
+kill_wait = %q
+lease = %q
 node_timeout = "90s"
 
 [recovery]
-spare_wait = "15s"
-max_backoff = "5s"
+spare_wait = %q
+max_backoff = %q
 
 [scratch]
 base = %q
 keep_unsaved = "1s"
-`, scratch)
+`, memoryPerCPU, check.ReclaimMinRunTime, check.ReclaimGraceTime, check.KillWait, check.Lease, check.SpareWait, check.MaxBackoff, scratch)
 }

@@ -53,6 +53,10 @@ func (b *devBackend) Command(ctx context.Context, host, user, script string) *ex
 	return cmd
 }
 
+func (b *devBackend) Log(host string) ([]byte, error) {
+	return os.ReadFile(filepath.Join(b.cluster.Dir, "log", host+".log"))
+}
+
 func (b *devBackend) Machine(node string) hardware.Machine {
 	return hardware.Machine{Root: filepath.Join(b.cluster.Dir, "noded", node, "host")}
 }

@@ -14,25 +14,17 @@ import (
 	"muster/test/robustness/pilot/check"
 )
 
-// class is a kind of disturbance.
-type class string
-
-const (
-	noise          class = "noise"
-	realFault      class = "fault"
-	administration class = "administration"
-	otherUser      class = "other user"
-)
-
 // disturbance is something that happens while jobs run.
 type disturbance struct {
 	name       string
-	class      class
 	effect     check.Effect // the most that it may do to the jobs on its node
 	everywhere bool         // it is not aimed at one node
 	aimsAt     trait        // of the job whose node it hits
 	needsSite  bool
 	suspect    bool // noise that Muster cannot tell from the cause of a crash
+	delays     bool // see check.Event for this and the following
+	silences   bool
+	causes     []string
 	// apply causes the disturbance and ends it. aim is a process on e.Node, if any job runs.
 	apply func(d *driver, e *check.Event, aim check.Process) error
 }
@@ -43,57 +35,68 @@ const (
 	outage = 14 * time.Second
 )
 
+// Causes of incidents.
+var (
+	unhealthy = []string{"health_check", "drain"} // a check drains a node whose jobs can go on
+	rebooted  = []string{"not_responding", "reboot"}
+	drained   = []string{"drain"}
+)
+
 var disturbances = []*disturbance{
-	{name: "mount-stall", class: noise, everywhere: true, suspect: true, apply: stallMounts},
-	{name: "slow-directory", class: noise, everywhere: true, needsSite: true, apply: impairDirectory(true, 500*time.Millisecond)},
-	{name: "absent-directory", class: noise, everywhere: true, needsSite: true, apply: impairDirectory(false, 0)},
-	{name: "port-flap", class: noise, suspect: true, apply: flicker(hardware.IBDown)},
-	{name: "blocked-query", class: noise, suspect: true, aimsAt: usesGPUs, apply: flicker(hardware.GPUHang)},
-	{name: "throttling", class: noise, aimsAt: usesGPUs, apply: flicker(hardware.Thermal)},
-	{name: "slow-fabric", class: noise, aimsAt: usesGPUs, apply: flicker(hardware.FabricSlow)},
-	{name: "slow-nvml", class: noise, aimsAt: usesGPUs,
+	// Noise.
+	{name: "mount-stall", everywhere: true, suspect: true, delays: true, causes: unhealthy, apply: stallMounts},
+	{name: "slow-directory", everywhere: true, needsSite: true, delays: true, apply: impairDirectory(true, 500*time.Millisecond)},
+	{name: "absent-directory", everywhere: true, needsSite: true, delays: true, apply: impairDirectory(false, 0)},
+	{name: "port-flap", suspect: true, causes: unhealthy, apply: flicker(hardware.IBDown)},
+	{name: "blocked-query", suspect: true, aimsAt: usesGPUs, delays: true, causes: unhealthy, apply: flicker(hardware.GPUHang)},
+	{name: "throttling", aimsAt: usesGPUs, apply: flicker(hardware.Thermal)},
+	{name: "slow-fabric", aimsAt: usesGPUs, apply: flicker(hardware.FabricSlow)},
+	{name: "slow-nvml", aimsAt: usesGPUs, delays: true,
 		apply: onNode("pkill -STOP -P $noded -f gpu-monito[r]\nsleep 8\npkill -CONT -P $noded -f gpu-monito[r] || :")},
-	{name: "full-tmp", class: noise, needsSite: true, apply: onNode("! cat /dev/zero >/tmp/full\nsleep 7\nrm /tmp/full")},
-	{name: "cleared-tmp", class: noise, needsSite: true, apply: onNode("find /tmp -mindepth 1 -delete\nsleep 2")},
-	{name: "ssh-logout", class: noise, needsSite: true, apply: logInAndOut},
+	{name: "full-tmp", needsSite: true, apply: onNode("! cat /dev/zero >/tmp/full\nsleep 7\nrm /tmp/full")},
+	{name: "cleared-tmp", needsSite: true, apply: onNode("find /tmp -mindepth 1 -delete\nsleep 2")},
+	{name: "ssh-logout", needsSite: true, apply: logInAndOut},
 
-	{name: "fatal-xid", class: realFault, effect: check.Kills, aimsAt: usesGPUs, apply: breakGPUs},
-	{name: "dead-link", class: realFault, effect: check.Kills, apply: breakLink},
-	{name: "fatal-flap", class: realFault, effect: check.Kills, apply: flapFatally},
-	{name: "failed-disk", class: realFault, effect: check.Kills, apply: breakDisk},
-	{name: "power-loss", class: realFault, effect: check.Kills, apply: cutPower},
-	{name: "partitioned-node", class: realFault, effect: check.Kills, apply: disconnect},
-	{name: "leader-loss", class: realFault, everywhere: true, apply: killLeader},
+	// Real faults.
+	{name: "fatal-xid", effect: check.Kills, aimsAt: usesGPUs, causes: unhealthy, apply: breakGPUs},
+	{name: "dead-link", effect: check.Kills, causes: unhealthy, apply: breakLink},
+	{name: "fatal-flap", effect: check.Kills, causes: unhealthy, apply: flapFatally},
+	{name: "failed-disk", effect: check.Kills, causes: unhealthy, apply: breakDisk},
+	{name: "power-loss", effect: check.Kills, delays: true, silences: true, causes: rebooted, apply: cutPower},
+	{name: "partitioned-node", effect: check.Kills, delays: true, silences: true, causes: []string{"not_responding", "freeze"}, apply: disconnect},
+	{name: "leader-loss", everywhere: true, delays: true, apply: killLeader},
 
-	{name: "reconfiguration", class: administration, everywhere: true, apply: reconfigure},
-	{name: "daemon-restart", class: administration, everywhere: true, apply: restartDaemons},
-	{name: "daemon-stop", class: administration, apply: stopNoded},
-	{name: "reboot", class: administration, effect: check.Kills, needsSite: true, apply: reboot},
-	{name: "drain", class: administration, effect: check.Warns,
+	// Administration.
+	{name: "reconfiguration", everywhere: true, apply: reconfigure},
+	{name: "daemon-restart", everywhere: true, delays: true, apply: restartDaemons},
+	{name: "daemon-stop", delays: true, silences: true, apply: stopNoded},
+	{name: "reboot", effect: check.Kills, needsSite: true, delays: true, silences: true, causes: rebooted, apply: reboot},
+	{name: "drain", effect: check.Warns, causes: drained,
 		apply: asAdmin("scontrol update NodeName=$node State=DRAIN Reason=cable\nsleep 6\nscontrol update NodeName=$node State=RESUME")},
-	{name: "maintenance", class: administration, effect: check.Warns,
+	{name: "maintenance", effect: check.Warns, causes: drained,
 		apply: asAdmin("scontrol create reservation ReservationName=work Nodes=$node Users=root StartTime=now+3 Duration=5 Flags=MAINT,IGNORE_JOBS\n" +
 			"sleep 7\nscontrol delete ReservationName=work")},
-	{name: "group-change", class: administration, everywhere: true, needsSite: true, apply: changeGroup},
-	{name: "quota-change", class: administration, everywhere: true,
+	{name: "group-change", everywhere: true, needsSite: true, apply: changeGroup},
+	{name: "quota-change", everywhere: true, delays: true,
 		apply: asAdmin("sacctmgr -i modify account owners,guests set GrpTRES=gres/gpu=1\nsleep 3\nsacctmgr -i modify account owners,guests set GrpTRES=gres/gpu=-1")},
-	{name: "required-version", class: administration, apply: requireVersion},
-	{name: "support-bundle", class: administration, apply: asAdmin("muster doctor --bundle $dir/bundle --node $node\nsleep 2")},
-	{name: upgradeName, class: administration, everywhere: true, needsSite: true, apply: advanceUpgrade},
-	{name: "backup", class: administration, everywhere: true, apply: asAdmin("muster backup --no-certs --force $dir/backup")},
+	{name: "required-version", apply: requireVersion},
+	{name: "support-bundle", apply: asAdmin("muster doctor --bundle $dir/bundle --node $node\nsleep 2")},
+	{name: upgradeName, everywhere: true, needsSite: true, delays: true, apply: advanceUpgrade},
+	{name: "backup", everywhere: true, apply: asAdmin("muster backup --no-certs --force $dir/backup")},
 
-	{name: "reclaim", class: otherUser, apply: reclaim(false)},
-	{name: "selfish-update", class: otherUser, apply: reclaim(true)},
-	{name: "blocked-gpus", class: otherUser, apply: blockGPUs},
-	{name: "queue-flood", class: otherUser, everywhere: true, apply: asUser(`
+	// Other users.
+	{name: "reclaim", apply: reclaim(false)},
+	{name: "selfish-update", apply: reclaim(true)},
+	{name: "blocked-gpus", apply: blockGPUs},
+	{name: "queue-flood", everywhere: true, apply: asUser(`
 flood() { sbatch -A other -J flood --begin=now+1hour "$@" --wrap true; }
 flood --array=1-50000
 while ((SECONDS < 5)); do flood; done
 scancel -n flood`)},
-	{name: "api-flood", class: otherUser, everywhere: true, apply: asUser(`
+	{name: "api-flood", everywhere: true, apply: asUser(`
 export $(scontrol token)
 timeout 6 curl -sk -Z --parallel-max 32 -H "X-SLURM-USER-TOKEN: $SLURM_JWT" "$url/slurm/v0.0.44/jobs?n=[1-1000000]" >/dev/null || [ $? = 124 ]`)},
-	{name: "disk-filler", class: otherUser, needsSite: true, apply: fillDisk},
+	{name: "disk-filler", needsSite: true, apply: fillDisk},
 }
 
 type action = func(*driver, *check.Event, check.Process) error
@@ -151,7 +154,7 @@ func impairDirectory(running bool, latency time.Duration) action {
 func (d *driver) submitSweep(node string) error {
 	j := d.newServant(gpusPerNode, ordinary(either(node == reservedNode, "reservation", "gpus")))
 	if node != "" {
-		j.extra = []string{"--nodelist=" + node}
+		j.requireNode(node)
 	}
 	return errors.Join(d.release(j), d.submit(j))
 }
@@ -340,7 +343,9 @@ func restartDaemons(d *driver, _ *check.Event, _ check.Process) error {
 // changeGroup adds a user to a group or removes it, while a job of that user waits for long enough that
 // it must get the new groups.
 func changeGroup(d *driver, _ *check.Event, _ check.Process) error {
-	j := d.newServant(1, ordinary("cpus"), "--begin=now+80")
+	const wait = 80 * time.Second
+	j := d.newServant(1, ordinary("cpus"), fmt.Sprint("--begin=now+", wait.Seconds()))
+	j.plan.NotBefore = time.Now().Add(wait)
 	j.plan.User = d.layout.Users[0]
 	if err := errors.Join(d.release(j), d.submit(j)); err != nil {
 		return err
@@ -366,7 +371,8 @@ func reclaim(selfish bool) action {
 		e.Node = slices.MaxFunc(nodes[:len(nodes)-1], func(a, b string) int { // the last node is reserved
 			return cmp.Or(borrowed[a]-borrowed[b], load[b]-load[a])
 		})
-		guest := d.newServant(gpusPerNode, ordinary("borrowing"), "--nodelist="+e.Node)
+		guest := d.newServant(gpusPerNode, ordinary("borrowing"))
+		guest.requireNode(e.Node)
 		if err := d.submit(guest); err != nil {
 			return err
 		}
@@ -393,19 +399,21 @@ func reclaim(selfish bool) action {
 
 // claim has an owner ask for GPUs of a node, which it must get in time.
 func (d *driver) claim(gpus int, node string) error {
-	owner := d.newServant(gpus, ordinary(), "--nodelist="+node)
-	owner.team = "lab"
+	owner := d.newServant(gpus, ordinary())
+	owner.requireNode(node)
+	owner.plan.Team = "lab"
 	if err := d.submit(owner); err != nil {
 		return err
 	}
-	owner.plan.Deadline = owner.plan.Submitted.Add(reclaimTime)
-	d.awaitStarts(reclaimTime, owner)
+	owner.plan.Deadline = owner.plan.Submitted.Add(check.ReclaimTime)
+	d.awaitStarts(check.ReclaimTime, owner)
 	return d.release(owner)
 }
 
 // blockGPUs has a guest take all memory of a node but none of its GPUs, and an owner then ask for one.
 func blockGPUs(d *driver, e *check.Event, _ check.Process) error {
 	guest := d.newServant(1, ordinary("borrowing", "cpus"), "--mem=0")
+	guest.plan.Components[0].PerNode.MemoryMB = memoryPerNode
 	if err := d.submit(guest); err != nil {
 		return err
 	}
@@ -452,8 +460,9 @@ func (d *driver) borrowedGPUs(processes []check.Process) map[string]int {
 // fillDisk runs a job that fills its node's /tmp for some seconds.
 func fillDisk(d *driver, e *check.Event, _ check.Process) error {
 	c := ordinary("cpus")
-	c[program] = &entry{name: c[program].name, script: `finish() { cat /dev/zero >/tmp/$name; sleep 7; rm /tmp/$name; note finished; exit 0; }`}
+	c[program] = &entry{name: c[program].name, script: `finish() { cat /dev/zero >/tmp/$name; for _ in {1..14}; do note beat; sleep 0.5; done; rm /tmp/$name; note finished; exit 0; }`}
 	j := d.newServant(1, c, "--mem=500M")
+	j.plan.Components[0].PerNode.MemoryMB = 500
 	if err := d.submit(j); err != nil {
 		return err
 	}

@@ -32,6 +32,7 @@ type Options struct {
 	Seed     uint64
 	Duration time.Duration // after which no round begins, except the first and those that finish the upgrade
 	Only     string        // comma-separated names of table entries, to which their tables are restricted
+	Dir      string        // an existing directory in which the evidence and the logs are saved
 	Logf     func(format string, args ...any)
 }
 
@@ -63,7 +64,7 @@ func Run(ctx context.Context, b Backend, l Layout, o Options) (*Result, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	d := &driver{ctx: ctx, backend: b, layout: l, run: check.Run{Refusals: map[string]string{}}}
+	d := &driver{ctx: ctx, backend: b, layout: l, run: check.Run{Nodes: inventory(), Refusals: map[string]string{}}}
 	defer d.background.Wait()
 	defer cancel()
 	if err := d.prepare(); err != nil {
@@ -80,6 +81,7 @@ func Run(ctx context.Context, b Backend, l Layout, o Options) (*Result, error) {
 	d.background.Go(func() { requests <- d.callServiceUntil(probing.Done()) })
 
 	began := time.Now()
+	d.run.From = began
 	for n := 1; ; n++ {
 		isOver := n > 1 && time.Since(began) >= o.Duration
 		isUpgrading := plan.upgrade() != nil && !d.isUpgraded()
@@ -106,16 +108,17 @@ func Run(ctx context.Context, b Backend, l Layout, o Options) (*Result, error) {
 	if err := d.awaitEnds(endPatience, d.jobs); err != nil {
 		return nil, err
 	}
+	d.run.To = time.Now()
 	stopProbing()
 	d.run.Probes = <-probes
 	d.run.Requests = <-requests
 	if err := d.stopService(); err != nil {
 		return nil, err
 	}
-	if err := d.collect(); err != nil {
+	if err := errors.Join(d.collect(), d.save(o.Dir)); err != nil {
 		return nil, err
 	}
-	return d.judge(o, plan, onSite), nil
+	return d.result(o, plan, onSite), nil
 }
 
 // prepare creates the shared files, the teams and a reservation.
@@ -183,7 +186,7 @@ func (d *driver) runRound(r round) error {
 // disturb applies a round's disturbance, and waits until the cluster has got over it.
 func (d *driver) disturb(r round) error {
 	kind := r.disturbance
-	e := check.Event{Name: kind.name, Effect: kind.effect, Fault: kind.class == realFault, Suspect: kind.suspect}
+	e := check.Event{Name: kind.name, Effect: kind.effect, Suspect: kind.suspect, Delays: kind.delays, Silences: kind.silences, Causes: kind.causes}
 	aims, err := d.running(kind.aimsAt)
 	if err != nil {
 		return err
@@ -196,6 +199,7 @@ func (d *driver) disturb(r round) error {
 	if err := kind.apply(d, &e, aim); err != nil {
 		return err
 	}
+	e.Undone = time.Now()
 	d.await(patience, d.allInService) // rule 7 reports a node that never returns
 	e.To = time.Now()
 	d.run.Events = append(d.run.Events, e)
@@ -234,7 +238,7 @@ func (d *driver) running(traits trait) ([]check.Process, error) {
 	proof, err := d.readProof()
 	proof = slices.DeleteFunc(proof, func(p check.Process) bool {
 		j := d.job(p.Job)
-		return j.released || len(p.Notes) > 0 || time.Since(p.Last) > 2*time.Second || !j.combination.has(traits)
+		return j == nil || j.released || len(p.Notes) > 0 || time.Since(p.Last) > 2*time.Second || !j.combination.has(traits)
 	})
 	slices.SortStableFunc(proof, func(a, b check.Process) int { return strings.Compare(a.Job, b.Job) })
 	return proof, err
@@ -262,7 +266,7 @@ func (d *driver) probe(stop <-chan struct{}) []check.Probe {
 		select {
 		case <-stop:
 			return probes
-		case <-time.After(2 * time.Second):
+		case <-time.After(check.ProbeInterval):
 		}
 	}
 }

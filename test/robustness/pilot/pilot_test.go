@@ -5,6 +5,7 @@ package pilot
 import (
 	"flag"
 	"fmt"
+	"os"
 	"slices"
 	"testing"
 
@@ -17,6 +18,7 @@ var (
 	seed     = flag.Uint64("seed", 1, "seed of the plan")
 	duration = flag.Duration("duration", 0, "time after which no round begins")
 	only     = flag.String("only", "", "comma-separated names of table entries, to which their tables are restricted")
+	saved    = flag.String("saved", "", "make TestPilot judge the run that is saved in this directory")
 	planted  = flag.Bool("planted", false, "$MUSTER_BIN was built with the tag faults; run TestPilot_DetectsPlantedFaults")
 )
 
@@ -41,13 +43,16 @@ func run(t *testing.T, backend, fault string, o Options) *Result {
 	if site, ok := b.(*siteBackend); ok && mustPlan(t, o.Seed, o.Only, true).upgrade() != nil {
 		site.addSuccessor(t)
 	}
+	var err error
+	o.Dir, err = os.MkdirTemp("", "muster-pilot-")
+	must(t, err)
 	result, err := Run(t.Context(), b, layout, o)
 	must(t, err)
 	return result
 }
 
 func TestPilot(t *testing.T) {
-	if *on == "" {
+	if *on == "" && *saved == "" {
 		t.Skip("run it with make pilot")
 	}
 	result := &Result{}
@@ -57,7 +62,13 @@ func TestPilot(t *testing.T) {
 		}
 		fmt.Print("\n", result.Table, "\n")
 	})
-	result = run(t, *on, "", Options{Seed: *seed, Duration: *duration, Only: *only})
+	if *saved == "" {
+		result = run(t, *on, "", Options{Seed: *seed, Duration: *duration, Only: *only})
+	} else {
+		verdict, err := JudgeSaved(*saved)
+		must(t, err)
+		result = verdict
+	}
 	if n := len(result.Failures); n > 0 {
 		t.Errorf("%d unexpected failures", n)
 	}

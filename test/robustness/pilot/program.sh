@@ -1,18 +1,22 @@
 # The program of every job. The driver defines $dir, $name and the expected $state before this text, and follows
 # it with the scripts of the job's table entries, which may replace the hooks, and with a call of main.
+# The argument is the restart count of the job's script, which unlike that of a step counts only attempts.
 
 task=${SLURM_ARRAY_TASK_ID:-0}
-launch=${SLURM_RESTART_COUNT:-0}.$SLURM_STEP_ID
+attempt=${1:-0}
+component=0
+step=$SLURM_STEP_ID
+shards=${SLURM_SHARDS_ON_NODE:-0}
 gpus=$SLURM_STEP_GPUS
 if ((SLURM_STEP_ID < 0)); then
-	launch=${launch%.*}.batch
+	step=batch
 	gpus=$SLURM_JOB_GPUS
 fi
 groups=$(id -G)
 mark=$dir/marks/$name.$task
 
 # note appends to the proof; see check.ParseProof.
-note() { echo "${EPOCHREALTIME/[.,]/} $name $task $launch $SLURMD_NODENAME $$ $*" >>"$dir/proof"; }
+note() { echo "${EPOCHREALTIME/[.,]/} $name $task $attempt $step $SLURMD_NODENAME $$ $*" >>"$dir/proof"; }
 
 # Hooks.
 verify() { :; }                     # succeeds if the surroundings are right
@@ -30,12 +34,17 @@ has_own_channel() {
 	opens "$MUSTER_IMEX_CHANNEL"
 }
 
+# sees_own_gpus succeeds if CUDA would find as many GPUs as the job has. No job has more than one shard.
+sees_own_gpus() {
+	local own=(${gpus//,/ }) visible=(${CUDA_VISIBLE_DEVICES//,/ })
+	((${#visible[@]} == ${#own[@]} + shards))
+}
+
 main() {
 	trap on_warning USR1
-	: "${gpus:=-}"
-	note start "$gpus" "${groups// /,}"
+	note start "$component" "${SLURM_CPUS_ON_NODE:-0}" "$shards" "${gpus:--}" "${groups// /,}"
 	: >"$mark.started"
-	verify && has_own_channel || note misplaced
+	verify && sees_own_gpus && has_own_channel || note misplaced
 	while sleep 0.5; do
 		note beat
 		work

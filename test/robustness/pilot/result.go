@@ -2,7 +2,10 @@ package pilot
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -35,29 +38,59 @@ var ruleNames = []string{
 	"A service loses no request",
 }
 
-func (d *driver) judge(o Options, plan *planner, onSite bool) *Result {
+// evidenceFile is the name under which a run saves its check.Run.
+const evidenceFile = "run.json"
+
+// JudgeSaved judges the run whose Options.Dir was dir.
+func JudgeSaved(dir string) (*Result, error) {
+	file, err := os.Open(filepath.Join(dir, evidenceFile))
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	decoder := json.NewDecoder(file)
+	decoder.DisallowUnknownFields()
+	var r check.Run
+	if err := decoder.Decode(&r); err != nil {
+		return nil, fmt.Errorf("decode %s: %w", file.Name(), err)
+	}
+	return judge(&r), nil
+}
+
+// result adds to the verdict what only the driver knows.
+func (d *driver) result(o Options, plan *planner, onSite bool) *Result {
+	result := judge(&d.run)
+	result.Table = fmt.Sprintf("seed %d: %d rounds, %d jobs, %d of %d pairs; saved in %s\n\n%s",
+		o.Seed, len(d.run.Events), len(d.jobs), len(d.coveredPairs()), len(plan.possiblePairs()), o.Dir, result.Table)
+	for i, f := range result.Failures {
+		result.Failures[i].Report += d.describe(f.Violation, o.Seed, onSite)
+	}
+	return result
+}
+
+func judge(r *check.Run) *Result {
 	result := &Result{}
 	failed := make([]int, len(ruleNames))
 	expected := make([]int, len(expectedFailures))
-	for _, v := range check.Violations(&d.run) {
+	for _, v := range check.Violations(r) {
+		report := fmt.Sprintf("rule %d, %s: %s\n", v.Symptom.Rule, v.Symptom.Name, v.Detail)
 		var entries []string
-		if j := d.job(v.Job); j != nil {
-			entries = j.combination.names()
+		if j := r.Job(v.Job); j != nil {
+			entries = j.Entries
+			report += fmt.Sprintf("job %s (%s) of %s:\n%s", j.Name, strings.Join(entries, ","), j.User, timeline(r, j))
 		}
 		if i := slices.IndexFunc(expectedFailures, func(f expectedFailure) bool { return f.matches(v, entries) }); i >= 0 {
 			expected[i]++
 			continue
 		}
 		failed[v.Symptom.Rule-1]++
-		result.Failures = append(result.Failures, Failure{v, d.describe(v, o.Seed, onSite)})
+		result.Failures = append(result.Failures, Failure{v, report})
 	}
 
 	var text strings.Builder
-	possible := plan.possiblePairs()
-	fmt.Fprintf(&text, "seed %d: %d rounds, %d jobs, %d of %d pairs\n\n", o.Seed, len(d.run.Events), len(d.jobs), len(d.coveredPairs()), len(possible))
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "RULE\tRESULT\tCASES\tEVIDENCE")
-	for rule, evidence := range d.evidence() {
+	for rule, evidence := range evidence(r) {
 		verdict := "ok"
 		if failed[rule] > 0 {
 			verdict = "FAILED"
@@ -84,7 +117,7 @@ func (d *driver) coveredPairs() pairs {
 	}
 	for _, e := range d.run.Events {
 		for _, name := range check.Hit(&d.run, &e) {
-			if j := d.job(name); !j.servant {
+			if j := d.job(name); j != nil && !j.servant {
 				covered.add(append(j.combination.names(), e.Name))
 			}
 		}
@@ -93,9 +126,8 @@ func (d *driver) coveredPairs() pairs {
 }
 
 // evidence says, for each rule, how much it had to judge.
-func (d *driver) evidence() []string {
-	r := &d.run
-	var tasks, claims, broken int
+func evidence(r *check.Run) []string {
+	var tasks, claims, broken, changes int
 	for _, j := range r.Jobs {
 		tasks += j.Tasks
 		if !j.Deadline.IsZero() {
@@ -107,15 +139,21 @@ func (d *driver) evidence() []string {
 			broken++
 		}
 	}
+	for _, m := range r.Memberships {
+		if !m.From.IsZero() {
+			changes++
+		}
+	}
+	restarts, slowest := check.Restarts(r)
 	availability, longest := check.Availability(r.Probes)
 	return []string{
 		fmt.Sprintf("%d jobs and array tasks", tasks),
-		fmt.Sprintf("%d interruptions", check.Interruptions(r)),
+		fmt.Sprintf("%d restarts, slowest %v", restarts, slowest.Round(time.Second)),
 		fmt.Sprintf("%d processes, %d broken devices", len(r.Proof), broken),
 		fmt.Sprintf("%d records, against sreport, sshare and REST", len(r.Records)),
-		fmt.Sprintf("%d reclaims, %d group changes", claims, len(r.Memberships)-len(d.layout.Users)),
+		fmt.Sprintf("%d reclaims, %d group changes", claims, changes),
 		fmt.Sprintf("%d explanations, %d incidents", len(r.Explanations), len(r.Incidents)),
-		fmt.Sprintf("%d nodes", len(nodes)),
+		fmt.Sprintf("%d nodes", len(r.Nodes)),
 		fmt.Sprintf("%d probes, %.1f%% available, slowest %v", len(r.Probes), 100*availability, longest.Round(100*time.Millisecond)),
 		fmt.Sprintf("%d requests, %d answered", len(r.Requests), check.Answered(r.Requests)),
 	}
@@ -123,11 +161,9 @@ func (d *driver) evidence() []string {
 
 func (d *driver) describe(v check.Violation, seed uint64, onSite bool) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "rule %d, %s: %s\n", v.Symptom.Rule, v.Symptom.Name, v.Detail)
 	only := v.Event
 	if j := d.job(v.Job); j != nil {
-		fmt.Fprintf(&text, "job %s (%s) of %s:\n  %s\n", v.Job, j.combination, j.plan.User, j.command)
-		text.WriteString("timeline:\n" + d.timeline(j))
+		fmt.Fprintf(&text, "command:\n  %s\n", j.command)
 		output, err := d.as(j.plan.User, "grep -v '^working$' %s.out 2>&1 | tail -n 8 | sed 's/^/  /'", v.Job)
 		if err != nil {
 			output = err.Error()
@@ -150,30 +186,30 @@ func (d *driver) describe(v check.Violation, seed uint64, onSite bool) string {
 }
 
 // timeline lists what happened to a job, according to the plan, the proof and sacct.
-func (d *driver) timeline(j *job) string {
+func timeline(run *check.Run, j *check.Job) string {
 	var lines []string
 	add := func(at time.Time, format string, args ...any) {
 		lines = append(lines, "  "+at.Format("15:04:05.000 ")+fmt.Sprintf(format, args...)+"\n")
 	}
-	add(j.plan.Submitted, "plan   submitted")
-	last := j.plan.Submitted
-	for _, p := range d.run.Proof {
-		if p.Job == j.plan.Name {
-			add(p.First, "proof  task %d, launch %s, starts on %s with GPUs %v", p.Task, p.Launch, p.Node, p.GPUs)
-			add(p.Last, "proof  task %d, launch %s, last seen on %s %v", p.Task, p.Launch, p.Node, p.Notes)
+	add(j.Submitted, "plan   submitted")
+	last := j.Submitted
+	for _, p := range run.Proof {
+		if p.Job == j.Name {
+			add(p.First, "proof  task %d, launch %d.%s, starts on %s with GPUs %v", p.Task, p.Attempt, p.Step, p.Node, p.GPUs)
+			add(p.Last, "proof  task %d, launch %d.%s, last seen on %s %v", p.Task, p.Attempt, p.Step, p.Node, p.Notes)
 		}
 	}
-	for _, r := range d.run.Records {
-		if r.Job == j.plan.Name {
-			add(r.Start, "sacct  job %s starts on %v", r.ID, r.Nodes)
+	for _, r := range run.Records {
+		if r.Job == j.Name {
+			add(r.Start, "sacct  job %s, attempt %d, starts on %v", r.ID, r.Attempt, r.Nodes)
 			add(r.End, "sacct  job %s is %s %s", r.ID, r.State, r.Comment)
 			if r.End.After(last) {
 				last = r.End
 			}
 		}
 	}
-	for _, e := range d.run.Events {
-		if e.To.After(j.plan.Submitted) && e.From.Before(last.Add(time.Second)) {
+	for _, e := range run.Events {
+		if e.To.After(j.Submitted) && e.From.Before(last.Add(time.Second)) {
 			add(e.From, "plan   %s begins %s %s", e.Name, e.Node, strings.Join(e.GPUs, ","))
 			add(e.To, "plan   %s is over", e.Name)
 		}

@@ -66,16 +66,12 @@ func startSite(t *testing.T, fault string) (Backend, Layout) {
 		Environment:    map[string]map[string]string{},
 		HostSetup:      map[string]string{},
 	}
-	for _, name := range []string{"c1", "c2", "c3"} {
+	for _, name := range controllers {
 		cfg.Environment[name] = map[string]string{"FAULTS": fault}
 	}
-	for i, node := range nodes {
-		model := "h100"
-		if i >= 4 {
-			model = "a100"
-		}
-		cfg.Environment[node] = map[string]string{"FAULTS": fault, "NODED_OPTIONS": b.simulateHardware(t, node, model)}
-		cfg.HostSetup[node] = nodeSetup + sshSetup
+	for _, n := range inventory() {
+		cfg.Environment[n.Name] = map[string]string{"FAULTS": fault, "NODED_OPTIONS": b.simulateHardware(t, n.Name, n.GPUType)}
+		cfg.HostSetup[n.Name] = nodeSetup + sshSetup
 	}
 	b.site = site.Start(t, cfg)
 	must(t, b.site.Directory.AddGroups([]string{"project"}))
@@ -105,7 +101,7 @@ func (b *siteBackend) simulateHardware(t *testing.T, node, model string) string 
 		must(t, syscall.Mknod(filepath.Join(local, device), syscall.S_IFCHR|0o666, unusedMajor<<8|i))
 		gpus.Files = append(gpus.Files, filepath.Join(root, device))
 	}
-	declaration, err := json.Marshal(conf.Declaration{Sockets: 1, CoresPerSocket: 16, Threads: 1, MemoryMB: 4096, GRES: []conf.DeclaredGRES{gpus}})
+	declaration, err := json.Marshal(conf.Declaration{Sockets: 1, CoresPerSocket: cpusPerNode, Threads: 1, MemoryMB: memoryPerNode, GRES: []conf.DeclaredGRES{gpus}})
 	must(t, err)
 	images.WriteFiles(t, local, images.Files{
 		"declare.json": {Data: string(declaration)},
@@ -119,6 +115,11 @@ func (b *siteBackend) Command(ctx context.Context, host, user, script string) *e
 		script = "noded=$(systemctl show -P MainPID muster-noded) data=/var/lib/muster/noded\n" + script
 	}
 	return b.site.Host(host).Command(ctx, user, script)
+}
+
+func (b *siteBackend) Log(host string) ([]byte, error) {
+	out, err := b.site.Host(host).Run("journalctl --no-pager --output=short-precise --unit='muster-*'")
+	return []byte(out), err
 }
 
 func (b *siteBackend) Machine(node string) hardware.Machine {

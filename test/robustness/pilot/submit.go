@@ -19,7 +19,6 @@ var programText string
 type job struct {
 	plan        check.Job
 	combination combination
-	team        string   // the parent of its account
 	extra       []string // options besides those of the combination
 	servant     bool     // a disturbance or another job needs it; the planner has not chosen it
 	command     string   // as submitted
@@ -33,11 +32,9 @@ func (d *driver) newJob(c combination, extra ...string) *job {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	name := fmt.Sprintf("j%03d", len(d.jobs)+1)
-	j := &job{combination: c, team: c[standing].account, extra: extra, plan: check.Job{
-		Name: name, Account: name, User: d.layout.Users[len(d.jobs)%len(d.layout.Users)], Tasks: max(c[form].tasks, 1),
-		State: c.state(), Recovers: !c.has(final), Evictable: c.has(evictable), UsesGPUs: c.has(usesGPUs),
-		Elastic: c.has(elastic), RunsOnce: c.has(runsOnce) && !c.has(inPlace),
-	}}
+	j := &job{combination: c, extra: extra, plan: c.plan()}
+	j.plan.Name, j.plan.Account = name, name
+	j.plan.User = d.layout.Users[len(d.jobs)%len(d.layout.Users)]
 	d.jobs = append(d.jobs, j)
 	return j
 }
@@ -48,6 +45,12 @@ func (d *driver) newServant(tasks int, c combination, extra ...string) *job {
 	j.servant = true
 	j.plan.Tasks = tasks
 	return j
+}
+
+// requireNode makes a job ask for a particular node.
+func (j *job) requireNode(node string) {
+	j.extra = append(j.extra, "--nodelist="+node)
+	j.plan.Components[0].On = []string{node}
 }
 
 // newJobs adds the jobs of a round. A user has one crontab, so a cron job may have to wait for a later round.
@@ -91,12 +94,10 @@ type obstacle struct {
 // those first, asks why it waits, and lets them end.
 func (d *driver) submit(j *job) error {
 	const maxJobs = 2 // enough for the components of a heterogeneous job
-	limit := ""
 	if j.combination.has(limited) {
-		limit = fmt.Sprint("GrpJobs=", maxJobs)
+		j.plan.MaxJobs = maxJobs
 	}
-	err := d.admin("sacctmgr -i add account %[1]s Parent=%s %s\nsacctmgr -i add user %s account=%[1]s", j.plan.Account, j.team, limit, j.plan.User)
-	if err != nil {
+	if err := d.addAccount(&j.plan); err != nil {
 		return err
 	}
 	var obstacles []obstacle
@@ -106,10 +107,13 @@ func (d *driver) submit(j *job) error {
 			return err
 		}
 		j.extra = append(j.extra, fmt.Sprintf("--dependency=afterok:$(squeue -h -n %s -o %%i)", before.plan.Name))
+		j.plan.After = before.plan.Name
 		obstacles = append(obstacles, obstacle{before, "Dependency"})
 	}
 	if j.combination.has(limited) {
 		holder := d.newServant(maxJobs, ordinary("cpus"), "--cpus-per-task=1")
+		holder.plan.Components[0] = component(1, check.Resources{})
+		holder.plan.MaxJobs = maxJobs
 		holder.plan.User = j.plan.User
 		holder.plan.Account = j.plan.Account
 		if err := d.enqueue(holder); err != nil {
@@ -126,7 +130,8 @@ func (d *driver) submit(j *job) error {
 	}
 	for i, o := range obstacles {
 		if i == 0 && !j.ended {
-			if err := d.explain(j, o.cause); err != nil {
+			j.plan.WaitCause = o.cause
+			if err := d.explain(j); err != nil {
 				return err
 			}
 		}
@@ -137,17 +142,25 @@ func (d *driver) submit(j *job) error {
 	return nil
 }
 
+func (d *driver) addAccount(j *check.Job) error {
+	limit := either(j.MaxJobs > 0, fmt.Sprint("GrpJobs=", j.MaxJobs), "")
+	return d.admin("sacctmgr -i add account %[1]s Parent=%s %s\nsacctmgr -i add user %s account=%[1]s", j.Account, j.Team, limit, j.User)
+}
+
 // enqueue writes a job's program and runs the command that submits it.
 func (d *driver) enqueue(j *job) error {
-	text := fmt.Sprintf("dir=%s name=%s state=%s\n%s\n", d.layout.Dir, j.plan.Name, j.plan.State, programText)
+	var scripts []string
 	for _, e := range j.combination {
-		text += e.script + "\n"
+		scripts = append(scripts, e.script)
 	}
-	if err := d.write("programs/"+j.plan.Name, text+"main\n"); err != nil {
+	if err := d.writeProgram(&j.plan, scripts...); err != nil {
 		return err
 	}
-	j.command = j.combination[form].submit(j)
 	j.plan.Submitted = time.Now()
+	if j.combination.has(startsLate) { // in the next minute that leaves time for the submission
+		j.plan.NotBefore = j.plan.Submitted.Add(time.Minute + 5*time.Second).Truncate(time.Minute)
+	}
+	j.command = j.combination[form].submit(j)
 	if _, err := d.as(j.plan.User, "%s", j.command); err != nil {
 		j.ended = true
 		d.mu.Lock()
@@ -155,6 +168,11 @@ func (d *driver) enqueue(j *job) error {
 		d.run.Refusals[j.plan.Name] = err.Error()
 	}
 	return nil
+}
+
+// writeProgram writes program.sh for a job, with scripts that replace its hooks.
+func (d *driver) writeProgram(j *check.Job, scripts ...string) error {
+	return d.write("programs/"+j.Name, fmt.Sprintf("dir=%s name=%s state=%s\n%s\n%s\nmain\n", d.layout.Dir, j.Name, j.State, programText, strings.Join(scripts, "\n")))
 }
 
 // options returns the options of a job, without those of the dimensions in omit.
@@ -172,7 +190,7 @@ func (j *job) options(omit ...int) string {
 }
 
 func (j *job) script() string {
-	return j.combination[form].launch + " bash $dir/programs/" + j.plan.Name
+	return j.combination[form].launch + " bash $dir/programs/" + j.plan.Name + ` \$SLURM_RESTART_COUNT`
 }
 
 func (j *job) output() string { return "--open-mode=append --output=" + j.plan.Name + ".out" }
@@ -185,9 +203,8 @@ func sbatchComponents(j *job) string {
 	return fmt.Sprintf(`sbatch %s %s : %s --wrap "%s"`, j.options(), j.output(), j.options(resource), j.script())
 }
 
-// scrontab installs an entry for the next minute that is at least five seconds away.
 func scrontab(j *job) string {
-	return fmt.Sprintf("scrontab <<END\n#SCRON %s %s --chdir=$PWD\n$(date -u -d '+65 seconds' +%%-M) * * * * %s\nEND", j.options(), j.output(), j.script())
+	return fmt.Sprintf("scrontab <<END\n#SCRON %s %s --chdir=$PWD\n%d * * * * %s\nEND", j.options(), j.output(), j.plan.NotBefore.UTC().Minute(), j.script())
 }
 
 // srun leaves srun running, as in a terminal, and returns once the job is in the queue.
@@ -241,10 +258,10 @@ func (d *driver) noteEnds() error {
 		}
 		j.ended = true
 		switch {
-		case j.combination.has(startsLate): // muster why would describe the next run
+		case j.combination.has(startsLate):
 			_, err = d.as(j.plan.User, "scrontab -r")
-		case j.plan.State != "COMPLETED":
-			err = d.explain(j, j.combination[program].cause)
+		case j.plan.EndCause != "":
+			err = d.explain(j)
 		}
 		if err != nil {
 			return err
@@ -254,7 +271,7 @@ func (d *driver) noteEnds() error {
 }
 
 // explain records what muster why tells the owner of a job that is pending, or has ended in its planned state.
-func (d *driver) explain(j *job, cause string) error {
+func (d *driver) explain(j *job) error {
 	state := "PENDING"
 	if j.ended {
 		state = j.plan.State
@@ -262,10 +279,10 @@ func (d *driver) explain(j *job, cause string) error {
 	text, err := d.as(j.plan.User, `id=$(squeue -h -r -t %s -n %s -o %%i | head -n 1)
 [ -z "$id" ] || muster why $id 2>&1 || :`, state, j.plan.Name)
 	if text == "" && j.ended {
-		return err // it has ended otherwise, which rule 1 judges
+		return err // it has ended otherwise, or the checker misses the explanation
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.run.Explanations = append(d.run.Explanations, check.Explanation{Job: j.plan.Name, Ended: j.ended, Cause: cause, Text: cmp.Or(text, "the job does not wait")})
+	d.run.Explanations = append(d.run.Explanations, check.Explanation{Job: j.plan.Name, Ended: j.ended, Text: cmp.Or(text, "the job does not wait")})
 	return err
 }

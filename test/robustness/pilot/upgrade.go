@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"muster/test/robustness/pilot/check"
 )
@@ -70,6 +71,8 @@ func (d *driver) installOn(release Release, host string) error {
 	if host == loginHost { // it has the only gateway, which refuses connections while it restarts
 		d.gateway.Lock()
 		defer d.gateway.Unlock()
+		from := time.Now()
+		defer func() { d.run.GatewayRestarts = append(d.run.GatewayRestarts, check.Span{From: from, To: time.Now()}) }()
 	}
 	if err := d.backend.(Site).Install(host, release); err != nil {
 		return err

@@ -1,0 +1,67 @@
+package check
+
+import "time"
+
+// Timers of the cluster, the jobs and the driver, which takes them from here.
+const (
+	KillWait          = 5 * time.Second
+	Lease             = 10 * time.Second
+	SpareWait         = 15 * time.Second
+	MaxBackoff        = 5 * time.Second
+	ReclaimMinRunTime = 5 * time.Second
+	ReclaimGraceTime  = 3 * time.Second
+	HangTimeout       = 20 * time.Second
+	WarningTime       = 10 * time.Second // before the time limit
+	ProbeInterval     = 2 * time.Second
+	RequestInterval   = time.Second
+)
+
+// Defaults and documented behaviour of Muster.
+const (
+	rounding      = time.Second        // of the times in records
+	groupLifetime = time.Minute        // of a user's cached groups
+	halfLife      = 7 * 24 * time.Hour // of fair-share usage
+	decayPeriod   = 5 * time.Minute    // between two updates of that usage
+	avoidTime     = 5 * time.Second    // for which the gateway avoids a replica that it could not reach
+
+)
+
+// Measured allowances.
+const (
+	// beatTime is how long a live process, or a client of the driver, may go without a sign of life.
+	beatTime = 3 * time.Second
+	// scheduleTime is how long a job may wait while there is room for it.
+	scheduleTime = 5 * time.Second
+	// launchTime is how long a job may hold its nodes before its program runs.
+	launchTime = 5 * time.Second
+	// reactionTime is how long Muster may take to act on an exit, a timer or a replica that has started.
+	reactionTime = 3 * time.Second
+	// healthTime is how long Muster may take to report broken hardware.
+	healthTime = 10 * time.Second
+	// returnTime is how long a node may stay out of service after a disturbance.
+	returnTime = 30 * time.Second
+	// maxRecovery is how long a job with a guarantee may take to run again, even on a full cluster.
+	maxRecovery = 2 * time.Minute
+	// promptAnswer is the time within which a probe or a request counts as answered at once.
+	promptAnswer = 3 * time.Second
+	// maxAnswer is the longest that one may take, even during a failover.
+	maxAnswer = 10 * time.Second
+	// minAvailability is the share of the time in which probes must be answered at once.
+	minAvailability = 0.95
+	// maxServiceOutage is the longest that the service may fail, even on a full cluster.
+	maxServiceOutage = time.Minute
+	// minServiceAvailability is the share of the time in which it must answer.
+	minServiceAvailability = 0.9
+)
+
+// Derived allowances.
+const (
+	// killTime is how long a process that ignores SIGTERM may outlive the decision to end it.
+	killTime = KillWait + reactionTime
+	// evictionTime lasts from the choice of a victim until its resources are free.
+	evictionTime = ReclaimGraceTime + killTime
+	// replacementTime is how long a job that recovers in place may wait for a node, and then for the victims on it.
+	replacementTime = SpareWait + evictionTime
+	// ReclaimTime is the longest that an owner may wait for its program to run on borrowed GPUs.
+	ReclaimTime = ReclaimMinRunTime + evictionTime + launchTime
+)

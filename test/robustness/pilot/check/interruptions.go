@@ -1,0 +1,206 @@
+package check
+
+import (
+	"slices"
+	"time"
+)
+
+// stop is the end of a launch, or of an attempt that had none.
+type stop struct {
+	*attempt
+	launch      *launch // nil if the program never ran
+	endsAttempt bool    // otherwise only the step was restarted
+	when        Span    // in which its cause must lie
+}
+
+// cause is a reason in the plan for a stop.
+type cause struct {
+	states   []string // in which it may end an attempt
+	event    *Event   // nil unless it is a disturbance
+	incident []string // the causes of which an incident must give one; nil if it needs no incident
+}
+
+func (a *attempt) stops() []stop {
+	if len(a.launches) == 0 {
+		return []stop{{attempt: a, endsAttempt: true, when: a.widen(0, rounding)}}
+	}
+	var stops []stop
+	for _, l := range a.launches {
+		s := stop{attempt: a, launch: l, endsAttempt: l == last(a.launches), when: around(l.To, 0, beatTime)}
+		for _, p := range l.processes {
+			s.when.From = earlier(s.when.From, p.Last)
+		}
+		s.when.From = earlier(s.when.From, a.To)
+		if s.endsAttempt && l.noted(Finished, Aborted, Warned) { // something else may happen before the exit takes effect
+			s.when.To = later(s.when.To, a.To.Add(rounding))
+		}
+		stops = append(stops, s)
+	}
+	return stops
+}
+
+// failedByItself reports whether the program has failed or hung as planned.
+func (s stop) failedByItself() bool {
+	return s.launch.noted(Aborted) || s.isHung(s.launch) || s.launch.noted(Finished) && s.job.State != "COMPLETED"
+}
+
+// checkStops is rule 2: every interruption has a cause in the plan, and the state and the incident that go with it.
+func (c *judge) checkStops(a *attempt) {
+	for _, s := range a.stops() {
+		if s.endsAttempt && a.next == nil && c.endedAsPlanned(a) {
+			continue
+		}
+		causes := c.causes(s)
+		fitting := slices.DeleteFunc(slices.Clone(causes), func(k cause) bool { return s.endsAttempt && !slices.Contains(k.states, a.state()) })
+		switch at := s.when.From; {
+		case causes == nil && s.launch.noted(Finished) && (a.next != nil || !s.endsAttempt):
+			c.reportAttempt(RanAgain, a, at, "its program finished, and was started again")
+		case causes == nil && s.launch.noted(Finished):
+			c.reportAttempt(WrongState, a, at, "its program finished, and nothing explains %s", a.state())
+		case causes == nil && s.launch.noted(Warned):
+			c.reportAttempt(NeedlessWarning, a, at, "it was told to save and leave")
+		case causes == nil:
+			c.reportAttempt(NeedlessKill, a, at, "it was interrupted")
+		case len(fitting) == 0:
+			c.reportAttempt(WrongState, a, at, "it is %s, but its interruption calls for one of %v", a.state(), causes[0].states)
+		case !slices.ContainsFunc(fitting, func(k cause) bool { return c.hasIncident(a, k) }):
+			c.reportAttempt(MissingIncident, a, at, "no incident gives the node and one of the causes %v", fitting[0].incident)
+		}
+		if s.launch.noted(Warned) && !a.job.Checkpoints {
+			c.reportAttempt(NeedlessWarning, a, s.when.From, "it has not asked for warnings")
+		}
+	}
+}
+
+// causes returns everything in the plan that can have caused a stop.
+func (c *judge) causes(s stop) []cause {
+	if !s.endsAttempt && !s.job.RestartsStep {
+		return nil
+	}
+	causes := c.disturbances(s)
+	if !s.endsAttempt {
+		return causes
+	}
+	add := func(applies bool, state string, incident ...string) {
+		if applies {
+			causes = append(causes, cause{states: []string{state}, incident: incident})
+		}
+	}
+	add(s.isHung(s.launch), "REQUEUED", "hang")
+	add(c.isRetried(s), "REQUEUED", "crash")
+	add(s.job.Checkpoints && s.isNearLimit(s.when.To, WarningTime) && s.launch.noted(Warned), "REQUEUED")
+	add(s.state() == "PREEMPTED" && c.wasEvicted(s), "PREEMPTED")
+	add(s.state() == "RESIZING" && c.wasResized(s), "RESIZING")
+	return causes
+}
+
+// disturbances returns the events that can have caused a stop.
+func (c *judge) disturbances(s stop) []cause {
+	var causes []cause
+	for i := range c.run.Events {
+		e := &c.run.Events[i]
+		if !e.hits(s.attempt, s.launch) {
+			continue
+		}
+		isCurrent := e.widen(0, reactionTime).overlaps(s.when)
+		// Muster cannot tell whether a fault that a program has met made it fail later.
+		isSuspect := (e.Suspect || e.Effect == Kills) && s.failedByItself() && e.From.Before(s.when.To)
+		if isCurrent && e.Effect == Kills || isSuspect {
+			causes = append(causes, cause{[]string{"NODE_FAIL"}, e, e.Causes})
+		}
+		if isCurrent && e.Effect >= Warns && s.launch.noted(Warned) {
+			causes = append(causes, cause{[]string{"REQUEUED"}, e, e.Causes})
+		}
+		if isCurrent && s.launch == nil && (e.Suspect || e.Delays || e.Effect == Kills) { // the node has rejected the launch
+			causes = append(causes, cause{[]string{"REQUEUED"}, e, nil})
+		}
+	}
+	return causes
+}
+
+// isRetried reports whether a program has failed by itself, and has a retry left.
+func (c *judge) isRetried(s stop) bool {
+	used := 0
+	for _, a := range s.attempts {
+		if a.number < s.number && c.hasIncident(a, cause{incident: []string{"crash"}}) {
+			used++
+		}
+	}
+	return s.failedByItself() && !s.launch.noted(Hung) && used < s.job.Retries
+}
+
+// wasEvicted reports whether an attempt gave way to a job that had the right to its resources.
+func (c *judge) wasEvicted(s stop) bool {
+	hadMinRunTime := s.To.Sub(s.attempts[0].From) >= ReclaimMinRunTime
+	wasMoved := s.next != nil && c.undelayed(s.attempt, s.To, s.next.From) <= killTime+scheduleTime
+	return slices.ContainsFunc(c.successors(s, s.nodes()), func(other *attempt) bool {
+		switch s.job.Standing {
+		case Preemptible:
+			return other.job.Standing != Preemptible
+		case Borrowing:
+			return other.job.Standing == Guaranteed && hadMinRunTime
+		default:
+			return other.job.Standing == Guaranteed && hadMinRunTime && wasMoved
+		}
+	})
+}
+
+// successors returns the attempts of other tasks that were waiting at a stop, and then got one of the nodes, which had been too
+// full for them.
+func (c *judge) successors(s stop, nodes []string) []*attempt {
+	var found []*attempt
+	chosen := around(s.To, evictionTime, rounding)
+	for _, other := range c.attempts {
+		if other.task == s.task || other.job.Submitted.After(chosen.To) {
+			continue
+		}
+		if slices.ContainsFunc(other.allRecords(), func(r Record) bool {
+			isSoon := !r.Start.Before(chosen.From) && c.undelayed(other, s.To, r.Start) <= ReclaimMinRunTime+evictionTime
+			request := &other.job.Components[r.Component]
+			return isSoon && slices.ContainsFunc(nodes, func(node string) bool {
+				tookIt := (slices.Contains(r.Nodes, node) || r.Spares > 0) && !r.Start.Before(s.when.From.Add(-rounding))
+				return (tookIt || c.foundOtherRoom(r, s, chosen.From)) && request.allows(c.run.node(node)) && c.wasContended(node, request, s, other)
+			})
+		}) {
+			found = append(found, other)
+		}
+	}
+	return found
+}
+
+// wasContended reports whether a node was too small for a victim, its successor, and all else that ran on it around that time.
+func (c *judge) wasContended(node string, request *Component, victim stop, successor *attempt) bool {
+	load := request.PerNode
+	for _, a := range c.attempts {
+		for _, r := range a.allRecords() {
+			if a != successor && r.span().overlaps(around(victim.To, evictionTime, evictionTime)) && (slices.Contains(r.Nodes, node) || r.Spares > 0) {
+				load = load.plus(a.job.Components[r.Component].PerNode)
+			}
+		}
+	}
+	return !c.run.node(node).holds(load.scattered())
+}
+
+// foundOtherRoom reports whether a record began on a node that became free only after a victim had been chosen for it.
+func (c *judge) foundOtherRoom(r Record, victim stop, chosen time.Time) bool {
+	meanwhile := Span{chosen, r.Start.Add(rounding)}
+	return c.happens(meanwhile, func(e *Event) bool { return slices.Contains(r.Nodes, e.Node) }) ||
+		slices.ContainsFunc(c.attempts, func(a *attempt) bool {
+			return a.task != victim.task && a.job.Name != r.Job && meanwhile.contains(a.To) && intersects(a.nodes(), r.Nodes)
+		})
+}
+
+// wasResized reports whether an attempt of an elastic job ended for a resize. The job must have agreed to grow, although the
+// nodes may be gone by then. It may shrink only for another job, and only back to an earlier size unless it may be evicted.
+func (c *judge) wasResized(s stop) bool {
+	if s.job.Components[0].MaxNodes == 0 || s.next == nil {
+		return false
+	}
+	before, after := last(s.records[0]).Nodes, s.next.firstNodes()
+	if len(after) >= len(before) {
+		return s.launch.noted(Warned) && len(before) < s.job.Components[0].MaxNodes
+	}
+	hasGrown := slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.number < s.number && len(a.firstNodes()) <= len(after) })
+	returned := slices.DeleteFunc(slices.Clone(before), func(node string) bool { return slices.Contains(after, node) })
+	return slices.ContainsFunc(c.successors(s, returned), func(other *attempt) bool { return hasGrown || other.job.Standing < s.job.Standing })
+}

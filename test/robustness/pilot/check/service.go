@@ -1,0 +1,116 @@
+package check
+
+import (
+	"net/http"
+	"slices"
+	"time"
+)
+
+// IsAnswered reports whether a replica has answered the request.
+func (r *Request) IsAnswered() bool { return r.Status == http.StatusOK && r.Text == "hello" }
+
+// Answered counts the requests that a replica has answered.
+func Answered(requests []Request) (n int) {
+	for _, r := range requests {
+		if r.IsAnswered() {
+			n++
+		}
+	}
+	return n
+}
+
+func (r *Request) span() Span { return around(r.At, 0, r.Took) }
+
+// replicas returns the attempts of the service.
+func (c *judge) replicas() []*attempt {
+	return slices.DeleteFunc(slices.Clone(c.attempts), func(a *attempt) bool { return !a.job.isService() })
+}
+
+// checkService is rule 9: the service answers whenever it has a replica, and is not without one for long.
+func (c *judge) checkService() {
+	replicas := c.replicas()
+	var calls, outages []Span
+	isDown := false
+	for _, r := range c.run.Requests {
+		calls = append(calls, r.span())
+		if !c.isExpected(&r, replicas) {
+			c.report(LostRequest, "", r.At, "the request of %s got status %d after %v: %s", r.At.Format("15:04:05.000"), r.Status, r.Took, r.Text)
+		}
+		wasDown := isDown
+		if isDown = !r.IsAnswered() || r.Took > promptAnswer; isDown {
+			if !wasDown {
+				outages = append(outages, r.span())
+			}
+			outages[len(outages)-1].To = r.span().To.Add(RequestInterval)
+		}
+	}
+	c.checkCoverage(ServiceDown, calls, RequestInterval, c.run.GatewayRestarts)
+	outages = append(outages, c.run.GatewayRestarts...)
+	for _, outage := range outages {
+		if outage.length() > maxServiceOutage {
+			c.report(ServiceDown, "", outage.From, "from %s, the service failed for %v", outage.From.Format(time.TimeOnly), outage.length())
+		}
+	}
+	if share := c.run.without(outages).Seconds() / c.run.length().Seconds(); c.isTooLow(share, minServiceAvailability, maxServiceOutage) {
+		c.report(ServiceDown, "", time.Time{}, "the service was available for %.1f%% of the time", 100*share)
+	}
+	if r := c.run.LastRequest; !r.IsAnswered() || !c.isExpected(&r, replicas) || !around(c.run.To, 0, maxServiceOutage).contains(r.At) {
+		c.report(ServiceDown, "", r.At, "no replica answered on the idle cluster; the last request got status %d: %s", r.Status, r.Text)
+	}
+	for _, a := range replicas {
+		if n := c.runningAt(a.job.Account, a.From); n > 2*a.job.Replicas { // each may have a successor
+			c.reportAttempt(Unplanned, a, a.From, "with it, the service has %d replicas", n)
+		}
+	}
+}
+
+// isExpected reports whether the proof of the replicas accounts for the response to a request.
+func (c *judge) isExpected(r *Request, replicas []*attempt) bool {
+	var isAlive, isReady, isLost bool // whether any replica is
+	for _, a := range replicas {
+		for _, l := range a.launches {
+			// The gateway sends requests to a replica until it learns of its end.
+			if !(Span{l.From, later(l.To, a.To)}).widen(rounding, beatTime).overlaps(r.span()) {
+				continue
+			}
+			isCutOff := func(e *Event) bool { return e.Silences && e.concerns(a.nodes()...) }
+			isAlive = isAlive || l.widen(rounding, beatTime).overlaps(r.span())
+			isReady = isReady || !r.IsAnswered() && c.undelayed(a, l.From, r.At) > reactionTime && l.To.After(r.span().To.Add(rounding)) && !c.happens(r.span().widen(avoidTime, 0), isCutOff)
+			isLost = isLost || c.happens(r.span(), isCutOff) || a.state() == "NODE_FAIL" && around(l.To, 0, beatTime).overlaps(r.span())
+		}
+	}
+	switch r.Status {
+	case http.StatusOK:
+		return r.IsAnswered() && isAlive && (r.Took <= maxAnswer || isLost)
+	case http.StatusServiceUnavailable:
+		return !isReady
+	case http.StatusBadGateway, 0:
+		return isLost
+	}
+	return false
+}
+
+// wasRetired reports whether a replica was canceled for a reason: the end of the run, its time limit, or trouble on its node.
+func (c *judge) wasRetired(a *attempt) bool {
+	isTroubled := func(e *Event) bool { return slices.Contains(a.nodes(), e.Node) || e.Node == "" && e.Suspect }
+	return a.To.Add(rounding).After(c.run.LastRequest.At) || a.isNearLimit(a.To, a.job.TimeLimit/2) ||
+		c.happens(around(a.To, launchTime+reactionTime, rounding), isTroubled) || c.wasEvicted(last(a.stops()))
+}
+
+// missingReplicas returns the periods in which the service had fewer replicas than it should.
+func (c *judge) missingReplicas() []*wait {
+	var waits []*wait
+	for i := range c.run.Jobs {
+		j := &c.run.Jobs[i]
+		for t := c.run.From.Truncate(rounding); j.isService() && t.Before(c.run.To); t = t.Add(rounding) {
+			if c.runningAt(j.Account, t) >= j.Replicas {
+				continue
+			}
+			if w := last(waits); w == nil || !w.To.Equal(t) {
+				waits = append(waits, &wait{Span: Span{From: t}, job: j, symptom: ServiceDown})
+			}
+			last(waits).To = t.Add(rounding)
+		}
+	}
+	return waits
+}
