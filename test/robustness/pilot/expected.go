@@ -17,7 +17,10 @@ type expectedFailure struct {
 	reason  string
 }
 
-var expectedFailures = []expectedFailure{}
+var expectedFailures = []expectedFailure{
+	// A preemption both retires and requeues a replica, and the scheduler can start it before its service cancels it.
+	{issue: 85, symptom: check.RevivedReplica, entry: serviceName, reason: "a preempted replica starts again for a moment"},
+}
 
 // matches reports whether the fault explains a violation by a job with the given entries.
 func (f *expectedFailure) matches(v check.Violation, entries []string) bool {

@@ -76,7 +76,7 @@ var forms = []*entry{
 	{name: "dependency", submit: sbatch, launch: "srun -K --export=ALL", has: hasSteps | dependent},
 	{name: "cron", submit: scrontab, launch: "srun -K --export=ALL", has: hasSteps | requeues | startsLate, refuses: needsSbatch | limited},
 	{name: "heterogeneous", submit: sbatchComponents, launch: "srun -K --export=ALL --het-group=0,1", has: hasSteps | components, refuses: needsOneJob,
-		script: "component=$SLURM_PROCID"},
+		script: "component=$((SLURM_PROCID >= nodes))"},
 	{name: "elastic", submit: sbatch, launch: "srun -K --export=ALL", options: "--elastic --nodes=1-2 " + checkpointOption, nodes: 2,
 		has: hasSteps | elastic | inPlace | checkpointTraits, expect: func(j *check.Job) { j.Components[0].MaxNodes = 2 }},
 }
@@ -163,7 +163,7 @@ var programs = []*entry{
 		script: `finish() { note finished; echo 'torch.OutOfMemoryError: CUDA out of memory.' >&2; exit 1; }`},
 	{name: "exceeds-memory", options: "--mem=100M", refuses: allMemory, cause: `^Job \S+ .* exceeded (the|its) memory limit`,
 		expect: func(j *check.Job) {
-			j.Retries = 0
+			j.ExceedsMemory = true
 			for i := range j.Components {
 				j.Components[i].PerNode.MemoryMB = 100
 			}
@@ -262,7 +262,7 @@ func (c combination) plan() check.Job {
 		State: c.state(),
 	}
 	if c.has(components) {
-		j.Components = append(j.Components, component(1, check.Resources{}))
+		j.Components = append(j.Components, component(1, check.Resources{MemoryMB: c[resource].perNode.MemoryMB})) // it inherits --mem
 	}
 	if c.has(retries) {
 		j.Retries = 3 // the fourth failure in a row is a crash loop

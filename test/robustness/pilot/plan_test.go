@@ -102,7 +102,7 @@ func TestExpectedFailures_AreNarrow(t *testing.T) {
 			t.Errorf("%+v needs a combination, an issue and a reason", f)
 		}
 		for _, name := range names {
-			if _, ok := known[name]; !ok {
+			if _, ok := known[name]; !ok && name != serviceName {
 				t.Errorf("%q: no table has an entry %s", f.reason, name)
 			}
 		}

@@ -1,5 +1,6 @@
-# The program of every job. The driver defines $dir, $name and the expected $state before this text, and follows
-# it with the scripts of the job's table entries, which may replace the hooks, and with a call of main.
+# The program of every job. The driver defines $dir, $name, the expected $state and the number of $nodes of the first
+# component before this text. It follows it with the scripts of the job's table entries, which may replace the hooks, and
+# with a call of main.
 # The argument is the restart count of the job's script, which unlike that of a step counts only attempts.
 
 task=${SLURM_ARRAY_TASK_ID:-0}

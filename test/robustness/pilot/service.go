@@ -21,7 +21,7 @@ $SIG{PIPE} = $SIG{CHLD} = "IGNORE";
 $server = IO::Socket::INET->new(LocalAddr => "127.0.0.1:$ENV{MUSTER_PORT}", Listen => 16) or die "listen: $!";
 while (1) {
 	$client = $server->accept or next;
-	next if fork;
+	if (fork) { close $client; next }
 	$status = "401 Unauthorized";
 	while (($line = <$client>) =~ /\S/) { $status = "200 OK" if index($line, $ENV{MUSTER_SECRET}) > 0 }
 	print $client "HTTP/1.1 $status\r\nConnection: close\r\nContent-Length: 5\r\n\r\nhello";
@@ -32,7 +32,7 @@ while (1) {
 // Their shards come from GPUs that training jobs want whole.
 func (d *driver) startService() error {
 	plan := check.Job{
-		Name: serviceName, User: d.serviceOwner(), Account: serviceName, Team: "other", Replicas: 2, Standing: check.Borrowing,
+		Name: serviceName, Entries: []string{serviceName}, User: d.serviceOwner(), Account: serviceName, Team: "other", Replicas: 2, Standing: check.Borrowing,
 		Components: []check.Component{component(1, check.Resources{Shards: 1})}, TimeLimit: 2 * time.Minute, ScriptOnly: true,
 		Submitted: time.Now(), State: "CANCELLED",
 	}

@@ -172,7 +172,8 @@ func (d *driver) enqueue(j *job) error {
 
 // writeProgram writes program.sh for a job, with scripts that replace its hooks.
 func (d *driver) writeProgram(j *check.Job, scripts ...string) error {
-	return d.write("programs/"+j.Name, fmt.Sprintf("dir=%s name=%s state=%s\n%s\n%s\nmain\n", d.layout.Dir, j.Name, j.State, programText, strings.Join(scripts, "\n")))
+	variables := fmt.Sprintf("dir=%s name=%s state=%s nodes=%d\n", d.layout.Dir, j.Name, j.State, j.Components[0].Nodes)
+	return d.write("programs/"+j.Name, variables+programText+strings.Join(scripts, "\n")+"\nmain\n")
 }
 
 // options returns the options of a job, without those of the dimensions in omit.

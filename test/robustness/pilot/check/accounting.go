@@ -17,22 +17,23 @@ func (c *judge) checkRecords(a *attempt) {
 		if !records[0].Start.Equal(a.From) || c.undelayed(a, last(records).End.Add(rounding), a.To) > reactionTime {
 			c.reportAttempt(WrongRecord, a, a.From, "component %d does not start and end with the others", component)
 		}
-		if state := last(records).State; state != a.state() {
-			c.reportAttempt(WrongState, a, a.To, "component %d is %s, and the first is %s", component, state, a.state())
+		if state := last(records).State; state != a.state() && (state != "REQUEUED" || a.next == nil) {
+			c.reportAttempt(WrongState, a, a.To, "component %d is %s, and another is %s", component, state, a.state())
 		}
 		for i, r := range records {
 			c.checkRecord(a, r)
 			c.checkAllocation(a, r)
-			if i > 0 && !(a.job.InPlace && r.continues(&records[i-1])) {
+			if i > 0 && !a.continues(records[i-1], r) {
 				c.reportAttempt(WrongRecord, a, r.Start, "job %s has a further record that does not follow from a change of its nodes", r.ID)
 			}
 		}
 	}
 }
 
-func (r *Record) continues(previous *Record) bool {
-	hasChanged := r.Spares != previous.Spares || !slices.Equal(r.Nodes, previous.Nodes)
-	return previous.State == "RESIZING" && r.Start.Equal(previous.End) && hasChanged
+// continues reports whether r takes over from the previous record, because the nodes changed or the step was restarted.
+func (a *attempt) continues(previous, r Record) bool {
+	hasChanged := r.Spares != previous.Spares || !slices.Equal(r.Nodes, previous.Nodes) || len(a.launches) > 1
+	return a.job.InPlace && previous.State == "RESIZING" && r.Start.Equal(previous.End) && hasChanged
 }
 
 func (c *judge) checkRecord(a *attempt, r Record) {
@@ -87,7 +88,7 @@ func (c *judge) checkHeldTime(a *attempt) {
 		limit += launchTime
 	}
 	if a.job.InPlace && a.state() != a.job.State {
-		limit += MaxBackoff
+		limit += backoffTime
 		excused = c.repairs(a)
 		if c.disturbances(last(a.stops())) != nil {
 			limit += replacementTime

@@ -22,6 +22,7 @@ const (
 	groupLifetime = time.Minute        // of a user's cached groups
 	halfLife      = 7 * 24 * time.Hour // of fair-share usage
 	decayPeriod   = 5 * time.Minute    // between two updates of that usage
+	stallRecovery = 30 * time.Second   // after a stall, in which no job counts as hung
 	avoidTime     = 5 * time.Second    // for which the gateway avoids a replica that it could not reach
 
 )
@@ -60,6 +61,8 @@ const (
 	killTime = KillWait + reactionTime
 	// evictionTime lasts from the choice of a victim until its resources are free.
 	evictionTime = ReclaimGraceTime + killTime
+	// backoffTime includes the jitter that Muster adds.
+	backoffTime = MaxBackoff * 5 / 4
 	// replacementTime is how long a job that recovers in place may wait for a node, and then for the victims on it.
 	replacementTime = SpareWait + evictionTime
 	// ReclaimTime is the longest that an owner may wait for its program to run on borrowed GPUs.

@@ -72,6 +72,9 @@ func (c *judge) possibleIncidents(a *attempt) []cause {
 		for _, k := range c.causes(s) {
 			add(k)
 		}
+		if s.endsAttempt && a.next == nil && a.job.Retries > 0 && s.failedByItself() { // the crash that is not retried
+			add(cause{incident: []string{"crash"}})
+		}
 		if s.launch.noted(Warned) {
 			add(cause{incident: []string{"warning"}})
 		}

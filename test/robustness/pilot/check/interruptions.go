@@ -121,12 +121,12 @@ func (c *judge) disturbances(s stop) []cause {
 // isRetried reports whether a program has failed by itself, and has a retry left.
 func (c *judge) isRetried(s stop) bool {
 	used := 0
-	for _, a := range s.attempts {
-		if a.number < s.number && c.hasIncident(a, cause{incident: []string{"crash"}}) {
-			used++
+	for _, a := range s.attempts[:slices.Index(s.attempts, s.attempt)] {
+		if used++; !c.hasIncident(a, cause{incident: []string{"crash"}}) {
+			used = 0
 		}
 	}
-	return s.failedByItself() && !s.launch.noted(Hung) && used < s.job.Retries
+	return s.failedByItself() && !s.launch.noted(Hung) && !s.job.ExceedsMemory && used < s.job.Retries
 }
 
 // wasEvicted reports whether an attempt gave way to a job that had the right to its resources.

@@ -12,7 +12,7 @@ func (c *judge) checkOutcome(t *task) {
 	case a == nil:
 		c.report(WrongState, j.Name, time.Time{}, "task %d never started", t.index)
 	case c.endedAsPlanned(a):
-		if j.Retries > 0 && j.State == "FAILED" && len(t.attempts) <= j.Retries {
+		if j.State == "FAILED" && !j.ExceedsMemory && len(t.attempts) <= j.Retries {
 			c.reportAttempt(WrongState, a, a.To, "it is FAILED before its %d retries", j.Retries)
 		}
 	case a.state() == j.State:
@@ -79,13 +79,13 @@ func (c *judge) checkTimers(a *attempt) {
 		if !l.noted(Hung) {
 			continue
 		}
-		since := l.hungAt()
-		for _, e := range c.run.Events { // the timeout starts over after whatever can stall a job
-			if (e.Delays || e.Suspect || e.Effect == Kills) && e.concerns(a.nodes()...) && e.overlaps(Span{since, l.To}) {
-				since = e.To
+		due := l.hungAt().Add(HangTimeout)
+		for _, e := range c.run.Events {
+			if (e.Delays || e.Suspect || e.Effect == Kills) && e.concerns(a.nodes()...) && e.From.Before(l.To) {
+				due = later(due, e.To.Add(stallRecovery))
 			}
 		}
-		if over := l.To.Sub(since) - HangTimeout; over > reactionTime {
+		if over := l.To.Sub(due); over > reactionTime {
 			c.reportAttempt(MissedTimer, a, l.To, "it exceeded its hang timeout by %v", over)
 		}
 	}

@@ -89,13 +89,14 @@ type Job struct {
 	InPlace      bool // it keeps its healthy nodes, and is charged, while it recovers
 	RestartsStep bool // after a node failure, its program is launched again within the attempt
 	Checkpoints  bool // it asks to be warned of drains, evictions, resizes and its time limit
-	Retries      int  // how often it is restarted after its program has failed by itself
+	Retries      int  // how often in a row it is restarted after its program has failed by itself
 
 	// How it must end.
-	State     string
-	Mishap    string // Hung or Aborted if its program does that; only once, if State is COMPLETED
-	WaitCause string // a regular expression for the explanation of its wait; "" if none was asked for
-	EndCause  string // the same for the explanation of State
+	State         string
+	Mishap        string // Hung or Aborted if its program does that; only once, if State is COMPLETED
+	ExceedsMemory bool   // its program does, which is not retried
+	WaitCause     string // a regular expression for the explanation of its wait; "" if none was asked for
+	EndCause      string // the same for the explanation of State
 }
 
 // Component is what a job, or one component of a heterogeneous job, requests.
@@ -199,6 +200,7 @@ type Record struct {
 	Account   string
 	// State is the job's planned state or, after an interruption, NODE_FAIL for a fault, PREEMPTED for an eviction,
 	// RESIZING for a change of nodes, and REQUEUED for another restart. A replica that is retired is CANCELLED.
+	// The components that an interruption has spared may be REQUEUED instead.
 	State      string
 	Comment    string    // only for reports
 	Nodes      []string  // without spares

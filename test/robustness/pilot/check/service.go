@@ -58,6 +58,9 @@ func (c *judge) checkService() {
 		c.report(ServiceDown, "", r.At, "no replica answered on the idle cluster; the last request got status %d: %s", r.Status, r.Text)
 	}
 	for _, a := range replicas {
+		if a.isRevived() {
+			c.reportAttempt(RevivedReplica, a, a.From, "it started although it was retired, and was canceled at once")
+		}
 		if n := c.runningAt(a.job.Account, a.From); n > 2*a.job.Replicas { // each may have a successor
 			c.reportAttempt(Unplanned, a, a.From, "with it, the service has %d replicas", n)
 		}
@@ -73,10 +76,9 @@ func (c *judge) isExpected(r *Request, replicas []*attempt) bool {
 			if !(Span{l.From, later(l.To, a.To)}).widen(rounding, beatTime).overlaps(r.span()) {
 				continue
 			}
-			isCutOff := func(e *Event) bool { return e.Silences && e.concerns(a.nodes()...) }
 			isAlive = isAlive || l.widen(rounding, beatTime).overlaps(r.span())
-			isReady = isReady || !r.IsAnswered() && c.undelayed(a, l.From, r.At) > reactionTime && l.To.After(r.span().To.Add(rounding)) && !c.happens(r.span().widen(avoidTime, 0), isCutOff)
-			isLost = isLost || c.happens(r.span(), isCutOff) || a.state() == "NODE_FAIL" && around(l.To, 0, beatTime).overlaps(r.span())
+			isReady = isReady || !r.IsAnswered() && c.mustServe(a, l, r)
+			isLost = isLost || c.isCutOff(a, r.span()) || a.state() == "NODE_FAIL" && around(l.To, 0, beatTime).overlaps(r.span())
 		}
 	}
 	switch r.Status {
@@ -90,11 +92,30 @@ func (c *judge) isExpected(r *Request, replicas []*attempt) bool {
 	return false
 }
 
+// mustServe reports whether a replica was ready for a request, within reach, and not yet retired.
+func (c *judge) mustServe(a *attempt, l *launch, r *Request) bool {
+	retired := l.To.Add(-reactionTime)
+	if a.state() == "PREEMPTED" { // its grace time is for the requests that are open
+		retired = l.To.Add(-ReclaimGraceTime - rounding)
+	}
+	return c.undelayed(a, l.From, r.At) > reactionTime && r.span().To.Before(retired) && !c.isCutOff(a, r.span().widen(avoidTime, 0))
+}
+
+func (c *judge) isCutOff(a *attempt, s Span) bool {
+	return c.happens(s, func(e *Event) bool { return e.Silences && e.concerns(a.nodes()...) })
+}
+
+// isRevived reports whether a replica started again after its preemption, only to be canceled.
+func (a *attempt) isRevived() bool {
+	return a.state() == "CANCELLED" && a.length() <= reactionTime &&
+		slices.ContainsFunc(a.attempts, func(before *attempt) bool { return before.next == a && before.state() == "PREEMPTED" })
+}
+
 // wasRetired reports whether a replica was canceled for a reason: the end of the run, its time limit, or trouble on its node.
 func (c *judge) wasRetired(a *attempt) bool {
 	isTroubled := func(e *Event) bool { return slices.Contains(a.nodes(), e.Node) || e.Node == "" && e.Suspect }
 	return a.To.Add(rounding).After(c.run.LastRequest.At) || a.isNearLimit(a.To, a.job.TimeLimit/2) ||
-		c.happens(around(a.To, launchTime+reactionTime, rounding), isTroubled) || c.wasEvicted(last(a.stops()))
+		c.happens(around(a.To, launchTime+reactionTime, rounding), isTroubled) || a.isRevived() // checkService reports that
 }
 
 // missingReplicas returns the periods in which the service had fewer replicas than it should.

@@ -138,8 +138,15 @@ func (a *attempt) String() string { return fmt.Sprintf("task %d, attempt %d", a.
 
 func (a *attempt) allRecords() []Record { return slices.Concat(a.records...) }
 
-// state returns the state in which the attempt's first component has ended.
-func (a *attempt) state() string { return last(a.records[0]).State }
+// state returns the state in which the attempt has ended. If one component is interrupted, the others are REQUEUED.
+func (a *attempt) state() string {
+	for _, records := range a.records {
+		if state := last(records).State; state != "REQUEUED" {
+			return state
+		}
+	}
+	return "REQUEUED"
+}
 
 // nodesDuring returns the nodes that the attempt held at some point of a period.
 func (a *attempt) nodesDuring(s Span) []string {

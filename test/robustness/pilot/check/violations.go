@@ -46,6 +46,7 @@ var (
 	LostResults      = Symptom{7, "lost results"}
 	Outage           = Symptom{8, "outage"}
 	LostRequest      = Symptom{9, "lost request"}
+	RevivedReplica   = Symptom{9, "preempted replica started again"}
 	ServiceDown      = Symptom{9, "service down"}
 )
 
