@@ -15,7 +15,8 @@ import (
 )
 
 // deviceEnv returns the GPU environment variables of a task, for its share of the step's GPUs or
-// for all of them. A step without GPUs does not see those of its job.
+// for all of them. A step without GPUs does not see those of its job, nor those of the
+// component of a heterogeneous job in which srun runs.
 func (t *task) deviceEnv() []string {
 	var ids []string // GPUs that the task is bound to
 	assigned := t.deviceFilter()
@@ -39,7 +40,7 @@ func (t *task) deviceEnv() []string {
 		name, _, _ := strings.Cut(v, "=")
 		out = append(out, name+unsetSuffix)
 	}
-	if len(ids) == 0 && hasGPU(held) {
+	if len(ids) == 0 {
 		out = append(out, "SLURM_GPUS_ON_NODE"+unsetSuffix, "SLURM_STEP_GPUS"+unsetSuffix)
 	}
 	accessible := t.step.devices()
@@ -67,7 +68,7 @@ func (t *task) deviceEnv() []string {
 }
 
 // shardsEnv returns the variable with the step's shard count on this node. It unsets the variable
-// if only the job has shards.
+// if the step has none.
 func (st *step) shardsEnv() []string {
 	const name = "SLURM_SHARDS_ON_NODE"
 	for _, d := range st.nodeGrant.Devices {
@@ -75,10 +76,7 @@ func (st *step) shardsEnv() []string {
 			return []string{name + "=" + strconv.FormatUint(d.Count, 10)}
 		}
 	}
-	if slices.ContainsFunc(st.job.Launch.GetResources().GetDevices(), func(d *pb.AllocatedGres) bool { return d.Name == gres.Shard }) {
-		return []string{name + unsetSuffix}
-	}
-	return nil
+	return []string{name + unsetSuffix}
 }
 
 // visibleDevicesEnv returns the variables that select the devices in held. If given is not nil, it
@@ -261,8 +259,4 @@ func (st *step) deviceIndexes(name, typ string) *bitset.Set {
 func window(ids []int, from, count int) []int {
 	from = min(from, len(ids))
 	return ids[from:min(from+count, len(ids))]
-}
-
-func hasGPU(devices []*pb.AllocatedGres) bool {
-	return slices.ContainsFunc(devices, func(d *pb.AllocatedGres) bool { return d.Name == "gpu" })
 }

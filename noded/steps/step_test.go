@@ -82,6 +82,7 @@ func TestEnvironment(t *testing.T) {
 		{"ranks", func(*step) {}, "SLURM_PROCID=5 SLURM_LOCALID=1 SLURM_GTIDS=3,5 SLURM_NODEID=0"},
 		{"heterogeneous", func(st *step) { st.start.TaskOffset, st.start.NodeOffset = 10, 2 }, "SLURM_PROCID=15 SLURM_LOCALID=1 SLURM_GTIDS=13,15 SLURM_NODEID=2"},
 		{"without the job's GPUs", func(*step) {}, "-CUDA_VISIBLE_DEVICES -SLURM_GPUS_ON_NODE -SLURM_STEP_GPUS"},
+		{"in a component without devices", func(st *step) { st.job.Launch.Resources.Devices = nil }, "-SLURM_GPUS_ON_NODE -SLURM_STEP_GPUS -SLURM_SHARDS_ON_NODE"},
 		{"shared GPUs", func(st *step) { st.nodeGrant.Devices = both }, "CUDA_VISIBLE_DEVICES=2,3 SLURM_STEP_GPUS=2,3 SLURM_GPUS_ON_NODE=2"},
 		{"renumbered in a cgroup", func(st *step) {
 			st.nodeGrant.Devices = both
