@@ -137,7 +137,7 @@ var options = []*entry{
 	{name: "restart-job", options: "--on-node-fail=restart-job", has: inPlace | needsScript | needsOneJob},
 	{name: "restart-step", options: "--on-node-fail=restart-step", has: inPlace | needsOneJob, refuses: elastic, expect: restartStep},
 	{name: "continue", options: "--on-node-fail=continue", has: inPlace | needsOneJob, refuses: elastic},
-	{name: "fail", options: "--on-node-fail=fail", has: final, refuses: checkpoints | inPlace},
+	{name: "fail", options: "--on-node-fail=fail", has: final, refuses: checkpoints | inPlace, expect: func(j *check.Job) { j.FailsWithNode = true }},
 	{name: "spares", options: "--spare-nodes=1", has: inPlace | spares | needsOneJob, expect: func(j *check.Job) {
 		j.Components[0].Spares = 1
 		j.RestartsStep = slices.Contains(j.Entries, "interactive") // it has no script to restart
@@ -191,9 +191,9 @@ finish() { trap '' USR1; note finished; exec dd if=/dev/zero of=/dev/null bs=400
 		grep -qsx -e $device "$dir/broken/$SLURMD_NODENAME" && note crashed && exit 1
 	done
 }`},
-	{name: "ignores-warning", options: checkpointOption, has: checkpointTraits,
+	{name: "ignores-warning", options: checkpointOption, has: checkpointTraits, expect: func(j *check.Job) { j.OnWarning = check.Ignores },
 		script: `on_warning() { :; }; trap '' TERM`},
-	{name: "dies-from-warning", options: checkpointOption, has: checkpointTraits,
+	{name: "dies-from-warning", options: checkpointOption, has: checkpointTraits, expect: func(j *check.Job) { j.OnWarning = check.Dies },
 		script: `unset MUSTER_CHECKPOINT_FILE; on_warning() { note warned; trap - USR1; kill -USR1 $$; }`},
 }
 

@@ -40,7 +40,11 @@ func (c *judge) checkRecord(a *attempt, r Record) {
 	if r.User != a.job.User || r.Account != a.job.Account {
 		c.reportAttempt(WrongCharge, a, r.Start, "job %s is charged to user %s and account %s", r.ID, r.User, r.Account)
 	}
-	if r.End.Before(r.Start) || r.End.After(c.run.To) && !a.job.isService() {
+	latest := c.run.To
+	if a.job.isService() {
+		latest = c.run.LastRequest.span().To.Add(killTime)
+	}
+	if r.End.Before(r.Start) || r.End.After(latest) {
 		c.reportAttempt(WrongRecord, a, r.Start, "job %s ends before its start, or after the run", r.ID)
 	}
 	if want := r.charge().CPUSeconds; r.CPUSeconds != want {
@@ -90,7 +94,7 @@ func (c *judge) checkHeldTime(a *attempt) {
 	if a.job.InPlace && a.state() != a.job.State {
 		limit += backoffTime
 		excused = c.repairs(a)
-		if c.disturbances(last(a.stops())) != nil {
+		if c.disturbances(last(a.stops())) != nil && last(a.records[0]).Spares == 0 {
 			limit += replacementTime
 		}
 	}
@@ -117,7 +121,7 @@ func (c *judge) checkCovered(a *attempt, l *launch, p Process) {
 		return // checkLaunches reports it
 	}
 	hasExited := a.state() == a.job.State && l.noted(Finished)
-	if p.First.Before(a.From) || p.Last.Before(p.First) || hasExited && p.Last.After(end) || c.undelayed(a, end, p.Last) > killTime {
+	if p.First.Before(a.From) || p.Last.Before(p.First) || hasExited && p.Last.Sub(end) > clockLag || c.undelayed(a, end, p.Last) > killTime {
 		c.reportAttempt(WrongCharge, a, p.Last, "it ran on %s for %v, of which some is not charged", p.Node, p.Last.Sub(p.First))
 	}
 	if early := c.undelayed(a, p.Last, l.To); early > evictionTime && !l.noted(Hung) {

@@ -23,12 +23,16 @@ const (
 	halfLife      = 7 * 24 * time.Hour // of fair-share usage
 	decayPeriod   = 5 * time.Minute    // between two updates of that usage
 	stallRecovery = 30 * time.Second   // after a stall, in which no job counts as hung
+	reconnectTime = 10 * time.Second   // after its restart, in which a node daemon enforces no time limit
+	signalDelay   = 5 * time.Second    // after a start, in which no warning is signaled
 	avoidTime     = 5 * time.Second    // for which the gateway avoids a replica that it could not reach
 
 )
 
 // Measured allowances.
 const (
+	// clockLag is how far Muster's times may be behind. A node dates an end by a clock that it sets from the launch message.
+	clockLag = time.Second
 	// beatTime is how long a live process, or a client of the driver, may go without a sign of life.
 	beatTime = 3 * time.Second
 	// scheduleTime is how long a job may wait while there is room for it.

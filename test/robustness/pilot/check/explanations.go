@@ -41,20 +41,20 @@ func (i *Incident) belongsTo(a *attempt) bool {
 }
 
 // describes reports whether an incident of an attempt gives a cause, and blames the right node.
-func (i *Incident) describes(a *attempt, k cause) bool {
+func (c *judge) describes(i Incident, a *attempt, k cause) bool {
 	switch {
 	case !slices.Contains(k.incident, i.Cause):
 		return false
 	case k.event == nil:
-		return i.Node == ""
+		return i.Node == "" && c.undelayed(a, i.At, a.lastSeen()) <= killTime
 	default:
-		return k.event.concerns(i.Node) && slices.Contains(a.nodes(), i.Node) && !i.At.Before(k.event.From.Truncate(rounding))
+		return k.event.concerns(i.Node) && slices.Contains(a.nodes(), i.Node) && k.event.From.Sub(i.At) <= clockLag
 	}
 }
 
 // hasIncident reports whether an attempt has the incident that a cause needs, if any.
 func (c *judge) hasIncident(a *attempt, k cause) bool {
-	return k.incident == nil || slices.ContainsFunc(c.run.Incidents, func(i Incident) bool { return i.belongsTo(a) && i.describes(a, k) })
+	return k.incident == nil || slices.ContainsFunc(c.run.Incidents, func(i Incident) bool { return i.belongsTo(a) && c.describes(i, a, k) })
 }
 
 // possibleIncidents returns the causes for which an attempt may have an incident, each once.
@@ -75,7 +75,7 @@ func (c *judge) possibleIncidents(a *attempt) []cause {
 		if s.endsAttempt && a.next == nil && a.job.Retries > 0 && s.failedByItself() { // the crash that is not retried
 			add(cause{incident: []string{"crash"}})
 		}
-		if s.launch.noted(Warned) {
+		if s.launch.noted(Warned) && a.job.OnWarning == Dies || a.job.Checkpoints && s.failedByItself() {
 			add(cause{incident: []string{"warning"}})
 		}
 	}
@@ -104,7 +104,7 @@ func (c *judge) checkIncidents() {
 		a := c.attempts[index]
 		hasHappened := false
 		for n, k := range c.possibleIncidents(a) {
-			if o := (occasion{a, n, i.Node}); !hasHappened && !seen[o] && i.describes(a, k) {
+			if o := (occasion{a, n, i.Node}); !hasHappened && !seen[o] && c.describes(i, a, k) {
 				seen[o], hasHappened = true, true
 			}
 		}

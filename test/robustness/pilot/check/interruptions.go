@@ -66,8 +66,26 @@ func (c *judge) checkStops(a *attempt) {
 		case !slices.ContainsFunc(fitting, func(k cause) bool { return c.hasIncident(a, k) }):
 			c.reportAttempt(MissingIncident, a, at, "no incident gives the node and one of the causes %v", fitting[0].incident)
 		}
-		if s.launch.noted(Warned) && !a.job.Checkpoints {
-			c.reportAttempt(NeedlessWarning, a, s.when.From, "it has not asked for warnings")
+	}
+}
+
+// checkWarnings is the part of rule 2 that a job is warned of an eviction or a drain if it asks for that, and only then.
+func (c *judge) checkWarnings(a *attempt) {
+	for _, l := range a.launches {
+		if l.noted(Warned) && !a.job.Checkpoints {
+			c.reportAttempt(NeedlessWarning, a, l.To, "it has not asked for warnings")
+		}
+		if !a.job.Checkpoints || a.job.OnWarning == Ignores {
+			continue
+		}
+		listening := Span{l.From.Add(signalDelay), l.To}
+		wasEvicted := a.state() == "PREEMPTED" && l == last(a.launches) && !l.noted(Warned, Finished, Aborted, Crashed) &&
+			listening.length() > 0 && !slices.ContainsFunc(c.delays(a), around(l.To, evictionTime, 0).overlaps)
+		sawDrain := c.happens(listening, func(e *Event) bool {
+			return e.Effect == Warns && e.hits(a, l) && listening.contains(e.From) && listening.contains(e.To)
+		})
+		if wasEvicted || sawDrain {
+			c.reportAttempt(MissingWarning, a, l.To, "it was not told to save")
 		}
 	}
 }
@@ -131,7 +149,7 @@ func (c *judge) isRetried(s stop) bool {
 
 // wasEvicted reports whether an attempt gave way to a job that had the right to its resources.
 func (c *judge) wasEvicted(s stop) bool {
-	hadMinRunTime := s.To.Sub(s.attempts[0].From) >= ReclaimMinRunTime
+	hadMinRunTime := s.To.Sub(s.allocatedAt()) >= ReclaimMinRunTime
 	wasMoved := s.next != nil && c.undelayed(s.attempt, s.To, s.next.From) <= killTime+scheduleTime
 	return slices.ContainsFunc(c.successors(s, s.nodes()), func(other *attempt) bool {
 		switch s.job.Standing {

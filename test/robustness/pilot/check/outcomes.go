@@ -15,6 +15,9 @@ func (c *judge) checkOutcome(t *task) {
 		if j.State == "FAILED" && !j.ExceedsMemory && len(t.attempts) <= j.Retries {
 			c.reportAttempt(WrongState, a, a.To, "it is FAILED before its %d retries", j.Retries)
 		}
+		if j.Mishap != "" && !slices.ContainsFunc(t.allLaunches(), func(l *launch) bool { return l.noted(j.Mishap) }) {
+			c.reportAttempt(WrongState, a, a.To, "it is %s, but its program never %s", j.State, j.Mishap)
+		}
 	case a.state() == j.State:
 		c.reportAttempt(WrongState, a, a.lastSeen(), "it is %s, but its program did not reach that end", j.State)
 	case j.Recovers || a.state() != "NODE_FAIL" && a.state() != "PREEMPTED":
@@ -30,7 +33,7 @@ func (c *judge) endedAsPlanned(a *attempt) bool {
 	case a.job.isService():
 		return c.wasRetired(a)
 	case a.job.State == "COMPLETED":
-		return l.allFinished()
+		return l.allFinished() && !l.noted(Warned, Crashed, Hung, Aborted)
 	case a.job.State == "TIMEOUT":
 		return l != nil && !l.noted(Finished) && a.isNearLimit(a.To, 0)
 	case a.job.Mishap == Hung:
@@ -40,21 +43,21 @@ func (c *judge) endedAsPlanned(a *attempt) bool {
 	}
 }
 
-// limits returns the earliest and the latest time at which an attempt can reach its time limit. They differ for a job that
-// recovers in place, because records do not tell such a restart from a requeue that is followed by a start at once.
-func (a *attempt) limits() Span {
+// allocatedAt returns the earliest time since which an attempt can have held its allocation. Records do not tell a restart in
+// place from a requeue that is followed by a start at once.
+func (a *attempt) allocatedAt() time.Time {
 	start := a.From
 	for _, before := range slices.Backward(a.attempts) {
 		if a.job.InPlace && before.number < a.number && before.To.Equal(start) {
 			start = before.From
 		}
 	}
-	return Span{start.Add(a.job.TimeLimit), a.From.Add(a.job.TimeLimit + rounding)}
+	return start
 }
 
 // isNearLimit reports whether at most margin can be left of the attempt's time limit.
 func (a *attempt) isNearLimit(at time.Time, margin time.Duration) bool {
-	return a.job.TimeLimit > 0 && !at.Add(margin).Before(a.limits().From)
+	return a.job.TimeLimit > 0 && !at.Add(margin).Before(a.allocatedAt().Add(a.job.TimeLimit))
 }
 
 // hungAt returns when the last process of a launch hung, or the zero time.
@@ -72,7 +75,11 @@ func (a *attempt) isHung(l *launch) bool {
 
 // checkTimers is the part of rule 1 that time limits and hang timeouts are enforced.
 func (c *judge) checkTimers(a *attempt) {
-	if over := c.undelayed(a, a.limits().To, a.To); a.job.TimeLimit > 0 && over > reactionTime {
+	delays := c.delays(a)
+	for i := range delays {
+		delays[i] = delays[i].widen(0, reconnectTime)
+	}
+	if over := (Span{a.From.Add(a.job.TimeLimit + rounding), a.To}).without(delays); a.job.TimeLimit > 0 && over > reactionTime {
 		c.reportAttempt(MissedTimer, a, a.To, "it exceeded its time limit by %v", over)
 	}
 	for _, l := range a.launches {
@@ -101,6 +108,9 @@ func (c *judge) checkSequence(t *task) {
 		}
 		if a.next != nil && a.next.From.Before(a.To) {
 			c.reportAttempt(WrongRecord, a, a.To, "its records overlap those of the next attempt")
+		}
+		if a.next != nil && t.job.FailsWithNode && a.state() == "NODE_FAIL" {
+			c.reportAttempt(RanAgain, a, a.To, "it was requeued although the job asks to fail")
 		}
 		for _, l := range a.launches {
 			if previous != nil && l.From.Before(previous.To) {

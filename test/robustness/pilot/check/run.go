@@ -84,12 +84,14 @@ type Job struct {
 	Deadline  time.Time // by which its guarantee must let it start; zero if there is none
 
 	// How it responds to interruptions.
-	Recovers     bool // it must reach State even if it is interrupted
-	RunsOnce     bool // it must not start again if it is interrupted
-	InPlace      bool // it keeps its healthy nodes, and is charged, while it recovers
-	RestartsStep bool // after a node failure, its program is launched again within the attempt
-	Checkpoints  bool // it asks to be warned of drains, evictions, resizes and its time limit
-	Retries      int  // how often in a row it is restarted after its program has failed by itself
+	Recovers      bool     // it must reach State even if it is interrupted
+	RunsOnce      bool     // it must not start again if it is interrupted
+	FailsWithNode bool     // it must not start again after NODE_FAIL
+	InPlace       bool     // it keeps its healthy nodes, and is charged, while it recovers
+	RestartsStep  bool     // after a node failure, its program is launched again within the attempt
+	Checkpoints   bool     // it asks to be warned of drains, evictions, resizes and its time limit
+	OnWarning     Response // of its program
+	Retries       int      // how often in a row it is restarted after its program has failed by itself
 
 	// How it must end.
 	State         string
@@ -117,6 +119,16 @@ const (
 	Guaranteed  Standing = iota // it may only be moved, for another such job, and must then run again at once
 	Borrowing                   // only after ReclaimMinRunTime
 	Preemptible                 // it is in a lower partition
+)
+
+// Response is what a program does when it is warned.
+type Response int
+
+// Responses.
+const (
+	Saves   Response = iota // it notes Warned, and exits as Muster asks
+	Dies                    // it notes Warned, and dies from the signal
+	Ignores                 // it notes nothing, and ignores SIGTERM too
 )
 
 // Effect says what an event may do to the jobs that it hits.
@@ -227,7 +239,7 @@ type Charge struct{ CPUSeconds, GPUSeconds float64 }
 type Incident struct {
 	JobID   string
 	Attempt int
-	Cause   string    // one of an event's Causes, or "hang", "crash" or "warning" (it failed after one)
+	Cause   string    // one of an event's Causes, or "hang", "crash" or "warning" (it died from one)
 	Node    string    // the node that it blames, if any
 	At      time.Time // of the detection
 	Open    bool      // the job has neither resumed nor ended

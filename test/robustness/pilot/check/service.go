@@ -111,11 +111,17 @@ func (a *attempt) isRevived() bool {
 		slices.ContainsFunc(a.attempts, func(before *attempt) bool { return before.next == a && before.state() == "PREEMPTED" })
 }
 
-// wasRetired reports whether a replica was canceled for a reason: the end of the run, its time limit, or trouble on its node.
+// wasRetired reports whether a replica was canceled for a reason: the end of the run, its time limit, or trouble on its node
+// or on that of a replica that it was to succeed. A replica stays for at least a third of its limit.
 func (c *judge) wasRetired(a *attempt) bool {
-	isTroubled := func(e *Event) bool { return slices.Contains(a.nodes(), e.Node) || e.Node == "" && e.Suspect }
-	return a.To.Add(rounding).After(c.run.LastRequest.At) || a.isNearLimit(a.To, a.job.TimeLimit/2) ||
-		c.happens(around(a.To, launchTime+reactionTime, rounding), isTroubled) || a.isRevived() // checkService reports that
+	lately := around(a.To, launchTime+reactionTime, rounding)
+	isTroubled := func(other *attempt) bool {
+		return c.happens(lately, func(e *Event) bool {
+			return (e.Effect != Harmless || e.Suspect) && e.concerns(other.nodesDuring(lately)...)
+		})
+	}
+	return a.To.Add(rounding+clockLag).After(c.run.LastRequest.At) || a.isNearLimit(a.To, a.job.TimeLimit*2/3) ||
+		slices.ContainsFunc(c.replicas(), isTroubled) || a.isRevived() // checkService reports that
 }
 
 // missingReplicas returns the periods in which the service had fewer replicas than it should.

@@ -36,7 +36,7 @@ func (c *judge) checkStart(t *task) {
 	j := t.job
 	isInTime := j.Deadline.IsZero()
 	for _, a := range t.attempts {
-		if a.From.Before(c.eligibleAt(j)) {
+		if c.eligibleAt(j).Sub(a.From) > clockLag {
 			c.reportAttempt(EarlyStart, a, a.From, "it started before its submission, begin time or dependency")
 		}
 		if j.MaxJobs > 0 && c.runningAt(j.Account, a.From) > j.MaxJobs {
@@ -52,14 +52,9 @@ func (c *judge) checkStart(t *task) {
 // restarts returns the periods between the launches of a task.
 func (t *task) restarts() []Span {
 	var gaps []Span
-	var previous *launch
-	for _, a := range t.attempts {
-		for _, l := range a.launches {
-			if previous != nil {
-				gaps = append(gaps, Span{previous.To, l.From})
-			}
-			previous = l
-		}
+	launches := t.allLaunches()
+	for i := 1; i < len(launches); i++ {
+		gaps = append(gaps, Span{launches[i-1].To, launches[i].From})
 	}
 	return gaps
 }
@@ -81,6 +76,24 @@ func (c *judge) checkRecovery(t *task) {
 		if t.job.Standing == Guaranteed && gap.length() > maxRecovery {
 			c.report(SlowRecovery, t.job.Name, gap.From, "task %d ran again after %v", t.index, gap.length())
 		}
+	}
+}
+
+// checkInPlace requires that a job that recovers in place keeps its healthy nodes, unless it has waited for a replacement in vain.
+func (c *judge) checkInPlace(a *attempt) {
+	if !a.job.InPlace || a.next == nil || len(a.launches) == 0 || a.state() == "PREEMPTED" || a.isNearLimit(a.To, WarningTime+rounding) ||
+		a.To.Sub(a.lastSeen()) > SpareWait-killTime && c.disturbances(last(a.stops())) != nil && last(a.records[0]).Spares == 0 {
+		return
+	}
+	before, after := last(a.records[0]).Nodes, a.next.firstNodes()
+	lost := 0
+	for _, node := range before {
+		if !slices.Contains(after, node) && !c.happens(a.widen(0, rounding), func(e *Event) bool { return e.concerns(node) }) {
+			lost++
+		}
+	}
+	if a.next.From.After(a.To) || lost > max(len(before)-len(after), 0) {
+		c.reportAttempt(LostPlace, a, a.To, "it left %v, and restarted on %v after %v", before, after, a.next.From.Sub(a.To))
 	}
 }
 

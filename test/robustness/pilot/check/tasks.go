@@ -134,6 +134,14 @@ func (c *judge) addProcess(p Process) {
 	l.To = later(l.To, p.Last)
 }
 
+func (t *task) allLaunches() []*launch {
+	var all []*launch
+	for _, a := range t.attempts {
+		all = append(all, a.launches...)
+	}
+	return all
+}
+
 func (a *attempt) String() string { return fmt.Sprintf("task %d, attempt %d", a.index, a.number) }
 
 func (a *attempt) allRecords() []Record { return slices.Concat(a.records...) }

@@ -24,6 +24,8 @@ var (
 	NeedlessKill     = Symptom{2, "killed without a cause"}
 	NeedlessWarning  = Symptom{2, "warned without a cause"}
 	NeedlessPause    = Symptom{2, "paused without a cause"}
+	MissingWarning   = Symptom{2, "not warned"}
+	LostPlace        = Symptom{2, "not restarted in place"}
 	SlowRecovery     = Symptom{2, "slow recovery"}
 	Overlap          = Symptom{3, "overlap"}
 	Oversubscribed   = Symptom{3, "oversubscribed node"}
@@ -87,6 +89,8 @@ func Violations(r *Run) []Violation {
 		c.checkHeldTime(a)
 		c.checkTimers(a)
 		c.checkStops(a)
+		c.checkWarnings(a)
+		c.checkInPlace(a)
 	}
 	c.checkIDs()
 	c.checkCapacity()
