@@ -23,6 +23,7 @@ type disturbance struct {
 	needsSite  bool
 	suspect    bool // noise that Muster cannot tell from the cause of a crash
 	delays     bool // see check.Event for this and the following
+	restarts   bool
 	silences   bool
 	causes     []string
 	// apply causes the disturbance and ends it. aim is a process on e.Node, if any job runs.
@@ -68,7 +69,7 @@ var disturbances = []*disturbance{
 
 	// Administration.
 	{name: "reconfiguration", everywhere: true, apply: reconfigure},
-	{name: "daemon-restart", everywhere: true, delays: true, apply: restartDaemons},
+	{name: "daemon-restart", everywhere: true, restarts: true, apply: restartDaemons},
 	{name: "daemon-stop", delays: true, silences: true, apply: stopNoded},
 	{name: "reboot", effect: check.Kills, needsSite: true, delays: true, silences: true, causes: rebooted, apply: reboot},
 	{name: "drain", effect: check.Warns, causes: drained,
@@ -81,7 +82,7 @@ var disturbances = []*disturbance{
 		apply: asAdmin("sacctmgr -i modify account owners,guests set GrpTRES=gres/gpu=1\nsleep 3\nsacctmgr -i modify account owners,guests set GrpTRES=gres/gpu=-1")},
 	{name: "required-version", apply: requireVersion},
 	{name: "support-bundle", apply: asAdmin("muster doctor --bundle $dir/bundle --node $node\nsleep 2")},
-	{name: upgradeName, everywhere: true, needsSite: true, delays: true, apply: advanceUpgrade},
+	{name: upgradeName, everywhere: true, needsSite: true, restarts: true, apply: advanceUpgrade},
 	{name: "backup", everywhere: true, apply: asAdmin("muster backup --no-certs --force $dir/backup")},
 
 	// Other users.

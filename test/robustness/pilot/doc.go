@@ -8,5 +8,5 @@
 // The driver uses only commands and the REST API, on a Backend.
 //
 // The jobs record what really happens in a proof file (program.sh), and package check judges the
-// result. expected.go lists the faults that are known and not yet fixed.
+// result against Muster's reports (reports.go). expected.go lists the faults that are known and not yet fixed.
 package pilot

@@ -186,7 +186,7 @@ func (d *driver) runRound(r round) error {
 // disturb applies a round's disturbance, and waits until the cluster has got over it.
 func (d *driver) disturb(r round) error {
 	kind := r.disturbance
-	e := check.Event{Name: kind.name, Effect: kind.effect, Suspect: kind.suspect, Delays: kind.delays, Silences: kind.silences, Causes: kind.causes}
+	e := check.Event{Name: kind.name, Effect: kind.effect, Suspect: kind.suspect, Delays: kind.delays, Restarts: kind.restarts, Silences: kind.silences, Causes: kind.causes}
 	aims, err := d.running(kind.aimsAt)
 	if err != nil {
 		return err

@@ -18,6 +18,9 @@ type expectedFailure struct {
 }
 
 var expectedFailures = []expectedFailure{
+	// When a health check explains the failure of the script, only the component on the faulty node becomes NODE_FAIL.
+	// The other stays FAILED, even if the job is then requeued.
+	{issue: 85, symptom: check.SplitOutcome, entry: "heterogeneous", reason: "a fault leaves the other component FAILED"},
 	// A preemption both retires and requeues a replica, and the scheduler can start it before its service cancels it.
 	{issue: 85, symptom: check.RevivedReplica, entry: serviceName, reason: "a preempted replica starts again for a moment"},
 }

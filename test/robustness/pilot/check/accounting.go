@@ -17,7 +17,11 @@ func (c *judge) checkRecords(a *attempt) {
 		if !records[0].Start.Equal(a.From) || c.undelayed(a, last(records).End.Add(rounding), a.To) > reactionTime {
 			c.reportAttempt(WrongRecord, a, a.From, "component %d does not start and end with the others", component)
 		}
-		if state := last(records).State; state != a.state() && (state != "REQUEUED" || a.next == nil) {
+		switch state := last(records).State; {
+		case state == a.state(), state == "REQUEUED" && a.next != nil:
+		case state == "FAILED" && a.state() == "NODE_FAIL":
+			c.reportAttempt(SplitOutcome, a, a.To, "component %d is FAILED, although a node of another is blamed", component)
+		default:
 			c.reportAttempt(WrongState, a, a.To, "component %d is %s, and another is %s", component, state, a.state())
 		}
 		for i, r := range records {

@@ -25,7 +25,6 @@ const (
 	stallRecovery = 30 * time.Second   // after a stall, in which no job counts as hung
 	reconnectTime = 10 * time.Second   // after its restart, in which a node daemon enforces no time limit
 	signalDelay   = 5 * time.Second    // after a start, in which no warning is signaled
-	avoidTime     = 5 * time.Second    // for which the gateway avoids a replica that it could not reach
 
 )
 
@@ -36,15 +35,17 @@ const (
 	// beatTime is how long a live process, or a client of the driver, may go without a sign of life.
 	beatTime = 3 * time.Second
 	// scheduleTime is how long a job may wait while there is room for it.
-	scheduleTime = 5 * time.Second
+	scheduleTime = 6 * time.Second
 	// launchTime is how long a job may hold its nodes before its program runs.
 	launchTime = 5 * time.Second
-	// reactionTime is how long Muster may take to act on an exit, a timer or a replica that has started.
-	reactionTime = 3 * time.Second
+	// reactionTime is how long Muster may take to act on an exit or a timer.
+	reactionTime = 5 * time.Second
+	// routeTime is how long the gateway may take to follow the start, the retirement or the return of a replica.
+	routeTime = 3 * time.Second
 	// healthTime is how long Muster may take to report broken hardware.
-	healthTime = 10 * time.Second
+	healthTime = 5 * time.Second
 	// returnTime is how long a node may stay out of service after a disturbance.
-	returnTime = 30 * time.Second
+	returnTime = 15 * time.Second
 	// maxRecovery is how long a job with a guarantee may take to run again, even on a full cluster.
 	maxRecovery = 2 * time.Minute
 	// promptAnswer is the time within which a probe or a request counts as answered at once.
@@ -67,6 +68,8 @@ const (
 	evictionTime = ReclaimGraceTime + killTime
 	// backoffTime includes the jitter that Muster adds.
 	backoffTime = MaxBackoff * 5 / 4
+	// restartLosses is how many requests may fail while the node daemons, through which they pass, restart.
+	restartLosses = int(routeTime / RequestInterval)
 	// replacementTime is how long a job that recovers in place may wait for a node, and then for the victims on it.
 	replacementTime = SpareWait + evictionTime
 	// ReclaimTime is the longest that an owner may wait for its program to run on borrowed GPUs.

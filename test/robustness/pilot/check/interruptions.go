@@ -44,6 +44,11 @@ func (s stop) failedByItself() bool {
 	return s.launch.noted(Aborted) || s.isHung(s.launch) || s.launch.noted(Finished) && s.job.State != "COMPLETED"
 }
 
+// mayAnswerWarning reports whether the program left for a warning, or failed in a way that Muster must put down to one.
+func (s stop) mayAnswerWarning() bool {
+	return s.launch.noted(Warned) || s.job.Checkpoints && s.failedByItself()
+}
+
 // checkStops is rule 2: every interruption has a cause in the plan, and the state and the incident that go with it.
 func (c *judge) checkStops(a *attempt) {
 	for _, s := range a.stops() {
@@ -126,10 +131,10 @@ func (c *judge) disturbances(s stop) []cause {
 		if isCurrent && e.Effect == Kills || isSuspect {
 			causes = append(causes, cause{[]string{"NODE_FAIL"}, e, e.Causes})
 		}
-		if isCurrent && e.Effect >= Warns && s.launch.noted(Warned) {
+		if isCurrent && e.Effect >= Warns && s.mayAnswerWarning() {
 			causes = append(causes, cause{[]string{"REQUEUED"}, e, e.Causes})
 		}
-		if isCurrent && s.launch == nil && (e.Suspect || e.Delays || e.Effect == Kills) { // the node has rejected the launch
+		if isCurrent && s.launch == nil && (e.Suspect || e.Delays || e.Restarts || e.Effect == Kills) { // the node has rejected the launch
 			causes = append(causes, cause{[]string{"REQUEUED"}, e, nil})
 		}
 	}
@@ -216,7 +221,7 @@ func (c *judge) wasResized(s stop) bool {
 	}
 	before, after := last(s.records[0]).Nodes, s.next.firstNodes()
 	if len(after) >= len(before) {
-		return s.launch.noted(Warned) && len(before) < s.job.Components[0].MaxNodes
+		return s.mayAnswerWarning() && len(before) < s.job.Components[0].MaxNodes
 	}
 	hasGrown := slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.number < s.number && len(a.firstNodes()) <= len(after) })
 	returned := slices.DeleteFunc(slices.Clone(before), func(node string) bool { return slices.Contains(after, node) })

@@ -75,7 +75,7 @@ func (a *attempt) isHung(l *launch) bool {
 
 // checkTimers is the part of rule 1 that time limits and hang timeouts are enforced.
 func (c *judge) checkTimers(a *attempt) {
-	delays := c.delays(a)
+	delays := append(c.delays(a), c.during(func(e *Event) bool { return e.Restarts })...)
 	for i := range delays {
 		delays[i] = delays[i].widen(0, reconnectTime)
 	}
@@ -88,7 +88,7 @@ func (c *judge) checkTimers(a *attempt) {
 		}
 		due := l.hungAt().Add(HangTimeout)
 		for _, e := range c.run.Events {
-			if (e.Delays || e.Suspect || e.Effect == Kills) && e.concerns(a.nodes()...) && e.From.Before(l.To) {
+			if (e.Delays || e.Restarts || e.Suspect || e.Effect == Kills) && e.concerns(a.nodes()...) && e.From.Before(l.To) {
 				due = later(due, e.To.Add(stallRecovery))
 			}
 		}

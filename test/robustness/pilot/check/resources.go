@@ -41,10 +41,21 @@ func (q *Component) allows(n *Node) bool {
 	return n != nil && (q.GPUType == "" || q.GPUType == n.GPUType) && (q.On == nil && !n.Reserved || slices.Contains(q.On, n.Name))
 }
 
+// typeOn returns the type of the whole GPUs that a component gets on a node, or "". It must be the same on all its nodes.
+func (q *Component) typeOn(n *Node) string {
+	if n == nil || q.PerNode.GPUs == 0 {
+		return ""
+	}
+	return n.GPUType
+}
+
 // checkAllocation is the part of rule 1 that a record has what its component requests.
 func (c *judge) checkAllocation(a *attempt, r Record) {
 	request := &a.job.Components[r.Component]
-	isForbidden := func(node string) bool { return !request.allows(c.run.node(node)) }
+	isForbidden := func(node string) bool {
+		n := c.run.node(node)
+		return !request.allows(n) || request.typeOn(n) != request.typeOn(c.run.node(r.Nodes[0]))
+	}
 	size := len(r.Nodes)
 	if size < request.Nodes || size > max(request.Nodes, request.MaxNodes) || size != len(distinct(r.Nodes)) || slices.ContainsFunc(r.Nodes, isForbidden) {
 		c.reportAttempt(WrongResources, a, r.Start, "job %s has the nodes %v for the request %+v", r.ID, r.Nodes, *request)

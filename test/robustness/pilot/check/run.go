@@ -107,7 +107,7 @@ type Component struct {
 	MaxNodes int // up to which an elastic job may grow; 0 for other jobs
 	Spares   int // nodes that it holds and is charged for besides; it may lack them after a fault
 	PerNode  Resources
-	GPUType  string   // "" for any
+	GPUType  string   // "" for any, but the same on all nodes
 	On       []string // the nodes that it may use; nil for all that are not reserved
 }
 
@@ -147,6 +147,7 @@ type Event struct {
 	Effect   Effect
 	Suspect  bool     // noise that looks like a real fault if a program that met it fails
 	Delays   bool     // starts, programs and ends on its node may have to wait until it is over
+	Restarts bool     // each daemon restarts once, which postpones timeouts and may cost a few requests
 	Silences bool     // its node cannot be reached
 	Causes   []string // those that an incident may give for it
 	Node     string   // the node that it hits; "" for the whole cluster

@@ -31,9 +31,10 @@ func (c *judge) checkService() {
 	replicas := c.replicas()
 	var calls, outages []Span
 	isDown := false
+	losses := make([]int, len(c.run.Events))
 	for _, r := range c.run.Requests {
 		calls = append(calls, r.span())
-		if !c.isExpected(&r, replicas) {
+		if !c.isExpected(&r, replicas) && !c.isLostToRestart(&r, losses) {
 			c.report(LostRequest, "", r.At, "the request of %s got status %d after %v: %s", r.At.Format("15:04:05.000"), r.Status, r.Took, r.Text)
 		}
 		wasDown := isDown
@@ -92,13 +93,23 @@ func (c *judge) isExpected(r *Request, replicas []*attempt) bool {
 	return false
 }
 
+// isLostToRestart reports whether a restart of the daemons excuses an error of the gateway, and counts it in losses, by event.
+func (c *judge) isLostToRestart(r *Request, losses []int) bool {
+	i := slices.IndexFunc(c.run.Events, func(e Event) bool { return e.Restarts && e.overlaps(r.span()) })
+	if i < 0 || r.Status != http.StatusServiceUnavailable && r.Status != http.StatusBadGateway {
+		return false
+	}
+	losses[i]++
+	return losses[i] <= restartLosses
+}
+
 // mustServe reports whether a replica was ready for a request, within reach, and not yet retired.
 func (c *judge) mustServe(a *attempt, l *launch, r *Request) bool {
-	retired := l.To.Add(-reactionTime)
+	retired := l.To.Add(-routeTime)
 	if a.state() == "PREEMPTED" { // its grace time is for the requests that are open
 		retired = l.To.Add(-ReclaimGraceTime - rounding)
 	}
-	return c.undelayed(a, l.From, r.At) > reactionTime && r.span().To.Before(retired) && !c.isCutOff(a, r.span().widen(avoidTime, 0))
+	return c.undelayed(a, l.From, r.At) > routeTime && r.span().To.Before(retired) && !c.isCutOff(a, r.span().widen(routeTime, 0))
 }
 
 func (c *judge) isCutOff(a *attempt, s Span) bool {

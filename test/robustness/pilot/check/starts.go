@@ -82,7 +82,7 @@ func (c *judge) checkRecovery(t *task) {
 // checkInPlace requires that a job that recovers in place keeps its healthy nodes, unless it has waited for a replacement in vain.
 func (c *judge) checkInPlace(a *attempt) {
 	if !a.job.InPlace || a.next == nil || len(a.launches) == 0 || a.state() == "PREEMPTED" || a.isNearLimit(a.To, WarningTime+rounding) ||
-		a.To.Sub(a.lastSeen()) > SpareWait-killTime && c.disturbances(last(a.stops())) != nil && last(a.records[0]).Spares == 0 {
+		a.To.Sub(last(a.stops()).when.From) >= SpareWait-KillWait-rounding && c.disturbances(last(a.stops())) != nil && last(a.records[0]).Spares == 0 {
 		return
 	}
 	before, after := last(a.records[0]).Nodes, a.next.firstNodes()
@@ -174,14 +174,18 @@ func (j *Job) size() (nodes int) {
 	return nodes
 }
 
-// room counts the undisturbed nodes on which any component of a job is certain to fit.
+// room counts the undisturbed nodes on which any component of a job is certain to fit. For a job with GPUs, it counts
+// those of one type.
 func (c *judge) room(j *Job, load map[string]Resources, t time.Time) (nodes int) {
+	byType := map[string]int{}
 	for _, n := range c.run.Nodes {
 		isDisturbed := c.happens(around(t, 0, rounding), func(e *Event) bool { return e.Node == n.Name || e.Node == "" && e.Delays })
 		if !isDisturbed && !slices.ContainsFunc(j.Components, func(q Component) bool {
 			return !q.allows(&n) || !n.holds(load[n.Name].plus(q.PerNode).scattered())
 		}) {
-			nodes++
+			kind := j.Components[0].typeOn(&n)
+			byType[kind]++
+			nodes = max(nodes, byType[kind])
 		}
 	}
 	return nodes

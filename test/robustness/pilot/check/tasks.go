@@ -146,14 +146,14 @@ func (a *attempt) String() string { return fmt.Sprintf("task %d, attempt %d", a.
 
 func (a *attempt) allRecords() []Record { return slices.Concat(a.records...) }
 
-// state returns the state in which the attempt has ended. If one component is interrupted, the others are REQUEUED.
+// state returns the state in which the attempt has ended: that of a component that was interrupted, or else of the first.
 func (a *attempt) state() string {
 	for _, records := range a.records {
-		if state := last(records).State; state != "REQUEUED" {
+		if state := last(records).State; state == "NODE_FAIL" || state == "PREEMPTED" {
 			return state
 		}
 	}
-	return "REQUEUED"
+	return last(a.records[0]).State
 }
 
 // nodesDuring returns the nodes that the attempt held at some point of a period.

@@ -18,6 +18,7 @@ var (
 	Refused          = Symptom{1, "refused"}
 	WrongState       = Symptom{1, "wrong state"}
 	WrongEnvironment = Symptom{1, "wrong environment"}
+	SplitOutcome     = Symptom{1, "fault recorded as a failure"}
 	Unplanned        = Symptom{1, "unplanned job"}
 	WrongResources   = Symptom{1, "wrong resources"}
 	MissedTimer      = Symptom{1, "missed timeout"}

@@ -69,6 +69,16 @@ func restartStep(r *Run) {
 	}
 }
 
+// loseComponent gives "train" a second component, which the Xid spares and which ends in a given state.
+func loseComponent(r *Run, state string) {
+	r.forget("train", 0)
+	r.Job("train").Components = r.Job("heterogeneous").Components
+	r.ran("train", 0, 0, 100, "NODE_FAIL", "", "n1", "n3")
+	r.ran("train", 0, 102, 200, "COMPLETED", Finished, "n2", "n3")
+	r.blame("train", 100.2, "health_check", "n1")
+	r.record("train", 1).State = state
+}
+
 func changeGroups(r *Run, second float64) {
 	r.Memberships = append(r.Memberships, Membership{User: "bob", From: at(second), Groups: []string{"200"}})
 }
@@ -88,7 +98,11 @@ func evictService(r *Run, until int) {
 		r.ran("chat", i, -10, 700, "PREEMPTED", "", node)
 		r.ran("chat", 2+i, float64(until), 902, "CANCELLED", "", node)
 	}
-	for second := 700; second <= until; second++ {
+	refuse(r, 700, until)
+}
+
+func refuse(r *Run, from, until int) {
+	for second := from; second <= until; second++ {
 		r.Requests[second].Status = 503
 	}
 }
@@ -144,12 +158,15 @@ func TestViolations(t *testing.T) {
 		{"GPU job without a GPU", func(r *Run) { r.process("train", 1).GPUs = nil }, []Symptom{WrongResources}},
 		{"GPU that the node lacks", func(r *Run) { r.process("train", 1).GPUs = []string{"4"} }, []Symptom{WrongResources}},
 		{"GPU of another type", func(r *Run) { relocate(r, "array", 0, "n2") }, []Symptom{WrongResources}},
+		{"GPUs of two types", func(r *Run) { r.record("spared", 1).Nodes[1], r.process("spared", 3).Node = "n5", "n5" }, []Symptom{WrongResources}},
 		{"too few CPUs", func(r *Run) { r.process("guest", 1).CPUs = 1 }, []Symptom{WrongResources}},
 		{"too few nodes", func(r *Run) { r.Job("short").Components[0].Nodes = 2 }, []Symptom{WrongResources}},
 		{"no spare", func(r *Run) { r.record("spared", 0).Spares = 0; r.record("spared", 0).Allocated = oneGPU.times(2) }, []Symptom{WrongResources}},
 		{"spare used up", func(r *Run) { r.record("spared", 1).Spares = 0; r.record("spared", 1).Allocated = oneGPU.times(2) }, nil},
 		{"reserved node", func(r *Run) { relocate(r, "short", 0, "n6") }, []Symptom{WrongResources}},
 		{"shard in the wrong component", func(r *Run) { r.process("heterogeneous", 1).Shards = 1 }, []Symptom{WrongResources}},
+		{"component requeued with another", func(r *Run) { loseComponent(r, "REQUEUED") }, nil},
+		{"component failed by the fault of another", func(r *Run) { loseComponent(r, "FAILED") }, []Symptom{SplitOutcome}},
 		{"failed component", func(r *Run) { r.record("heterogeneous", 1).State = "FAILED" }, []Symptom{WrongState}},
 		{"timeout before the limit", func(r *Run) { r.Job("endless").TimeLimit = 65 * time.Second }, []Symptom{WrongState, NeedlessKill}},
 		{"timeout long after the limit", func(r *Run) { r.Job("endless").TimeLimit = 50 * time.Second }, []Symptom{MissedTimer}},
@@ -166,7 +183,7 @@ func TestViolations(t *testing.T) {
 		{"fault of another node", func(r *Run) { r.event("xid").Node = "n3" }, []Symptom{NeedlessKill, WrongIncident}},
 		{"fault of another GPU", func(r *Run) { r.event("xid").GPUs = []string{"1"} }, []Symptom{NeedlessKill, WrongIncident}},
 		{"fault at a later time", func(r *Run) { r.event("xid").From = at(110) }, []Symptom{NeedlessKill, WrongIncident}},
-		{"fault at an earlier time", func(r *Run) { r.event("xid").Span = Span{at(92), at(94)} }, []Symptom{NeedlessKill, WrongIncident}},
+		{"fault at an earlier time", func(r *Run) { e := r.event("xid"); e.Span, e.Reported = Span{at(50), at(60)}, time.Time{} }, []Symptom{NeedlessKill, WrongIncident}},
 		{"one rank killed", func(r *Run) { r.process("spared", 0).Last = at(352) }, []Symptom{NeedlessKill}},
 		{"paused", func(r *Run) { r.process("train", 0).Pauses = []Span{{at(40), at(50)}} }, []Symptom{NeedlessPause}},
 		{"paused by a failover", func(r *Run) { r.process("endless", 0).Pauses = []Span{{at(621), at(630)}} }, nil},
@@ -197,6 +214,7 @@ func TestViolations(t *testing.T) {
 		{"rigid job shrunk", func(r *Run) { shrink(r); r.Job("guest").Components[0].MaxNodes = 0 }, []Symptom{NeedlessKill, WrongResources}},
 		{"shrunk for nobody", func(r *Run) { shrink(r); dropJob(r, "owner") }, []Symptom{NeedlessKill}},
 		{"saved to grow", func(r *Run) { r.forget("elastic", 1); r.ran("elastic", 0, 310, 340, "COMPLETED", Finished, "n1") }, nil},
+		{"failed as it was to grow", func(r *Run) { r.Job("elastic").Mishap = Aborted; r.process("elastic", 0).Notes = []string{Aborted} }, nil},
 		{"killed to grow", func(r *Run) { r.process("elastic", 0).Notes = nil }, []Symptom{NeedlessKill}},
 		{"evicted without a warning", func(r *Run) { r.Job("guest").Checkpoints = true }, []Symptom{MissingWarning}},
 		{"warning ignored", func(r *Run) { r.Job("guest").Checkpoints, r.Job("guest").OnWarning = true, Ignores }, nil},
@@ -289,6 +307,8 @@ func TestViolations(t *testing.T) {
 		{"request lost to a fault", func(r *Run) { loseReplica(r); r.Requests[371].Status = 502 }, nil},
 		{"request lost to a fault elsewhere", func(r *Run) { r.Requests[371].Status = 502 }, []Symptom{LostRequest}},
 		{"request lost without a cause", func(r *Run) { r.Requests[1].Status = 502 }, []Symptom{LostRequest}},
+		{"request lost to a restart", func(r *Run) { r.event("leader-loss").Restarts = true; refuse(r, 621, 621) }, nil},
+		{"many requests lost to a restart", func(r *Run) { r.event("leader-loss").Restarts = true; refuse(r, 621, 628) }, []Symptom{LostRequest}},
 		{"wrong answer", func(r *Run) { r.Requests[1].Text = "" }, []Symptom{LostRequest}},
 		{"one 503 beside a replica", func(r *Run) { r.Requests[1].Status = 503 }, []Symptom{LostRequest}},
 		{"every other request gets 503", func(r *Run) {
