@@ -124,8 +124,9 @@ func (c *judge) checkCovered(a *attempt, l *launch, p Process) {
 	if end.IsZero() {
 		return // checkLaunches reports it
 	}
+	lag := max(clockLag, a.launches[0].From.Sub(a.From)) // the node's clock for the attempt misses the delay of its launch
 	hasExited := a.state() == a.job.State && l.noted(Finished)
-	if p.First.Before(a.From) || p.Last.Before(p.First) || hasExited && p.Last.Sub(end) > clockLag || c.undelayed(a, end, p.Last) > killTime {
+	if p.First.Before(a.From) || p.Last.Before(p.First) || hasExited && p.Last.Sub(end) > lag || c.undelayed(a, end, p.Last) > killTime {
 		c.reportAttempt(WrongCharge, a, p.Last, "it ran on %s for %v, of which some is not charged", p.Node, p.Last.Sub(p.First))
 	}
 	if early := c.undelayed(a, p.Last, l.To); early > evictionTime && !l.noted(Hung) {

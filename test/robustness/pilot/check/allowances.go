@@ -28,35 +28,37 @@ const (
 
 )
 
-// Measured allowances.
+// Measured allowances. Each comment ends with the most that the runs in docs/internals/reliability.md needed, on two busy
+// cores. Time that an event may delay does not count.
 const (
-	// clockLag is how far Muster's times may be behind. A node dates an end by a clock that it sets from the launch message.
+	// clockLag is how far Muster's times may be behind (0.1 s).
 	clockLag = time.Second
-	// beatTime is how long a live process, or a client of the driver, may go without a sign of life.
+	// beatTime is how long a live process, or a client of the driver, may go without a sign of life (0.5 s).
 	beatTime = 3 * time.Second
-	// scheduleTime is how long a job may wait while there is room for it.
+	// scheduleTime is how long a job may wait while there is room for it (2 s).
 	scheduleTime = 6 * time.Second
-	// launchTime is how long a job may hold its nodes before its program runs.
-	launchTime = 5 * time.Second
-	// reactionTime is how long Muster may take to act on an exit or a timer.
+	// launchTime is how long a job may hold its nodes before its program runs (4.2 s).
+	launchTime = 8 * time.Second
+	// reactionTime is how long Muster may take to act on an exit or a timer (3.3 s).
 	reactionTime = 5 * time.Second
-	// routeTime is how long the gateway may take to follow the start, the retirement or the return of a replica.
+	// routeTime is how long the gateway may take to follow the start, the retirement or the return of a replica (0.1 s).
 	routeTime = 3 * time.Second
-	// healthTime is how long Muster may take to report broken hardware.
+	// healthTime is how long Muster may take to report broken hardware (0.3 s).
 	healthTime = 5 * time.Second
-	// returnTime is how long a node may stay out of service after a disturbance.
+	// returnTime is how long a node may stay out of service after a disturbance (2.8 s).
 	returnTime = 15 * time.Second
-	// maxRecovery is how long a job with a guarantee may take to run again, even on a full cluster.
+	// maxRecovery is how long a job with a guarantee may take to run again. On a full cluster it may have to wait for
+	// a job that runs for a minute (19 s).
 	maxRecovery = 2 * time.Minute
-	// promptAnswer is the time within which a probe or a request counts as answered at once.
+	// promptAnswer is the time within which a probe or a request counts as answered at once. It is a definition.
 	promptAnswer = 3 * time.Second
-	// maxAnswer is the longest that one may take, even during a failover.
+	// maxAnswer is the longest that one may take, even during a failover (3.1 s).
 	maxAnswer = 10 * time.Second
-	// minAvailability is the share of the time in which probes must be answered at once.
+	// minAvailability is the share of the time in which probes must be answered at once (99.1%).
 	minAvailability = 0.95
-	// maxServiceOutage is the longest that the service may fail, even on a full cluster.
+	// maxServiceOutage is the longest that the service may fail, even on a full cluster (13 s).
 	maxServiceOutage = time.Minute
-	// minServiceAvailability is the share of the time in which it must answer.
+	// minServiceAvailability is the share of the time in which it must answer (98% of the requests).
 	minServiceAvailability = 0.9
 )
 

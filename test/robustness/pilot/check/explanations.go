@@ -109,7 +109,11 @@ func (c *judge) checkIncidents() {
 			}
 		}
 		isTimely := !i.At.Before(a.From) && c.undelayed(a, a.To.Add(rounding), i.At) <= reactionTime
-		if !hasHappened || !isTimely || i.Open {
+		switch {
+		case hasHappened && isTimely && !i.Open:
+		case i.Cause == "node_fault" && a.job.InPlace && len(a.launches) == 0:
+			c.reportAttempt(BlamedRejection, a, i.At, "an incident blames %s, on which nothing ran", i.Node)
+		default:
 			c.reportAttempt(WrongIncident, a, i.At, "the incident %+v has no cause at its time, is repeated, or is still open", i)
 		}
 	}

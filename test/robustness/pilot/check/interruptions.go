@@ -134,8 +134,8 @@ func (c *judge) disturbances(s stop) []cause {
 		if isCurrent && e.Effect >= Warns && s.mayAnswerWarning() {
 			causes = append(causes, cause{[]string{"REQUEUED"}, e, e.Causes})
 		}
-		if isCurrent && s.launch == nil && (e.Suspect || e.Delays || e.Restarts || e.Effect == Kills) { // the node has rejected the launch
-			causes = append(causes, cause{[]string{"REQUEUED"}, e, nil})
+		if isCurrent && s.launch == nil && s.next != nil && (e.Suspect || e.Delays || e.Restarts || e.Effect == Kills) { // the node has rejected the launch
+			causes = append(causes, cause{[]string{"NODE_FAIL"}, e, nil})
 		}
 	}
 	return causes

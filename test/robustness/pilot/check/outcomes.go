@@ -109,7 +109,7 @@ func (c *judge) checkSequence(t *task) {
 		if a.next != nil && a.next.From.Before(a.To) {
 			c.reportAttempt(WrongRecord, a, a.To, "its records overlap those of the next attempt")
 		}
-		if a.next != nil && t.job.FailsWithNode && a.state() == "NODE_FAIL" {
+		if a.next != nil && t.job.FailsWithNode && len(a.launches) > 0 && a.state() == "NODE_FAIL" {
 			c.reportAttempt(RanAgain, a, a.To, "it was requeued although the job asks to fail")
 		}
 		for _, l := range a.launches {

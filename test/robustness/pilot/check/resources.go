@@ -128,10 +128,11 @@ func (c *judge) loadAt(t time.Time, counts func(*attempt, Record) bool) (load ma
 	return load, spares
 }
 
-// isReshaping reports whether a job is recovering or shrinking in place. It may have released a node for which it is still charged.
+// isReshaping reports whether a job is recovering or shrinking in place, or staging out after a fault. It may have
+// released a node for which it is still charged.
 func (a *attempt) isReshaping(r Record, t time.Time) bool {
 	isRunning := slices.ContainsFunc(a.launches, func(l *launch) bool { return l.contains(t.Add(rounding)) })
-	return a.job.InPlace && !isRunning && r.State != a.job.State
+	return (a.job.InPlace || r.State == "NODE_FAIL") && !isRunning && r.State != a.job.State
 }
 
 // checkCapacity is the part of rule 3 that no node is given away twice.

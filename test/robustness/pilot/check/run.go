@@ -211,9 +211,9 @@ type Record struct {
 	Attempt   int    // from 0
 	User      string
 	Account   string
-	// State is the job's planned state or, after an interruption, NODE_FAIL for a fault, PREEMPTED for an eviction,
-	// RESIZING for a change of nodes, and REQUEUED for another restart. A replica that is retired is CANCELLED.
-	// The components that an interruption has spared may be REQUEUED instead.
+	// State is the job's planned state or, after an interruption, NODE_FAIL for a fault or a rejected launch, PREEMPTED
+	// for an eviction, RESIZING for a change of nodes, and REQUEUED for another restart. A replica that is retired is
+	// CANCELLED. The components that an interruption has spared may be REQUEUED instead.
 	State      string
 	Comment    string    // only for reports
 	Nodes      []string  // without spares

@@ -43,6 +43,7 @@ var (
 	UnexplainedEnd   = Symptom{6, "unexplained end"}
 	MissingIncident  = Symptom{6, "missing incident"}
 	WrongIncident    = Symptom{6, "wrong incident"}
+	BlamedRejection  = Symptom{6, "rejected restart reported as a fault"}
 	Stuck            = Symptom{7, "stuck job"}
 	NodeOut          = Symptom{7, "node out of service"}
 	Leftover         = Symptom{7, "leftover"}

@@ -79,6 +79,14 @@ func loseComponent(r *Run, state string) {
 	r.record("train", 1).State = state
 }
 
+// rejectLaunch adds a job that its first node rejects during a disturbance.
+func rejectLaunch(r *Run) {
+	r.submit("rejected", 622, noGPU).InPlace = true
+	r.ran("rejected", 0, 622, 622, "NODE_FAIL", "", "n2")
+	dropProof(r, "rejected")
+	r.ran("rejected", 0, 622, 640, "COMPLETED", Finished, "n3")
+}
+
 func changeGroups(r *Run, second float64) {
 	r.Memberships = append(r.Memberships, Membership{User: "bob", From: at(second), Groups: []string{"200"}})
 }
@@ -92,7 +100,7 @@ func loseReplica(r *Run) {
 // evictService lets a job take all GPUs from second 700.
 func evictService(r *Run, until int) {
 	r.forget("chat", 0)
-	r.submit("large", 700, allGPUs).Components[0].Nodes = 5
+	r.submit("large", 700, Resources{CPUs: 1, Shards: 8}).Components[0].Nodes = 5
 	r.ran("large", 0, 700, float64(until), "COMPLETED", Finished, "n1", "n2", "n3", "n4", "n5")
 	for i, node := range []string{"n4", "n5"} {
 		r.ran("chat", i, -10, 700, "PREEMPTED", "", node)
@@ -284,6 +292,8 @@ func TestViolations(t *testing.T) {
 		{"healthy node also blamed", func(r *Run) { r.blame("spared", 374, "not_responding", "n1") }, []Symptom{WrongIncident}},
 		{"save reported as a failure", func(r *Run) { r.blame("drained", 431, "warning", "") }, []Symptom{WrongIncident}},
 		{"hang reported before it began", func(r *Run) { r.incident("hangs").At = at(505) }, []Symptom{MissingIncident, WrongIncident}},
+		{"rejected launch", rejectLaunch, nil},
+		{"rejected launch reported as a fault", func(r *Run) { rejectLaunch(r); r.blame("rejected", 622, "node_fault", "n2") }, []Symptom{BlamedRejection}},
 		{"incident repeated", func(r *Run) { r.Incidents = append(r.Incidents, *r.incident("train")) }, []Symptom{WrongIncident}},
 		{"incident left open", func(r *Run) { r.incident("train").Open = true }, []Symptom{WrongIncident}},
 		{"incident of an undisturbed job", func(r *Run) { r.blame("short", 15, "health_check", "n3") }, []Symptom{WrongIncident}},
