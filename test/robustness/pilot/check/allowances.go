@@ -37,7 +37,7 @@ const (
 	beatTime = 3 * time.Second
 	// scheduleTime is how long a job may wait while there is room for it (2 s).
 	scheduleTime = 6 * time.Second
-	// launchTime is how long a job may hold its nodes before its program runs (4.2 s).
+	// launchTime is how long a job may hold its nodes before its program runs (4.2 s; 6.4 s on a development cluster).
 	launchTime = 8 * time.Second
 	// reactionTime is how long Muster may take to act on an exit or a timer (3.3 s).
 	reactionTime = 5 * time.Second
