@@ -74,7 +74,7 @@ func (c *judge) checkStops(a *attempt) {
 	}
 }
 
-// checkWarnings is the part of rule 2 that a job is warned of an eviction or a drain if it asks for that, and only then.
+// checkWarnings is the part of rule 2 that a job is warned of an eviction, a drain or its time limit if it asks for that, and only then.
 func (c *judge) checkWarnings(a *attempt) {
 	for _, l := range a.launches {
 		if l.noted(Warned) && !a.job.Checkpoints {
@@ -89,7 +89,9 @@ func (c *judge) checkWarnings(a *attempt) {
 		sawDrain := c.happens(listening, func(e *Event) bool {
 			return e.Effect == Warns && e.hits(a, l) && listening.contains(e.From) && listening.contains(e.To)
 		})
-		if wasEvicted || sawDrain {
+		timedOut := a.state() == "TIMEOUT" && l == last(a.launches) && !l.noted(Warned) && listening.length() > WarningTime &&
+			!slices.ContainsFunc(c.delays(a), around(l.To, WarningTime+reconnectTime, 0).overlaps)
+		if wasEvicted || sawDrain || timedOut {
 			c.reportAttempt(MissingWarning, a, l.To, "it was not told to save")
 		}
 	}
@@ -125,7 +127,8 @@ func (c *judge) disturbances(s stop) []cause {
 		if !e.hits(s.attempt, s.launch) {
 			continue
 		}
-		isCurrent := e.widen(0, reactionTime).overlaps(s.when)
+		hadSucceeded := s.job.State == "COMPLETED" && s.launch.allFinished() && c.undelayed(s.attempt, s.launch.To, e.From) >= reactionTime
+		isCurrent := e.widen(0, reactionTime).overlaps(s.when) && !hadSucceeded
 		// Muster cannot tell whether a fault that a program has met made it fail later.
 		isSuspect := (e.Suspect || e.Effect == Kills) && s.failedByItself() && e.From.Before(s.when.To)
 		if isCurrent && e.Effect == Kills || isSuspect {
@@ -184,17 +187,37 @@ func (c *judge) successors(s stop, nodes []string) []*attempt {
 				tookIt := (slices.Contains(r.Nodes, node) || r.Spares > 0) && !r.Start.Before(s.when.From.Add(-rounding))
 				return (tookIt || c.foundOtherRoom(r, s, chosen.From)) && request.allows(c.run.node(node)) && c.wasContended(node, request, s, other)
 			})
-		}) {
+		}) && !c.hadRoom(other.job, Span{chosen.From, s.To}) {
 			found = append(found, other)
 		}
 	}
 	return found
 }
 
+// hadRoom reports whether, throughout a period, a job fit on nodes that no other waiting job could have claimed.
+func (c *judge) hadRoom(j *Job, s Span) bool {
+	needed := 0
+	for _, other := range c.attempts {
+		if !other.From.Before(s.From) && (other.waitedSince().Before(s.To) || other.job == j) {
+			needed += other.job.size()
+		}
+	}
+	for t := s.From; t.Before(s.To); t = t.Add(rounding) {
+		load, spares := c.loadAt(t, func(*attempt, Record) bool { return true })
+		if c.room(j, load, t) < max(needed, j.size())+spares {
+			return false
+		}
+	}
+	return true
+}
+
 // wasContended reports whether a node was too small for a victim, its successor, and all else that ran on it around that time.
 func (c *judge) wasContended(node string, request *Component, victim stop, successor *attempt) bool {
 	load := request.PerNode
 	for _, a := range c.attempts {
+		if a != victim.attempt && a.state() == "PREEMPTED" && a.To.Equal(victim.To) && a.job.size() == 1 {
+			continue // the victim must have been needed in addition to this one
+		}
 		for _, r := range a.allRecords() {
 			if a != successor && r.span().overlaps(around(victim.To, evictionTime, evictionTime)) && (slices.Contains(r.Nodes, node) || r.Spares > 0) {
 				load = load.plus(a.job.Components[r.Component].PerNode)

@@ -102,8 +102,10 @@ func (c *judge) checkProcess(a *attempt, p Process) {
 	if slices.Contains(p.Notes, Misplaced) {
 		c.reportAttempt(WrongEnvironment, a, p.First, "it lacks on %s what its options ask for", p.Node)
 	}
+	// Only a stall or an expired lease stops a running program. The absence of a controller or daemon must not.
+	stalls := c.during(func(e *Event) bool { return e.Delays && (e.Suspect || e.Effect == Kills) && e.concerns(a.nodes()...) })
 	for _, pause := range p.Pauses {
-		if length := c.undelayed(a, pause.From, pause.To); length > beatTime {
+		if length := pause.without(stalls); length > beatTime {
 			c.reportAttempt(NeedlessPause, a, pause.From, "it stood still on %s for %v", p.Node, length)
 		}
 	}
@@ -145,6 +147,48 @@ func (c *judge) checkCapacity() {
 					c.reportAttempt(Oversubscribed, a, r.Start, "with it, the jobs on %s hold %+v", name, load[name])
 				}
 			}
+			c.checkSpares(r.Start, load)
+		}
+	}
+}
+
+// checkSpares requires that the load of a second leaves room for the spares of each job, which records do not name.
+func (c *judge) checkSpares(t time.Time, load map[string]Resources) {
+	for _, a := range c.attempts {
+		request := &a.job.Components[0]
+		for _, r := range a.records[0] {
+			if r.Spares == 0 || !r.holdsAt(t) || a.isReshaping(r, t) {
+				continue
+			}
+			possible := 0
+			for _, n := range c.run.Nodes {
+				if request.allows(&n) && !slices.Contains(r.Nodes, n.Name) && n.holds(load[n.Name].plus(request.PerNode)) {
+					possible++
+				}
+			}
+			if possible < r.Spares {
+				c.reportAttempt(Oversubscribed, a, t, "it is charged for %d spares, but other jobs leave room for %d", r.Spares, possible)
+			}
+		}
+	}
+}
+
+// checkPlacement is the part of rule 3 that no job gets a node that an incident has already called drained or silent.
+func (c *judge) checkPlacement(a *attempt) {
+	if a.job.InPlace && a.number > 0 { // it may have had the node before
+		return
+	}
+	for _, i := range c.run.Incidents {
+		if a.From.Sub(i.At) <= clockLag || !slices.Contains(a.firstNodes(), i.Node) {
+			continue
+		}
+		if c.happens(around(i.At, 0, clockLag), func(e *Event) bool {
+			isOut := e.Effect == Warns && i.Cause == "drain" || e.Silences && i.Cause == "not_responding" && len(a.launches) == 0
+			// The driver notes the end of a disturbance only when its command has returned.
+			return isOut && e.Node == i.Node && e.Undone.Sub(a.From) >= rounding+beatTime
+		}) {
+			c.reportAttempt(BrokenDevice, a, a.From, "it was placed on %s after the incident %+v", i.Node, i)
+			return
 		}
 	}
 }

@@ -79,6 +79,17 @@ func (c *judge) checkRecovery(t *task) {
 	}
 }
 
+// checkTakeover requires that a job with a spare does not wait for its failed node, however long that is away.
+func (c *judge) checkTakeover(a *attempt) {
+	if a.state() != "NODE_FAIL" || a.next == nil || last(a.records[0]).Spares == 0 {
+		return
+	}
+	elsewhere := c.during(func(e *Event) bool { return !slices.Contains(a.nodes(), e.Node) }) // the spare may be hit too
+	if took := (Span{a.lastSeen(), a.To}).without(elsewhere); took > Lease+replacementTime {
+		c.reportAttempt(SlowRecovery, a, a.lastSeen(), "it waited for %v although it had a spare", took)
+	}
+}
+
 // checkInPlace requires that a job that recovers in place keeps its healthy nodes, unless it has waited for a replacement in vain.
 func (c *judge) checkInPlace(a *attempt) {
 	if !a.job.InPlace || a.next == nil || len(a.launches) == 0 || a.state() == "PREEMPTED" || a.isNearLimit(a.To, WarningTime+rounding) ||

@@ -171,6 +171,17 @@ func (a *attempt) nodes() []string { return a.nodesDuring(a.Span) }
 
 func (a *attempt) firstNodes() []string { return a.allRecords()[0].Nodes }
 
+// waitedSince returns the end of the previous attempt or, if there is none, the job's submission.
+func (a *attempt) waitedSince() time.Time {
+	if i := slices.Index(a.attempts, a); i > 0 {
+		return a.attempts[i-1].To
+	}
+	if a.job.isService() { // a replica is submitted when it is needed
+		return a.From.Add(-maxServiceOutage)
+	}
+	return a.job.Submitted
+}
+
 // lastSeen returns the last sign of life of the attempt's program or, if there is none, the attempt's start.
 func (a *attempt) lastSeen() time.Time {
 	if l := last(a.launches); l != nil {

@@ -93,6 +93,8 @@ func Violations(r *Run) []Violation {
 		c.checkStops(a)
 		c.checkWarnings(a)
 		c.checkInPlace(a)
+		c.checkTakeover(a)
+		c.checkPlacement(a)
 	}
 	c.checkIDs()
 	c.checkCapacity()

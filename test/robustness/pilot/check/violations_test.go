@@ -194,7 +194,11 @@ func TestViolations(t *testing.T) {
 		{"fault at an earlier time", func(r *Run) { e := r.event("xid"); e.Span, e.Reported = Span{at(50), at(60)}, time.Time{} }, []Symptom{NeedlessKill, WrongIncident}},
 		{"one rank killed", func(r *Run) { r.process("spared", 0).Last = at(352) }, []Symptom{NeedlessKill}},
 		{"paused", func(r *Run) { r.process("train", 0).Pauses = []Span{{at(40), at(50)}} }, []Symptom{NeedlessPause}},
-		{"paused by a failover", func(r *Run) { r.process("endless", 0).Pauses = []Span{{at(621), at(630)}} }, nil},
+		{"paused by a failover", func(r *Run) { r.process("endless", 0).Pauses = []Span{{at(621), at(630)}} }, []Symptom{NeedlessPause}},
+		{"paused by a stalled mount", func(r *Run) {
+			r.Events = append(r.Events, Event{Name: "mount-stall", Suspect: true, Delays: true, Span: Span{at(635), at(645)}, Undone: at(644)})
+			r.process("endless", 0).Pauses = []Span{{at(636), at(645)}}
+		}, nil},
 		{"borrower evicted", func(r *Run) { r.forget("guest", 1); r.Job("guest").Recovers = false }, nil},
 		{"borrower evicted at once", func(r *Run) { startAt(r, "guest", 228); r.process("guest", 0).First = at(228.5) }, []Symptom{NeedlessKill}},
 		{"evicted for a borrower", func(r *Run) { r.Job("owner").Standing = Borrowing }, []Symptom{NeedlessKill}},
@@ -202,6 +206,7 @@ func TestViolations(t *testing.T) {
 		{"evicted for a job that starts on another node", func(r *Run) { relocate(r, "owner", 0, "n1") }, []Symptom{NeedlessKill}},
 		{"evicted for a job that finds a node meanwhile", func(r *Run) {
 			relocate(r, "owner", 0, "n1")
+			r.Job("owner").Components[0].On = []string{"n1", "n3"}
 			r.submit("other", 210, allGPUs)
 			r.ran("other", 0, 210, 230, "COMPLETED", Finished, "n1")
 		}, nil},
