@@ -16,7 +16,7 @@ const (
 	RequestInterval   = time.Second
 )
 
-// Defaults and documented behaviour of Muster.
+// Defaults and documented behavior of Muster.
 const (
 	rounding      = time.Second        // of the times in records
 	groupLifetime = time.Minute        // of a user's cached groups
@@ -25,7 +25,6 @@ const (
 	stallRecovery = 30 * time.Second   // after a stall, in which no job counts as hung
 	reconnectTime = 10 * time.Second   // after its restart, in which a node daemon enforces no time limit
 	signalDelay   = 5 * time.Second    // after a start, in which no warning is signaled
-
 )
 
 // Measured allowances. Each comment ends with the most that the runs in docs/internals/reliability.md needed, on two busy

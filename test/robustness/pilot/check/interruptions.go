@@ -127,7 +127,7 @@ func (c *judge) disturbances(s stop) []cause {
 		if !e.hits(s.attempt, s.launch) {
 			continue
 		}
-		hadSucceeded := s.job.State == "COMPLETED" && s.launch.allFinished() && c.undelayed(s.attempt, s.launch.To, e.From) >= reactionTime
+		hadSucceeded := s.job.State == "COMPLETED" && s.launch.allFinished() && c.undelayed(s.attempt, s.launch.To, e.From) >= beatTime
 		isCurrent := e.widen(0, reactionTime).overlaps(s.when) && !hadSucceeded
 		// Muster cannot tell whether a fault that a program has met made it fail later.
 		isSuspect := (e.Suspect || e.Effect == Kills) && s.failedByItself() && e.From.Before(s.when.To)
