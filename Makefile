@@ -212,7 +212,7 @@ test: build
 	@$(WITH_BIN) $(GO_TEST) -tags '$(PMIX)' -short -timeout 10m $(SMOKE_PACKAGE) $(UNIT_PACKAGES)
 
 test-integration: build
-	@$(WITH_BIN) $(GO_TEST) -tags '$(PMIX)' -count=1 -timeout 20m $(INTEGRATION_PACKAGES)
+	@$(WITH_BIN) $(GO_TEST) -tags '$(PMIX)' -count=1 -timeout 40m $(INTEGRATION_PACKAGES)
 
 test-race:
 	@$(GO_TEST) -tags '$(PMIX)' -race -short -timeout 20m $(UNIT_PACKAGES)

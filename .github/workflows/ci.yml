@@ -33,6 +33,8 @@ jobs:
           restore-keys: ${{ matrix.part }}-${{ hashFiles('go.mod', 'go.sum') }}-
       - name: Allow user namespaces, which the container tests need
         run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - name: Require the privileges without which .ci/run accepts more skips
+        run: sudo unshare --mount true
       - name: Run as root, for the tests of cgroups and other users
         run: sudo --preserve-env=CI,XDG_CACHE_HOME,GOMODCACHE env "PATH=$PATH" .ci/run ${{ matrix.part }}
       - name: Let the runner save the cache

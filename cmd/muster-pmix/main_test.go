@@ -18,6 +18,7 @@ import (
 
 	"muster/api"
 	"muster/internal/fdpass"
+	"muster/test/framework/checkout"
 )
 
 // The test binary acts as muster-pmix when it is started under that name.
@@ -133,6 +134,7 @@ func (h *hub) startNode(start *api.PMIxStart) []api.PMIxTask {
 // compileClient builds a PMIx client and returns its path.
 func compileClient(t *testing.T, source string) string {
 	t.Helper()
+	source = filepath.Join(checkout.Root(t), "cmd/muster-pmix", source)
 	program := filepath.Join(t.TempDir(), "client")
 	if out, err := exec.Command("sh", "-c", "cc -o "+program+" "+source+" $(pkg-config --cflags --libs pmix)").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -184,7 +186,7 @@ func TestJoin_RequiresSecret(t *testing.T) {
 // on-demand requests.
 func TestOpenMPI(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "ring")
-	if out, err := exec.Command("mpicc.openmpi", "-o", program, "../../test/e2e/mpi/testdata/ring.c").CombinedOutput(); err != nil {
+	if out, err := exec.Command("mpicc.openmpi", "-o", program, filepath.Join(checkout.Root(t), "test/e2e/mpi/testdata/ring.c")).CombinedOutput(); err != nil {
 		t.Skipf("needs Open MPI: apt-get install openmpi-bin libopenmpi-dev\n%s", out)
 	}
 	for setting, asks := range map[string]bool{"OMPI_MCA_pmix_base_collect_data=1": false, "OMPI_MCA_pmix_base_collect_data=0": true} {

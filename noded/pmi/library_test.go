@@ -11,12 +11,14 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"muster/test/framework/checkout"
 )
 
 // Processes linked against the real libpmi2 can communicate across two nodes.
 func TestLibrary(t *testing.T) {
 	client := filepath.Join(t.TempDir(), "client")
-	if out, err := exec.Command("cc", "-o", client, filepath.Join("testdata", "client.c"), "-lpmi2").CombinedOutput(); err != nil {
+	if out, err := exec.Command("cc", "-o", client, filepath.Join(checkout.Root(t), "noded/pmi/testdata/client.c"), "-lpmi2").CombinedOutput(); err != nil {
 		if _, missing := os.Stat("/usr/include/slurm/pmi2.h"); missing != nil {
 			t.Skip("needs a C compiler and libpmi2: apt-get install gcc libpmi2-0-dev")
 		}
