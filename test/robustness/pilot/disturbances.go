@@ -139,7 +139,8 @@ func stallMounts(d *driver, _ *check.Event, _ check.Process) error {
 }
 
 func impairDirectory(running bool, latency time.Duration) action {
-	return func(d *driver, _ *check.Event, _ check.Process) error {
+	return func(d *driver, e *check.Event, _ check.Process) error {
+		e.Offline = !running
 		site := d.backend.(Site)
 		if err := site.SetDirectory(running, latency); err != nil {
 			return err

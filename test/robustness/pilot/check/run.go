@@ -148,6 +148,7 @@ type Event struct {
 	Suspect  bool     // noise that looks like a real fault if a program that met it fails
 	Delays   bool     // starts, programs and ends on its node may have to wait until it is over
 	Restarts bool     // each daemon restarts once, which postpones timeouts and may cost a few requests
+	Offline  bool     // the directory is absent, so SSSD answers with the groups that it last saw
 	Silences bool     // its node cannot be reached
 	Causes   []string // those that an incident may give for it
 	Node     string   // the node that it hits; "" for the whole cluster

@@ -209,11 +209,13 @@ func (c *judge) checkGroups() {
 		if j == nil || j.HidesGroups && p.Groups == nil {
 			continue
 		}
+		// Muster cannot tell that an answer of the name service is old.
+		wasOffline := c.happens(around(p.First, groupLifetime+launchTime, 0), func(e *Event) bool { return e.Offline })
 		var valid [][]string
 		for _, m := range c.run.Memberships {
 			switch {
 			case m.User != j.User || m.From.After(p.First):
-			case p.First.Sub(m.From) > groupLifetime+launchTime:
+			case p.First.Sub(m.From) > groupLifetime+launchTime && !wasOffline:
 				valid = [][]string{m.Groups}
 			default:
 				valid = append(valid, m.Groups)

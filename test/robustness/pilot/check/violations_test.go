@@ -87,6 +87,12 @@ func rejectLaunch(r *Run) {
 	r.ran("rejected", 0, 622, 640, "COMPLETED", Finished, "n3")
 }
 
+// keepGroupsOffline changes the groups well before the last job starts, and stops the directory for ten seconds.
+func keepGroupsOffline(r *Run, from float64) {
+	changeGroups(r, 480)
+	r.Events = append(r.Events, Event{Name: "absent-directory", Offline: true, Span: Span{at(from), at(from + 10)}, Undone: at(from + 10)})
+}
+
 func changeGroups(r *Run, second float64) {
 	r.Memberships = append(r.Memberships, Membership{User: "bob", From: at(second), Groups: []string{"200"}})
 }
@@ -297,6 +303,8 @@ func TestViolations(t *testing.T) {
 		{"healthy node also blamed", func(r *Run) { r.blame("spared", 374, "not_responding", "n1") }, []Symptom{WrongIncident}},
 		{"save reported as a failure", func(r *Run) { r.blame("drained", 431, "warning", "") }, []Symptom{WrongIncident}},
 		{"hang reported before it began", func(r *Run) { r.incident("hangs").At = at(505) }, []Symptom{MissingIncident, WrongIncident}},
+		{"former groups just after an absent directory", func(r *Run) { keepGroupsOffline(r, 560) }, nil},
+		{"former groups long after an absent directory", func(r *Run) { keepGroupsOffline(r, 490) }, []Symptom{WrongGroups}},
 		{"rejected launch", rejectLaunch, nil},
 		{"rejected launch reported as a fault", func(r *Run) { rejectLaunch(r); r.blame("rejected", 622, "node_fault", "n2") }, []Symptom{BlamedRejection}},
 		{"incident repeated", func(r *Run) { r.Incidents = append(r.Incidents, *r.incident("train")) }, []Symptom{WrongIncident}},
