@@ -66,7 +66,7 @@ func newControllerGrant(core service.Core, req *api.JoinRequest) (controllerGran
 // enroll adds a joining controller to the configuration and, as a non-voter, to the Raft group. A
 // voter that has lost its data is added again, so that it does not vote before it has caught up.
 func enroll(ctx context.Context, core service.Core, r *service.Request, req *api.ControllersRequest) error {
-	member, isMember := findMember(core, req.Name)
+	member, isMember := findMember(core.Controllers(), req.Name)
 	lostData := isMember && member.Voter && !req.HasData
 	switch {
 	case !isMember && req.HasData:
@@ -153,7 +153,9 @@ func commitJoined(ctx context.Context, core service.Core, r *service.Request, sn
 // than the next lower odd number, so controllers are promoted in pairs: the first of a pair remains
 // a non-voter until the second has caught up.
 func activate(ctx context.Context, core service.Core, r *service.Request, name string) error {
-	self, _ := findMember(core, name)
+	// One list serves both decisions. In a second one the controller could be down, and would silently stay a non-voter.
+	members := core.Controllers()
+	self, _ := findMember(members, name)
 	if !self.Up || self.Index == 0 {
 		return api.Errorf(api.ErrState, "the leader has not reached controller %s at %s yet; check that the address resolves and its port is open", name, self.Address)
 	}
@@ -161,7 +163,7 @@ func activate(ctx context.Context, core service.Core, r *service.Request, name s
 	if err != nil {
 		return err
 	}
-	for _, candidate := range promotions(core.Controllers(), file, name) {
+	for _, candidate := range promotions(members, file, name) {
 		if err := core.ChangeMember(ctx, service.MemberChange{Op: service.Promote, Name: candidate}); err != nil {
 			return err
 		}
@@ -222,8 +224,8 @@ func activeFile(snap *state.Snapshot) (*conf.File, error) {
 	return file, nil
 }
 
-func findMember(core service.Core, name string) (service.Controller, bool) {
-	for _, m := range core.Controllers() {
+func findMember(members []service.Controller, name string) (service.Controller, bool) {
+	for _, m := range members {
 		if m.Name == name {
 			return m, true
 		}

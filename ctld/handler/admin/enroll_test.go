@@ -1,11 +1,14 @@
 package admin
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
 
 	"muster/conf"
 	"muster/ctld/service"
+	"muster/test/framework/handlertest"
 )
 
 func TestPromotions(t *testing.T) {
@@ -34,5 +37,31 @@ func TestPromotions(t *testing.T) {
 		if got := promotions(test.members, file, "c3"); !slices.Equal(got, test.want) {
 			t.Errorf("%s: got %v, want %v", test.name, got, test.want)
 		}
+	}
+}
+
+// flappingCore sees controller c3 only the first time that it is asked.
+type flappingCore struct {
+	*handlertest.Core
+	asked bool
+}
+
+func (c *flappingCore) Controllers() []service.Controller {
+	isUp := !c.asked
+	c.asked = true
+	return []service.Controller{{Name: "c1", Voter: true}, {Name: "c2", Voter: true}, {Name: "c3", Up: isUp, Index: 1}}
+}
+
+var errNotResponding = errors.New("not responding")
+
+func (c *flappingCore) ChangeMember(context.Context, service.MemberChange) error {
+	return errNotResponding
+}
+
+func TestActivate_FailsIfControllerDisconnects(t *testing.T) {
+	config := conf.WithJoinedControllers("[[controller]]\nname = \"c1\"\n", []conf.Daemon{{Name: "c2"}, {Name: "c3"}})
+	core := &flappingCore{Core: handlertest.NewFromConfig(t, config)}
+	if err := activate(t.Context(), core, nil, "c3"); !errors.Is(err, errNotResponding) {
+		t.Errorf("got error %v, want that of the promotion, so that muster join tries again", err)
 	}
 }
