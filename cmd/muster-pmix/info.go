@@ -28,7 +28,8 @@ func addValue[T any](l *infoList, key string, kind C.pmix_data_type_t, value T) 
 	var item C.pmix_info_t
 	copyString(item.key[:], key)
 	item.value._type = kind
-	*(*T)(unsafe.Pointer(&item.value.data)) = value
+	// Go sees the union as bytes, and need not align it for T.
+	copy(item.value.data[:], unsafe.Slice((*byte)(unsafe.Pointer(&value)), unsafe.Sizeof(value)))
 	l.items = append(l.items, item)
 }
 
