@@ -288,6 +288,19 @@ func TestTimeLimit_SuccessorIsReadyInTime(t *testing.T) {
 	}
 }
 
+// A successor that starts quickly lowers the estimate by which its predecessor was close to its limit.
+func TestTimeLimit_KeepsSuccessorThatIsReadyEarly(t *testing.T) {
+	w := newWorld(t, 1, 1, func(w *world) { w.limit = 30 })
+	w.run(10 * time.Minute)
+	w.startup = 50 * time.Second
+	w.change(state.ChangeService{Scale: &state.Scale{Min: 2, Max: 2, Target: 4}})
+	w.run(time.Minute)
+	w.startup = 3 * time.Second
+	w.run(15 * time.Minute)
+	w.wantReady("good good", 1)
+	w.wantSubmitted(3)
+}
+
 func TestTimeLimit_WithoutCapacityRetiresBeforeTheEnd(t *testing.T) {
 	w := newWorld(t, 1, 1, func(w *world) {
 		w.limit = 1
