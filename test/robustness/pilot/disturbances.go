@@ -283,6 +283,7 @@ func (d *driver) boot(node string) error {
 }
 
 func disconnect(d *driver, e *check.Event, _ check.Process) error {
+	e.Drops = true
 	return lasting(outage, func(on bool) error { return d.backend.SetConnected(e.Node, !on) })
 }
 

@@ -68,7 +68,14 @@ func (c *judge) happens(s Span, condition func(*Event) bool) bool {
 // delays returns the periods in which an attempt may have been held up. Any node may be one of its spares.
 func (c *judge) delays(a *attempt) []Span {
 	nodes := a.nodes()
-	return c.during(func(e *Event) bool { return e.Delays && (e.concerns(nodes...) || a.job.Components[0].Spares > 0) })
+	spans := c.during(func(e *Event) bool { return e.Delays && (e.concerns(nodes...) || a.job.Components[0].Spares > 0) })
+	for _, e := range c.run.Events {
+		// TCP doubles its pause after each lost retransmission (RFC 6298), so the last pause can be as long as the outage.
+		if e.Drops && e.concerns(nodes...) {
+			spans = append(spans, around(e.Undone, 0, e.Undone.Sub(e.From)))
+		}
+	}
+	return spans
 }
 
 // undelayed returns how much of a period passed without an event that may hold up the attempt.

@@ -150,6 +150,7 @@ type Event struct {
 	Restarts bool     // each daemon restarts once, which postpones timeouts and may cost a few requests
 	Offline  bool     // the directory is absent, so SSSD answers with the groups that it last saw
 	Silences bool     // its node cannot be reached
+	Drops    bool     // packets of its node are lost, but the connections may survive
 	Causes   []string // those that an incident may give for it
 	Node     string   // the node that it hits; "" for the whole cluster
 	GPUs     []string // the indexes of the GPUs that it hits; nil for the whole node

@@ -93,6 +93,12 @@ func keepGroupsOffline(r *Run, from float64) {
 	r.Events = append(r.Events, Event{Name: "absent-directory", Offline: true, Span: Span{at(from), at(from + 10)}, Undone: at(from + 10)})
 }
 
+// endLateAfterPartition charges "train" for ten seconds after its program, and cuts a node off for ten seconds.
+func endLateAfterPartition(r *Run, node string, from float64) {
+	r.record("train", 1).End = at(210)
+	r.Events = append(r.Events, Event{Name: "partition", Delays: true, Drops: true, Node: node, Span: Span{at(from), at(from + 10)}, Undone: at(from + 10)})
+}
+
 func changeGroups(r *Run, second float64) {
 	r.Memberships = append(r.Memberships, Membership{User: "bob", From: at(second), Groups: []string{"200"}})
 }
@@ -271,6 +277,9 @@ func TestViolations(t *testing.T) {
 
 		{"undercharged", func(r *Run) { startAt(r, "train", 60) }, []Symptom{WrongCharge}},
 		{"overcharged", func(r *Run) { r.record("train", 1).End = at(210) }, []Symptom{WrongCharge}},
+		{"late end just after a partition", func(r *Run) { endLateAfterPartition(r, "n2", 189) }, nil},
+		{"late end long after a partition", func(r *Run) { endLateAfterPartition(r, "n2", 180) }, []Symptom{WrongCharge}},
+		{"late end after another node's partition", func(r *Run) { endLateAfterPartition(r, "n4", 189) }, []Symptom{WrongCharge}},
 		{"8 seconds charged as 0", func(r *Run) { dropJob(r, "array"); r.record("short", 0).End = at(10) }, []Symptom{WrongCharge}},
 		{"8 seconds charged as 38", func(r *Run) { dropJob(r, "array"); r.record("short", 0).End = at(48) }, []Symptom{WrongCharge}},
 		{"completion recorded and charged twice", func(r *Run) { r.Records = append(r.Records, *r.record("short", 0)) }, []Symptom{WrongRecord}},
