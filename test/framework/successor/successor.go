@@ -23,6 +23,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -62,15 +63,23 @@ func build() (string, error) {
 		return "", err
 	}
 	cache = filepath.Join(cache, "muster", "successor")
+	if err := os.MkdirAll(cache, 0o755); err != nil {
+		return "", err
+	}
+	lock, err := os.Open(cache)
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return "", fmt.Errorf("lock %s: %w", cache, err)
+	}
 	dir := filepath.Join(cache, files.digest())
 	if os.Chtimes(dir, time.Time{}, time.Now()) == nil {
 		return dir, nil
 	}
-	if err := errors.Join(os.MkdirAll(cache, 0o755), prune(cache)); err != nil {
-		return "", err
-	}
-	work, err := os.MkdirTemp(cache, "building-")
-	if err != nil {
+	work := filepath.Join(cache, "building") // Go's build cache is keyed by the directory
+	if err := errors.Join(os.RemoveAll(work), prune(cache)); err != nil {
 		return "", err
 	}
 	defer os.RemoveAll(work)
@@ -80,10 +89,7 @@ func build() (string, error) {
 	if err := run(work, "make", "build", "BIN=bin"); err != nil {
 		return "", err
 	}
-	if err := os.Rename(work, dir); err != nil && !errors.Is(err, fs.ErrExist) { // another test may have been faster
-		return "", err
-	}
-	return dir, nil
+	return dir, os.Rename(work, dir)
 }
 
 func prune(cache string) error {
