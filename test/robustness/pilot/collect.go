@@ -25,7 +25,7 @@ func (d *driver) collect() error {
 		r.OutOfService, errs[1] = d.outOfService()
 		r.Leftovers, errs[2] = d.leftovers()
 		_, isServing := r.Queue[serviceName]
-		return !isServing && len(r.OutOfService) == 0 && (len(r.Leftovers) == 0 || len(r.Queue) > 0)
+		return !isServing && len(r.OutOfService) == 0 && len(r.Leftovers) == 0
 	})
 	r.Proof, errs[3] = d.readProof()
 	r.Records, errs[4] = d.records()

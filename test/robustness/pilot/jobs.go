@@ -233,6 +233,10 @@ func (c combination) traits() trait {
 func (c combination) has(t trait) bool { return c.traits()&t == t }
 
 func (c combination) isValid() bool {
+	// A guest that cannot be requeued may not borrow, and only one node's GPUs are not guaranteed.
+	if c[standing].account == "guests" && c.has(final|wholeNode|spares) {
+		return false
+	}
 	return !slices.ContainsFunc(c[:], func(e *entry) bool { return e.refuses&c.traits() != 0 })
 }
 

@@ -80,7 +80,7 @@ func TestPlan_RepeatsOneCombination(t *testing.T) {
 }
 
 func TestPlan_RefusesImpossibleFilters(t *testing.T) {
-	for _, only := range []string{"misspelled", "interactive,checkpoint", "reboot"} {
+	for _, only := range []string{"misspelled", "interactive,checkpoint", "interactive,all-memory,preemptible,spares", "reboot"} {
 		if _, err := newPlanner(1, only, false); err == nil {
 			t.Errorf("%s is accepted for a development cluster", only)
 		}
