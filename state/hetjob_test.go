@@ -213,6 +213,33 @@ func TestHetJob_RequeuedTogether(t *testing.T) {
 	}
 }
 
+func TestHetJob_FailsTogether(t *testing.T) {
+	nodes := []string{"n1", "n2", "n3"}
+	for _, lost := range nodes {
+		t.Run(lost, func(t *testing.T) {
+			h := newHarness(t)
+			final := newJob()
+			final.Request.Requeue = false
+			ids := h.must(&Submit{Jobs: []NewJob{final, final, final}}).Jobs
+			c := &StartHet{}
+			for i, id := range ids {
+				c.Components = append(c.Components, *h.startCmd(id, job.NoTask, 0, nodes[i]))
+			}
+			h.must(c)
+			h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.m.Snapshot().NodeByName(lost).ID}, Down: true})
+			for i, id := range ids {
+				if j := h.job(id); j.State != job.NodeFail || j.IsRequeuing() {
+					t.Errorf("component %d is %s with flags %v, want NODE_FAIL", i, j.State, j.Flags)
+				}
+			}
+			if got := h.job(ids[0]).Result.FailedNode; got != lost {
+				t.Errorf("the failed node is %q, want %s", got, lost)
+			}
+			checkInvariants(t, h.m.Snapshot())
+		})
+	}
+}
+
 func TestHetJob_RejectsRequeueOfComponent(t *testing.T) {
 	h := newHarness(t)
 	ids := h.submitHet(2)

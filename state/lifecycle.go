@@ -176,6 +176,7 @@ func (m *Machine) finish(r *jobRow) {
 	r.clampEnd()
 	r.releaseUnlaunched()
 	m.endComponents(r)
+	defer m.failWithComponent(r) // once r is stored, or its leader would end it again
 	if r.IsStagingOut() && !r.Alloc.HoldsNodes() {
 		r.concludeStageOut()
 	}
@@ -241,6 +242,20 @@ func (m *Machine) endComponents(leader *jobRow) {
 		r.Result.Signal = leader.Result.Signal
 		m.finish(r)
 	}
+}
+
+// failWithComponent ends a heterogeneous job if a node failure has ended one of its components for good, as Slurm does.
+func (m *Machine) failWithComponent(failed *jobRow) {
+	if failed.Het.Offset == 0 || failed.State != job.NodeFail || failed.IsRequeuing() {
+		return
+	}
+	leader := m.edit(failed.Het.Leader)
+	if leader == nil || leader.Attempt != failed.Attempt || !leader.State.IsActive() || leader.Cancel != nil || outlivesNodes(&leader.Job) {
+		return
+	}
+	m.endAttempt(leader, job.NodeFail, job.ReasonNodeDown, leader.ConfirmedUntil(m.work.now))
+	leader.Result.FailedNode = failed.Result.FailedNode
+	m.finish(leader)
 }
 
 // returnToQueue resets an ended row for its next attempt and stores it as pending. A job that was
