@@ -166,9 +166,16 @@ func (c *judge) wasEvicted(s stop) bool {
 		case Borrowing:
 			return other.job.Standing == Guaranteed && hadMinRunTime
 		default:
-			return other.job.Standing == Guaranteed && hadMinRunTime && wasMoved
+			return other.job.Standing == Guaranteed && hadMinRunTime && (wasMoved || s.job.yieldsToTeam(other.job))
 		}
 	})
+}
+
+// yieldsToTeam reports whether a job has no GPUs, and so must not keep another job from those that their team is guaranteed.
+func (j *Job) yieldsToTeam(other *Job) bool {
+	hasGPUs := func(c Component) bool { return c.PerNode.GPUs+c.PerNode.Shards > 0 }
+	return j.Team == other.Team && other.Standing == Guaranteed && !j.RunsOnce &&
+		!slices.ContainsFunc(j.Components, hasGPUs) && slices.ContainsFunc(other.Components, hasGPUs)
 }
 
 // successors returns the attempts of other tasks that were waiting at a stop, and then got one of the nodes, which had been too
@@ -248,5 +255,7 @@ func (c *judge) wasResized(s stop) bool {
 	}
 	hasGrown := slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.number < s.number && len(a.firstNodes()) <= len(after) })
 	returned := slices.DeleteFunc(slices.Clone(before), func(node string) bool { return slices.Contains(after, node) })
-	return slices.ContainsFunc(c.successors(s, returned), func(other *attempt) bool { return hasGrown || other.job.Standing < s.job.Standing })
+	return slices.ContainsFunc(c.successors(s, returned), func(other *attempt) bool {
+		return hasGrown || other.job.Standing < s.job.Standing || s.job.yieldsToTeam(other.job)
+	})
 }

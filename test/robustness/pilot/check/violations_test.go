@@ -52,6 +52,13 @@ func failEarly(r *Run) { endEarly(r, "train", 99) }
 
 func evictEarly(r *Run) { endEarly(r, "guest", 225) }
 
+// shrinkBlocker is like shrink for a job of a team with a guarantee, which takes all CPUs of its nodes but no GPU.
+func shrinkBlocker(r *Run, team string) {
+	j := r.Job("guest")
+	j.Standing, j.Team, j.Components[0].PerNode = Guaranteed, team, Resources{CPUs: 16, MemoryMB: noGPU.MemoryMB}
+	shrink(r)
+}
+
 // shrink makes "guest" an elastic job that gives up only n3.
 func shrink(r *Run) {
 	r.forget("guest", 0)
@@ -236,6 +243,8 @@ func TestViolations(t *testing.T) {
 		}, []Symptom{NeedlessKill}},
 		{"borrower shrunk", func(r *Run) { shrink(r) }, nil},
 		{"owner shrunk", func(r *Run) { shrink(r); r.Job("guest").Standing = Guaranteed }, []Symptom{NeedlessKill}},
+		{"job without GPUs shrunk for its team", func(r *Run) { shrinkBlocker(r, r.Job("owner").Team) }, nil},
+		{"job without GPUs shrunk for another team", func(r *Run) { shrinkBlocker(r, "lab") }, []Symptom{NeedlessKill}},
 		{"rigid job shrunk", func(r *Run) { shrink(r); r.Job("guest").Components[0].MaxNodes = 0 }, []Symptom{NeedlessKill, WrongResources}},
 		{"shrunk for nobody", func(r *Run) { shrink(r); dropJob(r, "owner") }, []Symptom{NeedlessKill}},
 		{"saved to grow", func(r *Run) { r.forget("elastic", 1); r.ran("elastic", 0, 310, 340, "COMPLETED", Finished, "n1") }, nil},
