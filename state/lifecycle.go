@@ -173,6 +173,9 @@ func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser 
 // EpilogSlurmctld. After that, its record is appended to the outbox and the job is requeued if its
 // flags request that.
 func (m *Machine) finish(r *jobRow) {
+	if r.RetiredAt != 0 { // its service submits a new replica instead
+		r.Flags &^= requeueFlags
+	}
 	r.clampEnd()
 	r.releaseUnlaunched()
 	m.endComponents(r)

@@ -129,7 +129,7 @@ func (p *planner) list(j *job.Job, revision uint32) {
 }
 
 // mayCancel reports whether a retired replica is to be canceled now. One that is ending already, as in the grace time
-// of a preemption, keeps its outcome, and is canceled if it is then requeued.
+// of a preemption, keeps its outcome.
 func (p *planner) mayCancel(j *job.Job) bool {
 	switch {
 	case j.State == job.Pending:

@@ -386,6 +386,9 @@ func TestPreemptedReplica_IsRetiredAndReplaced(t *testing.T) {
 		t.Errorf("the preemption was overridden: %+v", j.Cancel)
 	}
 	w.exit(w.Snapshot().Job(1))
+	if got := w.Snapshot().Job(1).State; got != job.Preempted {
+		t.Errorf("job 1 is %s, want PREEMPTED and no further attempt", got)
+	}
 	w.run(5 * time.Second)
 	w.wantReady("good", 0)
 	if !w.Snapshot().Job(1).IsTerminal() || w.service().Current.Status.Failures != 0 {

@@ -24,8 +24,6 @@ var expectedFailures = []expectedFailure{
 	// A node that cannot look up the user rejects a launch. If that is a restart in place, it counts as a failure of the node:
 	// the job gets an incident, uses up a restart, and may be sent to the same node again.
 	{issue: 85, symptom: check.BlamedRejection, during: "absent-directory", reason: "a rejected restart counts as a node failure"},
-	// A preemption both retires and requeues a replica, and the scheduler can start it before its service cancels it.
-	{issue: 85, symptom: check.RevivedReplica, entry: serviceName, reason: "a preempted replica starts again for a moment"},
 }
 
 // matches reports whether the fault explains a violation by a job with the given entries.

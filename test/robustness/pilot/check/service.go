@@ -60,7 +60,7 @@ func (c *judge) checkService() {
 	}
 	for _, a := range replicas {
 		if a.isRevived() {
-			c.reportAttempt(RevivedReplica, a, a.From, "it started although it was retired, and was canceled at once")
+			c.reportAttempt(RevivedReplica, a, a.From, "it started although it was retired")
 		}
 		if n := c.runningAt(a.job.Account, a.From); n > 2*a.job.Replicas { // each may have a successor
 			c.reportAttempt(Unplanned, a, a.From, "with it, the service has %d replicas", n)
@@ -116,10 +116,9 @@ func (c *judge) isCutOff(a *attempt, s Span) bool {
 	return c.happens(s, func(e *Event) bool { return e.Silences && e.concerns(a.nodes()...) })
 }
 
-// isRevived reports whether a replica started again after its preemption, only to be canceled.
+// isRevived reports whether a replica started again after its preemption.
 func (a *attempt) isRevived() bool {
-	return a.state() == "CANCELLED" && a.length() <= reactionTime &&
-		slices.ContainsFunc(a.attempts, func(before *attempt) bool { return before.next == a && before.state() == "PREEMPTED" })
+	return slices.ContainsFunc(a.attempts, func(before *attempt) bool { return before.next == a && before.state() == "PREEMPTED" })
 }
 
 // wasRetired reports whether a replica was canceled for a reason: the end of the run, its time limit, or trouble on its node
