@@ -43,7 +43,7 @@ type FailedStep struct {
 	Limit  Minutes `wire:"5"`
 	// CancelledBy names the user who canceled only this step, or is "".
 	CancelledBy string `wire:"6"`
-	// LostNode is the first of its nodes that failed while it ran, or "".
+	// LostNode is the first of its nodes that failed while it ran, or "" if none did or it ended for another cause.
 	LostNode string `wire:"7"`
 	// IsFollowed is set once a later step has completed.
 	IsFollowed bool `wire:"8"`
@@ -264,7 +264,7 @@ func (p *Postmortem) WithStep(s *Step, alloc *Allocation, first *Failure) *Postm
 	if s.State == OutOfMemory {
 		failed.Status = 1
 	}
-	if len(s.FailedNodes) > 0 {
+	if len(s.FailedNodes) > 0 && s.State != OutOfMemory {
 		failed.LostNode = alloc.NodeName(s.FailedNodes[0])
 	}
 	switch {
@@ -282,6 +282,13 @@ func (p *Postmortem) WithStep(s *Step, alloc *Allocation, first *Failure) *Postm
 	}
 	next.Step = failed
 	return &next
+}
+
+// HasOwnCause reports whether a step has ended for another reason than the loss of some of its tasks. first is its first
+// failure, or nil.
+func (s *Step) HasOwnCause(first *Failure) bool {
+	isOwnFailure := first != nil && !first.Finding.IsSecondary && !first.Finding.IsDisconnect && !first.IsStopped
+	return isOwnFailure || s.State == Timeout || s.UserCancelled
 }
 
 // WithoutRestartedStep is for a job whose steps are launched again after a node failure. It forgets a step that lost

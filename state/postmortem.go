@@ -34,6 +34,11 @@ func (r *jobRow) noteStepEnd(s *job.Step, alloc *job.Allocation, first *job.Fail
 	if r.NodeFailAction() == job.NodeFailRestartStep {
 		r.Postmortem = r.Postmortem.WithoutRestartedStep(s)
 	}
+	if r.NodeFailAction() == job.NodeFailContinue && s.HasOwnCause(first) { // it has outlived any failed node
+		survivor := *s
+		survivor.FailedNodes = nil
+		s = &survivor
+	}
 	r.Postmortem = r.Postmortem.WithStep(s, alloc, first)
 }
 
