@@ -20,6 +20,7 @@ const (
 	needsOneJob                   // a heterogeneous job cannot have it
 	requeues                      // it contradicts --no-requeue
 	final                         // an interruption may end the job
+	interactive                   // it has no script to requeue
 	runsOnce                      // it may not be requeued
 	inPlace                       // the job recovers without leaving its nodes
 	checkpoints                   // the job is warned before it must leave
@@ -72,7 +73,7 @@ var forms = []*entry{
 	{name: "batch", submit: sbatch, launch: "exec", expect: func(j *check.Job) { j.ScriptOnly = true }},
 	{name: "steps", submit: sbatch, launch: "srun --export=ALL true && srun -K --export=ALL", has: hasSteps},
 	{name: "array", submit: sbatch, launch: "srun -K --export=ALL", has: hasSteps, tasks: 2},
-	{name: "interactive", submit: srun, has: final, refuses: needsScript | needsSbatch | requeues},
+	{name: "interactive", submit: srun, has: final | interactive, refuses: needsScript | needsSbatch | requeues},
 	{name: "dependency", submit: sbatch, launch: "srun -K --export=ALL", has: hasSteps | dependent},
 	{name: "cron", submit: scrontab, launch: "srun -K --export=ALL", has: hasSteps | requeues | startsLate, refuses: needsSbatch | limited},
 	{name: "heterogeneous", submit: sbatchComponents, launch: "srun -K --export=ALL --het-group=0,1", has: hasSteps | components, refuses: needsOneJob,
@@ -232,9 +233,12 @@ func (c combination) traits() trait {
 
 func (c combination) has(t trait) bool { return c.traits()&t == t }
 
+func (c combination) mayNotBorrow() bool {
+	return c[standing].account == "guests" && c.has(interactive)
+}
+
 func (c combination) isValid() bool {
-	// A guest that cannot be requeued may not borrow, and only one node's GPUs are not guaranteed.
-	if c[standing].account == "guests" && c.has(final|wholeNode|spares) {
+	if c.mayNotBorrow() && c.has(wholeNode|spares) { // only one node's GPUs are not guaranteed
 		return false
 	}
 	return !slices.ContainsFunc(c[:], func(e *entry) bool { return e.refuses&c.traits() != 0 })
@@ -264,7 +268,7 @@ func (c combination) plan() check.Job {
 		Entries: c.names(), Team: c[standing].account, Standing: c[standing].standing, Tasks: max(c[form].tasks, 1),
 		Components: []check.Component{component(max(c[resource].nodes, 1), c[resource].perNode)},
 		Recovers:   !c.has(final), RunsOnce: c.has(runsOnce) && !c.has(inPlace), InPlace: c.has(inPlace), Checkpoints: c.has(checkpoints),
-		State: c.state(),
+		State: c.state(), MayNotBorrow: c.mayNotBorrow(),
 	}
 	if c.has(components) {
 		j.Components = append(j.Components, component(1, check.Resources{MemoryMB: c[resource].perNode.MemoryMB})) // it inherits --mem

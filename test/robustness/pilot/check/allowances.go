@@ -16,6 +16,9 @@ const (
 	RequestInterval   = time.Second
 )
 
+// openGPUs is the number of GPUs that no team is guaranteed.
+const openGPUs = 4
+
 // Defaults and documented behavior of Muster.
 const (
 	rounding      = time.Second        // of the times in records

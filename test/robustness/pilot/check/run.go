@@ -68,13 +68,14 @@ type Job struct {
 	Team    string // the parent of Account; the parent of a team is "root"
 
 	// What it requests.
-	Tasks       int         // number of array tasks; 1 for other jobs, and 0 for a service
-	Replicas    int         // of a service. Each replica that ever starts is a task, whose index is its job ID.
-	Components  []Component // one, unless it is heterogeneous
-	Standing    Standing
-	TimeLimit   time.Duration // 0 if it has none; a restart in place does not renew it
-	ScriptOnly  bool          // its program runs on its first node only; otherwise once on each node
-	HidesGroups bool          // it runs in a container, where it cannot see its groups
+	Tasks        int         // number of array tasks; 1 for other jobs, and 0 for a service
+	Replicas     int         // of a service. Each replica that ever starts is a task, whose index is its job ID.
+	Components   []Component // one, unless it is heterogeneous
+	Standing     Standing
+	MayNotBorrow bool          // it has no guarantee and cannot be requeued; all such jobs share the GPUs that nobody is guaranteed
+	TimeLimit    time.Duration // 0 if it has none; a restart in place does not renew it
+	ScriptOnly   bool          // its program runs on its first node only; otherwise once on each node
+	HidesGroups  bool          // it runs in a container, where it cannot see its groups
 
 	// When it may and must start.
 	Submitted time.Time

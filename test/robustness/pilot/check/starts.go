@@ -155,7 +155,7 @@ func (c *judge) checkWaits() {
 			case t.Before(w.From) || !t.Before(w.To):
 			case w.job.MaxJobs > 0 && c.runningAt(w.job.Account, t)+len(w.job.Components) > w.job.MaxJobs:
 				w.needless = 0
-			case c.room(w.job, load, t) < w.job.size()+spares:
+			case c.room(w.job, load, t) < w.job.size()+spares, c.lacksOpenGPUs(w.job, waits, t):
 				w.needless = 0
 				claimed += w.job.size()
 			default:
@@ -175,6 +175,36 @@ func (c *judge) checkWaits() {
 			c.report(w.symptom, w.job.Name, w.longest.From, "from %s, there was room for it for %v", w.longest.From.Format(time.TimeOnly), w.longest.length())
 		}
 	}
+}
+
+// lacksOpenGPUs reports whether a job that may not borrow can have to wait for others of its kind, running or ahead of it.
+func (c *judge) lacksOpenGPUs(j *Job, waits []*wait, t time.Time) bool {
+	if !j.MayNotBorrow {
+		return false
+	}
+	node := c.run.Nodes[0].Resources
+	wanted, isHeld := 0, false
+	for _, a := range c.attempts {
+		if a.job.MayNotBorrow && a.contains(t) {
+			wanted += a.job.countedGPUs(node)
+			isHeld = true
+		}
+	}
+	for _, w := range waits {
+		if w.job.MayNotBorrow && w.contains(t) {
+			wanted += w.job.countedGPUs(node)
+		}
+	}
+	return isHeld && wanted > openGPUs
+}
+
+// countedGPUs returns at most how many GPUs a task holds, or makes unusable by its CPUs or memory, on nodes of a given size.
+func (j *Job) countedGPUs(node Resources) (gpus int) {
+	share := func(part, whole int) int { return (part*node.GPUs + whole - 1) / whole }
+	for _, q := range j.Components {
+		gpus += (q.Nodes + q.Spares) * max(q.PerNode.GPUs, share(q.PerNode.CPUs, node.CPUs), share(q.PerNode.MemoryMB, node.MemoryMB))
+	}
+	return gpus
 }
 
 // size returns the number of nodes that a task needs to start.

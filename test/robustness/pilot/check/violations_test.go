@@ -106,6 +106,13 @@ func endLateAfterPartition(r *Run, node string, from float64) {
 	r.Events = append(r.Events, Event{Name: "partition", Delays: true, Drops: true, Node: node, Span: Span{at(from), at(from + 10)}, Undone: at(from + 10)})
 }
 
+// waitBehindGuest makes "bug" wait for another job, neither of which may borrow.
+func waitBehindGuest(r *Run, held Resources) {
+	r.submit("shell", 478, held).MayNotBorrow = true
+	r.ran("shell", 0, 478, 499, "COMPLETED", Finished, "n3")
+	r.Job("bug").Submitted, r.Job("bug").MayNotBorrow = at(480), true
+}
+
 func changeGroups(r *Run, second float64) {
 	r.Memberships = append(r.Memberships, Membership{User: "bob", From: at(second), Groups: []string{"200"}})
 }
@@ -308,6 +315,8 @@ func TestViolations(t *testing.T) {
 		{"start before the begin time", func(r *Run) { r.Job("short").NotBefore = at(12) }, []Symptom{EarlyStart}},
 		{"start before the dependency", func(r *Run) { r.Job("array").After = "train" }, []Symptom{EarlyStart}},
 		{"start beyond the limit", func(r *Run) { r.Job("heterogeneous").MaxJobs = 1 }, []Symptom{EarlyStart}},
+		{"wait for GPUs that need not be borrowed", func(r *Run) { waitBehindGuest(r, allGPUs) }, nil},
+		{"wait although such GPUs are left", func(r *Run) { waitBehindGuest(r, oneGPU) }, []Symptom{NeedlessWait}},
 		{"wait beside idle nodes", func(r *Run) { r.Job("bug").Submitted = at(480) }, []Symptom{NeedlessWait}},
 		{"former groups", func(r *Run) { changeGroups(r, 520) }, []Symptom{WrongGroups}},
 		{"recent change of groups", func(r *Run) { changeGroups(r, 560) }, nil},
