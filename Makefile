@@ -17,7 +17,7 @@
 # make test-slowest    list the slowest tests of the last run
 # make docs-test       run the commands in the documentation against the packages (needs root)
 # make test-site       test the packages at a site with LDAP, network mounts, logind and Lmod (needs root)
-# make pilot           run jobs that combine features on that site for 20 minutes, with noise, faults and administration (needs root)
+# make pilot           run jobs that combine features on that site for 25 minutes, with noise, faults and administration (needs root)
 # make pilot-selftest  check that the pilot detects deliberately injected bugs (needs root)
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, then flood it for FLOOD_TIME
 # make cover           report statement coverage, including the end-to-end tests

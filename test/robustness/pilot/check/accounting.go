@@ -14,8 +14,11 @@ func (c *judge) checkRecords(a *attempt) {
 			c.reportAttempt(WrongRecord, a, a.From, "component %d has no record", component)
 			continue
 		}
-		if !records[0].Start.Equal(a.From) || c.undelayed(a, last(records).End.Add(rounding), a.To) > reactionTime {
-			c.reportAttempt(WrongRecord, a, a.From, "component %d does not start and end with the others", component)
+		if !records[0].Start.Equal(a.From) {
+			c.reportAttempt(SplitStart, a, a.From, "component %d does not start with the others", component)
+		}
+		if c.undelayed(a, last(records).End.Add(rounding), a.To) > reactionTime {
+			c.reportAttempt(WrongRecord, a, a.From, "component %d does not end with the others", component)
 		}
 		switch state := last(records).State; {
 		case state == a.state(), state == "REQUEUED" && a.next != nil:

@@ -30,7 +30,7 @@ const (
 	signalDelay   = 5 * time.Second    // after a start, in which no warning is signaled
 )
 
-// Measured allowances. Each comment ends with the most that the runs in docs/internals/reliability.md needed, on two busy
+// Measured allowances. Each comment ends with the most that the runs with the seeds 8301 to 8303 needed, on two busy
 // cores. Time that an event may delay does not count.
 const (
 	// clockLag is how far Muster's times may be behind (0.1 s).

@@ -32,6 +32,7 @@ var (
 	Oversubscribed   = Symptom{3, "oversubscribed node"}
 	RanAgain         = Symptom{3, "ran again"}
 	BrokenDevice     = Symptom{3, "ran on broken hardware"}
+	SplitStart       = Symptom{4, "components start apart"}
 	WrongRecord      = Symptom{4, "wrong record"}
 	WrongCharge      = Symptom{4, "wrong charge"}
 	ReportsDiffer    = Symptom{4, "reports differ"}

@@ -301,6 +301,7 @@ func TestViolations(t *testing.T) {
 		{"completion recorded and charged twice", func(r *Run) { r.Records = append(r.Records, *r.record("short", 0)) }, []Symptom{WrongRecord}},
 		{"all reports charge 100 times the CPUs", func(r *Run) { r.record("short", 0).Allocated.CPUs = 100 }, []Symptom{WrongCharge}},
 		{"no report charges the GPU", func(r *Run) { r.record("train", 0).Allocated.GPUs = 0 }, []Symptom{WrongCharge}},
+		{"component starts early", func(r *Run) { r.record("heterogeneous", 1).Start = at(29) }, []Symptom{SplitStart}},
 		{"component overcharged", func(r *Run) { r.record("heterogeneous", 1).Allocated.GPUs = 1 }, []Symptom{WrongCharge}},
 		{"component without a record", func(r *Run) { j := r.Job("short"); j.Components = slices.Repeat(j.Components, 2) }, []Symptom{WrongRecord}},
 		{"charged to another user", func(r *Run) { r.record("short", 0).User = "eve" }, []Symptom{WrongCharge}},
