@@ -77,13 +77,13 @@ func openLog(name, id string) (*logFile, error) {
 		err = j.compact()
 	}
 	if err != nil {
-		lock.Close()
+		unlockFile(lock)
 		return nil, fmt.Errorf("journal %s: %w", name, err)
 	}
 	return j, nil
 }
 
-// lockFile opens and exclusively locks a file. Closing the file releases the lock.
+// lockFile opens and exclusively locks a file.
 func lockFile(name string) (*os.File, error) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -94,6 +94,12 @@ func lockFile(name string) (*os.File, error) {
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
 	return f, nil
+}
+
+// unlockFile undoes lockFile. Closing alone would leave the lock with any child that is between fork and exec.
+func unlockFile(f *os.File) {
+	unix.Flock(int(f.Fd()), unix.LOCK_UN) // fails only if f is closed
+	f.Close()
 }
 
 // load parses the contents of a journal file.
@@ -282,5 +288,5 @@ func (j *logFile) compact() error {
 
 func (j *logFile) close() {
 	j.file.Close()
-	j.lock.Close()
+	unlockFile(j.lock)
 }
