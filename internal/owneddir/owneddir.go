@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"muster/internal/rmtree"
 )
@@ -128,17 +129,42 @@ func CreateFor(dir string, uid, gid uint32) error {
 }
 
 // CreateFileFor creates a file in dir, which must not exist, and gives it to a user. The file remains if
-// writing fails.
+// writing fails. An executable file can be run as soon as this returns.
 func CreateFileFor(dir *os.Root, name string, data []byte, perm fs.FileMode, uid, gid uint32) error {
 	f, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 	if err != nil {
 		return err
 	}
 	_, err = f.Write(data)
+	if err == nil && perm&0o111 != 0 {
+		if f, err = reopenWithoutWriters(dir, name, f); err != nil {
+			return err
+		}
+	}
 	if os.Geteuid() == 0 {
 		err = errors.Join(err, f.Chown(int(uid), int(gid)))
 	}
 	return errors.Join(err, f.Close())
+}
+
+// reopenWithoutWriters closes f, and opens the file for reading once no process has a copy of f. A child that is forked while
+// f is open has one until its exec, and meanwhile running the file fails with ETXTBSY (go.dev/issue/22315).
+//
+// The lock lasts until the last copy is closed. Holding syscall.ForkLock instead would wait for any stalled exec.
+func reopenWithoutWriters(dir *os.Root, name string, f *os.File) (*os.File, error) {
+	if err := errors.Join(syscall.Flock(int(f.Fd()), syscall.LOCK_EX), f.Close()); err != nil {
+		return nil, fmt.Errorf("lock and close %s: %w", f.Name(), err)
+	}
+	f, err := dir.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	// Unlock explicitly, because a child may inherit this descriptor too, and scripts lock themselves.
+	if err := errors.Join(syscall.Flock(int(f.Fd()), syscall.LOCK_SH), syscall.Flock(int(f.Fd()), syscall.LOCK_UN)); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("wait for the writers of %s: %w", f.Name(), err)
+	}
+	return f, nil
 }
 
 // Chown gives a file to a user without following a symlink. It does nothing without root, because jobs
