@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"muster/test/framework/executable"
 )
 
 // The job completion program receives each finished job. A failed delivery is retried and a
@@ -17,7 +19,7 @@ func TestJobCompProgram_DeliversEachJobOnce(t *testing.T) {
 	broken := filepath.Join(tc.dir, "broken")
 	program := filepath.Join(tc.dir, "program")
 	script := fmt.Sprintf("#!/bin/sh\n[ ! -e %[2]s ] || { rm %[2]s; echo no >&2; exit 1; }\ncat >> %[1]s\n", output, broken)
-	if err := os.WriteFile(program, []byte(script), 0o700); err != nil {
+	if err := executable.Write(program, []byte(script)); err != nil {
 		t.Fatal(err)
 	}
 	tc.appendConfig(fmt.Sprintf("[policy]\ncompletion_program = %q\n", program))

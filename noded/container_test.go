@@ -18,6 +18,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/container"
+	"muster/test/framework/executable"
 )
 
 // fakeContainerProgram stands in for muster-container. It records its calls in the directory $work, and
@@ -50,7 +51,7 @@ fi
 // newContainerNode returns a node with fakeContainerProgram that accepts any step grant.
 func newContainerNode(t *testing.T) *testNode {
 	s := newTestNode(t, func(c *Config) { c.Verify = func(_, _, _ []byte) error { return nil } })
-	if err := os.WriteFile(s.containerProgram(), fmt.Appendf(nil, fakeContainerProgram, s.work), 0o755); err != nil {
+	if err := executable.Write(s.containerProgram(), fmt.Appendf(nil, fakeContainerProgram, s.work)); err != nil {
 		t.Fatal(err)
 	}
 	return s
@@ -62,7 +63,7 @@ func (s *testNode) containerProgram() string {
 
 func (s *testNode) writeFile(name, text string) {
 	s.t.Helper()
-	if err := os.WriteFile(filepath.Join(s.work, name), []byte(text), 0o755); err != nil {
+	if err := executable.Write(filepath.Join(s.work, name), []byte(text)); err != nil {
 		s.t.Fatal(err)
 	}
 }

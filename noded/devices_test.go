@@ -15,6 +15,7 @@ import (
 	"muster/conf/settings"
 	"muster/gres"
 	"muster/job"
+	"muster/test/framework/executable"
 )
 
 // countHugePagesArg makes the test binary print the result of countHugePages.
@@ -70,7 +71,7 @@ func TestHugePages_LimitedToAllocation(t *testing.T) {
 	s := newTestNode(t)
 	self := filepath.Join(s.work, "count") // the job's user may not have access to the test binary
 	program, err := os.ReadFile("/proc/self/exe")
-	if err := errors.Join(err, os.WriteFile(self, program, 0o755)); err != nil {
+	if err := errors.Join(err, executable.Write(self, program)); err != nil {
 		t.Fatal(err)
 	}
 	sizes := []uint64{2 << 20, 4 << 10} // no kernel supports the second size, which must be harmless

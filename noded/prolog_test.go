@@ -12,6 +12,7 @@ import (
 	"muster/conf/settings"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/test/framework/executable"
 )
 
 // siteProgram writes a shell script and returns its path. In the script, $LOG names a file shared
@@ -19,7 +20,7 @@ import (
 func siteProgram(t *testing.T, s *testNode, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte("#!/bin/sh\nLOG="+filepath.Join(s.work, "log")+"\n"+text+"\n"), 0o755); err != nil {
+	if err := executable.Write(path, []byte("#!/bin/sh\nLOG="+filepath.Join(s.work, "log")+"\n"+text+"\n")); err != nil {
 		t.Fatal(err)
 	}
 	return path

@@ -17,6 +17,7 @@ import (
 	"muster/conf/settings"
 	"muster/internal/nss"
 	"muster/job"
+	"muster/test/framework/executable"
 	"muster/test/framework/nsstest"
 )
 
@@ -45,7 +46,7 @@ func newSiteNode(t *testing.T, change ...func(*Config)) (*testNode, *directory) 
 		c.Names = names
 		// The user runs the shepherd's helpers, and cannot reach the test binary through the link.
 		program, err := os.ReadFile(c.Shepherd)
-		if err := errors.Join(err, os.Remove(c.Shepherd), os.WriteFile(c.Shepherd, program, 0o755)); err != nil {
+		if err := errors.Join(err, os.Remove(c.Shepherd), executable.Write(c.Shepherd, program)); err != nil {
 			t.Fatal(err)
 		}
 		d.home = filepath.Join(filepath.Dir(c.DataDir), "work")

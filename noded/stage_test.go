@@ -14,6 +14,7 @@ import (
 	"muster/job"
 	"muster/noded/hook/staging"
 	"muster/noded/hook/sweep"
+	"muster/test/framework/executable"
 )
 
 // enableStaging makes the test binary act as the program that stages data; see TestMain. The job's user cannot
@@ -56,9 +57,9 @@ func TestStaging(t *testing.T) {
 	}
 	base := scratchBase(t, "")
 	copier := filepath.Join(s.work, "copy") // must be accessible to the job's user
-	if err := os.WriteFile(copier, fmt.Appendf(nil, `#!/bin/sh
+	if err := executable.Write(copier, fmt.Appendf(nil, `#!/bin/sh
 cd %s; echo $MUSTER_STAGE >> log; while [ ! -e $MUSTER_STAGE.now ]; do sleep 0.02; done; exec cp -a "$1" "$2"
-`, s.work), 0o755); err != nil {
+`, s.work)); err != nil {
 		t.Fatal(err)
 	}
 	ready := func(name string) {
@@ -200,10 +201,10 @@ func TestStaging_KillsLeftoverProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	copier := filepath.Join(s.work, "copy")
-	if err := os.WriteFile(copier, fmt.Appendf(nil, `#!/bin/sh
+	if err := executable.Write(copier, fmt.Appendf(nil, `#!/bin/sh
 cd %s; grep ^[UG]id /proc/self/status > ids; cat /proc/self/cgroup > groups; setsid sh -c 'echo $$ > stray; exec sleep 1000' < /dev/null > /dev/null 2>&1 &
 while [ ! -s %s/stray ]; do sleep 0.02; done; exec cp "$1" "$2"
-`, s.work, s.work), 0o755); err != nil {
+`, s.work, s.work)); err != nil {
 		t.Fatal(err)
 	}
 	s.launch(1, "exit 3", s.withStaging(scratchBase(t, ""), copier))

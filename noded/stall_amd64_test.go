@@ -13,6 +13,7 @@ import (
 
 	"muster/api/pb"
 	"muster/job"
+	"muster/test/framework/executable"
 )
 
 // These tests depend on the shepherd's own fork implementation, which exists only for amd64.
@@ -55,7 +56,7 @@ func TestLaunch_StalledExecBlocksOnlyItsJob(t *testing.T) {
 		var dir string
 		dir, end = hangingDir(t) // one each: a process waiting for another's lookup cannot be killed
 		wrapper := filepath.Join(s.work, fmt.Sprint("wrapper", id))
-		if err := os.WriteFile(wrapper, []byte("#!"+dir+"/sh\n"), 0o755); err != nil {
+		if err := executable.Write(wrapper, []byte("#!"+dir+"/sh\n")); err != nil {
 			t.Fatal(err)
 		}
 		s.launch(id+1, "#!"+wrapper+"\n", stdout(os.DevNull))

@@ -26,6 +26,7 @@ import (
 	"muster/internal/panics"
 	"muster/job"
 	"muster/state"
+	"muster/test/framework/executable"
 	"muster/test/framework/statetest"
 )
 
@@ -346,7 +347,7 @@ func TestCompletionFile_LosesNoJob(t *testing.T) {
 func TestCompletionProgram_GetsJobsAgainAfterFailure(t *testing.T) {
 	inCluster(t, func(t *testing.T, c cluster) {
 		program := filepath.Join(t.TempDir(), "program")
-		must(t, os.WriteFile(program, []byte("#!/bin/sh\ncat >>$0.in\n[ -e $0.failed ] && exit\n: >$0.failed\nexit 1\n"), 0o755))
+		must(t, executable.Write(program, []byte("#!/bin/sh\ncat >>$0.in\n[ -e $0.failed ] && exit\n: >$0.failed\nexit 1\n")))
 		l := c.open(nil)
 		c.finish() // before the program is configured
 		c.configure(func(config *settings.Cluster) { config.Policy.CompletionProgram = program })

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/executable"
 	"muster/test/framework/poll"
 )
 
@@ -23,7 +24,7 @@ type session struct {
 func (s *session) script(name, text string) string {
 	s.t.Helper()
 	path := filepath.Join(s.dir, name)
-	if err := os.WriteFile(path, []byte(text), 0o755); err != nil {
+	if err := executable.Write(path, []byte(text)); err != nil {
 		s.t.Fatal(err)
 	}
 	return path
