@@ -54,7 +54,8 @@ type Template struct {
 
 // TemplateStatus records how the replicas of a template have fared.
 type TemplateStatus struct {
-	// StartupMS is how long the latest replica took to become ready. It is 0 if none has.
+	// StartupMS is the longest that a replica took to become ready, or 0 if none has. It never falls, so a replica that
+	// needs a successor keeps needing one.
 	StartupMS job.Time `wire:"1"`
 	// Failures counts consecutive failures. FailedAt and Failure describe the latest.
 	Failures uint32   `wire:"2"`

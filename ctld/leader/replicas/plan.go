@@ -246,11 +246,6 @@ func compareProgress(a, b *job.Job) int {
 // retireExcess retires the replicas beyond the desired number, and the leavers whose successors are ready. It leaves
 // the lists sorted from the most useful.
 func (p *planner) retireExcess() {
-	if len(p.keepers) > p.desired {
-		// Those with the most time left stay. One may be the successor of a replica that, by the latest startup
-		// time, is no longer close to its limit.
-		slices.SortStableFunc(p.keepers, func(a, b *job.Job) int { return cmp.Compare(b.Times.LimitEnd, a.Times.LimitEnd) })
-	}
 	slices.SortStableFunc(p.keepers, compareProgress)
 	keep := func(jobs []*job.Job, n int) []*job.Job {
 		n = min(n, len(jobs))

@@ -288,7 +288,19 @@ func TestTimeLimit_SuccessorIsReadyInTime(t *testing.T) {
 	}
 }
 
-// A successor that starts quickly lowers the estimate by which its predecessor was close to its limit.
+func TestScaleDown_KeepsReplicaThatStartedFirst(t *testing.T) {
+	w := newWorld(t, 1, 1, func(w *world) { w.limit = 60 })
+	w.run(time.Minute)
+	w.startup = 50 * time.Second
+	for _, n := range []uint32{2, 3, 2} {
+		w.change(state.ChangeService{Scale: &state.Scale{Min: n, Max: n, Target: 4}})
+		w.run(10 * time.Second)
+	}
+	if older, newer := w.Snapshot().Job(2), w.Snapshot().Job(3); older.RetiredAt != 0 || newer.RetiredAt == 0 {
+		t.Errorf("jobs 2 and 3 were retired at %d and %d, want only job 3", older.RetiredAt, newer.RetiredAt)
+	}
+}
+
 func TestTimeLimit_KeepsSuccessorThatIsReadyEarly(t *testing.T) {
 	w := newWorld(t, 1, 1, func(w *world) { w.limit = 30 })
 	w.run(10 * time.Minute)
