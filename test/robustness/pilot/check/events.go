@@ -71,7 +71,7 @@ func (c *judge) delays(a *attempt) []Span {
 	spans := c.during(func(e *Event) bool { return e.Delays && (e.concerns(nodes...) || a.job.Components[0].Spares > 0) })
 	for _, e := range c.run.Events {
 		// TCP doubles its pause after each lost retransmission (RFC 6298), so the last pause can be as long as the outage.
-		if e.Drops && e.concerns(nodes...) {
+		if e.Drops && e.concerns(nodes...) && a.From.Before(e.Undone) {
 			spans = append(spans, around(e.Undone, 0, e.Undone.Sub(e.From)))
 		}
 	}
