@@ -122,8 +122,8 @@ func (d *Dir) JobDir(k shepherd.Key) string {
 // WriteScript creates the job directory with the batch script, and returns the script's path.
 func (d *Dir) WriteScript(k shepherd.Key, script []byte, uid, gid uint32) (string, error) {
 	d.mu.Lock()
-	defer d.mu.Unlock()
 	dir, err := d.createJobDir(k)
+	d.mu.Unlock() // CreateFileFor can wait for a child process
 	if err != nil {
 		return "", fmt.Errorf("create directory for job %s: %w", k, err)
 	}
