@@ -17,6 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"crypto/rand"
+
 	"muster/job"
 )
 
@@ -34,53 +36,58 @@ type localCopy struct {
 }
 
 func (c *localCopy) fetch(ctx context.Context, source, dir string, m *meter) error {
-	from, err := filepath.EvalSymlinks(source)
-	if err != nil {
+	from, sourceErr := resolveSource(source)
+	to, err := new(walker).resolve(nil, dir)
+	if err := cmp.Or(sourceErr, err); err != nil {
 		return err
 	}
-	return (&treeCopy{meter: m}).run(ctx, from, filepath.Join(dir, job.StagedName(source)))
+	return (&treeCopy{meter: m}).run(ctx, from, to, job.StagedName(source))
 }
 
 // save copies a result into the destination if that ends with a slash, and otherwise to that name. A file also goes into
 // an existing directory.
 func (c *localCopy) save(ctx context.Context, result, destination string, m *meter) error {
-	from, err := filepath.EvalSymlinks(result)
+	from, err := resolveSource(result)
 	if err != nil {
 		return err
 	}
-	if strings.HasSuffix(destination, "/") {
-		if err := os.MkdirAll(destination, 0o777); err != nil {
-			return err
-		}
+	parent, name := filepath.Split(destination)
+	w := &walker{creates: name == ""}
+	if name == "" || isDir(destination) && !from.info.IsDir() {
+		parent, name = destination, filepath.Base(result)
 	}
-	if strings.HasSuffix(destination, "/") || isDir(destination) && !isDir(from) {
-		destination = filepath.Join(destination, filepath.Base(result))
-	}
-	if _, err := os.Stat(filepath.Dir(destination)); err != nil {
+	dir, err := w.resolve(nil, parent)
+	if err != nil {
 		return err
 	}
 	tree := &treeCopy{meter: m, partialName: c.partialName}
-	if _, err := os.Lstat(destination); err != nil && isDir(from) {
-		partial := c.partialName(destination)
-		defer os.RemoveAll(partial)
-		if err := tree.run(ctx, from, partial); err != nil {
+	if _, err := dir.lookUp(name); err != nil && from.info.IsDir() {
+		partial := c.partialName(dir, name)
+		defer dir.within(func(dir string) error { return os.RemoveAll(dir + partial) })
+		if err := tree.run(ctx, from, dir, partial); err != nil {
 			return err
 		}
-		if err := os.Rename(partial, destination); err == nil {
-			return syncDir(filepath.Dir(destination))
+		if dir.within(func(dir string) error { return os.Rename(dir+partial, dir+name) }) == nil {
+			return dir.within(syncDir)
 		}
 		// Another node of the job has created the directory.
 	}
-	if err := tree.run(ctx, from, destination); err != nil {
+	if err := tree.run(ctx, from, dir, name); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(destination))
+	return dir.within(syncDir)
 }
 
-// partialName returns the name of an incomplete copy. It is the same in each try, so that none is left behind.
-func (c *localCopy) partialName(name string) string {
-	sum := sha256.Sum256([]byte(c.writer + "/" + filepath.Base(name)))
-	return filepath.Join(filepath.Dir(name), fmt.Sprintf(".partial-%x", sum[:8]))
+// partialName returns an unused name for an incomplete copy. It is the same in each try, so that none is left behind,
+// unless another user has taken it.
+func (c *localCopy) partialName(dir *place, name string) string {
+	sum := sha256.Sum256([]byte(c.writer + "/" + name))
+	partial := fmt.Sprintf(".partial-%x", sum[:8])
+	old, err := dir.lookUp(partial)
+	if err != nil || !old.isForeign() && dir.within(func(dir string) error { return os.RemoveAll(dir + partial) }) == nil {
+		return partial // creating it reports any problem
+	}
+	return partial + "-" + rand.Text()
 }
 
 func isDir(name string) bool {
@@ -111,30 +118,38 @@ func ignoreUnsupported(err error) error {
 type treeCopy struct {
 	meter *meter
 	// partialName, if set, makes the copy durable: each file is written under that name, synced and renamed.
-	partialName func(name string) string
+	partialName func(dir *place, name string) string
 }
 
 // treeEntry is a file, link or directory to be copied.
 type treeEntry struct {
-	from, to string
-	info     fs.FileInfo
-	isNew    bool // a directory that the copy has created
+	from  string
+	name  string // of the copy
+	info  fs.FileInfo
+	isNew bool // a directory that the copy has created
 }
 
-func (t *treeCopy) run(ctx context.Context, from, to string) error {
-	entries, err := listTree(from, to)
+// run copies from to an entry of dir.
+func (t *treeCopy) run(ctx context.Context, from, dir *place, name string) error {
+	entries, err := listTree(from.path)
 	if err != nil {
 		return err
 	}
+	if ownerOf(entries[0].info) != ownerOf(from.info) {
+		return fmt.Errorf("%s was replaced during the copy", from.path)
+	}
+	entries[0].name = name
+	copies := map[string]*place{filepath.Dir(from.path): dir} // of the directories, by their source
 	t.meter.done.Store(0)
 	t.meter.total.Store(totalBytes(entries))
 	files, filesCtx := errgroup.WithContext(ctx)
 	files.SetLimit(parallelFiles)
 	for i := 0; i < len(entries) && err == nil && filesCtx.Err() == nil; i++ {
-		if e := &entries[i]; e.info.IsDir() {
-			err = e.createDir()
+		e := &entries[i]
+		if parent := copies[filepath.Dir(e.from)]; e.info.IsDir() {
+			copies[e.from], err = e.createDir(parent)
 		} else {
-			files.Go(func() error { return t.copyFile(e) })
+			files.Go(func() error { return t.copyFile(e, parent) })
 		}
 	}
 	if err := errors.Join(err, files.Wait(), ctx.Err()); err != nil {
@@ -142,17 +157,17 @@ func (t *treeCopy) run(ctx context.Context, from, to string) error {
 	}
 	for _, e := range slices.Backward(entries) {
 		if e.info.IsDir() && t.partialName != nil {
-			err = errors.Join(err, syncDir(e.to))
+			err = errors.Join(err, copies[e.from].within(syncDir))
 		}
 		if e.isNew {
-			err = errors.Join(err, setAttributes(e.to, e.info))
+			err = errors.Join(err, copies[e.from].within(func(dir string) error { return setAttributes(dir, e.info) }))
 		}
 	}
 	return err
 }
 
 // listTree returns the entries below from, with each directory before its contents.
-func listTree(from, to string) (entries []treeEntry, err error) {
+func listTree(from string) (entries []treeEntry, err error) {
 	err = filepath.WalkDir(from, func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -164,29 +179,31 @@ func listTree(from, to string) (entries []treeEntry, err error) {
 			return nil
 		}
 		info, err := d.Info()
-		if target := outsideFile(from, name, d); target != nil {
-			info = target
+		if leadsToOutsideFile(from, name, d) {
+			target, err := resolveSource(name)
+			if err != nil {
+				return err
+			}
+			info = target.info
 		}
-		entries = append(entries, treeEntry{from: name, to: filepath.Join(to, strings.TrimPrefix(name, from)), info: info})
+		entries = append(entries, treeEntry{from: name, name: d.Name(), info: info})
 		return err
 	})
 	return entries, err
 }
 
-// outsideFile returns the file to which a relative link leads if that is outside the tree at root, and otherwise nil. A
-// copy of such a link would dangle. Hugging Face's snapshots consist of them.
-func outsideFile(root, name string, d fs.DirEntry) fs.FileInfo {
+// leadsToOutsideFile reports whether an entry is a relative link to a file outside the tree at root. A copy of such a
+// link would dangle. Hugging Face's snapshots consist of them.
+func leadsToOutsideFile(root, name string, d fs.DirEntry) bool {
 	if d.Type() != fs.ModeSymlink {
-		return nil
+		return false
 	}
 	link, err := os.Readlink(name)
 	if err != nil || filepath.IsAbs(link) || strings.HasPrefix(filepath.Join(filepath.Dir(name), link), root+"/") {
-		return nil
+		return false
 	}
-	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
-		return info
-	}
-	return nil
+	info, err := os.Stat(name)
+	return err == nil && info.Mode().IsRegular()
 }
 
 func totalBytes(entries []treeEntry) (total int64) {
@@ -198,19 +215,36 @@ func totalBytes(entries []treeEntry) (total int64) {
 	return total
 }
 
-func (e *treeEntry) createDir() error {
-	err := os.Mkdir(e.to, 0o700)
-	e.isNew = err == nil
-	if errors.Is(err, fs.ErrExist) && isDir(e.to) {
-		return nil
+// createDir returns the copy of a directory. It adds to an existing one, unless that could hand the files to somebody
+// who has guessed its name.
+func (e *treeEntry) createDir(parent *place) (dir *place, err error) {
+	if dir, e.isNew, err = parent.mkdir(e.name, 0o700); err != nil {
+		return nil, err
 	}
-	return err
+	if dir.target != "" {
+		if dir.isForeign() {
+			return nil, dir.plantedLinkError()
+		}
+		if dir, err = new(walker).resolve(parent, dir.target); err != nil {
+			return nil, err
+		}
+	}
+	// Some file systems give a new directory another owner, but it is then not writable by others.
+	isTrap := dir.isPlanted() && dir.info.Mode()&0o022 != 0
+	isPrivate := e.info.Mode()&0o050 == 0
+	switch {
+	case !dir.info.IsDir():
+		return nil, fmt.Errorf("%s exists and is not a directory", dir.path)
+	case isTrap && (isPrivate || parent.info.Mode()&0o002 != 0):
+		return nil, fmt.Errorf("%s belongs to another user (UID %d); choose another destination", dir.path, ownerOf(dir.info))
+	}
+	return dir, nil
 }
 
 // setAttributes gives a copy the permissions and the modification time of its source. A directory keeps a setgid bit
 // that it has inherited.
 func setAttributes(name string, source fs.FileInfo) error {
-	info, err := os.Lstat(name)
+	info, err := os.Stat(name)
 	if err != nil {
 		return err
 	}
@@ -218,35 +252,39 @@ func setAttributes(name string, source fs.FileInfo) error {
 	return errors.Join(ignoreUnsupported(os.Chmod(name, mode)), ignoreUnsupported(os.Chtimes(name, time.Time{}, source.ModTime())))
 }
 
-func (t *treeCopy) copyFile(e *treeEntry) error {
-	if old, err := os.Lstat(e.to); err == nil && old.Mode().Type()&^fs.ModeSymlink != 0 {
-		return fmt.Errorf("%s exists and is not a regular file", e.to)
-	}
-	name := e.to
+func (t *treeCopy) copyFile(e *treeEntry, parent *place) error {
+	to := filepath.Join(parent.path, e.name)
+	name := e.name
 	if t.partialName != nil {
-		name = t.partialName(e.to)
+		name = t.partialName(parent, e.name)
 	}
-	os.Remove(name) // left by an earlier try; creating it reports any problem
-	var err error
-	if e.info.Mode().IsRegular() {
-		err = t.writeFile(e, name)
-	} else {
-		err = copyLink(e.from, name)
-	}
-	if err == nil && name != e.to {
-		err = os.Rename(name, e.to)
-	}
-	if err != nil {
-		os.Remove(name)
-		return describeFileError(e, err)
-	}
-	return nil
+	return parent.within(func(dir string) (err error) {
+		if old, err := os.Lstat(dir + e.name); err == nil && old.Mode().Type()&^fs.ModeSymlink != 0 {
+			return fmt.Errorf("%s exists and is not a regular file", to)
+		}
+		os.Remove(dir + name) // left by an earlier try; creating it reports any problem
+		if e.info.Mode().IsRegular() {
+			err = t.writeFile(e, dir+name)
+		} else {
+			err = copyLink(e.from, dir+name)
+		}
+		if err == nil && name != e.name {
+			err = os.Rename(dir+name, dir+e.name)
+		}
+		if err != nil {
+			os.Remove(dir + name)
+		}
+		return describeFileError(e.from, to, err)
+	})
 }
 
 // describeFileError replaces the name of a partial copy in an error, which would mean nothing to the user.
-func describeFileError(e *treeEntry, err error) error {
-	if pathErr, ok := errors.AsType[*fs.PathError](err); ok && pathErr.Path != e.from {
-		return &fs.PathError{Op: pathErr.Op, Path: e.to, Err: pathErr.Err}
+func describeFileError(from, to string, err error) error {
+	if linkErr, ok := errors.AsType[*os.LinkError](err); ok {
+		return &fs.PathError{Op: linkErr.Op, Path: to, Err: linkErr.Err}
+	}
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok && pathErr.Path != from {
+		return &fs.PathError{Op: pathErr.Op, Path: to, Err: pathErr.Err}
 	}
 	return err
 }
@@ -265,6 +303,9 @@ func (t *treeCopy) writeFile(e *treeEntry, name string) error {
 		return err
 	}
 	defer in.Close()
+	if info, err := in.Stat(); err != nil || ownerOf(info) != ownerOf(e.info) {
+		return cmp.Or(err, fmt.Errorf("%s was replaced during the copy", e.from))
+	}
 	out, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -273,10 +314,10 @@ func (t *treeCopy) writeFile(e *treeEntry, name string) error {
 	if err == nil && t.partialName != nil {
 		err = out.Sync()
 	}
-	if err := errors.Join(err, out.Close()); err != nil {
-		return err
+	if err == nil {
+		err = setAttributes(descriptorPath(out), e.info)
 	}
-	return setAttributes(name, e.info)
+	return errors.Join(err, out.Close())
 }
 
 // copyData copies the contents of a file, and keeps its holes; see lseek(2).

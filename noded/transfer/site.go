@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,10 +21,16 @@ const maxErrorBytes = 512
 type siteCopy []string
 
 func (c siteCopy) fetch(ctx context.Context, source, dir string, m *meter) error {
+	if err := checkSource(source); err != nil {
+		return err
+	}
 	return c.run(ctx, source, dir+"/", m)
 }
 
 func (c siteCopy) save(ctx context.Context, result, destination string, m *meter) error {
+	if _, err := new(walker).resolve(nil, destination); errors.Is(err, errPlantedLink) {
+		return err
+	}
 	return c.run(ctx, result, destination, m)
 }
 
@@ -57,7 +64,7 @@ func estimateProgress(pid int, source string, m *meter, exited <-chan struct{}) 
 		case <-time.After(time.Second):
 		}
 		if isFirst && filepath.IsAbs(source) {
-			if entries, err := listTree(source, ""); err == nil {
+			if entries, err := listTree(source); err == nil {
 				m.total.Store(totalBytes(entries))
 			}
 		}

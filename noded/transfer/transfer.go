@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"time"
 
+	"cmp"
+
 	"muster/internal/retry"
 	"muster/job"
 	"muster/noded/cache"
@@ -139,7 +141,7 @@ func (s *stager) fetch(ctx context.Context, e engine, source, dir string) error 
 
 func (s *stager) stageDataset(ctx context.Context, d job.Dataset) error {
 	e, err := s.engineFor(ctx, d.Source)
-	if err != nil {
+	if err := cmp.Or(err, checkSource(d.Source)); err != nil {
 		return err
 	}
 	store, err := cache.Open(s.req.CacheDir, s.req.CacheBytes)

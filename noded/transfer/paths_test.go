@@ -1,0 +1,84 @@
+package transfer
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"muster/job"
+)
+
+// sharedTree runs a script in a new directory. Its function theirs gives files to another user.
+func sharedTree(t *testing.T, script string) string {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to create the files of another user")
+	}
+	cmd := exec.Command("sh", "-ec", `umask 22; theirs() { chown -h 1001 "$@"; }; mkdir -m 1777 shared; mkdir -m 775 team; `+script)
+	cmd.Dir = t.TempDir()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return cmd.Dir
+}
+
+func TestStageOut_OthersCannotDivertResults(t *testing.T) {
+	sum := sha256.Sum256([]byte("18.0/n1/logs"))
+	partial := fmt.Sprintf("shared/.partial-%x", sum[:8])
+	for _, c := range []struct{ name, script, to, want string }{
+		{"temporary directory", "p=" + partial + "; mkdir -m 777 $p; ln -s ../../loot $p/tb; theirs $p $p/tb", "shared/logs", "shared/logs"},
+		{"destination is a link", "ln -s ../loot shared/logs; theirs shared/logs", "shared/logs", ""},
+		{"link above it", "ln -s ../loot team/18; theirs team/18", "team/18/new/", ""},
+		{"link in a planted directory", "mkdir shared/18; ln -s ../../loot shared/18/a; theirs shared/18 shared/18/a", "shared/18/a/", ""},
+		{"link below it", "mkdir team/logs; ln -s ../../loot team/logs/tb; theirs team/logs/tb", "team/", ""},
+		{"planted destination", "mkdir -m 777 shared/logs; theirs shared/logs", "shared/logs", ""},
+		{"own link", "ln -s ../team shared/logs", "shared/logs", "team"},
+		{"link of the directory's owner", "ln -s ../shared team/a; theirs team team/a", "team/a/", "shared/logs"},
+		{"colleague's directory", "mkdir -m 775 team/logs; theirs team/logs", "team/logs", "team/logs"},
+		{"named drop box", "mkdir -m 733 shared/drop; theirs shared/drop", "shared/drop/", "shared/drop/logs"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir := sharedTree(t, "mkdir -p loot scratch/logs/tb; printf x >scratch/logs/tb/events; "+c.script)
+			out := []job.FileCopy{{From: "logs", To: dir + "/" + c.to}}
+			err := newStager(&Request{Attempt: "18.0", Node: "n1", Scratch: dir + "/scratch", Staging: job.Staging{Out: out}}).stageOut(t.Context())
+			wantTree(t, dir+"/loot", map[string]string{})
+			switch {
+			case c.want == "" && (err == nil || !strings.Contains(err.Error(), "UID 1001")), c.want != "" && err != nil:
+				t.Errorf("got the error %v", err)
+			case c.want != "":
+				wantTree(t, dir+"/"+c.want, map[string]string{"tb/events": "x"})
+			}
+		})
+	}
+}
+
+func TestStageIn_FollowsOthersLinksOnlyToWhatTheyCanRead(t *testing.T) {
+	for script, wantRefusal := range map[string]bool{
+		"ln -s ../home/token team/data":                                       true,
+		"ln -s .. team/data":                                                  true,
+		"mkdir team/data; ln -s ../../home/token team/data/a":                 true,
+		"mkdir team/v2; theirs team/v2; ln -s v2 team/data":                   false,
+		"touch team/blob; mkdir team/data; ln -s ../blob team/data/model.bin": false,
+	} {
+		dir := sharedTree(t, "mkdir -m 700 home; touch home/token; "+script+"; theirs -R team/data")
+		err := newStager(&Request{Scratch: t.TempDir(), Staging: job.Staging{In: []string{dir + "/team/data"}}}).stageIn(t.Context())
+		if errors.Is(err, errPlantedLink) != wantRefusal || err != nil && !wantRefusal {
+			t.Errorf("%s: got %v, want a refusal: %t", script, err, wantRefusal)
+		}
+	}
+}
+
+func TestWithin_RefusesReplacedDirectory(t *testing.T) {
+	dir := writeTree(t, t.TempDir(), map[string]string{"results/a": "", "loot/a": ""})
+	results, err := new(walker).resolve(nil, dir+"/results")
+	if err := errors.Join(err, os.Rename(dir+"/results", dir+"/old"), os.Symlink("loot", dir+"/results")); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := results.mkdir("tb", 0o700); err == nil || isDir(dir+"/loot/tb") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
