@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -173,11 +174,11 @@ func TestConnSet_ClosesOldestOfLargestOwner(t *testing.T) {
 		}
 	}
 
-	authenticated.Charge(40)
+	authenticated.Charge(60) // more than the strangers can give up
 	if s.used > 64 || !isClosed(authenticated) || isClosed(otherHost) {
 		t.Errorf("after a large charge, %d bytes are used and closed = %v; want the charged connection closed", s.used, isClosed(authenticated))
 	}
-	authenticated.Charge(-40)
+	authenticated.Charge(-60)
 	for _, c := range append(flood, otherHost, busy) {
 		c.Close()
 	}
@@ -225,6 +226,23 @@ func TestConnSet_NewConnectionsGetGracePeriod(t *testing.T) {
 				t.Errorf("%d hosts: the connection beyond the capacity waited %v; want %v, and then the oldest closed", hosts, waited, want)
 			}
 		})
+	}
+}
+
+func TestConnSet_StrangersGoFirstButNewcomersGetIn(t *testing.T) {
+	for streams, wantClosed := range map[int]int{48: 0, 64: 64/newcomerShares + 1} {
+		s := NewConnSet(64, 0)
+		var conns []*Conn
+		for i := range streams {
+			conns = append(conns, add(t, s, 0))
+			conns[i].SetOwner("alice")
+		}
+		for host := range byte(200) {
+			add(t, s, host)
+		}
+		if closed := streams - len(slices.DeleteFunc(conns, isClosed)); closed != wantClosed {
+			t.Errorf("strangers closed %d of a user's %d streams, want %d", closed, streams, wantClosed)
+		}
 	}
 }
 

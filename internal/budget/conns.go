@@ -16,6 +16,8 @@ const (
 	// shorter by graceDivisor.
 	fairShares   = 32
 	graceDivisor = 4
+	// One of newcomerShares equal parts of a ConnSet is for clients that have yet to authenticate.
+	newcomerShares = 8
 	// retryInterval is how often Add looks for room in a full set.
 	retryInterval = 10 * time.Millisecond
 )
@@ -25,8 +27,9 @@ var ErrReadLimit = errors.New("the handshake is too large")
 
 // ConnSet bounds the memory of a listener's connections. Each belongs to an owner, initially the IP address
 // of its peer. When the set is full, the owner that holds the most loses the oldest of its large
-// connections. A new client therefore always gets in, even from the address of an attacker. A ConnSet is
-// safe for concurrent use.
+// connections. A new client therefore always gets in, even from the address of an attacker. Connections that have
+// not authenticated go first, unless they hold so little that newcomers could not get in. A ConnSet is safe for
+// concurrent use.
 type ConnSet struct {
 	capacity int64
 	grace    time.Duration
@@ -37,9 +40,10 @@ type ConnSet struct {
 }
 
 type owner struct {
-	name  string
-	held  int64
-	conns list.List // of *Conn, oldest first
+	name            string
+	isAuthenticated bool
+	held            int64
+	conns           list.List // of *Conn, oldest first
 }
 
 func (o *owner) oldest() *Conn { return o.conns.Front().Value.(*Conn) }
@@ -108,12 +112,7 @@ func (s *ConnSet) takeVictim(bytes int64, grace time.Duration) (victim *Conn, fi
 	if s.used+bytes <= s.capacity {
 		return nil, true
 	}
-	var largest *owner
-	for _, o := range s.owners {
-		if largest == nil || o.held > largest.held || o.held == largest.held && o.oldest().addedAt.Before(largest.oldest().addedAt) {
-			largest = o
-		}
-	}
+	largest := s.largestLocked()
 	if largest == nil {
 		return nil, false
 	}
@@ -126,6 +125,31 @@ func (s *ConnSet) takeVictim(bytes int64, grace time.Duration) (victim *Conn, fi
 	}
 	s.detachLocked(victim)
 	return victim, false
+}
+
+// largestLocked returns the owner that loses the next connection, or nil if the set is empty.
+func (s *ConnSet) largestLocked() *owner {
+	var largest, largestStranger *owner
+	var heldByStrangers int64
+	for _, o := range s.owners {
+		largest = o.orLarger(largest)
+		if !o.isAuthenticated {
+			largestStranger = o.orLarger(largestStranger)
+			heldByStrangers += o.held
+		}
+	}
+	if heldByStrangers > s.capacity/newcomerShares {
+		return largestStranger
+	}
+	return largest
+}
+
+// orLarger returns the owner that holds more or, of equal ones, has the oldest connection. other may be nil.
+func (o *owner) orLarger(other *owner) *owner {
+	if other == nil || o.held > other.held || o.held == other.held && o.oldest().addedAt.Before(other.oldest().addedAt) {
+		return o
+	}
+	return other
 }
 
 func (s *ConnSet) attachLocked(c *Conn, name string) {
@@ -196,6 +220,7 @@ func (c *Conn) SetOwner(name string) {
 	if c.owner != nil && c.owner.name != name {
 		s.detachLocked(c)
 		s.attachLocked(c, name)
+		c.owner.isAuthenticated = true
 	}
 }
 
