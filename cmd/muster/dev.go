@@ -43,6 +43,7 @@ func devCommand() *cli.Command {
 					&cli.IntFlag{Name: "nvlink-domain-size", Usage: "simulate racks of `N` nodes whose GPUs share an NVLink domain", DefaultText: "none"},
 					&cli.StringFlag{Name: "conf", Usage: "use this cluster `FILE` instead of --nodes, --cpus, --mem and --gres"},
 					&cli.IntFlag{Name: "port", Usage: "give the controllers consecutive ports from `PORT`, two for each, and the gateway the next one", DefaultText: "free ports at random"},
+					&cli.BoolFlag{Name: "default-socket", Usage: "as root, let the commands of all users reach the cluster without muster dev env"},
 					&cli.StringSliceFlag{Name: "ctld", Usage: "extra `ARGUMENT` for musterd ctld, such as --snapshot-commands=1000"},
 				},
 				Action: devUp,
@@ -124,6 +125,7 @@ func devUp(c *cli.Context) error {
 		DomainSize: c.Int("nvlink-domain-size"),
 		FirstPort:  c.Int("port"),
 		Ctld:       c.StringSlice("ctld"),
+		IsDefault:  c.Bool("default-socket"),
 	})
 	if err != nil {
 		return err

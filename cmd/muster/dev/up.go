@@ -38,6 +38,8 @@ type Options struct {
 	DomainSize  int      // nodes in each NVLink domain; 0 simulates none
 	FirstPort   int      // of the controllers and the gateway; 0 chooses free ports
 	Ctld        []string // extra arguments for musterd ctld
+	// IsDefault makes the cluster the one that all users of the host reach without MUSTER_SOCKET.
+	IsDefault bool
 }
 
 // Up creates and starts a cluster, and returns when it accepts jobs. On error it removes
@@ -81,8 +83,13 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	if err := c.save(); err != nil {
 		return nil, errors.Join(err, c.Down())
 	}
-	if err := errors.Join(c.waitReady(ctx), c.linkDefaultSocket()); err != nil {
+	if err := c.waitReady(ctx); err != nil {
 		return nil, errors.Join(err, c.Down())
+	}
+	if o.IsDefault {
+		if err := c.linkDefaultSocket(); err != nil {
+			return nil, errors.Join(fmt.Errorf("--default-socket needs root, and a host without another cluster: %w", err), c.Down())
+		}
 	}
 	return c, c.save()
 }
@@ -215,28 +222,13 @@ func (c *Cluster) makeSocketDir() error {
 	return os.Chmod(dir, 0o755)
 }
 
-// linkDefaultSocket points the default socket path at a cluster started by root, so that all
-// commands on the host find it.
+// linkDefaultSocket points the default socket path at the cluster, unless another agent has it.
 func (c *Cluster) linkDefaultSocket() error {
-	if os.Geteuid() != 0 {
-		return nil
+	if _, err := os.Stat(api.DefaultSocket); errors.Is(err, os.ErrNotExist) {
+		os.Remove(api.DefaultSocket) // a stale link; creating the new one reports any problem
 	}
-	if target, err := os.Readlink(api.DefaultSocket); err == nil {
-		if _, err := os.Stat(target); err == nil {
-			return nil // in use by another development cluster
-		}
-		if err := os.Remove(api.DefaultSocket); err != nil { // stale link
-			return err
-		}
-	}
-	err := os.Symlink(c.LoginSocket(), api.DefaultSocket)
-	if errors.Is(err, os.ErrExist) {
-		return nil // in use by a real agent
-	}
-	if err == nil {
-		c.Link = api.DefaultSocket
-	}
-	return err
+	c.Link = api.DefaultSocket
+	return os.Symlink(c.LoginSocket(), c.Link)
 }
 
 // choosePorts returns n consecutive ports from first or, if that is 0, n free ports.
