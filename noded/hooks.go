@@ -5,6 +5,7 @@ import (
 
 	"muster/api/pb"
 	"muster/health"
+	"muster/internal/portfilter"
 	"muster/noded/hook"
 	"muster/noded/hook/checkpoint"
 	"muster/noded/hook/containerize"
@@ -49,7 +50,7 @@ func (n *Node) wireHooks() {
 	n.channels = &imex.Provider{
 		Node: cfg.Name, Dir: inventory.IMEXDir(cfg.HostRoot), Major: func() uint32 { return n.machine.Fabric().IMEX.Major }, Log: cfg.Log,
 	}
-	n.endpoints = &endpoint.Provider{Context: n.loop.Context()}
+	n.endpoints = endpoint.NewProvider(n.loop.Context(), portfilter.TableOf(cfg.DataDir), cfg.Log)
 	n.hooks = []hook.Provider{
 		n.scratch,
 		&privatedirs.Provider{

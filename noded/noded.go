@@ -388,7 +388,8 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 		Node: cfg.Name, Shepherd: cfg.Shepherd, Loop: n.loop, Send: n.link.Send, Log: cfg.Log, Panics: cfg.Panics,
 		Attempts: n.attempts, Machine: n.machine, Checks: n.checks, Prober: n.prober, Usage: n.usage, Cache: n.cache, Progress: n.hangs.Status,
 		Outputs: joboutput.NewReader(cfg.Shepherd, cfg.Names), CgroupErr: n.treeErr, Level: cfg.Level, LogBuffer: cfg.LogBuffer,
-		Host: hostcheck.Host{Certs: cfg.Certs, DataDir: cfg.DataDir, Root: cmp.Or(cfg.HostRoot, "/"), NVML: cfg.NVML},
+		Host:          hostcheck.Host{Certs: cfg.Certs, DataDir: cfg.DataDir, Root: cmp.Or(cfg.HostRoot, "/"), NVML: cfg.NVML},
+		DiagnosePorts: n.endpoints.Diagnose,
 	}
 	n.logins = &login.Adopter{Node: cfg.Name, Loop: n.loop, Attempts: n.attempts.List, Shepherd: n.shepherd, Log: cfg.Log}
 	return nil
@@ -439,6 +440,7 @@ func (n *Node) serve(stopCtx context.Context) error {
 	n.channels.Sweep(n.inherited)
 	n.attempts.Adopt(welcome, n.inherited)
 	n.inherited = nil
+	start(n.endpoints.Run)
 	start(n.shepherd.Run)
 	start(n.checks.Run)
 	loops.Go(func() {

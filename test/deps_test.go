@@ -96,6 +96,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/prometheus/procfs":            "noded/... internal/luaproc test/bench/livebench test/robustness/requestfuzz/flood",
 		"github.com/prometheus/client_model":      "ctld/metrics noded/exporter",
 		"github.com/prometheus/common":            "ctld/metrics",
+		"github.com/google/nftables":              "internal/portfilter",
 		"github.com/cilium/ebpf":                  "noded/cgroup",
 		"github.com/opencontainers/cgroups":       "noded/cgroup",
 		"github.com/google/go-containerregistry":  "noded/container/image/... test/...",

@@ -35,10 +35,10 @@ fi
 # So do the programs of examples/serving. test/e2e/services looks for them in the same directory.
 serving=${XDG_CACHE_HOME:-$HOME/.cache}/muster/serving
 [ "$(id -u)" != 0 ] || serving=/var/cache/muster-tests/serving # root's tests run them as an ordinary user
-if [ ! -x "$serving/bin/llama-server" ]; then
-	echo "installing llama.cpp, JupyterLab and TensorBoard in $serving"
+if [ ! -x "$serving/bin/code-server" ]; then
+	echo "installing llama.cpp, JupyterLab, TensorBoard and code-server in $serving"
 	micromamba create --yes --quiet --prefix "$serving" --override-channels --channel conda-forge \
-		'llama.cpp=*=cpu*' gguf openai jupyterlab tensorboard 'setuptools<81' || # TensorBoard imports pkg_resources
+		'llama.cpp=*=cpu*' gguf openai jupyterlab tensorboard code-server 'setuptools<81' || # TensorBoard imports pkg_resources
 		echo "could not install them (installing needs micromamba); tests that need them are skipped"
 fi
 

@@ -4,7 +4,11 @@
 #SBATCH --mem=2G
 #SBATCH --expose=/api
 
-# Other users of the node can connect to the port, so Jupyter must require the secret. The gateway presents it.
+# The gateway presents the secret.
 export JUPYTER_TOKEN=$MUSTER_SECRET
-exec jupyter lab --no-browser --ip=127.0.0.1 --port="$MUSTER_PORT" \
+# Over TCP, kernels would show their cells to all users of the node. Unix sockets need a short, private path.
+JUPYTER_RUNTIME_DIR=$(mktemp -d /tmp/jupyter.XXXXXX) || exit
+export JUPYTER_RUNTIME_DIR
+trap 'rm -rf "$JUPYTER_RUNTIME_DIR"' EXIT
+jupyter lab --no-browser --ip=127.0.0.1 --port="$MUSTER_PORT" --KernelManager.transport=ipc \
 	--ServerApp.port_retries=0 --ServerApp.allow_remote_access=True --ServerApp.trust_xheaders=True "$@"

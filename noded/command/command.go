@@ -58,6 +58,8 @@ type Executor struct {
 	Level     *slog.LevelVar // nil if the level cannot be changed
 	LogBuffer *logbuf.Log    // nil if no log is kept
 
+	DiagnosePorts func() []api.HostProblem
+
 	recordingBundle sync.Mutex
 	lastRebootMS    int64 // leader time (Unix ms) of the last reboot request acted on
 }
@@ -298,6 +300,7 @@ func (x *Executor) checkHost(ctx context.Context, encoded []byte, pmixIsDefault 
 		return nil, err
 	}
 	report.Problems = append(report.Problems, x.Checks.Containers.Diagnose(ctx)...)
+	report.Problems = append(report.Problems, x.DiagnosePorts()...)
 	if err := x.Attempts.Steps.CheckPMIx(ctx, pmixIsDefault); err != nil {
 		report.Problems = append(report.Problems, api.HostProblem{
 			Check: hostcheck.CheckPrograms, IsError: pmixIsDefault, Text: "srun --mpi=pmix cannot start: " + err.Error(),

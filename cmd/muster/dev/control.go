@@ -18,6 +18,8 @@ import (
 	"muster/internal/rmtree"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/portfilter"
 )
 
 // exitTimeout is how long to wait for a killed process to disappear.
@@ -318,7 +320,7 @@ func (c *Cluster) Down() error {
 		return err // keep dev.json, which lists the surviving processes
 	}
 	for _, d := range c.daemonsOfKind(kindNode) {
-		errs = append(errs, c.removeCgroups(d))
+		errs = append(errs, c.removeCgroups(d), portfilter.TableOf(filepath.Join(c.daemonDir(d), "data")).Remove())
 	}
 	for _, name := range managedNames() {
 		errs = append(errs, removeTree(c.path(name)))

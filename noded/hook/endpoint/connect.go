@@ -77,9 +77,6 @@ func (p *Provider) admit(first *pb.ConnectRequest) (*server, *budget.Lease, erro
 	if s == nil || subtle.ConstantTimeCompare([]byte(first.Secret), []byte(s.attempt.Launch.Endpoint.Secret)) != 1 {
 		return nil, nil, status.Errorf(codes.NotFound, "job %d does not serve on this node", key.Job)
 	}
-	if p.memory == nil {
-		p.memory = budget.NewPool(func() int64 { return connectionBudget })
-	}
 	memory := p.memory.Open(fmt.Sprintf("user %d", s.attempt.Launch.Uid))
 	if memory.Charge(connectionCost) != nil {
 		return nil, nil, status.Errorf(codes.ResourceExhausted, "the owner of job %d has too many open connections on this node", key.Job)

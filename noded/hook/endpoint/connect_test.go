@@ -5,11 +5,10 @@ import (
 
 	"muster/api/pb"
 	"muster/noded/hook"
-	"muster/noded/shepherd"
 )
 
 func TestAdmit_JobsOfOneUserLeaveConnectionsForOthers(t *testing.T) {
-	p := &Provider{servers: map[shepherd.Key]*server{}}
+	p := NewProvider(t.Context(), nil, nil)
 	// fill starts a job, and returns how many connections it gets.
 	fill := func(id, uid uint32) (n int) {
 		attempt := &pb.Attempt{Job: id}

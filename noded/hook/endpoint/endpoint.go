@@ -1,5 +1,6 @@
 // Package endpoint is the hook for jobs that serve HTTP through the gateway. It gives an attempt a port and a secret, probes
 // its readiness, and carries the gateways' connections to it. Those reach the port only while the job itself listens there.
+// A packet filter closes the port to other users and hosts.
 package endpoint
 
 import (
@@ -7,6 +8,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	mathrand "math/rand/v2"
 	"net"
 	"strconv"
@@ -22,11 +24,26 @@ import (
 
 // Provider provides endpoints.
 type Provider struct {
-	Context context.Context // ends all probes
+	ctx     context.Context
+	log     *slog.Logger
+	changed chan struct{} // wakes Run
 
-	mu      sync.Mutex
-	servers map[shepherd.Key]*server
-	memory  *budget.Pool // of the connections; nil before the first
+	filterMu sync.Mutex // never taken on the event loop, or after mu
+	filter   Filter
+	filtered map[uint16]uint32 // what filter was last set to; nil if that is unknown
+
+	mu        sync.Mutex
+	servers   map[shepherd.Key]*server
+	filterErr error
+	memory    *budget.Pool // of the connections
+}
+
+// NewProvider returns a provider whose probes end with ctx.
+func NewProvider(ctx context.Context, filter Filter, log *slog.Logger) *Provider {
+	return &Provider{
+		ctx: ctx, log: log, changed: make(chan struct{}, 1), filter: filter,
+		servers: map[shepherd.Key]*server{}, memory: budget.NewPool(func() int64 { return connectionBudget }),
+	}
 }
 
 // Bind implements hook.Provider. For a new attempt it chooses the port and the secret, and stores them in the launch
@@ -46,15 +63,10 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 
 // choosePort returns a random port that no attempt has and nothing listens on, or 0 if it finds none.
 func (p *Provider) choosePort() uint32 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	assigned := map[uint32]bool{}
-	for _, s := range p.servers {
-		assigned[s.attempt.Launch.Endpoint.Port] = true
-	}
+	owners := p.portOwners()
 	for range 100 {
 		port := job.FirstPort + mathrand.Uint32N(job.LastPort-job.FirstPort+1)
-		if assigned[port] {
+		if _, isAssigned := owners[uint16(port)]; isAssigned {
 			continue
 		}
 		if l, err := net.Listen("tcp", ":"+strconv.Itoa(int(port))); err == nil {
@@ -67,11 +79,12 @@ func (p *Provider) choosePort() uint32 {
 
 // server is the hook for one attempt.
 type server struct {
-	provider *Provider
-	attempt  *hook.Attempt
-	runner   hook.Runner
-	dialer   *portowner.Dialer
-	probe    readiness
+	provider  *Provider
+	attempt   *hook.Attempt
+	runner    hook.Runner
+	dialer    *portowner.Dialer
+	probe     readiness
+	hasWarned bool
 }
 
 var _ hook.Observer = (*server)(nil)
@@ -88,9 +101,6 @@ func (s *server) Attach(r hook.Runner) error {
 	p := s.provider
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.servers == nil {
-		p.servers = map[shepherd.Key]*server{}
-	}
 	p.servers[s.attempt.Key()] = s
 	r.After(0, s.runProbe)
 	return nil
@@ -98,15 +108,23 @@ func (s *server) Attach(r hook.Runner) error {
 
 // Observe implements hook.Observer.
 func (s *server) Observe(e hook.Event) {
-	if e == hook.Removed {
+	switch e {
+	case hook.Started:
+		s.warnIfOpen()
+	case hook.Removed:
 		s.provider.mu.Lock()
 		defer s.provider.mu.Unlock()
 		delete(s.provider.servers, s.attempt.Key())
+		s.provider.notifyChange()
 	}
 }
 
-// Setup implements hook.Hook.
-func (s *server) Setup(context.Context) error { return nil }
+// Setup implements hook.Hook. It closes the port before the job can listen on it.
+func (s *server) Setup(context.Context) error {
+	s.provider.syncFilter()
+	s.provider.notifyChange()
+	return nil
+}
 
 // Teardown implements hook.Hook.
 func (s *server) Teardown(context.Context) error { return nil }
@@ -117,8 +135,9 @@ func (s *server) runProbe() {
 		s.runner.After(startupInterval, s.runProbe)
 		return
 	}
+	s.warnIfOpen()
 	e := s.attempt.Launch.Endpoint
-	s.runner.Go(func() error { return probe(s.provider.Context, s.dialer, e) }, func(err error) {
+	s.runner.Go(func() error { return probe(s.provider.ctx, s.dialer, e) }, func(err error) {
 		if errors.Is(err, context.Canceled) { // noded is stopping
 			return
 		}

@@ -45,11 +45,12 @@ func probe(ctx context.Context, dialer *portowner.Dialer, e *pb.Endpoint) error 
 		return ctx.Err()
 	}
 	status, parseErr := strconv.Atoi(string(line[len(line)-3:]))
+	path, _, _ := strings.Cut(e.ReadyPath, "?") // all users see the problem, and a query can hold a token
 	switch {
 	case cmp.Or(writeErr, readErr, parseErr) != nil || !strings.HasPrefix(string(line), "HTTP/"):
-		return fmt.Errorf("GET %s got no HTTP response within %s", e.ReadyPath, probeTimeout)
+		return fmt.Errorf("GET %s got no HTTP response within %s", path, probeTimeout)
 	case status >= 400:
-		return fmt.Errorf("GET %s returned status %d", e.ReadyPath, status)
+		return fmt.Errorf("GET %s returned status %d", path, status)
 	}
 	_, _ = io.CopyN(io.Discard, conn, 64<<10) // so that the job logs no broken pipe
 	return nil

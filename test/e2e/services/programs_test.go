@@ -16,6 +16,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"muster/test/e2e/browser"
+	"muster/test/framework/cluster"
 )
 
 var urlPattern = regexp.MustCompile(`http://\S+[^\s.]`)
@@ -29,7 +30,7 @@ func newServingSite(t *testing.T) (s *site, bin string) {
 		bin = "/var/cache/muster-tests/serving/bin"
 	}
 	if _, statErr := os.Stat(bin); err != nil || statErr != nil {
-		t.Skipf("requires llama.cpp, JupyterLab and TensorBoard in %s; install micromamba and run make test-full-setup", bin)
+		t.Skipf("requires llama.cpp, JupyterLab, TensorBoard and code-server in %s; install micromamba and run make test-full-setup", bin)
 	}
 	s = newSite(t, "--controllers", "1", "--nodes", "2", "--cpus", "2", "--mem", "4000")
 	s.Cluster = s.WithEnv("PATH="+s.Bin+":"+bin+":/usr/bin:/bin", "HOME="+s.dir)
@@ -67,6 +68,7 @@ func TestOpenAIClient_StreamsFromModelServer(t *testing.T) {
 	}
 	s.Cluster = s.WithEnv("MODEL=" + model)
 	s.service("create", "chat", "--replicas=2", "--ready=/health", s.example("model.sh"))
+	key := s.service("key", "create", "chat")
 	url := s.serviceURL("chat")
 	s.awaitAnswer(url + "/health")
 
@@ -76,7 +78,7 @@ func TestOpenAIClient_StreamsFromModelServer(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
-	if out, err := chat(s.token); err != nil || strings.Count(out, "\n") < 8 {
+	if out, err := chat(key); err != nil || strings.Count(out, "\n") < 8 {
 		t.Errorf("want 8 chunks: %v\n%s", err, out)
 	}
 	if out, err := chat("wrong"); err == nil || !strings.Contains(out, "AuthenticationError") {
@@ -91,6 +93,34 @@ func TestTensorBoard_ServesThroughGateway(t *testing.T) {
 	if page, err := call(http.MethodGet, url+"/", s.token); err != nil || !strings.Contains(page, "TensorBoard") {
 		t.Errorf("got %.200q, %v", page, err)
 	}
+	s.wantNothingForOthers()
+}
+
+func TestEditor_ServesFilesOnlyToItsOwner(t *testing.T) {
+	s, _ := newServingSite(t)
+	s.asOwner("/bin/sh", "-c", "umask 77; echo private >notes")
+	url := s.expose("/healthz", s.example("editor.sh"))
+	if text, err := call(http.MethodGet, url+"/vscode-remote-resource?path="+s.dir+"/notes", s.token); text != "private\n" {
+		t.Errorf("got %.200q, %v", text, err)
+	}
+	s.wantNothingForOthers()
+}
+
+// wantNothingForOthers lets another user try all TCP ports on which job 1 listens.
+func (s *site) wantNothingForOthers() {
+	s.t.Run("another user", func(t *testing.T) {
+		other := cluster.SecondUser(t)
+		var ports []string
+		for _, match := range regexp.MustCompile(`(?m)^\S+ +\d+ +\d+ +\S+:(\d+) .*pid=(\d+)`).FindAllStringSubmatch(s.asOwner("/bin/sh", "-c", "ss -Hltnp"), -1) {
+			if environ, _ := os.ReadFile("/proc/" + match[2] + "/environ"); strings.Contains(string(environ), "HOME="+s.dir) {
+				ports = append(ports, match[1])
+			}
+		}
+		got := s.RunAs(t, other, s.dir, "/usr/bin/env", append([]string{"python", s.install("testdata/snoop.py")}, ports...)...)
+		if got != "refused" {
+			t.Errorf("the ports %v gave %q, want one refusal", ports, got)
+		}
+	})
 }
 
 func TestJupyterLab_RunsCellInBrowser(t *testing.T) {
@@ -121,4 +151,5 @@ func TestJupyterLab_RunsCellInBrowser(t *testing.T) {
 	// A headless page never has the focus, without which JupyterLab ignores keys and its toolbar.
 	must(tab.WaitFor(`window.runner ??= setInterval(() => jupyterapp.commands.execute("notebook:run-all-cells"), 2000)`))
 	must(tab.WaitFor(`document.body.innerText.includes("answer 42")`))
+	s.wantNothingForOthers()
 }
