@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -499,7 +500,9 @@ func (tx *transaction) names(extra ...string) []string {
 func checkName(kind, name string) error {
 	hasSign := strings.HasPrefix(name, "+") || strings.HasPrefix(name, "-")
 	isQuoted := strings.Trim(name, `"'`) != name // splitNames could never select it
-	if len(name) > service.MaxTextLen || strings.ContainsAny(name, "|,= ") || strings.ContainsFunc(name, unicode.IsControl) || hasSign || isQuoted {
+	// Scripts build paths from $SLURM_JOB_ACCOUNT, which a coordinator can choose.
+	leavesDirectory := name != "" && !filepath.IsLocal(name)
+	if len(name) > service.MaxTextLen || strings.ContainsAny(name, "|,= ") || strings.ContainsFunc(name, unicode.IsControl) || hasSign || isQuoted || leavesDirectory {
 		return api.Invalid(fmt.Sprintf(" %q is not a valid name for %s", name, kind))
 	}
 	return nil

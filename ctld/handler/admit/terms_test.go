@@ -227,8 +227,8 @@ func TestUpdate_OnlyOwnerRedirectsFiles(t *testing.T) {
 			t.Errorf("root or the owner cannot set %s", field)
 		}
 	}
-	if !update(operator, "JobName=other") {
-		t.Error("an operator cannot change a name that no path contains")
+	if update(operator, "JobName=other") {
+		t.Error("an operator changed the name, from which a script can build paths")
 	}
 }
 

@@ -98,6 +98,20 @@ var jobFields = []field{
 	{name: "BurstBuffer", running: true, set: rejectUnsupported},
 }
 
+// delegatedFields lists what coordinators and operators may change in another user's job. It must have no field that
+// can become part of a path, as JobName does through %x and $SLURM_JOB_NAME: whoever chooses a job's files can act as
+// its owner.
+var delegatedFields = []string{
+	"AdminComment", "Comment", "Extra", "MailUser", "MailType",
+	"Account", "QOS", "WCKey", "Partition", "ReservationName",
+	"Priority", "Nice", "SiteFactor", "ResetAccrueTime", "ArrayTaskThrottle", "Dependency", "Requeue",
+	"TimeLimit", "TimeMin", "StartTime", "EndTime", "Deadline",
+	"Features", "Prefer", "ReqNodeList", "ExcNodeList", "OverSubscribe", "Reboot", "Contiguous", "Switches", "wait-for-switch",
+	"NumNodes", "NumTasks", "NumCPUs", "CPUsPerTask", "TasksPerNode", "MinCPUsNode", "ReqSockets", "ReqCores", "ReqThreads",
+	"MinMemoryNode", "MinMemoryCPU", "MinTmpDiskNode", "Licenses",
+	"TresPerNode", "TresPerJob", "TresPerSocket", "TresPerTask", "TresBind", "TresFreq",
+}
+
 // stringSetter returns a setter for the string field that get selects.
 func stringSetter(get func(*job.Request) *string) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -215,6 +214,9 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 		ctx:        ctx, array: t.Array, job: j, request: *j.Request, tasks: countTasks(t),
 		cmd: &state.Update{Target: t.State, ByOperator: r.IsOperator(snap)},
 	}
+	if failure := u.checkDelegated(t, c.fields); failure != nil {
+		return []api.Failure{*failure}, nil
+	}
 	fields, err := u.runSubmitScript(c.fields)
 	if err == nil {
 		err = u.apply(fields)
@@ -309,6 +311,22 @@ type jobUpdate struct {
 	granted          []api.Pair // assignments of the job submit script that need no operator
 }
 
+// checkDelegated refuses the assignments that only the job's owner and administrators may make.
+func (u *jobUpdate) checkDelegated(t *service.JobTarget, fields []api.Pair) *api.Failure {
+	if u.r.Caller.UID == u.job.Owner.UID || u.r.IsAdministrator(u.snap) {
+		return nil
+	}
+	for _, p := range fields {
+		selectsJob := p.Name == "JobName" && p.Value == u.job.Request.Name
+		if lookupField(p.Name) != nil && !selectsJob && !slices.Contains(delegatedFields, p.Name) {
+			failure := t.Failure(api.Reject(api.ErrDenied, api.CodeDenied))
+			failure.Text += " (only the owner and administrators may change " + p.Name + ")"
+			return failure
+		}
+	}
+	return nil
+}
+
 // apply sets all fields and validates the result like a new submission.
 func (u *jobUpdate) apply(fields []api.Pair) error {
 	// Whoever set these was allowed to, and their setters check a change.
@@ -356,9 +374,6 @@ func (u *jobUpdate) measure() {
 // finish validates the updated request and stores it in the command.
 func (u *jobUpdate) finish() error {
 	req := &u.request
-	if redirectsFiles(u.job.Request, req) && u.r.Caller.UID != u.job.Owner.UID && !u.r.IsAdministrator(u.snap) {
-		return api.Reject(api.ErrDenied, api.CodeDenied)
-	}
 	u.oldWCKey = u.job.Request.WCKey
 	if err := u.applyRules(); err != nil {
 		return err
@@ -393,19 +408,6 @@ func (u *jobUpdate) finish() error {
 	}
 	return nil
 }
-
-// redirectsFiles reports whether an update changes which files the job opens. Whoever does that can
-// run code and overwrite files as the job's owner, so coordinators and operators may not.
-func redirectsFiles(before, after *job.Request) bool {
-	paths := func(req *job.Request) [4]string {
-		return [4]string{req.Batch.WorkDir, req.Batch.Stdin, req.Batch.Stdout, req.Batch.Stderr}
-	}
-	current := paths(before)
-	return paths(after) != current || after.Name != before.Name && slices.ContainsFunc(current[:], jobNamePattern.MatchString)
-}
-
-// jobNamePattern matches the placeholder for the job's name in a file name pattern.
-var jobNamePattern = regexp.MustCompile(`%\d*x`)
 
 // checkPlacement derives the size of a pending job from the updated fields, and runs the checks of
 // a submission that do not depend on the account or QOS.
