@@ -129,6 +129,9 @@ type RevokeReply struct {
 	MoreJobs uint32 `wire:"4"`
 	// Unknown is set if the cluster has no trace of the name, which is then probably mistyped.
 	Unknown bool `wire:"5"`
+	// Services lists, as USER/NAME, those of a revoked user and those that got a script, a key or a sharing list through
+	// a revoked credential.
+	Services []string `wire:"6"`
 }
 
 // SubmittedJob describes a job, a whole array or a crontab entry.
@@ -142,7 +145,8 @@ type SubmittedJob struct {
 
 // UserTokenRequest requests a token that authenticates as the caller.
 type UserTokenRequest struct {
-	Lifetime uint32 `wire:"1"` // seconds; 0 means DefaultUserTokenLifetime
+	Lifetime uint32             `wire:"1"` // seconds; 0 means DefaultUserTokenLifetime or, for a key, the maximum
+	Key      *ServiceKeyRequest `wire:"2"` // nil for a token
 }
 
 // DefaultUserTokenLifetime is the default lifetime of a user token in seconds, as in Slurm.
@@ -150,5 +154,6 @@ const DefaultUserTokenLifetime = 1800
 
 // UserTokenReply holds the issued user token.
 type UserTokenReply struct {
-	Token string `wire:"1"`
+	Token   string   `wire:"1"` // "" for a key
+	Expires job.Time `wire:"2"`
 }

@@ -57,9 +57,6 @@ var (
 	// MethodChangeService creates, changes or deletes a service.
 	MethodChangeService = Method[*ServiceRequest, *ServiceReply]{
 		Name: "service.change", LeaderOnly: true, AllowsTokens: true}
-	// MethodAddServiceKey adds a key to a service.
-	MethodAddServiceKey = Method[*ServiceKeyRequest, *Empty]{
-		Name: "service.add-key", LeaderOnly: true, ClusterWide: true}
 	// MethodReportLoad passes a gateway's load to the leader.
 	MethodReportLoad = Method[*LoadReport, *Empty]{
 		Name: "service.load", LeaderOnly: true, GatewaysOnly: true}
@@ -273,7 +270,7 @@ var (
 	// MethodRevoke revokes the credentials of a host or a user.
 	MethodRevoke = Method[*RevokeRequest, *RevokeReply]{
 		Name: "identity.revoke", LeaderOnly: true, ClusterWide: true}
-	// MethodUserToken issues a token that authenticates as the caller.
+	// MethodUserToken issues a token that authenticates as the caller, or a key of one of the caller's services.
 	MethodUserToken = Method[*UserTokenRequest, *UserTokenReply]{
 		Name: "user.token", LeaderOnly: true, ClusterWide: true}
 	// MethodWebLink registers a sign-in link for the caller.
@@ -292,7 +289,7 @@ var MethodWatchRoutes = Method[*Empty, *RouteUpdate]{
 var methods = []AnyMethod{
 	MethodSubmit, MethodCancel, MethodUpdateJob, MethodControlJob, MethodWaitJob, MethodJobs,
 	MethodScript, MethodOriginal, MethodWhy, MethodTransfers, MethodStacks, MethodPinImage, MethodCrontab, MethodSetCrontab,
-	MethodServices, MethodChangeService, MethodAddServiceKey, MethodReportLoad,
+	MethodServices, MethodChangeService, MethodReportLoad,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
 	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,

@@ -37,7 +37,8 @@ type Route struct {
 
 // RouteKey is a key of one service.
 type RouteKey struct {
-	Hash [32]byte `wire:"1"` // SHA-256 of the key's text
+	Hash    [32]byte `wire:"1"` // SHA-256 of the key's text
+	Expires job.Time `wire:"2"`
 }
 
 // RouteReplica is an attempt of a job that accepts requests. It is comparable.

@@ -107,6 +107,7 @@ type ReplicaRecord struct {
 type ServiceKeyRecord struct {
 	Name    string   `wire:"1" json:"name"`
 	Created job.Time `wire:"2" json:"created"`
+	Expires job.Time `wire:"3" json:"expires"`
 }
 
 // JobEndpoint describes a replica or a job with --expose.

@@ -1699,6 +1699,7 @@ func (r *RevokeReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 3, &r.Jobs)
 	wire.Uint(coder, 4, &r.MoreJobs)
 	coder.Bool(5, &r.Unknown)
+	wire.Texts(coder, 6, &r.Services)
 }
 
 // Code implements wire.Message.
@@ -1724,6 +1725,7 @@ func (r *Route) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (r *RouteKey) Code(coder *wire.Coder) {
 	coder.Fixed(1, r.Hash[:])
+	wire.Int(coder, 2, &r.Expires)
 }
 
 // Code implements wire.Message.
@@ -1761,6 +1763,7 @@ func (s *ScriptRequest) Code(coder *wire.Coder) {
 func (s *ServiceKeyRecord) Code(coder *wire.Coder) {
 	coder.String(1, &s.Name)
 	wire.Int(coder, 2, &s.Created)
+	wire.Int(coder, 3, &s.Expires)
 }
 
 // Code implements wire.Message.
@@ -2504,11 +2507,13 @@ func (u *UserRecord) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (u *UserTokenReply) Code(coder *wire.Coder) {
 	coder.String(1, &u.Token)
+	wire.Int(coder, 2, &u.Expires)
 }
 
 // Code implements wire.Message.
 func (u *UserTokenRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &u.Lifetime)
+	wire.Pointer(coder, 2, &u.Key)
 }
 
 // Code implements wire.Message.

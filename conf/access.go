@@ -9,8 +9,9 @@ type accessTable struct {
 	X11              bool    `toml:"x11" default:"true" doc:"Whether jobs may request --x11 (PrologFlags=X11)."`
 	Containers       bool    `toml:"containers" default:"true" doc:"Whether jobs and steps may use --container-image, --container-name and --container."`
 	Metrics          bool    `toml:"metrics" default:"true" doc:"Whether controllers and nodes serve Prometheus metrics and service discovery, which need no authentication (MetricsType)."`
-	UserTokens       bool    `toml:"user_tokens" default:"true" doc:"Whether all users may run scontrol token and muster web (AuthAltTypes=auth/jwt). If false, only administrators may. Existing tokens, portal tokens and single sign-on are not affected."`
-	MaxTokenLifespan seconds `toml:"max_token_lifespan" default:"0" doc:"Longest lifespan of the tokens from scontrol token, and of the sessions from muster web, of users other than administrators. 0 allows the maximum of 366 days."`
+	UserTokens       bool    `toml:"user_tokens" default:"true" doc:"Whether all users may run scontrol token, muster web and muster service key create (AuthAltTypes=auth/jwt). If false, only administrators may. Existing tokens, portal tokens and single sign-on are not affected."`
+	MaxTokenLifespan seconds `toml:"max_token_lifespan" default:"0" doc:"Longest lifespan of the tokens from scontrol token, of service keys, and of the sessions from muster web, of users other than administrators. 0 allows the maximum of 366 days."`
+	KeepEnvironments seconds `toml:"keep_environments" default:"168h" doc:"How long the environment of a job is kept after its end, for sacct --env-vars and muster rerun (AccountingStoreFlags=job_env). With 0, it ends with the job."`
 }
 
 func (b *builder) buildAccess() {
@@ -22,5 +23,6 @@ func (b *builder) buildAccess() {
 		NoMetrics:        !t.Metrics,
 		NoUserTokens:     !t.UserTokens,
 		MaxTokenLifespan: uint32(t.MaxTokenLifespan),
+		KeepEnvironments: uint32(t.KeepEnvironments),
 	}
 }

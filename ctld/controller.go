@@ -53,6 +53,8 @@ type Config struct {
 	Listen string // host:port; empty means the address in cluster.toml
 	Certs  string // directory containing ca.pem, cert.pem and key.pem
 	Web    string // host:port for the web UI, REST API, health checks and metrics; empty disables them
+	// WebListener, if not nil, already listens on Web.
+	WebListener net.Listener
 
 	// File is the path of cluster.toml. It lists the controllers and provides the
 	// initial configuration of a new cluster.
@@ -258,7 +260,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	}
 	c.metrics.CountSnapshotFailures(c.store.SnapshotFailures)
 	c.id.SetRevocationCheck(func(peer identity.Peer, issued int64) bool {
-		return c.store.Snapshot().Trust().IsRevoked(string(peer.Role), peer.Name, job.Time(issued))
+		return c.store.Snapshot().Trust().IsRefused(string(peer.Role), peer.Name, job.Time(issued))
 	})
 	return nil
 }

@@ -189,6 +189,25 @@ func TestCompromisedHost_LeavesNoCredential(t *testing.T) {
 	}
 }
 
+func TestRenewal_EndsOnlyTheOldKey(t *testing.T) {
+	t.Parallel()
+	s := newCredentialSite(t)
+	working := s.exploit(identity.Login, "l1")
+	want := slices.DeleteFunc(slices.Sorted(slices.Values(working())), func(kind string) bool { return kind == "key" })
+	_, csr, err := identity.NewCertificateRequest()
+	s.check(err)
+	token := s.createJoinToken("c1", api.TokenRequest{Role: "login", Uses: 1})
+	_, _, err = rpc.Join(t.Context(), token, s.addrs["c1"], api.JoinRequest{Name: "l1", Certificate: csr, RequestID: []byte{7}, Renew: true})
+	s.check(err)
+	if got := slices.Sorted(slices.Values(working())); !slices.Equal(got, want) {
+		t.Errorf("after the renewal, %q work; want %q", got, want)
+	}
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, &api.RevokeRequest{Role: "login", Name: "l1"}, new(api.RevokeReply))
+	if kinds := working(); len(kinds) > 0 {
+		t.Errorf("after a revocation, %q of the old key work", kinds)
+	}
+}
+
 func TestCompromisedAuthority_LeavesNoCredential(t *testing.T) {
 	t.Parallel()
 	s := newCredentialSite(t)

@@ -34,6 +34,7 @@ func (c *Controller) webConfig() web.Config {
 	return web.Config{
 		Name:     c.cfg.Name,
 		Address:  c.cfg.Web,
+		Listener: c.cfg.WebListener,
 		Core:     c,
 		Identity: c.id,
 		Store:    c.store,

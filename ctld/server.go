@@ -3,6 +3,7 @@ package ctld
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -243,8 +244,7 @@ func (s *server) Hashes(ctx context.Context, req *pb.HashesRequest) (*pb.HashesR
 	return reply, nil
 }
 
-// Blob implements pb.ControllerServer. It needs no further authorization: the
-// 128-bit hash is known only to hosts that have the content or a launch naming it.
+// Blob implements pb.ControllerServer.
 func (s *server) Blob(req *pb.BlobRequest, stream grpc.ServerStreamingServer[pb.BlobChunk]) error {
 	if len(req.Hash) != len(job.Hash{}) {
 		return status.Errorf(codes.InvalidArgument, "blob hash has %d bytes, want 16", len(req.Hash))
@@ -265,8 +265,12 @@ func (s *server) Blob(req *pb.BlobRequest, stream grpc.ServerStreamingServer[pb.
 // controller it reads only the local copy; otherwise two controllers that both lack
 // the blob would ask each other forever.
 func (s *server) readBlob(ctx context.Context, h job.Hash) ([]byte, error) {
-	if peer, ok := rpc.PeerFromContext(ctx); ok && peer.Role == identity.Controller {
+	peer, _ := rpc.PeerFromContext(ctx)
+	if peer.Role == identity.Controller {
 		return s.c.store.LocalBlob(h)
+	}
+	if !s.c.authorizer.MayFetchBlob(ctx, peer, h) {
+		return nil, fmt.Errorf("no job on %s has this script or environment", peer)
 	}
 	return s.c.store.Blob(ctx, h)
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -94,7 +95,7 @@ func TestService_GrantsEndWithTheirOrigin(t *testing.T) {
 	c := newServiceCmd("a", 1)
 	c.Template.Owner.Origin = origin
 	c.Sharing = &Sharing{Users: []string{"bob"}, Origin: origin}
-	c.AddKey = &ServiceKey{Name: "k", Origin: origin}
+	c.AddKey = &ServiceKey{Name: "k", Expires: math.MaxInt64, Origin: origin}
 	h.must(c)
 	v := h.m.Snapshot().Service(1)
 	if snap := h.m.Snapshot(); !slices.Equal(slices.Collect(snap.SharedUsers(v)), []string{"bob"}) || len(snap.ValidKeys(v)) != 1 {

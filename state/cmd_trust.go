@@ -90,7 +90,7 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 	return Result{}
 }
 
-// useToken records in next, a private copy, that a host has joined, and revokes the host's earlier
+// useToken records in next, a private copy, that a host has joined, and ends the host's earlier
 // certificates. Those of a controller stay valid, because it is a Raft member until it restarts.
 func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
 	token := next.Token(use.ID)
@@ -109,7 +109,15 @@ func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
 	}
 	node := m.work.NodeByName(use.Name)
 	isKnownNode := role == computeRole && node != nil && (node.BootID != "" || token.Dynamic)
-	if role != controllerRole && (hasJoined || isKnownNode || use.Renew) {
+	earlier := use.RevokeThrough
+	if hasJoined { // its issue time may be ahead of the clock
+		earlier = max(earlier, next.Hosts[at].Certificate.Issued)
+	}
+	switch {
+	case role == controllerRole:
+	case use.Renew:
+		next.markRenewed(role, use.Name, earlier)
+	case hasJoined || isKnownNode:
 		next.revoke(Revocation{Role: role, Name: use.Name, Through: use.RevokeThrough})
 	}
 	if token.Dynamic { // comes last of the steps that can fail, because it changes the nodes
@@ -117,7 +125,7 @@ func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
 			return result
 		}
 	}
-	host.Certificate = job.Credential{Role: role, Name: use.Name, Issued: max(use.RevokeThrough, next.RevokedThrough(role, use.Name)) + 1}
+	host.Certificate = job.Credential{Role: role, Name: use.Name, Issued: max(earlier, next.RevokedThrough(role, use.Name)) + 1}
 	next.Hosts = slices.Clone(next.Hosts)
 	if hasJoined {
 		next.Hosts[at] = host
@@ -125,6 +133,16 @@ func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
 		next.Hosts = slices.Insert(next.Hosts, at, host)
 	}
 	return Result{}
+}
+
+// markRenewed sets Revocation.Renewed. It does not modify the list that t shares with its earlier version.
+func (t *Trust) markRenewed(role, name string, through job.Time) {
+	t.Revocations = slices.Clone(t.Revocations)
+	at, found := t.findRevocation(role, name)
+	if !found {
+		t.Revocations = slices.Insert(t.Revocations, at, Revocation{Role: role, Name: name, Through: -1})
+	}
+	t.Revocations[at].Renewed = through
 }
 
 // lineage returns the hosts and users in origin and their ancestors, each once.

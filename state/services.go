@@ -39,9 +39,9 @@ func (s *Snapshot) SharedUsers(v *Service) iter.Seq[string] {
 	}
 }
 
-// ValidKeys returns the keys of a service that did not come from a revoked credential.
+// ValidKeys returns the keys of a service that have not expired and did not come from a revoked credential.
 func (s *Snapshot) ValidKeys(v *Service) []ServiceKey {
-	return slices.DeleteFunc(slices.Clone(v.Keys), func(k ServiceKey) bool { return s.trust.CheckOrigin(k.Origin) != nil })
+	return slices.DeleteFunc(slices.Clone(v.Keys), func(k ServiceKey) bool { return s.now >= k.Expires || s.trust.CheckOrigin(k.Origin) != nil })
 }
 
 // WhyNoReplica says why a service has no replica that takes requests, or returns "" if it has one. The text is for

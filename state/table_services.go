@@ -100,6 +100,7 @@ type ServiceKey struct {
 	Hash    SecretHash `wire:"2"` // SHA-256 of the key as the user sees it
 	Created job.Time   `wire:"3"`
 	Origin  job.Origin `wire:"4"`
+	Expires job.Time   `wire:"5"`
 }
 
 // Label returns the service's job.HostLabel.

@@ -119,12 +119,17 @@ type JoinToken struct {
 	Privileged bool     `wire:"172"` // the users keep their roles, such as operator
 }
 
-// Revocation invalidates the certificates of a daemon that were issued at or before Through.
+// Revocation invalidates the certificates of a daemon that were issued at or before Through, and all that came from them.
 type Revocation struct {
 	Role    string   `wire:"1"`
 	Name    string   `wire:"2"`
-	Through job.Time `wire:"3"`
+	Through job.Time `wire:"3"` // -1 if the daemon has only renewed its certificate
+	// Renewed is like Through for certificates that a renewal has replaced, or 0. What came from those stays valid.
+	Renewed job.Time `wire:"4"`
 }
+
+// RefusedThrough returns the issue time up to which the daemon's certificates cannot be used to connect.
+func (r Revocation) RefusedThrough() job.Time { return max(r.Through, r.Renewed) }
 
 // Limits on the size of Trust.
 const (
@@ -161,6 +166,12 @@ func (t *Trust) RevokedThrough(role, name string) job.Time {
 // IsRevoked reports whether a daemon's certificate with the given issue time is revoked.
 func (t *Trust) IsRevoked(role, name string, issued job.Time) bool {
 	return issued <= t.RevokedThrough(role, name)
+}
+
+// IsRefused reports whether a daemon's certificate with the given issue time is revoked or has been replaced.
+func (t *Trust) IsRefused(role, name string, issued job.Time) bool {
+	at, found := t.findRevocation(role, name)
+	return found && issued <= t.Revocations[at].RefusedThrough()
 }
 
 func (t *Trust) findRevocation(role, name string) (at int, found bool) {

@@ -591,6 +591,7 @@ func (r *Revocation) Code(coder *wire.Coder) {
 	coder.String(1, &r.Role)
 	coder.String(2, &r.Name)
 	wire.Int(coder, 3, &r.Through)
+	wire.Int(coder, 4, &r.Renewed)
 }
 
 // Code implements wire.Message.
@@ -631,6 +632,7 @@ func (s *ServiceKey) Code(coder *wire.Coder) {
 	coder.Fixed(2, s.Hash[:])
 	wire.Int(coder, 3, &s.Created)
 	wire.Slice(coder, 4, (*[]job.Credential)(&s.Origin))
+	wire.Int(coder, 5, &s.Expires)
 }
 
 // Code implements wire.Message.

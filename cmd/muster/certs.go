@@ -154,7 +154,7 @@ func revokeCert(c *cli.Context) error {
 // printRevocation prints what came from a revoked host or user.
 func printRevocation(p *linePrinter, req *api.RevokeRequest, reply *api.RevokeReply) {
 	if req.Role == job.RoleUser {
-		p.printf("Revoked the tokens and sessions of user %s.", printable(req.Name))
+		p.printf("Revoked the tokens, service keys and sessions of user %s.", printable(req.Name))
 	} else {
 		p.printf("Revoked %s host %s.", req.Role, req.Name)
 	}
@@ -163,6 +163,10 @@ func printRevocation(p *linePrinter, req *api.RevokeRequest, reply *api.RevokeRe
 	}
 	for _, t := range reply.Tokens {
 		p.printf("Dropped %s token %016x of %s.", t.Role, t.ID, printable(t.By))
+	}
+	for _, name := range reply.Services {
+		p.printf("Service %s keeps running, without the keys and sharing that came from %s. Review it with muster service show --user.",
+			printable(name), printable(req.Name))
 	}
 	if len(reply.Jobs) == 0 {
 		return

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -61,7 +62,11 @@ func serviceCommand() *cli.Command {
 				Subcommands: []*cli.Command{
 					{
 						Name: "create", Usage: "print a new key, which cannot be shown again", UsageText: "muster service key create [options] NAME [KEY_NAME]",
-						Flags: []cli.Flag{cmdline.JSONFlag()}, Action: createServiceKey,
+						Flags: []cli.Flag{
+							&cli.DurationFlag{Name: "lifetime", DefaultText: "366 days, or the cluster's max_token_lifespan", Usage: "`TIME` until the key expires, such as 24h"},
+							cmdline.JSONFlag(),
+						},
+						Action: createServiceKey,
 					},
 					{
 						Name: "revoke", Usage: "revoke a key; muster service show lists their names", UsageText: "muster service key revoke [options] NAME KEY_NAME",
@@ -145,13 +150,19 @@ func createServiceKey(c *cli.Context) error {
 	if req.Name == "" {
 		req.Name = "key-" + strings.ToLower(rand.Text()[:6])
 	}
-	if err := invoke(api.MethodAddServiceKey, req, &api.Empty{}); err != nil {
+	seconds := c.Duration("lifetime") / time.Second
+	if c.IsSet("lifetime") && (seconds < 1 || seconds > math.MaxUint32) {
+		return fmt.Errorf("--lifetime %s: want from a second to 366 days", c.Duration("lifetime"))
+	}
+	var reply api.UserTokenReply
+	if err := invoke(api.MethodUserToken, &api.UserTokenRequest{Lifetime: uint32(seconds), Key: req}, &reply); err != nil {
 		return err
 	}
 	if c.Bool("json") {
-		return cmdline.PrintJSON(c, map[string]string{"service": req.Service, "name": req.Name, "key": key})
+		return cmdline.PrintJSON(c, map[string]any{"service": req.Service, "name": req.Name, "key": key, "expires": reply.Expires})
 	}
-	fmt.Fprintf(c.App.ErrWriter, "Created key %s of service %s. It cannot be shown again.\n", req.Name, req.Service)
+	fmt.Fprintf(c.App.ErrWriter, "Created key %s of service %s, valid until %s. It cannot be shown again.\n",
+		req.Name, req.Service, reply.Expires.Std().Local().Format(time.DateTime))
 	_, err := fmt.Fprintln(c.App.Writer, key)
 	return err
 }
@@ -233,7 +244,7 @@ func printService(out *linePrinter, v *api.ServiceRecord) {
 	}
 	var keys []string
 	for _, k := range v.Keys {
-		keys = append(keys, k.Name)
+		keys = append(keys, k.Name+" (until "+k.Expires.Std().Local().Format(time.DateTime)+")")
 	}
 	field("Name", v.Name)
 	field("User", v.User)
@@ -244,7 +255,7 @@ func printService(out *linePrinter, v *api.ServiceRecord) {
 	field("Startup timeout", (time.Duration(v.StartupTimeoutMS) * time.Millisecond).String())
 	field("Shared users", strings.Join(v.Users, ","))
 	field("Shared accounts", strings.Join(v.Accounts, ","))
-	field("Keys", strings.Join(keys, ","))
+	field("Keys", strings.Join(keys, ", "))
 	for _, note := range v.Notes {
 		field("Note", note)
 	}

@@ -122,6 +122,9 @@ func runCtld(ctx context.Context, cfg ctld.Config) error {
 		dirs = append(dirs, cfg.Cycles)
 	}
 	if os.Geteuid() == 0 && file.User != "" {
+		if cfg.Web != "" { // the port may be privileged
+			cfg.WebListener, _ = net.Listen("tcp", cfg.Web) // the controller tries again, and logs a failure
+		}
 		if cfg.Launcher, err = luaproc.StartLauncher(launcherCommand().Name); err != nil {
 			return err
 		}

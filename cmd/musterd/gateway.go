@@ -28,7 +28,7 @@ func gatewayCommand() *cli.Command {
 				Name: "controllers", DefaultText: "those that the host's agent knows",
 				Usage: "comma-separated `HOST:PORT` addresses of one or more controllers; the others are discovered",
 			},
-			&cli.StringFlag{Name: "listen", Value: ":6823", Usage: "`HOST:PORT` on which to serve HTTPS, and plain HTTP to this host"},
+			&cli.StringFlag{Name: "listen", Value: ":443", Usage: "`HOST:PORT` on which to serve HTTPS, and plain HTTP to this host if the port is privileged"},
 			&cli.StringFlag{Name: "metrics", Value: ":6824", Usage: "`HOST:PORT` on which to serve /metrics and /readyz, or none; port 0 picks a free port"},
 			&cli.StringFlag{Name: "user", Value: "muster-gateway", Usage: "if started by root, switch to the user `NAME` after reading the certificate and opening the ports"},
 			logLevelFlag(),

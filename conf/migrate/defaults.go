@@ -11,7 +11,7 @@ func (m *migration) noteBuiltIns() {
 // noteDefaults reports the other defaults of Slurm that Muster lacks or would not choose.
 func (m *migration) noteDefaults() {
 	if p := m.slurm.Get("AccountingStoreFlags"); !hasItem(p, "job_script") || !hasItem(p, "job_env") {
-		m.noteLost(p, "accounting always records the scripts and environments of jobs")
+		m.noteLost(p, "accounting records the scripts of jobs, and their environments for keep_environments in [access]")
 	}
 	for _, name := range []string{"MaxArraySize", "MaxJobCount"} {
 		if p := m.slurm.Get(name); !p.IsSet() {

@@ -51,7 +51,8 @@ func skipRules() []rule {
 			{"SSL_*", unneeded("accounting is built into the controllers")},
 		})},
 		{"AccountingStoreFlags", eachItem([]rule{
-			{"job_comment job_env job_extra job_script", unneeded("always recorded")},
+			{"job_comment job_extra job_script", unneeded("always recorded")},
+			{"job_env", changed("environments are kept for keep_environments in [access], by default a week")},
 			{"no_stdio", changed("the paths of a job's input and output are always recorded")},
 		})},
 		{"JobCompHost JobCompPort JobCompUser JobCompPass JobCompPassScript JobCompParams", unneeded("belongs to JobCompType")},

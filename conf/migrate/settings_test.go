@@ -139,7 +139,7 @@ func TestDefaults(t *testing.T) {
 		{conf: "SelectType=select/linear", keys: []string{"policy.track_memory = false"}},
 		{conf: "SelectType=select/linear SelectTypeParameters=CR_Memory", keys: []string{"policy.track_memory"}},
 		{conf: "GresTypes=gpu", keys: []string{"gres.one_type = false", "gres.untyped_slices = true"}},
-		{conf: "AccountingStoreFlags=job_env,job_script", quiet: []string{"environments"}},
+		{conf: "AccountingStoreFlags=job_env,job_script", quiet: []string{"records the scripts"}},
 	})
 }
 

@@ -14,6 +14,7 @@ func (a *Access) Code(coder *wire.Coder) {
 	coder.Bool(4, &a.NoMetrics)
 	coder.Bool(5, &a.NoUserTokens)
 	wire.Uint(coder, 6, &a.MaxTokenLifespan)
+	wire.Uint(coder, 7, &a.KeepEnvironments)
 }
 
 // Code implements wire.Message.

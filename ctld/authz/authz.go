@@ -15,6 +15,7 @@ package authz
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"muster/api"
 	"muster/api/identity"
@@ -26,15 +27,15 @@ import (
 )
 
 const (
-	// NobodyUID is Linux's overflow UID, used for untrusted callers.
-	NobodyUID = 65_534
+	// NobodyUID is for untrusted callers. No user can have it, so they own no job.
+	NobodyUID = math.MaxUint32
 	// rootName is the user name that may manage accounts in a new cluster.
 	rootName = "root"
 )
 
 // Nobody returns an unprivileged caller on the given host.
 func Nobody(host string) api.Caller {
-	return api.Caller{UID: NobodyUID, GID: NobodyUID, User: "nobody", Host: host}
+	return api.Caller{UID: NobodyUID, GID: NobodyUID, User: "nobody", Host: host, Unprivileged: true}
 }
 
 // Authorizer authorizes forwarded RPCs. It is safe for concurrent use.
@@ -101,6 +102,24 @@ func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, issued j
 		return denied("the controllers do not trust root on %s; run the command on a controller host", peer.Name)
 	}
 	return nil
+}
+
+// MayFetchBlob reports whether a host other than a controller may read the script or environment with hash h: only a
+// node of a job that has it.
+func (a *Authorizer) MayFetchBlob(ctx context.Context, peer identity.Peer, h job.Hash) bool {
+	return peer.Role == identity.Compute && a.checkWithCatchUp(ctx, func() bool {
+		snap := a.Store.Snapshot()
+		n := snap.NodeByName(peer.Name)
+		if n == nil {
+			return false
+		}
+		for j := range snap.JobsOnNode(n.ID) {
+			if b := &j.Request.Batch; holdsResources(j) && (b.Script == h || b.Environment == h) {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 // checkWithCatchUp reports whether cond holds. A follower catches up with the

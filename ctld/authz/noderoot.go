@@ -28,7 +28,7 @@ func (a *Authorizer) authorizeNodeRoot(ctx context.Context, node string, r *serv
 	}
 	if r.Method == api.MethodStep.Name {
 		return denied("root cannot start steps from compute node %s, so srun does not work in root's batch jobs; "+
-			"submit the job as an ordinary user", node)
+			"submit the job as an ordinary user, or enter a user's job with sudo -u USER", node)
 	}
 	return denied("root on compute node %s may only drain, resume and comment on that node, and comment on "+
 		"individual jobs running there; use a controller host for anything else", node)

@@ -52,17 +52,17 @@ func (t *table) authorize(c *caller, label string, now time.Time) (*api.Route, *
 	switch {
 	case !c.isKey && t.hasEnded(c, now):
 		return nil, refuse(http.StatusUnauthorized, "the credential has been revoked")
-	case route != nil && c.mayUse(route):
+	case route != nil && c.mayUse(route, now):
 		return route, nil
 	case c.isKey:
-		return nil, refuse(http.StatusUnauthorized, "the key is not valid for this address")
+		return nil, refuse(http.StatusUnauthorized, "the key is not valid for this address, or has expired")
 	}
 	return nil, refuse(http.StatusNotFound, "%s does not exist, or is not shared with user %s", label, c.user.User)
 }
 
-func (c *caller) mayUse(route *api.Route) bool {
+func (c *caller) mayUse(route *api.Route, now time.Time) bool {
 	if c.isKey {
-		return slices.Contains(route.Keys, api.RouteKey{Hash: c.hash})
+		return slices.ContainsFunc(route.Keys, func(k api.RouteKey) bool { return k.Hash == c.hash && now.Before(k.Expires.Std()) })
 	}
 	_, isShared := slices.BinarySearch(route.Users, c.user.User)
 	return isShared || c.user.UID == route.OwnerUID
@@ -178,7 +178,7 @@ func (a *authenticator) isStillAllowed(ctx context.Context, c *caller, label str
 	if refused != nil && refused.status == http.StatusUnauthorized || a.table.hasEnded(c, time.Now()) {
 		return false
 	}
-	return route == nil || c.mayUse(route)
+	return route == nil || c.mayUse(route, time.Now())
 }
 
 // cancelWhenRefused calls cancel once the caller has lost access. It returns when ctx is done.

@@ -81,6 +81,13 @@ func TestAuth_RevocationAppliesAtOnce(t *testing.T) {
 	}
 }
 
+func TestAuth_NeedsTLSOnPortThatUsersCanTake(t *testing.T) {
+	f := newFixture(t, echo)
+	if got := f.status("http://chat-1000.svc.example.org/", f.bearer("alice")); got != http.StatusForbidden {
+		t.Errorf("plain HTTP from the gateway's host got status %d", got)
+	}
+}
+
 func TestAuth_NeedsTLSFromOtherHosts(t *testing.T) {
 	f := newFixture(t, echo)
 	for header, want := range map[string]int{"Authorization": 403, "Accept": 303} {

@@ -112,7 +112,7 @@ func (s *server) handle(w http.ResponseWriter, r *http.Request) *refusal {
 	if refused != nil {
 		return refused
 	}
-	if !httpserver.IsConfidential(r) {
+	if !httpserver.IsConfidential(r, s.table.currentSettings().URL) {
 		return requireTLS(w, r, to)
 	}
 	if to.hasOrigin() && to.path == api.GatewaySignInPath {

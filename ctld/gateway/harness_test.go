@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -29,10 +30,10 @@ const (
 
 var uids = map[string]uint32{"alice": 1000, "bob": 1001, "carol": 1002}
 
-// fixture is a gateway with one service, chat-1000, which belongs to alice and is shared with carol. Clients reach it
-// through a proxy on its host, which has terminated TLS.
+// fixture is a gateway with one service, chat-1000, which belongs to alice and is shared with carol.
 type fixture struct {
 	t          *testing.T
+	transport  http.Transport
 	server     *server
 	address    string
 	controller *identity.Identity
@@ -59,9 +60,10 @@ func newFixture(t *testing.T, replicas ...http.HandlerFunc) *fixture {
 		t.Fatal(err)
 	}
 	f := &fixture{t: t, controller: newIdentity(t, ca, identity.Controller), login: newIdentity(t, ca, identity.Login)}
+	f.transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: true}
 	f.route = api.Route{
 		Label: "chat-1000", OwnerUID: 1000, Owner: "alice", Users: []string{"carol"}, IsService: true,
-		Keys: []api.RouteKey{{Hash: sha256.Sum256([]byte(chatKey))}},
+		Keys: []api.RouteKey{{Hash: sha256.Sum256([]byte(chatKey)), Expires: job.Time(time.Now().Add(time.Hour).UnixMilli())}},
 	}
 	for i, handler := range replicas {
 		replica := api.RouteReplica{Job: job.ID(i + 1), Node: "n1", Secret: fmt.Sprint("secret", i+1)}
@@ -147,13 +149,12 @@ func (f *fixture) open(method, url, body string, headers ...string) *http.Respon
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	r.URL.Scheme = "http"
 	r.URL.Host = f.address
 	for _, header := range headers {
 		name, value, _ := strings.Cut(header, ": ")
 		r.Header.Add(name, value)
 	}
-	response, err := http.DefaultTransport.RoundTrip(r)
+	response, err := f.transport.RoundTrip(r)
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -23,6 +23,7 @@ type Jobs struct {
 	snap       *state.Snapshot
 	cluster    *settings.Cluster
 	fields     api.JobFields
+	reader     *service.Request // see For
 	now        job.Time
 	maxSizes   map[string]nodeSize // by partition name; computed on first use
 	sluids     state.SLUIDFinder
@@ -113,7 +114,7 @@ func (v *Jobs) Fill(r *api.JobRecord, j *job.Job) {
 // fillOptional fills in the optional parts that the query requested.
 func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition) {
 	if v.wants(api.JobRequest) {
-		r.Request = v.displayedRequest(j.Request, p)
+		r.Request = v.displayedRequest(VisibleRequest(j.Request, v.accessTo(j)), p)
 		r.ImagePins = j.ImagePins
 		r.Endpoint = Endpoint(v.snap, j)
 		r.Preemptable = v.preemptableAt(j, p)
@@ -122,14 +123,10 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 		}
 	}
 	if v.wants(api.JobAllocated) && j.State != job.Pending {
-		r.Alloc = withoutLeavingNodes(j.Alloc)
-		if r.Alloc != nil && r.Alloc.Profile != nil { // no command prints it, and private_data may hide usage
-			r.Alloc = new(*r.Alloc)
-			r.Alloc.Profile = nil
-		}
+		r.Alloc = visibleAllocation(withoutLeavingNodes(j.Alloc))
 	}
 	if v.wants(api.JobSteps) {
-		r.Steps = v.steps(j)
+		r.Steps = visibleSteps(v.steps(j), v.accessTo(j))
 	}
 	if v.wants(api.JobResources) {
 		r.Requested = v.requestedTRES(j, &r.Count, r.Memory, p)

@@ -15,7 +15,7 @@ func Service(core service.Core, snap *state.Snapshot, r *service.Request, v *sta
 	record := &api.ServiceRecord{
 		ID: v.ID, Name: v.Name, User: v.User, UID: v.UID, Account: v.Current.Account, URL: snap.Cluster().Gateway.Address(v.Label()),
 		Created: v.Created, Revision: v.Current.Revision, Range: api.ReplicaRange{Min: v.Scale.Min, Max: v.Scale.Max},
-		Desired: v.Desired, Target: v.Scale.Target, ReadyPath: v.Current.ReadyPath, StartupTimeoutMS: uint64(v.Current.StartupTimeoutMS),
+		Desired: v.Desired, Target: v.Scale.Target, StartupTimeoutMS: uint64(v.Current.StartupTimeoutMS),
 	}
 	jobs := NewJobs(core, snap, 0)
 	visibility := r.Visibility(snap, "jobs")
@@ -38,13 +38,14 @@ func Service(core service.Core, snap *state.Snapshot, r *service.Request, v *sta
 	if visibility.CanSeeJobOf(v.UID, v.Current.Account) {
 		record.Notes = serviceNotes(snap, v, inUse > v.Desired && pending > 0)
 	}
-	if r.Caller.UID == v.UID || r.IsOperator(snap) {
+	if r.AccessTo(snap, v.UID) >= service.ScriptAccess {
+		record.ReadyPath = v.Current.ReadyPath
 		if snap.Trust().CheckOrigin(v.Sharing.Origin) == nil {
 			record.Users = v.Sharing.Users
 			record.Accounts = v.Sharing.Accounts
 		}
 		for _, k := range snap.ValidKeys(v) {
-			record.Keys = append(record.Keys, api.ServiceKeyRecord{Name: k.Name, Created: k.Created})
+			record.Keys = append(record.Keys, api.ServiceKeyRecord{Name: k.Name, Created: k.Created, Expires: k.Expires})
 		}
 	}
 	return record

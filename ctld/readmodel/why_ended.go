@@ -59,7 +59,7 @@ func unfinishedRecord(found []*job.Job) *job.Job {
 func explainEnd(snap *state.Snapshot, r *service.Request, j *job.Job) *why.Summary {
 	reader := &why.Reader{
 		JobID: displayID(j), Zone: snap.Cluster().TimeZone, Signatures: snap.Cluster().FailureSignatures,
-		MayReadOutput: r.Caller.UID == j.Owner.UID || r.Caller.UID == 0 && r.IsOperator(snap),
+		MayReadOutput: r.AccessTo(snap, j.Owner.UID) == service.EnvironmentAccess,
 	}
 	if j.WasPreempted() {
 		reader.Preemptor = RedactStored(snap, r, fmt.Sprint("job ", j.Preemption.By))

@@ -77,10 +77,10 @@ func (l *List) update(trust *state.Trust) {
 		key := daemon{r.Role, r.Name}
 		known := l.latest[key]
 		// Only controllers validate user tokens, so hosts do not need those entries.
-		if r.Role == job.RoleUser || known != nil && known.ThroughMs >= int64(r.Through) {
+		if r.Role == job.RoleUser || known != nil && known.ThroughMs >= int64(r.RefusedThrough()) {
 			continue
 		}
-		l.latest[key] = &pb.Revocation{Role: r.Role, Name: r.Name, ThroughMs: int64(r.Through)}
+		l.latest[key] = &pb.Revocation{Role: r.Role, Name: r.Name, ThroughMs: int64(r.RefusedThrough())}
 		l.entries = append(l.entries, entry{l.end, l.latest[key]})
 		l.end++
 	}

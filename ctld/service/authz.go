@@ -1,7 +1,11 @@
 package service
 
 import (
+	"fmt"
+
 	"muster/accounting"
+	"muster/api"
+	"muster/internal/english"
 	"muster/job"
 	"muster/state"
 )
@@ -25,9 +29,45 @@ func (r *Request) IsOperator(snap *state.Snapshot) bool {
 	return r.AdminLevel(snap) >= accounting.Operator
 }
 
-// IsOwnerOrOperator reports whether the caller may read a job's script, environment and output.
+// Access says how much a caller may read of a user's jobs and services. Each level includes the lower ones.
+type Access uint8
+
+// The levels of access.
+const (
+	PublicAccess      Access = iota // what listings show to every user
+	ScriptAccess                    // for operators: scripts, command lines and output
+	EnvironmentAccess               // for the owner and root: everything
+)
+
+// AccessTo returns how much the caller may read of the visible jobs and services of the user with the given UID.
+func (r *Request) AccessTo(snap *state.Snapshot, owner uint32) Access {
+	switch {
+	case r.Caller.UID == owner:
+		return EnvironmentAccess
+	case !r.IsOperator(snap):
+		return PublicAccess
+	case r.Caller.UID == 0:
+		return EnvironmentAccess
+	}
+	return ScriptAccess
+}
+
+// IsOwnerOrOperator reports whether the caller has ScriptAccess to a job.
 func (r *Request) IsOwnerOrOperator(snap *state.Snapshot, j *job.Job) bool {
-	return r.Caller.UID == j.Owner.UID || r.IsOperator(snap)
+	return r.AccessTo(snap, j.Owner.UID) >= ScriptAccess
+}
+
+// CheckOwner returns an api.ErrDenied error unless the caller owns j. Root is no exception, as in Slurm: a command
+// that runs a step also opens and runs, with its caller's rights, what the job names.
+func (r *Request) CheckOwner(j *job.Job) error {
+	if r.Caller.UID == j.Owner.UID {
+		return nil
+	}
+	hint := fmt.Sprintf("only the owner of job %d may run anything in it", j.ID)
+	if r.Caller.UID == 0 {
+		hint += "; repeat the command with sudo -u " + english.Printable(j.Owner.User)
+	}
+	return api.Reject(api.ErrDenied, api.CodeDenied).WithHint(hint)
 }
 
 // IsAdministrator reports whether the caller is an administrator and so may change nodes and
@@ -53,4 +93,11 @@ func (r *Request) CanModify(snap *state.Snapshot, records []*job.Job) bool {
 		}
 	}
 	return true
+}
+
+// NewOrigin returns the origin of a credential that the caller creates now.
+func (r *Request) NewOrigin(core Core) job.Origin {
+	name := r.Caller.User
+	issued := max(core.Authority().WallClock(), core.Snapshot().Trust().RevokedThrough(job.RoleUser, name)+1)
+	return r.Caller.Origin.With(job.Credential{Role: job.RoleUser, Name: name, Issued: issued})
 }

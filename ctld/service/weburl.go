@@ -19,11 +19,15 @@ func WebURL(cfg *settings.HTTP, c Controller) string {
 	if endpoint.Bind != "" && !net.ParseIP(endpoint.Bind).IsUnspecified() {
 		host = endpoint.Bind
 	}
-	scheme := "https://"
-	if loopback.IsHost(host) {
-		scheme = "http://"
+	return WebScheme(c) + net.JoinHostPort(host, strconv.Itoa(int(endpoint.Port)))
+}
+
+// WebScheme returns "https://", or "http://" for a controller that no other host can reach.
+func WebScheme(c Controller) string {
+	if host, _, _ := net.SplitHostPort(c.Address); loopback.IsHost(host) {
+		return "http://"
 	}
-	return scheme + net.JoinHostPort(host, strconv.Itoa(int(endpoint.Port)))
+	return "https://"
 }
 
 // SignInURL returns the URL at which browsers sign in: the public URL, or that of the first controller that is up. It

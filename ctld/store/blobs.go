@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 
 	"muster/internal/atomicfile"
 	"muster/job"
@@ -31,8 +32,8 @@ type blobStore struct {
 	packs        map[uint64]*pack
 	last         *pack // the pack being appended to; nil before the first put
 	index        map[job.Hash]location
-	recent       map[job.Hash]bool   // written by this process since the last sweep
-	unreferenced map[job.Hash]uint64 // unreferenced at the last sweep, since this Raft index
+	recent       map[job.Hash]bool    // written by this process since the last sweep
+	unreferenced map[job.Hash]*orphan // as of the last sweep
 	cache        blobCache
 	lastEntry    decodedEntry
 }
@@ -53,7 +54,7 @@ func hashBlob(data []byte) (h job.Hash) {
 
 func openBlobs(dir string) (*blobStore, error) {
 	b := &blobStore{dir: dir, keepBytes: keptBlobBytes, packs: map[uint64]*pack{}, index: map[job.Hash]location{},
-		recent: map[job.Hash]bool{}, unreferenced: map[job.Hash]uint64{}}
+		recent: map[job.Hash]bool{}, unreferenced: map[job.Hash]*orphan{}}
 	list, err := openPacks(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open blob store %s: %w", dir, err)
@@ -161,16 +162,9 @@ func (b *blobStore) readEntry(loc location, h job.Hash) ([]byte, error) {
 // entry that contains them, or nil.
 func (b *blobStore) append(entry []byte, list []state.Blob) error {
 	if b.last == nil || b.last.size >= packBytes {
-		number := uint64(1)
-		if b.last != nil {
-			number = b.last.number + 1
-		}
-		p, err := createPack(b.dir, number)
-		if err != nil {
+		if err := b.startPack(); err != nil {
 			return err
 		}
-		b.packs[number] = p
-		b.last = p
 	}
 	locs, err := b.last.append(entry, list)
 	if err != nil {
@@ -179,6 +173,20 @@ func (b *blobStore) append(entry []byte, list []state.Blob) error {
 	for i, x := range list {
 		b.setLocation(x.Hash, locs[i])
 	}
+	return nil
+}
+
+func (b *blobStore) startPack() error {
+	number := uint64(1)
+	if b.last != nil {
+		number = b.last.number + 1
+	}
+	p, err := createPack(b.dir, number)
+	if err != nil {
+		return err
+	}
+	b.packs[number] = p
+	b.last = p
 	return nil
 }
 
@@ -282,9 +290,9 @@ func (b *blobStore) expiredLocked() map[job.Hash]bool {
 		loc   location
 	}
 	var list []candidate
-	for h, since := range b.unreferenced {
+	for h, o := range b.unreferenced {
 		if loc, ok := b.index[h]; ok {
-			list = append(list, candidate{h, since, loc})
+			list = append(list, candidate{h, o.since, loc})
 		}
 	}
 	b.mu.Unlock()
@@ -302,35 +310,60 @@ func (b *blobStore) expiredLocked() map[job.Hash]bool {
 	return expired
 }
 
-// sweep deletes expired blobs and compacts packs that are mostly garbage. refs returns a
-// blob's reference count as of the Raft index that applied returns. A blob is deleted only if two
+// orphan describes a blob that no job or service refers to. Only sweep and expireEnvironments use it.
+type orphan struct {
+	since     uint64    // Raft index
+	seenAt    time.Time // when expireEnvironments first saw it
+	isScript  bool
+	isExpired bool
+}
+
+// expireEnvironments lets the next sweep erase the environments that have been unreferenced for the given time, counted
+// from the first call that saw them. It must not run during a sweep.
+func (b *blobStore) expireEnvironments(now time.Time, retention time.Duration) {
+	for h, o := range b.unreferenced {
+		o.seenAt = cmp.Or(o.seenAt, now)
+		if !o.isScript && !o.isExpired && now.Sub(o.seenAt) >= retention {
+			data, err := b.get(h)
+			o.isScript = err == nil && bytes.HasPrefix(data, []byte("#!")) // admission requires that of a script
+			o.isExpired = !o.isScript
+		}
+	}
+}
+
+// sweep deletes expired blobs and compacts packs that are mostly garbage or held an expired environment. refs
+// returns a blob's reference count as of the Raft index that applied returns. A blob is deleted only if two
 // sweeps at least gcGraceEntries apart find it unreferenced. Sweeps must not run concurrently.
 func (b *blobStore) sweep(applied func() uint64, refs func(job.Hash) int) (removed int, err error) {
 	b.mu.Lock()
 	expired := b.expiredLocked()
 	recent := b.recent
 	wasFree := b.unreferenced
-	free := map[job.Hash]uint64{}
+	free := map[job.Hash]*orphan{}
 	b.recent = map[job.Hash]bool{}
-	b.forEachLocked(func(h job.Hash, _ location) {
-		since, known := wasFree[h]
+	b.forEachLocked(func(h job.Hash, loc location) {
+		o, known := wasFree[h]
 		now := applied()
 		switch {
 		case recent[h] || b.recent[h] || refs(h) > 0: // b.recent: written during this sweep
 		case !known:
-			free[h] = applied() // refs may have seen a later index than now
-		case now < since+gcGraceEntries || !expired[h]:
-			free[h] = since
+			free[h] = &orphan{since: applied()} // refs may have seen a later index than now
+		case now < o.since+gcGraceEntries || !expired[h] && !o.isExpired:
+			free[h] = o
 		default:
 			b.drop(h)
 			b.cache.drop(h)
+			loc.pack.hasSecrets = loc.pack.hasSecrets || o.isExpired
 			removed++
 		}
 	})
 	b.unreferenced = free
+	if b.last != nil && b.last.hasSecrets {
+		err = b.startPack()
+	}
 	var sparse []*pack
 	for _, p := range b.packs {
-		if p != b.last && p.live*2 < p.size {
+		if p != b.last && (p.live*2 < p.size || p.hasSecrets) {
 			sparse = append(sparse, p)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"muster/job"
 	"muster/state"
@@ -310,5 +311,29 @@ func TestSweep_KeepsLatestUnreferencedBlobs(t *testing.T) {
 		}
 		b.close()
 		b = openTestBlobs(t, dir)
+	}
+}
+
+func TestSweep_ErasesExpiredEnvironments(t *testing.T) {
+	dir := t.TempDir()
+	b := openTestBlobs(t, dir)
+	b.keepBytes = keptBlobBytes
+	script, inUse, ended := []byte("#!/bin/sh\n"), []byte("A=in use\x00"), []byte("A=secret\x00")
+	for _, data := range [][]byte{script, inUse, ended} {
+		if err := b.put(state.Blob{Hash: hashBlob(data), Data: data}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	refs := map[job.Hash]int{hashBlob(inUse): 1}
+	for hour, want := range []int{0, 0, 0, 0, 1} { // written; unreferenced; first seen; an hour old; expired
+		b.expireEnvironments(time.Unix(int64(hour)*3600, 0), 2*time.Hour)
+		if n, err := b.sweep(appliedAt(uint64(hour)*gcGraceEntries), func(h job.Hash) int { return refs[h] }); err != nil || n != want {
+			t.Fatalf("hour %d: removed %d (%v), want %d", hour, n, err, want)
+		}
+	}
+	b.close()
+	b = openTestBlobs(t, dir) // it finds whatever is still on disk
+	if !b.has(hashBlob(script)) || !b.has(hashBlob(inUse)) || b.has(hashBlob(ended)) {
+		t.Errorf("%d blobs are on disk, want the script and the environment in use", len(b.index))
 	}
 }

@@ -60,6 +60,7 @@ type pack struct {
 	size            int64 // end of the last complete record
 	live            int64 // bytes of live blobs
 	dirty           bool  // modified since the last sync
+	hasSecrets      bool  // it still holds the bytes of an expired environment
 	writebackOffset int64 // offset up to which writeback was started
 	buf             []byte
 }

@@ -121,17 +121,24 @@ func (s *Store) Compact() error {
 // sweepInterval is the time between garbage collections of blobs.
 const sweepInterval = 10 * time.Minute
 
+// expiryInterval is the time between searches for expired environments. Erasing one rewrites its pack.
+const expiryInterval = time.Hour
+
 // blobMaintenanceLoop fetches missing blobs after a snapshot restore and periodically deletes
 // unreferenced ones.
 func (s *Store) blobMaintenanceLoop(ctx context.Context) {
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
+	expiry := time.NewTicker(expiryInterval)
+	defer expiry.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.fsm.growth.restored:
 			s.fetchMissing(ctx)
+		case now := <-expiry.C:
+			s.blobs.expireEnvironments(now, s.Snapshot().Cluster().Access.EnvironmentRetention())
 		case <-tick.C:
 			applied := func() uint64 { return s.Snapshot().Index() }
 			refs := func(h job.Hash) int { return s.Snapshot().BlobRefs(h) }

@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/klauspost/compress/gzhttp"
@@ -10,6 +11,7 @@ import (
 	"muster/api"
 	"muster/ctld/httpauth"
 	"muster/ctld/rest"
+	"muster/ctld/service"
 	"muster/internal/httpserver"
 )
 
@@ -26,10 +28,22 @@ func setSecurityHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
+// isConfidential is httpserver.IsConfidential for this controller. One that its peers reach on localhost belongs to a
+// cluster of a single host.
+func isConfidential(r *http.Request, cfg Config) bool {
+	http := &cfg.Core.Snapshot().Cluster().HTTP
+	if httpserver.IsConfidential(r, http.PublicURL) {
+		return true
+	}
+	return slices.ContainsFunc(cfg.Core.Controllers(), func(c service.Controller) bool {
+		return c.Name == cfg.Name && httpserver.IsConfidential(r, service.WebScheme(c))
+	})
+}
+
 // protectAPI rejects requests without TLS.
-func protectAPI(next http.Handler, reject httpauth.ErrorWriter) http.Handler {
+func protectAPI(next http.Handler, cfg Config, reject httpauth.ErrorWriter) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !httpserver.IsConfidential(r) {
+		if !isConfidential(r, cfg) {
 			reject(w, r, http.StatusForbidden, &api.Error{Kind: api.ErrDenied, Text: "TLS is required", Hint: "use https://" + r.Host})
 			return
 		}
@@ -40,7 +54,7 @@ func protectAPI(next http.Handler, reject httpauth.ErrorWriter) http.Handler {
 // protectPages redirects browsers to HTTPS, and lets pages ask whether the other controllers are ready.
 func protectPages(next http.Handler, cfg Config) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !httpserver.IsConfidential(r) {
+		if !isConfidential(r, cfg) {
 			base := cmp.Or(cfg.Core.Snapshot().Cluster().HTTP.PublicURL, "https://"+r.Host)
 			http.Redirect(w, r, base+r.URL.RequestURI(), http.StatusTemporaryRedirect)
 			return

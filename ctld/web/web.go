@@ -34,8 +34,9 @@ import (
 
 // Config holds the parts of a controller that the endpoints read.
 type Config struct {
-	Name     string // of this controller
-	Address  string // host:port on which it serves HTTP
+	Name     string       // of this controller
+	Address  string       // host:port on which it serves HTTP
+	Listener net.Listener // on Address; nil if that is yet to be opened
 	Core     service.Core
 	Identity *identity.Identity
 	Store    *store.Store
@@ -63,10 +64,10 @@ func NewHandler(cfg Config) http.Handler {
 		mux.Handle(pattern, public)
 	}
 
-	mux.Handle(rest.Prefix+"/", protectAPI(newV1Handler(cfg), rest.WriteError))
+	mux.Handle(rest.Prefix+"/", protectAPI(newV1Handler(cfg), cfg, rest.WriteError))
 
 	clusterName := func() string { return cfg.Store.Snapshot().Cluster().Name }
-	slurm := protectAPI(requireUser(slurmrest.NewHandler(clusterName), cfg, slurmrest.WriteError), slurmrest.WriteError)
+	slurm := protectAPI(requireUser(slurmrest.NewHandler(clusterName), cfg, slurmrest.WriteError), cfg, slurmrest.WriteError)
 	mux.Handle("/slurm/", slurm)
 	mux.Handle("/slurmdb/", slurm)
 
@@ -159,7 +160,8 @@ func Run(ctx context.Context, cfg Config, handler http.Handler, log *slog.Logger
 	}
 	var logged string
 	for {
-		err := listenAndServe(ctx, cfg.Address, handler, certificates, log)
+		err := listenAndServe(ctx, cfg, handler, certificates, log)
+		cfg.Listener = nil
 		if ctx.Err() != nil {
 			return
 		}
@@ -178,10 +180,12 @@ func Run(ctx context.Context, cfg Config, handler http.Handler, log *slog.Logger
 
 // listenAndServe serves handler until ctx is canceled or the listener fails. It always returns an
 // error.
-func listenAndServe(ctx context.Context, address string, handler http.Handler, certificates *httpserver.Certificates, log *slog.Logger) error {
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		return err
+func listenAndServe(ctx context.Context, cfg Config, handler http.Handler, certificates *httpserver.Certificates, log *slog.Logger) (err error) {
+	listener := cfg.Listener
+	if listener == nil {
+		if listener, err = net.Listen("tcp", cfg.Address); err != nil {
+			return err
+		}
 	}
 	log.Info("serving HTTP", "address", listener.Addr())
 	return httpserver.ServeDual(ctx, listener, handler, certificates, httpserver.BrowserBudget, log)

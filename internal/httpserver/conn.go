@@ -19,6 +19,8 @@ type conn struct {
 	scanner frameScanner
 	isHTTP2 atomic.Bool
 
+	isOnPrivilegedPort bool
+
 	mu        sync.Mutex
 	isWriting bool
 	backlog   int64 // charged for the frames that have arrived during the current write

@@ -129,8 +129,17 @@ func ClientAddress(r *http.Request) netip.Addr {
 	return peer.Addr().Unmap().WithZone("")
 }
 
-// IsConfidential reports whether the connection of r can carry credentials.
-func IsConfidential(r *http.Request) bool { return r.TLS != nil || ClientAddress(r).IsLoopback() }
+// IsConfidential reports whether the connection of r can carry credentials. Plain HTTP can only from this host to a
+// privileged port: while the daemon restarts, any user can take another port and collect what clients send there. The
+// exception is a server that is configured with an http URL on localhost, as in a development cluster; ownURL is that
+// setting.
+func IsConfidential(r *http.Request, ownURL string) bool {
+	if r.TLS != nil {
+		return true
+	}
+	c, ok := r.Context().Value(connKey{}).(*conn)
+	return ClientAddress(r).IsLoopback() && (ok && c.isOnPrivilegedPort || strings.HasPrefix(ownURL, "http://"))
+}
 
 // IsFrom reports whether the peer of r is in one of the networks, which are in CIDR notation.
 func IsFrom(r *http.Request, networks []string) bool {

@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,6 +33,8 @@ type listener struct {
 	ctx      context.Context // canceled with the error for Accept
 	cancel   context.CancelCauseFunc
 	tasks    sync.WaitGroup
+
+	isPrivileged bool
 }
 
 func newListener(inner net.Listener, config *tls.Config, capacity int64, logger *slog.Logger) *listener {
@@ -40,9 +45,19 @@ func newListener(inner net.Listener, config *tls.Config, capacity int64, logger 
 		errors:   newErrorLog(logger),
 		accepted: make(chan net.Conn),
 	}
+	l.isPrivileged = isPrivileged(inner.Addr())
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	l.tasks.Go(l.acceptAll)
 	return l
+}
+
+// isPrivileged reports whether ordinary users are known to be unable to listen on an address. Containers often let them
+// use all ports.
+func isPrivileged(address net.Addr) bool {
+	text, readErr := os.ReadFile("/proc/sys/net/ipv4/ip_unprivileged_port_start")
+	first, parseErr := strconv.Atoi(strings.TrimSpace(string(text)))
+	tcp, isTCP := address.(*net.TCPAddr)
+	return readErr == nil && parseErr == nil && isTCP && tcp.Port < first
 }
 
 // Accept implements net.Listener.
@@ -106,7 +121,7 @@ func (l *listener) negotiate(charged *budget.Conn) (*conn, error) {
 		return nil, err
 	}
 	if l.config == nil || first[0] != tlsHandshakeRecord {
-		return &conn{Conn: peeked, charges: charged}, nil
+		return &conn{Conn: peeked, charges: charged, isOnPrivilegedPort: l.isPrivileged}, nil
 	}
 	secure := tls.Server(peeked, l.config)
 	charged.LimitReads(maxHandshakeBytes)

@@ -3,6 +3,7 @@ package steps
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -77,6 +78,9 @@ func Sattach(in *cli.Invocation) int {
 	if err == nil {
 		err = s.prepare(nil)
 	}
+	if err == nil && s.grant.UID != in.UID {
+		err = s.protectTerminal()
+	}
 	if err != nil {
 		in.Errorf("%v", err)
 		return 1
@@ -91,6 +95,17 @@ func Sattach(in *cli.Invocation) int {
 		c.infof("the step has ended or the connection to it was lost: %d of %d tasks were seen to exit", s.numExited, s.grant.Tasks)
 	}
 	return code
+}
+
+// protectTerminal keeps another user's tasks from controlling the caller's terminal.
+func (s *stepRunner) protectTerminal() error {
+	if s.start.Terminal {
+		return fmt.Errorf("only the owner of job %d may attach with --pty; omit it, or repeat the command with sudo -u '#%d'", s.grant.Job, s.grant.UID)
+	}
+	s.stdout = cli.SanitizeIfTerminal(os.Stdout)
+	s.stderr = cli.SanitizeIfTerminal(os.Stderr)
+	s.cmd.In.Stderr = cli.SanitizeIfTerminal(os.Stderr)
+	return nil
 }
 
 // sattachOptions holds the options that select the tasks and streams that sattach connects to.

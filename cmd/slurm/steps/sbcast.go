@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -287,6 +288,9 @@ func (c *StepCommand) runHiddenTo(request *api.StepRequest, stdout io.Writer) in
 			text = api.CodeInvalidUser.Text() // Slurm's message in this case
 		}
 		in.Errorf("Slurm job %d lookup error: %s", request.Job, text)
+		if e, ok := errors.AsType[*api.Error](err); ok && e.Kind == api.ErrDenied && e.Hint != "" {
+			fmt.Fprintf(in.Stderr, "%s: %s\n", in.Name, e.Hint)
+		}
 		return 255
 	}
 	err := wire.Decode(s.start.Grant, s.grant)

@@ -128,7 +128,7 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 	if err != nil {
 		return nil, err
 	}
-	token.Origin = newOrigin(core, r)
+	token.Origin = r.NewOrigin(core)
 	result, err := proposeTrust(ctx, core, r, &state.ChangeTrust{Create: token}, "muster token create")
 	if err != nil {
 		return nil, err
@@ -151,7 +151,9 @@ func listTokens(core service.Core, r *service.Request) (*api.TokenReply, error) 
 		}
 	}
 	for _, revocation := range snap.Trust().Revocations {
-		reply.Revocations = append(reply.Revocations, api.RevocationRecord(revocation))
+		if revocation.Through >= 0 {
+			reply.Revocations = append(reply.Revocations, api.RevocationRecord{Role: revocation.Role, Name: revocation.Name, Through: revocation.Through})
+		}
 	}
 	return reply, nil
 }

@@ -55,7 +55,9 @@ func revoke(ctx context.Context, core service.Core, r *service.Request, req *api
 	if !change.KeepDescendants {
 		reply.Hosts = snap.Trust().Descendants(req.Role, req.Name)
 	}
-	jobs := submittedThrough(snap, job.Origin(reply.Hosts).With(job.Credential{Role: req.Role, Name: req.Name}))
+	isAffected := comesFromAny(job.Origin(reply.Hosts).With(job.Credential{Role: req.Role, Name: req.Name}))
+	reply.Services = affectedServices(snap, isAffected)
+	jobs := submittedThrough(snap, isAffected)
 	if req.Hold {
 		if err := holdJobs(ctx, core, r, jobs, commandLine); err != nil {
 			return nil, err
@@ -63,7 +65,7 @@ func revoke(ctx context.Context, core service.Core, r *service.Request, req *api
 	}
 	reply.Jobs = jobs[:min(len(jobs), maxListedJobs)]
 	reply.MoreJobs = uint32(len(jobs) - len(reply.Jobs))
-	reply.Unknown = len(jobs)+len(reply.Tokens)+len(reply.Hosts) == 0 && !isKnown(ctx, snap, req)
+	reply.Unknown = len(jobs)+len(reply.Services)+len(reply.Tokens)+len(reply.Hosts) == 0 && !isKnown(ctx, snap, req)
 	return reply, nil
 }
 
@@ -117,14 +119,36 @@ func checkRevocation(core service.Core, trust *state.Trust, req *api.RevokeReque
 	}
 }
 
-// submittedThrough returns the jobs that have not ended and that came from any of the given hosts or
-// users, whatever the issue time. An array is listed once.
-func submittedThrough(snap *state.Snapshot, sources []job.Credential) []api.SubmittedJob {
+// comesFromAny returns a function that reports whether an origin includes any of the given hosts or users, whatever the
+// issue time.
+func comesFromAny(sources []job.Credential) func(job.Origin) bool {
 	isSource := map[job.Credential]bool{}
 	for _, c := range sources {
 		isSource[job.Credential{Role: c.Role, Name: c.Name}] = true
 	}
 	matches := func(c job.Credential) bool { return isSource[job.Credential{Role: c.Role, Name: c.Name}] }
+	return func(origin job.Origin) bool { return slices.ContainsFunc(origin, matches) }
+}
+
+// affectedServices returns api.RevokeReply.Services.
+func affectedServices(snap *state.Snapshot, isAffected func(job.Origin) bool) (names []string) {
+	for v := range snap.Services() {
+		origin := v.Sharing.Origin.With(job.Credential{Role: job.RoleUser, Name: v.User})
+		for _, t := range v.Templates() {
+			origin = append(origin, t.Owner.Origin...)
+		}
+		for _, key := range v.Keys {
+			origin = append(origin, key.Origin...)
+		}
+		if isAffected(origin) {
+			names = append(names, v.User+"/"+v.Name)
+		}
+	}
+	return names
+}
+
+// submittedThrough returns the affected jobs that have not ended. An array is listed once.
+func submittedThrough(snap *state.Snapshot, isAffected func(job.Origin) bool) []api.SubmittedJob {
 	var list []api.SubmittedJob
 	isListed := map[job.ID]bool{}
 	for j := range snap.Jobs() {
@@ -133,7 +157,7 @@ func submittedThrough(snap *state.Snapshot, sources []job.Credential) []api.Subm
 			id = j.Array.JobID
 		}
 		isOver := j.IsTerminal() && j.Request.Cron.Spec == ""
-		if isOver || isListed[id] || !slices.ContainsFunc(j.Owner.Origin, matches) {
+		if isOver || isListed[id] || !isAffected(j.Owner.Origin) {
 			continue
 		}
 		isListed[id] = true

@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"cmp"
 
 	"muster/api"
 	"muster/ctld/service"
@@ -24,7 +27,7 @@ const (
 	credentialBurst      = 100
 )
 
-// credentialIssuer creates user tokens, sign-in links and sessions. It is safe for concurrent use.
+// credentialIssuer creates user tokens, service keys, sign-in links and sessions. It is safe for concurrent use.
 type credentialIssuer struct {
 	mu      sync.Mutex
 	buckets map[uint32]*rate.Limiter // by UID
@@ -48,8 +51,8 @@ func (i *credentialIssuer) admit(uid uint32, now time.Time) error {
 	return nil
 }
 
-// createUserToken handles user.token, which issues a token that authenticates as the caller.
-// Tokens are audited but not stored. A token is valid until it expires or its origin is revoked.
+// createUserToken handles user.token, which issues a token that authenticates as the caller, or a key that opens one of
+// the caller's services. Either is valid until it expires or its origin is revoked. Tokens are audited but not stored.
 func (i *credentialIssuer) createUserToken(ctx context.Context, core service.Core, r *service.Request, req *api.UserTokenRequest) (*api.UserTokenReply, error) {
 	snap := core.Snapshot()
 	if err := authorizeUserCredential(snap, r); err != nil {
@@ -57,11 +60,12 @@ func (i *credentialIssuer) createUserToken(ctx context.Context, core service.Cor
 	}
 	limit := credentialLifespan(snap, r, maxUserTokenLifetime)
 	lifetime := time.Duration(req.Lifetime) * time.Second
-	if lifetime == 0 {
-		lifetime = min(limit, api.DefaultUserTokenLifetime*time.Second)
+	if req.Key != nil {
+		lifetime = cmp.Or(lifetime, limit)
 	}
+	lifetime = cmp.Or(lifetime, min(limit, api.DefaultUserTokenLifetime*time.Second))
 	switch {
-	case r.Caller.UID == 0:
+	case r.Caller.UID == 0 && req.Key == nil:
 		return nil, api.Denied("tokens are not issued to root, because a leaked one would grant full access everywhere; use an administrator account (policy.administrators)")
 	case lifetime > limit:
 		return nil, api.Invalid(fmt.Sprintf("token lifetime of %d seconds exceeds the maximum of %d", req.Lifetime, limit/time.Second))
@@ -69,25 +73,48 @@ func (i *credentialIssuer) createUserToken(ctx context.Context, core service.Cor
 	if err := i.admit(r.Caller.UID, core.Now().Std()); err != nil {
 		return nil, err
 	}
-	owner := &job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: newOrigin(core, r)}
+	owner := &job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: r.NewOrigin(core)}
+	expires := core.Now().Add(lifetime)
+	if req.Key != nil {
+		return &api.UserTokenReply{Expires: expires}, storeServiceKey(ctx, core, r, req.Key, owner, expires)
+	}
 	r.RequestID = state.RequestID{} // a retry yields another token, which needs its own record
-	if err := r.RecordAudit(ctx, core, "scontrol token", 0, state.UserCredentialPart("user token", owner, core.Now().Add(lifetime))); err != nil {
+	if err := r.RecordAudit(ctx, core, "scontrol token", 0, state.UserCredentialPart("user token", owner, expires)); err != nil {
 		return nil, err
 	}
 	text, err := core.Authority().NewUserToken(owner, lifetime)
 	if err != nil {
 		return nil, api.Errorf(api.ErrInternal, "%v", err)
 	}
-	return &api.UserTokenReply{Token: text}, nil
+	return &api.UserTokenReply{Token: text, Expires: expires}, nil
 }
 
-// authorizeUserCredential checks that the caller may get a token or a sign-in link.
+var keyName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
+
+// storeServiceKey adds a key to its service, so that it can also be revoked by itself.
+func storeServiceKey(ctx context.Context, core service.Core, r *service.Request, req *api.ServiceKeyRequest, owner *job.Owner, expires job.Time) error {
+	if !keyName.MatchString(req.Name) {
+		return api.Invalid(fmt.Sprintf("invalid key name %.64q: want up to 64 letters, digits and any of ._@-", req.Name))
+	}
+	if core.Snapshot().ServiceByName(owner.UID, req.Service) == nil {
+		return api.Errorf(api.ErrNotFound, "user %.64s has no service named %.64q; see muster service list", owner.User, req.Service)
+	}
+	key := &state.ServiceKey{Name: req.Name, Hash: req.Hash, Origin: owner.Origin, Expires: expires}
+	line := new(service.CommandLine).Add("muster", "service", "key", "create", req.Service, req.Name).String()
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeService{UID: owner.UID, Name: req.Service, AddKey: key}, line))
+	if err := cmp.Or(err, service.ResultError(result)); err != nil {
+		return err
+	}
+	return r.RecordAudit(ctx, core, line, 1, state.UserCredentialPart("service key", owner, expires))
+}
+
+// authorizeUserCredential checks that the caller may get a token, a service key or a sign-in link.
 func authorizeUserCredential(snap *state.Snapshot, r *service.Request) error {
 	if len(r.Caller.User) > service.MaxTextLen {
 		return api.Invalid(fmt.Sprintf("the user name exceeds the limit of %d bytes", service.MaxTextLen))
 	}
 	if snap.Cluster().Access.NoUserTokens && !r.IsAdministrator(snap) {
-		return api.Denied("only administrators may create tokens and sign-in links, because user_tokens is false in [access] of cluster.toml")
+		return api.Denied("only administrators may create tokens, service keys and sign-in links, because user_tokens is false in [access] of cluster.toml")
 	}
 	return nil
 }
@@ -98,11 +125,4 @@ func credentialLifespan(snap *state.Snapshot, r *service.Request, limit time.Dur
 		return min(limit, time.Duration(seconds)*time.Second)
 	}
 	return limit
-}
-
-// newOrigin returns the origin of a credential that the caller creates now.
-func newOrigin(core service.Core, r *service.Request) job.Origin {
-	name := r.Caller.User
-	issued := max(core.Authority().WallClock(), core.Snapshot().Trust().RevokedThrough(job.RoleUser, name)+1)
-	return r.Caller.Origin.With(job.Credential{Role: job.RoleUser, Name: name, Issued: issued})
 }

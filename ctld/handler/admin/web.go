@@ -22,7 +22,7 @@ func (i *credentialIssuer) createWebLink(ctx context.Context, core service.Core,
 		return nil, err
 	}
 	link := &state.WebSession{Ticket: req.Ticket, Expires: core.Now().Add(api.WebLinkLifetime)}
-	link.Owner = job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: newOrigin(core, r)}
+	link.Owner = job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: r.NewOrigin(core)}
 	if err := i.startSession(ctx, core, r, &state.WebSessionChange{Start: link}, "muster web"); err != nil {
 		return nil, err
 	}

@@ -51,12 +51,13 @@ func (p *imagePinner) propose(ctx context.Context, core service.Core, r *service
 // lookupPin authorizes the caller and returns the job's digest for the reference, or "".
 func lookupPin(core service.Core, r *service.Request, req *api.PinImageRequest) (string, error) {
 	j := r.VisibleJob(core.Snapshot(), req.Job)
-	switch {
-	case j == nil:
+	if j == nil {
 		return "", api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
-	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return "", api.Reject(api.ErrDenied, api.CodeDenied)
-	case !j.State.IsActive():
+	}
+	if err := r.CheckOwner(j); err != nil {
+		return "", err
+	}
+	if !j.State.IsActive() {
 		return "", api.Errorf(api.ErrState, "job %d is not running", j.ID)
 	}
 	return j.PinnedDigest(req.Pin.Reference), nil

@@ -27,7 +27,7 @@ func TestPinImage(t *testing.T) {
 		{name: "malformed digest", uid: owner, digest: "sha256:../x", fails: true},
 		{name: "first proposal", uid: owner, digest: first, want: first, commits: true},
 		{name: "later proposal", uid: owner, digest: second, want: first},
-		{name: "root asks", uid: 0, want: first},
+		{name: "root asks", uid: 0, fails: true},
 		{name: "other user asks", uid: owner + 1, fails: true},
 	} {
 		before := core.Snapshot()

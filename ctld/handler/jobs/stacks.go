@@ -47,7 +47,7 @@ func (c *stackCollector) handle(ctx context.Context, core service.Core, r *servi
 	if len(found) == 0 || !r.Visibility(snap, "jobs").CanSeeJobs(found) {
 		return nil, readmodel.ErrNoJob()
 	}
-	if found[0].Owner.UID != r.Caller.UID && !r.IsOperator(snap) {
+	if !r.IsOwnerOrOperator(snap, found[0]) {
 		return nil, api.Denied("only the owner of a job and operators may see its stacks")
 	}
 	at := slices.IndexFunc(found, func(j *job.Job) bool { return j.State.IsActive() && !j.Alloc.Booting })

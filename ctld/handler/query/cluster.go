@@ -163,7 +163,7 @@ func listLicenses(_ context.Context, core service.Core, r *service.Request, q *a
 	return &list, nil
 }
 
-// getScript returns a job's batch script or environment to its owner or an operator.
+// getScript returns a job's batch script or environment; see service.Access.
 func getScript(ctx context.Context, core service.Core, r *service.Request, q *api.ScriptRequest) (*api.ScriptReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
@@ -180,6 +180,12 @@ func getScript(ctx context.Context, core service.Core, r *service.Request, q *ap
 	hash := j.Request.Batch.Script
 	if q.Environment {
 		hash = j.Request.Batch.Environment
+		if r.AccessTo(snap, j.Owner.UID) < service.EnvironmentAccess {
+			return nil, api.Denied("only the owner of a job and root may read its environment")
+		}
+		if !keepsEnvironment(snap, core.Now(), j) {
+			return nil, api.Errorf(api.ErrNotFound, "job %d: the environment is no longer stored; see keep_environments in cluster.toml", j.ID)
+		}
 	}
 	if hash == (job.Hash{}) {
 		return nil, api.Reject(api.ErrNotFound, api.CodeNotSupported).WithPrefix("job script retrieval failed: ")

@@ -40,8 +40,12 @@ func fixedParameters(core service.Core, c *settings.Cluster) []api.ConfigPair {
 	for n := range core.Snapshot().Nodes() {
 		usesIMEX = usesIMEX || n.IMEXChannels > 0 && c.Policy.GRES.IMEXChannels > 0
 	}
+	stored := []string{"job_comment", "job_env", "job_script"}
+	if c.Access.KeepEnvironments == 0 {
+		stored = []string{"job_comment", "job_script"}
+	}
 	pairs := []api.ConfigPair{
-		textSetting("AccountingStoreFlags", "job_comment", "job_env", "job_script"),
+		textSetting("AccountingStoreFlags", stored...),
 		textSetting("AcctGatherEnergyType", "acct_gather_energy/rapl"),
 		yesNoSetting("AllowSpecResourcesUsage", false),
 		textSetting("AuthType", "auth/muster"),

@@ -15,7 +15,7 @@ import (
 func listJobs(ctx context.Context, core service.Core, r *service.Request, q *api.JobQuery, _ func(*api.JobList) error) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	s := newJobStream(ctx, r, readmodel.NewJobs(core, snap, q.Fields), snap, core.Now())
+	s := newJobStream(ctx, r, readmodel.NewJobs(core, snap, q.Fields).For(r), snap, core.Now())
 	for _, name := range q.Nodes {
 		if snap.NodeByName(name) == nil {
 			return &api.Error{Kind: api.ErrNotFound, Errno: api.CodeNodeName, Text: "Invalid node name " + name}

@@ -12,6 +12,7 @@ import (
 	"muster/ctld/service"
 	"muster/internal/taskset"
 	"muster/job"
+	"muster/state"
 )
 
 // getOriginal describes the submission of a job of any age to its owner or an operator.
@@ -29,10 +30,11 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 	}
 	records = readmodel.LatestAttempts(records)
 	j := records[0]
-	original := &api.Original{Job: j.ID.String(), Request: j.Request, IsOwn: r.Caller.UID == j.Owner.UID, Array: j.Array}
+	original := &api.Original{Job: j.ID.String(), IsOwn: r.Caller.UID == j.Owner.UID, Array: j.Array}
 	if !r.IsOwnerOrOperator(snap, j) {
 		return nil, api.Errorf(api.ErrDenied, "only the owner of job %d and operators may read its script", q.Job.ID)
 	}
+	original.Request = readmodel.VisibleRequest(j.Request, r.AccessTo(snap, j.Owner.UID))
 	original.WasUpdated = slices.ContainsFunc(records, func(j *job.Job) bool { return j.Revision > 0 })
 	original.Array.Pending = nil
 	switch {
@@ -52,6 +54,9 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 	environment, isLost, err := readStoredBlob(ctx, core, j.Request.Batch.Environment)
 	if err != nil {
 		return nil, err
+	}
+	if len(environment) > 0 && !keepsEnvironment(snap, core.Now(), records...) {
+		environment, isLost = nil, true
 	}
 	original.LacksEnvironment = isLost
 	if !q.ForRerun || !original.IsOwn {
@@ -74,6 +79,14 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 	original.Tasks = taskset.Union(all...)
 	original.Failed = taskset.Union(failed...)
 	return original, nil
+}
+
+// keepsEnvironment reports whether the environment that the records share may still be read. Each controller deletes its
+// copy somewhat later.
+func keepsEnvironment(snap *state.Snapshot, now job.Time, records ...*job.Job) bool {
+	return slices.ContainsFunc(records, func(j *job.Job) bool {
+		return !j.IsTerminal() || now.Sub(j.Times.End) < snap.Cluster().Access.EnvironmentRetention()
+	})
 }
 
 // readStoredBlob returns a script or an environment. isLost is set if no controller that answers has it.

@@ -24,7 +24,7 @@ func listAccounting(ctx context.Context, core service.Core, r *service.Request, 
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	a := &sacctQuery{
-		snap: snap, view: readmodel.NewJobs(core, snap, q.Filter.Fields), q: q, now: core.Now(),
+		snap: snap, view: readmodel.NewJobs(core, snap, q.Filter.Fields).For(r), q: q, now: core.Now(),
 		filter: readmodel.NewFilter(&q.Filter, r.Visibility(snap, "jobs")), groups: setof.List(q.Groups), wckeys: setof.List(q.WCKeys),
 	}
 	a.filter.IncludeHidden = q.Duplicates

@@ -161,7 +161,7 @@ func serviceRoute(snap *state.Snapshot, v *state.Service) *api.Route {
 		IsService: true,
 	}
 	for _, key := range snap.ValidKeys(v) {
-		route.Keys = append(route.Keys, api.RouteKey{Hash: key.Hash})
+		route.Keys = append(route.Keys, api.RouteKey{Hash: key.Hash, Expires: key.Expires})
 	}
 	return route
 }

@@ -2,6 +2,7 @@ package routes
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
@@ -62,7 +63,7 @@ func TestFeed_FollowsAccessToService(t *testing.T) {
 		UID: 1000, Name: "chat", Create: true, Scale: &state.Scale{Target: 1},
 		Template: &state.Template{Owner: job.Owner{UID: 1000, User: "alice"}},
 		Sharing:  &state.Sharing{Users: []string{"erin"}, Accounts: []string{"root"}, Origin: origin},
-		AddKey:   &state.ServiceKey{Name: "k", Origin: origin},
+		AddKey:   &state.ServiceKey{Name: "k", Expires: math.MaxInt64, Origin: origin},
 	}
 	const stopped = " [] the service is scaled to 0 replicas"
 	c.MustApply(create)
@@ -70,7 +71,7 @@ func TestFeed_FollowsAccessToService(t *testing.T) {
 	c.MustApply(&state.ChangeTrust{Revoke: &state.Revocation{Role: job.RoleUser, Name: "alice", Through: 1}})
 	expect("chat-1000 users=[] keys=0" + stopped)
 	c.MustApply(&state.ChangeService{UID: 1000, Name: "chat", Delete: true})
-	create.AddKey = &state.ServiceKey{Name: "k"}
+	create.AddKey = &state.ServiceKey{Name: "k", Expires: math.MaxInt64}
 	c.MustApply(create)
 	expect("chat-1000 users=[] keys=1" + stopped)
 	c.MustApply(&state.ChangeService{UID: 1000, Name: "chat", Delete: true})

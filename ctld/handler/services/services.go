@@ -29,17 +29,13 @@ const (
 )
 
 // A service's name is part of a DNS label of at most 63 bytes, with the UID.
-var (
-	serviceName = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,46}[a-z0-9])?$`)
-	keyName     = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
-)
+var serviceName = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,46}[a-z0-9])?$`)
 
 // Methods returns the RPCs of services.
 func Methods() []service.Method {
 	return []service.Method{
 		service.Unary(api.MethodServices, list),
 		service.Unary(api.MethodChangeService, change),
-		service.Unary(api.MethodAddServiceKey, addKey),
 		service.Unary(api.MethodReportLoad, reportLoad),
 	}
 }
@@ -151,9 +147,11 @@ func (c *serviceChange) prepare(ctx context.Context) error {
 // keys, but only the owner decides what it runs and who may call it.
 func (c *serviceChange) findAndAuthorize() (err error) {
 	req := c.req
-	changesContent := req.Submit != nil || req.ReadyPath != nil || req.StartupTimeoutMS != nil || req.Users != nil || req.Accounts != nil
+	changesContent := *req != api.ServiceRequest{
+		Name: req.Name, User: req.User, Delete: req.Delete, Replicas: req.Replicas, Target: req.Target, RevokeKey: req.RevokeKey,
+	}
 	switch {
-	case req.Delete && (req.Create || changesContent):
+	case req.Delete && changesContent:
 		return api.Invalid("a request cannot both delete a service and change it")
 	case req.Create && req.User != "" && req.User != c.r.Caller.User:
 		return api.Errorf(api.ErrDenied, "a service cannot be created for another user")
@@ -211,7 +209,7 @@ func (c *serviceChange) setSharing() error {
 	if c.snap.Trust().CheckOrigin(c.old.Sharing.Origin) == nil { // a revoked list must not return with the other
 		sharing = c.old.Sharing
 	}
-	sharing.Origin = c.r.Caller.Origin
+	sharing.Origin = c.r.NewOrigin(c.core)
 	if list := c.req.Users; list != nil {
 		sharing.Users = slices.Compact(slices.Sorted(slices.Values(list.Names)))
 	}
@@ -249,24 +247,4 @@ func commandLine(req *api.ServiceRequest) string {
 		line.Add("update", req.Name)
 	}
 	return line.Flag("--user="+req.User, req.User != "").String()
-}
-
-func addKey(ctx context.Context, core service.Core, r *service.Request, req *api.ServiceKeyRequest) (*api.Empty, error) {
-	result, isRetry := r.PriorResult(core, r.CommandID(0))
-	if isRetry {
-		return &api.Empty{}, service.ResultError(result)
-	}
-	if !keyName.MatchString(req.Name) {
-		return nil, api.Invalid(fmt.Sprintf("invalid key name %.64q: want up to 64 letters, digits and any of ._@-", req.Name))
-	}
-	v, err := find(core.Snapshot(), r, "", req.Service)
-	if err != nil {
-		return nil, err
-	}
-	cmd := &state.ChangeService{UID: v.UID, Name: v.Name, AddKey: &state.ServiceKey{Name: req.Name, Hash: req.Hash, Origin: r.Caller.Origin}}
-	line := new(service.CommandLine).Add("muster", "service", "key", "create", v.Name, req.Name).String()
-	if result, err = r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, line)); err != nil {
-		return nil, err
-	}
-	return &api.Empty{}, service.ResultError(result)
 }

@@ -101,7 +101,6 @@ func TestOtherUsers(t *testing.T) {
 	remove := api.ServiceRequest{Name: "llm", User: "alice", Delete: true}
 	wantError(t, c.change(t, bob, remove), "only alice")
 	wantError(t, c.change(t, 0, api.ServiceRequest{Name: "llm", User: "alice", Submit: handlertest.MinimalSubmit()}), "only alice")
-	wantError(t, c.Call(t, bob, api.MethodAddServiceKey, &api.ServiceKeyRequest{Service: "llm", Name: "k"}, &api.Empty{}), "no service")
 
 	cluster := *c.Snapshot().Cluster()
 	cluster.Policy.PrivateData = []string{"jobs"}

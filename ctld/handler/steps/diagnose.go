@@ -45,11 +45,11 @@ type stepKey struct {
 // the job.
 func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *service.Request, req *api.DiagnoseStepRequest) (*api.DiagnoseStepReply, error) {
 	j := r.VisibleJob(core.Snapshot(), req.Job)
-	switch {
-	case j == nil:
+	if j == nil {
 		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
-	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
+	}
+	if err := r.CheckOwner(j); err != nil {
+		return nil, err
 	}
 	key := stepKey{req.Job, req.Attempt, req.Step}
 	if _, isRunning := g.running.LoadOrStore(key, nil); isRunning {

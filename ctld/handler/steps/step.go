@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"cmp"
+
 	"muster/api"
 	"muster/api/slurm/opt"
 	"muster/ctld/service"
@@ -31,7 +33,10 @@ func createStep(ctx context.Context, core service.Core, r *service.Request, req 
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
 		return resendGrant(core, r, req, result)
 	}
-	if req.AutoResume == job.Yes && !req.Attach {
+	if req.Attach {
+		return attach(core, r, req.Job, req.Step)
+	}
+	if req.AutoResume == job.Yes {
 		if err := enableAutoResume(ctx, core, r, req.Job); err != nil {
 			return nil, err
 		}
@@ -42,9 +47,6 @@ func createStep(ctx context.Context, core service.Core, r *service.Request, req 
 		j, err := lookupJob(snap, r, req.Job)
 		if err != nil {
 			return nil, err
-		}
-		if req.Attach {
-			return attach(core, r, snap, j, req.Step)
 		}
 		dropNonConsumable(j, &req.GRES)
 		if req.Dequeue && !isPending(j, req.Step) { // it was canceled
@@ -91,21 +93,23 @@ func createStep(ctx context.Context, core service.Core, r *service.Request, req 
 	}
 }
 
-// lookupJob returns the job with the given ID if it is running and the caller may create steps in
-// it.
+// lookupJob returns the job with the given ID if it is running and belongs to the caller.
 func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, error) {
 	j := r.VisibleJob(snap, id)
-	switch {
-	case j == nil:
+	if j == nil {
 		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
-	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
-	case j.State == job.Pending:
-		return nil, api.Reject(api.ErrState, api.CodePending)
-	case !j.State.IsActive() || j.Cancel != nil && !j.InGraceTime():
-		return nil, api.Reject(api.ErrState, api.CodeFinished)
 	}
-	return j, nil
+	return j, cmp.Or(r.CheckOwner(j), checkRunning(j))
+}
+
+func checkRunning(j *job.Job) error {
+	switch {
+	case j.State == job.Pending:
+		return api.Reject(api.ErrState, api.CodePending)
+	case !j.State.IsActive() || j.Cancel != nil && !j.InGraceTime():
+		return api.Reject(api.ErrState, api.CodeFinished)
+	}
+	return nil
 }
 
 // proposeStep proposes the new step. The result is StepMustWait if another step took the resources
@@ -167,8 +171,20 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 	return reply, nil
 }
 
-// attach replies with a grant to read the output of a running step and write to its input.
-func attach(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, id job.StepID) (*api.StepReply, error) {
+// attach replies with a grant to read the output of a running step and write to its input. It names no file or
+// program, so root may have it too.
+func attach(core service.Core, r *service.Request, jobID job.ID, id job.StepID) (*api.StepReply, error) {
+	snap := core.Snapshot()
+	j := r.VisibleJob(snap, jobID)
+	switch {
+	case j == nil:
+		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
+	case r.AccessTo(snap, j.Owner.UID) < service.EnvironmentAccess:
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
+	}
+	if err := checkRunning(j); err != nil {
+		return nil, err
+	}
 	if at := j.Alloc.ShareIndex(j.Alloc.BatchNode); id == job.BatchStep && at >= 0 {
 		script := stepNode{share: &j.Alloc.Nodes[at], ranks: []uint32{0}}
 		return sendGrant(core, r, snap, j, &stepLayout{req: &api.StepRequest{Attach: true}, nodes: []stepNode{script}}, id)
@@ -221,11 +237,11 @@ func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, re
 func endStep(ctx context.Context, core service.Core, r *service.Request, req *api.StepEndRequest) (*api.StepEndReply, error) {
 	snap := core.Snapshot()
 	j := r.VisibleJob(snap, req.Job)
-	switch {
-	case j == nil:
+	if j == nil {
 		return &api.StepEndReply{}, nil // purged; the job's end already closed the step
-	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
-		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
+	}
+	if err := r.CheckOwner(j); err != nil {
+		return nil, err
 	}
 	cmd := &state.StepEnd{Job: req.Job, Attempt: req.Attempt, Step: req.Step, ExitCode: req.ExitCode, Signal: req.Signal,
 		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, req), SucceededNodes: req.SucceededNodes,

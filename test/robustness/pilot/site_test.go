@@ -60,7 +60,7 @@ func startSite(t *testing.T, fault string) (Backend, Layout) {
 		DeclaredNodes: true,
 		EditConfig: func(generated string) string {
 			controllers, _, _ := strings.Cut(generated, "\n[[partition]]")
-			return controllers + ClusterConfig(siteScratch) + "\n[gateway]\nurl = \"http://*.localhost:6823\"\n"
+			return controllers + ClusterConfig(siteScratch) + "\n[gateway]\nurl = \"http://*.localhost:443\"\n"
 		},
 		WritableMounts: map[string]string{siteDir: b.dir},
 		Environment:    map[string]map[string]string{},
