@@ -63,7 +63,7 @@ func serviceCommand() *cli.Command {
 					{
 						Name: "create", Usage: "print a new key, which cannot be shown again", UsageText: "muster service key create [options] NAME [KEY_NAME]",
 						Flags: []cli.Flag{
-							&cli.DurationFlag{Name: "lifetime", DefaultText: "366 days, or the cluster's max_token_lifespan", Usage: "`TIME` until the key expires, such as 24h"},
+							&cli.DurationFlag{Name: "lifetime", DefaultText: "366 days, or the cluster's max_token_lifespan", Usage: "`TIME` until the key expires, in s, m or h, such as 720h"},
 							cmdline.JSONFlag(),
 						},
 						Action: createServiceKey,

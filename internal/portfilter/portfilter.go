@@ -2,15 +2,17 @@
 // table of their own, so they can only add to what the site's firewall refuses. In the syntax of nft(8), they are:
 //
 //	chain input {
-//		tcp flags syn / syn,ack tcp dport @ports iif != lo reject with tcp reset
+//		tcp dport @ports iif != lo reject with tcp reset
 //	}
 //	chain output {
-//		tcp flags syn / syn,ack tcp dport . meta skuid @callers accept
-//		tcp flags syn / syn,ack tcp dport @ports oif lo reject with tcp reset
+//		tcp dport @ports oif lo tcp dport . meta skuid @callers accept
+//		tcp dport @ports oif lo tcp dport . meta skuid != @callers reject with tcp reset
+//		tcp dport @ports oif lo tcp flags syn / syn,ack reject with tcp reset
 //	}
 //
-// They match only the first packet of a connection, and need no connection tracking. A connection to any of the host's
-// own addresses passes through lo.
+// A connection to any of the host's own addresses passes through lo. The rules need no connection tracking, and also end
+// a connection that was made while they were missing. The last one is for packets without a user: those of a closed
+// socket pass, but the kernel's own sockets cannot connect.
 package portfilter
 
 import (
@@ -63,8 +65,14 @@ func (t Table) Set(owners map[uint16]uint32) error {
 	if err := errors.Join(addSet(&batch, portSet, ports), addSet(&batch, callerSet, callers)); err != nil {
 		return err
 	}
-	addChain(&batch, table, "input", nftables.ChainHookInput, reject(portSet, expr.MetaKeyIIF, expr.CmpOpNeq))
-	addChain(&batch, table, "output", nftables.ChainHookOutput, accept(callerSet), reject(portSet, expr.MetaKeyOIF, expr.CmpOpEq))
+	accept := []expr.Any{&expr.Verdict{Kind: expr.VerdictAccept}}
+	reject := []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}
+	local := toPorts(portSet, expr.MetaKeyOIF, expr.CmpOpEq)
+	addChain(&batch, table, "input", nftables.ChainHookInput, slices.Concat(toPorts(portSet, expr.MetaKeyIIF, expr.CmpOpNeq), reject))
+	addChain(&batch, table, "output", nftables.ChainHookOutput,
+		slices.Concat(local, fromCallers(callerSet, true), accept),
+		slices.Concat(local, fromCallers(callerSet, false), reject),
+		slices.Concat(local, opensConnection(), reject))
 	if err := batch.Flush(); err != nil {
 		if errno, ok := errors.AsType[unix.Errno](err); ok { // each message of the batch may have failed
 			err = errno
@@ -118,36 +126,41 @@ const (
 // loopbackIndex is the index of lo in every network namespace.
 const loopbackIndex = 1
 
-// addChain adds rules for new TCP connections. Each finds the destination port in register.
 func addChain(batch *nftables.Conn, table *nftables.Table, name string, hook *nftables.ChainHook, rules ...[]expr.Any) {
 	chain := batch.AddChain(&nftables.Chain{Table: table, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityFilter})
-	newConnection := []expr.Any{
+	for _, rule := range rules {
+		batch.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: rule})
+	}
+}
+
+func loadHeader(offset, length uint32) expr.Any {
+	return &expr.Payload{Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: length, DestRegister: register}
+}
+
+// toPorts matches TCP packets to the ports for which the comparison of a network interface with lo holds.
+func toPorts(ports *nftables.Set, device expr.MetaKey, comparison expr.CmpOp) []expr.Any {
+	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: register},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: register, Data: []byte{unix.IPPROTO_TCP}},
-		&expr.Payload{Base: expr.PayloadBaseTransportHeader, Offset: flagsOffset, Len: 1, DestRegister: register},
-		&expr.Bitwise{SourceRegister: register, DestRegister: register, Len: 1, Mask: []byte{flagSYN | flagACK}, Xor: []byte{0}},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: register, Data: []byte{flagSYN}},
-		&expr.Payload{Base: expr.PayloadBaseTransportHeader, Offset: portOffset, Len: 2, DestRegister: register},
-	}
-	for _, rule := range rules {
-		batch.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: slices.Concat(newConnection, rule)})
-	}
-}
-
-func accept(callers *nftables.Set) []expr.Any {
-	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeySKUID, Register: nextRegister},
-		&expr.Lookup{SourceRegister: register, SetName: callers.Name, SetID: callers.ID},
-		&expr.Verdict{Kind: expr.VerdictAccept},
-	}
-}
-
-// reject refuses connections to the ports if the comparison of a network interface with lo holds.
-func reject(ports *nftables.Set, device expr.MetaKey, comparison expr.CmpOp) []expr.Any {
-	return []expr.Any{
+		loadHeader(portOffset, 2),
 		&expr.Lookup{SourceRegister: register, SetName: ports.Name, SetID: ports.ID},
 		&expr.Meta{Key: device, Register: register},
 		&expr.Cmp{Op: comparison, Register: register, Data: binary.NativeEndian.AppendUint32(nil, loopbackIndex)},
-		&expr.Reject{Type: unix.NFT_REJECT_TCP_RST},
+	}
+}
+
+func fromCallers(callers *nftables.Set, isListed bool) []expr.Any {
+	return []expr.Any{
+		loadHeader(portOffset, 2),
+		&expr.Meta{Key: expr.MetaKeySKUID, Register: nextRegister},
+		&expr.Lookup{SourceRegister: register, SetName: callers.Name, SetID: callers.ID, Invert: !isListed},
+	}
+}
+
+func opensConnection() []expr.Any {
+	return []expr.Any{
+		loadHeader(flagsOffset, 1),
+		&expr.Bitwise{SourceRegister: register, DestRegister: register, Len: 1, Mask: []byte{flagSYN | flagACK}, Xor: []byte{0}},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: register, Data: []byte{flagSYN}},
 	}
 }

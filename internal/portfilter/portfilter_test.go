@@ -1,13 +1,16 @@
 package portfilter
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -89,6 +92,23 @@ func TestSet_AdmitsOnlyOwnerAndDaemon(t *testing.T) {
 	}
 }
 
+func TestSet_EndsEarlierConnectionOfAnotherUser(t *testing.T) {
+	enterNetwork(t)
+	listen(t, "24000")
+	unix.Setfsuid(1001) // for this thread only
+	conn, err := net.Dial("tcp", "127.0.0.1:24000")
+	unix.Setfsuid(0)
+	if err := errors.Join(err, TableOf("node").Set(map[uint16]uint32{24000: 1000})); err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	conn.SetDeadline(time.Now().Add(10 * time.Second))
+	fmt.Fprintln(conn, "GET /")
+	if _, err := io.ReadAll(conn); !errors.Is(err, unix.ECONNRESET) {
+		t.Errorf("got %v, want a reset", err)
+	}
+}
+
 func TestTable_LeavesOtherRulesAlone(t *testing.T) {
 	enterNetwork(t)
 	before := run(t, "nft 'add table inet site; add chain inet site input; add rule inet site input tcp dport 22 accept'; nft list ruleset")
@@ -98,7 +118,7 @@ func TestTable_LeavesOtherRulesAlone(t *testing.T) {
 			t.Fatalf("the table is not set: %v", err)
 		}
 	}
-	if rules := run(t, "nft list ruleset"); strings.Count(rules, "reject with tcp reset") != 2 {
+	if rules := run(t, "nft list ruleset"); strings.Count(rules, "reject with tcp reset") != 3 {
 		t.Errorf("nft lists:\n%s", rules)
 	}
 	if err := table.Remove(); err != nil || table.IsSet() {

@@ -19,6 +19,7 @@ import (
 
 	"crypto/rand"
 
+	"muster/internal/sharedpath"
 	"muster/job"
 )
 
@@ -36,8 +37,8 @@ type localCopy struct {
 }
 
 func (c *localCopy) fetch(ctx context.Context, source, dir string, m *meter) error {
-	from, sourceErr := resolveSource(source)
-	to, err := new(walker).resolve(nil, dir)
+	from, sourceErr := sharedpath.ResolveSource(source)
+	to, err := sharedpath.ResolveDestination(dir, false)
 	if err := cmp.Or(sourceErr, err); err != nil {
 		return err
 	}
@@ -47,44 +48,44 @@ func (c *localCopy) fetch(ctx context.Context, source, dir string, m *meter) err
 // save copies a result into the destination if that ends with a slash, and otherwise to that name. A file also goes into
 // an existing directory.
 func (c *localCopy) save(ctx context.Context, result, destination string, m *meter) error {
-	from, err := resolveSource(result)
+	from, err := sharedpath.ResolveSource(result)
 	if err != nil {
 		return err
 	}
 	parent, name := filepath.Split(destination)
-	w := &walker{creates: name == ""}
-	if name == "" || isDir(destination) && !from.info.IsDir() {
+	creates := name == ""
+	if name == "" || isDir(destination) && !from.Info.IsDir() {
 		parent, name = destination, filepath.Base(result)
 	}
-	dir, err := w.resolve(nil, parent)
+	dir, err := sharedpath.ResolveDestination(parent, creates)
 	if err != nil {
 		return err
 	}
 	tree := &treeCopy{meter: m, partialName: c.partialName}
-	if _, err := dir.lookUp(name); err != nil && from.info.IsDir() {
+	if _, err := dir.LookUp(name); err != nil && from.Info.IsDir() {
 		partial := c.partialName(dir, name)
-		defer dir.within(func(dir string) error { return os.RemoveAll(dir + partial) })
+		defer dir.Within(func(dir string) error { return os.RemoveAll(dir + partial) })
 		if err := tree.run(ctx, from, dir, partial); err != nil {
 			return err
 		}
-		if dir.within(func(dir string) error { return os.Rename(dir+partial, dir+name) }) == nil {
-			return dir.within(syncDir)
+		if dir.Within(func(dir string) error { return os.Rename(dir+partial, dir+name) }) == nil {
+			return dir.Within(syncDir)
 		}
 		// Another node of the job has created the directory.
 	}
 	if err := tree.run(ctx, from, dir, name); err != nil {
 		return err
 	}
-	return dir.within(syncDir)
+	return dir.Within(syncDir)
 }
 
 // partialName returns an unused name for an incomplete copy. It is the same in each try, so that none is left behind,
 // unless another user has taken it.
-func (c *localCopy) partialName(dir *place, name string) string {
+func (c *localCopy) partialName(dir *sharedpath.Place, name string) string {
 	sum := sha256.Sum256([]byte(c.writer + "/" + name))
 	partial := fmt.Sprintf(".partial-%x", sum[:8])
-	old, err := dir.lookUp(partial)
-	if err != nil || !old.isForeign() && dir.within(func(dir string) error { return os.RemoveAll(dir + partial) }) == nil {
+	old, err := dir.LookUp(partial)
+	if err != nil || !old.IsForeign() && dir.Within(func(dir string) error { return os.RemoveAll(dir + partial) }) == nil {
 		return partial // creating it reports any problem
 	}
 	return partial + "-" + rand.Text()
@@ -118,7 +119,7 @@ func ignoreUnsupported(err error) error {
 type treeCopy struct {
 	meter *meter
 	// partialName, if set, makes the copy durable: each file is written under that name, synced and renamed.
-	partialName func(dir *place, name string) string
+	partialName func(dir *sharedpath.Place, name string) string
 }
 
 // treeEntry is a file, link or directory to be copied.
@@ -130,16 +131,21 @@ type treeEntry struct {
 }
 
 // run copies from to an entry of dir.
-func (t *treeCopy) run(ctx context.Context, from, dir *place, name string) error {
-	entries, err := listTree(from.path)
+func (t *treeCopy) run(ctx context.Context, from *sharedpath.Source, dir *sharedpath.Place, name string) error {
+	entries, err := listTree(from.Path)
 	if err != nil {
 		return err
 	}
-	if ownerOf(entries[0].info) != ownerOf(from.info) {
-		return fmt.Errorf("%s was replaced during the copy", from.path)
+	if sharedpath.OwnerOf(entries[0].info) != sharedpath.OwnerOf(from.Info) {
+		return fmt.Errorf("%s was replaced during the copy", from.Path)
+	}
+	for _, e := range entries {
+		if err := from.CheckEntry(e.info); err != nil {
+			return err
+		}
 	}
 	entries[0].name = name
-	copies := map[string]*place{filepath.Dir(from.path): dir} // of the directories, by their source
+	copies := map[string]*sharedpath.Place{filepath.Dir(from.Path): dir} // of the directories, by their source
 	t.meter.done.Store(0)
 	t.meter.total.Store(totalBytes(entries))
 	files, filesCtx := errgroup.WithContext(ctx)
@@ -157,10 +163,10 @@ func (t *treeCopy) run(ctx context.Context, from, dir *place, name string) error
 	}
 	for _, e := range slices.Backward(entries) {
 		if e.info.IsDir() && t.partialName != nil {
-			err = errors.Join(err, copies[e.from].within(syncDir))
+			err = errors.Join(err, copies[e.from].Within(syncDir))
 		}
 		if e.isNew {
-			err = errors.Join(err, copies[e.from].within(func(dir string) error { return setAttributes(dir, e.info) }))
+			err = errors.Join(err, copies[e.from].Within(func(dir string) error { return setAttributes(dir, e.info) }))
 		}
 	}
 	return err
@@ -179,12 +185,8 @@ func listTree(from string) (entries []treeEntry, err error) {
 			return nil
 		}
 		info, err := d.Info()
-		if leadsToOutsideFile(from, name, d) {
-			target, err := resolveSource(name)
-			if err != nil {
-				return err
-			}
-			info = target.info
+		if err == nil && d.Type() == fs.ModeSymlink {
+			info, err = examineLink(from, name, info)
 		}
 		entries = append(entries, treeEntry{from: name, name: d.Name(), info: info})
 		return err
@@ -192,18 +194,23 @@ func listTree(from string) (entries []treeEntry, err error) {
 	return entries, err
 }
 
-// leadsToOutsideFile reports whether an entry is a relative link to a file outside the tree at root. A copy of such a
-// link would dangle. Hugging Face's snapshots consist of them.
-func leadsToOutsideFile(root, name string, d fs.DirEntry) bool {
-	if d.Type() != fs.ModeSymlink {
-		return false
+// examineLink returns what to copy for a link below root: the link itself or, if it is relative and leads to a file
+// outside the tree, that file. A copy of such a link would dangle. Hugging Face's snapshots consist of them.
+func examineLink(root, name string, link fs.FileInfo) (fs.FileInfo, error) {
+	text, err := os.Readlink(name)
+	if err != nil || filepath.IsLocal(text) && !strings.Contains(text, "..") {
+		return link, err
 	}
-	link, err := os.Readlink(name)
-	if err != nil || filepath.IsAbs(link) || strings.HasPrefix(filepath.Join(filepath.Dir(name), link), root+"/") {
-		return false
+	target, err := sharedpath.ResolveSource(name)
+	switch {
+	case errors.Is(err, sharedpath.ErrPlanted):
+		return nil, err
+	case err != nil, strings.HasPrefix(target.Path+"/", root+"/"): // it dangles, or stays inside
+		return link, nil
+	case !filepath.IsAbs(text) && target.Info.Mode().IsRegular():
+		return target.Info, nil
 	}
-	info, err := os.Stat(name)
-	return err == nil && info.Mode().IsRegular()
+	return link, target.CheckLink()
 }
 
 func totalBytes(entries []treeEntry) (total int64) {
@@ -217,26 +224,26 @@ func totalBytes(entries []treeEntry) (total int64) {
 
 // createDir returns the copy of a directory. It adds to an existing one, unless that could hand the files to somebody
 // who has guessed its name.
-func (e *treeEntry) createDir(parent *place) (dir *place, err error) {
-	if dir, e.isNew, err = parent.mkdir(e.name, 0o700); err != nil {
+func (e *treeEntry) createDir(parent *sharedpath.Place) (dir *sharedpath.Place, err error) {
+	if dir, e.isNew, err = parent.Mkdir(e.name, 0o700); err != nil {
 		return nil, err
 	}
-	if dir.target != "" {
-		if dir.isForeign() {
-			return nil, dir.plantedLinkError()
+	if dir.Target != "" {
+		if dir.IsForeign() {
+			return nil, dir.Refusal()
 		}
-		if dir, err = new(walker).resolve(parent, dir.target); err != nil {
+		if dir, err = sharedpath.ResolveDestination(dir.Path, false); err != nil {
 			return nil, err
 		}
 	}
 	// Some file systems give a new directory another owner, but it is then not writable by others.
-	isTrap := dir.isPlanted() && dir.info.Mode()&0o022 != 0
+	isTrap := dir.IsPlanted() && dir.Info.Mode()&0o022 != 0
 	isPrivate := e.info.Mode()&0o050 == 0
 	switch {
-	case !dir.info.IsDir():
-		return nil, fmt.Errorf("%s exists and is not a directory", dir.path)
-	case isTrap && (isPrivate || parent.info.Mode()&0o002 != 0):
-		return nil, fmt.Errorf("%s belongs to another user (UID %d); choose another destination", dir.path, ownerOf(dir.info))
+	case !dir.Info.IsDir():
+		return nil, fmt.Errorf("%s exists and is not a directory", dir.Path)
+	case isTrap && (isPrivate || parent.Info.Mode()&0o002 != 0):
+		return nil, dir.Refusal()
 	}
 	return dir, nil
 }
@@ -252,13 +259,13 @@ func setAttributes(name string, source fs.FileInfo) error {
 	return errors.Join(ignoreUnsupported(os.Chmod(name, mode)), ignoreUnsupported(os.Chtimes(name, time.Time{}, source.ModTime())))
 }
 
-func (t *treeCopy) copyFile(e *treeEntry, parent *place) error {
-	to := filepath.Join(parent.path, e.name)
+func (t *treeCopy) copyFile(e *treeEntry, parent *sharedpath.Place) error {
+	to := filepath.Join(parent.Path, e.name)
 	name := e.name
 	if t.partialName != nil {
 		name = t.partialName(parent, e.name)
 	}
-	return parent.within(func(dir string) (err error) {
+	return parent.Within(func(dir string) (err error) {
 		if old, err := os.Lstat(dir + e.name); err == nil && old.Mode().Type()&^fs.ModeSymlink != 0 {
 			return fmt.Errorf("%s exists and is not a regular file", to)
 		}
@@ -303,7 +310,7 @@ func (t *treeCopy) writeFile(e *treeEntry, name string) error {
 		return err
 	}
 	defer in.Close()
-	if info, err := in.Stat(); err != nil || ownerOf(info) != ownerOf(e.info) {
+	if info, err := in.Stat(); err != nil || sharedpath.OwnerOf(info) != sharedpath.OwnerOf(e.info) {
 		return cmp.Or(err, fmt.Errorf("%s was replaced during the copy", e.from))
 	}
 	out, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -315,7 +322,7 @@ func (t *treeCopy) writeFile(e *treeEntry, name string) error {
 		err = out.Sync()
 	}
 	if err == nil {
-		err = setAttributes(descriptorPath(out), e.info)
+		err = setAttributes(sharedpath.DescriptorPath(out), e.info)
 	}
 	return errors.Join(err, out.Close())
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/internal/sharedpath"
 	"muster/job"
 )
 
@@ -39,7 +40,8 @@ func TestStageOut_OthersCannotDivertResults(t *testing.T) {
 		{"own link", "ln -s ../team shared/logs", "shared/logs", "team"},
 		{"link of the directory's owner", "ln -s ../shared team/a; theirs team team/a", "team/a/", "shared/logs"},
 		{"colleague's directory", "mkdir -m 775 team/logs; theirs team/logs", "team/logs", "team/logs"},
-		{"named drop box", "mkdir -m 733 shared/drop; theirs shared/drop", "shared/drop/", "shared/drop/logs"},
+		{"named drop box", "mkdir -p shared/a; mkdir -m 733 shared/a/in; theirs -R shared/a", "shared/a/in/", "shared/a/in/logs"},
+		{"planted parent", "mkdir -m 777 shared/18; theirs shared/18", "shared/18/", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := sharedTree(t, "mkdir -p loot scratch/logs/tb; printf x >scratch/logs/tb/events; "+c.script)
@@ -56,9 +58,15 @@ func TestStageOut_OthersCannotDivertResults(t *testing.T) {
 	}
 }
 
-func TestStageIn_FollowsOthersLinksOnlyToWhatTheyCanRead(t *testing.T) {
+func TestStageIn_OthersLinksDoNotReachPrivateFiles(t *testing.T) {
 	for script, wantRefusal := range map[string]bool{
 		"ln -s ../home/token team/data":                                       true,
+		"mkdir team/data; ln -s $PWD/home/token team/data/a":                  true,
+		"mkdir team/data mine; ln -s $PWD/mine team/data/a":                   true,
+		"theirs team; ln -s ../home/token team/data":                          true,
+		"mkdir team/v3; touch team/v3/a; ln -s v3 team/data":                  false,
+		"mkdir -m 770 set; chown 1002:1002 set; ln -s ../set team/data":       false,
+		"mkdir team/data; ln -s /bin/sh /gone team/data":                      false,
 		"ln -s .. team/data":                                                  true,
 		"mkdir team/data; ln -s ../../home/token team/data/a":                 true,
 		"mkdir team/v2; theirs team/v2; ln -s v2 team/data":                   false,
@@ -66,7 +74,7 @@ func TestStageIn_FollowsOthersLinksOnlyToWhatTheyCanRead(t *testing.T) {
 	} {
 		dir := sharedTree(t, "mkdir -m 700 home; touch home/token; "+script+"; theirs -R team/data")
 		err := newStager(&Request{Scratch: t.TempDir(), Staging: job.Staging{In: []string{dir + "/team/data"}}}).stageIn(t.Context())
-		if errors.Is(err, errPlantedLink) != wantRefusal || err != nil && !wantRefusal {
+		if errors.Is(err, sharedpath.ErrPlanted) != wantRefusal || err != nil && !wantRefusal {
 			t.Errorf("%s: got %v, want a refusal: %t", script, err, wantRefusal)
 		}
 	}
@@ -74,11 +82,11 @@ func TestStageIn_FollowsOthersLinksOnlyToWhatTheyCanRead(t *testing.T) {
 
 func TestWithin_RefusesReplacedDirectory(t *testing.T) {
 	dir := writeTree(t, t.TempDir(), map[string]string{"results/a": "", "loot/a": ""})
-	results, err := new(walker).resolve(nil, dir+"/results")
+	results, err := sharedpath.ResolveDestination(dir+"/results", false)
 	if err := errors.Join(err, os.Rename(dir+"/results", dir+"/old"), os.Symlink("loot", dir+"/results")); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := results.mkdir("tb", 0o700); err == nil || isDir(dir+"/loot/tb") {
+	if _, _, err := results.Mkdir("tb", 0o700); err == nil || isDir(dir+"/loot/tb") {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }

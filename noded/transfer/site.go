@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"muster/internal/capture"
+	"muster/internal/sharedpath"
 )
 
 // maxErrorBytes is how much of a program's output an error includes.
@@ -21,14 +21,14 @@ const maxErrorBytes = 512
 type siteCopy []string
 
 func (c siteCopy) fetch(ctx context.Context, source, dir string, m *meter) error {
-	if err := checkSource(source); err != nil {
+	if err := sharedpath.CheckSource(source); err != nil {
 		return err
 	}
 	return c.run(ctx, source, dir+"/", m)
 }
 
 func (c siteCopy) save(ctx context.Context, result, destination string, m *meter) error {
-	if _, err := new(walker).resolve(nil, destination); errors.Is(err, errPlantedLink) {
+	if err := sharedpath.CheckDestination(destination); err != nil {
 		return err
 	}
 	return c.run(ctx, result, destination, m)

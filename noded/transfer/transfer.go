@@ -20,6 +20,7 @@ import (
 	"cmp"
 
 	"muster/internal/retry"
+	"muster/internal/sharedpath"
 	"muster/job"
 	"muster/noded/cache"
 	"muster/noded/cache/dataset"
@@ -141,7 +142,7 @@ func (s *stager) fetch(ctx context.Context, e engine, source, dir string) error 
 
 func (s *stager) stageDataset(ctx context.Context, d job.Dataset) error {
 	e, err := s.engineFor(ctx, d.Source)
-	if err := cmp.Or(err, checkSource(d.Source)); err != nil {
+	if err := cmp.Or(err, sharedpath.CheckSource(d.Source)); err != nil {
 		return err
 	}
 	store, err := cache.Open(s.req.CacheDir, s.req.CacheBytes)

@@ -285,7 +285,11 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 		return s.Fail(err)
 	}
 	for i := range request.Jobs {
-		markDirectories(request.Jobs[i].Request.Staging.Out)
+		results := request.Jobs[i].Request.Staging.Out
+		if err := checkDestinations(results); err != nil {
+			return s.Fail(err)
+		}
+		markDirectories(results)
 	}
 	client, err := in.Connect() // not closed: leaving that to process exit is cheaper and prints the job ID sooner
 	if err != nil {

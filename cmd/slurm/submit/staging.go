@@ -12,6 +12,7 @@ import (
 
 	"muster/api"
 	"muster/internal/retry"
+	"muster/internal/sharedpath"
 	"muster/job"
 )
 
@@ -26,6 +27,19 @@ func markDirectories(results []job.FileCopy) {
 			results[i].To += "/"
 		}
 	}
+}
+
+// checkDestinations refuses what the nodes would refuse, but only after the job has run.
+func checkDestinations(results []job.FileCopy) error {
+	for _, c := range results {
+		if !filepath.IsAbs(c.To) {
+			continue
+		}
+		if err := sharedpath.CheckDestination(strings.ReplaceAll(c.To, "%%", "%")); err != nil {
+			return fmt.Errorf("--stage-out: %w", err)
+		}
+	}
+	return nil
 }
 
 // progressInterval is the time between updates of the progress bar.

@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -501,7 +500,7 @@ func checkName(kind, name string) error {
 	hasSign := strings.HasPrefix(name, "+") || strings.HasPrefix(name, "-")
 	isQuoted := strings.Trim(name, `"'`) != name // splitNames could never select it
 	// Scripts build paths from $SLURM_JOB_ACCOUNT, which a coordinator can choose.
-	leavesDirectory := name != "" && !filepath.IsLocal(name)
+	leavesDirectory := slices.ContainsFunc(strings.Split(name, "/"), func(part string) bool { return part == "." || part == ".." })
 	if len(name) > service.MaxTextLen || strings.ContainsAny(name, "|,= ") || strings.ContainsFunc(name, unicode.IsControl) || hasSign || isQuoted || leavesDirectory {
 		return api.Invalid(fmt.Sprintf(" %q is not a valid name for %s", name, kind))
 	}

@@ -209,7 +209,14 @@ func (c *serviceChange) setSharing() error {
 	if c.snap.Trust().CheckOrigin(c.old.Sharing.Origin) == nil { // a revoked list must not return with the other
 		sharing = c.old.Sharing
 	}
-	sharing.Origin = c.r.NewOrigin(c.core)
+	if keepsList := c.req.Users == nil && sharing.Users != nil || c.req.Accounts == nil && sharing.Accounts != nil; !keepsList {
+		sharing.Origin = nil
+	}
+	for _, credential := range c.r.NewOrigin(c.core) {
+		if !sharing.Origin.Includes(credential.Role, credential.Name) { // a revocation covers the older one first
+			sharing.Origin = sharing.Origin.With(credential)
+		}
+	}
 	if list := c.req.Users; list != nil {
 		sharing.Users = slices.Compact(slices.Sorted(slices.Values(list.Names)))
 	}

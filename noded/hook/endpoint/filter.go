@@ -55,7 +55,10 @@ func (p *Provider) syncFilter() int {
 	switch {
 	case len(owners) == 0:
 		err = p.filter.Remove()
-	case !maps.Equal(owners, p.filtered) || !p.filter.IsSet():
+	case !maps.Equal(owners, p.filtered):
+		err = p.filter.Set(owners)
+	case !p.filter.IsSet():
+		p.log.Warn("the ports of exposed jobs were open, because another program flushed their nftables table")
 		err = p.filter.Set(owners)
 	}
 	p.filtered = owners

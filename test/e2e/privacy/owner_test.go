@@ -120,6 +120,21 @@ func TestServiceKey_FollowsTheRulesOfTokens(t *testing.T) {
 	s.want(owner, "muster service key create web", "user_tokens is false")
 }
 
+func TestSharing_EndsWithTheNodeThatItCameThrough(t *testing.T) {
+	s := newSite(t)
+	s.service("create", "web", s.script("sleep infinity"))
+	s.shell(owner, "srun -w n2 muster service update web --share-users="+otherUser)
+	s.service("update", "web", "--share-accounts=team")
+	s.want("root", "muster certs revoke n2", "Service "+owner+"/web")
+	s.want(owner, "muster service show web", "no longer shared")
+}
+
+func TestStageOut_PlantedLinkIsRefusedAtSubmission(t *testing.T) {
+	s := newSite(t)
+	s.shell(otherUser, "mkdir loot; ln -s loot results")
+	s.want(owner, "sbatch --stage-out=logs:results/%j "+s.script("true"), "name its target instead")
+}
+
 func TestExposedPort_IsOpenOnlyToItsOwner(t *testing.T) {
 	s := newSite(t)
 	if _, err := new(nftables.Conn).ListTables(); err != nil {
