@@ -87,13 +87,17 @@ func visibleSteps(steps []job.Step, access service.Access) []job.Step {
 	return shown
 }
 
-// visibleAllocation returns what commands show of an allocation, which may be nil. That is the same for all callers.
-func visibleAllocation(a *job.Allocation) *job.Allocation {
+// visibleAllocation returns what commands show of an allocation, which may be nil.
+func visibleAllocation(a *job.Allocation, access service.Access) *job.Allocation {
 	if a == nil {
 		return nil
 	}
-	return &job.Allocation{
+	shown := &job.Allocation{
 		Partition: a.Partition, Reservation: a.Reservation, Nodes: a.Nodes, Departed: a.Departed, BatchNode: a.BatchNode,
 		CPUs: a.CPUs, MemoryMB: a.MemoryMB, Billing: a.Billing, Licenses: a.Licenses, Joules: a.Joules, GPUUsage: a.GPUUsage,
 	}
+	if access == service.EnvironmentAccess {
+		shown.Broadcasts = a.Broadcasts // for sbcast
+	}
+	return shown
 }

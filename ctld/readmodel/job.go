@@ -123,7 +123,7 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 		}
 	}
 	if v.wants(api.JobAllocated) && j.State != job.Pending {
-		r.Alloc = visibleAllocation(withoutLeavingNodes(j.Alloc))
+		r.Alloc = visibleAllocation(withoutLeavingNodes(j.Alloc), v.accessTo(j))
 	}
 	if v.wants(api.JobSteps) {
 		r.Steps = visibleSteps(v.steps(j), v.accessTo(j))

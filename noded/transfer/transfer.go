@@ -6,6 +6,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
@@ -16,8 +17,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"cmp"
 
 	"muster/internal/retry"
 	"muster/internal/sharedpath"

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -9,8 +10,6 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
-
-	"cmp"
 
 	"muster/api"
 	"muster/ctld/service"

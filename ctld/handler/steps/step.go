@@ -1,12 +1,11 @@
 package steps
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-
-	"cmp"
 
 	"muster/api"
 	"muster/api/slurm/opt"
