@@ -21,7 +21,7 @@ type Share struct {
 	Usage      Usage // for an account, the sum over its subtree
 	// EffectiveUsage is sshare's EffectvUsage: with Fair Tree the fraction of the parent account's
 	// usage, with the classic algorithm the fraction of all usage that is charged to the
-	// association. Like the figures below, it includes the lookahead of running jobs.
+	// association.
 	EffectiveUsage *big.Rat
 	// NormUsage is the fraction of the whole cluster's usage.
 	NormUsage *big.Rat
@@ -33,12 +33,10 @@ type Share struct {
 	// associations.
 	Rank, Users uint32
 
-	account     *Share      // the account directly above
-	parent      *Share      // nearest ancestor that has shares of its own
-	children    []*Share    // shares whose parent is this one
-	childShares int64       // sum of the children's shares
-	position    int         // in tree order
-	charged     TRESSeconds // Usage.Raw plus the lookahead of running jobs
+	parent      *Share   // nearest ancestor that has shares of its own
+	children    []*Share // shares whose parent is this one
+	childShares int64    // sum of the children's shares
+	position    int      // in tree order
 }
 
 // UsageSource provides the past usage of an association or a QOS.
@@ -54,10 +52,9 @@ type UsageTotals interface {
 }
 
 // ComputeShares returns the fair shares of all associations in tree order: an account, its users,
-// then its sub-accounts. It follows Slurm's fair_tree and classic_fair_share documents. inUse is
-// read only if p has a Lookahead.
-func ComputeShares(reg *Registry, used UsageSource, inUse InUseSource, p *partition.Priority) []*Share {
-	t := newShareTree(reg, used, inUse, p.Lookahead)
+// then its sub-accounts. It follows Slurm's fair_tree and classic_fair_share documents.
+func ComputeShares(reg *Registry, used UsageSource, p *partition.Priority) []*Share {
+	t := newShareTree(reg, used)
 	if len(t.all) == 0 {
 		return nil
 	}
@@ -73,14 +70,13 @@ func ComputeShares(reg *Registry, used UsageSource, inUse InUseSource, p *partit
 }
 
 type shareTree struct {
-	all       []*Share // in tree order
-	users     uint32
-	lookahead uint32 // seconds
+	all   []*Share // in tree order
+	users uint32
 }
 
 // newShareTree returns the shares of all associations with their usage, but without ratios or ranks.
-func newShareTree(reg *Registry, used UsageSource, inUse InUseSource, lookahead uint32) *shareTree {
-	t := &shareTree{lookahead: lookahead}
+func newShareTree(reg *Registry, used UsageSource) *shareTree {
+	t := &shareTree{}
 	for _, a := range reg.Assocs {
 		if a.User != "" {
 			t.users++
@@ -88,9 +84,6 @@ func newShareTree(reg *Registry, used UsageSource, inUse InUseSource, lookahead 
 	}
 	if root := reg.Assoc(RootAccount, "", ""); root != nil {
 		t.build(root, nil, 0, reg.Tree(), used)
-	}
-	if lookahead > 0 {
-		t.chargeRunningJobs(inUse)
 	}
 	return t
 }
@@ -101,7 +94,6 @@ func (t *shareTree) build(a *Association, parent *Share, depth int, children map
 	t.all = append(t.all, s)
 	if a.User != "" {
 		s.Usage = *used.Usage(a.Account, a.User, a.Partition, "")
-		s.charged = s.Usage.Raw
 		return s
 	}
 	s.Usage.Add(used.Usage(a.Account, "", "", "")) // of deleted associations
@@ -111,14 +103,12 @@ func (t *shareTree) build(a *Association, parent *Share, depth int, children map
 	}
 	for _, c := range children[a.Account] {
 		child := t.build(c, next, depth+1, children, used)
-		child.account = s
 		next.children = append(next.children, child)
 		if c.Shares != SharesOfParent {
 			next.childShares += int64(c.Shares)
 		}
 		s.Usage.Add(&child.Usage)
 	}
-	s.charged = s.Usage.Raw
 	return s
 }
 
@@ -127,7 +117,7 @@ func (t *shareTree) normalize(top *Share) {
 	top.NormShares = new(big.Rat)
 	top.EffectiveUsage = big.NewRat(1, 1)
 	top.NormUsage = new(big.Rat)
-	all := top.charged.rat()
+	all := top.Usage.Raw.rat()
 	for _, s := range t.all[1:] {
 		s.NormShares = new(big.Rat)
 		switch {
@@ -136,8 +126,8 @@ func (t *shareTree) normalize(top *Share) {
 		case s.parent.childShares > 0:
 			s.NormShares.SetFrac64(int64(s.Assoc.Shares), s.parent.childShares)
 		}
-		s.NormUsage = divOrZero(s.charged.rat(), all)
-		s.EffectiveUsage = divOrZero(s.charged.rat(), s.parent.charged.rat())
+		s.NormUsage = divOrZero(s.Usage.Raw.rat(), all)
+		s.EffectiveUsage = divOrZero(s.Usage.Raw.rat(), s.parent.Usage.Raw.rat())
 	}
 }
 
@@ -234,7 +224,7 @@ func compareLevelFS(a, b *Share) int {
 		return int(x - y)
 	}
 	// Siblings are normalized by the same totals, so shares/usage decides.
-	return b.charged.Mul(uint64(a.Assoc.Shares)).Compare(a.charged.Mul(uint64(b.Assoc.Shares)))
+	return b.Usage.Raw.Mul(uint64(a.Assoc.Shares)).Compare(a.Usage.Raw.Mul(uint64(b.Assoc.Shares)))
 }
 
 // levelClass is the range of a LevelFS.
@@ -253,7 +243,7 @@ func (s *Share) levelClass() levelClass {
 		return levelZero
 	case s.Assoc.Shares == SharesOfParent && s.Assoc.User == "":
 		return levelOfParent
-	case s.Assoc.Shares == SharesOfParent || s.charged.IsZero():
+	case s.Assoc.Shares == SharesOfParent || s.Usage.Raw.IsZero():
 		return levelInfinite
 	}
 	return levelFinite

@@ -187,7 +187,7 @@ func TestFairTree_MatchesOracle(t *testing.T) {
 		}
 		ranks := o.rank()
 		all := o.raw(reg.Assoc(RootAccount, "", ""))
-		list := ComputeShares(reg, used, nil, &partition.Priority{})
+		list := ComputeShares(reg, used, &partition.Priority{})
 		if len(list) != len(reg.Assocs) {
 			t.Fatalf("%d shares of %d associations", len(list), len(reg.Assocs))
 		}
@@ -248,7 +248,7 @@ func TestClassicFairShare_MatchesOracle(t *testing.T) {
 			}
 			return u + (effective(parent)-u)*o.norm(a)
 		}
-		for _, s := range ComputeShares(reg, used, nil, &partition.Priority{Classic: true, DampeningFactor: 2})[1:] {
+		for _, s := range ComputeShares(reg, used, &partition.Priority{Classic: true, DampeningFactor: 2})[1:] {
 			a := s.Assoc
 			assertNear(t, a, "norm", s.NormShares, norm(a))
 			assertNear(t, a, "effective", s.EffectiveUsage, effective(a))
@@ -273,7 +273,7 @@ func TestFairTree_TiesShareRank(t *testing.T) {
 		Change{User: &User{Name: "eve"}}, Change{Assoc: &Association{Account: "lab", User: "eve", Shares: 1}})
 	used := fakeUsage{{"lab", "ann"}: {Raw: NewTRESSeconds(10, 1)}, {"lab", "bob"}: {Raw: NewTRESSeconds(10, 1)}, {"lab", "eve"}: {Raw: NewTRESSeconds(30, 1)}}
 	got := map[string]uint32{}
-	for _, s := range ComputeShares(reg, used, nil, &partition.Priority{}) {
+	for _, s := range ComputeShares(reg, used, &partition.Priority{}) {
 		if s.Assoc.User != "" {
 			got[s.Assoc.User] = s.Rank
 		}

@@ -51,8 +51,6 @@ type WhyReply struct {
 	MissingSpares uint32   `wire:"72"`
 	// Elastic is set for a job with --elastic that has started, even if it has ended.
 	Elastic *JobElastic `wire:"290"`
-	// Risk is set for a job that should leave nodes at risk, or whose current or previous attempt was asked to.
-	Risk *WhyRisk `wire:"295"`
 	// Claim is set for a pending job, and Standing for a running one, if guarantees concern it.
 	Claim       *job.Claim    `wire:"17"`
 	Standing    *job.Standing `wire:"18"`
@@ -150,17 +148,6 @@ type WhyPreemption struct {
 	Cause job.PreemptCause `wire:"3"`
 }
 
-// WhyRisk describes a job's move off nodes at risk.
-type WhyRisk struct {
-	Nodes    string   `wire:"1"` // hostlist
-	Evidence []string `wire:"2"` // such as "n2: the fault score is 1.00", for the first few nodes
-	WarnedAt job.Time `wire:"3"` // 0 while no better place is idle
-	// KeptUntil is job.Job.MoveDeadline while the job is saving, and otherwise 0.
-	KeptUntil   job.Time `wire:"4"`
-	HasStopped  bool     `wire:"5"` // the job has answered the warning
-	HasReturned bool     `wire:"6"` // it has restarted on one of Nodes
-}
-
 // NodeWaits lists the nodes of a job that hold it up, as hostlists.
 type NodeWaits struct {
 	Silent  string `wire:"1"` // not responding
@@ -180,9 +167,8 @@ func (r *WhyReply) Latest() job.Time {
 // NeedsNodes reports whether the job has started and needs other or further nodes. Reasons then says why it
 // does not have them.
 func (r *WhyReply) NeedsNodes() bool {
-	awaitsPlace := r.Risk != nil && r.Risk.WarnedAt == 0
 	mayGrow := r.State == job.Running && r.Elastic != nil && r.Elastic.Size < r.Elastic.MaxNodes
-	return r.Recovery != nil || r.Degraded != "" || r.MissingSpares > 0 || awaitsPlace || mayGrow
+	return r.Recovery != nil || r.Degraded != "" || r.MissingSpares > 0 || mayGrow
 }
 
 // WhyReason is one constraint that keeps a job pending.

@@ -2677,7 +2677,6 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	coder.String(230, &w.Booting)
 	wire.Pointer(coder, 275, &w.Endpoint)
 	wire.Pointer(coder, 290, &w.Elastic)
-	wire.Pointer(coder, 295, &w.Risk)
 }
 
 // Code implements wire.Message.
@@ -2692,16 +2691,6 @@ func (w *WhyReservation) Code(coder *wire.Coder) {
 	wire.Int(coder, 3, &w.End)
 	coder.Bool(4, &w.IsMaintenance)
 	coder.Bool(5, &w.Recurs)
-}
-
-// Code implements wire.Message.
-func (w *WhyRisk) Code(coder *wire.Coder) {
-	coder.String(1, &w.Nodes)
-	wire.Texts(coder, 2, &w.Evidence)
-	wire.Int(coder, 3, &w.WarnedAt)
-	wire.Int(coder, 4, &w.KeptUntil)
-	coder.Bool(5, &w.HasStopped)
-	coder.Bool(6, &w.HasReturned)
 }
 
 // Code implements wire.Message.

@@ -547,18 +547,6 @@ func TestInit_BillsGPUs(t *testing.T) {
 	}
 }
 
-func TestFairShareLookahead(t *testing.T) {
-	const setting = minimalConfig + "[priority]\nfair_share_lookahead = \"1h\"\n"
-	if got := parse(t, setting+"fair_share = 1\n").Cluster.Policy.Priority.Lookahead; got != 3600 {
-		t.Errorf("Lookahead = %d, want 3600", got)
-	}
-	for _, rest := range []string{"", "fair_share = 1\nmultifactor = false\n", "fair_share = 1\nfair_share_rule = \"classic\"\n"} {
-		if _, err := Parse("cluster.toml", []byte(setting+rest)); err == nil || !strings.Contains(err.Error(), "fair_share_lookahead requires") {
-			t.Errorf("with %q: error = %v, want one about fair_share_lookahead", rest, err)
-		}
-	}
-}
-
 // Otherwise no configuration could be applied between an upgrade and its finalization.
 func TestParse_DefaultsNeedNoNewClusterVersion(t *testing.T) {
 	file, err := Parse("cluster.toml", []byte("name = \"test\"\n[[controller]]\nname = \"c1\"\n[[node]]\nnames = \"n1\"\ncpus = 1\nmemory = 100\n"))

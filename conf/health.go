@@ -20,7 +20,7 @@ type healthTable struct {
 	BreakerMinNodes uint32     `toml:"breaker_min_nodes" default:"3" doc:"Number of nodes that the policy may act on even if breaker_percent yields fewer. It is lowered to breaker_max_nodes if that is smaller."`
 	BreakerMaxNodes count      `toml:"breaker_max_nodes" default:"200" doc:"Number of nodes that the policy may act on even if breaker_percent yields more, up to 2000."`
 	EscalateUsers   uint16     `toml:"escalate_users" default:"3" doc:"Number of users, from 2 to 100, whose jobs must encounter application errors such as Xid 31 on one GPU before its node is tested. An error is forgotten an hour after its last occurrence. 0 disables this."`
-	MoveScore       faultScore `toml:"move_score" default:"0" doc:"Fault score, from 0.01 to 1000, from which jobs with --checkpoint-signal leave a node if a better one is idle. They then also leave nodes whose corrected errors are rising. 0 disables both. Estimate the effect with muster sim faults --move-score."`
+	MoveScore       faultScore `toml:"move_score" default:"0" doc:"Fault score, from 0.01 to 1000, at which a node gets the condition risk: it takes no new jobs, and those with --checkpoint-signal leave it. 0 means never."`
 	Mounts          []string   `toml:"mounts" doc:"Mount points that every node must have. They are checked for hangs, and local ones for free space. Network file systems are checked without being listed, unless they are automounted."`
 
 	Checks healthChecksTable `toml:"checks" doc:"Thresholds of the health checks that every node runs, and exceptions from them."`

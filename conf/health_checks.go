@@ -41,6 +41,9 @@ func (b *builder) healthChecks(t *healthChecksTable) health.CheckConfig {
 		if check == health.CheckVersion {
 			b.fail(table+".disable", "disable: version is not a check that nodes run; remove the [[health.require]] table instead")
 		}
+		if check == health.CheckRisk {
+			b.fail(table+".disable", "disable: risk is not a check that nodes run; remove move_score instead")
+		}
 		c.Disabled = append(c.Disabled, check)
 	}
 	for _, pattern := range t.IgnoreDevices {

@@ -186,11 +186,6 @@ func (b *builder) priority() partition.Priority {
 	if p.Shortness > 0 && !strings.EqualFold(b.schema.Policy.Order, partition.OrderBalanced) {
 		b.fail("priority.shortness", `shortness requires order = "balanced" in [policy]`)
 	}
-	out.Lookahead = uint32(p.Lookahead)
-	usesFairTree := out.Multifactor && out.FairShare > 0 && !out.Classic
-	if out.Lookahead > 0 && !usesFairTree {
-		b.fail("priority.fair_share_lookahead", `fair_share_lookahead requires multifactor = true, a fair_share weight above 0 and fair_share_rule = "fair_tree"`)
-	}
 	out.Reset = partition.UsageReset(b.enumIndex("priority", "usage_reset", p.UsageReset, "NONE", "DAILY", "WEEKLY", "MONTHLY", "QUARTERLY", "YEARLY"))
 	out.Billing = partition.BillingRule(b.enumIndex("priority", "billing", p.Billing, "SUM", "MAX_TRES", "MAX_TRES_GRES"))
 	for _, text := range p.TRES {

@@ -340,7 +340,6 @@ type priorityTable struct {
 	QOSTier     bool     `toml:"qos_tier" default:"false" doc:"Within a priority_tier, schedule jobs with a higher QOS priority first, regardless of job priority. Jobs with a lower QOS priority can still be backfilled."`
 	UserTop     bool     `toml:"user_top" default:"false" doc:"Let users reorder their own pending jobs with scontrol top. Otherwise only operators can (SchedulerParameters=enable_user_top)."`
 	HalfLife    seconds  `toml:"half_life" default:"7d" doc:"Half-life of past usage; 0 disables decay (PriorityDecayHalfLife)."`
-	Lookahead   seconds  `toml:"fair_share_lookahead" default:"0" doc:"Let current allocations count in fair share: running jobs are charged as if they had already run this much longer, such as 1d, and the queue is ranked again after every start. 0 counts only past usage, as Slurm does. Requires a fair_share weight and the fair_tree rule."`
 	Rule        string   `toml:"fair_share_rule" default:"fair_tree" doc:"Fair-share algorithm: fair_tree or classic."`
 	Damping     uint32   `toml:"fair_share_damping" default:"1" doc:"Dampening factor of the classic algorithm (FairShareDampeningFactor)."`
 	UsageReset  string   `toml:"usage_reset" default:"NONE" doc:"When past usage is reset, at midnight in the cluster's time zone: NONE, DAILY, WEEKLY, MONTHLY, QUARTERLY or YEARLY (PriorityUsageResetPeriod)."`

@@ -151,8 +151,8 @@ type Status struct {
 	// Cleared holds the conditions that have cleared lately and may yet explain a crash, oldest first. Their Last is
 	// when they could last have harmed a job.
 	Cleared []Condition `wire:"5"`
-	// SuspectedAt is when the jobs of several users last had application errors on one device, or a job was asked to
-	// leave the node as being at risk, or 0. The node then repeats its tests when it is next idle.
+	// SuspectedAt is when the jobs of several users last had application errors on one device, or 0.
+	// The node then repeats its tests when it is next idle.
 	SuspectedAt job.Time `wire:"6"`
 	Score       Score    `wire:"20"`
 	// Stream and Seq identify the last report that was applied, and EventSeq its last event.

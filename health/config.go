@@ -14,7 +14,7 @@ type Config struct {
 	// GraceSeconds is how long a fault that is not certain must last before jobs leave or a repair begins.
 	GraceSeconds uint32       `wire:"6"`
 	Repair       RepairConfig `wire:"43"`
-	// MoveScore is the fault score, in thousandths, from which a node is at risk. 0 means that no job moves for a risk.
+	// MoveScore is the fault score, in thousandths, at which a node gets a CheckRisk condition. 0 means never.
 	MoveScore uint32 `wire:"295"`
 
 	Requirements []Requirement `wire:"240"` // all that apply to a node must hold

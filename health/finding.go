@@ -62,6 +62,7 @@ const (
 // Checks that do not come from a node's periodic probes.
 const (
 	CheckPreflight Check = "preflight" // the check before a job's launch failed
+	CheckRisk      Check = "risk"      // the fault score has reached Config.MoveScore
 	CheckVersion   Check = "version"   // a version differs from the required ones; Device is the FactName
 	CheckTest      Check = "test"      // a site-defined test failed; Device names the test
 )

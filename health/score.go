@@ -1,12 +1,16 @@
 package health
 
-import "muster/job"
+import (
+	"fmt"
+
+	"muster/job"
+)
 
 // Score is a node's number of faults, in which each fault loses half its weight every
 // ScoreHalfLife. The zero value means that the node has never failed.
 //
 // History predicts faults too weakly to take a node out of service, so the score only orders nodes
-// for wide jobs and, with Config.MoveScore, moves jobs to idle nodes.
+// for wide jobs, unless the site sets Config.MoveScore.
 type Score struct {
 	Milli uint32   `wire:"1"` // thousandths of a fault, as of Since
 	Since job.Time `wire:"2"`
@@ -45,4 +49,10 @@ func (s *Status) Risk(now job.Time) int32 {
 		risk += maxScore + 1
 	}
 	return risk
+}
+
+// RiskFinding returns the finding for a node whose score has just risen, and whether there is one.
+func (c *Config) RiskFinding(s Score) (Finding, bool) {
+	summary := fmt.Sprintf("the fault score has reached %d.%02d", s.Milli/oneFault, s.Milli%oneFault/10)
+	return Finding{Check: CheckRisk, Severity: SeverityDegraded, Summary: summary}, c.MoveScore != 0 && s.Milli >= c.MoveScore
 }

@@ -18,7 +18,6 @@ const (
 	CheckpointQuotaReclaim
 	CheckpointDrain
 	CheckpointResize
-	CheckpointRisk
 )
 
 // checkpointReasonNames maps each reason to its name in the checkpoint file.
@@ -28,11 +27,7 @@ var checkpointReasonNames = [...]string{
 	CheckpointQuotaReclaim: "quota_reclaim",
 	CheckpointDrain:        "drain",
 	CheckpointResize:       "resize",
-	CheckpointRisk:         "risk",
 }
-
-// IsMove reports whether the job is asked to leave some of its nodes because of their state.
-func (r CheckpointReason) IsMove() bool { return r == CheckpointDrain || r == CheckpointRisk }
 
 // String returns the name of the reason, such as "time_limit", or "" for an unknown reason.
 func (r CheckpointReason) String() string {

@@ -49,7 +49,7 @@ func (o *RecoveryOptions) ProgressString() string {
 
 // HasNotifySocket reports whether the job's processes get $NOTIFY_SOCKET.
 func (o *RecoveryOptions) HasNotifySocket() bool {
-	return o.Progress == ProgressNotify || o.OnStraggler.IsRequested()
+	return o.Progress == ProgressNotify || o.OnStraggler == StragglerReport
 }
 
 // ValidateHangDetection returns an error if the options of hang detection cannot work together.

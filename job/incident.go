@@ -17,13 +17,11 @@ const (
 	CauseNodeDown                       // an administrator set the node down or removed it
 	CauseNodeFault                      // the node reported that it cannot run the job
 	CauseHang                           // the job showed no progress within --hang-timeout
-	CauseStraggler                      // the node was persistently slower than the job's other nodes
 	CauseDrain                          // the job left a draining node after a checkpoint warning
 	CauseCrash                          // the script of a job with --restart-on-failure failed on healthy nodes
 	CauseWarning                        // the job failed after a warning of its time limit, a preemption or a change of nodes
 	CauseFreeze                         // the job's lease expired on a node that it has kept
 	CauseResize                         // an elastic job changes its size, which is planned and has no incident
-	CauseRisk                           // the job stopped after a checkpoint warning to leave a node at risk
 )
 
 // causeNames maps each cause to its name in command output and metric labels.
@@ -34,13 +32,11 @@ var causeNames = [...]string{
 	CauseNodeDown:      "node_down",
 	CauseNodeFault:     "node_fault",
 	CauseHang:          "hang",
-	CauseStraggler:     "straggler",
 	CauseDrain:         "drain",
 	CauseCrash:         "crash",
 	CauseWarning:       "warning",
 	CauseFreeze:        "freeze",
 	CauseResize:        "resize",
-	CauseRisk:          "risk",
 }
 
 // String returns the name of the cause, such as "not_responding".

@@ -67,9 +67,6 @@ type Job struct {
 	// PriorityOffsets holds, for each of Request.Partitions, how far the job's priority in that
 	// partition is below Priority. It is nil if the priority is the same in all of them.
 	PriorityOffsets []uint32 `wire:"30"`
-	// FairSharePoints is the part of a computed Priority that comes from fair share. It is set only
-	// with a fair-share lookahead, under which the scheduler replaces it with the current value.
-	FairSharePoints uint32 `wire:"70"`
 	// Imported is set if the record was imported from another workload manager.
 	Imported bool `wire:"27"`
 	// Notice is the latest message sent to the running attempt, or nil.
@@ -89,8 +86,6 @@ type Job struct {
 	// MoveDeadline is set when the job is warned to leave a degraded node. Until then, or until it runs
 	// again, the scheduler keeps its next place free.
 	MoveDeadline Time `wire:"74"`
-	// RiskMove is the job's latest warning to leave nodes at risk, or nil. Such a warning sets MoveDeadline too.
-	RiskMove *RiskMove `wire:"295"`
 	// Restarts counts the restarts that --max-restarts limits. Slurm's Restarts is Attempt.
 	Restarts RestartHistory `wire:"110"`
 	// Incidents is nil if the job has never been interrupted.

@@ -230,7 +230,7 @@ func (j *Job) MayShrinkTo(next *Allocation) bool {
 			tasks += s.Tasks
 		}
 	}
-	if nodes == 0 || next.Recovery.Cause == CauseRisk {
+	if nodes == 0 {
 		return false
 	}
 	if next.Recovery.Phase == RecoveryReplacing && j.NodeFailAction() == NodeFailContinue {

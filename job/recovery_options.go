@@ -17,11 +17,11 @@ const (
 	signalStop = 19
 )
 
-// SetImpliedAction selects the action of a job that has spare nodes, --elastic, --on-straggler=replace or
+// SetImpliedAction selects the action of a job that has spare nodes, --elastic or
 // --restart-on-failure, but no --on-node-fail.
 func (q *Request) SetImpliedAction() {
 	o := &q.Recovery
-	staysInPlace := o.SpareNodes > 0 || o.OnStraggler == StragglerReplace || o.RestartOnFailure || o.Elastic
+	staysInPlace := o.SpareNodes > 0 || o.RestartOnFailure || o.Elastic
 	if o.OnNodeFail != NodeFailDefault || !staysInPlace {
 		return
 	}

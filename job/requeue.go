@@ -17,12 +17,12 @@ func (j *Job) IsRequeuing() bool { return j.State.HasEnded() && j.Flags&RequeueF
 
 // WillBeExpedited reports whether a requeuing job will lead the queue once it is cleaned up. That
 // requires --requeue=expedite or a recovery in place, and also a failed node, so that users cannot
-// trigger it. A job that has saved in time to leave a degraded node or one at risk also qualifies.
+// trigger it. A job that has saved in time to leave a degraded node also qualifies.
 // An update forfeits it, or a job could grow at the head of the queue.
 func (j *Job) WillBeExpedited() bool {
 	lostNode := j.State == NodeFail && j.Result.FailedNode != ""
 	isRequested := j.Request.Expedite || j.NodeFailAction().IsInPlace()
-	hasMoved := j.Alloc != nil && j.Alloc.SavedFor.IsMove() && j.IsMoving(j.RunEnd())
+	hasMoved := j.Alloc != nil && j.Alloc.SavedFor == CheckpointDrain && j.IsMoving(j.RunEnd())
 	return (lostNode && isRequested || hasMoved) && j.Flags&RequeueFlags == Requeued && !j.Hold.IsHeld() && j.EndedAttempt == nil
 }
 

@@ -16,8 +16,6 @@ const (
 	StragglerDefault StragglerAction = iota
 	// StragglerReport names the node in the job's output.
 	StragglerReport
-	// StragglerReplace also replaces the node as soon as another node is free.
-	StragglerReplace
 	// StragglerIgnore turns the comparison off.
 	StragglerIgnore
 )
@@ -27,9 +25,8 @@ const MinComparedNodes = 3
 
 // stragglerActionNames maps each action to its value of --on-straggler.
 var stragglerActionNames = [...]string{
-	StragglerReport:  "report",
-	StragglerReplace: "replace",
-	StragglerIgnore:  "ignore",
+	StragglerReport: "report",
+	StragglerIgnore: "ignore",
 }
 
 // String returns the action's value of --on-straggler, or "" for the default or an unknown action.
@@ -46,20 +43,15 @@ func ParseStragglerAction(name string) (StragglerAction, bool) {
 	return StragglerAction(max(i, 0)), i > 0
 }
 
-// IsRequested reports whether the job has explicitly asked for its nodes to be compared.
-func (a StragglerAction) IsRequested() bool { return a == StragglerReport || a == StragglerReplace }
-
 // validateStragglerAction returns an error if --on-straggler contradicts the job's other options.
 func (q *Request) validateStragglerAction() error {
 	action := q.Recovery.OnStraggler
 	isTooSmall := q.Size.MaxNodes != 0 && q.Size.MaxNodes < MinComparedNodes
 	switch {
 	case action > StragglerIgnore:
-		return errors.New("invalid --on-straggler: use report, replace or ignore")
-	case action.IsRequested() && isTooSmall:
+		return errors.New("invalid --on-straggler: use report or ignore")
+	case action == StragglerReport && isTooSmall:
 		return fmt.Errorf("--on-straggler=%s needs at least %d nodes to compare", action, MinComparedNodes)
-	case action == StragglerReplace && !q.Recovery.OnNodeFail.IsInPlace():
-		return errors.New("--on-straggler=replace requires --on-node-fail=restart-job, restart-step or continue")
 	}
 	return nil
 }

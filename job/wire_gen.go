@@ -449,7 +449,6 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Uint(coder, 41, &j.NodeFaults)
 	wire.Slice(coder, 42, &j.Faults)
 	wire.Pointer(coder, 45, &j.Rejections)
-	wire.Uint(coder, 70, &j.FairSharePoints)
 	wire.Int(coder, 74, &j.MoveDeadline)
 	wire.Pointer(coder, 75, &j.EndedAttempt)
 	wire.Pointer(coder, 76, &j.Preemption)
@@ -467,7 +466,6 @@ func (j *Job) Code(coder *wire.Coder) {
 	coder.String(275, &j.RetiredFor)
 	coder.Bool(276, &j.IsSurplus)
 	wire.Slice(coder, 290, &j.Resizes)
-	wire.Pointer(coder, 295, &j.RiskMove)
 }
 
 // Code implements wire.Message.
@@ -733,21 +731,6 @@ func (r *Result) Code(coder *wire.Coder) {
 	wire.Struct(coder, 8, &r.Usage)
 	coder.String(9, &r.SystemComment)
 	coder.String(185, &r.CancelledByUser)
-}
-
-// Code implements wire.Message.
-func (r *Risk) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &r.Node)
-	coder.String(2, &r.Evidence)
-}
-
-// Code implements wire.Message.
-func (r *RiskMove) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &r.Attempt)
-	wire.Int(coder, 2, &r.At)
-	wire.Slice(coder, 3, &r.Risks)
-	wire.Ints(coder, 4, &r.From)
-	coder.Bool(5, &r.Answered)
 }
 
 // Code implements wire.Message.

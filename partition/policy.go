@@ -155,9 +155,6 @@ type Priority struct {
 	DampeningFactor uint32       `wire:"14"` // FairShareDampeningFactor of the classic formula, at least 1
 	Reset           UsageReset   `wire:"15"` // when accumulated usage is reset
 	Billing         BillingRule  `wire:"16"` // how TRESBillingWeights are combined
-	// Lookahead is the number of seconds for which running jobs are charged in advance when
-	// fair-share factors are computed. 0 counts only past usage, as Slurm does.
-	Lookahead uint32 `wire:"70"`
 }
 
 // UsageReset is the period at which accumulated fair-share usage is reset (slurm.conf(5),

@@ -290,7 +290,6 @@ func (p *Priority) Code(coder *wire.Coder) {
 	wire.Uint(coder, 16, &p.Billing)
 	coder.Bool(17, &p.QOSTier)
 	coder.Bool(18, &p.UserTop)
-	wire.Uint(coder, 70, &p.Lookahead)
 	wire.Uint(coder, 151, &p.Shortness)
 }
 

@@ -204,9 +204,6 @@ func (c *cycle) finish(unreached []queue.Entry) *Plan {
 	c.plan.Resume = c.preemptor.resumable(c.plan.Starts)
 	c.settlePromises(unreached)
 	c.replenishSpares()
-	if len(unreached) == 0 {
-		c.beginRiskMoves()
-	}
 	if c.replacements != nil {
 		c.growJobs()
 		c.plan.PowerUp = c.replacements.PowerUp

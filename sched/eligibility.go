@@ -97,9 +97,6 @@ func (c *cycle) prepareQueries(j *candidate) []job.PendingReason {
 		}
 		j.queries = append(j.queries, q)
 	}
-	if j.pending.Summary.LeavesRisks && reasons == nil && j.queries[0] != nil && j.pending.Class.Invalid == "" {
-		c.steerAwayFromRisks(j)
-	}
 	if j.entry.Guaranteed && reasons == nil {
 		c.limitRangeToClaim(j)
 	}

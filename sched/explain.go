@@ -25,7 +25,6 @@ func Explain(v *view.View, now job.Time, b Budget, id job.ID) (*explain.Explanat
 // Explain is like the function Explain, and faster for successive views of one cluster.
 func (cache *Cache) Explain(v *view.View, now job.Time, b Budget, id job.ID) (*explain.Explanation, bool) {
 	c := newCycle(cache, v, now, b)
-	c.rerankQueue()
 	first, last := c.entriesOf(id)
 	if first < 0 {
 		return c.explainRunning(id)
@@ -84,8 +83,7 @@ func (c *cycle) runThrough(first, last int, atTurn func()) {
 
 // explainRunning returns why a running job does not get the nodes that it needs.
 func (c *cycle) explainRunning(id job.ID) (*explain.Explanation, bool) {
-	awaitsIdleNodes := slices.ContainsFunc(c.view.Moves, func(m view.Move) bool { return m.Job.ID == id && m.AwaitsIdleNodes() })
-	if awaitsIdleNodes || slices.ContainsFunc(slices.Concat(c.view.ShortOfSpares, c.view.Elastic), func(j *job.Job) bool { return j.ID == id }) {
+	if slices.ContainsFunc(slices.Concat(c.view.ShortOfSpares, c.view.Elastic), func(j *job.Job) bool { return j.ID == id }) {
 		c.finish(c.run(c.queue))
 	}
 	if c.replacements == nil || c.replacements.Waits[id] == nil {

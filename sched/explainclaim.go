@@ -34,7 +34,6 @@ func (cache *Cache) newClaimProber(v *view.View, now job.Time, b Budget, id job.
 	}
 	cache.forClaims = cmp.Or(cache.forClaims, &Cache{})
 	c := newCycle(cache.forClaims, v, now, b)
-	c.rerankQueue()
 	place, _ := c.entriesOf(id)
 	entry := c.queue[place]
 	if len(own) == 1 {

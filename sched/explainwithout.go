@@ -51,7 +51,6 @@ func (t *trials) StartWithout(r view.Removal) (start job.Time, ok bool) {
 		return view.Never, false
 	}
 	c := newCycle(t.cache, t.view.Without(r), t.now, t.budget)
-	c.rerankQueue()
 	first, last := c.entriesOf(t.job)
 	if first < 0 {
 		return view.Never, true

@@ -31,7 +31,6 @@ func ForecastStart(v *view.View, now job.Time, b Budget, id job.ID) *Forecast {
 func (cache *Cache) ForecastStart(v *view.View, now job.Time, b Budget, id job.ID) *Forecast {
 	b.Planned = len(v.Pending) + DefaultPlanned
 	c := newCycle(cache.trialCache(), v, now, b)
-	c.rerankQueue()
 	first, last := c.entriesOf(id)
 	if first < 0 {
 		return nil

@@ -14,25 +14,18 @@ import (
 // A job that saves checkpoints is asked to leave a degraded node only once its next place is ready. Every
 // cycle then sets that place aside until the job has saved; see job.Job.MoveDeadline.
 
-// serveMoves finds places for View.Moves, except for those that beginRiskMoves serves.
+// serveMoves finds places for View.Moves.
 func (c *cycle) serveMoves() {
 	for _, m := range c.view.Moves {
 		j := m.Job
-		if c.isVictim(j.ID) || m.AwaitsIdleNodes() || !m.NeedsWarning && !j.IsMoving(c.now) {
+		if c.isVictim(j.ID) || !m.NeedsWarning && !j.IsMoving(c.now) {
 			continue
 		}
 		var isReady bool
-		switch {
-		case m.Risks != nil:
-			isReady = c.holdIdlePlace(&m)
-		case m.InPlace:
-			isReady = c.replacements.Move(j, m.Nodes, job.CauseDrain, c.promisedAhead(j))
-		default:
-			isReady = c.holdForRequeue(j, func(s *roomSearch, q *fit.Query) (room, bool) {
-				s.avoid.Union(c.promisedAhead(j))
-				s.starts = append(s.starts, c.now)
-				return s.find(q)
-			})
+		if m.InPlace {
+			isReady = c.replacements.Move(j, m.Nodes, c.promisedAhead(j))
+		} else {
+			isReady = c.holdForRequeue(j)
 		}
 		switch {
 		case isReady && m.NeedsWarning:
@@ -67,8 +60,8 @@ func (c *cycle) promisedAhead(j *job.Job) *bitset.Set {
 }
 
 // holdForRequeue sets aside the place in which a running job would start again if it were requeued now, and
-// reports whether that place is ready. find looks for it while the job's own resources count as free.
-func (c *cycle) holdForRequeue(j *job.Job, find func(*roomSearch, *fit.Query) (room, bool)) bool {
+// reports whether that place is ready. The job's own resources count as free.
+func (c *cycle) holdForRequeue(j *job.Job) bool {
 	q, reason := c.requeueQuery(j)
 	if reason.IsSet() {
 		c.noteWait(j.ID, reason)
@@ -76,7 +69,9 @@ func (c *cycle) holdForRequeue(j *job.Job, find func(*roomSearch, *fit.Query) (r
 	}
 	s := c.newRoomSearch(j, c.now)
 	undo := c.preemptor.release([]*victim{c.asEnded(j)})
-	r, ok := find(s, q)
+	s.avoid.Union(c.promisedAhead(j))
+	s.starts = append(s.starts, c.now)
+	r, ok := s.find(q)
 	undo()
 	if !ok || c.view.MissesDeadline(j, q.Target.Partition, r.slot.Start) {
 		return false

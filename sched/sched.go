@@ -8,7 +8,6 @@ package sched
 
 import (
 	"muster/job"
-	"muster/sched/queue"
 	"muster/sched/view"
 )
 
@@ -51,7 +50,7 @@ type Plan struct {
 	Delays    []Delay        // promises of the view that were postponed or dropped
 
 	// For running jobs that need nodes.
-	Moves   []job.ID // jobs to ask to leave nodes that are degraded or at risk, because their next place is ready
+	Moves   []job.ID // jobs to ask to leave degraded nodes, because their next place is ready
 	Spares  []Spare
 	Shrinks []Shrink
 	Growths []Growth
@@ -141,9 +140,6 @@ func (cache *Cache) Schedule(v *view.View, now job.Time, b Budget) *Plan {
 	}
 	c := newCycle(cache, v, now, b)
 	c.expectDiagnoses(len(c.view.Pending))
-	if order := queue.NewReranker(c.view, c.queue); order != nil {
-		return c.finish(c.runReranked(order))
-	}
 	unreached := c.run(c.queue)
 	if b.Quick {
 		c.startUncontested(unreached)

@@ -41,8 +41,7 @@ func (c *cycle) spareOutranks(j *job.Job, tier int, e *queue.Entry) bool {
 		qos := c.view.QOS(j.QOS)
 		return c.view.PreemptsByQOS() && qos != nil && slices.Contains(qos.Preempt, other)
 	}
-	isReranked := c.view.Usage != nil
-	return !isReranked && j.Alloc.Priority > p.Summary.Priority
+	return j.Alloc.Priority > p.Summary.Priority
 }
 
 // replenishSpares gives one more spare to each job whose turn it is, if a node is free. The jobs ahead have

@@ -13,7 +13,6 @@ import (
 type fairShareCache struct {
 	registry *accounting.Registry
 	usage    tree[*usageRow]
-	inUse    tree[*inUseRow] // nil without a lookahead
 	priority *partition.Priority
 
 	once    sync.Once
@@ -22,11 +21,7 @@ type fairShareCache struct {
 
 // invalidateFairShares replaces the cache with an empty one based on the current state.
 func (t *tables) invalidateFairShares() {
-	cache := &fairShareCache{registry: t.work.registry, usage: copyTree(t.work.usage), priority: &t.work.cluster.Policy.Priority}
-	if cache.priority.Lookahead > 0 {
-		cache.inUse = copyTree(t.work.inUse)
-	}
-	t.work.fairShares = cache
+	t.work.fairShares = &fairShareCache{registry: t.work.registry, usage: copyTree(t.work.usage), priority: &t.work.cluster.Policy.Priority}
 }
 
 // FairShare returns the fair-share factor of a user association as of the last DecayUsage. a must
@@ -47,8 +42,7 @@ func (s *Snapshot) FairShares() interface {
 func (s *fairShareCache) FairShare(a *accounting.Association) accounting.Fraction {
 	s.once.Do(func() {
 		s.factors = map[*accounting.Association]accounting.Fraction{}
-		source := &Snapshot{usage: s.usage, inUse: s.inUse}
-		for _, share := range accounting.ComputeShares(s.registry, source, source, s.priority) {
+		for _, share := range accounting.ComputeShares(s.registry, &Snapshot{usage: s.usage}, s.priority) {
 			s.factors[share.Assoc] = share.Factor
 		}
 	})

@@ -18,7 +18,6 @@ import (
 //     whether it has fired.
 //   - Preemption and quota reclaim: the grace time in job.Cancel.
 //   - Drain: job.Allocation.DrainWarnings, to which the leader adds with WarnOfDrains.
-//   - Node at risk: job.Job.RiskMove, which WarnOfDrains sets too.
 //   - Resize: job.Allocation.Resize, which ShrinkJob and GrowJob set.
 
 // WarnOfDrains asks jobs to save a checkpoint because some of their nodes are being taken out of
@@ -26,7 +25,7 @@ import (
 type WarnOfDrains struct {
 	Jobs []job.ID `wire:"1"`
 	// HasPlace means that the scheduler has set nodes aside for the jobs, so that they are also warned of
-	// degraded nodes and of nodes at risk; see Snapshot.MoveOf.
+	// degraded nodes; see Snapshot.MoveOf.
 	HasPlace bool `wire:"70"`
 }
 
@@ -38,10 +37,6 @@ func (c *WarnOfDrains) apply(m *Machine) Result {
 	for _, id := range c.Jobs {
 		j := m.work.Job(id)
 		if j == nil {
-			continue
-		}
-		if c.HasPlace && m.warnOfRisks(j) {
-			res.Jobs = append(res.Jobs, id)
 			continue
 		}
 		nodes := m.work.NewDrains(j, m.work.now, c.HasPlace)
@@ -193,8 +188,6 @@ func (m *Machine) answeredWarning(r *jobRow, c *AttemptReport) job.CheckpointRea
 		return job.CheckpointTimeLimit
 	case len(r.Alloc.DrainWarnings) > 0 && (hasSaved || m.diedFromWarning(r, c, r.Alloc.DrainWarnedAt)):
 		return job.CheckpointDrain
-	case r.RiskWarning() != nil && (hasSaved || m.diedFromWarning(r, c, r.RiskMove.At)):
-		return job.CheckpointRisk
 	case r.Alloc.Resize != nil && r.RestartsToResize() && (hasSaved || m.diedFromWarning(r, c, r.Alloc.Resize.WarnedAt)):
 		return job.CheckpointResize
 	}
@@ -256,9 +249,6 @@ func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.
 	reason := m.answeredWarning(r, c)
 	if reason == 0 || r.Cancel != nil {
 		return false
-	}
-	if reason == job.CheckpointRisk {
-		return m.applyRiskExit(r, c, n, at)
 	}
 	if reason == job.CheckpointResize {
 		m.beginRecovery(r, job.RecoveryRestarting, job.CauseResize)

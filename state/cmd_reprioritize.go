@@ -14,10 +14,9 @@ type Reprioritize struct {
 
 // JobPriority is the new priority of a pending job.
 type JobPriority struct {
-	Job             job.ID   `wire:"1"`
-	Priority        uint32   `wire:"2"`
-	Offsets         []uint32 `wire:"5"`  // see job.Job.PriorityOffsets
-	FairSharePoints uint32   `wire:"70"` // see job.Job.FairSharePoints
+	Job      job.ID   `wire:"1"`
+	Priority uint32   `wire:"2"`
+	Offsets  []uint32 `wire:"5"` // see job.Job.PriorityOffsets
 	// SetNice also sets the job's nice value to Nice, so that the change survives the next
 	// priority calculation.
 	SetNice bool  `wire:"3"`
@@ -42,7 +41,7 @@ func (c *Reprioritize) apply(m *Machine) Result {
 			continue
 		}
 		renice := p.SetNice && p.Nice != r.Request.Nice
-		unchanged := r.Priority == p.Priority && r.FairSharePoints == p.FairSharePoints && slices.Equal(r.PriorityOffsets, p.Offsets)
+		unchanged := r.Priority == p.Priority && slices.Equal(r.PriorityOffsets, p.Offsets)
 		if renice || !unchanged {
 			m.audit.capture(&r.Job)
 			e := m.edit(p.Job)
@@ -55,7 +54,6 @@ func (c *Reprioritize) apply(m *Machine) Result {
 			}
 			e.Priority = p.Priority
 			e.PriorityOffsets = p.Offsets
-			e.FairSharePoints = p.FairSharePoints
 			m.put(e)
 		}
 	}

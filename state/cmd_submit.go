@@ -29,7 +29,6 @@ type NewJob struct {
 	Deps            []job.Dependency `wire:"11"`
 	AnyDep          bool             `wire:"12"`
 	PriorityOffsets []uint32         `wire:"15"` // see job.Job.PriorityOffsets
-	FairSharePoints uint32           `wire:"70"` // see job.Job.FairSharePoints
 	// Wire numbers 8 and 13 are reserved.
 }
 
@@ -112,7 +111,7 @@ func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
 	*r = jobRow{epoch: m.epoch, Job: job.Job{
 		ID: id, Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: n.Priority, Hold: n.Hold,
 		Array: job.Array{Task: job.NoTask}, Deps: n.Deps, AnyDep: n.AnyDep,
-		FixedPriority: n.FixedPriority, PriorityOffsets: n.PriorityOffsets, FairSharePoints: n.FairSharePoints, Account: n.Account, QOS: n.QOS, SLUID: m.nextSLUID(),
+		FixedPriority: n.FixedPriority, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS, SLUID: m.nextSLUID(),
 		Times: job.Times{Submit: m.work.now, Limit: n.Request.Timing.Limit},
 	}}
 	if n.Tasks != nil {
@@ -140,7 +139,7 @@ func (m *Machine) enqueue(r *jobRow) {
 func (s *Snapshot) DraftJob(n *NewJob, now job.Time) *job.Job {
 	j := &job.Job{
 		ID: s.NextJobID(), Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: max(n.Priority, 1),
-		Array: job.Array{Task: job.NoTask}, FixedPriority: n.FixedPriority, PriorityOffsets: n.PriorityOffsets, FairSharePoints: n.FairSharePoints, Account: n.Account, QOS: n.QOS,
+		Array: job.Array{Task: job.NoTask}, FixedPriority: n.FixedPriority, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS,
 		Times: job.Times{Submit: now, Eligible: max(now, n.Request.Timing.Begin), Limit: n.Request.Timing.Limit},
 	}
 	for s.Job(j.ID) != nil { // IDs have wrapped around

@@ -41,6 +41,9 @@ func (e *healthEdit) commit() {
 	// The conditions of one outage, such as an Xid and the loss of the GPU, count as one fault.
 	if e.status.Any(countsAsFault) && !e.m.work.Node(e.node.ID).Health.Any(countsAsFault) {
 		e.status.Score = e.status.Score.WithFault(e.m.work.now)
+		if finding, ok := e.m.work.cluster.Health.RiskFinding(e.status.Score); ok {
+			e.raise(finding, health.OwnerEvent)
+		}
 	}
 	awaitedDevices := e.m.work.Node(e.node.ID).Health.Any((*health.Condition).AwaitsDevice)
 	e.m.putNode(e.node)

@@ -364,10 +364,6 @@ func describeIncidents(list []job.Incident) string {
 		text = "a " + cause.String()
 	case cause == job.CauseDrain:
 		text = "the drain of " + hostlist.Compress(nodes)
-	case cause == job.CauseRisk:
-		text = "a warning that " + hostlist.Compress(nodes) + " may fail"
-	case cause == job.CauseStraggler:
-		text = "the slowdown of " + hostlist.Compress(nodes)
 	default:
 		text = "the failure of " + hostlist.Compress(nodes)
 	}

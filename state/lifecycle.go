@@ -267,7 +267,7 @@ func (m *Machine) failWithComponent(failed *jobRow) {
 func (m *Machine) returnToQueue(r *jobRow) {
 	times := job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
 	wasRejected := r.Alloc != nil && r.Alloc.Rejected
-	leftDrain := r.Alloc != nil && r.Alloc.SavedFor.IsMove()
+	leftDrain := r.Alloc != nil && r.Alloc.SavedFor == job.CheckpointDrain
 	if r.State == job.Preempted || wasRejected || leftDrain {
 		times.Queued = r.Times.QueuedSince()
 		times.Accrue = r.Times.Accrue

@@ -14,13 +14,12 @@ const (
 	maxMoveTime = 30 * time.Minute
 )
 
-// Move describes a running job that should leave degraded nodes, or else nodes at risk.
+// Move describes a running job that should leave degraded nodes.
 type Move struct {
 	Job          *job.Job
 	Nodes        []job.NodeID // all that it would leave
 	InPlace      bool         // otherwise it is requeued
 	NeedsWarning bool         // it has not been warned of all the nodes
-	Risks        []job.Risk   // of Nodes; nil if they are degraded
 }
 
 // MoveOf returns the move of a job that waits for a place to go to, or is saving to go there.
@@ -36,10 +35,7 @@ func (s *Snapshot) MoveOf(j *job.Job) (Move, bool) {
 			move.NeedsWarning = move.NeedsWarning || isDegraded && !slices.Contains(j.Alloc.DrainWarnings, share.Node)
 		}
 	}
-	if move.Nodes == nil {
-		return s.riskMoveOf(j)
-	}
-	return move, move.NeedsWarning || j.IsMoving(s.now)
+	return move, move.NeedsWarning || move.Nodes != nil && j.IsMoving(s.now)
 }
 
 // moveDeadline returns job.Job.MoveDeadline for a job that is warned now.

@@ -158,7 +158,7 @@ func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase, cause job.Ca
 // countsAsRestart reports whether a recovery counts toward --max-restarts and the backoff. Those that the scheduler
 // plans do not.
 func countsAsRestart(q *job.Request, cause job.Cause) bool {
-	return cause != job.CauseRisk && cause != job.CauseResize && (cause != job.CauseDrain || !q.Recovery.Elastic)
+	return cause != job.CauseResize && (cause != job.CauseDrain || !q.Recovery.Elastic)
 }
 
 // stopDeadline returns how long a recovery waits for nodes that are told to stop now.
@@ -394,15 +394,12 @@ func (m *Machine) expireRecovery(r *jobRow) {
 	case recovery.IsChecking():
 		m.concludeNodeCheck(r)
 		return
-	case recovery.Cause == job.CauseDrain || recovery.Cause == job.CauseRisk:
+	case recovery.Cause == job.CauseDrain:
 		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.work.now)
 		if recovery.Exit != nil {
 			r.setScriptResult(*recovery.Exit)
 		}
 		reason := job.CheckpointDrain
-		if recovery.Cause == job.CauseRisk {
-			reason = job.CheckpointRisk
-		}
 		m.requeueSaved(r, reason)
 		m.finish(r)
 		return

@@ -96,8 +96,6 @@ func (h *harness) applyRecoveryEvent(id job.ID, event string) {
 		h.must(&AttemptReport{Job: id, Attempt: report.Attempt, Node: arg, FrozenSince: h.now - 30_000, At: h.now})
 	case "hangs":
 		h.must(&ReportHang{Run: RunOf(h.job(id))})
-	case "slow":
-		h.must(&ReportStragglers{Run: RunOf(h.job(id)), Slow: []Straggler{{Node: h.node(arg).ID, HasReplacement: true}}})
 	case "auto-resume":
 		h.must(&EnableAutoResume{Job: id, Attempt: report.Attempt})
 	case "suspend":
@@ -235,8 +233,8 @@ func TestRecovery_InPlace(t *testing.T) {
 		{"a node does not stop", job.NodeFailRestartJob, nil,
 			"broken:n2 stops:n1,n3 quarter-hour replace stops:n2", "PENDING/expedited 1 [] [NODE_FAIL/n2]"},
 
-		{"only a failed node puts the job first", job.NodeFailRestartJob, func(q *job.Request) { q.Recovery.OnStraggler = job.StragglerReplace },
-			"slow:n2 stops:n1,n3 quarter-hour replace stops:n2", "PENDING 1 [] [CANCELLED]"},
+		{"only a failed node puts the job first", job.NodeFailRestartJob, func(q *job.Request) { q.Recovery.HangTimeout = 60 },
+			"hang stops:n1,n3 quarter-hour replace stops:n2", "PENDING 1 [] [CANCELLED]"},
 		{"a node fails after a hang", job.NodeFailRestartJob, func(q *job.Request) { q.Recovery.HangTimeout = 60 },
 			"hangs stops:n1,n3 expires:n2 minute replace", "PENDING/expedited 1 [] [NODE_FAIL/n2]"},
 		{"a hang does not override --no-requeue", job.NodeFailDefault, func(q *job.Request) {
@@ -472,7 +470,7 @@ func (g *generator) interruptionCmd(j *job.Job, share *job.Share) Command {
 	case 1:
 		return &FirstProgress{Run: RunOf(j), At: g.h.now}
 	case 2:
-		slow := Straggler{Node: share.Node, Evidence: "slow", Since: g.h.now, HasReplacement: g.pick("replaceable", 2) == 0}
+		slow := Straggler{Node: share.Node, Evidence: "slow"}
 		return &ReportStragglers{Run: RunOf(j), Slow: []Straggler{slow}}
 	case 3:
 		return &EnableAutoResume{Job: j.ID, Attempt: j.Attempt}
@@ -511,7 +509,6 @@ func TestRandomRecoveries(t *testing.T) {
 				}
 				options.OnNodeFail = job.NodeFailRestartJob + job.NodeFailAction(g.pick("action", 3))
 				options.SpareNodes = uint32(g.pick("spares", min(len(nodes), 3)))
-				options.OnStraggler = job.StragglerReplace
 				options.RestartOnFailure = g.pick("restart on failure", 2) == 0
 				j.Request.Size.MinNodes = uint32(g.pick("minimum", 3))
 			})

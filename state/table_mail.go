@@ -153,7 +153,7 @@ func (t *tables) queueJobMail(r *jobRow, eventType uint32) {
 // requeue for the same cause. text is job.MailEvent.Recovery.
 func (t *tables) queueRecoveryMail(r *jobRow, cause job.Cause, text string) {
 	types := r.Request.Mail.Types
-	if types&job.MailFail != 0 && cause != job.CauseDrain && cause != job.CauseRisk {
+	if types&job.MailFail != 0 && cause != job.CauseDrain {
 		types |= job.MailRequeue
 	}
 	e := newMailEvent(r, job.MailRequeue)

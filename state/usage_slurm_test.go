@@ -78,7 +78,7 @@ func (h *harness) submitAt(account string) job.ID {
 // RawUsage, NormUsage, EffectvUsage, FairShare and LevelFS. "-" marks an absent value.
 func compareShare(t *testing.T, r *Snapshot, f []string) {
 	t.Helper()
-	for _, s := range accounting.ComputeShares(r.Registry(), r, r, &r.Cluster().Policy.Priority) {
+	for _, s := range accounting.ComputeShares(r.Registry(), r, &r.Cluster().Policy.Priority) {
 		user := s.Assoc.User
 		if user == "" {
 			user = "-"

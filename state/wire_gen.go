@@ -287,7 +287,6 @@ func (j *JobPriority) Code(coder *wire.Coder) {
 	coder.Bool(3, &j.SetNice)
 	wire.Int(coder, 4, &j.Nice)
 	wire.Ints(coder, 5, &j.Offsets)
-	wire.Uint(coder, 70, &j.FairSharePoints)
 }
 
 // Code implements wire.Message.
@@ -345,7 +344,6 @@ func (n *NewJob) Code(coder *wire.Coder) {
 	coder.Bool(12, &n.AnyDep)
 	coder.Bool(14, &n.FixedPriority)
 	wire.Ints(coder, 15, &n.PriorityOffsets)
-	wire.Uint(coder, 70, &n.FairSharePoints)
 }
 
 // Code implements wire.Message.
@@ -786,8 +784,6 @@ func (s *StepEnd) Code(coder *wire.Coder) {
 func (s *Straggler) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &s.Node)
 	coder.String(2, &s.Evidence)
-	wire.Int(coder, 3, &s.Since)
-	coder.Bool(4, &s.HasReplacement)
 }
 
 // Code implements wire.Message.

@@ -97,7 +97,7 @@ func findStraggler(u *api.WhyUsage) *bottleneck {
 		cause: "slow_node", title: "Slow node",
 		clause:    "it is slower on " + u.Stragglers + " than on its other nodes",
 		evidence:  []string{"The comparison of its nodes' GPU clocks and step times has reported that; muster incidents has the measurements."},
-		nextSteps: []string{"Tell an administrator. With --on-straggler=replace, a job replaces such a node by itself."},
+		nextSteps: []string{"Tell an administrator. If the node is drained, a job with --checkpoint-signal leaves it."},
 	}
 }
 

@@ -82,24 +82,3 @@ func (p *printer) printRecovery(id string, r *api.JobRecovery, hasProspect bool)
 		p.line("It then continues on fewer nodes if its request allows that, and is otherwise requeued if it may be.")
 	}
 }
-
-// printRisk explains a job's move off nodes at risk. r may be nil.
-func (p *printer) printRisk(id string, r *api.WhyRisk) {
-	switch {
-	case r == nil:
-		return
-	case r.WarnedAt == 0:
-		p.line("Job %s keeps running on %s, which may fail. It will be asked to save a checkpoint once a better place is idle.", id, r.Nodes)
-	case r.HasReturned:
-		p.line("Job %s stopped to leave %s, which may fail, but no better place was left for its restart.", id, r.Nodes)
-	case r.HasStopped:
-		p.line("Job %s stopped to leave %s, which may fail, after a checkpoint warning at %s.", id, r.Nodes, p.date(r.WarnedAt))
-	case r.KeptUntil != 0:
-		p.line("Job %s has been asked to save a checkpoint and leave %s, which may fail. Its next place is kept free until %s.", id, r.Nodes, p.date(r.KeptUntil))
-	default:
-		p.line("Job %s was asked at %s to save a checkpoint and leave %s, which may fail. It has not done so.", id, p.date(r.WarnedAt), r.Nodes)
-	}
-	for _, evidence := range r.Evidence {
-		p.line("  %s", evidence)
-	}
-}

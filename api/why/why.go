@@ -21,11 +21,9 @@ func Format(r *api.WhyReply) string {
 	switch {
 	case r.State == job.Pending:
 		p.printPending(r)
-		p.printRisk(r.Job, r.Risk)
 	case r.Booting == "":
 		p.printStaging(r.Job, r.Staging)
 		p.printCleanup(r.Activity)
-		p.printRisk(r.Job, r.Risk)
 		p.printRunning(r)
 		p.printReasons(r.Reasons)
 		p.printNodeWaits(r.Waits)
@@ -88,7 +86,6 @@ func Notes(r *api.WhyReply) []string {
 	}
 	p.printClaim(r.Claim)
 	p.printVictims(r.Victims, r.MoreVictims)
-	p.printRisk(r.Job, r.Risk)
 	switch {
 	case r.Booting != "":
 		p.line("%s", describeBoot(r))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"muster/api"
 	"muster/api/why"
@@ -40,7 +39,6 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	if reply.FailedTasks, err = v.failedTasks(ctx, ref, j, vis); err != nil {
 		return nil, err
 	}
-	reply.Risk = v.whyRisk(j)
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)
@@ -130,7 +128,7 @@ func (v *Jobs) fillWhyRunning(reply *api.WhyReply, j *job.Job) bool {
 	if j.IsRecovering() {
 		reply.Recovery = v.recovery(j)
 	}
-	if move, ok := v.snap.MoveOf(j); ok && move.Risks == nil {
+	if move, ok := v.snap.MoveOf(j); ok {
 		reply.Degraded = v.nodeNames(move.Nodes)
 		if !move.NeedsWarning {
 			reply.MoveDeadline = j.MoveDeadline
@@ -142,36 +140,6 @@ func (v *Jobs) fillWhyRunning(reply *api.WhyReply, j *job.Job) bool {
 		reply.Now = v.core.Now()
 	}
 	return reply.NeedsNodes()
-}
-
-// maxWhyRisks bounds api.WhyRisk.Evidence.
-const maxWhyRisks = 4
-
-// whyRisk returns api.WhyReply.Risk.
-func (v *Jobs) whyRisk(j *job.Job) *api.WhyRisk {
-	reply := &api.WhyRisk{}
-	move, isMoving := v.snap.MoveOf(j)
-	risks := move.Risks
-	if !move.NeedsWarning || risks == nil {
-		if j.RiskWarning() == nil && !j.HasStoppedForRisk() {
-			return nil
-		}
-		if isMoving && risks != nil {
-			reply.KeptUntil = j.MoveDeadline
-		}
-		risks = j.RiskMove.Risks
-		reply.WarnedAt = j.RiskMove.At
-		reply.HasStopped = j.RiskMove.Answered
-		hasRestarted := j.RiskWarning() == nil && j.Alloc != nil
-		reply.HasReturned = hasRestarted && slices.ContainsFunc(j.Alloc.Workers(), func(s job.Share) bool {
-			return slices.ContainsFunc(risks, func(r job.Risk) bool { return r.Node == s.Node })
-		})
-	}
-	reply.Nodes = v.nodeNames(job.RiskNodes(risks))
-	for _, r := range risks[:min(len(risks), maxWhyRisks)] {
-		reply.Evidence = append(reply.Evidence, v.nodeNames([]job.NodeID{r.Node})+": "+r.Evidence)
-	}
-	return reply
 }
 
 // fillWhyStart fills in the start that squeue shows for a pending job. The explanation's own result

@@ -88,7 +88,7 @@ func appendVictimPriorities(list []state.Command, plan *sched.Plan, snap *state.
 			continue
 		}
 		if rank := ranker.Rank(j, snap.Now()); rank.Differs(j) {
-			priorities = append(priorities, state.JobPriority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets, FairSharePoints: rank.FairSharePoints})
+			priorities = append(priorities, state.JobPriority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
 		}
 	}
 	if priorities == nil {

@@ -23,7 +23,6 @@ func (f *Feed) updateRunning(snap *state.Snapshot) {
 	v.Elastic = nil
 	v.HasGrownJobs = false
 	if cluster := snap.Cluster(); cluster != nil {
-		v.MoveScore = cluster.Health.MoveScore
 		v.KillWait = cluster.Timers.KillWait
 	}
 	for j := range snap.RecoveringJobs() {

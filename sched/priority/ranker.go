@@ -28,16 +28,15 @@ type Ranker struct {
 
 // Rank is a job's priority together with its components.
 type Rank struct {
-	Factors         Factors
-	TRES            []TRESTerm
-	Priority        uint32
-	Offsets         []uint32 // see job.Job.PriorityOffsets
-	FairSharePoints uint32   // see job.Job.FairSharePoints
+	Factors  Factors
+	TRES     []TRESTerm
+	Priority uint32
+	Offsets  []uint32 // see job.Job.PriorityOffsets
 }
 
 // Differs reports whether the job's stored priorities differ from the rank.
 func (k *Rank) Differs(j *job.Job) bool {
-	return k.Priority != j.Priority || k.FairSharePoints != j.FairSharePoints || !slices.Equal(k.Offsets, j.PriorityOffsets)
+	return k.Priority != j.Priority || !slices.Equal(k.Offsets, j.PriorityOffsets)
 }
 
 // New returns a Ranker for a cluster with the given weights, partitions, total CPUs and accounts.
@@ -89,11 +88,7 @@ func (r *Ranker) rankIn(j *job.Job, part string, m Inputs) Rank {
 	m.MaxPart = r.maxPart
 	f := ComputeFactors(&m, r.Weights)
 	tres := r.tresTerms(j, part)
-	rank := Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
-	if r.Weights.Lookahead > 0 {
-		rank.FairSharePoints = floorPoints(f.FairShare, r.Weights.FairShare)
-	}
-	return rank
+	return Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
 }
 
 // SubjectPoints returns the priority points that a job gets for the priorities of its QOS and association.
@@ -157,11 +152,6 @@ func toFactor(f accounting.Fraction) uint64 {
 	hi, lo := bits.Mul64(uint64(f), One)
 	factor, _ := bits.Div64(hi, lo, uint64(accounting.One))
 	return factor
-}
-
-// FairSharePoints returns the whole priority points that a fair-share factor is worth.
-func FairSharePoints(f accounting.Fraction, weights *partition.Priority) uint32 {
-	return floorPoints(toFactor(f), weights.FairShare)
 }
 
 func floorPoints(factor uint64, weight uint32) uint32 {

@@ -76,15 +76,16 @@ func (b *balancer) score(v *view.View, now job.Time, entries []Entry) []scoredEn
 		shape := b.jobShape(v, p, e.Partition)
 		e.Overdue = shape.IsOverdue(p.Summary.QueuedSince, now)
 		b.isAging = b.isAging || e.isReady && !e.Overdue
+		var points uint64
 		if base != 0 && !p.Summary.FixedPriority {
 			base = max(base, common)
 			factor := shape.Shortness(p.Summary.QueuedSince, now)
 			if hasPreempted[p.Summary.ID] { // or a shorter job would take what its victims leave
 				factor = priority.One
 			}
-			e.shortness = uint32(priority.Points(factor, weight))
+			points = uint64(priority.Points(factor, weight))
 		}
-		b.scored = append(b.scored, scoredEntry{entry: e, score: uint64(base) + uint64(e.shortness)})
+		b.scored = append(b.scored, scoredEntry{entry: e, score: uint64(base) + points})
 	}
 	return b.scored
 }
@@ -109,7 +110,6 @@ func capScores(scored []scoredEntry, positions []int32) {
 	var caps []*scoredEntry // by strictly descending standing and capped score
 	for _, i := range positions {
 		e := &scored[i]
-		e.entry.shortness = 0 // the caps would not hold for the priorities of a Reranker
 		at := sort.Search(len(caps), func(k int) bool { return caps[k].entry.standing <= e.entry.standing })
 		if at > 0 && caps[at-1].capped <= e.score {
 			e.capped = caps[at-1].capped

@@ -9,8 +9,6 @@
 //  5. jobs that were requeued with --requeue=expedite after a node failure;
 //  6. the job's priority, to which the balanced order adds points for shortness;
 //  7. the order of submission.
-//
-// With a fair-share lookahead, a [Reranker] keeps the priorities current as jobs start.
 package queue
 
 import (
@@ -47,7 +45,6 @@ type Entry struct {
 
 	inReservation bool
 	expedited     bool
-	shortness     uint32 // points that a Reranker adds to the priority
 
 	// These are copied from the job, because reading it in the order of a long queue misses the CPU's cache.
 	standing      standing

@@ -127,3 +127,15 @@ func inSameBand(v *view.View, a, b *Entry) bool {
 	sameTier := v.Tier(int(a.Partition)) == v.Tier(int(b.Partition))
 	return sameTier && a.inReservation == b.inReservation && a.expedited == b.expedited
 }
+
+// outranks reports whether jobs of one QOS precede those of another regardless of priority.
+func outranks(v *view.View, ahead, behind *accounting.QOS) bool {
+	if ahead == nil || behind == nil {
+		return v.Policy.Priority.QOSTier
+	}
+	if v.Policy.Priority.QOSTier && ahead.Priority > behind.Priority {
+		return true
+	}
+	allowed, byPriority := ahead.CanPreempt(behind.Name, &v.Policy.Preempt)
+	return v.PreemptsByQOS() && allowed && !byPriority
+}

@@ -39,8 +39,7 @@ func (p *Plan) Extensions(j *job.Job, want int, freeUntil func(node int) job.Tim
 	nodes := slices.DeleteFunc(slices.Clone(s.Nodes()), func(node int) bool {
 		n := c.node(node)
 		isUnwanted := n.IsOff() || n.SparePool != "" || c.vacated.Has(int(n.ID)) || j.Alloc.IsStraggler(n.ID)
-		isAtRisk := c.view.MoveScore != 0 && !n.Health.IsSound(c.view.MoveScore, c.now)
-		return isUnwanted || isAtRisk || !vacancy.HasRoom(node) || j.Alloc.ShareIndex(n.ID) >= 0
+		return isUnwanted || !vacancy.HasRoom(node) || j.Alloc.ShareIndex(n.ID) >= 0
 	})
 	slices.SortStableFunc(nodes, func(a, b int) int {
 		return cmp.Or(
@@ -61,14 +60,14 @@ func (p *Plan) Extensions(j *job.Job, want int, freeUntil func(node int) job.Tim
 
 // nodesToGiveUp returns the nodes of the matches without a free replacement if an elastic job can do without them. It
 // then neither waits nor preempts, because it can grow back. A mere risk is no reason to shrink.
-func nodesToGiveUp(j *job.Job, cause job.Cause, matches []match) []job.NodeID {
+func nodesToGiveUp(j *job.Job, matches []match) []job.NodeID {
 	var nodes []job.NodeID
 	for _, m := range matches {
 		if !m.found || m.source == offNode {
 			nodes = append(nodes, m.failed.Node)
 		}
 	}
-	if cause == job.CauseRisk || j.SharesToReturn(nodes) == nil {
+	if j.SharesToReturn(nodes) == nil {
 		return nil
 	}
 	return nodes

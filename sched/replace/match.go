@@ -92,7 +92,7 @@ func (c *chooser) match(j *job.Job) []match {
 		return nil
 	}
 	substitution := c.finder.NewSubstitution(j)
-	options := c.withoutRisks(j, c.optionsFor(j, substitution))
+	options := c.optionsFor(j, substitution)
 	matches := make([]match, len(vacancies))
 	for i, at := range vacancies {
 		matches[i].failed = &j.Alloc.Nodes[at]
@@ -181,14 +181,11 @@ func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
 			o.source = offNode
 			o.power = c.view.Nodes[node].Host.Rank.Power()
 		case former.Has(int(n.ID)):
-			if !j.Alloc.AcceptsNode(n.ID) || avoidsSlowNodes(j, c.now) {
+			if !j.Alloc.AcceptsNode(n.ID) {
 				continue
 			}
 			o.source = failedNode
 		case j.Alloc.IsStraggler(n.ID):
-			if avoidsSlowNodes(j, c.now) {
-				continue
-			}
 			o.source = failedNode
 		case n.SparePool != "":
 			o.source = freePoolNode

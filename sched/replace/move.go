@@ -9,13 +9,13 @@ import (
 
 // Move sets nodes aside for a running job that will restart in place without the given nodes, and reports
 // whether all of them are ready now. It uses no node whose index is in avoid, which may be nil.
-func (p *Plan) Move(j *job.Job, leaving []job.NodeID, cause job.Cause, avoid *bitset.Set) bool {
+func (p *Plan) Move(j *job.Job, leaving []job.NodeID, avoid *bitset.Set) bool {
 	c := *p.chooser
 	c.isMove = true
 	c.avoid = avoid
-	trial := withFailedNodes(j, leaving, job.Recovery{Phase: job.RecoveryRestarting, Cause: cause, Deadline: c.now + 1})
+	trial := withFailedNodes(j, leaving, job.Recovery{Phase: job.RecoveryRestarting, Cause: job.CauseDrain, Deadline: c.now + 1})
 	matches := c.match(trial)
-	if nodes := nodesToGiveUp(j, cause, matches); nodes != nil {
+	if nodes := nodesToGiveUp(j, matches); nodes != nil {
 		c.take(trial, slices.DeleteFunc(matches, func(m match) bool { return slices.Contains(nodes, m.failed.Node) }))
 		return true
 	}

@@ -44,7 +44,7 @@ type Opening struct {
 func (c *chooser) makeRoom(j *job.Job, matches []match, anyNode bool) bool {
 	needsRoom := func(m match) bool { return m.vacancy != nil && (!m.found || m.source > freeNode) }
 	first := slices.IndexFunc(matches, needsRoom)
-	if first < 0 || c.preemptor == nil || j.Alloc.Recovery.Cause == job.CauseRisk {
+	if first < 0 || c.preemptor == nil {
 		return false
 	}
 	var allowed bitset.Set

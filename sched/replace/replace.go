@@ -104,13 +104,13 @@ func (c *chooser) serve(j *job.Job) bool {
 	}
 	r := j.Alloc.Recovery
 	matches := c.match(j)
-	if nodes := nodesToGiveUp(j, r.Cause, matches); nodes != nil {
+	if nodes := nodesToGiveUp(j, matches); nodes != nil {
 		c.shrink(j, nodes, matches)
 		return true
 	}
 	canEscalate := slices.ContainsFunc(matches, isUnmatched) && c.canEscalate(j)
 	// Only after the fence is it known whether the failed nodes can serve again. A job can fake a straggler.
-	mayPreempt := (r.Fenced || r.HasPreempted) && !canEscalate && r.Cause != job.CauseStraggler
+	mayPreempt := (r.Fenced || r.HasPreempted) && !canEscalate
 	hasMadeRoom := c.makeRoom(j, matches, mayPreempt)
 	isShort := slices.ContainsFunc(matches, isUnmatched)
 	switch {

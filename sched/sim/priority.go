@@ -57,7 +57,7 @@ func (s *simulation) reprioritize(jobs iter.Seq[*job.Job]) {
 			continue
 		}
 		if rank := s.priorities.ranker.Rank(j, s.now); rank.Differs(j) {
-			c.List = append(c.List, state.JobPriority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets, FairSharePoints: rank.FairSharePoints})
+			c.List = append(c.List, state.JobPriority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
 		}
 	}
 	if len(c.List) == 0 {

@@ -52,7 +52,6 @@ type JobSummary struct {
 	MovedFor        job.ID // see job.Job.MovedFor
 	Subject         uint32 // limits.Subject.Number
 	Priority        uint32
-	FairSharePoints uint32 // see job.Job.FairSharePoints
 	Adjustment      int32  // the site factor minus the nice value
 	Throttle        uint32 // maximum number of running tasks of the array; 0 is unlimited
 	MinUsage        limits.MinUsage
@@ -61,7 +60,6 @@ type JobSummary struct {
 	FixedPriority   bool // the priority was set explicitly
 	LoweredPriority bool // see job.Job.LoweredPriority
 	Expedited       bool // see job.Job.Expedited
-	LeavesRisks     bool // see job.Job.HasStoppedForRisk
 	Terminating     bool // the job is not pending yet; see View.WithRequeuingJobs
 }
 
@@ -78,10 +76,8 @@ func NewJobInfo(j *job.Job, subject *limits.Subject) JobInfo {
 		QueuedSince:     j.Times.QueuedSince(),
 		ID:              j.ID,
 		MovedFor:        j.MovedFor(),
-		LeavesRisks:     j.HasStoppedForRisk(),
 		Subject:         uint32(subject.Number),
 		Priority:        j.Priority,
-		FairSharePoints: j.FairSharePoints,
 		Throttle:        j.Array.Throttle,
 		MinUsage:        limits.NewMinUsage(&info.MinUsage),
 		InArray:         j.Array.JobID != 0,

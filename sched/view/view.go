@@ -37,7 +37,6 @@ type View struct {
 	Promises      []Promise            // at most one per job
 	Limits        *limits.Accounts     // nil if accounting is not enforced
 	Registry      *accounting.Registry // accounts and QOS; may be nil
-	Usage         Usage                // nil without a fair-share lookahead
 
 	// Capacity holds the TRES of the nodes in service. It is nil if no account has a guarantee.
 	Capacity accounting.TRESList
@@ -48,23 +47,17 @@ type View struct {
 	// PreemptSuspended is the number of jobs that preemption has suspended.
 	PreemptSuspended int
 
-	// MoveScore is health.Config.MoveScore.
-	MoveScore uint32
 	// KillWait is the time from SIGTERM to SIGKILL, in seconds.
 	KillWait uint32
 }
 
-// Move describes a running job that should leave degraded nodes, or else nodes at risk.
+// Move describes a running job that should leave degraded nodes.
 type Move struct {
 	Job          *job.Job
 	Nodes        []job.NodeID // all that it would leave
 	InPlace      bool         // otherwise it is requeued
 	NeedsWarning bool         // it has not been warned of all the nodes
-	Risks        []job.Risk   // of Nodes; nil if they are degraded
 }
-
-// AwaitsIdleNodes reports whether the job is on nodes at risk, and has not been warned of them.
-func (m *Move) AwaitsIdleNodes() bool { return m.Risks != nil && m.NeedsWarning }
 
 // RunningJobsNeedNodes reports whether any job is recovering, moving, short of spares or may resize.
 func (v *View) RunningJobsNeedNodes() bool {
@@ -84,12 +77,6 @@ func (v *View) FormatNodes(nodes []int) string {
 		return list
 	}
 	return fmt.Sprintf("%s and %s", hostlist.Compress(names[:maxListed]), english.Count(len(names)-maxListed, "more node"))
-}
-
-// Usage provides the past usage and the current allocations of associations.
-type Usage interface {
-	accounting.UsageSource
-	accounting.InUseSource
 }
 
 // Node is a compute node and its current allocations.

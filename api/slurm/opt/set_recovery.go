@@ -19,7 +19,7 @@ func setOnNodeFail(o *Options, v string) error {
 func setStragglerAction(o *Options, v string) error {
 	action, ok := job.ParseStragglerAction(v)
 	if !ok {
-		return &Error{Code: 1, Text: fmt.Sprintf("invalid --on-straggler %q: use report, replace or ignore", v)}
+		return &Error{Code: 1, Text: fmt.Sprintf("invalid --on-straggler %q: use report or ignore", v)}
 	}
 	o.Job.Recovery.OnStraggler = action
 	return nil

@@ -65,7 +65,7 @@ func appendLifecycleOptions(table []Option) []Option {
 			setOOMKillStep),
 		withValue("priority", 0, "VALUE", "set a fixed priority for the job (operators only)",
 			setPriority),
-		withValue("on-straggler", 0, "ACTION", "response to a persistently slow node: report (default), replace or ignore",
+		withValue("on-straggler", 0, "ACTION", "response to a persistently slow node: report (default) or ignore",
 			setStragglerAction).only(Sbatch).extension(),
 		withValue("profile", 0, "TYPE", "write the usage samples to slurm-JOB.profile-NODE.csv: all, energy, lustre, network, task or none",
 			setProfile, "SBATCH_PROFILE").

@@ -212,9 +212,8 @@ func (v *verifier) compareUsage(slurm *accounting.Registry) error {
 		decay = math.Exp2(-float64(max(0, v.muster.UsageAt.Unix()-v.Time.Unix())) / float64(halfLife))
 	}
 	policy := v.muster.Weights
-	policy.Lookahead = 0
 	shares := map[usageKey]*accounting.Share{}
-	for _, s := range accounting.ComputeShares(slurm, imported, nil, &policy) {
+	for _, s := range accounting.ComputeShares(slurm, imported, &policy) {
 		k := usageKey{account: s.Assoc.Account, user: s.Assoc.User, partition: s.Assoc.Partition}
 		shares[k] = s
 		v.compareRecord(k, want.get(k), &s.Usage, decay)

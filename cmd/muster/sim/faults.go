@@ -27,7 +27,7 @@ func simFaultsCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "faults",
 		Usage:     "replay a trace of node faults against a wide job: its interruptions, or its ETTR for each number of spares",
-		UsageText: "muster sim faults --trace FILE [--nodes 400] [--job-nodes 256] [--spares 0,4,8,16 [--move-score 0.5,1]] [--format table|csv|json]",
+		UsageText: "muster sim faults --trace FILE [--nodes 400] [--job-nodes 256] [--spares 0,4,8,16] [--format table|csv|json]",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "trace", Usage: "CSV `FILE` with the columns start_day, end_day and node", Required: true},
 			&cli.IntFlag{Name: "nodes", Value: 400, Usage: "the cluster has `N` nodes, including nodes without a fault in the trace"},
@@ -37,7 +37,6 @@ func simFaultsCommand() *cli.Command {
 			cmdline.FormatFlag("table", "csv", "json"),
 			cmdline.JSONFlag(),
 			&cli.IntSliceFlag{Name: "spares", Usage: "show the effective training time ratio (ETTR) for each number of spare nodes in `LIST`"},
-			&cli.Float64SliceFlag{Name: "move-score", Usage: "with --spares: also show the ETTR with moves before failures, for each value of [health] move_score in `LIST`"},
 		}, trainingFlags()...),
 		Action: simFaults,
 	}

@@ -186,7 +186,6 @@ func (s *submission) setPriority(out *state.NewJob) {
 	rank := ranker.Rank(&j, s.now)
 	out.Priority = rank.Priority
 	out.PriorityOffsets = rank.Offsets
-	out.FairSharePoints = rank.FairSharePoints
 }
 
 // accountAndQOS returns the job's account and QOS after the update.

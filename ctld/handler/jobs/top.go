@@ -156,11 +156,10 @@ func immovableReason(j *job.Job) *api.Error {
 
 // rankedJob is a pending job with its current priority.
 type rankedJob struct {
-	id              job.ID
-	priority        int64
-	base            int64 // priority without the nice value
-	nice            int32
-	fairSharePoints uint32 // included in priority
+	id       job.ID
+	priority int64
+	base     int64 // priority without the nice value
+	nice     int32
 }
 
 // rankFunc returns a function that recomputes a job's priority. The stored one may be a full
@@ -178,7 +177,6 @@ func (c *controlCall) rankFunc() func(*job.Job) rankedJob {
 			req.Nice = -1
 			rank := ranker.Rank(j, now)
 			r.priority = int64(rank.Priority)
-			r.fairSharePoints = rank.FairSharePoints
 			r.base = int64(ranker.Rank(&withoutNice, now).Priority) - 1
 		}
 		return r
@@ -218,7 +216,7 @@ func swapPriorities(group []rankedJob, positions map[job.ID]int, mayBoost bool) 
 		if priority != j.priority {
 			j.nice = int32(max(-math.MaxInt32, min(j.base-priority, math.MaxInt32)))
 		}
-		out[i] = state.JobPriority{Job: j.id, Priority: uint32(priority), FairSharePoints: j.fairSharePoints, SetNice: true, Nice: j.nice}
+		out[i] = state.JobPriority{Job: j.id, Priority: uint32(priority), SetNice: true, Nice: j.nice}
 	}
 	return out, true
 }

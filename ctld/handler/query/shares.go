@@ -40,7 +40,7 @@ func (t *registryLister) shares() {
 }
 
 func (t *registryLister) computeShares() []*accounting.Share {
-	return accounting.ComputeShares(t.registry, t.snap, t.snap, &t.snap.Cluster().Policy.Priority)
+	return accounting.ComputeShares(t.registry, t.snap, &t.snap.Cluster().Policy.Priority)
 }
 
 // shareRecord returns the record of s without its lists.

@@ -166,7 +166,7 @@ func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, bal
 
 	sums := sumTeamUsage(snap, loads, tres, days)
 	listed := map[member]bool{}
-	for _, share := range accounting.ComputeShares(registry, snap, snap, &snap.Cluster().Policy.Priority) {
+	for _, share := range accounting.ComputeShares(registry, snap, &snap.Cluster().Policy.Priority) {
 		a := share.Assoc
 		key := member{a.Account, a.User}
 		if listed[key] {

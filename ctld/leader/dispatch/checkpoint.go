@@ -1,8 +1,6 @@
 package dispatch
 
 import (
-	"slices"
-
 	"muster/api/pb"
 	"muster/job"
 	"muster/state"
@@ -12,14 +10,11 @@ import (
 // there is none or it has already been sent.
 func newDrainWarning(snap *state.Snapshot, j *job.Job, t *sentAttempt) *pb.DrainWarning {
 	nodes := j.Alloc.DrainWarnings
-	if risk := j.RiskWarning(); risk != nil { // it is never given after the warning of a drain
-		nodes = slices.Concat([]job.NodeID{risk.Risks[0].Node}, nodes)
-	}
 	if len(nodes) <= t.drainWarnings {
 		return nil
 	}
 	t.drainWarnings = len(nodes)
-	warning := &pb.DrainWarning{Attempt: toAttempt(j), Count: uint32(len(nodes)), AtRisk: len(j.Alloc.DrainWarnings) == 0}
+	warning := &pb.DrainWarning{Attempt: toAttempt(j), Count: uint32(len(nodes))}
 	if n := snap.Node(nodes[len(nodes)-1]); n != nil {
 		warning.Node = n.Name
 	}

@@ -114,7 +114,7 @@ func (r *Runner) updatePriorities(ctx context.Context, ranker *priority.Ranker, 
 			return
 		}
 		if rank := ranker.Rank(j, now); rank.Differs(j) {
-			list = append(list, state.JobPriority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets, FairSharePoints: rank.FairSharePoints})
+			list = append(list, state.JobPriority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
 		}
 	}
 	if all {

@@ -7,7 +7,6 @@ package straggler
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"muster/api"
@@ -15,8 +14,6 @@ import (
 	"muster/ctld/leader/straggler/pace"
 	"muster/ctld/leader/task"
 	"muster/job"
-	"muster/sched/feed"
-	"muster/sched/replace"
 	"muster/state"
 )
 
@@ -86,11 +83,7 @@ func (d *Detector) update(ctx context.Context, previous map[state.Run]*watch) ma
 			continue
 		}
 		w.windowStart = now
-		report := w.closeWindow(j, config, now)
-		if snap.MayReplaceStragglers(j) && len(report.Slow) > 0 {
-			findReplacements(d.Env.Core.Snapshot(), j, report.Slow, now)
-		}
-		report.Slow = slices.DeleteFunc(report.Slow, func(s state.Straggler) bool { return j.Alloc.IsStraggler(s.Node) && !s.HasReplacement })
+		report := w.closeWindow(j, config)
 		if len(report.Slow)+len(report.CaughtUp) > 0 {
 			d.Env.Propose(ctx, "stragglers", report)
 		}
@@ -111,8 +104,8 @@ func (d *Detector) sample(w *watch, j *job.Job) {
 	}
 }
 
-// closeWindow returns all stragglers of j, and the former stragglers that have caught up.
-func (w *watch) closeWindow(j *job.Job, config *settings.Recovery, now job.Time) *state.ReportStragglers {
+// closeWindow returns the new stragglers of j, and the former stragglers that have caught up.
+func (w *watch) closeWindow(j *job.Job, config *settings.Recovery) *state.ReportStragglers {
 	thresholds := pace.Thresholds{Percent: int(config.StragglerPercent), Windows: int(config.StragglerWindows)}
 	w.nodes.CloseWindow(thresholds)
 	report := &state.ReportStragglers{Run: state.RunOf(j)}
@@ -120,25 +113,11 @@ func (w *watch) closeWindow(j *job.Job, config *settings.Recovery, now job.Time)
 		verdict := w.nodes.Verdict(share.Node, thresholds)
 		switch {
 		case !share.IsInUse():
-		case verdict.IsSlow:
-			since := now.Add(-time.Duration(verdict.Windows) * windowOf(config))
-			report.Slow = append(report.Slow, state.Straggler{Node: share.Node, Evidence: verdict.Evidence, Since: since})
+		case verdict.IsSlow && !j.Alloc.IsStraggler(share.Node):
+			report.Slow = append(report.Slow, state.Straggler{Node: share.Node, Evidence: verdict.Evidence})
 		case verdict.IsNormal && j.Alloc.IsStraggler(share.Node):
 			report.CaughtUp = append(report.CaughtUp, share.Node)
 		}
 	}
 	return report
-}
-
-// findReplacements sets HasReplacement for the stragglers of j that can be replaced at once.
-func findReplacements(snap *state.Snapshot, j *job.Job, stragglers []state.Straggler, now job.Time) {
-	var slow []job.NodeID
-	for _, s := range stragglers {
-		slow = append(slow, s.Node)
-	}
-	withoutQueue := feed.NewExcluding(func(*job.Job) bool { return true })
-	replaceable := replace.Replaceable(withoutQueue.Update(snap), j, slow, now)
-	for i := range stragglers {
-		stragglers[i].HasReplacement = slices.Contains(replaceable, stragglers[i].Node)
-	}
 }

@@ -73,11 +73,7 @@ func (f *fixture) commit(ctx context.Context, commands ...state.Command) ([]stat
 	defer f.mu.Unlock()
 	f.latest = commands[0].(*state.ReportStragglers)
 	for _, s := range f.latest.Slow {
-		verb := "slow"
-		if s.HasReplacement {
-			verb = "replace"
-		}
-		f.reports = append(f.reports, fmt.Sprintf("%v %s n%d", time.Since(f.start), verb, s.Node))
+		f.reports = append(f.reports, fmt.Sprintf("%v slow n%d", time.Since(f.start), s.Node))
 	}
 	for _, id := range f.latest.CaughtUp {
 		f.reports = append(f.reports, fmt.Sprintf("%v caught up n%d", time.Since(f.start), id))
@@ -113,7 +109,7 @@ func TestDetector_ReportsEachChangeOnce(t *testing.T) {
 		if t.Failed() {
 			return
 		}
-		want := state.Straggler{Node: 2, Since: job.NewTime(f.start.Add(2 * time.Minute)), Evidence: "GPU clock 1000 MHz against a median of 2000 MHz"}
+		want := state.Straggler{Node: 2, Evidence: "GPU clock 1000 MHz against a median of 2000 MHz"}
 		if got := f.latest.Slow[0]; got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
@@ -171,28 +167,5 @@ func TestDetector_NewLeaderKnowsReportedStragglers(t *testing.T) {
 		f.lead()
 		f.pass(10, slowMHz)
 		f.wantReports("3m0s caught up n3")
-	})
-}
-
-// Giving up a slow node that nothing can replace would stop a job that still makes progress.
-func TestDetector_ReplacesOnlyOnceANodeIsFree(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, job.RecoveryOptions{OnStraggler: job.StragglerReplace, OnNodeFail: job.NodeFailRestartStep})
-		f.MustApply(&state.UpdateNodes{Names: []string{"n4"}, State: "DRAIN", Reason: new("broken")})
-		f.lead()
-		f.pass(5, slowMHz)
-		f.wantReports("3m0s slow n2")
-		f.MustApply(&state.UpdateNodes{Names: []string{"n4"}, State: "UNDRAIN"})
-		f.pass(5, slowMHz)
-		f.wantReports("3m0s slow n2", "6m0s replace n2")
-	})
-}
-
-func TestDetector_ReplacesNothingWithoutRestartsLeft(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, job.RecoveryOptions{OnStraggler: job.StragglerReplace, OnNodeFail: job.NodeFailRestartStep, MaxRestarts: new(uint32(0))})
-		f.lead()
-		f.pass(10, slowMHz)
-		f.wantReports("3m0s slow n2")
 	})
 }

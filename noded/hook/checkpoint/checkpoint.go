@@ -211,11 +211,7 @@ func (w *warner) warnOfTimeLimit(s hook.Status) time.Duration {
 func (w *warner) warnOfDrain(s hook.Status) {
 	if count := w.drain.GetCount(); count > w.given.Drains && !w.given.NearLimit {
 		w.given.Drains = count
-		reason := job.CheckpointDrain
-		if w.drain.AtRisk {
-			reason = job.CheckpointRisk
-		}
-		w.warn(s, reason, 0)
+		w.warn(s, job.CheckpointDrain, 0)
 	}
 }
 
@@ -233,7 +229,7 @@ func (w *warner) warn(s hook.Status, reason job.CheckpointReason, deadlineMS int
 	l := w.attempt.Launch
 	n := notice{Reason: reason.String()}
 	detail := n.Reason
-	if reason.IsMove() {
+	if reason == job.CheckpointDrain {
 		n.Node = w.drain.Node
 		detail += " of node " + n.Node
 	}

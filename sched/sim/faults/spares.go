@@ -18,7 +18,6 @@ type Training struct {
 	DetectTime         job.Time // from a fault until the node is fenced
 	RestartTime        job.Time // from having all nodes until work resumes
 	Probation          job.Time // length of a node's probation after it returns
-	MoveScore          uint32   // see health.Config.MoveScore
 }
 
 // Outcome is the result of one or more replays of a Training. The five times from Productive to
@@ -26,12 +25,11 @@ type Training struct {
 type Outcome struct {
 	Interruptions int // faults of nodes that had a rank in the job
 	Covered       int // interruptions at which a spare was free
-	Moves         int // restarts to leave nodes at risk
 
 	Productive    job.Time // work that was kept
 	Checkpointing job.Time // writing checkpoints that completed
 	Lost          job.Time // from the last complete checkpoint to each fault
-	Restarting    job.Time // detecting faults, saving for moves, and restarting
+	Restarting    job.Time // detecting faults and restarting
 	Waiting       job.Time // without enough nodes
 
 	IdleSpares float64 // node-days that spares in service were unused
@@ -57,7 +55,6 @@ func (t *Trace) Train(training Training, clusterNodes, spares, runs int) Outcome
 		nodes := rand.New(rand.NewPCG(seed, 0)).Perm(clusterNodes)
 		run := newTrainingRun(training, nodes[:training.Nodes+spares], &total)
 		for _, c := range changes {
-			run.moveUntil(c.at)
 			run.advance(c.at)
 			run.apply(c)
 		}
@@ -175,52 +172,6 @@ func (r *trainingRun) fillVacancy() {
 // sortSpares orders the spares as the scheduler does, and otherwise keeps their order.
 func (r *trainingRun) sortSpares() {
 	slices.SortStableFunc(r.spares, func(a, b int) int { return cmp.Compare(r.health[a].Risk(r.now), r.health[b].Risk(r.now)) })
-}
-
-// moveUntil carries out the moves up to the given time. It looks for one as often as a job may move.
-func (r *trainingRun) moveUntil(end job.Time) {
-	if r.training.MoveScore == 0 {
-		return
-	}
-	interval := job.Time(job.RiskMoveInterval.Milliseconds())
-	for at := r.now - r.now%interval + interval; at <= end; at += interval {
-		r.advance(at)
-		if r.vacancies == 0 && r.now > r.resumeAt {
-			r.move()
-		}
-	}
-}
-
-// move exchanges the working nodes at risk for sound spares, if there are enough for all of them. The job saves first,
-// so it loses no work.
-func (r *trainingRun) move() {
-	var leaving []int
-	for node, status := range r.health {
-		if status.Score.At(r.now) >= r.training.MoveScore && r.openFaults[node] == 0 && !slices.Contains(r.spares, node) {
-			leaving = append(leaving, node)
-		}
-	}
-	if leaving == nil {
-		return
-	}
-	r.sortSpares()
-	var others []int
-	needed := len(leaving)
-	for _, node := range r.spares {
-		if needed > 0 && r.health[node].IsSound(r.training.MoveScore, r.now) {
-			needed--
-		} else {
-			others = append(others, node)
-		}
-	}
-	if needed > 0 {
-		return
-	}
-	slices.Sort(leaving)
-	r.spares = append(others, leaving...)
-	r.keepWork()
-	r.resumeAt = r.now + r.training.CheckpointTime + r.training.RestartTime
-	r.outcome.Moves++
 }
 
 // stopWork accounts for the checkpoints since work resumed, and returns the time since the last.

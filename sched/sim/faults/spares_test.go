@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"muster/health"
 	"muster/job"
 )
 
@@ -84,36 +83,5 @@ func TestTrain_MatchesAnalyticEstimate(t *testing.T) {
 		if math.Abs(got.ETTR()-want) > 0.003 || got.Covered != got.Interruptions {
 			t.Errorf("%+v: got ETTR %.4f from %+v, want %.4f and a spare for every fault", training, got.ETTR(), got, want)
 		}
-	}
-}
-
-// Nodes 0 and 2 have had a fault, and node 0 fails again on day 10.
-func TestTrainingRun_Moves(t *testing.T) {
-	training := Training{Nodes: 2, CheckpointInterval: 30 * minute, CheckpointTime: minute, RestartTime: 2 * minute, MoveScore: 500}
-	for name, tt := range map[string]struct {
-		spares                   []int
-		wantMoves, interruptions int
-	}{
-		"no sound spare": {[]int{2}, 0, 1},
-		"sound spare":    {[]int{2, 3}, 1, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			var got Outcome
-			run := newTrainingRun(training, append([]int{0, 1}, tt.spares...), &got)
-			for _, node := range []int{0, 2} {
-				run.health[node] = &health.Status{Score: health.Score{}.WithFault(0)}
-			}
-			run.moveUntil(10 * Day)
-			run.advance(10 * Day)
-			run.apply(change{at: 10 * Day, node: 0, isStart: true})
-			run.keepWork()
-			wantRestarting := job.Time(tt.wantMoves) * 3 * minute
-			if got.Moves != tt.wantMoves || got.Interruptions != tt.interruptions || got.Restarting != wantRestarting || got.Elapsed() != 10*Day {
-				t.Errorf("got %+v", got)
-			}
-			if hasLost := got.Lost > 0; hasLost != (tt.interruptions > 0) {
-				t.Errorf("got %d ms of lost work with %d interruptions", got.Lost, got.Interruptions)
-			}
-		})
 	}
 }

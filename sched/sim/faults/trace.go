@@ -1,6 +1,5 @@
 // Package faults replays a trace of node faults against one wide job, to estimate how often the job
-// is interrupted, how much the fault score helps, how many spare nodes the job needs, and whether
-// moves off nodes at risk pay.
+// is interrupted, how much the fault score helps, and how many spare nodes the job needs.
 //
 // The model assumes that faults do not depend on whether a node has work.
 package faults
