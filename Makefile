@@ -334,7 +334,7 @@ $(MKDOCS_ENV)/bin/mkdocs:
 # or later, protoc-gen-go and protoc-gen-go-grpc.
 generate:
 	$(GO) generate ./internal/wire
-	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash|TestOutcomes|TestPackagesPage)$$' ./conf ./health ./cmd/slurm ./state ./test
+	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash|TestOutcomes|TestPackagesPage)$$' ./conf ./health ./job/lifecycle ./cmd/slurm ./state ./test
 	@if command -v protoc >/dev/null; then \
 		protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative api/pb/muster.proto; \
 	else echo "protoc is not installed: api/pb was not regenerated"; fi

@@ -51,8 +51,8 @@ nav:
           - Signals: docs/user/signals.md
       - Train and serve:
           - Multi-node training: docs/user/multi-node-training.md
-          - Checkpoints: docs/user/checkpoints.md
           - Fault-tolerant training: docs/user/fault-tolerant-training.md
+          - More recovery options: docs/user/recovery-options.md
           - Elastic training: docs/user/elastic.md
           - Services: docs/user/services.md
       - Follow jobs:
@@ -109,6 +109,7 @@ nav:
           - Slurm's REST API: docs/reference/slurm-rest-api.md
           - Limits: docs/reference/limits.md
       - Jobs:
+          - Interruptions: docs/reference/interruptions.md
           - Recovery options and incidents: docs/reference/recovery.md
           - GPU allocation and usage: docs/reference/gpu-usage.md
           - Container details: docs/reference/containers.md

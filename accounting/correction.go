@@ -19,7 +19,7 @@ type Attempt struct {
 
 // AttemptOf returns the attempt that a job record describes.
 func AttemptOf(j *job.Job) Attempt {
-	return Attempt{ID: j.ID, SLUID: j.RecordSLUID(), Number: j.Attempt}
+	return Attempt{ID: j.ID, SLUID: j.RecordSLUID(), Number: j.Attempt.Number}
 }
 
 // CorrectedFields holds replacement values for a job record. A nil field leaves the value
@@ -69,14 +69,14 @@ func (c *CorrectedFields) Apply(j *job.Job) *job.Job {
 	for _, t := range []struct {
 		from *string
 		to   *string
-	}{{c.Comment, &q.Comment}, {c.AdminComment, &q.AdminComment}, {c.Extra, &q.Extra}, {c.WCKey, &q.WCKey}, {c.SystemComment, &out.Result.SystemComment}} {
+	}{{c.Comment, &q.Comment}, {c.AdminComment, &q.AdminComment}, {c.Extra, &q.Extra}, {c.WCKey, &q.WCKey}, {c.SystemComment, &out.Attempt.Result.SystemComment}} {
 		if t.from != nil {
 			*t.to = *t.from
 		}
 	}
 	if c.Exit != nil {
-		out.Result.DerivedExitCode = *c.Exit
-		out.Result.DerivedSignal = 0
+		out.Attempt.Result.DerivedExitCode = *c.Exit
+		out.Attempt.Result.DerivedSignal = 0
 	}
 	out.Request = &q
 	if j.Alloc != nil && len(c.TRES) > 0 {

@@ -84,7 +84,7 @@ func (r Retention) Reduce(rec *Record) Record {
 		return Record{PurgedEnd: end}
 	case rec.Job != nil && end < r.Jobs:
 		return Record{UsageOnly: usageOnly(rec.Job)}
-	case rec.Job != nil && end < r.Steps && len(rec.Job.Steps) > 0:
+	case rec.Job != nil && end < r.Steps && len(rec.Job.Attempt.Steps) > 0:
 		return Record{Job: withoutSteps(rec.Job)}
 	}
 	return *rec
@@ -94,15 +94,15 @@ func (r Retention) Reduce(rec *Record) Record {
 // script.
 func withoutSteps(j *job.Job) *job.Job {
 	out := *j
-	out.Steps = nil
-	for i := range j.Steps {
-		s := &j.Steps[i]
+	out.Attempt.Steps = nil
+	for i := range j.Attempt.Steps {
+		s := &j.Attempt.Steps[i]
 		if s.ID == job.BatchStep || s.ID == job.ExternStep {
 			continue // already in End.Usage
 		}
-		out.Result.Usage.UserUS += s.Usage.UserUS
-		out.Result.Usage.SystemUS += s.Usage.SystemUS
-		out.Result.Usage.MaxRSSKB = max(out.Result.Usage.MaxRSSKB, s.Usage.MaxRSSKB)
+		out.Attempt.Result.Usage.UserUS += s.Usage.UserUS
+		out.Attempt.Result.Usage.SystemUS += s.Usage.SystemUS
+		out.Attempt.Result.Usage.MaxRSSKB = max(out.Attempt.Result.Usage.MaxRSSKB, s.Usage.MaxRSSKB)
 	}
 	return &out
 }
@@ -110,17 +110,21 @@ func withoutSteps(j *job.Job) *job.Job {
 // usageOnly returns the fields of a job record that package rollup needs.
 func usageOnly(j *job.Job) *job.Job {
 	j = withoutSteps(j)
+	usage := &j.Attempt.Result.Usage
 	out := &job.Job{
-		State:     j.State,
-		Flags:     j.Flags,
-		Account:   j.Account,
-		QOS:       j.QOS,
-		Owner:     &job.Owner{UID: j.Owner.UID, GID: j.Owner.GID, User: j.Owner.User},
-		Array:     job.Array{Pending: j.Array.Pending},
-		Request:   &job.Request{WCKey: j.Request.WCKey, Size: job.Size{MinCPUs: j.Request.Size.MinCPUs}},
-		Times:     job.Times{Eligible: j.Times.Eligible, Start: j.Times.Start, End: j.Times.End, Resized: j.Times.Resized},
-		Result:    job.Result{Usage: job.Usage{UserUS: j.Result.Usage.UserUS, SystemUS: j.Result.Usage.SystemUS, MaxRSSKB: j.Result.Usage.MaxRSSKB}},
-		WaitTimes: j.WaitTimes,
+		State:   j.State,
+		Flags:   j.Flags,
+		Account: j.Account,
+		QOS:     j.QOS,
+		Owner:   &job.Owner{UID: j.Owner.UID, GID: j.Owner.GID, User: j.Owner.User},
+		Array:   job.Array{Pending: j.Array.Pending},
+		Request: &job.Request{WCKey: j.Request.WCKey, Size: job.Size{MinCPUs: j.Request.Size.MinCPUs}},
+		Times:   job.Times{Eligible: j.Times.Eligible, Start: j.Times.Start, End: j.Times.End, Resized: j.Times.Resized},
+		Attempt: job.Attempt{
+			Result:    job.Result{Usage: job.Usage{UserUS: usage.UserUS, SystemUS: usage.SystemUS, MaxRSSKB: usage.MaxRSSKB}},
+			Ending:    j.Attempt.Ending,
+			WaitTimes: j.Attempt.WaitTimes,
+		},
 	}
 	if a := j.Alloc; a != nil {
 		held := *a

@@ -5,13 +5,14 @@ import "muster/job"
 // JobRecovery describes a job's response to node failures, with the cluster's defaults applied.
 type JobRecovery struct {
 	Action      job.NodeFailAction `wire:"1"`
-	ReqSpares   uint32             `wire:"2"` // --spare-nodes, times the number of segments
-	Spares      string             `wire:"3"` // hostlist of the spare nodes that the job holds
-	SpareWait   uint32             `wire:"4"` // seconds
-	Restarts    uint32             `wire:"5"` // recoveries so far
-	MaxRestarts *uint32            `wire:"6"` // nil if there is no limit
-	Current     *job.Recovery      `wire:"7"` // the recovery in progress, or nil
-	FailedNodes string             `wire:"8"` // hostlist of the nodes that await a replacement
+	ReqSpares   uint32             `wire:"2"`  // --spare-nodes, times the number of segments
+	Spares      string             `wire:"3"`  // hostlist of the spare nodes that the job holds
+	SpareWait   uint32             `wire:"4"`  // seconds
+	Restarts    uint32             `wire:"5"`  // recoveries so far
+	MaxRestarts *uint32            `wire:"6"`  // nil if there is no limit
+	Current     *job.Recovery      `wire:"7"`  // the recovery in progress, or nil
+	Cause       job.Cause          `wire:"30"` // of Current
+	FailedNodes string             `wire:"8"`  // hostlist of the nodes that await a replacement
 
 	OnStraggler      job.StragglerAction `wire:"130"`
 	RestartOnFailure bool                `wire:"80"`

@@ -444,11 +444,12 @@ type StepEvent struct {
 	Output        *Output      `wire:"2"`
 	Started       *TaskStarted `wire:"3"`
 	Exit          *TaskExit    `wire:"4"`
-	InputConsumed uint64       `wire:"5"` // total bytes of input that the node's tasks have consumed
-	Lost          string       `wire:"6"` // why the node is unreachable; its tasks are lost
-	Done          bool         `wire:"7"` // this is the node's last event
-	Fence         *Fence       `wire:"9"` // MPI key-value exchange
-	Terminating   bool         `wire:"8"` // the step is being terminated with its job or by scancel
+	InputConsumed uint64       `wire:"5"`   // total bytes of input that the node's tasks have consumed
+	Lost          string       `wire:"6"`   // why the node is unreachable; its tasks are lost
+	Done          bool         `wire:"7"`   // this is the node's last event
+	Fence         *Fence       `wire:"9"`   // MPI key-value exchange
+	Terminating   bool         `wire:"8"`   // the step is being terminated with its job or by scancel
+	Quiet         bool         `wire:"135"` // with Terminating: the job will resume, so the end of the tasks is no error
 	Usage         []TaskUsage  `wire:"10"`
 	Notice        string       `wire:"11"` // message for the job's user (scontrol notify)
 	Seq           uint64       `wire:"12"` // per-node sequence number; 0 for an unsequenced event

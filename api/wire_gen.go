@@ -1015,6 +1015,7 @@ func (j *JobRecovery) Code(coder *wire.Coder) {
 	wire.OptUint(coder, 6, &j.MaxRestarts)
 	wire.Pointer(coder, 7, &j.Current)
 	coder.String(8, &j.FailedNodes)
+	wire.Uint(coder, 30, &j.Cause)
 	coder.Bool(80, &j.RestartOnFailure)
 	wire.Uint(coder, 130, &j.OnStraggler)
 	wire.Pointer(coder, 290, &j.Elastic)
@@ -1961,6 +1962,7 @@ func (s *StepEvent) Code(coder *wire.Coder) {
 	coder.Bool(14, &s.Widened)
 	coder.Bool(85, &s.NodeFailed)
 	coder.Bytes(90, &s.X11)
+	coder.Bool(135, &s.Quiet)
 	wire.Pointer(coder, 185, &s.Failure)
 }
 

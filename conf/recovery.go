@@ -6,7 +6,7 @@ import (
 
 type recoveryTable struct {
 	SpareWait        seconds `toml:"spare_wait" default:"1m" doc:"How long a job keeps its healthy nodes while no node can replace a failed one. It then shrinks if its node range allows that, or is requeued at the head of the queue. sbatch --spare-wait overrides it."`
-	MaxRestarts      count   `toml:"max_restarts" default:"20" doc:"How many times a job may recover before the next interruption ends it. sbatch --max-restarts overrides it."`
+	MaxRestarts      count   `toml:"max_restarts" default:"20" doc:"How many times a job restarts after its own crashes, hangs and time limits, and how many times in a row after faults. sbatch --max-restarts overrides it."`
 	MaxRestartsLimit count   `toml:"max_restarts_limit" default:"200" doc:"Highest --max-restarts that a job may request, unless max_restarts is higher. It bounds how many nodes a job that causes faults can get as replacements, and how many times a job can resume after its time limit."`
 	MaxBackoff       seconds `toml:"max_backoff" default:"1m" doc:"Longest delay before a restart. A job that has run for ten minutes since its last recovery restarts at once. Otherwise the delay starts at 1s and doubles each time."`
 

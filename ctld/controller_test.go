@@ -408,7 +408,7 @@ func TestController_RunsJobViaFollowers(t *testing.T) {
 		}
 	}
 	n1.finish(tc, id, 3)
-	if j := leader.Snapshot().Job(id); j == nil || j.State != job.Failed || j.Result.ExitCode != 3 {
+	if j := leader.Snapshot().Job(id); j == nil || j.State != job.Failed || j.Attempt.Result.ExitCode != 3 {
 		t.Errorf("got job %+v, want it failed with exit code 3", j)
 	}
 	for _, name := range tc.names {

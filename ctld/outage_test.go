@@ -104,7 +104,7 @@ func (n *fakeNode) confirm(tc *testCluster, id job.ID, lagMS int64) {
 	var asked int64
 	tc.waitFor(fmt.Sprintf("the node is asked about job %d", id), func() bool {
 		return n.hasReceived(func(m *pb.ToNode) bool {
-			for _, l := range m.GetDesired().GetTimeLimits() {
+			for _, l := range m.GetDesired().GetAttempts() {
 				if l.Attempt.Job == uint32(id) {
 					asked = max(asked, l.ConfirmMs)
 				}

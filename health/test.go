@@ -123,27 +123,27 @@ type TestResult struct {
 // output is in its Result.SystemComment.
 func (t *Test) Evaluate(j *job.Job) TestResult {
 	result := TestResult{Test: t.Name, At: j.Times.End, Job: j.ID, Nodes: j.Request.Placement.Nodes}
-	lastLine := j.Result.SystemComment
+	lastLine := j.Attempt.Result.SystemComment
 	lastLine = strings.ToValidUTF8(lastLine[:min(len(lastLine), MaxText/2)], "")
 	suspect := j.Request.HealthTest.Suspect
-	partnerFailed := suspect != "" && j.Result.FailedNode != "" && j.Result.FailedNode != suspect
+	partnerFailed := suspect != "" && j.Attempt.Result.FailedNode != "" && j.Attempt.Result.FailedNode != suspect
 
 	switch {
 	case partnerFailed:
 		result.Verdict = VerdictAborted
-		result.Detail = "node " + j.Result.FailedNode + " failed"
+		result.Detail = "node " + j.Attempt.Result.FailedNode + " failed"
 	case j.State == job.Completed:
 		result.Measurement, result.Detail = t.checkMeasurement(lastLine)
 		result.Verdict = VerdictPassed
 		if result.Detail != "" {
 			result.Verdict = VerdictFailed
 		}
-	case j.State == job.Failed && j.Result.ExitCode == SkipStatus:
+	case j.State == job.Failed && j.Attempt.Result.ExitCode == SkipStatus:
 		result.Verdict = VerdictSkipped
 		result.Detail = lastLine
 	case j.State == job.Failed:
 		result.Verdict = VerdictFailed
-		result.Detail = describeExit(&j.Result, lastLine)
+		result.Detail = describeExit(&j.Attempt.Result, lastLine)
 	case j.State == job.Timeout || j.State == job.OutOfMemory || j.State == job.NodeFail:
 		result.Verdict = VerdictFailed
 		result.Detail = "the job ended as " + j.State.String()

@@ -71,7 +71,7 @@ func TestEvaluate(t *testing.T) {
 				request.HealthTest.Suspect = ""
 			}
 			test := Test{Name: "t", Minimum: tc.minimum}
-			got := test.Evaluate(&job.Job{ID: 7, Request: request, State: tc.state, Result: tc.result})
+			got := test.Evaluate(&job.Job{ID: 7, Request: request, State: tc.state, Attempt: job.Attempt{Result: tc.result}})
 			if got.Verdict != tc.want || !strings.Contains(got.Summary(), tc.summary) {
 				t.Errorf("got %q, want verdict %s and %q", got.Summary(), tc.want, tc.summary)
 			}

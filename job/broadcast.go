@@ -59,7 +59,7 @@ func (j *Job) BroadcastsTo(names ...string) uint64 {
 	var mask uint64
 	for i, b := range j.Alloc.Broadcasts {
 		isNamed := slices.ContainsFunc(names, func(name string) bool { return slices.Contains(b.Nodes, name) })
-		if b.Attempt == j.Attempt && (isNamed || len(b.Nodes) == 0) {
+		if b.Attempt == j.Attempt.Number && (isNamed || len(b.Nodes) == 0) {
 			mask |= 1 << i
 		}
 	}

@@ -1,5 +1,7 @@
 package job
 
+import "slices"
+
 // ExitSaved is the exit status with which a job that has been warned reports that it has saved a
 // checkpoint and has work left. It is EX_TEMPFAIL of sysexits.h.
 const ExitSaved = 75
@@ -8,34 +10,14 @@ const ExitSaved = 75
 // the latest checkpoint warning. The file does not exist before the first warning.
 const CheckpointFileVariable = "MUSTER_CHECKPOINT_FILE"
 
-// CheckpointReason is the event for which a job is asked to save a checkpoint.
-type CheckpointReason uint8
-
-// Checkpoint reasons. The values are persisted; never reorder them.
-const (
-	CheckpointTimeLimit CheckpointReason = iota + 1
-	CheckpointPreemption
-	CheckpointQuotaReclaim
-	CheckpointDrain
-	CheckpointResize
-)
-
-// checkpointReasonNames maps each reason to its name in the checkpoint file.
-var checkpointReasonNames = [...]string{
-	CheckpointTimeLimit:    "time_limit",
-	CheckpointPreemption:   "preemption",
-	CheckpointQuotaReclaim: "quota_reclaim",
-	CheckpointDrain:        "drain",
-	CheckpointResize:       "resize",
+// DrainWarning records that an attempt has been asked to save and leave some nodes. It is immutable.
+type DrainWarning struct {
+	Nodes []NodeID `wire:"1"` // not empty; in the order of the warnings
+	Since Time     `wire:"2"` // the first warning
 }
 
-// String returns the name of the reason, such as "time_limit", or "" for an unknown reason.
-func (r CheckpointReason) String() string {
-	if int(r) >= len(checkpointReasonNames) {
-		return ""
-	}
-	return checkpointReasonNames[r]
-}
+// Covers reports whether the attempt has been warned of a node. w may be nil.
+func (w *DrainWarning) Covers(id NodeID) bool { return w != nil && slices.Contains(w.Nodes, id) }
 
 // WantsCheckpointWarnings reports whether the job was submitted with --checkpoint-signal.
 func (q *Request) WantsCheckpointWarnings() bool { return q.Recovery.CheckpointSignal != Signal{} }
@@ -46,7 +28,7 @@ func (j *Job) KeepsOutput() bool {
 	if mode := j.Request.Batch.Append; mode != Default {
 		return mode == Yes
 	}
-	return j.Attempt > 0 && (j.Request.RestartsAutomatically() || j.Restarts.Count > 0)
+	return j.Attempt.Number > 0 && (j.Request.RestartsAutomatically() || j.Past.Restarts > 0)
 }
 
 // RestartsAutomatically reports whether the job has an option under which a new attempt continues the

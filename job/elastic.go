@@ -83,6 +83,7 @@ func (r Resize) String() string {
 type PendingResize struct {
 	Cause    ResizeCause `wire:"1"`
 	WarnedAt Time        `wire:"2"` // the latest warning
+	Since    Time        `wire:"5"` // the first warning
 	Warnings uint32      `wire:"3"` // in this attempt
 	// Deadline is when nodes are taken by force, or when idle nodes are no longer kept for a job that should grow. Such a
 	// job is not asked again.
@@ -126,7 +127,7 @@ func (j *Job) IsResizable() bool { return j.State == Running && j.canReturnNodes
 // canReturnNodes also holds for a suspended job, or its user could keep nodes by suspending it. A job that preemption has
 // suspended lends its cores as a whole.
 func (j *Job) canReturnNodes() bool {
-	isActive := j.Request.Recovery.Elastic && j.State.IsActive() && j.Cancel == nil && j.Flags&Configuring == 0
+	isActive := j.Request.Recovery.Elastic && j.State.IsActive() && j.Attempt.Cancel == nil && j.Flags&Configuring == 0
 	return isActive && (j.State == Running || !j.Alloc.Nodes[0].PreemptSuspended)
 }
 
@@ -149,7 +150,7 @@ func (j *Job) AwaitsGrowth() bool {
 		return false
 	}
 	r := j.Alloc.Recovery
-	return r.Cause == CauseResize && r.Fenced && j.Alloc.Resize.IsGrowth() && len(j.Alloc.Vacancies()) == 0
+	return j.Attempt.Ending.Cause == CauseResize && r.Fenced && j.Alloc.Resize.IsGrowth() && len(j.Alloc.Vacancies()) == 0
 }
 
 // AllowsSize reports whether a job that has --nodes may run on the given number of nodes.

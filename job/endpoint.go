@@ -63,7 +63,7 @@ type Listener struct {
 
 // CurrentListener returns the listener of the job's running attempt, or nil.
 func (j *Job) CurrentListener() *Listener {
-	if j.Listener == nil || j.Listener.Attempt != j.Attempt || !j.State.IsActive() {
+	if j.Listener == nil || j.Listener.Attempt != j.Attempt.Number || !j.State.IsActive() {
 		return nil
 	}
 	return j.Listener
@@ -84,9 +84,6 @@ func (q *Request) IsReplica() bool { return q.Endpoint != nil && q.Endpoint.Serv
 
 // IsRoutable reports whether gateways may send new requests to a job.
 func (j *Job) IsRoutable() bool { return j.IsReady() && j.RetiredAt == 0 }
-
-// AttemptStart returns when the job last started, or began to restart in place.
-func (j *Job) AttemptStart() Time { return max(j.Times.Start, j.Times.Restarted, j.Restarts.Last) }
 
 // Readiness describes a job with an Endpoint in words that complete "job 12 is ...".
 func (j *Job) Readiness() string {

@@ -31,7 +31,7 @@ func (j *Job) LastFault() uint32 {
 // FaultsAfter returns the faults of the current attempt whose number is greater than the given one.
 func (j *Job) FaultsAfter(number uint32) []Fault {
 	faults := j.Faults
-	for len(faults) > 0 && (faults[0].Number <= number || faults[0].Attempt != j.Attempt) {
+	for len(faults) > 0 && (faults[0].Number <= number || faults[0].Attempt != j.Attempt.Number) {
 		faults = faults[1:]
 	}
 	return faults
@@ -44,11 +44,11 @@ func (j *Job) WithFault(at Time, severity uint8, text string) []Fault {
 	if slices.ContainsFunc(j.FaultsAfter(0), func(f Fault) bool { return f.Text == text }) {
 		return nil
 	}
-	added := []Fault{{Number: j.LastFault() + 1, Attempt: j.Attempt, At: at, Severity: severity, Text: text}}
+	added := []Fault{{Number: j.LastFault() + 1, Attempt: j.Attempt.Number, At: at, Severity: severity, Text: text}}
 	if len(j.Faults) < maxFaults {
 		return slices.Concat(j.Faults, added)
 	}
-	i := slices.IndexFunc(j.Faults, func(f Fault) bool { return f.Attempt != j.Attempt || f.Severity < severity })
+	i := slices.IndexFunc(j.Faults, func(f Fault) bool { return f.Attempt != j.Attempt.Number || f.Severity < severity })
 	if i < 0 {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (j *Job) WithFault(at Time, severity uint8, text string) []Fault {
 func (j *Job) FaultSummary() string {
 	var parts []string
 	for _, f := range slices.Backward(j.Faults) {
-		if f.Attempt == j.Attempt {
+		if f.Attempt == j.Attempt.Number {
 			parts = append(parts, f.Text)
 		} else {
 			parts = append(parts, "earlier attempt: "+f.Text)

@@ -6,50 +6,6 @@ import (
 	"time"
 )
 
-// Cause is the kind of event that interrupted a job.
-type Cause uint8
-
-// Causes of interruptions. The values are persisted; never reorder them.
-const (
-	CauseHealthCheck   Cause = iota + 1 // a health check found a fault of the node or one of its devices
-	CauseNotResponding                  // the node stopped sending heartbeats
-	CauseReboot                         // the node restarted or lost its state
-	CauseNodeDown                       // an administrator set the node down or removed it
-	CauseNodeFault                      // the node reported that it cannot run the job
-	CauseHang                           // the job showed no progress within --hang-timeout
-	CauseDrain                          // the job left a draining node after a checkpoint warning
-	CauseCrash                          // the script of a job with --restart-on-failure failed on healthy nodes
-	CauseWarning                        // the job failed after a warning of its time limit, a preemption or a change of nodes
-	CauseFreeze                         // the job's lease expired on a node that it has kept
-	CauseResize                         // an elastic job changes its size, which is planned and has no incident
-)
-
-// causeNames maps each cause to its name in command output and metric labels.
-var causeNames = [...]string{
-	CauseHealthCheck:   "health_check",
-	CauseNotResponding: "not_responding",
-	CauseReboot:        "reboot",
-	CauseNodeDown:      "node_down",
-	CauseNodeFault:     "node_fault",
-	CauseHang:          "hang",
-	CauseDrain:         "drain",
-	CauseCrash:         "crash",
-	CauseWarning:       "warning",
-	CauseFreeze:        "freeze",
-	CauseResize:        "resize",
-}
-
-// String returns the name of the cause, such as "not_responding".
-func (c Cause) String() string {
-	if c == 0 || int(c) >= len(causeNames) {
-		return "unknown"
-	}
-	return causeNames[c]
-}
-
-// IsNodeFailure reports whether an attempt that ends for this cause is recorded as NODE_FAIL.
-func (c Cause) IsNodeFailure() bool { return c >= CauseHealthCheck && c <= CauseNodeFault }
-
 // Interruption describes an event that keeps a job from continuing on its current nodes.
 type Interruption struct {
 	Cause    Cause  `wire:"1"`
@@ -61,17 +17,8 @@ type Interruption struct {
 	// DetectedAt is when the controllers first knew of the fault. If it is 0, the time of the
 	// interruption is used.
 	DetectedAt Time `wire:"5"`
-}
-
-// Causes returns all causes that an incident can have.
-func Causes() []Cause {
-	var causes []Cause
-	for c := CauseHealthCheck; int(c) < len(causeNames); c++ {
-		if c != CauseResize {
-			causes = append(causes, c)
-		}
-	}
-	return causes
+	// IsUncertain is set if a crash is put down to a fault that may be harmless, or the job's own doing.
+	IsUncertain bool `wire:"6"`
 }
 
 // Outcome is the result of an interruption for the job.
@@ -208,7 +155,7 @@ type IncidentLog struct {
 
 // LastFreeze returns the incident of the current attempt's latest freeze, or nil if it has had none.
 func (j *Job) LastFreeze() *Incident {
-	if j.Incidents == nil || j.Incidents.Freeze == nil || j.Incidents.Freeze.Attempt != j.Attempt {
+	if j.Incidents == nil || j.Incidents.Freeze == nil || j.Incidents.Freeze.Attempt != j.Attempt.Number {
 		return nil
 	}
 	return j.Incidents.Freeze
@@ -230,7 +177,7 @@ func (j *Job) HasOpenIncident() bool {
 // RecoveryNotice returns the message about the latest recovery of the current attempt. Its Number is
 // 0 if there is none.
 func (j *Job) RecoveryNotice() Notice {
-	if j.Incidents == nil || j.Incidents.NoticeAttempt != j.Attempt {
+	if j.Incidents == nil || j.Incidents.NoticeAttempt != j.Attempt.Number {
 		return Notice{}
 	}
 	return j.Incidents.Notice
@@ -239,7 +186,7 @@ func (j *Job) RecoveryNotice() Notice {
 // HasRecoveryOptions reports whether the job was submitted with any of the RecoveryOptions, or has
 // recovered because of srun --auto-resume=1.
 func (j *Job) HasRecoveryOptions() bool {
-	return j.Request.Recovery != RecoveryOptions{} || j.Restarts.Count > 0
+	return j.Request.Recovery != RecoveryOptions{} || j.Restarts() > 0
 }
 
 // AttemptStart returns when the attempt started: at the latest restart in place, or else at Start.

@@ -21,9 +21,9 @@ type Job struct {
 	Het      Het          `wire:"3"`
 	Owner    *Owner       `wire:"4"`
 	Request  *Request     `wire:"5"`
-	State    State        `wire:"6"`
+	State    State        `wire:"6"` // derived from Attempt, like Flags; see DeriveState
 	Flags    Flag         `wire:"7"`
-	Attempt  uint32       `wire:"8"` // number of requeues and restarts in place (Slurm's Restarts)
+	Attempt  Attempt      `wire:"8"` // the current or most recent one
 	Priority uint32       `wire:"9"` // 0 while the job is held
 	Hold     Hold         `wire:"10"`
 	Reason   Reason       `wire:"11"`
@@ -32,15 +32,6 @@ type Job struct {
 	AnyDep   bool         `wire:"14"` // one fulfilled dependency suffices (Deps were joined by "?")
 	Times    Times        `wire:"15"`
 	Alloc    *Allocation  `wire:"16"` // resources of the current or most recent attempt
-	Result   Result       `wire:"17"`
-	Cancel   *Cancel      `wire:"18"` // set once termination of the running attempt is requested
-	// Steps holds the running steps of an active attempt, or all steps of one that has ended. Use
-	// state.Snapshot.WithSteps to get all steps in either case.
-	Steps   []Step `wire:"19"`
-	StepSeq uint32 `wire:"20"` // next step number
-	// StepBytes is the size of all steps of the attempt, as counted toward state.MaxStepBytes. It is
-	// 0 in an imported record.
-	StepBytes uint32 `wire:"40"`
 
 	Account string `wire:"21"` // account that is charged, with the default resolved
 	QOS     string `wire:"22"`
@@ -48,14 +39,8 @@ type Job struct {
 	// ResizedSLUID identifies the accounting record that the attempt's latest resize began. It is 0
 	// if the attempt has not been resized.
 	ResizedSLUID uint64 `wire:"100"`
-	// LaunchFailures counts consecutive attempts that failed to launch.
-	LaunchFailures uint8 `wire:"24"`
-	// NodeFaults counts consecutive attempts that a node ended because of a fault of its own.
-	NodeFaults uint8 `wire:"41"`
 	// Rejections describes the consecutive attempts that nodes have rejected. It is nil if there are none.
 	Rejections *Rejections `wire:"45"`
-	// BootFailures counts consecutive attempts whose nodes failed to power up.
-	BootFailures uint8 `wire:"210"`
 	// Delays records the most recent postponements of the job's promised start.
 	Delays []Delay `wire:"26"`
 	// Revision counts the updates of the job's request, account, QOS and time limit.
@@ -71,11 +56,6 @@ type Job struct {
 	Imported bool `wire:"27"`
 	// Notice is the latest message sent to the running attempt, or nil.
 	Notice *Notice `wire:"28"`
-	// WaitTimes breaks down why the attempt was pending. It is nil if the attempt did not wait or
-	// the reasons are unknown.
-	WaitTimes *WaitTimes `wire:"29"`
-	// EndedAttempt is set if the job was updated while requeuing; see AsRun.
-	EndedAttempt *AttemptSettings `wire:"75"`
 	// Preemption is the job's most recent preemption, in this or an earlier attempt, or nil.
 	Preemption *Preemption `wire:"76"`
 	// Faults lists the most important faults of nodes that have affected the job, in this or an
@@ -85,19 +65,18 @@ type Job struct {
 	Expedited bool `wire:"80"`
 	// MoveDeadline is set when the job is warned to leave a degraded node. Until then, or until it runs
 	// again, the scheduler keeps its next place free.
-	MoveDeadline Time `wire:"74"`
-	// Restarts counts the restarts that --max-restarts limits. Slurm's Restarts is Attempt.
-	Restarts RestartHistory `wire:"110"`
+	MoveDeadline Time    `wire:"74"`
+	Past         History `wire:"110"`
+	// DeferredUntil is the begin time that the latest requeue has set, or 0; see Begin.
+	DeferredUntil Time `wire:"111"`
+	// StartsContainers is set once a node has failed to start a container for a step of the job, or of its array.
+	StartsContainers bool `wire:"112"`
 	// Incidents is nil if the job has never been interrupted.
 	Incidents *IncidentLog `wire:"140"`
 	// Resizes lists the latest changes of an elastic job's size, oldest first.
 	Resizes []Resize `wire:"290"`
 
 	ImagePins []ImagePin `wire:"150"` // in the order of first use
-	// FormerName is nil unless the job was renamed after a start.
-	FormerName *FormerName `wire:"170"`
-	// Postmortem is nil unless something has failed in the current attempt.
-	Postmortem *Postmortem `wire:"185"`
 	// Listener is nil until a node has reported on Request.Endpoint; see CurrentListener.
 	Listener *Listener `wire:"270"`
 	// RetiredAt is when the leader took a replica of a service out of the gateways' routes for good, or 0.
@@ -106,20 +85,6 @@ type Job struct {
 	RetiredFor string `wire:"275"`
 	// IsSurplus is set for a replica above its service's minimum, which is preempted before other jobs.
 	IsSurplus bool `wire:"276"`
-}
-
-// FormerName is the name with which an attempt was launched, before the job was renamed.
-type FormerName struct {
-	Attempt uint32 `wire:"1"`
-	Name    string `wire:"2"`
-}
-
-// NameAtLaunch returns the value of %x in the names of the attempt's output files.
-func (j *Job) NameAtLaunch() string {
-	if j.FormerName != nil && j.FormerName.Attempt == j.Attempt {
-		return j.FormerName.Name
-	}
-	return j.Request.Name
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -259,7 +224,8 @@ type Cancel struct {
 	By         uint32 `wire:"1"` // UID of the requester
 	At         Time   `wire:"2"`
 	FinalState State  `wire:"3"` // Cancelled, Timeout, Preempted, NodeFail or Deadline
-	Flags      Flag   `wire:"4"` // may contain Requeued or RequeueHold
+	Cause      Cause  `wire:"4"`
+	Requested  Action `wire:"7"` // what the requester wants to follow; Attempt.Ending has the decision
 	Reason     Reason `wire:"5"` // reason to record for the attempt
 	Grace      uint32 `wire:"6"` // seconds that a preempted job keeps running before it is terminated
 	// SkipKillWait is set if Grace takes the place of KillWait, so that SIGKILL follows it at once.
@@ -286,19 +252,15 @@ type Allocation struct {
 	// Lease is the number of seconds after their last response from a leader at which the nodes
 	// freeze the attempt, and therefore the earliest it may restart elsewhere. 0 means no lease.
 	Lease uint32 `wire:"10"`
-	// Booting is set until all nodes have powered up or rebooted for Request.Reboot, and PrologPending
-	// and PreflightPending are cleared. Nothing runs before then.
-	Booting bool `wire:"11"`
-	// AwaitsPower is set along with Booting if nodes must power up first. The wait is not charged.
+	// AwaitsPower is set in PhaseBooting if nodes must power up first. The wait is not charged.
 	AwaitsPower bool `wire:"210"`
 	// PrologPending and EpilogPending are set from the start of the attempt until its
 	// PrologSlurmctld or EpilogSlurmctld has exited. The job is COMPLETING until the latter has.
 	PrologPending bool `wire:"75"`
 	EpilogPending bool `wire:"76"`
 	// PreflightPending is set until all nodes have passed their preflight checks, except in a job for
-	// which IsSingleNodeBatch holds. Rejected is set if a node has rejected the attempt.
+	// which IsSingleNodeBatch holds.
 	PreflightPending bool `wire:"43"`
-	Rejected         bool `wire:"44"`
 	// AdminSuspended is set if a job that is suspended by preemption (Share.PreemptSuspended) was
 	// also suspended explicitly. It then does not resume automatically when its preemptors end.
 	AdminSuspended bool `wire:"12"`
@@ -353,17 +315,10 @@ type Allocation struct {
 	// HasProgressed is set once a job with --hang-timeout has shown progress since its start or its
 	// latest recovery.
 	HasProgressed bool `wire:"125"`
-	// Stragglers lists the nodes that have been reported as slow and have not caught up, including
-	// the replaced nodes.
+	// Stragglers lists the nodes that have been reported as slow and have not caught up.
 	Stragglers []NodeID `wire:"130"`
-	// DrainWarnings lists the draining nodes for which the current attempt has received a checkpoint
-	// warning.
-	DrainWarnings []NodeID `wire:"135"`
-	// DrainWarnedAt is the time of the latest of these warnings.
-	DrainWarnedAt Time `wire:"80"`
-	// SavedFor is the reason for the checkpoint warning if the attempt is requeued because it has ended in
-	// response, and 0 otherwise.
-	SavedFor CheckpointReason `wire:"136"`
+	// MailedLimits holds the warnings of the time limit that have been mailed.
+	MailedLimits uint32 `wire:"135"`
 	// StageOut is set once an attempt with --stage-out has ended, and Unsaved once a node has failed to stage out.
 	StageOut *StageOutPhase  `wire:"160"`
 	Unsaved  *UnsavedResults `wire:"161"`
@@ -371,8 +326,8 @@ type Allocation struct {
 
 // HasActiveSteps reports whether any step of the job's current attempt has not ended.
 func (j *Job) HasActiveSteps() bool {
-	for i := range j.Steps {
-		if j.Steps[i].IsActive() {
+	for i := range j.Attempt.Steps {
+		if j.Attempt.Steps[i].IsActive() {
 			return true
 		}
 	}
@@ -595,7 +550,7 @@ func (j *Job) HasFailed() bool { return j.State.IsFailure() && !j.IsRequeuing() 
 // COMPLETED do not see them.
 func (j *Job) IsUnlistedTask() bool {
 	isSplitOff := j.Array.JobID != 0 && j.ID != j.Array.JobID
-	cancelledByUser := j.State == Cancelled && j.Result.UserCancelled
+	cancelledByUser := j.State == Cancelled && j.Attempt.Result.UserCancelled
 	return isSplitOff && cancelledByUser && j.Times.Start == 0
 }
 

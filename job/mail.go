@@ -49,3 +49,8 @@ type MailEvent struct {
 func (e *MailEvent) ReportsFailure() bool {
 	return e.Event == MailFail || e.Event == MailEnd && (e.State != Completed || e.MaxStatus != 0)
 }
+
+// UnsentLimitMail returns the requested events of MailTimeLimitMask that have not been mailed for the job's allocation.
+func (j *Job) UnsentLimitMail() uint32 {
+	return j.Request.Mail.Types & MailTimeLimitMask &^ j.Alloc.MailedLimits
+}

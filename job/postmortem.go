@@ -27,10 +27,8 @@ type Verdict uint8
 
 // Verdicts. The values are persisted; never reorder them.
 const (
-	NoVerdict               Verdict = iota
-	VerdictOverLimit                // a node terminated it for exceeding a limit, such as that on scratch space
-	VerdictControllerProlog         // PrologSlurmctld failed
-	VerdictScriptSetup              // the script could not be started, or its container could not be set up or saved
+	NoVerdict          Verdict = iota
+	VerdictScriptSetup         // the script could not be started, or its container could not be set up or saved
 )
 
 // FailedStep describes a step that did not complete.
@@ -306,12 +304,12 @@ func (p *Postmortem) WithoutRestartedStep(next *Step) *Postmortem {
 // FinalInterruption returns the event from which an attempt that has ended did not recover, or nil if there is none.
 func (j *Job) FinalInterruption() *Interruption {
 	for _, i := range j.CurrentIncidents() {
-		if i.Outcome == OutcomeRecovering && i.Attempt == j.Attempt {
+		if i.Outcome == OutcomeRecovering && i.Attempt == j.Attempt.Number {
 			return &Interruption{Cause: i.Cause, Node: i.Node, Evidence: i.Evidence, FaultAt: i.FaultAt, DetectedAt: i.DetectedAt}
 		}
 	}
-	if j.Postmortem == nil {
+	if j.Attempt.Postmortem == nil {
 		return nil
 	}
-	return j.Postmortem.Interruption
+	return j.Attempt.Postmortem.Interruption
 }

@@ -40,11 +40,13 @@ func (p *Preemption) String() string {
 }
 
 // WasPreempted reports whether Preemption refers to the job's current attempt.
-func (j *Job) WasPreempted() bool { return j.Preemption != nil && j.Preemption.Attempt == j.Attempt }
+func (j *Job) WasPreempted() bool {
+	return j.Preemption != nil && j.Preemption.Attempt == j.Attempt.Number
+}
 
 // MovedFor returns the job for which the current attempt or the one before it was moved, or 0.
 func (j *Job) MovedFor() ID {
-	if p := j.Preemption; p != nil && p.Cause == PreemptedToMove && p.Attempt+1 >= j.Attempt {
+	if p := j.Preemption; p != nil && p.Cause == PreemptedToMove && p.Attempt+1 >= j.Attempt.Number {
 		return p.By
 	}
 	return 0

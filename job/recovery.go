@@ -59,7 +59,7 @@ type RecoveryOptions struct {
 	// SpareWait is the number of seconds to wait for a replacement node (--spare-wait). nil selects
 	// the cluster's default.
 	SpareWait *uint32 `wire:"3"`
-	// MaxRestarts limits the recoveries over the job's life (--max-restarts). nil selects the
+	// MaxRestarts is --max-restarts; see lifecycle.Budget. nil selects the
 	// cluster's default.
 	MaxRestarts *uint32 `wire:"4"`
 	// NodeChangeSignal is --node-change-signal, of which only Number and Shell are used. Number 0 selects
@@ -115,25 +115,11 @@ func (j *Job) CanReuseNodes() bool {
 
 // IsUndisturbed reports whether the job is running, and is not starting, ending or recovering.
 func (j *Job) IsUndisturbed() bool {
-	return j.State == Running && j.Cancel == nil && j.Flags&Configuring == 0 && !j.IsRecovering()
+	return j.State == Running && j.Attempt.Cancel == nil && j.Flags&Configuring == 0 && !j.IsRecovering()
 }
 
 // IsMoving reports whether the scheduler keeps a place free for the job; see Job.MoveDeadline.
 func (j *Job) IsMoving(now Time) bool { return now < j.MoveDeadline }
-
-// RestartHistory counts a job's recoveries, across all its attempts.
-type RestartHistory struct {
-	Count uint32 `wire:"1"`
-	// Streak is the number of consecutive recoveries that each began soon after the previous recovery. It
-	// determines the backoff.
-	Streak uint8 `wire:"2"`
-	Last   Time  `wire:"3"` // when the latest recovery began
-	// EarlyCrashes is the number of consecutive attempts that crashed soon after their start.
-	EarlyCrashes uint8 `wire:"80"`
-	// Suspected is the number of consecutive crashes that were put down to faults that were not certain and had not
-	// lasted.
-	Suspected uint8 `wire:"4"`
-}
 
 // RecoveryPhase is the stage of a recovery in place.
 type RecoveryPhase uint8
@@ -154,7 +140,6 @@ const (
 // start time, time limit and healthy nodes.
 type Recovery struct {
 	Phase RecoveryPhase `wire:"1"`
-	Cause Cause         `wire:"2"` // the first node failure, or else the first interruption; 0 in RecoveryChecking
 	Since Time          `wire:"3"` // when the phase began
 	// Fenced is set once no process of the attempt can still run on a node that had to stop it.
 	Fenced bool `wire:"4"`
@@ -170,6 +155,8 @@ type Recovery struct {
 	Suspects []NodeID `wire:"75"`
 	// Exit is the result of the batch script, or nil if it has not exited.
 	Exit *Result `wire:"7"`
+	// MissingResults accompanies Exit; see StageOutPhase.Missing.
+	MissingResults []uint32 `wire:"8"`
 }
 
 // StopsAllNodes reports whether the attempt is being stopped on all nodes. r may be nil.
@@ -274,22 +261,22 @@ func (j *Job) AsStopped() *Job {
 	stopped := *j
 	stopped.Flags = Requeued
 	if recovery.Exit != nil {
-		stopped.Result = *recovery.Exit
+		stopped.Attempt.Result = *recovery.Exit
 	}
 	switch {
 	case recovery.IsChecking():
 		stopped.State = Failed
 		stopped.Flags = 0
-	case recovery.Cause == CauseResize:
+	case j.Attempt.Ending.Cause == CauseResize:
 		stopped.State = Completed
 		stopped.Flags = Resizing
-	case recovery.Cause.IsNodeFailure():
+	case j.Attempt.Ending.Cause.IsNodeFailure(), j.WasRejected():
 		stopped.State = NodeFail
 		stopped.Reason = ReasonNodeDown
-		stopped.Result.FailedNode = j.Alloc.FirstFailedNode()
+		stopped.Attempt.Result.FailedNode = j.Alloc.FirstFailedNode()
 		for _, i := range j.CurrentIncidents() { // the node stays in the job if its fault has passed
-			if stopped.Result.FailedNode == "" && i.Attempt == j.Attempt {
-				stopped.Result.FailedNode = i.Node
+			if stopped.Attempt.Result.FailedNode == "" && i.Attempt == j.Attempt.Number {
+				stopped.Attempt.Result.FailedNode = i.Node
 			}
 		}
 	default:
@@ -305,3 +292,14 @@ func (a *Allocation) FirstFailedNode() string {
 	}
 	return ""
 }
+
+// OutlivesNodes reports whether the job has chosen to keep running when it loses a node.
+func (j *Job) OutlivesNodes() bool { return j.Request.NoKill || j.NodeFailAction() == NodeFailContinue }
+
+// IsBatchShare reports whether the share at the given index is on the job's batch node.
+func (a *Allocation) IsBatchShare(at int) bool {
+	return a.BatchNode == a.Nodes[at].Node || a.BatchNode == 0 && at == 0
+}
+
+// RunsScriptOn reports whether the job's batch script runs on the share at the given index.
+func (j *Job) RunsScriptOn(at int) bool { return !j.Request.Interactive && j.Alloc.IsBatchShare(at) }

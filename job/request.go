@@ -243,7 +243,7 @@ type Placement struct {
 	TmpDiskMB   uint64   `wire:"12"`
 	Dist        string   `wire:"13"` // --distribution, as given
 	Hint        string   `wire:"14"`
-	// StartsContainers is set once a node has failed to start a container for a step of the job, or of its array.
+	// StartsContainers is set only by Job.EffectiveRequest, like Avoid.
 	StartsContainers bool `wire:"45"`
 
 	SpreadSegments      bool   `wire:"230"` // no two segments share a base block

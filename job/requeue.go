@@ -20,10 +20,10 @@ func (j *Job) IsRequeuing() bool { return j.State.HasEnded() && j.Flags&RequeueF
 // trigger it. A job that has saved in time to leave a degraded node also qualifies.
 // An update forfeits it, or a job could grow at the head of the queue.
 func (j *Job) WillBeExpedited() bool {
-	lostNode := j.State == NodeFail && j.Result.FailedNode != ""
+	lostNode := j.State == NodeFail && j.Attempt.Result.FailedNode != ""
 	isRequested := j.Request.Expedite || j.NodeFailAction().IsInPlace()
-	hasMoved := j.Alloc != nil && j.Alloc.SavedFor == CheckpointDrain && j.IsMoving(j.RunEnd())
-	return (lostNode && isRequested || hasMoved) && j.Flags&RequeueFlags == Requeued && !j.Hold.IsHeld() && j.EndedAttempt == nil
+	hasMoved := j.Attempt.Ending.Cause == CauseDrain && j.IsMoving(j.RunEnd())
+	return (lostNode && isRequested || hasMoved) && j.Flags&RequeueFlags == Requeued && !j.Hold.IsHeld() && j.Attempt.Settings == nil
 }
 
 // AsPending returns a copy of a requeuing job that is pending, and held if the requeue will hold
@@ -46,12 +46,12 @@ func (j *Job) AsPending() *Job {
 // AsRun returns the job without the updates that it received while requeuing, which apply only to
 // its next attempt. Accounting uses this view.
 func (j *Job) AsRun() *Job {
-	ran := j.EndedAttempt
+	ran := j.Attempt.Settings
 	if ran == nil {
 		return j
 	}
 	original := *j
-	original.EndedAttempt = nil
+	original.Attempt.Settings = nil
 	original.Request = &ran.Request
 	original.Account = ran.Account
 	original.QOS = ran.QOS

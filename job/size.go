@@ -6,7 +6,7 @@ import "muster/internal/wire"
 // its steps. Use it to bound a batch of records.
 func (j *Job) ApproxSize(sizer *wire.Sizer) int {
 	const shareBytes = 64
-	size := int(j.StepBytes)
+	size := int(j.Attempt.StepBytes)
 	for i := range j.ImagePins {
 		size += sizer.Size(&j.ImagePins[i])
 	}

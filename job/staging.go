@@ -38,6 +38,8 @@ type StageOutPhase struct {
 	// Cancel is the request that has brought Deadline forward, or nil. It decides the outcome if results are
 	// left unsaved.
 	Cancel *Cancel `wire:"5"`
+	// Missing lists, as indexes in Staging.Out, the results of a successful script that no node has had so far.
+	Missing []uint32 `wire:"6"`
 }
 
 // UnsavedResults describes the first node of an attempt that could not stage out. Share.Unsaved marks all of them.
@@ -49,6 +51,8 @@ type UnsavedResults struct {
 	KeptUntil Time `wire:"4"`
 	// IsSuperseded is set if the job has replaced the node, so that its outcome does not depend on these results.
 	IsSuperseded bool `wire:"5"`
+	// Missing lists the results that Node lacks, if that is the only cause; see StageOutPhase.Missing.
+	Missing []uint32 `wire:"6"`
 }
 
 // String tells the user what has happened and where the files are.
@@ -89,13 +93,13 @@ func (j *Job) IsPreemptible() bool {
 	if j.IsStagingOut() {
 		return j.Alloc.StageOut.Cancel == nil && !j.IsBeingPreempted()
 	}
-	return j.State.IsActive() && j.Cancel == nil
+	return j.State.IsActive() && j.Attempt.Cancel == nil
 }
 
 // IsBeingPreempted reports whether the job has been preempted and is not yet cleaned up.
 func (j *Job) IsBeingPreempted() bool {
 	isPreemption := func(c *Cancel) bool { return c != nil && c.FinalState == Preempted }
-	return isPreemption(j.Cancel) || j.IsStagingOut() && isPreemption(j.Alloc.StageOut.Cancel)
+	return isPreemption(j.Attempt.Cancel) || j.IsStagingOut() && isPreemption(j.Alloc.StageOut.Cancel)
 }
 
 // RunEnd returns when an ended attempt stopped running. Times.End also includes its stage-out.
@@ -122,7 +126,7 @@ func (j *Job) AsAccounted() *Job {
 
 // StagingNodes returns the names of the nodes that are copying the job's input or results.
 func (j *Job) StagingNodes() (names []string) {
-	if !j.UsesAllocation() || j.Alloc.Booting {
+	if !j.UsesAllocation() || j.IsBooting() {
 		return nil
 	}
 	for i := range j.Alloc.Nodes {

@@ -41,9 +41,9 @@ func (s *Step) IsActive() bool { return s.State.IsActive() }
 // FindStep returns the step with the given ID, or nil. The record of a running job holds only the
 // steps that have not ended.
 func (j *Job) FindStep(id StepID) *Step {
-	for i := range j.Steps {
-		if j.Steps[i].ID == id {
-			return &j.Steps[i]
+	for i := range j.Attempt.Steps {
+		if j.Attempt.Steps[i].ID == id {
+			return &j.Attempt.Steps[i]
 		}
 	}
 	return nil
@@ -51,7 +51,9 @@ func (j *Job) FindStep(id StepID) *Step {
 
 // InGraceTime reports whether the job has been preempted but is still running out its grace time.
 // It may still create steps, for example to write a checkpoint.
-func (j *Job) InGraceTime() bool { return j.State.IsActive() && j.Cancel != nil && j.Cancel.Grace > 0 }
+func (j *Job) InGraceTime() bool {
+	return j.State.IsActive() && j.Attempt.Cancel != nil && j.Attempt.Cancel.Grace > 0
+}
 
 // StepCapacity is the part of a job's share of one node that no running step holds.
 type StepCapacity struct {
@@ -71,8 +73,8 @@ func (j *Job) FreeStepCapacity(only map[NodeID]bool) map[NodeID]*StepCapacity {
 			capacities[share.Node] = newStepCapacity(share)
 		}
 	}
-	for k := range j.Steps {
-		s := &j.Steps[k]
+	for k := range j.Attempt.Steps {
+		s := &j.Attempt.Steps[k]
 		if !s.IsActive() || s.Overlap {
 			continue
 		}

@@ -58,7 +58,7 @@ func (q *Request) validateStragglerAction() error {
 
 // IsWatchedForStragglers reports whether the job's nodes should be compared with each other now.
 func (j *Job) IsWatchedForStragglers() bool {
-	isRunning := j.State == Running && j.Flags&Configuring == 0 && j.Cancel == nil && !j.IsRecovering()
+	isRunning := j.State == Running && j.Flags&Configuring == 0 && j.Attempt.Cancel == nil && !j.IsRecovering()
 	return isRunning && j.Request.Recovery.OnStraggler != StragglerIgnore && len(j.Alloc.Workers()) >= MinComparedNodes
 }
 

@@ -2,74 +2,71 @@ package job
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 )
 
-// transitions lists the legal changes of the base state, indexed by the old and then the new
-// state. Every change to a job record is checked against it.
-//
-// An ended job can only return to PENDING, by being requeued. The end state of an attempt changes
-// only in the cases of mayReviseOutcome.
-var transitions = [...][OutOfMemory + 1]bool{
-	Pending: {Running: true, Cancelled: true, Deadline: true, Failed: true, NodeFail: true, BootFail: true, Preempted: true},
-	Running: {Suspended: true, Completed: true, Cancelled: true, Failed: true, Timeout: true, NodeFail: true,
-		Preempted: true, BootFail: true, Deadline: true, OutOfMemory: true},
-	Suspended: {Running: true, Completed: true, Cancelled: true, Failed: true, Timeout: true, NodeFail: true,
-		Preempted: true, BootFail: true, Deadline: true, OutOfMemory: true},
-	Completed:   {Pending: true},
-	Cancelled:   {Pending: true},
-	Failed:      {Pending: true},
-	Timeout:     {Pending: true},
-	NodeFail:    {Pending: true},
-	Preempted:   {Pending: true},
-	BootFail:    {Pending: true},
-	Deadline:    {Pending: true},
-	OutOfMemory: {Pending: true},
+// transitions lists the phases that may follow each phase of an attempt.
+var transitions = [PhaseEnded + 1][]Phase{
+	PhaseQueued:     {PhaseBooting, PhaseStagingIn, PhaseRunning, PhaseEnded},
+	PhaseBooting:    {PhaseStagingIn, PhaseRunning, PhaseCleaning, PhaseEnded},
+	PhaseStagingIn:  {PhaseRunning, PhaseCleaning, PhaseEnded},
+	PhaseRunning:    {PhaseRecovering, PhaseStagingOut, PhaseCleaning, PhaseEnded},
+	PhaseRecovering: {PhaseRunning, PhaseStagingOut, PhaseCleaning, PhaseEnded},
+	PhaseStagingOut: {PhaseCleaning, PhaseEnded},
+	PhaseCleaning:   {PhaseEnded},
 }
 
-// CanTransitionTo reports whether a job in state s may change to state next. Staying in the same
-// state is always legal.
-func (s State) CanTransitionTo(next State) bool {
-	if s == next {
-		return true
-	}
-	return int(s) < len(transitions) && int(next) < len(transitions[s]) && transitions[s][next]
-}
+func (p Phase) mayLeadTo(next Phase) bool { return p == next || slices.Contains(transitions[p], next) }
 
 // CheckTransition returns an error if replacing the record old with next is illegal. old is nil
-// for a new record. A new record must be PENDING, except that tasks split off a pending array may
-// go directly to any state that can follow PENDING.
+// for a new record, which must be queued unless it holds tasks that are split off a pending array.
 func CheckTransition(old, next *Job) error {
-	isSplitOff := next.Array.JobID != 0 && next.Array.JobID != next.ID
-	isRestart := old != nil && next.Attempt == old.Attempt+1 && restartsInPlace(old, next)
-	switch {
-	case old == nil && next.State != Pending && !(isSplitOff && Pending.CanTransitionTo(next.State)):
-		return fmt.Errorf("job %d cannot be created in state %s", next.ID, next.State)
-	case old == nil:
+	if err := next.checkPhase(); err != nil {
+		return err
+	}
+	to := &next.Attempt
+	if old == nil {
+		isSplitOff := next.Array.JobID != 0 && next.Array.JobID != next.ID
+		if to.Phase != PhaseQueued && !(isSplitOff && PhaseQueued.mayLeadTo(to.Phase)) {
+			return fmt.Errorf("job %d cannot be created in phase %q", next.ID, to.Phase)
+		}
 		return nil
-	case !old.State.CanTransitionTo(next.State) && !mayReviseOutcome(old, next.State):
-		return fmt.Errorf("job %d cannot transition from %s to %s", next.ID, old.State, next.State)
-	case old.State.HasEnded() && next.State == Pending && next.Attempt != old.Attempt+1:
-		return fmt.Errorf("job %d cannot be requeued as attempt %d after attempt %d", next.ID, next.Attempt, old.Attempt)
-	case old.Attempt != next.Attempt && !isRestart && (!old.State.HasEnded() || next.State != Pending):
-		return fmt.Errorf("job %d cannot change from attempt %d to %d while %s", next.ID, old.Attempt, next.Attempt, old.State)
-	case old.IsTerminal() && next.State.HasEnded() && !next.IsTerminal():
-		return fmt.Errorf("job %d has ended and cannot be completing again", next.ID)
-	case next.State == Pending && next.Alloc.HoldsNodes():
-		return fmt.Errorf("job %d cannot be pending while it holds nodes", next.ID)
-	case next.State.IsActive() && next.Alloc == nil:
-		return fmt.Errorf("job %d cannot run without an allocation", next.ID)
+	}
+	switch from := &old.Attempt; {
+	case to.Number == from.Number+1 && mayFollow(old, to.Phase):
+	case to.Number != from.Number:
+		return fmt.Errorf("job %d cannot go from attempt %d, %s, to attempt %d, %s", next.ID, from.Number, from.Phase, to.Number, to.Phase)
+	case !from.Phase.mayLeadTo(to.Phase), old.IsTerminal() && !next.IsTerminal():
+		return fmt.Errorf("job %d cannot go from phase %q to %q", next.ID, from.Phase, to.Phase)
+	case old.State.HasEnded() && next.State != old.State && !mayReviseOutcome(old, next.State):
+		return fmt.Errorf("job %d cannot change its outcome from %s to %s", next.ID, old.State, next.State)
 	}
 	return nil
 }
 
-// restartsInPlace reports whether next may begin a new attempt in the allocation of old. That requires
-// the old attempt to have stopped on all nodes.
-func restartsInPlace(old, next *Job) bool {
-	if old.State != Running || next.State != Running {
-		return false
+// checkPhase returns an error if the record contradicts its attempt's phase.
+func (j *Job) checkPhase() error {
+	phase := j.Attempt.Phase
+	switch state, flags := j.Attempt.slurmState(); {
+	case state != j.State, flags != j.Flags, state.HasEnded() != (phase >= PhaseStagingOut):
+		return fmt.Errorf("job %d cannot be %s with flags %#x in phase %q", j.ID, j.State, uint32(j.Flags), phase)
+	case (phase == PhaseQueued || phase == PhaseEnded) && j.Alloc.HoldsNodes():
+		return fmt.Errorf("job %d cannot hold nodes in phase %q", j.ID, phase)
+	case state.IsActive() && j.Alloc == nil:
+		return fmt.Errorf("job %d cannot run without an allocation", j.ID)
+	case j.IsRecovering() != (phase == PhaseRecovering):
+		return fmt.Errorf("the recovery of job %d does not match phase %q", j.ID, phase)
 	}
-	return old.Alloc.Recovery.StopsAllNodes() && old.Alloc.Recovery.Fenced
+	return nil
+}
+
+// mayFollow reports whether the attempt after that of j may begin in a phase. The old one must have stopped on all nodes.
+func mayFollow(j *Job, first Phase) bool {
+	if first == PhaseQueued {
+		return j.Attempt.Phase == PhaseEnded
+	}
+	return first == PhaseRunning && j.State == Running && j.Alloc.Recovery.StopsAllNodes() && j.Alloc.Recovery.Fenced
 }
 
 // mayReviseOutcome reports whether the end state of an attempt may change to next: if the job is

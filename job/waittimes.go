@@ -23,7 +23,7 @@ func (w *WaitTimes) RecordReason(r Reason) {
 func (w *WaitTimes) Add(r Reason, seconds uint32) {
 	switch r {
 	case ReasonNone, ReasonDependency, ReasonDependencyNeverSatisfied, ReasonBeginTime,
-		ReasonJobHeldUser, ReasonJobHeldAdmin, ReasonJobLaunchFailure:
+		ReasonJobHeldUser, ReasonJobHeldAdmin, ReasonJobLaunchFailure, ReasonJobHoldMaxRequeue:
 	case ReasonPriority:
 		w.Priority += seconds
 	case ReasonResources, ReasonLicenses:

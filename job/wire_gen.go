@@ -19,7 +19,6 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Uint(coder, 8, &a.BatchNode)
 	coder.Uint64(9, &a.BillingFraction)
 	wire.Uint(coder, 10, &a.Lease)
-	coder.Bool(11, &a.Booting)
 	coder.Bool(12, &a.AdminSuspended)
 	coder.Uint64(13, &a.Joules)
 	wire.Int(coder, 14, &a.ReservationEnd)
@@ -30,14 +29,12 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Int(coder, 21, &a.ClockLag)
 	wire.Int(coder, 22, &a.SettledUntil)
 	coder.Bool(43, &a.PreflightPending)
-	coder.Bool(44, &a.Rejected)
 	wire.Pointer(coder, 61, &a.GPUUsage)
 	wire.Uint(coder, 70, &a.FailedSpares)
 	coder.Bool(75, &a.PrologPending)
 	coder.Bool(76, &a.EpilogPending)
 	wire.Slice(coder, 77, &a.Broadcasts)
 	wire.Int(coder, 78, &a.SpareFailedAt)
-	wire.Int(coder, 80, &a.DrainWarnedAt)
 	wire.Pointer(coder, 110, &a.Recovery)
 	wire.Uint(coder, 111, &a.Generation)
 	wire.Slice(coder, 112, &a.Departed)
@@ -46,8 +43,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Uint(coder, 122, &a.DroppedTasks)
 	coder.Bool(125, &a.HasProgressed)
 	wire.Ints(coder, 130, &a.Stragglers)
-	wire.Ints(coder, 135, &a.DrainWarnings)
-	wire.Uint(coder, 136, &a.SavedFor)
+	wire.Uint(coder, 135, &a.MailedLimits)
 	wire.Pointer(coder, 160, &a.StageOut)
 	wire.Pointer(coder, 161, &a.Unsaved)
 	wire.Pointer(coder, 180, &a.Profile)
@@ -72,6 +68,27 @@ func (a *ArrayBounds) Code(coder *wire.Coder) {
 	wire.Uint(coder, 3, &a.Max)
 	wire.Uint(coder, 4, &a.Step)
 	wire.Uint(coder, 170, &a.Submitted)
+}
+
+// Code implements wire.Message.
+func (a *Attempt) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &a.Number)
+	wire.Uint(coder, 2, &a.Phase)
+	wire.Uint(coder, 3, &a.Outcome)
+	coder.Bool(4, &a.IsSuspended)
+	coder.Bool(5, &a.IsStopped)
+	coder.Bool(6, &a.IsSpecialExit)
+	wire.Struct(coder, 7, &a.Ending)
+	wire.Pointer(coder, 8, &a.Cancel)
+	wire.Struct(coder, 9, &a.Result)
+	wire.Slice(coder, 10, &a.Steps)
+	wire.Uint(coder, 11, &a.StepSeq)
+	wire.Uint(coder, 12, &a.StepBytes)
+	wire.Pointer(coder, 13, &a.Drains)
+	wire.Pointer(coder, 14, &a.WaitTimes)
+	wire.Pointer(coder, 15, &a.Postmortem)
+	wire.Pointer(coder, 16, &a.Settings)
+	wire.OptString(coder, 17, &a.FormerName)
 }
 
 // Code implements wire.Message.
@@ -121,11 +138,20 @@ func (c *Cancel) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &c.By)
 	wire.Int(coder, 2, &c.At)
 	wire.Uint(coder, 3, &c.FinalState)
-	wire.Uint(coder, 4, &c.Flags)
+	wire.Uint(coder, 4, &c.Cause)
 	wire.Uint(coder, 5, &c.Reason)
 	wire.Uint(coder, 6, &c.Grace)
+	wire.Uint(coder, 7, &c.Requested)
 	coder.Bool(135, &c.SkipKillWait)
 	coder.String(185, &c.ByUser)
+}
+
+// Code implements wire.Message.
+func (c *CauseTally) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &c.Cause)
+	wire.Uint(coder, 2, &c.Total)
+	wire.Uint(coder, 3, &c.InRow)
+	wire.Int(coder, 4, &c.Since)
 }
 
 // Code implements wire.Message.
@@ -215,6 +241,22 @@ func (d *Dependency) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (d *DrainWarning) Code(coder *wire.Coder) {
+	wire.Ints(coder, 1, &d.Nodes)
+	wire.Int(coder, 2, &d.Since)
+}
+
+// Code implements wire.Message.
+func (e *Ending) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &e.Cause)
+	wire.Uint(coder, 2, &e.Action)
+	coder.Bool(3, &e.IsRestart)
+	coder.Bool(4, &e.IsUncertain)
+	wire.Int(coder, 5, &e.At)
+	wire.Int(coder, 6, &e.Ran)
+}
+
+// Code implements wire.Message.
 func (e *Endpoint) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &e.Service)
 	wire.Uint(coder, 2, &e.Revision)
@@ -274,12 +316,6 @@ func (f *Finding) Code(coder *wire.Coder) {
 	wire.Texts(coder, 8, &f.Excerpt)
 	coder.Bool(9, &f.IsShared)
 	coder.Bool(10, &f.IsDisconnect)
-}
-
-// Code implements wire.Message.
-func (f *FormerName) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &f.Attempt)
-	coder.String(2, &f.Name)
 }
 
 // Code implements wire.Message.
@@ -352,6 +388,15 @@ func (h *Het) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (h *History) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &h.Tallies)
+	wire.Uint(coder, 2, &h.Restarts)
+	wire.Uint(coder, 3, &h.Uncertain)
+	wire.Int(coder, 4, &h.LastAt)
+	wire.Int(coder, 5, &h.ResumedAt)
+}
+
+// Code implements wire.Message.
 func (i *ImagePin) Code(coder *wire.Coder) {
 	coder.String(1, &i.Reference)
 	coder.String(2, &i.Digest)
@@ -401,6 +446,7 @@ func (i *Interruption) Code(coder *wire.Coder) {
 	coder.String(3, &i.Evidence)
 	wire.Int(coder, 4, &i.FaultAt)
 	wire.Int(coder, 5, &i.DetectedAt)
+	coder.Bool(6, &i.IsUncertain)
 }
 
 // Code implements wire.Message.
@@ -421,7 +467,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 5, &j.Request)
 	wire.Uint(coder, 6, &j.State)
 	wire.Uint(coder, 7, &j.Flags)
-	wire.Uint(coder, 8, &j.Attempt)
+	wire.Struct(coder, 8, &j.Attempt)
 	wire.Uint(coder, 9, &j.Priority)
 	wire.Uint(coder, 10, &j.Hold)
 	wire.Uint(coder, 11, &j.Reason)
@@ -430,37 +476,27 @@ func (j *Job) Code(coder *wire.Coder) {
 	coder.Bool(14, &j.AnyDep)
 	wire.Struct(coder, 15, &j.Times)
 	wire.Pointer(coder, 16, &j.Alloc)
-	wire.Struct(coder, 17, &j.Result)
-	wire.Pointer(coder, 18, &j.Cancel)
-	wire.Slice(coder, 19, &j.Steps)
-	wire.Uint(coder, 20, &j.StepSeq)
 	coder.String(21, &j.Account)
 	coder.String(22, &j.QOS)
 	coder.Uint64(23, &j.SLUID)
-	wire.Uint(coder, 24, &j.LaunchFailures)
 	coder.Bool(25, &j.FixedPriority)
 	wire.Slice(coder, 26, &j.Delays)
 	coder.Bool(27, &j.Imported)
 	wire.Pointer(coder, 28, &j.Notice)
-	wire.Pointer(coder, 29, &j.WaitTimes)
 	wire.Ints(coder, 30, &j.PriorityOffsets)
 	wire.Uint(coder, 31, &j.Revision)
-	wire.Uint(coder, 40, &j.StepBytes)
-	wire.Uint(coder, 41, &j.NodeFaults)
 	wire.Slice(coder, 42, &j.Faults)
 	wire.Pointer(coder, 45, &j.Rejections)
 	wire.Int(coder, 74, &j.MoveDeadline)
-	wire.Pointer(coder, 75, &j.EndedAttempt)
 	wire.Pointer(coder, 76, &j.Preemption)
 	coder.Bool(80, &j.Expedited)
 	coder.Uint64(100, &j.ResizedSLUID)
-	wire.Struct(coder, 110, &j.Restarts)
+	wire.Struct(coder, 110, &j.Past)
+	wire.Int(coder, 111, &j.DeferredUntil)
+	coder.Bool(112, &j.StartsContainers)
 	wire.Pointer(coder, 140, &j.Incidents)
 	wire.Slice(coder, 150, &j.ImagePins)
 	coder.Bool(151, &j.LoweredPriority)
-	wire.Pointer(coder, 170, &j.FormerName)
-	wire.Pointer(coder, 185, &j.Postmortem)
-	wire.Uint(coder, 210, &j.BootFailures)
 	wire.Pointer(coder, 270, &j.Listener)
 	wire.Int(coder, 271, &j.RetiredAt)
 	coder.String(275, &j.RetiredFor)
@@ -564,6 +600,7 @@ func (p *PendingResize) Code(coder *wire.Coder) {
 	wire.Int(coder, 2, &p.WarnedAt)
 	wire.Uint(coder, 3, &p.Warnings)
 	wire.Int(coder, 4, &p.Deadline)
+	wire.Int(coder, 5, &p.Since)
 }
 
 // Code implements wire.Message.
@@ -622,12 +659,12 @@ func (p *Profile) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (r *Recovery) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Phase)
-	wire.Uint(coder, 2, &r.Cause)
 	wire.Int(coder, 3, &r.Since)
 	coder.Bool(4, &r.Fenced)
 	wire.Int(coder, 5, &r.NotBefore)
 	wire.Int(coder, 6, &r.Deadline)
 	wire.Pointer(coder, 7, &r.Exit)
+	wire.Ints(coder, 8, &r.MissingResults)
 	coder.Bool(70, &r.HasPreempted)
 	wire.Ints(coder, 75, &r.Suspects)
 }
@@ -651,10 +688,9 @@ func (r *RecoveryOptions) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (r *Rejections) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &r.Count)
+	wire.Texts(coder, 1, &r.Avoid)
 	wire.Int(coder, 2, &r.RetryAt)
 	wire.Int(coder, 3, &r.AvoidUntil)
-	wire.Int(coder, 4, &r.Since)
 	wire.Texts(coder, 5, &r.Opinions)
 }
 
@@ -708,15 +744,6 @@ func (r *Resize) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &r.From)
 	wire.Uint(coder, 3, &r.To)
 	wire.Uint(coder, 4, &r.Cause)
-}
-
-// Code implements wire.Message.
-func (r *RestartHistory) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &r.Count)
-	wire.Uint(coder, 2, &r.Streak)
-	wire.Int(coder, 3, &r.Last)
-	wire.Uint(coder, 4, &r.Suspected)
-	wire.Uint(coder, 80, &r.EarlyCrashes)
 }
 
 // Code implements wire.Message.
@@ -808,6 +835,7 @@ func (s *StageOutPhase) Code(coder *wire.Coder) {
 	wire.Int(coder, 3, &s.Deadline)
 	wire.Int(coder, 4, &s.Took)
 	wire.Pointer(coder, 5, &s.Cancel)
+	wire.Ints(coder, 6, &s.Missing)
 }
 
 // Code implements wire.Message.
@@ -946,6 +974,7 @@ func (u *UnsavedResults) Code(coder *wire.Coder) {
 	coder.String(3, &u.Cause)
 	wire.Int(coder, 4, &u.KeptUntil)
 	coder.Bool(5, &u.IsSuperseded)
+	wire.Ints(coder, 6, &u.Missing)
 }
 
 // Code implements wire.Message.

@@ -25,10 +25,10 @@ func TestAttemptClock_DatesReports(t *testing.T) {
 	s.waitForOutput("out", "started")
 	s.stop()
 	s.mu.Lock()
-	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
+	s.full = &pb.DesiredState{Full: true, Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}}}}
 	s.mu.Unlock()
 	s.start()
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{TimeLimits: []*pb.TimeLimit{{Attempt: &pb.Attempt{Job: 1}, EndMs: end, ConfirmMs: 42}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, EndMs: end, ConfirmMs: 42}}}})
 	var confirmation *pb.Report
 	s.waitFor("the confirmation", func() bool {
 		for _, r := range s.reports {
@@ -54,7 +54,7 @@ func TestRestore_NodeForgetsAttempts(t *testing.T) {
 	s.waitReleased(1)
 	s.launch(2, "echo started; sleep 600", stdout("old"))
 	s.waitForOutput("old", "started")
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Full: true, RestoreId: 7, Keep: []*pb.Attempt{{Job: 2}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Full: true, RestoreId: 7, Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 2}}}}})
 	s.waitFor("a hello without attempts", func() bool { return s.hello.RestoreId == 7 && len(s.hello.Running) == 0 })
 	s.launch(1, "echo again", stdout("one"))
 	s.launch(2, "echo again", stdout("two"))
@@ -74,7 +74,7 @@ func TestTimeLimit_ManyExpireAtOnce(t *testing.T) {
 	end := time.Now().Add(time.Second)
 	d := new(pb.DesiredState)
 	for id := uint32(1); id <= jobs; id++ {
-		d.TimeLimits = append(d.TimeLimits, &pb.TimeLimit{Attempt: &pb.Attempt{Job: id}, EndMs: end.UnixMilli()})
+		d.Attempts = append(d.Attempts, &pb.DesiredAttempt{Attempt: &pb.Attempt{Job: id}, EndMs: end.UnixMilli()})
 	}
 	s.send(&pb.ToNode{Desired: d})
 	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1}})

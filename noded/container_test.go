@@ -79,7 +79,7 @@ func (s *testNode) removeFile(name string) {
 func (s *testNode) restartKeepingJob() {
 	s.stop()
 	s.mu.Lock()
-	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
+	s.full = &pb.DesiredState{Full: true, Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}}}}
 	s.mu.Unlock()
 	s.start()
 }
@@ -207,8 +207,8 @@ func TestContainer_SaveObeysTimeLimit(t *testing.T) {
 	s.launch(1, "true", stdout("o"), inContainer(job.Container{Image: "base", Save: "/saved.sqsh"}))
 	s.waitForOutput("calls", "stop")
 	s.restartKeepingJob()
-	limit := &pb.TimeLimit{Attempt: &pb.Attempt{Job: 1}, EndMs: time.Now().UnixMilli()}
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{TimeLimits: []*pb.TimeLimit{limit}}})
+	limit := &pb.DesiredAttempt{Attempt: &pb.Attempt{Job: 1}, EndMs: time.Now().UnixMilli()}
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{limit}}})
 	if r := s.waitReleased(1); !r.TimedOut || !strings.Contains(s.output("o"), "before /saved.sqsh was written") {
 		t.Errorf("reported %v with output %q", r, s.output("o"))
 	}

@@ -45,8 +45,8 @@ func TestGPUCheck_FindingPrecedesReport(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(s.work, "broken"), nil, 0o644); err != nil {
 				s.t.Fatal(err)
 			}
-			end := &pb.Termination{Attempt: &pb.Attempt{Job: 1}, State: uint32(job.Failed), AtMs: time.Now().UnixMilli()}
-			s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{end}}})
+			end := &pb.Termination{State: uint32(job.Failed), AtMs: time.Now().UnixMilli()}
+			s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Termination: end}}}})
 		},
 	}
 	for name, fail := range tests {
@@ -75,8 +75,8 @@ func TestGPUCheck_DelaysOnlyFailedGPUJobs(t *testing.T) {
 	exited := time.Now()
 	s.launch(3, "exit 0", withGPU)
 	s.launch(4, "exit 1")
-	cancel := &pb.Termination{Attempt: &pb.Attempt{Job: 1}, State: uint32(job.Cancelled), AtMs: exited.UnixMilli()}
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{cancel}}})
+	cancel := &pb.Termination{State: uint32(job.Cancelled), AtMs: exited.UnixMilli()}
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Termination: cancel}}}})
 
 	failed := s.waitReleased(2) // no sample follows, so the wait must time out
 	if late := time.UnixMilli(failed.AtMs).Sub(exited); late > time.Second {

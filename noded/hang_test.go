@@ -94,12 +94,12 @@ func TestLaunch_HangingDirectoryBlocksOnlyItsJob(t *testing.T) {
 	// The blocked jobs can be terminated, including one that has not started.
 	s.waitForOutput("o5", "up")
 	for _, id := range []uint32{2, 5} {
-		s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: id}, State: uint32(job.Cancelled), Immediate: true}}}})
+		s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: id}, Termination: &pb.Termination{State: uint32(job.Cancelled), Immediate: true}}}}})
 		if r := s.waitReleased(id); r.ExitSignal == 0 || !r.Ended {
 			t.Errorf("cancelled job %d: %v", id, r)
 		}
 	}
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{TimeLimits: []*pb.TimeLimit{{Attempt: &pb.Attempt{Job: 3}, EndMs: time.Now().UnixMilli()}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 3}, EndMs: time.Now().UnixMilli()}}}})
 	if r := s.waitReleased(3); !r.TimedOut || r.ExitSignal == 0 {
 		t.Errorf("job past its time limit: %v", r)
 	}

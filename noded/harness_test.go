@@ -88,8 +88,8 @@ type fakeLeader struct {
 	blobs          map[[16]byte][]byte
 	blobRequests   int // number of Blob calls
 	ack            bool
-	full           *pb.DesiredState // sent on each new stream
-	launched       []*pb.Attempt    // since the daemon started; it may register again at any time, and keeps these
+	full           *pb.DesiredState     // sent on each new stream
+	launched       []*pb.DesiredAttempt // since the daemon started; it may register again at any time, and keeps these
 	index          uint64
 }
 
@@ -133,7 +133,11 @@ func (l *fakeLeader) Sync(s pb.Controller_SyncServer) error {
 			l.health = m.Hello.Health
 			full := proto.CloneOf(l.full)
 			if full != nil {
-				full.Keep = append(full.Keep, l.launched...)
+				for _, a := range l.launched {
+					if !slices.ContainsFunc(full.Attempts, func(other *pb.DesiredAttempt) bool { return proto.Equal(other.Attempt, a.Attempt) }) {
+						full.Attempts = append(full.Attempts, a)
+					}
+				}
 			}
 			l.sendLocked(&pb.ToNode{Config: newConfig(0, settings.Node{}), Desired: full})
 		case m.Report != nil:
@@ -192,7 +196,7 @@ func (l *fakeLeader) send(m *pb.ToNode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, launch := range m.GetDesired().GetLaunch() {
-		l.launched = append(l.launched, launch.Attempt)
+		l.launched = append(l.launched, &pb.DesiredAttempt{Attempt: launch.Attempt, EndMs: launch.EndMs, AwaitsInput: true})
 	}
 	l.sendLocked(m)
 }

@@ -137,7 +137,7 @@ func TestAttempt_FreedAfterRelease(t *testing.T) {
 	s.waitForOutput("o", "up")
 	var ref weak.Pointer[hook.Attempt] // the attempt and each of its hooks refer to it
 	s.onLoop(func() { ref = weak.Make(s.node.attempts.List()[0].Hooks) })
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, Immediate: true}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Termination: &pb.Termination{Immediate: true}}}}})
 	s.waitReleased(1)
 	for end := time.Now().Add(10 * time.Second); ref.Value() != nil; runtime.GC() {
 		if time.Now().After(end) {

@@ -162,9 +162,9 @@ func TestSuspend_FreezesJob(t *testing.T) {
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo went", stdout("o"))
 	s.waitForOutput("o", "up")
 	s.waitUntilActive(1)
-	a := []*pb.Attempt{{Job: 1}}
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Suspend: a}})
-	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a[0], Number: 0}}) // answered only after the suspension
+	a := &pb.Attempt{Job: 1}
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: a, Suspended: true}}}})
+	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a, Number: 0}}) // answered only after the suspension
 	s.waitFor("answer", func() bool { return len(s.signals) == 1 })
 	if err := os.WriteFile(filepath.Join(s.work, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -174,7 +174,7 @@ func TestSuspend_FreezesJob(t *testing.T) {
 	if strings.Contains(s.output("o"), "went") {
 		t.Error("suspended job kept running")
 	}
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Resume: a}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: a, Resumed: true}}}})
 	if r := s.waitReleased(1); r.ExitCode != 0 || r.ExitSignal != 0 {
 		t.Errorf("reported %v", r)
 	}
@@ -188,13 +188,13 @@ func TestResume_AfterDaemonRestart(t *testing.T) {
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done", stdout("o"))
 	s.waitForOutput("o", "up")
 	s.waitUntilActive(1)
-	a := []*pb.Attempt{{Job: 1}}
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Suspend: a}})
-	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a[0], Number: 0}}) // answered only after the suspension
+	a := &pb.Attempt{Job: 1}
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: a, Suspended: true}}}})
+	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a, Number: 0}}) // answered only after the suspension
 	s.waitFor("answer", func() bool { return len(s.signals) == 1 })
 	s.stop()
 	s.mu.Lock()
-	s.full = &pb.DesiredState{Full: true, Keep: a, Resume: a}
+	s.full = &pb.DesiredState{Full: true, Attempts: []*pb.DesiredAttempt{{Attempt: a, Resumed: true}}}
 	s.mu.Unlock()
 	s.start()
 	if err := os.WriteFile(filepath.Join(s.work, "go"), nil, 0o644); err != nil {

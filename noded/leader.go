@@ -133,7 +133,7 @@ func (n *Node) applyDesired(d *pb.DesiredState, term, index uint64) {
 	}
 	n.applied.term = term
 	n.applied.index = index
-	n.cfg.Log.Debug("received desired state", "index", index, "all", d.Full, "launch", len(d.Launch), "end", len(d.Terminate))
+	n.cfg.Log.Debug("received desired state", "index", index, "all", d.Full, "launch", len(d.Launch), "attempts", len(d.Attempts))
 	n.attempts.Reconcile(d, index)
 	n.commands.Reboot(d.Reboot)
 }

@@ -52,7 +52,7 @@ func TestLogins_AdoptsIntoJob(t *testing.T) {
 			t.Errorf("login read %q, %v; want the file of job %d", line, err, c.want)
 		}
 	}
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 2}, State: uint32(job.Cancelled)}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 2}, Termination: &pb.Termination{State: uint32(job.Cancelled)}}}}})
 	s.waitReleased(2)
 	if err := shell.Wait(); err == nil || !strings.Contains(err.Error(), "signal") {
 		t.Errorf("login was not killed with its job: %v", err)

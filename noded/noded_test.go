@@ -152,7 +152,7 @@ func TestLaunch_SurvivesStreamLoss(t *testing.T) {
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Launch: []*pb.Launch{l}}})
 	s.waitFor("request for the script", func() bool { return s.blobRequests > 0 })
 	s.mu.Lock()
-	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
+	s.full = &pb.DesiredState{Full: true, Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}}}}
 	before := s.hellos
 	s.mu.Unlock()
 	(<-conns).Close()
@@ -180,7 +180,7 @@ func TestRestart_KeepsExitStatus(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mu.Lock()
-	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}, {Job: 2}}}
+	s.full = &pb.DesiredState{Full: true, Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}}, {Attempt: &pb.Attempt{Job: 2}}}}
 	s.mu.Unlock()
 	s.start()
 	if r := s.waitReleased(1); r.ExitCode != 5 {
@@ -339,9 +339,9 @@ func TestCancelAndTimeLimit(t *testing.T) {
 			s.launch(c.id, c.script, stdout(out))
 			s.waitForOutput(out, "up")
 			if c.limit {
-				s.send(&pb.ToNode{Desired: &pb.DesiredState{TimeLimits: []*pb.TimeLimit{{Attempt: &pb.Attempt{Job: c.id}, EndMs: time.Now().UnixMilli()}}}})
+				s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: c.id}, EndMs: time.Now().UnixMilli()}}}})
 			} else {
-				s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: c.id}, State: uint32(job.Cancelled)}}}})
+				s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: c.id}, Termination: &pb.Termination{State: uint32(job.Cancelled)}}}}})
 			}
 			r := s.waitReleased(c.id)
 			if r.ExitCode != c.code || r.ExitSignal != c.signal || r.TimedOut != c.timedOut {
@@ -439,12 +439,12 @@ func TestBlobIsFetchedAndSignalsAnswered(t *testing.T) {
 func TestTerminate_UnknownAttempt(t *testing.T) {
 	t.Parallel()
 	s := newTestNode(t)
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 8}, State: uint32(job.Cancelled)}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 8}, Termination: &pb.Termination{State: uint32(job.Cancelled)}}}}})
 	if r := s.waitReleased(8); !r.Released || r.ExitSignal == 0 {
 		t.Errorf("reported %v", r)
 	}
 	s.launch(9, "echo must not run", stdout("o9"), func(l *pb.Launch, _ *job.Request) { l.Batch = false })
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 9}}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 9}, Termination: &pb.Termination{}}}}})
 	if r := s.waitReleased(9); r.Ended || !r.Released {
 		t.Errorf("node without the script reported %v", r)
 	}

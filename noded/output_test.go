@@ -51,7 +51,7 @@ func mountStalling(t *testing.T, source string) (dir string, server *stallingFS)
 }
 
 func cancellation(id uint32) *pb.ToNode {
-	return &pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: id}, State: uint32(job.Cancelled)}}}}
+	return &pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: id}, Termination: &pb.Termination{State: uint32(job.Cancelled)}}}}}
 }
 
 func TestOutput_LateStallBlocksOnlyItsJob(t *testing.T) {

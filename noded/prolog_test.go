@@ -34,12 +34,12 @@ func withPrograms(p *settings.JobPrograms) launchOption {
 }
 
 // epilogEnv returns the message that the leader sends when a job has ended.
-func epilogEnv(id uint32, variables ...string) []*pb.EpilogEnv {
-	e := &pb.EpilogEnv{Attempt: &pb.Attempt{Job: id}}
+func epilogEnv(id uint32, variables ...string) []*pb.DesiredAttempt {
+	e := &pb.EpilogEnv{}
 	for _, v := range variables {
 		e.Env = append(e.Env, []byte(v))
 	}
-	return []*pb.EpilogEnv{e}
+	return []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: id}, Termination: &pb.Termination{}, EpilogEnv: e}}
 }
 
 // log returns the words that site programs and the job have written to $LOG.
@@ -112,7 +112,7 @@ func TestEpilogFails(t *testing.T) {
 	t.Parallel()
 	s := newTestNode(t)
 	s.launch(51, `exit 0`, withPrograms(&settings.JobPrograms{Epilog: []string{siteProgram(t, s, "epilog", "exit 1")}, Timeout: 20}))
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{EpilogEnvs: epilogEnv(51)}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: epilogEnv(51)}})
 	s.waitReleased(51)
 	all := s.reportsFor(51)
 	last := all[len(all)-1]
@@ -133,7 +133,7 @@ func TestEpilogAfterRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mu.Lock()
-	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 61}}, EpilogEnvs: epilogEnv(61, "SLURM_JOB_ID=61", "SLURM_JOB_PARTITION=new")}
+	s.full = &pb.DesiredState{Full: true, Attempts: epilogEnv(61, "SLURM_JOB_ID=61", "SLURM_JOB_PARTITION=new")}
 	s.mu.Unlock()
 	s.start()
 	s.waitReleased(61)

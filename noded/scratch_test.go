@@ -68,7 +68,7 @@ func TestPrivateDirectories(t *testing.T) {
 	}
 	s.stop()
 	s.mu.Lock()
-	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
+	s.full = &pb.DesiredState{Full: true, Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}}}}
 	s.mu.Unlock()
 	s.start()
 	if err := os.WriteFile(filepath.Join(base, "n1", "1.0", "scratch", "go"), nil, 0o644); err != nil {

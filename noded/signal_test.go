@@ -50,7 +50,7 @@ func TestTerminate_Recipients(t *testing.T) {
 			s.launch(1, logsSignals, stdout("o"), withWarning)
 			s.waitForOutput("o", "up")
 			began := time.Now()
-			s.send(&pb.ToNode{Config: newConfig(0, c.config), Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, State: uint32(job.Preempted), GraceS: c.graceS}}}})
+			s.send(&pb.ToNode{Config: newConfig(0, c.config), Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Termination: &pb.Termination{State: uint32(job.Preempted), GraceS: c.graceS}}}}})
 			s.waitReleased(1)
 			if got := s.signalLines("o"); got != c.want {
 				t.Errorf("received %q, want %q", got, c.want)
@@ -68,7 +68,7 @@ func TestTerminate_SignalsOnceAcrossRestart(t *testing.T) {
 	s := newTestNode(t)
 	s.launch(1, logsSignals, stdout("o"))
 	s.waitForOutput("o", "up")
-	cancel := &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, State: uint32(job.Cancelled)}}}
+	cancel := &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Termination: &pb.Termination{State: uint32(job.Cancelled)}}}}
 	s.send(&pb.ToNode{Config: newConfig(0, settings.Node{Timers: settings.Timers{KillWait: 2}}), Desired: cancel})
 	s.waitForOutput("o", "shell TERM")
 	s.stop()

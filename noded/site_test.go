@@ -216,7 +216,7 @@ func TestLoginEnv_HangEndsWithTheJob(t *testing.T) {
 	writeFile(t, filepath.Join(d.home, ".bash_profile"), "echo started >o; exec sleep 600")
 	s.launch(1, "true", withLoginEnv)
 	s.waitForOutput("o", "started")
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, State: uint32(job.Cancelled)}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Termination: &pb.Termination{State: uint32(job.Cancelled)}}}}})
 	s.waitFor("the end of the job", func() bool { return len(s.reports) > 0 })
 	s.waitReleased(1)
 	s.mu.Lock()

@@ -82,10 +82,10 @@ cd %s; echo $MUSTER_STAGE >> log; while [ ! -e $MUSTER_STAGE.now ]; do sleep 0.0
 	s.waitForOutput("log", "in\nin\n")
 	ready("in.now")
 	s.waitForReport(7, "stage-in report", func(r *pb.Report) bool { return r.Staged })
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Begin: []*pb.Attempt{{Job: 7}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 7}}}}})
 	s.waitForOutput("log", "in\nin\nout\n")
 	s.waitForReport(7, "end report before stage-out completes", func(r *pb.Report) bool { return r.Ended && r.ExitCode == 3 && !r.Released })
-	restart(&pb.DesiredState{Full: true, Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 7}}}})
+	restart(&pb.DesiredState{Full: true, Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 7}, Termination: &pb.Termination{}}}})
 	s.waitForOutput("log", "in\nin\nout\nout\n")
 	ready("out.now")
 	s.waitReleased(7)
@@ -136,8 +136,9 @@ func (s *testNode) launchStuckStageOut(base string, edit func(*pb.Launch)) strin
 func TestStageOut_EndsAtDeadlineAndKeepsResults(t *testing.T) {
 	t.Parallel()
 	terminate := func(e *pb.Termination) func(*testNode) {
-		e.Attempt = &pb.Attempt{Job: 1}
-		return func(s *testNode) { s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{e}}}) }
+		return func(s *testNode) {
+			s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Termination: e}}}})
+		}
 	}
 	for name, c := range map[string]struct {
 		timeoutS uint32
@@ -218,6 +219,6 @@ while [ ! -s %s/stray ]; do sleep 0.02; done; exec cp "$1" "$2"
 	if got := s.output("groups"); err != nil || got == string(own) || !strings.Contains(got, "/job_") {
 		t.Errorf("the program ran in %q, the daemon in %q (%v)", got, own, err)
 	}
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Begin: []*pb.Attempt{{Job: 1}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}}}}})
 	s.waitReleased(1)
 }

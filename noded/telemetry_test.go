@@ -76,7 +76,7 @@ func TestTelemetry_ConfiguredMonitor(t *testing.T) {
 	s.send(&pb.ToNode{Config: newConfig(2, config)})
 	s.eventually("scrapes to be refused", func() bool { return strings.HasPrefix(s.scrape(), "metrics is false") })
 
-	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: s.newLaunch(7, "").Attempt, Immediate: true}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: s.newLaunch(7, "").Attempt, Termination: &pb.Termination{Immediate: true}}}}})
 	s.eventually("the job to leave the map", func() bool {
 		_, err := os.Stat(mapping)
 		return err != nil

@@ -267,7 +267,7 @@ func (c *testCluster) cancel(id job.ID, until job.Time) {
 	for i := range c.runs {
 		if run := &c.runs[i]; run.Job == id {
 			run.until = until
-			run.record.Cancel = &job.Cancel{}
+			run.record.Attempt.Cancel = &job.Cancel{}
 		}
 	}
 	c.expire()

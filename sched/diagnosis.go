@@ -32,7 +32,7 @@ func (c *cycle) resourceReasons(j *candidate) []job.PendingReason {
 	}
 	q := j.queries[j.stuck]
 	if reasons := c.finder.Infeasible(q); reasons != nil && j.reserved == nil {
-		if stuck := j.components[j.stuck].Job; reasons[0].Unavailable > 0 && len(stuck.Request.Placement.Avoid) > 0 {
+		if stuck := j.components[j.stuck].Job; reasons[0].Unavailable > 0 && stuck.AvoidedNodes() != nil {
 			return []job.PendingReason{stuck.RejectionReason()}
 		}
 		return reasons

@@ -26,7 +26,7 @@ func (c *cycle) enforceShrinks() {
 		deadline := j.Alloc.ReturnDeadline()
 		c.alarm.set(deadline)
 		if deadline != 0 && deadline <= c.now {
-			c.plan.Shrinks = append(c.plan.Shrinks, Shrink{Job: j.ID, Attempt: j.Attempt})
+			c.plan.Shrinks = append(c.plan.Shrinks, Shrink{Job: j.ID, Attempt: j.Attempt.Number})
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (c *cycle) growJobs() {
 		isBlocked := c.replacements.Waits[j.ID] != nil
 		shares := c.takeIdleNodes(j, freeUntil)
 		if j.AwaitsGrowth() && !isBlocked || j.Alloc.Resize == nil && shares != nil {
-			c.plan.Growths = append(c.plan.Growths, Growth{Job: j.ID, Attempt: j.Attempt, Shares: shares})
+			c.plan.Growths = append(c.plan.Growths, Growth{Job: j.ID, Attempt: j.Attempt.Number, Shares: shares})
 		}
 	}
 }
@@ -204,7 +204,7 @@ func (c *cycle) addShrink(v *victim, preemptor job.ID) {
 	at := slices.IndexFunc(c.plan.Shrinks, func(s Shrink) bool { return s.Job == v.job.ID })
 	if at < 0 {
 		at = len(c.plan.Shrinks)
-		c.plan.Shrinks = append(c.plan.Shrinks, Shrink{Job: v.job.ID, Attempt: v.job.Attempt, For: preemptor, Grace: uint32(v.grace / view.Second)})
+		c.plan.Shrinks = append(c.plan.Shrinks, Shrink{Job: v.job.ID, Attempt: v.job.Attempt.Number, For: preemptor, Grace: uint32(v.grace / view.Second)})
 	}
 	s := &c.plan.Shrinks[at]
 	s.Grace = min(s.Grace, uint32(v.grace/view.Second))

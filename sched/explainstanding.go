@@ -37,7 +37,7 @@ func ReportGuarantees(v *view.View, now job.Time) *quota.Report {
 			if charge.Reclaimable {
 				s.ExemptUntil = max(s.ExemptUntil, minRunTimeEnd(v, a.Record))
 			}
-			report.Jobs[quota.Attempt{Job: a.Job, Number: a.Record.Attempt}] = s
+			report.Jobs[quota.Attempt{Job: a.Job, Number: a.Record.Attempt.Number}] = s
 		}
 	}
 	return report

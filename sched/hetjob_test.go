@@ -79,7 +79,7 @@ func TestHetJob_PreemptedAsWhole(t *testing.T) {
 	}{
 		{name: "all components preemptible", setup: func(*testCluster, *job.Job) {}, preempted: true, requeue: true},
 		{name: "QOS not preemptible", setup: func(_ *testCluster, j *job.Job) { j.QOS = "mid" }},
-		{name: "terminating leader", setup: func(c *testCluster, j *job.Job) { c.runningJob(j.Het.Leader).Cancel = &job.Cancel{} }},
+		{name: "terminating leader", setup: func(c *testCluster, j *job.Job) { c.runningJob(j.Het.Leader).Attempt.Cancel = &job.Cancel{} }},
 		{name: "suspended", preempted: true, requeue: true, setup: func(_ *testCluster, j *job.Job) { j.State = job.Suspended }},
 		{name: "exempt", setup: func(c *testCluster, j *job.Job) {
 			c.Policy.Preempt.ExemptTime = 30

@@ -113,7 +113,7 @@ func (c *cycle) requeueQuery(j *job.Job) (*fit.Query, job.PendingReason) {
 		return nil, reason
 	}
 	reservation, reason := c.findReservation(j, part)
-	request := *j.Request
+	request := *j.EffectiveRequest()
 	request.Licenses = ""                                     // it holds them
 	if size := &request.Size; size.MaxNodes > size.MinNodes { // a move must not cost it nodes
 		size.MinNodes = max(size.MinNodes, uint32(len(j.Alloc.Workers())))

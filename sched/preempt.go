@@ -213,7 +213,7 @@ func (c *cycle) addPreemption(v *victim, j *candidate) {
 	}
 	c.plan.Preempt = append(c.plan.Preempt, Preemption{
 		Victim:  v.job.ID,
-		Attempt: v.job.Attempt,
+		Attempt: v.job.Attempt.Number,
 		For:     j.id(),
 		Cause:   v.cause,
 		Suspend: v.suspends,

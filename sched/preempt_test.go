@@ -134,7 +134,7 @@ func TestPreempt_VictimEligibility(t *testing.T) {
 		{"within exempt time", func(c *testCluster) { c.Policy.Preempt.ExemptTime = 120 }, nil, false},
 		{"after exempt time", func(c *testCluster) { c.Policy.Preempt.ExemptTime = 60 }, nil, true},
 		{"within QOS exempt time", func(c *testCluster) { c.qos("low").PreemptExemptTime = accounting.AtMost(120) }, nil, false},
-		{"terminating", nil, func(j *job.Job) { j.Cancel = &job.Cancel{} }, false},
+		{"terminating", nil, func(j *job.Job) { j.Attempt.Cancel = &job.Cancel{} }, false},
 		{"component whose leader has ended", nil, asComponent(77, 0), false},
 		{"lower tier", lowerTier, nil, true},
 		{"lower tier by priority, higher priority", lowerTierByPriority, withPriority(priority + 1), false},

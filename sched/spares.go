@@ -66,7 +66,7 @@ func (c *cycle) replenishSpares() {
 		charge := func(q *fit.Query, s *fit.Slot) job.PendingReason { return c.chargeSpare(j, q, s) }
 		if share, ok := c.replacements.Replenish(j, charge); ok {
 			c.replacements.Holders[share.Node] = j.ID
-			c.plan.Spares = append(c.plan.Spares, Spare{Job: j.ID, Attempt: j.Attempt, Share: share})
+			c.plan.Spares = append(c.plan.Spares, Spare{Job: j.ID, Attempt: j.Attempt.Number, Share: share})
 		}
 	}
 }

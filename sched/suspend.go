@@ -204,7 +204,7 @@ func (pr *preemptor) resumable(starts []Start) []job.ID {
 	var resume []job.ID
 	for _, a := range pr.suspendedByRank() {
 		j := a.Record
-		if j.State != job.Suspended || j.Cancel != nil || j.Alloc.AdminSuspended {
+		if j.State != job.Suspended || j.Attempt.Cancel != nil || j.Alloc.AdminSuspended {
 			continue
 		}
 		if !stillPreempted[a.Leader()] && !pr.hasCoresInUse(j, claims) {

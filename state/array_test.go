@@ -168,7 +168,7 @@ func TestArray_RequeueTask(t *testing.T) {
 	h.exit(one, 0)
 	h.wantTasks(a, "PENDING:0", "PENDING:[1]")
 	h.must(h.startCmd(one, 0, 0, "n1"))
-	if j := h.job(one); j.Attempt != 1 {
-		t.Errorf("attempt %d", j.Attempt)
+	if j := h.job(one); j.Attempt.Number != 1 {
+		t.Errorf("attempt %d", j.Attempt.Number)
 	}
 }

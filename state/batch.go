@@ -30,7 +30,7 @@ type batchedAlloc struct {
 // other report, which the caller must apply after flushBatched.
 func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 	j := m.work.Job(c.Job)
-	if j == nil || j.Attempt != c.Attempt || c.FrozenSince != 0 {
+	if j == nil || j.Attempt.Number != c.Attempt || c.FrozenSince != 0 {
 		return false
 	}
 	if j.Alloc == nil || len(j.Alloc.Nodes) <= maxUnbatchedShares || c.Listener != nil {
@@ -119,7 +119,7 @@ func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptRepor
 // staging.
 func (m *Machine) tryBatchStaged(j *job.Job, n *partition.Node, c *AttemptReport) bool {
 	reportsEnd := c.Ended || c.Failed || c.TimedOut || c.Released
-	isRunning := j.State.IsActive() && !j.Alloc.Booting
+	isRunning := j.State.IsActive() && !j.IsBooting()
 	if !isRunning || reportsEnd || c.DrainReason != "" {
 		return false
 	}
@@ -135,7 +135,7 @@ func (m *Machine) tryBatchStaged(j *job.Job, n *partition.Node, c *AttemptReport
 // tryBatchLoss is the batched form of loseShare for any but the last node of a completing job. If
 // it returns false, the caller must call flushBatched and then loseShare.
 func (m *Machine) tryBatchLoss(j *job.Job, n *partition.Node, cleanedUp bool) bool {
-	if !isCompleting(j) || j.IsStagingOut() || j.Alloc.Booting || len(j.Alloc.Nodes) <= maxUnbatchedShares {
+	if !isCompleting(j) || j.IsStagingOut() || j.IsBooting() || len(j.Alloc.Nodes) <= maxUnbatchedShares {
 		return false
 	}
 	b := m.batchFor(j)

@@ -61,7 +61,7 @@ func TestBatching_ReportsMatchUnbatched(t *testing.T) {
 			var reports []Envelope
 			for range 20 {
 				id := ids[rng.Intn(len(ids))]
-				r := &AttemptReport{Job: id, Attempt: single.job(id).Attempt, Node: names[rng.Intn(len(names))],
+				r := &AttemptReport{Job: id, Attempt: single.job(id).Attempt.Number, Node: names[rng.Intn(len(names))],
 					Released: !rarely(), Ended: rarely(), TimedOut: rarely(), Failed: rarely(), Joules: uint64(rng.Intn(3))}
 				r.Result.ExitCode = uint32(rng.Intn(3))
 				r.GPUUsage = &job.GPUUsage{MeasuredMS: r.Joules}
@@ -108,7 +108,7 @@ func TestBatching_ReleaseAllocations(t *testing.T) {
 	h, ids, names := newWideJobHarness(t, accounting.QOS{}, nodes, 1)
 	var reports []Envelope
 	for _, name := range names {
-		reports = append(reports, NewEnvelope(&AttemptReport{Job: ids[0], Attempt: h.job(ids[0]).Attempt, Node: name, Released: true}, Actor{}, RequestID{}))
+		reports = append(reports, NewEnvelope(&AttemptReport{Job: ids[0], Attempt: h.job(ids[0]).Attempt.Number, Node: name, Released: true}, Actor{}, RequestID{}))
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

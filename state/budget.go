@@ -62,7 +62,7 @@ func (t *tables) isOverBudget() bool { return t.budget <= 0 && t.changes == nil 
 
 // storeWork returns the work of storing and hashing a job record.
 func storeWork(j *job.Job) int {
-	units := recordWork + 16*len(j.Deps) + 4*len(j.Steps) + j.Array.Pending.Bytes()/bytesPerWork
+	units := recordWork + 16*len(j.Deps) + 4*len(j.Attempt.Steps) + j.Array.Pending.Bytes()/bytesPerWork
 	if j.Alloc != nil {
 		units += 4 * len(j.Alloc.Nodes)
 	}

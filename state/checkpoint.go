@@ -8,17 +8,11 @@ import (
 
 	"muster/health"
 	"muster/job"
+	"muster/job/lifecycle"
 	"muster/partition"
 )
 
-// A job with --checkpoint-signal is warned before a planned end, and resumed if it then exits with
-// job.ExitSaved or dies from the warning. Each kind of warning has its own source:
-//
-//   - Time limit: a timer on each node, which needs no controller. The report of the script's exit says
-//     whether it has fired.
-//   - Preemption and quota reclaim: the grace time in job.Cancel.
-//   - Drain: job.Allocation.DrainWarnings, to which the leader adds with WarnOfDrains.
-//   - Resize: job.Allocation.Resize, which ShrinkJob and GrowJob set.
+// A job with --checkpoint-signal is warned before a planned end, and resumed if it then stops; see outstandingWarning.
 
 // WarnOfDrains asks jobs to save a checkpoint because some of their nodes are being taken out of
 // service. It ignores the jobs that have nothing to be warned of.
@@ -52,9 +46,8 @@ func (c *WarnOfDrains) apply(m *Machine) Result {
 		if c.HasPlace {
 			r.MoveDeadline = moveDeadline(j, m.work.now)
 		}
-		alloc := r.editAlloc()
-		alloc.DrainWarnings = slices.Concat(alloc.DrainWarnings, nodes)
-		alloc.DrainWarnedAt = m.work.now
+		earlier := cmp.Or(r.Attempt.Drains, &job.DrainWarning{Since: m.work.now})
+		r.Attempt.Drains = &job.DrainWarning{Nodes: slices.Concat(earlier.Nodes, nodes), Since: earlier.Since}
 		m.put(r)
 		res.Jobs = append(res.Jobs, id)
 	}
@@ -82,7 +75,7 @@ func (s *Snapshot) NewDrains(j *job.Job, now job.Time, hasPlace bool) []job.Node
 		share := &j.Alloc.Nodes[i]
 		cause, isDegraded := s.outOfServiceCause(j, share, now)
 		shouldLeave := cause != "" && share.IsWorking() && !share.IsReturning() && (hasPlace || !isDegraded)
-		if shouldLeave && !slices.Contains(j.Alloc.DrainWarnings, share.Node) {
+		if shouldLeave && !j.Attempt.Drains.Covers(share.Node) {
 			nodes = append(nodes, share.Node)
 		}
 	}
@@ -91,7 +84,7 @@ func (s *Snapshot) NewDrains(j *job.Job, now job.Time, hasPlace bool) []job.Node
 
 // acceptsDrainWarnings is false for a job that could not be resumed, because saving would end it.
 func (s *Snapshot) acceptsDrainWarnings(j *job.Job) bool {
-	return j.Request.WantsCheckpointWarnings() && j.IsUndisturbed() && (j.Request.Requeue || s.mayMoveInPlace(j))
+	return j.Request.WantsCheckpointWarnings() && j.IsUndisturbed() && s.decide(j, lifecycle.For(job.CauseDrain)).Ending.Action != job.ActionEnd
 }
 
 // drainCause describes why a job's tasks should leave the node of a share, or returns "" if they need not.
@@ -153,216 +146,141 @@ func isMaintenanceDue(r *partition.Reservation, j *job.Job, now job.Time) bool {
 	return overlaps && now.Add(saveTime) >= r.Start
 }
 
-// finalStatus returns the exit status of a batch script. Later commands must not hide unfinished work,
-// so a script that succeeded has job.ExitSaved if any step has, and otherwise the status of the last
-// step to end.
-func finalStatus(r *jobRow, c *AttemptReport) uint32 {
-	code := c.Result.ExitCode
-	signal := c.Result.Signal
-	if c.OOM {
-		signal = job.OOMSignal
-	}
-	if code == 0 && signal == 0 {
-		if slices.ContainsFunc(r.allSteps(), func(s job.Step) bool { return s.ExitCode == job.ExitSaved }) {
-			return job.ExitSaved
-		}
-		if last := r.lastEndedStep(); last != nil {
-			code = last.ExitCode
-			signal = last.Signal
-		}
-	}
-	return job.ShellStatus(code, signal)
-}
-
-// answeredWarning returns the reason for the warning in response to which a job has exited with job.ExitSaved
-// or died, or 0 if there is none. c reports the exit of its script. Preemptions are not covered, because they
-// requeue the job regardless of its status.
-func (m *Machine) answeredWarning(r *jobRow, c *AttemptReport) job.CheckpointReason {
+// outstandingWarning returns the cause of which an active attempt had been warned at the given time, or 0 if there is
+// none, and the time of its first warning. Each node times the warning of the time limit, so the caller says whether
+// that has been given.
+func (r *jobRow) outstandingWarning(at job.Time, isNearLimit bool) (cause job.Cause, since job.Time) {
 	if !r.Request.WantsCheckpointWarnings() {
-		return 0
+		return 0, 0
 	}
-	hasSaved := finalStatus(r, c) == job.ExitSaved
-	limitWarnedAt := r.Times.LimitEnd.Add(-r.timeToSave())
-	switch {
-	case c.WarnedOfTimeLimit && (hasSaved || m.diedFromWarning(r, c, limitWarnedAt)):
-		return job.CheckpointTimeLimit
-	case len(r.Alloc.DrainWarnings) > 0 && (hasSaved || m.diedFromWarning(r, c, r.Alloc.DrainWarnedAt)):
-		return job.CheckpointDrain
-	case r.Alloc.Resize != nil && r.RestartsToResize() && (hasSaved || m.diedFromWarning(r, c, r.Alloc.Resize.WarnedAt)):
-		return job.CheckpointResize
+	consider := func(c job.Cause, warnedAt job.Time) {
+		if warnedAt > at+eventClockSlack {
+			return
+		}
+		since = min(cmp.Or(since, warnedAt), warnedAt)
+		if lifecycle.Supersedes(c, cause) {
+			cause = c
+		}
 	}
-	return 0
+	if r.InGraceTime() {
+		consider(job.CausePreemption, r.Attempt.Cancel.At)
+	}
+	if warnedAt := r.limitWarningTime(); isNearLimit && warnedAt <= at {
+		consider(job.CauseTimeLimit, warnedAt)
+	} else if isNearLimit { // the limit has been raised since
+		consider(job.CauseTimeLimit, r.Times.Start)
+	}
+	if r.Attempt.Drains != nil {
+		consider(job.CauseDrain, r.Attempt.Drains.Since)
+	}
+	if r.Alloc.Resize != nil && r.RestartsToResize() {
+		consider(job.CauseResize, r.Alloc.Resize.Since)
+	}
+	return cause, since
 }
 
-func (r *jobRow) timeToSave() time.Duration {
-	return time.Duration(r.Request.Recovery.CheckpointSignal.Before) * time.Second
+func (r *jobRow) limitWarningTime() job.Time {
+	return r.Times.LimitEnd.Add(-time.Duration(r.Request.Recovery.CheckpointSignal.Before) * time.Second)
 }
 
-// diedFromWarning reports whether a checkpoint warning at the given time explains why a job has ended without
-// job.ExitSaved. A launcher hides both that status and the signal, so any failure within the time to save counts.
-func (m *Machine) diedFromWarning(r *jobRow, c *AttemptReport, warnedAt job.Time) bool {
-	if c.TimedOut || c.OOM || finalStatus(r, c) == job.ExitSaved {
+// hasFinished reports whether the exit of a script shows that its work is done, despite a warning at the given time.
+// Frameworks save and exit with 0 on a signal, so success proves that only if no signal can have reached a process. Later
+// commands of the script must not hide an unfinished step either.
+func (r *jobRow) hasFinished(c *AttemptReport, warnedAt job.Time) bool {
+	signal := r.Request.Recovery.CheckpointSignal
+	isSignaled := signal.Number != 0 && (signal.Shell || r.Het.Leader != 0) // r lacks the steps of other components
+	if c.OOM || c.Result.ExitCode != 0 || c.Result.Signal != 0 || isSignaled {
 		return false
 	}
-	exit := newScriptExit(&c.Result, m.reportedEnd(r, c))
-	if signal := r.Request.Recovery.CheckpointSignal.Number; signal != 0 {
-		killed := job.ShellStatus(0, signal)
-		wasKilled := func(s job.Step) bool {
-			return s.End >= warnedAt-eventClockSlack && job.ShellStatus(s.ExitCode, s.Signal) == killed
-		}
-		if exit.status == killed || slices.ContainsFunc(r.allSteps(), wasKilled) {
-			return true
-		}
-	}
-	deliveredBy := max(warnedAt, r.Times.Suspend) // a suspended job is warned when it resumes
-	return r.failedDuring(exit, warnedAt, deliveredBy.Add(r.timeToSave()))
-}
-
-// warningInterruption describes the death of a job from the warning of a time limit or a preemption.
-func warningInterruption(reason job.CheckpointReason) job.Interruption {
-	return job.Interruption{Cause: job.CauseWarning, Evidence: fmt.Sprintf("ended without status %d after the checkpoint warning (%s)", job.ExitSaved, reason)}
+	last := r.lastEndedStep()
+	return !slices.ContainsFunc(r.allSteps(), func(s job.Step) bool {
+		wasWarned := s.IsActive() || s.End >= warnedAt-eventClockSlack
+		hasFailedLast := last != nil && s.ID == last.ID && s.State != job.Completed
+		return s.ExitCode == job.ExitSaved || wasWarned && (signal.Number != 0 || hasFailedLast)
+	})
 }
 
 // applyCheckpointExit applies the report of a script's exit if the job has answered a warning and
 // restarts in place, and reports whether it did. Otherwise it ends an active attempt that has answered, or
 // that has finished in its grace time, and leaves storing r to the caller.
 func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.Node, at int) bool {
-	isExit := c.Ended && !c.NodeFault && runsScriptOn(&r.Job, at)
+	isExit := c.Ended && !c.NodeFault && !c.TimedOut && r.RunsScriptOn(at)
 	if !isExit || !r.Request.WantsCheckpointWarnings() || !r.State.IsActive() || r.Alloc.Recovery.StopsAllNodes() {
 		return false
 	}
-	if r.InGraceTime() && m.diedFromWarning(r, c, r.Cancel.At) {
-		m.openIncident(r, warningInterruption(job.CheckpointPreemption))
+	end := m.reportedEnd(r, c)
+	cause, since := r.outstandingWarning(end, c.WarnedOfTimeLimit)
+	if cause == 0 || r.hasFinished(c, since) {
+		m.withdrawPreemption(r, c, end)
 		return false
 	}
-	if r.InGraceTime() && !c.TimedOut && finalStatus(r, c) == 0 {
-		cancel := r.Cancel
-		r.Cancel = nil
-		m.endExited(r, c, m.reportedEnd(r, c))
-		if r.IsStagingOut() { // the preemptor still waits
-			m.cancelStageOut(r, cancel)
-		} else {
-			r.Preemption = nil
-		}
-		return false
-	}
-	reason := m.answeredWarning(r, c)
-	if reason == 0 || r.Cancel != nil {
-		return false
-	}
-	if reason == job.CheckpointResize {
-		m.beginRecovery(r, job.RecoveryRestarting, job.CauseResize)
+	m.stopForWarning(r, cause, end)
+	if r.State.IsActive() {
 		m.applyStopReport(r, c, n, at)
 		return true
 	}
-	if reason == job.CheckpointDrain && m.work.mayMoveInPlace(&r.Job) {
-		m.applyStopReport(m.leaveDrainingNodes(r), c, n, at)
-		return true
-	}
-	if reason == job.CheckpointDrain {
-		m.openIncident(r, m.work.drainInterruption(&r.Job, r.Alloc.DrainWarnings[0]))
-		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.reportedEnd(r, c))
-	} else {
-		if finalStatus(r, c) != job.ExitSaved {
-			m.openIncident(r, warningInterruption(reason))
-		}
-		m.endAttempt(r, job.Timeout, job.ReasonTimeLimit, m.reportedEnd(r, c))
-	}
 	r.setScriptResult(c.Result)
-	m.requeueSaved(r, reason)
 	return false
 }
 
-// drainInterruption describes the interruption that the drain of a node causes for j.
-func (s *Snapshot) drainInterruption(j *job.Job, id job.NodeID) job.Interruption {
-	why := job.Interruption{Cause: job.CauseDrain}
-	if at := j.Alloc.ShareIndex(id); at >= 0 {
-		why.Node = j.Alloc.Nodes[at].Name
-		why.Evidence = cmp.Or(s.drainCause(j, &j.Alloc.Nodes[at], s.now), "the drain has been canceled")
+// withdrawPreemption gives an attempt that has finished in its grace time its own outcome.
+func (m *Machine) withdrawPreemption(r *jobRow, c *AttemptReport, end job.Time) {
+	cancel := r.Attempt.Cancel
+	if cancel == nil {
+		return
 	}
-	return why
+	r.Attempt.Cancel = nil
+	r.setEnding(job.Ending{})
+	m.endExited(r, c, end)
+	if r.IsStagingOut() { // the preemptor still waits
+		m.cancelStageOut(r, cancel)
+	} else {
+		r.Preemption = nil
+	}
 }
 
-// leaveDrainingNodes begins a restart in place that replaces the job's draining nodes. It stores r and
-// returns a new copy of the row.
-func (m *Machine) leaveDrainingNodes(r *jobRow) *jobRow {
-	id := r.ID
-	var draining []job.NodeID
-	for i := range r.Alloc.Nodes {
-		if share := &r.Alloc.Nodes[i]; m.work.drainCause(&r.Job, share, m.work.now) != "" {
-			draining = append(draining, share.Node)
-		}
-	}
-	if len(draining) == 0 {
-		m.restartInPlace(r, m.work.drainInterruption(&r.Job, r.Alloc.DrainWarnings[0]))
-		return m.edit(id)
-	}
-	m.beginRecovery(r, job.RecoveryRestarting, job.CauseDrain) // the script has exited, whatever the job's action
-	for _, node := range draining {
-		m.failShare(r, r.Alloc.ShareIndex(node), m.work.drainInterruption(&r.Job, node), false)
-		r = m.edit(id)
-	}
-	return r
-}
-
-// missedLimitWarning reports whether a recovery, a freeze or a stop of a node's daemon has cut into the time that an
-// active job has to save before its time limit. If it then times out, it is resumed from its last checkpoint.
-func (s *Snapshot) missedLimitWarning(r *jobRow) bool {
-	if !r.Request.WantsCheckpointWarnings() || r.Times.LimitEnd == 0 {
+// answerByRequeue treats a requeue of an active job by its owner as the answer to a warning, as which frameworks use
+// it. It reports whether there is such a warning, in which case it has stored r.
+func (m *Machine) answerByRequeue(r *jobRow) bool {
+	now := m.work.now
+	isNearLimit := r.Times.LimitEnd != 0 && r.limitWarningTime() <= now+eventClockSlack && m.work.cluster.Recovery.ResumeAfterTimeLimit
+	cause, _ := r.outstandingWarning(now, isNearLimit)
+	if cause == 0 || m.actor.UID != r.Owner.UID || r.Attempt.Phase < job.PhaseRunning {
 		return false
 	}
-	warnAt := r.Times.LimitEnd.Add(-r.timeToSave())
-	freeze := r.LastFreeze()
-	wasPaused := r.IsRecovering() || r.Alloc.Generation > 0 && r.Times.Resized > warnAt || freeze != nil && freeze.ResumedAt > warnAt
-	return wasPaused || slices.ContainsFunc(r.Alloc.Workers(), func(share job.Share) bool {
-		n := s.Node(share.Node)
-		return n != nil && (n.Status() == partition.StatusNotResponding || n.Started > max(warnAt, r.Times.Start))
-	})
+	if !r.Alloc.Recovery.StopsAllNodes() { // otherwise another rank has answered
+		m.stopForWarning(r, cause, now)
+		m.store(r)
+	}
+	return true
 }
 
-// requeueSavedLate requeues a job that has saved a checkpoint between its time limit and SIGKILL. c
-// reports the exit of its script.
-func (m *Machine) requeueSavedLate(r *jobRow, c *AttemptReport) {
-	if c.TimedOut && r.State == job.Timeout && !r.IsRequeuing() && m.answeredWarning(r, c) == job.CheckpointTimeLimit {
-		m.requeueSaved(r, job.CheckpointTimeLimit)
-	}
-}
-
-// requeueSaved marks an ended attempt that has answered a warning for requeue, or records why it cannot
-// be resumed. Only a requeue at the time limit counts toward --max-restarts, because a job cannot cause
-// a drain.
-func (m *Machine) requeueSaved(r *jobRow, reason job.CheckpointReason) {
-	isTimeLimit := reason == job.CheckpointTimeLimit
-	comment := fmt.Sprintf("saved a checkpoint (%s)", reason)
-	if finalStatus(r, &AttemptReport{Result: r.Result}) != job.ExitSaved {
-		comment = warningInterruption(reason).Evidence
-	}
-	switch {
-	case r.Alloc.SavedFor != 0: // see missedLimitWarning
-	case !isRequeueable(r):
-		comment += "; not resumed: the job may not be requeued"
-	case isTimeLimit && !m.work.cluster.Recovery.ResumeAfterTimeLimit:
-		comment += "; not resumed: the cluster does not resume jobs after their time limit"
-	case isTimeLimit && m.work.isAtRestartLimit(&r.Job):
-		comment += fmt.Sprintf("; not resumed: the limit of %d restarts is reached", r.Restarts.Count)
-	default:
-		r.Flags |= job.Requeued
-		r.editAlloc().SavedFor = reason
-		if isTimeLimit {
-			r.Restarts.Count++
+// stopForWarning interrupts an attempt that has answered a warning at the given time. The caller stores the row.
+func (m *Machine) stopForWarning(r *jobRow, cause job.Cause, at job.Time) {
+	e := lifecycle.Event{At: at, Comment: fmt.Sprintf("stopped after the checkpoint warning (%s)", cause)}
+	if cause == job.CauseDrain {
+		isLeaving := false
+		for _, share := range r.Alloc.Nodes {
+			if evidence := m.work.drainCause(&r.Job, &share, m.work.now); evidence != "" && r.State.IsActive() {
+				isLeaving = true
+				e.Why = job.Interruption{Node: share.Name, Evidence: evidence}
+				e.Lost = share.Node
+				m.terminate(r, &job.Cancel{Cause: cause}, e)
+			}
 		}
+		if isLeaving {
+			return
+		}
+		e.Why = job.Interruption{Node: r.Alloc.NodeName(r.Attempt.Drains.Nodes[0]), Evidence: "the drain has been canceled"}
 	}
-	r.Result.SystemComment = comment
+	m.terminate(r, &job.Cancel{Cause: cause}, e)
 }
 
 // grantTimeToSave turns the wait between SIGTERM and SIGKILL into a grace time for a job with
-// --checkpoint-signal that has just been preempted without a grace time. The preemptor's longest wait
-// stays the same.
-func (m *Machine) grantTimeToSave(r *jobRow) {
-	isRunning := r.State == job.Running && r.Flags&job.Configuring == 0 && !r.IsRecovering()
-	lacksGraceTime := r.Cancel.FinalState == job.Preempted && r.Cancel.Grace == 0
-	if r.Request.WantsCheckpointWarnings() && isRunning && lacksGraceTime {
-		r.Cancel.Grace = m.work.cluster.Timers.KillWait
-		r.Cancel.SkipKillWait = true
+// --checkpoint-signal that is preempted without a grace time. The preemptor's longest wait stays the same.
+func (m *Machine) grantTimeToSave(r *jobRow, c *job.Cancel) {
+	if r.Request.WantsCheckpointWarnings() && r.IsUndisturbed() && c.Cause == job.CausePreemption && c.Grace == 0 {
+		c.Grace = m.work.cluster.Timers.KillWait
+		c.SkipKillWait = true
 	}
 }

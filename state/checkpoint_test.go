@@ -36,7 +36,7 @@ func (h *harness) applyCheckpointEvents(id job.ID, events string) {
 		h.must(&SetReservation{Create: true, Value: r})
 	}
 	for event := range strings.FieldsSeq(events) {
-		exit.Attempt = h.job(id).Attempt
+		exit.Attempt = h.job(id).Attempt.Number
 		switch event {
 		case "near-limit":
 			exit.WarnedOfTimeLimit = true
@@ -59,7 +59,7 @@ func (h *harness) applyCheckpointEvents(id job.ID, events string) {
 		case "warn":
 			h.must(&WarnOfDrains{Jobs: []job.ID{id}})
 		case "preempt":
-			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Flags: job.Requeued, Preemptor: 99})
+			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Then: job.ActionRequeue, Preemptor: 99})
 		case "cancel":
 			h.cancel(Target{Job: id})
 		case "step-75", "step-1", "step-0", "step-killed":
@@ -92,12 +92,14 @@ func TestCheckpoint_DecidesOutcome(t *testing.T) {
 		{"died from the warning", "near-limit exit-1", "TIMEOUT PENDING"},
 		{"dying is bounded like saving", "near-limit exit-1 start near-limit exit-1", "TIMEOUT TIMEOUT"},
 		{"dying gains nothing that the site forbids", "forbid near-limit exit-1", "TIMEOUT"},
-		{"ignored the warning", "near-limit limit exit-1", "TIMEOUT"},
+		{"ignored the warning", "near-limit limit exit-1", "TIMEOUT PENDING"},
+		{"a signaled task exits with 0", "near-limit step-0 exit-0", "TIMEOUT PENDING"},
+		{"the tasks had ended before the signal", "step-0 near-limit exit-0", "COMPLETED"},
 		{"died from a drain warning", "drain warn exit-1", "CANCELLED PENDING"},
 		{"last line hides the death", "drain warn step-1 later exit-0", "CANCELLED PENDING"},
 		{"a later step hides the death", "drain warn step-killed later step-0 exit-0", "CANCELLED PENDING"},
 		{"a later step hides the death in the grace time", "preempt step-killed step-0 exit-0", "PREEMPTED PENDING"},
-		{"failed long after a drain warning", "drain warn later exit-1", "FAILED"},
+		{"failed long after a drain warning", "drain warn later exit-1", "CANCELLED PENDING"},
 		{"a step failed before the warning", "step-1 later drain warn exit-0", "COMPLETED"},
 		{"last line hides the status", "near-limit step-75 exit-0", "TIMEOUT PENDING"},
 		{"a later step hides the status", "near-limit step-75 step-0 exit-0", "TIMEOUT PENDING"},
@@ -130,9 +132,9 @@ func TestCheckpoint_DecidesOutcome(t *testing.T) {
 	}
 }
 
-func TestCheckpoint_DeathLeavesIncident(t *testing.T) {
+func TestCheckpoint_DeathIsNoFurtherIncident(t *testing.T) {
 	for _, action := range []job.NodeFailAction{job.NodeFailDefault, job.NodeFailRestartJob, job.NodeFailRestartStep, job.NodeFailContinue} {
-		for warning, want := range map[string]string{"drain warn": "drain", "near-limit": "warning", "preempt": "warning"} {
+		for warning, want := range map[string]string{"drain warn": "drain", "near-limit": "", "preempt": ""} {
 			h, id := newCheckpointHarness(t, action)
 			h.applyCheckpointEvents(id, warning+" exit-1")
 			if got, state := h.causes(id), h.job(id).State; got != want || state.HasEnded() {
@@ -143,11 +145,11 @@ func TestCheckpoint_DeathLeavesIncident(t *testing.T) {
 }
 
 func TestCheckpoint_DrainKeepsPlaceAndIgnoresRestartLimit(t *testing.T) {
-	h, id := newCheckpointHarness(t, job.NodeFailRestartJob)
+	h, id := newCheckpointHarness(t, job.NodeFailDefault)
 	h.applyCheckpointEvents(id, "near-limit exit-75 start")
 	eligible := h.job(id).Times.Eligible
 	h.applyCheckpointEvents(id, "drain warn warn")
-	if got := h.job(id).Alloc.DrainWarnings; len(got) != 1 {
+	if got := h.job(id).Attempt.Drains.Nodes; len(got) != 1 {
 		t.Errorf("warned of nodes %v, want one warning", got)
 	}
 	h.applyCheckpointEvents(id, "exit-75")
@@ -165,8 +167,8 @@ func TestCheckpoint_DrainRestartsInPlace(t *testing.T) {
 			share := h.startCmd(id, job.NoTask, 0, "n3").Alloc.Nodes[0]
 			h.must(&ReplaceNodes{Job: id, Replacements: []Replacement{{Failed: h.node("n2").ID, Share: share}}})
 			j := h.job(id)
-			if j.State != job.Running || j.Attempt != 1 || j.Alloc.Nodes[1].Name != "n3" || j.NodeFaults != 0 {
-				t.Fatalf("attempt %d is %s on %+v", j.Attempt, j.State, j.Alloc.Nodes)
+			if j.State != job.Running || j.Attempt.Number != 1 || j.Alloc.Nodes[1].Name != "n3" || inRow(j, job.CauseHealthCheck, job.CauseNodeFault) != 0 {
+				t.Fatalf("attempt %d is %s on %+v", j.Attempt.Number, j.State, j.Alloc.Nodes)
 			}
 			h.applyCheckpointEvents(id, "exit-75") // the warning was for the previous attempt
 			if got := strings.Join(h.ends(id), " "); got != "CANCELLED FAILED" {
@@ -189,18 +191,18 @@ func TestCheckpoint_DrainWithoutReplacementIsNoNodeFailure(t *testing.T) {
 func TestCheckpoint_KillWaitServesAsGraceTime(t *testing.T) {
 	h, id := newCheckpointHarness(t, job.NodeFailDefault)
 	h.applyCheckpointEvents(id, "preempt")
-	if j := h.job(id); !j.InGraceTime() || j.Cancel.Grace != 30 || !j.Cancel.SkipKillWait {
-		t.Errorf("job is %s with %+v, want 30 s of grace time and no KillWait", j.State, j.Cancel)
+	if j := h.job(id); !j.InGraceTime() || j.Attempt.Cancel.Grace != 30 || !j.Attempt.Cancel.SkipKillWait {
+		t.Errorf("job is %s with %+v, want 30 s of grace time and no KillWait", j.State, j.Attempt.Cancel)
 	}
 }
 
-func TestTimeLimit_ResumesAJobThatMissedItsWarning(t *testing.T) {
+func TestTimeLimit_ResumesJobWhetherOrNotItCouldSave(t *testing.T) {
 	for _, test := range []struct {
 		events string
 		want   job.State
 	}{
-		{"minute", job.Timeout},
-		{"broken:n2 stops:n1,n2 replace:n2>n3 minute", job.Timeout},
+		{"minute", job.Pending},
+		{"broken:n2 stops:n1,n2 replace:n2>n3 minute", job.Pending},
 		{"minute broken:n2 stops:n1,n2 replace:n2>n3", job.Pending},
 		{"minute silent:n2", job.Pending},
 	} {
@@ -217,7 +219,7 @@ func TestTimeLimit_ResumesAJobThatMissedItsWarning(t *testing.T) {
 		for event := range strings.FieldsSeq(test.events + " minute") {
 			h.applyRecoveryEvent(id, event)
 		}
-		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: "n1", TimedOut: true})
+		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: "n1", TimedOut: true})
 		h.exit(id, 143)
 		if got := h.job(id).State; got != test.want {
 			t.Errorf("%s: got %s, want %s", test.events, got, test.want)

@@ -5,6 +5,7 @@ import (
 
 	"muster/health"
 	"muster/job"
+	"muster/job/lifecycle"
 )
 
 // EnableAutoResume makes a running job that was submitted without --on-node-fail recover in place, as
@@ -20,7 +21,7 @@ func (*EnableAutoResume) Kind() Kind { return KindEnableAutoResume }
 
 func (c *EnableAutoResume) apply(m *Machine) Result {
 	r := m.edit(c.Job)
-	if r == nil || r.Attempt != c.Attempt || !r.State.IsActive() || r.Alloc.Booting {
+	if r == nil || r.Attempt.Number != c.Attempt || !r.State.IsActive() || r.IsBooting() {
 		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d is not running", c.Attempt, c.Job)}
 	}
 	if err := r.CheckAutoResume(); err != nil {
@@ -58,7 +59,7 @@ func (*RecoverStep) Kind() Kind { return KindRecoverStep }
 func (c *RecoverStep) apply(m *Machine) Result {
 	r := m.edit(c.Job)
 	n := m.work.Node(c.Node)
-	if r == nil || n == nil || r.Attempt != c.Attempt || !r.State.IsActive() || r.Cancel != nil {
+	if r == nil || n == nil || r.Attempt.Number != c.Attempt || !r.State.IsActive() || r.Attempt.Cancel != nil {
 		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d is not running", c.Attempt, c.Job)}
 	}
 	at := r.Alloc.ShareIndex(n.ID)
@@ -67,13 +68,13 @@ func (c *RecoverStep) apply(m *Machine) Result {
 	}
 	q := m.work.newStepInquiry(&r.Job, c.Started, m.work.now)
 	cause := m.work.explainShare(q, &r.Alloc.Nodes[at])
-	mayRestart := m.work.mayRecoverInPlace(&r.Job)
+	mayRestart := m.work.staysInPlace(&r.Job, lifecycle.Event{Why: job.Interruption{Cause: job.CauseNodeFault}, SparesScript: true})
 	switch {
 	case cause.blame >= health.BlamePresent:
 		m.acceptExplanation(r, cause)
 		for _, other := range m.work.explainUnfit(q) { // the next step would crash there too
-			if i := r.Alloc.ShareIndex(other.node.ID); i != at && m.work.SurvivesLossOf(&r.Job, i) {
-				m.markShareFailed(r, i, other.interruption(), false)
+			if loss := lossOf(other.node.ID, other.interruption()); loss.Lost != n.ID && m.work.staysInPlace(&r.Job, loss) {
+				m.interrupt(r, loss)
 			}
 		}
 		m.loseShare(r, n, cause.interruption(), false)
@@ -90,7 +91,6 @@ func (c *RecoverStep) apply(m *Machine) Result {
 
 // restartStep begins a recovery in which the job keeps all its nodes. It stores r.
 func (m *Machine) restartStep(r *jobRow, why job.Interruption) {
-	m.openIncident(r, why)
-	m.beginRecovery(r, job.RecoveryReplacing, why.Cause)
-	m.putActive(r)
+	m.interrupt(r, lifecycle.Event{Why: why, SparesScript: true})
+	m.store(r)
 }

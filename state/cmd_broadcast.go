@@ -28,7 +28,7 @@ func (c *RecordBroadcast) apply(m *Machine) Result {
 		return m.markCaughtUp(r, c.CaughtUp)
 	}
 	sent := *c.Sent
-	sent.Attempt = r.Attempt
+	sent.Attempt = r.Attempt.Number
 	alloc := r.editAlloc()
 	alloc.Broadcasts = slices.Clone(alloc.Broadcasts)
 	if at := slices.IndexFunc(alloc.Broadcasts, sent.Repeats); at >= 0 {

@@ -13,6 +13,7 @@ import (
 	"muster/internal/paged"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/job/lifecycle"
 	"muster/partition"
 )
 
@@ -216,7 +217,8 @@ func (m *Machine) configureNodes(before, c *settings.Cluster, conflicts []Config
 		n := m.work.NodeByName(l.Node)
 		r := m.edit(l.Job)
 		if keep[n.ID] && r.State.IsActive() { // the node reports later when it has cleaned up
-			m.failOnNode(r, job.Interruption{Cause: job.CauseNodeDown, Node: n.Name, Evidence: "the new configuration took resources from the job"})
+			why := job.Interruption{Cause: job.CauseNodeDown, Node: n.Name, Evidence: "the new configuration took resources from the job"}
+			m.interrupt(r, lifecycle.Event{Why: why, LosesAllocation: true})
 			m.finish(r)
 		}
 	}

@@ -92,8 +92,8 @@ func TestCrontab_RecursAfterTimeout(t *testing.T) {
 	h.exit(ids[0], 0)
 	h.must(&Requeue{Targets: []Target{{Job: ids[0]}}, Begin: h.now + 5_000_000})
 	h.wantState(ids[0], job.Pending, job.ReasonBeginTime)
-	if j := h.job(ids[0]); j.Request.Cron.Spec == "" || j.Attempt != 1 {
-		t.Errorf("after its first run: %+v, attempt %d", j.Request.Cron, j.Attempt)
+	if j := h.job(ids[0]); j.Request.Cron.Spec == "" || j.Attempt.Number != 1 {
+		t.Errorf("after its first run: %+v, attempt %d", j.Request.Cron, j.Attempt.Number)
 	}
 	h.wantCrontab("@daily a\n")
 }

@@ -5,6 +5,7 @@ import (
 
 	"muster/health"
 	"muster/job"
+	"muster/job/lifecycle"
 	"muster/partition"
 )
 
@@ -17,7 +18,7 @@ type Run struct {
 
 // RunOf returns the current run of a job that has an allocation.
 func RunOf(j *job.Job) Run {
-	return Run{Job: j.ID, Attempt: j.Attempt, Generation: j.Alloc.Generation}
+	return Run{Job: j.ID, Attempt: j.Attempt.Number, Generation: j.Alloc.Generation}
 }
 
 // WatchedJob returns the job if run is its current run and it must make progress, and nil otherwise.
@@ -72,34 +73,13 @@ func (c *ReportHang) apply(m *Machine) Result {
 	r := m.edit(c.Run.Job)
 	done := Result{Jobs: []job.ID{r.ID}}
 	if n, why := m.work.explainHang(&r.Job); n != nil {
-		if !m.work.mayRecoverInPlace(&r.Job) {
-			r.countNodeFault()
-		}
 		why.FaultAt = max(why.FaultAt, c.LastProgress)
 		m.loseShare(r, n, why, false)
 		return done
 	}
 	why := job.Interruption{Cause: job.CauseHang, Evidence: c.Evidence, FaultAt: min(max(c.LastProgress, r.Times.Start), m.work.now)}
-	if m.work.mayRecoverInPlace(&r.Job) && !r.ForbidsScriptRestart() {
-		m.restartInPlace(r, why)
-		return done
-	}
-	m.openIncident(r, why)
-	r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Failed}
-	comment := "hung: " + c.Evidence
-	if refusal := m.work.restartRefusal(&r.Job); refusal != "" {
-		comment += "; not restarted: " + refusal
-	} else {
-		r.Cancel.FinalState = job.Cancelled
-		r.Cancel.Flags = job.Requeued
-		if backoff := m.countRestart(r); backoff > 0 {
-			deferBegin(r, m.work.now.Add(backoff))
-		}
-	}
-	m.endAttempt(r, r.Cancel.FinalState, job.ReasonNone, m.work.now)
-	r.Result.UserCancelled = false
-	r.Result.SystemComment = comment
-	m.finish(r)
+	m.terminate(r, &job.Cancel{Cause: job.CauseHang}, lifecycle.Event{Why: why, At: m.work.now, Comment: "hung: " + c.Evidence})
+	m.store(r)
 	return done
 }
 
@@ -119,30 +99,17 @@ func (s *Snapshot) explainHang(j *job.Job) (*partition.Node, job.Interruption) {
 	return nil, job.Interruption{}
 }
 
-// restartRefusal returns why a hung or crashed job gets no further attempt, or "" if it may restart.
-func (s *Snapshot) restartRefusal(j *job.Job) string {
-	switch action := j.NodeFailAction(); {
-	case action == job.NodeFailFail:
-		return "it has --on-node-fail=fail"
-	case !j.Request.Recovery.OnNodeFail.IsInPlace() && !j.Request.Requeue:
-		return "it may not be requeued"
-	case s.isAtRestartLimit(j):
-		return fmt.Sprintf("the limit of %d restarts is reached", j.Restarts.Count)
-	}
-	return ""
-}
-
 // HangResponse returns a phrase for the user, such as "restarting it", that describes the effect of
 // ReportHang on j.
 func (s *Snapshot) HangResponse(j *job.Job) string {
 	n, _ := s.explainHang(j)
-	refusal := s.restartRefusal(j)
+	d := s.decide(j, lifecycle.For(job.CauseHang))
 	switch {
 	case n != nil:
 		return "node " + n.Name + " has failed"
-	case refusal != "":
-		return "not restarting it: " + refusal
-	case j.NodeFailAction().IsInPlace():
+	case d.Ending.Action == job.ActionEnd:
+		return "not restarting it: " + d.Refusal
+	case d.Ending.Action.IsInPlace():
 		return "restarting it"
 	}
 	return "requeueing it"

@@ -70,7 +70,7 @@ func TestReportHang(t *testing.T) {
 			if got := h.describeRecovery(id); got != tt.want {
 				t.Errorf("got  %s\nwant %s", got, tt.want)
 			}
-			if got := h.job(id).Result.SystemComment; tt.comment != "" && got != tt.comment {
+			if got := h.job(id).Attempt.Result.SystemComment; tt.comment != "" && got != tt.comment {
 				t.Errorf("got comment %q, want %q", got, tt.comment)
 			}
 			if !h.node("n1").Available() {

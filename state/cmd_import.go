@@ -74,7 +74,7 @@ func (c *ImportJobs) apply(m *Machine) Result {
 		r.SLUID = m.nextSLUID()
 		r.ResizedSLUID = 0
 		r.Imported = true
-		r.StepBytes = 0
+		r.Attempt.StepBytes = 0
 		r.owner, r.request = m.ownerRowFor(r.Owner), m.requestRowFor(r.Request)
 		r.Owner = &r.owner.Owner
 		r.Request = &r.request.Request

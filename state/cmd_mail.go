@@ -25,19 +25,17 @@ func (c *QueueLimitMail) apply(m *Machine) Result {
 	res := Result{}
 	for _, l := range c.List {
 		r := m.edit(l.Job)
-		isRunning := r != nil && r.Attempt == l.Attempt && r.State.IsActive()
-		if !isRunning || r.Request.Mail.Types&l.Events&job.MailTimeLimitMask == 0 {
+		isRunning := r != nil && r.Attempt.Number == l.Attempt && r.State.IsActive()
+		if !isRunning || r.UnsentLimitMail()&l.Events == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: l.Job, Code: Stale, Text: "job is not running, or these mails were already sent"})
 			continue
 		}
 		for bit := job.MailTimeLimit; bit <= job.MailTimeLimit50; bit <<= 1 {
-			if l.Events&bit != 0 {
+			if r.UnsentLimitMail()&l.Events&bit != 0 {
 				m.queueJobMail(r, bit)
 			}
 		}
-		req := *r.Request
-		req.Mail.Types &^= l.Events & job.MailTimeLimitMask
-		r.Request = &req
+		r.editAlloc().MailedLimits |= l.Events & job.MailTimeLimitMask
 		m.put(r)
 		res.Jobs = append(res.Jobs, r.ID)
 	}

@@ -140,7 +140,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, why job.Interruption, lostState bool) {
 	for _, id := range m.jobsOn(n.ID) {
 		r := m.edit(id)
-		if slices.Contains(listed, AttemptID{Job: id, Attempt: r.Attempt}) || awaitsPower(&r.Job) || awaitsStart(&r.Job) {
+		if slices.Contains(listed, AttemptID{Job: id, Attempt: r.Attempt.Number}) || awaitsPower(&r.Job) || awaitsStart(&r.Job) {
 			continue
 		}
 		switch {
@@ -168,7 +168,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, 
 		return
 	}
 	at := r.Alloc.ShareIndex(n.ID)
-	cleanedUp = cleanedUp || r.Alloc.Booting
+	cleanedUp = cleanedUp || r.IsBooting()
 	if r.State.IsActive() {
 		share := &r.Alloc.Nodes[at]
 		switch {
@@ -179,27 +179,20 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, 
 		case share.Leaving || share.Spare:
 			m.dropShare(r, at, cleanedUp)
 			return
-		case m.work.SurvivesLossOf(&r.Job, at):
-			m.failShare(r, at, why, cleanedUp)
-			return
-		case outlivesNodes(&r.Job) && r.Cancel == nil && !isBatchShare(r.Alloc, at) && r.Alloc.UnreleasedCount() > 1:
-			m.recordShrink(r, why)
+		case share.Failed: // its recovery is under way
+		case m.interrupt(r, lossOf(n.ID, why)) == job.ActionContinue:
 			m.dropShare(r, at, cleanedUp)
 			return
 		}
-		r.markFailedNode(n.ID)
-		m.failOnNode(r, why)
 	}
-	if cleanedUp {
+	switch {
+	case cleanedUp && r.State.IsActive():
+		markStopped(&r.editAlloc().Nodes[at])
+	case cleanedUp:
 		m.loseResults(r, at, why)
 		r.Alloc = releaseShare(r.Alloc, at)
 	}
-	m.finish(r)
-}
-
-// outlivesNodes reports whether a job has chosen to keep running when it loses a node.
-func outlivesNodes(j *job.Job) bool {
-	return j.Request.NoKill || j.NodeFailAction() == job.NodeFailContinue
+	m.store(r)
 }
 
 // dropShare lets an active job continue without the share at the given index. The node kills the job's
@@ -217,38 +210,6 @@ func (m *Machine) dropShare(r *jobRow, at int, cleanedUp bool) {
 		m.finishConfiguring(r)
 	}
 	m.putActive(r)
-}
-
-// failOnNode ends a running attempt as NODE_FAIL, and marks the job for requeue if it allows that.
-func (m *Machine) failOnNode(r *jobRow, why job.Interruption) {
-	isAtLimit := r.NodeFailAction().IsInPlace() && m.work.isAtRestartLimit(&r.Job) && r.Flags&job.Configuring == 0
-	m.openIncident(r, why)
-	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, r.ConfirmedUntil(m.work.now))
-	r.Result.FailedNode = why.Node
-	switch {
-	case r.State != job.NodeFail:
-	case isAtLimit:
-		r.refuseRestart()
-	default:
-		r.requeueAfterNodeFailure()
-	}
-}
-
-// requeueAfterNodeFailure marks an attempt that has ended as NODE_FAIL for requeue, if the job allows
-// that.
-func (r *jobRow) requeueAfterNodeFailure() {
-	if r.Flags&requeueFlags != 0 || !isRequeueable(r) || r.NodeFailAction() == job.NodeFailFail {
-		return
-	}
-	// The cluster's default limit does not apply to requeues, which Slurm does not limit.
-	if limit := r.Request.Recovery.MaxRestarts; limit != nil && !r.NodeFailAction().IsInPlace() {
-		if r.Restarts.Count >= *limit {
-			r.Result.SystemComment = fmt.Sprintf("not requeued: the limit of %d restarts is reached", *limit)
-			return
-		}
-		r.Restarts.Count++
-	}
-	r.Flags |= job.Requeued
 }
 
 // NodeUnresponsive marks nodes as not responding. With Down it also sets them DOWN, and their jobs
@@ -357,7 +318,7 @@ func (m *Machine) leaseFor(r *jobRow, name string) uint32 {
 	if r.NodeFailAction().IsInPlace() {
 		return m.work.cluster.Timers.Lease
 	}
-	if p := m.work.Partition(name); p == nil || p.Fence != partition.FenceLease || !isRequeueable(r) {
+	if p := m.work.Partition(name); p == nil || p.Fence != partition.FenceLease || !r.Request.IsRequeueable() {
 		return 0
 	}
 	return m.work.cluster.Timers.Lease

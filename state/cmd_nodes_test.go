@@ -22,7 +22,7 @@ func TestNodeRegister_AfterReboot(t *testing.T) {
 	h.must(h.startCmd(kept, job.NoTask, 2, "n1"))
 	h.register("n1", "boot2", AttemptID{Job: kept})
 	h.wantState(no, job.NodeFail, job.ReasonNodeDown)
-	if j := h.job(no); !j.IsTerminal() || j.Result.FailedNode != "n1" {
+	if j := h.job(no); !j.IsTerminal() || j.Attempt.Result.FailedNode != "n1" {
 		t.Errorf("the job that may not be requeued: %+v", j)
 	}
 	h.wantState(kept, job.Running, job.ReasonNone)
@@ -31,8 +31,8 @@ func TestNodeRegister_AfterReboot(t *testing.T) {
 	}
 	h.must(&AttemptReport{Job: again, Node: "n2", Released: true})
 	h.wantState(again, job.Pending, job.ReasonNone)
-	if h.job(again).Attempt != 1 {
-		t.Errorf("attempt %d, want 1", h.job(again).Attempt)
+	if h.job(again).Attempt.Number != 1 {
+		t.Errorf("attempt %d, want 1", h.job(again).Attempt.Number)
 	}
 	h.register("n1", "boot2", AttemptID{Job: kept})
 	h.mustFail(Stale, &AttemptReport{Job: kept, Node: "n1", BootID: "boot1", Ended: true, Released: true})

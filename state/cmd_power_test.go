@@ -92,8 +92,8 @@ func TestPower_FailedBootReleasesJob(t *testing.T) {
 			tc.fail(h)
 			h.wantCondition("c1", tc.want)
 			h.wantState(id, job.Pending, job.ReasonNone)
-			if j := h.job(id); j.NodeFaults+j.LaunchFailures != 0 || !strings.Contains(j.Result.SystemComment, "c1") {
-				t.Errorf("faults %d, launch failures %d, comment %q", j.NodeFaults, j.LaunchFailures, j.Result.SystemComment)
+			if j := h.job(id); inRow(j, job.CauseHealthCheck, job.CauseNodeFault)+inRow(j, job.CauseLaunchFailure) != 0 || !strings.Contains(j.Attempt.Result.SystemComment, "c1") {
+				t.Errorf("faults %d, launch failures %d, comment %q", inRow(j, job.CauseHealthCheck, job.CauseNodeFault), inRow(j, job.CauseLaunchFailure), j.Attempt.Result.SystemComment)
 			}
 			if h.m.Snapshot().NodeUse(h.node("n1").ID) != nil {
 				t.Error("the job still holds n1")
@@ -127,7 +127,7 @@ func TestPower_AbandonedAllocationReleasesNodes(t *testing.T) {
 	h := newPowerHarness(t, nil)
 	id := h.submit(func(j *NewJob) { j.Request.Interactive = true })
 	h.start(id, "c1", "c2")
-	h.must(&CompleteAllocation{Job: id, Attempt: h.job(id).Attempt, Signal: 2})
+	h.must(&CompleteAllocation{Job: id, Attempt: h.job(id).Attempt.Number, Signal: 2})
 	if j := h.job(id); !j.IsTerminal() || h.m.Snapshot().NodeUse(h.node("c1").ID) != nil {
 		t.Errorf("job is %s with flags %v; want it to have released its nodes", j.State, j.Flags)
 	}

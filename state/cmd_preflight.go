@@ -21,11 +21,11 @@ func (*PreflightExit) Kind() Kind { return KindPreflightExit }
 
 func (c *PreflightExit) apply(m *Machine) Result {
 	j := m.work.Job(c.Job)
-	if j == nil || j.Attempt != c.Attempt || !slices.ContainsFunc(m.work.Components(j), (*job.Job).AwaitsPreflight) {
+	if j == nil || j.Attempt.Number != c.Attempt || !slices.ContainsFunc(m.work.Components(j), (*job.Job).AwaitsPreflight) {
 		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d does not wait for a preflight check", c.Attempt, c.Job)}
 	}
 	if c.Node != "" {
-		m.rejectWaiting(j, c.Node, rejectionDetail(c.Node, c.Failure))
+		m.rejectWaiting(j, job.CauseRejection, c.Node, rejectionDetail(c.Node, c.Failure))
 		return Result{Jobs: []job.ID{c.Job}}
 	}
 	for _, component := range m.work.Components(j) {
@@ -44,7 +44,7 @@ func (c *PreflightExit) apply(m *Machine) Result {
 
 // rejectWaiting requeues a job that waits for its nodes because one of them is unfit, along with the
 // other components of its heterogeneous job.
-func (m *Machine) rejectWaiting(j *job.Job, node, detail string) {
+func (m *Machine) rejectWaiting(j *job.Job, cause job.Cause, node, detail string) {
 	if leader := m.work.Job(j.Het.Leader); leader != nil {
 		j = leader
 	}
@@ -53,8 +53,7 @@ func (m *Machine) rejectWaiting(j *job.Job, node, detail string) {
 	for _, component := range m.work.Components(j) {
 		if component.State.IsActive() {
 			r := m.edit(component.ID)
-			m.endRejected(r, node, detail)
-			r.Flags |= job.Completing
+			m.reject(r, cause, node, detail)
 			m.put(r)
 			rows = append(rows, r)
 		}

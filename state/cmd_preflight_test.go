@@ -73,9 +73,9 @@ func TestPreflight_Rejection(t *testing.T) {
 				tt.reject(h, id, attempt)
 				h.wantState(id, job.Pending, job.ReasonNone)
 			}
-			if j := h.job(id); j.NodeFaults != 0 || j.LaunchFailures != 0 || j.Times.QueuedSince() != queued {
+			if j := h.job(id); inRow(j, job.CauseHealthCheck, job.CauseNodeFault) != 0 || inRow(j, job.CauseLaunchFailure) != 0 || j.Times.QueuedSince() != queued {
 				t.Errorf("the job has %d node faults and %d launch failures, and is queued since %d instead of %d",
-					j.NodeFaults, j.LaunchFailures, j.Times.QueuedSince(), queued)
+					inRow(j, job.CauseHealthCheck, job.CauseNodeFault), inRow(j, job.CauseLaunchFailure), j.Times.QueuedSince(), queued)
 			}
 			checkInvariants(t, h.m.Snapshot())
 		})
@@ -88,12 +88,12 @@ func TestPreflight_OnlyJobsOnOneNodeStartAtOnce(t *testing.T) {
 	wide := h.submit(nil)
 	h.start(single, "n1")
 	h.start(wide, "n2", "n3")
-	if h.job(single).Alloc.Booting || !h.job(wide).Alloc.Booting {
+	if h.job(single).IsBooting() || !h.job(wide).IsBooting() {
 		t.Fatal("want only the job on two nodes to wait")
 	}
 	h.mustFail(Stale, &PreflightExit{Job: wide, Attempt: 1})
 	h.must(&PreflightExit{Job: wide})
-	if j := h.job(wide); j.Alloc.Booting || j.Flags&job.Configuring != 0 {
+	if j := h.job(wide); j.IsBooting() || j.Flags&job.Configuring != 0 {
 		t.Errorf("the job still waits after its checks have passed: %+v", j.Alloc)
 	}
 }
@@ -106,8 +106,8 @@ func TestPreflight_HeterogeneousJobIsRequeuedWhole(t *testing.T) {
 	h.must(&StartHet{Components: []Start{*h.startCmd(ids[0], job.NoTask, 0, "n1"), *h.startCmd(ids[1], job.NoTask, 0, "n2")}})
 	h.must(&PreflightExit{Job: ids[0], Node: "n2"})
 	for _, id := range ids {
-		if j := h.job(id); j.State != job.Pending || j.Attempt != 1 {
-			t.Errorf("job %d is %s at attempt %d, want pending at attempt 1", id, j.State, j.Attempt)
+		if j := h.job(id); j.State != job.Pending || j.Attempt.Number != 1 {
+			t.Errorf("job %d is %s at attempt %d, want pending at attempt 1", id, j.State, j.Attempt.Number)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/job/lifecycle"
 )
 
 // ProgramExit reports that the leader has run the PrologSlurmctld or EpilogSlurmctld of an attempt.
@@ -20,7 +21,7 @@ func (*ProgramExit) Kind() Kind { return KindProgramExit }
 
 func (c *ProgramExit) apply(m *Machine) Result {
 	r := m.edit(c.Job)
-	if r == nil || r.Attempt != c.Attempt || c.Epilog && !r.AwaitsEpilog() || !c.Epilog && !r.AwaitsProlog() {
+	if r == nil || r.Attempt.Number != c.Attempt || c.Epilog && !r.AwaitsEpilog() || !c.Epilog && !r.AwaitsProlog() {
 		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d does not wait for this program", c.Attempt, c.Job)}
 	}
 	if !c.Epilog && c.Failure != "" {
@@ -45,26 +46,20 @@ func (c *ProgramExit) apply(m *Machine) Result {
 // requeueable (slurm.conf(5)). A heterogeneous job is treated as a whole.
 func (m *Machine) failProlog(failed *jobRow, cause string) {
 	ids := []job.ID{failed.ID}
-	requeue := isRequeueable(failed)
 	if leader := m.work.jobs.Get(uint64(failed.Het.Leader)); leader != nil {
 		ids = slices.Clone(leader.Het.IDs)
 		slices.Reverse(ids) // the end of the leader would end the others first
-		requeue = isRequeueable(leader)
 	}
 	for _, id := range ids {
 		r := m.edit(id)
 		if r == nil || !r.State.IsActive() {
 			continue
 		}
-		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Cancelled}
-		if requeue {
-			r.Cancel.Flags = job.Requeued
-			deferBegin(r, m.work.cluster.Policy.BeginAfterRequeue(m.work.now))
-		}
 		r.Detail = cause
-		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.work.now)
-		r.Result.SystemComment = cause
-		r.editPostmortem().Verdict = job.VerdictControllerProlog
+		m.terminate(r, &job.Cancel{Cause: job.CauseControllerProlog}, lifecycle.Event{At: m.work.now, Comment: cause})
+		if r.IsRequeuing() {
+			r.deferBegin(m.work.cluster.Policy.BeginAfterRequeue(m.work.now))
+		}
 		m.finish(r)
 	}
 }

@@ -158,8 +158,8 @@ func TestRebootJob_IgnoresLostNode(t *testing.T) {
 		if len(h.ends(id)) != 0 {
 			t.Errorf("%s: an accounting record was written before the job started", what)
 		}
-		if j := h.job(id); j.Alloc.Booting || job.StateName(j.State, j.Flags, true) != "R" || j.Times.Start != h.now {
-			t.Errorf("%s: the job is %s, started %d ms ago, booting: %t", what, job.StateName(j.State, j.Flags, true), h.now-j.Times.Start, j.Alloc.Booting)
+		if j := h.job(id); j.IsBooting() || job.StateName(j.State, j.Flags, true) != "R" || j.Times.Start != h.now {
+			t.Errorf("%s: the job is %s, started %d ms ago, booting: %t", what, job.StateName(j.State, j.Flags, true), h.now-j.Times.Start, j.IsBooting())
 		}
 	}
 }

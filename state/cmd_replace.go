@@ -7,6 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/job"
+	"muster/job/lifecycle"
 )
 
 // ReplaceNodes completes a recovery in place. It puts each replacement in the position of a failed
@@ -38,7 +39,7 @@ func (*ReplaceNodes) Kind() Kind { return KindReplaceNodes }
 
 func (c *ReplaceNodes) apply(m *Machine) Result {
 	r := m.edit(c.Job)
-	if r == nil || r.Attempt != c.Attempt || r.State != job.Running || !r.IsRecovering() {
+	if r == nil || r.Attempt.Number != c.Attempt || r.State != job.Running || !r.IsRecovering() {
 		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d is not recovering", c.Attempt, c.Job)}
 	}
 	recovery := r.Alloc.Recovery
@@ -51,8 +52,8 @@ func (c *ReplaceNodes) apply(m *Machine) Result {
 	case c.RestartScript && !r.MayEscalateRecovery():
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d cannot restart its script instead of a step", c.Job)}
 	case c.RestartScript:
-		m.beginRecovery(r, job.RecoveryRestarting, recovery.Cause)
-		m.putActive(r)
+		m.interrupt(r, lifecycle.For(r.Attempt.Ending.Cause))
+		m.store(r)
 		return Result{Jobs: []job.ID{c.Job}}
 	case !isReady && isOverdue:
 		m.expireRecovery(r)
@@ -106,7 +107,7 @@ func (m *Machine) repairAllocation(r *jobRow, list []Replacement) (next *job.All
 		share.MissedBroadcasts = r.BroadcastsTo(share.Replaces...)
 		next.Nodes[at] = share
 		next.AddDeparted(&r.Alloc.Nodes[at])
-		if isBatchShare(r.Alloc, at) {
+		if r.Alloc.IsBatchShare(at) {
 			next.BatchNode = share.Node
 		}
 	}
@@ -124,7 +125,7 @@ func (m *Machine) checkReplacement(r *jobRow, s *job.Share) (share job.Share, re
 	if at := r.Alloc.ShareIndex(n.ID); at >= 0 && r.Alloc.Nodes[at].Spare {
 		share = r.Alloc.Nodes[at]
 		share.Spare = false
-		if share.Leaving || !n.IsFitFor(&share) || n.RefusesContainersOf(r.Request) || share.Dormant && !r.Alloc.Recovery.StopsAllNodes() {
+		if share.Leaving || !n.IsFitFor(&share) || n.RefusesContainersOf(r.EffectiveRequest()) || share.Dormant && !r.Alloc.Recovery.StopsAllNodes() {
 			return share, "spare node " + n.Name + " is out of service"
 		}
 		return share, ""
@@ -161,7 +162,8 @@ func (m *Machine) checkNewShare(r *jobRow, s *job.Share) (share job.Share, reaso
 // nodes that have no replacement. It stores r.
 func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	restarts := next.Recovery.StopsAllNodes()
-	isResize := next.Recovery.Cause == job.CauseResize
+	ending := r.Attempt.Ending
+	isResize := ending.Cause == job.CauseResize
 	ranks := rankCount(r.Alloc)
 	m.markIncidentsRecovered(r, next)
 	isDropped := func(s job.Share) bool { return (s.Failed || s.IsReturning() && s.Released) && !s.Leaving }
@@ -196,7 +198,6 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 		m.recordStoppedAttempt(r, comment)
 		handOverData(&r.Job, next)
 		next.Departed = nil
-		next.DrainWarnings = nil
 		next.DroppedNodes = 0
 		next.DroppedTasks = 0
 		for i := range next.Nodes {
@@ -210,9 +211,11 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 		next.Joules = 0
 		next.Profile = nil
 		r.MoveDeadline = 0
-		r.Postmortem = nil
-		r.Attempt++
+		r.Attempt = job.Attempt{Number: r.Attempt.Number + 1, WaitTimes: r.Attempt.WaitTimes}
 	}
+	r.Past = lifecycle.Remember(r.Past, &ending, m.work.now)
+	r.Attempt.Ending = job.Ending{}
+	r.Enter(job.PhaseRunning)
 	r.Alloc = next
 	m.concludeResize(r, ranks)
 	if r.IsUnconfirmed() && restarts {
@@ -248,7 +251,7 @@ func (m *Machine) updateTotals(a *job.Allocation) {
 // comment, if not empty, becomes the record's SystemComment.
 func (m *Machine) recordStoppedAttempt(r *jobRow, comment string) {
 	stopped := &jobRow{Job: *r.AsStopped(), endedSteps: r.endedSteps}
-	stopped.Result.SystemComment = cmp.Or(comment, stopped.Result.SystemComment)
+	stopped.Attempt.Result.SystemComment = cmp.Or(comment, stopped.Attempt.Result.SystemComment)
 	stopped.Times.End = r.ConfirmedUntil(m.work.now)
 	for i := range stopped.editAlloc().Nodes {
 		stopped.Alloc.Nodes[i].KeepsData = false // the data belongs to the next attempt
@@ -258,10 +261,7 @@ func (m *Machine) recordStoppedAttempt(r *jobRow, comment string) {
 	deriveExitCode(stopped)
 	m.recordPart(r, stopped)
 	r.Times.Restarted = m.work.now
-	r.Steps = nil
 	r.endedSteps = nil
-	r.StepBytes = 0
-	r.StepSeq = 0
 }
 
 // notePreemptor records that jobs have been preempted for a job, if it is recovering.

@@ -6,16 +6,9 @@ import (
 	"time"
 
 	"muster/job"
+	"muster/job/lifecycle"
 	"muster/partition"
 )
-
-// maxLaunchFailures is the number of consecutive launch failures after which a job is held.
-const maxLaunchFailures = 3
-
-// maxNodeFaults is the number of consecutive attempts ended by node faults after which a job is
-// held (Slurm's default MaxBatchRequeue). The job may be their cause, and must not take one node
-// after another out of service.
-const maxNodeFaults = 5
 
 // AttemptReport is a node's report on an attempt, for example that the batch script has exited or
 // that cleanup is complete.
@@ -77,6 +70,8 @@ type AttemptReport struct {
 	FrozenSince job.Time `wire:"80"`
 	// Unsaved qualifies Released: the node could not stage out. Its Node and IsSuperseded are not set.
 	Unsaved *job.UnsavedResults `wire:"160"`
+	// MissingResults qualifies Ended; see job.StageOutPhase.Missing.
+	MissingResults []uint32 `wire:"161"`
 	// Failure qualifies Ended: the batch script ran and failed. Its Node is not set.
 	Failure *job.Failure `wire:"185"`
 	// Listener is set if the report only describes the job's endpoint. Its Attempt and times are not set.
@@ -96,8 +91,8 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not known", c.Job)}
 	case n == nil:
 		return Result{Code: Stale, Text: fmt.Sprintf("node %s is not known", c.Node)}
-	case r.Attempt != c.Attempt || r.Alloc == nil:
-		return Result{Code: Stale, Text: fmt.Sprintf("job %d is at attempt %d, not %d", c.Job, r.Attempt, c.Attempt)}
+	case r.Attempt.Number != c.Attempt || r.Alloc == nil:
+		return Result{Code: Stale, Text: fmt.Sprintf("job %d is at attempt %d, not %d", c.Job, r.Attempt.Number, c.Attempt)}
 	case c.BootID != "" && c.BootID != n.BootID:
 		return Result{Code: Stale, Text: fmt.Sprintf("report is from an earlier boot of node %s", c.Node)}
 	}
@@ -124,7 +119,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)
 	}
-	if c.Ended && isBatchShare(r.Alloc, at) {
+	if c.Ended && r.Alloc.IsBatchShare(at) {
 		r.noteScriptEnd(c)
 	}
 	if c.Parked {
@@ -139,7 +134,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if !isRejection && (m.applyCheckpointExit(r, c, n, at) || m.applyRecoveryReport(r, c, n, at)) {
 		return Result{Jobs: []job.ID{c.Job}}
 	}
-	batch := isBatchShare(r.Alloc, at)
+	batch := r.Alloc.IsBatchShare(at)
 	isRunning := r.State.IsActive() && !r.Alloc.Nodes[at].Leaving
 	if isRunning && c.NodeFault && !c.Failed && !batch && r.Request.NoKill {
 		m.loseShare(r, n, c.interruption(), c.Released)
@@ -152,15 +147,14 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		m.applyRejection(r, c)
 	case isRunning:
 		m.endFromReport(r, c, batch)
-	case r.Cancel != nil && c.Ended && batch:
+	case r.Attempt.Cancel != nil && c.Ended && batch:
 		r.setScriptResult(c.Result) // the earlier termination has already decided the state
 	}
 	scriptExited := c.Ended && batch && !c.NodeFault
-	if scriptExited && c.Detail != "" && (r.Result.SystemComment == "" || r.Request.HealthTest != nil) {
-		r.Result.SystemComment = c.Detail // why the script could not start, or the last line of a test's output
+	if scriptExited && c.Detail != "" && (r.Attempt.Result.SystemComment == "" || r.Request.HealthTest != nil) {
+		r.Attempt.Result.SystemComment = c.Detail // why the script could not start, or the last line of a test's output
 	}
 	if scriptExited && r.Request.HealthTest == nil {
-		m.requeueSavedLate(r, c)
 		m.requeueOnExit(r)
 	}
 	switch {
@@ -171,11 +165,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		m.applyStaged(r, at)
 	}
 	m.finishConfiguring(r)
-	if r.State.IsActive() {
-		m.putActive(r)
-	} else {
-		m.finish(r)
-	}
+	m.store(r)
 	return Result{Jobs: []job.ID{c.Job}}
 }
 
@@ -199,22 +189,23 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 	case c.NodeFault:
 		m.endNodeFault(r, c, at)
 	case c.Failed:
-		if r.Cancel == nil && (r.Alloc.Generation > 0 || r.StepSeq > 0) { // otherwise there was nothing to interrupt
+		if r.Attempt.Cancel == nil && (r.Alloc.Generation > 0 || r.Attempt.StepSeq > 0) { // otherwise there was nothing to interrupt
 			m.openIncident(r, c.interruption())
 		}
 		m.endLaunchFailed(r, c, at)
 	case c.Ended && batch:
 		m.endExited(r, c, at)
 	case c.OverLimit:
-		m.endOverLimit(r, c.Detail, at)
+		m.terminate(r, &job.Cancel{Cause: job.CauseOverLimit}, lifecycle.Event{At: at, Comment: c.Detail})
 	case c.TimedOut && !c.Ended && !c.Released:
 		m.endTimedOut(r, at)
 	case c.Released && (batch || r.Alloc.UnreleasedCount() == 1):
 		// Everything is cleaned up but no exit status was seen, so this cannot count as success.
-		if r.Cancel == nil {
-			m.openIncident(r, c.interruption())
+		if r.Attempt.Cancel != nil {
+			m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
+			return
 		}
-		m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
+		m.interrupt(r, lifecycle.Event{Why: c.interruption(), At: at, LosesAllocation: true})
 	}
 }
 
@@ -229,47 +220,29 @@ func (m *Machine) reportedEnd(r *jobRow, c *AttemptReport) job.Time {
 // endTimedOut ends an attempt that its node has started to kill for exceeding the time limit or
 // the grace time. The node reports the script's exit status later.
 func (m *Machine) endTimedOut(r *jobRow, at job.Time) {
-	if r.Cancel == nil {
-		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Timeout, Reason: job.ReasonTimeLimit}
-	}
-	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, at)
-}
-
-// endOverLimit ends an attempt as FAILED, unless its termination has been requested already. The job is not
-// restarted, because it would exceed the limit again.
-func (m *Machine) endOverLimit(r *jobRow, detail string, at job.Time) {
-	if r.Cancel == nil {
-		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Failed}
-		r.editPostmortem().Verdict = job.VerdictOverLimit
-	}
-	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, at)
-	r.Result.SystemComment = detail
+	m.terminate(r, &job.Cancel{Cause: job.CauseTimeLimit}, lifecycle.Event{At: at})
 }
 
 // endExited ends an attempt with the state implied by the batch script's exit status. A committed
 // termination request takes precedence.
 func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
-	state, reason := job.Completed, job.ReasonNone
 	res := c.Result
 	switch {
 	case c.OOM:
-		state = job.OutOfMemory
-		reason = job.ReasonOutOfMemory
 		res.ExitCode = 0
 		res.Signal = job.OOMSignal
+		m.endAttempt(r, job.OutOfMemory, job.ReasonOutOfMemory, at)
 	case c.TimedOut, (res.Signal != 0 || res.ExitCode != 0) && m.hasComponentTimedOut(&r.Job, at):
-		state = job.Timeout
-		reason = job.ReasonTimeLimit
+		m.interrupt(r, lifecycle.Event{Why: job.Interruption{Cause: job.CauseTimeLimit}, At: at})
 	case res.Signal != 0:
-		state = job.Failed
-		reason = job.ReasonRaisedSignal
+		m.endAttempt(r, job.Failed, job.ReasonRaisedSignal, at)
 	case res.ExitCode != 0:
-		state = job.Failed
-		reason = job.ReasonNonZeroExitCode
-	}
-	m.endAttempt(r, state, reason, at)
-	if r.State != job.NodeFail {
-		r.LaunchFailures = 0
+		m.endAttempt(r, job.Failed, job.ReasonNonZeroExitCode, at)
+	default:
+		m.endAttempt(r, job.Completed, job.ReasonNone, at)
+		if r.IsStagingOut() && r.State == job.Completed {
+			r.Alloc.StageOut.Missing = c.MissingResults
+		}
 	}
 	r.setScriptResult(res)
 	m.recordCrash(r)
@@ -291,13 +264,13 @@ func (m *Machine) hasComponentTimedOut(leader *job.Job, at job.Time) bool {
 // the consequences can reach the leader before the node's report does.
 func (s *Snapshot) isOverdue(j *job.Job, at job.Time) bool {
 	overTime := time.Duration(s.cluster.Timers.OverTimeLimit) * time.Minute
-	return j.State.IsActive() && !j.Alloc.Booting && j.Times.LimitEnd != 0 && !j.IsLimitPaused() && j.Times.LimitEnd.Add(overTime) <= at
+	return j.State.IsActive() && !j.IsBooting() && j.Times.LimitEnd != 0 && !j.IsLimitPaused() && j.Times.LimitEnd.Add(overTime) <= at
 }
 
 // isKilledAtLimit reports whether the time limit is why srun has exited at the given moment with the given status (see
 // job.ShellStatus). A success counts even after the limit, because srun may have had to wait for a node daemon.
 func (s *Snapshot) isKilledAtLimit(r *jobRow, status uint32, at job.Time) bool {
-	if status == 0 || r.Cancel != nil || !s.isOverdue(&r.Job, at) {
+	if status == 0 || r.Attempt.Cancel != nil || !s.isOverdue(&r.Job, at) {
 		return false
 	}
 	// A step of state time makes an unconfirmed job look overdue, so that alone is no evidence.
@@ -307,63 +280,36 @@ func (s *Snapshot) isKilledAtLimit(r *jobRow, status uint32, at job.Time) bool {
 // setScriptResult stores the exit status and usage of the batch script of an ended attempt,
 // keeping the other fields of its result.
 func (r *jobRow) setScriptResult(res job.Result) {
-	res.CancelledBy = r.Result.CancelledBy
-	res.CancelledByUser = r.Result.CancelledByUser
-	res.UserCancelled = r.Result.UserCancelled
-	res.FailedNode = r.Result.FailedNode
-	res.SystemComment = r.Result.SystemComment
-	res.DerivedExitCode = r.Result.DerivedExitCode
-	res.DerivedSignal = r.Result.DerivedSignal
-	r.Result = res
+	res.CancelledBy = r.Attempt.Result.CancelledBy
+	res.CancelledByUser = r.Attempt.Result.CancelledByUser
+	res.UserCancelled = r.Attempt.Result.UserCancelled
+	res.FailedNode = r.Attempt.Result.FailedNode
+	res.SystemComment = r.Attempt.Result.SystemComment
+	res.DerivedExitCode = r.Attempt.Result.DerivedExitCode
+	res.DerivedSignal = r.Attempt.Result.DerivedSignal
+	r.Attempt.Result = res
 }
 
-// endLaunchFailed ends an attempt that could not be launched. A requeueable job is requeued, and
-// held after maxLaunchFailures attempts; any other job fails.
+// endLaunchFailed ends an attempt that could not be launched.
 func (m *Machine) endLaunchFailed(r *jobRow, c *AttemptReport, at job.Time) {
-	r.LaunchFailures = min(r.LaunchFailures+1, maxLaunchFailures)
-	prologFailed := c.DrainReason != ""
-	if prologFailed && !m.work.cluster.Policy.NoHoldOnPrologFail {
-		r.LaunchFailures = maxLaunchFailures
+	why := job.Interruption{Cause: job.CauseLaunchFailure, Node: c.Node}
+	if c.DrainReason != "" && !m.work.cluster.Policy.NoHoldOnPrologFail {
+		why.Cause = job.CauseProlog
 	}
 	r.Detail = c.Detail
-	m.endAttempt(r, job.Failed, job.ReasonJobLaunchFailure, at)
-	if r.Flags&requeueFlags == 0 && r.State == job.Failed && isRequeueable(r) {
-		r.Flags |= job.Requeued | job.LaunchFailed
-	}
-	r.Result.FailedNode = c.Node
-	r.Result.SystemComment = c.Detail
-	r.Result.ExitCode = 1
+	m.interrupt(r, lifecycle.Event{Why: why, At: at, LosesAllocation: true, Comment: c.Detail})
+	r.Attempt.Result.ExitCode = 1
 }
 
-// endNodeFault ends an attempt as NODE_FAIL because its node reported a fault of its own. A
-// requeueable job is requeued, and held only after maxNodeFaults such attempts.
+// endNodeFault ends an attempt because its node reported a fault of its own.
 func (m *Machine) endNodeFault(r *jobRow, c *AttemptReport, at job.Time) {
-	if !c.Rejected {
-		m.openIncident(r, c.interruption())
-		r.countNodeFault()
+	e := lifecycle.Event{Why: c.interruption(), At: at, Lost: m.work.NodeByName(c.Node).ID, LosesAllocation: true, Comment: c.Detail}
+	// The script may have run on another node, so this is a mere rejection only for a job that could run again anyway.
+	if d := m.work.decide(&r.Job, e); c.Rejected && (d.IsOverruled || d.Ending.Action.Requeues()) {
+		e.Why.Cause = job.CauseRejection
 	}
 	r.Detail = c.Detail
-	r.markFailedNode(m.work.NodeByName(c.Node).ID)
-	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
-	if r.State == job.NodeFail {
-		r.requeueAfterNodeFailure()
-	}
-	if c.Rejected && r.State == job.NodeFail && r.Flags&job.Requeued != 0 {
-		r.editAlloc().Rejected = true
-	} else if r.State == job.NodeFail {
-		m.openIncident(r, c.interruption())
-	}
-	r.Result.FailedNode = c.Node
-	r.Result.SystemComment = c.Detail
-}
-
-// countNodeFault counts an attempt that a fault of its node ends. After maxNodeFaults in a row, the
-// job is held when it is requeued.
-func (r *jobRow) countNodeFault() {
-	r.NodeFaults = min(r.NodeFaults+1, maxNodeFaults)
-	if r.NodeFaults == maxNodeFaults {
-		r.LaunchFailures = maxLaunchFailures
-	}
+	m.interrupt(r, e)
 }
 
 // addUsageTo adds what the node has measured to an allocation that may be modified.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/job/lifecycle"
 )
 
 // Requeue returns running or ended batch jobs to the queue.
@@ -35,12 +36,12 @@ func (c *Requeue) apply(m *Machine) Result {
 
 // requeueJob applies c to one job, or returns why the job was skipped.
 func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
-	flags := job.Requeued
+	action := job.ActionRequeue
 	switch {
 	case c.Special:
-		flags = job.SpecialExit
+		action = job.ActionSpecialExit
 	case c.Hold.IsHeld():
-		flags = job.RequeueHold
+		action = job.ActionRequeueHold
 	}
 	// The other components of a heterogeneous job have just been requeued with their leader.
 	isPending := r.State == job.Pending || r.IsRequeuing() && r.Het.Offset == 0
@@ -53,41 +54,40 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 		return newSkip(r, WrongState, "is a replica of a service and cannot be requeued; cancel it to have it replaced")
 	case !r.Request.Requeue:
 		return newSkip(r, NotRequeueable, "may not be requeued")
-	case isPending && flags == job.Requeued:
+	case isPending && action == job.ActionRequeue:
 		return newSkip(r, WrongState, "is already pending")
 	case r.State == job.Pending:
 		m.holdRequeued(r, c)
 	case r.Array.Pending != nil:
 		return newSkip(r, WrongState, "consists of array tasks that never ran")
-	case r.State.IsActive():
-		if r.Cancel != nil && r.Cancel.Flags&requeueFlags == 0 {
-			return newSkip(r, WrongState, "is being terminated")
-		}
-		r.Cancel = &job.Cancel{By: m.actor.UID, ByUser: m.actor.User, At: m.work.now, FinalState: job.Cancelled, Flags: flags}
-		deferBegin(r, c.Begin)
-		m.putCancelled(r)
-	case !r.IsTerminal():
-		r.Flags = r.Flags&^requeueFlags | flags
-		deferBegin(r, c.Begin)
-		m.put(r)
+	case r.State.IsActive() && action == job.ActionRequeue && m.answerByRequeue(r):
 	default:
-		if r.Request.Cron.Spec != "" { // each run of a cron job resolves image tags again
-			r.ImagePins = nil
-		}
-		r.setGroupNames(nil) // the leader has not kept them current
-		r.Flags |= flags
-		deferBegin(r, c.Begin)
-		m.returnToQueue(r)
+		m.requeueStarted(r, action, c.Begin)
 	}
 	return nil
 }
 
-// deferBegin raises the job's begin time to begin if that is later.
-func deferBegin(r *jobRow, begin job.Time) {
-	if begin > r.Request.Timing.Begin {
-		req := *r.Request
-		req.Timing.Begin = begin
-		r.Request = &req
+// requeueStarted requeues a job that is not pending, and stores it.
+func (m *Machine) requeueStarted(r *jobRow, action job.Action, begin job.Time) {
+	r.deferBegin(begin)
+	isCron := r.Request.Cron.Spec != ""
+	if isCron || r.IsTerminal() { // the job starts over, with full budgets
+		r.Past = job.History{}
+	}
+	switch {
+	case r.State.IsActive():
+		m.terminate(r, &job.Cancel{By: m.actor.UID, ByUser: m.actor.User, Cause: job.CauseRequeue, Requested: action}, lifecycle.Event{})
+		m.finish(r)
+	case !r.IsTerminal():
+		m.requestAction(r, job.CauseRequeue, action)
+		m.put(r)
+	default:
+		if isCron { // each run resolves image tags again
+			r.ImagePins = nil
+		}
+		r.setGroupNames(nil) // the leader has not kept them current
+		m.requestAction(r, job.CauseRequeue, action)
+		m.returnToQueue(r)
 	}
 }
 
@@ -97,7 +97,8 @@ func (m *Machine) holdRequeued(r *jobRow, c *Requeue) {
 	r.Priority = 0
 	r.Detail = "job requeued in held state"
 	if c.Special {
-		r.Flags |= job.SpecialExit
+		r.Attempt.IsSpecialExit = true
+		r.DeriveState()
 	}
 	m.putPending(r)
 }
@@ -106,26 +107,26 @@ func (m *Machine) holdRequeued(r *jobRow, c *Requeue) {
 // RequeueExitHold. As in Slurm, this includes a script that exits when its time limit expires.
 func (m *Machine) requeueOnExit(r *jobRow) {
 	isExempt := r.State == job.Cancelled || r.IsRequeuing() || r.Request.Cron.Spec != "" || r.Request.IsReplica()
-	if !r.State.HasEnded() || isExempt || !isRequeueable(r) {
+	if !r.State.HasEnded() || isExempt || !r.Request.IsRequeueable() {
 		return
 	}
 	policy := &m.work.cluster.Policy
 	switch {
-	case slices.Contains(policy.RequeueExit, r.Result.ExitCode):
-		r.Flags |= job.Requeued
-	case slices.Contains(policy.RequeueExitHold, r.Result.ExitCode):
-		r.Flags |= job.Requeued | job.SpecialExit
+	case slices.Contains(policy.RequeueExit, r.Attempt.Result.ExitCode):
+		m.requestAction(r, job.CauseExitCode, job.ActionRequeue)
+	case slices.Contains(policy.RequeueExitHold, r.Attempt.Result.ExitCode):
+		m.requestAction(r, job.CauseExitCode, job.ActionSpecialExit)
 	default:
 		return
 	}
-	deferBegin(r, policy.BeginAfterRequeue(m.work.now))
+	r.deferBegin(policy.BeginAfterRequeue(m.work.now))
 }
 
 // saveEndedAttempt must precede an update of r. If the job is requeuing, it saves the settings for
 // the accounting record of the attempt that has ended.
 func (r *jobRow) saveEndedAttempt() {
-	if r.IsRequeuing() && r.EndedAttempt == nil {
-		r.EndedAttempt = &job.AttemptSettings{Request: *r.Request, Account: r.Account, QOS: r.QOS, Limit: r.Times.Limit}
+	if r.IsRequeuing() && r.Attempt.Settings == nil {
+		r.Attempt.Settings = &job.AttemptSettings{Request: *r.Request, Account: r.Account, QOS: r.QOS, Limit: r.Times.Limit}
 	}
 }
 

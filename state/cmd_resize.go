@@ -8,6 +8,7 @@ import (
 
 	"muster/event"
 	"muster/job"
+	"muster/job/lifecycle"
 )
 
 // growthWait is how long a job that has stopped in order to grow waits for a full scheduling cycle to name its new
@@ -30,7 +31,7 @@ func (*ShrinkJob) Kind() Kind { return KindShrinkJob }
 
 func (c *ShrinkJob) apply(m *Machine) Result {
 	r := m.edit(c.Job)
-	if r == nil || r.Attempt != c.Attempt || !r.State.IsActive() || r.Cancel != nil {
+	if r == nil || r.Attempt.Number != c.Attempt || !r.State.IsActive() || r.Attempt.Cancel != nil {
 		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d is not running", c.Attempt, c.Job)}
 	}
 	if len(c.Nodes) == 0 {
@@ -74,9 +75,10 @@ func (m *Machine) beginShrink(r *jobRow, c *ShrinkJob) bool {
 
 // announceResize makes the dispatcher warn a job whose allocation is a private copy. The caller stores the row.
 func (m *Machine) announceResize(r *jobRow, cause job.ResizeCause, deadline job.Time) {
-	pending := &job.PendingResize{Cause: cause, WarnedAt: m.work.now, Warnings: 1, Deadline: deadline}
+	pending := &job.PendingResize{Cause: cause, Since: m.work.now, WarnedAt: m.work.now, Warnings: 1, Deadline: deadline}
 	if earlier := r.Alloc.Resize; earlier != nil {
 		pending.Warnings += earlier.Warnings
+		pending.Since = earlier.Since
 	}
 	r.Alloc.Resize = pending
 }
@@ -86,8 +88,8 @@ func (m *Machine) takeOverdueNodes(r *jobRow) {
 	switch deadline := r.Alloc.ReturnDeadline(); {
 	case deadline == 0 || deadline > m.work.now:
 	case r.RestartsToResize():
-		m.beginRecovery(r, job.RecoveryRestarting, job.CauseResize)
-		m.putActive(r)
+		m.interrupt(r, lifecycle.For(job.CauseResize))
+		m.store(r)
 	default:
 		m.continueWithout(r, func(s *job.Share) bool { return s.ReturnBy <= m.work.now })
 		m.putActive(r)
@@ -147,11 +149,11 @@ func (m *Machine) concludeResize(r *jobRow, before uint32) {
 	r.Resizes = append(slices.Clip(r.Resizes[max(0, len(r.Resizes)+1-job.MaxResizes):]), resize)
 	log := r.editIncidents()
 	text := fmt.Sprintf("job %d %s", r.ID, resize)
-	if log.NoticeAttempt == r.Attempt && r.Times.Restarted == m.work.now && log.Notice.Text != "" {
+	if log.NoticeAttempt == r.Attempt.Number && r.Times.Restarted == m.work.now && log.Notice.Text != "" {
 		text = fmt.Sprintf("%s, and %s", log.Notice.Text, resize)
 	}
 	log.Notice = job.Notice{Number: log.Notice.Number + 1, Text: text}
-	log.NoticeAttempt = r.Attempt
+	log.NoticeAttempt = r.Attempt.Number
 	described := describeJob(&r.Job, event.JobResized)
 	described.Resize = &resize
 	m.emit(&event.Event{Type: event.JobResized, Job: described})
@@ -170,7 +172,7 @@ func (*GrowJob) Kind() Kind { return KindGrowJob }
 
 func (c *GrowJob) apply(m *Machine) Result {
 	r := m.edit(c.Job)
-	if r == nil || r.Attempt != c.Attempt || !r.AwaitsGrowth() && (!r.MayGrow() || len(c.Shares) == 0) {
+	if r == nil || r.Attempt.Number != c.Attempt || !r.AwaitsGrowth() && (!r.MayGrow() || len(c.Shares) == 0) {
 		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d cannot grow", c.Attempt, c.Job)}
 	}
 	next, reason := m.extendAllocation(r, c.Shares)

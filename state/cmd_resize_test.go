@@ -12,7 +12,7 @@ import (
 func (h *harness) applyResizeEvent(id job.ID, event string) {
 	h.t.Helper()
 	name, arg, _ := strings.Cut(event, ":")
-	attempt := h.job(id).Attempt
+	attempt := h.job(id).Attempt.Number
 	grow := func() *GrowJob {
 		c := &GrowJob{Job: id, Attempt: attempt}
 		if arg != "" {
@@ -72,12 +72,12 @@ func TestResize_SurvivesFaults(t *testing.T) {
 		{"leaving node fails while saving", "shrink:n3 down:n3 stops:n1,n2 too-early expires:n3 replace",
 			"RUNNING 1 [n1 n2] [NODE_FAIL/n3] 1 restarts [3>2 reclaim]"},
 		{"leaving node fails while stopping", "shrink:n3 saves stops:n1,n2 down:n3 too-early expires:n3 replace",
-			"RUNNING 1 [n1 n2] [NODE_FAIL/n3] 0 restarts [3>2 reclaim]"},
+			"RUNNING 1 [n1 n2] [NODE_FAIL/n3] 1 restarts [3>2 reclaim]"},
 		{"node fails after it has left", "shrink:n3 saves stops:n3 reboots:n3 stops:n1,n2 replace", shrunk},
 		{"staying node fails while saving", "shrink:n3 reboots:n2 stops:n1,n3 unfit replace:n2>n4",
 			"RUNNING 1 [n1 n4] [NODE_FAIL/n2] 1 restarts [3>2 reclaim]"},
 		{"script's node fails once stopped", "shrink:n3 saves stops:n1,n2,n3 reboots:n1 unfit replace:n1>n4",
-			"RUNNING 1 [n4 n2] [NODE_FAIL/n1] 0 restarts [3>2 reclaim]"},
+			"RUNNING 1 [n4 n2] [NODE_FAIL/n1] 1 restarts [3>2 reclaim]"},
 
 		{"grows", stopped + "grow:n4 old-leader:n5", grown},
 		{"growth waits for all nodes", "grow:n4 cannot-grow:n4 saves stops:n1,n2 cannot-grow:n4 stops:n3 grow:n4", grown},
@@ -87,7 +87,7 @@ func TestResize_SurvivesFaults(t *testing.T) {
 		{"node fails while saving to grow", "grow:n4 down:n2 stops:n1,n3 cannot-grow:n4 too-early:n2>n4 expires:n2 replace:n2>n4",
 			"RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2] 1 restarts []"},
 		{"node fails while waiting for new nodes", stopped + "reboots:n2 cannot-grow:n4 minute replace:n2>n4",
-			"RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2] 0 restarts []"},
+			"RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2] 1 restarts []"},
 		{"shrink overtakes a growth", "grow:n4 shrink:n3 saves stops:n1,n2,n3 cannot-grow:n4 replace", shrunk},
 		{"shrink while waiting for new nodes", stopped + "shrink:n3 cannot-grow:n4 minute replace", shrunk},
 	}
@@ -103,7 +103,7 @@ func TestResize_SurvivesFaults(t *testing.T) {
 			for _, r := range h.job(id).Resizes {
 				resizes = append(resizes, fmt.Sprintf("%d>%d %s", r.From, r.To, r.Cause))
 			}
-			if got := fmt.Sprintf("%s %d restarts %v", h.describeRecovery(id), h.job(id).Restarts.Count, resizes); got != tt.want {
+			if got := fmt.Sprintf("%s %d restarts %v", h.describeRecovery(id), h.job(id).Restarts(), resizes); got != tt.want {
 				t.Errorf("got  %s\nwant %s", got, tt.want)
 			}
 		})

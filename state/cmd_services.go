@@ -350,7 +350,7 @@ func (m *Machine) recordStartup(j *job.Job) {
 	}
 	v = v.clone()
 	t := v.Template(j.Request.Endpoint.Revision)
-	t.Status.StartupMS = max(t.Status.StartupMS, m.work.now-j.AttemptStart(), 1)
+	t.Status.StartupMS = max(t.Status.StartupMS, m.work.now-j.DisturbedAt(), 1)
 	if t == &v.Current {
 		v.Previous = nil
 	}

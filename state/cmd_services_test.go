@@ -40,7 +40,7 @@ func (g *generator) serviceCmd() Command {
 			Cancel: []job.ID{g.anyJob()}, Release: v.Replicas, Surplus: []job.ID{g.anyJob()}}
 	case 4:
 		for j := range snap.AllocatedJobs() {
-			return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Listener: &job.Listener{IsReady: true}}
+			return &AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: j.Alloc.Nodes[0].Name, Listener: &job.Listener{IsReady: true}}
 		}
 	}
 	return addReplicaCmd(v)

@@ -21,7 +21,7 @@ func (*UpdateSpares) Kind() Kind { return KindUpdateSpares }
 
 func (c *UpdateSpares) apply(m *Machine) Result {
 	j := m.work.Job(c.Job)
-	if j == nil || j.Attempt != c.Attempt {
+	if j == nil || j.Attempt.Number != c.Attempt {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
 	if c.Add != nil {
@@ -75,7 +75,7 @@ func (m *Machine) keepAsSpares(r *jobRow, next *job.Allocation) {
 		share.Dormant = true
 		share.Channel = 0 // another job may have taken it
 		start := &Start{Alloc: job.Allocation{Reservation: next.Reservation, Nodes: []job.Share{share}}}
-		if next.Recovery.Cause.IsNodeFailure() && m.checkReservations(r.Request, start) == "" && m.checkPartitionShare(r, p, &share) == "" {
+		if r.Attempt.Ending.Cause.IsNodeFailure() && m.checkReservations(r.Request, start) == "" && m.checkPartitionShare(r, p, &share) == "" {
 			next.Nodes = append(next.Nodes, share)
 			if m.assignChannels(&r.Job, next) != "" {
 				next.Nodes = next.Nodes[:len(next.Nodes)-1]

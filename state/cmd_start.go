@@ -96,33 +96,24 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 		alloc.Nodes[i].Spare = i > 0 && len(alloc.Nodes)-i <= spares
 	}
 	alloc.AssignTenures(r.Request)
-	alloc.Lease = m.leaseFor(r, alloc.Partition)
 	alloc.Requeueable = r.Request.IsRequeueable()
 	alloc.Priority = r.Priority
-	r.State = job.Running
-	r.Flags = 0
+	r.Attempt = job.Attempt{Number: r.Attempt.Number, WaitTimes: c.WaitTimes}
 	r.Expedited = false
 	r.MoveDeadline = 0
 	r.Alloc = alloc
-	r.Cancel = nil
 	r.Deps = nil // fulfilled for good, and every task of an array would repeat them
 	r.AnyDep = false
 	alloc.PrologPending = m.runsControllerPrograms() && len(m.work.cluster.Programs.PrologSlurmctld) > 0
 	alloc.EpilogPending = m.runsControllerPrograms() && len(m.work.cluster.Programs.EpilogSlurmctld) > 0
 	alloc.PreflightPending = m.waitsForPreflight(r)
 	if r.Request.Reboot || alloc.PrologPending || alloc.PreflightPending {
-		// Nothing runs yet, and a booting node has no contact with the leader, so there is no lease.
-		r.Flags = job.Configuring
-		alloc.Booting = true
-		alloc.Lease = 0
+		r.Enter(job.PhaseBooting)
+	} else {
+		m.launch(r)
 	}
 	r.Reason = job.ReasonNone
 	r.Detail = ""
-	r.WaitTimes = c.WaitTimes
-	r.Result = job.Result{}
-	r.Steps = nil
-	r.StepBytes = 0
-	r.StepSeq = 0
 	r.Times.Start = m.work.now
 	r.Times.Limit = c.Limit
 	r.Times.Suspend = 0
@@ -135,12 +126,6 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 		r.Times.LimitEnd = m.work.now
 	}
 	r.capAtReservationEnd()
-	r.beginStageIn(alloc)
-	if p := r.Request.Partitions; len(p) != 1 || p[0] != alloc.Partition {
-		req := *r.Request
-		req.Partitions = []string{alloc.Partition}
-		r.Request = &req
-	}
 }
 
 // checkComponents returns why the rows cannot be started together, or "" if they can. They must be
@@ -263,7 +248,7 @@ func (m *Machine) checkPartitionShare(r *jobRow, p *partitionRow, s *job.Share) 
 		return fmt.Sprintf("node %s is not in partition %s", s.Name, p.Name)
 	}
 	userExclusive := (!s.WholeNode || p.IsUserExclusive(r.Request)) && m.isExclusiveToUser(s.Node, r.Owner)
-	if reason := m.checkShare(s, r.Request, p.Name, p.JobsPerCoreFor(r.Request), userExclusive); reason != "" {
+	if reason := m.checkShare(s, r.EffectiveRequest(), p.Name, p.JobsPerCoreFor(r.Request), userExclusive); reason != "" {
 		return "node " + s.Name + ": " + reason
 	}
 	return ""

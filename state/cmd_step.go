@@ -40,14 +40,14 @@ func (c *StepCreate) apply(m *Machine) Result {
 	switch {
 	case r == nil:
 		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
-	case !r.State.IsActive(), r.State == job.Suspended && !c.Queue, r.Attempt != c.Attempt, r.isClosedToSteps(c.EvenInGrace):
+	case !r.State.IsActive(), r.State == job.Suspended && !c.Queue, r.Attempt.Number != c.Attempt, r.isClosedToSteps(c.EvenInGrace):
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d cannot start a step; its state is %s", c.Job, r.State)}
 	}
 	if c.Dequeue && !m.takePendingStep(r, c.Step.ID) {
 		return Result{Code: WrongState, Text: fmt.Sprintf("step %d.%d is not pending", c.Job, c.Step.ID)}
 	}
 	switch {
-	case r.endedSteps.len()+len(r.Steps) >= MaxSteps:
+	case r.endedSteps.len()+len(r.Attempt.Steps) >= MaxSteps:
 		return Result{Code: TooManySteps, Text: fmt.Sprintf("job %d has had %d steps", c.Job, MaxSteps)}
 	case c.Queue:
 		return c.queue(m, r)
@@ -90,8 +90,8 @@ func (c *StepCreate) apply(m *Machine) Result {
 
 // queue stores the step as pending.
 func (c *StepCreate) queue(m *Machine, r *jobRow) Result {
-	if len(r.Steps) >= maxRunningSteps {
-		return Result{Code: Invalid, Text: fmt.Sprintf("job %d has %d running or queued steps; wait for some to end", c.Job, len(r.Steps))}
+	if len(r.Attempt.Steps) >= maxRunningSteps {
+		return Result{Code: Invalid, Text: fmt.Sprintf("job %d has %d running or queued steps; wait for some to end", c.Job, len(r.Attempt.Steps))}
 	}
 	if err := m.work.CheckStepSize(&r.Job, &c.Step); err != nil {
 		return Result{Code: Invalid, Text: err.Error()}
@@ -105,14 +105,14 @@ func (c *StepCreate) queue(m *Machine, r *jobRow) Result {
 // addStep adds a step to the row, whose steps are sorted by ID, and stores the row.
 func (m *Machine) addStep(r *jobRow, s *job.Step) Result {
 	if s.ID != job.InteractiveStep {
-		r.StepSeq = max(r.StepSeq, uint32(s.ID)+1)
+		r.Attempt.StepSeq = max(r.Attempt.StepSeq, uint32(s.ID)+1)
 	}
-	at := len(r.Steps)
-	for at > 0 && r.Steps[at-1].ID > s.ID {
+	at := len(r.Attempt.Steps)
+	for at > 0 && r.Attempt.Steps[at-1].ID > s.ID {
 		at--
 	}
-	r.Steps = slices.Insert(slices.Clip(r.Steps), at, *s)
-	r.StepBytes += uint32(stepSize(&m.sizer, s))
+	r.Attempt.Steps = slices.Insert(slices.Clip(r.Attempt.Steps), at, *s)
+	r.Attempt.StepBytes += uint32(stepSize(&m.sizer, s))
 	m.put(r)
 	return Result{Jobs: []job.ID{r.ID}, Step: s.ID}
 }
@@ -120,19 +120,19 @@ func (m *Machine) addStep(r *jobRow, s *job.Step) Result {
 // takePendingStep removes a pending step from a row that is being edited, and reports whether
 // there was one.
 func (m *Machine) takePendingStep(r *jobRow, id job.StepID) bool {
-	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == id && s.State == job.Pending })
+	at := slices.IndexFunc(r.Attempt.Steps, func(s job.Step) bool { return s.ID == id && s.State == job.Pending })
 	if at < 0 {
 		return false
 	}
-	r.StepBytes -= uint32(stepSize(&m.sizer, &r.Steps[at]))
-	r.Steps = slices.Concat(r.Steps[:at], r.Steps[at+1:])
+	r.Attempt.StepBytes -= uint32(stepSize(&m.sizer, &r.Attempt.Steps[at]))
+	r.Attempt.Steps = slices.Concat(r.Attempt.Steps[:at], r.Attempt.Steps[at+1:])
 	return true
 }
 
 // isClosedToSteps reports whether a termination request or a restart keeps the job from creating
 // steps.
 func (r *jobRow) isClosedToSteps(allowInGrace bool) bool {
-	isTerminating := r.Cancel != nil && !(allowInGrace && r.InGraceTime())
+	isTerminating := r.Attempt.Cancel != nil && !(allowInGrace && r.InGraceTime())
 	return isTerminating || r.Alloc.Recovery.StopsAllNodes()
 }
 
@@ -144,10 +144,10 @@ func (r *jobRow) checkNewStep(c *StepCreate) Result {
 		return Result{Code: Invalid, Text: fmt.Sprintf("job %d has already had its interactive step; use srun --overlap --pty instead", c.Job)}
 	case c.KeepID && r.hasStep(c.Step.ID):
 		return Result{Code: Invalid, Text: fmt.Sprintf("job %d already has a step %d", c.Job, c.Step.ID)}
-	case r.Alloc.Booting:
+	case r.IsBooting():
 		return Result{Code: StepMustWait, Text: fmt.Sprintf("job %d is still configuring", c.Job)}
-	case len(r.Steps) >= maxRunningSteps:
-		return Result{Code: StepMustWait, Text: fmt.Sprintf("job %d has %d running steps", c.Job, len(r.Steps))}
+	case len(r.Attempt.Steps) >= maxRunningSteps:
+		return Result{Code: StepMustWait, Text: fmt.Sprintf("job %d has %d running steps", c.Job, len(r.Attempt.Steps))}
 	case c.KeepID && !isInteractive && (r.Het.Leader == 0 || c.Step.ID >= MaxSteps):
 		return Result{Code: Invalid, Text: fmt.Sprintf("step %d.%d is not a component of a heterogeneous step", c.Job, c.Step.ID)}
 	}
@@ -157,11 +157,11 @@ func (r *jobRow) checkNewStep(c *StepCreate) Result {
 // nextStepID returns the ID of a job's next step. The components of a heterogeneous job share one
 // sequence, so that a step can have the same ID in all of them.
 func (m *Machine) nextStepID(r *jobRow) job.StepID {
-	next := r.StepSeq
+	next := r.Attempt.StepSeq
 	if leader := m.work.Job(r.Het.Leader); leader != nil {
 		for _, id := range leader.Het.IDs {
 			if other := m.work.Job(id); other != nil {
-				next = max(next, other.StepSeq)
+				next = max(next, other.Attempt.StepSeq)
 			}
 		}
 	}
@@ -231,14 +231,14 @@ func (*StepEnd) Kind() Kind { return KindStepEnd }
 // apply ends the step. It fails with Stale if the step was already closed with its job.
 func (c *StepEnd) apply(m *Machine) Result {
 	r := m.edit(c.Job)
-	if r == nil || r.Attempt != c.Attempt {
+	if r == nil || r.Attempt.Number != c.Attempt {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
-	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step && !s.State.HasEnded() })
+	at := slices.IndexFunc(r.Attempt.Steps, func(s job.Step) bool { return s.ID == c.Step && !s.State.HasEnded() })
 	if at < 0 {
 		return Result{Code: Stale, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
 	}
-	step := r.Steps[at]
+	step := r.Attempt.Steps[at]
 	s := &step
 	s.ExitCode = c.ExitCode
 	s.Signal = c.Signal
@@ -272,14 +272,14 @@ func (c *StepEnd) apply(m *Machine) Result {
 	default:
 		s.State = job.Completed
 	}
-	r.StepBytes += uint32(stepSize(&m.sizer, s))
-	r.StepBytes -= uint32(stepSize(&m.sizer, &r.Steps[at]))
+	r.Attempt.StepBytes += uint32(stepSize(&m.sizer, s))
+	r.Attempt.StepBytes -= uint32(stepSize(&m.sizer, &r.Attempt.Steps[at]))
 	if r.State.IsActive() {
-		r.Steps = append(slices.Clip(r.Steps[:at]), r.Steps[at+1:]...)
+		r.Attempt.Steps = append(slices.Clip(r.Attempt.Steps[:at]), r.Attempt.Steps[at+1:]...)
 		r.endedSteps = m.hasher.appendStep(r.endedSteps, s)
 	} else {
-		r.Steps = slices.Clone(r.Steps)
-		r.Steps[at] = step
+		r.Attempt.Steps = slices.Clone(r.Attempt.Steps)
+		r.Attempt.Steps[at] = step
 	}
 	r.noteStepEnd(s, r.Alloc, c.Failure)
 	m.shareStepEnd(&r.Job, s, c.Failure)
@@ -323,22 +323,22 @@ func (*StepCancel) Kind() Kind { return KindStepCancel }
 
 func (c *StepCancel) apply(m *Machine) Result {
 	r := m.edit(c.Job)
-	if r == nil || r.Attempt != c.Attempt {
+	if r == nil || r.Attempt.Number != c.Attempt {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
-	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step })
+	at := slices.IndexFunc(r.Attempt.Steps, func(s job.Step) bool { return s.ID == c.Step })
 	if at < 0 || !r.State.IsActive() {
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
 	}
-	r.Steps = slices.Clone(r.Steps)
+	r.Attempt.Steps = slices.Clone(r.Attempt.Steps)
 	if c.TimedOut {
-		r.Steps[at].TimedOut = true
+		r.Attempt.Steps[at].TimedOut = true
 	} else {
-		r.Steps[at].CancelledBy, r.Steps[at].UserCancelled = m.actor.UID, true
-		r.Steps[at].CancelledByUser = m.actor.User
+		r.Attempt.Steps[at].CancelledBy, r.Attempt.Steps[at].UserCancelled = m.actor.UID, true
+		r.Attempt.Steps[at].CancelledByUser = m.actor.User
 	}
 	m.put(r)
-	if r.Steps[at].State == job.Pending { // it has no tasks whose end srun would report
+	if r.Attempt.Steps[at].State == job.Pending { // it has no tasks whose end srun would report
 		end := &StepEnd{Job: c.Job, Attempt: c.Attempt, Step: c.Step, Signal: signalKill, At: m.work.now}
 		return end.apply(m)
 	}
@@ -361,18 +361,18 @@ func (*SetStepLimit) Kind() Kind { return KindSetStepLimit }
 // apply changes the step's time limit. The job's own limit still applies.
 func (c *SetStepLimit) apply(m *Machine) Result {
 	r := m.edit(c.Job)
-	if r == nil || r.Attempt != c.Attempt {
+	if r == nil || r.Attempt.Number != c.Attempt {
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
-	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step })
+	at := slices.IndexFunc(r.Attempt.Steps, func(s job.Step) bool { return s.ID == c.Step })
 	switch {
 	case at < 0 || !r.State.IsActive():
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
-	case r.Steps[at].Limit != c.OldLimit:
+	case r.Attempt.Steps[at].Limit != c.OldLimit:
 		return Result{Code: Conflict, Text: fmt.Sprintf("time limit of step %d.%d was changed concurrently", c.Job, c.Step)}
 	}
-	r.Steps = slices.Clone(r.Steps)
-	r.Steps[at].Limit = c.Limit
+	r.Attempt.Steps = slices.Clone(r.Attempt.Steps)
+	r.Attempt.Steps[at].Limit = c.Limit
 	m.put(r)
 	return Result{Jobs: []job.ID{c.Job}}
 }
@@ -397,10 +397,10 @@ func (c *CompleteAllocation) apply(m *Machine) Result {
 	case r == nil:
 		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
 	case r.Request.Interactive && r.IsRequeuing(): // after a failed preflight check
-		r.Flags &^= requeueFlags
+		m.requestAction(r, job.CauseCancel, job.ActionEnd)
 		m.finish(r)
 		return Result{Jobs: []job.ID{c.Job}}
-	case r.Attempt < c.Attempt || r.State.HasEnded(): // the client of an earlier attempt is the same
+	case r.Attempt.Number < c.Attempt || r.State.HasEnded(): // the client of an earlier attempt is the same
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("job %d has already ended", c.Job)}
 	case !r.Request.Interactive:
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d is a batch job and ends when its script exits", c.Job)}
@@ -428,8 +428,8 @@ func (c *CompleteAllocation) apply(m *Machine) Result {
 		m.endTimedOut(r, at)
 	} else {
 		m.endAttempt(r, state, reason, at)
-		r.Result.ExitCode = c.ExitCode
-		r.Result.Signal = c.Signal
+		r.Attempt.Result.ExitCode = c.ExitCode
+		r.Attempt.Result.Signal = c.Signal
 	}
 	m.finish(r)
 	return Result{Jobs: []job.ID{c.Job}}

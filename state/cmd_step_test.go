@@ -25,7 +25,7 @@ func TestStepCancel_RecordsUser(t *testing.T) {
 	h.actor.UID = 77
 	h.must(&StepCancel{Job: id, Step: step})
 	h.must(&StepEnd{Job: id, Step: step, Signal: 9})
-	if s := h.m.Snapshot().WithSteps(h.job(id)).Steps[0]; s.State != job.Cancelled || !s.UserCancelled || s.CancelledBy != 77 {
+	if s := h.m.Snapshot().WithSteps(h.job(id)).Attempt.Steps[0]; s.State != job.Cancelled || !s.UserCancelled || s.CancelledBy != 77 {
 		t.Errorf("step: %+v", s)
 	}
 	h.mustFail(AlreadyDone, &StepCancel{Job: id, Step: step})
@@ -44,12 +44,12 @@ func TestStep_TimeLimit(t *testing.T) {
 	}
 	h.must(&SetStepLimit{Job: id, Step: 1, OldLimit: 5, Limit: 7})
 	h.mustFail(Conflict, &SetStepLimit{Job: id, Step: 1, OldLimit: 5, Limit: 8})
-	if s := h.job(id).Steps; s[0].Limit != 5 || s[1].Limit != 7 {
+	if s := h.job(id).Attempt.Steps; s[0].Limit != 5 || s[1].Limit != 7 {
 		t.Errorf("limits are %d and %d, want 5 and 7", s[0].Limit, s[1].Limit)
 	}
 	h.must(&StepCancel{Job: id, Step: 0, TimedOut: true})
 	h.must(&StepEnd{Job: id, Step: 0, ExitCode: 1})
-	if s := h.m.Snapshot().WithSteps(h.job(id)).Steps[0]; s.State != job.Timeout || s.UserCancelled {
+	if s := h.m.Snapshot().WithSteps(h.job(id)).Attempt.Steps[0]; s.State != job.Timeout || s.UserCancelled {
 		t.Errorf("step: %+v", s)
 	}
 	h.mustFail(AlreadyDone, &SetStepLimit{Job: id, Step: 0, OldLimit: 5, Limit: 7})
@@ -74,7 +74,7 @@ func TestStep_SuspendedTime(t *testing.T) {
 	h.must(&StepEnd{Job: id, Step: 1, At: h.now + 1000})
 	h.exit(id, 0) // also ends the last step
 	for i, want := range []job.Time{21_000, 22_000, 22_000} {
-		if s := h.job(id).Steps[i]; s.Suspended != want {
+		if s := h.job(id).Attempt.Steps[i]; s.Suspended != want {
 			t.Errorf("step %d was suspended for %d ms, want %d", i, s.Suspended, want)
 		}
 	}
@@ -104,13 +104,13 @@ func TestStep_SharesJobResources(t *testing.T) {
 	h.exit(id, 0)
 	j := h.job(id)
 	want := []job.State{job.Failed, job.Cancelled, job.Cancelled}
-	for i, s := range j.Steps {
+	for i, s := range j.Attempt.Steps {
 		if s.State != want[i] || s.End == 0 {
 			t.Errorf("step %d is %s and ended at %d, want %s with an end", s.ID, s.State, s.End, want[i])
 		}
 	}
-	if j.State != job.Completed || j.Result.ExitCode != 0 || j.Result.DerivedExitCode != 3 || j.Result.DerivedSignal != 0 {
-		t.Errorf("the job is %s with %+v, want COMPLETED, 0 and derived 3:0", j.State, j.Result)
+	if j.State != job.Completed || j.Attempt.Result.ExitCode != 0 || j.Attempt.Result.DerivedExitCode != 3 || j.Attempt.Result.DerivedSignal != 0 {
+		t.Errorf("the job is %s with %+v, want COMPLETED, 0 and derived 3:0", j.State, j.Attempt.Result)
 	}
 	h.mustFail(WrongState, &StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
 }
@@ -131,7 +131,7 @@ func TestStepCreate_MustWaitIsNotStored(t *testing.T) {
 			t.Fatalf("code %d and step %d, want step 1", r.Code, r.Step)
 		}
 	}
-	if n := len(h.m.Snapshot().WithSteps(h.job(id)).Steps); n != 2 {
+	if n := len(h.m.Snapshot().WithSteps(h.job(id)).Attempt.Steps); n != 2 {
 		t.Errorf("got %d steps, want 2: a request was applied twice", n)
 	}
 }
@@ -158,8 +158,8 @@ func TestCompleteAllocation(t *testing.T) {
 		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
 		h.must(&CompleteAllocation{Job: id, ExitCode: c.code})
 		h.wantState(id, c.state, c.reason)
-		if j := h.job(id); j.Flags&job.Completing == 0 || j.Result.ExitCode != c.code || !j.Steps[0].IsActive() {
-			t.Errorf("job %d: %+v, want completing with code %d and its step running", id, j.Result, c.code)
+		if j := h.job(id); j.Flags&job.Completing == 0 || j.Attempt.Result.ExitCode != c.code || !j.Attempt.Steps[0].IsActive() {
+			t.Errorf("job %d: %+v, want completing with code %d and its step running", id, j.Attempt.Result, c.code)
 		}
 		h.mustFail(AlreadyDone, &CompleteAllocation{Job: id})
 		h.must(&AttemptReport{Job: id, Node: "n1", Released: true, At: h.now})
@@ -209,11 +209,9 @@ func TestAllocation_DoesNotTimeOutWhileItsNodesBoot(t *testing.T) {
 	id := h.submit(func(n *NewJob) { n.Request.Interactive = true })
 	h.start(id, "n1")
 	j := *h.job(id)
-	alloc := *j.Alloc
-	j.Alloc = &alloc
-	for _, alloc.Booting = range []bool{false, true} {
-		if got := h.m.Snapshot().isOverdue(&j, j.Times.LimitEnd); got == alloc.Booting {
-			t.Errorf("Booting=%t: overdue is %t", alloc.Booting, got)
+	for _, j.Attempt.Phase = range []job.Phase{job.PhaseRunning, job.PhaseBooting} {
+		if got := h.m.Snapshot().isOverdue(&j, j.Times.LimitEnd); got == j.IsBooting() {
+			t.Errorf("Booting=%t: overdue is %t", j.IsBooting(), got)
 		}
 	}
 }
@@ -231,14 +229,14 @@ func TestStep_OutlivesScript(t *testing.T) {
 	h.must(&StepEnd{Job: id, Step: 0, ExitCode: 3, Usage: job.Usage{UserUS: 5}, At: h.now + 1000})
 	h.must(&AttemptReport{Job: id, Node: "n1", Released: true, At: h.now})
 	j := h.job(id)
-	if s := j.Steps[0]; s.State != job.Failed || s.ExitCode != 3 || s.Usage.UserUS != 5 || s.End <= j.Times.End {
+	if s := j.Attempt.Steps[0]; s.State != job.Failed || s.ExitCode != 3 || s.Usage.UserUS != 5 || s.End <= j.Times.End {
 		t.Errorf("step that reported its result = %+v", s)
 	}
-	if s := j.Steps[1]; s.State != job.Cancelled || s.Signal != signalTerm {
+	if s := j.Attempt.Steps[1]; s.State != job.Cancelled || s.Signal != signalTerm {
 		t.Errorf("step that did not report = %+v", s)
 	}
-	if j.Result.DerivedExitCode != 0 || j.Result.DerivedSignal != 0 {
-		t.Errorf("derived exit code %d:%d, want none: the job had ended", j.Result.DerivedExitCode, j.Result.DerivedSignal)
+	if j.Attempt.Result.DerivedExitCode != 0 || j.Attempt.Result.DerivedSignal != 0 {
+		t.Errorf("derived exit code %d:%d, want none: the job had ended", j.Attempt.Result.DerivedExitCode, j.Attempt.Result.DerivedSignal)
 	}
 }
 
@@ -252,8 +250,8 @@ func TestStep_KilledBySignal(t *testing.T) {
 		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
 		h.must(&StepEnd{Job: id, Step: 0, Signal: sig})
 		h.exit(id, 0)
-		if j := h.job(id); j.Steps[0].State != job.Cancelled || j.Result.DerivedSignal != sig {
-			t.Errorf("signal %d: the step is %s, the job's derived signal %d", sig, j.Steps[0].State, j.Result.DerivedSignal)
+		if j := h.job(id); j.Attempt.Steps[0].State != job.Cancelled || j.Attempt.Result.DerivedSignal != sig {
+			t.Errorf("signal %d: the step is %s, the job's derived signal %d", sig, j.Attempt.Steps[0].State, j.Attempt.Result.DerivedSignal)
 		}
 	}
 }
@@ -298,7 +296,7 @@ func TestStepCreate_Queue(t *testing.T) {
 	h.mustFail(WrongState, dequeue(first, 0))
 	h.must(&StepCancel{Job: id, Step: second})
 	h.mustFail(WrongState, dequeue(second, 0))
-	steps := h.m.Snapshot().WithSteps(h.job(id)).Steps
+	steps := h.m.Snapshot().WithSteps(h.job(id)).Attempt.Steps
 	if len(steps) != 3 || steps[0].State != job.Running || steps[1].State != job.Cancelled || steps[1].Start != steps[1].End {
 		t.Errorf("steps: %+v", steps)
 	}

@@ -36,7 +36,7 @@ func (m *Machine) suspendJob(r *jobRow, c *Suspend) *Skip {
 	t := &r.Times
 	resumesPreempted := preempt && resume && r.State == job.Suspended
 	switch {
-	case preempt && r.Cancel != nil:
+	case preempt && r.Attempt.Cancel != nil:
 		return newSkip(r, AlreadyDone, "is being terminated")
 	case resumesPreempted && (!r.isPreemptSuspended() || r.Alloc.AdminSuspended):
 		return newSkip(r, WrongState, "was suspended explicitly")
@@ -57,14 +57,16 @@ func (m *Machine) suspendJob(r *jobRow, c *Suspend) *Skip {
 			}
 			r.setPreemptSuspended(false)
 		}
-		r.State = job.Running
+		r.Attempt.IsSuspended = false
+		r.DeriveState()
 		if t.LimitEnd != 0 {
 			t.LimitEnd += now - t.Suspend
 			r.capAtReservationEnd()
 		}
 		t.Suspend = now
 	case !resume && r.State == job.Running:
-		r.State = job.Suspended
+		r.Attempt.IsSuspended = true
+		r.DeriveState()
 		t.PreSuspend += now - max(t.Suspend, t.Start)
 		t.Suspend = now
 		if preempt {

@@ -5,15 +5,15 @@ import (
 
 	"muster/internal/faults"
 	"muster/job"
+	"muster/job/lifecycle"
 )
 
 // Terminate ends jobs. Pending jobs end immediately; running jobs are killed by their nodes.
-// FinalState is Cancelled, Timeout, Deadline, Preempted or NodeFail, and Flags may contain
-// Requeued or RequeueHold.
+// FinalState is Cancelled, Timeout, Deadline, Preempted or NodeFail.
 type Terminate struct {
 	Targets    []Target   `wire:"1"`
 	FinalState job.State  `wire:"2"`
-	Flags      job.Flag   `wire:"3"`
+	Then       job.Action `wire:"3"` // a requeue, or job.ActionEnd
 	Reason     job.Reason `wire:"4"`
 	Detail     string     `wire:"5"`
 	Attempt    *uint32    `wire:"6"` // if set, apply only to this attempt; used by the controller itself
@@ -46,10 +46,10 @@ func (m *Machine) terminateJob(r *jobRow, c *Terminate) *Skip {
 	if !c.FinalState.HasEnded() || c.FinalState == job.Completed {
 		return newSkip(r, Invalid, "cannot be terminated with state %s", c.FinalState)
 	}
-	if c.Attempt != nil && *c.Attempt != r.Attempt {
+	if c.Attempt != nil && *c.Attempt != r.Attempt.Number {
 		return newSkip(r, Stale, "is at a different attempt")
 	}
-	if c.FinalState == job.Cancelled && c.Flags&requeueFlags == 0 && r.Request.Cron.Spec != "" {
+	if c.FinalState == job.Cancelled && !c.Then.Requeues() && r.Request.Cron.Spec != "" {
 		m.disableCronEntry(r)
 		m.put(r)
 		r = m.edit(r.ID)
@@ -57,9 +57,9 @@ func (m *Machine) terminateJob(r *jobRow, c *Terminate) *Skip {
 	switch {
 	case r.IsTerminal():
 		return newSkip(r, AlreadyDone, "has already ended")
-	case r.State == job.Pending && c.Flags&requeueFlags != 0:
+	case r.State == job.Pending && c.Then.Requeues():
 		return newSkip(r, WrongState, "is not running")
-	case r.State == job.Pending && !r.State.CanTransitionTo(c.FinalState):
+	case r.State == job.Pending && (c.FinalState == job.Timeout || c.FinalState == job.OutOfMemory):
 		return newSkip(r, WrongState, "is pending and cannot end as %s", c.FinalState)
 	case r.State == job.Pending:
 		if c.Detail != "" {
@@ -69,24 +69,22 @@ func (m *Machine) terminateJob(r *jobRow, c *Terminate) *Skip {
 	case r.State.IsActive():
 		m.requestCancel(r, c)
 	case r.IsStagingOut() && c.FinalState == job.Preempted:
-		m.cancelStageOut(r, m.newCancel(c))
+		m.cancelStageOut(r, m.newCancel(r, c))
 		m.recordPreemption(r, c)
 		m.put(r)
 	case r.IsStagingOut() && c.FinalState != job.Cancelled: // decided when the job was still running
 		return newSkip(r, AlreadyDone, "is already staging out")
 	case r.IsStagingOut() && !r.IsRequeuing():
-		m.cancelStageOut(r, m.newCancel(c))
+		m.cancelStageOut(r, m.newCancel(r, c))
 		m.put(r)
-	case r.Flags&requeueFlags != 0 && c.Flags&requeueFlags == 0:
+	case r.IsRequeuing() && m.newCancel(r, c).Cause == job.CauseCancel:
+		cancel := m.newCancel(r, c)
 		if r.IsStagingOut() {
-			m.cancelStageOut(r, m.newCancel(c))
+			m.cancelStageOut(r, cancel)
 		}
-		r.Flags &^= requeueFlags | job.LaunchFailed // cancel the pending requeue
+		m.requestAction(r, job.CauseCancel, job.ActionEnd)
 		if c.FinalState == job.Cancelled {
-			r.State = job.Cancelled
-			r.Result.CancelledBy = m.actor.UID
-			r.Result.CancelledByUser = m.actor.User
-			r.Result.UserCancelled = true
+			r.setCancelled(cancel)
 		}
 		m.finish(r)
 	default:
@@ -95,55 +93,51 @@ func (m *Machine) terminateJob(r *jobRow, c *Terminate) *Skip {
 	return nil
 }
 
-// requestCancel records a termination request on a running attempt. The first request wins, with
-// two exceptions: a request without requeue overrides one with requeue, and EvenInGrace cuts a
-// grace time short.
+// requestCancel terminates a running attempt, unless an earlier request stands. It stores r if it changes it.
 func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
-	if old := r.Cancel; old != nil {
-		cutsGrace := c.EvenInGrace && r.InGraceTime()
-		dropsRequeue := old.Flags&requeueFlags != 0 && c.Flags&requeueFlags == 0
-		if !cutsGrace && !dropsRequeue {
-			return
-		}
+	cancel := m.newCancel(r, c)
+	earlier := &r.Attempt.Ending
+	changesNothing := !lifecycle.Supersedes(cancel.Cause, earlier.Cause) || earlier.Action == c.Then
+	if r.InGraceTime() && !c.EvenInGrace && changesNothing {
+		return
 	}
-	r.Cancel = m.newCancel(c)
 	if c.FinalState == job.Preempted { // its grace time is for the open requests
 		r.retire(m.work.now, "was preempted")
 	}
-	m.grantTimeToSave(r)
+	m.grantTimeToSave(r, cancel)
 	m.recordPreemption(r, c)
 	if c.Detail != "" {
 		r.Detail = c.Detail
 	}
-	m.putCancelled(r)
+	m.terminate(r, cancel, lifecycle.Event{})
+	m.store(r)
 }
 
-func (m *Machine) newCancel(c *Terminate) *job.Cancel {
-	return &job.Cancel{By: m.actor.UID, ByUser: m.actor.User, At: m.work.now, FinalState: c.FinalState, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
+func (m *Machine) newCancel(r *jobRow, c *Terminate) *job.Cancel {
+	cancel := &job.Cancel{By: m.actor.UID, ByUser: m.actor.User, At: m.work.now, FinalState: c.FinalState, Requested: c.Then, Reason: c.Reason, Grace: c.Grace}
+	switch {
+	case c.FinalState == job.Preempted:
+		cancel.Cause = job.CausePreemption
+	case c.Then.Requeues():
+		cancel.Cause = job.CauseRequeue
+	case c.FinalState == job.Timeout && r.Times.LimitEnd != 0 && r.Times.LimitEnd <= m.work.now: // and not a usage limit
+		cancel.Cause = job.CauseTimeLimit
+	default:
+		cancel.Cause = job.CauseCancel
+	}
+	return cancel
 }
 
 // recordPreemption records for which job, if any, c terminates r.
 func (m *Machine) recordPreemption(r *jobRow, c *Terminate) {
 	if c.Preemptor != 0 {
-		r.Preemption = &job.Preemption{By: c.Preemptor, At: m.work.now, Attempt: r.Attempt, Cause: c.Cause}
+		r.Preemption = &job.Preemption{By: c.Preemptor, At: m.work.now, Attempt: r.Attempt.Number, Cause: c.Cause}
 	}
 }
 
-// putCancelled stores a row whose Cancel field was just set. The attempt ends immediately unless
-// it has a grace time, during which it keeps running, and is not recovering. If its nodes are still
-// booting, nothing runs on them, so they are released without waiting for reports.
-func (m *Machine) putCancelled(r *jobRow) {
-	if r.Cancel.Grace > 0 && !r.Alloc.Booting && !r.IsRecovering() {
-		m.put(r)
-		return
-	}
-	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, r.ConfirmedUntil(m.work.now))
-	m.finish(r)
-}
-
-// releaseUnlaunched releases all nodes of an ended attempt that was never sent to them.
+// releaseUnlaunched releases all nodes of an ending attempt if it was never sent to them.
 func (r *jobRow) releaseUnlaunched() {
-	if r.Alloc == nil || !r.Alloc.Booting {
+	if !r.IsBooting() {
 		return
 	}
 	released := *r.Alloc

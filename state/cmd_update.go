@@ -2,9 +2,9 @@ package state
 
 import (
 	"cmp"
-	"slices"
 
 	"muster/job"
+	"muster/job/lifecycle"
 )
 
 // Update modifies a job. Nil and zero fields leave the job unchanged.
@@ -33,6 +33,8 @@ type Update struct {
 	// Revision, if set, is the Job.Revision from which Request was derived. A job that has another is
 	// skipped, because Request would undo the update in between.
 	Revision *uint32 `wire:"26"`
+	// SetsBegin means that the begin time in Request also replaces the delay after a requeue.
+	SetsBegin bool `wire:"27"`
 	// MoreTargets are updated like Target.
 	MoreTargets []Target `wire:"90"`
 }
@@ -67,9 +69,6 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	case c.Priority != nil && *c.Priority == 0:
 		return newSkip(r, Invalid, "cannot be given priority 0; hold it instead")
 	}
-	if r.State.IsActive() && c.Request != nil && slices.Contains(c.Request.Partitions, r.Alloc.Partition) {
-		c = c.withPartitions(r.Request.Partitions) // the request may predate the start, which reduced them
-	}
 	if skip := checkTerms(r, c, pending); skip != nil {
 		return skip
 	}
@@ -99,7 +98,7 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	}
 	if c.Request != nil {
 		if r.State != job.Pending && c.Request.Name != r.Request.Name {
-			r.FormerName = &job.FormerName{Attempt: r.Attempt, Name: r.NameAtLaunch()}
+			r.Attempt.FormerName = new(r.NameAtLaunch())
 		}
 		req := *c.Request
 		r.Request = &req
@@ -122,9 +121,13 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	}
 	switch {
 	case c.Stopped == job.Yes && r.State == job.Running:
-		r.Flags |= job.Stopped
+		r.Attempt.IsStopped = true
 	case c.Stopped == job.No:
-		r.Flags &^= job.Stopped
+		r.Attempt.IsStopped = false
+	}
+	r.DeriveState()
+	if c.SetsBegin {
+		r.DeferredUntil = 0
 	}
 	if c.Throttle != nil {
 		r.Array.Throttle = *c.Throttle
@@ -151,14 +154,6 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	m.updateDependencies(r)
 	m.putPending(r)
 	return nil
-}
-
-// withPartitions returns a copy of c whose request has the given partitions.
-func (c Update) withPartitions(names []string) *Update {
-	req := *c.Request
-	req.Partitions = names
-	c.Request = &req
-	return &c
 }
 
 // checkTerms returns why c may not be applied to a job, or nil if it may. A job that has started keeps
@@ -228,8 +223,8 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 // updateHold applies the hold, release and priority changes of c. Holding a running job does not
 // stop it, but keeps it pending if it is requeued (scontrol(1), hold).
 func (m *Machine) updateHold(r *jobRow, c *Update) {
-	if c.Hold != nil && !c.Hold.IsHeld() && r.IsRequeuing() { // drops the hold that the requeue would set
-		r.Flags = r.Flags&^job.RequeueHold | job.Requeued
+	if c.Hold != nil && !c.Hold.IsHeld() && r.IsRequeuing() && r.Attempt.Ending.Action != job.ActionRequeue { // drops the hold that the requeue would set
+		m.requestAction(r, job.CauseRequeue, job.ActionRequeue)
 	}
 	switch {
 	case r.Hold == job.HeldByAdmin && !c.ByOperator: // a user's hold does not replace it
@@ -240,10 +235,10 @@ func (m *Machine) updateHold(r *jobRow, c *Update) {
 	case c.Hold != nil && (r.Hold.IsHeld() || r.IsRequeuing()):
 		r.Hold = job.NotHeld
 		r.Detail = ""
-		r.LaunchFailures = 0
-		r.NodeFaults = 0
+		r.Past = lifecycle.Forgive(r.Past)
 		r.Rejections = nil
-		r.Flags &^= job.SpecialExit
+		r.Attempt.IsSpecialExit = false
+		r.DeriveState()
 		r.Priority = 0
 		r.FixedPriority = false
 		r.LoweredPriority = false

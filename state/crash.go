@@ -1,25 +1,20 @@
 package state
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"muster/job"
+	"muster/job/lifecycle"
 )
 
 // A script that fails on healthy nodes ends its job, unless the failure follows one of Muster's own
 // actions or the job has --restart-on-failure. checkpoint.go covers the checkpoint warning.
 
-const (
-	// reactionTime is how long a job may take to fail from a signal or a freeze. A launcher first stops its
-	// workers, for which torchrun allows 30 seconds.
-	reactionTime = time.Minute
-	// maxEarlyCrashes is how many restarts in a row --restart-on-failure grants to attempts that fail within
-	// stableTime.
-	maxEarlyCrashes = 3
-)
+// reactionTime is how long a job may take to fail from a signal or a freeze. A launcher first stops its
+// workers, for which torchrun allows 30 seconds.
+const reactionTime = time.Minute
 
 // scriptExit is the end of a batch script.
 type scriptExit struct {
@@ -57,7 +52,7 @@ func explainByOwnAction(r *jobRow, exit scriptExit) (job.Interruption, bool) {
 		changed = max(changed, r.Alloc.Resize.WarnedAt)
 	}
 	if isSignaled && changed > r.Times.Restarted && r.failedDuring(exit, changed, changed) {
-		why.Cause = job.CauseWarning
+		why.Cause = job.CauseNodeChange
 		why.Evidence = "the job failed after its --node-change-signal"
 		return why, true
 	}
@@ -65,22 +60,13 @@ func explainByOwnAction(r *jobRow, exit scriptExit) (job.Interruption, bool) {
 }
 
 // restartAfterCrash restarts a job whose nodes have been checked without finding a fault, if there is another
-// reason to. It reports whether it did, in which case it has stored r.
+// reason to, and reports whether it did. The caller stores the row.
 func (m *Machine) restartAfterCrash(r *jobRow) bool {
-	if !m.work.mayRecoverInPlace(&r.Job) {
-		return false
-	}
 	exit := newScriptExit(r.Alloc.Recovery.Exit, r.Alloc.Recovery.Since)
 	if why, ok := explainByOwnAction(r, exit); ok {
-		m.restartInPlace(r, why)
-		return true
+		return m.tryRestart(r, why)
 	}
-	if !m.wantsRestart(r, exit) || m.crashRefusal(r, exit) != "" {
-		return false
-	}
-	r.Restarts.EarlyCrashes = earlyCrashes(r, exit)
-	m.restartInPlace(r, exit.interruption())
-	return true
+	return m.wantsRestart(r, exit) && whyNoCrash(r, exit) == "" && m.tryRestart(r, exit.interruption())
 }
 
 // recordCrash completes the outcome of an attempt that has ended with its script's exit status, and was not
@@ -89,19 +75,17 @@ func (m *Machine) recordCrash(r *jobRow) {
 	if !hasOwnOutcome(&r.Job) {
 		return
 	}
-	exit := newScriptExit(&r.Result, r.Times.End)
+	exit := newScriptExit(&r.Attempt.Result, r.Times.End)
 	why, isExplained := explainByOwnAction(r, exit)
 	switch {
 	case isExplained:
-		m.blameNode(r, why)
-		r.Result.SystemComment = why.Evidence
-		if r.NodeFailAction().IsInPlace() {
-			r.Flags &^= requeueFlags
-			r.Result.SystemComment += "; not restarted: " + m.work.restartRefusal(&r.Job)
-		}
-	case m.wantsRestart(r, exit):
+		m.interrupt(r, lifecycle.Event{Why: why, At: exit.at, Comment: why.Evidence})
+	case !m.wantsRestart(r, exit):
+	case whyNoCrash(r, exit) != "":
 		m.openIncident(r, exit.interruption())
-		r.Result.SystemComment = "not restarted: " + cmp.Or(m.crashRefusal(r, exit), "its nodes were not ready")
+		r.addComment("not restarted: " + whyNoCrash(r, exit))
+	default:
+		m.interrupt(r, lifecycle.Event{Why: exit.interruption(), At: exit.at})
 	}
 }
 
@@ -110,32 +94,18 @@ func (m *Machine) recordCrash(r *jobRow) {
 func (m *Machine) wantsRestart(r *jobRow, exit scriptExit) bool {
 	policy := &m.work.cluster.Policy
 	requeues := slices.Contains(policy.RequeueExit, exit.status) || slices.Contains(policy.RequeueExitHold, exit.status)
-	return r.Request.Recovery.RestartOnFailure && exit.status != 0 && !(requeues && isRequeueable(r))
+	return r.Request.Recovery.RestartOnFailure && exit.status != 0 && !(requeues && r.Request.IsRequeueable())
 }
 
-// crashRefusal returns why a job with --restart-on-failure gets no further attempt, or "" if it may restart.
-func (m *Machine) crashRefusal(r *jobRow, exit scriptExit) string {
+// whyNoCrash returns why the failure of a script is not one that --restart-on-failure covers, or "" if it is.
+func whyNoCrash(r *jobRow, exit scriptExit) string {
 	if last := r.lastEndedStep(); last != nil && last.State == job.OutOfMemory {
 		return "a step ran out of memory"
 	}
 	if exit.wasStopped || r.endedWithStoppedStep(exit.at) {
 		return "the script or its last step was canceled, or reached a time limit"
 	}
-	if n := earlyCrashes(r, exit); n > maxEarlyCrashes {
-		return fmt.Sprintf("crash loop: %d attempts in a row failed within %d minutes", n, stableTime/time.Minute)
-	}
-	return m.work.restartRefusal(&r.Job)
-}
-
-// earlyCrashes returns the value of job.RestartHistory.EarlyCrashes that includes exit.
-func earlyCrashes(r *jobRow, exit scriptExit) uint8 {
-	switch {
-	case exit.at.Sub(r.Times.AttemptStart()) >= stableTime:
-		return 0
-	case r.Times.Restarted == 0: // a new allocation
-		return 1
-	}
-	return r.Restarts.EarlyCrashes + 1
+	return ""
 }
 
 func (e scriptExit) interruption() job.Interruption {

@@ -45,7 +45,7 @@ func TestCrash_DecidesOutcome(t *testing.T) {
 		{"long after a thaw", inPlace, "minute thaws:n2 minute " + crash, job.Failed, "freeze", ""},
 		{"requeued after a thaw", job.RecoveryOptions{}, "minute thaws:n2 " + crash, job.Pending, "freeze freeze", "frozen"},
 		{"after a thaw at the limit", restarting(job.NodeFailRestartJob, 0), "minute thaws:n2 " + crash, job.NodeFail, "freeze freeze", "limit of 0 restarts"},
-		{"after the node change signal", signaled, change + "script-fails:n1 stops:n3 minute replace", job.Running, "health_check warning", ""},
+		{"after the node change signal", signaled, change + "script-fails:n1 stops:n3 minute replace", job.Running, "health_check node_change", ""},
 		{"long after the node change signal", signaled, change + "minute script-fails:n1 stops:n3", job.Failed, "health_check", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -56,8 +56,8 @@ func TestCrash_DecidesOutcome(t *testing.T) {
 				h.applyRecoveryEvent(id, event)
 			}
 			j := h.job(id)
-			if got := h.causes(id); j.State != tt.state || got != tt.causes || !strings.Contains(j.Result.SystemComment, tt.comment) {
-				t.Errorf("got %s (%s) after %q, want %s (%s) after %q", j.State, j.Result.SystemComment, got, tt.state, tt.comment, tt.causes)
+			if got := h.causes(id); j.State != tt.state || got != tt.causes || !strings.Contains(j.Attempt.Result.SystemComment, tt.comment) {
+				t.Errorf("got %s (%s) after %q, want %s (%s) after %q", j.State, j.Attempt.Result.SystemComment, got, tt.state, tt.comment, tt.causes)
 			}
 		})
 	}

@@ -12,9 +12,9 @@ import (
 func nextDueTime(j *job.Job) job.Time {
 	var t job.Time
 	if j.Reason == job.ReasonBeginTime {
-		t = j.Request.Timing.Begin
+		t = j.Begin()
 	}
-	if j.Rejections != nil && len(j.Request.Placement.Avoid) > 0 && (t == 0 || j.Rejections.AvoidUntil < t) {
+	if j.AvoidedNodes() != nil && (t == 0 || j.Rejections.AvoidUntil < t) {
 		t = j.Rejections.AvoidUntil
 	}
 	for i := range j.Deps {

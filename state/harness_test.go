@@ -167,7 +167,7 @@ func (h *harness) exit(id job.ID, code uint32) {
 	h.t.Helper()
 	j := h.job(id)
 	for _, s := range j.Alloc.Nodes {
-		r := &AttemptReport{Job: id, Attempt: j.Attempt, Node: s.Name, Released: true, At: h.now}
+		r := &AttemptReport{Job: id, Attempt: j.Attempt.Number, Node: s.Name, Released: true, At: h.now}
 		if s.Node == j.Alloc.BatchNode {
 			r.Ended = true
 			r.Result.ExitCode = code

@@ -7,16 +7,13 @@ import (
 
 	"muster/health"
 	"muster/job"
+	"muster/job/lifecycle"
 	"muster/partition"
 )
 
 const (
 	// maxDetectionDelay is how long a node's probes may take to find a fault, in addition to the mount timeout.
 	maxDetectionDelay = 5 * time.Second
-	// maxSuspectedFaults bounds the consecutive crashes that are put down to faults that may be harmless or the
-	// job's own doing. A run of suspicionMemory starts the count again.
-	maxSuspectedFaults = 3
-	suspicionMemory    = time.Hour
 	// scriptTail is the time within which a script counts as having ended with one of its steps.
 	scriptTail = 10 * time.Second
 )
@@ -27,12 +24,14 @@ type explanation struct {
 	condition *health.Condition
 	blame     health.Blame
 	crash     health.Crash
+	isRepeat  bool // another step has crashed from the same fault
 }
 
 // interruption dates the fault at the crash, because the job may have run well with the condition for days.
 func (e explanation) interruption() job.Interruption {
 	why := conditionInterruption(e.node, e.condition)
 	why.FaultAt = e.crash.At
+	why.IsUncertain = e.blame < health.BlameLasting && !e.isRepeat
 	return why
 }
 
@@ -43,27 +42,15 @@ type inquiry struct {
 	least health.Blame // the weakest explanation that counts
 }
 
-// runStart returns when a job's program was started or last restarted.
-func runStart(j *job.Job) job.Time { return max(j.Times.AttemptStart(), j.Restarts.Last) }
-
-// suspectedFaults returns the number of consecutive crashes before one at the given time that were put down to
-// faults that had not lasted.
-func suspectedFaults(j *job.Job, at job.Time) uint8 {
-	if at.Sub(runStart(j)) >= suspicionMemory {
-		return 0
-	}
-	return j.Restarts.Suspected
-}
-
 // newInquiry begins the search for the cause of a failure at the given time.
 func (s *Snapshot) newInquiry(j *job.Job, at job.Time) inquiry {
 	mountTimeout := time.Duration(s.cluster.Health.Node.Checks.MountTimeoutMS) * time.Millisecond
 	q := inquiry{
 		job:   j,
-		crash: health.Crash{Started: runStart(j), At: at, DetectedBy: at.Add(maxDetectionDelay + mountTimeout)},
+		crash: health.Crash{Started: j.DisturbedAt(), At: at, DetectedBy: at.Add(maxDetectionDelay + mountTimeout)},
 		least: health.BlamePassed,
 	}
-	if suspectedFaults(j, at) >= maxSuspectedFaults || j.Request.HealthTest != nil {
+	if !lifecycle.AcceptsUncertain(j, at) || j.Request.HealthTest != nil {
 		q.least = health.BlameLasting
 	}
 	return q
@@ -155,7 +142,7 @@ func (s *Snapshot) explainShare(q inquiry, share *job.Share) explanation {
 			continue
 		}
 		if blame >= q.least && blame > best.blame && !isOwnDoing && affectsShare(n, &c.Finding, share) {
-			best = explanation{node: n, condition: c, blame: blame, crash: q.crash}
+			best = explanation{node: n, condition: c, blame: blame, crash: q.crash, isRepeat: q.crash.Started < q.job.Past.LastAt}
 		}
 	}
 	return best
@@ -163,7 +150,7 @@ func (s *Snapshot) explainShare(q inquiry, share *job.Share) explanation {
 
 // hasFailedInContainer reports whether a container on the given node can have taken part in a failure.
 func (s *Snapshot) hasFailedInContainer(q inquiry, node job.NodeID) bool {
-	return q.job.Request.Container != nil || slices.ContainsFunc(s.WithSteps(q.job).Steps, func(step job.Step) bool {
+	return q.job.Request.Container != nil || slices.ContainsFunc(s.WithSteps(q.job).Attempt.Steps, func(step job.Step) bool {
 		// The inquiry for a step precedes the step's end.
 		isSuspect := isFailedStep(&step) && !isStoppedStep(&step) || !step.State.HasEnded() && step.Start == q.crash.Started
 		return step.Container != "" && isSuspect && slices.Contains(step.Nodes, node)
@@ -173,26 +160,17 @@ func (s *Snapshot) hasFailedInContainer(q inquiry, node job.NodeID) bool {
 // noteContainerUse keeps a job, and the pending tasks of its array, off the nodes that cannot start containers. The
 // request of a script does not show that its steps use them. The caller stores r.
 func (m *Machine) noteContainerUse(r *jobRow) {
-	if r.Request.UsesContainers() {
+	if r.EffectiveRequest().UsesContainers() {
 		return
 	}
-	marked := map[*job.Request]*job.Request{} // tasks go on sharing their requests
-	mark := func(row *jobRow) {
-		if marked[row.Request] == nil {
-			request := *row.Request
-			request.Placement.StartsContainers = true
-			marked[row.Request] = &request
-		}
-		row.Request = marked[row.Request]
-	}
-	mark(r)
+	r.StartsContainers = true
 	if r.Array.JobID == 0 {
 		return
 	}
 	for _, task := range slices.Collect(m.work.ArrayJobs(r.Array.JobID)) {
-		if task.ID != r.ID && task.State == job.Pending && !task.Request.UsesContainers() {
+		if task.ID != r.ID && task.State == job.Pending && !task.StartsContainers {
 			row := m.edit(task.ID)
-			mark(row)
+			row.StartsContainers = true
 			m.put(row)
 		}
 	}
@@ -258,38 +236,34 @@ func (m *Machine) acceptExplanation(r *jobRow, e explanation) {
 	if e.condition.Finding.Check == health.CheckContainer {
 		m.noteContainerUse(r)
 	}
-	r.Restarts.Suspected = suspectedFaults(&r.Job, m.work.now)
-	isCounted := e.crash.Started < r.Restarts.Last // another step has crashed from the same fault
-	if e.blame < health.BlameLasting && !isCounted {
-		r.Restarts.Suspected++
-	}
 }
 
-// restartAfterFault restarts a job in place if a fault explains the failure of its script, and reports whether
-// it did, in which case it has stored r. The nodes that still have such a fault are replaced, or become
-// job.Recovery.Suspects.
-func (m *Machine) restartAfterFault(r *jobRow) bool {
+// restartAfterFailure restarts a job in place, if possible, once its nodes have been checked after the failure of its
+// script. It reports whether it did. The nodes that still have a fault that explains the failure are replaced, or become
+// job.Recovery.Suspects. The caller stores the row.
+func (m *Machine) restartAfterFailure(r *jobRow) bool {
 	recovery := r.Alloc.Recovery
 	q := m.work.newExitInquiry(r, recovery.Since, recovery.Exit.ExitCode != 0 || recovery.Exit.Signal != 0)
 	cause := m.work.explainFailure(q)
-	if cause.blame == health.BlameNone || !m.work.mayRecoverInPlace(&r.Job) {
-		return false
+	if cause.blame == health.BlameNone {
+		return m.restartAfterCrash(r)
 	}
 	unfit := m.work.explainUnfit(q)
+	if !m.tryRestart(r, cause.interruption()) {
+		return false
+	}
 	m.acceptExplanation(r, cause)
-	if len(unfit) == 0 || len(unfit) == len(r.Alloc.Workers()) && isSharedStall(unfit) {
-		m.restartInPlace(r, cause.interruption())
+	if len(unfit) == len(r.Alloc.Workers()) && isSharedStall(unfit) {
 		return true
 	}
 	for _, e := range unfit {
-		at := r.Alloc.ShareIndex(e.node.ID)
-		if e.blame < health.BlameLasting && r.Alloc.Nodes[at].KeepsData {
-			m.markSuspect(r, e.node.ID, e.interruption())
+		if e.blame < health.BlameLasting && r.Alloc.Nodes[r.Alloc.ShareIndex(e.node.ID)].KeepsData {
+			m.interrupt(r, lifecycle.Event{Why: e.interruption()})
+			r.Alloc.Recovery.Suspects = append(slices.Clip(r.Alloc.Recovery.Suspects), e.node.ID)
 		} else {
-			m.markShareFailed(r, at, e.interruption(), false)
+			m.interrupt(r, lossOf(e.node.ID, e.interruption()))
 		}
 	}
-	m.putActive(r)
 	return true
 }
 
@@ -318,8 +292,8 @@ func (e *healthEdit) traceProgram(c *health.Condition) {
 		return
 	}
 	j := holders[0]
-	c.Holder = &health.Holder{Job: j.ID, Rank: uint32(j.Alloc.ShareIndex(e.node.ID)), Attempt: j.Attempt, Generation: j.Alloc.Generation}
-	isFirstRun := j.Attempt == 0 && j.Alloc.Generation == 0
+	c.Holder = &health.Holder{Job: j.ID, Rank: uint32(j.Alloc.ShareIndex(e.node.ID)), Attempt: j.Attempt.Number, Generation: j.Alloc.Generation}
+	isFirstRun := j.Attempt.Number == 0 && j.Alloc.Generation == 0
 	if isFirstRun || e.m.work.cluster.Health.ActionFor(&c.Finding) == health.ActionRecord {
 		return
 	}
@@ -359,14 +333,12 @@ func (m *Machine) stopCulprit(n *partition.Node, found *culprit) {
 	c := &found.condition
 	comment := fmt.Sprintf("%s; it followed the job from %s, so the program is the likely cause", faultText(n, &c.Finding), found.earlier)
 	switch r := m.edit(c.Holder.Job); {
-	case r.State.IsActive() && r.Cancel == nil:
+	case r.State.IsActive() && r.Attempt.Cancel == nil:
 		m.openIncident(r, conditionInterruption(n, c))
-		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Failed}
-		m.endAttempt(r, job.Failed, job.ReasonNone, m.work.now)
-		r.Result.SystemComment = comment
+		m.terminate(r, &job.Cancel{Cause: job.CauseCulprit}, lifecycle.Event{At: m.work.now, Comment: comment})
 		m.finish(r)
-	case r.State == job.Failed && r.Flags&job.Completing != 0 && r.Result.SystemComment == "":
-		r.Result.SystemComment = comment
+	case r.State == job.Failed && r.Flags&job.Completing != 0 && r.Attempt.Result.SystemComment == "":
+		r.Attempt.Result.SystemComment = comment
 		m.put(r)
 	}
 	isSame := func(other *health.Condition) bool { return c.SharesProgram(other) && !other.Holder.Blamed }

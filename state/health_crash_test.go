@@ -227,7 +227,7 @@ func TestCrash_ReadsTheStepsOfTheScript(t *testing.T) {
 				case isStep:
 					step := stepOn(h, "n1", 0)
 					step.Name = name
-					end := &StepEnd{Job: id, Step: job.StepID(h.job(id).StepSeq)}
+					end := &StepEnd{Job: id, Step: job.StepID(h.job(id).Attempt.StepSeq)}
 					if status != "0" {
 						end.ExitCode = 1
 					}
@@ -312,7 +312,7 @@ func TestError_ThatFollowsAJobIsBlamedOnIt(t *testing.T) {
 				h.startOnGPU(id, nodes...)
 				h.now = h.now.Add(test.between)
 				if test.crashFirst {
-					h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: nodes[0], Ended: true, Result: job.Result{ExitCode: 1}})
+					h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: nodes[0], Ended: true, Result: job.Result{ExitCode: 1}})
 				}
 				for _, node := range nodes {
 					h.sendXid(node, 0, test.code, health.SeverityBroken)
@@ -320,8 +320,8 @@ func TestError_ThatFollowsAJobIsBlamedOnIt(t *testing.T) {
 				h.exit(id, 1)
 			}
 			j := h.job(id)
-			if isTold := strings.Contains(j.Result.SystemComment, "followed the job"); j.State != test.want || isTold != (test.want == job.Failed) {
-				t.Errorf("the job is %s (%s), want %s", j.State, j.Result.SystemComment, test.want)
+			if isTold := strings.Contains(j.Attempt.Result.SystemComment, "followed the job"); j.State != test.want || isTold != (test.want == job.Failed) {
+				t.Errorf("the job is %s (%s), want %s", j.State, j.Attempt.Result.SystemComment, test.want)
 			}
 			for n := range h.m.Snapshot().Nodes() {
 				if got := n.Health.BlocksDevice("gpu", 0); got != test.blocked {

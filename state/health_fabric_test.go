@@ -40,7 +40,7 @@ func TestHealth_JoiningFabricOnlyKeepsNewGPUJobsAway(t *testing.T) {
 		t.Errorf("want the GPUs and tests blocked, and the node available: %+v", n.Health)
 	}
 	h.runWithGRES(1000, 1, "", 0)
-	if j := h.job(running); j.State != job.Running || j.Cancel != nil || len(j.Faults) > 0 {
+	if j := h.job(running); j.State != job.Running || j.Attempt.Cancel != nil || len(j.Faults) > 0 {
 		t.Errorf("the running job is affected: %+v", j)
 	}
 	if n.Health.Any((*health.Condition).IsConfirmed) || n.Health.Any((*health.Condition).NeedsRepair) || h.m.Snapshot().breakers.AnyOpen() {

@@ -36,7 +36,7 @@ func (s *Snapshot) affectedJobs(n *partition.Node, c *health.Condition) []*job.J
 
 // hasUsedContainers reports whether the script or a step of the current attempt has asked for a container.
 func (s *Snapshot) hasUsedContainers(j *job.Job) bool {
-	return j.Request.UsesContainers() || slices.ContainsFunc(s.WithSteps(j).Steps, func(step job.Step) bool { return step.Container != "" })
+	return j.EffectiveRequest().UsesContainers() || slices.ContainsFunc(s.WithSteps(j).Attempt.Steps, func(step job.Step) bool { return step.Container != "" })
 }
 
 // affectsShare reports whether a job still uses its share of node n, and holdsDevice is true for it.
@@ -130,13 +130,9 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 			continue
 		}
 		if j.AwaitsPreflight() {
-			m.rejectWaiting(j, n.Name, rejectionDetail(n.Name, effect.condition.Finding.String()))
+			m.rejectWaiting(j, job.CauseRejection, n.Name, rejectionDetail(n.Name, effect.condition.Finding.String()))
 			continue
 		}
-		r := m.edit(id)
-		if !r.Request.NoKill && !j.Alloc.Nodes[at].Spare && !m.work.mayRecoverInPlace(j) {
-			r.countNodeFault()
-		}
-		m.loseShare(r, n, conditionInterruption(n, &effect.condition), false)
+		m.loseShare(m.edit(id), n, conditionInterruption(n, &effect.condition), false)
 	}
 }

@@ -198,8 +198,8 @@ func TestHealth_FailEndsOnlyTheJobsOnTheGPU(t *testing.T) {
 			others := []job.ID{h.runWithGRES(1, 1, test.gres, test.safe), h.runWithGRES(1, 2, "", 0)}
 			h.sendXid("n1", 1, 79, health.SeverityBroken)
 			j := h.job(victim)
-			if j.State != job.NodeFail || j.Result.FailedNode != "n1" || j.FaultSummary() != "node n1: gpu1: Xid 79" {
-				t.Errorf("got state %s, failed node %q, faults %q", j.State, j.Result.FailedNode, j.FaultSummary())
+			if j.State != job.NodeFail || j.Attempt.Result.FailedNode != "n1" || j.FaultSummary() != "node n1: gpu1: Xid 79" {
+				t.Errorf("got state %s, failed node %q, faults %q", j.State, j.Attempt.Result.FailedNode, j.FaultSummary())
 			}
 			h.exit(victim, 1)
 			h.wantState(victim, job.Pending, job.ReasonNone)
@@ -255,7 +255,7 @@ func TestHealth_JobThatBreaksEveryGPUIsHeld(t *testing.T) {
 		h.exit(id, 1)
 		h.must(&ClearHealth{Names: []string{"n1"}})
 	}
-	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
+	h.wantState(id, job.Pending, job.ReasonJobHoldMaxRequeue)
 }
 
 func TestHealth_ApplicationErrorsOfSeveralUsersCallForATest(t *testing.T) {

@@ -143,8 +143,8 @@ func TestHetJob_EndsWithLeader(t *testing.T) {
 	h.exit(ids[0], 3)
 	for _, id := range ids {
 		j := h.job(id)
-		if j.State != job.Failed || j.Result.ExitCode != 3 || j.Times.End == 0 {
-			t.Errorf("component %d is %s with %+v, want FAILED with exit code 3", j.Het.Offset, j.State, j.Result)
+		if j.State != job.Failed || j.Attempt.Result.ExitCode != 3 || j.Times.End == 0 {
+			t.Errorf("component %d is %s with %+v, want FAILED with exit code 3", j.Het.Offset, j.State, j.Attempt.Result)
 		}
 	}
 }
@@ -198,14 +198,14 @@ func TestHetJob_RequeuedTogether(t *testing.T) {
 				if i == lost {
 					continue
 				}
-				if j := h.job(id); j.State.IsActive() && (j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0) {
+				if j := h.job(id); j.State.IsActive() && (j.Attempt.Cancel == nil || j.Attempt.Ending.Flags()&job.Requeued == 0) {
 					t.Errorf("component %d is still running: %+v", i, j)
 				}
-				h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: nodes[i], Ended: true, Released: true})
+				h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: nodes[i], Ended: true, Released: true})
 			}
 			for i, id := range ids {
-				if j := h.job(id); j.State != job.Pending || j.Attempt != 1 {
-					t.Errorf("component %d is %s at attempt %d, want PENDING at 1", i, j.State, j.Attempt)
+				if j := h.job(id); j.State != job.Pending || j.Attempt.Number != 1 {
+					t.Errorf("component %d is %s at attempt %d, want PENDING at 1", i, j.State, j.Attempt.Number)
 				}
 			}
 			checkInvariants(t, h.m.Snapshot())
@@ -232,7 +232,7 @@ func TestHetJob_FailsTogether(t *testing.T) {
 					t.Errorf("component %d is %s with flags %v, want NODE_FAIL", i, j.State, j.Flags)
 				}
 			}
-			if got := h.job(ids[0]).Result.FailedNode; got != lost {
+			if got := h.job(ids[0]).Attempt.Result.FailedNode; got != lost {
 				t.Errorf("the failed node is %q, want %s", got, lost)
 			}
 			checkInvariants(t, h.m.Snapshot())
@@ -248,7 +248,7 @@ func TestHetJob_RejectsRequeueOfComponent(t *testing.T) {
 	h.wantState(ids[1], job.Running, job.ReasonNone)
 	h.must(&Requeue{Targets: []Target{{Job: ids[0]}}})
 	for _, id := range ids {
-		if j := h.job(id); j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0 {
+		if j := h.job(id); j.Attempt.Cancel == nil || j.Attempt.Ending.Flags()&job.Requeued == 0 {
 			t.Errorf("component %d is not requeued with the first: %+v", id, j)
 		}
 	}
@@ -257,10 +257,10 @@ func TestHetJob_RejectsRequeueOfComponent(t *testing.T) {
 // Preempting the first component of a heterogeneous job preempts all of them.
 func TestHetJob_PreemptedTogether(t *testing.T) {
 	for _, c := range []struct {
-		name  string
-		flags job.Flag
-		want  job.State
-	}{{"requeued", job.Requeued, job.Pending}, {"ended", 0, job.Preempted}} {
+		name string
+		then job.Action
+		want job.State
+	}{{"requeued", job.ActionRequeue, job.Pending}, {"ended", 0, job.Preempted}} {
 		t.Run(c.name, func(t *testing.T) {
 			h := newHarness(t)
 			ids := h.submitHet(2)
@@ -271,9 +271,9 @@ func TestHetJob_PreemptedTogether(t *testing.T) {
 			}
 			h.must(start)
 			attempt := uint32(0)
-			h.must(&Terminate{Targets: []Target{{Job: ids[0]}}, FinalState: job.Preempted, Flags: c.flags, Attempt: &attempt, Grace: 30})
+			h.must(&Terminate{Targets: []Target{{Job: ids[0]}}, FinalState: job.Preempted, Then: c.then, Attempt: &attempt, Grace: 30})
 			for i, id := range ids {
-				if k := h.job(id).Cancel; k == nil || k.FinalState != job.Preempted || k.Grace != 30 {
+				if k := h.job(id).Attempt.Cancel; k == nil || k.FinalState != job.Preempted || k.Grace != 30 {
 					t.Fatalf("component %d has termination request %+v, want Preempted with 30 s grace", i, k)
 				}
 			}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"muster/event"
 	"muster/health"
@@ -80,7 +81,7 @@ func isOpen(i job.Incident) bool { return i.IsOpen() }
 // hasOpenIncidentOn reports whether a failure of the named node is already recorded for j's attempt.
 func hasOpenIncidentOn(j *job.Job, node string) bool {
 	return slices.ContainsFunc(j.CurrentIncidents(), func(i job.Incident) bool {
-		return i.IsOpen() && i.Attempt == j.Attempt && i.Names(node)
+		return i.IsOpen() && i.Attempt == j.Attempt.Number && i.Names(node)
 	})
 }
 
@@ -108,7 +109,7 @@ func (m *Machine) newIncident(r *jobRow, log *job.IncidentLog, why job.Interrupt
 	now := m.work.now
 	start := r.Times.AttemptStart()
 	i := job.Incident{
-		Job: r.ID, Number: log.Count, At: now, ArrayID: r.Array.JobID, Task: r.Array.Task, Attempt: r.Attempt,
+		Job: r.ID, Number: log.Count, At: now, ArrayID: r.Array.JobID, Task: r.Array.Task, Attempt: r.Attempt.Number,
 		UID: r.Owner.UID, User: r.Owner.User, Account: r.Account,
 		Cause: why.Cause, Node: why.Node, Evidence: english.Truncate(why.Evidence, maxEvidence),
 	}
@@ -162,7 +163,7 @@ func isFurtherFailure(j *job.Job, n *partition.Node) bool {
 		return false
 	}
 	at := j.Alloc.ShareIndex(n.ID)
-	if at < 0 || j.Alloc.Rejected {
+	if at < 0 || j.WasRejected() {
 		return false
 	}
 	share := &j.Alloc.Nodes[at]
@@ -221,7 +222,7 @@ func (m *Machine) markIncidentsRecovered(r *jobRow, next *job.Allocation) {
 	case next.Recovery.StopsAllNodes():
 		outcome = job.OutcomeRestartedJob
 		verb = "restarted"
-		recovered.Attempt++
+		recovered.Attempt.Number++
 	case r.NodeFailAction() == job.NodeFailRestartStep:
 		outcome = job.OutcomeRestartedStep
 	}
@@ -248,7 +249,7 @@ func (m *Machine) concludeIncidents(r *jobRow) {
 	if len(r.CurrentIncidents()) == 0 {
 		return
 	}
-	wasRejected := r.Alloc != nil && r.Alloc.Rejected
+	wasRejected := r.WasRejected()
 	if wasRejected {
 		m.revertRejectedStart(r)
 	}
@@ -282,7 +283,7 @@ func (m *Machine) concludeIncidents(r *jobRow) {
 // revertRejectedStart undoes the effect on incidents of an attempt that a preflight check rejected.
 // Nothing ran, so the attempt was neither an interruption nor a resumption.
 func (m *Machine) revertRejectedStart(r *jobRow) {
-	r.dropIncidents(func(i job.Incident) bool { return i.IsOpen() && i.Attempt == r.Attempt })
+	r.dropIncidents(func(i job.Incident) bool { return i.IsOpen() && i.Attempt == r.Attempt.Number })
 	isRequeued := func(i job.Incident) bool { return i.Outcome == job.OutcomeRequeued }
 	m.updateIncidents(r, isRequeued, func(i *job.Incident) {
 		i.ResumedAt = 0
@@ -344,7 +345,7 @@ func (m *Machine) announceRecovery(r *jobRow, recovered *job.Job, verb string, r
 	}
 	log := r.editIncidents()
 	log.Notice = job.Notice{Number: log.Notice.Number + 1, Text: fmt.Sprintf("job %d %s", r.ID, text)}
-	log.NoticeAttempt = recovered.Attempt
+	log.NoticeAttempt = recovered.Attempt.Number
 }
 
 // describeIncidents returns a phrase such as "the failure of n2, replaced by n5".
@@ -361,7 +362,7 @@ func describeIncidents(list []job.Incident) string {
 	var text string
 	switch cause := list[0].Cause; {
 	case len(nodes) == 0:
-		text = "a " + cause.String()
+		text = "a " + strings.ReplaceAll(cause.String(), "_", " ")
 	case cause == job.CauseDrain:
 		text = "the drain of " + hostlist.Compress(nodes)
 	default:

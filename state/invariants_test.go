@@ -166,7 +166,7 @@ func checkConfiguring(t tester, r *Snapshot, j *job.Job) {
 		if s.Released || s.Leaving {
 			return false
 		}
-		return s.Staging || j.Alloc.Booting && r.Node(s.Node).Flags&partition.NodeRebootIssued != 0
+		return s.Staging || j.IsBooting() && r.Node(s.Node).Flags&partition.NodeRebootIssued != 0
 	})
 	if is := j.Flags&job.Configuring != 0; is && !j.State.IsActive() || j.State.IsActive() && is != waits {
 		t.Fatalf("job %d is %s, and waits for a node: %t", j.ID, job.StateName(j.State, j.Flags, false), waits)
@@ -181,7 +181,7 @@ func checkRecord(t tester, j *job.Job) {
 		t.Fatalf("job %d is %s and holds nothing", j.ID, j.State)
 	case j.State == job.Pending && j.Alloc.HoldsNodes():
 		t.Fatalf("job %d is pending but holds nodes", j.ID)
-	case j.IsTerminal() && (j.Alloc.HoldsNodes() || j.Times.End == 0 || j.Cancel != nil):
+	case j.IsTerminal() && (j.Alloc.HoldsNodes() || j.Times.End == 0 || j.Attempt.Cancel != nil):
 		t.Fatalf("terminal job %d is inconsistent: %+v", j.ID, j)
 	case j.Times.Resized != 0 && j.Times.Resized < j.Times.Start:
 		t.Fatalf("job %d was resized before it started: %+v", j.ID, j.Times)

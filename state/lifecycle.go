@@ -1,16 +1,12 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/job"
+	"muster/job/lifecycle"
 )
-
-// requeueFlags are the flags that send an ended job back to the queue.
-const requeueFlags = job.RequeueFlags
-
-// isRequeueable reports whether a job may be requeued automatically.
-func isRequeueable(r *jobRow) bool { return r.Request.IsRequeueable() }
 
 // endAttempt sets the end state of an active row: the one in its termination request if it has
 // one, otherwise the given state. The caller must then call finish.
@@ -22,26 +18,20 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	if r.Alloc.AwaitsPower {
 		r.Times.Start = at
 	}
-	missedWarning := m.work.missedLimitWarning(r)
-	hasRun := r.Flags&job.Configuring == 0
+	hasRun := r.Attempt.Phase >= job.PhaseRunning
+	r.releaseUnlaunched()
 	r.abandonRecovery()
-	r.Result = job.Result{}
-	r.Flags &^= job.Configuring | job.Stopped
-	if c := r.Cancel; c != nil {
-		state = c.FinalState
-		reason = c.Reason
-		r.Flags |= c.Flags & requeueFlags
-		if state == job.Cancelled {
-			r.Result.CancelledBy = c.By
-			r.Result.CancelledByUser = c.ByUser
-			r.Result.UserCancelled = true
-		}
+	if r.Attempt.Ending.Action.IsInPlace() { // the script has finished during a recovery
+		r.Attempt.Ending = job.Ending{}
 	}
 	if r.State == job.Suspended {
 		r.Times.Suspend = at
 	}
-	r.State = state
-	r.Reason = reason
+	r.Enter(job.PhaseCleaning)
+	r.setOutcome(state, reason)
+	if c := r.Attempt.Cancel; c != nil {
+		r.setCancelled(c)
+	}
 	r.Times.End = at
 	closeSteps(r, at)
 	deriveExitCode(r)
@@ -49,8 +39,15 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	if hasRun {
 		m.beginStageOut(r)
 	}
-	if state == job.Timeout && missedWarning && !r.IsRequeuing() {
-		m.requeueSaved(r, job.CheckpointTimeLimit)
+}
+
+// setCancelled gives an attempt the outcome that a termination request asks for.
+func (r *jobRow) setCancelled(c *job.Cancel) {
+	r.setOutcome(c.FinalState, c.Reason)
+	if c.FinalState == job.Cancelled && !lifecycle.RuleFor(c.Cause).IsIncident {
+		r.Attempt.Result.CancelledBy = c.By
+		r.Attempt.Result.CancelledByUser = c.ByUser
+		r.Attempt.Result.UserCancelled = true
 	}
 }
 
@@ -84,7 +81,7 @@ func (m *Machine) putPending(r *jobRow) {
 	reason := m.ineligibleReason(r, outcome)
 	switch {
 	case reason == job.ReasonBeginTime:
-		t.Eligible = r.Request.Timing.Begin
+		t.Eligible = r.Begin()
 		t.Accrue = 0
 		t.Queued = 0
 	case reason != job.ReasonNone:
@@ -108,8 +105,8 @@ func (m *Machine) putPending(r *jobRow) {
 // eligible, or ReasonNone.
 func (m *Machine) ineligibleReason(r *jobRow, outcome job.DependState) job.Reason {
 	switch {
-	case r.Hold == job.HeldByUser && r.LaunchFailures >= maxLaunchFailures:
-		return job.ReasonJobLaunchFailure
+	case r.Hold == job.HeldByUser && (r.Reason == job.ReasonJobLaunchFailure || r.Reason == job.ReasonJobHoldMaxRequeue):
+		return r.Reason
 	case r.Hold == job.HeldByUser && r.Reason == job.ReasonReservationDeleted && r.Detail != "":
 		return r.Reason
 	case r.Hold.IsHeld():
@@ -118,7 +115,7 @@ func (m *Machine) ineligibleReason(r *jobRow, outcome job.DependState) job.Reaso
 		return job.ReasonDependencyNeverSatisfied
 	case outcome == job.DependUnfulfilled:
 		return job.ReasonDependency
-	case r.Request.Timing.Begin > m.work.now:
+	case r.Begin() > m.work.now:
 		return job.ReasonBeginTime
 	}
 	return job.ReasonNone
@@ -139,7 +136,7 @@ func holdReason(h job.Hold) job.Reason {
 // must be cleared once they no longer apply.
 func isIneligibleReason(r job.Reason) bool {
 	switch r {
-	case job.ReasonJobLaunchFailure, job.ReasonJobHeldUser, job.ReasonJobHeldAdmin, job.ReasonBeginTime,
+	case job.ReasonJobLaunchFailure, job.ReasonJobHoldMaxRequeue, job.ReasonJobHeldUser, job.ReasonJobHeldAdmin, job.ReasonBeginTime,
 		job.ReasonDependency, job.ReasonDependencyNeverSatisfied, job.ReasonReservationDeleted:
 		return true
 	}
@@ -153,47 +150,43 @@ func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser 
 	if r.Request.Cron.Spec != "" {
 		m.disableCronEntry(r)
 	}
-	r.State = to
-	if reason != job.ReasonNone { // otherwise keep the pending reason, as Slurm does
-		r.Reason = reason
-	}
-	r.Flags &^= job.SpecialExit
+	r.Enter(job.PhaseEnded)
+	r.setOutcome(to, cmp.Or(reason, r.Reason)) // without a reason it keeps the pending one, as in Slurm
 	r.Expedited = false
 	r.Times.End = m.work.now
-	r.Result = job.Result{}
+	r.Attempt.Result = job.Result{}
 	if byUser && to == job.Cancelled {
-		r.Result.CancelledBy = m.actor.UID
-		r.Result.CancelledByUser = m.actor.User
-		r.Result.UserCancelled = true
+		r.Attempt.Result.CancelledBy = m.actor.UID
+		r.Attempt.Result.CancelledByUser = m.actor.User
+		r.Attempt.Result.UserCancelled = true
 	}
 	m.finish(r)
 }
 
 // finish stores an ended row. The job is COMPLETING while it still holds nodes or waits for its
 // EpilogSlurmctld. After that, its record is appended to the outbox and the job is requeued if its
-// flags request that.
+// ending says so.
 func (m *Machine) finish(r *jobRow) {
-	if r.RetiredAt != 0 { // its service submits a new replica instead
-		r.Flags &^= requeueFlags
-	}
 	r.clampEnd()
-	r.releaseUnlaunched()
 	m.endComponents(r)
 	defer m.failWithComponent(r) // once r is stored, or its leader would end it again
 	if r.IsStagingOut() && !r.Alloc.HoldsNodes() {
-		r.concludeStageOut()
+		m.concludeStageOut(r)
 	}
-	if r.Alloc.HoldsNodes() || r.AwaitsEpilog() && m.runsControllerPrograms() {
-		r.Flags |= job.Completing
+	isSettled := m.settleWithComponents(r)
+	if r.RetiredAt != 0 && r.IsRequeuing() { // its service submits a new replica instead
+		m.requestAction(r, job.CauseCancel, job.ActionEnd)
+	}
+	if r.Alloc.HoldsNodes() || r.AwaitsEpilog() && m.runsControllerPrograms() || !isSettled {
 		m.put(r)
 		return
 	}
-	r.Flags &^= job.Completing
+	r.Enter(job.PhaseEnded)
 	closeSteps(r, r.Times.End)
-	if r.Cancel != nil { // otherwise steps that outlived the script do not count
+	if r.Attempt.Cancel != nil { // otherwise steps that outlived the script do not count
 		deriveExitCode(r)
 	}
-	r.Cancel = nil
+	r.Attempt.Cancel = nil
 	r.dropSecret()
 	m.concludeIncidents(r)
 	updated := r.Job
@@ -205,11 +198,12 @@ func (m *Machine) finish(r *jobRow) {
 	if r.Request.HealthTest != nil {
 		m.recordTestResult(&r.Job)
 	}
+	m.finishComponents(r)
 	if !r.IsRequeuing() {
 		return
 	}
 	next := m.edit(r.ID)
-	if updated.EndedAttempt != nil {
+	if updated.Attempt.Settings != nil {
 		next.restoreUpdates(&updated)
 	}
 	next.Expedited = updated.WillBeExpedited()
@@ -224,99 +218,35 @@ func (r *jobRow) clampEnd() {
 	}
 }
 
-// endComponents ends the running components of a heterogeneous job when its leader has ended,
-// because the leader runs the batch script for all of them.
-func (m *Machine) endComponents(leader *jobRow) {
-	if leader.Het.Leader != leader.ID {
-		return
-	}
-	for _, id := range leader.Het.IDs[1:] {
-		r := m.edit(id)
-		if r == nil || !r.State.IsActive() {
-			continue
-		}
-		r.Flags |= leader.Flags & requeueFlags
-		if r.Cancel == nil && leader.Cancel != nil {
-			cancel := *leader.Cancel
-			r.Cancel = &cancel
-		}
-		m.endAttempt(r, leader.State, leader.Reason, leader.Times.End)
-		r.Result.ExitCode = leader.Result.ExitCode
-		r.Result.Signal = leader.Result.Signal
-		m.finish(r)
-	}
-}
-
-// failWithComponent ends a heterogeneous job if a node failure has ended one of its components for good, as Slurm does.
-func (m *Machine) failWithComponent(failed *jobRow) {
-	if failed.Het.Offset == 0 || failed.State != job.NodeFail || failed.IsRequeuing() {
-		return
-	}
-	leader := m.edit(failed.Het.Leader)
-	if leader == nil || leader.Attempt != failed.Attempt || !leader.State.IsActive() || leader.Cancel != nil || outlivesNodes(&leader.Job) {
-		return
-	}
-	m.endAttempt(leader, job.NodeFail, job.ReasonNodeDown, leader.ConfirmedUntil(m.work.now))
-	leader.Result.FailedNode = failed.Result.FailedNode
-	m.finish(leader)
-}
-
-// returnToQueue resets an ended row for its next attempt and stores it as pending. A job that was
-// preempted, was rejected by a node or left a draining node keeps its place in the queue and its
-// age priority.
+// returnToQueue stores a job whose attempt has ended with its next attempt, which is pending.
 func (m *Machine) returnToQueue(r *jobRow) {
-	times := job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
-	wasRejected := r.Alloc != nil && r.Alloc.Rejected
-	leftDrain := r.Alloc != nil && r.Alloc.SavedFor == job.CheckpointDrain
-	if r.State == job.Preempted || wasRejected || leftDrain {
+	now := m.work.now
+	ending := r.Attempt.Ending
+	rule := lifecycle.RuleFor(ending.Cause)
+	next := job.Attempt{Number: r.Attempt.Number + 1, IsSpecialExit: ending.Action == job.ActionSpecialExit}
+	if rule.HoldAfter != 0 || r.Alloc != nil && r.Alloc.Unsaved != nil { // the user may have to act
+		next.Result.SystemComment = r.Attempt.Result.SystemComment
+	}
+	times := job.Times{Submit: r.Times.Submit, Requeued: now, Limit: r.Times.Limit}
+	if rule.KeepsPlace || r.State == job.Preempted { // perhaps as a component of the victim
 		times.Queued = r.Times.QueuedSince()
 		times.Accrue = r.Times.Accrue
 	}
-	hasUnsaved := r.Alloc != nil && r.Alloc.Unsaved != nil
-	held := r.Flags&(job.RequeueHold|job.SpecialExit) != 0
-	special := r.Flags&job.SpecialExit != 0
-	byExitCode := special && r.Flags&job.Requeued != 0
-	if r.State == job.Completed || r.State == job.Failed && r.Reason != job.ReasonJobLaunchFailure {
-		r.NodeFaults = 0 // only now is it certain that no node was at fault
-		r.Restarts.Suspected = 0
-	}
-	if wasRejected {
-		r.countRejection(m.work.now)
-	} else if r.Reason != job.ReasonJobLaunchFailure {
+	r.Past = lifecycle.Remember(r.Past, &ending, now)
+	if r.WasRejected() {
+		r.Rejections = lifecycle.AfterRejection(&r.Job, r.Attempt.Result.FailedNode, now)
+	} else if rule.Budget != lifecycle.Launches {
 		r.Rejections = nil
 	}
-	r.State = job.Pending
-	r.Flags = 0
-	r.Attempt++
+	r.Attempt = next
+	r.DeriveState()
 	r.Alloc = nil
-	r.Cancel = nil
-	r.Steps = nil
-	r.StepBytes = 0
-	r.StepSeq = 0
-	r.WaitTimes = nil
-	r.Postmortem = nil
-	comment := ""
-	if r.LaunchFailures > 0 || r.NodeFaults > 0 || wasRejected || hasUnsaved {
-		comment = r.Result.SystemComment
-	}
-	r.Result = job.Result{SystemComment: comment}
+	r.Times = times
 	r.SLUID = m.nextSLUID()
 	r.ResizedSLUID = 0
-	r.Times = times
-	r.Reason = job.ReasonNone
-	r.Detail = ""
-	if special {
-		r.Flags = job.SpecialExit
-	}
-	switch {
-	case r.LaunchFailures >= maxLaunchFailures:
-		r.Hold = max(r.Hold, job.HeldByUser)
-		r.Detail = "launch failed requeued held"
-	case byExitCode:
-		r.Hold = max(r.Hold, job.HeldByUser)
-	case held:
+	r.Reason, r.Detail = reasonAfter(&ending)
+	if ending.Action != job.ActionRequeue {
 		r.Hold = max(r.Hold, job.HeldByUser) // an administrator's hold stays
-		r.Detail = "job requeued in held state"
 	}
 	if r.Hold.IsHeld() {
 		r.Priority = 0
@@ -331,30 +261,15 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	m.requeueComponents(r)
 }
 
-// requeueComponents requeues the other components of a heterogeneous job after one was requeued on
-// its own, for example because its node failed. Components start together or not at all. Those
-// that are being terminated for another reason are left alone.
-func (m *Machine) requeueComponents(requeued *jobRow) {
-	leader := m.work.Job(requeued.Het.Leader)
-	if leader == nil {
-		return
+// reasonAfter returns Slurm's reason and description for a job that an ending has returned to the queue.
+func reasonAfter(e *job.Ending) (job.Reason, string) {
+	switch {
+	case e.Action == job.ActionRequeue, e.Cause == job.CauseExitCode:
+		return job.ReasonNone, ""
+	case e.Action != job.ActionHold:
+		return job.ReasonNone, "job requeued in held state"
+	case lifecycle.RuleFor(e.Cause).Budget == lifecycle.Faults:
+		return job.ReasonJobHoldMaxRequeue, ""
 	}
-	for _, id := range leader.Het.IDs {
-		r := m.edit(id)
-		if r == nil || id == requeued.ID || r.State == job.Pending {
-			continue
-		}
-		isCompleting := r.State.HasEnded() && !r.IsTerminal()
-		switch {
-		case r.State.IsActive() && r.Cancel == nil:
-			r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Cancelled, Flags: job.Requeued}
-			m.putCancelled(r)
-		case r.IsTerminal() && r.Attempt < requeued.Attempt && r.State != job.Cancelled:
-			r.Flags |= job.Requeued
-			m.returnToQueue(r)
-		case isCompleting && r.Flags&requeueFlags == 0 && r.State != job.Cancelled:
-			r.Flags |= job.Requeued // takes effect once cleanup is complete
-			m.put(r)
-		}
-	}
+	return job.ReasonJobLaunchFailure, "launch failed requeued held"
 }

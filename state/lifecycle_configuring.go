@@ -1,29 +1,26 @@
 package state
 
 import (
-	"slices"
-
 	"muster/job"
 	"muster/partition"
 )
 
 // finishConfiguring starts the attempt's clock once its PrologSlurmctld has exited and all its
-// nodes have booted and passed their preflight checks, and clears the CONFIGURING flag once they have
-// also staged in their data. Nodes that the job has lost are not waited for. The caller stores the row.
+// nodes have booted and passed their preflight checks, and lets it run once they have also staged in
+// their data. Nodes that the job has lost are not waited for. The caller stores the row.
 func (m *Machine) finishConfiguring(r *jobRow) {
-	if r.Flags&job.Configuring == 0 || !r.State.IsActive() || r.Alloc.PrologPending || r.Alloc.PreflightPending {
-		return
-	}
-	if r.Alloc.Booting {
-		if m.work.AwaitsNodes(&r.Job) {
-			return
-		}
+	if r.IsBooting() && !m.work.AwaitsNodes(&r.Job) {
 		m.finishBoot(r)
+		for _, id := range m.work.otherComponents(&r.Job) { // they have waited for the same nodes
+			if other := m.edit(id); other.IsBooting() {
+				m.finishBoot(other)
+				m.put(other)
+			}
+		}
 	}
-	if anyShare(r.Alloc, func(s *job.Share) bool { return s.Staging }) {
-		return
+	if r.Attempt.Phase == job.PhaseStagingIn && !anyShare(r.Alloc, func(s *job.Share) bool { return s.Staging }) {
+		r.Enter(job.PhaseRunning)
 	}
-	r.Flags &^= job.Configuring
 }
 
 // stopWaitingForBoot lets the jobs on a node proceed after the node's reboot was abandoned.
@@ -51,18 +48,14 @@ func (m *Machine) isRebooting(id job.NodeID) bool {
 	return n != nil && n.Flags&partition.NodeRebootIssued != 0
 }
 
-// finishBoot starts an attempt whose nodes have all booted. The nodes are in contact with the
-// leader again, so the attempt can now have a lease.
+// finishBoot starts an attempt whose nodes have all booted, unless it waits for a check or a program.
 func (m *Machine) finishBoot(r *jobRow) {
-	next := *r.Alloc
-	next.Nodes = slices.Clone(next.Nodes)
-	next.Booting = false
-	next.AwaitsPower = false
-	r.BootFailures = 0
-	next.Lease = m.leaseFor(r, next.Partition)
-	r.Alloc = &next
+	if r.Alloc.PrologPending || r.Alloc.PreflightPending {
+		return
+	}
+	r.editAlloc().AwaitsPower = false
 	r.restartClock(m.work.now)
-	r.beginStageIn(&next)
+	m.launch(r)
 }
 
 // restartClock makes now the start time of the attempt and discards any earlier suspended time.
@@ -78,14 +71,16 @@ func (r *jobRow) restartClock(now job.Time) {
 	r.capAtReservationEnd()
 }
 
-// beginStageIn puts a starting attempt into CONFIGURING if it requested stage-in, until its nodes
-// have copied the data. That time is charged and counts toward the time limit.
-func (r *jobRow) beginStageIn(alloc *job.Allocation) {
+// launch lets the dispatcher send an attempt to its nodes, which are in contact with the leader, so that it can have a
+// lease. The time for a stage-in is charged and counts toward the time limit. r.Alloc must be a private copy.
+func (m *Machine) launch(r *jobRow) {
+	r.Alloc.Lease = m.leaseFor(r, r.Alloc.Partition)
 	if !r.Request.Staging.HasInput() {
+		r.Enter(job.PhaseRunning)
 		return
 	}
-	r.Flags |= job.Configuring
-	for i := range alloc.Nodes {
-		alloc.Nodes[i].Staging = true
+	r.Enter(job.PhaseStagingIn)
+	for i := range r.Alloc.Nodes {
+		r.Alloc.Nodes[i].Staging = true
 	}
 }

@@ -9,10 +9,6 @@ import (
 	"muster/partition"
 )
 
-// maxBootFailures is the number of consecutive attempts whose nodes failed to power up after which a
-// job is held. Each failure sets a node DOWN, but a site's programs may return that node to service.
-const maxBootFailures = 20
-
 // powerUpDeadline returns the time by which all nodes of the starts should have powered up, or 0 if
 // they are on. A simulation has no leader to power them up.
 func (m *Machine) powerUpDeadline(list []*Start) job.Time {
@@ -39,8 +35,7 @@ func (m *Machine) powerUpDeadline(list []*Start) job.Time {
 // awaitPowerUp puts a starting attempt into CONFIGURING until its nodes have powered up, which is
 // expected by deadline. The time limit counts from then, so for now LimitEnd is an estimate.
 func (r *jobRow) awaitPowerUp(deadline job.Time) {
-	r.Flags |= job.Configuring
-	r.Alloc.Booting = true
+	r.Enter(job.PhaseBooting)
 	r.Alloc.AwaitsPower = true
 	r.Alloc.Lease = 0
 	if r.Times.LimitEnd != 0 {
@@ -50,7 +45,7 @@ func (r *jobRow) awaitPowerUp(deadline job.Time) {
 }
 
 // AwaitsNodes reports whether any node of a configuring job has yet to reboot, power up or run its
-// HealthCheckProgram, or to get the job's devices ready. The components of a heterogeneous job power up together.
+// HealthCheckProgram, or to get the job's devices ready. The components of a heterogeneous job wait together.
 func (s *Snapshot) AwaitsNodes(j *job.Job) bool {
 	isBooting := func(share *job.Share) bool {
 		n := s.Node(share.Node)
@@ -62,11 +57,11 @@ func (s *Snapshot) AwaitsNodes(j *job.Job) bool {
 	if anyShare(j.Alloc, isBooting) {
 		return true
 	}
-	if !j.Alloc.AwaitsPower || j.Het.Leader == 0 {
+	if j.Het.Leader == 0 {
 		return false
 	}
 	return slices.ContainsFunc(s.allComponents(j), func(other *job.Job) bool {
-		return other.ID != j.ID && other.State.IsActive() && anyShare(other.Alloc, isBooting)
+		return other.ID != j.ID && other.IsBooting() && anyShare(other.Alloc, isBooting)
 	})
 }
 
@@ -102,7 +97,7 @@ func isUnfitAfterBoot(n *partition.Node, j *job.Job) bool {
 	if n.ReasonAt < n.Power.Since {
 		n = n.WithoutDrain()
 	}
-	return !n.AvailableFor(j.Request) || hasFaultFor(n, j)
+	return !n.AvailableFor(j.EffectiveRequest()) || hasFaultFor(n, j)
 }
 
 // hasFaultFor reports whether a fault of node n, or of one of the job's devices there, keeps new jobs away.
@@ -135,7 +130,7 @@ func (m *Machine) reviewJobsAwaitingDevices(id job.NodeID) {
 
 // awaitsStart reports whether a job has not run yet for another reason than awaitsPower, such as a reboot.
 func awaitsStart(j *job.Job) bool {
-	return j != nil && j.State.IsActive() && j.Alloc.Booting && !j.Alloc.AwaitsPower && j.Cancel == nil
+	return j != nil && j.IsBooting() && !j.Alloc.AwaitsPower && j.Attempt.Cancel == nil
 }
 
 // admitBootedNode lets the jobs that wait for a node proceed once it has registered and run its
@@ -151,8 +146,10 @@ func (m *Machine) admitBootedNode(id job.NodeID) {
 		case !awaitsPower(j):
 		case isUnfitAfterBoot(n, j):
 			m.releaseAfterFailedBoot(j, n)
-		default:
-			m.continueConfiguring(j)
+		case !m.work.AwaitsNodes(j):
+			r := m.edit(on)
+			m.finishConfiguring(r)
+			m.put(r)
 		}
 	}
 }
@@ -166,20 +163,6 @@ func (m *Machine) releaseJobsAwaitingPower(id job.NodeID) {
 	}
 }
 
-// continueConfiguring calls finishConfiguring for all components of a job whose nodes are all on.
-func (m *Machine) continueConfiguring(j *job.Job) {
-	if m.work.AwaitsNodes(j) {
-		return
-	}
-	for _, component := range m.work.allComponents(j) {
-		if awaitsPower(component) {
-			r := m.edit(component.ID)
-			m.finishConfiguring(r)
-			m.put(r)
-		}
-	}
-}
-
 // releaseAfterFailedBoot requeues a job that waits for its nodes to power up, because node n is not
 // usable. Like a job that fails a preflight check, it has had no effect and keeps its queue
 // position.
@@ -188,12 +171,5 @@ func (m *Machine) releaseAfterFailedBoot(j *job.Job, n *partition.Node) {
 	if reason := n.WithHealth().Reason; reason != "" {
 		detail += ": " + reason
 	}
-	r := m.edit(j.ID)
-	r.BootFailures++
-	if r.BootFailures == maxBootFailures {
-		r.BootFailures = 0
-		r.LaunchFailures = maxLaunchFailures
-	}
-	m.put(r)
-	m.rejectWaiting(&r.Job, n.Name, detail)
+	m.rejectWaiting(j, job.CauseBootFailure, n.Name, detail)
 }

@@ -11,7 +11,7 @@ import (
 // ReqNodeList=). Each other node becomes free once it reports that it has cleaned up, and is
 // charged until now. If split is set, the job's previous size gets its own accounting record.
 func (m *Machine) shrinkJob(r *jobRow, keep []job.NodeID, split bool) *Skip {
-	if r.State != job.Running || r.Cancel != nil {
+	if r.State != job.Running || r.Attempt.Cancel != nil {
 		return newSkip(r, WrongState, "is not running or is being terminated")
 	}
 	if r.IsRecovering() {
@@ -53,10 +53,10 @@ func (m *Machine) removeNodes(r *jobRow, split bool, leaves func(job.NodeID) boo
 	}
 	next.AssignTenures(r.Request)
 	m.updateTotals(&next)
-	if !r.Alloc.Booting { // a booting job has no usage yet
+	if !r.IsBooting() { // a booting job has no usage yet
 		m.chargeResize(r, &next, split)
 	}
-	if next.Booting { // nothing runs on the nodes yet
+	if r.IsBooting() { // nothing runs on the nodes yet
 		next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.Leaving })
 	}
 	r.Alloc = &next
@@ -84,10 +84,10 @@ func (m *Machine) recordResize(r *jobRow, next *job.Allocation) {
 	resize, ok := m.resizeBetween(r, rankCount(r.Alloc), next)
 	isByUser := resize.Cause == job.ResizeFailure && !r.IsRecovering()
 	if ok && !isByUser {
-		part.Result.SystemComment = resize.String()
+		part.Attempt.Result.SystemComment = resize.String()
 	}
-	part.Steps = nil
-	part.StepBytes = 0
+	part.Attempt.Steps = nil
+	part.Attempt.StepBytes = 0
 	part.State = job.Completed
 	part.Flags = job.Resizing
 	part.Times.End = r.ConfirmedUntil(m.work.now)
@@ -109,7 +109,7 @@ func (m *Machine) recordPart(r, part *jobRow) {
 
 // checkLicenseUpdate returns why a job's licenses cannot be replaced by list, or nil if they can.
 func (m *Machine) checkLicenseUpdate(r *jobRow, list []job.License) *Skip {
-	if r.State != job.Running || r.Cancel != nil {
+	if r.State != job.Running || r.Attempt.Cancel != nil {
 		return newSkip(r, WrongState, "is not running or is being terminated")
 	}
 	var more []job.License
@@ -142,7 +142,7 @@ func (m *Machine) setLicenses(r *jobRow, list []job.License) {
 	if p := m.work.Partition(next.Partition); p != nil {
 		accounting.SetBilling(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
 	}
-	if !r.Alloc.Booting { // a booting job has no usage yet
+	if !r.IsBooting() { // a booting job has no usage yet
 		m.chargeResize(r, &next, true)
 	}
 	r.Alloc = &next

@@ -2,7 +2,7 @@ package state
 
 import (
 	"cmp"
-	"strings"
+	"slices"
 	"time"
 
 	"muster/internal/english"
@@ -21,14 +21,14 @@ func (m *Machine) beginStageOut(r *jobRow) {
 	now := m.work.now
 	scratch := &m.work.cluster.Scratch
 	limitEnd := r.Times.LimitEnd
-	if r.Cancel != nil || r.State == job.NodeFail {
+	if c := r.Attempt.Cancel; c != nil && !c.Cause.IsPlanned() || r.State == job.NodeFail {
 		limitEnd = now
 	}
 	deadline := job.StageOutDeadline(now, limitEnd, time.Duration(scratch.CopyTimeout)*time.Second, time.Duration(scratch.StageOutOverrun)*time.Second)
 	if r.IsBeingPreempted() {
-		deadline = m.preemptedStageOutEnd(r.Cancel)
+		deadline = m.preemptedStageOutEnd(r.Attempt.Cancel)
 	}
-	r.Flags |= job.StageOut
+	r.Enter(job.PhaseStagingOut)
 	r.editAlloc().StageOut = &job.StageOutPhase{RunEnd: r.Times.End, Began: now, Deadline: deadline}
 }
 
@@ -77,6 +77,10 @@ func (m *Machine) noteStageOut(j *job.Job, a *job.Allocation, at int, c *Attempt
 		from = phase.RunEnd
 	}
 	phase.Took = max(phase.Took, end-from)
+	if share := &a.Nodes[at]; len(phase.Missing) > 0 && share.IsWorking() && !a.IsBatchShare(at) {
+		isFound := func(i uint32) bool { return c.Unsaved == nil || !slices.Contains(c.Unsaved.Missing, i) }
+		phase.Missing = slices.DeleteFunc(slices.Clone(phase.Missing), isFound)
+	}
 	a.StageOut = &phase
 }
 
@@ -88,9 +92,9 @@ func (m *Machine) markUnsaved(j *job.Job, a *job.Allocation, at int, u job.Unsav
 	u.Node = share.Name
 	u.IsSuperseded = share.Failed
 	if n := m.work.Node(share.Node); n != nil && u.Dir == "" {
-		u.Dir = job.ScratchDir(cmp.Or(n.Scratch, "DATA_DIR/scratch"), n.Name, j.ID, j.Attempt-share.DataRestarts)
+		u.Dir = job.ScratchDir(cmp.Or(n.Scratch, "DATA_DIR/scratch"), n.Name, j.ID, j.Attempt.Number-share.DataRestarts)
 	}
-	if a.Unsaved == nil || a.Unsaved.IsSuperseded && !u.IsSuperseded {
+	if a.Unsaved == nil || !u.IsSuperseded && (a.Unsaved.IsSuperseded || len(a.Unsaved.Missing) > 0 && len(u.Missing) == 0) {
 		a.Unsaved = &u
 	}
 }
@@ -115,45 +119,40 @@ func (m *Machine) stopStageOuts(n *partition.Node) {
 		}
 		m.flushBatched()
 		r := m.edit(id)
-		cancel := &job.Cancel{At: m.work.now, FinalState: job.NodeFail, Reason: job.ReasonNodeDown}
-		if isRequeueable(r) && r.NodeFailAction() != job.NodeFailFail {
-			cancel.Flags = job.Requeued
-		}
-		m.cancelStageOut(r, cancel)
+		m.cancelStageOut(r, &job.Cancel{At: m.work.now, Cause: job.CauseNodeDown, FinalState: job.NodeFail, Reason: job.ReasonNodeDown})
 		m.put(r)
 	}
 }
 
 // concludeStageOut ends the stage-out of an attempt whose nodes have all been released, and settles its outcome.
-func (r *jobRow) concludeStageOut() {
+func (m *Machine) concludeStageOut(r *jobRow) {
 	phase := r.Alloc.StageOut
-	r.Flags &^= job.StageOut
+	r.Enter(job.PhaseCleaning)
 	r.Times.End = max(r.Times.End, phase.RunEnd+phase.Took)
+	if u := r.Alloc.Unsaved; u != nil && len(u.Missing) > 0 && len(phase.Missing) == 0 { // the nodes complement each other
+		r.editAlloc().Unsaved = nil
+		for i := range r.Alloc.Nodes {
+			r.Alloc.Nodes[i].Unsaved = false
+		}
+	}
 	unsaved := r.Alloc.Unsaved
 	if unsaved != nil {
-		r.Result.SystemComment = strings.TrimPrefix(r.Result.SystemComment+"; "+describeUnsaved(r.Alloc), "; ")
+		r.addComment(describeUnsaved(r.Alloc))
 	}
 	c := phase.Cancel
 	switch {
 	case unsaved == nil || unsaved.IsSuperseded || r.State != job.Completed:
-		if c != nil && r.Cancel == nil && r.WasPreempted() { // it has kept its own outcome
+		if c != nil && r.Attempt.Cancel == nil && r.WasPreempted() { // it has kept its own outcome
 			r.Preemption = nil
 		}
 		return
 	case c == nil:
-		r.State = job.Failed
-		r.Reason = job.ReasonStageOutFailed
+		r.setOutcome(job.Failed, job.ReasonStageOutFailed)
 	default:
-		r.State = c.FinalState
-		r.Reason = c.Reason
-		r.Flags |= c.Flags
-		if c.FinalState == job.Cancelled {
-			r.Result.CancelledBy = c.By
-			r.Result.CancelledByUser = c.ByUser
-			r.Result.UserCancelled = true
-		}
+		r.setCancelled(c)
+		m.requestAction(r, c.Cause, c.Requested)
 	}
-	r.Result.ExitCode = 1 // for sbatch --wait
+	r.Attempt.Result.ExitCode = 1 // for sbatch --wait
 }
 
 // describeUnsaved returns the text for a job's SystemComment.

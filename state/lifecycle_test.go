@@ -26,7 +26,7 @@ func TestJobLifecycle(t *testing.T) {
 	}
 	h.must(&AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, Result: job.Result{ExitCode: 3}})
 	j := h.job(id)
-	if j.State != job.Failed || j.Reason != job.ReasonNonZeroExitCode || j.Flags&job.Completing == 0 || j.Result.ExitCode != 3 {
+	if j.State != job.Failed || j.Reason != job.ReasonNonZeroExitCode || j.Flags&job.Completing == 0 || j.Attempt.Result.ExitCode != 3 {
 		t.Fatalf("after the end: %+v", j)
 	}
 	if n := len(h.ends(id)); n != 0 {
@@ -79,7 +79,7 @@ func TestEndStates(t *testing.T) {
 			c.report.Released = true
 			h.must(&c.report)
 			h.wantState(id, c.state, c.reason)
-			if e := h.job(id).Result; e.ExitCode != c.code || e.Signal != c.signal || e.UserCancelled != (c.state == job.Cancelled) {
+			if e := h.job(id).Attempt.Result; e.ExitCode != c.code || e.Signal != c.signal || e.UserCancelled != (c.state == job.Cancelled) {
 				t.Errorf("ended with %+v, want code %d signal %d", e, c.code, c.signal)
 			}
 		})
@@ -105,10 +105,10 @@ func TestReport_TimeoutEndsJobImmediately(t *testing.T) {
 	}
 	h.must(&AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, TimedOut: true, Result: job.Result{Signal: 9, Usage: job.Usage{MaxRSSKB: 7}}})
 	j := h.job(id)
-	if !j.IsTerminal() || j.State != job.Timeout || j.Result.Signal != 9 || j.Result.Usage.MaxRSSKB != 7 {
+	if !j.IsTerminal() || j.State != job.Timeout || j.Attempt.Result.Signal != 9 || j.Attempt.Result.Usage.MaxRSSKB != 7 {
 		t.Errorf("after its end: %+v", j)
 	}
-	if s := j.Steps; s[0].Signal != 9 || s[0].Usage.MaxRSSKB != 5 || s[1].State != job.Cancelled || s[1].Signal != 15 {
+	if s := j.Attempt.Steps; s[0].Signal != 9 || s[0].Usage.MaxRSSKB != 5 || s[1].State != job.Cancelled || s[1].Signal != 15 {
 		t.Errorf("steps: %+v", s)
 	}
 }
@@ -162,7 +162,7 @@ func TestTerminate_PendingJob(t *testing.T) {
 	id := h.submit(nil)
 	h.cancel(Target{Job: id})
 	h.wantState(id, job.Cancelled, job.ReasonNone)
-	if e := h.job(id).Result; !e.UserCancelled || e.CancelledBy != 1000 {
+	if e := h.job(id).Attempt.Result; !e.UserCancelled || e.CancelledBy != 1000 {
 		t.Errorf("cancelled by %+v", e)
 	}
 	if res := h.cancel(Target{Job: id}); res.Code != AlreadyDone {
@@ -204,7 +204,7 @@ func TestRequeue(t *testing.T) {
 	h.must(&Requeue{Targets: []Target{{Job: id}}})
 	h.exit(id, 0)
 	j := h.job(id)
-	if j.State != job.Pending || j.Attempt != 1 || j.Alloc != nil || j.SLUID <= before {
+	if j.State != job.Pending || j.Attempt.Number != 1 || j.Alloc != nil || j.SLUID <= before {
 		t.Fatalf("requeued: %+v", j)
 	}
 	if got := h.ends(id); len(got) != 1 {
@@ -215,7 +215,7 @@ func TestRequeue(t *testing.T) {
 	h.exit(id, 0)
 	h.must(&Requeue{Targets: []Target{{Job: id}}, Hold: job.HeldByUser})
 	h.wantState(id, job.Pending, job.ReasonJobHeldUser)
-	if j := h.job(id); j.Priority != 0 || j.Detail != "job requeued in held state" || j.Attempt != 2 {
+	if j := h.job(id); j.Priority != 0 || j.Detail != "job requeued in held state" || j.Attempt.Number != 2 {
 		t.Errorf("requeued and held: %+v", j)
 	}
 	no := h.submit(func(n *NewJob) { n.Request.Requeue = false })
@@ -234,7 +234,7 @@ func TestRequeue_DelaysNextStart(t *testing.T) {
 		h.start(id, "n1")
 		h.must(&Requeue{Targets: []Target{{Job: id}}, Begin: c.begin})
 		h.exit(id, 0)
-		if got := h.job(id).Request.Timing.Begin; got != c.want {
+		if got := h.job(id).Begin(); got != c.want {
 			t.Errorf("begin %d, want %d", got, c.want)
 		}
 		if c.want != 0 {
@@ -265,7 +265,7 @@ func TestLaunchFailures(t *testing.T) {
 		h.must(&AttemptReport{Job: id, Attempt: i, Node: "n1", Failed: true, Released: true, Detail: "no script"})
 	}
 	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
-	if j := h.job(id); !j.Hold.IsHeld() || j.Detail != "launch failed requeued held" || j.Attempt != 3 {
+	if j := h.job(id); !j.Hold.IsHeld() || j.Detail != "launch failed requeued held" || j.Attempt.Number != 3 {
 		t.Errorf("after three failures: %+v", j)
 	}
 	none := job.NotHeld
@@ -289,7 +289,7 @@ func TestNodeFaults(t *testing.T) {
 		launched := i%2 == 0
 		h.must(&AttemptReport{Job: id, Attempt: i, Node: "n1", NodeFault: true, Ended: launched, Failed: !launched, Released: true, Detail: "disk full"})
 	}
-	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
+	h.wantState(id, job.Pending, job.ReasonJobHoldMaxRequeue)
 	none := job.NotHeld
 	h.must(&Update{Target: Target{Job: id}, Hold: &none})
 	h.start(id, "n1")

@@ -8,10 +8,10 @@ import (
 
 // applyListener records what the node with the given share has reported about a job's endpoint.
 func (m *Machine) applyListener(r *jobRow, next job.Listener, share int) Result {
-	if r.Request.Endpoint == nil || !r.State.IsActive() || !isBatchShare(r.Alloc, share) {
+	if r.Request.Endpoint == nil || !r.State.IsActive() || !r.Alloc.IsBatchShare(share) {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d has no endpoint on that node", r.ID)}
 	}
-	next.Attempt = r.Attempt
+	next.Attempt = r.Attempt.Number
 	next.ChangedAt = m.work.now
 	next.FirstReadyAt = 0
 	if old := r.CurrentListener(); old != nil {

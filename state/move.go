@@ -1,10 +1,10 @@
 package state
 
 import (
-	"slices"
 	"time"
 
 	"muster/job"
+	"muster/job/lifecycle"
 )
 
 // A job that is warned to leave a degraded node has the time of its --checkpoint-signal plus moveSlack to
@@ -27,12 +27,12 @@ func (s *Snapshot) MoveOf(j *job.Job) (Move, bool) {
 	if !s.acceptsDrainWarnings(j) {
 		return Move{}, false
 	}
-	move := Move{Job: j, InPlace: s.mayMoveInPlace(j)}
+	move := Move{Job: j, InPlace: s.staysInPlace(j, lifecycle.For(job.CauseDrain))}
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
 		if cause, isDegraded := s.outOfServiceCause(j, share, s.now); cause != "" && share.IsWorking() && !share.IsReturning() {
 			move.Nodes = append(move.Nodes, share.Node)
-			move.NeedsWarning = move.NeedsWarning || isDegraded && !slices.Contains(j.Alloc.DrainWarnings, share.Node)
+			move.NeedsWarning = move.NeedsWarning || isDegraded && !j.Attempt.Drains.Covers(share.Node)
 		}
 	}
 	return move, move.NeedsWarning || move.Nodes != nil && j.IsMoving(s.now)

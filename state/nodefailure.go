@@ -1,11 +1,11 @@
 package state
 
 import (
-	"fmt"
 	"slices"
 
 	"muster/health"
 	"muster/job"
+	"muster/job/lifecycle"
 	"muster/partition"
 )
 
@@ -22,22 +22,18 @@ const silenceSlack = 2000
 // still become a node failure.
 func hasOwnOutcome(j *job.Job) bool {
 	hasExited := j.State == job.Completed || j.State == job.Failed && j.Reason != job.ReasonJobLaunchFailure
-	return hasExited && j.Cancel == nil && !j.IsRequeuing()
+	return hasExited && j.Attempt.Cancel == nil && j.Attempt.Ending.Cause == 0
 }
 
 // attributeOutcome turns the outcome of an attempt that has just ended into NODE_FAIL if one of its
 // nodes is known to have failed.
 func (m *Machine) attributeOutcome(r *jobRow) {
-	hasExited := r.State == job.Completed || r.State == job.Failed
-	if !hasExited || r.Cancel != nil {
+	if !hasOwnOutcome(&r.Job) {
 		return
 	}
 	if r.NodeFailAction().IsInPlace() {
 		if last := r.lastEndedStep(); isLostStep(last) { // the job could not restart its script
-			m.openIncident(r, lostStepInterruption(&r.Job, last))
-			r.State = job.NodeFail
-			r.Reason = job.ReasonNodeDown
-			r.Result.FailedNode = r.Alloc.NodeName(last.FailedNodes[0])
+			m.blameNode(r, lostStepInterruption(&r.Job, last))
 			return
 		}
 	}
@@ -67,7 +63,7 @@ func (s *Snapshot) findSilentNode(j *job.Job) *partition.Node {
 
 // hasFailed reports whether the script of an ended attempt or any of its steps has failed.
 func hasFailed(j *job.Job) bool {
-	return j.State == job.Failed || slices.ContainsFunc(j.Steps, func(s job.Step) bool { return isFailedStep(&s) })
+	return j.State == job.Failed || slices.ContainsFunc(j.Attempt.Steps, func(s job.Step) bool { return isFailedStep(&s) })
 }
 
 // isFailedStep reports whether a step has ended badly for a reason other than a request to end it.
@@ -79,10 +75,10 @@ func isFailedStep(s *job.Step) bool {
 // the script has reported that end, and a job with --no-kill has chosen to outlive its nodes.
 func dependsOn(j *job.Job, n *partition.Node) bool {
 	at := j.Alloc.ShareIndex(n.ID)
-	if at < 0 || outlivesNodes(j) {
+	if at < 0 || j.OutlivesNodes() {
 		return false
 	}
-	return j.Alloc.Nodes[at].IsWorking() && !runsScriptOn(j, at)
+	return j.Alloc.Nodes[at].IsWorking() && !j.RunsScriptOn(at)
 }
 
 // reviseOutcomes turns the outcome of the completing jobs on node n into NODE_FAIL if the node was
@@ -134,14 +130,11 @@ func (m *Machine) reviseFailedJobs(n *partition.Node, effect *jobEffect) {
 // failWithStep ends a running job as NODE_FAIL if its step s has failed while one of the step's nodes
 // is not responding. It reports whether it did, in which case it has stored r.
 func (m *Machine) failWithStep(r *jobRow, s *job.Step) bool {
-	if !r.State.IsActive() || r.Cancel != nil || !isFailedStep(s) || m.work.isKilledAtLimit(r, job.ShellStatus(s.ExitCode, s.Signal), s.End) {
+	if !r.State.IsActive() || r.Attempt.Cancel != nil || !isFailedStep(s) || m.work.isKilledAtLimit(r, job.ShellStatus(s.ExitCode, s.Signal), s.End) {
 		return false
 	}
 	for _, id := range s.Nodes {
 		if n := m.work.Node(id); n != nil && n.UnresponsiveSince != 0 && dependsOn(&r.Job, n) {
-			if !m.work.mayRecoverInPlace(&r.Job) {
-				r.countNodeFault()
-			}
 			m.loseShare(r, n, m.work.silenceInterruption(n), false)
 			return true
 		}
@@ -155,23 +148,7 @@ func (m *Machine) blameCondition(r *jobRow, cause explanation) {
 	m.blameNode(r, cause.interruption())
 }
 
-// blameNode changes the outcome of an ended attempt to a node failure, and marks the job for
-// requeue if it allows that.
+// blameNode changes the outcome of an ended attempt to a node failure.
 func (m *Machine) blameNode(r *jobRow, why job.Interruption) {
-	m.openIncident(r, why)
-	r.countNodeFault()
-	r.State = job.NodeFail
-	r.Reason = job.ReasonNodeDown
-	r.Result.FailedNode = why.Node
-	if r.NodeFailAction().IsInPlace() && m.work.isAtRestartLimit(&r.Job) {
-		r.refuseRestart()
-		return
-	}
-	r.requeueAfterNodeFailure()
-}
-
-// refuseRestart keeps an ended job that has used all its recoveries from being requeued.
-func (r *jobRow) refuseRestart() {
-	r.Result.SystemComment = fmt.Sprintf("not restarted: the limit of %d restarts is reached", r.Restarts.Count)
-	r.Flags &^= requeueFlags
+	m.interrupt(r, lifecycle.Event{Why: why, At: r.Times.End})
 }

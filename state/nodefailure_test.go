@@ -53,8 +53,8 @@ func TestNodeFailure_DecidesOutcome(t *testing.T) {
 			}
 			h.wantState(id, job.Pending, job.ReasonNone)
 			for _, j := range h.m.Snapshot().OutboxJobs(0) {
-				if j.Result.FailedNode != "n2" {
-					t.Errorf("failed node = %q, want n2", j.Result.FailedNode)
+				if j.Attempt.Result.FailedNode != "n2" {
+					t.Errorf("failed node = %q, want n2", j.Attempt.Result.FailedNode)
 				}
 			}
 		})
@@ -63,7 +63,7 @@ func TestNodeFailure_DecidesOutcome(t *testing.T) {
 
 func (h *harness) applyFailureEvent(event string, id job.ID, step job.StepID) {
 	h.t.Helper()
-	attempt := h.job(id).Attempt
+	attempt := h.job(id).Attempt.Number
 	n2 := []job.NodeID{h.node("n2").ID}
 	switch event {
 	case "step-succeeds":
@@ -102,7 +102,7 @@ func (h *harness) applyFailureEvent(event string, id job.ID, step job.StepID) {
 func TestNodeFailure_RevisedOutcomesAreBounded(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(func(j *NewJob) { j.Request.Requeue = true })
-	for range maxNodeFaults {
+	for range maxNodeLosses {
 		if h.job(id).Hold.IsHeld() {
 			t.Fatalf("job is held after only %v", h.ends(id))
 		}
@@ -111,7 +111,7 @@ func TestNodeFailure_RevisedOutcomesAreBounded(t *testing.T) {
 			h.applyFailureEvent(event, id, 0)
 		}
 	}
-	if want := slices.Repeat([]string{"NODE_FAIL"}, maxNodeFaults); !h.job(id).Hold.IsHeld() || !slices.Equal(h.ends(id), want) {
+	if want := slices.Repeat([]string{"NODE_FAIL"}, maxNodeLosses); !h.job(id).Hold.IsHeld() || !slices.Equal(h.ends(id), want) {
 		t.Errorf("job has ended as %v and has the hold %v, want %v and a hold", h.ends(id), h.job(id).Hold, want)
 	}
 }

@@ -136,10 +136,10 @@ func (r *jobRow) postpone(until, lag job.Time) {
 		t.LimitEnd += lag
 		r.capAtReservationEnd()
 	}
-	r.Steps = slices.Clone(r.Steps)
-	for i := range r.Steps {
-		if r.Steps[i].State != job.Pending && r.Steps[i].Start <= until {
-			r.Steps[i].Start += lag
+	r.Attempt.Steps = slices.Clone(r.Attempt.Steps)
+	for i := range r.Attempt.Steps {
+		if r.Attempt.Steps[i].State != job.Pending && r.Attempt.Steps[i].Start <= until {
+			r.Attempt.Steps[i].Start += lag
 		}
 	}
 }

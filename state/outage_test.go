@@ -115,8 +115,8 @@ func TestOutage_BackdatesInteractiveEnd(t *testing.T) {
 			h.must(&StepEnd{Job: id, At: h.now, FirstSent: sent})
 			h.must(&CompleteAllocation{Job: id, FirstSent: sent})
 			j := h.job(id)
-			if (j.Times.End == sent) != tt.accepted || (j.Steps[0].End == sent) != tt.accepted {
-				t.Errorf("job ended at %d and its step at %d; claimed %d, want accepted = %v", j.Times.End, j.Steps[0].End, sent, tt.accepted)
+			if (j.Times.End == sent) != tt.accepted || (j.Attempt.Steps[0].End == sent) != tt.accepted {
+				t.Errorf("job ended at %d and its step at %d; claimed %d, want accepted = %v", j.Times.End, j.Attempt.Steps[0].End, sent, tt.accepted)
 			}
 		})
 	}

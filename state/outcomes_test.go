@@ -37,7 +37,7 @@ func setOutcomeMode(q *job.Request, mode string) {
 		case "no-kill":
 			q.NoKill = true
 		case "signal":
-			q.Recovery.CheckpointSignal = job.Signal{Number: 10, Before: 60}
+			q.Recovery.CheckpointSignal = job.Signal{Number: 10, Before: 60, Shell: true}
 		case "file":
 			q.Recovery.CheckpointSignal.Before = 60
 		case "on-failure":
@@ -99,7 +99,7 @@ func (r *outcomeRun) resume() {
 		start.Limit = 60 * 24 * 60
 		r.must(start)
 	}
-	r.attempt = r.job(r.id).Attempt
+	r.attempt = r.job(r.id).Attempt.Number
 	r.exit = AttemptReport{Ended: true}
 }
 
@@ -120,7 +120,7 @@ func (r *outcomeRun) happen(event string) {
 	case "preempt", "preempt-cancel":
 		c := &Terminate{Targets: targets, Attempt: &r.attempt, FinalState: job.Preempted, Grace: 60}
 		if event == "preempt" && j.Request.Requeue {
-			c.Flags = job.Requeued
+			c.Then = job.ActionRequeue
 		}
 		r.do(c)
 	case "limit-warning":
@@ -170,10 +170,10 @@ func (r *outcomeRun) endScript() {
 // settle lets every grace time pass, stops what has to stop, and replaces failed nodes by the given ones or else by
 // themselves.
 func (r *outcomeRun) settle(replacements map[string]string) {
-	if j := r.job(r.id); j.State.IsActive() && (j.Cancel != nil || j.Alloc.ReturnDeadline() != 0) {
+	if j := r.job(r.id); j.State.IsActive() && (j.Attempt.Cancel != nil || j.Alloc.ReturnDeadline() != 0) {
 		r.now = r.now.Add(time.Minute)
-		r.exit.TimedOut = j.Cancel != nil
-		if j.Cancel != nil {
+		r.exit.TimedOut = j.Attempt.Cancel != nil
+		if j.Attempt.Cancel != nil {
 			r.report("n1", AttemptReport{TimedOut: true})
 		}
 		r.do(&ShrinkJob{Job: r.id, Attempt: r.attempt})

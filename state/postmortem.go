@@ -5,10 +5,10 @@ import "muster/job"
 // editPostmortem gives the row a private copy of its postmortem, and returns it.
 func (r *jobRow) editPostmortem() *job.Postmortem {
 	p := &job.Postmortem{}
-	if r.Postmortem != nil {
-		*p = *r.Postmortem
+	if r.Attempt.Postmortem != nil {
+		*p = *r.Attempt.Postmortem
 	}
-	r.Postmortem = p
+	r.Attempt.Postmortem = p
 	return p
 }
 
@@ -19,7 +19,7 @@ func (r *jobRow) noteScriptEnd(c *AttemptReport) {
 		failure := *c.Failure
 		failure.Node = c.Node
 		r.editPostmortem().Script = &failure
-	case c.Detail != "" && !c.NodeFault && r.Request.HealthTest == nil && r.Cancel == nil:
+	case c.Detail != "" && !c.NodeFault && r.Request.HealthTest == nil && r.Attempt.Cancel == nil:
 		r.editPostmortem().Verdict = job.VerdictScriptSetup
 	}
 }
@@ -27,19 +27,19 @@ func (r *jobRow) noteScriptEnd(c *AttemptReport) {
 // noteStepEnd records a step's end in the postmortem. Once the job is ending, the steps that it takes down say nothing
 // about the cause. The caller stores the row.
 func (r *jobRow) noteStepEnd(s *job.Step, alloc *job.Allocation, first *job.Failure) {
-	isEnding := !r.State.IsActive() || r.Cancel != nil
+	isEnding := !r.State.IsActive() || r.Attempt.Cancel != nil
 	if isEnding && first == nil {
 		return
 	}
 	if r.NodeFailAction() == job.NodeFailRestartStep {
-		r.Postmortem = r.Postmortem.WithoutRestartedStep(s)
+		r.Attempt.Postmortem = r.Attempt.Postmortem.WithoutRestartedStep(s)
 	}
 	if r.NodeFailAction() == job.NodeFailContinue && s.HasOwnCause(first) { // it has outlived any failed node
 		survivor := *s
 		survivor.FailedNodes = nil
 		s = &survivor
 	}
-	r.Postmortem = r.Postmortem.WithStep(s, alloc, first)
+	r.Attempt.Postmortem = r.Attempt.Postmortem.WithStep(s, alloc, first)
 }
 
 // shareStepEnd records the end of a step of a heterogeneous job's component with its leader, whose script depends on it.
@@ -48,12 +48,12 @@ func (m *Machine) shareStepEnd(component *job.Job, s *job.Step, first *job.Failu
 		return
 	}
 	leader := m.edit(component.Het.Leader)
-	if leader == nil || leader.Attempt != component.Attempt || leader.State == job.Pending || leader.IsTerminal() {
+	if leader == nil || leader.Attempt.Number != component.Attempt.Number || leader.State == job.Pending || leader.IsTerminal() {
 		return
 	}
-	before := leader.Postmortem
+	before := leader.Attempt.Postmortem
 	leader.noteStepEnd(s, component.Alloc, first)
-	if leader.Postmortem != before {
+	if leader.Attempt.Postmortem != before {
 		m.put(leader)
 	}
 }

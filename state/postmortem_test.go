@@ -25,7 +25,7 @@ func TestPostmortem_BlamesLostNodeOnlyIfItEndedTheStep(t *testing.T) {
 		r := &jobRow{Job: job.Job{State: job.Running, Request: &job.Request{}, Alloc: alloc}}
 		r.Request.Recovery.OnNodeFail = c.action
 		r.noteStepEnd(&job.Step{State: c.state, FailedNodes: []job.NodeID{2}}, alloc, c.first)
-		if got := r.Postmortem.Step.LostNode; got != c.want {
+		if got := r.Attempt.Postmortem.Step.LostNode; got != c.want {
 			t.Errorf("%s: the lost node is %q, want %q", c.name, got, c.want)
 		}
 	}

@@ -86,7 +86,7 @@ func (g *generator) command() Command {
 		return g.reportCmd()
 	case 13:
 		to := []job.State{job.Cancelled, job.Timeout, job.Preempted, job.Deadline}[g.pick("to", 4)]
-		return &Terminate{Targets: []Target{g.target()}, FinalState: to, Flags: job.Flag(g.pick("requeue", 2)) * job.Requeued}
+		return &Terminate{Targets: []Target{g.target()}, FinalState: to, Then: job.Action(g.pick("requeue", 2)) * job.ActionRequeue}
 	case 14:
 		return &Requeue{Targets: []Target{g.target()}, Hold: job.Hold(g.pick("hold", 2)), Special: g.pick("special", 4) == 0}
 	case 15:
@@ -222,7 +222,7 @@ func (g *generator) reportCmd() Command {
 	for j := range g.h.m.Snapshot().AllocatedJobs() {
 		if g.pick("this one", 2) == 0 {
 			c.Job = j.ID
-			c.Attempt = j.Attempt
+			c.Attempt = j.Attempt.Number
 			c.Node = j.Alloc.Nodes[g.pick("rank", len(j.Alloc.Nodes))].Name
 		}
 	}
@@ -307,7 +307,7 @@ func (g *generator) nodeCmd() Command {
 		c := &NodeRegister{Name: name, BootID: n.BootID, Journal: n.Journal}
 		for j := range r.JobsOnNode(n.ID) {
 			if g.pick("listed", 2) == 0 {
-				c.Running = append(c.Running, AttemptID{j.ID, j.Attempt})
+				c.Running = append(c.Running, AttemptID{j.ID, j.Attempt.Number})
 			}
 		}
 		return c
@@ -420,10 +420,10 @@ func (g *generator) checkEnds() {
 		if j.Flags&job.Resizing != 0 {
 			continue // the job shrank but did not end
 		}
-		k := [2]uint64{uint64(j.ID), uint64(j.Attempt)}
+		k := [2]uint64{uint64(j.ID), uint64(j.Attempt.Number)}
 		g.ends[k]++
 		if g.ends[k] > 1 {
-			g.Fatalf("attempt %d of job %d ended twice", j.Attempt, j.ID)
+			g.Fatalf("attempt %d of job %d ended twice", j.Attempt.Number, j.ID)
 		}
 		if !j.State.HasEnded() || j.Alloc.HoldsNodes() {
 			g.Fatalf("outbox %d holds %s", n, job.StateName(j.State, j.Flags, false))
@@ -435,16 +435,16 @@ func (g *generator) checkEnds() {
 // with an incident. checkRecovery does the same for recoveries in place.
 func (g *generator) checkIncidents() {
 	for _, j := range g.h.m.Snapshot().OutboxJobs(g.seen) {
-		hasRun := j.Alloc != nil && !j.Alloc.Rejected && !j.Alloc.Booting
-		if !hasRun || j.State != job.NodeFail && j.Alloc.SavedFor != job.CheckpointDrain {
+		hasRun := j.Alloc != nil && !j.WasRejected() && !j.IsBooting()
+		if !hasRun || j.State != job.NodeFail && j.Attempt.Ending.Cause != job.CauseDrain {
 			continue
 		}
-		if j.Het.Offset != 0 && j.Result.FailedNode == "" {
+		if j.Het.Offset != 0 && j.Attempt.Result.FailedNode == "" {
 			continue // it has ended with its leader, which has the incident
 		}
-		endedAttempt := func(i job.Incident) bool { return i.Attempt == j.Attempt && i.Outcome != job.OutcomeContinued }
+		endedAttempt := func(i job.Incident) bool { return i.Attempt == j.Attempt.Number && i.Outcome != job.OutcomeContinued }
 		if !slices.ContainsFunc(g.h.incidents(j.ID), endedAttempt) {
-			g.Fatalf("attempt %d of job %d ended as %s without an incident", j.Attempt, j.ID, j.State)
+			g.Fatalf("attempt %d of job %d ended as %s without an incident", j.Attempt.Number, j.ID, j.State)
 		}
 	}
 }
@@ -452,7 +452,7 @@ func (g *generator) checkIncidents() {
 // checkTerminal checks that every finished attempt of the jobs in memory was recorded once.
 func (g *generator) checkTerminal() {
 	for j := range g.h.m.Snapshot().Jobs() {
-		over := j.Attempt
+		over := j.Attempt.Number
 		if j.IsTerminal() {
 			over++
 		}

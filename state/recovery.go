@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/job"
+	"muster/job/lifecycle"
 	"muster/partition"
 )
 
@@ -22,43 +23,13 @@ import (
 //
 // docs/internals/recovery.md describes the protocol.
 
-const (
-	// stopTimeout bounds the wait for nodes to clean up, in addition to the lease. The attempt then ends,
-	// which frees its healthy nodes.
-	stopTimeout = 10 * time.Minute
-	// stableTime is how long a job must go without a recovery for its backoff to be reset.
-	stableTime = 10 * time.Minute
-	// minBackoff is the delay of the second recovery in a streak. It doubles with each further recovery.
-	minBackoff = time.Second
-)
+// stopTimeout bounds the wait for nodes to clean up, in addition to the lease. The attempt then ends,
+// which frees its healthy nodes.
+const stopTimeout = 10 * time.Minute
 
 // RecoveringJobs yields the jobs with a recovery in progress, the longest waiting first.
 func (s *Snapshot) RecoveringJobs() iter.Seq[*job.Job] {
 	return s.jobsForKeys(s.keysBelow(byRecovery, ^uint64(0)))
-}
-
-// mayRecoverInPlace reports whether an interruption would leave the job in its allocation.
-func (s *Snapshot) mayRecoverInPlace(j *job.Job) bool {
-	isRunning := j.State.IsActive() && j.Cancel == nil && j.Flags&job.Configuring == 0
-	if !isRunning || !j.NodeFailAction().IsInPlace() {
-		return false
-	}
-	isCounted := j.IsRecovering() && !j.Alloc.Recovery.IsChecking()
-	return isCounted || !s.isAtRestartLimit(j)
-}
-
-// mayMoveInPlace is mayRecoverInPlace for a job that answers a warning to leave some nodes. An elastic job needs no
-// restart to spare for that.
-func (s *Snapshot) mayMoveInPlace(j *job.Job) bool { return j.IsResizable() || s.mayRecoverInPlace(j) }
-
-// SurvivesLossOf reports whether a job would recover in place if it lost the share at the given index.
-func (s *Snapshot) SurvivesLossOf(j *job.Job, at int) bool {
-	return s.mayRecoverInPlace(j) && !(runsScriptOn(j, at) && j.ForbidsScriptRestart())
-}
-
-// isAtRestartLimit reports whether a job has used all the recoveries that it is allowed.
-func (s *Snapshot) isAtRestartLimit(j *job.Job) bool {
-	return j.Restarts.Count >= s.cluster.Recovery.MaxRestartsFor(j.Request)
 }
 
 // editAlloc gives the row a private copy of its allocation and recovery, and returns the allocation.
@@ -72,76 +43,37 @@ func (r *jobRow) editAlloc() *job.Allocation {
 	return r.Alloc
 }
 
-// failShare starts or extends a recovery in place because the node of the share at the given index
-// has failed. cleanedUp means that no process of the job can still run there. It stores r.
-func (m *Machine) failShare(r *jobRow, at int, why job.Interruption, cleanedUp bool) {
-	m.markShareFailed(r, at, why, cleanedUp)
-	m.putActive(r)
-}
-
-// markShareFailed is like failShare, but leaves storing r to the caller.
-func (m *Machine) markShareFailed(r *jobRow, at int, why job.Interruption, cleanedUp bool) {
-	// A node that keeps data has yet to stage it out, which must not overtake the results of the next attempt.
-	cleanedUp = cleanedUp || r.Alloc.IsParked(at) && !r.Alloc.Nodes[at].KeepsData
-	share := &r.editAlloc().Nodes[at]
-	if !share.Failed {
+// recoverInPlace begins or extends the recovery that the attempt's ending calls for. lost is a node to replace, or 0.
+func (m *Machine) recoverInPlace(r *jobRow, lost job.NodeID, backoff time.Duration) {
+	if lost != 0 {
+		at := r.Alloc.ShareIndex(lost)
+		// A node that keeps data has yet to stage it out, which must not overtake the results of the next attempt.
+		isEmpty := r.Alloc.IsParked(at) && !r.Alloc.Nodes[at].KeepsData
+		share := &r.editAlloc().Nodes[at]
 		share.Failed = true
-		share.Stopping = true
-		r.markFailedNode(share.Node)
-		m.openIncident(r, why)
-		phase := job.RecoveryReplacing
-		if r.NodeFailAction() == job.NodeFailRestartJob || runsScriptOn(&r.Job, at) {
-			phase = job.RecoveryRestarting
+		share.Stopping = !share.Released
+		if isEmpty {
+			markStopped(share)
 		}
-		m.beginRecovery(r, phase, why.Cause)
 	}
-	if cleanedUp {
-		markStopped(&r.Alloc.Nodes[at])
+	ending := &r.Attempt.Ending
+	if ending.Action == job.ActionRepair {
+		m.beginRecovery(r, job.RecoveryReplacing)
+	} else {
+		m.beginRecovery(r, job.RecoveryRestarting)
 	}
+	r.Alloc.Recovery.NotBefore = max(r.Alloc.Recovery.NotBefore, ending.At.Add(backoff))
 }
 
-// restartInPlace runs the script of a job again on the same nodes, after an interruption that has left
-// them usable. The job must satisfy mayRecoverInPlace. It stores r.
-func (m *Machine) restartInPlace(r *jobRow, why job.Interruption) {
-	m.openIncident(r, why)
-	m.beginRecovery(r, job.RecoveryRestarting, why.Cause)
-	m.putActive(r)
-}
-
-// runsScriptOn reports whether the batch script of j runs on the share at the given index.
-func runsScriptOn(j *job.Job, at int) bool {
-	return !j.Request.Interactive && isBatchShare(j.Alloc, at)
-}
-
-// isBatchShare reports whether the share at the given index is on the job's batch node.
-func isBatchShare(a *job.Allocation, at int) bool {
-	return a.BatchNode == a.Nodes[at].Node || a.BatchNode == 0 && at == 0
-}
-
-// beginRecovery moves a job into the given phase. A job that is already stopping on all nodes always
-// moves to RecoveryRestarting. The caller stores the row.
-func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase, cause job.Cause) {
+// beginRecovery moves a job's recovery into the given phase. The caller stores the row.
+func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase) {
+	r.Enter(job.PhaseRecovering)
 	alloc := r.editAlloc()
 	wasStopping := alloc.Recovery.StopsAllNodes()
-	if wasStopping {
-		phase = job.RecoveryRestarting
-	}
 	if alloc.Recovery == nil {
 		alloc.Recovery = &job.Recovery{}
 	}
 	recovery := alloc.Recovery
-	if recovery.Cause == 0 && phase != job.RecoveryChecking {
-		recovery.Cause = cause
-		if countsAsRestart(r.Request, cause) {
-			recovery.NotBefore = m.work.now.Add(m.countRestart(r))
-		}
-		if cause != job.CauseCrash {
-			r.Restarts.EarlyCrashes = 0
-		}
-	}
-	if cause.IsNodeFailure() && !recovery.Cause.IsNodeFailure() {
-		recovery.Cause = cause
-	}
 	if recovery.Phase != phase {
 		recovery.Phase = phase
 		recovery.Since = m.work.now
@@ -155,38 +87,9 @@ func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase, cause job.Ca
 	recovery.Deadline = m.stopDeadline(alloc)
 }
 
-// countsAsRestart reports whether a recovery counts toward --max-restarts and the backoff. Those that the scheduler
-// plans do not.
-func countsAsRestart(q *job.Request, cause job.Cause) bool {
-	return cause != job.CauseResize && (cause != job.CauseDrain || !q.Recovery.Elastic)
-}
-
 // stopDeadline returns how long a recovery waits for nodes that are told to stop now.
 func (m *Machine) stopDeadline(a *job.Allocation) job.Time {
 	return m.work.now.Add(stopTimeout + time.Duration(a.Lease)*time.Second)
-}
-
-// countRestart counts a recovery that begins now, and returns its backoff.
-func (m *Machine) countRestart(r *jobRow) time.Duration {
-	now := m.work.now
-	maxBackoff := time.Duration(m.work.cluster.Recovery.MaxBackoff) * time.Second
-	history := &r.Restarts
-	if history.Count == 0 || now.Sub(history.Last) >= stableTime {
-		history.Streak = 0
-	}
-	backoff := time.Duration(0)
-	if history.Streak > 0 {
-		backoff = min(minBackoff<<(history.Streak-1), maxBackoff)
-		// The job ID stands in for a random number, so that jobs that fail together restart at different
-		// times.
-		backoff += backoff * time.Duration(r.ID%16) / 64
-	}
-	if backoff < maxBackoff {
-		history.Streak++
-	}
-	history.Count++
-	history.Last = now
-	return backoff
 }
 
 // markStopped records that no process of the attempt remains on a share. A healthy node stays
@@ -242,7 +145,7 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 	if !r.State.IsActive() || share.Leaving || c.Confirms != 0 || c.Staged {
 		return false
 	}
-	scriptExited := c.Ended && isBatchShare(r.Alloc, at)
+	scriptExited := c.Ended && r.Alloc.IsBatchShare(at)
 	hasVanished := c.Released && !scriptExited && !c.Failed && !c.TimedOut
 	switch {
 	case r.Alloc.IsParked(at) && share.KeepsData && c.Released:
@@ -257,12 +160,11 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 		alloc.FailedSpares++
 		alloc.SpareFailedAt = m.work.now
 		m.loseShare(r, n, c.interruption(), c.Released || c.Failed)
-	case !r.NodeFailAction().IsInPlace() || r.Cancel != nil || r.Flags&job.Configuring != 0:
+	case !r.NodeFailAction().IsInPlace() || r.Attempt.Cancel != nil || r.Flags&job.Configuring != 0:
 		return false
 	case c.NodeFault || hasVanished:
-		m.loseShare(r, n, c.interruption(), c.Released || c.Failed)
-	case c.Ended && runsScriptOn(&r.Job, at) && needsNodeCheck(r, c) && m.work.mayRecoverInPlace(&r.Job):
-		m.beginNodeCheck(r, c)
+		m.loseShare(r, n, c.interruptionOf(&r.Job, at), c.Released || c.Failed)
+	case c.Ended && r.RunsScriptOn(at) && needsNodeCheck(r, c) && m.beginNodeCheck(r, c):
 		m.applyStopReport(r, c, n, at)
 	default:
 		return false
@@ -273,6 +175,15 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 // interruption describes the fault that a report attributes to its node.
 func (c *AttemptReport) interruption() job.Interruption {
 	return job.Interruption{Cause: job.CauseNodeFault, Node: c.Node, Evidence: cmp.Or(c.Detail, "the job vanished from the node without an exit status")}
+}
+
+// interruptionOf is like interruption, but recognizes that the node of the given share has rejected a restart in place.
+func (c *AttemptReport) interruptionOf(j *job.Job, at int) job.Interruption {
+	why := c.interruption()
+	if c.Rejected && j.Times.Restarted != 0 && len(j.Alloc.Nodes[at].Replaces) == 0 {
+		why.Cause = job.CauseRejection
+	}
+	return why
 }
 
 // needsNodeCheck reports whether the exit of a batch script may have been caused by a node.
@@ -309,18 +220,27 @@ func isLostStep(s *job.Step) bool {
 }
 
 // beginNodeCheck keeps the allocation of a job whose script has failed until the cause is known. If a
-// node has already failed, the job restarts. The caller stores the row.
-func (m *Machine) beginNodeCheck(r *jobRow, c *AttemptReport) {
-	switch {
+// node has already failed, the job restarts. It returns false if no restart can follow. The caller stores the row.
+func (m *Machine) beginNodeCheck(r *jobRow, c *AttemptReport) bool {
+	switch last := r.lastEndedStep(); {
 	case r.IsRecovering():
-		m.beginRecovery(r, job.RecoveryRestarting, r.Alloc.Recovery.Cause)
-	case isLostStep(r.lastEndedStep()): // its node has been replaced, but the work is unfinished
-		m.openIncident(r, lostStepInterruption(&r.Job, r.lastEndedStep()))
-		m.beginRecovery(r, job.RecoveryRestarting, job.CauseNodeFault)
-	default:
-		m.beginRecovery(r, job.RecoveryChecking, 0)
-		r.Alloc.Recovery.Since = m.reportedEnd(r, c)
+		return m.tryRestart(r, job.Interruption{Cause: r.Attempt.Ending.Cause})
+	case isLostStep(last): // its node has been replaced, but the work is unfinished
+		return m.tryRestart(r, lostStepInterruption(&r.Job, last))
+	case m.work.staysInPlace(&r.Job, lifecycle.For(job.CauseNodeFault)):
+	case !r.Request.Recovery.RestartOnFailure || !m.work.staysInPlace(&r.Job, lifecycle.For(job.CauseCrash)):
+		return false
 	}
+	m.beginRecovery(r, job.RecoveryChecking)
+	r.Alloc.Recovery.Since = m.reportedEnd(r, c)
+	return true
+}
+
+// tryRestart applies an interruption only if it restarts the script in place, and reports whether it did. The caller
+// stores the row.
+func (m *Machine) tryRestart(r *jobRow, why job.Interruption) bool {
+	e := lifecycle.Event{Why: why}
+	return m.work.staysInPlace(&r.Job, e) && m.interrupt(r, e).IsInPlace()
 }
 
 // applyStopReport applies a report from a node that is stopping the attempt for a recovery. It stores
@@ -332,15 +252,16 @@ func (m *Machine) applyStopReport(r *jobRow, c *AttemptReport, n *partition.Node
 		c.addUsageTo(alloc)
 	}
 	if c.NodeFault {
-		m.loseShare(r, n, c.interruption(), isCleanedUp)
+		m.loseShare(r, n, c.interruptionOf(&r.Job, at), isCleanedUp)
 		return
 	}
 	if c.Unkillable { // common after a GPU has fallen off the bus; the processes can never run again
 		m.loseShare(r, n, job.Interruption{Cause: job.CauseNodeFault, Node: n.Name, Evidence: c.DrainReason}, true)
 		return
 	}
-	if c.Ended && runsScriptOn(&r.Job, at) {
+	if c.Ended && r.RunsScriptOn(at) {
 		alloc.Recovery.Exit = new(c.Result)
+		alloc.Recovery.MissingResults = c.MissingResults
 	}
 	if isCleanedUp {
 		markStopped(&alloc.Nodes[at])
@@ -357,14 +278,12 @@ func (m *Machine) applyStopReport(r *jobRow, c *AttemptReport, n *partition.Node
 // concludeNodeCheck restarts a job whose script has failed if a fault of one of its nodes explains that,
 // and otherwise ends it with the script's exit status. It stores r.
 func (m *Machine) concludeNodeCheck(r *jobRow) {
-	if m.restartAfterFault(r) {
-		return
-	}
-	if m.restartAfterCrash(r) {
+	if m.restartAfterFailure(r) {
+		m.store(r)
 		return
 	}
 	recovery := r.Alloc.Recovery
-	m.endExited(r, &AttemptReport{Result: *recovery.Exit}, recovery.Since)
+	m.endExited(r, &AttemptReport{Result: *recovery.Exit, MissingResults: recovery.MissingResults}, recovery.Since)
 	m.requeueOnExit(r)
 	m.finish(r)
 }
@@ -389,32 +308,23 @@ func (r *jobRow) abandonRecovery() {
 // Only a failed node, which the user cannot bring about, puts it at the head of the queue. It stores r.
 func (m *Machine) expireRecovery(r *jobRow) {
 	recovery := r.Alloc.Recovery
-	failedNode := r.Alloc.FirstFailedNode()
-	switch {
-	case recovery.IsChecking():
+	if recovery.IsChecking() {
 		m.concludeNodeCheck(r)
 		return
-	case recovery.Cause == job.CauseDrain:
-		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.work.now)
-		if recovery.Exit != nil {
-			r.setScriptResult(*recovery.Exit)
-		}
-		reason := job.CheckpointDrain
-		m.requeueSaved(r, reason)
-		m.finish(r)
-		return
-	case recovery.Cause.IsNodeFailure():
-		m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
-		r.Result.FailedNode = failedNode
-	default:
-		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.work.now)
 	}
-	r.Result.SystemComment = "its nodes did not stop in time for a restart in place"
+	failedNode := r.Alloc.FirstFailedNode()
+	e := lifecycle.For(r.Attempt.Ending.Cause)
+	e.At = m.work.now
+	e.LosesAllocation = true
+	e.Comment = "its nodes did not stop in time for a restart in place"
 	if recovery.Fenced {
-		r.Result.SystemComment = fmt.Sprintf("no replacement for node %s was available", failedNode)
+		e.Comment = fmt.Sprintf("no replacement for node %s was available", failedNode)
 	}
-	if isRequeueable(r) {
-		r.Flags |= job.Requeued
+	m.interrupt(r, e)
+	if r.State == job.NodeFail {
+		r.Attempt.Result.FailedNode = failedNode
+	} else if recovery.Exit != nil {
+		r.setScriptResult(*recovery.Exit)
 	}
 	m.finish(r)
 }

@@ -24,22 +24,15 @@ func (m *Machine) applyParked(r *jobRow, c *AttemptReport, at int) {
 	m.putActive(r)
 }
 
-// markSuspect restarts a job because of a node that stays parked for now. The caller stores the row.
-func (m *Machine) markSuspect(r *jobRow, node job.NodeID, why job.Interruption) {
-	m.openIncident(r, why)
-	m.beginRecovery(r, job.RecoveryRestarting, why.Cause)
-	r.Alloc.Recovery.Suspects = append(slices.Clip(r.Alloc.Recovery.Suspects), node)
-}
-
 // failSuspects fails the shares of those of the given nodes that are suspects, whose incidents are already open. It
 // stores r.
 func (m *Machine) failSuspects(r *jobRow, nodes []job.NodeID) {
 	for _, node := range r.Alloc.Recovery.Suspects {
-		if at := r.Alloc.ShareIndex(node); at >= 0 && slices.Contains(nodes, node) {
-			m.markShareFailed(r, at, job.Interruption{Cause: job.CauseHealthCheck, Node: r.Alloc.Nodes[at].Name}, false)
+		if at := r.Alloc.ShareIndex(node); at >= 0 && slices.Contains(nodes, node) && r.State.IsActive() && !r.Alloc.Nodes[at].Failed {
+			m.interrupt(r, lossOf(node, job.Interruption{Cause: job.CauseHealthCheck, Node: r.Alloc.Nodes[at].Name}))
 		}
 	}
-	m.putActive(r)
+	m.store(r)
 }
 
 // handOverData prepares next for a restart of j's script, which repeats its broadcasts. A node that has kept its scratch
@@ -56,7 +49,7 @@ func handOverData(j *job.Job, next *job.Allocation) {
 		s.MissedBroadcasts = 0
 	}
 	if len(next.Broadcasts) > job.MaxBroadcasts/2 { // make room, in case each attempt uses other names
-		next.Broadcasts = slices.DeleteFunc(slices.Clone(next.Broadcasts), func(b job.Broadcast) bool { return b.Attempt != j.Attempt })
+		next.Broadcasts = slices.DeleteFunc(slices.Clone(next.Broadcasts), func(b job.Broadcast) bool { return b.Attempt != j.Attempt.Number })
 	}
 }
 

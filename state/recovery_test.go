@@ -11,6 +11,7 @@ import (
 	"muster/conf/settings"
 	"muster/health"
 	"muster/job"
+	"muster/job/lifecycle"
 	"muster/partition"
 )
 
@@ -29,7 +30,7 @@ func newRecoveryHarness(t tester) *harness {
 
 // replaceCmd returns the command for a list of replacements such as "n2>n4,n3>n5".
 func (h *harness) replaceCmd(id job.ID, list string) *ReplaceNodes {
-	c := &ReplaceNodes{Job: id, Attempt: h.job(id).Attempt}
+	c := &ReplaceNodes{Job: id, Attempt: h.job(id).Attempt.Number}
 	for pair := range strings.SplitSeq(list, ",") {
 		if failed, next, ok := strings.Cut(pair, ">"); ok {
 			share := h.startCmd(id, job.NoTask, 0, next).Alloc.Nodes[0]
@@ -43,7 +44,7 @@ func (h *harness) replaceCmd(id job.ID, list string) *ReplaceNodes {
 func (h *harness) applyRecoveryEvent(id job.ID, event string) {
 	h.t.Helper()
 	name, arg, _ := strings.Cut(event, ":")
-	report := &AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: arg, Released: true}
+	report := &AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: arg, Released: true}
 	switch name {
 	case "broken":
 		h.sendActive(arg, health.Finding{Check: health.CheckSXid, Severity: health.SeverityBroken})
@@ -103,7 +104,7 @@ func (h *harness) applyRecoveryEvent(id job.ID, event string) {
 	case "cancel":
 		h.cancel(Target{Job: id})
 	case "preempt":
-		h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Flags: job.Requeued, Grace: 60})
+		h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Then: job.ActionRequeue, Grace: 60})
 	case "minute":
 		h.now += 60_000
 	case "quarter-hour":
@@ -133,14 +134,14 @@ func (h *harness) describeRecovery(id job.ID) string {
 	}
 	for _, record := range h.m.Snapshot().OutboxJobs(0) {
 		if record.ID == id && record.Flags&job.Resizing == 0 {
-			records = append(records, strings.TrimSuffix(record.State.String()+"/"+record.Result.FailedNode, "/"))
+			records = append(records, strings.TrimSuffix(record.State.String()+"/"+record.Attempt.Result.FailedNode, "/"))
 		}
 	}
 	state := job.StateName(j.State, j.Flags, false)
 	if j.Expedited {
 		state += "/expedited"
 	}
-	return fmt.Sprintf("%s %d %v %v", state, j.Attempt, nodes, records)
+	return fmt.Sprintf("%s %d %v %v", state, j.Attempt.Number, nodes, records)
 }
 
 // Each test starts a job on n1, n2 and n3, with its script on n1, and lists the events that follow.
@@ -234,7 +235,7 @@ func TestRecovery_InPlace(t *testing.T) {
 			"broken:n2 stops:n1,n3 quarter-hour replace stops:n2", "PENDING/expedited 1 [] [NODE_FAIL/n2]"},
 
 		{"only a failed node puts the job first", job.NodeFailRestartJob, func(q *job.Request) { q.Recovery.HangTimeout = 60 },
-			"hang stops:n1,n3 quarter-hour replace stops:n2", "PENDING 1 [] [CANCELLED]"},
+			"hangs stops:n1,n3 quarter-hour replace stops:n2", "PENDING 1 [] [CANCELLED]"},
 		{"a node fails after a hang", job.NodeFailRestartJob, func(q *job.Request) { q.Recovery.HangTimeout = 60 },
 			"hangs stops:n1,n3 expires:n2 minute replace", "PENDING/expedited 1 [] [NODE_FAIL/n2]"},
 		{"a hang does not override --no-requeue", job.NodeFailDefault, func(q *job.Request) {
@@ -319,8 +320,8 @@ func TestRecovery_CheckKeepsExitStatus(t *testing.T) {
 		t.Fatalf("recorded %v, want FAILED", got)
 	}
 	for _, record := range h.m.Snapshot().OutboxJobs(0) {
-		if record.Result.ExitCode != 7 || record.Times.End != exitedAt {
-			t.Errorf("recorded exit code %d at %d, want 7 at %d", record.Result.ExitCode, record.Times.End, exitedAt)
+		if record.Attempt.Result.ExitCode != 7 || record.Times.End != exitedAt {
+			t.Errorf("recorded exit code %d at %d, want 7 at %d", record.Attempt.Result.ExitCode, record.Times.End, exitedAt)
 		}
 	}
 }
@@ -384,28 +385,14 @@ func TestRecovery_ForceKeepsLeasedNode(t *testing.T) {
 	}
 }
 
-func TestCountRestart_BackoffIsBounded(t *testing.T) {
-	r := &jobRow{}
-	m := newRecoveryHarness(t).m
-	var got []int
-	for range 10 {
-		got = append(got, int(m.countRestart(r).Seconds()))
-	}
-	m.work.now = m.work.now.Add(stableTime)
-	got = append(got, int(m.countRestart(r).Seconds()))
-	if want := []int{0, 1, 2, 4, 8, 16, 32, 60, 60, 60, 0}; !slices.Equal(got, want) {
-		t.Errorf("backoffs = %v s, want %v", got, want)
-	}
-}
-
 // checkRecovery checks the invariants of recoveries in place for a job with an allocation.
 func checkRecovery(t tester, j *job.Job) {
 	t.Helper()
 	a := j.Alloc
-	if a.Recovery != nil && (!j.State.IsActive() || j.Cancel != nil || a.Recovery.Fenced != isFenced(a)) {
+	if a.Recovery != nil && (!j.State.IsActive() || j.Attempt.Cancel != nil || a.Recovery.Fenced != isFenced(a)) {
 		t.Fatalf("job %d is %s with recovery %+v and shares %+v", j.ID, j.State, a.Recovery, a.Nodes)
 	}
-	if a.Recovery != nil && !a.Recovery.IsChecking() && a.Recovery.Cause != job.CauseResize && !j.HasOpenIncident() {
+	if a.Recovery != nil && !a.Recovery.IsChecking() && lifecycle.RuleFor(j.Attempt.Ending.Cause).IsIncident && !j.HasOpenIncident() {
 		t.Fatalf("job %d has recovery %+v but no incident", j.ID, a.Recovery)
 	}
 	for i, s := range a.Nodes {
@@ -433,13 +420,13 @@ func (g *generator) recoveryCmd() Command {
 	share := j.Alloc.Nodes[g.pick("rank", len(j.Alloc.Nodes))]
 	switch g.pick("auto-resume", 12) {
 	case 0:
-		return &EnableAutoResume{Job: j.ID, Attempt: j.Attempt}
+		return &EnableAutoResume{Job: j.ID, Attempt: j.Attempt.Number}
 	case 1:
-		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, LeaseHeld: true}
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, LeaseHeld: true}
 	case 2:
-		return &RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: share.Node, WasSilent: g.pick("silent", 2) == 0}
+		return &RecoverStep{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Node, WasSilent: g.pick("silent", 2) == 0}
 	case 3, 4:
-		c := &UpdateSpares{Job: j.ID, Attempt: j.Attempt}
+		c := &UpdateSpares{Job: j.ID, Attempt: j.Attempt.Number}
 		if node := g.node(); j.MissingSpares() > 0 && g.h.m.Snapshot().NodeByName(node) != nil {
 			c.Add = &g.h.startCmd(j.ID, job.NoTask, g.pick("core", 4), node).Alloc.Nodes[0]
 		}
@@ -449,10 +436,10 @@ func (g *generator) recoveryCmd() Command {
 		return g.interruptionCmd(j, &share)
 	}
 	if at := slices.IndexFunc(j.Alloc.Nodes, func(s job.Share) bool { return s.Stopping }); at >= 0 {
-		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[at].Name, Released: true, Joules: uint64(g.pick("joules", 2))}
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: j.Alloc.Nodes[at].Name, Released: true, Joules: uint64(g.pick("joules", 2))}
 	}
 	g.h.now += job.Time(g.pick("minutes", 2)) * 60_000
-	c := &ReplaceNodes{Job: j.ID, Attempt: j.Attempt}
+	c := &ReplaceNodes{Job: j.ID, Attempt: j.Attempt.Number}
 	for _, at := range j.Alloc.Vacancies() {
 		if node := g.node(); g.h.m.Snapshot().NodeByName(node) != nil && g.pick("replaced", 4) > 0 {
 			share := g.h.startCmd(j.ID, job.NoTask, g.pick("core", 4), node).Alloc.Nodes[0]
@@ -473,19 +460,19 @@ func (g *generator) interruptionCmd(j *job.Job, share *job.Share) Command {
 		slow := Straggler{Node: share.Node, Evidence: "slow"}
 		return &ReportStragglers{Run: RunOf(j), Slow: []Straggler{slow}}
 	case 3:
-		return &EnableAutoResume{Job: j.ID, Attempt: j.Attempt}
+		return &EnableAutoResume{Job: j.ID, Attempt: j.Attempt.Number}
 	case 4:
-		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, LeaseHeld: true}
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, LeaseHeld: true}
 	case 5:
-		return &RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: share.Node, WasSilent: g.pick("was silent", 2) == 0}
+		return &RecoverStep{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Node, WasSilent: g.pick("was silent", 2) == 0}
 	case 6:
 		return &SetSparePools{Changes: []PoolChange{{Node: share.Node, Partition: "main", State: partition.SpareIdle}}}
 	case 7:
-		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, DrainReason: "Kill task failed", Unkillable: true}
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, DrainReason: "Kill task failed", Unkillable: true}
 	case 8:
-		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, FrozenSince: g.h.now - 5000, At: g.h.now}
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, FrozenSince: g.h.now - 5000, At: g.h.now}
 	case 9:
-		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, Parked: true}
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, Parked: true}
 	case 10:
 		return &AnnounceAbsence{Node: share.Name, BootID: "boot1", Seconds: 300}
 	case 11:

@@ -10,7 +10,7 @@ import (
 )
 
 func (h *harness) reject(id job.ID, node string) {
-	h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: node, Failed: true, NodeFault: true, Rejected: true, Released: true, Detail: "no /home"})
+	h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: node, Failed: true, NodeFault: true, Rejected: true, Released: true, Detail: "no /home"})
 }
 
 func TestRejection_AvoidsTheNodesForAWhile(t *testing.T) {
@@ -18,19 +18,19 @@ func TestRejection_AvoidsTheNodesForAWhile(t *testing.T) {
 	id := h.submit(func(n *NewJob) { n.Request.Requeue = false })
 	for _, node := range []string{"n1", "n2", "n3"} {
 		if j := h.job(id); j.NotBefore() > h.now {
-			t.Errorf("the job must wait after only %d rejections", j.Rejections.Count)
+			t.Errorf("the job must wait after only %d rejections", inRow(j, job.CauseRejection))
 		}
 		h.start(id, node)
 		h.reject(id, node)
 		h.wantState(id, job.Pending, job.ReasonNone)
 	}
 	j := h.job(id)
-	if !slices.Equal(j.Request.Placement.Avoid, []string{"n1", "n2", "n3"}) || j.NotBefore() <= h.now || !strings.Contains(j.Result.SystemComment, "no /home") {
-		t.Errorf("the job avoids %v, may start at %d and has the comment %q", j.Request.Placement.Avoid, j.NotBefore(), j.Result.SystemComment)
+	if !slices.Equal(j.AvoidedNodes(), []string{"n1", "n2", "n3"}) || j.NotBefore() <= h.now || !strings.Contains(j.Attempt.Result.SystemComment, "no /home") {
+		t.Errorf("the job avoids %v, may start at %d and has the comment %q", j.AvoidedNodes(), j.NotBefore(), j.Attempt.Result.SystemComment)
 	}
 	h.now = j.Rejections.AvoidUntil
 	h.must(&Tick{})
-	if avoid := h.job(id).Request.Placement.Avoid; len(avoid) != 0 {
+	if avoid := h.job(id).AvoidedNodes(); len(avoid) != 0 {
 		t.Errorf("the job still avoids %v", avoid)
 	}
 	h.start(id, "n1")
@@ -62,8 +62,8 @@ func TestRejection_OfMultiNodeJobThatMayNotBeRequeued(t *testing.T) {
 		h.reject(id, node)
 		other := map[string]string{"n1": "n2", "n2": "n1"}[node]
 		h.must(&AttemptReport{Job: id, Node: other, Released: true})
-		if j := h.job(id); j.State != want || j.NodeFaults != 0 {
-			t.Errorf("rejected by %s: state %s after %d counted faults, want %s", node, j.State, j.NodeFaults, want)
+		if j := h.job(id); j.State != want || inRow(j, job.CauseHealthCheck, job.CauseNodeFault) != 0 {
+			t.Errorf("rejected by %s: state %s after %d counted faults, want %s", node, j.State, inRow(j, job.CauseHealthCheck, job.CauseNodeFault), want)
 		}
 	}
 }
@@ -94,11 +94,11 @@ func TestInconclusiveFailure_GetsSecondOpinions(t *testing.T) {
 			for _, node := range tt.failures {
 				h.wantState(id, job.Pending, job.ReasonNone)
 				h.start(id, node)
-				h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: node, Ended: true, Inconclusive: true, Released: true,
+				h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: node, Ended: true, Inconclusive: true, Released: true,
 					Detail: "no such directory", Result: job.Result{Signal: 53}})
 			}
-			if j := h.job(id); j.State != job.Failed || j.Result.Signal != 53 || j.Result.SystemComment != "no such directory" {
-				t.Errorf("the job is %s with %+v, want FAILED 0:53 and the cause", j.State, j.Result)
+			if j := h.job(id); j.State != job.Failed || j.Attempt.Result.Signal != 53 || j.Attempt.Result.SystemComment != "no such directory" {
+				t.Errorf("the job is %s with %+v, want FAILED 0:53 and the cause", j.State, j.Attempt.Result)
 			}
 		})
 	}

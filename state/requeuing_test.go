@@ -10,7 +10,7 @@ import (
 func newRequeuingJob(h *harness, ended job.State) job.ID {
 	id := h.submit(func(j *NewJob) { j.Request.Requeue = true })
 	h.start(id, "n1")
-	h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: ended, Flags: job.Requeued})
+	h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: ended, Then: job.ActionRequeue})
 	return id
 }
 
@@ -28,7 +28,7 @@ func TestRequeuing_UpdateAppliesOnlyToNextAttempt(t *testing.T) {
 		h.must(&Update{Target: Target{Job: id}, Request: &req, Account: &account, Limit: &limit, Deps: deps, OnlyPending: true})
 		h.exit(id, 0)
 		h.wantState(id, job.Pending, job.ReasonDependency)
-		if j := h.job(id); j.Request.Name != "renamed" || j.Account != account || j.Request.Timing.Limit != limit || j.EndedAttempt != nil {
+		if j := h.job(id); j.Request.Name != "renamed" || j.Account != account || j.Request.Timing.Limit != limit || j.Attempt.Settings != nil {
 			t.Errorf("%s: the next attempt is %+v, want it updated", ended, j)
 		}
 		records := 0
@@ -86,9 +86,9 @@ func TestRequeue_OnlyPreemptedJobKeepsItsPlace(t *testing.T) {
 		keepsAge  bool
 		preemptor job.ID
 	}{
-		"preempted":          {Terminate{FinalState: job.Preempted, Flags: job.Requeued, Preemptor: 9}, true, 9},
-		"preempted and held": {Terminate{FinalState: job.Preempted, Flags: job.RequeueHold, Preemptor: 9}, false, 9},
-		"node failure":       {Terminate{FinalState: job.NodeFail, Flags: job.Requeued}, false, 0},
+		"preempted":          {Terminate{FinalState: job.Preempted, Then: job.ActionRequeue, Preemptor: 9}, true, 9},
+		"preempted and held": {Terminate{FinalState: job.Preempted, Then: job.ActionRequeueHold, Preemptor: 9}, false, 9},
+		"node failure":       {Terminate{FinalState: job.NodeFail, Then: job.ActionRequeue}, false, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHarness(t)
@@ -113,7 +113,7 @@ func TestRequeue_OnlyPreemptedJobKeepsItsPlace(t *testing.T) {
 				preemptor = j.Preemption.By
 			}
 			if preemptor != tc.preemptor || j.WasPreempted() {
-				t.Errorf("attempt %d has preemption %+v, want one of attempt 0 for job %d", j.Attempt, j.Preemption, tc.preemptor)
+				t.Errorf("attempt %d has preemption %+v, want one of attempt 0 for job %d", j.Attempt.Number, j.Preemption, tc.preemptor)
 			}
 		})
 	}

@@ -27,7 +27,7 @@ func TestUpdate_ShrinksJob(t *testing.T) {
 	if len(j.Alloc.Nodes) != 2 || !j.Alloc.Nodes[1].Leaving || j.Alloc.CPUs != j.Alloc.Nodes[0].CPUs || h.m.Snapshot().NodeUse(n2) == nil {
 		t.Errorf("allocation before the node reported cleanup: %+v", j.Alloc)
 	}
-	h.must(&AttemptReport{Job: id, Attempt: j.Attempt, Node: "n2", Released: true, At: h.now})
+	h.must(&AttemptReport{Job: id, Attempt: j.Attempt.Number, Node: "n2", Released: true, At: h.now})
 	j = h.m.Snapshot().Job(id)
 	if j.State != job.Running || len(j.Alloc.Nodes) != 1 || h.m.Snapshot().NodeUse(n2) != nil {
 		t.Errorf("after cleanup the job is %s with %+v", j.State, j.Alloc)

@@ -114,7 +114,7 @@ type AttemptEnd struct {
 func (s *SimMachine) endAttempt(e AttemptEnd, now job.Time) {
 	m := s.m
 	j := m.work.Job(e.Job)
-	if j == nil || j.Attempt != e.Attempt || j.Alloc == nil {
+	if j == nil || j.Attempt.Number != e.Attempt || j.Alloc == nil {
 		return
 	}
 	a := j.Alloc

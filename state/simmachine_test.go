@@ -13,7 +13,7 @@ func TestSimMachine_AttemptEndMatchesReports(t *testing.T) {
 		"running":   func(*harness, job.ID) {},
 		"cancelled": func(h *harness, id job.ID) { h.cancel(Target{Job: id}) },
 		"in grace": func(h *harness, id job.ID) {
-			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Flags: job.Requeued, Grace: 60})
+			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Then: job.ActionRequeue, Grace: 60})
 		},
 		"suspended": func(h *harness, id job.ID) { h.must(&Suspend{Targets: []Target{{Job: id}}}) },
 		"has a dependent": func(h *harness, id job.ID) {
@@ -23,7 +23,7 @@ func TestSimMachine_AttemptEndMatchesReports(t *testing.T) {
 			})
 		},
 		"partly released": func(h *harness, id job.ID) {
-			h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: "n3", Released: true})
+			h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: "n3", Released: true})
 		},
 	} {
 		for _, timedOut := range []bool{false, true} {
@@ -40,13 +40,13 @@ func TestSimMachine_AttemptEndMatchesReports(t *testing.T) {
 			want, j := running()
 			var reports []Envelope
 			for _, s := range j.Alloc.Nodes {
-				r := &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: s.Name, Ended: s.Node == j.Alloc.BatchNode, Released: true, TimedOut: timedOut, At: want.now + 1000}
+				r := &AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: s.Name, Ended: s.Node == j.Alloc.BatchNode, Released: true, TimedOut: timedOut, At: want.now + 1000}
 				reports = append(reports, NewEnvelope(r, Actor{}, RequestID{}))
 			}
 			want.apply(reports...)
 			got, _ := running()
 			s := NewSimMachine(got.m)
-			s.ApplyWithEnds(want.now, []AttemptEnd{{Job: j.ID, Attempt: j.Attempt, TimedOut: timedOut}}, nil)
+			s.ApplyWithEnds(want.now, []AttemptEnd{{Job: j.ID, Attempt: j.Attempt.Number, TimedOut: timedOut}}, nil)
 			if snap := s.Snapshot(); snap.Hash() != want.m.Snapshot().Hash() || snap.NodeUse(j.Alloc.BatchNode) != nil {
 				t.Errorf("%s, timed out %v: %+v\nwant %+v", name, timedOut, snap.Job(j.ID), want.job(j.ID))
 			}

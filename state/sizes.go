@@ -121,15 +121,15 @@ func stepSize(sizer *wire.Sizer, s *job.Step) int { return sizer.Size(s) + stepO
 func (s *Snapshot) CheckStepSize(j *job.Job, step *job.Step) error {
 	var sizer wire.Sizer
 	size := stepSize(&sizer, step)
-	total := int(j.StepBytes) + size
+	total := int(j.Attempt.StepBytes) + size
 	if total > MaxStepBytes {
 		return fmt.Errorf("the steps of job %d would exceed the limit of %d MiB; "+
 			"use shorter command lines and file names, or spread the steps over several jobs", j.ID, MaxStepBytes>>20)
 	}
 	if total > maxRunningStepBytes {
 		running := size
-		for i := range j.Steps {
-			running += stepSize(&sizer, &j.Steps[i])
+		for i := range j.Attempt.Steps {
+			running += stepSize(&sizer, &j.Attempt.Steps[i])
 		}
 		if running > maxRunningStepBytes {
 			return fmt.Errorf("the running steps of job %d would exceed the limit of %d MiB; run fewer at a time", j.ID, maxRunningStepBytes>>20)

@@ -39,7 +39,7 @@ func (h *harness) checkRoundTrip() int {
 func largeStep(h *harness, id job.ID, size int) *StepCreate {
 	step := stepOn(h, "n1", 0)
 	step.Dist = strings.Repeat("x", size)
-	return &StepCreate{Job: id, Attempt: h.job(id).Attempt, Step: step}
+	return &StepCreate{Job: id, Attempt: h.job(id).Attempt.Number, Step: step}
 }
 
 func submitWith(edit func(*NewJob)) *Submit {

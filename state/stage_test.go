@@ -79,7 +79,7 @@ func TestStageOut_Deadline(t *testing.T) {
 	exit := func(h *harness, id job.ID) { h.must(&AttemptReport{Job: id, Node: "n1", Ended: true}) }
 	cancel := func(h *harness, id job.ID) { h.cancel(Target{Job: id}) }
 	preempt := func(h *harness, id job.ID) {
-		h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Flags: job.Requeued, Grace: 60})
+		h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Then: job.ActionRequeue, Grace: 60})
 	}
 	for name, c := range map[string]struct {
 		events []func(*harness, job.ID)
@@ -114,7 +114,7 @@ func TestStageOut_DecidesOutcome(t *testing.T) {
 		return func(h *harness, id job.ID) { h.must(&AttemptReport{Job: id, Node: "n2", Released: true, Unsaved: u}) }
 	}
 	cancel := &Terminate{FinalState: job.Cancelled}
-	preempt := &Terminate{FinalState: job.Preempted, Flags: job.Requeued, Preemptor: 99}
+	preempt := &Terminate{FinalState: job.Preempted, Then: job.ActionRequeue, Preemptor: 99}
 	for name, c := range map[string]struct {
 		terminate *Terminate
 		last      func(*harness, job.ID)
@@ -143,8 +143,8 @@ func TestStageOut_DecidesOutcome(t *testing.T) {
 			h.wantState(next, job.Pending, job.ReasonDependency)
 			c.last(h, id)
 			j := h.job(id)
-			if j.State != c.want || j.Flags != 0 || !strings.HasPrefix(j.Result.SystemComment, c.comment) {
-				t.Errorf("the job is %s with flags %b and comment %q, want %s and %q", j.State, j.Flags, j.Result.SystemComment, c.want, c.comment)
+			if j.State != c.want || j.Flags != 0 || !strings.HasPrefix(j.Attempt.Result.SystemComment, c.comment) {
+				t.Errorf("the job is %s with flags %b and comment %q, want %s and %q", j.State, j.Flags, j.Attempt.Result.SystemComment, c.want, c.comment)
 			}
 			if isReleased := h.job(next).Reason == job.ReasonNone; isReleased != (c.want == job.Completed) {
 				t.Errorf("the afterok job has reason %s", h.job(next).Reason)

@@ -86,7 +86,7 @@ func (t *tables) put(r *jobRow) bool {
 		if !same {
 			t.dropRefs(old)
 		} else if t.changes == nil {
-			t.work.quotas.addSteps(r.Owner.UID, int64(r.StepBytes)-int64(old.StepBytes))
+			t.work.quotas.addSteps(r.Owner.UID, int64(r.Attempt.StepBytes)-int64(old.Attempt.StepBytes))
 		}
 	}
 	r.hashed = false

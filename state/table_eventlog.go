@@ -156,7 +156,7 @@ func jobEventType(state job.State, hold job.Hold, j *job.Job) event.Type {
 
 func describeJob(j *job.Job, eventType event.Type) *event.Job {
 	out := &event.Job{
-		ID: j.ID, ArrayID: j.Array.JobID, Tasks: j.Array.Pending, HetID: j.Het.Leader, Attempt: j.Attempt,
+		ID: j.ID, ArrayID: j.Array.JobID, Tasks: j.Array.Pending, HetID: j.Het.Leader, Attempt: j.Attempt.Number,
 		Name: j.Request.Name, UID: j.Owner.UID, User: j.Owner.User, Account: j.Account, State: j.State,
 	}
 	if j.Array.Task != job.NoTask {
@@ -169,10 +169,10 @@ func describeJob(j *job.Job, eventType event.Type) *event.Job {
 		out.Nodes = allocatedNodeList(j.Alloc)
 	}
 	if eventType == event.JobEnded {
-		out.ExitCode = j.Result.ExitCode
-		out.Signal = j.Result.Signal
-		out.FailedNode = j.Result.FailedNode
-		out.Requeuing = j.Flags&requeueFlags != 0
+		out.ExitCode = j.Attempt.Result.ExitCode
+		out.Signal = j.Attempt.Result.Signal
+		out.FailedNode = j.Attempt.Result.FailedNode
+		out.Requeuing = j.Flags&job.RequeueFlags != 0
 	}
 	return out
 }

@@ -174,7 +174,7 @@ func appendEntries(dst []indexEntry, j *job.Job) []indexEntry {
 		}
 	}
 	if j.IsRecovering() {
-		add(byRecovery, uint64(j.Restarts.Last), id)
+		add(byRecovery, uint64(j.DisturbedAt()), id)
 	}
 	return dst
 }

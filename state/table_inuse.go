@@ -90,9 +90,10 @@ func newJobLoad(r *jobRow) jobLoad {
 		load.accruing = accruingCount(r)
 		return load
 	}
+	load.partitions = r.Alloc.Partition
 	load.alloc = r.Alloc
 	load.limitEnd = r.Times.LimitEnd
-	load.timedOut = r.State.IsActive() && r.Cancel != nil && r.Cancel.FinalState == job.Timeout
+	load.timedOut = r.State.IsActive() && r.Attempt.Cancel != nil && r.Attempt.Cancel.FinalState == job.Timeout
 	load.suspended = r.IsLimitPaused()
 	if load.suspended && load.limitEnd != 0 {
 		load.secondsLeft = uint64(max(0, (load.limitEnd - r.Times.Suspend).Unix()))

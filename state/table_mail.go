@@ -31,7 +31,7 @@ func (t *tables) queueTransitionMail(before *job.Job, r *jobRow) {
 		return
 	}
 	isRetry := r.Rejections != nil && r.State == job.Running
-	if isRetry && before.State == job.Pending || r.IsRequeuing() && r.Alloc != nil && r.Alloc.Rejected {
+	if isRetry && before.State == job.Pending || r.IsRequeuing() && r.WasRejected() {
 		return // nothing has run, and an outage can cause many tries
 	}
 	cancelledWhilePending := before.State == job.Pending && r.State == job.Cancelled
@@ -41,9 +41,9 @@ func (t *tables) queueTransitionMail(before *job.Job, r *jobRow) {
 	case dependencyJustFailed(before, &r.Job) && (r.State == job.Pending || cancelledWhilePending):
 		t.queueJobMail(r, job.MailInvalidDepend)
 	}
-	requeued := r.Flags&requeueFlags != 0
+	requeued := r.Flags&job.RequeueFlags != 0
 	if !before.HasOutcome() && r.HasOutcome() {
-		isPlanned := r.State == job.Preempted || r.Alloc != nil && r.Alloc.SavedFor != 0
+		isPlanned := r.State == job.Preempted || r.Attempt.Ending.Cause.IsPlanned()
 		switch {
 		case types&job.MailFail != 0 && r.State.IsFailure() && !(requeued && isPlanned):
 			t.queueJobMail(r, job.MailFail)
@@ -51,7 +51,7 @@ func (t *tables) queueTransitionMail(before *job.Job, r *jobRow) {
 			t.queueJobMail(r, job.MailEnd)
 		}
 	}
-	markedForRequeue := r.State.HasEnded() && requeued && before.Flags&requeueFlags == 0
+	markedForRequeue := r.State.HasEnded() && requeued && before.Flags&job.RequeueFlags == 0
 	requeuedAfterEnd := before.IsTerminal() && r.State == job.Pending && r.Request.Cron.Spec == ""
 	if markedForRequeue || requeuedAfterEnd {
 		t.queueJobMail(r, job.MailRequeue)
@@ -87,7 +87,7 @@ func (t *tables) queueArrayMail(before *job.Job, r *jobRow) {
 		status := exitStatus(j)
 		e.MinStatus = min(e.MinStatus, status)
 		e.MaxStatus = max(e.MaxStatus, status)
-		e.Requeued = e.Requeued || j.Attempt > 0 || j.Restarts.Count > 0
+		e.Requeued = e.Requeued || j.Attempt.Number > 0 || j.Restarts() > 0
 	}
 	types := r.Request.Mail.Types
 	if e.Requeued {
@@ -103,7 +103,7 @@ func (t *tables) queueArrayMail(before *job.Job, r *jobRow) {
 // exitStatus returns the exit status of a task as code*256+signal. A task that did not run to
 // completion counts as killed, so that its array is not reported as a success.
 func exitStatus(j *job.Job) uint32 {
-	status := j.Result.ExitCode*256 + uint32(j.Result.Signal)
+	status := j.Attempt.Result.ExitCode*256 + uint32(j.Attempt.Result.Signal)
 	if j.State.EndedByController() {
 		status = 0
 	}
@@ -118,7 +118,7 @@ func newMailEvent(r *jobRow, eventType uint32) job.MailEvent {
 	e := job.MailEvent{
 		Event: eventType, Job: r.ID, Array: r.Array.JobID, Task: r.Array.Task,
 		Name: r.Request.Name, Owner: r.Owner.User, Recipient: r.Request.Mail.User, State: r.State,
-		Attempt: r.Attempt, UID: r.Owner.UID, IsRedirected: r.Request.Mail.IsRedirected,
+		Attempt: r.Attempt.Number, UID: r.Owner.UID, IsRedirected: r.Request.Mail.IsRedirected,
 		Summary: r.Array.JobID != 0 && r.Request.Mail.Types&job.MailArrayTasks == 0,
 	}
 	if e.Summary {
@@ -141,7 +141,7 @@ func (t *tables) queueJobMail(r *jobRow, eventType uint32) {
 	case times.Start != 0 && times.End != 0:
 		e.HasSeconds, e.Seconds = true, toSeconds(times.End-times.Start-times.TotalSuspended())
 	}
-	e.MinStatus = r.Result.ExitCode*256 + uint32(r.Result.Signal)
+	e.MinStatus = r.Attempt.Result.ExitCode*256 + uint32(r.Attempt.Result.Signal)
 	if r.State.EndedByController() {
 		e.MinStatus = 0
 	}

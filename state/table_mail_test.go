@@ -46,10 +46,10 @@ func withMail(types uint32) func(*NewJob) {
 
 // Checks which mails an ordinary job triggers.
 func TestMail_JobEvents(t *testing.T) {
-	end := func(to job.State, flags job.Flag) func(*harness, job.ID) {
+	end := func(to job.State, then job.Action) func(*harness, job.ID) {
 		return func(h *harness, id job.ID) {
 			h.start(id, "n1")
-			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: to, Flags: flags})
+			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: to, Then: then})
 			h.exit(id, 5)
 		}
 	}
@@ -71,7 +71,7 @@ func TestMail_JobEvents(t *testing.T) {
 		"none wanted":         {0, run(0), []string{}},
 		"cancelled running":   {allMails, end(job.Cancelled, 0), []string{"begin 1 1s", "end 1 CANCELLED 0-0 1s"}},
 		"limit":               {allMails, end(job.Timeout, 0), []string{"begin 1 1s", "fail 1 TIMEOUT 0-0 1s"}},
-		"preempted, requeued": {allMails, end(job.Preempted, job.Requeued), []string{"begin 1 1s", "requeue 1 1s"}},
+		"preempted, requeued": {allMails, end(job.Preempted, job.ActionRequeue), []string{"begin 1 1s", "requeue 1 1s"}},
 		"preempted":           {allMails, end(job.Preempted, 0), []string{"begin 1 1s", "fail 1 PREEMPTED 0-0 1s"}},
 		"requeued manually": {allMails, func(h *harness, id job.ID) {
 			h.start(id, "n1")
@@ -126,7 +126,7 @@ func TestMail_TimeLimits(t *testing.T) {
 	h.now += 300_000
 	h.must(&QueueLimitMail{List: []LimitMail{{Job: id, Events: job.MailTimeLimit50 | job.MailTimeLimit80}}})
 	h.wantMails("50 1 301s")
-	if got := h.job(id).Request.Mail.Types; got != job.MailTimeLimit90 {
+	if got := h.job(id).UnsentLimitMail(); got != job.MailTimeLimit90 {
 		t.Errorf("mail types after the first mail: %b", got)
 	}
 	h.must(all)

@@ -64,7 +64,7 @@ func appendItems(dst []quotaItem, o *ownerRow, q *requestRow) []quotaItem {
 
 // addRow charges a row to its owner if sign is 1, and refunds it if sign is -1.
 func (t *quotaTable) addRow(r *jobRow, sign int) {
-	t.addSteps(r.owner.UID, int64(sign)*int64(r.StepBytes))
+	t.addSteps(r.owner.UID, int64(sign)*int64(r.Attempt.StepBytes))
 	var buf [4]quotaItem
 	for _, item := range appendItems(buf[:0], r.owner, r.request) {
 		t.addItem(item, sign)

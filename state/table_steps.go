@@ -58,20 +58,20 @@ func (e *endedStep) list() []*job.Step {
 // interactive step comes first.
 func (r *jobRow) allSteps() []job.Step {
 	if r.endedSteps == nil {
-		return r.Steps
+		return r.Attempt.Steps
 	}
-	out := make([]job.Step, 0, r.endedSteps.len()+len(r.Steps))
+	out := make([]job.Step, 0, r.endedSteps.len()+len(r.Attempt.Steps))
 	for _, s := range r.endedSteps.list() {
 		out = append(out, *s)
 	}
-	out = append(out, r.Steps...)
+	out = append(out, r.Attempt.Steps...)
 	slices.SortFunc(out, func(a, b job.Step) int { return cmp.Compare(int32(a.ID), int32(b.ID)) })
 	return out
 }
 
 // hasStep reports whether a step with the given ID was created in the current attempt.
 func (r *jobRow) hasStep(id job.StepID) bool {
-	if uint32(id) >= r.StepSeq && id != job.InteractiveStep {
+	if uint32(id) >= r.Attempt.StepSeq && id != job.InteractiveStep {
 		return false
 	}
 	for e := r.endedSteps; e != nil; e = e.prev {
@@ -79,7 +79,7 @@ func (r *jobRow) hasStep(id job.StepID) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(r.Steps, func(s job.Step) bool { return s.ID == id })
+	return slices.ContainsFunc(r.Attempt.Steps, func(s job.Step) bool { return s.ID == id })
 }
 
 // WithSteps returns j with all steps of its attempt, whereas the stored record of a running job
@@ -91,19 +91,19 @@ func (s *Snapshot) WithSteps(j *job.Job) *job.Job {
 		return j
 	}
 	all := *j
-	all.Steps = row.allSteps()
+	all.Attempt.Steps = row.allSteps()
 	return &all
 }
 
 // LastStep returns the most recently created step of a running job, or nil if there is none.
 func (s *Snapshot) LastStep(id job.ID) *job.Step {
 	row := s.jobs.Get(uint64(id))
-	if row == nil || row.StepSeq == 0 {
+	if row == nil || row.Attempt.StepSeq == 0 {
 		return nil
 	}
-	last := job.StepID(row.StepSeq - 1)
-	if at := slices.IndexFunc(row.Steps, func(step job.Step) bool { return step.ID == last }); at >= 0 {
-		return &row.Steps[at]
+	last := job.StepID(row.Attempt.StepSeq - 1)
+	if at := slices.IndexFunc(row.Attempt.Steps, func(step job.Step) bool { return step.ID == last }); at >= 0 {
+		return &row.Attempt.Steps[at]
 	}
 	for e := row.endedSteps; e != nil; e = e.prev {
 		if e.step.ID == last {
@@ -118,8 +118,8 @@ func (s *Snapshot) LastStep(id job.ID) *job.Step {
 func (s *Snapshot) ReservedPorts(nodes []job.NodeID) (held []job.Ports) {
 	for _, n := range nodes {
 		for j := range s.JobsOnNode(n) {
-			for i := range j.Steps {
-				if step := &j.Steps[i]; step.Ports.Count > 0 && step.IsActive() && slices.Contains(step.Nodes, n) {
+			for i := range j.Attempt.Steps {
+				if step := &j.Attempt.Steps[i]; step.Ports.Count > 0 && step.IsActive() && slices.Contains(step.Nodes, n) {
 					held = append(held, step.Ports)
 				}
 			}
@@ -130,9 +130,9 @@ func (s *Snapshot) ReservedPorts(nodes []job.NodeID) (held []job.Ports) {
 
 // markFailedNode records the failure of a node in the steps that run on it.
 func (r *jobRow) markFailedNode(id job.NodeID) {
-	r.Steps = slices.Clone(r.Steps)
-	for i := range r.Steps {
-		s := &r.Steps[i]
+	r.Attempt.Steps = slices.Clone(r.Attempt.Steps)
+	for i := range r.Attempt.Steps {
+		s := &r.Attempt.Steps[i]
 		if s.IsActive() && slices.Contains(s.Nodes, id) && !slices.Contains(s.FailedNodes, id) {
 			s.FailedNodes = append(slices.Clip(s.FailedNodes), id)
 		}
@@ -155,7 +155,7 @@ func (s *Snapshot) FindStep(j *job.Job, id job.StepID) *job.Step {
 // FailedStepNodes returns the names of the nodes that have failed under a running step. j may be
 // nil.
 func (s *Snapshot) FailedStepNodes(j *job.Job, attempt uint32, id job.StepID) []string {
-	if j == nil || j.Attempt != attempt {
+	if j == nil || j.Attempt.Number != attempt {
 		return nil
 	}
 	step := j.FindStep(id)
@@ -181,10 +181,10 @@ const (
 // it also marks steps that have not ended as cancelled; until then they may still report their own
 // result.
 func closeSteps(r *jobRow, at job.Time) {
-	r.Steps = slices.Clone(r.allSteps())
+	r.Attempt.Steps = slices.Clone(r.allSteps())
 	r.endedSteps = nil
-	for i := range r.Steps {
-		if s := &r.Steps[i]; !s.State.HasEnded() && !r.Alloc.HoldsNodes() {
+	for i := range r.Attempt.Steps {
+		if s := &r.Attempt.Steps[i]; !s.State.HasEnded() && !r.Alloc.HoldsNodes() {
 			s.State = job.Cancelled
 			s.Signal = signalTerm
 			setStepEnd(r, s, at)
@@ -196,18 +196,18 @@ func closeSteps(r *jobRow, at job.Time) {
 // only break ties between equal exit codes, and are ignored if the job itself was terminated. As
 // in Slurm, a step that ran out of memory outranks all others.
 func deriveExitCode(r *jobRow) {
-	terminated := r.Cancel != nil || r.State == job.Timeout
-	for i := range r.Steps {
-		s := &r.Steps[i]
+	terminated := r.Attempt.Cancel != nil || r.State == job.Timeout
+	for i := range r.Attempt.Steps {
+		s := &r.Attempt.Steps[i]
 		if s.State == job.OutOfMemory {
-			r.Result.DerivedExitCode = 0
-			r.Result.DerivedSignal = job.OOMSignal
+			r.Attempt.Result.DerivedExitCode = 0
+			r.Attempt.Result.DerivedSignal = job.OOMSignal
 			return
 		}
-		higherSignal := s.ExitCode == r.Result.DerivedExitCode && s.Signal > r.Result.DerivedSignal && !terminated
-		if !s.IsActive() && (s.ExitCode > r.Result.DerivedExitCode || higherSignal) {
-			r.Result.DerivedExitCode = s.ExitCode
-			r.Result.DerivedSignal = s.Signal
+		higherSignal := s.ExitCode == r.Attempt.Result.DerivedExitCode && s.Signal > r.Attempt.Result.DerivedSignal && !terminated
+		if !s.IsActive() && (s.ExitCode > r.Attempt.Result.DerivedExitCode || higherSignal) {
+			r.Attempt.Result.DerivedExitCode = s.ExitCode
+			r.Attempt.Result.DerivedSignal = s.Signal
 		}
 	}
 }

@@ -13,17 +13,17 @@ func (g *generator) stepCmd() Command {
 		if !j.State.IsActive() || g.pick("this job", 2) == 0 {
 			continue
 		}
-		step := job.StepID(g.pick("step", int(j.StepSeq)+1))
+		step := job.StepID(g.pick("step", int(j.Attempt.StepSeq)+1))
 		switch g.pick("of the step", 5) {
 		case 0:
-			return &StepCancel{Job: j.ID, Attempt: j.Attempt, Step: step}
+			return &StepCancel{Job: j.ID, Attempt: j.Attempt.Number, Step: step}
 		case 1, 2:
-			return &StepEnd{Job: j.ID, Attempt: j.Attempt, Step: step, ExitCode: uint32(g.pick("code", 3)), At: g.h.now}
+			return &StepEnd{Job: j.ID, Attempt: j.Attempt.Number, Step: step, ExitCode: uint32(g.pick("code", 3)), At: g.h.now}
 		}
 		s := job.Step{Name: "s", Overlap: g.pick("overlap", 2) == 0}
 		s.Nodes = []job.NodeID{j.Alloc.Nodes[0].Node}
 		s.Parts = []job.StepPart{{CPUs: uint32(g.pick("CPUs", 2)), Tasks: 1}}
-		return &StepCreate{Job: j.ID, Attempt: j.Attempt, Step: s}
+		return &StepCreate{Job: j.ID, Attempt: j.Attempt.Number, Step: s}
 	}
 	return &Tick{}
 }
@@ -32,12 +32,12 @@ func (g *generator) stepCmd() Command {
 // has ended and released its nodes has no running step.
 func checkSteps(t tester, r *Snapshot, j *job.Job) {
 	t.Helper()
-	steps := r.WithSteps(j).Steps
+	steps := r.WithSteps(j).Attempt.Steps
 	ending := j.Alloc.HoldsNodes() // steps may still report their results
-	for id := range job.StepID(j.StepSeq) {
+	for id := range job.StepID(j.Attempt.StepSeq) {
 		if len(steps) == 0 || steps[0].ID != id {
-			if id+1 == job.StepID(j.StepSeq) || !belongsToOtherComponent(r, j, id) {
-				t.Fatalf("job %d has had %d steps, its record lacks number %d", j.ID, j.StepSeq, id)
+			if id+1 == job.StepID(j.Attempt.StepSeq) || !belongsToOtherComponent(r, j, id) {
+				t.Fatalf("job %d has had %d steps, its record lacks number %d", j.ID, j.Attempt.StepSeq, id)
 			}
 			continue
 		}
@@ -47,7 +47,7 @@ func checkSteps(t tester, r *Snapshot, j *job.Job) {
 		steps = steps[1:]
 	}
 	if len(steps) > 0 {
-		t.Fatalf("job %d has had %d steps, but its record also has step %d", j.ID, j.StepSeq, steps[0].ID)
+		t.Fatalf("job %d has had %d steps, but its record also has step %d", j.ID, j.Attempt.StepSeq, steps[0].ID)
 	}
 }
 
@@ -58,7 +58,7 @@ func belongsToOtherComponent(r *Snapshot, j *job.Job, step job.StepID) bool {
 	lead := r.Job(j.Het.Leader)
 	return j.Het.Leader != 0 && (lead == nil || slices.ContainsFunc(lead.Het.IDs, func(id job.ID) bool {
 		o := r.Job(id)
-		return o == nil || o.Attempt != j.Attempt || slices.ContainsFunc(r.WithSteps(o).Steps, func(s job.Step) bool { return s.ID == step })
+		return o == nil || o.Attempt.Number != j.Attempt.Number || slices.ContainsFunc(r.WithSteps(o).Attempt.Steps, func(s job.Step) bool { return s.ID == step })
 	}))
 }
 
@@ -69,7 +69,7 @@ func BenchmarkStep(b *testing.B) {
 			h := newHarness(b)
 			id := jobWithSteps(h, before)
 			for b.Loop() {
-				if h.job(id).StepSeq == MaxSteps {
+				if h.job(id).Attempt.StepSeq == MaxSteps {
 					b.StopTimer()
 					h.exit(id, 0)
 					id = jobWithSteps(h, before)

@@ -347,8 +347,8 @@ func TestUsage_Energy(t *testing.T) {
 		id := h.submit(withQOS)
 		h.start(id, "n1")
 		h.wait(5_000)
-		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: "n1", Ended: true, At: h.now})
-		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: "n1", Released: true, Joules: joules, At: h.now})
+		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: "n1", Ended: true, At: h.now})
+		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: "n1", Released: true, Joules: joules, At: h.now})
 		if got := h.job(id).Alloc.Joules; got != joules {
 			t.Errorf("the record has %d J, want %d", got, joules)
 		}
@@ -383,7 +383,7 @@ func TestAttemptReport_SumsGPUUsage(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(nil)
 	h.start(id, "n1", "n2", "n3")
-	attempt := h.job(id).Attempt
+	attempt := h.job(id).Attempt.Number
 	h.must(&AttemptReport{Job: id, Attempt: attempt, Node: "n1", Ended: true})
 	for _, r := range []struct {
 		node  string

@@ -51,7 +51,7 @@ func TestUsage_MatchesSlurm(t *testing.T) {
 		case "end":
 			id := ids[f[2]]
 			node := h.job(id).Alloc.Nodes[0].Name
-			h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: node, Ended: true, Released: true, At: job.Time(at * 1000)})
+			h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: node, Ended: true, Released: true, At: job.Time(at * 1000)})
 		case "pass":
 			h.now -= 1000
 			h.must(&DecayUsage{})

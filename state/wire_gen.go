@@ -96,6 +96,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(135, &a.WarnedOfTimeLimit)
 	coder.Bool(150, &a.OverLimit)
 	wire.Pointer(coder, 160, &a.Unsaved)
+	wire.Ints(coder, 161, &a.MissingResults)
 	wire.Pointer(coder, 180, &a.Profile)
 	wire.Pointer(coder, 185, &a.Failure)
 	wire.Pointer(coder, 270, &a.Listener)
@@ -832,7 +833,7 @@ func (t *TemplateStatus) Code(coder *wire.Coder) {
 func (t *Terminate) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &t.Targets)
 	wire.Uint(coder, 2, &t.FinalState)
-	wire.Uint(coder, 3, &t.Flags)
+	wire.Uint(coder, 3, &t.Then)
 	wire.Uint(coder, 4, &t.Reason)
 	coder.String(5, &t.Detail)
 	wire.OptUint(coder, 6, &t.Attempt)
@@ -883,6 +884,7 @@ func (u *Update) Code(coder *wire.Coder) {
 	coder.Bool(24, &u.OnlyPending)
 	coder.Bool(25, &u.ByOperator)
 	wire.OptUint(coder, 26, &u.Revision)
+	coder.Bool(27, &u.SetsBegin)
 	wire.Slice(coder, 90, &u.MoreTargets)
 }
 

@@ -5,12 +5,13 @@
 
 # PyTorch comes from conda-forge. test/framework/cluster looks for it in the same directory.
 pytorch=${MUSTER_PYTORCH:-${XDG_CACHE_HOME:-$HOME/.cache}/muster/pytorch}
-if ! "$pytorch/bin/python" -c 'import torch' 2>/dev/null; then
+if ! "$pytorch/bin/python" -c 'import torch, lightning, transformers, accelerate' 2>/dev/null; then
 	if [ -n "${MUSTER_PYTORCH:-}" ] || ! command -v micromamba >/dev/null; then
 		echo "no PyTorch in $pytorch (installing needs micromamba and no MUSTER_PYTORCH); tests that need it are skipped"
 	else
 		echo "installing PyTorch in $pytorch"
-		micromamba create --yes --quiet --prefix "$pytorch" --override-channels --channel conda-forge pytorch-cpu ||
+		micromamba create --yes --quiet --prefix "$pytorch" --override-channels --channel conda-forge \
+			pytorch-cpu lightning transformers accelerate ||
 			echo "could not install PyTorch; tests that need it are skipped"
 	fi
 fi

@@ -205,8 +205,8 @@ func JobChange(before, after *job.Job) (oldFields, newFields []Field) {
 func jobStateFields(j *job.Job) []Field {
 	held := [...]string{"no", "by user", "by administrator"}[min(j.Hold, job.HeldByAdmin)]
 	ending := ""
-	if j.Cancel != nil {
-		ending = job.StateName(j.Cancel.FinalState, j.Cancel.Flags, false)
+	if j.Attempt.Cancel != nil {
+		ending = job.StateName(j.Attempt.Cancel.FinalState, j.Attempt.Ending.Flags(), false)
 	}
 	var deps strings.Builder
 	for i := range j.Deps {

@@ -53,9 +53,9 @@ type completion struct {
 // record number in the ledger.
 func Append(dst []byte, cluster string, record uint64, j *job.Job) ([]byte, error) {
 	c := completion{
-		Record: record, Cluster: cluster, JobID: j.ID, HetJobID: j.Het.Leader, HetOffset: j.Het.Offset, Restarts: j.Attempt,
+		Record: record, Cluster: cluster, JobID: j.ID, HetJobID: j.Het.Leader, HetOffset: j.Het.Offset, Restarts: j.Attempt.Number,
 		User: j.Owner.User, UID: j.Owner.UID, Account: j.Account, QOS: j.QOS,
-		State: job.StateName(j.State, 0, false), ExitCode: j.Result.ExitCode, Signal: j.Result.Signal, FailedNode: j.Result.FailedNode,
+		State: job.StateName(j.State, 0, false), ExitCode: j.Attempt.Result.ExitCode, Signal: j.Attempt.Result.Signal, FailedNode: j.Attempt.Result.FailedNode,
 		Submit: j.Times.Submit.Unix(), Eligible: j.Times.Eligible.Unix(), Start: j.Times.AttemptStart().Unix(), End: j.Times.End.Unix(),
 	}
 	if a := &j.Array; a.JobID != 0 {
@@ -119,13 +119,13 @@ func (c *completion) setAllocation(a *job.Allocation) {
 
 // setUsage sums the measured usage of the batch script and the steps.
 func (c *completion) setUsage(j *job.Job) {
-	micros := j.Result.Usage.UserUS + j.Result.Usage.SystemUS
-	peak := j.Result.Usage.MaxRSSKB
-	for i := range j.Steps {
-		if j.Steps[i].ID == job.BatchStep {
+	micros := j.Attempt.Result.Usage.UserUS + j.Attempt.Result.Usage.SystemUS
+	peak := j.Attempt.Result.Usage.MaxRSSKB
+	for i := range j.Attempt.Steps {
+		if j.Attempt.Steps[i].ID == job.BatchStep {
 			continue // already in End.Usage
 		}
-		u := &j.Steps[i].Usage
+		u := &j.Attempt.Steps[i].Usage
 		micros += u.UserUS + u.SystemUS
 		peak = max(peak, u.MaxRSSKB)
 	}

@@ -45,7 +45,7 @@ func TestCorrections(t *testing.T) {
 		t.Helper()
 		got := ""
 		err := l.Jobs(context.Background(), 0, 0, []job.ID{1, 2, 3}, nil, func(j *job.Job) bool {
-			got += fmt.Sprint(j.Request.Comment, "/", j.Request.WCKey, "/", j.Result.DerivedExitCode, " ")
+			got += fmt.Sprint(j.Request.Comment, "/", j.Request.WCKey, "/", j.Attempt.Result.DerivedExitCode, " ")
 			return true
 		})
 		if err != nil || got != records {

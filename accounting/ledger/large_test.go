@@ -36,7 +36,7 @@ func largeJob(n, of int) NumberedRecord {
 		Alloc: &job.Allocation{Partition: "main", CPUs: 4, MemoryMB: 8000, Billing: 4,
 			Nodes: []job.Share{{Node: job.NodeID(1 + n%500), Name: fmt.Sprint("n", 1+n%500), CPUs: 4, MemoryMB: 8000}}},
 	}
-	j.Result.Usage = job.Usage{UserUS: uint64(ran) * 3000, MaxRSSKB: 4 << 20}
+	j.Attempt.Result.Usage = job.Usage{UserUS: uint64(ran) * 3000, MaxRSSKB: 4 << 20}
 	return NumberedRecord{Number: uint64(n), Record: accounting.Record{Job: j}}
 }
 

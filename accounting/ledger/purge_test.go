@@ -30,7 +30,7 @@ func TestPurge(t *testing.T) {
 		list = append(list, NumberedRecord{uint64(len(list) + 1), accounting.Record{Audit: &accounting.Audit{At: month(12) + 40*86_400_000}}}) // starts the last segment
 		for i := range list {
 			if j := list[i].Job; j != nil {
-				j.Steps = []job.Step{{ID: 0, Usage: job.Usage{UserUS: 5_000_000, MaxRSSKB: 9000}}}
+				j.Attempt.Steps = []job.Step{{ID: 0, Usage: job.Usage{UserUS: 5_000_000, MaxRSSKB: 9000}}}
 			}
 		}
 		want := accounting.Retention{Jobs: month(11), Steps: month(12), Events: month(5)}
@@ -107,8 +107,8 @@ func checkRetained(t *testing.T, l *Ledger, list []NumberedRecord, k accounting.
 	see := func(out *[]job.ID) func(j *job.Job) bool {
 		return func(j *job.Job) bool {
 			*out = append(*out, j.ID)
-			if (len(j.Steps) > 0) != (j.Times.End >= k.Steps) {
-				t.Errorf("job %d that ended at %d has %d steps", j.ID, j.Times.End, len(j.Steps))
+			if (len(j.Attempt.Steps) > 0) != (j.Times.End >= k.Steps) {
+				t.Errorf("job %d that ended at %d has %d steps", j.ID, j.Times.End, len(j.Attempt.Steps))
 			}
 			return true
 		}

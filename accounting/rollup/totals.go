@@ -186,7 +186,7 @@ func StatsFor(j *job.Job) JobStats {
 	if eligible := j.Times.Eligible.Unix(); eligible != 0 && j.Times.Resized == 0 {
 		d.Waited = uint64(max(0, start-eligible))
 	}
-	if w := j.WaitTimes; w != nil && j.Times.Resized == 0 {
+	if w := j.Attempt.WaitTimes; w != nil && j.Times.Resized == 0 {
 		d.ForPriority = uint64(w.Priority)
 		d.ForResources = uint64(w.Resources)
 		d.ForUnavailable = uint64(w.Unavailable)
@@ -205,11 +205,11 @@ func StatsFor(j *job.Job) JobStats {
 // the peak memory, in MB, of any one of them. Memory is not summed because nearly all scripts just
 // wait for their steps.
 func MeasuredUsage(j *job.Job) (cpuUS, memoryMB uint64) {
-	u := &j.Result.Usage
+	u := &j.Attempt.Result.Usage
 	cpuUS = u.UserUS + u.SystemUS
 	rss := u.MaxRSSKB
-	for i := range j.Steps {
-		s := &j.Steps[i]
+	for i := range j.Attempt.Steps {
+		s := &j.Attempt.Steps[i]
 		if s.ID == job.BatchStep || s.ID == job.ExternStep {
 			continue // already in End.Usage
 		}

@@ -13,11 +13,12 @@
 package pb
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -2335,7 +2336,8 @@ type Report struct {
 	ConfirmsMs        int64                  `protobuf:"varint,17,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`                           // the attempt is still running; echoes TimeLimit.confirm_ms
 	GpuUsage          []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
 	Parked            bool                   `protobuf:"varint,75,opt,name=parked" json:"parked,omitempty"`                                                     // like released, but the node keeps the job's data; see Termination.keep_data
-	LeaseHeld         bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredState.leases
+	MissingResults    []uint32               `protobuf:"varint,162,rep,packed,name=missing_results,json=missingResults" json:"missing_results,omitempty"`       // with the success of a script: the indexes in Staging.out that this node lacks
+	LeaseHeld         bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredAttempt.lease_s
 	OverLimit         bool                   `protobuf:"varint,150,opt,name=over_limit,json=overLimit" json:"over_limit,omitempty"`                             // the node is terminating the attempt for exceeding a limit; see detail
 	Rejected          bool                   `protobuf:"varint,43,opt,name=rejected" json:"rejected,omitempty"`                                                 // with node_fault: the node could not launch the attempt, and nothing has run there
 	Inconclusive      bool                   `protobuf:"varint,44,opt,name=inconclusive" json:"inconclusive,omitempty"`                                         // the batch script could not be started, and another node may do better
@@ -2513,6 +2515,13 @@ func (x *Report) GetParked() bool {
 	return false
 }
 
+func (x *Report) GetMissingResults() []uint32 {
+	if x != nil {
+		return x.MissingResults
+	}
+	return nil
+}
+
 func (x *Report) GetLeaseHeld() bool {
 	if x != nil {
 		return x.LeaseHeld
@@ -2596,6 +2605,7 @@ type UnsavedResults struct {
 	Cause         string                 `protobuf:"bytes,1,opt,name=cause" json:"cause,omitempty"`
 	Dir           string                 `protobuf:"bytes,2,opt,name=dir" json:"dir,omitempty"`
 	KeptUntilMs   int64                  `protobuf:"varint,3,opt,name=kept_until_ms,json=keptUntilMs" json:"kept_until_ms,omitempty"`
+	Missing       []uint32               `protobuf:"varint,4,rep,packed,name=missing" json:"missing,omitempty"` // the indexes in Staging.out that do not exist, if that is the only cause
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2649,6 +2659,13 @@ func (x *UnsavedResults) GetKeptUntilMs() int64 {
 		return x.KeptUntilMs
 	}
 	return 0
+}
+
+func (x *UnsavedResults) GetMissing() []uint32 {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
 }
 
 // SignalResult is a node's response to the Signal with the same ID.
@@ -5047,29 +5064,19 @@ func (x *NodeConfig) GetClusterVersion() uint32 {
 
 // DesiredState describes the attempts that should run on a node. If full is set it is
 // complete, and the node terminates any attempt it does not list, unless that attempt
-// was launched from a later index. Otherwise it is a change to the previous state.
+// was launched from a later index. Otherwise it lists only those that have changed.
 type DesiredState struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Full       bool                   `protobuf:"varint,1,opt,name=full" json:"full,omitempty"`
-	Launch     []*Launch              `protobuf:"bytes,2,rep,name=launch" json:"launch,omitempty"`                           // attempts to start
-	Terminate  []*Termination         `protobuf:"bytes,3,rep,name=terminate" json:"terminate,omitempty"`                     // attempts to stop
-	Keep       []*Attempt             `protobuf:"bytes,4,rep,name=keep" json:"keep,omitempty"`                               // with full: attempts that the node already runs
-	TimeLimits []*TimeLimit           `protobuf:"bytes,5,rep,name=time_limits,json=timeLimits" json:"time_limits,omitempty"` // changed time limits
-	Suspend    []*Attempt             `protobuf:"bytes,6,rep,name=suspend" json:"suspend,omitempty"`
-	Resume     []*Attempt             `protobuf:"bytes,7,rep,name=resume" json:"resume,omitempty"`
-	Notices    []*Notice              `protobuf:"bytes,8,rep,name=notices" json:"notices,omitempty"`
-	Begin      []*Attempt             `protobuf:"bytes,9,rep,name=begin" json:"begin,omitempty"` // attempts whose stage-in has finished on all of their nodes
-	Reboot     *Reboot                `protobuf:"bytes,10,opt,name=reboot" json:"reboot,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Full     bool                   `protobuf:"varint,1,opt,name=full" json:"full,omitempty"`
+	Launch   []*Launch              `protobuf:"bytes,2,rep,name=launch" json:"launch,omitempty"`     // the data for starting attempts that the node lacks
+	Attempts []*DesiredAttempt      `protobuf:"bytes,3,rep,name=attempts" json:"attempts,omitempty"` // at most one for each attempt
+	Notices  []*Notice              `protobuf:"bytes,8,rep,name=notices" json:"notices,omitempty"`
+	Reboot   *Reboot                `protobuf:"bytes,10,opt,name=reboot" json:"reboot,omitempty"`
 	// With full: the cluster was restored from a backup, and may reuse attempts that the node runs or
 	// remembers. The node kills and forgets them all, and then reconnects with Hello.restore_id.
-	RestoreId      uint64           `protobuf:"varint,11,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`
-	Leases         []*Lease         `protobuf:"bytes,120,rep,name=leases" json:"leases,omitempty"`
-	NodeLists      []*NodeList      `protobuf:"bytes,121,rep,name=node_lists,json=nodeLists" json:"node_lists,omitempty"`
-	EpilogEnvs     []*EpilogEnv     `protobuf:"bytes,75,rep,name=epilog_envs,json=epilogEnvs" json:"epilog_envs,omitempty"`
-	DrainWarnings  []*DrainWarning  `protobuf:"bytes,135,rep,name=drain_warnings,json=drainWarnings" json:"drain_warnings,omitempty"`
-	ResizeWarnings []*ResizeWarning `protobuf:"bytes,290,rep,name=resize_warnings,json=resizeWarnings" json:"resize_warnings,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	RestoreId     uint64 `protobuf:"varint,11,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DesiredState) Reset() {
@@ -5116,37 +5123,9 @@ func (x *DesiredState) GetLaunch() []*Launch {
 	return nil
 }
 
-func (x *DesiredState) GetTerminate() []*Termination {
+func (x *DesiredState) GetAttempts() []*DesiredAttempt {
 	if x != nil {
-		return x.Terminate
-	}
-	return nil
-}
-
-func (x *DesiredState) GetKeep() []*Attempt {
-	if x != nil {
-		return x.Keep
-	}
-	return nil
-}
-
-func (x *DesiredState) GetTimeLimits() []*TimeLimit {
-	if x != nil {
-		return x.TimeLimits
-	}
-	return nil
-}
-
-func (x *DesiredState) GetSuspend() []*Attempt {
-	if x != nil {
-		return x.Suspend
-	}
-	return nil
-}
-
-func (x *DesiredState) GetResume() []*Attempt {
-	if x != nil {
-		return x.Resume
+		return x.Attempts
 	}
 	return nil
 }
@@ -5154,13 +5133,6 @@ func (x *DesiredState) GetResume() []*Attempt {
 func (x *DesiredState) GetNotices() []*Notice {
 	if x != nil {
 		return x.Notices
-	}
-	return nil
-}
-
-func (x *DesiredState) GetBegin() []*Attempt {
-	if x != nil {
-		return x.Begin
 	}
 	return nil
 }
@@ -5179,65 +5151,42 @@ func (x *DesiredState) GetRestoreId() uint64 {
 	return 0
 }
 
-func (x *DesiredState) GetLeases() []*Lease {
-	if x != nil {
-		return x.Leases
-	}
-	return nil
-}
-
-func (x *DesiredState) GetNodeLists() []*NodeList {
-	if x != nil {
-		return x.NodeLists
-	}
-	return nil
-}
-
-func (x *DesiredState) GetEpilogEnvs() []*EpilogEnv {
-	if x != nil {
-		return x.EpilogEnvs
-	}
-	return nil
-}
-
-func (x *DesiredState) GetDrainWarnings() []*DrainWarning {
-	if x != nil {
-		return x.DrainWarnings
-	}
-	return nil
-}
-
-func (x *DesiredState) GetResizeWarnings() []*ResizeWarning {
-	if x != nil {
-		return x.ResizeWarnings
-	}
-	return nil
-}
-
-// ResizeWarning asks an attempt of an elastic job to save a checkpoint, once for each value of count.
-type ResizeWarning struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
-	Count         uint32                 `protobuf:"varint,2,opt,name=count" json:"count,omitempty"`
-	DeadlineMs    int64                  `protobuf:"varint,3,opt,name=deadline_ms,json=deadlineMs" json:"deadline_ms,omitempty"` // on the attempt clock; 0 if the job is asked to grow
+// DesiredAttempt is all that the leader wants of one attempt on a node. A newer value replaces it, so a node
+// may skip a value, or receive it again.
+type DesiredAttempt struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Attempt     *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	Termination *Termination           `protobuf:"bytes,2,opt,name=termination" json:"termination,omitempty"` // if set, only epilog_env applies besides
+	EpilogEnv   *EpilogEnv             `protobuf:"bytes,3,opt,name=epilog_env,json=epilogEnv" json:"epilog_env,omitempty"`
+	EndMs       int64                  `protobuf:"varint,4,opt,name=end_ms,json=endMs" json:"end_ms,omitempty"` // the time limit, on the attempt clock; 0 means never
+	// If set, a recent state time. The node reports that it has the attempt, once for each value.
+	ConfirmMs   int64 `protobuf:"varint,5,opt,name=confirm_ms,json=confirmMs" json:"confirm_ms,omitempty"`
+	AwaitsInput bool  `protobuf:"varint,6,opt,name=awaits_input,json=awaitsInput" json:"awaits_input,omitempty"` // some of the job's nodes are still staging in
+	Suspended   bool  `protobuf:"varint,7,opt,name=suspended" json:"suspended,omitempty"`
+	Resumed     bool  `protobuf:"varint,8,opt,name=resumed" json:"resumed,omitempty"` // it has been suspended, and no longer is
+	// A lease for an attempt that was launched without; see Launch.lease_s. The node confirms it with Report.lease_held.
+	LeaseS        uint32    `protobuf:"varint,9,opt,name=lease_s,json=leaseS" json:"lease_s,omitempty"`
+	NodeList      *NodeList `protobuf:"bytes,10,opt,name=node_list,json=nodeList" json:"node_list,omitempty"`
+	Drain         *Warning  `protobuf:"bytes,11,opt,name=drain" json:"drain,omitempty"`
+	Resize        *Warning  `protobuf:"bytes,12,opt,name=resize" json:"resize,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ResizeWarning) Reset() {
-	*x = ResizeWarning{}
+func (x *DesiredAttempt) Reset() {
+	*x = DesiredAttempt{}
 	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ResizeWarning) String() string {
+func (x *DesiredAttempt) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ResizeWarning) ProtoMessage() {}
+func (*DesiredAttempt) ProtoMessage() {}
 
-func (x *ResizeWarning) ProtoReflect() protoreflect.Message {
+func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
 	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -5249,57 +5198,119 @@ func (x *ResizeWarning) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ResizeWarning.ProtoReflect.Descriptor instead.
-func (*ResizeWarning) Descriptor() ([]byte, []int) {
+// Deprecated: Use DesiredAttempt.ProtoReflect.Descriptor instead.
+func (*DesiredAttempt) Descriptor() ([]byte, []int) {
 	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
-func (x *ResizeWarning) GetAttempt() *Attempt {
+func (x *DesiredAttempt) GetAttempt() *Attempt {
 	if x != nil {
 		return x.Attempt
 	}
 	return nil
 }
 
-func (x *ResizeWarning) GetCount() uint32 {
+func (x *DesiredAttempt) GetTermination() *Termination {
 	if x != nil {
-		return x.Count
+		return x.Termination
+	}
+	return nil
+}
+
+func (x *DesiredAttempt) GetEpilogEnv() *EpilogEnv {
+	if x != nil {
+		return x.EpilogEnv
+	}
+	return nil
+}
+
+func (x *DesiredAttempt) GetEndMs() int64 {
+	if x != nil {
+		return x.EndMs
 	}
 	return 0
 }
 
-func (x *ResizeWarning) GetDeadlineMs() int64 {
+func (x *DesiredAttempt) GetConfirmMs() int64 {
 	if x != nil {
-		return x.DeadlineMs
+		return x.ConfirmMs
 	}
 	return 0
 }
 
-// DrainWarning asks an attempt to save a checkpoint, once for each value of count.
-type DrainWarning struct {
+func (x *DesiredAttempt) GetAwaitsInput() bool {
+	if x != nil {
+		return x.AwaitsInput
+	}
+	return false
+}
+
+func (x *DesiredAttempt) GetSuspended() bool {
+	if x != nil {
+		return x.Suspended
+	}
+	return false
+}
+
+func (x *DesiredAttempt) GetResumed() bool {
+	if x != nil {
+		return x.Resumed
+	}
+	return false
+}
+
+func (x *DesiredAttempt) GetLeaseS() uint32 {
+	if x != nil {
+		return x.LeaseS
+	}
+	return 0
+}
+
+func (x *DesiredAttempt) GetNodeList() *NodeList {
+	if x != nil {
+		return x.NodeList
+	}
+	return nil
+}
+
+func (x *DesiredAttempt) GetDrain() *Warning {
+	if x != nil {
+		return x.Drain
+	}
+	return nil
+}
+
+func (x *DesiredAttempt) GetResize() *Warning {
+	if x != nil {
+		return x.Resize
+	}
+	return nil
+}
+
+// Warning asks an attempt to save a checkpoint, once for each value of count.
+type Warning struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
-	Count         uint32                 `protobuf:"varint,2,opt,name=count" json:"count,omitempty"`                   // number of the attempt's nodes that have begun to drain
-	Node          string                 `protobuf:"bytes,3,opt,name=node" json:"node,omitempty"`                      // the latest of them
-	AtRisk        bool                   `protobuf:"varint,295,opt,name=at_risk,json=atRisk" json:"at_risk,omitempty"` // node is not draining, but at risk; such a warning counts as one, and precedes all others
+	Count         uint32                 `protobuf:"varint,1,opt,name=count" json:"count,omitempty"`
+	Node          string                 `protobuf:"bytes,2,opt,name=node" json:"node,omitempty"`                                // the latest that has begun to drain
+	DeadlineMs    int64                  `protobuf:"varint,3,opt,name=deadline_ms,json=deadlineMs" json:"deadline_ms,omitempty"` // on the attempt clock; 0 if there is none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *DrainWarning) Reset() {
-	*x = DrainWarning{}
+func (x *Warning) Reset() {
+	*x = Warning{}
 	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *DrainWarning) String() string {
+func (x *Warning) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*DrainWarning) ProtoMessage() {}
+func (*Warning) ProtoMessage() {}
 
-func (x *DrainWarning) ProtoReflect() protoreflect.Message {
+func (x *Warning) ProtoReflect() protoreflect.Message {
 	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -5311,89 +5322,28 @@ func (x *DrainWarning) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
-func (*DrainWarning) Descriptor() ([]byte, []int) {
+// Deprecated: Use Warning.ProtoReflect.Descriptor instead.
+func (*Warning) Descriptor() ([]byte, []int) {
 	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
-func (x *DrainWarning) GetAttempt() *Attempt {
-	if x != nil {
-		return x.Attempt
-	}
-	return nil
-}
-
-func (x *DrainWarning) GetCount() uint32 {
+func (x *Warning) GetCount() uint32 {
 	if x != nil {
 		return x.Count
 	}
 	return 0
 }
 
-func (x *DrainWarning) GetNode() string {
+func (x *Warning) GetNode() string {
 	if x != nil {
 		return x.Node
 	}
 	return ""
 }
 
-func (x *DrainWarning) GetAtRisk() bool {
+func (x *Warning) GetDeadlineMs() int64 {
 	if x != nil {
-		return x.AtRisk
-	}
-	return false
-}
-
-// Lease gives a lease to an attempt that was launched without; see Launch.lease_s. The node confirms
-// it with Report.lease_held.
-type Lease struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
-	Seconds       uint32                 `protobuf:"varint,2,opt,name=seconds" json:"seconds,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Lease) Reset() {
-	*x = Lease{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Lease) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Lease) ProtoMessage() {}
-
-func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Lease.ProtoReflect.Descriptor instead.
-func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
-}
-
-func (x *Lease) GetAttempt() *Attempt {
-	if x != nil {
-		return x.Attempt
-	}
-	return nil
-}
-
-func (x *Lease) GetSeconds() uint32 {
-	if x != nil {
-		return x.Seconds
+		return x.DeadlineMs
 	}
 	return 0
 }
@@ -5402,7 +5352,6 @@ func (x *Lease) GetSeconds() uint32 {
 // higher version than it has updates the job's node list file, and then signals the job.
 type NodeList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
 	Version       uint32                 `protobuf:"varint,2,opt,name=version" json:"version,omitempty"`
 	Hostlist      string                 `protobuf:"bytes,3,opt,name=hostlist" json:"hostlist,omitempty"` // in rank order
 	Signal        uint32                 `protobuf:"varint,4,opt,name=signal" json:"signal,omitempty"`    // 0 sends SIGWINCH to the batch shell and the tasks
@@ -5413,7 +5362,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5425,7 +5374,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5438,14 +5387,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
-}
-
-func (x *NodeList) GetAttempt() *Attempt {
-	if x != nil {
-		return x.Attempt
-	}
-	return nil
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *NodeList) GetVersion() uint32 {
@@ -5479,7 +5421,6 @@ func (x *NodeList) GetShell() bool {
 // EpilogEnv replaces Launch.program_env once an attempt that has an epilog has ended.
 type EpilogEnv struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
 	Env           [][]byte               `protobuf:"bytes,2,rep,name=env" json:"env,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5487,7 +5428,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5499,7 +5440,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5512,14 +5453,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
-}
-
-func (x *EpilogEnv) GetAttempt() *Attempt {
-	if x != nil {
-		return x.Attempt
-	}
-	return nil
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *EpilogEnv) GetEnv() [][]byte {
@@ -5540,7 +5474,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5552,7 +5486,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5565,7 +5499,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -5588,13 +5522,14 @@ type Notice struct {
 	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
 	Text          string                 `protobuf:"bytes,2,opt,name=text" json:"text,omitempty"`
 	Fault         uint32                 `protobuf:"varint,3,opt,name=fault" json:"fault,omitempty"` // number of the job.Fault that the text describes, if any; each is shown once
+	Plain         bool                   `protobuf:"varint,4,opt,name=plain" json:"plain,omitempty"` // it is not marked as an error, as Slurm's are
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5606,7 +5541,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5619,7 +5554,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -5643,72 +5578,16 @@ func (x *Notice) GetFault() uint32 {
 	return 0
 }
 
-// TimeLimit sets when a node terminates an attempt.
-type TimeLimit struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Attempt *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
-	EndMs   int64                  `protobuf:"varint,2,opt,name=end_ms,json=endMs" json:"end_ms,omitempty"` // on the attempt clock; 0 means never
-	// If set, the current state time. The node responds with a report if it has the attempt.
-	ConfirmMs     int64 `protobuf:"varint,3,opt,name=confirm_ms,json=confirmMs" json:"confirm_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TimeLimit) Reset() {
-	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TimeLimit) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TimeLimit) ProtoMessage() {}
-
-func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+func (x *Notice) GetPlain() bool {
 	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
+		return x.Plain
 	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
-func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
-}
-
-func (x *TimeLimit) GetAttempt() *Attempt {
-	if x != nil {
-		return x.Attempt
-	}
-	return nil
-}
-
-func (x *TimeLimit) GetEndMs() int64 {
-	if x != nil {
-		return x.EndMs
-	}
-	return 0
-}
-
-func (x *TimeLimit) GetConfirmMs() int64 {
-	if x != nil {
-		return x.ConfirmMs
-	}
-	return 0
+	return false
 }
 
 // Termination asks a node to stop an attempt.
 type Termination struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
-	Attempt   *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
 	State     uint32                 `protobuf:"varint,2,opt,name=state" json:"state,omitempty"` // the job.State that the job gets, Pending if it is requeued; 0 if it just leaves this node
 	AtMs      int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`
 	Immediate bool                   `protobuf:"varint,4,opt,name=immediate" json:"immediate,omitempty"`         // send SIGKILL without waiting
@@ -5720,13 +5599,15 @@ type Termination struct {
 	// The latest end of the stage-out, on the attempt clock. Without it, an immediate termination that does not keep
 	// data allows none, because the resources may already belong to another job.
 	StageOutEndMs int64 `protobuf:"varint,160,opt,name=stage_out_end_ms,json=stageOutEndMs" json:"stage_out_end_ms,omitempty"`
+	LacksResults  bool  `protobuf:"varint,161,opt,name=lacks_results,json=lacksResults" json:"lacks_results,omitempty"` // the job fails unless some node has its Report.missing_results
+	Quiet         bool  `protobuf:"varint,6,opt,name=quiet" json:"quiet,omitempty"`                                     // Muster's options resume the job, so its output gets none of Slurm's messages
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5738,7 +5619,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5751,14 +5632,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
-}
-
-func (x *Termination) GetAttempt() *Attempt {
-	if x != nil {
-		return x.Attempt
-	}
-	return nil
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Termination) GetState() uint32 {
@@ -5810,6 +5684,20 @@ func (x *Termination) GetStageOutEndMs() int64 {
 	return 0
 }
 
+func (x *Termination) GetLacksResults() bool {
+	if x != nil {
+		return x.LacksResults
+	}
+	return false
+}
+
+func (x *Termination) GetQuiet() bool {
+	if x != nil {
+		return x.Quiet
+	}
+	return false
+}
+
 // Launch holds everything that a node needs to run its part of an attempt.
 type Launch struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -5855,7 +5743,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5867,7 +5755,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5880,7 +5768,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -6098,7 +5986,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6110,7 +5998,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6123,7 +6011,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Endpoint) GetReadyPath() string {
@@ -6160,7 +6048,7 @@ type ListenerReport struct {
 
 func (x *ListenerReport) Reset() {
 	*x = ListenerReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6172,7 +6060,7 @@ func (x *ListenerReport) String() string {
 func (*ListenerReport) ProtoMessage() {}
 
 func (x *ListenerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6185,7 +6073,7 @@ func (x *ListenerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerReport.ProtoReflect.Descriptor instead.
 func (*ListenerReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListenerReport) GetPort() uint32 {
@@ -6226,7 +6114,7 @@ type ProfileFile struct {
 
 func (x *ProfileFile) Reset() {
 	*x = ProfileFile{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6238,7 +6126,7 @@ func (x *ProfileFile) String() string {
 func (*ProfileFile) ProtoMessage() {}
 
 func (x *ProfileFile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6251,7 +6139,7 @@ func (x *ProfileFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileFile.ProtoReflect.Descriptor instead.
 func (*ProfileFile) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ProfileFile) GetPath() []byte {
@@ -6278,7 +6166,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6290,7 +6178,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6303,7 +6191,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -6365,7 +6253,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6377,7 +6265,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6390,7 +6278,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -6415,7 +6303,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6427,7 +6315,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6440,7 +6328,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Scratch) GetBase() string {
@@ -6487,13 +6375,12 @@ func (x *Scratch) GetRequestedMb() uint64 {
 
 // Staging describes the data copied into a job's directory and out of it.
 type Staging struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Program    []string               `protobuf:"bytes,1,rep,name=program" json:"program,omitempty"`                    // the site's copy command and its leading arguments, if any
-	TimeoutS   uint32                 `protobuf:"varint,2,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"` // for each direction
-	In         []string               `protobuf:"bytes,3,rep,name=in" json:"in,omitempty"`
-	Out        []*Copy                `protobuf:"bytes,4,rep,name=out" json:"out,omitempty"`
-	OthersDone bool                   `protobuf:"varint,5,opt,name=others_done,json=othersDone" json:"others_done,omitempty"` // no other node is still staging in, so start once this one has the data
-	Datasets   []*Dataset             `protobuf:"bytes,6,rep,name=datasets" json:"datasets,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Program  []string               `protobuf:"bytes,1,rep,name=program" json:"program,omitempty"`                    // the site's copy command and its leading arguments, if any
+	TimeoutS uint32                 `protobuf:"varint,2,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"` // for each direction
+	In       []string               `protobuf:"bytes,3,rep,name=in" json:"in,omitempty"`
+	Out      []*Copy                `protobuf:"bytes,4,rep,name=out" json:"out,omitempty"`
+	Datasets []*Dataset             `protobuf:"bytes,6,rep,name=datasets" json:"datasets,omitempty"`
 	// The node is a spare, and stages out only if the job comes to use it.
 	Spare           bool   `protobuf:"varint,7,opt,name=spare" json:"spare,omitempty"`
 	OverrunS        uint32 `protobuf:"varint,8,opt,name=overrun_s,json=overrunS" json:"overrun_s,omitempty"`                      // settings.Scratch.StageOutOverrun
@@ -6505,7 +6392,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6517,7 +6404,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6530,7 +6417,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -6559,13 +6446,6 @@ func (x *Staging) GetOut() []*Copy {
 		return x.Out
 	}
 	return nil
-}
-
-func (x *Staging) GetOthersDone() bool {
-	if x != nil {
-		return x.OthersDone
-	}
-	return false
 }
 
 func (x *Staging) GetDatasets() []*Dataset {
@@ -6614,7 +6494,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6626,7 +6506,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6639,7 +6519,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Dataset) GetSource() string {
@@ -6667,7 +6547,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6679,7 +6559,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6692,7 +6572,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Copy) GetFrom() string {
@@ -6741,7 +6621,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6753,7 +6633,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6766,7 +6646,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -6939,7 +6819,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6951,7 +6831,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6964,7 +6844,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -7030,7 +6910,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7042,7 +6922,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7055,7 +6935,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -7098,7 +6978,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7110,7 +6990,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7123,7 +7003,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -7164,7 +7044,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7176,7 +7056,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7189,7 +7069,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -7261,7 +7141,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7273,7 +7153,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7286,7 +7166,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -7329,7 +7209,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7341,7 +7221,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7354,7 +7234,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -7395,7 +7275,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7407,7 +7287,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7420,7 +7300,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -7495,7 +7375,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7507,7 +7387,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7520,7 +7400,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -7569,7 +7449,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7581,7 +7461,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7594,7 +7474,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -7622,7 +7502,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7634,7 +7514,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7647,7 +7527,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -7842,7 +7722,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xb3\a\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xdd\a\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -7866,7 +7746,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vconfirms_ms\x18\x11 \x01(\x03R\n" +
 	"confirmsMs\x12\x1b\n" +
 	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x16\n" +
-	"\x06parked\x18K \x01(\bR\x06parked\x12\x1d\n" +
+	"\x06parked\x18K \x01(\bR\x06parked\x12(\n" +
+	"\x0fmissing_results\x18\xa2\x01 \x03(\rR\x0emissingResults\x12\x1d\n" +
 	"\n" +
 	"lease_held\x18x \x01(\bR\tleaseHeld\x12\x1e\n" +
 	"\n" +
@@ -7881,11 +7762,12 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aprofile\x18\xb4\x01 \x01(\fR\aprofile\x121\n" +
 	"\aunsaved\x18\xa0\x01 \x01(\v2\x16.muster.UnsavedResultsR\aunsaved\x12\x19\n" +
 	"\afailure\x18\xb9\x01 \x01(\fR\afailure\x123\n" +
-	"\blistener\x18\x8e\x02 \x01(\v2\x16.muster.ListenerReportR\blistener\"\\\n" +
+	"\blistener\x18\x8e\x02 \x01(\v2\x16.muster.ListenerReportR\blistener\"v\n" +
 	"\x0eUnsavedResults\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\tR\x03dir\x12\"\n" +
-	"\rkept_until_ms\x18\x03 \x01(\x03R\vkeptUntilMs\"4\n" +
+	"\rkept_until_ms\x18\x03 \x01(\x03R\vkeptUntilMs\x12\x18\n" +
+	"\amissing\x18\x04 \x03(\rR\amissing\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\"\xda\x03\n" +
@@ -8085,72 +7967,62 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06serial\x18\x01 \x01(\x04R\x06serial\x12\x1a\n" +
 	"\bsettings\x18\x02 \x01(\fR\bsettings\x121\n" +
 	"\x14controller_addresses\x18\x03 \x03(\tR\x13controllerAddresses\x12'\n" +
-	"\x0fcluster_version\x18\x04 \x01(\rR\x0eclusterVersion\"\xcd\x05\n" +
+	"\x0fcluster_version\x18\x04 \x01(\rR\x0eclusterVersion\"\xef\x01\n" +
 	"\fDesiredState\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
-	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x121\n" +
-	"\tterminate\x18\x03 \x03(\v2\x13.muster.TerminationR\tterminate\x12#\n" +
-	"\x04keep\x18\x04 \x03(\v2\x0f.muster.AttemptR\x04keep\x122\n" +
-	"\vtime_limits\x18\x05 \x03(\v2\x11.muster.TimeLimitR\n" +
-	"timeLimits\x12)\n" +
-	"\asuspend\x18\x06 \x03(\v2\x0f.muster.AttemptR\asuspend\x12'\n" +
-	"\x06resume\x18\a \x03(\v2\x0f.muster.AttemptR\x06resume\x12(\n" +
-	"\anotices\x18\b \x03(\v2\x0e.muster.NoticeR\anotices\x12%\n" +
-	"\x05begin\x18\t \x03(\v2\x0f.muster.AttemptR\x05begin\x12&\n" +
+	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x122\n" +
+	"\battempts\x18\x03 \x03(\v2\x16.muster.DesiredAttemptR\battempts\x12(\n" +
+	"\anotices\x18\b \x03(\v2\x0e.muster.NoticeR\anotices\x12&\n" +
 	"\x06reboot\x18\n" +
 	" \x01(\v2\x0e.muster.RebootR\x06reboot\x12\x1d\n" +
 	"\n" +
-	"restore_id\x18\v \x01(\x04R\trestoreId\x12%\n" +
-	"\x06leases\x18x \x03(\v2\r.muster.LeaseR\x06leases\x12/\n" +
+	"restore_id\x18\v \x01(\x04R\trestoreId\"\xcd\x03\n" +
+	"\x0eDesiredAttempt\x12)\n" +
+	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x125\n" +
+	"\vtermination\x18\x02 \x01(\v2\x13.muster.TerminationR\vtermination\x120\n" +
 	"\n" +
-	"node_lists\x18y \x03(\v2\x10.muster.NodeListR\tnodeLists\x122\n" +
-	"\vepilog_envs\x18K \x03(\v2\x11.muster.EpilogEnvR\n" +
-	"epilogEnvs\x12<\n" +
-	"\x0edrain_warnings\x18\x87\x01 \x03(\v2\x14.muster.DrainWarningR\rdrainWarnings\x12?\n" +
-	"\x0fresize_warnings\x18\xa2\x02 \x03(\v2\x15.muster.ResizeWarningR\x0eresizeWarnings\"q\n" +
-	"\rResizeWarning\x12)\n" +
-	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1f\n" +
+	"epilog_env\x18\x03 \x01(\v2\x11.muster.EpilogEnvR\tepilogEnv\x12\x15\n" +
+	"\x06end_ms\x18\x04 \x01(\x03R\x05endMs\x12\x1d\n" +
+	"\n" +
+	"confirm_ms\x18\x05 \x01(\x03R\tconfirmMs\x12!\n" +
+	"\fawaits_input\x18\x06 \x01(\bR\vawaitsInput\x12\x1c\n" +
+	"\tsuspended\x18\a \x01(\bR\tsuspended\x12\x18\n" +
+	"\aresumed\x18\b \x01(\bR\aresumed\x12\x17\n" +
+	"\alease_s\x18\t \x01(\rR\x06leaseS\x12-\n" +
+	"\tnode_list\x18\n" +
+	" \x01(\v2\x10.muster.NodeListR\bnodeList\x12%\n" +
+	"\x05drain\x18\v \x01(\v2\x0f.muster.WarningR\x05drain\x12'\n" +
+	"\x06resize\x18\f \x01(\v2\x0f.muster.WarningR\x06resize\"T\n" +
+	"\aWarning\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\rR\x05count\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1f\n" +
 	"\vdeadline_ms\x18\x03 \x01(\x03R\n" +
-	"deadlineMs\"}\n" +
-	"\fDrainWarning\x12)\n" +
-	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\rR\x05count\x12\x12\n" +
-	"\x04node\x18\x03 \x01(\tR\x04node\x12\x18\n" +
-	"\aat_risk\x18\xa7\x02 \x01(\bR\x06atRisk\"L\n" +
-	"\x05Lease\x12)\n" +
-	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x18\n" +
-	"\aseconds\x18\x02 \x01(\rR\aseconds\"\x99\x01\n" +
-	"\bNodeList\x12)\n" +
-	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x18\n" +
+	"deadlineMs\"n\n" +
+	"\bNodeList\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1a\n" +
 	"\bhostlist\x18\x03 \x01(\tR\bhostlist\x12\x16\n" +
 	"\x06signal\x18\x04 \x01(\rR\x06signal\x12\x14\n" +
-	"\x05shell\x18\x05 \x01(\bR\x05shell\"H\n" +
-	"\tEpilogEnv\x12)\n" +
-	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x10\n" +
+	"\x05shell\x18\x05 \x01(\bR\x05shell\"\x1d\n" +
+	"\tEpilogEnv\x12\x10\n" +
 	"\x03env\x18\x02 \x03(\fR\x03env\"E\n" +
 	"\x06Reboot\x12\x18\n" +
 	"\aprogram\x18\x01 \x01(\tR\aprogram\x12!\n" +
-	"\frequested_ms\x18\x02 \x01(\x03R\vrequestedMs\"]\n" +
+	"\frequested_ms\x18\x02 \x01(\x03R\vrequestedMs\"s\n" +
 	"\x06Notice\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
-	"\x05fault\x18\x03 \x01(\rR\x05fault\"l\n" +
-	"\tTimeLimit\x12)\n" +
-	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06end_ms\x18\x02 \x01(\x03R\x05endMs\x12\x1d\n" +
-	"\n" +
-	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\xfc\x01\n" +
-	"\vTermination\x12)\n" +
-	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
+	"\x05fault\x18\x03 \x01(\rR\x05fault\x12\x14\n" +
+	"\x05plain\x18\x04 \x01(\bR\x05plain\"\x8d\x02\n" +
+	"\vTermination\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\rR\x05state\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
 	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x1b\n" +
 	"\tkeep_data\x18K \x01(\bR\bkeepData\x12\x19\n" +
 	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\x12(\n" +
-	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\"\x93\b\n" +
+	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\x12$\n" +
+	"\rlacks_results\x18\xa1\x01 \x01(\bR\flacksResults\x12\x14\n" +
+	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\x93\b\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -8218,14 +8090,12 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\x12\x1a\n" +
 	"\brestarts\x18\x04 \x01(\rR\brestarts\x12\x17\n" +
 	"\asize_mb\x18\x14 \x01(\x04R\x06sizeMb\x12!\n" +
-	"\frequested_mb\x18\x15 \x01(\x04R\vrequestedMb\"\xb3\x02\n" +
+	"\frequested_mb\x18\x15 \x01(\x04R\vrequestedMb\"\x92\x02\n" +
 	"\aStaging\x12\x18\n" +
 	"\aprogram\x18\x01 \x03(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12\x0e\n" +
 	"\x02in\x18\x03 \x03(\tR\x02in\x12\x1e\n" +
-	"\x03out\x18\x04 \x03(\v2\f.muster.CopyR\x03out\x12\x1f\n" +
-	"\vothers_done\x18\x05 \x01(\bR\n" +
-	"othersDone\x12+\n" +
+	"\x03out\x18\x04 \x03(\v2\f.muster.CopyR\x03out\x12+\n" +
 	"\bdatasets\x18\x06 \x03(\v2\x0f.muster.DatasetR\bdatasets\x12\x14\n" +
 	"\x05spare\x18\a \x01(\bR\x05spare\x12\x1b\n" +
 	"\toverrun_s\x18\b \x01(\rR\boverrunS\x12\x15\n" +
@@ -8361,7 +8231,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 94)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -8428,36 +8298,34 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*Process)(nil),            // 62: muster.Process
 	(*NodeConfig)(nil),         // 63: muster.NodeConfig
 	(*DesiredState)(nil),       // 64: muster.DesiredState
-	(*ResizeWarning)(nil),      // 65: muster.ResizeWarning
-	(*DrainWarning)(nil),       // 66: muster.DrainWarning
-	(*Lease)(nil),              // 67: muster.Lease
-	(*NodeList)(nil),           // 68: muster.NodeList
-	(*EpilogEnv)(nil),          // 69: muster.EpilogEnv
-	(*Reboot)(nil),             // 70: muster.Reboot
-	(*Notice)(nil),             // 71: muster.Notice
-	(*TimeLimit)(nil),          // 72: muster.TimeLimit
-	(*Termination)(nil),        // 73: muster.Termination
-	(*Launch)(nil),             // 74: muster.Launch
-	(*Endpoint)(nil),           // 75: muster.Endpoint
-	(*ListenerReport)(nil),     // 76: muster.ListenerReport
-	(*ProfileFile)(nil),        // 77: muster.ProfileFile
-	(*ProgressWatch)(nil),      // 78: muster.ProgressWatch
-	(*Preflight)(nil),          // 79: muster.Preflight
-	(*Scratch)(nil),            // 80: muster.Scratch
-	(*Staging)(nil),            // 81: muster.Staging
-	(*Dataset)(nil),            // 82: muster.Dataset
-	(*Copy)(nil),               // 83: muster.Copy
-	(*JobInfo)(nil),            // 84: muster.JobInfo
-	(*HetComponent)(nil),       // 85: muster.HetComponent
-	(*BatchScript)(nil),        // 86: muster.BatchScript
-	(*AllocatedNode)(nil),      // 87: muster.AllocatedNode
-	(*NodeResources)(nil),      // 88: muster.NodeResources
-	(*AllocatedGres)(nil),      // 89: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 90: muster.WarningSignal
-	(*Signal)(nil),             // 91: muster.Signal
-	(*RelayRequest)(nil),       // 92: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 93: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 94: muster.RelayReply
+	(*DesiredAttempt)(nil),     // 65: muster.DesiredAttempt
+	(*Warning)(nil),            // 66: muster.Warning
+	(*NodeList)(nil),           // 67: muster.NodeList
+	(*EpilogEnv)(nil),          // 68: muster.EpilogEnv
+	(*Reboot)(nil),             // 69: muster.Reboot
+	(*Notice)(nil),             // 70: muster.Notice
+	(*Termination)(nil),        // 71: muster.Termination
+	(*Launch)(nil),             // 72: muster.Launch
+	(*Endpoint)(nil),           // 73: muster.Endpoint
+	(*ListenerReport)(nil),     // 74: muster.ListenerReport
+	(*ProfileFile)(nil),        // 75: muster.ProfileFile
+	(*ProgressWatch)(nil),      // 76: muster.ProgressWatch
+	(*Preflight)(nil),          // 77: muster.Preflight
+	(*Scratch)(nil),            // 78: muster.Scratch
+	(*Staging)(nil),            // 79: muster.Staging
+	(*Dataset)(nil),            // 80: muster.Dataset
+	(*Copy)(nil),               // 81: muster.Copy
+	(*JobInfo)(nil),            // 82: muster.JobInfo
+	(*HetComponent)(nil),       // 83: muster.HetComponent
+	(*BatchScript)(nil),        // 84: muster.BatchScript
+	(*AllocatedNode)(nil),      // 85: muster.AllocatedNode
+	(*NodeResources)(nil),      // 86: muster.NodeResources
+	(*AllocatedGres)(nil),      // 87: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 88: muster.WarningSignal
+	(*Signal)(nil),             // 89: muster.Signal
+	(*RelayRequest)(nil),       // 90: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 91: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 92: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	2,   // 0: muster.RevocationsRequest.build:type_name -> muster.Build
@@ -8486,10 +8354,10 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	30,  // 23: muster.Report.attempt:type_name -> muster.Attempt
 	33,  // 24: muster.Report.usage:type_name -> muster.Usage
 	35,  // 25: muster.Report.unsaved:type_name -> muster.UnsavedResults
-	76,  // 26: muster.Report.listener:type_name -> muster.ListenerReport
+	74,  // 26: muster.Report.listener:type_name -> muster.ListenerReport
 	63,  // 27: muster.ToNode.config:type_name -> muster.NodeConfig
 	64,  // 28: muster.ToNode.desired:type_name -> muster.DesiredState
-	91,  // 29: muster.ToNode.signal:type_name -> muster.Signal
+	89,  // 29: muster.ToNode.signal:type_name -> muster.Signal
 	40,  // 30: muster.ToNode.command:type_name -> muster.NodeCommand
 	39,  // 31: muster.ToNode.revoked:type_name -> muster.Revocation
 	38,  // 32: muster.ToNode.absence:type_name -> muster.Absence
@@ -8498,7 +8366,7 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	41,  // 35: muster.NodeCommand.list_gpus:type_name -> muster.Empty
 	41,  // 36: muster.NodeCommand.health_check:type_name -> muster.Empty
 	50,  // 37: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	74,  // 38: muster.NodeCommand.preflight:type_name -> muster.Launch
+	72,  // 38: muster.NodeCommand.preflight:type_name -> muster.Launch
 	42,  // 39: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
 	54,  // 40: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
 	56,  // 41: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
@@ -8529,81 +8397,70 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	30,  // 66: muster.HangReport.attempt:type_name -> muster.Attempt
 	30,  // 67: muster.NodeStep.attempt:type_name -> muster.Attempt
 	62,  // 68: muster.NodeStep.processes:type_name -> muster.Process
-	74,  // 69: muster.DesiredState.launch:type_name -> muster.Launch
-	73,  // 70: muster.DesiredState.terminate:type_name -> muster.Termination
-	30,  // 71: muster.DesiredState.keep:type_name -> muster.Attempt
-	72,  // 72: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	30,  // 73: muster.DesiredState.suspend:type_name -> muster.Attempt
-	30,  // 74: muster.DesiredState.resume:type_name -> muster.Attempt
-	71,  // 75: muster.DesiredState.notices:type_name -> muster.Notice
-	30,  // 76: muster.DesiredState.begin:type_name -> muster.Attempt
-	70,  // 77: muster.DesiredState.reboot:type_name -> muster.Reboot
-	67,  // 78: muster.DesiredState.leases:type_name -> muster.Lease
-	68,  // 79: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	69,  // 80: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	66,  // 81: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	65,  // 82: muster.DesiredState.resize_warnings:type_name -> muster.ResizeWarning
-	30,  // 83: muster.ResizeWarning.attempt:type_name -> muster.Attempt
-	30,  // 84: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	30,  // 85: muster.Lease.attempt:type_name -> muster.Attempt
-	30,  // 86: muster.NodeList.attempt:type_name -> muster.Attempt
-	30,  // 87: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	30,  // 88: muster.Notice.attempt:type_name -> muster.Attempt
-	30,  // 89: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	30,  // 90: muster.Termination.attempt:type_name -> muster.Attempt
-	30,  // 91: muster.Launch.attempt:type_name -> muster.Attempt
-	84,  // 92: muster.Launch.info:type_name -> muster.JobInfo
-	86,  // 93: muster.Launch.script:type_name -> muster.BatchScript
-	87,  // 94: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	88,  // 95: muster.Launch.resources:type_name -> muster.NodeResources
-	90,  // 96: muster.Launch.signal:type_name -> muster.WarningSignal
-	80,  // 97: muster.Launch.scratch:type_name -> muster.Scratch
-	68,  // 98: muster.Launch.node_list:type_name -> muster.NodeList
-	79,  // 99: muster.Launch.preflight:type_name -> muster.Preflight
-	78,  // 100: muster.Launch.progress:type_name -> muster.ProgressWatch
-	77,  // 101: muster.Launch.profile:type_name -> muster.ProfileFile
-	90,  // 102: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	75,  // 103: muster.Launch.endpoint:type_name -> muster.Endpoint
-	81,  // 104: muster.Scratch.staging:type_name -> muster.Staging
-	83,  // 105: muster.Staging.out:type_name -> muster.Copy
-	82,  // 106: muster.Staging.datasets:type_name -> muster.Dataset
-	85,  // 107: muster.JobInfo.het:type_name -> muster.HetComponent
-	87,  // 108: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	89,  // 109: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	30,  // 110: muster.Signal.attempt:type_name -> muster.Attempt
-	25,  // 111: muster.RelayRequest.message:type_name -> muster.FromNode
-	93,  // 112: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	31,  // 113: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	37,  // 114: muster.RelayReply.message:type_name -> muster.ToNode
-	8,   // 115: muster.Controller.Call:input_type -> muster.CallRequest
-	10,  // 116: muster.Controller.Calls:input_type -> muster.CallBatch
-	25,  // 117: muster.Controller.Sync:input_type -> muster.FromNode
-	14,  // 118: muster.Controller.Blob:input_type -> muster.BlobRequest
-	16,  // 119: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	18,  // 120: muster.Controller.Plans:input_type -> muster.PlansRequest
-	92,  // 121: muster.Controller.Relay:input_type -> muster.RelayRequest
-	20,  // 122: muster.Controller.Index:input_type -> muster.IndexRequest
-	22,  // 123: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 124: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	6,   // 125: muster.Node.Step:input_type -> muster.StepStreamRequest
-	4,   // 126: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
-	9,   // 127: muster.Controller.Call:output_type -> muster.CallReply
-	12,  // 128: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	37,  // 129: muster.Controller.Sync:output_type -> muster.ToNode
-	15,  // 130: muster.Controller.Blob:output_type -> muster.BlobChunk
-	17,  // 131: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	19,  // 132: muster.Controller.Plans:output_type -> muster.PlansReply
-	94,  // 133: muster.Controller.Relay:output_type -> muster.RelayReply
-	21,  // 134: muster.Controller.Index:output_type -> muster.IndexReply
-	23,  // 135: muster.Controller.Hashes:output_type -> muster.HashesReply
-	3,   // 136: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	7,   // 137: muster.Node.Step:output_type -> muster.StepStreamReply
-	5,   // 138: muster.Endpoints.Connect:output_type -> muster.ConnectReply
-	127, // [127:139] is the sub-list for method output_type
-	115, // [115:127] is the sub-list for method input_type
-	115, // [115:115] is the sub-list for extension type_name
-	115, // [115:115] is the sub-list for extension extendee
-	0,   // [0:115] is the sub-list for field type_name
+	72,  // 69: muster.DesiredState.launch:type_name -> muster.Launch
+	65,  // 70: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
+	70,  // 71: muster.DesiredState.notices:type_name -> muster.Notice
+	69,  // 72: muster.DesiredState.reboot:type_name -> muster.Reboot
+	30,  // 73: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
+	71,  // 74: muster.DesiredAttempt.termination:type_name -> muster.Termination
+	68,  // 75: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
+	67,  // 76: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
+	66,  // 77: muster.DesiredAttempt.drain:type_name -> muster.Warning
+	66,  // 78: muster.DesiredAttempt.resize:type_name -> muster.Warning
+	30,  // 79: muster.Notice.attempt:type_name -> muster.Attempt
+	30,  // 80: muster.Launch.attempt:type_name -> muster.Attempt
+	82,  // 81: muster.Launch.info:type_name -> muster.JobInfo
+	84,  // 82: muster.Launch.script:type_name -> muster.BatchScript
+	85,  // 83: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	86,  // 84: muster.Launch.resources:type_name -> muster.NodeResources
+	88,  // 85: muster.Launch.signal:type_name -> muster.WarningSignal
+	78,  // 86: muster.Launch.scratch:type_name -> muster.Scratch
+	67,  // 87: muster.Launch.node_list:type_name -> muster.NodeList
+	77,  // 88: muster.Launch.preflight:type_name -> muster.Preflight
+	76,  // 89: muster.Launch.progress:type_name -> muster.ProgressWatch
+	75,  // 90: muster.Launch.profile:type_name -> muster.ProfileFile
+	88,  // 91: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	73,  // 92: muster.Launch.endpoint:type_name -> muster.Endpoint
+	79,  // 93: muster.Scratch.staging:type_name -> muster.Staging
+	81,  // 94: muster.Staging.out:type_name -> muster.Copy
+	80,  // 95: muster.Staging.datasets:type_name -> muster.Dataset
+	83,  // 96: muster.JobInfo.het:type_name -> muster.HetComponent
+	85,  // 97: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	87,  // 98: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	30,  // 99: muster.Signal.attempt:type_name -> muster.Attempt
+	25,  // 100: muster.RelayRequest.message:type_name -> muster.FromNode
+	91,  // 101: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	31,  // 102: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	37,  // 103: muster.RelayReply.message:type_name -> muster.ToNode
+	8,   // 104: muster.Controller.Call:input_type -> muster.CallRequest
+	10,  // 105: muster.Controller.Calls:input_type -> muster.CallBatch
+	25,  // 106: muster.Controller.Sync:input_type -> muster.FromNode
+	14,  // 107: muster.Controller.Blob:input_type -> muster.BlobRequest
+	16,  // 108: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	18,  // 109: muster.Controller.Plans:input_type -> muster.PlansRequest
+	90,  // 110: muster.Controller.Relay:input_type -> muster.RelayRequest
+	20,  // 111: muster.Controller.Index:input_type -> muster.IndexRequest
+	22,  // 112: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 113: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	6,   // 114: muster.Node.Step:input_type -> muster.StepStreamRequest
+	4,   // 115: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
+	9,   // 116: muster.Controller.Call:output_type -> muster.CallReply
+	12,  // 117: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	37,  // 118: muster.Controller.Sync:output_type -> muster.ToNode
+	15,  // 119: muster.Controller.Blob:output_type -> muster.BlobChunk
+	17,  // 120: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	19,  // 121: muster.Controller.Plans:output_type -> muster.PlansReply
+	92,  // 122: muster.Controller.Relay:output_type -> muster.RelayReply
+	21,  // 123: muster.Controller.Index:output_type -> muster.IndexReply
+	23,  // 124: muster.Controller.Hashes:output_type -> muster.HashesReply
+	3,   // 125: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	7,   // 126: muster.Node.Step:output_type -> muster.StepStreamReply
+	5,   // 127: muster.Endpoints.Connect:output_type -> muster.ConnectReply
+	116, // [116:128] is the sub-list for method output_type
+	104, // [104:116] is the sub-list for method input_type
+	104, // [104:104] is the sub-list for extension type_name
+	104, // [104:104] is the sub-list for extension extendee
+	0,   // [0:104] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -8654,7 +8511,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   94,
+			NumMessages:   92,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

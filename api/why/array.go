@@ -47,7 +47,7 @@ func GroupFailures(tasks []*job.Job) []FailureGroup {
 		if failures[c] == nil {
 			failures[c] = map[string][]int{}
 		}
-		node := j.Result.FailedNode
+		node := j.Attempt.Result.FailedNode
 		if node == "" && j.Alloc != nil && len(j.Alloc.Nodes) > 0 {
 			node = j.Alloc.Nodes[0].Name
 		}

@@ -12,7 +12,7 @@ func TestGroupFailures(t *testing.T) {
 	add := func(state job.State, node string) *job.Job {
 		j := &job.Job{
 			State: state, Array: job.Array{JobID: 7, Task: uint32(len(tasks))}, Owner: &job.Owner{}, Request: &job.Request{},
-			Alloc: &job.Allocation{Nodes: []job.Share{{Name: node}}}, Result: job.Result{ExitCode: 1}, Times: job.Times{Start: 1, End: 2},
+			Alloc: &job.Allocation{Nodes: []job.Share{{Name: node}}}, Attempt: job.Attempt{Result: job.Result{ExitCode: 1}}, Times: job.Times{Start: 1, End: 2},
 		}
 		tasks = append(tasks, j)
 		return j

@@ -71,8 +71,8 @@ type ending struct {
 
 func newEnding(j *job.Job, reader *Reader) *ending {
 	e := &ending{job: j, reader: reader}
-	if j.Postmortem != nil {
-		e.postmortem = *j.Postmortem
+	if j.Attempt.Postmortem != nil {
+		e.postmortem = *j.Attempt.Postmortem
 	}
 	e.format = newPrinter(&api.WhyReply{Zone: reader.Zone})
 	return e
@@ -96,7 +96,7 @@ func (e *ending) advise(format string, args ...any) {
 // systemComment returns the note of the node or controller that ended the job, for the sentence.
 func (e *ending) systemComment() string {
 	e.quotedSystem = true
-	return english.Printable(cmp.Or(e.job.Result.SystemComment, "no details were recorded"))
+	return english.Printable(cmp.Or(e.job.Attempt.Result.SystemComment, "no details were recorded"))
 }
 
 func (e *ending) decide() {
@@ -104,10 +104,10 @@ func (e *ending) decide() {
 	interruption := j.FinalInterruption()
 	isInterrupted := interruption != nil && interruption.Cause != job.CauseCrash
 	switch {
-	case e.postmortem.Verdict == job.VerdictControllerProlog:
+	case j.Attempt.Ending.Cause == job.CauseControllerProlog:
 		e.conclude("prolog_failed", "Controller prolog failed", "could not start: %s", e.systemComment())
 		e.advise("Ask an administrator to check PrologSlurmctld.")
-	case isInterrupted && interruption.Cause == job.CauseHang && !j.Result.UserCancelled:
+	case isInterrupted && interruption.Cause == job.CauseHang && !j.Attempt.Result.UserCancelled:
 		e.explainHang(interruption)
 	case j.State == job.Completed:
 		e.explainCompletion()
@@ -132,7 +132,7 @@ func (e *ending) decide() {
 	case j.Reason == job.ReasonJobLaunchFailure:
 		e.conclude("launch_failed", "Failed to launch", "could not be launched: %s", e.systemComment())
 		e.advise("Correct what the message names, or ask an administrator.")
-	case e.postmortem.Verdict == job.VerdictOverLimit:
+	case j.Attempt.Ending.Cause == job.CauseOverLimit:
 		e.conclude("over_limit", "Exceeded a limit", "was stopped at a limit: %s", e.systemComment())
 		e.advise("Request more, or use less.")
 	case e.postmortem.Verdict == job.VerdictScriptSetup:
@@ -173,14 +173,14 @@ func (e *ending) explainCompletion() {
 func (e *ending) explainCancellation() {
 	j := e.job
 	switch {
-	case j.Result.UserCancelled && j.IsRequeuing():
+	case j.Attempt.Result.UserCancelled && j.IsRequeuing():
 		e.conclude("requeued", "Requeued", "was requeued")
-	case j.RetiredAt != 0 && j.Result.CancelledByUser == "":
+	case j.RetiredAt != 0 && j.Attempt.Result.CancelledByUser == "":
 		e.conclude("retired", "Retired by its service", "was retired by its service, because it %s", english.Printable(j.RetiredFor))
-	case j.Result.UserCancelled:
-		user := userName(j.Result.CancelledByUser, j.Result.CancelledBy)
+	case j.Attempt.Result.UserCancelled:
+		user := userName(j.Attempt.Result.CancelledByUser, j.Attempt.Result.CancelledBy)
 		e.conclude("canceled", "Canceled by its owner", "was canceled by %s", user)
-		if j.Result.CancelledBy != j.Owner.UID {
+		if j.Attempt.Result.CancelledBy != j.Owner.UID {
 			e.Title = "Canceled by " + user
 			e.advise("Ask %s why.", user)
 		}
@@ -219,7 +219,11 @@ func (e *ending) explainTimeout() {
 			return
 		}
 	}
-	if !j.IsRequeuing() {
+	switch {
+	case j.IsRequeuing():
+	case j.Request.WantsCheckpointWarnings():
+		e.advise("Submit it again to continue from its checkpoint. To need fewer restarts, raise --time.")
+	default:
 		e.advise("Raise --time, or save checkpoints and resume with --checkpoint-signal.")
 	}
 }
@@ -236,7 +240,7 @@ func (e *ending) explainPreemption() {
 }
 
 func (e *ending) explainNodeFailure(i *job.Interruption) {
-	node := cmp.Or(e.job.Result.FailedNode, "one of its nodes")
+	node := cmp.Or(e.job.Attempt.Result.FailedNode, "one of its nodes")
 	if i == nil {
 		e.conclude("node_failure", "Node failure", "was ended by the failure of %s", node)
 	} else {
@@ -246,7 +250,11 @@ func (e *ending) explainNodeFailure(i *job.Interruption) {
 		}
 		e.note("The fault occurred at %s.", e.format.date(i.FaultAt))
 	}
-	if !e.job.IsRequeuing() {
+	switch {
+	case e.job.IsRequeuing():
+	case e.job.Restarts() > 0:
+		e.advise("Check with muster incidents %s whether the job breaks its nodes, and submit it again.", e.reader.JobID)
+	default:
 		e.advise("Submit it again; the job is not at fault. With --requeue or --on-node-fail, it recovers by itself.")
 	}
 }
@@ -271,7 +279,7 @@ func (e *ending) script() *job.Failure {
 	if e.postmortem.Script != nil {
 		return e.postmortem.Script
 	}
-	f := &job.Failure{At: j.RunEnd(), ExitCode: j.Result.ExitCode, Signal: j.Result.Signal}
+	f := &job.Failure{At: j.RunEnd(), ExitCode: j.Attempt.Result.ExitCode, Signal: j.Attempt.Result.Signal}
 	if j.Alloc != nil && !j.Request.Interactive {
 		f.Node = j.Alloc.NodeName(j.Alloc.BatchNode)
 	}
@@ -281,7 +289,7 @@ func (e *ending) script() *job.Failure {
 // addRecord adds the facts that every explanation has.
 func (e *ending) addRecord() {
 	j := e.job
-	if comment := j.Result.SystemComment; comment != "" && !e.quotedSystem && j.Reason != job.ReasonStageOutFailed {
+	if comment := j.Attempt.Result.SystemComment; comment != "" && !e.quotedSystem && j.Reason != job.ReasonStageOutFailed {
 		e.note("System comment: %s", english.Printable(comment))
 	}
 	for _, f := range j.FaultsAfter(0) {
@@ -297,8 +305,8 @@ func (e *ending) addRecord() {
 	}
 	elapsed := j.Times.End.Sub(j.Times.AttemptStart()).Round(time.Second)
 	e.note("It ended as %s at %s, after %s on %s.", j.State, e.format.date(j.Times.End), elapsed, english.Truncate(hostlist.Compress(nodes), 200))
-	if j.Attempt > 0 {
-		e.note("This was attempt %d. sacct -D -j %s lists the others.", j.Attempt+1, e.reader.JobID)
+	if j.Attempt.Number > 0 {
+		e.note("This was attempt %d. sacct -D -j %s lists the others.", j.Attempt.Number+1, e.reader.JobID)
 	}
 	if j.IsRequeuing() {
 		e.note("It returns to the queue.")

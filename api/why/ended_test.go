@@ -12,7 +12,7 @@ const endTime = job.Time(1_700_000_000_000)
 
 func endedJob(state job.State, change func(*job.Job)) *job.Job {
 	j := &job.Job{
-		ID: 7, State: state, Owner: &job.Owner{UID: 1000, User: "anna"}, Request: &job.Request{}, Postmortem: &job.Postmortem{},
+		ID: 7, State: state, Owner: &job.Owner{UID: 1000, User: "anna"}, Request: &job.Request{}, Attempt: job.Attempt{Postmortem: &job.Postmortem{}},
 		Alloc: &job.Allocation{BatchNode: 1, Nodes: []job.Share{{Node: 1, Name: "n1", MemoryMB: 100}}},
 		Times: job.Times{Start: endTime - 60_000, End: endTime, LimitEnd: endTime, Limit: 1},
 	}
@@ -27,8 +27,8 @@ func afterStep(code uint32, seconds job.Time, isFollowed bool) func(*job.Job) {
 	return func(j *job.Job) {
 		end := endTime - seconds*1000
 		first := &job.Failure{Task: 3, Node: "n1", At: end, ExitCode: 1, Finding: job.Finding{Signature: "disk_full", Line: "secret", Excerpt: []string{"secret"}}}
-		j.Result.ExitCode = code
-		j.Postmortem.Step = &job.FailedStep{State: job.Failed, End: end, Status: 1, IsFollowed: isFollowed, First: first}
+		j.Attempt.Result.ExitCode = code
+		j.Attempt.Postmortem.Step = &job.FailedStep{State: job.Failed, End: end, Status: 1, IsFollowed: isFollowed, First: first}
 	}
 }
 
@@ -37,8 +37,8 @@ func afterTwoSteps(seconds job.Time, signature string) func(*job.Job) {
 	return func(j *job.Job) {
 		afterStep(1, seconds, false)(j)
 		first := &job.Failure{Node: "n1", At: endTime, ExitCode: 1, Finding: job.Finding{Signature: signature}}
-		j.Postmortem.Origin = j.Postmortem.Step
-		j.Postmortem.Step = &job.FailedStep{ID: 1, State: job.Failed, End: endTime, Status: 1, First: first}
+		j.Attempt.Postmortem.Origin = j.Attempt.Postmortem.Step
+		j.Attempt.Postmortem.Step = &job.FailedStep{ID: 1, State: job.Failed, End: endTime, Status: 1, First: first}
 	}
 }
 
@@ -51,7 +51,7 @@ func TestEnded(t *testing.T) {
 	}{
 		{job.Completed, nil, "completed", "completed."},
 		{job.Cancelled, func(j *job.Job) {
-			j.Result.UserCancelled = true
+			j.Attempt.Result.UserCancelled = true
 			j.RetiredAt = endTime
 			j.RetiredFor = "had an old revision"
 		}, "retired", "was retired by its service, because it had an old revision."},
@@ -66,12 +66,12 @@ func TestEnded(t *testing.T) {
 		{job.Failed, afterTwoSteps(600, "python_exception"), "python_exception", "failed: task 0 of step 1 on n1 raised a Python exception."},
 		{job.Failed, func(j *job.Job) {
 			afterStep(1, 0, false)(j)
-			j.Postmortem.Step.LostNode = "n2"
+			j.Attempt.Postmortem.Step.LostNode = "n2"
 		}, "node_failure", "failed: step 0 was ended by the failure of n2."},
 		{job.Failed, func(j *job.Job) {
 			j.Request.Signal = job.Signal{Number: 15, Before: 30}
 			j.Times.LimitEnd = endTime + 29_000
-			j.Result.ExitCode = 1
+			j.Attempt.Result.ExitCode = 1
 		}, "time_limit_signal", "failed, probably because --signal sent it SIGTERM before its time limit: its script on n1 exited with code 1."},
 		{job.OutOfMemory, nil, "out_of_memory", "ran out of memory: its script on n1 exceeded the memory limit of 100 MiB for that node."},
 		{job.Timeout, nil, "time_limit", "reached its time limit of 1 minute."},
@@ -81,11 +81,11 @@ func TestEnded(t *testing.T) {
 			j.Alloc.ReservationEnd = endTime
 		}, "reservation_ended", "was stopped at the end of reservation class."},
 		{job.Cancelled, func(j *job.Job) {
-			j.Result = job.Result{UserCancelled: true, CancelledByUser: "root"}
+			j.Attempt.Result = job.Result{UserCancelled: true, CancelledByUser: "root"}
 		}, "canceled", "was canceled by root."},
 		{job.Cancelled, func(j *job.Job) {
-			j.Result = job.Result{UserCancelled: true, SystemComment: "PrologSlurmctld failed"}
-			j.Postmortem.Verdict = job.VerdictControllerProlog
+			j.Attempt.Result = job.Result{UserCancelled: true, SystemComment: "PrologSlurmctld failed"}
+			j.Attempt.Ending.Cause = job.CauseControllerProlog
 		}, "prolog_failed", "could not start: PrologSlurmctld failed."},
 		{job.Cancelled, func(j *job.Job) {
 			j.Alloc = nil
@@ -96,11 +96,11 @@ func TestEnded(t *testing.T) {
 		}, "preempted", "was preempted for another job, which reclaimed borrowed resources."},
 		{job.NodeFail, func(j *job.Job) { // what the program printed is then an effect
 			afterStep(1, 0, false)(j)
-			j.Postmortem.Interruption = &job.Interruption{Cause: job.CauseHealthCheck, Node: "n1", Evidence: "gpu0: Xid 79"}
+			j.Attempt.Postmortem.Interruption = &job.Interruption{Cause: job.CauseHealthCheck, Node: "n1", Evidence: "gpu0: Xid 79"}
 		}, "node_failure", "was ended by the failure of n1: gpu0: Xid 79."},
 		{job.Failed, func(j *job.Job) {
 			j.Request.Signal.Number = 10
-			j.Result.Signal = 10
+			j.Attempt.Result.Signal = 10
 		}, "unhandled_signal", "failed: its script on n1 did not handle the SIGUSR1 that --signal requests."},
 	} {
 		j := endedJob(c.state, c.change)

@@ -65,6 +65,8 @@ func (p *printer) pendingCause(r *api.WhyReply) (s Summary, because string) {
 		return summary("starting", "About to start", wait), detail
 	case reason == job.ReasonJobLaunchFailure:
 		return summary("launch_failed", HeldAfterFailure, "Correct what the message names, and release it with scontrol release "+r.Job+"."), detail
+	case reason == job.ReasonJobHoldMaxRequeue:
+		return summary("held_after_faults", "Held after node failures", "Check with muster incidents "+r.Job+" whether it breaks its nodes, and release it with scontrol release "+r.Job+"."), detail
 	case reason == job.ReasonJobHeldUser:
 		return summary("held", "Held", "Release it with scontrol release "+r.Job+"."), detail
 	case reason == job.ReasonJobHeldAdmin:

@@ -12,7 +12,7 @@ import (
 func (p *printer) printRunning(r *api.WhyReply) {
 	p.printElastic(r)
 	switch {
-	case r.Recovery != nil && r.Recovery.Current != nil && r.Recovery.Current.Cause == job.CauseResize:
+	case r.Recovery != nil && r.Recovery.Current != nil && r.Recovery.Cause == job.CauseResize:
 		p.line("Its script is being restarted at the new size.")
 	case r.Recovery != nil:
 		lacksNode := slices.ContainsFunc(r.Reasons, func(w api.WhyReason) bool { return w.Reason == job.ReasonNodeDown })
@@ -50,7 +50,7 @@ func (p *printer) printElastic(r *api.WhyReply) {
 // printRecovery explains the recovery in progress of a running job.
 func (p *printer) printRecovery(id string, r *api.JobRecovery, hasProspect bool) {
 	p.line("Job %s is recovering in place (--on-node-fail=%s) and keeps its healthy nodes.", id, r.Action)
-	if r.Current != nil && r.Current.Cause == job.CauseCrash {
+	if r.Current != nil && r.Cause == job.CauseCrash {
 		p.line("  Its script failed on healthy nodes, and it has --restart-on-failure.")
 	}
 	if r.FailedNodes != "" {

@@ -5,7 +5,7 @@ import "muster/job"
 // Recovery holds the cluster's defaults for jobs that recover in place ([recovery] in cluster.toml).
 type Recovery struct {
 	SpareWait   uint32 `wire:"1"` // seconds that a job waits for a replacement node
-	MaxRestarts uint32 `wire:"2"` // recoveries over the life of a job
+	MaxRestarts uint32 `wire:"2"` // see lifecycle.Budget
 	// MaxRestartsLimit is the highest --max-restarts that a job may request. It is at least MaxRestarts.
 	MaxRestartsLimit uint32 `wire:"4"`
 	MaxBackoff       uint32 `wire:"3"` // seconds; the longest delay of a recovery that soon follows another

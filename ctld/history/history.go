@@ -326,13 +326,13 @@ func (l *Ledger) read(ctx context.Context, wanted func(*job.Job) bool, readDisk 
 	for _, j := range snap.OutboxJobs(last + 1) {
 		if wanted(j) {
 			outboxJobs = append(outboxJobs, j)
-			inOutbox[attemptKey{j.RecordSLUID(), j.Attempt}] = true
+			inOutbox[attemptKey{j.RecordSLUID(), j.Attempt.Number}] = true
 		}
 	}
 	more := true
 	err := readDisk(func(n uint64, j *job.Job) bool {
 		// A job written since the snapshot is in both places; report it once, from the outbox.
-		if !inOutbox[attemptKey{j.RecordSLUID(), j.Attempt}] {
+		if !inOutbox[attemptKey{j.RecordSLUID(), j.Attempt.Number}] {
 			more = f(n, corrections.Apply(j))
 		}
 		return more

@@ -55,7 +55,7 @@ func TestJobCounters(t *testing.T) {
 		{"ended", running, ended, "0", "0"},
 		{"whole life between two snapshots", nil, ended, "1", "1"},
 		{"canceled while pending", pending, &job.Job{State: job.Cancelled, Times: times}, "0", "0"},
-		{"requeued and restarted", running, &job.Job{State: job.Running, Attempt: 1, Times: times, Alloc: alloc}, "0", "1"},
+		{"requeued and restarted", running, &job.Job{State: job.Running, Attempt: job.Attempt{Number: 1}, Times: times, Alloc: alloc}, "0", "1"},
 		{"array", nil, &job.Job{ID: 1, Array: array, State: job.Pending, Times: pending.Times}, "10", "0"},
 		{"array task split off", nil, &job.Job{ID: 2, Array: job.Array{JobID: 1}, State: job.Running, Times: times, Alloc: alloc}, "0", "1"},
 		{"replayed at startup", nil, &job.Job{State: job.Running, Times: job.Times{Submit: 1, Start: 2}, Alloc: alloc}, "0", "0"},

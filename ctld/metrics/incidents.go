@@ -8,6 +8,7 @@ import (
 
 	"muster/ctld/readmodel"
 	"muster/job"
+	"muster/job/lifecycle"
 )
 
 // phaseBuckets covers a restart on a spare as well as a wait in the queue, in seconds.
@@ -45,7 +46,7 @@ func newIncidentCounters(factory promauto.Factory, since job.Time) *incidentCoun
 		}, []string{"phase"}),
 	}
 	// Prometheus' increase() misses the first event of a series that does not begin at 0.
-	for _, cause := range job.Causes() {
+	for _, cause := range lifecycle.IncidentCauses() {
 		for outcome := job.OutcomeRestartedJob; outcome <= job.OutcomeCancelled; outcome++ {
 			c.incidents.WithLabelValues(cause.String(), outcome.String())
 		}

@@ -97,7 +97,7 @@ func (c *jobCounters) observeChange(old, j *job.Job) {
 		}
 	}
 	hasStarted := j.State != job.Pending && j.Alloc != nil && j.Times.Start >= c.since
-	wasRequeued := old != nil && old.Attempt != j.Attempt && j.Times.Restarted == 0 // not restarted in place
+	wasRequeued := old != nil && old.Attempt.Number != j.Attempt.Number && j.Times.Restarted == 0 // not restarted in place
 	if hasStarted && (old == nil || old.State == job.Pending || wasRequeued) {
 		c.started.Inc()
 		wait := j.Times.Start.Sub(max(j.Times.Eligible, j.Times.Submit))

@@ -3,6 +3,7 @@ package nodeconn
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,7 +23,7 @@ type Outbox interface {
 type Mailbox struct {
 	mu        sync.Mutex
 	queue     []*pb.ToNode
-	lastBytes int           // estimated size of the launches and epilog environments in the last queued message
+	lastBytes int           // estimated size of the launches and attempts in the last queued message
 	ready     chan struct{} // signaled when Take has something to return
 	ackTimer  *time.Timer   // signals ready after ackDelay; nil if no acknowledgment is waiting
 	closeErr  error
@@ -48,10 +49,7 @@ func (b *Mailbox) Send(m *pb.ToNode) {
 	if b.closeErr != nil {
 		return
 	}
-	bytes := launchBytes(m.GetDesired().GetLaunch()...)
-	for _, e := range m.GetDesired().GetEpilogEnvs() {
-		bytes += envBytes(e.Env)
-	}
+	bytes := launchBytes(m.GetDesired().GetLaunch()...) + attemptBytes(m.GetDesired().GetAttempts()...)
 	if n := len(b.queue); n == 0 || b.lastBytes+bytes > maxLaunchBytes || !merge(b.queue[n-1], m) {
 		b.queue = append(b.queue, m)
 		b.lastBytes = 0
@@ -104,13 +102,13 @@ func (b *Mailbox) Take() ([]*pb.ToNode, error) {
 
 // merge folds m into last and reports whether it could. Both must come from the same term and hold
 // only acknowledgments and incremental changes. A node applies launches before terminations, so
-// changes are not merged in after a termination or a resume.
+// a launch is not merged in after a termination.
 func merge(last, m *pb.ToNode) bool {
 	if last.Term != m.Term || !isMergeable(last) || !isMergeable(m) {
 		return false
 	}
-	isOrderSensitive := len(last.Desired.GetTerminate()) > 0 || len(last.Desired.GetResume()) > 0
-	if m.Desired != nil && isOrderSensitive {
+	terminates := func(a *pb.DesiredAttempt) bool { return a.Termination != nil }
+	if len(m.Desired.GetLaunch()) > 0 && slices.ContainsFunc(last.Desired.GetAttempts(), terminates) {
 		return false
 	}
 	last.ReportAcks = append(last.ReportAcks, m.ReportAcks...)
@@ -126,17 +124,13 @@ func merge(last, m *pb.ToNode) bool {
 	}
 	d := last.Desired
 	d.Launch = append(d.Launch, m.Desired.Launch...)
-	d.Terminate = append(d.Terminate, m.Desired.Terminate...)
-	d.TimeLimits = append(d.TimeLimits, m.Desired.TimeLimits...)
-	d.Suspend = append(d.Suspend, m.Desired.Suspend...)
-	d.Resume = append(d.Resume, m.Desired.Resume...)
 	d.Notices = append(d.Notices, m.Desired.Notices...)
-	d.Begin = append(d.Begin, m.Desired.Begin...)
-	d.Leases = append(d.Leases, m.Desired.Leases...)
-	d.NodeLists = append(d.NodeLists, m.Desired.NodeLists...)
-	d.EpilogEnvs = append(d.EpilogEnvs, m.Desired.EpilogEnvs...)
-	d.DrainWarnings = append(d.DrainWarnings, m.Desired.DrainWarnings...)
-	d.ResizeWarnings = append(d.ResizeWarnings, m.Desired.ResizeWarnings...)
+	for _, next := range m.Desired.Attempts {
+		isReplaced := func(a *pb.DesiredAttempt) bool {
+			return a.Attempt.Job == next.Attempt.Job && a.Attempt.Attempt == next.Attempt.Attempt
+		}
+		d.Attempts = append(slices.DeleteFunc(d.Attempts, isReplaced), next)
+	}
 	d.Reboot = cmp.Or(m.Desired.Reboot, d.Reboot)
 	return true
 }

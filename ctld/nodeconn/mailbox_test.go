@@ -22,7 +22,7 @@ func launches(jobs ...uint32) *pb.DesiredState {
 func terminations(jobs ...uint32) *pb.DesiredState {
 	d := &pb.DesiredState{}
 	for _, j := range jobs {
-		d.Terminate = append(d.Terminate, &pb.Termination{Attempt: &pb.Attempt{Job: j}})
+		d.Attempts = append(d.Attempts, &pb.DesiredAttempt{Attempt: &pb.Attempt{Job: j}, Termination: &pb.Termination{}})
 	}
 	return d
 }
@@ -43,7 +43,7 @@ func TestMailbox_MergesInOrder(t *testing.T) {
 	if len(list) != 5 {
 		t.Fatalf("got %d messages, want 5: %v", len(list), list)
 	}
-	if d := list[0].Desired; len(d.Launch) != 2 || len(d.Terminate) != 1 || list[0].Index != 12 || len(list[0].ReportAcks) != 1 {
+	if d := list[0].Desired; len(d.Launch) != 2 || len(d.Attempts) != 1 || list[0].Index != 12 || len(list[0].ReportAcks) != 1 {
 		t.Errorf("first message = %v, want the first three merged", list[0])
 	}
 	if len(list[1].Desired.Launch) != 1 || list[2].Signal == nil || len(list[3].ReportAcks) != 2 || list[4].Term != 2 {
@@ -95,13 +95,14 @@ func TestMailbox_ClosesOnOverflow(t *testing.T) {
 	}
 }
 
-func TestMailbox_MergePreservesFields(t *testing.T) {
+func TestMailbox_NewerValueReplacesQueuedOne(t *testing.T) {
 	b := NewMailbox()
-	b.Send(newUpdate(1, 10, launches(1)))
-	b.Send(newUpdate(1, 11, &pb.DesiredState{Begin: []*pb.Attempt{{Job: 2}}, Reboot: &pb.Reboot{Program: "reboot"}}))
+	b.Send(newUpdate(1, 10, &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Suspended: true}}}))
+	b.Send(newUpdate(1, 11, terminations(2)))
+	b.Send(newUpdate(1, 12, &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Resumed: true}}, Reboot: &pb.Reboot{}}))
 	list, _ := b.Take()
-	if d := list[len(list)-1].Desired; len(d.Begin) != 1 || d.Reboot == nil {
-		t.Errorf("got %v, want Begin and Reboot preserved", list)
+	if d := list[0].Desired; len(list) != 1 || len(d.Attempts) != 2 || d.Attempts[0].Termination == nil || !d.Attempts[1].Resumed || d.Reboot == nil {
+		t.Errorf("got %v, want one message with the last value for each job, and the reboot", list)
 	}
 }
 
@@ -109,7 +110,7 @@ func TestMailbox_MergesEveryKindOfChange(t *testing.T) {
 	fields := new(pb.DesiredState).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		field := fields.Get(i)
-		if !field.IsList() || field.Name() == "keep" { // only a full sync has that
+		if !field.IsList() {
 			continue
 		}
 		change := &pb.DesiredState{}

@@ -27,21 +27,27 @@ func envBytes(env [][]byte) (bytes int) {
 	return bytes
 }
 
-// sendEpilogEnvs removes the epilog environments from m and sends them in messages of their own,
-// unless they are small.
-func sendEpilogEnvs(out Outbox, m *pb.ToNode) {
-	d := m.Desired
-	bytes := 0
-	for _, e := range d.EpilogEnvs {
-		bytes += envBytes(e.Env)
+// attemptBytes estimates the encoded size of the bulky parts of desired values.
+func attemptBytes(list ...*pb.DesiredAttempt) (bytes int) {
+	for _, a := range list {
+		bytes += envBytes(a.EpilogEnv.GetEnv()) + len(a.NodeList.GetHostlist())
 	}
-	if bytes <= maxLaunchBytes/4 {
-		return
+	return bytes
+}
+
+// takeBulky removes the bulky parts from the desired values in d, unless they are small. It returns the complete values.
+func takeBulky(d *pb.DesiredState) (complete []*pb.DesiredAttempt) {
+	if attemptBytes(d.Attempts...) <= maxLaunchBytes/4 {
+		return nil
 	}
-	for _, e := range d.EpilogEnvs {
-		out.Send(&pb.ToNode{Term: m.Term, Index: m.Index, LeaderTimeMs: m.LeaderTimeMs, Desired: &pb.DesiredState{EpilogEnvs: []*pb.EpilogEnv{e}}})
+	for _, a := range d.Attempts {
+		if attemptBytes(a) > 0 {
+			complete = append(complete, proto.CloneOf(a))
+			a.EpilogEnv = nil
+			a.NodeList = nil
+		}
 	}
-	d.EpilogEnvs = nil
+	return complete
 }
 
 // countFitting returns how many of the leading launches fit in one message. It is at least 1 for a
@@ -58,20 +64,21 @@ func countFitting(list []*pb.Launch) int {
 }
 
 // SendDesired sends m, which must have a desired state, to out. Launches that do not fit are sent
-// first in separate messages; a full desired state then lists them as attempts to keep.
+// first in separate messages, and bulky desired values afterwards.
 func SendDesired(out Outbox, m *pb.ToNode) {
-	sendEpilogEnvs(out, m)
 	d := m.Desired
+	var later []*pb.ToNode
+	for _, a := range takeBulky(d) {
+		later = append(later, &pb.ToNode{Term: m.Term, Index: m.Index, LeaderTimeMs: m.LeaderTimeMs, Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{a}}})
+	}
 	for n := countFitting(d.Launch); n < len(d.Launch); n = countFitting(d.Launch) {
 		ahead := d.Launch[:n:n]
-		if d.Full {
-			for _, l := range ahead {
-				d.Keep = append(d.Keep, l.Attempt)
-			}
-		}
 		out.Send(&pb.ToNode{Term: m.Term, Index: m.Index, LeaderTimeMs: m.LeaderTimeMs, Config: m.Config, Desired: &pb.DesiredState{Launch: ahead}})
 		m.Config = nil
 		d.Launch = d.Launch[n:]
 	}
 	out.Send(m)
+	for _, next := range later {
+		out.Send(next)
+	}
 }

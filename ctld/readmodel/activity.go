@@ -93,8 +93,8 @@ func (v *Jobs) activityInState(j *job.Job) *api.WhyActivity {
 		a.Activity, a.Since = api.ActivityControllerEpilog, j.Times.End
 	case !j.State.IsActive():
 		a.Activity, a.Since = api.ActivityCompleting, j.Times.End
-	case j.Cancel != nil:
-		a.Activity, a.Since, a.IsPreempted = api.ActivityTerminating, j.Cancel.At, j.IsBeingPreempted()
+	case j.Attempt.Cancel != nil:
+		a.Activity, a.Since, a.IsPreempted = api.ActivityTerminating, j.Attempt.Cancel.At, j.IsBeingPreempted()
 	case j.State == job.Suspended:
 		a.Activity, a.Since, a.IsPreempted = api.ActivitySuspended, j.Times.Suspend, j.Alloc.Nodes[0].PreemptSuspended
 	case j.IsRecovering():
@@ -105,7 +105,7 @@ func (v *Jobs) activityInState(j *job.Job) *api.WhyActivity {
 		a.Activity = api.ActivityControllerProlog
 	case j.AwaitsPreflight():
 		a.Activity = api.ActivityPreflight
-	case j.Alloc.Booting:
+	case j.IsBooting():
 		a.Activity = api.ActivityLaunching
 	case len(j.StagingNodes()) > 0:
 		a.Activity, nodes = api.ActivityStagingIn, j.StagingNodes()
@@ -113,8 +113,8 @@ func (v *Jobs) activityInState(j *job.Job) *api.WhyActivity {
 		a.Activity = api.ActivityRunning
 	}
 	a.Nodes = hostlist.Compress(nodes)
-	for i := len(j.Steps) - 1; i >= 0; i-- {
-		switch s := &j.Steps[i]; {
+	for i := len(j.Attempt.Steps) - 1; i >= 0; i-- {
+		switch s := &j.Attempt.Steps[i]; {
 		case s.State != job.Running || s.ID == job.BatchStep || s.ID == job.ExternStep:
 		case len(a.Steps) == maxListedSteps:
 			a.MoreSteps++
@@ -129,8 +129,8 @@ func printable(name string) string { return english.Printable(english.Truncate(n
 
 // imageInUse returns the image of the job's latest step in a container, or else its own, and when that started.
 func imageInUse(j *job.Job) (image string, since job.Time) {
-	for i := len(j.Steps) - 1; i >= 0; i-- {
-		if s := &j.Steps[i]; s.State == job.Running && s.Container != "" {
+	for i := len(j.Attempt.Steps) - 1; i >= 0; i-- {
+		if s := &j.Attempt.Steps[i]; s.State == job.Running && s.Container != "" {
 			return printable(s.Container), s.Start
 		}
 	}
@@ -158,7 +158,7 @@ func (v *Loads) survey(j *job.Job, shares []*job.Share) (usage *api.WhyUsage, ou
 		}
 		var load *api.JobLoad
 		if node := v.nodeLoad(s.Name); node != nil {
-			load = node.Find(j.ID, j.Attempt)
+			load = node.Find(j.ID, j.Attempt.Number)
 		}
 		if load == nil || load.GPUs.Measured == 0 {
 			continue
@@ -201,7 +201,7 @@ func askNodes(ctx context.Context, core service.Core, j *job.Job, shares []*job.
 		names[i] = s.Name
 	}
 	var silent []string
-	for i, answer := range nodecmd.Activity(j.ID, j.Attempt).SendAll(ctx, core, names) {
+	for i, answer := range nodecmd.Activity(j.ID, j.Attempt.Number).SendAll(ctx, core, names) {
 		if answer.Err != nil {
 			silent = append(silent, names[i])
 			continue

@@ -81,7 +81,7 @@ func singleTask(j *job.Job, task uint32) *job.Job {
 func (v *Jobs) Attempts(ctx context.Context, ref api.JobRef, visibility service.Visibility) ([]*job.Job, error) {
 	records := v.Find(&ref)
 	isOneLiveJob := len(records) == 1 && (ref.HasTask || records[0].Array.JobID != ref.ID)
-	if !isOneLiveJob || records[0].Attempt > 0 {
+	if !isOneLiveJob || records[0].Attempt.Number > 0 {
 		lookup := ref
 		if isOneLiveJob {
 			lookup = api.JobRef{ID: records[0].ID} // the ID of an array would read all of its tasks
@@ -102,7 +102,9 @@ func (v *Jobs) Attempts(ctx context.Context, ref api.JobRef, visibility service.
 		return nil, ErrNoJob()
 	}
 	// The sort is stable, so the snapshot's record of an attempt is kept rather than the ledger's.
-	compare := func(a, b *job.Job) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Attempt, b.Attempt)) }
+	compare := func(a, b *job.Job) int {
+		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Attempt.Number, b.Attempt.Number))
+	}
 	slices.SortStableFunc(records, func(a, b *job.Job) int { return cmp.Or(compare(a, b), cmp.Compare(sizeEnd(b), sizeEnd(a))) })
 	return slices.CompactFunc(records, func(a, b *job.Job) bool { return compare(a, b) == 0 }), nil
 }

@@ -83,7 +83,7 @@ func (v *Jobs) Fill(r *api.JobRecord, j *job.Job) {
 	r.Account = j.Account
 	r.QOS = j.QOS
 	r.Owner = api.JobOwner{User: j.Owner.User, Group: j.Owner.Group, UID: j.Owner.UID, GID: j.Owner.GID}
-	r.Attempt = j.Attempt
+	r.Attempt = j.Attempt.Number
 	r.SLUID = j.SLUID
 	r.ResizedSLUID = j.ResizedSLUID
 	r.Held = j.Hold
@@ -114,7 +114,7 @@ func (v *Jobs) Fill(r *api.JobRecord, j *job.Job) {
 // fillOptional fills in the optional parts that the query requested.
 func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition) {
 	if v.wants(api.JobRequest) {
-		r.Request = v.displayedRequest(VisibleRequest(j.Request, v.accessTo(j)), p)
+		r.Request = v.displayedRequest(VisibleRequest(j.EffectiveRequest(), v.accessTo(j)), p)
 		r.ImagePins = j.ImagePins
 		r.Endpoint = Endpoint(v.snap, j)
 		r.Preemptable = v.preemptableAt(j, p)
@@ -149,14 +149,14 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 func (v *Jobs) steps(j *job.Job) []job.Step {
 	if v.EndedSteps {
 		if j.Imported { // a local job may have the same ID
-			return j.Steps
+			return j.Attempt.Steps
 		}
-		return v.snap.WithSteps(j).Steps
+		return v.snap.WithSteps(j).Attempt.Steps
 	}
 	var running []job.Step
-	for i := range j.Steps {
-		if j.Steps[i].IsActive() {
-			running = append(running, j.Steps[i])
+	for i := range j.Attempt.Steps {
+		if j.Attempt.Steps[i].IsActive() {
+			running = append(running, j.Attempt.Steps[i])
 		}
 	}
 	return running
@@ -179,9 +179,9 @@ func (v *Jobs) displayedRequest(q *job.Request, p *partition.Partition) *job.Req
 // result returns a job's result, with the latest usage sample if it is still running.
 func (v *Jobs) result(j *job.Job) *job.Result {
 	if !j.State.IsActive() {
-		return &j.Result
+		return &j.Attempt.Result
 	}
-	end := j.Result
+	end := j.Attempt.Result
 	if u, ok := v.core.Usage(j.ID); ok {
 		end.Usage = u
 	}
@@ -291,13 +291,13 @@ func (v *Jobs) fillReason(r *api.JobRecord, j *job.Job) {
 	r.Reason = j.Reason
 	if j.State != job.Pending {
 		r.LastPendingReason = lastPendingReason(j)
-		if j.Reason == job.ReasonRaisedSignal && j.Result.Signal != 0 {
-			r.Detail = "RaisedSignal:" + strconv.Itoa(int(j.Result.Signal)) + "(" + signalText(j.Result.Signal) + ")"
+		if j.Reason == job.ReasonRaisedSignal && j.Attempt.Result.Signal != 0 {
+			r.Detail = "RaisedSignal:" + strconv.Itoa(int(j.Attempt.Result.Signal)) + "(" + signalText(j.Attempt.Result.Signal) + ")"
 		}
 		return
 	}
 	switch {
-	case j.Hold.IsHeld() && j.Reason == job.ReasonReservationDeleted:
+	case j.Hold.IsHeld() && (j.Reason == job.ReasonReservationDeleted || j.Reason == job.ReasonJobHoldMaxRequeue):
 		r.Detail = j.Detail
 		return
 	case j.Hold == job.HeldByUser:
@@ -351,10 +351,10 @@ func fillRequeuing(r *api.JobRecord, j *job.Job) {
 // lastPendingReason returns the last pending reason of a job that started. As in Slurm, none is
 // kept for other jobs.
 func lastPendingReason(j *job.Job) job.Reason {
-	if j.WaitTimes == nil {
+	if j.Attempt.WaitTimes == nil {
 		return job.ReasonNone
 	}
-	return j.WaitTimes.LastReason
+	return j.Attempt.WaitTimes.LastReason
 }
 
 // fallbackReason returns the pending reason of a job that no full scheduling cycle has diagnosed
@@ -384,7 +384,7 @@ func (v *Jobs) isThrottled(j *job.Job) bool {
 // fillEarliestStart delays a pending job's planned start to its begin time or the start of its
 // reservation.
 func (v *Jobs) fillEarliestStart(r *api.JobRecord, j *job.Job) {
-	if t := j.Request.Timing.Begin; j.State == job.Pending && t > v.now {
+	if t := j.Begin(); j.State == job.Pending && t > v.now {
 		r.Times.Eligible = t
 		r.Times.Planned = max(r.Times.Planned, t)
 	}
@@ -447,7 +447,7 @@ func (v *Jobs) timeLimit(j *job.Job, p *partition.Partition) job.Minutes {
 // BootingNodes returns the nodes that a job waits for because they are powering up, have not
 // started to power up, or are getting its devices ready.
 func BootingNodes(snap *state.Snapshot, j *job.Job) []job.NodeID {
-	if !j.State.IsActive() || !j.Alloc.Booting {
+	if !j.State.IsActive() || !j.IsBooting() {
 		return nil
 	}
 	var booting []job.NodeID

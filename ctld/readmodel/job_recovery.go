@@ -16,7 +16,7 @@ func (v *Jobs) recovery(j *job.Job) *api.JobRecovery {
 	if action == job.NodeFailDefault && options.MaxRestarts == nil && options.OnStraggler == job.StragglerDefault {
 		return nil
 	}
-	r := &api.JobRecovery{Action: action, ReqSpares: j.Request.TotalSpares(), Restarts: j.Restarts.Count, MaxRestarts: options.MaxRestarts}
+	r := &api.JobRecovery{Action: action, ReqSpares: j.Request.TotalSpares(), Restarts: j.Restarts(), MaxRestarts: options.MaxRestarts}
 	r.OnStraggler = options.OnStraggler
 	r.RestartOnFailure = options.RestartOnFailure
 	r.Elastic = describeElastic(j)
@@ -34,6 +34,7 @@ func (v *Jobs) recovery(j *job.Job) *api.JobRecovery {
 		for _, at := range j.Alloc.Vacancies() {
 			failed = append(failed, j.Alloc.Nodes[at].Name)
 		}
+		r.Cause = j.Attempt.Ending.Cause
 		r.Current = j.Alloc.Recovery
 		r.FailedNodes = hostlist.Compress(failed)
 	}

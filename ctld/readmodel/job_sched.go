@@ -15,7 +15,7 @@ import (
 // when that expires.
 func fillPreemption(r *api.JobRecord, j *job.Job) {
 	r.Preemption = j.Preemption
-	switch c := j.Cancel; {
+	switch c := j.Attempt.Cancel; {
 	case c != nil && c.FinalState == job.Preempted:
 		r.Preempted = c.At
 		if end := c.At + job.Time(c.Grace)*1000; r.Times.LimitEnd == 0 || end < r.Times.LimitEnd {

@@ -110,14 +110,14 @@ func (v *Loads) Job(j *job.Job) api.TopJob {
 		CPUs:     alloc.CPUs,
 		MemoryMB: alloc.MemoryMB,
 		GPUs:     alloc.GPUs(),
-		Load:     api.JobLoad{Job: j.ID, Attempt: j.Attempt},
+		Load:     api.JobLoad{Job: j.ID, Attempt: j.Attempt.Number},
 	}
 	for i := range alloc.Nodes {
 		load := v.nodeLoad(alloc.Nodes[i].Name)
 		if load == nil {
 			continue
 		}
-		if jobLoad := load.Find(j.ID, j.Attempt); jobLoad != nil {
+		if jobLoad := load.Find(j.ID, j.Attempt.Number); jobLoad != nil {
 			row.ReportingNodes++
 			row.Load.Add(jobLoad)
 		}
@@ -148,7 +148,7 @@ func (v *Loads) GPUUsage(j *job.Job) (usage *job.GPUUsage, isComplete bool) {
 		load := v.nodeLoad(share.Name)
 		if load == nil {
 			isComplete = false
-		} else if jobLoad := load.Find(j.ID, j.Attempt); jobLoad != nil {
+		} else if jobLoad := load.Find(j.ID, j.Attempt.Number); jobLoad != nil {
 			usage = usage.Plus(jobLoad.GPUUsage)
 		}
 	}

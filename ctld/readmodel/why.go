@@ -73,8 +73,8 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	v.fillWhyShortness(&reply, j)
 	for _, w := range x.Reasons {
 		w.Detail = RedactReason(snap, r, w)
-		if w.Reason == job.ReasonJobLaunchFailure {
-			if cause := cmp.Or(j.Result.SystemComment, j.FaultSummary()); cause != "" {
+		if w.Reason == job.ReasonJobLaunchFailure || w.Reason == job.ReasonJobHoldMaxRequeue {
+			if cause := cmp.Or(j.Attempt.Result.SystemComment, j.FaultSummary()); cause != "" {
 				w.Detail += ": " + cause
 			}
 			w.Detail += "; release it with scontrol release " + reply.Job
@@ -95,7 +95,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		reply.Suggestions = append(reply.Suggestions, api.WhySuggestion{Change: s.Change, Start: s.Start, Reclaims: s.Reclaims})
 	}
 	reply.Now = core.Now()
-	if p := j.Preemption; p != nil && p.Attempt+1 == j.Attempt {
+	if p := j.Preemption; p != nil && p.Attempt+1 == j.Attempt.Number {
 		reply.Preemption = &api.WhyPreemption{At: p.At, By: RedactStored(snap, r, fmt.Sprint("job ", p.By)), Cause: p.Cause}
 	}
 	reply.Likely = x.Likely.Before(reply.Latest(), reply.Now)
@@ -197,7 +197,7 @@ func (v *Jobs) staging(j *job.Job) *api.WhyStaging {
 
 // nodeWaits returns the nodes that hold up a running or completing job, or nil if there are none.
 func nodeWaits(snap *state.Snapshot, j *job.Job) *api.NodeWaits {
-	if !j.Alloc.HoldsNodes() || j.Alloc.Booting {
+	if !j.Alloc.HoldsNodes() || j.IsBooting() {
 		return nil
 	}
 	var silent, absent []string

@@ -84,7 +84,7 @@ const lateStepWait = 10 * time.Second
 func ExplainToOwner(ctx context.Context, core service.Core, e *job.MailEvent) (string, error) {
 	for snap := core.Snapshot(); ; snap = core.Snapshot() {
 		j := snap.Job(e.Job)
-		if j == nil || j.Attempt != e.Attempt || j.Flags&job.Completing == 0 {
+		if j == nil || j.Attempt.Number != e.Attempt || j.Flags&job.Completing == 0 {
 			break
 		}
 		left := j.Times.End.Add(lateStepWait).Sub(core.Now())
@@ -110,7 +110,7 @@ func ExplainToOwner(ctx context.Context, core service.Core, e *job.MailEvent) (s
 		return "", err
 	}
 	if !e.Summary {
-		records = slices.DeleteFunc(records, func(j *job.Job) bool { return j.Attempt > e.Attempt })
+		records = slices.DeleteFunc(records, func(j *job.Job) bool { return j.Attempt.Number > e.Attempt })
 	}
 	records = slices.DeleteFunc(LatestAttempts(records), func(j *job.Job) bool { return !j.HasOutcome() })
 	if len(records) == 0 {

@@ -114,7 +114,7 @@ func TestRetry_ReturnsExistingStep(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(first, next) {
 		t.Errorf("retry: got grant %+v, error %v; want %+v", next, err, first)
 	}
-	if n := len(c.Snapshot().Job(id).Steps); n != 1 {
+	if n := len(c.Snapshot().Job(id).Attempt.Steps); n != 1 {
 		t.Errorf("got %d steps, want 1", n)
 	}
 }

@@ -261,7 +261,7 @@ func jobField(j *job.Job, name string) any {
 	case "site_factor":
 		return float64(q.SitePriority)
 	case "restart_cnt":
-		return float64(j.Attempt)
+		return float64(j.Attempt.Number)
 	case "resv_name":
 		return orNil(q.Reservation)
 	case "submit_time":

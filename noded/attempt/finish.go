@@ -154,6 +154,10 @@ func (a *runner) tearDown(o *outcome, endedOnItsOwn bool) {
 		if r.Ended && r.Detail == "" {
 			r.Detail = a.set.cfg.Preparer.CollectTestOutput(a.launch)
 		}
+		if r.Ended && a.launch.Batch && r.ExitCode == 0 && r.ExitSignal == 0 {
+			r.MissingResults = a.hooks.MissingOutput()
+			a.stageOut.needsAll.Store(r.MissingResults != nil)
+		}
 		if a.tracker == nil {
 			a.release(o, r)
 			return
@@ -285,7 +289,7 @@ func (a *runner) terminateSteps(o *outcome) {
 			a.killAndRelease(o)
 			return
 		}
-		e := &pb.Termination{Attempt: a.launch.Attempt}
+		e := &pb.Termination{}
 		if o.code != 0 || o.signal != 0 {
 			e.State = uint32(job.Failed)
 		}

@@ -59,7 +59,7 @@ func (h hookRunner) EndOverLimit(reason error) {
 		a.set.Steps.WriteError(a.key, reason)
 	}
 	a.report(&pb.Report{AtMs: a.clock.now(), OverLimit: true, Detail: reason.Error()})
-	a.terminate(&pb.Termination{Attempt: a.launch.Attempt, State: uint32(job.Failed)})
+	a.terminate(&pb.Termination{State: uint32(job.Failed)})
 }
 
 func (h hookRunner) Unfence() { h.a.do(h.a.deadlines.Unfence(h.a.facts())) }

@@ -20,35 +20,20 @@ func (s *Set) Reconcile(d *pb.DesiredState, index uint64) {
 	if d.Full {
 		s.terminateUnlisted(d, index) // after the launches, which may take over their data
 	}
-	for _, e := range d.EpilogEnvs {
-		s.with(e.Attempt, func(a *runner) { a.setEpilogEnv(e) })
-	}
 	for _, m := range d.Notices { // before terminations, which they may explain
 		s.Notify(m)
 	}
-	for _, e := range d.Terminate {
-		if s.find(e.Attempt) == nil && !s.done.has(hook.KeyOf(e.Attempt)) {
-			s.reportUnknown(e)
+	for _, want := range d.Attempts {
+		if want.Termination != nil && s.find(want.Attempt) == nil && !s.done.has(hook.KeyOf(want.Attempt)) {
+			s.reportUnknown(want.Attempt, want.Termination)
 			continue
 		}
-		s.with(e.Attempt, func(a *runner) { a.terminate(e) })
-	}
-	for _, l := range d.TimeLimits {
-		s.with(l.Attempt, func(a *runner) { a.setTimeLimit(l) })
+		s.with(want.Attempt, func(a *runner) { a.reconcile(want) })
 	}
 	for _, p := range s.cfg.Hooks {
 		if r, ok := p.(hook.Reconciler); ok {
 			r.Reconcile(d)
 		}
-	}
-	for _, id := range d.Begin {
-		s.with(id, (*runner).handleAllTransferred)
-	}
-	for _, id := range d.Suspend {
-		s.with(id, (*runner).suspend)
-	}
-	for _, id := range d.Resume {
-		s.with(id, (*runner).resume)
 	}
 	if d.Full {
 		s.isReconciled = true
@@ -56,6 +41,27 @@ func (s *Set) Reconcile(d *pb.DesiredState, index uint64) {
 			f()
 		}
 		s.onReconciled = nil
+	}
+}
+
+// reconcile applies a desired value. Doing so again has no further effect.
+func (a *runner) reconcile(want *pb.DesiredAttempt) {
+	if want.EpilogEnv != nil {
+		a.setEpilogEnv(want.EpilogEnv)
+	}
+	if want.Termination != nil {
+		a.terminate(want.Termination)
+		return
+	}
+	a.setTimeLimit(want)
+	if !want.AwaitsInput {
+		a.handleAllTransferred()
+	}
+	switch {
+	case want.Suspended:
+		a.suspend()
+	case want.Resumed:
+		a.resume()
 	}
 }
 
@@ -101,11 +107,8 @@ func (s *Set) terminateUnlisted(d *pb.DesiredState, index uint64) {
 	for _, l := range d.Launch {
 		listed[hook.KeyOf(l.Attempt)] = true
 	}
-	for _, e := range d.Terminate {
-		listed[hook.KeyOf(e.Attempt)] = true
-	}
-	for _, id := range d.Keep {
-		listed[hook.KeyOf(id)] = true
+	for _, want := range d.Attempts {
+		listed[hook.KeyOf(want.Attempt)] = true
 	}
 	for k, a := range s.runners {
 		if !listed[k] && a.index <= index {
@@ -116,8 +119,8 @@ func (s *Set) terminateUnlisted(d *pb.DesiredState, index uint64) {
 
 // reportUnknown answers a termination request for an attempt that this node never received: it reports the
 // attempt as released and unsuccessful.
-func (s *Set) reportUnknown(e *pb.Termination) {
-	a := s.newRunner(&hook.Attempt{Launch: &pb.Launch{Attempt: e.Attempt}}, 0, 0)
+func (s *Set) reportUnknown(id *pb.Attempt, e *pb.Termination) {
+	a := s.newRunner(&hook.Attempt{Launch: &pb.Launch{Attempt: id}}, 0, 0)
 	a.deadlines.Ending = e
 	s.runners[a.key] = a
 	a.finish(&outcome{signal: uint32(unix.SIGTERM), releaseOnly: e.State == 0, detail: "terminated before it reached this node"})
@@ -128,6 +131,9 @@ func (s *Set) reportUnknown(e *pb.Termination) {
 func (s *Set) Notify(m *pb.Notice) {
 	a := s.find(m.Attempt)
 	line := "slurmstepd: error: " + m.Text + "\n"
+	if m.Plain {
+		line = "slurmstepd: " + m.Text + "\n"
+	}
 	switch {
 	case a == nil:
 		return

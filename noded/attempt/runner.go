@@ -31,7 +31,8 @@ type runner struct {
 	clock     attemptClock // dates reports and deadlines
 	adoptedMS int64        // when this process took it over from a previous one, on its clock; 0 if it launched it
 
-	hasLeadersLimit bool // the leader has sent the time limit since the launch or adoption
+	confirmedMS     int64 // the latest pb.DesiredAttempt.ConfirmMs that it has answered
+	hasLeadersLimit bool  // the leader has sent the time limit since the launch or adoption
 
 	phase       lifecycle.Phase // changed only by enter
 	deadlines   lifecycle.Deadlines
@@ -212,10 +213,11 @@ func (a *runner) save(onSaved func()) {
 
 // setTimeLimit sets the time limit and, if the leader asks, confirms that the attempt is running.
 // A finishing attempt is not confirmed, because its final report follows.
-func (a *runner) setTimeLimit(l *pb.TimeLimit) {
+func (a *runner) setTimeLimit(l *pb.DesiredAttempt) {
 	a.hasLeadersLimit = true
 	a.do(a.deadlines.SetLimit(a.facts(), l.EndMs))
-	if l.ConfirmMs != 0 && !a.phase.HasEnded() {
+	if l.ConfirmMs != 0 && l.ConfirmMs != a.confirmedMS && !a.phase.HasEnded() {
+		a.confirmedMS = l.ConfirmMs
 		a.report(&pb.Report{AtMs: a.clock.now(), ConfirmsMs: l.ConfirmMs})
 	}
 }
@@ -223,7 +225,7 @@ func (a *runner) setTimeLimit(l *pb.TimeLimit) {
 // expire reports that the attempt's time is up, and terminates it.
 func (a *runner) expire(reason job.State) {
 	a.report(&pb.Report{AtMs: a.clock.now(), TimedOut: true})
-	a.terminate(&pb.Termination{Attempt: a.launch.Attempt, State: uint32(reason)})
+	a.terminate(&pb.Termination{State: uint32(reason)})
 }
 
 func (a *runner) terminate(e *pb.Termination) {
@@ -244,7 +246,7 @@ func (a *runner) terminate(e *pb.Termination) {
 }
 
 // kill terminates the attempt without delay.
-func (a *runner) kill() { a.terminate(&pb.Termination{Attempt: a.launch.Attempt, Immediate: true}) }
+func (a *runner) kill() { a.terminate(&pb.Termination{Immediate: true}) }
 
 // killScript has the shepherd kill the batch script, even if it is still starting.
 func (a *runner) killScript() {

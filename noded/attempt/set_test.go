@@ -218,7 +218,7 @@ func TestSet_LaunchesOnce(t *testing.T) {
 func TestSet_TerminatesOnceAcrossRestart(t *testing.T) {
 	n := newNode(t)
 	script := shepherd.Process{Key: shepherd.Key{Job: 1}, PID: noPID}
-	cancel := &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, State: uint32(job.Cancelled)}}}
+	cancel := &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Termination: &pb.Termination{State: uint32(job.Cancelled)}}}}
 	n.launch(1, true)
 	n.reconcile(cancel)
 	n.wantRequests("launch")
@@ -237,7 +237,7 @@ func TestSet_ReportsTimeoutAcrossRestart(t *testing.T) {
 	exit := shepherd.Exit{Key: script.Key, PID: noPID, Status: 75}
 	expire := func(n *node) {
 		end := time.Now().Add(-time.Minute) // the leader steps in only after KillWait has passed too
-		n.reconcile(&pb.DesiredState{TimeLimits: []*pb.TimeLimit{{Attempt: id, EndMs: end.UnixMilli()}}})
+		n.reconcile(&pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: id, EndMs: end.UnixMilli()}}})
 	}
 	expireAndSave := func(n *node) {
 		expire(n)
@@ -250,7 +250,7 @@ func TestSet_ReportsTimeoutAcrossRestart(t *testing.T) {
 		n.restart(&shepherd.Welcome{Instance: n.Instance(), Running: []shepherd.Process{script}})
 	}
 	terminate := func(n *node) {
-		n.reconcile(&pb.DesiredState{Terminate: []*pb.Termination{{Attempt: id, State: uint32(job.Timeout)}}})
+		n.reconcile(&pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: id, Termination: &pb.Termination{State: uint32(job.Timeout)}}}})
 		n.event(&shepherd.Event{Exited: &exit})
 	}
 	exitWhileStopped := func(n *node) { n.restart(&shepherd.Welcome{Instance: n.Instance(), Exits: []shepherd.Exit{exit}}) }
@@ -276,7 +276,7 @@ func TestSet_ReportsTimeoutAcrossRestart(t *testing.T) {
 func TestStepHost_AfterReconcile(t *testing.T) {
 	k := shepherd.Key{Job: 1}
 	script := shepherd.Process{Key: k, PID: noPID}
-	termination := &pb.DesiredState{Full: true, Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 1}, State: uint32(job.Cancelled)}}}
+	termination := &pb.DesiredState{Full: true, Attempts: []*pb.DesiredAttempt{{Attempt: &pb.Attempt{Job: 1}, Termination: &pb.Termination{State: uint32(job.Cancelled)}}}}
 	for name, c := range map[string]struct {
 		desired *pb.DesiredState // nil if the leader stays away
 		want    bool             // the attempt is known to be in KillWait

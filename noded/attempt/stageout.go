@@ -3,6 +3,7 @@ package attempt
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"muster/api/pb"
@@ -17,10 +18,15 @@ type stageOutState struct {
 	endMS int64  // on the attempt clock; 0 until it is known. It is never postponed.
 	stop  func() // nil until the stage-out begins
 	timer *time.Timer
+	// needsAll is set if the script has succeeded although its node lacks a result.
+	needsAll atomic.Bool
 }
 
 // applyStageOutEnd applies a termination to the deadline of the stage-out.
 func (a *runner) applyStageOutEnd(e *pb.Termination) {
+	if e.LacksResults {
+		a.stageOut.needsAll.Store(true)
+	}
 	switch {
 	case e.StageOutEndMs != 0:
 		a.limitStageOut(e.StageOutEndMs)
@@ -58,11 +64,11 @@ func (a *runner) runStageOut(done func(*pb.UnsavedResults)) {
 	a.limitStageOut(int64(job.StageOutDeadline(now, job.Time(a.deadlines.EndMS), seconds(settings.GetTimeoutS()), seconds(settings.GetOverrunS()))))
 	a.runBackground(func() { // not on a worker: this may take hours
 		defer cancel(nil)
-		unsaved := a.hooks.TransferOut(ctx)
+		unsaved := a.hooks.TransferOut(ctx, a.stageOut.needsAll.Load())
 		if a.set.ctx.Err() != nil {
 			return
 		}
-		if unsaved != nil && a.launch.Batch {
+		if unsaved != nil && unsaved.Missing == nil && a.launch.Batch { // another node may have what is missing
 			results := job.UnsavedResults{Node: a.set.cfg.Node, Dir: unsaved.Dir, Cause: unsaved.Cause, KeptUntil: job.Time(unsaved.KeptUntilMs)}
 			a.awaitOutput(steps.ErrorLine(errors.New(results.String())))
 		}

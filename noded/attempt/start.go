@@ -174,7 +174,7 @@ func (a *runner) handleTransferred(p *launch.Prepared, err error) {
 		a.finish(&outcome{failed: true, detail: err.Error()})
 	default:
 		a.start.transferred = p
-		if a.start.allTransferred || a.launch.GetScratch().GetStaging().GetOthersDone() {
+		if a.start.allTransferred {
 			a.handleAllTransferred()
 		}
 	}

@@ -36,8 +36,11 @@ type Transferer interface {
 	MarkUsed()
 	// OutputPending reports whether an attempt that has ended needs TransferOut.
 	OutputPending() bool
-	// TransferOut saves the attempt's results, until ctx is done. It returns nil if it has succeeded.
-	TransferOut(ctx context.Context) *pb.UnsavedResults
+	// MissingOutput returns the indexes of the results that do not exist.
+	MissingOutput() []uint32
+	// TransferOut saves the attempt's results, until ctx is done. It returns nil if it has succeeded. With
+	// needsAll, a result that does not exist is a failure.
+	TransferOut(ctx context.Context, needsAll bool) *pb.UnsavedResults
 	// Progress returns the state of the running transfer, or nil. It is safe for concurrent use.
 	Progress() *api.Transfer
 }
@@ -168,11 +171,21 @@ func (a *Attempt) OutputPending() bool {
 	return slices.ContainsFunc(implementing[Transferer](a.hooks), Transferer.OutputPending)
 }
 
+// MissingOutput returns the indexes of the pending results that do not exist.
+func (a *Attempt) MissingOutput() (indexes []uint32) {
+	for _, t := range implementing[Transferer](a.hooks) {
+		if t.OutputPending() {
+			indexes = append(indexes, t.MissingOutput()...)
+		}
+	}
+	return indexes
+}
+
 // TransferOut runs the pending output transfers in reverse order, and returns the first failure, or nil.
-func (a *Attempt) TransferOut(ctx context.Context) (unsaved *pb.UnsavedResults) {
+func (a *Attempt) TransferOut(ctx context.Context, needsAll bool) (unsaved *pb.UnsavedResults) {
 	for _, t := range slices.Backward(implementing[Transferer](a.hooks)) {
 		if t.OutputPending() {
-			unsaved = cmp.Or(unsaved, t.TransferOut(ctx))
+			unsaved = cmp.Or(unsaved, t.TransferOut(ctx, needsAll))
 		}
 	}
 	return unsaved

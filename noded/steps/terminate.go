@@ -124,8 +124,8 @@ func (r *Runner) AnnounceJobEnd(attempt shepherd.Key, e *pb.Termination) {
 func (st *step) announceJobEnd(e *pb.Termination) {
 	cfg := &st.runner.cfg
 	text := TerminationLine(st.job.Launch, fmt.Sprintf("STEP %d.%s", st.grant.Job, slurm.StepName(st.grant.Step)), cfg.Node, e, cfg.LeaderNow())
-	st.send(&api.StepEvent{Terminating: true})
-	if !st.cancelLineWritten.Swap(true) {
+	st.send(&api.StepEvent{Terminating: true, Quiet: e.Quiet})
+	if !st.cancelLineWritten.Swap(true) && !e.Quiet {
 		st.writeStderr(text)
 	}
 }

@@ -82,7 +82,7 @@ func causeOfHold(c *Cycle) cause {
 		return cause{}
 	}
 	running := runningDependencies(c)
-	begin := c.Job.Job.Request.Timing.Begin
+	begin := c.Job.Job.Begin()
 	late := slices.DeleteFunc(slices.Clone(running), func(b Blocker) bool { return view.OrNever(b.End) <= begin })
 	allEndInTime := len(late) == 0 && len(running) > 0 && len(running) == len(c.Job.Job.UnfulfilledDeps())
 	if allEndInTime && begin > c.Now {

@@ -80,7 +80,7 @@ func describeContainerFaults(c *Cycle, demands []*demand) []job.PendingReason {
 	for _, d := range demands {
 		var unfit []int
 		for _, i := range d.partition.Nodes {
-			if c.View.Nodes[i].Host.Node.RefusesContainersOf(d.job.Request) {
+			if c.View.Nodes[i].Host.Node.RefusesContainersOf(d.job.EffectiveRequest()) {
 				unfit = append(unfit, i)
 			}
 		}

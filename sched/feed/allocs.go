@@ -50,10 +50,10 @@ func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) view.
 	if j.IsLimitPaused() {
 		until = 0
 	}
-	if j.State.HasEnded() || j.Cancel != nil {
+	if j.State.HasEnded() || j.Attempt.Cancel != nil {
 		until = 1 // the job is about to end
-		if j.Cancel != nil && j.Cancel.Grace > 0 {
-			until = j.Cancel.At + job.Time(j.Cancel.Grace)*1000
+		if j.Attempt.Cancel != nil && j.Attempt.Cancel.Grace > 0 {
+			until = j.Attempt.Cancel.At + job.Time(j.Attempt.Cancel.Grace)*1000
 		}
 	}
 	if j.IsStagingOut() {

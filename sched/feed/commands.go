@@ -29,7 +29,7 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 		attempt := v.Attempt
 		end := &state.Terminate{Targets: []state.Target{recordTarget(snap, v.Victim)}, FinalState: job.Preempted, Attempt: &attempt, Grace: v.Grace, Preemptor: v.For, Cause: v.Cause}
 		if v.Requeue {
-			end.Flags = job.Requeued
+			end.Then = job.ActionRequeue
 		}
 		list = append(list, end)
 	}

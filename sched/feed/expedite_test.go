@@ -34,8 +34,8 @@ func TestExpeditedJob_KeepsNodesDuringCleanup(t *testing.T) {
 
 		c.must(&state.AttemptReport{Job: train, Node: shares[0].Name, BootID: "boot", Released: true, At: c.now})
 		c.cycle()
-		if j := c.m.Snapshot().Job(train); j.State != job.Running || j.Attempt != 1 {
-			t.Fatalf("the expedited job is %v in attempt %d, want RUNNING in attempt 1", j.State, j.Attempt)
+		if j := c.m.Snapshot().Job(train); j.State != job.Running || j.Attempt.Number != 1 {
+			t.Fatalf("the expedited job is %v in attempt %d, want RUNNING in attempt 1", j.State, j.Attempt.Number)
 		}
 	})
 }

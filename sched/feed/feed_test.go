@@ -114,7 +114,7 @@ func (c *cluster) submit() {
 func (c *cluster) finish() {
 	var running []*job.Job
 	for j := range c.m.Snapshot().AllocatedJobs() {
-		if j.State != job.Suspended || j.Cancel != nil {
+		if j.State != job.Suspended || j.Attempt.Cancel != nil {
 			running = append(running, j)
 		}
 	}
@@ -128,7 +128,7 @@ func (c *cluster) finish() {
 		if s.Released {
 			continue
 		}
-		c.do(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: s.Name, BootID: "boot", Ended: !ended && s.Node == j.Alloc.BatchNode,
+		c.do(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: s.Name, BootID: "boot", Ended: !ended && s.Node == j.Alloc.BatchNode,
 			Released: ended, At: c.now})
 	}
 }

@@ -166,7 +166,7 @@ func (l *live) finish(starts []sched.Start) {
 	for j := range l.m.Snapshot().AllocatedJobs() {
 		for k := range j.Alloc.Nodes {
 			s := &j.Alloc.Nodes[k]
-			rep := state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: s.Name, BootID: "boot", At: l.now}
+			rep := state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: s.Name, BootID: "boot", At: l.now}
 			ended, released := rep, rep
 			ended.Ended = s.Node == j.Alloc.BatchNode
 			released.Released = true

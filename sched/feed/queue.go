@@ -267,13 +267,14 @@ const maxCachedRequests = 10_000
 
 // acquireClass returns the class of a pending job and increments its reference count.
 func (f *Feed) acquireClass(j *job.Job) *classRef {
-	ref := f.classByRequest[j.Request]
+	request := j.EffectiveRequest()
+	ref := f.classByRequest[request]
 	if ref == nil {
-		ref = f.lookupClass(j)
+		ref = f.lookupClass(request)
 		if len(f.classByRequest) >= maxCachedRequests {
 			clear(f.classByRequest)
 		}
-		f.classByRequest[j.Request] = ref
+		f.classByRequest[request] = ref
 	}
 	if ref.refs == 0 {
 		f.idleClasses--
@@ -282,12 +283,12 @@ func (f *Feed) acquireClass(j *job.Job) *classRef {
 	return ref
 }
 
-// lookupClass returns the class of a job, creating it if necessary.
-func (f *Feed) lookupClass(j *job.Job) *classRef {
-	key := view.ClassKey(j.Request)
+// lookupClass returns the class of a request, creating it if necessary.
+func (f *Feed) lookupClass(request *job.Request) *classRef {
+	key := view.ClassKey(request)
 	ref := f.classes[key]
 	if ref == nil {
-		ref = &classRef{key: key, class: view.NewClass(j.Request)}
+		ref = &classRef{key: key, class: view.NewClass(request)}
 		if last := len(f.freeNumbers) - 1; last >= 0 {
 			ref.class.Number = f.freeNumbers[last]
 			f.freeNumbers = f.freeNumbers[:last]

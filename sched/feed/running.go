@@ -39,7 +39,7 @@ func (f *Feed) updateRunning(snap *state.Snapshot) {
 		if j.MissingSpares() > 0 {
 			v.ShortOfSpares = append(v.ShortOfSpares, j)
 		}
-		if j.Request.Recovery.Elastic && j.State.IsActive() && j.Cancel == nil {
+		if j.Request.Recovery.Elastic && j.State.IsActive() && j.Attempt.Cancel == nil {
 			if j.MayGrow() || j.Alloc.Resize != nil {
 				v.Elastic = append(v.Elastic, j)
 			}

@@ -40,7 +40,7 @@ type Vacancy struct {
 // NewSubstitution prepares the replacement of a running job's nodes. It returns nil if the job's
 // partition or advance reservation no longer exists.
 func (f *Finder) NewSubstitution(j *job.Job) *Substitution {
-	request := *j.Request.WithSpares()
+	request := *j.EffectiveRequest().WithSpares()
 	request.Placement.Nodes = nil // --nodelist does not forbid a replacement
 	target := Target{Class: view.NewClass(&request), Partition: f.view.PartitionIndex(j.Alloc.Partition), UsesSparePools: true}
 	for _, r := range f.view.Reservations {

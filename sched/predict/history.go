@@ -62,7 +62,7 @@ func (h History) predictMinutes(uid uint32, limit job.Minutes) job.Minutes {
 // done so, or 0 for never, and is returned if nothing better is known.
 func (h History) predictEnd(j *job.Job, now, until job.Time) job.Time {
 	runTime, known := h.meanRunTime(j.Owner.UID)
-	if !known || j.State != job.Running || j.Cancel != nil {
+	if !known || j.State != job.Running || j.Attempt.Cancel != nil {
 		return until
 	}
 	elapsed := now - j.Times.Start - j.Times.TotalSuspended()

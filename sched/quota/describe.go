@@ -27,7 +27,7 @@ func (r *Report) StandingOf(j *job.Job) *job.Standing {
 	if !isCharged(j) {
 		return nil
 	}
-	return r.Jobs[Attempt{Job: j.ID, Number: j.Attempt}]
+	return r.Jobs[Attempt{Job: j.ID, Number: j.Attempt.Number}]
 }
 
 // Cover returns the user's term for a strength.

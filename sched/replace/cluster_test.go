@@ -188,7 +188,7 @@ func (c *cluster) cleanUp(id job.ID) {
 	var commands []state.Command
 	for _, s := range j.Alloc.Nodes {
 		if !s.Released {
-			commands = append(commands, &state.AttemptReport{Job: id, Attempt: j.Attempt, Node: s.Name, Released: true, At: c.now})
+			commands = append(commands, &state.AttemptReport{Job: id, Attempt: j.Attempt.Number, Node: s.Name, Released: true, At: c.now})
 		}
 	}
 	c.apply(commands...)

@@ -78,10 +78,10 @@ func nodesToGiveUp(j *job.Job, matches []match) []job.NodeID {
 func (c *chooser) shrink(j *job.Job, nodes []job.NodeID, matches []match) {
 	c.take(j, slices.DeleteFunc(matches, func(m match) bool { return slices.Contains(nodes, m.failed.Node) }))
 	cause := job.ResizeFailure
-	if j.Alloc.Recovery.Cause == job.CauseDrain {
+	if j.Attempt.Ending.Cause == job.CauseDrain {
 		cause = job.ResizeDrain
 	}
 	if j.Alloc.Recovery.Fenced {
-		c.plan.Shrinks = append(c.plan.Shrinks, Shrink{Job: j.ID, Attempt: j.Attempt, Nodes: nodes, Cause: cause})
+		c.plan.Shrinks = append(c.plan.Shrinks, Shrink{Job: j.ID, Attempt: j.Attempt.Number, Nodes: nodes, Cause: cause})
 	}
 }

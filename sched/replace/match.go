@@ -198,7 +198,7 @@ func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
 // isUsableSpare reports whether a job's spare, on node n, can run tasks.
 func isUsableSpare(j *job.Job, n *partition.Node, spare *job.Share) bool {
 	isLaunched := !spare.Dormant || j.Alloc.Recovery.StopsAllNodes()
-	return isLaunched && n.IsFitFor(spare) && !n.RefusesContainersOf(j.Request) && !spare.Leaving && !spare.Failed && !spare.Released
+	return isLaunched && n.IsFitFor(spare) && !n.RefusesContainersOf(j.EffectiveRequest()) && !spare.Leaving && !spare.Failed && !spare.Released
 }
 
 // noteVacated keeps other recoveries off the failed nodes to which a job can return.

@@ -13,7 +13,7 @@ func (p *Plan) Move(j *job.Job, leaving []job.NodeID, avoid *bitset.Set) bool {
 	c := *p.chooser
 	c.isMove = true
 	c.avoid = avoid
-	trial := withFailedNodes(j, leaving, job.Recovery{Phase: job.RecoveryRestarting, Cause: job.CauseDrain, Deadline: c.now + 1})
+	trial := withFailedNodes(j, leaving, job.Recovery{Phase: job.RecoveryRestarting, Deadline: c.now + 1})
 	matches := c.match(trial)
 	if nodes := nodesToGiveUp(j, matches); nodes != nil {
 		c.take(trial, slices.DeleteFunc(matches, func(m match) bool { return slices.Contains(nodes, m.failed.Node) }))

@@ -19,7 +19,7 @@ func (c *cluster) degrade(node string) {
 func (c *cluster) expectWarned(id job.ID, want bool) {
 	c.t.Helper()
 	c.apply(&state.WarnOfDrains{Jobs: []job.ID{id}}) // as the periodic task would
-	if got := len(c.job(id).Alloc.DrainWarnings) > 0; got != want {
+	if got := c.job(id).Attempt.Drains != nil; got != want {
 		c.t.Fatalf("job %d is warned: %t, want %t", id, got, want)
 	}
 }

@@ -10,7 +10,7 @@ import (
 // AfterLoss returns v as it would be once a running job had lost the given nodes, in addition to those that have
 // already failed, and had stopped. The job is the last to be served.
 func AfterLoss(v *view.View, j *job.Job, lost []job.NodeID, now job.Time) *view.View {
-	recovery := job.Recovery{Phase: job.RecoveryReplacing, Cause: job.CauseNotResponding, Fenced: true, Deadline: now + 1}
+	recovery := job.Recovery{Phase: job.RecoveryReplacing, Fenced: true, Deadline: now + 1}
 	if j.CanReuseNodes() {
 		recovery.Phase = job.RecoveryRestarting
 	}

@@ -113,8 +113,8 @@ func TestPool_Preempts(t *testing.T) {
 
 	c.breakNodes("n1")
 	c.schedule()
-	if j := c.job(victim); j.Cancel == nil || j.Cancel.Grace != 120 || j.Preemption.By != id {
-		t.Fatalf("the victim was not preempted with its grace time before the job had stopped: %+v", j.Cancel)
+	if j := c.job(victim); j.Attempt.Cancel == nil || j.Attempt.Cancel.Grace != 120 || j.Preemption.By != id {
+		t.Fatalf("the victim was not preempted with its grace time before the job had stopped: %+v", j.Attempt.Cancel)
 	}
 	c.expectJob(c.submit("low", "1", withGPUs(1)), "PENDING")
 
@@ -128,7 +128,7 @@ func TestPool_Preempts(t *testing.T) {
 	c.expectJob(id, "n3 n2")
 	c.expectJob(victim, "PENDING")
 	c.expectPool("n4:LENT")
-	if c.job(bystander).Cancel != nil {
+	if c.job(bystander).Attempt.Cancel != nil {
 		t.Error("a second pool node was cleared")
 	}
 }
@@ -147,7 +147,7 @@ func TestPool_DoesNotWaitForever(t *testing.T) {
 			c.now += 10 * 60_000
 			c.schedule()
 			c.expectJob(id, "PENDING")
-			if isPreempted := c.job(victim).Cancel != nil; isPreempted != (exemptTime == 0) {
+			if isPreempted := c.job(victim).Attempt.Cancel != nil; isPreempted != (exemptTime == 0) {
 				t.Errorf("the job on the pool node is preempted: %t", isPreempted)
 			}
 		})

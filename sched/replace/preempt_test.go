@@ -29,7 +29,7 @@ func (c *cluster) expectVictims(want ...job.ID) {
 	c.t.Helper()
 	var got []job.ID
 	for j := range c.m.Snapshot().AllocatedJobs() {
-		if j.Cancel != nil || j.State == job.Suspended {
+		if j.Attempt.Cancel != nil || j.State == job.Suspended {
 			got = append(got, j.ID)
 		}
 	}
@@ -139,7 +139,7 @@ func TestPreempt_OnlyIfAllowedAndUseful(t *testing.T) {
 				tc.before(c)
 			}
 			c.fail(id, tc.fail)
-			if got := c.job(victim).Cancel != nil; got != tc.preempts {
+			if got := c.job(victim).Attempt.Cancel != nil; got != tc.preempts {
 				t.Errorf("preempted: %t, want %t", got, tc.preempts)
 			}
 		})

@@ -95,11 +95,11 @@ func (p *Plan) Choose() {
 // serve chooses nodes for a job. It takes none and returns false if the job has to wait for more.
 func (c *chooser) serve(j *job.Job) bool {
 	if isOverdue(j, c.now) && !isReady(j, c.now) { // the job's nodes did not stop in time
-		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt})
+		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt.Number})
 		return true
 	}
 	if nodes := c.giveUpSuspects(j); nodes != nil {
-		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt, GiveUp: nodes})
+		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt.Number, GiveUp: nodes})
 		return true
 	}
 	r := j.Alloc.Recovery
@@ -115,7 +115,7 @@ func (c *chooser) serve(j *job.Job) bool {
 	isShort := slices.ContainsFunc(matches, isUnmatched)
 	switch {
 	case isShort && canEscalate && isReady(j, c.now):
-		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt, RestartScript: true})
+		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt.Number, RestartScript: true})
 	case isShort && !hasMadeRoom && !r.HasPreempted && !isOverdue(j, c.now):
 		return false
 	default:
@@ -151,7 +151,7 @@ func (c *chooser) conclude(j *job.Job, matches []match) {
 		return
 	}
 	if isOverdue(j, c.now) || len(replacements) == len(matches) && isReady(j, c.now) {
-		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt, Replacements: replacements})
+		c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt.Number, Replacements: replacements})
 	}
 }
 

@@ -129,7 +129,7 @@ func TestChoose_FailedNodeIsLastChoice(t *testing.T) {
 		c.cleanUp(id)
 		c.schedule()
 		c.expectJob(id, want)
-		if c.job(id).Attempt != 1 {
+		if c.job(id).Attempt.Number != 1 {
 			t.Errorf("with %d nodes, the job did not restart", nodes)
 		}
 	}

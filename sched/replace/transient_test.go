@@ -28,7 +28,7 @@ func (c *cluster) heal(list string) {
 // blame makes nodes report a fault that has ended a job.
 func (c *cluster) blame(id job.ID, list string) {
 	for _, name := range c.expand(list) {
-		c.apply(&state.AttemptReport{Job: id, Attempt: c.job(id).Attempt, Node: name, NodeFault: true, Released: true})
+		c.apply(&state.AttemptReport{Job: id, Attempt: c.job(id).Attempt.Number, Node: name, NodeFault: true, Released: true})
 	}
 	c.schedule()
 }
@@ -112,8 +112,8 @@ func TestSuspect_KeepsItsDataWithoutAReplacement(t *testing.T) {
 	c.wait(100 * view.Second)
 	c.expectWait(id, "may soon clear blocks n2")
 	c.heal("n2")
-	if j := c.job(id); j.Attempt != 1 || j.Alloc.Nodes[1].DataRestarts != 1 {
-		t.Errorf("attempt %d has the shares %+v, want a restart with the data of n2", j.Attempt, j.Alloc.Nodes)
+	if j := c.job(id); j.Attempt.Number != 1 || j.Alloc.Nodes[1].DataRestarts != 1 {
+		t.Errorf("attempt %d has the shares %+v, want a restart with the data of n2", j.Attempt.Number, j.Alloc.Nodes)
 	}
 }
 

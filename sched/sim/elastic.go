@@ -44,7 +44,7 @@ func (s *simulation) observeElastic() {
 	for _, r := range s.elastic {
 		j := s.machine.Current().Job(r.record.ID)
 		isActive := j.State.IsActive()
-		if isActive && j.Attempt == r.record.Attempt && len(j.Alloc.Workers()) == len(r.record.Alloc.Workers()) {
+		if isActive && j.Attempt.Number == r.record.Attempt.Number && len(j.Alloc.Workers()) == len(r.record.Alloc.Workers()) {
 			running = append(running, r)
 			continue
 		}
@@ -112,7 +112,7 @@ func (s *simulation) advanceResizes() bool {
 			if share.Released || !hasSaved && !share.Stopping && !share.Leaving {
 				continue
 			}
-			report := &state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, Ended: hasSaved, Released: true, At: s.now}
+			report := &state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, Ended: hasSaved, Released: true, At: s.now}
 			if hasSaved {
 				report.Result.ExitCode = job.ExitSaved
 			}

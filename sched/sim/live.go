@@ -141,11 +141,11 @@ func (s *simulation) restoreLive() error {
 	}
 	for j := range s.machine.Current().AllocatedJobs() {
 		s.trackElastic(j)
-		e := endEvent{at: s.now + 1000, job: j.ID, attempt: j.Attempt}
+		e := endEvent{at: s.now + 1000, job: j.ID, attempt: j.Attempt.Number}
 		if j.State == job.Suspended {
 			continue // nothing will resume it
 		}
-		if j.State.IsActive() && j.Cancel == nil {
+		if j.State.IsActive() && j.Attempt.Cancel == nil {
 			due, ends := s.endEventFor(j)
 			if !ends {
 				continue

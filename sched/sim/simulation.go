@@ -206,19 +206,19 @@ func (s *simulation) flush(others int) error {
 // endAttempt queues the completion of an attempt and records its span. Stale events are ignored.
 func (s *simulation) endAttempt(e endEvent) {
 	j := s.machine.Current().Job(e.job)
-	if j == nil || j.Alloc == nil || j.Attempt != e.attempt {
+	if j == nil || j.Alloc == nil || j.Attempt.Number != e.attempt {
 		return // purged or requeued in the meantime
 	}
 	if !j.State.IsActive() && j.Flags&job.Completing == 0 {
 		return // already ended
 	}
 	_, isElastic := s.findElastic(j.ID)
-	if (j.Times.Suspend != 0 || isElastic) && j.Cancel == nil && s.isPostponed(j, e) {
+	if (j.Times.Suspend != 0 || isElastic) && j.Attempt.Cancel == nil && s.isPostponed(j, e) {
 		return
 	}
 	isKilled := e.timeout || isElastic && j.InGraceTime() // otherwise it would count as finished
 	s.finished = append(s.finished, state.AttemptEnd{Job: e.job, Attempt: e.attempt, TimedOut: isKilled})
-	if !isElastic && (j.State.IsActive() || j.Cancel != nil) {
+	if !isElastic && (j.State.IsActive() || j.Attempt.Cancel != nil) {
 		s.recordSpan(j, s.newSpan(j, j.Times.Start))
 	}
 }
@@ -241,11 +241,11 @@ func (s *simulation) newSpan(j *job.Job, start job.Time) Span {
 		Shares:    make([]Resources, len(j.Alloc.Nodes)),
 		User:      j.Owner.User,
 		Account:   j.Account,
-		Final:     j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0,
+		Final:     !j.Attempt.Ending.Action.Requeues(),
 		State:     job.Completed,
 	}
-	if j.Cancel != nil {
-		span.State = j.Cancel.FinalState
+	if j.Attempt.Cancel != nil {
+		span.State = j.Attempt.Cancel.FinalState
 	}
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
@@ -393,7 +393,7 @@ func (s *simulation) nextWake(v *view.View, plan *sched.Plan) job.Time {
 			continue
 		}
 		j := v.Pending[i].Job
-		consider(j.Request.Timing.Begin)
+		consider(j.Begin())
 		for k := range j.Deps {
 			consider(j.Deps[k].Due)
 		}
@@ -427,7 +427,7 @@ func (s *simulation) onEnd(c *state.Terminate) {
 	snap := s.machine.Current()
 	for _, t := range c.Targets {
 		if j := snap.Job(t.Job); j != nil && (j.State.IsActive() || j.Flags&job.Completing != 0) {
-			s.ends.Push(endEvent{at: s.now + job.Time(c.Grace)*1000, job: j.ID, attempt: j.Attempt})
+			s.ends.Push(endEvent{at: s.now + job.Time(c.Grace)*1000, job: j.ID, attempt: j.Attempt.Number})
 		}
 	}
 }

@@ -48,7 +48,7 @@ func (s *simulation) endEventSince(j *job.Job, since, suspended job.Time) (endEv
 	}
 	nodes, nominal := s.speed(j)
 	run = s.restartCost(j.ID) + max(0, run-s.progress[j.ID])*nominal/nodes
-	e := endEvent{at: since + run + j.Times.TotalSuspended() - suspended, job: j.ID, attempt: j.Attempt}
+	e := endEvent{at: since + run + j.Times.TotalSuspended() - suspended, job: j.ID, attempt: j.Attempt.Number}
 	if end := j.Times.LimitEnd; end != 0 && end < e.at {
 		e.at = end
 		e.timeout = true

@@ -125,6 +125,8 @@ func holds(j *job.Job, now job.Time) []job.PendingReason {
 	switch {
 	case j.Hold != job.NotHeld && j.Reason != job.ReasonNone && j.Detail != "":
 		reasons = append(reasons, j.Reason.With(j.Detail)) // held automatically, such as after a failed launch
+	case j.Hold == job.HeldByUser && j.Reason == job.ReasonJobHoldMaxRequeue:
+		reasons = append(reasons, j.Reason.With("held after repeated failures of its nodes"))
 	case j.Hold == job.HeldByUser:
 		reasons = append(reasons, job.ReasonJobHeldUser.With("held by its owner; release it with scontrol release"))
 	case j.Hold == job.HeldByAdmin, j.Priority == 0:
@@ -133,7 +135,7 @@ func holds(j *job.Job, now job.Time) []job.PendingReason {
 	if reason := checkDependencies(j); reason.IsSet() {
 		reasons = append(reasons, reason)
 	}
-	if j.Request.Timing.Begin > now {
+	if j.Begin() > now {
 		reasons = append(reasons, job.ReasonBeginTime.With("its begin time has not been reached"))
 	} else if j.NotBefore() > now {
 		reasons = append(reasons, j.RejectionReason())

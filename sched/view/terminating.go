@@ -47,7 +47,7 @@ func (v *View) WithRequeuingJobs(now job.Time) *View {
 
 func willBeRequeued(j *job.Job) bool {
 	if j.State.IsActive() {
-		return j.Cancel.Flags == job.Requeued
+		return j.Attempt.Ending.Action == job.ActionRequeue
 	}
 	return j.Flags&job.RequeueFlags == job.Requeued
 }
@@ -67,5 +67,5 @@ func newTerminatingJob(running *job.Job, end job.Time) PendingJob {
 	info.Summary.Terminating = true
 	info.Summary.PreemptedFrom = running.Array.JobID
 	info.Summary.HasDeadline = false // it expires only once it is pending
-	return NewPendingJob(&j, NewClass(j.Request), &info)
+	return NewPendingJob(&j, NewClass(j.EffectiveRequest()), &info)
 }

@@ -17,7 +17,7 @@ func appendLifecycleOptions(table []Option) []Option {
 			setBegin),
 		withValue("checkpoint-signal", 0, "SPEC", "warn before a time limit, preemption or drain, and resume the job if it exits with 75: {[B:]SIGNAL|none}[@SECONDS] (default 60 seconds)",
 			setCheckpointSignal).only(Sbatch).extension().
-			differs("a Muster extension; see [Checkpoints](../user/checkpoints.md)"),
+			differs("a Muster extension; see [Fault-tolerant training](../user/fault-tolerant-training.md)"),
 		flag("elastic", 0, "shrink and grow within --nodes=MIN-MAX while running, by a checkpoint warning and a restart in place",
 			func(o *Options) { o.Job.Recovery.Elastic = true }, "SBATCH_ELASTIC").only(Sbatch).extension().
 			differs("a Muster extension; see [Elastic training](../user/elastic.md)"),
@@ -49,7 +49,7 @@ func appendLifecycleOptions(table []Option) []Option {
 			stringSetter(func(o *Options) *string { return &o.Job.Mail.User })).perComponent().
 			differs("an entry that is not an address, such as `$USER@example.org`, is skipped with a warning; "+
 				"if none is left, mail goes to the job's user"),
-		withValue("max-restarts", 0, "N", "end the job at the next interruption after this many recoveries",
+		withValue("max-restarts", 0, "N", "limit the restarts after crashes, hangs and time limits, and those after faults in a row",
 			setMaxRestarts, "SBATCH_MAX_RESTARTS").extension(),
 		withOptionalValue("nice", 0, "ADJUSTMENT", "lower the job's priority by this amount (default 100)",
 			setNice),

@@ -156,15 +156,15 @@ func (b *jobBuilder) parseResult() error {
 		if err != nil {
 			return fmt.Errorf("invalid user ID in State %q", b.get("state"))
 		}
-		j.Result.CancelledBy = uint32(uid)
-		j.Result.UserCancelled = true
+		j.Attempt.Result.CancelledBy = uint32(uid)
+		j.Attempt.Result.UserCancelled = true
 	}
-	if j.Result.ExitCode, j.Result.Signal, err = parseExitCode(b.get("exitcode")); err != nil {
+	if j.Attempt.Result.ExitCode, j.Attempt.Result.Signal, err = parseExitCode(b.get("exitcode")); err != nil {
 		return err
 	}
-	j.Result.DerivedExitCode, j.Result.DerivedSignal, err = parseExitCode(b.get("derivedexitcode"))
-	j.Result.FailedNode = b.get("failednode")
-	j.Result.SystemComment = b.get("systemcomment")
+	j.Attempt.Result.DerivedExitCode, j.Attempt.Result.DerivedSignal, err = parseExitCode(b.get("derivedexitcode"))
+	j.Attempt.Result.FailedNode = b.get("failednode")
+	j.Attempt.Result.SystemComment = b.get("systemcomment")
 	return err
 }
 
@@ -219,7 +219,7 @@ func (b *jobBuilder) parseTimes() error {
 		t.PreSuspend = max(0, t.End-t.Start-job.Time(pause/1000))
 	}
 	restarts, err := b.parseUint("restarts", 1<<31)
-	j.Attempt = uint32(restarts)
+	j.Attempt.Number = uint32(restarts)
 	return err
 }
 
@@ -248,7 +248,7 @@ func (b *jobBuilder) parseRequest() error {
 	}
 	b.job.Priority = uint32(priority)
 	if last := parseReason(b.get("reason")); last != job.ReasonNone {
-		b.job.WaitTimes = &job.WaitTimes{LastReason: last}
+		b.job.Attempt.WaitTimes = &job.WaitTimes{LastReason: last}
 	}
 	requested, err := parseTRES(b.get("reqtres"))
 	if err != nil {

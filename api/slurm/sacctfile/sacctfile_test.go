@@ -36,15 +36,15 @@ func TestParseJob(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := j.Steps[0]; s.ID != job.BatchStep || s.CPUs != 3 || s.Nodes[0] != j.Alloc.Nodes[1].Node || j.Result.Usage != s.Usage || s.Usage.UserUS != 1_500_000 || s.Usage.MaxRSSKB != 2048 {
+	if s := j.Attempt.Steps[0]; s.ID != job.BatchStep || s.CPUs != 3 || s.Nodes[0] != j.Alloc.Nodes[1].Node || j.Attempt.Result.Usage != s.Usage || s.Usage.UserUS != 1_500_000 || s.Usage.MaxRSSKB != 2048 {
 		t.Errorf("step %+v", s)
 	}
 	a := j.Alloc
 	switch {
 	case j.ID != 12 || j.Array.JobID != 7 || j.Array.Task != 3:
 		t.Errorf("id %d, %+v", j.ID, j.Array)
-	case j.State != job.Cancelled || !j.Result.UserCancelled || j.Result.ExitCode != 1 || j.Result.Signal != 9:
-		t.Errorf("%s, %+v", j.State, j.Result)
+	case j.State != job.Cancelled || !j.Attempt.Result.UserCancelled || j.Attempt.Result.ExitCode != 1 || j.Attempt.Result.Signal != 9:
+		t.Errorf("%s, %+v", j.State, j.Attempt.Result)
 	case j.Times.Start.Std().UTC().Format(time.DateTime) != "2026-07-01 10:01:00":
 		t.Errorf("start %s", j.Times.Start.Std().UTC())
 	case j.Times.End-j.Times.Suspend+j.Times.PreSuspend != 9*60*1000:

@@ -60,7 +60,7 @@ func (b *jobBuilder) addStep(r *row) error {
 	if s.Usage, err = r.parseUsage(); err != nil {
 		return err
 	}
-	b.job.Steps = append(b.job.Steps, s)
+	b.job.Attempt.Steps = append(b.job.Attempt.Steps, s)
 	return nil
 }
 
@@ -96,15 +96,15 @@ func (r *row) parseUsage() (u job.Usage, err error) {
 // setScriptUsage sets the batch script's usage from the batch step or, if the file lists no steps
 // for the job, from the job's own line.
 func (b *jobBuilder) setScriptUsage(hasSteps bool) error {
-	at := slices.IndexFunc(b.job.Steps, func(s job.Step) bool { return s.ID == job.BatchStep })
+	at := slices.IndexFunc(b.job.Attempt.Steps, func(s job.Step) bool { return s.ID == job.BatchStep })
 	switch {
 	case at >= 0:
-		b.job.Result.Usage = b.job.Steps[at].Usage
+		b.job.Attempt.Result.Usage = b.job.Attempt.Steps[at].Usage
 	case hasSteps:
 		b.job.Request.Interactive = true // steps without a batch step mean that there was no script
 	default:
 		var err error
-		b.job.Result.Usage, err = b.parseUsage()
+		b.job.Attempt.Result.Usage, err = b.parseUsage()
 		return err
 	}
 	return nil

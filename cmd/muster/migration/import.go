@@ -220,7 +220,7 @@ func (i *importer) importJobs() error {
 		size := sizer.Size(j)
 		if size > api.MaxImportBytes-maxBatchBytes {
 			report(fmt.Sprint(j.ID), "the record is too large; its steps and submit line are left out")
-			j.Steps = nil
+			j.Attempt.Steps = nil
 			j.Request.SubmitLine = ""
 			size = sizer.Size(j)
 		}

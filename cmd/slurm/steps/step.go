@@ -40,6 +40,7 @@ type stepRunner struct {
 	numExited        uint32               // number of tasks that have exited
 	terminating      atomic.Bool          // the step was told to terminate
 	killed           atomic.Bool          // the tasks were sent SIGKILL
+	isQuiet          atomic.Bool          // see api.StepEvent.Quiet
 	abortReported    atomic.Bool          // the abort message was printed
 	started          []int                // started tasks per node, counted only with -v
 	exited           map[uint32]bool      // tasks that have exited
@@ -230,6 +231,10 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		}
 	case e.Fence != nil:
 		s.app.handleFence(s.start.NodeOffset+e.Node, e.Fence)
+	case e.Terminating && e.Quiet:
+		s.diagnoser.cancel()
+		s.isQuiet.Store(true)
+		s.abortReported.Store(true)
 	case e.Terminating:
 		s.diagnoser.cancel()
 		s.reportAbort()
@@ -264,7 +269,8 @@ func (s *stepRunner) handleExit(node string, nodeIndex uint32, x *api.TaskExit) 
 		line.text = fmt.Sprintf("Exited with exit code %d", code)
 	}
 	if !s.grant.Hidden {
-		newFailure := line.text != "" && !s.isRepeatedExit(line.text)
+		hasSaved := code == job.ExitSaved && s.cmd.In.Env(job.CheckpointFileVariable) != ""
+		newFailure := line.text != "" && !s.isQuiet.Load() && !hasSaved && !s.isRepeatedExit(line.text)
 		if newFailure || s.isVerbose() && x.Failure == "" {
 			s.exits.add(s.cmd.In, line, s.isVerbose())
 		}

@@ -209,7 +209,7 @@ func (c *jobAmendment) findJobs(ctx context.Context, core service.Core) (out []m
 		}
 		foreign = c.owner != nil && j.Owner.UID != c.owner.UID
 		old, ok := last[j.ID]
-		isLater := old.imported == j.Imported && old.attempt.Number <= j.Attempt
+		isLater := old.imported == j.Imported && old.attempt.Number <= j.Attempt.Number
 		if !foreign && (!ok || isLater || old.imported && !j.Imported) { // the same job as sacct -j shows
 			last[j.ID] = matchedJob{accounting.AttemptOf(j), j.Times.Submit, j.Owner.User, j.Imported}
 		}

@@ -93,7 +93,7 @@ func TestModifyJob_Permissions(t *testing.T) {
 			Times: job.Times{Submit: 1_795_000_000_000, Start: 1_795_000_000_000, End: 1_795_000_100_000}}
 	}
 	c := &historyCore{newAccountingCore(t), fakeLedger{ended(7, 1000, "alice"), ended(8, 1001, "bob"), ended(8, 1001, "bob")}}
-	c.past[2].Attempt = 1
+	c.past[2].Attempt.Number = 1
 	const denied = " Modified jobs...\nsacctmgr: error: Your user doesn't have privilege to perform this action\n Error with request: Access/permission denied"
 	for _, x := range []struct {
 		uid        uint32

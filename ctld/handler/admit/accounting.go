@@ -196,7 +196,7 @@ func (u *jobUpdate) accountAndQOS() (account, qos string) {
 // changesAssociation reports whether the update sets the account or QOS or changes the partitions,
 // which together select the association and the limits.
 func (u *jobUpdate) changesAssociation() bool {
-	return u.cmd.Account != nil || u.cmd.QOS != nil || !slices.Equal(u.request.Partitions, u.job.Request.Partitions)
+	return u.cmd.Account != nil || u.cmd.QOS != nil || !slices.Equal(u.request.Partitions, u.job.AsPending().Partitions())
 }
 
 // checkAccounting rejects an update to an account, QOS, partition or WCKey that the job's owner may

@@ -214,6 +214,9 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 		ctx:        ctx, array: t.Array, job: j, request: *j.Request, tasks: countTasks(t),
 		cmd: &state.Update{Target: t.State, ByOperator: r.IsOperator(snap)},
 	}
+	if j.State.IsActive() {
+		u.request.Partitions = j.Partitions()
+	}
 	if failure := u.checkDelegated(t, c.fields); failure != nil {
 		return []api.Failure{*failure}, nil
 	}
@@ -404,6 +407,9 @@ func (u *jobUpdate) finish() error {
 	}
 	if u.changed {
 		u.cmd.Request = req
+		if u.job.State.IsActive() && slices.Equal(req.Partitions, u.job.Partitions()) {
+			req.Partitions = u.job.Request.Partitions // for its next attempt
+		}
 		u.cmd.Revision = new(u.job.Revision)
 	}
 	return nil

@@ -131,6 +131,7 @@ func setStartTime(u *jobUpdate, p api.Pair) error {
 		t = max(t, u.now)
 	}
 	u.request.Timing.Begin = t
+	u.cmd.SetsBegin = true
 	u.changed = true
 	return err
 }

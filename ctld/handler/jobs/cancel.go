@@ -140,21 +140,12 @@ func (f *cancelFilter) matches(j *job.Job) bool {
 		!in(f.names, j.Request.Name), !in(f.accounts, j.Account), !in(f.qos, j.QOS), !in(f.wckeys, j.Request.WCKey),
 		!in(f.reservations, j.Request.Reservation):
 		return false
-	case len(f.partitions) > 0 && !slices.ContainsFunc(jobPartitions(j), func(p string) bool { return f.partitions[p] }):
+	case len(f.partitions) > 0 && !slices.ContainsFunc(j.Partitions(), func(p string) bool { return f.partitions[p] }):
 		return false
 	case len(f.nodes) == 0:
 		return true
 	}
 	return j.Alloc != nil && !j.HasOutcome() && slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return f.nodes[n.Name] })
-}
-
-// jobPartitions returns the partition of a started job, or the requested partitions of a pending
-// one.
-func jobPartitions(j *job.Job) []string {
-	if j.Alloc != nil && j.State != job.Pending {
-		return []string{j.Alloc.Partition}
-	}
-	return j.Request.Partitions
 }
 
 // add appends a result for t to the reply and selects t unless it has finished or must be
@@ -169,7 +160,7 @@ func (c *canceller) add(t service.JobTarget, step *job.StepID) {
 	result := api.CancelResult{Job: t.Name, Known: len(t.Records) > 0, Step: step != nil}
 	if len(t.Records) > 0 && c.req.List { // only the prompts of scancel --interactive show them
 		result.Name = t.Records[0].Request.Name
-		result.Partition = first(jobPartitions(t.Records[0]))
+		result.Partition = first(t.Records[0].Partitions())
 	}
 	signalOnly := c.req.Signal != 0 && c.req.Signal != sigkill
 	switch {

@@ -299,7 +299,7 @@ func (c *controlCall) holdSuspended(ctx context.Context, t *service.JobTarget) e
 
 // skipCronRun implements requeue for a cron job, which skips its next run (scrontab(1)).
 func (c *controlCall) skipCronRun(j *job.Job) (state.Command, *api.Error) {
-	next, err := service.NextCronRun(c.finder.Snapshot, j.Request.Cron.Spec, max(c.core.Now(), j.Request.Timing.Begin))
+	next, err := service.NextCronRun(c.finder.Snapshot, j.Request.Cron.Spec, max(c.core.Now(), j.Begin()))
 	if err != nil {
 		return nil, api.Errorf(api.ErrInvalid, "%v", err)
 	}

@@ -81,7 +81,7 @@ func (c *canceller) signal(ctx context.Context) error {
 				c.reply.Jobs[target.index].Fail(refuse(api.CodeNoScript))
 				continue
 			}
-			sig := service.Signal{Job: j.ID, Attempt: j.Attempt, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: target.step}
+			sig := service.Signal{Job: j.ID, Attempt: j.Attempt.Number, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: target.step}
 			c.outbox.add(sig, target.index)
 		}
 	}
@@ -112,13 +112,13 @@ func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
 			continue
 		}
 		if !j.FindStep(*target.step).UserCancelled { // a retry goes on where the last try ran out of time
-			envelope := state.NewEnvelope(&state.StepCancel{Job: j.ID, Attempt: j.Attempt, Step: *target.step}, c.r.Actor(), state.RequestID{})
+			envelope := state.NewEnvelope(&state.StepCancel{Job: j.ID, Attempt: j.Attempt.Number, Step: *target.step}, c.r.Actor(), state.RequestID{})
 			if _, err := c.r.Propose(ctx, c.core, envelope); err != nil { // lets sacct show who canceled it
 				result.Fail(err)
 				continue
 			}
 		}
-		c.outbox.add(service.Signal{Job: j.ID, Attempt: j.Attempt, Number: sigkill, Step: target.step}, target.index)
+		c.outbox.add(service.Signal{Job: j.ID, Attempt: j.Attempt.Number, Number: sigkill, Step: target.step}, target.index)
 	}
 }
 
@@ -168,7 +168,7 @@ func (c *canceller) recordStopped(ctx context.Context, number uint8, delivered [
 	var targets []state.Target
 	for _, sig := range delivered {
 		j := snap.Job(sig.Job)
-		if sig.Step == nil && j != nil && j.Attempt == sig.Attempt && (stopped == job.Yes || j.Flags&job.Stopped != 0) {
+		if sig.Step == nil && j != nil && j.Attempt.Number == sig.Attempt && (stopped == job.Yes || j.Flags&job.Stopped != 0) {
 			targets = append(targets, service.TargetOfRecord(j))
 		}
 	}

@@ -50,7 +50,7 @@ func (c *stackCollector) handle(ctx context.Context, core service.Core, r *servi
 	if !r.IsOwnerOrOperator(snap, found[0]) {
 		return nil, api.Denied("only the owner of a job and operators may see its stacks")
 	}
-	at := slices.IndexFunc(found, func(j *job.Job) bool { return j.State.IsActive() && !j.Alloc.Booting })
+	at := slices.IndexFunc(found, func(j *job.Job) bool { return j.State.IsActive() && !j.IsBooting() })
 	if at < 0 {
 		return nil, api.Errorf(api.ErrState, "job %d is not running, so it has no stacks", req.Job.ID)
 	}
@@ -64,7 +64,7 @@ func (c *stackCollector) handle(ctx context.Context, core service.Core, r *servi
 	nodes := nodecmd.WorkerNames(j)
 	settings := &snap.Cluster().Recovery
 	request := &pb.InspectionRequest{
-		Attempt: &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt},
+		Attempt: &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt.Number},
 		Program: settings.StackDumpProgram, TimeoutS: min(settings.StackDumpTimeout, maxStackDumpSeconds), Privileged: settings.StackDumpPrivileged,
 		IsHealthy: true, MaxBytes: uint32(max(nodecmd.MaxReportBytes/max(len(nodes), 1), minSectionBytes)),
 	}

@@ -28,7 +28,7 @@ func listTransfers(ctx context.Context, core service.Core, r *service.Request, r
 	}
 	j := found[at]
 	nodes := j.StagingNodes()
-	for _, answer := range nodecmd.Transfer(j.ID, j.Attempt).SendAll(ctx, core, nodes[:min(len(nodes), maxTransferNodes)]) {
+	for _, answer := range nodecmd.Transfer(j.ID, j.Attempt.Number).SendAll(ctx, core, nodes[:min(len(nodes), maxTransferNodes)]) {
 		if answer.Err == nil && answer.Result != nil {
 			reply.Transfers = append(reply.Transfers, *answer.Result)
 		}

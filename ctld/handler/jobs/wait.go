@@ -24,7 +24,7 @@ func complete(ctx context.Context, core service.Core, r *service.Request, req *a
 	if r.FirstSent(core) < outageEnd && core.Now() < outageEnd.Add(state.StepEndWait) && j.HasActiveSteps() {
 		return nil, api.Errorf(api.ErrUnavailable, "job %d is waiting for its steps to report after an outage; retry", j.ID)
 	}
-	cmd := &state.CompleteAllocation{Job: req.Job, Attempt: j.Attempt, ExitCode: req.ExitCode, Signal: req.Signal, FirstSent: r.FirstSent(core)}
+	cmd := &state.CompleteAllocation{Job: req.Job, Attempt: j.Attempt.Number, ExitCode: req.ExitCode, Signal: req.Signal, FirstSent: r.FirstSent(core)}
 	result, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd))
 	if err == nil {
 		err = service.ResultError(result)
@@ -60,8 +60,8 @@ func waitReady(ctx context.Context, core service.Core, r *service.Request, req *
 // isStarting reports whether a job will start but cannot run steps yet. An allocation is requeued
 // if a node fails its preflight check.
 func isStarting(j *job.Job) bool {
-	isRejected := j.IsRequeuing() && j.Alloc != nil && j.Alloc.Rejected
-	return j.State == job.Pending || isRejected || j.State.IsActive() && j.Alloc.Booting
+	isRejected := j.IsRequeuing() && j.WasRejected()
+	return j.State == job.Pending || isRejected || j.IsBooting()
 }
 
 // waitJob handles job.wait. It blocks until all records of the job have finished or, if the
@@ -146,7 +146,7 @@ func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Reque
 // isStepEnding reports whether the watched step of j was canceled or has reached its time limit.
 func isStepEnding(j *job.Job, watch *api.FailureWatch) bool {
 	step := j.FindStep(watch.Step)
-	return j.Attempt == watch.Attempt && step != nil && (step.UserCancelled || step.TimedOut)
+	return j.Attempt.Number == watch.Attempt && step != nil && (step.UserCancelled || step.TimedOut)
 }
 
 // recordsToWatch returns the records that decide whether a wait is over. It runs after every log
@@ -170,7 +170,7 @@ func recordsToWatch(snap *state.Snapshot, req *api.WaitRequest) []*job.Job {
 // hasRunningSteps reports whether the job has a running or pending step other than the batch
 // script or salloc's shell.
 func hasRunningSteps(j *job.Job) bool {
-	return j != nil && slices.ContainsFunc(j.Steps, func(s job.Step) bool { return !s.State.HasEnded() && s.ID < job.InteractiveStep })
+	return j != nil && slices.ContainsFunc(j.Attempt.Steps, func(s job.Step) bool { return !s.State.HasEnded() && s.ID < job.InteractiveStep })
 }
 
 // combinedOutcome returns the result of the record with the highest exit code.
@@ -183,13 +183,13 @@ func combinedOutcome(records []*job.Job) *api.WaitReply {
 }
 
 func addOutcome(reply *api.WaitReply, j *job.Job) {
-	code := j.Result.ExitCode
-	if code == 0 && (j.Result.Signal != 0 || j.State != job.Completed) {
+	code := j.Attempt.Result.ExitCode
+	if code == 0 && (j.Attempt.Result.Signal != 0 || j.State != job.Completed) {
 		code = 1 // killed or never started
 	}
 	if code >= reply.Exit {
 		reply.Exit = code
-		reply.Signal = j.Result.Signal
+		reply.Signal = j.Attempt.Result.Signal
 		reply.State = j.State
 	}
 }

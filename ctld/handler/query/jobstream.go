@@ -42,7 +42,7 @@ func (s *jobStream) add(j *job.Job) error {
 	*rec = api.JobRecord{}
 	s.view.Fill(rec, j)
 	var steps []job.Step
-	if j.StepBytes > chunkBytes {
+	if j.Attempt.StepBytes > chunkBytes {
 		steps, rec.Steps = rec.Steps, nil
 	}
 	s.encode(&s.one)

@@ -196,7 +196,7 @@ func (c *fakeCore) start(t *testing.T, id job.ID, task uint32, node string) {
 func (c *fakeCore) exit(t *testing.T, id job.ID, code uint32) {
 	t.Helper()
 	j := c.m.Snapshot().Job(id)
-	c.mustApply(t, &state.AttemptReport{Job: id, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, BootID: "b", Ended: true, Released: true, Result: job.Result{ExitCode: code}, At: c.now})
+	c.mustApply(t, &state.AttemptReport{Job: id, Attempt: j.Attempt.Number, Node: j.Alloc.Nodes[0].Name, BootID: "b", Ended: true, Released: true, Result: job.Result{ExitCode: code}, At: c.now})
 }
 
 // call invokes an RPC as uid and decodes all chunks into reply.

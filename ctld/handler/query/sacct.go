@@ -146,7 +146,7 @@ func sortHits(hits []hit) {
 func (a *sacctQuery) addLive(j *job.Job) {
 	j = j.AsRun().AsAccounted()
 	if i, ok := a.last[a.keyOf(j)]; ok && j.State != job.Pending {
-		if h := &a.found[i]; !h.imported && !h.resizing && h.attempt >= j.Attempt {
+		if h := &a.found[i]; !h.imported && !h.resizing && h.attempt >= j.Attempt.Number {
 			return
 		}
 	}

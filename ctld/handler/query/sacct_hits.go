@@ -30,7 +30,7 @@ type hit struct {
 }
 
 func newHit(number uint64, j *job.Job) hit {
-	return hit{number: number, submit: j.Times.Submit.Unix(), id: j.ID, array: j.Array.JobID, task: j.Array.Task, attempt: j.Attempt,
+	return hit{number: number, submit: j.Times.Submit.Unix(), id: j.ID, array: j.Array.JobID, task: j.Array.Task, attempt: j.Attempt.Number,
 		imported: j.Imported, resizing: j.Flags&job.Resizing != 0}
 }
 

@@ -16,7 +16,7 @@ import (
 // by index, then the array's pending remainder.
 func TestSacct_Order(t *testing.T) {
 	one := func(submit job.Time, id, array job.ID, task, attempt uint32) *job.Job {
-		return &job.Job{ID: id, Attempt: attempt, Array: job.Array{JobID: array, Task: task}, Times: job.Times{Submit: submit}}
+		return &job.Job{ID: id, Attempt: job.Attempt{Number: attempt}, Array: job.Array{JobID: array, Task: task}, Times: job.Times{Submit: submit}}
 	}
 	want := []*job.Job{
 		one(1000, 20, 0, job.NoTask, 0), one(5900, 9, 0, job.NoTask, 0), one(5100, 9, 0, job.NoTask, 1),
@@ -26,7 +26,7 @@ func TestSacct_Order(t *testing.T) {
 	slices.SortStableFunc(got, func(x, y *job.Job) int { return newHit(0, x).compare(newHit(0, y)) })
 	for i := range want {
 		if got[i] != want[i] {
-			t.Errorf("%d: job %d attempt %d, want job %d attempt %d", i, got[i].ID, got[i].Attempt, want[i].ID, want[i].Attempt)
+			t.Errorf("%d: job %d attempt %d, want job %d attempt %d", i, got[i].ID, got[i].Attempt.Number, want[i].ID, want[i].Attempt.Number)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func TestSacct_RequeueFollowsRestartInPlace(t *testing.T) {
 // An imported job does not hide a local job with the same ID.
 func TestSacct_PrefersLocalJobs(t *testing.T) {
 	byID := &api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{{ID: 5}}}} // other listings show both
-	past := &job.Job{ID: 5, Imported: true, State: job.Completed, Attempt: 2, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
+	past := &job.Job{ID: 5, Imported: true, State: job.Completed, Attempt: job.Attempt{Number: 2}, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
 	own := &job.Job{ID: 5, State: job.Running, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 3, Eligible: 3, Start: 4}}
 	ended := *own
 	ended.State = job.Failed

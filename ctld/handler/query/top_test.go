@@ -67,8 +67,8 @@ func newLoadedCore(t *testing.T, private ...string) *loadedCore {
 	}
 	run("alice", 1001, 0, "n1", "n2", "n3")
 	run("bob", 1002, 1, "n1")
-	busy := api.JobLoad{Job: 1, Attempt: c.Snapshot().Job(1).Attempt, GPUs: api.GPULoad{Measured: 1, Busy: 1, UtilizationSum: 80}}
-	idle := api.JobLoad{Job: 2, Attempt: c.Snapshot().Job(2).Attempt, GPUs: api.GPULoad{Measured: 1, Idle: 1}}
+	busy := api.JobLoad{Job: 1, Attempt: c.Snapshot().Job(1).Attempt.Number, GPUs: api.GPULoad{Measured: 1, Busy: 1, UtilizationSum: 80}}
+	idle := api.JobLoad{Job: 2, Attempt: c.Snapshot().Job(2).Attempt.Number, GPUs: api.GPULoad{Measured: 1, Idle: 1}}
 	report := func(age job.Time, jobs ...api.JobLoad) api.NodeLive {
 		return api.NodeLive{UsageAt: c.now - age, Usage: &api.NodeLoad{GPUs: api.GPULoad{Measured: 4, Busy: 1, UtilizationSum: 80}, Jobs: jobs}}
 	}

@@ -80,7 +80,7 @@ func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.T
 		running[j.SLUID] = j
 	}
 	err := u.core.Ledger().JobsDuring(ctx, job.Time(from*1000), job.Time(to*1000), nil, func(_ uint64, j *job.Job) bool {
-		if r := running[j.SLUID]; r != nil && r.Attempt == j.Attempt && j.Flags&job.Resizing == 0 {
+		if r := running[j.SLUID]; r != nil && r.Attempt.Number == j.Attempt.Number && j.Flags&job.Resizing == 0 {
 			delete(running, j.SLUID)
 		}
 		addJob(j)

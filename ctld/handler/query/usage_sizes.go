@@ -64,7 +64,7 @@ func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapsho
 		ids[ref.ID] = true
 	}
 	visit := func(j *job.Job) bool {
-		if r := running[j.SLUID]; r != nil && r.Attempt == j.Attempt && j.Flags&job.Resizing == 0 {
+		if r := running[j.SLUID]; r != nil && r.Attempt.Number == j.Attempt.Number && j.Flags&job.Resizing == 0 {
 			delete(running, j.SLUID)
 		}
 		if isSelected(j, ids, nodes) {

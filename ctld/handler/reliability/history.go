@@ -152,7 +152,7 @@ func (h *history) addJob(j *job.Job) {
 		return
 	}
 	h.interrupted++
-	if name := j.Result.FailedNode; name != "" {
+	if name := j.Attempt.Result.FailedNode; name != "" {
 		n := h.node(name)
 		n.jobEnds = append(n.jobEnds, j.Times.End)
 	}

@@ -82,11 +82,11 @@ func (h *history) load(ctx context.Context, ledger service.Ledger, snap *state.S
 	}
 	holding := map[attempt]bool{}
 	for j := range snap.AllocatedJobs() {
-		holding[attempt{j.SLUID, j.Attempt}] = j.State.HasEnded()
+		holding[attempt{j.SLUID, j.Attempt.Number}] = j.State.HasEnded()
 		h.addJob(j)
 	}
 	return ledger.JobsDuring(ctx, h.period.from, h.period.to, nil, func(_ uint64, j *job.Job) bool {
-		if !holding[attempt{j.SLUID, j.Attempt}] {
+		if !holding[attempt{j.SLUID, j.Attempt.Number}] {
 			h.addJob(j)
 		}
 		return true

@@ -82,7 +82,7 @@ func (c coreWithLedger) addCleared(check health.Check, device string, severity h
 }
 
 func (c coreWithLedger) addJob(state job.State, end job.Time) {
-	c.ledger.jobs = append(c.ledger.jobs, job.Job{State: state, Times: job.Times{End: at(end)}, Result: job.Result{FailedNode: "n1"}})
+	c.ledger.jobs = append(c.ledger.jobs, job.Job{State: state, Times: job.Times{End: at(end)}, Attempt: job.Attempt{Result: job.Result{FailedNode: "n1"}}})
 }
 
 // inMinutes returns a row with its durations in minutes.

@@ -66,7 +66,7 @@ func (all timelines) add(j *job.Job, now job.Time) {
 		end = j.Times.End
 	}
 	t.end = max(t.end, end)
-	if j.State == job.Pending || j.Alloc == nil || j.Alloc.Rejected {
+	if j.State == job.Pending || j.Alloc == nil || j.WasRejected() {
 		return
 	}
 	if j.State == job.Suspended {

@@ -178,7 +178,7 @@ func replicasOf(snap *state.Snapshot, jobs ...*job.Job) (replicas []api.RouteRep
 			continue
 		}
 		replicas = append(replicas, api.RouteReplica{
-			Job: j.ID, Attempt: j.Attempt, Node: n.Name, Address: strings.Join(service.NodeAddresses(n), ","),
+			Job: j.ID, Attempt: j.Attempt.Number, Node: n.Name, Address: strings.Join(service.NodeAddresses(n), ","),
 			Secret: j.Listener.Secret, Port: j.Listener.Port,
 		})
 	}

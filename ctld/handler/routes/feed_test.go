@@ -44,7 +44,7 @@ func TestFeed_FollowsExposedJob(t *testing.T) {
 	expect("")
 	c.MustApply(c.StartCommand(id, 1, 1))
 	expect("1-1000 users=[] keys=0 [] job 1 is starting")
-	attempt := c.Snapshot().Job(id).Attempt
+	attempt := c.Snapshot().Job(id).Attempt.Number
 	c.MustApply(&state.AttemptReport{Job: id, Attempt: attempt, Node: "n1", Listener: &job.Listener{Port: 24000, Secret: "s", IsReady: true}})
 	expect(fmt.Sprintf("1-1000 users=[] keys=0 [{1 %d n1 10.0.0.1:6818 s 24000}]", attempt))
 	register(7000)

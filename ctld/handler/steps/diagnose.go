@@ -151,7 +151,7 @@ type finding struct {
 // evaluate looks for the cause of the failure in a snapshot and in the checks so far.
 func (d *diagnosis) evaluate(snap *state.Snapshot, now job.Time) finding {
 	j := snap.Job(d.req.Job)
-	isRunning := j != nil && j.Attempt == d.req.Attempt && j.State.IsActive() && j.Cancel == nil
+	isRunning := j != nil && j.Attempt.Number == d.req.Attempt && j.State.IsActive() && j.Attempt.Cancel == nil
 	if !isRunning || j.Alloc.Recovery.StopsAllNodes() {
 		return finding{isFinal: true}
 	}
@@ -186,7 +186,7 @@ func (d *diagnosis) evaluate(snap *state.Snapshot, now job.Time) finding {
 		}
 	}
 	suspect := func(id job.NodeID) *state.RecoverStep {
-		return &state.RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: id, Started: step.Start, WasSilent: slices.Contains(silent, id)}
+		return &state.RecoverStep{Job: j.ID, Attempt: j.Attempt.Number, Node: id, Started: step.Start, WasSilent: slices.Contains(silent, id)}
 	}
 	switch recovered := slices.Concat(silent, passed); {
 	case len(found.failed) > 0:

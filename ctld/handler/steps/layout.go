@@ -323,8 +323,8 @@ func (l *stepLayout) compareNodes(a, b *stepNode, cpus uint32) int {
 // nodesWithSteps returns the IDs of the nodes on which the job has a running step.
 func nodesWithSteps(j *job.Job) *bitset.Set {
 	set := &bitset.Set{}
-	for i := range j.Steps {
-		if s := &j.Steps[i]; s.IsActive() && s.ID != job.InteractiveStep {
+	for i := range j.Attempt.Steps {
+		if s := &j.Attempt.Steps[i]; s.IsActive() && s.ID != job.InteractiveStep {
 			for _, id := range s.Nodes {
 				set.Add(int(id))
 			}
@@ -467,8 +467,8 @@ func (l *stepLayout) describeBusy(j *job.Job, resource string, nodes []stepNode)
 		names = append(names, nodes[i].share.Name)
 		ids.Add(int(nodes[i].share.Node))
 	}
-	for i := range j.Steps {
-		s := &j.Steps[i]
+	for i := range j.Attempt.Steps {
+		s := &j.Attempt.Steps[i]
 		if s.IsActive() && !s.Overlap && slices.ContainsFunc(s.Nodes, func(id job.NodeID) bool { return ids.Has(int(id)) }) {
 			steps = append(steps, strconv.FormatUint(uint64(s.ID), 10))
 		}

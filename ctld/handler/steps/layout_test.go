@@ -116,7 +116,7 @@ func perTask(gpus uint64) job.GRESRequest {
 
 // extendStep adds one CPU on the second node to the job's first step.
 func extendStep(j *job.Job) {
-	s := &j.Steps[0]
+	s := &j.Attempt.Steps[0]
 	s.Nodes = append(s.Nodes, j.Alloc.Nodes[1].Node)
 	s.Parts = append(s.Parts, job.StepPart{CPUs: 1})
 }
@@ -143,7 +143,7 @@ func TestLayout_PrefersFreeNodes(t *testing.T) {
 			r.Overlap = true
 		}, "n1:[0 1]/4"},
 		{"the first one is too small", func(j *job.Job, r *api.StepRequest) {
-			j.Steps = nil
+			j.Attempt.Steps = nil
 			j.Alloc.Nodes[0].CPUs = 1
 			r.Tasks = 2
 		}, "n2:[0 1]/4"},
@@ -158,13 +158,13 @@ func TestLayout_PrefersFreeNodes(t *testing.T) {
 		}, "n1:[0]/1"},
 		{"both are busy, one has a free GPU", func(j *job.Job, r *api.StepRequest) {
 			extendStep(j)
-			j.Steps[0].Parts[0].GRES = j.Alloc.Nodes[0].GRES
+			j.Attempt.Steps[0].Parts[0].GRES = j.Alloc.Nodes[0].GRES
 			r.Exact = true
 			r.GRES = perTask(1)
 		}, "n2:[0]/1"},
 		{"both are busy, one has free memory", func(j *job.Job, r *api.StepRequest) {
 			extendStep(j)
-			j.Steps[0].Parts[0].MemoryMB = 400
+			j.Attempt.Steps[0].Parts[0].MemoryMB = 400
 			r.Exact = true
 			r.Memory = job.Memory{Per: job.MemoryPerNode, MB: 1}
 		}, "n2:[0]/1"},
@@ -173,18 +173,18 @@ func TestLayout_PrefersFreeNodes(t *testing.T) {
 			r.MaxNodes = 2
 		}, "n2:[0 1]/4"},
 		{"GPUs are taken where they are free", func(j *job.Job, r *api.StepRequest) {
-			j.Steps[0].Parts[0].GRES = []job.GRESShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
+			j.Attempt.Steps[0].Parts[0].GRES = []job.GRESShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
 			r.Tasks = 2
 			r.MinNodes = 2
 			r.MaxNodes = 2
 			r.Exact = true
 			r.GRES.PerJob = perTask(3).PerTask
 		}, "n1:[0]/1 n2:[1]/1"},
-		{"the step has ended", func(j *job.Job, _ *api.StepRequest) { j.Steps[0].State = job.Completed }, "n1:[0]/4"},
+		{"the step has ended", func(j *job.Job, _ *api.StepRequest) { j.Attempt.Steps[0].State = job.Completed }, "n1:[0]/4"},
 	} {
 		j := newRunningJob(c)
 		req := one
-		j.Steps = []job.Step{{State: job.Running, Nodes: []job.NodeID{j.Alloc.Nodes[0].Node}, Parts: []job.StepPart{{CPUs: 3}}}}
+		j.Attempt.Steps = []job.Step{{State: job.Running, Nodes: []job.NodeID{j.Alloc.Nodes[0].Node}, Parts: []job.StepPart{{CPUs: 3}}}}
 		tt.change(j, &req)
 		l, busy, err := layoutStep(c.Snapshot(), j, &req)
 		if err != nil || busy != "" || formatLayout(l) != tt.want {
@@ -198,7 +198,7 @@ func TestLayout_PrefersFreeNodes(t *testing.T) {
 func TestLayout_WithRunningSteps(t *testing.T) {
 	c := newCore(t)
 	j := newRunningJob(c)
-	j.Steps = []job.Step{{State: job.Running, Nodes: []job.NodeID{j.Alloc.Nodes[0].Node}, Parts: []job.StepPart{
+	j.Attempt.Steps = []job.Step{{State: job.Running, Nodes: []job.NodeID{j.Alloc.Nodes[0].Node}, Parts: []job.StepPart{
 		{CPUs: 3, MemoryMB: 100, GRES: []job.GRESShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}}}}}
 	one := api.StepRequest{Tasks: 1, MinNodes: 1, MaxNodes: 1, Relative: -1, Nodes: []string{"n1"}, Exact: true,
 		Memory: job.Memory{Per: job.MemoryPerNode, MB: 10}, GRES: perTask(1)}

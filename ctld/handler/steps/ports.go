@@ -30,7 +30,7 @@ func (l *stepLayout) reservePorts(snap *state.Snapshot, j *job.Job) (busy string
 	offsets := int(pool.Count) - count + 1
 	// Start at a different offset for each step, because a port that was just closed may not be
 	// bindable yet.
-	from := (int(j.ID) + int(j.StepSeq)) % (int(pool.Count) / count) * count
+	from := (int(j.ID) + int(j.Attempt.StepSeq)) % (int(pool.Count) / count) * count
 	for i := range offsets {
 		l.ports = job.Ports{First: pool.First + uint16((from+i)%offsets), Count: uint16(count)}
 		if !slices.ContainsFunc(held, l.ports.Overlaps) {
@@ -43,8 +43,8 @@ func (l *stepLayout) reservePorts(snap *state.Snapshot, j *job.Job) (busy string
 // stepPorts returns the ports in a step's record.
 func stepPorts(j *job.Job, id job.StepID) job.Ports {
 	if j != nil {
-		if at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id }); at >= 0 {
-			return j.Steps[at].Ports
+		if at := slices.IndexFunc(j.Attempt.Steps, func(s job.Step) bool { return s.ID == id }); at >= 0 {
+			return j.Attempt.Steps[at].Ports
 		}
 	}
 	return job.Ports{}

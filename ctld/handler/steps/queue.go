@@ -20,7 +20,7 @@ func queueStep(ctx context.Context, core service.Core, r *service.Request, j *jo
 	if err := core.Snapshot().CheckStepSize(j, &step); err != nil {
 		return nil, api.Invalid(err.Error())
 	}
-	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: step, EvenInGrace: true, Queue: true}
+	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt.Number, Step: step, EvenInGrace: true, Queue: true}
 	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd))
 	if err != nil {
 		return nil, err
@@ -59,8 +59,8 @@ func earlierInQueue(j *job.Job, req *api.StepRequest, key uint64) string {
 	if key == 0 {
 		return ""
 	}
-	for i := range j.Steps {
-		s := &j.Steps[i]
+	for i := range j.Attempt.Steps {
+		s := &j.Attempt.Steps[i]
 		if s.State == job.Pending && s.QueueKey == key && (req.Queue || s.ID < req.Step) {
 			return fmt.Sprintf("StepId=%d.%d was queued earlier", j.ID, s.ID)
 		}

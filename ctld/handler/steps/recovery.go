@@ -42,11 +42,11 @@ func enableAutoResume(ctx context.Context, core service.Core, r *service.Request
 			return api.Invalid(err.Error())
 		}
 		switch {
-		case j.Alloc.Booting, j.Alloc.AwaitsLease():
+		case j.IsBooting(), j.Alloc.AwaitsLease():
 		case j.NodeFailAction().IsInPlace():
 			return nil
 		default:
-			if _, err := proposeRecovery(ctx, core, r, &state.EnableAutoResume{Job: j.ID, Attempt: j.Attempt}); err != nil {
+			if _, err := proposeRecovery(ctx, core, r, &state.EnableAutoResume{Job: j.ID, Attempt: j.Attempt.Number}); err != nil {
 				return err
 			}
 		}

@@ -29,7 +29,7 @@ func TestCreateStep_LimitsTexts(t *testing.T) {
 	if err := create(api.StepRequest{Name: long[1:], CommandLine: long}); err != nil {
 		t.Fatal(err)
 	}
-	steps := c.Snapshot().Job(id).Steps
+	steps := c.Snapshot().Job(id).Attempt.Steps
 	if len(steps) != 1 || steps[0].Name != long[1:] || steps[0].CommandLine != long[:maxStepTextLen-3]+"..." {
 		t.Errorf("got %d steps, want one with its whole name and a command line that ends in ...", len(steps))
 	}

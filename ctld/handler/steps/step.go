@@ -59,7 +59,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request, req 
 		if busy == "" {
 			layout, busy, err = layoutStep(snap, j, adaptToRecoveries(j.Alloc, req))
 		}
-		if j.Alloc.Booting {
+		if j.IsBooting() {
 			busy = "the job's nodes are booting, or its PrologSlurmctld is running"
 		} else if j.State == job.Suspended && !req.Hidden {
 			busy = "the job is suspended; resume it with scontrol resume"
@@ -105,7 +105,7 @@ func checkRunning(j *job.Job) error {
 	switch {
 	case j.State == job.Pending:
 		return api.Reject(api.ErrState, api.CodePending)
-	case !j.State.IsActive() || j.Cancel != nil && !j.InGraceTime():
+	case !j.State.IsActive() || j.Attempt.Cancel != nil && !j.InGraceTime():
 		return api.Reject(api.ErrState, api.CodeFinished)
 	}
 	return nil
@@ -114,7 +114,7 @@ func checkRunning(j *job.Job) error {
 // proposeStep proposes the new step. The result is StepMustWait if another step took the resources
 // first.
 func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (state.Result, error) {
-	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true, Dequeue: l.req.Dequeue}
+	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt.Number, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true, Dequeue: l.req.Dequeue}
 	cmd.Step.ID = l.req.Step
 	cmd.Step.TRES = l.describeTRES(j)
 	cmd.Step.AutoResume = stepAction(j, l.req) == job.NodeFailRestartStep
@@ -126,7 +126,7 @@ func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *
 
 // sendGrant replies with a signed grant that authorizes the step on its nodes.
 func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, l *stepLayout, id job.StepID) (*api.StepReply, error) {
-	g := &api.Grant{Cluster: snap.Cluster().Name, Job: j.ID, Attempt: j.Attempt, Step: id, UID: j.Owner.UID,
+	g := &api.Grant{Cluster: snap.Cluster().Name, Job: j.ID, Attempt: j.Attempt.Number, Step: id, UID: j.Owner.UID,
 		Expires: core.Now().Add(api.GrantLifetime), KillWait: snap.Cluster().Timers.KillWait, Hidden: l.req.Hidden, Attach: l.req.Attach, GPUBind: l.req.GRES.Bind}
 	if programs := snap.Cluster().Programs; !g.Hidden && !g.Attach {
 		g.Prolog = programs.SrunProlog
@@ -188,11 +188,11 @@ func attach(core service.Core, r *service.Request, jobID job.ID, id job.StepID) 
 		script := stepNode{share: &j.Alloc.Nodes[at], ranks: []uint32{0}}
 		return sendGrant(core, r, snap, j, &stepLayout{req: &api.StepRequest{Attach: true}, nodes: []stepNode{script}}, id)
 	}
-	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id && s.IsActive() })
+	at := slices.IndexFunc(j.Attempt.Steps, func(s job.Step) bool { return s.ID == id && s.IsActive() })
 	if at < 0 {
 		return nil, api.Reject(api.ErrNotFound, api.CodeFinished)
 	}
-	return sendGrant(core, r, snap, j, layoutOfStep(j, &j.Steps[at], &api.StepRequest{Attach: true, Dist: j.Steps[at].Dist}), id)
+	return sendGrant(core, r, snap, j, layoutOfStep(j, &j.Attempt.Steps[at], &api.StepRequest{Attach: true, Dist: j.Attempt.Steps[at].Dist}), id)
 }
 
 // layoutOfStep reconstructs the layout of an existing step.
@@ -268,8 +268,8 @@ func checkedFailure(snap *state.Snapshot, j *job.Job, f *job.Failure) *job.Failu
 // usageRanges returns the per-task usage ranges that srun reported, if they are plausible for the
 // step. It returns nil for a single task, whose totals say everything.
 func usageRanges(j *job.Job, req *api.StepEndRequest) []job.UsageRange {
-	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == req.Step })
-	if at < 0 || j.Steps[at].Tasks < 2 || !j.Steps[at].AcceptsRanges(req.Ranges) {
+	at := slices.IndexFunc(j.Attempt.Steps, func(s job.Step) bool { return s.ID == req.Step })
+	if at < 0 || j.Attempt.Steps[at].Tasks < 2 || !j.Attempt.Steps[at].AcceptsRanges(req.Ranges) {
 		return nil
 	}
 	return req.Ranges

@@ -25,7 +25,7 @@ func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request,
 		return nil, api.Reject(api.ErrState, api.CodeFinished)
 	}
 	found := false
-	for _, s := range j.Steps {
+	for _, s := range j.Attempt.Steps {
 		if !s.IsActive() || !req.All && s.ID != req.Step {
 			continue
 		}
@@ -48,16 +48,16 @@ func updateStepLimit(ctx context.Context, core service.Core, r *service.Request,
 		if j == nil {
 			return nil
 		}
-		at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id })
+		at := slices.IndexFunc(j.Attempt.Steps, func(s job.Step) bool { return s.ID == id })
 		if at < 0 {
 			return nil
 		}
-		was := j.Steps[at].Limit
+		was := j.Attempt.Steps[at].Limit
 		limit, err := newLimit(was, req)
 		if err != nil {
 			return err
 		}
-		e := r.NewEnvelope(core, &state.SetStepLimit{Job: j.ID, Attempt: j.Attempt, Step: id, OldLimit: was, Limit: limit})
+		e := r.NewEnvelope(core, &state.SetStepLimit{Job: j.ID, Attempt: j.Attempt.Number, Step: id, OldLimit: was, Limit: limit})
 		// One request may change many steps, and each command needs its own ID.
 		e.RequestID = r.DerivedID(fmt.Appendf(nil, "%d.%d", j.ID, id))
 		result, err := r.Propose(ctx, core, e)

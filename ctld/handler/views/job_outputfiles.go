@@ -137,7 +137,7 @@ func (o *jobOutputs) sets() iter.Seq[*outputSet] {
 			}
 			for set := range o.attemptSets(leader) {
 				if leader != last {
-					set.attempt = fmt.Sprint("@", leader.Attempt+1)
+					set.attempt = fmt.Sprint("@", leader.Attempt.Number+1)
 				}
 				if !yield(set) {
 					return
@@ -160,7 +160,7 @@ func (o *jobOutputs) attemptSets(leader *job.Job) iter.Seq[*outputSet] {
 	return func(yield func(*outputSet) bool) {
 		offsets := map[srunStep]stepOffsets{}
 		for _, attempts := range o.components {
-			i := slices.IndexFunc(attempts, func(j *job.Job) bool { return j.Attempt == leader.Attempt })
+			i := slices.IndexFunc(attempts, func(j *job.Job) bool { return j.Attempt.Number == leader.Attempt.Number })
 			if i < 0 {
 				continue
 			}
@@ -284,7 +284,7 @@ func listJobOutput(ctx context.Context, core service.Core, r *service.Request, q
 	if !isKnown && q.File != "" && latest.IsTerminal() { // until then, a step may yet create it
 		return nil, noOutputFile(q.ID, q.File)
 	}
-	list := &v1.JobOutputFiles{Files: []v1.JobOutputFile{}, Total: total, Attempt: lastStartedAttempt(outputs.attempts).Attempt + 1, Complete: latest.IsTerminal()}
+	list := &v1.JobOutputFiles{Files: []v1.JobOutputFile{}, Total: total, Attempt: lastStartedAttempt(outputs.attempts).Attempt.Number + 1, Complete: latest.IsTerminal()}
 	for _, file := range files {
 		list.Files = append(list.Files, v1.JobOutputFile{Name: file.name, Path: file.path, Node: file.node, Status: v1.FileUnknown})
 	}

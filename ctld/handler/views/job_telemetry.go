@@ -77,7 +77,7 @@ func (t *telemetryReader) read(ctx context.Context, core service.Core, r *servic
 	switch {
 	case document.Private:
 	case j.State.IsActive():
-		sample := t.sample(ctx, core, usageKey{j.ID, j.Attempt, q.Node}, shares)
+		sample := t.sample(ctx, core, usageKey{j.ID, j.Attempt.Number, q.Node}, shares)
 		document.Points = sample.points
 		document.SampledNodes = sample.responses
 		document.Unreachable = sample.unreachable

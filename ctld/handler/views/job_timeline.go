@@ -156,20 +156,20 @@ var endTitles = map[job.State]string{
 func (t *timeline) addEnd(j *job.Job) {
 	var exit string
 	switch {
-	case j.Result.Signal != 0 && j.Result.Signal != job.OOMSignal:
-		exit = fmt.Sprintf("killed by signal %d", j.Result.Signal)
-	case j.Result.ExitCode != 0 || j.State == job.Completed:
-		exit = fmt.Sprintf("exit code %d", j.Result.ExitCode)
+	case j.Attempt.Result.Signal != 0 && j.Attempt.Result.Signal != job.OOMSignal:
+		exit = fmt.Sprintf("killed by signal %d", j.Attempt.Result.Signal)
+	case j.Attempt.Result.ExitCode != 0 || j.State == job.Completed:
+		exit = fmt.Sprintf("exit code %d", j.Attempt.Result.ExitCode)
 	}
 	switch {
 	case j.Flags&job.RequeueFlags != 0:
 		t.add(j.Times.End, "requeued", "Requeued", endTitles[j.State])
 	case j.State == job.Completed:
 		t.add(j.Times.End, "completed", "Completed", exit)
-	case j.State == job.Cancelled && j.Result.UserCancelled && j.Result.CancelledBy == j.Owner.UID:
+	case j.State == job.Cancelled && j.Attempt.Result.UserCancelled && j.Attempt.Result.CancelledBy == j.Owner.UID:
 		t.add(j.Times.End, "cancelled", "Cancelled", "by "+j.User())
-	case j.State == job.Cancelled && j.Result.UserCancelled:
-		t.add(j.Times.End, "cancelled", "Cancelled", "by "+cmp.Or(j.Result.CancelledByUser, fmt.Sprintf("another user (UID %d)", j.Result.CancelledBy)))
+	case j.State == job.Cancelled && j.Attempt.Result.UserCancelled:
+		t.add(j.Times.End, "cancelled", "Cancelled", "by "+cmp.Or(j.Attempt.Result.CancelledByUser, fmt.Sprintf("another user (UID %d)", j.Attempt.Result.CancelledBy)))
 	case j.State == job.Cancelled:
 		t.add(j.Times.End, "cancelled", "Cancelled", "")
 	default:

@@ -39,7 +39,7 @@ func TestJobList_RanksByIdleGPUsUnlessPrivate(t *testing.T) {
 		share.GRES = []job.GRESShare{{Name: "gpu", Count: uint64(len(j.gpus)), Index: bitset.Of(j.gpus...)}}
 		alloc := job.Allocation{Partition: c.Snapshot().Job(id).Request.Partitions[0], CPUs: 1, MemoryMB: 1, BatchNode: node.ID, Nodes: []job.Share{share}}
 		c.MustApply(t, &state.Start{Job: id, Task: job.NoTask, Limit: 10, Alloc: alloc})
-		c.load.Jobs = append(c.load.Jobs, api.JobLoad{Job: id, Attempt: c.Snapshot().Job(id).Attempt, GPUs: api.GPULoad{Measured: uint32(len(j.gpus)), Idle: j.idle}})
+		c.load.Jobs = append(c.load.Jobs, api.JobLoad{Job: id, Attempt: c.Snapshot().Job(id).Attempt.Number, GPUs: api.GPULoad{Measured: uint32(len(j.gpus)), Idle: j.idle}})
 	}
 	check := func(search v1.JobSearch, want string) {
 		t.Helper()

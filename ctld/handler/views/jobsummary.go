@@ -71,7 +71,7 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 	case j.State != job.Pending:
 	case s.records.Reason(j) == job.ReasonJobLaunchFailure:
 		summary.Reason = job.ReasonJobLaunchFailure.String()
-		summary.ReasonText = why.HeldAfterFailure + ": " + english.Truncate(cmp.Or(j.Result.SystemComment, j.FaultSummary()), 200)
+		summary.ReasonText = why.HeldAfterFailure + ": " + english.Truncate(cmp.Or(j.Attempt.Result.SystemComment, j.FaultSummary()), 200)
 	case j.Flags&job.SpecialExit != 0:
 		summary.ReasonText = "Held after a special exit"
 	case record.Reason == job.ReasonReqNodeNotAvail && record.Detail != "": // such as "Reserved for maintenance"
@@ -99,8 +99,8 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 	}
 	summary.CanRequeue = j.Request.Requeue && !j.Request.Interactive && !j.Imported && s.snap.Job(j.ID) != nil
 	if j.State.HasEnded() {
-		summary.ExitCode = new(j.Result.ExitCode)
-		summary.Signal = j.Result.Signal
+		summary.ExitCode = new(j.Attempt.Result.ExitCode)
+		summary.Signal = j.Attempt.Result.Signal
 	}
 	return summary
 }

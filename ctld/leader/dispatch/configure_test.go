@@ -76,8 +76,8 @@ func TestReconfigure_RemovedNodeKillsJobs(t *testing.T) {
 	}
 	ended := false
 	for _, m := range list {
-		for _, e := range m.GetDesired().GetTerminate() {
-			ended = ended || e.Attempt.Job == uint32(id) && e.Immediate
+		for _, e := range terminated(m.Desired) {
+			ended = ended || e.Attempt.Job == uint32(id) && e.Termination.Immediate
 		}
 	}
 	if !ended {
@@ -88,7 +88,7 @@ func TestReconfigure_RemovedNodeKillsJobs(t *testing.T) {
 	}
 	c.reconfigure(5, "n1", "n2")
 	again, m := c.connect(d, "n1", "boot1", attempt(id, 0))
-	if len(m.Desired.Keep)+len(m.Desired.Launch) != 0 {
+	if len(running(m.Desired))+len(m.Desired.Launch) != 0 {
 		t.Errorf("got desired state %v for the re-added node, want no jobs", m.Desired)
 	}
 	other := c.startJob("n1")

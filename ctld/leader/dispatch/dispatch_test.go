@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -236,11 +237,34 @@ func (n *fakeNode) waitLaunch(id job.ID) *pb.Launch {
 	return found
 }
 
-func (n *fakeNode) waitTermination(id job.ID) *pb.Termination {
+func selectAttempts(d *pb.DesiredState, match func(*pb.DesiredAttempt) bool) []*pb.DesiredAttempt {
+	return slices.DeleteFunc(slices.Clone(d.GetAttempts()), func(a *pb.DesiredAttempt) bool { return !match(a) })
+}
+
+func terminated(d *pb.DesiredState) []*pb.DesiredAttempt {
+	return selectAttempts(d, func(a *pb.DesiredAttempt) bool { return a.Termination != nil })
+}
+
+// running returns the attempts that the node is to keep, without those that d launches.
+func running(d *pb.DesiredState) []*pb.DesiredAttempt {
+	return selectAttempts(d, func(a *pb.DesiredAttempt) bool {
+		return a.Termination == nil && !slices.ContainsFunc(d.Launch, func(l *pb.Launch) bool { return l.Attempt.Job == a.Attempt.Job })
+	})
+}
+
+func suspended(d *pb.DesiredState) []*pb.DesiredAttempt {
+	return selectAttempts(d, (*pb.DesiredAttempt).GetSuspended)
+}
+
+func resumed(d *pb.DesiredState) []*pb.DesiredAttempt {
+	return selectAttempts(d, (*pb.DesiredAttempt).GetResumed)
+}
+
+func (n *fakeNode) waitTermination(id job.ID) *pb.DesiredAttempt {
 	n.c.t.Helper()
-	var found *pb.Termination
+	var found *pb.DesiredAttempt
 	n.waitFor(func(m *pb.ToNode) bool {
-		for _, e := range m.GetDesired().GetTerminate() {
+		for _, e := range terminated(m.Desired) {
 			if e.Attempt.Job == uint32(id) {
 				found = e
 			}
@@ -300,8 +324,8 @@ func TestDispatcher_JobLifecycle(t *testing.T) {
 		t.Errorf("launch has the wrong time limit, nodes or array task: %v", l)
 	}
 	n1.report(&pb.Report{Attempt: attempt(id, 0), Ended: true, ExitCode: 3, Released: true})
-	if j := c.job(id); j.State != job.Failed || j.Result.ExitCode != 3 || !j.IsTerminal() {
-		t.Errorf("after the report: got state %v, flags %v, exit code %d; want failed with code 3", j.State, j.Flags, j.Result.ExitCode)
+	if j := c.job(id); j.State != job.Failed || j.Attempt.Result.ExitCode != 3 || !j.IsTerminal() {
+		t.Errorf("after the report: got state %v, flags %v, exit code %d; want failed with code 3", j.State, j.Flags, j.Attempt.Result.ExitCode)
 	}
 	n1.expectNoUpdate("after the job ended")
 	// The node has cached the script, so a second launch carries only its hash.
@@ -324,7 +348,7 @@ func TestDispatcher_CancelMultiNodeJob(t *testing.T) {
 	}
 	c.mustApply(&state.Terminate{Targets: []state.Target{{Job: id}}, FinalState: job.Cancelled})
 	for _, n := range []*fakeNode{n1, n2} {
-		if e := n.waitTermination(id); e.State != uint32(job.Cancelled) || e.Immediate {
+		if e := n.waitTermination(id); e.Termination.State != uint32(job.Cancelled) || e.Termination.Immediate {
 			t.Errorf("node %s: got %v, want a graceful cancellation", n.name, e)
 		}
 	}
@@ -348,7 +372,7 @@ func TestDispatcher_ScriptExitTerminatesOtherNodes(t *testing.T) {
 	n1.waitLaunch(id)
 	n2.waitLaunch(id)
 	n1.report(&pb.Report{Attempt: attempt(id, 0), Ended: true})
-	if e := n2.waitTermination(id); e.State != 0 {
+	if e := n2.waitTermination(id); e.Termination.State != 0 {
 		t.Errorf("second node: got %v, want a termination without a reason", e)
 	}
 	n1.expectNoUpdate("the batch node cleans up on its own")
@@ -368,14 +392,14 @@ func TestSync_Reconnect(t *testing.T) {
 	c.mustApply(&state.Terminate{Targets: []state.Target{{Job: ended}}, FinalState: job.Cancelled})
 	_, m := c.connect(d, "n1", "b1", attempt(kept, 0), attempt(ended, 0))
 	full := m.Desired
-	if len(full.Keep) != 1 || full.Keep[0].Job != uint32(kept) {
-		t.Errorf("keep %v, want job %d", full.Keep, kept)
+	if len(running(full)) != 1 || running(full)[0].Attempt.Job != uint32(kept) {
+		t.Errorf("keep %v, want job %d", running(full), kept)
 	}
 	if len(full.Launch) != 1 || full.Launch[0].Attempt.Job != uint32(lost) {
 		t.Errorf("launch %v, want job %d", full.Launch, lost)
 	}
-	if len(full.Terminate) != 1 || full.Terminate[0].Attempt.Job != uint32(ended) {
-		t.Errorf("terminate %v, want job %d", full.Terminate, ended)
+	if len(terminated(full)) != 1 || terminated(full)[0].Attempt.Job != uint32(ended) {
+		t.Errorf("terminate %v, want job %d", terminated(full), ended)
 	}
 }
 
@@ -386,7 +410,7 @@ func TestSync_NewLeaderRebuildsFromState(t *testing.T) {
 	n1.waitLaunch(id)
 	before := c.Snapshot().Index()
 	_, m := c.connect(c.startDispatcher(2), "n1", "b1", attempt(id, 0))
-	if m.Term != 2 || len(m.Desired.Keep) != 1 || len(m.Desired.Launch) != 0 {
+	if m.Term != 2 || len(running(m.Desired)) != 1 || len(m.Desired.Launch) != 0 {
 		t.Errorf("the new leader sent %v, want one kept attempt and no launch", m)
 	}
 	if got := c.Snapshot().Index(); got != before {
@@ -404,11 +428,11 @@ func TestSync_RebootedNodeGetsNoOldAttempt(t *testing.T) {
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
 	_, m := c.connect(d, "n1", "boot2")
-	if len(m.Desired.Launch) != 0 || len(m.Desired.Keep) != 0 {
+	if len(m.Desired.Launch) != 0 || len(running(m.Desired)) != 0 {
 		t.Errorf("after a reboot: got %v, want no attempts", m.Desired)
 	}
-	if j := c.job(id); j.State == job.Running || j.Attempt == 0 && !j.State.HasEnded() {
-		t.Errorf("job from before the reboot: got %v, attempt %d; want it ended or requeued", j.State, j.Attempt)
+	if j := c.job(id); j.State == job.Running || j.Attempt.Number == 0 && !j.State.HasEnded() {
+		t.Errorf("job from before the reboot: got %v, attempt %d; want it ended or requeued", j.State, j.Attempt.Number)
 	}
 }
 
@@ -419,7 +443,7 @@ func TestDispatcher_TimedOutNodeKillsJobs(t *testing.T) {
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
 	c.mustApply(&state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeByName("n1").ID}, Down: true})
-	if e := n1.waitTermination(id); !e.Immediate || e.Attempt.Attempt != 0 {
+	if e := n1.waitTermination(id); !e.Termination.Immediate || e.Attempt.Attempt != 0 {
 		t.Errorf("got %v, want an immediate termination of attempt 0", e)
 	}
 
@@ -443,7 +467,7 @@ func TestDispatcher_AdminDownNodeTerminatesJobs(t *testing.T) {
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
 	c.mustApply(&state.UpdateNodes{Names: []string{"n1"}, State: "DOWN"})
-	if e := n1.waitTermination(id); e.Immediate || e.State != uint32(job.NodeFail) {
+	if e := n1.waitTermination(id); e.Termination.Immediate || e.Termination.State != uint32(job.NodeFail) {
 		t.Errorf("got %v, want a graceful termination with reason NODE_FAIL", e)
 	}
 	if j := c.job(id); j.IsTerminal() || j.State != job.NodeFail {
@@ -463,16 +487,16 @@ func TestDispatcher_TimeLimitSuspendAndStrays(t *testing.T) {
 	n1.waitLaunch(id)
 	limit := job.Minutes(60)
 	c.mustApply(&state.Update{Target: state.Target{Job: id}, Limit: &limit, ByOperator: true})
-	m := n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetTimeLimits()) > 0 })
-	if got, want := m.Desired.TimeLimits[0].EndMs, int64(c.job(id).Times.Start)+3_600_000; got != want {
+	m := n1.waitFor(func(m *pb.ToNode) bool { return len(running(m.Desired)) > 0 })
+	if got, want := m.Desired.Attempts[0].EndMs, int64(c.job(id).Times.Start)+3_600_000; got != want {
 		t.Errorf("end time = %d, want %d", got, want)
 	}
 	c.mustApply(&state.Suspend{Targets: []state.Target{{Job: id}}})
-	n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetSuspend()) == 1 })
+	n1.waitFor(func(m *pb.ToNode) bool { return len(suspended(m.Desired)) == 1 })
 	c.mustApply(&state.Suspend{Targets: []state.Target{{Job: id}}, Resume: true})
-	n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetResume()) == 1 })
+	n1.waitFor(func(m *pb.ToNode) bool { return len(resumed(m.Desired)) == 1 })
 	n1.session.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{HasRunning: true, Running: []*pb.Attempt{attempt(id, 0), attempt(999, 2)}}})
-	if e := n1.waitTermination(999); !e.Immediate || e.Attempt.Attempt != 2 {
+	if e := n1.waitTermination(999); !e.Termination.Immediate || e.Attempt.Attempt != 2 {
 		t.Errorf("stray attempt: got %v, want an immediate termination of attempt 2", e)
 	}
 }
@@ -484,7 +508,7 @@ func TestDispatcher_OnlyOperatorSuspensionLiftsTimeLimit(t *testing.T) {
 		id := c.startJob("n1")
 		n1.waitLaunch(id)
 		c.mustApply(&state.Suspend{Targets: []state.Target{{Job: id}}, ByUser: byUser})
-		limits := n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetSuspend()) == 1 }).Desired.TimeLimits
+		limits := n1.waitFor(func(m *pb.ToNode) bool { return len(suspended(m.Desired)) == 1 }).Desired.Attempts
 		if isLifted := len(limits) == 1 && limits[0].EndMs == 0; isLifted == byUser {
 			t.Errorf("ByUser=%t: got the time limits %v", byUser, limits)
 		}
@@ -505,7 +529,7 @@ func TestDispatcher_SuspendBeforeLaunch(t *testing.T) {
 	_, full := c.connect(d, "n2", "b2")
 	incremental := n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetLaunch()) > 0 })
 	for _, m := range []*pb.ToNode{incremental, full} {
-		if len(m.Desired.Launch) != 1 || len(m.Desired.Suspend) != 1 || m.Desired.Suspend[0].Job != uint32(id) {
+		if len(m.Desired.Launch) != 1 || len(suspended(m.Desired)) != 1 || suspended(m.Desired)[0].Attempt.Job != uint32(id) {
 			t.Errorf("got %v, want one launch and its suspension", m.Desired)
 		}
 	}
@@ -518,10 +542,10 @@ func TestSync_ResumeWhileDisconnected(t *testing.T) {
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
 	c.mustApply(&state.Suspend{Targets: []state.Target{{Job: id}}})
-	n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetSuspend()) == 1 })
+	n1.waitFor(func(m *pb.ToNode) bool { return len(suspended(m.Desired)) == 1 })
 	n1.session.Close()
 	c.mustApply(&state.Suspend{Targets: []state.Target{{Job: id}}, Resume: true})
-	if _, m := c.connect(c.startDispatcher(2), "n1", "b1", attempt(id, 0)); len(m.Desired.Keep) != 1 || len(m.Desired.Resume) != 1 || m.Desired.Resume[0].Job != uint32(id) {
+	if _, m := c.connect(c.startDispatcher(2), "n1", "b1", attempt(id, 0)); len(running(m.Desired)) != 1 || len(resumed(m.Desired)) != 1 || resumed(m.Desired)[0].Attempt.Job != uint32(id) {
 		t.Errorf("got %v, want the attempt kept and resumed", m.Desired)
 	}
 }

@@ -210,15 +210,6 @@ func (d *Dispatcher) retryHealth() {
 	}
 }
 
-// sendFaults adds a notice to the pending message for each fault of j that the node has not been
-// sent.
-func (s *Session) sendFaults(j *job.Job, t *sentAttempt) {
-	for _, f := range j.FaultsAfter(t.fault) {
-		s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, faultNotice(j, &f))
-		t.fault = f.Number
-	}
-}
-
 // recentFaultNotices returns the notices that a node which has just connected may have missed.
 func recentFaultNotices(j *job.Job, now job.Time) []*pb.Notice {
 	var notices []*pb.Notice
@@ -238,7 +229,7 @@ func earlierFaultNotices(j *job.Job) []*pb.Notice {
 	}
 	var notices []*pb.Notice
 	for _, f := range j.Faults {
-		if f.Attempt != j.Attempt {
+		if f.Attempt != j.Attempt.Number {
 			notice := faultNotice(j, &f)
 			notice.Text = "earlier attempt: " + notice.Text
 			notices = append(notices, notice)
@@ -248,7 +239,9 @@ func earlierFaultNotices(j *job.Job) []*pb.Notice {
 }
 
 func faultNotice(j *job.Job, f *job.Fault) *pb.Notice {
-	return &pb.Notice{Attempt: toAttempt(j), Text: f.Message(), Fault: f.Number}
+	notice := newNotice(j, f.Message())
+	notice.Fault = f.Number
+	return notice
 }
 
 // logTransitions logs the health transitions between d.snap and snap.

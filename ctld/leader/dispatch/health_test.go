@@ -114,7 +114,7 @@ func TestHealth_JobIsToldWithItsTermination(t *testing.T) {
 			} else {
 				n = c.connectWithHealth(d, fatal, &pb.Attempt{Job: uint32(id)})
 			}
-			m := n.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetTerminate()) > 0 })
+			m := n.waitFor(func(m *pb.ToNode) bool { return len(terminated(m.Desired)) > 0 })
 			isTold := slices.ContainsFunc(m.Desired.Notices, func(notice *pb.Notice) bool { return strings.Contains(notice.Text, "node n1: SXid 12020") })
 			if !isTold || c.job(id).State != job.NodeFail {
 				t.Errorf("job is %s, and its node got %v", c.job(id).State, m)

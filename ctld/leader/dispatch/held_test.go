@@ -31,8 +31,8 @@ func TestReport_WaitsForStepEnds(t *testing.T) {
 			}
 			c.clock.Advance(time.Second)
 		}
-		if j := c.job(id); j.State != job.Completed || j.Steps[0].State != want {
-			t.Errorf("job is %s and its step %s, want COMPLETED and %s", j.State, j.Steps[0].State, want)
+		if j := c.job(id); j.State != job.Completed || j.Attempt.Steps[0].State != want {
+			t.Errorf("job is %s and its step %s, want COMPLETED and %s", j.State, j.Attempt.Steps[0].State, want)
 		}
 	}
 }

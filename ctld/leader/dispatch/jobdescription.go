@@ -79,3 +79,24 @@ func (d *jobDescription) programEnv() [][]byte {
 	}
 	return d.env
 }
+
+// nodeList returns the working nodes of a job with --on-node-fail=continue, and nil for any other job.
+// Every node receives the list, so the traffic is quadratic in the size of the job if its node names do
+// not compress.
+func (d *jobDescription) nodeList() *pb.NodeList {
+	if d.working != nil || d.job.NodeFailAction() != job.NodeFailContinue {
+		return d.working
+	}
+	var names []string
+	for i := range d.job.Alloc.Nodes {
+		if share := &d.job.Alloc.Nodes[i]; share.IsWorking() && !share.IsReturning() {
+			names = append(names, share.Name)
+		}
+	}
+	signal := d.job.Request.Recovery.NodeChangeSignal
+	d.working = &pb.NodeList{
+		Version: d.job.Alloc.NodeListVersion(), Hostlist: hostlist.Compress(names),
+		Signal: uint32(signal.Number), Shell: signal.Shell,
+	}
+	return d.working
+}

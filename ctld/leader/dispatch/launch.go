@@ -66,7 +66,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Attempt: toAttempt(j), BootId: n.BootID, JournalId: n.Journal,
 		Batch: runsScript(j, n.ID), NodeIndex: uint32(i),
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group,
-		Resources: newNodeResources(&snap.Cluster().Policy, n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
+		Resources: newNodeResources(&snap.Cluster().Policy, n, share), EndMs: endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
 		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
 		Settings: s.d.launchSettings.get(snap.Cluster()),
 	}
@@ -93,7 +93,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 			l.Scratch.Private = nil // as for the node's other jobs
 		}
 		if stage.HasFiles() {
-			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, OthersDone: j.Flags&job.Configuring == 0, Spare: share.Spare,
+			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, Spare: share.Spare,
 				OverrunS: c.StageOutOverrun, KeepS: c.KeepUnsaved, EnvironmentHash: hashBytes(j.Request.Batch.Environment)}
 			for _, d := range stage.Datasets {
 				l.Scratch.Staging.Datasets = append(l.Scratch.Staging.Datasets, &pb.Dataset{Source: d.Source, Version: d.Version})
@@ -141,7 +141,7 @@ func hashBytes(h job.Hash) []byte {
 func newJobInfo(snap *state.Snapshot, j *job.Job, r *job.Request) *pb.JobInfo {
 	info := &pb.JobInfo{
 		Name: r.Name, Partition: j.Alloc.Partition, Account: j.Account, Qos: j.QOS, Reservation: j.Alloc.Reservation,
-		ArrayJob: uint32(j.Array.JobID), ArrayTask: job.NoTask, Restarts: j.Attempt, Request: wire.EncodeInstruction(nil, r),
+		ArrayJob: uint32(j.Array.JobID), ArrayTask: job.NoTask, Restarts: j.Attempt.Number, Request: wire.EncodeInstruction(nil, r),
 		Licenses: r.Licenses, Sluid: j.SLUID, HetLeader: uint32(j.Het.Leader),
 	}
 	if c := snap.Cluster(); c != nil {
@@ -213,4 +213,8 @@ func newNodeResources(policy *partition.Policy, n *partition.Node, share *job.Sh
 		p.Devices = append(p.Devices, pd)
 	}
 	return p
+}
+
+func toWarningSignal(s job.Signal) *pb.WarningSignal {
+	return &pb.WarningSignal{Number: uint32(s.Number), BeforeS: uint32(s.Before), Shell: s.Shell}
 }

@@ -121,7 +121,7 @@ func TestLease_TerminationPrecedesRenewal(t *testing.T) {
 		if m.LeaseNs != 0 {
 			t.Fatal("the renewal arrived before the termination")
 		}
-		if len(m.GetDesired().GetTerminate()) > 0 {
+		if len(terminated(m.Desired)) > 0 {
 			return
 		}
 	}

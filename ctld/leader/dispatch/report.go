@@ -75,7 +75,7 @@ func (s *Session) awaitsStepEnds(r *pb.Report) bool {
 		return false
 	}
 	j := s.d.cfg.Core.Snapshot().Job(job.ID(r.Attempt.Job))
-	return j != nil && j.Attempt == r.Attempt.Attempt && j.State.IsActive() && j.HasActiveSteps()
+	return j != nil && j.Attempt.Number == r.Attempt.Attempt && j.State.IsActive() && j.HasActiveSteps()
 }
 
 // releaseHeld proposes, in order, the held reports that need not wait any longer.
@@ -211,6 +211,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.Rejected = r.Rejected
 	out.Inconclusive = r.Inconclusive
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
+	out.MissingResults = clipResults(r.MissingResults)
 	out.Parked = r.Parked
 	out.LeaseHeld = r.LeaseHeld
 	out.FrozenSince = job.Time(r.FrozenSinceMs)
@@ -218,7 +219,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 		out.Listener = &job.Listener{Port: clampUint16(l.Port), Secret: english.Clip(l.Secret, 64), IsReady: l.Ready, Problem: english.Clip(l.Problem, 256)}
 	}
 	if u := r.Unsaved; u != nil {
-		out.Unsaved = &job.UnsavedResults{Cause: sanitize(u.Cause), Dir: sanitize(u.Dir), KeptUntil: job.Time(u.KeptUntilMs)}
+		out.Unsaved = &job.UnsavedResults{Cause: sanitize(u.Cause), Dir: sanitize(u.Dir), KeptUntil: job.Time(u.KeptUntilMs), Missing: clipResults(u.Missing)}
 	}
 	if failure := new(job.Failure); len(r.Failure) > 0 && wire.DecodeUntrusted(r.Failure, failure) == nil {
 		out.Failure = failure.Bounded()
@@ -334,4 +335,10 @@ func toDevice(d *pb.Device) gres.Device {
 		g.Cores.Add(int(c))
 	}
 	return g
+}
+
+// clipResults bounds a node's list of missing results.
+func clipResults(indexes []uint32) []uint32 {
+	const limit = 1024
+	return indexes[:min(len(indexes), limit)]
 }

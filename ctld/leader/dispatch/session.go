@@ -49,28 +49,13 @@ type jobVersion struct {
 
 // sentAttempt records what the node was last sent about an attempt.
 type sentAttempt struct {
-	attempt     uint32
-	terminating bool
-	// mayEscalate means that the termination has a delay, such as a grace time, which a second
-	// termination can shorten.
-	mayEscalate      bool
-	keepsData        bool // the termination had KeepData
-	suspended        bool
-	ended            bool // the node reported that the script has exited
-	sentEpilogEnv    bool
-	released         bool // the node reported that cleanup is complete
-	endMS            int64
-	askedAt          job.Time // when the node was last asked to confirm the attempt
-	notice           uint32   // number of the last notice
-	fault            uint32   // number of the last fault
-	staging          bool     // the job was still staging in
-	stageOutDeadline job.Time // see the function of that name
-	drainWarnings    int      // number of draining nodes in the last warning
-	resizeWarnings   uint32   // job.PendingResize.Warnings of the last warning
+	attempt    uint32
+	desired    desired
+	hasDesired bool
+	ended      bool // the node reported that the script has exited
+	released   bool // the node reported that cleanup is complete
 
-	recoveryNotice  uint32 // number of the last notice about a recovery
-	sentLease       bool
-	nodeListVersion uint32 // of the last node list
+	notice, fault, recoveryNotice uint32 // numbers of the last messages of each kind
 }
 
 // errSuperseded closes a stream that its node has abandoned.
@@ -311,7 +296,7 @@ func (d *Dispatcher) recordUsage(node string, list []*pb.AttemptUsage) {
 			continue
 		}
 		j := snap.Job(job.ID(u.Attempt.Job))
-		isCurrent := j != nil && j.Attempt == u.Attempt.Attempt && j.State.IsActive()
+		isCurrent := j != nil && j.Attempt.Number == u.Attempt.Attempt && j.State.IsActive()
 		if !isCurrent || heldShareOn(j, n.ID) < 0 {
 			continue
 		}
@@ -341,42 +326,17 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 	full := &pb.DesiredState{Full: true, Reboot: s.rebootMessage(snap, n)}
 	for j := range snap.JobsOnNode(n.ID) {
 		i := heldShareOn(j, n.ID)
-		if i < 0 || j.Alloc.Booting && shouldRun(j) {
+		if i < 0 || j.IsBooting() && shouldRun(j) {
 			continue
 		}
-		key := state.AttemptID{Job: j.ID, Attempt: j.Attempt}
-		t := s.newSentAttempt(snap, j)
+		key := state.AttemptID{Job: j.ID, Attempt: j.Attempt.Number}
+		t := newSentAttempt(j)
 		s.attempts[j.ID] = t
 		full.Notices = append(full.Notices, recentFaultNotices(j, s.d.cfg.Core.Now())...)
-		switch {
-		case !shouldRunOn(j, i):
-			full.Terminate = append(full.Terminate, s.terminate(snap, j, i, t))
-			if e := s.newEpilogEnv(snap, j, t); e != nil {
-				full.EpilogEnvs = append(full.EpilogEnvs, e)
-			}
-		case running[key]:
-			full.Keep = append(full.Keep, &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt})
-			full.TimeLimits = append(full.TimeLimits, &pb.TimeLimit{Attempt: toAttempt(j), EndMs: t.endMS})
-			if j.Request.Staging.HasInput() && !t.staging {
-				full.Begin = append(full.Begin, toAttempt(j))
-			}
-		default:
+		if shouldRunOn(j, i) && !running[key] {
 			s.addLaunch(full, snap, n, j, i)
 		}
-		if !t.terminating {
-			s.reconcileRecovery(snap, j, i, func() *pb.DesiredState { return full })
-		}
-		if l := s.newConfirmationRequest(snap, j, i, t); l != nil && !t.terminating {
-			full.TimeLimits = append(full.TimeLimits, l)
-		}
-		sendWarnings(snap, j, t, func() *pb.DesiredState { return full })
-		switch {
-		case t.terminating:
-		case t.suspended:
-			full.Suspend = append(full.Suspend, toAttempt(j))
-		case j.Times.Suspend != 0: // the node may have missed the resume
-			full.Resume = append(full.Resume, toAttempt(j))
-		}
+		full.Attempts = append(full.Attempts, s.nextDesired(snap, j, i, t))
 	}
 	full.RestoreId = n.PendingRestore
 	m := s.d.newMessage(snap)
@@ -409,11 +369,11 @@ func (s *Session) killStrays(running []*pb.Attempt) {
 			continue
 		}
 		j := s.d.snap.Job(id)
-		if j != nil && j.Attempt == a.Attempt && heldShareOn(j, s.node) >= 0 {
+		if j != nil && j.Attempt.Number == a.Attempt && heldShareOn(j, s.node) >= 0 {
 			continue // not sent yet; the Run loop will get to it
 		}
 		m := s.d.newMessage(s.d.snap)
-		m.Desired = &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: a, Immediate: true, AtMs: int64(s.d.cfg.Core.Now())}}}
+		m.Desired = &pb.DesiredState{Attempts: []*pb.DesiredAttempt{newKill(a, s.d.cfg.Core.Now())}}
 		s.out.Send(m)
 	}
 }

@@ -90,7 +90,7 @@ func (d *Dispatcher) sendSignals(sig service.Signal) (map[uint64]pendingSignal, 
 	if j == nil || !j.State.IsActive() || j.Alloc == nil {
 		return nil, api.Errorf(api.ErrState, "job %d is not running", sig.Job)
 	}
-	if j.Attempt != sig.Attempt {
+	if j.Attempt.Number != sig.Attempt {
 		return nil, api.Errorf(api.ErrState, "job %d restarted before the signal reached it", sig.Job)
 	}
 	targets := signalTargets(sig, j)
@@ -124,7 +124,7 @@ func (d *Dispatcher) disconnectedTargets(sig service.Signal) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := d.cfg.Core.Snapshot().Job(sig.Job)
-	if j == nil || j.Alloc == nil || j.Attempt != sig.Attempt {
+	if j == nil || j.Alloc == nil || j.Attempt.Number != sig.Attempt {
 		return nil
 	}
 	return slices.DeleteFunc(signalTargets(sig, j), d.isConnected)

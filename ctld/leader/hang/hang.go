@@ -204,4 +204,6 @@ func toDuration(ms int64) time.Duration {
 	return time.Duration(min(max(ms, 0), maxDuration.Milliseconds())) * time.Millisecond
 }
 
-func toAttempt(j *job.Job) *pb.Attempt { return &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt} }
+func toAttempt(j *job.Job) *pb.Attempt {
+	return &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt.Number}
+}

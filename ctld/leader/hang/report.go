@@ -39,7 +39,7 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 	}
 	evidence := describeTimeout(&j.Request.Recovery, v) + nodecmd.DescribeSuspects(nodes, replies)
 	summary := fmt.Sprintf("job %d is hung: %s; %s", j.ID, evidence, snap.HangResponse(j))
-	d.Env.Log.Warn("job is hung", "job", j.ID, "attempt", j.Attempt, "evidence", evidence)
+	d.Env.Log.Warn("job is hung", "job", j.ID, "attempt", j.Attempt.Number, "evidence", evidence)
 	report := &pb.HangReport{Attempt: toAttempt(j), Summary: summary, Text: nodecmd.FormatInspections(summary, nodes, replies)}
 	// Any node can save the report, but only the script's node can write to the job's output.
 	writer := nodes[:min(len(nodes), 1)]

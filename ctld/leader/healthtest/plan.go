@@ -127,7 +127,7 @@ func (p *plan) cancellation(j *job.Job) *state.Terminate {
 	cmd := &state.Terminate{Targets: []state.Target{{Job: j.ID}}, FinalState: job.Cancelled}
 	isIdleTest := j.Request.HealthTest.Trigger == job.TriggerIdle
 	switch {
-	case j.State.HasEnded() || j.Cancel != nil:
+	case j.State.HasEnded() || j.Attempt.Cancel != nil:
 		return nil
 	case p.config.Test(j.Request.HealthTest.Name) == nil:
 		cmd.Detail = "the test is no longer configured"

@@ -31,7 +31,7 @@ func (l *limitWatcher) dueEvents(snap *state.Snapshot, now job.Time) []state.Lim
 	for id := range l.watched {
 		j := snap.Job(id)
 		if events := reachedEvents(j, now); events != 0 {
-			list = append(list, state.LimitMail{Job: id, Attempt: j.Attempt, Events: events})
+			list = append(list, state.LimitMail{Job: id, Attempt: j.Attempt.Number, Events: events})
 		}
 	}
 	return list
@@ -40,7 +40,7 @@ func (l *limitWatcher) dueEvents(snap *state.Snapshot, now job.Time) []state.Lim
 // wantsLimitMail reports whether j is running under a time limit and has time limit
 // mails outstanding.
 func wantsLimitMail(j *job.Job) bool {
-	return j.State == job.Running && j.Times.LimitEnd != 0 && j.Request.Mail.Types&job.MailTimeLimitMask != 0
+	return j.State == job.Running && j.Times.LimitEnd != 0 && j.UnsentLimitMail() != 0
 }
 
 // reachedEvents returns the requested time limit events whose threshold a running
@@ -57,5 +57,5 @@ func reachedEvents(j *job.Job, now job.Time) uint32 {
 			events |= s.event
 		}
 	}
-	return events & j.Request.Mail.Types
+	return events & j.UnsentLimitMail()
 }

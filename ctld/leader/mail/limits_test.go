@@ -19,7 +19,7 @@ func TestReachedEvents(t *testing.T) {
 		{0, all, 0}, {50, all, 0}, {51, all, job.MailTimeLimit50}, {80, all, job.MailTimeLimit50}, {81, all, job.MailTimeLimit50 | job.MailTimeLimit80},
 		{91, all, all &^ job.MailTimeLimit}, {101, all, all}, {101, job.MailTimeLimit80 | job.MailEnd, job.MailTimeLimit80}, {90, job.MailTimeLimit90, 0},
 	} {
-		j := &job.Job{Request: &job.Request{Mail: job.Mail{Types: c.types}}, Times: job.Times{Start: 0, LimitEnd: 101 * 60_000, Limit: 100}}
+		j := &job.Job{Alloc: &job.Allocation{}, Request: &job.Request{Mail: job.Mail{Types: c.types}}, Times: job.Times{Start: 0, LimitEnd: 101 * 60_000, Limit: 100}}
 		if got := reachedEvents(j, c.minutes*60_000); got != c.want {
 			t.Errorf("after %d minutes: got %b, want %b", c.minutes, got, c.want)
 		}

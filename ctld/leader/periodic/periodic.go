@@ -87,7 +87,7 @@ func overdueJobs(snap *state.Snapshot, now job.Time, overTime, killWait uint32) 
 	grace := time.Duration(overTime)*time.Minute + time.Duration(killWait)*time.Second + enforcementSlack
 	var list []state.Command
 	for j := range snap.EndingBefore(now.Add(-grace)) {
-		if j.Cancel != nil || j.Alloc.Booting || j.IsUnconfirmed() {
+		if j.Attempt.Cancel != nil || j.IsBooting() || j.IsUnconfirmed() {
 			continue
 		}
 		list = append(list, timeoutCommand(j))
@@ -97,7 +97,7 @@ func overdueJobs(snap *state.Snapshot, now job.Time, overTime, killWait uint32) 
 
 // timeoutCommand returns the command that ends j's current attempt with state TIMEOUT.
 func timeoutCommand(j *job.Job) *state.Terminate {
-	attempt := j.Attempt
+	attempt := j.Attempt.Number
 	return &state.Terminate{Targets: []state.Target{service.TargetOfRecord(j)}, FinalState: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt}
 }
 

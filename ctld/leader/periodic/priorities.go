@@ -94,7 +94,7 @@ func needsNewPriority(old, j *job.Job) bool {
 	if old == nil {
 		return false
 	}
-	return old.Request != j.Request || old.QOS != j.QOS || old.Account != j.Account || old.Attempt != j.Attempt ||
+	return old.Request != j.Request || old.QOS != j.QOS || old.Account != j.Account || old.Attempt.Number != j.Attempt.Number ||
 		old.Times.Accrue != j.Times.Accrue
 }
 

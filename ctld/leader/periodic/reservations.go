@@ -76,7 +76,7 @@ func (u *reservationUpdater) endOutlastingJobs(r *partition.Reservation) []state
 	var list []state.Command
 	for _, j := range u.jobs {
 		isUnbounded := j.State.IsActive() && r.ConfinesJobs() && j.Alloc.Reservation == r.Name && j.Alloc.ReservationEnd == 0
-		if isUnbounded && j.Cancel == nil {
+		if isUnbounded && j.Attempt.Cancel == nil {
 			list = append(list, timeoutCommand(j))
 		}
 	}

@@ -66,7 +66,7 @@ func TestRecurringReservation_JobsStartInEachOccurrence(t *testing.T) {
 func jobStartsAt(t *testing.T, c *handlertest.Core, now job.Time) (started bool) {
 	c.Time = now
 	for _, j := range slices.Collect(c.Snapshot().AllocatedJobs()) {
-		c.MustApply(t, &state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: "n1", Ended: true, Released: true, At: now})
+		c.MustApply(t, &state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: "n1", Ended: true, Released: true, At: now})
 	}
 	v := &reservationUpdater{log: slog.New(slog.DiscardHandler)}
 	for range 2 {

@@ -39,12 +39,12 @@ func (s *stepLimits) expired(snap *state.Snapshot, now job.Time, killWait time.D
 	var out []expiredStep
 	nextKill := map[expiredStep]job.Time{}
 	for _, j := range s.jobs.Select(snap, hasLimitedStep) {
-		if j.State != job.Running || j.IsUnconfirmed() || j.Cancel != nil && !j.InGraceTime() {
+		if j.State != job.Running || j.IsUnconfirmed() || j.Attempt.Cancel != nil && !j.InGraceTime() {
 			continue
 		}
 		signals := 0
-		for i := range j.Steps {
-			step := &j.Steps[i]
+		for i := range j.Attempt.Steps {
+			step := &j.Attempt.Steps[i]
 			deadline := step.Start.Add(step.Limit.Duration()) + j.Times.TotalSuspended() + step.Suspended
 			if step.TimedOut {
 				deadline = deadline.Add(killWait)
@@ -52,7 +52,7 @@ func (s *stepLimits) expired(snap *state.Snapshot, now job.Time, killWait time.D
 			if !hasLimit(*step) || now < deadline {
 				continue
 			}
-			e := expiredStep{j.ID, j.Attempt, step.ID, step.TimedOut}
+			e := expiredStep{j.ID, j.Attempt.Number, step.ID, step.TimedOut}
 			next := s.nextKill[e]
 			if now >= next && signals < maxSignalsPerTick {
 				out = append(out, e)
@@ -68,7 +68,7 @@ func (s *stepLimits) expired(snap *state.Snapshot, now job.Time, killWait time.D
 	return out
 }
 
-func hasLimitedStep(j *job.Job) bool { return slices.ContainsFunc(j.Steps, hasLimit) }
+func hasLimitedStep(j *job.Job) bool { return slices.ContainsFunc(j.Attempt.Steps, hasLimit) }
 
 func hasLimit(s job.Step) bool { return s.IsActive() && s.Limit != 0 && s.Limit != job.Unlimited }
 

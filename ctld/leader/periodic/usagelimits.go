@@ -38,7 +38,7 @@ func jobsOverUsageLimits(snap *state.Snapshot, now job.Time) []*state.Terminate 
 	}
 	var list []*state.Terminate
 	for j := range snap.AllocatedJobs() {
-		if j.State != job.Running || j.Cancel != nil || j.IsUnconfirmed() {
+		if j.State != job.Running || j.Attempt.Cancel != nil || j.IsUnconfirmed() {
 			continue
 		}
 		req := accounting.LimitRequest{

@@ -80,7 +80,7 @@ func (r *Runner) checkNodes(ctx context.Context, snap *state.Snapshot, j *job.Jo
 	}
 	checkCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	exit := &state.PreflightExit{Job: j.ID, Attempt: j.Attempt}
+	exit := &state.PreflightExit{Job: j.ID, Attempt: j.Attempt.Number}
 	var firstFailure sync.Once
 	checkNode := func(component *job.Job, index int) {
 		node := component.Alloc.Nodes[index].Name

@@ -125,7 +125,7 @@ func TestRun_Outcome(t *testing.T) {
 				}
 				var rejection string
 				for _, ended := range f.Snapshot().OutboxJobs(0) {
-					rejection = ended.Result.SystemComment
+					rejection = ended.Attempt.Result.SystemComment
 				}
 				if tt.failedNode != "" && (j.State != job.Pending || !strings.Contains(rejection, tt.failedNode+" rejected the job: no GPU")) {
 					t.Errorf("the job is %v after %q, want it requeued because of %s", j.State, rejection, tt.failedNode)

@@ -154,7 +154,7 @@ func Sharing(j *job.Job) (oversubscribe, exclusive string) {
 
 // addProgress adds j's times, its restart count and, if it has ended, its exit codes.
 func (e *environment) addProgress(j *job.Job) {
-	restarts := j.Attempt
+	restarts := j.Attempt.Number
 	if j.IsRequeuing() {
 		restarts++
 	}
@@ -169,7 +169,7 @@ func (e *environment) addProgress(j *job.Job) {
 		e.set("SLURM_JOB_END_TIME", end)
 		return
 	}
-	r := &j.Result
+	r := &j.Attempt.Result
 	e.set("SLURM_JOB_END_TIME", j.Times.End.Unix())
 	e.set("SLURM_JOB_EXIT_CODE", r.ExitCode<<8|uint32(r.Signal))
 	e.set("SLURM_JOB_EXIT_CODE2", fmt.Sprintf("%d:%d", r.ExitCode, r.Signal))

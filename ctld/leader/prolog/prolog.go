@@ -84,7 +84,7 @@ func dueRun(snap *state.Snapshot, id job.ID) run {
 	if j == nil || !j.AwaitsProlog() && !j.AwaitsEpilog() {
 		return run{}
 	}
-	return run{job: id, attempt: j.Attempt, epilog: j.AwaitsEpilog()}
+	return run{job: id, attempt: j.Attempt.Number, epilog: j.AwaitsEpilog()}
 }
 
 // queue holds the runs that are due, oldest first, including those that have started.

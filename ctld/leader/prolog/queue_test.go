@@ -63,7 +63,7 @@ func (f *fixture) release(id job.ID) {
 	f.t.Helper()
 	j := f.Snapshot().Job(id)
 	for _, share := range j.Alloc.Nodes {
-		f.Commit(f.t.Context(), &state.AttemptReport{Job: id, Attempt: j.Attempt, Node: share.Name, Ended: true, Released: true, At: f.Now()})
+		f.Commit(f.t.Context(), &state.AttemptReport{Job: id, Attempt: j.Attempt.Number, Node: share.Name, Ended: true, Released: true, At: f.Now()})
 	}
 }
 
@@ -178,7 +178,7 @@ func TestRun_FailureEndsJobAfterAllProgramsAndHidesOutput(t *testing.T) {
 		t.Errorf("programs (-want +got):\n%s", diff)
 	}
 	j := f.Snapshot().Job(id)
-	if comment := j.Result.SystemComment; j.State != job.Cancelled || !strings.Contains(comment, failing) || strings.Contains(comment, "secret") {
+	if comment := j.Attempt.Result.SystemComment; j.State != job.Cancelled || !strings.Contains(comment, failing) || strings.Contains(comment, "secret") {
 		t.Errorf("the job is %v with %q, want it canceled with the program's name but not its output", j.State, comment)
 	}
 }

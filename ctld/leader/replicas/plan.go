@@ -134,10 +134,10 @@ func (p *planner) mayCancel(j *job.Job) bool {
 	switch {
 	case j.State == job.Pending:
 		return true
-	case !j.State.IsActive() || j.Cancel != nil:
+	case !j.State.IsActive() || j.Attempt.Cancel != nil:
 		return false
 	}
-	wasNeverRouted := j.Attempt == 0 && (j.Listener == nil || j.Listener.FirstReadyAt == 0)
+	wasNeverRouted := j.Attempt.Number == 0 && (j.Listener == nil || j.Listener.FirstReadyAt == 0)
 	return wasNeverRouted || p.load.isDrained(j) || p.now.Sub(j.RetiredAt) >= drainTimeout
 }
 
@@ -150,13 +150,13 @@ func (p *planner) findEnd(j *job.Job) (cause string, isFailure bool) {
 		return "", false
 	case j.State.HasEnded():
 		return describeEnd(j), !wasStable(j, j.RunEnd())
-	case j.State == job.Pending && j.Attempt > 0:
-		return strings.TrimSuffix("lost its nodes or failed to launch: "+j.Result.SystemComment, ": "), !wasStable(j, j.Times.Requeued)
+	case j.State == job.Pending && j.Attempt.Number > 0:
+		return strings.TrimSuffix("lost its nodes or failed to launch: "+j.Attempt.Result.SystemComment, ": "), !wasStable(j, j.Times.Requeued)
 	case j.State == job.Pending:
 		return "", false
 	case j.State == job.Suspended:
 		return "was suspended", false
-	case j.Cancel != nil:
+	case j.Attempt.Cancel != nil:
 		return "was terminated", false
 	case j.IsReady():
 		if end := j.Times.LimitEnd; end != 0 && end.Sub(p.now) <= min(end.Sub(j.Times.Start)/10, maxLastRequests) {
@@ -177,7 +177,7 @@ func (p *planner) findEnd(j *job.Job) (cause string, isFailure bool) {
 		}
 		return "", false
 	}
-	if t := p.service.Template(j.Request.Endpoint.Revision); t != nil && p.now-j.AttemptStart() >= t.StartupTimeoutMS {
+	if t := p.service.Template(j.Request.Endpoint.Revision); t != nil && p.now-j.DisturbedAt() >= t.StartupTimeoutMS {
 		return fmt.Sprintf("was not ready within the startup timeout of %s%s", t.StartupTimeoutMS.Sub(0), problem), true
 	}
 	return "", false
@@ -188,17 +188,17 @@ func isRetriedElsewhere(j *job.Job) bool {
 	if j.State == job.Pending {
 		return j.Rejections != nil && !j.Hold.IsHeld()
 	}
-	return j.IsRequeuing() && j.Alloc != nil && j.Alloc.Rejected
+	return j.IsRequeuing() && j.WasRejected()
 }
 
 func describeEnd(j *job.Job) string {
 	switch {
 	case j.State != job.Completed && j.State != job.Failed:
 		return "ended as " + j.State.String()
-	case j.Result.Signal != 0:
-		return fmt.Sprintf("was killed by signal %d", j.Result.Signal)
+	case j.Attempt.Result.Signal != 0:
+		return fmt.Sprintf("was killed by signal %d", j.Attempt.Result.Signal)
 	}
-	return fmt.Sprintf("exited with status %d", j.Result.ExitCode)
+	return fmt.Sprintf("exited with status %d", j.Attempt.Result.ExitCode)
 }
 
 // wasStable reports whether a replica had become ready long before the given time.
@@ -217,7 +217,7 @@ func (p *planner) causeToLeave(j *job.Job) string {
 	}
 	// A replica stays for a third of its limit, or its successor could need one at once.
 	limit := end.Sub(j.Times.Start)
-	startup := max(p.service.Serving().Status.StartupMS.Sub(0), j.Listener.FirstReadyAt.Sub(j.AttemptStart()))
+	startup := max(p.service.Serving().Status.StartupMS.Sub(0), j.Listener.FirstReadyAt.Sub(j.DisturbedAt()))
 	if lead := min(2*startup+min(limit/3, maxHandover), limit/3*2); end.Sub(p.now) <= lead {
 		return "was close to its time limit"
 	}

@@ -135,11 +135,11 @@ func (w *world) start(j *job.Job) {
 }
 
 func (w *world) exit(j *job.Job) {
-	w.MustApply(w.t, &state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: w.Time, Result: job.Result{ExitCode: 3}})
+	w.MustApply(w.t, &state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: w.Time, Result: job.Result{ExitCode: 3}})
 }
 
 func (w *world) probe(j *job.Job, isReady bool) {
-	w.MustApply(w.t, &state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Listener: &job.Listener{Port: 1, IsReady: isReady}})
+	w.MustApply(w.t, &state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: j.Alloc.Nodes[0].Name, Listener: &job.Listener{Port: 1, IsReady: isReady}})
 }
 
 // wantReady checks the names of the routed replicas, and the fewest that there have been.
@@ -389,13 +389,13 @@ func TestStartupTimeout_ExcludesTheQueue(t *testing.T) {
 
 func TestPreemptedReplica_IsRetiredAndReplaced(t *testing.T) {
 	w := newWorld(t, 1, 1)
-	w.MustApply(t, &state.Terminate{Targets: []state.Target{{Job: 1}}, FinalState: job.Preempted, Flags: job.Requeued, Grace: 60})
+	w.MustApply(t, &state.Terminate{Targets: []state.Target{{Job: 1}}, FinalState: job.Preempted, Then: job.ActionRequeue, Grace: 60})
 	if w.Snapshot().Job(1).IsRoutable() {
 		t.Error("a preempted replica is still routed")
 	}
 	w.run(30 * time.Second)
-	if j := w.Snapshot().Job(1); j.Cancel == nil || j.Cancel.FinalState != job.Preempted {
-		t.Errorf("the preemption was overridden: %+v", j.Cancel)
+	if j := w.Snapshot().Job(1); j.Attempt.Cancel == nil || j.Attempt.Cancel.FinalState != job.Preempted {
+		t.Errorf("the preemption was overridden: %+v", j.Attempt.Cancel)
 	}
 	w.exit(w.Snapshot().Job(1))
 	if got := w.Snapshot().Job(1).State; got != job.Preempted {

@@ -98,7 +98,7 @@ func (d *Detector) sample(w *watch, j *job.Job) {
 		if !share.IsInUse() || live.Usage == nil || live.UsageAt < w.sampledAt {
 			continue
 		}
-		if load := live.Usage.Find(j.ID, j.Attempt); load != nil {
+		if load := live.Usage.Find(j.ID, j.Attempt.Number); load != nil {
 			w.nodes.Add(share.Node, load.Pace)
 		}
 	}

@@ -250,6 +250,9 @@ func (d *Deadlines) Terminate(f Facts, e *pb.Termination, hasTasks bool) []Actio
 		if !isFirst || d.KillMS != 0 { // a previous noded process may have written the message
 			return append(actions, d.signalScriptEnd(f)...)
 		}
+		if e.Quiet {
+			return append(append(actions, AnnounceEnd), d.signalScriptEnd(f)...)
+		}
 		d.due[messageTimer] = f.NowMS + MessageTimeout.Milliseconds() // the output file may hang
 		return append(actions, AnnounceEnd, WriteEndMessage)
 	}

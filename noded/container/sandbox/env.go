@@ -17,7 +17,7 @@ var localeVariables = []string{"LANG", "LANGUAGE", "LC_ALL"}
 
 // jobVariablePrefixes match the variables that describe a task's place in its job, and its terminal. An
 // image cannot override them.
-var jobVariablePrefixes = []string{"SLURM_", "SLURMD_", "PMI_", "PMIX_", "MUSTER_", "NOTIFY_SOCKET=", "TERM="}
+var jobVariablePrefixes = []string{"SLURM_", "SLURMD_", "PMI_", "PMIX_", "MUSTER_", "NOTIFY_SOCKET=", "PYTHONUNBUFFERED=", "TERM="}
 
 // isJobEntry reports whether a NAME=value entry matches jobVariablePrefixes or selects the task's devices.
 func isJobEntry(entry string) bool {

@@ -47,15 +47,9 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 
 // Reconcile implements hook.Reconciler.
 func (p *Provider) Reconcile(d *pb.DesiredState) {
-	for _, drain := range d.DrainWarnings {
-		if w := p.warners[hook.KeyOf(drain.Attempt)]; w != nil {
-			w.drain = drain
-			w.schedule(0)
-		}
-	}
-	for _, resize := range d.ResizeWarnings {
-		if w := p.warners[hook.KeyOf(resize.Attempt)]; w != nil {
-			w.resize = resize
+	for _, want := range d.Attempts {
+		if w := p.warners[hook.KeyOf(want.Attempt)]; w != nil && (want.Drain != nil || want.Resize != nil) {
+			w.desired = want
 			w.schedule(0)
 		}
 	}
@@ -68,9 +62,8 @@ type warner struct {
 	runner   hook.Runner
 	file     string // name of $MUSTER_CHECKPOINT_FILE in the spool directory
 	given    warnings
-	drain    *pb.DrainWarning  // the latest from the leader; nil if there is none
-	resize   *pb.ResizeWarning // likewise
-	timer    *time.Timer       // fires when a warning or its signal may be due; nil before the first
+	desired  *pb.DesiredAttempt // the latest with a warning; nil if there is none
+	timer    *time.Timer        // fires when a warning or its signal may be due; nil before the first
 }
 
 var _ interface {
@@ -85,14 +78,14 @@ const stateName = "checkpoint"
 // warnings records the warnings that an attempt has received.
 type warnings struct {
 	DeadlineMS    int64  `wire:"1"` // of the latest warning, on the attempt clock; 0 if it has none
-	Drains        uint32 `wire:"2"` // pb.DrainWarning.Count of the latest drain warning
-	Resizes       uint32 `wire:"6"` // pb.ResizeWarning.Count of the latest resize warning
+	Drains        uint32 `wire:"2"` // pb.Warning.Count of the latest drain warning
+	Resizes       uint32 `wire:"6"` // pb.Warning.Count of the latest resize warning
 	NearLimit     bool   `wire:"3"` // the warning for the current time limit was given
 	WarnedOfLimit bool   `wire:"4"` // a warning for this or an earlier time limit was given
 	SignalPending bool   `wire:"5"` // the signal of the latest warning has not been sent
 }
 
-// notice is the content of $MUSTER_CHECKPOINT_FILE, as docs/user/checkpoints.md defines it.
+// notice is the content of $MUSTER_CHECKPOINT_FILE, as docs/reference/interruptions.md defines it.
 type notice struct {
 	Reason   string `json:"reason"`
 	Deadline int64  `json:"deadline,omitempty"` // Unix seconds on this node's clock
@@ -130,12 +123,12 @@ func (w *warner) Observe(e hook.Event) {
 
 // WarnOfPreemption implements hook.PreemptionWarner. The LimitSet event that follows sends the signal.
 func (w *warner) WarnOfPreemption(isReclaim bool) {
-	reason := job.CheckpointPreemption
+	reason := job.CausePreemption.String()
 	if isReclaim {
-		reason = job.CheckpointQuotaReclaim
+		reason = "quota_reclaim"
 	}
 	s := w.runner.Status()
-	w.warn(s, reason, s.Deadlines.GraceEndMS)
+	w.warn(s, notice{Reason: reason}, s.Deadlines.GraceEndMS)
 	w.runner.SaveState(stateName, &w.given, nil)
 }
 
@@ -169,8 +162,8 @@ func (w *warner) deliver() {
 	var wait time.Duration
 	if s.Deadlines.GraceEndMS == 0 { // a preemption supersedes all other warnings
 		wait = w.warnOfTimeLimit(s)
-		w.warnOfDrain(s)
-		w.warnOfResize(s)
+		w.passOn(s, job.CauseDrain, w.desired.GetDrain(), &w.given.Drains)
+		w.passOn(s, job.CauseResize, w.desired.GetResize(), &w.given.Resizes)
 	}
 	if delay := w.sendSignal(s); delay > 0 && (wait == 0 || delay < wait) {
 		wait = delay
@@ -201,36 +194,26 @@ func (w *warner) warnOfTimeLimit(s hook.Status) time.Duration {
 		}
 		w.given.NearLimit = true
 		w.given.WarnedOfLimit = true
-		w.warn(s, job.CheckpointTimeLimit, endMS)
+		w.warn(s, notice{Reason: job.CauseTimeLimit.String()}, endMS)
 	}
 	return max(wait, 0)
 }
 
-// warnOfDrain warns if the leader has listed more draining nodes, unless the attempt is already saving for
-// its time limit.
-func (w *warner) warnOfDrain(s hook.Status) {
-	if count := w.drain.GetCount(); count > w.given.Drains && !w.given.NearLimit {
-		w.given.Drains = count
-		w.warn(s, job.CheckpointDrain, 0)
-	}
-}
-
-// warnOfResize is like warnOfDrain for a resize.
-func (w *warner) warnOfResize(s hook.Status) {
-	if count := w.resize.GetCount(); count > w.given.Resizes && !w.given.NearLimit {
-		w.given.Resizes = count
-		w.warn(s, job.CheckpointResize, w.resize.DeadlineMs)
+// passOn gives a warning from the leader, which may be nil, if its count exceeds the given one, unless the attempt is
+// already saving for its time limit.
+func (w *warner) passOn(s hook.Status, cause job.Cause, warning *pb.Warning, given *uint32) {
+	if warning.GetCount() > *given && !w.given.NearLimit {
+		*given = warning.Count
+		w.warn(s, notice{Reason: cause.String(), Node: warning.Node}, warning.DeadlineMs)
 	}
 }
 
 // warn writes the checkpoint file and marks the signal as pending. deadlineMS is on the attempt clock, or 0
 // if there is none.
-func (w *warner) warn(s hook.Status, reason job.CheckpointReason, deadlineMS int64) {
+func (w *warner) warn(s hook.Status, n notice, deadlineMS int64) {
 	l := w.attempt.Launch
-	n := notice{Reason: reason.String()}
 	detail := n.Reason
-	if reason == job.CheckpointDrain {
-		n.Node = w.drain.Node
+	if n.Node != "" {
 		detail += " of node " + n.Node
 	}
 	if deadlineMS != 0 {

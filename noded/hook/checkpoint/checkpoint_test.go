@@ -78,7 +78,7 @@ func TestTimeLimit_WarningWaitsForLeaderAfterRestart(t *testing.T) {
 func TestDrain_WaitsWhileFrozen(t *testing.T) {
 	p, r := start(t)
 	r.State.Fenced = true
-	drain := &pb.DesiredState{DrainWarnings: []*pb.DrainWarning{{Attempt: r.Hooks.Launch.Attempt, Count: 1, Node: "n2"}}}
+	drain := &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: r.Hooks.Launch.Attempt, Drain: &pb.Warning{Count: 1, Node: "n2"}}}}
 	p.Reconcile(drain)
 	r.Advance(10 * time.Second)
 	r.Want()

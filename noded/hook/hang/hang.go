@@ -50,6 +50,11 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 	}
 	w := &watcher{provider: p, attempt: a}
 	a.Output = w
+	if watch := a.Launch.Progress; watch.TimeoutS != 0 && job.ProgressSign(watch.Sign) == job.ProgressOutput {
+		// Python buffers what it prints to a file or a pipe, which would look like a hang.
+		a.Unset = append(a.Unset, "PYTHONUNBUFFERED")
+		a.ProcessEnv = append(a.ProcessEnv, "PYTHONUNBUFFERED=1")
+	}
 	if a.Launch.Progress.HasSocket {
 		// The path of the spool directory may be too long for an address.
 		w.socket = filepath.Join(p.Socket+".notify", a.Key().String())

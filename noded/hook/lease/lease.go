@@ -104,9 +104,9 @@ func (p *Provider) Reconcile(d *pb.DesiredState) {
 	if d.Full && p.Timestamp() != 0 { // a new session: the leases may not last until the next regular heartbeat
 		p.SendHeartbeat()
 	}
-	for _, l := range d.Leases {
-		if h := p.holders[hook.KeyOf(l.Attempt)]; h != nil {
-			h.pending = l.Seconds
+	for _, l := range d.Attempts {
+		if h := p.holders[hook.KeyOf(l.Attempt)]; h != nil && l.LeaseS != 0 {
+			h.pending = l.LeaseS
 			p.SendHeartbeat()
 		}
 	}

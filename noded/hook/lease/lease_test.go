@@ -58,7 +58,7 @@ func TestLease_RunsFromSendTime(t *testing.T) {
 func TestLease_AddedAfterRenewalAndSurvivesRestart(t *testing.T) {
 	n := start(t, 0)
 	id := n.Hooks.Launch.Attempt
-	n.provider.Reconcile(&pb.DesiredState{Leases: []*pb.Lease{{Attempt: id, Seconds: 10}}})
+	n.provider.Reconcile(&pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: id, LeaseS: 10}}})
 	n.Want("heartbeat")
 	n.provider.Renew(n.provider.Timestamp())
 	n.Want("renew, keep []", "add 10s")

@@ -46,9 +46,9 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 
 // Reconcile implements hook.Reconciler.
 func (p *Provider) Reconcile(d *pb.DesiredState) {
-	for _, list := range d.NodeLists {
-		if h := p.publishers[hook.KeyOf(list.Attempt)]; h != nil {
-			h.latest = list
+	for _, want := range d.Attempts {
+		if h := p.publishers[hook.KeyOf(want.Attempt)]; h != nil && want.NodeList != nil {
+			h.latest = want.NodeList
 			h.publish()
 		}
 	}

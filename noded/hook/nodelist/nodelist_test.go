@@ -29,7 +29,7 @@ func TestNodeList_SignalsOncePerChange(t *testing.T) {
 	if err := r.Hooks.Setup(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	change := &pb.DesiredState{NodeLists: []*pb.NodeList{{Attempt: l.Attempt, Version: 2, Hostlist: "n[1,3]"}}}
+	change := &pb.DesiredState{Attempts: []*pb.DesiredAttempt{{Attempt: l.Attempt, NodeList: &pb.NodeList{Version: 2, Hostlist: "n[1,3]"}}}}
 	p.Reconcile(change)
 	wantFile("n1\nn2\nn3\n")
 	r.Want()

@@ -90,11 +90,11 @@ func (s *stager) Setup(ctx context.Context) error {
 
 // Teardown implements hook.Hook. It keeps the scratch directory if that has unsaved results.
 func (s *stager) Teardown(context.Context) error {
-	if results, _ := s.results(); len(results) == 0 || !s.OutputPending() {
-		return nil
-	}
 	if s.dir.state() == stateKept {
 		return hook.ErrKeep
+	}
+	if results, _ := s.results(); len(results) == 0 && s.keptUntil.IsZero() || !s.OutputPending() {
+		return nil
 	}
 	if s.keptUntil.IsZero() {
 		s.keptUntil = time.Now().Add(s.keepTime())
@@ -197,13 +197,16 @@ func (s *stager) OutputPending() bool {
 }
 
 // TransferOut implements hook.Transferer.
-func (s *stager) TransferOut(ctx context.Context) *pb.UnsavedResults {
+func (s *stager) TransferOut(ctx context.Context, needsAll bool) *pb.UnsavedResults {
 	s.advance(stateKept, stateUnsaved) // noded has restarted before it could report that
-	if results, missing := s.results(); len(results) > 0 || s.attempt.Launch.Batch {
+	results, missing := s.results()
+	if len(results) > 0 || s.attempt.Launch.Batch {
 		if _, err := s.copy(ctx, "out", &transfer.Request{Staging: job.Staging{Out: results}, Missing: missing}); err != nil && len(results) > 0 {
-			s.keptUntil = time.Now().Add(s.keepTime())
-			return &pb.UnsavedResults{Cause: err.Error(), Dir: s.attempt.ScratchDir, KeptUntilMs: s.keptUntil.UnixMilli()}
+			return s.keepUnsaved(err.Error(), nil)
 		}
+	}
+	if needsAll && len(missing) > 0 { // the name may be mistyped
+		return s.keepUnsaved(strings.Join(missing, ", ")+" does not exist in $MUSTER_SCRATCH", s.MissingOutput())
 	}
 	s.advance(stateUnsaved, stateSaved)
 	s.isUnrecorded.Store(false)
@@ -220,6 +223,21 @@ func (s *stager) results() (results []job.FileCopy, missing []string) {
 		}
 	}
 	return results, missing
+}
+
+func (s *stager) keepUnsaved(cause string, missing []uint32) *pb.UnsavedResults {
+	s.keptUntil = time.Now().Add(s.keepTime())
+	return &pb.UnsavedResults{Cause: cause, Dir: s.attempt.ScratchDir, KeptUntilMs: s.keptUntil.UnixMilli(), Missing: missing}
+}
+
+// MissingOutput implements hook.Transferer.
+func (s *stager) MissingOutput() (indexes []uint32) {
+	for i, c := range s.settings.Out {
+		if s.isMissing(c.From) {
+			indexes = append(indexes, uint32(i))
+		}
+	}
+	return indexes
 }
 
 // isMissing reports whether a name certainly does not exist in the scratch directory. It follows no link

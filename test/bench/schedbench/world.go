@@ -225,7 +225,7 @@ func (w *World) finish(ids []job.ID) {
 		j := w.Snapshot().Job(id)
 		for k := range j.Alloc.Nodes {
 			s := &j.Alloc.Nodes[k]
-			rep := state.AttemptReport{Job: id, Attempt: j.Attempt, Node: s.Name, BootID: "boot", At: w.now}
+			rep := state.AttemptReport{Job: id, Attempt: j.Attempt.Number, Node: s.Name, BootID: "boot", At: w.now}
 			ended, released := rep, rep
 			ended.Ended = s.Node == j.Alloc.BatchNode
 			released.Released = true

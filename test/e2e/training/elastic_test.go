@@ -7,7 +7,6 @@ import (
 	"math"
 	"os/user"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -42,8 +41,8 @@ func TestPyTorch_ShrinksAndGrows(t *testing.T) {
 		t.Fatal(err)
 	}
 	j := &trainingJob{t: t, dir: t.TempDir()}
-	j.write("train.sh", guideBlock(t, elasticGuidePath, "bash"))
-	j.write("train.py", guideBlock(t, elasticGuidePath, "python"))
+	j.write("train.sh", guideBlock(t, guidePath, "torchrun", "bash"))
+	j.write("train.py", guideBlock(t, guidePath, "torchrun", "python"))
 	j.write("torchrun", torchrun)
 	j.write("throttle", "")
 	j.write("cluster.toml", fmt.Sprintf(elasticConfig, me.Username))
@@ -57,10 +56,11 @@ func TestPyTorch_ShrinksAndGrows(t *testing.T) {
 	j.command("sacctmgr", "-i", "add", "user", me.Username, "Account=ours,theirs")
 
 	submitted := time.Now()
-	j.submit("--account=ours", "--max-restarts=0")
-	j.await("a step on four nodes", func() bool { return strings.Contains(j.read(outputFile), "on 4 ranks") })
+	command := strings.Fields(guideBlock(t, elasticGuidePath, "Elastic training", "sh"))
+	j.submit(append(command[1:len(command)-1], "--account=ours", "--max-restarts=0")...)
+	j.await("a step on four nodes", func() bool { return strings.Contains(j.read(outputFile), "step 1:") })
 	other := j.command("sbatch", "--parsable", "-A", "theirs", "-N2", "--gpus-per-node=1", "--wrap", "sleep 600")
-	j.await("a step on two nodes", func() bool { return strings.Contains(j.read(outputFile), "on 2 ranks") })
+	j.await("a step on two nodes", func() bool { return len(j.outputValues("starting after")) == 2 })
 	j.checkEqual("the other team's job", []string{j.command("squeue", "-h", "-j", other, "-o", "%T %N")}, []string{"RUNNING n[3-4]"})
 	j.command("scancel", other)
 	j.await("the third attempt", func() bool { return len(j.runs()) == 3 })
@@ -69,21 +69,19 @@ func TestPyTorch_ShrinksAndGrows(t *testing.T) {
 	elapsed := time.Since(submitted)
 
 	j.checkEqual("runs", j.describeRuns(), []string{"0.0: n1 n2 n3 n4", "1.0: n1 n2", "2.0: n1 n2 n3 n4"})
-	var steps, sizes, everyStep []string
+	var steps, everyStep []string
 	for _, line := range j.outputValues("step ") {
-		step, size, _ := strings.Cut(line, " on ")
+		step, _, _ := strings.Cut(line, ":")
 		steps = append(steps, step)
-		sizes = append(sizes, size)
 	}
 	for step := range 100 {
 		everyStep = append(everyStep, strconv.Itoa(step+1))
 	}
 	j.checkEqual("training steps", steps, everyStep)
-	j.checkEqual("sizes", slices.Compact(sizes), []string{"4 ranks", "2 ranks", "4 ranks"})
 	j.checkEqual("incidents", j.incidents(), nil)
 
 	records := j.command("sacct", "-X", "-D", "-j", j.id, "-o", "State,NNodes,SystemComment%62")
-	_, shown, _ := strings.Cut(guideBlock(t, elasticGuidePath, "console"), "\n")
+	_, shown, _ := strings.Cut(guideBlock(t, elasticGuidePath, "Elastic training", "console"), "\n")
 	j.checkEqual("sacct", strings.Fields(records), strings.Fields(shown))
 	var stepSizes []string
 	for _, match := range regexp.MustCompile(`(?m)^\d+\.0\|(\d)$`).FindAllStringSubmatch(j.command("sacct", "-DnP", "-j", j.id, "-o", "JobID,NNodes"), -1) {

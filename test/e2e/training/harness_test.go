@@ -70,8 +70,8 @@ type trainingJob struct {
 // newTrainingJob starts a cluster and writes the job's files.
 func newTrainingJob(t *testing.T, tr trainer, s scenario) *trainingJob {
 	j := &trainingJob{t: t, dir: t.TempDir()}
-	j.write("train.sh", guideBlock(t, guidePath, "bash"))
-	j.write("train.py", guideBlock(t, guidePath, "python"))
+	j.write("train.sh", guideBlock(t, guidePath, "torchrun", "bash"))
+	j.write("train.py", guideBlock(t, guidePath, "torchrun", "python"))
 	j.write("epilog", fmt.Sprintf(epilogScript, j.dir))
 	if err := tr.install(j.path("torchrun")); err != nil {
 		t.Fatal(err)
@@ -98,13 +98,14 @@ func newTrainingJob(t *testing.T, tr trainer, s scenario) *trainingJob {
 	return j
 }
 
-// guideBlock returns a guide's first code block in a language.
-func guideBlock(t *testing.T, path, language string) string {
+// guideBlock returns the first code block in a language after a heading of a guide.
+func guideBlock(t *testing.T, path, heading, language string) string {
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, found := strings.Cut(string(page), "```"+language+"\n")
+	_, section, _ := strings.Cut(string(page), "# "+heading+"\n")
+	_, rest, found := strings.Cut(section, "```"+language+"\n")
 	if !found {
 		t.Fatalf("%s has no %s block", path, language)
 	}

@@ -65,8 +65,8 @@ func countMissing(t *testing.T, name string, l *ledger.Ledger, ids []string) int
 	seen := map[attempt]bool{}
 	completed := map[string]int{}
 	err := l.Jobs(context.Background(), 0, 0, nil, nil, func(j *job.Job) bool {
-		if a := (attempt{j.SLUID, j.Attempt}); seen[a] {
-			t.Errorf("the ledger of %s has attempt %d of job %d twice", name, j.Attempt, j.ID)
+		if a := (attempt{j.SLUID, j.Attempt.Number}); seen[a] {
+			t.Errorf("the ledger of %s has attempt %d of job %d twice", name, j.Attempt.Number, j.ID)
 		} else {
 			seen[a] = true
 		}

@@ -109,7 +109,7 @@ func recordedStepBytes(e appliedEntry) int {
 	_, first := e.before.OutboxRange()
 	size := 0
 	for _, j := range e.after.OutboxJobs(first) {
-		size += min(int(j.StepBytes), state.MaxStepBytes)
+		size += min(int(j.Attempt.StepBytes), state.MaxStepBytes)
 	}
 	return size
 }
@@ -154,8 +154,8 @@ func lacksMemoryLimit(j *job.Job) bool {
 			return true
 		}
 	}
-	for i := range j.Steps {
-		step := &j.Steps[i]
+	for i := range j.Attempt.Steps {
+		step := &j.Attempt.Steps[i]
 		outsideJob := slices.ContainsFunc(step.Nodes, func(n job.NodeID) bool { return j.Alloc.ShareIndex(n) < 0 })
 		if step.IsActive() && outsideJob {
 			return true

@@ -44,11 +44,11 @@ var realistic = []production{
 	{api.MethodStep.Name, 60, (*generator).step},
 	{api.MethodStepEnd.Name, 10, func(g *generator) wire.Message {
 		j := g.runningJob()
-		return &api.StepEndRequest{Job: j.ID, Attempt: j.Attempt, Step: g.stepID(j), ExitCode: g.Uint32N(2)}
+		return &api.StepEndRequest{Job: j.ID, Attempt: j.Attempt.Number, Step: g.stepID(j), ExitCode: g.Uint32N(2)}
 	}},
 	{api.MethodDiagnoseStep.Name, 3, func(g *generator) wire.Message {
 		j := g.runningJob()
-		return &api.DiagnoseStepRequest{Job: j.ID, Attempt: j.Attempt, Step: g.stepID(j)}
+		return &api.DiagnoseStepRequest{Job: j.ID, Attempt: j.Attempt.Number, Step: g.stepID(j)}
 	}},
 	{api.MethodStepLimit.Name, 5, func(g *generator) wire.Message {
 		j := g.runningJob()
@@ -367,10 +367,10 @@ func (g *generator) step() wire.Message {
 }
 
 func (g *generator) stepID(j *job.Job) job.StepID {
-	if len(j.Steps) == 0 {
+	if len(j.Attempt.Steps) == 0 {
 		return oneOf(g, 0, job.BatchStep)
 	}
-	return oneOf(g, j.Steps...).ID
+	return oneOf(g, j.Attempt.Steps...).ID
 }
 
 // visibleJob returns a reference to a job of any user, as the target of a read.

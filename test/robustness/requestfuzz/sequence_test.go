@@ -316,7 +316,7 @@ func (s *sequence) reportFromNodes() {
 	snap := s.controller.Snapshot()
 	s.controller.checker.begin("node reports")
 	for j := range snap.AllocatedJobs() {
-		ends := !j.State.IsActive() || j.Cancel != nil || g.chance("jobs end", 10)
+		ends := !j.State.IsActive() || j.Attempt.Cancel != nil || g.chance("jobs end", 10)
 		outcome := oneOf(g, state.AttemptReport{Ended: true}, state.AttemptReport{Ended: true}, state.AttemptReport{Ended: true, OOM: true},
 			state.AttemptReport{Ended: true, Result: job.Result{ExitCode: 1}})
 		for _, share := range j.Alloc.Nodes {
@@ -335,7 +335,7 @@ func (s *sequence) reportFromNodes() {
 				continue
 			}
 			r.Job = j.ID
-			r.Attempt = j.Attempt
+			r.Attempt = j.Attempt.Number
 			r.Node = share.Name
 			r.At = s.controller.Now()
 			s.controller.proposeInternal(s.t.Context(), "a node report", &r)

@@ -63,8 +63,8 @@ func TestPreempt_BurstPreemptsOnlyWhatItNeeds(t *testing.T) {
 // jobs.
 func (tc *testCluster) endVictims(percent int) {
 	for _, j := range slices.Collect(tc.Snapshot().AllocatedJobs()) {
-		if j.Cancel != nil && int(j.ID)*37%100 < percent {
-			tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: tc.Time})
+		if j.Attempt.Cancel != nil && int(j.ID)*37%100 < percent {
+			tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: tc.Time})
 		}
 	}
 }

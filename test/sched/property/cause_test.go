@@ -39,7 +39,7 @@ func (tc *testCluster) cancelAndRelease(id job.ID) {
 	for _, j := range slices.Collect(tc.Snapshot().AllocatedJobs()) {
 		for i := 0; (j.ID == id || j.Het.Leader == id) && i < len(j.Alloc.Nodes); i++ {
 			n := &j.Alloc.Nodes[i]
-			tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: tc.Time})
+			tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: tc.Time})
 		}
 	}
 }

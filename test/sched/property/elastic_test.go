@@ -239,8 +239,8 @@ func (w *elasticWorkload) submitRandomJob() {
 // endTime returns when an allocated job stops for good, or is killed.
 func (w *elasticWorkload) endTime(j *job.Job) job.Time {
 	switch {
-	case j.Cancel != nil:
-		return min(j.Cancel.At+job.Time(j.Cancel.Grace)*1000, j.Times.LimitEnd)
+	case j.Attempt.Cancel != nil:
+		return min(j.Attempt.Cancel.At+job.Time(j.Attempt.Cancel.Grace)*1000, j.Times.LimitEnd)
 	case !j.State.IsActive():
 		return w.Time
 	case w.jobs[j.ID].run != 0:
@@ -255,8 +255,8 @@ func (w *elasticWorkload) savedTime(j *job.Job) job.Time {
 	case save == 0 || !j.IsUndisturbed():
 	case j.Alloc.Resize != nil && j.RestartsToResize():
 		return j.Alloc.Resize.WarnedAt + save
-	case len(j.Alloc.DrainWarnings) > 0:
-		return j.Alloc.DrainWarnedAt + save
+	case j.Attempt.Drains != nil:
+		return j.Attempt.Drains.Since + save
 	}
 	return 0
 }
@@ -308,7 +308,7 @@ func (w *elasticWorkload) report() bool {
 		}
 		for _, share := range j.Alloc.Nodes {
 			isBatchNode := share.Node == j.Alloc.BatchNode
-			report := &state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, Released: true, At: w.Time}
+			report := &state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, Released: true, At: w.Time}
 			switch saved := w.savedTime(j); {
 			case share.Released:
 				continue

@@ -25,7 +25,7 @@ func (w *elasticWorkload) noteEvent() {
 func (w *elasticWorkload) checkSizes() {
 	for j := range w.Snapshot().Jobs() {
 		p := w.jobs[j.ID]
-		if j.Restarts.Count > 0 && !p.hasFailed {
+		if j.Restarts() > 0 && !p.hasFailed {
 			w.t.Fatalf("job %d has used a restart, but none of its nodes has failed", j.ID)
 		}
 		size := 0
@@ -143,8 +143,8 @@ func (w *elasticWorkload) fitsWithout(pending *job.Job, isGone func(*job.Job, *j
 func (w *elasticWorkload) isFirst(pending *job.Job) bool {
 	for j := range w.Snapshot().Jobs() {
 		mayBeAhead := j.ID != pending.ID && (j.ID < pending.ID || w.sharing != byOrder || w.hasFaults)
-		isWaiting := j.State == job.Pending || j.Cancel != nil && j.State.IsActive()
-		if mayBeAhead && isWaiting || j.State.IsActive() && (j.IsRecovering() || len(j.Alloc.DrainWarnings) > 0) {
+		isWaiting := j.State == job.Pending || j.Attempt.Cancel != nil && j.State.IsActive()
+		if mayBeAhead && isWaiting || j.State.IsActive() && (j.IsRecovering() || j.Attempt.Drains != nil) {
 			return false
 		}
 	}

@@ -275,7 +275,7 @@ func (s *simulation) checkPromises(p *sched.Plan) {
 // that it frees nor the reservation with which it keeps its place in the queue.
 func (s *simulation) hasRequeueInProgress(p *sched.Plan) bool {
 	for j := range s.Snapshot().AllocatedJobs() {
-		if j.WasPreempted() && j.Cancel.Flags&job.Requeued != 0 {
+		if j.WasPreempted() && j.Attempt.Ending.Flags()&job.Requeued != 0 {
 			return true
 		}
 	}

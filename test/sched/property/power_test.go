@@ -31,7 +31,7 @@ func TestPower_QueueRunsAsPromised(t *testing.T) {
 			if len(tc.submitted) == jobs && tc.Snapshot().PendingCount()+len(allocated) == 0 {
 				break
 			}
-			waitedForBoot = waitedForBoot || slices.ContainsFunc(allocated, func(j *job.Job) bool { return j.Alloc.Booting })
+			waitedForBoot = waitedForBoot || slices.ContainsFunc(allocated, func(j *job.Job) bool { return j.IsBooting() })
 			if minute >= 5 && len(tc.submitted) < jobs {
 				tc.submit(randomOptions(r))
 			}
@@ -67,7 +67,7 @@ func (tc *testCluster) changePower(r *rand.Rand) {
 	tc.commit(change)
 	for _, j := range slices.Collect(tc.Snapshot().AllocatedJobs()) {
 		if j.AwaitsPreflight() && !tc.Snapshot().AwaitsNodes(j) {
-			tc.commit(&state.PreflightExit{Job: j.ID, Attempt: j.Attempt})
+			tc.commit(&state.PreflightExit{Job: j.ID, Attempt: j.Attempt.Number})
 		}
 	}
 }

@@ -107,7 +107,7 @@ func TestPriority_FreedLicensesGoToHigherQOSTier(t *testing.T) {
 		tc.sbatch("time=10 qos=high exclusive licenses=a:2|b:2") // promised license b in five minutes
 		tc.enqueue("time=1 nodelist=n2")
 		for _, j := range running {
-			tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: tc.Time})
+			tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: tc.Time})
 		}
 		tc.runCycle(false)
 		if tc.Snapshot().Job(long).State != job.Running {

@@ -189,10 +189,10 @@ func (tc *testCluster) advanceMinute() {
 	for _, j := range slices.Collect(tc.Snapshot().AllocatedJobs()) {
 		j = tc.Snapshot().Job(j.ID) // reload: components end together with the first one
 		early := !tc.runToLimit && (job.Time(j.ID)+tc.Time/60_000)%17 == 0
-		ends := j.Cancel != nil || j.State.HasEnded() || j.State == job.Running && (early || j.Times.LimitEnd <= tc.Time)
+		ends := j.Attempt.Cancel != nil || j.State.HasEnded() || j.State == job.Running && (early || j.Times.LimitEnd <= tc.Time)
 		for i := 0; ends && i < len(j.Alloc.Nodes); i++ {
 			n := &j.Alloc.Nodes[i]
-			tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: tc.Time})
+			tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: tc.Time})
 		}
 	}
 	if tc.Time/60_000%2 == 0 {

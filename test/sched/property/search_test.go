@@ -258,7 +258,7 @@ func (s *simulation) withRandomSize(line string, nodes int) string {
 // limit.
 func (s *simulation) endTime(j *job.Job) job.Time {
 	switch {
-	case j.Cancel != nil:
+	case j.Attempt.Cancel != nil:
 		return min(s.victimEnd[j.ID], j.Times.LimitEnd)
 	case j.State.HasEnded():
 		return s.Time
@@ -281,7 +281,7 @@ func (s *simulation) tick() {
 		}
 		s.tracef("end %d", j.ID)
 		for _, n := range j.Alloc.Nodes {
-			s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: s.Time})
+			s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: s.Time})
 		}
 	}
 	for r := range s.Snapshot().Reservations() {

@@ -259,7 +259,7 @@ func TestTasksPerSocket_DelayNamesOccupiedSockets(t *testing.T) {
 	j := tc.sbatch("time=1 nodelist=n1 exclusive")
 	tc.sbatch("time=5 nodelist=n1 cpus-per-task=4")
 	tc.sbatch("time=5 nodelist=n1 nodes=1 ntasks=2 ntasks-per-socket=1")
-	tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: "n1", Ended: true, Released: true, At: tc.Time})
+	tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: "n1", Ended: true, Released: true, At: tc.Time})
 	tc.runCycle(true)
 	tc.budget.Quick = false
 	if d := tc.preview().Delays; len(d) != 1 || !strings.Contains(d[0].Cause, "sockets of node n1") {

@@ -49,5 +49,5 @@ func TestBackfill_VacatedNodesGoToHigherQOS(t *testing.T) {
 
 // endNow ends a single-node job.
 func (tc *testCluster) endNow(j *job.Job) {
-	tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: tc.Time})
+	tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: tc.Time})
 }

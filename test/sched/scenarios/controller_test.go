@@ -195,7 +195,7 @@ func (c *controller) recoverJobs() bool {
 	for j := range snap.RecoveringJobs() {
 		for _, share := range j.Alloc.Nodes {
 			if share.Stopping || share.Leaving {
-				commands = append(commands, &state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, Released: true})
+				commands = append(commands, &state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, Released: true})
 			}
 		}
 	}

@@ -225,7 +225,7 @@ func (m *match) checkProbe() (outcome, error) {
 		if now.at > to || now.snap.Job(probe.ID) == nil {
 			continue
 		}
-		earlier := filter(now.tenants, func(t *tenant) bool { return t.Cancel == nil && submission(t.Job) < probe.ID })
+		earlier := filter(now.tenants, func(t *tenant) bool { return t.Attempt.Cancel == nil && submission(t.Job) < probe.ID })
 		if excuse := m.contest.excuse(earlier); excuse != "" {
 			return checkExplained(now, probe.ID, to, excuse)
 		}
@@ -256,9 +256,9 @@ func (m *match) checkEvictions() (outcome, error) {
 		if now.at+m.contest.notice() > m.script.cluster.controller.Time {
 			break
 		}
-		victims := filter(now.tenants, func(t *tenant) bool { return t.WasPreempted() && !seen[attempt{t.ID, t.Attempt}] })
+		victims := filter(now.tenants, func(t *tenant) bool { return t.WasPreempted() && !seen[attempt{t.ID, t.Attempt.Number}] })
 		for _, v := range victims {
-			seen[attempt{v.ID, v.Attempt}] = true
+			seen[attempt{v.ID, v.Attempt.Number}] = true
 			times := append(evictions[v.ID], now.at)
 			evictions[v.ID] = times
 			fault := m.evictionFault(now, v, victims)
@@ -286,7 +286,7 @@ func (m *match) isQuiet(since job.Time, now moment) bool {
 // evictionFault returns what is wrong with preempting v, one of the victims of a cycle, or "".
 func (m *match) evictionFault(now moment, v *tenant, victims []*tenant) outcome {
 	c := m.contest
-	if v.isFixed || now.at < v.Times.Start+c.minRunTime || job.Time(v.Cancel.Grace)*second < c.graceTime {
+	if v.isFixed || now.at < v.Times.Start+c.minRunTime || job.Time(v.Attempt.Cancel.Grace)*second < c.graceTime {
 		return protectedVictim
 	}
 	preemptor := now.snap.Job(v.Preemption.By)
@@ -304,14 +304,14 @@ func (m *match) evictionFault(now moment, v *tenant, victims []*tenant) outcome 
 
 	restart := now.at + c.longestGrace() + slack
 	lost := filter(victims, func(t *tenant) bool {
-		moved := m.anyTenant(now.at, restart, func(later *tenant) bool { return later.ID == t.ID && later.Attempt > t.Attempt })
+		moved := m.anyTenant(now.at, restart, func(later *tenant) bool { return later.ID == t.ID && later.Attempt.Number > t.Attempt.Number })
 		return t.team == v.team && !moved && !m.wasChanged(t.Job, now.at, restart)
 	})
 	if !slices.Contains(lost, v) || preemptor.Account == v.Account {
 		return ""
 	}
 	kept := filter(now.tenants, func(t *tenant) bool {
-		return t.team == v.team && !slices.Contains(lost, t) && (t.Cancel == nil || slices.Contains(victims, t))
+		return t.team == v.team && !slices.Contains(lost, t) && (t.Attempt.Cancel == nil || slices.Contains(victims, t))
 	})
 	m.anyTenant(now.at, deadline, func(t *tenant) bool { // the jobs that were about to start count too
 		isNew := !slices.ContainsFunc(slices.Concat(kept, lost), func(other *tenant) bool { return other.ID == t.ID })

@@ -86,11 +86,11 @@ func (c *cluster) setDomain(nodeList, domain string) error {
 // endTime returns when an allocated job releases its nodes. A preempted job uses all of its grace
 // time.
 func (c *cluster) endTime(j *job.Job) job.Time {
-	if j.State.HasEnded() && j.Cancel == nil {
+	if j.State.HasEnded() && j.Attempt.Cancel == nil {
 		return c.controller.Time
 	}
 	end := never
-	if j.State != job.Suspended && !j.Alloc.Booting {
+	if j.State != job.Suspended && !j.IsBooting() {
 		end = cmp.Or(j.Times.LimitEnd, never)
 		if run, ok := c.runTimes[cmp.Or(j.Array.JobID, j.Het.Leader, j.ID)]; ok {
 			end = min(end, j.Times.Start+run+j.Times.TotalSuspended())
@@ -99,8 +99,8 @@ func (c *cluster) endTime(j *job.Job) job.Time {
 	if j.Alloc.SuspendedByUser { // its time limit keeps running
 		end = cmp.Or(j.Times.LimitEnd, never)
 	}
-	if j.Cancel != nil {
-		end = min(end, j.Cancel.At+job.Time(j.Cancel.Grace)*1000)
+	if j.Attempt.Cancel != nil {
+		end = min(end, j.Attempt.Cancel.At+job.Time(j.Attempt.Cancel.Grace)*1000)
 	}
 	return end
 }
@@ -113,8 +113,8 @@ func (c *cluster) savedTime(j *job.Job) job.Time {
 		return never
 	case j.Alloc.Resize != nil && j.RestartsToResize():
 		return j.Alloc.Resize.WarnedAt + save
-	case len(j.Alloc.DrainWarnings) > 0:
-		return j.Alloc.DrainWarnedAt + save
+	case j.Attempt.Drains != nil:
+		return j.Attempt.Drains.Since + save
 	}
 	return never
 }
@@ -126,7 +126,7 @@ func (c *cluster) endJobs() {
 		j = c.controller.Snapshot().Job(j.ID) // the components of a heterogeneous job end with the first
 		for _, share := range j.Alloc.Nodes {
 			isBatchNode := share.Node == j.Alloc.BatchNode
-			report := &state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, Ended: isBatchNode, Released: true, At: now}
+			report := &state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, Ended: isBatchNode, Released: true, At: now}
 			report.TimedOut = j.InGraceTime() && j.Request.Recovery.Elastic // otherwise it would count as finished
 			switch {
 			case share.Released:
@@ -186,7 +186,7 @@ func (c *cluster) attempts(id job.ID) []*job.Job {
 		if j == nil || j.ID != id || j.State == job.Pending || j.Alloc == nil {
 			return
 		}
-		if len(list) == 0 || list[len(list)-1].Attempt != j.Attempt {
+		if len(list) == 0 || list[len(list)-1].Attempt.Number != j.Attempt.Number {
 			list = append(list, j)
 		} else if j.Request.Recovery.Elastic { // it has changed its nodes without a restart
 			list[len(list)-1] = j

@@ -25,7 +25,7 @@ func (c *controller) changePower() bool {
 	}
 	for j := range snap.AllocatedJobs() {
 		if j.AwaitsPreflight() && !snap.AwaitsNodes(j) {
-			commands = append(commands, &state.PreflightExit{Job: j.ID, Attempt: j.Attempt})
+			commands = append(commands, &state.PreflightExit{Job: j.ID, Attempt: j.Attempt.Number})
 		}
 	}
 	if change := c.power.Plan(snap, c.Time, func(job.NodeID) bool { return false }); change != nil {

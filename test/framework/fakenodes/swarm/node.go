@@ -224,7 +224,10 @@ func (n *node) handleMessage(m *pb.ToNode, send func(*pb.FromNode) error) error 
 		n.changed = true
 		n.swarm.onLaunch(Launch{Node: n.name, Job: a.Job, Attempt: a.Attempt, Batch: l.Batch})
 	}
-	for _, e := range m.Desired.Terminate {
+	for _, e := range m.Desired.Attempts {
+		if e.Termination == nil {
+			continue
+		}
 		if err := n.endAttempt(e.Attempt, false, send); err != nil {
 			return err
 		}
