@@ -18,8 +18,7 @@ import (
 const frameworkConfig = `
 [policy]
 administrators = [%q]
-preempt_type = "partition_prio"
-preempt_mode = "REQUEUE"
+preempt = "partition_prio"
 resize_interval = "0s"
 [[node]]
 names = "n[1-3]"
