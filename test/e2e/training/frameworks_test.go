@@ -114,7 +114,12 @@ func TestFrameworks_ReachTheirLastStep(t *testing.T) {
 			var other string
 			planned("shrink", func() { other = urgent("--wrap=sleep 600") })
 			planned("growth", func() { j.command("scancel", other) })
-			planned("preemption", func() { urgent("-N2", "--wrap=true") })
+			planned("preemption", func() {
+				j.command("scontrol", "hold", j.id) // or it could start on the first free node, and then grow
+				urgent("-N2", "--wait", "--wrap=true")
+				j.await("free nodes", func() bool { return j.command("squeue", "-h", "-p", "high") == "" })
+				j.command("scontrol", "release", j.id)
+			})
 			planned("time limit", func() {
 				j.command("scontrol", "update", "job", j.id, "TimeLimit=2")
 				j.await("the warning", func() bool { return strings.Contains(j.read(outputFile), "time_limit") })
