@@ -3,9 +3,11 @@ package state
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"muster/health"
 	"muster/internal/bitset"
 	"muster/job"
 
@@ -287,5 +289,58 @@ func TestHetJob_PreemptedTogether(t *testing.T) {
 			}
 			checkInvariants(t, h.m.Snapshot())
 		})
+	}
+}
+
+// startHetOnTwoNodes runs the leader on n1, and the other component on n2.
+func (h *harness) startHetOnTwoNodes(ids []job.ID) {
+	h.must(&StartHet{Components: []Start{*h.startCmd(ids[0], job.NoTask, 0, "n1"), *h.startCmd(ids[1], job.NoTask, 0, "n2")}})
+}
+
+func TestHet_FaultOfOneComponentExplainsFailureOfAll(t *testing.T) {
+	for order, want := range map[string]string{"fault exit": "NODE_FAIL", "exit fault": "NODE_FAIL", "exit": "FAILED"} {
+		h := newHarness(t)
+		ids := h.submitHet(2)
+		h.startHetOnTwoNodes(ids)
+		for event := range strings.FieldsSeq(order) {
+			if event == "fault" {
+				h.sendActive("n2", health.Finding{Check: health.CheckSXid, Severity: health.SeverityBroken})
+			} else {
+				h.must(&AttemptReport{Job: ids[0], Node: "n1", Ended: true, Released: true, Result: job.Result{ExitCode: 1}})
+			}
+		}
+		h.must(&AttemptReport{Job: ids[1], Node: "n2", Released: true})
+		for _, id := range ids {
+			if got := h.ends(id); !slices.Equal(got, []string{want}) || h.job(id).IsTerminal() != (want == "FAILED") {
+				t.Errorf("%s: component %d is %s after %v, want %s", order, id, h.job(id).State, got, want)
+			}
+		}
+	}
+}
+
+func TestHet_EndsWithComponentThatExceedsLimit(t *testing.T) {
+	h := newHarness(t)
+	ids := h.submitHet(2)
+	h.startHetOnTwoNodes(ids)
+	h.must(&AttemptReport{Job: ids[1], Node: "n2", OverLimit: true, Detail: "scratch is full"})
+	if j := h.job(ids[0]); j.State != job.Failed || j.Attempt.Result.SystemComment != "scratch is full" {
+		t.Errorf("the leader is %s with the comment %q", j.State, j.Attempt.Result.SystemComment)
+	}
+}
+
+func TestHet_ComponentsWaitForEachOthersBoot(t *testing.T) {
+	h := newHarness(t)
+	component := newJob()
+	component.Request.Reboot = true
+	ids := h.must(&Submit{Jobs: []NewJob{component, component}}).Jobs
+	h.startHetOnTwoNodes(ids)
+	for _, node := range []string{"n1", "n2"} {
+		if !h.job(ids[0]).IsBooting() || !h.job(ids[1]).IsBooting() {
+			t.Fatalf("a component has started before %s is back", node)
+		}
+		h.applyRecoveryEvent(ids[0], "reboots:"+node)
+	}
+	if a, b := h.job(ids[0]), h.job(ids[1]); a.IsBooting() || b.IsBooting() || a.Times.Start != b.Times.Start {
+		t.Errorf("the components are %s and %s, since %d and %d", a.Attempt.Phase, b.Attempt.Phase, a.Times.Start, b.Times.Start)
 	}
 }

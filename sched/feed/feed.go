@@ -260,7 +260,7 @@ func (f *Feed) applyChanges(snap *state.Snapshot, changes *state.Changes) bool {
 			continue // only pending jobs have cached entries
 		}
 		stillPending := j != nil && j.State == job.Pending
-		if s := f.pending[c.ID]; s != nil && (!stillPending || j.Request != s.request) {
+		if s := f.pending[c.ID]; s != nil && (!stillPending || j.EffectiveRequest() != s.request) {
 			f.dropEntry(c.ID, s)
 		}
 	}

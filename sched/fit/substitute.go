@@ -41,6 +41,7 @@ type Vacancy struct {
 // partition or advance reservation no longer exists.
 func (f *Finder) NewSubstitution(j *job.Job) *Substitution {
 	request := *j.EffectiveRequest().WithSpares()
+	request.Partitions = j.Partitions()
 	request.Placement.Nodes = nil // --nodelist does not forbid a replacement
 	target := Target{Class: view.NewClass(&request), Partition: f.view.PartitionIndex(j.Alloc.Partition), UsesSparePools: true}
 	for _, r := range f.view.Reservations {

@@ -94,7 +94,7 @@ func TestUpdate_RacingWithStartKeepsTerms(t *testing.T) {
 		if isAccepted != (len(reply.Failures) == 0) {
 			t.Errorf("%s: got failures %v, want accepted=%t", field, reply.Failures, isAccepted)
 		}
-		if got := c.Snapshot().Job(id).Request.Partitions; len(got) != 1 {
+		if got := c.Snapshot().Job(id).Request.Partitions; len(got) != 2 {
 			t.Errorf("%s: the running job has the partitions %v", field, got)
 		}
 	}

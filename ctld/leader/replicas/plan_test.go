@@ -328,8 +328,8 @@ func TestRejectedReplica_AvoidsThatNode(t *testing.T) {
 	w.run(time.Second)
 	w.MustApply(t, &state.AttemptReport{Job: 2, Node: "n1", Failed: true, NodeFault: true, Rejected: true, Released: true, At: w.Time})
 	w.reconcile()
-	if j := w.Snapshot().Job(2); j.State != job.Pending || j.RetiredAt != 0 || !slices.Equal(j.Request.Placement.Avoid, []string{"n1"}) {
-		t.Fatalf("the rejected replica is %s, and avoids %q", j.Readiness(), j.Request.Placement.Avoid)
+	if j := w.Snapshot().Job(2); j.State != job.Pending || j.RetiredAt != 0 || !slices.Equal(j.AvoidedNodes(), []string{"n1"}) {
+		t.Fatalf("the rejected replica is %s, and avoids %q", j.Readiness(), j.AvoidedNodes())
 	}
 	w.run(time.Minute)
 	w.wantReady("good good", 1)

@@ -17,16 +17,7 @@ type expectedFailure struct {
 	reason  string
 }
 
-var expectedFailures = []expectedFailure{
-	// When a health check explains the failure of the script, only the component on the faulty node becomes NODE_FAIL.
-	// The other stays FAILED, even if the job is then requeued.
-	{issue: 85, symptom: check.SplitOutcome, entry: "heterogeneous", reason: "a fault leaves the other component FAILED"},
-	// Only the component on a node that is not ready after its boot waits for it. The others start, and are charged meanwhile.
-	{issue: 85, symptom: check.SplitStart, entry: "heterogeneous", during: "reboot,power-loss", reason: "only one component waits for a boot"},
-	// A node that cannot look up the user rejects a launch. If that is a restart in place, it counts as a failure of the node:
-	// the job gets an incident, uses up a restart, and may be sent to the same node again.
-	{issue: 85, symptom: check.BlamedRejection, during: "absent-directory", reason: "a rejected restart counts as a node failure"},
-}
+var expectedFailures = []expectedFailure{}
 
 // matches reports whether the fault explains a violation by a job with the given entries.
 func (f *expectedFailure) matches(v check.Violation, entries []string) bool {
