@@ -28,7 +28,8 @@ main() {
 	show 'squeue --noheader --states=all --format="%i %9j %10T %N"' '^2 recovery +(RUNNING|COMPLET)'
 	await "training to complete" 'sacct -X -n -j 2 -o State' COMPLETED
 	show 'tail -n 1 recovery.txt' '^step 8 '
-	check "grep ^step recovery.txt | cut -d ' ' -f 2 | xargs" '^1 2 3 4 5 6 7 8$'
+	# A step is repeated if the fault comes before it is saved.
+	check "grep ^step recovery.txt | cut -d ' ' -f 2 | uniq | xargs" '^1 2 3 4 5 6 7 8$'
 	# A RESIZING record appears if the job gets a new spare, such as the healthy GPU of n2.
 	check 'sacct -X -D -n -j 1,2 -o JobID,State | grep -v RESIZING | xargs' '^1 COMPLETED 2 NODE_FAIL 2 COMPLETED$'
 

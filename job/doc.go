@@ -4,12 +4,13 @@
 // A [Job] is one record of the job table. It combines:
 //
 //   - an [Owner] and a [Request], which say who submitted the job and with which options;
-//   - a [State] with [Flag] bits and a [Reason], named as in Slurm;
+//   - its current [Attempt], with a [Phase], [Step] records and, after it ends, a [Result];
+//   - a [State] with [Flag] bits, which show the attempt as Slurm does, and a [Reason];
 //   - an [Allocation] once the job has started, with one [Share] per node;
-//   - its [Step] records and, after it ends, a [Result].
+//   - the [History] of its interruptions.
 //
-// One run of a job is an attempt. Requeueing a job starts a new attempt under the same ID.
-// [CheckTransition] defines which changes of state are legal.
+// Requeueing a job starts a new attempt under the same ID. [CheckTransition] defines which changes
+// are legal, and package lifecycle decides what an interruption leads to.
 //
 // A job array starts as a single meta record that stands for all of its pending tasks. Tasks are
 // split off into records of their own as they start or are changed individually. Each component of

@@ -71,6 +71,9 @@ type Job struct {
 	DeferredUntil Time `wire:"111"`
 	// StartsContainers is set once a node has failed to start a container for a step of the job, or of its array.
 	StartsContainers bool `wire:"112"`
+	// HasDeliveredResults is set if an attempt that succeeded after a warning had all results of --stage-out, and did not
+	// fail to save them. It may have finished the job, so a later one need not have them.
+	HasDeliveredResults bool `wire:"113"`
 	// Incidents is nil if the job has never been interrupted.
 	Incidents *IncidentLog `wire:"140"`
 	// Resizes lists the latest changes of an elastic job's size, oldest first.

@@ -494,6 +494,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Struct(coder, 110, &j.Past)
 	wire.Int(coder, 111, &j.DeferredUntil)
 	coder.Bool(112, &j.StartsContainers)
+	coder.Bool(113, &j.HasDeliveredResults)
 	wire.Pointer(coder, 140, &j.Incidents)
 	wire.Slice(coder, 150, &j.ImagePins)
 	coder.Bool(151, &j.LoweredPriority)

@@ -112,6 +112,7 @@ func TestEpilogFails(t *testing.T) {
 	t.Parallel()
 	s := newTestNode(t)
 	s.launch(51, `exit 0`, withPrograms(&settings.JobPrograms{Epilog: []string{siteProgram(t, s, "epilog", "exit 1")}, Timeout: 20}))
+	s.waitFor("the end of the script", func() bool { return len(s.reports) > 0 })
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Attempts: epilogEnv(51)}})
 	s.waitReleased(51)
 	all := s.reportsFor(51)

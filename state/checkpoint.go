@@ -188,15 +188,17 @@ func (r *jobRow) limitWarningTime() job.Time {
 // commands of the script must not hide an unfinished step either.
 func (r *jobRow) hasFinished(c *AttemptReport, warnedAt job.Time) bool {
 	signal := r.Request.Recovery.CheckpointSignal
-	isSignaled := signal.Number != 0 && (signal.Shell || r.Het.Leader != 0) // r lacks the steps of other components
-	if c.OOM || c.Result.ExitCode != 0 || c.Result.Signal != 0 || isSignaled {
+	if c.OOM || c.Result.ExitCode != 0 || c.Result.Signal != 0 || signal.Shell && !c.SignalUnheard {
 		return false
 	}
 	last := r.lastEndedStep()
 	return !slices.ContainsFunc(r.allSteps(), func(s job.Step) bool {
 		wasWarned := s.IsActive() || s.End >= warnedAt-eventClockSlack
+		// The report speaks for other nodes only if the step has run on its node too, and began after the warning.
+		wasSpared := c.SignalUnheard && slices.Contains(s.Nodes, r.Alloc.BatchNode) && (len(s.Nodes) == 1 || s.Start > warnedAt+eventClockSlack)
+		wasSignaled := signal.Number != 0 && !signal.Shell && !wasSpared
 		hasFailedLast := last != nil && s.ID == last.ID && s.State != job.Completed
-		return s.ExitCode == job.ExitSaved || wasWarned && (signal.Number != 0 || hasFailedLast)
+		return s.ExitCode == job.ExitSaved || wasWarned && (wasSignaled || hasFailedLast)
 	})
 }
 
@@ -213,6 +215,9 @@ func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.
 	if cause == 0 || r.hasFinished(c, since) {
 		m.withdrawPreemption(r, c, end)
 		return false
+	}
+	if c.Result.ExitCode == 0 && c.Result.Signal == 0 && len(c.MissingResults) == 0 {
+		r.HasDeliveredResults = true
 	}
 	m.stopForWarning(r, cause, end)
 	if r.State.IsActive() {
@@ -239,20 +244,23 @@ func (m *Machine) withdrawPreemption(r *jobRow, c *AttemptReport, end job.Time) 
 	}
 }
 
-// answerByRequeue treats a requeue of an active job by its owner as the answer to a warning, as which frameworks use
-// it. It reports whether there is such a warning, in which case it has stored r.
+// answerByRequeue treats a requeue by the job's owner as the answer to a warning, which is how frameworks use it. It
+// reports whether there is such a warning, in which case it has stored any change to r.
 func (m *Machine) answerByRequeue(r *jobRow) bool {
-	now := m.work.now
-	isNearLimit := r.Times.LimitEnd != 0 && r.limitWarningTime() <= now+eventClockSlack && m.work.cluster.Recovery.ResumeAfterTimeLimit
-	cause, _ := r.outstandingWarning(now, isNearLimit)
-	if cause == 0 || m.actor.UID != r.Owner.UID || r.Attempt.Phase < job.PhaseRunning {
+	if m.actor.UID != r.Owner.UID || !r.Request.WantsCheckpointWarnings() || r.Attempt.Phase < job.PhaseRunning || r.IsTerminal() {
 		return false
 	}
-	if !r.Alloc.Recovery.StopsAllNodes() { // otherwise another rank has answered
+	resumesAtLimit := m.work.cluster.Recovery.ResumeAfterTimeLimit
+	if cause := r.Attempt.Ending.Cause; r.State.HasEnded() { // another rank has answered, or the time is up
+		return cause.IsPlanned() && (cause != job.CauseTimeLimit || resumesAtLimit)
+	}
+	now := m.work.now
+	cause, _ := r.outstandingWarning(now, resumesAtLimit && r.Times.LimitEnd != 0 && r.limitWarningTime() <= now+eventClockSlack)
+	if cause != 0 && !r.Alloc.Recovery.StopsAllNodes() {
 		m.stopForWarning(r, cause, now)
 		m.store(r)
 	}
-	return true
+	return cause != 0
 }
 
 // stopForWarning interrupts an attempt that has answered a warning at the given time. The caller stores the row.

@@ -61,6 +61,8 @@ type AttemptReport struct {
 	Unkillable bool `wire:"110"`
 	// WarnedOfTimeLimit qualifies Ended: the node had given the checkpoint warning for the time limit.
 	WarnedOfTimeLimit bool `wire:"135"`
+	// SignalUnheard qualifies Ended: the node has warned, but no checkpoint signal has reached a process there.
+	SignalUnheard bool `wire:"136"`
 	// Parked is like Released, but the node keeps the scratch directory for a restart in place.
 	Parked bool `wire:"75"`
 	// LeaseHeld is set if the report only says that the node now enforces the attempt's lease.
@@ -240,7 +242,7 @@ func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
 		m.endAttempt(r, job.Failed, job.ReasonNonZeroExitCode, at)
 	default:
 		m.endAttempt(r, job.Completed, job.ReasonNone, at)
-		if r.IsStagingOut() && r.State == job.Completed {
+		if r.IsStagingOut() && r.State == job.Completed && !r.HasDeliveredResults {
 			r.Alloc.StageOut.Missing = c.MissingResults
 		}
 	}

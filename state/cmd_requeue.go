@@ -54,13 +54,13 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 		return newSkip(r, WrongState, "is a replica of a service and cannot be requeued; cancel it to have it replaced")
 	case !r.Request.Requeue:
 		return newSkip(r, NotRequeueable, "may not be requeued")
+	case action == job.ActionRequeue && m.answerByRequeue(r):
 	case isPending && action == job.ActionRequeue:
 		return newSkip(r, WrongState, "is already pending")
 	case r.State == job.Pending:
 		m.holdRequeued(r, c)
 	case r.Array.Pending != nil:
 		return newSkip(r, WrongState, "consists of array tasks that never ran")
-	case r.State.IsActive() && action == job.ActionRequeue && m.answerByRequeue(r):
 	default:
 		m.requeueStarted(r, action, c.Begin)
 	}
@@ -73,6 +73,7 @@ func (m *Machine) requeueStarted(r *jobRow, action job.Action, begin job.Time) {
 	isCron := r.Request.Cron.Spec != ""
 	if isCron || r.IsTerminal() { // the job starts over, with full budgets
 		r.Past = job.History{}
+		r.HasDeliveredResults = false
 	}
 	switch {
 	case r.State.IsActive():

@@ -207,6 +207,14 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 		r.Request = &req
 		return
 	}
+	// As in Slurm, later attempts get the limit too, unless it is so short that it can only be meant to end this one.
+	if uint64(*c.Limit)*60 > uint64(r.Request.Recovery.CheckpointSignal.Before) && *c.Limit >= r.Request.Timing.MinLimit {
+		req := *r.Request
+		req.Timing.Limit = *c.Limit
+		req.Timing.ByPolicy = false
+		req.Timing.ByAdmin = req.Timing.ByAdmin || c.ByOperator
+		r.Request = &req
+	}
 	r.Times.LimitEnd = c.Limit.EndAfter(r.Times.Start + r.Times.TotalSuspended())
 	if *c.Limit == 0 {
 		r.Times.LimitEnd = m.work.now

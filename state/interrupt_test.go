@@ -78,7 +78,7 @@ func TestRetries_StopWithinTheirBound(t *testing.T) {
 		{"hangs", "plain", time.Hour, "hang", 21, "limit of 20 restarts"},
 		{"endless", "file", 0, "limit", 21, "TIMEOUT TimeLimit not restarted: the limit of 20 restarts"},
 		{"endless, saving", "signal", 0, "limit-warning exit-0", 21, "limit of 20 restarts"},
-		{"endless, requeuing itself", "signal", 0, "limit-warning requeue", 21, "limit of 20 restarts"},
+		{"endless, requeuing itself", "signal", 0, "limit-warning requeue requeue", 21, "limit of 20 restarts"},
 		{"breaks its nodes", "plain", time.Minute, "node-fault", 5, "JobHoldMaxRequeue not restarted: nodes failed under 5 attempts"},
 		{"breaks its nodes in place", "restart-job", time.Minute, "node-fault", 21, "less than 10 minutes between the faults"},
 		{"breaks nodes that then reject it", "plain", time.Minute, "node-fault,rejected", 9, "JobHoldMaxRequeue"},
@@ -140,5 +140,44 @@ func TestRejectedRestart_IsNoFault(t *testing.T) {
 	}
 	if j := r.job(r.id); j.Restarts() != 1 || j.Incidents.Count != 1 {
 		t.Errorf("got %d restarts and %d incidents, want only those of the hang", j.Restarts(), j.Incidents.Count)
+	}
+}
+
+func TestTimeLimit_ChangeOutlastsRequeue(t *testing.T) {
+	for limit, isKept := range map[job.Minutes]bool{50: true, 1: false} {
+		r := newOutcomeRun(t, "signal", "new")
+		r.must(&Update{Target: Target{Job: r.id}, Limit: &limit})
+		r.survives("preempt")
+		if got := r.job(r.id).Request.Timing.Limit; (got == limit) != isKept {
+			t.Errorf("after a change to %d minutes, the job requests %d", limit, got)
+		}
+	}
+}
+
+func TestStageOut_OfJobThatFinishesDuringWarning(t *testing.T) {
+	missing := AttemptReport{Released: true, Unsaved: &job.UnsavedResults{Missing: []uint32{0}}}
+	failed := AttemptReport{Released: true, Unsaved: &job.UnsavedResults{Cause: "disk full"}}
+	for _, tt := range []struct {
+		warning string
+		release AttemptReport
+		want    job.State
+	}{
+		{"limit-warning", AttemptReport{Released: true}, job.Completed},
+		{"limit-warning", failed, job.Pending}, // and held
+		{"preempt", failed, job.Failed},
+	} {
+		r := newOutcomeRun(t, "signal", "with-stage-out")
+		r.happen(tt.warning)
+		r.happen("exit-0")
+		r.report("n1", tt.release)
+		if r.survives("") { // with nothing left to do
+			r.exit.MissingResults = []uint32{0}
+			r.happen("exit-0")
+			r.report("n1", missing)
+			r.report("n2", missing)
+		}
+		if r.job(r.id).State != tt.want {
+			t.Errorf("%s with %v: got %s, want %s", tt.warning, tt.release.Unsaved, r, tt.want)
+		}
 	}
 }

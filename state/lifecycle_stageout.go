@@ -138,6 +138,13 @@ func (m *Machine) concludeStageOut(r *jobRow) {
 	unsaved := r.Alloc.Unsaved
 	if unsaved != nil {
 		r.addComment(describeUnsaved(r.Alloc))
+		r.HasDeliveredResults = false
+		// The attempt may have finished the job, and the next would then succeed without the results. A preemption
+		// routinely cuts a copy short.
+		hasSucceeded := r.Attempt.Result.ExitCode == 0 && r.Attempt.Result.Signal == 0
+		if hasSucceeded && !unsaved.IsSuperseded && r.IsRequeuing() && r.Attempt.Ending.Cause.IsPlanned() && r.State != job.Preempted && phase.Cancel == nil {
+			m.requestAction(r, job.CauseRequeue, job.ActionRequeueHold)
+		}
 	}
 	c := phase.Cancel
 	switch {

@@ -94,6 +94,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(110, &a.Unkillable)
 	coder.Bool(120, &a.LeaseHeld)
 	coder.Bool(135, &a.WarnedOfTimeLimit)
+	coder.Bool(136, &a.SignalUnheard)
 	coder.Bool(150, &a.OverLimit)
 	wire.Pointer(coder, 160, &a.Unsaved)
 	wire.Ints(coder, 161, &a.MissingResults)

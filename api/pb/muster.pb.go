@@ -2337,6 +2337,7 @@ type Report struct {
 	GpuUsage          []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
 	Parked            bool                   `protobuf:"varint,75,opt,name=parked" json:"parked,omitempty"`                                                     // like released, but the node keeps the job's data; see Termination.keep_data
 	MissingResults    []uint32               `protobuf:"varint,162,rep,packed,name=missing_results,json=missingResults" json:"missing_results,omitempty"`       // with the success of a script: the indexes in Staging.out that this node lacks
+	SignalUnheard     bool                   `protobuf:"varint,136,opt,name=signal_unheard,json=signalUnheard" json:"signal_unheard,omitempty"`                 // with ended: the node has warned, but no checkpoint signal has reached a process there
 	LeaseHeld         bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredAttempt.lease_s
 	OverLimit         bool                   `protobuf:"varint,150,opt,name=over_limit,json=overLimit" json:"over_limit,omitempty"`                             // the node is terminating the attempt for exceeding a limit; see detail
 	Rejected          bool                   `protobuf:"varint,43,opt,name=rejected" json:"rejected,omitempty"`                                                 // with node_fault: the node could not launch the attempt, and nothing has run there
@@ -2520,6 +2521,13 @@ func (x *Report) GetMissingResults() []uint32 {
 		return x.MissingResults
 	}
 	return nil
+}
+
+func (x *Report) GetSignalUnheard() bool {
+	if x != nil {
+		return x.SignalUnheard
+	}
+	return false
 }
 
 func (x *Report) GetLeaseHeld() bool {
@@ -7722,7 +7730,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xdd\a\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\x85\b\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -7747,7 +7755,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"confirmsMs\x12\x1b\n" +
 	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x16\n" +
 	"\x06parked\x18K \x01(\bR\x06parked\x12(\n" +
-	"\x0fmissing_results\x18\xa2\x01 \x03(\rR\x0emissingResults\x12\x1d\n" +
+	"\x0fmissing_results\x18\xa2\x01 \x03(\rR\x0emissingResults\x12&\n" +
+	"\x0esignal_unheard\x18\x88\x01 \x01(\bR\rsignalUnheard\x12\x1d\n" +
 	"\n" +
 	"lease_held\x18x \x01(\bR\tleaseHeld\x12\x1e\n" +
 	"\n" +

@@ -15,8 +15,8 @@ echo "attempt ${SLURM_RESTART_COUNT:-0} starts after step $saved"
 
 for step in $(seq $((saved + 1)) 8); do
 	srun sleep 1 # stands in for a training step on all nodes
+	echo "step $step ran on $SLURM_JOB_NODELIST"
 	echo "$step" > "$checkpoint.tmp"
 	mv "$checkpoint.tmp" "$checkpoint"
-	echo "step $step ran on $SLURM_JOB_NODELIST"
 done
 rm "$checkpoint"

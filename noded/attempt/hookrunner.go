@@ -15,6 +15,7 @@ import (
 	"muster/noded/hook"
 	"muster/noded/journal"
 	"muster/noded/launch"
+	"muster/noded/procs"
 	"muster/noded/steps"
 )
 
@@ -93,4 +94,17 @@ func (h hookRunner) LoadState(name string, state wire.Message) error {
 		return fmt.Errorf("decode the saved state of hook %s: %w", name, err)
 	}
 	return nil
+}
+
+func (h hookRunner) IsHeard(r lifecycle.Route, sig unix.Signal) bool {
+	hears := func(pid int) bool { return h.a.set.Settings.SignalChildren || !procs.Ignores(pid, sig) }
+	if r == lifecycle.RouteWarningBatch {
+		return hears(h.a.pid)
+	}
+	for _, step := range h.a.set.Steps.RunningSteps(h.a.key, nil) {
+		if len(step.TaskPIDs) == 0 || slices.ContainsFunc(step.TaskPIDs, hears) { // tasks that are starting may get it too
+			return true
+		}
+	}
+	return false
 }

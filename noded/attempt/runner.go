@@ -225,7 +225,11 @@ func (a *runner) setTimeLimit(l *pb.DesiredAttempt) {
 // expire reports that the attempt's time is up, and terminates it.
 func (a *runner) expire(reason job.State) {
 	a.report(&pb.Report{AtMs: a.clock.now(), TimedOut: true})
-	a.terminate(&pb.Termination{State: uint32(reason)})
+	wasWarned := a.hooks.WarnsOfPreemption()
+	if wasWarned && a.phase == lifecycle.Running {
+		a.writeOutput(fmt.Sprintf("slurmstepd: job %d is stopped, because its time to save has run out\n", a.key.Job))
+	}
+	a.terminate(&pb.Termination{State: uint32(reason), Quiet: wasWarned})
 }
 
 func (a *runner) terminate(e *pb.Termination) {

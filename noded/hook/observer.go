@@ -76,6 +76,8 @@ type Runner interface {
 	Processes() ([]int, error)
 	// Signal sends sig to the recipients of a route.
 	Signal(r lifecycle.Route, sig unix.Signal)
+	// IsHeard reports whether a signal on a warning route may now reach a process that does not ignore it.
+	IsHeard(r lifecycle.Route, sig unix.Signal) bool
 	// WriteOutput appends text to the standard error of the batch script, if that is running here.
 	WriteOutput(text string)
 	// EndOverLimit terminates the job as FAILED for exceeding a limit, and tells its user the reason.

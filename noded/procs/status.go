@@ -12,8 +12,15 @@ import (
 func IsStopped(pid int) bool { return strings.HasPrefix(statusField(pid, "State"), "T") }
 
 // Catches reports whether the process has a handler for sig.
-func Catches(pid int, sig unix.Signal) bool {
-	mask, err := strconv.ParseUint(statusField(pid, "SigCgt"), 16, 64)
+func Catches(pid int, sig unix.Signal) bool { return maskHas(pid, "SigCgt", sig) }
+
+// Ignores reports whether sig has no effect on the process.
+func Ignores(pid int, sig unix.Signal) bool {
+	return maskHas(pid, "SigIgn", sig) && !maskHas(pid, "SigBlk", sig)
+}
+
+func maskHas(pid int, field string, sig unix.Signal) bool {
+	mask, err := strconv.ParseUint(statusField(pid, field), 16, 64)
 	return err == nil && mask&(1<<(sig-1)) != 0
 }
 

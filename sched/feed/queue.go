@@ -238,7 +238,7 @@ func (f *Feed) entryFor(j *job.Job) *pendingEntry {
 		} else {
 			s = &pendingEntry{}
 		}
-		s.request = j.Request
+		s.request = j.EffectiveRequest()
 		s.class = f.acquireClass(j)
 		f.pending[j.ID] = s
 	}

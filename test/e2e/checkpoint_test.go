@@ -49,6 +49,7 @@ echo "attempt ${SLURM_RESTART_COUNT:-0} on $SLURMD_NODENAME"
 [ -z "$SLURM_RESTART_COUNT" ] || exit 0
 trap 'echo USR1 >>signals.$SLURM_PROCID' USR1
 trap 'echo TERM >>signals.$SLURM_PROCID' TERM
+echo $$ >pid.$SLURM_PROCID
 : >signals.$SLURM_PROCID
 until [ -e "$MUSTER_CHECKPOINT_FILE" ]; do sleep 0.05; done
 cp "$MUSTER_CHECKPOINT_FILE" new.$SLURM_PROCID && mv new.$SLURM_PROCID notice.$SLURM_PROCID
@@ -179,7 +180,10 @@ func testCheckpointOnDrain(s *session) {
 		s.await("task "+task+" is signaled", func() bool { return s.read("signals."+task) != "" })
 	}
 	s.script("gate.0", "")
-	s.await("the first task has exited", func() bool { return strings.Contains(s.read("out"), "exit code 75") })
+	s.await("the first task has exited", func() bool {
+		_, err := os.Stat("/proc/" + strings.TrimSpace(s.read("pid.0")))
+		return err != nil
+	})
 	s.Kill("noded/n2")
 	s.Start("noded/n2")
 	s.await("the node accepts a signal", func() bool { return s.Run(s.t.Context(), s.dir, "", "scancel", "-s", "URG", id).Code == 0 })

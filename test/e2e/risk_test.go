@@ -46,6 +46,6 @@ func TestMoveBeforeFailure(t *testing.T) {
 		t.Errorf("the job did not restart on n2:\n%s", out)
 	}
 	awaitOutput("the fault score has reached", "sinfo", "-hn", "n1", "-o", "%E")
-	s.MustRun(s.dir, "muster", "health", "clear", "n1")
+	s.await("all conditions are cleared", func() bool { return s.Run(t.Context(), s.dir, "", "muster", "health", "clear", "n1").Code == 0 })
 	awaitOutput("idle", "sinfo", "-hn", "n1", "-o", "%t")
 }

@@ -72,6 +72,9 @@ func (u *jobUpdate) changeLimit(m, old job.Minutes) error {
 		if m > old && m > limit && !u.callerIsOperator() {
 			return api.Reject(api.ErrDenied, api.CodeDenied)
 		}
+		if before := u.request.Recovery.CheckpointSignal.Before; m != 0 && uint64(m)*60 <= uint64(before) {
+			return api.Errorf(api.ErrInvalid, "the time limit must exceed the %d seconds of the job's --checkpoint-signal", before)
+		}
 		t := &u.request.Timing
 		t.Limit = m
 		t.ByPolicy = false

@@ -212,6 +212,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.Inconclusive = r.Inconclusive
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
 	out.MissingResults = clipResults(r.MissingResults)
+	out.SignalUnheard = r.SignalUnheard
 	out.Parked = r.Parked
 	out.LeaseHeld = r.LeaseHeld
 	out.FrozenSince = job.Time(r.FrozenSinceMs)

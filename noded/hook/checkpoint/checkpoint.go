@@ -3,6 +3,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -77,12 +78,13 @@ const stateName = "checkpoint"
 
 // warnings records the warnings that an attempt has received.
 type warnings struct {
-	DeadlineMS    int64  `wire:"1"` // of the latest warning, on the attempt clock; 0 if it has none
-	Drains        uint32 `wire:"2"` // pb.Warning.Count of the latest drain warning
-	Resizes       uint32 `wire:"6"` // pb.Warning.Count of the latest resize warning
-	NearLimit     bool   `wire:"3"` // the warning for the current time limit was given
-	WarnedOfLimit bool   `wire:"4"` // a warning for this or an earlier time limit was given
-	SignalPending bool   `wire:"5"` // the signal of the latest warning has not been sent
+	DeadlineMS    int64        `wire:"1"` // of the latest warning, on the attempt clock; 0 if it has none
+	Drains        uint32       `wire:"2"` // pb.Warning.Count of the latest drain warning
+	Resizes       uint32       `wire:"6"` // pb.Warning.Count of the latest resize warning
+	NearLimit     bool         `wire:"3"` // the warning for the current time limit was given
+	WarnedOfLimit bool         `wire:"4"` // a warning for this or an earlier time limit was given
+	Heard         job.TriState `wire:"7"` // whether any signal has reached a process; job.Default before the first warning
+	SignalPending bool         `wire:"5"` // the signal of the latest warning has not been sent
 }
 
 // notice is the content of $MUSTER_CHECKPOINT_FILE, as docs/reference/interruptions.md defines it.
@@ -107,7 +109,11 @@ func (w *warner) Teardown(context.Context) error {
 func (w *warner) Attach(r hook.Runner) error {
 	w.runner = r
 	w.provider.warners.Add(w.attempt, w)
-	return r.LoadState(stateName, &w.given)
+	err := r.LoadState(stateName, &w.given)
+	if w.given.Heard == job.No { // the previous process may have died between a signal and its record
+		w.given.Heard = job.Yes
+	}
+	return err
 }
 
 // Observe implements hook.Observer.
@@ -133,7 +139,10 @@ func (w *warner) WarnOfPreemption(isReclaim bool) {
 }
 
 // DescribeEnd implements hook.Reporter.
-func (w *warner) DescribeEnd(r *pb.Report) { r.WarnedOfTimeLimit = w.given.WarnedOfLimit }
+func (w *warner) DescribeEnd(r *pb.Report) {
+	r.WarnedOfTimeLimit = w.given.WarnedOfLimit
+	r.SignalUnheard = w.given.Heard == job.No
+}
 
 // schedule runs deliver after d, in place of any earlier schedule. The call is asynchronous even if d is 0,
 // so that a restarted noded first adopts the attempt's tasks.
@@ -232,6 +241,7 @@ func (w *warner) warn(s hook.Status, n notice, deadlineMS int64) {
 	w.runner.WriteOutput(fmt.Sprintf("slurmstepd: job %d should save a checkpoint: %s\n", l.Attempt.Job, detail))
 	w.given.SignalPending = l.CheckpointSignal.Number != 0
 	w.given.DeadlineMS = deadlineMS
+	w.given.Heard = cmp.Or(w.given.Heard, job.No)
 }
 
 // sendSignal sends the pending signal, if any. If the attempt has only just started and may not have
@@ -249,6 +259,9 @@ func (w *warner) sendSignal(s hook.Status) time.Duration {
 	}
 	w.given.SignalPending = false
 	signal := w.attempt.Launch.CheckpointSignal
+	if w.runner.IsHeard(lifecycle.WarningRoute(signal), unix.Signal(signal.Number)) {
+		w.given.Heard = job.Yes
+	}
 	w.runner.Signal(lifecycle.WarningRoute(signal), unix.Signal(signal.Number))
 	return 0
 }

@@ -14,4 +14,5 @@ func (w *warnings) Code(coder *wire.Coder) {
 	coder.Bool(4, &w.WarnedOfLimit)
 	coder.Bool(5, &w.SignalPending)
 	wire.Uint(coder, 6, &w.Resizes)
+	wire.Uint(coder, 7, &w.Heard)
 }

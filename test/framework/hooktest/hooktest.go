@@ -111,6 +111,9 @@ func (r *Runner) Processes() ([]int, error) { return nil, nil }
 // Signal implements hook.Runner.
 func (r *Runner) Signal(_ lifecycle.Route, sig syscall.Signal) { r.Logf("%s", sig) }
 
+// IsHeard implements hook.Runner.
+func (r *Runner) IsHeard(lifecycle.Route, syscall.Signal) bool { return true }
+
 // WriteOutput implements hook.Runner.
 func (r *Runner) WriteOutput(text string) { r.Logf("%s", text) }
 

@@ -273,7 +273,7 @@ func (w *elasticWorkload) runUntil(target job.Time) {
 			}
 		}
 		for j := range snap.PendingJobs() {
-			events = append(events, j.Request.Timing.Begin)
+			events = append(events, j.Begin())
 			if since := w.jobs[j.ID].fitsSince; since != 0 {
 				events = append(events, since+w.longestTakeBack()+1000)
 			}

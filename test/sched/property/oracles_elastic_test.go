@@ -148,7 +148,7 @@ func (w *elasticWorkload) isFirst(pending *job.Job) bool {
 			return false
 		}
 	}
-	return pending.State == job.Pending && pending.Request.Timing.Begin <= w.Time
+	return pending.State == job.Pending && pending.Begin() <= w.Time
 }
 
 // longestTakeBack allows for planning in whole seconds.

@@ -153,7 +153,7 @@ func (s *simulation) isReady(j *job.Job, p *sched.Plan) bool {
 	if leader := j.Het.Leader; leader != 0 && leader != j.ID && !s.isReady(s.Snapshot().Job(leader), p) {
 		return false // the requeue delay after a preemption is set on the first component
 	}
-	isEligible := j.Times.Eligible != 0 && j.Times.Eligible <= s.Time && j.Request.Timing.Begin <= s.Time
+	isEligible := j.Times.Eligible != 0 && j.Times.Eligible <= s.Time && j.Begin() <= s.Time
 	hasUntrackedConstraint := j.Request.GRES.Flags != "" || j.Array.Throttle != 0 || j.Account == "phys" || j.Request.Licenses != ""
 	return isEligible && !hasUntrackedConstraint && !startsJob(p, j.ID) && !slices.Contains(p.Expired, j.ID)
 }
@@ -418,7 +418,7 @@ func (s *simulation) releaseOvertakenPreemptors(p *sched.Plan, queue []*job.Job)
 	for _, j := range queue {
 		if moved {
 			delete(s.preemptorDeadline, j.ID)
-		} else if s.preemptorDeadline[j.ID] == 0 && j.Request.Timing.Begin <= s.Time {
+		} else if s.preemptorDeadline[j.ID] == 0 && j.Begin() <= s.Time {
 			old := s.Snapshot().PromiseFor(j.ID)
 			moved = old == nil || startsJob(p, j.ID) && old.Start > s.Time ||
 				slices.ContainsFunc(p.Promises, func(x view.Promise) bool {
@@ -464,7 +464,7 @@ func (s *simulation) checkQueueHead(p *sched.Plan, queue []*job.Job) {
 		return
 	}
 	j := queue[0]
-	isBlocked := !s.canEverRun(j) || j.Times.Eligible == 0 || j.Request.Timing.Begin > s.Time
+	isBlocked := !s.canEverRun(j) || j.Times.Eligible == 0 || j.Begin() > s.Time
 	isPreemptible := s.hasPreemption() && qosRank(j) < 2
 	switch {
 	case startsJob(p, j.ID), isBlocked, j.Array.JobID != 0, isPreemptible:

@@ -236,7 +236,7 @@ func (c *controller) timers() []job.Time {
 		times = append(times, p.Start)
 	}
 	for j := range snap.PendingJobs() {
-		times = append(times, j.Request.Timing.Begin)
+		times = append(times, j.Begin())
 		for _, dep := range j.Deps {
 			times = append(times, dep.Due)
 		}

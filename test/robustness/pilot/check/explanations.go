@@ -75,9 +75,6 @@ func (c *judge) possibleIncidents(a *attempt) []cause {
 		if s.endsAttempt && a.next == nil && a.job.Retries > 0 && s.failedByItself() { // the crash that is not retried
 			add(cause{incident: []string{"crash"}})
 		}
-		if s.launch.noted(Warned) && a.job.OnWarning == Dies || a.job.Checkpoints && s.failedByItself() {
-			add(cause{incident: []string{"warning"}})
-		}
 	}
 	for i := range c.run.Events { // such a job can outlive a freeze, or the loss of a node
 		if e := &c.run.Events[i]; a.job.InPlace && e.Effect == Kills && e.hits(a, last(a.launches)) {

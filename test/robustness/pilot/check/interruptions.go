@@ -44,10 +44,13 @@ func (s stop) failedByItself() bool {
 	return s.launch.noted(Aborted) || s.isHung(s.launch) || s.launch.noted(Finished) && s.job.State != "COMPLETED"
 }
 
-// mayAnswerWarning reports whether the program left for a warning, or failed in a way that Muster must put down to one.
+// mayAnswerWarning reports whether the program left for a warning, or ended in a way that Muster must put down to one.
 func (s stop) mayAnswerWarning() bool {
-	return s.launch.noted(Warned) || s.job.Checkpoints && s.failedByItself()
+	return s.launch.noted(Warned) || s.job.Checkpoints && s.failedByItself() || s.finishedUnheeding()
 }
+
+// finishedUnheeding reports whether a program that ignores warnings has finished. After one, it gets a further attempt.
+func (s stop) finishedUnheeding() bool { return s.job.OnWarning == Ignores && s.launch.noted(Finished) }
 
 // checkStops is rule 2: every interruption has a cause in the plan, and the state and the incident that go with it.
 func (c *judge) checkStops(a *attempt) {
@@ -134,7 +137,8 @@ func (c *judge) disturbances(s stop) []cause {
 		if isCurrent && e.Effect == Kills || isSuspect {
 			causes = append(causes, cause{[]string{"NODE_FAIL"}, e, e.Causes})
 		}
-		if isCurrent && e.Effect >= Warns && s.mayAnswerWarning() {
+		wasIgnored := s.finishedUnheeding() && e.overlaps(s.launch.Span)
+		if (isCurrent || wasIgnored) && e.Effect >= Warns && s.mayAnswerWarning() {
 			causes = append(causes, cause{[]string{"REQUEUED"}, e, e.Causes})
 		}
 		if isCurrent && s.launch == nil && s.next != nil && (e.Suspect || e.Delays || e.Restarts || e.Effect == Kills) { // the node has rejected the launch

@@ -243,7 +243,7 @@ type Charge struct{ CPUSeconds, GPUSeconds float64 }
 type Incident struct {
 	JobID   string
 	Attempt int
-	Cause   string    // one of an event's Causes, or "hang", "crash" or "warning" (it died from one)
+	Cause   string    // one of an event's Causes, or "hang" or "crash"
 	Node    string    // the node that it blames, if any
 	At      time.Time // of the detection
 	Open    bool      // the job has neither resumed nor ended
