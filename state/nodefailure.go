@@ -22,7 +22,7 @@ const silenceSlack = 2000
 // still become a node failure.
 func hasOwnOutcome(j *job.Job) bool {
 	hasExited := j.State == job.Completed || j.State == job.Failed && j.Reason != job.ReasonJobLaunchFailure
-	return hasExited && j.Attempt.Cancel == nil && j.Attempt.Ending.Cause == 0
+	return hasExited && j.Attempt.Cancel == nil && !j.IsRequeuing() && lifecycle.Supersedes(job.CauseNodeFault, j.Attempt.Ending.Cause)
 }
 
 // attributeOutcome turns the outcome of an attempt that has just ended into NODE_FAIL if one of its

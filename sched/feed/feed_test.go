@@ -237,7 +237,7 @@ func (c *cluster) compare(got, want *view.View) {
 	for i := range got.Pending {
 		a := got.Pending[i]
 		b := want.Pending[i]
-		if a.Job != b.Job || a.ActiveTasks != b.ActiveTasks || view.ClassKey(a.Class.Request) != view.ClassKey(a.Job.Request) || !reflect.DeepEqual(a.Info, b.Info) {
+		if a.Job != b.Job || a.ActiveTasks != b.ActiveTasks || view.ClassKey(a.Class.Request) != view.ClassKey(a.Job.EffectiveRequest()) || !reflect.DeepEqual(a.Info, b.Info) {
 			c.t.Fatalf("waiting %+v, want %+v", a, b)
 		}
 	}

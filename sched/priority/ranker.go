@@ -154,10 +154,6 @@ func toFactor(f accounting.Fraction) uint64 {
 	return factor
 }
 
-func floorPoints(factor uint64, weight uint32) uint32 {
-	return uint32(wholePoints(weigh(factor, weight)))
-}
-
 // Breakdown returns a job's stored priority in one partition, with the factors as of time at, for
 // sprio. A manually set priority has no factors.
 func (r *Ranker) Breakdown(j *job.Job, part string, at job.Time) Rank {

@@ -17,6 +17,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/test/framework/cluster"
 )
 
 func TestRoot_WatchesButDoesNotEnterJobs(t *testing.T) {
@@ -164,8 +165,8 @@ func TestExposedPort_IsOpenOnlyToItsOwner(t *testing.T) {
 }
 
 func TestDevelopmentCluster_LeavesDefaultSocketAlone(t *testing.T) {
-	s := newSite(t)
-	if target, _ := os.Readlink(api.DefaultSocket); target == s.Socket() {
+	c := cluster.Up(t, "--controllers=1", "--nodes=1") // not in parallel, or another cluster could take the socket first
+	if target, _ := os.Readlink(api.DefaultSocket); target == c.Socket() {
 		t.Errorf("%s leads to the cluster", api.DefaultSocket)
 	}
 }
