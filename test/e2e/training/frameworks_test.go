@@ -68,12 +68,42 @@ func newFrameworkJob(t *testing.T, heading string) *trainingJob {
 	return j
 }
 
+func (j *trainingJob) editTrainer(from, to string) {
+	trainer := j.read("train.py")
+	if !strings.Contains(trainer, from) {
+		j.t.Fatalf("the guide's trainer has no %q", from)
+	}
+	j.write("train.py", strings.Replace(trainer, from, to, 1))
+}
+
+// At full speed, the ranks get the signal at different points of a step.
+func TestFrameworks_LightningSavesWhereverTheSignalFindsIt(t *testing.T) {
+	j := newFrameworkJob(t, "Lightning")
+	j.remove("throttle")
+	j.editTrainer("max_steps=200", "max_steps=10**9")
+	j.submit()
+	for attempt := range 5 {
+		j.await(fmt.Sprint("attempt ", attempt), func() bool { return len(j.stepsOf(attempt)) > 10 })
+		if attempt > 0 && j.stepsOf(attempt)[0] != slices.Max(j.stepsOf(attempt-1))+1 {
+			t.Errorf("attempt %d resumed with step %d after %d", attempt, j.stepsOf(attempt)[0], slices.Max(j.stepsOf(attempt-1)))
+		}
+		j.command("sbatch", "-p", "high", "--gpus-per-node=1", "-N3", "--wait", "--wrap=true")
+	}
+}
+
 // The guide's scripts meet a GPU fault, a shrink, a growth, a preemption and their time limit.
 func TestFrameworks_ReachTheirLastStep(t *testing.T) {
 	const periodicSave, lastStep = 50, 200
-	for _, framework := range []string{"Lightning", "Transformers"} {
-		t.Run(framework, func(t *testing.T) {
-			j := newFrameworkJob(t, framework)
+	for _, tc := range []struct{ name, heading, without string }{
+		{"Lightning", "Lightning", ""},
+		{"Lightning with its own handler", "Lightning", "signal.signal("},
+		{"Transformers", "Transformers", ""},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			j := newFrameworkJob(t, tc.heading)
+			if tc.without != "" {
+				j.editTrainer(tc.without, "# "+tc.without)
+			}
 			j.submit("--elastic", "--nodes=1-2", "--max-restarts=1")
 			j.command("sbatch", "--dependency=afterok:"+j.id, "--wrap", "cat steps.* >copy; mv copy seen")
 			attempt := 0
