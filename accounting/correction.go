@@ -80,13 +80,13 @@ func (c *CorrectedFields) Apply(j *job.Job) *job.Job {
 	}
 	out.Request = &q
 	if j.Alloc != nil && len(c.TRES) > 0 {
-		out.Alloc = c.applyToAllocation(j.Alloc)
+		out.Attempt.Record = new(*j.Period(0))
+		c.applyTRES(&out.Attempt.Record.Allocated)
 	}
 	return &out
 }
 
-func (c *CorrectedFields) applyToAllocation(a *job.Allocation) *job.Allocation {
-	out := *a
+func (c *CorrectedFields) applyTRES(out *job.Resources) {
 	for _, t := range c.TRES {
 		switch t.Name {
 		case "cpu":
@@ -95,12 +95,10 @@ func (c *CorrectedFields) applyToAllocation(a *job.Allocation) *job.Allocation {
 			out.MemoryMB = t.Count
 		case "billing":
 			out.Billing = t.Count
-			out.BillingFraction = 0
 		case Energy:
 			out.Joules = t.Count
 		}
 	}
-	return &out
 }
 
 // Corrections holds the accumulated corrections of each attempt.

@@ -143,6 +143,23 @@ func AllocationInUse(a *job.Allocation) InUse {
 	return u
 }
 
+func resourcesInUse(r *job.Resources) InUse {
+	u := InUse{CPUs: uint64(r.CPUs), MemoryMB: r.MemoryMB, Nodes: uint64(r.Nodes), Billing: r.Billing}
+	for _, d := range r.GRES {
+		u.Others = u.Others.PlusGRES(d.Name, d.Type, d.Count)
+	}
+	for _, l := range r.Licenses {
+		u.Others = u.Others.Plus("license/"+l.Name, uint64(l.Count))
+	}
+	return u
+}
+
+// TRESOf returns resources as a list, without their energy.
+func TRESOf(r *job.Resources) TRESList {
+	u := resourcesInUse(r)
+	return slices.Concat(TRESList{{"billing", u.Billing}, {"cpu", u.CPUs}}, u.Others, TRESList{{"mem", u.MemoryMB}, {"node", u.Nodes}})
+}
+
 // UsageKeys yields the keys of all counters that a job counts toward. partitionQOS is a
 // comma-separated list of further QOS (those of its partitions) that it also counts toward.
 func UsageKeys(account, user, partition, qos, partitionQOS string) iter.Seq[UsageKey] {

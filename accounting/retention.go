@@ -90,49 +90,27 @@ func (r Retention) Reduce(rec *Record) Record {
 	return *rec
 }
 
-// withoutSteps returns a copy of j without steps, with their usage added to that of the batch
-// script.
 func withoutSteps(j *job.Job) *job.Job {
 	out := *j
 	out.Attempt.Steps = nil
-	for i := range j.Attempt.Steps {
-		s := &j.Attempt.Steps[i]
-		if s.ID == job.BatchStep || s.ID == job.ExternStep {
-			continue // already in End.Usage
-		}
-		out.Attempt.Result.Usage.UserUS += s.Usage.UserUS
-		out.Attempt.Result.Usage.SystemUS += s.Usage.SystemUS
-		out.Attempt.Result.Usage.MaxRSSKB = max(out.Attempt.Result.Usage.MaxRSSKB, s.Usage.MaxRSSKB)
-	}
 	return &out
 }
 
 // usageOnly returns the fields of a job record that package rollup needs.
 func usageOnly(j *job.Job) *job.Job {
-	j = withoutSteps(j)
-	usage := &j.Attempt.Result.Usage
+	period := *j.Period(0)
+	period.Nodes = ""
+	period.Spares = ""
 	out := &job.Job{
-		State:   j.State,
-		Flags:   j.Flags,
 		Account: j.Account,
 		QOS:     j.QOS,
 		Owner:   &job.Owner{UID: j.Owner.UID, GID: j.Owner.GID, User: j.Owner.User},
-		Array:   job.Array{Pending: j.Array.Pending},
-		Request: &job.Request{WCKey: j.Request.WCKey, Size: job.Size{MinCPUs: j.Request.Size.MinCPUs}},
-		Times:   job.Times{Eligible: j.Times.Eligible, Start: j.Times.Start, End: j.Times.End, Resized: j.Times.Resized},
-		Attempt: job.Attempt{
-			Result:    job.Result{Usage: job.Usage{UserUS: usage.UserUS, SystemUS: usage.SystemUS, MaxRSSKB: usage.MaxRSSKB}},
-			Ending:    j.Attempt.Ending,
-			WaitTimes: j.Attempt.WaitTimes,
-		},
+		Request: &job.Request{WCKey: j.Request.WCKey},
+		Times:   job.Times{Start: j.Times.Start, End: j.Times.End},
+		Attempt: job.Attempt{Record: &period, WaitTimes: j.Attempt.WaitTimes},
 	}
 	if a := j.Alloc; a != nil {
-		held := *a
-		held.Nodes = make([]job.Share, len(a.Nodes))
-		for i := range a.Nodes {
-			held.Nodes[i] = job.Share{GRES: a.Nodes[i].GRES}
-		}
-		out.Alloc = &held
+		out.Alloc = &job.Allocation{Partition: a.Partition, Reservation: a.Reservation, GPUUsage: a.GPUUsage}
 	}
 	return out
 }

@@ -104,9 +104,14 @@ func (u *Usage) Clone() *Usage {
 	return &c
 }
 
+// Billing returns what resources are billed for each second, given at least one weight.
+func Billing(r *job.Resources, weights []partition.TRESWeight, rule partition.BillingRule) TRESSeconds {
+	return weightedBilling(new(resourcesInUse(r)), weights, rule)
+}
+
 // AllocationUsage returns the usage of an allocation over the given number of seconds.
 func AllocationUsage(a *job.Allocation, seconds uint64) Usage {
-	use := AllocationInUse(a)
+	use := resourcesInUse(new(a.Resources()))
 	u := Usage{Raw: BillingRate(a).Mul(seconds), Wall: NewTRESSeconds(1, seconds)}
 	add := func(name string, n uint64) {
 		if n > 0 {
@@ -144,8 +149,7 @@ func SetBilling(a *job.Allocation, weights []partition.TRESWeight, rule partitio
 		a.BillingFraction = 0
 		return
 	}
-	use := AllocationInUse(a)
-	all := weightedBilling(&use, weights, rule)
+	all := Billing(new(a.Resources()), weights, rule)
 	a.Billing = all.Seconds()
 	a.BillingFraction = all.Sub(NewTRESSeconds(a.Billing, 1)).Lo
 }

@@ -232,13 +232,3 @@ func (u *User) Code(coder *wire.Coder) {
 	wire.Texts(coder, 4, &u.WCKeys)
 	coder.String(5, &u.DefaultWCKey)
 }
-
-// Code implements wire.Message.
-func (e *endTimeJob) Code(coder *wire.Coder) {
-	wire.Struct(coder, 15, &e.times)
-}
-
-// Code implements wire.Message.
-func (e *endTimeRecord) Code(coder *wire.Coder) {
-	wire.Struct(coder, 1, &e.job)
-}

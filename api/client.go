@@ -2,9 +2,11 @@ package api
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -224,18 +226,35 @@ func (c *Client) reportWait(reason string) {
 
 // ReadAll sends call and returns all response chunks, starting over if the response is
 // interrupted. Use it for reads that need the complete response.
-func (c *Client) ReadAll(call *Call) ([][]byte, *End, error) {
+func (c *Client) ReadAll(call *Call) ([][]byte, *End, error) { return c.read(call, math.MaxInt, nil) }
+
+// Stream passes the chunks of a read to onChunk, which may retain them. It holds back the beginning of the response, so
+// that it can start a short one over if it is interrupted.
+func (c *Client) Stream(call *Call, onChunk func([]byte) error) error {
+	const maxHeld = 256 << 10
+	held, _, err := c.read(call, maxHeld, onChunk)
+	for i := 0; i < len(held) && err == nil; i++ {
+		err = onChunk(held[i])
+	}
+	return err
+}
+
+// read returns the chunks of a response of up to maxHeld bytes, and passes those of a longer one to onChunk.
+func (c *Client) read(call *Call, maxHeld int, onChunk func([]byte) error) ([][]byte, *End, error) {
 	deadline := time.Now().Add(c.timeoutFor(LookUpMethod(call.Method)))
 	for try := 0; ; try++ {
-		var chunks [][]byte
-		end, err := c.Do(call, func(b []byte) error {
-			chunks = append(chunks, append([]byte(nil), b...))
-			return nil
+		var held [][]byte
+		size := 0
+		end, err := c.Do(call, func(b []byte) (err error) {
+			held = append(held, bytes.Clone(b))
+			for size += len(b); size > maxHeld && len(held) > 0 && err == nil; held = held[1:] {
+				err = onChunk(held[0])
+			}
+			return err
 		})
-		if errors.Is(err, ErrInterrupted) && backoff(try, deadline) {
-			continue
+		if size > maxHeld || !errors.Is(err, ErrInterrupted) || !backoff(try, deadline) {
+			return held, end, err
 		}
-		return chunks, end, err
 	}
 }
 

@@ -13,15 +13,17 @@ type JobFields uint32
 
 // Optional parts of a JobRecord, with the fields that each one fills.
 const (
-	JobRequest   JobFields = 1 << iota // Request, Deps, SchedEval
-	JobAllocated                       // Alloc
-	JobSteps                           // Steps: all for an AcctQuery, and the running ones for a JobQuery
-	JobResources                       // Requested and Used
-	JobPlanned                         // SchedNodes and the planned start
-	JobEnding                          // End
-	JobRanked                          // Ranks; not included in JobAll
-	JobStanding                        // Standing; not included in JobAll
-	JobAll       = JobRequest | JobAllocated | JobSteps | JobResources | JobPlanned | JobEnding
+	JobRequest    JobFields = 1 << iota // Request, Deps, SchedEval
+	JobAllocated                        // Alloc
+	JobSteps                            // Steps
+	JobResources                        // Requested and Used
+	JobPlanned                          // SchedNodes and the planned start
+	JobEnding                           // End
+	JobRanked                           // Ranks; not included in JobAll
+	JobStanding                         // Standing; not included in JobAll
+	JobPeriod                           // Period, and the steps that have ended; always set for an AcctQuery
+	JobAll        = JobRequest | JobAllocated | JobSteps | JobResources | JobPlanned | JobEnding
+	JobAccounting = JobRequest | JobAllocated | JobSteps | JobEnding | JobPeriod
 )
 
 // JobRef is a job reference as accepted by squeue -j, scontrol show job and sacct -j: a job, a
@@ -59,7 +61,7 @@ type JobQuery struct {
 
 // JobList is one chunk of the response to a JobQuery or an AcctQuery. The steps of its last record
 // may continue in the following chunks (see MoreSteps), so a response that includes steps must be
-// decoded into a single JobList.
+// decoded into a single JobList, or by DecodeJobs.
 type JobList struct {
 	Now     job.Time // time of the snapshot; elapsed times are measured up to it
 	Cluster string
@@ -85,6 +87,28 @@ func (l *JobList) Code(c *wire.Coder) {
 	if len(orphans) > 0 {
 		c.Fail("job list has steps but no job")
 	}
+}
+
+// DecodeJobs decodes the chunks that read yields, and retains. It passes f a few complete jobs at a time, which are valid
+// until f returns. Unless it fails, it calls f at least once.
+func DecodeJobs(read func(onChunk func([]byte) error) error, f func(*JobList) error) error {
+	var list JobList
+	err := read(func(chunk []byte) error {
+		if err := wire.Decode(chunk, &list); err != nil || len(list.Jobs) < 2 {
+			return err
+		}
+		last := list.Jobs[len(list.Jobs)-1] // the next chunk may hold more of its steps
+		complete := list
+		complete.Jobs = list.Jobs[:len(list.Jobs)-1]
+		err := f(&complete)
+		clear(list.Jobs)
+		list.Jobs = append(list.Jobs[:0], last)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return f(&list)
 }
 
 // MoreSteps is appended to an encoded JobList to add steps to the last job sent, which may be in

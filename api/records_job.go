@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 
-	"muster/gres"
 	"muster/internal/taskset"
 	"muster/job"
 )
@@ -30,7 +29,7 @@ type JobRecord struct {
 	Nodes             string          `wire:"14"` // hostlist of the current or past allocation
 	BatchHost         string          `wire:"15"`
 	Count             JobCount        `wire:"16"`
-	Memory            JobMemory       `wire:"17"`
+	Memory            job.Memory      `wire:"17"`
 	GPUDefaults       job.GPUDefaults `wire:"105"` // the defaults that apply to the job
 	Priority          uint32          `wire:"18"`
 	Times             job.Times       `wire:"19"`
@@ -42,8 +41,8 @@ type JobRecord struct {
 	Deps              string          `wire:"24"` // dependencies as printed by squeue %E
 	Alloc             *job.Allocation `wire:"25"`
 	Steps             []job.Step      `wire:"26"`
-	Requested         Resources       `wire:"27"`
-	Used              Resources       `wire:"28"`
+	Requested         job.Resources   `wire:"27"`
+	Used              job.Resources   `wire:"28"`
 	SchedNodes        string          `wire:"29"`
 	End               *job.Result     `wire:"30"`
 	Preemptable       job.Time        `wire:"32"`  // when a started job becomes preemptable; 0 for never; needs JobRequest
@@ -56,6 +55,7 @@ type JobRecord struct {
 	ImagePins         []job.ImagePin  `wire:"152"` // with JobRequest
 	Standing          *job.Standing   `wire:"35"`  // nil unless the job runs and guarantees concern it
 	Endpoint          *JobEndpoint    `wire:"275"` // with JobRequest; nil unless the job serves HTTP
+	Period            *job.Period     `wire:"36"`
 }
 
 // RecordSLUID returns the SLUID of the job's accounting record, which changes with each resize.
@@ -100,21 +100,4 @@ type JobCount struct {
 	MaxNodes uint32 `wire:"2"`
 	CPUs     uint32 `wire:"3"`
 	Tasks    uint32 `wire:"4"`
-}
-
-// JobMemory is a memory limit with all defaults applied.
-type JobMemory struct {
-	Per job.MemoryUnit `wire:"1"`
-	MB  uint64         `wire:"2"`
-}
-
-// Resources is a set of trackable resources (TRES). Memory is in units of 2^20 bytes.
-type Resources struct {
-	CPUs     uint32        `wire:"1"`
-	Nodes    uint32        `wire:"2"`
-	MemoryMB uint64        `wire:"3"`
-	Billing  uint64        `wire:"4"`
-	GRES     gres.Spec     `wire:"5"` // by type; an item without a type does not include those with one
-	Licenses []job.License `wire:"6"`
-	Joules   uint64        `wire:"7"` // energy consumed by the job's nodes
 }

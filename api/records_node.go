@@ -79,7 +79,7 @@ type NodeRecord struct {
 	Flags       NodeFlag           `wire:"3"`
 	Shape       partition.Hardware `wire:"4"`
 	Reported    partition.Hardware `wire:"5"` // hardware that the node reported
-	Used        Resources          `wire:"6"`
+	Used        job.Resources      `wire:"6"`
 	Restricted  string             `wire:"265"` // the cores that only jobs with GPUs may use, as in 0-1,8-9
 	NodeLive    `wire:"inline"`
 	HasLive     bool        `wire:"9"` // Load and FreeMemory are known
@@ -175,38 +175,38 @@ type TopologyUnit struct {
 
 // PartitionRecord is the read-only view of a partition.
 type PartitionRecord struct {
-	Name          string      `wire:"1"`
-	Nodes         string      `wire:"2"` // hostlist
-	NodeSets      string      `wire:"3"` // ALL, or the comma-separated node sets in its node list
-	Total         Resources   `wire:"4"`
-	Default       bool        `wire:"5"`
-	State         string      `wire:"6"` // UP, DOWN, DRAIN, INACTIVE
-	MaxTime       job.Minutes `wire:"7"`
-	DefaultTime   job.Minutes `wire:"8"`
-	MaxNodes      *uint32     `wire:"9"` // nil means no limit
-	MinNodes      uint32      `wire:"10"`
-	PriorityTier  uint16      `wire:"11"`
-	JobFactor     uint16      `wire:"12"`
-	DefMemory     JobMemory   `wire:"13"`
-	MaxMemory     JobMemory   `wire:"14"`
-	MaxCPUsNode   *uint32     `wire:"15"` // nil means no limit
-	OverSubscribe string      `wire:"16"`
-	AllowAccounts []string    `wire:"17"`
-	DenyAccounts  []string    `wire:"18"`
-	AllowGroups   []string    `wire:"19"`
-	AllowQOS      []string    `wire:"20"`
-	DenyQOS       []string    `wire:"21"`
-	QOS           string      `wire:"22"`
-	Hidden        bool        `wire:"23"`
-	RootOnly      bool        `wire:"24"`
-	ReqResv       bool        `wire:"25"`
-	DisableRoot   bool        `wire:"26"`
-	LLN           bool        `wire:"27"`
-	PreemptMode   string      `wire:"28"`
-	GraceTime     uint32      `wire:"29"`
-	Alternate     string      `wire:"30"`
-	NodeNames     []string    `wire:"31"` // set only in a NodeList response
-	Billing       string      `wire:"32"` // TRESBillingWeights
+	Name          string        `wire:"1"`
+	Nodes         string        `wire:"2"` // hostlist
+	NodeSets      string        `wire:"3"` // ALL, or the comma-separated node sets in its node list
+	Total         job.Resources `wire:"4"`
+	Default       bool          `wire:"5"`
+	State         string        `wire:"6"` // UP, DOWN, DRAIN, INACTIVE
+	MaxTime       job.Minutes   `wire:"7"`
+	DefaultTime   job.Minutes   `wire:"8"`
+	MaxNodes      *uint32       `wire:"9"` // nil means no limit
+	MinNodes      uint32        `wire:"10"`
+	PriorityTier  uint16        `wire:"11"`
+	JobFactor     uint16        `wire:"12"`
+	DefMemory     job.Memory    `wire:"13"`
+	MaxMemory     job.Memory    `wire:"14"`
+	MaxCPUsNode   *uint32       `wire:"15"` // nil means no limit
+	OverSubscribe string        `wire:"16"`
+	AllowAccounts []string      `wire:"17"`
+	DenyAccounts  []string      `wire:"18"`
+	AllowGroups   []string      `wire:"19"`
+	AllowQOS      []string      `wire:"20"`
+	DenyQOS       []string      `wire:"21"`
+	QOS           string        `wire:"22"`
+	Hidden        bool          `wire:"23"`
+	RootOnly      bool          `wire:"24"`
+	ReqResv       bool          `wire:"25"`
+	DisableRoot   bool          `wire:"26"`
+	LLN           bool          `wire:"27"`
+	PreemptMode   string        `wire:"28"`
+	GraceTime     uint32        `wire:"29"`
+	Alternate     string        `wire:"30"`
+	NodeNames     []string      `wire:"31"` // set only in a NodeList response
+	Billing       string        `wire:"32"` // TRESBillingWeights
 
 	// See partition.Partition.
 	MaxCPUsSocket *uint32 `wire:"33"`

@@ -5,13 +5,14 @@ import (
 
 	"muster/internal/wire"
 	"muster/internal/wiretest"
+	"muster/job"
 	"muster/partition"
 )
 
 func TestRecordCodecs(t *testing.T) {
 	for _, m := range []wire.Message{
 		new(JobRef), new(JobQuery), new(JobList), new(AcctQuery), new(JobRecord), new(JobArray), new(JobHet), new(JobOwner),
-		new(JobCount), new(JobMemory), new(Resources), new(NodeQuery), new(NodeList), new(NodeRecord), new(partition.Hardware),
+		new(JobCount), new(job.Period), new(NodeQuery), new(NodeList), new(NodeRecord), new(partition.Hardware),
 		new(PartitionQuery), new(PartitionList), new(PartitionRecord), new(PingReply), new(ControllerRecord), new(ConfigReply),
 		new(ConfigPair), new(ScriptRequest), new(ScriptReply), new(OriginalRequest), new(Original), new(NameQuery), new(ReservationList), new(ReservationRecord),
 		new(HealthQuery), new(HealthList), new(ClearHealthRequest), new(ClearHealthReply), new(BreakerRequest), new(BreakerReply),

@@ -1,6 +1,12 @@
 package api
 
-import "muster/job"
+import (
+	"strings"
+
+	"muster/accounting"
+	"muster/job"
+	"muster/partition"
+)
 
 // UsageQuery selects the reporting period, which is widened to whole hours in the cluster's time
 // zone.
@@ -27,20 +33,19 @@ type UsageFilter struct {
 
 // UsageReply holds the usage of a period. Running jobs and open events are counted up to Now.
 type UsageReply struct {
-	Now         job.Time         `wire:"1"`
-	From        job.Time         `wire:"2"`
-	To          job.Time         `wire:"3"`
-	Cluster     string           `wire:"4"`
-	Zone        string           `wire:"5"`
-	Rows        []UsageRow       `wire:"6"` // sorted by account, user, then the other keys
-	Utilization []Utilization    `wire:"7"` // one for each resource
-	Events      []UsageEvent     `wire:"8"`
-	Accounts    []UsageAccount   `wire:"9"` // the current account tree, parents before children
-	Prices      []UsagePrice     `wire:"10"`
-	Currency    string           `wire:"11"`
-	Sizes       []UsageBySize    `wire:"12"`
-	Partitioned []UsagePartition `wire:"13"`
-	IsPartial   bool             `wire:"175"` // PrivateData hides the usage of other users
+	Now         job.Time           `wire:"1"`
+	From        job.Time           `wire:"2"`
+	To          job.Time           `wire:"3"`
+	Cluster     string             `wire:"4"`
+	Zone        string             `wire:"5"`
+	Rows        []UsageRow         `wire:"6"` // sorted by account, user, then the other keys
+	Utilization []Utilization      `wire:"7"` // one for each resource
+	Events      []UsageEvent       `wire:"8"`
+	Accounts    []UsageAccount     `wire:"9"` // the current account tree, parents before children
+	Tariffs     []partition.Tariff `wire:"10"`
+	Sizes       []UsageBySize      `wire:"12"`
+	Partitioned []UsagePartition   `wire:"13"`
+	IsPartial   bool               `wire:"175"` // PrivateData hides the usage of other users
 	// SilentJobs counts the running jobs whose GPU use is incomplete because a node is not reporting.
 	SilentJobs uint32 `wire:"176"`
 }
@@ -62,15 +67,8 @@ type UsageBySize struct {
 	Allocated uint64 `wire:"6"` // resource-seconds of UsageFilter.Resource
 }
 
-// UsagePrice is the hourly price of a resource, in millionths of the currency unit
-// (partition.Price).
-type UsagePrice struct {
-	Resource   string `wire:"1"`
-	Millionths uint64 `wire:"2"`
-}
-
-// UsageRow is the usage of the jobs that share an account, user, partition, QOS, WCKey and
-// reservation.
+// UsageRow is the usage of the jobs that share an account, user, partition, QOS, WCKey, reservation, parent
+// accounts and tariff.
 type UsageRow struct {
 	Account     string        `wire:"1"`
 	User        string        `wire:"2"`
@@ -81,6 +79,19 @@ type UsageRow struct {
 	Allocated   []UsageAmount `wire:"7"` // resource-seconds; memory in MB-seconds
 	Totals      UsageTotals   `wire:"8"`
 	GPUs        UsageGPUs     `wire:"175"`
+	Parents     string        `wire:"9"`  // see job.Terms
+	Tariff      uint32        `wire:"10"` // index into UsageReply.Tariffs
+}
+
+// AccountPath returns the accounts that the usage was charged to at the time, from the top and without root.
+func (r *UsageRow) AccountPath() []string {
+	switch {
+	case r.Account == "" || r.Account == accounting.RootAccount:
+		return nil
+	case r.Parents == "":
+		return []string{r.Account}
+	}
+	return append(strings.Split(r.Parents, ","), r.Account)
 }
 
 // UsageGPUs holds the GPU-seconds within the period that were sampled, used and idle (see job.GPUUsage).
@@ -122,11 +133,14 @@ type UsageTotals struct {
 	ForResources   uint64 `wire:"10"`
 	ForUnavailable uint64 `wire:"11"`
 	ForLimits      uint64 `wire:"12"`
+	// CPUMeasured and MemMeasured are the capacity that CPUUsed and MemUsed cover; see job.Consumption.
+	CPUMeasured uint64 `wire:"13"`
+	MemMeasured uint64 `wire:"14"`
 }
 
 func (d *UsageTotals) fields() []*uint64 {
 	return []*uint64{&d.Jobs, &d.Failed, &d.Waited, &d.Wall, &d.CPUHeld, &d.CPUUsed, &d.MemHeld, &d.MemUsed,
-		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits}
+		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits, &d.CPUMeasured, &d.MemMeasured}
 }
 
 // Add adds the counters of o to d.

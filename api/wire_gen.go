@@ -918,12 +918,6 @@ func (j *JobLoad) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (j *JobMemory) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &j.Per)
-	coder.Uint64(2, &j.MB)
-}
-
-// Code implements wire.Message.
 func (j *JobOwner) Code(coder *wire.Coder) {
 	coder.String(1, &j.User)
 	coder.String(2, &j.Group)
@@ -993,6 +987,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Int(coder, 33, &j.Preempted)
 	wire.Slice(coder, 34, &j.Ranks)
 	wire.Pointer(coder, 35, &j.Standing)
+	wire.Pointer(coder, 36, &j.Period)
 	coder.String(42, &j.Faults)
 	wire.Pointer(coder, 75, &j.Preemption)
 	coder.Uint64(100, &j.ResizedSLUID)
@@ -1668,17 +1663,6 @@ func (r *ReservationRecord) Code(coder *wire.Coder) {
 	wire.Uint(coder, 19, &r.MaxStartDelay)
 	coder.Int64(20, &r.PurgeSeconds)
 	wire.Texts(coder, 105, &r.AllowedPartitions)
-}
-
-// Code implements wire.Message.
-func (r *Resources) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &r.CPUs)
-	wire.Uint(coder, 2, &r.Nodes)
-	coder.Uint64(3, &r.MemoryMB)
-	coder.Uint64(4, &r.Billing)
-	wire.Slice(coder, 5, (*[]gres.Item)(&r.GRES))
-	wire.Slice(coder, 6, &r.Licenses)
-	coder.Uint64(7, &r.Joules)
 }
 
 // Code implements wire.Message.
@@ -2435,12 +2419,6 @@ func (u *UsagePartition) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (u *UsagePrice) Code(coder *wire.Coder) {
-	coder.String(1, &u.Resource)
-	coder.Uint64(2, &u.Millionths)
-}
-
-// Code implements wire.Message.
 func (u *UsageQuery) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &u.From)
 	wire.Int(coder, 2, &u.To)
@@ -2462,8 +2440,7 @@ func (u *UsageReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, &u.Utilization)
 	wire.Slice(coder, 8, &u.Events)
 	wire.Slice(coder, 9, &u.Accounts)
-	wire.Slice(coder, 10, &u.Prices)
-	coder.String(11, &u.Currency)
+	wire.Slice(coder, 10, &u.Tariffs)
 	wire.Slice(coder, 12, &u.Sizes)
 	wire.Slice(coder, 13, &u.Partitioned)
 	coder.Bool(175, &u.IsPartial)
@@ -2480,6 +2457,8 @@ func (u *UsageRow) Code(coder *wire.Coder) {
 	coder.String(6, &u.Reservation)
 	wire.Slice(coder, 7, &u.Allocated)
 	wire.Struct(coder, 8, &u.Totals)
+	coder.String(9, &u.Parents)
+	wire.Uint(coder, 10, &u.Tariff)
 	wire.Struct(coder, 175, &u.GPUs)
 }
 
@@ -2497,6 +2476,8 @@ func (u *UsageTotals) Code(coder *wire.Coder) {
 	coder.Uint64(10, &u.ForResources)
 	coder.Uint64(11, &u.ForUnavailable)
 	coder.Uint64(12, &u.ForLimits)
+	coder.Uint64(13, &u.CPUMeasured)
+	coder.Uint64(14, &u.MemMeasured)
 }
 
 // Code implements wire.Message.

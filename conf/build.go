@@ -200,7 +200,7 @@ func (b *builder) buildLimits() {
 		FirstJobID:   job.ID(l.FirstJobID),
 		MaxNodeCount: l.MaxNodeCount,
 		MaxArraySize: uint32(l.MaxArraySize), MaxJobs: uint32(l.MaxJobs),
-		MaxScript: uint32(l.MaxScript << 20), MaxEnv: uint32(l.MaxEnv << 20), ArchiveAfter: l.ArchiveAfter,
+		MaxScript: uint32(l.MaxScript << 20), MaxEnv: uint32(l.MaxEnv << 20),
 		MaxUserRecordsMB: uint64(l.MaxUserRecords), MaxUserScriptsMB: uint64(l.MaxUserScripts),
 		Retention: settings.Retention{Jobs: l.KeepJobs, Steps: l.KeepSteps, Events: l.KeepEvents, Usage: l.KeepUsage},
 	}

@@ -272,7 +272,6 @@ type limitsTable struct {
 	MaxEnv         megabytes `toml:"max_environment" default:"2M" doc:"Maximum size of a job's environment."`
 	MaxUserRecords megabytes `toml:"max_user_records" default:"512M" doc:"Maximum total size of the options and steps of one user's jobs in the controllers' memory. 0 means no limit."`
 	MaxUserScripts megabytes `toml:"max_user_scripts" default:"16G" doc:"Maximum total size of the distinct scripts and environments of one user's jobs on the controllers' disks. 0 means no limit."`
-	ArchiveAfter   uint32    `toml:"archive_after" default:"12" doc:"Months after which each controller compresses a month's accounting records. Archived records can still be queried, but the first query waits while the month is decompressed. 0 disables archiving."`
 	KeepJobs       uint32    `toml:"keep_jobs" default:"0" doc:"Months to keep a job's record, counted from the end of the month in which the job ended. The record is then permanently deleted on all controllers. 0 keeps records forever (PurgeJobAfter)."`
 	KeepSteps      uint32    `toml:"keep_steps" default:"0" doc:"Like keep_jobs, for step records. The usage of deleted steps is attributed to the job's batch script (PurgeStepAfter)."`
 	KeepEvents     uint32    `toml:"keep_events" default:"0" doc:"Like keep_jobs, for node events, reservations and the audit log (PurgeEventAfter, PurgeResvAfter, PurgeTXNAfter)."`

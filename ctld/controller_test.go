@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
@@ -418,7 +419,7 @@ func TestController_RunsJobViaFollowers(t *testing.T) {
 			return c.ledger.Last() >= 1 && first == next
 		})
 		found := 0
-		err := c.ledger.Jobs(t.Context(), []job.ID{id}, func(j *job.Job) bool {
+		err := c.ledger.Jobs(t.Context(), accounting.Lookup{IDs: []job.ID{id}}, func(j *job.Job) bool {
 			found++
 			return true
 		})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/api/identity"
 	"muster/job"
@@ -75,7 +76,7 @@ func TestLedger_RestoredFromPeers(t *testing.T) {
 		t.Errorf("the restored ledger (%d records) differs from another controller's (%d), want 6 equal records", len(got), len(want))
 	}
 	found := 0
-	err := tc.running[name].ledger.JobsDuring(t.Context(), 0, 0, nil, func(uint64, *job.Job) bool {
+	err := tc.running[name].ledger.Scan(t.Context(), tc.running[name].Snapshot(), accounting.Scan{}, func(*job.Job) bool {
 		found++
 		return true
 	})

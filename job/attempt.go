@@ -30,6 +30,12 @@ type Attempt struct {
 	Settings *AttemptSettings `wire:"16"`
 	// FormerName is the job's name at the launch if it has been renamed since, and otherwise nil.
 	FormerName *string `wire:"17"`
+
+	// Terms is set from the start until the attempt has its Record; see Job.Seal.
+	Terms  *Terms  `wire:"18"`
+	Record *Period `wire:"19"`
+	// Earlier sums up the attempt's periods before the current one. It is nil if there are none.
+	Earlier *Capacity `wire:"20"`
 }
 
 // Phase is the stage of an attempt. state/DESIGN.md has a diagram.

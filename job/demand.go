@@ -1,6 +1,10 @@
 package job
 
-import "muster/gres"
+import (
+	"cmp"
+
+	"muster/gres"
+)
 
 // LeastNodes returns the number of nodes that the node and task counts imply, at least 1.
 func (s *Size) LeastNodes() uint32 {
@@ -90,4 +94,18 @@ func (lists *gresLists) largest(name string) (index int) {
 		}
 	}
 	return index
+}
+
+// LeastCPUs returns the CPUs that the request needs at least. nodes is the count to which its GPUs for each node apply.
+// That may be more than it can use, so --gpus takes precedence, as in Slurm.
+func (q *Request) LeastCPUs(nodes uint32) uint32 {
+	s := &q.Size
+	cpus := s.TasksOn(s.LeastNodes()) * uint32(max(s.CPUsPerTask, 1))
+	if s.Overcommit {
+		cpus = s.LeastNodes()
+	}
+	if perGPU := uint32(q.GRES.CPUsPerGPU); perGPU > 0 {
+		cpus = max(cpus, perGPU*uint32(cmp.Or(q.GRES.PerJob.Count(gres.GPU), q.CountGRESOn(gres.GPU, nodes))))
+	}
+	return max(cpus, s.MinCPUs)
 }

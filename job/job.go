@@ -161,6 +161,8 @@ type Times struct {
 	Restarted  Time    `wire:"140"` // when the job last restarted in place, or 0
 	Limit      Minutes `wire:"11"`
 	Queued     Time    `wire:"75"` // Eligible of an earlier, preempted attempt; see QueuedSince
+	// SuspendedBefore is the part of TotalSuspended that precedes Resized.
+	SuspendedBefore Time `wire:"13"`
 }
 
 // Earliest returns the earliest of the submit, eligible and start times that are set.

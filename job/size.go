@@ -1,6 +1,11 @@
 package job
 
-import "muster/internal/wire"
+import (
+	"slices"
+	"strings"
+
+	"muster/internal/wire"
+)
 
 // ApproxSize estimates the bytes of j's record from the parts that can be large, without encoding
 // its steps. Use it to bound a batch of records.
@@ -20,4 +25,30 @@ func (j *Job) ApproxSize(sizer *wire.Sizer) int {
 		size += shareBytes*len(j.Alloc.Nodes) + BroadcastBytes(j.Alloc.Broadcasts...)
 	}
 	return size
+}
+
+// WithoutArrayList returns j without a long --array list, which the history would repeat for each task. The record with
+// the array's own ID keeps it.
+func (j *Job) WithoutArrayList() *Job {
+	const option, maxBytes = "--array=", 200
+	if j.Array.JobID == 0 || j.Array.JobID == j.ID || j.Request.Invocation == nil {
+		return j
+	}
+	options := j.Request.Invocation.Options
+	isLong := func(o string) bool { return strings.HasPrefix(o, option) && len(o) > maxBytes }
+	at := slices.IndexFunc(options, isLong)
+	if at < 0 {
+		return j
+	}
+	q := *j.Request
+	q.Invocation = new(*q.Invocation)
+	q.Invocation.Options = slices.DeleteFunc(slices.Clone(options), isLong)
+	head := options[at][len(option):maxBytes]
+	if before, rest, ok := strings.Cut(q.SubmitLine, head); ok {
+		_, after, _ := strings.Cut(rest, " ")
+		q.SubmitLine = strings.TrimSpace(before + head + "... " + after)
+	}
+	short := *j
+	short.Request = &q
+	return &short
 }

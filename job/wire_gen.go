@@ -89,6 +89,9 @@ func (a *Attempt) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 15, &a.Postmortem)
 	wire.Pointer(coder, 16, &a.Settings)
 	wire.OptString(coder, 17, &a.FormerName)
+	wire.Pointer(coder, 18, &a.Terms)
+	wire.Pointer(coder, 19, &a.Record)
+	wire.Pointer(coder, 20, &a.Earlier)
 }
 
 // Code implements wire.Message.
@@ -147,6 +150,13 @@ func (c *Cancel) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *Capacity) Code(coder *wire.Coder) {
+	coder.Uint64(1, &c.Seconds)
+	coder.Uint64(2, &c.CPUSeconds)
+	coder.Uint64(3, &c.MemoryMB)
+}
+
+// Code implements wire.Message.
 func (c *CauseTally) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &c.Cause)
 	wire.Uint(coder, 2, &c.Total)
@@ -169,6 +179,14 @@ func (c *Claim) Code(coder *wire.Coder) {
 	coder.Bool(4, &c.Displaces)
 	wire.Slice(coder, 5, &c.Needs)
 	wire.Ints(coder, 6, &c.Exceptions)
+}
+
+// Code implements wire.Message.
+func (c *Consumption) Code(coder *wire.Coder) {
+	coder.Uint64(1, &c.UserUS)
+	coder.Uint64(2, &c.SystemUS)
+	coder.Uint64(3, &c.PeakMemoryKB)
+	wire.Struct(coder, 4, &c.Of)
 }
 
 // Code implements wire.Message.
@@ -605,6 +623,28 @@ func (p *PendingResize) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *Period) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Status)
+	wire.Uint(coder, 2, &p.Cause)
+	coder.Bool(3, &p.Continues)
+	wire.Uint(coder, 4, &p.ExitCode)
+	wire.Uint(coder, 5, &p.Signal)
+	wire.Int(coder, 6, &p.Submit)
+	wire.Int(coder, 7, &p.Eligible)
+	wire.Int(coder, 8, &p.Start)
+	wire.Int(coder, 9, &p.End)
+	coder.Int64(10, &p.Waited)
+	coder.Int64(11, &p.Elapsed)
+	coder.Int64(12, &p.Suspended)
+	coder.String(13, &p.Nodes)
+	wire.Uint(coder, 14, &p.NodeCount)
+	coder.String(15, &p.Spares)
+	wire.Struct(coder, 16, &p.Terms)
+	wire.Struct(coder, 17, &p.Allocated)
+	wire.Struct(coder, 18, &p.Used)
+}
+
+// Code implements wire.Message.
 func (p *Placement) Code(coder *wire.Coder) {
 	coder.String(1, &p.Constraint)
 	coder.String(2, &p.Prefer)
@@ -745,6 +785,17 @@ func (r *Resize) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &r.From)
 	wire.Uint(coder, 3, &r.To)
 	wire.Uint(coder, 4, &r.Cause)
+}
+
+// Code implements wire.Message.
+func (r *Resources) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.CPUs)
+	wire.Uint(coder, 2, &r.Nodes)
+	coder.Uint64(3, &r.MemoryMB)
+	coder.Uint64(4, &r.Billing)
+	wire.Slice(coder, 5, (*[]gres.Item)(&r.GRES))
+	wire.Slice(coder, 6, &r.Licenses)
+	coder.Uint64(7, &r.Joules)
 }
 
 // Code implements wire.Message.
@@ -940,6 +991,16 @@ func (t *TaskGPUUsage) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (t *Terms) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &t.Requested)
+	wire.Struct(coder, 2, &t.Memory)
+	wire.Uint(coder, 3, &t.Sharing)
+	wire.Uint(coder, 4, &t.Limit)
+	coder.String(5, &t.Parents)
+	wire.Uint(coder, 6, &t.Tariff)
+}
+
+// Code implements wire.Message.
 func (t *Times) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &t.Submit)
 	wire.Int(coder, 2, &t.Eligible)
@@ -953,6 +1014,7 @@ func (t *Times) Code(coder *wire.Coder) {
 	wire.Int(coder, 10, &t.Requeued)
 	wire.Uint(coder, 11, &t.Limit)
 	wire.Int(coder, 12, &t.Resized)
+	wire.Int(coder, 13, &t.SuspendedBefore)
 	wire.Int(coder, 75, &t.Queued)
 	wire.Int(coder, 140, &t.Restarted)
 }

@@ -91,3 +91,17 @@ func Exclusivity(overSubscribe string, exclusiveUser bool) (exclusive, sharing s
 	}
 	return "NO", cmp.Or(overSubscribe, OverSubscribeNo)
 }
+
+// SharingFor returns the sharing mode that a request is shown with in the partition.
+func (p *Partition) SharingFor(r *job.Request) job.Sharing {
+	switch _, isForced := p.JobsPerCore(); {
+	case isForced:
+		return job.Oversubscribe
+	case r.Placement.Sharing == job.ExclusiveTopo:
+	case p.AllocatesWholeNodes(r):
+		return job.Exclusive
+	case p.IsUserExclusive(r):
+		return job.ExclusiveUser
+	}
+	return r.Placement.Sharing
+}

@@ -121,6 +121,14 @@ type Price struct {
 	Millionths uint64 `wire:"2"` // millionths of the currency unit
 }
 
+// Tariff is a list of prices, which applies to the jobs that start from Since until the next tariff. A cluster's first
+// tariff also applies to all earlier jobs.
+type Tariff struct {
+	Since    job.Time `wire:"1"`
+	Prices   []Price  `wire:"2"`
+	Currency string   `wire:"3"`
+}
+
 // GRESPolicy controls how generic resources are allocated and isolated.
 type GRESPolicy struct {
 	Unconstrained bool     `wire:"1"`   // jobs may open devices not allocated to them (ConstrainDevices=no)

@@ -351,6 +351,13 @@ func (t *TRESWeight) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (t *Tariff) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &t.Since)
+	wire.Slice(coder, 2, &t.Prices)
+	coder.String(3, &t.Currency)
+}
+
+// Code implements wire.Message.
 func (t *Topology) Code(coder *wire.Coder) {
 	coder.String(1, &t.Name)
 	coder.Bool(2, &t.Block)

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -203,7 +204,7 @@ func TestConfigure_History(t *testing.T) {
 	h.must(&Configure{Cluster: text("third"), BaseSerial: 2, RollbackTo: 1, Force: true})
 	got := h.m.Snapshot().Configuration()
 	want := Configuration{Serial: 3, At: h.now, By: h.actor, Forced: true, RollbackTo: 1, Source: "third"}
-	if got != want {
+	if !reflect.DeepEqual(got, want) {
 		t.Errorf("current configuration = %+v, want %+v", got, want)
 	}
 	for i := range 2 * MaxConfigurations {

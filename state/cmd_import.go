@@ -78,6 +78,10 @@ func (c *ImportJobs) apply(m *Machine) Result {
 		r.owner, r.request = m.ownerRowFor(r.Owner), m.requestRowFor(r.Request)
 		r.Owner = &r.owner.Owner
 		r.Request = &r.request.Request
+		r.Attempt.Record = nil
+		r.Attempt.Terms = new(m.work.Terms(&r.Job))
+		m.work.setBillingTerms(r.Attempt.Terms, &r.Job)
+		r.Seal()
 		m.recordAttempt(r)
 		m.work.counters.Job = max(m.work.counters.Job, r.ID+1)
 		hasRun := r.Alloc != nil && r.Times.Start != 0

@@ -202,7 +202,7 @@ func (m *Machine) dropShare(r *jobRow, at int, cleanedUp bool) {
 	cleanedUp = cleanedUp || r.Alloc.IsParked(at)
 	r.markFailedNode(node)
 	if !r.Alloc.Nodes[at].Leaving {
-		m.removeNodes(r, true, func(id job.NodeID) bool { return id == node })
+		m.removeNodes(r, func(id job.NodeID) bool { return id == node })
 	}
 	at = r.Alloc.ShareIndex(node)
 	if cleanedUp && at >= 0 {

@@ -145,7 +145,7 @@ func TestRebootJob_IgnoresLostNode(t *testing.T) {
 	for what, c := range map[string]Command{
 		"late":    &Reboot{TimedOut: []job.NodeID{2}},
 		"resumed": &UpdateNodes{Names: []string{"n2"}, State: "RESUME"},
-		"left":    &Update{Target: Target{Job: 1}, KeepNodes: []job.NodeID{1}, Split: true},
+		"left":    &Update{Target: Target{Job: 1}, KeepNodes: []job.NodeID{1}},
 	} {
 		h := newHarness(t)
 		id := h.submit(func(n *NewJob) {

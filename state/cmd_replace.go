@@ -211,7 +211,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 		next.Joules = 0
 		next.Profile = nil
 		r.MoveDeadline = 0
-		r.Attempt = job.Attempt{Number: r.Attempt.Number + 1, WaitTimes: r.Attempt.WaitTimes}
+		r.Attempt = job.Attempt{Number: r.Attempt.Number + 1, WaitTimes: r.Attempt.WaitTimes, Terms: r.Attempt.Terms}
 	}
 	r.Past = lifecycle.Remember(r.Past, &ending, m.work.now)
 	r.Attempt.Ending = job.Ending{}

@@ -107,7 +107,7 @@ func (m *Machine) continueWithout(r *jobRow, isDue func(*job.Share) bool) {
 			r.markFailedNode(s.Node) // so that its steps do without the tasks
 		}
 	}
-	m.removeNodes(r, true, func(id job.NodeID) bool { return slices.Contains(leaving, id) })
+	m.removeNodes(r, func(id job.NodeID) bool { return slices.Contains(leaving, id) })
 	m.concludeResize(r, before)
 }
 

@@ -126,6 +126,7 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 		r.Times.LimitEnd = m.work.now
 	}
 	r.capAtReservationEnd()
+	m.fixTerms(r)
 }
 
 // checkComponents returns why the rows cannot be started together, or "" if they can. They must be

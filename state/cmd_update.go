@@ -20,7 +20,6 @@ type Update struct {
 	QOS             *string       `wire:"9"`
 	Notice          *string       `wire:"11"` // message for a running job (scontrol notify)
 	KeepNodes       []job.NodeID  `wire:"12"` // shrink a running job to these nodes
-	Split           bool          `wire:"14"` // with KeepNodes, write an accounting record for the old size
 	ResetAccrueTime bool          `wire:"13"` // restart the age priority of a pending job
 	Stopped         job.TriState  `wire:"15"` // Yes after SIGSTOP was sent to the job, No after SIGCONT
 	// SetLicenses replaces the licenses that a running job holds with Licenses.
@@ -84,7 +83,7 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 		}
 	}
 	if len(c.KeepNodes) > 0 {
-		if skip := m.shrinkJob(r, c.KeepNodes, c.Split); skip != nil {
+		if skip := m.shrinkJob(r, c.KeepNodes); skip != nil {
 			return skip
 		}
 	}

@@ -69,7 +69,7 @@ func (s *Snapshot) updateGrowth(c *Update) Growth {
 	sizes := requestSizes{}
 	for j, tasks := range s.selected(append([]Target{c.Target}, c.MoreTargets...)) {
 		g.AddsJobs = g.AddsJobs || tasks < taskCount(j)
-		if c.Request == nil && c.Deps == nil && !c.Split {
+		if c.Request == nil && c.Deps == nil && len(c.KeepNodes) == 0 {
 			continue
 		}
 		size := sizes.of(j.Request)
@@ -82,7 +82,7 @@ func (s *Snapshot) updateGrowth(c *Update) Growth {
 			deps = c.Deps.List
 		}
 		g.Excess += tasks * max(excessOf(size, deps)-before, 0)
-		if c.Split {
+		if len(c.KeepNodes) > 0 {
 			g.Excess += before
 		}
 	}

@@ -191,6 +191,8 @@ func (m *Machine) finish(r *jobRow) {
 	m.concludeIncidents(r)
 	updated := r.Job
 	r.Job = *r.AsRun()
+	m.fixTerms(r)
+	r.Seal()
 	if !m.put(r) {
 		return
 	}

@@ -9,8 +9,8 @@ import (
 
 // shrinkJob reduces a running job to the nodes in keep (scontrol update NumNodes= or
 // ReqNodeList=). Each other node becomes free once it reports that it has cleaned up, and is
-// charged until now. If split is set, the job's previous size gets its own accounting record.
-func (m *Machine) shrinkJob(r *jobRow, keep []job.NodeID, split bool) *Skip {
+// charged until now.
+func (m *Machine) shrinkJob(r *jobRow, keep []job.NodeID) *Skip {
 	if r.State != job.Running || r.Attempt.Cancel != nil {
 		return newSkip(r, WrongState, "is not running or is being terminated")
 	}
@@ -20,7 +20,7 @@ func (m *Machine) shrinkJob(r *jobRow, keep []job.NodeID, split bool) *Skip {
 	if err := r.CheckShrinkTo(keep); err != nil {
 		return newSkip(r, Invalid, "is elastic: %v", err)
 	}
-	if !m.removeNodes(r, split, func(id job.NodeID) bool { return !slices.Contains(keep, id) }) {
+	if !m.removeNodes(r, func(id job.NodeID) bool { return !slices.Contains(keep, id) }) {
 		return newSkip(r, Invalid, "cannot give up its batch node")
 	}
 	return nil
@@ -28,7 +28,7 @@ func (m *Machine) shrinkJob(r *jobRow, keep []job.NodeID, split bool) *Skip {
 
 // removeNodes lets an active job continue without the nodes for which leaves returns true. It
 // returns false if that would remove the batch node or all nodes.
-func (m *Machine) removeNodes(r *jobRow, split bool, leaves func(job.NodeID) bool) bool {
+func (m *Machine) removeNodes(r *jobRow, leaves func(job.NodeID) bool) bool {
 	old := r.Alloc
 	next := *r.Alloc
 	next.Nodes = slices.Clone(old.Nodes)
@@ -54,7 +54,7 @@ func (m *Machine) removeNodes(r *jobRow, split bool, leaves func(job.NodeID) boo
 	next.AssignTenures(r.Request)
 	m.updateTotals(&next)
 	if !r.IsBooting() { // a booting job has no usage yet
-		m.chargeResize(r, &next, split)
+		m.chargeResize(r, &next, true)
 	}
 	if r.IsBooting() { // nothing runs on the nodes yet
 		next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.Leaving })
@@ -86,12 +86,14 @@ func (m *Machine) recordResize(r *jobRow, next *job.Allocation) {
 	if ok && !isByUser {
 		part.Attempt.Result.SystemComment = resize.String()
 	}
+	part.Attempt.Result.Usage = job.Usage{}
 	part.Attempt.Steps = nil
 	part.Attempt.StepBytes = 0
 	part.State = job.Completed
 	part.Flags = job.Resizing
 	part.Times.End = r.ConfirmedUntil(m.work.now)
 	m.recordPart(r, part)
+	r.Attempt.Earlier = new(r.Attempt.Earlier.Plus(part.Attempt.Record))
 }
 
 // recordPart writes part as an accounting record of the running job r, whose next record begins now.
@@ -102,8 +104,13 @@ func (m *Machine) recordPart(r, part *jobRow) {
 	part.Owner = &part.owner.Owner
 	part.Request = &part.request.Request
 	part.clampEnd()
+	if r.State == job.Suspended {
+		part.Times.Suspend = part.Times.End
+	}
+	part.Seal()
 	m.recordAttempt(part)
 	r.Times.Resized = m.work.now
+	r.Times.SuspendedBefore = part.Times.TotalSuspended()
 	r.ResizedSLUID = m.nextSLUID()
 }
 

@@ -248,7 +248,6 @@ func (g *generator) updateCmd() Command {
 			if g.pick("this one", 2) == 0 {
 				c.Target = Target{Job: j.ID}
 				c.KeepNodes = nil
-				c.Split = g.pick("split", 2) == 0
 				for _, s := range j.Alloc.Nodes {
 					if g.pick("kept", 3) > 0 {
 						c.KeepNodes = append(c.KeepNodes, s.Node)

@@ -22,7 +22,7 @@ func TestUpdate_ShrinksJob(t *testing.T) {
 	if res := h.do(&Update{Target: Target{Job: id}, KeepNodes: []job.NodeID{n2}}); res.Code != Invalid {
 		t.Errorf("giving up the batch node: got %v, want Invalid", res)
 	}
-	h.must(&Update{Target: Target{Job: id}, KeepNodes: []job.NodeID{n1}, Split: true})
+	h.must(&Update{Target: Target{Job: id}, KeepNodes: []job.NodeID{n1}})
 	j := h.m.Snapshot().Job(id)
 	if len(j.Alloc.Nodes) != 2 || !j.Alloc.Nodes[1].Leaving || j.Alloc.CPUs != j.Alloc.Nodes[0].CPUs || h.m.Snapshot().NodeUse(n2) == nil {
 		t.Errorf("allocation before the node reported cleanup: %+v", j.Alloc)

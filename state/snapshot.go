@@ -415,7 +415,7 @@ func (s *Snapshot) Outbox(from uint64) iter.Seq2[uint64, accounting.Record] {
 		for n, row := range paged.From(&s.outbox, from) {
 			rec := accounting.Record{Event: row.event, Audit: row.audit, Correction: row.correction, Health: row.transition, Incident: row.incident}
 			if row.job != nil {
-				rec.Job = &row.job.Job
+				rec.Job = row.job.WithoutArrayList()
 			}
 			if !yield(n, rec) {
 				return

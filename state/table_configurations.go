@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/partition"
 )
 
 // MaxConfigurations is the number of configurations kept in the history, including the current
@@ -18,6 +19,8 @@ type Configuration struct {
 	Forced     bool     `wire:"4"` // applied with Force, which may have ended jobs
 	RollbackTo uint64   `wire:"5"` // serial of the earlier version that it restores, or 0
 	Source     string   `wire:"6"` // text of cluster.toml
+	// Tariffs lists all prices that the cluster has had, oldest first.
+	Tariffs []partition.Tariff `wire:"7"`
 }
 
 // configurationRow is an immutable Configuration with its hash.
@@ -50,6 +53,7 @@ func (m *Machine) recordConfiguration(c *Configure) {
 	row := &configurationRow{Configuration: Configuration{
 		Serial: m.work.Configuration().Serial + 1, At: m.work.now, By: m.actor,
 		Forced: c.Force, RollbackTo: c.RollbackTo, Source: c.Cluster.Source,
+		Tariffs: withTariff(m.work.Configuration().Tariffs, &c.Cluster.Policy, m.work.now),
 	}}
 	row.hash = m.hasher.hashRecord(tableConfigurations, row.Serial, &row.Configuration)
 	m.work.hash.add(row.hash)
@@ -59,4 +63,16 @@ func (m *Machine) recordConfiguration(c *Configure) {
 		list = list[1:]
 	}
 	m.work.configs = list
+}
+
+// withTariff appends the prices of a policy to list if they have changed.
+func withTariff(list []partition.Tariff, policy *partition.Policy, now job.Time) []partition.Tariff {
+	last := partition.Tariff{Currency: policy.Currency}
+	if len(list) > 0 {
+		last = list[len(list)-1]
+	}
+	if slices.Equal(last.Prices, policy.Prices) && last.Currency == policy.Currency {
+		return list
+	}
+	return append(slices.Clip(list), partition.Tariff{Since: now, Prices: policy.Prices, Currency: policy.Currency})
 }

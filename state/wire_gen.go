@@ -172,6 +172,7 @@ func (c *Configuration) Code(coder *wire.Coder) {
 	coder.Bool(4, &c.Forced)
 	coder.Uint64(5, &c.RollbackTo)
 	coder.String(6, &c.Source)
+	wire.Slice(coder, 7, &c.Tariffs)
 }
 
 // Code implements wire.Message.
@@ -878,7 +879,6 @@ func (u *Update) Code(coder *wire.Coder) {
 	wire.OptString(coder, 11, &u.Notice)
 	wire.Ints(coder, 12, &u.KeepNodes)
 	coder.Bool(13, &u.ResetAccrueTime)
-	coder.Bool(14, &u.Split)
 	wire.Uint(coder, 15, &u.Stopped)
 	coder.Bool(16, &u.SetLicenses)
 	wire.Slice(coder, 17, &u.Licenses)

@@ -106,7 +106,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/moby/sys/mountinfo":           "health/hostcheck noded/checks noded/container/...",
 		"github.com/moby/sys/userns":              "noded/cgroup noded/container/...",
 		"github.com/tidwall/btree":                "state sched sched/feed internal/...",
-		"github.com/klauspost/compress":           "sched/sim/trace sched/cyclelog accounting/ledger ctld/store ctld/web noded/container/image/... test/framework/images",
+		"github.com/klauspost/compress":           "sched/sim/trace sched/cyclelog ctld/store ctld/web noded/container/image/... test/framework/images",
 		"golang.org/x/time":                       "internal/httpserver ctld/submitfilter ctld/flowcontrol ctld/handler/admin ctld/httpauth ctld/leader/dispatch ctld/leader/power",
 		"golang.org/x/tools":                      "test internal/wire/wiregen",
 		"github.com/hanwen/go-fuse":               "test/framework/faultfs",

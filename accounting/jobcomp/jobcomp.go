@@ -1,12 +1,12 @@
 // Package jobcomp formats job completion records for external programs, one line of JSON per
-// finished job. It is Muster's counterpart of JobCompType in slurm.conf(5).
+// job.Period. It is Muster's counterpart of JobCompType in slurm.conf(5).
 package jobcomp
 
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 
-	"muster/internal/hostlist"
 	"muster/job"
 )
 
@@ -25,11 +25,15 @@ type completion struct {
 	User        string            `json:"user"`
 	UID         uint32            `json:"uid"`
 	Account     string            `json:"account"`
+	Parents     string            `json:"parent_accounts,omitempty"`
 	QOS         string            `json:"qos"`
 	Partition   string            `json:"partition"`
 	WCKey       string            `json:"wckey,omitempty"`
 	Reservation string            `json:"reservation,omitempty"`
-	State       string            `json:"state"`
+	State       string            `json:"state"`   // as in Slurm's completion log
+	Outcome     string            `json:"outcome"` // as in sacct
+	Cause       string            `json:"cause,omitempty"`
+	Final       bool              `json:"final"` // the job has ended
 	ExitCode    uint32            `json:"exit_code"`
 	Signal      uint8             `json:"signal"`
 	FailedNode  string            `json:"failed_node,omitempty"`
@@ -37,14 +41,19 @@ type completion struct {
 	Eligible    int64             `json:"eligible"`
 	Start       int64             `json:"start"`
 	End         int64             `json:"end"`
+	Elapsed     int64             `json:"elapsed"`
+	Suspended   int64             `json:"suspended"`
 	Limit       *uint32           `json:"time_limit_min"` // null if unlimited or not yet determined
 	Nodes       string            `json:"nodes"`
-	NodeCount   int               `json:"node_cnt"`
+	NodeCount   uint32            `json:"node_cnt"`
+	Spares      string            `json:"spare_nodes,omitempty"`
+	Billing     uint64            `json:"billing"`
 	CPUs        uint32            `json:"cpus"`
 	MemoryMB    uint64            `json:"memory_mb"`
 	GRES        map[string]uint64 `json:"gres,omitempty"`
+	Licenses    map[string]uint32 `json:"licenses,omitempty"`
 	CPUSeconds  float64           `json:"cpu_seconds"` // user plus system time of all steps
-	MaxRSSKB    uint64            `json:"max_rss_kb"`  // peak of any step
+	MaxRSSKB    uint64            `json:"max_rss_kb"`  // see job.Consumption
 	WorkDir     string            `json:"work_dir"`
 	Comment     string            `json:"comment,omitempty"`
 }
@@ -52,11 +61,23 @@ type completion struct {
 // Append appends the newline-terminated JSON line of a finished job to dst. record is the job's
 // record number in the ledger.
 func Append(dst []byte, cluster string, record uint64, j *job.Job) ([]byte, error) {
+	p, q := j.Period(0), j.Request
 	c := completion{
 		Record: record, Cluster: cluster, JobID: j.ID, HetJobID: j.Het.Leader, HetOffset: j.Het.Offset, Restarts: j.Attempt.Number,
 		User: j.Owner.User, UID: j.Owner.UID, Account: j.Account, QOS: j.QOS,
-		State: job.StateName(j.State, 0, false), ExitCode: j.Attempt.Result.ExitCode, Signal: j.Attempt.Result.Signal, FailedNode: j.Attempt.Result.FailedNode,
-		Submit: j.Times.Submit.Unix(), Eligible: j.Times.Eligible.Unix(), Start: j.Times.AttemptStart().Unix(), End: j.Times.End.Unix(),
+		Name: q.Name, WCKey: q.WCKey, Reservation: q.Reservation, WorkDir: q.Batch.WorkDir, Comment: q.Comment,
+		Partition: strings.Join(j.Partitions(), ","), Parents: p.Terms.Parents,
+		State: slurmState(p), Outcome: p.Status.String(), Final: !p.Continues,
+		ExitCode: p.ExitCode, Signal: p.Signal, FailedNode: j.Attempt.Result.FailedNode,
+		Submit: p.Submit.Unix(), Eligible: p.Eligible.Unix(), Start: p.Start.Unix(), End: p.End.Unix(), Elapsed: p.Elapsed, Suspended: p.Suspended,
+		Nodes: p.Nodes, NodeCount: p.NodeCount, Spares: p.Spares,
+		CPUSeconds: float64(p.Used.CPUTime()/1000) / 1000, MaxRSSKB: p.Used.PeakMemoryKB,
+	}
+	if p.Cause != 0 {
+		c.Cause = p.Cause.String()
+	}
+	if j.Alloc != nil {
+		c.Reservation = j.Alloc.Reservation
 	}
 	if a := &j.Array; a.JobID != 0 {
 		c.ArrayJobID = a.JobID
@@ -68,9 +89,7 @@ func Append(dst []byte, cluster string, record uint64, j *job.Job) ([]byte, erro
 		n := uint32(m)
 		c.Limit = &n
 	}
-	c.setRequest(j.Request)
-	c.setAllocation(j.Alloc)
-	c.setUsage(j)
+	c.setAllocated(&p.Allocated)
 	b, err := json.Marshal(&c)
 	if err != nil {
 		return dst, fmt.Errorf("encode completion record of job %d: %w", j.ID, err)
@@ -78,57 +97,27 @@ func Append(dst []byte, cluster string, record uint64, j *job.Job) ([]byte, erro
 	return append(append(dst, b...), '\n'), nil
 }
 
-func (c *completion) setRequest(q *job.Request) {
-	if q == nil {
-		return
+// slurmState returns the state in which Slurm logs a period. It logs a job before it looks at RequeueExit.
+func slurmState(p *job.Period) string {
+	switch {
+	case p.Status != job.StatusRequeued:
+		return p.Status.String()
+	case p.Cause == job.CauseExitCode && p.ExitCode != 0:
+		return job.Failed.String()
 	}
-	c.Name = q.Name
-	c.WCKey = q.WCKey
-	c.Reservation = q.Reservation
-	c.WorkDir = q.Batch.WorkDir
-	c.Comment = q.Comment
-	if len(q.Partitions) > 0 {
-		c.Partition = q.Partitions[0]
-	}
+	return job.Pending.String()
 }
 
-func (c *completion) setAllocation(a *job.Allocation) {
-	if a == nil {
-		return
+func (c *completion) setAllocated(r *job.Resources) {
+	c.CPUs = r.CPUs
+	c.MemoryMB = r.MemoryMB
+	c.Billing = r.Billing
+	c.GRES = map[string]uint64{}
+	for _, d := range r.GRES {
+		c.GRES[strings.TrimSuffix(d.Name+":"+d.Type, ":")] = d.Count
 	}
-	var names []string
-	for i := range a.Nodes {
-		n := &a.Nodes[i]
-		names = append(names, n.Name)
-		for _, d := range n.GRES {
-			if c.GRES == nil {
-				c.GRES = make(map[string]uint64)
-			}
-			name := d.Name
-			if d.Type != "" {
-				name += ":" + d.Type
-			}
-			c.GRES[name] += d.Count
-		}
+	c.Licenses = map[string]uint32{}
+	for _, l := range r.Licenses {
+		c.Licenses[l.Name] = l.Count
 	}
-	c.Nodes = hostlist.Compress(names)
-	c.NodeCount = len(names)
-	c.CPUs = a.CPUs
-	c.MemoryMB = a.MemoryMB
-}
-
-// setUsage sums the measured usage of the batch script and the steps.
-func (c *completion) setUsage(j *job.Job) {
-	micros := j.Attempt.Result.Usage.UserUS + j.Attempt.Result.Usage.SystemUS
-	peak := j.Attempt.Result.Usage.MaxRSSKB
-	for i := range j.Attempt.Steps {
-		if j.Attempt.Steps[i].ID == job.BatchStep {
-			continue // already in End.Usage
-		}
-		u := &j.Attempt.Steps[i].Usage
-		micros += u.UserUS + u.SystemUS
-		peak = max(peak, u.MaxRSSKB)
-	}
-	c.CPUSeconds = float64(micros/1000) / 1000
-	c.MaxRSSKB = peak
 }

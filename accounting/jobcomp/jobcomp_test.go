@@ -14,7 +14,7 @@ func TestAppend(t *testing.T) {
 		ID: 9, State: job.Failed, Attempt: job.Attempt{Number: 2, Result: job.Result{ExitCode: 3, Usage: job.Usage{UserUS: 1_500_000, MaxRSSKB: 10}}, Steps: []job.Step{{ID: 0, Usage: job.Usage{SystemUS: 500_000, MaxRSSKB: 40}}, {ID: job.BatchStep, Usage: job.Usage{UserUS: 99_000_000}}}}, Account: "phys", QOS: "normal", Owner: &job.Owner{User: "alice", UID: 1001},
 		Request: &job.Request{Name: "a \"b\"\n", Partitions: []string{"gpu"}, Comment: "x", Batch: job.Batch{WorkDir: "/w"}},
 		Array:   job.Array{JobID: 7, Task: 0},
-		Alloc: &job.Allocation{CPUs: 8, MemoryMB: 100, Nodes: []job.Share{
+		Alloc: &job.Allocation{Partition: "gpu", CPUs: 8, MemoryMB: 100, Nodes: []job.Share{
 			{Name: "n1", GRES: []job.GRESShare{{Name: "gpu", Type: "a100", Count: 2}}},
 			{Name: "n2", GRES: []job.GRESShare{{Name: "gpu", Type: "a100", Count: 1}}},
 		}},

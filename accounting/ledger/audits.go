@@ -34,8 +34,8 @@ func (l *Ledger) scanIndex(ctx context.Context, bucket string, from, to job.Time
 		return err
 	}
 	for _, s := range segments {
-		if from != 0 && s.month < from.Std().UTC().Format(monthFormat) {
-			continue // a segment holds no records that end after its month
+		if s.endsBefore(from) {
+			continue
 		}
 		numbers, err := s.numbersIn(bucket)
 		if err != nil {

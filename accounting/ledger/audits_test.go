@@ -55,7 +55,7 @@ func TestAudits(t *testing.T) {
 			t.Errorf("across the month boundary: got %v", got)
 		}
 		jobs := 0
-		if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool {
+		if err := l.Scan(context.Background(), accounting.Scan{}, l.Last(), func(*job.Job) bool {
 			jobs++
 			return true
 		}); err != nil || jobs != 108 {

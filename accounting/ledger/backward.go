@@ -34,8 +34,6 @@ type BackwardScan struct {
 // JobsBackward calls f with the number and job of the selected records, month by month from the newest,
 // and within a month the last to end first. It returns the position at which to continue, which is zero
 // if no records are left.
-//
-// To bound its cost, it also stops before a packed month unless the scan begins there.
 func (l *Ledger) JobsBackward(ctx context.Context, scan BackwardScan, f func(uint64, *job.Job)) (Position, error) {
 	segments, err := l.completeSegments()
 	if err != nil {
@@ -52,21 +50,16 @@ func (l *Ledger) JobsBackward(ctx context.Context, scan BackwardScan, f func(uin
 		f(n, j)
 		return true
 	})
-	isFirst := true
 	for _, s := range slices.Backward(segments) {
 		meta := s.currentMeta()
 		isDone := scan.After.Number != 0 && scan.After.Number <= meta.Before
-		if isDone || meta.Last == meta.Before || s.canSkip(scan.From, scan.To) || scan.Array != 0 && !s.mayContain([]job.ID{scan.Array}) {
+		if isDone || meta.Last == meta.Before || s.endsBefore(scan.From) {
 			continue
 		}
 		position := Position{End: s.monthEnd(), Number: meta.Last}
 		if scan.After.Number != 0 && scan.After.Number <= meta.Last {
 			position = scan.After
 		}
-		if s.isPacked() && !isFirst && scan.Array == 0 {
-			return position, nil
-		}
-		isFirst = false
 		for hasMore := true; hasMore; {
 			if err := ctx.Err(); err != nil {
 				return Position{}, fmt.Errorf("ledger: read canceled: %w", err)

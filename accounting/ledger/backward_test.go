@@ -45,14 +45,6 @@ func TestJobsBackward(t *testing.T) {
 			}
 		})
 	}
-
-	if err := l.Pack(t.Context(), "2099-01"); err != nil {
-		t.Fatal(err)
-	}
-	want := [][]int{{61, 60}, {59, 58}}
-	if got := scanBackward(t, l, BackwardScan{From: end(58), To: end(62), Limit: 100}); !slices.EqualFunc(got, want, slices.Equal) {
-		t.Errorf("with a packed month: got records %v, want %v", got, want)
-	}
 }
 
 // A mass cancellation ends more jobs in one millisecond than fit in a chunk or a scan.

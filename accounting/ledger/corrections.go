@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"sync"
@@ -103,7 +104,7 @@ func (l *Ledger) loadCorrections() error {
 		return err
 	}
 	for _, s := range l.segments {
-		if header := s.packed.Load(); s.currentMeta().Last <= through || header != nil && !header.HasCorrections {
+		if s.currentMeta().Last <= through {
 			continue
 		}
 		numbers, err := s.numbersIn(bucketCorrection)
@@ -190,7 +191,7 @@ type rollupAdjuster struct {
 }
 
 // apply replaces the usage of the corrected jobs in the batch.
-func (adj *rollupAdjuster) apply(c *accounting.Correction) error {
+func (adj *rollupAdjuster) apply(ctx context.Context, c *accounting.Correction) error {
 	if c.WCKey == nil && len(c.TRES) == 0 {
 		return nil
 	}
@@ -201,7 +202,7 @@ func (adj *rollupAdjuster) apply(c *accounting.Correction) error {
 		wanted[a] = true
 		ids = append(ids, a.ID)
 	}
-	return adj.ledger.uncorrectedJobs(ids, func(j *job.Job) error {
+	return adj.ledger.uncorrectedJobs(ctx, ids, func(j *job.Job) error {
 		a := accounting.AttemptOf(j)
 		if !wanted[a] {
 			return nil
@@ -238,32 +239,16 @@ func (adj *rollupAdjuster) put(tx *transaction) {
 }
 
 // uncorrectedJobs calls f with the records of the given jobs as they were written.
-func (l *Ledger) uncorrectedJobs(ids []job.ID, f func(*job.Job) error) error {
-	segments, err := l.completeSegments()
+func (l *Ledger) uncorrectedJobs(ctx context.Context, ids []job.ID, f func(*job.Job) error) error {
+	numbers, err := l.findJobs(accounting.Lookup{IDs: ids})
 	if err != nil {
 		return err
 	}
-	for _, s := range segments {
-		if !s.mayContain(ids) {
-			continue
+	return l.scanByNumber(ctx, numbers, func(_ uint64, b []byte) (bool, error) {
+		r, err := Decode(b)
+		if err == nil && r.Job != nil {
+			err = f(r.Job)
 		}
-		numbers, err := s.findJobs(ids)
-		if err != nil {
-			return err
-		}
-		list, err := s.readRecords(numbers)
-		if err != nil {
-			return err
-		}
-		for _, b := range list {
-			r, err := Decode(b)
-			if err == nil && r.Job != nil {
-				err = f(r.Job)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+		return true, err
+	})
 }

@@ -44,7 +44,7 @@ func TestCorrections(t *testing.T) {
 	check := func(when, records, keys string) {
 		t.Helper()
 		got := ""
-		err := l.Jobs(context.Background(), 0, 0, []job.ID{1, 2, 3}, nil, func(j *job.Job) bool {
+		err := l.Jobs(context.Background(), accounting.Lookup{IDs: []job.ID{1, 2, 3}}, func(j *job.Job) bool {
 			got += fmt.Sprint(j.Request.Comment, "/", j.Request.WCKey, "/", j.Attempt.Result.DerivedExitCode, " ")
 			return true
 		})

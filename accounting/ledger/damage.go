@@ -147,11 +147,11 @@ func (l *Ledger) DamagedDir() string { return filepath.Join(l.dir, damagedDir) }
 func (s *segment) setAside() error {
 	s.dbMu.Lock()
 	defer s.dbMu.Unlock()
-	path := s.storedPath()
+	path := s.path()
 	dir := filepath.Join(s.dir, damagedDir)
 	target := filepath.Join(dir, time.Now().UTC().Format("20060102T150405.000000-")+filepath.Base(path))
 	err := os.MkdirAll(dir, 0o700)
-	if err == nil && s.db != nil && !s.isPacked() && s.db.isUnlinked() {
+	if err == nil && s.db != nil && s.db.isUnlinked() {
 		err = copyFile(target, s.db.file) // the open file may be the only copy of its records
 		target += ".replacement"
 	}
@@ -165,7 +165,7 @@ func (s *segment) setAside() error {
 		s.db.close() // an error about a damaged file changes nothing
 		s.db = nil
 	}
-	return errors.Join(removeIfExists(s.unpackedPath()), atomicfile.SyncDir(dir), atomicfile.SyncDir(s.dir))
+	return errors.Join(atomicfile.SyncDir(dir), atomicfile.SyncDir(s.dir))
 }
 
 func copyFile(path string, from io.Reader) error {

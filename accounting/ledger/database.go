@@ -21,7 +21,8 @@ type database struct {
 	info fs.FileInfo
 	// txid is the ID of the last transaction known to be committed. bbolt silently falls back to
 	// the one before if the newer of its two meta pages is damaged.
-	txid atomic.Int64
+	txid    atomic.Int64
+	writeMu sync.Mutex // keeps writes away from checkPages
 }
 
 // createDatabase creates a file with the given tables and calls init in its first transaction. It
@@ -35,11 +36,7 @@ func createDatabase(path string, tables []string, init func(*transaction)) error
 		return err
 	}
 	err = db.Update(func(raw *bolt.Tx) error {
-		pages, err := boltfile.Inspect(raw)
-		if err != nil {
-			return err
-		}
-		tx := &transaction{bolt: raw, pages: pages, checkFile: func() error { return nil }} // the file is new
+		tx := &transaction{bolt: raw}
 		tx.resetTables(tables...)
 		init(tx)
 		return tx.err
@@ -89,17 +86,21 @@ func (d *database) isUnlinked() bool {
 }
 
 // view runs f in a read transaction.
-func (d *database) view(f func(*transaction) error) error {
-	const maxTries = 10 // each failure takes two commits between two adjacent statements
-	for try := 1; ; try++ {
-		if err := d.run(false, f); !errors.Is(err, boltfile.ErrOvertaken) || try == maxTries {
-			return err
-		}
-	}
-}
+func (d *database) view(f func(*transaction) error) error { return d.run(false, f) }
 
 // update runs f in a write transaction and commits it if f returns nil.
-func (d *database) update(f func(*transaction) error) error { return d.run(true, f) }
+func (d *database) update(f func(*transaction) error) error {
+	d.writeMu.Lock()
+	defer d.writeMu.Unlock()
+	return d.run(true, f)
+}
+
+// checkPages checks the structure of a file that is written to. It runs at full speed, because writes wait for it.
+func (d *database) checkPages() error {
+	d.writeMu.Lock()
+	defer d.writeMu.Unlock()
+	return boltfile.Check(d.file, nil)
+}
 
 func (d *database) run(writable bool, f func(*transaction) error) error {
 	if d.isUnlinked() {
@@ -124,14 +125,7 @@ func (d *database) run(writable bool, f func(*transaction) error) error {
 		if !writable {
 			d.txid.CompareAndSwap(0, id)
 		}
-		pages, err := boltfile.Inspect(raw)
-		if err != nil {
-			return err
-		}
-		tx := &transaction{bolt: raw, pages: pages}
-		if writable {
-			tx.checkFile = sync.OnceValue(func() error { return boltfile.Check(d.file, nil) })
-		}
+		tx := &transaction{bolt: raw}
 		err = f(tx)
 		switch {
 		case tx.err != nil:

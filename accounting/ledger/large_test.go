@@ -81,7 +81,7 @@ func BenchmarkLargeLedger(b *testing.B) {
 		found := 0
 		for b.Loop() {
 			found = 0
-			if err := l.Jobs(context.Background(), from, 0, ids, users, func(*job.Job) bool {
+			if err := readJobs(l, accounting.Scan{From: from, Users: users}, ids, func(*job.Job) bool {
 				found++
 				return true
 			}); err != nil {
@@ -121,7 +121,7 @@ func BenchmarkLargeMonth(b *testing.B) {
 	found := 0
 	for b.Loop() {
 		found = 0
-		err := l.JobsDuring(context.Background(), largeFrom*1000, (largeFrom+31*86400)*1000, nil, func(uint64, *job.Job) bool {
+		err := l.Scan(context.Background(), accounting.Scan{From: largeFrom * 1000, To: (largeFrom + 31*86400) * 1000}, l.Last(), func(*job.Job) bool {
 			found++
 			return true
 		})

@@ -6,8 +6,7 @@
 // so after a crash the ledger holds every record up to some number exactly once. The segment that
 // a record goes into depends only on the records, so all replicas have identical segments.
 //
-// Old segments can be compressed (Pack) and remain readable, only more slowly. Purge reduces
-// records that are past retention (accounting.Retention) to their number and end time. Rollups are
+// Purge reduces records that are past retention (accounting.Retention) to their number and end time. Rollups are
 // kept in a separate file that can be rebuilt from the records (RollUp).
 //
 // Every read verifies checksums. Once a file is found damaged, queries fail with ErrIncomplete
@@ -18,7 +17,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -91,18 +92,14 @@ func OpenWithCallback(dir string, onDamage func(*DamageError)) (*Ledger, error) 
 
 // openSegments opens the intact segments and sets the others aside.
 func (l *Ledger) openSegments() error {
-	months, packed, err := scanDir(l.dir)
+	months, err := scanDir(l.dir)
 	if err != nil {
 		return fmt.Errorf("ledger: %w", err)
 	}
 	l.reportDeleted(months)
 	for i, month := range months {
 		s := l.newSegment(month)
-		if packed[month] {
-			err = s.openPacked()
-		} else {
-			err = s.open(i == len(months)-1)
-		}
+		err := s.open(i == len(months)-1)
 		l.segments = append(l.segments, s)
 		if err != nil && !errors.Is(err, ErrIncomplete) {
 			return err
@@ -118,6 +115,30 @@ func (l *Ledger) openSegments() error {
 	return nil
 }
 
+// removeIfExists removes a file and ignores a missing one.
+func removeIfExists(path string) error {
+	if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// scanDir removes files left over from a crash, and returns the months that have a segment, in order.
+func scanDir(dir string) (months []string, err error) {
+	for _, name := range []string{tmpSegmentFile, tmpPurgeFile, stagingDir} {
+		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+			return nil, err
+		}
+	}
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if month, ok := strings.CutSuffix(e.Name(), segmentSuffix); ok && isMonth(month) {
+			months = append(months, month)
+		}
+	}
+	return months, err
+}
+
 // checkPrecedes marks s as damaged unless its records can precede those of next. A segment loses
 // its last transaction if the newer of bbolt's two meta pages is damaged.
 func (s *segment) checkPrecedes(next *segment) {
@@ -125,7 +146,7 @@ func (s *segment) checkPrecedes(next *segment) {
 	want := next.currentMeta().Before
 	isAdjacent := addMonths(s.month, 1) == next.month
 	if last > want || last < want && isAdjacent {
-		s.health.observe(s.storedPath(), boltfile.Damagef("it ends at record %d instead of %d", last, want))
+		s.health.observe(s.path(), boltfile.Damagef("it ends at record %d instead of %d", last, want))
 	}
 }
 

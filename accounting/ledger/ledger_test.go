@@ -30,7 +30,7 @@ func testRecord(n int) NumberedRecord {
 		Array:   job.Array{JobID: job.ID(1000 + n/3*3), Task: uint32(n % 3)},
 		State:   job.Completed,
 		Request: &job.Request{Name: fmt.Sprint("job ", n)},
-		Times:   job.Times{End: december + job.Time(n)*1000},
+		Times:   job.Times{Submit: december + job.Time(n)*1000, End: december + job.Time(n)*1000},
 		Owner:   &job.Owner{UID: uint32(n % 7), User: fmt.Sprint("user", n%7)},
 	}}}
 }
@@ -63,11 +63,19 @@ func fill(t testing.TB, l *Ledger, from, to, batch int) {
 	}
 }
 
+// readJobs looks up ids or, without any, scans.
+func readJobs(l *Ledger, scan accounting.Scan, ids []job.ID, f func(*job.Job) bool) error {
+	if len(ids) > 0 {
+		return l.Jobs(context.Background(), accounting.Lookup{IDs: ids}, f)
+	}
+	return l.Scan(context.Background(), scan, l.Last(), f)
+}
+
 // readNumbers queries jobs and returns their record numbers, derived from their IDs.
 func readNumbers(t testing.TB, l *Ledger, from, to job.Time, ids ...job.ID) []int {
 	t.Helper()
 	var got []int
-	err := l.Jobs(context.Background(), from, to, ids, nil, func(j *job.Job) bool {
+	err := readJobs(l, accounting.Scan{From: from, To: to}, ids, func(j *job.Job) bool {
 		n := int(j.ID) - 1000
 		if want := testRecord(n).Job; !reflect.DeepEqual(j, want) {
 			t.Fatalf("record %d: got %+v, want %+v", n, j, want)
@@ -247,7 +255,7 @@ func TestJobs_StopsEarly(t *testing.T) {
 	l := openLedger(t, t.TempDir())
 	fill(t, l, 1, 600, 600)
 	seen := 0
-	if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool {
+	if err := l.Scan(context.Background(), accounting.Scan{}, l.Last(), func(*job.Job) bool {
 		seen++
 		return seen < 10
 	}); err != nil || seen != 10 {
@@ -255,7 +263,7 @@ func TestJobs_StopsEarly(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	seen = 0
-	err := l.Jobs(ctx, 0, 0, nil, nil, func(*job.Job) bool {
+	err := l.Scan(ctx, accounting.Scan{}, l.Last(), func(*job.Job) bool {
 		seen++
 		cancel()
 		return true
@@ -283,7 +291,7 @@ func TestVerify_DetectsCorruption(t *testing.T) {
 			if err := l.Verify(context.Background()); err == nil || !strings.Contains(err.Error(), "2026-11") {
 				t.Errorf("got %v", err)
 			}
-			if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool { return true }); err == nil {
+			if err := l.Scan(context.Background(), accounting.Scan{}, l.Last(), func(*job.Job) bool { return true }); err == nil {
 				t.Error("Jobs succeeded on a damaged segment")
 			}
 		})
@@ -326,7 +334,7 @@ func TestHundredThousandRecords(t *testing.T) {
 	count := 0
 	for range 2 {
 		count = 0
-		if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool {
+		if err := l.Scan(context.Background(), accounting.Scan{}, l.Last(), func(*job.Job) bool {
 			count++
 			return true
 		}); err != nil {

@@ -3,8 +3,10 @@ package ledger
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -13,6 +15,7 @@ import (
 
 	"muster/accounting"
 	"muster/accounting/rollup"
+	"muster/internal/atomicfile"
 	"muster/job"
 )
 
@@ -26,8 +29,8 @@ func (l *Ledger) SetRetention(k accounting.Retention) {
 	}
 }
 
-// Purge deletes data that is past retention, one segment at a time, and packs the remainder. It
-// never touches the last segment, which is still appended to. Like Pack, it throttles itself.
+// Purge deletes data that is past retention, one segment at a time. It
+// never touches the last segment, which is still appended to. It uses at most a quarter of one CPU.
 func (l *Ledger) Purge(ctx context.Context, zone *time.Location) error {
 	retention := *l.retention.Load()
 	if retention == (accounting.Retention{}) {
@@ -64,16 +67,12 @@ func (s *segment) needsPurge(k accounting.Retention) (bool, error) {
 	if !k.PurgesMore(meta.Retention, 0, end) {
 		return false, nil // decided without opening the file
 	}
-	header := s.packed.Load()
-	if header == nil {
-		err = s.view(func(tx *transaction) error {
-			header = buildHeader(tx, &meta)
-			return nil
-		})
-	}
-	if err == nil && header.FirstEnd != 0 {
-		first = min(first, header.FirstEnd)
-	}
+	err = s.view(func(tx *transaction) error {
+		if key := tx.table(bucketEnd).first(); key != nil {
+			first = min(first, job.Time(binary.BigEndian.Uint64(key)))
+		}
+		return nil
+	})
 	return k.PurgesMore(meta.Retention, first, end), err
 }
 
@@ -89,16 +88,37 @@ func (l *Ledger) purgeSegment(ctx context.Context, s *segment, k accounting.Rete
 	if err != nil {
 		return err
 	}
-	for err == nil && meta.Last < old.Last {
-		start := time.Now()
+	for p := newPacer(ctx); err == nil && meta.Last < old.Last; {
 		if err = l.reduceBatch(s, db, &meta, old.Last); err == nil {
-			err = throttle(ctx, start)
+			err = p.pace()
 		}
 	}
-	if err == nil {
-		err = s.packFrom(ctx, meta, db.view)
+	if err = errors.Join(err, db.bolt.Sync(), db.close()); err == nil {
+		err = s.replaceFile(path, meta)
 	}
-	return errors.Join(err, db.close(), removeIfExists(path))
+	return errors.Join(err, removeIfExists(path))
+}
+
+// replaceFile moves a file with the given metadata over that of a sealed segment.
+func (s *segment) replaceFile(path string, meta segmentMeta) error {
+	s.dbMu.Lock()
+	defer s.dbMu.Unlock()
+	if err := s.health.err(); err != nil { // it may have been set aside
+		return err
+	}
+	if err := os.Rename(path, s.path()); err != nil {
+		return err
+	}
+	db, err := openDatabase(s.path(), bolt.Options{ReadOnly: true})
+	if err != nil {
+		return err // the next read finds the file replaced, which starts a repair
+	}
+	old := s.db
+	s.db = db
+	s.mu.Lock()
+	s.meta = meta
+	s.mu.Unlock()
+	return errors.Join(old.close(), atomicfile.SyncDir(s.dir))
 }
 
 // reduceBatch copies the retained part of the next batch of records from s to db.
@@ -124,7 +144,7 @@ func (l *Ledger) reduceBatch(s *segment, db *database, meta *segmentMeta, last u
 	return appendRecords(db, meta, list)
 }
 
-// trimRollups deletes rollups, events and day index entries that are past retention.
+// trimRollups deletes rollups and events that are past retention.
 func (l *Ledger) trimRollups(k accounting.Retention, zone *time.Location) error {
 	l.rollupMu.Lock()
 	defer l.rollupMu.Unlock()
@@ -138,7 +158,6 @@ func (l *Ledger) trimRollups(k accounting.Retention, zone *time.Location) error 
 		}
 		deleteBefore(tx.table(bucketCluster), from)
 		deleteBefore(tx.table(bucketEvent), uint64Key(uint64(k.Events)))
-		deleteBefore(tx.table(bucketDayIndex), uint64Key(uint64(k.Jobs.Unix())))
 		return nil
 	})
 	if err != nil {

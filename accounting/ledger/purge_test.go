@@ -113,10 +113,10 @@ func checkRetained(t *testing.T, l *Ledger, list []NumberedRecord, k accounting.
 			return true
 		}
 	}
-	if err := l.Jobs(t.Context(), 0, 0, nil, nil, see(&got)); err != nil {
+	if err := l.Scan(t.Context(), accounting.Scan{}, l.Last(), see(&got)); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Jobs(t.Context(), 0, 0, ids, nil, see(&byID)); err != nil {
+	if err := l.Jobs(t.Context(), accounting.Lookup{IDs: ids}, see(&byID)); err != nil {
 		t.Fatal(err)
 	}
 	slices.Sort(got)
@@ -135,18 +135,15 @@ func TestPurge_SkipsUnaffectedSegments(t *testing.T) {
 		if err := l.Purge(context.Background(), time.UTC); err != nil {
 			t.Fatal(err)
 		}
-		packed := filepath.Join(dir, "2026-11"+packedSuffix)
-		if exists(filepath.Join(dir, "2026-11"+segmentSuffix)) || !exists(packed) || !exists(filepath.Join(dir, "2026-12"+segmentSuffix)) {
-			t.Fatal("want November packed and December left plain")
-		}
-		if err := os.Chtimes(packed, time.Unix(1, 0), time.Unix(1, 0)); err != nil {
+		purged := filepath.Join(dir, "2026-11"+segmentSuffix)
+		if err := os.Chtimes(purged, time.Unix(1, 0), time.Unix(1, 0)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := l.Purge(context.Background(), time.UTC); err != nil {
 		t.Fatal(err)
 	}
-	if info, err := os.Stat(filepath.Join(dir, "2026-11"+packedSuffix)); err != nil || info.ModTime().Unix() != 1 {
+	if info, err := os.Stat(filepath.Join(dir, "2026-11"+segmentSuffix)); err != nil || info.ModTime().Unix() != 1 {
 		t.Errorf("November was rewritten: %v %v", info.ModTime(), err)
 	}
 	if got := readNumbers(t, l, 0, 0); len(got) != 0 {

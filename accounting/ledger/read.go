@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 
+	"muster/accounting"
 	"muster/job"
 )
 
@@ -19,17 +20,35 @@ const readChunk = 256
 // readChunkBytes ends a transaction early if its records are large.
 const readChunkBytes = 4 << 20
 
-// Jobs calls f for each job record that ended in [from, to), in order of end time, until f returns
-// false. A bound of 0 is open. If users (names or UIDs) is not empty, other users' jobs may be
-// skipped.
-//
-// If ids is not empty, Jobs instead visits the records with those job or array IDs, whatever their
-// end time, in the order they were recorded. A requeued job has one record per attempt.
-func (l *Ledger) Jobs(ctx context.Context, from, to job.Time, ids []job.ID, users []string, f func(*job.Job) bool) error {
-	if len(ids) > 0 {
-		return l.scanByID(ctx, ids, f)
+// Jobs calls f for the selected job records in the order of their numbers, until f returns false.
+func (l *Ledger) Jobs(ctx context.Context, lookup accounting.Lookup, f func(*job.Job) bool) error {
+	numbers, err := l.findJobs(lookup)
+	if err != nil {
+		return err
 	}
-	return l.scanByEnd(ctx, from, to, users, l.jobVisitor(func(_ uint64, j *job.Job) bool { return f(j) }))
+	return l.JobsByNumber(ctx, numbers, func(_ uint64, j *job.Job) bool { return f(j) })
+}
+
+// JobsByNumber calls f for the jobs with the given record numbers, which must be ascending, until
+// f returns false.
+func (l *Ledger) JobsByNumber(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
+	return l.scanByNumber(ctx, numbers, l.jobVisitor(f))
+}
+
+func (l *Ledger) scanByNumber(ctx context.Context, numbers []uint64, f visitor) error {
+	segments, err := l.completeSegments()
+	if err != nil {
+		return err
+	}
+	for _, s := range segments {
+		n, _ := slices.BinarySearch(numbers, s.currentMeta().Last+1)
+		more, err := s.visit(ctx, numbers[:n], f)
+		if err != nil || !more {
+			return err
+		}
+		numbers = numbers[n:]
+	}
+	return nil
 }
 
 // JobIDs returns the job ID of each record that has one of the given SLUIDs.
@@ -42,9 +61,6 @@ func (l *Ledger) JobIDs(ctx context.Context, sluids []uint64) ([]job.ID, error) 
 	for _, s := range segments {
 		if err := ctx.Err(); err != nil {
 			return nil, fmt.Errorf("ledger: read canceled: %w", err)
-		}
-		if !s.mayContainSLUID(sluids) {
-			continue
 		}
 		err := s.view(func(tx *transaction) error {
 			index := tx.table(bucketSLUID)
@@ -65,67 +81,24 @@ func (l *Ledger) JobIDs(ctx context.Context, sluids []uint64) ([]job.ID, error) 
 // visitor receives an encoded record and reports whether to continue.
 type visitor func(number uint64, record []byte) (more bool, err error)
 
-// jobVisitor adapts f to a visitor that decodes each record and applies retention and corrections.
+// jobVisitor adapts f to a visitor.
 func (l *Ledger) jobVisitor(f func(uint64, *job.Job) bool) visitor {
-	retention := *l.retention.Load()
 	return func(n uint64, b []byte) (bool, error) {
-		r, err := Decode(b)
-		if err != nil {
-			return false, err
-		}
-		r = retention.Reduce(&r)
-		if r.Job == nil {
-			return true, nil
-		}
-		j, err := l.applyCorrections(r.Job)
-		return err == nil && f(n, j), err
+		j, err := l.decodeJob(b)
+		return err == nil && (j == nil || f(n, j)), err
 	}
 }
 
-// scanByEnd visits the job records that ended in [from, to), in order of end time.
-func (l *Ledger) scanByEnd(ctx context.Context, from, to job.Time, users []string, f visitor) error {
-	from = max(from, l.retention.Load().Jobs)
-	segments, err := l.completeSegments()
+// decodeJob decodes a job record and applies retention and corrections. It returns nil for a purged one.
+func (l *Ledger) decodeJob(record []byte) (*job.Job, error) {
+	r, err := Decode(record)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var cursors []*cursor
-	for _, s := range segments {
-		if s.canSkip(from, to) {
-			continue
-		}
-		prefixes := [][]byte{nil}
-		if len(users) > 0 {
-			prefixes, err = s.userPrefixes(users)
-		} else {
-			err = s.warmFor(ctx, from, to)
-		}
-		if err != nil {
-			return err
-		}
-		for _, p := range prefixes {
-			cursors = append(cursors, &cursor{segment: s, prefix: p, next: uint64Key(uint64(max(from, 0))), to: to})
-		}
+	if r = l.retention.Load().Reduce(&r); r.Job == nil {
+		return nil, nil
 	}
-	for {
-		var first *cursor
-		for _, c := range cursors {
-			if err := c.fill(ctx); err != nil {
-				return err
-			}
-			if len(c.buffered) > 0 && (first == nil || bytes.Compare(c.buffered[0].key, first.buffered[0].key) < 0) {
-				first = c
-			}
-		}
-		if first == nil {
-			return nil
-		}
-		e := first.buffered[0]
-		first.buffered = first.buffered[1:]
-		if more, err := f(binary.BigEndian.Uint64(e.key[8:]), e.record); err != nil || !more {
-			return err
-		}
-	}
+	return l.applyCorrections(r.Job)
 }
 
 // Limits on one batch of ReadEncoded. A batch always holds at least one record.
@@ -195,78 +168,6 @@ func (s *segment) readBatch(from, last uint64) ([][]byte, error) {
 // entry is an encoded record with its key in the end time index.
 type entry struct{ key, record []byte }
 
-// cursor iterates over a segment's job records by end time, one chunk at a time.
-type cursor struct {
-	segment  *segment
-	prefix   []byte // UID; nil for all users
-	next     []byte // first unread key; nil at the end
-	to       job.Time
-	buffered []entry // read but not yet consumed
-	size     int     // bytes that the last fill read
-}
-
-// fill reads the next chunk if the current one is exhausted.
-func (c *cursor) fill(ctx context.Context) error {
-	if len(c.buffered) > 0 || c.next == nil {
-		return nil
-	}
-	c.size = 0
-	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("ledger: read canceled: %w", err)
-	}
-	return c.segment.view(func(tx *transaction) error {
-		records := tx.table(bucketRecord)
-		bucket := bucketEnd
-		if c.prefix != nil {
-			bucket = bucketUser
-		}
-		start := slices.Concat(c.prefix, c.next)
-		c.next = nil
-		for key := range tx.table(bucket).from(start) {
-			k, ok := bytes.CutPrefix(key, c.prefix)
-			if !ok {
-				return nil
-			}
-			if c.to != 0 && job.Time(binary.BigEndian.Uint64(k)) >= c.to {
-				return nil
-			}
-			if len(c.buffered) == readChunk || c.size >= readChunkBytes {
-				c.next = bytes.Clone(k)
-				return nil
-			}
-			record := records.get(k[8:])
-			if record == nil {
-				tx.fail("an index refers to missing record %d", binary.BigEndian.Uint64(k[8:]))
-			}
-			c.buffered = append(c.buffered, entry{bytes.Clone(k), bytes.Clone(record)})
-			c.size += len(record)
-		}
-		return nil
-	})
-}
-
-// scanByID visits the records with the given job or array IDs, segment by segment.
-func (l *Ledger) scanByID(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error {
-	visit := l.jobVisitor(func(_ uint64, j *job.Job) bool { return f(j) })
-	segments, err := l.completeSegments()
-	if err != nil {
-		return err
-	}
-	for _, s := range segments {
-		if !s.mayContain(ids) {
-			continue
-		}
-		numbers, err := s.findJobs(ids)
-		if err != nil {
-			return err
-		}
-		if more, err := s.visit(ctx, numbers, visit); err != nil || !more {
-			return err
-		}
-	}
-	return nil
-}
-
 // visit passes the records with the given numbers to f and reports whether f wants more.
 func (s *segment) visit(ctx context.Context, numbers []uint64, f visitor) (more bool, err error) {
 	for len(numbers) > 0 {
@@ -308,23 +209,38 @@ func (s *segment) userPrefixes(users []string) ([][]byte, error) {
 	return slices.CompactFunc(out, bytes.Equal), err
 }
 
-// findJobs returns the sorted, distinct record numbers for the given job or array IDs.
-func (s *segment) findJobs(ids []job.ID) ([]uint64, error) {
+// findJobs returns the sorted, distinct numbers of the selected records.
+func (l *Ledger) findJobs(lookup accounting.Lookup) ([]uint64, error) {
+	segments, err := l.completeSegments()
+	if err != nil {
+		return nil, err
+	}
 	var found []uint64
-	err := s.view(func(tx *transaction) error {
-		for _, bucket := range []string{bucketJob, bucketArray} {
-			index := tx.table(bucket)
-			for _, want := range ids {
-				prefix := idKey(want)
-				for rest := range index.withPrefix(prefix) {
-					found = append(found, binary.BigEndian.Uint64(rest))
+	counts := make([]int, len(lookup.IDs))
+	search := func(tx *transaction) error {
+		jobs, arrays := tx.table(bucketJob), tx.table(bucketArray)
+		for i, id := range lookup.IDs {
+			first := slices.Concat(idKey(id), secondsKey(lookup.From.Unix()))
+			for key := range jobs.before(slices.Concat(idKey(id), upperKey(lookup.To), uint64Key(math.MaxUint64))) {
+				if bytes.Compare(key, first) < 0 || lookup.Latest > 0 && counts[i] == lookup.Latest {
+					break
 				}
+				counts[i]++
+				found = append(found, numberAtEnd(key))
+			}
+			for number := range arrays.withPrefix(idKey(id)) {
+				found = append(found, numberAtEnd(number))
 			}
 		}
 		return nil
-	})
+	}
+	for _, s := range slices.Backward(segments) {
+		if err := s.view(search); err != nil {
+			return nil, err
+		}
+	}
 	slices.Sort(found)
-	return slices.Compact(found), err
+	return slices.Compact(found), nil
 }
 
 // readRecords returns the encoded records with the given numbers.

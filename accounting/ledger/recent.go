@@ -17,7 +17,7 @@ const recentSegments = 2
 
 // RecentJobs calls f for a user's job records of this month and the previous one, the last to end
 // first, until f returns false. The cost depends on the number of records visited, not on the size
-// of the ledger. Packed segments are skipped. f must not block or use the ledger.
+// of the ledger. f must not block or use the ledger.
 func (l *Ledger) RecentJobs(ctx context.Context, uid uint32, f func(*job.Job) bool) error {
 	segments, err := l.completeSegments()
 	if err != nil {
@@ -27,9 +27,6 @@ func (l *Ledger) RecentJobs(ctx context.Context, uid uint32, f func(*job.Job) bo
 	for _, s := range slices.Backward(segments[max(0, len(segments)-recentSegments):]) {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("ledger: read canceled: %w", err)
-		}
-		if s.isPacked() {
-			break
 		}
 		more, err := s.visitUserBackward(uid, l.retention.Load().Jobs, visit)
 		if err != nil || !more {

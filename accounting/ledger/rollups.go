@@ -27,7 +27,7 @@ import (
 // number that is stored in the same transaction.
 const (
 	rollupFile    = "rollup.db"
-	rollupVersion = 6
+	rollupVersion = 7
 
 	bucketCluster = "cluster" // start of hour -> rollup.ClusterTotals
 	bucketEvent   = "event"   // end time, record number -> accounting.Event
@@ -46,7 +46,7 @@ type rollupMeta struct {
 
 // derivedTables returns the tables of the rollup file that are emptied when it is rebuilt.
 func derivedTables() []string {
-	names := []string{bucketMeta, bucketCluster, bucketEvent, bucketDayIndex, bucketSummed}
+	names := []string{bucketMeta, bucketCluster, bucketEvent, bucketSummed}
 	for _, g := range rollup.Grains() {
 		names = append(names, grainBucket(g))
 	}
@@ -96,16 +96,21 @@ func (l *Ledger) replaceRollups() error {
 	return l.openRollups()
 }
 
-func (r *rollupDB) view(f func(*transaction) error) error   { return r.run((*database).view, f) }
-func (r *rollupDB) update(f func(*transaction) error) error { return r.run((*database).update, f) }
+func (r *rollupDB) view(f func(*transaction) error) error {
+	return r.withDatabase(func(db *database) error { return db.view(f) })
+}
 
-func (r *rollupDB) run(transact func(*database, func(*transaction) error) error, f func(*transaction) error) error {
+func (r *rollupDB) update(f func(*transaction) error) error {
+	return r.withDatabase(func(db *database) error { return db.update(f) })
+}
+
+func (r *rollupDB) withDatabase(f func(*database) error) error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	if err := r.health.err(); err != nil {
 		return err
 	}
-	return r.health.observe(r.path, transact(r.db, f))
+	return r.health.observe(r.path, f(r.db))
 }
 
 func (r *rollupDB) close() error {
@@ -152,12 +157,10 @@ func (l *Ledger) RollUp(ctx context.Context, zone *time.Location) (more bool, er
 	batch := rollup.NewBatch(rollup.Calendar{Zone: zone})
 	retention := *l.retention.Load()
 	events := map[uint64]*accounting.Event{}
-	days := []dayEntry(nil)
 	var corrections []NumberedRecord
 	through := min(last, meta.Through+rollupBatchSize)
 	err = l.forEachRecord(ctx, meta.Through+1, through, func(n uint64, r *accounting.Record) {
 		batch.Add(r)
-		days = append(days, dayEntries(n, r)...)
 		if r.Event != nil && r.Event.To >= retention.Events {
 			events[n] = r.Event
 		}
@@ -167,7 +170,7 @@ func (l *Ledger) RollUp(ctx context.Context, zone *time.Location) (more bool, er
 	})
 	adjuster := &rollupAdjuster{ledger: l, batch: batch, summed: map[accounting.Attempt]accounting.CorrectedFields{}}
 	for i := 0; err == nil && i < len(corrections); i++ {
-		err = adjuster.apply(corrections[i].Correction)
+		err = adjuster.apply(ctx, corrections[i].Correction)
 	}
 	if err != nil {
 		return false, err
@@ -175,7 +178,6 @@ func (l *Ledger) RollUp(ctx context.Context, zone *time.Location) (more bool, er
 	batch.DropBefore(retention.UsageStart(zone))
 	meta.Through = through
 	err = l.rollups.Load().update(func(tx *transaction) error {
-		putDayEntries(tx, days)
 		adjuster.put(tx)
 		return errors.Join(putBatch(tx, &meta, batch, events), putCorrections(tx, corrections))
 	})
@@ -318,7 +320,7 @@ func (l *Ledger) Usage(ctx context.Context, zone *time.Location, from, to int64)
 	if err != nil {
 		return nil, 0, fmt.Errorf("ledger: read rollups: %w", err)
 	}
-	err = l.forEachRecord(ctx, meta.Through+1, last, func(_ uint64, r *accounting.Record) { u.Add(r, 0) })
+	err = l.forEachRecord(ctx, meta.Through+1, last, func(_ uint64, r *accounting.Record) { u.Add(r) })
 	return u, max(last, meta.Through), err
 }
 

@@ -63,7 +63,7 @@ func overlap(a, b, from, to int64) uint64 { return uint64(max(0, min(b, to)-max(
 func bruteForceUsage(list []NumberedRecord, k rollup.Key, resource string, from, to int64) uint64 {
 	sum := uint64(0)
 	for _, r := range list {
-		if r.Job == nil || rollup.KeyFor(r.Job) != k {
+		if r.Job == nil || rollup.KeyFor(r.Job, r.Job.Period(0)) != k {
 			continue
 		}
 		n := map[string]uint64{"cpu": uint64(r.Job.Alloc.CPUs), "mem": 100, "node": 1, "billing": 3, "gres/gpu": 2, "gres/gpu:a100": 2}[resource]
@@ -160,7 +160,7 @@ func checkUsage(t rapid.TB, l *Ledger, list []NumberedRecord, zone *time.Locatio
 	ran := map[rollup.Key]uint64{}
 	for _, r := range list {
 		if r.Job != nil {
-			k := rollup.KeyFor(r.Job)
+			k := rollup.KeyFor(r.Job, r.Job.Period(0))
 			keys[k] = true
 			if e := r.Job.Times.End.Unix(); e >= u.From && e < u.To {
 				ended[k]++
@@ -227,7 +227,7 @@ func TestJobs_FilterByUser(t *testing.T) {
 				want = append(want, fmt.Sprint(1000+n))
 			}
 		}
-		err := l.Jobs(t.Context(), december+40_000, december+480_000, nil, c.users, func(j *job.Job) bool {
+		err := l.Scan(t.Context(), accounting.Scan{From: december + 40_000, To: december + 480_000, Users: c.users}, l.Last(), func(j *job.Job) bool {
 			got = append(got, fmt.Sprint(j.ID))
 			return true
 		})

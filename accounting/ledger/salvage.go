@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"muster/accounting"
@@ -86,11 +85,7 @@ func (s *salvager) scanDir(dir string) error {
 }
 
 func (s *salvager) scanFile(path string) error {
-	open := os.Open
-	if strings.HasSuffix(path, packedSuffix) {
-		open = unpackPrefix
-	}
-	f, err := open(path)
+	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
@@ -104,21 +99,6 @@ func (s *salvager) scanFile(path string) error {
 			s.records[n] = salvaged{file: f, offset: offset, size: len(value)}
 		}
 	})
-}
-
-// unpackPrefix decompresses a packed segment up to its damage, into an unlinked file.
-func unpackPrefix(path string) (*os.File, error) {
-	out, err := os.CreateTemp(filepath.Dir(path), "unpacked-")
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Remove(out.Name()); err != nil {
-		return nil, errors.Join(err, out.Close())
-	}
-	if err := decompress(path, out); err != nil && !errors.Is(err, boltfile.ErrDamaged) {
-		return nil, errors.Join(err, out.Close())
-	}
-	return out, nil
 }
 
 // read returns a record, and whether it is intact.

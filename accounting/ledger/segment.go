@@ -22,7 +22,7 @@ import (
 const (
 	segmentSuffix  = ".ledger"
 	tmpSegmentFile = "segment.new"
-	segmentVersion = 5 // segment file format
+	segmentVersion = 6 // segment file format
 )
 
 // Segment buckets. Numbers in keys are big-endian so that keys sort numerically.
@@ -30,7 +30,7 @@ const (
 	bucketMeta     = "meta"     // "meta" -> segmentMeta
 	bucketRecord   = "record"   // record number -> encoded record
 	bucketEnd      = "end"      // job index: end time, record number
-	bucketJob      = "job"      // job index: job ID, record number
+	bucketJob      = "job"      // job index: job ID, submit time, record number
 	bucketArray    = "array"    // job index: array job ID, record number
 	bucketSLUID    = "sluid"    // SLUID of a job record -> job ID
 	bucketUser     = "user"     // job index: UID, end time, record number
@@ -41,7 +41,7 @@ const (
 )
 
 func segmentTables() []string {
-	return []string{bucketMeta, bucketRecord, bucketEnd, bucketJob, bucketArray, bucketSLUID, bucketUser, bucketName, bucketAudit, bucketHealth, bucketIncident, bucketCorrection}
+	return []string{bucketMeta, bucketRecord, bucketEnd, bucketPeriod, bucketJob, bucketArray, bucketSLUID, bucketUser, bucketName, bucketAudit, bucketHealth, bucketIncident, bucketCorrection}
 }
 
 // segmentMeta is updated in the same transaction as the records.
@@ -74,18 +74,48 @@ type segment struct {
 	mu   sync.Mutex
 	meta segmentMeta // mirrors the value on disk
 
-	dbMu         sync.RWMutex                 // guards db; readers hold it for the whole transaction
-	db           *database                    // nil if packed and not currently unpacked
-	packed       atomic.Pointer[packedHeader] // nil if not packed
-	recentlyRead atomic.Bool                  // read since the last EvictUnpacked
-	warmed       atomic.Bool                  // already loaded into the page cache
+	dbMu   sync.RWMutex // guards db; readers hold it for the whole transaction
+	db     *database    // nil if it is damaged
+	warmed atomic.Bool  // already loaded into the page cache
 }
 
 func (l *Ledger) newSegment(month string) *segment {
 	return &segment{dir: l.dir, month: month, health: health{onDamage: l.reportDamage}}
 }
 
-// open opens the segment's plain file and reads its metadata.
+func (s *segment) path() string { return filepath.Join(s.dir, s.month+segmentSuffix) }
+
+// endsBefore reports whether all records that the segment can hold have ended before t.
+func (s *segment) endsBefore(t job.Time) bool {
+	return t != 0 && s.month < t.Std().UTC().Format(monthFormat)
+}
+
+// view runs f in a read transaction.
+func (s *segment) view(f func(*transaction) error) error {
+	return s.withDatabase(func(db *database) error { return db.view(f) })
+}
+
+// withDatabase calls f with the segment's database, and marks the segment if f finds damage.
+func (s *segment) withDatabase(f func(*database) error) error {
+	s.dbMu.RLock()
+	defer s.dbMu.RUnlock()
+	if err := s.health.err(); err != nil {
+		return err
+	}
+	return s.health.observe(s.path(), f(s.db))
+}
+
+// close closes the database if it is open.
+func (s *segment) close() error {
+	s.dbMu.Lock()
+	defer s.dbMu.Unlock()
+	if s.db == nil {
+		return nil
+	}
+	return s.db.close()
+}
+
+// open opens the segment's file and reads its metadata.
 func (s *segment) open(writable bool) (err error) {
 	s.sealed.Store(!writable)
 	s.db, err = openDatabase(s.path(), bolt.Options{ReadOnly: !writable})
@@ -200,7 +230,7 @@ func indexJob(tx *transaction, j *job.Job, key []byte) {
 		names.put(name, nil)
 	}
 	tx.table(bucketUser).put(append(uid, end...), nil)
-	tx.table(bucketJob).put(append(idKey(j.ID), key...), nil)
+	indexPeriod(tx, j, key)
 	tx.table(bucketSLUID).put(uint64Key(j.RecordSLUID()), idKey(j.ID))
 	if j.Array.JobID != 0 {
 		tx.table(bucketArray).put(append(idKey(j.Array.JobID), key...), nil)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
+	"slices"
 
 	bolt "go.etcd.io/bbolt"
 
@@ -43,13 +44,9 @@ func verifyEntry(seed uint32, key, value []byte) ([]byte, bool) {
 // reads find nothing, writes do nothing, and the transaction fails with that error whatever its
 // function returns.
 type transaction struct {
-	bolt  *bolt.Tx
-	pages *boltfile.Pages
-	// checkFile checks the structure of the whole file, once. It must precede a deletion, which makes
-	// bbolt merge or free pages that no search has passed.
-	checkFile func() error
-	deletes   int // number of entries deleted so far
-	err       error
+	bolt    *bolt.Tx
+	deletes int // number of entries deleted so far
+	err     error
 }
 
 func (tx *transaction) fail(format string, args ...any) {
@@ -58,25 +55,9 @@ func (tx *transaction) fail(format string, args ...any) {
 	}
 }
 
-// check records err, if it is the first, and reports whether the transaction is free of errors.
-func (tx *transaction) check(err error) bool {
-	if tx.err == nil {
-		tx.err = err
-	}
-	return tx.err == nil
-}
-
-// bucket returns a bucket, or nil if it is missing or the transaction has failed.
-func (tx *transaction) bucket(name string) *bolt.Bucket {
-	if !tx.check(tx.pages.CheckPath(tx.bolt.Cursor().Bucket(), []byte(name))) {
-		return nil
-	}
-	return tx.bolt.Bucket([]byte(name))
-}
-
 // table returns a bucket. All buckets are created with their file, so a missing one is damage.
 func (tx *transaction) table(name string) *table {
-	t := &table{tx: tx, name: name, seed: checksum([]byte(name)), bucket: tx.bucket(name)}
+	t := &table{tx: tx, name: name, seed: checksum([]byte(name)), bucket: tx.bolt.Bucket([]byte(name))}
 	if t.bucket == nil {
 		tx.fail("bucket %q is missing", name)
 	}
@@ -87,7 +68,7 @@ func (tx *transaction) table(name string) *table {
 func (tx *transaction) resetTables(names ...string) {
 	for _, name := range names {
 		var err error
-		if tx.bucket(name) != nil && tx.check(tx.checkFile()) {
+		if tx.bolt.Bucket([]byte(name)) != nil {
 			err = tx.bolt.DeleteBucket([]byte(name))
 		}
 		if tx.err != nil {
@@ -119,7 +100,7 @@ type item struct {
 
 // verify checks an entry as bbolt returned it.
 func (t *table) verify(key, value []byte) item {
-	if key == nil || !t.tx.check(t.tx.pages.CheckEntry(key)) {
+	if key == nil {
 		return item{}
 	}
 	payload, ok := verifyEntry(t.seed, key, value)
@@ -137,20 +118,15 @@ func (t *table) verifyLink(previous, next item) {
 	}
 }
 
-// canSearch reports whether bbolt may search for a key, or for the end of the table if it is nil.
-func (t *table) canSearch(key []byte) bool {
-	return t.tx.err == nil && t.tx.check(t.tx.pages.CheckPath(t.bucket, key))
-}
-
 // locate returns the last entry before key and the first one at or after it. It leaves c at the
 // former. key must sort after headKey.
 func (t *table) locate(key []byte) (c *bolt.Cursor, before, at item) {
-	if !t.canSearch(key) {
+	if t.tx.err != nil {
 		return nil, item{}, item{}
 	}
 	c = t.bucket.Cursor()
 	at = t.verify(c.Seek(key))
-	if at.key == nil && t.canSearch(nil) {
+	if at.key == nil && t.tx.err == nil {
 		before = t.verify(c.Last())
 	}
 	// Prev returns nil for each page that this transaction has emptied.
@@ -169,7 +145,7 @@ func (t *table) locate(key []byte) (c *bolt.Cursor, before, at item) {
 
 // get returns the payload of a key, or nil if the key is absent.
 func (t *table) get(key []byte) []byte {
-	if !t.canSearch(key) {
+	if t.tx.err != nil {
 		return nil
 	}
 	if value := t.bucket.Get(key); value != nil {
@@ -227,24 +203,12 @@ func (t *table) withPrefix(prefix []byte) func(yield func(rest, payload []byte) 
 }
 
 // first returns the lowest key, or nil if the table is empty.
-func (t *table) first() []byte {
-	for key := range t.from(nil) {
-		return key
-	}
-	return nil
-}
+func (t *table) first() []byte { return t.after([]byte(headKey)) }
 
-// last returns the highest key, or nil if the table is empty.
-func (t *table) last() []byte {
-	if !t.canSearch(nil) {
-		return nil
-	}
-	last := t.verify(t.bucket.Cursor().Last())
-	t.verifyLink(last, item{})
-	if t.tx.err != nil || string(last.key) == headKey {
-		return nil
-	}
-	return last.key
+// after returns the lowest key above the given one, or nil if there is none.
+func (t *table) after(key []byte) []byte {
+	_, _, at := t.locate(append(slices.Clip(key), 0))
+	return at.key
 }
 
 // setFillPercent sets how full pages are left when they split.
@@ -265,10 +229,10 @@ func (t *table) put(key, payload []byte) {
 	t.store(key, payload, before.link)
 }
 
-// delete removes an entry if it exists. The first removal of a transaction reads the whole file.
+// delete removes an entry if it exists.
 func (t *table) delete(key []byte) {
 	_, before, at := t.locate(key)
-	if !bytes.Equal(at.key, key) || !t.tx.check(t.tx.checkFile()) {
+	if !bytes.Equal(at.key, key) {
 		return
 	}
 	t.store(before.key, before.payload, at.link)
@@ -280,7 +244,7 @@ func (t *table) delete(key []byte) {
 
 // store writes an entry with its trailer. bbolt does no I/O here, so an error means damage.
 func (t *table) store(key, payload []byte, link uint32) {
-	if !t.canSearch(key) {
+	if t.tx.err != nil {
 		return
 	}
 	value := append(make([]byte, 0, len(payload)+trailerSize), payload...)

@@ -23,9 +23,12 @@ func (p *pacer) pace() error {
 	if time.Since(p.start) < stretch {
 		return p.ctx.Err()
 	}
-	err := throttle(p.ctx, p.start)
+	select {
+	case <-p.ctx.Done():
+	case <-time.After(3 * time.Since(p.start)):
+	}
 	p.start = time.Now()
-	return err
+	return p.ctx.Err()
 }
 
 // Verify reads every file and checks all checksums, using at most a quarter of one CPU. It reports
@@ -36,21 +39,15 @@ func (l *Ledger) Verify(ctx context.Context) error {
 	for i := len(list) - 1; i >= 0 && ctx.Err() == nil; i-- { // newest first, as queries need them
 		errs = append(errs, list[i].verify(ctx))
 	}
-	errs = append(errs, verifyTables(newPacer(ctx), l.rollups.Load().view, rollupTables()))
+	errs = append(errs, l.rollups.Load().checkPages(), verifyTables(newPacer(ctx), l.rollups.Load().view, rollupTables()))
 	return errors.Join(errs...)
 }
 
-// verify checks a segment's structure, entries and hash chain. For a packed segment it checks the
-// compressed stream; the contents were verified before they were packed.
+// verify checks a segment's structure, entries and hash chain.
 func (s *segment) verify(ctx context.Context) error {
-	if s.isPacked() {
-		return s.health.observe(s.packedPath(), s.verifyPacked(ctx))
-	}
 	p := newPacer(ctx)
-	if s.sealed.Load() {
-		if err := s.withDatabase(func(db *database) error { return boltfile.Check(db.file, p.pace) }); err != nil {
-			return err
-		}
+	if err := s.checkPages(p); err != nil {
+		return err
 	}
 	if err := verifyTables(p, s.view, segmentTables()); err != nil {
 		return err
@@ -58,18 +55,19 @@ func (s *segment) verify(ctx context.Context) error {
 	return s.verifyChain(p)
 }
 
-func (s *segment) verifyPacked(ctx context.Context) error {
-	if _, err := readHeader(s.packedPath()); err != nil {
-		return err
-	}
-	return decompress(s.packedPath(), &pacedDiscard{newPacer(ctx)})
+// checkPages checks the structure of a segment's file, which reads take on trust.
+func (s *segment) checkPages(p *pacer) error {
+	return s.withDatabase(func(db *database) error {
+		if s.sealed.Load() {
+			return boltfile.Check(db.file, p.pace)
+		}
+		return db.checkPages()
+	})
 }
 
-// pacedDiscard discards what is written to it, at the rate of a pacer.
-type pacedDiscard struct{ pacer *pacer }
-
-// Write implements io.Writer.
-func (w *pacedDiscard) Write(b []byte) (int, error) { return len(b), w.pacer.pace() }
+func (r *rollupDB) checkPages() error {
+	return r.withDatabase((*database).checkPages)
+}
 
 // verifyTables reads every entry of the tables, in short transactions.
 func verifyTables(p *pacer, view func(func(*transaction) error) error, tables []string) error {
@@ -120,7 +118,7 @@ func (s *segment) verifyChain(p *pacer) error {
 	}
 	isPurgedSince := s.currentMeta().Retention != meta.Retention
 	if hash != meta.Hash && !isPurgedSince {
-		return s.health.observe(s.storedPath(), boltfile.Damagef("the hash of the records does not match"))
+		return s.health.observe(s.path(), boltfile.Damagef("the hash of the records does not match"))
 	}
 	return nil
 }

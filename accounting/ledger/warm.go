@@ -7,7 +7,6 @@ import (
 	"os"
 
 	"muster/internal/boltfile"
-	"muster/job"
 )
 
 // bbolt faults a file in one 4 KiB page at a time, which is slow when the page cache is cold, as
@@ -16,8 +15,8 @@ import (
 const (
 	// maxWarmBytes bounds the read-ahead. It exceeds a month of 10,000 jobs a day.
 	maxWarmBytes = 512 << 20
-	// minWarmSpan is the shortest query range, in milliseconds, for which read-ahead pays off.
-	minWarmSpan = 4 * daySeconds * 1000
+	// warmAfter is the number of records that a scan reads from a segment before read-ahead pays off.
+	warmAfter = 10_000
 )
 
 // Warm loads the newest segment into the page cache, because most queries are for recent days.
@@ -28,24 +27,14 @@ func (l *Ledger) Warm(ctx context.Context) error {
 	return nil
 }
 
-// warmFor warms the segment before a scan of [from, to), unless the range is short. A to of 0 is
-// open.
-func (s *segment) warmFor(ctx context.Context, from, to job.Time) error {
-	if to != 0 && to-from < minWarmSpan {
-		return nil
-	}
-	return s.warm(ctx)
-}
-
-// warm reads the file sequentially, once per process. Packed segments are skipped because their
-// unpacked copy was just written.
+// warm reads the file sequentially, once per process.
 func (s *segment) warm(ctx context.Context) error {
-	if s.isPacked() || s.warmed.Swap(true) {
+	if s.warmed.Swap(true) {
 		return nil
 	}
 	f, err := os.Open(s.path())
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // packed in the meantime
+		return nil // set aside in the meantime
 	}
 	if err != nil {
 		return err

@@ -13,17 +13,6 @@ func (m *mergedCorrection) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (p *packedHeader) Code(coder *wire.Coder) {
-	wire.Struct(coder, 1, &p.Meta)
-	wire.Int(coder, 2, &p.FirstEnd)
-	wire.Uint(coder, 3, &p.LowID)
-	wire.Uint(coder, 4, &p.HighID)
-	coder.Bool(5, &p.HasCorrections)
-	coder.Uint64(100, &p.LowSLUID)
-	coder.Uint64(101, &p.HighSLUID)
-}
-
-// Code implements wire.Message.
 func (r *rollupMeta) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Version)
 	coder.String(2, &r.Zone)

@@ -37,15 +37,16 @@ func (b *Batch) Add(r *accounting.Record) {
 	if j == nil {
 		return // the record carries no usage
 	}
-	b.addWait(j, 0)
-	from, to := RunInterval(j, 0)
-	if from >= to && j.Alloc == nil {
+	period := j.Period(0)
+	b.addWait(waitInterval(j, period))
+	if j.Alloc == nil {
 		return // the job never ran
 	}
-	held := AllocatedTRES(j.Alloc)
-	key := KeyFor(j)
-	consumed := newEnergy(j, from, to)
-	phases := gpuPhases(j, j.Alloc.GPUUsage, 0)
+	from, to := period.Held()
+	held := accounting.TRESOf(&period.Allocated)
+	key := KeyFor(j, period)
+	consumed := newEnergy(period)
+	phases := gpuPhases(j, period, j.Alloc.GPUUsage)
 	for _, g := range Grains() {
 		b.eachPeriod(g, from, to, func(start int64, seconds uint64) {
 			sum := b.totalsFor(Slot{g, start, key})
@@ -60,8 +61,8 @@ func (b *Batch) Add(r *accounting.Record) {
 				b.totalsFor(Slot{g, start, key}).GPUs.add(p.during(max(start, p.from), seconds))
 			})
 		}
-		done := &Totals{Finished: StatsFor(j)}
-		b.totalsFor(Slot{g, b.Calendar.Start(g, j.Times.End.Unix()), key}).Add(done)
+		done := &Totals{Finished: statsFor(j, period)}
+		b.totalsFor(Slot{g, b.Calendar.Start(g, period.End.Unix()), key}).Add(done)
 	}
 	b.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addAll(&b.hourTotals(start).Allocated, held, seconds) })
 	b.eachPeriod(Hour, consumed.from, consumed.to, func(start int64, seconds uint64) { consumed.add(&b.hourTotals(start).Allocated, start, seconds) })
@@ -88,8 +89,7 @@ func (b *Batch) DropBefore(before int64) {
 }
 
 // addWait adds a job's wait time to the hourly cluster totals.
-func (b *Batch) addWait(j *job.Job, now int64) {
-	from, to, cpus := waitInterval(j, now)
+func (b *Batch) addWait(from, to int64, cpus uint64) {
 	b.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addTRES(&b.hourTotals(start).Pending, "cpu", cpus*seconds) })
 }
 

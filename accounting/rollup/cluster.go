@@ -1,8 +1,6 @@
 package rollup
 
 import (
-	"cmp"
-
 	"muster/accounting"
 	"muster/job"
 )
@@ -106,38 +104,15 @@ func (c *ClusterTotals) addEvent(e *accounting.Event, seconds uint64) {
 	}
 }
 
-// waitInterval returns the interval during which a job was eligible but not running, and the
-// number of CPUs it was waiting for.
-func waitInterval(j *job.Job, now int64) (from, to int64, cpus uint64) {
-	if j.Times.Resized != 0 {
-		return 0, 0, 0 // counted in the record of the job's original size
-	}
-	from = j.Times.Eligible.Unix()
-	to = now
-	if j.State != job.Pending {
-		to = j.Times.Start.Unix()
-	}
-	if from == 0 || to == 0 {
+// waitInterval returns the interval during which a job was eligible but not running, and the number of CPUs it was
+// waiting for. The interval is empty if the job has ended without starting.
+func waitInterval(j *job.Job, p *job.Period) (from, to int64, cpus uint64) {
+	from = p.Eligible.Unix()
+	switch {
+	case p.Status.Is(job.Pending):
+		return from, from + p.Waited, uint64(max(1, j.Request.Size.MinCPUs)) * uint64(j.TaskCount())
+	case p.Start == 0:
 		return 0, 0, 0
 	}
-	cpus = uint64(max(1, j.Request.Size.MinCPUs))
-	if j.Alloc != nil && j.State != job.Pending {
-		cpus = uint64(j.Alloc.CPUs)
-	}
-	if j.Array.Pending != nil {
-		cpus *= uint64(j.Array.Pending.Len())
-	}
-	return from, to, cpus
-}
-
-// RunInterval returns the interval, in Unix seconds, during which an attempt held its allocation
-// at its current size. from >= to if it never ran.
-func RunInterval(j *job.Job, now int64) (from, to int64) {
-	if j.Alloc == nil || j.State == job.Pending || j.Times.Start == 0 {
-		return 0, 0
-	}
-	if j.State.HasEnded() {
-		now = j.Times.End.Unix()
-	}
-	return cmp.Or(j.Times.Resized, j.Times.Start).Unix(), now
+	return from, from + p.Waited, uint64(p.Allocated.CPUs)
 }

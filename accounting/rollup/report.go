@@ -80,9 +80,8 @@ func (r *Report) CloneEmpty() *Report {
 // AddHour adds the cluster totals of one hour within the report.
 func (r *Report) AddHour(start int64, c *ClusterTotals) { r.hours.hourTotals(start).Add(c) }
 
-// Add adds a record that is not in the rollups yet. It may also be an unfinished job or an ongoing
-// event, which is counted up to now.
-func (r *Report) Add(rec *accounting.Record, now int64) {
+// Add adds a record that is not in the rollups yet.
+func (r *Report) Add(rec *accounting.Record) {
 	if e := rec.Event; e != nil && e.Kind.IsOutage() {
 		r.AddOutage(e)
 		return
@@ -97,7 +96,10 @@ func (r *Report) Add(rec *accounting.Record, now int64) {
 		return
 	}
 	if j := rec.JobForUsage(); j != nil {
-		r.addJob(j, now)
+		r.AddJob(j, j.Period(0))
+		if j.Alloc != nil {
+			r.AddGPUUsage(j, j.Period(0), j.Alloc.GPUUsage)
+		}
 	}
 }
 
@@ -109,55 +111,53 @@ func (r *Report) AddOutage(e *accounting.Event) {
 	}
 }
 
-func (r *Report) addJob(j *job.Job, now int64) {
-	from, to, cpus := waitInterval(j, now)
+// AddJob adds a period of a job, which need not have ended, without its use of GPUs.
+func (r *Report) AddJob(j *job.Job, p *job.Period) {
+	from, to, cpus := waitInterval(j, p)
 	from, to = r.clip(from, to)
-	r.hours.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addTRES(&r.hours.hourTotals(start).Pending, "cpu", cpus*seconds) })
-	if j.Alloc == nil || j.State == job.Pending {
+	r.hours.addWait(from, to, cpus)
+	if j.Alloc == nil {
 		return
 	}
-	held := AllocatedTRES(j.Alloc)
-	from, to = RunInterval(j, now)
-	consumed := newEnergy(j, from, to)
+	held := accounting.TRESOf(&p.Allocated)
+	consumed := newEnergy(p)
+	from, to = p.Held()
 	from, to = r.clip(from, to)
 	r.hours.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addAll(&r.hours.hourTotals(start).Allocated, held, seconds) })
 	first, last := r.clip(consumed.from, consumed.to)
 	r.hours.eachPeriod(Hour, first, last, func(start int64, seconds uint64) {
 		consumed.add(&r.hours.hourTotals(start).Allocated, max(start, first), seconds)
 	})
-	r.AddJobTotals(j, now)
-	if !j.Alloc.HoldsNodes() {
-		r.AddGPUUsage(j, j.Alloc.GPUUsage, now)
-	}
+	r.AddJobTotals(j, p)
 }
 
 // AddJobTotals adds a job that has or had an allocation to Totals only, leaving the cluster totals
 // unchanged.
-func (r *Report) AddJobTotals(j *job.Job, now int64) {
-	started, end := RunInterval(j, now)
-	consumed := newEnergy(j, started, end)
+func (r *Report) AddJobTotals(j *job.Job, p *job.Period) {
+	started, end := p.Held()
+	consumed := newEnergy(p)
 	sum := &Totals{}
 	if from, to := r.clip(started, end); from < to {
-		addAll(&sum.Allocated, AllocatedTRES(j.Alloc), uint64(to-from))
+		addAll(&sum.Allocated, accounting.TRESOf(&p.Allocated), uint64(to-from))
 		sum.countAttempt(started >= r.Begin)
 	}
 	if from, to := r.clip(consumed.from, consumed.to); from < to {
 		consumed.add(&sum.Allocated, from, uint64(to-from))
 	}
-	if end := j.Times.End.Unix(); j.State.HasEnded() && end >= r.Begin && end < r.To {
-		sum.Finished = StatsFor(j)
+	if p.End != 0 && end >= r.Begin && end < r.To {
+		sum.Finished = statsFor(j, p)
 	}
-	if len(sum.Allocated) > 0 || sum.Finished.Jobs > 0 {
-		r.TotalsFor(KeyFor(j)).Add(sum)
+	if len(sum.Allocated) > 0 || sum.Finished != (JobStats{}) {
+		r.TotalsFor(KeyFor(j, p)).Add(sum)
 	}
 }
 
 // AddGPUUsage adds the part of a GPU summary, which may be nil, that falls in the range. Add does so for
 // attempts that have released their nodes; the summaries of the others are not in their records yet.
-func (r *Report) AddGPUUsage(j *job.Job, usage *job.GPUUsage, now int64) {
-	for _, p := range gpuPhases(j, usage, now) {
+func (r *Report) AddGPUUsage(j *job.Job, period *job.Period, usage *job.GPUUsage) {
+	for _, p := range gpuPhases(j, period, usage) {
 		if from, to := r.clip(p.from, p.to); from < to {
-			r.TotalsFor(KeyFor(j)).GPUs.add(p.during(from, uint64(to-from)))
+			r.TotalsFor(KeyFor(j, period)).GPUs.add(p.during(from, uint64(to-from)))
 		}
 	}
 }

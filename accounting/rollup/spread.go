@@ -35,11 +35,12 @@ type energy struct {
 	spread
 }
 
-func newEnergy(j *job.Job, from, to int64) energy {
-	if j.Alloc.Joules == 0 {
+func newEnergy(p *job.Period) energy {
+	from, to := p.Held()
+	if p.Allocated.Joules == 0 {
 		return energy{}
 	}
-	return energy{j.Alloc.Joules, spread{from, max(to, from+1)}}
+	return energy{p.Allocated.Joules, spread{from, max(to, from+1)}}
 }
 
 // add adds the share of the given seconds to l.
@@ -62,12 +63,12 @@ func (p gpuPhase) during(from int64, seconds uint64) GPUTime {
 	}
 }
 
-// gpuPhases distributes the GPU summary u, which may be nil, over the run of j until now. The time of the
+// gpuPhases distributes the GPU summary u, which may be nil, over period p of j. The time of the
 // GPUs that are still idle lies at the end. When the rest occurred is not known, so it is spread evenly over
 // the remaining measured time.
-func gpuPhases(j *job.Job, u *job.GPUUsage, now int64) []gpuPhase {
-	from, to := RunInterval(j, now)
-	if u == nil || u.GPUs == 0 || from == 0 || j.Flags&job.Resizing != 0 { // the last record covers all sizes
+func gpuPhases(j *job.Job, p *job.Period, u *job.GPUUsage) []gpuPhase {
+	from, to := p.Held()
+	if u == nil || u.GPUs == 0 || from == 0 || p.Status == job.StatusResized { // the last record covers all sizes
 		return nil
 	}
 	seconds := func(ms uint64) uint64 { return (ms + 500) / 1000 }

@@ -21,13 +21,16 @@ type Key struct {
 	// GID and CPUs are the group ID and CPU count of each job.
 	GID  uint32 `wire:"7"`
 	CPUs uint32 `wire:"8"`
+	// Parents and Tariff are those of job.Terms.
+	Parents string `wire:"9"`
+	Tariff  uint32 `wire:"10"`
 }
 
 // Compare orders keys by account, then user, then the remaining fields.
 func (k Key) Compare(o Key) int {
-	x := [...]string{k.Account, k.User, k.Partition, k.QOS, k.WCKey, k.Reservation}
-	y := [...]string{o.Account, o.User, o.Partition, o.QOS, o.WCKey, o.Reservation}
-	return cmp.Or(slices.Compare(x[:], y[:]), cmp.Compare(k.GID, o.GID), cmp.Compare(k.CPUs, o.CPUs))
+	x := [...]string{k.Account, k.User, k.Partition, k.QOS, k.WCKey, k.Reservation, k.Parents}
+	y := [...]string{o.Account, o.User, o.Partition, o.QOS, o.WCKey, o.Reservation, o.Parents}
+	return cmp.Or(slices.Compare(x[:], y[:]), cmp.Compare(k.Tariff, o.Tariff), cmp.Compare(k.GID, o.GID), cmp.Compare(k.CPUs, o.CPUs))
 }
 
 // Totals is the usage of the jobs of one Key in a period.
@@ -54,13 +57,13 @@ func (t *GPUTime) add(o GPUTime) {
 	t.Idle += o.Idle
 }
 
-// JobStats summarizes finished attempts over their whole lifetime.
+// JobStats sums up the job.Periods that have ended, over their whole length.
 type JobStats struct {
-	// Jobs counts all attempts, and Failed those that did not end as COMPLETED.
+	// Jobs counts the jobs that have ended for good, and Failed those that did not end as COMPLETED.
 	Jobs   uint64 `wire:"1"`
 	Failed uint64 `wire:"2"`
 	Waited uint64 `wire:"3"` // seconds spent eligible but pending
-	Wall   uint64 `wire:"4"` // seconds from start to end
+	Wall   uint64 `wire:"4"` // seconds of run time
 	// CPUHeld and CPUUsed are the allocated and the consumed CPU-seconds.
 	CPUHeld uint64 `wire:"5"`
 	CPUUsed uint64 `wire:"6"`
@@ -73,11 +76,14 @@ type JobStats struct {
 	ForResources   uint64 `wire:"10"`
 	ForUnavailable uint64 `wire:"11"`
 	ForLimits      uint64 `wire:"12"`
+	// CPUMeasured and MemMeasured are the capacity that CPUUsed and MemUsed cover; see job.Consumption.
+	CPUMeasured uint64 `wire:"13"`
+	MemMeasured uint64 `wire:"14"`
 }
 
 func (d *JobStats) fields() []*uint64 {
 	return []*uint64{&d.Jobs, &d.Failed, &d.Waited, &d.Wall, &d.CPUHeld, &d.CPUUsed, &d.MemHeld, &d.MemUsed,
-		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits}
+		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits, &d.CPUMeasured, &d.MemMeasured}
 }
 
 // Add adds o to s.
@@ -145,7 +151,7 @@ func addAll(l *accounting.TRESList, with accounting.TRESList, seconds uint64) {
 
 // KeyFor returns the key of an attempt, which must have an allocation. It strips the "*" that
 // marks a default workload key in the record.
-func KeyFor(j *job.Job) Key {
+func KeyFor(j *job.Job, p *job.Period) Key {
 	return Key{
 		Account:     j.Account,
 		User:        j.Owner.User,
@@ -154,67 +160,35 @@ func KeyFor(j *job.Job) Key {
 		WCKey:       strings.TrimPrefix(j.Request.WCKey, "*"),
 		Reservation: j.Alloc.Reservation,
 		GID:         j.Owner.GID,
-		CPUs:        j.Alloc.CPUs,
+		CPUs:        p.Allocated.CPUs,
+		Parents:     p.Terms.Parents,
+		Tariff:      p.Terms.Tariff,
 	}
 }
 
-// AllocatedTRES returns the resources of an allocation as a TRES list.
-func AllocatedTRES(a *job.Allocation) accounting.TRESList {
-	use := accounting.AllocationInUse(a)
-	held := slices.Clone(use.Others)
-	addTRES(&held, "cpu", use.CPUs)
-	addTRES(&held, "mem", use.MemoryMB)
-	addTRES(&held, "node", use.Nodes)
-	addTRES(&held, "billing", use.Billing)
-	return held
-}
-
-// StatsFor returns the statistics of one finished attempt. Used CPU time and memory come from the
-// measurements of its script and steps, and are zero if there are none.
-func StatsFor(j *job.Job) JobStats {
-	d := JobStats{Jobs: 1}
-	switch {
-	case j.Flags&job.Resizing != 0:
-		d.Jobs = 0 // the job continued at a smaller size
-	case j.State != job.Completed:
-		d.Failed = 1
+// statsFor returns the statistics of a period that has ended.
+func statsFor(j *job.Job, p *job.Period) JobStats {
+	wall := uint64(p.Elapsed)
+	d := JobStats{Waited: uint64(p.Waited), Wall: wall, CPUHeld: wall * uint64(p.Allocated.CPUs), MemHeld: wall * p.Allocated.MemoryMB}
+	if !p.Continues {
+		d.Jobs = 1
+		if !p.Status.Is(job.Completed) {
+			d.Failed = 1
+		}
 	}
-	start, end := RunInterval(j, 0)
-	if start == 0 || j.Alloc == nil {
-		return d
-	}
-	if eligible := j.Times.Eligible.Unix(); eligible != 0 && j.Times.Resized == 0 {
-		d.Waited = uint64(max(0, start-eligible))
-	}
-	if w := j.Attempt.WaitTimes; w != nil && j.Times.Resized == 0 {
+	if w := j.Attempt.WaitTimes; w != nil && p.Waited > 0 {
 		d.ForPriority = uint64(w.Priority)
 		d.ForResources = uint64(w.Resources)
 		d.ForUnavailable = uint64(w.Unavailable)
 		d.ForLimits = uint64(w.Limits)
 	}
-	d.Wall = uint64(max(0, end-start))
-	d.CPUHeld = d.Wall * uint64(j.Alloc.CPUs)
-	d.MemHeld = d.Wall * j.Alloc.MemoryMB
-	cpu, mem := MeasuredUsage(j)
-	d.CPUUsed = cpu / 1_000_000
-	d.MemUsed = d.Wall * mem
-	return d
-}
-
-// MeasuredUsage returns the total CPU time, in microseconds, of an attempt's script and steps, and
-// the peak memory, in MB, of any one of them. Memory is not summed because nearly all scripts just
-// wait for their steps.
-func MeasuredUsage(j *job.Job) (cpuUS, memoryMB uint64) {
-	u := &j.Attempt.Result.Usage
-	cpuUS = u.UserUS + u.SystemUS
-	rss := u.MaxRSSKB
-	for i := range j.Attempt.Steps {
-		s := &j.Attempt.Steps[i]
-		if s.ID == job.BatchStep || s.ID == job.ExternStep {
-			continue // already in End.Usage
-		}
-		cpuUS += s.Usage.UserUS + s.Usage.SystemUS
-		rss = max(rss, s.Usage.MaxRSSKB)
+	if used := &p.Used; used.CPUTime() > 0 {
+		d.CPUUsed = used.CPUSeconds()
+		d.CPUMeasured = used.Of.CPUSeconds
 	}
-	return cpuUS, (rss + 1023) / 1024
+	if used := &p.Used; used.PeakMemoryKB > 0 {
+		d.MemUsed = used.Of.Seconds * used.PeakMemoryKB / 1024
+		d.MemMeasured = used.Of.Seconds * used.Of.MemoryMB
+	}
+	return d
 }

@@ -34,8 +34,8 @@ func TestGPUTime_FallsInThePeriodOfItsUse(t *testing.T) {
 		batch.Add(&accounting.Record{Job: j})
 		for start, want := range map[int64]GPUTime{hour: tt.first, 10 * hour: tt.last} {
 			report := NewReport(calendar, start, start+hour)
-			report.Add(&accounting.Record{Job: j}, 0)
-			direct, rolledUp := report.TotalsFor(KeyFor(j)).GPUs, batch.totalsFor(Slot{Hour, start, KeyFor(j)}).GPUs
+			report.Add(&accounting.Record{Job: j})
+			direct, rolledUp := report.TotalsFor(KeyFor(j, j.Period(0))).GPUs, batch.totalsFor(Slot{Hour, start, KeyFor(j, j.Period(0))}).GPUs
 			if direct != want || rolledUp != want {
 				t.Errorf("%s, hour %d: got %v, and %v once rolled up; want %v", tt.name, start/hour, direct, rolledUp, want)
 			}

@@ -38,6 +38,8 @@ func (j *JobStats) Code(coder *wire.Coder) {
 	coder.Uint64(10, &j.ForResources)
 	coder.Uint64(11, &j.ForUnavailable)
 	coder.Uint64(12, &j.ForLimits)
+	coder.Uint64(13, &j.CPUMeasured)
+	coder.Uint64(14, &j.MemMeasured)
 }
 
 // Code implements wire.Message.
@@ -50,6 +52,8 @@ func (k *Key) Code(coder *wire.Coder) {
 	coder.String(6, &k.Reservation)
 	wire.Uint(coder, 7, &k.GID)
 	wire.Uint(coder, 8, &k.CPUs)
+	coder.String(9, &k.Parents)
+	wire.Uint(coder, 10, &k.Tariff)
 }
 
 // Code implements wire.Message.

@@ -11,12 +11,20 @@ import (
 // notMeasured is the cell of a value that was not measured. JSON shows it as null.
 const notMeasured = ""
 
+// ifMeasured returns a cell that was derived from readings, unless resources were held but there are no readings.
+func ifMeasured(cell string, measured, held uint64) string {
+	if held > 0 && measured == 0 {
+		return notMeasured
+	}
+	return cell
+}
+
 // measuredMembers returns the members who held GPUs or whose jobs ended in the period, and whether any held
 // GPUs. It notes which jobs the columns cover.
 func (r *Report) measuredMembers(use *api.UsageReply) (members group, withGPUs bool) {
 	members = slices.DeleteFunc(membersOf(use), func(m member) bool {
 		g := group{m}
-		return g.finished().Jobs == 0 && g.gpus().isZero()
+		return g.finished() == api.UsageTotals{} && g.gpus().isZero()
 	})
 	withGPUs = !members.gpus().isZero()
 	note := "The figures cover the jobs that ended in the period."
@@ -27,9 +35,8 @@ func (r *Report) measuredMembers(use *api.UsageReply) (members group, withGPUs b
 	return members, withGPUs
 }
 
-// efficiency compares the allocated and the consumed resources of each user's jobs. GPU
-// utilization is relative to the measured time, because some GPUs, such as MIG slices, have no
-// readings.
+// efficiency compares the allocated and the consumed resources of each user's jobs. Percentages are relative to the
+// measured time, because failed nodes and some GPUs, such as MIG slices, have no readings.
 func (r *Report) efficiency(use *api.UsageReply) {
 	members, withGPUs := r.measuredMembers(use)
 	r.Columns = []string{
@@ -43,22 +50,18 @@ func (r *Report) efficiency(use *api.UsageReply) {
 		r.Columns = append(r.Columns, "gpu_hours_held", "gpu_hours_used", "gpu_percent", "gpu_hours_idle", "gpu_hours_measured")
 	}
 	r.Parts = []int{r.Bars + 1}
-	r.addTree(use.Accounts, members, func(g group) []string {
+	r.addTree(members, func(g group) []string {
 		d := g.finished()
 		cells := []string{
 			fmt.Sprint(d.Jobs), fmt.Sprint(d.Failed),
-			hours(d.CPUHeld), hours(d.CPUUsed), percent(d.CPUUsed, d.CPUHeld),
-			gibHours(d.MemHeld), gibHours(d.MemUsed), percent(d.MemUsed, d.MemHeld),
+			hours(d.CPUHeld), ifMeasured(hours(d.CPUUsed), d.CPUMeasured, d.CPUHeld), percent(d.CPUUsed, d.CPUMeasured),
+			gibHours(d.MemHeld), ifMeasured(gibHours(d.MemUsed), d.MemMeasured, d.MemHeld), percent(d.MemUsed, d.MemMeasured),
 		}
 		if !withGPUs {
 			return cells
 		}
 		gpus := g.gpus()
-		utilization := notMeasured
-		if gpus.measured > 0 {
-			utilization = percent(gpus.used, gpus.measured)
-		}
-		return append(cells, hours(gpus.held), gpus.hours(gpus.used), utilization, gpus.hours(gpus.idle), hours(gpus.measured))
+		return append(cells, hours(gpus.held), gpus.hours(gpus.used), percent(gpus.used, gpus.measured), gpus.hours(gpus.idle), hours(gpus.measured))
 	}, nil)
 }
 
@@ -75,9 +78,13 @@ func (r *Report) waste(use *api.UsageReply) {
 	if members.gpus().measured > 0 {
 		r.Bars = slices.Index(r.Columns, "gpu_hours_unused")
 	}
-	r.addTree(use.Accounts, members, func(g group) []string {
+	r.addTree(members, func(g group) []string {
 		d := g.finished()
-		cells := []string{fmt.Sprint(d.Jobs), hours(unused(d.CPUHeld, d.CPUUsed)), gibHours(unused(d.MemHeld, d.MemUsed))}
+		cells := []string{
+			fmt.Sprint(d.Jobs),
+			ifMeasured(hours(unused(d.CPUMeasured, d.CPUUsed)), d.CPUMeasured, d.CPUHeld),
+			ifMeasured(gibHours(unused(d.MemMeasured, d.MemUsed)), d.MemMeasured, d.MemHeld),
+		}
 		if !withGPUs {
 			return cells
 		}

@@ -15,8 +15,11 @@ type Source struct {
 }
 
 // Fetch returns one of the reports in Names for a period in the syntax of ParsePeriod. An invalid period
-// gives an *api.Error.
-func Fetch(source Source, name, period string, now time.Time) (*Report, error) {
+// gives an *api.Error. With reprice, chargeback applies the current prices to all usage.
+func Fetch(source Source, name, period string, reprice bool, now time.Time) (*Report, error) {
+	if reprice && name != "chargeback" {
+		return nil, api.Invalid("--reprice applies only to the chargeback report")
+	}
 	// The period depends on the cluster's time zone, so fetch that first with a small query.
 	var zoned api.UsageReply
 	if err := source.Usage(api.MethodUsage, usageQuery(now.Add(-time.Second), now), &zoned); err != nil {
@@ -38,9 +41,6 @@ func Fetch(source Source, name, period string, now time.Time) (*Report, error) {
 		}
 		return NewReliability(p, &figures), nil
 	}
-	if name == "chargeback" && len(zoned.Prices) == 0 {
-		return nil, api.Errorf(api.ErrInvalid, "chargeback needs prices; set [policy] prices in cluster.toml")
-	}
 	method := api.MethodUsage
 	q := usageQuery(p.From, p.To)
 	q.RunningGPUs = hasGPUReadings(name)
@@ -50,6 +50,11 @@ func Fetch(source Source, name, period string, now time.Time) (*Report, error) {
 	var use api.UsageReply
 	if err := source.Usage(method, q, &use); err != nil {
 		return nil, err
+	}
+	if name == "chargeback" {
+		if err := selectPrices(&use, reprice); err != nil {
+			return nil, err
+		}
 	}
 	return New(name, p, &use), nil
 }

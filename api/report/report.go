@@ -106,7 +106,7 @@ func (r *Report) usage(use *api.UsageReply) {
 	if len(accelerators) > 0 {
 		r.Columns = append(r.Columns, "gpu_hours_idle")
 	}
-	r.addTree(use.Accounts, membersOf(use), func(g group) []string {
+	r.addTree(membersOf(use), func(g group) []string {
 		cells := []string{hours(g.allocated("cpu")), gibHours(g.allocated("mem")), hours(g.allocated("node")), hours(g.allocated("billing"))}
 		for _, name := range accelerators {
 			cells = append(cells, hours(g.allocated(name)))
@@ -187,5 +187,8 @@ func hours(seconds uint64) string { return fmt.Sprintf("%.2f", float64(seconds)/
 func gibHours(mbSeconds uint64) string { return fmt.Sprintf("%.2f", float64(mbSeconds)/3600/1024) }
 
 func percent(part, whole uint64) string {
-	return fmt.Sprintf("%.1f", 100*float64(part)/float64(max(1, whole)))
+	if whole == 0 {
+		return notMeasured
+	}
+	return fmt.Sprintf("%.1f", 100*float64(part)/float64(whole))
 }

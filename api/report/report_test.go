@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/job"
+	"muster/partition"
 )
 
 func TestParsePeriod(t *testing.T) {
@@ -65,11 +66,11 @@ func sample() (Period, *api.UsageReply) {
 	}
 	use := &api.UsageReply{Cluster: "c", Zone: "UTC", From: job.NewTime(from), To: job.NewTime(from.AddDate(0, 1, 0)), Now: job.NewTime(from.AddDate(0, 2, 0)),
 		Rows: []api.UsageRow{
-			{Account: "lab", User: "<b>,\"x\"", Partition: "main", QOS: "normal", Allocated: held(3600, 3600*1024, 7200), Totals: api.UsageTotals{Jobs: 2, Failed: 1, Waited: 240, ForPriority: 90, ForLimits: 60, CPUHeld: 3600, CPUUsed: 900, MemHeld: 3600 * 1024, MemUsed: 1800 * 1024}},
-			{Account: "lab", User: "ann", Partition: "main", QOS: "normal", Allocated: held(7200, 0, 0), Totals: api.UsageTotals{Jobs: 1, CPUHeld: 7200, CPUUsed: 9000}},
+			{Account: "lab", User: "<b>,\"x\"", Partition: "main", QOS: "normal", Allocated: held(3600, 3600*1024, 7200), Totals: api.UsageTotals{Jobs: 2, Failed: 1, Waited: 240, ForPriority: 90, ForLimits: 60, CPUHeld: 3600, CPUMeasured: 3600, MemMeasured: 3600 * 1024, CPUUsed: 900, MemHeld: 3600 * 1024, MemUsed: 1800 * 1024}},
+			{Account: "lab", User: "ann", Partition: "main", QOS: "normal", Allocated: held(7200, 0, 0), Totals: api.UsageTotals{Jobs: 1, CPUHeld: 7200, CPUMeasured: 7200, CPUUsed: 9000}},
 			{Account: "lab", User: "ann", Partition: "long", QOS: "normal", Allocated: held(1800, 0, 0)},
 		},
-		Prices: []api.UsagePrice{{Resource: "cpu", Millionths: 12_500}, {Resource: "mem", Millionths: 1_000_000}, {Resource: "gres/gpu", Millionths: 500_000}, {Resource: "gres/gpu:a100", Millionths: 2_004_500}}, Currency: "EUR",
+		Tariffs:     []partition.Tariff{{Currency: "EUR", Prices: []partition.Price{{TRES: "cpu", Millionths: 12_500}, {TRES: "mem", Millionths: 1_000_000}, {TRES: "gres/gpu", Millionths: 500_000}, {TRES: "gres/gpu:a100", Millionths: 2_004_500}}}},
 		Utilization: []api.Utilization{{Resource: "cpu", Allocated: 12600, Down: 3600, Idle: 1800, Reported: 18000}, {Resource: "billing", Allocated: 5}},
 	}
 	return Period{"2026-10", from, from.AddDate(0, 1, 0)}, use
@@ -78,7 +79,7 @@ func sample() (Period, *api.UsageReply) {
 func TestNew(t *testing.T) {
 	for name, want := range map[string][]string{
 		"usage":       {"lab|(all)|3.50|1.00|0.00|0.00|2.00|2.00|", `lab|<b>,"x"|1.00|1.00|0.00|0.00|2.00|2.00|`, "lab|ann|2.50|0.00|0.00|0.00|0.00|0.00|0.00", "(all)||3.50|1.00|0.00|0.00|2.00|2.00|"},
-		"efficiency":  {"lab|(all)|3|1|3.00|2.75|91.7|1.00|0.50|50.0|2.00||||0.00", `lab|<b>,"x"|2|1|1.00|0.25|25.0|1.00|0.50|50.0|2.00||||0.00`, "lab|ann|1|0|2.00|2.50|125.0|0.00|0.00|0.0|0.00|0.00||0.00|0.00", "(all)||3|1|3.00|2.75|91.7|1.00|0.50|50.0|2.00||||0.00"},
+		"efficiency":  {"lab|(all)|3|1|3.00|2.75|91.7|1.00|0.50|50.0|2.00||||0.00", `lab|<b>,"x"|2|1|1.00|0.25|25.0|1.00|0.50|50.0|2.00||||0.00`, "lab|ann|1|0|2.00|2.50|125.0|0.00|0.00||0.00|0.00||0.00|0.00", "(all)||3|1|3.00|2.75|91.7|1.00|0.50|50.0|2.00||||0.00"},
 		"waste":       {"lab|(all)|3|0.25|0.50||", `lab|<b>,"x"|2|0.75|0.50||`, "lab|ann|1|0.00|0.00|0.00|0.00", "(all)||3|0.25|0.50||"},
 		"waits":       {"main|normal|3|1.3|0.5|0.0|0.0|0.3|0.5"},
 		"chargeback":  {"lab|(all)|0.04|1.00|0.00|4.01|5.05", `lab|<b>,"x"|0.01|1.00|0.00|4.01|5.02`, "lab|ann|0.03|0.00|0.00|0.00|0.03", "(all)||0.04|1.00|0.00|4.01|5.05"},
@@ -214,13 +215,12 @@ func TestNew_GPUs(t *testing.T) {
 
 func TestNew_SubtotalsFollowTheAccountTree(t *testing.T) {
 	p, use := sample()
-	use.Prices = use.Prices[:1]
-	use.Prices[0].Millionths = 1_000_000
+	use.Tariffs[0].Prices = use.Tariffs[0].Prices[:1]
+	use.Tariffs[0].Prices[0].Millionths = 1_000_000
 	use.IsPartial = true
-	use.Accounts = []api.UsageAccount{{Name: "root"}, {Name: "research", Parent: "root"}, {Name: "vision", Parent: "research"}, {Name: "unused", Parent: "research"}, {Name: "product", Parent: "root"}}
 	use.Rows = nil
-	for i, m := range [][2]string{{"vision", "ann"}, {"vision", "bob"}, {"research", "zoe"}, {"product", "=cmd|x"}, {"root", "root"}, {"", "old"}} {
-		use.Rows = append(use.Rows, api.UsageRow{Account: m[0], User: m[1], Allocated: []api.UsageAmount{{Name: "cpu", Seconds: 3600 << i}}})
+	for i, m := range [][3]string{{"vision", "ann", "research"}, {"vision", "bob", "research"}, {"research", "zoe"}, {"product", "=cmd|x"}, {"root", "root"}, {"", "old"}} {
+		use.Rows = append(use.Rows, api.UsageRow{Account: m[0], User: m[1], Parents: m[2], Allocated: []api.UsageAmount{{Name: "cpu", Seconds: 3600 << i}}})
 	}
 	r := New("chargeback", p, use)
 	want := `account     user    cpu    total_EUR
@@ -242,5 +242,28 @@ Usage is private`
 	var out bytes.Buffer
 	if err := r.Write(&out, "csv"); err != nil || !strings.Contains(out.String(), "\nproduct,'=cmd|x,8.00,8.00\n") {
 		t.Errorf("the CSV has a formula: %s (%v)", &out, err)
+	}
+}
+
+func TestChargeback_KeepsEarlierPrices(t *testing.T) {
+	p, use := sample()
+	use.Tariffs = []partition.Tariff{{Prices: []partition.Price{{TRES: "cpu", Millionths: 1e6}}}, {Prices: []partition.Price{{TRES: "cpu", Millionths: 10e6}}}}
+	use.Rows[0].Tariff = 1 // one of 3.5 hours
+	total := func(reprice bool) string {
+		if err := selectPrices(use, reprice); err != nil {
+			return err.Error()
+		}
+		r := New("chargeback", p, use)
+		return r.Rows[len(r.Rows)-1][r.Bars]
+	}
+	if got := total(false); got != "12.50" {
+		t.Errorf("got %s, want 12.50", got)
+	}
+	use.Tariffs[1].Currency = "USD"
+	if got := total(false); !strings.Contains(got, "currency has changed") {
+		t.Errorf("with two currencies: got %s, want an error", got)
+	}
+	if got := total(true); got != "35.00" {
+		t.Errorf("repriced: got %s, want 35.00", got)
 	}
 }

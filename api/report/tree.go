@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"muster/accounting"
 	"muster/api"
 	"muster/gres"
 )
@@ -14,7 +13,7 @@ import (
 // totalLabel is the user of an account's subtotal, and the account of the grand total.
 const totalLabel = "(all)"
 
-// member is the usage of one user in one account.
+// member is the usage of one user in one account, while that had one place in the tree.
 type member struct {
 	account, user string
 	rows          []*api.UsageRow
@@ -65,24 +64,19 @@ func (g group) gpus() gpuTime {
 
 func (t gpuTime) isZero() bool { return t == gpuTime{} }
 
-// hours formats GPU time that was derived from readings, unless there were GPUs but no readings.
-func (t gpuTime) hours(seconds uint64) string {
-	if t.held > 0 && t.measured == 0 {
-		return notMeasured
-	}
-	return hours(seconds)
-}
+// hours formats GPU time that was derived from readings.
+func (t gpuTime) hours(seconds uint64) string { return ifMeasured(hours(seconds), t.measured, t.held) }
 
 // membersOf groups the rows by account and user, in that order.
 func membersOf(use *api.UsageReply) group {
-	rows := map[[2]string][]*api.UsageRow{}
+	rows := map[[3]string][]*api.UsageRow{}
 	for i := range use.Rows {
 		row := &use.Rows[i]
-		key := [2]string{row.Account, row.User}
+		key := [3]string{row.Account, row.User, row.Parents}
 		rows[key] = append(rows[key], row)
 	}
 	var members group
-	for _, key := range slices.SortedFunc(maps.Keys(rows), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
+	for _, key := range slices.SortedFunc(maps.Keys(rows), func(a, b [3]string) int { return slices.Compare(a[:], b[:]) }) {
 		members = append(members, member{account: key[0], user: key[1], rows: rows[key]})
 	}
 	return members
@@ -99,29 +93,28 @@ type branch struct {
 // then the grand total. cells returns a row's values. Siblings are in the order of compare, which may be nil,
 // and otherwise users precede accounts and both are sorted by name.
 //
-// Like sreport, it uses the current account tree.
-func (r *Report) addTree(accounts []api.UsageAccount, members group, cells func(group) []string, compare func(a, b []string) int) {
+// Unlike sreport, it shows each account where it was at the time, so a moved account can appear twice.
+func (r *Report) addTree(members group, cells func(group) []string, compare func(a, b []string) int) {
 	r.Labels = 2
 	if len(members) == 0 {
 		return
 	}
-	parents := map[string]string{}
-	for _, a := range accounts {
-		parents[a.Name] = a.Parent
+	type place struct {
+		parent  *branch
+		account string
 	}
 	root := &branch{}
-	branches := map[string]*branch{"": root, accounting.RootAccount: root}
-	var branchOf func(account string) *branch
-	branchOf = func(account string) *branch {
-		if branches[account] == nil {
-			branches[account] = &branch{row: []string{account, totalLabel}}
-			parent := branchOf(parents[account])
-			parent.children = append(parent.children, branches[account])
-		}
-		return branches[account]
-	}
+	branches := map[place]*branch{}
 	for _, m := range members {
-		b := branchOf(m.account)
+		b := root
+		for _, account := range m.rows[0].AccountPath() {
+			at := place{b, account}
+			if branches[at] == nil {
+				branches[at] = &branch{row: []string{account, totalLabel}}
+				b.children = append(b.children, branches[at])
+			}
+			b = branches[at]
+		}
 		b.children = append(b.children, &branch{row: []string{m.account, m.user}, members: group{m}})
 	}
 	root.row = []string{totalLabel, ""}

@@ -99,7 +99,7 @@ func TestTimeFormat(t *testing.T) {
 }
 
 func TestTRES(t *testing.T) {
-	r := &api.Resources{CPUs: 2, MemoryMB: 200, Nodes: 1, Billing: 2, GRES: []gres.Item{{Name: "gpu", Count: 1}}}
+	r := &job.Resources{CPUs: 2, MemoryMB: 200, Nodes: 1, Billing: 2, GRES: []gres.Item{{Name: "gpu", Count: 1}}}
 	if got, want := string(AppendTRES([]byte("x"), r, AutoExact)), "xcpu=2,mem=200M,node=1,billing=2,gres/gpu=1"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

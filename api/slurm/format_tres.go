@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/api"
 	"muster/gres"
+	"muster/job"
 )
 
 // MemoryNotRequested is the MemoryMB of a step that requested no memory. It is printed as mem=0.
@@ -15,7 +15,7 @@ const MemoryNotRequested = math.MaxUint64
 
 // AppendTRES appends r in the order of Slurm's live records, omitting zero counts:
 // cpu=2,mem=200M,node=1,billing=2,gres/gpu=1,gres/gpu:h100=1.
-func AppendTRES(dst []byte, r *api.Resources, unit Unit) []byte {
+func AppendTRES(dst []byte, r *job.Resources, unit Unit) []byte {
 	start := len(dst)
 	dst = appendCount(dst, start, "cpu", uint64(r.CPUs))
 	dst = appendMemory(dst, start, r, unit)
@@ -26,7 +26,7 @@ func AppendTRES(dst []byte, r *api.Resources, unit Unit) []byte {
 
 // AppendSortedTRES appends r sorted by name, as in Slurm's accounting:
 // billing=2,cpu=2,gres/gpu=1,mem=200M,node=1.
-func AppendSortedTRES(dst []byte, r *api.Resources, unit Unit) []byte {
+func AppendSortedTRES(dst []byte, r *job.Resources, unit Unit) []byte {
 	start := len(dst)
 	dst = appendCount(dst, start, "billing", r.Billing)
 	dst = appendCount(dst, start, "cpu", uint64(r.CPUs))
@@ -35,6 +35,9 @@ func AppendSortedTRES(dst []byte, r *api.Resources, unit Unit) []byte {
 	// Slurm sorts the finished items, which puts gres/gpu:h100=1 before gres/gpu=1.
 	slices.SortFunc(counts, func(a, b GRESCount) int { return strings.Compare(a.Name+"=", b.Name+"=") })
 	dst = appendGRES(dst, start, counts)
+	for _, l := range slices.SortedFunc(slices.Values(r.Licenses), func(a, b job.License) int { return strings.Compare(a.Name, b.Name) }) {
+		dst = appendCount(dst, start, "license/"+l.Name, uint64(l.Count))
+	}
 	dst = appendMemory(dst, start, r, unit)
 	return appendCount(dst, start, "node", uint64(r.Nodes))
 }
@@ -73,7 +76,7 @@ func appendGRES(dst []byte, start int, counts []GRESCount) []byte {
 	return dst
 }
 
-func appendMemory(dst []byte, start int, r *api.Resources, unit Unit) []byte {
+func appendMemory(dst []byte, start int, r *job.Resources, unit Unit) []byte {
 	switch r.MemoryMB {
 	case 0:
 		return dst

@@ -21,11 +21,12 @@ func reportCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "report",
 		Usage:     "print, save or mail an accounting or reliability report for a period",
-		UsageText: "muster report [--period P] [--format F | --json] [-o FILE] [--mail ADDRESSES] " + strings.Join(report.Names(), "|"),
+		UsageText: "muster report [--period P] [--format F | --json] [--reprice] [-o FILE] [--mail ADDRESSES] " + strings.Join(report.Names(), "|"),
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "period", Value: "yesterday", Usage: "`PERIOD` in the cluster's time zone: " + report.PeriodSyntax},
 			cmdline.FormatFlag(report.Formats()...),
 			cmdline.JSONFlag(),
+			&cli.BoolFlag{Name: "reprice", Usage: "for chargeback, apply the current prices instead of those at each job's start"},
 			&cli.StringFlag{Name: "o", Usage: "write the report to `FILE`, replacing it atomically"},
 			&cli.StringFlag{Name: "mail", Usage: "mail the report to these comma-separated `ADDRESSES` using " + sendmailPath},
 		},
@@ -53,7 +54,7 @@ func runReport(c *cli.Context) error {
 		}
 	}
 	source := report.Source{Usage: invoke[*api.UsageQuery, *api.UsageReply], Reliability: invoke[*api.ReliabilityQuery, *api.ReliabilityReply]}
-	r, err := report.Fetch(source, name, c.String("period"), time.Now())
+	r, err := report.Fetch(source, name, c.String("period"), c.Bool("reprice"), time.Now())
 	if err != nil {
 		return err
 	}

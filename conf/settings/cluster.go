@@ -124,13 +124,10 @@ type JobSubmitScript struct {
 
 // Limits holds cluster-wide size limits and retention periods.
 type Limits struct {
-	MaxArraySize uint32 `wire:"1"` // array indices must be below this
-	MaxJobs      uint32 `wire:"2"` // maximum number of jobs in memory
-	MaxScript    uint32 `wire:"3"` // maximum size of a batch script in bytes
-	MaxEnv       uint32 `wire:"4"` // maximum size of a job's environment in bytes
-	// ArchiveAfter is the age in months at which a month of the ledger is compressed; 0 means
-	// never.
-	ArchiveAfter uint32    `wire:"5"`
+	MaxArraySize uint32    `wire:"1"` // array indices must be below this
+	MaxJobs      uint32    `wire:"2"` // maximum number of jobs in memory
+	MaxScript    uint32    `wire:"3"` // maximum size of a batch script in bytes
+	MaxEnv       uint32    `wire:"4"` // maximum size of a job's environment in bytes
 	Retention    Retention `wire:"6"`
 	// MaxUserRecordsMB limits the options and steps of one user's jobs, and MaxUserScriptsMB their
 	// scripts and environments, in units of 2^20 bytes. 0 means no limit.

@@ -132,7 +132,6 @@ func (l *Limits) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &l.MaxJobs)
 	wire.Uint(coder, 3, &l.MaxScript)
 	wire.Uint(coder, 4, &l.MaxEnv)
-	wire.Uint(coder, 5, &l.ArchiveAfter)
 	wire.Struct(coder, 6, &l.Retention)
 	coder.Uint64(20, &l.MaxUserRecordsMB)
 	coder.Uint64(21, &l.MaxUserScriptsMB)

@@ -238,14 +238,11 @@ type attemptKey struct {
 
 // Jobs implements service.Ledger. It reads the ledger first and then the records that are only in
 // the outbox.
-func (l *Ledger) Jobs(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error {
-	wanted := map[job.ID]bool{}
-	for _, id := range ids {
-		wanted[id] = true
-	}
+func (l *Ledger) Jobs(ctx context.Context, lookup accounting.Lookup, f func(*job.Job) bool) error {
+	wanted := setof.List(lookup.IDs)
 	return l.read(ctx, func(j *job.Job) bool { return wanted[j.ID] || wanted[j.Array.JobID] },
 		func(yield func(uint64, *job.Job) bool) error {
-			return l.file.Jobs(ctx, 0, 0, ids, nil, func(j *job.Job) bool { return yield(0, j) })
+			return l.file.Jobs(ctx, lookup, func(j *job.Job) bool { return yield(0, j) })
 		},
 		func(_ uint64, j *job.Job) bool { return f(j) })
 }
@@ -266,20 +263,23 @@ func (l *Ledger) JobIDs(ctx context.Context, sluids []uint64) ([]job.ID, error) 
 	return ids, err
 }
 
-// JobsDuring implements service.Ledger, reading both ledger and outbox.
-func (l *Ledger) JobsDuring(ctx context.Context, from, to job.Time, users []string, f func(uint64, *job.Job) bool) error {
-	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.JobsDuring(ctx, from, to, users, yield) }, f)
-}
-
-// JobsOnNodes implements service.Ledger, reading both ledger and outbox.
-func (l *Ledger) JobsOnNodes(ctx context.Context, nodes []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
-	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.JobsOnNodes(ctx, nodes, from, to, yield) }, f)
-}
-
-// overlaps returns a predicate that reports whether a job was pending or running in [from, to). A
-// to of 0 is open.
-func overlaps(from, to job.Time) func(*job.Job) bool {
-	return func(j *job.Job) bool { return j.Times.End >= from && (to == 0 || j.Times.Earliest() < to) }
+// Scan implements service.Ledger.
+func (l *Ledger) Scan(ctx context.Context, snap *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
+	_, next := snap.OutboxRange()
+	if n := l.Missing(snap); n > 0 {
+		return l.CatchingUpError(n)
+	}
+	through := min(l.Last(), next-1)
+	corrections := snap.Corrections(through + 1)
+	if match := scan.Match; match != nil {
+		scan.Match = func(j *job.Job) bool { return match(corrections.Apply(j)) }
+	}
+	var outbox []*job.Job
+	for _, j := range snap.OutboxJobs(through + 1) {
+		outbox = append(outbox, j)
+	}
+	onDisk := func(yield func(*job.Job) bool) error { return l.unavailable(l.file.Scan(ctx, scan, through, yield)) }
+	return scan.Merge(outbox, onDisk, func(j *job.Job) bool { return f(corrections.Apply(j)) })
 }
 
 // JobsByNumber implements service.Ledger.

@@ -117,7 +117,7 @@ func settle() {
 func (c cluster) wantJobs(l *Ledger, from, to job.Time, want ...job.ID) {
 	c.t.Helper()
 	var got []job.ID
-	err := l.JobsDuring(c.t.Context(), from, to, nil, func(_ uint64, j *job.Job) bool {
+	err := l.Scan(c.t.Context(), l.cfg.Core.Snapshot(), accounting.Scan{From: from, To: to}, func(j *job.Job) bool {
 		got = append(got, j.ID)
 		return true
 	})
@@ -141,7 +141,7 @@ func TestQueries_SameAnswerWhereverRecordsAre(t *testing.T) {
 			}
 		}
 		calls := 0
-		must(t, l.Jobs(t.Context(), append(ids, c.finish()), func(*job.Job) bool {
+		must(t, l.Jobs(t.Context(), accounting.Lookup{IDs: append(ids, c.finish())}, func(*job.Job) bool {
 			calls++
 			return false
 		}))
@@ -157,10 +157,10 @@ func TestQueries_JobStoredMeanwhileAppearsOnce(t *testing.T) {
 		c.finish()
 		storeThenRead := func(yield func(uint64, *job.Job) bool) error {
 			c.store(l)
-			return l.file.JobsDuring(t.Context(), 0, 0, nil, yield)
+			return l.file.Scan(t.Context(), accounting.Scan{}, l.Last(), func(j *job.Job) bool { return yield(0, j) })
 		}
 		calls := 0
-		must(t, l.read(t.Context(), overlaps(0, 0), storeThenRead, func(uint64, *job.Job) bool {
+		must(t, l.read(t.Context(), func(*job.Job) bool { return true }, storeThenRead, func(uint64, *job.Job) bool {
 			calls++
 			return true
 		}))
@@ -182,7 +182,7 @@ func TestQueries_ApplyCorrectionsThatAreNotStoredYet(t *testing.T) {
 		}
 		c.MustApply(&state.AmendHistory{Correction: correction})
 		var comments []string
-		must(t, l.Jobs(t.Context(), ids, func(j *job.Job) bool {
+		must(t, l.Jobs(t.Context(), accounting.Lookup{IDs: ids}, func(j *job.Job) bool {
 			comments = append(comments, j.Request.Comment)
 			return true
 		}))
@@ -236,7 +236,7 @@ func (c cluster) wantUnavailable(l *Ledger) {
 	ctx := c.t.Context()
 	_, usageErr := l.UsageRollup(ctx, 0, c.Now())
 	for query, err := range map[string]error{
-		"jobs":   l.JobsDuring(ctx, 0, 0, nil, func(uint64, *job.Job) bool { return true }),
+		"jobs":   l.Scan(ctx, l.cfg.Core.Snapshot(), accounting.Scan{}, func(*job.Job) bool { return true }),
 		"audits": l.Audits(ctx, 0, 0, func(*accounting.Audit) bool { return true }),
 		"usage":  usageErr,
 	} {

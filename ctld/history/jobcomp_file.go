@@ -114,22 +114,27 @@ func (l *Ledger) lastRecordBefore(ctx context.Context, at job.Time) (uint64, err
 	return found, err
 }
 
-// append writes the lines for a batch of records and advances the cursor.
-func (w *completionWriter) append(path string, first uint64, records [][]byte) error {
-	var lines []byte
-	cluster := w.ledger.cfg.Core.Snapshot().Cluster().Name
+// appendCompletions appends the lines for a batch of encoded records, of which the first has the given number.
+func (l *Ledger) appendCompletions(lines []byte, first uint64, records [][]byte) ([]byte, error) {
+	cluster := l.cfg.Core.Snapshot().Cluster().Name
 	for i, b := range records {
 		number := first + uint64(i)
 		r, err := ledger.Decode(b)
+		if err == nil && r.Job != nil && !r.Job.Imported {
+			lines, err = jobcomp.Append(lines, cluster, number, r.Job)
+		}
 		if err != nil {
-			return fmt.Errorf("record %d: %w", number, err)
+			return nil, fmt.Errorf("record %d: %w", number, err)
 		}
-		if r.Job == nil || r.Job.Imported || r.Job.Flags&job.Resizing != 0 {
-			continue // not a job, an imported job, or a job that was only resized
-		}
-		if lines, err = jobcomp.Append(lines, cluster, number, r.Job); err != nil {
-			return err
-		}
+	}
+	return lines, nil
+}
+
+// append writes the lines for a batch of records and advances the cursor.
+func (w *completionWriter) append(path string, first uint64, records [][]byte) error {
+	lines, err := w.ledger.appendCompletions(nil, first, records)
+	if err != nil {
+		return err
 	}
 	if len(lines) > 0 {
 		// Reopen the file every time so that it can be rotated.

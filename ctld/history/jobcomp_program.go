@@ -3,15 +3,11 @@ package history
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os/exec"
 	"time"
 
-	"muster/accounting/jobcomp"
-	"muster/accounting/ledger"
 	"muster/internal/retry"
 	"muster/internal/siteprogram"
-	"muster/job"
 	"muster/state"
 )
 
@@ -80,21 +76,9 @@ func (l *Leader) completionProgramLoop(ctx context.Context) {
 func (l *Leader) deliverBatch(ctx context.Context, program string, next uint64) (through uint64, err error) {
 	var lines []byte
 	through = min(l.ledger.Last(), next+maxProgramBatch-1)
-	cluster := l.ledger.cfg.Core.Snapshot().Cluster().Name
-	err = l.ledger.file.ReadEncoded(ctx, next, through, func(first uint64, records [][]byte) error {
-		for i, b := range records {
-			r, err := ledger.Decode(b)
-			if err != nil {
-				return fmt.Errorf("record %d: %w", first+uint64(i), err)
-			}
-			if r.Job == nil || r.Job.Imported || r.Job.Flags&job.Resizing != 0 {
-				continue
-			}
-			if lines, err = jobcomp.Append(lines, cluster, first+uint64(i), r.Job); err != nil {
-				return err
-			}
-		}
-		return nil
+	err = l.ledger.file.ReadEncoded(ctx, next, through, func(first uint64, records [][]byte) (err error) {
+		lines, err = l.ledger.appendCompletions(lines, first, records)
+		return err
 	})
 	if err != nil || len(lines) == 0 {
 		return through, err

@@ -10,27 +10,16 @@ import (
 	"muster/state"
 )
 
-// maintenanceInterval is how often the ledger is purged and packed. An unpacked segment is kept
-// for at least this long.
+// maintenanceInterval is how often the ledger is purged.
 const maintenanceInterval = 10 * time.Minute
 
-// maintenanceLoop purges expired records and packs old months (limits.archive_after) until ctx is
+// maintenanceLoop purges expired records until ctx is
 // done. Failures are logged and retried in the next round.
 func (l *Ledger) maintenanceLoop(ctx context.Context) error {
 	for l.sleep(ctx, maintenanceInterval) {
-		if err := l.file.EvictUnpacked(); err != nil {
-			l.cfg.Log.Warn("failed to remove unpacked ledger segments", "err", err)
-		}
 		snap := l.cfg.Core.Snapshot()
 		if err := l.file.Purge(ctx, clusterZone(snap)); err != nil && ctx.Err() == nil {
 			l.cfg.Log.Warn("failed to purge expired ledger records", "err", err)
-		}
-		after := snap.Cluster().Limits.ArchiveAfter
-		if after == 0 {
-			continue
-		}
-		if err := l.file.Pack(ctx, monthBefore(snap.Now(), after).Format("2006-01")); err != nil && ctx.Err() == nil {
-			l.cfg.Log.Warn("failed to compress old ledger segments", "err", err)
 		}
 	}
 	return nil

@@ -109,19 +109,18 @@ func (l *Ledger) UsageRollup(ctx context.Context, from, to job.Time) (*rollup.Re
 // addLiveUsage adds the usage that the ledger lacks: outbox records after through, running and
 // pending jobs, and the current state of nodes and reservations.
 func addLiveUsage(u *rollup.Report, snap *state.Snapshot, through uint64, now job.Time) {
-	at := now.Unix()
 	for _, r := range snap.Outbox(through + 1) {
-		u.Add(&r, at)
+		u.Add(&r)
 	}
-	for j := range snap.AllocatedJobs() {
-		u.Add(&accounting.Record{Job: snap.WithSteps(j)}, j.ConfirmedUntil(now).Unix())
+	for j := range snap.UnrecordedJobs() {
+		u.AddJob(j, snap.Period(j, now))
 	}
 	for j := range snap.PendingJobs() {
-		u.Add(&accounting.Record{Job: j}, at)
+		u.AddJob(j, j.Period(now))
 	}
 	for n := range snap.Nodes() {
 		if e := state.NodeEvent(n, now); e != nil {
-			u.Add(&accounting.Record{Event: e}, at)
+			u.Add(&accounting.Record{Event: e})
 		}
 		if e := state.UnresponsiveEvent(n, now); e != nil {
 			u.AddOutage(e)
@@ -129,7 +128,7 @@ func addLiveUsage(u *rollup.Report, snap *state.Snapshot, through uint64, now jo
 	}
 	for v := range snap.Reservations() {
 		if e := snap.ReservationEvent(v, now); e != nil {
-			u.Add(&accounting.Record{Event: e}, at)
+			u.Add(&accounting.Record{Event: e})
 		}
 	}
 }

@@ -47,7 +47,7 @@ func newJobCounters(factory promauto.Factory, since job.Time) *jobCounters {
 		}),
 		finished: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "muster_jobs_finished_total",
-			Help: "Jobs that ended, including attempts that were requeued.",
+			Help: "Attempts that ended, by the state that sacct shows.",
 		}, []string{"state"}),
 		wait: factory.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "muster_job_wait_seconds",
@@ -59,6 +59,7 @@ func newJobCounters(factory promauto.Factory, since job.Time) *jobCounters {
 	for s := job.Completed; s <= job.OutOfMemory; s++ {
 		c.finished.WithLabelValues(strings.ToLower(s.String()))
 	}
+	c.finished.WithLabelValues(strings.ToLower(job.StatusRequeued.String()))
 	return c
 }
 
@@ -108,7 +109,7 @@ func (c *jobCounters) observeChange(old, j *job.Job) {
 // observeEnd counts a job record that was written to the ledger.
 func (c *jobCounters) observeEnd(j *job.Job) {
 	if j.Times.End >= c.since {
-		c.finished.WithLabelValues(strings.ToLower(j.State.String())).Add(taskCount(j))
+		c.finished.WithLabelValues(strings.ToLower(j.Period(0).Status.String())).Add(taskCount(j))
 	}
 }
 

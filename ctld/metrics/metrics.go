@@ -224,9 +224,11 @@ func (r *Recorder) ObserveRecord(record *accounting.Record) {
 	if record.Incident != nil {
 		r.incidents.observe(record.Incident)
 	}
-	if j := record.Job; j != nil && !j.Imported && j.Flags&job.Resizing == 0 {
+	if j := record.Job; j != nil && !j.Imported && j.Period(0).Status != job.StatusResized {
 		r.jobs.observeEnd(j)
-		r.countJobEnd(j.State)
+		if !j.Period(0).Continues {
+			r.countJobEnd(j.State)
+		}
 	}
 }
 

@@ -115,7 +115,7 @@ func (f *Filter) InState(j *job.Job) bool {
 }
 
 func (f *Filter) inPartition(j *job.Job) bool {
-	if j.Alloc != nil && j.State != job.Pending && !j.IsRequeuing() {
+	if j.Alloc != nil && j.State != job.Pending && (!j.IsRequeuing() || j.Attempt.Record != nil) {
 		return f.partitions[j.Alloc.Partition]
 	}
 	for _, p := range j.Request.Partitions {

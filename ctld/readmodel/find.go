@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
 	"muster/job"
@@ -111,7 +112,7 @@ func (v *Jobs) Attempts(ctx context.Context, ref api.JobRef, visibility service.
 
 // sizeEnd orders the records of one attempt. The last is RESIZING too if an elastic job has restarted at another size.
 func sizeEnd(j *job.Job) job.Time {
-	if j.Flags&job.Resizing != 0 {
+	if j.Period(0).Status == job.StatusResized {
 		return j.Times.End
 	}
 	return math.MaxInt64
@@ -123,7 +124,7 @@ func isCancelledTask(j *job.Job, ref api.JobRef) bool {
 	return ref.HasTask && j.Array.JobID == ref.ID && j.IsArrayMeta() && j.Array.Pending.Has(int(ref.Task))
 }
 
-// LedgerRecords calls visit for the finished records of the referenced jobs, arrays and
+// LedgerRecords calls visit for the accounting.RecentRecords of the referenced jobs, arrays and
 // heterogeneous jobs. The other components of a heterogeneous job are found through its leader,
 // which may be in the snapshot or in the ledger.
 func LedgerRecords(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, refs []api.JobRef, visit func(*job.Job) bool) error {
@@ -160,7 +161,7 @@ func LedgerRecords(ctx context.Context, ledger service.Ledger, snap *state.Snaps
 		return nil
 	}
 	more := true
-	err := ledger.Jobs(ctx, ids, func(j *job.Job) bool {
+	err := ledger.Jobs(ctx, accounting.Lookup{IDs: ids, Latest: accounting.RecentRecords}, func(j *job.Job) bool {
 		others = appendNew(others, j.Het.IDs...)
 		more = visit(j)
 		return more
@@ -168,5 +169,5 @@ func LedgerRecords(ctx context.Context, ledger service.Ledger, snap *state.Snaps
 	if err != nil || !more || len(others) == 0 {
 		return err
 	}
-	return ledger.Jobs(ctx, others, visit)
+	return ledger.Jobs(ctx, accounting.Lookup{IDs: others, Latest: accounting.RecentRecords}, visit)
 }

@@ -25,22 +25,14 @@ type Jobs struct {
 	fields     api.JobFields
 	reader     *service.Request // see For
 	now        job.Time
-	maxSizes   map[string]nodeSize // by partition name; computed on first use
+	maxCPUs    map[string]uint32 // by partition name; computed on first use
 	sluids     state.SLUIDFinder
 	guarantees *quota.Report // fetched on first use
-	// EndedSteps includes the steps that have ended, which only sacct shows.
-	EndedSteps bool
-}
-
-// nodeSize holds the largest CPU count and memory size among a partition's nodes.
-type nodeSize struct {
-	cpus     uint32
-	memoryMB uint64
 }
 
 // NewJobs returns records of the jobs in snap and in the ledger, with the given optional fields.
 func NewJobs(core service.Core, snap *state.Snapshot, fields api.JobFields) *Jobs {
-	return &Jobs{core: core, snap: snap, cluster: snap.Cluster(), fields: fields, now: core.Now(), maxSizes: map[string]nodeSize{}}
+	return &Jobs{core: core, snap: snap, cluster: snap.Cluster(), fields: fields, now: core.Now(), maxCPUs: map[string]uint32{}}
 }
 
 // Fields returns the optional fields that the records have.
@@ -95,7 +87,7 @@ func (v *Jobs) Fill(r *api.JobRecord, j *job.Job) {
 	v.fillPlacement(r, j)
 	v.fillArrayAndHet(r, j)
 	v.fillReason(r, j)
-	if j.IsRequeuing() && !v.EndedSteps {
+	if j.IsRequeuing() && !v.wants(api.JobPeriod) {
 		fillRequeuing(r, j)
 	}
 	v.fillEarliestStart(r, j)
@@ -104,17 +96,18 @@ func (v *Jobs) Fill(r *api.JobRecord, j *job.Job) {
 	r.Recovery = v.recovery(j)
 	r.HasETTR = j.Incidents != nil || j.HasRecoveryOptions()
 	p := v.snap.Partition(firstItem(r.Partition))
-	r.Memory = v.memoryLimit(q, p)
+	terms := v.snap.Terms(j)
+	r.Memory = terms.Memory
 	r.GPUDefaults = v.cluster.Policy.GPUDefaultsFor(q, p)
-	r.Times.Limit = v.timeLimit(j, p)
+	r.Times.Limit = timeLimit(j, &terms)
 	r.Count = v.counts(j, p)
-	v.fillOptional(r, j, p)
+	v.fillOptional(r, j, p, &terms)
 }
 
 // fillOptional fills in the optional parts that the query requested.
-func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition) {
+func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition, terms *job.Terms) {
 	if v.wants(api.JobRequest) {
-		r.Request = v.displayedRequest(VisibleRequest(j.EffectiveRequest(), v.accessTo(j)), p)
+		r.Request = displayedRequest(VisibleRequest(j.EffectiveRequest(), v.accessTo(j)), terms.Sharing)
 		r.ImagePins = j.ImagePins
 		r.Endpoint = Endpoint(v.snap, j)
 		r.Preemptable = v.preemptableAt(j, p)
@@ -129,9 +122,9 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 		r.Steps = visibleSteps(v.steps(j), v.accessTo(j))
 	}
 	if v.wants(api.JobResources) {
-		r.Requested = v.requestedTRES(j, &r.Count, r.Memory, p)
+		r.Requested = terms.Requested
 		if j.State != job.Pending && j.Alloc != nil {
-			r.Used = allocatedTRES(withoutLeavingNodes(j.Alloc))
+			r.Used = j.Alloc.Resources()
 		}
 	}
 	if v.wants(api.JobStanding) {
@@ -143,12 +136,25 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 	if v.wants(api.JobEnding) {
 		r.End = v.result(j)
 	}
+	if v.wants(api.JobPeriod) {
+		r.Period = v.period(j)
+	}
+}
+
+// period returns a job's latest period, with the latest usage sample if it is still running.
+func (v *Jobs) period(j *job.Job) *job.Period {
+	if j.State.IsActive() {
+		sampled := *j
+		sampled.Attempt.Result = *v.result(j)
+		j = &sampled
+	}
+	return v.snap.Period(j, v.now)
 }
 
 // steps returns the steps of j that the view includes.
 func (v *Jobs) steps(j *job.Job) []job.Step {
-	if v.EndedSteps {
-		if j.Imported { // a local job may have the same ID
+	if v.wants(api.JobPeriod) {
+		if j.Attempt.Record != nil {
 			return j.Attempt.Steps
 		}
 		return v.snap.WithSteps(j).Attempt.Steps
@@ -162,17 +168,13 @@ func (v *Jobs) steps(j *job.Job) []job.Step {
 	return running
 }
 
-// displayedRequest returns a job's request as Slurm shows it. In a partition that forces
-// oversubscription, every job appears to have requested it.
-func (v *Jobs) displayedRequest(q *job.Request, p *partition.Partition) *job.Request {
-	if p == nil || q.Placement.Sharing == job.Oversubscribe {
-		return q
-	}
-	if _, forced := p.JobsPerCore(); !forced {
+// displayedRequest returns a job's request as Slurm shows it: as if it had asked for the sharing that it gets.
+func displayedRequest(q *job.Request, sharing job.Sharing) *job.Request {
+	if q.Placement.Sharing == sharing {
 		return q
 	}
 	shown := *q
-	shown.Placement.Sharing = job.Oversubscribe
+	shown.Placement.Sharing = sharing
 	return &shown
 }
 
@@ -205,7 +207,7 @@ func (v *Jobs) fillPlacement(r *api.JobRecord, j *job.Job) {
 	}
 	r.Partition = j.Alloc.Partition
 	a := withoutLeavingNodes(j.Alloc)
-	r.Nodes = allocatedNodeList(j)
+	r.Nodes = j.NodeList()
 	for i := range a.Nodes {
 		if s := &a.Nodes[i]; s.Node == j.Alloc.BatchNode || i == 0 {
 			r.BatchHost = s.Name
@@ -223,26 +225,6 @@ func withoutLeavingNodes(a *job.Allocation) *job.Allocation {
 	out := *a
 	out.Nodes = slices.DeleteFunc(slices.Clone(a.Nodes), left)
 	return &out
-}
-
-// allocatedNodeList formats a job's NodeList. It is sorted, as in Slurm, unless the job recovers in
-// place: a replacement takes the rank of the failed node, and scripts derive ranks from the list.
-func allocatedNodeList(j *job.Job) string {
-	shares := listedShares(j)
-	switch len(shares) {
-	case 0:
-		return ""
-	case 1:
-		return shares[0].Name
-	}
-	names := make([]string, len(shares))
-	for i := range shares {
-		names[i] = shares[i].Name
-	}
-	if !j.NodeFailAction().IsInPlace() {
-		hostlist.Sort(names)
-	}
-	return hostlist.Compress(names)
 }
 
 // fillArrayAndHet fills in the job's position in its array or heterogeneous job.
@@ -412,36 +394,14 @@ func firstItem(list string) string {
 	return name
 }
 
-// maxDefaultLimit returns the longest default time limit among the job's partitions that are up.
-func (v *Jobs) maxDefaultLimit(q *job.Request) (limit job.Minutes) {
-	for _, name := range q.Partitions {
-		p := v.snap.Partition(name)
-		if p == nil || p.State != partition.PartitionUp {
-			continue
-		}
-		l := cmp.Or(p.DefaultTime, p.MaxTime, job.Unlimited)
-		limit = max(limit, l)
-	}
-	return cmp.Or(limit, job.Unlimited)
-}
-
-// timeLimit returns the job's time limit, falling back to its partition's defaults.
-func (v *Jobs) timeLimit(j *job.Job, p *partition.Partition) job.Minutes {
+func timeLimit(j *job.Job, terms *job.Terms) job.Minutes {
 	switch {
 	case j.Request.Timing.ZeroLimit:
 		return 0
 	case j.Times.Limit != 0, j.Times.LimitEnd != 0:
 		return j.Times.Limit // 0 if the limit was set to zero while it ran
-	case j.Request.Timing.Limit != 0:
-		return j.Request.Timing.Limit
-	case j.State == job.Pending && len(j.Request.Partitions) > 1:
-		return v.maxDefaultLimit(j.Request)
-	case p != nil && p.DefaultTime != 0:
-		return p.DefaultTime
-	case p != nil && p.MaxTime != 0:
-		return p.MaxTime
 	}
-	return job.Unlimited
+	return terms.Limit
 }
 
 // BootingNodes returns the nodes that a job waits for because they are powering up, have not

@@ -1,8 +1,6 @@
 package readmodel
 
 import (
-	"slices"
-
 	"muster/api"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -60,17 +58,4 @@ func describeElastic(j *job.Job) *api.JobElastic {
 	e.Pending = j.Alloc.Resize
 	e.Returning = hostlist.Compress(returning)
 	return e
-}
-
-// listedShares returns the shares in a job's NodeList: its workers, without the nodes that it has
-// released by shrinking and, while it runs, without the nodes that have failed.
-func listedShares(j *job.Job) []job.Share {
-	isUnlisted := func(s job.Share) bool {
-		return s.Leaving || (s.Failed || s.IsReturning() && s.Released) && j.State.IsActive()
-	}
-	workers := j.Alloc.Workers()
-	if !slices.ContainsFunc(workers, isUnlisted) {
-		return workers
-	}
-	return slices.DeleteFunc(slices.Clone(workers), isUnlisted)
 }

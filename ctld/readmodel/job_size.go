@@ -1,12 +1,9 @@
 package readmodel
 
 import (
-	"cmp"
 	"fmt"
 
-	"muster/accounting"
 	"muster/api"
-	"muster/gres"
 	"muster/job"
 	"muster/partition"
 )
@@ -68,32 +65,18 @@ func signalText(n uint8) string {
 	return fmt.Sprintf("Unknown signal %d", n)
 }
 
-// memoryLimit returns a job's memory limit after applying the partition and cluster defaults
-// (slurm.conf(5), DefMemPerCPU and related parameters).
-func (v *Jobs) memoryLimit(q *job.Request, p *partition.Partition) api.JobMemory {
-	m := q.Memory
-	if m.Per == job.MemoryUnset {
-		m = v.cluster.Policy.MemoryFor(q, p)
-	}
-	return api.JobMemory{Per: m.Per, MB: m.MB}
-}
-
-// maxNodeSize returns the largest CPU count and memory size among the nodes of p.
-func (v *Jobs) maxNodeSize(p *partition.Partition) nodeSize {
+// maxNodeCPUs returns the largest CPU count among the nodes of p, and at least 1.
+func (v *Jobs) maxNodeCPUs(p *partition.Partition) uint32 {
 	if p == nil {
-		return nodeSize{cpus: 1}
+		return 1
 	}
-	if s, ok := v.maxSizes[p.Name]; ok {
-		return s
+	if v.maxCPUs[p.Name] == 0 {
+		v.maxCPUs[p.Name] = 1
+		for _, k := range v.snap.NodeKinds(p) {
+			v.maxCPUs[p.Name] = max(v.maxCPUs[p.Name], k.Host.Node.Declared.CPUs)
+		}
 	}
-	var s nodeSize
-	for _, k := range v.snap.NodeKinds(p) {
-		s.cpus = max(s.cpus, k.Host.Node.Declared.CPUs)
-		s.memoryMB = max(s.memoryMB, k.Host.Node.Declared.MemoryMB)
-	}
-	s.cpus = max(s.cpus, 1)
-	v.maxSizes[p.Name] = s
-	return s
+	return v.maxCPUs[p.Name]
 }
 
 // counts returns the nodes, tasks and CPUs allocated to a job, or the minimum that it requests if
@@ -105,7 +88,7 @@ func (v *Jobs) counts(j *job.Job, p *partition.Partition) api.JobCount {
 		c.Nodes = uint32(len(a.Nodes))
 		c.CPUs = a.CPUs
 		if j.NodeFailAction().IsInPlace() {
-			shares := listedShares(j)
+			shares := j.ListedShares()
 			c.Nodes = uint32(len(shares))
 			c.CPUs = 0
 			for i := range shares {
@@ -122,14 +105,12 @@ func (v *Jobs) counts(j *job.Job, p *partition.Partition) api.JobCount {
 	if s.Overcommit {
 		c.CPUs = max(s.MinCPUs, nodes)
 	}
-	fillPendingNodeRange(&c, j, nodes, v.maxNodeSize(p).cpus)
+	fillPendingNodeRange(&c, j, nodes, v.maxNodeCPUs(p))
 	prefersMoreNodes := s.MaxNodes > c.Nodes && !j.Request.Placement.UseMinNodes
 	if prefersMoreNodes && !j.Hold.IsHeld() && p != nil {
 		c.Nodes = max(c.Nodes, min(s.MaxNodes, uint32(len(p.Nodes)))) // up to the partition's size
 	}
-	if per := j.Request.GRES.CPUsPerGPU; per > 0 {
-		c.CPUs = max(c.CPUs, uint32(per)*requestedGPUs(j.Request, &c))
-	}
+	c.CPUs = j.Request.LeastCPUs(c.Nodes)
 	return c
 }
 
@@ -160,66 +141,4 @@ func fillPendingNodeRange(c *api.JobCount, j *job.Job, lowest, cpus uint32) {
 			c.MaxNodes = max(c.MaxNodes, c.Nodes)
 		}
 	}
-}
-
-// requestedGPUs returns the GPUs of a job that is shown with the nodes in c. These may be more than it can
-// use, so --gpus takes precedence, as in Slurm.
-func requestedGPUs(q *job.Request, c *api.JobCount) uint32 {
-	return uint32(cmp.Or(q.GRES.PerJob.Count(gres.GPU), q.CountGRESOn(gres.GPU, c.Nodes)))
-}
-
-// requestedTRES returns the TRES that a job requests, including its spare nodes.
-func (v *Jobs) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p *partition.Partition) api.Resources {
-	q := j.Request.WithSpares()
-	requested := *c
-	if q != j.Request {
-		enlarged := &job.Job{State: job.Pending, Hold: job.HeldByUser, Request: q} // for a held job, counts uses only the request
-		requested = v.counts(enlarged, p)
-	}
-	requested.Nodes = q.Size.LeastNodes() // as requested, not as the tasks will be spread
-	if q.Size.MinCPUs > 0 && (q.Placement.Sharing == job.Exclusive || j.Imported) {
-		requested.CPUs = q.Size.MinCPUs // not all CPUs of the nodes
-	}
-	c = &requested
-	r := api.Resources{CPUs: c.CPUs, Nodes: c.Nodes, Billing: uint64(c.CPUs)}
-	r.GRES = q.GRESOn(c.Nodes)
-	switch m.Per {
-	case job.MemoryPerCPU:
-		r.MemoryMB = m.MB * uint64(c.CPUs)
-	case job.MemoryPerGPU:
-		r.MemoryMB = m.MB * q.CountGRESOn(gres.GPU, c.Nodes)
-	default:
-		r.MemoryMB = m.MB * uint64(c.Nodes)
-		if m.MB == 0 {
-			r.MemoryMB = v.maxNodeSize(p).memoryMB * uint64(c.Nodes)
-		}
-	}
-	if p != nil && len(p.Billing) > 0 {
-		r.Billing = v.billing(&r, p)
-	}
-	return r
-}
-
-// billing returns the billing TRES of r in partition p.
-func (v *Jobs) billing(r *api.Resources, p *partition.Partition) uint64 {
-	a := job.Allocation{CPUs: r.CPUs, MemoryMB: r.MemoryMB, Nodes: make([]job.Share, max(1, r.Nodes))}
-	for _, d := range r.GRES {
-		a.Nodes[0].GRES = append(a.Nodes[0].GRES, job.GRESShare{Name: d.Name, Type: d.Type, Count: d.Count})
-	}
-	accounting.SetBilling(&a, p.Billing, v.cluster.Policy.Priority.Billing)
-	return a.Billing
-}
-
-// allocatedTRES returns the TRES of an allocation.
-func allocatedTRES(a *job.Allocation) api.Resources {
-	r := api.Resources{CPUs: a.CPUs, Nodes: uint32(len(a.Nodes)), MemoryMB: a.MemoryMB, Billing: a.Billing, Licenses: a.Licenses, Joules: a.Joules}
-	if r.Billing == 0 {
-		r.Billing = uint64(a.CPUs)
-	}
-	for i := range a.Nodes {
-		for _, d := range a.Nodes[i].GRES {
-			r.GRES = r.GRES.With(d.Name, d.Type, d.Count)
-		}
-	}
-	return r
 }

@@ -4,22 +4,8 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/gres"
 	"muster/job"
 )
-
-// Several counts of one GRES describe the same devices, and the per-job count takes precedence.
-func TestRequestedGres(t *testing.T) {
-	gpus := func(n uint64) gres.Spec { return gres.Spec{{Name: "gpu", Count: n}} }
-	c := &api.JobCount{Nodes: 2, Tasks: 4}
-	for want, g := range map[uint64]job.GRESRequest{
-		2: {PerNode: gpus(2), PerJob: gpus(2)}, 6: {PerNode: gpus(3)}, 8: {PerTask: gpus(2), PerSocket: gpus(1)}, 4: {PerSocket: gpus(2)}, 0: {},
-	} {
-		if got := requestedGPUs(&job.Request{Size: job.Size{Tasks: c.Tasks}, GRES: g}, c); got != uint32(want) {
-			t.Errorf("%+v: got %d GPUs, want %d", g, got, want)
-		}
-	}
-}
 
 // Checks the node range shown for a pending job on nodes with 8 CPUs.
 func TestFillPendingNodeRange(t *testing.T) {

@@ -110,7 +110,7 @@ func (n *Nodes) Status(node *partition.Node) api.NodeRecord {
 // fillUsage fills in the resources that jobs hold on the node. As in Slurm, those of completing
 // jobs are shown as free although they cannot be allocated yet.
 func (n *Nodes) fillUsage(r *api.NodeRecord, node *partition.Node, use *state.NodeUse) {
-	var completing api.Resources
+	var completing job.Resources
 	whole := use.WholeNode
 	for j := range n.snap.JobsOnNode(node.ID) {
 		if j.Flags&job.Completing == 0 {
@@ -126,7 +126,7 @@ func (n *Nodes) fillUsage(r *api.NodeRecord, node *partition.Node, use *state.No
 			completing.GRES = completing.GRES.With(d.Name, d.Type, d.Count)
 		}
 	}
-	r.Used = api.Resources{MemoryMB: use.MemoryMB - completing.MemoryMB}
+	r.Used = job.Resources{MemoryMB: use.MemoryMB - completing.MemoryMB}
 	if size := node.Size(); whole > 0 {
 		r.Used.CPUs = node.Declared.CPUs
 	} else if busy := use.BusyCPUs(&size); busy > completing.CPUs {

@@ -6,6 +6,7 @@ import (
 
 	"muster/api"
 	"muster/internal/hostlist"
+	"muster/job"
 	"muster/partition"
 )
 
@@ -16,7 +17,7 @@ func (n *Nodes) Partition(p *partition.Partition, withNodeNames bool) api.Partit
 		Name: p.Name, NodeSets: n.snap.Cluster().NodeSetsIn(p.NodeList), Default: p.Default, State: PartitionStateName(p.State),
 		MaxTime: p.MaxTime, DefaultTime: p.DefaultTime, MaxNodes: p.MaxNodes, MinNodes: p.MinNodes,
 		PriorityTier: p.PriorityTier, JobFactor: p.JobFactor, MaxCPUsNode: p.MaxCPUsPerNode,
-		DefMemory: api.JobMemory{Per: p.DefMemory.Per, MB: p.DefMemory.MB}, MaxMemory: api.JobMemory{Per: p.MaxMemory.Per, MB: p.MaxMemory.MB},
+		DefMemory: job.Memory{Per: p.DefMemory.Per, MB: p.DefMemory.MB}, MaxMemory: job.Memory{Per: p.MaxMemory.Per, MB: p.MaxMemory.MB},
 		OverSubscribe: p.OverSubscribe, AllowAccounts: p.AllowAccounts, DenyAccounts: p.DenyAccounts,
 		AllowGroups: p.AllowGroups, AllowQOS: p.AllowQOS, DenyQOS: p.DenyQOS, QOS: p.QOS,
 		Hidden: p.Hidden, RootOnly: p.RootOnly, ReqResv: p.ReqResv, DisableRoot: p.DisableRoot, LLN: p.LLN,

@@ -49,7 +49,7 @@ func getReport(ctx context.Context, in *reportInput) (*reportOutput, error) {
 		Usage:       invoker[*api.UsageQuery, *api.UsageReply](ctx),
 		Reliability: invoker[*api.ReliabilityQuery, *api.ReliabilityReply](ctx),
 	}
-	r, err := report.Fetch(source, in.Name, in.Period, time.Now())
+	r, err := report.Fetch(source, in.Name, in.Period, false, time.Now())
 	if err != nil {
 		return nil, err
 	}

@@ -164,24 +164,18 @@ type Authority interface {
 // Ledger queries the history of finished jobs. Methods that take a callback stop when it returns
 // false.
 type Ledger interface {
-	// Jobs calls f for each finished record of the given jobs and arrays. A requeued job has one
-	// record per attempt.
-	Jobs(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error
+	// Jobs calls f for the selected records, oldest first. A job has one for each job.Period that has ended.
+	Jobs(ctx context.Context, lookup accounting.Lookup, f func(*job.Job) bool) error
 	// JobIDs returns the IDs of the jobs whose finished records have one of the given SLUIDs. An ID
 	// may be repeated.
 	JobIDs(ctx context.Context, sluids []uint64) ([]job.ID, error)
-	// JobsDuring calls f for every job that was pending or running in [from, to); a bound of 0 is
-	// open. It may also yield jobs outside that range, and if users (names or UIDs) is set it may
-	// omit other users' jobs, so callers must filter. A nonzero record number can be passed to
-	// JobsByNumber.
-	JobsDuring(ctx context.Context, from, to job.Time, users []string, f func(number uint64, j *job.Job) bool) error
-	// JobsOnNodes is like JobsDuring for jobs that ran on any of nodes. It may also yield other
-	// jobs.
-	JobsOnNodes(ctx context.Context, nodes []string, from, to job.Time, f func(number uint64, j *job.Job) bool) error
+	// Scan calls f for the selected records among those that had been written at the time of snap, so that none of them is
+	// among its UnrecordedJobs. f may block.
+	Scan(ctx context.Context, snap *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error
 	// JobsByNumber calls f for the records with the given numbers, in ascending order.
 	JobsByNumber(ctx context.Context, numbers []uint64, f func(number uint64, j *job.Job) bool) error
 	// JobsBackward calls f for a bounded number of finished records, roughly the last to end first, with
-	// numbers as in JobsDuring. It returns the position at which to continue, which is zero if no
+	// their numbers, or 0 if they are not on disk yet. It returns the position at which to continue, which is zero if no
 	// records are left.
 	JobsBackward(ctx context.Context, scan HistoryScan, f func(number uint64, j *job.Job)) (HistoryPosition, error)
 	// Audits calls f for each audit record in [from, to), oldest first; a bound of 0 is open.

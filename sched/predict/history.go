@@ -25,7 +25,7 @@ func (h History) Add(uid uint32, runTime job.Time) {
 // RunTime returns how long a finished job ran, in milliseconds. It returns false if that says
 // nothing about the user's next job, because the job never started or the cluster interrupted it.
 func RunTime(j *job.Job) (job.Time, bool) {
-	if j.Alloc == nil || j.Times.Start == 0 {
+	if j.Alloc == nil || j.Times.Start == 0 || j.Period(0).Continues {
 		return 0, false
 	}
 	switch j.State {

@@ -117,8 +117,10 @@ func TestRunTime(t *testing.T) {
 		{"completed", job.Job{State: job.Completed, Times: ran, Alloc: &job.Allocation{}}, 10 * minute},
 		{"suspended for a while", job.Job{State: job.Timeout, Times: suspended, Alloc: &job.Allocation{}}, 7 * minute},
 		{"canceled while pending", job.Job{State: job.Cancelled, Times: ran}, 0},
+		{"requeued", job.Job{State: job.Cancelled, Flags: job.Requeued, Times: ran, Alloc: &job.Allocation{}}, 0},
 		{"preempted", job.Job{State: job.Preempted, Times: ran, Alloc: &job.Allocation{}}, 0},
 	} {
+		tt.job.Request = &job.Request{}
 		if got, ok := RunTime(&tt.job); got != tt.want || ok != (tt.want != 0) {
 			t.Errorf("%s: got %d, %t; want %d", tt.name, got, ok, tt.want)
 		}

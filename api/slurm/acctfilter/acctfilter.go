@@ -4,6 +4,7 @@ package acctfilter
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -115,11 +116,20 @@ func (f *Filter) clipToWindow(r *api.JobRecord) {
 		return
 	}
 	t := &r.Times
-	if t.Start != 0 && t.Start < f.windowStart {
-		t.Start = f.windowStart
+	p := r.Period
+	_, heldUntil := p.Held()
+	windowEnd := cmp.Or(f.WindowEnd, math.MaxInt64)
+	for _, start := range []*job.Time{&t.Start, &t.Restarted, &p.Start} {
+		if *start != 0 {
+			*start = max(*start, f.windowStart)
+		}
 	}
-	if f.WindowEnd != 0 && t.End > f.WindowEnd {
-		t.End = f.WindowEnd
+	t.End = min(t.End, windowEnd)
+	p.End = min(p.End, windowEnd)
+	held := max(0, min(heldUntil, windowEnd.Unix())-p.Start.Unix())
+	if whole := p.Elapsed + p.Suspended; held < whole { // suspensions have no times, so they count in proportion
+		p.Suspended = p.Suspended * held / whole
+		p.Elapsed = held - p.Suspended
 	}
 }
 

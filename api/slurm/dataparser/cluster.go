@@ -108,7 +108,7 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	if w.Version >= V43 {
 		w.String("topology", "")
 	}
-	all := api.Resources{CPUs: s.EffectiveCPUs(), MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: n.GRES}
+	all := job.Resources{CPUs: s.EffectiveCPUs(), MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: n.GRES}
 	w.String("tres", string(slurm.AppendTRES(nil, &all, slurm.AutoExact)))
 	w.String("version", n.Version)
 }
@@ -258,7 +258,7 @@ func writeSharing(w *Writer, p *api.PartitionRecord) {
 }
 
 // writeMemoryLimit writes a partition's default or maximum memory.
-func writeMemoryLimit(w *Writer, m api.JobMemory) {
+func writeMemoryLimit(w *Writer, m job.Memory) {
 	perCPU := m.Per == job.MemoryPerCPU
 	w.Int("memory_per_cpu", valueIf(perCPU, m.MB))
 	w.Number("partition_memory_per_cpu", perCPU, false, valueIf(perCPU, m.MB))
@@ -303,7 +303,7 @@ func WriteReservations(w *Writer, list *api.ReservationList) {
 				if w.Version <= V44 {
 					w.Number("watts", false, false, 0)
 				}
-				w.String("tres", string(slurm.AppendTRES(nil, &api.Resources{CPUs: r.CPUs, GRES: r.GRES}, slurm.NoUnit)))
+				w.String("tres", string(slurm.AppendTRES(nil, &job.Resources{CPUs: r.CPUs, GRES: r.GRES}, slurm.NoUnit)))
 				w.String("users", strings.Join(r.Users, ","))
 			})
 		}

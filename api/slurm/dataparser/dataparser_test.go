@@ -1,6 +1,7 @@
 package dataparser
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"regexp"
@@ -21,9 +22,9 @@ func testJobs() *api.JobList {
 		{
 			ID: 13, State: job.Running, Name: "a/b \"c\"\n\x01", Owner: api.JobOwner{User: "bob", UID: 1002}, Partition: "debug", Account: "bio",
 			Nodes: "n1", BatchHost: "n1", Times: job.Times{Submit: 1_700_000_000_000, Start: 1_700_000_010_000, End: 1_700_000_610_000, Limit: 10},
-			Count: api.JobCount{Nodes: 1, CPUs: 2, Tasks: 2}, Memory: api.JobMemory{Per: job.MemoryPerCPU, MB: 100},
+			Count: api.JobCount{Nodes: 1, CPUs: 2, Tasks: 2}, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 100},
 			Request: &job.Request{Comment: "x", Batch: job.Batch{WorkDir: "/home/bob"}}, End: &job.Result{},
-			Requested: api.Resources{CPUs: 2, Nodes: 1, MemoryMB: 200, Billing: 2, GRES: []gres.Item{{Name: "gpu", Count: 1}}},
+			Requested: job.Resources{CPUs: 2, Nodes: 1, MemoryMB: 200, Billing: 2, GRES: []gres.Item{{Name: "gpu", Count: 1}}},
 			Alloc:     &job.Allocation{CPUs: 2, Nodes: []job.Share{{Node: 1, Name: "n1", CPUs: 2, MemoryMB: 200}}},
 		},
 		{ID: 14, Array: api.JobArray{JobID: 14, Pending: "1-3"}, State: job.Pending, Reason: job.ReasonPriority},
@@ -132,7 +133,7 @@ func TestAccountingValues(t *testing.T) {
 			}
 		}
 	}
-	text := document(t, false, func(w *Writer) { WriteAccounting(w, testJobs()) })
+	text := document(t, false, func(w *Writer) { writeAccounting(w, testJobs()) })
 	if err := json.Unmarshal([]byte(text), &d); err != nil {
 		t.Fatal(err)
 	}
@@ -198,4 +199,15 @@ func TestWriteReservations_PurgeComp(t *testing.T) {
 			t.Errorf("missing %s in %s", want, text)
 		}
 	}
+}
+
+func writeAccounting(w *Writer, list *api.JobList) {
+	for i := range list.Jobs {
+		r := &list.Jobs[i]
+		j := &job.Job{State: r.State, Flags: r.Flags, Times: r.Times, Alloc: r.Alloc, Request: &job.Request{}}
+		j.Attempt = job.Attempt{Steps: r.Steps, Result: *cmp.Or(r.End, &job.Result{}), Terms: &job.Terms{Requested: r.Requested, Memory: r.Memory}}
+		r.Period = j.Period(list.Now)
+		r.Period.Allocated = r.Used
+	}
+	w.List("jobs", func() { WriteAccountingElements(w, list) })
 }

@@ -197,7 +197,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	}
 	w.List("job_size_str", func() {})
 	w.Strings("job_state", w.knownFlags(jobStateNames(r)))
-	w.SetNumber("last_sched_evaluation", max(r.Times.Start, r.Times.Submit).Unix())
+	w.SetNumber("last_sched_evaluation", format.LastSchedEval(r, x.Now).Unix())
 	w.String("licenses", q.Licenses)
 	if w.Version >= V43 {
 		w.String("licenses_allocated", format.Licenses(r.Used.Licenses))
@@ -251,7 +251,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.Int("required_switches", int64(q.Placement.Switches))
 	w.Bool("requeue", q.Requeue)
 	w.SetNumber("resize_time", 0)
-	w.Int("restart_cnt", int64(r.Attempt))
+	w.Int("restart_cnt", int64(format.RestartCount(r)))
 	w.String("resv_name", format.Reservations(r))
 	w.String("scheduled_nodes", r.SchedNodes)
 	if w.Version >= V43 {

@@ -27,7 +27,7 @@ func TestKeysMatchSlurm(t *testing.T) {
 	part := fullPartition()
 	for name, fill := range map[string]func(*Writer){
 		"jobs":       func(w *Writer) { WriteJobList(w, jobs) },
-		"accounting": func(w *Writer) { WriteAccounting(w, jobs) },
+		"accounting": func(w *Writer) { writeAccounting(w, jobs) },
 		"steps":      func(w *Writer) { WriteSteps(w, jobs, func(*job.Step) bool { return true }) },
 		"nodes":      func(w *Writer) { WriteNodes(w, &api.NodeList{Nodes: []api.NodeRecord{node}}) },
 		"partitions": func(w *Writer) { WritePartitions(w, 1000, &api.PartitionList{Partitions: []api.PartitionRecord{part}}) },

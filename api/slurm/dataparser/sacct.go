@@ -2,6 +2,7 @@ package dataparser
 
 import (
 	"cmp"
+
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
@@ -9,23 +10,21 @@ import (
 	"muster/job"
 )
 
-// WriteAccounting writes jobs in the format of sacct --json.
-func WriteAccounting(w *Writer, list *api.JobList) {
-	w.List("jobs", func() {
-		for i := range list.Jobs {
-			WriteAccountingElement(w, list, &list.Jobs[i], format.Steps(&list.Jobs[i]))
-		}
-	})
+// WriteAccountingElements adds jobs in the format of sacct --json to the open list "jobs".
+func WriteAccountingElements(w *Writer, list *api.JobList) {
+	for i := range list.Jobs {
+		WriteAccountingElement(w, list, &list.Jobs[i], format.Steps(&list.Jobs[i]), "")
+	}
 }
 
-// WriteAccountingElement adds a job of list, with the given steps, to the open list "jobs".
-func WriteAccountingElement(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.Step) {
-	w.Map("", func() { writeAcctJob(w, list, r, steps) })
+// WriteAccountingElement adds a job of list, with the given steps and script, to the open list "jobs".
+func WriteAccountingElement(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.Step, script string) {
+	w.Map("", func() { writeAcctJob(w, list, r, steps, script) })
 }
 
 // writeAcctJob writes one job, with the keys in Slurm's order.
-func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.Step) {
-	q := r.Request
+func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.Step, script string) {
+	p, q := r.Period, r.Request
 	if q == nil {
 		q = new(job.Request)
 	}
@@ -35,16 +34,15 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.St
 	}
 	writeAcctIdentity(w, list, r, q)
 	writeExitCode(w, "derived_exit_code", end.DerivedExitCode, end.DerivedSignal)
-	writeAcctTimes(w, list, r)
+	writeAcctTimes(w, p, r.Times.Limit)
 	if w.Version >= V45 {
 		w.String("exclusive", format.Exclusive(q))
 	}
-	code, signal := format.AcctExit(r)
-	writeExitCode(w, "exit_code", code, signal)
+	writeExitCode(w, "exit_code", p.ExitCode, p.Signal)
 	w.String("extra", q.Extra)
 	w.String("failed_node", end.FailedNode)
 	w.List("flags", func() {
-		if r.Times.Start != 0 && r.State != job.Pending {
+		if p.Start != 0 {
 			w.String("", "STARTED_ON_SCHEDULE")
 			w.String("", "START_RECEIVED")
 		}
@@ -58,7 +56,7 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.St
 	w.String("name", r.Name)
 	w.String("licenses", q.Licenses)
 	w.Map("mcs", func() { w.String("label", "") })
-	w.String("nodes", cmp.Or(r.Nodes, "None assigned"))
+	w.String("nodes", cmp.Or(p.Nodes, "None assigned"))
 	if w.Version >= V45 {
 		w.String("oversubscribe", format.OverSubscribe(q))
 	}
@@ -68,8 +66,8 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.St
 	w.String("qos", r.QOS)
 	w.String("qosreq", q.QOS)
 	writeAcctRequired(w, r)
-	w.String("kill_request_user", killRequestUser(w, end.CancelledBy, end.UserCancelled))
-	w.Int("restart_cnt", int64(max(1, r.Attempt)-1))
+	w.String("kill_request_user", killRequestUser(w, end.CancelledBy, end.UserCancelled && p.Status.Is(job.Cancelled)))
+	w.Int("restart_cnt", int64(r.Attempt))
 	w.Map("reservation", func() {
 		w.Int("id", 0)
 		w.String("name", r.Reservation)
@@ -77,7 +75,7 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.St
 			w.String("requested", q.Reservation)
 		}
 	})
-	w.String("script", "")
+	w.String("script", script)
 	if w.Version >= V43 {
 		w.Int("segment_size", int64(q.Placement.Segment))
 	}
@@ -86,7 +84,7 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.St
 	}
 	writeAcctFiles(w, r)
 	w.Map("state", func() {
-		w.Strings("current", w.knownFlags(job.StateNames(r.State, r.Flags)))
+		w.Strings("current", w.knownFlags(job.StateNames(p.Status.Split())))
 		w.String("reason", format.AcctReason(r))
 	})
 	w.List("steps", func() {
@@ -96,8 +94,8 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.St
 	})
 	w.String("submit_line", q.SubmitLine)
 	w.Map("tres", func() {
-		writeResources(w, "allocated", &r.Used, true)
-		writeResources(w, "requested", &r.Requested, false)
+		writeResources(w, "allocated", &p.Allocated, true)
+		writeResources(w, "requested", &p.Terms.Requested, false)
 	})
 	w.String("used_gres", "")
 	w.String("user", r.Owner.User)
@@ -128,11 +126,7 @@ func writeAcctIdentity(w *Writer, list *api.JobList, r *api.JobRecord, q *job.Re
 		w.String("job", q.Comment)
 		w.String("system", format.SystemComment(r))
 	})
-	nodes := int64(0)
-	if r.Alloc != nil {
-		nodes = int64(len(r.Alloc.Nodes))
-	}
-	w.Int("allocation_nodes", nodes)
+	w.Int("allocation_nodes", int64(r.Period.NodeCount))
 	w.Map("array", func() {
 		w.Int("job_id", int64(r.Array.JobID))
 		w.Map("limits", func() {
@@ -165,39 +159,26 @@ func writeCPUTime(w *Writer, k string, us uint64) {
 	})
 }
 
-func writeAcctTimes(w *Writer, list *api.JobList, r *api.JobRecord) {
-	var u job.Usage
-	for _, s := range format.Steps(r) {
-		u.UserUS += s.Usage.UserUS
-		u.SystemUS += s.Usage.SystemUS
-	}
-	t := &r.Times
-	start, end := t.Start, t.End
-	if r.State == job.Pending {
-		start = 0
-	}
-	if !r.State.HasEnded() {
-		end = 0
-	}
+func writeAcctTimes(w *Writer, p *job.Period, limit job.Minutes) {
 	w.Map("time", func() {
-		w.Int("elapsed", format.RunSeconds(r, list.Now))
-		w.Int("eligible", t.Eligible.Unix())
-		w.Int("end", end.Unix())
-		w.SetNumber("planned", format.PlannedSeconds(r, list.Now))
-		w.Int("start", start.Unix())
-		w.Int("submission", t.Submit.Unix())
-		w.Int("suspended", format.SuspendedSeconds(&format.AcctRow{Job: r}, list.Now))
-		writeCPUTime(w, "system", u.SystemUS)
-		writeTimeLimit(w, "limit", t.Limit)
-		writeCPUTime(w, "total", u.UserUS+u.SystemUS)
-		writeCPUTime(w, "user", u.UserUS)
+		w.Int("elapsed", p.Elapsed)
+		w.Int("eligible", p.Eligible.Unix())
+		w.Int("end", p.End.Unix())
+		w.SetNumber("planned", p.Waited)
+		w.Int("start", p.Start.Unix())
+		w.Int("submission", p.Submit.Unix())
+		w.Int("suspended", p.Suspended)
+		writeCPUTime(w, "system", p.Used.SystemUS)
+		writeTimeLimit(w, "limit", limit)
+		writeCPUTime(w, "total", p.Used.CPUTime())
+		writeCPUTime(w, "user", p.Used.UserUS)
 	})
 }
 
 func writeAcctRequired(w *Writer, r *api.JobRecord) {
 	perCPU := r.Memory.Per == job.MemoryPerCPU
 	w.Map("required", func() {
-		w.Int("CPUs", int64(r.Requested.CPUs))
+		w.Int("CPUs", int64(r.Period.Terms.Requested.CPUs))
 		w.Number("memory_per_cpu", perCPU, false, valueIf(perCPU, r.Memory.MB))
 		w.Number("memory_per_node", !perCPU, false, valueIf(!perCPU, r.Memory.MB))
 	})
@@ -214,7 +195,7 @@ func writeAcctFiles(w *Writer, r *api.JobRecord) {
 
 // writeResources writes a list of TRES, with Slurm's TRES IDs. withEnergy includes the energy,
 // which is 0 if none was measured.
-func writeResources(w *Writer, k string, r *api.Resources, withEnergy bool) {
+func writeResources(w *Writer, k string, r *job.Resources, withEnergy bool) {
 	writeItem := func(kind, name string, id, n int64) {
 		w.Map("", func() {
 			w.String("type", kind)
@@ -236,8 +217,12 @@ func writeResources(w *Writer, k string, r *api.Resources, withEnergy bool) {
 		if r.Billing != 0 {
 			writeItem("billing", "", 5, int64(r.Billing))
 		}
-		for i, g := range slurm.GRESCounts(r.GRES) {
+		counts := slurm.GRESCounts(r.GRES)
+		for i, g := range counts {
 			writeItem("gres", g.Name, int64(1001+i), int64(g.Count))
+		}
+		for i, l := range r.Licenses {
+			writeItem("license", l.Name, int64(1001+len(counts)+i), int64(l.Count))
 		}
 	})
 }
@@ -302,8 +287,8 @@ func writeAcctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) 
 }
 
 // stepAllocation returns the resources allocated to a step.
-func stepAllocation(s *job.Step) api.Resources {
-	allocated := api.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Nodes: uint32(len(s.Nodes))}
+func stepAllocation(s *job.Step) job.Resources {
+	allocated := job.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Nodes: uint32(len(s.Nodes))}
 	for _, d := range s.GRES {
 		allocated.GRES = append(allocated.GRES, gres.Item{Name: d.Name, Type: d.Type, Count: d.Count})
 	}
@@ -314,7 +299,7 @@ func stepAllocation(s *job.Step) api.Resources {
 // calls the input metrics "requested" and the output metrics "consumed".
 func writeStepUsage(w *Writer, r *api.JobRecord, s *job.Step) {
 	usage := format.RecordedStepUsage(r, s)
-	freeID := int64(1001 + len(slurm.GRESCounts(r.Used.GRES))) // follows the IDs of writeResources
+	freeID := int64(1001 + len(slurm.GRESCounts(r.Period.Allocated.GRES)) + len(r.Period.Allocated.Licenses)) // follows the IDs of writeResources
 	w.Map("requested", func() {
 		writeUsageStats(w, &usage, []tresMetric{
 			{"cpu", "", 1, job.MetricCPU},

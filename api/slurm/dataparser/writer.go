@@ -338,3 +338,6 @@ func isYAMLSafe(s string, i int) bool {
 	isLetter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 	return isLetter || c >= '0' && c <= '9'
 }
+
+// Incomplete ends a document that could not be finished. It is invalid in both JSON and YAML.
+const Incomplete = "\n{ the response is incomplete\n"

@@ -33,10 +33,10 @@ func heldJob() *api.JobRecord {
 	return &api.JobRecord{
 		ID: 61, State: job.Pending, Name: "longjobname", Owner: api.JobOwner{User: "alice", Group: "users", UID: 1001, GID: 100},
 		Partition: "debug", Account: "phys", QOS: "normal", Reason: job.ReasonJobHeldUser, Held: job.HeldByUser,
-		Count: api.JobCount{Nodes: 1, MaxNodes: 2, CPUs: 6, Tasks: 2}, Memory: api.JobMemory{Per: job.MemoryPerCPU, MB: 100},
+		Count: api.JobCount{Nodes: 1, MaxNodes: 2, CPUs: 6, Tasks: 2}, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 100},
 		Times:     job.Times{Submit: minutesFromNow(-10), Limit: 9},
 		Request:   &job.Request{Comment: "URL", Size: job.Size{CPUsPerTask: 3, Tasks: 2}, Requeue: true, Batch: job.Batch{WorkDir: "/home/alice", Command: "/home/alice/a.sh", SubmitHost: "login"}, SubmitLine: "sbatch a.sh"},
-		Requested: api.Resources{CPUs: 6, MemoryMB: 600, Nodes: 1, Billing: 6},
+		Requested: job.Resources{CPUs: 6, MemoryMB: 600, Nodes: 1, Billing: 6},
 	}
 }
 
@@ -45,12 +45,12 @@ func runningJob() *api.JobRecord {
 	return &api.JobRecord{
 		ID: 9, Array: api.JobArray{JobID: 7, Task: 3, Limit: 2}, State: job.Running, Name: "env", Priority: 10152,
 		Owner: api.JobOwner{User: "bob", Group: "users", UID: 1002, GID: 100}, Partition: "gpu", Account: "bio", QOS: "normal", Nodes: "n[03-04]", BatchHost: "n03",
-		Count: api.JobCount{Nodes: 2, MaxNodes: 2, CPUs: 4, Tasks: 4}, Memory: api.JobMemory{Per: job.MemoryPerNode, MB: 1024},
+		Count: api.JobCount{Nodes: 2, MaxNodes: 2, CPUs: 4, Tasks: 4}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 1024},
 		Times: job.Times{Submit: minutesFromNow(-70), Eligible: minutesFromNow(-70), Start: minutesFromNow(-65), End: minutesFromNow(55), Limit: 120},
 		Request: &job.Request{Size: job.Size{Tasks: 4}, GRES: job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}},
 			Batch: job.Batch{WorkDir: "/home/bob", Stdout: "out.%A_%a"}},
-		Requested: api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, GRES: []gres.Item{{Name: "gpu", Count: 4}}},
-		Used:      api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, GRES: []gres.Item{{Name: "gpu", Count: 4}}},
+		Requested: job.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, GRES: []gres.Item{{Name: "gpu", Count: 4}}},
+		Used:      job.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, GRES: []gres.Item{{Name: "gpu", Count: 4}}},
 		Alloc:     &job.Allocation{CPUs: 4, Nodes: []job.Share{{Node: 3, Name: "n03", CPUs: 2, MemoryMB: 1024}, {Node: 4, Name: "n04", CPUs: 2, MemoryMB: 1024}}},
 		End:       &job.Result{Usage: job.Usage{UserUS: 14_000, SystemUS: 2_000, MaxRSSKB: 2876}},
 	}
@@ -217,9 +217,9 @@ func TestSacctTable(t *testing.T) {
 	r.End.Signal = 15
 	print := func() string {
 		out := table.AppendHeader(nil)
-		out = table.AppendRow(out, testContext(t), &AcctRow{Job: r})
+		out = table.AppendRow(out, testContext(t), &AcctRow{Job: withPeriod(*r, testContext(t).Now)})
 		for _, s := range Steps(r) {
-			out = table.AppendRow(out, testContext(t), &AcctRow{Job: r, Step: &s})
+			out = table.AppendRow(out, testContext(t), &AcctRow{Job: withPeriod(*r, testContext(t).Now), Step: &s})
 		}
 		return string(out)
 	}
@@ -261,7 +261,7 @@ func TestSacctTable(t *testing.T) {
 func TestSinfo(t *testing.T) {
 	shape := partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}
 	nodes := []api.NodeRecord{
-		{Name: "n1", Base: api.NodeIdle, Shape: shape, Features: []string{"fast"}}, {Name: "n2", Base: api.NodeMixed, Shape: shape, Used: api.Resources{CPUs: 3}, Features: []string{"fast"}},
+		{Name: "n1", Base: api.NodeIdle, Shape: shape, Features: []string{"fast"}}, {Name: "n2", Base: api.NodeMixed, Shape: shape, Used: job.Resources{CPUs: 3}, Features: []string{"fast"}},
 		{Name: "n3", Base: api.NodeIdle, Flags: api.NodeDrain, Shape: shape, Reason: "bad disk", ReasonBy: "root", ReasonAt: minutesFromNow(-1)},
 		{Name: "n4", Base: api.NodeIdle, Shape: shape},
 	}
@@ -368,8 +368,8 @@ func TestSacct_ExitStatus(t *testing.T) {
 		r.End.Signal = c.signal
 		r.End.UserCancelled = c.state == job.Cancelled
 		step := Steps(r)[0]
-		whole := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r}))
-		batch := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r, Step: &step}))
+		whole := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: withPeriod(*r, testContext(t).Now)}))
+		batch := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: withPeriod(*r, testContext(t).Now), Step: &step}))
 		if whole != c.whole || batch != c.batch {
 			t.Errorf("%s: sacct shows %q and %q, want %q and %q", c.name, whole, batch, c.whole, c.batch)
 		}
@@ -381,11 +381,11 @@ func TestSacct_ExitStatus(t *testing.T) {
 	r.State = job.Cancelled
 	r.Flags = job.Requeued
 	r.End.UserCancelled = true
-	if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r})); got != "REQUEUED|0:0\n" {
+	if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: withPeriod(*r, testContext(t).Now)})); got != "REQUEUED|0:0\n" {
 		t.Errorf("requeued attempt: got %q, want REQUEUED", got)
 	}
 	r.State = job.Preempted
-	if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r})); got != "PREEMPTED|0:0\n" {
+	if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: withPeriod(*r, testContext(t).Now)})); got != "PREEMPTED|0:0\n" {
 		t.Errorf("preempted and requeued attempt: got %q, want PREEMPTED", got)
 	}
 }

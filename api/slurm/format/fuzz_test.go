@@ -43,7 +43,7 @@ func FuzzFormats(f *testing.F) {
 			t.Errorf("%q: header has %d bytes", s, got)
 		}
 		for _, c := range columns {
-			c.Text(nil, x, &AcctRow{Job: r})
+			c.Text(nil, x, &AcctRow{Job: withPeriod(*r, testContext(t).Now)})
 		}
 	})
 }

@@ -316,9 +316,9 @@ func resolvePath(r *api.JobRecord, name string, expand bool) string {
 	return name
 }
 
-// restartCount returns how many times a job has been requeued, including a requeue whose cleanup
+// RestartCount returns how many times a job has been requeued, including a requeue whose cleanup
 // is still in progress.
-func restartCount(r *api.JobRecord) uint32 {
+func RestartCount(r *api.JobRecord) uint32 {
 	if r.State.HasEnded() && r.Flags&job.RequeueFlags != 0 {
 		return r.Attempt + 1
 	}
@@ -355,4 +355,12 @@ func MemoryPerTRES(r *api.JobRecord) string {
 		return "gres/gpu:" + decimal(r.Memory.MB)
 	}
 	return ""
+}
+
+// LastSchedEval returns when a job started, or else when it became eligible or was submitted.
+func LastSchedEval(r *api.JobRecord, now job.Time) job.Time {
+	if t := &r.Times; t.Eligible <= now {
+		return max(t.Submit, t.Eligible, t.Start)
+	}
+	return r.Times.Submit
 }

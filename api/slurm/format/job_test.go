@@ -40,7 +40,7 @@ func TestNewlinesCannotForgeRecords(t *testing.T) {
 	}
 	queue := ParseLetterFormat("%i|%k", JobFields())
 	for command, got := range map[string][]byte{
-		"sacct":             (&AcctTable{Columns: columns, Delimiter: "|", Parsable: DelimiterBetween}).AppendRow(nil, testContext(t), &AcctRow{Job: r}),
+		"sacct":             (&AcctTable{Columns: columns, Delimiter: "|", Parsable: DelimiterBetween}).AppendRow(nil, testContext(t), &AcctRow{Job: withPeriod(*r, testContext(t).Now)}),
 		"squeue":            queue.AppendRow(nil, testContext(t), r),
 		"scontrol show job": AppendJob(nil, testContext(t), r, true, false),
 	} {
@@ -58,16 +58,23 @@ func TestSacct_SubmitLineKeepsNewlinesOnlyIfNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		table := &AcctTable{Columns: columns, Delimiter: "|", Parsable: DelimiterBetween}
-		if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r})); !strings.Contains(got, want) {
+		if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: withPeriod(*r, testContext(t).Now)})); !strings.Contains(got, want) {
 			t.Errorf("%s: %q lacks %q", format, got, want)
 		}
 	}
 }
 
 func TestSqueue_GPUFields(t *testing.T) {
-	r := &api.JobRecord{Memory: api.JobMemory{Per: job.MemoryPerGPU, MB: 70}, Request: &job.Request{GRES: job.GRESRequest{PerTask: gres.Spec{{Name: "gpu", Count: 2}}}}}
+	r := &api.JobRecord{Memory: job.Memory{Per: job.MemoryPerGPU, MB: 70}, Request: &job.Request{GRES: job.GRESRequest{PerTask: gres.Spec{{Name: "gpu", Count: 2}}}}}
 	table := ParseNameFormat("MinMemory:|,tres-bind:|,StdOut:|", JobFields())
 	if got, want := string(table.AppendRow(nil, &Context{Unit: slurm.AutoExact}, r)), "70M|gres/gpu:per_task:2|slurm-%j.out|\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestLastSchedEval_IsNeverInTheFuture(t *testing.T) {
+	r := &api.JobRecord{State: job.Pending, Times: job.Times{Submit: 10, Eligible: 30}}
+	if before, after := LastSchedEval(r, 20), LastSchedEval(r, 40); before != 10 || after != 30 {
+		t.Errorf("got %d before the begin time and %d after it, want 10 and 30", before, after)
 	}
 }

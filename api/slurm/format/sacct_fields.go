@@ -166,21 +166,7 @@ func appendAcctExit(dst []byte, _ *Context, a *AcctRow) []byte {
 	case a.Step != nil:
 		return AppendExit(dst, a.Step.ExitCode, a.Step.Signal)
 	}
-	code, signal := AcctExit(a.Job)
-	return AppendExit(dst, code, signal)
-}
-
-// AcctExit returns a job's exit status as sacct shows it. When Slurm's controller terminates a
-// job, it writes the record before the script has exited, so the status stays 0. The batch step
-// and scontrol show the script's real status.
-func AcctExit(r *api.JobRecord) (code uint32, signal uint8) {
-	if hasNoExitStatus(r) {
-		return 1, 0
-	}
-	if r.End == nil || r.State.EndedByController() {
-		return 0, 0
-	}
-	return r.End.ExitCode, r.End.Signal
+	return AppendExit(dst, a.Job.Period.ExitCode, a.Job.Period.Signal)
 }
 
 // acctTimeFields returns the sacct fields for timestamps and durations.
@@ -197,12 +183,7 @@ func acctTimeFields() []AcctField {
 		})
 	}
 	stepStart := func(s *job.Step) job.Time { return s.Start }
-	started := stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time {
-		if r.State == job.Pending {
-			return 0
-		}
-		return r.Times.Start
-	})
+	started := stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time { return r.Period.Start })
 	return []AcctField{
 		{"CPUTime", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
 			return slurm.AppendDuration(dst, a.elapsed(x.Now)*int64(a.cpus()))
@@ -212,7 +193,7 @@ func acctTimeFields() []AcctField {
 		}},
 		{"Elapsed", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte { return slurm.AppendDuration(dst, a.elapsed(x.Now)) }},
 		{"ElapsedRaw", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte { return strconv.AppendInt(dst, a.elapsed(x.Now), 10) }},
-		{"Eligible", 19, false, stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time { return r.Times.Eligible })},
+		{"Eligible", 19, false, stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time { return r.Period.Eligible })},
 		{"End", 19, false, func(dst []byte, x *Context, a *AcctRow) []byte {
 			end := a.end()
 			if x.Until != 0 && (end == 0 || end > x.Until) {
@@ -222,23 +203,26 @@ func acctTimeFields() []AcctField {
 		}},
 		{"Planned", 10, false, plannedFormatter(1)},
 		{"PlannedCPU", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
-			return plannedFormatter(int64(a.Job.Count.CPUs))(dst, x, a)
+			return plannedFormatter(int64(a.Job.Period.Terms.Requested.CPUs))(dst, x, a)
 		}},
 		{"PlannedCPURAW", 13, false, func(dst []byte, x *Context, a *AcctRow) []byte {
 			if a.Step != nil {
 				return dst
 			}
-			return strconv.AppendInt(dst, PlannedSeconds(a.Job, x.Now)*int64(a.Job.Count.CPUs), 10)
+			return strconv.AppendInt(dst, a.Job.Period.Waited*int64(a.Job.Period.Terms.Requested.CPUs), 10)
 		}},
 		{"Start", 19, false, func(dst []byte, x *Context, a *AcctRow) []byte {
-			if a.Step == nil && a.Job.Times.Start == 0 && a.Job.State.HasEnded() {
+			if a.Step == nil && a.Job.Period.Start == 0 && a.Job.Period.End != 0 {
 				return append(dst, "None"...) // the job never started
 			}
 			return started(dst, x, a)
 		}},
-		{"Submit", 19, false, stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time { return r.Times.Submit })},
+		{"Submit", 19, false, stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time { return r.Period.Submit })},
 		{"Suspended", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
-			return slurm.AppendDuration(dst, SuspendedSeconds(a, x.Now))
+			if a.Step != nil {
+				return slurm.AppendDuration(dst, 0)
+			}
+			return slurm.AppendDuration(dst, a.Job.Period.Suspended)
 		}},
 		{"Timelimit", 10, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
 			if a.Step != nil || a.Job.Times.Limit == 0 {
@@ -258,43 +242,14 @@ func acctTimeFields() []AcctField {
 	}
 }
 
-// PlannedSeconds returns how long a job was eligible to run before it started, ended or reached
-// now.
-func PlannedSeconds(r *api.JobRecord, now job.Time) int64 {
-	from, to := r.Times.Eligible, r.Times.Start
-	if from == 0 {
-		return 0
-	}
-	if to == 0 || r.State == job.Pending {
-		to = now
-		if r.State.HasEnded() {
-			to = r.Times.End
-		}
-	}
-	return max(0, to.Unix()-from.Unix())
-}
-
-// plannedFormatter returns a formatter for a job's PlannedSeconds multiplied by factor.
+// plannedFormatter returns a formatter for a job's wait multiplied by factor.
 func plannedFormatter(factor int64) acctFormatter {
 	return func(dst []byte, x *Context, a *AcctRow) []byte {
 		if a.Step != nil {
 			return dst
 		}
-		return slurm.AppendDuration(dst, PlannedSeconds(a.Job, x.Now)*factor)
+		return slurm.AppendDuration(dst, a.Job.Period.Waited*factor)
 	}
-}
-
-// SuspendedSeconds returns the total time that a job was suspended, or 0 for a step.
-func SuspendedSeconds(a *AcctRow, now job.Time) int64 {
-	t := &a.Job.Times
-	if a.Step != nil || t.Suspend == 0 || t.Start == 0 {
-		return 0
-	}
-	end := now
-	if a.Job.State.HasEnded() {
-		end = t.End
-	}
-	return max(0, end.Unix()-t.Start.Unix()-RunSeconds(a.Job, now))
 }
 
 // acctResourceFields returns the sacct fields for requested and allocated resources.
@@ -303,7 +258,7 @@ func acctResourceFields() []AcctField {
 	return []AcctField{
 		{"AllocCPUS", 10, false, cpus},
 		{"AllocNodes", 10, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
-			if a.Step == nil && a.Job.State == job.Pending {
+			if a.Step == nil && a.Job.Period.NodeCount == 0 {
 				return append(dst, '0')
 			}
 			return appendUint(dst, a.nodeCount())
@@ -326,25 +281,25 @@ func acctResourceFields() []AcctField {
 			if a.Step != nil {
 				return appendUint(dst, a.Step.CPUs)
 			}
-			return appendUint(dst, a.Job.Requested.CPUs)
+			return appendUint(dst, a.Job.Period.Terms.Requested.CPUs)
 		}},
 		{"ReqMem", 10, true, func(dst []byte, x *Context, a *AcctRow) []byte {
 			if a.Step != nil {
 				return dst
 			}
-			return slurm.AppendSize(dst, a.Job.Requested.MemoryMB, slurm.Mega, x.Unit)
+			return slurm.AppendSize(dst, a.Job.Period.Terms.Requested.MemoryMB, slurm.Mega, x.Unit)
 		}},
 		{"ReqNodes", 8, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
 			if a.Step != nil {
 				return appendUint(dst, a.nodeCount())
 			}
-			return appendUint(dst, a.Job.Requested.Nodes)
+			return appendUint(dst, a.Job.Period.Terms.Requested.Nodes)
 		}},
 		{"ReqTRES", 10, true, func(dst []byte, x *Context, a *AcctRow) []byte {
 			if a.Step != nil {
 				return dst
 			}
-			return slurm.AppendSortedTRES(dst, &a.Job.Requested, x.Unit)
+			return slurm.AppendSortedTRES(dst, &a.Job.Period.Terms.Requested, x.Unit)
 		}},
 		{"SegmentSize", 11, false, requestOnly(func(q *job.Request) string {
 			if q.Placement.Segment == 0 {
@@ -373,7 +328,7 @@ func acctCPUFields() []AcctField {
 // AcctFlags returns the value of sacct's Flags field. It is the same for all started jobs, because
 // Muster has a single scheduler.
 func AcctFlags(r *api.JobRecord) string {
-	if r.State == job.Pending || r.Times.Start == 0 {
+	if r.Period.Start == 0 {
 		return ""
 	}
 	return "SchedMain,StartReceived"

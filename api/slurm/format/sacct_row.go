@@ -22,7 +22,8 @@ type AcctRow struct {
 // synthesized from the job's result.
 func Steps(r *api.JobRecord) []job.Step {
 	started := r.Alloc != nil && r.Times.Start != 0 && r.State != job.Pending
-	if !started || request(r).Interactive || r.Het.Offset > 0 {
+	isWithinAttempt := r.Period != nil && r.Period.Status == job.StatusResized && r.Period.Cause != job.CauseResize
+	if !started || isWithinAttempt || request(r).Interactive || r.Het.Offset > 0 {
 		return r.Steps
 	}
 	for i := range r.Steps {
@@ -35,10 +36,13 @@ func Steps(r *api.JobRecord) []job.Step {
 
 // batchStep synthesizes the step of a job's batch script.
 func batchStep(r *api.JobRecord) job.Step {
-	s := job.Step{ID: job.BatchStep, Name: "batch", Start: r.Times.Start, Tasks: 1, State: r.State}
+	s := job.Step{ID: job.BatchStep, Name: "batch", Start: r.Times.AttemptStart(), Tasks: 1, State: r.State}
+	if r.Times.Restarted != 0 {
+		s.Suspended = -r.Times.SuspendedBefore
+	}
 	if !r.State.IsActive() {
 		s.End = r.Times.End
-		s.Suspended = r.Times.TotalSuspended()
+		s.Suspended += r.Times.TotalSuspended()
 	}
 	if r.End != nil {
 		s.ExitCode = r.End.ExitCode
@@ -71,7 +75,7 @@ func batchStep(r *api.JobRecord) job.Step {
 // elapsed returns the run time of the row's job or step, in seconds.
 func (a *AcctRow) elapsed(now job.Time) int64 {
 	if a.Step == nil {
-		return RunSeconds(a.Job, now)
+		return a.Job.Period.Elapsed
 	}
 	return StepSeconds(a.Job, a.Step, now)
 }
@@ -94,30 +98,19 @@ func StepSeconds(r *api.JobRecord, s *job.Step, now job.Time) int64 {
 
 // end returns when the row's job or step ended, or 0 if it has not.
 func (a *AcctRow) end() job.Time {
-	switch {
-	case a.Step != nil:
+	if a.Step != nil {
 		return a.Step.End
-	case !a.Job.State.HasEnded():
-		return 0
 	}
-	return a.Job.Times.End
+	return a.Job.Period.End
 }
 
 // cpus returns the number of CPUs allocated to the row's job or step.
-func (a *AcctRow) cpus() uint32 {
-	switch {
-	case a.Step != nil:
-		return a.Step.CPUs
-	case a.Job.State == job.Pending || a.Job.Alloc == nil:
-		return 0
-	}
-	return a.Job.Alloc.CPUs
-}
+func (a *AcctRow) cpus() uint32 { return a.allocated().CPUs }
 
 // nodes returns the nodes of the row's job or step as a hostlist.
 func (a *AcctRow) nodes() string {
 	if a.Step == nil {
-		return cmp.Or(a.Job.Nodes, "None assigned")
+		return cmp.Or(a.Job.Period.Nodes, "None assigned")
 	}
 	return NodeNames(StepNodes(a.Job, a.Step))
 }
@@ -141,7 +134,7 @@ func (a *AcctRow) nodeCount() uint32 {
 	if a.Step != nil {
 		return uint32(len(a.Step.Nodes))
 	}
-	return a.Job.Count.Nodes
+	return cmp.Or(a.Job.Period.NodeCount, a.Job.Period.Terms.Requested.Nodes)
 }
 
 // state returns the row's State field, which names the canceling user if there is one.
@@ -157,17 +150,10 @@ func (a *AcctRow) state() string {
 		}
 		return s.State.String()
 	}
-	switch {
-	case r.State == job.Cancelled && r.Flags&job.RequeueFlags != 0:
-		return "REQUEUED"
-	case r.State == job.Cancelled && r.End != nil && r.End.UserCancelled:
+	if r.Period.Status.Is(job.Cancelled) && r.End != nil && r.End.UserCancelled {
 		return cancelledBy(r.End.CancelledBy)
-	case r.Flags&job.Requeued != 0 && r.State != job.NodeFail && r.State != job.Preempted:
-		return "REQUEUED"
-	case r.Flags&job.Resizing != 0:
-		return "RESIZING"
 	}
-	return r.State.String()
+	return r.Period.Status.String()
 }
 
 func cancelledBy(uid uint32) string { return "CANCELLED by " + strconv.FormatUint(uint64(uid), 10) }
@@ -177,20 +163,15 @@ func (a *AcctRow) usage() job.Usage {
 	if a.Step != nil {
 		return a.Step.Usage
 	}
-	var sum job.Usage
-	for _, s := range Steps(a.Job) {
-		sum.UserUS += s.Usage.UserUS
-		sum.SystemUS += s.Usage.SystemUS
-	}
-	return sum
+	return job.Usage{UserUS: a.Job.Period.Used.UserUS, SystemUS: a.Job.Period.Used.SystemUS}
 }
 
 // allocated returns the TRES allocated to the row's job or step.
-func (a *AcctRow) allocated() api.Resources {
+func (a *AcctRow) allocated() job.Resources {
 	if a.Step == nil {
-		return a.Job.Used
+		return a.Job.Period.Allocated
 	}
-	r := api.Resources{CPUs: a.Step.CPUs, Nodes: uint32(len(a.Step.Nodes)), MemoryMB: cmp.Or(a.Step.MemoryMB, slurm.MemoryNotRequested)}
+	r := job.Resources{CPUs: a.Step.CPUs, Nodes: uint32(len(a.Step.Nodes)), MemoryMB: cmp.Or(a.Step.MemoryMB, slurm.MemoryNotRequested)}
 	for _, d := range a.Step.GRES {
 		r.GRES = append(r.GRES, gres.Item{Name: d.Name, Type: d.Type, Count: d.Count})
 	}
@@ -215,11 +196,11 @@ func (a *AcctRow) appendID(dst []byte, raw bool) []byte {
 // suffix. Steps show 0, as in Slurm without an energy plugin. The field is blank for a job that
 // ran on nodes without energy measurement.
 func appendEnergy(dst []byte, a *AcctRow, unit slurm.Unit) []byte {
-	n := a.Job.Used.Joules
+	n := a.allocated().Joules
 	switch {
 	case a.Step != nil:
 		return append(dst, '0')
-	case n == 0 && a.Job.Times.Start != 0:
+	case n == 0 && a.Job.Period.Start != 0:
 		return dst
 	}
 	return slurm.AppendThousands(dst, n, unit)

@@ -23,13 +23,13 @@ func TestSacct_TaskUsage(t *testing.T) {
 		t.Fatal(err)
 	}
 	table := AcctTable{Columns: columns, Parsable: DelimiterBetween, Delimiter: "|"}
-	got := string(table.AppendRow(nil, &Context{Unit: slurm.AutoExact}, &AcctRow{Job: r, Step: &step}))
+	got := string(table.AppendRow(nil, &Context{Unit: slurm.AutoExact}, &AcctRow{Job: withPeriod(*r, testContext(t).Now), Step: &step}))
 	want := "00:00:31|00:00:01|n2|1|3M|n2|1|2M||1.50M|1.00M|cpu=00:01:02,energy=0,fs/disk=2M,mem=4M,pages=0|" +
 		"cpu=n1,fs/disk=n1,mem=n2,pages=n1|cpu=1,fs/disk=1,mem=0,pages=0|energy=0,fs/disk=2M\n"
 	if got != want {
 		t.Errorf("got  %swant %s", got, want)
 	}
-	if got := string(table.AppendRow(nil, &Context{Unit: slurm.AutoExact}, &AcctRow{Job: r})); strings.Trim(got, "|\n") != "" {
+	if got := string(table.AppendRow(nil, &Context{Unit: slurm.AutoExact}, &AcctRow{Job: withPeriod(*r, testContext(t).Now)})); strings.Trim(got, "|\n") != "" {
 		t.Errorf("job row: got %s, want empty fields", got)
 	}
 }

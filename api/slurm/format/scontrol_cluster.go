@@ -73,7 +73,7 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	}
 	w.newLine("BootTime", formatTime(x, n.BootTime, "None")).add("SlurmdStartTime", formatTime(x, n.Started, "None"))
 	w.newLine("LastBusyTime", formatTime(x, n.LastBusy, "Unknown")).add("ResumeAfterTime", "None").add("SuspendTime", formatPowerTime(&n.SuspendTime))
-	all := api.Resources{CPUs: s.EffectiveCPUs(), MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: n.GRES}
+	all := job.Resources{CPUs: s.EffectiveCPUs(), MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: n.GRES}
 	used := n.Used
 	used.Billing = 0
 	w.newLine("CfgTRES", string(slurm.AppendTRES(nil, &all, x.Unit)))
@@ -186,7 +186,7 @@ func formatPowerTime(seconds *uint32) string {
 
 // memoryPair returns the key and value for a memory default or limit. The key gets the suffix
 // PerCPU or PerNode.
-func memoryPair(key string, m api.JobMemory) (string, string) {
+func memoryPair(key string, m job.Memory) (string, string) {
 	switch {
 	case m.Per == job.MemoryPerCPU && m.MB != 0:
 		return key + "PerCPU", decimal(m.MB)
@@ -206,7 +206,7 @@ func AppendReservation(dst []byte, x *Context, r *api.ReservationRecord, oneLine
 	for _, p := range r.Parts {
 		w.newLine("  NodeName", p.Node).add("CoreIDs", p.Cores)
 	}
-	tres := api.Resources{CPUs: r.CPUs, GRES: r.GRES}
+	tres := job.Resources{CPUs: r.CPUs, GRES: r.GRES}
 	w.newLine("TRES", orNull(string(slurm.AppendTRES(nil, &tres, x.Unit))))
 	w.newLine("AllowedPartitions", joinOrDefault(r.AllowedPartitions, null)).add("QOS", joinOrDefault(r.QOS, null))
 	w.newLine("Users", joinOrDefault(r.Users, null)).add("Groups", joinOrDefault(r.Groups, null)).add("Accounts", joinOrDefault(r.Accounts, null)).add("Licenses", orNull(Licenses(r.Licenses))).

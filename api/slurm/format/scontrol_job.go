@@ -31,7 +31,7 @@ func AppendJob(dst []byte, x *Context, r *api.JobRecord, oneLine, details bool) 
 		end = new(job.Result)
 	}
 	code, sig := ShownExit(r)
-	w.newLine("Requeue", boolDigit(q.Requeue)).add("Restarts", decimal(restartCount(r))).add("BatchFlag", boolDigit(!q.Interactive)).
+	w.newLine("Requeue", boolDigit(q.Requeue)).add("Restarts", decimal(RestartCount(r))).add("BatchFlag", boolDigit(!q.Interactive)).
 		add("Reboot", boolDigit(q.Reboot)).add("ExitCode", string(AppendExit(nil, code, sig)))
 	if details {
 		w.newLine("DerivedExitCode", string(AppendExit(nil, end.DerivedExitCode, end.DerivedSignal)))
@@ -103,12 +103,8 @@ func writeJobTimes(w *recordWriter, x *Context, r *api.JobRecord, q *job.Request
 		}
 		w.newLine("Readiness", e.Status)
 	}
-	lastEval := t.Start
-	if r.State == job.Pending {
-		lastEval = max(t.Submit, t.Eligible)
-	}
 	w.newLine("SuspendTime", formatTime(x, t.Suspend, "None")).add("SecsPreSuspend", strconv.FormatInt(int64(t.PreSuspend)/1000, 10)).
-		add("LastSchedEval", formatTime(x, lastEval, "Unknown")).add("Scheduler", "Main")
+		add("LastSchedEval", formatTime(x, LastSchedEval(r, x.Now), "Unknown")).add("Scheduler", "Main")
 }
 
 // writeJobNodes writes a job's partition and node lists.

@@ -8,23 +8,24 @@ import (
 	"muster/job"
 )
 
-// AppendEfficiency appends a job's efficiency report in the format of Slurm's seff. It compares
-// the CPU time used with the CPU time allocated, and the memory used by the largest step with the
-// memory allocated. A job that is still running is measured up to now.
-func AppendEfficiency(dst []byte, r *api.JobRecord, cluster string, now job.Time) []byte {
+// AppendEfficiency appends a job's efficiency report in the format of Slurm's seff. records holds the periods of its latest
+// allocation, oldest first.
+func AppendEfficiency(dst []byte, records []api.JobRecord, cluster string) []byte {
+	r := &records[len(records)-1]
+	p := r.Period
 	dst = fmt.Appendf(dst, "Job ID: %d\n", r.ID)
 	if r.Array.JobID != 0 && r.Array.Pending == "" {
 		dst = fmt.Appendf(dst, "Array Job ID: %d_%d\n", r.Array.JobID, r.Array.Task)
 	}
 	dst = fmt.Appendf(dst, "Cluster: %s\nUser/Group: %s/%s\n", cluster, r.Owner.User, r.Owner.Group)
-	state := job.StateName(r.State, r.Flags, false)
-	if r.State.HasEnded() && r.End != nil {
+	state := p.Status.String()
+	if p.End != 0 && r.End != nil {
 		dst = fmt.Appendf(dst, "State: %s (exit code %d)\n", state, r.End.ExitCode)
 	} else {
 		dst = fmt.Appendf(dst, "State: %s\n", state)
 	}
-	cpus := max(1, uint64(r.Used.CPUs))
-	nodes := max(1, uint64(r.Used.Nodes))
+	cpus := max(1, uint64(p.Allocated.CPUs))
+	nodes := max(1, uint64(p.Allocated.Nodes))
 	if cpus == 1 {
 		dst = append(dst, "Cores: 1\n"...)
 	} else {
@@ -38,11 +39,7 @@ func AppendEfficiency(dst []byte, r *api.JobRecord, cluster string, now job.Time
 	if r.State == job.Pending {
 		return append(dst, "Efficiency not available for jobs in the PENDING state.\n"...)
 	}
-	wall := RunSeconds(r, now)
-	if r.HasETTR && r.Times.Restarted != 0 { // the steps cover the attempt's earlier records too
-		wall += r.Times.Start.Unix() - r.Times.Restarted.Unix()
-	}
-	return appendUtilization(dst, r, cpus, nodes, uint64(wall))
+	return appendUtilization(dst, records)
 }
 
 // AppendETTR appends the lines about a job's interruptions, which Slurm's seff lacks.
@@ -54,37 +51,67 @@ func AppendETTR(dst []byte, u *api.Uptime) []byte {
 	return dst
 }
 
-// appendUtilization appends the CPU and memory lines for a job that has run for wall seconds.
-func appendUtilization(dst []byte, r *api.JobRecord, cpus, nodes, wall uint64) []byte {
-	var micros, peakKB uint64
-	var largest StepUsage
-	for _, s := range Steps(r) {
-		micros += s.Usage.UserUS + s.Usage.SystemUS
-		if use := RecordedStepUsage(r, &s); use.Ranges != nil && use.Ranges[job.MetricRSS].Total > peakKB {
-			peakKB = use.Ranges[job.MetricRSS].Total
-			largest = use
+// appendUtilization appends the lines that compare a job's use with its allocation; see job.Consumption.
+func appendUtilization(dst []byte, records []api.JobRecord) []byte {
+	last := &records[len(records)-1]
+	fullest := last
+	var wall, used, measured, gpuSeconds uint64
+	for i := range records {
+		r := &records[i]
+		p := r.Period
+		wall += uint64(p.Elapsed)
+		used += p.Used.CPUSeconds()
+		measured += p.Used.Of.CPUSeconds
+		if memoryPercent(p) > memoryPercent(fullest.Period) {
+			fullest = r
+		}
+		if r.Alloc != nil {
+			gpuSeconds += uint64(p.Elapsed) * r.Alloc.GPUs()
+		}
+		if r != last && p.Status != job.StatusResized { // the GPU figures start over
+			gpuSeconds = 0
 		}
 	}
-	used := (micros + 500_000) / 1_000_000
-	dst = fmt.Appendf(dst, "CPU Utilized: %s\nCPU Efficiency: %.2f%% of %s core-walltime\nJob Wall-clock time: %s\n",
-		formatDuration(used), percent(used, wall*cpus), formatDuration(wall*cpus), formatDuration(wall))
-	memoryKB := r.Used.MemoryMB * 1024
-	share := r.Used.MemoryMB * 1024 / nodes
-	shareUnit := "node"
-	if r.Memory.Per == job.MemoryPerCPU {
-		share = memoryKB / cpus
-		shareUnit = "core"
+	hasEnded := last.Period.End != 0
+	dst = fmt.Appendf(dst, "CPU Utilized: %s\nCPU Efficiency: ", formatDuration(used))
+	if hasEnded && measured > 0 {
+		dst = fmt.Appendf(dst, "%.2f%% of %s core-walltime\n", percent(used, measured), formatDuration(measured))
+	} else {
+		dst = append(dst, "not measured\n"...)
 	}
-	dst = fmt.Appendf(dst, "Memory Utilized: %s\nMemory Efficiency: %.2f%% of %s (%s/%s)\n",
-		formatKilobytes(peakKB), percent(peakKB, memoryKB), formatKilobytes(memoryKB), formatKilobytes(share), shareUnit)
-	if peakKB > 0 {
-		if peak, mean := largest.Ranges[job.MetricRSS].Max, largest.Mean(job.MetricRSS); peak > mean {
-			dst = fmt.Appendf(dst, "The task which had the largest memory consumption differs by %.2f%% from the average task max memory consumption\n", percent(peak, mean))
-		}
+	dst = fmt.Appendf(dst, "Job Wall-clock time: %s\nMemory Utilized: %s\n", formatDuration(wall), formatKilobytes(fullest.Period.Used.PeakMemoryKB))
+	if hasEnded && memoryPercent(fullest.Period) > 0 {
+		dst = appendMemoryEfficiency(dst, fullest)
+	} else {
+		dst = append(dst, "Memory Efficiency: not measured\n"...)
 	}
-	dst = appendGPUEfficiency(dst, r, wall)
-	if r.State == job.Running {
+	dst = appendGPUEfficiency(dst, last, gpuSeconds)
+	if !hasEnded {
 		dst = append(dst, "WARNING: Efficiency statistics can only be obtained after the job has ended, when its usage is recorded.\n"...)
+	}
+	return dst
+}
+
+func memoryPercent(p *job.Period) float64 {
+	return percent(p.Used.PeakMemoryKB, p.Used.Of.MemoryMB<<10)
+}
+
+func appendMemoryEfficiency(dst []byte, r *api.JobRecord) []byte {
+	p := r.Period
+	count, unit := p.Allocated.Nodes, "node"
+	if p.Terms.Memory.Per == job.MemoryPerCPU {
+		count, unit = p.Allocated.CPUs, "core"
+	}
+	dst = fmt.Appendf(dst, "Memory Efficiency: %.2f%% of %s (%s/%s)\n",
+		memoryPercent(p), formatKilobytes(p.Used.Of.MemoryMB<<10), formatKilobytes(p.Allocated.MemoryMB<<10/uint64(max(count, 1))), unit)
+	for i := range r.Steps {
+		use := RecordedStepUsage(r, &r.Steps[i])
+		if use.Ranges == nil || use.Ranges[job.MetricRSS].Total != p.Used.PeakMemoryKB {
+			continue
+		}
+		if peak, mean := use.Ranges[job.MetricRSS].Max, use.Mean(job.MetricRSS); peak > mean {
+			return fmt.Appendf(dst, "The task which had the largest memory consumption differs by %.2f%% from the average task max memory consumption\n", percent(peak, mean))
+		}
 	}
 	return dst
 }
@@ -93,9 +120,9 @@ func appendUtilization(dst []byte, r *api.JobRecord, cpus, nodes, wall uint64) [
 // a warning.
 const minGPUCoverage = 90
 
-// appendGPUEfficiency appends the GPU lines, which Slurm's seff lacks, for a job with GPUs that has
-// run for wall seconds.
-func appendGPUEfficiency(dst []byte, r *api.JobRecord, wall uint64) []byte {
+// appendGPUEfficiency appends the GPU lines, which Slurm's seff lacks, for a job that has held GPUs for
+// gpuSeconds.
+func appendGPUEfficiency(dst []byte, r *api.JobRecord, gpuSeconds uint64) []byte {
 	if r.Alloc == nil || r.Alloc.GPUs() == 0 {
 		return dst
 	}
@@ -122,10 +149,10 @@ func appendGPUEfficiency(dst []byte, r *api.JobRecord, wall uint64) []byte {
 			formatKilobytes(uint64(u.PeakMemoryMB)<<10), percent(uint64(u.PeakMemoryMB), uint64(u.MemoryMB)), formatKilobytes(uint64(u.MemoryMB)<<10))
 	}
 	dst = appendGPUActivity(dst, &u.Activity)
-	const unsampledSeconds = 3 // before the first sample and after the last, and rounding of wall
-	expectedMS := (wall - min(wall, unsampledSeconds)) * gpus * 1000
+	const unsampledSeconds = 3 // before the first sample and after the last, and rounding
+	expectedMS := (gpuSeconds - min(gpuSeconds, unsampledSeconds*gpus)) * 1000
 	if u.MeasuredMS > 0 && u.MeasuredMS < expectedMS/100*minGPUCoverage {
-		dst = fmt.Appendf(dst, "WARNING: The GPU figures cover only %.0f%% of the allocated GPU time.\n", percent(u.MeasuredMS, wall*gpus*1000))
+		dst = fmt.Appendf(dst, "WARNING: The GPU figures cover only %.0f%% of the allocated GPU time.\n", percent(u.MeasuredMS, gpuSeconds*1000))
 	}
 	return dst
 }

@@ -1,6 +1,7 @@
 package format
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 func TestEfficiency(t *testing.T) {
 	done := api.JobRecord{
 		ID: 7, Owner: api.JobOwner{User: "alice", Group: "users"}, State: job.Completed, End: &job.Result{ExitCode: 2},
-		Used:    api.Resources{CPUs: 8, Nodes: 2, MemoryMB: 2048},
+		Used:    job.Resources{CPUs: 8, Nodes: 2, MemoryMB: 2048},
 		Request: &job.Request{Interactive: true},
 		Steps: []job.Step{
 			{ID: 0, Usage: job.Usage{UserUS: 90_000_000, SystemUS: 9_600_000, MaxRSSKB: 524_288}},
@@ -24,7 +25,7 @@ func TestEfficiency(t *testing.T) {
 	pending := done
 	active := done
 	task := done
-	small.Used = api.Resources{CPUs: 1, Nodes: 1, MemoryMB: 100}
+	small.Used = job.Resources{CPUs: 1, Nodes: 1, MemoryMB: 100}
 	small.Memory.Per = job.MemoryPerCPU
 	pending.State = job.Pending
 	pending.End = nil
@@ -42,10 +43,11 @@ func TestEfficiency(t *testing.T) {
 		}},
 		"one core, memory per core": {small, []string{"Cores: 1", "CPU Efficiency: 100.00% of 00:01:40 core-walltime", "Memory Efficiency: 512.00% of 100.00 MB (100.00 MB/core)"}},
 		"pending":                   {pending, []string{"State: PENDING", "Efficiency not available for jobs in the PENDING state."}},
-		"running":                   {active, []string{"State: RUNNING", "Job Wall-clock time: 00:00:50", "WARNING: Efficiency statistics can only be obtained after the job has ended"}},
+		"running":                   {active, []string{"State: RUNNING", "CPU Efficiency: not measured", "Job Wall-clock time: 00:00:50", "WARNING: Efficiency statistics can only be obtained after the job has ended"}},
 		"array task":                {task, []string{"Array Job ID: 5_3"}},
 	} {
-		text := string(AppendEfficiency(nil, &c.record, "c", 51_000))
+		c.record.Alloc = &job.Allocation{CPUs: c.record.Used.CPUs, MemoryMB: c.record.Used.MemoryMB}
+		text := string(AppendEfficiency(nil, []api.JobRecord{*withPeriod(c.record, 51_000)}, "c"))
 		for _, want := range c.want {
 			if !strings.Contains(text, want) {
 				t.Errorf("%s: missing %q in\n%s", name, want, text)
@@ -90,10 +92,19 @@ func TestEfficiency_GPUs(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &api.JobRecord{State: job.Completed, Times: job.Times{Start: 1000, End: 101_000}}
 			r.Alloc = &job.Allocation{GPUUsage: tt.usage, Nodes: []job.Share{{GRES: []job.GRESShare{{Name: tt.gres, Count: 2}}}}}
-			_, got, _ := strings.Cut(string(AppendEfficiency(nil, r, "c", 0)), "/node)\n")
+			_, got, _ := strings.Cut(string(AppendEfficiency(nil, []api.JobRecord{*withPeriod(*r, 0)}, "c")), "Memory Efficiency: not measured\n")
 			if got != tt.want {
 				t.Errorf("got:\n%swant:\n%s", got, tt.want)
 			}
 		})
 	}
+}
+
+// withPeriod gives a record the period that its other fields describe.
+func withPeriod(r api.JobRecord, now job.Time) *api.JobRecord {
+	j := &job.Job{State: r.State, Flags: r.Flags, Times: r.Times, Alloc: r.Alloc, Request: &job.Request{}}
+	j.Attempt = job.Attempt{Steps: r.Steps, Result: *cmp.Or(r.End, &job.Result{}), Terms: &job.Terms{Requested: r.Requested, Memory: r.Memory}}
+	r.Period = j.Period(now)
+	r.Period.Allocated = r.Used
+	return &r
 }

@@ -48,12 +48,9 @@ func jobTimeFields() []jobField {
 		{Name: "TimeUsed", Letter: 'M', Header: "TIME", Overflow: true, Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
 			return slurm.AppendShortDuration(dst, RunSeconds(r, x.Now))
 		}},
-		{Name: "LastSchedEval", Header: "LAST_SCHED_EVAL", Text: timeField(func(r *api.JobRecord) job.Time {
-			if r.State != job.Pending {
-				return r.Times.Start
-			}
-			return max(r.Times.Submit, r.Times.Eligible)
-		})},
+		{Name: "LastSchedEval", Header: "LAST_SCHED_EVAL", Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
+			return x.Times.Append(dst, LastSchedEval(r, x.Now), "N/A")
+		}},
 	}
 }
 
@@ -73,7 +70,7 @@ func jobStateFields() []jobField {
 		{Name: "Reason", Letter: 'r', Header: "REASON", Text: stringField(Reason)},
 		{Name: "Profile", Header: "PROFILE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return append(dst, q.Profile.String()...) })},
 		{Name: "Requeue", Header: "REQUEUE", Needs: needRequest, Text: requestBool(func(q *job.Request) bool { return q.Requeue })},
-		{Name: "RestartCnt", Header: "RESTART_COUNT", Text: uintField(func(r *api.JobRecord) uint32 { return r.Attempt })},
+		{Name: "RestartCnt", Header: "RESTART_COUNT", Text: uintField(RestartCount)},
 		{Name: "State", Letter: 'T', Header: "STATE", Text: stringField(func(r *api.JobRecord) string { return job.StateName(r.State, r.Flags, false) })},
 		{Name: "StateCompact", Letter: 't', Header: "ST", Text: stringField(func(r *api.JobRecord) string { return job.StateName(r.State, r.Flags, true) })},
 	}

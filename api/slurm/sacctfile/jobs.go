@@ -254,15 +254,16 @@ func (b *jobBuilder) parseRequest() error {
 	if err != nil {
 		return err
 	}
-	q.Size = job.Size{MinCPUs: requested.cpus, MinNodes: requested.nodes}
-	switch mb := requested.memoryMB; {
+	q.Size = job.Size{MinCPUs: requested.CPUs, MinNodes: requested.Nodes}
+	switch mb := requested.MemoryMB; {
 	case mb == 0:
-	case requested.cpus > 0 && mb%uint64(requested.cpus) == 0:
-		q.Memory = job.Memory{Per: job.MemoryPerCPU, MB: mb / uint64(requested.cpus)}
+	case requested.CPUs > 0 && mb%uint64(requested.CPUs) == 0:
+		q.Memory = job.Memory{Per: job.MemoryPerCPU, MB: mb / uint64(requested.CPUs)}
 	default:
-		q.Memory = job.Memory{Per: job.MemoryPerNode, MB: mb / uint64(max(1, requested.nodes))}
+		q.Memory = job.Memory{Per: job.MemoryPerNode, MB: mb / uint64(max(1, requested.Nodes))}
 	}
-	q.GRES.PerJob = requested.devices
+	q.GRES.PerJob = requested.GRES
+	b.job.Attempt.Terms = &job.Terms{Requested: requested, Memory: q.Memory, Limit: job.Unlimited}
 	return nil
 }
 
@@ -295,17 +296,17 @@ func (b *jobBuilder) parseAllocation() error {
 		return fmt.Errorf("invalid NodeList %.60q", list)
 	}
 	a := &job.Allocation{
-		Partition: b.get("partition"), Reservation: b.get("reservation"), CPUs: allocated.cpus, MemoryMB: allocated.memoryMB,
-		Billing: allocated.billing, Joules: allocated.joules, Licenses: allocated.licenses, BatchNode: firstForeignNode, Nodes: make([]job.Share, len(names)),
+		Partition: b.get("partition"), Reservation: b.get("reservation"), CPUs: allocated.CPUs, MemoryMB: allocated.MemoryMB,
+		Billing: allocated.Billing, Joules: allocated.Joules, Licenses: allocated.Licenses, BatchNode: firstForeignNode, Nodes: make([]job.Share, len(names)),
 	}
 	b.nodes = make(map[string]job.NodeID, len(names))
 	for i, name := range names {
 		n := uint64(len(names))
 		s := &a.Nodes[i]
 		*s = job.Share{Node: firstForeignNode + job.NodeID(i), Name: name, Released: true,
-			CPUs: uint32(evenShare(uint64(allocated.cpus), n, i)), MemoryMB: evenShare(allocated.memoryMB, n, i)}
+			CPUs: uint32(evenShare(uint64(allocated.CPUs), n, i)), MemoryMB: evenShare(allocated.MemoryMB, n, i)}
 		b.nodes[name] = s.Node
-		for _, d := range allocated.devices {
+		for _, d := range allocated.GRES {
 			if count := evenShare(d.Count, n, i); count > 0 {
 				s.GRES = append(s.GRES, job.GRESShare{Name: d.Name, Type: d.Type, Count: count})
 			}

@@ -84,7 +84,7 @@ func TestParseTRES(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.memoryMB != 3<<19 || len(got.licenses) != 1 || len(got.devices) != 2 || got.devices[0] != (gres.Item{Name: "gpu", Count: 2}) {
+	if got.MemoryMB != 3<<19 || len(got.Licenses) != 1 || len(got.GRES) != 2 || got.GRES[0] != (gres.Item{Name: "gpu", Count: 2}) {
 		t.Errorf("%+v", got)
 	}
 }

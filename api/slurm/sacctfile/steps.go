@@ -45,9 +45,9 @@ func (b *jobBuilder) addStep(r *row) error {
 		return err
 	}
 	s.Tasks = uint32(tasks)
-	s.CPUs = allocated.cpus
-	s.MemoryMB = allocated.memoryMB
-	s.GRES = toDeviceShares(allocated.devices)
+	s.CPUs = allocated.CPUs
+	s.MemoryMB = allocated.MemoryMB
+	s.GRES = toDeviceShares(allocated.GRES)
 	names, err := hostlist.Expand(r.get("nodelist"))
 	if err != nil {
 		return fmt.Errorf("invalid NodeList %.60q", r.get("nodelist"))

@@ -60,19 +60,11 @@ func parseMicroseconds(text string) (uint64, error) {
 	return (d*86400+seconds)*1_000_000 + micros, nil
 }
 
-// tres is a parsed list of trackable resources.
-type tres struct {
-	cpus, nodes               uint32
-	memoryMB, billing, joules uint64
-	devices                   gres.Spec // split by type if the list has types
-	licenses                  []job.License
-}
-
 // parseTRES parses a list such as
 // billing=4,cpu=4,gres/gpu=4,gres/gpu:a100=4,license/x=1,mem=2000M,node=2. Resources that are not
 // needed, such as burst buffers, are dropped.
-func parseTRES(text string) (tres, error) {
-	var t tres
+func parseTRES(text string) (job.Resources, error) {
+	var t job.Resources
 	for item := range strings.SplitSeq(text, ",") {
 		name, count, ok := strings.Cut(item, "=")
 		if item == "" {
@@ -83,7 +75,7 @@ func parseTRES(text string) (tres, error) {
 			if err != nil {
 				return t, err
 			}
-			t.memoryMB = mb
+			t.MemoryMB = mb
 			continue
 		}
 		n, err := parseCount(count)
@@ -93,21 +85,21 @@ func parseTRES(text string) (tres, error) {
 		family, kind, _ := strings.Cut(name, "/")
 		switch family {
 		case "cpu":
-			t.cpus = uint32(min(n, 1<<31))
+			t.CPUs = uint32(min(n, 1<<31))
 		case "node":
-			t.nodes = uint32(min(n, 1<<31))
+			t.Nodes = uint32(min(n, 1<<31))
 		case "billing":
-			t.billing = n
+			t.Billing = n
 		case "energy":
-			t.joules = n
+			t.Joules = n
 		case "license":
-			t.licenses = append(t.licenses, job.License{Name: kind, Count: uint32(min(n, 1<<31))})
+			t.Licenses = append(t.Licenses, job.License{Name: kind, Count: uint32(min(n, 1<<31))})
 		case "gres":
 			device, model, _ := strings.Cut(kind, ":")
-			t.devices = append(t.devices, gres.Item{Name: device, Type: model, Count: n})
+			t.GRES = append(t.GRES, gres.Item{Name: device, Type: model, Count: n})
 		}
 	}
-	t.devices = subtractTyped(t.devices)
+	t.GRES = subtractTyped(t.GRES)
 	return t, nil
 }
 

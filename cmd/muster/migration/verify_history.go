@@ -62,13 +62,9 @@ func (t historyTotals) addMuster(r *api.JobRecord) {
 	if r.Alloc == nil {
 		return
 	}
-	seconds := uint64(r.Times.End.Unix() - r.Times.Start.Unix())
-	use := accounting.AllocationInUse(r.Alloc)
-	for _, name := range []string{"billing", "cpu", "mem", "node"} {
-		t.add(r.Account, name, use.Get(name)*seconds)
-	}
-	for _, other := range use.Others {
-		t.add(r.Account, strings.ToLower(other.Name), other.Count*seconds)
+	from, to := r.Period.Held()
+	for _, held := range accounting.TRESOf(&r.Period.Allocated) {
+		t.add(r.Account, strings.ToLower(held.Name), held.Count*uint64(to-from))
 	}
 }
 

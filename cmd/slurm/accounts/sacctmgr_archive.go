@@ -19,12 +19,12 @@ func runArchive(in *cli.Invocation, list []string) int {
 	switch {
 	case action != "" && strings.HasPrefix("dump", action):
 		if len(list) > 1 {
-			in.Errorf("archive dump: %s is not supported: set when records are archived and purged in cluster.toml ([limits] archive_after, keep_jobs, keep_steps, keep_events and keep_usage)", list[1])
+			in.Errorf("archive dump: %s is not supported: set when records are purged in cluster.toml ([limits] keep_jobs, keep_steps, keep_events and keep_usage)", list[1])
 			return 1
 		}
 		return 0
 	case action != "" && strings.HasPrefix("load", action):
-		in.Errorf("archive load is not supported: archived months are read in place; use muster migrate to load the history of a Slurm cluster")
+		in.Errorf("archive load is not supported: the history is never archived; use muster migrate to load the history of a Slurm cluster")
 		return 1
 	}
 	fmt.Fprintln(in.Stderr, "No valid entity in archive command\nInput line must include, \"Dump\", or \"load\"")

@@ -12,12 +12,23 @@ import (
 // metadata, errors and warnings that every document has. It returns exit code 1 if errors is not
 // empty or writing fails.
 func (in *Invocation) PrintDocument(yaml bool, cluster string, errors []string, fill func(*dataparser.Writer)) int {
+	w := in.NewDocument(yaml)
+	fill(w)
+	return in.EndDocument(w, cluster, errors)
+}
+
+// NewDocument is the first part of PrintDocument.
+func (in *Invocation) NewDocument(yaml bool) *dataparser.Writer {
 	w := dataparser.NewWriter(in.Stdout, yaml)
 	w.Version = cmp.Or(in.dataParser, w.Version)
 	if in.Env("SLURM_JSON") == "compact" {
 		w.Compact()
 	}
-	fill(w)
+	return w
+}
+
+// EndDocument is the last part of PrintDocument.
+func (in *Invocation) EndDocument(w *dataparser.Writer, cluster string, errors []string) int {
 	userName := in.Env("USER")
 	if userName == "" {
 		userName = strconv.Itoa(int(in.UID))

@@ -1,8 +1,6 @@
 package listing
 
 import (
-	"strconv"
-
 	"muster/api"
 	"muster/api/slurm/dataparser"
 	"muster/api/slurm/format"
@@ -46,21 +44,4 @@ func (o *sinfoOptions) printDocument(in *cli.Invocation, list *api.NodeList) int
 		return 1
 	}
 	return in.PrintDocument(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.WriteNodeGroups(w, lines) })
-}
-
-// printDocument prints accounting records as JSON or YAML.
-func (o *sacctOptions) printDocument(in *cli.Invocation, list *api.JobList) int {
-	return in.PrintDocument(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) {
-		names := map[uint32]string{}
-		w.UserName = func(uid uint32) string {
-			if _, ok := names[uid]; !ok {
-				names[uid] = strconv.FormatUint(uint64(uid), 10)
-				if a, err := cli.LookupUser("", uid); err == nil {
-					names[uid] = a.Name
-				}
-			}
-			return names[uid]
-		}
-		dataparser.WriteAccounting(w, list)
-	})
 }

@@ -1,7 +1,6 @@
 package listing
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -74,7 +73,7 @@ func SacctFlags() []opt.Flag {
 		{Name: "completion", Short: 'c', Unsupported: "there is only one job history; omit the option"},
 		{Name: "constraints", Short: 'C', Arg: required, ArgName: "LIST", Help: "show only jobs that requested one of these constraints"},
 		{Name: "delimiter", Arg: required, ArgName: "STRING", Help: "field separator for --parsable and --parsable2 (default |)"},
-		{Name: "duplicates", Short: 'D', Help: "show every record of a requeued or resized job, not only the last"},
+		{Name: "duplicates", Short: 'D', Help: "show every record of a requeued or restarted job, not only the last"},
 		{Name: "endtime", Short: 'E', Arg: required, ArgName: "TIME", Help: "end of the time window (default: now)"},
 		{Name: "env-vars", Help: "print the environment of the batch jobs given with --jobs"},
 		{Name: "expand-patterns", Help: "expand patterns such as %j in input and output file names"},
@@ -130,7 +129,7 @@ func Sacct(in *cli.Invocation) int {
 		return code
 	}
 	o := &sacctOptions{unit: slurm.AutoExact, table: format.AcctTable{Delimiter: "|"}}
-	o.query.Filter.Fields = api.JobAll &^ api.JobPlanned
+	o.query.Filter.Fields = api.JobAccounting
 	for i := range given {
 		if code, stop := o.applyOption(in, &given[i]); stop {
 			return code
@@ -413,80 +412,6 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 	return 0, false
 }
 
-// list fetches and prints the jobs and returns the exit code.
-func (o *sacctOptions) list(in *cli.Invocation) int {
-	list, code := o.fetchJobs(in)
-	if code != 0 {
-		return code
-	}
-	if o.json || o.yaml {
-		return o.printDocument(in, list)
-	}
-	in.ApplyBitstrLen(list.Jobs)
-	x := in.FormatContext(list.Now, list.Cluster, false)
-	x.Unit = o.unit
-	x.Expand = o.expandPaths
-	if o.filter.Truncate {
-		x.Now = min(list.Now, cmp.Or(o.filter.WindowEnd, list.Now))
-		x.Until = x.Now
-	}
-	var buf []byte
-	if !o.noHeader {
-		buf = o.table.AppendHeader(buf)
-	}
-	jobs := make([]*api.JobRecord, len(list.Jobs))
-	for i := range list.Jobs {
-		jobs[i] = &list.Jobs[i]
-	}
-	if o.arrays {
-		jobs = format.SplitArrays(jobs)
-	}
-	for _, r := range jobs {
-		for _, row := range o.rows(r) {
-			buf = o.table.AppendRow(buf, x, &row)
-		}
-		if len(buf) > 32<<10 {
-			in.Stdout.Write(buf)
-			buf = buf[:0]
-		}
-	}
-	in.Stdout.Write(buf)
-	return 0
-}
-
-// readLevel returns api.ReadLive if the output may show the current usage of running jobs.
-func (o *sacctOptions) readLevel() api.ReadLevel {
-	if o.json || o.yaml || o.table.ShowsUsage() {
-		return api.ReadLive
-	}
-	return api.ReadLinearizable
-}
-
-// fetchJobs fetches the jobs and applies the client-side filter. A nonzero exit code means that an
-// error was printed.
-func (o *sacctOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
-	c, err := in.Connect()
-	if err != nil {
-		return nil, in.ReportRPCError("slurmdb_jobs_get", err)
-	}
-	defer c.Close()
-	if code := o.checkUnknownUsers(in); code != 0 {
-		return nil, code
-	}
-	if code := o.checkQOS(in); code != 0 {
-		return nil, code
-	}
-	list := &api.JobList{}
-	if err := fetchJobs(c, o.readLevel(), &o.query, list); err != nil {
-		return nil, in.ReportRPCError("slurmdb_jobs_get", err)
-	}
-	if !o.clusters.Check(in, list.Cluster) {
-		return nil, 1
-	}
-	o.filter.Apply(list)
-	return list, 0
-}
-
 // rows returns the output rows for one job: the job and its steps, or only the steps named with
 // --jobs.
 func (o *sacctOptions) rows(r *api.JobRecord) []format.AcctRow {
@@ -532,14 +457,4 @@ func (o *sacctOptions) selectsStep(r *api.JobRecord, step job.StepID) bool {
 		}
 	}
 	return false
-}
-
-// fetchJobs reads the jobs that q selects into list, which it allocates only once.
-func fetchJobs(c *api.Client, level api.ReadLevel, q *api.AcctQuery, list *api.JobList) error {
-	chunks, _, err := c.ReadAll(api.MethodAccounting.At(level).NewCall(q))
-	if err != nil {
-		return err
-	}
-	list.Grow(len(chunks), q.Filter.Fields)
-	return api.MethodAccounting.DecodeReply(list, chunks...)
 }

@@ -12,8 +12,8 @@ import (
 
 // sacct --flags selects jobs by their scheduling flags.
 func TestSacctFilter_Flags(t *testing.T) {
-	started := &api.JobRecord{State: job.Completed, Times: job.Times{Start: 1}}
-	pending := &api.JobRecord{State: job.Pending}
+	started := &api.JobRecord{Period: &job.Period{Start: 1}}
+	pending := &api.JobRecord{Period: &job.Period{}}
 	for list, want := range map[string][2]bool{
 		"SchedMain": {true, false}, "schedbackfill": {}, "SchedBackfill,StartReceived": {true, false}, "None": {false, true},
 	} {

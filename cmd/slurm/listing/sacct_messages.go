@@ -157,7 +157,14 @@ func printColumns(in *cli.Invocation, words []string, columns, width int) {
 
 // printScripts implements --batch-script and --env-vars.
 func (o *sacctOptions) printScripts(in *cli.Invocation) int {
-	list, code := o.fetchJobs(in)
+	var list api.JobList
+	code := o.streamJobs(in, func(part *api.JobList) {
+		for _, r := range part.Jobs {
+			if r.Period.Status != job.StatusResized {
+				list.Jobs = append(list.Jobs, r)
+			}
+		}
+	})
 	if code != 0 {
 		return code
 	}

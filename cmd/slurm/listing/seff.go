@@ -2,6 +2,7 @@ package listing
 
 import (
 	"fmt"
+	"slices"
 
 	"muster/api"
 	"muster/api/slurm"
@@ -48,19 +49,37 @@ func Seff(in *cli.Invocation) int {
 		return in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	defer c.Close()
-	query := &api.AcctQuery{Filter: api.JobQuery{Fields: api.JobAll &^ api.JobPlanned, Jobs: refs}}
+	query := &api.AcctQuery{Filter: api.JobQuery{Fields: api.JobAccounting, Jobs: refs}}
 	var list api.JobList
 	if err := api.MethodAccounting.Invoke(c, query, &list); err != nil {
 		return in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	for i := len(list.Jobs) - 1; i >= 0; i-- { // the latest attempt is last in the list
-		if r := &list.Jobs[i]; acctfilter.MatchesJob(&refs[0], r) {
-			in.Stdout.Write(format.AppendEfficiency(nil, r, list.Cluster, list.Now))
+		r := &list.Jobs[i]
+		isOtherComponent := r.Het.Offset > 0 && r.Het.Leader == refs[0].ID && !refs[0].HasHet
+		if acctfilter.MatchesJob(&refs[0], r) && !isOtherComponent {
+			records, err := fetchAllocation(c, r)
+			if err != nil {
+				return in.ReportRPCError("slurmdb_jobs_get", err)
+			}
+			in.Stdout.Write(format.AppendEfficiency(nil, records, list.Cluster))
 			return printETTR(in, c, r)
 		}
 	}
 	fmt.Fprintln(in.Stderr, "Job not found.")
 	return 2
+}
+
+// fetchAllocation returns the records of the allocation whose latest record is last, oldest first.
+func fetchAllocation(c *api.Client, last *api.JobRecord) ([]api.JobRecord, error) {
+	if last.ResizedSLUID == 0 {
+		return []api.JobRecord{*last}, nil
+	}
+	query := &api.AcctQuery{Filter: api.JobQuery{Fields: api.JobAccounting, Jobs: []api.JobRef{{ID: last.ID}}}, From: last.Times.Start, Duplicates: true}
+	var list api.JobList
+	err := api.MethodAccounting.Invoke(c, query, &list)
+	earlier := slices.DeleteFunc(list.Jobs, func(r api.JobRecord) bool { return r.SLUID != last.SLUID || r.ResizedSLUID >= last.ResizedSLUID })
+	return append(earlier, *last), err
 }
 
 // printETTR prints the incident count and ETTR of a job with incidents or recovery options, and returns

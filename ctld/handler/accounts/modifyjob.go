@@ -236,14 +236,14 @@ func (c *jobAmendment) findJobs(ctx context.Context, core service.Core) (out []m
 			ids = append(ids, found...)
 		}
 		if len(ids) > 0 {
-			err = core.Ledger().Jobs(ctx, ids, visit)
+			err = core.Ledger().Jobs(ctx, accounting.Lookup{IDs: ids}, visit)
 		}
 	} else {
 		users := c.users
 		if c.owner != nil && len(users) == 0 {
 			users = []string{c.owner.User} // avoids scanning the whole ledger for an unprivileged user
 		}
-		err = core.Ledger().JobsDuring(ctx, c.from, c.to, users, func(_ uint64, j *job.Job) bool { return visit(j) })
+		err = core.Ledger().Scan(ctx, c.snap, accounting.Scan{From: c.from, To: c.to, Users: users}, visit)
 	}
 	if err != nil {
 		return nil, false, err

@@ -57,17 +57,13 @@ func (p fakeLedger) JobsByNumber(context.Context, []uint64, func(uint64, *job.Jo
 	return nil
 }
 
-func (p fakeLedger) JobsOnNodes(context.Context, []string, job.Time, job.Time, func(uint64, *job.Job) bool) error {
-	return nil
-}
-
 func (p fakeLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
 	return nil, nil
 }
 
-func (p fakeLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
+func (p fakeLedger) Jobs(_ context.Context, lookup accounting.Lookup, f func(*job.Job) bool) error {
 	for _, j := range p {
-		for _, id := range ids {
+		for _, id := range lookup.IDs {
 			if j.ID == id && !f(j) {
 				return nil
 			}
@@ -76,9 +72,9 @@ func (p fakeLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool)
 	return nil
 }
 
-func (p fakeLedger) JobsDuring(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
-	for i, j := range p {
-		if !f(uint64(i+1), j) {
+func (p fakeLedger) Scan(_ context.Context, _ *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
+	for _, j := range p {
+		if !f(j) {
 			return nil
 		}
 	}
@@ -163,11 +159,11 @@ type largeLedger struct {
 	read  int
 }
 
-func (p *largeLedger) JobsDuring(_ context.Context, _, _ job.Time, users []string, f func(uint64, *job.Job) bool) error {
-	p.users = users
+func (p *largeLedger) Scan(_ context.Context, _ *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
+	p.users = scan.Users
 	for p.read < 1_000_000 {
 		p.read++
-		if !f(uint64(p.read), &job.Job{ID: job.ID(p.read), Owner: &job.Owner{UID: 1001, User: "bob"}, Request: &job.Request{}}) {
+		if !f(&job.Job{ID: job.ID(p.read), Owner: &job.Owner{UID: 1001, User: "bob"}, Request: &job.Request{}}) {
 			break
 		}
 	}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -252,16 +253,24 @@ func filterNewJobs(ctx context.Context, core service.Core, jobs []job.Job) (fres
 	snap := core.Snapshot() // first, so that a job that is purged in between is not missed
 	known := make(map[attemptKey]bool, len(jobs))
 	isLocal := map[job.ID]bool{}
-	err = core.Ledger().Jobs(ctx, jobIDs(jobs), func(j *job.Job) bool {
+	batch := accounting.Lookup{IDs: jobIDs(jobs), From: math.MaxInt64}
+	for i := range jobs {
+		batch.From = min(batch.From, jobs[i].Times.Submit)
+		batch.To = max(batch.To, jobs[i].Times.Submit)
+	}
+	add := func(j *job.Job) bool {
 		if j.Imported {
 			known[attemptKeyFor(j)] = true
 		} else {
 			isLocal[j.ID] = true
 		}
 		return true
-	})
-	if err != nil {
-		return nil, nil, err
+	}
+	const recordsForCollisions = 8 // an ID can have many thousands if it belongs to a cron entry
+	for _, lookup := range []accounting.Lookup{batch, {IDs: batch.IDs, Latest: recordsForCollisions}} {
+		if err := core.Ledger().Jobs(ctx, lookup, add); err != nil {
+			return nil, nil, err
+		}
 	}
 	for i := range jobs {
 		if id := jobs[i].ID; isLocal[id] || snap.Job(id) != nil {

@@ -126,22 +126,24 @@ func newLedgerOutcomes(ledger service.Ledger, vis service.Visibility, list []job
 	return o
 }
 
-// lookup reports whether the ledger has records of ref, and whether all of them are COMPLETED.
+// lookup reports whether the ledger has records of ref, and whether all its jobs are COMPLETED.
 func (o *ledgerOutcomes) lookup(ctx context.Context, ref taskRef) (succeeded, found bool, err error) {
 	if !o.read[ref.job] {
 		o.read[ref.job] = true
-		err = service.RecordsOfJob(ctx, o.ledger, ref.job, func(j *job.Job) {
-			o.add(taskRef{ref.job, job.NoTask}, j)
-			o.add(taskRef{ref.job, j.Array.Task}, j)
-		})
+		var ends map[job.ID]service.JobEnd
+		ends, err = service.RecordedEnds(ctx, o.ledger, o.vis, ref.job)
+		for _, end := range ends {
+			o.add(taskRef{ref.job, job.NoTask}, end.State)
+			o.add(taskRef{ref.job, end.Task}, end.State)
+		}
 	}
 	succeeded, found = o.succeeded[ref]
 	return succeeded, found, err
 }
 
-func (o *ledgerOutcomes) add(ref taskRef, j *job.Job) {
-	if o.wanted[ref] && o.vis.CanSeeJob(j) {
+func (o *ledgerOutcomes) add(ref taskRef, final job.State) {
+	if o.wanted[ref] {
 		soFar, found := o.succeeded[ref]
-		o.succeeded[ref] = (soFar || !found) && j.State == job.Completed
+		o.succeeded[ref] = (soFar || !found) && final == job.Completed
 	}
 }

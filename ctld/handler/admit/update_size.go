@@ -33,7 +33,6 @@ func (u *jobUpdate) keepWorkers(workers []job.NodeID) {
 	for _, spare := range u.job.Alloc.Spares() {
 		u.cmd.KeepNodes = append(u.cmd.KeepNodes, spare.Node)
 	}
-	u.cmd.Split = true
 }
 
 // setNodes sets the required nodes of a pending job, or the nodes that a running job keeps.

@@ -49,26 +49,22 @@ func (c *Chart) readPast(ctx context.Context, ledger service.Ledger, snap *state
 		}
 	}
 	// These jobs have no record yet, because their nodes are still cleaning up.
-	cleaning := map[job.ID]job.Time{}
 	for j := range allocatedJobs(snap, c.axis) {
 		if j.State.HasEnded() {
-			cleaning[j.ID] = j.Times.End
 			add(j)
 		}
 	}
 	var records, shares int
-	err := ledger.JobsDuring(ctx, from, to, nil, func(_ uint64, j *job.Job) bool {
+	err := ledger.Scan(ctx, snap, accounting.Scan{From: from, To: to}, func(j *job.Job) bool {
 		records++
 		if j.Alloc != nil {
 			shares += len(j.Alloc.Nodes)
 		}
 		if records > maxPastRecords || shares > maxPastShares {
-			c.frame.Past.ReadThrough = j.Times.End
+			c.frame.Past.ReadThrough = max(from, j.Times.PeriodSubmit())
 			return false
 		}
-		if cleaning[j.ID] != j.Times.End {
-			add(j)
-		}
+		add(j)
 		return true
 	})
 	if err == nil {
@@ -102,10 +98,10 @@ func newFinishedBooking(snap *state.Snapshot, a *axis, j *job.Job) (booking, boo
 		return booking{}, false
 	}
 	f := &finishedAttempt{ownedJob: ownedJob{owner: ownerOf(j), job: identify(j, j.Array.Task)}, uses: uses}
-	f.job.Outcome = job.StateName(j.State, j.Flags&job.Resizing, false)
-	f.job.Failed = j.State != job.Completed && j.State != job.Cancelled
-	start := cmp.Or(j.Times.Resized, j.Times.Start)
-	return booking{finished: f, start: start, end: max(j.Times.End, start+1)}, true
+	p := j.Period(0)
+	f.job.Outcome = p.Status.String()
+	f.job.Failed = p.HasFailed()
+	return booking{finished: f, start: p.Start, end: max(j.Times.End, p.Start+1)}, true
 }
 
 // nodeEvent is a PlanEvent of nodes, without its spans.

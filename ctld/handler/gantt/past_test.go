@@ -16,6 +16,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/ctld/service"
 	"muster/job"
+	"muster/state"
 )
 
 // pastLedger holds records in the order of their end.
@@ -27,10 +28,10 @@ type pastLedger struct {
 	read   int
 }
 
-func (l *pastLedger) JobsDuring(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
+func (l *pastLedger) Scan(_ context.Context, _ *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
 	for _, j := range l.jobs {
 		l.read++
-		if !f(0, j) {
+		if !f(j) {
 			break
 		}
 	}
@@ -45,7 +46,7 @@ func (l *pastLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.R
 func finished(id job.ID, uid uint32, state job.State, node string, cores uint32, start job.Time, length time.Duration) *job.Job {
 	return &job.Job{
 		ID: id, State: state, Owner: &job.Owner{UID: uid, User: fmt.Sprint("user", uid)}, Request: &job.Request{Name: "past"},
-		Times: job.Times{Start: start, End: start.Add(length)},
+		Times: job.Times{Submit: start, Start: start, End: start.Add(length)},
 		Alloc: &job.Allocation{Nodes: []job.Share{{Name: node, CPUs: cores, Released: true}}},
 	}
 }
@@ -120,7 +121,7 @@ func TestPast_ShortJobsBecomeLoadAtBoundedCost(t *testing.T) {
 	if len(plan.Jobs) != 0 || load[0] < 25 || load[0] > 26 || load[loadSteps-1] != 0 {
 		t.Errorf("got %d bars and the load %v, want none and 25%% at first", len(plan.Jobs), load)
 	}
-	if ledger.read > maxPastRecords+1 || plan.Past.ReadThrough != ledger.jobs[maxPastRecords].Times.End || len(plan.Past.LatestFailed) != maxLatestFailed {
+	if ledger.read > maxPastRecords+1 || plan.Past.ReadThrough != ledger.jobs[maxPastRecords].Times.Submit || len(plan.Past.LatestFailed) != maxLatestFailed {
 		t.Errorf("read %d records through %v, and listed %d failures", ledger.read, plan.Past.ReadThrough, len(plan.Past.LatestFailed))
 	}
 }

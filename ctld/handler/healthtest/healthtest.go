@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
 	"muster/ctld/testjob"
@@ -212,7 +213,7 @@ func testStatus(ctx context.Context, core service.Core, r *service.Request, req 
 	}
 	if len(purged) > 0 {
 		want := len(jobs) + len(purged)
-		err := core.Ledger().Jobs(ctx, purged, func(j *job.Job) bool {
+		err := core.Ledger().Jobs(ctx, accounting.Lookup{IDs: purged}, func(j *job.Job) bool {
 			if !j.Imported {
 				jobs = append(jobs, j)
 			}

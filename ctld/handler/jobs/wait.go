@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -177,32 +178,30 @@ func hasRunningSteps(j *job.Job) bool {
 func combinedOutcome(records []*job.Job) *api.WaitReply {
 	reply := &api.WaitReply{Known: true}
 	for _, j := range records {
-		addOutcome(reply, j)
+		addOutcome(reply, service.EndOf(j))
 	}
 	return reply
 }
 
-func addOutcome(reply *api.WaitReply, j *job.Job) {
-	code := j.Attempt.Result.ExitCode
-	if code == 0 && (j.Attempt.Result.Signal != 0 || j.State != job.Completed) {
+func addOutcome(reply *api.WaitReply, end service.JobEnd) {
+	code := end.ExitCode
+	if code == 0 && (end.Signal != 0 || end.State != job.Completed) {
 		code = 1 // killed or never started
 	}
 	if code >= reply.Exit {
 		reply.Exit = code
-		reply.Signal = j.Attempt.Result.Signal
-		reply.State = j.State
+		reply.Signal = end.Signal
+		reply.State = end.State
 	}
 }
 
 // outcomeFromLedger returns the result of a job that has been purged from memory.
 func outcomeFromLedger(ctx context.Context, core service.Core, vis service.Visibility, id job.ID) (*api.WaitReply, error) {
-	reply := &api.WaitReply{}
-	err := service.RecordsOfJob(ctx, core.Ledger(), id, func(j *job.Job) {
-		if vis.CanSeeJob(j) {
-			reply.Known = true
-			addOutcome(reply, j)
-		}
-	})
+	ends, err := service.RecordedEnds(ctx, core.Ledger(), vis, id)
+	reply := &api.WaitReply{Known: len(ends) > 0}
+	for _, id := range slices.Sorted(maps.Keys(ends)) {
+		addOutcome(reply, ends[id])
+	}
 	if err != nil {
 		return nil, api.Errorf(api.ErrUnavailable, "look up job %d in the ledger: %v", id, err)
 	}

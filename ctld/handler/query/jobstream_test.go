@@ -56,10 +56,3 @@ func TestJobStream_ChunksByBytes(t *testing.T) {
 		t.Errorf("the job listing has %d steps, want the running one", len(running))
 	}
 }
-
-func TestNextBatch_LimitsBytes(t *testing.T) {
-	hits := []hit{{size: 2 * maxFullBytes}, {size: maxFullBytes / 2}, {size: maxFullBytes / 2}, {size: 1}}
-	if first, second := len(nextBatch(hits)), len(nextBatch(hits[1:])); first != 1 || second != 2 {
-		t.Errorf("batches of %d and %d hits, want 1 and 2", first, second)
-	}
-}

@@ -27,6 +27,7 @@ import (
 	"muster/partition"
 	"muster/sched"
 	"muster/state"
+	"muster/test/framework/handlertest"
 )
 
 // fakeCore is a controller that consists only of a real state machine. It also serves as its own
@@ -87,8 +88,8 @@ func (c *fakeCore) Audits(_ context.Context, from, to job.Time, f func(*accounti
 }
 
 // Jobs implements service.Ledger from the snapshot's outbox.
-func (c *fakeCore) Jobs(ctx context.Context, _ []job.ID, f func(*job.Job) bool) error {
-	return c.JobsDuring(ctx, 0, 0, nil, func(_ uint64, j *job.Job) bool { return f(j) })
+func (c *fakeCore) Jobs(ctx context.Context, _ accounting.Lookup, f func(*job.Job) bool) error {
+	return c.Scan(ctx, nil, accounting.Scan{}, f)
 }
 
 // JobIDs implements service.Ledger.
@@ -102,19 +103,9 @@ func (c *fakeCore) JobIDs(_ context.Context, sluids []uint64) ([]job.ID, error) 
 	return ids, nil
 }
 
-// JobsDuring implements service.Ledger.
-func (c *fakeCore) JobsDuring(_ context.Context, from, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
-	for n, j := range c.m.Snapshot().OutboxJobs(0) {
-		if (from == 0 || j.Times.End >= from) && !f(n, j) {
-			return nil
-		}
-	}
-	return nil
-}
-
-// JobsOnNodes implements service.Ledger.
-func (c *fakeCore) JobsOnNodes(ctx context.Context, _ []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
-	return c.JobsDuring(ctx, from, to, nil, f)
+// Scan implements service.Ledger.
+func (c *fakeCore) Scan(_ context.Context, _ *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
+	return handlertest.ScanOutbox(c.m.Snapshot(), scan, f)
 }
 
 // JobsBackward implements service.Ledger. No handler in this package uses it.
@@ -122,9 +113,9 @@ func (c *fakeCore) JobsBackward(context.Context, service.HistoryScan, func(uint6
 	return service.HistoryPosition{}, nil
 }
 
-// JobsByNumber implements service.Ledger.
-func (c *fakeCore) JobsByNumber(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
-	return c.JobsDuring(ctx, 0, 0, nil, func(n uint64, j *job.Job) bool { return !slices.Contains(numbers, n) || f(n, j) })
+// JobsByNumber implements service.Ledger. No handler in this package uses it.
+func (c *fakeCore) JobsByNumber(context.Context, []uint64, func(uint64, *job.Job) bool) error {
+	return nil
 }
 
 func (c *fakeCore) mustApply(t testing.TB, cmd state.Command) state.Result {
@@ -482,14 +473,14 @@ func (*badMessage) Code(w *wire.Coder) {
 func (c *fakeCore) UsageRollup(_ context.Context, from, to job.Time) (*rollup.Report, error) {
 	u := rollup.NewReport(rollup.Calendar{Zone: time.UTC}, from.Unix(), to.Unix())
 	for _, r := range c.m.Snapshot().Outbox(0) {
-		u.Add(&r, c.now.Unix())
+		u.Add(&r)
 	}
 	for j := range c.m.Snapshot().AllocatedJobs() {
-		u.Add(&accounting.Record{Job: j}, c.now.Unix())
+		u.AddJob(j, j.Period(c.now))
 	}
 	for v := range c.m.Snapshot().Reservations() {
 		if e := c.m.Snapshot().ReservationEvent(v, c.now); e != nil {
-			u.Add(&accounting.Record{Event: e}, c.now.Unix())
+			u.Add(&accounting.Record{Event: e})
 		}
 	}
 	return u, nil

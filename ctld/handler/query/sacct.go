@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/readmodel"
 	"muster/ctld/service"
@@ -17,252 +18,188 @@ import (
 	"muster/state"
 )
 
-// listAccounting serves sacct. It combines finished attempts from the ledger with pending and
-// running jobs from the snapshot. The snapshot is taken first, so a job that ends in between is
-// not missed. A job found in both is shown once, as finished.
+// maxNamedRecords is the number of records up to which jobs that a query names are sorted in memory. That is faster than a
+// scan for the few jobs that workflow tools poll.
+const maxNamedRecords = 5000
+
+// listAccounting serves sacct. It streams the recorded periods of the ledger, merged with the current ones of the state.
 func listAccounting(ctx context.Context, core service.Core, r *service.Request, q *api.AcctQuery, _ func(*api.JobList) error) error {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	a := &sacctQuery{
-		snap: snap, view: readmodel.NewJobs(core, snap, q.Filter.Fields).For(r), q: q, now: core.Now(),
+		ledger: core.Ledger(), snap: snap, view: readmodel.NewJobs(core, snap, q.Filter.Fields|api.JobPeriod).For(r), q: q, now: core.Now(),
 		filter: readmodel.NewFilter(&q.Filter, r.Visibility(snap, "jobs")), groups: setof.List(q.Groups), wckeys: setof.List(q.WCKeys),
 	}
 	a.filter.IncludeHidden = q.Duplicates
-	a.view.EndedSteps = true
-	if err := a.collect(ctx, core.Ledger()); err != nil {
-		return err
-	}
 	s := newJobStream(ctx, r, a.view, snap, a.now)
-	if err := a.each(ctx, core.Ledger(), s.add); err != nil {
+	var sendErr error
+	err := a.each(ctx, func(j *job.Job) bool {
+		sendErr = s.add(j)
+		return sendErr == nil
+	})
+	if err := cmp.Or(sendErr, err); err != nil {
 		return err
 	}
 	return s.close()
 }
 
-// sacctQuery collects the jobs for one sacct response.
+// sacctQuery selects the jobs for one sacct response.
 type sacctQuery struct {
-	snap      *state.Snapshot
-	view      *readmodel.Jobs
-	q         *api.AcctQuery
-	filter    *readmodel.Filter
-	groups    map[string]bool
-	wckeys    map[string]bool
-	now       job.Time
-	found     []hit
-	full      int // entries of found that hold a full job
-	fullBytes int // their total size
-	sizer     wire.Sizer
-	last      map[jobKey]int // index in found of each job's latest attempt
+	ledger service.Ledger
+	snap   *state.Snapshot
+	view   *readmodel.Jobs
+	q      *api.AcctQuery
+	filter *readmodel.Filter
+	groups map[string]bool
+	wckeys map[string]bool
+	now    job.Time
+	// hidesImported holds the IDs that name a local job. Scripts expect one job for each ID from sacct -j.
+	hidesImported map[job.ID]bool
 }
 
-// jobKey identifies the records that count as attempts of one job.
-type jobKey struct {
-	id       job.ID
-	imported bool
+// recordKey identifies a record. The pending tasks of an array differ only in their index.
+type recordKey struct {
+	attempt accounting.Attempt
+	task    uint32
 }
 
-// keyOf keeps an imported job apart from a local one with the same ID. The exception is sacct -j
-// without --duplicates, from which scripts expect one job for each ID.
-func (a *sacctQuery) keyOf(j *job.Job) jobKey {
-	return jobKey{j.ID, j.Imported && (a.q.Duplicates || len(a.q.Filter.Jobs) == 0)}
-}
+func keyOf(j *job.Job) recordKey { return recordKey{accounting.AttemptOf(j), j.Array.Task} }
 
-// collect gathers the matching finished and live jobs and sorts them.
-func (a *sacctQuery) collect(ctx context.Context, ledger service.Ledger) error {
-	a.last = map[jobKey]int{}
-	users := a.q.Filter.Users
-	if a.q.Filter.NotUser {
-		users = nil
+// each calls f for the selected records in order, until f returns false.
+func (a *sacctQuery) each(ctx context.Context, f func(*job.Job) bool) error {
+	q := a.q
+	scan := accounting.Scan{From: job.Time(q.From.Unix() * 1000), Nodes: q.Filter.Nodes, Match: a.matches, LatestOnly: !q.Duplicates}
+	if q.To != 0 {
+		scan.To = q.To.Add(time.Second) // for final states the end is inclusive
 	}
-	visit := func(n uint64, j *job.Job) bool {
-		a.add(n, j)
-		return ctx.Err() == nil
+	if !q.Filter.NotUser {
+		scan.Users = q.Filter.Users
 	}
-	to := a.q.To
-	if to != 0 && a.q.ByState {
-		to = to.Add(time.Second) // for final states the end is inclusive
-	}
-	var err error
-	switch nodes := a.q.Filter.Nodes; {
-	case len(a.q.Filter.Jobs) > 0:
-		err = readmodel.LedgerRecords(ctx, ledger, a.snap, a.q.Filter.Jobs, func(j *job.Job) bool { return visit(0, j) })
-	case len(users) == 0 && len(nodes) > 0:
-		err = ledger.JobsOnNodes(ctx, nodes, a.q.From, to, visit)
-	default:
-		err = ledger.JobsDuring(ctx, a.q.From, to, users, visit)
-	}
+	live, err := a.liveJobs(ctx)
 	if err != nil {
 		return err
 	}
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if len(a.q.Filter.Jobs) > 0 {
-		resolved := map[api.JobRef]bool{}
-		for _, ref := range a.q.Filter.Jobs {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			ref = readmodel.CanonicalRef(ref)
-			if resolved[ref] {
-				continue
-			}
-			resolved[ref] = true
-			for _, j := range a.view.Find(&ref) {
-				a.addLive(j)
-			}
+	if len(q.Filter.Jobs) > 0 {
+		named, isComplete, err := a.lookUp(ctx, &scan, live)
+		if err != nil {
+			return err
 		}
-	} else {
-		for j := range candidates(a.snap, &a.q.Filter) {
-			a.addLive(j)
+		if isComplete {
+			return scan.Merge(named, nil, f)
 		}
 	}
-	sortHits(a.found)
-	return nil
+	live = slices.DeleteFunc(live, func(j *job.Job) bool { return j.Attempt.Record != nil })
+	return scan.Merge(live, func(yield func(*job.Job) bool) error { return a.ledger.Scan(ctx, a.snap, scan, yield) }, f)
 }
 
-// sortHits sorts hits for display, and keeps the attempts of a job in order. A resize moves the submit time of a
-// record forward, but a later requeue restores it.
-func sortHits(hits []hit) {
-	slices.SortStableFunc(hits, func(x, y hit) int {
-		return cmp.Or(cmp.Compare(x.id, y.id), cmp.Compare(x.attempt, y.attempt), cmp.Compare(x.submit, y.submit))
-	})
-	var previous *hit
-	for i := range hits {
-		h := &hits[i]
-		if h.imported {
+// liveJobs returns the jobs of the state that may match.
+func (a *sacctQuery) liveJobs(ctx context.Context) (live []*job.Job, err error) {
+	if len(a.q.Filter.Jobs) == 0 {
+		for j := range candidates(a.snap, &a.q.Filter) {
+			live = append(live, j.AsRun().AsAccounted())
+		}
+		return live, nil
+	}
+	seen := map[api.JobRef]bool{}
+	found := map[recordKey]bool{}
+	for _, ref := range a.q.Filter.Jobs {
+		if ref = readmodel.CanonicalRef(ref); seen[ref] || ctx.Err() != nil {
 			continue
 		}
-		if previous != nil && previous.id == h.id {
-			h.submit = max(h.submit, previous.submit)
-		}
-		previous = h
-	}
-	slices.SortStableFunc(hits, hit.compare)
-}
-
-// addLive adds a job from the snapshot, unless the ledger has already supplied the end of that
-// attempt.
-func (a *sacctQuery) addLive(j *job.Job) {
-	j = j.AsRun().AsAccounted()
-	if i, ok := a.last[a.keyOf(j)]; ok && j.State != job.Pending {
-		if h := &a.found[i]; !h.imported && !h.resizing && h.attempt >= j.Attempt.Number {
-			return
+		seen[ref] = true
+		for _, j := range a.view.Find(&ref) {
+			if !found[keyOf(j)] {
+				found[keyOf(j)] = true
+				live = append(live, j.AsRun().AsAccounted())
+			}
 		}
 	}
-	a.add(0, j)
+	return live, ctx.Err()
 }
 
-// add adds a job to the result if it matches the query. Unless duplicates were requested, only a
-// job's latest attempt is kept, and a local job takes precedence over an imported one with the
-// same key.
-func (a *sacctQuery) add(number uint64, j *job.Job) {
-	j = afterResize(j)
-	if !a.filter.IsReferenced(j, a.q.Duplicates) || !a.filter.Match(j) {
-		return
-	}
-	if !a.matches(j) || !a.inWindow(j) {
-		return
-	}
-	h := newHit(number, j)
-	if number != 0 {
-		h.size = uint32(j.ApproxSize(&a.sizer))
-	}
-	if number == 0 || a.full < maxFullRecords && a.fullBytes < maxFullBytes {
-		h.job = j
-		a.full++
-		a.fullBytes += int(h.size)
-	}
-	if i, ok := a.last[a.keyOf(j)]; ok && !a.q.Duplicates {
-		old := &a.found[i]
-		replacesImported := old.imported && !h.imported
-		isLater := h.attempt > old.attempt || h.attempt == old.attempt && (old.resizing || !h.resizing)
-		if replacesImported || old.imported == h.imported && isLater {
-			*old = h
+// lookUp returns the matching records of the jobs that the query names, including those of live. If there are too many,
+// it narrows scan to these jobs instead.
+func (a *sacctQuery) lookUp(ctx context.Context, scan *accounting.Scan, live []*job.Job) (found []*job.Job, isComplete bool, err error) {
+	const maxBytes = 32 << 20
+	scan.IDs = map[job.ID]bool{}
+	a.hidesImported = map[job.ID]bool{}
+	kept := map[recordKey]bool{}
+	records := map[job.ID]int{} // of jobs outside arrays
+	var sizer wire.Sizer
+	size := 0
+	isComplete = true
+	add := func(j *job.Job) bool {
+		scan.IDs[cmp.Or(j.Array.JobID, j.ID)] = true
+		if j.Array.JobID == 0 {
+			records[j.ID]++
 		}
-		return
+		isComplete = isComplete && len(found) < maxNamedRecords && size < maxBytes
+		if !isComplete || kept[keyOf(j)] {
+			return true
+		}
+		kept[keyOf(j)] = true // a job may have ended since the snapshot
+		if a.matches(j) {
+			found = append(found, j)
+			size += j.ApproxSize(&sizer)
+			a.hidesImported[j.ID] = !j.Imported && !a.q.Duplicates
+		}
+		return true
 	}
-	a.last[a.keyOf(j)] = len(a.found)
-	a.found = append(a.found, h)
+	if err := readmodel.LedgerRecords(ctx, a.ledger, a.snap, a.q.Filter.Jobs, add); err != nil {
+		return nil, false, err
+	}
+	for _, j := range live {
+		add(j)
+	}
+	for id, n := range records { // the older records of such a job were not read
+		if n >= accounting.RecentRecords && !a.hidesImported[id] {
+			isComplete = false
+		}
+	}
+	return found, isComplete, nil
 }
 
-// afterResize returns a job as accounting shows it after a resize or a restart in place: submitted
-// and started at that time, as in Slurm. The period before has its own record.
-func afterResize(j *job.Job) *job.Job {
-	if j.Times.Resized == 0 {
-		return j
-	}
-	out := *j
-	t := &out.Times
-	// The run time before a suspension must not include that of the earlier records.
-	if t.Suspend <= t.Resized && j.State != job.Suspended {
-		t.Suspend = 0
-	}
-	t.PreSuspend = max(0, t.PreSuspend-(t.Resized-t.Start))
-	t.Restarted = t.AttemptStart()
-	t.Submit = t.Resized
-	t.Eligible = t.Resized
-	t.Start = t.Resized
-	return &out
-}
-
-// matches applies the filters that only sacct has.
 func (a *sacctQuery) matches(j *job.Job) bool {
 	q := a.q
-	if !setof.EmptyOrContains(a.groups, j.Owner.Group) {
+	switch {
+	case !a.filter.IsReferenced(j, q.Duplicates), !a.filter.Match(j), j.Imported && a.hidesImported[j.ID]:
+		return false
+	case !setof.EmptyOrContains(a.groups, j.Owner.Group), !setof.EmptyOrContains(a.wckeys, strings.TrimPrefix(j.Request.WCKey, "*")):
 		return false
 	}
-	if !setof.EmptyOrContains(a.wckeys, strings.TrimPrefix(j.Request.WCKey, "*")) {
-		return false
-	}
-	var nodes, cpus uint32
-	if j.Alloc != nil {
-		nodes = uint32(len(j.Alloc.Nodes))
-		cpus = j.Alloc.CPUs
-	}
+	p := j.Period(a.now)
 	inRange := func(n, lo, hi uint32) bool { return n >= lo && (hi == 0 || n <= hi) }
-	return inRange(nodes, q.MinNodes, q.MaxNodes) && inRange(cpus, q.MinCPUs, q.MaxCPUs)
+	return inRange(p.NodeCount, q.MinNodes, q.MaxNodes) && inRange(p.Allocated.CPUs, q.MinCPUs, q.MaxCPUs) && a.inWindow(p, j.Times.Suspend)
 }
 
-// inWindow reports whether the job matches the time window [From, To) and the state filter
-// (sacct(1), DEFAULT TIME WINDOW). As in Slurm, times are compared in whole seconds.
-func (a *sacctQuery) inWindow(j *job.Job) bool {
-	t := &j.Times
+// inWindow reports whether a period matches the time window [From, To) and the state filter (sacct(1), DEFAULT TIME
+// WINDOW). As in Slurm, times are compared in whole seconds.
+func (a *sacctQuery) inWindow(p *job.Period, suspendedAt job.Time) bool {
 	from := a.q.From.Unix()
-	to := a.now.Unix() + 1
-	if a.q.To != 0 {
-		to = a.q.To.Unix()
-	}
-	end := int64(math.MaxInt64)
-	if j.State.HasEnded() {
-		end = t.End.Unix()
-	}
-	eligible := t.Eligible != 0 && t.Eligible.Unix() < to
+	to := cmp.Or(a.q.To.Unix(), a.now.Unix()+1)
+	end := cmp.Or(p.End.Unix(), math.MaxInt64)
+	eligible := p.Eligible != 0 && p.Eligible.Unix() < to
 	switch {
 	case a.q.ByState:
 	case len(a.q.Filter.Jobs) > 0: // a job that was never eligible is found only by its ID
-		return end >= from && (a.q.To == 0 || t.Submit.Unix() < to)
+		return end >= from && (a.q.To == 0 || p.Submit.Unix() < to)
 	default:
 		return end >= from && eligible
 	}
 	wants := func(s job.State) bool { return a.q.Filter.States>>s&1 != 0 }
-	start := end // a job that never started was pending until its end
-	hasStarted := t.Start != 0 && j.State != job.Pending
-	if hasStarted {
-		start = t.Start.Unix()
-	}
+	start := cmp.Or(p.Start.Unix(), end) // a job that never started was pending until its end
 	switch {
 	case wants(job.Pending) && eligible && from < start:
 		return true
-	case wants(job.Running) && hasStarted && j.State != job.Suspended && from < end && start < to:
+	case wants(job.Running) && p.Start != 0 && !p.Status.Is(job.Suspended) && from < end && start < to:
 		return true
-	case wants(job.Suspended) && j.State == job.Suspended && t.Suspend.Unix() <= to:
+	case wants(job.Suspended) && p.Status.Is(job.Suspended) && suspendedAt.Unix() <= to:
 		return true
-	case wants(job.Suspended) && t.TotalSuspended() > 0 && from <= start && min(end, a.now.Unix()) <= to:
+	case wants(job.Suspended) && p.Suspended > 0 && from <= start && min(end, a.now.Unix()) <= to:
 		return true // earlier suspensions have no times, so the window must cover the whole run
+	case end < from || end > to:
+		return false
 	}
-	// The record of a resize or requeue is listed under that flag instead of its state.
-	shownAsFlag := j.Flags&job.Resizing != 0 || j.State == job.Cancelled && j.Flags&job.Requeued != 0
-	wantsEnd := wants(j.State) && !shownAsFlag || j.Flags&a.q.Filter.Flags != 0
-	return wantsEnd && from <= end && end <= to
+	state, flag := p.Status.Split()
+	return flag == 0 && wants(state) || a.q.Filter.Flags&flag != 0
 }

@@ -6,24 +6,26 @@ import (
 	"testing"
 	"time"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/readmodel"
 	"muster/ctld/service"
 	"muster/job"
+	"muster/state"
 )
 
 // Jobs are sorted by submit second. Within a second, non-array jobs come first, then array tasks
 // by index, then the array's pending remainder.
 func TestSacct_Order(t *testing.T) {
 	one := func(submit job.Time, id, array job.ID, task, attempt uint32) *job.Job {
-		return &job.Job{ID: id, Attempt: job.Attempt{Number: attempt}, Array: job.Array{JobID: array, Task: task}, Times: job.Times{Submit: submit}}
+		return &job.Job{ID: id, Attempt: job.Attempt{Number: attempt}, Array: job.Array{JobID: array, Task: task}, Times: job.Times{Submit: submit, Eligible: submit},
+			Owner: &job.Owner{}, Request: &job.Request{}}
 	}
 	want := []*job.Job{
 		one(1000, 20, 0, job.NoTask, 0), one(5900, 9, 0, job.NoTask, 0), one(5100, 9, 0, job.NoTask, 1),
 		one(5500, 13, 12, 1, 0), one(5500, 14, 12, 2, 0), one(5500, 12, 12, job.NoTask, 0), one(6000, 8, 0, job.NoTask, 0),
 	}
-	got := []*job.Job{want[4], want[6], want[1], want[3], want[5], want[0], want[2]}
-	slices.SortStableFunc(got, func(x, y *job.Job) int { return newHit(0, x).compare(newHit(0, y)) })
+	got := selectRecords(t, &api.AcctQuery{Duplicates: true}, []*job.Job{want[4], want[6], want[1], want[3], want[5], want[0], want[2]})
 	for i := range want {
 		if got[i] != want[i] {
 			t.Errorf("%d: job %d attempt %d, want job %d attempt %d", i, got[i].ID, got[i].Attempt.Number, want[i].ID, want[i].Attempt.Number)
@@ -31,62 +33,53 @@ func TestSacct_Order(t *testing.T) {
 	}
 }
 
-func TestSacct_RequeueFollowsRestartInPlace(t *testing.T) {
-	hits := []hit{{id: 7, attempt: 2, submit: 28}, {id: 7, attempt: 0, submit: 28}, {id: 7, attempt: 1, submit: 40}}
-	sortHits(hits)
-	for i, h := range hits {
-		if int(h.attempt) != i {
-			t.Errorf("record %d is attempt %d", i, h.attempt)
-		}
-	}
-}
-
 // An imported job does not hide a local job with the same ID.
 func TestSacct_PrefersLocalJobs(t *testing.T) {
-	byID := &api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{{ID: 5}}}} // other listings show both
-	past := &job.Job{ID: 5, Imported: true, State: job.Completed, Attempt: job.Attempt{Number: 2}, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
-	own := &job.Job{ID: 5, State: job.Running, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 3, Eligible: 3, Start: 4}}
-	ended := *own
-	ended.State = job.Failed
-	ended.Times.End = 5
-	for _, list := range [][]*job.Job{{past, &ended}, {&ended, past}} {
-		a := &sacctQuery{q: byID, filter: readmodel.NewFilter(&api.JobQuery{}, service.Visibility{}), last: map[jobKey]int{}}
-		for _, j := range list {
-			a.add(0, j)
+	own, imported := endedJob(5), endedJob(5)
+	imported.Imported = true
+	imported.Attempt.Number = 2
+	for _, list := range [][]*job.Job{{own, imported}, {imported, own}} {
+		if got := selectRecords(t, &api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{{ID: 5}}}}, list); !slices.Equal(got, []*job.Job{own}) {
+			t.Errorf("by ID: found %+v", got)
 		}
-		if len(a.found) != 1 || a.found[0].job != &ended {
-			t.Errorf("found %+v", a.found)
+		if got := selectRecords(t, &api.AcctQuery{}, list); len(got) != 2 {
+			t.Errorf("by time: found %+v, want both", got)
 		}
-	}
-	a := &sacctQuery{q: byID, filter: readmodel.NewFilter(&api.JobQuery{}, service.Visibility{}), last: map[jobKey]int{}}
-	a.add(0, past)
-	a.addLive(own)
-	if len(a.found) != 1 || a.found[0].job != own {
-		t.Errorf("with a running local job: found %+v", a.found)
 	}
 }
 
-// Records that were not kept in memory are reread and sent in order.
-func TestSacct_RereadsLargeResults(t *testing.T) {
-	past := map[uint64]*job.Job{}
-	a := &sacctQuery{q: &api.AcctQuery{}, filter: readmodel.NewFilter(&api.JobQuery{}, service.Visibility{}), last: map[jobKey]int{}, full: maxFullRecords - 3}
-	for n := range uint64(10) {
-		j := &job.Job{ID: job.ID(n + 1), State: job.Completed, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
-		past[n+1] = j
-		a.add(n+1, j)
+func TestSacct_ListsAllTasksOfALargeArray(t *testing.T) {
+	var tasks []*job.Job
+	for i := range uint32(maxNamedRecords + 10) {
+		tasks = append(tasks, endedJob(job.ID(5+i)))
+		tasks[i].Array = job.Array{JobID: 5, Task: i}
 	}
-	delete(past, 9) // expired from the ledger
-	var got []job.ID
-	err := a.each(t.Context(), &fakeLedger{jobs: past}, func(j *job.Job) error {
-		got = append(got, j.ID)
-		return nil
+	q := &api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{{ID: 5}}}}
+	if got := selectRecords(t, q, append([]*job.Job{endedJob(4)}, tasks...)); !slices.Equal(got, tasks) {
+		t.Errorf("got %d records, want the %d tasks in order", len(got), len(tasks))
+	}
+}
+
+func endedJob(id job.ID) *job.Job {
+	return &job.Job{ID: id, State: job.Completed, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1000, Eligible: 1000, End: 2000}}
+}
+
+// selectRecords returns what a query selects of a ledger.
+func selectRecords(t *testing.T, q *api.AcctQuery, ledger []*job.Job) (selected []*job.Job) {
+	t.Helper()
+	core := newCore(t)
+	a := &sacctQuery{
+		ledger: &fakeLedger{jobs: ledger}, snap: core.Snapshot(), view: readmodel.NewJobs(core, core.Snapshot(), 0), now: core.Now(),
+		q: q, filter: readmodel.NewFilter(&q.Filter, service.Visibility{}),
+	}
+	err := a.each(t.Context(), func(j *job.Job) bool {
+		selected = append(selected, j)
+		return true
 	})
-	if want := []job.ID{1, 2, 3, 4, 5, 6, 7, 8, 10}; err != nil || !slices.Equal(got, want) {
-		t.Errorf("%v (%v), want %v", got, err, want)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if a.found[2].job == nil || a.found[3].job != nil {
-		t.Error("want exactly the first three records kept in full")
-	}
+	return selected
 }
 
 // The components of a purged heterogeneous job are found by the leader's ID or by their offset.
@@ -94,23 +87,15 @@ func TestSacct_PurgedHetJob(t *testing.T) {
 	part := func(id job.ID, ids ...job.ID) *job.Job {
 		return &job.Job{ID: id, State: job.Completed, Het: job.Het{Leader: 5, Offset: uint32(id - 5), IDs: ids}, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
 	}
-	past := &fakeLedger{jobs: map[uint64]*job.Job{1: part(6), 2: part(5, 5, 6), 3: {ID: 7, State: job.Completed, Request: &job.Request{}, Owner: &job.Owner{}}}}
+	past := []*job.Job{part(6), part(5, 5, 6), endedJob(7)}
 	for _, c := range []struct {
 		ref  api.JobRef
 		want []job.ID
 	}{{api.JobRef{ID: 5}, []job.ID{5, 6}}, {api.JobRef{ID: 5, HasHet: true, Offset: 1}, []job.ID{6}}, {api.JobRef{ID: 6}, []job.ID{6}}} {
-		core := newCore(t)
-		v := readmodel.NewJobs(core, core.Snapshot(), 0)
-		q := &api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{c.ref}}}
-		a := &sacctQuery{snap: core.Snapshot(), view: v, q: q, filter: readmodel.NewFilter(&q.Filter, service.Visibility{})}
-		if err := a.collect(t.Context(), past); err != nil {
-			t.Fatal(err)
-		}
 		var got []job.ID
-		for i := range a.found {
-			got = append(got, a.found[i].job.ID)
+		for _, j := range selectRecords(t, &api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{c.ref}}}, past) {
+			got = append(got, j.ID)
 		}
-		slices.Sort(got)
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%+v: %v, want %v", c.ref, got, c.want)
 		}
@@ -120,23 +105,18 @@ func TestSacct_PurgedHetJob(t *testing.T) {
 // fakeLedger is a ledger with a fixed set of records.
 type fakeLedger struct {
 	service.Ledger
-	jobs map[uint64]*job.Job
+	jobs []*job.Job
 }
 
-// JobsByNumber implements service.Ledger.
-func (l *fakeLedger) JobsByNumber(_ context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
-	for _, n := range numbers {
-		if j := l.jobs[n]; j != nil {
-			f(n, j)
-		}
-	}
-	return nil
+// Scan implements service.Ledger.
+func (l *fakeLedger) Scan(_ context.Context, _ *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
+	return scan.Merge(slices.Clone(l.jobs), nil, f)
 }
 
 // Jobs implements service.Ledger.
-func (l *fakeLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
+func (l *fakeLedger) Jobs(_ context.Context, lookup accounting.Lookup, f func(*job.Job) bool) error {
 	for _, j := range l.jobs {
-		if slices.Contains(ids, j.ID) {
+		if slices.Contains(lookup.IDs, j.ID) || slices.Contains(lookup.IDs, j.Array.JobID) {
 			f(j)
 		}
 	}
@@ -204,23 +184,8 @@ func TestSacct_TimeWindow(t *testing.T) {
 		{resized, job.Completed, 0, 0, false},
 	} {
 		q := &api.AcctQuery{From: x.from * 1000, To: x.to * 1000, ByState: true, Filter: api.JobQuery{States: 1 << x.state}}
-		if got := (&sacctQuery{q: q, now: 200_000}).inWindow(x.job); got != x.want {
+		if got := (&sacctQuery{q: q, now: 200_000}).inWindow(x.job.Period(0), 0); got != x.want {
 			t.Errorf("case %d: %s in [%d, %d): got %v, want %v", i, x.state, x.from, x.to, got, x.want)
-		}
-	}
-}
-
-func TestSacct_PrefersFinalRecordToResize(t *testing.T) {
-	final := &job.Job{ID: 5, State: job.Failed, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
-	resize := new(*final)
-	resize.Flags = job.Resizing
-	for _, list := range [][]*job.Job{{final, resize}, {resize, final}} {
-		a := &sacctQuery{q: &api.AcctQuery{}, filter: readmodel.NewFilter(&api.JobQuery{}, service.Visibility{}), last: map[jobKey]int{}}
-		for _, j := range list {
-			a.add(0, j)
-		}
-		if len(a.found) != 1 || a.found[0].job != final {
-			t.Errorf("found %+v", a.found)
 		}
 	}
 }

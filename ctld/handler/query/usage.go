@@ -36,11 +36,7 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request, q *
 		Now: core.Now(), From: job.Time(u.Begin * 1000), To: job.Time(u.To * 1000),
 		Cluster: snap.Cluster().Name, Zone: snap.Cluster().TimeZone, Accounts: accountTree(snap.Registry()),
 	}
-	policy := &snap.Cluster().Policy
-	reply.Currency = policy.Currency
-	for _, p := range policy.Prices {
-		reply.Prices = append(reply.Prices, api.UsagePrice{Resource: p.TRES, Millionths: p.Millionths})
-	}
+	reply.Tariffs = snap.Configuration().Tariffs
 	vis := r.Visibility(snap, "usage")
 	private := r.IsPrivate(snap, "reservations")
 	reply.IsPartial = !vis.SeesAll()
@@ -92,12 +88,12 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request, q *
 // incomplete.
 func addRunningGPUs(core service.Core, snap *state.Snapshot, u *rollup.Report, vis service.Visibility) (silent uint32) {
 	loads := readmodel.NewLoads(core, snap)
-	for j := range snap.AllocatedJobs() {
+	for j := range snap.UnrecordedJobs() {
 		if j.Times.Start.Unix() >= u.To || !vis.CanSeeUsage(j.Account, j.Owner.User) {
 			continue
 		}
 		usage, isComplete := loads.GPUUsage(j)
-		u.AddGPUUsage(j, usage, j.ConfirmedUntil(core.Now()).Unix())
+		u.AddGPUUsage(j, j.Period(core.Now()), usage)
 		if !isComplete {
 			silent++
 		}
@@ -123,7 +119,7 @@ func usageRows(u *rollup.Report, vis service.Visibility) []api.UsageRow {
 	for _, k := range slices.SortedFunc(maps.Keys(sums), rollup.Key.Compare) {
 		s := sums[k]
 		rows = append(rows, api.UsageRow{Account: k.Account, User: k.User, Partition: k.Partition, QOS: k.QOS, WCKey: k.WCKey, Reservation: k.Reservation,
-			Allocated: toUseAmounts(s.Allocated), Totals: api.UsageTotals(s.Finished), GPUs: api.UsageGPUs(s.GPUs)})
+			Parents: k.Parents, Tariff: k.Tariff, Allocated: toUseAmounts(s.Allocated), Totals: api.UsageTotals(s.Finished), GPUs: api.UsageGPUs(s.GPUs)})
 	}
 	return rows
 }
@@ -155,10 +151,9 @@ func accountTree(registry *accounting.Registry) []api.UsageAccount {
 	return out
 }
 
-// withDeletedAccounts adds deleted accounts that have usage as children of root, so that totals
-// over the tree are complete.
+// withDeletedAccounts adds deleted accounts that have usage below the parents that they had, as Slurm does.
 func withDeletedAccounts(tree []api.UsageAccount, rows []api.UsageRow) []api.UsageAccount {
-	known := map[string]bool{"": true} // jobs without an account
+	known := map[string]bool{}
 	for _, a := range tree {
 		known[a.Name] = true
 	}
@@ -166,9 +161,13 @@ func withDeletedAccounts(tree []api.UsageAccount, rows []api.UsageRow) []api.Usa
 		return tree
 	}
 	for i := range rows {
-		if name := rows[i].Account; !known[name] {
-			known[name] = true
-			tree = append(tree, api.UsageAccount{Name: name, Parent: accounting.RootAccount})
+		parent := accounting.RootAccount
+		for _, name := range rows[i].AccountPath() {
+			if !known[name] {
+				known[name] = true
+				tree = append(tree, api.UsageAccount{Name: name, Parent: parent})
+			}
+			parent = name
 		}
 	}
 	return tree

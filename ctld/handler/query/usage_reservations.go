@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"muster/accounting"
-	"muster/accounting/rollup"
 	"muster/api"
 	"muster/ctld/service"
 	"muster/job"
@@ -60,9 +59,7 @@ func (u *reservationUsage) sumUsage(ctx context.Context, name string, from, to i
 	return sum, u.addFromRecords(ctx, &sum, name, last, to)
 }
 
-// addFromRecords adds the usage between two Unix times to sum, computed from job records. Running
-// jobs come from the snapshot, which is older than the ledger. A job that ended in between is in
-// both and is counted once, as finished.
+// addFromRecords adds the usage between two Unix times to sum, computed from job records.
 func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.TRESList, name string, from, to int64) error {
 	if from >= to {
 		return nil
@@ -71,25 +68,18 @@ func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.T
 		if j.Alloc == nil || j.Alloc.Reservation != name || !u.visibility.CanSeeUsage(j.Account, j.Owner.User) {
 			return
 		}
-		if first, last := rollup.RunInterval(j, u.now); max(first, from) < min(last, to) {
-			addScaled(sum, rollup.AllocatedTRES(j.Alloc), uint64(min(last, to)-max(first, from)))
+		p := j.Period(job.Time(u.now * 1000))
+		if first, last := p.Held(); max(first, from) < min(last, to) {
+			addScaled(sum, accounting.TRESOf(&p.Allocated), uint64(min(last, to)-max(first, from)))
 		}
 	}
-	running := map[uint64]*job.Job{}
-	for j := range u.snap.AllocatedJobs() {
-		running[j.SLUID] = j
-	}
-	err := u.core.Ledger().JobsDuring(ctx, job.Time(from*1000), job.Time(to*1000), nil, func(_ uint64, j *job.Job) bool {
-		if r := running[j.SLUID]; r != nil && r.Attempt.Number == j.Attempt.Number && j.Flags&job.Resizing == 0 {
-			delete(running, j.SLUID)
-		}
+	for j := range u.snap.UnrecordedJobs() {
 		addJob(j)
-		return ctx.Err() == nil
+	}
+	return u.core.Ledger().Scan(ctx, u.snap, accounting.Scan{From: job.Time(from * 1000), To: job.Time(to * 1000)}, func(j *job.Job) bool {
+		addJob(j)
+		return true
 	})
-	for _, j := range running {
-		addJob(j)
-	}
-	return err
 }
 
 // addScaled adds list, multiplied by times, to a sum.

@@ -3,8 +3,10 @@ package query
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
+	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
 	"muster/ctld/readmodel"
@@ -51,39 +53,32 @@ func usageBySize(ctx context.Context, core service.Core, snap *state.Snapshot, u
 }
 
 // addSelectedJobs adds to u the usage of the jobs that match the filter's job IDs and nodes.
-// Running jobs come from the snapshot, which is older than the ledger. A job that ended in between
-// is in both and is counted once, as finished.
 func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapshot, u *rollup.Report, only *api.UsageFilter) (*rollup.Report, error) {
-	now := core.Now().Unix()
-	running := map[uint64]*job.Job{}
-	for j := range snap.AllocatedJobs() {
-		running[j.SLUID] = j
-	}
 	ids, nodes := map[job.ID]bool{}, setof.List(only.Nodes)
 	for _, ref := range only.Jobs {
 		ids[ref.ID] = true
 	}
-	visit := func(j *job.Job) bool {
-		if r := running[j.SLUID]; r != nil && r.Attempt.Number == j.Attempt.Number && j.Flags&job.Resizing == 0 {
-			delete(running, j.SLUID)
-		}
-		if isSelected(j, ids, nodes) {
-			u.AddJobTotals(j, now)
-		}
-		return ctx.Err() == nil
-	}
-	var err error
+	scan := accounting.Scan{From: job.Time(u.Begin * 1000), To: job.Time(u.To * 1000), Nodes: only.Nodes}
 	if len(only.Jobs) > 0 {
-		err = readmodel.LedgerRecords(ctx, core.Ledger(), snap, only.Jobs, visit)
-	} else {
-		err = core.Ledger().JobsOnNodes(ctx, only.Nodes, job.Time(u.Begin*1000), job.Time(u.To*1000), func(_ uint64, j *job.Job) bool { return visit(j) })
-	}
-	for _, j := range running {
-		if isSelected(j, ids, nodes) {
-			u.AddJobTotals(j, now)
+		scan.IDs = maps.Clone(ids)
+		err := readmodel.LedgerRecords(ctx, core.Ledger(), snap, only.Jobs, func(j *job.Job) bool {
+			scan.IDs[cmp.Or(j.Array.JobID, j.ID)] = true // adds the components of heterogeneous jobs
+			return true
+		})
+		if err != nil {
+			return nil, err
 		}
 	}
-	return u, cmp.Or(err, ctx.Err())
+	add := func(j *job.Job) bool {
+		if isSelected(j, ids, nodes) {
+			u.AddJobTotals(j, j.Period(core.Now()))
+		}
+		return true
+	}
+	for j := range snap.UnrecordedJobs() {
+		add(j)
+	}
+	return u, core.Ledger().Scan(ctx, snap, scan, add)
 }
 
 // isSelected reports whether a job had an allocation and matches the filter's job IDs and nodes.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"time"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
 	"muster/health"
@@ -75,20 +76,11 @@ func (h *history) load(ctx context.Context, ledger service.Ledger, snap *state.S
 		}
 	}
 
-	// Attempts that still hold nodes are not in the ledger. They may enter it during the scan.
-	type attempt struct {
-		sluid  uint64
-		number uint32
-	}
-	holding := map[attempt]bool{}
-	for j := range snap.AllocatedJobs() {
-		holding[attempt{j.SLUID, j.Attempt.Number}] = j.State.HasEnded()
+	for j := range snap.UnrecordedJobs() {
 		h.addJob(j)
 	}
-	return ledger.JobsDuring(ctx, h.period.from, h.period.to, nil, func(_ uint64, j *job.Job) bool {
-		if !holding[attempt{j.SLUID, j.Attempt.Number}] {
-			h.addJob(j)
-		}
+	return ledger.Scan(ctx, snap, accounting.Scan{From: h.period.from, To: h.period.to}, func(j *job.Job) bool {
+		h.addJob(j)
 		return true
 	})
 }

@@ -47,9 +47,9 @@ func (l *fakeLedger) HealthHistory(_ context.Context, _, _ job.Time, f func(uint
 	return nil
 }
 
-func (l *fakeLedger) JobsDuring(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
+func (l *fakeLedger) Scan(_ context.Context, _ *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
 	for i := range l.jobs {
-		f(0, &l.jobs[i])
+		f(&l.jobs[i])
 	}
 	return nil
 }
@@ -61,8 +61,8 @@ func (l *fakeLedger) Incidents(_ context.Context, _ job.Time, f func(*job.Incide
 	return nil
 }
 
-func (l *fakeLedger) Jobs(ctx context.Context, _ []job.ID, f func(*job.Job) bool) error {
-	return l.JobsDuring(ctx, 0, 0, nil, func(_ uint64, j *job.Job) bool { return f(j) })
+func (l *fakeLedger) Jobs(ctx context.Context, _ accounting.Lookup, f func(*job.Job) bool) error {
+	return l.Scan(ctx, nil, accounting.Scan{}, f)
 }
 
 type coreWithLedger struct {

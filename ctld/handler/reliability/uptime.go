@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
 	"muster/internal/setof"
@@ -39,7 +40,7 @@ func loadTimelines(ctx context.Context, ledger service.Ledger, snap *state.Snaps
 		}
 		return true
 	}
-	if err := ledger.Jobs(ctx, ids, add); err != nil {
+	if err := ledger.Jobs(ctx, accounting.Lookup{IDs: ids}, add); err != nil {
 		return nil, err
 	}
 	for _, id := range ids {

@@ -60,8 +60,7 @@ func findJob(ctx context.Context, core service.Core, r *service.Request, id stri
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	found := &foundJob{request: r, snap: snap, reader: readmodel.NewJobs(core, snap, api.JobAll)}
-	found.reader.EndedSteps = true
+	found := &foundJob{request: r, snap: snap, reader: readmodel.NewJobs(core, snap, api.JobAll|api.JobPeriod)}
 	records, err := found.reader.Attempts(ctx, ref, r.Visibility(snap, "jobs"))
 	if err != nil {
 		return nil, err

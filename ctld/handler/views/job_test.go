@@ -250,7 +250,7 @@ type archivedJobs struct {
 	records []*job.Job
 }
 
-func (l archivedJobs) Jobs(_ context.Context, _ []job.ID, f func(*job.Job) bool) error {
+func (l archivedJobs) Jobs(_ context.Context, _ accounting.Lookup, f func(*job.Job) bool) error {
 	for _, j := range l.records {
 		f(j)
 	}

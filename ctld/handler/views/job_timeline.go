@@ -99,7 +99,7 @@ func fillTimeline(page *v1.JobPage, found *foundJob, incidents []job.Incident) {
 func describeAttempt(record *api.JobRecord, previousEnd job.Time) v1.JobAttempt {
 	times := &record.Times
 	attempt := v1.JobAttempt{
-		Number: record.Attempt + 1, State: job.StateName(record.State, record.Flags&job.Resizing, false), Nodes: record.Nodes,
+		Number: record.Attempt + 1, State: record.Period.Status.String(), Nodes: record.Nodes,
 		QueuedTime: int64(cmp.Or(previousEnd, times.Earliest())),
 	}
 	if record.State != job.Pending && record.Nodes != "" {
@@ -162,7 +162,7 @@ func (t *timeline) addEnd(j *job.Job) {
 		exit = fmt.Sprintf("exit code %d", j.Attempt.Result.ExitCode)
 	}
 	switch {
-	case j.Flags&job.RequeueFlags != 0:
+	case j.Period(0).Continues:
 		t.add(j.Times.End, "requeued", "Requeued", endTitles[j.State])
 	case j.State == job.Completed:
 		t.add(j.Times.End, "completed", "Completed", exit)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"muster/accounting"
 	"muster/ctld/service"
 	"muster/job"
 )
@@ -89,7 +90,7 @@ func (h *jobHistory) addJobsByID(ctx context.Context, core service.Core, filter 
 	result := historyRows{next: window.next}
 	var found finalRows
 	isArray := false
-	err := core.Ledger().Jobs(ctx, []job.ID{id}, func(j *job.Job) bool {
+	err := core.Ledger().Jobs(ctx, accounting.Lookup{IDs: []job.ID{id}, Latest: accounting.RecentRecords}, func(j *job.Job) bool {
 		isArray = isArray || j.Array.JobID == id
 		isWanted := !isArray || filter.id.Tasks.Overlaps(j.Tasks())
 		if isWanted && filter.matchesNode(j) {
@@ -130,8 +131,8 @@ func (row *jobRow) identity() jobRef { return jobRef{id: row.ref.id, isImported:
 
 // add adds a record, whose number is 0 if the record cannot be read again.
 func (f *finalRows) add(number uint64, j *job.Job) {
-	if j.Flags&(job.RequeueFlags|job.Resizing) != 0 {
-		return // the job continued
+	if j.Period(0).Continues {
+		return
 	}
 	row := newJobRow(j)
 	if number != 0 {

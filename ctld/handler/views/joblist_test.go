@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/accounting"
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/accounts"
@@ -69,9 +70,9 @@ func (l *searchLedger) JobsByNumber(_ context.Context, numbers []uint64, f func(
 	return nil
 }
 
-func (l *searchLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
+func (l *searchLedger) Jobs(_ context.Context, lookup accounting.Lookup, f func(*job.Job) bool) error {
 	for _, j := range l.records {
-		if (slices.Contains(ids, j.ID) || slices.Contains(ids, j.Array.JobID)) && !f(j) {
+		if (slices.Contains(lookup.IDs, j.ID) || slices.Contains(lookup.IDs, j.Array.JobID)) && !f(j) {
 			break
 		}
 	}

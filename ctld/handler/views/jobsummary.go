@@ -41,7 +41,7 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 	hasStarted := j.State != job.Pending && j.Alloc != nil
 	resources := record.Requested
 	if hasStarted {
-		resources = record.Used
+		resources = j.Period(s.now).Allocated
 	}
 	summary := v1.JobSummary{
 		JobID:      uint32(j.ID),
@@ -87,7 +87,7 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 		summary.EndTime = int64(j.Times.End)
 	}
 	if !hasStarted {
-		summary.GPUs = countRequestedGPUs(&resources)
+		summary.GPUs = countGPUs(&resources)
 		return summary
 	}
 	summary.GPUs = j.Alloc.GPUs()
@@ -115,7 +115,7 @@ func setSummaryID(summary *v1.JobSummary, j *job.Job, record *api.JobRecord) {
 	summary.PendingTaskCount = j.Array.Pending.Len()
 }
 
-func countRequestedGPUs(resources *api.Resources) uint64 {
+func countGPUs(resources *job.Resources) uint64 {
 	var count uint64
 	for _, item := range resources.GRES {
 		if gres.IsAccelerator(item.Name) {

@@ -18,11 +18,12 @@ func exampleShare() job.Share {
 }
 
 func exampleJobList() *api.JobList {
-	used := api.Resources{CPUs: 1, Nodes: 1}
+	used := job.Resources{CPUs: 1, Nodes: 1}
 	step := job.Step{State: job.Completed, Start: 1, End: 2, Nodes: []job.NodeID{1}, Tasks: 1, CPUs: 1, Usage: job.Usage{UserUS: 1, WrittenKB: 1}}
 	started := api.JobRecord{ID: 1, State: job.Running, Requested: used, Used: used, Steps: []job.Step{step}}
 	started.Alloc = &job.Allocation{CPUs: 1, Nodes: []job.Share{exampleShare()}}
-	return &api.JobList{Jobs: []api.JobRecord{started, {ID: 2, State: job.Pending}}}
+	started.Period = &job.Period{Allocated: used, Terms: job.Terms{Requested: used}}
+	return &api.JobList{Jobs: []api.JobRecord{started, {ID: 2, State: job.Pending, Period: &job.Period{}}}}
 }
 
 func exampleJobs(w *dataparser.Writer) {
@@ -34,7 +35,9 @@ func exampleJobStates(w *dataparser.Writer) {
 	w.List("jobs", func() { dataparser.WriteJobStateElements(w, exampleJobList()) })
 }
 
-func exampleHistory(w *dataparser.Writer) { dataparser.WriteAccounting(w, exampleJobList()) }
+func exampleHistory(w *dataparser.Writer) {
+	w.List("jobs", func() { dataparser.WriteAccountingElements(w, exampleJobList()) })
+}
 
 func exampleResources(w *dataparser.Writer) {
 	dataparser.WriteResourceLayout(w, []job.Share{exampleShare()}, map[string]partition.Hardware{})

@@ -1,7 +1,9 @@
 package slurmrest
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,6 +42,7 @@ type historySearch struct {
 	clusters  []string
 	exitCodes []string
 	skipSteps bool
+	scripts   bool
 }
 
 func getJobHistory(c *call) error {
@@ -61,6 +64,7 @@ func getHistory(c *call) error {
 		clusters:  p.list("cluster"),
 		exitCodes: p.list("exit_code"),
 		skipSteps: p.boolean("skip_steps"),
+		scripts:   p.boolean("show_batch_script"),
 	}
 	if len(p.list("reservation_id")) > 0 {
 		p.rejectFilter("reservation_id")
@@ -70,7 +74,7 @@ func getHistory(c *call) error {
 			p.rejectFilter(name)
 		}
 	}
-	c.warnUnsupported(p, "disable_wait_for_result", "show_batch_script", "show_job_environment")
+	c.warnUnsupported(p, "disable_wait_for_result", "show_job_environment")
 	q := &search.query
 	if !slices.ContainsFunc(historySwitches(), p.boolean) { // slurmrestd's defaults
 		q.Duplicates = true
@@ -144,16 +148,21 @@ func parseHistoryFilter(p *queryParser) acctfilter.Filter {
 }
 
 func (c *call) replyWithHistory(search *historySearch) error {
-	search.query.Filter.Fields = api.JobAll &^ api.JobPlanned
+	search.query.Filter.Fields = api.JobAccounting
 	search.query.Filter.AnyState = !search.query.ByState
 	return c.stream(func(w *dataparser.Writer) error {
 		w.UserName = newUserNameCache()
 		isEmpty := true
+		var scriptErr error
 		err := writeJobs(c, w, api.MethodAccounting, &search.query, func(w *dataparser.Writer, list *api.JobList) {
 			search.filter.Apply(list)
 			for i := range list.Jobs {
 				if r := &list.Jobs[i]; search.matches(list.Cluster, r) {
-					dataparser.WriteAccountingElement(w, list, r, search.steps(r))
+					var script string
+					if search.scripts && scriptErr == nil {
+						script, scriptErr = c.fetchScript(r)
+					}
+					dataparser.WriteAccountingElement(w, list, r, search.steps(r), script)
 					isEmpty = false
 				}
 			}
@@ -161,8 +170,21 @@ func (c *call) replyWithHistory(search *historySearch) error {
 		if isEmpty {
 			c.warnf("", "The query found nothing")
 		}
-		return err
+		return cmp.Or(err, scriptErr)
 	})
+}
+
+// fetchScript returns a job's script, or "" if none is stored or the caller may not read it.
+func (c *call) fetchScript(r *api.JobRecord) (string, error) {
+	if r.Imported { // a local job may have the same ID
+		return "", nil
+	}
+	var reply api.ScriptReply
+	err := invoke(c, api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: r.ID}}, &reply)
+	if e, ok := errors.AsType[*api.Error](err); ok && (e.Kind == api.ErrNotFound || e.Kind == api.ErrDenied) {
+		return "", nil
+	}
+	return string(reply.Data), err
 }
 
 // matches applies the conditions that sacct lacks.
@@ -171,8 +193,7 @@ func (s *historySearch) matches(cluster string, r *api.JobRecord) bool {
 	if len(s.clusters) > 0 && !slices.ContainsFunc(s.clusters, isCluster) {
 		return false
 	}
-	code, _ := format.AcctExit(r)
-	return len(s.exitCodes) == 0 || slices.Contains(s.exitCodes, strconv.Itoa(int(code)))
+	return len(s.exitCodes) == 0 || slices.Contains(s.exitCodes, strconv.Itoa(int(r.Period.ExitCode)))
 }
 
 // steps returns the steps to show for a job: all, unless the search names particular steps of it.

@@ -27,7 +27,7 @@ func (c *call) stream(fill func(*dataparser.Writer) error) error {
 	case !body.hasStarted:
 		return err
 	default:
-		_, _ = io.WriteString(body, "\n{ the response is incomplete\n") // invalid in both JSON and YAML
+		_, _ = io.WriteString(body, dataparser.Incomplete)
 	}
 	return nil
 }
@@ -50,26 +50,14 @@ func (b *streamBody) Write(data []byte) (int, error) {
 func writeJobs[Query wire.Message](c *call, w *dataparser.Writer, m api.Method[Query, *api.JobList], query Query, write func(*dataparser.Writer, *api.JobList)) error {
 	var err error
 	w.List("jobs", func() {
-		var list api.JobList
-		_, err = c.client.Do(c.request.Context(), m.NewCall(query), func(chunk []byte) error {
-			if err := m.DecodeReply(&list, bytes.Clone(chunk)); err != nil {
-				return err
-			}
-			if len(list.Jobs) == 0 {
-				return nil
-			}
-			// The next chunk may hold further steps of the last job.
-			last := list.Jobs[len(list.Jobs)-1]
-			complete := list
-			complete.Jobs = list.Jobs[:len(list.Jobs)-1]
-			write(w, &complete)
-			clear(list.Jobs)
-			list.Jobs = append(list.Jobs[:0], last)
+		read := func(onChunk func([]byte) error) error {
+			_, err := c.client.Do(c.request.Context(), m.NewCall(query), func(chunk []byte) error { return onChunk(bytes.Clone(chunk)) })
+			return err
+		}
+		err = api.DecodeJobs(read, func(list *api.JobList) error {
+			write(w, list)
 			return c.request.Context().Err()
 		})
-		if err == nil {
-			write(w, &list)
-		}
 	})
 	return err
 }

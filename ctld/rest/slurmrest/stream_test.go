@@ -31,7 +31,7 @@ func serveChunks(w http.ResponseWriter, path string, chunks [][]byte, rpcErr *ap
 func encodeJobs(first job.ID, count int) []byte {
 	var list api.JobList
 	for i := range count {
-		list.Jobs = append(list.Jobs, api.JobRecord{ID: first + job.ID(i), Request: &job.Request{}})
+		list.Jobs = append(list.Jobs, api.JobRecord{ID: first + job.ID(i), Request: &job.Request{}, Period: &job.Period{}})
 	}
 	return wire.Encode(nil, &list)
 }
@@ -79,5 +79,25 @@ func BenchmarkStream_100000Jobs(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		serveChunks(&httptest.ResponseRecorder{}, "/slurmdb/v0.0.45/jobs", chunks, nil)
+	}
+}
+
+func TestHistory_ShowsTheScriptsThatTheCallerMayRead(t *testing.T) {
+	transport := func(_ context.Context, _ api.Caller, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
+		if call.Method == api.MethodAccounting.Name {
+			return &api.End{}, onChunk(wire.Encode(nil, &api.JobList{Jobs: []api.JobRecord{{ID: 1, Period: &job.Period{}}, {ID: 2, Period: &job.Period{}}}}))
+		}
+		var q api.ScriptRequest
+		if err := wire.Decode(call.Body, &q); err != nil || q.Job.ID == 2 {
+			return &api.End{Err: api.Reject(api.ErrDenied, api.CodeInvalidUser)}, err
+		}
+		return &api.End{}, onChunk(wire.Encode(nil, &api.ScriptReply{Data: []byte("hostname")}))
+	}
+	ctx := httprpc.NewContext(t.Context(), &httprpc.Client{Transport: transport})
+	response := httptest.NewRecorder()
+	NewHandler(func() string { return "c" }).ServeHTTP(response, httptest.NewRequestWithContext(ctx, "GET", "/slurmdb/v0.0.44/jobs?show_batch_script=true", nil))
+	var body struct{ Jobs []struct{ Script string } }
+	if err := json.Unmarshal(response.Body.Bytes(), &body); err != nil || len(body.Jobs) != 2 || body.Jobs[0].Script != "hostname" || body.Jobs[1].Script != "" {
+		t.Errorf("got %+v and error %v", body, err)
 	}
 }

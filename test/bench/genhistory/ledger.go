@@ -34,6 +34,7 @@ func (h *history) writeLedger(dir string) error {
 			}
 			j.SLUID = uint64(n)
 			j.Imported = true
+			j.Seal()
 			list = append(list, ledger.NumberedRecord{Number: uint64(n), Record: accounting.Record{Job: j}})
 		}
 		if err := l.Append(uint64(n-1), list); err != nil {

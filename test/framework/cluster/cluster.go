@@ -151,9 +151,12 @@ type Output struct {
 	Code           int // exit code; -1 if the command did not start or was killed
 }
 
-// Run runs the binary name from c.Bin in dir, with input on its stdin.
+// Run runs the binary name from c.Bin, or an absolute path, in dir, with input on its stdin.
 func (c *Cluster) Run(ctx context.Context, dir, input string, name string, args ...string) Output {
-	cmd := exec.CommandContext(ctx, filepath.Join(c.Bin, name), args...)
+	if !filepath.IsAbs(name) {
+		name = filepath.Join(c.Bin, name)
+	}
+	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
 	cmd.Env = c.Env()
 	var stdout, stderr bytes.Buffer

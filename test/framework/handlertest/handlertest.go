@@ -132,7 +132,7 @@ func (emptyLedger) Audits(context.Context, job.Time, job.Time, func(*accounting.
 	return nil
 }
 
-func (emptyLedger) Jobs(context.Context, []job.ID, func(*job.Job) bool) error { return nil }
+func (emptyLedger) Jobs(context.Context, accounting.Lookup, func(*job.Job) bool) error { return nil }
 
 func (emptyLedger) JobIDs(context.Context, []uint64) ([]job.ID, error) { return nil, nil }
 
@@ -365,7 +365,15 @@ func (c *Core) AuditLog() string {
 	return out.String()
 }
 
-// JobsDuring implements service.Ledger.
-func (emptyLedger) JobsDuring(context.Context, job.Time, job.Time, []string, func(uint64, *job.Job) bool) error {
-	return nil
+func (emptyLedger) Scan(_ context.Context, snap *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
+	return ScanOutbox(snap, scan, f)
+}
+
+// ScanOutbox is service.Ledger.Scan for a state whose outbox is never trimmed.
+func ScanOutbox(snap *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
+	var records []*job.Job
+	for _, j := range snap.OutboxJobs(0) {
+		records = append(records, j)
+	}
+	return scan.Merge(records, nil, f)
 }

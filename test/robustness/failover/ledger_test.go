@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"muster/accounting"
 	"muster/accounting/ledger"
 	"muster/job"
 	"muster/test/framework/cluster"
@@ -64,7 +65,7 @@ func countMissing(t *testing.T, name string, l *ledger.Ledger, ids []string) int
 	}
 	seen := map[attempt]bool{}
 	completed := map[string]int{}
-	err := l.Jobs(context.Background(), 0, 0, nil, nil, func(j *job.Job) bool {
+	err := l.Scan(context.Background(), accounting.Scan{}, l.Last(), func(j *job.Job) bool {
 		if a := (attempt{j.SLUID, j.Attempt.Number}); seen[a] {
 			t.Errorf("the ledger of %s has attempt %d of job %d twice", name, j.Attempt.Number, j.ID)
 		} else {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
 	"muster/api/identity"
@@ -328,8 +329,8 @@ type memoryLedger struct {
 	jobs []*job.Job
 }
 
-func (l *memoryLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
-	wanted := setof.List(ids)
+func (l *memoryLedger) Jobs(_ context.Context, lookup accounting.Lookup, f func(*job.Job) bool) error {
+	wanted := setof.List(lookup.IDs)
 	for _, j := range l.jobs {
 		if (wanted[j.ID] || wanted[j.Array.JobID]) && !f(j) {
 			break
@@ -348,17 +349,13 @@ func (l *memoryLedger) JobIDs(_ context.Context, sluids []uint64) ([]job.ID, err
 	return ids, nil
 }
 
-func (l *memoryLedger) JobsDuring(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
-	for i, j := range l.jobs {
-		if !f(uint64(i+1), j) {
+func (l *memoryLedger) Scan(_ context.Context, _ *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
+	for _, j := range l.jobs {
+		if !f(j) {
 			break
 		}
 	}
 	return nil
-}
-
-func (l *memoryLedger) JobsOnNodes(ctx context.Context, _ []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
-	return l.JobsDuring(ctx, from, to, nil, f)
 }
 
 func (l *memoryLedger) JobsByNumber(_ context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {

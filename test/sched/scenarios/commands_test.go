@@ -36,6 +36,8 @@ func programs() map[string]func(*cli.Invocation) int {
 		"sbatch":   submit.Sbatch,
 		"scancel":  control.Scancel,
 		"scontrol": control.Scontrol,
+		"seff":     listing.Seff,
+		"sreport":  accounts.Sreport,
 		"sprio":    listing.Sprio,
 		"sinfo":    listing.Sinfo,
 		"squeue":   listing.Squeue,

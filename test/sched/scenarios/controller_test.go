@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/conf"
 	"muster/ctld/forecast"
@@ -15,7 +16,9 @@ import (
 	"muster/ctld/handler/jobs"
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/query"
+	"muster/ctld/handler/reliability"
 	"muster/ctld/handler/reservations"
+	"muster/ctld/handler/views"
 	"muster/ctld/leader/periodic"
 	"muster/ctld/leader/power"
 	"muster/ctld/leader/task"
@@ -62,7 +65,8 @@ type controller struct {
 	priorities *periodic.PriorityUpdater
 	forecaster *forecast.Forecaster
 	power      *power.Planner
-	rejected   error // first command of the controller or a node that the state machine rejected
+	ledger     service.Ledger // nil unless the history is on disk
+	rejected   error          // first command of the controller or a node that the state machine rejected
 }
 
 // newController returns a controller for a cluster.toml, with all but the cloud nodes registered.
@@ -71,7 +75,8 @@ func newController(t *testing.T, config string, v variant) (*controller, error) 
 	if err != nil {
 		return nil, err
 	}
-	core := handlertest.NewUnconfigured(accounts.Methods(), admit.Methods(), jobs.Methods(), nodes.Methods(), query.Methods(), reservations.Methods())
+	core := handlertest.NewUnconfigured(accounts.Methods(), admit.Methods(), jobs.Methods(), nodes.Methods(), query.Methods(), reservations.Methods(),
+		reliability.Methods(), views.Methods())
 	core.Time = epoch - 3600_000 // each of these commands takes a millisecond
 	core.MustApply(t, &state.Configure{Cluster: file.Cluster})
 	for _, n := range slices.Collect(core.Snapshot().Nodes()) {
@@ -142,6 +147,9 @@ func (c *controller) recentJobs(_ context.Context, uid uint32, f func(*job.Job) 
 
 // Ledger implements service.Core.
 func (c *controller) Ledger() service.Ledger {
+	if c.ledger != nil {
+		return c.ledger
+	}
 	return outboxLedger{Ledger: c.Core.Ledger(), snap: c.Snapshot()}
 }
 
@@ -251,19 +259,14 @@ type outboxLedger struct {
 }
 
 // Jobs implements service.Ledger.
-func (l outboxLedger) Jobs(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error {
-	return l.JobsDuring(ctx, 0, 0, nil, func(_ uint64, j *job.Job) bool {
-		isWanted := slices.Contains(ids, j.ID) || slices.Contains(ids, j.Array.JobID)
+func (l outboxLedger) Jobs(ctx context.Context, lookup accounting.Lookup, f func(*job.Job) bool) error {
+	return l.Scan(ctx, nil, accounting.Scan{}, func(j *job.Job) bool {
+		isWanted := slices.Contains(lookup.IDs, j.ID) || slices.Contains(lookup.IDs, j.Array.JobID)
 		return !isWanted || f(j)
 	})
 }
 
-// JobsDuring implements service.Ledger. It leaves the filtering to the caller.
-func (l outboxLedger) JobsDuring(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
-	for _, record := range l.snap.Outbox(0) {
-		if record.Job != nil && !f(0, record.Job) {
-			break
-		}
-	}
-	return nil
+// Scan implements service.Ledger.
+func (l outboxLedger) Scan(_ context.Context, _ *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
+	return handlertest.ScanOutbox(l.snap, scan, f)
 }
