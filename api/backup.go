@@ -10,9 +10,9 @@ import (
 // Kinds of BackupPart, in the order in which they appear in a backup.
 const (
 	BackupHead   = "head"   // First: Raft index; Name: cluster; Data: current cluster.toml
+	BackupState  = "state"  // Data: the next bytes of the serialized snapshot
 	BackupLedger = "ledger" // List: consecutive job records; First: number of the first
 	BackupBlob   = "blob"   // Data: a job script or environment
-	BackupState  = "state"  // Data: the next bytes of the serialized snapshot
 	BackupFile   = "file"   // Name, Data: a CA file; added by muster backup
 	BackupEnd    = "end"    // Data: SHA-256 of all earlier parts; added by muster backup
 )

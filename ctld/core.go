@@ -147,5 +147,5 @@ func (c *Controller) ChangeMember(ctx context.Context, change service.MemberChan
 
 // Backup implements service.Core.
 func (c *Controller) Backup(ctx context.Context, send func(*api.BackupPart) error) error {
-	return backup.Write(ctx, c.id.Cluster, c.store, c.ledger, send)
+	return backup.Write(ctx, c.id.Cluster, c.store, c.ledger, c.Now(), send)
 }

@@ -83,7 +83,7 @@ func TestLargeJobRecord_IsReadBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	result, err := restore.Restore(&file, restore.RestoreOptions{
+	result, err := restore.Restore(t.Context(), &file, restore.RestoreOptions{
 		Name: "c1", Data: filepath.Join(dir, "data"), Config: filepath.Join(dir, "cluster.toml"), Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil || result.Records != records {

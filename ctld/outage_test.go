@@ -248,7 +248,7 @@ func TestRestore_DayOldBackup(t *testing.T) {
 	if err := os.Rename(cfg.Data, filepath.Join(tc.dir, "lost")); err != nil {
 		t.Fatal(err)
 	}
-	result, err := restore.Restore(backup, restore.RestoreOptions{Name: "c1", Data: cfg.Data, Config: cfg.File, Log: slog.New(slog.DiscardHandler)})
+	result, err := restore.Restore(t.Context(), backup, restore.RestoreOptions{Name: "c1", Data: cfg.Data, Config: cfg.File, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

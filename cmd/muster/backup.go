@@ -1,12 +1,14 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/urfave/cli/v2"
 
@@ -57,17 +59,40 @@ func backup(c *cli.Context) error {
 		return fmt.Errorf("%s already exists; use --force to replace it", path)
 	}
 	var head api.BackupPart
-	write := func(w io.Writer) error { return writeBackup(c, w, &head) }
-	verify := func(r io.Reader) error {
-		if err := restore.Verify(r); err != nil {
-			return fmt.Errorf("the new backup could not be restored, so %s was not written: %w", path, err)
+	write := func(w io.Writer) error {
+		return cmdline.Await(c.Context, func() error { return writeBackup(c, w, &head) })
+	}
+	verify := func(f *os.File) error {
+		if err := readBackup(c, f, "verifying", restore.Verify); err != nil {
+			return fmt.Errorf("verify the new backup: %w", err)
 		}
 		return nil
 	}
+	defer cmdline.CatchInterrupts(c)() // to remove the temporary file
 	if err := atomicfile.StreamVerified(path, 0o600, write, verify); err != nil {
-		return err
+		return explainFullDisk(fmt.Errorf("%w; no backup was written, and %s is unchanged", err, path))
 	}
 	_, err := fmt.Fprintf(c.App.Writer, "backup of cluster %s as of index %d\n", head.Name, head.First)
+	return err
+}
+
+// readBackup passes f to read, and shows the progress of that task. An interrupt makes reading fail.
+func readBackup(c *cli.Context, f *os.File, task string, read func(context.Context, io.Reader) error) error {
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(c.Context, func() { f.Close() })() // it may be a pipe that has stalled
+	meter := cmdline.NewMeter(c.App.ErrWriter, task, info.Size())
+	defer meter.Clear()
+	return read(c.Context, io.TeeReader(f, meter))
+}
+
+// explainFullDisk adds the remedy to an error that a lack of space has caused.
+func explainFullDisk(err error) error {
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return fmt.Errorf("%w; free some disk space or use another file system", err)
+	}
 	return err
 }
 
@@ -79,7 +104,9 @@ func writeBackup(c *cli.Context, out io.Writer, head *api.BackupPart) error {
 		return err
 	}
 	defer client.Close()
-	w, err := restore.NewWriter(out)
+	meter := cmdline.NewMeter(c.App.ErrWriter, "backing up", 0)
+	defer meter.Clear()
+	w, err := restore.NewWriter(io.MultiWriter(out, meter))
 	if err != nil {
 		return err
 	}

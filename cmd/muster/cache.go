@@ -20,6 +20,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/nss"
@@ -278,6 +279,7 @@ func warmCache(c *cli.Context) error {
 		listing.Nodes = nodes
 		args = append(args, "--nodes="+strconv.Itoa(len(nodes)), "--nodelist="+c.String("nodes"))
 	}
+	defer cmdline.CatchInterrupts(c)() // to stop srun or sbatch
 	var err error
 	if c.IsSet("image") {
 		listing.Filter.Kinds = []string{imageKind}

@@ -117,6 +117,7 @@ func devUp(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	defer cmdline.CatchInterrupts(c)() // to stop the daemons
 	cluster, err := dev.Up(c.Context, dev.Options{
 		Dir: c.String("dir"), Programs: programs, Conf: c.String("conf"), Controllers: c.Int("controllers"),
 		Nodes: c.Int("nodes"), CPUs: c.Int("cpus"), MemoryMB: c.Uint64("mem"), GRES: devices,
@@ -248,6 +249,7 @@ func withCluster(c *cli.Context, f func(*dev.Cluster) error) error {
 		return err
 	}
 	defer cluster.Close()
+	defer cmdline.CatchInterrupts(c)() // to record the daemons that were started
 	return f(cluster)
 }
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -63,24 +62,14 @@ func runEvents(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	defer client.Close()
 	stream := &eventStream{
 		fetch: func(q *api.EventQuery) (*api.EventList, error) { return fetchEvents(client, q) },
 		print: func(page *api.EventList) error { return writeEvents(c.App.Writer, page, c.Bool("json")) },
 		warn:  func(err error) { fmt.Fprintf(c.App.ErrWriter, "muster events: %v; retrying\n", err) },
 	}
 	query := api.EventQuery{After: c.Uint64("after"), Filter: filter, Wait: c.Bool("follow")}
-	// A call cannot be canceled, so on an interrupt the goroutine ends with the process.
-	done := make(chan error, 1)
-	go func() {
-		defer client.Close()
-		done <- stream.run(c.Context, query)
-	}()
-	select {
-	case <-c.Context.Done():
-		return nil
-	case err := <-done:
-		return err
-	}
+	return stream.run(query)
 }
 
 func parseEventFilter(c *cli.Context) (event.Filter, error) {
@@ -116,11 +105,11 @@ type eventStream struct {
 	warn  func(error) // called once for each period in which the cluster is unreachable
 }
 
-// run prints the events that match q. With q.Wait it continues until ctx is done, and retries through
+// run prints the events that match q. With q.Wait it waits for more, and retries through
 // outages of the controllers and of the agent.
-func (s *eventStream) run(ctx context.Context, q api.EventQuery) error {
+func (s *eventStream) run(q api.EventQuery) error {
 	reachable := true
-	for ctx.Err() == nil {
+	for {
 		page, err := s.fetch(&q)
 		if err != nil {
 			if !q.Wait || isRejection(err) {
@@ -142,11 +131,10 @@ func (s *eventStream) run(ctx context.Context, q api.EventQuery) error {
 			continue
 		}
 		if !q.Wait {
-			break
+			return nil
 		}
 		time.Sleep(followInterval)
 	}
-	return nil
 }
 
 // isRejection reports whether err is permanent, so that a retry would fail too.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -30,7 +29,7 @@ func TestEventStream_FollowsThroughOutages(t *testing.T) {
 			print: func(*api.EventList) error { return nil },
 			warn:  func(error) { warnings++ },
 		}
-		err := s.run(context.Background(), api.EventQuery{Wait: true})
+		err := s.run(api.EventQuery{Wait: true})
 		if want := []uint64{0, 10, 10, 10, 20}; !errors.Is(err, denied) || !slices.Equal(asked, want) || warnings != 1 {
 			t.Errorf("got error %v, cursors %v and %d warnings; want %v, %v and 1", err, asked, warnings, denied, want)
 		}

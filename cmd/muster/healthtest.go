@@ -63,12 +63,6 @@ func runHealthTests(c *cli.Context) error {
 	if isValid := tolerance >= 0 && tolerance < 1; !isValid {
 		return errors.New("--tolerance must be at least 0 and below 100")
 	}
-	ctx := c.Context
-	if c.IsSet("timeout") {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, c.Duration("timeout"), errors.New("--timeout expired"))
-		defer cancel()
-	}
 	client, err := api.Connect()
 	if err != nil {
 		return err
@@ -79,6 +73,13 @@ func runHealthTests(c *cli.Context) error {
 		return err
 	}
 
+	defer cmdline.CatchInterrupts(c)() // to cancel the jobs
+	ctx := c.Context
+	if c.IsSet("timeout") {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, c.Duration("timeout"), errors.New("--timeout expired"))
+		defer cancel()
+	}
 	runner := &testRunner{client: client, progress: &linePrinter{out: c.App.ErrWriter}}
 	var reports []nodetest.Report
 	for i := range plan.Tests {

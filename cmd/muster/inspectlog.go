@@ -58,7 +58,7 @@ func inspectLogCommand() *cli.Command {
 			if opts.To != 0 && opts.To < opts.From {
 				return errors.New("--to must not be less than --from")
 			}
-			return restore.InspectLog(c.Context, c.App.Writer, c.String("data"), opts, offlineLogger())
+			return restore.InspectLog(c.App.Writer, c.String("data"), opts, offlineLogger())
 		},
 	}
 }
@@ -87,6 +87,7 @@ func skipEntryCommand() *cli.Command {
 			if opts.All && len(opts.Commands) > 0 {
 				return errors.New("--command and --all cannot be combined")
 			}
+			defer cmdline.CatchInterrupts(c)() // to finish rewriting the log
 			return restore.SkipEntry(c.App.Writer, c.String("data"), opts, offlineLogger())
 		},
 	}

@@ -54,6 +54,7 @@ func join(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	defer cmdline.CatchInterrupts(c)() // to stop between steps, with a whole set of certificates
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("wait"))
 	defer cancel()
 	return host.Join(ctx, setup.JoinOptions{

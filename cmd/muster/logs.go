@@ -118,8 +118,6 @@ func (r *logReader) run() error {
 	for {
 		list, err := r.printNew()
 		switch {
-		case r.c.Err() != nil && r.c.Bool("follow"):
-			return nil
 		case err == nil && (list.Complete || !r.c.Bool("follow")):
 			return r.conclude(list)
 		case err == nil:
@@ -174,7 +172,7 @@ func (r *logReader) eachFile(visit func(*v1.JobOutputFiles, v1.JobOutputFile) er
 			first = list
 		}
 		for _, file := range list.Files {
-			if err := errors.Join(visit(list, file), r.c.Err()); err != nil {
+			if err := visit(list, file); err != nil {
 				return nil, err
 			}
 		}
@@ -264,7 +262,7 @@ func (r *logReader) printFile(list *v1.JobOutputFiles, file v1.JobOutputFile) er
 	}
 	position.attempt = list.Attempt
 	position.query.File = file.Name
-	for end := int64(-1); r.c.Err() == nil; {
+	for end := int64(-1); ; {
 		part, err := readView(r.client, v1.MethodJobOutput, &position.query)
 		switch {
 		case err != nil, part.Path != file.Path: // a new attempt has taken over the name

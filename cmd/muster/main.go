@@ -8,9 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 
 	"github.com/urfave/cli/v2"
 
@@ -23,9 +21,7 @@ import (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, newApp(), os.Args); err != nil {
+	if err := run(context.Background(), newApp(), os.Args); err != nil {
 		if text := err.Error(); text != "" { // muster ssh only passes on a command's status
 			fmt.Fprintln(os.Stderr, "muster:", text)
 		}
@@ -33,7 +29,6 @@ func main() {
 		if errors.As(err, &apiErr) && apiErr.Hint != "" {
 			fmt.Fprintln(os.Stderr, "muster:", apiErr.Hint)
 		}
-		stop()
 		var statusErr *statusError
 		if errors.As(err, &statusErr) {
 			os.Exit(statusErr.status)

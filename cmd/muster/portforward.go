@@ -67,6 +67,7 @@ func forwardPort(c *cli.Context) error {
 	for _, listener := range listeners {
 		defer listener.Close()
 	}
+	defer cmdline.CatchInterrupts(c)() // to end the step
 	client, hangUp, err := target.Dial(c.Context)
 	if err != nil {
 		return err

@@ -35,6 +35,7 @@ func recoverCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
+			defer cmdline.CatchInterrupts(c)() // a partial recovery would reuse job IDs
 			r, err := restore.Recover(c.Context, c.String("data"), file, nextJob, offlineLogger())
 			if err != nil {
 				return err

@@ -71,6 +71,10 @@ func runReport(c *cli.Context) error {
 func deliver(c *cli.Context, r *report.Report, m *reportMail) error {
 	write := func(w io.Writer) error { return r.Write(w, m.format) }
 	file := c.String("o")
+	if file == "" && len(m.to) == 0 {
+		return write(c.App.Writer)
+	}
+	defer cmdline.CatchInterrupts(c)() // to leave neither a temporary file nor sendmail behind
 	if file != "" {
 		if err := replaceFile(file, write); err != nil {
 			return err
@@ -87,10 +91,7 @@ func deliver(c *cli.Context, r *report.Report, m *reportMail) error {
 		defer cancel()
 		return m.send(ctx, sendmailPath)
 	}
-	if file != "" {
-		return nil
-	}
-	return write(c.App.Writer)
+	return nil
 }
 
 // replaceFile atomically replaces a report file with the output of write. On any error, including a

@@ -56,7 +56,7 @@ func (m *reportMail) send(ctx context.Context, program string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("report: failed to send mail: %s does not exist; install a mail server on this host", program)
 	}
-	if ctx.Err() != nil {
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("report: failed to send mail: %s timed out and was killed; check whether the mail server hangs", program)
 	}
 	if err != nil {

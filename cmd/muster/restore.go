@@ -1,7 +1,9 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -71,9 +73,14 @@ func runRestore(c *cli.Context) error {
 		return err
 	}
 	defer in.Close()
-	r, err := restore.Restore(in, opts)
+	defer cmdline.CatchInterrupts(c)() // to remove the partial data
+	var r *restore.RestoreResult
+	err = readBackup(c, in, "restoring", func(ctx context.Context, backup io.Reader) (err error) {
+		r, err = restore.Restore(ctx, backup, opts)
+		return err
+	})
 	if err != nil {
-		return fmt.Errorf("%s: %w", c.Args().First(), err)
+		return explainFullDisk(fmt.Errorf("restore %s: %w", in.Name(), err))
 	}
 	_, err = fmt.Fprint(c.App.Writer, describeRestore(&opts, r))
 	return err

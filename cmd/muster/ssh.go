@@ -107,6 +107,7 @@ func runInJob(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	defer cmdline.CatchInterrupts(c)() // to end the step and restore the terminal
 	client, hangUp, err := target.Dial(c.Context)
 	if err != nil {
 		return err
@@ -133,6 +134,7 @@ func proxySSH(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	defer cmdline.CatchInterrupts(c)() // to end the step
 	return target.Proxy(c.Context, key, os.Stdin, os.Stdout)
 }
 

@@ -151,35 +151,22 @@ func (r *topRequest) refresh(c *cli.Context, view *top.View) error {
 		disableWrap = "\x1b[?7l"
 		enableWrap  = "\x1b[?7h"
 	)
-	type result struct {
-		view *top.View
-		err  error
-	}
-	latest := result{view: view}
+	var fetchErr error
 	for {
 		screen := bytes.NewBufferString(clearScreen + disableWrap)
 		width, height := table.Size(c.App.Writer)
-		if latest.err != nil {
-			fmt.Fprintf(screen, "muster top: %v; retrying\n", latest.err)
-		} else if err := latest.view.WriteText(screen, width, height-1); err != nil { // the cursor takes a line
+		if fetchErr != nil {
+			fmt.Fprintf(screen, "muster top: %v; retrying\n", fetchErr)
+		} else if err := view.WriteText(screen, width, height-1); err != nil { // the cursor takes a line
 			return err
 		}
 		screen.WriteString(enableWrap)
 		if _, err := screen.WriteTo(c.App.Writer); err != nil {
 			return err
 		}
-		fetched := make(chan result, 1)
-		timer := time.AfterFunc(c.Duration("interval"), func() { // an RPC cannot be interrupted
-			view, err := r.fetch()
-			fetched <- result{view, err}
-		})
-		select {
-		case latest = <-fetched:
-		case <-c.Context.Done():
-			timer.Stop()
-			return nil
-		}
-		if errors.Is(latest.err, errNoRunningJob) {
+		time.Sleep(c.Duration("interval"))
+		view, fetchErr = r.fetch()
+		if errors.Is(fetchErr, errNoRunningJob) {
 			return nil
 		}
 	}

@@ -1,6 +1,10 @@
 package settings
 
-import "time"
+import (
+	"time"
+
+	"muster/job"
+)
 
 // Access lists the features that a site withholds from its users.
 type Access struct {
@@ -20,4 +24,9 @@ type Access struct {
 // EnvironmentRetention returns KeepEnvironments as a duration.
 func (a *Access) EnvironmentRetention() time.Duration {
 	return time.Duration(a.KeepEnvironments) * time.Second
+}
+
+// KeepsEnvironment reports whether the environment of a job that ended at end is still kept at now.
+func (a *Access) KeepsEnvironment(end, now job.Time) bool {
+	return now.Sub(end) < a.EnvironmentRetention()
 }

@@ -3,7 +3,9 @@ package restore
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -45,24 +47,27 @@ func (b *Writer) Add(part []byte) error {
 // Close writes the checksum and flushes the stream. Read rejects a backup that was not closed.
 func (b *Writer) Close() error {
 	err := b.Add(wire.Encode(nil, &api.BackupPart{Kind: api.BackupEnd, Data: b.sum.Sum(nil)}))
-	return errors.Join(err, b.zip.Close())
+	return cmp.Or(err, b.zip.Close())
 }
 
 // Read passes each part of a backup to f, in order. It fails if the backup is corrupt or
-// incomplete, possibly after f has already received parts.
-func Read(r io.Reader, f func(*api.BackupPart) error) error {
+// incomplete, possibly after f has already received parts. If ctx ends, it returns the cause.
+func Read(ctx context.Context, r io.Reader, f func(*api.BackupPart) error) error {
 	zip, err := gzip.NewReader(bufio.NewReader(r))
 	if err != nil {
-		return fmt.Errorf("not a backup file: %w", err)
+		return cmp.Or(context.Cause(ctx), fmt.Errorf("not a backup file: %w", err))
 	}
 	begin := make([]byte, len(magic))
 	if _, err := io.ReadFull(zip, begin); err != nil || string(begin) != magic {
-		return errors.New("not a backup file, or an unsupported backup version")
+		return cmp.Or(context.Cause(ctx), errors.New("not a backup file, or an unsupported backup version"))
 	}
 	sum := sha256.New()
 	var decoder api.BackupDecoder
 	for {
 		part, frame, err := readPart(zip, &decoder)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 		if err != nil {
 			return fmt.Errorf("backup is corrupt or incomplete: %w", err)
 		}

@@ -59,7 +59,7 @@ func TestRead_DetectsCorruption(t *testing.T) {
 			got = append(got, p)
 			return nil
 		}
-		if err := Read(bytes.NewReader(file), keep); err != nil {
+		if err := Read(t.Context(), bytes.NewReader(file), keep); err != nil {
 			t.Fatal(err)
 		}
 		same := func(a, b *api.BackupPart) bool { return a.First == b.First && bytes.Equal(a.Data, b.Data) }
@@ -84,7 +84,7 @@ func TestRead_DetectsCorruption(t *testing.T) {
 		w := gzip.NewWriter(&b)
 		w.Write(bad) // in memory, cannot fail
 		w.Close()
-		if err := Read(&b, func(*api.BackupPart) error { return nil }); err == nil {
+		if err := Read(t.Context(), &b, func(*api.BackupPart) error { return nil }); err == nil {
 			t.Fatalf("corruption at byte %d of %d was not detected", at, len(inside))
 		}
 	})
@@ -112,7 +112,7 @@ func TestRestore_CleansUpOnError(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			parent := t.TempDir()
-			_, err := Restore(bytes.NewReader(c.backup), restoreInto(filepath.Join(parent, "new"), c.as))
+			_, err := Restore(t.Context(), bytes.NewReader(c.backup), restoreInto(filepath.Join(parent, "new"), c.as))
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error %v, want one with %q", err, c.want)
 			}
@@ -164,14 +164,14 @@ func TestRestore_OntoInstalledHost(t *testing.T) {
 		&api.BackupPart{Kind: api.BackupState, Data: snapshot.Bytes()},
 		&api.BackupPart{Kind: api.BackupFile, Name: caCertFile, Data: read(opts.Certs, caCertFile)},
 		&api.BackupPart{Kind: api.BackupFile, Name: caKeyFile, Data: read(opts.Certs, caKeyFile)})
-	r, err := Restore(bytes.NewReader(backup), opts)
+	r, err := Restore(t.Context(), bytes.NewReader(backup), opts)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if r.NextJob != 777 || string(read(opts.Config)) != file || string(read(r.OldConfig)) != "old" || !bytes.Equal(read(opts.Certs, "key.pem"), key) {
 		t.Errorf("wrong next job ID, cluster file or key: %+v", r)
 	}
-	if _, err := Restore(bytes.NewReader(backup), opts); err == nil || !strings.Contains(err.Error(), "already exists") {
+	if _, err := Restore(t.Context(), bytes.NewReader(backup), opts); err == nil || !strings.Contains(err.Error(), "already exists") {
 		t.Errorf("restoring onto existing data: error %v", err)
 	}
 	if _, name, err := store.Owner(data); name != "c1" {
@@ -208,7 +208,7 @@ func TestVerify_FindsWhatRestoreWouldReject(t *testing.T) {
 		"snapshot is corrupt":             {head, {Kind: api.BackupState, Data: whole.Data[:len(whole.Data)-1]}},
 		"bad magic number":                {head},
 	} {
-		err := Verify(bytes.NewReader(writeBackup(t, false, parts...)))
+		err := Verify(t.Context(), bytes.NewReader(writeBackup(t, false, parts...)))
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

@@ -2,7 +2,6 @@ package restore
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -42,7 +41,7 @@ func openLog(data string, log *slog.Logger) (*store.OfflineLog, error) {
 // a line is written before its command is applied, so the last line names the culprit even if the
 // process is killed. If a command exceeds a limit it keeps running after InspectLog has returned
 // its error, so the caller must exit.
-func InspectLog(ctx context.Context, w io.Writer, data string, opts InspectOptions, log *slog.Logger) error {
+func InspectLog(w io.Writer, data string, opts InspectOptions, log *slog.Logger) error {
 	l, err := openLog(data, log)
 	if err != nil {
 		return err
@@ -53,7 +52,7 @@ func InspectLog(ctx context.Context, w io.Writer, data string, opts InspectOptio
 	}
 	in := &inspection{log: l, out: w, opts: opts, printer: logPrinter{asJSON: opts.JSON}}
 	done := make(chan error, 1)
-	go func() { done <- errors.Join(in.run(ctx), l.Close()) }()
+	go func() { done <- errors.Join(in.run(), l.Close()) }()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -114,7 +113,7 @@ func (in *inspection) checkLimits() error {
 	return nil
 }
 
-func (in *inspection) run(ctx context.Context) error {
+func (in *inspection) run() error {
 	first := max(in.log.First, in.opts.From, 1)
 	last := in.log.Last
 	if in.opts.To != 0 {
@@ -126,7 +125,7 @@ func (in *inspection) run(ctx context.Context) error {
 			return err
 		}
 	}
-	for index := first; index <= last && ctx.Err() == nil; index++ {
+	for index := first; index <= last; index++ {
 		e, err := in.log.Read(index)
 		if err != nil {
 			return err
@@ -141,10 +140,10 @@ func (in *inspection) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if in.opts.Replay && !in.opts.JSON && ctx.Err() == nil {
+	if in.opts.Replay && !in.opts.JSON {
 		fmt.Fprintf(in.out, "All entries up to %d can be applied.\n", last)
 	}
-	return ctx.Err()
+	return nil
 }
 
 // replay prints and applies the commands of an entry one at a time.

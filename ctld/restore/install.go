@@ -31,12 +31,8 @@ func (r *restorer) createStaging() error {
 	if err := os.MkdirAll(filepath.Dir(data), 0o755); err != nil { // a non-root controller must be able to traverse it
 		return err
 	}
-	staging := filepath.Join(data, stagingDir)
-	if err := os.MkdirAll(staging, 0o700); err != nil {
-		return err
-	}
-	r.staging = staging
-	return nil
+	r.staging = filepath.Join(data, stagingDir)
+	return os.MkdirAll(r.staging, 0o700)
 }
 
 func exists(path string) bool {
@@ -46,9 +42,6 @@ func exists(path string) bool {
 
 // discard removes the staged data, and the directories created for it unless they hold other files.
 func (r *restorer) discard() error {
-	if r.staging == "" {
-		return nil
-	}
 	err := os.RemoveAll(r.staging)
 	for _, dir := range r.created {
 		os.Remove(dir)
@@ -96,7 +89,11 @@ func (r *restorer) installCerts() error {
 		return err
 	}
 	for _, name := range []string{caCertFile, caKeyFile} {
-		if err := os.WriteFile(filepath.Join(dir, name), r.authority[name], 0o600); err != nil {
+		path := filepath.Join(dir, name)
+		if hasContents(path, r.authority[name]) {
+			continue
+		}
+		if err := atomicfile.WriteDurably(path, r.authority[name], 0o600); err != nil {
 			return err
 		}
 	}
@@ -113,18 +110,26 @@ func (r *restorer) installCerts() error {
 // installConfig writes the backup's cluster file, keeping a different one under another name.
 func (r *restorer) installConfig() error {
 	path := r.opts.Config
-	old, err := os.ReadFile(path)
-	if err == nil && bytes.Equal(old, r.config) {
+	if hasContents(path, r.config) {
 		return nil
-	}
-	if exists(path) {
-		r.result.OldConfig = path + ".before-restore-" + time.Now().Format("20060102T150405")
-		if err := os.Rename(path, r.result.OldConfig); err != nil {
-			return err
-		}
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	return os.WriteFile(path, r.config, 0o644)
+	if !exists(path) {
+		return atomicfile.WriteDurably(path, r.config, 0o644)
+	}
+	r.result.OldConfig = path + ".before-restore-" + time.Now().Format("20060102T150405")
+	if err := os.Rename(path, r.result.OldConfig); err != nil {
+		return err
+	}
+	if err := atomicfile.WriteDurably(path, r.config, 0o644); err != nil {
+		return errors.Join(err, os.Rename(r.result.OldConfig, path))
+	}
+	return nil
+}
+
+func hasContents(path string, want []byte) bool {
+	data, err := os.ReadFile(path)
+	return err == nil && bytes.Equal(data, want)
 }

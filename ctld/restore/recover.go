@@ -42,6 +42,9 @@ func Recover(ctx context.Context, data string, file *conf.File, nextJob job.ID, 
 		return nil, fmt.Errorf("controllers are still running and would be excluded: %s; stop them first, or use \"muster controllers\" if they have a quorum",
 			strings.Join(reachable, ", "))
 	}
+	if ctx.Err() != nil { // no controller seems reachable then
+		return nil, fmt.Errorf("%w; nothing was changed", context.Cause(ctx))
+	}
 	result := &RecoverResult{Name: name}
 	skipIDs := func(m *state.Machine, index uint64) error {
 		result.NextJob = nextJobID(m.Snapshot(), nextJob, time.Now())

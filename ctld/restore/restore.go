@@ -3,6 +3,7 @@ package restore
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -66,19 +67,18 @@ const (
 // cluster file and, if the backup includes the certificate authority, the certificates.
 //
 // Jobs that were running at backup time are treated as if their nodes had failed at that time: they
-// are requeued if allowed, and otherwise end as NODE_FAIL. If the backup is rejected, nothing is
-// left behind.
-func Restore(backup io.Reader, opts RestoreOptions) (*RestoreResult, error) {
+// are requeued if allowed, and otherwise end as NODE_FAIL. If the backup is rejected, the data does
+// not fit or ctx ends, nothing is left behind.
+func Restore(ctx context.Context, backup io.Reader, opts RestoreOptions) (*RestoreResult, error) {
 	r := &restorer{opts: opts, result: &RestoreResult{}, authority: map[string][]byte{}}
-	err := Read(backup, r.restorePart)
+	err := Read(ctx, backup, r.restorePart)
 	if err == nil {
 		err = r.finish()
 	}
-	err = errors.Join(err, r.close())
-	if err == nil {
-		err = r.install()
+	if err := cmp.Or(err, r.close(), context.Cause(ctx)); err != nil {
+		return nil, errors.Join(fmt.Errorf("%w; nothing was changed", err), r.discard())
 	}
-	if err != nil {
+	if err := r.install(); err != nil {
 		return nil, errors.Join(err, r.discard())
 	}
 	return r.result, nil

@@ -2,6 +2,8 @@ package restore
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -14,7 +16,7 @@ import (
 
 // Verify returns an error unless this build can decode all of a backup: its configuration, every history record, the
 // state and the certificate authority. It writes nothing, and needs far less memory than the state.
-func Verify(backup io.Reader) error {
+func Verify(ctx context.Context, backup io.Reader) error {
 	snapshot, w := io.Pipe()
 	verified := make(chan error, 1)
 	go func() {
@@ -23,7 +25,7 @@ func Verify(backup io.Reader) error {
 		verified <- err
 	}()
 	authority := map[string][]byte{}
-	readErr := Read(backup, func(p *api.BackupPart) error {
+	readErr := Read(ctx, backup, func(p *api.BackupPart) error {
 		if p.Kind == api.BackupFile {
 			authority[p.Name] = bytes.Clone(p.Data)
 		}
@@ -33,10 +35,7 @@ func Verify(backup io.Reader) error {
 	if readErr == nil {
 		readErr = verifyAuthority(authority)
 	}
-	if stateErr := <-verified; readErr == nil {
-		return stateErr
-	}
-	return readErr
+	return cmp.Or(readErr, <-verified)
 }
 
 // verifyAuthority checks the files of the certificate authority, if the backup has them.

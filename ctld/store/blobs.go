@@ -278,6 +278,8 @@ const (
 	keptBlobBytes = 1 << 30
 	// minKeptBlobBytes is the least that a blob counts. It bounds the memory of the index.
 	minKeptBlobBytes = 8 << 10
+	// MaxKeptBlobs is the most unreferenced blobs that a controller keeps.
+	MaxKeptBlobs = keptBlobBytes / minKeptBlobBytes
 )
 
 // expiredLocked returns the unreferenced blobs that exceed keepBytes, which are the oldest. After a

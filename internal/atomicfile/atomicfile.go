@@ -29,7 +29,7 @@ func Stream(path string, perm fs.FileMode, write func(io.Writer) error) error {
 }
 
 // StreamVerified is like Stream, but first reads the new file back, and leaves the old one intact unless verify accepts it.
-func StreamVerified(path string, perm fs.FileMode, write func(io.Writer) error, verify func(io.Reader) error) error {
+func StreamVerified(path string, perm fs.FileMode, write func(io.Writer) error, verify func(*os.File) error) error {
 	temp := uniqueTemp(path)
 	return replaceDurably(path, temp, perm, func(w io.Writer) error {
 		if err := write(w); err != nil {

@@ -70,7 +70,7 @@ func TestStreamVerified_KeepsOldFileIfNewIsRejected(t *testing.T) {
 			_, err := io.WriteString(w, text)
 			return err
 		}
-		verify := func(r io.Reader) error {
+		verify := func(r *os.File) error {
 			if got, _ := io.ReadAll(r); string(got) != "good" {
 				return errors.New("rejected")
 			}

@@ -1,4 +1,4 @@
-// Package cmdline holds the argument handling that the subcommands of muster share.
+// Package cmdline holds the handling of arguments, signals and progress that the subcommands of muster share.
 package cmdline
 
 import (

@@ -114,16 +114,17 @@ func (w *Writer) Close(m Manifest) error {
 type archive struct {
 	*zip.ReadCloser
 	Manifest
-	tables map[string][]Row // a table that was not exported is nil
+	tables   map[string][]Row // a table that was not exported is nil
+	progress io.Writer        // shows how far the history has been read
 }
 
 // openArchive reads the whole archive once, so that a damaged one is refused before it is used.
-func openArchive(path string) (*archive, error) {
+func openArchive(path string, progress io.Writer) (*archive, error) {
 	z, err := zip.OpenReader(path)
 	if _, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, err
 	}
-	a := &archive{ReadCloser: z, tables: map[string][]Row{}}
+	a := &archive{ReadCloser: z, tables: map[string][]Row{}, progress: progress}
 	if err == nil {
 		if err = a.load(); err != nil {
 			z.Close()
@@ -152,12 +153,15 @@ func (a *archive) load() error {
 			return fmt.Errorf("%s is missing", name)
 		}
 	}
+	if err := a.eachJob("checking", func(*sacctfile.Reader, []string) error { return nil }); err != nil {
+		return err
+	}
 	return errors.Join(checkTree(a.tables["associations"]), checkTree(a.tables["limits"]))
 }
 
 func (a *archive) loadEntry(f *zip.File, r io.Reader) error {
 	if strings.HasPrefix(f.Name, HistoryPrefix) {
-		return readJobs(r, func(*sacctfile.Reader, []string) error { return nil })
+		return nil // eachJob streams it
 	}
 	if f.UncompressedSize64 > maxEntryBytes { // r fails if the entry is longer than it claims
 		return fmt.Errorf("larger than %d MiB", maxEntryBytes>>20)

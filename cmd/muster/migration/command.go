@@ -36,13 +36,13 @@ func Command() *cli.Command {
 				&cli.BoolFlag{Name: "force", Usage: "import an archive that is older than the last one, which rolls back accounts, usage and reservations"},
 				&cli.StringFlag{Name: "config-to", Usage: "only extract Slurm's configuration files to the new directory `DIR`, for muster conf import; needs no cluster"},
 			},
-			Action: withArchive(runImport),
+			Action: withArchive(runImport, importIncomplete),
 		}, {
 			Name:      "verify",
 			Usage:     "compare limits, job counts, usage and fair share with Slurm's figures in an archive; exit with 1 on a difference",
 			UsageText: "muster migrate verify [--json] ARCHIVE",
 			Flags:     []cli.Flag{cmdline.JSONFlag()},
-			Action:    withArchive(runVerify),
+			Action:    withArchive(runVerify, "the comparison is incomplete, and nothing was changed"),
 		}},
 	}
 }
@@ -63,20 +63,29 @@ func runExport(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return export(c.Context, slurm, c.Args().First(), c.App.Writer)
+	defer cmdline.CatchInterrupts(c)() // to stop Slurm's commands and remove the temporary file
+	return export(c.Context, slurm, c.Args().First(), c.App.Writer, c.App.ErrWriter)
 }
 
-func withArchive(run func(*cli.Context, *archive) error) cli.ActionFunc {
+// withArchive returns an action that calls run with the open archive. ifInterrupted describes what a signal leaves.
+func withArchive(run func(*cli.Context, *archive) error, ifInterrupted string) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if err := cmdline.CheckArgs(c, 1, 1, "an archive"); err != nil {
 			return err
 		}
-		a, err := openArchive(c.Args().First())
-		if err != nil {
-			return err
+		defer cmdline.CatchInterrupts(c)()
+		err := cmdline.Await(c.Context, func() error {
+			a, err := openArchive(c.Args().First(), c.App.ErrWriter)
+			if err != nil {
+				return err
+			}
+			defer a.Close()
+			return run(c, a)
+		})
+		if err != nil && c.Err() != nil {
+			return fmt.Errorf("%w; %s", err, ifInterrupted)
 		}
-		defer a.Close()
-		return run(c, a)
+		return err
 	}
 }
 

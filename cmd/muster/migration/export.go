@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"muster/cmd/muster/cmdline"
+	"muster/internal/atomicfile"
 )
 
 // exporter copies a Slurm cluster into an archive.
@@ -26,31 +30,29 @@ type exporter struct {
 }
 
 // export writes the archive, which gets its name only when it is complete.
-func export(ctx context.Context, slurm *slurmCommands, path string, out io.Writer) error {
-	var files [2]*os.File
-	for i := range files {
-		f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".partial") // mode 0600
-		if err != nil {
-			return err
+func export(ctx context.Context, slurm *slurmCommands, path string, out, progress io.Writer) error {
+	scratch, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".scratch") // mode 0600
+	if err != nil {
+		return err
+	}
+	defer scratch.Close()
+	if err := os.Remove(scratch.Name()); err != nil {
+		return err
+	}
+	e := &exporter{slurm: slurm, scratch: scratch, tables: map[string][]Row{}}
+	err = atomicfile.Stream(path, 0o600, func(w io.Writer) error {
+		meter := cmdline.NewMeter(progress, "exporting", 0)
+		defer meter.Clear()
+		e.archive = NewWriter(io.MultiWriter(w, meter))
+		for _, part := range []func(context.Context) error{e.readSettings, e.exportConfig, e.exportReservations, e.exportAccounting} {
+			if err := part(ctx); err != nil || ctx.Err() != nil {
+				return cmp.Or(context.Cause(ctx), err)
+			}
 		}
-		defer os.Remove(f.Name())
-		defer f.Close()
-		files[i] = f
-	}
-	if err := os.Remove(files[1].Name()); err != nil { // so that an interruption does not leave it behind
-		return err
-	}
-	e := &exporter{slurm: slurm, archive: NewWriter(files[0]), scratch: files[1], tables: map[string][]Row{}}
-	for _, part := range []func(context.Context) error{e.readSettings, e.exportConfig, e.exportReservations, e.exportAccounting} {
-		if err := part(ctx); err != nil {
-			return err
-		}
-	}
-	if err := errors.Join(e.archive.Close(e.manifest), files[0].Sync()); err != nil {
-		return err
-	}
-	if err := os.Rename(files[0].Name(), path); err != nil {
-		return err
+		return e.archive.Close(e.manifest)
+	})
+	if err != nil {
+		return fmt.Errorf("%w; no archive was written, and %s is unchanged", err, path)
 	}
 	fmt.Fprintf(out, "Exported cluster %s to %s: %d associations, %d QOS, %d resources, %d reservations, %d job records, %d node events.\n",
 		e.manifest.Cluster, path, len(e.tables["associations"]), len(e.tables["qos"]), len(e.tables["resources"]), len(e.tables["reservations"]),

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"muster/api/slurm/sacctfile"
+	"muster/internal/retry"
 )
 
 // slurmdbd builds each response in memory, so the history is read in periods, in seconds, that aim
@@ -69,10 +70,9 @@ func (e *exporter) exportHistory(ctx context.Context) error {
 func retryQuery(ctx context.Context, query func() error) error {
 	for failures := 1; ; failures++ {
 		err := query()
-		if err == nil || failures == maxFailures || ctx.Err() != nil {
+		if err == nil || failures == maxFailures || !retry.Wait(ctx, time.Duration(failures)*time.Second) {
 			return err
 		}
-		time.Sleep(time.Duration(failures) * time.Second)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/api/slurm/sacctfile"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/wire"
 	"muster/job"
@@ -27,6 +28,8 @@ const (
 
 // maxJobID is the upper bound of Slurm's MaxJobId. A federation uses the higher bits.
 const maxJobID = 1<<26 - 1
+
+const importIncomplete = "the import is incomplete and can be run again; nothing will be imported or charged twice"
 
 // importer loads an archive into the cluster. Each step can be repeated.
 type importer struct {
@@ -60,7 +63,7 @@ func (i *importer) run() error {
 		i.importAccounts, func() error { return i.importUsage(usage) }, i.importReservations, i.importJobs, func() error { return i.importEvents(events) },
 	} {
 		if err := step(); err != nil {
-			return fmt.Errorf("%w; the import is incomplete and can be run again", err)
+			return fmt.Errorf("%w; %s", err, importIncomplete)
 		}
 	}
 	printList(i.out, "Not carried over", i.omitted)
@@ -168,10 +171,17 @@ func (i *importer) importReservations() error {
 	return nil
 }
 
-// eachJob calls visit with the records of each job and its steps.
-func (a *archive) eachJob(visit func(r *sacctfile.Reader, records []string) error) error {
-	for _, f := range a.entries(HistoryPrefix) {
-		if err := readEntry(f, func(in io.Reader) error { return readJobs(in, visit) }); err != nil {
+// eachJob calls visit with the records of each job and its steps, and shows the progress of that task.
+func (a *archive) eachJob(task string, visit func(r *sacctfile.Reader, records []string) error) error {
+	files := a.entries(HistoryPrefix)
+	var total int64
+	for _, f := range files {
+		total += int64(f.UncompressedSize64)
+	}
+	meter := cmdline.NewMeter(a.progress, task, total)
+	defer meter.Clear()
+	for _, f := range files {
+		if err := readEntry(f, func(in io.Reader) error { return readJobs(io.TeeReader(in, meter), visit) }); err != nil {
 			return err
 		}
 	}
@@ -208,7 +218,7 @@ func (i *importer) importJobs() error {
 		}
 	}
 	var sizer wire.Sizer
-	err = i.eachJob(func(t *sacctfile.Reader, records []string) error {
+	err = i.eachJob("importing", func(t *sacctfile.Reader, records []string) error {
 		j, err := t.ParseJob(records)
 		if err == nil && max(j.ID, j.Array.JobID) > maxJobID {
 			err = errors.New("its ID is that of a federation")

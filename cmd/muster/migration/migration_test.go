@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -82,7 +83,7 @@ func TestOpenArchive_RefusesDamage(t *testing.T) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		a, err := openArchive(path)
+		a, err := openArchive(path, io.Discard)
 		if (err == nil) != (name == "whole") {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -112,7 +113,7 @@ func TestOpenArchive_RefusesEditsThatLoseRecords(t *testing.T) {
 		if err := errors.Join(edit(w), w.Close(Manifest{}), f.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := openArchive(f.Name()); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := openArchive(f.Name(), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

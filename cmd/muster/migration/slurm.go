@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 )
 
 // slurmCommands runs the commands of a Slurm installation.
@@ -56,6 +57,7 @@ func (s *slurmCommands) run(ctx context.Context, stdout io.Writer, name string, 
 	cmd.Env = s.env
 	cmd.Stdout = stdout
 	cmd.Stderr = &stderr
+	cmd.WaitDelay = 2 * time.Second // the child of a killed wrapper script keeps the pipes open
 	err := cmd.Run()
 	if err == nil && strings.Contains(stderr.String(), name+": error: slurmdbd:") {
 		err = errors.New("the query failed")

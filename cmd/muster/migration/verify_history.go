@@ -107,7 +107,7 @@ func (v *verifier) compareHistory() error {
 		return nil
 	}
 	records := 0
-	err := v.eachJob(func(t *sacctfile.Reader, lines []string) error {
+	err := v.eachJob("comparing", func(t *sacctfile.Reader, lines []string) error {
 		records++
 		id := strings.Clone(t.Value(lines[0], "jobidraw"))
 		pending[recordKey{id, strings.Clone(t.Value(lines[0], "submit"))}] = true

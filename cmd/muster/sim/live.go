@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -119,7 +120,7 @@ func FetchState(path string) ([]byte, error) {
 			return nil, err
 		}
 		defer in.Close()
-		if err := restore.Read(in, collect); err != nil {
+		if err := restore.Read(context.Background(), in, collect); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		return state.Bytes(), nil
@@ -129,13 +130,20 @@ func FetchState(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer client.Close()
+	errComplete := errors.New("the state is complete")
 	_, err = client.Do(api.MethodBackup.NewCall(nil), func(part []byte) error {
 		p := new(api.BackupPart)
 		if err := wire.Decode(part, p); err != nil {
 			return err
 		}
+		if p.Kind != api.BackupState && state.Len() > 0 {
+			return errComplete // the rest is far larger
+		}
 		return collect(p)
 	})
+	if errors.Is(err, errComplete) {
+		err = nil
+	}
 	return state.Bytes(), err
 }
 

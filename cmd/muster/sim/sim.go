@@ -3,8 +3,6 @@ package sim
 
 import (
 	"io"
-	"os/signal"
-	"syscall"
 
 	"github.com/urfave/cli/v2"
 
@@ -19,7 +17,6 @@ func Command() *cli.Command {
 		Usage:       "simulate clusters in virtual time",
 		Subcommands: []*cli.Command{simRunCommand(), simReplayCommand(), simLiveCommand(), simFaultsCommand()},
 		Before: func(*cli.Context) error {
-			signal.Reset(syscall.SIGINT, syscall.SIGTERM) // simulations ignore the context and need no cleanup
 			gctune.SetPercent(simGCPercent)
 			return nil
 		},

@@ -85,7 +85,7 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 // copy somewhat later.
 func keepsEnvironment(snap *state.Snapshot, now job.Time, records ...*job.Job) bool {
 	return slices.ContainsFunc(records, func(j *job.Job) bool {
-		return !j.IsTerminal() || now.Sub(j.Times.End) < snap.Cluster().Access.EnvironmentRetention()
+		return !j.IsTerminal() || snap.Cluster().Access.KeepsEnvironment(j.Times.End, now)
 	})
 }
 

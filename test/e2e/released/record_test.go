@@ -75,7 +75,7 @@ func countJobRecords(t *testing.T, path string) (jobs int) {
 	backup, err := os.Open(path)
 	must(t, err)
 	defer backup.Close()
-	must(t, restore.Read(backup, func(p *api.BackupPart) error {
+	must(t, restore.Read(t.Context(), backup, func(p *api.BackupPart) error {
 		for _, encoded := range p.List {
 			record, err := ledger.Decode(encoded.Data)
 			must(t, err)

@@ -161,9 +161,9 @@ func listNode(t *testing.T, dir string) (lines []string) {
 func listBackup(t *testing.T, path string) []string {
 	backup, err := os.ReadFile(path)
 	must(t, err)
-	must(t, restore.Verify(strings.NewReader(string(backup))))
+	must(t, restore.Verify(t.Context(), strings.NewReader(string(backup))))
 	dir := t.TempDir()
-	result, err := restore.Restore(strings.NewReader(string(backup)), restore.RestoreOptions{
+	result, err := restore.Restore(t.Context(), strings.NewReader(string(backup)), restore.RestoreOptions{
 		Name: "c1", Data: filepath.Join(dir, "data"), Config: filepath.Join(dir, "cluster.toml"), Certs: filepath.Join(dir, "certs"), Log: quiet})
 	must(t, err)
 	s, err := openStore(t, result.Data)
