@@ -376,3 +376,14 @@ func find[E entity](list []E, key [3]string) E {
 	var none E
 	return none
 }
+
+// AccountPath returns the accounts that usage was charged to, from the top and without root. parents is job.Terms.Parents.
+func AccountPath(parents, account string) []string {
+	switch {
+	case account == "" || account == RootAccount:
+		return nil
+	case parents == "":
+		return []string{account}
+	}
+	return append(strings.Split(parents, ","), account)
+}

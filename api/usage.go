@@ -1,9 +1,6 @@
 package api
 
 import (
-	"strings"
-
-	"muster/accounting"
 	"muster/job"
 	"muster/partition"
 )
@@ -81,17 +78,6 @@ type UsageRow struct {
 	GPUs        UsageGPUs     `wire:"175"`
 	Parents     string        `wire:"9"`  // see job.Terms
 	Tariff      uint32        `wire:"10"` // index into UsageReply.Tariffs
-}
-
-// AccountPath returns the accounts that the usage was charged to at the time, from the top and without root.
-func (r *UsageRow) AccountPath() []string {
-	switch {
-	case r.Account == "" || r.Account == accounting.RootAccount:
-		return nil
-	case r.Parents == "":
-		return []string{r.Account}
-	}
-	return append(strings.Split(r.Parents, ","), r.Account)
 }
 
 // UsageGPUs holds the GPU-seconds within the period that were sampled, used and idle (see job.GPUUsage).

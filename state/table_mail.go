@@ -121,6 +121,9 @@ func newMailEvent(r *jobRow, eventType uint32) job.MailEvent {
 		Attempt: r.Attempt.Number, UID: r.Owner.UID, IsRedirected: r.Request.Mail.IsRedirected,
 		Summary: r.Array.JobID != 0 && r.Request.Mail.Types&job.MailArrayTasks == 0,
 	}
+	if eventType == job.MailRequeue {
+		e.State, _ = r.Period(0).Status.Split()
+	}
 	if e.Summary {
 		e.Job = e.Array
 	}

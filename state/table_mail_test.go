@@ -254,3 +254,17 @@ func TestMail_RecoveryInPlace(t *testing.T) {
 		}
 	}
 }
+
+func TestMail_RequeueIsNotACancellation(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.submit(func(j *NewJob) { j.Request.Mail.Types = job.MailRequeue })
+	h.start(id, "n1")
+	h.must(&Requeue{Targets: []Target{{Job: id}}})
+	var states []job.State
+	for _, e := range h.m.Snapshot().Mails() {
+		states = append(states, e.State)
+	}
+	if !slices.Equal(states, []job.State{job.Pending}) {
+		t.Errorf("got mails with the states %v, want PENDING", states)
+	}
+}

@@ -188,6 +188,9 @@ func (s *segment) append(records []NumberedRecord) error {
 // appendRecords appends records in one transaction and updates meta, both in memory and on disk.
 func appendRecords(db *database, meta *segmentMeta, records []NumberedRecord) error {
 	return db.update(func(tx *transaction) error {
+		for _, index := range []string{bucketEnd, bucketPeriod, bucketJob, bucketArray, bucketSLUID} {
+			tx.table(index).setFillPercent(0.8) // keys are nearly ascending
+		}
 		var value []byte
 		for _, r := range records {
 			key := uint64Key(r.Number)

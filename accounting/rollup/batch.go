@@ -43,14 +43,14 @@ func (b *Batch) Add(r *accounting.Record) {
 		return // the job never ran
 	}
 	from, to := period.Held()
-	held := accounting.TRESOf(&period.Allocated)
+	held := NewHolding(period)
 	key := KeyFor(j, period)
 	consumed := newEnergy(period)
 	phases := gpuPhases(j, period, j.Alloc.GPUUsage)
 	for _, g := range Grains() {
 		b.eachPeriod(g, from, to, func(start int64, seconds uint64) {
 			sum := b.totalsFor(Slot{g, start, key})
-			addAll(&sum.Allocated, held, seconds)
+			held.Add(&sum.Allocated, start, seconds)
 			sum.countAttempt(start <= from)
 		})
 		b.eachPeriod(g, consumed.from, consumed.to, func(start int64, seconds uint64) {
@@ -64,7 +64,7 @@ func (b *Batch) Add(r *accounting.Record) {
 		done := &Totals{Finished: statsFor(j, period)}
 		b.totalsFor(Slot{g, b.Calendar.Start(g, period.End.Unix()), key}).Add(done)
 	}
-	b.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addAll(&b.hourTotals(start).Allocated, held, seconds) })
+	b.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { held.Add(&b.hourTotals(start).Allocated, start, seconds) })
 	b.eachPeriod(Hour, consumed.from, consumed.to, func(start int64, seconds uint64) { consumed.add(&b.hourTotals(start).Allocated, start, seconds) })
 }
 

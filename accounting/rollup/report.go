@@ -119,11 +119,11 @@ func (r *Report) AddJob(j *job.Job, p *job.Period) {
 	if j.Alloc == nil {
 		return
 	}
-	held := accounting.TRESOf(&p.Allocated)
+	held := NewHolding(p)
 	consumed := newEnergy(p)
 	from, to = p.Held()
 	from, to = r.clip(from, to)
-	r.hours.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addAll(&r.hours.hourTotals(start).Allocated, held, seconds) })
+	r.hours.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { held.Add(&r.hours.hourTotals(start).Allocated, start, seconds) })
 	first, last := r.clip(consumed.from, consumed.to)
 	r.hours.eachPeriod(Hour, first, last, func(start int64, seconds uint64) {
 		consumed.add(&r.hours.hourTotals(start).Allocated, max(start, first), seconds)
@@ -138,7 +138,7 @@ func (r *Report) AddJobTotals(j *job.Job, p *job.Period) {
 	consumed := newEnergy(p)
 	sum := &Totals{}
 	if from, to := r.clip(started, end); from < to {
-		addAll(&sum.Allocated, accounting.TRESOf(&p.Allocated), uint64(to-from))
+		NewHolding(p).Add(&sum.Allocated, from, uint64(to-from))
 		sum.countAttempt(started >= r.Begin)
 	}
 	if from, to := r.clip(consumed.from, consumed.to); from < to {

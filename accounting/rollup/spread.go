@@ -28,6 +28,26 @@ func scale(n, part, whole uint64) uint64 {
 	return quotient
 }
 
+// Holding is what a period is charged for. As in Slurm, that excludes the CPUs while it is suspended. Only the total of
+// that time is known, so it is spread evenly.
+type Holding struct {
+	tres      accounting.TRESList
+	suspended uint64 // CPU-seconds
+	period    spread
+}
+
+// NewHolding returns the holding of a period.
+func NewHolding(p *job.Period) Holding {
+	from, to := p.Held()
+	return Holding{accounting.TRESOf(&p.Allocated), uint64(p.Suspended) * uint64(p.Allocated.CPUs), spread{from, to}}
+}
+
+// Add adds to l the resource-seconds of some seconds of the period, which begin at a Unix time or else with the period.
+func (h Holding) Add(l *accounting.TRESList, from int64, seconds uint64) {
+	addAll(l, h.tres, seconds)
+	addTRES(l, "cpu", -h.period.share(h.suspended, from, seconds))
+}
+
 // energy is an attempt's energy consumption. Only the total is known, so it is spread evenly over
 // the run time, or over one second if that is shorter.
 type energy struct {

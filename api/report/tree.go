@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/gres"
 )
@@ -107,7 +108,7 @@ func (r *Report) addTree(members group, cells func(group) []string, compare func
 	branches := map[place]*branch{}
 	for _, m := range members {
 		b := root
-		for _, account := range m.rows[0].AccountPath() {
+		for _, account := range accounting.AccountPath(m.rows[0].Parents, m.account) {
 			at := place{b, account}
 			if branches[at] == nil {
 				branches[at] = &branch{row: []string{account, totalLabel}}

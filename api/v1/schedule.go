@@ -36,7 +36,7 @@ type PlanPast struct {
 	LatestFailed  []PlanJob   `json:"latest_failed" doc:"The last to end first."`
 	Events        []PlanEvent `json:"events" doc:"The latest to begin first."`
 	OmittedEvents int         `json:"omitted_events" doc:"The number of earlier events that are not listed."`
-	ReadThrough   job.Time    `json:"read_through,omitempty" doc:"Set if the range has too many jobs. Attempts that ended after about this time are missing."`
+	ReadThrough   job.Time    `json:"read_through,omitempty" doc:"Set if the range has too many jobs. Attempts that were queued after about this time are missing."`
 	Error         string      `json:"error,omitempty" doc:"Why the history could not be read."`
 }
 

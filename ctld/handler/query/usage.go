@@ -162,7 +162,7 @@ func withDeletedAccounts(tree []api.UsageAccount, rows []api.UsageRow) []api.Usa
 	}
 	for i := range rows {
 		parent := accounting.RootAccount
-		for _, name := range rows[i].AccountPath() {
+		for _, name := range accounting.AccountPath(rows[i].Parents, rows[i].Account) {
 			if !known[name] {
 				known[name] = true
 				tree = append(tree, api.UsageAccount{Name: name, Parent: parent})

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"muster/accounting"
+	"muster/accounting/rollup"
 	"muster/api"
 	"muster/ctld/service"
 	"muster/job"
@@ -50,7 +51,9 @@ func (u *reservationUsage) sumUsage(ctx context.Context, name string, from, to i
 	}
 	for k, s := range whole.Totals {
 		if k.Reservation == name && u.visibility.CanSeeUsage(k.Account, k.User) {
-			addScaled(&sum, s.Allocated, 1)
+			for _, a := range s.Allocated {
+				sum = sum.Plus(a.Name, a.Count)
+			}
 		}
 	}
 	if err := u.addFromRecords(ctx, &sum, name, from, first); err != nil {
@@ -70,7 +73,7 @@ func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.T
 		}
 		p := j.Period(job.Time(u.now * 1000))
 		if first, last := p.Held(); max(first, from) < min(last, to) {
-			addScaled(sum, accounting.TRESOf(&p.Allocated), uint64(min(last, to)-max(first, from)))
+			rollup.NewHolding(p).Add(sum, from, uint64(min(last, to)-max(first, from)))
 		}
 	}
 	for j := range u.snap.UnrecordedJobs() {
@@ -80,14 +83,6 @@ func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.T
 		addJob(j)
 		return true
 	})
-}
-
-// addScaled adds list, multiplied by times, to a sum.
-func addScaled(to *accounting.TRESList, list accounting.TRESList, times uint64) {
-	for _, a := range list {
-		have, _ := to.Get(a.Name)
-		*to = to.With(a.Name, have+a.Count*times)
-	}
 }
 
 // reservableTRES returns the TRES that Slurm shows for a reservation: CPUs and licenses.

@@ -24,7 +24,7 @@ const (
 type usageDay struct {
 	start     time.Time
 	expires   time.Time
-	allocated map[member]accounting.TRESList // in resource-seconds
+	allocated map[member]accounting.TRESList // in resource-seconds; an account includes those that were below it
 }
 
 // dailyUsage caches the ledger's rollups of the last days. The zero value is ready to use.
@@ -70,9 +70,14 @@ func readUsageDay(ctx context.Context, ledger service.Ledger, start, now time.Ti
 		day.expires = now.Add(currentDayMaxAge)
 	}
 	for key, totals := range report.Totals {
-		m := member{key.Account, key.User}
-		for _, amount := range totals.Allocated {
-			day.allocated[m] = day.allocated[m].Plus(amount.Name, amount.Count)
+		members := map[member]bool{{key.Account, key.User}: true, {account: accounting.RootAccount}: true}
+		for _, account := range accounting.AccountPath(key.Parents, key.Account) {
+			members[member{account: account}] = true
+		}
+		for m := range members {
+			for _, amount := range totals.Allocated {
+				day.allocated[m] = day.allocated[m].Plus(amount.Name, amount.Count)
+			}
 		}
 	}
 	return day, nil

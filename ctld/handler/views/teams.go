@@ -234,20 +234,20 @@ func sumTeamUsage(snap *state.Snapshot, loads *readmodel.Loads, tres string, day
 		sum.Jobs.Pending += readmodel.CountTasks(j)
 		sum.Jobs.Requested += readmodel.CountTasks(j) * requestedTRES(snap, j, tres)
 	}
-	for i, day := range days {
-		for key, allocated := range day.allocated {
-			seconds, _ := allocated.Get(tres)
-			users.of(key).HoursByDay[i] += float64(seconds) / time.Hour.Seconds()
-		}
-	}
 
 	registry := snap.Registry()
 	all := &teamSums{days: len(days), byMember: maps.Clone(users.byMember)}
 	for key, sum := range users.byMember {
-		// As in the reports, the root includes deleted accounts and jobs without an account.
+		// As in the reports, the root includes jobs without an account.
 		own := cmp.Or(registry.Assoc(key.account, "", ""), registry.Assoc(accounting.RootAccount, "", ""))
 		for a := own; a != nil && key.user != ""; a = registry.ParentAssoc(a) {
 			addTeamUsage(all.of(member{account: a.Account}), sum)
+		}
+	}
+	for i, day := range days {
+		for key, allocated := range day.allocated {
+			seconds, _ := allocated.Get(tres)
+			all.of(key).HoursByDay[i] += float64(seconds) / time.Hour.Seconds()
 		}
 	}
 	for _, sum := range all.byMember {

@@ -362,7 +362,7 @@ func (l *lives) checkSreport() {
 	got := strings.Fields(l.output("sreport -nP -t seconds cluster AccountUtilizationByUser start=2027-01-01 end=2027-02-01 format=Account,Login,Used"))
 	var want []string
 	for account, sum := range l.byAccount() {
-		want = append(want, line(account, "", sum.held*cpusPerNode))
+		want = append(want, line(account, "", sum.ran*cpusPerNode))
 	}
 	l.checkLines("sreport", slices.DeleteFunc(got, func(row string) bool { return strings.Contains(row, "root") }), want)
 }
@@ -377,7 +377,7 @@ func (l *lives) checkReports() {
 	}
 	for name, cells := range map[string]func(totals) []any{
 		"usage": func(s totals) []any {
-			return []any{hours(s.held * cpusPerNode), hours(s.held), hours(s.held), hours(s.held * billingPerNode), hours(s.held)}
+			return []any{hours(s.ran * cpusPerNode), hours(s.held), hours(s.held), hours(s.held * billingPerNode), hours(s.held)}
 		},
 		"chargeback": func(s totals) []any { return []any{fmt.Sprintf("%d.%02d", s.held/100, s.held%100)} },
 		"efficiency": func(s totals) []any {

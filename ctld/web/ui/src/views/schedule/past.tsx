@@ -55,7 +55,7 @@ export function PastNotices({ plan: { past } }: { plan: Plan }) {
   return (
     <>
       {past.error && <Notice tone="warn">The past is incomplete, because the history could not be read: {past.error}</Notice>}
-      {past.read_through && <Notice tone="warn">This range has too many jobs. Those that ended after about {formatTime(past.read_through)} are missing; choose a later start to see them.</Notice>}
+      {past.read_through && <Notice tone="warn">This range has too many jobs. Those submitted after about {formatTime(past.read_through)} are missing; choose a later start to see them.</Notice>}
     </>
   );
 }

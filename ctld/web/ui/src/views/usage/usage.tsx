@@ -132,7 +132,7 @@ function ReportTable({ report, isStale }: { report: Report; isStale: boolean }) 
             label={title}
             columns={columns}
             rows={rows.slice(0, limit)}
-            rowKey={(row) => JSON.stringify(report.columns.filter((c) => c.is_label).map((c) => row[c.name]))}
+            rowKey={(row) => String(report.rows.indexOf(row))}
             sort={sort}
             onSort={(next) => setQuery({ sort: next === `-${sort}` ? undefined : next })}
           />
