@@ -163,6 +163,7 @@ func (a *runner) tearDown(o *outcome, endedOnItsOwn bool) {
 			return
 		}
 		used := a.tracker.FinalStats()
+		peakKB := a.usage.scriptMemory.ObserveExit(a.tracker.NonStepMemory(), o.usage.MaxRssKb, 1)
 		r.Oom = used.OOMKills > 0
 		if r.Oom && a.launch.Batch {
 			a.awaitOutput(oomMessage(a.key.Job, used.OOMKills))
@@ -181,6 +182,7 @@ func (a *runner) tearDown(o *outcome, endedOnItsOwn bool) {
 		}
 		if r.Ended {
 			r.Usage = a.batchUsage(o, used)
+			r.Usage.MaxRssKb = peakKB
 			r.Usage.Gpu = a.encodeScriptGPUUsage()
 		}
 		switch {

@@ -70,7 +70,7 @@ func (a *runner) stepJob() *steps.Job {
 
 func (h stepHost) Script(k shepherd.Key, uid uint32) (j *steps.Job, pid int) {
 	if a := h.s.runners[k]; a != nil && a.phase == lifecycle.Running && a.launch.Uid == uid {
-		return &steps.Job{Launch: a.launch, Tracker: a.tracker, Hooks: a.hooks}, a.pid
+		return &steps.Job{Launch: a.launch, Tracker: a.tracker, Hooks: a.hooks, ScriptPeak: &a.usage.scriptMemory}, a.pid
 	}
 	return nil, 0
 }

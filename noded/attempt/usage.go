@@ -25,10 +25,11 @@ const memoryPollInterval = 100 * time.Millisecond
 
 // usageState holds the resource usage of an attempt.
 type usageState struct {
-	startJoules uint64    // energy meter reading at launch or adoption
-	maxRSSKB    uint64    // peak memory sample, including steps
-	scriptPeak  job.Usage // peak memory samples of the batch script
-	exitedTasks pb.Usage  // CPU time and I/O of step tasks that have exited on this node
+	startJoules  uint64            // energy meter reading at launch or adoption
+	maxRSSKB     uint64            // peak memory sample, including steps
+	scriptPeak   job.Usage         // peak samples of the batch script
+	scriptMemory cgroup.MemoryPeak // also used outside the event loop
+	exitedTasks  pb.Usage          // CPU time and I/O of step tasks that have exited on this node
 }
 
 // monitoredAttempt holds the fields of an active attempt that are needed outside the event loop.
@@ -64,6 +65,9 @@ func (s *Set) MonitorUsage(ctx context.Context) {
 		var sample bool
 		collected := s.cfg.Loop.Call(ctx, func() {
 			every := seconds(s.Settings.Timers.SampleInterval)
+			if !s.cfg.Steps.HasCgroups { // nothing else records peaks
+				every = min(every, time.Second)
+			}
 			sample = every > 0 && time.Since(lastSample) >= every
 			s.checkKilledSteps()
 			for _, a := range s.runners {
@@ -122,7 +126,7 @@ func (m monitoredAttempt) checkUsage(ctx context.Context, sample bool) {
 	overLimit := isPolled && m.pid != 0 && tracker.IsOverLimit()
 	if sample || overLimit { // killed processes are not waited for, so no exit record has their peak
 		stats := m.tracker.Stats()
-		script := steps.ScriptUsage(m.tracker, m.pid).Usage
+		script := steps.ScriptUsage(m.tracker, m.pid, &m.a.usage.scriptMemory).Usage
 		tasks := m.a.set.Steps.Sample(m.a.key)
 		cfg.Loop.Post(ctx, func() {
 			cfg.Usage.RecordIO(m.a.key, script.ReadKB+tasks.ReadKB+m.exitedReadKB, script.WrittenKB+tasks.WrittenKB+m.exitedWrittenKB)
@@ -160,7 +164,6 @@ func (a *runner) batchUsage(o *outcome, used cgroup.Stats) *pb.Usage {
 	u := &pb.Usage{
 		UserUs:    o.usage.UserUs,
 		SystemUs:  o.usage.SystemUs,
-		MaxRssKb:  max(o.usage.MaxRssKb, a.usage.scriptPeak.MaxRSSKB),
 		MaxVmKb:   a.usage.scriptPeak.MaxVMKB,
 		MaxPages:  a.usage.scriptPeak.MaxPages,
 		ReadKb:    o.usage.ReadKb,

@@ -337,11 +337,11 @@ func TestDevices_DeniedToTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 { // the second round simulates a restarted noded
-		v1Dirs, v2Dir, err := part.CreateTaskGroup("task", []string{file})
+		task, err := part.CreateTaskGroup("0", []string{file})
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := joinAt(t, v1Dirs, v2Dir, "open "+file)
+		m := joinAt(t, task.V1Dirs(), task.V2Dir(), "open "+file)
 		if got := m.readLine(); got != unix.EPERM.Error() {
 			t.Errorf("the task: %q, want %q", got, unix.EPERM)
 		}

@@ -305,7 +305,7 @@ func rmdir(dir string, first bool) error {
 			}
 			return unix.EBUSY
 		}
-		time.Sleep(time.Duration(min(try+1, 20)) * time.Millisecond / 2)
+		time.Sleep(time.Duration(min(try, 20)) * time.Millisecond / 2)
 	}
 }
 

@@ -164,6 +164,15 @@ func (j *Job) FinalStats() Stats {
 	return s
 }
 
+// NonStepMemory reads the memory of the processes that srun did not start.
+func (j *Job) NonStepMemory() Memory {
+	m := j.step(BatchStep).Memory()
+	if !j.onlyBatch.Load() {
+		m.UsedKB += j.step(ExternStep).Memory().UsedKB
+	}
+	return m
+}
+
 // AddProcess moves a running process into the job's extern step.
 func (j *Job) AddProcess(pid int) error {
 	step, err := j.CreateStepGroup(ExternStep, 0, nil)

@@ -11,14 +11,14 @@ import (
 // Stats is the cumulative resource usage of a job or step. Values that cannot be measured are 0.
 type Stats struct {
 	UserUS, SystemUS uint64 // CPU time in microseconds
-	RSSKB            uint64 // current resident memory, excluding page cache
+	RSSKB            uint64 // see Memory.UsedKB
 	OOMKills         uint64 // processes killed for exceeding the memory limit
 }
 
 // Stats returns the group's current usage.
 func (g *Group) Stats() Stats {
 	s := g.FinalStats()
-	s.RSSKB = g.rssKB()
+	s.RSSKB = g.Memory().UsedKB
 	return s
 }
 
@@ -35,17 +35,6 @@ func (g *Group) Stalls() (ioUS, memoryUS uint64) {
 		return n
 	}
 	return read("io.pressure"), read("memory.pressure")
-}
-
-// rssKB returns the current resident memory of the group's processes.
-func (g *Group) rssKB() uint64 {
-	var size uint64
-	if g.unified {
-		readKeyed(filepath.Join(g.v2, "memory.stat"), map[string]*uint64{"anon": &size})
-	} else if d := g.dirs["memory"]; d != "" {
-		readKeyed(filepath.Join(d, "memory.stat"), map[string]*uint64{"total_rss": &size})
-	}
-	return size / 1024
 }
 
 // FinalStats is like Stats but omits the current memory usage.

@@ -1,6 +1,7 @@
 package cgroup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -10,11 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// StepGroup is the cgroup of one step, nested in its job's. For controllers where it has no cgroup
-// of its own, the job's applies.
+// StepGroup is the cgroup of one step, nested in its job's, or of one of its tasks. For controllers where
+// it has no cgroup of its own, its parent's applies.
 type StepGroup struct {
 	Group
-	v1Dirs []string
+	v1Dirs   []string
+	memoryMB uint64 // its own limit, or 0
 }
 
 // step returns the cgroup of the named step, whether or not it exists.
@@ -58,6 +60,7 @@ func (j *Job) CreateStepGroup(name string, memoryMB uint64, deny []string) (*Ste
 
 // create creates the step's directories and sets its limits.
 func (p *StepGroup) create(memoryMB uint64, deny []string) error {
+	p.memoryMB = memoryMB
 	created := true // false if a previous noded process created it and set its rules
 	for _, dir := range p.allDirs() {
 		err := unix.Mkdir(dir, 0o755)
@@ -82,31 +85,36 @@ func (p *StepGroup) create(memoryMB uint64, deny []string) error {
 	return p.setResourceLimits(Limits{MemoryMB: memoryMB})
 }
 
-// CreateTaskGroup creates a nested cgroup for a task that additionally cannot open the device
-// files in deny. It returns the directories to join, like V1Dirs and V2Dir. The cgroup is removed
-// with the step's.
-func (p *StepGroup) CreateTaskGroup(name string, deny []string) (v1Dirs []string, v2Dir string, err error) {
-	t := &Group{name: p.name + "/" + name, dirs: map[string]string{}, unified: p.unified}
-	v1Dirs = slices.Clone(p.v1Dirs)
-	v2Dir = p.v2
-	dir := ""
+// CreateTaskGroup creates a nested cgroup, unless it exists, that measures a task's memory and denies it the device
+// files in deny. It is removed with the step's. With cgroup v2, no process can then be in the step's cgroup itself.
+func (p *StepGroup) CreateTaskGroup(task string, deny []string) (*StepGroup, error) {
+	name := "task_" + task
+	t := &StepGroup{Group: Group{name: p.name + "/" + name, dirs: map[string]string{}, unified: p.unified, job: p.job}, v1Dirs: slices.Clone(p.v1Dirs)}
+	for c, dir := range p.dirs {
+		if c == "memory" || c == "devices" && len(deny) > 0 {
+			t.dirs[c] = filepath.Join(dir, name)
+			t.v1Dirs[slices.Index(p.v1Dirs, dir)] = t.dirs[c]
+		}
+	}
 	if p.unified {
 		t.v2 = filepath.Join(p.v2, name)
-		dir = t.v2
-		v2Dir = t.v2
-	} else {
-		dir = filepath.Join(p.dirs["devices"], name)
-		t.dirs["devices"] = dir
-		v1Dirs[slices.Index(v1Dirs, p.dirs["devices"])] = dir
+		if err := write(filepath.Join(p.v2, "cgroup.subtree_control"), "+memory"); err != nil {
+			return nil, err
+		}
 	}
-	err = unix.Mkdir(dir, 0o755)
-	if err == unix.EEXIST { // a previous noded process created it and set its rules
-		return v1Dirs, v2Dir, nil
+	err := t.create(p.memoryMB, deny) // programs size themselves from the limit of their own cgroup
+	t.v2 = cmp.Or(t.v2, p.v2)
+	return t, err
+}
+
+// OOMKills is like Group.OOMKills, and includes the tasks' cgroups, which v1 does not do by itself.
+func (p *StepGroup) OOMKills() uint64 {
+	kills := p.Group.OOMKills()
+	for _, name := range listChildren(p.dirs["memory"]) {
+		task := Group{dirs: map[string]string{"memory": filepath.Join(p.dirs["memory"], name)}}
+		kills += task.OOMKills()
 	}
-	if err != nil {
-		return nil, "", fmt.Errorf("create cgroup %s: %w", dir, err)
-	}
-	return v1Dirs, v2Dir, t.denyDeviceFiles(deny)
+	return kills
 }
 
 // V1Dirs returns the v1 directories that a process of the step must join.

@@ -51,7 +51,7 @@ type Group struct {
 	Dir       string
 	FirstNode bool // this is the group's first node
 	Viewer    Viewer
-	// Template is the group's first process, before any wrapper and in the cgroup of the whole group.
+	// Template is the group's first process, before any wrapper and in a cgroup with all of the group's devices.
 	Template shepherd.Spec
 	Runner   ProcessRunner
 

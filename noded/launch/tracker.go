@@ -36,6 +36,8 @@ type Tracker interface {
 	Remove() error
 	// NonStepPIDs returns the processes that do not belong to a step.
 	NonStepPIDs() []int
+	// NonStepMemory reads the memory of those processes.
+	NonStepMemory() cgroup.Memory
 	// LiveSteps returns the names of the steps that have processes, such as "batch" and "0".
 	LiveSteps() []string
 	// V1Dirs and V2Dir return the v1 and v2 cgroups that the shepherd puts the batch script into.

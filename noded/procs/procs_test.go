@@ -55,7 +55,7 @@ func TestTracker_FindsOrphanByMarker(t *testing.T) {
 
 func TestSharedPagesCountOnce(t *testing.T) {
 	tracker, _ := run(t, 25, `big=$(head -c 3M /dev/zero | tr '\0' x); exec 3<&0; for i in $(seq 12); do read end <&3 & done; echo; wait`)
-	if kb := tracker.Stats().RSSKB; kb < 36<<10 || tracker.IsOverLimit() {
+	if kb := tracker.Stats().RSSKB; kb < 3<<10 || kb > 15<<10 || tracker.IsOverLimit() {
 		t.Errorf("13 processes that share 3 MB have %d kB resident; over 25 MB: %v", kb, tracker.IsOverLimit())
 	}
 	tracker.LimitMB = 2

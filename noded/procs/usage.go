@@ -29,7 +29,7 @@ func (t *Tracker) Stats() cgroup.Stats {
 	list, _ := t.Processes(MaxScanAge) // on error the usage reads as 0
 	s := t.FinalStats()
 	for _, p := range list {
-		s.RSSKB += p.rssKB
+		s.RSSKB += usedKB(p.PID)
 	}
 	return s
 }
@@ -45,32 +45,42 @@ func (t *Tracker) FinalStats() cgroup.Stats {
 // OOMKills returns how often KillForMemory has been called.
 func (t *Tracker) OOMKills() uint64 { return t.FinalStats().OOMKills }
 
-// IsOverLimit reports whether the job exceeds its memory limit. Shared pages count once, as in a
-// cgroup. That is costly to measure, so it is done only if the plain RSS sum is over the limit.
+// IsOverLimit reports whether the job exceeds its memory limit. Its use is costly to measure, so that
+// is done only if the plain RSS sum is over the limit.
 func (t *Tracker) IsOverLimit() bool {
-	resident := t.Stats().RSSKB // also scans, so that processes are known before they detach
-	if t.LimitMB == 0 || resident <= t.LimitMB*1024 {
-		return false
-	}
-	list, _ := t.Processes(MaxScanAge)
-	var usedKB uint64
+	list, _ := t.Processes(MaxScanAge) // even without a limit, so that processes are known before they detach
+	var residentKB uint64
 	for _, p := range list {
-		usedKB += p.proportionalKB()
+		residentKB += p.rssKB
 	}
-	return usedKB > t.LimitMB*1024
+	return t.LimitMB != 0 && residentKB > t.LimitMB<<10 && t.Stats().RSSKB > t.LimitMB<<10
 }
 
-// proportionalKB returns a process's proportional set size (Pss in proc_pid_smaps(5)). It falls
-// back to the RSS, which is 0 if the process has exited.
-func (p Process) proportionalKB() (kb uint64) {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(p.PID) + "/smaps_rollup")
+// NonStepMemory reads the memory of the processes that do not belong to a step.
+func (t *Tracker) NonStepMemory() cgroup.Memory { return Memory(t.NonStepPIDs()) }
+
+// Memory reads the memory of processes that have no cgroup. It misses files in tmpfs that none of them maps.
+func Memory[PID int | uint32](pids []PID) (m cgroup.Memory) {
+	for _, pid := range pids {
+		m.UsedKB += usedKB(int(pid))
+	}
+	return m
+}
+
+// usedKB returns a process's proportional set size (proc_pid_smaps(5)) without the page cache, which Linux lists
+// since 5.3. It falls back to the RSS, which is 0 if the process has exited.
+func usedKB(pid int) uint64 {
+	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/smaps_rollup")
 	if err != nil {
-		now, _ := readStat(p.PID)
+		now, _ := readStat(pid)
 		return now.rssKB
 	}
-	_, rest, _ := strings.Cut(string(text), "\nPss:")
-	fmt.Sscan(rest, &kb)
-	return kb
+	field := func(name string) (kb uint64) {
+		_, rest, _ := strings.Cut(string(text), "\n"+name+":")
+		fmt.Sscan(rest, &kb)
+		return kb
+	}
+	return field("Pss") - field("Pss_File")
 }
 
 // KillForMemory is like Kill but also counts an OOM kill.

@@ -47,12 +47,20 @@ func (st *step) cgroupName() string {
 	return stepName(st.grant.Step)
 }
 
-// cgroups returns the v1 and v2 cgroups that the step's tasks start in.
-func (st *step) cgroups() (v1 []string, v2 string) {
-	if st.cgroup != nil {
-		return st.cgroup.V1Dirs(), st.cgroup.V2Dir()
+// createCgroup returns the v1 and v2 cgroups that the task starts in. They are the step's if it is the only task on
+// the node and may open all of the step's devices.
+func (t *task) createCgroup() (v1 []string, v2 string, err error) {
+	t.cgroup = t.step.cgroup
+	if t.cgroup == nil {
+		return nil, "", nil
 	}
-	return nil, ""
+	if deny := t.deniedDevices(); len(deny) > 0 || len(t.step.nodeGrant.Tasks) > 1 {
+		t.cgroup, err = t.step.cgroup.CreateTaskGroup(strconv.FormatUint(uint64(t.rank), 10), deny)
+		if err != nil {
+			return nil, "", err
+		}
+	}
+	return t.cgroup.V1Dirs(), t.cgroup.V2Dir(), nil
 }
 
 // killLeftovers kills the processes that the tasks left behind and removes the step's cgroup.

@@ -137,16 +137,6 @@ func (t *task) deniedDevices() []string {
 	return t.step.runner.cfg.Inventory().DeniedToStep(t.step.devices(), t.devices())
 }
 
-// cgroups returns the v1 and v2 cgroups that the task starts in, creating its own if it has denied
-// devices.
-func (t *task) cgroups() (v1 []string, v2 string, err error) {
-	if files := t.deniedDevices(); len(files) > 0 {
-		return t.step.cgroup.CreateTaskGroup("task_"+strconv.FormatUint(uint64(t.rank), 10), files)
-	}
-	v1, v2 = t.step.cgroups()
-	return v1, v2, nil
-}
-
 // boundGPUs returns the GPUs among ids that bind assigns to the task, based on the task's cores.
 // If the binding matches none, ok is false and the task gets the first GPU.
 func (t *task) boundGPUs(bind *gres.Binding, ids []int) (out []int, ok bool) {

@@ -84,7 +84,7 @@ func (t *task) buildSpec() error {
 	if st.servesSSH() {
 		args = []string{st.sshServerPath()}
 	}
-	cgroupsV1, cgroupV2, err := t.cgroups()
+	cgroupsV1, cgroupV2, err := t.createCgroup()
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,13 @@ func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) {
 		Runner:    st.runner,
 	}
 	g.Options.TransfersContainer = st.grant.Hidden && isContainerTransfer(st.start.Programs[0].Args)
-	g.Template.CgroupsV1, g.Template.CgroupV2 = st.cgroups()
+	if len(st.tasks[0].deniedDevices()) > 0 { // helpers serve all tasks
+		if helpers, err := st.cgroup.CreateTaskGroup("special", nil); err != nil {
+			st.setupErr = err
+		} else {
+			g.Template.CgroupsV1, g.Template.CgroupV2 = helpers.V1Dirs(), helpers.V2Dir()
+		}
+	}
 	if tracker, ok := st.job.Tracker.(*procs.Tracker); ok {
 		g.Template.Limits = []shepherd.Limit{tracker.MarkerLimit()}
 	}

@@ -20,6 +20,7 @@ import (
 	"muster/api/pb"
 	"muster/internal/panics"
 	"muster/job"
+	"muster/noded/cgroup"
 	"muster/noded/hook"
 	"muster/noded/inventory"
 	"muster/noded/postmortem"
@@ -98,16 +99,19 @@ var ErrJobStarting = fmt.Errorf("%w: the node is preparing it", ErrJobNotStarted
 
 // Job describes a running attempt to the steps in it.
 type Job struct {
-	Launch  *pb.Launch
-	Tracker ProcTracker
-	Hooks   *hook.Attempt
-	Lease   shepherd.Lease
+	ScriptPeak *cgroup.MemoryPeak // of the batch script; set by Host.Script
+	Launch     *pb.Launch
+	Tracker    ProcTracker
+	Hooks      *hook.Attempt
+	Lease      shepherd.Lease
 }
 
 // ProcTracker tracks a job's processes. It is a *cgroup.Job or, without cgroups, a *procs.Tracker.
 type ProcTracker interface {
 	// NonStepPIDs returns the processes that do not belong to a step.
 	NonStepPIDs() []int
+	// NonStepMemory reads the memory of those processes.
+	NonStepMemory() cgroup.Memory
 	// OOMKills returns how many processes were killed for exceeding the memory limit.
 	OOMKills() uint64
 }

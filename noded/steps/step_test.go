@@ -12,6 +12,7 @@ import (
 	"muster/api/pb"
 	"muster/internal/bitset"
 	"muster/job"
+	"muster/noded/cgroup"
 	"muster/noded/hook"
 	"muster/noded/inventory"
 )
@@ -157,8 +158,9 @@ func TestBindTasks(t *testing.T) {
 // oomTracker is a ProcTracker that has seen that many out-of-memory kills.
 type oomTracker uint64
 
-func (oomTracker) NonStepPIDs() []int { return nil }
-func (n oomTracker) OOMKills() uint64 { return uint64(n) }
+func (oomTracker) NonStepMemory() cgroup.Memory { return cgroup.Memory{} }
+func (oomTracker) NonStepPIDs() []int           { return nil }
+func (n oomTracker) OOMKills() uint64           { return uint64(n) }
 
 func TestCompleteExit_BlamesTasksForOOMKills(t *testing.T) {
 	ok, failed, killed, childKilled := api.TaskExit{}, api.TaskExit{Status: 1}, api.TaskExit{Signal: 9}, api.TaskExit{Status: 137}

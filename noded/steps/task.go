@@ -14,6 +14,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/job"
+	"muster/noded/cgroup"
 	"muster/noded/shepherd"
 )
 
@@ -37,7 +38,9 @@ type task struct {
 	inMu           sync.Mutex           // guards in
 	relays         sync.WaitGroup
 	peakMu         sync.Mutex // guards peak
-	peak           job.Usage  // peak memory samples
+	peak           job.Usage  // peak samples
+	memoryPeak     cgroup.MemoryPeak
+	cgroup         *cgroup.StepGroup // its own or the step's; nil without cgroups
 	end            taskEnd
 }
 
@@ -224,7 +227,7 @@ func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
 	exit.Usage.SystemUS = e.SystemUS
 	exit.Usage.ReadKB = e.ReadKB
 	exit.Usage.WrittenKB = e.WrittenKB
-	exit.Usage.MaxRSSKB = max(exit.Usage.MaxRSSKB, e.MaxRSSKB)
+	exit.Usage.MaxRSSKB = t.memoryPeak.ObserveExit(t.memory(nil), e.MaxRSSKB, len(t.step.tasks))
 	t.end.exit = exit
 	t.end.outputFrom = e.OutputFrom
 	t.step.reportExit(ctx, exit)

@@ -11,6 +11,8 @@ import (
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/noded/cgroup"
+	"muster/noded/procs"
 	"muster/noded/shepherd"
 )
 
@@ -36,7 +38,6 @@ func readProcessUsage(pid int) (processUsage, bool) {
 	p.usage = job.Usage{
 		UserUS:   (uint64(stat.UTime) + uint64(stat.CUTime)) * tick,
 		SystemUS: (uint64(stat.STime) + uint64(stat.CSTime)) * tick,
-		MaxRSSKB: uint64(stat.ResidentMemory()) / 1024,
 		MaxVMKB:  uint64(stat.VSize) / 1024,
 		MaxPages: uint64(stat.MajFlt),
 	}
@@ -47,11 +48,10 @@ func readProcessUsage(pid int) (processUsage, bool) {
 	return p, true
 }
 
-// addUsage adds the usage of a concurrently running process to sum.
+// addUsage adds the usage of a concurrently running process to sum, except for MaxRSSKB: processes share pages.
 func addUsage(sum *job.Usage, u *job.Usage) {
 	sum.UserUS += u.UserUS
 	sum.SystemUS += u.SystemUS
-	sum.MaxRSSKB += u.MaxRSSKB
 	sum.MaxVMKB += u.MaxVMKB
 	sum.MaxPages += u.MaxPages
 	sum.ReadKB += u.ReadKB
@@ -99,7 +99,7 @@ func findTask(p processUsage, found map[int]processUsage, leaders []int) int {
 	return -1
 }
 
-// usage returns the current usage of the step's tasks, or nil while the step is being prepared.
+// usage returns the current usage and the peak memory of the step's tasks, or nil while the step is being prepared.
 func (st *step) usage() []api.TaskUsage {
 	if !st.prepared.Load() {
 		return nil
@@ -108,7 +108,19 @@ func (st *step) usage() []api.TaskUsage {
 	for i, t := range st.tasks {
 		leaders[i] = int(t.sharedPID.Load())
 	}
-	return usageByTask(st.pids(), st.nodeGrant.Tasks, leaders)
+	usage := usageByTask(st.pids(), st.nodeGrant.Tasks, leaders)
+	for i, t := range st.tasks {
+		usage[i].Usage.MaxRSSKB = t.memoryPeak.Observe(t.memory(usage[i].PIDs))
+	}
+	return usage
+}
+
+// memory reads the memory of the task, which has the given processes.
+func (t *task) memory(pids []uint32) cgroup.Memory {
+	if t.cgroup == nil {
+		return procs.Memory(pids)
+	}
+	return t.cgroup.Memory()
 }
 
 // serveUsage sends the current usage of a running step, for sstat(1).
@@ -138,9 +150,11 @@ func (st *step) sample() []api.TaskUsage {
 }
 
 // ScriptUsage returns the usage of a batch script with the given PID, counting all tracked
-// processes that do not belong to a step.
-func ScriptUsage(b ProcTracker, pid int) api.TaskUsage {
-	return usageByTask(b.NonStepPIDs(), []uint32{0}, []int{pid})[0]
+// processes that do not belong to a step. It updates peak.
+func ScriptUsage(b ProcTracker, pid int, peak *cgroup.MemoryPeak) api.TaskUsage {
+	u := usageByTask(b.NonStepPIDs(), []uint32{0}, []int{pid})[0]
+	u.Usage.MaxRSSKB = peak.Observe(b.NonStepMemory())
+	return u
 }
 
 // batchUsage returns the usage of an attempt's batch script, excluding steps, or nil if it does
@@ -155,7 +169,7 @@ func (r *Runner) batchUsage(ctx context.Context, k shepherd.Key, uid uint32) []a
 		}
 		go r.cfg.Panics.Run("usage sample", func() error {
 			defer close(found)
-			u := ScriptUsage(j.Tracker, pid)
+			u := ScriptUsage(j.Tracker, pid, j.ScriptPeak)
 			u.Usage.GPU, u.CurrentGPU = r.cfg.GPUUsage(k, j.Launch.GetResources().GetDevices())
 			found <- []api.TaskUsage{u}
 			return nil
