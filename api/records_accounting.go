@@ -181,7 +181,7 @@ type QuotaRecord struct {
 	Borrowed   uint64           `wire:"7"`
 	Lent       uint64           `wire:"8"`
 	Limit      accounting.Bound `wire:"9"`  // the account's GrpTRES
-	Capacity   uint64           `wire:"10"` // of the nodes in service
+	Capacity   uint64           `wire:"10"` // in service
 	Blocked    uint64           `wire:"11"` // the part of Used that jobs make unusable without holding it
 }
 

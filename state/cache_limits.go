@@ -44,16 +44,30 @@ func (s *Snapshot) relativeLimitBase(qos string) accounting.TRESList {
 	return s.totalTRES(nodes)
 }
 
-// Capacity returns the TRES of the nodes that include accepts, and the cluster's licenses. Billing
-// is taken to equal the CPU count.
-func (s *Snapshot) Capacity(include func(*partition.Node) bool) accounting.TRESList {
+// InstalledCapacity returns the TRES of all nodes, and the cluster's licenses. Billing is taken to equal the CPU count.
+func (s *Snapshot) InstalledCapacity() accounting.TRESList {
+	return s.withLicenses(s.totalTRES(s.order))
+}
+
+// Capacity returns the part of InstalledCapacity that is in service: the available nodes without their blocked devices.
+func (s *Snapshot) Capacity() accounting.TRESList {
+	var blocked accounting.TRESList // a name may repeat
 	var nodes []job.NodeID
 	for n := range s.Nodes() {
-		if include(n) {
+		if n.Available() {
 			nodes = append(nodes, n.ID)
+			blocked = append(blocked, blockedTRES(n)...)
 		}
 	}
 	total := s.totalTRES(nodes)
+	for _, b := range blocked {
+		have, _ := total.Get(b.Name)
+		total = total.With(b.Name, have-b.Count)
+	}
+	return s.withLicenses(total)
+}
+
+func (s *Snapshot) withLicenses(total accounting.TRESList) accounting.TRESList {
 	for _, l := range s.Licenses() {
 		total = total.With("license/"+l.Name, uint64(l.Total))
 	}

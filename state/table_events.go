@@ -8,6 +8,7 @@ import (
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 )
 
 // trackNodeInterval maintains updated.Since, the time at which the node entered its current
@@ -138,15 +139,17 @@ func NodeTRES(n *partition.Node) accounting.TRESList {
 	return tres
 }
 
-// blockedTRES returns the devices of a node that a health condition has taken out of service.
+// blockedTRES returns the part of NodeTRES that health conditions keep from the scheduler: devices and their shards.
 func blockedTRES(n *partition.Node) accounting.TRESList {
-	if n.Health == nil {
+	isBlocked := func(d gres.Device) bool { return n.Health.BlocksDevice(d.Name, d.Index) }
+	if n.Health == nil || !slices.ContainsFunc(n.GRES.Devices, isBlocked) {
 		return nil
 	}
 	var tres accounting.TRESList
-	for _, d := range n.GRES.Devices {
-		if n.Health.BlocksDevice(d.Name, d.Index) {
-			tres = tres.PlusGRES(d.Name, d.Type, 1)
+	usable := placement.NewUsableHost(n).Kinds
+	for i, k := range n.GRES.Kinds() {
+		if k.Total > usable[i].Total {
+			tres = tres.PlusGRES(k.Name, k.Type, k.Total-usable[i].Total)
 		}
 	}
 	return tres

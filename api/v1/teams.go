@@ -12,7 +12,7 @@ type TeamsQuery struct {
 type Teams struct {
 	TRES             string     `json:"tres"`
 	TRESChoices      []string   `json:"tres_choices" doc:"gres/gpu if the cluster has GPUs, cpu, and every TRES with a guarantee."`
-	Capacity         uint64     `json:"capacity" doc:"The amount on the nodes in service."`
+	Capacity         uint64     `json:"capacity" doc:"The amount in service, without unhealthy devices."`
 	FairShareEnabled bool       `json:"fair_share_enabled" doc:"Fair share has a weight in the priority of jobs."`
 	Days             []string   `json:"days" doc:"The dates of hours_by_day in the cluster's time zone, such as 2026-10-31. The last is today."`
 	UsageError       string     `json:"usage_error,omitempty" doc:"Why the ledger could not be read. days is then empty."`
@@ -75,7 +75,7 @@ type Quota struct {
 	Borrowed   uint64  `json:"borrowed"`
 	Lent       uint64  `json:"lent"`
 	Limit      *uint64 `json:"limit" doc:"null if the account has no GrpTRES for the TRES."`
-	Capacity   uint64  `json:"cluster_capacity" doc:"The amount on the nodes in service."`
+	Capacity   uint64  `json:"cluster_capacity" doc:"The amount in service, without unhealthy devices."`
 
 	Depth int `json:"-"` // 0 for the root account
 }

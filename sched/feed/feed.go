@@ -108,7 +108,7 @@ func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *view.View {
 	if !snap.Registry().HasGuarantees() {
 		f.view.Capacity = nil
 	} else if f.view.Capacity == nil || len(changes.Nodes) > 0 {
-		f.view.Capacity = snap.Capacity((*partition.Node).Available)
+		f.view.Capacity = snap.Capacity()
 	}
 	if snap.EnforcesAccounting() {
 		rules := snap.Rules()

@@ -38,7 +38,7 @@ type View struct {
 	Limits        *limits.Accounts     // nil if accounting is not enforced
 	Registry      *accounting.Registry // accounts and QOS; may be nil
 
-	// Capacity holds the TRES of the nodes in service. It is nil if no account has a guarantee.
+	// Capacity holds the TRES that are in service. It is nil if no account has a guarantee.
 	Capacity accounting.TRESList
 
 	// HasGrownJobs is set if any node is job.Grown.

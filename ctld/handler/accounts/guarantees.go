@@ -6,7 +6,6 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/internal/setof"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -21,7 +20,7 @@ func (tx *transaction) checkGuarantees(snap *state.Snapshot, caller string, next
 			return err
 		}
 	}
-	capacity := snap.Capacity(func(*partition.Node) bool { return true })
+	capacity := snap.InstalledCapacity()
 	known := setof.List(unattainableGuarantees(tx.registry, capacity))
 	for _, warning := range unattainableGuarantees(next, capacity) {
 		if !known[warning] {

@@ -7,7 +7,6 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/ctld/readmodel"
-	"muster/partition"
 	"muster/sched/quota"
 )
 
@@ -30,7 +29,7 @@ func (t *registryLister) quotaJobs() {
 // quotaRecords returns the balances of all accounts in tree order.
 func (t *registryLister) quotaRecords() (list []api.QuotaRecord) {
 	balances := t.quotaBalances()
-	capacity := t.snap.Capacity((*partition.Node).Available)
+	capacity := t.snap.Capacity()
 	t.walk(func(a *accounting.Association, depth int) {
 		if a.User != "" {
 			return

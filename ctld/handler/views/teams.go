@@ -15,7 +15,6 @@ import (
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/job"
-	"muster/partition"
 	"muster/sched/quota"
 	"muster/state"
 )
@@ -156,7 +155,7 @@ type member struct{ account, user string }
 func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, balances map[string]quota.Balance, days []usageDay, usageErr error) *teamTable {
 	registry := snap.Registry()
 	table := &teamTable{days: []string{}, users: map[string][]v1.TeamUser{}}
-	table.capacity, _ = snap.Capacity((*partition.Node).Available).Get(tres)
+	table.capacity, _ = snap.Capacity().Get(tres)
 	for _, day := range days {
 		table.days = append(table.days, day.start.Format(time.DateOnly))
 	}
