@@ -30,13 +30,15 @@ type Uptime struct {
 	Incidents uint32 `wire:"4"`
 	// Elapsed is the time from the first start to the last end, or until now.
 	Elapsed job.Time `wire:"5"`
-	// Productive is the part of Elapsed in which the job ran and was neither suspended nor interrupted.
+	// Productive is the part of Elapsed in which the job ran and was not starting, suspended or interrupted.
 	Productive job.Time `wire:"6"`
+	// IsMeasured is false if the first progress after a start is unknown. Productive is then 0.
+	IsMeasured bool `wire:"7"`
 }
 
-// ETTR returns the effective training time ratio, from 0 to 1, and whether any time has elapsed.
+// ETTR returns the effective training time ratio, from 0 to 1, and whether it is known.
 func (u *Uptime) ETTR() (float64, bool) {
-	if u.Elapsed <= 0 {
+	if !u.IsMeasured || u.Elapsed <= 0 {
 		return 0, false
 	}
 	return float64(u.Productive) / float64(u.Elapsed), true

@@ -20,7 +20,7 @@ type ReliabilityReply struct {
 
 	Incidents IncidentTotals   `wire:"7"` // of all causes
 	Causes    []IncidentTotals `wire:"8"` // causes with an incident
-	// Uptime is the sum over the jobs with an incident in the period, each since its first start.
+	// Uptime is the sum over the measured jobs with an incident in the period, each since its first start.
 	Uptime Uptime `wire:"9"`
 }
 

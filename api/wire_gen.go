@@ -2358,6 +2358,7 @@ func (u *Uptime) Code(coder *wire.Coder) {
 	wire.Uint(coder, 4, &u.Incidents)
 	wire.Int(coder, 5, &u.Elapsed)
 	wire.Int(coder, 6, &u.Productive)
+	coder.Bool(7, &u.IsMeasured)
 }
 
 // Code implements wire.Message.

@@ -317,9 +317,9 @@ type Allocation struct {
 	// and their tasks.
 	DroppedNodes uint32 `wire:"121"`
 	DroppedTasks uint32 `wire:"122"`
-	// HasProgressed is set once a job with --hang-timeout has shown progress since its start or its
-	// latest recovery.
-	HasProgressed bool `wire:"125"`
+	// ProgressAt is when a job with --hang-timeout first showed progress after its start or its latest
+	// recovery, or 0 if it has not.
+	ProgressAt Time `wire:"125"`
 	// Stragglers lists the nodes that have been reported as slow and have not caught up.
 	Stragglers []NodeID `wire:"130"`
 	// MailedLimits holds the warnings of the time limit that have been mailed.

@@ -41,7 +41,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	coder.Bool(120, &a.AutoResume)
 	wire.Uint(coder, 121, &a.DroppedNodes)
 	wire.Uint(coder, 122, &a.DroppedTasks)
-	coder.Bool(125, &a.HasProgressed)
+	wire.Int(coder, 125, &a.ProgressAt)
 	wire.Ints(coder, 130, &a.Stragglers)
 	wire.Uint(coder, 135, &a.MailedLimits)
 	wire.Pointer(coder, 160, &a.StageOut)

@@ -44,12 +44,12 @@ type FirstProgress struct {
 func (*FirstProgress) Kind() Kind { return KindFirstProgress }
 
 func (c *FirstProgress) apply(m *Machine) Result {
-	if j := m.work.WatchedJob(c.Run); j == nil || j.Alloc.HasProgressed {
+	if j := m.work.WatchedJob(c.Run); j == nil || j.Alloc.ProgressAt != 0 {
 		return staleRun(c.Run)
 	}
 	r := m.edit(c.Run.Job)
-	r.editAlloc().HasProgressed = true
-	m.markIncidentsProgress(r, min(max(c.At, r.Times.Start), m.work.now))
+	r.editAlloc().ProgressAt = min(max(c.At, r.Times.Start), m.work.now)
+	m.markIncidentsProgress(r, r.Alloc.ProgressAt)
 	m.put(r)
 	return Result{Jobs: []job.ID{r.ID}}
 }

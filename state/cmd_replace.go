@@ -185,7 +185,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	next.Recovery = nil
 	next.Generation++
 	next.ForgetFailedSpares(m.work.now)
-	next.HasProgressed = false
+	next.ProgressAt = 0
 	m.updateTotals(next)
 	m.chargeResize(r, next, !restarts)
 	if restarts {

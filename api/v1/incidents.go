@@ -31,8 +31,8 @@ type IncidentSummary struct {
 	Jobs             int      `json:"jobs" doc:"Interrupted jobs."`
 	MedianRecoveryMS *int64   `json:"median_recovery_ms,omitempty" doc:"From the fault until the job resumed."`
 	LostMS           int64    `json:"lost_ms" doc:"Unproductive time, summed over the jobs."`
-	ETTRPercent      *float64 `json:"ettr_percent,omitempty" doc:"Effective training time ratio of the most recently interrupted jobs."`
-	ETTRJobs         int      `json:"ettr_jobs" doc:"The number of jobs in ettr_percent, at most 100."`
+	ETTRPercent      *float64 `json:"ettr_percent,omitempty" doc:"Effective training time ratio of the most recently interrupted jobs, without those whose first progress is unknown."`
+	ETTRJobs         int      `json:"ettr_jobs" doc:"The number of jobs examined for ettr_percent, at most 100."`
 }
 
 // Incident is one interruption of a job.

@@ -18,7 +18,7 @@ type (
 		v1.IncidentJob
 		Incidents  uint32   `json:"incidents"`
 		Elapsed    float64  `json:"elapsed_seconds"`
-		Productive float64  `json:"productive_seconds"`
+		Productive *float64 `json:"productive_seconds"`
 		ETTR       *float64 `json:"ettr"`
 	}
 )
@@ -33,10 +33,11 @@ func WriteJSON(w io.Writer, list *api.IncidentList) error {
 	for _, u := range list.Jobs {
 		entry := uptimeJSON{
 			IncidentJob: v1.NewIncidentJob(u.Job, u.ArrayID, u.Task), Incidents: u.Incidents,
-			Elapsed: float64(u.Elapsed) / 1000, Productive: float64(u.Productive) / 1000,
+			Elapsed: float64(u.Elapsed) / 1000,
 		}
 		if ratio, ok := u.ETTR(); ok {
 			entry.ETTR = &ratio
+			entry.Productive = new(float64(u.Productive) / 1000)
 		}
 		out.Jobs = append(out.Jobs, entry)
 	}

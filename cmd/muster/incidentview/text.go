@@ -4,6 +4,7 @@ package incidentview
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -50,7 +51,7 @@ func Details(list *api.IncidentList) string {
 		}
 		out.WriteString("\n")
 	}
-	if len(list.Incidents) > 0 && len(list.Jobs) > 0 {
+	if len(list.Incidents) > 0 && slices.ContainsFunc(list.Jobs, func(u api.Uptime) bool { return u.IsMeasured }) {
 		out.WriteString("ETTR is an upper bound: it counts the work lost since the last checkpoint as productive.\n")
 	}
 	return out.String()

@@ -1,6 +1,7 @@
 package reliability
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -25,6 +26,10 @@ type timeline struct {
 	task  uint32
 	runs  map[uint64]run // by SLUID, which changes with each requeue
 	end   job.Time       // of the latest record, or now if the job has not ended
+
+	startups          []interval // from each start or recovery to the first progress
+	hasProgressed     bool       // in any record
+	hasUnknownStartup bool
 }
 
 // timelines maps job IDs to their timelines.
@@ -73,6 +78,12 @@ func (all timelines) add(j *job.Job, now job.Time) {
 	if j.State == job.Suspended {
 		end = j.Times.Suspend
 	}
+	t.startups = append(t.startups, interval{cmp.Or(j.Times.Resized, j.Times.Start), cmp.Or(j.Alloc.ProgressAt, end)})
+	if j.Alloc.ProgressAt != 0 {
+		t.hasProgressed = true
+	} else if j.Request.Recovery.HangTimeout == 0 || j.Period(now).Status.Is(job.Completed) { // it may have worked unseen
+		t.hasUnknownStartup = true
+	}
 	if end >= t.runs[j.SLUID].to {
 		t.runs[j.SLUID] = run{interval{j.Times.Start, end}, j.Times.TotalSuspended()}
 	}
@@ -91,9 +102,13 @@ func (all timelines) measure(incidents []job.Incident, now job.Time) []api.Uptim
 			continue
 		}
 		u := api.Uptime{Job: id, ArrayID: t.array, Task: t.task, Incidents: uint32(len(lost[id]))}
+		u.IsMeasured = t.hasProgressed && !t.hasUnknownStartup
+		unproductive := slices.Concat(lost[id], t.startups)
 		for _, r := range t.runs {
 			u.Elapsed = max(u.Elapsed, t.end-r.from)
-			u.Productive += max(0, r.to-r.from-r.suspended-r.covered(lost[id]))
+			if u.IsMeasured {
+				u.Productive += max(0, r.to-r.from-r.suspended-r.covered(unproductive))
+			}
 		}
 		uptimes = append(uptimes, u)
 	}
@@ -126,14 +141,12 @@ func addIncidents(ctx context.Context, ledger service.Ledger, snap *state.Snapsh
 	for _, cause := range slices.Sorted(maps.Keys(causes)) {
 		reply.Causes = append(reply.Causes, *causes[cause])
 	}
-	total, err := TotalUptime(ctx, ledger, snap, slices.Sorted(maps.Keys(interrupted)), incidents, reply.Now)
-	reply.Uptime.Elapsed = total.Elapsed
-	reply.Uptime.Productive = total.Productive
+	reply.Uptime, err = TotalUptime(ctx, ledger, snap, slices.Sorted(maps.Keys(interrupted)), incidents, reply.Now)
 	return err
 }
 
-// TotalUptime returns the elapsed and productive time, summed over the given jobs. incidents must include
-// all incidents of these jobs.
+// TotalUptime returns the elapsed and productive time, summed over those of the given jobs that are measured.
+// incidents must include all incidents of these jobs.
 func TotalUptime(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, ids []job.ID, incidents []job.Incident, now job.Time) (api.Uptime, error) {
 	selected := setof.List(ids)
 	all, err := loadTimelines(ctx, ledger, snap, ids, now, func(j *job.Job) bool { return selected[j.ID] })
@@ -142,8 +155,11 @@ func TotalUptime(ctx context.Context, ledger service.Ledger, snap *state.Snapsho
 	}
 	var total api.Uptime
 	for _, u := range all.measure(incidents, now) {
-		total.Elapsed += u.Elapsed
-		total.Productive += u.Productive
+		if u.IsMeasured {
+			total.IsMeasured = true
+			total.Elapsed += u.Elapsed
+			total.Productive += u.Productive
+		}
 	}
 	return total, nil
 }

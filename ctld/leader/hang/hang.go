@@ -117,12 +117,12 @@ func (d *Detector) check(ctx context.Context, j *job.Job, grace time.Duration) t
 			unresponsive: n != nil && n.UnresponsiveSince != 0,
 		}
 	}
-	v := evaluateProgress(&j.Request.Recovery, j.Alloc.HasProgressed, views)
+	v := evaluateProgress(&j.Request.Recovery, j.Alloc.ProgressAt != 0, views)
 	v.remaining = max(v.remaining, grace)
 	if ctx.Err() != nil {
 		return 0
 	}
-	if v.firstAge > 0 && !j.Alloc.HasProgressed {
+	if v.firstAge > 0 && j.Alloc.ProgressAt == 0 {
 		d.Env.Propose(ctx, "first progress", &state.FirstProgress{Run: run, At: now.Add(-v.firstAge)})
 	}
 	switch {
