@@ -240,9 +240,11 @@ type JobUsagePoint struct {
 
 // JobUsageTotals summarizes an attempt that has ended.
 type JobUsageTotals struct {
-	CPUMS        int64         `json:"cpu_ms" doc:"User and system time of all steps."`
-	PeakMemoryMB uint64        `json:"peak_memory_mb" doc:"Of the largest task or the batch script."`
-	GPU          *JobGPUTotals `json:"gpu,omitempty" doc:"Omitted if no GPU was measured."`
+	CPUMS             int64         `json:"cpu_ms" doc:"User and system time of all steps."`
+	PeakMemoryMB      uint64        `json:"peak_memory_mb" doc:"Of the largest step, summed over its tasks. 0 if it was not measured."`
+	AllocatedCPUMS    int64         `json:"allocated_cpu_ms" doc:"The CPU time that the attempt could have used. 0 if its use was not measured."`
+	AllocatedMemoryMB uint64        `json:"allocated_memory_mb" doc:"Of its largest allocation. 0 if its use was not measured."`
+	GPU               *JobGPUTotals `json:"gpu,omitempty" doc:"Omitted if no GPU was measured."`
 }
 
 // JobGPUTotals summarizes the use of an attempt's GPUs.

@@ -262,15 +262,11 @@ func describeShare(share *job.Share, readings []*pb.DeviceUsage) *v1.JobNodeUsag
 }
 
 func usageTotals(record *api.JobRecord) *v1.JobUsageTotals {
-	usage := record.End.Usage
-	cpuUS := usage.UserUS + usage.SystemUS
-	for i := range record.Steps {
-		if step := &record.Steps[i]; step.ID != job.BatchStep {
-			cpuUS += step.Usage.UserUS + step.Usage.SystemUS
-			usage.UpdatePeaks(&step.Usage)
-		}
+	used := &record.Period.Used
+	totals := &v1.JobUsageTotals{
+		CPUMS: int64(used.CPUTime() / 1000), PeakMemoryMB: used.PeakMemoryKB >> 10,
+		AllocatedCPUMS: int64(used.Of.CPUSeconds) * 1000, AllocatedMemoryMB: used.Of.MemoryMB,
 	}
-	totals := &v1.JobUsageTotals{CPUMS: int64(cpuUS / 1000), PeakMemoryMB: usage.MaxRSSKB >> 10}
 	if gpus := record.Alloc.GPUUsage; gpus != nil && gpus.MeasuredMS > 0 {
 		totals.GPU = &v1.JobGPUTotals{
 			MeanPercent: 100 * float64(gpus.UsedMS) / float64(gpus.MeasuredMS), PeakPercent: gpus.PeakUtilization,

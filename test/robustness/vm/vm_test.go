@@ -36,6 +36,7 @@ var nodedTests = []string{
 	"TestCancelAndTimeLimit",
 	"TestShepherdDeath_IsNodeFault",
 	"TestOutOfMemory",
+	"TestStep_SharesEnvironmentAndArguments",
 	"TestHugePages_LimitedToAllocation",
 	"TestBootID_StaleAttemptsRejectedAndRemoved",
 }

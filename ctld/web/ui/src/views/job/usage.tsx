@@ -126,9 +126,8 @@ function Curves({ telemetry, node }: { telemetry: Telemetry; node: NodeUsage }) 
 }
 
 function Totals({ totals, job }: { totals: Schemas["JobUsageTotals"]; job: Job }) {
-  const { gpu, cpu_ms, peak_memory_mb } = totals;
-  const cpuPercent = job.elapsed_ms > 0 ? Math.min((100 * cpu_ms) / (job.elapsed_ms * job.cpus), 100) : 0;
-  const nodeMemory = job.memory_mb / job.node_count;
+  const { gpu, cpu_ms, allocated_cpu_ms, peak_memory_mb, allocated_memory_mb } = totals;
+  const cpuPercent = (100 * cpu_ms) / allocated_cpu_ms;
   return (
     <div class="stack">
       {gpu && gpu.unused > 0 && <Notice tone="warn">The job never used {gpu.unused} of its {pluralize(job.gpus, "GPU")}.</Notice>}
@@ -143,12 +142,14 @@ function Totals({ totals, job }: { totals: Schemas["JobUsageTotals"]; job: Job }
             of {formatMegabytes(gpu.total_memory_mb)} per GPU
           </Total>
         )}
-        <Total label="CPU efficiency" value={formatPercent(cpuPercent)} percent={cpuPercent}>
+        <Total label="CPU efficiency" value={allocated_cpu_ms > 0 ? formatPercent(cpuPercent) : "Not measured"} percent={allocated_cpu_ms > 0 ? Math.min(cpuPercent, 100) : 0}>
           {formatDuration(cpu_ms)} of CPU time on {pluralize(job.cpus, "CPU")}
         </Total>
-        <Total label="Peak memory of a task" value={formatMegabytes(peak_memory_mb)} percent={nodeMemory > 0 ? (100 * peak_memory_mb) / nodeMemory : 0}>
-          of {formatMegabytes(nodeMemory)} per node
-        </Total>
+        {peak_memory_mb > 0 && allocated_memory_mb > 0 && (
+          <Total label="Peak memory" value={formatMegabytes(peak_memory_mb)} percent={(100 * peak_memory_mb) / allocated_memory_mb}>
+            of {formatMegabytes(allocated_memory_mb)}
+          </Total>
+        )}
       </div>
     </div>
   );
