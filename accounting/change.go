@@ -15,12 +15,13 @@ type Change struct {
 	ResetUsage bool `wire:"6"`
 	// RenamedFrom is the previous name of a new association's user. Usage recorded under that name
 	// moves to the new association.
-	RenamedFrom string       `wire:"7"`
-	Account     *Account     `wire:"2"`
-	User        *User        `wire:"3"`
-	Assoc       *Association `wire:"4"`
-	QOS         *QOS         `wire:"5"`
-	Resource    *Resource    `wire:"255"`
+	RenamedFrom string          `wire:"7"`
+	Account     *Account        `wire:"2"`
+	User        *User           `wire:"3"`
+	Assoc       *Association    `wire:"4"`
+	QOS         *QOS            `wire:"5"`
+	Resource    *Resource       `wire:"255"`
+	Deleted     *DeletedAccount `wire:"8"` // only for restoring a registry
 }
 
 // With returns a new registry with the changes applied atomically. References between records are
@@ -28,7 +29,7 @@ type Change struct {
 func (r *Registry) With(changes []Change) (*Registry, error) {
 	next := &Registry{
 		Serial: r.Serial + 1, Accounts: slices.Clone(r.Accounts), Users: slices.Clone(r.Users),
-		Assocs: slices.Clone(r.Assocs), QOS: slices.Clone(r.QOS), Resources: slices.Clone(r.Resources),
+		Assocs: slices.Clone(r.Assocs), QOS: slices.Clone(r.QOS), Resources: slices.Clone(r.Resources), Deleted: slices.Clone(r.Deleted),
 	}
 	for i := range changes {
 		if err := next.applyChange(&changes[i]); err != nil {
@@ -45,7 +46,14 @@ func (r *Registry) applyChange(c *Change) error {
 		return upsertOrDelete(&r.Accounts, c.Account, c.Delete)
 	case c.User != nil:
 		return upsertOrDelete(&r.Users, c.User, c.Delete)
+	case c.Deleted != nil:
+		return upsertOrDelete(&r.Deleted, c.Deleted, c.Delete)
 	case c.Assoc != nil:
+		if old := r.Assoc(c.Assoc.Account, "", ""); c.Delete && c.Assoc.User == "" && old != nil {
+			if err := upsertOrDelete(&r.Deleted, &DeletedAccount{old.Account, old.Parent}, false); err != nil {
+				return err
+			}
+		}
 		return upsertOrDelete(&r.Assocs, c.Assoc, c.Delete)
 	case c.QOS != nil:
 		return upsertOrDelete(&r.QOS, c.QOS, c.Delete)

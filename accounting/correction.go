@@ -81,23 +81,29 @@ func (c *CorrectedFields) Apply(j *job.Job) *job.Job {
 	out.Request = &q
 	if j.Alloc != nil && len(c.TRES) > 0 {
 		out.Attempt.Record = new(*j.Period(0))
-		c.applyTRES(&out.Attempt.Record.Allocated)
+		c.applyTRES(out.Attempt.Record)
 	}
 	return &out
 }
 
-func (c *CorrectedFields) applyTRES(out *job.Resources) {
+func (c *CorrectedFields) applyTRES(p *job.Period) {
+	out, capacity := &p.Allocated, p.Used.Of
 	for _, t := range c.TRES {
 		switch t.Name {
 		case "cpu":
+			capacity.CPUSeconds += uint64(p.Elapsed)*t.Count - uint64(p.Elapsed)*uint64(out.CPUs)
 			out.CPUs = uint32(t.Count)
 		case "mem":
+			capacity.MemoryMB = t.Count
 			out.MemoryMB = t.Count
 		case "billing":
 			out.Billing = t.Count
 		case Energy:
 			out.Joules = t.Count
 		}
+	}
+	if p.Used != (job.Consumption{}) {
+		p.Used.Of = capacity
 	}
 }
 

@@ -23,6 +23,7 @@ type Registry struct {
 	Assocs    []*Association
 	QOS       []*QOS
 	Resources []*Resource
+	Deleted   []*DeletedAccount
 
 	children map[string][]*Association // see Tree
 	// byAccount holds subslices of Assocs. It is nil until buildIndex has run.
@@ -387,3 +388,11 @@ func AccountPath(parents, account string) []string {
 	}
 	return append(strings.Split(parents, ","), account)
 }
+
+// DeletedAccount remembers where an account was when it was last deleted. As in Slurm, sreport shows its usage there.
+type DeletedAccount struct {
+	Name   string `wire:"1"`
+	Parent string `wire:"2"`
+}
+
+func (d *DeletedAccount) key() [3]string { return [3]string{d.Name} }

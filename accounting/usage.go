@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"muster/job"
-	"muster/partition"
 )
 
 // Usage is the decayed past usage of one association or one QOS (slurm.conf(5),
@@ -105,7 +104,7 @@ func (u *Usage) Clone() *Usage {
 }
 
 // Billing returns what resources are billed for each second, given at least one weight.
-func Billing(r *job.Resources, weights []partition.TRESWeight, rule partition.BillingRule) TRESSeconds {
+func Billing(r *job.Resources, weights []job.TRESWeight, rule job.BillingRule) TRESSeconds {
 	return weightedBilling(new(resourcesInUse(r)), weights, rule)
 }
 
@@ -143,7 +142,7 @@ func BillingRate(a *job.Allocation) TRESSeconds {
 // TRESBillingWeights). Without weights the billing is the CPU count. Otherwise it is the sum of
 // amount times weight or, depending on rule, the largest node-level term plus the sum of the
 // others.
-func SetBilling(a *job.Allocation, weights []partition.TRESWeight, rule partition.BillingRule) {
+func SetBilling(a *job.Allocation, weights []job.TRESWeight, rule job.BillingRule) {
 	if len(weights) == 0 {
 		a.Billing = uint64(a.CPUs)
 		a.BillingFraction = 0
@@ -155,16 +154,16 @@ func SetBilling(a *job.Allocation, weights []partition.TRESWeight, rule partitio
 }
 
 // weightedBilling returns the exact billing of use for one second; see SetBilling.
-func weightedBilling(use *InUse, weights []partition.TRESWeight, rule partition.BillingRule) TRESSeconds {
+func weightedBilling(use *InUse, weights []job.TRESWeight, rule job.BillingRule) TRESSeconds {
 	var highest, gres, sum TRESSeconds
 	for _, w := range weights {
 		term := TRESSecondsFromUnits(w.Weight).Mul(use.Get(w.TRES))
 		family, _, _ := strings.Cut(w.TRES, "/")
 		nodeLevel := family == "cpu" || family == "mem" || family == "node" || family == "gres"
 		switch {
-		case rule == partition.BillSum || !nodeLevel:
+		case rule == job.BillSum || !nodeLevel:
 			sum = sum.Add(term)
-		case rule == partition.BillMaxAndGRES && family == "gres":
+		case rule == job.BillMaxAndGRES && family == "gres":
 			gres = gres.Add(term)
 		case term.Compare(highest) > 0:
 			highest = term

@@ -9,21 +9,21 @@ import (
 
 func TestSetBilling(t *testing.T) {
 	const unit = partition.BillingUnit
-	weights := []partition.TRESWeight{{TRES: "cpu", Weight: unit}, {TRES: "mem", Weight: unit / 4 / 1024}, {TRES: "gres/gpu", Weight: 2*unit + unit/2}, {TRES: "license/x", Weight: 3 * unit}}
+	weights := []job.TRESWeight{{TRES: "cpu", Weight: unit}, {TRES: "mem", Weight: unit / 4 / 1024}, {TRES: "gres/gpu", Weight: 2*unit + unit/2}, {TRES: "license/x", Weight: 3 * unit}}
 	a := job.Allocation{CPUs: 3, MemoryMB: 1000, Licenses: []job.License{{Name: "x", Count: 2}},
 		Nodes: []job.Share{{GRES: []job.GRESShare{{Name: "gpu", Count: 1}}}, {GRES: []job.GRESShare{{Name: "gpu", Count: 2}}}}}
 	// Weighted terms: cpu 3, mem 0.244140625, gpu 7.5, license 6.
 	for _, c := range []struct {
 		name    string
-		weights []partition.TRESWeight
-		rule    partition.BillingRule
+		weights []job.TRESWeight
+		rule    job.BillingRule
 		whole   uint64
 		rest    uint64 // in 1/unit
 	}{
-		{"no weights: CPUs", nil, partition.BillMax, 3, 0},
-		{"sum", weights, partition.BillSum, 16, unit*3/4 - 6144000},
-		{"largest node TRES plus global TRES", weights, partition.BillMax, 13, unit / 2},
-		{"gres added to the highest", weights, partition.BillMaxAndGRES, 16, unit / 2},
+		{"no weights: CPUs", nil, job.BillMax, 3, 0},
+		{"sum", weights, job.BillSum, 16, unit*3/4 - 6144000},
+		{"largest node TRES plus global TRES", weights, job.BillMax, 13, unit / 2},
+		{"gres added to the highest", weights, job.BillMaxAndGRES, 16, unit / 2},
 	} {
 		b := a
 		SetBilling(&b, c.weights, c.rule)

@@ -75,6 +75,7 @@ func (c *Change) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 5, &c.QOS)
 	coder.Bool(6, &c.ResetUsage)
 	coder.String(7, &c.RenamedFrom)
+	wire.Pointer(coder, 8, &c.Deleted)
 	wire.Pointer(coder, 255, &c.Resource)
 }
 
@@ -94,6 +95,12 @@ func (c *Correction) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &c.At)
 	wire.Slice(coder, 2, &c.Attempts)
 	wire.Struct(coder, 3, &c.CorrectedFields)
+}
+
+// Code implements wire.Message.
+func (d *DeletedAccount) Code(coder *wire.Coder) {
+	coder.String(1, &d.Name)
+	coder.String(2, &d.Parent)
 }
 
 // Code implements wire.Message.

@@ -88,7 +88,7 @@ func TestLoad_FullFile(t *testing.T) {
 	if !reflect.DeepEqual(pol.GRES, partition.GRESPolicy{Unconstrained: true, SharedNICs: true, NICVariables: []string{"NCCL_IB_HCA"}, IMEXChannels: 2048}) {
 		t.Errorf("devices: %+v", pol.GRES)
 	}
-	if pol.EnforcePartLimits != "ANY" || pol.DefMemory.MB != 1024 || !reflect.DeepEqual(pol.Priority.TRES, []partition.TRESWeight{{TRES: "cpu", Weight: 1000000}, {TRES: "gres/gpu", Weight: 2500}}) ||
+	if pol.EnforcePartLimits != "ANY" || pol.DefMemory.MB != 1024 || !reflect.DeepEqual(pol.Priority.TRES, []job.TRESWeight{{TRES: "cpu", Weight: 1000000}, {TRES: "gres/gpu", Weight: 2500}}) ||
 		pol.Priority.MaxAge != 14*86400 || !reflect.DeepEqual(pol.PropagateExcept, []string{"MEMLOCK"}) {
 		t.Errorf("policy: %+v", pol)
 	}
@@ -355,12 +355,12 @@ func TestParse_ReportsAllProblems(t *testing.T) {
 func TestBillingWeights(t *testing.T) {
 	f := parse(t, minimalConfig+"[[partition]]\nname = \"p\"\ntres_billing_weights = [\"CPU=1.5\", \"mem=0.25G\", \"mem=2\", \"mem=1k\", \"mem=1T\", \"gres/gpu=3\"]\n[priority]\nbilling = \"MAX_TRES\"\nusage_reset = \"WEEKLY\"\nfair_share_rule = \"classic\"\n")
 	const unit = partition.BillingUnit
-	want := []partition.TRESWeight{{TRES: "cpu", Weight: unit * 3 / 2}, {TRES: "mem", Weight: unit / 4096}, {TRES: "mem", Weight: 2 * unit}, {TRES: "mem", Weight: 1024 * unit}, {TRES: "mem", Weight: 1000}, {TRES: "gres/gpu", Weight: 3 * unit}}
+	want := []job.TRESWeight{{TRES: "cpu", Weight: unit * 3 / 2}, {TRES: "mem", Weight: unit / 4096}, {TRES: "mem", Weight: 2 * unit}, {TRES: "mem", Weight: 1024 * unit}, {TRES: "mem", Weight: 1000}, {TRES: "gres/gpu", Weight: 3 * unit}}
 	if got := f.Cluster.Partitions[0].Billing; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	p := f.Cluster.Policy.Priority
-	if p.Billing != partition.BillMax || p.Reset != partition.ResetWeekly || !p.Classic || p.DampeningFactor != 1 {
+	if p.Billing != job.BillMax || p.Reset != partition.ResetWeekly || !p.Classic || p.DampeningFactor != 1 {
 		t.Errorf("got %+v", p)
 	}
 }

@@ -187,7 +187,7 @@ func (b *builder) priority() partition.Priority {
 		b.fail("priority.shortness", `shortness requires order = "balanced" in [policy]`)
 	}
 	out.Reset = partition.UsageReset(b.enumIndex("priority", "usage_reset", p.UsageReset, "NONE", "DAILY", "WEEKLY", "MONTHLY", "QUARTERLY", "YEARLY"))
-	out.Billing = partition.BillingRule(b.enumIndex("priority", "billing", p.Billing, "SUM", "MAX_TRES", "MAX_TRES_GRES"))
+	out.Billing = job.BillingRule(b.enumIndex("priority", "billing", p.Billing, "SUM", "MAX_TRES", "MAX_TRES_GRES"))
 	for _, text := range p.TRES {
 		name, weight, _ := strings.Cut(text, "=")
 		n, ok := partition.ParseThousandths(weight)
@@ -203,9 +203,9 @@ func (b *builder) priority() partition.Priority {
 			b.fail("priority.tres", "tres: %s: want a name and a weight of at most three decimals, such as gres/gpu=2.5", describe(text))
 			continue
 		}
-		out.TRES = append(out.TRES, partition.TRESWeight{TRES: name, Weight: n})
+		out.TRES = append(out.TRES, job.TRESWeight{TRES: name, Weight: n})
 	}
-	slices.SortFunc(out.TRES, func(a, b partition.TRESWeight) int {
+	slices.SortFunc(out.TRES, func(a, b job.TRESWeight) int {
 		return cmp.Or(tresRank(a.TRES)-tresRank(b.TRES), strings.Compare(a.TRES, b.TRES))
 	})
 	if p.CalcPeriod == 0 || p.MaxAge == 0 {
@@ -229,8 +229,8 @@ func (b *builder) enumIndex(path, key, value string, known ...string) int {
 }
 
 // billingWeights parses a partition's TRESBillingWeights.
-func (b *builder) billingWeights(path string, list []string) []partition.TRESWeight {
-	var out []partition.TRESWeight
+func (b *builder) billingWeights(path string, list []string) []job.TRESWeight {
+	var out []job.TRESWeight
 	for _, text := range list {
 		w, ok := partition.ParseBillingWeight(text)
 		if !ok {

@@ -254,6 +254,9 @@ type Allocation struct {
 	BillingFraction uint64    `wire:"9"` // fractional part of Billing, in units of 1/partition.BillingUnit
 	Licenses        []License `wire:"7"`
 	BatchNode       NodeID    `wire:"8"`
+	// BillingWeights and BillingRule are those of the start, and also apply to later sizes.
+	BillingWeights []TRESWeight `wire:"23"`
+	BillingRule    BillingRule  `wire:"24"`
 	// Lease is the number of seconds after their last response from a leader at which the nodes
 	// freeze the attempt, and therefore the earliest it may restart elsewhere. 0 means no lease.
 	Lease uint32 `wire:"10"`
@@ -304,7 +307,7 @@ type Allocation struct {
 	Generation uint32 `wire:"111"`
 	// Broadcasts lists the files that sbcast has sent.
 	Broadcasts []Broadcast `wire:"77"`
-	// Departed lists the nodes that have left the current attempt of a job that recovers in place.
+	// Departed lists the nodes that have left the current attempt.
 	Departed []DepartedNode `wire:"112"`
 	// FailedSpares counts the spares that have reported a failure to launch or keep the job, and SpareFailedAt is
 	// when the latest did; see ForgetFailedSpares.

@@ -77,3 +77,22 @@ func (a *Attempt) consumption(last *Period) Consumption {
 	}
 	return c
 }
+
+// TRESWeight is the weight of one trackable resource. Priority weights are in thousandths. Billing
+// weights are in units of 1/partition.BillingUnit per item, or per MB for memory.
+type TRESWeight struct {
+	TRES   string `wire:"1"`
+	Weight uint64 `wire:"2"`
+}
+
+// BillingRule defines how a partition's weighted TRES are combined into a job's billing value
+// (slurm.conf(5), PriorityFlags).
+type BillingRule uint8
+
+// Billing rules.
+const (
+	BillSum BillingRule = iota // sum of all weighted TRES
+	// MAX_TRES: the largest of CPUs, memory, nodes and GRES, plus the other TRES.
+	BillMax
+	BillMaxAndGRES // MAX_TRES_GRES: like BillMax, but GRES are added instead of compared
+)

@@ -28,6 +28,8 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Int(coder, 20, &a.UnconfirmedSince)
 	wire.Int(coder, 21, &a.ClockLag)
 	wire.Int(coder, 22, &a.SettledUntil)
+	wire.Slice(coder, 23, &a.BillingWeights)
+	wire.Uint(coder, 24, &a.BillingRule)
 	coder.Bool(43, &a.PreflightPending)
 	wire.Pointer(coder, 61, &a.GPUUsage)
 	wire.Uint(coder, 70, &a.FailedSpares)
@@ -971,6 +973,12 @@ func (s *StepTRES) Code(coder *wire.Coder) {
 	coder.String(5, &s.PerNode)
 	coder.String(6, &s.PerSocket)
 	coder.String(7, &s.PerTask)
+}
+
+// Code implements wire.Message.
+func (t *TRESWeight) Code(coder *wire.Coder) {
+	coder.String(1, &t.TRES)
+	coder.Uint64(2, &t.Weight)
 }
 
 // Code implements wire.Message.

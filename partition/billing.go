@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"muster/job"
 )
 
 // ParseBillingWeight parses one entry of TRESBillingWeights, such as cpu=1 or mem=0.25G, and
 // reports whether it is valid. A weight has at most three decimals. A memory weight is per MB
 // unless it has a unit suffix (slurm.conf(5)).
-func ParseBillingWeight(text string) (TRESWeight, bool) {
+func ParseBillingWeight(text string) (job.TRESWeight, bool) {
 	name, weight, _ := strings.Cut(text, "=")
 	name = strings.ToLower(name)
 	shift := 20 // BillingUnit is 1000 << 20
@@ -21,14 +23,14 @@ func ParseBillingWeight(text string) (TRESWeight, bool) {
 	}
 	n, ok := ParseThousandths(weight)
 	if !ok || name == "" || n > 1e12 {
-		return TRESWeight{}, false
+		return job.TRESWeight{}, false
 	}
 	if shift >= 0 {
 		n <<= shift
 	} else {
 		n >>= -shift
 	}
-	return TRESWeight{TRES: name, Weight: n}, true
+	return job.TRESWeight{TRES: name, Weight: n}, true
 }
 
 // ParseThousandths parses a number with at most three decimals as thousandths: "2.5" is 2500.
@@ -42,7 +44,7 @@ func ParseThousandths(text string) (uint64, bool) {
 }
 
 // FormatBillingWeights formats weights in the style of slurm.conf(5): CPU=1.0,Mem=0.25G.
-func FormatBillingWeights(list []TRESWeight) string {
+func FormatBillingWeights(list []job.TRESWeight) string {
 	out := make([]string, len(list))
 	for i, w := range list {
 		name := w.TRES

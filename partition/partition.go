@@ -25,38 +25,38 @@ func IsValidName(name string) bool {
 // Partition is a set of nodes with the limits and access rules for jobs queued on it. Most fields
 // match the partition parameters of slurm.conf(5).
 type Partition struct {
-	Name           string         `wire:"1"`
-	Nodes          []job.NodeID   `wire:"2"` // in the order of cluster.toml
-	NodeList       string         `wire:"3"` // as written in cluster.toml; see Cluster.NodeSelector
-	Default        bool           `wire:"4"`
-	State          PartitionState `wire:"5"`
-	MaxTime        job.Minutes    `wire:"6"` // 0 or Unlimited means no limit; see ZeroMaxTime
-	DefaultTime    job.Minutes    `wire:"7"` // 0 means unset; see RequiresTime
-	MaxNodes       *uint32        `wire:"8"` // nil means no limit
-	MinNodes       uint32         `wire:"9"`
-	PriorityTier   uint16         `wire:"10"`
-	JobFactor      uint16         `wire:"11"` // PriorityJobFactor
-	DefMemory      job.Memory     `wire:"12"`
-	MaxMemory      job.Memory     `wire:"13"`
-	MaxCPUsPerNode *uint32        `wire:"14"` // for all of its jobs together; nil means no limit
-	OverSubscribe  string         `wire:"15"` // as returned by ParseOverSubscribe; empty means NO
-	AllowAccounts  []string       `wire:"16"`
-	DenyAccounts   []string       `wire:"17"`
-	AllowGroups    []string       `wire:"18"`
-	AllowQOS       []string       `wire:"19"`
-	DenyQOS        []string       `wire:"20"`
-	QOS            string         `wire:"21"`
-	Hidden         bool           `wire:"22"`
-	RootOnly       bool           `wire:"23"`
-	ReqResv        bool           `wire:"24"`
-	DisableRoot    bool           `wire:"25"`
-	LLN            bool           `wire:"26"`
-	PreemptMode    string         `wire:"27"`
-	GraceTime      uint32         `wire:"28"` // seconds
-	Fence          Fence          `wire:"29"`
-	Alternate      string         `wire:"30"`
-	Billing        []TRESWeight   `wire:"31"` // TRESBillingWeights; if empty, CPUs are billed
-	Topology       string         `wire:"32"` // name of the Topology; see state.Snapshot.TopologyOf
+	Name           string           `wire:"1"`
+	Nodes          []job.NodeID     `wire:"2"` // in the order of cluster.toml
+	NodeList       string           `wire:"3"` // as written in cluster.toml; see Cluster.NodeSelector
+	Default        bool             `wire:"4"`
+	State          PartitionState   `wire:"5"`
+	MaxTime        job.Minutes      `wire:"6"` // 0 or Unlimited means no limit; see ZeroMaxTime
+	DefaultTime    job.Minutes      `wire:"7"` // 0 means unset; see RequiresTime
+	MaxNodes       *uint32          `wire:"8"` // nil means no limit
+	MinNodes       uint32           `wire:"9"`
+	PriorityTier   uint16           `wire:"10"`
+	JobFactor      uint16           `wire:"11"` // PriorityJobFactor
+	DefMemory      job.Memory       `wire:"12"`
+	MaxMemory      job.Memory       `wire:"13"`
+	MaxCPUsPerNode *uint32          `wire:"14"` // for all of its jobs together; nil means no limit
+	OverSubscribe  string           `wire:"15"` // as returned by ParseOverSubscribe; empty means NO
+	AllowAccounts  []string         `wire:"16"`
+	DenyAccounts   []string         `wire:"17"`
+	AllowGroups    []string         `wire:"18"`
+	AllowQOS       []string         `wire:"19"`
+	DenyQOS        []string         `wire:"20"`
+	QOS            string           `wire:"21"`
+	Hidden         bool             `wire:"22"`
+	RootOnly       bool             `wire:"23"`
+	ReqResv        bool             `wire:"24"`
+	DisableRoot    bool             `wire:"25"`
+	LLN            bool             `wire:"26"`
+	PreemptMode    string           `wire:"27"`
+	GraceTime      uint32           `wire:"28"` // seconds
+	Fence          Fence            `wire:"29"`
+	Alternate      string           `wire:"30"`
+	Billing        []job.TRESWeight `wire:"31"` // TRESBillingWeights; if empty, CPUs are billed
+	Topology       string           `wire:"32"` // name of the Topology; see state.Snapshot.TopologyOf
 
 	MaxCPUsPerSocket *uint32 `wire:"33"` // like MaxCPUsPerNode
 	// ExclusiveUser lets a node run the jobs of only one user at a time (Exclusive=USER).

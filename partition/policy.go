@@ -156,13 +156,13 @@ type Priority struct {
 	QOSTier     bool   `wire:"17"` // order jobs by QOS priority before job priority
 	UserTop     bool   `wire:"18"` // users may reorder their own jobs (scontrol top)
 	// HalfLife and CalcPeriod are in seconds. A HalfLife of 0 disables usage decay.
-	HalfLife        uint32       `wire:"10"`
-	CalcPeriod      uint32       `wire:"11"`
-	TRES            []TRESWeight `wire:"12"`
-	Classic         bool         `wire:"13"` // use the classic fair-share formula instead of Fair Tree
-	DampeningFactor uint32       `wire:"14"` // FairShareDampeningFactor of the classic formula, at least 1
-	Reset           UsageReset   `wire:"15"` // when accumulated usage is reset
-	Billing         BillingRule  `wire:"16"` // how TRESBillingWeights are combined
+	HalfLife        uint32           `wire:"10"`
+	CalcPeriod      uint32           `wire:"11"`
+	TRES            []job.TRESWeight `wire:"12"`
+	Classic         bool             `wire:"13"` // use the classic fair-share formula instead of Fair Tree
+	DampeningFactor uint32           `wire:"14"` // FairShareDampeningFactor of the classic formula, at least 1
+	Reset           UsageReset       `wire:"15"` // when accumulated usage is reset
+	Billing         job.BillingRule  `wire:"16"` // how TRESBillingWeights are combined
 }
 
 // UsageReset is the period at which accumulated fair-share usage is reset (slurm.conf(5),
@@ -179,25 +179,6 @@ const (
 	ResetYearly
 )
 
-// BillingRule defines how a partition's weighted TRES are combined into a job's billing value
-// (slurm.conf(5), PriorityFlags).
-type BillingRule uint8
-
-// Billing rules.
-const (
-	BillSum BillingRule = iota // sum of all weighted TRES
-	// MAX_TRES: the largest of CPUs, memory, nodes and GRES, plus the other TRES.
-	BillMax
-	BillMaxAndGRES // MAX_TRES_GRES: like BillMax, but GRES are added instead of compared
-)
-
 // BillingUnit is the fixed-point scale of billing values. It is chosen so that a weight with three
 // decimals per GB or TB is still an integer per MB.
 const BillingUnit = 1000 << 20
-
-// TRESWeight is the weight of one trackable resource. Priority weights are in thousandths. Billing
-// weights are in units of 1/BillingUnit per item, or per MB for memory.
-type TRESWeight struct {
-	TRES   string `wire:"1"`
-	Weight uint64 `wire:"2"`
-}

@@ -345,12 +345,6 @@ func (s *SuspendExclusions) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (t *TRESWeight) Code(coder *wire.Coder) {
-	coder.String(1, &t.TRES)
-	coder.Uint64(2, &t.Weight)
-}
-
-// Code implements wire.Message.
 func (t *Tariff) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &t.Since)
 	wire.Slice(coder, 2, &t.Prices)

@@ -97,7 +97,7 @@ func TestLimits_PartitionQOSAppliesToJobsOfOtherQOS(t *testing.T) {
 // A billing limit is the pending reason even if the job also finds no free nodes.
 func TestLimits_BillingPrecedesResources(t *testing.T) {
 	c := newTestCluster(1, 4)
-	c.Partitions[0].Billing = []partition.TRESWeight{{TRES: "cpu", Weight: 2 * partition.BillingUnit}}
+	c.Partitions[0].Billing = []job.TRESWeight{{TRES: "cpu", Weight: 2 * partition.BillingUnit}}
 	c.enforceQOSLimits(t, accounting.Limits{GrpTRES: tresLimit("billing", 8)})
 	first := c.submit(asRoot, withCPUs(3))
 	second := c.submit(asRoot, withCPUs(3))

@@ -186,7 +186,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	next.Generation++
 	next.ForgetFailedSpares(m.work.now)
 	next.ProgressAt = 0
-	m.updateTotals(next)
+	updateTotals(next)
 	m.chargeResize(r, next, !restarts)
 	if restarts {
 		comment := ""
@@ -226,7 +226,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 
 // updateTotals computes the CPUs, memory and billing of an allocation from the shares that the job
 // keeps.
-func (m *Machine) updateTotals(a *job.Allocation) {
+func updateTotals(a *job.Allocation) {
 	a.CPUs = 0
 	a.MemoryMB = 0
 	var kept []job.Share
@@ -237,13 +237,11 @@ func (m *Machine) updateTotals(a *job.Allocation) {
 			a.MemoryMB += s.MemoryMB
 		}
 	}
-	if p := m.work.Partition(a.Partition); p != nil {
-		billed := *a
-		billed.Nodes = kept
-		accounting.SetBilling(&billed, p.Billing, m.work.cluster.Policy.Priority.Billing)
-		a.Billing = billed.Billing
-		a.BillingFraction = billed.BillingFraction
-	}
+	billed := *a
+	billed.Nodes = kept
+	accounting.SetBilling(&billed, a.BillingWeights, a.BillingRule)
+	a.Billing = billed.Billing
+	a.BillingFraction = billed.BillingFraction
 }
 
 // recordStoppedAttempt writes the accounting record of an attempt that is followed by a restart in

@@ -188,7 +188,7 @@ func (c *GrowJob) apply(m *Machine) Result {
 	default:
 		before := rankCount(r.Alloc)
 		next.Generation++
-		m.updateTotals(next)
+		updateTotals(next)
 		m.chargeResize(r, next, true)
 		r.Alloc = next
 		m.concludeResize(r, before)

@@ -51,7 +51,7 @@ func (m *Machine) addSpare(r *jobRow, s *job.Share) Result {
 	if reason := m.assignChannels(&r.Job, &next); reason != "" {
 		return Result{Code: NoLongerFits, Text: fmt.Sprintf("job %d: %s", r.ID, reason)}
 	}
-	m.updateTotals(&next)
+	updateTotals(&next)
 	m.chargeResize(r, &next, true)
 	r.Alloc = &next
 	m.put(r)

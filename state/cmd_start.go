@@ -98,6 +98,10 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	alloc.AssignTenures(r.Request)
 	alloc.Requeueable = r.Request.IsRequeueable()
 	alloc.Priority = r.Priority
+	if p := m.work.Partition(alloc.Partition); p != nil {
+		alloc.BillingWeights = p.Billing
+		alloc.BillingRule = m.work.cluster.Policy.Priority.Billing
+	}
 	r.Attempt = job.Attempt{Number: r.Attempt.Number, WaitTimes: c.WaitTimes}
 	r.Expedited = false
 	r.MoveDeadline = 0

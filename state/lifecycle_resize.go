@@ -40,9 +40,7 @@ func (m *Machine) removeNodes(r *jobRow, leaves func(job.NodeID) bool) bool {
 		}
 		if !s.Leaving && leaves(s.Node) {
 			s.Leaving = true
-			if r.NodeFailAction().IsInPlace() {
-				next.AddDeparted(s)
-			}
+			next.AddDeparted(s)
 		}
 		if !s.Leaving {
 			staying++
@@ -52,7 +50,7 @@ func (m *Machine) removeNodes(r *jobRow, leaves func(job.NodeID) bool) bool {
 		return false
 	}
 	next.AssignTenures(r.Request)
-	m.updateTotals(&next)
+	updateTotals(&next)
 	if !r.IsBooting() { // a booting job has no usage yet
 		m.chargeResize(r, &next, true)
 	}
@@ -146,9 +144,7 @@ func (m *Machine) setLicenses(r *jobRow, list []job.License) {
 	}
 	next := *r.Alloc
 	next.Licenses = list
-	if p := m.work.Partition(next.Partition); p != nil {
-		accounting.SetBilling(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
-	}
+	accounting.SetBilling(&next, next.BillingWeights, next.BillingRule)
 	if !r.IsBooting() { // a booting job has no usage yet
 		m.chargeResize(r, &next, true)
 	}

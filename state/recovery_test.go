@@ -363,7 +363,7 @@ func TestRecovery_ForgetsOldFailuresOfSpares(t *testing.T) {
 func TestRecovery_LostSpareIsNotBilled(t *testing.T) {
 	h := newRecoveryHarness(t)
 	cluster := testCluster("n1", "n2", "n3", "n4", "n5", "n6")
-	cluster.Partitions[0].Billing = []partition.TRESWeight{{TRES: "node", Weight: partition.BillingUnit}}
+	cluster.Partitions[0].Billing = []job.TRESWeight{{TRES: "node", Weight: partition.BillingUnit}}
 	h.must(&Configure{Cluster: cluster})
 	id := h.submit(func(j *NewJob) {
 		j.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRestartJob, SpareNodes: 1}

@@ -67,12 +67,16 @@ func (m *Machine) recordConfiguration(c *Configure) {
 
 // withTariff appends the prices of a policy to list if they have changed.
 func withTariff(list []partition.Tariff, policy *partition.Policy, now job.Time) []partition.Tariff {
-	last := partition.Tariff{Currency: policy.Currency}
+	var last partition.Tariff
 	if len(list) > 0 {
 		last = list[len(list)-1]
 	}
-	if slices.Equal(last.Prices, policy.Prices) && last.Currency == policy.Currency {
+	next := partition.Tariff{Since: now, Prices: policy.Prices, Currency: policy.Currency}
+	if len(next.Prices) == 0 { // jobs are free in any currency
+		next.Currency = last.Currency
+	}
+	if slices.Equal(last.Prices, next.Prices) && last.Currency == next.Currency {
 		return list
 	}
-	return append(slices.Clip(list), partition.Tariff{Since: now, Prices: policy.Prices, Currency: policy.Currency})
+	return append(slices.Clip(list), next)
 }

@@ -103,6 +103,9 @@ func registryRecords(registry *accounting.Registry) []wire.Message {
 	for _, r := range registry.Resources {
 		out = append(out, r)
 	}
+	for _, r := range registry.Deleted {
+		out = append(out, r)
+	}
 	for _, r := range registry.Assocs {
 		out = append(out, r)
 	}
@@ -119,6 +122,8 @@ func toChange(r wire.Message) accounting.Change {
 	switch r := r.(type) {
 	case *accounting.Account:
 		c.Account = r
+	case *accounting.DeletedAccount:
+		c.Deleted = r
 	case *accounting.User:
 		c.User = r
 	case *accounting.QOS:

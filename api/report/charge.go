@@ -59,7 +59,7 @@ func usedTariffs(use *api.UsageReply) (used []partition.Tariff) {
 
 // selectPrices checks that usage can be billed. With reprice, it first puts all rows under the current tariff.
 func selectPrices(use *api.UsageReply, reprice bool) error {
-	if len(use.Tariffs) == 0 {
+	if len(use.Tariffs) == 0 || reprice && len(use.Tariffs[len(use.Tariffs)-1].Prices) == 0 {
 		return api.Errorf(api.ErrInvalid, "chargeback needs prices; set [policy] prices in cluster.toml")
 	}
 	for i := range use.Rows {

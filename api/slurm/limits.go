@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"muster/accounting"
-	"muster/partition"
+	"muster/job"
 )
 
 // FormatBound formats a limit, or returns "" if it is unset.
@@ -106,7 +106,7 @@ func TRESID(tracked []string, name string) int64 {
 }
 
 // FormatTRESWeights formats PriorityWeightTRES.
-func FormatTRESWeights(list []partition.TRESWeight) string {
+func FormatTRESWeights(list []job.TRESWeight) string {
 	var out []string
 	for _, w := range list {
 		text := strings.TrimRight(fmt.Sprintf("%d.%03d", w.Weight/1000, w.Weight%1000), "0")

@@ -110,34 +110,42 @@ func (f *Filter) SetJobs(refs []api.JobRef) {
 	f.jobs = refs
 }
 
-// clipToWindow implements --truncate by clipping a job's start and end to the time window.
-func (f *Filter) clipToWindow(r *api.JobRecord) {
+// clipToWindow implements --truncate. It clips the times of a job and its steps, and drops the steps outside the window.
+func (f *Filter) clipToWindow(r *api.JobRecord, now job.Time) {
 	if !f.Truncate {
 		return
 	}
-	t := &r.Times
+	r.Steps = slices.DeleteFunc(format.Steps(r), func(s job.Step) bool {
+		return s.ID != job.BatchStep && (s.End != 0 && s.End < f.windowStart || f.WindowEnd != 0 && s.Start.Unix() > f.WindowEnd.Unix())
+	})
+	for i := range r.Steps {
+		s := &r.Steps[i]
+		_, suspended := f.clip(&s.Start, &s.End, format.StepSeconds(r, s, now), now)
+		s.Suspended = job.Time(suspended * 1000)
+	}
 	p := r.Period
-	_, heldUntil := p.Held()
-	windowEnd := cmp.Or(f.WindowEnd, math.MaxInt64)
-	for _, start := range []*job.Time{&t.Start, &t.Restarted, &p.Start} {
-		if *start != 0 {
-			*start = max(*start, f.windowStart)
-		}
+	p.Elapsed, p.Suspended = f.clip(&p.Start, &p.End, p.Elapsed, now)
+}
+
+// clip moves the start and the end, which is now if it is 0, into the window. It takes the seconds of run time between
+// them, and returns what is left. Suspensions have no times, so they count in proportion.
+func (f *Filter) clip(start, end *job.Time, elapsed int64, now job.Time) (ran, suspended int64) {
+	length := func() int64 { return max(0, cmp.Or(*end, now).Unix()-start.Unix()) }
+	whole := length()
+	*end = min(cmp.Or(*end, now), cmp.Or(f.WindowEnd, math.MaxInt64))
+	if *start == 0 || whole == 0 {
+		return 0, 0
 	}
-	t.End = min(t.End, windowEnd)
-	p.End = min(p.End, windowEnd)
-	held := max(0, min(heldUntil, windowEnd.Unix())-p.Start.Unix())
-	if whole := p.Elapsed + p.Suspended; held < whole { // suspensions have no times, so they count in proportion
-		p.Suspended = p.Suspended * held / whole
-		p.Elapsed = held - p.Suspended
-	}
+	*start = max(*start, f.windowStart)
+	suspended = max(0, whole-elapsed) * length() / whole
+	return length() - suspended, suspended
 }
 
 // Apply removes the jobs that do not match from list and clips the times of the rest.
 func (f *Filter) Apply(list *api.JobList) {
 	list.Jobs = slices.DeleteFunc(list.Jobs, func(r api.JobRecord) bool { return !f.Matches(&r) })
 	for i := range list.Jobs {
-		f.clipToWindow(&list.Jobs[i])
+		f.clipToWindow(&list.Jobs[i], list.Now)
 	}
 }
 

@@ -194,13 +194,7 @@ func acctTimeFields() []AcctField {
 		{"Elapsed", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte { return slurm.AppendDuration(dst, a.elapsed(x.Now)) }},
 		{"ElapsedRaw", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte { return strconv.AppendInt(dst, a.elapsed(x.Now), 10) }},
 		{"Eligible", 19, false, stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time { return r.Period.Eligible })},
-		{"End", 19, false, func(dst []byte, x *Context, a *AcctRow) []byte {
-			end := a.end()
-			if x.Until != 0 && (end == 0 || end > x.Until) {
-				end = x.Until
-			}
-			return x.Times.Append(dst, end, "Unknown")
-		}},
+		{"End", 19, false, timestamp((*AcctRow).end)},
 		{"Planned", 10, false, plannedFormatter(1)},
 		{"PlannedCPU", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
 			return plannedFormatter(int64(a.Job.Period.Terms.Requested.CPUs))(dst, x, a)
@@ -212,7 +206,7 @@ func acctTimeFields() []AcctField {
 			return strconv.AppendInt(dst, a.Job.Period.Waited*int64(a.Job.Period.Terms.Requested.CPUs), 10)
 		}},
 		{"Start", 19, false, func(dst []byte, x *Context, a *AcctRow) []byte {
-			if a.Step == nil && a.Job.Period.Start == 0 && a.Job.Period.End != 0 {
+			if a.Step == nil && a.Job.Period.Start == 0 && !a.Job.Period.Status.Is(job.Pending) {
 				return append(dst, "None"...) // the job never started
 			}
 			return started(dst, x, a)

@@ -27,7 +27,7 @@ type StepUsage struct {
 
 // RecordedStepUsage returns the recorded usage of a step that has ended.
 func RecordedStepUsage(r *api.JobRecord, s *job.Step) StepUsage {
-	if s.End == 0 && s.Usage == (job.Usage{}) {
+	if (s.End == 0 || s.State.IsActive()) && s.Usage == (job.Usage{}) {
 		return StepUsage{}
 	}
 	return StepUsage{Ranges: s.UsageRanges(), Tasks: max(1, s.Tasks), Nodes: StepNodes(r, s)}

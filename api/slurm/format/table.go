@@ -24,8 +24,7 @@ type Context struct {
 	Times   *slurm.TimeFormat
 	Unit    slurm.Unit // for memory sizes: slurm.AutoExact, or slurm.KeepUnit for --noconvert
 	Cluster string
-	Expand  bool     // expand the patterns in file names
-	Until   job.Time // if not 0, later or missing end times are shown as this (sacct -T)
+	Expand  bool // expand the patterns in file names
 }
 
 // Field is one column that a listing can show for records of type R.

@@ -435,9 +435,7 @@ func (o *sacctOptions) rows(r *api.JobRecord) []format.AcctRow {
 // true if no nodes were given.
 func (o *sacctOptions) ranOnSelectedNodes(r *api.JobRecord, s *job.Step) bool {
 	nodes := o.query.Filter.Nodes
-	return len(nodes) == 0 || len(s.Nodes) == 0 || slices.ContainsFunc(r.Alloc.Nodes, func(n job.Share) bool {
-		return slices.Contains(s.Nodes, n.Node) && slices.Contains(nodes, n.Name)
-	})
+	return len(nodes) == 0 || len(s.Nodes) == 0 || slices.ContainsFunc(format.StepNodes(r, s), func(name string) bool { return slices.Contains(nodes, name) })
 }
 
 // selectsWholeJob reports whether --jobs names the job without a step.

@@ -1,13 +1,13 @@
 package listing
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"strconv"
 	"syscall"
+	"time"
 
 	"muster/api"
 	"muster/api/slurm/dataparser"
@@ -30,7 +30,9 @@ func (o *sacctOptions) list(in *cli.Invocation) int {
 	var x *format.Context
 	return o.streamJobs(in, func(list *api.JobList) {
 		if x == nil {
-			x = o.formatContext(in, list)
+			x = in.FormatContext(list.Now, list.Cluster, false)
+			x.Unit = o.unit
+			x.Expand = o.expandPaths
 			in.Stdout.Write(buf)
 		}
 		in.ApplyBitstrLen(list.Jobs)
@@ -47,17 +49,6 @@ func (o *sacctOptions) list(in *cli.Invocation) int {
 			}
 		}
 	})
-}
-
-func (o *sacctOptions) formatContext(in *cli.Invocation, list *api.JobList) *format.Context {
-	x := in.FormatContext(list.Now, list.Cluster, false)
-	x.Unit = o.unit
-	x.Expand = o.expandPaths
-	if o.filter.Truncate {
-		x.Now = min(list.Now, cmp.Or(o.filter.WindowEnd, list.Now))
-		x.Until = x.Now
-	}
-	return x
 }
 
 // printDocument prints the jobs as JSON or YAML. After a failure the document is invalid, so that no program mistakes a
@@ -152,9 +143,11 @@ func exitOnSignal(in *cli.Invocation) (stop func()) {
 	}
 	go func() {
 		if s, ok := <-signals; ok {
-			fmt.Fprintf(in.Stderr, "%s: error: interrupted; the output is incomplete\n", in.Name)
 			signal.Reset(s)
-			syscall.Kill(os.Getpid(), s.(syscall.Signal)) // so that a shell stops its loop too
+			die := func() { syscall.Kill(os.Getpid(), s.(syscall.Signal)) } // so that a shell stops its loop too
+			time.AfterFunc(time.Second, die)                                // in case nobody reads the message
+			fmt.Fprintf(in.Stderr, "%s: error: interrupted; the output is incomplete\n", in.Name)
+			die()
 		}
 	}()
 	return func() {

@@ -6,6 +6,7 @@ import (
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/clitest"
+	"muster/job"
 	"muster/partition"
 )
 
@@ -32,7 +33,7 @@ func TestPriorityFormat(t *testing.T) {
 		}
 	}
 	weights := &partition.Priority{QOS: 7}
-	heavy := &partition.Priority{TRES: []partition.TRESWeight{{TRES: "cpu", Weight: 1_000_000}, {TRES: "gres/gpu", Weight: 2_500}}}
+	heavy := &partition.Priority{TRES: []job.TRESWeight{{TRES: "cpu", Weight: 1_000_000}, {TRES: "gres/gpu", Weight: 2_500}}}
 	if got := weightedFactorFormat(heavy, false) + weightedFactorFormat(heavy, true); got != " %.20T %20t" {
 		t.Errorf("format for TRES weights: got %q", got)
 	}

@@ -63,7 +63,7 @@ func TestSubmit_DenyOnLimitDerivedTRES(t *testing.T) {
 	} {
 		c := newAccountingCore(t)
 		p := *c.Snapshot().Partition("debug")
-		p.Billing = []partition.TRESWeight{{TRES: "cpu", Weight: 2 * partition.BillingUnit}}
+		p.Billing = []job.TRESWeight{{TRES: "cpu", Weight: 2 * partition.BillingUnit}}
 		c.MustApply(t, &state.SetPartition{Value: p})
 		for _, line := range []string{"user alice set qos+=high", "qos high set flags=denyonlimit", tt.change} {
 			if _, err := c.Sacctmgr(t, 0, "modify "+line); err != nil {

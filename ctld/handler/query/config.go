@@ -280,9 +280,9 @@ func priorityFlags(p *partition.Priority) []string {
 		out = append(out, "NO_FAIR_TREE")
 	}
 	switch p.Billing {
-	case partition.BillMax:
+	case job.BillMax:
 		out = append(out, "MAX_TRES")
-	case partition.BillMaxAndGRES:
+	case job.BillMaxAndGRES:
 		out = append(out, "MAX_TRES_GRES")
 	}
 	return out

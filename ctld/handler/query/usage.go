@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -49,7 +50,7 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request, q *
 			reply.Partitioned = append(reply.Partitioned, api.UsagePartition{Account: a.Account, User: a.User, Partition: a.Partition})
 		}
 	}
-	reply.Accounts = withDeletedAccounts(reply.Accounts, reply.Rows)
+	reply.Accounts = withDeletedAccounts(reply.Accounts, snap.Registry().Deleted, reply.Rows)
 	if q.Sizes {
 		if reply.Sizes, err = usageBySize(ctx, core, snap, u, vis, &q.Filter); err != nil {
 			return nil, err
@@ -151,24 +152,29 @@ func accountTree(registry *accounting.Registry) []api.UsageAccount {
 	return out
 }
 
-// withDeletedAccounts adds deleted accounts that have usage below the parents that they had, as Slurm does.
-func withDeletedAccounts(tree []api.UsageAccount, rows []api.UsageRow) []api.UsageAccount {
-	known := map[string]bool{}
+// withDeletedAccounts adds deleted accounts that have usage below their last parents, and unknown ones below root.
+func withDeletedAccounts(tree []api.UsageAccount, deleted []*accounting.DeletedAccount, rows []api.UsageRow) []api.UsageAccount {
+	known := map[string]bool{"": true} // jobs without an account
 	for _, a := range tree {
 		known[a.Name] = true
 	}
 	if !known[accounting.RootAccount] {
 		return tree
 	}
-	for i := range rows {
-		parent := accounting.RootAccount
-		for _, name := range accounting.AccountPath(rows[i].Parents, rows[i].Account) {
-			if !known[name] {
-				known[name] = true
-				tree = append(tree, api.UsageAccount{Name: name, Parent: parent})
-			}
-			parent = name
+	parents := map[string]string{}
+	for _, a := range deleted {
+		parents[a.Name] = a.Parent
+	}
+	var add func(name string)
+	add = func(name string) {
+		if !known[name] {
+			known[name] = true
+			add(parents[name])
+			tree = append(tree, api.UsageAccount{Name: name, Parent: cmp.Or(parents[name], accounting.RootAccount)})
 		}
+	}
+	for i := range rows {
+		add(rows[i].Account)
 	}
 	return tree
 }

@@ -70,14 +70,14 @@ func TestUsage_SizeFilters(t *testing.T) {
 	}
 }
 
-// Usage of a deleted account is reported under root.
+// Usage of an unknown account, as from an import, is reported under root.
 func TestUsage_DeletedAccount(t *testing.T) {
 	tree := []api.UsageAccount{{Name: "root"}, {Name: "lab", Parent: "root"}}
-	got := withDeletedAccounts(tree, []api.UsageRow{{Account: "lab"}, {Account: "gone"}, {Account: ""}, {Account: "gone", User: "ann"}})
+	got := withDeletedAccounts(tree, nil, []api.UsageRow{{Account: "lab"}, {Account: "gone"}, {Account: ""}, {Account: "gone", User: "ann"}})
 	if want := append(tree, api.UsageAccount{Name: "gone", Parent: "root"}); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got := withDeletedAccounts(nil, []api.UsageRow{{Account: "gone"}}); len(got) != 0 {
+	if got := withDeletedAccounts(nil, nil, []api.UsageRow{{Account: "gone"}}); len(got) != 0 {
 		t.Errorf("without any accounts: %v", got)
 	}
 }

@@ -81,17 +81,45 @@ func TestHistory_AgreesWithATally(t *testing.T) {
 			l.checkOutputs()
 			everything := l.output("sacct -aDP -S 2027-01-01 -o ALL")
 
-			changes := strings.NewReplacer("512", "2000", "gpu=36", "gpu=99", "gpu=10", "gpu=50", "9-0", "1-0", "default = true", "default = true\noversubscribe = \"EXCLUSIVE\"")
-			file, err := conf.Parse("cluster.toml", []byte(changes.Replace(config)))
-			l.must(err)
-			l.cluster.controller.MustApply(t, &state.Configure{Cluster: file.Cluster})
+			l.reconfigure(config)
 			l.do("sacctmgr -i delete account p1")
 			l.checkOutputs()
 			l.do("sacctmgr -i modify account p2 set parent=solo") // which Slurm's sreport follows
+			moved := l.sreport()
+			l.do("sacctmgr -i delete account p2")
+			l.checkLines("sreport after a deletion", l.sreport(), moved)
 			l.checkReports()
 			l.checkLines("all fields of sacct", strings.Split(l.output("sacct -aDP -S 2027-01-01 -o ALL"), "\n"), strings.Split(everything, "\n"))
 		})
 	}
+}
+
+// A job keeps its terms for its later sizes, and its steps keep their nodes.
+func TestHistory_RunningJobKeepsItsTerms(t *testing.T) {
+	t.Chdir(t.TempDir())
+	completions := filepath.Join(t.TempDir(), "completions")
+	config := fmt.Sprintf(historyConfig, completions)
+	l := newLives(t, config, 0)
+	s := l.submit(2, "")
+	second := l.job(s).Alloc.Nodes[1]
+	l.cluster.controller.commit(&state.StepCreate{Job: s.id, Step: job.Step{Nodes: []job.NodeID{second.Node}, Parts: []job.StepPart{{}}, Tasks: 1}}, &state.StepEnd{Job: s.id})
+	l.reconfigure(config)
+	l.pass()
+	l.do("scontrol update job %d NumNodes=1", s.id)
+	l.record(s, "RESIZING")
+	s.workers--
+	l.complete(s)
+	l.writeLedger(completions)
+	l.checkOutputs()
+	l.checkLines("the step", strings.Fields(l.output("sacct -nP -j %d.0 -o NodeList", s.id)), []string{second.Name})
+}
+
+// reconfigure changes the defaults, weights and prices of historyConfig.
+func (l *lives) reconfigure(config string) {
+	changes := strings.NewReplacer("512", "2000", "gpu=36", "gpu=99", "gpu=10", "gpu=50", "9-0", "1-0", "default = true", "default = true\noversubscribe = \"EXCLUSIVE\"")
+	file, err := conf.Parse("cluster.toml", []byte(changes.Replace(config)))
+	l.must(err)
+	l.cluster.controller.MustApply(l.t, &state.Configure{Cluster: file.Cluster})
 }
 
 func newLives(t *testing.T, config string, seed uint64) *lives {
@@ -358,8 +386,12 @@ func (l *lives) byAccount() map[string]totals {
 	return sums
 }
 
+func (l *lives) sreport() []string {
+	return strings.Fields(l.output("sreport -nP -t seconds cluster AccountUtilizationByUser start=2027-01-01 end=2027-02-01 format=Account,Login,Used"))
+}
+
 func (l *lives) checkSreport() {
-	got := strings.Fields(l.output("sreport -nP -t seconds cluster AccountUtilizationByUser start=2027-01-01 end=2027-02-01 format=Account,Login,Used"))
+	got := l.sreport()
 	var want []string
 	for account, sum := range l.byAccount() {
 		want = append(want, line(account, "", sum.ran*cpusPerNode))
