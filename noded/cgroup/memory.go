@@ -15,21 +15,34 @@ type Memory struct {
 	MaxChargeKB uint64
 }
 
-// Memory reads the memory of the group, including nested cgroups.
+// Memory reads the memory of the group, including nested cgroups. A group that has never held 4 MB reports its peak.
 func (g *Group) Memory() Memory {
-	var charge, maxCharge, active, inactive, kernel uint64
+	const negligible = 4 << 20 // not worth three more reads at the end of every trivial job
+	maxCharge := g.maxCharge()
+	if maxCharge > 0 && maxCharge < negligible {
+		return Memory{UsedKB: maxCharge >> 10, MaxChargeKB: maxCharge >> 10}
+	}
+	var charge, active, inactive, kernel uint64
 	if g.unified {
-		maxCharge = readUint(filepath.Join(g.v2, "memory.peak"))
 		charge = readUint(filepath.Join(g.v2, "memory.current"))
 		readKeyed(filepath.Join(g.v2, "memory.stat"), map[string]*uint64{"active_file": &active, "inactive_file": &inactive, "slab_reclaimable": &kernel})
 	} else if d := g.dirs["memory"]; d != "" {
-		maxCharge = readUint(filepath.Join(d, "memory.max_usage_in_bytes"))
 		charge = readUint(filepath.Join(d, "memory.usage_in_bytes"))
 		kernel = readUint(filepath.Join(d, "memory.kmem.usage_in_bytes")) // v1 does not tell cached inodes from the rest
 		readKeyed(filepath.Join(d, "memory.stat"), map[string]*uint64{"total_active_file": &active, "total_inactive_file": &inactive})
 	}
 	cache := active + inactive + kernel
 	return Memory{UsedKB: (charge - min(charge, cache)) >> 10, CacheKB: cache >> 10, MaxChargeKB: maxCharge >> 10}
+}
+
+func (g *Group) maxCharge() uint64 {
+	if g.unified {
+		return readUint(filepath.Join(g.v2, "memory.peak"))
+	}
+	if d := g.dirs["memory"]; d != "" {
+		return readUint(filepath.Join(d, "memory.max_usage_in_bytes"))
+	}
+	return 0
 }
 
 // MemoryPeak derives the highest Memory.UsedKB of a task or batch script from readings. It is safe for concurrent use.

@@ -11,7 +11,7 @@ func TestMemory_CountsSharedMemoryButNotCache(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"memory.current": "102400\n",
-		"memory.peak":    "204800\n",
+		"memory.peak":    "20480000\n",
 		"memory.stat":    "anon 10240\nfile 81920\nshmem 51200\ninactive_file 20480\nactive_file 10240\nslab_reclaimable 5120\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -19,7 +19,7 @@ func TestMemory_CountsSharedMemoryButNotCache(t *testing.T) {
 		}
 	}
 	g := &Group{unified: true, v2: dir}
-	if got, want := g.Memory(), (Memory{UsedKB: 65, CacheKB: 35, MaxChargeKB: 200}); got != want {
+	if got, want := g.Memory(), (Memory{UsedKB: 65, CacheKB: 35, MaxChargeKB: 20000}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
