@@ -380,9 +380,10 @@ func removeCgroups(dataDir string) {
 			continue
 		}
 		os.WriteFile(filepath.Join(dir, "cgroup.kill"), []byte("1"), 0o600)
+		tasks, _ := filepath.Glob(filepath.Join(dir, "job_*", "step_*", "task_*"))
 		steps, _ := filepath.Glob(filepath.Join(dir, "job_*", "step_*"))
 		jobs, _ := filepath.Glob(filepath.Join(dir, "job_*"))
-		for _, group := range slices.Concat(steps, jobs, []string{dir}) {
+		for _, group := range slices.Concat(tasks, steps, jobs, []string{dir}) {
 			for end := time.Now().Add(5 * time.Second); syscall.Rmdir(group) == syscall.EBUSY && time.Now().Before(end); {
 				time.Sleep(2 * time.Millisecond) // a killed process takes a moment to exit
 			}

@@ -350,9 +350,13 @@ func TestDevices_DeniedToTask(t *testing.T) {
 		}
 		m.wait()
 	}
-	m := join(t, &part.Group, "open "+file)
+	other, err := part.CreateTaskGroup("1", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := joinAt(t, other.V1Dirs(), other.V2Dir(), "open "+file)
 	if got := m.readLine(); got != unix.ENXIO.Error() {
-		t.Errorf("step process: %q, want %q", got, unix.ENXIO)
+		t.Errorf("another task: %q, want %q", got, unix.ENXIO)
 	}
 	m.wait()
 	if err := part.Remove(); err != nil {
