@@ -2,6 +2,7 @@ package shepherd
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -48,7 +49,7 @@ func Connect(dataDir string) (*Client, *Welcome, error) {
 	var e Event
 	if err := readFrame(cl.r, &e); err != nil || e.Welcome == nil {
 		cl.Close()
-		return nil, nil, fmt.Errorf("no welcome message from the shepherd: %v", err)
+		return nil, nil, fmt.Errorf("no welcome message from the shepherd: %w", cmp.Or(err, errors.New("it sent another event")))
 	}
 	cl.watchdog.observe(&e)
 	return cl, e.Welcome, nil

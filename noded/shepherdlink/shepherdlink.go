@@ -61,6 +61,9 @@ func (l *Link) Instance() string { return l.instance }
 // Connect connects to the shepherd, starting one if none is running.
 func (l *Link) Connect() (*shepherd.Welcome, error) {
 	c, w, err := shepherd.Connect(l.cfg.DataDir)
+	if errors.Is(err, unix.ECONNRESET) { // a dying shepherd can close its listener after its connections
+		c, w, err = shepherd.Connect(l.cfg.DataDir)
+	}
 	if err == nil && l.Client == nil {
 		l.isOfOtherRelease = w.Release != version.Number || w.NewestVersion != version.Newest
 	}
